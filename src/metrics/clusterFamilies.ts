@@ -32,13 +32,11 @@ function probeDurations({ gossip }: ClusterSource): Family {
 function versionFamilies({ view: { topology } }: ClusterSource): Family[] {
   return [
     scalar(
-      'gauge',
       'orlop_cluster_version',
       'Cluster version known to this node; 0 if it has no cluster',
       topology === undefined ? 0 : clusterVersionOf(topology),
     ),
     scalar(
-      'gauge',
       'orlop_cluster_max_version',
       'Highest cluster version that this node supports',
       SUPPORTED_VERSIONS.highest,
@@ -53,49 +51,33 @@ function topologyFamilies(source: ClusterSource): Family[] {
   const { total, done, stuck } = rebalancer.report();
   const { bytes, items } = rebalancer.received;
   return [
-    labelled(
-      'gauge',
-      'orlop_migration_partitions',
-      'Partitions migrating to this node, by state',
-      'state',
-      [
-        ['done', done],
-        ['stuck', stuck],
-        ['pending', total - done - stuck],
-      ],
-    ),
-    scalar('counter', 'orlop_migration_bytes_total', 'Bytes received by migration', bytes),
-    scalar('counter', 'orlop_migration_items_total', 'Items received by migration', items),
-    labelled(
-      'counter',
-      'orlop_range_splits_total',
-      'Ranges split by this node, by reason',
-      'reason',
-      [
-        ['size', size],
-        ['load', load],
-      ],
-    ),
+    labelled('orlop_migration_partitions', 'Partitions migrating to this node, by state', 'state', [
+      ['done', done],
+      ['stuck', stuck],
+      ['pending', total - done - stuck],
+    ]),
+    scalar('orlop_migration_bytes_total', 'Bytes received by migration', bytes),
+    scalar('orlop_migration_items_total', 'Items received by migration', items),
+    labelled('orlop_range_splits_total', 'Ranges split by this node, by reason', 'reason', [
+      ['size', size],
+      ['load', load],
+    ]),
     scalar(
-      'gauge',
       'orlop_cluster_ranges',
       'Ranges in the topology; 0 under hash partitioning',
       topology?.target.ranges.length ?? 0,
     ),
     scalar(
-      'gauge',
       'orlop_cluster_topology_version',
       'Topology version known to this node; 0 if it has none',
       topology?.version ?? 0,
     ),
     scalar(
-      'gauge',
       'orlop_cluster_topology_members',
       'Members in the topology',
       topology?.target.members.length ?? 0,
     ),
     scalar(
-      'gauge',
       'orlop_cluster_migrating',
       '1 if a migration is in progress',
       topology?.previous === undefined ? 0 : 1,
@@ -113,13 +95,11 @@ export function availabilityFamilies(view: ClusterSource['view']): Family[] {
   const degraded = holders && countDegradedPartitions(holders, isAlive, []);
   return [
     scalar(
-      'gauge',
       'orlop_cluster_has_majority',
       '1 if more than half of the members are reachable from this node',
       hasMajority ? 1 : 0,
     ),
     labelled(
-      'gauge',
       'orlop_cluster_degraded_partitions',
       'Partitions of which some or all owners are unreachable from this node',
       'state',
@@ -129,7 +109,6 @@ export function availabilityFamilies(view: ClusterSource['view']): Family[] {
       ],
     ),
     scalar(
-      'gauge',
       'orlop_cluster_lost_copies',
       'Copies of each key that are missing because owners were removed',
       view.topology?.lostCopies ?? 0,
@@ -146,9 +125,8 @@ export function clusterFamilies(cluster: ClusterSource): Family[] {
   const { stats } = channel;
   const { malformed } = gossip.stats;
   return [
-    labelled('gauge', 'orlop_cluster_members', 'Cluster members by gossip state', 'state', states),
+    labelled('orlop_cluster_members', 'Cluster members by gossip state', 'state', states),
     scalar(
-      'gauge',
       'orlop_cluster_foreign_nodes',
       'Running nodes of a second cluster with the same name and key',
       cluster.foreignNodes().length,
@@ -158,47 +136,32 @@ export function clusterFamilies(cluster: ClusterSource): Family[] {
     ...availabilityFamilies(cluster.view),
     probeDurations(cluster),
     scalar(
-      'counter',
       'orlop_gossip_failed_probes_total',
       'Gossip probes that got no response',
       gossip.stats.failedProbes,
     ),
     scalar(
-      'counter',
       'orlop_gossip_refutations_total',
       'Times this node refuted a gossip update about itself',
       gossip.stats.refutations,
     ),
     scalar(
-      'gauge',
       'orlop_gossip_health_score',
       'Lifeguard local health score, from 0 (healthy) to 8',
       gossip.healthScore,
     ),
-    labelled(
-      'counter',
-      'orlop_gossip_datagrams_total',
-      'Gossip datagrams by direction',
-      'direction',
-      [
-        ['received', stats.received],
-        ['sent', stats.sent],
-      ],
-    ),
-    labelled('counter', 'orlop_gossip_bytes_total', 'Gossip bytes by direction', 'direction', [
+    labelled('orlop_gossip_datagrams_total', 'Gossip datagrams by direction', 'direction', [
+      ['received', stats.received],
+      ['sent', stats.sent],
+    ]),
+    labelled('orlop_gossip_bytes_total', 'Gossip bytes by direction', 'direction', [
       ['received', stats.receivedBytes],
       ['sent', stats.sentBytes],
     ]),
-    labelled(
-      'counter',
-      'orlop_gossip_refused_total',
-      'Gossip datagrams rejected, by reason',
-      'reason',
-      [
-        ['malformed', stats.malformed + malformed],
-        ['forged', stats.forged],
-        ['replayed', stats.replayed],
-      ],
-    ),
+    labelled('orlop_gossip_refused_total', 'Gossip datagrams rejected, by reason', 'reason', [
+      ['malformed', stats.malformed + malformed],
+      ['forged', stats.forged],
+      ['replayed', stats.replayed],
+    ]),
   ];
 }

@@ -17,17 +17,17 @@ export function databaseSections({ databases }: ArenaStats, quotas: readonly Quo
 }
 
 const FAMILIES = [
-  ['gauge', 'orlop_database_keys', 'keys', 'Keys in each database'],
-  ['gauge', 'orlop_database_bytes', 'bytes', 'Bytes that count towards the quota of each database'],
-  ['gauge', 'orlop_database_quota_bytes', 'quota_bytes', 'The quota of each database; 0 if none'],
-  ['counter', 'orlop_database_evictions_total', 'evicted', 'Values evicted from each database'],
-  ['counter', 'orlop_database_refused_writes_total', 'refused', 'Writes that a quota has refused'],
+  ['orlop_database_keys', 'keys', 'Keys in each database'],
+  ['orlop_database_bytes', 'bytes', 'Bytes that count towards the quota of each database'],
+  ['orlop_database_quota_bytes', 'quota_bytes', 'The quota of each database; 0 if none'],
+  ['orlop_database_evictions_total', 'evicted', 'Values evicted from each database'],
+  ['orlop_database_refused_writes_total', 'refused', 'Writes that a quota has refused'],
 ] as const;
 
 export function databaseFamilies(stats: ArenaStats, quotas: readonly Quota[]): Family[] {
   const sections = databaseSections(stats, quotas);
-  return FAMILIES.map(([type, name, field, help]) => {
+  return FAMILIES.map(([name, field, help]) => {
     const values = sections.map((section) => [`${section.database}`, section[field]] as const);
-    return labelled(type, name, help, 'database', values);
+    return labelled(name, help, 'database', values);
   });
 }

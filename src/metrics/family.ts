@@ -20,26 +20,23 @@ export interface Family {
 
 type LabelledValues = readonly (readonly [label: string, value: number])[];
 
-/** A family with a single unlabelled sample. */
-export function scalar(
-  type: 'counter' | 'gauge',
-  name: string,
-  help: string,
-  value: number,
-): Family {
-  return { name, help, type, samples: [{ value, labels: {} }] };
+/** By the convention of Prometheus, only the name of a counter ends with `_total`. */
+const typeOf = (name: string): Family['type'] => (name.endsWith('_total') ? 'counter' : 'gauge');
+
+/** A counter or gauge with a single unlabelled sample. */
+export function scalar(name: string, help: string, value: number): Family {
+  return { name, help, type: typeOf(name), samples: [{ value, labels: {} }] };
 }
 
-/** A family with one sample for each value of `label`. */
+/** A counter or gauge with one sample for each value of `label`. */
 export function labelled(
-  type: 'counter' | 'gauge',
   name: string,
   help: string,
   label: string,
   values: LabelledValues,
 ): Family {
   const samples = values.map(([labelValue, value]) => ({ value, labels: { [label]: labelValue } }));
-  return { name, help, type, samples };
+  return { name, help, type: typeOf(name), samples };
 }
 
 /** The observations of a histogram. */

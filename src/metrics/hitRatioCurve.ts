@@ -59,7 +59,6 @@ export function curveFamilies(sources: MetricSources): Family[] {
   const { points, reads_per_second: reads } = curveOfNode(sources);
   const family = (outcome: string, share: (hitRatio: number) => number): Family =>
     labelled(
-      'gauge',
       `orlop_estimated_${outcome}_per_second`,
       `Recent rate of ${outcome} if the memory were multiplied by memory_factor`,
       'memory_factor',

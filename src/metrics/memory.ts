@@ -17,8 +17,8 @@ export function memoryFamilies({ store: { memory } }: Snapshot): Family[] {
   const used = 'Memory of the store that holds data or its index; without garbage';
   const parts = 'Memory of the store by use; the sum is the limit';
   return [
-    scalar('gauge', 'orlop_memory_limit_bytes', 'Memory of the store', memory.storeBytes),
-    scalar('gauge', 'orlop_memory_used_bytes', used, memory.usedBytes),
-    labelled('gauge', 'orlop_bytes', parts, 'use', Object.entries(memory.parts)),
+    scalar('orlop_memory_limit_bytes', 'Memory of the store', memory.storeBytes),
+    scalar('orlop_memory_used_bytes', used, memory.usedBytes),
+    labelled('orlop_bytes', parts, 'use', Object.entries(memory.parts)),
   ];
 }

@@ -32,7 +32,7 @@ function storeOperations({ store }: Snapshot): Family {
   const totals = Object.entries(store.commands).map(
     ([command, { ok, miss, error }]) => [command, ok + miss + error] as const,
   );
-  return labelled('counter', 'orlop_store_operations_total', help, 'command', totals);
+  return labelled('orlop_store_operations_total', help, 'command', totals);
 }
 
 function storeFamilies(snapshot: Snapshot): Family[] {
@@ -40,32 +40,21 @@ function storeFamilies(snapshot: Snapshot): Family[] {
   const { segments } = store;
   return [
     storeOperations(snapshot),
-    labelled('counter', 'orlop_evictions_total', 'Items evicted, by cause', 'cause', [
+    labelled('orlop_evictions_total', 'Items evicted, by cause', 'cause', [
       ...Object.entries(store.evicted),
     ]),
+    scalar('orlop_expirations_total', 'Items removed because their TTL expired', store.expired),
     scalar(
-      'counter',
-      'orlop_expirations_total',
-      'Items removed because their TTL expired',
-      store.expired,
-    ),
-    scalar(
-      'counter',
       'orlop_cleaner_relocated_items_total',
       'Live items relocated by the segment cleaner',
       store.relocated,
     ),
-    scalar('counter', 'orlop_busy_total', 'Operations rejected with BUSY', store.busy),
-    scalar('gauge', 'orlop_items', 'Items in the store, tombstones included', store.items),
-    scalar(
-      'gauge',
-      'orlop_tombstones',
-      'Tombstones of deleted and expired items',
-      store.tombstones,
-    ),
+    scalar('orlop_busy_total', 'Operations rejected with BUSY', store.busy),
+    scalar('orlop_items', 'Items in the store, tombstones included', store.items),
+    scalar('orlop_tombstones', 'Tombstones of deleted and expired items', store.tombstones),
     ...keyFamilies(snapshot),
     ...memoryFamilies(snapshot),
-    labelled('gauge', 'orlop_segments', 'Segments of the store by use', 'use', [
+    labelled('orlop_segments', 'Segments of the store by use', 'use', [
       ['free', segments.free],
       ['small', segments.small],
       ['main', segments.main],
@@ -77,7 +66,6 @@ function storeFamilies(snapshot: Snapshot): Family[] {
     ...arenaFamilies(snapshot),
     ...databaseFamilies(store, snapshot.quotas),
     scalar(
-      'counter',
       'orlop_segments_reclaimed_total',
       'Segments reclaimed by the cleaner',
       store.segmentsReclaimed,
@@ -90,16 +78,16 @@ function eventFamilies({ store }: MetricSources): Family[] {
   const raised = 'Keyspace events queued, with expiries and evictions that another owner reports';
   const lost = 'Keyspace events dropped because the queue was full or the channel name too long';
   return [
-    scalar('counter', 'orlop_keyspace_events_total', raised, queued),
-    scalar('counter', 'orlop_keyspace_events_dropped_total', lost, dropped),
+    scalar('orlop_keyspace_events_total', raised, queued),
+    scalar('orlop_keyspace_events_dropped_total', lost, dropped),
   ];
 }
 
 function keyFamilies({ keys, keyspaceShare }: Snapshot): Family[] {
   const share = 'The share of all partitions, from 0 to 1, of which this node holds a copy';
   return [
-    scalar('gauge', 'orlop_keys', 'Keys of which this node holds a copy', keys),
-    scalar('gauge', 'orlop_keyspace_share', share, keyspaceShare),
+    scalar('orlop_keys', 'Keys of which this node holds a copy', keys),
+    scalar('orlop_keyspace_share', share, keyspaceShare),
   ];
 }
 
@@ -118,15 +106,12 @@ function arenaFamilies({ arenas }: Snapshot): Family[] {
 }
 
 function serverFamilies({ connections, sums }: Snapshot): Family[] {
-  const counter = (name: string, help: string, value: number): Family =>
-    scalar('counter', name, help, value);
   return [
-    scalar('gauge', 'orlop_connections', 'Open connections of clients', connections),
-    scalar('gauge', 'orlop_peer_links', 'Open connections from other nodes', sums.peerLinks),
-    counter('orlop_connections_opened_total', 'Connections accepted', sums.opened),
-    counter('orlop_connections_closed_total', 'Connections closed', sums.closed),
+    scalar('orlop_connections', 'Open connections of clients', connections),
+    scalar('orlop_peer_links', 'Open connections from other nodes', sums.peerLinks),
+    scalar('orlop_connections_opened_total', 'Connections accepted', sums.opened),
+    scalar('orlop_connections_closed_total', 'Connections closed', sums.closed),
     labelled(
-      'counter',
       'orlop_connections_refused_total',
       'Connections rejected or closed by the node, by cause',
       'cause',
@@ -142,28 +127,27 @@ function serverFamilies({ connections, sums }: Snapshot): Family[] {
       ],
     ),
     labelled(
-      'counter',
       'orlop_refusals_total',
       'Logins, connections and requests refused by access control or for their work, by rule',
       'rule',
       RULES.map((rule) => [rule, sums[`refused_${rule}`]]),
     ),
-    counter('orlop_frames_received_total', 'WebSocket messages received', sums.framesIn),
-    counter('orlop_messages_sent_total', 'WebSocket messages sent', sums.messagesOut),
-    counter('orlop_received_bytes_total', 'Bytes of WebSocket messages received', sums.bytesIn),
-    counter('orlop_sent_bytes_total', 'Bytes of WebSocket messages sent', sums.bytesOut),
-    labelled('counter', 'orlop_http_requests_total', 'HTTP requests by status class', 'class', [
+    scalar('orlop_frames_received_total', 'WebSocket messages received', sums.framesIn),
+    scalar('orlop_messages_sent_total', 'WebSocket messages sent', sums.messagesOut),
+    scalar('orlop_received_bytes_total', 'Bytes of WebSocket messages received', sums.bytesIn),
+    scalar('orlop_sent_bytes_total', 'Bytes of WebSocket messages sent', sums.bytesOut),
+    labelled('orlop_http_requests_total', 'HTTP requests by status class', 'class', [
       ['2xx', sums.http2xx],
       ['3xx', sums.http3xx],
       ['4xx', sums.http4xx],
       ['5xx', sums.http5xx],
     ]),
-    counter(
+    scalar(
       'orlop_event_loop_batches_total',
       'Request batches executed by the event loops',
       sums.batches,
     ),
-    counter('orlop_memory_waits_total', 'Batches that had to wait for memory', sums.memoryWaits),
+    scalar('orlop_memory_waits_total', 'Batches that had to wait for memory', sums.memoryWaits),
   ];
 }
 
@@ -174,8 +158,8 @@ function threadCountersOf(shared: SharedState): ThreadCounters[] {
 function threadFamilies(shared: SharedState): Family[] {
   const failures = shared.counters(0)[COUNTER.threadFailures] ?? 0;
   return [
-    scalar('counter', 'orlop_io_thread_failures_total', 'I/O threads that have failed', failures),
-    scalar('gauge', 'orlop_io_threads_stuck', 'Unresponsive I/O threads', shared.stuckThreads),
+    scalar('orlop_io_thread_failures_total', 'I/O threads that have failed', failures),
+    scalar('orlop_io_threads_stuck', 'Unresponsive I/O threads', shared.stuckThreads),
   ];
 }
 
@@ -208,26 +192,18 @@ function processFamilies(snapshot: Snapshot, { info, defaultLevel }: MetricSourc
       type: 'gauge',
       samples: [{ value: 1, labels }],
     },
+    scalar('orlop_uptime_seconds', 'Time since the node started', snapshot.uptimeMs / 1000),
     scalar(
-      'gauge',
-      'orlop_uptime_seconds',
-      'Time since the node started',
-      snapshot.uptimeMs / 1000,
-    ),
-    scalar(
-      'counter',
       'process_cpu_seconds_total',
       'User and system CPU time of the process',
       (cpu.user + cpu.system) / US_PER_S,
     ),
     scalar(
-      'gauge',
       'process_resident_memory_bytes',
       'Resident memory of the process',
       process.memoryUsage.rss(),
     ),
     scalar(
-      'gauge',
       'process_start_time_seconds',
       'Start time of the process since the Unix epoch',
       info.startedMs / 1000,
@@ -238,7 +214,6 @@ function processFamilies(snapshot: Snapshot, { info, defaultLevel }: MetricSourc
 /** `chain` is PEM, and begins with the node's own certificate. */
 function certificateExpiry(chain: string): Family {
   return scalar(
-    'gauge',
     'orlop_tls_certificate_expiry_timestamp_seconds',
     'Expiry of the TLS certificate in use, since the Unix epoch',
     Date.parse(new X509Certificate(chain).validTo) / MS_PER_S,
@@ -251,73 +226,47 @@ function dataLogFamilies({ log, store }: Snapshot): Family[] {
   const states = LOG_STATES.map((name): [string, number] => [name, name === state ? 1 : 0]);
   const deferred = 'Writes retried because the data log was behind';
   return [
-    labelled(
-      'gauge',
-      'orlop_log_state',
-      'State of the data log; 1 for the current state',
-      'state',
-      states,
-    ),
-    scalar('counter', 'orlop_log_records_total', 'Records written to the data log', stats.records),
+    labelled('orlop_log_state', 'State of the data log; 1 for the current state', 'state', states),
+    scalar('orlop_log_records_total', 'Records written to the data log', stats.records),
     scalar(
-      'counter',
       'orlop_log_written_bytes_total',
       'Bytes of records written to the data log',
       stats.bytes,
     ),
-    scalar('counter', 'orlop_log_syncs_total', 'Fsync calls on the data log', stats.syncs),
+    scalar('orlop_log_syncs_total', 'Fsync calls on the data log', stats.syncs),
     scalar(
-      'counter',
       'orlop_log_sync_seconds_total',
       'Time spent in fsync of the data log',
       stats.syncMs / MS_PER_S,
     ),
     scalar(
-      'gauge',
       'orlop_log_sync_seconds_max',
       'Longest fsync of the data log',
       stats.syncMsMax / MS_PER_S,
     ),
     scalar(
-      'gauge',
       'orlop_log_pending_bytes',
       'Bytes waiting to be written to the data log',
       stats.pendingBytes,
     ),
-    scalar('gauge', 'orlop_log_files', 'Number of data log files', stats.files),
-    scalar('gauge', 'orlop_log_bytes', 'Total size of the data log files', stats.logBytes),
+    scalar('orlop_log_files', 'Number of data log files', stats.files),
+    scalar('orlop_log_bytes', 'Total size of the data log files', stats.logBytes),
+    scalar('orlop_log_compactions_total', 'Compactions of the data log', stats.compactions),
+    scalar('orlop_log_compacted_bytes_total', 'Bytes written by compaction', stats.compactedBytes),
     scalar(
-      'counter',
-      'orlop_log_compactions_total',
-      'Compactions of the data log',
-      stats.compactions,
-    ),
-    scalar(
-      'counter',
-      'orlop_log_compacted_bytes_total',
-      'Bytes written by compaction',
-      stats.compactedBytes,
-    ),
-    scalar(
-      'counter',
       'orlop_log_dropped_bytes_total',
       'Bytes of files removed by compaction',
       stats.droppedBytes,
     ),
-    scalar(
-      'counter',
-      'orlop_log_full_total',
-      "Times the data log's disk was full",
-      stats.diskFullEvents,
-    ),
-    scalar('counter', 'orlop_log_deferred_total', deferred, store.feedDeferred),
+    scalar('orlop_log_full_total', "Times the data log's disk was full", stats.diskFullEvents),
+    scalar('orlop_log_deferred_total', deferred, store.feedDeferred),
   ];
 }
 
 function diskFamilies({ disk: space }: Snapshot): Family[] {
   if (space === undefined) return [];
   const gauge = (name: string, help: string, value: number): Family =>
-    scalar('gauge', `orlop_disk_${name}_bytes`, help, value);
+    scalar(`orlop_disk_${name}_bytes`, help, value);
   return [
     gauge('size', 'Size of the file system of the data directory', space.sizeBytes),
     gauge('free', 'Free space on the file system of the data directory', space.freeBytes),
@@ -329,13 +278,13 @@ function tierFamilies({ store, sums, tiered }: Snapshot, shared: SharedState): F
   if (!tiered) return [];
   const { tier } = store;
   const counter = (name: string, help: string, value: number): Family =>
-    scalar('counter', `orlop_tier_${name}_total`, help, value);
+    scalar(`orlop_tier_${name}_total`, help, value);
   const name = 'orlop_tier_read_duration_seconds';
   const threads = threadCountersOf(shared).map((words) => readHistogram(words, TIER_HISTOGRAM_AT));
   const samples = latencySamples(name, {}, mergeHistograms(threads));
   return [
-    scalar('gauge', 'orlop_tier_items', 'Items whose value is only on disk', tier.items),
-    scalar('gauge', 'orlop_tier_bytes', "Bytes of the disk tier's records", tier.bytes),
+    scalar('orlop_tier_items', 'Items whose value is only on disk', tier.items),
+    scalar('orlop_tier_bytes', "Bytes of the disk tier's records", tier.bytes),
     counter('demotions', 'Values evicted from memory to the disk tier', tier.demoted),
     counter('hits', 'Requests served from the disk tier', sums.tierHits),
     counter('lost', 'Values that were no longer readable on disk', sums.tierLost),
@@ -350,7 +299,7 @@ function logOutputFamilies({ logOutputs }: MetricSources): Family[] {
   if (logOutputs === undefined) return [];
   const name = 'orlop_log_output_dropped_lines_total';
   const help = 'Log lines dropped because their output was down, slow or refused them';
-  return [labelled('counter', name, help, 'output', logOutputs.droppedLines())];
+  return [labelled(name, help, 'output', logOutputs.droppedLines())];
 }
 
 /** All metric families of a node. */

@@ -8,7 +8,6 @@ export function remoteFamilies(reports: readonly RemoteReport[]): Family[] {
   if (reports.length === 0) return [];
   const family = (name: string, help: string, read: (report: RemoteReport) => number): Family =>
     labelled(
-      name.endsWith('_total') ? 'counter' : 'gauge',
       `orlop_remote_${name}`,
       help,
       'remote',

@@ -9,25 +9,21 @@ const MS_PER_S = 1000;
 export function clockFamilies(clocks: NonNullable<MetricSources['clocks']>): Family[] {
   return [
     scalar(
-      'gauge',
       'orlop_clock_skew_seconds',
       'Offset of the local clock from the median of the peers; positive if ahead',
       clocks.skewMs / 1000,
     ),
     scalar(
-      'gauge',
       'orlop_clock_skew_exceeded',
       '1 if the clock skew exceeds max-skew and writes are rejected',
       clocks.isSkewExceeded ? 1 : 0,
     ),
     scalar(
-      'counter',
       'orlop_replication_future_writes_rejected_total',
       'Replicated writes rejected because their timestamp is too far in the future',
       clocks.futureWritesRejected,
     ),
     scalar(
-      'gauge',
       'orlop_replica_recovering',
       '1 if this replica may have lost writes and does not count for quorum reads',
       clocks.replicaState.isRecovering ? 1 : 0,
@@ -39,7 +35,6 @@ export function replicationFamilies(peers: PeersSource): Family[] {
   const all = peers.lags();
   const byPeer = (name: string, help: string, read: (lag: PeerLag) => number): Family =>
     labelled(
-      name.endsWith('_total') ? 'counter' : 'gauge',
       `orlop_replication_${name}`,
       help,
       'peer',
@@ -49,7 +44,7 @@ export function replicationFamilies(peers: PeersSource): Family[] {
   const { dropped, handedOver, kept } = peers.cleanup.stats;
   const { sent, copied } = peers.notifier.stats;
   const counter = (name: string, help: string, value: number): Family =>
-    scalar('counter', `orlop_repair_${name}_total`, help, value);
+    scalar(`orlop_repair_${name}_total`, help, value);
   return [
     byPeer('lag_records', 'Writes that the peer has not acknowledged', ({ records }) => records),
     byPeer(
@@ -70,19 +65,13 @@ export function replicationFamilies(peers: PeersSource): Family[] {
     counter('item_bytes', 'Bytes of items received by repair', itemBytes),
     counter('read_notices', 'Reads of which another owner was notified', sent),
     counter('read_copies', 'Items in use that were sent to an owner that lacked them', copied),
-    scalar('counter', 'orlop_cleanup_dropped_total', 'Unowned items dropped by cleanup', dropped),
+    scalar('orlop_cleanup_dropped_total', 'Unowned items dropped by cleanup', dropped),
     scalar(
-      'counter',
       'orlop_cleanup_handed_over_total',
       'Unowned items sent to an owner before being dropped',
       handedOver,
     ),
-    scalar(
-      'counter',
-      'orlop_cleanup_kept_total',
-      'Unowned items kept because no owner confirmed them',
-      kept,
-    ),
+    scalar('orlop_cleanup_kept_total', 'Unowned items kept because no owner confirmed them', kept),
     counter('digest_bytes', 'Bytes of digests and key lists sent and received', digestBytes),
   ];
 }

@@ -51,8 +51,8 @@ export function requestFamilies(series: readonly SeriesStats[]): Family[] {
       type: 'counter',
       samples: series.flatMap(countSamples),
     },
-    scalar('counter', 'orlop_hits_total', "Keys that clients' reads have found", hits),
-    scalar('counter', 'orlop_misses_total', "Keys that clients' reads have not found", misses),
+    scalar('orlop_hits_total', "Keys that clients' reads have found", hits),
+    scalar('orlop_misses_total', "Keys that clients' reads have not found", misses),
     {
       name: DURATION,
       help: 'Time from the arrival of a request to its response',

@@ -13,9 +13,9 @@ export function respFamilies(snapshot: Snapshot): Family[] {
   const { trackingClients, trackedKeys, trackedItems } = snapshot.sums;
   const errors = errorsOf(snapshot).filter(([, count]) => count > 0);
   const gauge = (name: string, help: string, value: number): Family =>
-    scalar('gauge', `orlop_resp_${name}`, help, value);
+    scalar(`orlop_resp_${name}`, help, value);
   return [
-    labelled('counter', 'orlop_resp_errors_total', 'Redis error replies, by code', 'code', errors),
+    labelled('orlop_resp_errors_total', 'Redis error replies, by code', 'code', errors),
     gauge(
       'blocked_clients',
       'Connections that wait in a blocking command',

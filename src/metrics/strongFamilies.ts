@@ -9,13 +9,13 @@ export function strongFamilies(all: readonly ShardStatus[]): Family[] {
   const shards = all.filter(({ isMember }) => isMember);
   const gauge = (name: string, help: string, read: (status: ShardStatus) => number): Family => {
     const values = shards.map((status) => [String(status.shard), read(status)] as const);
-    return labelled('gauge', `${STRONG_PREFIX}${name}`, help, 'shard', values);
+    return labelled(`${STRONG_PREFIX}${name}`, help, 'shard', values);
   };
   const leaders = shards.flatMap(({ shard, leader }) =>
     leader === undefined ? [] : [{ value: 1, labels: { shard: String(shard), leader } }],
   );
   return [
-    scalar('gauge', `${STRONG_PREFIX}shards`, 'Shards of the strong keyspace', all.length),
+    scalar(`${STRONG_PREFIX}shards`, 'Shards of the strong keyspace', all.length),
     {
       name: `${STRONG_PREFIX}leader`,
       help: 'Always 1; names the leader of the shard, if it has one',

@@ -6,11 +6,11 @@ function familiesOf(items: number, uptime: number): Family[] {
   const name = 'orlop_probe_seconds';
   const samples = histogram(name, {}, { bounds: [0.1], counts: [items, 1], sum: 2 });
   return [
-    scalar('gauge', 'orlop_items', 'Items', items),
-    scalar('gauge', 'orlop_uptime_seconds', 'Uptime', uptime),
-    scalar('gauge', 'orlop_log_sync_seconds_max', 'Longest sync', uptime),
-    scalar('gauge', 'process_start_time_seconds', 'Start', uptime),
-    labelled('gauge', 'orlop_cluster_members', 'Members', 'state', [['alive', 3]]),
+    scalar('orlop_items', 'Items', items),
+    scalar('orlop_uptime_seconds', 'Uptime', uptime),
+    scalar('orlop_log_sync_seconds_max', 'Longest sync', uptime),
+    scalar('process_start_time_seconds', 'Start', uptime),
+    labelled('orlop_cluster_members', 'Members', 'state', [['alive', 3]]),
     { name, help: 'Probes', type: 'histogram', samples },
   ];
 }
@@ -23,7 +23,7 @@ const valuesOf = (families: readonly Family[], name: string): unknown[] =>
 describe('cluster-wide metrics', () => {
   const all = aggregate([
     { id: 'a', families: familiesOf(5, 10) },
-    { id: 'b', families: [...familiesOf(7, 30), scalar('counter', 'orlop_b_total', 'B', 1)] },
+    { id: 'b', families: [...familiesOf(7, 30), scalar('orlop_b_total', 'B', 1)] },
     { id: 'c', families: undefined },
   ]);
 
@@ -56,7 +56,7 @@ describe('cluster-wide metrics', () => {
     ['orlop_cluster_lost_copies', [1, 1, 1], 1],
   ])('combine %s of %j into %d', (name, values, expected) => {
     const members = values.map((value, at) => {
-      return { id: `node-${at}`, families: [scalar('gauge', name, 'Help', value)] };
+      return { id: `node-${at}`, families: [scalar(name, 'Help', value)] };
     });
     expect(valuesOf(aggregate(members), name)).toEqual([[expected, {}]]);
   });
