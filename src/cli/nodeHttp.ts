@@ -175,12 +175,12 @@ async function tryEachNode<T>(
 }
 
 /** Fetches a JSON document from the first node that responds successfully. */
-export function fetchFromAnyNode(
+export function fetchFromAnyNode<T>(
   path: string,
   flags: ConnectionFlags,
   context: Context,
-): Promise<Readonly<Record<string, unknown>>> {
-  return tryEachNode(flags, context, (nodeFlags) => fetchFromNode(path, nodeFlags, context));
+): Promise<T> {
+  return tryEachNode(flags, context, (nodeFlags) => fetchFromNode<T>(path, nodeFlags, context));
 }
 
 /** Narrows the flags to the first address that responds successfully to `path`. */
@@ -197,16 +197,16 @@ export async function pickReachableNode(
 }
 
 /** Fetches a JSON object from the first address in the flags. */
-export async function fetchFromNode(
+export async function fetchFromNode<T = Readonly<Record<string, unknown>>>(
   path: string,
   flags: ConnectionFlags,
   context: Context,
   nodeRequest?: NodeRequest,
-): Promise<Readonly<Record<string, unknown>>> {
+): Promise<T> {
   const chunks = await streamFromNode(path, flags, context, nodeRequest);
   const text = (await buffer(chunks)).toString();
   const body = tryParseJson(text);
-  if (typeof body === 'object' && body !== null) return body as Record<string, unknown>;
+  if (typeof body === 'object' && body !== null) return body as T;
   throw new InputError(
     `the server is not an orlop node: it responded with ${JSON.stringify(text.slice(0, 80))}`,
   );

@@ -30,8 +30,8 @@ function select(report: Report, names: readonly string[], only: string | undefin
 
 async function get(texts: readonly string[], flags: Flags, shell: Shell): Promise<void> {
   const names = texts.map(parseSettingName);
-  const all: unknown = await fetchFromAnyNode(ROUTE_BY_ID.getSettings.path, flags, shell);
-  const report = select(all as Report, names, flags.node);
+  const all = await fetchFromAnyNode<Report>(ROUTE_BY_ID.getSettings.path, flags, shell);
+  const report = select(all, names, flags.node);
   if (report.nodes.length === 0) shell.exitCode = EXIT.connection;
   if (flags.json) return print(shell, jsonText(report));
   const rows = groupSettings(report.nodes).flatMap(({ name, dynamic, variants }) =>
@@ -54,13 +54,9 @@ async function change(settings: SettingsChange, flags: Flags, shell: Shell): Pro
   parseChange(settings);
   const target = await pickReachableNode(ROUTE_BY_ID.whoAmI.path, flags, shell);
   const request = { method: 'POST', body: { settings, node: flags.node } };
-  const result: unknown = await fetchFromNode(
-    ROUTE_BY_ID.changeSettings.path,
-    target,
-    shell,
-    request,
-  );
-  const { nodes } = result as SettingsOutcome;
+  const { path } = ROUTE_BY_ID.changeSettings;
+  const result = await fetchFromNode<SettingsOutcome>(path, target, shell, request);
+  const { nodes } = result;
   const rows = nodes.map(({ node, outcome, reason = '' }) => [node, outcome, reason]);
   print(shell, flags.json ? jsonText(result) : formatTable(rows));
   const isReset = Object.values(settings).includes(null);

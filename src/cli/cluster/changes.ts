@@ -15,11 +15,6 @@ import { NODES_PATH } from './views.js';
 /** Upper bound of the rebalance threshold, in percent. */
 const MAX_THRESHOLD = 1000;
 
-/** The member list of the node that will receive the change, without failover. */
-async function fetchMembers(flags: ConnectionFlags, shell: Shell): Promise<MembersDocument> {
-  return (await fetchFromNode(NODES_PATH, flags, shell)) as unknown as MembersDocument;
-}
-
 /** Sends a change to one reachable node. It is never retried elsewhere: it could apply twice. */
 async function send(
   path: string,
@@ -131,7 +126,7 @@ export function replaceNode(
 /** Removes a member that is down. */
 export async function forgetNode(id: string, flags: RemovalFlags, shell: Shell): Promise<void> {
   const nodeFlags = await pickReachableNode(NODES_PATH, flags, shell);
-  const { nodes } = await fetchMembers(nodeFlags, shell);
+  const { nodes } = await fetchFromNode<MembersDocument>(NODES_PATH, nodeFlags, shell);
   const state = nodes.find((node) => node.id === id)?.state;
   if (state === 'alive' || state === 'suspect') {
     throw new InputError(
@@ -186,6 +181,6 @@ export async function leaveCluster(flags: RemovalFlags, shell: Shell): Promise<v
   if (resolveConnection(flags, shell).urls.length > 1) {
     throw new InputError('--url must name exactly one node to leave');
   }
-  const { self } = await fetchMembers(flags, shell);
+  const { self } = await fetchFromNode<MembersDocument>(NODES_PATH, flags, shell);
   await applyChange(removalPath(self, flags), { method: 'DELETE' }, flags, shell);
 }

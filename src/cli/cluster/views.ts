@@ -1,6 +1,7 @@
-/** The read-only `orlop cluster` subcommands. */
-
-import progress from 'cli-progress';
+/**
+ * The read-only `orlop cluster` subcommands. They try each address in turn: any node can report on
+ * the cluster, and the first may be down.
+ */
 import { formatDuration } from '../../base/durations.js';
 import { InputError } from '../../base/errors.js';
 import { endpointOf } from '../../base/hosts.js';
@@ -22,16 +23,9 @@ import { formatTable } from '../table.js';
 const BAR_WIDTH = 40;
 
 /** Renders a progress bar followed by counts. */
-function progressBar(done: number, total: number, bytes: number): string {
+export function progressBar(done: number, total: number, bytes: number): string {
   const share = total === 0 ? 1 : done / total;
-  const { Format, Presets } = progress;
-  const options = { ...Presets.shades_classic, barsize: BAR_WIDTH };
-  const { barCompleteChar = '#', barIncompleteChar = '.' } = options;
-  const strings = {
-    barCompleteString: barCompleteChar.repeat(BAR_WIDTH),
-    barIncompleteString: barIncompleteChar.repeat(BAR_WIDTH),
-  };
-  const bar = Format.BarFormat(share, { ...options, ...strings });
+  const bar = '█'.repeat(Math.round(Math.min(share, 1) * BAR_WIDTH)).padEnd(BAR_WIDTH, '░');
   return `${bar} ${Math.floor(100 * share)} % | ${done} of ${total} | ${formatSize(bytes)}`;
 }
 
@@ -39,11 +33,6 @@ export const NODES_PATH = '/cache/cluster/nodes';
 /** Refresh interval of `watch`. */
 const WATCH_MS = 1_000;
 const CLEAR_SCREEN = '\u001b[2J\u001b[H';
-
-/** Tries each address in turn: any node can report on the cluster, and the first may be down. */
-async function fetchDocument<T>(path: string, flags: ConnectionFlags, shell: Shell): Promise<T> {
-  return (await fetchFromAnyNode(path, flags, shell)) as unknown as T;
-}
 
 const formatOptional = <T>(value: T | null, show: (value: T) => string): string =>
   value === null ? '-' : show(value);
@@ -143,13 +132,13 @@ function statusText(status: StatusDocument): string {
 
 /** `orlop cluster status` */
 export async function showStatus(flags: ConnectionFlags, shell: Shell): Promise<void> {
-  const status = await fetchDocument<StatusDocument>('/cache/cluster/status', flags, shell);
+  const status = await fetchFromAnyNode<StatusDocument>('/cache/cluster/status', flags, shell);
   print(shell, flags.json ? jsonText(status) : statusText(status));
 }
 
 /** `orlop cluster nodes` */
 export async function showNodes(flags: ConnectionFlags, shell: Shell): Promise<void> {
-  const members = await fetchDocument<MembersDocument>(NODES_PATH, flags, shell);
+  const members = await fetchFromAnyNode<MembersDocument>(NODES_PATH, flags, shell);
   if (flags.json) {
     print(shell, jsonText(members));
     return;
@@ -175,7 +164,11 @@ export async function showSlots(
   flags: ConnectionFlags,
   shell: Shell,
 ): Promise<void> {
-  const document = await fetchDocument<PartitioningDocument>('/cache/partitioning', flags, shell);
+  const document = await fetchFromAnyNode<PartitioningDocument>(
+    '/cache/partitioning',
+    flags,
+    shell,
+  );
   if (slot !== undefined) {
     const owners = ownersOfSlot(document, slot);
     print(shell, flags.json ? jsonText({ slot: Number(slot), owners }) : owners.join(' '));
@@ -209,10 +202,10 @@ function ownersOfSlot(
 export async function watchStatus(flags: ConnectionFlags, shell: Shell): Promise<void> {
   const clear = shell.stdout.isTTY === true ? CLEAR_SCREEN : '';
   for (;;) {
-    const status = await fetchDocument<StatusDocument>('/cache/cluster/status', flags, shell);
+    const status = await fetchFromAnyNode<StatusDocument>('/cache/cluster/status', flags, shell);
     if (flags.json) print(shell, jsonText(status));
     else {
-      const { migration } = await fetchDocument<PartitioningDocument>(
+      const { migration } = await fetchFromAnyNode<PartitioningDocument>(
         '/cache/partitioning',
         flags,
         shell,

@@ -72,9 +72,9 @@ const VIEWS: { readonly [Name in Topic]: View<Diagnostics[Name]> } = {
 
 async function show<Name extends Topic>(topic: Name, flags: Flags, shell: Shell): Promise<void> {
   const path = `/v1/diagnostics/${topic}?scope=${flags.scope}`;
-  const document: unknown = await fetchFromAnyNode(path, flags, shell);
+  const document = await fetchFromAnyNode<ByNode<Diagnostics[Name]>>(path, flags, shell);
   if (flags.json) return print(shell, jsonText(document));
-  const { nodes, unreachable } = document as ByNode<Diagnostics[Name]>;
+  const { nodes, unreachable } = document;
   const view: View<Diagnostics[Name]> = VIEWS[topic];
   const rows = nodes
     .flatMap((report) => view.rows(report).map((row) => ({ ...row, node: report.node })))

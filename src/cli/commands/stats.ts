@@ -84,7 +84,7 @@ function formatAll({ hit_ratio_curve, cluster, commands, ...figures }: StatsDocu
 
 async function stats(flags: StatsFlags, shell: Shell): Promise<void> {
   const path = flags.cluster ? '/v1/stats?scope=cluster' : '/v1/stats';
-  const document = (await fetchFromNode(path, flags, shell)) as StatsDocument;
+  const document = await fetchFromNode<StatsDocument>(path, flags, shell);
   if (flags.json) return print(shell, jsonText(document));
   print(shell, flags.all ? formatAll(document) : formatSummary(document));
   const { cluster } = document;

@@ -1,7 +1,7 @@
 import type { PassThrough } from 'node:stream';
 import { expect, test } from 'vitest';
 import { forgetNode, leaveCluster, rebalance } from '../../../src/cli/cluster/changes.js';
-import { showSlots } from '../../../src/cli/cluster/views.js';
+import { progressBar, showSlots } from '../../../src/cli/cluster/views.js';
 import { fakeNode, newShell } from './support/fakeNode.js';
 
 const UNREACHABLE = '127.0.0.1:1';
@@ -37,4 +37,9 @@ test('slot counts come from ranges, not rounded percentages', async () => {
   const shell = newShell();
   await showSlots(undefined, { url: address, timeout }, shell);
   expect(String((shell.stdout as PassThrough).read())).toMatch(/^a +10923 .*\nb +5461 /m);
+});
+
+test('the progress bar of a migration has only its 40 cells and the counts', () => {
+  const bar = '█'.repeat(10) + '░'.repeat(30);
+  expect(progressBar(1, 4, 2048)).toBe(`${bar} 25 % | 1 of 4 | 2kb`);
 });
