@@ -35,7 +35,6 @@ export interface LocalClusterOptions {
 }
 
 interface NodeProcess {
-  readonly name: string;
   readonly child: ChildProcess;
   readonly exited: Promise<boolean>;
 }
@@ -85,7 +84,7 @@ function spawnNode(options: LocalClusterOptions, at: number, context: Context): 
       resolve(code === 0);
     });
   });
-  return { name, child, exited };
+  return { child, exited };
 }
 
 /**

@@ -5,8 +5,8 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { constants } from 'node:os';
-import type { Clock } from '../base/clock.js';
-import { sleep, type Timers } from '../base/timers.js';
+import { systemClock } from '../base/clock.js';
+import { sleep, systemTimers } from '../base/timers.js';
 
 const FORWARDED = ['SIGHUP', 'SIGINT', 'SIGQUIT', 'SIGTERM', 'SIGUSR1', 'SIGUSR2'] as const;
 const HAS_GROUPS = process.platform !== 'win32';
@@ -45,11 +45,11 @@ export class ProcessGroup {
   }
 
   /** Sends SIGTERM to the group, and SIGKILL to the processes that are left after `graceMs`. */
-  async terminate(graceMs: number, clock: Clock, timers: Timers): Promise<void> {
-    const deadlineMs = clock.monotonicMs() + graceMs;
+  async terminate(graceMs: number): Promise<void> {
+    const deadlineMs = systemClock.monotonicMs() + graceMs;
     this.#kill('SIGTERM');
-    while (this.#kill(0) && clock.monotonicMs() + POLL_MS < deadlineMs)
-      await sleep(timers, POLL_MS);
+    while (this.#kill(0) && systemClock.monotonicMs() + POLL_MS < deadlineMs)
+      await sleep(systemTimers, POLL_MS);
     this.#kill('SIGKILL');
   }
 }

@@ -1,6 +1,7 @@
 /** Runs a command with a connected client, and persists its read-your-writes token. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { codeOf, InputError, messageOf } from '../base/errors.js';
+import { withResolvers } from '../base/promises.js';
 import type { ClientEvent } from '../client/events.js';
 import { type Client, connect } from '../client/index.js';
 import { type ConnectionFlags, resolveConnection } from './connectionFlags.js';
@@ -48,10 +49,8 @@ export async function withClient(
   work: (client: Client, keepReconnecting: () => void) => Promise<number>,
 ): Promise<void> {
   const { urls, token, tls, timeoutMs } = resolveConnection(flags, shell);
-  let fail: (error: Error) => void = () => undefined;
-  const failed = new Promise<never>((_, reject) => {
-    fail = reject;
-  });
+  const { promise: failed, reject } = withResolvers<never>();
+  let fail = reject;
   failed.catch(() => undefined);
   const keepReconnecting = (): void => {
     fail = () => undefined;

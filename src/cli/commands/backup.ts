@@ -54,23 +54,21 @@ The node must reach a majority of the owners of every key, or the backup fails.
 Every backup includes a snapshot of each shard of the strong keyspace. It fails if a shard has no
 leader; --incomplete leaves out such shards, with a warning.`;
 
+type Totals = Record<'items' | 'bytes', number>;
+
 /** Verifies a backup as it streams through, without decrypting it. */
-async function* verify(chunks: Chunks, onCount: (items: number) => void): Chunks {
+async function* verify(chunks: Chunks, totals: Totals): Chunks {
   const reader = new BackupReader(Number.POSITIVE_INFINITY, () => undefined, 'verify-only');
   for await (const chunk of chunks) {
     reader.push(chunk);
     yield chunk;
   }
   reader.finish();
-  onCount(reader.items);
+  totals.items = reader.items;
 }
 
 /** Verifies a plaintext backup as it streams through and encrypts it with `keys`. */
-async function* reencrypt(
-  chunks: Chunks,
-  keys: DataKeys,
-  onCount: (items: number) => void,
-): Chunks {
+async function* reencrypt(chunks: Chunks, keys: DataKeys, totals: Totals): Chunks {
   let output: Uint8Array[] = [];
   const salt = systemRandom.bytes(SALT_BYTES);
   const send = (bytes: Uint8Array): void => {
@@ -87,15 +85,12 @@ async function* reencrypt(
   reader.finish();
   writer.finish();
   yield* output;
-  onCount(reader.items);
+  totals.items = reader.items;
 }
 
-async function* countBytes(
-  chunks: AsyncIterable<Uint8Array>,
-  onCount: (bytes: number) => void,
-): Chunks {
+async function* countBytes(chunks: AsyncIterable<Uint8Array>, totals: Totals): Chunks {
   for await (const chunk of chunks) {
-    onCount(chunk.length);
+    totals.bytes += chunk.length;
     yield chunk;
   }
 }
@@ -124,11 +119,7 @@ export async function writeOutput(
   }
 }
 
-async function openBackup(
-  flags: BackupFlags,
-  shell: Shell,
-  onCount: (items: number) => void,
-): Promise<Chunks> {
+async function openBackup(flags: BackupFlags, shell: Shell, totals: Totals): Promise<Chunks> {
   const keys = loadDataKeys(flags);
   const isReencrypted = keys !== NO_KEYS;
   const options = [
@@ -136,24 +127,20 @@ async function openBackup(
     ...(flags.incomplete ? ['incomplete'] : []),
   ];
   const response = await requestBackup(flags.node ? 'node' : 'cluster', options, flags, shell);
-  return isReencrypted ? reencrypt(response, keys, onCount) : verify(response, onCount);
+  return isReencrypted ? reencrypt(response, keys, totals) : verify(response, totals);
 }
 
 async function backup(file: string, flags: BackupFlags, shell: Shell): Promise<void> {
-  let items = 0;
-  let bytes = 0;
-  const output = await openBackup(flags, shell, (count) => {
-    items = count;
-  });
+  const totals = { items: 0, bytes: 0 };
+  const output = await openBackup(flags, shell, totals);
   const isCompressed = flags.gzip ?? file.endsWith('.gz');
   const compressed = isCompressed
     ? joined(output, createGzip({ level: 1 }), () => undefined)
     : output;
-  const chunks = countBytes(compressed, (count) => {
-    bytes += count;
-  });
+  const chunks = countBytes(compressed, totals);
   if (file === '-') await pipeline(chunks, shell.stdout, { end: false });
   else await writeOutput(file, (target) => pipeline(chunks, target));
+  const { items, bytes } = totals;
   const report = file === '-' ? warn : print;
   if (flags.json) report(shell, jsonText({ file, items, bytes }));
   else {

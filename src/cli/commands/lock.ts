@@ -1,10 +1,8 @@
 /** `orlop lock`: runs a program while it holds a lock. */
 import { once } from 'node:events';
 import type { Command } from 'commander';
-import { systemClock } from '../../base/clock.js';
 import { parseDurationWithUnit } from '../../base/durations.js';
 import { codeOf, InputError, messageOf } from '../../base/errors.js';
-import { systemTimers } from '../../base/timers.js';
 import type { Lock } from '../../client/lock.js';
 import { OrlopError } from '../../protocol/errors.js';
 import { addConnectionFlags, type ConnectionFlags } from '../connectionFlags.js';
@@ -49,7 +47,7 @@ async function runHolding(
   }
   // Also if the program has exited: it may have outlived the lease while this process was paused.
   if (!lock.signal.aborted) return group.exited;
-  await group.terminate(GRACE_SHARE * ttlMs, systemClock, systemTimers);
+  await group.terminate(GRACE_SHARE * ttlMs);
   await group.exited;
   throw lock.signal.reason;
 }
