@@ -12,11 +12,12 @@ import { peerRpcOf } from '../admin/peerMethods.js';
 import { fetchRemoteContacts } from '../admin/peerStats.js';
 import { type NotReadyReason, notReadyReason } from '../admin/readiness.js';
 import { SettingsAdmin } from '../admin/settingsAdmin.js';
-import { type Clock, systemClock } from '../base/clock.js';
+import { systemClock } from '../base/clock.js';
 import { InputError, messageOf } from '../base/errors.js';
+import { withResolvers } from '../base/promises.js';
 import { systemRandom } from '../base/random.js';
 import { systemRuntime } from '../base/runtime.js';
-import { sleep, systemTimers, type Timers } from '../base/timers.js';
+import { sleep, systemTimers } from '../base/timers.js';
 import { VERSION } from '../base/version.js';
 import { type ClusterNode, expectedNodeName, startCluster } from '../cluster/clusterNode.js';
 import { resolveHost } from '../cluster/discovery/dns.js';
@@ -63,7 +64,6 @@ import { EventLoopDelayMonitor } from './eventLoopDelay.js';
 import { NodeLogging } from './logging/nodeLogging.js';
 import { NodeSecurity } from './nodeSecurity.js';
 import type { PortListeners } from './portListeners.js';
-import type { RecentLogs } from './recentLogs.js';
 import { reconfigure } from './reconfigure.js';
 import { nodeStatusOf, openServiceNotifier, type ServiceNotifier } from './serviceNotifier.js';
 import { checkResourceLimits } from './startupChecks.js';
@@ -180,20 +180,19 @@ async function loadAndListen(
 }
 
 class RunningNode implements Node {
-  readonly failure: Promise<Error>;
-  readonly decommissioned: Promise<void>;
+  readonly #failure = withResolvers<Error>();
+  readonly #decommissioned = withResolvers<void>();
+  readonly failure = this.#failure.promise;
+  readonly decommissioned = this.#decommissioned.promise;
   readonly threads: number;
   /** As at the start. `#settings` has the current values. */
   readonly #config: Config;
   readonly #settings: SettingsAdmin;
   readonly #listenerFactory: ListenerFactory;
   readonly #log: Logger;
-  readonly #recentLogs: RecentLogs;
   readonly #logging: NodeLogging;
   readonly #notifier: ServiceNotifier | undefined;
   readonly #tls: TlsReloader | undefined;
-  readonly #clock: Clock = systemClock;
-  readonly #timers: Timers = systemTimers;
   readonly #store: Store;
   readonly #dataLog: DataLog | undefined;
   /** Holds the port until the listener binds it. */
@@ -214,8 +213,6 @@ class RunningNode implements Node {
   readonly #adminService: AdminService;
   readonly #diagnostics: DiagnosticsService;
   readonly #security: NodeSecurity;
-  #resolveFailure: (error: Error) => void = () => {};
-  #resolveDecommissioned: () => void = () => {};
   #listener: Listener | undefined;
   #ports: PortListeners | undefined;
   #cluster: ClusterNode | undefined;
@@ -235,17 +232,10 @@ class RunningNode implements Node {
     this.#config = config;
     this.#listenerFactory = factory;
     this.#log = log;
-    this.#recentLogs = logging.recent;
     this.#logging = logging;
     this.#notifier = notifier;
     this.#tls = tls;
     this.threads = threads;
-    this.failure = new Promise((resolve) => {
-      this.#resolveFailure = resolve;
-    });
-    this.decommissioned = new Promise((resolve) => {
-      this.#resolveDecommissioned = resolve;
-    });
     this.#store = store;
     this.#dataLog = dataLog;
     this.#loadingServer = loadingServer;
@@ -273,13 +263,13 @@ class RunningNode implements Node {
     this.#thread = this.#createThread();
     this.#security.onChange((policy) => this.#thread.guard(() => this.#thread.setPolicy(policy)));
     const [thread, lane] = [this.#thread, this.#lane];
-    this.#sweeper = new Sweeper(lane, this.#clock, this.#timers, (error) => thread.fail(error));
+    this.#sweeper = new Sweeper(lane, systemClock, systemTimers, (error) => thread.fail(error));
     this.#events = new KeyspaceNotifier({ ...systemRuntime, thread, lane, view: this.#view });
     this.#settings = this.#createSettings();
     this.#estimator = this.#createEstimator();
     this.#diagnostics = this.#createDiagnostics();
     this.#adminService = this.#createAdminService();
-    new EventLoopDelayMonitor(this.#thread.counters, this.#clock, this.#timers);
+    new EventLoopDelayMonitor(this.#thread.counters, systemClock, systemTimers);
   }
 
   readonly #injectFailure = (): void => {
@@ -328,8 +318,8 @@ class RunningNode implements Node {
       security: this.#security.state,
       writeAudit: (event) => this.#security.writeAudit(event),
       onBackupFailed: (reason) => this.#log.warn({ reason }, 'aborted a backup'),
-      clock: this.#clock,
-      timers: this.#timers,
+      clock: systemClock,
+      timers: systemTimers,
       random: systemRandom,
       clusterState: this.#clusterState,
       handleAdmin: (name, args) => this.#adminService.handle(name, args),
@@ -388,7 +378,7 @@ class RunningNode implements Node {
       inspectIoThreads: async (topic) => this.#supervisor?.inspect(topic) ?? [],
       progress: this.#clusterState?.progress,
       lags: () => this.#replicator?.lags() ?? [],
-      logLines: () => this.#recentLogs.lines(),
+      logLines: () => this.#logging.recent.lines(),
     });
   }
 
@@ -397,7 +387,7 @@ class RunningNode implements Node {
     const sources = {
       store: this.#store,
       shared: this.#sharedState,
-      clock: this.#clock,
+      clock: systemClock,
       log: this.#dataLog,
       logOutputs: this.#logging,
       defaultLevel: () => this.#settings.current.config.cluster.consistency,
@@ -408,7 +398,7 @@ class RunningNode implements Node {
         policy,
         memoryBytes,
         maxValueBytes,
-        startedMs: this.#clock.nowMs(),
+        startedMs: systemClock.nowMs(),
       },
       estimator: this.#estimator,
       tls: this.#tls,
@@ -423,7 +413,7 @@ class RunningNode implements Node {
     const stack = error instanceof Error ? error.stack : undefined;
     this.#log.error({ reason: messageOf(error), stack }, 'node failed');
     this.#sharedState.state = DRAINING;
-    this.#resolveFailure(error instanceof Error ? error : new Error(messageOf(error)));
+    this.#failure.resolve(error instanceof Error ? error : new Error(messageOf(error)));
   }
 
   async start(): Promise<void> {
@@ -455,7 +445,7 @@ class RunningNode implements Node {
   /** Marks the node ready once all its threads have a topology. */
   async #becomeReady(): Promise<void> {
     while (this.#cluster !== undefined && this.#sharedState.minTopologyVersion === 0) {
-      await sleep(this.#timers, TOPOLOGY_POLL_MS);
+      await sleep(systemTimers, TOPOLOGY_POLL_MS);
     }
     if (this.#sharedState.state === DRAINING) return;
     this.#sharedState.state = SERVING;
@@ -490,8 +480,8 @@ class RunningNode implements Node {
     replicator.repairs.serve(cluster.gossip.rpc);
     const admin = new ClusterAdmin({
       node: cluster,
-      timers: this.#timers,
-      clock: this.#clock,
+      timers: systemTimers,
+      clock: systemClock,
       peers: replicator,
       settings: this.#settings,
       stats: this.#adminService.nodeStats,
@@ -532,7 +522,7 @@ class RunningNode implements Node {
 
   #onDecommissioned(): void {
     this.#log.info({}, 'node decommissioned; it has left the cluster');
-    this.#resolveDecommissioned();
+    this.#decommissioned.resolve();
   }
 
   /** Imported lazily, so that a node without remote clusters pays nothing for them. */
@@ -556,8 +546,8 @@ class RunningNode implements Node {
       view: this.#view,
       progress,
       credentials,
-      clock: this.#clock,
-      timers: this.#timers,
+      clock: systemClock,
+      timers: systemTimers,
       random: systemRandom,
       log: this.#log,
       topologyVersion: () => this.#sharedState.minTopologyVersion,
@@ -623,12 +613,12 @@ class RunningNode implements Node {
       connectStrong: this.#strong.connect,
       broker: this.#broker,
       changeRing: this.#changeRing.buffer,
-      timers: this.#timers,
+      timers: systemTimers,
       log: this.#log,
       cluster: this.#view,
       dataLog: this.#dataLog,
       recoverLane: (lane) =>
-        this.#thread.guard(() => this.#lane.recoverLane(lane, this.#clock.nowMs())),
+        this.#thread.guard(() => this.#lane.recoverLane(lane, systemClock.nowMs())),
       threadTimeoutMs: this.#config.threadTimeoutMs,
       onFatal: (error) => this.#onFailure(error),
     });
@@ -643,7 +633,7 @@ class RunningNode implements Node {
     if (decommission === undefined || this.#view.topology === undefined) return;
     const { leaveIfScaledDown, readPodFate } = await import('./scaleDown.js');
     const { statefulSet } = config;
-    const timers = this.#timers;
+    const timers = systemTimers;
     const readFate = () => readPodFate(config, statefulSet, process.env, timers);
     await leaveIfScaledDown({ readFate, decommission, timers, log: this.#log });
   }
@@ -663,9 +653,9 @@ class RunningNode implements Node {
     await this.#strong.handOver();
     const [cluster, replicator, notifier] = [this.#cluster, this.#replicator, this.#events];
     const threads = [this.#thread, this.#supervisor];
-    await drainNode({ clock: this.#clock, threads, notifier, replicator, cluster }, drainMs);
+    await drainNode({ clock: systemClock, threads, notifier, replicator, cluster }, drainMs);
     await cluster?.close();
-    await sleep(this.#timers, LINGER_MS);
+    await sleep(systemTimers, LINGER_MS);
     await this.destroy();
     await this.#notifier?.close();
     this.#log.info({}, 'stopped');
