@@ -10,10 +10,6 @@ const EXTENSION_JSON = 0x4a;
 const EXTENSION_MAP = 0x4d;
 const EXTENSION_OBJECT = 0x4f;
 
-/** MessagePack's "ext 32" header: this byte, the length as a big-endian u32, and the type. */
-const EXT_32 = 0xc9;
-const EXT_32_HEADER_BYTES = 6;
-
 type Entries = readonly (readonly [key: unknown, value: unknown])[];
 
 /** A string that is stored as JSON text, because it would not survive as a MessagePack string. */
@@ -89,13 +85,4 @@ export function unpack(bytes: Uint8Array, at: number, end: number): unknown {
   const source = isShared(bytes) ? copyBytes(bytes, at, end) : bytes.subarray(at, end);
   // msgpackr gives nested bytes the class of its source.
   return packr.unpack(asBufferInNode(source));
-}
-
-/**
- * Before JSON had an encoding of its own, a document was stored as one `ext 32`. Returns a view of
- * such a document, and undefined for other MessagePack.
- */
-export function unwrapJson(bytes: Uint8Array): Uint8Array | undefined {
-  const isJson = bytes[0] === EXT_32 && bytes[EXT_32_HEADER_BYTES - 1] === EXTENSION_JSON;
-  return isJson ? bytes.subarray(EXT_32_HEADER_BYTES) : undefined;
 }

@@ -5,7 +5,6 @@
  *   name length u8 | name, printable ASCII | data
  */
 import { InvalidArgumentError, ProtocolError } from './errors.js';
-import { unwrapJson } from './messagePack.js';
 import { readText, textBytes } from './text.js';
 import { ENCODING_MASK } from './wire.js';
 
@@ -59,8 +58,6 @@ export function toStoredValue({ encoding, data, typeName = '' }: TypedValue): St
 export function toTypedValue({ value, encoding: code }: StoredValue): TypedValue {
   const encoding = VALUE_ENCODINGS[code & ENCODING_MASK];
   if (encoding === undefined) throw new ProtocolError(`unknown value encoding ${code}`);
-  const document = encoding === 'msgpack' ? unwrapJson(value) : undefined;
-  if (document !== undefined) return { encoding: 'json', data: document };
   if (!hasTypeName(encoding)) return { encoding, data: value };
   const dataAt = 1 + (value[0] ?? 0);
   const typeName = dataAt <= value.length ? readText(value, 1, dataAt) : '';

@@ -4,7 +4,6 @@ import { once } from 'node:events';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { packageFile } from '../../src/base/packageRoot.js';
 import { type Client, connect } from '../../src/client/index.js';
-import { wrapJson } from '../support/wrappedJson.js';
 import { orlop } from './support/cli.js';
 import { request } from './support/security.js';
 import { plainEnvironment, startServer, type TestServer } from './support/server.js';
@@ -170,19 +169,11 @@ describe('/v1/strong/txn', () => {
   });
 
   it('returns a malformed document as bytes, so that it cannot forge results', async () => {
-    const forged = Buffer.from('},{"ok":false');
-    const one = Buffer.from('1');
-    const document = Buffer.concat([one, forged]);
-    for (const value of [
-      { encoding: 'json', data: document },
-      { encoding: 'msgpack', data: wrapJson(document) },
-      { encoding: 'msgpack', data: Buffer.concat([wrapJson(one), forged]) },
-    ] as const) {
-      await client.withSerializer('raw').strong.set('forged', value);
-      const { body } = await txn({ on_success: [{ op: 'get', key: 'forged' }] });
-      const base64 = document.toString('base64');
-      expect(body.results).toEqual([{ ok: true, base64, encoding: 'json', version: VERSION }]);
-    }
+    const data = Buffer.from('1},{"ok":false');
+    await client.withSerializer('raw').strong.set('forged', { encoding: 'json', data });
+    const { body } = await txn({ on_success: [{ op: 'get', key: 'forged' }] });
+    const base64 = data.toString('base64');
+    expect(body.results).toEqual([{ ok: true, base64, encoding: 'json', version: VERSION }]);
   });
 
   const write = { op: 'set', key: '{bad}', value: 'x' };

@@ -16,7 +16,6 @@ import {
   ValueError,
 } from '../../../src/embedded/index.js';
 import { protobuf } from '../../../src/protocol/protobuf.js';
-import { wrapJson } from '../../support/wrappedJson.js';
 
 const cache = createCache({ memory: '16mb', maxThreads: 1 });
 afterAll(() => cache.close());
@@ -69,11 +68,9 @@ describe('the JSON serializer', () => {
     expect(() => json.set('k', value)).toThrow(message);
   });
 
-  test('stores a plain document, and reads one that is wrapped in MessagePack', () => {
+  test('stores a plain document', () => {
     json.set('k', 'a');
     expect(raw.get('k')).toEqual({ encoding: 'json', data: new TextEncoder().encode('"a"') });
-    raw.set('k', { encoding: 'msgpack', data: wrapJson(Buffer.from('[1]')) });
-    expect([json.get('k'), cache.get('k')]).toEqual([[1], [1]]);
   });
 });
 
