@@ -4,32 +4,16 @@ import { TYPE_HASH, TYPE_LIST, TYPE_SET, TYPE_SORTED_SET } from './wire.js';
 export const COLLECTION_TYPES = ['hash', 'list', 'set', 'zset'] as const;
 export type CollectionType = (typeof COLLECTION_TYPES)[number];
 
-const KINDS = [TYPE_HASH, TYPE_LIST, TYPE_SET, TYPE_SORTED_SET];
+/** The `TYPE_…` value of each of `COLLECTION_TYPES`. */
+export const COLLECTION_KINDS = [TYPE_HASH, TYPE_LIST, TYPE_SET, TYPE_SORTED_SET];
 
 /** Undefined if the encoding byte is not that of a collection. */
 export function collectionTypeOf(kind: number): CollectionType | undefined {
-  return COLLECTION_TYPES[KINDS.indexOf(kind)];
+  return COLLECTION_TYPES[COLLECTION_KINDS.indexOf(kind)];
 }
 
 /** Text, or `base64` if the bytes are not UTF-8. */
 export type JsonBytes = string | { readonly base64: string };
-
-/** `value` is the value of a field, an element of a list, or a member. */
-export interface JsonElement {
-  /** Only in a hash. */
-  readonly field?: JsonBytes;
-  readonly value: JsonBytes;
-  /** Only in a sorted set. It is text, because JSON has no `inf` and `-inf`. */
-  readonly score?: string;
-}
-
-/** `GET /v1/collections/{key}`. */
-export interface CollectionPage {
-  readonly type: CollectionType;
-  /** The number of elements in the whole collection. */
-  readonly length: number;
-  readonly elements: readonly JsonElement[];
-}
 
 /** The body of `POST /v1/collections/{key}`. */
 export interface CollectionEdit {

@@ -29,6 +29,10 @@ export type KeyTotals = PrefixPage['other'];
 /** `GET /v1/meta/{key}`. `PATCH /v1/keys/{key}?ttl=10s` or `?ttl=never` changes the TTL. */
 export type KeyMeta = DocumentOf<typeof schemas.KeyMeta>;
 
+/** `GET /v1/collections/{key}`. A score is text, because JSON has no `inf` and `-inf`. */
+export type CollectionPage = DocumentOf<typeof schemas.CollectionPage>;
+export type JsonElement = CollectionPage['elements'][number];
+
 /** The body of `GET /v1/diagnostics/NAME`, from all members or with `?scope=node` from one. */
 export interface ByNode<T> {
   /** The responding node's clock. */

@@ -1,19 +1,10 @@
 /** Problem details (RFC 9457): the body of every HTTP error. */
+import type * as schemas from './responseSchemas.js';
+import type { DocumentOf } from './responseSchemas.js';
 
 export const PROBLEM_MEDIA_TYPE = 'application/problem+json';
 
-export interface Problem {
-  /** `urn:orlop:problem:` and the code. */
-  readonly type: string;
-  /** The code in words. */
-  readonly title: string;
-  /** The HTTP status. */
-  readonly status: number;
-  /** For people; the wording may change. */
-  readonly detail: string;
-  /** For programs: the name of a protocol status, or a code that only HTTP has. */
-  readonly code: string;
-}
+export type Problem = DocumentOf<typeof schemas.Problem>;
 
 export function problemOf(status: number, code: string, detail: string): Problem {
   const title = code.charAt(0) + code.slice(1).toLowerCase().replaceAll('_', ' ');

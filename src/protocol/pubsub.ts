@@ -6,7 +6,7 @@
  *
  * The flags are those of the SUBSCRIBE that it matched.
  */
-import { u32At } from './bytes.js';
+import { u16At, u32At } from './bytes.js';
 import { errorOfStatus, ProtocolError } from './errors.js';
 import type { FrameWriter } from './frameWriter.js';
 import { encodeResponse } from './response.js';
@@ -55,16 +55,15 @@ export function encodeMessage(writer: FrameWriter, message: Message, pattern?: U
 /** Returns views on the response. Throws `ProtocolError` if it is malformed. */
 export function readMessage(response: ResponseReader): Message & { pattern?: Uint8Array } {
   const body = response.bytes.subarray(response.bodyAt, response.bodyEnd);
-  const u16 = (at: number): number => (body[at] ?? 0) | ((body[at + 1] ?? 0) << 8);
-  const channelAt = FIXED_BYTES + u16(2);
-  const payloadAt = channelAt + u16(4);
+  const channelAt = FIXED_BYTES + u16At(body, 2);
+  const payloadAt = channelAt + u16At(body, 4);
   if (payloadAt > body.length) throw new ProtocolError('the node sent a truncated message');
   return {
     channel: body.subarray(channelAt, payloadAt),
-    isSharded: (u16(0) & FLAG_SHARDED) !== 0,
+    isSharded: (u16At(body, 0) & FLAG_SHARDED) !== 0,
     payload: body.subarray(payloadAt),
     encoding: response.encoding,
-    ...(u16(0) & FLAG_PATTERN && { pattern: body.subarray(FIXED_BYTES, channelAt) }),
+    ...(u16At(body, 0) & FLAG_PATTERN && { pattern: body.subarray(FIXED_BYTES, channelAt) }),
   };
 }
 

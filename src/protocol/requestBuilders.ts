@@ -54,7 +54,6 @@ import {
   TYPE_SIBLINGS,
 } from './wire.js';
 
-/** Parses the `ttl` option. */
 function throwInvalidTtl(ttl: unknown, reason: string): never {
   const shown = typeof ttl === 'string' ? `"${ttl}"` : String(ttl);
   throw new InvalidArgumentError(

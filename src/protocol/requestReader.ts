@@ -14,13 +14,11 @@ import {
   FIELD_BYTES,
   FIELD_FLAGS,
   FLAG_CURSOR,
-  FLAG_DELTA,
   FLAG_EDIT_RECORD,
   FLAG_EXPIRY,
   FLAG_IF_ABSENT,
   FLAG_IF_PRESENT,
   FLAG_IN_USE,
-  FLAG_INITIAL,
   FLAG_KEEP_TTL,
   FLAG_LIMIT,
   FLAG_NO_VALUE,
@@ -74,7 +72,6 @@ const EDIT_RECORD_FLAGS = FLAG_VERSION | FLAG_EXPIRY | FLAG_EDIT_RECORD;
 /** The ticket, the previous version and two digests. */
 const EDIT_RECORD_HEADER_BYTES = 24;
 
-const FIELD_BITS = 8;
 const MAX_U64 = 2n ** 64n - 1n;
 
 /** Whether more than one bit of `mask` is set in `flags`. */
@@ -119,9 +116,10 @@ export class RequestReader {
   valueAt = 0;
   /** End offset of the value, which is also the end of the request. */
   end = 0;
+  /** A view of the frame. */
+  readonly view: DataView;
 
   readonly #bytes: Uint8Array;
-  readonly #view: DataView;
   #fieldsAt = 0;
   #next = 0;
   #limit: number;
@@ -129,16 +127,11 @@ export class RequestReader {
   constructor(frame: Uint8Array) {
     this.#bytes = frame;
     this.#limit = frame.length;
-    this.#view = new DataView(frame.buffer, frame.byteOffset, frame.byteLength);
+    this.view = new DataView(frame.buffer, frame.byteOffset, frame.byteLength);
   }
 
   /** Offset of the current request in the frame. */
   at = 0;
-
-  /** A view of the frame. */
-  get view(): DataView {
-    return this.#view;
-  }
 
   /** Starts again, with `bytes[at, end)` as the frame. */
   reset(at: number, end: number): void {
@@ -153,8 +146,8 @@ export class RequestReader {
     const remaining = this.#limit - at;
     this.at = at;
     if (remaining === 0 || this.malformed) return false;
-    this.id = remaining >= ID_AT + 4 ? this.#view.getUint32(at + ID_AT, true) : 0;
-    const size = remaining >= REQUEST_HEADER_BYTES ? this.#view.getUint32(at, true) : 0;
+    this.id = remaining >= ID_AT + 4 ? this.view.getUint32(at + ID_AT, true) : 0;
+    const size = remaining >= REQUEST_HEADER_BYTES ? this.view.getUint32(at, true) : 0;
     this.malformed = size < REQUEST_HEADER_BYTES || size > remaining;
     if (!this.malformed) this.#readHeader(at, size);
     return !this.malformed;
@@ -166,7 +159,7 @@ export class RequestReader {
   }
 
   #readHeader(at: number, size: number): void {
-    const view = this.#view;
+    const view = this.view;
     this.opcode = view.getUint8(at + REQUEST_OPCODE_AT);
     this.level = view.getUint8(at + REQUEST_LEVEL_AT);
     this.namespace = view.getUint16(at + REQUEST_NAMESPACE_AT, true);
@@ -195,38 +188,14 @@ export class RequestReader {
   /** The optional field for `flag` as a u64, or undefined if the flag is not set. */
   field(flag: number): bigint | undefined {
     if ((this.flags & flag & FIELD_FLAGS) === 0) return undefined;
-    let at = this.#fieldsAt;
-    for (let bit = 0; bit < FIELD_BITS && 1 << bit !== flag; bit++) {
-      if (this.flags & (1 << bit)) at += FIELD_BYTES;
-    }
-    return this.#view.getBigUint64(at, true);
+    const at = this.#fieldsAt + FIELD_BYTES * fieldsIn(this.flags & (flag - 1));
+    return this.view.getBigUint64(at, true);
   }
 
   /** Like `field`, as an i64. */
   signedField(flag: number): bigint | undefined {
     const field = this.field(flag);
     return field === undefined ? undefined : BigInt.asIntN(64, field);
-  }
-
-  /** All optional fields by name, for tests and tools. */
-  fields(): {
-    ttlMs: bigint | undefined;
-    version: bigint | undefined;
-    delta: bigint | undefined;
-    initial: bigint | undefined;
-    cursor: bigint | undefined;
-    limit: bigint | undefined;
-    expiryMs: bigint | undefined;
-  } {
-    return {
-      ttlMs: this.field(FLAG_TTL),
-      version: this.field(FLAG_VERSION),
-      delta: this.signedField(FLAG_DELTA),
-      initial: this.signedField(FLAG_INITIAL),
-      cursor: this.field(FLAG_CURSOR),
-      limit: this.field(FLAG_LIMIT),
-      expiryMs: this.field(FLAG_EXPIRY),
-    };
   }
 
   /**

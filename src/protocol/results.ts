@@ -3,12 +3,12 @@
  * returns the command's result, or throws the error for its status.
  */
 
-import { nameOf } from '../base/databases.js';
+import { prefixLength } from '../base/databases.js';
 import type { DelResult, FailedCondition, Meta, SetResult, Siblings } from './apiTypes.js';
 import { toBase64Url } from './base64Url.js';
+import { copyBytes, u16At } from './bytes.js';
 import { errorOfStatus, ProtocolError, UnsafeIntegerError, withUnknownOutcome } from './errors.js';
 import type { ResponseReader } from './responseReader.js';
-import { decodeRawScanPage, decodeScanPage } from './scanPage.js';
 import { splitRegister, storedValuesOf } from './siblings.js';
 import { STATUS } from './status.js';
 import { readText } from './text.js';
@@ -33,8 +33,7 @@ export function readGetWithMeta(
   response: ResponseReader,
   decode = decodeValue,
 ): Meta<unknown> | undefined {
-  if (response.status === NOT_FOUND) return undefined;
-  if (response.status !== OK) throw errorOfStatus(response.status);
+  if (!readExists(response)) return undefined;
   return {
     value: bodyValue(response, decode),
     version: response.version() ?? 0n,
@@ -107,8 +106,7 @@ export function readDelWithMeta(
 
 /** The counter as a bigint, or undefined if `ifPresent` was set and the key is absent. */
 export function readBigCounter(response: ResponseReader): bigint | undefined {
-  if (response.status === NOT_FOUND) return undefined;
-  if (response.status !== OK) throw errorOfStatus(response.status);
+  if (!readExists(response)) return undefined;
   const text = readText(response.bytes, response.bodyAt, response.bodyEnd);
   if (!/^-?\d+$/.test(text)) throw new ProtocolError('the INCR response is not an integer');
   return BigInt(text);
@@ -140,26 +138,34 @@ export interface ScanPage<K> {
   readonly cursor: bigint;
 }
 
+/** The body is a sequence of (u16 length, stored key). Throws `ProtocolError` if malformed. */
 function scanPage<K>(
   response: ResponseReader,
-  decode: (bytes: Uint8Array, at: number, end: number) => K[],
+  readName: (bytes: Uint8Array, at: number, end: number) => K,
 ): ScanPage<K> {
-  if (response.status !== OK) throw errorOfStatus(response.status);
-  const keys = decode(response.bytes, response.bodyAt, response.bodyEnd);
+  readOk(response);
+  const { bytes, bodyEnd } = response;
+  const keys: K[] = [];
+  for (let next = response.bodyAt; next < bodyEnd; ) {
+    const keyAt = next + 2;
+    next = keyAt + u16At(bytes, next);
+    if (next > bodyEnd) throw new ProtocolError('the SCAN page ends in the middle of a key');
+    keys.push(readName(bytes, keyAt + prefixLength(bytes, keyAt, next), next));
+  }
   const cursor = response.cursor();
   // Defaulting to 0 would make the scan look complete.
   if (cursor === undefined) throw new ProtocolError('the SCAN response has no cursor');
   return { keys, cursor };
 }
 
-/** A page of keys as strings. */
+/** A page of keys as strings; invalid UTF-8 becomes U+FFFD. */
 export function readScanPage(response: ResponseReader): ScanPage<string> {
-  return scanPage(response, decodeScanPage);
+  return scanPage(response, readText);
 }
 
 /** A page of keys as bytes. */
 export function readRawScanPage(response: ResponseReader): ScanPage<Uint8Array> {
-  return scanPage(response, (...page) => decodeRawScanPage(...page).map(nameOf));
+  return scanPage(response, copyBytes);
 }
 
 /** Throws unless the status is OK. */

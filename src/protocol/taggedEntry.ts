@@ -4,9 +4,10 @@
  *
  *   count u8 | count × (name length u16 | name | token, 16 bytes) | encoding u8 | value
  */
+import { u16At } from './bytes.js';
 import { InvalidArgumentError } from './errors.js';
 import { FrameWriter } from './frameWriter.js';
-import { readText, requireWellFormed, textBytes } from './text.js';
+import { readText, textBytes } from './text.js';
 import type { StoredValue } from './typedValue.js';
 import { ENCODING_CUSTOM } from './wire.js';
 
@@ -40,7 +41,6 @@ export function checkTags(tags: readonly string[], limit = MAX_TAGS): string[] {
   for (const name of names) {
     if (typeof name !== 'string' || name === '' || textBytes(name).length > MAX_TAG_BYTES)
       throw new InvalidArgumentError(`a tag must be a string of 1 to ${MAX_TAG_BYTES} bytes`);
-    requireWellFormed(name);
   }
   return names;
 }
@@ -69,7 +69,7 @@ export function decodeTaggedEntry(bytes: Uint8Array): TaggedEntry | undefined {
   const tags = new Map<string, string>();
   let at = 1;
   for (let count = bytes[0] ?? 0; count > 0; count--) {
-    const nameBytes = (bytes[at] ?? 0) | ((bytes[at + 1] ?? 0) << 8);
+    const nameBytes = u16At(bytes, at);
     const tokenAt = at + 2 + nameBytes;
     const end = tokenAt + TOKEN_LENGTH;
     if (nameBytes === 0 || nameBytes > MAX_TAG_BYTES || end > bytes.length) return undefined;

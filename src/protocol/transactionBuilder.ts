@@ -2,7 +2,7 @@
 import type { Key, Ttl } from './apiTypes.js';
 import { checkOptions, optionNames } from './arguments.js';
 import { type Codec, DEFAULT_CODEC } from './codec.js';
-import { errorOfStatus, InvalidArgumentError, withUnknownOutcome } from './errors.js';
+import { InvalidArgumentError, withUnknownOutcome } from './errors.js';
 import { FrameWriter } from './frameWriter.js';
 import { encodeRequest, type Request } from './request.js';
 import {
@@ -14,7 +14,7 @@ import {
   touchRequest,
 } from './requestBuilders.js';
 import { ResponseReader } from './responseReader.js';
-import { readBigCounter } from './results.js';
+import { readBigCounter, readOk } from './results.js';
 import { STATUS } from './status.js';
 import { MAX_TRANSACTION_STEPS, SECTION } from './transaction.js';
 import {
@@ -201,7 +201,7 @@ export function readTransaction(
   response: ResponseReader,
   codec = DEFAULT_CODEC,
 ): TransactionResult {
-  if (response.status !== STATUS.OK) throw errorOfStatus(response.status);
+  readOk(response);
   const [succeeded, nested] = nestedResponses(response);
   const results: OperationResult[] = [];
   try {

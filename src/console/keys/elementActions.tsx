@@ -1,7 +1,8 @@
 /** The dialogs that add, change and remove an element of a collection. */
 
 import { useId, useState } from 'react';
-import type { CollectionType, JsonBytes, JsonElement } from '../../protocol/collections.js';
+import type { CollectionType, JsonBytes } from '../../protocol/collections.js';
+import type { JsonElement } from '../../protocol/diagnostics.js';
 import { useDenial } from '../api/permissions.js';
 import { formatBytes, printable } from '../format.js';
 import { Action } from '../ui/action.tsx';

@@ -2,10 +2,9 @@
 import {
   COLLECTION_TYPES,
   type CollectionEdit,
-  type CollectionPage,
   type CollectionType,
 } from '../../protocol/collections.js';
-import type { JsonKey, KeyMeta } from '../../protocol/diagnostics.js';
+import type { CollectionPage, JsonKey, KeyMeta } from '../../protocol/diagnostics.js';
 import { ApiError, type RequestOptions, request, requestJson } from '../api/http.js';
 import { indentJson, keyUrl, parseHex, readableText } from './encoding.js';
 

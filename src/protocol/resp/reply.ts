@@ -17,8 +17,8 @@ export type Reply =
   | { readonly type: 'double'; readonly value: number }
   | { readonly type: 'boolean'; readonly value: boolean }
   | { readonly type: 'nullArray' }
-  /** The items of `map` and `pairs` alternate. RESP3 nests each of the `pairs` in an array. */
-  | { readonly type: 'map' | 'pairs' | 'set' | 'push'; readonly items: readonly Reply[] }
+  /** The keys and values of a `map` alternate. */
+  | { readonly type: 'map' | 'set' | 'push'; readonly items: readonly Reply[] }
   /** An array of bulk strings that are parts of `bytes`, with the start and the end of each. */
   | { readonly type: 'ranges'; readonly bytes: Uint8Array; readonly bounds: ArrayLike<number> };
 
@@ -32,7 +32,6 @@ export const error = (text: string): Reply => ({ type: 'error', text });
 export const verbatim = (text: string): Reply => ({ type: 'verbatim', text });
 export const double = (value: number): Reply => ({ type: 'double', value });
 export const map = (items: readonly Reply[]): Reply => ({ type: 'map', items });
-export const pairs = (items: readonly Reply[]): Reply => ({ type: 'pairs', items });
 export const set = (items: readonly Reply[]): Reply => ({ type: 'set', items });
 export const push = (items: readonly Reply[]): Reply => ({ type: 'push', items });
 

@@ -94,21 +94,8 @@ export class ReplyWriter extends FrameWriter {
         this.#writeRanges(viewOf(reply.bytes), reply.bounds);
         break;
       default:
-        if (isResp3) this.#writeAggregate(reply.type, reply.items);
-        else this.write(reply.items);
-    }
-  }
-
-  #writeAggregate(type: 'pairs' | keyof typeof AGGREGATES, items: readonly Reply[]): void {
-    if (type !== 'pairs') {
-      this.aggregateHeader(type, items.length);
-      for (const item of items) this.write(item);
-      return;
-    }
-    this.arrayHeader(items.length / 2);
-    for (let at = 0; at < items.length; at++) {
-      if (at % 2 === 0) this.arrayHeader(2);
-      this.write(items[at] as Reply);
+        this.aggregateHeader(reply.type, reply.items.length);
+        for (const item of reply.items) this.write(item);
     }
   }
 

@@ -35,7 +35,15 @@ import {
   readSetWithMeta,
 } from '../../../src/protocol/results.js';
 import { STATUS } from '../../../src/protocol/status.js';
-import { FLAG_PEEK, FLAG_VERSION, OP_GET } from '../../../src/protocol/wire.js';
+import {
+  FLAG_DELTA,
+  FLAG_EXPIRY,
+  FLAG_INITIAL,
+  FLAG_PEEK,
+  FLAG_TTL,
+  FLAG_VERSION,
+  OP_GET,
+} from '../../../src/protocol/wire.js';
 
 function parseValid(request: Request): RequestReader {
   const writer = new FrameWriter();
@@ -80,11 +88,9 @@ describe('request builders produce valid requests', () => {
 
   test('options are encoded as request fields', () => {
     const set = parseValid(setRequest('k', 'v', { ttl: '1.5s', ifAbsent: true }, false));
-    expect(set.fields()).toMatchObject({ ttlMs: 1500n, expiryMs: undefined });
-    expect(parseValid(incrRequest('k', -5, { initial: 10n })).fields()).toMatchObject({
-      delta: -5n,
-      initial: 10n,
-    });
+    expect([set.field(FLAG_TTL), set.field(FLAG_EXPIRY)]).toEqual([1500n, undefined]);
+    const incr = parseValid(incrRequest('k', -5, { initial: 10n }));
+    expect([incr.signedField(FLAG_DELTA), incr.signedField(FLAG_INITIAL)]).toEqual([-5n, 10n]);
     expect(parseValid(setRequest('k', 'v', { ttl: Number.POSITIVE_INFINITY }, false)).flags).toBe(
       0,
     );

@@ -1,14 +1,16 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
+import { storedKey } from '../../../src/base/databases.js';
 import { ProtocolError } from '../../../src/protocol/errors.js';
 import { FrameWriter } from '../../../src/protocol/frameWriter.js';
 import { encodeRequest, type Request } from '../../../src/protocol/request.js';
 import { RequestReader } from '../../../src/protocol/requestReader.js';
-import { encodeResponse } from '../../../src/protocol/response.js';
+import { encodeResponse, responseMessage } from '../../../src/protocol/response.js';
 import { ResponseReader } from '../../../src/protocol/responseReader.js';
-import { decodeRawScanPage, decodeScanPage } from '../../../src/protocol/scanPage.js';
-import { FIELD_FLAGS } from '../../../src/protocol/wire.js';
+import { readRawScanPage, readScanPage } from '../../../src/protocol/results.js';
+import { FIELD_FLAGS, OP_SCAN, RESPONSE_CURSOR } from '../../../src/protocol/wire.js';
 import { encodeScanPage } from '../../support/scanPage.js';
+import { FIELD_NAMES, readFields } from './support/requestFields.js';
 
 const u64 = fc.bigInt({ min: 0n, max: 2n ** 64n - 1n });
 const i64 = fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n });
@@ -38,14 +40,11 @@ function bytesOf(data: string | Uint8Array): Uint8Array {
   return typeof data === 'string' ? new TextEncoder().encode(data) : Uint8Array.from(data);
 }
 
-function fieldsOf(expected: Request): Record<string, bigint | undefined> {
-  const names = ['ttlMs', 'version', 'delta', 'initial', 'cursor', 'limit', 'expiryMs'] as const;
-  return Object.fromEntries(
-    names.map((name, bit) => {
-      const announced = ((expected.flags ?? 0) & FIELD_FLAGS & (1 << bit)) !== 0;
-      return [name, announced ? BigInt(expected[name] ?? 0) : undefined];
-    }),
-  );
+function fieldsOf(expected: Request): (bigint | undefined)[] {
+  return FIELD_NAMES.map((name, bit) => {
+    const announced = ((expected.flags ?? 0) & FIELD_FLAGS & (1 << bit)) !== 0;
+    return announced ? BigInt(expected[name] ?? 0) : undefined;
+  });
 }
 
 describe('requests', () => {
@@ -59,7 +58,7 @@ describe('requests', () => {
           expect(reader.next()).toBe(true);
           const { id, opcode, flags, deadlineMs, encoding } = reader;
           expect(expected).toMatchObject({ id, opcode, flags, deadlineMs, encoding });
-          expect(reader.fields()).toEqual(fieldsOf(expected));
+          expect(readFields(reader)).toEqual(fieldsOf(expected));
           expect(reader.key()).toEqual(bytesOf(expected.key));
           expect(reader.value()).toEqual(bytesOf(expected.value));
         }
@@ -156,23 +155,35 @@ describe('responses', () => {
 });
 
 describe('scan pages', () => {
+  function responseWith(body: Uint8Array): ResponseReader {
+    const response = new ResponseReader();
+    response.reset(
+      responseMessage({ id: 0, opcode: OP_SCAN, status: 0, flags: RESPONSE_CURSOR, body }),
+    );
+    response.next();
+    return response;
+  }
+
   test('round-trip', () => {
     fc.assert(
       fc.property(fc.array(bytes), fc.array(wellFormed), (raw, texts) => {
         const writer = new FrameWriter(1);
-        encodeScanPage(writer, raw);
-        expect(decodeRawScanPage(writer.frame()).map((key) => [...key])).toEqual(
+        encodeScanPage(
+          writer,
+          raw.map((name) => storedKey(0, name)),
+        );
+        expect(readRawScanPage(responseWith(writer.frame())).keys.map((key) => [...key])).toEqual(
           raw.map((key) => [...key]),
         );
         writer.clear();
         encodeScanPage(writer, texts);
-        expect(decodeScanPage(writer.frame())).toEqual(texts);
+        expect(readScanPage(responseWith(writer.frame())).keys).toEqual(texts);
       }),
     );
   });
 
   test.each([[[1]], [[2, 0, 65]], [[1, 0, 65, 0]]])('a truncated page is rejected: %j', (page) => {
-    expect(() => decodeScanPage(Uint8Array.from(page))).toThrow(ProtocolError);
-    expect(() => decodeRawScanPage(Uint8Array.from(page))).toThrow(ProtocolError);
+    expect(() => readScanPage(responseWith(Uint8Array.from(page)))).toThrow(ProtocolError);
+    expect(() => readRawScanPage(responseWith(Uint8Array.from(page)))).toThrow(ProtocolError);
   });
 });

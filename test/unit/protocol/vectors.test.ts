@@ -8,6 +8,7 @@ import { encodeResponse } from '../../../src/protocol/response.js';
 import { ResponseReader } from '../../../src/protocol/responseReader.js';
 import { STATUS } from '../../../src/protocol/status.js';
 import { heldLockOf, readStrongPage, strongScanRequest } from '../../../src/protocol/strongScan.js';
+import { FIELD_NAMES, readFields } from './support/requestFields.js';
 import {
   bigOf,
   bytesOf,
@@ -66,9 +67,7 @@ describe('a request vector', () => {
     const { id, opcode, flags, deadlineMs, encoding } = reader;
     const expected = requestOf(v);
     expect(expected).toMatchObject({ id, opcode, flags, deadlineMs, encoding });
-    for (const [name, value] of Object.entries(reader.fields())) {
-      expect([name, value]).toEqual([name, bigOf(v, name)]);
-    }
+    expect(readFields(reader)).toEqual(FIELD_NAMES.map((name) => bigOf(v, name)));
     expect(reader.key()).toEqual(expected.key);
     expect(reader.value()).toEqual(expected.value);
     expect(reader.next()).toBe(false);
