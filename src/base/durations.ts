@@ -20,18 +20,12 @@ const UNITS: Readonly<Record<string, number>> = {
 
 const DURATION = /^(\d+(?:\.\d+)?)\s*([a-z]*)$/;
 
-function throwInvalid(text: string | number): never {
-  throw new InputError(`"${text}" is not a duration: expected a value like 250ms, 10s, 5m, 2h, 7d`);
-}
-
 /** Parses a duration to milliseconds; a bare number is milliseconds. Throws `InputError`. */
 export function parseDuration(text: string | number): number {
-  const match = DURATION.exec(String(text).trim().toLowerCase());
-  const unit = UNITS[match?.[2] ?? ''];
-  if (match === null || unit === undefined) throwInvalid(text);
-  const durationMs = Math.round(Number(match[1]) * unit);
-  if (!Number.isSafeInteger(durationMs)) throwInvalid(text);
-  return durationMs;
+  const [, count, unit = ''] = DURATION.exec(String(text).trim().toLowerCase()) ?? [];
+  const durationMs = Math.round(Number(count) * (UNITS[unit] ?? Number.NaN));
+  if (Number.isSafeInteger(durationMs)) return durationMs;
+  throw new InputError(`"${text}" is not a duration: expected a value like 250ms, 10s, 5m, 2h, 7d`);
 }
 
 /**

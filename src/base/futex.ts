@@ -3,13 +3,7 @@
  * A consumer reads `value` *before* checking that state and then waits on the value it read, so an
  * update between the check and the wait is never missed.
  */
-
-/** Result of `Atomics.waitAsync`, which the configured TypeScript lib does not declare. */
-type WaitResult =
-  | { readonly async: false; readonly value: 'not-equal' | 'timed-out' }
-  | { readonly async: true; readonly value: Promise<'ok' | 'timed-out'> };
-type WaitAsync = (words: Int32Array, index: number, value: number) => WaitResult;
-const { waitAsync } = Atomics as unknown as { readonly waitAsync: WaitAsync };
+/// <reference lib="es2024.sharedmemory" />
 
 /** Wraps one shared word. Each thread creates its own instance. */
 export class Futex {
@@ -34,7 +28,7 @@ export class Futex {
 
   /** Calls `callback` once, asynchronously, when the value differs from `expected`. */
   waitAsync(expected: number, callback: () => void): void {
-    const result = waitAsync(this.#words, this.#index, expected);
+    const result = Atomics.waitAsync(this.#words, this.#index, expected);
     if (result.async) void result.value.then(callback);
     else queueMicrotask(callback);
   }

@@ -36,21 +36,15 @@ export const systemRandom: Random = {
   bytes: secureBytes,
 };
 
-/** One step of the mulberry32 PRNG: the next state and 32 random bits. */
-function mulberry(state: number): { state: number; word: number } {
-  const next = (state + 0x6d2b79f5) | 0;
-  let word = Math.imul(next ^ (next >>> 15), 1 | next);
-  word = (word + Math.imul(word ^ (word >>> 7), 61 | word)) ^ word;
-  return { state: next, word: (word ^ (word >>> 14)) >>> 0 };
-}
-
 /** A deterministic generator for a 32-bit `seed`. Never use it for keys or tokens. */
 export function seededRandom(seed: number): Random {
   let state = seed | 0;
+  // One step of the mulberry32 PRNG, which gives 32 random bits.
   const word = (): number => {
-    const step = mulberry(state);
-    state = step.state;
-    return step.word;
+    state = (state + 0x6d2b79f5) | 0;
+    let bits = Math.imul(state ^ (state >>> 15), 1 | state);
+    bits = (bits + Math.imul(bits ^ (bits >>> 7), 61 | bits)) ^ bits;
+    return (bits ^ (bits >>> 14)) >>> 0;
   };
   return {
     fraction: () => word() / TWO_32,

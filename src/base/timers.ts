@@ -21,16 +21,12 @@ const { setTimeout, clearTimeout, setInterval, clearInterval, setImmediate } = g
 
 type Handle = ReturnType<typeof setTimeout> | number;
 
-/** Node's handles are objects with `unref`; browser handles are numbers. */
-function unref(handle: Handle): void {
-  if (typeof handle === 'object') handle.unref();
-}
-
 function wrapHandle(handle: Handle, clear: (handle: Handle) => void): Timer {
   const timer: Timer = {
     cancel: () => clear(handle),
     unref: () => {
-      unref(handle);
+      // Node's handles are objects with `unref`; browser handles are numbers.
+      if (typeof handle === 'object') handle.unref();
       return timer;
     },
   };
@@ -61,10 +57,8 @@ const soon: (task: () => void) => void =
   typeof setImmediate === 'function' ? (task) => setImmediate(task) : soonByMessage();
 
 export const systemTimers: Timers = {
-  after: (delayMs, task) =>
-    wrapHandle(setTimeout(task, delayMs), (handle) => clearTimeout(handle as number)),
-  every: (periodMs, task) =>
-    wrapHandle(setInterval(task, periodMs), (handle) => clearInterval(handle as number)),
+  after: (delayMs, task) => wrapHandle(setTimeout(task, delayMs), clearTimeout),
+  every: (periodMs, task) => wrapHandle(setInterval(task, periodMs), clearInterval),
   soon,
 };
 

@@ -14,7 +14,7 @@ import { ResponseReader } from '../protocol/responseReader.js';
 import { STATUS } from '../protocol/status.js';
 import { validateStrongRequest } from '../protocol/transaction.js';
 import { NAMESPACE_STRONG, OP_PUBLISH, OP_SCAN, OP_TXN, SIZE_AT } from '../protocol/wire.js';
-import { STATUS_BY_RULE } from '../security/accessControl.js';
+import { STATUS_BY_RULE } from '../security/audit.js';
 import { ClientPrincipal } from '../security/clientPrincipal.js';
 import { CLIENT } from '../security/principal.js';
 import type { KeyScope } from '../security/roles.js';

@@ -11,7 +11,14 @@ import type { Clock } from '../base/clock.js';
 import type { Timers } from '../base/timers.js';
 import { parsePasswordToken } from '../protocol/hello.js';
 import type { StatusName } from '../protocol/status.js';
-import { type AuditEvent, AuditLog, type Origin, type Rule, UNKNOWN_USER } from './audit.js';
+import {
+  type AuditEvent,
+  AuditLog,
+  type Origin,
+  type Rule,
+  STATUS_BY_RULE,
+  UNKNOWN_USER,
+} from './audit.js';
 import { Authenticator, type Identity, type Verification } from './authenticator.js';
 import {
   type Caller,
@@ -35,23 +42,6 @@ export class Refusal {
     this.retryAfterMs = retryAfterMs;
   }
 }
-
-export const STATUS_BY_RULE: Readonly<Record<Rule, StatusName>> = {
-  authentication: 'UNAUTHENTICATED',
-  client_certificate: 'UNAUTHENTICATED',
-  login_backoff: 'RATE_LIMITED',
-  login_unavailable: 'BUSY',
-  role: 'FORBIDDEN',
-  denied_address: 'FORBIDDEN',
-  unlisted_address: 'FORBIDDEN',
-  address_connections: 'RATE_LIMITED',
-  user_connections: 'RATE_LIMITED',
-  address_rate: 'RATE_LIMITED',
-  user_rate: 'RATE_LIMITED',
-  denied_command: 'FORBIDDEN',
-  size: 'TOO_LARGE',
-  work: 'TOO_LARGE',
-};
 
 export type Login = ClientPrincipal | Refusal;
 

@@ -1,25 +1,27 @@
 /** The audit log. Its events never contain a credential, a key or a value. */
 import type { Clock } from '../base/clock.js';
 import type { Timers } from '../base/timers.js';
+import type { StatusName } from '../protocol/status.js';
 
-/** The reasons for a refusal, as in the audit log and in `orlop_refusals_total`. */
-export const RULES = [
-  'authentication',
-  'client_certificate',
-  'login_backoff',
-  'login_unavailable',
-  'role',
-  'denied_address',
-  'unlisted_address',
-  'address_connections',
-  'user_connections',
-  'address_rate',
-  'user_rate',
-  'denied_command',
-  'size',
-  'work',
-] as const;
-export type Rule = (typeof RULES)[number];
+/** The reasons for a refusal, as in the audit log and in `orlop_refusals_total`, with statuses. */
+export const STATUS_BY_RULE = {
+  authentication: 'UNAUTHENTICATED',
+  client_certificate: 'UNAUTHENTICATED',
+  login_backoff: 'RATE_LIMITED',
+  login_unavailable: 'BUSY',
+  role: 'FORBIDDEN',
+  denied_address: 'FORBIDDEN',
+  unlisted_address: 'FORBIDDEN',
+  address_connections: 'RATE_LIMITED',
+  user_connections: 'RATE_LIMITED',
+  address_rate: 'RATE_LIMITED',
+  user_rate: 'RATE_LIMITED',
+  denied_command: 'FORBIDDEN',
+  size: 'TOO_LARGE',
+  work: 'TOO_LARGE',
+} as const satisfies Record<string, StatusName>;
+export type Rule = keyof typeof STATUS_BY_RULE;
+export const RULES = Object.keys(STATUS_BY_RULE) as readonly Rule[];
 
 export interface AuditEvent {
   readonly event: 'login' | 'refusal' | 'revocation' | 'admin';

@@ -43,8 +43,8 @@ import {
   type ScriptHost,
   WRONG_ARITY,
 } from '../../redis/scripting/scriptHost.js';
-import { STATUS_BY_RULE } from '../../security/accessControl.js';
 import type { Rule } from '../../security/audit.js';
+import { STATUS_BY_RULE } from '../../security/audit.js';
 import { type CallLimits, DEFAULT_USER, type Refusal } from '../../security/callLimits.js';
 import { LaneTrap, type StoreLane } from '../../store/lane.js';
 import type { Store } from '../../store/store.js';

@@ -11,7 +11,7 @@ import { StatusError } from '../../protocol/errors.js';
 import { ROUTE_BY_ID, type RouteId } from '../../protocol/httpRoutes.js';
 import { STATUS } from '../../protocol/status.js';
 import { OP_SCAN } from '../../protocol/wire.js';
-import { STATUS_BY_RULE } from '../../security/accessControl.js';
+import { STATUS_BY_RULE } from '../../security/audit.js';
 import { ClientPrincipal } from '../../security/clientPrincipal.js';
 import type { Principal } from '../../security/principal.js';
 import { changeStatus, failureStatus } from '../http/adminRoutes.js';
