@@ -91,17 +91,13 @@ export class BatchCall<T> implements Call {
     if (batch === undefined) return;
     try {
       batch.accept(index, response);
-      this.#unanswered--;
-      if (this.#unanswered === 0) this.#finish(batch);
+      if (--this.#unanswered > 0) return;
+      this.done = true;
+      this.#batch = undefined;
+      this.#resolve(batch.result());
     } catch (error) {
       this.#abort(error);
     }
-  }
-
-  #finish(batch: Batch<T>): void {
-    this.done = true;
-    this.#batch = undefined;
-    this.#resolve(batch.result());
   }
 
   /** The error concerns one request, but others in the batch may have been applied. */

@@ -3,7 +3,7 @@ import type { Call } from './call.js';
 import { Fifo } from './fifo.js';
 import type { Settings } from './options.js';
 
-type QueueLimits = Pick<Settings, 'maxQueuedCalls' | 'maxQueuedBytes'>;
+export type QueueLimits = Pick<Settings, 'maxQueuedCalls' | 'maxQueuedBytes'>;
 
 /** The error for a partly sent batch. `cause` is shared with unsent calls, so it is wrapped. */
 function interrupted(cause: OrlopError): OrlopError {

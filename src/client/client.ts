@@ -161,7 +161,9 @@ export class Client<V = unknown> {
     this.#codec = codecOf(serializer);
     this.#runtime = runtime;
     this.#clock = runtime.clock;
-    this.strong = this.#createStrong(this.#codec);
+    const submit: SubmitCall = (request, read, call, isIdempotent) =>
+      this.#submit(request, read, call, isIdempotent ? IDEMPOTENT : AT_MOST_ONCE);
+    this.strong = new StrongClient(submit, this.#codec);
     this.#tags = new Tags(runtime, this.#timeoutMs.bind(this), (request, read, call) =>
       isRead(request.opcode)
         ? this.#call(() => request, read, call, true)
@@ -195,12 +197,6 @@ export class Client<V = unknown> {
     this.#readThrough = this.#createReadThrough();
     const { timeoutMs, name } = this.#settings;
     this.#lockDeps = { ...runtime, control: this.#control, timeoutMs, name, held: new Set() };
-  }
-
-  #createStrong<T>(codec: Codec): StrongClient<T> {
-    const submit: SubmitCall = (request, read, options, isIdempotent) =>
-      this.#submit(request, read, options, isIdempotent ? IDEMPOTENT : AT_MOST_ONCE);
-    return new StrongClient(submit, codec);
   }
 
   #createReadThrough(): ReadThrough {

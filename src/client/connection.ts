@@ -147,13 +147,13 @@ export class Connection {
     this.#state = 'connecting';
     if (this.#attempt <= 1) this.#skipSuspectedUrls();
     this.#startedMs = this.#runtime.clock.monotonicMs();
+    const isCurrent = (): boolean => this.#events === events;
     const events: SocketEvents = {
-      onOpen: () => this.#isCurrent(events) && this.#onOpen(),
-      onMessage: (message) => this.#isCurrent(events) && this.#onMessage(message),
+      onOpen: () => isCurrent() && this.#onOpen(),
+      onMessage: (message) => isCurrent() && this.#onMessage(message),
       onProtocolError: (description) =>
-        this.#isCurrent(events) && this.#onProtocolError(description),
-      onClose: (code, reason, cause) =>
-        this.#isCurrent(events) && this.#onClose(code, reason, cause),
+        isCurrent() && this.drop(new ProtocolError(`the node sent ${description}`)),
+      onClose: (code, reason, cause) => isCurrent() && this.#onClose(code, reason, cause),
     };
     this.#events = events;
     this.#limitAttempt(this.#attemptTimeoutMs);
@@ -193,10 +193,6 @@ export class Connection {
         new DisconnectedError(`cannot connect to ${this.url}: ${messageOf(cause)}`, { cause }),
       );
     }
-  }
-
-  #isCurrent(events: SocketEvents): boolean {
-    return this.#events === events;
   }
 
   #onOpen(): void {
@@ -246,26 +242,17 @@ export class Connection {
   }
 
   #onIdentity(identity: NodeIdentity): void {
-    this.checkIdentity(identity);
+    checkIdentity(this.url, identity, this.#owner.expectedIdentity());
     this.#sendHello();
   }
 
-  /** Throws `DisconnectedError` unless the owner accepts a node with this identity. */
-  checkIdentity(identity: NodeIdentity): void {
-    checkIdentity(this.url, identity, this.#owner.expectedIdentity());
-  }
-
   #becomeUp(hello: HelloResponse): void {
-    this.checkIdentity(hello);
+    checkIdentity(this.url, hello, this.#owner.expectedIdentity());
     this.#timer?.cancel();
     this.#state = 'up';
     this.#upSinceMs = this.#runtime.clock.monotonicMs();
     this.#owner.onUp(hello);
     this.#emit({ type: 'connected', url: this.url, server: hello.server });
-  }
-
-  #onProtocolError(description: string): void {
-    this.drop(new ProtocolError(`the node sent ${description}`));
   }
 
   #onClose(code: number, reason: string, cause: unknown): void {

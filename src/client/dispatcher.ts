@@ -26,7 +26,7 @@ import {
   ProtocolError,
   TimeoutError,
 } from '../protocol/errors.js';
-import type { HelloResponse, NodeIdentity } from '../protocol/hello.js';
+import type { HelloResponse } from '../protocol/hello.js';
 import type { Request } from '../protocol/request.js';
 import { ResponseReader } from '../protocol/responseReader.js';
 import { MAX_DEADLINE_MS } from '../protocol/wire.js';
@@ -142,11 +142,6 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
 
   expectedIdentity(): ExpectedIdentity | undefined {
     return this.#observer.expectedIdentity();
-  }
-
-  /** Throws `DisconnectedError` unless the observer accepts a node with this identity. */
-  checkIdentity(identity: NodeIdentity): void {
-    this.#connection.checkIdentity(identity);
   }
 
   /** Whether the connection is up and the handshake is complete. */
@@ -476,7 +471,7 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
   }
 
   #checkDrained(): void {
-    if (this.#inFlight.count === 0 && this.#queue.length === 0) this.#drained?.();
+    if (!this.busy) this.#drained?.();
   }
 
   /** Rejects new calls, waits up to `drainMs` for pending ones, fails the rest, and disconnects. */

@@ -11,7 +11,7 @@ import { encodeRequest, type Request } from '../protocol/request.js';
 import { STATUS } from '../protocol/status.js';
 import {
   FIELD_BYTES,
-  FIELD_FLAGS,
+  fieldsIn,
   REQUEST_HEADER_BYTES,
   REQUEST_KEY_LENGTH_AT,
 } from '../protocol/wire.js';
@@ -95,15 +95,10 @@ export class FrameBuilder {
     const keyBytes = this.#writer.view.getUint16(start + REQUEST_KEY_LENGTH_AT, true);
     if (keyBytes > limits.maxKey) return tooLarge('key', keyBytes, limits.maxKey);
     if (size <= limits.maxValue || request.value === undefined) return undefined;
-    const valueBytes = this.#valueBytes(request, size, keyBytes);
+    const fieldBytes = FIELD_BYTES * fieldsIn(request.flags ?? 0);
+    const valueBytes = size - REQUEST_HEADER_BYTES - fieldBytes - keyBytes;
     if (valueBytes > limits.maxValue) return tooLarge('value', valueBytes, limits.maxValue);
     return size > limits.maxFrame ? tooLarge('request', size, limits.maxFrame) : undefined;
-  }
-
-  #valueBytes(request: Request, size: number, keyBytes: number): number {
-    let fields = 0;
-    for (let rest = (request.flags ?? 0) & FIELD_FLAGS; rest !== 0; rest &= rest - 1) fields++;
-    return size - REQUEST_HEADER_BYTES - FIELD_BYTES * fields - keyBytes;
   }
 
   #sendBefore(start: number, size: number): void {

@@ -12,8 +12,6 @@
  */
 import type { Call } from './call.js';
 
-const INITIAL_SLOTS = 256;
-
 /** A request that was in flight when the connection was lost. */
 export interface InFlightRequest {
   readonly call: Call;
@@ -25,9 +23,9 @@ export interface InFlightRequest {
 /** Requests that were written to a frame and have no response yet. */
 export class InFlightTable {
   #calls: (Call | undefined)[] = [];
-  #indexes = new Uint32Array(INITIAL_SLOTS);
-  #sizes = new Uint32Array(INITIAL_SLOTS);
-  #sequences = new Float64Array(INITIAL_SLOTS);
+  readonly #indexes: number[] = [];
+  readonly #sizes: number[] = [];
+  readonly #sequences: number[] = [];
   #free: number[] = [];
   #sequence = 0;
   /** The sequence number of the last request handed to the socket. */
@@ -58,25 +56,12 @@ export class InFlightTable {
   /** Registers a request of `size` bytes under the id returned by `nextId`. */
   add(call: Call, index: number, size: number): void {
     const slot = this.#free.pop() ?? this.#calls.length;
-    if (slot >= this.#indexes.length) this.#grow();
     this.#calls[slot] = call;
     this.#indexes[slot] = index;
     this.#sizes[slot] = size;
     this.#sequences[slot] = ++this.#sequence;
     this.#count++;
     this.#bytes += size;
-  }
-
-  #grow(): void {
-    const indexes = new Uint32Array(this.#indexes.length * 2);
-    const sizes = new Uint32Array(this.#indexes.length * 2);
-    const sequences = new Float64Array(this.#indexes.length * 2);
-    indexes.set(this.#indexes);
-    sizes.set(this.#sizes);
-    sequences.set(this.#sequences);
-    this.#indexes = indexes;
-    this.#sizes = sizes;
-    this.#sequences = sequences;
   }
 
   /** Marks all requests so far as sent: the node may have run them. */

@@ -9,6 +9,7 @@
  * Each caller gets its own copy of the value, as it would from the cache.
  */
 
+import { withResolvers } from '../base/promises.js';
 import type { Key } from '../protocol/apiTypes.js';
 import type { Codec } from '../protocol/codec.js';
 import { InvalidArgumentError } from '../protocol/errors.js';
@@ -89,10 +90,7 @@ export class ReadThrough {
   }
 
   #start(id: string, load: Load): PendingLoad {
-    let resolve: (end: Awaited<PendingLoad['ended']>) => void = () => {};
-    const ended: PendingLoad['ended'] = new Promise((settle) => {
-      resolve = settle;
-    });
+    const { promise: ended, resolve } = withResolvers<Awaited<PendingLoad['ended']>>();
     const end: typeof resolve = (result) => {
       if (this.#loads.get(id) === pending) this.#loads.delete(id);
       resolve(result);

@@ -98,7 +98,7 @@ function readToken(response: ResponseReader): string | undefined {
 /** Copies the item of a response. A plain value becomes an entry without tags. */
 export function entryOf(response: ResponseReader): Meta<TaggedEntry> {
   const { encoding } = response;
-  const bytes = copyBytes(response.bytes, response.bodyAt, response.bodyEnd);
+  const bytes = response.body();
   const value =
     encoding === TYPE_TAGGED ? decodeTaggedEntry(bytes) : { tags: NO_TAGS, encoding, value: bytes };
   if (value === undefined) throw new ValueError('the stored tagged entry is malformed');

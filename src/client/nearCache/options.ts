@@ -1,7 +1,7 @@
 /** The options of a near cache, with their defaults and validation. */
 import { checkOptions, optionNames } from '../../protocol/arguments.js';
 import { InvalidArgumentError } from '../../protocol/errors.js';
-import { requireWellFormed, textBytes } from '../../protocol/text.js';
+import { textBytes } from '../../protocol/text.js';
 import { MAX_KEY_BYTES } from '../../protocol/wire.js';
 
 /** The `nearCache` option of `connect`. Numbers must be positive integers. */
@@ -46,7 +46,6 @@ export function resolveNearCacheOptions(options: NearCacheOptions): NearCacheSet
       `nearCache.prefix must be a string of at most ${MAX_KEY_BYTES} bytes`,
     );
   }
-  requireWellFormed(prefix);
   return {
     maxItems: checkInteger('maxItems', maxItems, MAX_ITEMS),
     maxBytes: checkInteger('maxBytes', maxBytes),

@@ -1,13 +1,13 @@
 /** Holds calls that no node can serve at the moment, and retries them with backoff. */
 import { type OrlopError, QueueFullError, TimeoutError } from '../../protocol/errors.js';
 import type { Call } from '../call.js';
-import type { Settings } from '../options.js';
+import type { QueueLimits } from '../callQueue.js';
 
 /** A call, or part of a batch, that waits for a node to become available. */
 export interface ParkedCall {
   readonly call: Call;
   /** Retries the call. */
-  resume(nowMs: number): void;
+  dispatch(nowMs: number): void;
   /** Gives up on the call. */
   fail(error: OrlopError): void;
 }
@@ -17,8 +17,6 @@ interface Entry {
   readonly parked: ParkedCall;
   readonly dueMs: number;
 }
-
-type QueueLimits = Pick<Settings, 'maxQueuedCalls' | 'maxQueuedBytes'>;
 
 /** Maximum delay between attempts, in milliseconds. */
 const MAX_PAUSE_MS = 400;
@@ -70,7 +68,7 @@ export class RetryQueue {
       const { parked, dueMs } = entry;
       if (parked.call.deadlineMs <= nowMs) {
         parked.fail(new TimeoutError('no cluster node accepted the call before its deadline'));
-      } else if (dueMs <= dueByMs) parked.resume(nowMs);
+      } else if (dueMs <= dueByMs) parked.dispatch(nowMs);
       else this.#push(entry);
     }
   }

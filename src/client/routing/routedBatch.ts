@@ -13,7 +13,6 @@ import { hedgeDelayMs } from '../options.js';
 import type { CallRouter } from './callRouter.js';
 import { type Peer, RANK } from './peer.js';
 import { canFailOverOnError, canFailOverOnStatus, isTransient } from './retryPolicy.js';
-import type { ParkedCall } from './retryQueue.js';
 import type { Intent } from './routingTable.js';
 
 /** Groups request indexes by target node, preserving their order. */
@@ -59,7 +58,7 @@ class SubBatch implements Call {
   }
 
   get deadlineMs(): number {
-    return this.#routedBatch.deadlineMs;
+    return this.#routedBatch.call.deadlineMs;
   }
 
   get timeoutMs(): number {
@@ -67,7 +66,7 @@ class SubBatch implements Call {
   }
 
   get done(): boolean {
-    return this.#finished || this.#routedBatch.done;
+    return this.#finished || this.#routedBatch.call.done;
   }
 
   /** Copies nothing: the arguments of a batch must not change until its promise settles. */
@@ -102,12 +101,7 @@ class SubBatch implements Call {
   #checkFinished(): void {
     if (this.#unanswered > 0 || this.#next < this.#indexes.length || this.done) return;
     this.#finished = true;
-    this.#failOver(this.#rejected);
-  }
-
-  #failOver(indexes: readonly number[]): void {
-    const pending = indexes.filter((index) => this.#routedBatch.isPending(index));
-    if (pending.length > 0) this.#routedBatch.dispatch(pending, this.#tried);
+    this.#routedBatch.retry(this.#rejected, this.#tried);
   }
 
   fail(error: OrlopError): void {
@@ -117,7 +111,7 @@ class SubBatch implements Call {
     if (pending.length === 0) return;
     if (this.#routedBatch.canFailOver(error, this.#unanswered === 0))
       this.#routedBatch.dispatch(pending, this.#tried);
-    else this.#routedBatch.fail(error);
+    else this.#routedBatch.call.fail(error);
   }
 
   /** Moves unsent requests off a stuck node. Sent ones are duplicated only if idempotent. */
@@ -139,30 +133,6 @@ class SubBatch implements Call {
   }
 }
 
-/** Requests of a batch that no node can serve at the moment. */
-class ParkedRequests implements ParkedCall {
-  readonly #routedBatch: RoutedBatch;
-  readonly #indexes: readonly number[];
-
-  constructor(routedBatch: RoutedBatch, indexes: readonly number[]) {
-    this.#routedBatch = routedBatch;
-    this.#indexes = indexes;
-  }
-
-  get call(): Call {
-    return this.#routedBatch.call;
-  }
-
-  resume(): void {
-    const pending = this.#indexes.filter((index) => this.#routedBatch.isPending(index));
-    if (pending.length > 0) this.#routedBatch.dispatch(pending, []);
-  }
-
-  fail(error: OrlopError): void {
-    this.#routedBatch.fail(error);
-  }
-}
-
 /** Routes one multi-key call. */
 export class RoutedBatch {
   readonly call: BatchCall<unknown>;
@@ -177,14 +147,6 @@ export class RoutedBatch {
     this.call = call;
     this.#batch = batch;
     this.#answered = new Uint8Array(batch.count);
-  }
-
-  get deadlineMs(): number {
-    return this.call.deadlineMs;
-  }
-
-  get done(): boolean {
-    return this.call.done;
   }
 
   get hedgeMs(): number {
@@ -225,9 +187,18 @@ export class RoutedBatch {
     }
   }
 
+  /** Like `dispatch`, for those of the requests that have no response yet. */
+  retry(indexes: readonly number[], tried: readonly Peer[]): void {
+    const pending = indexes.filter((index) => this.isPending(index));
+    if (pending.length > 0) this.dispatch(pending, tried);
+  }
+
+  /** For the requests that no node can serve at the moment. */
   #park(indexes: readonly number[]): void {
-    if (isTransient(this.#lastError)) this.#router.park(new ParkedRequests(this, indexes));
-    else this.fail(this.#lastError as OrlopError);
+    const { call } = this;
+    const parked = { call, dispatch: () => this.retry(indexes, []), fail: call.fail.bind(call) };
+    if (isTransient(this.#lastError)) this.#router.park(parked);
+    else call.fail(this.#lastError as OrlopError);
   }
 
   /** Whether a request has no response yet. */
@@ -260,10 +231,5 @@ export class RoutedBatch {
     if (this.#answered[index] !== 0 || this.call.done) return;
     this.#answered[index] = 1;
     this.call.settle(index, response);
-  }
-
-  /** Fails the call. */
-  fail(error: OrlopError): void {
-    this.call.fail(error);
   }
 }

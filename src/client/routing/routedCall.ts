@@ -156,10 +156,6 @@ export class RoutedCall implements ParkedCall {
     this.#router.park(this);
   }
 
-  resume(nowMs: number): void {
-    this.dispatch(nowMs);
-  }
-
   /** Whether the request may be sent to a second node while it is in flight on the first. */
   mayHedge(stuck: boolean): boolean {
     return isRead(this.request.opcode) || (stuck && this.call.policy.idempotent);

@@ -25,7 +25,7 @@ import { clientAddressOf, type Member, type Topology } from '../../topology/topo
 import { BatchCall } from '../batchCall.js';
 import type { Call } from '../call.js';
 import { type EventListener, safeListener } from '../events.js';
-import type { ExpectedIdentity } from '../nodeIdentity.js';
+import { checkIdentity, type ExpectedIdentity } from '../nodeIdentity.js';
 import type { Settings } from '../options.js';
 import type { SessionTracker } from '../readYourWrites.js';
 import type { Runtime } from '../runtime.js';
@@ -288,7 +288,8 @@ export class Router implements CallRouter, PeerOwner {
   /** Throws, and so drops the connection, if the node has moved to an unexpected cluster. */
   #applyTopology(peer: Peer, topology: Topology): void {
     const { cluster: id, version: number, name } = topology;
-    peer.dispatcher.checkIdentity({ node: peer.id, cluster: { id, number, name } });
+    const identity = { node: peer.id, cluster: { id, number, name } };
+    checkIdentity(peer.dispatcher.url, identity, this.expectedIdentityOf(peer));
     // While closing, pending calls finish on their current connections.
     if (this.closed) return;
     if (this.#routingTable.update(topology)) this.#onTopologyChange(topology);

@@ -46,10 +46,7 @@ async function* allPages(
   const pending = new Map<string, Promise<NodeResult>>();
   const fetchNext = (id: string, pages: AsyncGenerator<Uint8Array[], void, undefined>): void => {
     const result = pages.next().then(
-      ({ done, value }): NodeResult => {
-        if (done === true || value === undefined) return { id };
-        return { id, keys: value };
-      },
+      ({ done, value }): NodeResult => (done ? { id } : { id, keys: value }),
       (error: unknown): NodeResult => ({ id, error }),
     );
     pending.set(id, result);

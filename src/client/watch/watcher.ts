@@ -5,6 +5,7 @@
  */
 
 import { ignore } from '../../base/ignore.js';
+import { withResolvers } from '../../base/promises.js';
 import type { Timer, Timers } from '../../base/timers.js';
 import type { Key } from '../../protocol/apiTypes.js';
 import { checkOptions, optionNames } from '../../protocol/arguments.js';
@@ -90,17 +91,13 @@ export class Watcher implements AsyncIterableIterator<WatchEvent, undefined>, As
   #recent = { current: new Set<string>(), previous: new Set<string>(), bytes: 0 };
   #state: 'starting' | 'running' | 'ended' = 'starting';
   #error: unknown;
-  #resolveReady: () => void = ignore;
-  #rejectReady: (error: unknown) => void = ignore;
+  readonly #ready = withResolvers<void>();
   #timer: Timer | undefined;
   #stopUpdates: () => void = ignore;
 
   constructor(deps: WatcherDeps, prefix: Key, options: WatchOptions | undefined) {
     this.#deps = deps;
-    this.ready = new Promise((resolve, reject) => {
-      this.#resolveReady = resolve;
-      this.#rejectReady = reject;
-    });
+    this.ready = this.#ready.promise;
     this.ready.catch(ignore);
     try {
       checkOptions(options, OPTIONS);
@@ -186,7 +183,7 @@ export class Watcher implements AsyncIterableIterator<WatchEvent, undefined>, As
     this.#state = 'running';
     this.#timer?.cancel();
     this.#timer = this.#deps.timers.every(PING_MS, () => this.#ping());
-    this.#resolveReady();
+    this.#ready.resolve();
   }
 
   #onChange(change: ChangeReader): void {
@@ -237,7 +234,7 @@ export class Watcher implements AsyncIterableIterator<WatchEvent, undefined>, As
     if (this.#state === 'ended') return;
     this.#state = 'ended';
     this.#error = error;
-    this.#rejectReady(error ?? new ClosedError('the watch was closed before it began'));
+    this.#ready.reject(error ?? new ClosedError('the watch was closed before it began'));
     this.#timer?.cancel();
     this.#stopUpdates();
     for (const { stop } of this.#nodes.values()) stop();
