@@ -24,7 +24,8 @@ import { SharedState } from '../pipeline/counters.js';
 import type { Limits } from '../pipeline/limits.js';
 import type { TlsCredentials } from '../security/tlsFiles.js';
 import { type ListenerFactory, loadListener } from '../server/listeners/chooseListener.js';
-import type { ThreadListener } from '../server/listeners/listener.js';
+import type { SocketServer } from '../server/listeners/listener.js';
+import { receiveDescriptors, type SocketReceiver } from '../server/listeners/socketHandOff.js';
 import { type DrainScope, ServerThread } from '../server/serverThread.js';
 import { CLOSE_OUTCOME_UNKNOWN } from '../server/websocket/closeCodes.js';
 import type { BrokerMessage } from '../services/pubsub/broker.js';
@@ -49,7 +50,8 @@ interface PendingRequest {
 export class IoThread {
   readonly #port: MessagePort;
   readonly #thread: ServerThread;
-  readonly #listener: ThreadListener;
+  readonly #server: SocketServer;
+  readonly #receiver: SocketReceiver;
   readonly #ports: ThreadPorts | undefined;
   readonly #pending = new Map<number, PendingRequest>();
   readonly #cluster = new ClusterView();
@@ -92,13 +94,14 @@ export class IoThread {
       log: data.log && { ...data.log, walState: new WalState(data.log.walState) },
       onFailure: (error) => this.#onFailure(error),
     });
-    this.#listener = factory.forIoThread(this.#thread, data.tls);
+    this.#server = factory.forIoThread(this.#thread, data.tls);
+    this.#receiver = receiveDescriptors((descriptor) => this.#server.adopt(descriptor));
     this.#ports = createPorts?.(this.#thread, data.tls);
     new EventLoopDelayMonitor(this.#thread.counters, systemClock, systemTimers);
     port.on('message', (message: ToIoThread) => {
       this.#thread.guard(() => this.#receive(message));
     });
-    const { target } = this.#listener;
+    const { target } = this.#receiver;
     const portTargets = this.#ports?.receive() ?? new Map();
     const ready: FromIoThread = { kind: 'ready', target, portTargets };
     port.postMessage(ready, [target, ...portTargets.values()]);
@@ -161,7 +164,7 @@ export class IoThread {
 
   #replaceTls(tls: TlsCredentials): void {
     this.#ports?.replaceTls(tls);
-    this.#listener.replaceTls(tls);
+    this.#server.replaceTls(tls);
   }
 
   #takePending(id: number): PendingRequest | undefined {
@@ -184,7 +187,8 @@ export class IoThread {
   async #close(): Promise<void> {
     await sleep(systemTimers, HANDOVER_GRACE_MS);
     if (this.#hasFailed) this.#thread.endAll(CLOSE_OUTCOME_UNKNOWN);
-    this.#listener.close();
+    this.#receiver.close();
+    this.#server.close();
     this.#ports?.destroy();
     this.#post({ kind: 'closed' });
   }

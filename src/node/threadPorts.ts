@@ -6,7 +6,6 @@ import type { TlsCredentials } from '../security/tlsFiles.js';
 import { receiveSockets, type SocketReceiver } from '../server/listeners/socketHandOff.js';
 import { PortAcceptor } from '../server/ports/portAcceptor.js';
 import type { ProtocolServer, ProtocolServerFactory } from '../server/ports/protocolServer.js';
-import { ThreadProtocolHost } from '../server/ports/threadProtocolHost.js';
 import type { ServerThread } from '../server/serverThread.js';
 import { ThreadMailbox } from './threadMailbox.js';
 
@@ -54,9 +53,8 @@ export class ThreadPorts {
   ) {
     this.#thread = thread;
     this.#mailbox = new ThreadMailbox(thread.store, thread.lane.index);
-    const host = new ThreadProtocolHost(thread, this.#mailbox);
     for (const [name, create] of factories) {
-      const server = create(host);
+      const server = create(thread, this.#mailbox);
       const serve: ProtocolServer['accept'] = (connection) => {
         // Its handshake may have begun before the drain.
         if (this.#isClosed) connection.socket.destroy();

@@ -32,7 +32,6 @@ import type { WalState } from '../persistence/wal/walState.js';
 import type { StoreLane } from '../store/lane.js';
 import { DONE, WAIT } from '../store/lane.js';
 import { COUNTER, increment, type ThreadCounters } from './counters.js';
-import { LogWaker } from './logWaker.js';
 import type { InboxRequests } from './requests/inboxRequests.js';
 import type { Session } from './session.js';
 import type { Deliver } from './stage.js';
@@ -107,14 +106,12 @@ export class Executor {
   #running = false;
   #isLending = false;
   readonly #tier: TierReads | undefined;
-  readonly #logWaker: LogWaker | undefined;
   readonly #task = (): void => this.#tick();
 
   constructor(deps: ExecutorDeps) {
     this.#deps = deps;
     this.#lane = deps.lane;
     this.#tier = deps.tier && this.#createTierReads(deps.tier);
-    this.#logWaker = deps.tier && deps.log && new LogWaker(deps.lane, deps.log.walState);
   }
 
   /** True when nothing is queued and no tier read is pending. */
@@ -254,7 +251,6 @@ export class Executor {
 
   /** Tells the stages that the core may have written without a call of `execute`. */
   afterDirectUse(): void {
-    this.#logWaker?.wakeIfNeeded();
     this.#deps.onExecuted();
   }
 
@@ -313,9 +309,7 @@ export class Executor {
       counters,
       sessionAt: (slot) => this.#slots[slot],
       open: (session) => this.open(session),
-      deliver: (session, responses) => {
-        if (this.#deps.deliver(session, responses, 0)) session.pause();
-      },
+      deliver: (session, responses) => this.respond(session, responses),
       submit: (session, frame) => this.submit(session, frame),
       resume: (session) => this.resume(session),
       wake: () => this.#schedule(),
@@ -331,7 +325,6 @@ export class Executor {
       this.#deps.inboxRequests?.beginDelivery();
       // Before the delivery, which may submit further frames.
       if (result === DONE) this.#markInboxExecuted();
-      this.#logWaker?.wakeIfNeeded();
       const stalled = this.#tier?.collect(this.#lane.arenaLanes) ?? false;
       const backpressured = this.#deliver() || stalled;
       if (result === DONE) {

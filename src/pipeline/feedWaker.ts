@@ -7,20 +7,23 @@ import type { Stage } from './stage.js';
 
 export class FeedWaker implements Stage {
   readonly #arenaLanes: StoreLane['arenaLanes'];
-  readonly #wakeIfAsleep: () => void;
+  readonly #wake: () => void;
+  readonly #minBytes: number;
   #published: number;
 
-  constructor({ arenaLanes }: Pick<StoreLane, 'arenaLanes'>, wakeIfAsleep: () => void) {
+  /** Calls `wake` each time the thread has appended another `minBytes` to its feeds. */
+  constructor({ arenaLanes }: Pick<StoreLane, 'arenaLanes'>, wake: () => void, minBytes = 1) {
     this.#arenaLanes = arenaLanes;
-    this.#wakeIfAsleep = wakeIfAsleep;
+    this.#wake = wake;
+    this.#minBytes = minBytes;
     this.#published = this.#publishedBytes();
   }
 
   executed(): void {
     const published = this.#publishedBytes();
-    if (published === this.#published) return;
+    if ((published - this.#published) >>> 0 < this.#minBytes) return;
     this.#published = published;
-    this.#wakeIfAsleep();
+    this.#wake();
   }
 
   /** Modulo 2^32, which is more than one call of the core can publish. */

@@ -57,43 +57,20 @@ export class UnlimitedClient extends LocalClient {
 /** Receives some of a frame's responses, in any order. The bytes are valid only during the call. */
 export type FrameCallback = (responses: Uint8Array) => void;
 
-/** A session with one frame of requests. */
-export class FrameCall extends Session {
-  readonly #callback: FrameCallback;
-
-  constructor(principal: Principal, callback: FrameCallback) {
-    super(principal);
-    this.#callback = callback;
-  }
-
-  override deliver(responses: Uint8Array): boolean {
-    this.#callback(responses);
-    return false;
-  }
-
-  override overflow(): void {
-    // The queue always has room for a single frame.
-  }
-}
-
 export interface RecordedClient {
   readonly protocol: Protocol;
   /** Names it in the slow log. */
   readonly label: string;
 }
 
-/** A session with one request and one response. */
-export class OneRequestSession extends Session {
-  readonly callback: (response: ResponseReader) => void;
+/** A session with one frame of requests, which are recorded only if it has a `client`. */
+export class FrameCall extends Session {
+  readonly #callback: FrameCallback;
   readonly #client: RecordedClient | undefined;
 
-  constructor(
-    principal: Principal,
-    callback: (response: ResponseReader) => void,
-    client?: RecordedClient,
-  ) {
+  constructor(principal: Principal, callback: FrameCallback, client?: RecordedClient) {
     super(principal);
-    this.callback = callback;
+    this.#callback = callback;
     this.protocol = client?.protocol;
     this.#client = client;
   }
@@ -103,13 +80,11 @@ export class OneRequestSession extends Session {
   }
 
   override deliver(responses: Uint8Array): boolean {
-    const reader = new ResponseReader();
-    reader.reset(responses);
-    if (reader.next()) this.callback(reader);
+    this.#callback(responses);
     return false;
   }
 
   override overflow(): void {
-    // A single request is no longer than a frame, which the queue always has room for.
+    // The queue always has room for a single frame.
   }
 }

@@ -15,6 +15,7 @@
  */
 
 import { DEFAULT_WORK_LIMITS, WorkBudget, type WorkLimits } from '../base/workBudget.js';
+import { ResponseReader } from '../protocol/responseReader.js';
 import { ClientPrincipal, userOf } from '../security/clientPrincipal.js';
 import { LOCAL_REPLICA, type Principal } from '../security/principal.js';
 import { authorize, filterScans } from './authorization.js';
@@ -27,7 +28,6 @@ import {
   FrameCall,
   type FrameCallback,
   LocalClient,
-  OneRequestSession,
   type RecordedClient,
   type ResponseCallback,
 } from './localClient.js';
@@ -64,11 +64,10 @@ function toSession(inbox: InboxRequests | undefined): Deliver {
 export class Pipeline {
   /** For the Redis port, which runs commands and transactions itself where it can. */
   readonly engineOptions: EngineOptions;
-  readonly turns: Pick<FairQueue, 'isFree' | 'charge'>;
+  readonly turns: FairQueue;
   readonly #executor: Executor;
   readonly #computed: ComputedWrites;
   readonly #work: WorkLimits;
-  readonly #turns: FairQueue;
   readonly #counters: ThreadCounters;
   readonly #memory: SessionMemory | undefined;
   /** Absent if requests are not recorded. */
@@ -87,8 +86,7 @@ export class Pipeline {
     this.#memory = deps.budget && new SessionMemory(deps.budget, deps.timers, () => this.sessions);
     this.#work = deps.work ?? DEFAULT_WORK_LIMITS;
     this.engineOptions = { ...deps, work: this.#work };
-    this.#turns = new FairQueue(deps.clock, deps.timers);
-    this.turns = this.#turns;
+    this.turns = new FairQueue(deps.clock, deps.timers);
     this.#counters = deps.counters;
     const { recorder } = deps;
     this.#tracking = recorder && {
@@ -110,7 +108,7 @@ export class Pipeline {
     const onCalled: ComputedWritesDeps['onCalled'] = (session, id, changes) => {
       for (const stage of this.#stages) stage.called?.(session, id, changes);
     };
-    const shared = { ...deps, executor, onCalled, turns: this.#turns, work: this.#work };
+    const shared = { ...deps, executor, onCalled, turns: this.turns, work: this.#work };
     this.#computed = this.use((deliver) => new ComputedWrites({ ...shared, deliver }));
   }
 
@@ -227,12 +225,12 @@ export class Pipeline {
     task: () => T,
     budget = this.budgetFor(principal),
   ): Promise<T> {
-    return this.#turns.run(userOf(principal), source, () => budget.run(task));
+    return this.turns.run(userOf(principal), source, () => budget.run(task));
   }
 
   /** Like `runInTurn`, for a user who has no connection here. The task brings its own budgets. */
   runInTurnOf<T>(user: string, source: object, task: () => T): Promise<T> {
-    return this.#turns.run(user, source, task);
+    return this.turns.run(user, source, task);
   }
 
   /** Counts a client's request that has failed before it could be submitted. */
@@ -277,18 +275,18 @@ export class Pipeline {
   call(
     principal: Principal,
     request: Uint8Array,
-    callback: OneRequestSession['callback'],
+    callback: (response: ResponseReader) => void,
     tokenState?: TokenState,
     client?: RecordedClient,
   ): () => void {
-    const session = new OneRequestSession(
-      principal,
-      (response) => {
-        this.close(session);
-        callback(response);
-      },
-      client,
-    );
+    const respond = (responses: Uint8Array): void => {
+      const response = new ResponseReader();
+      response.reset(responses);
+      if (!response.next()) return;
+      this.close(session);
+      callback(response);
+    };
+    const session = new FrameCall(principal, respond, client);
     session.tokenState = tokenState;
     this.open(session);
     this.submit(session, request);

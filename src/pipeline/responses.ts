@@ -6,12 +6,12 @@
 import { pooledCopy } from '../base/byteRanges.js';
 import { u32At } from '../protocol/bytes.js';
 import { isWrite } from '../protocol/commands.js';
+import { responseMessage } from '../protocol/response.js';
 import type { ResponseReader } from '../protocol/responseReader.js';
 import { FIRST_ERROR } from '../protocol/status.js';
 import {
   ID_AT,
   RESPONSE_FLAGS_AT,
-  RESPONSE_HEADER_BYTES,
   RESPONSE_OPCODE_AT,
   RESPONSE_READ_ONLY,
   RESPONSE_STATUS_AT,
@@ -46,10 +46,7 @@ export function withStatus(
   ids: readonly number[],
   status: number,
 ): Uint8Array {
-  const view = new DataView(responses.buffer, responses.byteOffset, responses.byteLength);
-  return replaceWithStatus(responses, status, (at) =>
-    ids.includes(view.getUint32(at + ID_AT, true)),
-  );
+  return replaceWithStatus(responses, status, (at) => ids.includes(u32At(responses, at + ID_AT)));
 }
 
 /** Splits a message by request id into two copies. */
@@ -73,28 +70,14 @@ function replaceWithStatus(
   status: number,
   matches: (at: number) => boolean,
 ): Uint8Array {
-  const result = new Uint8Array(responses.length);
-  let end = 0;
+  const parts: Uint8Array[] = [];
   for (let at = 0; at < responses.length; ) {
-    const size = u32At(responses, at + SIZE_AT);
-    const isReplaced = matches(at);
-    const length = isReplaced ? RESPONSE_HEADER_BYTES : size;
-    result.set(responses.subarray(at, at + length), end);
-    if (isReplaced) writeErrorHeader(result, end, status);
-    end += length;
-    at += size;
+    const end = at + u32At(responses, at + SIZE_AT);
+    const [id, opcode] = [u32At(responses, at + ID_AT), responses[at + RESPONSE_OPCODE_AT] ?? 0];
+    parts.push(matches(at) ? responseMessage({ id, opcode, status }) : responses.subarray(at, end));
+    at = end;
   }
-  return result.subarray(0, end);
-}
-
-/** Turns the header that was copied to `at` into a response with only a status. */
-function writeErrorHeader(responses: Uint8Array, at: number, status: number): void {
-  const opcode = responses[at + RESPONSE_OPCODE_AT] ?? 0;
-  responses.fill(0, at, at + ID_AT);
-  responses[at] = RESPONSE_HEADER_BYTES;
-  responses.fill(0, at + RESPONSE_STATUS_AT, at + RESPONSE_HEADER_BYTES);
-  responses[at + RESPONSE_STATUS_AT] = status;
-  responses[at + RESPONSE_OPCODE_AT] = opcode;
+  return Buffer.concat(parts);
 }
 
 /** Copies the reader's current response under another request id. */

@@ -194,14 +194,11 @@ export class ServerThread implements ExchangeHost {
   }
 
   #createPubSub(): PubSub {
-    const { connectBroker, cluster: view, limits, clock, timers } = this.#deps;
     return new PubSub({
-      connect: connectBroker ?? new Broker().connect,
-      view,
+      ...this.#deps,
+      connect: this.#deps.connectBroker ?? new Broker().connect,
+      view: this.view,
       forwarder: this.forwarder,
-      limits,
-      clock,
-      timers,
       counters: this.counters,
       pipeline: () => this.pipeline,
       onFailure: (error) => this.fail(error),
@@ -231,24 +228,14 @@ export class ServerThread implements ExchangeHost {
   }
 
   #createRouter(): HttpRouter {
-    const { sharedState, clock, timers, random, handleAdmin, log, clusterState, cluster } =
-      this.#deps;
     return new HttpRouter({
+      ...this.#deps,
       ...this.#connectionDeps,
-      sharedState,
-      clock,
-      timers,
-      random,
-      handleAdmin,
-      log,
       forwarder: this.forwarder,
-      onBackupFailed: this.#deps.onBackupFailed,
-      progress: clusterState?.progress,
-      cluster,
+      progress: this.progress,
       access: this.access,
       reserve: this.reserve,
       recorder: this.recorder,
-      refusesClients: this.refusesClients,
       runCommands: async (request) => {
         this.#commandRunner ??= this.#deps.loadCommandRunner?.(this);
         if (this.#commandRunner === undefined) throw new StatusError(STATUS.UNSUPPORTED);
@@ -337,14 +324,10 @@ export class ServerThread implements ExchangeHost {
   };
 
   #createPipeline(): Pipeline {
-    const { store, lane, clock, timers, limits, log } = this.#deps;
-    const { counters } = this;
+    const { store, lane, timers, limits, clusterState, random } = this.#deps;
+    const { counters, forwarder, view } = this;
     const { maxPipelinedBytes, budget, work } = limits;
-    const onFailure = (error: unknown): void => this.fail(error);
-    const shared = { lane, clock, timers, counters, maxPipelinedBytes, budget, work };
-    const tier = this.#createTierLink();
-    const { clusterState, cluster: view, random, connectStrong } = this.#deps;
-    const { forwarder } = this;
+    const shared = { counters, maxPipelinedBytes, budget, work };
     const cluster = clusterState &&
       forwarder && {
         progress: clusterState.progress,
@@ -357,24 +340,20 @@ export class ServerThread implements ExchangeHost {
       };
     const nextDot = dotSource((clusterState?.progress ?? store).runId, this.#deps.sharedState);
     return buildPipeline({
+      ...this.#deps,
       ...shared,
-      log,
-      tier,
+      tier: this.#createTierLink(),
       view,
       cluster,
-      store,
       nextDot,
       recordRefusal: this.access?.recordRefusal.bind(this.access),
       recorder: this.recorder,
-      connectStrong,
       defaultLevel: () => limits.consistency ?? 'one',
       isDraining: () => this.#deps.sharedState.state === DRAINING,
       pubSub: new PubSubService(this.pubSub, limits, timers),
       publisher: this.pubSub,
       waitQueues: this.waits.queues,
-      changeRing: this.#deps.changeRing,
-      callRunner: this.#deps.callRunner,
-      onFailure,
+      onFailure: (error) => this.fail(error),
     });
   }
 

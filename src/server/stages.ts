@@ -36,6 +36,13 @@ export interface StagesDeps extends PipelineDeps {
   readonly cluster?: Pick<CoordinatorDeps, 'progress' | 'forwarder' | 'sampler'> | undefined;
 }
 
+/**
+ * Under heavy writes, the log thread is woken after this many bytes. With a disk tier, an evicted
+ * value stays readable only if the log has already written it, and the log otherwise only polls
+ * when no response waits for it.
+ */
+const TIER_WAKE_BYTES = 64 * 1024;
+
 const levelOne = (): ConsistencyLevel => 'one';
 
 function addWatching(pipeline: Pipeline, deps: StagesDeps): Service | undefined {
@@ -64,6 +71,8 @@ function addServices(pipeline: Pipeline, deps: StagesDeps): void {
 export function buildPipeline(deps: StagesDeps): Pipeline {
   const { view, cluster, lane, log, clock, timers, maxPipelinedBytes: maxHeldBytes } = deps;
   const pipeline = new Pipeline(deps);
+  if (log && deps.tier)
+    pipeline.use(() => new FeedWaker(lane, () => log.walState.wake(), TIER_WAKE_BYTES));
   if (log) pipeline.use(() => new FeedWaker(lane, () => log.walState.wakeIfAsleep()));
   if (cluster) pipeline.use(() => new FeedWaker(lane, () => cluster.progress.wakeIfAsleep()));
   addServices(pipeline, deps);

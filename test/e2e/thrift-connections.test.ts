@@ -20,7 +20,7 @@ const MIB = 1024 * 1024;
 const TIMEOUT_MS = 30_000;
 const key = Buffer.from('key');
 
-const { pipeline, timers, shared } = new PipelineHarness();
+const { pipeline, timers, shared, recorder } = new PipelineHarness();
 const ticker = setInterval(() => timers.tick(), 1);
 /** The scans that have started, each of which ends when the test says so. */
 const scans: ((page: KeyPage) => void)[] = [];
@@ -38,13 +38,11 @@ const host: Partial<ProtocolHost> = {
     frameTimeoutMs: TIMEOUT_MS,
   },
   isDraining: false,
-  isReady: true,
   guard: (work) => work(),
-  scanPage: () => new Promise((resolve) => scans.push(resolve)),
-  clusterStatus: () => Promise.reject(new Error('Thrift has no such call')),
-  changeCluster: () => Promise.reject(new Error('Thrift has no such call')),
+  recorder,
+  handleAdmin: (() => new Promise((resolve) => scans.push(resolve))) as ProtocolHost['handleAdmin'],
 };
-const server = createProtocolServer(host as ProtocolHost);
+const server = createProtocolServer(host as ProtocolHost, { lanes: 0, listen() {}, send() {} });
 const listener = createServer().listen(0, '127.0.0.1');
 await once(listener, 'listening');
 const sockets: Socket[] = [];

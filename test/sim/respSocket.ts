@@ -66,7 +66,8 @@ export class RespSocket {
     const reads = new ReadBatch(thread.timers);
     const hasPeers = cluster.nodes.size > 1;
     const host = { thread, hasPeers, attemptDeps, commandSeries, reads, scripts: localScripts() };
-    new RespConnection({ ...host, kind: 'port' }, connection, 1);
+    const mailbox = { lanes: 0, listen() {}, send() {} };
+    new RespConnection({ ...host, mailbox, kind: 'port' }, connection, 1);
   }
 
   /** Runs the cluster until the reply arrives, and returns it with spaces for line breaks. */

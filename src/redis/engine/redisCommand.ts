@@ -47,7 +47,6 @@ export type KeySpec =
   | { readonly first: number; readonly last: number; readonly step: number }
   | { readonly countAt: number; readonly hasDestination?: boolean; readonly step?: number };
 
-const ZERO = 0x30;
 /** More than the number of arguments can have. */
 const MAX_COUNT_DIGITS = 9;
 
@@ -86,36 +85,23 @@ export function arityError({ name }: Pick<CommandInfo, 'name'>): string {
 }
 
 /** The value of `numkeys`, or 0 if it is not a number. */
-function keyCountOf(bytes: Uint8Array, at: number, end: number): number {
-  if (end - at > MAX_COUNT_DIGITS) return 0;
-  let count = 0;
-  for (let n = at; n < end; n++) {
-    const digit = (bytes[n] as number) - ZERO;
-    if (digit < 0 || digit > 9) return 0;
-    count = 10 * count + digit;
-  }
-  return count;
+function keyCountOf(bytes: Buffer | undefined): number {
+  const text = bytes?.toString('latin1', 0, MAX_COUNT_DIGITS + 1) ?? '';
+  return text.length <= MAX_COUNT_DIGITS && /^\d+$/.test(text) ? Number(text) : 0;
+}
+
+function select(args: Arguments, first: number, last: number, step: number): Buffer[] {
+  const keys: Buffer[] = [];
+  for (let at = first; at <= last; at += step) keys.push(args[at] as Buffer);
+  return keys;
 }
 
 /** An invalid `numkeys` names no keys; the command reports it when it runs. */
-function keyPositions(spec: KeySpec, argumentCount: number, keyCount: number): number[] {
-  if (!('countAt' in spec))
-    return sequence(spec.first, spec.last < 0 ? argumentCount + spec.last : spec.last, spec.step);
-  const { countAt, hasDestination, step = 1 } = spec;
-  const last = countAt + keyCount * step;
-  const positions = last < argumentCount ? sequence(countAt + 1, last, step) : [];
-  return hasDestination ? [1, ...positions] : positions;
-}
-
-function sequence(first: number, last: number, step: number): number[] {
-  if (first === last) return [first];
-  const numbers: number[] = [];
-  for (let n = first; n <= last; n += step) numbers.push(n);
-  return numbers;
-}
-
 export function keysOf(spec: KeySpec, args: Arguments): Buffer[] {
-  const text = 'countAt' in spec ? args[spec.countAt] : undefined;
-  const keyCount = text === undefined ? 0 : keyCountOf(text, 0, text.length);
-  return keyPositions(spec, args.length, keyCount).map((at) => args[at] as Buffer);
+  if (!('countAt' in spec))
+    return select(args, spec.first, spec.last < 0 ? args.length + spec.last : spec.last, spec.step);
+  const { countAt, hasDestination, step = 1 } = spec;
+  const last = countAt + keyCountOf(args[countAt]) * step;
+  const keys = last < args.length ? select(args, countAt + 1, last, step) : [];
+  return hasDestination ? [args[1] as Buffer, ...keys] : keys;
 }

@@ -5,8 +5,7 @@
 import type { Clock } from '../../base/clock.js';
 import type { BackupWriter } from '../../persistence/backup/backupWriter.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
-import { FrameWriter } from '../../protocol/frameWriter.js';
-import { encodeRequest } from '../../protocol/request.js';
+import { requestFrame } from '../../protocol/request.js';
 import { RequestReader } from '../../protocol/requestReader.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS, statusName } from '../../protocol/status.js';
@@ -30,10 +29,8 @@ const MAX_ATTEMPTS = 3;
 const PAGE_BYTES = 64 * 1024;
 
 function dumpRequest(shard: number, flags: number, deadlineMs: number): Uint8Array {
-  const writer = new FrameWriter();
   const fields = { flags: FLAG_CURSOR | flags, cursor: BigInt(shard), deadlineMs };
-  encodeRequest(writer, { id: 0, opcode: OP_DUMP_SHARD, namespace: NAMESPACE_STRONG, ...fields });
-  return writer.frame();
+  return requestFrame({ id: 0, opcode: OP_DUMP_SHARD, namespace: NAMESPACE_STRONG, ...fields });
 }
 
 /** Resolves to those of the first `count` shards that cannot be read now, in order. */

@@ -4,13 +4,14 @@ import { StatusError } from '../../protocol/errors.js';
 import { STATUS } from '../../protocol/status.js';
 import { MAX_BATCH_OPERATIONS } from '../operations/operationSession.js';
 import {
+  badRequest,
   isError,
   messageOf,
   OPCODES,
   type Operation,
   type OperationResult,
 } from '../operations/operations.js';
-import { badRequest } from '../ports/protocolServer.js';
+import { scanPage } from '../ports/adminRequests.js';
 import type { GrpcCall } from './grpcCall.js';
 import { toStatusError } from './grpcStatus.js';
 import {
@@ -96,7 +97,7 @@ async function* scan(request: ScanRequest, call: GrpcCall): AsyncGenerator<objec
     if (refusal !== undefined) throw refusal;
     if (host.isDraining) throw new StatusError(STATUS.SHUTTING_DOWN);
     call.isRecorded = true;
-    const page = await host.scanPage(call.client, call.principal, {
+    const page = await scanPage(host, call.client, call.principal, {
       database,
       prefix,
       limit,

@@ -1,6 +1,7 @@
 /** The service `Cluster`, which translates to and from the documents of the admin API. */
 import type { ChangeResult } from '../../admin/operations.js';
-import { badRequest } from '../ports/protocolServer.js';
+import { badRequest } from '../operations/operations.js';
+import { changeCluster, clusterStatus } from '../ports/adminRequests.js';
 import { type Long, toNumber } from './schema.js';
 import type { ServiceBuilder } from './serviceBuilder.js';
 
@@ -16,21 +17,21 @@ function changeOf({ isDone, document }: ChangeResult<object>): object {
 
 export function addClusterService(service: ServiceBuilder): void {
   service.unary('GetStatus', async (_, { owner, principal }, reply) => {
-    reply(await owner.host.clusterStatus(principal));
+    reply(await clusterStatus(owner.host, principal));
   });
   service.unary<{ address: string }>('AddNode', async (request, { owner, principal }, reply) => {
     const address = checked(request.address);
-    const result = await owner.host.changeCluster(principal, 'changeNode', { address });
+    const result = await changeCluster(owner.host, principal, 'changeNode', { address });
     reply({ change: changeOf(result) });
   });
   service.unary<{ id: string; force: boolean }>('RemoveNode', async (request, call, reply) => {
     const removal = { id: checked(request.id), force: request.force };
-    const result = await call.owner.host.changeCluster(call.principal, 'removeNode', removal);
+    const result = await changeCluster(call.owner.host, call.principal, 'removeNode', removal);
     reply({ change: changeOf(result) });
   });
   service.unary<RebalanceRequest>('Rebalance', async ({ rate, threshold }, call, reply) => {
     const update = { rate: rate ? toNumber(rate) : undefined, threshold: threshold ?? undefined };
-    const result = await call.owner.host.changeCluster(call.principal, 'rebalance', update);
+    const result = await changeCluster(call.owner.host, call.principal, 'rebalance', update);
     const unconfirmed = 'unconfirmed' in result.document ? result.document.unconfirmed : [];
     reply({ change: changeOf(result), unconfirmed });
   });

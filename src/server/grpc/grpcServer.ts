@@ -18,6 +18,7 @@ import {
 } from '@grpc/grpc-js';
 import { HealthImplementation } from 'grpc-health-check';
 import { ignore } from '../../base/ignore.js';
+import { SlotTable } from '../../base/slotTable.js';
 import { StatusError } from '../../protocol/errors.js';
 import { STATUS } from '../../protocol/status.js';
 import { tokenIn } from '../http/authentication.js';
@@ -76,9 +77,8 @@ class GrpcServer extends ConnectionSet implements ProtocolServer {
   readonly #http2: Http2Server;
   readonly #dispatch: Dispatch;
   readonly #health = new HealthImplementation();
-  /** By slot, with gaps. The old tables of a busy `Map` could keep finished calls alive. */
-  readonly #calls: (GrpcCall | undefined)[] = [];
-  readonly #freeSlots: number[] = [];
+  /** The old tables of a busy `Map` could keep finished calls alive. */
+  readonly #calls = new SlotTable<GrpcCall>();
   #serial = 0;
   #dispatching: GrpcCall | undefined;
   #isServing: boolean | undefined;
@@ -103,7 +103,7 @@ class GrpcServer extends ConnectionSet implements ProtocolServer {
     const schema = loadSchema();
     const callOf: CallLookup = (metadata) => {
       const id = metadata.get(CALL_ID)[0] as string;
-      const call = this.#calls[Number.parseInt(id, 10)];
+      const call = this.#calls.get(Number.parseInt(id, 10));
       // The slot of a closed call may already belong to another one.
       return call?.id === id ? call : undefined;
     };
@@ -142,12 +142,12 @@ class GrpcServer extends ConnectionSet implements ProtocolServer {
   protected override check(): void {
     this.#updateHealth();
     const nowMs = this.#host.clock.monotonicMs();
-    for (const call of this.#calls) call?.checkTimeout(nowMs);
+    for (const call of this.#calls) call.checkTimeout(nowMs);
     super.check();
   }
 
   #updateHealth(): void {
-    const isServing = this.#host.isReady && !this.#host.isDraining;
+    const isServing = this.#host.router.isReady && !this.#host.isDraining;
     if (isServing === this.#isServing) return;
     this.#isServing = isServing;
     for (const name of ['', ...Object.keys(SERVICES)])
@@ -174,12 +174,10 @@ class GrpcServer extends ConnectionSet implements ProtocolServer {
         : MAX_STANDARD_MESSAGE_BYTES,
       deadlineMs: timeoutMs === undefined ? undefined : clock.monotonicMs() + timeoutMs,
     });
-    const slot = this.#freeSlots.pop() ?? this.#calls.length;
-    this.#calls[slot] = call;
+    const slot = this.#calls.add(call);
     call.id = `${slot}/${this.#serial++}`;
     stream.on('close', () => {
-      this.#calls[slot] = undefined;
-      this.#freeSlots.push(slot);
+      this.#calls.delete(slot);
       call.close();
     });
     const start = (): void => this.#start(call, stream, path, headers['content-type']);
@@ -215,12 +213,12 @@ class GrpcServer extends ConnectionSet implements ProtocolServer {
   }
 
   override get isIdle(): boolean {
-    return this.#calls.every((call) => call === undefined || call.inFlight === 0);
+    return [...this.#calls].every(({ inFlight }) => inFlight === 0);
   }
 
   override close(): void {
     this.#updateHealth();
-    for (const call of this.#calls) call?.onShutdown?.();
+    for (const call of this.#calls) call.onShutdown?.();
     super.close();
   }
 }

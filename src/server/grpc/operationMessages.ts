@@ -5,13 +5,13 @@ import { STATUS, statusName } from '../../protocol/status.js';
 import { type TypedValue, VALUE_ENCODINGS } from '../../protocol/typedValue.js';
 import { OP_SCAN, OP_TXN } from '../../protocol/wire.js';
 import {
+  badRequest,
   isError,
   messageOf,
   OPCODES,
   type Operation,
   type OperationResult,
 } from '../operations/operations.js';
-import { badRequest } from '../ports/protocolServer.js';
 import { type Long, toLong, toNumber, toSigned, toUnsigned } from './schema.js';
 
 export type Kind = Operation['kind'];

@@ -21,8 +21,7 @@ import {
   OP_COMPARE,
   OP_TXN,
 } from '../../protocol/wire.js';
-import { requestOf, resultOf } from '../operations/operations.js';
-import { badRequest } from '../ports/protocolServer.js';
+import { badRequest, requestOf, resultOf } from '../operations/operations.js';
 import { addKeyMethods } from './cacheService.js';
 import type { GrpcCall } from './grpcCall.js';
 import {

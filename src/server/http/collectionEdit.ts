@@ -1,4 +1,6 @@
 /** `POST /v1/collections/{key}`: the Redis commands for a change, in one CALL. */
+
+import { messageOf } from '../../base/errors.js';
 import { systemRandom } from '../../base/random.js';
 import type { CollectionEdit, JsonBytes } from '../../protocol/collections.js';
 import { InvalidArgumentError } from '../../protocol/errors.js';
@@ -9,7 +11,7 @@ import { textBytes } from '../../protocol/text.js';
 import { FLAG_IF_PRESENT, OP_CALL } from '../../protocol/wire.js';
 import { callFailure } from './collections.js';
 import type { Reply, RequestHeaders } from './exchange.js';
-import { parseCondition } from './preconditions.js';
+import { type Condition, parseCondition } from './preconditions.js';
 
 type Argument = JsonBytes | Uint8Array | number;
 /** The name, and the arguments after the key. */
@@ -60,8 +62,12 @@ function bytesOf(argument: Argument): Uint8Array {
 
 /** The conditions are those of a PUT, as far as a watched version can express them. */
 function watchedOf(key: Uint8Array, headers: RequestHeaders): WatchedKey[] {
-  const condition = parseCondition('PUT', headers);
-  if ('status' in condition) throw new InvalidArgumentError(condition.message);
+  let condition: Condition;
+  try {
+    condition = parseCondition('PUT', headers);
+  } catch (error) {
+    throw new InvalidArgumentError(messageOf(error));
+  }
   if (condition.flags === FLAG_IF_PRESENT)
     throw new InvalidArgumentError('If-Match on a collection must specify a version');
   return condition.flags === 0 ? [] : [{ key, version: condition.version ?? 0n }];

@@ -5,9 +5,9 @@ import type { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS, type StatusName } from '../../protocol/status.js';
 import { type Query, readElements } from '../../protocol/storedItems.js';
 import { readText } from '../../protocol/text.js';
+import { badRequest } from '../operations/operations.js';
 import { etagOf } from './etags.js';
 import type { Reply } from './exchange.js';
-import { badRequest, type Rejection } from './preconditions.js';
 import { codeReply, jsonReply, statusReply } from './replies.js';
 
 export const DEFAULT_PAGE_ELEMENTS = 100;
@@ -19,18 +19,19 @@ const FAILURES: readonly (readonly [RegExp, StatusName])[] = [
   [/ is corrupt/, 'CORRUPT'],
 ];
 
-export function parsePageQuery(query: string): Query | Rejection {
+/** Throws `StatusError`. */
+export function parsePageQuery(query: string): Query {
   const parameters = new URLSearchParams(query);
   const member = parameters.get('member');
   if (member !== null) {
     if (!parameters.has('offset')) return [member];
-    return badRequest('give either member or offset');
+    throw badRequest('give either member or offset');
   }
   const offset = parameters.get('offset') ?? '0';
   const limit = parameters.get('limit') ?? `${DEFAULT_PAGE_ELEMENTS}`;
-  if (!/^\d{1,10}$/.test(offset)) return badRequest('offset must be a position, counted from 0');
+  if (!/^\d{1,10}$/.test(offset)) throw badRequest('offset must be a position, counted from 0');
   if (!/^[1-9]\d*$/.test(limit) || Number(limit) > MAX_PAGE_ELEMENTS)
-    return badRequest(`limit must be 1 to ${MAX_PAGE_ELEMENTS}`);
+    throw badRequest(`limit must be 1 to ${MAX_PAGE_ELEMENTS}`);
   return [Number(offset), Number(limit)];
 }
 

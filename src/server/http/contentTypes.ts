@@ -6,8 +6,9 @@
 import { toJsonText } from '../../base/json.js';
 import { COST, chargeWork } from '../../base/workBudget.js';
 import { fitsBudget } from '../../pipeline/budgetedTask.js';
-import { InvalidArgumentError } from '../../protocol/errors.js';
+import { InvalidArgumentError, StatusError } from '../../protocol/errors.js';
 import { unpack } from '../../protocol/messagePack.js';
+import { STATUS } from '../../protocol/status.js';
 import {
   type StoredValue,
   type TypedValue,
@@ -15,9 +16,8 @@ import {
   typedValueOf,
   type ValueEncoding,
 } from '../../protocol/typedValue.js';
-import { checkValue, MAX_JSON_BYTES } from '../operations/operations.js';
+import { badRequest, checkValue, MAX_JSON_BYTES } from '../operations/operations.js';
 import { chargeConversion } from './messagePackCost.js';
-import type { Rejection } from './preconditions.js';
 
 export type { StoredValue };
 
@@ -60,25 +60,25 @@ function parameterOf(parameters: readonly string[], name: string): string | unde
   return found?.slice(start.length).replace(/^"(.*)"$/, '$1');
 }
 
-/** The value to store for a body, or a rejection if the body is not of its content type. */
-export function storedValueOf(contentType: string, body: Uint8Array): StoredValue | Rejection {
+/** The value to store for a body, or the error if the body is not of its content type. */
+export function storedValueOf(contentType: string, body: Uint8Array): StoredValue | StatusError {
   const [mediaType = '', ...parameters] = contentType.split(';').map((part) => part.trim());
   const encoding = ENCODINGS.get(mediaType.toLowerCase()) ?? 'bytes';
   const { type, parameter } = MEDIA_TYPES[encoding];
   if (encoding === 'json' && body.length > MAX_JSON_BYTES) {
     const message = 'an application/json body is limited to 16 MiB; use another content type';
-    return { status: 'TOO_LARGE', message };
+    return new StatusError(STATUS.TOO_LARGE, message);
   }
   const typeName = parameter && parameterOf(parameters, parameter);
   if (parameter !== undefined && typeName === undefined)
-    return { status: 'BAD_REQUEST', message: `${type} needs the parameter ${parameter}` };
+    return badRequest(`${type} needs the parameter ${parameter}`);
   try {
     const value = { encoding, data: body, typeName };
     checkValue(value);
     return toStoredValue(value);
   } catch (error) {
     if (!(error instanceof InvalidArgumentError)) throw error;
-    return { status: 'BAD_REQUEST', message: `invalid ${type} body: ${error.message}` };
+    return badRequest(`invalid ${type} body: ${error.message}`);
   }
 }
 

@@ -9,19 +9,16 @@ import {
 } from '../../admin/diagnostics/messages.js';
 import { VERSION } from '../../base/version.js';
 import type { WhoAmI } from '../../protocol/diagnostics.js';
-import { StatusError } from '../../protocol/errors.js';
 import { HTTP_ROUTES } from '../../protocol/httpRoutes.js';
 import { KEY_TYPES, kindOfKeyType } from '../../protocol/keyTypes.js';
-import { STATUS } from '../../protocol/status.js';
 import { ClientPrincipal, readableKeys } from '../../security/clientPrincipal.js';
 import type { Principal } from '../../security/principal.js';
 import type { ClusterView } from '../../topology/view.js';
+import { badRequest } from '../operations/operations.js';
 import { parseDatabaseParameter } from './databaseParameter.js';
 import type { Reply } from './exchange.js';
 import { flagOf } from './flagParameter.js';
 import { jsonReply } from './replies.js';
-
-const badRequest = (message: string): StatusError => new StatusError(STATUS.BAD_REQUEST, message);
 
 /** Like the other parsers here, throws `StatusError`. */
 function parseQuery(text: string, known: readonly string[]): URLSearchParams {
@@ -46,7 +43,7 @@ export function whoAmIReply(principal: Principal, view: ClusterView): Reply {
 
 const SCAN_PARAMETERS = ['prefix', 'match', 'exclude', 'type', 'limit', 'cursor', 'database'];
 
-function parseFlag(query: URLSearchParams, name: string): boolean {
+export function parseFlag(query: URLSearchParams, name: string): boolean {
   const flag = flagOf(query, name);
   if (flag === undefined) throw badRequest(`${name} must be true or false`);
   return flag;
@@ -94,16 +91,15 @@ export function parseDiagnosticRequest(
 ): DiagnosticRequest {
   const hasSince = topic === 'history' || topic === 'logs';
   const query = parseQuery(text, hasSince ? ['scope', 'since'] : ['scope']);
-  const scope = query.get('scope') ?? 'cluster';
-  if (scope !== 'node' && scope !== 'cluster') throw badRequest('scope must be node or cluster');
+  const scope = parseScope(text, 'cluster');
   const since = query.get('since') ?? '0';
   if (!/^\d{1,15}$/.test(since)) throw badRequest('since must be a time in Unix milliseconds');
   return { topic, scope, sinceMs: Number(since), readable: readableKeys(principal).prefixes };
 }
 
-/** The scope of `/metrics` or `/v1/stats`. */
-export function parseScope(text: string): 'node' | 'cluster' {
-  const scope = new URLSearchParams(text).get('scope') ?? 'node';
+/** The default scope is that of `/metrics` and `/v1/stats`. */
+export function parseScope(text: string, absent = 'node'): 'node' | 'cluster' {
+  const scope = new URLSearchParams(text).get('scope') ?? absent;
   if (scope !== 'node' && scope !== 'cluster') throw badRequest('scope must be node or cluster');
   return scope;
 }

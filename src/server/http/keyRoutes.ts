@@ -55,18 +55,19 @@ import type { AccessControl } from '../../security/accessControl.js';
 import { poolUserOf } from '../../security/clientPrincipal.js';
 import type { Principal } from '../../security/principal.js';
 import type { ClusterView } from '../../topology/view.js';
+import { badRequest } from '../operations/operations.js';
 import { type RoutedRequest, readAuthorizedBody, refuseWrite } from './authorizedBody.js';
 import { collectionReply, parsePageQuery } from './collections.js';
 import { addressOf, commandsReply } from './commands.js';
 import { representationOf, type StoredValue, storedValueOf } from './contentTypes.js';
 import { parseDatabaseParameter } from './databaseParameter.js';
+import { parseFlag } from './diagnosticRoutes.js';
 import { etagOf, matchesStrongly, matchesWeakly, parseEtags } from './etags.js';
 import type { HttpExchange, Reply, RouteHandler, RouteHandlers, RunCommands } from './exchange.js';
-import { flagOf } from './flagParameter.js';
 import type { JsonRouteId } from './jsonRoutes.js';
 import { MetaRead, withoutTags } from './keyMeta.js';
 import { percentDecode } from './percentEncoding.js';
-import { badRequest, parseCondition, type Rejection } from './preconditions.js';
+import { parseCondition } from './preconditions.js';
 import {
   CONDITION_NOT_FOUND,
   codeReply,
@@ -166,25 +167,31 @@ export class KeyRoutes {
 
   /** The handler of a route of the cache, whose headers may set a level and a session. */
   #inCache(serve: (call: Call) => void): RouteHandler {
-    return (exchange, route, principal) => {
+    return this.#rejectOnThrow((exchange, route, principal) => {
       const database = parseDatabaseParameter(exchange.query);
       const key = parseKey(exchange, route, database);
+      if (!isDatabase(database)) throw badRequest(`database must be ${DATABASE_RULE}`);
       const level = parseLevel(exchange);
-      const tokenState = parseToken(exchange);
-      if (typeof key === 'string') this.#reject(exchange, badRequest(key));
-      else if (!isDatabase(database)) this.#reject(exchange, BAD_DATABASE);
-      else if (level === undefined) this.#reject(exchange, BAD_LEVEL);
-      else if (tokenState === null) this.#reject(exchange, BAD_TOKEN);
-      else serve({ exchange, route, principal, database, key, level, tokenState });
-    };
+      serve({ exchange, route, principal, database, key, level, tokenState: parseToken(exchange) });
+    });
   }
 
   /** The handler of a route of the strong keyspace. */
   #inStrong(serve: (call: Call) => void): RouteHandler {
+    return this.#rejectOnThrow((exchange, route, principal) =>
+      serve({ exchange, route, principal, key: parseKey(exchange, route), ...STRONG }),
+    );
+  }
+
+  /** Until a handler returns, it and the parsers below reject a request with `StatusError`. */
+  #rejectOnThrow(handler: RouteHandler): RouteHandler {
     return (exchange, route, principal) => {
-      const key = parseKey(exchange, route);
-      if (typeof key === 'string') this.#reject(exchange, badRequest(key));
-      else serve({ exchange, route, principal, key, ...STRONG });
+      try {
+        handler(exchange, route, principal);
+      } catch (error) {
+        if (!(error instanceof StatusError)) throw error;
+        this.#reject(exchange, error);
+      }
     };
   }
 
@@ -192,16 +199,10 @@ export class KeyRoutes {
     const { exchange, key } = call;
     const { ifMatch, ifNoneMatch } = exchange.headers;
     for (const header of [ifMatch, ifNoneMatch]) {
-      if (header !== '' && parseEtags(header) === undefined) {
-        this.#reject(
-          exchange,
-          badRequest('If-Match and If-None-Match must list quoted entity tags'),
-        );
-        return;
-      }
+      if (header !== '' && parseEtags(header) === undefined)
+        throw badRequest('If-Match and If-None-Match must list quoted entity tags');
     }
-    const flags = this.#readFlags(call);
-    if (flags === undefined) return;
+    const flags = readFlags(call);
     const encoding = flags & FLAG_INSPECT ? TYPE_TAGGED : 0;
     const request = { id: 0, opcode: OP_GET, flags, encoding, key };
     this.#execute(call, request, (response) => readReply(exchange, response));
@@ -210,17 +211,9 @@ export class KeyRoutes {
   #put(call: Call): void {
     const { exchange, key } = call;
     const condition = parseCondition('PUT', exchange.headers);
-    if ('status' in condition) {
-      this.#reject(exchange, condition);
-      return;
-    }
-    if (!this.#checkQuery(call, ['ttl'])) return;
+    checkQuery(call, ['ttl']);
     const keepsTtl = new URLSearchParams(exchange.query).getAll('ttl').join() === 'keep';
     const ttlMs = keepsTtl ? undefined : parseTtl(exchange.query);
-    if (typeof ttlMs === 'string') {
-      this.#reject(exchange, badRequest(ttlMs));
-      return;
-    }
     const ttlFlag = keepsTtl ? FLAG_KEEP_TTL : ttlMs === undefined ? 0 : FLAG_TTL;
     const flags = condition.flags | FLAG_WITH_META | ttlFlag;
     const base = { ...condition, id: 0, opcode: OP_SET, key, ...(ttlMs ? { ttlMs } : {}), flags };
@@ -235,11 +228,7 @@ export class KeyRoutes {
   #delete(call: Call): void {
     const { exchange, key } = call;
     const condition = parseCondition('DELETE', exchange.headers);
-    if ('status' in condition) {
-      this.#reject(exchange, condition);
-      return;
-    }
-    if (!this.#checkQuery(call, [])) return;
+    checkQuery(call, []);
     // DELETE has no if-present flag: it already fails on an absent key.
     const flags = condition.version === undefined ? 0 : condition.flags;
     const request = { ...condition, id: 0, opcode: OP_DELETE, flags, key };
@@ -248,14 +237,11 @@ export class KeyRoutes {
 
   #touch(call: Call): void {
     const { exchange, key } = call;
-    if (!this.#checkQuery(call, ['ttl'])) return;
+    checkQuery(call, ['ttl']);
     const condition = parseCondition('PATCH', exchange.headers);
     const isNever = new URLSearchParams(exchange.query).getAll('ttl').join() === 'never';
-    const ttlMs = isNever ? 0 : (parseTtl(exchange.query) ?? 'expected ?ttl=10s or ?ttl=never');
-    if ('status' in condition || typeof ttlMs === 'string') {
-      this.#reject(exchange, 'status' in condition ? condition : badRequest(String(ttlMs)));
-      return;
-    }
+    const ttlMs = isNever ? 0 : parseTtl(exchange.query);
+    if (ttlMs === undefined) throw badRequest('expected ?ttl=10s or ?ttl=never');
     // Like DELETE, TOUCH has no if-present flag.
     const versionFlag = condition.version === undefined ? 0 : condition.flags;
     const flags = versionFlag | FLAG_WITH_META | (isNever ? 0 : FLAG_TTL);
@@ -264,35 +250,30 @@ export class KeyRoutes {
   }
 
   #meta(call: Call): void {
-    if (!this.#checkQuery(call, [])) return;
+    checkQuery(call, []);
     const read = new MetaRead(storedKeyOf(call), this.#deps.cluster);
     this.#readInSteps(call, read, (response) => read.reply(response));
   }
 
   #collection(call: Call): void {
-    const flags = this.#readFlags(call, ['offset', 'limit', 'member']);
-    if (flags === undefined) return;
+    const flags = readFlags(call, ['offset', 'limit', 'member']);
     const query = parsePageQuery(call.exchange.query);
-    if ('status' in query) this.#reject(call.exchange, query);
-    else this.#execute(call, elementsRequest(storedKeyOf(call), flags, query), collectionReply);
+    this.#execute(call, elementsRequest(storedKeyOf(call), flags, query), collectionReply);
   }
 
   #listStrong(call: Call, kind: 'keys' | 'locks'): void {
-    if (!this.#checkQuery(call, STRONG_LIST_PARAMETERS)) return;
-    const list = StrongList.parse(kind, call.exchange.query);
-    if ('status' in list) this.#reject(call.exchange, list);
-    else this.#readInSteps(call, list, (response) => list.reply(response));
+    checkQuery(call, STRONG_LIST_PARAMETERS);
+    const list = new StrongList(kind, call.exchange.query);
+    this.#readInSteps(call, list, (response) => list.reply(response));
   }
 
   #runCommands(call: Call): void {
     const { exchange, database = 0 } = call;
     const { limits, runCommands, reply } = this.#deps;
     // A browser cannot send this content type cross-origin without a CORS preflight.
-    if (exchange.headers.contentType !== RESP_MEDIA_TYPE) {
-      this.#reject(exchange, badRequest(`content-type must be ${RESP_MEDIA_TYPE}`));
-      return;
-    }
-    if (!this.#checkQuery(call, [])) return;
+    if (exchange.headers.contentType !== RESP_MEDIA_TYPE)
+      throw badRequest(`content-type must be ${RESP_MEDIA_TYPE}`);
+    checkQuery(call, []);
     const address = addressOf(call);
     const onAborted = exchange.onAborted.bind(exchange);
     this.#collect(call, limits.maxFrameBytes, (body, principal) =>
@@ -311,42 +292,19 @@ export class KeyRoutes {
     send();
   }
 
-  /** Checks the query of a read, and returns the flags of its request unless it was rejected. */
-  #readFlags(call: Call, own: readonly string[] = []): number | undefined {
-    const { exchange, database } = call;
-    if (exchange.query === '') return FLAG_WITH_META;
-    if (!this.#checkQuery(call, database === undefined ? own : [...own, 'inspect']))
-      return undefined;
-    const isInspection = flagOf(new URLSearchParams(exchange.query), 'inspect');
-    if (isInspection !== undefined) return FLAG_WITH_META | (isInspection ? FLAG_INSPECT : 0);
-    this.#reject(exchange, BAD_INSPECT);
-    return undefined;
-  }
-
-  #checkNoCondition(exchange: HttpExchange): boolean {
-    const { ifMatch, ifNoneMatch } = exchange.headers;
-    if (ifMatch === '' && ifNoneMatch === '') return true;
-    this.#reject(exchange, badRequest('siblings have no entity tag; write with their context'));
-    return false;
-  }
-
   #getSiblings(call: Call): void {
     const { exchange, key } = call;
-    const flags = this.#checkNoCondition(exchange) ? this.#readFlags(call) : undefined;
-    if (flags === undefined) return;
-    const request = { id: 0, opcode: OP_GET, flags, encoding: TYPE_SIBLINGS, key };
+    checkNoCondition(exchange);
+    const request = { id: 0, opcode: OP_GET, flags: readFlags(call), encoding: TYPE_SIBLINGS, key };
     this.#execute(call, request, siblingsReply);
   }
 
   #writeSibling(call: Call, action: 'put' | 'delete'): void {
     const { exchange, key } = call;
-    if (!this.#checkNoCondition(exchange) || !this.#checkQuery(call, ['context', 'ttl'])) return;
+    checkNoCondition(exchange);
+    checkQuery(call, ['context', 'ttl']);
     const context = parseContextParameter(exchange);
     const ttlMs = parseTtl(exchange.query);
-    if ('status' in context || typeof ttlMs === 'string') {
-      this.#reject(exchange, 'status' in context ? context : badRequest(String(ttlMs)));
-      return;
-    }
     const put = (principal: Principal, { value, encoding }: StoredValue, flags: number): void => {
       const expiry = ttlMs === undefined ? { flags } : { flags: flags | FLAG_TTL, ttlMs };
       const body = encodeSiblingWrite(context, value);
@@ -370,7 +328,7 @@ export class KeyRoutes {
     this.#collect(call, limits.maxValueBytes, (body, principal) =>
       this.#runBudgeted({ ...call, principal }, () => {
         const stored = storedValueOf(exchange.headers.contentType, body);
-        if ('status' in stored) this.#reject(exchange, stored);
+        if (stored instanceof StatusError) this.#reject(exchange, stored);
         else done(principal, stored);
       }),
     );
@@ -380,11 +338,9 @@ export class KeyRoutes {
     const { exchange } = call;
     const { pipeline, limits, guard } = this.#deps;
     // A browser cannot send this content type cross-origin without a CORS preflight.
-    if (!/^application\/json\s*(;|$)/i.test(exchange.headers.contentType)) {
-      this.#reject(exchange, badRequest('content-type must be application/json'));
-      return;
-    }
-    if (!this.#checkQuery(call, [])) return;
+    if (!/^application\/json\s*(;|$)/i.test(exchange.headers.contentType))
+      throw badRequest('content-type must be application/json');
+    checkQuery(call, []);
     const limitBytes = limitOf(limits);
     this.#collect(call, limitBytes, async (body, principal) => {
       const current = { ...call, principal };
@@ -443,16 +399,10 @@ export class KeyRoutes {
     const { exchange, route } = call;
     const { limits, access } = this.#deps;
     const { contentLength } = exchange.headers;
-    if (!/^\d*$/.test(contentLength)) {
-      // Not every listener validates the header, and NaN would corrupt the running total.
-      this.#reject(exchange, badRequest('content-length is not a number'));
-      return;
-    }
+    // Not every listener validates the header, and NaN would corrupt the running total.
+    if (!/^\d*$/.test(contentLength)) throw badRequest('content-length is not a number');
     const declared = Number(contentLength);
-    if (declared > limitBytes) {
-      this.#reject(exchange, TOO_LARGE);
-      return;
-    }
+    if (declared > limitBytes) throw TOO_LARGE;
     const reserved = contentLength === '' ? limitBytes : declared;
     const isSmall = route.method === 'POST' && contentLength !== '' && declared <= SMALL_BODY_BYTES;
     const user = poolUserOf(call.principal);
@@ -460,10 +410,8 @@ export class KeyRoutes {
     const maxReadBytes = (BODY_BUDGET_FRAMES / 2) * limits.maxFrameBytes;
     const mayOnlyRead = route.id === 'batchGet' || route.id === 'runCommands';
     const isCapped = mayOnlyRead && this.#bodies.totalBytes + reserved > maxReadBytes;
-    if (!isSmall && (isCapped || !this.#bodies.hasRoom(user, reserved))) {
-      this.#reject(exchange, { status: 'BUSY', message: 'too many request bodies in progress' });
-      return;
-    }
+    if (!isSmall && (isCapped || !this.#bodies.hasRoom(user, reserved)))
+      throw new StatusError(STATUS.BUSY, 'too many request bodies in progress');
     let heldBytes = isSmall ? 0 : reserved;
     let hasArrived = false;
     this.#bodies.add(user, heldBytes);
@@ -520,27 +468,12 @@ export class KeyRoutes {
     this.#deps.reply(exchange, withToken(reply, tokenState));
   }
 
-  #checkQuery({ exchange, database }: Call, own: readonly string[]): boolean {
-    if (exchange.query === '') return true;
-    const known = database === undefined ? own : [...own, 'database'];
-    for (const name of new URLSearchParams(exchange.query).keys()) {
-      if (known.includes(name)) continue;
-      const hint = known.length > 0 ? `; expected ${known.join(', ')}` : '';
-      this.#reject(exchange, badRequest(`unknown query parameter for ${exchange.method}${hint}`));
-      return false;
-    }
-    return true;
-  }
-
-  #reject(exchange: HttpExchange, rejection: Rejection): void {
-    this.#deps.reply(exchange, statusReply(rejection.status, rejection.message));
+  #reject(exchange: HttpExchange, { status, message }: StatusError): void {
+    this.#deps.reply(exchange, codeReply(status, message));
   }
 }
 
-const TOO_LARGE: Rejection = {
-  status: 'TOO_LARGE',
-  message: 'the request body exceeds the size limit',
-};
+const TOO_LARGE = new StatusError(STATUS.TOO_LARGE, 'the request body exceeds the size limit');
 
 const NO_KEY = new Uint8Array(0);
 const NO_VALUE: StoredValue = { value: new Uint8Array(0), encoding: 0 };
@@ -558,54 +491,69 @@ function optionsLimitBytes({ maxFrameBytes }: Limits): number {
   return Math.min(MAX_OPTIONS_BODY_BYTES, maxFrameBytes);
 }
 
-const BAD_INSPECT = badRequest('inspect must be true or false');
-const BAD_DATABASE = badRequest(`database must be ${DATABASE_RULE}`);
-
 function storedKeyOf({ database = 0, key }: Call): Uint8Array {
   return storedKey(database, key);
 }
 
-/** Returns the key in the path, or an error message. */
-function parseKey(
-  { path }: HttpExchange,
-  { parameterAt }: HttpRoute,
-  database = 0,
-): Uint8Array | string {
+function checkQuery({ exchange, database }: Call, own: readonly string[]): void {
+  if (exchange.query === '') return;
+  const known = database === undefined ? own : [...own, 'database'];
+  if ([...new URLSearchParams(exchange.query).keys()].every((name) => known.includes(name))) return;
+  const hint = known.length > 0 ? `; expected ${known.join(', ')}` : '';
+  throw badRequest(`unknown query parameter for ${exchange.method}${hint}`);
+}
+
+/** Checks the query of a read, and returns the flags of its request. */
+function readFlags(call: Call, own: readonly string[] = []): number {
+  const { exchange, database } = call;
+  if (exchange.query === '') return FLAG_WITH_META;
+  checkQuery(call, database === undefined ? own : [...own, 'inspect']);
+  const isInspection = parseFlag(new URLSearchParams(exchange.query), 'inspect');
+  return FLAG_WITH_META | (isInspection ? FLAG_INSPECT : 0);
+}
+
+function checkNoCondition({ headers }: HttpExchange): void {
+  if (headers.ifMatch !== '' || headers.ifNoneMatch !== '')
+    throw badRequest('siblings have no entity tag; write with their context');
+}
+
+/** Returns the key in the path. */
+function parseKey({ path }: HttpExchange, { parameterAt }: HttpRoute, database = 0): Uint8Array {
   if (parameterAt < 0) return NO_KEY;
   const key = percentDecode(path.slice(parameterAt));
-  if (key === undefined) return 'the key is not percent-encoded UTF-8';
-  if (key.length === 0) return 'the key is missing';
-  return key.length > maxNameBytes(database, key) ? 'the key is too long' : key;
+  if (key === undefined) throw badRequest('the key is not percent-encoded UTF-8');
+  if (key.length === 0) throw badRequest('the key is missing');
+  if (key.length > maxNameBytes(database, key)) throw badRequest('the key is too long');
+  return key;
 }
 
-const BAD_LEVEL = badRequest(`orlop-level must be one of: ${CONSISTENCY_LEVELS.join(', ')}`);
-
-/** Returns the requested consistency level, or undefined if the header is invalid. */
-function parseLevel({ headers }: HttpExchange): number | undefined {
+/** Returns the requested consistency level. */
+function parseLevel({ headers }: HttpExchange): number {
   if (headers.level === '') return LEVEL_DEFAULT;
-  return isConsistencyLevel(headers.level) ? encodeLevel(headers.level) : undefined;
+  if (isConsistencyLevel(headers.level)) return encodeLevel(headers.level);
+  throw badRequest(`orlop-level must be one of: ${CONSISTENCY_LEVELS.join(', ')}`);
 }
 
-const BAD_TOKEN = badRequest('orlop-session must be "new" or a token from an earlier reply');
-
-/** Parses `orlop-session`. Returns undefined if it is absent and null if it is malformed. */
-function parseToken({ headers }: HttpExchange): TokenState | undefined | null {
+/** Parses `orlop-session`. Returns undefined if it is absent. */
+function parseToken({ headers }: HttpExchange): TokenState | undefined {
   if (headers.session === '') return undefined;
   if (headers.session === 'new') return new TokenState(0, new SessionToken());
   const token = readToken(Uint8Array.from(Buffer.from(headers.session, 'base64url')));
-  return token === undefined ? null : new TokenState(0, token);
+  if (token !== undefined) return new TokenState(0, token);
+  throw badRequest('orlop-session must be "new" or a token from an earlier reply');
 }
 
-/** Returns the `ttl` parameter in ms, undefined if it is absent, or an error message. */
-function parseTtl(query: string): number | undefined | string {
+/** Returns the `ttl` parameter in ms, or undefined if it is absent. */
+function parseTtl(query: string): number | undefined {
   const text = new URLSearchParams(query).get('ttl');
   if (text === null) return undefined;
   try {
     const ttlMs = parseDuration(text);
-    return ttlMs >= 1 && ttlMs <= MAX_TTL_MS ? ttlMs : 'ttl must be between 1ms and about 34 years';
+    if (ttlMs >= 1 && ttlMs <= MAX_TTL_MS) return ttlMs;
   } catch (error) {
-    return messageOf(error);
+    throw badRequest(messageOf(error));
   }
+  throw badRequest('ttl must be between 1ms and about 34 years');
 }
 
 function metaHeaders(response: ResponseReader): [string, string][] {

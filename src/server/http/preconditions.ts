@@ -3,8 +3,10 @@
  * The core checks and writes atomically, so only its own conditions are supported: absent, present,
  * or one exact version.
  */
-import type { StatusName } from '../../protocol/status.js';
+import { StatusError } from '../../protocol/errors.js';
+import { STATUS } from '../../protocol/status.js';
 import { FLAG_IF_ABSENT, FLAG_IF_PRESENT, FLAG_VERSION } from '../../protocol/wire.js';
+import { badRequest } from '../operations/operations.js';
 import { parseEtags } from './etags.js';
 import type { RequestHeaders } from './exchange.js';
 
@@ -13,31 +15,23 @@ export interface Condition {
   readonly version?: bigint;
 }
 
-/** The error for a request that is rejected before it reaches the core. */
-export interface Rejection {
-  readonly status: StatusName;
-  readonly message: string;
-}
-
-export const badRequest = (message: string): Rejection => ({ status: 'BAD_REQUEST', message });
-
-function ifMatch(header: string): Condition | Rejection {
+function ifMatch(header: string): Condition {
   const etags = parseEtags(header);
-  if (etags === undefined) return badRequest('If-Match must be a list of quoted entity tags');
+  if (etags === undefined) throw badRequest('If-Match must be a list of quoted entity tags');
   if (etags.any) return { flags: FLAG_IF_PRESENT };
   const [version, ...others] = etags.strong;
-  if (others.length > 0) return badRequest('If-Match on a write must specify a single version');
+  if (others.length > 0) throw badRequest('If-Match on a write must specify a single version');
   if (version !== undefined) return { flags: FLAG_VERSION, version };
-  return { status: 'VERSION_MISMATCH', message: 'If-Match contains no valid version' };
+  throw new StatusError(STATUS.VERSION_MISMATCH, 'If-Match contains no valid version');
 }
 
-/** Returns the condition of a write, or a rejection if it is unsupported. */
-export function parseCondition(method: string, headers: RequestHeaders): Condition | Rejection {
+/** Returns the condition of a write. Throws `StatusError` if it is unsupported. */
+export function parseCondition(method: string, headers: RequestHeaders): Condition {
   const { ifMatch: match, ifNoneMatch: noneMatch } = headers;
   if (noneMatch === '') return match === '' ? { flags: 0 } : ifMatch(match);
-  if (match !== '') return badRequest('If-Match and If-None-Match are mutually exclusive');
+  if (match !== '') throw badRequest('If-Match and If-None-Match are mutually exclusive');
   if (method !== 'PUT' || parseEtags(noneMatch)?.any !== true) {
-    return badRequest('on writes, If-None-Match is supported only as * with PUT');
+    throw badRequest('on writes, If-None-Match is supported only as * with PUT');
   }
   return { flags: FLAG_IF_ABSENT };
 }

@@ -51,46 +51,16 @@ export function codeReply(code: number, message?: string): Reply {
 /** Built once, because a miss is as common as a hit. */
 export const NOT_FOUND = statusReply('NOT_FOUND');
 /** A condition on an absent key. */
-export const CONDITION_NOT_FOUND = errorReply(412, 'NOT_FOUND', statusText('NOT_FOUND'));
-
-/** The default message of a protocol status. */
-export function statusText(name: StatusName): string {
-  return statusOf(STATUS[name])?.message ?? name;
-}
+export const CONDITION_NOT_FOUND = errorReply(
+  412,
+  'NOT_FOUND',
+  statusOf(STATUS.NOT_FOUND)?.message ?? '',
+);
 
 export function methodNotAllowed(allowed: string): Reply {
   return errorReply(405, 'METHOD_NOT_ALLOWED', `method not allowed; expected one of: ${allowed}`, [
     ['allow', allowed],
   ]);
-}
-
-const REASON_PHRASES: Readonly<Record<number, string>> = {
-  200: 'OK',
-  202: 'Accepted',
-  204: 'No Content',
-  302: 'Found',
-  304: 'Not Modified',
-  400: 'Bad Request',
-  401: 'Unauthorized',
-  403: 'Forbidden',
-  404: 'Not Found',
-  405: 'Method Not Allowed',
-  406: 'Not Acceptable',
-  409: 'Conflict',
-  412: 'Precondition Failed',
-  413: 'Content Too Large',
-  426: 'Upgrade Required',
-  429: 'Too Many Requests',
-  500: 'Internal Server Error',
-  501: 'Not Implemented',
-  503: 'Service Unavailable',
-  504: 'Gateway Timeout',
-  507: 'Insufficient Storage',
-};
-
-/** For example `404 Not Found`. */
-export function statusLine(status: number): string {
-  return `${status} ${REASON_PHRASES[status] ?? 'Status'}`;
 }
 
 /** Copies the body, for a reply that is sent after the caller's buffer may have changed. */

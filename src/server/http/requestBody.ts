@@ -10,17 +10,7 @@
 /** Maximum bytes discarded before replying to a client that is still sending. */
 const LINGER_BYTES = 64 * 1024 * 1024;
 
-function concat(chunks: readonly Uint8Array[], length: number): Uint8Array {
-  const [first] = chunks;
-  if (first !== undefined && chunks.length === 1) return first;
-  const result = new Uint8Array(length);
-  let at = 0;
-  for (const chunk of chunks) {
-    result.set(chunk, at);
-    at += chunk.length;
-  }
-  return result;
-}
+const EMPTY = new Uint8Array(0);
 
 export class RequestBody {
   #pending: boolean;
@@ -42,13 +32,13 @@ export class RequestBody {
   collect(limitBytes: number, done: (body: Uint8Array | undefined) => void): void {
     this.#collector = done;
     this.#limitBytes = limitBytes;
-    if (!this.#pending) this.#complete(concat([], 0));
+    if (!this.#pending) this.#complete(EMPTY);
   }
 
   /** Passes each chunk to `sink` as it arrives, until the request is replied to. */
   receive(sink: (chunk: Uint8Array, isLast: boolean) => void): void {
     this.#sink = sink;
-    if (!this.#pending) sink(concat([], 0), true);
+    if (!this.#pending) sink(EMPTY, true);
   }
 
   /** Calls back once the body is consumed; synchronously if it already is. */
@@ -100,7 +90,8 @@ export class RequestBody {
       return;
     }
     if (chunk.length > 0) this.#chunks.push(chunk.slice());
-    if (isLast) this.#complete(concat(this.#chunks, this.#bytes));
+    if (!isLast) return;
+    this.#complete(this.#chunks.length === 1 ? this.#chunks[0] : Buffer.concat(this.#chunks));
   }
 
   #complete(body: Uint8Array | undefined): void {

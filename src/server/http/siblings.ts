@@ -3,6 +3,7 @@
 import { isUtf8 } from 'node:buffer';
 import { COST, chargeWork } from '../../base/workBudget.js';
 import { toBase64Url } from '../../protocol/base64Url.js';
+import { StatusError } from '../../protocol/errors.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { parseContext, splitRegister, storedValuesOf } from '../../protocol/siblings.js';
 import { STATUS } from '../../protocol/status.js';
@@ -10,21 +11,20 @@ import { readText } from '../../protocol/text.js';
 import { type StoredValue, typedValueOf } from '../../protocol/typedValue.js';
 import { ENCODING_UTF8 } from '../../protocol/wire.js';
 import type { HttpExchange, Reply } from './exchange.js';
-import type { Rejection } from './preconditions.js';
-import { codeReply, statusText } from './replies.js';
+import { codeReply } from './replies.js';
 import { base64Members, documentOf } from './valueJson.js';
 
 const JSON_TYPE = 'application/json';
 
-/** A DELETE needs a context, because without one it would delete nothing. */
-export function parseContextParameter({ method, query }: HttpExchange): Uint8Array | Rejection {
+/** Throws `StatusError`. A DELETE needs a context, because without one it would delete nothing. */
+export function parseContextParameter({ method, query }: HttpExchange): Uint8Array {
   const text = new URLSearchParams(query).get('context');
   if (text === null && method === 'DELETE')
-    return { status: 'BAD_CONTEXT', message: 'DELETE needs ?context= from a GET of this key' };
+    throw new StatusError(STATUS.BAD_CONTEXT, 'DELETE needs ?context= from a GET of this key');
   try {
     return parseContext(text ?? '');
   } catch {
-    return { status: 'BAD_CONTEXT', message: statusText('BAD_CONTEXT') };
+    throw new StatusError(STATUS.BAD_CONTEXT);
   }
 }
 

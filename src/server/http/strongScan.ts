@@ -16,8 +16,8 @@ import {
 } from '../../protocol/strongScan.js';
 import { VALUE_ENCODINGS } from '../../protocol/typedValue.js';
 import { DEFAULT_SCAN_LIMIT } from '../../protocol/wire.js';
+import { badRequest } from '../operations/operations.js';
 import type { Reply } from './exchange.js';
-import { badRequest, type Rejection } from './preconditions.js';
 import { codeReply, jsonReply } from './replies.js';
 
 export const STRONG_LIST_PARAMETERS = ['prefix', 'match', 'limit', 'cursor'];
@@ -46,22 +46,19 @@ export class StrongList {
   #requests = 0;
   #bytes = 0;
 
-  static parse(kind: 'keys' | 'locks', text: string): StrongList | Rejection {
+  /** Throws `StatusError` for an invalid query. */
+  constructor(kind: 'keys' | 'locks', text: string) {
     const query = new URLSearchParams(text);
     const limit = query.get('limit') ?? `${DEFAULT_SCAN_LIMIT}`;
     if (!/^[1-9]\d*$/.test(limit) || Number(limit) > MAX_PAGE_KEYS)
-      return badRequest(`limit must be an integer from 1 to ${MAX_PAGE_KEYS}`);
+      throw badRequest(`limit must be an integer from 1 to ${MAX_PAGE_KEYS}`);
     if (!/^\d{0,19}$/.test(query.get('cursor') ?? ''))
-      return badRequest('cursor must come from an earlier page');
+      throw badRequest('cursor must come from an earlier page');
     if (Buffer.byteLength(query.get('match') ?? '') > MAX_MATCH_BYTES)
-      return badRequest(`match must be at most ${MAX_MATCH_BYTES} bytes`);
-    return new StrongList(kind, query, Number(limit));
-  }
-
-  private constructor(kind: 'keys' | 'locks', query: URLSearchParams, limit: number) {
+      throw badRequest(`match must be at most ${MAX_MATCH_BYTES} bytes`);
     this.#kind = kind;
     this.#filter = { prefix: query.get('prefix') ?? '', match: query.get('match') ?? '' };
-    this.#limit = limit;
+    this.#limit = Number(limit);
     this.#cursor = BigInt(query.get('cursor') ?? 0);
   }
 

@@ -4,7 +4,7 @@ import type { Logger } from '../../base/logger.js';
 import type { Config } from '../../config/config.js';
 import type { TlsCredentials } from '../../security/tlsFiles.js';
 import type { ServerThread } from '../serverThread.js';
-import { Listener, type ListenerName, type SocketServer, ThreadListener } from './listener.js';
+import { Listener, type ListenerName, type SocketServer } from './listener.js';
 import { NodeServer } from './node/nodeServer.js';
 import { canHandOffSockets } from './socketHandOff.js';
 import { isBinding, type LoadFailure, loadBinding } from './uws/binding.js';
@@ -16,7 +16,7 @@ export interface ListenerFactory {
   readonly name: ListenerName;
   /** `thread` gets the sockets accepted while no I/O thread is attached. */
   forMainThread(thread: ServerThread, tls?: TlsCredentials): Listener;
-  forIoThread(thread: ServerThread, tls?: TlsCredentials): ThreadListener;
+  forIoThread(thread: ServerThread, tls?: TlsCredentials): SocketServer;
 }
 
 export interface ListenerChoice {
@@ -30,7 +30,7 @@ const NEEDS_KOFFI = 'the koffi package, on Linux or macOS';
 const PORTABLE: ListenerFactory = {
   name: 'portable',
   forMainThread: (thread, tls) => new Listener(new NodeServer(thread, tls)),
-  forIoThread: (thread, tls) => new ThreadListener(new NodeServer(thread, tls)),
+  forIoThread: (thread, tls) => new NodeServer(thread, tls),
 };
 
 async function loadNative(): Promise<ListenerFactory | LoadFailure> {
@@ -47,7 +47,7 @@ async function loadNative(): Promise<ListenerFactory | LoadFailure> {
       if (!thread.refusesClients) listener.attachSelf();
       return listener;
     },
-    forIoThread: (thread, tls) => new ThreadListener(createServer(thread, tls)),
+    forIoThread: createServer,
   };
 }
 

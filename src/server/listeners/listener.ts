@@ -1,6 +1,5 @@
-/** The two sides of the main port: one thread accepts sockets, and each thread serves its share. */
+/** The main port: one thread accepts sockets, and each thread serves its share. */
 import type { Socket } from 'node:net';
-import type { MessagePort } from 'node:worker_threads';
 import type { TlsCredentials } from '../../security/tlsFiles.js';
 import { receiveDescriptors, SocketDistributor, type SocketReceiver } from './socketHandOff.js';
 
@@ -18,40 +17,15 @@ export interface SocketServer {
   close(): void;
 }
 
-/** An I/O thread's side, which serves the sockets that are handed to `target`. */
-export class ThreadListener {
-  readonly #server: SocketServer;
-  readonly #receiver: SocketReceiver;
-
-  constructor(server: SocketServer) {
-    this.#server = server;
-    this.#receiver = receiveDescriptors((descriptor) => server.adopt(descriptor));
-  }
-
-  get target(): MessagePort {
-    return this.#receiver.target;
-  }
-
-  replaceTls(tls: TlsCredentials): void {
-    this.#server.replaceTls(tls);
-  }
-
-  /** Closes the thread's remaining connections. */
-  close(): void {
-    this.#receiver.close();
-    this.#server.close();
-  }
-}
-
 /** Accepts sockets on one address and distributes them over the I/O threads. */
-export class Listener {
+export class Listener extends SocketDistributor {
   readonly #server: SocketServer;
-  readonly #distributor = new SocketDistributor((socket) => this.#server.serve(socket));
   #ownReceiver: SocketReceiver | undefined;
   #port = 0;
 
   /** `server` gets the sockets accepted while no I/O thread is attached. */
   constructor(server: SocketServer) {
+    super((socket) => server.serve(socket));
     this.#server = server;
   }
 
@@ -59,14 +33,9 @@ export class Listener {
     return this.#port;
   }
 
-  /** Rejects with `InputError`. */
-  async listen(host: string, port: number): Promise<void> {
-    this.#port = await this.#distributor.listen(host, port);
-  }
-
-  /** Starts handing a share of the accepted sockets to an I/O thread. */
-  attach(target: MessagePort): void {
-    this.#distributor.attach(target);
+  override async listen(host: string, port: number): Promise<number> {
+    this.#port = await super.listen(host, port);
+    return this.#port;
   }
 
   /** Makes this thread's server adopt descriptors, as that of an I/O thread does. */
@@ -75,19 +44,9 @@ export class Listener {
     this.attach(this.#ownReceiver.target);
   }
 
-  /** Stops handing sockets to an I/O thread. Those already in transit still arrive. */
-  detach(target: MessagePort): void {
-    this.#distributor.detach(target);
-  }
-
   /** Uses `tls` for the main thread's new connections. Throws `InputError`, changing nothing. */
   replaceTls(tls: TlsCredentials): void {
     this.#server.replaceTls(tls);
-  }
-
-  /** Stops accepting connections. */
-  stop(): void {
-    this.#distributor.stop();
   }
 
   /** Closes the main thread's remaining connections. The listener cannot be used afterwards. */

@@ -1,6 +1,11 @@
+import { STATUS_CODES } from 'node:http';
 import type { Duplex } from 'node:stream';
 import type { Reply } from '../http/exchange.js';
-import { statusLine } from '../http/replies.js';
+
+/** For example `404 Not Found`. */
+export function statusLine(status: number): string {
+  return `${status} ${STATUS_CODES[status] ?? 'Status'}`;
+}
 
 /** Rejects an upgrade request with an HTTP reply. */
 export function rejectUpgrade(stream: Duplex, { status, headers, body }: Reply): void {

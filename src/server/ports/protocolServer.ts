@@ -4,27 +4,15 @@
  * server decodes messages and translates them to requests for the pipeline.
  */
 
-import type { ScanPageRequest } from '../../admin/diagnostics/keyListRequest.js';
-import type { AdminArgs, AdminResult, ClusterChange } from '../../admin/operations.js';
-import type { RecordedClient } from '../../pipeline/localClient.js';
-import type { StatusDocument } from '../../protocol/clusterDocuments.js';
-import type { KeyPage } from '../../protocol/diagnostics.js';
-import { StatusError } from '../../protocol/errors.js';
-import { STATUS } from '../../protocol/status.js';
-import type { Principal } from '../../security/principal.js';
 import type { ServerThread } from '../serverThread.js';
 import type { ClientConnection } from './clientConnection.js';
 
-export function badRequest(message: string): StatusError {
-  return new StatusError(STATUS.BAD_REQUEST, message);
-}
-
 /** The part of a thread that a protocol may use. */
-type ThreadServices = Pick<
+export type ProtocolHost = Pick<
   ServerThread,
   | ('pipeline' | 'limits' | 'clock' | 'timers' | 'isDraining' | 'guard' | 'fail' | 'count')
   | ('counters' | 'lane' | 'sharedState' | 'access' | 'view' | 'progress' | 'pubSub')
-  | ('handleAdmin' | 'forwarder' | 'followChanges' | 'recorder' | 'waits')
+  | ('handleAdmin' | 'forwarder' | 'followChanges' | 'recorder' | 'waits' | 'router')
 >;
 
 /** Carries messages between the node's threads, which are named by their lanes. */
@@ -34,30 +22,6 @@ export interface Mailbox {
   listen(receive: (message: unknown) => void): void;
   /** The message is lost if the thread is not running. */
   send(lane: number, message: unknown): void;
-}
-
-/** The services of one thread for the servers of all protocols. */
-export interface ProtocolHost extends Readonly<ThreadServices> {
-  readonly mailbox: Mailbox;
-  /** As `/readyz` reports it. */
-  readonly isReady: boolean;
-  /**
-   * One page of the cluster's keys that the principal may read, recorded as a request of `client`.
-   * Rejects with `StatusError`.
-   */
-  scanPage(
-    client: RecordedClient,
-    principal: Principal,
-    request: ScanPageRequest,
-  ): Promise<KeyPage>;
-  /** Rejects with `StatusError`. */
-  clusterStatus(principal: Principal): Promise<StatusDocument>;
-  /** Authorizes, runs and audits a change as its HTTP route does. Rejects with `StatusError`. */
-  changeCluster<Name extends ClusterChange>(
-    principal: Principal,
-    name: Name,
-    args: AdminArgs<Name>,
-  ): Promise<AdminResult<Name>>;
 }
 
 /** One protocol's server on one thread. No input may make it throw. */
@@ -70,4 +34,4 @@ export interface ProtocolServer {
 }
 
 /** Exported as `createProtocolServer` by the module of each protocol's server. */
-export type ProtocolServerFactory = (host: ProtocolHost) => ProtocolServer;
+export type ProtocolServerFactory = (host: ProtocolHost, mailbox: Mailbox) => ProtocolServer;

@@ -12,7 +12,6 @@ import type { Principal } from '../../security/principal.js';
 import type { CommandRequest, RunCommands } from '../http/exchange.js';
 import type { ClientConnection } from '../ports/clientConnection.js';
 import type { Mailbox } from '../ports/protocolServer.js';
-import { ThreadProtocolHost } from '../ports/threadProtocolHost.js';
 import type { ServerThread } from '../serverThread.js';
 import { RespServer } from './respServer.js';
 
@@ -23,9 +22,6 @@ const NEED_A_CONNECTION: ReadonlySet<string> = new Set([
   ...['client|setname', 'client|setinfo', 'client|reply', 'client|tracking', 'client|caching'],
   ...['cluster|slots', 'cluster|shards', 'cluster|nodes', 'cluster|info', 'cluster|myid'],
 ]);
-
-/** Only CLIENT TRACKING sends messages to other threads. */
-const NO_MAILBOX: Mailbox = { lanes: 0, listen: () => undefined, send: () => undefined };
 
 const CLOSED = 'the node ended the commands, some of which may have run';
 const TOO_LARGE = 'the replies exceed the size limit; the commands may have run';
@@ -107,6 +103,8 @@ function run(server: RespServer, request: CommandRequest): Promise<Uint8Array> {
 }
 
 export function createCommandRunner(thread: ServerThread): RunCommands {
-  const server = new RespServer(new ThreadProtocolHost(thread, NO_MAILBOX), 'http');
+  // Only CLIENT TRACKING sends messages to other threads.
+  const noMailbox: Mailbox = { lanes: 0, listen: () => undefined, send: () => undefined };
+  const server = new RespServer(thread, noMailbox, 'http');
   return (request) => run(server, request);
 }

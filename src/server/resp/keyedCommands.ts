@@ -1,5 +1,6 @@
 /** Sends commands on keys into the pipeline as a CALL. */
 import { routingSlotOfName } from '../../base/slot.js';
+import type { ResponseCallback } from '../../pipeline/localClient.js';
 import { maxNameBytes } from '../../protocol/request.js';
 import { type CallHead, NOT_WATCHING, type WatchedKey } from '../../protocol/resp/call.js';
 import { ReplyError } from '../../protocol/resp/reply.js';
@@ -7,7 +8,6 @@ import { constant } from '../../redis/engine/tableCore.js';
 import type { ConnectionState } from './connectionState.js';
 import { CROSS_SLOT } from './errorReplies.js';
 import { hasKey, type KeyedCommand, NO_SLOT, type Routed, SEVERAL_SLOTS } from './parsedCommand.js';
-import type { ResponseCallback } from './respSession.js';
 import type { RespClient } from './serverCommand.js';
 
 /** A name of this length is a valid key in every database. */

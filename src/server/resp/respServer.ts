@@ -4,6 +4,7 @@ import { type ScriptRequest, ThreadScripts } from '../../redis/scripting/scriptC
 import type { ClientConnection } from '../ports/clientConnection.js';
 import { ConnectionSet } from '../ports/connectionSet.js';
 import type {
+  Mailbox,
   ProtocolHost,
   ProtocolServer,
   ProtocolServerFactory,
@@ -21,6 +22,7 @@ const FIRST_IDS = { port: 0, http: ID_STEP / 4, clusterPort: ID_STEP / 2 };
 
 export class RespServer extends ConnectionSet implements ProtocolServer, ConnectionHost {
   readonly thread: ProtocolHost;
+  readonly mailbox: Mailbox;
   readonly attemptDeps: AttemptDeps;
   readonly commandSeries: CommandSeries;
   readonly reads: ReadBatch;
@@ -29,11 +31,12 @@ export class RespServer extends ConnectionSet implements ProtocolServer, Connect
   readonly #tracking: ThreadTracking;
   #lastId: number;
 
-  constructor(thread: ProtocolHost, kind: RespHost['kind']) {
+  constructor(thread: ProtocolHost, mailbox: Mailbox, kind: RespHost['kind']) {
     super(thread, Math.ceil(thread.limits.frameTimeoutMs / CHECKS_PER_TIMEOUT));
     this.kind = kind;
     this.thread = thread;
-    this.#tracking = ThreadTracking.of(thread);
+    this.mailbox = mailbox;
+    this.#tracking = ThreadTracking.of(this);
     this.attemptDeps = attemptDepsOf(thread.pipeline.engineOptions);
     this.#lastId = thread.lane.index + FIRST_IDS[kind];
     this.commandSeries = new CommandSeries(thread.recorder, PORT_COMMANDS);
@@ -62,8 +65,9 @@ export class RespServer extends ConnectionSet implements ProtocolServer, Connect
   }
 }
 
-export const createProtocolServer: ProtocolServerFactory = (host) => new RespServer(host, 'port');
+export const createProtocolServer: ProtocolServerFactory = (host, mailbox) =>
+  new RespServer(host, mailbox, 'port');
 
 /** Replies with MOVED where the other server forwards. */
-export const createClusterServer: ProtocolServerFactory = (host) =>
-  new RespServer(host, 'clusterPort');
+export const createClusterServer: ProtocolServerFactory = (host, mailbox) =>
+  new RespServer(host, mailbox, 'clusterPort');

@@ -2,6 +2,7 @@
 
 import { copyInto } from '../../base/byteRanges.js';
 import { needsPrefix, PREFIX_BYTES, PREFIX_MARK } from '../../base/databases.js';
+import type { ResponseCallback } from '../../pipeline/localClient.js';
 import { type KillFilter, Session, type Unblocking } from '../../pipeline/session.js';
 import { isShared } from '../../protocol/bytes.js';
 import type { ClientDescription } from '../../protocol/diagnostics.js';
@@ -37,9 +38,6 @@ import { encodePublish, writePublishReply } from './directPublish.js';
 import { statusErrorText } from './errorReplies.js';
 import type { ParsedCommand, Routed } from './parsedCommand.js';
 import { type ReplyQueue, SEQUENCE_MASK } from './replyQueue.js';
-
-/** Gets a response that is valid during the call, or undefined if the session has closed. */
-export type ResponseCallback = (response: ResponseReader | undefined) => void;
 
 export interface SessionOwner {
   readonly label: string;

@@ -8,7 +8,7 @@ import type { ResponseReader } from '../../protocol/responseReader.js';
 import type { Arguments, CommandInfo } from '../../redis/engine/redisCommand.js';
 import type { ThreadScripts } from '../../redis/scripting/scriptCache.js';
 import type { Principal } from '../../security/principal.js';
-import type { ProtocolHost } from '../ports/protocolServer.js';
+import type { Mailbox, ProtocolHost } from '../ports/protocolServer.js';
 
 /** Reported by INFO, as Valkey does. From 7.4 on, a library could assume HEXPIRE. */
 export const REDIS_VERSION = '7.2.4';
@@ -35,6 +35,7 @@ export interface Redirect {
 export interface RespHost {
   /** The thread's services, which its servers of all protocols share. */
   readonly thread: ProtocolHost;
+  readonly mailbox: Mailbox;
   /** Where its connections come from. Only `clusterPort` presents itself as a Redis Cluster. */
   readonly kind: 'port' | 'clusterPort' | 'http';
   /** Whether the node has peers, so that a command's keys must share a slot. */

@@ -8,6 +8,7 @@ import { Refusal } from '../../security/accessControl.js';
 import type { Principal } from '../../security/principal.js';
 import type { OperationSession } from '../operations/operationSession.js';
 import type { Failure } from '../operations/operations.js';
+import { scanPage } from '../ports/adminRequests.js';
 import type { ClientConnection } from '../ports/clientConnection.js';
 import type { ProtocolHost } from '../ports/protocolServer.js';
 import { type Call, opcodeOf, readCall } from './calls.js';
@@ -96,7 +97,7 @@ export class CallHandler {
       );
     } else if (call?.type === 'scan') {
       const client = { protocol: 'thrift', label: this.#connection.label } as const;
-      this.#host.scanPage(client, this.#session.principal, call.request).then(
+      scanPage(this.#host, client, this.#session.principal, call.request).then(
         (page) => request.reply(scanReply(header, page)),
         (error) =>
           request.reply(errorReply(header, error instanceof StatusError ? error : INTERNAL)),

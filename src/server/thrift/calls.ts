@@ -13,8 +13,7 @@ import { STATUS } from '../../protocol/status.js';
 import { type TypedValue, VALUE_ENCODINGS } from '../../protocol/typedValue.js';
 import { OP_SCAN } from '../../protocol/wire.js';
 import { MAX_BATCH_OPERATIONS } from '../operations/operationSession.js';
-import { OPCODES, type Operation } from '../operations/operations.js';
-import { badRequest } from '../ports/protocolServer.js';
+import { badRequest, OPCODES, type Operation } from '../operations/operations.js';
 import type { MessageReader } from './messageReader.js';
 
 type Kind = Operation['kind'];

@@ -12,7 +12,7 @@ export interface Socket {
   /** Bytes buffered because the other side is not reading. */
   getBufferedAmount(): number;
   /** The other side responds with a pong as soon as it has no partly sent frame. */
-  ping(): number;
+  ping(): void;
   /** Sends a close frame after the buffered data. */
   end(code: number, reason: string): void;
   /** Closes without a close frame and discards partly sent or received data. */

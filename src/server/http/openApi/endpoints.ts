@@ -51,6 +51,10 @@ function header(name: string, description: string, schema?: Parameter['schema'])
 
 const flag = (name: string, description: string) => query(name, description, { type: 'boolean' });
 
+function limit(description: string, maximum = MAX_PAGE_KEYS, usual = DEFAULT_SCAN_LIMIT) {
+  return query('limit', description, { type: 'integer', minimum: 1, maximum, default: usual });
+}
+
 const DATABASE = query('database', 'The database of the keys.', {
   type: 'integer',
   minimum: 0,
@@ -80,12 +84,7 @@ const SCAN_PARAMETERS = [
   query('prefix', 'Only keys that start with it.'),
   query('exclude', 'Leaves out the keys that start with it.'),
   query('type', 'Only keys of this type.', { enum: KEY_TYPES }),
-  query('limit', 'The most keys on a page.', {
-    type: 'integer',
-    minimum: 1,
-    maximum: MAX_PAGE_KEYS,
-    default: DEFAULT_SCAN_LIMIT,
-  }),
+  limit('The most keys on a page.'),
   query('cursor', 'From the previous page. Any node accepts it.'),
   DATABASE,
 ];
@@ -195,12 +194,7 @@ const KEYS = {
     summary: 'List the elements of a hash, list, set or sorted set',
     parameters: [
       query('offset', 'The position of the first element.', { type: 'integer', minimum: 0 }),
-      query('limit', 'The most elements on a page.', {
-        type: 'integer',
-        minimum: 1,
-        maximum: MAX_PAGE_ELEMENTS,
-        default: DEFAULT_PAGE_ELEMENTS,
-      }),
+      limit('The most elements on a page.', MAX_PAGE_ELEMENTS, DEFAULT_PAGE_ELEMENTS),
       query('member', 'In place of a page, only the element with this field or member.'),
       INSPECT,
       ...CACHE_PARAMETERS,
@@ -298,12 +292,7 @@ const SIBLINGS = {
 const STRONG_LIST = [
   query('prefix', 'Only names that start with it.'),
   query('match', 'Only names that match this glob pattern.'),
-  query('limit', 'About the most entries on a page. It may have none before the last one.', {
-    type: 'integer',
-    minimum: 1,
-    maximum: MAX_PAGE_KEYS,
-    default: DEFAULT_SCAN_LIMIT,
-  }),
+  limit('About the most entries on a page. It may have none before the last one.'),
   query('cursor', 'From the previous page. Any node accepts it.'),
 ];
 

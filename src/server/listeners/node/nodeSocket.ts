@@ -59,10 +59,8 @@ export class NodeSocket implements Socket {
     return this.#socket.bufferedAmount;
   }
 
-  ping(): number {
-    if (this.#socket.readyState !== WebSocket.OPEN) return DROPPED;
-    this.#socket.ping();
-    return this.#socket.bufferedAmount === 0 ? SENT : BUFFERED;
+  ping(): void {
+    if (this.#socket.readyState === WebSocket.OPEN) this.#socket.ping();
   }
 
   end(code: number, reason: string): void {

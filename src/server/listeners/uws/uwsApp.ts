@@ -4,9 +4,10 @@ import { SOCKET_PATH, SUBPROTOCOL } from '../../../protocol/wire.js';
 import { PEER_LINK_HEADER, type RemoteEndpoint } from '../../../security/remoteEndpoint.js';
 import type { TlsCredentials } from '../../../security/tlsFiles.js';
 import { type Reply, readHeaders } from '../../http/exchange.js';
-import { errorReply, statusLine } from '../../http/replies.js';
+import { errorReply } from '../../http/replies.js';
 import { NO_SUBPROTOCOL, offersSubprotocol } from '../../http/subprotocol.js';
 import type { ServerThread } from '../../serverThread.js';
+import { statusLine } from '../rejectUpgrade.js';
 import type {
   UwsApp,
   UwsBehavior,

@@ -76,7 +76,7 @@ function mastersOf(view: ClusterView): Map<string, Master> {
  * Prefers the owners as `routing.ts` does. If none is alive and has a cluster port, any other
  * node stands in for them and forwards. Undefined until this node is a member.
  */
-function buildSlotMap(view: ClusterView): SlotMap | undefined {
+export function buildSlotMap(view: ClusterView): SlotMap | undefined {
   const masters = mastersOf(view);
   const self = masters.get(view.self);
   if (self === undefined || view.topology === undefined) return undefined;
@@ -93,26 +93,4 @@ function buildSlotMap(view: ClusterView): SlotMap | undefined {
   }
   const ranges = rangesOf(bySlot);
   return { self, masters: [...masters.values()], bySlot, ranges, failedSlots, epoch: version };
-}
-
-/** Rebuilds one thread's slot map only after one of its inputs has changed. */
-export class SlotMapCache {
-  readonly #view: ClusterView;
-  #map: SlotMap | undefined;
-
-  constructor(view: ClusterView) {
-    this.#view = view;
-    const invalidate = (): void => {
-      this.#map = undefined;
-    };
-    view.onTopology(invalidate);
-    view.onLiveness(invalidate);
-  }
-
-  /** Undefined until this node is a member, and under the range partitioner. */
-  current(): SlotMap | undefined {
-    if (this.#view.topology?.partitioner !== 'hash') return undefined;
-    this.#map ??= buildSlotMap(this.#view);
-    return this.#map;
-  }
 }

@@ -13,7 +13,7 @@ import { ReplyError } from '../../../protocol/resp/reply.js';
 import type { ProtocolHost } from '../../ports/protocolServer.js';
 import type { ConnectionState } from '../connectionState.js';
 import type { Redirect, RespClient } from '../serverCommand.js';
-import { type Master, type SlotMap, SlotMapCache, standaloneSlotMap } from './slotMap.js';
+import { buildSlotMap, type Master, type SlotMap, standaloneSlotMap } from './slotMap.js';
 
 const REFRESH_MS = 250;
 /**
@@ -38,7 +38,8 @@ function mayAnnounceTo({ transaction, libraryName }: ConnectionState): boolean {
 export class SlotRouting {
   static readonly #byThread = new WeakMap<ProtocolHost, SlotRouting>();
   readonly #thread: ProtocolHost;
-  readonly #cache: SlotMapCache | undefined;
+  /** Rebuilt only after one of its inputs has changed. */
+  #built: SlotMap | undefined;
   #latest: SlotMap | undefined;
   #unchangedRefreshes = 0;
   #isRefreshing = false;
@@ -56,16 +57,28 @@ export class SlotRouting {
 
   private constructor(thread: ProtocolHost) {
     this.#thread = thread;
-    this.#cache = thread.progress && new SlotMapCache(thread.view);
+    const invalidate = (): void => {
+      this.#built = undefined;
+      this.#unchangedRefreshes = 0;
+    };
+    thread.view.onTopology(invalidate);
+    thread.view.onLiveness(invalidate);
+  }
+
+  /** Undefined until this node is a member, and under the range partitioner. */
+  #current(): SlotMap | undefined {
+    const { view } = this.#thread;
+    if (view.topology?.partitioner === 'hash') this.#built ??= buildSlotMap(view);
+    return this.#built;
   }
 
   /** Throws `ReplyError` if there is none. */
   mapFor({ socket }: RespClient): SlotMap {
-    if (this.#cache === undefined) {
+    if (this.#thread.progress === undefined) {
       const host = (socket.localAddress ?? '').replace(/^::ffff:(?=\d+\.)/, '');
       return standaloneSlotMap(STANDALONE, host, socket.localPort ?? 0);
     }
-    const map = this.#cache.current();
+    const map = this.#current();
     if (map !== undefined) return map;
     const isRange = this.#thread.view.topology?.partitioner === 'range';
     throw new ReplyError(isRange ? RANGE_PARTITIONER : 'CLUSTERDOWN The cluster is down');
@@ -101,7 +114,7 @@ export class SlotRouting {
   }
 
   #refresh(): void {
-    const map = this.#cache?.current();
+    const map = this.#current();
     if (map !== this.#latest) {
       const { view } = this.#thread;
       if (this.#latest?.masters.some(({ name, isAlive }) => isAlive && !view.isAlive(name)))
@@ -118,15 +131,9 @@ export class SlotRouting {
   #startRefreshing(): void {
     if (this.#isRefreshing) return;
     this.#isRefreshing = true;
-    const { view, timers } = this.#thread;
-    const unsettle = (): void => {
-      this.#unchangedRefreshes = 0;
-    };
-    view.onTopology(unsettle);
-    view.onLiveness(unsettle);
     const refresh = (): void => this.#refresh();
     refresh();
-    timers.every(REFRESH_MS, () => this.#thread.guard(refresh)).unref();
+    this.#thread.timers.every(REFRESH_MS, () => this.#thread.guard(refresh)).unref();
   }
 }
 

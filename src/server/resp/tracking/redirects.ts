@@ -4,7 +4,7 @@ import type { Timer } from '../../../base/timers.js';
 import { push, type Reply } from '../../../protocol/resp/reply.js';
 import { userOf } from '../../../security/clientPrincipal.js';
 import { UNAUTHENTICATED } from '../../../security/principal.js';
-import type { ProtocolHost } from '../../ports/protocolServer.js';
+import type { Mailbox, ProtocolHost } from '../../ports/protocolServer.js';
 import { ID_STEP, INVALIDATION_CHANNEL, type RespClient } from '../serverCommand.js';
 
 /** Each message has the names of keys as Latin-1, or is null for all keys. */
@@ -40,14 +40,16 @@ export function sendInvalidations(client: RespClient, messages: Invalidations): 
 
 export class Redirects {
   readonly #thread: ProtocolHost;
+  readonly #mailbox: Mailbox;
   readonly #clients = new SlotTable<RespClient>();
   readonly #slotsById = new Map<number, number>();
   readonly #pending = new Map<number, { readonly callback: Callback; readonly timer: Timer }>();
   #nextId = 0;
 
-  constructor(thread: ProtocolHost) {
+  constructor(thread: ProtocolHost, mailbox: Mailbox) {
     this.#thread = thread;
-    thread.mailbox.listen((message) => thread.guard(() => this.#receive(message as ThreadMessage)));
+    this.#mailbox = mailbox;
+    mailbox.listen((message) => thread.guard(() => this.#receive(message as ThreadMessage)));
   }
 
   add(client: RespClient): void {
@@ -61,15 +63,15 @@ export class Redirects {
 
   /** A connection of another user counts as not found. */
   send(delivery: Delivery, callback: Callback): void {
-    const { lane, mailbox, timers } = this.#thread;
+    const { lane, timers } = this.#thread;
     const target = delivery.clientId % (ID_STEP / 2);
     if (target === lane.index) callback(this.#deliver(delivery));
-    else if (target < 0 || target >= mailbox.lanes) callback(false);
+    else if (target < 0 || target >= this.#mailbox.lanes) callback(false);
     else {
       const id = this.#nextId++;
       const timer = timers.after(TIMEOUT_MS, () => this.#finish(id, undefined)).unref();
       this.#pending.set(id, { callback, timer });
-      mailbox.send(target, { id, lane: lane.index, delivery } satisfies ThreadMessage);
+      this.#mailbox.send(target, { id, lane: lane.index, delivery } satisfies ThreadMessage);
     }
   }
 
@@ -77,7 +79,7 @@ export class Redirects {
     if ('isFound' in message) this.#finish(message.id, message.isFound);
     else {
       const isFound = this.#deliver(message.delivery);
-      this.#thread.mailbox.send(message.lane, { id: message.id, isFound } satisfies ThreadMessage);
+      this.#mailbox.send(message.lane, { id: message.id, isFound } satisfies ThreadMessage);
     }
   }
 

@@ -11,8 +11,9 @@ import type {
   ClusterChanges,
   ClusterChangesListener,
 } from '../../../services/watch/clusterChanges.js';
-import type { ProtocolHost } from '../../ports/protocolServer.js';
+import type { Mailbox, ProtocolHost } from '../../ports/protocolServer.js';
 import type { ConnectionState } from '../connectionState.js';
+import type { RespHost } from '../serverCommand.js';
 import { changeOf } from './ownCalls.js';
 import { Redirects } from './redirects.js';
 import { type Change, TrackedKeys } from './trackedKeys.js';
@@ -33,7 +34,8 @@ const MAX_BROADCAST_WORK = 1_000_000;
 const MATCH_WORK = 20;
 
 export class ThreadTracking implements ClusterChangesListener {
-  static readonly #byThread = new WeakMap<ProtocolHost, ThreadTracking>();
+  /** The servers of a thread's two ports have the same mailbox. */
+  static readonly #byMailbox = new WeakMap<Mailbox, ThreadTracking>();
   readonly redirects: Redirects;
   readonly table: TrackedKeys;
   readonly #thread: ProtocolHost;
@@ -45,15 +47,15 @@ export class ThreadTracking implements ClusterChangesListener {
   #timer: Timer | undefined;
   #idleMs = 0;
 
-  static of(thread: ProtocolHost): ThreadTracking {
-    const tracking = ThreadTracking.#byThread.get(thread) ?? new ThreadTracking(thread);
-    ThreadTracking.#byThread.set(thread, tracking);
+  static of({ thread, mailbox }: RespHost): ThreadTracking {
+    const tracking = ThreadTracking.#byMailbox.get(mailbox) ?? new ThreadTracking(thread, mailbox);
+    ThreadTracking.#byMailbox.set(mailbox, tracking);
     return tracking;
   }
 
-  private constructor(thread: ProtocolHost) {
+  private constructor(thread: ProtocolHost, mailbox: Mailbox) {
     this.#thread = thread;
-    this.redirects = new Redirects(thread);
+    this.redirects = new Redirects(thread, mailbox);
     const onResize = (keys: number, items: number): void => {
       thread.counters[COUNTER.trackedKeys] = keys;
       thread.counters[COUNTER.trackedItems] = items;

@@ -20,7 +20,7 @@ const MAX_PREFIX_BYTES = 1024;
 const SWITCHES = ['BCAST', 'OPTIN', 'OPTOUT', 'NOLOOP'];
 const NO_TARGET = 'ERR The client ID you want redirect to does not exist';
 
-const trackingOf = ({ host }: ConnectionState): ThreadTracking => ThreadTracking.of(host.thread);
+const trackingOf = ({ host }: ConnectionState): ThreadTracking => ThreadTracking.of(host);
 const trackerOf = (client: ConnectionState): Tracker | undefined =>
   trackingOf(client).trackerOf(client);
 

@@ -73,7 +73,7 @@ describe('a structured value', () => {
 
 test('a JSON body that is too large to validate is rejected', () => {
   const body = Buffer.alloc(16 * MIB + 1, '1');
-  expect(storedValueOf(JSON_TYPE, body)).toMatchObject({ status: 'TOO_LARGE' });
+  expect(storedValueOf(JSON_TYPE, body)).toMatchObject({ code: 'TOO_LARGE' });
 });
 
 test('a JSON body may be nested as deeply as a value of the client, and no deeper', () => {
@@ -82,7 +82,7 @@ test('a JSON body may be nested as deeply as a value of the client, and no deepe
   expect(storedValueOf(JSON_TYPE, Buffer.from(nested(200)))).toHaveProperty('value');
   expect(() => encodeValue(JSON.parse(nested(201)))).toThrow();
   expect(storedValueOf(JSON_TYPE, Buffer.from(nested(201)))).toMatchObject({
-    status: 'BAD_REQUEST',
+    code: 'BAD_REQUEST',
   });
 });
 
@@ -99,8 +99,8 @@ test.each([
   ['application/protobuf', 'needs the parameter messageType'],
   ['application/vnd.orlop.custom; name="a b"', 'needs a type name'],
 ])('a body of %s is rejected', (type, message) => {
-  const rejection = { status: 'BAD_REQUEST', message: expect.stringContaining(message) };
-  expect(storedValueOf(type, Uint8Array.of(1))).toEqual(rejection);
+  const rejection = { code: 'BAD_REQUEST', message: expect.stringContaining(message) };
+  expect(storedValueOf(type, Uint8Array.of(1))).toMatchObject(rejection);
 });
 
 test('a forged type name does not reach the content type', () => {

@@ -8,7 +8,8 @@ import {
 } from '../../../../src/server/http/etags.js';
 import { percentDecode } from '../../../../src/server/http/percentEncoding.js';
 import { parseCondition } from '../../../../src/server/http/preconditions.js';
-import { codeReply, statusLine } from '../../../../src/server/http/replies.js';
+import { codeReply } from '../../../../src/server/http/replies.js';
+import { statusLine } from '../../../../src/server/listeners/rejectUpgrade.js';
 
 const text = (encoded: string): string | undefined => {
   const bytes = percentDecode(encoded);
@@ -109,8 +110,9 @@ describe('preconditions of writes', () => {
     ['PUT', '*', '*', 'BAD_REQUEST'],
     ['PUT', '', '"1"', 'BAD_REQUEST'],
     ['DELETE', '', '*', 'BAD_REQUEST'],
-  ])('are rejected if unsupported: %s %s %s', (method, match, none, status) => {
-    expect(parseCondition(method, headers(match, none))).toMatchObject({ status });
+  ])('are rejected if unsupported: %s %s %s', (method, match, none, code) => {
+    const parse = () => parseCondition(method, headers(match, none));
+    expect(parse).toThrow(expect.objectContaining({ code }));
   });
 });
 

@@ -85,6 +85,7 @@ export async function connect(node: PipelineHarness, options: Options = {}) {
   const commandSeries = new CommandSeries(node.recorder, PORT_COMMANDS);
   const host = {
     thread,
+    mailbox: { lanes: 0, listen() {}, send() {} },
     kind: 'port' as const,
     hasPeers,
     attemptDeps: attemptDepsOf(node.pipeline.engineOptions),

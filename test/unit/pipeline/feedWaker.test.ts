@@ -1,10 +1,11 @@
 import { expect, test } from 'vitest';
-import { LogWaker, WAKE_BYTES } from '../../../src/pipeline/logWaker.js';
+import { FeedWaker } from '../../../src/pipeline/feedWaker.js';
 import type { Request } from '../../../src/protocol/request.js';
 import { Store } from '../../../src/store/store.js';
 import { frameOf, get, set } from '../../e2e/support/rawSocket.js';
 
 const MIB = 1024 * 1024;
+const WAKE_BYTES = 64 * 1024;
 const SIZES = { memoryBytes: 64 * MIB, maxValueBytes: MIB, feedBytes: 8 * MIB, lanes: 1 };
 
 test.each([1, 3])('wakes the log after every WAKE_BYTES of writes (%i arenas)', (arenas) => {
@@ -12,12 +13,12 @@ test.each([1, 3])('wakes the log after every WAKE_BYTES of writes (%i arenas)', 
   store.publish(true);
   const lane = store.openLane(0);
   let wakes = 0;
-  const logWaker = new LogWaker(lane, { wake: () => wakes++ });
+  const waker = new FeedWaker(lane, () => wakes++, WAKE_BYTES);
   const execute = (...requests: Request[]): void => {
     expect(lane.push(0, store.constant('PERMISSIONS_CLIENT'), 0, frameOf(...requests))).toBe(true);
     lane.execute(1_700_000_000_000);
     while (lane.next());
-    logWaker.wakeIfNeeded();
+    waker.executed();
   };
   const tenth = Buffer.alloc(WAKE_BYTES / 10);
   for (let n = 0; n < 9; n++) execute(set(n, `key ${n}`, tenth), get(n, 'key 0'));
