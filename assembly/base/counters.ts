@@ -37,39 +37,36 @@ export const COUNTER_EVICTED_POLICY: u32 = 28;
 export const COUNTER_EVICTED_CHAIN: u32 = 29;
 export const COUNTER_EVICTED_FORCED: u32 = 30;
 export const COUNTER_EXPIRED: u32 = 31;
-export const COUNTER_CLEARED: u32 = 32;
-export const COUNTER_ITEMS_ADDED: u32 = 33;
-export const COUNTER_ITEMS_REMOVED: u32 = 34;
-export const COUNTER_BYTES_ADDED: u32 = 35;
-export const COUNTER_BYTES_REMOVED: u32 = 36;
-export const COUNTER_BUSY: u32 = 37;
-export const COUNTER_SEGMENTS_RECLAIMED: u32 = 38;
-export const COUNTER_RELOCATED: u32 = 39;
-export const COUNTER_COMPACTED: u32 = 40;
-export const COUNTER_FEED_RECORDS: u32 = 41;
-export const COUNTER_FEED_DEFERRED: u32 = 42;
-export const COUNTER_DEFERRED: u32 = 43;
+export const COUNTER_ITEMS_ADDED: u32 = 32;
+export const COUNTER_ITEMS_REMOVED: u32 = 33;
+export const COUNTER_BYTES_ADDED: u32 = 34;
+export const COUNTER_BYTES_REMOVED: u32 = 35;
+export const COUNTER_BUSY: u32 = 36;
+export const COUNTER_SEGMENTS_RECLAIMED: u32 = 37;
+export const COUNTER_RELOCATED: u32 = 38;
+export const COUNTER_COMPACTED: u32 = 39;
+export const COUNTER_FEED_DEFERRED: u32 = 40;
 /** Stubs (`stub.ts`), and the bytes of their records on disk. */
-export const COUNTER_STUBS_ADDED: u32 = 44;
-export const COUNTER_STUBS_REMOVED: u32 = 45;
-export const COUNTER_STUB_BYTES_ADDED: u32 = 46;
-export const COUNTER_STUB_BYTES_REMOVED: u32 = 47;
+export const COUNTER_STUBS_ADDED: u32 = 41;
+export const COUNTER_STUBS_REMOVED: u32 = 42;
+export const COUNTER_STUB_BYTES_ADDED: u32 = 43;
+export const COUNTER_STUB_BYTES_REMOVED: u32 = 44;
 /** Evictions that left a stub; reads and other requests that needed its value; their outcomes. */
-export const COUNTER_TIER_DEMOTED: u32 = 48;
-export const COUNTER_TIER_READS: u32 = 49;
-export const COUNTER_TIER_BLOCKED: u32 = 50;
-export const COUNTER_TIER_PROMOTED: u32 = 51;
-export const COUNTER_TIER_DROPPED: u32 = 52;
+export const COUNTER_TIER_DEMOTED: u32 = 45;
+export const COUNTER_TIER_READS: u32 = 46;
+export const COUNTER_TIER_BLOCKED: u32 = 47;
+export const COUNTER_TIER_PROMOTED: u32 = 48;
+export const COUNTER_TIER_DROPPED: u32 = 49;
 /** Tombstones. They also count as items. */
-export const COUNTER_TOMBSTONES_ADDED: u32 = 53;
-export const COUNTER_TOMBSTONES_REMOVED: u32 = 54;
+export const COUNTER_TOMBSTONES_ADDED: u32 = 50;
+export const COUNTER_TOMBSTONES_REMOVED: u32 = 51;
 /** The subset of tombstones left by deletes rather than by expiry. */
-export const COUNTER_DELETED_ADDED: u32 = 55;
-export const COUNTER_DELETED_REMOVED: u32 = 56;
+export const COUNTER_DELETED_ADDED: u32 = 52;
+export const COUNTER_DELETED_REMOVED: u32 = 53;
 /** Trees built from packed values, and their nodes that the cleaner has moved. */
-export const COUNTER_TREES_BUILT: u32 = 57;
-export const COUNTER_NODES_MOVED: u32 = 58;
-export const COUNTERS: u32 = 59;
+export const COUNTER_TREES_BUILT: u32 = 54;
+export const COUNTER_NODES_MOVED: u32 = 55;
+export const COUNTERS: u32 = 56;
 
 @inline
 export function count(counter: u32): void {

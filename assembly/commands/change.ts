@@ -11,7 +11,7 @@ import { WORK_BUDGET, chargeBudget } from "../base/workBudget";
 import { survivorReserve } from "../memory/allocator";
 import { ITEM_LOCATED, ITEM_MERGED, itemExpiryMs } from "../memory/item";
 import { valueLength } from "../memory/itemStatus";
-import { recordMerged } from "../memory/version";
+import { recordIssued } from "../memory/version";
 import { EDIT_HEADER_BYTES, isFeedEnabled } from "../table/feed";
 import { elementBytesMax, fitsAsTree } from "../collection/build";
 import {
@@ -109,9 +109,7 @@ function checkLength(): u32 {
 }
 
 function newVersion(hash: u64): u64 {
-  if (!isRecord()) return nextVersion(hash);
-  recordMerged(recordVersion);
-  return recordVersion;
+  return isRecord() ? recordIssued(recordVersion) : nextVersion(hash);
 }
 
 function storeTree(hash: u64): u32 {

@@ -10,9 +10,10 @@ import { itemEncoding, itemExpiryMs, itemInlineAt, itemType } from "../memory/it
 import { isPaged, valueLength } from "../memory/itemStatus";
 import { isStub } from "../memory/stub";
 import { EVENTS_GENERIC, EVENTS_STRING, notifyWrite } from "../table/events";
+import { rejectWith } from "./condition";
 import { DEFERRED, DONE } from "./outcome";
 import { expiryMs, field, has, keyAt, keyLength } from "./request";
-import { respondStatus, respondValue } from "./response";
+import { respondValue } from "./response";
 import {
   NO_MEMORY, OVER_QUOTA, WRITTEN, beginWrite, checkFits, current, lookUp, nextVersion, write,
   written,
@@ -27,9 +28,7 @@ export function incr(hash: u64): u32 {
   while (true) {
     lookUp(hash, keyAt, keyLength);
     if (current == 0 && has(FLAG_IF_PRESENT)) {
-      count(COUNTER_INCR_MISS);
-      respondStatus(STATUS_NOT_FOUND);
-      return DONE;
+      return rejectWith(COUNTER_INCR_MISS, STATUS_NOT_FOUND);
     }
     if (current != 0 && itemType(current) != 0) return reject(STATUS_WRONG_TYPE);
     if (!readCounter(current)) return reject(STATUS_NOT_A_NUMBER);
@@ -69,7 +68,5 @@ function canBeDecimal(item: u32): bool {
 }
 
 function reject(status: u32): u32 {
-  count(COUNTER_INCR_ERROR);
-  respondStatus(status);
-  return DONE;
+  return rejectWith(COUNTER_INCR_ERROR, status);
 }

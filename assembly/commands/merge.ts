@@ -22,7 +22,7 @@ import {
 import { digestOf, isLargeCollection } from "../memory/packed";
 import { isStub, setLocation, stubLength } from "../memory/stub";
 import { isTree } from "../memory/treeNode";
-import { clearVersionOf, nowMs, recordMerged } from "../memory/version";
+import { clearVersionOf, nowMs, recordIssued } from "../memory/version";
 import { rejectWith } from "./condition";
 import { mergeEdit } from "./edit";
 import { DEFERRED, DONE } from "./outcome";
@@ -46,9 +46,7 @@ export function merge(hash: u64): u32 {
   while (true) {
     lookUp(hash, keyAt, keyLength);
     if (has(FLAG_CURSOR) && field(FLAG_CURSOR) != (current == 0 ? 0 : itemVersion(current))) {
-      count(COUNTER_MERGE_MISS);
-      respondStatus(STATUS_VERSION_MISMATCH);
-      return DONE;
+      return rejectWith(COUNTER_MERGE_MISS, STATUS_VERSION_MISMATCH);
     }
     if (version <= clearVersionOf(databaseOf(keyAt, keyLength))) return respondSuperseded();
     if (present != 0 && isTieWithStub(version, tombstone, present)) {
@@ -56,7 +54,7 @@ export function merge(hash: u64): u32 {
       return has(FLAG_LOCATION) ? respondSuperseded() : awaitValue(present);
     }
     if (present != 0 && !isNewer(version, tombstone, present)) return respondSuperseded();
-    recordMerged(version);
+    recordIssued(version);
     const result = writeMerged(hash, version, tombstone);
     if (result == NO_MEMORY) return DEFERRED;
     if (result == OVER_QUOTA) return rejectWith(COUNTER_MERGE_ERROR, STATUS_NO_SPACE);
@@ -96,9 +94,7 @@ function isTieWithStub(version: u64, tombstone: u32, item: u32): bool {
 }
 
 function respondSuperseded(): u32 {
-  count(COUNTER_MERGE_MISS);
-  respondStatus(STATUS_EXISTS);
-  return DONE;
+  return rejectWith(COUNTER_MERGE_MISS, STATUS_EXISTS);
 }
 
 /** Whether the request's record wins over `item`. */

@@ -25,9 +25,8 @@ import { databaseOf } from "../base/database";
 import { BUCKET_BYTES, LINE_BYTES, segmentBytes, tableAt, tableBuckets } from "../base/layout";
 import {
   FIELD_BYTES, FLAG_CURSOR, FLAG_IN_USE, FLAG_LIMIT, FLAG_PEEK, FLAG_WITH_EXPIRY, FLAG_WITH_META,
-  FLAG_WITH_RANK,
-  RESPONSE_CURSOR, SCAN_LIMIT_DEFAULT, SCAN_LIMIT_MAX, STATUS_BAD_REQUEST, STATUS_OK,
-  TYPE_MASK,
+  FLAG_WITH_RANK, RESPONSE_CURSOR, SCAN_LIMIT_DEFAULT, SCAN_LIMIT_MAX, STATUS_BAD_REQUEST,
+  STATUS_OK, TYPE_MASK,
 } from "../base/wire";
 import { chargeBudget } from "../base/workBudget";
 import { pin, unpin } from "../memory/epoch";
@@ -47,10 +46,11 @@ import {
   BUCKET_LINK, ENTRY_BYTES, entryItem, isTentative, loadEntry, overflowOf, peekItem,
 } from "../table/table";
 import { isInUse, rankOf, usageOf } from "../policy/usage";
+import { rejectWith } from "./condition";
 import { valueFingerprint } from "./fingerprint";
 import { DONE } from "./outcome";
 import { field, flags, has, keyAt, keyLength } from "./request";
-import { respond, respondStatus, scratchAt } from "./response";
+import { respond, scratchAt } from "./response";
 
 const FINGERPRINT_BYTES: u32 = 4;
 const DESCRIPTION_BYTES: u32 = 18;
@@ -88,9 +88,7 @@ export function scan(): u32 {
   const cursor: u64 = has(FLAG_CURSOR) ? field(FLAG_CURSOR) : 0;
   const limit: u64 = has(FLAG_LIMIT) ? field(FLAG_LIMIT) : u64(SCAN_LIMIT_DEFAULT);
   if (cursor >= POSITIONS || limit == 0 || limit > u64(SCAN_LIMIT_MAX)) {
-    count(COUNTER_SCAN_ERROR);
-    respondStatus(STATUS_BAD_REQUEST);
-    return DONE;
+    return rejectWith(COUNTER_SCAN_ERROR, STATUS_BAD_REQUEST);
   }
   begin(flags, keyAt, keyLength, u32.MAX_VALUE, cursor);
   keysLeft = u32(limit);

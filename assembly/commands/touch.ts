@@ -11,7 +11,7 @@ import { checkConditions, rejectWith, rejectWrongType, returnsWrongType } from "
 import { DEFERRED, DONE } from "./outcome";
 import { awaitValue } from "./pendingReads";
 import { expiryMs, has, keyAt, keyLength } from "./request";
-import { respondStatus, respondWrite } from "./response";
+import { respondWrite } from "./response";
 import {
   NO_MEMORY, OVER_QUOTA, WRITTEN, beginWrite, current, lookUp, rewrite, written,
 } from "./write";
@@ -20,11 +20,7 @@ export function touch(hash: u64): u32 {
   beginWrite();
   while (true) {
     lookUp(hash, keyAt, keyLength);
-    if (current == 0) {
-      count(COUNTER_TOUCH_MISS);
-      respondStatus(STATUS_NOT_FOUND);
-      return DONE;
-    }
+    if (current == 0) return rejectWith(COUNTER_TOUCH_MISS, STATUS_NOT_FOUND);
     if (returnsWrongType(current)) return rejectWrongType(COUNTER_TOUCH_ERROR);
     const status = checkConditions(current);
     const returned = has(FLAG_RETURN_OLD) ? current : 0;

@@ -14,7 +14,7 @@
  * The thread pins the epoch (`epoch.ts`) anew for each batch and unpins before returning. A request
  * that finds no memory is deferred to the next call, along with the rest of its frame.
  */
-import { COUNTER_BUSY, COUNTER_DEFERRED, COUNTER_UNKNOWN, count } from "../base/counters";
+import { COUNTER_BUSY, COUNTER_UNKNOWN, count } from "../base/counters";
 import { FRAME_ARRIVAL, FRAME_HEADER_BYTES, FRAME_PERMISSIONS, frameEnd } from "../base/frame";
 import { alignUp, inboxAt_ } from "../base/layout";
 import { refreshReadOnlyStatus } from "../base/readOnly";
@@ -234,7 +234,6 @@ function runSlot(slot: u32): bool {
   if (!isStalledTooLong(arrivalMs)) {
     deferred = true;
     onDisk = outcome == ON_DISK;
-    if (!onDisk) count(COUNTER_DEFERRED);
     return false;
   }
   count(COUNTER_BUSY);

@@ -146,13 +146,13 @@ export function itemPolicyState(item: u32): u32 {
   return u32(load<u8>(item, ITEM_POLICY_STATE));
 }
 
-/** How the value is encoded: the low nibble of its kind. */
 /** The type nibble of the kind, not shifted; 0 for a plain value. */
 @inline
 export function itemType(item: u32): u32 {
   return itemKind(item) & TYPE_MASK;
 }
 
+/** How the value is encoded: the low nibble of its kind. */
 @inline
 export function itemEncoding(item: u32): u32 {
   return itemKind(item) & 0x0f;

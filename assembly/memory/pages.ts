@@ -33,7 +33,6 @@ import {
 
 export const PAGE_LIST_HEADER: u32 = 4;
 export const PAGE_STATE_SHIFT: u64 = 62;
-export const PAGE_FREE: u64 = 0;
 export const PAGE_TAKEN: u64 = 1;
 export const PAGE_OWNED: u64 = 2;
 export const PAGE_RETIRED: u64 = 3;

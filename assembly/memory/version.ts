@@ -136,7 +136,7 @@ export function raiseFloor(hash: u64, version: u64): void {
 
 /** Records that this lane issued `version`, so that a later clear exceeds it. */
 @inline
-function recordIssued(version: u64): u64 {
+export function recordIssued(version: u64): u64 {
   if (version > load<u64>(laneAt, L_VERSION_MAX)) store<u64>(laneAt, version, L_VERSION_MAX);
   return version;
 }
@@ -184,11 +184,6 @@ export function versionOfFill(lease: u32): u64 {
 @inline
 export function versionOfInsert(hash: u64): u64 {
   return recordIssued(max<u64>(clockVersion, max<u64>(floorVersion(hash), clearVersion) + step));
-}
-
-@inline
-export function recordMerged(version: u64): void {
-  recordIssued(version);
 }
 
 /** The highest version allowed by the published clock of any lane. */

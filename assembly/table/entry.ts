@@ -3,9 +3,9 @@
  * it does the accounting for the old item.
  */
 import {
-  COUNTER_BYTES_ADDED, COUNTER_BYTES_REMOVED, COUNTER_CLEARED, COUNTER_DELETED_ADDED,
-  COUNTER_DELETED_REMOVED, COUNTER_EXPIRED, COUNTER_ITEMS_ADDED, COUNTER_ITEMS_REMOVED,
-  COUNTER_TOMBSTONES_ADDED, COUNTER_TOMBSTONES_REMOVED, count, countBy,
+  COUNTER_BYTES_ADDED, COUNTER_BYTES_REMOVED, COUNTER_DELETED_ADDED, COUNTER_DELETED_REMOVED,
+  COUNTER_EXPIRED, COUNTER_ITEMS_ADDED, COUNTER_ITEMS_REMOVED, COUNTER_TOMBSTONES_ADDED,
+  COUNTER_TOMBSTONES_REMOVED, count, countBy,
 } from "../base/counters";
 import { L_REMOVING, alignUp, laneAt, laneBlock, packedBytesMax } from "../base/layout";
 import { hasRegions } from "../base/policyKind";
@@ -43,11 +43,10 @@ function extraBytes(item: u32): u64 {
   return isTree(item) ? u64(headNodeBytes(item)) : u64(pagedLength(item)) - itemInlineLength(item);
 }
 
-/** Counts the removal of a cleared or expired item. */
+/** Counts the removal of an item that has expired, unless it was also cleared. */
 @inline
-function countExpiredOrCleared(item: u32): void {
-  if (isCleared(item)) count(COUNTER_CLEARED);
-  else if (isExpired(item)) countBy(COUNTER_EXPIRED, u64(!isTombstone(item)));
+function countIfExpired(item: u32): void {
+  if (!isCleared(item) && isExpired(item)) countBy(COUNTER_EXPIRED, u64(!isTombstone(item)));
 }
 
 /** Counts a tombstone under `all`, and also under `deleted` if a delete left it. */
@@ -149,7 +148,7 @@ export function replaceEntry(at: u32, entry: u64, hash: u64, item: u32, samePage
     if (retires) setRemoving(0);
     return false;
   }
-  countExpiredOrCleared(old);
+  countIfExpired(old);
   // An item that only changes its form, such as to a stub, is still there.
   if (hasEvents(EVENTS_EXPIRED) && isExpired(old)) {
     if (isTombstone(item) || itemVersion(item) != itemVersion(old)) notifyRemoval(old);
@@ -200,7 +199,7 @@ export function dropEntry(at: u32, entry: u64, hash: u64, version: u64): bool {
 export function removeDead(at: u32, entry: u64, hash: u64): bool {
   const item = entryItem(entry);
   if (!removeEntry(at, entry, hash, itemVersion(item))) return false;
-  countExpiredOrCleared(item);
+  countIfExpired(item);
   return true;
 }
 

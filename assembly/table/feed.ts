@@ -30,7 +30,7 @@
  * because stale ring contents are client-controlled and could pass for a record.
  */
 import { copyBytes, copyVectors } from "../base/bytes";
-import { COUNTER_FEED_DEFERRED, COUNTER_FEED_RECORDS, count } from "../base/counters";
+import { COUNTER_FEED_DEFERRED, count } from "../base/counters";
 import {
   FEED_KEYS_ONLY, FEED_LOG, FEED_PEERS, FEED_WATCH, H_FEED_CONSUMERS, H_TICKET, L_EDITED,
   L_FEED_HEAD, L_FEED_PEERS_TAIL, L_FEED_PREPARED, L_FEED_TAIL, RECORD_HEADER_BYTES, feedAt_,
@@ -272,7 +272,6 @@ export function writeClear(target: u32, version: u64): void {
 @inline
 export function publishRecord(): void {
   if (!feedEnabled) return;
-  count(COUNTER_FEED_RECORDS);
   atomic.store<u32>(laneAt, load<u32>(laneAt, L_FEED_PREPARED), L_FEED_HEAD);
 }
 

@@ -43,7 +43,6 @@ const BUCKET_SHIFT: u32 = 7;
 export const ENTRY_TAG_SHIFT: u64 = 48;
 export const ENTRY_TENTATIVE: u64 = 1 << 32;
 export const ENTRY_POINTER_MASK: u64 = 0x7fffffff;
-export const ENTRY_POINTER_SHIFT: u64 = 1;
 
 /** The most overflow buckets of a chain that are prefetched. */
 export const OVERFLOW_PREFETCH_MAX: u32 = 8;
