@@ -57,19 +57,25 @@ export const NOTICE_BUFFER_BYTES = 128 * KIB;
 /** Every region of an arena is aligned to a cache line. */
 const CACHE_LINE_BYTES = 64;
 
-/** Sizes of an arena's regions. */
-export interface ArenaGeometry {
-  readonly lanes: number;
-  readonly storeBytes: number;
+/** Sizes that do not depend on `memoryBytes`. */
+interface BufferSizes {
+  readonly maxValueBytes: number;
+  readonly maxFrameBytes: number;
   readonly inboxBytes: number;
   readonly outboxBytes: number;
   readonly feedBytes: number;
+  readonly largeStageBytes: number;
+  /** Total size of everything outside the store. */
+  readonly overheadBytes: number;
+}
+
+/** Sizes of an arena's regions. */
+export interface ArenaGeometry extends Omit<BufferSizes, 'overheadBytes'> {
+  readonly lanes: number;
+  readonly storeBytes: number;
   readonly keysOnlyFeeds: boolean;
   /** 0 lets the core choose. */
   readonly segmentBytes: number;
-  readonly maxValueBytes: number;
-  readonly maxFrameBytes: number;
-  readonly largeStageBytes: number;
   readonly pages: number;
 }
 
@@ -95,18 +101,6 @@ export interface GeometryOptions {
   readonly hasEvents?: boolean | undefined;
 }
 
-/** Sizes that do not depend on `memoryBytes`. */
-interface BufferSizes {
-  readonly maxValueBytes: number;
-  readonly maxFrameBytes: number;
-  readonly inboxBytes: number;
-  readonly outboxBytes: number;
-  readonly feedBytes: number;
-  readonly largeStageBytes: number;
-  /** Total size of everything outside the store. */
-  readonly overheadBytes: number;
-}
-
 function alignUp(bytes: number): number {
   return Math.ceil(bytes / CACHE_LINE_BYTES) * CACHE_LINE_BYTES;
 }
@@ -116,32 +110,26 @@ function ringBytes(bytes: number): number {
   return bytes > 0 ? 2 ** Math.ceil(Math.log2(Math.max(bytes, FEED_BYTES_MIN))) : bytes;
 }
 
-function checkInteger(name: string, value: number, min: number, max: number): void {
+export function checkInteger(name: string, value: number, min: number, max: number): void {
   if (Number.isInteger(value) && value >= min && value <= max) return;
   throw new InputError(`${name} must be an integer from ${min} to ${max}, got ${value}`);
 }
 
-function checkOptions(
-  options: Record<
-    Exclude<keyof GeometryOptions, 'keysOnlyFeeds' | 'countsSlots' | 'hasEvents'>,
-    number
-  >,
-): void {
-  checkInteger('the number of lanes', options.lanes, 1, LANES_MAX);
-  checkInteger('the maximum value size', options.maxValueBytes, 1, MAX_VALUE_BYTES_MAX);
-  checkInteger('the feed size', options.feedBytes, 0, FEED_BYTES_MAX);
-  checkInteger('the memory size', options.memoryBytes, 1, Number.MAX_SAFE_INTEGER);
-  if (options.segmentBytes === 0) return;
-  checkInteger('a segment', options.segmentBytes, SEGMENT_BYTES_MIN, SEGMENT_BYTES_MAX);
-  if (Number.isInteger(Math.log2(options.segmentBytes))) return;
-  throw new InputError(`the segment size must be a power of two, got ${options.segmentBytes}`);
+function checkSegmentBytes(bytes: number): void {
+  checkInteger('a segment', bytes, SEGMENT_BYTES_MIN, SEGMENT_BYTES_MAX);
+  if (Number.isInteger(Math.log2(bytes))) return;
+  throw new InputError(`the segment size must be a power of two, got ${bytes}`);
 }
 
 function computeBufferSizes({ lanes, ...options }: GeometryOptions): BufferSizes {
   const maxValueBytes = options.maxValueBytes ?? DEFAULT_MAX_VALUE_BYTES;
   const feedBytes = ringBytes(options.feedBytes ?? 0);
   const segmentBytes = options.segmentBytes ?? 0;
-  checkOptions({ ...options, lanes, maxValueBytes, feedBytes, segmentBytes });
+  checkInteger('the number of lanes', lanes, 1, LANES_MAX);
+  checkInteger('the maximum value size', maxValueBytes, 1, MAX_VALUE_BYTES_MAX);
+  checkInteger('the feed size', feedBytes, 0, FEED_BYTES_MAX);
+  checkInteger('the memory size', options.memoryBytes, 1, Number.MAX_SAFE_INTEGER);
+  if (segmentBytes !== 0) checkSegmentBytes(segmentBytes);
   const maxFrameBytes = maxFrameBytesFor(maxValueBytes);
   const inboxBytes = alignUp(BATCH_BYTES + maxFrameBytes + INBOX_SLACK_BYTES);
   const outboxBytes = alignUp(BATCH_BYTES + maxValueBytes + OUTBOX_SLACK_BYTES);

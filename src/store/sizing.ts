@@ -6,7 +6,7 @@
 import { InputError } from '../base/errors.js';
 import { formatSize, MIB } from '../base/sizes.js';
 import { ARENAS_MAX } from '../config/config.js';
-import { type GeometryOptions, maxStoreBytes } from './geometry.js';
+import { checkInteger, type GeometryOptions, maxStoreBytes } from './geometry.js';
 
 /** Sizes for the whole store. `arenas` of 0 or undefined selects the minimum. */
 export interface SizingOptions extends GeometryOptions {
@@ -20,11 +20,6 @@ export interface ArenaShare {
   readonly maxItems: number | undefined;
 }
 
-function checkCount(arenas: number): void {
-  if (Number.isInteger(arenas) && arenas >= 1 && arenas <= ARENAS_MAX) return;
-  throw new InputError(`arenas must be an integer from 1 to ${ARENAS_MAX}, got ${arenas}`);
-}
-
 function countArenas(options: SizingOptions): number {
   const arenaBytes = maxStoreBytes(options);
   const minArenas = Math.max(1, Math.ceil(options.memoryBytes / arenaBytes));
@@ -35,7 +30,7 @@ function countArenas(options: SizingOptions): number {
     );
   }
   if (options.arenas === undefined || options.arenas === 0) return minArenas;
-  checkCount(options.arenas);
+  checkInteger('arenas', options.arenas, 1, ARENAS_MAX);
   if (options.arenas >= minArenas) return options.arenas;
   throw new InputError(
     `memory ${formatSize(options.memoryBytes)} needs at least ${minArenas} arenas, got ` +

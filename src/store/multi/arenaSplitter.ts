@@ -18,7 +18,6 @@ export class ArenaSplitter {
   readonly #ends: Uint32Array<SharedArrayBuffer>;
   readonly #frameAt: number;
   readonly #partsAt: number;
-  readonly #completeCode: number;
 
   constructor(module: WasmModule, arenas: number, frameBytesMax: number) {
     this.frameBytesMax = frameBytesMax;
@@ -33,7 +32,6 @@ export class ArenaSplitter {
     this.#ends = new Uint32Array(memory.buffer, 0, arenas);
     this.#frameAt = this.#core.constant('SPLIT_FRAME_AT');
     this.#partsAt = this.#core.functions.splitPartsAt() >>> 0;
-    this.#completeCode = this.#core.constant('SPLIT_COMPLETE');
   }
 
   /**
@@ -50,8 +48,7 @@ export class ArenaSplitter {
    * if the whole frame was split.
    */
   get stop(): number {
-    const stop = this.#core.functions.splitStop();
-    return stop === this.#completeCode ? 0 : stop;
+    return this.#core.functions.splitStop();
   }
 
   #partAt(arena: number): number {

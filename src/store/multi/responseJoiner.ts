@@ -29,7 +29,7 @@ export class ResponseJoiner {
   closeCode = 0;
   readonly summary = new MessageSummary();
 
-  readonly #messageBytesMax: number;
+  protected readonly messageBytesMax: number;
   /** Lanes that still have a current message. */
   readonly #open: Lane[] = [];
   /** Connections in push order, without consecutive duplicates. */
@@ -43,15 +43,15 @@ export class ResponseJoiner {
 
   /** Messages are merged only up to `messageBytesMax`. */
   constructor(messageBytesMax: number) {
-    this.#messageBytesMax = messageBytesMax;
+    this.messageBytesMax = messageBytesMax;
   }
 
   /** True once all messages have been consumed. */
-  get isEmpty(): boolean {
+  protected get isDrained(): boolean {
     return this.#open.length === 0 && this.#last === undefined;
   }
 
-  recordPush(connection: number): void {
+  protected recordPush(connection: number): void {
     if (this.#finished) {
       this.#finished = false;
       this.#order = [];
@@ -60,24 +60,24 @@ export class ResponseJoiner {
   }
 
   /** Marks all pushed frames as executed. */
-  finish(): void {
+  protected finishPushes(): void {
     this.#finished = true;
   }
 
   /** Discards unconsumed messages. */
-  clear(): void {
+  protected discardMessages(): void {
     this.#open.length = 0;
     this.#last = undefined;
     this.#at = 0;
   }
 
   /** Adds the outbox of a lane that has just executed. */
-  add(lane: Lane): void {
+  protected addOutbox(lane: Lane): void {
     if (lane.next()) this.#open.push(lane);
   }
 
   /** Adds a message that is not in any outbox. */
-  addLast(connection: number, closeCode: number, bytes: Uint8Array): void {
+  protected addLastMessage(connection: number, closeCode: number, bytes: Uint8Array): void {
     this.#last = { connection, closeCode, bytes };
   }
 
@@ -111,7 +111,7 @@ export class ResponseJoiner {
     for (let n = 0; n < open.length; n++) {
       const lane = open[n] as Lane;
       if (lane.messageConnection !== connection) continue;
-      if (sources > 0 && bytes + lane.messageLength > this.#messageBytesMax) break;
+      if (sources > 0 && bytes + lane.messageLength > this.messageBytesMax) break;
       source ??= lane;
       sources++;
       this.summary.add(lane.summary);

@@ -20,7 +20,7 @@ import { slotOf } from '../../base/slot.js';
 import { u32At } from '../../protocol/bytes.js';
 import { OP_CLEAR, OP_SCAN, SIZE_AT } from '../../protocol/wire.js';
 import type { Arena } from '../arena.js';
-import type { MessageSummary, StoreLane } from '../lane.js';
+import type { StoreLane } from '../lane.js';
 import { DONE, type ExecuteResult, type Lane, MORE, type PendingFrame, WAIT } from '../lane.js';
 import { ArenaSplitter } from './arenaSplitter.js';
 import { executeOne, type LaneRequest, type LaneResponse } from './barrierRequest.js';
@@ -36,12 +36,10 @@ interface Barrier {
   readonly execute: (nowMs: number) => LaneResponse | undefined;
 }
 
-export class SplitLane implements StoreLane {
+export class SplitLane extends ResponseJoiner implements StoreLane {
   readonly index: number;
   readonly arenaLanes: readonly Lane[];
   readonly #splitter: ArenaSplitter;
-  readonly #joiner: ResponseJoiner;
-  readonly #responseBytesMax: number;
   #barrier: Barrier | undefined;
   /** The arena to execute first; rotated so that busy arenas do not starve the others. */
   #first = 0;
@@ -50,40 +48,11 @@ export class SplitLane implements StoreLane {
   constructor(arenas: readonly Arena[], index: number) {
     const [first] = arenas;
     if (first === undefined) throw new Error('a store needs at least one arena');
+    super(first.constant('MESSAGE_BYTES_MAX'));
     this.index = index;
     this.arenaLanes = arenas.map((arena) => arena.openLane(index));
     const { module } = first.handle;
     this.#splitter = new ArenaSplitter(module, arenas.length, first.geometry.inboxBytes);
-    this.#responseBytesMax = first.constant('MESSAGE_BYTES_MAX');
-    this.#joiner = new ResponseJoiner(this.#responseBytesMax);
-  }
-
-  get memory(): Uint8Array {
-    return this.#joiner.memory;
-  }
-
-  get buffer(): ArrayBufferLike {
-    return this.#joiner.buffer;
-  }
-
-  get messageConnection(): number {
-    return this.#joiner.messageConnection;
-  }
-
-  get messageAt(): number {
-    return this.#joiner.messageAt;
-  }
-
-  get messageLength(): number {
-    return this.#joiner.messageLength;
-  }
-
-  get closeCode(): number {
-    return this.#joiner.closeCode;
-  }
-
-  get summary(): MessageSummary {
-    return this.#joiner.summary;
   }
 
   get queuedBytes(): number {
@@ -102,7 +71,7 @@ export class SplitLane implements StoreLane {
       arena === NO_ARENA
         ? this.#pushParts({ connection, permissions, arrivalMs, bytes })
         : (this.arenaLanes[arena] as Lane).push(connection, permissions, arrivalMs, bytes);
-    if (pushed) this.#joiner.recordPush(connection);
+    if (pushed) this.recordPush(connection);
     return pushed;
   }
 
@@ -148,13 +117,13 @@ export class SplitLane implements StoreLane {
   }
 
   execute(nowMs: number): ExecuteResult {
-    this.#joiner.clear();
+    this.discardMessages();
     const result = this.#executeParts(nowMs);
     if (result !== DONE) return result;
-    this.#joiner.finish();
+    this.finishPushes();
     if (this.#barrier === undefined) return DONE;
     // Deliver pending responses before executing the barrier request.
-    return this.#joiner.isEmpty ? this.#executeBarrier(this.#barrier, nowMs) : MORE;
+    return this.isDrained ? this.#executeBarrier(this.#barrier, nowMs) : MORE;
   }
 
   /** Executes arenas with queued frames until the responses reach the message size limit. */
@@ -168,14 +137,14 @@ export class SplitLane implements StoreLane {
       const arena = (first + n) % length;
       const lane = arenaLanes[arena] as Lane;
       if (lane.queuedBytes === 0) continue;
-      if (bytes >= this.#responseBytesMax) {
+      if (bytes >= this.messageBytesMax) {
         this.#first = arena;
         return MORE;
       }
       const laneResult = lane.execute(nowMs);
       if (laneResult === MORE || result === DONE) result = laneResult;
       bytes += lane.responseBytes;
-      this.#joiner.add(lane);
+      this.addOutbox(lane);
     }
     return result;
   }
@@ -184,16 +153,12 @@ export class SplitLane implements StoreLane {
     const response = barrier.execute(nowMs);
     if (response === undefined) return WAIT;
     const { connection, permissions, arrivalMs } = barrier.request;
-    this.#joiner.addLast(connection, response.closeCode, response.bytes);
+    this.addLastMessage(connection, response.closeCode, response.bytes);
     this.#barrier = undefined;
     if (barrier.rest.length === 0) return DONE;
     const pushed = this.push(connection, permissions, arrivalMs, barrier.rest);
     if (!pushed) throw new Error('the remainder of a frame does not fit in the empty inboxes');
     return MORE;
-  }
-
-  next(): boolean {
-    return this.#joiner.next();
   }
 
   takeUnexecuted(nowMs: number): PendingFrame[] {
@@ -210,8 +175,8 @@ export class SplitLane implements StoreLane {
       rest.push({ connection, arrivalMs, bytes });
     }
     this.#barrier = undefined;
-    this.#joiner.clear();
-    this.#joiner.finish();
+    this.discardMessages();
+    this.finishPushes();
     return rest;
   }
 
