@@ -243,8 +243,7 @@ export class DataLog {
 
   #handleMessage(message: WalThreadMessage): void {
     const { logger, folder } = this.#deps;
-    if (message.kind === 'rotate-done') this.#resolveRequest(message.id, message.rotation);
-    else if (message.kind === 'install-done') this.#resolveRequest(message.id, message.done);
+    if (message.kind === 'done') this.#resolveRequest(message.id, message.result);
     else if (message.kind === 'failed') this.#fail(message.reason);
     else if (message.kind === 'abandoned') this.#onAbandoned(message.reason);
     else if (message.kind === 'full') {

@@ -163,7 +163,7 @@ export class BackupReader {
 
   #readBlock(at: number): void {
     const block = verifyBlock(this.#bytes, at, this.#seed ?? 0, this.#offset + at);
-    if (typeof block === 'string') throw this.#damageError(at, block);
+    if (typeof block === 'string') this.#fail(at, block);
     if (block.number !== this.#blocks) this.#fail(at, 'block out of sequence');
     this.#blocks++;
     this.#complete = (block.flags & FLAG_LAST) !== 0;
@@ -201,11 +201,7 @@ export class BackupReader {
   }
 
   #fail(at: number, reason: string): never {
-    throw this.#damageError(at, reason);
-  }
-
-  #damageError(at: number, reason: string): BackupDamageError {
-    return new BackupDamageError(this.#offset + at, reason);
+    throw new BackupDamageError(this.#offset + at, reason);
   }
 
   /** Signals the end of input. Throws `BackupDamageError` if the backup is incomplete. */

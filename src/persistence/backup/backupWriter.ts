@@ -5,7 +5,7 @@
 
 import type { RequestReader } from '../../protocol/requestReader.js';
 import { FLAG_AUTHOR, FLAG_TTL } from '../../protocol/wire.js';
-import type { DeviceFile } from '../disk/device.js';
+import type { FileSink } from '../disk/device.js';
 import { type DataKeys, NO_KEYS } from '../disk/encryption.js';
 import { NODE_ID_BYTES } from '../format/fileHeader.js';
 import { LogFile } from '../format/logFile.js';
@@ -19,38 +19,21 @@ import {
 /** Output is buffered up to this size. */
 const SEND_BYTES = 64 * 1024;
 
-/** Adapts a callback to the `DeviceFile` interface. */
-class CallbackFile implements DeviceFile {
-  readonly #send: (bytes: Uint8Array) => void;
-
-  constructor(send: (bytes: Uint8Array) => void) {
-    this.#send = send;
-  }
-
-  size(): number {
-    return 0;
-  }
-
-  read(): number {
-    return 0;
-  }
-
-  write(bytes: Uint8Array, at: number, length: number): number {
-    this.#send(bytes.subarray(at, at + length));
-    return length;
-  }
-
-  sync(): void {
+/** Adapts a callback to the interface of a file. */
+function callbackFile(send: (bytes: Uint8Array) => void): FileSink {
+  return {
+    write(bytes, at, length) {
+      send(bytes.subarray(at, at + length));
+      return length;
+    },
     // Durability is the receiver's responsibility.
-  }
-
-  truncate(): void {
-    throw new Error('cannot truncate a backup stream');
-  }
-
-  close(): void {
+    sync: () => {},
+    truncate() {
+      throw new Error('cannot truncate a backup stream');
+    },
     // No resources to release.
-  }
+    close: () => {},
+  };
 }
 
 export class BackupWriter {
@@ -69,7 +52,7 @@ export class BackupWriter {
   ) {
     const node = new Uint8Array(NODE_ID_BYTES);
     const header = { purpose: 'backup', number: 0, node, salt, createdMs } as const;
-    this.#file = LogFile.wrap(new CallbackFile(send), header, keys);
+    this.#file = LogFile.wrap(callbackFile(send), header, keys);
   }
 
   get items(): number {

@@ -15,26 +15,18 @@ export interface AsyncDevice {
   openToRead(path: string): Promise<AsyncFile>;
 }
 
-class SystemAsyncFile implements AsyncFile {
-  readonly #descriptor: number;
-
-  constructor(descriptor: number) {
-    this.#descriptor = descriptor;
-  }
-
-  read(bytes: Uint8Array, length: number, offset: number): Promise<number> {
-    return new Promise((resolve, reject) => {
-      read(this.#descriptor, bytes, 0, length, offset, (error, count) => {
-        if (error === null) resolve(count);
-        else reject(error);
-      });
-    });
-  }
-
-  close(): void {
+function systemAsyncFile(descriptor: number): AsyncFile {
+  return {
+    read: (bytes, length, offset) =>
+      new Promise((resolve, reject) => {
+        read(descriptor, bytes, 0, length, offset, (error, count) => {
+          if (error === null) resolve(count);
+          else reject(error);
+        });
+      }),
     // The file is read-only, so a failed close cannot lose data.
-    close(this.#descriptor, () => {});
-  }
+    close: () => close(descriptor, () => {}),
+  };
 }
 
 /** The real file system. */
@@ -42,7 +34,7 @@ export const systemAsyncDevice: AsyncDevice = {
   openToRead(path) {
     return new Promise((resolve, reject) => {
       open(path, 'r', (error, descriptor) => {
-        if (error === null) resolve(new SystemAsyncFile(descriptor));
+        if (error === null) resolve(systemAsyncFile(descriptor));
         else reject(error);
       });
     });

@@ -35,6 +35,8 @@ export interface DeviceFile {
   close(): void;
 }
 
+export type FileSink = Omit<DeviceFile, 'size' | 'read'>;
+
 export interface Device {
   /** Keys for encrypting log files. If absent, files are unencrypted. */
   readonly keys?: DataKeys;
@@ -54,36 +56,15 @@ export interface Device {
   syncFolder(folder: string): void;
 }
 
-class SystemFile implements DeviceFile {
-  readonly #descriptor: number;
-
-  constructor(descriptor: number) {
-    this.#descriptor = descriptor;
-  }
-
-  size(): number {
-    return fstatSync(this.#descriptor).size;
-  }
-
-  read(bytes: Uint8Array, at: number, length: number, offset: number): number {
-    return readSync(this.#descriptor, bytes, at, length, offset);
-  }
-
-  write(bytes: Uint8Array, at: number, length: number, offset: number): number {
-    return writeSync(this.#descriptor, bytes, at, length, offset);
-  }
-
-  sync(): void {
-    fdatasyncSync(this.#descriptor);
-  }
-
-  truncate(bytes: number): void {
-    ftruncateSync(this.#descriptor, bytes);
-  }
-
-  close(): void {
-    closeSync(this.#descriptor);
-  }
+function systemFile(descriptor: number): DeviceFile {
+  return {
+    size: () => fstatSync(descriptor).size,
+    read: (bytes, at, length, offset) => readSync(descriptor, bytes, at, length, offset),
+    write: (bytes, at, length, offset) => writeSync(descriptor, bytes, at, length, offset),
+    sync: () => fdatasyncSync(descriptor),
+    truncate: (bytes) => ftruncateSync(descriptor, bytes),
+    close: () => closeSync(descriptor),
+  };
 }
 
 /** The log contains user data, so only the owner may read it. */
@@ -124,11 +105,11 @@ export const systemDevice: Device = {
       throw error;
     }
   },
-  openToRead: (path) => new SystemFile(openSync(path, constants.O_RDONLY)),
-  openToWrite: (path) => new SystemFile(openSync(path, constants.O_RDWR)),
+  openToRead: (path) => systemFile(openSync(path, constants.O_RDONLY)),
+  openToWrite: (path) => systemFile(openSync(path, constants.O_RDWR)),
   create: (path) => {
     const flags = constants.O_RDWR | constants.O_CREAT | constants.O_TRUNC;
-    return new SystemFile(openSync(path, flags, FILE_MODE));
+    return systemFile(openSync(path, flags, FILE_MODE));
   },
   rename: renameSync,
   remove: unlinkSync,
@@ -196,7 +177,7 @@ export function readFully(
 }
 
 /** Writes all of `bytes`. Throws if a write makes no progress. */
-export function writeFully(file: DeviceFile, bytes: Uint8Array, offset: number): void {
+export function writeFully(file: FileSink, bytes: Uint8Array, offset: number): void {
   let done = 0;
   while (done < bytes.length) {
     const count = file.write(bytes, done, bytes.length - done, offset + done);

@@ -12,7 +12,7 @@
  * file ends where they start, and `finish` truncates them.
  */
 
-import { type Device, type DeviceFile, isResourceExhausted, writeFully } from '../disk/device.js';
+import { type Device, type FileSink, isResourceExhausted, writeFully } from '../disk/device.js';
 import { type DataKeys, type FileCipher, NO_KEYS, TAG_BYTES } from '../disk/encryption.js';
 import { logPath } from '../disk/fileNames.js';
 import { BLOCK_HEADER_BYTES, FLAG_LAST, finalizeBlock } from './block.js';
@@ -42,7 +42,7 @@ export class LogFile {
   onRecord: ((cursor: RecordCursor, blockOffset: number) => void) | undefined;
   /** Write buffer: closed blocks, followed by the open block. */
   bytes = new Uint8Array(BUFFER_BYTES);
-  readonly #file: DeviceFile;
+  readonly #file: FileSink;
   readonly #seed: number;
   readonly #cipher: FileCipher | undefined;
   /** Length of the authentication tag in each block. */
@@ -65,7 +65,7 @@ export class LogFile {
   #zeroed = 0;
 
   private constructor(
-    file: DeviceFile,
+    file: FileSink,
     number: number,
     seed: number,
     cipher: FileCipher | undefined,
@@ -100,12 +100,12 @@ export class LogFile {
   }
 
   /** Starts a log file on an arbitrary sink, which receives the bytes sequentially. */
-  static wrap(file: DeviceFile, header: NewFileHeader, keys: DataKeys): LogFile {
+  static wrap(file: FileSink, header: NewFileHeader, keys: DataKeys): LogFile {
     return LogFile.#start(file, header, keys, keys.cipherOf(keys.activeKeyId, header.salt, ''), 0);
   }
 
   static #start(
-    file: DeviceFile,
+    file: FileSink,
     header: NewFileHeader,
     { activeKeyId: keyId }: DataKeys,
     cipher: FileCipher | undefined,

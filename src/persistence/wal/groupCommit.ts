@@ -47,8 +47,7 @@ export interface WalThreadOptions {
 export type WalThreadMessage =
   | WalEvent
   | { readonly kind: 'ready' }
-  | { readonly kind: 'rotate-done'; readonly id: number; readonly rotation: Rotation | undefined }
-  | { readonly kind: 'install-done'; readonly id: number; readonly done: boolean }
+  | { readonly kind: 'done'; readonly id: number; readonly result: Rotation | undefined | boolean }
   /** The thread is exiting. `clean` is false if the final writes may be lost. */
   | { readonly kind: 'closed'; readonly clean: boolean };
 
@@ -173,13 +172,8 @@ class GroupCommitLoop {
   }
 
   #handleCommand(command: Exclude<WalThreadCommand, { readonly kind: 'close' }>): void {
-    const { id } = command;
-    const { notify } = this.#deps;
-    if (command.kind === 'install') {
-      notify({ kind: 'install-done', id, done: this.#writer.install(command.edit) });
-      return;
-    }
-    notify({ kind: 'rotate-done', id, rotation: this.#rotate() });
+    const result = command.kind === 'install' ? this.#writer.install(command.edit) : this.#rotate();
+    this.#deps.notify({ kind: 'done', id: command.id, result });
   }
 
   #rotate(): Rotation | undefined {
