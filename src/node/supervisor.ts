@@ -402,6 +402,9 @@ export class Supervisor {
     counters[COUNTER.closed] = opened;
     counters[COUNTER.peerLinks] = 0;
     counters[COUNTER.blockedClients] = 0;
+    counters[COUNTER.trackingClients] = 0;
+    counters[COUNTER.trackedKeys] = 0;
+    counters[COUNTER.trackedItems] = 0;
     this.#deps.sharedState.addSockets(lane, -(counters[COUNTER.sockets] ?? 0));
   }
 

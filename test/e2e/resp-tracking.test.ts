@@ -1,8 +1,9 @@
 /** CLIENT TRACKING on one node with users and two I/O threads. */
 import { once } from 'node:events';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
+import { RESP_MEDIA_TYPE } from '../../src/protocol/httpRoutes.js';
 import { encodeCommand, plainValue, RespClient, type RespValue } from '../support/respClient.js';
-import { keyOf, SecretFolder, usersFile } from './support/security.js';
+import { keyOf, request, SecretFolder, usersFile } from './support/security.js';
 import { startServer, type TestServer } from './support/server.js';
 
 const ROLES = { shop: [{ allow: ['read', 'write'], prefixes: ['shop:'] }] };
@@ -229,6 +230,17 @@ it('describes its state, refuses contradictions, and ends with RESET', async () 
     expect((await client.send(`CLIENT TRACKING ${options}`))[0], options).toBeInstanceOf(Error);
   const replies = await client.send('RESET', `AUTH ${keyOf('root')}`, 'CLIENT GETREDIR');
   expect(replies.at(-1)).toBe(-1);
+});
+
+it('keeps its gauges when a thread runs its first commands over HTTP', async () => {
+  const headers = { 'content-type': RESP_MEDIA_TYPE };
+  await request(server, keyOf('root'), '/v1/commands', { method: 'POST', headers, body: 'PING\n' });
+  // The clients of `beforeAll` are still tracking.
+  const clients = async (): Promise<string | undefined> => {
+    const { text } = await request(server, keyOf('root'), '/metrics');
+    return /^orlop_resp_tracking_clients (\d+)/m.exec(text)?.[1];
+  };
+  await expect.poll(clients, { timeout: 20_000 }).toBe('4');
 });
 
 it('flushes when the role changes, and then keeps to the new one', async () => {

@@ -61,9 +61,6 @@ export class ThreadTracking implements ClusterChangesListener {
       thread.counters[COUNTER.trackedItems] = items;
     };
     this.table = new TrackedKeys({ timers: thread.timers, peek: this.#peek, onResize });
-    // A thread that has failed leaves its figures behind.
-    onResize(0, 0);
-    this.#countClients();
   }
 
   #countClients(): void {
