@@ -109,7 +109,7 @@ export class ClusterAdmin {
     const { node, stats, settings } = this.#deps;
     return {
       ...stats(),
-      mayForgetCluster: node.mayForgetCluster(),
+      mayForgetCluster: node.controller.mayForgetCluster,
       leaveWaitsFor: node.decommission.waitsFor,
       sharedSettings: settings.current.shared,
       unsavedSettings: Object.keys(settings.current.unsaved),
@@ -172,7 +172,7 @@ export class ClusterAdmin {
     return statusDocument({
       consistency: this.#defaultLevel,
       cluster: node.cluster,
-      waitReason: node.waitReason(),
+      waitReason: node.controller.waitReason,
       members: members.map((member) => ({ ...member, stateAgeMs: nowMs - member.sinceMs })),
       topology: view.topology,
       placement: view.placement,
@@ -196,7 +196,9 @@ export class ClusterAdmin {
    * node just started. Without `ids`, all members are checked.
    */
   #refuseUndiscovered(ids?: readonly string[]): void {
-    const id = this.#deps.node.undiscoveredMembers().find((it) => ids?.includes(it) ?? true);
+    const id = this.#deps.node.controller.undiscoveredMembers.find(
+      (it) => ids?.includes(it) ?? true,
+    );
     if (id === undefined) return;
     throw new ChangeError(`this node has not heard from ${id} yet: try again in a few seconds`);
   }

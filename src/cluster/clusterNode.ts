@@ -8,7 +8,7 @@ import { InputError } from '../base/errors.js';
 import { endpointOf } from '../base/hosts.js';
 import type { Logger } from '../base/logger.js';
 import { systemRandom } from '../base/random.js';
-import type { Runtime } from '../base/runtime.js';
+import { type Runtime, systemRuntime } from '../base/runtime.js';
 import { systemTimers, type Timer } from '../base/timers.js';
 import { VERSION } from '../base/version.js';
 import { bindHost, isLoopback } from '../config/bindAddress.js';
@@ -50,7 +50,6 @@ import { EncryptedChannel } from './transport/encryptedChannel.js';
 import { GossipKeyring } from './transport/gossipKeyring.js';
 import { watchKeys } from './transport/keyWatch.js';
 import { PlainChannel } from './transport/plainChannel.js';
-import { RPC_TOPICS } from './transport/rpc.js';
 import { throttledErrorLogger } from './transport/throttledLogger.js';
 import { openUdp, type UdpSocket } from './transport/udp.js';
 
@@ -60,14 +59,7 @@ export interface ClusterNode {
   readonly cluster: string;
   readonly channel: { readonly stats: ChannelStats };
   readonly metadata: MetadataService;
-  /** Why this node has no cluster yet, for operators. */
-  readonly waitReason: () => string | undefined;
-  /** See `Controller`. */
-  readonly foreignNodes: () => readonly string[];
-  /** See `Controller`. */
-  readonly undiscoveredMembers: () => readonly string[];
-  /** See `Controller`. */
-  readonly mayForgetCluster: () => boolean;
+  readonly controller: Controller;
   /**
    * Whether the node must serve no strong keys, because it may be the first node of a cluster that
    * it has forgotten. That cluster may take any time to find it at a new address.
@@ -102,8 +94,7 @@ function resolveNodeName(config: Config, port: number): string {
       `the data directory belongs to node ${savedName}: use that name or another directory`,
     );
   }
-  if (name !== undefined) return name;
-  return savedName ?? defaultNodeName(port);
+  return name ?? savedName ?? defaultNodeName(port);
 }
 
 /** Predicts `resolveNodeName`. Safe to call before the data directory is locked. */
@@ -174,8 +165,7 @@ function openChannel({ config, socket, bootId, log, rekey }: ChannelDeps): OpenC
     keyFile === undefined
       ? undefined
       : watchKeys(keyFile, { log, timers: systemTimers, onChange: changed });
-  const shared = { clock: systemClock, random: systemRandom };
-  const channelDeps = { datagrams: socket, keyring, cluster, bootId, ...shared };
+  const channelDeps = { datagrams: socket, keyring, cluster, bootId, ...systemRuntime };
   return { channel: new EncryptedChannel(channelDeps), watch };
 }
 
@@ -223,14 +213,12 @@ function createRebalancer(
 ): Rebalancer {
   const { log, view, progress, replicator, minThreadVersion } = options;
   return new Rebalancer({
+    ...options.runtime,
     view,
     stream: (request) => replicator.repairs.stream(request),
     minThreadVersion,
-    clock: options.runtime.clock,
-    timers: options.runtime.timers,
     rpc: gossip.rpc,
     bootId: gossip.self.bootId,
-    topic: RPC_TOPICS.rebalance,
     // The migration must wait, or a new node would then hand over keys that this one rejects.
     isRecovering: () =>
       progress.replicaState.isRecovering || replicator.clusterClear.hasLocalClears,
@@ -371,7 +359,6 @@ async function openNetwork(options: ClusterOptions): Promise<Network> {
   });
   const sources = [...sourcesOf(options), ...provided];
   const discovery = new Discovery(sources, withFailureLog(resolve, options), systemTimers);
-  const shared = { clock: systemClock, timers: systemTimers, random: systemRandom };
   // Peer links and clients resolve advertised names with the system resolver, so gossip does too.
   const resolving = new ResolvingChannel({
     channel,
@@ -379,7 +366,7 @@ async function openNetwork(options: ClusterOptions): Promise<Network> {
     clock: systemClock,
     ownAddress: endpointOfMember(facts),
   });
-  const gossip = new Gossip({ info: facts, channel: resolving, discovery, ...shared });
+  const gossip = new Gossip({ info: facts, channel: resolving, discovery, ...systemRuntime });
   logChanges(gossip, log);
   view.identify(gossip.self.id);
   const close = async (): Promise<void> => {
@@ -479,10 +466,7 @@ export function startServices(network: Network, options: ClusterOptions): Cluste
     gossipPort: network.gossipPort ?? gossipPort,
     view,
     metadata,
-    waitReason: () => controller.waitReason,
-    foreignNodes: () => controller.foreignNodes,
-    undiscoveredMembers: () => controller.undiscoveredMembers,
-    mayForgetCluster: () => controller.mayForgetCluster,
+    controller,
     needsBootstrap: () =>
       config.expectsPeers && controller.mayForgetCluster && !controller.hasHadPeers,
     stepDown: (timeoutMs, done) => handover.stepDown(timeoutMs, demote, done),

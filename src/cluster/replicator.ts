@@ -109,12 +109,12 @@ export class Replicator {
 
   constructor(deps: ReplicatorDeps) {
     this.#deps = deps;
-    const { store, view, progress, clock, timers, random, log, forwarder, sendLocal } = deps;
+    const { store, view, progress, clock, timers } = deps;
     this.#pumpSoon = coalesce(timers, () => this.#pump());
     this.#feeds = openFeeds(deps);
     this.#notices = store.arenas.flatMap((arena) => arena.openNoticeBuffers());
     const sendLocalBatch = localBatchSender(deps.callLocalFrame);
-    this.#clockMonitor = this.#createClockMonitor();
+    this.#clockMonitor = new ClockMonitor({ ...deps, repairAll: () => this.repairs.scheduleAll() });
     this.remotes = deps.createRemotes?.({ ...deps, sendLocalBatch, clocks: this.#clockMonitor });
     this.#fanOut = new FanOut({
       remotes: this.remotes,
@@ -126,34 +126,19 @@ export class Replicator {
       senderOf: (id) => this.#peers.get(id)?.sender,
       senders: () => this.#senders(),
     });
-    this.#hintStore = new HintStore({
-      limits: { ...HINT_LIMITS, memoryBytes: deps.hintMemoryBytes },
-      location: deps.hints,
-      clock,
-      random,
-      log,
-    });
+    const limits = { ...HINT_LIMITS, memoryBytes: deps.hintMemoryBytes };
+    this.#hintStore = new HintStore({ ...deps, limits, location: deps.hints });
     this.#hints = this.#hintStore.hints;
     this.clusterClear = new ClusterClear(deps);
     this.repairs = new RepairScheduler({
-      view,
-      progress,
-      clock,
-      timers,
-      random,
-      log,
-      forwarder,
-      sendLocal,
+      ...deps,
       sendLocalBatch,
       connected: (id) => this.#connectedPeer(id)?.member,
       clearVersions: () => this.clusterClear.versions,
       hasLocalClears: () => this.clusterClear.hasLocalClears,
       isReadOnly: () => store.isRejectingWrites,
-      hasUnsavedTopology: deps.hasUnsavedTopology,
       canQuotaRefuse: (database) => store.canQuotaRefuse(database),
       isEmpty: store.stats().items === 0,
-      lastContact: deps.lastContact,
-      shutdownMarker: deps.shutdownMarker,
     });
     this.failover = new ReplicationFailover({
       view,
@@ -172,14 +157,6 @@ export class Replicator {
     this.#listenForWakeups();
   }
 
-  #createClockMonitor(): ClockMonitor {
-    return new ClockMonitor({
-      ...this.#deps,
-      onSkewResolved: () => this.repairs.scheduleAll(),
-      onLimitRaised: () => this.repairs.scheduleAll(),
-    });
-  }
-
   #createHandover(): MasterHandover {
     return new MasterHandover({
       ...this.#deps,
@@ -189,13 +166,9 @@ export class Replicator {
   }
 
   #createCleanup(sendLocalBatch: SendBatch): Cleanup {
-    const { view, clock, timers, log, sendLocal } = this.#deps;
     return new Cleanup({
-      view,
-      clock,
-      timers,
-      log,
-      requestLocal: sendLocal,
+      ...this.#deps,
+      requestLocal: this.#deps.sendLocal,
       sendLocalBatch,
       request: (member, request, callback) => this.repairs.sendToPeer(member.id, request, callback),
       sendBatch: (member, batch) => this.repairs.sendBatchToPeer(member.id, batch),

@@ -129,7 +129,7 @@ export function clusterFamilies(cluster: ClusterSource): Family[] {
     scalar(
       'orlop_cluster_foreign_nodes',
       'Running nodes of a second cluster with the same name and key',
-      cluster.foreignNodes().length,
+      cluster.controller.foreignNodes.length,
     ),
     ...topologyFamilies(cluster),
     ...versionFamilies(cluster),

@@ -86,7 +86,7 @@ export interface ClusterSource {
     'self' | 'topology' | 'placement' | 'previousPlacement' | 'isAlive'
   >;
   /** The ids of the nodes of a second cluster. */
-  readonly foreignNodes: () => readonly string[];
+  readonly controller: { readonly foreignNodes: readonly string[] };
   readonly rebalancer: Pick<Rebalancer, 'report' | 'received'>;
   /** Splits made by this node as the controller. */
   readonly splitter: { readonly stats: { readonly size: number; readonly load: number } };

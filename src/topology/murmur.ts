@@ -9,11 +9,12 @@ function scramble(word: number): number {
   return Math.imul((product << 15) | (product >>> 17), 0x1b873593);
 }
 
-function finalize(hash: number): number {
+/** The MurmurHash3 32-bit finalizer. The result is signed. */
+export function mix32(hash: number): number {
   let h = hash;
   h = Math.imul(h ^ (h >>> 16), 0x85ebca6b);
   h = Math.imul(h ^ (h >>> 13), 0xc2b2ae35);
-  return (h ^ (h >>> 16)) >>> 0;
+  return h ^ (h >>> 16);
 }
 
 /** Reads up to four bytes at `at` as a little-endian integer. */
@@ -33,7 +34,7 @@ export function murmur3(bytes: Uint8Array, seed: number): number {
     hash = (Math.imul((hash << 13) | (hash >>> 19), 5) + 0xe6546b64) | 0;
   }
   if (blocksEnd < bytes.length) hash ^= scramble(wordAt(bytes, blocksEnd));
-  return finalize(hash ^ bytes.length);
+  return mix32(hash ^ bytes.length) >>> 0;
 }
 
 function hex32(word: number): string {

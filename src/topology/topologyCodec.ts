@@ -54,10 +54,6 @@ import {
 
 /** The format version written. */
 export const FORMAT = 1;
-/** Size of the fixed header, which precedes the name. */
-export const HEADER_BYTES = 40;
-/** Offset of the topology version (u64). */
-export const TOPOLOGY_VERSION_AT = 16;
 /** Maximum encoded size, chosen so that two topologies fit in one RPC message. */
 export const MAX_TOPOLOGY_BYTES = 120 * 1024;
 

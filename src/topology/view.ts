@@ -81,19 +81,13 @@ class Owners {
 
   /** The in-sync owners of a partition. */
   chain(partition: number): readonly Member[] {
-    const cached = this.#chains[partition];
-    if (cached !== undefined) return cached;
-    const chain = inSyncOwners(this.of(partition));
-    this.#chains[partition] = chain;
-    return chain;
+    this.#chains[partition] ??= inSyncOwners(this.of(partition));
+    return this.#chains[partition];
   }
 
   of(partition: number): readonly Member[] {
-    const cached = this.#lists[partition];
-    if (cached !== undefined) return cached;
-    const owners = ownersOf(this.placement, partition);
-    this.#lists[partition] = owners;
-    return owners;
+    this.#lists[partition] ??= ownersOf(this.placement, partition);
+    return this.#lists[partition];
   }
 }
 
@@ -207,11 +201,7 @@ export class ClusterView {
     const owners = new Map(
       this.groupsOf(key).flatMap((group) => group.map((member) => [member.id, member])),
     );
-    const all = [...owners.values()];
-    return [
-      ...all.filter(({ id }) => this.isAlive(id)),
-      ...all.filter(({ id }) => !this.isAlive(id)),
-    ];
+    return this.#aliveFirst([...owners.values()]);
   }
 
   /** Whether the replication strategy gives each partition a primary. */
@@ -257,11 +247,12 @@ export class ClusterView {
   candidatesFor(role: Role, key: Uint8Array): readonly Member[] {
     const { strategy = 'multi-master' } = this.#topology ?? {};
     if (role === 'write' && !this.hasPrimaries) return this.route(key);
-    const eligible = ownersFor(role, strategy, this.groupsOf(key)[0] ?? []);
-    return [
-      ...eligible.filter(({ id }) => this.isAlive(id)),
-      ...eligible.filter(({ id }) => !this.isAlive(id)),
-    ];
+    return this.#aliveFirst(ownersFor(role, strategy, this.groupsOf(key)[0] ?? []));
+  }
+
+  #aliveFirst(members: readonly Member[]): Member[] {
+    const isAlive = ({ id }: Member): boolean => this.isAlive(id);
+    return [...members.filter(isAlive), ...members.filter((member) => !isAlive(member))];
   }
 
   /**

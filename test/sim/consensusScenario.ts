@@ -6,7 +6,7 @@
  * Invariants: each version has at most one topology, and no topology demotes every member.
  */
 import { seededRandom } from '../../src/base/random.js';
-import { startController } from '../../src/cluster/metadata/controller.js';
+import { Controller } from '../../src/cluster/metadata/controller.js';
 import type { MetadataService } from '../../src/cluster/metadata/metadataService.js';
 import { createBootstrap } from '../../src/topology/bootstrap.js';
 import type { Topology } from '../../src/topology/topology.js';
@@ -103,7 +103,7 @@ class ConsensusScenario {
       });
       const { clock, timers, random } = host;
       let known: Topology | undefined;
-      const controller = startController({
+      const controller = new Controller({
         gossip,
         bootstrap,
         clock,

@@ -12,7 +12,6 @@ import { ReplicationProgress } from '../../src/cluster/replication/replicationPr
 import { Replicator } from '../../src/cluster/replicator.js';
 import { Forwarder } from '../../src/cluster/transport/forwarder.js';
 import { NO_CREDENTIALS } from '../../src/cluster/transport/peerCredentials.js';
-import { RPC_TOPICS } from '../../src/cluster/transport/rpc.js';
 import { CallRunner } from '../../src/pipeline/calls/callRunner.js';
 import { SharedState } from '../../src/pipeline/counters.js';
 import type { Pipeline } from '../../src/pipeline/pipeline.js';
@@ -284,7 +283,6 @@ export class DataNode implements Process {
       clock,
       timers,
       rpc,
-      topic: RPC_TOPICS.rebalance,
       bootId: '0'.repeat(16),
       stream: (order) => this.#replicator.repairs.stream(order),
       isRecovering: () => this.isRecovering,

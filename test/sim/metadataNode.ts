@@ -7,7 +7,7 @@ import { SUPPORTED_VERSIONS, type VersionRange } from '../../src/base/clusterVer
 import type { Gossip } from '../../src/cluster/membership/gossip.js';
 import { isPresent } from '../../src/cluster/membership/member.js';
 import { bootstrapFor } from '../../src/cluster/metadata/bootstrap.js';
-import { type Controller, startController } from '../../src/cluster/metadata/controller.js';
+import { Controller } from '../../src/cluster/metadata/controller.js';
 import { Decommission } from '../../src/cluster/metadata/decommission.js';
 import { JoinService } from '../../src/cluster/metadata/join.js';
 import {
@@ -116,7 +116,7 @@ export function createMetadataNode(host: Host, options: MetadataNodeOptions): Me
   const recoveringIn: string[] = [];
   const holdsStrongKeys = (): boolean => strong?.groups.holdsKeys === true;
   let isRecovering = false;
-  const controller = startController({
+  const controller = new Controller({
     gossip,
     bootstrap: bootstrapOf(host, gossip, options),
     versions: options.versions,

@@ -207,7 +207,7 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
   'first-response-wins': {
     scenario: 'replication',
     file: 'src/cluster/coordinator/quorumRead.js',
-    find: 'return this.#replicas.find((replica) => replica === newest);',
+    find: 'return resolveVersions(this.#replicas).newest;',
     replace: 'return this.#replicas[0];',
     description: 'a quorum read returns the first response instead of the newest',
   },

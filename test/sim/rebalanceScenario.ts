@@ -15,7 +15,7 @@ import { seededRandom } from '../../src/base/random.js';
 import { slotOf } from '../../src/base/slot.js';
 import type { Gossip } from '../../src/cluster/membership/gossip.js';
 import { isPresent } from '../../src/cluster/membership/member.js';
-import { type Controller, startController } from '../../src/cluster/metadata/controller.js';
+import { Controller } from '../../src/cluster/metadata/controller.js';
 import { Decommission } from '../../src/cluster/metadata/decommission.js';
 import type { MetadataService } from '../../src/cluster/metadata/metadataService.js';
 import { Rebalancer } from '../../src/cluster/rebalance/rebalancer.js';
@@ -118,7 +118,6 @@ class RebalanceScenario {
         clock,
         bootId: gossip.self.bootId,
         rpc: gossip.rpc,
-        topic: RPC_TOPICS.rebalance,
         stream: (request) => this.#stream(host, gossip, data, request),
         // Stores survive crashes in this scenario.
         isRecovering: () => false,
@@ -166,7 +165,7 @@ class RebalanceScenario {
     const list = this.#seedHosts.map((seedHost) => `@${addressOf(seedHost)}`);
     const own = `@${addressOf(host)}`;
     const cluster = Buffer.from(random.bytes(8)).toString('hex');
-    return startController({
+    return new Controller({
       gossip,
       bootstrap: createBootstrap(list, list.includes(own) ? own : undefined, cluster, SETTINGS),
       clock,

@@ -23,7 +23,7 @@ import { OP_CLEAR, REQUEST_ENCODING_AT, RESPONSE_STATUS_AT } from '../../protoco
 import type { Store } from '../../store/store.js';
 import { type Member, membersOf } from '../../topology/topology.js';
 import { CLOCK_REQUEST } from '../replication/clockMonitor.js';
-import { isMerged, replicatedClearRequest, versionIn } from '../replication/replicaRequests.js';
+import { decodeU64, isMerged, replicatedClearRequest } from '../replication/replicaRequests.js';
 import type { DispatcherDeps } from './dispatcher.js';
 import { DEFAULT_TIMEOUT_MS } from './keyRequest.js';
 import type { ReplicaAccess } from './quorumRead.js';
@@ -98,7 +98,7 @@ export class CoordinatedClear {
     const deadlineMs = (clock.monotonicMs() + clear.deadlineMs) / 2;
     const ask = (member: Member, confirm: Confirm): void =>
       forwarder.request(member, CLOCK_REQUEST, deadlineMs, (response) => {
-        const version = response?.status === STATUS.OK ? versionIn(response.body()) : undefined;
+        const version = response?.status === STATUS.OK ? decodeU64(response.body()) : undefined;
         const nowMs = clock.nowMs();
         // Two clocks within the limit can be twice the limit apart. A version beyond that is from
         // a wrong clock, and would make every node reject the writes that follow.

@@ -55,7 +55,7 @@ import { applyDefaultLevel } from './defaultLevel.js';
 import { Dispatcher, type DispatcherDeps } from './dispatcher.js';
 import { hasEvictedRead, isEvictedRead } from './evictedRead.js';
 import { detectTimeJumps, isLocalFrame } from './fastPath.js';
-import { FenceCheck, isFenced } from './fenceCheck.js';
+import { allowUnfenced, checkFence, isFenced } from './fenceCheck.js';
 import { FrameCopier, KeyRequest } from './keyRequest.js';
 import { isCurrentPeekFrame } from './peekFrame.js';
 import { FOR_MASTER, handleIndirect } from './peerRequests.js';
@@ -85,7 +85,6 @@ type Prefix = 'fence' | 'forMaster' | undefined;
 export class Coordinator implements Stage {
   readonly #deps: CoordinatorDeps;
   readonly readYourWrites: ReadYourWrites;
-  readonly #fenceCheck: FenceCheck;
   readonly #dispatcher: Dispatcher;
   readonly #relay: Relay;
   readonly #clears: CoordinatedClear;
@@ -118,7 +117,6 @@ export class Coordinator implements Stage {
       holdsKeys: (session) => this.#dispatcher.holdsKeys(session),
       onFinished: (session) => this.#unblock(session),
     });
-    this.#fenceCheck = new FenceCheck(deps);
     this.#unsubscribes = [
       deps.view.onTopology(() => this.#applyTopology()),
       deps.view.onLiveness(() => this.#applyLiveness()),
@@ -160,7 +158,7 @@ export class Coordinator implements Stage {
   /** Returns the requests of the frame that are to be executed locally, if any. */
   request(session: Session, frame: Uint8Array): Uint8Array | undefined {
     if (session.isPeer && isFenced(frame)) {
-      const rest = this.#fenceCheck.check(session, frame);
+      const rest = checkFence(this.#deps, session, frame);
       if (rest === undefined || !this.#hasPeers) return rest;
       return this.#deps.view.hasPrimaries
         ? this.#routeEach(session, rest, 'fence')
@@ -316,7 +314,7 @@ export class Coordinator implements Stage {
       this.#clears.start(session, reader, frame);
       return false;
     }
-    return prefix === 'fence' || this.#fenceCheck.allowUnfenced(session, reader);
+    return prefix === 'fence' || allowUnfenced(this.#deps, session, reader);
   }
 
   /** Routes a request for a key. Returns true to execute it locally. */

@@ -40,74 +40,44 @@ export function writeDirectly(
   deps.callLocal(peekRequest(write.key, true), (response) => {
     const local = response && decodeReplicaResponse(deps.view.self, response);
     // A key that has been evicted in the meantime cannot be sent.
-    if (local?.version !== undefined) new DirectWrite(deps, write, local, done).start();
+    if (local?.version !== undefined) sendToOwners(deps, write, local, done);
   });
 }
 
-class DirectWrite {
-  readonly #deps: ReplicaAccess;
-  readonly #write: DirectWriteRequest;
-  readonly #local: ReplicaResponse;
-  readonly #done: () => void;
-
-  constructor(
-    deps: ReplicaAccess,
-    write: DirectWriteRequest,
-    local: ReplicaResponse,
-    done: () => void,
-  ) {
-    this.#deps = deps;
-    this.#write = write;
-    this.#local = local;
-    this.#done = done;
-  }
-
-  start(): void {
-    const { view, clock } = this.#deps;
-    const { key, level, deadlineMs } = this.#write;
-    if (clock.monotonicMs() >= deadlineMs) return;
-    const groups = view.groupsOf(key).map((group) => group.map(({ id }) => id));
-    const tracker = new QuorumTracker(groups, level);
-    const retry = new TopologyRetry<boolean>(this.#deps, deadlineMs, (isReached) => {
-      if (isReached === undefined) this.start();
-      else if (isReached) this.#done();
+function sendToOwners(
+  deps: ReplicaAccess,
+  write: DirectWriteRequest,
+  local: ReplicaResponse,
+  done: () => void,
+): void {
+  const { view, clock, forwarder } = deps;
+  const { key, level, deadlineMs } = write;
+  if (clock.monotonicMs() >= deadlineMs) return;
+  const { version = 0 } = view.topology ?? {};
+  const groups = view.groupsOf(key).map((group) => group.map(({ id }) => id));
+  const tracker = new QuorumTracker(groups, level);
+  const retry = new TopologyRetry<boolean>(deps, deadlineMs, (isReached) => {
+    if (isReached === undefined) sendToOwners(deps, write, local, done);
+    else if (isReached) done();
+  });
+  const record = ({ id }: Member, has: boolean): void => {
+    const status = has ? tracker.acknowledge(id) : tracker.fail(id);
+    if (status !== 'pending') retry.end(status === 'reached', status === 'reached');
+  };
+  // Level `all` makes a recovering replica respond too: writes it receives now do count.
+  const readBack = (member: Member): void =>
+    forwarder.request(member, quorumPeekRequest(key, LEVEL_ALL, version), deadlineMs, (peeked) => {
+      if (peeked?.status === STATUS.VERSION_MISMATCH) retry.markOutdated();
+      const has = peeked && decodeReplicaResponse(member.id, peeked)?.version;
+      record(member, has !== undefined && has >= (local.version ?? 0n));
     });
-    const record = (id: string, has: boolean): void => {
-      const status = has ? tracker.acknowledge(id) : tracker.fail(id);
-      if (status !== 'pending') retry.end(status === 'reached', status === 'reached');
-    };
-    const owners = new Set(groups.flat());
-    for (const member of membersOf(view.topology)) {
-      if (member.id === view.self) record(member.id, true);
-      else if (owners.has(member.id)) this.#send(member, retry, (has) => record(member.id, has));
+  const owners = new Set(groups.flat());
+  for (const member of membersOf(view.topology)) {
+    if (member.id === view.self) record(member, true);
+    else if (owners.has(member.id)) {
+      forwarder.request(member, mergeRequest(key, local, clock.nowMs()), deadlineMs, (merged) =>
+        isMerged(merged) ? readBack(member) : record(member, false),
+      );
     }
-  }
-
-  #send(member: Member, retry: TopologyRetry<boolean>, record: (has: boolean) => void): void {
-    const { forwarder, clock, view } = this.#deps;
-    const { key, deadlineMs } = this.#write;
-    const { version = 0 } = view.topology ?? {};
-    forwarder.request(
-      member,
-      mergeRequest(key, this.#local, clock.nowMs()),
-      deadlineMs,
-      (merged) => {
-        if (!isMerged(merged)) {
-          record(false);
-          return;
-        }
-        // Level `all` makes a recovering replica respond too: writes it receives now do count.
-        forwarder.request(
-          member,
-          quorumPeekRequest(key, LEVEL_ALL, version),
-          deadlineMs,
-          (response) => {
-            if (response?.status === STATUS.VERSION_MISMATCH) retry.markOutdated();
-            const has = response && decodeReplicaResponse(member.id, response)?.version;
-            record(has !== undefined && has >= (this.#local.version ?? 0n));
-          },
-        );
-      },
-    );
   }
 }

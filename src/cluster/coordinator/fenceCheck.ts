@@ -32,71 +32,47 @@ export function isFenced(frame: Uint8Array): boolean {
   return frame[REQUEST_OPCODE_AT] === OP_FENCE;
 }
 
-export class FenceCheck {
-  readonly #deps: FenceCheckDeps;
-
-  constructor(deps: FenceCheckDeps) {
-    this.#deps = deps;
+/** Takes a peer's fenced frame and returns the requests to execute, if any. */
+export function checkFence(
+  { view, progress, deliver }: FenceCheckDeps,
+  session: Session,
+  frame: Uint8Array,
+): Uint8Array | undefined {
+  const fence = decodeFence(frame);
+  const { topology } = view;
+  if (fence === undefined || topology === undefined || mayBeDemoted(view, topology, fence)) {
+    const status = fence === undefined ? STATUS.BAD_REQUEST : STATUS.UNAVAILABLE;
+    for (const reader = new RequestReader(frame); reader.next(); )
+      deliver(session, responseMessage({ id: reader.id, opcode: reader.opcode, status }));
+    return undefined;
   }
-
-  /** Takes a peer's fenced frame and returns the requests to execute, if any. */
-  check(session: Session, frame: Uint8Array): Uint8Array | undefined {
-    const fence = decodeFence(frame);
-    const { view } = this.#deps;
-    if (fence !== undefined && view.topology !== undefined && !view.hasPrimaries) {
-      return this.#checkMultiMaster(session, frame, fence, view.topology);
-    }
-    const status = this.#statusOf(fence);
-    if (status !== STATUS.OK || fence === undefined) {
-      this.#rejectAll(session, frame, status);
-      return undefined;
-    }
-    const { id, end } = fence;
-    this.#deps.deliver(session, responseMessage({ id, opcode: OP_FENCE, status }));
-    const rest = frame.subarray(end);
-    return rest.length === 0 ? undefined : rest;
-  }
-
-  #checkMultiMaster(
-    session: Session,
-    frame: Uint8Array,
-    { id, epoch, end }: EpochFence,
-    topology: Topology,
-  ): Uint8Array | undefined {
+  const { id, epoch, end } = fence;
+  if (view.hasPrimaries) {
+    deliver(session, responseMessage({ id, opcode: OP_FENCE, status: STATUS.OK }));
+  } else {
     // During a migration, the repair that follows its commit covers late writes.
-    if (epoch < topology.epoch && topology.previous === undefined)
-      this.#deps.progress.markLateWrites();
+    if (epoch < topology.epoch && topology.previous === undefined) progress.markLateWrites();
     if (epoch < topology.version) {
-      const status = STATUS.VERSION_MISMATCH;
-      this.#deps.deliver(session, responseMessage({ id, opcode: OP_FENCE, status }));
-    }
-    return end === frame.length ? undefined : frame.subarray(end);
-  }
-
-  #statusOf(fence: EpochFence | undefined): number {
-    const { view } = this.#deps;
-    if (fence === undefined) return STATUS.BAD_REQUEST;
-    const { epoch } = view.topology ?? {};
-    if (epoch === undefined || !view.hasPrimaries) return STATUS.UNAVAILABLE;
-    const isCurrent = fence.epoch >= epoch && view.isInSync(fence.from);
-    return isCurrent ? STATUS.OK : STATUS.UNAVAILABLE;
-  }
-
-  #rejectAll(session: Session, frame: Uint8Array, status: number): void {
-    const reader = new RequestReader(frame);
-    while (reader.next()) {
-      const { id, opcode } = reader;
-      this.#deps.deliver(session, responseMessage({ id, opcode, status }));
+      deliver(session, responseMessage({ id, opcode: OP_FENCE, status: STATUS.VERSION_MISMATCH }));
     }
   }
+  return end === frame.length ? undefined : frame.subarray(end);
+}
 
-  /**
-   * Whether an unfenced request may be executed. If not, it is rejected here. An unfenced clear is
-   * a client's, which a node may coordinate whatever its role (`coordinatedClear.ts`).
-   */
-  allowUnfenced(session: Session, { id, opcode }: RequestReader): boolean {
-    if (!session.isPeer || opcode !== OP_MERGE || !this.#deps.view.hasPrimaries) return true;
-    this.#deps.deliver(session, responseMessage({ id, opcode, status: STATUS.UNAVAILABLE }));
-    return false;
-  }
+function mayBeDemoted(view: ClusterView, { epoch }: Topology, fence: EpochFence): boolean {
+  return view.hasPrimaries && !(fence.epoch >= epoch && view.isInSync(fence.from));
+}
+
+/**
+ * Whether an unfenced request may be executed. If not, it is rejected here. An unfenced clear is
+ * a client's, which a node may coordinate whatever its role (`coordinatedClear.ts`).
+ */
+export function allowUnfenced(
+  { view, deliver }: FenceCheckDeps,
+  session: Session,
+  { id, opcode }: RequestReader,
+): boolean {
+  if (!session.isPeer || opcode !== OP_MERGE || !view.hasPrimaries) return true;
+  deliver(session, responseMessage({ id, opcode, status: STATUS.UNAVAILABLE }));
+  return false;
 }

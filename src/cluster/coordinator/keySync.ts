@@ -123,7 +123,7 @@ function sendTo(
 /** The newest item or tombstone. A clear that is newer than all of them counts as a tombstone. */
 function newestOf(replicas: readonly ReplicaResponse[]): ReplicaResponse | undefined {
   const { newest } = resolveVersions(replicas);
-  if (newest !== undefined) return replicas.find((replica) => replica === newest);
+  if (newest !== undefined) return newest;
   let latest: ReplicaResponse | undefined;
   for (const replica of replicas) {
     const { clearVersion: version = 0n } = replica;

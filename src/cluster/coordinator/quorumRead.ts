@@ -228,8 +228,7 @@ class QuorumRead {
   }
 
   get #newest(): ReplicaResponse | undefined {
-    const { newest } = resolveVersions(this.#replicas);
-    return this.#replicas.find((replica) => replica === newest);
+    return resolveVersions(this.#replicas).newest;
   }
 
   get #resolved(): ReplicaResponse | undefined {

@@ -6,9 +6,8 @@
 import type { Service } from '../../pipeline/services.js';
 import type { Session } from '../../pipeline/session.js';
 import { commandOf } from '../../protocol/commands.js';
-import { FrameWriter } from '../../protocol/frameWriter.js';
 import type { RequestReader } from '../../protocol/requestReader.js';
-import { encodeResponse, type Response } from '../../protocol/response.js';
+import { responseMessage } from '../../protocol/response.js';
 import { STATUS } from '../../protocol/status.js';
 import {
   FLAG_VERSION,
@@ -37,7 +36,7 @@ export class TopologyService implements Service {
     const knownVersion = reader.field(FLAG_VERSION);
     const validity = reader.validate(commandOf(opcode));
     if (knownVersion === undefined || validity !== STATUS.OK) {
-      session.send(message({ id, opcode, status: validity || STATUS.BAD_REQUEST }));
+      session.send(responseMessage({ id, opcode, status: validity || STATUS.BAD_REQUEST }));
       return;
     }
     if (opcode === OP_WATCH_TOPOLOGY) this.#watchers.set(session, id);
@@ -53,12 +52,18 @@ export class TopologyService implements Service {
     const current = topology?.version ?? 0;
     if (topology === undefined || current <= knownVersion) {
       const version = BigInt(current);
-      return message({ id, opcode, status: STATUS.NOT_FOUND, flags: RESPONSE_VERSION, version });
+      return responseMessage({
+        id,
+        opcode,
+        status: STATUS.NOT_FOUND,
+        flags: RESPONSE_VERSION,
+        version,
+      });
     }
     this.#encoded ??= encodeTopology(topology);
     const flags = RESPONSE_HAS_VALUE | RESPONSE_VERSION;
     const response = { id, opcode, status: STATUS.OK, flags, version: BigInt(current) };
-    return message({ ...response, body: this.#encoded });
+    return responseMessage({ ...response, body: this.#encoded });
   }
 
   #push(): void {
@@ -67,10 +72,4 @@ export class TopologyService implements Service {
       session.send(this.#responseFor(id, OP_WATCH_TOPOLOGY, 0));
     }
   }
-}
-
-function message(response: Response): Uint8Array {
-  const writer = new FrameWriter(256);
-  encodeResponse(writer, response);
-  return writer.frame();
 }

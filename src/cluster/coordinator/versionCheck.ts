@@ -126,23 +126,19 @@ export class VersionCheck {
     const { view, ownerSets } = this.#deps;
     const { key, level, deadlineMs } = request;
     if (ownerSets.choosePeers(ownerSets.ofRequest(request), level) === undefined) {
-      this.#end(request, 'failed');
+      this.#report([request], 'failed');
       return;
     }
     const sync = { request, level, deadlineMs, groups: view.groupsOf(key), target: view.self };
     syncKey(this.#deps, sync, (result) => {
       if (result === 'outdated') this.#checkAlone(request);
-      else if (result === 'failed') this.#end(request, 'failed');
+      else if (result === 'failed') this.#report([request], 'failed');
       else {
         for (const { evictionWatermark } of result)
           waitUntilAfter(request, versionTimeMs(evictionWatermark));
-        this.#end(request, 'passed');
+        this.#report([request], 'passed');
       }
     });
-  }
-
-  #end(request: KeyRequest, outcome: Outcome): void {
-    this.#report([request], outcome);
   }
 }
 

@@ -13,7 +13,7 @@
  * Gossip determines reachability, never ownership, because the two sides of a network partition
  * legitimately disagree.
  */
-import { FormatError } from '../../base/fields.js';
+import { tryDecode } from '../../base/fields.js';
 import type { Runtime } from '../../base/runtime.js';
 import type { Timer } from '../../base/timers.js';
 import type { Discovery } from '../discovery/discovery.js';
@@ -230,15 +230,9 @@ export class Gossip {
 
   #receive(bootId: string, endpoint: string, body: Uint8Array): void {
     if (!this.#running) return;
-    let messages: Message[];
-    try {
-      messages = readMessages(body);
-    } catch (error) {
-      if (!(error instanceof FormatError)) throw error;
-      this.stats.malformed++;
-      return;
-    }
-    for (const message of messages) this.#handle(bootId, endpoint, message);
+    const messages = tryDecode(() => readMessages(body));
+    if (messages === undefined) this.stats.malformed++;
+    else for (const message of messages) this.#handle(bootId, endpoint, message);
   }
 
   #handle(bootId: string, endpoint: string, message: Message): void {

@@ -39,8 +39,6 @@ export const KINDS = {
   fragmentAck: 9,
 } as const;
 
-/** Size of the kind and length fields. */
-export const MESSAGE_HEADER_BYTES = 3;
 /** Maximum size of an application state value, in bytes. */
 export const APP_STATE_MAX = 512;
 /** Maximum size of an RPC fragment. */

@@ -222,7 +222,8 @@ export class Prober {
     const { clock, awareness, packets, onAck } = this.#deps;
     const indirect = this.#indirectPings.get(seq);
     if (indirect !== undefined && kind === 'ack') {
-      this.#drop(seq, indirect);
+      indirect.timer.cancel();
+      this.#indirectPings.delete(seq);
       packets.send(indirect.endpoint, { kind: 'ack', seq: indirect.seq });
       return;
     }
@@ -252,11 +253,6 @@ export class Prober {
     });
     this.#indirectPings.set(seq, { endpoint, seq: originSeq, timer });
     packets.send(to, { kind: 'ping', seq, state, incarnation, target });
-  }
-
-  #drop(seq: number, { timer }: PendingIndirectPing): void {
-    timer.cancel();
-    this.#indirectPings.delete(seq);
   }
 }
 

@@ -3,7 +3,7 @@
  * with a random member. This repairs missed broadcasts and brings a joining node up to date in one
  * step.
  */
-import { FormatError } from '../../base/fields.js';
+import { tryDecode } from '../../base/fields.js';
 import type { Random } from '../../base/random.js';
 import type { Timer, Timers } from '../../base/timers.js';
 import { RPC_TOPICS, type Rpc } from '../transport/rpc.js';
@@ -12,7 +12,7 @@ import { type GossipMember, isPresent, type MemberRecord } from './member.js';
 import type { MemberList } from './memberList.js';
 import type { AppState } from './message.js';
 import { sample } from './prober.js';
-import { encodeState, type PushPullState, readState } from './stateCodec.js';
+import { encodeState, readState } from './stateCodec.js';
 
 /** How often a node syncs with a random member. */
 export const PUSH_PULL_INTERVAL_MS = 20_000;
@@ -65,11 +65,8 @@ export class PushPull {
    */
   learn(body: Uint8Array): GossipMember | undefined {
     const { memberList, applyUpdate, applyAppState, onMalformed } = this.#deps;
-    let localState: PushPullState;
-    try {
-      localState = readState(body);
-    } catch (error) {
-      if (!(error instanceof FormatError)) throw error;
+    const localState = tryDecode(() => readState(body));
+    if (localState === undefined) {
       onMalformed();
       return undefined;
     }

@@ -101,32 +101,13 @@ export class UdpRpc implements Rpc {
     } else if (endpoint === undefined) {
       timer.cancel();
       timers.soon(() => callback(undefined));
-    } else this.#sendRequest({ call, topic, body, endpoint, callback, timer });
-  }
-
-  #sendRequest(outbound: {
-    call: number;
-    topic: number;
-    body: Uint8Array;
-    endpoint: string;
-    callback: RpcCallback;
-    timer: Timer;
-  }): void {
-    const { self } = this.#deps;
-    const { call, topic, endpoint, callback, timer } = outbound;
-    const fragmenter = new Fragmenter(outbound.body, this.#deps, (part, parts, bytes) => {
-      this.#send(endpoint, {
-        kind: 'request',
-        call,
-        part,
-        parts,
-        topic,
-        from: self,
-        bytes,
+    } else {
+      const fragmenter = new Fragmenter(body, this.#deps, (part, parts, bytes) => {
+        this.#send(endpoint, { kind: 'request', call, part, parts, topic, from: self, bytes });
       });
-    });
-    this.#calls.set(call, { callback, fragmenter, timer, reassembler: undefined });
-    fragmenter.start();
+      this.#calls.set(call, { callback, fragmenter, timer, reassembler: undefined });
+      fragmenter.start();
+    }
   }
 
   /**

@@ -69,33 +69,6 @@ export interface ControllerDeps extends Runtime {
   readonly onFailure: (error: Error) => void;
 }
 
-/** A running metadata service and its reconcile loop. */
-export interface Controller {
-  readonly metadata: MetadataService;
-  /** Whether this node is the active controller, according to its own view of liveness. */
-  readonly isActive: boolean;
-  /** For operators: why this node has no cluster, or only a dissolved one. Otherwise undefined. */
-  readonly waitReason: string | undefined;
-  /** Whether this node was given any node to contact. */
-  readonly hasSeeds: boolean;
-  /** Whether this node has neither seeds nor a data directory to find its cluster again. */
-  readonly mayForgetCluster: boolean;
-  /** Whether this node has been in a cluster with others since it started. */
-  readonly hasHadPeers: boolean;
-  /** Whether another member has all members as its seeds, and so this node too. */
-  readonly isSeedOfMember: boolean;
-  /** The ids of the running nodes of other established clusters, if this one is established. */
-  readonly foreignNodes: readonly string[];
-  /** The ids of the members that gossip has not seen yet, and that do not count as down yet. */
-  readonly undiscoveredMembers: readonly string[];
-  /** Dissolves a one-node cluster, whatever it holds, and asks these nodes to admit this one. */
-  dissolve(targets: readonly string[]): void;
-  /** Stops sending join requests, so that a decommissioned node is not readmitted. */
-  suspendJoining(): void;
-  resumeJoining(): void;
-  stop(): void;
-}
-
 const TICK_MS = 1000;
 /** Grace period before a member that gossip has never seen counts as down. */
 const FIRST_CONTACT_GRACE_MS = 15_000;
@@ -138,7 +111,8 @@ export function decodeAnnouncement(
   });
 }
 
-class GossipController implements Controller {
+/** A running metadata service and its reconcile loop. */
+export class Controller {
   readonly metadata: MetadataService;
   readonly #deps: ControllerDeps;
   /** Its `self` is set once this node has found itself among the seeds. */
@@ -157,16 +131,17 @@ class GossipController implements Controller {
   #confirmedAtTick = 0;
   #isUnconfirmed = false;
   #seesSecondCluster = false;
+  /** Whether this node has been in a cluster with others since it started. */
   hasHadPeers = false;
   /** The last result of the `ClearCheck`, and the cluster that it was for. */
   #checked = { cluster: '', refusal: '', isRunning: false };
 
+  /** Call before gossip starts. Throws the errors of the hard state store. */
   constructor(deps: ControllerDeps) {
     this.#deps = deps;
     const { gossip, bootstrap, timers, store, random, onRejected, onFailure } = deps;
     this.#bootstrap = bootstrap;
     this.#successors = new Successors(deps.policy.replaceAfterMs);
-    const topic = RPC_TOPICS.metadata;
     let cluster: string | undefined;
     const onTopology = (topology: Topology): void => {
       if (cluster !== undefined && cluster !== topology.cluster) {
@@ -181,7 +156,7 @@ class GossipController implements Controller {
       this.#announce(topology);
       deps.onTopology(topology);
     };
-    const wiring = { rpc: gossip.rpc, topic, store, timers, random, onRejected, onFailure };
+    const wiring = { rpc: gossip.rpc, store, timers, random, onRejected, onFailure };
     const peers = (): string[] => this.#joinPeers();
     const mayAdmit = (): boolean => !this.#isUnconfirmed;
     this.metadata = new MetadataService(
@@ -236,14 +211,17 @@ class GossipController implements Controller {
     else if (known !== undefined && metadata.isAlone) this.#updateOwnEntry(known);
   }
 
+  /** Whether this node was given any node to contact. */
   get hasSeeds(): boolean {
     return hasOtherSeeds(this.#bootstrap);
   }
 
+  /** Whether this node has neither seeds nor a data directory to find its cluster again. */
   get mayForgetCluster(): boolean {
     return !this.hasSeeds && !this.#bootstrap.isDurable;
   }
 
+  /** Whether another member has all members as its seeds, and so this node too. */
   get isSeedOfMember(): boolean {
     const { cluster } = this.metadata.topology ?? {};
     return this.#exchange.current.some((it) => it.cluster === cluster && it.listsAllMembers);
@@ -309,6 +287,7 @@ class GossipController implements Controller {
     return hasPassed();
   }
 
+  /** Dissolves a one-node cluster, whatever it holds, and asks these nodes to admit this one. */
   dissolve(targets: readonly string[]): void {
     // At once, because the event may have to wait for the disk.
     this.#listen();
@@ -341,6 +320,7 @@ class GossipController implements Controller {
     return statuses.filter(({ cluster }) => cluster === preferred.cluster).map(({ id }) => id);
   }
 
+  /** The ids of the running nodes of other established clusters, if this one is established. */
   get foreignNodes(): string[] {
     const { cluster } = this.metadata.topology ?? {};
     const foreign = this.#exchange.current.filter(
@@ -429,6 +409,7 @@ class GossipController implements Controller {
     return liveness;
   }
 
+  /** The ids of the members that gossip has not seen yet, and that do not count as down yet. */
   get undiscoveredMembers(): string[] {
     const { topology } = this.metadata;
     if (topology === undefined) return [];
@@ -436,6 +417,7 @@ class GossipController implements Controller {
     return topology.target.members.map(({ id }) => id).filter((id) => !liveness.has(id));
   }
 
+  /** For operators: why this node has no cluster, or only a dissolved one. Otherwise undefined. */
   get waitReason(): string | undefined {
     const { topology, isDissolved, joinTargets } = this.metadata;
     if (isDissolved) {
@@ -448,6 +430,7 @@ class GossipController implements Controller {
     return this.#gateState?.reason ?? 'looking for other nodes';
   }
 
+  /** Whether this node is the active controller, according to its own view of liveness. */
   get isActive(): boolean {
     const { topology } = this.metadata;
     if (topology === undefined) return false;
@@ -456,6 +439,7 @@ class GossipController implements Controller {
     return controllerOf(topology, liveness) === gossip.self.id;
   }
 
+  /** Stops sending join requests, so that a decommissioned node is not readmitted. */
   suspendJoining(): void {
     this.#joiningSuspended = true;
   }
@@ -468,9 +452,4 @@ class GossipController implements Controller {
     this.#timer.cancel();
     this.metadata.stop();
   }
-}
-
-/** Call before gossip starts. Throws the errors of the hard state store. */
-export function startController(deps: ControllerDeps): Controller {
-  return new GossipController(deps);
 }

@@ -20,7 +20,7 @@ import { isDynamic } from '../discovery/loadProvider.js';
 import type { Gossip } from '../membership/gossip.js';
 import { isPresent } from '../membership/member.js';
 import { bootstrapFor, ignoredSettings } from './bootstrap.js';
-import { type Controller, type ControllerDeps, startController } from './controller.js';
+import { Controller, type ControllerDeps } from './controller.js';
 import { decodeHardState, type HardState } from './hardState.js';
 import type { HardStateStore } from './metadataService.js';
 import { startingVersion } from './startingVersion.js';
@@ -175,38 +175,35 @@ export function setUpController(deps: ControllerSetupDeps): Controller {
   watchLiveness(gossip, view);
   const { replaceAfterMs } = config.cluster;
   const warnIgnored = ignoredSettingsLogger(config, log);
-  return withStateErrors(() =>
-    startController({
-      gossip,
-      clientAddress: advertisedClientAddress(config.cluster, gossip.self),
-      ...deps.runtime,
-      bootstrap: configuredBootstrap(deps),
-      store: deps.hardStateStore ?? storeFor(config),
-      holdsStrongKeys: deps.holdsStrongKeys,
-      clearCheck: deps.clearCheck,
-      onRefusal: (reason) => log.error({ reason }, 'refusing to join a cluster'),
-      onUnconfirmed: deps.onUnconfirmed,
-      onSecondCluster: (nodes) => log.error({ nodes }, SECOND_CLUSTER_MESSAGE),
-      policy: { replaceAfterMs, hasCaughtUp: deps.hasCaughtUp, isReadOnly: deps.isReadOnly },
-      onEmptyState: deps.onEmptyState,
-      onTopology: (topology) => {
-        logTopology(topology, gossip.self.id, log);
-        warnIgnored(topology);
-        view.setTopology(topology);
-      },
-      onRejected: (change, reason) =>
-        log.warn({ change: change.kind, reason }, 'topology change rejected'),
-      onWaiting: (reason) => log.warn({ reason }, 'waiting to join a cluster'),
-      onWaitReason: (reason, isConflict) => {
-        deps.onWaitReason?.(reason);
-        if (isConflict) log.error({ reason }, 'nodes disagree on the bootstrap settings');
-        else if (config.cluster.bootstrapExpect !== undefined)
-          log.info({ reason }, 'waiting to bootstrap or join a cluster');
-      },
-      onFailure: (error) => {
-        log.error({ reason: error.message }, 'metadata consensus stopped');
-        deps.onFailure(error);
-      },
-    }),
+  return withStateErrors(
+    () =>
+      new Controller({
+        ...deps,
+        ...deps.runtime,
+        clientAddress: advertisedClientAddress(config.cluster, gossip.self),
+        bootstrap: configuredBootstrap(deps),
+        store: deps.hardStateStore ?? storeFor(config),
+        onRefusal: (reason) => log.error({ reason }, 'refusing to join a cluster'),
+        onSecondCluster: (nodes) => log.error({ nodes }, SECOND_CLUSTER_MESSAGE),
+        policy: { replaceAfterMs, hasCaughtUp: deps.hasCaughtUp, isReadOnly: deps.isReadOnly },
+        onTopology: (topology) => {
+          logTopology(topology, gossip.self.id, log);
+          warnIgnored(topology);
+          view.setTopology(topology);
+        },
+        onRejected: (change, reason) =>
+          log.warn({ change: change.kind, reason }, 'topology change rejected'),
+        onWaiting: (reason) => log.warn({ reason }, 'waiting to join a cluster'),
+        onWaitReason: (reason, isConflict) => {
+          deps.onWaitReason?.(reason);
+          if (isConflict) log.error({ reason }, 'nodes disagree on the bootstrap settings');
+          else if (config.cluster.bootstrapExpect !== undefined)
+            log.info({ reason }, 'waiting to bootstrap or join a cluster');
+        },
+        onFailure: (error) => {
+          log.error({ reason: error.message }, 'metadata consensus stopped');
+          deps.onFailure(error);
+        },
+      }),
   );
 }

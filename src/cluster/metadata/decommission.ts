@@ -7,7 +7,9 @@
  * A decommissioning node sends no join requests. Decommissioning is cancelled if the other members
  * leave first or cannot take over its data.
  */
+
 import type { Logger } from '../../base/logger.js';
+import { withResolvers } from '../../base/promises.js';
 import type { Timer, Timers } from '../../base/timers.js';
 import { type Change, validateChange } from '../../topology/change.js';
 import { type Member, memberOf, type Topology } from '../../topology/topology.js';
@@ -43,13 +45,11 @@ export class Decommission {
   /** Set while decommissioning is in progress. */
   #timer: Timer | undefined;
   #waitsFor: string | undefined;
-  #finish: () => void = () => {};
+  readonly #finished = withResolvers<void>();
 
   constructor(deps: DecommissionDeps) {
     this.#deps = deps;
-    this.done = new Promise((resolve) => {
-      this.#finish = resolve;
-    });
+    this.done = this.#finished.promise;
   }
 
   get started(): boolean {
@@ -92,7 +92,7 @@ export class Decommission {
       controller.resumeJoining();
     } else if (view.memberOf(self) === undefined) {
       this.#timer?.cancel();
-      timers.after(LINGER_MS, () => this.#finish());
+      timers.after(LINGER_MS, () => this.#finished.resolve());
     } else {
       const step = this.#nextStep(topology);
       const waitsFor = typeof step === 'string' ? step : 'a majority to accept the next step';

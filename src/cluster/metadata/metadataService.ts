@@ -14,7 +14,7 @@ import type { Change } from '../../topology/change.js';
 import type { Member, Topology } from '../../topology/topology.js';
 import { topologyDigest } from '../../topology/topologyCodec.js';
 import { canRun, clusterVersionOf, versionsOf } from '../../topology/versions.js';
-import type { Rpc } from '../transport/rpc.js';
+import { RPC_TOPICS, type Rpc } from '../transport/rpc.js';
 import { consensusStep } from './consensus.js';
 import {
   type ConsensusState,
@@ -46,7 +46,6 @@ export interface HardStateStore {
 
 export interface MetadataServiceDeps {
   readonly rpc: Rpc;
-  readonly topic: number;
   readonly store: HardStateStore;
   readonly timers: Timers;
   readonly random: Random;
@@ -127,8 +126,8 @@ export class MetadataService {
 
   /** Starts serving requests, and bootstraps or joins a cluster if necessary. */
   start(): void {
-    const { rpc, topic, mayAdmit } = this.#deps;
-    rpc.serve(topic, (id, body, reply) => {
+    const { rpc, mayAdmit } = this.#deps;
+    rpc.serve(RPC_TOPICS.metadata, (id, body, reply) => {
       const message = tryDecodeMessage(body);
       if (message === undefined) return;
       if (message.kind === 'join' && !this.isDissolved && mayAdmit?.() === false) return;
@@ -194,10 +193,10 @@ export class MetadataService {
   confirmTopology(peer: string, onConfirmed: () => void): void {
     const { current } = this.#state.hardState;
     if (current === undefined || this.#stopped) return;
-    const { rpc, topic } = this.#deps;
+    const { rpc } = this.#deps;
     const { cluster, version } = current;
     const request = encodeMessage({ kind: 'fetch', cluster, version: version - 1 });
-    rpc.request(peer, topic, request, RPC_TIMEOUT_MS, (response) => {
+    rpc.request(peer, RPC_TOPICS.metadata, request, RPC_TIMEOUT_MS, (response) => {
       const message = response && tryDecodeMessage(response);
       if (message?.kind === 'learned' && message.topology.cluster === cluster) onConfirmed();
     });
@@ -317,8 +316,8 @@ export class MetadataService {
   }
 
   #send(to: string, message: Message): void {
-    const { rpc, topic } = this.#deps;
-    rpc.request(to, topic, encodeMessage(message), RPC_TIMEOUT_MS, (response) => {
+    const { rpc } = this.#deps;
+    rpc.request(to, RPC_TOPICS.metadata, encodeMessage(message), RPC_TIMEOUT_MS, (response) => {
       const decoded = response === undefined ? undefined : tryDecodeMessage(response);
       if (decoded !== undefined)
         this.#enqueue({ event: { kind: 'message', from: to, message: decoded } });

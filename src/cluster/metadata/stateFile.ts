@@ -15,13 +15,7 @@ import { replaceFile } from '../../persistence/disk/atomicFile.js';
 import { type Device, isResourceExhausted, readWholeFile } from '../../persistence/disk/device.js';
 import { type DataKeys, NO_KEYS } from '../../persistence/disk/encryption.js';
 import { recordVersion } from '../../persistence/disk/versionFile.js';
-import {
-  BLOCK_FILE_HEADER_BYTES,
-  encodeBlock,
-  isStaleFile,
-  newBlockFile,
-  readBlocks,
-} from '../../persistence/format/blockFile.js';
+import { BlockWriter, isStaleFile, readBlocks } from '../../persistence/format/blockFile.js';
 import { copyBytes } from '../../protocol/bytes.js';
 import { DiskFailedError } from '../../protocol/errors.js';
 import { STATUS } from '../../protocol/status.js';
@@ -37,8 +31,8 @@ export class StateFileCorruptError extends Error {
 }
 
 function encodeFile(hardState: Uint8Array, keys: DataKeys, random: Random): Uint8Array {
-  const { header, cipher } = newBlockFile(MAGIC, keys, random);
-  return Buffer.concat([header, encodeBlock([hardState], cipher, 0, BLOCK_FILE_HEADER_BYTES)]);
+  const blocks = new BlockWriter(MAGIC, keys, random);
+  return Buffer.concat([blocks.header, blocks.next([hardState])]);
 }
 
 function decodeFile(file: Uint8Array, keys: DataKeys, path: string): Uint8Array {

@@ -32,30 +32,13 @@ export interface RangeServices {
 
 /** Starts the reporter and the splitter, which acts only while this node is the controller. */
 export function startRangeServices(deps: RangeSetupDeps): RangeServices {
-  const {
-    rpc,
-    controller,
-    log,
-    view,
-    requestLocal,
-    items,
-    config,
-    sampleBuffer = createSampleBuffer(1),
-  } = deps;
+  const { controller, config, runtime, sampleBuffer = createSampleBuffer(1) } = deps;
   const { splitBytes, splitRequestsPerSecond, rebalancePercent } = config.cluster;
-  const { clock, timers, random } = deps.runtime;
-  const shared = { view, clock, timers };
-  const sources = {
-    random,
-    requestSamples: new RequestSampleReader(sampleBuffer),
-    requestLocal,
-    items,
-  };
-  const reporter = new RangeReporter({ ...shared, ...sources });
+  const requestSamples = new RequestSampleReader(sampleBuffer);
+  const reporter = new RangeReporter({ ...deps, ...runtime, requestSamples });
   const splitting = new RangeSplitter({
-    ...shared,
-    rpc,
-    log,
+    ...deps,
+    ...runtime,
     reporter,
     isController: () => controller.isActive,
     propose: (change) => controller.metadata.propose(change),

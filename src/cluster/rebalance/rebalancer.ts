@@ -25,7 +25,7 @@ import { hasFullyDemotedPartition } from '../../topology/placement.js';
 import { memberOf, type Topology } from '../../topology/topology.js';
 import type { ClusterView } from '../../topology/view.js';
 import type { StreamRequest, StreamResult } from '../repair/operations.js';
-import type { Rpc } from '../transport/rpc.js';
+import { RPC_TOPICS, type Rpc } from '../transport/rpc.js';
 import { isInRange, type Migration, migrationsBetween, type Partition } from './migrations.js';
 import {
   keyOf,
@@ -42,7 +42,6 @@ export interface RebalancerDeps {
   /** The boot id of this process: 16 hex digits. */
   readonly bootId: string;
   readonly rpc: Rpc;
-  readonly topic: number;
   readonly timers: Timers;
   readonly clock: Clock;
   /** Scans another node's keys and pulls those that are missing or older here. */
@@ -146,8 +145,8 @@ export class Rebalancer {
       perSecond: deps.bytesPerSecond,
       burstSeconds: 1,
     });
-    const { rpc, topic, view } = deps;
-    rpc.serve(topic, (_, __, reply) => reply(encodeReport(this.report())));
+    const { rpc, view } = deps;
+    rpc.serve(RPC_TOPICS.rebalance, (_, __, reply) => reply(encodeReport(this.report())));
     const isMigrating = (): boolean => view.topology?.previous !== undefined;
     this.#timer = new ConditionalTimer(deps.timers, TICK_MS, isMigrating, () => this.#tick());
     view.onTopology(() => this.#timer.resume());
@@ -246,8 +245,8 @@ export class Rebalancer {
   }
 
   #poll(id: string): void {
-    const { rpc, topic } = this.#deps;
-    rpc.request(id, topic, new Uint8Array(0), RPC_TIMEOUT_MS, (response) => {
+    const { rpc } = this.#deps;
+    rpc.request(id, RPC_TOPICS.rebalance, new Uint8Array(0), RPC_TIMEOUT_MS, (response) => {
       const report = response && decodeReport(response);
       if (report !== undefined) this.#reports.set(id, report);
     });
@@ -338,9 +337,7 @@ function keyFilter(
   partitions: readonly Partition[],
   partitionOf: (key: Uint8Array) => number,
 ): (key: Uint8Array) => boolean {
-  const slots = new Set(
-    partitions.map((partition) => (partition.kind === 'slot' ? partition.slot : -1)),
-  );
+  const slots = new Set(partitions.map(keyOf));
   const ranges = partitions.filter((partition) => partition.kind === 'range');
   const mask = slotMask((slot) => slots.has(slot));
   if (ranges.length === 0) return (key) => mask[partitionOf(key)] === 1;

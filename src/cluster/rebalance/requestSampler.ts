@@ -10,8 +10,9 @@
  * chosen at random so that periodic traffic does not bias the sample. A slow reader sees only the
  * newest keys, weighted to represent all requests.
  */
+
 import type { Random } from '../../base/random.js';
-import { copyBytes, u32At } from '../../protocol/bytes.js';
+import { copyBytes, u16At, u32At } from '../../protocol/bytes.js';
 import { isRouted } from '../../protocol/commands.js';
 import {
   FIELD_BYTES,
@@ -22,6 +23,7 @@ import {
   REQUEST_OPCODE_AT,
   SIZE_AT,
 } from '../../protocol/wire.js';
+import type { WeightedKey } from './splitPoint.js';
 
 const COUNTED = 0;
 const WRITTEN = 1;
@@ -38,12 +40,6 @@ const LENGTH_MASK = 0xff;
 const FRAME_INTERVAL = 8;
 /** One request in this many of a parsed frame has its key recorded. */
 const KEY_INTERVAL = 4;
-
-/** A sampled key and the number of requests that it represents. */
-export interface RequestSample {
-  readonly key: Uint8Array;
-  readonly weight: number;
-}
 
 /** Allocates the shared buffer for `lanes` threads. */
 export function createSampleBuffer(lanes: number): SharedArrayBuffer {
@@ -88,12 +84,9 @@ export class RequestSampler {
   }
 
   #recordKey(frame: Uint8Array, at: number, end: number): void {
-    const low = frame[at + REQUEST_FLAGS_AT] as number;
-    const high = frame[at + REQUEST_FLAGS_AT + 1] as number;
-    const fields = fieldsIn(low | (high << 8));
+    const fields = fieldsIn(u16At(frame, at + REQUEST_FLAGS_AT));
     const keyAt = at + REQUEST_HEADER_BYTES + FIELD_BYTES * fields;
-    const lengthAt = at + REQUEST_KEY_LENGTH_AT;
-    const length = (frame[lengthAt] as number) | ((frame[lengthAt + 1] as number) << 8);
+    const length = u16At(frame, at + REQUEST_KEY_LENGTH_AT);
     if (length === 0 || keyAt + length > end) return;
     const written = Atomics.load(this.#words, WRITTEN) >>> 0;
     const entryAt = HEADER_BYTES + (written % ENTRIES) * ENTRY_BYTES;
@@ -124,11 +117,11 @@ export class RequestSampleReader {
   }
 
   /** Returns the samples recorded since the previous call. */
-  take(): RequestSample[] {
+  take(): WeightedKey[] {
     return this.#lanes.flatMap((_, lane) => this.#takeFrom(lane));
   }
 
-  #takeFrom(lane: number): RequestSample[] {
+  #takeFrom(lane: number): WeightedKey[] {
     const before = this.#lanes[lane];
     const base = lane * REGION_BYTES;
     const counted = Atomics.load(this.#words, base / 4 + COUNTED) >>> 0;

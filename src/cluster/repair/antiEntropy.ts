@@ -21,7 +21,7 @@ import { ownedBy, placementOf } from '../../topology/placement.js';
 import type { Member } from '../../topology/topology.js';
 import type { ClusterView } from '../../topology/view.js';
 import type { ReplicationProgress } from '../replication/replicationProgress.js';
-import { fetchGeneration } from '../replication/watermarkCheck.js';
+import { decodeWatermarkResponse, watermarkRequest } from '../replication/watermarkCheck.js';
 import type { Forwarder } from '../transport/forwarder.js';
 import type { Rpc } from '../transport/rpc.js';
 import type { Batch, SendBatch } from './batches.js';
@@ -128,7 +128,6 @@ export class RepairScheduler {
     this.staleCheck = new StaleReplicaCheck({
       ...deps,
       replicaState: deps.progress.replicaState,
-      lastContact: deps.lastContact,
       isConnected,
       requestDeletionHorizon: (id, callback) => this.client.requestDeletionHorizon(id, callback),
       sendToPeer: (id, request, callback) => this.sendToPeer(id, request, callback),
@@ -267,8 +266,8 @@ export class RepairScheduler {
     const watermark = { id, run: progress.runIdOf(row), round: 0, timeMs: 0 };
     const { version = 0 } = view.topology ?? {};
     const check = { id: view.self, runId: progress.runId, watermark, topologyVersion: version };
-    const sendToPeer = this.#streamDeps(id).sendRemote;
-    fetchGeneration(check, REQUEST_TIMEOUT_MS, sendToPeer, (generation) => {
+    this.sendToPeer(id, watermarkRequest(check, REQUEST_TIMEOUT_MS), (response) => {
+      const generation = response && decodeWatermarkResponse(response)?.generation;
       // Repair does not cover partitions that are migrating to this node.
       const coversAll = view.previousPlacement === undefined;
       const recordGeneration = (): void => {

@@ -11,7 +11,9 @@
  * shared counter. It is built by a scan for each repair session. Each session uses a new random
  * seed, so an attacker cannot choose keys whose differences cancel out.
  */
+
 import { SLOTS } from '../../base/slot.js';
+import { mix32 } from '../../topology/murmur.js';
 
 export const GROUPS = 128;
 export const GROUP_SLOTS = SLOTS / GROUPS;
@@ -22,14 +24,6 @@ export const DIGEST_WORDS = 3;
 
 const PENDING_KEYS = 1024;
 const LEAF_SHIFT = 32 - Math.log2(SLOT_LEAVES);
-
-/** The MurmurHash3 32-bit finalizer. */
-function mix32(word: number): number {
-  let h = word;
-  h = Math.imul(h ^ (h >>> 16), 0x85ebca6b);
-  h = Math.imul(h ^ (h >>> 13), 0xc2b2ae35);
-  return h ^ (h >>> 16);
-}
 
 /** A tree level: all groups, the slots of a group, or the leaves of a slot. */
 export type Depth = 'groups' | 'slots' | 'leaves';

@@ -1,13 +1,10 @@
 /** The client side of the repair protocol (`repairMessage.ts`). */
+
 import type { ClearVersions } from '../../base/databases.js';
 import type { Timers } from '../../base/timers.js';
+import { decodeU64 } from '../replication/replicaRequests.js';
 import { RPC_TOPICS, type Rpc } from '../transport/rpc.js';
-import {
-  decodeClearVersions,
-  decodeRepairResponse,
-  decodeU64,
-  encodeRepairRequest,
-} from './repairMessage.js';
+import { decodeClearVersions, decodeRepairResponse, encodeRepairRequest } from './repairMessage.js';
 
 export interface RepairClientDeps {
   readonly timers: Timers;

@@ -7,6 +7,7 @@ import type { Clock } from '../../base/clock.js';
 import type { ClearVersions } from '../../base/databases.js';
 import { SLOTS } from '../../base/slot.js';
 import type { ScanEntry } from '../../pipeline/scan.js';
+import { encodeU64 } from '../replication/replicaRequests.js';
 import { RPC_TOPICS, type Rpc } from '../transport/rpc.js';
 import { type Depth, fanoutAt, GROUPS, HashTree, LEAVES } from './hashTree.js';
 import {
@@ -18,7 +19,6 @@ import {
 import {
   decodeRepairRequest,
   encodeRepairResponse,
-  encodeU64,
   encodeWords,
   type RepairRequest,
 } from './repairMessage.js';

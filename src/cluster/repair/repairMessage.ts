@@ -117,19 +117,6 @@ function readRequest(reader: FieldReader): RepairRequest {
   }
 }
 
-/** Encodes a u64 response body. */
-export function encodeU64(value: bigint): Uint8Array {
-  const bytes = new Uint8Array(8);
-  new DataView(bytes.buffer).setBigUint64(0, value, true);
-  return bytes;
-}
-
-/** Decodes a u64 response body; undefined if the length is wrong. */
-export function decodeU64(bytes: Uint8Array): bigint | undefined {
-  if (bytes.length !== 8) return undefined;
-  return new DataView(bytes.buffer, bytes.byteOffset).getBigUint64(0, true);
-}
-
 /** Decodes the body of a `clearVersion` response; undefined if the length is wrong. */
 export function decodeClearVersions(bytes: Uint8Array): ClearVersions | undefined {
   if (bytes.length !== 8 * NO_CLEARS.length) return undefined;
@@ -165,17 +152,9 @@ export function decodeRepairResponse(bytes: Uint8Array | undefined): RepairRespo
 
 /** Concatenates word arrays as little-endian bytes. */
 export function encodeWords(arrays: readonly Uint32Array[]): Uint8Array {
-  const count = arrays.reduce((sum, { length }) => sum + length, 0);
-  const bytes = new Uint8Array(4 * count);
-  const view = new DataView(bytes.buffer);
-  let at = 0;
-  for (const array of arrays) {
-    for (const word of array) {
-      view.setUint32(at, word, true);
-      at += 4;
-    }
-  }
-  return bytes;
+  const writer = new FieldWriter();
+  for (const array of arrays) for (const word of array) writer.u32(word);
+  return writer.view();
 }
 
 /** Decodes little-endian words, ignoring trailing bytes. */

@@ -97,15 +97,17 @@ class RepairSession {
   readonly #seed: number;
   readonly #fetcher: RecordFetcher;
   readonly #localKeys = new Map<string, ScanEntry>();
-  #failed = false;
-  #deferredUntilMs = Number.POSITIVE_INFINITY;
+  readonly #totals = {
+    failed: false,
+    deferredUntilMs: Number.POSITIVE_INFINITY,
+    peerHealthy: false,
+    slots: 0,
+    keys: 0,
+    digestBytes: 0,
+    repaired: 0,
+    bytes: 0,
+  };
   #treeId = 0;
-  #peerHealthy = false;
-  #slots = 0;
-  #keys = 0;
-  #digestBytes = 0;
-  #repaired = 0;
-  #bytes = 0;
 
   constructor(deps: RepairSessionDeps, done: (report: RepairReport) => void) {
     this.#deps = deps;
@@ -124,9 +126,9 @@ class RepairSession {
     this.#request({ kind: 'begin', cluster, topologyVersion, seed: this.#seed }, ({ body }) => {
       const [treeId = 0, recovering = 1] = decodeWords(body);
       this.#treeId = treeId;
-      this.#peerHealthy = recovering === 0;
+      this.#totals.peerHealthy = recovering === 0;
       applyMissedClear(this.#deps, ({ failed, deferredUntilMs }) => {
-        this.#deferredUntilMs = deferredUntilMs;
+        this.#totals.deferredUntilMs = deferredUntilMs;
         if (failed) this.#finish(false);
         else this.#pullKeysInUse(() => this.#buildLocalTree());
       });
@@ -137,7 +139,7 @@ class RepairSession {
     const { pullsKeysInUse, isShared, shouldContinue } = this.#deps;
     const isWanted: KeyFilter = (bytes, start, end) =>
       isShared(slotOf(bytes, start, end), bytes, start, end);
-    if (!pullsKeysInUse || !this.#peerHealthy) done();
+    if (!pullsKeysInUse || !this.#totals.peerHealthy) done();
     else pullKeysInUse(this.#deps, this.#fetcher, isWanted, shouldContinue, done);
   }
 
@@ -149,22 +151,12 @@ class RepairSession {
   }
 
   #finish(complete: boolean): void {
-    if (complete && this.#repaired > 0) this.#pullKeysInUse(() => this.#report(true));
+    if (complete && this.#totals.repaired > 0) this.#pullKeysInUse(() => this.#report(true));
     else this.#report(complete);
   }
 
   #report(complete: boolean): void {
-    this.#done({
-      complete: complete && !this.#failed,
-      failed: this.#failed,
-      deferredUntilMs: this.#deferredUntilMs,
-      peerHealthy: this.#peerHealthy,
-      slots: this.#slots,
-      keys: this.#keys,
-      digestBytes: this.#digestBytes,
-      repaired: this.#repaired,
-      bytes: this.#bytes,
-    });
+    this.#done({ ...this.#totals, complete: complete && !this.#totals.failed });
   }
 
   /** Sends a request, retrying and polling as needed. Ends the session on failure. */
@@ -176,9 +168,9 @@ class RepairSession {
         this.#finish(false);
         return;
       }
-      this.#digestBytes += bytes.length;
+      this.#totals.digestBytes += bytes.length;
       sendToHandler(bytes, (received) => {
-        this.#digestBytes += received?.length ?? 0;
+        this.#totals.digestBytes += received?.length ?? 0;
         const response = decodeRepairResponse(received);
         if (response === undefined) step(attempts + 1);
         else if (response.kind === 'pending') timers.after(POLL_INTERVAL_MS, () => step(0));
@@ -192,7 +184,7 @@ class RepairSession {
   #compareTrees(): void {
     this.#diffLevel('groups', [0], (groups) => {
       this.#diffLevel('slots', groups, (slots) => {
-        this.#slots = slots.length;
+        this.#totals.slots = slots.length;
         this.#diffLevel('leaves', slots, (leaves, keys) => this.#repairLeaves(leaves, keys));
       });
     });
@@ -265,8 +257,8 @@ class RepairSession {
       compareVersions(this.#deps.sendLocalBatch, page, entries, false, ({ missing, known }) => {
         const wanted = missing.concat(known.filter((entry) => ties.has(entry)));
         this.#fetcher.fetch(page, wanted, (isComplete) => {
-          this.#failed ||= !isComplete || missing.length + known.length < entries.length;
-          this.#keys += entries.length;
+          this.#totals.failed ||= !isComplete || missing.length + known.length < entries.length;
+          this.#totals.keys += entries.length;
           this.#repairPage(from + entries.length);
         });
       });
@@ -279,9 +271,9 @@ class RepairSession {
   }
 
   #addApplied({ repaired, bytes, deferredUntilMs }: Applied): void {
-    this.#deferredUntilMs = Math.min(this.#deferredUntilMs, deferredUntilMs);
-    this.#repaired += repaired;
-    this.#bytes += bytes;
+    this.#totals.deferredUntilMs = Math.min(this.#totals.deferredUntilMs, deferredUntilMs);
+    this.#totals.repaired += repaired;
+    this.#totals.bytes += bytes;
   }
 
   #streamLeaves(leaves: readonly number[]): void {
@@ -293,7 +285,7 @@ class RepairSession {
       return leafSet.has(this.#tree.leafOf(slot, key, 0, key.length));
     };
     const onPage = (page: Applied & { readonly keys: number }): number => {
-      this.#keys += page.keys;
+      this.#totals.keys += page.keys;
       this.#addApplied(page);
       return STREAM_PAUSE_MS;
     };

@@ -30,7 +30,7 @@ import {
 import type { Store } from '../../store/store.js';
 import type { Member } from '../../topology/topology.js';
 import type { Forwarder } from '../transport/forwarder.js';
-import { versionIn } from './replicaRequests.js';
+import { decodeU64, encodeU64 } from './replicaRequests.js';
 import type { ReplicationProgress } from './replicationProgress.js';
 import { SkewEstimator } from './skewEstimator.js';
 
@@ -43,10 +43,9 @@ export interface ClockMonitorDeps {
   readonly forwarder: () => Forwarder | undefined;
   /**
    * Called when the skew is within the limit again. The wrong clock may have expired items early.
+   * Also called when versions become acceptable that repair may have skipped.
    */
-  readonly onSkewResolved: () => void;
-  /** Called when versions become acceptable that repair may have skipped. */
-  readonly onLimitRaised: () => void;
+  readonly repairAll: () => void;
 }
 
 export const CLOCK_REQUEST = requestFrame({ id: 0, opcode: OP_CLOCK });
@@ -105,7 +104,7 @@ export class ClockMonitor {
   }
 
   #checkSkew(monotonicMs: number): void {
-    const { clock, progress, log, onSkewResolved } = this.#deps;
+    const { clock, progress, log, repairAll } = this.#deps;
     const nowMs = clock.nowMs();
     const skewMs = Math.round(this.#skew.skewMs(nowMs, monotonicMs));
     progress.setClusterTime(nowMs - skewMs, monotonicMs);
@@ -116,7 +115,7 @@ export class ClockMonitor {
       ? 'clock skew exceeds the limit; rejecting writes'
       : 'clock skew is within the limit again; accepting writes';
     log.warn({ skewMs, maxSkewMs: progress.maxSkewMs }, message);
-    if (!this.#isSkewExceeded) onSkewResolved();
+    if (!this.#isSkewExceeded) repairAll();
   }
 
   #checkRejections(monotonicMs: number): void {
@@ -129,7 +128,7 @@ export class ClockMonitor {
 
   /** Accepts a peer's highest version if its clock, read within the last `rttMs`, agrees. */
   #acceptVersion(version: bigint, peerMs: number, rttMs: number): void {
-    const { clock, progress, store, log, onLimitRaised } = this.#deps;
+    const { clock, progress, store, log, repairAll } = this.#deps;
     const nowMs = clock.nowMs();
     if (Math.abs(peerMs - (nowMs - rttMs / 2)) > progress.maxSkewMs + rttMs / 2) return;
     const leadMs = versionTimeMs(version) - nowMs;
@@ -139,7 +138,7 @@ export class ClockMonitor {
     store.observeVersion(version);
     if (!wasRejected) return;
     log.warn({ leadMs }, 'a peer holds versions from a clock that was ahead; accepting them');
-    onLimitRaised();
+    repairAll();
   }
 
   /** Requests a peer's time. */
@@ -151,7 +150,7 @@ export class ClockMonitor {
       if (peerMs === undefined) return;
       const receivedMs = clock.monotonicMs();
       this.#skew.addSample(member.id, Number(peerMs), sentMs, receivedMs);
-      const highest = response && versionIn(response.body());
+      const highest = response && decodeU64(response.body());
       if (highest !== undefined) this.#acceptVersion(highest, Number(peerMs), receivedMs - sentMs);
     });
   }
@@ -159,8 +158,7 @@ export class ClockMonitor {
 
 /** Encodes the CLOCK response: this node's time and highest version. */
 export function clockResponse(id: number, nowMs: number, highestVersion: bigint): Uint8Array {
-  const body = new Uint8Array(FIELD_BYTES);
-  new DataView(body.buffer).setBigUint64(0, highestVersion, true);
+  const body = encodeU64(highestVersion);
   const version = BigInt(Math.floor(nowMs));
   return responseMessage({
     id,

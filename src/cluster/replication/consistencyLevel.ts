@@ -18,11 +18,6 @@ function requiredAcks(group: readonly string[], level: ConsistencyLevel): number
   return level === 'quorum' ? Math.floor(group.length / 2) + 1 : 1;
 }
 
-function statusOf(acks: number, failures: number, total: number, needed: number): QuorumStatus {
-  if (acks >= needed) return 'reached';
-  return total - failures < needed ? 'impossible' : 'pending';
-}
-
 /** Whether the owners for which `has` returns true satisfy `level`. */
 export function isLevelMet(
   owners: OwnerGroups,
@@ -46,7 +41,7 @@ export class QuorumTracker {
 
   /** `owners` must contain at least one non-empty group. */
   constructor(owners: OwnerGroups, level: ConsistencyLevel) {
-    this.#groups = level === 'one' ? [[...new Set(owners.flat())]] : owners;
+    this.#groups = owners;
     this.#level = level;
   }
 
@@ -64,12 +59,8 @@ export class QuorumTracker {
   }
 
   get status(): QuorumStatus {
-    const statuses = this.#groups.map((group) => {
-      const acks = group.filter((id) => this.#acked.has(id)).length;
-      const failures = group.filter((id) => this.#failed.has(id)).length;
-      return statusOf(acks, failures, group.length, requiredAcks(group, this.#level));
-    });
-    if (statuses.includes('impossible')) return 'impossible';
-    return statuses.includes('pending') ? 'pending' : 'reached';
+    if (isLevelMet(this.#groups, this.#level, (id) => this.#acked.has(id))) return 'reached';
+    const isPossible = isLevelMet(this.#groups, this.#level, (id) => !this.#failed.has(id));
+    return isPossible ? 'pending' : 'impossible';
   }
 }

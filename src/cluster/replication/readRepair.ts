@@ -19,9 +19,9 @@ export interface ReplicaVersion {
   readonly clearVersion?: bigint | undefined;
 }
 
-export interface Resolution {
+export interface Resolution<T> {
   /** Undefined if no replica has the key, or only those that missed a clear of it. */
-  readonly newest: ReplicaVersion | undefined;
+  readonly newest: T | undefined;
   /** Ids of the replicas to repair. */
   readonly stale: readonly string[];
 }
@@ -33,19 +33,13 @@ function isNewer(a: ReplicaVersion, b: ReplicaVersion | undefined): boolean {
   return a.version === b.version && a.tombstone && !b.tombstone;
 }
 
-function needsRepair(
-  { version, tombstone, evictionWatermark }: ReplicaVersion,
-  newest: ReplicaVersion,
-): boolean {
-  const newestVersion = newest.version as bigint;
-  if (newestVersion <= evictionWatermark) return false;
-  if (version === undefined || version < newestVersion) return true;
-  return version === newestVersion && newest.tombstone && !tombstone;
+function needsRepair(replica: ReplicaVersion, newest: ReplicaVersion): boolean {
+  return (newest.version as bigint) > replica.evictionWatermark && isNewer(newest, replica);
 }
 
 /** Finds the newest version and the replicas that need it. */
-export function resolveVersions(replicas: readonly ReplicaVersion[]): Resolution {
-  let newest: ReplicaVersion | undefined;
+export function resolveVersions<T extends ReplicaVersion>(replicas: readonly T[]): Resolution<T> {
+  let newest: T | undefined;
   for (const replica of replicas) if (isNewer(replica, newest)) newest = replica;
   const best = newest;
   const isCleared = replicas.some(

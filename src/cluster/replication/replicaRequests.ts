@@ -81,7 +81,7 @@ export function decodeReplicaResponse(
     version,
     tombstone: !found && version !== undefined,
     evictionWatermark: response.cursor() ?? 0n,
-    clearVersion: found ? undefined : versionIn(body),
+    clearVersion: found ? undefined : decodeU64(body),
     encoding: response.encoding,
     ttlMs: response.ttlMs(),
     expiryMs: response.expiryMs(),
@@ -89,10 +89,17 @@ export function decodeReplicaResponse(
   };
 }
 
-/** Decodes a response body that consists of one version; undefined for any other length. */
-export function versionIn(body: Uint8Array): bigint | undefined {
+/** Decodes a response body that consists of one u64; undefined for any other length. */
+export function decodeU64(body: Uint8Array): bigint | undefined {
   if (body.length !== FIELD_BYTES) return undefined;
   return new DataView(body.buffer, body.byteOffset).getBigUint64(0, true);
+}
+
+/** Encodes a response body that consists of one u64. */
+export function encodeU64(value: bigint): Uint8Array {
+  const body = new Uint8Array(FIELD_BYTES);
+  new DataView(body.buffer).setBigUint64(0, value, true);
+  return body;
 }
 
 /**

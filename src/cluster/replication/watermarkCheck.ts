@@ -10,7 +10,6 @@
  *             value: a token with the peer's current watermark
  */
 
-import type { ResponseCallback } from '../../pipeline/localClient.js';
 import { requestFrame } from '../../protocol/request.js';
 import type { RequestReader } from '../../protocol/requestReader.js';
 import type { Response } from '../../protocol/response.js';
@@ -104,16 +103,4 @@ export function decodeWatermarkResponse(response: ResponseReader): WatermarkStat
     return undefined;
   const [current] = readToken(response.body())?.watermarks ?? [];
   return current && { generation: Number(version), ackedRound: Number(cursor), current };
-}
-
-/** Fetches the generation of a peer's stream to this node; undefined on failure. */
-export function fetchGeneration(
-  check: WatermarkCheck,
-  deadlineMs: number,
-  send: (request: Uint8Array, callback: ResponseCallback) => void,
-  done: (generation: number | undefined) => void,
-): void {
-  send(watermarkRequest(check, deadlineMs), (response) =>
-    done(response && decodeWatermarkResponse(response)?.generation),
-  );
 }

@@ -14,13 +14,8 @@ import type { Random } from '../../base/random.js';
 import type { Timers } from '../../base/timers.js';
 import type { AppendFile } from '../../persistence/disk/appendFile.js';
 import { isResourceExhausted } from '../../persistence/disk/device.js';
-import type { DataKeys, FileCipher } from '../../persistence/disk/encryption.js';
-import {
-  encodeBlock,
-  hasBlockAfter,
-  newBlockFile,
-  readBlocks,
-} from '../../persistence/format/blockFile.js';
+import type { DataKeys } from '../../persistence/disk/encryption.js';
+import { BlockWriter, hasBlockAfter, readBlocks } from '../../persistence/format/blockFile.js';
 import { STATUS } from '../../protocol/status.js';
 import { persistentStateCodec, stateUpdateCodec } from '../consensus/raft/codec.js';
 import type { Entry, PersistentState, StateUpdate } from '../consensus/raft/types.js';
@@ -134,27 +129,6 @@ export function readRaftFile(
   );
 }
 
-/** Encodes the consecutive blocks of one file. */
-class BlockSequence {
-  readonly header: Uint8Array;
-  bytes: number;
-  readonly #cipher: FileCipher | undefined;
-  #number = 0;
-
-  constructor(keys: DataKeys, random: Random) {
-    const { header, cipher } = newBlockFile(MAGIC, keys, random);
-    this.header = header;
-    this.#cipher = cipher;
-    this.bytes = header.length;
-  }
-
-  next(records: readonly Uint8Array[]): Uint8Array {
-    const block = encodeBlock(records, this.#cipher, this.#number++, this.bytes);
-    this.bytes += block.length;
-    return block;
-  }
-}
-
 export interface FileStorageDeps {
   readonly file: AppendFile;
   readonly keys: DataKeys;
@@ -181,8 +155,8 @@ export class FileStorage implements RaftStorage {
   #writeFailure = 0;
   #callbacks: (() => void)[] = [];
   /** Undefined while the file cannot be appended to. */
-  #current: BlockSequence | undefined;
-  #replacement: { readonly blocks: BlockSequence; readonly shards: Set<number> } | undefined;
+  #current: BlockWriter | undefined;
+  #replacement: { readonly blocks: BlockWriter; readonly shards: Set<number> } | undefined;
   #rewriteAtBytes = 0;
   #isWriting = false;
   #isClosed = false;
@@ -263,7 +237,7 @@ export class FileStorage implements RaftStorage {
     const { file, keys, random, minRewriteBytes = MIN_REWRITE_BYTES } = this.#deps;
     const writes: Write[] = [];
     if (this.#replacement === undefined) {
-      const blocks = new BlockSequence(keys, random);
+      const blocks = new BlockWriter(MAGIC, keys, random);
       this.#replacement = { blocks, shards: new Set() };
       writes.push((done) => file.createReplacement(blocks.header, done));
     }

@@ -27,19 +27,16 @@ export class ResponseBatch {
   readonly writer = new FrameWriter(KEEP_BYTES);
   scanWork = 0;
   readonly #deliver: (responses: Uint8Array<ArrayBuffer>) => void;
-  readonly #onFirstResponse: (batch: ResponseBatch) => void;
+  readonly #onFirstResponse: () => void;
 
-  constructor(
-    deliver: (responses: Uint8Array<ArrayBuffer>) => void,
-    onFirstResponse: (batch: ResponseBatch) => void,
-  ) {
+  constructor(deliver: (responses: Uint8Array<ArrayBuffer>) => void, onFirstResponse: () => void) {
     this.#deliver = deliver;
     this.#onFirstResponse = onFirstResponse;
   }
 
   /** Call before writing a response. */
   begin(): void {
-    if (this.writer.at === 0) this.#onFirstResponse(this);
+    if (this.writer.at === 0) this.#onFirstResponse();
   }
 
   hasRoom(bodyBytes: number): boolean {

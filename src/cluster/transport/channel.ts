@@ -30,31 +30,17 @@ export interface Channel {
 }
 
 /** Traffic and error counters of a channel. */
-export interface ChannelStats {
-  sent: number;
-  sentBytes: number;
-  received: number;
-  receivedBytes: number;
+export class ChannelStats {
+  sent = 0;
+  sentBytes = 0;
+  received = 0;
+  receivedBytes = 0;
   /** Datagrams that were unparsable, oversized or for another cluster. */
-  malformed: number;
+  malformed = 0;
   /** Datagrams that failed authentication. */
-  forged: number;
+  forged = 0;
   /** Datagrams that were duplicates or older than the replay window. */
-  replayed: number;
+  replayed = 0;
   /** Handshake datagrams sent. */
-  handshakes: number;
-}
-
-/** Zeroed counters. */
-export function emptyChannelStats(): ChannelStats {
-  return {
-    sent: 0,
-    sentBytes: 0,
-    received: 0,
-    receivedBytes: 0,
-    malformed: 0,
-    forged: 0,
-    replayed: 0,
-    handshakes: 0,
-  };
+  handshakes = 0;
 }

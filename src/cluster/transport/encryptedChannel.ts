@@ -31,13 +31,7 @@ import { createCipheriv, createDecipheriv, type KeyObject } from 'node:crypto';
 import { asBuffer } from '../../base/asBuffer.js';
 import type { Clock } from '../../base/clock.js';
 import type { Random } from '../../base/random.js';
-import {
-  type BodyHandler,
-  type Channel,
-  type ChannelStats,
-  type Datagrams,
-  emptyChannelStats,
-} from './channel.js';
+import { type BodyHandler, type Channel, ChannelStats, type Datagrams } from './channel.js';
 import { COOKIE_BYTES, Cookies } from './cookies.js';
 import {
   AUTH_TAG_BYTES,
@@ -91,7 +85,7 @@ interface Decrypted {
 
 /** The gossip channel used when the cluster has keys. */
 export class EncryptedChannel implements Channel {
-  readonly stats: ChannelStats = emptyChannelStats();
+  readonly stats = new ChannelStats();
   readonly #deps: EncryptedChannelDeps;
   readonly #cluster: number;
   readonly #cookies: Cookies;

@@ -1,13 +1,7 @@
 /** The gossip channel used when the cluster has no keys. */
 
 import { asBuffer } from '../../base/asBuffer.js';
-import {
-  type BodyHandler,
-  type Channel,
-  type ChannelStats,
-  type Datagrams,
-  emptyChannelStats,
-} from './channel.js';
+import { type BodyHandler, type Channel, ChannelStats, type Datagrams } from './channel.js';
 import {
   clusterTag,
   PACKET_TYPES,
@@ -19,7 +13,7 @@ import {
 
 /** An unencrypted channel, for nodes that are reachable only over loopback. */
 export class PlainChannel implements Channel {
-  readonly stats: ChannelStats = emptyChannelStats();
+  readonly stats = new ChannelStats();
   readonly #datagrams: Datagrams;
   readonly #cluster: number;
   readonly #boot: string;

@@ -24,24 +24,33 @@ const BLOCK_HEADER_BYTES = 8;
 
 export const BLOCK_FILE_HEADER_BYTES = CHECKSUM_AT + 4;
 
-/** The header of a new file, and the cipher for its blocks if it is encrypted. */
-export interface NewBlockFile {
-  readonly header: Uint8Array<ArrayBuffer>;
-  readonly cipher: FileCipher | undefined;
-}
+/** Encodes the header and the blocks of a new file, which uses the active key if there is one. */
+export class BlockWriter {
+  readonly header = new Uint8Array(BLOCK_FILE_HEADER_BYTES);
+  /** The size of the file so far, and so the offset of the next block. */
+  bytes = BLOCK_FILE_HEADER_BYTES;
+  readonly #cipher: FileCipher | undefined;
+  #number = 0;
 
-/** Builds the header of a new file, which uses the active key if there is one. */
-export function newBlockFile(magic: number, keys: DataKeys, random: Random): NewBlockFile {
-  const header = new Uint8Array(BLOCK_FILE_HEADER_BYTES);
-  const view = viewOf(header);
-  const isPlain = keys.activeKeyHex === undefined;
-  const salt = isPlain ? new Uint8Array(SALT_BYTES) : random.bytes(SALT_BYTES);
-  view.setUint32(0, magic, true);
-  view.setUint32(4, FORMAT, true);
-  header.set(salt, SALT_AT);
-  header.set(keys.activeKeyId, KEY_ID_AT);
-  view.setUint32(CHECKSUM_AT, checksum(header.subarray(0, CHECKSUM_AT), 0), true);
-  return { header, cipher: keys.cipherOf(keys.activeKeyId, salt, '') };
+  constructor(magic: number, keys: DataKeys, random: Random) {
+    const { header } = this;
+    const view = viewOf(header);
+    const isPlain = keys.activeKeyHex === undefined;
+    const salt = isPlain ? new Uint8Array(SALT_BYTES) : random.bytes(SALT_BYTES);
+    view.setUint32(0, magic, true);
+    view.setUint32(4, FORMAT, true);
+    header.set(salt, SALT_AT);
+    header.set(keys.activeKeyId, KEY_ID_AT);
+    view.setUint32(CHECKSUM_AT, checksum(header.subarray(0, CHECKSUM_AT), 0), true);
+    this.#cipher = keys.cipherOf(keys.activeKeyId, salt, '');
+  }
+
+  /** Encodes the next block. */
+  next(parts: readonly Uint8Array[]): Uint8Array {
+    const block = encodeBlock(parts, this.#cipher, this.#number++, this.bytes);
+    this.bytes += block.length;
+    return block;
+  }
 }
 
 /** Whether the file's key, or lack of one, differs from the active key. */

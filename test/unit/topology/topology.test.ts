@@ -12,8 +12,6 @@ import {
 import {
   decodeTopology,
   encodeTopology,
-  HEADER_BYTES,
-  TOPOLOGY_VERSION_AT,
   topologyDigest,
 } from '../../../src/topology/topologyCodec.js';
 import { firstTopology, layout, member, mixedNodes } from '../cluster/support/clusters.js';
@@ -93,11 +91,11 @@ describe('a topology', () => {
     expect(view.getUint16(0, true)).toBe(1);
     expect(Array.from(bytes.subarray(2, 8))).toEqual([0, 0, 0, 0, 0, 0]);
     expect(view.getBigUint64(8, true)).toBe(0x00c0ffee00c0ffeen);
-    expect(view.getBigUint64(TOPOLOGY_VERSION_AT, true)).toBe(7n);
+    expect(view.getBigUint64(16, true)).toBe(7n);
     expect(view.getBigUint64(24, true)).toBe(0n);
     expect(view.getBigUint64(32, true)).toBe(3n);
-    expect(bytes[HEADER_BYTES]).toBe('test'.length);
-    const layoutAt = HEADER_BYTES + 5;
+    expect(bytes[40]).toBe('test'.length);
+    const layoutAt = 40 + 5;
     expect(Array.from(bytes.subarray(layoutAt, layoutAt + 6))).toEqual([3, 0, 1, 0, 0, 0]);
     expect(view.getBigUint64(layoutAt + 6, true)).toBe(0xb0n);
     expect(Array.from(bytes.subarray(layoutAt + 14, layoutAt + 18))).toEqual([1, 0, 0, 0]);

@@ -4,7 +4,8 @@
  *   0 total size u32 | 4 kind u8 | 5 id length u8 | 6 key length u16
  *   8 stored at u64, Unix ms | 16 version u64 | 24 node id | key | record
  */
-import { copyBytes } from '../../../protocol/bytes.js';
+import { asBuffer } from '../../../base/asBuffer.js';
+import { copyBytes, viewOf } from '../../../protocol/bytes.js';
 
 const HEADER_BYTES = 24;
 
@@ -53,32 +54,22 @@ export function encodeEntry({ kind, id, sinceMs, hint }: HintEntry): Uint8Array<
   return bytes;
 }
 
-/** Decodes the entry at `offset` and returns it with its end; undefined if malformed. */
-function decodeEntry(bytes: Uint8Array, offset: number): [HintEntry, number] | undefined {
-  const idAt = offset + HEADER_BYTES;
-  if (idAt > bytes.length) return undefined;
-  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-  const keyAt = idAt + view.getUint8(offset + 5);
-  const recordAt = keyAt + view.getUint16(offset + 6, true);
-  const end = offset + view.getUint32(offset, true);
-  if (recordAt > end || end > bytes.length) return undefined;
-  const text = (from: number, to: number): string =>
-    Buffer.from(bytes.subarray(from, to)).toString('latin1');
-  const version = view.getBigUint64(offset + 16, true);
-  const hint = { key: text(keyAt, recordAt), version, record: copyBytes(bytes, recordAt, end) };
-  const sinceMs = Number(view.getBigUint64(offset + 8, true));
-  return [{ kind: view.getUint8(offset + 4), id: text(idAt, keyAt), sinceMs, hint }, end];
-}
-
 /** Decodes consecutive entries; undefined if any is malformed. */
 export function decodeEntries(bytes: Uint8Array): HintEntry[] | undefined {
   const entries: HintEntry[] = [];
-  for (let offset = 0; offset < bytes.length; ) {
-    const found = decodeEntry(bytes, offset);
-    if (found === undefined) return undefined;
-    const [entry, end] = found;
-    entries.push(entry);
-    offset = end;
+  const view = viewOf(bytes);
+  const text = (from: number, to: number): string => asBuffer(bytes).toString('latin1', from, to);
+  for (let at = 0, end = 0; at < bytes.length; at = end) {
+    const idAt = at + HEADER_BYTES;
+    if (idAt > bytes.length) return undefined;
+    const keyAt = idAt + view.getUint8(at + 5);
+    const recordAt = keyAt + view.getUint16(at + 6, true);
+    end = at + view.getUint32(at, true);
+    if (recordAt > end || end > bytes.length) return undefined;
+    const version = view.getBigUint64(at + 16, true);
+    const hint = { key: text(keyAt, recordAt), version, record: copyBytes(bytes, recordAt, end) };
+    const sinceMs = Number(view.getBigUint64(at + 8, true));
+    entries.push({ kind: view.getUint8(at + 4), id: text(idAt, keyAt), sinceMs, hint });
   }
   return entries;
 }

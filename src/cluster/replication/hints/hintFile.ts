@@ -17,23 +17,14 @@ import {
   readWholeFile,
   writeFully,
 } from '../../../persistence/disk/device.js';
-import { type FileCipher, NO_KEYS } from '../../../persistence/disk/encryption.js';
+import { NO_KEYS } from '../../../persistence/disk/encryption.js';
 import {
-  BLOCK_FILE_HEADER_BYTES,
-  encodeBlock,
+  BlockWriter,
   firstBlockOffset,
-  newBlockFile,
   readBlocks,
 } from '../../../persistence/format/blockFile.js';
 import type { HintJournal, StoredHint } from './hintBuffer.js';
-import {
-  decodeEntries,
-  ENTRY_ADD,
-  ENTRY_REMOVE,
-  encodeEntry,
-  type Hint,
-  type HintEntry,
-} from './hintEntry.js';
+import { decodeEntries, ENTRY_ADD, ENTRY_REMOVE, encodeEntry, type Hint } from './hintEntry.js';
 
 export const HINT_FILE = 'cluster.hints';
 
@@ -52,25 +43,6 @@ export interface LoadedHints {
 
 const EMPTY = new Uint8Array(0);
 
-/** Replays journal entries into the set of live hints, keyed by node and key. */
-class JournalReplay {
-  readonly live = new Map<string, readonly [id: string, kept: StoredHint]>();
-  readonly #clock: Clock;
-
-  constructor(clock: Clock) {
-    this.#clock = clock;
-  }
-
-  apply({ kind, id, sinceMs, hint }: HintEntry): void {
-    const name = `${id}\n${hint.key}`;
-    this.live.delete(name);
-    if (kind !== ENTRY_ADD) return;
-    const ageMs = Math.max(0, this.#clock.nowMs() - sinceMs);
-    const since = { sinceMs: this.#clock.monotonicMs() - ageMs };
-    this.live.set(name, [id, { ...hint, ...since }]);
-  }
-}
-
 /**
  * Loads the hint file and converts its times to this process's monotonic clock. Throws `InputError`
  * if the file is encrypted with a key that the device does not have.
@@ -79,15 +51,22 @@ export function readHints(device: Device, folder: string, clock: Clock): LoadedH
   if (!device.list(folder).includes(HINT_FILE)) return { hints: [], corruptBytes: 0 };
   const path = join(folder, HINT_FILE);
   const file = readWholeFile(device, path);
-  const replay = new JournalReplay(clock);
+  // The journal is replayed into the live hints, keyed by node and key.
+  const live = new Map<string, readonly [id: string, kept: StoredHint]>();
   let offset = firstBlockOffset(HINT_MAGIC, file);
   for (const [bytes, end] of readBlocks(HINT_MAGIC, file, device.keys ?? NO_KEYS, path)) {
     const entries = decodeEntries(bytes);
     if (entries === undefined) break;
-    for (const entry of entries) replay.apply(entry);
+    for (const { kind, id, sinceMs, hint } of entries) {
+      const name = `${id}\n${hint.key}`;
+      live.delete(name);
+      if (kind !== ENTRY_ADD) continue;
+      const ageMs = Math.max(0, clock.nowMs() - sinceMs);
+      live.set(name, [id, { ...hint, sinceMs: clock.monotonicMs() - ageMs }]);
+    }
     offset = end;
   }
-  return { hints: [...replay.live.values()], corruptBytes: file.length - offset };
+  return { hints: [...live.values()], corruptBytes: file.length - offset };
 }
 
 export interface HintFileDeps {
@@ -103,12 +82,9 @@ export interface HintFileDeps {
 export class HintFile implements HintJournal {
   readonly #deps: HintFileDeps;
   #file: DeviceFile | undefined;
-  #cipher: FileCipher | undefined;
+  #blocks: BlockWriter | undefined;
   #pending: Uint8Array[] = [];
   #pendingBytes = 0;
-  /** Number of blocks written. */
-  #blocks = 0;
-  #end = 0;
 
   constructor(deps: HintFileDeps) {
     this.#deps = deps;
@@ -140,7 +116,8 @@ export class HintFile implements HintJournal {
       const path = join(folder, HINT_FILE);
       device.makeFolder(folder);
       this.#file = device.create(`${path}${TEMP_SUFFIX}`);
-      this.#writeHeader(this.#file, random);
+      this.#blocks = new BlockWriter(HINT_MAGIC, device.keys ?? NO_KEYS, random);
+      writeFully(this.#file, this.#blocks.header, 0);
       for (const [id, kept] of hints) {
         this.#append(ENTRY_ADD, id, kept, kept.sinceMs);
         if (this.#pendingBytes >= BLOCK_BYTES) this.#write();
@@ -150,18 +127,11 @@ export class HintFile implements HintJournal {
     });
   }
 
-  #writeHeader(file: DeviceFile, random: Random): void {
-    const { header, cipher } = newBlockFile(HINT_MAGIC, this.#deps.device.keys ?? NO_KEYS, random);
-    this.#cipher = cipher;
-    this.#blocks = 0;
-    this.#end = BLOCK_FILE_HEADER_BYTES;
-    writeFully(file, header, 0);
-  }
-
   /** Appends pending entries, or compacts. `liveBytes` is the encoded size of all `hints`. */
   flush(liveBytes: number, hints: () => Iterable<readonly [id: string, kept: StoredHint]>): void {
     if (this.#file === undefined || this.#pending.length === 0) return;
-    if (this.#end + this.#pendingBytes > 2 * liveBytes + SLACK_BYTES) this.rewrite(hints());
+    const fileBytes = (this.#blocks?.bytes ?? 0) + this.#pendingBytes;
+    if (fileBytes > 2 * liveBytes + SLACK_BYTES) this.rewrite(hints());
     else this.#attempt(() => this.#write());
   }
 
@@ -181,11 +151,9 @@ export class HintFile implements HintJournal {
   }
 
   #writeBlock(entries: readonly Uint8Array[]): void {
-    if (this.#file === undefined) return;
-    const bytes = encodeBlock(entries, this.#cipher, this.#blocks, this.#end);
-    writeFully(this.#file, bytes, this.#end);
-    this.#blocks++;
-    this.#end += bytes.length;
+    if (this.#file === undefined || this.#blocks === undefined) return;
+    const offset = this.#blocks.bytes;
+    writeFully(this.#file, this.#blocks.next(entries), offset);
   }
 
   #clearPending(): void {

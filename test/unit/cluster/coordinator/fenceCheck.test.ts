@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { FenceCheck } from '../../../../src/cluster/coordinator/fenceCheck.js';
+import { checkFence } from '../../../../src/cluster/coordinator/fenceCheck.js';
 import { encodeFence } from '../../../../src/cluster/replication/epochFence.js';
 import { ReplicationProgress } from '../../../../src/cluster/replication/replicationProgress.js';
 import { Session } from '../../../../src/pipeline/session.js';
@@ -43,7 +43,7 @@ class Peer extends Session {
 }
 
 /** Checks fenced writes from `a`. Returns the response statuses and the bytes left to execute. */
-function checkFence(
+function outcomeOf(
   fence: number,
   strategy: Strategy | undefined,
   progress = ReplicationProgress.create(1),
@@ -61,32 +61,29 @@ function checkFence(
     }
   };
   const frame = Buffer.concat([encodeFence(ID, 'a', fence), WRITES]);
-  return [
-    statuses,
-    new FenceCheck({ view, progress, deliver }).check(new Peer(PEER), frame)?.length,
-  ];
+  return [statuses, checkFence({ view, progress, deliver }, new Peer(PEER), frame)?.length];
 }
 
-describe('FenceCheck', () => {
+describe('checkFence', () => {
   test('multi-master: reports a newer topology but accepts the writes', () => {
-    for (const version of [5, 6]) expect(checkFence(version, 'multi-master')).toEqual([[], 3]);
-    expect(checkFence(4, 'multi-master')).toEqual([[STATUS.VERSION_MISMATCH], 3]);
+    for (const version of [5, 6]) expect(outcomeOf(version, 'multi-master')).toEqual([[], 3]);
+    expect(outcomeOf(4, 'multi-master')).toEqual([[STATUS.VERSION_MISMATCH], 3]);
   });
 
   test('multi-master: flags writes from before an ownership change as late', () => {
     const progress = ReplicationProgress.create(1);
-    checkFence(3, 'multi-master', progress);
+    outcomeOf(3, 'multi-master', progress);
     expect(progress.takeLateWrites()).toBe(false);
-    checkFence(2, 'multi-master', progress);
+    outcomeOf(2, 'multi-master', progress);
     expect([progress.takeLateWrites(), progress.takeLateWrites()]).toEqual([true, false]);
   });
 
   test('with primaries: rejects writes from a lower epoch', () => {
-    for (const epoch of [3, 4]) expect(checkFence(epoch, 'chain')).toEqual([[STATUS.OK], 3]);
-    expect(checkFence(2, 'chain')).toEqual([[STATUS.UNAVAILABLE], undefined]);
+    for (const epoch of [3, 4]) expect(outcomeOf(epoch, 'chain')).toEqual([[STATUS.OK], 3]);
+    expect(outcomeOf(2, 'chain')).toEqual([[STATUS.UNAVAILABLE], undefined]);
   });
 
   test('rejects everything while the topology is unknown', () => {
-    expect(checkFence(5, undefined)).toEqual([[STATUS.UNAVAILABLE], undefined]);
+    expect(outcomeOf(5, undefined)).toEqual([[STATUS.UNAVAILABLE], undefined]);
   });
 });

@@ -9,7 +9,6 @@ import {
   FRAGMENT_BYTES,
   type IndirectPing,
   KINDS,
-  MESSAGE_HEADER_BYTES,
   type Message,
   readMessages,
   writeMessage,
@@ -105,7 +104,7 @@ describe('gossip messages', () => {
   it('start with a kind and a length', () => {
     const bytes = Buffer.from(encodeMessage({ kind: 'ack', seq: 0x01020304 }));
     expect(bytes.toString('hex')).toBe('02040004030201');
-    expect(bytes.length).toBe(MESSAGE_HEADER_BYTES + 4);
+    expect(bytes.length).toBe(3 + 4);
     expect(new Set(Object.values(KINDS)).size).toBe(Object.keys(KINDS).length);
   });
 

@@ -129,7 +129,6 @@ class TestNode {
     const founding = createBootstrap(addresses, self, cluster, SETTINGS);
     const deps = {
       rpc: network.rpcOf(id),
-      topic: 2,
       store,
       timers: network.timers,
       random: seededRandom(boot + id.charCodeAt(0)),

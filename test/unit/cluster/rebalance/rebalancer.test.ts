@@ -31,7 +31,6 @@ function rig(strategy: Strategy, replicas = 2, stream = completeImmediately) {
       rpc: links,
       timers,
       clock: timers,
-      topic: 4,
       bootId: boot.repeat(16),
       stream: (options) => {
         streamed.push(options.source);

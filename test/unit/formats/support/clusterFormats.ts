@@ -1,4 +1,5 @@
 /** The topology, and the binary bodies of the RPC between nodes. */
+
 import { slotOf } from '../../../../src/base/slot.js';
 import { decodeStatus, encodeStatus } from '../../../../src/cluster/metadata/bootstrapStatus.js';
 import {
@@ -13,6 +14,7 @@ import {
 import { decodeReport, encodeReport } from '../../../../src/cluster/rebalance/rebalancer.js';
 import { HashTree } from '../../../../src/cluster/repair/hashTree.js';
 import * as repair from '../../../../src/cluster/repair/repairMessage.js';
+import { decodeU64, encodeU64 } from '../../../../src/cluster/replication/replicaRequests.js';
 import {
   decodeTopology,
   encodeTopology,
@@ -191,7 +193,7 @@ export const CLUSTER_FORMATS: readonly Format[] = [
         ok: { kind: 'ok', body: bytesOf('body') },
         tooMany: { kind: 'tooMany', body: NO_BODY },
       }),
-      'a body of one number': sample(repair.encodeU64, repair.decodeU64, VERSION),
+      'a body of one number': sample(encodeU64, decodeU64, VERSION),
       'a body of digests': {
         write: () => repair.encodeWords([digestsOfSlot()]),
         read: (bytes) =>

@@ -8,8 +8,8 @@ import {
 } from '../../../../src/persistence/disk/encryption.js';
 import {
   BLOCK_FILE_HEADER_BYTES,
+  BlockWriter,
   encodeBlock,
-  newBlockFile,
   readBlocks,
 } from '../../../../src/persistence/format/blockFile.js';
 
@@ -20,7 +20,9 @@ const part = (...bytes: number[]): Uint8Array => Uint8Array.from(bytes);
 
 /** Builds a file with the given block numbers. Each payload is the number followed by 99. */
 function fileOf(keys: DataKeys, numbers: readonly number[]): Buffer {
-  const { header, cipher } = newBlockFile(MAGIC, keys, random);
+  const { header } = new BlockWriter(MAGIC, keys, random);
+  const salt = header.subarray(8, 40);
+  const cipher = keys.cipherOf(keys.activeKeyId, salt, '');
   let file = Buffer.from(header);
   for (const number of numbers) {
     const block = encodeBlock([part(number), part(99)], cipher, number, file.length);
