@@ -60,6 +60,7 @@ export class KeyspaceNotifier {
   #unconfirmedBytes = 0;
   #sweptRanges = 0;
   #sweepTimer: Timer | undefined;
+  #wasConfirmed = false;
   #isStopped = false;
 
   /** The store must have an event queue. */
@@ -86,8 +87,11 @@ export class KeyspaceNotifier {
 
   readonly #beginTerm = (): void => {
     const { view, thread, clock } = this.#deps;
-    // A node that waits to join may have copies of keys, but is the master of none.
-    const isMaster = thread.pubSub.canPublish ? view.masteredKeys() : () => false;
+    // A node that waits to join may have copies of keys, but is the master of none. One that has
+    // restarted takes the others for down until it finds them, while they report its keys.
+    this.#wasConfirmed ||= view.isConfirmed;
+    const hasRoles = thread.pubSub.canPublish && (this.#wasConfirmed || !view.hasPeers);
+    const isMaster = hasRoles ? view.masteredKeys() : () => false;
     if (this.#terms.push({ sinceMs: clock.nowMs(), isMaster }) > MAX_TERMS) this.#terms.shift();
   };
 

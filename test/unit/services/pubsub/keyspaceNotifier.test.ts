@@ -45,14 +45,18 @@ function startNode(timers: ManualTimers, letters: string, view = new ClusterView
   return { rig, view, notifier, messages, unconfirmed, publishAll };
 }
 
-/** Three nodes that all have `KEYS`, of which one expires in each millisecond. */
-function startCopies(timers: ManualTimers, strategy: Strategy) {
+/**
+ * Three nodes that all have `KEYS`, of which one expires in each millisecond. The roles of the one
+ * that is `starting` are not confirmed.
+ */
+function startCopies(timers: ManualTimers, strategy: Strategy, starting?: string) {
   const members = [...'abc'].map((id) => member(id));
   return members.map(({ id, instanceId }) => {
     const view = new ClusterView();
     view.identify(id, instanceId);
     view.setTopology({ ...firstTopology(members), strategy });
     const node = startNode(timers, 'Ex', view);
+    if (id !== starting) view.confirm();
     for (const [n, key] of KEYS.entries()) node.rig.set(key, '', { ttlMs: 100 + n });
     return node;
   });
@@ -83,6 +87,21 @@ test('a key is reported once if its master changes between the sweeps of two own
   timers.advance(1000);
   for (const { publishAll } of nodes) await publishAll();
   expect(nodes.flatMap(({ messages }) => messages).sort()).toEqual(EXPIRED);
+});
+
+test('a node that restarts reports no expiry from the time before it found the others', async () => {
+  const timers = new ManualTimers();
+  const nodes = startCopies(timers, 'multi-master', 'a');
+  for (const { view } of nodes) view.setDown(view.self === 'a' ? ['b', 'c'] : ['a']);
+  timers.advance(200);
+  for (const { view } of nodes) {
+    view.setDown([]);
+    view.confirm();
+  }
+  timers.advance(1000);
+  for (const { publishAll } of nodes) await publishAll();
+  expect(nodes.flatMap(({ messages }) => messages).sort()).toEqual(EXPIRED);
+  expect(nodes[0]?.messages).not.toEqual([]);
 });
 
 test('events wait while too many are unconfirmed, and a drain waits for them', async () => {
