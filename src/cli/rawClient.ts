@@ -40,7 +40,7 @@ export class RawClient {
 
   /** The request must be idempotent, because it is sent again after a lost connection. */
   send<T>(request: Request, read: ReadResult<T>, level = this.#level): Promise<T> {
-    const policy = { level: levelNumber(level), idempotent: true };
+    const policy = { level: levelNumber(level), idempotent: true, isOrdered: true };
     const nowMs = systemClock.monotonicMs();
     return submitRequest(this.#router, request, read, policy, nowMs, this.#timeoutMs);
   }

@@ -56,6 +56,8 @@ export interface CallPolicy {
   readonly level: number;
   /** Whether the call may be resent even if it may have run: a read, or with `retryWrites`. */
   readonly idempotent: boolean;
+  /** Whether a write is resent only once its attempt has failed, so that no copy runs late. */
+  readonly isOrdered?: boolean;
   /** Whether the caller has a fallback, and so prefers an error to waiting for a failed node. */
   readonly failFast?: boolean;
   /** In a cluster, routes a single request to the owners with this role, whatever its opcode. */

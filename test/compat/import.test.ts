@@ -11,6 +11,9 @@ import { SourceScan } from '../../src/cli/import/sourceScan.js';
 import { RawClient } from '../../src/cli/rawClient.js';
 import type { ReadResult } from '../../src/client/singleCall.js';
 import type { Request } from '../../src/protocol/request.js';
+import { encodeCall } from '../../src/protocol/resp/call.js';
+import { readText } from '../../src/protocol/text.js';
+import { OP_CALL } from '../../src/protocol/wire.js';
 import { makeAuthority, makeCertificate } from '../e2e/support/certificates.js';
 import { type CliOptions, orlop } from '../e2e/support/cli.js';
 import { freePort } from '../e2e/support/ports.js';
@@ -445,6 +448,7 @@ describe('orlop import', () => {
 describe('orlop import --follow', () => {
   const SAFE = /^safe to switch: backlog \d+ keys/m;
   const EQUAL = { skipped: {}, different: 0 };
+  const cluster = TestCluster.shared(['--resp-port', '0']);
 
   it('ends equal under random writes, a flush, a swap and lost connections', async () => {
     const rules = ['+@read', '+select', '+info', '+ping', '+client|id', '+client|tracking'];
@@ -486,10 +490,7 @@ describe('orlop import --follow', () => {
   });
 
   it('follows a Redis Cluster into a cluster, through resharding and a failover', async () => {
-    const [masters, cluster] = await Promise.all([
-      startRedisCluster(true),
-      TestCluster.start(['--resp-port', '0']),
-    ]);
+    const masters = await startRedisCluster(true);
     const [first, second, replica] = masters as [ClusterRedis, ClusterRedis, ClusterRedis];
     const writer = await RandomWriter.connect(masters.map(({ server }) => server.port));
     await writer.write(500);
@@ -514,6 +515,34 @@ describe('orlop import --follow', () => {
     const expected = await contentsOf([second.server.port, replica.server.port]);
     expect(expected.length).toBeGreaterThan(20);
     expect(await contentsOf([cluster.at(1).respPort]), writer.seed).toEqual(expected);
+  });
+
+  // A second copy could run after a later part or value, and undo it.
+  it('does not send a write again while a slow node may still run it', async () => {
+    const connection = { url: cluster.at(0).url, urls: [], token: undefined, tls: undefined };
+    const client = new RawClient({ ...connection, timeoutMs: 30_000 });
+    onTestFinished(() => client.close());
+    const incrementAll = () =>
+      Promise.all(
+        Array.from({ length: 50 }, (_, at) => {
+          const key = Buffer.from(`n${at}`);
+          const value = encodeCall({
+            version: 2,
+            commands: [[Buffer.from('INCR'), key]],
+            watched: [],
+          });
+          return client.send({ id: 0, opcode: OP_CALL, key, value }, (response) =>
+            Number(readText(response.bytes, response.bodyAt + 1, response.bodyEnd)),
+          );
+        }),
+      );
+    await incrementAll();
+    await cluster.at(2).freeze();
+    const delayed = incrementAll();
+    await sleep(700);
+    cluster.at(2).process.kill('SIGCONT');
+    await delayed;
+    expect(Math.max(...(await incrementAll()))).toBe(3);
   });
 
   it('deletes older keys only with --replace, and only those that match', async () => {

@@ -158,7 +158,8 @@ export class RoutedCall implements ParkedCall {
 
   /** Whether the request may be sent to a second node while it is in flight on the first. */
   mayHedge(stuck: boolean): boolean {
-    return isRead(this.request.opcode) || (stuck && this.call.policy.idempotent);
+    const { idempotent, isOrdered } = this.call.policy;
+    return isRead(this.request.opcode) || (stuck && idempotent && !isOrdered);
   }
 
   /** Starts an additional attempt; false if no other node is healthy. */
