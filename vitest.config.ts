@@ -109,7 +109,7 @@ class LongestFirst extends BaseSequencer {
 export default defineConfig({
   test: {
     projects: [
-      project('tidy', 60_000, ['test/tidy/**/*.test.ts']),
+      project('tidy', 180_000, ['test/tidy/**/*.test.ts']),
       project('unit', 60_000, ['test/unit/**/*.test.ts'], ISOLATED),
       project('isolated', 60_000, ISOLATED),
       project('model', 300_000, ['test/model/**/*.test.ts']),

@@ -48,17 +48,18 @@ function urlsOf(ports: readonly number[], first: number, database = QUEUES): Url
   return [urlAt(first), urlAt(first + 1)];
 }
 
-// They mostly wait for timers of the libraries, so they run together.
-describe.concurrent.each([
+// The libraries mostly wait for their timers, so they run together. Starting all their programs for
+// all servers at once could starve the cluster until its requests time out.
+describe.each([
   ['Redis 8.8', () => [redis.port]],
   ['one node', () => [respPortOf(server)]],
   ['three nodes', clusterPorts],
 ])('%s', (_, ports) => {
-  it('Sidekiq runs, schedules, retries and buries jobs', (test) =>
+  it.concurrent('Sidekiq runs, schedules, retries and buries jobs', (test) =>
     runSidekiq(test, urlsOf(ports(), 0)));
-  it('Celery runs, delays, retries and fails tasks, and returns one when it stops', (test) =>
+  it.concurrent('Celery runs, delays, retries, fails and returns tasks', (test) =>
     runCelery(test, urlsOf(ports(), 1)));
-  it('Bull runs, delays, retries, fails and orders jobs', (test) =>
+  it.concurrent('Bull runs, delays, retries, fails and orders jobs', (test) =>
     runBull(test, urlsOf(ports(), 2)));
 });
 

@@ -89,7 +89,7 @@ test('a key is reported once if its master changes between the sweeps of two own
   expect(nodes.flatMap(({ messages }) => messages).sort()).toEqual(EXPIRED);
 });
 
-test('a node that restarts reports no expiry from the time before it found the others', async () => {
+test('a restarted node reports no expiry from the time before it found the others', async () => {
   const timers = new ManualTimers();
   const nodes = startCopies(timers, 'multi-master', 'a');
   for (const { view } of nodes) view.setDown(view.self === 'a' ? ['b', 'c'] : ['a']);
