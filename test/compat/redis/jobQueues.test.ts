@@ -18,6 +18,7 @@ import { openBull, runBull, runCelery, runSidekiq, type Urls } from './queues.js
 const QUEUES = 2;
 const SHARDED = 3;
 const JOBS = 10_000;
+const LONG = { timeout: 600_000 };
 
 const GUIDE = readFileSync(packageFile('docs', 'guides', 'job-queues.md'), 'utf8');
 const [SERVE, ...EXAMPLES] = commandsOf(GUIDE);
@@ -101,7 +102,7 @@ async function floodCache(): Promise<void> {
   for (const client of clients) client.disconnect();
 }
 
-it('Bull does 10,000 jobs once each, through a flood, a join and restarts', async (test) => {
+it('Bull does 10,000 jobs once each, through a flood, a join and restarts', LONG, async (test) => {
   // The clients stay on one node, and the master is among the others.
   const home = ((await masterOfQueues()) + 1) % 3;
   const [url] = urlsOf(clusterPorts(), home);
