@@ -21,7 +21,7 @@ const OUT = join('build', 'bundle');
 
 const SERVE = ['src/cli/commands/serve.ts'];
 const NODE = [...SERVE, 'src/nodeProcess.ts'];
-const RESP = ['src/server/resp/respServer.ts'];
+const RESP = ['src/redis/port/respServer.ts'];
 
 /**
  * A thread loads one program only, so no module exists twice in it. `starts` are the common ways to

@@ -1,6 +1,6 @@
 /**
  * The gate of the exclusive section, in which one lane executes requests and the others wait. It is
- * the only lock in the core, and only calls on several keys (`src/pipeline/calls/`) and the steps
+ * the only lock in the core, and only calls on several keys (`src/redis/calls/`) and the steps
  * of `shrink.ts` take it.
  *
  * A lane pins the epoch and then reads the gate; the holder closes the gate and then reads each

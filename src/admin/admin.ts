@@ -22,7 +22,7 @@ import type {
   RebalanceResponse,
   ReplicationDocument,
   StatusDocument,
-} from '../protocol/clusterDocuments.js';
+} from '../protocol/http/clusterDocuments.js';
 import { StatusError } from '../protocol/errors.js';
 import { STATUS } from '../protocol/status.js';
 import { UNKNOWN_ORIGIN } from '../security/audit.js';

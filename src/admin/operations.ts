@@ -4,7 +4,7 @@
  */
 import type { z } from 'zod';
 import type { MetricsPage } from '../metrics/prometheus.js';
-import type { RespActivity } from '../metrics/resp.js';
+import type { RespActivity } from '../metrics/redis.js';
 import type { StatsDocument } from '../metrics/stats.js';
 import type {
   CommittedChange,
@@ -14,17 +14,17 @@ import type {
   RebalanceResponse,
   ReplicationDocument,
   StatusDocument,
-} from '../protocol/clusterDocuments.js';
+} from '../protocol/http/clusterDocuments.js';
 import type {
   ByNode,
   Diagnostics,
   KeyPage,
   PrefixPage,
   SettingsOutcome,
-} from '../protocol/diagnostics.js';
+} from '../protocol/http/diagnostics.js';
 import { StatusError } from '../protocol/errors.js';
 import { STATUS } from '../protocol/status.js';
-import type { ScriptRequest } from '../redis/scripting/scriptCache.js';
+import type { ScriptRequest } from './redis/scriptCache.js';
 import type { Origin } from '../security/audit.js';
 import type { UserPageRequest } from './diagnostics/clusterScan.js';
 import type {
@@ -35,7 +35,7 @@ import type {
 } from './diagnostics/messages.js';
 import type { NodePage } from './diagnostics/nodeScan.js';
 import type * as requests from './requestSchemas.js';
-import type { AckResult, ScanPlan } from './resp/messages.js';
+import type { AckResult, ScanPlan } from './redis/messages.js';
 
 /** A change that is not done yet continues in the cluster. */
 export type ChangeResult<Done = CommittedChange> =

@@ -1,12 +1,12 @@
 /** The methods of the admin RPC by which a node asks its peers for their part of an operation. */
 import type { AdminRpc } from '../cluster/transport/adminRpc.js';
 import type { SettingsChange } from '../config/runningSettings.js';
-import type { HitRatioCurve } from '../protocol/hitRatioCurve.js';
+import type { HitRatioCurve } from '../protocol/http/hitRatioCurve.js';
 import type { Origin } from '../security/audit.js';
 import type { NodeReports, Topic } from './diagnostics/nodeReports.js';
 import type { NodePage, NodePageRequest } from './diagnostics/nodeScan.js';
 import type { NodeStats } from './nodeStats.js';
-import type { CatchUpReport, ScanSource } from './resp/messages.js';
+import type { CatchUpReport, ScanSource } from './redis/messages.js';
 
 export interface PeerMethods {
   stats: { args: null; result: NodeStats };

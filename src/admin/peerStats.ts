@@ -4,7 +4,7 @@ import type { Contact } from '../cluster/remote/remoteContacts.js';
 import { aggregate, unpackFamilies } from '../metrics/aggregation.js';
 import type { Family } from '../metrics/family.js';
 import { combineCurves, isCurve } from '../metrics/hitRatioCurve.js';
-import type { ClusterCurves, HitRatioCurve } from '../protocol/hitRatioCurve.js';
+import type { ClusterCurves, HitRatioCurve } from '../protocol/http/hitRatioCurve.js';
 import { membersOf } from '../topology/topology.js';
 import { type NodeStats, parseNodeStats } from './nodeStats.js';
 import { peerRpcOf } from './peerMethods.js';

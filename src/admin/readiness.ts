@@ -6,7 +6,7 @@ import {
 } from '../cluster/replication/completeness.js';
 import type { ReplicationProgress } from '../cluster/replication/replicationProgress.js';
 import { FAILED, type WalState } from '../persistence/wal/walState.js';
-import { DRAINING, SERVING, type SharedState } from '../pipeline/counters.js';
+import { DRAINING, SERVING, type SharedState } from '../pipeline/sharedState.js';
 import { STATUS, statusOf } from '../protocol/status.js';
 import type { ClusterView } from '../topology/view.js';
 

@@ -1,6 +1,6 @@
 /** Combines the nodes' reports on the remote clusters for the cluster status. */
 import type { RemoteReport } from '../cluster/remote/remoteCluster.js';
-import type { StatusRemote } from '../protocol/clusterDocuments.js';
+import type { StatusRemote } from '../protocol/http/clusterDocuments.js';
 import { REMOTE_STATES } from '../protocol/remoteStates.js';
 
 const MS_PER_S = 1000;

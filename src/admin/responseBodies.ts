@@ -19,7 +19,7 @@ import type {
   RangeDocument,
   ReplicationDocument,
   TopologySummary,
-} from '../protocol/clusterDocuments.js';
+} from '../protocol/http/clusterDocuments.js';
 import { ownersOf, type Placement } from '../topology/placement.js';
 import type { Topology } from '../topology/topology.js';
 import { distributionOf } from './status.js';

@@ -7,7 +7,7 @@ import { ignore } from '../base/ignore.js';
 import type { Logger } from '../base/logger.js';
 import type { Config } from '../config/config.js';
 import { parseChange, RunningSettings, type SettingsChange } from '../config/runningSettings.js';
-import type { SettingsOutcome } from '../protocol/diagnostics.js';
+import type { SettingsOutcome } from '../protocol/http/diagnostics.js';
 import { StatusError } from '../protocol/errors.js';
 import { STATUS } from '../protocol/status.js';
 import { type AuditEvent, type Origin, UNKNOWN_ORIGIN } from '../security/audit.js';

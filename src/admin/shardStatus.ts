@@ -1,6 +1,6 @@
 /** The cluster's view of each shard of the strong keyspace, merged from its nodes' reports. */
 
-import type { StatusShard } from '../protocol/clusterDocuments.js';
+import type { StatusShard } from '../protocol/http/clusterDocuments.js';
 import { nodeOfRaftId, raftIdOf, wantedVoters } from '../topology/shards.js';
 import type { Topology } from '../topology/topology.js';
 import type { NodeStats, ShardReport } from './nodeStats.js';

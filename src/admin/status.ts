@@ -10,7 +10,7 @@ import type {
   SplittingDocument,
   StatusDocument,
   StatusNode,
-} from '../protocol/clusterDocuments.js';
+} from '../protocol/http/clusterDocuments.js';
 import type { ConsistencyLevel } from '../protocol/consistencyLevel.js';
 import { distinctKeys } from '../protocol/distinctKeys.js';
 import {

@@ -1,6 +1,6 @@
 /** `orlop cluster raise-version`: the parts that a cluster and a standalone node share. */
 import { formatRange, SUPPORTED_VERSIONS, supports } from '../base/clusterVersion.js';
-import type { CommittedChange } from '../protocol/clusterDocuments.js';
+import type { CommittedChange } from '../protocol/http/clusterDocuments.js';
 import { StatusError } from '../protocol/errors.js';
 import { STATUS } from '../protocol/status.js';
 import { ChangeError, requireNotLowered } from '../topology/change.js';

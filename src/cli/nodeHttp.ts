@@ -9,7 +9,7 @@ import { systemTimers, type Timer } from '../base/timers.js';
 import { toConnectionOptions } from '../client/nodeTls.js';
 import { DisconnectedError, errorOfStatus, OrlopError, TimeoutError } from '../protocol/errors.js';
 import { parsePasswordToken } from '../protocol/hello.js';
-import { readProblem } from '../protocol/problem.js';
+import { readProblem } from '../protocol/http/problem.js';
 import { STATUS, type StatusName } from '../protocol/status.js';
 import { type ConnectionFlags, resolveConnection } from './connectionFlags.js';
 import type { Context } from './context.js';

@@ -2,9 +2,9 @@
 import type { Command } from 'commander';
 import { InputError } from '../base/errors.js';
 import { parseChange, parseSettingName, type SettingsChange } from '../config/runningSettings.js';
-import type { ByNode, Diagnostics, SettingsOutcome } from '../protocol/diagnostics.js';
-import { ROUTE_BY_ID } from '../protocol/httpRoutes.js';
-import { groupSettings } from '../protocol/settingGroups.js';
+import type { ByNode, Diagnostics, SettingsOutcome } from '../protocol/http/diagnostics.js';
+import { ROUTE_BY_ID } from '../protocol/http/httpRoutes.js';
+import { groupSettings } from '../protocol/http/settingGroups.js';
 import { addConnectionFlags, type ConnectionFlags } from './connectionFlags.js';
 import { print, type Shell, warn } from './context.js';
 import { EXIT } from './exitCodes.js';

@@ -4,7 +4,7 @@ import {
   curveOf,
   type HitRatioCurve,
   MEMORY_FACTORS,
-} from '../protocol/hitRatioCurve.js';
+} from '../protocol/http/hitRatioCurve.js';
 import { type Family, labelled } from './family.js';
 import type { MetricSources } from './snapshot.js';
 

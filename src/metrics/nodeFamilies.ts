@@ -10,7 +10,7 @@ import {
   type SharedState,
   type ThreadCounters,
   TIER_HISTOGRAM_AT,
-} from '../pipeline/counters.js';
+} from '../pipeline/sharedState.js';
 import { RULES } from '../security/audit.js';
 import { clusterFamilies } from './clusterFamilies.js';
 import { databaseFamilies } from './databases.js';
@@ -20,7 +20,7 @@ import { memoryFamilies } from './memory.js';
 import { remoteFamilies } from './remoteFamilies.js';
 import { clockFamilies, replicationFamilies } from './replicationFamilies.js';
 import { requestFamilies } from './requests.js';
-import { respFamilies } from './resp.js';
+import { respFamilies } from './redis.js';
 import { LOG_STATES, type MetricSources, type Snapshot } from './snapshot.js';
 import { strongFamilies } from './strongFamilies.js';
 

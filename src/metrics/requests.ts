@@ -1,7 +1,7 @@
 /** The requests of clients, for `/v1/stats` and `/metrics`. */
 import { type LatencyHistogram, quantileUs } from '../base/latencyHistogram.js';
-import { outcomesOf, requestsOf, totalsOf } from '../pipeline/requests/requestStats.js';
-import { NO_DATABASE, type SeriesStats } from '../pipeline/requests/requestTable.js';
+import { outcomesOf, requestsOf, totalsOf } from '../pipeline/requestStats/requestStats.js';
+import { NO_DATABASE, type SeriesStats } from '../pipeline/requestStats/requestTable.js';
 import { type Family, latencySamples, type Sample, scalar } from './family.js';
 
 const DURATION = 'orlop_request_duration_seconds';

@@ -21,10 +21,10 @@ import {
   COUNTER_NAMES,
   type CounterName,
   type SharedState,
-} from '../pipeline/counters.js';
-import { readRequests, withMonotonicHits } from '../pipeline/requests/requestStats.js';
-import type { SeriesStats } from '../pipeline/requests/requestTable.js';
-import type { HitRatioCurve } from '../protocol/hitRatioCurve.js';
+} from '../pipeline/sharedState.js';
+import { readRequests, withMonotonicHits } from '../pipeline/requestStats/requestStats.js';
+import type { SeriesStats } from '../pipeline/requestStats/requestTable.js';
+import type { HitRatioCurve } from '../protocol/http/hitRatioCurve.js';
 import type { TlsReloader } from '../security/tlsReloader.js';
 import { type ArenaStats, sumStats } from '../store/stats.js';
 import type { Store } from '../store/store.js';

@@ -1,8 +1,8 @@
 /** The body of `GET /v1/stats`, which `orlop stats` prints. All field names are snake_case. */
 
 import type { LogDiskSpace } from '../persistence/dataLog.js';
-import type { HistorySample } from '../protocol/diagnostics.js';
-import type { ClusterCurves } from '../protocol/hitRatioCurve.js';
+import type { HistorySample } from '../protocol/http/diagnostics.js';
+import type { ClusterCurves } from '../protocol/http/hitRatioCurve.js';
 import type { MemoryUse } from '../store/stats.js';
 import { databaseSections } from './databases.js';
 import { curveOfNode } from './hitRatioCurve.js';

@@ -19,7 +19,7 @@ import type { Replicator } from '../cluster/replicator.js';
 import { packFamilies } from '../metrics/aggregation.js';
 import { curveOfNode } from '../metrics/hitRatioCurve.js';
 import { collectNodeMetrics, renderMetrics } from '../metrics/prometheus.js';
-import { respActivity } from '../metrics/resp.js';
+import { respActivity } from '../metrics/redis.js';
 import {
   type MetricSources,
   type Snapshot,
@@ -29,7 +29,7 @@ import {
 import { recentSection, type StatsDocument, statsDocument } from '../metrics/stats.js';
 import { StatusError } from '../protocol/errors.js';
 import { STATUS } from '../protocol/status.js';
-import { NodeScripts } from '../redis/scripting/scriptCache.js';
+import { NodeScripts } from '../admin/redis/scriptCache.js';
 import { ChangeError } from '../topology/change.js';
 import type { DiagnosticsService } from './diagnosticsService.js';
 

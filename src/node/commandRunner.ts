@@ -3,6 +3,6 @@ import type { ServerThread } from '../server/serverThread.js';
 
 /** Loads the server of the Redis protocol, which a node without a Redis port may never need. */
 export async function loadCommandRunner(thread: ServerThread): Promise<RunCommands> {
-  const { createCommandRunner } = await import('../server/resp/httpCommands.js');
+  const { createCommandRunner } = await import('../redis/port/httpCommands.js');
   return createCommandRunner(thread);
 }

@@ -3,7 +3,7 @@ import type { DiagnosticsDeps, NodeDiagnostics } from '../admin/diagnostics/diag
 import { History } from '../admin/diagnostics/history.js';
 import type { InspectThreads, ThreadAction } from '../admin/diagnostics/messages.js';
 import { type PeerRpc, peerRpcOf } from '../admin/peerMethods.js';
-import type { RespService } from '../admin/resp/respService.js';
+import type { RespService } from '../admin/redis/respService.js';
 import { systemClock } from '../base/clock.js';
 import { systemTimers } from '../base/timers.js';
 import type { ClusterNode } from '../cluster/clusterNode.js';
@@ -92,7 +92,7 @@ export class DiagnosticsService {
   }
 
   async #createResp(): Promise<RespService> {
-    const { RespService } = await import('../admin/resp/respService.js');
+    const { RespService } = await import('../admin/redis/respService.js');
     const { store, thread, view, progress } = this.#deps;
     const { forwarder } = thread;
     return new RespService({

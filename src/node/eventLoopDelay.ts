@@ -8,7 +8,7 @@
 import { type IntervalHistogram, monitorEventLoopDelay, performance } from 'node:perf_hooks';
 import type { Clock } from '../base/clock.js';
 import type { Timers } from '../base/timers.js';
-import { COUNTER, type ThreadCounters } from '../pipeline/counters.js';
+import { COUNTER, type ThreadCounters } from '../pipeline/sharedState.js';
 
 /** Node's measurements of the calling thread's event loop. */
 export interface EventLoop {

@@ -20,7 +20,7 @@ import { systemRandom } from '../base/random.js';
 import { sleep, systemTimers } from '../base/timers.js';
 import { deserializeClusterState } from '../cluster/sharedClusterState.js';
 import { WalState } from '../persistence/wal/walState.js';
-import { SharedState } from '../pipeline/counters.js';
+import { SharedState } from '../pipeline/sharedState.js';
 import type { Limits } from '../pipeline/limits.js';
 import type { TlsCredentials } from '../security/tlsFiles.js';
 import { type ListenerFactory, loadListener } from '../server/listeners/chooseListener.js';

@@ -35,7 +35,7 @@ import type { Config, ProtocolPorts } from '../config/config.js';
 import { openFilesMax } from '../config/machine.js';
 import { checkPlaintext } from '../config/tlsSettings.js';
 import type { DataLog } from '../persistence/dataLog.js';
-import { DRAINING, SERVING, SharedState } from '../pipeline/counters.js';
+import { DRAINING, SERVING, SharedState } from '../pipeline/sharedState.js';
 import { limitsOf } from '../pipeline/limits.js';
 import { DiskFailedError } from '../protocol/errors.js';
 import { TlsReloader } from '../security/tlsReloader.js';

@@ -1,5 +1,5 @@
 /** The latest log lines of a node, kept in memory for the console. */
-import type { Diagnostics } from '../protocol/diagnostics.js';
+import type { Diagnostics } from '../protocol/http/diagnostics.js';
 
 type Lines = Diagnostics['logs']['lines'];
 

@@ -23,7 +23,7 @@ import { MIB } from '../base/sizes.js';
 import type { Timers } from '../base/timers.js';
 import { type SharedClusterState, serializeClusterState } from '../cluster/sharedClusterState.js';
 import type { ConnectStrong, SubmitStrong } from '../cluster/strong/keyspace.js';
-import { COUNTER, increment, type SharedState } from '../pipeline/counters.js';
+import { COUNTER, increment, type SharedState } from '../pipeline/sharedState.js';
 import type { LogLink } from '../pipeline/executor.js';
 import type { Limits } from '../pipeline/limits.js';
 import type { TlsCredentials } from '../security/tlsFiles.js';

@@ -17,10 +17,10 @@ interface Protocol {
 const PROTOCOLS: Readonly<Record<PortProtocol, Protocol>> = {
   grpc: { load: () => import('../server/grpc/grpcServer.js'), alpnProtocols: ['h2'] },
   thrift: { load: () => import('../server/thrift/thriftServer.js') },
-  resp: { load: () => import('../server/resp/respServer.js') },
+  resp: { load: () => import('../redis/port/respServer.js') },
   'resp-cluster': {
     load: async () => ({
-      createProtocolServer: (await import('../server/resp/respServer.js')).createClusterServer,
+      createProtocolServer: (await import('../redis/port/respServer.js')).createClusterServer,
     }),
   },
 };

@@ -19,7 +19,7 @@ import * as wire from '../protocol/wire.js';
 import { forwardedUserOf } from '../security/callLimits.js';
 import { userOf } from '../security/clientPrincipal.js';
 import type { Store } from '../store/store.js';
-import type { CallQueue, CallRunner, CallRunnerDeps } from './calls/callRunner.js';
+import type { CallQueue, CallRunner, CallRunnerDeps } from '../redis/calls/callRunner.js';
 import type { FairQueue, Turn } from './fairQueue.js';
 import { FrameQueue, type QueuedFrame } from './frameQueue.js';
 import type { Session } from './session.js';
@@ -329,7 +329,7 @@ export class ComputedWrites implements Stage {
   }
 
   async #loadCalls(): Promise<void> {
-    const { CallRunner } = await import('./calls/callRunner.js');
+    const { CallRunner } = await import('../redis/calls/callRunner.js');
     this.#calls = new CallRunner(this.#deps);
     for (const backlog of this.#backlogs.values()) this.#markReady(backlog);
   }

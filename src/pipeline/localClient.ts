@@ -2,7 +2,7 @@
 import { ResponseReader } from '../protocol/responseReader.js';
 import { ID_AT } from '../protocol/wire.js';
 import type { Principal } from '../security/principal.js';
-import type { Protocol } from './requests/requestTable.js';
+import type { Protocol } from './requestStats/requestTable.js';
 import { Session } from './session.js';
 
 /** Called once, with a response that is valid during the call, or with `undefined` on failure. */

@@ -19,9 +19,9 @@ import { ResponseReader } from '../protocol/responseReader.js';
 import { ClientPrincipal, userOf } from '../security/clientPrincipal.js';
 import { LOCAL_REPLICA, type Principal } from '../security/principal.js';
 import { authorize, filterScans } from './authorization.js';
-import type { EngineOptions } from './calls/attempt.js';
+import type { EngineOptions } from '../redis/calls/attempt.js';
 import { ComputedWrites, type ComputedWritesDeps } from './computedWrites.js';
-import { COUNTER, increment, type ThreadCounters } from './counters.js';
+import { COUNTER, increment, type ThreadCounters } from './sharedState.js';
 import { Executor, type ExecutorDeps } from './executor.js';
 import { FairQueue } from './fairQueue.js';
 import {
@@ -31,11 +31,11 @@ import {
   type RecordedClient,
   type ResponseCallback,
 } from './localClient.js';
-import { InboxRequests } from './requests/inboxRequests.js';
-import { CopyBuffer } from './requests/pendingRequests.js';
-import type { FailedRequest, RequestRecorder } from './requests/recorder.js';
-import type { Protocol } from './requests/requestTable.js';
-import { RequestTracker, type TrackerDeps } from './requests/requestTracker.js';
+import { InboxRequests } from './requestStats/inboxRequests.js';
+import { CopyBuffer } from './requestStats/pendingRequests.js';
+import type { FailedRequest, RequestRecorder } from './requestStats/recorder.js';
+import type { Protocol } from './requestStats/requestTable.js';
+import { RequestTracker, type TrackerDeps } from './requestStats/requestTracker.js';
 import type { Session } from './session.js';
 import { SessionMemory, type SessionMemoryLimits } from './sessionMemory.js';
 import { type Deliver, DIRECT, type Stage } from './stage.js';

@@ -1,6 +1,6 @@
 /** Keys as the diagnostics keep them: strings with one character for each byte. */
 import { databaseOf, nameOf, PREFIX_BYTES, prefixLength } from '../base/databases.js';
-import type { JsonKey } from '../protocol/diagnostics.js';
+import type { JsonKey } from '../protocol/http/diagnostics.js';
 
 /** Of a longer key, only this prefix is shown. */
 const MAX_SHOWN_BYTES = 256;

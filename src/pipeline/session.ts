@@ -3,13 +3,13 @@
  * HTTP request, a backup or the node's own client. A protocol subclasses it and passes frames to
  * `Pipeline.submit`. Stages keep their own per-session state, keyed by the session.
  */
-import type { ClientDescription } from '../protocol/diagnostics.js';
+import type { ClientDescription } from '../protocol/http/diagnostics.js';
 import { ClientPrincipal } from '../security/clientPrincipal.js';
 import type { Principal } from '../security/principal.js';
 import type { KeyScope } from '../security/roles.js';
 import { FrameQueue } from './frameQueue.js';
-import type { Protocol } from './requests/requestTable.js';
-import type { RequestTracker } from './requests/requestTracker.js';
+import type { Protocol } from './requestStats/requestTable.js';
+import type { RequestTracker } from './requestStats/requestTracker.js';
 import type { SessionMemory } from './sessionMemory.js';
 import type { TokenState } from './tokenState.js';
 

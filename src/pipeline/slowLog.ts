@@ -3,7 +3,7 @@
  * answered together, one is logged for all of them.
  */
 import type { Clock } from '../base/clock.js';
-import type { SeriesName } from './requests/requestTable.js';
+import type { SeriesName } from './requestStats/requestTable.js';
 import type { SampledKey } from './sampledKey.js';
 
 export const SLOW_LOG_ENTRIES = 128;

@@ -9,7 +9,7 @@ import {
   textField,
 } from '../config/fields.js';
 import { COMMANDS } from '../protocol/commands.js';
-import { HTTP_ROUTES } from '../protocol/httpRoutes.js';
+import { HTTP_ROUTES } from '../protocol/http/httpRoutes.js';
 import { parseRange } from './ipAddresses.js';
 import { byName, list, mapping, parseYamlFile } from './yamlFile.js';
 

@@ -26,11 +26,11 @@ import {
   increment,
   type SharedState,
   type ThreadCounters,
-} from '../pipeline/counters.js';
+} from '../pipeline/sharedState.js';
 import type { LogLink, TierLink } from '../pipeline/executor.js';
 import { type Limits, updateLimits } from '../pipeline/limits.js';
 import type { Pipeline } from '../pipeline/pipeline.js';
-import { RequestRecorder } from '../pipeline/requests/recorder.js';
+import { RequestRecorder } from '../pipeline/requestStats/recorder.js';
 import type { Session } from '../pipeline/session.js';
 import { dotSource } from '../pipeline/siblings/register.js';
 import { StatusError } from '../protocol/errors.js';

@@ -14,8 +14,8 @@ import { EventQueue, EventWriter } from './eventQueue.js';
 import type { FeedConsumer, FeedReader } from './feedReader.js';
 import type { ArenaGeometry } from './geometry.js';
 import type { StoreLane } from './lane.js';
-import { arenaOfSlot } from './multi/placement.js';
-import { SplitLane } from './multi/splitLane.js';
+import { arenaOfSlot } from './arenas/placement.js';
+import { SplitLane } from './arenas/splitLane.js';
 import { sizeArenas } from './sizing.js';
 import { type ArenaStats, sumStats } from './stats.js';
 

@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { packageFile, packageRoot } from '../../src/base/packageRoot.js';
-import type { StatusDocument } from '../../src/protocol/clusterDocuments.js';
+import type { StatusDocument } from '../../src/protocol/http/clusterDocuments.js';
 import { tempDir } from '../support/tempDir.js';
 import { Bridge } from './support/container.js';
 import { CHART, EVERYTHING, helm, helmBin, QUICK_START } from './support/helm.js';

@@ -7,7 +7,7 @@ import { SUPPORTED_VERSIONS } from '../../src/base/clusterVersion.js';
 import { systemRandom } from '../../src/base/random.js';
 import { VERSION } from '../../src/base/version.js';
 import { connect } from '../../src/client/index.js';
-import { HTTP_ROUTES } from '../../src/protocol/httpRoutes.js';
+import { HTTP_ROUTES } from '../../src/protocol/http/httpRoutes.js';
 import { hashPassword } from '../../src/security/credentialHashing.js';
 import { waitFor } from '../support/waitFor.js';
 import { ConsoleTab, launchChromium, WAIT } from './support/consoleBrowser.js';

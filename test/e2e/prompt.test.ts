@@ -3,7 +3,7 @@ import { PassThrough } from 'node:stream';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { Context } from '../../src/cli/context.js';
 import { run } from '../../src/cli/run.js';
-import { RESP_MEDIA_TYPE } from '../../src/protocol/httpRoutes.js';
+import { RESP_MEDIA_TYPE } from '../../src/protocol/http/httpRoutes.js';
 import { request } from './support/security.js';
 import { startServer, type TestServer } from './support/server.js';
 

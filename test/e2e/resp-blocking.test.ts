@@ -1,7 +1,7 @@
 /** Blocking commands on real nodes. `test/compat/differential.test.ts` compares them with Redis. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { slotOf } from '../../src/base/slot.js';
-import { MAX_BLOCKING_ARGUMENTS } from '../../src/server/resp/blockingCommand.js';
+import { MAX_BLOCKING_ARGUMENTS } from '../../src/redis/port/blockingCommand.js';
 import { type Blocked, block, countBlocked, openClient } from '../support/blockedClients.js';
 import { encodeCommand, RespClient, type RespValue } from '../support/respClient.js';
 import { RESP_PORT_FLAGS, respClusterPortOf } from './support/respPorts.js';

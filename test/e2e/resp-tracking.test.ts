@@ -1,7 +1,7 @@
 /** CLIENT TRACKING on one node with users and two I/O threads. */
 import { once } from 'node:events';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
-import { RESP_MEDIA_TYPE } from '../../src/protocol/httpRoutes.js';
+import { RESP_MEDIA_TYPE } from '../../src/protocol/http/httpRoutes.js';
 import { encodeCommand, plainValue, RespClient, type RespValue } from '../support/respClient.js';
 import { keyOf, request, SecretFolder, usersFile } from './support/security.js';
 import { startServer, type TestServer } from './support/server.js';

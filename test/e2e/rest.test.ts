@@ -11,8 +11,8 @@ import { json as readJson } from 'node:stream/consumers';
 import { Validator } from '@seriousme/openapi-schema-validator';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { packageFile } from '../../src/base/packageRoot.js';
-import { HTTP_ROUTES, RESP_MEDIA_TYPE } from '../../src/protocol/httpRoutes.js';
-import type { OpenApiDocument } from '../../src/protocol/openApi.js';
+import { HTTP_ROUTES, RESP_MEDIA_TYPE } from '../../src/protocol/http/httpRoutes.js';
+import type { OpenApiDocument } from '../../src/protocol/http/openApi.js';
 import {
   ENCODING_JSON,
   ENCODING_UTF8,

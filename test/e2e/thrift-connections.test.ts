@@ -5,8 +5,8 @@
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { afterAll, afterEach, describe, expect, it } from 'vitest';
-import { readRequests, totalsOf } from '../../src/pipeline/requests/requestStats.js';
-import type { KeyPage } from '../../src/protocol/diagnostics.js';
+import { readRequests, totalsOf } from '../../src/pipeline/requestStats/requestStats.js';
+import type { KeyPage } from '../../src/protocol/http/diagnostics.js';
 import { Refusal } from '../../src/security/accessControl.js';
 import { CLIENT, type Principal } from '../../src/security/principal.js';
 import type { ClientConnection } from '../../src/server/ports/clientConnection.js';

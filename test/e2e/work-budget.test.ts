@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { KEYED_COMMANDS, KEYSPACE_COMMANDS } from '../../src/redis/engine/commandTable.js';
 import { arityError, fitsArity } from '../../src/redis/engine/redisCommand.js';
-import { SERVER_COMMANDS } from '../../src/server/resp/serverCommandTable.js';
+import { SERVER_COMMANDS } from '../../src/redis/port/serverCommandTable.js';
 import { argumentListsOf, fillCommand } from '../support/commandExamples.js';
 import { RespClient } from '../support/respClient.js';
 import { keyOf, request, SecretFolder, usersFile } from './support/security.js';

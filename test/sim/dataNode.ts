@@ -12,8 +12,8 @@ import { ReplicationProgress } from '../../src/cluster/replication/replicationPr
 import { Replicator } from '../../src/cluster/replicator.js';
 import { Forwarder } from '../../src/cluster/transport/forwarder.js';
 import { NO_CREDENTIALS } from '../../src/cluster/transport/peerCredentials.js';
-import { CallRunner } from '../../src/pipeline/calls/callRunner.js';
-import { SharedState } from '../../src/pipeline/counters.js';
+import { CallRunner } from '../../src/redis/calls/callRunner.js';
+import { SharedState } from '../../src/pipeline/sharedState.js';
 import type { Pipeline } from '../../src/pipeline/pipeline.js';
 import { Session } from '../../src/pipeline/session.js';
 import { dotSource } from '../../src/pipeline/siblings/register.js';

@@ -8,7 +8,7 @@ import { expect, it } from 'vitest';
 import { clearTarget } from '../../src/base/databases.js';
 import { seededRandom } from '../../src/base/random.js';
 // Loaded in advance, so that no request times out while the first call waits for it.
-import '../../src/pipeline/calls/callRunner.js';
+import '../../src/redis/calls/callRunner.js';
 import { COMMANDS } from '../../src/protocol/commands.js';
 import { fillRequest, leaseRequest, renewRequest } from '../../src/protocol/leaseRequests.js';
 import type { Request } from '../../src/protocol/request.js';

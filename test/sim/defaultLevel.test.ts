@@ -9,7 +9,7 @@ import {
   peekRequest,
 } from '../../src/cluster/replication/replicaRequests.js';
 // Loaded in advance, so that no request times out while the first call waits for it.
-import '../../src/pipeline/calls/callRunner.js';
+import '../../src/redis/calls/callRunner.js';
 import type { ConsistencyLevel } from '../../src/protocol/consistencyLevel.js';
 import { STATUS } from '../../src/protocol/status.js';
 import * as wire from '../../src/protocol/wire.js';

@@ -1,4 +1,4 @@
-import { NodeScripts, ThreadScripts } from '../../src/redis/scripting/scriptCache.js';
+import { NodeScripts, ThreadScripts } from '../../src/admin/redis/scriptCache.js';
 
 /** The cache of scripts of a node that has one thread, and never flushes it. */
 export function localScripts(): ThreadScripts {

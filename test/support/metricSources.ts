@@ -1,6 +1,6 @@
 import type { Clock } from '../../src/base/clock.js';
 import type { MetricSources } from '../../src/metrics/snapshot.js';
-import { SharedState } from '../../src/pipeline/counters.js';
+import { SharedState } from '../../src/pipeline/sharedState.js';
 import type { Store } from '../../src/store/store.js';
 
 /** Those of a standalone node without a data log, which started five seconds ago. */

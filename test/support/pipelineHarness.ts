@@ -1,10 +1,10 @@
 import type { Quota } from '../../src/base/databases.js';
 import { seededRandom } from '../../src/base/random.js';
 import type { WorkLimits } from '../../src/base/workBudget.js';
-import { SharedState, type ThreadCounters } from '../../src/pipeline/counters.js';
+import { SharedState, type ThreadCounters } from '../../src/pipeline/sharedState.js';
 import type { LogLink, TierLink } from '../../src/pipeline/executor.js';
 import type { Pipeline } from '../../src/pipeline/pipeline.js';
-import { RequestRecorder } from '../../src/pipeline/requests/recorder.js';
+import { RequestRecorder } from '../../src/pipeline/requestStats/recorder.js';
 import { Session } from '../../src/pipeline/session.js';
 import { dotSource } from '../../src/pipeline/siblings/register.js';
 import { RequestReader } from '../../src/protocol/requestReader.js';

@@ -1,8 +1,8 @@
 /** Runs Redis commands in the core, on a real store but without a pipeline. */
 import { DEFAULT_WORK_LIMITS, type WorkLimits } from '../../src/base/workBudget.js';
-import { Attempt, type Result } from '../../src/pipeline/calls/attempt.js';
-import { CallFrame, type CallView, PreparedCall } from '../../src/pipeline/calls/preparedCall.js';
-import type { Publisher } from '../../src/pipeline/calls/scriptMessages.js';
+import { Attempt, type Result } from '../../src/redis/calls/attempt.js';
+import { CallFrame, type CallView, PreparedCall } from '../../src/redis/calls/preparedCall.js';
+import type { Publisher } from '../../src/redis/calls/scriptMessages.js';
 import { FrameWriter } from '../../src/protocol/frameWriter.js';
 import { requestFrame } from '../../src/protocol/request.js';
 import { encodeCall } from '../../src/protocol/resp/call.js';

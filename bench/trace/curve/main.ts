@@ -5,7 +5,7 @@
 import { Command, Option } from 'commander';
 import { MIB, parseSize } from '../../../src/base/sizes.js';
 import { POLICIES, type Policy } from '../../../src/config/config.js';
-import { MEMORY_FACTORS } from '../../../src/protocol/hitRatioCurve.js';
+import { MEMORY_FACTORS } from '../../../src/protocol/http/hitRatioCurve.js';
 import { positiveInteger, runBench, startRun } from '../../lib/commandLine.js';
 import { table } from '../../lib/report.js';
 import { itemsFor, parseCapacity } from '../capacity.js';

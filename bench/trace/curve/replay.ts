@@ -3,7 +3,7 @@ import type { Clock } from '../../../src/base/clock.js';
 import { seededRandom } from '../../../src/base/random.js';
 import type { Timer, Timers } from '../../../src/base/timers.js';
 import { ITEM_BYTES, type Policy } from '../../../src/config/config.js';
-import type { HitRatioCurve } from '../../../src/protocol/hitRatioCurve.js';
+import type { HitRatioCurve } from '../../../src/protocol/http/hitRatioCurve.js';
 import { requestFrame } from '../../../src/protocol/request.js';
 import { STATUS } from '../../../src/protocol/status.js';
 import {

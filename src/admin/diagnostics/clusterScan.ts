@@ -8,7 +8,7 @@
 
 import { ignore } from '../../base/ignore.js';
 import { jsonKeyOf } from '../../pipeline/sampledKey.js';
-import type { DescribedKey, KeyPage, PrefixPage } from '../../protocol/diagnostics.js';
+import type { DescribedKey, KeyPage, PrefixPage } from '../../protocol/http/diagnostics.js';
 import { StatusError } from '../../protocol/errors.js';
 import { keyTypeOf } from '../../protocol/keyTypes.js';
 import { STATUS } from '../../protocol/status.js';

@@ -1,6 +1,6 @@
 /** Serves the diagnostic routes on the main thread, and this node's part of them to its peers. */
 
-import type { ByNode, Diagnostics } from '../../protocol/diagnostics.js';
+import type { ByNode, Diagnostics } from '../../protocol/http/diagnostics.js';
 import { KeyScope } from '../../security/roles.js';
 import { membersOf } from '../../topology/topology.js';
 import type { PeerRpc } from '../peerMethods.js';

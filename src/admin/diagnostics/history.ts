@@ -3,8 +3,8 @@ import type { Clock } from '../../base/clock.js';
 import { quantileUs } from '../../base/latencyHistogram.js';
 import type { Timer, Timers } from '../../base/timers.js';
 import type { Snapshot } from '../../metrics/snapshot.js';
-import { totalsOf } from '../../pipeline/requests/requestStats.js';
-import type { HistorySample } from '../../protocol/diagnostics.js';
+import { totalsOf } from '../../pipeline/requestStats/requestStats.js';
+import type { HistorySample } from '../../protocol/http/diagnostics.js';
 
 export const HISTORY_INTERVAL_MS = 2000;
 const CAPACITY = (15 * 60_000) / HISTORY_INTERVAL_MS;

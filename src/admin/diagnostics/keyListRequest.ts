@@ -3,7 +3,7 @@ import { DATABASE_RULE, isDatabase, storedKey } from '../../base/databases.js';
 import { StatusError } from '../../protocol/errors.js';
 import { STATUS } from '../../protocol/status.js';
 import { DEFAULT_SCAN_LIMIT } from '../../protocol/wire.js';
-import { MAX_PATTERN_BYTES } from '../../redis/engine/glob.js';
+import { MAX_PATTERN_BYTES } from '../../protocol/resp/glob.js';
 import { literalPrefixOf } from '../../redis/engine/keyScan.js';
 import { ClientPrincipal, readableKeys, userOf } from '../../security/clientPrincipal.js';
 import type { Principal } from '../../security/principal.js';

@@ -3,7 +3,7 @@
 import type { HotKey } from '../../pipeline/hotKeys.js';
 import type { KillFilter, Unblocking } from '../../pipeline/session.js';
 import type { SlowRequest } from '../../pipeline/slowLog.js';
-import type { Diagnostics } from '../../protocol/diagnostics.js';
+import type { Diagnostics } from '../../protocol/http/diagnostics.js';
 import type { KeyPrefix } from '../../security/roles.js';
 
 /** The name of a node that has none, because gossip is disabled. */

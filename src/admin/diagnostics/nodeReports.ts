@@ -1,7 +1,7 @@
 /** One node's part of each diagnostic, small enough for an RPC response. */
 import { type HotKey, hotKeyId } from '../../pipeline/hotKeys.js';
 import { SLOW_LOG_ENTRIES, type SlowRequest } from '../../pipeline/slowLog.js';
-import type { Diagnostics } from '../../protocol/diagnostics.js';
+import type { Diagnostics } from '../../protocol/http/diagnostics.js';
 import { type BigKeySample, BigKeys, type BigKeysDeps } from './bigKeys.js';
 import { HISTORY_INTERVAL_MS, type History, type HistoryRow } from './history.js';
 import { type InspectThreads, MAX_LISTED_CLIENTS } from './messages.js';

@@ -11,7 +11,7 @@ import { DEFAULT_WORK_LIMITS, OverBudgetError, WorkBudget } from '../../base/wor
 import type { SendRequest } from '../../pipeline/scan.js';
 import { viewOf } from '../../protocol/bytes.js';
 import { FLAG_PEEK, FLAG_WITH_EXPIRY, FLAG_WITH_META, TYPE_MASK } from '../../protocol/wire.js';
-import { matchesGlob } from '../../redis/engine/glob.js';
+import { matchesGlob } from '../../protocol/resp/glob.js';
 import { KeyScope } from '../../security/roles.js';
 import type { StoreLane } from '../../store/lane.js';
 import type { ClusterView } from '../../topology/view.js';

@@ -1,6 +1,6 @@
 /** Counts keys and their memory by prefix: one level of the tree of `GET /v1/prefixes`. */
 import { isUtf8 } from 'node:buffer';
-import type { KeyTotals, PrefixPage } from '../../protocol/diagnostics.js';
+import type { KeyTotals, PrefixPage } from '../../protocol/http/diagnostics.js';
 
 /** The prefixes of a page. With the examples, they fit an RPC response. */
 const MAX_PREFIXES = 200;

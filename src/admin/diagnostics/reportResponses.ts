@@ -2,7 +2,7 @@
 
 import { jsonKeyOfSample } from '../../pipeline/sampledKey.js';
 import { viewOf } from '../../protocol/bytes.js';
-import type { Diagnostics } from '../../protocol/diagnostics.js';
+import type { Diagnostics } from '../../protocol/http/diagnostics.js';
 import type { KeyScope } from '../../security/roles.js';
 import { sampleOf } from './history.js';
 import type { NodeReports, Topic } from './nodeReports.js';

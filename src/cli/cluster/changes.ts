@@ -3,7 +3,7 @@ import { MAX_CLUSTER_VERSION } from '../../base/clusterVersion.js';
 import { InputError } from '../../base/errors.js';
 import { formatSize, parseSize } from '../../base/sizes.js';
 import { MIGRATION_RATE_MAX, MIGRATION_RATE_MIN } from '../../config/clusterSettings.js';
-import type { MembersDocument } from '../../protocol/clusterDocuments.js';
+import type { MembersDocument } from '../../protocol/http/clusterDocuments.js';
 import { MAX_WEIGHT } from '../../topology/topology.js';
 import { type ConnectionFlags, resolveConnection } from '../connectionFlags.js';
 import { print, type Shell } from '../context.js';

@@ -13,7 +13,7 @@ import type {
   PartitioningDocument,
   StatusDocument,
   StatusNode,
-} from '../../protocol/clusterDocuments.js';
+} from '../../protocol/http/clusterDocuments.js';
 import type { ConnectionFlags } from '../connectionFlags.js';
 import { print, type Shell } from '../context.js';
 import { jsonText } from '../formatValue.js';

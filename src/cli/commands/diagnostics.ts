@@ -1,7 +1,7 @@
 /** `orlop hotkeys`, `bigkeys`, `slowlog` and `clients`: the diagnostics of all nodes as a table. */
 import { type Command, Option } from 'commander';
 import { formatDuration } from '../../base/durations.js';
-import type { ByNode, Diagnostics, OptionalKey } from '../../protocol/diagnostics.js';
+import type { ByNode, Diagnostics, OptionalKey } from '../../protocol/http/diagnostics.js';
 import { addConnectionFlags, type ConnectionFlags } from '../connectionFlags.js';
 import { print, type Shell, warn } from '../context.js';
 import { jsonText, printable } from '../formatValue.js';

@@ -4,7 +4,7 @@ import { InputError } from '../../base/errors.js';
 import { DEFAULT_MAX_VALUE_BYTES } from '../../base/frameLimit.js';
 import { formatSizeExactly, parseSize } from '../../base/sizes.js';
 import { readFile } from '../../config/readFile.js';
-import { MAX_PATTERN_BYTES } from '../../redis/engine/glob.js';
+import { MAX_PATTERN_BYTES } from '../../protocol/resp/glob.js';
 import { addConnectionFlags, type ConnectionFlags, resolveConnection } from '../connectionFlags.js';
 import { print, type Shell, warn } from '../context.js';
 import { countEvictions } from '../evictions.js';

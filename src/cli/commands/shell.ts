@@ -13,7 +13,7 @@ import {
   toLatin1,
   type Words,
 } from '../../prompt/replies.js';
-import { RESP_MEDIA_TYPE } from '../../protocol/httpRoutes.js';
+import { RESP_MEDIA_TYPE } from '../../protocol/http/httpRoutes.js';
 import { readText } from '../../protocol/text.js';
 import {
   addConnectionFlags,

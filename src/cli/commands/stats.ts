@@ -2,7 +2,7 @@
 import type { Command } from 'commander';
 import { formatSize } from '../../base/sizes.js';
 import type { StatsDocument } from '../../metrics/stats.js';
-import type { HitRatioCurve } from '../../protocol/hitRatioCurve.js';
+import type { HitRatioCurve } from '../../protocol/http/hitRatioCurve.js';
 import { addConnectionFlags, type ConnectionFlags } from '../connectionFlags.js';
 import { print, type Shell } from '../context.js';
 import { jsonText } from '../formatValue.js';

@@ -1,7 +1,7 @@
 /** `orlop import --check`: reports what would not work on Orlop, without reading any value. */
 import { formatSize } from '../../base/sizes.js';
 import { normalizeEvents } from '../../config/keyspaceEvents.js';
-import { hasCommand } from '../../server/resp/dispatch.js';
+import { hasCommand } from '../../redis/port/dispatch.js';
 import { escapeControls } from '../formatValue.js';
 import { formatTable } from '../table.js';
 import { EXPIRING_FIELDS, isLoss, reasonOf, reasonToSkip, TOO_LARGE, tally } from './keyCopier.js';

@@ -10,7 +10,7 @@ import { nameOf } from '../../base/databases.js';
 import { InputError } from '../../base/errors.js';
 import { sleep, systemTimers } from '../../base/timers.js';
 import { OrlopError } from '../../protocol/errors.js';
-import { matchesGlob } from '../../redis/engine/glob.js';
+import { matchesGlob } from '../../protocol/resp/glob.js';
 import { literalPrefixOf } from '../../redis/engine/keyScan.js';
 import type { ConnectionOptions } from '../connectionFlags.js';
 import { escapeControls } from '../formatValue.js';

@@ -6,7 +6,7 @@
 import type { Clock } from '../../base/clock.js';
 import type { Logger } from '../../base/logger.js';
 import type { Timer, Timers } from '../../base/timers.js';
-import type { SplittingDocument } from '../../protocol/clusterDocuments.js';
+import type { SplittingDocument } from '../../protocol/http/clusterDocuments.js';
 import type { Change } from '../../topology/change.js';
 import { compareKeys, type Topology } from '../../topology/topology.js';
 import { encodeTopology } from '../../topology/topologyCodec.js';

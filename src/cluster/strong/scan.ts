@@ -22,7 +22,7 @@ import {
   RESPONSE_CURSOR,
   SIZE_AT,
 } from '../../protocol/wire.js';
-import { matchesGlob } from '../../redis/engine/glob.js';
+import { matchesGlob } from '../../protocol/resp/glob.js';
 import { readableKeys } from '../../security/clientPrincipal.js';
 import type { Principal } from '../../security/principal.js';
 import { isKeyPrefix, KeyScope } from '../../security/roles.js';

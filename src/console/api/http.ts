@@ -2,7 +2,7 @@
  * Requests to the node that served the page. The credential travels in a header that only this
  * page can set, never in a cookie, so other sites cannot act with it.
  */
-import { readProblem } from '../../protocol/problem.js';
+import { readProblem } from '../../protocol/http/problem.js';
 import { Store } from '../store.js';
 
 const STORAGE_KEY = 'orlop-authorization';

@@ -1,7 +1,7 @@
 /** The user's permissions. They only disable controls; the node decides each request. */
 import { createContext, useContext } from 'react';
-import type { WhoAmI } from '../../protocol/diagnostics.js';
-import { type HttpRoute, routesAt } from '../../protocol/httpRoutes.js';
+import type { WhoAmI } from '../../protocol/http/diagnostics.js';
+import { type HttpRoute, routesAt } from '../../protocol/http/httpRoutes.js';
 
 export const UserContext = createContext<WhoAmI | undefined>(undefined);
 

@@ -1,6 +1,6 @@
 /** Converts keys and values between bytes and what the page shows. */
 import type { JsonBytes } from '../../protocol/collections.js';
-import type { JsonKey } from '../../protocol/diagnostics.js';
+import type { JsonKey } from '../../protocol/http/diagnostics.js';
 
 /** A request's head is limited to 16 KiB, which the other headers share. */
 const MAX_ENCODED_KEY_LENGTH = 12_000;

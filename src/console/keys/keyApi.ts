@@ -4,7 +4,7 @@ import {
   type CollectionEdit,
   type CollectionType,
 } from '../../protocol/collections.js';
-import type { CollectionPage, JsonKey, KeyMeta } from '../../protocol/diagnostics.js';
+import type { CollectionPage, JsonKey, KeyMeta } from '../../protocol/http/diagnostics.js';
 import { ApiError, type RequestOptions, request, requestJson } from '../api/http.js';
 import { indentJson, keyUrl, parseHex, readableText } from './encoding.js';
 

@@ -1,5 +1,5 @@
 /** One level of the tree of prefixes, added up from the pages of a scan. */
-import type { KeyTotals, PrefixPage } from '../../protocol/diagnostics.js';
+import type { KeyTotals, PrefixPage } from '../../protocol/http/diagnostics.js';
 
 /** Bounds the rows of a level, and the memory of a scan of many different prefixes. */
 const MAX_PREFIXES = 200;

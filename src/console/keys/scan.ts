@@ -1,7 +1,7 @@
 /** Searches among the keys of the cluster. A scan takes many requests, and can be stopped. */
 import { useEffect, useRef, useState } from 'react';
 import { messageOf } from '../../base/errors.js';
-import type { DescribedKey, KeyPage, PrefixPage } from '../../protocol/diagnostics.js';
+import type { DescribedKey, KeyPage, PrefixPage } from '../../protocol/http/diagnostics.js';
 import type { KeyType } from '../../protocol/keyTypes.js';
 import { TAG_KEY_PREFIX } from '../../protocol/taggedEntry.js';
 import { requestJson } from '../api/http.js';

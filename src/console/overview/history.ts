@@ -1,5 +1,5 @@
 /** Accumulates the nodes' samples, and combines them into one series for the cluster. */
-import type { ByNode, Diagnostics, HistorySample } from '../../protocol/diagnostics.js';
+import type { ByNode, Diagnostics, HistorySample } from '../../protocol/http/diagnostics.js';
 
 export const WINDOW_MS = 15 * 60_000;
 

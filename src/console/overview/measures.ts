@@ -1,5 +1,5 @@
 /** The figures of the overview, and how each combines the samples of several nodes. */
-import type { HistorySample } from '../../protocol/diagnostics.js';
+import type { HistorySample } from '../../protocol/http/diagnostics.js';
 
 export type Measure = (samples: readonly HistorySample[]) => number | null;
 type Field = keyof HistorySample;

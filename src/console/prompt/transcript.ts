@@ -2,7 +2,7 @@
 import { messageOf } from '../../base/errors.js';
 import { linesOf, nameOf, Prompt, parseLine, type Result } from '../../prompt/prompt.js';
 import { textOf } from '../../prompt/replies.js';
-import { RESP_MEDIA_TYPE } from '../../protocol/httpRoutes.js';
+import { RESP_MEDIA_TYPE } from '../../protocol/http/httpRoutes.js';
 import { authorization, request } from '../api/http.js';
 import { Store } from '../store.js';
 

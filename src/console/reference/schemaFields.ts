@@ -1,5 +1,5 @@
 /** Flattens a JSON schema to a list of fields, which fits a narrow screen at any depth. */
-import type { JsonSchema, OpenApiDocument } from '../../protocol/openApi.js';
+import type { JsonSchema, OpenApiDocument } from '../../protocol/http/openApi.js';
 
 type Schemas = OpenApiDocument['components']['schemas'];
 

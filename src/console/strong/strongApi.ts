@@ -1,5 +1,5 @@
 /** Lists, reads and writes strong keys over the HTTP API. */
-import type { StrongKeyPage } from '../../protocol/diagnostics.js';
+import type { StrongKeyPage } from '../../protocol/http/diagnostics.js';
 import { ApiError, request } from '../api/http.js';
 import { addressProblem, decodeText, parseHex, toHex } from '../keys/encoding.js';
 import { EXISTS, IF_ABSENT, ifUnchanged, requestWrite } from '../keys/keyApi.js';

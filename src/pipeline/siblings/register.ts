@@ -17,7 +17,7 @@ import {
   splitRegister,
   splitSibling,
 } from '../../protocol/siblings.js';
-import type { SharedState } from '../counters.js';
+import type { SharedState } from '../sharedState.js';
 
 /** A write that would leave more is refused; a join never is. */
 export const MAX_SIBLINGS = 32;

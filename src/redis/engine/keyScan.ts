@@ -4,7 +4,7 @@ import { collectionTypeOf } from '../../protocol/collections.js';
 import { ReplyError, SYNTAX_ERROR } from '../../protocol/resp/reply.js';
 import { TYPE_MASK } from '../../protocol/wire.js';
 import { argument, keyword, parseInteger } from './arguments.js';
-import { checkPattern } from './glob.js';
+import { checkPattern } from '../../protocol/resp/glob.js';
 import type { Arguments } from './redisCommand.js';
 
 export const INVALID_CURSOR = 'ERR invalid cursor';

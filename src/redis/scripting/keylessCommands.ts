@@ -5,7 +5,7 @@ import { writeCommand } from '../../protocol/resp/command.js';
 import { OK, type Reply, ReplyError } from '../../protocol/resp/reply.js';
 import { argument, parseDatabase } from '../engine/arguments.js';
 import { commandNameOf } from '../engine/commandTable.js';
-import { matchesGlob } from '../engine/glob.js';
+import { matchesGlob } from '../../protocol/resp/glob.js';
 import {
   literalPrefixOf,
   MAX_SCAN_COUNT,

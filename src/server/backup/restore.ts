@@ -30,7 +30,7 @@ import { Session } from '../../pipeline/session.js';
 import { collectionTypeOf } from '../../protocol/collections.js';
 import type { FrameWriter } from '../../protocol/frameWriter.js';
 import { isDamagedCollection } from '../../protocol/packed.js';
-import { partialRestoreMessage } from '../../protocol/partialRestore.js';
+import { partialRestoreMessage } from '../../protocol/http/partialRestore.js';
 import { encodeRequest, type Request } from '../../protocol/request.js';
 import { RequestReader } from '../../protocol/requestReader.js';
 import { ResponseReader } from '../../protocol/responseReader.js';

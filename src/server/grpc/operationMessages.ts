@@ -1,5 +1,5 @@
 /** Translates the messages for operations on keys, which `Cache` and `Strong` have in common. */
-import type { FailedRequest } from '../../pipeline/requests/recorder.js';
+import type { FailedRequest } from '../../pipeline/requestStats/recorder.js';
 import { decodeLevel } from '../../protocol/consistencyLevel.js';
 import { STATUS, statusName } from '../../protocol/status.js';
 import { type TypedValue, VALUE_ENCODINGS } from '../../protocol/typedValue.js';

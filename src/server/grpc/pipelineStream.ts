@@ -2,7 +2,7 @@
 
 import type { ServerDuplexStream } from '@grpc/grpc-js';
 import { isFromBudget } from '../../pipeline/budgetedTask.js';
-import type { FailedRequest } from '../../pipeline/requests/recorder.js';
+import type { FailedRequest } from '../../pipeline/requestStats/recorder.js';
 import { StatusError } from '../../protocol/errors.js';
 import { STATUS } from '../../protocol/status.js';
 import { OPCODES, type OperationResult } from '../operations/operations.js';

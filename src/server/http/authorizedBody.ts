@@ -4,7 +4,7 @@
  * `HttpRouter.checkTransfers` instead.
  */
 
-import type { HttpRoute } from '../../protocol/httpRoutes.js';
+import type { HttpRoute } from '../../protocol/http/httpRoutes.js';
 import { type AccessControl, Refusal } from '../../security/accessControl.js';
 import { ClientPrincipal } from '../../security/clientPrincipal.js';
 import type { Principal } from '../../security/principal.js';

@@ -16,7 +16,7 @@ import type { RecordCursor } from '../../persistence/format/record.js';
 import type { LogLink } from '../../pipeline/executor.js';
 import type { Limits } from '../../pipeline/limits.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
-import { MISSING_SHARDS_HEADER, SKIPPED_NODES_HEADER } from '../../protocol/backupHeaders.js';
+import { MISSING_SHARDS_HEADER, SKIPPED_NODES_HEADER } from '../../protocol/http/backupHeaders.js';
 import type { Principal } from '../../security/principal.js';
 import { membersOf } from '../../topology/topology.js';
 import { hasFeature, missingFeatureReason } from '../../topology/versions.js';

@@ -1,7 +1,7 @@
-/** The response to `POST /v1/commands`. `server/resp/httpCommands.ts` runs the commands. */
+/** The response to `POST /v1/commands`. `redis/port/httpCommands.ts` runs the commands. */
 import { messageOf } from '../../base/errors.js';
 import { StatusError } from '../../protocol/errors.js';
-import { RESP_MEDIA_TYPE } from '../../protocol/httpRoutes.js';
+import { RESP_MEDIA_TYPE } from '../../protocol/http/httpRoutes.js';
 import { ClientPrincipal } from '../../security/clientPrincipal.js';
 import type { RoutedRequest } from './authorizedBody.js';
 import type { CommandRequest, Reply, RunCommands } from './exchange.js';

@@ -3,7 +3,7 @@
  * the sense of CORS, so a page cannot use what the browser would add on its own, such as a client
  * certificate or a remembered password. It must send its own `authorization` header.
  */
-import { MISSING_SHARDS_HEADER, SKIPPED_NODES_HEADER } from '../../protocol/backupHeaders.js';
+import { MISSING_SHARDS_HEADER, SKIPPED_NODES_HEADER } from '../../protocol/http/backupHeaders.js';
 import type { HttpExchange, Reply } from './exchange.js';
 
 const VARY = ['vary', 'origin'] as const;

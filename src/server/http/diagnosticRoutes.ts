@@ -8,8 +8,8 @@ import {
   STANDALONE,
 } from '../../admin/diagnostics/messages.js';
 import { VERSION } from '../../base/version.js';
-import type { WhoAmI } from '../../protocol/diagnostics.js';
-import { HTTP_ROUTES } from '../../protocol/httpRoutes.js';
+import type { WhoAmI } from '../../protocol/http/diagnostics.js';
+import { HTTP_ROUTES } from '../../protocol/http/httpRoutes.js';
 import { KEY_TYPES, kindOfKeyType } from '../../protocol/keyTypes.js';
 import { ClientPrincipal, readableKeys } from '../../security/clientPrincipal.js';
 import type { Principal } from '../../security/principal.js';

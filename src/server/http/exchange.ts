@@ -1,4 +1,4 @@
-import type { HttpRoute, RouteId } from '../../protocol/httpRoutes.js';
+import type { HttpRoute, RouteId } from '../../protocol/http/httpRoutes.js';
 import type { Principal } from '../../security/principal.js';
 import type { RemoteEndpoint } from '../../security/remoteEndpoint.js';
 import type { FlowControl, ReplyStream } from '../backup/streams.js';

@@ -10,7 +10,7 @@ import type { Limits } from '../../pipeline/limits.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
 import type { TokenState } from '../../pipeline/tokenState.js';
 import { InvalidArgumentError } from '../../protocol/errors.js';
-import type { RouteId } from '../../protocol/httpRoutes.js';
+import type { RouteId } from '../../protocol/http/httpRoutes.js';
 import type { Request } from '../../protocol/request.js';
 import { clearRequest } from '../../protocol/requestBuilders.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';

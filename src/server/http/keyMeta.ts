@@ -3,7 +3,7 @@
 import { STANDALONE } from '../../admin/diagnostics/messages.js';
 import { databaseOf } from '../../base/databases.js';
 import { routingSlotOf } from '../../base/slot.js';
-import type { KeyMeta } from '../../protocol/diagnostics.js';
+import type { KeyMeta } from '../../protocol/http/diagnostics.js';
 import type { Request } from '../../protocol/request.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';

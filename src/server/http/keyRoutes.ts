@@ -24,7 +24,7 @@ import {
 } from '../../protocol/consistencyLevel.js';
 import { StatusError } from '../../protocol/errors.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
-import { type HttpRoute, RESP_MEDIA_TYPE } from '../../protocol/httpRoutes.js';
+import { type HttpRoute, RESP_MEDIA_TYPE } from '../../protocol/http/httpRoutes.js';
 import { encodeRequest, maxNameBytes, type Request } from '../../protocol/request.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { readToken, SessionToken } from '../../protocol/sessionToken.js';

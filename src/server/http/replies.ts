@@ -1,5 +1,5 @@
 /** Builds HTTP replies and maps protocol statuses to HTTP statuses. */
-import { PROBLEM_MEDIA_TYPE, problemOf } from '../../protocol/problem.js';
+import { PROBLEM_MEDIA_TYPE, problemOf } from '../../protocol/http/problem.js';
 import { STATUS, type StatusName, statusOf } from '../../protocol/status.js';
 import type { Reply } from './exchange.js';
 

@@ -4,12 +4,12 @@
  * a batch that runs is a request of its own, and is recorded by the batch's session.
  */
 import { isDatabase, storedKey } from '../../base/databases.js';
-import { outcomeOf, type RequestRecorder } from '../../pipeline/requests/recorder.js';
-import { NO_DATABASE, OUTCOME, type Series } from '../../pipeline/requests/requestTable.js';
+import { outcomeOf, type RequestRecorder } from '../../pipeline/requestStats/recorder.js';
+import { NO_DATABASE, OUTCOME, type Series } from '../../pipeline/requestStats/requestTable.js';
 import { type SampledKey, sampledKey } from '../../pipeline/sampledKey.js';
 import { labelOf } from '../../pipeline/session.js';
 import { COMMANDS } from '../../protocol/commands.js';
-import { HTTP_ROUTES, type HttpRoute } from '../../protocol/httpRoutes.js';
+import { HTTP_ROUTES, type HttpRoute } from '../../protocol/http/httpRoutes.js';
 import { STATUS } from '../../protocol/status.js';
 import { OP_GET } from '../../protocol/wire.js';
 import { type Principal, UNAUTHENTICATED } from '../../security/principal.js';

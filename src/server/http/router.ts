@@ -18,12 +18,12 @@ import {
   increment,
   type SharedState,
   type ThreadCounters,
-} from '../../pipeline/counters.js';
+} from '../../pipeline/sharedState.js';
 import type { LogLink } from '../../pipeline/executor.js';
 import type { Limits } from '../../pipeline/limits.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
-import type { RequestRecorder } from '../../pipeline/requests/recorder.js';
-import { HTTP_ROUTES, type HttpRoute, isPublic, routesAt } from '../../protocol/httpRoutes.js';
+import type { RequestRecorder } from '../../pipeline/requestStats/recorder.js';
+import { HTTP_ROUTES, type HttpRoute, isPublic, routesAt } from '../../protocol/http/httpRoutes.js';
 import { SOCKET_PATH } from '../../protocol/wire.js';
 import { type AccessControl, type Login, Refusal } from '../../security/accessControl.js';
 import { ClientPrincipal } from '../../security/clientPrincipal.js';

@@ -1,5 +1,5 @@
 /** Encodes the replies of schemas/thrift/orlop.thrift. Each function returns a whole frame. */
-import type { KeyPage } from '../../protocol/diagnostics.js';
+import type { KeyPage } from '../../protocol/http/diagnostics.js';
 import { STATUS, statusName } from '../../protocol/status.js';
 import { VALUE_ENCODINGS } from '../../protocol/typedValue.js';
 import {

@@ -1,7 +1,7 @@
 /** Lists the WebSocket and RESP connections of one thread. */
 import { MAX_LISTED_CLIENTS } from '../../admin/diagnostics/messages.js';
 import type { Session } from '../../pipeline/session.js';
-import type { Diagnostics } from '../../protocol/diagnostics.js';
+import type { Diagnostics } from '../../protocol/http/diagnostics.js';
 
 /** Those that have sent the most frames come first. `nowMs` is monotonic. */
 export function listClients(

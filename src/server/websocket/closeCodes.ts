@@ -1,5 +1,5 @@
 /** The reason text and the counter for each WebSocket close code. */
-import type { CounterName } from '../../pipeline/counters.js';
+import type { CounterName } from '../../pipeline/sharedState.js';
 import {
   CLOSE_FRAME_TIMEOUT,
   CLOSE_GOING_AWAY,

@@ -14,7 +14,7 @@ import { slotOf } from '../../base/slot.js';
 import type { Timers } from '../../base/timers.js';
 import type { Stage } from '../../pipeline/stage.js';
 import type { Lane, StoreLane } from '../../store/lane.js';
-import { arenaOfSlot } from '../../store/multi/placement.js';
+import { arenaOfSlot } from '../../store/arenas/placement.js';
 import { copyShared } from '../../store/sharedMemoryCopy.js';
 
 export interface WaitQueuesDeps {

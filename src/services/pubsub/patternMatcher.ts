@@ -10,7 +10,7 @@ import { COST, MIN_MAX_WORK, OverBudgetError, type WorkBudget } from '../../base
 import { InlineBudget, NEEDS_TURN } from '../../pipeline/budgetedTask.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
 import type { Message } from '../../protocol/pubsub.js';
-import { matchesGlob } from '../../redis/engine/glob.js';
+import { matchesGlob } from '../../protocol/resp/glob.js';
 import { DEFAULT_USER } from '../../security/callLimits.js';
 import { CLIENT } from '../../security/principal.js';
 import { mayRead, type Subscriber, sendToAll } from './subscriber.js';

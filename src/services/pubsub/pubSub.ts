@@ -15,7 +15,7 @@ import { ignore } from '../../base/ignore.js';
 import { tryParseJson } from '../../base/json.js';
 import { DEFAULT_WORK_LIMITS, OverBudgetError, WorkBudget } from '../../base/workBudget.js';
 import type { Forwarder } from '../../cluster/transport/forwarder.js';
-import type { ThreadCounters } from '../../pipeline/counters.js';
+import type { ThreadCounters } from '../../pipeline/sharedState.js';
 import type { Limits } from '../../pipeline/limits.js';
 import { u32At } from '../../protocol/bytes.js';
 import { StatusError } from '../../protocol/errors.js';

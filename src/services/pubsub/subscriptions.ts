@@ -2,10 +2,10 @@
 
 import { SharedPool } from '../../base/sharedPool.js';
 import { COST, chargeObjects, chargeWork } from '../../base/workBudget.js';
-import { COUNTER, type ThreadCounters } from '../../pipeline/counters.js';
+import { COUNTER, type ThreadCounters } from '../../pipeline/sharedState.js';
 import type { Message } from '../../protocol/pubsub.js';
 import { FLAG_PATTERN, FLAG_SHARDED, MAX_KEY_BYTES } from '../../protocol/wire.js';
-import { MAX_PATTERN_BYTES, matchesGlob } from '../../redis/engine/glob.js';
+import { MAX_PATTERN_BYTES, matchesGlob } from '../../protocol/resp/glob.js';
 import { poolUserOf } from '../../security/clientPrincipal.js';
 import type { KeyScope } from '../../security/roles.js';
 import { bitOf } from './channelFilter.js';

@@ -19,7 +19,7 @@ import {
   curveOf,
   type HitRatioCurve,
   MEMORY_FACTORS,
-} from '../../protocol/hitRatioCurve.js';
+} from '../../protocol/http/hitRatioCurve.js';
 import { type ArenaStats, sumStats } from '../stats.js';
 import type { Store } from '../store.js';
 import { capacityOf, evictionsOf, Utilization } from './capacity.js';

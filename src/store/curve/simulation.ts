@@ -5,7 +5,7 @@
  * cache. A miniature that misses where the store hit is therefore refilled at once. One that hits
  * where the store missed skips the next write of that key, which would renew its TTL.
  */
-import { MEMORY_FACTORS } from '../../protocol/hitRatioCurve.js';
+import { MEMORY_FACTORS } from '../../protocol/http/hitRatioCurve.js';
 import { MiniatureCache, type MiniatureOptions } from './miniatureCache.js';
 import { SAMPLE_EVENT, type SampledRequest } from './sampleReader.js';
 import type { Counts } from './window.js';

@@ -1,5 +1,5 @@
 /** The counts of the recent past, by the minute, and the hit ratios that follow from them. */
-import { MEMORY_FACTORS } from '../../protocol/hitRatioCurve.js';
+import { MEMORY_FACTORS } from '../../protocol/http/hitRatioCurve.js';
 
 const MINUTE_MS = 60_000;
 /** A window has the lower number of minutes, or up to the higher one if it lacks samples. */

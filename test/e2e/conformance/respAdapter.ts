@@ -6,7 +6,7 @@ import { once } from 'node:events';
 import { connect as connectTcp } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import { STATUSES, type StatusName } from '../../../src/protocol/status.js';
-import { statusErrorText } from '../../../src/server/resp/errorReplies.js';
+import { statusErrorText } from '../../../src/redis/port/errorReplies.js';
 import { RespClient, type RespCommand, type RespFrame } from '../../support/respClient.js';
 import type { Call, Outcome, ProtocolAdapter, ProtocolClient, Target } from './adapter.js';
 

@@ -1,5 +1,5 @@
 /** Each Redis command, on each path that it can take through the ports. */
-import { SERVER_COMMANDS } from '../../../src/server/resp/serverCommandTable.js';
+import { SERVER_COMMANDS } from '../../../src/redis/port/serverCommandTable.js';
 import { REDIS_CASES, type RedisCase, withKeys } from '../../support/redisCases.js';
 import { RespClient, type RespFrame } from '../../support/respClient.js';
 import { respClusterPortOf } from '../support/respPorts.js';

@@ -1,7 +1,7 @@
 /** Hashes, lists, sets and sorted sets are items like any other. */
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import type { KeyPage } from '../../../src/protocol/diagnostics.js';
+import type { KeyPage } from '../../../src/protocol/http/diagnostics.js';
 import { kindOfKeyType } from '../../../src/protocol/keyTypes.js';
 import { jsonElements } from '../../../src/protocol/packed.js';
 import { STATUS } from '../../../src/protocol/status.js';

@@ -6,7 +6,7 @@ import { randomBytes } from 'node:crypto';
 import { readdirSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import type { StatusDocument } from '../../../src/protocol/clusterDocuments.js';
+import type { StatusDocument } from '../../../src/protocol/http/clusterDocuments.js';
 import { tempDir } from '../../support/tempDir.js';
 import { waitFor } from '../../support/waitFor.js';
 import { orlop } from '../support/cli.js';

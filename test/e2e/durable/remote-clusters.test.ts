@@ -6,7 +6,7 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type Client, connect } from '../../../src/client/index.js';
-import type { StatusRemote } from '../../../src/protocol/clusterDocuments.js';
+import type { StatusRemote } from '../../../src/protocol/http/clusterDocuments.js';
 import { STATUS } from '../../../src/protocol/status.js';
 import { OP_RESYNC } from '../../../src/protocol/wire.js';
 import { tempDir } from '../../support/tempDir.js';

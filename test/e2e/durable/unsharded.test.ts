@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../../src/client/index.js';
-import type { StatusDocument } from '../../../src/protocol/clusterDocuments.js';
+import type { StatusDocument } from '../../../src/protocol/http/clusterDocuments.js';
 import { RespClient } from '../../support/respClient.js';
 import { tempDir } from '../../support/tempDir.js';
 import { waitFor } from '../../support/waitFor.js';

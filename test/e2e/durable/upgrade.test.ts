@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { setTimeout as wait } from 'node:timers/promises';
 import { expect, it, onTestFinished } from 'vitest';
 import { SUPPORTED_VERSIONS } from '../../../src/base/clusterVersion.js';
-import type { StatusDocument } from '../../../src/protocol/clusterDocuments.js';
+import type { StatusDocument } from '../../../src/protocol/http/clusterDocuments.js';
 import { useTempDir } from '../../support/tempDir.js';
 import { byTier } from '../../support/tier.js';
 import { orlop } from '../support/cli.js';

@@ -1,8 +1,8 @@
 /** Checks HTTP responses against an OpenAPI document, more strictly than the document itself. */
 import { Ajv2020 } from 'ajv/dist/2020.js';
 import { expect } from 'vitest';
-import { routesAt } from '../../../src/protocol/httpRoutes.js';
-import type { OpenApiDocument } from '../../../src/protocol/openApi.js';
+import { routesAt } from '../../../src/protocol/http/httpRoutes.js';
+import type { OpenApiDocument } from '../../../src/protocol/http/openApi.js';
 
 /** Forbids undocumented fields, which the published schemas allow for later versions. */
 function close(_: string, value: unknown): unknown {

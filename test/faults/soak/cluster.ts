@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { setTimeout as wait } from 'node:timers/promises';
 import { SUPPORTED_VERSIONS } from '../../../src/base/clusterVersion.js';
 import { messageOf } from '../../../src/base/errors.js';
-import type { StatusDocument } from '../../../src/protocol/clusterDocuments.js';
+import type { StatusDocument } from '../../../src/protocol/http/clusterDocuments.js';
 import { hashApiKey } from '../../../src/security/credentialHashing.js';
 import {
   makeAuthority,

@@ -55,7 +55,7 @@ const LAYERS: readonly (readonly string[])[] = [
   ['src/server'],
   ['src/server/listeners'],
   ['src/server/ports'],
-  ['src/server/grpc', 'src/server/thrift', 'src/server/resp'],
+  ['src/server/grpc', 'src/server/thrift', 'src/redis/port'],
   ['src/node', 'src/cli', 'src/console'],
   ['src'],
   ['workers'],

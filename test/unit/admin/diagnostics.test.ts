@@ -8,7 +8,7 @@ import type { DiagnosticRequest, KeyFilter } from '../../../src/admin/diagnostic
 import { DEFAULT_MAX_WORK, MIN_MAX_WORK } from '../../../src/base/workBudget.js';
 import { RPC_BODY_MAX } from '../../../src/cluster/transport/rpc.js';
 import { takeSnapshot } from '../../../src/metrics/snapshot.js';
-import { OUTCOME } from '../../../src/pipeline/requests/requestTable.js';
+import { OUTCOME } from '../../../src/pipeline/requestStats/requestTable.js';
 import { FLAG_TTL, OP_DELETE } from '../../../src/protocol/wire.js';
 import { frameOf, set } from '../../e2e/support/rawSocket.js';
 import { metricSourcesOf } from '../../support/metricSources.js';

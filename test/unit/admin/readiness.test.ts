@@ -7,7 +7,7 @@ import {
 import { ReplicationProgress } from '../../../src/cluster/replication/replicationProgress.js';
 import { nodeStatusOf } from '../../../src/node/serviceNotifier.js';
 import { FAILED, RUNNING, type WalStatus } from '../../../src/persistence/wal/walState.js';
-import { COUNTER, DRAINING, SERVING, SharedState } from '../../../src/pipeline/counters.js';
+import { COUNTER, DRAINING, SERVING, SharedState } from '../../../src/pipeline/sharedState.js';
 import { applyChange } from '../../../src/topology/change.js';
 import type { Strategy, Topology } from '../../../src/topology/topology.js';
 import { ClusterView } from '../../../src/topology/view.js';

@@ -4,7 +4,7 @@ import { GIB, MIB } from '../../../src/base/sizes.js';
 import { formatSummary } from '../../../src/cli/statsSummary.js';
 import { type StatsDocument, statsDocument } from '../../../src/metrics/stats.js';
 import { WalState } from '../../../src/persistence/wal/walState.js';
-import { curveOf } from '../../../src/protocol/hitRatioCurve.js';
+import { curveOf } from '../../../src/protocol/http/hitRatioCurve.js';
 import { Store } from '../../../src/store/store.js';
 import { metricSourcesOf } from '../../support/metricSources.js';
 

@@ -6,7 +6,7 @@ import {
   WINDOW_MS,
 } from '../../../src/console/overview/history.js';
 import { diskPercent, memoryPercent, sum } from '../../../src/console/overview/measures.js';
-import type { HistorySample } from '../../../src/protocol/diagnostics.js';
+import type { HistorySample } from '../../../src/protocol/http/diagnostics.js';
 
 /** Each sample has 10 requests of clients. */
 function merge(

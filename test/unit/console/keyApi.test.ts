@@ -1,5 +1,5 @@
 import { afterAll, expect, it, vi } from 'vitest';
-import type { KeyMeta } from '../../../src/protocol/diagnostics.js';
+import type { KeyMeta } from '../../../src/protocol/http/diagnostics.js';
 
 vi.stubGlobal('sessionStorage', { getItem: () => null });
 afterAll(() => vi.unstubAllGlobals());

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { combineCurves, isCurve } from '../../../src/metrics/hitRatioCurve.js';
-import { type CurveState, curveOf } from '../../../src/protocol/hitRatioCurve.js';
+import { type CurveState, curveOf } from '../../../src/protocol/http/hitRatioCurve.js';
 
 const node = (state: CurveState, reads: number, ratios: number[] = []) =>
   curveOf(state, 1000, ratios, { window_ms: 1, reads_per_second: reads, sampled_reads: 1 });

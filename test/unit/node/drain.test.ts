@@ -6,7 +6,7 @@ import { ReplicationProgress } from '../../../src/cluster/replication/replicatio
 import type { SharedClusterState } from '../../../src/cluster/sharedClusterState.js';
 import { NO_CREDENTIALS } from '../../../src/cluster/transport/peerCredentials.js';
 import { type Drainable, type DrainDeps, drainNode } from '../../../src/node/drain.js';
-import { SERVING, SharedState } from '../../../src/pipeline/counters.js';
+import { SERVING, SharedState } from '../../../src/pipeline/sharedState.js';
 import { CLOSE_GOING_AWAY } from '../../../src/protocol/wire.js';
 import { PEER } from '../../../src/security/principal.js';
 import { ServerThread } from '../../../src/server/serverThread.js';

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { EventLoopDelayMonitor } from '../../../src/node/eventLoopDelay.js';
-import { COUNTER, increment, SharedState } from '../../../src/pipeline/counters.js';
+import { COUNTER, increment, SharedState } from '../../../src/pipeline/sharedState.js';
 import { ManualTimers } from '../../support/manualTimers.js';
 
 const PERIOD_MS = 2000;

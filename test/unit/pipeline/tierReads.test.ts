@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { LocationFrame } from '../../../src/persistence/tier/locationFrame.js';
 import type { RecordLookup } from '../../../src/persistence/tier/recordReader.js';
-import { COUNTER } from '../../../src/pipeline/counters.js';
+import { COUNTER } from '../../../src/pipeline/sharedState.js';
 import type { TierLink } from '../../../src/pipeline/executor.js';
 import type { Request } from '../../../src/protocol/request.js';
 import { STATUS } from '../../../src/protocol/status.js';

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { problemOf, readProblem } from '../../../src/protocol/problem.js';
+import { problemOf, readProblem } from '../../../src/protocol/http/problem.js';
 
 it('reads the code and the detail of a problem', () => {
   expect(readProblem(problemOf(409, 'REFUSED', 'no'))).toEqual({ code: 'REFUSED', detail: 'no' });

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { SharedState } from '../../../src/pipeline/counters.js';
+import { SharedState } from '../../../src/pipeline/sharedState.js';
 import { PEER } from '../../../src/security/principal.js';
 import { ConnectionReserve } from '../../../src/server/connectionReserve.js';
 import { ConnectionHarness, LIMITS } from '../../support/connectionHarness.js';

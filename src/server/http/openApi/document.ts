@@ -1,7 +1,7 @@
 /** Builds `/openapi.json` from the route table and the zod schemas. Loaded on first use. */
 import { z } from 'zod';
 import * as adminRequests from '../../../admin/requestSchemas.js';
-import { HTTP_ROUTES, type HttpRoute, isPublic } from '../../../protocol/httpRoutes.js';
+import { HTTP_ROUTES, type HttpRoute, isPublic } from '../../../protocol/http/httpRoutes.js';
 import type {
   ApiOperation,
   ApiResponse,
@@ -9,9 +9,9 @@ import type {
   JsonSchema,
   OpenApiDocument,
   Parameter,
-} from '../../../protocol/openApi.js';
-import { PROBLEM_MEDIA_TYPE } from '../../../protocol/problem.js';
-import * as responses from '../../../protocol/responseSchemas.js';
+} from '../../../protocol/http/openApi.js';
+import { PROBLEM_MEDIA_TYPE } from '../../../protocol/http/problem.js';
+import * as responses from '../../../protocol/http/responseSchemas.js';
 import { textBytes } from '../../../protocol/text.js';
 import { jsonTextReply } from '../replies.js';
 import * as requests from '../requestSchemas.js';

@@ -3,7 +3,7 @@
  * measurement no key is refilled, since that would hide what was lost.
  */
 import type { Client } from '../../../../src/client/index.js';
-import type { StatusDocument } from '../../../../src/protocol/clusterDocuments.js';
+import type { StatusDocument } from '../../../../src/protocol/http/clusterDocuments.js';
 import { orlop } from '../../../e2e/support/cli.js';
 import { SkewedLoad } from '../../../support/skewedLoad.js';
 import type { ScenarioContext } from '../faultUnderLoad.js';

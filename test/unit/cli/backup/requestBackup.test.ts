@@ -5,7 +5,7 @@ import { text } from 'node:stream/consumers';
 import { expect, it, onTestFinished } from 'vitest';
 import { requestBackup } from '../../../../src/cli/backup/requestBackup.js';
 import type { Context } from '../../../../src/cli/context.js';
-import { problemOf } from '../../../../src/protocol/problem.js';
+import { problemOf } from '../../../../src/protocol/http/problem.js';
 
 it('backs up a node of cluster version 1, but never takes it for its cluster', async () => {
   const detail = 'unknown query parameter; expected plain or keys or strong or incomplete';

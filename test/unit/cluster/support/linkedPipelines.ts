@@ -5,8 +5,8 @@ import { ReplicationProgress } from '../../../../src/cluster/replication/replica
 import { Forwarder } from '../../../../src/cluster/transport/forwarder.js';
 import { NO_CREDENTIALS } from '../../../../src/cluster/transport/peerCredentials.js';
 import type { Link, PeerLinkDeps } from '../../../../src/cluster/transport/peerLink.js';
-import { CallRunner } from '../../../../src/pipeline/calls/callRunner.js';
-import { SharedState } from '../../../../src/pipeline/counters.js';
+import { CallRunner } from '../../../../src/redis/calls/callRunner.js';
+import { SharedState } from '../../../../src/pipeline/sharedState.js';
 import type { TierLink } from '../../../../src/pipeline/executor.js';
 import { FrameCall } from '../../../../src/pipeline/localClient.js';
 import type { Pipeline } from '../../../../src/pipeline/pipeline.js';

@@ -14,7 +14,7 @@ import { expect, it, onTestFinished } from 'vitest';
 import { seededRandom } from '../../../../src/base/random.js';
 import { BackupReader } from '../../../../src/persistence/backup/backupReader.js';
 import { BackupWriter } from '../../../../src/persistence/backup/backupWriter.js';
-import { ROUTE_BY_ID } from '../../../../src/protocol/httpRoutes.js';
+import { ROUTE_BY_ID } from '../../../../src/protocol/http/httpRoutes.js';
 import { CLIENT } from '../../../../src/security/principal.js';
 import { BackupRoutes, type BackupRoutesDeps } from '../../../../src/server/http/backupRoutes.js';
 import { NodeExchange } from '../../../../src/server/listeners/node/nodeExchange.js';

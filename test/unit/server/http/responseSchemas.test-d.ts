@@ -5,7 +5,7 @@
 import type { z } from 'zod';
 
 import type { StatsDocument } from '../../../../src/metrics/stats.js';
-import type * as responses from '../../../../src/protocol/responseSchemas.js';
+import type * as responses from '../../../../src/protocol/http/responseSchemas.js';
 import type { RestoreSummary } from '../../../../src/server/backup/restore.js';
 
 /** The types that are not derived from their schemas, by the names of those. */

@@ -2,13 +2,13 @@
 import { describe, expect, it, vi } from 'vitest';
 import { systemClock } from '../../../../src/base/clock.js';
 import { seededRandom } from '../../../../src/base/random.js';
-import { RequestRecorder } from '../../../../src/pipeline/requests/recorder.js';
-import { RequestTable } from '../../../../src/pipeline/requests/requestTable.js';
+import { RequestRecorder } from '../../../../src/pipeline/requestStats/recorder.js';
+import { RequestTable } from '../../../../src/pipeline/requestStats/requestTable.js';
 import {
   HTTP_ROUTES,
   type HttpRoute,
   RESP_MEDIA_TYPE,
-} from '../../../../src/protocol/httpRoutes.js';
+} from '../../../../src/protocol/http/httpRoutes.js';
 import { parseUsersFile } from '../../../../src/security/usersFile.js';
 import type { HttpExchange } from '../../../../src/server/http/exchange.js';
 import { HttpRouter, type HttpRouterDeps } from '../../../../src/server/http/router.js';

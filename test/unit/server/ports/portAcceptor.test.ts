@@ -3,7 +3,7 @@ import { connect, createServer, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { seededRandom } from '../../../../src/base/random.js';
-import { DRAINING, SharedState } from '../../../../src/pipeline/counters.js';
+import { DRAINING, SharedState } from '../../../../src/pipeline/sharedState.js';
 import { Refusal } from '../../../../src/security/accessControl.js';
 import type { ClientPrincipal } from '../../../../src/security/clientPrincipal.js';
 import { parseFirewallFile } from '../../../../src/security/firewallFile.js';

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { COUNTER } from '../../../../src/pipeline/counters.js';
+import { COUNTER } from '../../../../src/pipeline/sharedState.js';
 import { frameOf, get } from '../../../e2e/support/rawSocket.js';
 import { ConnectionHarness, TIMEOUT_MS } from '../../../support/connectionHarness.js';
 

@@ -1,7 +1,7 @@
 /** One user's patterns and subscriptions, as other users see them. */
 import { expect, test, vi } from 'vitest';
 import { WorkBudget } from '../../../../src/base/workBudget.js';
-import { COUNTER } from '../../../../src/pipeline/counters.js';
+import { COUNTER } from '../../../../src/pipeline/sharedState.js';
 import { requestFrame } from '../../../../src/protocol/request.js';
 import { OP_PUBLISH } from '../../../../src/protocol/wire.js';
 import { CLIENT, type Principal } from '../../../../src/security/principal.js';

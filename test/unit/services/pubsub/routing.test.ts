@@ -11,7 +11,7 @@ import {
   OP_SUBSCRIBE,
   OP_UNSUBSCRIBE,
 } from '../../../../src/protocol/wire.js';
-import { matchesGlob } from '../../../../src/redis/engine/glob.js';
+import { matchesGlob } from '../../../../src/protocol/resp/glob.js';
 import {
   bitOf,
   FILTER_BYTES,

@@ -1,0 +1,407 @@
+/**
+ * One attempt at a CALL: a transaction of the engine, which runs the commands and then commits
+ * their writes. An attempt that would have to wait, or that exceeds its budget of work, stores
+ * nothing.
+ */
+import { asBuffer } from '../../base/asBuffer.js';
+import { messageOf } from '../../base/errors.js';
+import { mapKeyOf } from '../../base/mapKey.js';
+import {
+  COST,
+  chargeObjects,
+  chargeWork,
+  OverBudgetError,
+  WorkBudget,
+  type WorkLimits,
+  withoutCharge,
+} from '../../base/workBudget.js';
+import { viewOf } from '../../protocol/bytes.js';
+import { RESTORE_COLLECTION } from '../../protocol/collections.js';
+import { FrameWriter } from '../../protocol/frameWriter.js';
+import { NOTHING_STORED, type WatchedKey } from '../../protocol/resp/call.js';
+import { ArgumentReader, decodeCommand, writeCommand } from '../../protocol/resp/command.js';
+import { error, ReplyError, type RespVersion, SLOT_ADVICE } from '../../protocol/resp/reply.js';
+import type { ReplyWriter } from '../../protocol/resp/replyWriter.js';
+import { STATUS } from '../../protocol/status.js';
+import { MAX_KEY_BYTES } from '../../protocol/wire.js';
+import { unknownCommandError } from '../engine/commandTable.js';
+import { Engine, type TransactionHost } from '../engine/engine.js';
+import { arityError } from '../engine/redisCommand.js';
+import {
+  appendReply,
+  CORE_UNITS,
+  MODE,
+  OUTCOME,
+  REFUSALS,
+  W,
+} from '../engine/workspace.js';
+import { evaluate } from '../scripting/evalCommands.js';
+import {
+  CallAborted,
+  type KeyPage,
+  READ_ONLY_SCRIPT,
+  type ScriptHost,
+  WRONG_ARITY,
+} from '../scripting/scriptHost.js';
+import type { Rule } from '../../security/audit.js';
+import { STATUS_BY_RULE } from '../../security/audit.js';
+import { type CallLimits, DEFAULT_USER, type Refusal } from '../../security/callLimits.js';
+import { LaneTrap, type StoreLane } from '../../store/lane.js';
+import type { Store } from '../../store/store.js';
+import type { Call, Commands, Script } from './preparedCall.js';
+import { type Publisher, type ScriptMessage, topicOf } from './scriptMessages.js';
+import { scanInTransaction } from './scriptScan.js';
+
+/**
+ * A status, or when to repeat the call: at once (`again`), later (`stalled`), or after a fetch, a
+ * count of subscribers, or the loading of Lua.
+ */
+export type Result = number | 'again' | 'stalled' | 'disk' | 'count' | 'lua';
+
+/** Values from the disk tier, by the `mapKeyOf` of their stored keys. */
+export type FetchedValues = Map<string, { readonly version: bigint; readonly value: Uint8Array }>;
+
+export interface AttemptDeps {
+  readonly engine: Engine;
+  readonly work: WorkLimits;
+  readonly maxValueBytes: number;
+  readonly publisher: Publisher | undefined;
+}
+
+export interface EngineOptions {
+  readonly lane: StoreLane;
+  readonly store: Pick<Store, 'geometry'>;
+  readonly work: WorkLimits;
+  /** Without it, scripts cannot publish. */
+  readonly publisher?: Publisher | undefined;
+}
+
+export function attemptDepsOf({ lane, store, work, publisher }: EngineOptions): AttemptDeps {
+  const engine = Engine.of(lane, store.geometry, work);
+  return { engine, work, publisher, maxValueBytes: store.geometry.maxValueBytes };
+}
+
+// V8 folds the constants of this module, but loads and checks an imported one at each use.
+const { DONE, FAILED, CONFLICT, UNKNOWN, SCRIPT, REFUSED } = OUTCOME;
+/** After this many, the exclusive section guarantees progress. */
+const MAX_CONFLICTS = 4;
+/** After this many in a row the call waits, because cleaning does not help against a full feed. */
+const MAX_CLEANINGS = 4;
+/** About a millisecond of work, after which other lanes may free memory or enter the section. */
+const PINNED_WORK = 1000;
+/** The work of counting a channel's subscribers, and of passing a message to threads and peers. */
+const MESSAGE_COST = 50;
+const MESSAGE_OVERHEAD_BYTES = 256;
+/** An error quotes at most so many arguments. */
+const QUOTED_ARGUMENTS = 64;
+const HAS_VERSION = Buffer.from('orlop.hasversion');
+const ONE = '1'.charCodeAt(0);
+const READ_ONLY_CALL = 'ERR Write commands are not allowed in a read-only call';
+const NOT_LOCAL = 'ERR Script attempted to access a non local key in a cluster node';
+const NO_CLUSTER_SCAN =
+  "ERR KEYS and SCAN are not allowed from script in a cluster, where it sees only one node's " +
+  'keys, unless the database is in --unsharded-databases';
+
+export class Attempt implements ScriptHost, TransactionHost {
+  readonly user: string;
+  readonly limits: CallLimits | undefined;
+  readonly database: number;
+  readonly nowMs: number;
+  /** With the name of the command. */
+  readonly refusals: { readonly rule: Rule; readonly name: string }[] = [];
+  readonly messages: ScriptMessage[] = [];
+  /** A PUBLISH has returned 0 for a channel that may have subscribers. */
+  #needsCount = false;
+  isReadOnly = true;
+  /** After `disk`: the stored key whose value is missing. */
+  keyOnDisk: Buffer | undefined;
+  readonly #deps: AttemptDeps;
+  readonly #call: Call;
+  readonly #fetched: FetchedValues | undefined;
+  readonly #budget: WorkBudget;
+  /** The command that is running, which may be a script's. */
+  #name = 'call';
+  #grows = false;
+  #messageBytes = 0;
+  /** Why the attempt has to end. A script gets only errors from then on. */
+  #interruption: Result | undefined;
+
+  constructor(deps: AttemptDeps, call: Call, nowMs: number, fetched?: FetchedValues) {
+    this.#deps = deps;
+    this.#call = call;
+    this.#fetched = fetched;
+    this.limits = call.limits;
+    this.user = call.limits?.user ?? DEFAULT_USER;
+    this.database = call.database;
+    this.nowMs = nowMs;
+    // Each attempt has a whole budget, so that conflicts cannot fail a sound call.
+    const work = call.hasBudget ? deps.work : { ...deps.work, maxWork: Infinity };
+    this.#budget = new WorkBudget(work, call.limits?.maxWork);
+  }
+
+  /** In the units of `base/workBudget.ts`. */
+  get usedWork(): number {
+    return this.#budget.used;
+  }
+
+  /** Appends the replies to `output`, and lists the keys that the call asks for or has to await. */
+  run(output: ReplyWriter, used?: FrameWriter, written?: FrameWriter): Result {
+    const { engine } = this.#deps;
+    const call = this.#call;
+    const start = output.at;
+    const modes = (call.isSharded ? MODE.CLUSTER : 0) | (call.isExclusive ? MODE.EXCLUSIVE : 0);
+    call.hits = call.misses = 0;
+    engine.begin(this, call.database | modes, this.nowMs);
+    this.#budget.every(PINNED_WORK, () => PINNED_WORK + 2 * engine.pause());
+    let isStored = false;
+    try {
+      const result = this.#budget.run(() => this.#runCommands(output));
+      if (result !== STATUS.OK) return result;
+      if (this.#needsCount) return 'count';
+      const outcome = engine.commit(!this.#grows);
+      if (outcome !== DONE) return this.#resultOf(outcome);
+      isStored = true;
+      if (used && call.listsKeys) engine.listKeys(used, true);
+      if (written && call.awaitsReplicas) engine.listKeys(written, false);
+      return STATUS.OK;
+    } catch (thrown) {
+      // A call that has been stored must be neither repeated nor reported as failed.
+      if (isStored || thrown instanceof LaneTrap) throw thrown;
+      output.truncate(start);
+      return this.#interruption ?? this.#abort(output, thrown);
+    } finally {
+      engine.end();
+    }
+  }
+
+  /** Gives each command the error. Any other exception than the known ones is a bug. */
+  #abort(output: ReplyWriter, thrown: unknown): Result {
+    const call = this.#call;
+    // A script that has read keys at different times may have been misled.
+    if (this.#deps.engine.validate() === CONFLICT) return this.#resultOf(CONFLICT);
+    const isOverBudget = thrown instanceof OverBudgetError;
+    if (isOverBudget) this.refusals.push({ rule: 'work', name: this.#name });
+    const prefix = thrown instanceof CallAborted ? '' : 'ERR internal error: ';
+    const text = isOverBudget
+      ? `ERR ${thrown.message}${NOTHING_STORED}`
+      : prefix + messageOf(thrown);
+    call.hits = call.misses = this.messages.length = 0;
+    for (const reader = call.read(); reader.next(); ) output.write(error(text));
+    return STATUS.OK;
+  }
+
+  #runCommands(output: ReplyWriter): Result {
+    const call = this.#call;
+    const reader = call.read();
+    for (const watched of reader.watched) {
+      const result = this.#checkWatch(watched);
+      if (result !== STATUS.OK) return result;
+    }
+    output.version = reader.version;
+    const limit = output.at + this.#deps.engine.maxBytes;
+    let mayBeAlone = reader.watched.length === 0 && !call.listsKeys && !call.awaitsReplicas;
+    for (; reader.next(); mayBeAlone = false) {
+      const start = output.at;
+      const isAlone = mayBeAlone && reader.isAtEnd;
+      const result = this.#runCommand(reader, output, isAlone);
+      // A lone command may have written to the store, so nothing may fail after it.
+      if (result !== STATUS.OK || isAlone) return result;
+      // A reply is copied twice more on its way to the socket.
+      chargeWork(3 * (output.at - start) * COST.byte);
+      if (output.at > limit) return STATUS.TOO_LARGE;
+    }
+    return reader.isMalformed ? STATUS.BAD_REQUEST : STATUS.OK;
+  }
+
+  #checkWatch({ key, version }: WatchedKey): Result {
+    const [command, expected] = [new FrameWriter(128), Buffer.allocUnsafe(8)];
+    expected.writeBigUInt64LE(version);
+    writeCommand(command, [HAS_VERSION, key, expected]);
+    const outcome = this.#runInCore(command.bytes, 0, command.at, 0);
+    this.#name = 'watch';
+    if (outcome !== DONE && outcome !== FAILED) return this.#resultOf(outcome);
+    return this.#deps.engine.reply[1] === ONE ? STATUS.OK : STATUS.VERSION_MISMATCH;
+  }
+
+  #runInCore(bytes: Uint8Array, at: number, end: number, mode: number, view?: DataView): number {
+    const { engine } = this.#deps;
+    const work = Math.min(this.#budget.left * CORE_UNITS, 2 ** 30) | 0;
+    const outcome = engine.run(bytes, at, end, mode, work, view);
+    if (outcome === UNKNOWN || outcome === OUTCOME.MALFORMED) return outcome;
+    const { row } = engine;
+    this.#name = row.name;
+    this.#grows ||= row.grows;
+    this.isReadOnly &&= row.category === 'read';
+    this.#call.hits += engine.current.word(W.HITS);
+    this.#call.misses += engine.current.word(W.MISSES);
+    if ((mode & MODE.ALONE) === 0) chargeWork(engine.current.word(W.WORK) / CORE_UNITS);
+    return outcome;
+  }
+
+  #runCommand(reader: Commands, output: ReplyWriter, isAlone: boolean): Result {
+    const { engine } = this.#deps;
+    const { bytes, commandAt, commandEnd } = reader;
+    if (reader.script !== undefined) return this.#runScript(reader, output, reader.script);
+    const writes = this.#call.mayWrite ? MODE.WRITES | (reader.mayBlock ? MODE.BLOCKS : 0) : 0;
+    const mode = writes | (reader.version === 3 ? MODE.RESP3 : 0) | (isAlone ? MODE.ALONE : 0);
+    const outcome = this.#runInCore(bytes, commandAt, commandEnd, mode, reader.view);
+    if (outcome === DONE || outcome === FAILED)
+      appendReply(output, engine.reply, engine.replyView, engine.replyBytes);
+    else if (outcome === SCRIPT && !engine.row.takesSha)
+      return this.#runScript(reader, output, { command: engine.row, source: undefined });
+    else if (outcome === OUTCOME.WRONG_ARITY) output.write(error(arityError(engine.row)));
+    else if (outcome === OUTCOME.NOT_NOW) output.write(error(READ_ONLY_CALL));
+    else if (outcome === UNKNOWN || outcome === SCRIPT) {
+      chargeWork(COST.command);
+      const args = decodeCommand(asBuffer(bytes), commandAt, commandEnd, QUOTED_ARGUMENTS) ?? [];
+      output.write(error(unknownCommandError(args)));
+    } else if (outcome === OUTCOME.OVER_BUDGET && isAlone && this.#mayLiftBudget) {
+      this.#call.hasBudget = false;
+      return 'again';
+    } else return this.#resultOf(outcome);
+    return STATUS.OK;
+  }
+
+  /** A restore has no role, and must accept every collection that a backup can have. */
+  get #mayLiftBudget(): boolean {
+    return this.#name === RESTORE_COLLECTION && this.limits === undefined && this.#call.hasBudget;
+  }
+
+  #runScript(reader: Commands, output: ReplyWriter, { command, source }: Script): Result {
+    const start = output.at;
+    const { objects } = this.#budget;
+    const isReadOnly = command.category === 'read' || !this.#call.mayWrite;
+    this.#name = command.name;
+    try {
+      const { bytes, view = viewOf(bytes), commandAt, commandEnd } = reader;
+      const args = new ArgumentReader().reset(bytes, commandAt, commandEnd);
+      if (!evaluate(this, args, view, source, isReadOnly, output)) return 'lua';
+    } catch (thrown) {
+      if (!(thrown instanceof ReplyError)) throw thrown;
+      output.write(error(thrown.message));
+    }
+    this.#budget.objects = objects;
+    chargeWork(3 * (output.at - start) * COST.byte);
+    return this.#interruption ?? STATUS.OK;
+  }
+
+  /** For an outcome that ends the attempt. Throws if the call must fail with an error reply. */
+  #resultOf(outcome: number): Result {
+    const { engine } = this.#deps;
+    const { maxBytes } = engine;
+    const call = this.#call;
+    switch (outcome) {
+      case CONFLICT:
+        // A costly attempt counts as several.
+        call.conflicts += 1 + this.#budget.used / PINNED_WORK;
+        call.isExclusive ||= call.conflicts >= MAX_CONFLICTS;
+        return 'again';
+      case OUTCOME.STAGE_FULL:
+        if (call.isExclusive) {
+          const problem = `ERR the keys and values of one call exceed ${maxBytes} bytes`;
+          throw new CallAborted(problem + NOTHING_STORED);
+        }
+        call.isExclusive = true;
+        return 'again';
+      case OUTCOME.CLEANED:
+        return ++call.cleanings % MAX_CLEANINGS === 0 ? 'stalled' : 'again';
+      case OUTCOME.WAIT:
+        return 'stalled';
+      case OUTCOME.ON_DISK:
+        return 'disk';
+      case OUTCOME.OVER_BUDGET:
+        return this.#budget.exceed();
+      case OUTCOME.STATUS:
+        return engine.current.word(W.DETAIL);
+      case OUTCOME.OTHER_NODE:
+        return STATUS.CROSS_SLOT;
+      case REFUSED:
+        return STATUS[STATUS_BY_RULE[this.#keepRefusalOfCore().rule]];
+      case FAILED:
+        throw new CallAborted(`ERR a stored collection is corrupt${NOTHING_STORED}`);
+      default:
+        return STATUS.BAD_REQUEST;
+    }
+  }
+
+  #keepRefusalOfCore(): Refusal {
+    const reason = REFUSALS[this.#deps.engine.current.word(W.DETAIL)] ?? 'key';
+    return this.#keep((this.limits as CallLimits).refusal(reason, this.#name));
+  }
+
+  #keep(refusal: Refusal): Refusal {
+    chargeObjects(1);
+    this.refusals.push({ rule: refusal.rule, name: this.#name });
+    return refusal;
+  }
+
+  /** An exception of another class would leave the interpreter unusable. */
+  #interrupt(result: Result): never {
+    this.#interruption = result;
+    throw new ReplyError('ERR the script will be repeated');
+  }
+
+  call({ bytes, view, at }: FrameWriter, version: RespVersion, isReadOnly: boolean) {
+    if (this.#interruption !== undefined) this.#interrupt(this.#interruption);
+    const mode = (version === 3 ? MODE.RESP3 : 0) | (isReadOnly ? 0 : MODE.WRITES);
+    const outcome = this.#runInCore(bytes, 0, at, mode, view);
+    if (outcome === DONE || outcome === FAILED) return this.#deps.engine.replyView;
+    if (outcome === UNKNOWN || outcome === SCRIPT) return undefined;
+    if (outcome === OUTCOME.WRONG_ARITY) throw new ReplyError(WRONG_ARITY);
+    if (outcome === OUTCOME.NOT_NOW) throw new ReplyError(READ_ONLY_SCRIPT);
+    if (outcome === OUTCOME.OTHER_NODE) throw new ReplyError(`${NOT_LOCAL}; ${SLOT_ADVICE}`);
+    if (outcome === OUTCOME.MALFORMED)
+      throw new ReplyError('ERR the command exceeds the size limit');
+    if (outcome === REFUSED) throw new ReplyError(this.#keepRefusalOfCore().text);
+    return this.#interrupt(this.#resultOf(outcome));
+  }
+
+  authorize(name: string, category: 'read' | 'write', native: string): void {
+    this.#name = name;
+    const refusal = this.limits?.checkCommand({ name, category, countsAs: [native] });
+    if (refusal !== undefined) throw new ReplyError(this.#keep(refusal).text);
+  }
+
+  scan(cursor: number, prefix: Buffer, limit: number): KeyPage {
+    const call = this.#call;
+    if (call.isSharded) throw new ReplyError(NO_CLUSTER_SCAN);
+    if (this.#interruption !== undefined || !call.isExclusive) {
+      call.isExclusive = true;
+      this.#interrupt(this.#interruption ?? 'again');
+    }
+    const { engine } = this.#deps;
+    return scanInTransaction(engine, this, cursor, prefix, limit) ?? this.#interrupt('stalled');
+  }
+
+  publish(channel: Buffer, payload: Buffer, isSharded: boolean): number {
+    const { publisher, maxValueBytes, engine } = this.#deps;
+    const { maxBytes } = engine;
+    const refusal = this.limits?.checkChannel(channel, payload);
+    if (refusal !== undefined) throw new ReplyError(this.#keep(refusal).text);
+    const valueBytesMax = Math.min(maxValueBytes, this.limits?.maxValueBytes ?? maxValueBytes);
+    if (channel.length > MAX_KEY_BYTES || payload.length > valueBytesMax)
+      throw new ReplyError('ERR the channel name or the message exceeds the size limit');
+    if (!publisher?.canPublish)
+      throw new ReplyError('CLUSTERDOWN the node cannot reach its subscribers yet');
+    const bytes = channel.length + payload.length;
+    chargeWork(MESSAGE_COST + bytes * COST.textByte);
+    if (this.#messageBytes + MESSAGE_OVERHEAD_BYTES + bytes > maxBytes)
+      throw new ReplyError(`ERR the keys and values of one call exceed ${maxBytes} bytes`);
+    this.#messageBytes += MESSAGE_OVERHEAD_BYTES + bytes;
+    const message = { channel: Buffer.from(channel), payload: Buffer.from(payload), isSharded };
+    this.messages.push(message);
+    if (this.#call.subscribers === undefined)
+      this.#needsCount ||= publisher.mayHaveOnNode(channel, isSharded);
+    return this.#call.subscribers?.get(topicOf(message)) ?? 0;
+  }
+
+  isLocal(bytes: Uint8Array, at: number, end: number): boolean {
+    return this.#call.isLocal(bytes, at, end);
+  }
+
+  valueOnDisk(key: Uint8Array, version: bigint): Uint8Array | undefined {
+    this.keyOnDisk = Buffer.from(key);
+    const item = this.#fetched?.get(withoutCharge(() => mapKeyOf(this.keyOnDisk as Buffer)));
+    return item?.version === version ? item.value : undefined;
+  }
+}

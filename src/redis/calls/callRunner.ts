@@ -1,0 +1,403 @@
+/**
+ * Runs CALL requests on this thread's lane. The first one loads it.
+ *
+ * The core runs consecutive calls of one data command by itself (`coreCalls.ts`). Every other call,
+ * and one that the core could not finish, gets attempts.
+ *
+ * An attempt (`attempt.ts`) is synchronous, and stores all of a call's writes or none. One that
+ * meets a conflict, or would have to wait, is repeated from the start. After several conflicts it
+ * runs in the exclusive section.
+ */
+import type { Clock } from '../../base/clock.js';
+import { databaseOf, isInMask, nameOf, storedKey } from '../../base/databases.js';
+import { mapKeyOf } from '../../base/mapKey.js';
+import { MIB } from '../../base/sizes.js';
+import type { Timers } from '../../base/timers.js';
+import { OverBudgetError, WorkBudget } from '../../base/workBudget.js';
+import { u32At } from '../../protocol/bytes.js';
+import { FrameWriter } from '../../protocol/frameWriter.js';
+import { maxNameBytes } from '../../protocol/request.js';
+import { RequestReader } from '../../protocol/requestReader.js';
+import { writeLookups } from '../../protocol/resp/call.js';
+import { ReplyWriter } from '../../protocol/resp/replyWriter.js';
+import { encodeResponse } from '../../protocol/response.js';
+import { STATUS } from '../../protocol/status.js';
+import * as wire from '../../protocol/wire.js';
+import { loadScriptEngine } from '../scripting/evalCommands.js';
+import type { Origin, Rule } from '../../security/audit.js';
+import { ExclusiveSection } from '../../store/exclusiveSection.js';
+import { COUNTER, increment, type ThreadCounters } from '../../pipeline/sharedState.js';
+import type { Executor, LogLink } from '../../pipeline/executor.js';
+import type { FrameQueue, QueuedFrame } from '../../pipeline/frameQueue.js';
+import type { Session } from '../../pipeline/session.js';
+import type { Stage } from '../../pipeline/stage.js';
+import {
+  Attempt,
+  type AttemptDeps,
+  attemptDepsOf,
+  type EngineOptions,
+  type FetchedValues,
+  type Result,
+} from './attempt.js';
+import { CoreCalls } from './coreCalls.js';
+import {
+  CallFrame,
+  type CallView,
+  hasOnlyKey,
+  onlyCommandOf,
+  PreparedCall,
+} from './preparedCall.js';
+import { countSubscribers, type Publisher, sendMessages } from './scriptMessages.js';
+import { TierFetcher } from './tierFetcher.js';
+
+/** Counts and audits a refusal. `action` is the name of the command. */
+export type RecordRefusal = (rule: Rule, origin: Origin, action: string) => void;
+
+export interface CallRunnerDeps extends EngineOptions {
+  readonly executor: Executor;
+  readonly view: CallView;
+  readonly clock: Clock;
+  readonly timers: Timers;
+  readonly log: LogLink | undefined;
+  readonly counters: ThreadCounters;
+  readonly onCalled: NonNullable<Stage['called']>;
+  /** Absent on a node without access control. */
+  readonly recordRefusal?: RecordRefusal | undefined;
+}
+
+/** The CALLs of one session that have not finished. */
+export interface CallQueue {
+  readonly session: Session;
+  /** Its frames hold only well-framed CALLs. */
+  readonly calls: FrameQueue;
+  /** The state of the first call while it waits. */
+  first: { readonly frame: QueuedFrame; readonly prepared: PreparedCall } | undefined;
+  /** The disk tier reads of the latest call that waited for them. Later calls reuse them. */
+  fetched?: { readonly call: PreparedCall; readonly values: FetchedValues } | undefined;
+  /** Set until the runner calls `wake`. */
+  isWaiting: boolean;
+  readonly wake: () => void;
+}
+
+/** One `run` ends after this much time or output, so that other sessions get their turn. */
+const SLICE_MS = 1;
+const SLICE_BYTES = MIB;
+/** A call is repeated in every tick at first, then once per millisecond, and at last gets BUSY. */
+const EAGER_MS = 2;
+const BUSY_AFTER_MS = 5000;
+/** After a section this long, the thread starts none for as long, up to the limit. */
+const LONG_SECTION_MS = 1;
+const MAX_PAUSE_MS = 10;
+/** After another thread's long section, the plain requests of all threads get this much time. */
+const YIELD_MS = 3;
+const KEEP_BYTES = 64 * 1024;
+/** The calls after one that waits for the disk tier whose keys are read with its own. */
+const READ_AHEAD_CALLS = 64;
+
+export class CallRunner {
+  readonly #deps: CallRunnerDeps;
+  readonly #attemptDeps: AttemptDeps;
+  readonly #section: ExclusiveSection;
+  readonly #fetcher: TierFetcher;
+  readonly #core: CoreCalls;
+  readonly #output = new ReplyWriter(2);
+  /** The keys that the latest attempt has listed. */
+  readonly #used = new FrameWriter();
+  readonly #written = new FrameWriter();
+  /** Undefined if the call has ended without one. */
+  #attempt: Attempt | undefined;
+  /** Counts the attempts to enter the section. */
+  #entries = 0;
+  #isPausing = false;
+  /** The end of the current `run`. */
+  #endMs = 0;
+  /** The end of the last complete response in the output. */
+  #completeBytes = 0;
+
+  constructor(deps: CallRunnerDeps) {
+    this.#deps = deps;
+    this.#attemptDeps = attemptDepsOf(deps);
+    const { engine } = this.#attemptDeps;
+    this.#section = new ExclusiveSection(deps.lane);
+    this.#fetcher = new TierFetcher(engine, deps.executor, engine.maxBytes);
+    this.#core = new CoreCalls(engine, this.#output, deps);
+  }
+
+  /**
+   * Runs and removes leading calls, and returns their responses, which are valid until the next
+   * `run`. If calls remain and `isWaiting` is not set, the caller runs it again.
+   */
+  run(queue: CallQueue): Uint8Array {
+    this.#output.clear(KEEP_BYTES);
+    this.#completeBytes = 0;
+    const hasRun = this.#deps.executor.lendLane(() => {
+      this.#endMs = this.#deps.clock.monotonicMs() + SLICE_MS;
+      while (this.#runFrame(queue) && queue.calls.length > 0);
+      return true;
+    });
+    if (hasRun === undefined) this.#deps.timers.soon(beginWait(queue));
+    // A call that has thrown has left the start of its response.
+    this.#output.truncate(this.#completeBytes);
+    return this.#output.frame();
+  }
+
+  /** Runs the leading calls that the core can finish now, and responds. Returns their end. */
+  runAtOnce(session: Session, frame: Uint8Array): number {
+    const { executor, clock } = this.#deps;
+    const nowMs = clock.nowMs();
+    this.#output.clear(KEEP_BYTES);
+    const end = executor.lendLane(() => this.#core.run(session, frame, 0, nowMs, nowMs)) ?? 0;
+    if (end > 0) executor.respond(session, this.#output.frame());
+    return end;
+  }
+
+  /** The distinct stored keys that a CALL request names. An invalid one has only its `own`. */
+  keysOf(request: Uint8Array, own: Uint8Array): Uint8Array[] {
+    if (hasOnlyKey(request, own)) return [own];
+    const frame = new CallFrame(request);
+    frame.request.next();
+    const call = new PreparedCall(frame, this.#deps.view);
+    const names = this.#describe(call)?.keys;
+    if (names === undefined) return [own];
+    const keys = new Map<string, Uint8Array>();
+    for (const key of names)
+      if (key.length > 0 && key.length <= maxNameBytes(call.database, key))
+        keys.set(mapKeyOf(key), storedKey(call.database, key));
+    // A script needs the request's level for its writes there, even if it declares no key.
+    const isUnsharded = isInMask(this.#deps.view.unsharded, call.database);
+    return keys.size === 0 && isUnsharded ? [own] : [...keys.values()];
+  }
+
+  /** Whether a CALL request is valid, and all its commands only read. */
+  isReadOnly(request: Uint8Array): boolean {
+    const frame = new CallFrame(request);
+    frame.request.next();
+    return this.#describe(new PreparedCall(frame, this.#deps.view))?.isReadOnly === true;
+  }
+
+  #describe(call: PreparedCall): ReturnType<PreparedCall['describe']> | undefined {
+    if (call.failure !== undefined) return undefined;
+    try {
+      return new WorkBudget(this.#deps.work, call.limits?.maxWork).run(() => call.describe());
+    } catch (thrown) {
+      if (thrown instanceof OverBudgetError) return undefined;
+      throw thrown;
+    }
+  }
+
+  /** Runs the calls of the first frame. Returns false if one has to wait, or the slice is over. */
+  #runFrame(queue: CallQueue): boolean {
+    const { view, clock } = this.#deps;
+    const queued = queue.calls.peek() as QueuedFrame;
+    const { bytes, arrivalMs } = queued;
+    let resumed = queue.first?.frame === queued ? queue.first.prepared : undefined;
+    queue.first = undefined;
+    let frame: CallFrame | undefined;
+    let [at, hasTime, needsAttempt] = [0, true, resumed !== undefined];
+    while (hasTime && at < bytes.length) {
+      if (!needsAttempt && isPlain(bytes, at)) {
+        at = this.#core.run(queue.session, bytes, at, arrivalMs, clock.nowMs());
+        needsAttempt = this.#core.needsAttempt;
+      } else {
+        frame ??= new CallFrame(bytes);
+        frame.request.reset(at, bytes.length);
+        frame.request.next();
+        const prepared = resumed ?? new PreparedCall(frame, view);
+        if (!this.#runCall(queue, prepared)) {
+          queue.calls.skip(at);
+          queue.first = { frame: queue.calls.peek() as QueuedFrame, prepared };
+          return false;
+        }
+        [at, resumed, needsAttempt] = [frame.request.end, undefined, false];
+      }
+      this.#completeBytes = this.#output.at;
+      const isWithinSlice = this.#output.at < SLICE_BYTES && clock.monotonicMs() < this.#endMs;
+      hasTime = needsAttempt || isWithinSlice;
+    }
+    queue.calls.skip(at);
+    if (hasTime) queue.fetched = undefined;
+    return hasTime;
+  }
+
+  /** Returns false if the call has to wait. */
+  #runCall(queue: CallQueue, prepared: PreparedCall): boolean {
+    const output = this.#output;
+    const start = output.at;
+    const { id, opcode } = prepared;
+    const flags = wire.RESPONSE_CURSOR;
+    encodeResponse(output, { id, opcode, status: STATUS.OK, flags });
+    const bodyAt = output.at;
+    const used = this.#used;
+    const written = this.#written;
+    used.clear(KEEP_BYTES);
+    written.clear(KEEP_BYTES);
+    const status = this.#advance(queue, prepared);
+    const attempt = this.#attempt;
+    this.#attempt = undefined;
+    if (status !== STATUS.OK) output.truncate(start);
+    if (status === undefined) return false;
+    if (status === STATUS.OK) {
+      if (prepared.listsKeys) {
+        output.data(used.frame());
+        output.u64(used.at);
+      }
+      output.view.setUint32(start + wire.SIZE_AT, output.at - start, true);
+      if (attempt?.isReadOnly)
+        output.bytes[start + wire.RESPONSE_FLAGS_AT] = flags | wire.RESPONSE_READ_ONLY;
+      writeLookups(output.view, bodyAt, prepared);
+    } else encodeResponse(output, { id, opcode, status });
+    if (prepared.awaitsReplicas) this.#deps.onCalled(queue.session, id, written.frame().slice());
+    if (attempt !== undefined && attempt.refusals.length > 0) this.#report(prepared, attempt);
+    return true;
+  }
+
+  #report(prepared: PreparedCall, { refusals }: Attempt): void {
+    const { recordRefusal, counters } = this.#deps;
+    const origin = parseOrigin(prepared.origin());
+    for (const { rule, name } of refusals) {
+      if (origin && recordRefusal) recordRefusal(rule, origin, name);
+      else if (rule === 'work') increment(counters, COUNTER.refused_work);
+    }
+  }
+
+  /** Returns the status, with the replies in the output, or undefined if the call now waits. */
+  #advance(queue: CallQueue, prepared: PreparedCall): number | undefined {
+    const { deadlineMs, failure } = prepared;
+    if (failure !== undefined) return failure;
+    const { arrivalMs } = queue.calls.peek() as QueuedFrame;
+    if (deadlineMs !== 0 && this.#deps.clock.nowMs() - arrivalMs > deadlineMs)
+      return STATUS.TIMEOUT;
+    const start = this.#output.at;
+    let result: Result = 'again';
+    while (result === 'again') {
+      this.#output.truncate(start);
+      result = prepared.isExclusive
+        ? this.#tryExclusively(queue, prepared)
+        : this.#try(queue, prepared);
+      // A costly call is repeated in its next turn.
+      if (result === 'again' && this.#deps.clock.monotonicMs() >= this.#endMs) return undefined;
+    }
+    // Only an attempt with a publisher has messages.
+    const publisher = this.#deps.publisher as Publisher;
+    const messages = this.#attempt?.messages ?? [];
+    if (result === STATUS.OK) sendMessages(publisher, messages);
+    if (result === 'count') {
+      prepared.subscribers = new Map();
+      return waitFor(queue, prepared, countSubscribers(publisher, messages, prepared.subscribers));
+    }
+    if (result === 'lua') return waitFor(queue, prepared, loadScriptEngine());
+    if (result === 'disk') return waitFor(queue, prepared, this.#fetch(queue, prepared));
+    return result === 'stalled' ? this.#stall(queue, prepared) : result;
+  }
+
+  #stall(queue: CallQueue, prepared: PreparedCall): number | undefined {
+    const { clock, timers, log } = this.#deps;
+    const nowMs = clock.monotonicMs();
+    prepared.stalledSinceMs ??= nowMs;
+    const stalledMs = nowMs - prepared.stalledSinceMs;
+    if (stalledMs > BUSY_AFTER_MS) return STATUS.BUSY;
+    // It may be waiting for the log thread to drain the feed.
+    log?.walState.wake();
+    if (stalledMs < EAGER_MS) timers.soon(beginWait(queue));
+    else timers.after(1, beginWait(queue));
+    return undefined;
+  }
+
+  #tryExclusively(queue: CallQueue, prepared: PreparedCall): Result {
+    const { clock, timers } = this.#deps;
+    if (this.#isPausing) return 'stalled';
+    const entry = this.#section.enter();
+    const entries = ++this.#entries;
+    const startMs = clock.monotonicMs();
+    const takenMs = startMs - (prepared.takenSinceMs ?? startMs);
+    prepared.takenSinceMs = entry === 'taken' ? startMs - takenMs : undefined;
+    if (entry !== 'taken' && takenMs >= MAX_PAUSE_MS) {
+      this.#section.leave();
+      this.#pauseAfter(YIELD_MS);
+      return 'stalled';
+    }
+    if (entry === 'closing') {
+      // The gate stays closed while the call keeps trying, which it may stop doing at any time.
+      timers.after(MAX_PAUSE_MS, () => {
+        if (this.#entries === entries) this.#section.leave();
+      });
+    }
+    if (entry !== 'entered') return 'stalled';
+    try {
+      return this.#try(queue, prepared);
+    } finally {
+      this.#section.leave();
+      this.#pauseAfter(clock.monotonicMs() - startMs);
+    }
+  }
+
+  /** Without a pause, one client's slow scripts would starve the other threads. */
+  #pauseAfter(sectionMs: number): void {
+    if (sectionMs < LONG_SECTION_MS) return;
+    this.#isPausing = true;
+    this.#deps.timers.after(Math.min(Math.floor(sectionMs), MAX_PAUSE_MS), () => {
+      this.#isPausing = false;
+    });
+  }
+
+  #try({ fetched }: CallQueue, prepared: PreparedCall): Result {
+    const nowMs = this.#deps.clock.nowMs();
+    this.#attempt = new Attempt(this.#attemptDeps, prepared, nowMs, fetched?.values);
+    return this.#attempt.run(this.#output, this.#used, this.#written);
+  }
+
+  /** Reads all that the call is known to need at once, and what the next calls may need. */
+  #fetch(queue: CallQueue, call: PreparedCall): Promise<void> {
+    const { database, frame } = call;
+    const { keyOnDisk, nowMs } = this.#attempt as Attempt;
+    const earlier = queue.fetched?.call === call ? queue.fetched.values : undefined;
+    const values: FetchedValues = earlier ?? new Map();
+    queue.fetched = { call, values };
+    const later: Uint8Array[] = [];
+    const next = new RequestReader(frame.bytes.subarray(frame.request.end));
+    while (!earlier && later.length < READ_AHEAD_CALLS && next.next())
+      if (next.validate() === STATUS.OK && databaseOf(next.key()) === database)
+        later.push(nameOf(next.key()));
+    const named = (!earlier && this.#describe(call)?.keys) || [];
+    const onDisk = (names: Uint8Array[]) => this.#fetcher.findOnDisk(database, names, nowMs);
+    return this.#fetcher.fetch(
+      call,
+      values,
+      [...onDisk(named), keyOnDisk as Buffer],
+      onDisk(later),
+    );
+  }
+}
+
+/** Whether the core may be able to run a call. Asking it costs a copy of the frame. */
+function isPlain(frame: Uint8Array, at: number): boolean {
+  if ((u32At(frame, at + wire.REQUEST_FLAGS_AT) & wire.FLAG_WITH_META) !== 0) return false;
+  return (onlyCommandOf(frame, at)?.group ?? 'scripting') !== 'scripting';
+}
+
+function parseOrigin(json: Buffer | undefined): Origin | undefined {
+  try {
+    const { user, address } = JSON.parse(String(json)) as Origin;
+    return { user: String(user), address: String(address) };
+  } catch {
+    return undefined;
+  }
+}
+
+/** Returns the function that ends the wait. */
+function beginWait(queue: CallQueue): () => void {
+  queue.isWaiting = true;
+  return () => {
+    queue.isWaiting = false;
+    queue.wake();
+  };
+}
+
+function waitFor(queue: CallQueue, prepared: PreparedCall, work: Promise<unknown>): undefined {
+  const endWait = beginWait(queue);
+  work.then(endWait, () => {
+    prepared.failure = STATUS.INTERNAL;
+    endWait();
+  });
+  return undefined;
+}

@@ -1,0 +1,196 @@
+/** A CALL request, and what its attempts have learned so far. It keeps only the request's bytes. */
+import { bufferAt } from '../../base/byteRanges.js';
+import { databaseOf, isInMask, prefixLength, storedKey } from '../../base/databases.js';
+import { slotOfName } from '../../base/slot.js';
+import { u32At } from '../../protocol/bytes.js';
+import { isLevelOne } from '../../protocol/consistencyLevel.js';
+import { RequestReader, valueOffsetOf } from '../../protocol/requestReader.js';
+import { CallReader, decodeLimits, hasWatches, type Lookups } from '../../protocol/resp/call.js';
+import { ArgumentReader, decodeCommand } from '../../protocol/resp/command.js';
+import { STATUS } from '../../protocol/status.js';
+import { FLAG_WITH_META, OP_READ_CALL } from '../../protocol/wire.js';
+import { commandNamed, keyspaceCommandOf } from '../engine/commandTable.js';
+import { hasValidArity, type KeyspaceCommand, keysOf } from '../engine/redisCommand.js';
+import { type CallLimits, parseLimits } from '../../security/callLimits.js';
+import type { ClusterView } from '../../topology/view.js';
+import type { SubscriberCounts } from './scriptMessages.js';
+
+export type CallView = Pick<
+  ClusterView,
+  'hasPrimaries' | 'hasPeers' | 'topology' | 'partitionOf' | 'unsharded'
+>;
+
+/** A frame of well-framed CALL requests. */
+export class CallFrame {
+  readonly bytes: Buffer;
+  readonly request: RequestReader;
+  /** These two are kept because their getters are slow. */
+  readonly #memory: ArrayBufferLike;
+  readonly #offset: number;
+
+  constructor(bytes: Uint8Array) {
+    this.#memory = bytes.buffer;
+    this.#offset = bytes.byteOffset;
+    this.bytes = this.viewOf(0, bytes.length);
+    this.request = new RequestReader(bytes);
+  }
+
+  viewOf(at: number, end: number): Buffer {
+    return bufferAt(this.#memory, this.#offset + at, end - at);
+  }
+}
+
+function isSame(a: Uint8Array, at: number, end: number, b: Uint8Array, from: number, to: number) {
+  if (to - from !== end - at) return false;
+  for (let n = 0; n < end - at; n++) if (a[at + n] !== b[from + n]) return false;
+  return true;
+}
+
+/** After `onlyCommandOf`, it is on the name of that command. */
+const onlyArgs = new ArgumentReader();
+
+/** The command of the well-framed call at `at`, if it has only one and watches no key. */
+export function onlyCommandOf(frame: Uint8Array, at: number): KeyspaceCommand | undefined {
+  const [valueAt, end] = [valueOffsetOf(frame, at), at + u32At(frame, at)];
+  if (hasWatches(frame, valueAt, end)) return undefined;
+  const reader = new CallReader(frame, valueAt, end);
+  if (!reader.next() || !reader.isAtEnd) return undefined;
+  const hasName = onlyArgs.reset(frame, reader.commandAt, reader.commandEnd).next();
+  return hasName ? commandNamed(frame, onlyArgs.at, onlyArgs.end) : undefined;
+}
+
+/** Whether a call is one command on its stored `key` alone, which costs less than `describe`. */
+export function hasOnlyKey(call: Uint8Array, key: Uint8Array): boolean {
+  const keys = onlyCommandOf(call, 0)?.keys;
+  if (keys === undefined || !('last' in keys) || keys.last !== 1 || !onlyArgs.next()) return false;
+  return isSame(call, onlyArgs.at, onlyArgs.end, key, prefixLength(key, 0, key.length), key.length);
+}
+
+/** A script whose command has been checked. Without `source`, that is its first argument. */
+export interface Script {
+  readonly command: KeyspaceCommand;
+  readonly source: Buffer | undefined;
+}
+
+/** A cursor over the commands of a call. */
+export interface Commands extends Omit<CallReader<Uint8Array>, never> {
+  readonly script?: Script | undefined;
+  /** On `bytes`, if it has one already. */
+  readonly view?: DataView | undefined;
+}
+
+/** Commands that run as one unit, and what their attempts have learned so far. */
+export abstract class Call implements Lookups {
+  /** The commands and watches have names in it. */
+  database = 0;
+  limits: CallLimits | undefined;
+  /** Whether the keys of its database can have different owners. */
+  isSharded = false;
+  /** False for a READ_CALL. */
+  mayWrite = true;
+  /** Whether the response lists the keys that it has read and written. */
+  listsKeys = false;
+  /** Its response will be held until other owners have its writes. */
+  awaitsReplicas = false;
+  isExclusive = false;
+  /** Whether `max-work` applies to it. */
+  hasBudget = true;
+  conflicts = 0;
+  /** The attempts in a row that have found no memory, and cleaned. */
+  cleanings = 0;
+  /** Those of the latest attempt, so that a repeated call does not count them twice. */
+  hits = 0;
+  misses = 0;
+  /** Set once the channels of a script's messages have been looked up. */
+  subscribers: SubscriberCounts | undefined;
+
+  /** A cursor before the first command. It charges the running budget. */
+  abstract read(): Commands;
+
+  /** If `isSharded`: whether it may use the key with the name `bytes[at, end)`. */
+  abstract isLocal(bytes: Uint8Array, at: number, end: number): boolean;
+}
+
+export class PreparedCall extends Call {
+  readonly id: number;
+  readonly opcode: number;
+  readonly deadlineMs: number;
+  readonly frame: CallFrame;
+  /** On the monotonic clock: since when it has waited, and for another thread's section. */
+  stalledSinceMs: number | undefined;
+  takenSinceMs: number | undefined;
+  /** The status of a call that is refused, or for which something that it waited for has failed. */
+  failure: number | undefined;
+  readonly #nameAt: number;
+  readonly #valueAt: number;
+  readonly #end: number;
+  readonly #view: CallView;
+
+  /** For the current request of `frame`. */
+  constructor(frame: CallFrame, view: CallView) {
+    super();
+    const { bytes, request } = frame;
+    const { keyAt, valueAt } = request;
+    this.id = request.id;
+    this.opcode = request.opcode;
+    this.mayWrite = request.opcode !== OP_READ_CALL;
+    this.deadlineMs = request.deadlineMs;
+    this.listsKeys = (request.flags & FLAG_WITH_META) !== 0;
+    this.database = databaseOf(bytes, keyAt, valueAt);
+    this.isSharded = view.hasPeers && !isInMask(view.unsharded, this.database);
+    this.frame = frame;
+    this.#nameAt = keyAt + prefixLength(bytes, keyAt, valueAt);
+    this.#valueAt = valueAt;
+    this.#end = request.end;
+    this.#view = view;
+    this.awaitsReplicas = this.mayWrite && view.hasPeers && !isLevelOne(request.level);
+    const status = request.validate();
+    this.failure = status === STATUS.OK ? this.#readLimits() : status;
+  }
+
+  /** Returns the status of an invalid call. */
+  #readLimits(): number | undefined {
+    const { bytes } = this.frame;
+    const prefix = decodeLimits(bytes, this.#valueAt, this.#end);
+    if (prefix === undefined) return undefined;
+    this.limits = parseLimits(bytes, prefix.limitsAt, prefix.limitsEnd);
+    return this.limits === undefined ? STATUS.BAD_REQUEST : undefined;
+  }
+
+  /** The JSON of the user and the address, if it has limits. */
+  origin(): Buffer | undefined {
+    const prefix = decodeLimits(this.frame.bytes, this.#valueAt, this.#end);
+    return prefix && this.frame.viewOf(prefix.originAt, prefix.end);
+  }
+
+  read(): CallReader<Buffer> {
+    return new CallReader(this.frame.bytes, this.#valueAt, this.#end);
+  }
+
+  /** The valid commands' rows, and the keys that they and the watches name. Charges like `read`. */
+  describe(): { readonly isReadOnly: boolean; readonly keys: Buffer[] } {
+    const reader = this.read();
+    const keys: Buffer[][] = [reader.watched.map(({ key }) => key)];
+    let isReadOnly = true;
+    while (reader.next()) {
+      const args = decodeCommand(reader.bytes, reader.commandAt, reader.commandEnd) ?? [];
+      const command = keyspaceCommandOf(args);
+      if (command === undefined || !hasValidArity(command, args)) continue;
+      isReadOnly &&= command.category === 'read';
+      keys.push(keysOf(command.keys, args));
+    }
+    return { isReadOnly, keys: keys.flat() };
+  }
+
+  /** It must have the same owners as the request's key. */
+  isLocal(bytes: Uint8Array, at: number, end: number): boolean {
+    if (isSame(bytes, at, end, this.frame.bytes, this.#nameAt, this.#valueAt)) return true;
+    const own = this.frame.viewOf(this.#nameAt, this.#valueAt);
+    if (slotOfName(bytes, at, end) !== slotOfName(own)) return false;
+    // Under range partitioning, keys of one slot can have different owners.
+    const view = this.#view;
+    if (view.topology?.partitioner !== 'range') return true;
+    const partitionOf = (name: Uint8Array) => view.partitionOf(storedKey(this.database, name));
+    return partitionOf(bytes.subarray(at, end)) === partitionOf(own);
+  }
+}

@@ -1,0 +1,222 @@
+/** The subcommands of CLIENT. */
+import type { KillFilter } from '../../pipeline/session.js';
+import {
+  OK,
+  type Reply,
+  ReplyError,
+  SYNTAX_ERROR,
+  status,
+  verbatim,
+} from '../../protocol/resp/reply.js';
+import { MAX_CLIENT_NAME_BYTES } from '../../protocol/wire.js';
+import { argument, keyword, parseAtLeast, parseInteger } from '../engine/arguments.js';
+import type { Arguments } from '../engine/redisCommand.js';
+import { userOf } from '../../security/clientPrincipal.js';
+import { fetchDiagnostic } from './admin/mainThreadRequests.js';
+import type { ConnectionCommand, ConnectionState } from './connectionState.js';
+import { type Outcome, SeveralReplies } from './serverCommand.js';
+import { TRACKING_COMMANDS } from './tracking/trackingCommands.js';
+
+const CLIENT_TYPES = ['NORMAL', 'PUBSUB', 'MASTER', 'REPLICA', 'SLAVE'];
+
+/** Spaces would break the lines of CLIENT LIST. */
+function parseWord(bytes: Buffer, subject: string): string {
+  if (bytes.length > MAX_CLIENT_NAME_BYTES)
+    throw new ReplyError(`ERR ${subject} cannot be longer than ${MAX_CLIENT_NAME_BYTES} bytes.`);
+  const text = bytes.toString('latin1');
+  if (/^[!-~]*$/.test(text)) return text;
+  throw new ReplyError(`ERR ${subject} cannot contain spaces, newlines or special characters.`);
+}
+
+/** Throws `ReplyError`. */
+export function parseClientName(bytes: Buffer): string {
+  return parseWord(bytes, 'Client names');
+}
+
+function setInfo(client: ConnectionState, args: Arguments): Reply {
+  const option = keyword(args[2]);
+  if (option !== 'LIB-NAME' && option !== 'LIB-VER')
+    throw new ReplyError(`ERR Unrecognized option '${args[2]}'`);
+  const value = parseWord(argument(args, 3), String(args[2]));
+  if (option === 'LIB-NAME') client.libraryName = value;
+  else client.libraryVersion = value;
+  return OK;
+}
+
+function parseType(bytes: Buffer): string {
+  const type = keyword(bytes);
+  if (!CLIENT_TYPES.includes(type)) throw new ReplyError(`ERR Unknown client type '${bytes}'`);
+  return type;
+}
+
+function parseFilter(args: Arguments): (line: string) => boolean {
+  if (args.length === 2) return () => true;
+  const option = keyword(args[2]);
+  if (option === 'ID' && args.length > 3) {
+    const ids = new Set(args.slice(3).map((id) => parseInteger(id, 'ERR Invalid client ID')));
+    return (line) => ids.has(Number.parseInt(line.slice('id='.length), 10));
+  }
+  if (option !== 'TYPE' || args.length !== 4) throw new ReplyError(SYNTAX_ERROR);
+  const type = parseType(argument(args, 3));
+  return (line) => type === (line.includes(' flags=P') ? 'PUBSUB' : 'NORMAL');
+}
+
+/** The connections of other threads are known only through the node's diagnostics. */
+async function list(client: ConnectionState, args: Arguments): Promise<Reply> {
+  const matches = parseFilter(args);
+  const { clients } = await fetchDiagnostic(client, 'clients');
+  const lines = clients.flatMap(({ resp }) => resp ?? []);
+  return verbatim(
+    lines
+      .filter(matches)
+      .map((line) => `${line}\n`)
+      .join(''),
+  );
+}
+
+function parseKillFilter(callerId: number, args: Arguments): KillFilter {
+  if (args.length === 3) return { fields: [`addr=${args[2]}`], callerId, skipsCaller: false };
+  // Of a repeated option, the last one counts.
+  const fields = new Map<string, string>();
+  let filter: Omit<KillFilter, 'fields'> = { callerId, skipsCaller: true };
+  for (let at = 2; at < args.length; at += 2) {
+    const [option, value] = [keyword(args[at]).toLowerCase(), args[at + 1]];
+    if (value === undefined) throw new ReplyError(SYNTAX_ERROR);
+    if (['addr', 'laddr', 'user'].includes(option)) fields.set(option, `${option}=${value}`);
+    else if (option === 'id')
+      fields.set(option, `id=${parseAtLeast(value, 1, 'ERR client-id should be greater than 0')}`);
+    else if (option === 'type') filter = { ...filter, type: parseType(value) };
+    else if (option === 'skipme' && ['YES', 'NO'].includes(keyword(value)))
+      filter = { ...filter, skipsCaller: keyword(value) === 'YES' };
+    else if (option === 'maxage') {
+      const seconds = parseInteger(value, 'ERR maxage is not an integer or out of range');
+      if (seconds <= 0) throw new ReplyError('ERR maxage should be greater than 0');
+      filter = { ...filter, minAgeMs: 1000 * seconds };
+    } else throw new ReplyError(SYNTAX_ERROR);
+  }
+  return { ...filter, fields: [...fields.values()] };
+}
+
+export function matchesKillFilter(client: ConnectionState, filter: KillFilter): boolean {
+  const { fields, type, minAgeMs = 0, callerId, skipsCaller } = filter;
+  const { id, socket } = client;
+  if (id === callerId && skipsCaller) return false;
+  if (type !== undefined && type !== (client.subscriptionCount > 0 ? 'PUBSUB' : 'NORMAL'))
+    return false;
+  if (client.host.thread.clock.monotonicMs() - client.openedMs < minAgeMs) return false;
+  const own = [
+    `id=${id}`,
+    `user=${userOf(client.principal)}`,
+    `addr=${socket.remoteAddress}:${socket.remotePort}`,
+    `laddr=${socket.localAddress}:${socket.localPort}`,
+  ];
+  return fields.every((field) => own.includes(field));
+}
+
+/** The old form, with only an address, does not count. */
+async function kill({ id, host }: ConnectionState, args: Arguments): Promise<Reply> {
+  const filter = parseKillFilter(id, args);
+  const count = await host.thread.handleAdmin('actOnThreads', { kind: 'killClients', filter });
+  if (args.length > 3) return count;
+  if (count === 0) throw new ReplyError('ERR No such client');
+  return OK;
+}
+
+async function unblock({ host }: ConnectionState, args: Arguments): Promise<Reply> {
+  if (args.length > 4)
+    throw new ReplyError(
+      `ERR unknown subcommand or wrong number of arguments for '${args[1]}'. Try CLIENT HELP.`,
+    );
+  const reason = args.length === 4 ? keyword(args[3]) : 'TIMEOUT';
+  if (reason !== 'TIMEOUT' && reason !== 'ERROR')
+    throw new ReplyError('ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR');
+  const [id, fails] = [parseInteger(argument(args, 2)), reason === 'ERROR'];
+  return host.thread.handleAdmin('actOnThreads', { kind: 'unblockClients', id, fails });
+}
+
+function setReplyMode({ replies }: ConnectionState, args: Arguments): Outcome {
+  const mode = keyword(args[2]);
+  if (mode !== 'ON' && mode !== 'OFF' && mode !== 'SKIP') throw new ReplyError(SYNTAX_ERROR);
+  replies.setMode(mode);
+  return mode === 'ON' ? OK : new SeveralReplies([]);
+}
+
+const TRAITS = { group: 'connection', category: undefined, arity: 2 } as const;
+
+export const CLIENT_COMMANDS: readonly ConnectionCommand[] = [
+  { ...TRAITS, name: 'client|id', summary: "Returns the connection's id.", run: ({ id }) => id },
+  {
+    ...TRAITS,
+    name: 'client|setname',
+    arity: 3,
+    summary: 'Names the connection.',
+    run(client, args) {
+      client.name = parseClientName(argument(args, 2));
+      return OK;
+    },
+  },
+  {
+    ...TRAITS,
+    name: 'client|getname',
+    summary: "Returns the connection's name.",
+    run: ({ name }) => (name === '' ? null : name),
+  },
+  {
+    ...TRAITS,
+    name: 'client|setinfo',
+    arity: 4,
+    summary: 'Records the name or version of the client library.',
+    run: setInfo,
+  },
+  {
+    ...TRAITS,
+    name: 'client|reply',
+    arity: 3,
+    inTransaction: 'refused',
+    summary: 'Turns replies off or on, or skips the next one.',
+    run: setReplyMode,
+  },
+  {
+    ...TRAITS,
+    name: 'client|kill',
+    arity: -3,
+    category: 'admin',
+    countsAs: ['clients'],
+    summary: "Closes the node's Redis connections that match a filter.",
+    run: kill,
+  },
+  {
+    ...TRAITS,
+    name: 'client|unblock',
+    arity: -3,
+    category: 'admin',
+    countsAs: ['clients'],
+    summary: "Ends the wait of one of the node's connections in a blocking command.",
+    run: unblock,
+  },
+  {
+    ...TRAITS,
+    name: 'client|info',
+    summary: 'Describes the connection.',
+    run: ({ info }) => verbatim(`${info}\n`),
+  },
+  {
+    ...TRAITS,
+    name: 'client|list',
+    arity: -2,
+    category: 'monitor',
+    countsAs: ['clients'],
+    summary: "Describes the node's busiest Redis connections.",
+    run: list,
+  },
+  ...TRACKING_COMMANDS,
+  {
+    ...TRAITS,
+    name: 'client|help',
+    summary: 'Lists the subcommands.',
+    run: (): Reply =>
+      CLIENT_COMMANDS.map(({ name, summary }) =>
+        status(`${name.replace('|', ' ').toUpperCase()}: ${summary}`),
+      ),
+  },
+];

@@ -1,0 +1,267 @@
+/**
+ * The input of one connection, which it hands to the core's `serve` in slices. Only what is left
+ * over of a chunk is kept. An incomplete command is checked from its last whole argument on, so the
+ * time is linear however the input is split.
+ */
+import { FrameWriter } from '../../protocol/frameWriter.js';
+import { ARRAY, writeCommand } from '../../protocol/resp/command.js';
+import { splitInlineCommand } from '../../protocol/resp/inlineCommand.js';
+import { ROWS } from '../engine/commandTable.js';
+import type { Engine } from '../engine/engine.js';
+import {
+  INPUT_BYTES,
+  load,
+  MODE,
+  OUTCOME,
+  REFUSALS,
+  W,
+  type Workspace,
+} from '../engine/workspace.js';
+import type { CallLimits } from '../../security/callLimits.js';
+import { ParsedCommand } from './parsedCommand.js';
+
+/** The client gets the message as an error reply, and is then disconnected. */
+export class RespProtocolError extends Error {
+  constructor(problem: string) {
+    super(`ERR Protocol error: ${problem}`);
+  }
+}
+
+/** How the next commands are to run. */
+export interface ServeOptions {
+  /** The database and `MODE` bits. */
+  readonly mode: number;
+  readonly limits: CallLimits | undefined;
+  /** In the core's units. */
+  readonly work: number;
+  readonly nowMs: number;
+}
+
+/** Redis' limit. */
+export const MAX_LINE_BYTES = 64 * 1024;
+/** More than a line, so that every slice gets further than the last. */
+const SLICE_BYTES = 2 * MAX_LINE_BYTES;
+const LF = 0x0a;
+const EMPTY = new Uint8Array(0);
+
+// V8 folds the constants of this module, but loads and checks an imported one at each use.
+const { DONE, MORE, FAILED, INCOMPLETE, INLINE, MALFORMED, NEEDS_LOGIN } = OUTCOME;
+const { UNKNOWN, REFUSED, BLOCKED } = OUTCOME;
+const RUNS = MODE.READS | MODE.WRITES;
+
+/** Not zeroed, and not part of a pool that it would keep alive. */
+const allocate = (bytes: number): Uint8Array =>
+  new Uint8Array(Buffer.allocUnsafeSlow(bytes).buffer);
+/** Lent to a connection until its `release`. A new buffer for each large read would be costly. */
+const JOIN_BUFFER = allocate(INPUT_BYTES);
+
+let lastSliceId = 0;
+
+export class CommandInput {
+  /** After an outcome that describes a command: that command, until the next `serve`. */
+  readonly current = new ParsedCommand();
+  /** The bytes of replies that the latest `serve` has put in the current outbox. */
+  replyBytes = 0;
+  readonly #engine: Engine;
+  #bytes: Uint8Array = EMPTY;
+  #isBorrowed = false;
+  /** Offsets in `#bytes`: the next command, the one after `current`, and the end. */
+  #start = 0;
+  #next = 0;
+  #end = 0;
+  /** The part that is in the first workspace's input while that has this `inputId`; 0 if none. */
+  #sliceId = 0;
+  #sliceAt = 0;
+  #sliceEnd = 0;
+  /** Of a command that was incomplete: its size so far, and the arguments that follow. */
+  #knownBytes = 0;
+  #argumentsLeft = 0;
+
+  constructor(engine: Engine) {
+    this.#engine = engine;
+  }
+
+  get unreadBytes(): number {
+    return this.#end - this.#start;
+  }
+
+  get memoryBytes(): number {
+    return this.#bytes.length;
+  }
+
+  /** Adds input. The chunk must stay unchanged until `release`. */
+  push(chunk: Uint8Array): void {
+    if (this.#start === this.#end) {
+      this.#use(chunk, chunk.length);
+      this.#isBorrowed = true;
+      return;
+    }
+    const { unreadBytes } = this;
+    const hasRoom = !this.#isBorrowed && this.#end + chunk.length <= this.#bytes.length;
+    const endsCommand = unreadBytes + chunk.length >= this.#knownBytes && this.#knownBytes > 0;
+    // What is left may be copied there and back, which only a chunk of a like size pays for.
+    const isLarge = unreadBytes <= 4 * chunk.length;
+    if (!hasRoom && endsCommand && isLarge && unreadBytes + chunk.length <= JOIN_BUFFER.length) {
+      this.#moveTo(JOIN_BUFFER);
+      this.#isBorrowed = true;
+    } else if (!hasRoom) {
+      // Room for a whole argument saves moving it several times.
+      const expected = Math.min(this.#knownBytes, 8 * (unreadBytes + chunk.length));
+      this.#moveTo(allocate(Math.max(2 * unreadBytes, expected) + chunk.length));
+    }
+    this.#bytes.set(chunk, this.#end);
+    this.#end += chunk.length;
+  }
+
+  /** Copies what is left of the last chunk, and frees the memory that is no longer needed. */
+  release(): void {
+    this.current.release();
+    const { unreadBytes } = this;
+    if (unreadBytes === 0) this.clear();
+    else if (this.#isBorrowed || this.#bytes.length > 10 * unreadBytes + MAX_LINE_BYTES)
+      this.#moveTo(allocate(unreadBytes));
+  }
+
+  /** Discards all input. */
+  clear(): void {
+    this.#use(EMPTY, 0);
+    this.#knownBytes = 0;
+  }
+
+  #use(bytes: Uint8Array, end: number): void {
+    this.#bytes = bytes;
+    this.#isBorrowed = false;
+    this.#start = 0;
+    this.#end = end;
+    this.#sliceId = 0;
+  }
+
+  #moveTo(bytes: Uint8Array): void {
+    bytes.set(this.#bytes.subarray(this.#start, this.#end));
+    this.#use(bytes, this.unreadBytes);
+  }
+
+  /** Consumes `current`. */
+  skip(): void {
+    this.#start = this.#next;
+    this.#knownBytes = 0;
+  }
+
+  /**
+   * Lets the core run the next commands of the unread input, and returns an `OUTCOME`. It is MORE
+   * in place of those that only need another call. Throws `RespProtocolError`.
+   */
+  serve(options: ServeOptions): number {
+    const engine = this.#engine;
+    const workspace = engine.workspaces[0] as Workspace;
+    engine.current = workspace;
+    this.replyBytes = 0;
+    if (options.limits !== undefined) engine.loadLimits(options.limits);
+    if (this.#bytes[this.#start] !== ARRAY) return this.#serveInline(options);
+    const outcome = this.#knownBytes === 0 ? DONE : this.#findEnd(workspace, options.mode);
+    if (outcome !== DONE) return outcome;
+    const bytes = this.#bytes;
+    const start = this.#start;
+    const knownEnd = start + this.#knownBytes;
+    if (this.#knownBytes > INPUT_BYTES) {
+      // It is only parsed, for which the outbox will do.
+      load(workspace.outbox, bytes, start, knownEnd);
+      const parseOnly = { ...options, mode: options.mode & ~RUNS };
+      return this.#run(bytes, start, knownEnd, (workspace.outboxAt - start) | 0, parseOnly);
+    }
+    if (this.#sliceId === 0 || this.#sliceEnd < Math.max(knownEnd, start + 1)) {
+      this.#sliceId = ++lastSliceId;
+      this.#sliceAt = start;
+      // A command that a slice cuts is copied again, so large ones get larger slices.
+      const sliceBytes = Math.min(SLICE_BYTES + 8 * this.#knownBytes, INPUT_BYTES);
+      this.#sliceEnd = Math.min(this.#end, start + sliceBytes);
+    }
+    if (workspace.inputId !== this.#sliceId)
+      load(workspace.input, bytes, this.#sliceAt, this.#sliceEnd);
+    workspace.inputId = this.#sliceId;
+    return this.#run(
+      bytes,
+      start,
+      this.#sliceEnd,
+      (workspace.inputAt - this.#sliceAt) | 0,
+      options,
+    );
+  }
+
+  /** `bytes[at, end)` are in the arena, at positions that are higher by `shift`. */
+  #run(bytes: Uint8Array, at: number, end: number, shift: number, options: ServeOptions): number {
+    const { mode, work, nowMs } = options;
+    const outcome = this.#engine.serve((at + shift) | 0, (end + shift) | 0, mode, work, nowMs);
+    const workspace = this.#engine.current;
+    const stopAt = (workspace.word(W.AT) - shift) | 0;
+    const isInline = bytes !== this.#bytes;
+    this.replyBytes = workspace.word(W.REPLY_BYTES);
+    if (stopAt !== at) {
+      if (!isInline) this.#next = stopAt;
+      this.skip();
+    }
+    if (outcome === DONE || outcome === MORE || outcome === INLINE) return MORE;
+    if (outcome === FAILED || outcome === MALFORMED || outcome === NEEDS_LOGIN) return outcome;
+    const commandEnd = (workspace.word(W.END) - shift) | 0;
+    if (outcome === INCOMPLETE) {
+      this.#knownBytes = commandEnd - stopAt;
+      this.#argumentsLeft = workspace.word(W.COUNT);
+      this.#sliceId = 0;
+      return end < this.#end ? MORE : INCOMPLETE;
+    }
+    if (!isInline) this.#next = commandEnd;
+    const { current } = this;
+    current.reset(bytes, stopAt, commandEnd);
+    current.count = workspace.word(W.COUNT);
+    current.command = outcome === UNKNOWN ? undefined : ROWS[workspace.word(W.ROW)];
+    current.keyAt = (workspace.word(W.KEY_AT) - shift) | 0;
+    current.keyEnd = current.keyAt + workspace.word(W.KEY_LENGTH);
+    current.slot = workspace.word(W.SLOT);
+    current.isBlocked = outcome === BLOCKED;
+    current.refusal = outcome === REFUSED ? REFUSALS[workspace.word(W.DETAIL)] : undefined;
+    return outcome;
+  }
+
+  /** Checks the new arguments of a command that was incomplete. Returns DONE once it is whole. */
+  #findEnd(workspace: Workspace, mode: number): number {
+    const { core, inputAt } = workspace;
+    while (this.#argumentsLeft > 0 && this.#knownBytes < this.unreadBytes) {
+      const at = this.#start + this.#knownBytes;
+      const length = Math.min(this.#end - at, SLICE_BYTES);
+      workspace.inputId = 0;
+      load(workspace.input, this.#bytes, at, at + length);
+      const [left, known] = [this.#argumentsLeft, this.#knownBytes];
+      const outcome = core.skipArguments(inputAt, (inputAt + length) | 0, left, known, mode);
+      this.replyBytes = workspace.word(W.REPLY_BYTES);
+      if (outcome !== INCOMPLETE) return outcome;
+      this.#argumentsLeft = workspace.word(W.COUNT);
+      this.#knownBytes += (workspace.word(W.END) - inputAt) | 0;
+      if (this.#knownBytes === known) break;
+    }
+    return this.#argumentsLeft > 0 || this.#knownBytes > this.unreadBytes ? INCOMPLETE : DONE;
+  }
+
+  /** The core gets an inline command in RESP. */
+  #serveInline(options: ServeOptions): number {
+    const start = this.#start;
+    const line = this.#bytes.subarray(start, Math.min(this.#end, start + MAX_LINE_BYTES + 1));
+    const length = line.indexOf(LF);
+    if (length < 0 && line.length > MAX_LINE_BYTES)
+      throw new RespProtocolError('too big inline request');
+    if (length < 0) return INCOMPLETE;
+    const words = splitInlineCommand(Buffer.from(line.subarray(0, length)).toString('latin1'));
+    if (words === undefined) throw new RespProtocolError('unbalanced quotes in request');
+    const command = new FrameWriter(64);
+    writeCommand(
+      command,
+      words.map((word) => Buffer.from(word, 'latin1')),
+    );
+    const workspace = this.#engine.current;
+    this.#next = start + length + 1;
+    workspace.inputId = 0;
+    load(workspace.input, command.bytes, 0, command.at);
+    // As in Redis, the length of a line is the only limit before a login.
+    const unlimited = { ...options, mode: options.mode & ~MODE.ANONYMOUS };
+    return this.#run(command.bytes, 0, command.at, workspace.inputAt, unlimited);
+  }
+}

@@ -1,0 +1,160 @@
+/** The commands of the handshake and of the connection's state. */
+
+import { StatusError } from '../../protocol/errors.js';
+import { passwordToken } from '../../protocol/hello.js';
+import {
+  map,
+  OK,
+  type Reply,
+  ReplyError,
+  SYNTAX_ERROR,
+  status,
+} from '../../protocol/resp/reply.js';
+import { STATUS } from '../../protocol/status.js';
+import { argument, keyword, parseDatabase, parseInteger } from '../engine/arguments.js';
+import { type Arguments, arityError } from '../engine/redisCommand.js';
+import { userOf } from '../../security/clientPrincipal.js';
+import { serverModeOf } from './admin/clusterCommands.js';
+import { parseClientName } from './clientCommands.js';
+import type { ConnectionCommand, ConnectionState } from './connectionState.js';
+import { HELLO_VERSION } from './serverCommand.js';
+
+const PONG = status('PONG');
+const DEFAULT_USER = 'default';
+/** The header of a JWT is a JSON object in Base64. */
+const JWT = /^eyJ[\w-]*\.[\w-]*\.[\w-]*$/;
+
+const WRONG_PASSWORD = 'WRONGPASS invalid username-password pair or user is disabled.';
+const NO_PASSWORD_CONFIGURED =
+  'ERR AUTH <password> called without any password configured for the default user. ' +
+  'Are you sure your configuration is correct?';
+const HELLO_NEEDS_AUTH =
+  'NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO ' +
+  '<proto> AUTH <user> <pass> option can be used to authenticate the client and select the ' +
+  'RESP protocol version at the same time';
+
+/** The password may also be the auth token, an API key or a JWT. */
+async function authenticate(client: ConnectionState, user: string, secret: string): Promise<void> {
+  const { access } = client.host.thread;
+  if (!access?.requiresCredentials && user !== DEFAULT_USER) throw new ReplyError(WRONG_PASSWORD);
+  const { users, jwt } = access?.policy ?? {};
+  const namesNoUser = user === DEFAULT_USER && users?.users.has(user) !== true;
+  const isToken = (namesNoUser && secret !== '') || (jwt !== undefined && JWT.test(secret));
+  const refusal = await client.logIn(isToken ? secret : passwordToken(user, secret));
+  if (refusal?.status === 'UNAUTHENTICATED') throw new ReplyError(WRONG_PASSWORD);
+  if (refusal !== undefined) throw new StatusError(STATUS[refusal.status]);
+}
+
+async function auth(client: ConnectionState, args: Arguments): Promise<Reply> {
+  if (args.length > 3) throw new ReplyError(SYNTAX_ERROR);
+  if (args.length === 2 && !client.host.thread.access?.requiresCredentials)
+    throw new ReplyError(NO_PASSWORD_CONFIGURED);
+  const user = args.length === 3 ? String(args[1]) : DEFAULT_USER;
+  await authenticate(client, user, String(args.at(-1)));
+  return OK;
+}
+
+async function hello(client: ConnectionState, args: Arguments): Promise<Reply> {
+  const version = args[1]
+    ? parseInteger(args[1], 'ERR Protocol version is not an integer or out of range')
+    : client.version;
+  if (version !== 2 && version !== 3) throw new ReplyError('NOPROTO unsupported protocol version');
+  let credentials: [user: string, secret: string] | undefined;
+  let name: string | undefined;
+  for (let at = 2; at < args.length; at++) {
+    const option = keyword(args[at]);
+    if (option === 'AUTH' && at + 2 < args.length)
+      credentials = [String(args[++at]), String(args[++at])];
+    else if (option === 'SETNAME' && at + 1 < args.length)
+      name = parseClientName(argument(args, ++at));
+    else throw new ReplyError(`ERR Syntax error in HELLO option '${args[at]}'`);
+  }
+  if (credentials !== undefined) await authenticate(client, ...credentials);
+  if (!client.isAuthenticated()) throw new ReplyError(HELLO_NEEDS_AUTH);
+  client.name = name ?? client.name;
+  client.version = version;
+  const mode = serverModeOf(client);
+  const server = { server: 'redis', version: HELLO_VERSION, proto: version, id: client.id };
+  return map(Object.entries({ ...server, mode, role: 'master', modules: [] }).flat(1));
+}
+
+function ping(client: ConnectionState, args: Arguments): Reply {
+  if (args.length > 2) throw new ReplyError(arityError({ name: 'ping' }));
+  if (client.subscriptionCount > 0 && client.version === 2) return ['pong', args[1] ?? ''];
+  return args[1] ?? PONG;
+}
+
+function select(client: ConnectionState, args: Arguments): Reply {
+  const database = parseDatabase(argument(args, 1));
+  // A transaction runs in one database, and that includes its watched keys.
+  if (database !== client.database && client.transaction.watched?.size)
+    throw new ReplyError('ERR SELECT is not allowed while keys are watched');
+  client.database = database;
+  return OK;
+}
+
+const TRAITS = { group: 'connection', category: undefined } as const;
+const LOGIN = { ...TRAITS, isAllowedBeforeLogin: true, inTransaction: 'refused' } as const;
+const ALWAYS = { ...LOGIN, isAllowedWhenSubscribed: true, inTransaction: 'immediate' } as const;
+
+export const CONNECTION_COMMANDS: readonly ConnectionCommand[] = [
+  {
+    ...LOGIN,
+    name: 'hello',
+    arity: -1,
+    summary: 'Chooses the protocol version, and may log in and name the connection.',
+    run: hello,
+  },
+  { ...LOGIN, name: 'auth', arity: -2, summary: 'Logs in.', run: auth },
+  {
+    ...TRAITS,
+    name: 'ping',
+    arity: -1,
+    isAllowedWhenSubscribed: true,
+    summary: 'Replies with PONG, or with its argument.',
+    run: ping,
+  },
+  {
+    ...TRAITS,
+    name: 'echo',
+    arity: 2,
+    summary: 'Replies with its argument.',
+    run: (_, args) => argument(args, 1),
+  },
+  {
+    ...TRAITS,
+    name: 'select',
+    arity: 2,
+    inTransaction: 'refused',
+    summary: 'Selects one of 16 databases.',
+    run: select,
+  },
+  {
+    ...ALWAYS,
+    name: 'quit',
+    arity: -1,
+    summary: 'Closes the connection.',
+    run(client) {
+      client.close();
+      return OK;
+    },
+  },
+  {
+    ...ALWAYS,
+    name: 'reset',
+    arity: 1,
+    summary: 'Returns the connection to its initial state, and logs out.',
+    run(client) {
+      client.reset();
+      return status('RESET');
+    },
+  },
+  {
+    ...TRAITS,
+    name: 'acl|whoami',
+    group: 'server',
+    arity: 2,
+    summary: 'Returns the name of the user.',
+    run: ({ principal }) => userOf(principal),
+  },
+];

@@ -1,0 +1,145 @@
+/**
+ * Decides which commands of a connection the core may run straight from its input. All others are
+ * only parsed, and become CALLs, which pass every stage of the pipeline.
+ */
+import { storedKey } from '../../base/databases.js';
+import { SLOTS } from '../../base/slot.js';
+import { DIRECT } from '../../pipeline/stage.js';
+import type { Engine } from '../engine/engine.js';
+import { constants } from '../engine/tableCore.js';
+import { CORE_UNITS, MODE, W } from '../engine/workspace.js';
+import type { CallLimits } from '../../security/callLimits.js';
+import { ClientPrincipal, userOf } from '../../security/clientPrincipal.js';
+import { CLIENT, UNAUTHENTICATED } from '../../security/principal.js';
+import type { ServeOptions } from './commandInput.js';
+import { type ConnectionState, mayBlock } from './connectionState.js';
+import type { Routed } from './parsedCommand.js';
+
+/** About a millisecond, in the core's units. Costlier commands wait for a fair turn. */
+const WORK_PER_READ = 4000;
+/** Direct calls count in the fair queue whenever they have done as much work together. */
+const CHARGED_WORK = WORK_PER_READ / CORE_UNITS;
+const SLOT = constants('SLOT_', ['KNOWN', 'RELAYED']);
+
+/** The generation of the routes that an engine's bytes for the slots were filled from. */
+const generations = new WeakMap<Engine, number>();
+
+const modeOf = (access: number): number =>
+  (access & DIRECT.reads ? MODE.READS : 0) | (access & DIRECT.writes ? MODE.WRITES : 0);
+
+export class DirectAccess implements ServeOptions {
+  mode = 0;
+  limits: CallLimits | undefined;
+  work = 0;
+  nowMs = 0;
+  readonly #client: ConnectionState;
+  readonly #engine: Engine;
+  /** `DIRECT` bits: what the pipeline allows. */
+  #access = 0;
+  #uncharged = 0;
+  #isSampling = false;
+  /** Whether the client's state allows it. */
+  #isDirect = false;
+  /** The core may have written since `begin`. */
+  hasWritten = false;
+
+  constructor(client: ConnectionState, engine: Engine) {
+    this.#client = client;
+    this.#engine = engine;
+  }
+
+  /** Whether commands could all run directly once the session's earlier requests have run. */
+  get awaitsRequests(): boolean {
+    return this.#access === DIRECT.all && this.#client.session.hasUnexecutedFrames;
+  }
+
+  /** Starts a run of commands. The session has no requests that are not submitted. */
+  begin(): void {
+    const { pipeline, clock, view } = this.#client.host.thread;
+    this.#engine.setUnsharded(view.unsharded);
+    this.#access = pipeline.directAccess(this.#client.session);
+    this.work = WORK_PER_READ;
+    this.nowMs = clock.nowMs();
+    this.#isSampling = false;
+    this.#uncharged = 0;
+    const { routeGeneration } = pipeline;
+    if (routeGeneration === undefined || generations.get(this.#engine) === routeGeneration) return;
+    generations.set(this.#engine, routeGeneration);
+    for (const { bytes } of this.#engine.workspaces) bytes.fill(0, W.SLOTS, W.SLOTS + SLOTS);
+  }
+
+  sample(): void {
+    this.#isSampling = true;
+  }
+
+  /** Wakes those who follow the writes, and ends the run of commands. */
+  end(): void {
+    if (this.hasWritten) this.#client.host.thread.pipeline.onDirectWrites();
+    this.hasWritten = false;
+    this.suspend();
+  }
+
+  /** A request has been added that may run on this node. Later commands must not overtake it. */
+  suspend(): void {
+    this.#access = 0;
+  }
+
+  /** Must follow `begin`, and every command that the host has started. */
+  update(): void {
+    const client = this.#client;
+    const { session, transaction } = client;
+    const { principal } = session;
+    const isQueuing = transaction.queued !== undefined;
+    const hasRole = principal instanceof ClientPrincipal;
+    const isPermitted = hasRole
+      ? !principal.hasRateLimit && principal.privileges.permitsCalls
+      : (CLIENT.permissions & ~principal.permissions) === 0;
+    const isPlain =
+      client.redirect?.mayAnnounce() !== true &&
+      client.subscriptionCount === 0 &&
+      client.tracking === undefined;
+    this.#isDirect = isPermitted && isPlain && !session.hasUnexecutedFrames;
+    const isServed = this.#isDirect && !isQueuing && !client.replies.skipsNext;
+    this.limits = hasRole ? principal.callLimits : undefined;
+    this.mode =
+      client.database |
+      (isServed ? modeOf(this.#access) : 0) |
+      (client.version === 3 ? MODE.RESP3 : 0) |
+      (isQueuing || client.host.hasPeers ? MODE.CLUSTER : 0) |
+      (hasRole ? MODE.LIMITS : 0) |
+      (mayBlock(client) ? MODE.BLOCKS : 0) |
+      (principal === UNAUTHENTICATED ? MODE.ANONYMOUS : this.#isSampling ? MODE.SAMPLE : 0);
+  }
+
+  mayCall(key: Routed | undefined): boolean {
+    const { pipeline, lane } = this.#client.host.thread;
+    if (this.#access !== DIRECT.all || !this.#isDirect) return false;
+    // A transaction needs the inboxes for its commands.
+    if (lane.queuedBytes > 0 || !pipeline.turns.isFree) return false;
+    if (!this.#client.host.hasPeers) return true;
+    if (key === undefined || key.slot < 0) return false;
+    const { bytes } = this.#engine.current;
+    if (bytes[W.SLOTS + key.slot] === 0) this.learnSlot(key);
+    return bytes[W.SLOTS + key.slot] === (SLOT.KNOWN | modeOf(DIRECT.all));
+  }
+
+  onCalled(units: number): void {
+    const { pipeline, clock } = this.#client.host.thread;
+    this.hasWritten = true;
+    this.#uncharged += units;
+    if (this.#uncharged < CHARGED_WORK) return;
+    const { session } = this.#client;
+    pipeline.turns.charge(userOf(session.principal), session, this.#uncharged / 1000);
+    this.#uncharged = 0;
+    this.nowMs = clock.nowMs();
+  }
+
+  /** Tells the core what may run here in the slot of a command. */
+  learnSlot({ bytes, keyAt, keyEnd, slot }: Routed): void {
+    const { session, host, database } = this.#client;
+    const key = storedKey(database, bytes.subarray(keyAt, keyEnd));
+    const access = host.thread.pipeline.directAccessTo(session, key);
+    const byte = access === DIRECT.relayed ? SLOT.RELAYED : SLOT.KNOWN | modeOf(access);
+    this.#engine.current.bytes[W.SLOTS + slot] = byte;
+  }
+}

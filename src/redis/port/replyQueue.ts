@@ -1,0 +1,278 @@
+/**
+ * Sends the replies of one connection in the order of its commands. Each command takes a sequence
+ * number. A reply is encoded straight into the output if it is the next one, and is otherwise kept
+ * until the replies before it have been written.
+ */
+
+import type { Socket } from 'node:net';
+import { coalesce, microtasks } from '../../base/coalesce.js';
+import { IdTable } from '../../base/idTable.js';
+import type { Timer, Timers } from '../../base/timers.js';
+import { COUNTER, increment, type ThreadCounters } from '../../pipeline/sharedState.js';
+import { viewOf } from '../../protocol/bytes.js';
+import type { Lookups } from '../../protocol/resp/call.js';
+import type { RespVersion } from '../../protocol/resp/reply.js';
+import { copyRange, ReplyWriter } from '../../protocol/resp/replyWriter.js';
+import { appendReply, type Workspace } from '../engine/workspace.js';
+import { descriptorOf, writeDirectly, writeStart } from '../../sockets/directSocket.js';
+
+import type { CommandRecorder } from './commandRecorder.js';
+import { EncodedReplies, type Outcome, SeveralReplies } from './serverCommand.js';
+
+/**
+ * Sequence numbers wrap around, so that a request id has room for one and stays a small integer.
+ */
+export const SEQUENCE_MASK = 2 ** 26 - 1;
+
+/** Output of this size is written without waiting for more. */
+const FLUSH_BYTES = 128 * 1024;
+/** Replies of this size are written from the core's memory. */
+const UNCOPIED_BYTES = 16 * 1024;
+/** The most memory that the spare writers may have together. */
+const MAX_SPARE_BYTES = 1024 * 1024;
+/** The longest time for which `flushLater` waits. */
+const MAX_DELAY_MS = 10;
+/** The memory of an early reply besides its bytes. */
+const EARLY_OVERHEAD_BYTES = 192;
+
+/** Shared by a thread's connections, which hold one only between a reply and the next `flush`. */
+const spareWriters: ReplyWriter[] = [];
+let spareBytes = 0;
+
+function takeWriter(): ReplyWriter {
+  const spare = spareWriters.pop();
+  spareBytes -= spare?.bytes.length ?? 0;
+  return spare ?? new ReplyWriter(2, 4096);
+}
+
+function returnWriter(writer: ReplyWriter): void {
+  writer.clear(2 * FLUSH_BYTES);
+  if (spareBytes + writer.bytes.length > MAX_SPARE_BYTES) return;
+  spareBytes += writer.bytes.length;
+  spareWriters.push(writer);
+}
+
+/** Early replies share buffers of this size, as those from Node's pool do. */
+const EARLY_BUFFER_BYTES = 8 * 1024;
+let earlyWriter = new ReplyWriter(2, EARLY_BUFFER_BYTES);
+
+interface EarlyReply {
+  /** Its sequence number. */
+  readonly id: number;
+  readonly view: DataView;
+  readonly at: number;
+  readonly end: number;
+}
+
+/** Takes the bytes of `earlyWriter` from `at` on, and leaves it with room for one as large. */
+function takeEarlyReply(id: number, at: number): EarlyReply {
+  const { bytes, view, at: end } = earlyWriter;
+  if (bytes.length > EARLY_BUFFER_BYTES) {
+    // It has grown, and may be much larger than the reply.
+    earlyWriter = new ReplyWriter(2, EARLY_BUFFER_BYTES);
+    return { id, view: viewOf(bytes.slice(at, end)), at: 0, end: end - at };
+  }
+  if (end + (end - at) > EARLY_BUFFER_BYTES) earlyWriter = new ReplyWriter(2, EARLY_BUFFER_BYTES);
+  return { id, view, at, end };
+}
+
+export function writeOutcome(writer: ReplyWriter, outcome: Outcome): void {
+  if (outcome instanceof EncodedReplies) writer.data(outcome.bytes);
+  else if (outcome instanceof SeveralReplies)
+    for (const reply of outcome.replies) writer.write(reply);
+  else writer.write(outcome);
+}
+
+/** The argument of CLIENT REPLY. */
+export type ReplyMode = 'ON' | 'OFF' | 'SKIP';
+
+export class ReplyQueue {
+  version: RespVersion = 2;
+  /** The memory of the replies that wait for earlier ones. */
+  earlyBytes = 0;
+  /** All bytes that the socket has been given. */
+  sentBytes = 0;
+  readonly recorder: CommandRecorder;
+  readonly #socket: Socket;
+  readonly #descriptor: number;
+  readonly #counters: ThreadCounters;
+  readonly #onBuffered: (bytes: number) => void;
+  readonly #early = new IdTable<EarlyReply>();
+  #output: ReplyWriter | undefined;
+  #nextToReserve = 0;
+  #nextToWrite = 0;
+  #mode: ReplyMode = 'ON';
+  /** The reserved replies that are to be discarded. */
+  #muted: Set<number> | undefined;
+  /** The writer's position at the latest `begin`. */
+  #begunAt = 0;
+  #flushTimer: Timer | undefined;
+  readonly #scheduleFlush = coalesce(microtasks, () => this.flush());
+
+  constructor(
+    socket: Socket,
+    counters: ThreadCounters,
+    recorder: CommandRecorder,
+    onBuffered: (bytes: number) => void,
+  ) {
+    this.recorder = recorder;
+    this.#socket = socket;
+    this.#descriptor = descriptorOf(socket);
+    this.#counters = counters;
+    this.#onBuffered = onBuffered;
+  }
+
+  /** The number of replies that have been reserved and not written. */
+  get length(): number {
+    return (this.#nextToReserve - this.#nextToWrite) & SEQUENCE_MASK;
+  }
+
+  /** The bytes of replies that the kernel has not taken. */
+  get unsentBytes(): number {
+    return this.earlyBytes + (this.#output?.at ?? 0) + this.#socket.writableLength;
+  }
+
+  get skipsNext(): boolean {
+    return this.#mode === 'SKIP';
+  }
+
+  /** Applies to later commands. Call it from a command, once the earlier ones have replied. */
+  setMode(mode: ReplyMode): void {
+    if (mode === 'SKIP' && this.#mode === 'OFF') return;
+    this.#mode = mode;
+    this.#muted = mode === 'ON' ? undefined : new Set();
+  }
+
+  /** Returns the sequence number of the next command's reply. */
+  reserve(): number {
+    if (this.#muted !== undefined && this.#mode !== 'ON') {
+      this.#muted.add(this.#nextToReserve);
+      if (this.#mode === 'SKIP') this.#mode = 'ON';
+    }
+    this.recorder.onReserved(this.#nextToReserve);
+    return this.#takeSequence();
+  }
+
+  /** Like `reserve`, for a message that is sent in every mode. */
+  reserveForPush(): number {
+    this.recorder.onPushReserved(this.#nextToReserve);
+    return this.#takeSequence();
+  }
+
+  #takeSequence(): number {
+    const sequence = this.#nextToReserve;
+    this.#nextToReserve = (sequence + 1) & SEQUENCE_MASK;
+    return sequence;
+  }
+
+  /** Returns the writer for a reserved reply. `commit` must follow. */
+  begin(sequence: number): ReplyWriter {
+    let writer = earlyWriter;
+    if (sequence === this.#nextToWrite) {
+      this.#output ??= takeWriter();
+      writer = this.#output;
+    }
+    writer.version = this.version;
+    this.#begunAt = writer.at;
+    return writer;
+  }
+
+  /** `hits` and `misses` are the keys that the command has found and not found. */
+  commit(sequence: number, writer: ReplyWriter, hits = 0, misses = 0): void {
+    this.recorder.onReply(sequence, writer, this.#begunAt, hits, misses);
+    this.#advance(sequence, writer);
+  }
+
+  #advance(sequence: number, writer: ReplyWriter): void {
+    if (this.#muted?.delete(sequence)) writer.truncate(this.#begunAt);
+    if (writer === earlyWriter) {
+      this.#keepEarly(sequence);
+      return;
+    }
+    this.#nextToWrite = (sequence + 1) & SEQUENCE_MASK;
+    if (this.earlyBytes > 0) this.#writeEarly(writer);
+    if (writer.at >= FLUSH_BYTES) this.flush();
+  }
+
+  /** Adds the first `length` bytes of an outbox: the replies of commands that the core has run. */
+  putServed({ outbox, outboxView }: Workspace, length: number, isLast: boolean): void {
+    const sequence = this.reserve();
+    const isNext = sequence === this.#nextToWrite && this.#muted === undefined;
+    if (isNext && (length >= UNCOPIED_BYTES || (isLast && this.#output === undefined))) {
+      this.#nextToWrite = this.#nextToReserve;
+      this.flush(outbox, length);
+      return;
+    }
+    const writer = this.begin(sequence);
+    appendReply(writer, outbox, outboxView, length);
+    this.#advance(sequence, writer);
+  }
+
+  /** Adds the reply of the latest command. */
+  putWritten({ view, at }: ReplyWriter, { hits, misses }: Lookups): void {
+    const sequence = this.reserve();
+    const writer = this.begin(sequence);
+    copyRange(view, 0, at, writer);
+    this.commit(sequence, writer, hits, misses);
+  }
+
+  put(sequence: number, outcome: Outcome): void {
+    // As in Redis, the confirmations of subscriptions count as pushes.
+    if (outcome instanceof SeveralReplies) this.#muted?.delete(sequence);
+    const writer = this.begin(sequence);
+    writeOutcome(writer, outcome);
+    const lookups = outcome instanceof EncodedReplies ? outcome.lookups : undefined;
+    this.commit(sequence, writer, lookups?.hits, lookups?.misses);
+  }
+
+  #keepEarly(sequence: number): void {
+    const reply = takeEarlyReply(sequence, this.#begunAt);
+    const bytes = reply.end - reply.at + EARLY_OVERHEAD_BYTES;
+    this.#early.add(reply);
+    this.earlyBytes += bytes;
+    this.#onBuffered(bytes);
+  }
+
+  #writeEarly(writer: ReplyWriter): void {
+    for (;;) {
+      const reply = this.#early.take(this.#nextToWrite);
+      if (reply === undefined) return;
+      const { view, at, end } = reply;
+      this.earlyBytes -= end - at + EARLY_OVERHEAD_BYTES;
+      this.#nextToWrite = (this.#nextToWrite + 1) & SEQUENCE_MASK;
+      copyRange(view, at, end, writer);
+    }
+  }
+
+  /** Replies that are added before the current task ends share one write. */
+  flushSoon(): void {
+    if (this.#output !== undefined) this.#scheduleFlush();
+  }
+
+  /** Waits a short time for further replies, and for a `flush` that they then share. */
+  flushLater(timers: Timers): void {
+    if (this.#output !== undefined)
+      this.#flushTimer ??= timers.after(MAX_DELAY_MS, () => this.flush());
+  }
+
+  /** Writes the output, and then the first bytes of `more`. */
+  flush(more?: Uint8Array, length = 0): void {
+    const writer = this.#output;
+    if (writer === undefined && more === undefined) return;
+    this.#output = undefined;
+    this.#flushTimer?.cancel();
+    this.#flushTimer = undefined;
+    this.recorder.onSent(this.length);
+    const socket = this.#socket;
+    const bytes = (writer?.at ?? 0) + length;
+    if (socket.writable && bytes > 0) {
+      if (writer && more)
+        writeDirectly(socket, this.#descriptor, [writer.frame(), more.subarray(0, length)]);
+      else writeStart(socket, this.#descriptor, more ?? (writer as ReplyWriter).bytes, bytes);
+      this.sentBytes += bytes;
+      increment(this.#counters, COUNTER.bytesOut, bytes);
+      if (socket.writableLength > 0) this.#onBuffered(bytes);
+    }
+    if (writer !== undefined) returnWriter(writer);
+  }
+}

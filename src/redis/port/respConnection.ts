@@ -1,0 +1,695 @@
+/**
+ * One RESP connection: its input loop, login and flow control.
+ *
+ *   socket ─▶ the core's `serve` ─┬─ has run them ───────────────────┬▶ reply queue ─▶ socket
+ *                                 └▶ dispatch ─┬▶ CALL ─▶ pipeline ──┤
+ *                                              └▶ server command ────┘
+ *
+ * No command starts while too many are unanswered or the client does not read its replies. Input
+ * then collects up to a limit, beyond which the socket is no longer read.
+ */
+
+import type { Socket } from 'node:net';
+import { coalesce, microtasks } from '../../base/coalesce.js';
+import { ignore } from '../../base/ignore.js';
+import { OBJECT_BYTES } from '../../base/workBudget.js';
+import type { AttemptDeps } from '../calls/attempt.js';
+import { COUNTER, increment } from '../../pipeline/sharedState.js';
+import { MAX_HANDSHAKE_UNREAD_BYTES, maxUnreadBytes } from '../../pipeline/limits.js';
+import type { KillFilter, Unblocking } from '../../pipeline/session.js';
+import type { ClientDescription } from '../../protocol/http/diagnostics.js';
+import type { Request } from '../../protocol/request.js';
+import { error, type Reply, ReplyError, type RespVersion } from '../../protocol/resp/reply.js';
+import type { ResponseReader } from '../../protocol/responseReader.js';
+import { STATUS } from '../../protocol/status.js';
+import { MODE, OUTCOME, W, type Workspace } from '../engine/workspace.js';
+import { Refusal } from '../../security/accessControl.js';
+import { ClientPrincipal, userOf } from '../../security/clientPrincipal.js';
+import { type Principal, UNAUTHENTICATED } from '../../security/principal.js';
+import { DirectSocket } from '../../sockets/directSocket.js';
+import type { ClientConnection } from '../../server/ports/clientConnection.js';
+import type { ProtocolConnection } from '../../server/ports/connectionSet.js';
+import type { ProtocolHost } from '../../server/ports/protocolServer.js';
+import { matchesKillFilter } from './clientCommands.js';
+import { CommandInput, RespProtocolError } from './commandInput.js';
+import { CommandRecorder } from './commandRecorder.js';
+import {
+  type Blocking,
+  type ConnectionState,
+  type Tracking,
+  Transaction,
+} from './connectionState.js';
+import { DirectAccess } from './directAccess.js';
+import { hasRoomForPublish, isDirectPublish } from './directPublish.js';
+import { dispatch, dispatchLong, isKeyed, isLong } from './dispatch.js';
+import { statusErrorText } from './errorReplies.js';
+import type { ParsedCommand } from './parsedCommand.js';
+import { portCommandOf } from './portCommands.js';
+import { subscriptionFields } from './pubSubCommands.js';
+import type { BatchedConnection, ReadBatch } from './readBatch.js';
+import type { CommandSeries, RecordedCommand } from './recordedCommand.js';
+import { ReplyQueue } from './replyQueue.js';
+import { RespSession, type SessionOwner } from './respSession.js';
+import { EncodedReplies, type Outcome, type Redirect, type RespHost } from './serverCommand.js';
+
+export interface ConnectionHost extends RespHost {
+  readonly attemptDeps: AttemptDeps;
+  readonly commandSeries: CommandSeries;
+  readonly reads: ReadBatch;
+}
+
+const MAX_UNANSWERED_COMMANDS = 4096;
+/** A pause does not hold back the replies of other nodes, so fewer are requested at once. */
+const MAX_UNANSWERED_WHEN_FORWARDING = 128;
+/** No command starts while requests of this total size wait in the pipeline. */
+const MAX_QUEUED_BYTES = 256 * 1024;
+/** The input that is read ahead while no command can start. */
+const READ_AHEAD_BYTES = 64 * 1024;
+/** After so much input, other connections get their turn. */
+const BYTES_PER_TICK = 640 * 1024;
+/** Of the commands of one read that have met a conflict. Then they become CALLs. */
+const MAX_RETRIES = 16;
+// V8 folds the constants of this module, but loads and checks an imported one at each use.
+const { MORE, FAILED, INCOMPLETE, MALFORMED, NEEDS_LOGIN, UNKNOWN_SLOT, OTHER_NODE } = OUTCOME;
+const { CONFLICT, CLEANED } = OUTCOME;
+const RUNS = MODE.READS | MODE.WRITES;
+/** How often `check` must be called within the frame timeout. */
+export const CHECKS_PER_TIMEOUT = 8;
+
+export class RespConnection
+  implements ConnectionState, SessionOwner, ProtocolConnection, BatchedConnection
+{
+  readonly host: ConnectionHost;
+  readonly id: number;
+  readonly socket: Socket;
+  readonly session: RespSession;
+  readonly replies: ReplyQueue;
+  readonly access: DirectAccess;
+  name = '';
+  libraryName = '';
+  libraryVersion = '';
+  subscriptionCount = 0;
+  redirect: Redirect | undefined;
+  refusedCommands: ReadonlySet<string> | undefined;
+  transaction = new Transaction();
+  tracking: Tracking | undefined;
+  blocking: Blocking | undefined;
+  readonly resume = coalesce(microtasks, () => this.#process());
+  batch = 0;
+  collectedBytes = 0;
+  readonly #thread: ProtocolHost;
+  readonly #connection: ClientConnection;
+  readonly #input: CommandInput;
+  readonly #recorder: CommandRecorder;
+  readonly openedMs: number;
+  #resetListeners: (() => void)[] = [];
+  /** The token of the login, if there is one. */
+  #token: string | undefined;
+  /** Starts the command that waits for the replies to earlier ones. */
+  #waiting: (() => void) | undefined;
+  #holds = 0;
+  /** The latest command was a PUBLISH on the fast path. */
+  #isPublishing = false;
+  /** The memory of a long command that has not finished. */
+  #argumentBytes = 0;
+  /** The size of the latest read. */
+  #readBytes = 0;
+  #receivedBytes = 0;
+  #startedCommands = 0;
+  #retries = 0;
+  #isProcessing = false;
+  #holdsReplies = false;
+  /** The pipeline may be in the middle of a delivery, and must not be entered again from it. */
+  readonly #processSoon: () => void;
+  /** The last pass stopped for another reason than a lack of input. */
+  #isStalled = false;
+  #isPaused = false;
+  /** All commands without a reply arrived in the latest read. */
+  #isOneRead = false;
+  #hasInputEnded = false;
+  #isClosing = false;
+  /** The progress at the last check, and the number of checks without any while some was due. */
+  #progress = 0;
+  #idleChecks = 0;
+
+  constructor(host: ConnectionHost, connection: ClientConnection, id: number) {
+    const { thread } = host;
+    const { socket } = connection;
+    this.host = host;
+    this.id = id;
+    this.socket = socket;
+    this.#thread = thread;
+    this.#connection = connection;
+    this.#processSoon = coalesce(thread.timers, () => this.#continue());
+    this.openedMs = thread.clock.monotonicMs();
+    this.#input = new CommandInput(host.attemptDeps.engine);
+    this.access = new DirectAccess(this, host.attemptDeps.engine);
+    const onBuffered = (bytes: number): void => this.session.memory?.onBuffered(bytes);
+    this.#recorder = new CommandRecorder(host.commandSeries, thread.counters, this);
+    this.replies = new ReplyQueue(socket, thread.counters, this.#recorder, onBuffered);
+    this.session = new RespSession(thread, this.replies, this);
+    // Without a login, the first command could not take the fast path.
+    if (!thread.access?.requiresCredentials) this.isAuthenticated();
+    if (socket instanceof DirectSocket) socket.reader = (bytes) => this.#onData(bytes);
+    socket.on('data', ({ buffer, byteOffset, length }: Buffer) =>
+      this.#onData(new Uint8Array(buffer, byteOffset, length)),
+    );
+    // A client such as netcat ends its side first, and then reads the replies.
+    socket.allowHalfOpen = true;
+    socket.on('end', () => {
+      this.#hasInputEnded = true;
+      this.#process();
+    });
+    socket.on('drain', () => this.onProgress());
+    socket.on('close', () => this.#onClose());
+    socket.resume();
+  }
+
+  get version(): RespVersion {
+    return this.replies.version;
+  }
+
+  set version(version: RespVersion) {
+    this.replies.version = version;
+  }
+
+  get database(): number {
+    return this.session.database;
+  }
+
+  set database(database: number) {
+    this.session.database = database;
+  }
+
+  get principal(): Principal {
+    this.#applyPolicy();
+    return this.session.principal;
+  }
+
+  get isClosed(): boolean {
+    return this.session.slot < 0;
+  }
+
+  get isClosing(): boolean {
+    return this.#isClosing;
+  }
+
+  get isIdle(): boolean {
+    return this.#hasReplied && this.replies.unsentBytes === 0;
+  }
+
+  get #hasReplied(): boolean {
+    return this.replies.length === 0 && this.blocking === undefined;
+  }
+
+  get isLeaving(): boolean {
+    const hasGone = this.#hasInputEnded || this.socket.destroyed;
+    return hasGone || this.#isClosing || this.#thread.isDraining;
+  }
+
+  get label(): string {
+    return this.name === '' ? this.#connection.label : `${this.name} ${this.socket.remoteAddress}`;
+  }
+
+  get memoryBytes(): number {
+    const commandBytes = this.#argumentBytes + this.transaction.memoryBytes;
+    const stateBytes = (this.tracking?.memoryBytes ?? 0) + (this.blocking?.memoryBytes ?? 0);
+    return this.#input.memoryBytes + commandBytes + this.collectedBytes + stateBytes;
+  }
+
+  get info(): string {
+    const { socket, transaction, replies } = this;
+    const { name, readMs } = this.#recorder;
+    const { unreadBytes, memoryBytes } = this.#input;
+    const secondsSince = (timeMs: number): number =>
+      Math.floor((this.#thread.clock.monotonicMs() - timeMs) / 1000);
+    const flags =
+      (this.subscriptionCount > 0 ? 'P' : '') +
+      (transaction.queued ? 'x' : '') +
+      (this.blocking?.isBlocked ? 'b' : '');
+    return [
+      `id=${this.id} addr=${socket.remoteAddress}:${socket.remotePort}`,
+      `laddr=${socket.localAddress}:${socket.localPort} name=${this.name}`,
+      `age=${secondsSince(this.openedMs)} idle=${secondsSince(Math.max(this.openedMs, readMs))}`,
+      `flags=${flags + (this.tracking?.flags ?? '') || 'N'} db=${this.database}`,
+      subscriptionFields(this),
+      `multi=${transaction.queued?.length ?? -1} watch=${transaction.watched?.size ?? 0}`,
+      `qbuf=${unreadBytes} qbuf-free=${Math.max(memoryBytes - unreadBytes, 0)}`,
+      `argv-mem=${this.#argumentBytes} multi-mem=${transaction.memoryBytes}`,
+      `obl=0 oll=${replies.length} omem=${replies.unsentBytes} tot-mem=${this.session.memoryBytes}`,
+      `cmd=${name === 'unknown' ? 'NULL' : name} user=${userOf(this.principal)}`,
+      `redir=${this.tracking?.options.redirect ?? -1} resp=${this.version}`,
+      `lib-name=${this.libraryName} lib-ver=${this.libraryVersion}`,
+      `io-thread=${this.#thread.lane.index} tot-net-in=${this.#receivedBytes}`,
+      `tot-net-out=${replies.sentBytes} tot-cmds=${this.#commands}`,
+    ].join(' ');
+  }
+
+  describe(nowMs: number): ClientDescription {
+    const { principal } = this;
+    return {
+      name: this.name,
+      address: this.socket.remoteAddress ?? '',
+      user: principal instanceof ClientPrincipal ? principal.userName : null,
+      kind: 'client',
+      age_ms: Math.round(nowMs - this.openedMs),
+      frames: this.#commands,
+      buffered_bytes: this.session.memoryBytes,
+      resp: this.info,
+    };
+  }
+
+  kill(filter: KillFilter): boolean {
+    if (!matchesKillFilter(this, filter)) return false;
+    // The caller still gets its reply.
+    if (this.id === filter.callerId) this.close();
+    else this.destroy();
+    return true;
+  }
+
+  unblock({ id = this.id, fails }: Unblocking): boolean {
+    if (!this.blocking?.isBlocked || id !== this.id) return false;
+    this.blocking.release(fails);
+    return true;
+  }
+
+  #onData(bytes: Uint8Array): void {
+    // Input is still read, because closing a socket with unread input discards its output.
+    if (this.#isClosing) return;
+    increment(this.#thread.counters, COUNTER.bytesIn, bytes.length);
+    this.#receivedBytes += bytes.length;
+    this.#isOneRead = this.replies.length === 0;
+    // The rest of a command may be joined with it in memory that all connections share.
+    const copy = this.#input.unreadBytes === 0 ? this.host.reads.add(this, bytes) : undefined;
+    this.#input.push(copy ?? bytes);
+    this.#readBytes = bytes.length;
+    if (copy === undefined) this.runInput(false);
+  }
+
+  runInput(holdsReplies: boolean): void {
+    this.#recorder.onInput();
+    this.#holdsReplies = holdsReplies;
+    this.#process();
+    this.#holdsReplies = false;
+    if (this.#input.unreadBytes > 0) this.session.memory?.onBuffered(2 * this.#readBytes);
+  }
+
+  sendReplies(): void {
+    if (this.#awaitsPeers()) this.replies.flushLater(this.#thread.timers);
+    else this.replies.flush();
+  }
+
+  #process(): void {
+    this.#isProcessing = true;
+    try {
+      this.#startCommands();
+      this.#recorder.endBatch();
+      this.access.end();
+      this.session.submit();
+    } catch (thrown) {
+      this.#thread.fail(thrown);
+    }
+    this.#isProcessing = false;
+    if (this.#isClosing) this.#input.clear();
+    else this.#input.release();
+    if (this.#hasInputEnded && !this.#isStalled) this.#isClosing = true;
+    // The time of the other connections in the batch must not make these commands count as slow.
+    if (this.#holdsReplies && !this.#isClosing) this.#recorder.onSent(this.replies.length);
+    else this.sendReplies();
+    this.#setPaused(this.#isStalled && !this.#isClosing && this.#hasEnoughInput());
+    if (!this.#isClosing || !this.#hasReplied || this.#holds > 0) return;
+    this.socket.end();
+    // The client may keep its side open, and must not count as a subscriber meanwhile.
+    this.#callResetListeners();
+  }
+
+  /** Commands that arrived together get their replies in one write, not in one for each node. */
+  #awaitsPeers(): boolean {
+    if (this.session.forwardedBytes === 0 || this.replies.length === 0) return false;
+    return this.#isOneRead && !this.#isStalled;
+  }
+
+  /**
+   * Some clients send a whole pipeline before they read, so unread replies allow more input. So
+   * does a blocked command, because a socket that is not read does not report its end.
+   */
+  #hasEnoughInput(): boolean {
+    const isWriting = this.#token !== undefined && this.socket.writableLength > 0;
+    const { maxPipelinedBytes } = this.#thread.limits;
+    const readsOn = isWriting || this.blocking?.isBlocked === true;
+    return this.#input.unreadBytes >= (readsOn ? maxPipelinedBytes : READ_AHEAD_BYTES);
+  }
+
+  #setPaused(isPaused: boolean): void {
+    if (isPaused === this.#isPaused) return;
+    this.#isPaused = isPaused;
+    if (isPaused) this.socket.pause();
+    else this.socket.resume();
+  }
+
+  #startCommands(): void {
+    this.#isStalled = true;
+    this.#refreshLogin();
+    if (this.blocking !== undefined && this.#holds === 0) this.#advance(this.blocking);
+    if (this.#isClosing || this.#holds > 0 || this.#thread.isDraining || this.blocking) return;
+    const waiting = this.#waiting;
+    if (waiting !== undefined) {
+      if (this.replies.length > 0) return;
+      this.#waiting = undefined;
+      waiting();
+    }
+    if (this.#holds === 0) this.#argumentBytes = 0;
+    if (this.#input.unreadBytes > 0 && !this.#runInput()) return;
+    if (!this.#canStartCommand(MAX_UNANSWERED_COMMANDS)) return;
+    this.#isStalled = false;
+    if (this.#input.unreadBytes === 0) this.batch++;
+  }
+
+  #advance(blocking: Blocking): void {
+    this.access.begin();
+    this.access.update();
+    blocking.advance();
+  }
+
+  /** Returns true if it has run out of input. */
+  #runInput(): boolean {
+    const input = this.#input;
+    const access = this.access;
+    // A command that has waited may have added requests.
+    this.session.submit();
+    access.begin();
+    // Otherwise a client that keeps its pipeline full would never leave the slow path.
+    if (access.awaitsRequests) return false;
+    if (this.#recorder.sampleBatch()) access.sample();
+    access.update();
+    const maxUnanswered = this.#isForwarding()
+      ? MAX_UNANSWERED_WHEN_FORWARDING
+      : MAX_UNANSWERED_COMMANDS;
+    const restBytes = Math.max(input.unreadBytes - BYTES_PER_TICK, 0);
+    this.#retries = 0;
+    try {
+      while (input.unreadBytes > restBytes) {
+        if (!this.#canStartCommand(maxUnanswered)) return false;
+        if (!this.#serve()) return true;
+      }
+    } catch (thrown) {
+      if (!(thrown instanceof RespProtocolError)) throw thrown;
+      this.#closeMalformed(error(thrown.message));
+    }
+    if (input.unreadBytes > 0) this.#processSoon();
+    return input.unreadBytes === 0;
+  }
+
+  /**
+   * Runs the commands that the core can, and starts the next. Returns false if it is incomplete.
+   */
+  #serve(): boolean {
+    const input = this.#input;
+    const access = this.access;
+    // See `#keepsOrderOfMessages`.
+    if (this.#isPublishing) access.mode &= ~RUNS;
+    const outcome = input.serve(access);
+    const workspace = this.host.attemptDeps.engine.current;
+    const hasError = outcome === FAILED || outcome === MALFORMED || outcome === NEEDS_LOGIN;
+    const servedBytes = hasError ? workspace.word(W.ERROR_AT) : input.replyBytes;
+    if (this.#recorder.takeServed(workspace, this.database)) access.hasWritten = true;
+    if (input.replyBytes > 0) access.work = workspace.word(W.WORK);
+    const isLast = !hasError && !this.#holdsReplies && input.unreadBytes === 0;
+    if (servedBytes > 0) this.replies.putServed(workspace, servedBytes, isLast);
+    if (outcome === MORE || outcome === INCOMPLETE) return outcome === MORE;
+    if (hasError) this.#takeError(outcome, workspace, servedBytes);
+    else if (outcome === UNKNOWN_SLOT) access.learnSlot(input.current);
+    else if ((outcome === CONFLICT || outcome === CLEANED) && ++this.#retries < MAX_RETRIES)
+      return true;
+    else if (outcome === OUTCOME.STATUS && workspace.word(W.DETAIL) === STATUS.OUTCOME_UNKNOWN)
+      this.#failPartlyStored(workspace);
+    else this.#start(input.current, outcome);
+    access.update();
+    return true;
+  }
+
+  #takeError(outcome: number, workspace: Workspace, at: number): void {
+    const bytes = workspace.outbox.slice(at, this.#input.replyBytes);
+    if (outcome === FAILED) {
+      const lookups = { hits: workspace.word(W.HITS), misses: workspace.word(W.MISSES) };
+      this.#begin(this.host.commandSeries.ofRow[workspace.word(W.ROW)] as RecordedCommand);
+      this.replies.put(this.replies.reserve(), new EncodedReplies(bytes, lookups));
+    } else if (outcome === MALFORMED || !this.isAuthenticated())
+      this.#closeMalformed(new EncodedReplies(bytes));
+  }
+
+  /** The command must not be repeated as a CALL. */
+  #failPartlyStored(workspace: Workspace): void {
+    this.access.hasWritten = true;
+    this.#input.skip();
+    this.#begin(this.host.commandSeries.ofRow[workspace.word(W.ROW)] as RecordedCommand);
+    this.replies.put(this.replies.reserve(), error(statusErrorText(STATUS.OUTCOME_UNKNOWN)));
+  }
+
+  #closeMalformed(reply: Outcome): void {
+    this.#thread.count('closedMalformed');
+    this.replies.put(this.replies.reserve(), reply);
+    this.#isClosing = true;
+  }
+
+  #start(parsed: ParsedCommand, outcome: number): void {
+    // The core has to check the command again, with the limits of that login.
+    if (this.#token === undefined && isKeyed(parsed) && this.isAuthenticated()) return;
+    const own = parsed.command ? undefined : portCommandOf(parsed);
+    const command =
+      own ?? (this.host.commandSeries.ofRow[parsed.command?.index ?? 0] as RecordedCommand);
+    const isPublish = own?.isPublish === true && isDirectPublish(this, parsed);
+    if ((isPublish || this.#isPublishing) && !this.#keepsOrderOfMessages(isPublish)) return;
+    this.#input.skip();
+    this.#begin(command);
+    // A client without a login must not fill the slow log or the hot keys.
+    if (this.#token === undefined) this.#recorder.skipTiming();
+    else this.#recorder.offerKey(command, parsed, this.database);
+    const { addedRequests } = this.session;
+    if (isPublish) this.session.addPublish(parsed);
+    else if (isLong(parsed)) this.holdUntil(this.#startLong(parsed.copy()));
+    else dispatch(this, parsed, own?.firstWord);
+    if (outcome !== OTHER_NODE && this.session.addedRequests !== addedRequests)
+      this.access.suspend();
+  }
+
+  #begin(command: RecordedCommand): void {
+    this.#startedCommands++;
+    this.#recorder.begin(command, this.database);
+  }
+
+  get #commands(): number {
+    return this.#startedCommands + this.#recorder.servedCommands;
+  }
+
+  /**
+   * Messages take another way than other requests. To keep their order, a run of them waits for the
+   * replies before it, and the next command for its replies. Returns false if it has to wait.
+   */
+  #keepsOrderOfMessages(isPublish: boolean): boolean {
+    const continuesRun = isPublish && this.#isPublishing && hasRoomForPublish(this);
+    if (!continuesRun && this.replies.length > 0) {
+      this.#waiting = ignore;
+      return false;
+    }
+    this.#isPublishing = isPublish;
+    return true;
+  }
+
+  async #startLong(parsed: ParsedCommand): Promise<void> {
+    this.#argumentBytes = parsed.size;
+    await dispatchLong(this, parsed);
+    // A server command keeps its arguments while it waits.
+    this.#argumentBytes += parsed.count * OBJECT_BYTES;
+    this.session.memory?.onBuffered(this.#argumentBytes);
+  }
+
+  #isForwarding(): boolean {
+    return this.redirect === undefined && this.host.hasPeers;
+  }
+
+  #canStartCommand(maxUnanswered: number): boolean {
+    const { replies, session } = this;
+    if (this.#isClosing || this.#holds > 0 || this.#waiting !== undefined) return false;
+    if (this.blocking || replies.length + session.callbackCount >= maxUnanswered) return false;
+    if (session.queuedBytes >= MAX_QUEUED_BYTES) return false;
+    const { maxBackpressureBytes } = this.#thread.limits;
+    const maxBytes = this.#token === undefined ? MAX_HANDSHAKE_UNREAD_BYTES : maxBackpressureBytes;
+    return replies.unsentBytes < maxBytes;
+  }
+
+  isAuthenticated(): boolean {
+    if (this.#token !== undefined) return true;
+    const login = this.#connection.login('');
+    if (login instanceof Promise || login instanceof Refusal) return false;
+    this.#token = '';
+    this.session.principal = login;
+    return true;
+  }
+
+  async logIn(token: string): Promise<Refusal | undefined> {
+    const login = await this.#connection.login(token);
+    if (login instanceof Refusal) return login;
+    this.#token = token;
+    this.session.principal = login;
+    return undefined;
+  }
+
+  /** Unlike `#refreshLogin`, it never waits, so it also applies while a command is running. */
+  #applyPolicy(): void {
+    const { session } = this;
+    if (!(session.principal instanceof ClientPrincipal) || this.isClosed) return;
+    const current = this.#connection.currentLogin();
+    const previous = session.principal;
+    session.principal = current ?? previous.withoutRoles();
+    if (current === undefined && session.principal !== previous) this.#processSoon();
+  }
+
+  /** Verifies the token again if its login has ended. Clients log in again after a close. */
+  #refreshLogin(): void {
+    const isChecked = this.#token === undefined || this.#thread.access === undefined;
+    if (isChecked || this.#isClosing || this.#holds > 0) return;
+    const login = this.#connection.login(this.#token as string);
+    if (login instanceof Promise) this.holdUntil(login.then((result) => this.#applyLogin(result)));
+    else this.#applyLogin(login);
+  }
+
+  #applyLogin(login: Principal | Refusal): void {
+    if (!(login instanceof Refusal)) this.session.principal = login;
+    else {
+      this.#thread.count('closedUnauthenticated');
+      this.close();
+    }
+  }
+
+  submit(): void {
+    if (this.#isProcessing) return;
+    this.#applyPolicy();
+    this.session.submit();
+  }
+
+  request(request: Omit<Request, 'id'>): Promise<ResponseReader> {
+    return new Promise((resolve, reject) => {
+      this.session.addRequest(request, (response) => {
+        if (response === undefined) return reject(new ReplyError('ERR the connection is closed'));
+        resolve(response.copy());
+      });
+      this.submit();
+    });
+  }
+
+  afterEarlierCommands(start: () => void): void {
+    if (this.replies.length === 0) start();
+    else this.#waiting = start;
+  }
+
+  holdUntil(work: Promise<void>): void {
+    this.#holds++;
+    work.then(
+      () => {
+        this.#holds--;
+        this.#process();
+      },
+      (thrown) => this.#thread.fail(thrown),
+    );
+  }
+
+  complete(sequence: number, outcome: Outcome): void {
+    this.replies.put(sequence, outcome);
+    if (this.#isProcessing) return;
+    if (this.#awaitsPeers()) this.replies.flushLater(this.#thread.timers);
+    else this.replies.flushSoon();
+    if (this.#isStalled || this.#isClosing) this.#processSoon();
+  }
+
+  push(message: Reply | EncodedReplies): void {
+    if (this.#isClosing) return;
+    if (this.replies.unsentBytes >= maxUnreadBytes(this.#thread.limits)) this.#dropSlowReader();
+    else this.complete(this.replies.reserveForPush(), message);
+  }
+
+  onProgress(): void {
+    const { replies } = this;
+    if (replies.length === 0) replies.flush();
+    else if (replies.earlyBytes > 2 * maxUnreadBytes(this.#thread.limits)) this.#dropSlowReader();
+    else if (this.#awaitsPeers()) replies.flushLater(this.#thread.timers);
+    else replies.flushSoon();
+    if (this.#isStalled || this.#isClosing || this.session.paused) this.#processSoon();
+  }
+
+  #continue(): void {
+    // Replies overtake each other all the time then, so this cannot wait for `check`.
+    if (this.#isForwarding()) this.#resumeIfAllSent();
+    this.session.resumeIfWritable();
+    this.#process();
+  }
+
+  /** The reply that the early ones wait for may belong to a request that the pause holds back. */
+  #resumeIfAllSent(): void {
+    const { session, socket } = this;
+    if (session.paused && socket.writableLength === 0) this.#thread.pipeline.resume(session);
+  }
+
+  onReset(listener: () => void): void {
+    if (this.isClosed) listener();
+    else this.#resetListeners.push(listener);
+  }
+
+  reset(): void {
+    this.#callResetListeners();
+    this.transaction = new Transaction();
+    this.#recorder.onDiscarded();
+    this.version = 2;
+    this.replies.setMode('ON');
+    this.name = '';
+    this.database = 0;
+    this.#token = undefined;
+    this.session.principal = UNAUTHENTICATED;
+  }
+
+  #callResetListeners(): void {
+    for (const listener of this.#resetListeners.splice(0)) listener();
+  }
+
+  /** Notices a revoked login, and a command, reply or close that makes no progress. */
+  check(): void {
+    const { socket, replies } = this;
+    this.#refreshLogin();
+    this.#resumeIfAllSent();
+    this.#recorder.trim();
+    if (this.#isStalled) this.#processSoon();
+    const isUnread = socket.writableLength > 0;
+    const awaitsInput = !this.#isStalled && this.#input.unreadBytes > 0;
+    const progress = isUnread ? replies.sentBytes - socket.writableLength : this.#commands;
+    const isDue = isUnread || awaitsInput || socket.writableEnded;
+    this.#idleChecks = isDue && progress === this.#progress ? this.#idleChecks + 1 : 0;
+    this.#progress = progress;
+    if (this.#idleChecks < CHECKS_PER_TIMEOUT) return;
+    this.#thread.count(isUnread ? 'closedSlow' : 'closedFrameTimeout');
+    this.destroy();
+  }
+
+  #dropSlowReader(): void {
+    this.#thread.count('closedSlow');
+    this.destroy();
+  }
+
+  close(): void {
+    this.#isClosing = true;
+    this.#processSoon();
+  }
+
+  destroy(): void {
+    this.#isClosing = true;
+    this.blocking?.end();
+    this.blocking = undefined;
+    this.#recorder.onClosed();
+    this.session.close();
+    this.socket.destroy();
+  }
+
+  #onClose(): void {
+    this.destroy();
+    this.#callResetListeners();
+  }
+}

@@ -1,0 +1,73 @@
+/** One thread's server of the Redis protocol. */
+import { type AttemptDeps, attemptDepsOf } from '../calls/attempt.js';
+import { type ScriptRequest, ThreadScripts } from '../../admin/redis/scriptCache.js';
+import type { ClientConnection } from '../../server/ports/clientConnection.js';
+import { ConnectionSet } from '../../server/ports/connectionSet.js';
+import type {
+  Mailbox,
+  ProtocolHost,
+  ProtocolServer,
+  ProtocolServerFactory,
+} from '../../server/ports/protocolServer.js';
+import { SlotRouting } from './admin/slotRouting.js';
+import { PORT_COMMANDS } from './portCommands.js';
+import { ReadBatch } from './readBatch.js';
+import { CommandSeries } from './recordedCommand.js';
+import { CHECKS_PER_TIMEOUT, type ConnectionHost, RespConnection } from './respConnection.js';
+import { ID_STEP, type RespHost } from './serverCommand.js';
+import { ThreadTracking } from './tracking/threadTracking.js';
+
+/** Each way to a thread has client ids of its own. */
+const FIRST_IDS = { port: 0, http: ID_STEP / 4, clusterPort: ID_STEP / 2 };
+
+export class RespServer extends ConnectionSet implements ProtocolServer, ConnectionHost {
+  readonly thread: ProtocolHost;
+  readonly mailbox: Mailbox;
+  readonly attemptDeps: AttemptDeps;
+  readonly commandSeries: CommandSeries;
+  readonly reads: ReadBatch;
+  readonly scripts: ThreadScripts;
+  readonly kind: RespHost['kind'];
+  readonly #tracking: ThreadTracking;
+  #lastId: number;
+
+  constructor(thread: ProtocolHost, mailbox: Mailbox, kind: RespHost['kind']) {
+    super(thread, Math.ceil(thread.limits.frameTimeoutMs / CHECKS_PER_TIMEOUT));
+    this.kind = kind;
+    this.thread = thread;
+    this.mailbox = mailbox;
+    this.#tracking = ThreadTracking.of(this);
+    this.attemptDeps = attemptDepsOf(thread.pipeline.engineOptions);
+    this.#lastId = thread.lane.index + FIRST_IDS[kind];
+    this.commandSeries = new CommandSeries(thread.recorder, PORT_COMMANDS);
+    this.reads = new ReadBatch(thread.timers);
+    const ask = (request: ScriptRequest) => thread.handleAdmin('scripts', request);
+    this.scripts = new ThreadScripts({ ask, flushes: thread.sharedState });
+  }
+
+  get hasPeers(): boolean {
+    return this.thread.view.hasPeers;
+  }
+
+  accept(clientConnection: ClientConnection): RespConnection {
+    this.#lastId += ID_STEP;
+    const connection = new RespConnection(this, clientConnection, this.#lastId);
+    if (this.kind === 'clusterPort')
+      connection.redirect = SlotRouting.of(connection).redirectFor(connection);
+    this.add(connection, connection.socket);
+    this.#tracking.redirects.add(connection);
+    return connection;
+  }
+
+  override close(): void {
+    super.close();
+    this.#tracking.close();
+  }
+}
+
+export const createProtocolServer: ProtocolServerFactory = (host, mailbox) =>
+  new RespServer(host, mailbox, 'port');
+
+/** Replies with MOVED where the other server forwards. */
+export const createClusterServer: ProtocolServerFactory = (host, mailbox) =>
+  new RespServer(host, mailbox, 'clusterPort');

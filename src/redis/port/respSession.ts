@@ -1,0 +1,264 @@
+/** The pipeline session of a RESP connection: batches requests and turns responses into replies. */
+
+import { copyInto } from '../../base/byteRanges.js';
+import { needsPrefix, PREFIX_BYTES, PREFIX_MARK } from '../../base/databases.js';
+import type { ResponseCallback } from '../../pipeline/localClient.js';
+import { type KillFilter, Session, type Unblocking } from '../../pipeline/session.js';
+import { isShared } from '../../protocol/bytes.js';
+import type { ClientDescription } from '../../protocol/http/diagnostics.js';
+import { ProtocolError } from '../../protocol/errors.js';
+import { FrameWriter } from '../../protocol/frameWriter.js';
+import { encodeRequest, type Request } from '../../protocol/request.js';
+import {
+  type CallHead,
+  hitsOf,
+  missesOf,
+  valueSizeOf,
+  writeCallHead,
+} from '../../protocol/resp/call.js';
+import { error, ReplyError } from '../../protocol/resp/reply.js';
+import { copyRange } from '../../protocol/resp/replyWriter.js';
+import { ResponseReader } from '../../protocol/responseReader.js';
+import { STATUS } from '../../protocol/status.js';
+import {
+  FLAG_WITH_META,
+  ID_AT,
+  OP_CALL,
+  OP_PUBLISH,
+  OP_READ_CALL,
+  REQUEST_DEADLINE_AT,
+  REQUEST_FLAGS_AT,
+  REQUEST_HEADER_BYTES,
+  REQUEST_OPCODE_AT,
+  SIZE_AT,
+} from '../../protocol/wire.js';
+import { UNAUTHENTICATED } from '../../security/principal.js';
+import type { ProtocolHost } from '../../server/ports/protocolServer.js';
+import { encodePublish, writePublishReply } from './directPublish.js';
+import { statusErrorText } from './errorReplies.js';
+import type { ParsedCommand, Routed } from './parsedCommand.js';
+import { type ReplyQueue, SEQUENCE_MASK } from './replyQueue.js';
+
+export interface SessionOwner {
+  readonly label: string;
+  /** The input that it buffers. */
+  readonly memoryBytes: number;
+  describe(nowMs: number): ClientDescription;
+  kill(filter: KillFilter): boolean;
+  unblock(unblocking: Unblocking): boolean;
+  /** Replies were added, or the session may take requests again. Must not submit any. */
+  onProgress(): void;
+  destroy(): void;
+}
+
+/** Sees a session's CALLs, which then ask for the list of the keys that they use. */
+export interface CallObserver {
+  /** The reply of its command has been reserved, and no later one. */
+  onCall(id: number, isReadOnly: boolean): void;
+  /** Gets every response first, and removes the list from its body. */
+  onResponse(response: ResponseReader): void;
+}
+
+export const COMMAND_TOO_LARGE = 'ERR the command or transaction exceeds the size limit';
+
+/** A frame is submitted before it exceeds this size, unless it has a single request. */
+const FRAME_BYTES = 64 * 1024;
+/** Room for a request's header and for what the pipeline adds to a CALL. */
+const CALL_MARGIN_BYTES = 1024;
+/** The lowest bit of a request id says whether its response is a reply, or goes to a callback. */
+const CALLBACK = 1;
+
+/** Shared by a thread's sessions. Each submits its requests before another one adds any. */
+const frame = new FrameWriter(2 * FRAME_BYTES);
+
+export class RespSession extends Session {
+  /** The database of the requests that are added. */
+  database = 0;
+  callObserver: CallObserver | undefined;
+  addedRequests = 0;
+  readonly #thread: ProtocolHost;
+  readonly #replies: ReplyQueue;
+  readonly #owner: SessionOwner;
+  readonly #reader = new ResponseReader();
+  readonly #callbacks = new Map<number, { callback: ResponseCallback; commandName: string }>();
+  #nextCallback = 0;
+
+  constructor(thread: ProtocolHost, replies: ReplyQueue, owner: SessionOwner) {
+    super(UNAUTHENTICATED);
+    this.#thread = thread;
+    this.#replies = replies;
+    this.#owner = owner;
+    this.routesToMaster = true;
+    thread.pipeline.open(this);
+  }
+
+  override get label(): string {
+    return this.#owner.label;
+  }
+
+  override describe(nowMs: number): ClientDescription {
+    return this.#owner.describe(nowMs);
+  }
+
+  override kill(filter: KillFilter): boolean {
+    return this.#owner.kill(filter);
+  }
+
+  override unblock(unblocking: Unblocking): boolean {
+    return this.#owner.unblock(unblocking);
+  }
+
+  override commandNameOf(id: number): string | undefined {
+    if (id & CALLBACK) return this.#callbacks.get(id >>> 1)?.commandName;
+    return this.#replies.recorder.nameAt(id >>> 1);
+  }
+
+  override get isIdle(): boolean {
+    return this.#replies.length === 0;
+  }
+
+  get callbackCount(): number {
+    return this.#callbacks.size;
+  }
+
+  override get memoryBytes(): number {
+    return this.pipelineBytes + this.#replies.unsentBytes + this.#owner.memoryBytes;
+  }
+
+  override get isBackpressured(): boolean {
+    return this.#replies.unsentBytes >= this.#thread.limits.maxBackpressureBytes;
+  }
+
+  /** For a command that `isDirectPublish` has accepted. `submit` must follow in the same task. */
+  addPublish(parsed: ParsedCommand): void {
+    this.#makeRoom(parsed.size);
+    encodePublish(frame, parsed, this.#replies.reserve() << 1);
+  }
+
+  /**
+   * Like `addPublish`, for a call that fits and has a valid key. The caller must append the
+   * commands to the returned frame. Without a callback, the result is the next reply. `isReadOnly`
+   * is for one data command that only reads.
+   */
+  beginCall(
+    { bytes, keyAt: at, keyEnd: end }: Pick<Routed, 'bytes' | 'keyAt' | 'keyEnd'>,
+    head: CallHead,
+    isReadOnly: boolean,
+    callback?: ResponseCallback,
+  ): FrameWriter {
+    const { database, callObserver } = this;
+    const prefixBytes = needsPrefix(database, bytes, at, end) ? PREFIX_BYTES : 0;
+    const keyBytes = prefixBytes + end - at;
+    const size = REQUEST_HEADER_BYTES + keyBytes + valueSizeOf(head);
+    this.#makeRoom(size);
+    const id = callback ? this.#register(callback) : this.#replies.reserve() << 1;
+    callObserver?.onCall(id, isReadOnly);
+    const flags = callObserver === undefined ? 0 : FLAG_WITH_META;
+    frame.reserve(size);
+    const start = frame.extend(REQUEST_HEADER_BYTES + keyBytes);
+    const { view } = frame;
+    view.setInt32(start + SIZE_AT, size, true);
+    view.setInt32(start + ID_AT, id, true);
+    view.setInt32(start + REQUEST_OPCODE_AT, isReadOnly ? OP_READ_CALL : OP_CALL, true);
+    view.setInt32(start + REQUEST_FLAGS_AT, flags | (keyBytes << 16), true);
+    view.setInt32(start + REQUEST_DEADLINE_AT, 0, true);
+    const keyAt = start + REQUEST_HEADER_BYTES;
+    if (prefixBytes !== 0) view.setUint16(keyAt, PREFIX_MARK | (database << 8), true);
+    copyInto(frame.bytes, keyAt + prefixBytes, bytes, at, end);
+    writeCallHead(frame, head);
+    return frame;
+  }
+
+  /** Returns the size of its request. Throws `ReplyError` if that is too large. */
+  checkCallSize(keyBytes: number, head: Omit<CallHead, 'version'>): number {
+    const size = CALL_MARGIN_BYTES + keyBytes + valueSizeOf(head);
+    if (size > this.#thread.limits.maxFrameBytes) throw new ReplyError(COMMAND_TOO_LARGE);
+    return size;
+  }
+
+  /** Like `addPublish`, for a valid request that fits in a frame. */
+  addRequest(request: Omit<Request, 'id'>, callback: ResponseCallback): void {
+    this.#makeRoom((request.key?.length ?? 0) + (request.value?.length ?? 0));
+    encodeRequest(frame, { ...request, id: this.#register(callback) }, this.database);
+  }
+
+  #register(callback: ResponseCallback): number {
+    this.#nextCallback = (this.#nextCallback + 1) & SEQUENCE_MASK;
+    if (this.slot < 0) callback(undefined);
+    else
+      this.#callbacks.set(this.#nextCallback, {
+        callback,
+        commandName: this.#replies.recorder.name,
+      });
+    return (this.#nextCallback << 1) | CALLBACK;
+  }
+
+  #makeRoom(bytes: number): void {
+    this.addedRequests = (this.addedRequests + 1) & SEQUENCE_MASK;
+    if (frame.at + bytes > FRAME_BYTES) this.submit();
+  }
+
+  submit(): void {
+    const { at } = frame;
+    if (at === 0) return;
+    try {
+      if (this.slot >= 0) this.#thread.pipeline.submit(this, frame.frame());
+    } finally {
+      frame.clear(16 * FRAME_BYTES);
+    }
+    if (this.held) this.memory?.onBuffered(at);
+  }
+
+  override deliver(responses: Uint8Array, closeCode: number): boolean {
+    const reader = this.#reader;
+    const replies = this.#replies;
+    reader.reset(responses);
+    while (reader.next()) {
+      if (this.callObserver !== undefined && !this.#observe(reader)) return false;
+      const sequence = reader.id >>> 1;
+      if (reader.id & CALLBACK) {
+        const callback = this.#callbacks.get(sequence)?.callback;
+        this.#callbacks.delete(sequence);
+        callback?.(reader);
+        continue;
+      }
+      const writer = replies.begin(sequence);
+      if (reader.opcode === OP_PUBLISH) writePublishReply(writer, reader);
+      else if (reader.status !== STATUS.OK) writer.write(error(statusErrorText(reader.status)));
+      else copyRange(reader.view, reader.bodyAt, reader.bodyEnd, writer);
+      replies.commit(sequence, writer, hitsOf(reader), missesOf(reader));
+    }
+    if (!isShared(responses)) reader.release();
+    this.#owner.onProgress();
+    if (closeCode !== 0) this.overflow();
+    return this.isBackpressured;
+  }
+
+  /** Closes the connection and returns false if a peer has sent a malformed list of keys. */
+  #observe(response: ResponseReader): boolean {
+    try {
+      this.callObserver?.onResponse(response);
+      return true;
+    } catch (thrown) {
+      if (!(thrown instanceof ProtocolError)) throw thrown;
+      this.#owner.destroy();
+      return false;
+    }
+  }
+
+  override resumeIfWritable(): void {
+    if (this.paused && !this.isBackpressured) this.#thread.pipeline.resume(this);
+  }
+
+  override overflow(): void {
+    if (this.slot >= 0) this.#thread.count('closedPipelined');
+    this.#owner.destroy();
+  }
+
+  close(): void {
+    this.#thread.pipeline.close(this);
+    const callbacks = [...this.#callbacks.values()];
+    this.#callbacks.clear();
+    for (const { callback } of callbacks) callback(undefined);
+  }
+}

@@ -1,0 +1,128 @@
+/**
+ * EVAL, EVALSHA and SCRIPT. The cache is that of the client's node: EVALSHA travels as EVAL, so the
+ * node that runs the script need not know it.
+ */
+
+import { asBuffer } from '../../base/asBuffer.js';
+import { BytesMemo } from '../../base/bytesMemo.js';
+import { OK, type Reply, ReplyError, status } from '../../protocol/resp/reply.js';
+import { argument, keyword } from '../engine/arguments.js';
+import type { Arguments } from '../engine/redisCommand.js';
+import { loadScriptEngine } from '../scripting/evalCommands.js';
+import { CallAborted } from '../scripting/scriptHost.js';
+import { sha1Of } from '../scripting/scriptSource.js';
+import { userOf } from '../../security/clientPrincipal.js';
+import { inTurn } from './inTurn.js';
+import type { KeyedCommand } from './parsedCommand.js';
+import type { RespClient, ServerCommand } from './serverCommand.js';
+
+const NO_SCRIPT = 'NOSCRIPT No matching script. Please use EVAL.';
+const SHA_DIGITS = 40;
+const MAX_MEMOIZED_SOURCE_BYTES = 16 * 1024;
+const HELP = [
+  'SCRIPT <subcommand> [<arg> ...]. Subcommands are:',
+  'EXISTS <sha1> [<sha1> ...]',
+  'FLUSH [ASYNC|SYNC]',
+  'KILL',
+  'LOAD <script>',
+  'HELP',
+].map(status);
+
+const shaIn = (bytes: Buffer): string => bytes.toString('latin1', 0, SHA_DIGITS + 1).toLowerCase();
+const shasByDigits = new BytesMemo<string>(SHA_DIGITS);
+const shasBySource = new BytesMemo<string>(MAX_MEMOIZED_SOURCE_BYTES);
+
+/** Reads a SHA-1 from, or computes it for, the argument `bytes[at, end)` of a script. */
+function shaOf({ command, bytes, view }: KeyedCommand, at: number, end: number): string {
+  const memo = command.takesSha ? shasByDigits : shasBySource;
+  const compute = command.takesSha ? shaIn : sha1Of;
+  const known = memo.get(bytes, at, end, view);
+  return known ?? memo.set(bytes, at, end, compute(asBuffer(bytes.subarray(at, end))));
+}
+
+/** Only a script that compiles is cached. Resolves to its SHA-1. */
+async function add(
+  client: RespClient,
+  action: 'load' | 'remember',
+  script: Buffer,
+): Promise<string> {
+  const engine = await loadScriptEngine();
+  const user = userOf(client.principal);
+  try {
+    await inTurn(client, 'script|load', () => engine.check(user, script));
+  } catch (thrown) {
+    throw thrown instanceof CallAborted ? new ReplyError(thrown.message) : thrown;
+  }
+  const sha = sha1Of(script);
+  await client.host.scripts.add(action, { user, sha, source: script.toString('latin1') });
+  return sha;
+}
+
+const NAMES = { write: Buffer.from('eval'), read: Buffer.from('eval_ro') };
+
+/** Makes a script ready for a CALL, and returns true, if this thread has a copy of it. */
+export function tryPrepareScript(client: RespClient, script: KeyedCommand): boolean {
+  const reader = script.read();
+  reader.next();
+  const source = client.host.scripts.peek(shaOf(script, reader.at, reader.end));
+  script.source = source;
+  if (source && script.command.takesSha)
+    script.rewrite(reader, [NAMES[script.command.category], source]);
+  return source !== undefined;
+}
+
+/** Fetches or caches the script of a copied command. Rejects with `ReplyError`. */
+export async function prepareScript(client: RespClient, script: KeyedCommand): Promise<void> {
+  const reader = script.read();
+  reader.next();
+  const text = asBuffer(script.bytes.subarray(reader.at, reader.end));
+  if (!script.command.takesSha) return void (await add(client, 'remember', text));
+  const source = await client.host.scripts.fetch(userOf(client.principal), shaIn(text));
+  if (source === undefined) throw new ReplyError(NO_SCRIPT);
+  script.source = Buffer.from(source, 'latin1');
+  script.rewrite(reader, [NAMES[script.command.category], script.source]);
+}
+
+async function exists(client: RespClient, args: Arguments): Promise<Reply> {
+  return (await client.host.scripts.exist(args.slice(2).map(shaIn))).map(Number);
+}
+
+async function flush(client: RespClient, args: Arguments): Promise<Reply> {
+  if (args.length > 3 || (args.length === 3 && !['SYNC', 'ASYNC'].includes(keyword(args[2]))))
+    throw new ReplyError('ERR SCRIPT FLUSH only support SYNC|ASYNC option');
+  await client.host.scripts.flush();
+  return OK;
+}
+
+const load: ServerCommand['run'] = (client, args) => add(client, 'load', argument(args, 2));
+
+/** Redis kills only a script that has run for five seconds, which none does here. */
+function kill(): never {
+  throw new ReplyError('NOTBUSY No scripts in execution right now.');
+}
+
+function subcommand(
+  name: string,
+  arity: number,
+  category: ServerCommand['category'],
+  run: ServerCommand['run'],
+  summary: string,
+): ServerCommand {
+  return {
+    name: `script|${name}`,
+    arity,
+    group: 'scripting',
+    category,
+    countsAs: [],
+    summary,
+    run,
+  };
+}
+
+export const SCRIPT_COMMANDS: readonly ServerCommand[] = [
+  subcommand('load', 3, undefined, load, "Adds a script to the node's cache."),
+  subcommand('exists', -3, undefined, exists, "Tells which scripts are in the node's cache."),
+  subcommand('flush', -2, 'admin', flush, "Empties the node's script cache."),
+  subcommand('kill', 2, 'admin', kill, 'Always NOTBUSY: the budget of work ends a script first.'),
+  subcommand('help', 2, undefined, () => HELP, 'Lists the subcommands.'),
+];

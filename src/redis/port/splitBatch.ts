@@ -1,0 +1,341 @@
+/**
+ * Runs a batch whose keys are in several slots: an MGET, MSET, DEL or EXISTS, or a transaction
+ * without WATCH. Libraries send these to save round trips, and a plain client cannot know that it
+ * has a cluster.
+ *
+ *   commands ─▶ pieces, each in one slot ─▶ one CALL for each slot ─▶ the replies, in order
+ *
+ * A key has one slot, and the slot's CALL has its pieces in the order of the commands, so each key
+ * sees its commands in order. Everything that can be refused in advance is checked before the first
+ * CALL is sent.
+ */
+import { storedKey } from '../../base/databases.js';
+import { ignore } from '../../base/ignore.js';
+import { SLOTS, slotOfName } from '../../base/slot.js';
+import { COST, chargeObjects, chargeWork } from '../../base/workBudget.js';
+import { maxUnreadBytes } from '../../pipeline/limits.js';
+import { StatusError } from '../../protocol/errors.js';
+import type { FrameWriter } from '../../protocol/frameWriter.js';
+import { hitsOf, missesOf, NOT_WATCHING } from '../../protocol/resp/call.js';
+import { ARRAY, digitsOf, writeHeader } from '../../protocol/resp/command.js';
+import { error, OK, ReplyError } from '../../protocol/resp/reply.js';
+import { replyEnd } from '../../protocol/resp/replyBounds.js';
+import { appendRange, copyRange, ReplyWriter } from '../../protocol/resp/replyWriter.js';
+import type { ResponseReader } from '../../protocol/responseReader.js';
+import { STATUS } from '../../protocol/status.js';
+import { arityError } from '../engine/redisCommand.js';
+import { ClientPrincipal } from '../../security/clientPrincipal.js';
+import { authorizeKey, takeRate } from './authorization.js';
+import type { ConnectionState } from './connectionState.js';
+import { partialError, statusErrorText } from './errorReplies.js';
+import { inTurn } from './inTurn.js';
+import { checkKey, routingKeyOf, spansSlots } from './keyedCommands.js';
+import type { KeyedCommand, Routed } from './parsedCommand.js';
+import { EncodedReplies } from './serverCommand.js';
+
+/** A command, or its arguments for one slot. */
+interface Piece {
+  readonly source: KeyedCommand;
+  /** The start and the end of each encoded argument, or pair of them; empty for a whole command. */
+  readonly ranges: number[];
+  count: number;
+  /** Once its CALL has succeeded: the part of its reply that has not been used. */
+  replyAt: number;
+  replyEnd: number;
+  /** The error, if its CALL has failed. */
+  failure: string | undefined;
+}
+
+interface SlotCall {
+  readonly key: Pick<Routed, 'bytes' | 'keyAt' | 'keyEnd'>;
+  readonly pieces: Piece[];
+}
+
+/** The CALLs that are sent together. More would crowd out the forwarded requests of others. */
+const WINDOW_CALLS = 128;
+const ERROR_MARK = '-'.charCodeAt(0);
+const LF = 0x0a;
+const ZERO = 0x30;
+const LENGTH_BYTES = 4;
+const TOO_LONG = 'ERR string exceeds maximum allowed size (proto-max-bulk-len)';
+
+/** The commands that treat each of their keys by itself, and how their replies are joined. */
+const JOINS = new Map<string, 'ok' | 'values' | 'sum'>([
+  ['mset', 'ok'],
+  ['mget', 'values'],
+  ...['del', 'unlink', 'exists', 'touch'].map((name) => [name, 'sum'] as const),
+]);
+
+function sizeOf({ source, ranges, count }: Piece): number {
+  let size = ranges.length === 0 ? source.size : LENGTH_BYTES + digitsOf(count) + 3;
+  for (let n = 0; n < ranges.length; n += 2)
+    size += (ranges[n + 1] as number) - (ranges[n] as number);
+  return size;
+}
+
+function writePiece(frame: FrameWriter, piece: Piece): void {
+  const { source, ranges, count } = piece;
+  if (ranges.length === 0) source.writeTo(frame);
+  else {
+    frame.u32(sizeOf(piece) - LENGTH_BYTES);
+    writeHeader(frame, ARRAY, count);
+  }
+  for (let n = 0; n < ranges.length; n += 2)
+    appendRange(frame, source.bytes, ranges[n] as number, ranges[n + 1] as number);
+}
+
+/** The error of an MSET that would fail as a whole on a single node. */
+function msetError({ host, principal }: ConnectionState, mset: KeyedCommand): string | undefined {
+  if (mset.count % 2 === 0) return arityError(mset.command);
+  const { maxValueBytes } = host.thread.limits;
+  const own = principal instanceof ClientPrincipal ? principal.callLimits : { maxValueBytes };
+  for (const reader = mset.read(); reader.next() && reader.next(); )
+    if (reader.end - reader.at > Math.min(maxValueBytes, own.maxValueBytes)) return TOO_LONG;
+  return undefined;
+}
+
+class SplitBatch {
+  readonly #client: ConnectionState;
+  readonly #name: string;
+  /** By `#groupOf`. */
+  readonly #calls = new Map<number, SlotCall>();
+  /** For each command: its piece, or that of each of its keys, or else its error. */
+  readonly #commands: (Piece[] | string)[] = [];
+  readonly #replies = new ReplyWriter(2);
+  readonly #lookups = { hits: 0, misses: 0 };
+  #isReadOnly = true;
+  /** The first error of a CALL, and the number of those that certainly did not run. */
+  #failure: Error | undefined;
+  #refusals = 0;
+  /** Its part of the client's `collectedBytes`. */
+  #heldBytes = 0;
+
+  constructor(client: ConnectionState, name: string) {
+    this.#client = client;
+    this.#name = name;
+  }
+
+  /** Charges the running budget. Throws `ReplyError` or `StatusError` if it must not run. */
+  plan(batch: readonly KeyedCommand[]): SlotCall[] {
+    const client = this.#client;
+    takeRate(client, batch.length, this.#name);
+    let commandBytes = 0;
+    for (const source of batch) {
+      const { command } = source;
+      chargeWork(COST.command);
+      commandBytes += source.size;
+      this.#isReadOnly &&= command.category === 'read';
+      if (JOINS.has(command.name)) {
+        const invalid = command.name === 'mset' ? msetError(client, source) : undefined;
+        this.#commands.push(invalid ?? this.#divide(source));
+      } else {
+        const key = routingKeyOf(client, [source]);
+        const group = this.#groupOf(key.bytes, key.keyAt, key.keyEnd);
+        this.#commands.push([this.#addPiece(group, key, source, [])]);
+      }
+    }
+    // No CALL is larger than the whole batch with the longest key.
+    const calls = [...this.#calls.values()];
+    const keyBytes = calls.reduce((most, { key }) => Math.max(most, key.keyEnd - key.keyAt), 0);
+    this.#hold(client.session.checkCallSize(keyBytes, { commandBytes, watched: NOT_WATCHING }));
+    return calls;
+  }
+
+  #divide(source: KeyedCommand): Piece[] {
+    const { bytes, command } = source;
+    const pieces: Piece[] = [];
+    const reader = source.read();
+    const [nameAt, nameEnd] = [source.at + digitsOf(source.count) + 3, reader.end + 2];
+    for (let at = nameEnd; reader.next(); at = reader.end + 2) {
+      const { at: keyAt, end: keyEnd } = reader;
+      chargeWork(COST.key);
+      chargeObjects(2);
+      authorizeKey(this.#client, command, bytes, keyAt, keyEnd);
+      checkKey(this.#client, bytes, keyAt, keyEnd);
+      const group = this.#groupOf(bytes, keyAt, keyEnd);
+      const last = this.#calls.get(group)?.pieces.at(-1);
+      const piece =
+        last?.source === source
+          ? last
+          : this.#addPiece(group, { bytes, keyAt, keyEnd }, source, [nameAt, nameEnd]);
+      piece.count += command.name === 'mset' && reader.next() ? 2 : 1;
+      piece.ranges.push(at, reader.end + 2);
+      pieces.push(piece);
+    }
+    return pieces;
+  }
+
+  /** The key's slot. Under range partitioning, keys of one slot can have different owners. */
+  #groupOf(bytes: Uint8Array, at: number, end: number): number {
+    const { host, database } = this.#client;
+    const { view } = host.thread;
+    const slot = slotOfName(bytes, at, end);
+    chargeWork((end - at) * COST.textByte);
+    if (view.topology?.partitioner !== 'range') return slot;
+    return view.partitionOf(storedKey(database, bytes.subarray(at, end))) * SLOTS + slot;
+  }
+
+  #addPiece(group: number, key: SlotCall['key'], source: KeyedCommand, ranges: number[]): Piece {
+    const piece = { source, ranges, count: 1, replyAt: 0, replyEnd: 0, failure: undefined };
+    const call = this.#calls.get(group);
+    if (call === undefined) this.#calls.set(group, { key, pieces: [piece] });
+    else call.pieces.push(piece);
+    return piece;
+  }
+
+  /** Resolves when all have responded. A failed one does not stop the others. */
+  send(calls: readonly SlotCall[]): Promise<void> {
+    const { session, version, principal, isClosed } = this.#client;
+    if (isClosed) throw new StatusError(STATUS.OUTCOME_UNKNOWN);
+    // The batch has been counted, so its CALLs get frames of their own.
+    const isCounted = principal instanceof ClientPrincipal && principal.hasRateLimit;
+    if (isCounted) session.submit();
+    session.isRateCounted = isCounted;
+    return new Promise((resolve) => {
+      let pending = calls.length;
+      for (const { key, pieces } of calls) {
+        const commandBytes = pieces.reduce((sum, piece) => sum + sizeOf(piece), 0);
+        const head = { version, watched: NOT_WATCHING, commandBytes };
+        const frame = session.beginCall(
+          key,
+          head,
+          this.#isReadOnly && this.#name !== 'exec',
+          (response) => {
+            this.#collect(pieces, response);
+            if (--pending === 0) resolve();
+          },
+        );
+        for (const piece of pieces) writePiece(frame, piece);
+      }
+      if (isCounted) session.submit();
+      else this.#client.submit();
+      session.isRateCounted = false;
+      if (calls.length === 0) resolve();
+    });
+  }
+
+  #collect(pieces: readonly Piece[], response: ResponseReader | undefined): void {
+    const replies = this.#replies;
+    const status = response?.status ?? STATUS.OUTCOME_UNKNOWN;
+    const maxBytes = maxUnreadBytes(this.#client.host.thread.limits);
+    if (response === undefined || status !== STATUS.OK || replies.at + response.size > maxBytes) {
+      const isRun = status === STATUS.OK;
+      const failure = isRun ? 'ERR the reply exceeds the size limit' : statusErrorText(status);
+      this.#failure ??= isRun ? new ReplyError(failure) : new StatusError(status);
+      if (!isRun && status !== STATUS.OUTCOME_UNKNOWN) this.#refusals++;
+      for (const piece of pieces) piece.failure = failure;
+      return;
+    }
+    this.#lookups.hits += hitsOf(response);
+    this.#lookups.misses += missesOf(response);
+    this.#hold(response.size);
+    let { at } = replies;
+    copyRange(response.view, response.bodyAt, response.bodyEnd, replies);
+    for (const piece of pieces) {
+      piece.replyAt = at;
+      at = piece === pieces.at(-1) ? replies.at : replyEnd(replies.bytes, at);
+      piece.replyEnd = at;
+      if (piece.ranges.length > 0 && replies.bytes[piece.replyAt] === ERROR_MARK)
+        piece.failure = Buffer.from(replies.bytes.subarray(piece.replyAt + 1, at - 2)).toString();
+    }
+  }
+
+  /** Throws if the batch has changed nothing, so that a client may retry it as usual. */
+  join(): EncodedReplies {
+    const hasChangedNothing = this.#isReadOnly || this.#refusals === this.#calls.size;
+    if (this.#failure !== undefined && hasChangedNothing) throw this.#failure;
+    const writer = new ReplyWriter(this.#client.version, this.#replies.at + 16);
+    for (const pieces of this.#commands) {
+      if (typeof pieces === 'string') writer.write(error(pieces));
+      else this.#joinCommand(writer, pieces);
+    }
+    return new EncodedReplies(writer.frame(), this.#lookups);
+  }
+
+  #joinCommand(writer: ReplyWriter, pieces: readonly Piece[]): void {
+    const { bytes, view } = this.#replies;
+    const first = pieces[0] as Piece;
+    const join = JOINS.get(first.source.command.name);
+    const failure = pieces.find((piece) => piece.failure !== undefined)?.failure;
+    if (failure !== undefined) writer.write(error(this.#errorText(failure)));
+    else if (join === undefined) copyRange(view, first.replyAt, first.replyEnd, writer);
+    else if (join === 'ok') writer.write(OK);
+    else if (join === 'sum') {
+      let sum = 0;
+      for (const piece of pieces) {
+        let count = 0;
+        for (let at = piece.replyAt + 1; at < piece.replyEnd - 2; at++)
+          count = 10 * count + (bytes[at] as number) - ZERO;
+        sum += count;
+        piece.replyAt = piece.replyEnd;
+      }
+      writer.integer(sum);
+    } else {
+      writer.arrayHeader(pieces.length);
+      for (const piece of pieces) {
+        const isFirst = bytes[piece.replyAt] === ARRAY;
+        const at = isFirst ? bytes.indexOf(LF, piece.replyAt) + 1 : piece.replyAt;
+        piece.replyAt = replyEnd(bytes, at);
+        copyRange(view, at, piece.replyAt, writer);
+      }
+    }
+  }
+
+  /** The errors that clients retry promise that nothing was done, but other slots may have run. */
+  #errorText(failure: string): string {
+    if (this.#isReadOnly) return failure;
+    const isDelete = this.#name === 'del' || this.#name === 'unlink';
+    return isDelete ? `ERR not all keys were deleted: ${failure}` : partialError(failure);
+  }
+
+  #hold(bytes: number): void {
+    this.#heldBytes += bytes;
+    this.#client.collectedBytes += bytes;
+    this.#client.session.memory?.onBuffered(bytes);
+  }
+
+  release(): void {
+    this.#client.collectedBytes -= this.#heldBytes;
+  }
+}
+
+/** Whether the command `name`, which is one of `commands` or `exec`, runs slot by slot. */
+export function isSplit(
+  client: ConnectionState,
+  name: string,
+  commands: readonly Routed[],
+): boolean {
+  if (!spansSlots(client, commands)) return false;
+  if (name !== 'exec' && name !== 'mset') return JOINS.has(name);
+  // These lose their atomicity. A cluster client splits its own.
+  return client.host.thread.limits.respCrossSlot !== 'refuse' && client.redirect === undefined;
+}
+
+/**
+ * Resolves to the encoded replies, back to back. Rejects with `ReplyError` or `StatusError` if
+ * nothing was changed. Later commands of the connection wait until all CALLs have been submitted.
+ */
+export async function runSplit(
+  client: ConnectionState,
+  name: string,
+  commands: readonly KeyedCommand[],
+): Promise<EncodedReplies> {
+  const batch = new SplitBatch(client, name);
+  const sendInWindows = async (): Promise<{ readonly responses: Promise<void> }> => {
+    const calls = await inTurn(client, name, () => batch.plan(commands));
+    while (calls.length > WINDOW_CALLS) await batch.send(calls.splice(0, WINDOW_CALLS));
+    return { responses: batch.send(calls) };
+  };
+  try {
+    if (commands.reduce((sum, { count }) => sum + count, 0) <= WINDOW_CALLS)
+      await batch.send(batch.plan(commands));
+    else {
+      const sent = sendInWindows();
+      client.holdUntil(sent.then(ignore, ignore));
+      await (await sent).responses;
+    }
+    return batch.join();
+  } finally {
+    batch.release();
+  }
+}

@@ -1,0 +1,358 @@
+/**
+ * MULTI, EXEC and WATCH. The queued commands on keys travel as one CALL, or as one for each slot
+ * (`splitBatch.ts`). Queued server commands run afterwards, on this thread, and their replies are
+ * put in their places.
+ */
+
+import { asBuffer } from '../../base/asBuffer.js';
+import { writeLatin1 } from '../../base/byteRanges.js';
+import { OverBudgetError } from '../../base/workBudget.js';
+import { StatusError } from '../../protocol/errors.js';
+import {
+  hitsOf,
+  type Lookups,
+  missesOf,
+  NOT_WATCHING,
+  NOTHING_STORED,
+} from '../../protocol/resp/call.js';
+import {
+  error,
+  NULL_ARRAY,
+  OK,
+  type Reply,
+  ReplyError,
+  status,
+} from '../../protocol/resp/reply.js';
+import { replyEnd } from '../../protocol/resp/replyBounds.js';
+import { ReplyWriter } from '../../protocol/resp/replyWriter.js';
+import { FIRST_ERROR, STATUS } from '../../protocol/status.js';
+import { FLAG_NO_VALUE, OP_GET } from '../../protocol/wire.js';
+import type { Arguments } from '../engine/redisCommand.js';
+import { authorize, runAuthorized } from './authorization.js';
+import {
+  type ConnectionCommand,
+  type ConnectionState,
+  type QueuedCommand,
+  Transaction,
+} from './connectionState.js';
+import { DirectCall, directReplies } from './directCall.js';
+import { errorReplyOf, statusErrorText } from './errorReplies.js';
+import { checkKey, partsOf, routedKey, routingKeyOf, sendCall } from './keyedCommands.js';
+import type { KeyedCommand } from './parsedCommand.js';
+import { writeOutcome } from './replyQueue.js';
+import { COMMAND_TOO_LARGE } from './respSession.js';
+import { prepareScript, tryPrepareScript } from './scriptCommands.js';
+import { EncodedReplies, type Outcome, type ServerCommand } from './serverCommand.js';
+import { isSplit, runSplit } from './splitBatch.js';
+
+const QUEUED = status('QUEUED');
+const LF = 0x0a;
+/** The memory of a kept argument besides its bytes. */
+const ARGUMENT_OVERHEAD_BYTES = 112;
+/** A script can return a longer error with the same ending, which must not be repeated. */
+const MAX_ABORT_BYTES = 128;
+/** Server commands that would see or delete the writes of commands that were queued after them. */
+const USES_KEYSPACE = /^(flushall|flushdb|dbsize|keys|scan|randomkey)$/;
+
+export function execAbortError(reason: string): ReplyError {
+  return new ReplyError(
+    `EXECABORT Transaction discarded because of: ${reason.replace(/^ERR /, '')}`,
+  );
+}
+
+const sizeOf = (args: Arguments): number => args.reduce((sum, { length }) => sum + length, 0);
+
+/** Accounts for `count` arguments that are kept. An encoded command may be split later. */
+function charge(client: ConnectionState, count: number, argumentBytes: number): void {
+  const bytes = argumentBytes + count * ARGUMENT_OVERHEAD_BYTES;
+  const { transaction, session, host } = client;
+  if (transaction.memoryBytes + bytes > host.thread.limits.maxPipelinedBytes)
+    throw new ReplyError(COMMAND_TOO_LARGE);
+  const { pipeline } = host.thread;
+  transaction.budget ??= pipeline.budgetFor(client.principal);
+  try {
+    transaction.budget.chargeObjects(1 + count);
+  } catch (thrown) {
+    if (!(thrown instanceof OverBudgetError)) throw thrown;
+    if (!transaction.hasErrors) pipeline.recordOverBudget(client.principal, 'exec');
+    throw new ReplyError(`ERR ${thrown.message}`);
+  }
+  transaction.memoryBytes += bytes;
+  session.memory?.onBuffered(bytes);
+}
+
+/**
+ * Adds a command, whose `count` arguments take `bytes`, to the transaction. Throws `ReplyError`.
+ */
+export function queueCommand(
+  client: ConnectionState,
+  entry: QueuedCommand,
+  count: number,
+  bytes: number,
+): Reply {
+  const { transaction } = client;
+  const { command } = entry;
+  if ('keys' in command && transaction.keyspaceCommand !== undefined) {
+    const name = transaction.keyspaceCommand;
+    throw new ReplyError(`ERR '${name}' must follow all commands on keys in a transaction`);
+  }
+  charge(client, count, bytes);
+  if (!('keys' in command) && USES_KEYSPACE.test(command.name))
+    transaction.keyspaceCommand = command.name;
+  const { principal } = client.session;
+  const isSame = transaction.queued?.length === 0 || transaction.principal === principal;
+  transaction.principal = isSame ? principal : null;
+  transaction.queued?.push(entry);
+  client.replies.recorder.onQueued();
+  return QUEUED;
+}
+
+/**
+ * Resolves to the reply of EXEC for these commands, or to undefined if a watched key has changed.
+ */
+function call(
+  client: ConnectionState,
+  keyed: readonly KeyedCommand[],
+  transaction: Transaction,
+): Promise<EncodedReplies | undefined> {
+  const watched = [...(transaction.watched?.values() ?? [])];
+  const withHeader = (bytes: Uint8Array, lookups?: Lookups): EncodedReplies => {
+    const header = `*${keyed.length}\r\n`;
+    const reply = Buffer.allocUnsafe(header.length + bytes.length);
+    writeLatin1(reply, 0, header);
+    reply.set(bytes, header.length);
+    return new EncodedReplies(reply, lookups);
+  };
+  if (keyed.length + watched.length === 0) return Promise.resolve(withHeader(Buffer.alloc(0)));
+  if (watched.length === 0 && isSplit(client, 'exec', keyed)) {
+    return runSplit(client, 'exec', keyed).then(
+      ({ bytes, lookups }) => withHeader(bytes, lookups),
+      (thrown) => Promise.reject(abortIfForbidden(thrown)),
+    );
+  }
+  return new Promise((resolve, reject) => {
+    sendCall(client, partsOf(client, keyed, watched), (response) => {
+      if (response?.status === STATUS.OK) {
+        const body = response.bytes.subarray(response.bodyAt, response.bodyEnd);
+        resolve(withHeader(body, { hits: hitsOf(response), misses: missesOf(response) }));
+      } else if (response?.status === STATUS.VERSION_MISMATCH) resolve(undefined);
+      else reject(abortIfForbidden(new StatusError(response?.status ?? STATUS.OUTCOME_UNKNOWN)));
+    });
+  });
+}
+
+function abortIfForbidden(thrown: unknown): unknown {
+  const isForbidden = thrown instanceof StatusError && thrown.status === STATUS.FORBIDDEN;
+  return isForbidden ? execAbortError(statusErrorText(STATUS.FORBIDDEN)) : thrown;
+}
+
+const isKeyed = (entry: QueuedCommand): entry is KeyedCommand => 'keys' in entry.command;
+
+/** Whether it can be put in a CALL at once. */
+const isReady = (client: ConnectionState, entry: QueuedCommand): boolean =>
+  isKeyed(entry) && (entry.command.group !== 'scripting' || tryPrepareScript(client, entry));
+
+/** Returns a command that replies with the error if the script is unknown or invalid. */
+async function prepared(client: ConnectionState, script: KeyedCommand): Promise<QueuedCommand> {
+  try {
+    await prepareScript(client, script);
+    return script;
+  } catch (thrown) {
+    const { name, arity, group, category, summary } = script.command;
+    const run = (): Reply => errorReplyOf(thrown);
+    return { command: { name, arity, group, category, summary, run }, args: [] };
+  }
+}
+
+async function runQueued(client: ConnectionState, entry: QueuedCommand): Promise<Outcome> {
+  // Redis queues it and refuses it here, although it allows SUBSCRIBE and PSUBSCRIBE.
+  if (entry.command.name === 'ssubscribe')
+    return error("ERR SSUBSCRIBE isn't allowed for a DENY BLOCKING client");
+  try {
+    return await runAuthorized(client, entry.command as ServerCommand, entry.args);
+  } catch (thrown) {
+    return errorReplyOf(thrown);
+  }
+}
+
+/** The role may have changed since the commands were queued. */
+function authorizeAll(client: ConnectionState, queued: readonly QueuedCommand[]): void {
+  try {
+    for (const { command, args } of queued) authorize(client, command, args);
+  } catch (thrown) {
+    throw thrown instanceof ReplyError ? execAbortError(thrown.message) : thrown;
+  }
+}
+
+/** The reply of each command of a CALL that ended at a limit. Server commands then get it too. */
+function abortReplyIn(replies: Buffer): Buffer | undefined {
+  if (replies.toString('latin1', 0, 1) !== '-') return undefined;
+  const first = replies.subarray(0, replyEnd(replies, 0));
+  const isAbort = first.length <= MAX_ABORT_BYTES && first.includes(`${NOTHING_STORED}\r\n`);
+  return isAbort ? first : undefined;
+}
+
+/** If all commands are ready, it has its place among the requests before this returns. */
+function exec(client: ConnectionState): Outcome | Promise<Outcome> {
+  const { transaction } = client;
+  const { queued } = transaction;
+  if (queued === undefined) throw new ReplyError('ERR EXEC without MULTI');
+  client.transaction = new Transaction();
+  client.replies.recorder.onExec();
+  if (transaction.hasErrors)
+    throw new ReplyError('EXECABORT Transaction discarded because of previous errors.');
+  if (transaction.principal !== client.principal) authorizeAll(client, queued);
+  const isWhole = queued.length > 0 && queued.every((it) => isReady(client, it));
+  const watched = transaction.watched ? [...transaction.watched.values()] : NOT_WATCHING;
+  const parts = isWhole && partsOf(client, queued as KeyedCommand[], watched);
+  const direct = parts && DirectCall.run(client, parts, true);
+  if (direct) return new EncodedReplies(directReplies.frame(), direct);
+  return execInCall(client, transaction, queued);
+}
+
+async function execInCall(
+  client: ConnectionState,
+  transaction: Transaction,
+  queued: QueuedCommand[],
+): Promise<Outcome> {
+  client.tracking?.onExec(queued);
+  let scriptBytes = 0;
+  for (let at = 0; at < queued.length; at++) {
+    const entry = queued[at] as QueuedCommand;
+    if (!isKeyed(entry) || entry.command.group !== 'scripting') continue;
+    if (!isReady(client, entry)) queued[at] = await prepared(client, entry);
+    // Each EVALSHA gets a copy of its script, so the size of the CALL cannot be checked last.
+    scriptBytes += entry.size;
+    if (scriptBytes > client.host.thread.limits.maxFrameBytes)
+      throw execAbortError(COMMAND_TOO_LARGE);
+  }
+  const keyed = queued.filter(isKeyed);
+  const result = await call(client, keyed, transaction);
+  if (result === undefined) return NULL_ARRAY;
+  return keyed.length === queued.length ? result : withServerCommands(client, queued, result);
+}
+
+/** Runs the queued server commands, and puts their replies among those of the others. */
+async function withServerCommands(
+  client: ConnectionState,
+  queued: readonly QueuedCommand[],
+  result: EncodedReplies,
+): Promise<EncodedReplies> {
+  const replies = asBuffer(result.bytes.subarray(result.bytes.indexOf(LF) + 1));
+  const writer = new ReplyWriter(client.version, replies.length + 16);
+  writer.arrayHeader(queued.length);
+  const maxBytes = replies.length + client.host.thread.limits.maxFrameBytes;
+  const abort = abortReplyIn(replies);
+  let at = 0;
+  for (const entry of queued) {
+    const start = at;
+    if ('keys' in entry.command) {
+      at = replyEnd(replies, start);
+      writer.data(replies.subarray(start, at));
+    } else if (abort !== undefined) writer.data(abort);
+    else if (writer.at > maxBytes) writer.write(error(COMMAND_TOO_LARGE));
+    else writeOutcome(writer, await runQueued(client, entry));
+  }
+  return new EncodedReplies(writer.frame(), result.lookups);
+}
+
+async function addWatches(client: ConnectionState, named: Buffer[]): Promise<void> {
+  client.transaction.watched ??= new Map();
+  const { watched } = client.transaction;
+  for (const key of named) checkKey(client, key, 0, key.length);
+  routingKeyOf(
+    client,
+    named.map((key) => routedKey(client, key)),
+  );
+  const keys = named.filter((key) => !watched.has(key.toString('latin1')));
+  if (keys.length > 0) charge(client, keys.length, sizeOf(keys));
+  const responses = await Promise.all(
+    keys.map((key) => client.request({ opcode: OP_GET, flags: FLAG_NO_VALUE, key })),
+  );
+  const failed = responses.find((response) => response.status >= FIRST_ERROR);
+  if (failed !== undefined) throw new StatusError(failed.status);
+  for (const [at, key] of keys.entries())
+    watched.set(key.toString('latin1'), {
+      ...routedKey(client, key),
+      key,
+      version: responses[at]?.version() ?? 0n,
+    });
+}
+
+async function watch(client: ConnectionState, args: Arguments): Promise<Reply> {
+  const { transaction } = client;
+  if (transaction.queued !== undefined)
+    throw new ReplyError('ERR WATCH inside MULTI is not allowed');
+  try {
+    await addWatches(client, args.slice(1));
+  } catch (thrown) {
+    // Clients pipeline MULTI behind WATCH, and the transaction must not run unguarded. A redirected
+    // client continues on another node, and its next transaction here is a different one.
+    const isRedirected = thrown instanceof ReplyError && thrown.message.startsWith('MOVED ');
+    if (!isRedirected) transaction.hasErrors = true;
+    throw thrown;
+  }
+  return OK;
+}
+
+const TRAITS = {
+  arity: 1,
+  group: 'transactions',
+  category: undefined,
+  inTransaction: 'immediate',
+  isAuthorizedByPipeline: true,
+  isPipelined: () => true,
+} as const;
+
+export const TRANSACTION_COMMANDS: readonly ConnectionCommand[] = [
+  {
+    ...TRAITS,
+    name: 'multi',
+    summary: 'Starts a transaction.',
+    run({ transaction }) {
+      if (transaction.queued !== undefined)
+        throw new ReplyError('ERR MULTI calls can not be nested');
+      transaction.queued = [];
+      return OK;
+    },
+  },
+  {
+    ...TRAITS,
+    name: 'exec',
+    summary: 'Runs the queued commands, unless a watched key has changed.',
+    isPipelined: (client) => client.transaction.queued?.every((it) => isReady(client, it)) ?? true,
+    run: exec,
+  },
+  {
+    ...TRAITS,
+    name: 'discard',
+    summary: 'Discards a transaction.',
+    run(client) {
+      if (client.transaction.queued === undefined)
+        throw new ReplyError('ERR DISCARD without MULTI');
+      client.transaction = new Transaction();
+      client.replies.recorder.onDiscarded();
+      return OK;
+    },
+  },
+  {
+    ...TRAITS,
+    name: 'watch',
+    arity: -2,
+    category: 'read',
+    countsAs: ['get'],
+    summary: 'Makes the next transaction conditional on keys staying unchanged.',
+    isPipelined: () => false,
+    run: watch,
+  },
+  {
+    ...TRAITS,
+    name: 'unwatch',
+    inTransaction: 'queued',
+    summary: 'Forgets the watched keys.',
+    run(client) {
+      client.transaction = new Transaction();
+      return OK;
+    },
+  },
+];

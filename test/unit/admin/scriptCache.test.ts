@@ -1,0 +1,59 @@
+import { expect, it } from 'vitest';
+import {
+  NodeScripts,
+  type ScriptRequest,
+  ThreadScripts,
+} from '../../../src/admin/redis/scriptCache.js';
+
+function twoThreads(beforeResponse = async (_request: ScriptRequest): Promise<void> => {}) {
+  const node = new NodeScripts();
+  const flushes = {
+    scriptFlushes: 0,
+    countScriptFlush: () => void flushes.scriptFlushes++,
+  };
+  const ask = async (request: ScriptRequest): Promise<string | undefined> => {
+    const response = node.handle(request);
+    await beforeResponse(request);
+    return response;
+  };
+  return [new ThreadScripts({ ask, flushes }), new ThreadScripts({ ask, flushes })] as const;
+}
+
+it('shares a script, also an empty one, until any thread flushes', async () => {
+  const [a, b] = twoThreads();
+  await a.add('load', { user: 'ann', sha: 'sha', source: '' });
+  expect(await b.exist(['other', 'sha'])).toEqual([false, true]);
+  expect(await b.fetch('bob', 'sha')).toBe('');
+  expect(b.peek('sha')).toEqual(Buffer.alloc(0));
+  await a.flush();
+  expect(b.peek('sha')).toBeUndefined();
+  expect(await b.fetch('bob', 'sha')).toBeUndefined();
+});
+
+it('keeps no copy of a response that a flush has overtaken', async () => {
+  const [a, b] = twoThreads(async ({ action }) => {
+    if (action === 'get') await a.flush();
+  });
+  await a.add('load', { user: 'ann', sha: 'sha', source: 'return 1' });
+  await b.fetch('bob', 'sha');
+  expect(b.peek('sha')).toBeUndefined();
+});
+
+it('evicts the oldest scripts of EVAL, but not those of SCRIPT LOAD for them', async () => {
+  const [a, b] = twoThreads();
+  await a.add('load', { user: 'ann', sha: 'loaded', source: 'return 1' });
+  for (let n = 0; n < 30; n++)
+    await a.add('remember', { user: 'ann', sha: `${n}`, source: ' '.repeat(2 ** 20) });
+  expect(await b.exist(['loaded', '0', '29'])).toEqual([true, false, true]);
+  expect(a.peek('0')).toBeUndefined();
+});
+
+it("does not let one user evict another's scripts, even those that both have loaded", async () => {
+  const [a, b] = twoThreads();
+  await a.add('load', { user: 'bob', sha: 'shared', source: 'return 1' });
+  await a.add('load', { user: 'ann', sha: 'shared', source: 'return 1' });
+  await a.add('load', { user: 'ann', sha: 'own', source: 'return 2' });
+  for (let n = 0; n < 20; n++)
+    await a.add('load', { user: 'bob', sha: `${n}`, source: ' '.repeat(2 ** 20) });
+  expect(await b.exist(['shared', 'own', '0', '19'])).toEqual([true, true, false, true]);
+});

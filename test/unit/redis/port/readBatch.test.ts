@@ -1,0 +1,59 @@
+import { expect, it } from 'vitest';
+import { ReadBatch } from '../../../../src/redis/port/readBatch.js';
+import type { RespConnection } from '../../../../src/redis/port/respConnection.js';
+import { encodeCommand } from '../../../support/respClient.js';
+import { connect, newNode } from './support/localNode.js';
+
+/** Connections that share a batch. */
+async function connectAll(count: number) {
+  const node = newNode();
+  const reads = new ReadBatch(node.timers);
+  const clients: { connection: RespConnection; sentBytes: () => number }[] = [];
+  const sends = [];
+  for (let n = 0; n < count; n++) {
+    const onConnection = (connection: RespConnection) =>
+      clients.push({ connection, sentBytes: () => connection.replies.sentBytes });
+    sends.push(await connect(node, { hasPeers: false, reads, onConnection }));
+    await sends[n]?.('echo ready');
+  }
+  return { node, clients, sends };
+}
+
+it('gives each of more connections than a batch holds its own replies', async () => {
+  const { sends } = await connectAll(40);
+  for (const commands of [1, 12, 30]) {
+    await Promise.all(
+      sends.map(async (send, n) => {
+        const values = Array.from({ length: commands }, (_, k) => `${n}-${k}`.padEnd(25 * n, 'x'));
+        const replies = await send(...values.flatMap((value) => [`set ${n} ${value}`, `get ${n}`]));
+        expect(replies).toEqual(values.flatMap((value) => ['+OK', `$${value.length} ${value}`]));
+      }),
+    );
+  }
+});
+
+it('keeps a command that a read cuts while later batches reuse its memory', async () => {
+  const { node, clients } = await connectAll(3);
+  const before = clients.map(({ sentBytes }) => sentBytes());
+  const commands = clients.map((_, n) => Buffer.from(encodeCommand(['SET', `${n}`, `value ${n}`])));
+  for (const [n, { connection }] of clients.entries()) {
+    connection.socket.emit('data', commands[n]?.subarray(0, 20 + n));
+    if (n > 0) node.timers.runUntilIdle();
+  }
+  for (const [n, { connection }] of clients.entries())
+    connection.socket.emit('data', commands[n]?.subarray(20 + n));
+  node.timers.runUntilIdle();
+  expect(clients.map(({ sentBytes }, n) => sentBytes() - (before[n] ?? 0))).toEqual([5, 5, 5]);
+  const send = await connect(node, { hasPeers: false });
+  expect(await send('mget 0 1 2')).toEqual(['*3 $7 value 0 $7 value 1 $7 value 2']);
+});
+
+it('runs and answers the input of a connection that ends in the same turn', async () => {
+  const { node, clients } = await connectAll(2);
+  const before = clients.map(({ sentBytes }) => sentBytes());
+  for (const { connection } of clients) connection.socket.emit('data', Buffer.from('incr n\r\n'));
+  clients[0]?.connection.socket.emit('end');
+  node.timers.runUntilIdle();
+  expect(clients.map(({ sentBytes }, n) => sentBytes() - (before[n] ?? 0))).toEqual([4, 4]);
+  expect(await (await connect(node, { hasPeers: false }))('get n')).toEqual(['$1 2']);
+});

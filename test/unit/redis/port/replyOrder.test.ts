@@ -1,0 +1,62 @@
+/** Replies that are ready out of order, as those of several nodes are. */
+import type { Socket } from 'node:net';
+import { Writable } from 'node:stream';
+import { expect, test } from 'vitest';
+import { ignore } from '../../../../src/base/ignore.js';
+import { seededRandom } from '../../../../src/base/random.js';
+import { SharedState } from '../../../../src/pipeline/sharedState.js';
+import { RequestRecorder } from '../../../../src/pipeline/requestStats/recorder.js';
+import { CommandRecorder } from '../../../../src/redis/port/commandRecorder.js';
+import { CommandSeries } from '../../../../src/redis/port/recordedCommand.js';
+import { ReplyQueue } from '../../../../src/redis/port/replyQueue.js';
+import { ManualTimers } from '../../../support/manualTimers.js';
+import { replayLine, seed } from '../../../support/seed.js';
+
+function createQueue() {
+  const writes: string[] = [];
+  const socket = new Writable({
+    write(chunk, _, done) {
+      writes.push(`${chunk}`);
+      done();
+    },
+  });
+  const shared = SharedState.create(1);
+  const counters = shared.counters(0);
+  const deps = { table: shared.requests(0), clock: new ManualTimers(), random: seededRandom(seed) };
+  const series = new CommandSeries(new RequestRecorder({ ...deps, nextSlowLogId: () => 0 }), []);
+  const recorder = new CommandRecorder(series, counters, { label: '' });
+  const replies = new ReplyQueue(socket as Socket, counters, recorder, ignore);
+  return { replies, writes };
+}
+
+test('are sent in order, whatever their sizes and those of other connections', () => {
+  const random = seededRandom(seed);
+  const queues = [createQueue(), createQueue()];
+  const texts = Array.from({ length: 300 }, (_, n) =>
+    `${n}`.padEnd(random.below(2 ** random.below(16)), 'x'),
+  );
+  const due = queues.flatMap(({ replies }) =>
+    texts.map((text) => ({ replies, text, sequence: replies.reserve(), at: random.fraction() })),
+  );
+  for (const { replies, sequence, text } of due.sort((a, b) => a.at - b.at))
+    replies.put(sequence, text);
+  const expected = texts.map((text) => `$${text.length}\r\n${text}\r\n`).join('');
+  for (const { replies, writes } of queues) {
+    replies.flush();
+    const hint = replayLine('test/unit/redis/port/replyOrder.test.ts');
+    expect([writes.join('') === expected, replies.earlyBytes], hint).toEqual([true, 0]);
+  }
+});
+
+test('share a write, but do not wait long for a slow node', () => {
+  const timers = new ManualTimers();
+  const { replies, writes } = createQueue();
+  for (let n = 0; n < 3; n++) replies.reserve();
+  for (const sequence of [0, 1]) {
+    replies.put(sequence, sequence);
+    replies.flushLater(timers);
+  }
+  expect(writes).toEqual([]);
+  timers.advance(10);
+  expect(writes).toEqual([':0\r\n:1\r\n']);
+});
