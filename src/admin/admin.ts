@@ -14,6 +14,7 @@ import { PendingProposals, type ProposalOutcome } from '../cluster/metadata/pend
 import { isTooLargeToSplit } from '../cluster/rebalance/rangeSplitter.js';
 import type { MigrationProgress } from '../cluster/rebalance/streamPlan.js';
 import { maxLagMs } from '../cluster/replication/peerLag.js';
+import { StatusError } from '../protocol/errors.js';
 import type {
   CommittedChange,
   MembersDocument,
@@ -23,7 +24,6 @@ import type {
   ReplicationDocument,
   StatusDocument,
 } from '../protocol/http/clusterDocuments.js';
-import { StatusError } from '../protocol/errors.js';
 import { STATUS } from '../protocol/status.js';
 import { UNKNOWN_ORIGIN } from '../security/audit.js';
 import { type Change, ChangeError } from '../topology/change.js';

@@ -6,6 +6,7 @@ import type { z } from 'zod';
 import type { MetricsPage } from '../metrics/prometheus.js';
 import type { RespActivity } from '../metrics/redis.js';
 import type { StatsDocument } from '../metrics/stats.js';
+import { StatusError } from '../protocol/errors.js';
 import type {
   CommittedChange,
   MembersDocument,
@@ -22,9 +23,7 @@ import type {
   PrefixPage,
   SettingsOutcome,
 } from '../protocol/http/diagnostics.js';
-import { StatusError } from '../protocol/errors.js';
 import { STATUS } from '../protocol/status.js';
-import type { ScriptRequest } from './redis/scriptCache.js';
 import type { Origin } from '../security/audit.js';
 import type { UserPageRequest } from './diagnostics/clusterScan.js';
 import type {
@@ -34,8 +33,9 @@ import type {
   ThreadAction,
 } from './diagnostics/messages.js';
 import type { NodePage } from './diagnostics/nodeScan.js';
-import type * as requests from './requestSchemas.js';
 import type { AckResult, ScanPlan } from './redis/messages.js';
+import type { ScriptRequest } from './redis/scriptCache.js';
+import type * as requests from './requestSchemas.js';
 
 /** A change that is not done yet continues in the cluster. */
 export type ChangeResult<Done = CommittedChange> =

@@ -6,13 +6,13 @@
 import { databasesIn } from '../base/databases.js';
 import { slotOfDatabase } from '../base/slot.js';
 import { SAFETY_SETTINGS } from '../config/runningSettings.js';
+import type { ConsistencyLevel } from '../protocol/consistencyLevel.js';
+import { distinctKeys } from '../protocol/distinctKeys.js';
 import type {
   SplittingDocument,
   StatusDocument,
   StatusNode,
 } from '../protocol/http/clusterDocuments.js';
-import type { ConsistencyLevel } from '../protocol/consistencyLevel.js';
-import { distinctKeys } from '../protocol/distinctKeys.js';
 import {
   countDegradedPartitions,
   type DegradedPartitions,

@@ -1,7 +1,7 @@
 /** `orlop cluster raise-version`: the parts that a cluster and a standalone node share. */
 import { formatRange, SUPPORTED_VERSIONS, supports } from '../base/clusterVersion.js';
-import type { CommittedChange } from '../protocol/http/clusterDocuments.js';
 import { StatusError } from '../protocol/errors.js';
+import type { CommittedChange } from '../protocol/http/clusterDocuments.js';
 import { STATUS } from '../protocol/status.js';
 import { ChangeError, requireNotLowered } from '../topology/change.js';
 import type { ChangeResult } from './operations.js';

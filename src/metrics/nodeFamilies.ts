@@ -17,10 +17,10 @@ import { databaseFamilies } from './databases.js';
 import { type Family, labelled, latencySamples, scalar } from './family.js';
 import { curveFamilies } from './hitRatioCurve.js';
 import { memoryFamilies } from './memory.js';
+import { respFamilies } from './redis.js';
 import { remoteFamilies } from './remoteFamilies.js';
 import { clockFamilies, replicationFamilies } from './replicationFamilies.js';
 import { requestFamilies } from './requests.js';
-import { respFamilies } from './redis.js';
 import { LOG_STATES, type MetricSources, type Snapshot } from './snapshot.js';
 import { strongFamilies } from './strongFamilies.js';
 

@@ -16,14 +16,14 @@ import type { ChannelStats } from '../cluster/transport/channel.js';
 import type { FsyncPolicy } from '../config/config.js';
 import type { LogDiskSpace } from '../persistence/dataLog.js';
 import { WAL_COUNTERS, type WalCounter, type WalState } from '../persistence/wal/walState.js';
+import { readRequests, withMonotonicHits } from '../pipeline/requestStats/requestStats.js';
+import type { SeriesStats } from '../pipeline/requestStats/requestTable.js';
 import {
   COUNTER,
   COUNTER_NAMES,
   type CounterName,
   type SharedState,
 } from '../pipeline/sharedState.js';
-import { readRequests, withMonotonicHits } from '../pipeline/requestStats/requestStats.js';
-import type { SeriesStats } from '../pipeline/requestStats/requestTable.js';
 import type { HitRatioCurve } from '../protocol/http/hitRatioCurve.js';
 import type { TlsReloader } from '../security/tlsReloader.js';
 import { type ArenaStats, sumStats } from '../store/stats.js';

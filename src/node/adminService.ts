@@ -10,6 +10,7 @@ import {
 } from '../admin/operations.js';
 import { peerRpcOf } from '../admin/peerMethods.js';
 import { collectClusterCurves, collectClusterMetrics } from '../admin/peerStats.js';
+import { NodeScripts } from '../admin/redis/scriptCache.js';
 import type { SettingsAdmin } from '../admin/settingsAdmin.js';
 import type { StandaloneVersion } from '../admin/versionRaise.js';
 import { messageOf } from '../base/errors.js';
@@ -29,7 +30,6 @@ import {
 import { recentSection, type StatsDocument, statsDocument } from '../metrics/stats.js';
 import { StatusError } from '../protocol/errors.js';
 import { STATUS } from '../protocol/status.js';
-import { NodeScripts } from '../admin/redis/scriptCache.js';
 import { ChangeError } from '../topology/change.js';
 import type { DiagnosticsService } from './diagnosticsService.js';
 

@@ -1,7 +1,14 @@
+/** Loads the Redis commands at their first use, which on many nodes never comes. */
+import type { CallRunnerClass } from '../pipeline/callRunner.js';
 import type { RunCommands } from '../server/http/exchange.js';
 import type { ServerThread } from '../server/serverThread.js';
 
-/** Loads the server of the Redis protocol, which a node without a Redis port may never need. */
+export const LAZY_CALL_RUNNER = {
+  load: async (): Promise<CallRunnerClass> =>
+    (await import('../redis/calls/callRunner.js')).RedisCallRunner,
+};
+
+/** For `POST /v1/commands`. */
 export async function loadCommandRunner(thread: ServerThread): Promise<RunCommands> {
   const { createCommandRunner } = await import('../redis/port/httpCommands.js');
   return createCommandRunner(thread);

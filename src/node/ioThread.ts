@@ -20,8 +20,8 @@ import { systemRandom } from '../base/random.js';
 import { sleep, systemTimers } from '../base/timers.js';
 import { deserializeClusterState } from '../cluster/sharedClusterState.js';
 import { WalState } from '../persistence/wal/walState.js';
-import { SharedState } from '../pipeline/sharedState.js';
 import type { Limits } from '../pipeline/limits.js';
+import { SharedState } from '../pipeline/sharedState.js';
 import type { TlsCredentials } from '../security/tlsFiles.js';
 import { type ListenerFactory, loadListener } from '../server/listeners/chooseListener.js';
 import type { SocketServer } from '../server/listeners/listener.js';
@@ -32,7 +32,7 @@ import type { BrokerMessage } from '../services/pubsub/broker.js';
 import { InterestTable } from '../services/pubsub/interestTable.js';
 import { Store } from '../store/store.js';
 import { ClusterView } from '../topology/view.js';
-import { loadCommandRunner } from './commandRunner.js';
+import { LAZY_CALL_RUNNER, loadCommandRunner } from './commandRunner.js';
 import { EventLoopDelayMonitor } from './eventLoopDelay.js';
 import { installHeapLimitHandler } from './heapLimit.js';
 import type { FromIoThread, IoThreadData, ToIoThread } from './threadMessages.js';
@@ -70,6 +70,7 @@ export class IoThread {
     const store = Store.attach(data.store);
     this.#thread = new ServerThread({
       ...data,
+      callRunner: LAZY_CALL_RUNNER,
       store,
       lane: store.openLane(data.lane),
       sharedState: new SharedState(data.sharedState),

@@ -35,8 +35,8 @@ import type { Config, ProtocolPorts } from '../config/config.js';
 import { openFilesMax } from '../config/machine.js';
 import { checkPlaintext } from '../config/tlsSettings.js';
 import type { DataLog } from '../persistence/dataLog.js';
-import { DRAINING, SERVING, SharedState } from '../pipeline/sharedState.js';
 import { limitsOf } from '../pipeline/limits.js';
+import { DRAINING, SERVING, SharedState } from '../pipeline/sharedState.js';
 import { DiskFailedError } from '../protocol/errors.js';
 import { TlsReloader } from '../security/tlsReloader.js';
 import {
@@ -56,7 +56,7 @@ import type { Store } from '../store/store.js';
 import { Sweeper } from '../store/sweeper.js';
 import { ClusterView } from '../topology/view.js';
 import { AdminService } from './adminService.js';
-import { loadCommandRunner } from './commandRunner.js';
+import { LAZY_CALL_RUNNER, loadCommandRunner } from './commandRunner.js';
 import { DiagnosticsService } from './diagnosticsService.js';
 import { drainNode } from './drain.js';
 import { type DurableStore, openStore } from './durableStore.js';
@@ -311,6 +311,7 @@ class RunningNode implements Node {
     const limits = limitsOf(this.#config, this.threads, openFilesMax());
     checkResourceLimits(this.#config, limits, this.#log);
     return new ServerThread({
+      callRunner: LAZY_CALL_RUNNER,
       store: this.#store,
       lane: this.#lane,
       sharedState: this.#sharedState,

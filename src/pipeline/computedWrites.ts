@@ -1,6 +1,6 @@
 /**
  * The pipeline stage in front of the executor, for the requests that the host executes instead of
- * the core: CALLs (`calls/`) and the writes of siblings, including every MERGE of that type
+ * the core: CALLs (`callRunner.ts`) and the writes of siblings, including every MERGE of that type
  * (`siblings/`). It takes them out of each frame and responds to each once its result is stored.
  * Other frames pass through after a look at their headers.
  *
@@ -19,7 +19,7 @@ import * as wire from '../protocol/wire.js';
 import { forwardedUserOf } from '../security/callLimits.js';
 import { userOf } from '../security/clientPrincipal.js';
 import type { Store } from '../store/store.js';
-import type { CallQueue, CallRunner, CallRunnerDeps } from '../redis/calls/callRunner.js';
+import type { CallQueue, CallRunner, CallRunnerClass, CallRunnerDeps } from './callRunner.js';
 import type { FairQueue, Turn } from './fairQueue.js';
 import { FrameQueue, type QueuedFrame } from './frameQueue.js';
 import type { Session } from './session.js';
@@ -30,8 +30,8 @@ import type { Deliver, Stage } from './stage.js';
 
 export interface ComputedWritesDeps extends CallRunnerDeps {
   readonly store: Pick<Store, 'clearVersions' | 'geometry'>;
-  /** For a simulation, which cannot wait for the first call to load it. */
-  readonly callRunner?: typeof CallRunner | undefined;
+  /** A node loads it at the first call. A simulation cannot wait for that, and passes the class. */
+  readonly callRunner: CallRunnerClass | { load(): Promise<CallRunnerClass> };
   readonly turns: FairQueue;
   readonly nextDot: () => Dot;
   readonly maxPipelinedBytes: number;
@@ -114,7 +114,7 @@ export class ComputedWrites implements Stage {
     const clearVersion = (key: Uint8Array): bigint =>
       clearVersionOf(store.clearVersions, databaseOf(key));
     this.#updateDeps = { nextDot, clearVersion, nowMs: () => clock.nowMs() };
-    this.#calls = deps.callRunner && new deps.callRunner(deps);
+    if (!('load' in deps.callRunner)) this.#calls = new deps.callRunner(deps);
     this.#writer = new SiblingWriter(deps.executor, deps.timers, store.geometry.maxValueBytes);
   }
 
@@ -300,7 +300,6 @@ export class ComputedWrites implements Stage {
       user,
       source: session,
       calls: new FrameQueue(),
-      first: undefined,
       isWaiting: false,
       wake: () => this.wake(session),
       run: () => this.#runCalls(backlog, queue),
@@ -329,8 +328,9 @@ export class ComputedWrites implements Stage {
   }
 
   async #loadCalls(): Promise<void> {
-    const { CallRunner } = await import('../redis/calls/callRunner.js');
-    this.#calls = new CallRunner(this.#deps);
+    const { callRunner } = this.#deps;
+    const Runner = 'load' in callRunner ? await callRunner.load() : callRunner;
+    this.#calls ??= new Runner(this.#deps);
     for (const backlog of this.#backlogs.values()) this.#markReady(backlog);
   }
 

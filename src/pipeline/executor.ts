@@ -31,9 +31,9 @@ import type { RecordReader } from '../persistence/tier/recordReader.js';
 import type { WalState } from '../persistence/wal/walState.js';
 import type { StoreLane } from '../store/lane.js';
 import { DONE, WAIT } from '../store/lane.js';
-import { COUNTER, increment, type ThreadCounters } from './sharedState.js';
 import type { InboxRequests } from './requestStats/inboxRequests.js';
 import type { Session } from './session.js';
+import { COUNTER, increment, type ThreadCounters } from './sharedState.js';
 import type { Deliver } from './stage.js';
 import { TierReads } from './tierReads.js';
 

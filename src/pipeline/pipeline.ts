@@ -19,9 +19,8 @@ import { ResponseReader } from '../protocol/responseReader.js';
 import { ClientPrincipal, userOf } from '../security/clientPrincipal.js';
 import { LOCAL_REPLICA, type Principal } from '../security/principal.js';
 import { authorize, filterScans } from './authorization.js';
-import type { EngineOptions } from '../redis/calls/attempt.js';
+import type { EngineOptions } from './callRunner.js';
 import { ComputedWrites, type ComputedWritesDeps } from './computedWrites.js';
-import { COUNTER, increment, type ThreadCounters } from './sharedState.js';
 import { Executor, type ExecutorDeps } from './executor.js';
 import { FairQueue } from './fairQueue.js';
 import {
@@ -38,6 +37,7 @@ import type { Protocol } from './requestStats/requestTable.js';
 import { RequestTracker, type TrackerDeps } from './requestStats/requestTracker.js';
 import type { Session } from './session.js';
 import { SessionMemory, type SessionMemoryLimits } from './sessionMemory.js';
+import { COUNTER, increment, type ThreadCounters } from './sharedState.js';
 import { type Deliver, DIRECT, type Stage } from './stage.js';
 import type { TokenState } from './tokenState.js';
 

@@ -8,8 +8,8 @@ import { isUtf8 } from 'node:buffer';
 import { asBuffer } from '../base/asBuffer.js';
 import type { Random } from '../base/random.js';
 import { type CollectionType, collectionTypeOf } from './collections.js';
-import type { JsonElement } from './http/diagnostics.js';
 import { errorOfStatus } from './errors.js';
+import type { JsonElement } from './http/diagnostics.js';
 import { formatDouble } from './resp/replyWriter.js';
 import { STATUS } from './status.js';
 

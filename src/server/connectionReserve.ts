@@ -10,8 +10,8 @@
  * - A connection that claims to be a peer and has not proved it gives way to a newer one.
  */
 import type { Clock } from '../base/clock.js';
-import type { SharedState } from '../pipeline/sharedState.js';
 import { type Limits, maxClientSockets, RESERVED_SHARE } from '../pipeline/limits.js';
+import type { SharedState } from '../pipeline/sharedState.js';
 import type { RequestHead } from './http/exchange.js';
 import type { Connection } from './websocket/connection.js';
 import type { Socket } from './websocket/socket.js';

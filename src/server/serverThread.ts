@@ -19,6 +19,11 @@ import type { LinkFactory } from '../cluster/transport/peerLink.js';
 import { systemAsyncDevice } from '../persistence/disk/asyncDevice.js';
 import { DataKeys } from '../persistence/disk/encryption.js';
 import { RecordReader } from '../persistence/tier/recordReader.js';
+import type { LogLink, TierLink } from '../pipeline/executor.js';
+import { type Limits, updateLimits } from '../pipeline/limits.js';
+import type { Pipeline } from '../pipeline/pipeline.js';
+import { RequestRecorder } from '../pipeline/requestStats/recorder.js';
+import type { Session } from '../pipeline/session.js';
 import {
   COUNTER,
   type CounterName,
@@ -27,11 +32,6 @@ import {
   type SharedState,
   type ThreadCounters,
 } from '../pipeline/sharedState.js';
-import type { LogLink, TierLink } from '../pipeline/executor.js';
-import { type Limits, updateLimits } from '../pipeline/limits.js';
-import type { Pipeline } from '../pipeline/pipeline.js';
-import { RequestRecorder } from '../pipeline/requestStats/recorder.js';
-import type { Session } from '../pipeline/session.js';
 import { dotSource } from '../pipeline/siblings/register.js';
 import { StatusError } from '../protocol/errors.js';
 import { STATUS } from '../protocol/status.js';

@@ -9,13 +9,13 @@ import { systemRandom } from '../base/random.js';
 import { formatSize } from '../base/sizes.js';
 import { slotOf } from '../base/slot.js';
 import { Arena, type ArenaHandle, type ArenaOptions, HASH_KEY_BYTES } from './arena.js';
+import { arenaOfSlot } from './arenas/placement.js';
+import { SplitLane } from './arenas/splitLane.js';
 import { stringIn } from './core.js';
 import { EventQueue, EventWriter } from './eventQueue.js';
 import type { FeedConsumer, FeedReader } from './feedReader.js';
 import type { ArenaGeometry } from './geometry.js';
 import type { StoreLane } from './lane.js';
-import { arenaOfSlot } from './arenas/placement.js';
-import { SplitLane } from './arenas/splitLane.js';
 import { sizeArenas } from './sizing.js';
 import { type ArenaStats, sumStats } from './stats.js';
 

@@ -2,8 +2,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'vitest';
 import { type Client, connect } from '../../src/client/index.js';
-import type { StatusDocument } from '../../src/protocol/http/clusterDocuments.js';
 import { OrlopError } from '../../src/protocol/errors.js';
+import type { StatusDocument } from '../../src/protocol/http/clusterDocuments.js';
 import { addressOf, type Host } from './hosts.js';
 import { clientTls, request } from './https.js';
 

@@ -1,7 +1,12 @@
 /** The diagnostic routes and commands, on three nodes with two copies of each key. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connect } from '../../src/client/index.js';
-import type { ByNode, Diagnostics, KeyPage, PrefixPage } from '../../src/protocol/http/diagnostics.js';
+import type {
+  ByNode,
+  Diagnostics,
+  KeyPage,
+  PrefixPage,
+} from '../../src/protocol/http/diagnostics.js';
 import { waitFor } from '../support/waitFor.js';
 import { orlop } from './support/cli.js';
 import { keyOf, request, SecretFolder, usersFile } from './support/security.js';

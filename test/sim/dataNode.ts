@@ -12,10 +12,9 @@ import { ReplicationProgress } from '../../src/cluster/replication/replicationPr
 import { Replicator } from '../../src/cluster/replicator.js';
 import { Forwarder } from '../../src/cluster/transport/forwarder.js';
 import { NO_CREDENTIALS } from '../../src/cluster/transport/peerCredentials.js';
-import { CallRunner } from '../../src/redis/calls/callRunner.js';
-import { SharedState } from '../../src/pipeline/sharedState.js';
 import type { Pipeline } from '../../src/pipeline/pipeline.js';
 import { Session } from '../../src/pipeline/session.js';
+import { SharedState } from '../../src/pipeline/sharedState.js';
 import { dotSource } from '../../src/pipeline/siblings/register.js';
 import { TokenState } from '../../src/pipeline/tokenState.js';
 import type { ConsistencyLevel } from '../../src/protocol/consistencyLevel.js';
@@ -23,6 +22,7 @@ import { type Request, requestFrame } from '../../src/protocol/request.js';
 import { ResponseReader } from '../../src/protocol/responseReader.js';
 import type { SessionToken } from '../../src/protocol/sessionToken.js';
 import { FLAG_PEEK, FLAG_WITH_META, OP_GET } from '../../src/protocol/wire.js';
+import { RedisCallRunner } from '../../src/redis/calls/callRunner.js';
 import { CLIENT, PEER, type Principal } from '../../src/security/principal.js';
 import { buildPipeline } from '../../src/server/stages.js';
 import { KeyWaits } from '../../src/services/blocking/keyWaits.js';
@@ -149,7 +149,7 @@ export class DataNode implements Process {
       timers,
       counters: SharedState.create(2).counters(0),
       log: undefined,
-      callRunner: CallRunner,
+      callRunner: RedisCallRunner,
       onFailure: fail,
       maxPipelinedBytes: 64 * MIB,
       view,

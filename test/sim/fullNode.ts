@@ -17,11 +17,11 @@ import type { RaftGroups } from '../../src/cluster/strong/raftGroups.js';
 import { volatileStorage } from '../../src/cluster/strong/storage.js';
 import type { LinkFactory } from '../../src/cluster/transport/peerLink.js';
 import type { Config } from '../../src/config/config.js';
-import { type CallQueue, CallRunner } from '../../src/redis/calls/callRunner.js';
-import { SharedState } from '../../src/pipeline/sharedState.js';
 import { limitsOf } from '../../src/pipeline/limits.js';
+import { SharedState } from '../../src/pipeline/sharedState.js';
 import { type Request, requestFrame } from '../../src/protocol/request.js';
 import type { ResponseReader } from '../../src/protocol/responseReader.js';
+import { RedisCallRunner, type RunnerQueue } from '../../src/redis/calls/callRunner.js';
 import { CLIENT, PEER, type Principal } from '../../src/security/principal.js';
 import { ServerThread } from '../../src/server/serverThread.js';
 import type { StoreLane } from '../../src/store/lane.js';
@@ -75,9 +75,9 @@ function fail(error: unknown): never {
   throw error;
 }
 
-function observedRunner({ onExecute }: FullNodeDeps): typeof CallRunner {
-  return class extends CallRunner {
-    override run(queue: CallQueue): Uint8Array {
+function observedRunner({ onExecute }: FullNodeDeps): typeof RedisCallRunner {
+  return class extends RedisCallRunner {
+    override run(queue: RunnerQueue): Uint8Array {
       const { calls } = queue;
       const { skip } = calls;
       calls.skip = (length) => {

@@ -1,10 +1,10 @@
 import { expect, onTestFinished, vi } from 'vitest';
 import type { Quota } from '../../src/base/databases.js';
 import { DEFAULT_WORK_LIMITS } from '../../src/base/workBudget.js';
-import { CoreCalls } from '../../src/redis/calls/coreCalls.js';
 import type { LogLink, TierLink } from '../../src/pipeline/executor.js';
 import type { Request } from '../../src/protocol/request.js';
 import * as wire from '../../src/protocol/wire.js';
+import { CoreCalls } from '../../src/redis/calls/coreCalls.js';
 import { Engine } from '../../src/redis/engine/engine.js';
 import { CORE_UNITS, OUTCOME, W, type Workspace } from '../../src/redis/engine/workspace.js';
 import { ExclusiveSection } from '../../src/store/exclusiveSection.js';

@@ -1,11 +1,12 @@
 import type { Quota } from '../../src/base/databases.js';
 import { seededRandom } from '../../src/base/random.js';
 import type { WorkLimits } from '../../src/base/workBudget.js';
-import { SharedState, type ThreadCounters } from '../../src/pipeline/sharedState.js';
+import { LAZY_CALL_RUNNER } from '../../src/node/commandRunner.js';
 import type { LogLink, TierLink } from '../../src/pipeline/executor.js';
 import type { Pipeline } from '../../src/pipeline/pipeline.js';
 import { RequestRecorder } from '../../src/pipeline/requestStats/recorder.js';
 import { Session } from '../../src/pipeline/session.js';
+import { SharedState, type ThreadCounters } from '../../src/pipeline/sharedState.js';
 import { dotSource } from '../../src/pipeline/siblings/register.js';
 import { RequestReader } from '../../src/protocol/requestReader.js';
 import { CLIENT } from '../../src/security/principal.js';
@@ -95,6 +96,7 @@ export class PipelineHarness {
     const guard = (work: () => void): void => work();
     this.waits = new KeyWaits({ ...runtime, lane, view: this.view, forwarder: undefined, guard });
     this.pipeline = buildPipeline({
+      callRunner: LAZY_CALL_RUNNER,
       waitQueues: this.waits.queues,
       view: this.view,
       store: this.store,

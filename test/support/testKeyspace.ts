@@ -1,14 +1,15 @@
 /** Runs Redis commands in the core, on a real store but without a pipeline. */
+
 import { DEFAULT_WORK_LIMITS, type WorkLimits } from '../../src/base/workBudget.js';
-import { Attempt, type Result } from '../../src/redis/calls/attempt.js';
-import { CallFrame, type CallView, PreparedCall } from '../../src/redis/calls/preparedCall.js';
-import type { Publisher } from '../../src/redis/calls/scriptMessages.js';
+import type { CallView, Publisher } from '../../src/pipeline/callRunner.js';
 import { FrameWriter } from '../../src/protocol/frameWriter.js';
 import { requestFrame } from '../../src/protocol/request.js';
 import { encodeCall } from '../../src/protocol/resp/call.js';
 import { ReplyWriter } from '../../src/protocol/resp/replyWriter.js';
 import { STATUS, statusName } from '../../src/protocol/status.js';
 import { OP_CALL } from '../../src/protocol/wire.js';
+import { Attempt, type Result } from '../../src/redis/calls/attempt.js';
+import { CallFrame, PreparedCall } from '../../src/redis/calls/preparedCall.js';
 import { Engine } from '../../src/redis/engine/engine.js';
 import { INPUT_BYTES, MODE, OUTCOME, W } from '../../src/redis/engine/workspace.js';
 import type { CallLimits, CallLimitsData } from '../../src/security/callLimits.js';

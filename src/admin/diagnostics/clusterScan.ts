@@ -8,8 +8,8 @@
 
 import { ignore } from '../../base/ignore.js';
 import { jsonKeyOf } from '../../pipeline/sampledKey.js';
-import type { DescribedKey, KeyPage, PrefixPage } from '../../protocol/http/diagnostics.js';
 import { StatusError } from '../../protocol/errors.js';
+import type { DescribedKey, KeyPage, PrefixPage } from '../../protocol/http/diagnostics.js';
 import { keyTypeOf } from '../../protocol/keyTypes.js';
 import { STATUS } from '../../protocol/status.js';
 import { VALUE_ENCODINGS } from '../../protocol/typedValue.js';

@@ -1,10 +1,9 @@
 /** Checks a client's request for a page of keys, whichever protocol it came by. */
 import { DATABASE_RULE, isDatabase, storedKey } from '../../base/databases.js';
 import { StatusError } from '../../protocol/errors.js';
+import { literalPrefixOf, MAX_PATTERN_BYTES } from '../../protocol/resp/glob.js';
 import { STATUS } from '../../protocol/status.js';
 import { DEFAULT_SCAN_LIMIT } from '../../protocol/wire.js';
-import { MAX_PATTERN_BYTES } from '../../protocol/resp/glob.js';
-import { literalPrefixOf } from '../../redis/engine/keyScan.js';
 import { ClientPrincipal, readableKeys, userOf } from '../../security/clientPrincipal.js';
 import type { Principal } from '../../security/principal.js';
 import type { KeyFilter, KeyListRequest } from './messages.js';

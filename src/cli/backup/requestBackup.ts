@@ -1,7 +1,7 @@
 /** Requests a backup from a node, which does all the work, also for a whole cluster. */
 import type { IncomingHttpHeaders } from 'node:http';
-import { MISSING_SHARDS_HEADER, SKIPPED_NODES_HEADER } from '../../protocol/http/backupHeaders.js';
 import { DisconnectedError, OrlopError } from '../../protocol/errors.js';
+import { MISSING_SHARDS_HEADER, SKIPPED_NODES_HEADER } from '../../protocol/http/backupHeaders.js';
 import { ROUTE_BY_ID } from '../../protocol/http/httpRoutes.js';
 import type { ConnectionFlags } from '../connectionFlags.js';
 import { type Context, warn } from '../context.js';

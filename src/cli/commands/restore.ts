@@ -8,7 +8,10 @@ import { BackupWriter } from '../../persistence/backup/backupWriter.js';
 import { SALT_BYTES } from '../../persistence/format/fileHeader.js';
 import type { RecordCursor } from '../../persistence/format/record.js';
 import { BusyError, OrlopError, TimeoutError } from '../../protocol/errors.js';
-import { isPartialRestoreMessage, partialRestoreMessage } from '../../protocol/http/partialRestore.js';
+import {
+  isPartialRestoreMessage,
+  partialRestoreMessage,
+} from '../../protocol/http/partialRestore.js';
 import { type BackupFile, isFile, readBackup } from '../backup/readBackup.js';
 import { addConnectionFlags, type ConnectionFlags } from '../connectionFlags.js';
 import { print, type Shell } from '../context.js';

@@ -1,8 +1,7 @@
 /** `orlop scan`: lists keys. */
 import type { Command } from 'commander';
 import { InputError } from '../../base/errors.js';
-import { MAX_PATTERN_BYTES, matchesGlob } from '../../protocol/resp/glob.js';
-import { literalPrefixOf } from '../../redis/engine/keyScan.js';
+import { literalPrefixOf, MAX_PATTERN_BYTES, matchesGlob } from '../../protocol/resp/glob.js';
 import { addConnectionFlags, addDatabaseFlag, type ConnectionFlags } from '../connectionFlags.js';
 import type { Shell } from '../context.js';
 import { EXIT, type ExitCode } from '../exitCodes.js';

@@ -11,6 +11,7 @@ import { COST, DEFAULT_WORK_LIMITS, OverBudgetError, WorkBudget } from '../../ba
 import { viewOf } from '../../protocol/bytes.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import { RequestReader } from '../../protocol/requestReader.js';
+import { matchesGlob } from '../../protocol/resp/glob.js';
 import type { Response } from '../../protocol/response.js';
 import { STATUS } from '../../protocol/status.js';
 import { writeStrongEntry } from '../../protocol/strongScan.js';
@@ -22,7 +23,6 @@ import {
   RESPONSE_CURSOR,
   SIZE_AT,
 } from '../../protocol/wire.js';
-import { matchesGlob } from '../../protocol/resp/glob.js';
 import { readableKeys } from '../../security/clientPrincipal.js';
 import type { Principal } from '../../security/principal.js';
 import { isKeyPrefix, KeyScope } from '../../security/roles.js';

@@ -5,10 +5,10 @@
  */
 import { z } from 'zod';
 import { COLLECTION_TYPES } from '../collections.js';
-import { CURVE_STATES } from './hitRatioCurve.js';
 import { KEY_TYPES } from '../keyTypes.js';
 import { REMOTE_STATES } from '../remoteStates.js';
 import { VALUE_ENCODINGS } from '../typedValue.js';
+import { CURVE_STATES } from './hitRatioCurve.js';
 
 type DeepReadonly<T> = T extends object ? { readonly [Key in keyof T]: DeepReadonly<T[Key]> } : T;
 

@@ -14,9 +14,15 @@ const CARET = 0x5e;
 const NO_MATCH = -1;
 
 /** Bounds the time of a match. Throws `ReplyError`. */
-export function checkPattern(pattern: Uint8Array | undefined): void {
+function checkPattern(pattern: Uint8Array | undefined): void {
   if (pattern !== undefined && pattern.length > MAX_PATTERN_BYTES)
     throw new ReplyError(`ERR the pattern is longer than ${MAX_PATTERN_BYTES} bytes`);
+}
+
+/** The start of a pattern that matches only itself, as far as it is printable ASCII. */
+export function literalPrefixOf(pattern: Buffer | undefined): string {
+  checkPattern(pattern);
+  return (pattern?.toString('latin1') ?? '').split(/[*?[\\]|[^ -~]/, 1)[0] ?? '';
 }
 
 /**

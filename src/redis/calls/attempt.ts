@@ -3,6 +3,7 @@
  * their writes. An attempt that would have to wait, or that exceeds its budget of work, stores
  * nothing.
  */
+
 import { asBuffer } from '../../base/asBuffer.js';
 import { messageOf } from '../../base/errors.js';
 import { mapKeyOf } from '../../base/mapKey.js';
@@ -15,6 +16,7 @@ import {
   type WorkLimits,
   withoutCharge,
 } from '../../base/workBudget.js';
+import type { EngineOptions, Publisher } from '../../pipeline/callRunner.js';
 import { viewOf } from '../../protocol/bytes.js';
 import { RESTORE_COLLECTION } from '../../protocol/collections.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
@@ -24,17 +26,14 @@ import { error, ReplyError, type RespVersion, SLOT_ADVICE } from '../../protocol
 import type { ReplyWriter } from '../../protocol/resp/replyWriter.js';
 import { STATUS } from '../../protocol/status.js';
 import { MAX_KEY_BYTES } from '../../protocol/wire.js';
+import type { Rule } from '../../security/audit.js';
+import { STATUS_BY_RULE } from '../../security/audit.js';
+import { type CallLimits, DEFAULT_USER, type Refusal } from '../../security/callLimits.js';
+import { LaneTrap } from '../../store/lane.js';
 import { unknownCommandError } from '../engine/commandTable.js';
 import { Engine, type TransactionHost } from '../engine/engine.js';
 import { arityError } from '../engine/redisCommand.js';
-import {
-  appendReply,
-  CORE_UNITS,
-  MODE,
-  OUTCOME,
-  REFUSALS,
-  W,
-} from '../engine/workspace.js';
+import { appendReply, CORE_UNITS, MODE, OUTCOME, REFUSALS, W } from '../engine/workspace.js';
 import { evaluate } from '../scripting/evalCommands.js';
 import {
   CallAborted,
@@ -43,13 +42,8 @@ import {
   type ScriptHost,
   WRONG_ARITY,
 } from '../scripting/scriptHost.js';
-import type { Rule } from '../../security/audit.js';
-import { STATUS_BY_RULE } from '../../security/audit.js';
-import { type CallLimits, DEFAULT_USER, type Refusal } from '../../security/callLimits.js';
-import { LaneTrap, type StoreLane } from '../../store/lane.js';
-import type { Store } from '../../store/store.js';
 import type { Call, Commands, Script } from './preparedCall.js';
-import { type Publisher, type ScriptMessage, topicOf } from './scriptMessages.js';
+import { type ScriptMessage, topicOf } from './scriptMessages.js';
 import { scanInTransaction } from './scriptScan.js';
 
 /**
@@ -66,14 +60,6 @@ export interface AttemptDeps {
   readonly work: WorkLimits;
   readonly maxValueBytes: number;
   readonly publisher: Publisher | undefined;
-}
-
-export interface EngineOptions {
-  readonly lane: StoreLane;
-  readonly store: Pick<Store, 'geometry'>;
-  readonly work: WorkLimits;
-  /** Without it, scripts cannot publish. */
-  readonly publisher?: Publisher | undefined;
 }
 
 export function attemptDepsOf({ lane, store, work, publisher }: EngineOptions): AttemptDeps {

@@ -8,12 +8,20 @@
  * meets a conflict, or would have to wait, is repeated from the start. After several conflicts it
  * runs in the exclusive section.
  */
-import type { Clock } from '../../base/clock.js';
+
 import { databaseOf, isInMask, nameOf, storedKey } from '../../base/databases.js';
 import { mapKeyOf } from '../../base/mapKey.js';
 import { MIB } from '../../base/sizes.js';
-import type { Timers } from '../../base/timers.js';
 import { OverBudgetError, WorkBudget } from '../../base/workBudget.js';
+import type {
+  CallQueue,
+  CallRunner,
+  CallRunnerDeps,
+  Publisher,
+} from '../../pipeline/callRunner.js';
+import type { QueuedFrame } from '../../pipeline/frameQueue.js';
+import type { Session } from '../../pipeline/session.js';
+import { COUNTER, increment } from '../../pipeline/sharedState.js';
 import { u32At } from '../../protocol/bytes.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import { maxNameBytes } from '../../protocol/request.js';
@@ -23,60 +31,26 @@ import { ReplyWriter } from '../../protocol/resp/replyWriter.js';
 import { encodeResponse } from '../../protocol/response.js';
 import { STATUS } from '../../protocol/status.js';
 import * as wire from '../../protocol/wire.js';
-import { loadScriptEngine } from '../scripting/evalCommands.js';
-import type { Origin, Rule } from '../../security/audit.js';
+import type { Origin } from '../../security/audit.js';
 import { ExclusiveSection } from '../../store/exclusiveSection.js';
-import { COUNTER, increment, type ThreadCounters } from '../../pipeline/sharedState.js';
-import type { Executor, LogLink } from '../../pipeline/executor.js';
-import type { FrameQueue, QueuedFrame } from '../../pipeline/frameQueue.js';
-import type { Session } from '../../pipeline/session.js';
-import type { Stage } from '../../pipeline/stage.js';
+import { loadScriptEngine } from '../scripting/evalCommands.js';
 import {
   Attempt,
   type AttemptDeps,
   attemptDepsOf,
-  type EngineOptions,
   type FetchedValues,
   type Result,
 } from './attempt.js';
 import { CoreCalls } from './coreCalls.js';
-import {
-  CallFrame,
-  type CallView,
-  hasOnlyKey,
-  onlyCommandOf,
-  PreparedCall,
-} from './preparedCall.js';
-import { countSubscribers, type Publisher, sendMessages } from './scriptMessages.js';
+import { CallFrame, hasOnlyKey, onlyCommandOf, PreparedCall } from './preparedCall.js';
+import { countSubscribers, sendMessages } from './scriptMessages.js';
 import { TierFetcher } from './tierFetcher.js';
 
-/** Counts and audits a refusal. `action` is the name of the command. */
-export type RecordRefusal = (rule: Rule, origin: Origin, action: string) => void;
-
-export interface CallRunnerDeps extends EngineOptions {
-  readonly executor: Executor;
-  readonly view: CallView;
-  readonly clock: Clock;
-  readonly timers: Timers;
-  readonly log: LogLink | undefined;
-  readonly counters: ThreadCounters;
-  readonly onCalled: NonNullable<Stage['called']>;
-  /** Absent on a node without access control. */
-  readonly recordRefusal?: RecordRefusal | undefined;
-}
-
-/** The CALLs of one session that have not finished. */
-export interface CallQueue {
-  readonly session: Session;
-  /** Its frames hold only well-framed CALLs. */
-  readonly calls: FrameQueue;
+export interface RunnerQueue extends CallQueue {
   /** The state of the first call while it waits. */
-  first: { readonly frame: QueuedFrame; readonly prepared: PreparedCall } | undefined;
+  first?: { readonly frame: QueuedFrame; readonly prepared: PreparedCall } | undefined;
   /** The disk tier reads of the latest call that waited for them. Later calls reuse them. */
   fetched?: { readonly call: PreparedCall; readonly values: FetchedValues } | undefined;
-  /** Set until the runner calls `wake`. */
-  isWaiting: boolean;
-  readonly wake: () => void;
 }
 
 /** One `run` ends after this much time or output, so that other sessions get their turn. */
@@ -94,7 +68,7 @@ const KEEP_BYTES = 64 * 1024;
 /** The calls after one that waits for the disk tier whose keys are read with its own. */
 const READ_AHEAD_CALLS = 64;
 
-export class CallRunner {
+export class RedisCallRunner implements CallRunner {
   readonly #deps: CallRunnerDeps;
   readonly #attemptDeps: AttemptDeps;
   readonly #section: ExclusiveSection;
@@ -123,11 +97,7 @@ export class CallRunner {
     this.#core = new CoreCalls(engine, this.#output, deps);
   }
 
-  /**
-   * Runs and removes leading calls, and returns their responses, which are valid until the next
-   * `run`. If calls remain and `isWaiting` is not set, the caller runs it again.
-   */
-  run(queue: CallQueue): Uint8Array {
+  run(queue: RunnerQueue): Uint8Array {
     this.#output.clear(KEEP_BYTES);
     this.#completeBytes = 0;
     const hasRun = this.#deps.executor.lendLane(() => {
@@ -141,7 +111,6 @@ export class CallRunner {
     return this.#output.frame();
   }
 
-  /** Runs the leading calls that the core can finish now, and responds. Returns their end. */
   runAtOnce(session: Session, frame: Uint8Array): number {
     const { executor, clock } = this.#deps;
     const nowMs = clock.nowMs();
@@ -151,7 +120,6 @@ export class CallRunner {
     return end;
   }
 
-  /** The distinct stored keys that a CALL request names. An invalid one has only its `own`. */
   keysOf(request: Uint8Array, own: Uint8Array): Uint8Array[] {
     if (hasOnlyKey(request, own)) return [own];
     const frame = new CallFrame(request);
@@ -168,7 +136,6 @@ export class CallRunner {
     return keys.size === 0 && isUnsharded ? [own] : [...keys.values()];
   }
 
-  /** Whether a CALL request is valid, and all its commands only read. */
   isReadOnly(request: Uint8Array): boolean {
     const frame = new CallFrame(request);
     frame.request.next();
@@ -186,7 +153,7 @@ export class CallRunner {
   }
 
   /** Runs the calls of the first frame. Returns false if one has to wait, or the slice is over. */
-  #runFrame(queue: CallQueue): boolean {
+  #runFrame(queue: RunnerQueue): boolean {
     const { view, clock } = this.#deps;
     const queued = queue.calls.peek() as QueuedFrame;
     const { bytes, arrivalMs } = queued;
@@ -220,7 +187,7 @@ export class CallRunner {
   }
 
   /** Returns false if the call has to wait. */
-  #runCall(queue: CallQueue, prepared: PreparedCall): boolean {
+  #runCall(queue: RunnerQueue, prepared: PreparedCall): boolean {
     const output = this.#output;
     const start = output.at;
     const { id, opcode } = prepared;
@@ -261,7 +228,7 @@ export class CallRunner {
   }
 
   /** Returns the status, with the replies in the output, or undefined if the call now waits. */
-  #advance(queue: CallQueue, prepared: PreparedCall): number | undefined {
+  #advance(queue: RunnerQueue, prepared: PreparedCall): number | undefined {
     const { deadlineMs, failure } = prepared;
     if (failure !== undefined) return failure;
     const { arrivalMs } = queue.calls.peek() as QueuedFrame;
@@ -290,7 +257,7 @@ export class CallRunner {
     return result === 'stalled' ? this.#stall(queue, prepared) : result;
   }
 
-  #stall(queue: CallQueue, prepared: PreparedCall): number | undefined {
+  #stall(queue: RunnerQueue, prepared: PreparedCall): number | undefined {
     const { clock, timers, log } = this.#deps;
     const nowMs = clock.monotonicMs();
     prepared.stalledSinceMs ??= nowMs;
@@ -303,7 +270,7 @@ export class CallRunner {
     return undefined;
   }
 
-  #tryExclusively(queue: CallQueue, prepared: PreparedCall): Result {
+  #tryExclusively(queue: RunnerQueue, prepared: PreparedCall): Result {
     const { clock, timers } = this.#deps;
     if (this.#isPausing) return 'stalled';
     const entry = this.#section.enter();
@@ -340,14 +307,14 @@ export class CallRunner {
     });
   }
 
-  #try({ fetched }: CallQueue, prepared: PreparedCall): Result {
+  #try({ fetched }: RunnerQueue, prepared: PreparedCall): Result {
     const nowMs = this.#deps.clock.nowMs();
     this.#attempt = new Attempt(this.#attemptDeps, prepared, nowMs, fetched?.values);
     return this.#attempt.run(this.#output, this.#used, this.#written);
   }
 
   /** Reads all that the call is known to need at once, and what the next calls may need. */
-  #fetch(queue: CallQueue, call: PreparedCall): Promise<void> {
+  #fetch(queue: RunnerQueue, call: PreparedCall): Promise<void> {
     const { database, frame } = call;
     const { keyOnDisk, nowMs } = this.#attempt as Attempt;
     const earlier = queue.fetched?.call === call ? queue.fetched.values : undefined;
@@ -385,7 +352,7 @@ function parseOrigin(json: Buffer | undefined): Origin | undefined {
 }
 
 /** Returns the function that ends the wait. */
-function beginWait(queue: CallQueue): () => void {
+function beginWait(queue: RunnerQueue): () => void {
   queue.isWaiting = true;
   return () => {
     queue.isWaiting = false;
@@ -393,7 +360,7 @@ function beginWait(queue: CallQueue): () => void {
   };
 }
 
-function waitFor(queue: CallQueue, prepared: PreparedCall, work: Promise<unknown>): undefined {
+function waitFor(queue: RunnerQueue, prepared: PreparedCall, work: Promise<unknown>): undefined {
   const endWait = beginWait(queue);
   work.then(endWait, () => {
     prepared.failure = STATUS.INTERNAL;

@@ -1,9 +1,14 @@
 /** Lets the core run consecutive calls of one data command each; see `assembly/exec/calls.ts`. */
+
 import type { WorkLimits } from '../../base/workBudget.js';
+import type { CallView } from '../../pipeline/callRunner.js';
+import type { Session } from '../../pipeline/session.js';
+import type { Stage } from '../../pipeline/stage.js';
 import { u32At } from '../../protocol/bytes.js';
 import type { FrameWriter } from '../../protocol/frameWriter.js';
 import { valueOffsetOf } from '../../protocol/requestReader.js';
 import { decodeLimits } from '../../protocol/resp/call.js';
+import { parseLimits } from '../../security/callLimits.js';
 import type { Engine } from '../engine/engine.js';
 import {
   appendReply,
@@ -14,10 +19,6 @@ import {
   W,
   type Workspace,
 } from '../engine/workspace.js';
-import { parseLimits } from '../../security/callLimits.js';
-import type { Session } from '../../pipeline/session.js';
-import type { Stage } from '../../pipeline/stage.js';
-import type { CallView } from './preparedCall.js';
 
 interface CoreCallsDeps {
   readonly view: CallView;

@@ -1,7 +1,9 @@
 /** A CALL request, and what its attempts have learned so far. It keeps only the request's bytes. */
+
 import { bufferAt } from '../../base/byteRanges.js';
 import { databaseOf, isInMask, prefixLength, storedKey } from '../../base/databases.js';
 import { slotOfName } from '../../base/slot.js';
+import type { CallView } from '../../pipeline/callRunner.js';
 import { u32At } from '../../protocol/bytes.js';
 import { isLevelOne } from '../../protocol/consistencyLevel.js';
 import { RequestReader, valueOffsetOf } from '../../protocol/requestReader.js';
@@ -9,16 +11,10 @@ import { CallReader, decodeLimits, hasWatches, type Lookups } from '../../protoc
 import { ArgumentReader, decodeCommand } from '../../protocol/resp/command.js';
 import { STATUS } from '../../protocol/status.js';
 import { FLAG_WITH_META, OP_READ_CALL } from '../../protocol/wire.js';
+import { type CallLimits, parseLimits } from '../../security/callLimits.js';
 import { commandNamed, keyspaceCommandOf } from '../engine/commandTable.js';
 import { hasValidArity, type KeyspaceCommand, keysOf } from '../engine/redisCommand.js';
-import { type CallLimits, parseLimits } from '../../security/callLimits.js';
-import type { ClusterView } from '../../topology/view.js';
 import type { SubscriberCounts } from './scriptMessages.js';
-
-export type CallView = Pick<
-  ClusterView,
-  'hasPrimaries' | 'hasPeers' | 'topology' | 'partitionOf' | 'unsharded'
->;
 
 /** A frame of well-framed CALL requests. */
 export class CallFrame {

@@ -3,20 +3,12 @@
  * stored. PUBLISH returns a count that only other threads know. So if a message may have
  * subscribers on the node, the attempt is discarded, and repeated once they have been counted.
  */
+
 import { ignore } from '../../base/ignore.js';
 import { mapKeyOf } from '../../base/mapKey.js';
+import type { Publisher } from '../../pipeline/callRunner.js';
 import { requestFrame } from '../../protocol/request.js';
 import { FLAG_SHARDED, OP_PUBLISH } from '../../protocol/wire.js';
-
-/** The thread's part of pub/sub. */
-export interface Publisher {
-  readonly canPublish: boolean;
-  /** False only if a channel has no subscriber on this node. */
-  mayHaveOnNode(channel: Uint8Array, isSharded: boolean): boolean;
-  /** Answered after the earlier messages have reached the threads, which slows their publishers. */
-  countOnNode(channel: Uint8Array, isSharded: boolean): Promise<number>;
-  publish(request: Uint8Array, callback: () => void): void;
-}
 
 export interface ScriptMessage {
   readonly channel: Buffer;

@@ -2,17 +2,17 @@
 import { nameOf, storedKey } from '../../base/databases.js';
 import { mapKeyOf } from '../../base/mapKey.js';
 import { MIB } from '../../base/sizes.js';
+import type { Executor } from '../../pipeline/executor.js';
+import { UnlimitedClient } from '../../pipeline/localClient.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import { requestFrame } from '../../protocol/request.js';
 import { writeCommand } from '../../protocol/resp/command.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
 import * as wire from '../../protocol/wire.js';
+import { LOCAL_WRITER } from '../../security/principal.js';
 import type { Engine } from '../engine/engine.js';
 import { MODE, OUTCOME } from '../engine/workspace.js';
-import { LOCAL_WRITER } from '../../security/principal.js';
-import type { Executor } from '../../pipeline/executor.js';
-import { UnlimitedClient } from '../../pipeline/localClient.js';
 import type { FetchedValues } from './attempt.js';
 import type { PreparedCall } from './preparedCall.js';
 

@@ -4,7 +4,6 @@ import { collectionTypeOf } from '../../protocol/collections.js';
 import { ReplyError, SYNTAX_ERROR } from '../../protocol/resp/reply.js';
 import { TYPE_MASK } from '../../protocol/wire.js';
 import { argument, keyword, parseInteger } from './arguments.js';
-import { checkPattern } from '../../protocol/resp/glob.js';
 import type { Arguments } from './redisCommand.js';
 
 export const INVALID_CURSOR = 'ERR invalid cursor';
@@ -24,12 +23,6 @@ export interface ScanFilter {
  */
 export function typeName(type: number): string {
   return type === 0 ? 'string' : (collectionTypeOf(type) ?? 'orlop');
-}
-
-/** The start of a pattern that matches only itself, as far as it is printable ASCII. */
-export function literalPrefixOf(pattern: Buffer | undefined): string {
-  checkPattern(pattern);
-  return (pattern?.toString('latin1') ?? '').split(/[*?[\\]|[^ -~]/, 1)[0] ?? '';
 }
 
 /** Throws `ReplyError`. */

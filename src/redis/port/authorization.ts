@@ -6,9 +6,9 @@
 import { StatusError } from '../../protocol/errors.js';
 import { ReplyError } from '../../protocol/resp/reply.js';
 import { STATUS } from '../../protocol/status.js';
-import { type Arguments, type KeyspaceCommand, keysOf } from '../engine/redisCommand.js';
 import type { Rule } from '../../security/audit.js';
 import { ClientPrincipal } from '../../security/clientPrincipal.js';
+import { type Arguments, type KeyspaceCommand, keysOf } from '../engine/redisCommand.js';
 import type { ConnectionCommand, ConnectionState, QueuedCommand } from './connectionState.js';
 import { noPermissionError, statusErrorText } from './errorReplies.js';
 import type { KeyedCommand } from './parsedCommand.js';

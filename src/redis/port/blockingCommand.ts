@@ -18,10 +18,10 @@ import { error, NULL_ARRAY, type Reply, ReplyError } from '../../protocol/resp/r
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
 import { TYPE_LIST, TYPE_SORTED_SET } from '../../protocol/wire.js';
-import { keysOf } from '../engine/redisCommand.js';
 import { poolUserOf } from '../../security/clientPrincipal.js';
 import { KeyWait, type WaitOwner } from '../../services/blocking/keyWaits.js';
 import { WAITER_BYTES } from '../../services/blocking/turnService.js';
+import { keysOf } from '../engine/redisCommand.js';
 import type { Blocking, ConnectionState } from './connectionState.js';
 import { DirectCall, directReplies } from './directCall.js';
 import { errorReplyOf, hasNotRun, statusErrorText } from './errorReplies.js';

@@ -9,9 +9,9 @@ import {
   verbatim,
 } from '../../protocol/resp/reply.js';
 import { MAX_CLIENT_NAME_BYTES } from '../../protocol/wire.js';
+import { userOf } from '../../security/clientPrincipal.js';
 import { argument, keyword, parseAtLeast, parseInteger } from '../engine/arguments.js';
 import type { Arguments } from '../engine/redisCommand.js';
-import { userOf } from '../../security/clientPrincipal.js';
 import { fetchDiagnostic } from './admin/mainThreadRequests.js';
 import type { ConnectionCommand, ConnectionState } from './connectionState.js';
 import { type Outcome, SeveralReplies } from './serverCommand.js';

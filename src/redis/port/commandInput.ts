@@ -6,6 +6,7 @@
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import { ARRAY, writeCommand } from '../../protocol/resp/command.js';
 import { splitInlineCommand } from '../../protocol/resp/inlineCommand.js';
+import type { CallLimits } from '../../security/callLimits.js';
 import { ROWS } from '../engine/commandTable.js';
 import type { Engine } from '../engine/engine.js';
 import {
@@ -17,7 +18,6 @@ import {
   W,
   type Workspace,
 } from '../engine/workspace.js';
-import type { CallLimits } from '../../security/callLimits.js';
 import { ParsedCommand } from './parsedCommand.js';
 
 /** The client gets the message as an error reply, and is then disconnected. */

@@ -9,9 +9,9 @@
  */
 
 import { IdTable } from '../../base/idTable.js';
-import { COUNTER, increment, type ThreadCounters } from '../../pipeline/sharedState.js';
 import type { RequestRecorder } from '../../pipeline/requestStats/recorder.js';
 import { OUTCOME, type Outcome } from '../../pipeline/requestStats/requestTable.js';
+import { COUNTER, increment, type ThreadCounters } from '../../pipeline/sharedState.js';
 import { errorCodeOf } from '../../protocol/resp/errorCodes.js';
 import { replyEnd } from '../../protocol/resp/replyBounds.js';
 import type { ReplyWriter } from '../../protocol/resp/replyWriter.js';

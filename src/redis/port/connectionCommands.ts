@@ -11,9 +11,9 @@ import {
   status,
 } from '../../protocol/resp/reply.js';
 import { STATUS } from '../../protocol/status.js';
+import { userOf } from '../../security/clientPrincipal.js';
 import { argument, keyword, parseDatabase, parseInteger } from '../engine/arguments.js';
 import { type Arguments, arityError } from '../engine/redisCommand.js';
-import { userOf } from '../../security/clientPrincipal.js';
 import { serverModeOf } from './admin/clusterCommands.js';
 import { parseClientName } from './clientCommands.js';
 import type { ConnectionCommand, ConnectionState } from './connectionState.js';

@@ -1,11 +1,11 @@
 /** The state that handshake and transaction commands need beyond `RespClient`. */
 import type { WorkBudget } from '../../base/workBudget.js';
-import type { AttemptDeps } from '../calls/attempt.js';
 import type { WatchedKey } from '../../protocol/resp/call.js';
-import type { Arguments, KeyspaceCommand } from '../engine/redisCommand.js';
 import type { Refusal } from '../../security/accessControl.js';
 import type { CallLimits } from '../../security/callLimits.js';
 import type { Principal } from '../../security/principal.js';
+import type { AttemptDeps } from '../calls/attempt.js';
+import type { Arguments, KeyspaceCommand } from '../engine/redisCommand.js';
 import type { Routed } from './parsedCommand.js';
 import type { ReplyQueue } from './replyQueue.js';
 import type { RespSession } from './respSession.js';

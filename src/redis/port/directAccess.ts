@@ -5,12 +5,12 @@
 import { storedKey } from '../../base/databases.js';
 import { SLOTS } from '../../base/slot.js';
 import { DIRECT } from '../../pipeline/stage.js';
-import type { Engine } from '../engine/engine.js';
-import { constants } from '../engine/tableCore.js';
-import { CORE_UNITS, MODE, W } from '../engine/workspace.js';
 import type { CallLimits } from '../../security/callLimits.js';
 import { ClientPrincipal, userOf } from '../../security/clientPrincipal.js';
 import { CLIENT, UNAUTHENTICATED } from '../../security/principal.js';
+import type { Engine } from '../engine/engine.js';
+import { constants } from '../engine/tableCore.js';
+import { CORE_UNITS, MODE, W } from '../engine/workspace.js';
 import type { ServeOptions } from './commandInput.js';
 import { type ConnectionState, mayBlock } from './connectionState.js';
 import type { Routed } from './parsedCommand.js';

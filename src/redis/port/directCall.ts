@@ -5,15 +5,15 @@
  */
 import { isInMask } from '../../base/databases.js';
 import { slotOfName } from '../../base/slot.js';
-import { Attempt } from '../calls/attempt.js';
-import { Call, type Commands, type Script } from '../calls/preparedCall.js';
-import { sendMessages } from '../calls/scriptMessages.js';
 import { StatusError } from '../../protocol/errors.js';
 import type { WatchedKey } from '../../protocol/resp/call.js';
 import type { RespVersion } from '../../protocol/resp/reply.js';
 import { ReplyWriter } from '../../protocol/resp/replyWriter.js';
 import { STATUS } from '../../protocol/status.js';
 import { ClientPrincipal } from '../../security/clientPrincipal.js';
+import { Attempt } from '../calls/attempt.js';
+import { Call, type Commands, type Script } from '../calls/preparedCall.js';
+import { sendMessages } from '../calls/scriptMessages.js';
 import type { ConnectionState } from './connectionState.js';
 import { type CallParts, spansSlots } from './keyedCommands.js';
 import { hasKey, type KeyedCommand, NO_SLOT } from './parsedCommand.js';

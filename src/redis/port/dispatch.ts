@@ -4,6 +4,7 @@ import { asBuffer } from '../../base/asBuffer.js';
 import { COST, chargeObjects, chargeWork, withoutCharge } from '../../base/workBudget.js';
 import { decodeCommand } from '../../protocol/resp/command.js';
 import { ReplyError } from '../../protocol/resp/reply.js';
+import { UNAUTHENTICATED } from '../../security/principal.js';
 import {
   commandNameOf,
   KEYED_COMMANDS,
@@ -12,7 +13,6 @@ import {
   unknownCommandError,
 } from '../engine/commandTable.js';
 import { type Arguments, arityError, fitsArity } from '../engine/redisCommand.js';
-import { UNAUTHENTICATED } from '../../security/principal.js';
 import { checkClusterSupport } from './admin/clusterCommands.js';
 import { authorize, authorizeParsed, checkRate, runAuthorized } from './authorization.js';
 import { BlockingCommand } from './blockingCommand.js';

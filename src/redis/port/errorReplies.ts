@@ -11,10 +11,10 @@ import {
   WRONG_TYPE,
 } from '../../protocol/resp/reply.js';
 import { STATUSES, type StatusName, statusName, statusOf } from '../../protocol/status.js';
-import { NOT_AN_INTEGER } from '../engine/arguments.js';
 import { userOf } from '../../security/clientPrincipal.js';
 import type { Principal } from '../../security/principal.js';
 import { LaneTrap } from '../../store/lane.js';
+import { NOT_AN_INTEGER } from '../engine/arguments.js';
 
 export const NO_AUTH = 'NOAUTH Authentication required.';
 export const NO_CHANNEL_PERMISSION = 'NOPERM No permissions to access a channel';

@@ -11,10 +11,10 @@ import { error, push, type Reply, ReplyError, status } from '../../protocol/resp
 import { encodeReply, ReplyWriter } from '../../protocol/resp/replyWriter.js';
 import { STATUS } from '../../protocol/status.js';
 import { FLAG_SHARDED, MAX_KEY_BYTES, OP_PUBLISH } from '../../protocol/wire.js';
-import type { Arguments } from '../engine/redisCommand.js';
 import { ClientPrincipal } from '../../security/clientPrincipal.js';
 import { mayRead, type Subscriber } from '../../services/pubsub/subscriber.js';
 import { type Kind, MAX_NAME_BYTES, nameOf } from '../../services/pubsub/subscriptions.js';
+import type { Arguments } from '../engine/redisCommand.js';
 import { NO_CHANNEL_PERMISSION } from './errorReplies.js';
 import {
   EncodedReplies,

@@ -13,8 +13,8 @@ import { viewOf } from '../../protocol/bytes.js';
 import type { Lookups } from '../../protocol/resp/call.js';
 import type { RespVersion } from '../../protocol/resp/reply.js';
 import { copyRange, ReplyWriter } from '../../protocol/resp/replyWriter.js';
-import { appendReply, type Workspace } from '../engine/workspace.js';
 import { descriptorOf, writeDirectly, writeStart } from '../../sockets/directSocket.js';
+import { appendReply, type Workspace } from '../engine/workspace.js';
 
 import type { CommandRecorder } from './commandRecorder.js';
 import { EncodedReplies, type Outcome, SeveralReplies } from './serverCommand.js';

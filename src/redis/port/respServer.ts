@@ -1,5 +1,5 @@
 /** One thread's server of the Redis protocol. */
-import { type AttemptDeps, attemptDepsOf } from '../calls/attempt.js';
+
 import { type ScriptRequest, ThreadScripts } from '../../admin/redis/scriptCache.js';
 import type { ClientConnection } from '../../server/ports/clientConnection.js';
 import { ConnectionSet } from '../../server/ports/connectionSet.js';
@@ -9,6 +9,7 @@ import type {
   ProtocolServer,
   ProtocolServerFactory,
 } from '../../server/ports/protocolServer.js';
+import { type AttemptDeps, attemptDepsOf } from '../calls/attempt.js';
 import { SlotRouting } from './admin/slotRouting.js';
 import { PORT_COMMANDS } from './portCommands.js';
 import { ReadBatch } from './readBatch.js';

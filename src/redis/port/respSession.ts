@@ -5,9 +5,9 @@ import { needsPrefix, PREFIX_BYTES, PREFIX_MARK } from '../../base/databases.js'
 import type { ResponseCallback } from '../../pipeline/localClient.js';
 import { type KillFilter, Session, type Unblocking } from '../../pipeline/session.js';
 import { isShared } from '../../protocol/bytes.js';
-import type { ClientDescription } from '../../protocol/http/diagnostics.js';
 import { ProtocolError } from '../../protocol/errors.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
+import type { ClientDescription } from '../../protocol/http/diagnostics.js';
 import { encodeRequest, type Request } from '../../protocol/request.js';
 import {
   type CallHead,

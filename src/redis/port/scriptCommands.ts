@@ -6,12 +6,12 @@
 import { asBuffer } from '../../base/asBuffer.js';
 import { BytesMemo } from '../../base/bytesMemo.js';
 import { OK, type Reply, ReplyError, status } from '../../protocol/resp/reply.js';
+import { userOf } from '../../security/clientPrincipal.js';
 import { argument, keyword } from '../engine/arguments.js';
 import type { Arguments } from '../engine/redisCommand.js';
 import { loadScriptEngine } from '../scripting/evalCommands.js';
 import { CallAborted } from '../scripting/scriptHost.js';
 import { sha1Of } from '../scripting/scriptSource.js';
-import { userOf } from '../../security/clientPrincipal.js';
 import { inTurn } from './inTurn.js';
 import type { KeyedCommand } from './parsedCommand.js';
 import type { RespClient, ServerCommand } from './serverCommand.js';

@@ -1,18 +1,13 @@
 /** The commands of a script that the core does not run. A connection has its own forms. */
+
 import { mapKeyOf } from '../../base/mapKey.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import { writeCommand } from '../../protocol/resp/command.js';
+import { literalPrefixOf, matchesGlob } from '../../protocol/resp/glob.js';
 import { OK, type Reply, ReplyError } from '../../protocol/resp/reply.js';
 import { argument, parseDatabase } from '../engine/arguments.js';
 import { commandNameOf } from '../engine/commandTable.js';
-import { matchesGlob } from '../../protocol/resp/glob.js';
-import {
-  literalPrefixOf,
-  MAX_SCAN_COUNT,
-  parseScan,
-  type ScanFilter,
-  typeName,
-} from '../engine/keyScan.js';
+import { MAX_SCAN_COUNT, parseScan, type ScanFilter, typeName } from '../engine/keyScan.js';
 import { type Arguments, fitsArity } from '../engine/redisCommand.js';
 import { type KeyPage, READ_ONLY_SCRIPT, type ScriptHost, WRONG_ARITY } from './scriptHost.js';
 

@@ -12,6 +12,10 @@ import { messageOf } from '../../base/errors.js';
 import type { Random } from '../../base/random.js';
 import type { Timers } from '../../base/timers.js';
 import type { ReplicationProgress } from '../../cluster/replication/replicationProgress.js';
+import type { LogLink } from '../../pipeline/executor.js';
+import type { Limits } from '../../pipeline/limits.js';
+import type { Pipeline } from '../../pipeline/pipeline.js';
+import type { RequestRecorder } from '../../pipeline/requestStats/recorder.js';
 import {
   COUNTER,
   DRAINING,
@@ -19,10 +23,6 @@ import {
   type SharedState,
   type ThreadCounters,
 } from '../../pipeline/sharedState.js';
-import type { LogLink } from '../../pipeline/executor.js';
-import type { Limits } from '../../pipeline/limits.js';
-import type { Pipeline } from '../../pipeline/pipeline.js';
-import type { RequestRecorder } from '../../pipeline/requestStats/recorder.js';
 import { HTTP_ROUTES, type HttpRoute, isPublic, routesAt } from '../../protocol/http/httpRoutes.js';
 import { SOCKET_PATH } from '../../protocol/wire.js';
 import { type AccessControl, type Login, Refusal } from '../../security/accessControl.js';

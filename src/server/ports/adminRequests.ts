@@ -4,9 +4,9 @@ import { keyListRequest, type ScanPageRequest } from '../../admin/diagnostics/ke
 import type { AdminArgs, AdminResult, ClusterChange } from '../../admin/operations.js';
 import type { RecordedClient } from '../../pipeline/localClient.js';
 import { OUTCOME } from '../../pipeline/requestStats/requestTable.js';
+import { StatusError } from '../../protocol/errors.js';
 import type { StatusDocument } from '../../protocol/http/clusterDocuments.js';
 import type { KeyPage } from '../../protocol/http/diagnostics.js';
-import { StatusError } from '../../protocol/errors.js';
 import { ROUTE_BY_ID, type RouteId } from '../../protocol/http/httpRoutes.js';
 import { STATUS } from '../../protocol/status.js';
 import { OP_SCAN } from '../../protocol/wire.js';

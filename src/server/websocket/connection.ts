@@ -13,10 +13,10 @@
 
 import { AUTH_TAG_BYTES, isHandshakeMessage } from '../../cluster/transport/handshakeCodec.js';
 import { NO_FRAME, type ResponderCipher } from '../../cluster/transport/linkCipher.js';
-import { COUNTER, increment, type ThreadCounters } from '../../pipeline/sharedState.js';
 import { type Limits, MAX_HANDSHAKE_UNREAD_BYTES } from '../../pipeline/limits.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
 import { Session } from '../../pipeline/session.js';
+import { COUNTER, increment, type ThreadCounters } from '../../pipeline/sharedState.js';
 import type { ClientDescription } from '../../protocol/http/diagnostics.js';
 import { RequestReader } from '../../protocol/requestReader.js';
 import {

@@ -13,8 +13,8 @@ import { SharedPool } from '../../base/sharedPool.js';
 import { slotOf } from '../../base/slot.js';
 import type { Timers } from '../../base/timers.js';
 import type { Stage } from '../../pipeline/stage.js';
-import type { Lane, StoreLane } from '../../store/lane.js';
 import { arenaOfSlot } from '../../store/arenas/placement.js';
+import type { Lane, StoreLane } from '../../store/lane.js';
 import { copyShared } from '../../store/sharedMemoryCopy.js';
 
 export interface WaitQueuesDeps {

@@ -1,5 +1,9 @@
 /** Each route for keys. */
-import { HTTP_ROUTES, type HttpRoute, type RouteId } from '../../../src/protocol/http/httpRoutes.js';
+import {
+  HTTP_ROUTES,
+  type HttpRoute,
+  type RouteId,
+} from '../../../src/protocol/http/httpRoutes.js';
 import { request } from '../support/security.js';
 import { CLEARED_DATABASE, Keys, type Turn, type Workload } from './expectedCounts.js';
 

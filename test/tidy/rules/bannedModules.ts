@@ -28,7 +28,7 @@ const FS_ALLOWED = new RegExp(
 
 const SOCKETS_ALLOWED = new RegExp(
   [
-    '^src/(sockets|server|client|cluster/(transport|discovery))/',
+    '^src/(sockets|server|redis/port|client|cluster/(transport|discovery))/',
     '^src/(cli/nodeHttp|cli/import/respConnection|security/tlsFiles)\\.ts$',
     '^src/node/logging/\\w+Sink\\.ts$',
     '^workers/',
@@ -39,7 +39,7 @@ const BANS: readonly Ban[] = [
   {
     modules: /^(node:)?(net|tls|http|https|http2|dgram)$|^ws$|^uWebSockets\.js$|^uws-pack$/,
     allowedIn: SOCKETS_ALLOWED,
-    instead: 'sockets belong in src/server, src/client and src/cluster/{transport,discovery}',
+    instead: 'sockets belong in src/{server,redis/port,client,cluster/{transport,discovery}}',
   },
   {
     modules: /^(node:)?fs(\/promises)?$/,

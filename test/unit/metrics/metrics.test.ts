@@ -6,8 +6,8 @@ import { collectNodeMetrics, renderMetrics } from '../../../src/metrics/promethe
 import type { MetricSources } from '../../../src/metrics/snapshot.js';
 import { statsDocument } from '../../../src/metrics/stats.js';
 import { FULL, WalState } from '../../../src/persistence/wal/walState.js';
-import { COUNTER } from '../../../src/pipeline/sharedState.js';
 import { NO_DATABASE, OUTCOME } from '../../../src/pipeline/requestStats/requestTable.js';
+import { COUNTER } from '../../../src/pipeline/sharedState.js';
 import { Store } from '../../../src/store/store.js';
 import { metricSourcesOf } from '../../support/metricSources.js';
 

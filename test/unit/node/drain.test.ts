@@ -5,6 +5,7 @@ import { createSampleBuffer } from '../../../src/cluster/rebalance/requestSample
 import { ReplicationProgress } from '../../../src/cluster/replication/replicationProgress.js';
 import type { SharedClusterState } from '../../../src/cluster/sharedClusterState.js';
 import { NO_CREDENTIALS } from '../../../src/cluster/transport/peerCredentials.js';
+import { LAZY_CALL_RUNNER } from '../../../src/node/commandRunner.js';
 import { type Drainable, type DrainDeps, drainNode } from '../../../src/node/drain.js';
 import { SERVING, SharedState } from '../../../src/pipeline/sharedState.js';
 import { CLOSE_GOING_AWAY } from '../../../src/protocol/wire.js';
@@ -53,6 +54,7 @@ function createThread(clusterState?: SharedClusterState) {
   const sharedState = SharedState.create(1);
   sharedState.state = SERVING;
   const thread = new ServerThread({
+    callRunner: LAZY_CALL_RUNNER,
     store,
     lane,
     sharedState,

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { COUNTER } from '../../../src/pipeline/sharedState.js';
 import { readRequests, totalsOf } from '../../../src/pipeline/requestStats/requestStats.js';
+import { COUNTER } from '../../../src/pipeline/sharedState.js';
 import type { Stage } from '../../../src/pipeline/stage.js';
 import { STATUS } from '../../../src/protocol/status.js';
 import { OP_SCAN } from '../../../src/protocol/wire.js';

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
 import { LocationFrame } from '../../../src/persistence/tier/locationFrame.js';
 import type { RecordLookup } from '../../../src/persistence/tier/recordReader.js';
-import { COUNTER } from '../../../src/pipeline/sharedState.js';
 import type { TierLink } from '../../../src/pipeline/executor.js';
+import { COUNTER } from '../../../src/pipeline/sharedState.js';
 import type { Request } from '../../../src/protocol/request.js';
 import { STATUS } from '../../../src/protocol/status.js';
 import { BACKUP } from '../../../src/security/principal.js';

@@ -13,20 +13,15 @@ import type { WorkBudget } from '../../../base/workBudget.js';
 import { InlineBudget, NEEDS_TURN } from '../../../pipeline/budgetedTask.js';
 import { viewOf } from '../../../protocol/bytes.js';
 import { StatusError } from '../../../protocol/errors.js';
+import { literalPrefixOf, matchesGlob } from '../../../protocol/resp/glob.js';
 import { OK, type Reply, ReplyError, SYNTAX_ERROR } from '../../../protocol/resp/reply.js';
 import { STATUS } from '../../../protocol/status.js';
 import { DEFAULT_SCAN_LIMIT, OP_CLEAR } from '../../../protocol/wire.js';
-import { argument, keyword, parseInteger } from '../../engine/arguments.js';
-import { matchesGlob } from '../../../protocol/resp/glob.js';
-import {
-  literalPrefixOf,
-  MAX_SCAN_COUNT,
-  parseScan,
-  type ScanFilter,
-} from '../../engine/keyScan.js';
-import type { Arguments } from '../../engine/redisCommand.js';
 import { readableKeys, userOf } from '../../../security/clientPrincipal.js';
 import { membersOf } from '../../../topology/topology.js';
+import { argument, keyword, parseInteger } from '../../engine/arguments.js';
+import { MAX_SCAN_COUNT, parseScan, type ScanFilter } from '../../engine/keyScan.js';
+import type { Arguments } from '../../engine/redisCommand.js';
 import { inTurn } from '../inTurn.js';
 import type { RespClient, RespHost, ServerCommand } from '../serverCommand.js';
 import { SlotRouting } from './slotRouting.js';

@@ -1,5 +1,6 @@
 /** COMMAND and its subcommands, and OBJECT HELP, which describe the command table. */
 
+import { matchesGlob } from '../../../protocol/resp/glob.js';
 import {
   map,
   type Reply,
@@ -10,7 +11,6 @@ import {
 } from '../../../protocol/resp/reply.js';
 import { argument, keyword } from '../../engine/arguments.js';
 import { commandNameOf, KEYED_COMMANDS } from '../../engine/commandTable.js';
-import { matchesGlob } from '../../../protocol/resp/glob.js';
 import {
   type Arguments,
   type CommandInfo,

@@ -2,16 +2,16 @@
 
 import { sleep, type Timer } from '../../../base/timers.js';
 import { peekFlags } from '../../../cluster/replication/replicaRequests.js';
-import { COUNTER } from '../../../pipeline/sharedState.js';
 import type { ResponseCallback } from '../../../pipeline/localClient.js';
+import { COUNTER } from '../../../pipeline/sharedState.js';
 import { CHANGE_CLEAR, CHANGE_RESET, ChangeReader } from '../../../protocol/changes.js';
 import { requestFrame } from '../../../protocol/request.js';
 import { OP_GET } from '../../../protocol/wire.js';
+import type { Mailbox, ProtocolHost } from '../../../server/ports/protocolServer.js';
 import type {
   ClusterChanges,
   ClusterChangesListener,
 } from '../../../services/watch/clusterChanges.js';
-import type { Mailbox, ProtocolHost } from '../../../server/ports/protocolServer.js';
 import type { ConnectionState } from '../connectionState.js';
 import type { RespHost } from '../serverCommand.js';
 import { changeOf } from './ownCalls.js';

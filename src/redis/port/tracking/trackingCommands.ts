@@ -8,9 +8,9 @@ import {
   SYNTAX_ERROR,
   set,
 } from '../../../protocol/resp/reply.js';
+import { ClientPrincipal, userOf } from '../../../security/clientPrincipal.js';
 import { argument, keyword, parseInteger } from '../../engine/arguments.js';
 import type { Arguments } from '../../engine/redisCommand.js';
-import { ClientPrincipal, userOf } from '../../../security/clientPrincipal.js';
 import type { ConnectionCommand, ConnectionState } from '../connectionState.js';
 import { noPermissionError } from '../errorReplies.js';
 import { ThreadTracking } from './threadTracking.js';

@@ -5,14 +5,14 @@ import { ReplicationProgress } from '../../../../src/cluster/replication/replica
 import { Forwarder } from '../../../../src/cluster/transport/forwarder.js';
 import { NO_CREDENTIALS } from '../../../../src/cluster/transport/peerCredentials.js';
 import type { Link, PeerLinkDeps } from '../../../../src/cluster/transport/peerLink.js';
-import { CallRunner } from '../../../../src/redis/calls/callRunner.js';
-import { SharedState } from '../../../../src/pipeline/sharedState.js';
 import type { TierLink } from '../../../../src/pipeline/executor.js';
 import { FrameCall } from '../../../../src/pipeline/localClient.js';
 import type { Pipeline } from '../../../../src/pipeline/pipeline.js';
 import type { SessionMemoryLimits } from '../../../../src/pipeline/sessionMemory.js';
+import { SharedState } from '../../../../src/pipeline/sharedState.js';
 import { dotSource } from '../../../../src/pipeline/siblings/register.js';
 import { ResponseReader } from '../../../../src/protocol/responseReader.js';
+import { RedisCallRunner } from '../../../../src/redis/calls/callRunner.js';
 import { CLIENT, PEER } from '../../../../src/security/principal.js';
 import { buildPipeline } from '../../../../src/server/stages.js';
 import { Store } from '../../../../src/store/store.js';
@@ -75,7 +75,7 @@ export class LinkedNode {
       maxPipelinedBytes,
       budget,
       log: undefined,
-      callRunner: CallRunner,
+      callRunner: RedisCallRunner,
       tier: reader && { reader },
       cluster: { progress, forwarder: this.forwarder },
       store,

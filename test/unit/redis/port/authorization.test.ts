@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
 import { KEYSPACE_COMMANDS } from '../../../../src/redis/engine/commandTable.js';
-import { parseFirewallFile } from '../../../../src/security/firewallFile.js';
 import { refusalOf } from '../../../../src/redis/port/authorization.js';
 import { SERVER_COMMANDS } from '../../../../src/redis/port/serverCommandTable.js';
+import { parseFirewallFile } from '../../../../src/security/firewallFile.js';
 import { mayRead } from '../../../../src/services/pubsub/subscriber.js';
 import { principalWith } from '../../../support/accessHarness.js';
 

@@ -1,7 +1,9 @@
 /** PUBLISH on the Redis port of one thread, over real sockets. */
+
 import { createServer } from 'node:net';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { systemRuntime } from '../../../../src/base/runtime.js';
+import { LAZY_CALL_RUNNER } from '../../../../src/node/commandRunner.js';
 import { loadThreadPorts } from '../../../../src/node/threadPorts.js';
 import { SharedState } from '../../../../src/pipeline/sharedState.js';
 import { RequestReader } from '../../../../src/protocol/requestReader.js';
@@ -16,6 +18,7 @@ import { plainValue, RespClient } from '../../../support/respClient.js';
 async function setUp() {
   const store = Store.create({ memoryBytes: 8 * 2 ** 20, maxValueBytes: 1024, lanes: 1 });
   const thread = new ServerThread({
+    callRunner: LAZY_CALL_RUNNER,
     ...systemRuntime,
     store,
     lane: store.openLane(0),

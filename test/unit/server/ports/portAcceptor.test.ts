@@ -3,6 +3,7 @@ import { connect, createServer, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { seededRandom } from '../../../../src/base/random.js';
+import { LAZY_CALL_RUNNER } from '../../../../src/node/commandRunner.js';
 import { DRAINING, SharedState } from '../../../../src/pipeline/sharedState.js';
 import { Refusal } from '../../../../src/security/accessControl.js';
 import type { ClientPrincipal } from '../../../../src/security/clientPrincipal.js';
@@ -32,6 +33,7 @@ async function setUp(policy?: SecurityPolicy, tls?: TlsCredentials) {
   timers.advance(Date.now() - timers.nowMs());
   const sharedState = SharedState.create(1);
   const thread = new ServerThread({
+    callRunner: LAZY_CALL_RUNNER,
     store,
     lane,
     sharedState,

@@ -4,6 +4,7 @@ import { expect, test } from 'vitest';
 import { type Random, seededRandom } from '../../../../src/base/random.js';
 import { requestFrame } from '../../../../src/protocol/request.js';
 import { RequestReader } from '../../../../src/protocol/requestReader.js';
+import { matchesGlob } from '../../../../src/protocol/resp/glob.js';
 import {
   FLAG_PATTERN,
   FLAG_SHARDED,
@@ -11,7 +12,6 @@ import {
   OP_SUBSCRIBE,
   OP_UNSUBSCRIBE,
 } from '../../../../src/protocol/wire.js';
-import { matchesGlob } from '../../../../src/protocol/resp/glob.js';
 import {
   bitOf,
   FILTER_BYTES,

@@ -1,0 +1,77 @@
+/** The pipeline's view of the runner of CALLs. `src/node/` injects that of `src/redis/calls/`. */
+import type { Clock } from '../base/clock.js';
+import type { Timers } from '../base/timers.js';
+import type { WorkLimits } from '../base/workBudget.js';
+import type { Origin, Rule } from '../security/audit.js';
+import type { StoreLane } from '../store/lane.js';
+import type { Store } from '../store/store.js';
+import type { ClusterView } from '../topology/view.js';
+import type { Executor, LogLink } from './executor.js';
+import type { FrameQueue } from './frameQueue.js';
+import type { Session } from './session.js';
+import type { ThreadCounters } from './sharedState.js';
+import type { Stage } from './stage.js';
+
+/** The thread's part of pub/sub. */
+export interface Publisher {
+  readonly canPublish: boolean;
+  /** False only if a channel has no subscriber on this node. */
+  mayHaveOnNode(channel: Uint8Array, isSharded: boolean): boolean;
+  /** Answered after the earlier messages have reached the threads, which slows their publishers. */
+  countOnNode(channel: Uint8Array, isSharded: boolean): Promise<number>;
+  publish(request: Uint8Array, callback: () => void): void;
+}
+
+export interface EngineOptions {
+  readonly lane: StoreLane;
+  readonly store: Pick<Store, 'geometry'>;
+  readonly work: WorkLimits;
+  /** Without it, scripts cannot publish. */
+  readonly publisher?: Publisher | undefined;
+}
+
+export type CallView = Pick<
+  ClusterView,
+  'hasPrimaries' | 'hasPeers' | 'topology' | 'partitionOf' | 'unsharded'
+>;
+
+/** Counts and audits a refusal. `action` is the name of the command. */
+export type RecordRefusal = (rule: Rule, origin: Origin, action: string) => void;
+
+export interface CallRunnerDeps extends EngineOptions {
+  readonly executor: Executor;
+  readonly view: CallView;
+  readonly clock: Clock;
+  readonly timers: Timers;
+  readonly log: LogLink | undefined;
+  readonly counters: ThreadCounters;
+  readonly onCalled: NonNullable<Stage['called']>;
+  /** Absent on a node without access control. */
+  readonly recordRefusal?: RecordRefusal | undefined;
+}
+
+/** The CALLs of one session that have not finished. */
+export interface CallQueue {
+  readonly session: Session;
+  /** Its frames hold only well-framed CALLs. */
+  readonly calls: FrameQueue;
+  /** Set until the runner calls `wake`. */
+  isWaiting: boolean;
+  readonly wake: () => void;
+}
+
+export interface CallRunner {
+  /**
+   * Runs and removes leading calls, and returns their responses, which are valid until the next
+   * `run`. If calls remain and `isWaiting` is not set, the caller runs it again.
+   */
+  run(queue: CallQueue): Uint8Array;
+  /** Runs the leading calls that the core can finish now, and responds. Returns their end. */
+  runAtOnce(session: Session, frame: Uint8Array): number;
+  /** The distinct stored keys that a CALL request names. An invalid one has only its `own`. */
+  keysOf(request: Uint8Array, own: Uint8Array): Uint8Array[];
+  /** Whether a CALL request is valid, and all its commands only read. */
+  isReadOnly(request: Uint8Array): boolean;
+}
+
+export type CallRunnerClass = new (deps: CallRunnerDeps) => CallRunner;
