@@ -1,5 +1,5 @@
 /** Decides between the login page and the console. */
-import type { WhoAmI } from '../protocol/diagnostics.js';
+import type { WhoAmI } from '../protocol/http/diagnostics.js';
 import { authorization } from './api/http.js';
 import { UserContext } from './api/permissions.js';
 import { useJson } from './api/resource.js';

@@ -1,6 +1,6 @@
 /** The navigation around the pages. */
 import { useEffect, useRef } from 'react';
-import type { WhoAmI } from '../protocol/diagnostics.js';
+import type { WhoAmI } from '../protocol/http/diagnostics.js';
 import { STATUS_PATH } from './api/clusterPaths.js';
 import { authorization, isConnected, setAuthorization } from './api/http.js';
 import { useDenial } from './api/permissions.js';

@@ -2,8 +2,8 @@
 import { useContext } from 'react';
 import { systemClock } from '../../base/clock.js';
 import { systemTimers } from '../../base/timers.js';
-import type { StatusNode } from '../../protocol/clusterDocuments.js';
-import { partialRestoreMessage } from '../../protocol/partialRestore.js';
+import type { StatusNode } from '../../protocol/http/clusterDocuments.js';
+import { partialRestoreMessage } from '../../protocol/http/partialRestore.js';
 import { NODES_PATH } from '../api/clusterPaths.js';
 import { ApiError, postJson, request, requestJson } from '../api/http.js';
 import { UserContext, useDenial } from '../api/permissions.js';

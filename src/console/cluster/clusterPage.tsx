@@ -1,4 +1,8 @@
-import type { StatusDocument, StatusNode, StatusShard } from '../../protocol/clusterDocuments.js';
+import type {
+  StatusDocument,
+  StatusNode,
+  StatusShard,
+} from '../../protocol/http/clusterDocuments.js';
 import { STATUS_PATH } from '../api/clusterPaths.js';
 import { useJson } from '../api/resource.js';
 import {

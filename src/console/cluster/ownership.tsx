@@ -4,7 +4,7 @@ import type {
   MembersDocument,
   PartitioningDocument,
   RangeDocument,
-} from '../../protocol/clusterDocuments.js';
+} from '../../protocol/http/clusterDocuments.js';
 import { NODES_PATH } from '../api/clusterPaths.js';
 import { type Resource, useJson } from '../api/resource.js';
 import { formatBytes, formatCount, formatRate, plural, printable } from '../format.js';

@@ -1,4 +1,4 @@
-import type { StatusRemote } from '../../protocol/clusterDocuments.js';
+import type { StatusRemote } from '../../protocol/http/clusterDocuments.js';
 import { formatCount, formatDuration, formatMilliseconds } from '../format.js';
 import { Badge, Card, type Tone } from '../ui/layout.tsx';
 import { type Column, Table } from '../ui/table.tsx';

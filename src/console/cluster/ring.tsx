@@ -1,6 +1,6 @@
 /** Partition ownership as concentric rings: the first owner outside, further copies inside. */
 import { useMemo, useState } from 'react';
-import type { PartitioningDocument } from '../../protocol/clusterDocuments.js';
+import type { PartitioningDocument } from '../../protocol/http/clusterDocuments.js';
 import { formatCount, formatPercent } from '../format.js';
 import { colorVariable, Swatch } from '../ui/layout.tsx';
 

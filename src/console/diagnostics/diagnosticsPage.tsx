@@ -1,4 +1,4 @@
-import type { Diagnostics, OptionalKey } from '../../protocol/diagnostics.js';
+import type { Diagnostics, OptionalKey } from '../../protocol/http/diagnostics.js';
 import { useDenial } from '../api/permissions.js';
 import {
   formatBytes,

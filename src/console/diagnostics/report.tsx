@@ -1,6 +1,6 @@
 /** A table of one diagnostic route, with the rows of all nodes and filters for them. */
 import { useState } from 'react';
-import type { ByNode, Diagnostics } from '../../protocol/diagnostics.js';
+import type { ByNode, Diagnostics } from '../../protocol/http/diagnostics.js';
 import { useJson } from '../api/resource.js';
 import { Button } from '../ui/button.tsx';
 import { NodeSelect } from '../ui/form.tsx';

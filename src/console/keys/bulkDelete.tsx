@@ -5,7 +5,7 @@
 
 import { useEffect, useState } from 'react';
 import { messageOf } from '../../base/errors.js';
-import type { PrefixPage } from '../../protocol/diagnostics.js';
+import type { PrefixPage } from '../../protocol/http/diagnostics.js';
 import { useDenial } from '../api/permissions.js';
 import { formatBytes, formatCount, plural, printable } from '../format.js';
 import { Action } from '../ui/action.tsx';

@@ -2,7 +2,7 @@
 
 import { useId, useState } from 'react';
 import type { CollectionType, JsonBytes } from '../../protocol/collections.js';
-import type { JsonElement } from '../../protocol/diagnostics.js';
+import type { JsonElement } from '../../protocol/http/diagnostics.js';
 import { useDenial } from '../api/permissions.js';
 import { formatBytes, printable } from '../format.js';
 import { Action } from '../ui/action.tsx';

@@ -1,7 +1,7 @@
 /** The keys that match a search, a hundred at a time. */
 
 import { type ReactNode, useContext } from 'react';
-import type { DescribedKey } from '../../protocol/diagnostics.js';
+import type { DescribedKey } from '../../protocol/http/diagnostics.js';
 import { plural } from '../format.js';
 import { Placeholder } from '../ui/states.tsx';
 import { identityOf } from './keyApi.js';

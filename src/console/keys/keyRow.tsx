@@ -1,6 +1,6 @@
 /** A key in the list or in the tree. */
 import { createContext, useContext } from 'react';
-import type { DescribedKey, JsonKey, KeyMeta } from '../../protocol/diagnostics.js';
+import type { DescribedKey, JsonKey, KeyMeta } from '../../protocol/http/diagnostics.js';
 import { formatBytes, formatDuration, printable } from '../format.js';
 import { Badge, type Tone } from '../ui/layout.tsx';
 import { identityOf } from './keyApi.js';

@@ -1,6 +1,6 @@
 import { type Ref, useCallback, useEffect, useImperativeHandle, useRef, useState } from 'react';
 import { DATABASE_NUMBERS } from '../../base/databases.js';
-import type { JsonKey } from '../../protocol/diagnostics.js';
+import type { JsonKey } from '../../protocol/http/diagnostics.js';
 import { printable } from '../format.js';
 import { keyLink, route } from '../route.js';
 import { useStore } from '../store.js';

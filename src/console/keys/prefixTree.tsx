@@ -1,7 +1,7 @@
 /** The keys of a search as a tree of prefixes. Each level is counted when it is opened. */
 
 import { useState } from 'react';
-import type { KeyTotals, PrefixPage } from '../../protocol/diagnostics.js';
+import type { KeyTotals, PrefixPage } from '../../protocol/http/diagnostics.js';
 import { formatBytes, formatCompact, formatCount, plural, printable } from '../format.js';
 import { Button } from '../ui/button.tsx';
 import { Icon } from '../ui/icon.tsx';

@@ -1,7 +1,7 @@
 /** The search form, and its results as a list, a tree or tags. */
 
 import { useState } from 'react';
-import type { DescribedKey, JsonKey } from '../../protocol/diagnostics.js';
+import type { DescribedKey, JsonKey } from '../../protocol/http/diagnostics.js';
 import { KEY_TYPES } from '../../protocol/keyTypes.js';
 import { printable } from '../format.js';
 import { Button } from '../ui/button.tsx';

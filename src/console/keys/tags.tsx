@@ -1,6 +1,6 @@
 /** The tags of an entry, and the list of all tags. Deleting the key of a tag invalidates it. */
 
-import type { JsonKey } from '../../protocol/diagnostics.js';
+import type { JsonKey } from '../../protocol/http/diagnostics.js';
 import { TAG_KEY_PREFIX } from '../../protocol/taggedEntry.js';
 import { useDenial } from '../api/permissions.js';
 import { printable } from '../format.js';

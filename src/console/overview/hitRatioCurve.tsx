@@ -1,5 +1,9 @@
 /** The estimated hit ratio at other memory sizes, for one node or for the cluster. */
-import type { ClusterCurves, CurvePoint, HitRatioCurve } from '../../protocol/hitRatioCurve.js';
+import type {
+  ClusterCurves,
+  CurvePoint,
+  HitRatioCurve,
+} from '../../protocol/http/hitRatioCurve.js';
 import { useJson } from '../api/resource.js';
 import { formatBytes, formatDuration, plural } from '../format.js';
 import { Card } from '../ui/layout.tsx';

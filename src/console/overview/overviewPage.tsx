@@ -1,6 +1,6 @@
 import { useMemo, useState } from 'react';
-import type { StatusDocument } from '../../protocol/clusterDocuments.js';
-import type { ByNode, Diagnostics } from '../../protocol/diagnostics.js';
+import type { StatusDocument } from '../../protocol/http/clusterDocuments.js';
+import type { ByNode, Diagnostics } from '../../protocol/http/diagnostics.js';
 import { STATUS_PATH } from '../api/clusterPaths.js';
 import { requestJson } from '../api/http.js';
 import { type Loader, useJson, useResource } from '../api/resource.js';

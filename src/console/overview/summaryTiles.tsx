@@ -1,7 +1,8 @@
 /** The latest figures of the selected nodes, as tiles. */
-import type { StatusDocument } from '../../protocol/clusterDocuments.js';
-import type { HistorySample } from '../../protocol/diagnostics.js';
+
 import { distinctKeys } from '../../protocol/distinctKeys.js';
+import type { StatusDocument } from '../../protocol/http/clusterDocuments.js';
+import type { HistorySample } from '../../protocol/http/diagnostics.js';
 import {
   formatBytes,
   formatCompact,

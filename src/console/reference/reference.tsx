@@ -1,6 +1,6 @@
 /** An OpenAPI document as a list of operations, each of which expands to its details. */
 import { useState } from 'react';
-import type { ApiOperation, Content, OpenApiDocument } from '../../protocol/openApi.js';
+import type { ApiOperation, Content, OpenApiDocument } from '../../protocol/http/openApi.js';
 import { Badge, Card, type Tone } from '../ui/layout.tsx';
 import { Placeholder } from '../ui/states.tsx';
 import { describe, fieldsOf, type SchemaField, typeOf } from './schemaFields.js';

@@ -1,5 +1,5 @@
 /** The API page. Its code is a file of its own, which the browser fetches on the first visit. */
-import type { OpenApiDocument } from '../../protocol/openApi.js';
+import type { OpenApiDocument } from '../../protocol/http/openApi.js';
 import { requestJson } from '../api/http.js';
 import { useResource } from '../api/resource.js';
 import { PageHeader } from '../ui/layout.tsx';

@@ -1,8 +1,8 @@
 /** The dialog that changes one setting, on one node or all. */
 import { useState } from 'react';
-import type { SettingsOutcome } from '../../protocol/diagnostics.js';
-import { ROUTE_BY_ID } from '../../protocol/httpRoutes.js';
-import type { SettingGroup } from '../../protocol/settingGroups.js';
+import type { SettingsOutcome } from '../../protocol/http/diagnostics.js';
+import { ROUTE_BY_ID } from '../../protocol/http/httpRoutes.js';
+import type { SettingGroup } from '../../protocol/http/settingGroups.js';
 import { postJson } from '../api/http.js';
 import { useDenial } from '../api/permissions.js';
 import { Action } from '../ui/action.tsx';

@@ -1,8 +1,8 @@
 /** The settings of all nodes. Those that can change at run time come first. */
 import { useState } from 'react';
-import type { ByNode, Diagnostics } from '../../protocol/diagnostics.js';
-import { ROUTE_BY_ID } from '../../protocol/httpRoutes.js';
-import { groupSettings, type SettingGroup } from '../../protocol/settingGroups.js';
+import type { ByNode, Diagnostics } from '../../protocol/http/diagnostics.js';
+import { ROUTE_BY_ID } from '../../protocol/http/httpRoutes.js';
+import { groupSettings, type SettingGroup } from '../../protocol/http/settingGroups.js';
 import { useJson } from '../api/resource.js';
 import { printable } from '../format.js';
 import { Choice } from '../ui/form.tsx';

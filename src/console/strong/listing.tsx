@@ -1,6 +1,6 @@
 /** A search field and the pages of its results, for strong keys or for locks. */
 import { type ReactNode, useState } from 'react';
-import type { JsonKey } from '../../protocol/diagnostics.js';
+import type { JsonKey } from '../../protocol/http/diagnostics.js';
 import { type Resource, useJson } from '../api/resource.js';
 import { Button } from '../ui/button.tsx';
 import { textOf } from '../ui/form.tsx';

@@ -1,6 +1,6 @@
 /** The strong keyspace: its keys, and the locks that are held. */
 import { useEffect, useRef, useState } from 'react';
-import type { LockPage, StrongKeyPage } from '../../protocol/diagnostics.js';
+import type { LockPage, StrongKeyPage } from '../../protocol/http/diagnostics.js';
 import { formatBytes, formatCount, formatDuration, printable } from '../format.js';
 import { route } from '../route.js';
 import { useStore } from '../store.js';

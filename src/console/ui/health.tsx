@@ -1,4 +1,4 @@
-import type { StatusDocument } from '../../protocol/clusterDocuments.js';
+import type { StatusDocument } from '../../protocol/http/clusterDocuments.js';
 import { isConnected } from '../api/http.js';
 import { useStore } from '../store.js';
 import { Icon } from './icon.tsx';
