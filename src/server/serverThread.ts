@@ -40,7 +40,7 @@ import { AccessControl, Refusal, type SecurityState } from '../security/accessCo
 import type { AuditEvent, Rule } from '../security/audit.js';
 import { ClientPrincipal } from '../security/clientPrincipal.js';
 import type { SecurityPolicy } from '../security/securityPolicy.js';
-import { KeyWaits } from '../services/blocking/keyWaits.js';
+import { ClientWaiters } from '../services/blocking/clientWaiters.js';
 import { Broker, type ConnectBroker } from '../services/pubsub/broker.js';
 import { PubSub } from '../services/pubsub/pubSub.js';
 import { PubSubService } from '../services/pubsub/pubSubService.js';
@@ -131,7 +131,7 @@ export class ServerThread implements ExchangeHost {
   readonly forwarder: Forwarder | undefined;
   readonly progress: ReplicationProgress | undefined;
   readonly pubSub: PubSub;
-  readonly waits: KeyWaits;
+  readonly waits: ClientWaiters;
   readonly #deps: ServerThreadDeps;
   readonly pipeline: Pipeline;
   readonly #connectionDeps: ConnectionDeps;
@@ -172,7 +172,7 @@ export class ServerThread implements ExchangeHost {
       });
     this.pubSub = this.#createPubSub();
     const guard = (work: () => void): void => this.guard(work);
-    this.waits = new KeyWaits({ ...deps, view: cluster, forwarder: this.forwarder, guard });
+    this.waits = new ClientWaiters({ ...deps, view: cluster, forwarder: this.forwarder, guard });
     this.recorder = new RequestRecorder({
       table: sharedState.requests(lane.index),
       clock,

@@ -12,7 +12,7 @@ import { FeedWaker } from '../pipeline/feedWaker.js';
 import { Pipeline, type PipelineDeps } from '../pipeline/pipeline.js';
 import { type Service, Services } from '../pipeline/services.js';
 import type { ConsistencyLevel } from '../protocol/consistencyLevel.js';
-import { TurnService } from '../services/blocking/turnService.js';
+import { PeerWaiters } from '../services/blocking/peerWaiters.js';
 import type { WaitQueues } from '../services/blocking/waitQueues.js';
 import { ChangeRing } from '../services/watch/changeRing.js';
 import { WatchService } from '../services/watch/watchService.js';
@@ -62,7 +62,7 @@ function addServices(pipeline: Pipeline, deps: StagesDeps): void {
     cluster && tokenService,
     cluster && resyncService(cluster.progress),
     deps.pubSub,
-    waitQueues && new TurnService(waitQueues),
+    waitQueues && new PeerWaiters(waitQueues),
     addWatching(pipeline, deps),
   ];
   pipeline.use(() => new Services(services.filter((service) => service !== undefined)));

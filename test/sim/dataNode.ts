@@ -25,7 +25,7 @@ import { FLAG_PEEK, FLAG_WITH_META, OP_GET } from '../../src/protocol/wire.js';
 import { RedisCallRunner } from '../../src/redis/calls/callRunner.js';
 import { CLIENT, PEER, type Principal } from '../../src/security/principal.js';
 import { buildPipeline } from '../../src/server/stages.js';
-import { KeyWaits } from '../../src/services/blocking/keyWaits.js';
+import { ClientWaiters } from '../../src/services/blocking/clientWaiters.js';
 import type { StoreLane } from '../../src/store/lane.js';
 import type { Store } from '../../src/store/store.js';
 import type { Topology } from '../../src/topology/topology.js';
@@ -108,7 +108,7 @@ export class DataNode implements Process {
   readonly #sweepTimer: Timer;
   readonly #transport: SimTransport;
   readonly #forwarder: Forwarder;
-  readonly #waits: KeyWaits;
+  readonly #waits: ClientWaiters;
   #nextId = 1;
 
   /**
@@ -141,7 +141,7 @@ export class DataNode implements Process {
     const shared = { clock, timers, random, credentials: NO_CREDENTIALS, makeLink };
     const forwarder = new Forwarder({ ...shared, self: () => host.id });
     this.#forwarder = forwarder;
-    this.#waits = new KeyWaits({ ...shared, lane, view, forwarder, guard: (work) => work() });
+    this.#waits = new ClientWaiters({ ...shared, lane, view, forwarder, guard: (work) => work() });
     this.#pipeline = buildPipeline({
       waitQueues: this.#waits.queues,
       lane,

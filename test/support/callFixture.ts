@@ -4,7 +4,7 @@ import { DEFAULT_WORK_LIMITS } from '../../src/base/workBudget.js';
 import type { LogLink, TierLink } from '../../src/pipeline/executor.js';
 import type { Request } from '../../src/protocol/request.js';
 import * as wire from '../../src/protocol/wire.js';
-import { CoreCalls } from '../../src/redis/calls/coreCalls.js';
+import { BatchedCalls } from '../../src/redis/calls/batchedCalls.js';
 import { Engine } from '../../src/redis/engine/engine.js';
 import { CORE_UNITS, OUTCOME, W, type Workspace } from '../../src/redis/engine/workspace.js';
 import { ExclusiveSection } from '../../src/store/exclusiveSection.js';
@@ -18,8 +18,8 @@ export const call = (...commands: (string | string[])[]): Request => callRequest
 
 /** Makes every call of this test run in an attempt, even one that the core could finish itself. */
 export function useAttempts(): () => void {
-  const spy = vi.spyOn(CoreCalls.prototype, 'run');
-  spy.mockImplementation(function (this: CoreCalls, _session, _frame, at) {
+  const spy = vi.spyOn(BatchedCalls.prototype, 'run');
+  spy.mockImplementation(function (this: BatchedCalls, _session, _frame, at) {
     this.needsAttempt = true;
     return at;
   });

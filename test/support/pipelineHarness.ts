@@ -11,7 +11,7 @@ import { dotSource } from '../../src/pipeline/siblings/register.js';
 import { RequestReader } from '../../src/protocol/requestReader.js';
 import { CLIENT } from '../../src/security/principal.js';
 import { buildPipeline } from '../../src/server/stages.js';
-import { KeyWaits } from '../../src/services/blocking/keyWaits.js';
+import { ClientWaiters } from '../../src/services/blocking/clientWaiters.js';
 import type { StoreLane } from '../../src/store/lane.js';
 import { Store } from '../../src/store/store.js';
 import { ClusterView } from '../../src/topology/view.js';
@@ -68,7 +68,7 @@ export class PipelineHarness {
   readonly lane: StoreLane;
   readonly counters: ThreadCounters;
   readonly pipeline: Pipeline;
-  readonly waits: KeyWaits;
+  readonly waits: ClientWaiters;
   readonly failures: unknown[] = [];
   /** The refusals within calls: rule, command, user and address. */
   readonly refusals: string[] = [];
@@ -94,7 +94,13 @@ export class PipelineHarness {
     const { lane, timers, counters } = this;
     const runtime = { clock: timers, timers, random: seededRandom(2) };
     const guard = (work: () => void): void => work();
-    this.waits = new KeyWaits({ ...runtime, lane, view: this.view, forwarder: undefined, guard });
+    this.waits = new ClientWaiters({
+      ...runtime,
+      lane,
+      view: this.view,
+      forwarder: undefined,
+      guard,
+    });
     this.pipeline = buildPipeline({
       callRunner: LAZY_CALL_RUNNER,
       waitQueues: this.waits.queues,

@@ -13,7 +13,7 @@ import { escapeControls, jsonText } from '../formatValue.js';
 import { DatabaseMap } from '../import/databaseMap.js';
 import { type Comparison, Follower } from '../import/follower.js';
 import { isLoss, KeyCopier, tally } from '../import/keyCopier.js';
-import { Mirror } from '../import/mirror.js';
+import { KeySynchronizer } from '../import/keySynchronizer.js';
 import { createProgressBar } from '../import/progressBar.js';
 import { parseSourceUrl } from '../import/redisSource.js';
 import { type Page, SourceScan } from '../import/sourceScan.js';
@@ -114,9 +114,9 @@ async function followKeys(scan: SourceScan, flags: ImportFlags, shell: Shell): P
   const [options, target] = [copyOptions(flags, shell), resolveConnection(flags, shell)];
   // Each read must see the previous write, and the copy must survive the loss of a node.
   const client = new ItemReader(target, 'quorum');
-  const mirror = new Mirror(client, options);
+  const synchronizer = new KeySynchronizer(client, options);
   const stopper = new AbortController();
-  const follower = new Follower(scan, mirror, {
+  const follower = new Follower(scan, synchronizer, {
     target,
     match: flags.match,
     replace: options.replace,
@@ -131,7 +131,7 @@ async function followKeys(scan: SourceScan, flags: ImportFlags, shell: Shell): P
     const evicted = await countEvictions(flags, shell, async () => {
       sample = await follower.run();
     });
-    const { copier, skipped } = mirror;
+    const { copier, skipped } = synchronizer;
     print(shell, summaryText('imported', copier.imported, skipped, evicted, flags.json, sample));
     return sample?.different === 0 && skipped.size === 0 && evicted === 0;
   } finally {

@@ -16,7 +16,7 @@ import { escapeControls } from '../formatValue.js';
 import { storedKeyPages } from '../itemReader.js';
 import { Backlog } from './backlog.js';
 import { DIFFERENT } from './keyCopier.js';
-import { ForeignWriteError, type Mirror } from './mirror.js';
+import { ForeignWriteError, type KeySynchronizer } from './keySynchronizer.js';
 import type { RedisSource } from './redisSource.js';
 import type { Page, SourceScan } from './sourceScan.js';
 
@@ -48,7 +48,7 @@ const startOver = (reason: string): Error => new OrlopError('CHANGES_MISSED', re
 
 export class Follower {
   readonly #scan: SourceScan;
-  readonly #mirror: Mirror;
+  readonly #synchronizer: KeySynchronizer;
   readonly #options: FollowOptions;
   readonly #pattern: Buffer;
   /** The databases that have had keys in Redis, and their targets. No others are touched. */
@@ -59,9 +59,9 @@ export class Follower {
   #failures = 0;
   #status = { state: '', text: '', atMs: 0 };
 
-  constructor(scan: SourceScan, mirror: Mirror, options: FollowOptions) {
+  constructor(scan: SourceScan, synchronizer: KeySynchronizer, options: FollowOptions) {
     this.#scan = scan;
-    this.#mirror = mirror;
+    this.#synchronizer = synchronizer;
     this.#options = options;
     this.#pattern = Buffer.from(options.match);
   }
@@ -87,7 +87,7 @@ export class Follower {
   }
 
   async #follow(): Promise<Comparison> {
-    const [scan, mirror] = [this.#scan, this.#mirror];
+    const [scan, synchronizer] = [this.#scan, this.#synchronizer];
     const backlog = new Backlog();
     this.#backlog = backlog;
     const masters = await scan.servers();
@@ -97,15 +97,15 @@ export class Follower {
     );
     const total = await this.#claimDatabases();
     this.#hasStarted = true;
-    mirror.forgetLosses();
-    await this.#pass('checking', this.#targetPages(), (page) => mirror.checkOwn(page));
-    await this.#pass('pruning', this.#targetPages(), (page) => mirror.prune(page));
+    synchronizer.forgetLosses();
+    await this.#pass('checking', this.#targetPages(), (page) => synchronizer.checkOwn(page));
+    await this.#pass('pruning', this.#targetPages(), (page) => synchronizer.prune(page));
     await this.#pass(
       `copying about ${total} keys`,
       scan.pages(this.#options.match),
       async (page) => {
         if (!this.#databases.has(page.database)) await this.#claimDatabases();
-        await mirror.update(page);
+        await synchronizer.update(page);
         if (backlog.isHalfFull) await this.#copyBacklog();
       },
     );
@@ -149,8 +149,8 @@ export class Follower {
     let [tookMs, left] = [0, names.length];
     for (const [database, target] of this.#databases) {
       for await (const page of this.#scan.pagesOfNames(names, database, target)) {
-        await this.#mirror.checkOwn(page);
-        await this.#mirror.update(page);
+        await this.#synchronizer.checkOwn(page);
+        await this.#synchronizer.update(page);
         tookMs = systemClock.monotonicMs() - startMs;
         left -= page.keys.length / this.#databases.size;
         if (tookMs > SAFE_MS)
@@ -204,7 +204,7 @@ export class Follower {
     const compare = async (names: Buffer[], database: number, target: number, note: string) => {
       const distinct = new Map(names.map((name) => [name.toString('latin1'), name])).values();
       for await (const page of this.#scan.pagesOfNames([...distinct], database, target)) {
-        const reasons = await this.#mirror.copier.compare(page);
+        const reasons = await this.#synchronizer.copier.compare(page);
         const keys = page.keys.filter((key) => reasons.get(key) === DIFFERENT);
         result.compared += page.keys.length - reasons.size + keys.length;
         result.different += keys.length;
@@ -225,7 +225,7 @@ export class Follower {
   }
 
   #reportCaughtUp(backlog: string): void {
-    const lost = [...this.#mirror.skipped].map(([reason, count]) => `${count} ${reason}`);
+    const lost = [...this.#synchronizer.skipped].map(([reason, count]) => `${count} ${reason}`);
     if (lost.length > 0) this.#report('caught up', `${backlog}; skipped ${lost.join(', ')}`);
     else this.#report('safe to switch', `${backlog}; stop the writers, then press Ctrl-C`);
   }

@@ -1,7 +1,7 @@
 /**
  * Runs CALL requests on this thread's lane. The first one loads it.
  *
- * The core runs consecutive calls of one data command by itself (`coreCalls.ts`). Every other call,
+ * The core runs consecutive calls of one data command (`batchedCalls.ts`). Every other call,
  * and one that the core could not finish, gets attempts.
  *
  * An attempt (`attempt.ts`) is synchronous, and stores all of a call's writes or none. One that
@@ -41,7 +41,7 @@ import {
   type FetchedValues,
   type Result,
 } from './attempt.js';
-import { CoreCalls } from './coreCalls.js';
+import { BatchedCalls } from './batchedCalls.js';
 import { CallFrame, hasOnlyKey, onlyCommandOf, PreparedCall } from './preparedCall.js';
 import { countSubscribers, sendMessages } from './scriptMessages.js';
 import { TierFetcher } from './tierFetcher.js';
@@ -73,7 +73,7 @@ export class RedisCallRunner implements CallRunner {
   readonly #attemptDeps: AttemptDeps;
   readonly #section: ExclusiveSection;
   readonly #fetcher: TierFetcher;
-  readonly #core: CoreCalls;
+  readonly #core: BatchedCalls;
   readonly #output = new ReplyWriter(2);
   /** The keys that the latest attempt has listed. */
   readonly #used = new FrameWriter();
@@ -94,7 +94,7 @@ export class RedisCallRunner implements CallRunner {
     const { engine } = this.#attemptDeps;
     this.#section = new ExclusiveSection(deps.lane);
     this.#fetcher = new TierFetcher(engine, deps.executor, engine.maxBytes);
-    this.#core = new CoreCalls(engine, this.#output, deps);
+    this.#core = new BatchedCalls(engine, this.#output, deps);
   }
 
   run(queue: RunnerQueue): Uint8Array {

@@ -19,8 +19,8 @@ import type { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
 import { TYPE_LIST, TYPE_SORTED_SET } from '../../protocol/wire.js';
 import { poolUserOf } from '../../security/clientPrincipal.js';
-import { KeyWait, type WaitOwner } from '../../services/blocking/keyWaits.js';
-import { WAITER_BYTES } from '../../services/blocking/turnService.js';
+import { ClientWaiter, type WaitOwner } from '../../services/blocking/clientWaiters.js';
+import { WAITER_BYTES } from '../../services/blocking/peerWaiters.js';
 import { keysOf } from '../engine/redisCommand.js';
 import type { Blocking, ConnectionState } from './connectionState.js';
 import { DirectCall, directReplies } from './directCall.js';
@@ -68,7 +68,7 @@ export class BlockingCommand implements Blocking, WaitOwner {
   readonly #tries: number;
   #tried = 0;
   /** For each key, once it is blocked. */
-  #waits: KeyWait[] | undefined;
+  #waits: ClientWaiter[] | undefined;
   #isPopping = false;
   #emptyTurns = 0;
   /** Ends the wait, unless a pop in progress succeeds. */
@@ -158,10 +158,12 @@ export class BlockingCommand implements Blocking, WaitOwner {
     }
   }
 
-  #block(): KeyWait[] {
+  #block(): ClientWaiter[] {
     const { host, database } = this.#client;
     const { waits, counters } = host.thread;
-    this.#waits = this.#keys.map((name) => new KeyWait(waits, this, storedKey(database, name)));
+    this.#waits = this.#keys.map(
+      (name) => new ClientWaiter(waits, this, storedKey(database, name)),
+    );
     increment(counters, COUNTER.blockedClients);
     for (const wait of this.#waits) wait.listen();
     return this.#waits;
@@ -186,7 +188,7 @@ export class BlockingCommand implements Blocking, WaitOwner {
   }
 
   /** Without a `turn`, it leaves the elements that earlier waiters need. */
-  #pop(n: number, turn: KeyWait | undefined): void {
+  #pop(n: number, turn: ClientWaiter | undefined): void {
     const client = this.#client;
     const { session } = client;
     const isWhole = turn === undefined && this.#tries === 1;
@@ -211,7 +213,7 @@ export class BlockingCommand implements Blocking, WaitOwner {
     }
   }
 
-  #onResponse(response: ResponseReader | undefined, turn: KeyWait | undefined): void {
+  #onResponse(response: ResponseReader | undefined, turn: ClientWaiter | undefined): void {
     this.#isPopping = false;
     if (response === undefined) return;
     const { status, bytes, bodyAt, bodyEnd } = response;
@@ -220,12 +222,12 @@ export class BlockingCommand implements Blocking, WaitOwner {
     else this.#finish(error(statusErrorText(status)));
   }
 
-  #onReply(reply: Uint8Array, turn: KeyWait | undefined): void {
+  #onReply(reply: Uint8Array, turn: ClientWaiter | undefined): void {
     if (reply[0] === RESP3_NULL || reply[1] === MINUS) this.#onNothing(turn);
     else this.#finish(new EncodedReplies(reply));
   }
 
-  #onNothing(turn: KeyWait | undefined): void {
+  #onNothing(turn: ClientWaiter | undefined): void {
     const { thread } = this.#client.host;
     this.wake();
     if (turn === undefined) return;

@@ -31,7 +31,7 @@ import { STATUS } from '../../../../src/protocol/status.js';
 import { transactionRequest } from '../../../../src/protocol/transactionBuilder.js';
 import * as wire from '../../../../src/protocol/wire.js';
 import { type CallLimitsData, forwardedUserOf } from '../../../../src/security/callLimits.js';
-import { turnRequest } from '../../../../src/services/blocking/turnService.js';
+import { turnRequest } from '../../../../src/services/blocking/peerWaiters.js';
 import {
   bitOf,
   FILTER_BYTES,

@@ -10,7 +10,7 @@ import {
   RENEW_MS,
   turnRequest,
   WAITER_BYTES,
-} from '../../../../src/services/blocking/turnService.js';
+} from '../../../../src/services/blocking/peerWaiters.js';
 import { TURN_MS, type Waiter, WaitQueues } from '../../../../src/services/blocking/waitQueues.js';
 import { CallFixture, call } from '../../../support/callFixture.js';
 import { replayLine, seed } from '../../../support/seed.js';

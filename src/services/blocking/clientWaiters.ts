@@ -1,6 +1,6 @@
 /**
  * The waits of one thread's blocked commands. Each has a place in the queue at the master of its
- * key, which is this node or a peer (`turnService.ts`), and moves with its ticket to a new master.
+ * key, which is this node or a peer (`peerWaiters.ts`), and moves with its ticket to a new master.
  */
 import { ignore } from '../../base/ignore.js';
 import type { Runtime } from '../../base/runtime.js';
@@ -11,10 +11,10 @@ import type { ResponseCallback } from '../../pipeline/localClient.js';
 import { STATUS } from '../../protocol/status.js';
 import type { Member } from '../../topology/topology.js';
 import type { ClusterView } from '../../topology/view.js';
-import { RENEW_MS, turnRequest } from './turnService.js';
+import { RENEW_MS, turnRequest } from './peerWaiters.js';
 import { type Waiter, WaitQueues, type WaitQueuesDeps } from './waitQueues.js';
 
-export interface KeyWaitsDeps extends WaitQueuesDeps, Runtime {
+export interface ClientWaitersDeps extends WaitQueuesDeps, Runtime {
   readonly view: ClusterView;
   /** Absent on a standalone node. */
   readonly forwarder: Forwarder | undefined;
@@ -31,14 +31,14 @@ export interface WaitOwner extends Pick<Waiter, 'type' | 'ticket'> {
 /** The shortest time from one request to the next, if a master refuses or cannot be reached. */
 const RETRY_MS = 100;
 
-export class KeyWaits {
-  readonly deps: KeyWaitsDeps;
+export class ClientWaiters {
+  readonly deps: ClientWaitersDeps;
   readonly queues: WaitQueues;
   /** Those that have listened and not ended. */
-  readonly all = new Set<KeyWait>();
+  readonly all = new Set<ClientWaiter>();
   #lastId: number | undefined;
 
-  constructor(deps: KeyWaitsDeps) {
+  constructor(deps: ClientWaitersDeps) {
     this.deps = deps;
     this.queues = new WaitQueues(deps);
     const follow = (): void => {
@@ -63,13 +63,13 @@ export class KeyWaits {
   }
 }
 
-export class KeyWait implements Waiter {
+export class ClientWaiter implements Waiter {
   readonly key: Uint8Array;
   readonly type: number;
   readonly ticket: number;
   /** `refused`: the master has no room for it. */
   state: 'idle' | 'listening' | 'turn' | 'refused' = 'idle';
-  readonly #waits: KeyWaits;
+  readonly #waits: ClientWaiters;
   readonly #owner: WaitOwner;
   #peer: Member | undefined;
   #id: number | undefined;
@@ -77,7 +77,7 @@ export class KeyWait implements Waiter {
   #requests = 0;
   #retryTimer: Timer | undefined;
 
-  constructor(waits: KeyWaits, owner: WaitOwner, key: Uint8Array) {
+  constructor(waits: ClientWaiters, owner: WaitOwner, key: Uint8Array) {
     this.key = key;
     this.type = owner.type;
     this.ticket = owner.ticket;

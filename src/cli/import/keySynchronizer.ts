@@ -19,7 +19,7 @@ const MAX_REMEMBERED_LOSSES = 100_000;
 
 export class ForeignWriteError extends Error {}
 
-export class Mirror {
+export class KeySynchronizer {
   readonly copier: KeyCopier;
   /** The number of keys that Redis has and Orlop lacks, by reason. */
   readonly skipped = new Map<string, number>();

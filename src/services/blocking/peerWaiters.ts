@@ -57,7 +57,7 @@ function finishRequest(waiter: PeerWaiter, status: number): void {
   respond(session, requestId, status);
 }
 
-export class TurnService implements Service {
+export class PeerWaiters implements Service {
   readonly opcodes = [OP_AWAIT_TURN];
   readonly #queues: WaitQueues;
   /** By id alone, because a peer may replace a connection before this node sees it close. */

@@ -20,7 +20,7 @@ import {
   type Workspace,
 } from '../engine/workspace.js';
 
-interface CoreCallsDeps {
+interface BatchedCallsDeps {
   readonly view: CallView;
   readonly work: WorkLimits;
   readonly onCalled: NonNullable<Stage['called']>;
@@ -34,14 +34,14 @@ const RUN_BYTES = 256 * 1024;
 const NO_CHANGES = new Uint8Array(0);
 const { MORE, UNCHANGED, OTHER_ARENA } = OUTCOME;
 
-export class CoreCalls {
+export class BatchedCalls {
   /** Whether the latest `run` has stopped at a call that the core cannot finish. */
   needsAttempt = false;
   readonly #engine: Engine;
   readonly #output: FrameWriter;
-  readonly #deps: CoreCallsDeps;
+  readonly #deps: BatchedCallsDeps;
 
-  constructor(engine: Engine, output: FrameWriter, deps: CoreCallsDeps) {
+  constructor(engine: Engine, output: FrameWriter, deps: BatchedCallsDeps) {
     this.#engine = engine;
     this.#output = output;
     this.#deps = deps;
