@@ -516,7 +516,6 @@ export class ServerThread implements ExchangeHost {
   async drain(drainMs: number, scope: DrainScope): Promise<void> {
     const { clock, timers } = this.#deps;
     const deadlineMs = clock.monotonicMs() + drainMs;
-    this.pubSub.stopLeasing();
     this.act({ kind: 'unblockClients', fails: false });
     while (!this.#isDrained() && clock.monotonicMs() < deadlineMs)
       await sleep(timers, DRAIN_POLL_MS);

@@ -161,15 +161,8 @@ function subscribeCommand(kind: Kind, summary: string): ServerCommand {
     });
     return new SeveralReplies(replies);
   };
-  const run: ServerCommand['run'] = (client, args) => {
-    const { pubSub } = client.host.thread;
-    const confirm = (replies: SeveralReplies): SeveralReplies | Promise<SeveralReplies> =>
-      pubSub.mustAnnounce
-        ? new Promise((resolve) => pubSub.announce(() => resolve(replies)))
-        : replies;
-    const replies = runForNames(client, command, args, () => subscribe(client, args));
-    return replies instanceof Promise ? replies.then(confirm) : confirm(replies);
-  };
+  const run: ServerCommand['run'] = (client, args) =>
+    runForNames(client, command, args, () => subscribe(client, args));
   return { name: command, arity: -2, ...READING, isAllowedWhenSubscribed: true, summary, run };
 }
 

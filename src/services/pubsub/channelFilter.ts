@@ -1,6 +1,6 @@
 /**
- * A Bloom filter with one hash function, over the subscriptions of a thread or a node. It may
- * accept a message that has no subscriber, but never rejects one that has.
+ * A Bloom filter with one hash function, over the subscriptions of a thread. It may accept a
+ * message that has no subscriber, but never rejects one that has.
  *
  * A channel sets the bit of its name. A pattern that starts with four literal bytes sets the bit of
  * those, and any other pattern a bit that accepts all plain channels.
@@ -46,23 +46,4 @@ export function mayMatch(filter: Uint8Array, frame: Uint8Array, request: Request
   if (hasBit(filter, hash) || hasBit(filter, ALL_CHANNELS_BIT)) return true;
   const prefixEnd = keyAt + PREFIX_BYTES;
   return prefixEnd <= valueAt && hasBit(filter, crc16(frame, keyAt, prefixEnd) ^ PREFIX_SALT);
-}
-
-function wordsOf(filter: Uint8Array): Int32Array {
-  return new Int32Array(filter.buffer, filter.byteOffset, FILTER_BYTES / 4);
-}
-
-export function unionOf(filters: readonly Uint8Array[]): Uint8Array {
-  const union = new Uint8Array(FILTER_BYTES);
-  const target = wordsOf(union);
-  for (const words of filters.map(wordsOf)) {
-    for (let n = 0; n < words.length; n++) target[n] = (target[n] as number) | (words[n] as number);
-  }
-  return union;
-}
-
-/** Whether `filter` has every bit of `other`. */
-export function covers(filter: Uint8Array, other: Uint8Array): boolean {
-  const words = wordsOf(filter);
-  return wordsOf(other).every((word, n) => (word & ~(words[n] as number)) === 0);
 }

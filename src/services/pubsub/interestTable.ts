@@ -2,47 +2,30 @@
  * Tells every thread of a node which threads need a request. It is shared memory with a row for
  * each lane, which only that lane's thread writes.
  *
- *    0               4            8
- *   +---------------+------------+----------------+
- *   | subscriptions | leases     | channel filter |
- *   | i32 atomic    | i32 atomic |                |
- *   +---------------+------------+----------------+
+ *    0               4
+ *   +---------------+----------------+
+ *   | subscriptions | channel filter |
+ *   | i32 atomic    |                |
+ *   +---------------+----------------+
  *
  * A subscription sets its bit and then its count, and a reader loads the count before the bit.
  */
 import type { RequestReader } from '../../protocol/requestReader.js';
 import { OP_PUBLISH } from '../../protocol/wire.js';
-import { FILTER_BYTES, mayMatch, setBit, unionOf } from './channelFilter.js';
-import { FLAG_REVOKE } from './requests.js';
+import { FILTER_BYTES, mayMatch, setBit } from './channelFilter.js';
 
-const SUBSCRIPTIONS = 0;
-const LEASES = 1;
-const HEADER_WORDS = 2;
-const FILTER_AT = 4 * HEADER_WORDS;
+const FILTER_AT = 4;
 const ROW_BYTES = FILTER_AT + FILTER_BYTES;
 
 export class ThreadInterest {
-  readonly filter: Uint8Array;
-  readonly #header: Int32Array;
+  readonly #filter: Uint8Array;
+  readonly #subscriptions: Int32Array;
   /** The number of subscriptions for each bit that is set. Only the row's thread has it. */
   readonly #counts = new Map<number, number>();
 
   constructor(buffer: SharedArrayBuffer, at: number) {
-    this.#header = new Int32Array(buffer, at, HEADER_WORDS);
-    this.filter = new Uint8Array(buffer, at + FILTER_AT, FILTER_BYTES);
-  }
-
-  get hasSubscriptions(): boolean {
-    return Atomics.load(this.#header, SUBSCRIPTIONS) > 0;
-  }
-
-  /** The number of leases that the thread has granted to other nodes. */
-  get leases(): number {
-    return Atomics.load(this.#header, LEASES);
-  }
-
-  set leases(count: number) {
-    Atomics.store(this.#header, LEASES, count);
+    this.#subscriptions = new Int32Array(buffer, at, 1);
+    this.#filter = new Uint8Array(buffer, at + FILTER_AT, FILTER_BYTES);
   }
 
   /** Adds or removes a subscription with this bit of the filter. */
@@ -50,22 +33,20 @@ export class ThreadInterest {
     const count = (this.#counts.get(bit) ?? 0) + change;
     if (count > 0) this.#counts.set(bit, count);
     else this.#counts.delete(bit);
-    setBit(this.filter, bit, count > 0);
-    Atomics.add(this.#header, SUBSCRIPTIONS, change);
+    setBit(this.#filter, bit, count > 0);
+    Atomics.add(this.#subscriptions, 0, change);
   }
 
   /** Whether the thread must get the reader's PUBLISH or CHANNELS request. */
   accepts(frame: Uint8Array, request: RequestReader): boolean {
-    if (request.opcode === OP_PUBLISH)
-      return this.hasSubscriptions && mayMatch(this.filter, frame, request);
-    return request.flags & FLAG_REVOKE ? this.leases > 0 : this.hasSubscriptions;
+    if (Atomics.load(this.#subscriptions, 0) === 0) return false;
+    return request.opcode !== OP_PUBLISH || mayMatch(this.#filter, frame, request);
   }
 
   /** For a thread that has exited. */
   clear(): void {
-    this.filter.fill(0);
-    this.leases = 0;
-    Atomics.store(this.#header, SUBSCRIPTIONS, 0);
+    this.#filter.fill(0);
+    Atomics.store(this.#subscriptions, 0, 0);
   }
 }
 
@@ -87,18 +68,9 @@ export class InterestTable {
     return this.#rows[lane] as ThreadInterest;
   }
 
-  get hasLeases(): boolean {
-    return this.#rows.some(({ leases }) => leases > 0);
-  }
-
   /** Whether any thread but `except` must get the reader's request. */
   accepts(frame: Uint8Array, request: RequestReader, except?: ThreadInterest): boolean {
     for (const row of this.#rows) if (row !== except && row.accepts(frame, request)) return true;
     return false;
-  }
-
-  /** A copy of the filter of the whole node. */
-  snapshot(): Uint8Array {
-    return unionOf(this.#rows.filter((row) => row.hasSubscriptions).map((row) => row.filter));
   }
 }

@@ -1,13 +1,12 @@
 /**
- * One thread's part of pub/sub. Messages go in batches to the threads and nodes that may have
- * subscribers for them: to threads through the broker, and to nodes over this thread's peer links.
- * Each of these paths keeps its order and never resends, so delivery is at most once and in order
- * per publisher.
+ * One thread's part of pub/sub. Messages go in batches through the broker to the threads that may
+ * have subscribers for them, and over this thread's peer links to all other nodes. Each of these
+ * paths keeps its order and never resends, so delivery is at most once and in order per publisher.
  *
  *   publisher's thread ─┬─▶ broker ─▶ threads with subscribers
- *                       └─▶ peers with subscribers ─▶ their brokers ─▶ threads with subscribers
+ *                       └─▶ all peers ─▶ their brokers ─▶ threads with subscribers
  *
- * The results come back the same way. Queries about subscriptions take these paths to all nodes.
+ * The results come back the same way. Queries about subscriptions take the same paths.
  */
 
 import { coalesce } from '../../base/coalesce.js';
@@ -17,7 +16,7 @@ import { DEFAULT_WORK_LIMITS, OverBudgetError, WorkBudget } from '../../base/wor
 import type { Forwarder } from '../../cluster/transport/forwarder.js';
 import type { Limits } from '../../pipeline/limits.js';
 import type { ThreadCounters } from '../../pipeline/sharedState.js';
-import { u32At } from '../../protocol/bytes.js';
+import { u16At, u32At } from '../../protocol/bytes.js';
 import { StatusError } from '../../protocol/errors.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import { requestFrame } from '../../protocol/request.js';
@@ -38,15 +37,12 @@ import { type Member, membersOf } from '../../topology/topology.js';
 import type { ClusterView } from '../../topology/view.js';
 import type { BrokerLink, BrokerMessage, ConnectBroker } from './broker.js';
 import { DeliveryQueue, type DeliveryQueueDeps } from './deliveryQueue.js';
-import { FilterLeases, LEASE_MS } from './filterLeases.js';
 import type { ThreadInterest } from './interestTable.js';
-import { PeerPublisher } from './peerPublisher.js';
 import {
   decodeCount,
   decodeListing,
   FLAG_FROM_PEER,
   FLAG_LIST,
-  FLAG_REVOKE,
   mergeResults,
   type Names,
   OVER_BUDGET,
@@ -78,12 +74,13 @@ interface Part {
   readonly callback: (results: Results) => void;
 }
 
+/** After this time a publisher gets its response without the count of a silent node. */
+const PUBLISH_WAIT_MS = 250;
 const QUERY_WAIT_MS = 2000;
 const KEEP_BYTES = 64 * 1024;
 
 export class PubSub {
   readonly subscriptions: Subscriptions;
-  readonly leases: FilterLeases;
   readonly #deps: PubSubDeps;
   readonly #broker: BrokerLink;
   readonly #ownInterest: ThreadInterest;
@@ -95,7 +92,7 @@ export class PubSub {
   /** The batches that the broker has not answered. */
   readonly #sent = new Map<number, (results: Results) => void>();
   #nextId = 0;
-  #peers: readonly PeerPublisher[] = [];
+  #peers: readonly Member[] = [];
 
   constructor(deps: PubSubDeps) {
     this.#deps = deps;
@@ -107,7 +104,6 @@ export class PubSub {
       interest: this.#ownInterest,
       maxBacklogBytes: deps.limits.maxBackpressureBytes,
     });
-    this.leases = new FilterLeases(interest, this.#ownInterest, deps.timers);
     this.#deliveries = new DeliveryQueue(this.subscriptions, deps);
     this.#flushSoon = coalesce(deps.timers, () => this.#flush());
     deps.view.onTopology(() => this.#updatePeers());
@@ -115,15 +111,9 @@ export class PubSub {
   }
 
   #updatePeers(): void {
-    const { view, forwarder, clock } = this.#deps;
+    const { view, forwarder } = this.#deps;
     if (forwarder === undefined) return;
-    const known = new Map(this.#peers.map((peer) => [peer.member.id, peer]));
-    const others = membersOf(view.topology).filter(({ id }) => id !== view.self);
-    this.#peers = others.map((member) => {
-      const peer = known.get(member.id) ?? new PeerPublisher(member, forwarder, clock);
-      peer.member = member;
-      return peer;
-    });
+    this.#peers = membersOf(view.topology).filter(({ id }) => id !== view.self);
   }
 
   /** False while the node waits to join its cluster, whose subscribers it cannot reach yet. */
@@ -131,36 +121,10 @@ export class PubSub {
     return this.#deps.forwarder === undefined || this.#deps.view.topology !== undefined;
   }
 
-  /** If true after a subscription was added, it may be confirmed only after `announce`. */
-  get mustAnnounce(): boolean {
-    return this.#broker.interest.hasLeases;
-  }
-
-  /** Calls back once all other nodes send the messages for this node's current subscriptions. */
-  announce(callback: () => void): void {
-    let pending = callback;
-    const finish = (): void => {
-      const call = pending;
-      pending = ignore;
-      expiry.cancel();
-      call();
-    };
-    // A thread that is stuck revokes nothing, but its leases expire too.
-    const expiry = this.#deps.timers.after(LEASE_MS, finish);
-    this.#send(requestFrame({ id: 0, opcode: OP_CHANNELS, flags: FLAG_REVOKE }), finish);
-  }
-
-  /** For a drain, which would wait for the unanswered requests of this thread's leases. */
-  stopLeasing(): void {
-    for (const peer of this.#peers) peer.stopLeasing();
-  }
-
   /** False only if the reader's PUBLISH has no subscriber, on this node if it is from a peer. */
   mayHaveSubscribers(frame: Uint8Array, request: RequestReader, isFromPeer: boolean): boolean {
-    if (this.#broker.interest.accepts(frame, request)) return true;
-    if (isFromPeer || this.#peers.length === 0) return false;
-    const nowMs = this.#deps.clock.monotonicMs();
-    return this.#peers.some((peer) => peer.accepts(frame, request, nowMs));
+    if (!isFromPeer && this.#peers.length > 0) return true;
+    return this.#broker.interest.accepts(frame, request);
   }
 
   /**
@@ -179,14 +143,22 @@ export class PubSub {
       if (--remaining === 0) callback(counts);
     };
     if (this.#publishOnNode(frame, counts, done)) remaining++;
-    for (const peer of isFromPeer ? [] : this.#peers) {
-      const isAwaited = this.#isAwaited(peer.member);
-      if (peer.publish(frame, counts, isAwaited ? done : ignore) && isAwaited) remaining++;
+    for (const member of isFromPeer || counts.length === 0 ? [] : this.#peers) {
+      const isAwaited = this.#isAwaited(member);
+      if (isAwaited) remaining++;
+      this.#deps.forwarder?.requestBatch(member, {
+        frame,
+        deadlineMs: this.#deps.clock.monotonicMs() + PUBLISH_WAIT_MS,
+        onResponse: (n, response) => {
+          counts[n] = (counts[n] as number) + (decodeCount(response) ?? 0);
+        },
+        done: isAwaited ? done : ignore,
+      });
     }
     done();
   }
 
-  /** Like `PeerPublisher.publish`. */
+  /** Adds to `counts` and calls `done` later, or returns false if no thread needs a message. */
   #publishOnNode(frame: Uint8Array, counts: number[], done: () => void): boolean {
     const { interest } = this.#broker;
     const selection = selectRequests(frame, (request) => interest.accepts(frame, request));
@@ -211,7 +183,7 @@ export class PubSub {
   queryNode(request: Uint8Array, callback: (result: Result | undefined) => void): void {
     const onResults = (results: Results): void => callback(results[0]);
     // A listing waits for a turn, and must not delay a batch.
-    if (queryFlagsOf(request) & FLAG_LIST) this.#send(Uint8Array.from(request), onResults);
+    if (isListing(request)) this.#send(Uint8Array.from(request), onResults);
     else this.#addToBatch(request, 1, onResults);
   }
 
@@ -266,7 +238,7 @@ export class PubSub {
         if (result !== undefined) merged = mergeResults(merged, result);
         if (--remaining === 0) resolve(merged);
       };
-      for (const { member } of this.#peers) {
+      for (const member of this.#peers) {
         const isAwaited = this.#isAwaited(member);
         if (isAwaited) remaining++;
         forwarder?.request(member, forPeers, clock.monotonicMs() + QUERY_WAIT_MS, (response) => {
@@ -320,9 +292,7 @@ export class PubSub {
       return;
     }
     const respond = (results: Results): void => this.#broker.send({ id, results });
-    const flags = queryFlagsOf(message.requests);
-    if (flags & FLAG_REVOKE) this.leases.revokeStale(() => respond([]));
-    else if (flags & FLAG_LIST)
+    if (isListing(message.requests))
       this.#list(message.requests).then((names) => respond([names]), this.#deps.onFailure);
     else this.#deliveries.add(message.requests, respond);
   }
@@ -346,9 +316,8 @@ export class PubSub {
   }
 }
 
-/** The flags of the first request of a frame if that is a CHANNELS request, and otherwise 0. */
-function queryFlagsOf(frame: Uint8Array): number {
-  if (frame[REQUEST_OPCODE_AT] !== OP_CHANNELS) return 0;
-  const reader = new RequestReader(frame);
-  return reader.next() ? reader.flags : 0;
+/** Whether a frame starts with a CHANNELS request that lists names. */
+function isListing(frame: Uint8Array): boolean {
+  if (frame[REQUEST_OPCODE_AT] !== OP_CHANNELS) return false;
+  return (u16At(frame, REQUEST_FLAGS_AT) & FLAG_LIST) !== 0;
 }

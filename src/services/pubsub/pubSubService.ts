@@ -19,21 +19,12 @@ import {
   OP_UNSUBSCRIBE,
 } from '../../protocol/wire.js';
 import type { PubSub } from './pubSub.js';
-import {
-  encodeResult,
-  FLAG_FILTER,
-  FLAG_FROM_PEER,
-  FLAG_LEASE,
-  FLAG_LIST,
-  FLAG_RELEASE,
-  OVER_BUDGET,
-} from './requests.js';
+import { encodeResult, FLAG_FROM_PEER, FLAG_LIST, OVER_BUDGET } from './requests.js';
 import type { Subscriber } from './subscriber.js';
 import { kindOf, MAX_NAME_BYTES, nameOf } from './subscriptions.js';
 
-const LEASE_FLAGS = FLAG_LEASE | FLAG_FILTER | FLAG_RELEASE;
 const CHANNELS_SYNTAX = {
-  flags: FLAG_PATTERN | FLAG_SHARDED | FLAG_LIST | FLAG_FROM_PEER | LEASE_FLAGS,
+  flags: FLAG_PATTERN | FLAG_SHARDED | FLAG_LIST | FLAG_FROM_PEER,
   key: 'optional',
   value: true,
 } as const;
@@ -54,8 +45,6 @@ export class PubSubService implements Service {
   readonly #subscribers = new Map<Session, Subscriber>();
   readonly #output = new Map<Session, FrameWriter>();
   readonly #spareWriters: FrameWriter[] = [];
-  /** The responses that wait for `PubSub.announce`, by session. */
-  readonly #unconfirmed = new Map<Session, Response[]>();
   #pendingCount = 0;
 
   constructor(pubSub: PubSub, limits: Limits, timers: Timers) {
@@ -65,7 +54,7 @@ export class PubSubService implements Service {
   }
 
   get idle(): boolean {
-    return this.#pendingCount === 0 && this.#unconfirmed.size === 0 && this.#output.size === 0;
+    return this.#pendingCount === 0 && this.#output.size === 0;
   }
 
   handle(session: Session, request: RequestReader, frame: Uint8Array): void {
@@ -74,10 +63,9 @@ export class PubSubService implements Service {
     const { id, opcode } = request;
     const status = this.#check(session, request);
     if (opcode === OP_SUBSCRIBE || opcode === OP_UNSUBSCRIBE)
-      this.#confirm(session, { id, opcode, status: status || this.#change(session, request) });
+      this.#respond(session, { id, opcode, status: status || this.#change(session, request) });
     else if (status !== STATUS.OK) this.#respond(session, { id, opcode, status });
     else if (opcode === OP_PUBLISH) this.#publish(session, request, frame);
-    else if (request.flags & LEASE_FLAGS) this.#handleLease(session, request);
     else this.#query(session, request, frame);
   }
 
@@ -92,8 +80,6 @@ export class PubSubService implements Service {
   }
 
   close(session: Session): void {
-    // The messages that the peer sends over this link are lost, with or without its filter.
-    if (session.isPeer) this.#pubSub.leases.release(session);
     const subscriber = this.#subscribers.get(session);
     if (subscriber === undefined) return;
     this.#subscribers.delete(session);
@@ -109,26 +95,6 @@ export class PubSubService implements Service {
     else if (!subscriptions.hasRoom(subscriber, kind, [name])) return STATUS.NO_SPACE;
     else subscriptions.add(subscriber, kind, name);
     return STATUS.OK;
-  }
-
-  /** A session's responses to SUBSCRIBE and UNSUBSCRIBE keep the order of its requests. */
-  #confirm(session: Session, response: Response): void {
-    const waiting = this.#unconfirmed.get(session);
-    if (waiting !== undefined) waiting.push(response);
-    else if (response.opcode === OP_SUBSCRIBE && this.#pubSub.mustAnnounce) {
-      const responses = [response];
-      this.#unconfirmed.set(session, responses);
-      this.#timers.soon(() => this.#announce(session, responses));
-    } else this.#respond(session, response);
-  }
-
-  #announce(session: Session, waiting: Response[]): void {
-    const responses = waiting.splice(0);
-    this.#pubSub.announce(() => {
-      for (const response of responses) this.#respond(session, response);
-      if (waiting.length > 0) this.#announce(session, waiting);
-      else this.#unconfirmed.delete(session);
-    });
   }
 
   #addSubscriber(session: Session): Subscriber {
@@ -197,20 +163,6 @@ export class PubSubService implements Service {
       this.#pendingCount--;
       reservation.close();
     };
-  }
-
-  #handleLease(session: Session, { id, opcode, flags }: RequestReader): void {
-    const { leases } = this.#pubSub;
-    const respond = (isOk: boolean, body: Uint8Array | string = ''): void =>
-      this.#respond(session, { id, opcode, status: isOk ? STATUS.OK : STATUS.NOT_FOUND, body });
-    if (flags & FLAG_LEASE) leases.grant(session, respond);
-    else if (flags & FLAG_FILTER) {
-      const filter = leases.filterFor(session);
-      respond(filter !== undefined, filter);
-    } else {
-      leases.release(session);
-      respond(true);
-    }
   }
 
   #respondCount(session: Session, id: number, count: number): void {

@@ -9,14 +9,6 @@ import { STATUS } from '../../protocol/status.js';
 export const FLAG_LIST = 1 << 10;
 /** The query comes from another node. Within a node, a PUBLISH can have it too. */
 export const FLAG_FROM_PEER = 1 << 11;
-/** Starts a lease on the receiver's filter, and is answered when that is revoked or has ended. */
-export const FLAG_LEASE = 1 << 12;
-/** Fetches the filter of the connection's lease. */
-export const FLAG_FILTER = 1 << 13;
-/** Ends the connection's lease. */
-export const FLAG_RELEASE = 1 << 14;
-/** Only between threads: answered once no lease of the thread has a filter that is out of date. */
-export const FLAG_REVOKE = 1 << 15;
 
 /** The result of a listing that has exceeded its budget of work. */
 export const OVER_BUDGET = 'over budget';

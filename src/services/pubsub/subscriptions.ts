@@ -98,7 +98,7 @@ export class Subscriptions {
     );
   }
 
-  /** Takes effect at once, for publishers on this node: see `PubSub.announce`. Idempotent. */
+  /** Takes effect at once, for publishers on all nodes. Idempotent. */
   add(subscriber: Subscriber, kind: Kind, name: string): void {
     const owned = this.#owned.get(subscriber) ?? {
       user: poolUserOf(subscriber.principal()),

@@ -32,12 +32,6 @@ import { transactionRequest } from '../../../../src/protocol/transactionBuilder.
 import * as wire from '../../../../src/protocol/wire.js';
 import { type CallLimitsData, forwardedUserOf } from '../../../../src/security/callLimits.js';
 import { turnRequest } from '../../../../src/services/blocking/peerWaiters.js';
-import {
-  bitOf,
-  FILTER_BYTES,
-  mayMatch,
-  setBit,
-} from '../../../../src/services/pubsub/channelFilter.js';
 import * as channels from '../../../../src/services/pubsub/requests.js';
 import { START_MS } from '../../persistence/support/files.js';
 import {
@@ -220,22 +214,6 @@ const writeChannels = (result: number | channels.Names): Uint8Array =>
     body: channels.encodeResult(result),
   });
 
-/** The number of the bit that a subscription sets in the filter that other nodes fetch. */
-function filterSample(flags: number, name: string): Sample {
-  const publish = requestFrame({
-    id: 1,
-    opcode: wire.OP_PUBLISH,
-    flags: flags & wire.FLAG_SHARDED,
-    key: 'news.de',
-  });
-  const read = (bytes: Uint8Array): boolean => {
-    const filter = new Uint8Array(FILTER_BYTES);
-    setBit(filter, u32At(bytes, 0), true);
-    return mayMatch(filter, publish, requestIn(publish));
-  };
-  return { write: () => writeNumber(bitOf(flags, name)), read, meaning: true };
-}
-
 function changeSample(kind: number): Sample {
   const read = (bytes: Uint8Array): unknown => {
     const reader = new changes.ChangeReader(bytes);
@@ -315,10 +293,6 @@ export const REQUEST_FORMATS: readonly Format[] = [
         (bytes) => channels.decodeListing(responseIn(bytes)),
         ['a', 'bc'],
       ),
-      'filter bit of a channel': filterSample(0, 'news.de'),
-      'filter bit of a sharded channel': filterSample(wire.FLAG_SHARDED, 'news.de'),
-      'filter bit of a prefix': filterSample(wire.FLAG_PATTERN, 'news.*'),
-      'filter bit of any other pattern': filterSample(wire.FLAG_PATTERN, '*.de'),
     },
   },
   { name: 'changes', samples: mapValues(numbersOf(changes, /^CHANGE_[A-Z]+$/), changeSample) },

@@ -80,7 +80,6 @@ export class Thread {
   readonly services: Services;
   /** The number of messages from its broker, and from inbound links. */
   readonly received = { batches: 0, frames: 0 };
-  readonly peerSessions = new Set<FrameCall>();
   /** While it is set, nothing reaches the thread. */
   isStalled = false;
   isDead = false;
@@ -134,8 +133,6 @@ export class Thread {
 
   exit(): void {
     this.isDead = true;
-    // Its timers go on here, and must not write to the row of its successor.
-    for (const holder of this.peerSessions) this.pubSub.leases.release(holder);
     this.#leaveBroker();
   }
 }
@@ -172,7 +169,6 @@ export class PubSubCluster {
       const to = this.thread(host, this.#random.below(LANES));
       const [there, back] = [this.queueTo(to), this.queueTo(from)];
       const session = to.open(PEER, (reader) => back.push(() => onResponses(reader)));
-      to.peerSessions.add(session);
       const reconnect = (): void => {
         this.links.delete(link);
         for (const queue of [there, back]) this.#queues.delete(queue);
@@ -191,7 +187,7 @@ export class PubSubCluster {
     return { up: true, failed: false, start, drop() {}, stop() {} };
   }
 
-  /** Replaces a thread. Its peers notice, and those that it has leases from do not. */
+  /** Replaces a thread, and reconnects the links to it. */
   restart(thread: Thread): void {
     thread.exit();
     this.threads[this.threads.indexOf(thread)] = new Thread(this, thread.node, thread.lane);

@@ -1,4 +1,4 @@
-/** Messages go only to the threads and nodes that have subscribers, and reach all of those. */
+/** Messages go to all nodes, and there to exactly the threads that have subscribers. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { type Random, seededRandom } from '../../../../src/base/random.js';
@@ -18,13 +18,15 @@ import {
   mayMatch,
   setBit,
 } from '../../../../src/services/pubsub/channelFilter.js';
-import { LEASE_MS } from '../../../../src/services/pubsub/filterLeases.js';
 import { PipelineHarness } from '../../../support/pipelineHarness.js';
 import { seed } from '../../../support/seed.js';
 import { byTier } from '../../../support/tier.js';
 import { Client, PubSubCluster } from './pubSubCluster.js';
 
-/** The publisher, on node `a`, holds leases on the other nodes. */
+/** Longer than a publisher waits for a node. */
+const SILENCE_MS = 1000;
+
+/** The publisher is on node `a`, and has its links to the other nodes. */
 function setUp() {
   const harness = new PipelineHarness();
   const cluster = new PubSubCluster(harness, seededRandom(1));
@@ -36,91 +38,68 @@ function setUp() {
     cluster.settle();
     return ids.map((id) => publisher.counts.get(id));
   };
-  const traffic = (): number[] =>
-    cluster.threads.map(({ received }) => received.batches + received.frames);
   publish('none');
-  return { cluster, timers: harness.timers, clientOf, publisher, publish, traffic };
+  for (const { received } of cluster.threads) Object.assign(received, { batches: 0, frames: 0 });
+  const framesTo = (node: string): number =>
+    cluster.thread(node).received.frames + cluster.thread(node, 1).received.frames;
+  return { cluster, timers: harness.timers, clientOf, publisher, publish, framesTo };
 }
 
-test('a message without subscribers reaches no other thread or node', () => {
-  const { cluster, timers, clientOf, publish, traffic } = setUp();
+test('messages without subscribers reach each node in one frame, and no other thread', () => {
+  const { cluster, clientOf, publish, framesTo } = setUp();
   for (const node of 'abc') clientOf(node, 1).subscribe('other').subscribe('news:*', FLAG_PATTERN);
   clientOf('b').subscribe('none', FLAG_SHARDED);
   cluster.settle();
-  for (let term = 0; term < 3; term++) {
-    timers.advance(LEASE_MS);
-    publish('none');
-    const before = traffic();
-    expect(publish('none', 'nothing', '')).toEqual([0, 0, 0]);
-    expect(traffic()).toEqual(before);
-  }
+  expect(publish('none', 'nothing', '')).toEqual([0, 0, 0]);
+  expect([...'abc'].map(framesTo)).toEqual([0, 1, 1]);
+  expect(cluster.threads.filter(({ received }) => received.batches > 0)).toEqual([]);
+});
+
+test('a frame without messages is answered at once, and reaches no node', () => {
+  const { cluster, publisher, framesTo } = setUp();
+  const results: number[][] = [];
+  publisher.thread.pubSub.publish(new Uint8Array(0), (counts) => results.push(counts));
+  expect(results).toEqual([[]]);
+  cluster.settle();
+  expect([...'bc'].map(framesTo)).toEqual([0, 0]);
 });
 
 test('the messages of a tick reach a thread in one batch, and their own thread in none', () => {
-  const { cluster, timers, clientOf, publish } = setUp();
+  const { cluster, clientOf, publish } = setUp();
   const [own, near, far] = [clientOf('a'), clientOf('a', 1), clientOf('b')];
   own.subscribe('own');
   near.subscribe('near');
   far.subscribe('far');
   cluster.settle();
-  timers.advance(LEASE_MS);
-  publish('none');
-  for (const { received } of cluster.threads) Object.assign(received, { batches: 0, frames: 0 });
   expect(publish('near', 'far', 'none', 'near', 'far')).toEqual([1, 1, 0, 1, 1]);
   expect(publish('own')).toEqual([1]);
-  expect([own, near, far].map(({ payloads }) => payloads.join())).toEqual(['7', '2,5', '3,6']);
-  const framesTo = (node: string): number =>
-    cluster.thread(node).received.frames + cluster.thread(node, 1).received.frames;
-  const batches = [own, near].map(({ thread }) => thread.received.batches);
-  expect([...batches, framesTo('b'), framesTo('c')]).toEqual([0, 1, 1, 0]);
+  expect([own, near, far].map(({ payloads }) => payloads.join())).toEqual(['6', '1,4', '2,5']);
+  expect([own, near].map(({ thread }) => thread.received.batches)).toEqual([0, 1]);
 });
 
-test('a subscription waits for a silent holder until its lease has expired', () => {
-  const { cluster, timers, clientOf, publisher } = setUp();
+test('a subscription waits for no other node, and gets the next message of a silent one', () => {
+  const { cluster, clientOf, publisher, publish } = setUp();
   publisher.thread.isStalled = true;
   const subscriber = clientOf('b').send(
     { id: 1, opcode: OP_SUBSCRIBE, key: 'news' },
     { id: 2, opcode: OP_UNSUBSCRIBE, key: 'other' },
   );
   cluster.settle();
-  timers.advance(LEASE_MS - 1);
-  cluster.settle();
-  expect(subscriber.confirmed).toEqual([]);
-  timers.advance(1);
-  cluster.settle();
   expect(subscriber.confirmed).toEqual([1, 2]);
-  // It has not seen the revocation.
-  publisher.publish({ id: 9, key: 'news' });
-  cluster.settle();
-  expect(subscriber.payloads).toEqual(['9']);
-});
-
-test('a subscription waits for no holder that has its channel, or whose link has closed', () => {
-  const { cluster, timers, clientOf, publisher, publish } = setUp();
-  clientOf('b').subscribe('news');
-  cluster.settle();
-  timers.advance(LEASE_MS);
-  publish('none');
-  publisher.thread.isStalled = true;
-  const [known, fresh] = [clientOf('b', 1).subscribe('news'), clientOf('b').subscribe('fresh')];
-  cluster.settle();
-  for (const link of [...cluster.links]) link.reconnect();
-  cluster.settle();
-  expect([known.confirmed, fresh.confirmed]).toEqual([[0], [0]]);
   publisher.thread.isStalled = false;
-  expect(publish('fresh')).toEqual([1]);
+  expect(publish('news')).toEqual([1]);
+  expect(publisher.thread.forwarder.idle).toBe(true);
 });
 
-test('a thread that drains has no request left for a lease', () => {
-  const { cluster, timers, publisher, publish } = setUp();
-  const { pubSub, forwarder } = publisher.thread;
-  expect(forwarder.idle).toBe(false);
-  pubSub.stopLeasing();
+test('a publisher gets the count of the other nodes if one is silent', () => {
+  const { cluster, timers, clientOf, publisher, publish } = setUp();
+  for (const node of 'abc') clientOf(node).subscribe('news');
   cluster.settle();
-  expect(forwarder.idle).toBe(true);
-  timers.advance(LEASE_MS);
-  publish('none');
-  expect(forwarder.idle).toBe(true);
+  for (const lane of [0, 1]) cluster.thread('c', lane).isStalled = true;
+  expect(publish('news')).toEqual([undefined]);
+  timers.advance(SILENCE_MS);
+  cluster.settle();
+  expect(publisher.counts.get(1)).toBe(2);
 });
 
 test('the filter accepts every channel that a pattern matches', () => {
@@ -191,7 +170,6 @@ class RandomRun {
     this.#verify(fault === 'none');
     const kept = this.#subscriptions.filter(({ client }) => !client.thread.isDead);
     this.#subscriptions = kept.filter(({ client }) => random.below(2) === 0 || client.close());
-    cluster.harness.timers.advance(random.below(LEASE_MS / 2));
   }
 
   #subscribe(): void {
@@ -216,7 +194,7 @@ class RandomRun {
 
   #inject(fault: (typeof FAULTS)[number]): void {
     const cluster = this.#cluster;
-    if (fault === 'delay') cluster.harness.timers.advance(this.#random.below(LEASE_MS));
+    if (fault === 'delay') cluster.harness.timers.advance(this.#random.below(SILENCE_MS));
     else if (fault === 'thread') cluster.restart(this.#pick(cluster.threads));
     else if (fault === 'link') this.#pick([...cluster.links, undefined])?.reconnect();
     // Those that are on their way may be lost.
