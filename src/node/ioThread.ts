@@ -34,7 +34,6 @@ import { Store } from '../store/store.js';
 import { ClusterView } from '../topology/view.js';
 import { LAZY_CALL_RUNNER, loadCommandRunner } from './commandRunner.js';
 import { EventLoopDelayMonitor } from './eventLoopDelay.js';
-import { installHeapLimitHandler } from './heapLimit.js';
 import type { FromIoThread, IoThreadData, ToIoThread } from './threadMessages.js';
 import { applyViewUpdate } from './threadMessages.js';
 import type { ThreadPorts, ThreadPortsFactory } from './threadPorts.js';
@@ -110,8 +109,7 @@ export class IoThread {
 
   /** Throws if the listener cannot be loaded. */
   static async start(port: MessagePort, data: IoThreadData): Promise<IoThread> {
-    const { listener, protocols, heapLimitHandler } = data;
-    if (heapLimitHandler !== undefined) installHeapLimitHandler(heapLimitHandler);
+    const { listener, protocols } = data;
     const ports = protocols.length > 0 ? await import('./threadPorts.js') : undefined;
     const createPorts = await ports?.loadThreadPorts(protocols);
     return new IoThread(port, data, await loadListener(listener), createPorts);

@@ -6,9 +6,9 @@
  *   starting ─ready─▶ serving ─failed─▶ detached ─closed─▶ terminated ─exit─▶ recovered ─▶ starting
  *                        └────drain───▶ drained ─close─▶ closed ─▶ terminated
  *
- * A thread that runs out of heap fails in the same way. One that stops answering pings is stuck: it
- * gets no new sockets, and the node reports itself as not live until the thread answers again. A
- * failed thread that is also stuck can never be replaced, so the node exits. See ADR 9.
+ * A thread that stops answering pings is stuck: it gets no new sockets, and the node reports itself
+ * as not live until the thread answers again. A failed thread that is also stuck can never be
+ * replaced, so the node exits. See ADR 9.
  */
 
 import { type MessagePort, Worker } from 'node:worker_threads';
@@ -19,7 +19,6 @@ import { messageOf } from '../base/errors.js';
 import { loadNativeFunction } from '../base/ffi.js';
 import type { Logger } from '../base/logger.js';
 import { bundleEntry } from '../base/packageRoot.js';
-import { MIB } from '../base/sizes.js';
 import type { Timers } from '../base/timers.js';
 import { type SharedClusterState, serializeClusterState } from '../cluster/sharedClusterState.js';
 import type { ConnectStrong, SubmitStrong } from '../cluster/strong/keyspace.js';
@@ -32,7 +31,6 @@ import type { DrainScope } from '../server/serverThread.js';
 import type { Broker, BrokerLink } from '../services/pubsub/broker.js';
 import type { StoreHandle } from '../store/store.js';
 import type { ClusterView } from '../topology/view.js';
-import { createHeapLimitHandler } from './heapLimit.js';
 import { Heartbeats } from './heartbeats.js';
 import type { NodeSecurity } from './nodeSecurity.js';
 import type { PortListeners } from './portListeners.js';
@@ -172,7 +170,6 @@ export class Supervisor {
       (message) => this.#post(thread, { kind: 'pubsub', message }),
       lane,
     );
-    const heapLimitHandler = createHeapLimitHandler((bytes) => this.#onHeapLimit(thread, bytes));
     const workerData: IoThreadData = {
       store,
       lane,
@@ -182,7 +179,6 @@ export class Supervisor {
       sharedState: sharedState.buffer,
       interest: broker.interest.buffer,
       changeRing: this.#deps.changeRing,
-      heapLimitHandler: heapLimitHandler?.address,
       limits,
       security: security.state,
       log,
@@ -213,7 +209,6 @@ export class Supervisor {
     worker.on('message', (message: FromIoThread) => this.#receive(thread, message));
     worker.on('error', (error) => this.#onFailure(thread, messageOf(error), error.stack));
     worker.on('exit', broker.close);
-    worker.on('exit', () => heapLimitHandler?.release());
     worker.on('exit', () => this.#onExit(thread));
   }
 
@@ -321,15 +316,6 @@ export class Supervisor {
     if (thread.targets !== undefined) this.#heartbeats?.reset(thread.lane);
     this.#detach(thread);
     this.#post(thread, { kind: 'close' });
-  }
-
-  #onHeapLimit(thread: Thread, limitBytes: number): void {
-    const limitMib = Math.round(limitBytes / MIB);
-    const reason = `out of memory: its heap reached the limit of ${limitMib} MiB`;
-    this.#post(thread, { kind: 'fail', reason });
-    this.#onFailure(thread, reason, undefined);
-    // Node can close its own sockets, so only a thread with uWebSockets.js has to finish its work.
-    if (this.#deps.listenerName === 'portable') void thread.worker.terminate();
   }
 
   #onHeartbeat(thread: Thread): void {

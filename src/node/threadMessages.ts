@@ -36,8 +36,6 @@ export interface IoThreadData {
   /** The memory of the node's `InterestTable`. */
   readonly interest: SharedArrayBuffer;
   readonly changeRing: SharedArrayBuffer;
-  /** From `createHeapLimitHandler`. */
-  readonly heapLimitHandler: bigint | undefined;
   readonly limits: Limits;
   readonly security: SecurityState | undefined;
   /** Absent on a standalone node. */

@@ -1,4 +1,4 @@
-/** I/O threads that run out of heap or are stuck. A preloaded script causes both. */
+/** I/O threads that run out of heap, throw or are stuck. A preloaded script causes all three. */
 import { writeFileSync } from 'node:fs';
 import { get as httpGet } from 'node:http';
 import { connect } from 'node:net';
@@ -7,7 +7,6 @@ import { text } from 'node:stream/consumers';
 import { expect, it, onTestFinished } from 'vitest';
 import { tempDir } from '../support/tempDir.js';
 import { fetchView } from './support/cluster.js';
-import { HAS_NATIVE, LISTENER_NAMES } from './support/listeners.js';
 import { get, RawSocket, set } from './support/rawSocket.js';
 import { untilLogged } from './support/security.js';
 import { type ServerOptions, startServer, type TestServer } from './support/server.js';
@@ -30,8 +29,12 @@ const PRELOAD = `
       channel.postMessage({ ...command, released });
     });
   }
-  channel.onmessage = ({ data: { lane, fillMib, released } }) => {
+  channel.onmessage = ({ data: { lane, fillMib, error, released } }) => {
     if (lane === undefined || lane !== workerData?.lane) return;
+    if (error !== undefined) {
+      setImmediate(() => Atomics.wait(released, 0, 0));
+      throw new Error(error);
+    }
     if (fillMib === undefined) Atomics.wait(released, 0, 0);
     else globalThis.kept = Array.from({ length: fillMib }, () => new Array(2 ** 17).fill(0));
   };
@@ -40,10 +43,11 @@ writeFileSync(PRELOAD_FILE, PRELOAD);
 
 const HEAP_MIB = 96;
 const environment = { NODE_OPTIONS: `--require ${PRELOAD_FILE} --max-old-space-size=${HEAP_MIB}` };
-const OUT_OF_MEMORY = `out of memory: its heap reached the limit of ${HEAP_MIB} MiB`;
 const STUCK = 'I/O thread stuck';
 
-function send(server: TestServer, command: { lane: number; fillMib?: number } | { release: true }) {
+type Command = { lane: number; fillMib?: number; error?: string } | { release: true };
+
+function send(server: TestServer, command: Command) {
   writeFileSync(COMMAND_FILE, JSON.stringify(command));
   server.process.kill('SIGWINCH');
 }
@@ -65,13 +69,14 @@ function probe({ httpUrl }: TestServer, path: string): Promise<string> {
 
 const pollProbe = (server: TestServer, path: string) => expect.poll(() => probe(server, path));
 
-it.each(LISTENER_NAMES)('a thread that runs out of heap is replaced (%s)', async (listener) => {
-  const server = await start(['--listener', listener, '--thread-timeout', '10m']);
+// With sockets of uWebSockets.js, Node's termination of the thread would abort the process.
+it('a thread of the portable listener that runs out of heap is replaced', async () => {
+  const server = await start(['--listener', 'portable', '--thread-timeout', '10m']);
   const socket = await RawSocket.connect(server.url);
   await socket.request(set(1, 'key', 'kept'));
   send(server, { lane: 1, fillMib: 1.25 * HEAP_MIB });
   expect([1006, 1011]).toContain((await socket.closed).code);
-  await expect.poll(server.output).toContain(OUT_OF_MEMORY);
+  await expect.poll(server.output).toContain('JS heap out of memory');
   await pollProbe(server, '/readyz').toMatch(/^200/);
   const { body } = await (await RawSocket.connect(server.url)).request(get(1, 'key'));
   expect(Buffer.from(body).toString()).toBe('kept');
@@ -79,12 +84,12 @@ it.each(LISTENER_NAMES)('a thread that runs out of heap is replaced (%s)', async
   expect(await server.stop()).toEqual({ code: 0, signal: null });
 });
 
-it.runIf(HAS_NATIVE)('a node says why and exits if such a thread does not stop', async () => {
+it('a node says why and exits if a failed thread does not stop', async () => {
   const server = await start(['--thread-timeout', '1s', '--data-dir', join(folder, 'data')]);
   await RawSocket.connect(server.url).catch(() => {});
-  send(server, { lane: 1, fillMib: 3 * HEAP_MIB });
+  send(server, { lane: 1, error: 'a bug' });
   expect(await server.exited).toEqual({ code: 70, signal: null });
-  expect(server.output()).toContain(`I/O thread 1 has failed and does not stop: ${OUT_OF_MEMORY}`);
+  expect(server.output()).toContain('I/O thread 1 has failed and does not stop: a bug');
   expect(server.output()).toContain('"msg":"stopped"');
 });
 
