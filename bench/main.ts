@@ -20,13 +20,7 @@ import { type Row, rowsJson, writeReport } from './lib/report.js';
 import type { Settings } from './lib/settings.js';
 import { benchPortable, benchResp, benchValues } from './server/againstRedis.js';
 import { benchLoad, type Target, withTargets } from './server/loadTest.js';
-import { benchFloor, benchPeers } from './server/peers.js';
-import { benchEncryption } from './studies/encryption.js';
-import { benchLimit } from './studies/limit/main.js';
-import { benchPairs } from './studies/limit/pairs.js';
-import { benchParts } from './studies/limit/parts.js';
-import { buildWalk } from './studies/limit/walk.js';
-import { benchRepair } from './studies/repair.js';
+import { benchPeers } from './server/peers.js';
 
 /** A benchmark has one of these. */
 interface Bench {
@@ -41,15 +35,11 @@ interface Bench {
 const BENCHES: Readonly<Record<string, Bench>> = {
   micro: { run: async (s) => (await import('./core/micro/main.js')).benchMicro(s) },
   scale: { run: benchScale },
-  limit: { run: benchAllLimits },
   arenas: { run: benchArenas },
   embedded: { run: async (s) => (await import('./embedded/main.js')).benchEmbedded(s) },
-  repair: { run: benchRepair },
-  encryption: { run: benchEncryption },
   load: { runOnNode: benchLoad },
   http: { runOnNode: async (node, s) => (await import('./server/http.js')).benchHttp(node, s) },
   peers: { run: benchPeers },
-  floor: { run: benchFloor },
   portable: { run: benchPortable },
   values: { run: benchValues },
   resp: { run: benchResp },
@@ -138,7 +128,6 @@ These must be named first, and have their own flags and --help:
 Examples:
   npm run bench                         micro, scale, load and http (about three minutes)
   npm run bench -- scale --rounds 5     only the thread scaling benchmark
-  npm run bench -- limit                the core versus raw memory accesses (needs 5 GB)
   npm run bench -- embedded --rounds 5  the in-process cache; also takes --baseline DIR
   npm run bench -- peers                compare with Redis, Valkey and memcached
   npm run bench -- peers --baseline DIR also compare with the Orlop build in DIR
@@ -158,12 +147,6 @@ function settingsOf(flags: Flags): Settings {
     measuredMs: flags.seconds * 1000,
     print: createPrinter(flags.json),
   };
-}
-
-async function benchAllLimits(settings: Settings): Promise<Row[]> {
-  buildWalk();
-  const rows = [...benchLimit(settings), ...benchParts(settings)];
-  return [...rows, ...(await benchPairs(settings))];
 }
 
 async function runAll(names: readonly string[], settings: Settings): Promise<Row[]> {

@@ -7,17 +7,17 @@ import { existsSync } from 'node:fs';
 import { basename, resolve } from 'node:path';
 import type { Command } from 'commander';
 import { defaultOf, peerProgram } from './currentPeers.js';
-import type { Program, System } from './driver/messages.js';
+import type { System } from './driver/messages.js';
 import type { TlsFiles } from './servers.js';
 
 /** A server program. */
-export interface Binary<P extends Program = System> {
+export interface Binary {
   /** The `system` of its result rows. */
-  readonly id: Program | PeerId | 'baseline';
+  readonly id: System | PeerId | 'baseline';
   /** The `server` of its result rows, and its name in tables: `Redis 8.8.0`. */
   readonly name: string;
   /** Determines its protocol and command line. Valkey shares both with Redis. */
-  readonly system: P;
+  readonly system: System;
   /** The executable, or the entry script of another Orlop build. Undefined for this checkout. */
   readonly path?: string;
   /** Runs it with TLS. */

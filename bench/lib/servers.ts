@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { type AddressInfo, connect, createServer } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { packageFile } from '../../src/base/packageRoot.js';
-import type { Program, System } from './driver/messages.js';
+import type { System } from './driver/messages.js';
 
 const START_TIMEOUT_MS = 10_000;
 const STOP_TIMEOUT_MS = 60_000;
@@ -69,16 +69,9 @@ function redisPort(port: number, tls: TlsFiles | undefined): string[] {
 
 type CommandLine = readonly [program: string, ...args: string[]];
 
-function commandLine(system: Program, port: number, options: ServerOptions): CommandLine {
+function commandLine(system: System, port: number, options: ServerOptions): CommandLine {
   const { path, data, tls, memoryMb = MEMORY_MB, hashPower = HASH_POWER } = options;
   const threads = String(options.threads);
-  if (system === 'noop') {
-    return [
-      process.execPath,
-      packageFile('dist', 'bench', 'studies', 'noopServer.js'),
-      String(port),
-    ];
-  }
   if (system === 'redis') {
     const persistence = data ? redisData(data) : ['--save', '', '--appendonly', 'no'];
     const address = [...redisPort(port, tls), '--bind', '127.0.0.1'];
@@ -139,7 +132,7 @@ function respondsToPing(port: number): Promise<boolean> {
   });
 }
 
-async function isReady(system: Program, port: number, hasTls: boolean): Promise<boolean> {
+async function isReady(system: System, port: number, hasTls: boolean): Promise<boolean> {
   // These have no data to load, so they serve as soon as they listen.
   if (hasTls) return accepts(port);
   if (system === 'redis') return respondsToPing(port);
@@ -152,13 +145,13 @@ async function isReady(system: Program, port: number, hasTls: boolean): Promise<
 }
 
 /** A server process owned by the benchmark. */
-export class Server<P extends Program = System> {
-  readonly system: P;
+export class Server {
+  readonly system: System;
   readonly port: number;
   readonly #child: ChildProcess;
   #output = '';
 
-  private constructor(system: P, port: number, child: ChildProcess) {
+  private constructor(system: System, port: number, child: ChildProcess) {
     this.system = system;
     this.port = port;
     this.#child = child;
@@ -173,7 +166,7 @@ export class Server<P extends Program = System> {
   }
 
   /** Starts a server on a local port and waits until it is ready. */
-  static async start<P extends Program>(system: P, options: ServerOptions): Promise<Server<P>> {
+  static async start(system: System, options: ServerOptions): Promise<Server> {
     const port = options.port ?? (await freePort());
     const [program, ...args] = commandLine(system, port, options);
     const server = new Server(

@@ -1,7 +1,7 @@
 /** The load test harness: starts and preloads servers, measures them in rounds, and stops them. */
 import type { Histogram } from 'hdr-histogram-js';
 import type { Binary } from '../lib/binaries.js';
-import type { Program, RunResult } from '../lib/driver/messages.js';
+import type { RunResult } from '../lib/driver/messages.js';
 import { DriverProcess } from '../lib/driverProcess.js';
 import { distribution, mergeHistograms, percentilesOf, percentileUs } from '../lib/latencies.js';
 import { median, type Row, rateText, table, usText, writeResult } from '../lib/report.js';
@@ -11,14 +11,14 @@ import { SCENARIOS, type Scenario, scenariosOf } from './scenarios.js';
 
 /** A preloaded server and its driver. */
 export interface Target {
-  readonly binary: Binary<Program>;
-  readonly server: Server<Program>;
+  readonly binary: Binary;
+  readonly server: Server;
   readonly driver: DriverProcess;
 }
 
 /** The results of one scenario on one server. */
 export interface LoadResult {
-  readonly binary: Binary<Program>;
+  readonly binary: Binary;
   readonly scenario: Scenario;
   /** One per round, in order. */
   readonly rounds: readonly RunResult[];
@@ -36,7 +36,7 @@ export const driverCpuOf = (round: RunResult): number => round.driverCpuSeconds 
 
 const WARM_MS = 400;
 
-async function openTarget(binary: Binary<Program>, settings: Settings): Promise<Target> {
+async function openTarget(binary: Binary, settings: Settings): Promise<Target> {
   const { system, name, path, tls, usersFile } = binary;
   const { threads, node, listener, connections, valueBytes } = settings;
   const flags = ['--listener', listener, ...(usersFile ? ['--users-file', usersFile] : [])];
@@ -53,7 +53,6 @@ async function openTarget(binary: Binary<Program>, settings: Settings): Promise<
       valueBytes,
       tls: tls !== undefined,
     });
-    if (system === 'noop') return { binary, server, driver };
     if (system === 'orlop' && (tls ?? usersFile) === undefined)
       settings.print(`${name}: ${await describeNode(port)}`);
     settings.print(`${name}: storing ${settings.keys} keys and reading them back`);
@@ -82,7 +81,7 @@ async function closeTarget(target: Target): Promise<void> {
 
 /** Starts and preloads a server for each binary, runs `work`, and stops them even if it fails. */
 export async function withTargets<T>(
-  binaries: readonly Binary<Program>[],
+  binaries: readonly Binary[],
   settings: Settings,
   work: (targets: readonly Target[]) => Promise<T>,
 ): Promise<T> {

@@ -3,7 +3,7 @@
  * Every server gets a batch of requests in one write; for Orlop a batch is one WebSocket frame.
  */
 import { type Binary, baselineAt, findPeers, ORLOP } from '../lib/binaries.js';
-import type { Program, RunResult } from '../lib/driver/messages.js';
+import type { RunResult } from '../lib/driver/messages.js';
 import { distribution } from '../lib/latencies.js';
 import { medianRatio, type Row, table, writeResult } from '../lib/report.js';
 import type { Settings } from '../lib/settings.js';
@@ -18,38 +18,19 @@ import {
 } from './loadTest.js';
 import type { Scenario } from './scenarios.js';
 
-const NOOP_SERVER: Binary<Program> = { id: 'noop', name: 'no-op server', system: 'noop' };
-
 /** Compares Orlop with the baseline builds and the available peers. */
 export async function benchPeers(settings: Settings): Promise<Row[]> {
   const { print } = settings;
   const others = [...settings.baseline.map(baselineAt), ...(await findPeers(settings, print))];
-  const results = await measureAll([ORLOP, ...others], settings);
+  const binaries = [ORLOP, ...others];
+  const results = await withTargets(binaries, settings, (targets) => measure(targets, settings));
+  print(loadTable(results));
   for (const other of others) print(`\n${ratioTable(results, ORLOP, other)}`);
   for (const { binary, scenario, latencies } of results) {
     const name = `peers ${binary.name} ${scenario.name}`.replaceAll(/[^\w.]+/g, '-');
     writeResult(`${name.toLowerCase()}.hgrm`, distribution(latencies));
   }
   return results.map(rowOf);
-}
-
-/** Measures the cost of uWebSockets.js alone, which is a lower bound on Orlop's CPU time. */
-export async function benchFloor(settings: Settings): Promise<Row[]> {
-  const peers = await findPeers(settings, settings.print, ['redis']);
-  const results = await measureAll([ORLOP, ...peers, NOOP_SERVER], settings);
-  for (const peer of peers) {
-    for (const ours of [ORLOP, NOOP_SERVER]) settings.print(`\n${ratioTable(results, ours, peer)}`);
-  }
-  return results.map((result) => ({ ...rowOf(result), scenario: `floor ${result.scenario.name}` }));
-}
-
-async function measureAll(
-  binaries: readonly Binary<Program>[],
-  settings: Settings,
-): Promise<LoadResult[]> {
-  const results = await withTargets(binaries, settings, (targets) => measure(targets, settings));
-  settings.print(loadTable(results));
-  return results;
 }
 
 /** The result of `other` in the same scenario, or at the same depth if it has no frames. */
@@ -66,7 +47,7 @@ function counterpart(
   return found;
 }
 
-function ratioTable(results: readonly LoadResult[], ours: Binary<Program>, other: Binary): string {
+function ratioTable(results: readonly LoadResult[], ours: Binary, other: Binary): string {
   const lines = results
     .filter(({ binary }) => binary === ours)
     .map(({ scenario, rounds }) => {

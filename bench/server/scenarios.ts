@@ -2,7 +2,7 @@
  * The request patterns of the load and peer benchmarks. A connection sends `depth` requests in one
  * write and waits for all responses, like a pipelining client.
  */
-import type { Program } from '../lib/driver/messages.js';
+import type { System } from '../lib/driver/messages.js';
 
 /** A request pattern. */
 export interface Scenario {
@@ -36,8 +36,7 @@ export const PIPELINED: readonly Scenario[] = [DEPTH_1, DEPTH_16, DEPTH_64];
 /** All scenarios, ordered so that those compared with each other run back to back. */
 export const SCENARIOS = [DEPTH_1, DEPTH_16, UNBATCHED_16, DEPTH_64, UNBATCHED_64] as const;
 
-/** The scenarios a server supports. The no-op server counts frames and does not parse them. */
-export function scenariosOf(system: Program): readonly Scenario[] {
-  if (system === 'noop') return SCENARIOS.filter(({ perFrame }) => perFrame === 1);
+/** The scenarios a server supports. */
+export function scenariosOf(system: System): readonly Scenario[] {
   return system === 'orlop' ? SCENARIOS : PIPELINED;
 }

@@ -170,39 +170,6 @@ const arenas: View = () => {
   );
 };
 
-const LIMIT_SCENARIO = /^limit (.*), frames of \d+$/;
-
-/** CPU time per operation of the core and of its memory accesses alone. */
-const limit: View = () => {
-  const { rows } = readPublished<Row>('limit');
-  const lines = rows
-    .filter(({ system }) => system === 'orlop')
-    .map((core) => {
-      const bare = rows.find(
-        ({ system, scenario }) => system === 'limit' && scenario === core.scenario,
-      );
-      const ns = (row: Row | undefined): number => (row?.cpuUsPerOp ?? Number.NaN) * 1000;
-      const operation = LIMIT_SCENARIO.exec(core.scenario)?.[1] ?? core.scenario;
-      const rates = [rate(core), `${ns(core).toFixed(0)} ns`, `${ns(bare).toFixed(0)} ns`];
-      return [operation, ...rates, times(ns(core), ns(bare))];
-    });
-  const head = ['operation', 'core', 'CPU', 'limit', 'core / limit'];
-  return withCaption(
-    'limit',
-    markdownTable(head, lines),
-    'Operations per second, and CPU time per operation',
-  );
-};
-
-/** CPU time per request for increasingly complete code paths. */
-const parts: View = () => {
-  const lines = readPublished<Row>('parts').rows.map(({ scenario, cpuUsPerOp }) => [
-    scenario.replace(/^parts /, '').replace(/, frames of \d+$/, ''),
-    `${((cpuUsPerOp ?? 0) * 1000).toFixed(0)} ns`,
-  ]);
-  return withCaption('parts', markdownTable(['request', 'CPU'], lines), 'CPU time per request');
-};
-
 type OverheadRow = Extract<MemoryRow, { bench: 'overhead' }>;
 
 /** Bytes per item beyond key and value: by resident set size and, in brackets, self-reported. */
@@ -322,14 +289,11 @@ const VIEWS: Readonly<Record<string, View>> = {
   scale,
   http: latencyView('http'),
   load: latencyView('load'),
-  floor: latencyView('floor'),
   log: latencyView('log'),
   'log-throughput': logThroughput,
   tier: latencyView('tier'),
   cluster: latencyView('cluster'),
   arenas,
-  limit,
-  parts,
   memory,
   live,
   trace,

@@ -25,12 +25,7 @@ import { encodePool, type Pool } from './pool.js';
 import type { Protocol } from './protocol.js';
 import { resp, respFor } from './resp.js';
 
-const PROTOCOLS = {
-  orlop: orlopFor,
-  redis: respFor,
-  memcached: memcachedFor,
-  noop: orlopFor,
-} as const;
+const PROTOCOLS = { orlop: orlopFor, redis: respFor, memcached: memcachedFor } as const;
 /** Keys encoded at a time while preloading. */
 const PRELOAD_SLICE = 65_536;
 const PRELOAD_DEPTH = 64;

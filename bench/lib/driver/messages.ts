@@ -3,13 +3,10 @@
 /** The supported wire protocols, named by server. Valkey uses `redis`. */
 export type System = 'orlop' | 'redis' | 'memcached';
 
-/** A system, or the no-op server that has no store. */
-export type Program = System | 'noop';
-
 /** Connects to the server with process id `pid` on `port` of localhost. */
 export interface OpenCommand {
   readonly kind: 'open';
-  readonly system: Program;
+  readonly system: System;
   readonly port: number;
   readonly pid: number;
   readonly connections: number;

@@ -30,7 +30,7 @@ describe('server binaries', () => {
   });
 
   test('releases other than the current ones are named', () => {
-    const current = ['Orlop', 'Valkey 9.1.0', 'twemproxy 0.5.0, Redis 8.8.0', 'no-op server'];
+    const current = ['Orlop', 'Valkey 9.1.0', 'twemproxy 0.5.0, Redis 8.8.0'];
     expect(otherReleasesIn(current)).toEqual([]);
     const others = ['twemproxy 0.4.1, Redis 7.0.15', 'Redis 7.0.15'];
     expect(otherReleasesIn([...current, ...others])).toEqual(['Redis 7.0.15', 'twemproxy 0.4.1']);
