@@ -106,9 +106,19 @@ function shortRuns(at: u32, end: u32): u32 {
 function lengthOfRuns(at: u32, runs: u32): u32 {
   const codes = v128.load(at);
   const masks = v128.bitselect(i8x16.splat(3), i8x16.splat(63), i8x16.lt_s(codes, i8x16.splat(0)));
+  return runs + sumOfBytes(v128.and(v128.and(codes, masks), firstLanes(runs)));
+}
+
+/** A mask of the first `count` bytes. */
+@inline
+function firstLanes(count: u32): v128 {
   const lanes = i8x16(0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15);
-  const lengths = v128.and(v128.and(codes, masks), i8x16.lt_s(lanes, i8x16.splat(i8(runs))));
-  return runs + sumOf(i16x8.extadd_pairwise_i8x16_u(lengths));
+  return i8x16.lt_s(lanes, i8x16.splat(i8(count)));
+}
+
+@inline
+function sumOfBytes(bytes: v128): u32 {
+  return sumOf(i16x8.extadd_pairwise_i8x16_u(bytes));
 }
 
 /** Adds up eight numbers of 16 bits, whose sum has no more. */
@@ -351,7 +361,16 @@ function recount(): i64 {
     // The last run is left to `readRun`, which checks the total.
     const runs = shortRuns(at, max<u32>(at, end - 1));
     index += lengthOfRuns(at, runs);
-    for (let rest = i8x16.bitmask(v128.load(at)) & ((1 << runs) - 1); rest != 0; rest &= rest - 1) {
+    const codes = v128.and(v128.load(at), firstLanes(runs));
+    // Most runs have a rank up to 4, and so a code below 0x90. Their sum in `estimate` is exact, so
+    // a register may count as two of the next rank.
+    const common = v128.xor(codes, i8x16.splat(-128));
+    const lengths = i8x16(1, 2, 3, 4, 1, 2, 3, 4, 1, 2, 3, 4, 1, 2, 3, 4);
+    const weights = i8x16(8, 16, 24, 32, 4, 8, 12, 16, 2, 4, 6, 8, 1, 2, 3, 4);
+    zeros -= sumOfBytes(i8x16.swizzle(lengths, common));
+    tally(histogram, 4, sumOfBytes(i8x16.swizzle(weights, common)));
+    const rare = i8x16.ge_u(codes, i8x16.splat(-112));
+    for (let rest = i8x16.bitmask(rare); rest != 0; rest &= rest - 1) {
       const code = u32(load<u8>(at + ctz(rest)));
       tally(histogram, (code >> 2) - 31, (code & 3) + 1);
       zeros -= (code & 3) + 1;

@@ -204,7 +204,8 @@ it('counts like Redis as a HyperLogLog grows, and exchanges its values with Redi
   }
   await both.expectSameReplies([['get', 'own']]);
 
-  // These strings have several pages.
+  // These strings have several pages, and different lengths.
+  const operators = ['and', 'or', 'xor', 'one', 'diff', 'diff1', 'andor'];
   const random = seededRandom(seed);
   for (let n = 0; n < 40; n++) {
     const bit = (): number => random.below(2 ** 22);
@@ -217,6 +218,9 @@ it('counts like Redis as a HyperLogLog grows, and exchanges its values with Redi
       ['bitpos', 'bits', 1, bit(), -1, 'bit'],
       ['bitpos', 'inverse', 0, bit(), bit(), 'bit'],
       ['bitop', 'one', 'mixed', 'bits', 'inverse', 'own'],
+      ['digest', 'mixed'],
+      ['setbit', `short ${n}`, beforePage, 1],
+      ['bitop', operators[n % operators.length] as string, 'mixed', 'own', `short ${n}`, 'inverse'],
       ['digest', 'mixed'],
     ]);
   }

@@ -1,4 +1,5 @@
 /** The commands on the bits of a string. Bit 0 is the highest bit of the first byte. */
+import { copyVectors } from "../../base/bytes";
 import { alignUp, pageBytes } from "../../base/layout";
 import { ENCODING_RAW } from "../../base/wire";
 import { scratchAt } from "../../commands/response";
@@ -6,7 +7,7 @@ import { SYNTAX_ERROR, choice, integerArgument, integerIn } from "../arguments";
 import { charge, chargeBytes, temporary } from "../context";
 import { nameEvent } from "../events";
 import {
-  AGAIN, READ, WRITE, expiryMs, length, open, put, remove, selectKey, value, valuePart,
+  AGAIN, READ, WRITE, expiryMs, length, open, put, remove, selectKey, valuePart,
 } from "../keyspace";
 import { argumentAt, argumentCount, argumentLength } from "../parser";
 import { appendText, beginError, fail, replyInteger, throwError } from "../reply";
@@ -149,7 +150,8 @@ function findBit(bit: u64, first: i64, last: i64): i64 {
 }
 
 /** Combines `source` into `result`. For ONE, `seen` has the union of the earlier sources. */
-function combine(operator: u32, result: u32, source: u32, seen: u32, bytes: u32): void {
+@inline
+function combineWith(operator: u32, result: u32, source: u32, seen: u32, bytes: u32): void {
   for (let at: u32 = 0; at < bytes; at += 16) {
     const bits = v128.load(source + at);
     let sum = v128.load(result + at);
@@ -164,6 +166,23 @@ function combine(operator: u32, result: u32, source: u32, seen: u32, bytes: u32)
     }
     v128.store(result + at, sum);
   }
+}
+
+/** With a constant operator, the loop has no branches. */
+function combine(operator: u32, result: u32, source: u32, seen: u32, bytes: u32): void {
+  if (operator == OR) combineWith(OR, result, source, seen, bytes);
+  else if (operator == AND) combineWith(AND, result, source, seen, bytes);
+  else if (operator == XOR || operator == NOT) combineWith(XOR, result, source, seen, bytes);
+  else combineWith(operator, result, source, seen, bytes);
+}
+
+/** `bytes` of one page of the open string, followed by zeros if it ends before them. */
+function paddedPart(offset: u32, bytes: u32, padding: u32): u32 {
+  if (offset + bytes <= length()) return valuePart(offset, bytes);
+  memory.fill(padding, 0, bytes);
+  const rest = length() - offset;
+  if (offset < length()) copyVectors(padding, valuePart(offset, rest), rest);
+  return padding;
 }
 
 /** Temporary bytes with one value, rounded up to whole vectors. */
@@ -186,11 +205,15 @@ function bitOp(): void {
   }
   const result = filled(bytes, operator == AND || operator == NOT ? 0xff : 0);
   const seen = operator == ONE ? filled(bytes, 0) : 0;
+  const padding = temporary(alignUp(min<u32>(bytes, pageBytes), 16));
   for (let n = argumentCount - 1; n >= FIRST_SOURCE; n--) {
     open(n, AGAIN);
     chargeBytes(bytes);
-    const source = length() == bytes ? value() : editableString(bytes);
-    combine(operator >= DIFF && n != FIRST_SOURCE ? OR : operator, result, source, seen, bytes);
+    const step = operator >= DIFF && n != FIRST_SOURCE ? OR : operator;
+    for (let at: u32 = 0; at < bytes; at += pageBytes) {
+      const part = min<u32>(pageBytes, bytes - at);
+      combine(step, result + at, paddedPart(at, part, padding), seen + at, part);
+    }
   }
   selectKey(2, WRITE);
   nameEvent("set");
