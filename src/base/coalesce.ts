@@ -2,8 +2,13 @@ import type { Timers } from './timers.js';
 
 type Scheduler = Pick<Timers, 'soon'>;
 
-/** For `coalesce`: runs a task when the current callback returns, before any further I/O. */
-export const microtasks: Scheduler = { soon: (task) => queueMicrotask(task) };
+const RESOLVED = Promise.resolve();
+
+/**
+ * For `coalesce`: runs a task when the current callback returns, before any further I/O. Node's
+ * `queueMicrotask` would create an `AsyncResource` each time.
+ */
+export const microtasks: Scheduler = { soon: (task) => void RESOLVED.then(task) };
 
 /**
  * Returns a function that schedules `task`, unless it is already scheduled. A call from within

@@ -1,6 +1,7 @@
 /** Blocking commands on real nodes. `test/compat/differential.test.ts` compares them with Redis. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { slotOf } from '../../src/base/slot.js';
+import { sleep, systemTimers } from '../../src/base/timers.js';
 import { MAX_BLOCKING_ARGUMENTS } from '../../src/redis/port/blockingCommand.js';
 import { type Blocked, block, countBlocked, openClient } from '../support/blockedClients.js';
 import { encodeCommand, RespClient, type RespValue } from '../support/respClient.js';
@@ -100,6 +101,19 @@ describe('a node with two threads and three arenas', () => {
     });
     expect(await response.text()).toBe('*-1\r\n:1\r\n');
     expect(await waiter.reply).toEqual(['scores', 'm', '1']);
+  });
+
+  it('gives each wait of a connection its own timeout', async () => {
+    const client = await open(3);
+    const waitFor = (seconds: number) => client.call('BRPOP', 'timeouts', seconds);
+    const push = () => admin.call('LPUSH', 'timeouts', 'job');
+    await Promise.all([waitFor(3600), sleep(systemTimers, 50).then(push)]);
+    expect(await waitFor(0.1)).toBeNull();
+    const early = await Promise.all([waitFor(0.3), sleep(systemTimers, 50).then(push)]);
+    // On a busy machine, the push may have come too late.
+    if (early[0] === null) await waitFor(1);
+    const [late] = await Promise.all([waitFor(3600), sleep(systemTimers, 500).then(push)]);
+    expect(late).toEqual(['timeouts', 'job']);
   });
 
   it('outlasts the frame timeout, and leaves the wait out of all times', async () => {

@@ -9,6 +9,7 @@
  * roles, levels and routing apply as usual, and a pop is repeated only if it has had no effect.
  * The reply is reserved last, so that pushed messages do not wait behind it.
  */
+import { asBuffer } from '../../base/asBuffer.js';
 import { storedKey } from '../../base/databases.js';
 import type { Timer } from '../../base/timers.js';
 import { COUNTER, increment } from '../../pipeline/sharedState.js';
@@ -21,7 +22,6 @@ import { TYPE_LIST, TYPE_SORTED_SET } from '../../protocol/wire.js';
 import { poolUserOf } from '../../security/clientPrincipal.js';
 import { ClientWaiter, type WaitOwner } from '../../services/blocking/clientWaiters.js';
 import { WAITER_BYTES } from '../../services/blocking/peerWaiters.js';
-import { keysOf } from '../engine/redisCommand.js';
 import type { Blocking, ConnectionState } from './connectionState.js';
 import { DirectCall, directReplies } from './directCall.js';
 import { errorReplyOf, hasNotRun, statusErrorText } from './errorReplies.js';
@@ -33,7 +33,6 @@ import { EncodedReplies, type Outcome } from './serverCommand.js';
 export const MAX_BLOCKING_ARGUMENTS = 1024;
 /** Redis refuses a longer number. */
 const MAX_NUMBER_BYTES = 5119;
-const MAX_TIMER_MS = 2 ** 31 - 1;
 /** If turns keep bringing nothing, the nodes disagree on the key's master, or it is unavailable. */
 const RETRY_MS = 20;
 const UNBLOCKED = 'UNBLOCKED client unblocked via CLIENT UNBLOCK';
@@ -51,6 +50,22 @@ function timeoutMsOf(text: string): number {
       ? Number(text)
       : Number(`0x${whole}${fraction}`) * 2 ** (Number(exponent) - 4 * fraction.length);
   return seconds > 0 ? Math.ceil(1000 * seconds) : Number.POSITIVE_INFINITY;
+}
+
+/** The keys that a command pops from, and its timeout. Only meaningful if the core accepts it. */
+function operandsOf(parsed: KeyedCommand, isMove: boolean): { keys: Buffer[]; timeout: string } {
+  const bytes = asBuffer(parsed.bytes);
+  const reader = parsed.read();
+  const nextText = (): string => {
+    reader.next();
+    return bytes.toString('latin1', reader.at, Math.min(reader.end, reader.at + MAX_NUMBER_BYTES));
+  };
+  const leading = 'countAt' in parsed.command.keys ? nextText() : undefined;
+  const count = leading === undefined ? parsed.count - 2 : Number(nextText());
+  const keys: Buffer[] = [];
+  for (let n = 0; n < count && reader.next(); n++)
+    if (n === 0 || !isMove) keys.push(bytes.subarray(reader.at, reader.end));
+  return { keys, timeout: leading ?? nextText() };
 }
 
 export class BlockingCommand implements Blocking, WaitOwner {
@@ -73,7 +88,6 @@ export class BlockingCommand implements Blocking, WaitOwner {
   #emptyTurns = 0;
   /** Ends the wait, unless a pop in progress succeeds. */
   #release: Reply | undefined;
-  #timer: Timer | undefined;
   #retryTimer: Timer | undefined;
 
   /** Throws `ReplyError`. */
@@ -90,16 +104,14 @@ export class BlockingCommand implements Blocking, WaitOwner {
   }
 
   private constructor(client: ConnectionState, parsed: KeyedCommand) {
-    const { command, args } = parsed;
+    const { command } = parsed;
     const { clock, waits } = client.host.thread;
-    const keys = keysOf(command.keys, args);
     const isMove = 'last' in command.keys && command.keys.last > 0;
-    const timeout = args.at('countAt' in command.keys ? 1 : -1) as Buffer;
+    const { keys, timeout } = operandsOf(parsed, isMove);
     this.#client = client;
     this.#parsed = parsed;
-    this.#keys = isMove ? keys.slice(0, 1) : keys;
-    this.#deadlineMs =
-      clock.monotonicMs() + timeoutMsOf(timeout.toString('latin1', 0, MAX_NUMBER_BYTES));
+    this.#keys = keys;
+    this.#deadlineMs = clock.monotonicMs() + timeoutMsOf(timeout);
     // A move has to be atomic, and a cluster client expects CROSSSLOT.
     const isSplit = !isMove && client.redirect === undefined && spansSlots(client, [parsed]);
     this.#tries = isSplit ? keys.length : 1;
@@ -113,7 +125,9 @@ export class BlockingCommand implements Blocking, WaitOwner {
     return this.#waits !== undefined;
   }
 
-  readonly wake = (): void => this.#client.resume();
+  wake(): void {
+    this.#client.resume();
+  }
 
   release(fails: boolean): void {
     this.#release ??= fails ? error(UNBLOCKED) : NULL_ARRAY;
@@ -140,21 +154,13 @@ export class BlockingCommand implements Blocking, WaitOwner {
     const client = this.#client;
     const waits = this.#waits ?? this.#block();
     const turn = waits.findIndex(({ state }) => state === 'turn');
-    const leftMs = this.#deadlineMs - client.host.thread.clock.monotonicMs();
     if (turn >= 0) this.#pop(turn, waits[turn]);
     else if (waits.some(({ state }) => state === 'refused')) this.#finish(error(TOO_MANY_WAITERS));
-    else if (leftMs <= 0) this.#finish(NULL_ARRAY);
+    else if (client.host.thread.clock.monotonicMs() >= this.#deadlineMs) this.#finish(NULL_ARRAY);
     else {
       // Throws MOVED once the slot has another master.
       if (client.redirect !== undefined) routingKeyOf(client, [this.#parsed]);
-      if (!Number.isFinite(leftMs)) return;
-      this.#timer ??= client.host.thread.timers.after(
-        Math.min(Math.ceil(leftMs), MAX_TIMER_MS),
-        () => {
-          this.#timer = undefined;
-          this.wake();
-        },
-      );
+      client.resumeBy(this.#deadlineMs);
     }
   }
 
@@ -255,7 +261,6 @@ export class BlockingCommand implements Blocking, WaitOwner {
   end(): void {
     const waits = this.#waits;
     this.#waits = undefined;
-    this.#timer?.cancel();
     this.#retryTimer?.cancel();
     if (waits === undefined) return;
     increment(this.#client.host.thread.counters, COUNTER.blockedClients, -1);

@@ -107,6 +107,8 @@ export interface ConnectionState extends RespClient {
   holdUntil(work: Promise<void>): void;
   /** Makes a pass over the input before any further I/O, but not during the call. */
   resume(): void;
+  /** Resumes a blocked command at this time of the monotonic clock, or earlier. */
+  resumeBy(deadlineMs: number): void;
   /** Sends a reserved reply. */
   complete(sequence: number, outcome: Outcome): void;
   reset(): void;

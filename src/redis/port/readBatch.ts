@@ -3,12 +3,14 @@
  * their writes. A system call leaves the CPU's caches and branch predictors cold, which costs a
  * tenth of a pipelined command if the connections are served one by one.
  */
-import { coalesce } from '../../base/coalesce.js';
+import { coalesce, microtasks } from '../../base/coalesce.js';
 import type { Timers } from '../../base/timers.js';
 
 export interface BatchedConnection {
   /** Runs the input that it has received. With `holdsReplies`, `sendReplies` follows. */
   runInput(holdsReplies: boolean): void;
+  /** Like `runInput`, after `wake`. */
+  runWoken(): void;
   sendReplies(): void;
 }
 
@@ -25,6 +27,7 @@ export class ReadBatch {
   readonly #connections: BatchedConnection[] = [];
   #isRunning = false;
   readonly #runSoon: () => void;
+  readonly #woken: BatchedConnection[] = [];
 
   constructor(timers: Timers) {
     this.#runSoon = coalesce(timers, () => this.#run());
@@ -47,6 +50,17 @@ export class ReadBatch {
     this.#runSoon();
     return copy;
   }
+
+  /** Runs a connection whose blocked command can go on, with the others, before any further I/O. */
+  wake(connection: BatchedConnection): void {
+    if (this.#woken.push(connection) === 1) microtasks.soon(this.#runWoken);
+  }
+
+  readonly #runWoken = (): void => {
+    // Each may wake the next waiter for its key.
+    for (const connection of this.#woken) connection.runWoken();
+    for (const connection of this.#woken.splice(0)) connection.sendReplies();
+  };
 
   #run(): void {
     const connections = this.#connections;

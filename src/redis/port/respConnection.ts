@@ -10,8 +10,9 @@
  */
 
 import type { Socket } from 'node:net';
-import { coalesce, microtasks } from '../../base/coalesce.js';
+import { coalesce } from '../../base/coalesce.js';
 import { ignore } from '../../base/ignore.js';
+import type { Timer } from '../../base/timers.js';
 import { OBJECT_BYTES } from '../../base/workBudget.js';
 import { MAX_HANDSHAKE_UNREAD_BYTES, maxUnreadBytes } from '../../pipeline/limits.js';
 import type { KillFilter, Unblocking } from '../../pipeline/session.js';
@@ -69,6 +70,7 @@ const READ_AHEAD_BYTES = 64 * 1024;
 const BYTES_PER_TICK = 640 * 1024;
 /** Of the commands of one read that have met a conflict. Then they become CALLs. */
 const MAX_RETRIES = 16;
+const MAX_TIMER_MS = 2 ** 31 - 1;
 // V8 folds the constants of this module, but loads and checks an imported one at each use.
 const { MORE, FAILED, INCOMPLETE, MALFORMED, NEEDS_LOGIN, UNKNOWN_SLOT, OTHER_NODE } = OUTCOME;
 const { CONFLICT, CLEANED } = OUTCOME;
@@ -94,7 +96,6 @@ export class RespConnection
   transaction = new Transaction();
   tracking: Tracking | undefined;
   blocking: Blocking | undefined;
-  readonly resume = coalesce(microtasks, () => this.#process());
   batch = 0;
   collectedBytes = 0;
   readonly #thread: ProtocolHost;
@@ -131,6 +132,8 @@ export class RespConnection
   /** The progress at the last check, and the number of checks without any while some was due. */
   #progress = 0;
   #idleChecks = 0;
+  #resumeTimer: Timer | undefined;
+  #resumeAtMs = Number.POSITIVE_INFINITY;
 
   constructor(host: ConnectionHost, connection: ClientConnection, id: number) {
     const { thread } = host;
@@ -292,6 +295,29 @@ export class RespConnection
     this.#process();
     this.#holdsReplies = false;
     if (this.#input.unreadBytes > 0) this.session.memory?.onBuffered(2 * this.#readBytes);
+  }
+
+  resume(): void {
+    this.host.reads.wake(this);
+  }
+
+  /** An earlier timer is kept, so that a worker's commands do not each start and cancel one. */
+  resumeBy(deadlineMs: number): void {
+    if (deadlineMs >= this.#resumeAtMs) return;
+    const { clock, timers } = this.#thread;
+    const delayMs = Math.min(Math.ceil(deadlineMs - clock.monotonicMs()), MAX_TIMER_MS);
+    this.#resumeAtMs = deadlineMs;
+    this.#resumeTimer?.cancel();
+    this.#resumeTimer = timers.after(delayMs, () => {
+      this.#resumeAtMs = Number.POSITIVE_INFINITY;
+      if (this.blocking !== undefined) this.resume();
+    });
+  }
+
+  runWoken(): void {
+    this.#holdsReplies = true;
+    this.#process();
+    this.#holdsReplies = false;
   }
 
   sendReplies(): void {
@@ -683,6 +709,7 @@ export class RespConnection
     this.#isClosing = true;
     this.blocking?.end();
     this.blocking = undefined;
+    this.#resumeTimer?.cancel();
     this.#recorder.onClosed();
     this.session.close();
     this.socket.destroy();

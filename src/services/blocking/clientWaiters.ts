@@ -34,15 +34,16 @@ const RETRY_MS = 100;
 export class ClientWaiters {
   readonly deps: ClientWaitersDeps;
   readonly queues: WaitQueues;
-  /** Those that have listened and not ended. */
-  readonly all = new Set<ClientWaiter>();
+  /** Those that have asked a peer and not ended. */
+  readonly remote = new Set<ClientWaiter>();
   #lastId: number | undefined;
 
   constructor(deps: ClientWaitersDeps) {
     this.deps = deps;
     this.queues = new WaitQueues(deps);
     const follow = (): void => {
-      for (const wait of this.all) wait.followMaster();
+      for (const waiter of [...this.remote, ...this.queues.all()])
+        if (waiter instanceof ClientWaiter) waiter.followMaster();
     };
     deps.view.onTopology(follow);
     deps.view.onLiveness(follow);
@@ -69,6 +70,7 @@ export class ClientWaiter implements Waiter {
   readonly ticket: number;
   /** `refused`: the master has no room for it. */
   state: 'idle' | 'listening' | 'turn' | 'refused' = 'idle';
+  place: Waiter['place'];
   readonly #waits: ClientWaiters;
   readonly #owner: WaitOwner;
   #peer: Member | undefined;
@@ -90,7 +92,7 @@ export class ClientWaiter implements Waiter {
     const waits = this.#waits;
     const peer = waits.peerFor(this.key);
     if (peer?.id !== this.#peer?.id) this.end();
-    waits.all.add(this);
+    if (peer !== undefined) waits.remote.add(this);
     this.#peer = peer;
     this.state = 'listening';
     if (peer !== undefined) this.#ask(peer);
@@ -138,11 +140,10 @@ export class ClientWaiter implements Waiter {
 
   /** Leaves the queue, which ends its turn. */
   end(): void {
-    if (!this.#waits.all.delete(this)) return;
     this.state = 'idle';
     this.#requests++;
     this.#retryTimer?.cancel();
     if (this.#peer === undefined) this.#waits.queues.leave(this);
-    else this.#send(this.#peer, true, ignore);
+    else if (this.#waits.remote.delete(this)) this.#send(this.#peer, true, ignore);
   }
 }

@@ -35,6 +35,8 @@ export interface Waiter {
   onTurn(): void;
   /** It has lost its place, because it has neither left nor listened again in time. */
   onExpired?(): void;
+  /** Belongs to the queues. In a `Map`, entries that come and go would reach the old generation. */
+  place?: Place | undefined;
 }
 
 interface Place {
@@ -71,7 +73,6 @@ const EXPIRY_CHECK_MS = 500;
 
 export class WaitQueues implements Stage {
   readonly #deps: WaitQueuesDeps;
-  readonly #places = new Map<Waiter, Place>();
   readonly #expiryTimer: ConditionalTimer;
   /** The pipeline is in the middle of a delivery when it reports writes. */
   readonly #takeSignalsSoon: () => void;
@@ -83,7 +84,7 @@ export class WaitQueues implements Stage {
   constructor(deps: WaitQueuesDeps) {
     const { timers, guard } = deps;
     this.#deps = deps;
-    const isNeeded = (): boolean => this.#places.size > 0;
+    const isNeeded = (): boolean => this.#tables.some(({ queues }) => queues.size > 0);
     const expire = (): void => guard(() => this.#expire());
     this.#expiryTimer = new ConditionalTimer(timers, EXPIRY_CHECK_MS, isNeeded, expire);
     this.#takeSignalsSoon = coalesce(microtasks, () => guard(() => this.#takeSignals()));
@@ -100,7 +101,7 @@ export class WaitQueues implements Stage {
    * `leaseMs`. Returns false if the thread or the user has too many queues.
    */
   listen(waiter: Waiter, user: string | null, leaseMs = Number.POSITIVE_INFINITY): boolean {
-    const place = this.#places.get(waiter) ?? this.#join(waiter, user);
+    const place = waiter.place ?? this.#join(waiter, user);
     if (place === undefined) return false;
     place.isListening = true;
     place.expiresMs = this.#deps.clock.monotonicMs() + leaseMs;
@@ -125,19 +126,27 @@ export class WaitQueues implements Stage {
       table.queues.set(slot, queue);
     }
     const { waiters } = queue;
-    waiters.splice(waiters.findLastIndex((other) => other.ticket <= ticket) + 1, 0, waiter);
-    const place = { queue, isListening: false, expiresMs: 0 };
-    this.#places.set(waiter, place);
+    let at = waiters.length;
+    for (; at > 0 && (waiters[at - 1] as Waiter).ticket > ticket; at--)
+      waiters[at] = waiters[at - 1] as Waiter;
+    waiters[at] = waiter;
+    waiter.place = { queue, isListening: false, expiresMs: 0 };
     this.#expiryTimer.start();
-    return place;
+    return waiter.place;
+  }
+
+  /** A copy of the waiters of all keys. */
+  all(): Waiter[] {
+    return this.#tables.flatMap(({ queues }) => [...queues.values()].flatMap((it) => it.waiters));
   }
 
   /** Does nothing if it has no place. */
   leave(waiter: Waiter): void {
-    const queue = this.#places.get(waiter)?.queue;
+    const queue = waiter.place?.queue;
     if (queue === undefined) return;
-    this.#places.delete(waiter);
-    queue.waiters.splice(queue.waiters.indexOf(waiter), 1);
+    waiter.place = undefined;
+    if (queue.waiters[0] === waiter) queue.waiters.shift();
+    else queue.waiters.splice(queue.waiters.indexOf(waiter), 1);
     this.#update(queue);
   }
 
@@ -153,7 +162,7 @@ export class WaitQueues implements Stage {
     copyShared(lane.memory, keyAt, key);
     const { updateWaiters } = lane.core.functions;
     if (!updateWaiters(slot, key.length, waiters.length, first?.ticket ?? 0, clock.nowMs())) return;
-    const place = this.#places.get(first as Waiter) as Place;
+    const place = first?.place as Place;
     if (!place.isListening) return;
     place.isListening = false;
     place.expiresMs = clock.monotonicMs() + TURN_MS;
@@ -201,8 +210,8 @@ export class WaitQueues implements Stage {
 
   #expire(): void {
     const nowMs = this.#deps.clock.monotonicMs();
-    for (const [waiter, { expiresMs }] of this.#places) {
-      if (expiresMs > nowMs) continue;
+    for (const waiter of this.all()) {
+      if (waiter.place === undefined || waiter.place.expiresMs > nowMs) continue;
       this.leave(waiter);
       waiter.onExpired?.();
     }
