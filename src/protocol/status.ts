@@ -3,7 +3,7 @@
 /** A response status: its number on the wire, stable name, message, and HTTP and gRPC codes. */
 export interface StatusRow {
   readonly code: number;
-  readonly name: string;
+  readonly name: StatusName;
   readonly message: string;
   readonly http: number;
   /** The name of the gRPC code. Clients retry `UNAVAILABLE`, so it means that nothing was done. */
@@ -14,228 +14,106 @@ export interface StatusRow {
  * All statuses. Codes below 16 are ordinary results; 16 and above are errors. A code never changes
  * its meaning. New ones may be added, and clients treat an unknown code as an error.
  */
-export const STATUSES = [
-  { code: 0, name: 'OK', message: 'done', http: 200, grpc: 'OK' },
-  { code: 1, name: 'NOT_FOUND', message: 'key not found', http: 404, grpc: 'NOT_FOUND' },
-  { code: 2, name: 'EXISTS', message: 'the key already exists', http: 412, grpc: 'ALREADY_EXISTS' },
-  {
-    code: 3,
-    name: 'VERSION_MISMATCH',
-    message: 'the item has a different version',
-    http: 412,
-    grpc: 'ABORTED',
-  },
-  {
-    code: 4,
-    name: 'NOT_A_NUMBER',
-    message: 'the value is not a decimal integer',
-    http: 409,
-    grpc: 'FAILED_PRECONDITION',
-  },
-  {
-    code: 5,
-    name: 'OVERFLOW',
-    message: 'the counter would exceed the 64-bit range',
-    http: 409,
-    grpc: 'OUT_OF_RANGE',
-  },
-  {
-    code: 6,
-    name: 'WRONG_TYPE',
-    message: 'the key holds another type of item',
-    http: 409,
-    grpc: 'FAILED_PRECONDITION',
-  },
-  {
-    code: 7,
-    name: 'TOO_MANY_SIBLINGS',
-    message: 'the key would have more than 32 siblings; read them and write with their context',
-    http: 409,
-    grpc: 'FAILED_PRECONDITION',
-  },
-  {
-    code: 8,
-    name: 'BEHIND',
-    message: 'the replica lacks the value that the edit record applies to',
-    http: 409,
-    grpc: 'FAILED_PRECONDITION',
-  },
-  {
-    code: 16,
-    name: 'BAD_REQUEST',
-    message: 'the request is malformed',
-    http: 400,
-    grpc: 'INVALID_ARGUMENT',
-  },
-  {
-    code: 17,
-    name: 'UNSUPPORTED',
-    message: 'the node does not support this command',
-    http: 501,
-    grpc: 'UNIMPLEMENTED',
-  },
-  {
-    code: 18,
-    name: 'TOO_LARGE',
-    message: 'the value exceeds the size limit',
-    http: 413,
-    grpc: 'RESOURCE_EXHAUSTED',
-  },
-  {
-    code: 19,
-    name: 'UNAUTHENTICATED',
-    message: 'a valid token or password is required',
-    http: 401,
-    grpc: 'UNAUTHENTICATED',
-  },
-  {
-    code: 20,
-    name: 'FORBIDDEN',
-    message: 'permission denied for this command',
-    http: 403,
-    grpc: 'PERMISSION_DENIED',
-  },
-  {
-    code: 21,
-    name: 'BUSY',
-    message: 'the node is temporarily out of free memory; try again',
-    http: 503,
-    grpc: 'UNAVAILABLE',
-  },
-  {
-    code: 22,
-    name: 'TIMEOUT',
-    message: 'the deadline passed before the command ran',
-    http: 504,
-    grpc: 'DEADLINE_EXCEEDED',
-  },
-  {
-    code: 23,
-    name: 'NO_SPACE',
-    message: 'the item does not fit in memory',
-    http: 507,
-    grpc: 'RESOURCE_EXHAUSTED',
-  },
-  {
-    code: 24,
-    name: 'SHUTTING_DOWN',
-    message: 'the node is shutting down',
-    http: 503,
-    grpc: 'UNAVAILABLE',
-  },
-  {
-    code: 25,
-    name: 'BAD_NAMESPACE',
-    message: 'unknown namespace',
-    http: 400,
-    grpc: 'INVALID_ARGUMENT',
-  },
-  {
-    code: 26,
-    name: 'UNSUPPORTED_VERSION',
-    message: 'the node does not support this protocol version',
-    http: 400,
-    grpc: 'UNIMPLEMENTED',
-  },
-  {
-    code: 27,
-    name: 'INTERNAL',
-    message: 'internal error; see the node log',
-    http: 500,
-    grpc: 'INTERNAL',
-  },
-  {
-    code: 28,
-    name: 'DISK_FULL',
-    message: 'the data log disk is full; writes are rejected',
-    http: 507,
-    grpc: 'RESOURCE_EXHAUSTED',
-  },
-  {
-    code: 29,
-    name: 'DISK_FAILED',
-    message: 'the data log disk failed; writes are rejected until the node restarts',
-    http: 500,
-    grpc: 'INTERNAL',
-  },
-  {
-    code: 30,
-    name: 'UNAVAILABLE',
-    message: 'too few owners of the key are reachable; nothing was written',
-    http: 503,
-    grpc: 'UNAVAILABLE',
-  },
-  {
-    code: 31,
-    name: 'OUTCOME_UNKNOWN',
-    message: 'the write was not confirmed; it may or may not persist',
-    http: 504,
-    grpc: 'UNKNOWN',
-  },
-  {
-    code: 32,
-    name: 'FUTURE_TIMESTAMP',
-    message: 'the timestamp of the write exceeds the maximum clock skew',
-    http: 503,
-    grpc: 'FAILED_PRECONDITION',
-  },
-  {
-    code: 33,
-    name: 'RATE_LIMITED',
-    message: 'too many requests, connections or failed logins; try again later',
-    http: 429,
-    grpc: 'RESOURCE_EXHAUSTED',
-  },
-  {
-    code: 34,
-    name: 'CROSS_SLOT',
-    message:
-      'the keys of a transaction must be in one slot; give them the same {tag}, ' +
+const TABLE = {
+  OK: [0, 200, 'OK', 'done'],
+  NOT_FOUND: [1, 404, 'NOT_FOUND', 'key not found'],
+  EXISTS: [2, 412, 'ALREADY_EXISTS', 'the key already exists'],
+  VERSION_MISMATCH: [3, 412, 'ABORTED', 'the item has a different version'],
+  NOT_A_NUMBER: [4, 409, 'FAILED_PRECONDITION', 'the value is not a decimal integer'],
+  OVERFLOW: [5, 409, 'OUT_OF_RANGE', 'the counter would exceed the 64-bit range'],
+  WRONG_TYPE: [6, 409, 'FAILED_PRECONDITION', 'the key holds another type of item'],
+  TOO_MANY_SIBLINGS: [
+    7,
+    409,
+    'FAILED_PRECONDITION',
+    'the key would have more than 32 siblings; read them and write with their context',
+  ],
+  BEHIND: [
+    8,
+    409,
+    'FAILED_PRECONDITION',
+    'the replica lacks the value that the edit record applies to',
+  ],
+  BAD_REQUEST: [16, 400, 'INVALID_ARGUMENT', 'the request is malformed'],
+  UNSUPPORTED: [17, 501, 'UNIMPLEMENTED', 'the node does not support this command'],
+  TOO_LARGE: [18, 413, 'RESOURCE_EXHAUSTED', 'the value exceeds the size limit'],
+  UNAUTHENTICATED: [19, 401, 'UNAUTHENTICATED', 'a valid token or password is required'],
+  FORBIDDEN: [20, 403, 'PERMISSION_DENIED', 'permission denied for this command'],
+  BUSY: [21, 503, 'UNAVAILABLE', 'the node is temporarily out of free memory; try again'],
+  TIMEOUT: [22, 504, 'DEADLINE_EXCEEDED', 'the deadline passed before the command ran'],
+  NO_SPACE: [23, 507, 'RESOURCE_EXHAUSTED', 'the item does not fit in memory'],
+  SHUTTING_DOWN: [24, 503, 'UNAVAILABLE', 'the node is shutting down'],
+  BAD_NAMESPACE: [25, 400, 'INVALID_ARGUMENT', 'unknown namespace'],
+  UNSUPPORTED_VERSION: [
+    26,
+    400,
+    'UNIMPLEMENTED',
+    'the node does not support this protocol version',
+  ],
+  INTERNAL: [27, 500, 'INTERNAL', 'internal error; see the node log'],
+  DISK_FULL: [28, 507, 'RESOURCE_EXHAUSTED', 'the data log disk is full; writes are rejected'],
+  DISK_FAILED: [
+    29,
+    500,
+    'INTERNAL',
+    'the data log disk failed; writes are rejected until the node restarts',
+  ],
+  UNAVAILABLE: [
+    30,
+    503,
+    'UNAVAILABLE',
+    'too few owners of the key are reachable; nothing was written',
+  ],
+  OUTCOME_UNKNOWN: [31, 504, 'UNKNOWN', 'the write was not confirmed; it may or may not persist'],
+  FUTURE_TIMESTAMP: [
+    32,
+    503,
+    'FAILED_PRECONDITION',
+    'the timestamp of the write exceeds the maximum clock skew',
+  ],
+  RATE_LIMITED: [
+    33,
+    429,
+    'RESOURCE_EXHAUSTED',
+    'too many requests, connections or failed logins; try again later',
+  ],
+  CROSS_SLOT: [
+    34,
+    400,
+    'INVALID_ARGUMENT',
+    'the keys of a transaction must be in one slot; give them the same {tag}, ' +
       'or keep cache keys in a database in --unsharded-databases',
-    http: 400,
-    grpc: 'INVALID_ARGUMENT',
-  },
-  {
-    code: 36,
-    name: 'BAD_CONTEXT',
-    message: 'the context is malformed or was read from another key',
-    http: 400,
-    grpc: 'INVALID_ARGUMENT',
-  },
-  {
-    code: 37,
-    name: 'WRONG_STRATEGY',
-    message: 'siblings need the multi-master replication strategy',
-    http: 501,
-    grpc: 'UNIMPLEMENTED',
-  },
-  {
-    code: 38,
-    name: 'CORRUPT',
-    message: 'the stored collection is corrupt',
-    http: 500,
-    grpc: 'DATA_LOSS',
-  },
-  {
-    code: 39,
-    name: 'NOT_BOOTSTRAPPED',
-    message:
-      'strong keys need a cluster: start this node with --join, or with --data-dir or ' +
+  ],
+  BAD_CONTEXT: [
+    36,
+    400,
+    'INVALID_ARGUMENT',
+    'the context is malformed or was read from another key',
+  ],
+  WRONG_STRATEGY: [37, 501, 'UNIMPLEMENTED', 'siblings need the multi-master replication strategy'],
+  CORRUPT: [38, 500, 'DATA_LOSS', 'the stored collection is corrupt'],
+  NOT_BOOTSTRAPPED: [
+    39,
+    503,
+    'FAILED_PRECONDITION',
+    'strong keys need a cluster: start this node with --join, or with --data-dir or ' +
       '--bootstrap-expect 1 if it runs alone',
-    http: 503,
-    grpc: 'FAILED_PRECONDITION',
-  },
-  {
-    code: 40,
-    name: 'NOT_MASTER',
-    message: 'the node is not, or not yet, the master of the key',
-    http: 503,
-    grpc: 'UNAVAILABLE',
-  },
-] as const satisfies readonly StatusRow[];
+  ],
+  NOT_MASTER: [40, 503, 'UNAVAILABLE', 'the node is not, or not yet, the master of the key'],
+} satisfies Record<string, [code: number, http: number, grpc: string, message: string]>;
 
 /** The stable name of a status, such as `NOT_FOUND`. */
-export type StatusName = (typeof STATUSES)[number]['name'];
+export type StatusName = keyof typeof TABLE;
+
+export const STATUSES: readonly StatusRow[] = Object.entries(TABLE).map(
+  ([name, [code, http, grpc, message]]) => ({
+    code,
+    name: name as StatusName,
+    message,
+    http,
+    grpc,
+  }),
+);
 
 /** Status codes by name. */
 export const STATUS = Object.fromEntries(STATUSES.map((row) => [row.name, row.code])) as Readonly<
