@@ -16,129 +16,45 @@ Examples:
 
 ${EXIT_CODES_HELP}`;
 
-interface CommandEntry {
-  readonly name: string;
-  readonly summary: string;
-  readonly load: () => Promise<{ define(command: Command, shell: Shell): void }>;
-}
+type Load = () => Promise<{ define(command: Command, shell: Shell): void }>;
 
 /** In the order shown by the help. */
-const COMMANDS: readonly CommandEntry[] = [
-  { name: 'serve', summary: 'start a node', load: () => import('./commands/serve.js') },
-  {
-    name: 'config',
-    summary: 'show, check and change settings',
-    load: () => import('./commands/config.js'),
-  },
-  { name: 'get', summary: 'print a value', load: () => import('./commands/get.js') },
-  { name: 'set', summary: 'store a value', load: () => import('./commands/set.js') },
-  { name: 'del', summary: 'delete keys', load: () => import('./commands/del.js') },
-  { name: 'incr', summary: 'increment a counter', load: () => import('./commands/incr.js') },
-  { name: 'call', summary: 'run a Redis command', load: () => import('./commands/call.js') },
-  {
-    name: 'shell',
-    summary: 'open a prompt for Redis commands',
-    load: () => import('./commands/shell.js'),
-  },
-  {
-    name: 'touch',
-    summary: 'change the expiry of a key',
-    load: () => import('./commands/touch.js'),
-  },
-  {
-    name: 'ttl',
-    summary: 'print the time to live of a key',
-    load: () => import('./commands/ttl.js'),
-  },
-  {
-    name: 'strong',
-    summary: 'read and write strong keys, and run transactions',
-    load: () => import('./commands/strong.js'),
-  },
-  {
-    name: 'lock',
-    summary: 'run a program under a lock',
-    load: () => import('./commands/lock.js'),
-  },
-  { name: 'scan', summary: 'list keys', load: () => import('./commands/scan.js') },
-  { name: 'watch', summary: 'print changes of keys', load: () => import('./commands/watch.js') },
-  { name: 'clear', summary: 'remove every key', load: () => import('./commands/clear.js') },
-  {
-    name: 'ping',
-    summary: 'check that the node responds',
-    load: () => import('./commands/ping.js'),
-  },
-  {
-    name: 'stats',
-    summary: 'print node statistics',
-    load: () => import('./commands/stats.js'),
-  },
-  {
-    name: 'hotkeys',
-    summary: 'list the most requested keys',
-    load: () => import('./commands/diagnostics.js'),
-  },
-  {
-    name: 'bigkeys',
-    summary: 'list the largest values',
-    load: () => import('./commands/diagnostics.js'),
-  },
-  {
-    name: 'slowlog',
-    summary: 'list recent slow requests',
-    load: () => import('./commands/diagnostics.js'),
-  },
-  {
-    name: 'clients',
-    summary: 'list the open connections',
-    load: () => import('./commands/diagnostics.js'),
-  },
-  {
-    name: 'backup',
-    summary: 'write all items to a backup file',
-    load: () => import('./commands/backup.js'),
-  },
-  {
-    name: 'restore',
-    summary: 'restore items from a backup file',
-    load: () => import('./commands/restore.js'),
-  },
-  {
-    name: 'import',
-    summary: 'copy the keys of a running Redis',
-    load: () => import('./commands/import.js'),
-  },
-  {
-    name: 'warm',
-    summary: 'fill a cluster from another one or from a backup',
-    load: () => import('./commands/warm.js'),
-  },
-  {
-    name: 'log',
-    summary: 'inspect and repair a data log',
-    load: () => import('./commands/log.js'),
-  },
-  {
-    name: 'cluster',
-    summary: 'inspect and change a cluster',
-    load: () => import('./commands/cluster.js'),
-  },
-  { name: 'cert', summary: 'make TLS certificates', load: () => import('./commands/cert.js') },
-  {
-    name: 'user',
-    summary: 'manage the users file',
-    load: () => import('./commands/user.js'),
-  },
-  {
-    name: 'dev',
-    summary: 'run a cluster on this machine',
-    load: () => import('./commands/dev.js'),
-  },
-  {
-    name: 'bench',
-    summary: 'run benchmarks, in a clone',
-    load: () => import('./commands/bench.js'),
-  },
+const COMMANDS: readonly [name: string, summary: string, load: Load][] = [
+  ['serve', 'start a node', () => import('./commands/serve.js')],
+  ['config', 'show, check and change settings', () => import('./commands/config.js')],
+  ['get', 'print a value', () => import('./commands/get.js')],
+  ['set', 'store a value', () => import('./commands/set.js')],
+  ['del', 'delete keys', () => import('./commands/del.js')],
+  ['incr', 'increment a counter', () => import('./commands/incr.js')],
+  ['call', 'run a Redis command', () => import('./commands/call.js')],
+  ['shell', 'open a prompt for Redis commands', () => import('./commands/shell.js')],
+  ['touch', 'change the expiry of a key', () => import('./commands/touch.js')],
+  ['ttl', 'print the time to live of a key', () => import('./commands/ttl.js')],
+  [
+    'strong',
+    'read and write strong keys, and run transactions',
+    () => import('./commands/strong.js'),
+  ],
+  ['lock', 'run a program under a lock', () => import('./commands/lock.js')],
+  ['scan', 'list keys', () => import('./commands/scan.js')],
+  ['watch', 'print changes of keys', () => import('./commands/watch.js')],
+  ['clear', 'remove every key', () => import('./commands/clear.js')],
+  ['ping', 'check that the node responds', () => import('./commands/ping.js')],
+  ['stats', 'print node statistics', () => import('./commands/stats.js')],
+  ['hotkeys', 'list the most requested keys', () => import('./commands/diagnostics.js')],
+  ['bigkeys', 'list the largest values', () => import('./commands/diagnostics.js')],
+  ['slowlog', 'list recent slow requests', () => import('./commands/diagnostics.js')],
+  ['clients', 'list the open connections', () => import('./commands/diagnostics.js')],
+  ['backup', 'write all items to a backup file', () => import('./commands/backup.js')],
+  ['restore', 'restore items from a backup file', () => import('./commands/restore.js')],
+  ['import', 'copy the keys of a running Redis', () => import('./commands/import.js')],
+  ['warm', 'fill a cluster from another one or from a backup', () => import('./commands/warm.js')],
+  ['log', 'inspect and repair a data log', () => import('./commands/log.js')],
+  ['cluster', 'inspect and change a cluster', () => import('./commands/cluster.js')],
+  ['cert', 'make TLS certificates', () => import('./commands/cert.js')],
+  ['user', 'manage the users file', () => import('./commands/user.js')],
+  ['dev', 'run a cluster on this machine', () => import('./commands/dev.js')],
+  ['bench', 'run benchmarks, in a clone', () => import('./commands/bench.js')],
 ];
 
 /** The arguments after `--` are not flags of this program. */
@@ -171,7 +87,7 @@ function selectedCommand(args: readonly string[]): string | undefined {
 export async function buildProgram(args: readonly string[], shell: Shell): Promise<Command> {
   const program = createRootCommand(args, shell);
   const selected = selectedCommand(args);
-  for (const { name, summary, load } of COMMANDS) {
+  for (const [name, summary, load] of COMMANDS) {
     const command = program.command(name).summary(summary);
     if (name === selected) (await load()).define(command, shell);
   }
