@@ -34,6 +34,9 @@ export const NODES_PATH = '/cache/cluster/nodes';
 const WATCH_MS = 1_000;
 const CLEAR_SCREEN = '\u001b[2J\u001b[H';
 
+const fetchPartitioning = (flags: ConnectionFlags, shell: Shell): Promise<PartitioningDocument> =>
+  fetchFromAnyNode('/cache/partitioning', flags, shell);
+
 const formatOptional = <T>(value: T | null, show: (value: T) => string): string =>
   value === null ? '-' : show(value);
 
@@ -139,10 +142,7 @@ export async function showStatus(flags: ConnectionFlags, shell: Shell): Promise<
 /** `orlop cluster nodes` */
 export async function showNodes(flags: ConnectionFlags, shell: Shell): Promise<void> {
   const members = await fetchFromAnyNode<MembersDocument>(NODES_PATH, flags, shell);
-  if (flags.json) {
-    print(shell, jsonText(members));
-    return;
-  }
+  if (flags.json) return print(shell, jsonText(members));
   const rows = members.nodes.map((node) => [
     node.id === members.self ? `${node.id} *` : node.id,
     endpointOf(node.host, node.port),
@@ -164,20 +164,13 @@ export async function showSlots(
   flags: ConnectionFlags,
   shell: Shell,
 ): Promise<void> {
-  const document = await fetchFromAnyNode<PartitioningDocument>(
-    '/cache/partitioning',
-    flags,
-    shell,
-  );
+  const document = await fetchPartitioning(flags, shell);
   if (slot !== undefined) {
     const owners = ownersOfSlot(document, slot);
     print(shell, flags.json ? jsonText({ slot: Number(slot), owners }) : owners.join(' '));
     return;
   }
-  if (flags.json) {
-    print(shell, jsonText(document));
-    return;
-  }
+  if (flags.json) return print(shell, jsonText(document));
   const rows = Object.entries(document.distribution).map(([id, percent]) => {
     return [id, String(countOwned(id, document)), `${percent} %`];
   });
@@ -205,11 +198,7 @@ export async function watchStatus(flags: ConnectionFlags, shell: Shell): Promise
     const status = await fetchFromAnyNode<StatusDocument>('/cache/cluster/status', flags, shell);
     if (flags.json) print(shell, jsonText(status));
     else {
-      const { migration } = await fetchFromAnyNode<PartitioningDocument>(
-        '/cache/partitioning',
-        flags,
-        shell,
-      );
+      const { migration } = await fetchPartitioning(flags, shell);
       const bar =
         migration === undefined
           ? ''
