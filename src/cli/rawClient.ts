@@ -19,7 +19,7 @@ export class RawClient {
   readonly #timeoutMs: number;
   readonly #level: ConsistencyLevel | undefined;
 
-  /** `level` is for the requests that name none. */
+  /** `level` is that of all requests. */
   constructor({ url, token, tls, timeoutMs }: ConnectionOptions, level?: ConsistencyLevel) {
     const address = parseAddress(withScheme(url));
     const options = { token, timeoutMs, connectTimeoutMs: timeoutMs, name: 'orlop-cli' };
@@ -39,8 +39,8 @@ export class RawClient {
   }
 
   /** The request must be idempotent, because it is sent again after a lost connection. */
-  send<T>(request: Request, read: ReadResult<T>, level = this.#level): Promise<T> {
-    const policy = { level: levelNumber(level), idempotent: true, isOrdered: true };
+  send<T>(request: Request, read: ReadResult<T>): Promise<T> {
+    const policy = { level: levelNumber(this.#level), idempotent: true, isOrdered: true };
     const nowMs = systemClock.monotonicMs();
     return submitRequest(this.#router, request, read, policy, nowMs, this.#timeoutMs);
   }

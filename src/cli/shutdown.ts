@@ -56,9 +56,9 @@ export interface Service {
 }
 
 /** The listeners are never removed: without one, even briefly, a signal would kill the process. */
-function nextSignal(signals: readonly Signal[]): Promise<Signal> {
+function nextSignal(): Promise<Signal> {
   return new Promise((resolve) => {
-    for (const signal of signals) process.on(signal, () => resolve(signal));
+    for (const signal of FORCE_SIGNALS) process.on(signal, () => resolve(signal));
   });
 }
 
@@ -140,13 +140,13 @@ export async function serveUntilSignal(
   const { start, load, notify } = service;
   // Listen before starting: PID 1 in a container ignores signals that have no handler.
   const reload = (): void => void starting.then((node) => node.reload(load), ignore);
-  const signal = Promise.race([nextSignal(FORCE_SIGNALS), nextHangUp(reload, context)]);
+  const signal = Promise.race([nextSignal(), nextHangUp(reload, context)]);
   const starting = start();
   const node = await Promise.race([starting, signal]);
   if (typeof node === 'string') return exitBySignal(node, context);
   const left = node.decommissioned.then(() => 'decommissioned' as const);
   const cause: ShutdownCause = await Promise.race([signal, parentExit(), left, node.failure]);
-  void nextSignal(FORCE_SIGNALS).then((signal) => exitBySignal(signal, context));
+  void nextSignal().then((signal) => exitBySignal(signal, context));
   let failure = cause instanceof Error ? cause : undefined;
   if (!(cause instanceof Error)) notify(node, 'info', shutdownMessage(cause));
   if (cause === 'SIGTERM') {

@@ -1,6 +1,3 @@
-/** `orlop set`: stores a value. */
-import { readFileSync } from 'node:fs';
-import { buffer } from 'node:stream/consumers';
 import type { Command } from 'commander';
 import { InputError, messageOf } from '../../base/errors.js';
 import type { FailedCondition, SetOptions } from '../../protocol/apiTypes.js';
@@ -13,6 +10,7 @@ import { EXIT, type ExitCode } from '../exitCodes.js';
 import { jsonText } from '../formatValue.js';
 import { CACHE, type Keyspace } from '../keyspaces.js';
 import { parseTtlFlag, parseVersion } from '../numbers.js';
+import { readInput } from '../readInput.js';
 import { withClient } from '../withClient.js';
 
 interface SetFlags extends ConnectionFlags {
@@ -42,20 +40,6 @@ const REFUSALS: Readonly<Record<FailedCondition, string>> = {
   absent: 'the key does not exist',
   version: 'the version does not match',
 };
-
-/** Reads the value, and returns it with its default type, which `--as` overrides. */
-async function readValue(
-  value: string | undefined,
-  flags: SetFlags,
-  shell: Shell,
-): Promise<{ bytes: Buffer; as: string }> {
-  if ((value === undefined) === (flags.file === undefined)) {
-    throw new InputError('specify exactly one of: a value, - for standard input, or --file FILE');
-  }
-  if (flags.file !== undefined) return { bytes: readFileSync(flags.file), as: 'bytes' };
-  if (value === '-') return { bytes: await buffer(shell.stdin), as: 'bytes' };
-  return { bytes: Buffer.from(value ?? ''), as: 'text' };
-}
 
 const FORMS = `${VALUE_ENCODINGS.join(', ')} or data`;
 
@@ -103,8 +87,9 @@ async function set(
   keyspace: Keyspace,
 ): Promise<void> {
   const options = toSetOptions(flags);
-  const { bytes, as } = await readValue(argument, flags, shell);
-  const value = convertValue(bytes, flags.as ?? as, flags.type);
+  const bytes = await readInput('a value', argument, flags.file, shell);
+  const as = flags.as ?? (argument === undefined || argument === '-' ? 'bytes' : 'text');
+  const value = convertValue(bytes, as, flags.type);
   await withClient(flags, shell, async (client): Promise<ExitCode> => {
     const result = await keyspace.keysOf(client).setWithMeta(key, value, options);
     const { stored, reason, version, ttlMs = null } = result;

@@ -1,8 +1,4 @@
-/** `orlop strong`: the key commands for the strong keyspace, and transactions. */
-import { readFileSync } from 'node:fs';
-import { buffer } from 'node:stream/consumers';
 import type { Command } from 'commander';
-import { InputError } from '../../base/errors.js';
 import type { OperationResult, Transaction } from '../../protocol/transactionBuilder.js';
 import type { TypedValue } from '../../protocol/typedValue.js';
 import { parseTransaction } from '../../server/http/transactionJson.js';
@@ -12,6 +8,7 @@ import { print, type Shell } from '../context.js';
 import { EXIT } from '../exitCodes.js';
 import { decodedValue, jsonText } from '../formatValue.js';
 import { STRONG } from '../keyspaces.js';
+import { readInput } from '../readInput.js';
 import { withClient } from '../withClient.js';
 import { define as defineDel } from './del.js';
 import { define as defineGet } from './get.js';
@@ -50,13 +47,6 @@ const KEY_COMMANDS = [
   ['touch', 'change the expiry of a key', defineTouch],
 ] as const;
 
-async function readInput(text: string | undefined, flags: TxnFlags, shell: Shell): Promise<Buffer> {
-  if ((text === undefined) === (flags.file === undefined))
-    throw new InputError('specify exactly one of: JSON, - for standard input, or --file FILE');
-  if (flags.file !== undefined) return readFileSync(flags.file);
-  return text === '-' ? buffer(shell.stdin) : Buffer.from(text ?? '');
-}
-
 function valueJson(value: TypedValue): object {
   const decoded = decodedValue(value);
   return decoded instanceof Uint8Array ? base64Members(value) : { value: decoded };
@@ -73,8 +63,9 @@ function resultJson({ ok, value, version, ttlMs }: OperationResult<TypedValue>):
 }
 
 async function txn(text: string | undefined, flags: TxnFlags, shell: Shell): Promise<void> {
+  const input = await readInput('JSON', text, flags.file, shell);
   // Its values are encoded already, and the raw serializer stores those as they are.
-  const transaction = parseTransaction(await readInput(text, flags, shell)) as Transaction<never>;
+  const transaction = parseTransaction(input) as Transaction<never>;
   await withClient(flags, shell, async (client) => {
     const { succeeded, results } = await client.withSerializer('raw').strong.txn(transaction);
     print(shell, jsonText({ succeeded, results: results.map(resultJson) }, flags.json ? 0 : 2));
