@@ -111,12 +111,7 @@ export class Cache<V = unknown> {
     this.#state = { isDecoding: false };
     this.#store = deps.store;
     this.#lease = deps.lease;
-    this.#executor = new SyncExecutor({
-      lane: deps.lease.lane,
-      clock: deps.clock,
-      permissions: deps.store.constant('PERMISSIONS_CLIENT'),
-      maxFrameBytes: deps.store.geometry.maxFrameBytes,
-    });
+    this.#executor = new SyncExecutor(deps.store, deps.lease.lane, deps.clock);
     // With several arenas, the lane has to find the key's arena, which it does for frames only.
     const { lane } = deps.lease;
     this.#direct = lane instanceof Lane ? new DirectPath(deps.store, lane, deps.clock) : undefined;

@@ -14,12 +14,6 @@ import { LaneTable } from './laneTable.js';
 /** The holder id of the creating thread; attached threads get higher ids. */
 export const HOST = 1;
 
-export interface HostDeps {
-  readonly store: Store;
-  readonly clock: Clock;
-  readonly timers: Timers;
-}
-
 /**
  * The creating thread's lease. It also issues handles, recovers the lanes of threads that exit, and
  * runs the sweeper.
@@ -34,12 +28,12 @@ export class Host implements LaneLease {
   #lastHolder = HOST;
   #closed = false;
 
-  constructor(deps: HostDeps) {
-    this.#store = deps.store;
-    this.#clock = deps.clock;
-    this.#table = LaneTable.create(deps.store.lanes);
-    this.lane = deps.store.openLane(this.#table.claim(HOST) ?? 0);
-    this.#sweeper = new Sweeper(this.lane, deps.clock, deps.timers, (error) => this.#fail(error));
+  constructor(store: Store, clock: Clock, timers: Timers) {
+    this.#store = store;
+    this.#clock = clock;
+    this.#table = LaneTable.create(store.lanes);
+    this.lane = store.openLane(this.#table.claim(HOST) ?? 0);
+    this.#sweeper = new Sweeper(this.lane, clock, timers, (error) => this.#fail(error));
     this.#sweeper.start();
   }
 

@@ -129,7 +129,7 @@ export function createCache<V = unknown>(
   const clock = runtime.clock ?? systemClock;
   const timers = runtime.timers ?? systemTimers;
   const store = createStore(options, runtime.random ?? systemRandom);
-  return new SharedCache(store, new Host({ store, clock, timers }), clock, codec);
+  return new SharedCache(store, new Host(store, clock, timers), clock, codec);
 }
 
 /**

@@ -7,6 +7,7 @@ import { ResponseReader } from '../protocol/responseReader.js';
 import { STATUS } from '../protocol/status.js';
 import type { StoreLane } from '../store/lane.js';
 import { DONE, LaneTrap, WAIT } from '../store/lane.js';
+import type { Store } from '../store/store.js';
 
 /** Requests are batched into frames of about this many bytes. */
 const TARGET_FRAME_BYTES = 256 * 1024;
@@ -25,29 +26,22 @@ const sleepCell = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEM
 /** Converts a response to a command's result. */
 export type Read<T> = (response: ResponseReader) => T;
 
-export interface SyncExecutorDeps {
-  readonly lane: StoreLane;
-  readonly clock: Clock;
-  /** The allowed commands, one bit each. */
-  readonly permissions: number;
-  /** Maximum request size. The inbox can hold one such request after an almost full frame. */
-  readonly maxFrameBytes: number;
-}
-
 /** Executes requests on a lane, blocking until their responses are available. */
 export class SyncExecutor {
   readonly #lane: StoreLane;
   readonly #clock: Clock;
+  /** The allowed commands, one bit each. */
   readonly #permissions: number;
+  /** Maximum request size. The inbox can hold one such request after an almost full frame. */
   readonly #maxFrameBytes: number;
   readonly #writer = new FrameWriter();
   readonly #response = new ResponseReader();
 
-  constructor(deps: SyncExecutorDeps) {
-    this.#lane = deps.lane;
-    this.#clock = deps.clock;
-    this.#permissions = deps.permissions;
-    this.#maxFrameBytes = deps.maxFrameBytes;
+  constructor(store: Store, lane: StoreLane, clock: Clock) {
+    this.#lane = lane;
+    this.#clock = clock;
+    this.#permissions = store.constant('PERMISSIONS_CLIENT');
+    this.#maxFrameBytes = store.geometry.maxFrameBytes;
   }
 
   /** Runs one request and returns its response, converted by `read`. */
