@@ -15,6 +15,8 @@ import type { CommandArgument } from './redisCall.js';
 
 /** A field, member or value. A number is stored in decimal, and is read as a string. */
 export type ElementValue = string | number;
+/** One element, or several. */
+type Elements = ElementValue | Iterable<ElementValue>;
 export type CollectionOptions = Pick<CallOptions, 'timeoutMs' | 'level'>;
 
 export interface RangeOptions extends CollectionOptions {
@@ -53,7 +55,7 @@ function elementsOf(elements: Iterable<ElementValue>): ElementValue[] {
   throw new InvalidArgumentError('an element must be a string or a number; for bytes, use call');
 }
 
-function listOf(elements: ElementValue | Iterable<ElementValue>): ElementValue[] {
+function listOf(elements: Elements): ElementValue[] {
   return typeof elements === 'object' ? elementsOf(elements) : [elements];
 }
 
@@ -155,11 +157,7 @@ export class Hashes extends Collections {
   }
 
   /** Resolves to the number of fields that existed. */
-  async remove(
-    key: Key,
-    fields: ElementValue | Iterable<ElementValue>,
-    options?: CollectionOptions,
-  ): Promise<number> {
+  async remove(key: Key, fields: Elements, options?: CollectionOptions): Promise<number> {
     return this.change('HDEL', key, listOf(fields), options);
   }
 
@@ -185,20 +183,12 @@ export class Sets extends Collections {
   }
 
   /** Resolves to the number of members that are new. */
-  async add(
-    key: Key,
-    members: ElementValue | Iterable<ElementValue>,
-    options?: CollectionOptions,
-  ): Promise<number> {
+  async add(key: Key, members: Elements, options?: CollectionOptions): Promise<number> {
     return this.change('SADD', key, listOf(members), options);
   }
 
   /** Resolves to the number of members that existed. */
-  async remove(
-    key: Key,
-    members: ElementValue | Iterable<ElementValue>,
-    options?: CollectionOptions,
-  ): Promise<number> {
+  async remove(key: Key, members: Elements, options?: CollectionOptions): Promise<number> {
     return this.change('SREM', key, listOf(members), options);
   }
 
@@ -260,11 +250,7 @@ export class SortedSets extends Collections {
   }
 
   /** Resolves to the number of members that existed. */
-  async remove(
-    key: Key,
-    members: ElementValue | Iterable<ElementValue>,
-    options?: CollectionOptions,
-  ): Promise<number> {
+  async remove(key: Key, members: Elements, options?: CollectionOptions): Promise<number> {
     return this.change('ZREM', key, listOf(members), options);
   }
 
@@ -301,20 +287,12 @@ export class Lists extends Collections {
   }
 
   /** Appends the values, and resolves to the new length. */
-  async push(
-    key: Key,
-    values: ElementValue | Iterable<ElementValue>,
-    options?: CollectionOptions,
-  ): Promise<number> {
+  async push(key: Key, values: Elements, options?: CollectionOptions): Promise<number> {
     return this.#add('RPUSH', key, listOf(values), options);
   }
 
   /** Prepends the values in their order, as an array does, and resolves to the new length. */
-  async unshift(
-    key: Key,
-    values: ElementValue | Iterable<ElementValue>,
-    options?: CollectionOptions,
-  ): Promise<number> {
+  async unshift(key: Key, values: Elements, options?: CollectionOptions): Promise<number> {
     return this.#add('LPUSH', key, listOf(values).reverse(), options);
   }
 
