@@ -75,7 +75,11 @@ export async function requestJson<T>(path: string, options: RequestOptions = {})
   return (await request(path, options)).json();
 }
 
+export function postOptions(body: object, headers: Record<string, string> = {}): RequestOptions {
+  const type = { 'content-type': 'application/json' };
+  return { method: 'POST', headers: { ...headers, ...type }, body: JSON.stringify(body) };
+}
+
 export function postJson<T>(path: string, body: object): Promise<T> {
-  const headers = { 'content-type': 'application/json' };
-  return requestJson(path, { method: 'POST', headers, body: JSON.stringify(body) });
+  return requestJson(path, postOptions(body));
 }

@@ -10,7 +10,6 @@ import { UserContext, useDenial } from '../api/permissions.js';
 import { formatBytes, formatCount, plural } from '../format.js';
 import { Action } from '../ui/action.tsx';
 import { Field, textOf } from '../ui/form.tsx';
-import { Icon } from '../ui/icon.tsx';
 import { Notice } from '../ui/states.tsx';
 
 const REBALANCE_PATH = '/cache/cluster/rebalance';
@@ -40,11 +39,8 @@ export function AddNode() {
     describe(postJson(NODES_PATH, { address: textOf(form, 'address').trim() }), 'Node added.');
   return (
     <Action
-      button={
-        <>
-          <Icon name="add" /> Add node
-        </>
-      }
+      icon="add"
+      button="Add node"
       variant="primary"
       title="Add a node"
       confirm="Add"

@@ -29,7 +29,7 @@ type NodeRow = StatusNode & { readonly color: number };
 
 function twoLines(value: string, detail: string | false) {
   return (
-    <div className="two-lines">
+    <div>
       {value}
       <small>{detail}</small>
     </div>

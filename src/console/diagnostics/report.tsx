@@ -3,7 +3,7 @@ import { useState } from 'react';
 import type { ByNode, Diagnostics } from '../../protocol/http/diagnostics.js';
 import { useJson } from '../api/resource.js';
 import { Button } from '../ui/button.tsx';
-import { NodeSelect } from '../ui/form.tsx';
+import { Filter, NodeSelect } from '../ui/form.tsx';
 import { Icon } from '../ui/icon.tsx';
 import { Card } from '../ui/layout.tsx';
 import { Loaded, Placeholder, Unreachable } from '../ui/states.tsx';
@@ -44,13 +44,7 @@ export function Report<Name extends keyof Diagnostics, Row extends object>({
   const rows = spec.rowsOf(nodes).filter((row) => filter === '' || matches(row, filter));
   const controls = (
     <>
-      <input
-        type="search"
-        aria-label="Filter"
-        placeholder="Filter"
-        value={filter}
-        onChange={(event) => setFilter(event.target.value)}
-      />
+      <Filter onChange={setFilter} />
       <NodeSelect nodes={all.map((one) => one.node)} value={node} onChange={setNode} />
       {spec.isLive ? (
         <Button onClick={() => setPaused(!isPaused)}>{isPaused ? 'Resume' : 'Pause'}</Button>

@@ -1,13 +1,12 @@
 /** The dialogs that add, change and remove an element of a collection. */
 
-import { useId, useState } from 'react';
+import { useState } from 'react';
 import type { CollectionType, JsonBytes } from '../../protocol/collections.js';
 import type { JsonElement } from '../../protocol/http/diagnostics.js';
 import { useDenial } from '../api/permissions.js';
 import { formatBytes, printable } from '../format.js';
 import { Action } from '../ui/action.tsx';
-import { Choice, Field, textOf } from '../ui/form.tsx';
-import { Icon } from '../ui/icon.tsx';
+import { Choice, Field, TextArea, textOf } from '../ui/form.tsx';
 import { Badge } from '../ui/layout.tsx';
 import { fromJsonBytes, parseHex, readableText, toHex, toJsonBytes } from './encoding.js';
 import { editCollection, type Item, ifUnchanged, MAX_VALUE_BYTES } from './keyApi.js';
@@ -32,16 +31,19 @@ interface BytesFieldProps {
 }
 
 function BytesField({ label, name, rows, initial = '' }: BytesFieldProps) {
-  const id = useId();
   const [draft] = useState(() => draftOf(initial));
   const [notation, setNotation] = useState<(typeof NOTATIONS)[number]>(draft.notation);
   return (
-    <div className="field bytes-field">
-      <label htmlFor={id}>{label}</label>
-      <textarea id={id} name={name} rows={rows} spellCheck={false} defaultValue={draft.text} />
+    <TextArea
+      label={label}
+      name={name}
+      rows={rows}
+      defaultValue={draft.text}
+      className="bytes-field"
+    >
       <Choice label={`${label} as`} options={NOTATIONS} value={notation} onChange={setNotation} />
       <input type="hidden" name={`${name}-notation`} value={notation} />
-    </div>
+    </TextArea>
   );
 }
 
@@ -95,11 +97,8 @@ export function AddElement({ type, item, onChanged }: CollectionProps) {
   };
   return (
     <Action
-      button={
-        <>
-          <Icon name="add" /> Add
-        </>
-      }
+      icon="add"
+      button="Add"
       title="Add an element"
       confirm="Add"
       disabledReason={useDenial()('POST', PATH)}
@@ -152,7 +151,7 @@ export function ElementActions(
   return (
     <div className="row end">
       <Action
-        button={<Icon name="edit" />}
+        icon="edit"
         label="Edit the element"
         title="Edit an element"
         confirm="Save"
@@ -162,7 +161,7 @@ export function ElementActions(
         <ElementFields type={type} element={row} />
       </Action>
       <Action
-        button={<Icon name="remove" />}
+        icon="remove"
         label="Remove the element"
         variant="danger"
         title="Remove an element"

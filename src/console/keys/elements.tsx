@@ -3,7 +3,7 @@ import { useCallback, useRef, useState } from 'react';
 import type { CollectionType } from '../../protocol/collections.js';
 import { useResource } from '../api/resource.js';
 import { formatCount } from '../format.js';
-import { textOf } from '../ui/form.tsx';
+import { SearchForm } from '../ui/form.tsx';
 import { Loaded, Placeholder } from '../ui/states.tsx';
 import { type Column, Pager, Table } from '../ui/table.tsx';
 import {
@@ -37,33 +37,6 @@ const FIND_LABELS: Readonly<Record<CollectionType, string>> = {
   set: 'Find a member',
   zset: 'Find a member',
 };
-
-function FindForm({ type, onFind }: { type: CollectionType; onFind: (at: Position) => void }) {
-  return (
-    <form
-      className="row search"
-      onSubmit={(event) => {
-        event.preventDefault();
-        const text = textOf(new FormData(event.currentTarget), 'find');
-        onFind(type === 'list' || text === '' ? { offset: Number(text) } : { member: text });
-      }}
-    >
-      <input
-        type="search"
-        name="find"
-        aria-label={FIND_LABELS[type]}
-        placeholder={FIND_LABELS[type]}
-        pattern={type === 'list' ? '[0-9]{1,9}' : undefined}
-        autoComplete="off"
-        autoCapitalize="off"
-        spellCheck={false}
-      />
-      <button type="submit" className="button">
-        Find
-      </button>
-    </form>
-  );
-}
 
 interface ElementsProps extends CollectionProps {
   /** Called in place of `onChanged` when the last element, and so the key, is removed. */
@@ -109,10 +82,19 @@ export function Elements(props: ElementsProps) {
   // The last page stays until the next one has arrived, so that the buttons keep their places.
   const last = useRef(resource.data);
   last.current = resource.data ?? last.current;
+  const find = (text: string): void =>
+    setPosition(type === 'list' || text === '' ? { offset: Number(text) } : { member: text });
   return (
     <div className="stack elements">
       <div className="row">
-        <FindForm type={type} onFind={setPosition} />
+        <SearchForm
+          verb="Find"
+          aria-label={FIND_LABELS[type]}
+          placeholder={FIND_LABELS[type]}
+          pattern={type === 'list' ? '[0-9]{1,9}' : undefined}
+          autoComplete="off"
+          onSearch={find}
+        />
         <AddElement type={type} item={item} onChanged={onChanged} />
       </div>
       <Loaded resource={{ ...resource, data: last.current }}>

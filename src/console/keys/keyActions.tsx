@@ -1,6 +1,6 @@
 /** The dialogs that create, edit, expire and delete a key. */
 
-import { useId, useState } from 'react';
+import { useState } from 'react';
 import { parseDuration } from '../../base/durations.js';
 import { COLLECTION_TYPES } from '../../protocol/collections.js';
 import { useDenial } from '../api/permissions.js';
@@ -8,8 +8,7 @@ import { formatBytes, printable } from '../format.js';
 import { route } from '../route.js';
 import { useStore } from '../store.js';
 import { Action } from '../ui/action.tsx';
-import { Choice, Field, textOf } from '../ui/form.tsx';
-import { Icon } from '../ui/icon.tsx';
+import { Choice, Field, TextArea, textOf } from '../ui/form.tsx';
 import { Notice } from '../ui/states.tsx';
 import { ElementFields, elementOf } from './elementActions.tsx';
 import { decodeText, toHex } from './encoding.js';
@@ -30,7 +29,6 @@ import {
 const KEY_PATH = '/v1/keys/';
 
 function ValueFields({ draft, isFixed = false }: { draft: Draft; isFixed?: boolean }) {
-  const id = useId();
   const [format, setFormat] = useState(draft.format);
   return (
     <>
@@ -38,10 +36,7 @@ function ValueFields({ draft, isFixed = false }: { draft: Draft; isFixed?: boole
         <Choice label="Store as" options={FORMATS} value={format} onChange={setFormat} />
       )}
       <input type="hidden" name="format" value={format} />
-      <div className="field">
-        <label htmlFor={id}>Value</label>
-        <textarea id={id} name="value" rows={7} spellCheck={false} defaultValue={draft.text} />
-      </div>
+      <TextArea label="Value" name="value" rows={7} defaultValue={draft.text} />
     </>
   );
 }
@@ -96,11 +91,8 @@ export function CreateKey({ onCreated }: { onCreated: (key: string, session: str
   };
   return (
     <Action
-      button={
-        <>
-          <Icon name="add" /> New key
-        </>
-      }
+      icon="add"
+      button="New key"
       variant="primary"
       title="Create a key"
       confirm="Create"

@@ -5,7 +5,7 @@ import {
   type CollectionType,
 } from '../../protocol/collections.js';
 import type { CollectionPage, JsonKey, KeyMeta } from '../../protocol/http/diagnostics.js';
-import { ApiError, type RequestOptions, request, requestJson } from '../api/http.js';
+import { ApiError, postOptions, type RequestOptions, request, requestJson } from '../api/http.js';
 import { indentJson, keyUrl, parseHex, readableText } from './encoding.js';
 
 /** The most that is read of a value. */
@@ -207,11 +207,6 @@ export function expireItem(item: Item, ttl: string): Promise<string> {
 
 export function deleteItem(item: Item): Promise<string> {
   return write(urlOf('keys', item), { method: 'DELETE', headers: ifUnchanged(item) });
-}
-
-function postOptions(body: object, headers: Record<string, string> = {}): RequestOptions {
-  const type = { 'content-type': 'application/json' };
-  return { method: 'POST', headers: { ...headers, ...type }, body: JSON.stringify(body) };
 }
 
 export function createCollection(at: Address, edit: CollectionEdit): Promise<string> {

@@ -1,13 +1,11 @@
 import { useCallback, useEffect, useMemo, useRef, useState } from 'react';
 import { useResource } from '../api/resource.js';
-import { formatBytes, formatCount, formatDuration, printable } from '../format.js';
+import { formatBytes, formatCount, formatDuration } from '../format.js';
 import { route } from '../route.js';
 import { useStore } from '../store.js';
-import { Button } from '../ui/button.tsx';
 import { Choice } from '../ui/form.tsx';
-import { Icon } from '../ui/icon.tsx';
-import { Facts, Scrollable } from '../ui/layout.tsx';
-import { Loaded, Notice, Placeholder } from '../ui/states.tsx';
+import { Facts } from '../ui/layout.tsx';
+import { Notice, Placeholder } from '../ui/states.tsx';
 import { Elements } from './elements.tsx';
 import { hexDump, indentJson } from './encoding.js';
 import { DeleteKey, EditKey, ExpireKey } from './keyActions.tsx';
@@ -20,6 +18,7 @@ import {
   readItem,
 } from './keyApi.js';
 import { typeLabelOf } from './keyRow.tsx';
+import { KeyView, StoredValue } from './keyView.tsx';
 import { EntryTags } from './tags.tsx';
 
 function render({ value, isTruncated }: Item, format: Format): string | undefined {
@@ -38,14 +37,10 @@ function Value({ item }: { item: Item }) {
       {item.isTruncated && (
         <Notice tone="warn">Only the first {formatBytes(MAX_VALUE_BYTES)} are shown.</Notice>
       )}
-      {text ? (
-        <div className={`value ${format === 'Hex' ? 'hex' : ''}`}>
-          <Scrollable label="Stored value">
-            <pre>{text}</pre>
-          </Scrollable>
-        </div>
+      {text === undefined ? (
+        <Placeholder title="This is not complete JSON" />
       ) : (
-        <Placeholder title={text === '' ? 'The value is empty' : 'This is not complete JSON'} />
+        <StoredValue text={text} isHex={format === 'Hex'} />
       )}
     </>
   );
@@ -92,32 +87,22 @@ export function KeyDetail({ name, session, onLoaded, onDeleted }: KeyDetailProps
     if (type === undefined) return <Value key={item.version} item={item} />;
     return <Elements key={type} type={type} item={item} onChanged={reload} onEmptied={onDeleted} />;
   };
-  return (
+  const actions = (item: Item) => (
     <>
-      <header className="heading">
-        <h2 className="key">{printable(name, 500)}</h2>
-        <div className="row">
-          <Button label="Reload the key" onClick={() => reload()}>
-            <Icon name="refresh" />
-          </Button>
-          {data && !collectionTypeOf(data) && <EditKey item={data} onChanged={reload} />}
-          {data && <ExpireKey item={data} onChanged={reload} />}
-          {data && <DeleteKey item={data} onDeleted={onDeleted} />}
-        </div>
-      </header>
-      <Loaded resource={resource}>
-        {(item) =>
-          item === null ? (
-            <Placeholder title="No such key">It may have expired or been deleted.</Placeholder>
-          ) : (
-            <>
-              <Facts facts={factsOf(item)} />
-              <EntryTags item={item} onChanged={reload} />
-              {content(item)}
-            </>
-          )
-        }
-      </Loaded>
+      {!collectionTypeOf(item) && <EditKey item={item} onChanged={reload} />}
+      <ExpireKey item={item} onChanged={reload} />
+      <DeleteKey item={item} onDeleted={onDeleted} />
     </>
+  );
+  return (
+    <KeyView name={name} resource={resource} onReload={reload} actions={actions}>
+      {(item) => (
+        <>
+          <Facts facts={factsOf(item)} />
+          <EntryTags item={item} onChanged={reload} />
+          {content(item)}
+        </>
+      )}
+    </KeyView>
   );
 }

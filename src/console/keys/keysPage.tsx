@@ -4,6 +4,7 @@ import type { JsonKey } from '../../protocol/http/diagnostics.js';
 import { printable } from '../format.js';
 import { keyLink, route } from '../route.js';
 import { useStore } from '../store.js';
+import { Select } from '../ui/form.tsx';
 import { PageHeader } from '../ui/layout.tsx';
 import { Permitted, Placeholder } from '../ui/states.tsx';
 import { addressProblem } from './encoding.js';
@@ -11,18 +12,17 @@ import { CreateKey } from './keyActions.tsx';
 import { type Item, identityOf } from './keyApi.js';
 import { KeyDetail } from './keyDetail.tsx';
 import { SelectionContext, type Updates } from './keyRow.tsx';
+import { SelectionCard } from './keyView.tsx';
 import { SearchPanel } from './searchPanel.tsx';
 
 type Selection = JsonKey & { readonly session?: string };
 
 function SelectedKey(props: {
-  selected: Selection | undefined;
+  selected: Selection;
   onLoaded: (key: string, item: Item | null) => void;
   onDeleted: (key: JsonKey) => void;
 }) {
   const { selected } = props;
-  if (selected === undefined)
-    return <Placeholder icon="keys" title="Select a key to see its value" />;
   const { key, key_base64: base64, session } = selected;
   const problem = addressProblem(selected);
   if (problem === undefined) {
@@ -62,33 +62,12 @@ function useSelection(): [Selection | undefined, (selection?: Selection) => void
   return [selected, select];
 }
 
-function DatabaseSelect({ database }: { database: number }) {
-  return (
-    <select
-      aria-label="Database"
-      value={database}
-      onChange={(event) => location.assign(keyLink(undefined, Number(event.target.value)))}
-    >
-      {DATABASE_NUMBERS.map((number) => (
-        <option key={number} value={number}>
-          Database {number}
-        </option>
-      ))}
-    </select>
-  );
-}
-
 type ShowCreated = (key: string, session: string) => void;
 
 function Browser({ database, ref }: { database: number; ref: Ref<ShowCreated> }) {
   const [selected, select] = useSelection();
   const [serial, setSerial] = useState(0);
   const [updates, setUpdates] = useState<Updates>(new Map());
-  const detail = useRef<HTMLElement>(null);
-  useEffect(() => {
-    // Saves tabbing through the list, and scrolls to the value on a narrow screen.
-    if (selected !== undefined) detail.current?.focus();
-  }, [selected]);
   const update = useCallback((key: JsonKey, item: Item | null): void => {
     const figures = item && { bytes: item.bytes, ttl_ms: item.ttl_ms };
     setUpdates((known) => new Map(known).set(identityOf(key), figures));
@@ -118,9 +97,9 @@ function Browser({ database, ref }: { database: number; ref: Ref<ShowCreated> })
             onDeleted={onDeleted}
             onBulkDeleted={() => select()}
           />
-          <section ref={detail} className="card stack" aria-label="Selected key" tabIndex={-1}>
-            <SelectedKey selected={selected} onLoaded={onLoaded} onDeleted={onDeleted} />
-          </section>
+          <SelectionCard selected={selected}>
+            {(key) => <SelectedKey selected={key} onLoaded={onLoaded} onDeleted={onDeleted} />}
+          </SelectionCard>
         </div>
       </Permitted>
     </SelectionContext>
@@ -132,7 +111,13 @@ export function KeysPage() {
   const showCreated = useRef<ShowCreated>(null);
   const actions = (
     <>
-      <DatabaseSelect database={database} />
+      <Select
+        label="Database"
+        options={DATABASE_NUMBERS}
+        nameOf={(number) => `Database ${number}`}
+        value={database}
+        onChange={(number) => location.assign(keyLink(undefined, number))}
+      />
       <CreateKey onCreated={(key, session) => showCreated.current?.(key, session)} />
     </>
   );

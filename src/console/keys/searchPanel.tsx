@@ -5,7 +5,7 @@ import type { DescribedKey, JsonKey } from '../../protocol/http/diagnostics.js';
 import { KEY_TYPES } from '../../protocol/keyTypes.js';
 import { printable } from '../format.js';
 import { Button } from '../ui/button.tsx';
-import { Choice } from '../ui/form.tsx';
+import { Choice, SearchForm, Select } from '../ui/form.tsx';
 import { BulkDelete } from './bulkDelete.tsx';
 import { identityOf } from './keyApi.js';
 import { KeyList } from './keyList.tsx';
@@ -18,74 +18,32 @@ const VIEWS = ['List', 'Tree', 'Tags'] as const;
 type View = (typeof VIEWS)[number];
 const SEPARATORS = [':', '/', '.', '-', '_', '|'];
 
-interface SearchFormProps {
-  readonly text: string;
-  readonly onType: (text: string) => void;
-  readonly onSearch: () => void;
-  readonly onOpen: (key: string) => void;
-}
-
-function SearchForm({ text, onType, onSearch, onOpen }: SearchFormProps) {
+function OpenKey({ name, onOpen }: { name: string; onOpen: (key: string) => void }) {
   return (
-    <form
-      className="row search"
-      onSubmit={(event) => {
-        event.preventDefault();
-        onSearch();
-      }}
+    <Button
+      label="Open exactly this key"
+      disabledReason={name === '' ? 'Type a whole key to open it without a search.' : undefined}
+      onClick={() => onOpen(name)}
     >
-      <input
-        type="search"
-        aria-label="Key pattern"
-        placeholder="Prefix or pattern, such as user:*:cart"
-        autoCapitalize="off"
-        spellCheck={false}
-        value={text}
-        onChange={(event) => onType(event.target.value)}
-      />
-      <button type="submit" className="button">
-        Search
-      </button>
-      <Button
-        label="Open exactly this key"
-        disabledReason={text === '' ? 'Type a whole key to open it without a search.' : undefined}
-        onClick={() => onOpen(text)}
-      >
-        Open
-      </Button>
-    </form>
+      Open
+    </Button>
   );
 }
 
 function TypeSelect(props: { type: Search['type']; onChange: (type: Search['type']) => void }) {
   return (
-    <select
-      aria-label="Key type"
+    <Select
+      label="Key type"
+      options={['', ...KEY_TYPES] as const}
+      nameOf={(type) => type || 'All types'}
       value={props.type ?? ''}
-      onChange={({ target }) => props.onChange(KEY_TYPES.find((type) => type === target.value))}
-    >
-      <option value="">All types</option>
-      {KEY_TYPES.map((type) => (
-        <option key={type}>{type}</option>
-      ))}
-    </select>
+      onChange={(type) => props.onChange(type || undefined)}
+    />
   );
 }
 
-function SeparatorSelect(props: { separator: string; onChange: (separator: string) => void }) {
-  return (
-    <select
-      aria-label="Separator"
-      value={props.separator}
-      onChange={({ target }) => props.onChange(target.value)}
-    >
-      {SEPARATORS.map((separator) => (
-        <option key={separator} value={separator}>
-          a{separator}b
-        </option>
-      ))}
-    </select>
-  );
+function SeparatorSelect(props: { value: string; onChange: (separator: string) => void }) {
+  return <Select label="Separator" options={SEPARATORS} nameOf={(it) => `a${it}b`} {...props} />;
 }
 
 interface SearchPanelProps {
@@ -121,11 +79,15 @@ export function SearchPanel(props: SearchPanelProps) {
   return (
     <section className="card stack" aria-label="Search">
       <SearchForm
-        text={text}
-        onType={setText}
+        aria-label="Key pattern"
+        placeholder="Prefix or pattern, such as user:*:cart"
+        autoComplete="off"
+        value={text}
+        onChange={({ target }) => setText(target.value)}
         onSearch={() => show(view, { pattern })}
-        onOpen={onOpen}
-      />
+      >
+        <OpenKey name={text} onOpen={onOpen} />
+      </SearchForm>
       <div className="row toolbar">
         <Choice label="View" options={VIEWS} value={view} onChange={(next) => show(next)} />
         {view !== 'Tags' && (
@@ -134,7 +96,7 @@ export function SearchPanel(props: SearchPanelProps) {
             onChange={(type) => show(view, { type, prefix: filter.prefix })}
           />
         )}
-        {view === 'Tree' && <SeparatorSelect separator={separator} onChange={setSeparator} />}
+        {view === 'Tree' && <SeparatorSelect value={separator} onChange={setSeparator} />}
         {view === 'List' && (
           <BulkDelete
             search={search}

@@ -1,6 +1,7 @@
 /** An OpenAPI document as a list of operations, each of which expands to its details. */
 import { useState } from 'react';
 import type { ApiOperation, Content, OpenApiDocument } from '../../protocol/http/openApi.js';
+import { Filter } from '../ui/form.tsx';
 import { Badge, Card, type Tone } from '../ui/layout.tsx';
 import { Placeholder } from '../ui/states.tsx';
 import { describe, fieldsOf, type SchemaField, typeOf } from './schemaFields.js';
@@ -118,12 +119,7 @@ export function Reference({ api }: { api: OpenApiDocument }) {
         <p>
           <Text>{api.info.description}</Text>
         </p>
-        <input
-          type="search"
-          aria-label="Filter"
-          placeholder="Filter by method, path or summary"
-          onChange={(event) => setFilter(event.target.value)}
-        />
+        <Filter placeholder="Filter by method, path or summary" onChange={setFilter} />
       </div>
       {entries.length === 0 && <Placeholder title="No operation matches" />}
       {api.tags.map(({ name, description }) => {

@@ -5,7 +5,7 @@ import { ROUTE_BY_ID } from '../../protocol/http/httpRoutes.js';
 import { groupSettings, type SettingGroup } from '../../protocol/http/settingGroups.js';
 import { useJson } from '../api/resource.js';
 import { printable } from '../format.js';
-import { Choice } from '../ui/form.tsx';
+import { Choice, Filter } from '../ui/form.tsx';
 import { Badge, Card, PageHeader } from '../ui/layout.tsx';
 import { Loaded, Permitted, Placeholder, Unreachable } from '../ui/states.tsx';
 import { type Column, Table } from '../ui/table.tsx';
@@ -90,13 +90,7 @@ function Settings() {
   );
   const controls = (
     <>
-      <input
-        type="search"
-        aria-label="Filter"
-        placeholder="Filter"
-        value={filter}
-        onChange={(event) => setFilter(event.target.value)}
-      />
+      <Filter onChange={setFilter} />
       <Choice label="Show" options={Object.keys(VIEWS) as View[]} value={view} onChange={setView} />
     </>
   );

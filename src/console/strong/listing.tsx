@@ -3,7 +3,7 @@ import { type ReactNode, useState } from 'react';
 import type { JsonKey } from '../../protocol/http/diagnostics.js';
 import { type Resource, useJson } from '../api/resource.js';
 import { Button } from '../ui/button.tsx';
-import { textOf } from '../ui/form.tsx';
+import { SearchForm } from '../ui/form.tsx';
 import { Loaded, Placeholder } from '../ui/states.tsx';
 import { type Column, Table } from '../ui/table.tsx';
 import { listUrl } from './strongApi.js';
@@ -49,25 +49,11 @@ export function Listing<P extends Page, Row extends JsonKey>(props: ListingProps
   };
   return (
     <section className="card stack" aria-label="Search">
-      <form
-        className="row search"
-        onSubmit={(event) => {
-          event.preventDefault();
-          search.start(textOf(new FormData(event.currentTarget), 'search'));
-        }}
-      >
-        <input
-          type="search"
-          name="search"
-          aria-label="Prefix or pattern"
-          placeholder="Prefix or pattern, such as job:*"
-          autoCapitalize="off"
-          spellCheck={false}
-        />
-        <button type="submit" className="button">
-          Search
-        </button>
-      </form>
+      <SearchForm
+        aria-label="Prefix or pattern"
+        placeholder="Prefix or pattern, such as job:*"
+        onSearch={search.start}
+      />
       <Loaded resource={search.page}>{show}</Loaded>
       {(cursor !== undefined || !search.isFirstPage) && (
         <div className="row pager">

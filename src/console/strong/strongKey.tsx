@@ -1,16 +1,15 @@
 /** The value of a strong key, and the dialogs that create, edit and delete one. */
-import { useCallback, useId } from 'react';
+import { useCallback } from 'react';
 import { useDenial } from '../api/permissions.js';
 import { useResource } from '../api/resource.js';
 import { formatDuration, printable } from '../format.js';
 import { hexDump, indentJson } from '../keys/encoding.js';
 import { TtlField } from '../keys/keyActions.tsx';
+import { KeyView, StoredValue } from '../keys/keyView.tsx';
 import { Action } from '../ui/action.tsx';
-import { Button } from '../ui/button.tsx';
-import { Field, textOf } from '../ui/form.tsx';
-import { Icon } from '../ui/icon.tsx';
-import { Facts, Scrollable } from '../ui/layout.tsx';
-import { Loaded, Notice, Placeholder } from '../ui/states.tsx';
+import { Field, TextArea, textOf } from '../ui/form.tsx';
+import { Facts } from '../ui/layout.tsx';
+import { Notice } from '../ui/states.tsx';
 import {
   createItem,
   deleteItem,
@@ -24,16 +23,6 @@ import {
 export const formatExpiry = (ttlMs: number | undefined): string =>
   ttlMs === undefined ? 'never' : `in ${formatDuration(ttlMs)}`;
 
-function ValueField({ text }: { text: string }) {
-  const id = useId();
-  return (
-    <div className="field">
-      <label htmlFor={id}>Value</label>
-      <textarea id={id} name="value" rows={9} spellCheck={false} defaultValue={text} />
-    </div>
-  );
-}
-
 export function CreateStrongKey({ onCreated }: { onCreated: () => void }) {
   const create = async (form: FormData): Promise<string> => {
     await createItem(textOf(form, 'key'), textOf(form, 'value'), textOf(form, 'ttl'));
@@ -42,11 +31,8 @@ export function CreateStrongKey({ onCreated }: { onCreated: () => void }) {
   };
   return (
     <Action
-      button={
-        <>
-          <Icon name="add" /> New key
-        </>
-      }
+      icon="add"
+      button="New key"
       variant="primary"
       title="Create a strong key"
       confirm="Create"
@@ -54,7 +40,7 @@ export function CreateStrongKey({ onCreated }: { onCreated: () => void }) {
       run={create}
     >
       <Field label="Key" name="key" required />
-      <ValueField text="" />
+      <TextArea label="Value" name="value" rows={9} />
       <TtlField />
     </Action>
   );
@@ -89,7 +75,7 @@ function Actions({ item, type, onChanged, onDeleted }: ActionsProps) {
         disabledReason={denial('PUT', `${KEYS_PATH}/`)}
         run={save}
       >
-        <ValueField text={item.text} />
+        <TextArea label="Value" name="value" rows={9} defaultValue={item.text} />
         {item.isHex && <p>Edited in hex. The encoding stays.</p>}
         {type === 'msgpack' && (
           <Notice tone="warn">
@@ -115,14 +101,7 @@ function Actions({ item, type, onChanged, onDeleted }: ActionsProps) {
 function Value({ item }: { item: StrongItem }) {
   const { value, text, isHex, contentType } = item;
   const json = contentType.startsWith('application/json') ? indentJson(text) : undefined;
-  if (value.length === 0) return <Placeholder title="The value is empty" />;
-  return (
-    <div className={`value ${isHex ? 'hex' : ''}`}>
-      <Scrollable label="Stored value">
-        <pre>{isHex ? hexDump(value) : (json ?? text)}</pre>
-      </Scrollable>
-    </div>
-  );
+  return <StoredValue text={isHex ? hexDump(value) : (json ?? text)} isHex={isHex} />;
 }
 
 type StrongKeyProps = Omit<ActionsProps, 'item' | 'type'> & { readonly listed: ListedKey };
@@ -135,35 +114,17 @@ export function StrongKey({ listed, onChanged, onDeleted }: StrongKeyProps) {
     resource.reload();
     onChanged();
   };
-  const show = (item: StrongItem | null) => {
-    if (item === null)
-      return <Placeholder title="No such key">It may have expired or been deleted.</Placeholder>;
-    return (
-      <>
-        <Facts facts={{ Expires: formatExpiry(item.ttlMs), Version: item.version }} />
-        <Value item={item} />
-      </>
-    );
-  };
+  const actions = (item: StrongItem) => (
+    <Actions item={item} type={listed.type} onChanged={reload} onDeleted={onDeleted} />
+  );
   return (
-    <>
-      <header className="heading">
-        <h2 className="key">{printable(listed.key, 500)}</h2>
-        <div className="row">
-          <Button label="Reload the key" onClick={reload}>
-            <Icon name="refresh" />
-          </Button>
-          {resource.data && (
-            <Actions
-              item={resource.data}
-              type={listed.type}
-              onChanged={reload}
-              onDeleted={onDeleted}
-            />
-          )}
-        </div>
-      </header>
-      <Loaded resource={resource}>{show}</Loaded>
-    </>
+    <KeyView name={listed.key} resource={resource} onReload={reload} actions={actions}>
+      {(item) => (
+        <>
+          <Facts facts={{ Expires: formatExpiry(item.ttlMs), Version: item.version }} />
+          <Value item={item} />
+        </>
+      )}
+    </KeyView>
   );
 }

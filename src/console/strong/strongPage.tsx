@@ -1,11 +1,12 @@
 /** The strong keyspace: its keys, and the locks that are held. */
-import { useEffect, useRef, useState } from 'react';
+import { useEffect, useState } from 'react';
 import type { LockPage, StrongKeyPage } from '../../protocol/http/diagnostics.js';
 import { formatBytes, formatCount, formatDuration, printable } from '../format.js';
+import { SelectionCard } from '../keys/keyView.tsx';
 import { route } from '../route.js';
 import { useStore } from '../store.js';
 import { PageHeader } from '../ui/layout.tsx';
-import { Permitted, Placeholder } from '../ui/states.tsx';
+import { Permitted } from '../ui/states.tsx';
 import type { Column } from '../ui/table.tsx';
 import { Listing, useSearch } from './listing.tsx';
 import { KEYS_PATH, type ListedKey, LOCKS_PATH } from './strongApi.js';
@@ -19,14 +20,9 @@ function Keys({ creations }: { creations: number }) {
   const search = useSearch<StrongKeyPage>(KEYS_PATH);
   const { reload } = search.page;
   const [selected, select] = useState<ListedKey>();
-  const detail = useRef<HTMLElement>(null);
   useEffect(() => {
     if (creations > 0) reload();
   }, [creations, reload]);
-  useEffect(() => {
-    // Saves tabbing through the list, and scrolls to the value on a narrow screen.
-    if (selected !== undefined) detail.current?.focus();
-  }, [selected]);
   const onDeleted = (): void => {
     select(undefined);
     reload();
@@ -50,13 +46,9 @@ function Keys({ creations }: { creations: number }) {
   return (
     <div className="split even">
       <Listing noun="strong keys" search={search} rowsOf={({ keys }) => keys} columns={columns} />
-      <section ref={detail} className="card stack" aria-label="Selected key" tabIndex={-1}>
-        {selected === undefined ? (
-          <Placeholder icon="keys" title="Select a key to see its value" />
-        ) : (
-          <StrongKey listed={selected} onChanged={reload} onDeleted={onDeleted} />
-        )}
-      </section>
+      <SelectionCard selected={selected}>
+        {(listed) => <StrongKey listed={listed} onChanged={reload} onDeleted={onDeleted} />}
+      </SelectionCard>
     </div>
   );
 }

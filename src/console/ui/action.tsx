@@ -2,6 +2,7 @@
 import { type ReactNode, useEffect, useId, useRef, useState } from 'react';
 import { Button, type ButtonProps } from './button.tsx';
 import { useSubmit } from './form.tsx';
+import { Icon, type IconName } from './icon.tsx';
 import { Notice } from './states.tsx';
 import { showToast } from './toast.tsx';
 
@@ -48,9 +49,12 @@ export function Dialog(props: DialogProps & { readonly onClose: () => void }) {
 }
 
 type ActionProps = DialogProps &
-  Pick<ButtonProps, 'label' | 'disabledReason'> & { readonly button: ReactNode };
+  Pick<ButtonProps, 'label' | 'disabledReason'> & {
+    readonly icon?: IconName;
+    readonly button?: string;
+  };
 
-export function Action({ button, label, disabledReason, ...dialog }: ActionProps) {
+export function Action({ icon, button, label, disabledReason, ...dialog }: ActionProps) {
   const [isOpen, setOpen] = useState(false);
   return (
     <>
@@ -60,6 +64,7 @@ export function Action({ button, label, disabledReason, ...dialog }: ActionProps
         disabledReason={disabledReason}
         onClick={() => setOpen(true)}
       >
+        {icon && <Icon name={icon} />}
         {button}
       </Button>
       {isOpen && <Dialog {...dialog} onClose={() => setOpen(false)} />}

@@ -21,6 +21,20 @@ export function Field({ label, hint, ...input }: FieldProps) {
   );
 }
 
+type TextAreaProps = ComponentProps<'textarea'> & { readonly label: string };
+
+/** `className` and `children` are those of the surrounding field. */
+export function TextArea({ label, className = '', children, ...textarea }: TextAreaProps) {
+  const id = useId();
+  return (
+    <div className={`field ${className}`}>
+      <label htmlFor={id}>{label}</label>
+      <textarea id={id} spellCheck={false} {...textarea} />
+      {children}
+    </div>
+  );
+}
+
 interface ChoiceProps<T> {
   readonly label: string;
   readonly options: readonly T[];
@@ -48,6 +62,25 @@ export function Choice<T extends string>({ label, options, value, onChange }: Ch
   );
 }
 
+type SelectProps<T> = ChoiceProps<T> & { readonly nameOf: (option: T) => string };
+
+export function Select<T extends string | number>(props: SelectProps<T>) {
+  const { label, options, value, onChange, nameOf } = props;
+  return (
+    <select
+      aria-label={label}
+      value={value}
+      onChange={({ target }) => onChange(options[target.selectedIndex] as T)}
+    >
+      {options.map((option) => (
+        <option key={option} value={option}>
+          {nameOf(option)}
+        </option>
+      ))}
+    </select>
+  );
+}
+
 interface NodeSelectProps {
   readonly nodes: readonly string[];
   /** Empty for all nodes. */
@@ -56,14 +89,46 @@ interface NodeSelectProps {
 }
 
 export function NodeSelect({ nodes, value, onChange }: NodeSelectProps) {
-  const names = [...new Set([...nodes, value])].filter(Boolean).sort();
+  const options = [...new Set(['', ...nodes, value])].sort();
+  const nameOf = (node: string): string => node || 'All nodes';
   return (
-    <select aria-label="Node" value={value} onChange={(event) => onChange(event.target.value)}>
-      <option value="">All nodes</option>
-      {names.map((name) => (
-        <option key={name}>{name}</option>
-      ))}
-    </select>
+    <Select label="Node" options={options} nameOf={nameOf} value={value} onChange={onChange} />
+  );
+}
+
+export function Filter(props: { placeholder?: string; onChange: (text: string) => void }) {
+  return (
+    <input
+      type="search"
+      aria-label="Filter"
+      placeholder={props.placeholder ?? 'Filter'}
+      onChange={({ target }) => props.onChange(target.value)}
+    />
+  );
+}
+
+interface SearchFormProps extends ComponentProps<'input'> {
+  /** The text of the button that submits. */
+  readonly verb?: string;
+  readonly onSearch: (text: string) => void;
+}
+
+/** `children` follow the button. */
+export function SearchForm({ verb = 'Search', onSearch, children, ...input }: SearchFormProps) {
+  return (
+    <form
+      className="row search"
+      onSubmit={(event) => {
+        event.preventDefault();
+        onSearch(textOf(new FormData(event.currentTarget), 'search'));
+      }}
+    >
+      <input type="search" name="search" autoCapitalize="off" spellCheck={false} {...input} />
+      <button type="submit" className="button">
+        {verb}
+      </button>
+      {children}
+    </form>
   );
 }
 

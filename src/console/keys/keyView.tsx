@@ -1,0 +1,68 @@
+/** The view of the selected key, in the cache or in the strong keyspace. */
+import { type ReactNode, useEffect, useRef } from 'react';
+import type { Resource } from '../api/resource.js';
+import { printable } from '../format.js';
+import { Button } from '../ui/button.tsx';
+import { Icon } from '../ui/icon.tsx';
+import { Scrollable } from '../ui/layout.tsx';
+import { Loaded, Placeholder } from '../ui/states.tsx';
+
+export function SelectionCard<T>(props: {
+  selected: T | undefined;
+  children: (key: T) => ReactNode;
+}) {
+  const { selected, children } = props;
+  const card = useRef<HTMLElement>(null);
+  useEffect(() => {
+    // Saves tabbing through the list, and scrolls to the value on a narrow screen.
+    if (selected !== undefined) card.current?.focus();
+  }, [selected]);
+  return (
+    <section ref={card} className="card stack" aria-label="Selected key" tabIndex={-1}>
+      {selected === undefined ? (
+        <Placeholder icon="keys" title="Select a key to see its value" />
+      ) : (
+        children(selected)
+      )}
+    </section>
+  );
+}
+
+interface KeyViewProps<T> {
+  readonly name: string;
+  readonly resource: Resource<T | null>;
+  readonly onReload: () => void;
+  readonly actions: (item: T) => ReactNode;
+  readonly children: (item: T) => ReactNode;
+}
+
+export function KeyView<T>({ name, resource, onReload, actions, children }: KeyViewProps<T>) {
+  const absent = (
+    <Placeholder title="No such key">It may have expired or been deleted.</Placeholder>
+  );
+  return (
+    <>
+      <header className="heading">
+        <h2 className="key">{printable(name, 500)}</h2>
+        <div className="row">
+          <Button label="Reload the key" onClick={onReload}>
+            <Icon name="refresh" />
+          </Button>
+          {resource.data && actions(resource.data)}
+        </div>
+      </header>
+      <Loaded resource={resource}>{(item) => (item === null ? absent : children(item))}</Loaded>
+    </>
+  );
+}
+
+export function StoredValue({ text, isHex }: { text: string; isHex: boolean }) {
+  if (text === '') return <Placeholder title="The value is empty" />;
+  return (
+    <div className={`value ${isHex ? 'hex' : ''}`}>
+      <Scrollable label="Stored value">
+        <pre>{text}</pre>
+      </Scrollable>
+    </div>
+  );
+}
