@@ -1,6 +1,7 @@
 /** Help and completion, from the node's reply to COMMAND DOCS. */
 import { didYouMean } from '../base/suggestion.js';
-import { type Reply, toLatin1 } from './replies.js';
+import { toLatin1 } from '../protocol/text.js';
+import type { Reply } from './replies.js';
 
 interface CommandDoc {
   /** Upper case, with a space before a subcommand. */

@@ -5,16 +5,15 @@
 import { InputError } from '../base/errors.js';
 import { ProtocolError } from '../protocol/errors.js';
 import { splitInlineCommand } from '../protocol/resp/inlineCommand.js';
+import { fromLatin1, toLatin1 } from '../protocol/text.js';
 import { CommandDocs } from './commandDocs.js';
 import {
   encodeCommands,
   escapeBytes,
   formatReply,
-  fromLatin1,
   parseReplies,
   type Reply,
   textOf,
-  toLatin1,
   type Words,
 } from './replies.js';
 

@@ -1,5 +1,6 @@
 /** RESP2 on the client's side, and redis-cli's way of showing replies. */
 import { ProtocolError } from '../protocol/errors.js';
+import { fromLatin1, toLatin1 } from '../protocol/text.js';
 
 export type Reply =
   | null
@@ -12,8 +13,6 @@ export type Words = readonly string[];
 
 const CARRIAGE_RETURN = 13;
 const LINE_TYPES = { '+': 'status', '-': 'error', ':': 'integer' } as const;
-/** Well below the number of arguments that a function can take. */
-const CHUNK_BYTES = 8192;
 const ESCAPES: Readonly<Record<string, string>> = {
   '\n': '\\n',
   '\r': '\\r',
@@ -21,20 +20,6 @@ const ESCAPES: Readonly<Record<string, string>> = {
   '\x07': '\\a',
   '\b': '\\b',
 };
-
-/** One character for each byte. A browser's `TextDecoder` would use Windows-1252. */
-export function toLatin1(bytes: Uint8Array): string {
-  let text = '';
-  for (let at = 0; at < bytes.length; at += CHUNK_BYTES)
-    text += String.fromCharCode(...bytes.subarray(at, at + CHUNK_BYTES));
-  return text;
-}
-
-export function fromLatin1(text: string): Uint8Array<ArrayBuffer> {
-  const bytes = new Uint8Array(text.length);
-  for (let at = 0; at < text.length; at++) bytes[at] = text.charCodeAt(at);
-  return bytes;
-}
 
 export function encodeCommands(commands: readonly Words[]): Uint8Array<ArrayBuffer> {
   const bulk = (word: string): string => `$${word.length}\r\n${word}\r\n`;

@@ -109,10 +109,3 @@ export function takeUsedKeys(response: ResponseReader): ChangeReader {
   if (response.bodyEnd < response.bodyAt) throw new ProtocolError('malformed list of keys');
   return new ChangeReader(response.bytes.subarray(response.bodyEnd, end));
 }
-
-/** One character per byte, so that binary keys can be keys of a `Map`. */
-export function binaryName(key: Uint8Array): string {
-  const chunkBytes = 4096;
-  if (key.length <= chunkBytes) return Reflect.apply(String.fromCharCode, undefined, key);
-  return binaryName(key.subarray(0, chunkBytes)) + binaryName(key.subarray(chunkBytes));
-}

@@ -96,3 +96,24 @@ export function textBytes(text: string): Uint8Array<ArrayBuffer> {
   if (bytes.length !== text.length) requireWellFormed(text);
   return bytes;
 }
+
+/** Well below the number of arguments that a function can take. */
+const CHUNK_BYTES = 4096;
+
+/**
+ * One character for each byte, so that binary keys can be keys of a `Map`. A browser's
+ * `TextDecoder` would use Windows-1252.
+ */
+export function toLatin1(bytes: Uint8Array): string {
+  if (bytes.length <= CHUNK_BYTES) return Reflect.apply(String.fromCharCode, undefined, bytes);
+  let text = '';
+  for (let at = 0; at < bytes.length; at += CHUNK_BYTES)
+    text += toLatin1(bytes.subarray(at, at + CHUNK_BYTES));
+  return text;
+}
+
+export function fromLatin1(text: string): Uint8Array<ArrayBuffer> {
+  const bytes = new Uint8Array(text.length);
+  for (let at = 0; at < text.length; at++) bytes[at] = text.charCodeAt(at);
+  return bytes;
+}

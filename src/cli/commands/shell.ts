@@ -4,17 +4,9 @@ import { buffer } from 'node:stream/consumers';
 import type { Command } from 'commander';
 import { InputError } from '../../base/errors.js';
 import { linesOf, nameOf, Prompt, parseLine, type Result } from '../../prompt/prompt.js';
-import {
-  escapeBytes,
-  fromLatin1,
-  type Reply,
-  rawLines,
-  textOf,
-  toLatin1,
-  type Words,
-} from '../../prompt/replies.js';
+import { escapeBytes, type Reply, rawLines, textOf, type Words } from '../../prompt/replies.js';
 import { RESP_MEDIA_TYPE } from '../../protocol/http/httpRoutes.js';
-import { readText } from '../../protocol/text.js';
+import { fromLatin1, readText, toLatin1 } from '../../protocol/text.js';
 import {
   addConnectionFlags,
   addDatabaseFlag,

@@ -4,10 +4,9 @@ import { databaseOf, nameOf, storedKey } from '../../base/databases.js';
 import { rethrowTagError } from '../../client/tags.js';
 import type { RecordCursor } from '../../persistence/format/record.js';
 import { copyBytes } from '../../protocol/bytes.js';
-import { binaryName } from '../../protocol/changes.js';
 import { OrlopError } from '../../protocol/errors.js';
 import { decodeTaggedEntry, TAG_KEY_PREFIX } from '../../protocol/taggedEntry.js';
-import { textBytes } from '../../protocol/text.js';
+import { textBytes, toLatin1 } from '../../protocol/text.js';
 import { TYPE_TAGGED } from '../../protocol/wire.js';
 import { type BackupFile, readBackup } from '../backup/readBackup.js';
 import type { ConnectionOptions } from '../connectionFlags.js';
@@ -25,7 +24,7 @@ export interface Source {
   close(): Promise<void>;
 }
 
-/** The stored keys of an item's tags that `prefix` does not cover, as `binaryName`s. */
+/** The stored keys of an item's tags that `prefix` does not cover, as `toLatin1`s. */
 function otherTagKeys(
   key: Uint8Array,
   encoding: number,
@@ -36,7 +35,7 @@ function otherTagKeys(
   const keys = [...(entry?.tags.keys() ?? [])].map((tag) => TAG_KEY_PREFIX + tag);
   return keys
     .filter((name) => !name.startsWith(prefix))
-    .map((name) => binaryName(storedKey(databaseOf(key), textBytes(name))));
+    .map((name) => toLatin1(storedKey(databaseOf(key), textBytes(name))));
 }
 
 /** Rethrows an error with a message that names the source, to distinguish it from the target. */
@@ -110,7 +109,7 @@ export async function backupSource(
       tagKeys.add(key);
   });
   const isWanted = (record: RecordCursor): boolean =>
-    hasPrefix(record) || (tagKeys.size > 0 && tagKeys.has(binaryName(record.key())));
+    hasPrefix(record) || (tagKeys.size > 0 && tagKeys.has(toLatin1(record.key())));
   return {
     count: async () => count + tagKeys.size,
     async read(onItems) {

@@ -8,7 +8,7 @@
 import { ignore } from '../../base/ignore.js';
 import type { Timer } from '../../base/timers.js';
 import type { Key } from '../../protocol/apiTypes.js';
-import { binaryName, CHANGE_CLEAR, CHANGE_RESET, ChangeReader } from '../../protocol/changes.js';
+import { CHANGE_CLEAR, CHANGE_RESET, ChangeReader } from '../../protocol/changes.js';
 import { isLevelOne } from '../../protocol/consistencyLevel.js';
 import {
   DisconnectedError,
@@ -20,7 +20,7 @@ import type { HelloResponse } from '../../protocol/hello.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { readOk } from '../../protocol/results.js';
 import { STATUS } from '../../protocol/status.js';
-import { textBytes } from '../../protocol/text.js';
+import { textBytes, toLatin1 } from '../../protocol/text.js';
 import {
   FLAG_CURSOR,
   FLAG_EXACT,
@@ -122,7 +122,7 @@ export class NodeChangeStream {
     const [flags, given] = 'key' in target ? [FLAG_EXACT, target.key] : [0, target.prefix];
     const key = Uint8Array.from(typeof given === 'string' ? textBytes(given) : given);
     const filters = flags === FLAG_EXACT ? this.#keys : this.#prefixes;
-    const name = binaryName(key);
+    const name = toLatin1(key);
     const known = filters.get(name);
     const filter = known ?? { flags, key, listeners: new Map(), isAccepted: false };
     filters.set(name, filter);
@@ -244,7 +244,7 @@ export class NodeChangeStream {
   }
 
   #fail({ flags, key, listeners }: Filter, error: unknown): void {
-    (flags === FLAG_EXACT ? this.#keys : this.#prefixes).delete(binaryName(key));
+    (flags === FLAG_EXACT ? this.#keys : this.#prefixes).delete(toLatin1(key));
     const failed = [...listeners.keys()];
     listeners.clear();
     for (const listener of failed) listener.onError(error);
@@ -305,7 +305,7 @@ export class NodeChangeStream {
     }
     for (const filter of this.#prefixes.values())
       if (change.keyStartsWith(filter.key)) notify(filter, change);
-    const exact = this.#keys.size > 0 ? this.#keys.get(binaryName(change.key())) : undefined;
+    const exact = this.#keys.size > 0 ? this.#keys.get(toLatin1(change.key())) : undefined;
     if (exact !== undefined) notify(exact, change);
   }
 }

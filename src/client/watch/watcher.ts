@@ -9,7 +9,7 @@ import { withResolvers } from '../../base/promises.js';
 import type { Timer, Timers } from '../../base/timers.js';
 import type { Key } from '../../protocol/apiTypes.js';
 import { checkOptions, optionNames } from '../../protocol/arguments.js';
-import { binaryName, CHANGE_CLEAR, CHANGE_SET, type ChangeReader } from '../../protocol/changes.js';
+import { CHANGE_CLEAR, CHANGE_SET, type ChangeReader } from '../../protocol/changes.js';
 import {
   ClosedError,
   InvalidArgumentError,
@@ -17,7 +17,7 @@ import {
   TimeoutError,
 } from '../../protocol/errors.js';
 import { checkKey } from '../../protocol/requestBuilders.js';
-import { textBytes } from '../../protocol/text.js';
+import { textBytes, toLatin1 } from '../../protocol/text.js';
 import { Fifo } from '../fifo.js';
 import { isFatal } from '../handshake.js';
 import { checkPositive, type Settings } from '../options.js';
@@ -198,7 +198,7 @@ export class Watcher implements AsyncIterableIterator<WatchEvent, undefined>, As
   }
 
   #isRepeated({ bytes, at, end }: ChangeReader): boolean {
-    const name = binaryName(bytes.subarray(at, end));
+    const name = toLatin1(bytes.subarray(at, end));
     const recent = this.#recent;
     if (recent.current.has(name) || recent.previous.has(name)) return true;
     recent.current.add(name);

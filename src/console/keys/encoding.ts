@@ -1,6 +1,7 @@
 /** Converts keys and values between bytes and what the page shows. */
 import type { JsonBytes } from '../../protocol/collections.js';
 import type { JsonKey } from '../../protocol/http/diagnostics.js';
+import { fromLatin1, toLatin1 } from '../../protocol/text.js';
 
 /** A request's head is limited to 16 KiB, which the other headers share. */
 const MAX_ENCODED_KEY_LENGTH = 12_000;
@@ -47,12 +48,11 @@ export function readableText(bytes: Uint8Array, isPrefix = false): string | unde
 
 export function fromJsonBytes(bytes: JsonBytes): Uint8Array {
   if (typeof bytes === 'string') return new TextEncoder().encode(bytes);
-  return Uint8Array.from(atob(bytes.base64), (char) => char.charCodeAt(0));
+  return fromLatin1(atob(bytes.base64));
 }
 
 export function toJsonBytes(bytes: Uint8Array): JsonBytes {
-  const binary = (): string => Array.from(bytes, (byte) => String.fromCharCode(byte)).join('');
-  return decodeText(bytes) ?? { base64: btoa(binary()) };
+  return decodeText(bytes) ?? { base64: btoa(toLatin1(bytes)) };
 }
 
 export function toHex(bytes: Uint8Array): string {
@@ -71,7 +71,7 @@ export function hexDump(bytes: Uint8Array): string {
   const lines: string[] = [];
   for (let offset = 0; offset < bytes.length; offset += HEX_ROW_BYTES) {
     const row = bytes.subarray(offset, offset + HEX_ROW_BYTES);
-    const ascii = String.fromCharCode(...row).replace(/[^ -~]/g, '.');
+    const ascii = toLatin1(row).replace(/[^ -~]/g, '.');
     const hex = toHex(row).padEnd(3 * HEX_ROW_BYTES);
     lines.push(`${offset.toString(16).padStart(4, '0')}  ${hex} ${ascii}`);
   }

@@ -3,7 +3,8 @@ import { DATABASES, databaseOf } from '../../base/databases.js';
 
 import type { SharedPool } from '../../base/sharedPool.js';
 import { COST } from '../../base/workBudget.js';
-import { binaryName, CHANGE_CLEAR, ChangeReader, MAX_WATCHED } from '../../protocol/changes.js';
+import { CHANGE_CLEAR, ChangeReader, MAX_WATCHED } from '../../protocol/changes.js';
+import { toLatin1 } from '../../protocol/text.js';
 import type { KeyScope } from '../../security/roles.js';
 
 /** The approximate memory of an entry besides its name. */
@@ -41,7 +42,7 @@ export class WatchFilter {
 
   /** Idempotent. Returns false if it would exceed a limit. */
   add(key: Uint8Array, isExact: boolean): boolean {
-    const name = binaryName(key);
+    const name = toLatin1(key);
     const entries = isExact ? this.#keys : this.#prefixes;
     if (entries.has(name)) return true;
     const bytes = key.length + OVERHEAD_BYTES;
@@ -58,7 +59,7 @@ export class WatchFilter {
   }
 
   remove(key: Uint8Array, isExact: boolean): void {
-    if (!(isExact ? this.#keys : this.#prefixes).delete(binaryName(key))) return;
+    if (!(isExact ? this.#keys : this.#prefixes).delete(toLatin1(key))) return;
     this.#account(-key.length - OVERHEAD_BYTES);
     this.#countDatabase(key, -1);
     if (isExact) this.#countLength(key.length, -1);
@@ -116,7 +117,7 @@ export class WatchFilter {
     for (const prefix of this.#prefixes.values())
       if (change.keyStartsWith(prefix) && change.database() === databaseOf(prefix)) return true;
     return (
-      this.#keysByLength.has(change.end - change.keyAt) && this.#keys.has(binaryName(change.key()))
+      this.#keysByLength.has(change.end - change.keyAt) && this.#keys.has(toLatin1(change.key()))
     );
   }
 }

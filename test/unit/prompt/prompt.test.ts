@@ -2,13 +2,8 @@
 import { expect, it } from 'vitest';
 import { CommandDocs } from '../../../src/prompt/commandDocs.js';
 import { linesOf, Prompt, parseLine } from '../../../src/prompt/prompt.js';
-import {
-  formatReply,
-  parseReplies,
-  type Reply,
-  rawLines,
-  toLatin1,
-} from '../../../src/prompt/replies.js';
+import { formatReply, parseReplies, type Reply, rawLines } from '../../../src/prompt/replies.js';
+import { toLatin1 } from '../../../src/protocol/text.js';
 
 const replyOf = (resp: string) => parseReplies(Buffer.from(resp, 'latin1'))[0] ?? null;
 

@@ -5,7 +5,6 @@
  * Beyond the limits on memory, it counts as another client's.
  */
 import {
-  binaryName,
   CHANGE_DELETE,
   CHANGE_READ,
   type ChangeReader,
@@ -13,6 +12,7 @@ import {
 } from '../../../protocol/changes.js';
 import type { ResponseReader } from '../../../protocol/responseReader.js';
 import { STATUS } from '../../../protocol/status.js';
+import { toLatin1 } from '../../../protocol/text.js';
 import type { CallObserver } from '../respSession.js';
 import type { Change } from './trackedKeys.js';
 
@@ -125,5 +125,5 @@ function takeList(response: ResponseReader): Change[] {
 }
 
 export function changeOf(reader: ChangeReader): Change {
-  return { kind: reader.kind, key: binaryName(reader.key()), version: reader.version() };
+  return { kind: reader.kind, key: toLatin1(reader.key()), version: reader.version() };
 }
