@@ -7,7 +7,7 @@
  * that the previous master has stopped and has delivered its writes (`masterHandover.ts`). The same
  * goes for the roles of the other strategies (`roles.ts`).
  */
-import type { Placement } from './placement.js';
+import { type Placement, representativesOf } from './placement.js';
 import type { Layout, Member } from './topology.js';
 
 /** How fit a member is to be a master; the lowest is best. The numbers are sent between nodes. */
@@ -54,6 +54,34 @@ export function masterAmong(
 
 function masterIn({ holders, rankOf }: Assignment, key: Uint8Array): Member | undefined {
   return masterAmong(holders.of(holders.partitionOf(key)), rankOf);
+}
+
+function partitionsMasteredBy(id: string, { holders, rankOf }: Assignment): number[] {
+  const representatives = representativesOf(holders.placement);
+  const isMaster = new Uint8Array(representatives.length);
+  const partitions: number[] = [];
+  for (let partition = 0; partition < representatives.length; partition++) {
+    const first = representatives[partition] as number;
+    if (first === partition && masterAmong(holders.of(first), rankOf)?.id === id)
+      isMaster[first] = 1;
+    if (isMaster[first] === 1) partitions.push(partition);
+  }
+  return partitions;
+}
+
+/** The distinct lists of owners that these partitions of `layout` had under earlier `holders`. */
+function ownersThen(partitions: number[], layout: Layout, holders: Holders): (readonly Member[])[] {
+  const representatives = representativesOf(holders.placement);
+  const isListed = new Uint8Array(representatives.length);
+  const lists: (readonly Member[])[] = [];
+  for (const partition of partitions) {
+    // Ranges are only ever split, so this one lies within one range of each earlier layout.
+    const from = layout.ranges[partition]?.from;
+    const first = representatives[from ? holders.partitionOf(from) : partition] as number;
+    if (isListed[first] === 0) lists.push(holders.of(first));
+    isListed[first] = 1;
+  }
+  return lists;
 }
 
 export class Masters<H extends Holders> {
@@ -121,13 +149,9 @@ export class Masters<H extends Holders> {
     const ids = new Set<string>();
     const current = this.#history.at(-1);
     if (current === undefined || this.isConfirmed) return ids;
-    const { layout, placement } = current.holders;
-    for (let partition = 0; partition < placement.partitions; partition++) {
-      if (masterAmong(current.holders.of(partition), current.rankOf)?.id !== self) continue;
-      // Ranges are only ever split, so this one lies within one range of each earlier layout.
-      const from = layout.ranges[partition]?.from;
-      for (const it of this.#history) {
-        const owners = it.holders.of(from ? it.holders.partitionOf(from) : partition);
+    const mastered = partitionsMasteredBy(self, current);
+    for (const it of this.#history) {
+      for (const owners of ownersThen(mastered, current.holders.layout, it.holders)) {
         if (this.#isReliable(it, self)) ids.add(masterAmong(owners, it.rankOf)?.id ?? self);
         else for (const { id } of owners) if (it.rankOf(id) !== RANK.down) ids.add(id);
       }

@@ -224,6 +224,31 @@ export function ownersOf(placement: Placement, partition: number): Member[] {
   return list;
 }
 
+const representativesByOwners = new WeakMap<Uint16Array, Uint32Array>();
+
+/**
+ * For each partition, the first one that has the same owners in the same order. A small cluster has
+ * only a few such lists, so a question about the owners need not be asked for each of 16,384 slots.
+ */
+export function representativesOf({ members, partitions, copies, owners }: Placement): Uint32Array {
+  const known = representativesByOwners.get(owners);
+  if (known !== undefined) return known;
+  const representatives = new Uint32Array(partitions);
+  // Each round splits the partitions that agree so far by their next owner.
+  for (let copy = 0; copy < copies; copy++) {
+    const firsts = new Map<number, number>();
+    for (let partition = 0; partition < partitions; partition++) {
+      const owner = owners[partition * copies + copy] as number;
+      const key = (representatives[partition] as number) * members.length + owner;
+      const first = firsts.get(key);
+      if (first === undefined) firsts.set(key, partition);
+      representatives[partition] = first ?? partition;
+    }
+  }
+  representativesByOwners.set(owners, representatives);
+  return representatives;
+}
+
 /** The number of partitions each member owns, in member order. */
 export function loadsOf(placement: Placement): Uint32Array {
   const loads = new Uint32Array(placement.members.length);

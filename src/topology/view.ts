@@ -10,7 +10,7 @@
 
 import { Masters, masterAmong, RANK } from './masters.js';
 import { partitionOf } from './partition.js';
-import { ownersOf, type Placement, placementOf } from './placement.js';
+import { ownersOf, type Placement, placementOf, representativesOf } from './placement.js';
 import { hasPrimaries, inSyncOwners, ownersFor, type Role } from './roles.js';
 import {
   type Layout,
@@ -183,6 +183,14 @@ export class ClusterView {
     const [first] = this.#layouts;
     const { partitions = 0 } = first?.placement ?? {};
     for (let at = 0; at < partitions; at++) yield first?.of(at) ?? [];
+  }
+
+  /** The lists of `holders` without repetitions. */
+  distinctHolders(): (readonly Member[])[] {
+    const holders = this.#holders;
+    if (holders === undefined) return [];
+    const firsts = representativesOf(holders.placement).filter((first, at) => first === at);
+    return Array.from(firsts, (partition) => holders.of(partition));
   }
 
   /** Whether this node holds a key's data. A target owner may still be receiving it. */

@@ -182,7 +182,7 @@ export class ClusterScan {
     const { view, incompleteReason } = this.#deps;
     if (view.topology === undefined && this.owners(skipped).length === 0)
       return incompleteReason() ?? 'this node was not ready; start again';
-    for (const holders of skipped.length === 0 ? [] : view.holders()) {
+    for (const holders of skipped.length === 0 ? [] : view.distinctHolders()) {
       const ids = holders.map(({ id }) => id);
       if (ids.every((id) => skipped.includes(id)))
         return `all owners of some keys are down or recovering (${ids.join(', ')})`;

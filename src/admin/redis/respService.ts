@@ -74,7 +74,7 @@ export class RespService {
     const reports = [...new Map(others).set(this.#self, own)];
     const caughtUp = new Set(reports.filter(([, it]) => it.isCaughtUp === true).map(([id]) => id));
     let copies = caughtUp.size;
-    for (const holders of view.holders())
+    for (const holders of view.distinctHolders())
       copies = Math.min(copies, holders.filter(({ id }) => caughtUp.has(id)).length);
     const absent = gossipMembers().filter((member) => !isPresent(member));
     const stableMs = Math.min(

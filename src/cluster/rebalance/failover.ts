@@ -169,7 +169,7 @@ export class Failover {
     const { view } = this.#deps;
     const isSelf = ({ id }: Member): boolean => id === view.self;
     const sources = new Map(view.inSyncMembers.map((member) => [member.id, member]));
-    for (const owners of view.holders()) {
+    for (const owners of view.distinctHolders()) {
       if (owners.some((member) => !member.demoted) || !owners.some(isSelf)) continue;
       // These keys have no in-sync owner, so the newest version among all owners wins.
       for (const owner of owners) if (!isSelf(owner)) sources.set(owner.id, owner);

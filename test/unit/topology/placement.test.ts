@@ -2,7 +2,13 @@ import { beforeAll, describe, expect, test } from 'vitest';
 import { maskOf } from '../../../src/base/databases.js';
 import { type Random, seededRandom } from '../../../src/base/random.js';
 import { SLOTS, slotOfDatabase } from '../../../src/base/slot.js';
-import { loadsOf, ownersOf, type Placement, placementOf } from '../../../src/topology/placement.js';
+import {
+  loadsOf,
+  ownersOf,
+  type Placement,
+  placementOf,
+  representativesOf,
+} from '../../../src/topology/placement.js';
 import type { Member } from '../../../src/topology/topology.js';
 import { equalNodes, layout, member, mixedNodes } from '../cluster/support/clusters.js';
 
@@ -35,6 +41,21 @@ function loadOf(placement: Placement, id: string): number {
 function sizes(random: Random): number[] {
   return [3, 4, 5, 50, ...Array.from({ length: 6 }, () => 3 + random.below(48))];
 }
+
+test.each([
+  [1, 1],
+  [4, 3],
+  [30, 5],
+])('the first slot with the same owners represents each: %i nodes, %i replicas', (n, r) => {
+  const placement = slotsOf(equalNodes(seededRandom(SEED), n), r);
+  const firsts = new Map<string, number>();
+  const expected = Array.from({ length: SLOTS }, (_, slot) => {
+    const owners = placement.owners.subarray(slot * r, (slot + 1) * r).join();
+    if (!firsts.has(owners)) firsts.set(owners, slot);
+    return firsts.get(owners);
+  });
+  expect(representativesOf(placement).join()).toBe(expected.join());
+});
 
 describe('slot placement', () => {
   test.each([1, 2, 3])('is balanced over equal nodes with %i replicas', (replicas) => {

@@ -189,6 +189,6 @@ export class RecoveryGate {
   }
 
   *#groups(): Iterable<readonly string[]> {
-    for (const owners of this.#deps.view.holders()) yield owners.map(({ id }) => id);
+    for (const owners of this.#deps.view.distinctHolders()) yield owners.map(({ id }) => id);
   }
 }
