@@ -4,9 +4,9 @@ import { DONE, type Lane, MORE } from '../../src/store/lane.js';
 import { Store, type StoreOptions } from '../../src/store/store.js';
 import { type Disk, pendingReadsOf, TIER_CONNECTION } from '../model/support/disk.js';
 import {
+  borrowNumberedFrame,
   decodeKeys,
   decodeResponses,
-  encodeFrame,
   FLAG,
   OP,
   type Request,
@@ -124,19 +124,21 @@ export class Rig {
   /** Sends `requests` as one frame and returns the responses in request order. */
   run(requests: readonly Request[]): Response[] {
     this.disk?.retried.clear();
-    const frame = encodeFrame(requests.map((request, id) => ({ ...request, id })));
-    const messages = this.send(frame);
-    const closed = messages.find((message) => message.closeCode !== 0);
-    if (closed !== undefined) throw new Error(`closed with ${closed.closeCode}`);
-    const responses = messages.flatMap((message) => decodeResponses(message.bytes));
-    const byId = new Map(responses.map((response) => [response.id, response]));
-    if (byId.size !== requests.length || responses.length !== requests.length) {
-      throw new Error(`${requests.length} requests got ${responses.length} responses`);
+    const inOrder = requests.map((): Response | undefined => undefined);
+    let count = 0;
+    for (const { closeCode, bytes } of this.send(borrowNumberedFrame(requests))) {
+      if (closeCode !== 0) throw new Error(`closed with ${closeCode}`);
+      for (const response of decodeResponses(bytes)) {
+        inOrder[response.id] = response;
+        count++;
+      }
     }
-    const inOrder = requests.map((_, id) => byId.get(id) as Response);
+    if (count !== requests.length || inOrder.includes(undefined)) {
+      throw new Error(`${requests.length} requests got ${count} responses`);
+    }
     this.disk?.write(this);
     this.drain();
-    return inOrder;
+    return inOrder as Response[];
   }
 
   call(request: Request): Response {

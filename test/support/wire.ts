@@ -144,49 +144,87 @@ export function textOf(data: Uint8Array | undefined): string | undefined {
   return data === undefined ? undefined : decoder.decode(Uint8Array.from(data));
 }
 
-function fieldsOf(request: Request): [number, bigint][] {
-  const fields: [number, bigint | number | undefined][] = [
-    [FLAG.TTL, request.ttlMs],
-    [FLAG.VERSION, request.version],
-    [FLAG.DELTA, request.delta],
-    [FLAG.INITIAL, request.initial],
-    [FLAG.CURSOR, request.cursor],
-    [FLAG.LIMIT, request.limit],
-    [FLAG.EXPIRY, request.expiryMs],
-    [FLAG.LOCATION, request.location],
-  ];
-  return fields.flatMap(([flag, value]) =>
-    value === undefined ? [] : [[flag, BigInt.asUintN(64, BigInt(value))] as [number, bigint]],
-  );
+/** The optional fields of a request, in their order. */
+const FIELDS = [
+  [FLAG.TTL, 'ttlMs'],
+  [FLAG.VERSION, 'version'],
+  [FLAG.DELTA, 'delta'],
+  [FLAG.INITIAL, 'initial'],
+  [FLAG.CURSOR, 'cursor'],
+  [FLAG.LIMIT, 'limit'],
+  [FLAG.EXPIRY, 'expiryMs'],
+  [FLAG.LOCATION, 'location'],
+] as const;
+
+/** Frames are assembled here: allocating their parts takes longer than the core needs to run them. */
+let scratch = Buffer.alloc(0);
+let scratchView = new DataView(scratch.buffer);
+
+/** Makes room for `bytes` after the first `used`, which it keeps. */
+function reserve(used: number, bytes: number): void {
+  if (used + bytes <= scratch.length) return;
+  const larger = Buffer.alloc(2 * (used + bytes));
+  scratch.copy(larger, 0, 0, used);
+  scratch = larger;
+  scratchView = new DataView(larger.buffer);
+}
+
+/** Returns the number of bytes. */
+function writeData(data: string | Uint8Array | undefined, at: number): number {
+  if (data === undefined) return 0;
+  // A UTF-16 code unit has at most three bytes in UTF-8.
+  reserve(at, typeof data === 'string' ? 3 * data.length : data.length);
+  if (typeof data === 'string') return scratch.write(data, at);
+  scratch.set(data, at);
+  return data.length;
+}
+
+/** Returns the end of the request. */
+function writeRequest(request: Request, start: number): number {
+  reserve(start, REQUEST_HEADER_BYTES + 8 * FIELDS.length);
+  let flags = request.flags ?? 0;
+  let keyAt = start + REQUEST_HEADER_BYTES;
+  for (const [flag, name] of FIELDS) {
+    const field = request[name];
+    if (field === undefined) continue;
+    scratchView.setBigUint64(keyAt, BigInt(field), true);
+    flags |= flag;
+    keyAt += 8;
+  }
+  const valueAt = keyAt + writeData(request.key, keyAt);
+  const end = valueAt + writeData(request.value, valueAt);
+  const view = scratchView;
+  view.setUint32(start, request.size ?? end - start, true);
+  view.setUint32(start + 4, request.id ?? 0, true);
+  view.setUint8(start + 8, request.op);
+  view.setUint8(start + 9, request.level ?? 0);
+  view.setUint16(start + 10, request.namespace ?? 0, true);
+  view.setUint16(start + 12, flags, true);
+  view.setUint16(start + 14, request.keyLength ?? valueAt - keyAt, true);
+  view.setUint16(start + 16, request.deadlineMs ?? 0, true);
+  view.setUint8(start + 18, request.encoding ?? 0);
+  view.setUint8(start + 19, request.reserved ?? 0);
+  return end;
+}
+
+/** Encodes requests with their indexes as ids. The next encoding overwrites the result. */
+export function borrowNumberedFrame(requests: readonly Request[]): Uint8Array {
+  let end = 0;
+  for (let id = 0; id < requests.length; id++) {
+    const start = end;
+    end = writeRequest(requests[id] as Request, start);
+    scratchView.setUint32(start + 4, id, true);
+  }
+  return new Uint8Array(scratchView.buffer, 0, end);
+}
+
+export function encodeFrame(requests: readonly Request[]): Uint8Array {
+  const end = requests.reduce((at, request) => writeRequest(request, at), 0);
+  return new Uint8Array(scratchView.buffer, 0, end).slice();
 }
 
 export function encodeRequest(request: Request): Uint8Array {
-  const key = bytesOf(request.key);
-  const value = bytesOf(request.value);
-  const fields = fieldsOf(request);
-  const size = REQUEST_HEADER_BYTES + fields.length * 8 + key.length + value.length;
-  const bytes = new Uint8Array(size);
-  const view = new DataView(bytes.buffer);
-  view.setUint32(0, request.size ?? size, true);
-  view.setUint32(4, request.id ?? 0, true);
-  view.setUint8(8, request.op);
-  view.setUint8(9, request.level ?? 0);
-  view.setUint16(10, request.namespace ?? 0, true);
-  view.setUint16(
-    12,
-    fields.reduce((flags, [flag]) => flags | flag, request.flags ?? 0),
-    true,
-  );
-  view.setUint16(14, request.keyLength ?? key.length, true);
-  view.setUint16(16, request.deadlineMs ?? 0, true);
-  view.setUint8(18, request.encoding ?? 0);
-  view.setUint8(19, request.reserved ?? 0);
-  fields.forEach(([, field], index) => {
-    view.setBigUint64(REQUEST_HEADER_BYTES + index * 8, field, true);
-  });
-  bytes.set(key, REQUEST_HEADER_BYTES + fields.length * 8);
-  bytes.set(value, REQUEST_HEADER_BYTES + fields.length * 8 + key.length);
-  return bytes;
+  return encodeFrame([request]);
 }
 
 /** The internal MERGE that inserts a stub for a value of `length` bytes that stays on disk. */
@@ -220,57 +258,60 @@ export function concat(parts: readonly Uint8Array[]): Uint8Array {
   return all;
 }
 
-export function encodeFrame(requests: readonly Request[]): Uint8Array {
-  return concat(requests.map(encodeRequest));
-}
-
 const KNOWN_RESPONSE_FLAGS =
   RESPONSE.VERSION | RESPONSE.TTL | RESPONSE.CURSOR | RESPONSE.EXPIRY | RESPONSE.HAS_VALUE;
 
-function decodeResponse(bytes: Uint8Array): Response {
-  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
-  const flags = view.getUint8(9);
+function uint32At(bytes: Uint8Array, at: number): number {
+  let value = 0;
+  for (let n = 3; n >= 0; n--) value = 256 * value + (bytes[at + n] as number);
+  return value;
+}
+
+/** Reads no `bytes.buffer`, which would move a small array out of the heap. */
+function decodeResponse(bytes: Uint8Array, start: number, end: number): Response {
+  const flags = bytes[start + 9] as number;
   if ((flags & ~KNOWN_RESPONSE_FLAGS) !== 0) throw new Error(`response has unknown flags ${flags}`);
-  let at = RESPONSE_HEADER_BYTES;
+  let at = start + RESPONSE_HEADER_BYTES;
   const field = (bit: number): bigint | undefined => {
     if ((flags & bit) === 0) return undefined;
     at += 8;
-    if (at > bytes.length) throw new Error('response is shorter than its fields');
-    return view.getBigUint64(at - 8, true);
+    if (at > end) throw new Error('response is shorter than its fields');
+    return (BigInt(uint32At(bytes, at - 4)) << 32n) | BigInt(uint32At(bytes, at - 8));
   };
   const version = field(RESPONSE.VERSION);
   const ttl = field(RESPONSE.TTL);
   const cursor = field(RESPONSE.CURSOR);
   const expiry = field(RESPONSE.EXPIRY);
-  const body = bytes.slice(at);
-  return {
-    id: view.getUint32(4, true),
-    status: view.getUint8(8),
+  const body = bytes.slice(at, end);
+  const response: Response = {
+    id: uint32At(bytes, start + 4),
+    status: bytes[start + 8] as number,
     flags,
-    encoding: view.getUint8(10),
-    op: view.getUint8(11),
+    encoding: bytes[start + 10] as number,
+    op: bytes[start + 11] as number,
     version,
     ttlMs: ttl === undefined ? undefined : Number(ttl),
     cursor,
-    ...(expiry !== undefined && { expiryMs: Number(expiry) }),
     value: (flags & RESPONSE.HAS_VALUE) === 0 ? undefined : body,
     body,
   };
+  if (expiry !== undefined) response.expiryMs = Number(expiry);
+  return response;
 }
 
 /** Decodes the responses of one message. Throws if their sizes do not add up to its length. */
 export function decodeResponses(message: Uint8Array): Response[] {
-  const bytes = Uint8Array.from(message);
-  const view = new DataView(bytes.buffer);
+  // The `slice` of a Buffer would not copy the bodies.
+  const bytes = Buffer.isBuffer(message) ? new Uint8Array(message) : message;
   const responses: Response[] = [];
   let at = 0;
   while (at < bytes.length) {
     if (at + RESPONSE_HEADER_BYTES > bytes.length) throw new Error('truncated response header');
-    const size = view.getUint32(at, true);
+    const size = uint32At(bytes, at);
     if (size < RESPONSE_HEADER_BYTES || at + size > bytes.length) {
       throw new Error(`invalid response size ${size} at offset ${at} of ${bytes.length}`);
     }
-    responses.push(decodeResponse(bytes.subarray(at, at + size)));
+    responses.push(decodeResponse(bytes, at, at + size));
     at += size;
   }
   return responses;
