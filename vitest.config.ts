@@ -7,7 +7,7 @@ import { tier } from './test/support/tier.js';
 //
 //   npm run check          tidy
 //   npm test               unit, isolated, model, smoke, without their `SLOW` tests
-//   npm run test:ci        slow (those tests), e2e, sim, stress
+//   npm run test:ci        slow and slow-unit (those tests), e2e, sim, stress
 //   npm run test:nightly   unit, isolated, model, smoke, e2e, sim, stress, ansible-monitoring,
 //                          adapters
 //   npm run test:versions  smoke, on other versions of Node
@@ -68,15 +68,17 @@ function project(name: string, baseTimeoutMs: number, include: string[], exclude
   const timeoutMs = baseTimeoutMs * TIMEOUT_FACTOR;
   const pool = 'forks' as const;
   // The simulator's files share a process too, so that its code is loaded and optimized once.
-  const isolate = name !== 'unit' && name !== 'sim';
+  const isolate = !['unit', 'slow-unit', 'sim'].includes(name);
   const timeouts = { testTimeout: timeoutMs, hookTimeout: timeoutMs };
   // A poll gives up before its test does, so that the failure shows the last value.
-  const expect = { poll: { timeout: Math.min(timeoutMs / 2, 120_000), interval: 50 } };
+  // Most polls are requests to a node, which cost both processes milliseconds.
+  const interval = name === 'unit' ? 50 : 100;
+  const expect = { poll: { timeout: Math.min(timeoutMs / 2, 120_000), interval } };
   return { test: { name, include, exclude, pool, isolate, expect, tags: TAGS, ...timeouts } };
 }
 
 /** Only the `SLOW` tests, so that CI need not run the rest of their files a second time. */
-function slowProject() {
+function slowProjects() {
   const inFolder = (folder: string): string[] =>
     readdirSync(new URL(folder, import.meta.url), { recursive: true, encoding: 'utf8' })
       .filter((name) => name.endsWith('.test.ts'))
@@ -84,7 +86,10 @@ function slowProject() {
   const files = [...inFolder('test/unit'), ...inFolder('test/model'), ...SMOKE].filter((path) =>
     /\bSLOW\b/.test(readFileSync(new URL(path, import.meta.url), 'utf8')),
   );
-  return { test: { ...project('slow', 300_000, files).test, tagsFilter: ['slow'] } };
+  const shared = files.filter((path) => path.startsWith('test/unit') && !ISOLATED.includes(path));
+  return [project('slow', 300_000, files, shared), project('slow-unit', 300_000, shared)].map(
+    ({ test }) => ({ test: { ...test, tagsFilter: ['slow'] } }),
+  );
 }
 
 /** Needs the packages of its own folder, which `npm run test:NAME` installs. */
@@ -114,7 +119,7 @@ export default defineConfig({
       project('isolated', 60_000, ISOLATED),
       project('model', 300_000, ['test/model/**/*.test.ts']),
       project('smoke', 300_000, SMOKE),
-      ...(tier === 'ci' ? [slowProject()] : []),
+      ...(tier === 'ci' ? slowProjects() : []),
       project('e2e', 600_000, REAL_PROCESSES, SMOKE),
       project('sim', 1_800_000, ['test/sim/**/*.test.ts']),
       project('stress', 1_800_000, ['test/{explorer,spin,stress}/*.test.ts']),
@@ -130,6 +135,8 @@ export default defineConfig({
       project('deploy-static', 300_000, ['test/deploy/static/*.test.ts']),
     ],
     maxWorkers: 2,
+    // Otherwise each project of each run spends about ten seconds on transforming src/ again.
+    experimental: { fsModuleCache: true },
     sequence: { sequencer: LongestFirst },
     coverage: { provider: 'v8', include: ['src/**'], reporter: ['text-summary', 'json-summary'] },
   },

@@ -30,6 +30,8 @@ function filesUnder(folder) {
   if (!existsSync(folder)) return [];
   return readdirSync(folder, { withFileTypes: true }).flatMap((entry) => {
     const path = join(folder, entry.name);
+    // The packages that `test:compat` and `test:adapters` install are no input of the build.
+    if (entry.name === 'node_modules') return [];
     return entry.isDirectory() ? filesUnder(path) : [path];
   });
 }

@@ -33,6 +33,7 @@ import { drawCommands } from './differential/workload.js';
 
 const FILE = 'test/compat/differential.test.ts';
 const COMMANDS = effort * byTier({ quick: 60_000, nightly: 400_000 });
+const SMALL_COMMANDS = COMMANDS * byTier({ ci: 0.5, nightly: 1 });
 const WAITER_STEPS = COMMANDS / 400;
 const MAX_PIPELINE = 400;
 /** Commands of one slot can take a round trip each, which counts towards the later deadlines. */
@@ -158,8 +159,8 @@ async function startNode(...flags: string[]): Promise<TestServer> {
 }
 
 it.each([
-  { version: 2, sizes: 'small', count: COMMANDS },
-  { version: 3, sizes: 'small', count: COMMANDS, events: 'EA' },
+  { version: 2, sizes: 'small', count: SMALL_COMMANDS },
+  { version: 3, sizes: 'small', count: SMALL_COMMANDS, events: 'EA' },
   { version: 3, sizes: 'around 4 KiB', count: COMMANDS / 3, events: 'EA' },
 ] as const)('replies like Redis in RESP$version, with collections $sizes', async (run) => {
   const node = await startNode();

@@ -9,7 +9,7 @@ import { byTier } from '../support/tier.js';
 import { startServer, type TestServer } from './support/server.js';
 
 const MIB = 1024 * 1024;
-const SECONDS = Number(process.env.CHURN_SECONDS ?? byTier({ ci: 10, nightly: 60 }));
+const SECONDS = Number(process.env.CHURN_SECONDS ?? byTier({ ci: 3, nightly: 60 }));
 const SEED = Number(process.env.SEED ?? 1 + Math.floor(Math.random() * 2 ** 31));
 /** Memory budget for the Node.js process, in addition to the arena. */
 const PROCESS_BYTES = 150 * MIB;

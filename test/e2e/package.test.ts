@@ -79,7 +79,7 @@ describe('the package', () => {
       writeFileSync(join(folder, 'package.json'), JSON.stringify({ type }));
       writeFileSync(join(folder, 'program.ts'), PROGRAM);
       const compiler = packageFile('node_modules', 'typescript', 'bin', 'tsc');
-      const flags = `--noEmit --strict --target es2022 ${modules}`;
+      const flags = `--noEmit --strict --skipDefaultLibCheck --types node --target es2022 ${modules}`;
       const typeRoots = packageFile('node_modules', '@types');
       const args = [compiler, ...flags.split(' '), '--typeRoots', typeRoots, 'program.ts'];
       const { stdout, status } = spawnSync(process.execPath, args, {

@@ -106,8 +106,9 @@ class Fleet {
   until(what: string, isDone: () => boolean): void {
     const endMs = this.world.nowMs + WAIT_MS;
     while (!isDone() && this.world.nowMs < endMs) this.world.run(STEP_MS);
+    if (isDone()) return;
     const issues = [...this.nodes].map(([id, node]) => `${id}: ${node.healthIssues()}`);
-    expect(isDone(), `${what}; ${issues.join('; ')}`).toBe(true);
+    expect.fail(`timed out before ${what}; ${issues.join('; ')}`);
   }
 
   untilReady(id: string): void {

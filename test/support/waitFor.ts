@@ -5,5 +5,5 @@ import { vi } from 'vitest';
  * `vi.waitFor` itself has no configurable defaults, and gives up after a second.
  */
 export function waitFor<T>(attempt: () => T | Promise<T>): Promise<T> {
-  return vi.waitFor(attempt, { timeout: 90_000, interval: 25 });
+  return vi.waitFor(attempt, { timeout: 90_000, interval: 100 });
 }

@@ -30,11 +30,11 @@ describe('the tiers', () => {
     );
     const projects = projectsInCi();
     const inCi = listed
-      .filter(({ projectName }) => projects.has(projectName) && projectName !== 'slow')
+      .filter(({ projectName }) => projects.has(projectName) && !projectName.startsWith('slow'))
       .map(({ file }) => relative(packageRoot(), file));
     const all = allPaths().filter((path) => /\.test\.ts$/.test(path) && !OUTSIDE_CI.test(path));
     expect(inCi.sort()).toEqual([...all].sort());
-    expect(projects).toContain('slow');
+    for (const name of ['slow', 'slow-unit']) expect(projects).toContain(name);
   });
 
   it('reach a test only as a count or a configuration', () => {

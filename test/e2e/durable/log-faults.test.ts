@@ -14,7 +14,7 @@ const temp = useTempDir();
 /** Starts a node with an strace fault injection, such as `fdatasync:error=EIO:when=7`. */
 function startFaulty(fault: string, ...flags: string[]): Promise<TestServer> {
   const [call = ''] = fault.split(':');
-  const strace = ['strace', '-f', '-qq', '-o', '/dev/null', '-e', `trace=${call}`];
+  const strace = ['strace', '-f', '--seccomp-bpf', '-qq', '-o', '/dev/null', '-e', `trace=${call}`];
   return startServer({
     wrapper: [...strace, '-e', `inject=${fault}`],
     flags: ['--data-dir', temp.dataDir, ...flags],

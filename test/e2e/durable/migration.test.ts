@@ -3,6 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { tempDir } from '../../support/tempDir.js';
 import { orlop } from '../support/cli.js';
 import { fetchNodes, waitForView } from '../support/cluster.js';
+import { httpRequest } from '../support/httpRequest.js';
 import { fetchMetric, type TestServer } from '../support/server.js';
 import { TestCluster } from '../support/testCluster.js';
 
@@ -22,8 +23,8 @@ async function waitForStableTopology(server: TestServer, members: string): Promi
 /** Reads a key, retrying while the node cannot reach any of its owners. */
 async function get({ httpUrl }: TestServer, key: string): Promise<string> {
   for (let attempt = 0; ; attempt++) {
-    const reply = await fetch(`${httpUrl}/v1/keys/${key}`);
-    const text = await reply.text();
+    const reply = await httpRequest(`${httpUrl}/v1/keys/${key}`);
+    const text = reply.bytes.toString();
     if (reply.status === 200) return text;
     if (reply.status !== 503 || attempt === 200) return `${reply.status} ${text}`;
     await wait(50);

@@ -6,6 +6,7 @@ import { type Client, connect } from '../../../src/client/index.js';
 import { useTempDir } from '../../support/tempDir.js';
 import { byTier } from '../../support/tier.js';
 import { orlop } from '../support/cli.js';
+import { httpRequest } from '../support/httpRequest.js';
 import { SLOW_SUITE_LISTENERS } from '../support/listeners.js';
 import { get, RawSocket } from '../support/rawSocket.js';
 import { startServer, type TestServer } from '../support/server.js';
@@ -45,7 +46,7 @@ async function store(client: Client, from: number, count: number, round = 0): Pr
   for (;;) {
     const { records } = (await stats()).log;
     if (records >= before + count) return;
-    await wait(5);
+    await wait(20);
   }
 }
 
@@ -76,7 +77,7 @@ interface Stats {
 }
 
 async function stats(): Promise<Stats> {
-  return (await (await fetch(`${server.httpUrl}/v1/stats`)).json()) as never;
+  return JSON.parse((await httpRequest(`${server.httpUrl}/v1/stats`)).bytes.toString());
 }
 
 /** Counts the keys that are present and checks their values. */

@@ -1,5 +1,6 @@
 /** Helpers for clusters of node processes that gossip over loopback. */
 import { setTimeout as wait } from 'node:timers/promises';
+import { httpRequest } from './httpRequest.js';
 import { startServer, type TestServer } from './server.js';
 
 /** For tests of membership alone: a node without I/O threads starts with 40 % less CPU time. */
@@ -55,7 +56,7 @@ export function startMember(
 }
 
 export async function fetchNodes({ httpUrl }: TestServer): Promise<NodesJson> {
-  return (await fetch(`${httpUrl}/cache/cluster/nodes`)).json() as Promise<NodesJson>;
+  return JSON.parse(`${(await httpRequest(`${httpUrl}/cache/cluster/nodes`)).bytes}`);
 }
 
 /** Formats a node's membership view, for example `a alive, b dead`. */
@@ -75,7 +76,7 @@ export async function waitForView(
   while (performance.now() - startMs < timeoutMs) {
     last = await fetchView(server);
     if (last === view) return performance.now() - startMs;
-    await wait(20);
+    await wait(100);
   }
   throw new Error(`expected view "${view}", but after ${timeoutMs} ms it is "${last}"`);
 }

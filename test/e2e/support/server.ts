@@ -3,7 +3,9 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { setTimeout as wait } from 'node:timers/promises';
 import { packageFile } from '../../../src/base/packageRoot.js';
+import { byTier } from '../../support/tier.js';
 import type { ClientTls } from './certificates.js';
+import { httpRequest } from './httpRequest.js';
 
 export interface Exit {
   readonly code: number | null;
@@ -39,9 +41,15 @@ export const RPC_PORT_FLAGS = ['--grpc-port', '0', '--thrift-port', '0'] as cons
 
 /** Generous, to allow for heavily loaded machines. */
 const START_TIMEOUT_MS = 90_000;
+const POLL_MS = 50;
 const MAIN = packageFile('dist', 'src', 'main.js');
 /** The default of `--threads`. `npm run test:versions` sets it. */
 export const THREADS = process.env.TEST_THREADS ?? '1';
+/** The major version of Node on which nodes optimize their code later than usual. */
+const OPTIMIZING_LATER = byTier({ quick: '', ci: '20', nightly: '' });
+const NODE_FLAGS = process.versions.node.startsWith(`${OPTIMIZING_LATER}.`)
+  ? ['--require', packageFile('test', 'e2e', 'support', 'optimizeLater.cjs')]
+  : [];
 const running = new Set<ChildProcess>();
 process.on('exit', () => {
   for (const child of running) kill(child);
@@ -112,8 +120,8 @@ function checkThreads(child: ChildProcess, command: readonly string[], output: s
 async function get(url: string, tls?: ClientTls): Promise<{ status: number; body: string }> {
   // Imported lazily, because it loads a certificate library.
   if (tls !== undefined) return (await import('./certificates.js')).fetchTls(url, tls);
-  const reply = await fetch(url);
-  return { status: reply.status, body: await reply.text() };
+  const { status, bytes } = await httpRequest(url, { headers: { connection: 'close' } });
+  return { status, body: bytes.toString() };
 }
 
 async function isHealthy(url: string, { tls, toleratedError }: ServerOptions): Promise<boolean> {
@@ -131,13 +139,13 @@ async function until<T>(
   output: () => string,
   probe: () => Promise<T | undefined> | T | undefined,
 ): Promise<T> {
-  for (let waitedMs = 0; waitedMs < START_TIMEOUT_MS; waitedMs += 20) {
+  for (let waitedMs = 0; waitedMs < START_TIMEOUT_MS; waitedMs += POLL_MS) {
     const found = await probe();
     if (found !== undefined) return found;
     if (child.exitCode !== null || child.signalCode !== null) {
       throw new Error(`the node exited with ${child.exitCode ?? child.signalCode}:\n${output()}`);
     }
-    await wait(20);
+    await wait(POLL_MS);
   }
   kill(child);
   throw new Error(`the node is not ready after ${START_TIMEOUT_MS} ms:\n${output()}`);
@@ -184,7 +192,7 @@ export async function startServer(options: ServerOptions = {}): Promise<TestServ
     'json',
   ];
   const env = { ...plainEnvironment(), ...environment };
-  const command = [node, options.main ?? MAIN, 'serve', ...defaults, ...flags];
+  const command = [node, ...NODE_FLAGS, options.main ?? MAIN, 'serve', ...defaults, ...flags];
   const limited = withOpenFiles(options.openFiles, command);
   const [file = node, ...rest] = [...(options.wrapper ?? []), ...limited];
   const child = spawn(file, rest, { env });

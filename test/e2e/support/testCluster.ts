@@ -9,6 +9,7 @@ import { afterAll, beforeAll, expect, onTestFinished, TestRunner } from 'vitest'
 import { byTier } from '../../support/tier.js';
 import { waitFor } from '../../support/waitFor.js';
 import { type NodesJson, startMember } from './cluster.js';
+import { type HttpOptions, httpRequest } from './httpRequest.js';
 import { freePorts } from './ports.js';
 import { type TestServer, THREADS } from './server.js';
 
@@ -28,6 +29,8 @@ type Arguments = [flags?: Flags, count?: number, options?: Options];
 
 /** CI gives only the first node an I/O thread: the others take a quarter less CPU time without. */
 const FURTHER_THREADS = byTier({ quick: THREADS, ci: '0', nightly: THREADS });
+
+const PLAIN_TEXT = { 'content-type': 'text/plain;charset=UTF-8' };
 
 const clusters: TestCluster[] = [];
 
@@ -207,16 +210,15 @@ export class TestCluster {
     return (await this.#requestKey(n, key, level, { method: 'DELETE' })).status;
   }
 
-  #requestKey(n: number, key: string, level: string, init: RequestInit = {}) {
-    const headers = { 'orlop-level': level };
+  #requestKey(n: number, key: string, level: string, init: HttpOptions = {}) {
+    const headers = { 'orlop-level': level, ...(init.body !== undefined && PLAIN_TEXT) };
     return this.#request(n, `/v1/keys/${encodeURIComponent(key)}`, { ...init, headers });
   }
 
-  async #request(n: number, path: string, init: RequestInit = {}) {
+  async #request(n: number, path: string, init: HttpOptions = {}) {
     const { token } = this.#options;
-    const headers = new Headers(init.headers);
-    if (token !== undefined) headers.set('authorization', `Bearer ${token}`);
-    const response = await fetch(`${this.at(n).httpUrl}${path}`, { ...init, headers });
-    return { status: response.status, body: await response.text() };
+    const headers = { ...init.headers, ...(token && { authorization: `Bearer ${token}` }) };
+    const reply = await httpRequest(`${this.at(n).httpUrl}${path}`, { ...init, headers });
+    return { status: reply.status, body: reply.bytes.toString() };
   }
 }

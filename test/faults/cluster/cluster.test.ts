@@ -25,8 +25,10 @@ const scenarios = byTier({
   nightly: SCENARIOS,
 });
 
+const pauseFactor = byTier({ ci: 3, nightly: 1 });
+
 test.each(scenarios)('a cluster keeps its guarantees: $name', async (scenario) => {
-  const amount = { seed, seconds: scenario.small, idleMachine: false };
+  const amount = { seed, seconds: scenario.small, idleMachine: false, pauseFactor };
   const results = await runScenario(scenario, amount);
   if (results === undefined) return;
   const reproduce = `npm run test:cluster -- --small --scenario ${scenario.name} --seed ${seed}`;

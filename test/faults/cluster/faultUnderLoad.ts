@@ -33,6 +33,8 @@ export interface ScenarioContext {
   readonly seconds: number;
   /** True if the machine is otherwise idle, so that timings are meaningful. */
   readonly idleMachine: boolean;
+  /** Makes the load so many times lighter, by longer pauses between calls. Default: 1. */
+  readonly pauseFactor?: number | undefined;
   /** Receives the operations on strong keys, before they are checked. */
   readonly onHistory?: ((history: readonly Operation[]) => void) | undefined;
 }

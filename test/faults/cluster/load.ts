@@ -25,6 +25,8 @@ export interface LoadDeps {
   readonly client: Client;
   readonly level: ConsistencyLevel;
   readonly callers: number;
+  /** Multiplies the pauses between calls. Default: 1. */
+  readonly pauseFactor?: number | undefined;
   readonly histories: Histories;
   readonly results: Results;
   readonly random: Random;
@@ -64,12 +66,12 @@ export class Load {
   }
 
   async #work(): Promise<void> {
-    const { random } = this.#deps;
+    const { random, pauseFactor = 1 } = this.#deps;
     const own: string[] = [];
     while (!this.#stopped) {
       const writes = own.length === 0 || random.fraction() < WRITE_FRACTION;
       await (writes ? this.#write(own) : this.#read());
-      await wait(PAUSE_MS.min + random.fraction() * (PAUSE_MS.max - PAUSE_MS.min));
+      await wait(pauseFactor * (PAUSE_MS.min + random.fraction() * (PAUSE_MS.max - PAUSE_MS.min)));
     }
   }
 

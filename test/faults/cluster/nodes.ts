@@ -1,10 +1,8 @@
 /** A test cluster: one process per node, each with its own IP address. */
 import { mkdtempSync, rmSync } from 'node:fs';
-import type { IncomingMessage } from 'node:http';
-import { Agent, request } from 'node:https';
+import { Agent } from 'node:https';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { buffer } from 'node:stream/consumers';
 import { setTimeout as wait } from 'node:timers/promises';
 import { systemClock } from '../../../src/base/clock.js';
 import { messageOf } from '../../../src/base/errors.js';
@@ -14,6 +12,7 @@ import { type Client, type ClientOptions, connect } from '../../../src/client/in
 import { nodeSockets } from '../../../src/client/nodeSocket.js';
 import { nodeTimers } from '../../../src/client/nodeTimers.js';
 import type { SocketFactory } from '../../../src/client/socket.js';
+import { type HttpOptions, type HttpReply, httpRequest } from '../../e2e/support/httpRequest.js';
 import { PortForwarder } from '../../e2e/support/portForwarder.js';
 import { type ServerOptions, startServer, type TestServer } from '../../e2e/support/server.js';
 import { ABSENT, type ReadResult } from './history.js';
@@ -82,29 +81,13 @@ function connectOnlyTo(url: string, options: ClientOptions): Client {
   return createClient(runtime, url, options);
 }
 
-interface RequestOptions {
-  readonly method?: string;
-  readonly headers?: Readonly<Record<string, string>>;
-  readonly body?: string | Uint8Array<ArrayBuffer>;
-  readonly signal?: AbortSignal;
-}
-
-/** Stands in for `fetch`, which takes no certificate authority. */
-async function fetchWith(agent: Agent, url: string, { body, ...options }: RequestOptions) {
-  const reply = await new Promise<IncomingMessage>((resolve, reject) => {
-    request(url, { ...options, agent }, resolve)
-      .on('error', reject)
-      .end(body);
-  });
-  const bytes = new Uint8Array(await buffer(reply));
-  const headers = Object.entries(reply.headers).map(([name, value]): [string, string] => [
+/** A `Response` of `fetch`, which takes no certificate authority. */
+function responseOf({ status, headers, bytes }: HttpReply): Response {
+  const fields = Object.entries(headers).map(([name, value]): [string, string] => [
     name,
     `${value}`,
   ]);
-  return new Response(bytes.length === 0 ? null : bytes, {
-    status: reply.statusCode ?? 0,
-    headers,
-  });
+  return new Response(bytes.length === 0 ? null : bytes, { status, headers: fields });
 }
 
 export class Nodes {
@@ -234,16 +217,20 @@ export class Nodes {
   }
 
   /** Sends an authenticated HTTP request to a node. */
-  async request(n: number, path: string, init: RequestOptions = {}): Promise<Response> {
+  async request(n: number, path: string, init: HttpOptions = {}): Promise<Response> {
+    return responseOf(await this.#send(n, path, init));
+  }
+
+  async #send(n: number, path: string, init: HttpOptions = {}): Promise<HttpReply> {
     const headers = { authorization: `Bearer ${TOKEN}`, ...init.headers };
     const signal = AbortSignal.timeout(REQUEST_TIMEOUT_MS);
-    const [url, options] = [`${this.at(n).httpUrl}${path}`, { signal, ...init, headers }];
-    return this.#agent ? fetchWith(this.#agent, url, options) : fetch(url, options);
+    const options = { signal, ...init, headers, agent: this.#agent };
+    return httpRequest(`${this.at(n).httpUrl}${path}`, options);
   }
 
   /** A node's view of the cluster. */
   async viewOf(n: number): Promise<ClusterView> {
-    return (await (await this.request(n, '/cache/cluster/nodes')).json()) as ClusterView;
+    return JSON.parse((await this.#send(n, '/cache/cluster/nodes')).bytes.toString());
   }
 
   /** The membership state of `other` according to node `n`. */
@@ -253,8 +240,7 @@ export class Nodes {
   }
 
   async isReady(n: number): Promise<boolean> {
-    const response = await this.request(n, '/readyz').catch(() => undefined);
-    await response?.arrayBuffer();
+    const response = await this.#send(n, '/readyz').catch(() => undefined);
     return response?.status === 200;
   }
 
@@ -306,25 +292,23 @@ export class Nodes {
   async put(n: number, key: string, body: string, level: string): Promise<bigint | undefined> {
     const headers = { 'orlop-level': level, 'content-type': 'text/plain' };
     const path = `/v1/keys/${encodeURIComponent(key)}`;
-    const response = await this.request(n, path, { method: 'PUT', body, headers }).catch(
+    const response = await this.#send(n, path, { method: 'PUT', body, headers }).catch(
       () => undefined,
     );
-    await response?.arrayBuffer();
     return response?.status === 204 ? versionIn(response) : undefined;
   }
 
   /** Reads the node's own copy of a key that it owns. Throws if it does not respond. */
   async readLocal(n: number, key: string): Promise<ReadResult> {
     const headers = { 'orlop-level': 'one' };
-    const response = await this.request(n, `/v1/keys/${encodeURIComponent(key)}`, { headers });
-    const text = await response.text();
+    const response = await this.#send(n, `/v1/keys/${encodeURIComponent(key)}`, { headers });
     if (response.status === 404) return ABSENT;
     if (response.status !== 200)
       throw new Error(`read from ${nameOf(n)} returned HTTP ${response.status}`);
-    return { version: versionIn(response), value: text };
+    return { version: versionIn(response), value: response.bytes.toString() };
   }
 }
 
-function versionIn({ headers }: Response): bigint {
-  return BigInt((headers.get('etag') ?? '"0"').replaceAll('"', ''));
+function versionIn({ headers }: HttpReply): bigint {
+  return BigInt((headers.etag ?? '"0"').replaceAll('"', ''));
 }

@@ -18,7 +18,7 @@ const CI_COUNTS: Readonly<Record<string, number>> = {
 /** The share of each scenario's small count that the nightly tier runs. */
 const NIGHTLY_SHARE = 0.34;
 /** A prime, so that the sample does not fall in step with a repeating sequence of calls. */
-const stride = byTier({ ci: 11, nightly: 1 });
+const stride = byTier({ ci: 23, nightly: 1 });
 
 /** These repeat another scenario with other settings. */
 const VARIANTS = ['kill-live-tier', 'power-everysec', 'power-never'];

@@ -38,9 +38,9 @@ export function didFail(file: string): boolean {
   return readFileSync(file, 'utf8').includes('(INJECTED)');
 }
 
-/** A command prefix that traces file-modifying calls to `file`. */
+/** A command prefix that traces file-modifying calls to `file`, and stops at no others. */
 export function tracing(file: string): string[] {
-  return [...BASE, '-y', '-o', file, '-e', `trace=${CALLS.join(',')}`];
+  return [...BASE, '--seccomp-bpf', '-y', '-o', file, '-e', `trace=${CALLS.join(',')}`];
 }
 
 /** Identifies a call across runs. */

@@ -23,7 +23,7 @@ import { failNodes } from './strongFailure.js';
 import { replaceNode, restartEmpty } from './strongTopologyChange.js';
 import { joinAndLeave, joinOne, rollingRestart, TWO_REPLICAS } from './topologyChange.js';
 
-export interface RunOptions extends Pick<ScenarioContext, 'onHistory'> {
+export interface RunOptions extends Pick<ScenarioContext, 'onHistory' | 'pauseFactor'> {
   readonly seed: number;
   /** Duration of the load. For `deaths`, `handover` and `short-cut`, the number of rounds. */
   readonly seconds: number;

@@ -7,6 +7,7 @@ import type { Skew } from '../skew.js';
 
 const KEYS = 400;
 const WRITERS = 8;
+const PAUSE_MS = 10;
 const EQUAL_MS = 30_000;
 const AHEAD_MS = 288_000;
 
@@ -48,7 +49,7 @@ class Writers {
   }
 
   async #write(): Promise<void> {
-    const { nodes, histories, results, random } = this.#context;
+    const { nodes, histories, results, random, pauseFactor = 1 } = this.#context;
     while (!this.#stopped) {
       const node = this.#side[random.below(this.#side.length)] ?? 0;
       const level = random.below(8) === 0 ? 'quorum' : 'one';
@@ -65,6 +66,7 @@ class Writers {
         if (version === undefined) this.rejected++;
         else this.quorums++;
       } else if (version === undefined) results.failed++;
+      await wait(pauseFactor * PAUSE_MS);
     }
   }
 

@@ -45,6 +45,8 @@ const VALUE_BYTES = 300;
 const CYCLES_PER_FOLDER = 100;
 /** Extra cycles allowed for memory to fill up and the disk tier to be read. */
 const CYCLES_TO_FILL = 20;
+/** Until then, each cycle writes for so much longer, which costs less than another restart. */
+const FILL_MS = 1500;
 
 /**
  * The permitted loss window: none with `always`, otherwise the 1 s sync interval. The kernel keeps
@@ -92,8 +94,9 @@ async function runCycles(
     if (options.tier) tierHits += await fetchTierHits(server);
     const lacksTier = options.tier === true && tierHits === 0;
     if (cycle === last && lacksTier && last < cycles + CYCLES_TO_FILL) last++;
+    const lifeMs = random.below(maxMs) + (lacksTier ? FILL_MS : 0);
     if (cycle === last) await server.stop();
-    else crashMs = await killWhileWriting(server, writers, results, random.below(maxMs));
+    else crashMs = await killWhileWriting(server, writers, results, lifeMs);
   }
   if (options.tier && tierHits === 0)
     recordFailure(results, 'no value was read from the disk tier');

@@ -25,6 +25,8 @@ import { checkKeys, noLoss } from './kill.js';
 /** Attempts to trigger each fault. The start of compaction depends on timing. */
 const TRIES = 5;
 
+const STAGES = ['fresh', 'ended', 'torn'] as const;
+
 export interface SyscallOptions {
   readonly seed: number;
   /** The maximum number of injection points, sampled at random. */
@@ -48,29 +50,28 @@ interface Point extends Injection {
 export function failAtSyscalls({ seed, points, faults }: SyscallOptions): Promise<Results> {
   const results = emptyResults();
   return withFolder(async (root) => {
-    const stages = await makeStages(root);
+    const random = seededRandom(seed);
     const all: Point[] = [];
-    for (const stage of stages) all.push(...(await pointsOf(root, stage, faults)));
-    for (const point of sampleEvenly(all, points, seededRandom(seed))) {
+    // Finding the points of a stage takes three starts, so a small sample needs no more stages.
+    for (const name of shuffled(STAGES, random).slice(0, points))
+      all.push(...(await pointsOf(root, await makeStage(root, name), faults)));
+    for (const point of sampleEvenly(all, points, random)) {
       await tryPoint(root, point, results);
     }
     return results;
   });
 }
 
-/** Prepares data directories from a clean shutdown and from a kill. */
-async function makeStages(root: string): Promise<Stage[]> {
-  const stages: Stage[] = [{ name: 'fresh', template: undefined, states: [] }];
-  for (const [name, signal] of [['ended', 'SIGTERM'] as const, ['torn', 'SIGKILL'] as const]) {
-    const template = join(root, name);
-    const server = await startNode({ folder: template, fsync: 'always' });
-    const keys = workloadKeys();
-    await runWorkload(server.url, name, keys, emptyResults());
-    const states = await readBack(server.url, keys);
-    await server.stop(signal);
-    stages.push({ name, template, states });
-  }
-  return stages;
+/** Prepares a data directory by a clean shutdown or by a kill. */
+async function makeStage(root: string, name: (typeof STAGES)[number]): Promise<Stage> {
+  if (name === 'fresh') return { name, template: undefined, states: [] };
+  const template = join(root, name);
+  const server = await startNode({ folder: template, fsync: 'always' });
+  const keys = workloadKeys();
+  await runWorkload(server.url, name, keys, emptyResults());
+  const states = await readBack(server.url, keys);
+  await server.stop(name === 'ended' ? 'SIGTERM' : 'SIGKILL');
+  return { name, template, states };
 }
 
 const folderIn = (root: string): string => join(root, 'log');
