@@ -28,6 +28,9 @@ export async function use(options: ClientOptions, handle: CacheHandle): Promise<
 }
 `;
 
+/** Checking the compiler's own declarations, and those of other packages, takes half the time. */
+const NEEDED_TYPES = '--skipDefaultLibCheck --types node';
+
 /** Runs a module in a child process. A package can import itself by name. */
 function runModule(code: string): { status: number | null; stdout: string; stderr: string } {
   return spawnSync(process.execPath, ['--input-type=module', '--eval', code], {
@@ -79,7 +82,7 @@ describe('the package', () => {
       writeFileSync(join(folder, 'package.json'), JSON.stringify({ type }));
       writeFileSync(join(folder, 'program.ts'), PROGRAM);
       const compiler = packageFile('node_modules', 'typescript', 'bin', 'tsc');
-      const flags = `--noEmit --strict --skipDefaultLibCheck --types node --target es2022 ${modules}`;
+      const flags = `--noEmit --strict ${NEEDED_TYPES} --target es2022 ${modules}`;
       const typeRoots = packageFile('node_modules', '@types');
       const args = [compiler, ...flags.split(' '), '--typeRoots', typeRoots, 'program.ts'];
       const { stdout, status } = spawnSync(process.execPath, args, {

@@ -156,7 +156,7 @@ const FIELDS = [
   [FLAG.LOCATION, 'location'],
 ] as const;
 
-/** Frames are assembled here: allocating their parts takes longer than the core needs to run them. */
+/** Frames are assembled here: allocating their parts would take longer than running them. */
 let scratch = Buffer.alloc(0);
 let scratchView = new DataView(scratch.buffer);
 

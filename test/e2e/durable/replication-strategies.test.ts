@@ -9,14 +9,23 @@ import { startTemporaryServer } from '../support/temporaryServer.js';
 import { TestCluster } from '../support/testCluster.js';
 
 const RESTORED_UNDER = byTier({ ci: ['primary-replica'], nightly: ['primary-replica', 'chain'] });
-/** Returns the owners of a key according to node `n`, primary or chain head first. */
-async function ownersOf(cluster: TestCluster, n: number, key: string): Promise<string[]> {
+/** Without pauses, the writers take all the CPU time that they can get. */
+const PAUSE_MS = byTier({ ci: 10, nightly: 0 });
+
+/** Looks up the owners of keys according to node `n`, primary or chain head first. */
+async function fetchOwners(cluster: TestCluster, n: number): Promise<(key: string) => string[]> {
   const reply = await fetch(`${cluster.at(n).httpUrl}/cache/partitioning`);
   const { owners } = (await reply.json()) as {
     owners: { from: number; to: number; owners: string[] }[];
   };
-  const slot = slotOf(Buffer.from(key));
-  return owners.find(({ from, to }) => from <= slot && slot <= to)?.owners ?? [];
+  return (key) => {
+    const slot = slotOf(Buffer.from(key));
+    return owners.find(({ from, to }) => from <= slot && slot <= to)?.owners ?? [];
+  };
+}
+
+async function ownersOf(cluster: TestCluster, n: number, key: string): Promise<string[]> {
+  return (await fetchOwners(cluster, n))(key);
 }
 
 const nodeIndex = (name: string): number => 'abc'.indexOf(name);
@@ -65,6 +74,7 @@ async function startLoad(
       const key = `load ${id}/${n % 8}`;
       await write(key, n);
       if (checksReads) await check(key);
+      if (PAUSE_MS > 0) await wait(PAUSE_MS);
     }
   };
   const writers = Array.from({ length: 6 }, (_, id) => writer(id));
@@ -142,7 +152,7 @@ describe('primary-replica', () => {
     for (const key of keys) {
       await expect.poll(() => cluster.put(0, key, 'old', 'all')).toBe(204);
     }
-    const firsts = await Promise.all(keys.map((key) => ownersOf(cluster, 0, key)));
+    const firsts = keys.map(await fetchOwners(cluster, 0));
     const keysLedByC = keys.filter((_, at) => firsts[at]?.[0] === 'c');
     expect(keysLedByC.length).toBeGreaterThan(20);
     await cluster.at(2).freeze();

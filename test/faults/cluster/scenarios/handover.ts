@@ -71,7 +71,7 @@ class RedisLoad {
   }
 
   async #run(keys: readonly Key[]): Promise<void> {
-    const { random, results } = this.#context;
+    const { random, results, pauseFactor = 1 } = this.#context;
     const client = await connect();
     while (this.#isRunning) {
       const writes = Array.from({ length: PIPELINE }, () => {
@@ -91,7 +91,7 @@ class RedisLoad {
         else key.acked.push({ element, atMs: Date.now() });
         if (!hasFailed && read !== element && !(read instanceof Error)) this.staleReads++;
       }
-      await wait(PAUSE_MS);
+      await wait(pauseFactor * PAUSE_MS);
     }
     await client.close();
   }
