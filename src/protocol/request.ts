@@ -15,8 +15,12 @@ import {
   FLAG_TTL,
   FLAG_VERSION,
   MAX_KEY_BYTES,
+  REQUEST_DEADLINE_AT,
+  REQUEST_ENCODING_AT,
   REQUEST_HEADER_BYTES,
-  REQUEST_KEY_LENGTH_AT,
+  REQUEST_LEVEL_AT,
+  REQUEST_NAMESPACE_AT,
+  writeRequestHeader,
 } from './wire.js';
 
 /** A request. An optional field is written only if its flag is set in `flags`. */
@@ -64,17 +68,6 @@ function writeFields(writer: FrameWriter, request: Request, flags: number): void
   if (flags & FLAG_AUTHOR && request.author !== undefined) writer.u64(request.author);
 }
 
-/** Writes the header as 32-bit words. Size and key length are filled in once they are known. */
-function writeHeader(writer: FrameWriter, request: Request, flags: number): void {
-  const at = writer.extend(REQUEST_HEADER_BYTES);
-  const view = writer.view;
-  view.setUint32(at + 4, request.id, true);
-  const { opcode, level = 0, namespace = 0 } = request;
-  view.setUint32(at + 8, opcode | (level << 8) | (namespace << 16), true);
-  view.setUint32(at + 12, flags, true);
-  view.setUint32(at + 16, (request.deadlineMs ?? 0) | ((request.encoding ?? 0) << 16), true);
-}
-
 function throwKeyTooLong(keyBytes: number, prefixBytes: number): never {
   const [bytes, maxBytes] = [keyBytes - prefixBytes, MAX_KEY_BYTES - prefixBytes];
   throw new InvalidArgumentError(`the key is ${bytes} bytes long; the maximum is ${maxBytes}`);
@@ -91,7 +84,8 @@ function hasPrefix({ opcode, namespace = 0, key = '' }: Request, database: numbe
   return namespace === 0 && usesDatabase(opcode) && (key.length > 0 || !isRouted(opcode));
 }
 
-function writeKey(writer: FrameWriter, start: number, request: Request, database?: number): void {
+/** Returns the size of the stored key. */
+function writeKey(writer: FrameWriter, request: Request, database?: number): number {
   const keyAt = writer.at;
   if (database !== undefined && hasPrefix(request, database))
     writer.u16(PREFIX_MARK | (database << 8));
@@ -99,7 +93,7 @@ function writeKey(writer: FrameWriter, start: number, request: Request, database
   if (request.key !== undefined) writer.data(request.key);
   const keyBytes = writer.at - keyAt;
   if (keyBytes > MAX_KEY_BYTES) throwKeyTooLong(keyBytes, nameAt - keyAt);
-  writer.view.setUint16(start + REQUEST_KEY_LENGTH_AT, keyBytes, true);
+  return keyBytes;
 }
 
 function writeRequest(
@@ -109,11 +103,17 @@ function writeRequest(
   database?: number,
 ): void {
   const flags = request.flags ?? 0;
-  writeHeader(writer, request, flags);
+  writer.extend(REQUEST_HEADER_BYTES);
   if (flags & FIELD_FLAGS) writeFields(writer, request, flags);
-  writeKey(writer, start, request, request.database ?? database);
+  const keyBytes = writeKey(writer, request, request.database ?? database);
   if (request.value !== undefined) writer.data(request.value);
-  writer.view.setUint32(start, writer.at - start, true);
+  const { view } = writer;
+  const { id, opcode, level, namespace, deadlineMs, encoding } = request;
+  writeRequestHeader(view, start, writer.at - start, id, opcode, flags, keyBytes);
+  if (level) view.setUint8(start + REQUEST_LEVEL_AT, level);
+  if (namespace) view.setUint16(start + REQUEST_NAMESPACE_AT, namespace, true);
+  if (deadlineMs) view.setUint16(start + REQUEST_DEADLINE_AT, deadlineMs, true);
+  if (encoding) view.setUint8(start + REQUEST_ENCODING_AT, encoding);
 }
 
 /** The header plus all eight optional fields. */

@@ -319,3 +319,23 @@ export function fieldsIn(flags: number): number {
   for (let rest = flags & FIELD_FLAGS; rest !== 0; rest &= rest - 1) count++;
   return count;
 }
+
+/**
+ * Writes the header of a request at `at`. `size` is that of the whole request, in bytes. The level,
+ * namespace, deadline and encoding become 0, so a caller that has one sets it afterwards.
+ */
+export function writeRequestHeader(
+  view: DataView,
+  at: number,
+  size: number,
+  id: number,
+  opcode: number,
+  flags: number,
+  keyBytes: number,
+): void {
+  view.setInt32(at + SIZE_AT, size, true);
+  view.setInt32(at + ID_AT, id, true);
+  view.setInt32(at + REQUEST_OPCODE_AT, opcode, true);
+  view.setInt32(at + REQUEST_FLAGS_AT, flags | (keyBytes << 16), true);
+  view.setInt32(at + REQUEST_DEADLINE_AT, 0, true);
+}

@@ -9,14 +9,13 @@ import {
   FIELD_FLAGS,
   FLAG_PEEK,
   FLAG_VERSION,
-  ID_AT,
   OP_GET,
   REQUEST_FLAGS_AT,
   REQUEST_HEADER_BYTES,
-  REQUEST_KEY_LENGTH_AT,
   REQUEST_LEVEL_AT,
   REQUEST_OPCODE_AT,
   SIZE_AT,
+  writeRequestHeader,
 } from '../../protocol/wire.js';
 import type { ReplicaAccess } from './quorumRead.js';
 
@@ -34,7 +33,7 @@ export interface PeekHeader {
   readonly topologyVersion: number;
 }
 
-/** Appends a peek for the key in `bytes[keyAt, keyEnd)`. The unused bytes must be zero. */
+/** Appends a peek for the key in `bytes[keyAt, keyEnd)`. */
 export function appendPeek(
   writer: FrameWriter,
   header: PeekHeader,
@@ -43,17 +42,12 @@ export function appendPeek(
   keyAt: number,
   keyEnd: number,
 ): void {
-  const size = PEEK_KEY_AT + keyEnd - keyAt;
+  const keyBytes = keyEnd - keyAt;
   const at = writer.extend(REQUEST_HEADER_BYTES);
-  const { view } = writer;
-  view.setUint32(at + SIZE_AT, size, true);
-  view.setUint32(at + ID_AT, id, true);
-  view.setUint8(at + REQUEST_OPCODE_AT, OP_GET);
-  view.setUint8(at + REQUEST_LEVEL_AT, header.level);
-  view.setUint16(at + REQUEST_FLAGS_AT, header.flags, true);
-  view.setUint16(at + REQUEST_KEY_LENGTH_AT, keyEnd - keyAt, true);
+  writeRequestHeader(writer.view, at, PEEK_KEY_AT + keyBytes, id, OP_GET, header.flags, keyBytes);
+  writer.bytes[at + REQUEST_LEVEL_AT] = header.level;
   writer.u64(header.topologyVersion);
-  let to = writer.extend(keyEnd - keyAt);
+  let to = writer.extend(keyBytes);
   const target = writer.bytes;
   // Keys are short, and `set` would need a new view for each.
   for (let from = keyAt; from < keyEnd; ) target[to++] = bytes[from++] as number;

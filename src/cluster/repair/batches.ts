@@ -10,12 +10,9 @@ import {
   FIELD_BYTES,
   FLAG_USAGE,
   FLAG_VERSION,
-  ID_AT,
-  REQUEST_FLAGS_AT,
   REQUEST_HEADER_BYTES,
-  REQUEST_KEY_LENGTH_AT,
-  REQUEST_OPCODE_AT,
   SIZE_AT,
+  writeRequestHeader,
 } from '../../protocol/wire.js';
 import type { RequestBatch } from '../transport/pendingBatch.js';
 
@@ -65,11 +62,7 @@ export function frameFor(
   for (let id = 0, at = 0; id < entries.length; id++) {
     const keyAt = entries[id] as number;
     const keyEnd = keyEndOf(body, keyAt);
-    view.setUint32(at + SIZE_AT, keyOffset + keyEnd - keyAt, true);
-    view.setUint32(at + ID_AT, id, true);
-    view.setUint8(at + REQUEST_OPCODE_AT, opcode);
-    view.setUint16(at + REQUEST_FLAGS_AT, flags, true);
-    view.setUint16(at + REQUEST_KEY_LENGTH_AT, keyEnd - keyAt, true);
+    writeRequestHeader(view, at, keyOffset + keyEnd - keyAt, id, opcode, flags, keyEnd - keyAt);
     at += REQUEST_HEADER_BYTES;
     // Keys are short, and `set` would need a new view for each.
     for (let n = 0; n < copiedBytes; n++) frame[at + n] = body[keyEnd + fieldAt + n] as number;

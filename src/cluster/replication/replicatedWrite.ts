@@ -13,10 +13,9 @@ import {
   ID_AT,
   OP_CLEAR,
   OP_MERGE,
-  REQUEST_FLAGS_AT,
+  REQUEST_ENCODING_AT,
   REQUEST_HEADER_BYTES,
-  REQUEST_KEY_LENGTH_AT,
-  REQUEST_OPCODE_AT,
+  writeRequestHeader,
 } from '../../protocol/wire.js';
 import type { FeedReader } from '../../store/feedReader.js';
 import { copyShared } from '../../store/sharedMemoryCopy.js';
@@ -62,12 +61,9 @@ export function encodeReplicatedWrite(
   const size = REQUEST_HEADER_BYTES + fieldBytes + dataBytes;
   const at = writer.extend(size);
   const { view, bytes } = writer;
-  view.setUint32(at, size, true);
-  view.setUint32(at + ID_AT, id, true);
-  view.setUint32(at + REQUEST_OPCODE_AT, isClear ? OP_CLEAR : OP_MERGE, true);
-  view.setUint16(at + REQUEST_FLAGS_AT, flags, true);
-  view.setUint16(at + REQUEST_KEY_LENGTH_AT, isClear ? 0 : record.keyLength, true);
-  view.setUint32(at + REQUEST_KEY_LENGTH_AT + 2, isRemoval ? 0 : record.encoding << 16, true);
+  const opcode = isClear ? OP_CLEAR : OP_MERGE;
+  writeRequestHeader(view, at, size, id, opcode, flags, isClear ? 0 : record.keyLength);
+  if (!isRemoval) bytes[at + REQUEST_ENCODING_AT] = record.encoding;
   view.setBigUint64(at + REQUEST_HEADER_BYTES, record.version(), true);
   const keyAt = at + REQUEST_HEADER_BYTES + fieldBytes;
   if (hasExpiry) {

@@ -27,7 +27,9 @@ import {
   MAX_TTL_MS,
   OP_GET,
   OP_MERGE,
+  REQUEST_ENCODING_AT,
   REQUEST_HEADER_BYTES,
+  writeRequestHeader,
 } from '../../protocol/wire.js';
 import type { StoreLane } from '../../store/lane.js';
 import { DONE, WAIT } from '../../store/lane.js';
@@ -190,13 +192,10 @@ export class Replayer {
     const size = REQUEST_HEADER_BYTES + fieldBytes + bodyBytes;
     const at = this.#reserve(size);
     const view = this.#view;
-    view.setUint32(at, size, true);
-    view.setUint32(at + ID_AT, at, true);
-    view.setUint32(at + 8, OP_MERGE, true);
-    view.setUint32(at + 12, flags | (cursor.keyLength << 16), true);
-    view.setUint32(at + 16, encoding << 16, true);
-    view.setUint32(at + 20, cursor.versionLow(), true);
-    view.setUint32(at + 24, cursor.versionHigh(), true);
+    writeRequestHeader(view, at, size, at, OP_MERGE, flags, cursor.keyLength);
+    view.setUint8(at + REQUEST_ENCODING_AT, encoding);
+    view.setUint32(at + REQUEST_HEADER_BYTES, cursor.versionLow(), true);
+    view.setUint32(at + REQUEST_HEADER_BYTES + 4, cursor.versionHigh(), true);
     if (location !== undefined) {
       const locationAt = at + REQUEST_HEADER_BYTES + fieldBytes - 8;
       view.setUint32(locationAt, location.offset / 8, true);

@@ -12,6 +12,7 @@ import {
   FLAG_VERSION,
   OP_MERGE,
   REQUEST_HEADER_BYTES,
+  writeRequestHeader,
 } from '../../protocol/wire.js';
 import type { BlockLocation } from '../format/location.js';
 
@@ -64,12 +65,7 @@ export class LocationFrame {
     const flags = modifiers | FLAG_VERSION | FLAG_LOCATION;
     const writer = this.#writer;
     const at = writer.extend(REQUEST_HEADER_BYTES);
-    const { view } = writer;
-    view.setUint32(at, size, true);
-    view.setUint32(at + 4, 0, true);
-    view.setUint32(at + 8, OP_MERGE, true);
-    view.setUint32(at + 12, flags | (key.length << 16), true);
-    view.setUint32(at + 16, 0, true);
+    writeRequestHeader(writer.view, at, size, 0, OP_MERGE, flags, key.length);
     writer.bigU64(version);
     writer.u32(offset / 8);
     writer.u32(file);

@@ -16,6 +16,7 @@ import {
   MAX_KEY_BYTES,
   OP_PUBLISH,
   REQUEST_HEADER_BYTES,
+  writeRequestHeader,
 } from '../../protocol/wire.js';
 import { ClientPrincipal } from '../../security/clientPrincipal.js';
 import { UNAUTHENTICATED } from '../../security/principal.js';
@@ -61,12 +62,7 @@ export function encodePublish(frame: FrameWriter, parsed: ParsedCommand, id: num
   const channelBytes = reader.end - reader.at;
   do appendRange(frame, parsed.bytes, reader.at, reader.end);
   while (reader.next());
-  const { view } = frame;
-  view.setInt32(at, frame.at - at, true);
-  view.setInt32(at + 4, id, true);
-  view.setInt32(at + 8, OP_PUBLISH, true);
-  view.setInt32(at + 12, flags | (channelBytes << 16), true);
-  view.setInt32(at + 16, 0, true);
+  writeRequestHeader(frame.view, at, frame.at - at, id, OP_PUBLISH, flags, channelBytes);
 }
 
 export function writePublishReply(writer: ReplyWriter, response: ResponseReader): void {

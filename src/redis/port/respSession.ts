@@ -22,15 +22,11 @@ import { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
 import {
   FLAG_WITH_META,
-  ID_AT,
   OP_CALL,
   OP_PUBLISH,
   OP_READ_CALL,
-  REQUEST_DEADLINE_AT,
-  REQUEST_FLAGS_AT,
   REQUEST_HEADER_BYTES,
-  REQUEST_OPCODE_AT,
-  SIZE_AT,
+  writeRequestHeader,
 } from '../../protocol/wire.js';
 import { UNAUTHENTICATED } from '../../security/principal.js';
 import type { ProtocolHost } from '../../server/ports/protocolServer.js';
@@ -157,11 +153,8 @@ export class RespSession extends Session {
     frame.reserve(size);
     const start = frame.extend(REQUEST_HEADER_BYTES + keyBytes);
     const { view } = frame;
-    view.setInt32(start + SIZE_AT, size, true);
-    view.setInt32(start + ID_AT, id, true);
-    view.setInt32(start + REQUEST_OPCODE_AT, isReadOnly ? OP_READ_CALL : OP_CALL, true);
-    view.setInt32(start + REQUEST_FLAGS_AT, flags | (keyBytes << 16), true);
-    view.setInt32(start + REQUEST_DEADLINE_AT, 0, true);
+    const opcode = isReadOnly ? OP_READ_CALL : OP_CALL;
+    writeRequestHeader(view, start, size, id, opcode, flags, keyBytes);
     const keyAt = start + REQUEST_HEADER_BYTES;
     if (prefixBytes !== 0) view.setUint16(keyAt, PREFIX_MARK | (database << 8), true);
     copyInto(frame.bytes, keyAt + prefixBytes, bytes, at, end);
