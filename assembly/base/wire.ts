@@ -25,7 +25,12 @@ export const OP_CLEAR: u32 = 0x17;
 export const OP_CALL: u32 = 0x18;
 export const OP_LEASE: u32 = 0x1b;
 export const OP_FILL: u32 = 0x1c;
+export const OP_PURGE: u32 = 0x1d;
 export const OP_READ_CALL: u32 = 0x1f;
+/** Internal to a node: the operations of the disk tier. */
+export const OP_LOCATE: u32 = 0x60;
+export const OP_PROMOTE: u32 = 0x61;
+export const OP_DROP_STUB: u32 = 0x62;
 
 export const FLAG_TTL: u32 = 1 << 0;
 export const FLAG_VERSION: u32 = 1 << 1;

@@ -14,10 +14,10 @@ import {
   FLAG_CURSOR, FLAG_DELTA, FLAG_EDIT_RECORD, FLAG_EXPIRY, FLAG_IF_ABSENT, FLAG_IF_PRESENT,
   FLAG_INITIAL, FLAG_INSPECT, FLAG_IN_USE, FLAG_KEEP_TTL, FLAG_LIMIT, FLAG_LOCATION, FLAG_NO_VALUE,
   FLAG_PEEK, FLAG_RANK, FLAG_RETURN_OLD, FLAG_TOMBSTONE, FLAG_TTL, FLAG_USAGE, FLAG_VERSION,
-  FLAG_WITH_EXPIRY, FLAG_WITH_META, FLAG_WITH_RANK, OP_CLEAR, OP_DELETE, OP_FILL, OP_GET, OP_HELLO,
-  OP_INCR, OP_LEASE, OP_MERGE, OP_PING, OP_SCAN, OP_SET, OP_TOUCH, SCAN_LIMIT_MAX,
-  STATUS_BAD_NAMESPACE, STATUS_BAD_REQUEST, STATUS_FORBIDDEN, STATUS_OK, STATUS_TIMEOUT,
-  STATUS_UNSUPPORTED, TYPE_MASK, TYPE_SORTED_SET, TYPE_TAGGED,
+  FLAG_WITH_EXPIRY, FLAG_WITH_META, FLAG_WITH_RANK, OP_CLEAR, OP_DELETE, OP_DROP_STUB, OP_FILL,
+  OP_GET, OP_HELLO, OP_INCR, OP_LEASE, OP_LOCATE, OP_MERGE, OP_PING, OP_PROMOTE, OP_PURGE, OP_SCAN,
+  OP_SET, OP_TOUCH, SCAN_LIMIT_MAX, STATUS_BAD_NAMESPACE, STATUS_BAD_REQUEST, STATUS_FORBIDDEN,
+  STATUS_OK, STATUS_TIMEOUT, STATUS_UNSUPPORTED, TYPE_MASK, TYPE_SORTED_SET, TYPE_TAGGED,
 } from "../base/wire";
 import { isSampled, sampleWrite } from "../memory/keySample";
 import { isCollection } from "../memory/packed";
@@ -39,6 +39,7 @@ import {
 import { respondStatus } from "./response";
 import { scan } from "./scan";
 import { set } from "./set";
+import { dropStub, locate, promote } from "./tier";
 import { touch } from "./touch";
 import { current, lookUp } from "./write";
 
@@ -46,14 +47,14 @@ const GET_FLAGS: u32 = FLAG_WITH_META | FLAG_WITH_EXPIRY | FLAG_NO_VALUE | FLAG_
   | FLAG_CURSOR | FLAG_INSPECT | FLAG_USAGE;
 const SET_FLAGS: u32 = FLAG_TTL | FLAG_EXPIRY | FLAG_VERSION | FLAG_IF_ABSENT | FLAG_IF_PRESENT
   | FLAG_KEEP_TTL | FLAG_RETURN_OLD | FLAG_WITH_META;
-const DELETE_FLAGS: u32 = FLAG_VERSION | FLAG_RETURN_OLD | FLAG_WITH_META | FLAG_PEEK
-  | FLAG_IF_PRESENT;
+const DELETE_FLAGS: u32 = FLAG_VERSION | FLAG_RETURN_OLD | FLAG_WITH_META | FLAG_IF_PRESENT;
 const TOUCH_FLAGS: u32 = FLAG_TTL | FLAG_EXPIRY | FLAG_VERSION | FLAG_WITH_META | FLAG_RETURN_OLD;
 const INCR_FLAGS: u32 = FLAG_DELTA | FLAG_INITIAL | FLAG_TTL | FLAG_EXPIRY | FLAG_IF_PRESENT
   | FLAG_WITH_META;
 const MERGE_FLAGS: u32 = FLAG_VERSION | FLAG_EXPIRY | FLAG_TOMBSTONE | FLAG_LOCATION
-  | FLAG_IF_PRESENT | FLAG_NO_VALUE | FLAG_CURSOR | FLAG_EDIT_RECORD | FLAG_RANK;
+  | FLAG_NO_VALUE | FLAG_CURSOR | FLAG_EDIT_RECORD | FLAG_RANK;
 const EDIT_RECORD_FLAGS: u32 = FLAG_VERSION | FLAG_EXPIRY | FLAG_EDIT_RECORD;
+const TIER_FLAGS: u32 = FLAG_VERSION | FLAG_LOCATION;
 const LEASE_FLAGS: u32 = FLAG_TTL | FLAG_VERSION | FLAG_IF_PRESENT;
 const FILL_FLAGS: u32 = FLAG_TTL | FLAG_EXPIRY | FLAG_VERSION | FLAG_NO_VALUE;
 const SCAN_FLAGS: u32 = FLAG_CURSOR | FLAG_LIMIT | FLAG_PEEK | FLAG_WITH_META | FLAG_WITH_EXPIRY
@@ -73,10 +74,11 @@ function flagsFor(op: u32): u32 {
     case OP_INCR: return INCR_FLAGS;
     case OP_MERGE: return MERGE_FLAGS;
     case OP_SCAN: return SCAN_FLAGS;
-    case OP_CLEAR: return FLAG_VERSION;
+    case OP_CLEAR:
+    case OP_PURGE: return FLAG_VERSION;
     case OP_LEASE: return LEASE_FLAGS;
     case OP_FILL: return FILL_FLAGS;
-    default: return 0;
+    default: return isTierOperation(op) ? TIER_FLAGS : 0;
   }
 }
 
@@ -90,22 +92,28 @@ function commandFor(op: u32): u32 {
     case OP_DELETE: return COMMAND_DELETE;
     case OP_TOUCH: return COMMAND_TOUCH;
     case OP_INCR: return COMMAND_INCR;
-    case OP_MERGE: return COMMAND_MERGE;
+    case OP_MERGE:
+    case OP_PURGE: return COMMAND_MERGE;
     case OP_SCAN: return COMMAND_SCAN;
     case OP_CLEAR: return COMMAND_CLEAR;
     case OP_PING: return COMMAND_PING;
-    default: return COMMAND_NONE;
+    default: return isTierOperation(op) ? COMMAND_MERGE : COMMAND_NONE;
   }
 }
 
 @inline
 export function hasKey(op: u32): bool {
-  return op - OP_GET <= OP_MERGE - OP_GET || isLeaseOrFill(op);
+  return op - OP_GET <= OP_MERGE - OP_GET || isLeaseFillOrPurge(op) || isTierOperation(op);
 }
 
 @inline
-function isLeaseOrFill(op: u32): bool {
-  return op - OP_LEASE <= OP_FILL - OP_LEASE;
+function isLeaseFillOrPurge(op: u32): bool {
+  return op - OP_LEASE <= OP_PURGE - OP_LEASE;
+}
+
+@inline
+function isTierOperation(op: u32): bool {
+  return op - OP_LOCATE <= OP_DROP_STUB - OP_LOCATE;
 }
 
 /** Runs the request parsed by `readRequest` with the given permissions. */
@@ -124,7 +132,7 @@ export function dispatch(op: u32, hash: u64, permissions: u32, arrivalMs: u32): 
 function sampleResult(op: u32, hash: u64): void {
   if (!hasKey(op) || !isWrite(op) || op == OP_LEASE) return;
   lookUp(hash, keyAt, keyLength);
-  const mayDelete = op == OP_DELETE || op == OP_MERGE;
+  const mayDelete = op == OP_DELETE || op == OP_MERGE || op == OP_PURGE;
   if (current != 0 || mayDelete) sampleWrite(hash, keyAt, keyLength, current);
 }
 
@@ -133,22 +141,28 @@ function run(op: u32, hash: u64, permissions: u32): u32 {
   switch (op) {
     case OP_GET: return has(FLAG_USAGE) ? readNotice(hash) : get(hash);
     case OP_SET: return set(hash);
-    case OP_DELETE: return has(FLAG_PEEK) ? runRecord(op, hash, permissions) : remove(hash);
+    case OP_DELETE: return remove(hash);
     case OP_TOUCH: return touch(hash);
     case OP_INCR: return incr(hash);
-    case OP_MERGE: return runRecord(op, hash, permissions);
+    case OP_MERGE:
+    case OP_PURGE: return runRecord(op, hash, permissions);
     case OP_SCAN: return scan();
     case OP_CLEAR: return isReplayedClear(op) ? runRecord(op, hash, permissions) : clear();
     case OP_LEASE: return lease(hash);
     case OP_FILL: return fill(hash);
-    default: return ping();
+    default: return isTierOperation(op) ? runTierOperation(op, hash) : ping();
   }
+}
+
+function runTierOperation(op: u32, hash: u64): u32 {
+  if (op == OP_LOCATE) return locate(hash);
+  return op == OP_PROMOTE ? promote(hash) : dropStub(hash);
 }
 
 /** Runs a merge, purge or replayed clear. Its feed record is marked if it came from a peer. */
 function runRecord(op: u32, hash: u64, permissions: u32): u32 {
   setOrigin(permissions & PERMISSION_PEER);
-  const outcome = op == OP_MERGE ? merge(hash) : op == OP_DELETE ? purge(hash) : clear();
+  const outcome = op == OP_MERGE ? merge(hash) : op == OP_PURGE ? purge(hash) : clear();
   setOrigin(0);
   return outcome;
 }
@@ -157,6 +171,7 @@ function runRecord(op: u32, hash: u64, permissions: u32): u32 {
 function validate(op: u32, permissions: u32, arrivalMs: u32): u32 {
   const command = commandFor(op);
   if (command == COMMAND_NONE) return op == OP_HELLO ? STATUS_BAD_REQUEST : STATUS_UNSUPPORTED;
+  if (isTierOperation(op) && !isOwn(permissions)) return STATUS_UNSUPPORTED;
   if (level() > LEVEL_MAX) return STATUS_UNSUPPORTED;
   if (namespace_() != 0) return STATUS_BAD_NAMESPACE;
   if ((flags & ~flagsFor(op)) != 0 || reservedByte() != 0 || !isKindValid(op, permissions)) {
@@ -211,7 +226,7 @@ export function waitedMs(arrivalMs: u32): i32 {
 function isWrite(op: u32): bool {
   // A merge with a location refers to a record that is already in the data log.
   return (op >= OP_SET && op <= OP_MERGE && !has(FLAG_LOCATION)) || op == OP_CLEAR
-    || isLeaseOrFill(op);
+    || isLeaseFillOrPurge(op);
 }
 
 /** Whether the request replays a clear made elsewhere. */
@@ -249,11 +264,14 @@ function isKeyedValid(op: u32): bool {
     if (has(FLAG_USAGE) && flags != (FLAG_USAGE | FLAG_PEEK)) return false;
     return valueLength == 0 && (has(FLAG_PEEK) || !has(FLAG_VERSION | FLAG_CURSOR));
   }
+  if (isTierOperation(op)) {
+    return tierMinBytes != 0 && flags == TIER_FLAGS && (op == OP_PROMOTE || valueLength == 0);
+  }
   if (!isExpiryValid()) return false;
   if (op == OP_FILL) return has(FLAG_VERSION) && !(has(FLAG_NO_VALUE) && valueLength != 0);
   if (op != OP_SET && op != OP_MERGE && valueLength != 0) return false;
   if (op == OP_LEASE) return has(FLAG_TTL);
-  if (op == OP_DELETE && has(FLAG_PEEK)) return flags == (FLAG_PEEK | FLAG_VERSION);
+  if (op == OP_PURGE) return has(FLAG_VERSION);
   if (has(FLAG_KEEP_TTL) && has(FLAG_TTL | FLAG_EXPIRY)) return false;
   return !(has(FLAG_IF_ABSENT) && has(FLAG_IF_PRESENT | FLAG_VERSION))
     && (op != OP_MERGE || isMergeValid());
@@ -273,12 +291,12 @@ function isEditRecordValid(): bool {
     && valueLength >= EDIT_HEADER_BYTES;
 }
 
-/** With a disk tier, a record may carry its location, and may then omit its value. */
+/** With a disk tier, a record may carry its location, and then only the length of its value. */
 @inline
 function isLocationValid(): bool {
-  if (!has(FLAG_LOCATION)) return !has(FLAG_IF_PRESENT | FLAG_NO_VALUE);
+  if (!has(FLAG_LOCATION)) return !has(FLAG_NO_VALUE);
   if (tierMinBytes == 0 || (has(FLAG_NO_VALUE) && has(FLAG_TOMBSTONE))) return false;
-  return !has(FLAG_NO_VALUE) || valueLength == (has(FLAG_IF_PRESENT) ? 0 : 4);
+  return !has(FLAG_NO_VALUE) || valueLength == 4;
 }
 
 /** Responds with an error status and counts it. */

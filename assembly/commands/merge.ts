@@ -9,8 +9,8 @@
 import { COUNTER_MERGE_ERROR, COUNTER_MERGE_MISS, COUNTER_MERGE_OK, count } from "../base/counters";
 import { databaseOf } from "../base/database";
 import {
-  FLAG_CURSOR, FLAG_EDIT_RECORD, FLAG_IF_PRESENT, FLAG_LOCATION, FLAG_NO_VALUE, FLAG_RANK,
-  FLAG_TOMBSTONE, FLAG_VERSION, STATUS_EXISTS, STATUS_NO_SPACE, STATUS_OK, STATUS_VERSION_MISMATCH,
+  FLAG_CURSOR, FLAG_EDIT_RECORD, FLAG_LOCATION, FLAG_NO_VALUE, FLAG_RANK, FLAG_TOMBSTONE,
+  FLAG_VERSION, STATUS_EXISTS, STATUS_NO_SPACE, STATUS_OK, STATUS_VERSION_MISMATCH,
 } from "../base/wire";
 import {
   ITEM_LOCATED, ITEM_MERGED, ITEM_TOMBSTONE, expiryFrom, itemExpiryMs, itemFlags, itemKind,
@@ -29,14 +29,13 @@ import { DEFERRED, DONE } from "./outcome";
 import { awaitValue } from "./pendingReads";
 import { expiryMs, field, has, keyAt, keyLength, kind, valueAt, valueLength } from "./request";
 import { respondStatus, scratchAt } from "./response";
-import { mergeLocation, writeStub } from "./tier";
+import { writeStub } from "./tier";
 import {
   NO_MEMORY, OVER_QUOTA, WRITTEN, beginWrite, checkFits, current, lookUp, present, write, written,
 } from "./write";
 
 /** Applies the request's record unless the stored item is at least as new. */
 export function merge(hash: u64): u32 {
-  if (has(FLAG_IF_PRESENT)) return mergeLocation(hash);
   if (has(FLAG_EDIT_RECORD)) return mergeEdit(hash);
   const fit = checkFits(keyLength, valueLength);
   if (fit != STATUS_OK) return rejectWith(COUNTER_MERGE_ERROR, fit);

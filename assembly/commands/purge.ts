@@ -1,4 +1,4 @@
-/** Purge: the DELETE with PEEK by which cleanup drops a key that this node no longer owns. */
+/** PURGE: drops this node's copy of a key, for example because it no longer owns the key. */
 import { FLAG_VERSION, STATUS_NOT_FOUND, STATUS_OK } from "../base/wire";
 import { itemVersion, markUnlinked } from "../memory/item";
 import { replicatedVersion } from "../memory/itemStatus";

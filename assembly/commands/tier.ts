@@ -1,21 +1,18 @@
 /**
- * Disk tier operations, which the host sends as merges with a location. Each applies only if the
- * item with that key and version is present. None changes the key's logical state, so none writes a
- * feed record.
+ * Disk tier operations, which a node sends only to itself. Each names a key, a version and a
+ * location, and applies only if the item with that key and version is present. None changes the
+ * key's logical state, so none writes a feed record. They are counted as merges.
  *
- *   locate     IF_PRESENT NO_VALUE     records where this version's value is on disk
- *   promote    IF_PRESENT, a value     replaces the stub with the value read from disk
- *   drop       IF_PRESENT TOMBSTONE    removes a stub whose record is no longer readable
+ *   LOCATE       records where this version's value is on disk
+ *   PROMOTE      replaces the stub with the value read from disk
+ *   DROP_STUB    removes a stub whose record is no longer readable
  *
- * Recovery creates stubs with NO_VALUE and without IF_PRESENT, passing the value's length in place
- * of the value.
+ * Recovery creates a stub by a MERGE with NO_VALUE, whose value is the length of the real one.
  */
 import {
   COUNTER_MERGE_MISS, COUNTER_MERGE_OK, COUNTER_TIER_DROPPED, COUNTER_TIER_PROMOTED, count,
 } from "../base/counters";
-import {
-  FLAG_LOCATION, FLAG_NO_VALUE, FLAG_TOMBSTONE, FLAG_VERSION, STATUS_NOT_FOUND, STATUS_OK,
-} from "../base/wire";
+import { FLAG_LOCATION, FLAG_VERSION, STATUS_NOT_FOUND, STATUS_OK } from "../base/wire";
 import { CURSOR_STUB, undoAllocation } from "../memory/allocator";
 import {
   ITEM_LOCATED, ITEM_MERGED, ITEM_TOMBSTONE, itemDatabase, itemExpiryMs, itemFlags, itemKind,
@@ -29,17 +26,11 @@ import { loadEntry } from "../table/table";
 import { initialPolicyState, onWritten, poolForNew } from "../policy/policy";
 import { insertItem } from "./insert";
 import { DEFERRED, DONE } from "./outcome";
-import { expiryMs, field, has, keyAt, keyLength, kind, valueAt, valueLength } from "./request";
+import { expiryMs, field, keyAt, keyLength, kind, valueAt, valueLength } from "./request";
 import { respondStatus } from "./response";
 import {
   CONFLICT, NO_MEMORY, WRITTEN, checkFits, current, entryAt, entryWord, lookUp, present,
 } from "./write";
-
-/** Runs a merge with a location and IF_PRESENT. */
-export function mergeLocation(hash: u64): u32 {
-  if (has(FLAG_NO_VALUE)) return locate(hash);
-  return has(FLAG_TOMBSTONE) ? drop(hash) : promote(hash);
-}
 
 function finish(ok: bool): u32 {
   count(ok ? COUNTER_MERGE_OK : COUNTER_MERGE_MISS);
@@ -61,7 +52,7 @@ function matchesStub(item: u32): bool {
 }
 
 /** Sets an item's location, retrying if a cleaner relocated the item meanwhile. */
-function locate(hash: u64): u32 {
+export function locate(hash: u64): u32 {
   while (true) {
     lookUp(hash, keyAt, keyLength);
     if (!matchesVersion(present)) return finish(false);
@@ -71,7 +62,7 @@ function locate(hash: u64): u32 {
 }
 
 /** Brings a value back into memory. The policy treats it as a new insert. */
-function promote(hash: u64): u32 {
+export function promote(hash: u64): u32 {
   if (checkFits(keyLength, valueLength) != STATUS_OK) return finish(false);
   const pool = poolForNew(hash);
   while (true) {
@@ -99,7 +90,7 @@ function promote(hash: u64): u32 {
   }
 }
 
-function drop(hash: u64): u32 {
+export function dropStub(hash: u64): u32 {
   while (true) {
     lookUp(hash, keyAt, keyLength);
     if (!matchesStub(present)) return finish(false);

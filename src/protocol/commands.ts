@@ -44,6 +44,7 @@ import {
   OP_MERGE,
   OP_PING,
   OP_PUBLISH,
+  OP_PURGE,
   OP_PUT_SIBLING,
   OP_READ_CALL,
   OP_SCAN,
@@ -154,7 +155,7 @@ export const COMMANDS: readonly Command[] = [
     routed: true,
     category: 'write',
     permission: PERMISSION.delete,
-    flags: FLAG_VERSION | FLAG_IF_PRESENT | FLAG_RETURN_OLD | FLAG_WITH_META | FLAG_PEEK,
+    flags: FLAG_VERSION | FLAG_IF_PRESENT | FLAG_RETURN_OLD | FLAG_WITH_META,
   }),
   command(OP_TOUCH, 'touch', {
     access: 'read-modify-write',
@@ -234,6 +235,13 @@ export const COMMANDS: readonly Command[] = [
     permission: PERMISSION.set,
     flags: EXPIRY_FLAGS | FLAG_VERSION | FLAG_NO_VALUE,
     value: true,
+  }),
+  command(OP_PURGE, 'purge', {
+    access: 'write',
+    category: 'admin',
+    permission: PERMISSION.merge,
+    flags: FLAG_VERSION,
+    key: 'required',
   }),
   command(OP_READ_CALL, 'read_call', {
     handler: 'calls',
@@ -367,6 +375,6 @@ export function isReadModifyWrite(opcode: number, flags: number): boolean {
 
 /** Whether its key, or its prefix of keys, belongs to a database if it is sent to the cache. */
 export function usesDatabase(opcode: number): boolean {
-  if (isRouted(opcode) || opcode === OP_MERGE) return true;
+  if (isRouted(opcode) || opcode === OP_MERGE || opcode === OP_PURGE) return true;
   return opcode === OP_SCAN || opcode === OP_WATCH || opcode === OP_UNWATCH;
 }

@@ -38,12 +38,12 @@ import {
   MAX_TTL_MS,
   OP_AWAIT_TURN,
   OP_CLEAR,
-  OP_DELETE,
   OP_FILL,
   OP_GET,
   OP_IDENTIFY,
   OP_LEASE,
   OP_MERGE,
+  OP_PURGE,
   OP_SCAN,
   OP_SET,
   REQUEST_DEADLINE_AT,
@@ -64,9 +64,6 @@ const TAGGED_OPCODES = [OP_GET, OP_SET, OP_MERGE, OP_LEASE, OP_FILL];
 
 /** The flags, key and value that a command accepts. */
 type RequestSyntax = Pick<Command, 'flags' | 'key' | 'value'>;
-
-/** The exact flags of the DELETE with which cleanup drops a key that the node no longer owns. */
-const CLEANUP_FLAGS = FLAG_PEEK | FLAG_VERSION;
 
 const EDIT_RECORD_FLAGS = FLAG_VERSION | FLAG_EXPIRY | FLAG_EDIT_RECORD;
 /** The ticket, the previous version and two digests. */
@@ -272,7 +269,7 @@ export class RequestReader {
     if (opcode === OP_GET && flags & (FLAG_VERSION | FLAG_CURSOR) && !isPeek) return false;
     if (opcode === OP_SCAN && flags & FLAG_WITH_META && !isPeek) return false;
     if (opcode === OP_SCAN && flags & FLAG_WITH_EXPIRY && !(flags & FLAG_WITH_META)) return false;
-    if (opcode === OP_DELETE && isPeek) return flags === CLEANUP_FLAGS;
+    if (opcode === OP_PURGE) return (flags & FLAG_VERSION) !== 0;
     if (hasMultipleBits(flags, FLAG_TTL | FLAG_EXPIRY | FLAG_KEEP_TTL)) return false;
     if (flags & FLAG_IF_ABSENT && flags & (FLAG_IF_PRESENT | FLAG_VERSION)) return false;
     if (opcode === OP_MERGE && flags & FLAG_TOMBSTONE && this.end !== this.valueAt) return false;

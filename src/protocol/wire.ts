@@ -99,6 +99,8 @@ export const OP_JOIN_SIBLINGS = 0x1a;
 export const OP_LEASE = 0x1b;
 /** Stores a value in place of a lease, or releases the lease. */
 export const OP_FILL = 0x1c;
+/** Drops a node's copy of a key up to a version, without a tombstone. Not for clients. */
+export const OP_PURGE = 0x1d;
 /** A CALL that may only read, and so is routed and retried as a read. */
 export const OP_READ_CALL = 0x1f;
 /** The longest lease, in milliseconds. */
@@ -128,6 +130,8 @@ export const OP_INDIRECT = 0x39;
 export const OP_AWAIT_TURN = 0x3a;
 /** Between clusters: asks the receiver to resync from the sender, which has dropped writes. */
 export const OP_RESYNC = 0x48;
+/** Between clusters: asks whether the resync that the sender has requested is complete. */
+export const OP_CHECK_RESYNC = 0x49;
 
 /** Sends a message to the subscribers of a channel on all nodes. */
 export const OP_PUBLISH = 0x40;
@@ -155,6 +159,13 @@ export const OP_LOCK = 0x52;
 /** In the strong namespace: passes a lock on to its first waiter, or leaves its queue. */
 export const OP_UNLOCK = 0x53;
 
+/** Internal to a node: records where a value is in the data log. */
+export const OP_LOCATE = 0x60;
+/** Internal to a node: replaces a stub with the value that was read from the data log. */
+export const OP_PROMOTE = 0x61;
+/** Internal to a node: removes a stub whose value can no longer be read. */
+export const OP_DROP_STUB = 0x62;
+
 /** The linearizable keyspace, which is replicated with Raft. */
 export const NAMESPACE_STRONG = 1;
 
@@ -175,9 +186,9 @@ export const FLAG_VERSION = 1 << 1;
 export const FLAG_DELTA = 1 << 2;
 /** Optional field: the starting value of an absent counter, i64. */
 export const FLAG_INITIAL = 1 << 3;
-/** Optional field: the scan cursor, or the stored version that a merge expects, u64. */
 /** The same bit in a MERGE, internal to a node: the item's rank from before a restart. */
 export const FLAG_RANK = FLAG_INITIAL;
+/** Optional field: the scan cursor, or the stored version that a merge expects, u64. */
 export const FLAG_CURSOR = 1 << 4;
 /** Optional field: the approximate number of keys in a scan page, u64. */
 export const FLAG_LIMIT = 1 << 5;

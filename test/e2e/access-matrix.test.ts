@@ -101,6 +101,7 @@ const COMMAND_CASES: Readonly<Record<string, readonly Case[]>> = {
   join_siblings: [{ needs: 'admin', request: { value: NO_CONTEXT } }],
   lease: [{ needs: 'read write', request: { flags: wire.FLAG_TTL, ttlMs: 1 } }],
   fill: [{ needs: 'write', request: { flags: wire.FLAG_VERSION, version: 1n, value: '1' } }],
+  purge: [{ needs: 'node', request: { flags: wire.FLAG_VERSION, version: 1n } }],
   read_call: [{ needs: 'read', call: (key) => `strlen ${key}` }],
   topology: [{ needs: '' }],
   watch_topology: [{ needs: '' }],

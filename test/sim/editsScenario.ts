@@ -6,7 +6,7 @@
  * - An edit through any node, and a read of an element, moves no collection between nodes.
  * - An edit at `all` is acknowledged only when every owner has it, even one that had lost the key.
  */
-import { dropRequest } from '../../src/cluster/replication/replicaRequests.js';
+import { purgeRequest } from '../../src/cluster/replication/replicaRequests.js';
 import { STATUS } from '../../src/protocol/status.js';
 import { elementsRequest } from '../../src/protocol/storedItems.js';
 import { LEVEL_ALL, LEVEL_ONE, LEVEL_QUORUM, TYPE_LIST } from '../../src/protocol/wire.js';
@@ -142,7 +142,7 @@ class EditsScenario {
     const nodes = this.#members.map(({ node }) => node);
     this.#world.network.conditions.delayMs = SLOW_DELAY_MS;
     for (const replica of replicas) {
-      this.#anyLane(replica).send(dropRequest(Buffer.from(key), replica.node.peek(key).version));
+      this.#anyLane(replica).send(purgeRequest(Buffer.from(key), replica.node.peek(key).version));
       this.#edit(leader.node, key, LEVEL_ALL, nodes);
     }
     if (leader.node.lags().some(({ sentWholeValues }) => sentWholeValues !== 1))

@@ -110,8 +110,7 @@ class FullCluster extends ScriptedCluster {
   evict(id: string, key: string): void {
     const { store } = this.node(id);
     const { version } = this.node(id).peek(key);
-    const flags = wire.FLAG_PEEK | wire.FLAG_VERSION;
-    this.runAlone(id, { opcode: wire.OP_DELETE, flags, key, version });
+    this.runAlone(id, { opcode: wire.OP_PURGE, flags: wire.FLAG_VERSION, key, version });
     store.restoreVersions(version, store.clearVersions, version);
   }
 }

@@ -16,6 +16,10 @@ export const OP = {
   CLEAR: 0x17,
   LEASE: 0x1b,
   FILL: 0x1c,
+  PURGE: 0x1d,
+  LOCATE: 0x60,
+  PROMOTE: 0x61,
+  DROP_STUB: 0x62,
 } as const;
 
 export const STATUS = {

@@ -29,7 +29,7 @@ import {
   selectEntries,
 } from '../../pipeline/scan.js';
 import { STATUS } from '../../protocol/status.js';
-import { FLAG_PEEK, FLAG_VERSION, OP_DELETE } from '../../protocol/wire.js';
+import { FLAG_VERSION, OP_PURGE } from '../../protocol/wire.js';
 import type { Member } from '../../topology/topology.js';
 import type { ClusterView } from '../../topology/view.js';
 import { type Batch, frameFor, type SendBatch } from '../repair/batches.js';
@@ -316,7 +316,7 @@ export class Cleanup {
     }
     let dropped = 0;
     this.#deps.sendLocalBatch({
-      frame: frameFor(page, entries, OP_DELETE, FLAG_PEEK | FLAG_VERSION),
+      frame: frameFor(page, entries, OP_PURGE, FLAG_VERSION),
       onResponse: (_, { status }) => {
         if (status === STATUS.OK) dropped++;
       },

@@ -8,13 +8,13 @@ import { endpointOf } from '../../base/hosts.js';
 import type { Logger } from '../../base/logger.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
-import { OP_RESYNC, OP_WATCH_TOPOLOGY } from '../../protocol/wire.js';
+import { OP_CHECK_RESYNC, OP_RESYNC, OP_WATCH_TOPOLOGY } from '../../protocol/wire.js';
 import type { Member } from '../../topology/topology.js';
 import { MemberStream, type MemberStreamDeps } from '../replication/memberStream.js';
 import type { OutboxLimits } from '../replication/outbox.js';
 import type { FeedRecord } from '../replication/replicatedWrite.js';
 import type { LinkFactory } from '../transport/peerLink.js';
-import { RESYNC_CHECK_ID, resyncBitOf } from './resyncRequest.js';
+import { resyncBitOf } from './resyncRequest.js';
 import type { TopologyWatch } from './topologyWatch.js';
 
 export interface RemoteMemberDeps extends MemberStreamDeps {
@@ -111,10 +111,10 @@ export class RemoteMember extends MemberStream {
 
   protected onResponses(responses: ResponseReader, nowMs: number): void {
     while (!this.isStopped && responses.next()) {
-      const { id, opcode, status } = responses;
+      const { opcode, status } = responses;
       if (opcode === OP_WATCH_TOPOLOGY) this.#deps.topologyWatch.onResponse(this, responses);
-      else if (opcode !== OP_RESYNC) this.sender.receive(responses, nowMs);
-      else if (id !== RESYNC_CHECK_ID) this.#settleResync(status === STATUS.OK);
+      else if (opcode === OP_RESYNC) this.#settleResync(status === STATUS.OK);
+      else if (opcode !== OP_CHECK_RESYNC) this.sender.receive(responses, nowMs);
       else if (status === STATUS.OK) this.#nextCheckMs = undefined;
     }
   }

@@ -4,7 +4,7 @@
  * since. So the copies of such keys are dropped first.
  */
 import { scanPages, selectEntries } from '../../pipeline/scan.js';
-import { FLAG_PEEK, FLAG_VERSION, OP_DELETE } from '../../protocol/wire.js';
+import { FLAG_VERSION, OP_PURGE } from '../../protocol/wire.js';
 import { frameFor } from './batches.js';
 import type { StreamDeps } from './streaming.js';
 import { compareVersions } from './versionComparison.js';
@@ -27,7 +27,7 @@ export function dropEvictedLeftovers(
     onPage: (page, next) => {
       const entries = selectEntries(page, (bytes, at, end) => isLeftover(bytes.subarray(at, end)));
       compareVersions(sendRemoteBatch, page, entries, false, ({ evicted }) => {
-        const frame = frameFor(page, evicted, OP_DELETE, FLAG_PEEK | FLAG_VERSION);
+        const frame = frameFor(page, evicted, OP_PURGE, FLAG_VERSION);
         if (evicted.length === 0) next(0);
         else sendLocalBatch({ frame, onResponse: () => {}, done: () => next(0) });
       });

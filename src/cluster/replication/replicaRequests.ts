@@ -16,9 +16,9 @@ import {
   FLAG_WITH_EXPIRY,
   FLAG_WITH_META,
   OP_CLEAR,
-  OP_DELETE,
   OP_GET,
   OP_MERGE,
+  OP_PURGE,
 } from '../../protocol/wire.js';
 import type { ReplicaVersion } from './readRepair.js';
 import { TOMBSTONE_GRACE_MS } from './replicatedWrite.js';
@@ -131,7 +131,7 @@ export function replicatedClearRequest(target: number, version: bigint): Uint8Ar
   return requestFrame({ id: 0, opcode: OP_CLEAR, flags: FLAG_VERSION, encoding: target, version });
 }
 
-/** Builds the DELETE that drops one version of a key locally without leaving a tombstone. */
-export function dropRequest(key: Uint8Array, version: bigint): Uint8Array {
-  return requestFrame({ id: 0, opcode: OP_DELETE, flags: FLAG_PEEK | FLAG_VERSION, key, version });
+/** Builds the PURGE that drops one version of a key locally without leaving a tombstone. */
+export function purgeRequest(key: Uint8Array, version: bigint): Uint8Array {
+  return requestFrame({ id: 0, opcode: OP_PURGE, flags: FLAG_VERSION, key, version });
 }

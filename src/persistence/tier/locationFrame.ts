@@ -1,16 +1,15 @@
 /**
- * Builds frames of the internal MERGE requests that carry a log location. The disk tier uses them
+ * Builds frames of the internal requests that carry a log location. The disk tier uses them
  * to update the store's view of where values are.
  */
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import {
   FIELD_BYTES,
-  FLAG_IF_PRESENT,
   FLAG_LOCATION,
-  FLAG_NO_VALUE,
-  FLAG_TOMBSTONE,
   FLAG_VERSION,
-  OP_MERGE,
+  OP_DROP_STUB,
+  OP_LOCATE,
+  OP_PROMOTE,
   REQUEST_HEADER_BYTES,
   writeRequestHeader,
 } from '../../protocol/wire.js';
@@ -42,30 +41,30 @@ export class LocationFrame {
 
   /** Records the location of this version's value. */
   locate(item: ItemVersion, location: BlockLocation): void {
-    this.#add(FLAG_IF_PRESENT | FLAG_NO_VALUE, item, location, EMPTY);
+    this.#add(OP_LOCATE, item, location, EMPTY);
   }
 
   /** Brings a value that was read from `location` back into memory. */
   promote(item: ItemVersion, location: BlockLocation, value: Uint8Array): void {
-    this.#add(FLAG_IF_PRESENT, item, location, value);
+    this.#add(OP_PROMOTE, item, location, value);
   }
 
   /** Reports that the value at `location` is no longer readable. */
   drop(item: ItemVersion, location: BlockLocation): void {
-    this.#add(FLAG_IF_PRESENT | FLAG_TOMBSTONE, item, location, EMPTY);
+    this.#add(OP_DROP_STUB, item, location, EMPTY);
   }
 
   #add(
-    modifiers: number,
+    opcode: number,
     { key, version }: ItemVersion,
     { file, offset }: BlockLocation,
     value: Uint8Array,
   ): void {
     const size = REQUEST_HEADER_BYTES + 2 * FIELD_BYTES + key.length + value.length;
-    const flags = modifiers | FLAG_VERSION | FLAG_LOCATION;
+    const flags = FLAG_VERSION | FLAG_LOCATION;
     const writer = this.#writer;
     const at = writer.extend(REQUEST_HEADER_BYTES);
-    writeRequestHeader(writer.view, at, size, 0, OP_MERGE, flags, key.length);
+    writeRequestHeader(writer.view, at, size, 0, opcode, flags, key.length);
     writer.bigU64(version);
     writer.u32(offset / 8);
     writer.u32(file);

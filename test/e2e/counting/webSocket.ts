@@ -45,6 +45,7 @@ export const CASES: Readonly<Record<string, (keys: Keys, token: string) => Case[
   touch: (keys) => [...onEach(keys, TTL), { key: keys.absent(), ...STRONG }],
   incr: (keys) => [...onEach(keys), { key: keys.absent(), ...STRONG }],
   merge: (keys) => [{ key: keys.absent(), flags: wire.FLAG_VERSION, version: 1n }],
+  purge: (keys) => [{ key: keys.absent(), flags: wire.FLAG_VERSION, version: 1n }],
   scan: () => [{ key: 'none' }, { key: 'none', ...STRONG }],
   clear: () => [{ encoding: clearTarget(CLEARED_DATABASE) }],
   call: (keys) => [

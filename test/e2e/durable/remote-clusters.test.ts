@@ -8,7 +8,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type Client, connect } from '../../../src/client/index.js';
 import type { StatusRemote } from '../../../src/protocol/http/clusterDocuments.js';
 import { STATUS } from '../../../src/protocol/status.js';
-import { OP_RESYNC } from '../../../src/protocol/wire.js';
+import { OP_CHECK_RESYNC, OP_RESYNC } from '../../../src/protocol/wire.js';
 import { tempDir } from '../../support/tempDir.js';
 import { byTier } from '../../support/tier.js';
 import { waitFor } from '../../support/waitFor.js';
@@ -330,9 +330,11 @@ describe('two single nodes', () => {
 
   it('does not let a client request a resync', async () => {
     const socket = await RawSocket.connect(east.cluster.at(0).url);
-    const { status } = await socket.request({ id: 1, opcode: OP_RESYNC, key: 'west/a' });
+    for (const opcode of [OP_RESYNC, OP_CHECK_RESYNC]) {
+      const { status } = await socket.request({ id: 1, opcode, key: 'west/a' });
+      expect(status).toBe(STATUS.FORBIDDEN);
+    }
     await socket.close();
-    expect(status).toBe(STATUS.FORBIDDEN);
   });
 
   it('refuses to resync after more than a day, until one side is cleared', async () => {

@@ -72,12 +72,7 @@ describeStores('the eviction watermark', (open) => {
 });
 
 describeStores('purging', (open) => {
-  const purge = (key: string, version: bigint) => ({
-    op: OP.DELETE,
-    key,
-    version,
-    flags: FLAG.PEEK | FLAG.VERSION,
-  });
+  const purge = (key: string, version: bigint) => ({ op: OP.PURGE, key, version });
 
   test('drops items and tombstones up to a version, without a watermark', () => {
     const rig = openReplicated(open);
@@ -116,13 +111,13 @@ describeStores('purging', (open) => {
   test('is forbidden for clients and accepts only a version', () => {
     const rig = openReplicated(open);
     const { version = 0n } = rig.set('key', 'v');
-    const wrong = { ...purge('key', version), flags: FLAG.PEEK };
-    expect(rig.call({ op: OP.DELETE, key: 'key', flags: FLAG.PEEK }).status).toBe(
-      STATUS.BAD_REQUEST,
-    );
-    expect(rig.call({ ...wrong, flags: FLAG.PEEK | FLAG.WITH_META }).status).toBe(
-      STATUS.BAD_REQUEST,
-    );
+    const invalid = [
+      { op: OP.PURGE, key: 'key' },
+      { ...purge('key', version), flags: FLAG.WITH_META },
+      { ...purge('key', version), value: 'v' },
+      { op: OP.DELETE, key: 'key', flags: FLAG.PEEK, version },
+    ];
+    for (const request of invalid) expect(rig.call(request).status).toBe(STATUS.BAD_REQUEST);
     rig.permissions = CLIENT_PERMISSIONS;
     expect(rig.call(purge('key', version)).status).toBe(STATUS.FORBIDDEN);
     expect(rig.get('key')).toBe('v');

@@ -91,7 +91,7 @@ describeStores('an item that expires with replication on', (open) => {
     rig.set('key', 'v', { ttlMs: 10 });
     rig.nowMs += 10;
     const { version = 0n } = peek(rig, 'key');
-    rig.call({ op: OP.DELETE, key: 'key', flags: FLAG.PEEK | FLAG.VERSION, version });
+    rig.call({ op: OP.PURGE, key: 'key', version });
     expect(rig.store.stats().items).toBe(0);
   });
 

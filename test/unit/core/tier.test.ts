@@ -4,7 +4,7 @@ import { LocationFrame } from '../../../src/persistence/tier/locationFrame.js';
 import * as pendingReads from '../../../src/store/pendingReads.js';
 import { Disk } from '../../model/support/disk.js';
 import { describeBuilds, type Open } from '../../support/builds.js';
-import { ALL_PERMISSIONS, CLIENT_PERMISSIONS, MIB, type Rig } from '../../support/rig.js';
+import { CLIENT_PERMISSIONS, MIB, type Rig } from '../../support/rig.js';
 import { byTier } from '../../support/tier.js';
 import { concat, encodeStub, FLAG, OP, STATUS, textOf } from '../../support/wire.js';
 
@@ -188,18 +188,43 @@ describeBuilds('a tier', (open) => {
     expect(rig.call({ ...meta, key: 'key 9' }).status).toBe(STATUS.NOT_FOUND);
   });
 
-  test('accepts a location only from the node itself and only with a tier', () => {
-    const frame = new LocationFrame();
-    frame.locate({ key: Buffer.from('key'), version: VERSION }, { file: 1, offset: 128 });
-    const statusOf = (rig: Rig): number => rig.send(frame.bytes())[0]?.bytes[8] ?? -1;
+  const item = { key: Buffer.from('key'), version: VERSION };
+  const location = { file: 1, offset: 128 };
+
+  test.each(['locate', 'promote', 'drop'] as const)(
+    'accepts a %s only from the node itself and only with a tier',
+    (operation) => {
+      const frame = new LocationFrame();
+      frame[operation](item, location, Buffer.from('value'));
+      const statusOf = (rig: Rig): number => rig.send(frame.bytes())[0]?.bytes[8] ?? -1;
+      const rig = openTiered(open);
+      expect(statusOf(rig)).toBe(STATUS.NOT_FOUND);
+      for (const permissions of [CLIENT_PERMISSIONS, rig.store.constant('PERMISSIONS_PEER')]) {
+        rig.permissions = permissions;
+        expect(statusOf(rig)).toBe(STATUS.UNSUPPORTED);
+      }
+      expect(statusOf(open())).toBe(STATUS.BAD_REQUEST);
+    },
+  );
+
+  test('refuses a tier operation or a merge of a stub with the wrong fields', () => {
     const rig = openTiered(open);
-    expect(statusOf(rig)).toBe(STATUS.NOT_FOUND);
-    rig.permissions = CLIENT_PERMISSIONS;
-    expect(statusOf(rig)).toBe(STATUS.FORBIDDEN);
-    rig.permissions = ALL_PERMISSIONS;
+    for (const op of [OP.LOCATE, OP.PROMOTE, OP.DROP_STUB]) {
+      const valid = { op, ...item, location: 1n };
+      expect(rig.call(valid).status).toBe(STATUS.NOT_FOUND);
+      const invalid = [
+        { op, ...item },
+        { op, key: 'key', location: 1n },
+        { ...valid, key: '' },
+        { ...valid, flags: FLAG.IF_PRESENT },
+        ...(op === OP.PROMOTE ? [] : [{ ...valid, value: 'v' }]),
+      ];
+      for (const request of invalid) expect(rig.call(request).status).toBe(STATUS.BAD_REQUEST);
+    }
     const odd = { op: OP.MERGE, key: 'key', version: VERSION };
     expect(rig.call({ ...odd, flags: FLAG.NO_VALUE }).status).toBe(STATUS.BAD_REQUEST);
     expect(rig.call({ ...odd, flags: FLAG.IF_PRESENT }).status).toBe(STATUS.BAD_REQUEST);
-    expect(statusOf(open())).toBe(STATUS.BAD_REQUEST);
+    rig.permissions = CLIENT_PERMISSIONS;
+    expect(rig.call({ ...odd, location: 1n }).status).toBe(STATUS.FORBIDDEN);
   });
 });

@@ -40,7 +40,7 @@ describeBuilds('touch', (open) => {
     const rig = open({ feedBytes: 1024 * 1024 });
     rig.store.publish(true, 'peers');
     const { version: dropped = 0n } = rig.set('key', 'new');
-    rig.call({ op: OP.DELETE, key: 'key', flags: FLAG.PEEK, version: dropped });
+    rig.call({ op: OP.PURGE, key: 'key', version: dropped });
     rig.nowMs -= 100;
     rig.call({ op: OP.MERGE, key: 'key', value: 'old', version: BigInt(rig.nowMs) << 22n });
     rig.call({ op: OP.TOUCH, key: 'key' });

@@ -21,7 +21,6 @@ const REQUESTS: Request[] = [
   { op: OP.GET, key: 'key', flags: FLAG.PEEK },
   { op: OP.SET, key: 'key', value: 'v' },
   { op: OP.DELETE, key: 'key' },
-  { op: OP.DELETE, key: 'key', flags: FLAG.PEEK, version },
   { op: OP.TOUCH, key: 'key' },
   { op: OP.INCR, key: 'key' },
   { op: OP.MERGE, key: 'key', value: 'v', version },
@@ -31,6 +30,7 @@ const REQUESTS: Request[] = [
   { op: OP.CLEAR, version },
   { op: OP.LEASE, key: 'key', ttlMs: 1000 },
   { op: OP.FILL, key: 'key', value: 'v', version },
+  { op: OP.PURGE, key: 'key', version },
 ];
 const coreCommands = COMMANDS.filter(({ handler }) => handler === 'core');
 
@@ -46,8 +46,8 @@ test('the core implements exactly the commands that the table assigns to it', ()
   );
   expect(coreCommands.map(({ opcode }) => opcode)).toEqual(implemented);
   expect([...new Set(REQUESTS.map(({ op }) => op))]).toEqual(implemented);
-  const countedAsGetOrSet = ['lease', 'fill'];
-  const counted = coreCommands.filter(({ name }) => !countedAsGetOrSet.includes(name));
+  const countedAsOthers = ['lease', 'fill', 'purge'];
+  const counted = coreCommands.filter(({ name }) => !countedAsOthers.includes(name));
   expect(counted.map(({ name }) => name).sort()).toEqual([...COUNTED_COMMANDS].sort());
 });
 

@@ -28,7 +28,7 @@ import { membersOf } from '../../../topology/topology.js';
 import type { ClusterView } from '../../../topology/view.js';
 import {
   decodeReplicaResponse,
-  dropRequest,
+  purgeRequest,
   quorumPeekRequest,
 } from '../../replication/replicaRequests.js';
 import type { ReplicaState } from '../../replication/replicaState.js';
@@ -283,7 +283,7 @@ export class StaleReplicaCheck {
 
   /** Leaves no tombstone, because it is not certain that the key was deleted. */
   #drop(key: Uint8Array, version: bigint, callback: (outcome: KeyOutcome) => void): void {
-    this.#deps.sendLocal(dropRequest(key, version), (dropped) => {
+    this.#deps.sendLocal(purgeRequest(key, version), (dropped) => {
       if (dropped?.status === STATUS.OK) callback('dropped');
       // NOT_FOUND means that the key was overwritten or removed meanwhile.
       else callback(dropped?.status === STATUS.NOT_FOUND ? 'kept' : 'unknown');

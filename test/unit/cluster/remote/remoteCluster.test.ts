@@ -13,6 +13,7 @@ import { type Response, responseMessage } from '../../../../src/protocol/respons
 import { ResponseReader } from '../../../../src/protocol/responseReader.js';
 import { STATUS } from '../../../../src/protocol/status.js';
 import {
+  OP_CHECK_RESYNC,
   OP_GET,
   OP_MERGE,
   OP_RESYNC,
@@ -201,10 +202,10 @@ describe('during an outage', () => {
     expect(cluster.report()).toMatchObject({ lagRecords: 0, lagMs: 5_000 });
     expect(link.acknowledge(OP_RESYNC)).toEqual(['east/a']);
     await resync();
-    expect(link.acknowledge(OP_RESYNC, { status: STATUS.BUSY })).toContain('east/a');
+    expect(link.acknowledge(OP_CHECK_RESYNC, { status: STATUS.BUSY })).toContain('east/a');
     tick(1_000);
     expect(cluster.report().lagMs).toBe(7_000);
-    link.acknowledge(OP_RESYNC);
+    link.acknowledge(OP_CHECK_RESYNC);
     tick();
     expect(cluster.report().lagMs).toBe(0);
   });
@@ -237,7 +238,7 @@ describe('a remote cluster that has not been reached since the start', () => {
     linkTo(2).acknowledge(OP_RESYNC);
     await resync();
     expect(cluster.report().lagMs).toBe(7_000);
-    linkTo(2).acknowledge(OP_RESYNC);
+    linkTo(2).acknowledge(OP_CHECK_RESYNC);
     tick();
     expect(cluster.report().lagMs).toBe(0);
   });

@@ -20,6 +20,7 @@ import {
   FLAG_CURSOR,
   FLAG_VERSION,
   LEVEL_QUORUM,
+  OP_CHECK_RESYNC,
   OP_MERGE,
   OP_RESYNC,
   OP_SCAN,
@@ -106,7 +107,8 @@ class RemoteNode {
       const body = encodeTopology(firstTopology([member('x')]));
       return responseMessage({ id, opcode, status: STATUS.OK, flags: RESPONSE_HAS_VALUE, body });
     }
-    const status = opcode === OP_RESYNC ? STATUS.OK : this.refuse(request);
+    const isResync = opcode === OP_RESYNC || opcode === OP_CHECK_RESYNC;
+    const status = isResync ? STATUS.OK : this.refuse(request);
     if (status !== undefined) return responseMessage({ id, opcode, status });
     if (opcode === OP_SCAN) this.cursors.push(request.field(FLAG_CURSOR) ?? 0n);
     let response = new Uint8Array();

@@ -3,7 +3,7 @@ import { setImmediate } from 'node:timers/promises';
 import { Worker } from 'node:worker_threads';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { encodeFence } from '../../../../src/cluster/replication/epochFence.js';
-import { dropRequest } from '../../../../src/cluster/replication/replicaRequests.js';
+import { purgeRequest } from '../../../../src/cluster/replication/replicaRequests.js';
 import { TYPE_LIST } from '../../../../src/protocol/wire.js';
 import { edit } from '../../../support/edits.js';
 import type { Operation } from '../../../support/elements.js';
@@ -19,7 +19,7 @@ const append = (rig: Rig, member = 'x', key = KEY) => edit(rig, TYPE_LIST, key, 
 const peek = (rig: Rig, key = KEY) =>
   rig.call({ op: OP.GET, key, flags: FLAG.PEEK | FLAG.WITH_META });
 const drop = (rig: Rig, key = KEY) =>
-  rig.send(dropRequest(Buffer.from(key), peek(rig, key).version ?? 0n));
+  rig.send(purgeRequest(Buffer.from(key), peek(rig, key).version ?? 0n));
 
 /** A connected pair whose stores have the same large lists. */
 class Replicas extends Pair {

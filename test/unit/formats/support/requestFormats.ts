@@ -104,6 +104,7 @@ const REQUESTS: Record<string, Partial<Request>> = {
   OP_JOIN_SIBLINGS: { key, value: bytesOf('register') },
   OP_LEASE: leaseRequest(key, 1000, VERSION),
   OP_FILL: fillRequest({ id: 0, opcode: wire.OP_SET, key, value }, VERSION),
+  OP_PURGE: { key, ...WITH_VERSION },
   OP_TOPOLOGY: { flags: wire.FLAG_VERSION, version: 7n },
   OP_WATCH_TOPOLOGY: { flags: wire.FLAG_VERSION, version: 7n },
   OP_SESSION: { value: Uint8Array.of(1, 0, 0, 0) },
@@ -181,10 +182,10 @@ const PEER_REQUESTS: Samples = {
     read: keyOf,
     meaning: [wire.OP_RESYNC, bytesOf('west/a')],
   },
-  'OP_RESYNC: check': {
+  OP_CHECK_RESYNC: {
     write: () => resyncRequest('west', 'a', true),
     read: keyOf,
-    meaning: [wire.OP_RESYNC, bytesOf('west/a')],
+    meaning: [wire.OP_CHECK_RESYNC, bytesOf('west/a')],
   },
   OP_CHECK_WATERMARK: sample(
     (check: watermark.WatermarkCheck) => watermark.watermarkRequest(check, 250),
@@ -237,8 +238,10 @@ export const REQUEST_FORMATS: readonly Format[] = [
   { name: 'rpc-topics', samples: numberSamples(RPC_TOPICS) },
   {
     name: 'requests',
-    // `raft-batches` has the requests of Raft.
-    kinds: Object.keys(OPCODES).filter((name) => name !== 'OP_RAFT'),
+    // `raft-batches` has the requests of Raft, and those of the disk tier never leave their node.
+    kinds: Object.keys(OPCODES).filter(
+      (name) => !/^OP_(RAFT|LOCATE|PROMOTE|DROP_STUB)$/.test(name),
+    ),
     samples: {
       ...mapValues(REQUESTS, (fields, name) => requestSample(OPCODES[name] ?? 0, fields)),
       ...PEER_REQUESTS,

@@ -217,8 +217,7 @@ test('a purged key stays absent unless it was received again', async () => {
   const versions = keys.map((key) => rig.set(key, 'v').version ?? 0n);
   fill(log);
   for (const [n, key] of keys.entries()) {
-    const flags = FLAG.PEEK | FLAG.VERSION;
-    rig.call({ op: OP.DELETE, key, version: versions[n] ?? 0n, flags });
+    rig.call({ op: OP.PURGE, key, version: versions[n] ?? 0n });
   }
   fill(log);
   rig.call({ op: OP.MERGE, key: 'back', value: 'v', encoding: 1, version: versions[1] ?? 0n });

@@ -273,7 +273,7 @@ describe('recovery', () => {
     create(log.rig, 'key');
     add(log.rig, 'key', 'member');
     const { version = 0n } = log.rig.call({ op: OP.GET, key: 'key', flags: FLAG.NO_VALUE });
-    log.rig.delete('key', { version, flags: FLAG.PEEK });
+    log.rig.call({ op: OP.PURGE, key: 'key', version });
     expect(countOf((await restart(log)).rig, 'key')).toBeUndefined();
   });
 

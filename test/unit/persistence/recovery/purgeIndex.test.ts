@@ -10,8 +10,7 @@ const SMALL = { fsync: 'never', fileBytes: 500 } as const;
 
 function purge(rig: Rig, key: string): bigint {
   const { version = 0n } = rig.meta(key);
-  const flags = FLAG.PEEK | FLAG.VERSION;
-  expect(rig.call({ op: OP.DELETE, key, version, flags }).status).toBe(STATUS.OK);
+  expect(rig.call({ op: OP.PURGE, key, version }).status).toBe(STATUS.OK);
   return version;
 }
 

@@ -21,6 +21,7 @@ import {
   OP_HELLO,
   OP_MERGE,
   OP_PING,
+  OP_PURGE,
 } from '../../../../src/protocol/wire.js';
 import { Rig } from '../../../support/rig.js';
 import { decodeResponses } from '../../../support/wire.js';
@@ -67,7 +68,7 @@ interface Expectation {
 
 /** Whether the request needs the merge permission, which clients do not have. */
 function isForPeers({ opcode, flags }: RequestReader): boolean {
-  if ((flags & FLAG_PEEK) !== 0) return true;
+  if ((flags & FLAG_PEEK) !== 0 || opcode === OP_PURGE) return true;
   return opcode === OP_MERGE || (opcode === OP_CLEAR && (flags & FLAG_VERSION) !== 0);
 }
 
