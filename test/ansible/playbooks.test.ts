@@ -411,7 +411,7 @@ describe('upgrade.yml', () => {
   });
 
   it('upgrades one node at a time under load, and loses no acknowledged write', async () => {
-    const next = await repack('next', 'build/bundle/command/base.0.js', (text) =>
+    const next = await repack('next', 'build/bundle/command/base.js', (text) =>
       text.replace(`"${VERSION}"`, '"99.0.0"'),
     );
     setVariables({ orlop_package: next });

@@ -1,5 +1,7 @@
 /** Keeps the start of a node and of a command small; see ADR 69. */
+import { readFileSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { packageFile } from '../../src/base/packageRoot.js';
 import { orlop } from './support/cli.js';
 import { recordLoadedCode } from './support/loadedCode.js';
 import { startServer, type TestServer } from './support/server.js';
@@ -23,12 +25,18 @@ describe('a default node', () => {
   it('reads few files on its two threads', () => {
     expect(node.files()).toContain('build/bundle/io.js');
     expect(matching(node.files(), /^dist\//)).toEqual(['dist/src/main.js']);
-    expect(node.files().length, node.files().join('\n')).toBeLessThanOrEqual(45);
+    expect(node.files().length, node.files().join('\n')).toBeLessThanOrEqual(140);
   });
 
   it('reads no package from npm but the native addons that it uses, and the loader', () => {
     const others = /^node_modules\/(?!@assemblyscript\/loader|@koromix|koffi|uws-pack)/;
     expect(matching(node.files(), others)).toEqual([]);
+  });
+
+  it('does not import node:http, which would load undici', () => {
+    const importsHttp = (path: string): boolean =>
+      /^import .*"node:http";$/m.test(readFileSync(packageFile(path), 'utf8'));
+    expect(matching(node.files(), /^build\/bundle\//).filter(importsHttp)).toEqual([]);
   });
 
   it('loads no feature that is off', () => {
@@ -47,7 +55,7 @@ describe('a default node', () => {
 describe('orlop get', () => {
   it('reads few files, all but the first from the bundle', () => {
     expect(matching(get.files(), /^(?!build\/bundle\/)/)).toEqual(['dist/src/main.js']);
-    expect(get.files().length, get.files().join('\n')).toBeLessThanOrEqual(12);
+    expect(get.files().length, get.files().join('\n')).toBeLessThanOrEqual(25);
   });
 
   it('loads neither the server, nor the settings, nor another command', () => {

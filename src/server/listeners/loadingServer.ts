@@ -2,7 +2,7 @@
  * A temporary HTTP server that holds the node's port while the data log loads. `/livez` succeeds;
  * every other request gets a 503 with `retry-after`.
  */
-import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
+import type { IncomingMessage, ServerResponse } from 'node:http';
 import { createServer as createTcpServer, type Server, type Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { systemTimers } from '../../base/timers.js';
@@ -10,6 +10,7 @@ import type { TlsCredentials } from '../../security/tlsFiles.js';
 import type { Reply } from '../http/exchange.js';
 import { errorReply, jsonReply } from '../http/replies.js';
 import { listenOn } from './listenOn.js';
+import { createServer } from './nodeHttp.js';
 import { rejectUpgrade } from './rejectUpgrade.js';
 import { TlsAcceptor } from './tlsAcceptor.js';
 

@@ -1,6 +1,6 @@
-import { STATUS_CODES } from 'node:http';
 import type { Duplex } from 'node:stream';
 import type { Reply } from '../http/exchange.js';
+import { STATUS_CODES } from './nodeHttp.js';
 
 /** For example `404 Not Found`. */
 export function statusLine(status: number): string {

@@ -3,7 +3,7 @@
  * sockets that it is given. Its WebSockets behave like those of uWebSockets.js, down to the close
  * codes: both drive the same `ServerThread`, and the same tests run against both.
  */
-import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
+import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { WebSocket, WebSocketServer } from 'ws';
@@ -22,6 +22,7 @@ import type { ServerThread } from '../../serverThread.js';
 import type { Connection } from '../../websocket/connection.js';
 import type { Initiator } from '../../websocket/handshake.js';
 import type { SocketServer } from '../listener.js';
+import { createServer } from '../nodeHttp.js';
 import { rejectUpgrade } from '../rejectUpgrade.js';
 import { TlsAcceptor } from '../tlsAcceptor.js';
 import { hasBody, headersOf, NodeExchange, remoteEndpointOf } from './nodeExchange.js';
