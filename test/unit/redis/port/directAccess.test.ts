@@ -38,21 +38,22 @@ const LIST_ON_DISK = pack(wire.TYPE_LIST, [{ member: Buffer.from('a') }, { membe
 /** Their replies or effects are random. */
 const RANDOM = /^(spop|srandmember|hrandfield|zrandmember)$/;
 
+/** The first number of a blocking command: the seconds for which it waits if its key is absent. */
+const TIMEOUT = /(?<=(^|; )B[LRZ]\D*) 1\b/g;
+
 /** Each row's example, on the keys with `id`. The first commands create them. */
 function examplesOf(id: (row: number) => string, skipped = RANDOM) {
   return KEYSPACE_COMMANDS.filter(({ name }) => !skipped.test(name)).map(({ example, index }) => {
-    const cycle = parseExample(example);
+    const cycle = parseExample(example.replace(TIMEOUT, ' 0.001'));
     const lines = (commands: readonly (readonly string[])[]) => commands.map((it) => it.join(' '));
     const fixtures = lines(createFixtures(fixturesOf(cycle), id(index)));
     return { fixtures, commands: lines(expand(cycle, id(index), seededRandom(1))) };
   });
 }
 
-/** The first number of a blocking command. */
-const TIMEOUT = /(?<=^B[LRZ]\D*) 1\b/;
 /** Each row's own command, with `K` for its first key and `L`, a string, for any other. */
 const FORMS = examplesOf(() => 'K').map(({ commands: [line = ''] }) =>
-  line.replace(/\w+:K/, '{}').replace(/\w+:K/g, 'L').replace('{}', 'K').replace(TIMEOUT, ' 0.001'),
+  line.replace(/\w+:K/, '{}').replace(/\w+:K/g, 'L').replace('{}', 'K'),
 );
 
 const native =
