@@ -56,7 +56,7 @@ async function bundle([name, entry]) {
     // The entry point without the native addon, which takes longer to load than it saves.
     resolve: { alias: { msgpackr: resolve('node_modules/msgpackr/index.js') } },
     preserveEntrySignatures: 'allow-extension',
-    checks: { pluginTimings: false, ineffectiveDynamicImport: false },
+    checks: { bundlerTimings: false, ineffectiveDynamicImport: false },
     output: {
       dir: OUT,
       chunkFileNames: `${name}/[name].js`,

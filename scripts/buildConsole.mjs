@@ -22,6 +22,8 @@ await build({
     assetsInlineLimit: 0,
     modulePreload: false,
     license: { fileName: 'licenses.txt' },
+    // This warning only says that the machine is busy.
+    rolldownOptions: { checks: { bundlerTimings: false } },
   },
 });
 for (const name of readdirSync(outDir)) {

@@ -3,6 +3,6 @@ version: v2
 inputs:
   - directory: examples/serializers/proto
 plugins:
-  - local: node_modules/.bin/protoc-gen-es
+  - local: [npx, --yes, --prefer-offline, '@bufbuild/protoc-gen-es@2.17.0']
     out: examples/serializers
     opt: target=js+dts
