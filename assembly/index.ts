@@ -93,6 +93,7 @@ export {
   WRITES, LOOKS_UP, GROWS, IS_INTERNAL, AS_GET, AS_SET, AS_DELETE, AS_TOUCH, AS_INCR, ROW_FLAGS,
   ROW_ARITY, ROW_KEYS, ROW_NAME, ROW_GROUP, ROW_SUMMARY, ROW_EXAMPLE, BLOCKS,
 } from "./redis/table";
+export { REPLY_BYTES, REPLY_BYTES_ENOUGH } from "./redis/reply";
 export { attachWorkspace } from "./redis/commandList";
 export { skipArguments, serve, runForwarded, recover, recoverFrom } from "./redis/serve";
 export {

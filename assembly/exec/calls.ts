@@ -16,27 +16,24 @@ import {
   deadlineMs, flags, isWellFramed, keyAt, keyAtOf, keyLength, keyLengthOf, kindAt, level,
   namespace_, opcode, readRequest, requestAt, requestId, requestSize, valueAt, valueLength,
 } from "../commands/request";
-import { finish, stores } from "../redis/commit";
-import { hasMode, setMode, setWord, startBudget, word, workspace } from "../redis/context";
-import { publishEvents } from "../redis/events";
-import { beginCommand, hits, misses } from "../redis/keyspace";
+import { pauseAll } from "../redis/arenaCommit";
+import { stores } from "../redis/commit";
+import { hasMode, setMode, setWord, word, workspace } from "../redis/context";
+import { hits, misses } from "../redis/keyspace";
 import {
-  OUTCOME_DONE, OUTCOME_FAILED, OUTCOME_MORE, OUTCOME_NOT_NOW, OUTCOME_OTHER_ARENA, OUTCOME_STATUS,
-  OUTCOME_UNCHANGED,
+  OUTCOME_BLOCKED, OUTCOME_DONE, OUTCOME_FAILED, OUTCOME_MORE, OUTCOME_NOT_NOW, OUTCOME_OTHER_ARENA,
+  OUTCOME_STATUS, OUTCOME_UNCHANGED,
 } from "../redis/outcome";
 import {
   argumentAt, argumentCount, argumentLength, parseCommand, parsedEnd, storedCount,
 } from "../redis/parser";
-import { openReplies, replyBytes } from "../redis/reply";
+import { REPLY_BYTES_ENOUGH, openReplies, replyBytes } from "../redis/reply";
 import {
-  ARGUMENTS_CAPACITY, checkCommand, hashKeys, keyArena, keySlot, prefetchKeys, prepare, routingKey,
-  routingSlot,
+  ARGUMENTS_CAPACITY, checkCommand, hashOwnKeys, keyArena, keySlot, prepare, routingKey,
+  routingSlot, runAlone,
 } from "../redis/runner";
-import { REPLY_BYTES_ENOUGH } from "../redis/serve";
-import {
-  GROWS, IS_INTERNAL, IS_SCRIPT, WRITES, hasSeveralKeys, rowFlags, runRow,
-} from "../redis/table";
-import { beginTransaction, entries, pause, resume } from "../redis/transaction";
+import { IS_INTERNAL, IS_SCRIPT, WRITES, hasSeveralKeys, rowFlags } from "../redis/table";
+import { pause, resume } from "../redis/transaction";
 import {
   MODE_BLOCKS, MODE_CLUSTER, MODE_RANGES, MODE_RESP3, SEVERAL_SLOTS, W_ARENA, W_ARENAS, W_ARGUMENTS,
   W_AT, W_DETAIL, W_REPLY_BYTES, W_WORK,
@@ -146,17 +143,11 @@ function hasOwnersOfRequest(): bool {
 }
 
 function runCommand(work: u32): u32 {
-  openReplies(false, responseBytes + BEFORE_REPLY_BYTES);
-  startBudget(work);
-  resume();
-  if (hashKeys() > 1) prefetchKeys();
+  openReplies(responseBytes + BEFORE_REPLY_BYTES);
+  hashOwnKeys();
   storesBefore = stores;
-  beginTransaction();
-  beginCommand(hasSeveralKeys());
-  runRow();
-  const outcome = entries == 0 ? OUTCOME_DONE : finish((rowFlags & GROWS) == 0);
-  if (outcome == OUTCOME_DONE) publishEvents();
-  return outcome;
+  const outcome = runAlone(work);
+  return outcome == OUTCOME_BLOCKED ? OUTCOME_DONE : outcome;
 }
 
 /** Puts the header in front of the reply, or in its place. Returns MORE or UNCHANGED. */
@@ -184,7 +175,7 @@ function respond(status: u32): u32 {
 export function endCalls(outcome: u32): u32 {
   if (outcome == OUTCOME_FAILED) outcome = respond(STATUS_OK);
   else if (outcome == OUTCOME_STATUS) outcome = respond(word(W_DETAIL));
-  pause();
+  pauseAll();
   setWord(W_AT, position);
   setWord(W_WORK, workDone);
   setWord(W_REPLY_BYTES, responseBytes);

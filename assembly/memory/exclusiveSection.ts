@@ -42,6 +42,7 @@ export function closeGate(): bool {
 /** After `closeGate`: whether all other lanes have finished the batches that they had started. */
 export function haveLanesLeft(): bool {
   for (; awaitedLane < lanes; awaitedLane++) {
+    if (awaitedLane == lane) continue;
     if (atomic.load<u64>(laneBlock(awaitedLane), L_EPOCH) != UNPINNED) return false;
   }
   return true;

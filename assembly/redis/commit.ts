@@ -26,7 +26,7 @@ import { ITEM_CHARGE, canQuotaRefuse, isPersistent, valueCharge } from "../memor
 import { growFreeReserve } from "../memory/segment";
 import { isStub } from "../memory/stub";
 import { isTree } from "../memory/treeNode";
-import { versionOfTouch } from "../memory/version";
+import { readClearVersion, versionOfTouch } from "../memory/version";
 import { EDIT_HEADER_BYTES, feedFreeBytes, recordedLength } from "../table/feed";
 import { openCollection, packedLength } from "../collection/collection";
 import { operationCount, readOperations } from "../collection/operations";
@@ -182,12 +182,14 @@ function chargeOf(item: u32, keyLength: u32): i64 {
 /**
  * Enters the exclusive section, which the caller must leave. Then checks the versions, and that the
  * arena, its feed and the quota can take all writes. Commands that Redis allows when it is full get
- * the slack of the quota.
+ * the slack of the quota. Without `mayWait`, another lane in the way is a conflict.
  */
-export function prepareCommit(hasSlack: bool): u32 {
+export function prepareCommit(hasSlack: bool, mayWait: bool): u32 {
   // After some conflicts the host enters the section first, and waits for it in a fair way.
-  if (!hasMode(MODE_EXCLUSIVE) && !enterSection()) return OUTCOME_CONFLICT;
+  if (!hasMode(MODE_EXCLUSIVE) && !enterSection(mayWait)) return OUTCOME_CONFLICT;
   if (!tryResume()) return OUTCOME_WAIT;
+  // Another lane may have cleared since this one was pinned.
+  readClearVersion();
   let recordBytes: u64 = 0;
   let largestRecord: u32 = 0;
   let bytes: i64 = 0;
@@ -302,12 +304,13 @@ function storeInSection(entry: Entry, attempts: u32): u32 {
   }
 }
 
-function enterSection(): bool {
-  pause();
-  for (let spins: u32 = 0; spins < GATE_SPINS; spins++) {
-    if (closeGate() && haveLanesLeft()) return true;
+function enterSection(mayWait: bool): bool {
+  for (let spins: u32 = 0; !(closeGate() && haveLanesLeft()); spins++) {
+    if (!mayWait || spins == GATE_SPINS) return false;
+    // The holder of the gate waits for this lane.
+    pause();
   }
-  return false;
+  return true;
 }
 
 /** Commits a transaction whose keys are all in this arena. See `prepareCommit` for `hasSlack`. */
@@ -315,7 +318,7 @@ export function finish(hasSlack: bool): u32 {
   const bits = seal();
   if ((bits & HAS_WRITES) == 0) return bits & HAS_SEVERAL_KEYS ? validate() : OUTCOME_DONE;
   if ((bits & HAS_SEVERAL_KEYS) == 0) return commitOne(firstEntry());
-  let outcome = prepareCommit(hasSlack);
+  let outcome = prepareCommit(hasSlack, true);
   if (outcome == OUTCOME_DONE) outcome = commit(true);
   if (!hasMode(MODE_EXCLUSIVE)) openGate(lane);
   return outcome;

@@ -6,12 +6,12 @@
  */
 import { indexOf } from "../base/bytes";
 import { parseNumber, parsed } from "../base/decimal";
-import { hasMode, word } from "./context";
+import { hasMode, setWord, word } from "./context";
 import {
   OUTCOME_DONE, OUTCOME_INCOMPLETE, OUTCOME_INLINE, OUTCOME_MALFORMED, OUTCOME_NEEDS_LOGIN,
 } from "./outcome";
 import { appendQuoted, appendText, beginError } from "./reply";
-import { MODE_ANONYMOUS, W_COMMAND_BYTES_MAX } from "./workspace";
+import { MODE_ANONYMOUS, W_COMMAND_BYTES_MAX, W_COUNT, W_TABLE } from "./workspace";
 
 export const ARGUMENT_BYTES: u32 = 16;
 const ARGUMENTS_MAX: i32 = 1 << 20;
@@ -49,6 +49,12 @@ let lineEnd: u32 = 0;
 export function selectCommand(at: u32, count: u32): void {
   table = at;
   argumentCount = storedCount = count;
+}
+
+/** Shows the arguments to the host. */
+export function reportArguments(): void {
+  setWord(W_TABLE, table);
+  setWord(W_COUNT, argumentCount);
 }
 
 @inline

@@ -1,6 +1,8 @@
 /**
  * Writes replies in RESP2 or RESP3, byte for byte as Redis does, to the first MiB of the outbox.
  * The rest of the outbox is scratch space. Texts are constant ASCII strings.
+ *
+ * The reply of `run` starts at REPLY_BYTES_ENOUGH, so a script leaves those of its batch intact.
  */
 import { copyVectors } from "../base/bytes";
 import { writeNumber } from "../base/decimal";
@@ -8,16 +10,18 @@ import { outboxAt_ } from "../base/layout";
 import { MESSAGE_BYTES_MAX } from "../base/wire";
 import { chargeBudget } from "../base/workBudget";
 import { takeFrom } from "./arenas";
-import { charge, hasMode, interrupt, setWord, workspace } from "./context";
+import { charge, hasMode, interrupt, setWord, word, workspace } from "./context";
 import { writeDouble } from "./floats";
 import { OUTCOME_FAILED, OUTCOME_NOT_NOW } from "./outcome";
-import { MODE_RESP3, W_ERROR_AT, W_REPLY_BYTES, W_TEXT } from "./workspace";
+import { MODE_RESP3, W_ARENA, W_ERROR_AT, W_REPLY_BYTES, W_TEXT } from "./workspace";
 
-/** The host takes the start of the outbox. Returns false if the reply has become too large. */
+/** The host takes the reply of `run` so far. Returns false if that has become too large. */
 @external("env", "spill")
 declare function spill(bytes: u32): bool;
 
 export const REPLY_BYTES: u32 = MESSAGE_BYTES_MAX;
+/** Replies of this size are sent before more commands run. */
+export const REPLY_BYTES_ENOUGH: u32 = 256 << 10;
 const CRLF: u16 = 0x0a0d;
 /** A type, a 64-bit number and CRLF. */
 const LINE_BYTES_MAX: u32 = 24;
@@ -27,11 +31,11 @@ let next: u32 = 0;
 let start: u32 = 0;
 let maySpill: bool = false;
 
-/** Without `spills`, a reply that does not fit interrupts its command. */
+/** Continues behind `replied` bytes. Only the reply of `run` may exceed the outbox. */
 @inline
-export function openReplies(spills: bool, replied: u32 = 0): void {
+export function openReplies(replied: u32, isRun: bool = false): void {
   next = start = outboxAt_ + replied;
-  maySpill = spills;
+  maySpill = isRun;
 }
 
 /** The reply so far is final. */
@@ -50,10 +54,10 @@ export function replyBytes(): u32 {
   return next - outboxAt_;
 }
 
-/** Takes the current reply from another arena, where it is in the same place. */
+/** Takes the current reply from where it has been written: in the same place of any arena. */
 export function takeReply(arena: u32, bytes: u32): void {
   next = outboxAt_ + bytes;
-  takeFrom(arena, start, start, next - start);
+  if (arena != word(W_ARENA)) takeFrom(arena, start, start, next - start);
 }
 
 export function reportReplies(): void {
@@ -68,8 +72,8 @@ function hasRoom(bytes: u32): bool {
 function makeRoom(): void {
   if (!maySpill) interrupt(OUTCOME_NOT_NOW);
   charge(0);
-  if (!spill(replyBytes())) fail("ERR the reply would be too large; ask for fewer values");
-  next = start = outboxAt_;
+  if (!spill(next - start)) fail("ERR the reply would be too large; ask for fewer values");
+  next = start;
 }
 
 @inline

@@ -2,11 +2,12 @@
  * Checks and runs one command. The host drives a transaction through `begin`, `run`, a commit
  * (`commit.ts`) and `pause`; `serve.ts` uses the same steps for each command of a socket.
  */
+import { L_NOW, laneAt } from "../base/layout";
 import { slotOfDatabase, slotOfName } from "../base/slot";
 import { spent } from "../base/workBudget";
 import { isGateClosed } from "../memory/exclusiveSection";
 import { allocateBlock, freeBlock } from "../memory/stage";
-import { setClock } from "../memory/version";
+import { nowMs, setClock } from "../memory/version";
 import { bucketOf, candidateIn, peekItem, prefetchBucket } from "../table/table";
 import { openOutbox, scratchAt } from "../commands/response";
 import { finishAll, forgetAll, pauseAll } from "./arenaCommit";
@@ -24,9 +25,9 @@ import {
 } from "./outcome";
 import {
   ARGUMENT_BYTES, argumentAt, argumentCount, argumentHash, argumentLength, parseCommand, parsedEnd,
-  storedCount,
+  reportArguments, storedCount,
 } from "./parser";
-import { REPLY_BYTES, appendBytes, openReplies, reportReplies } from "./reply";
+import { REPLY_BYTES, REPLY_BYTES_ENOUGH, appendBytes, openReplies, reportReplies } from "./reply";
 import {
   GROWS, IS_SCRIPT, WRITES, findRow, firstKey, hasSeveralKeys, nextKey, rowFlags, rowIndex, runRow,
   selectRow,
@@ -37,8 +38,8 @@ import {
 } from "./transaction";
 import {
   ARGUMENTS_BYTES, MODE_ALONE, MODE_CLUSTER, MODE_LIMITS, MODE_READS, MODE_WRITES, NO_KEY,
-  SEVERAL_SLOTS, W_ARENA, W_ARENAS, W_ARGUMENTS, W_DETAIL, W_HITS, W_MISSES, W_ROW, W_TEXT,
-  W_UNSHARDED, W_WORK,
+  RUN_ARGUMENTS_BYTES, SEVERAL_SLOTS, W_ARENA, W_ARENAS, W_DETAIL, W_HITS, W_MISSES, W_ROW,
+  W_RUN_ARGUMENTS, W_TEXT, W_UNSHARDED, W_WORK,
 } from "./workspace";
 
 /** Whether the transaction may use the key with this name on this node. */
@@ -46,7 +47,8 @@ import {
 declare function isLocal(at: u32, length: u32): bool;
 
 export const ARGUMENTS_CAPACITY: u32 = ARGUMENTS_BYTES / ARGUMENT_BYTES;
-/** The keys of further arguments would push the first ones out of the CPU's cache. */
+const RUN_CAPACITY: u32 = RUN_ARGUMENTS_BYTES / ARGUMENT_BYTES;
+/** Further keys would push the first ones out of the CPU's cache. */
 const PREFETCHED_MAX: u32 = 8192;
 /** The kinds of `src/protocol/changes.ts`. */
 const CHANGE_SET: u8 = 1;
@@ -80,9 +82,11 @@ export function prepare(mode: u32, now: f64, serves: bool): void {
 /** The part of `prepare` in each arena. */
 export function join(mode: u32, now: f64): void {
   setMode(mode);
-  setClock(u64(now));
+  // Publishing the time takes an atomic store, which each script of a batch would repeat.
+  if (u64(now) != load<u64>(laneAt, L_NOW) || u64(now) != nowMs) setClock(u64(now));
   openOutbox(REPLY_BYTES);
-  openReplies(false);
+  // For the error of a key whose command runs in another arena.
+  openReplies(REPLY_BYTES_ENOUGH);
   beginTransaction();
   isServing = false;
   largeTable = 0;
@@ -131,29 +135,33 @@ export function routingSlot(): i32 {
   return isUnsharded && keySlot != NO_KEY ? i32(slotOfDatabase(database())) : keySlot;
 }
 
-/** Returns the number of keys. */
-export function hashKeys(): u32 {
-  let keys: u32 = 0;
-  for (let n = firstKey(); n != 0; n = nextKey(n), keys++) hashArgument(n);
-  return keys;
-}
-
-/** Prefetches all keys among the arguments, each in its arena. */
-export function prefetchKeys(): void {
-  const arenas = word(W_ARENAS);
-  for (let n: u32 = 1; n < min<u32>(storedCount, PREFETCHED_MAX); n++) {
-    if (argumentHash(n) == 0) continue;
-    if (arenas == 1) expectKey(argumentHash(n));
+/** With `prefetches`, the arena of each key expects it, and `prefetchKeys` must follow. */
+export function hashKeys(prefetches: bool): void {
+  for (let n = firstKey(); n != 0; n = nextKey(n)) {
+    hashArgument(n);
+    if (!prefetches) continue;
+    if (word(W_ARENAS) == 1) expectKey(argumentHash(n));
     else {
-      const arena = arenaOfName(argumentAt(n), argumentLength(n));
+      const arena = n == routingKey ? keyArena : arenaOfName(argumentAt(n), argumentLength(n));
       call_indirect<void>(linked(arena, EXPECT_KEY), argumentHash(n));
     }
   }
+}
+
+export function prefetchKeys(): void {
+  const arenas = word(W_ARENAS);
   if (arenas == 1) prefetchExpected();
   else for (let it: u32 = 0; it < arenas; it++) call_indirect<void>(linked(it, PREFETCH_EXPECTED));
 }
 
+/** For a command that is not in a batch. */
+export function hashOwnKeys(): void {
+  hashKeys(hasSeveralKeys());
+  if (hasSeveralKeys()) prefetchKeys();
+}
+
 export function expectKey(hash: u64): void {
+  if (expectedBytes == 8 * PREFETCHED_MAX) return;
   store<u64>(scratchAt() + expectedBytes, hash);
   expectedBytes += 8;
 }
@@ -207,12 +215,12 @@ export function begin(mode: u32, now: f64): void {
 
 /**
  * Runs the command from `at` to `end` in the transaction, with `work` units. `mode` may differ from
- * that of `begin` in its RESP version and in MODE_WRITES. The reply starts at the outbox.
+ * that of `begin` in its RESP version and in MODE_WRITES.
  */
 export function run(at: u32, end: u32, mode: u32, work: u32): u32 {
   setMode(mode);
   openOutbox(REPLY_BYTES);
-  openReplies(true);
+  openReplies(REPLY_BYTES_ENOUGH, true);
   startBudget(work);
   beginCommand(true);
   return report(checkAndRun(at, end));
@@ -232,11 +240,13 @@ function checkAndRun(at: u32, end: u32): u32 {
     const length = argumentLength(n);
     if (length != 0 && !isLocal(argumentAt(n), length)) return OUTCOME_OTHER_NODE;
   }
-  if (rowFlags & IS_SCRIPT) return OUTCOME_SCRIPT;
+  if (rowFlags & IS_SCRIPT) {
+    reportArguments();
+    return OUTCOME_SCRIPT;
+  }
   resume();
-  const keys = hashKeys();
-  if (keys > 1) prefetchKeys();
-  beginCommand(keys > 1 || !hasMode(MODE_ALONE));
+  hashOwnKeys();
+  beginCommand(hasSeveralKeys() || !hasMode(MODE_ALONE));
   runRow();
   return OUTCOME_DONE;
 }
@@ -244,7 +254,7 @@ function checkAndRun(at: u32, end: u32): u32 {
 function parseWhole(at: u32, end: u32): bool {
   if (largeTable != 0) freeBlock(largeTable, largeTableBytes);
   largeTable = 0;
-  const outcome = parseCommand(at, end, workspace + W_ARGUMENTS, ARGUMENTS_CAPACITY);
+  const outcome = parseCommand(at, end, workspace + W_RUN_ARGUMENTS, RUN_CAPACITY);
   if (outcome != OUTCOME_DONE || parsedEnd != end || argumentCount == 0) return false;
   // The host needs the row even if the stage has no room for the arguments.
   if (storedCount == argumentCount || checkCommand() == OUTCOME_UNKNOWN) return true;
@@ -268,7 +278,7 @@ export function report(outcome: u32): u32 {
  * Without `withReads`, a delete has the version 0.
  */
 export function listUsedKeys(withReads: bool): void {
-  openReplies(true);
+  openReplies(REPLY_BYTES_ENOUGH, true);
   startBudget(i32.MAX_VALUE);
   for (let entry = firstEntry(); isEntry(entry); entry = nextEntry(entry)) {
     if (withReads && (entry.state & WAS_REVEALED) != 0) listKey(entry, CHANGE_READ, OUTDATED);

@@ -1,10 +1,12 @@
 /**
  * Runs the commands that a socket has received, each as a transaction of its own, until one needs
  * the host. It parses up to 64, prefetches all their keys, and only then runs them. A command whose
- * first key is in another arena is forwarded to that arena's instance, in its turn.
+ * first key is in another arena is forwarded to that arena's instance, in its turn. So is a script
+ * to the host.
  */
 import { randomBelow } from "../base/random";
 import { resetBudget, spent } from "../base/workBudget";
+import { nowMs } from "../memory/version";
 import { pauseAll } from "./arenaCommit";
 import { RUN_FORWARDED, linked, send, takeFrom } from "./arenas";
 import { makeRoom } from "./commit";
@@ -17,9 +19,11 @@ import {
 } from "./outcome";
 import {
   ARGUMENT_BYTES, argumentAt, argumentCount, argumentLength, argumentsLeft, parseArguments,
-  parseCommand, parsedEnd, replyProtocolError, selectCommand, storedCount,
+  parseCommand, parsedEnd, replyProtocolError, reportArguments, selectCommand, storedCount,
 } from "./parser";
-import { dropReply, keepReply, openReplies, replyBytes, takeReply } from "./reply";
+import {
+  REPLY_BYTES_ENOUGH, dropReply, keepReply, openReplies, replyBytes, takeReply,
+} from "./reply";
 import {
   ARGUMENTS_CAPACITY, checkCommand, hashKeys, isServing, keyArena, keySlot, prefetchKeys, prepare,
   report, routingKey, routingSlot, runAlone,
@@ -27,20 +31,24 @@ import {
 import {
   IS_INTERNAL, IS_SCRIPT, WRITES, firstKey, nextKey, row, rowFlags, rowIndex, selectRow,
 } from "./table";
-import { tryResume } from "./transaction";
 import {
-  MODE_CLUSTER, MODE_READS, MODE_SAMPLE, MODE_WRITES, NO_KEY, ROW_COUNTS_BYTES, SEVERAL_SLOTS,
+  MODE_CLUSTER, MODE_READS, MODE_SAMPLE, MODE_SCRIPTS, MODE_WRITES, NO_KEY, ROW_COUNTS_BYTES,
   SLOT_RELAYED, W_ARENA, W_ARGUMENTS, W_AT, W_BATCH, W_COSTLIEST_KEY_AT, W_COSTLIEST_KEY_LENGTH,
   W_COSTLIEST_ROW, W_COSTLIEST_WORK, W_COUNT, W_COUNTED, W_COUNTED_ROWS, W_COUNTS, W_DETAIL, W_END,
   W_HITS, W_KEY_AT, W_KEY_LENGTH, W_MISSES, W_REPLY_BYTES, W_ROW, W_SAMPLED_KEYS, W_SAMPLE_KEY_AT,
   W_SAMPLE_KEY_LENGTH, W_SAMPLE_ROW, W_SLOT, W_SLOTS, W_WORK,
 } from "./workspace";
 
+/**
+ * Runs the script of W_ROW and W_TABLE as a transaction, and returns an outcome like `runAlone`. It
+ * sets the words of the result, and writes the reply behind `replied` bytes of the outbox.
+ */
+@external("env", "evaluate")
+declare function evaluate(slot: i32, arena: u32, replied: u32): u32;
+
 /** A queued command:   0 arguments u32 | 4 their number u16 | 6 arena u16 | 8 row | 12 end u32 */
 const QUEUED_BYTES: u32 = 16;
 const BATCH_COMMANDS: u32 = 64;
-/** Replies of this size are sent before more commands run. */
-export const REPLY_BYTES_ENOUGH: u32 = 256 << 10;
 /** The work that each command may do without a fair turn, and the most that one may do at all. */
 const WORK_PER_COMMAND: u32 = 16;
 const COMMAND_WORK_MAX: u32 = 4000;
@@ -50,6 +58,7 @@ let position: u32 = 0;
 let commandEnd: u32 = 0;
 let inputEnd: u32 = 0;
 let workLeft: u32 = 0;
+let servedMode: u32 = 0;
 /** The arena in which the current command runs. */
 let commandArena: u32 = 0;
 
@@ -58,19 +67,27 @@ let commandArena: u32 = 0;
  * Together, the commands may do `work` units beyond their own share; W_WORK has the rest.
  */
 export function serve(at: u32, end: u32, mode: u32, work: u32, now: f64): u32 {
-  prepare(mode, now, true);
+  prepare(servedMode = mode, now, true);
+  openReplies(0);
+  resetBudget();
   position = at;
   inputEnd = end;
   workLeft = work;
   while (position != end) {
-    if (replyBytes() >= REPLY_BYTES_ENOUGH) return stop(OUTCOME_MORE);
+    if (hasDoneEnough()) return stop(OUTCOME_MORE);
     let outcome = admit(position, 0);
     if (outcome != OUTCOME_DONE) return stopBefore(outcome);
     // An empty array gets no reply.
     if (argumentCount == 0) position = parsedEnd;
-    else if ((outcome = runBatch(fillBatch())) != OUTCOME_DONE) return stopAtCurrent(outcome);
+    else if ((outcome = runBatch(fillBatch())) != OUTCOME_DONE) return stopAfter(outcome);
   }
   return stop(OUTCOME_DONE);
+}
+
+/** After a long script, the host has to read the clock again. */
+@inline
+function hasDoneEnough(): bool {
+  return replyBytes() >= REPLY_BYTES_ENOUGH || spent > COMMAND_WORK_MAX;
 }
 
 /** Parses a command behind `used` arguments of the table. Returns DONE if it may run here now. */
@@ -82,17 +99,19 @@ function admit(at: u32, used: u32): u32 {
   outcome = checkCommand();
   if (outcome != OUTCOME_UNKNOWN && (rowFlags & IS_INTERNAL) != 0) return OUTCOME_UNKNOWN;
   if (outcome != OUTCOME_DONE) return outcome;
-  const needed = rowFlags & WRITES ? MODE_WRITES : MODE_READS;
+  const isScript = (rowFlags & IS_SCRIPT) != 0;
+  const needed = isScript ? MODE_READS | MODE_WRITES : rowFlags & WRITES ? MODE_WRITES : MODE_READS;
   if (!hasMode(needed) || storedCount < argumentCount) return OUTCOME_NOT_NOW;
-  if (hasMode(MODE_CLUSTER) && keySlot != NO_KEY) {
+  if (isScript && !hasMode(MODE_SCRIPTS)) return OUTCOME_NOT_NOW;
+  if (hasMode(MODE_CLUSTER) && (keySlot != NO_KEY || isScript)) {
     const slot = routingSlot();
-    if (slot == SEVERAL_SLOTS) return OUTCOME_NOT_NOW;
+    if (slot < 0) return OUTCOME_NOT_NOW;
     const allowed = u32(load<u8>(workspace + W_SLOTS + slot));
     if (allowed == 0) return OUTCOME_UNKNOWN_SLOT;
     if (allowed == SLOT_RELAYED) return OUTCOME_OTHER_NODE;
-    if ((allowed & needed) == 0) return OUTCOME_NOT_NOW;
+    if ((allowed & needed) != needed) return OUTCOME_NOT_NOW;
   }
-  return rowFlags & IS_SCRIPT ? OUTCOME_NOT_NOW : OUTCOME_DONE;
+  return OUTCOME_DONE;
 }
 
 /** Queues the admitted command and those that may follow it. Returns the end of the batch. */
@@ -101,7 +120,7 @@ function fillBatch(): u32 {
   const full = queued + BATCH_COMMANDS * QUEUED_BYTES;
   let used: u32 = 0;
   do {
-    hashKeys();
+    hashKeys(true);
     store<u32>(queued, workspace + W_ARGUMENTS + used * ARGUMENT_BYTES);
     store<u32>(queued, argumentCount | (keyArena << 16), 4);
     store<u32>(queued, row, 8);
@@ -110,28 +129,49 @@ function fillBatch(): u32 {
     used += argumentCount;
     if (queued == full || parsedEnd == inputEnd) break;
   } while (admit(parsedEnd, used) == OUTCOME_DONE && argumentCount != 0);
-  selectCommand(workspace + W_ARGUMENTS, used);
   return queued;
 }
 
 function runBatch(end: u32): u32 {
-  if (!tryResume()) return OUTCOME_WAIT;
   prefetchKeys();
   for (let queued = workspace + W_BATCH; queued != end; queued += QUEUED_BYTES) {
-    selectCommand(load<u32>(queued), load<u16>(queued, 4));
-    commandArena = load<u16>(queued, 6);
-    selectRow(load<u32>(queued, 8));
-    commandEnd = load<u32>(queued, 12);
+    selectQueued(queued);
     workLeft += WORK_PER_COMMAND;
     const work = min<u32>(workLeft, COMMAND_WORK_MAX);
-    const outcome = commandArena == word(W_ARENA) ? runAlone(work) : forward(queued, work);
+    const outcome = rowFlags & IS_SCRIPT ? runScript(queued)
+      : commandArena == word(W_ARENA) ? runAlone(work) : forward(queued, work);
     if (outcome != OUTCOME_DONE) return outcome;
     countCommand();
     endCommand();
-    if (replyBytes() >= REPLY_BYTES_ENOUGH) break;
+    if (hasDoneEnough()) break;
   }
   pauseAll();
   return OUTCOME_DONE;
+}
+
+@inline
+function selectQueued(queued: u32): void {
+  selectCommand(load<u32>(queued), load<u16>(queued, 4));
+  commandArena = load<u16>(queued, 6);
+  selectRow(load<u32>(queued, 8));
+  commandEnd = load<u32>(queued, 12);
+}
+
+function runScript(queued: u32): u32 {
+  const replied = replyBytes();
+  if (hasMode(MODE_CLUSTER)) checkCommand();
+  setWord(W_ROW, rowIndex());
+  reportArguments();
+  const outcome = evaluate(routingSlot(), commandArena, replied);
+  // The script's own commands have replaced the state.
+  prepare(servedMode, f64(nowMs), true);
+  selectQueued(queued);
+  openReplies(replied);
+  commandArena = word(W_ARENA);
+  takeResult();
+  // It counts in the host's fair queue instead.
+  workLeft += spent;
+  return outcome;
 }
 
 /** Like `runAlone`, in the command's arena. */
@@ -150,13 +190,14 @@ function forward(queued: u32, work: u32): u32 {
 export function runForwarded(table: u32, count: u32, row: u32, work: u32, replied: u32): u32 {
   selectCommand(table, count);
   selectRow(row);
-  openReplies(false, replied);
+  openReplies(replied);
   return report(runAlone(work));
 }
 
 /** Continues from what the command's arena has reported, as if the command had run here. */
 function takeResult(): void {
-  takeFrom(commandArena, workspace + W_DETAIL, workspace + W_DETAIL, W_AT - W_DETAIL);
+  const words = workspace + W_DETAIL;
+  if (commandArena != word(W_ARENA)) takeFrom(commandArena, words, words, W_AT - W_DETAIL);
   takeReply(commandArena, word(W_REPLY_BYTES));
   resetBudget(word(W_WORK));
   setLookups(word(W_HITS), word(W_MISSES));
@@ -182,7 +223,7 @@ function countCommand(): void {
     increase(workspace + W_COUNTED_ROWS, 1);
   }
   increase(counts, 1);
-  const first = hits + misses == 1 ? counts + 4 : counts + 12;
+  const first = hits + misses == 1 && (rowFlags & IS_SCRIPT) == 0 ? counts + 4 : counts + 12;
   increase(first, hits);
   increase(first + 4, misses);
 }
@@ -252,7 +293,7 @@ function stopAtCurrent(outcome: u32): u32 {
  */
 export function skipArguments(at: u32, end: u32, count: u32, bytesBefore: u32, mode: u32): u32 {
   setMode(mode);
-  openReplies(false);
+  openReplies(0);
   const outcome = parseArguments(at, end, count, bytesBefore, 0);
   return stopBefore(outcome == OUTCOME_DONE ? OUTCOME_INCOMPLETE : outcome);
 }

@@ -47,6 +47,8 @@ export const W_SAMPLE_KEY_LENGTH: u32 = 100;
 export const W_ROW_COUNT: u32 = 104;
 /** The position of the scratch space, which takes the data of W_FOREIGN. */
 export const W_SCRATCH_AT: u32 = 108;
+/** Of a script: the position of its W_COUNT arguments, as in `parser.ts`. */
+export const W_TABLE: u32 = 112;
 /** Set by the host: the mask of the unsharded databases. */
 export const W_UNSHARDED: u32 = 120;
 /** Set by the host: where the functions of `arenas.ts` start in the instance's table. */
@@ -70,8 +72,8 @@ export const W_BIG_INTEGER: u32 = 32 << 10;
 export const BIG_INTEGER_BYTES: u32 = 12 << 10;
 /** The commands that `serve` runs together. */
 export const W_BATCH: u32 = 46 << 10;
-/** A byte per arena: its `HAS_…` bits during a commit. */
-export const W_SEALED: u32 = (48 << 10) - 256;
+/** During a commit, two bytes for each arena that has keys: its number and its `HAS_…` bits. */
+export const W_SEALED: u32 = (48 << 10) - 512;
 /** A byte per routing slot, from the host: 0, SLOT_RELAYED, or SLOT_KNOWN and the allowed modes. */
 export const W_SLOTS: u32 = 48 << 10;
 export const SLOT_KNOWN: u32 = 1;
@@ -104,9 +106,11 @@ export const KEY_ON_DISK: u32 = 2;
 /** See `limits.ts`. */
 export const W_LIMITS: u32 = 132 << 10;
 export const LIMITS_BYTES: u32 = 376 << 10;
-/** See `parser.ts`. */
+/** See `parser.ts`. The second table is for `run`, which a script calls within a batch. */
 export const W_ARGUMENTS: u32 = 512 << 10;
-export const ARGUMENTS_BYTES: u32 = 508 << 10;
+export const ARGUMENTS_BYTES: u32 = 440 << 10;
+export const W_RUN_ARGUMENTS: u32 = 956 << 10;
+export const RUN_ARGUMENTS_BYTES: u32 = 64 << 10;
 /** The input of `serve`. */
 export const W_INPUT: u32 = 1 << 20;
 export const INPUT_BYTES: u32 = 1020 << 10;
@@ -129,6 +133,8 @@ export const MODE_SAMPLE: u32 = 1 << 10;
 export const MODE_ALONE: u32 = 1 << 11;
 /** The host is in the exclusive section. */
 export const MODE_EXCLUSIVE: u32 = 1 << 12;
+/** `serve` has the host run scripts in their turn. */
+export const MODE_SCRIPTS: u32 = 1 << 13;
 /** A blocking command may wait: it is neither in a transaction, nor has it been given its turn. */
 export const MODE_BLOCKS: u32 = 1 << 14;
 /** Keys of one slot can have different owners. */

@@ -6,17 +6,8 @@
 import { copyInto, equalsRange } from './byteRanges.js';
 
 const SLOTS = 128;
-/** The length of a key and this many of its first bytes select its slot. */
-const HASHED_BYTES = 24;
 /** A longer key is compared faster by the runtime. */
 const SHORT_BYTES = 64;
-
-function slotOf(bytes: Uint8Array, at: number, end: number): number {
-  let hash = end - at;
-  for (let n = Math.min(end, at + HASHED_BYTES) - 1; n >= at; n--)
-    hash = (Math.imul(hash, 31) + (bytes[n] as number)) | 0;
-  return hash & (SLOTS - 1);
-}
 
 type Entry<Value> = { key: Buffer; words: Int32Array | undefined; value: Value };
 
@@ -24,15 +15,28 @@ type Entry<Value> = { key: Buffer; words: Int32Array | undefined; value: Value }
 export class BytesMemo<Value> {
   readonly #entries = new Array<Entry<Value> | undefined>(SLOTS).fill(undefined);
   readonly #maxKeyBytes: number;
+  readonly #hashedBytes: number;
 
-  /** Longer keys are not remembered. */
-  constructor(maxKeyBytes: number) {
+  /** Longer keys are not remembered. A key's length and first `hashedBytes` select its slot. */
+  constructor(maxKeyBytes: number, hashedBytes = 24) {
     this.#maxKeyBytes = maxKeyBytes;
+    this.#hashedBytes = hashedBytes;
+  }
+
+  #slotOf(bytes: Uint8Array, at: number, end: number): number {
+    let hash = end - at;
+    for (let n = Math.min(end, at + this.#hashedBytes) - 1; n >= at; n--)
+      hash = (Math.imul(hash, 31) + (bytes[n] as number)) | 0;
+    return hash & (SLOTS - 1);
+  }
+
+  clear(): void {
+    this.#entries.fill(undefined);
   }
 
   /** With a `view` on `bytes`, a short key is compared word by word. */
   get(bytes: Uint8Array, at: number, end: number, view?: DataView): Value | undefined {
-    const entry = this.#entries[slotOf(bytes, at, end)];
+    const entry = this.#entries[this.#slotOf(bytes, at, end)];
     if (entry?.key.length !== end - at) return undefined;
     if (view === undefined || entry.words === undefined)
       return equalsRange(entry.key, bytes, at, end) ? entry.value : undefined;
@@ -48,7 +52,7 @@ export class BytesMemo<Value> {
     copyInto(key, 0, bytes, at, end);
     const words =
       key.length <= SHORT_BYTES && key.length % 4 === 0 ? new Int32Array(key.buffer) : undefined;
-    this.#entries[slotOf(bytes, at, end)] = { key, words, value };
+    this.#entries[this.#slotOf(bytes, at, end)] = { key, words, value };
     return value;
   }
 }

@@ -74,9 +74,11 @@ export function copyView(target: DataView, to: number, source: DataView, at: num
     new Uint8Array(target.buffer, target.byteOffset + to, length).set(bytes);
     return;
   }
-  let n = 0;
-  for (; n + 4 <= length; n += 4) target.setInt32(to + n, source.getInt32(at + n, true), true);
-  for (; n < length; n++) target.setUint8(to + n, source.getUint8(at + n));
+  // From the end, so the first word may overlap the second.
+  for (let n = length - 4; n > 0; n -= 4)
+    target.setInt32(to + n, source.getInt32(at + n, true), true);
+  if (length >= 4) target.setInt32(to, source.getInt32(at, true), true);
+  else for (let n = 0; n < length; n++) target.setUint8(to + n, source.getUint8(at + n));
 }
 
 export function viewOf(bytes: Uint8Array): DataView {

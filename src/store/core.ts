@@ -141,6 +141,7 @@ export interface CoreHost {
   fetch(keyAt: number, keyLength: number, version: bigint, to: number, length: number): boolean;
   isLocal(at: number, length: number): boolean;
   digest(at: number, length: number): bigint;
+  evaluate(slot: number, arena: number, replied: number): number;
 }
 
 export interface Core {
@@ -192,6 +193,7 @@ export function instantiateCore(module: WasmModule, memory: WasmMemory): Core {
       host().fetch(keyAt, keyLength, version, to, length),
     isLocal: (at, length) => host().isLocal(at, length),
     digest: (at, length) => host().digest(at, length),
+    evaluate: (slot, arena, replied) => host().evaluate(slot, arena, replied),
   };
   const { buffer } = memory;
   const exported = instantiate<CoreFunctions & Record<string, unknown>>(module, memory, {

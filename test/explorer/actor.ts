@@ -3,7 +3,7 @@
  * scheduler can switch lanes inside those calls; the code between them is atomic.
  */
 import { CHANGE_VERSION_AT } from '../../src/protocol/changes.js';
-import { INTERRUPTED, MODE, OUTCOME, W } from '../../src/redis/engine/workspace.js';
+import { INTERRUPTED, MODE, OUTCOME, RUN_REPLY_AT, W } from '../../src/redis/engine/workspace.js';
 import { DESCRIPTOR_BYTES, DONE, OUTBOX_DESCRIPTOR_BYTES, WAIT } from '../../src/store/lane.js';
 import { descriptionOf } from '../support/collections.js';
 import { encodeCommand, parseFrame, type RespFrame } from '../support/respClient.js';
@@ -213,7 +213,7 @@ export class Actor {
   #reply(): Buffer {
     const at = this.fiber.exports.outboxAt() >>> 0;
     const length = this.#world.workspaceWord(this.lane, W.REPLY_BYTES);
-    return Buffer.from(this.#world.bytes.subarray(at, at + length));
+    return Buffer.from(this.#world.bytes.subarray(at + RUN_REPLY_AT, at + length));
   }
 
   /** Writes a frame into the empty inbox and returns its end address. */

@@ -1,4 +1,5 @@
-import { NodeScripts, ThreadScripts } from '../../src/admin/redis/scriptCache.js';
+import { NodeScripts } from '../../src/admin/redis/scriptCache.js';
+import { ThreadScripts } from '../../src/redis/scripting/threadScripts.js';
 
 /** The cache of scripts of a node that has one thread, and never flushes it. */
 export function localScripts(): ThreadScripts {

@@ -17,7 +17,7 @@ interface Share {
  * Any user may run any script, but each is accounted to every user who added it. When the cache is
  * full, the user with the largest share loses their oldest script, so none can evict a smaller one.
  */
-class BoundedScripts<Source extends string | Buffer> {
+export class BoundedScripts<Source extends string | Buffer> {
   readonly #scripts = new Map<string, { readonly source: Source; users: number }>();
   readonly #shares = new Map<string, Share>();
   readonly #maxBytes: number;
@@ -100,65 +100,5 @@ export class NodeScripts {
       scripts.add(request.user, request.sha, request.source);
     }
     return undefined;
-  }
-}
-
-export interface ThreadScriptsDeps {
-  /** Reaches `NodeScripts.handle`. */
-  readonly ask: (request: ScriptRequest) => Promise<string | undefined>;
-  /** In memory that the node's threads share. A thread drops its copies when the count changes. */
-  readonly flushes: { readonly scriptFlushes: number; countScriptFlush(): void };
-}
-
-export class ThreadScripts {
-  readonly #deps: ThreadScriptsDeps;
-  readonly #copies = new BoundedScripts<Buffer>(4 * MIB);
-  #flushes = 0;
-
-  constructor(deps: ThreadScriptsDeps) {
-    this.#deps = deps;
-  }
-
-  /** Looks only at this thread's copies. */
-  peek(sha: string): Buffer | undefined {
-    return this.#currentCopies().get(sha);
-  }
-
-  async fetch(user: string, sha: string): Promise<string | undefined> {
-    const flushes = this.#deps.flushes.scriptFlushes;
-    const source = await this.#deps.ask({ action: 'get', sha });
-    if (source !== undefined) this.#keep({ user, sha, source }, flushes);
-    return source;
-  }
-
-  async add(action: 'load' | 'remember', script: AddedScript): Promise<void> {
-    const flushes = this.#deps.flushes.scriptFlushes;
-    await this.#deps.ask({ action, ...script });
-    this.#keep(script, flushes);
-  }
-
-  async exist(shas: readonly string[]): Promise<boolean[]> {
-    const digits = await this.#deps.ask({ action: 'exists', shas });
-    return shas.map((sha, at) => digits?.[at] === '1' || this.peek(sha) !== undefined);
-  }
-
-  async flush(): Promise<void> {
-    await this.#deps.ask({ action: 'flush' });
-    this.#deps.flushes.countScriptFlush();
-  }
-
-  /** A response that a flush has overtaken is not kept. */
-  #keep({ user, sha, source }: AddedScript, flushesAtRequest: number): void {
-    const copies = this.#currentCopies();
-    // Node's pool would keep more memory alive than is counted.
-    if (this.#flushes === flushesAtRequest)
-      copies.add(user, sha, Buffer.alloc(source.length, source, 'latin1'));
-  }
-
-  #currentCopies(): BoundedScripts<Buffer> {
-    const flushes = this.#deps.flushes.scriptFlushes;
-    if (flushes !== this.#flushes) this.#copies.clear();
-    this.#flushes = flushes;
-    return this.#copies;
   }
 }

@@ -176,7 +176,7 @@ export class Coordinator implements Stage {
       return this.#block(session, frame);
     if (isAlone && !session.isPeer && progress.replicaState.isUnconfirmed)
       return this.#awaitConfirmation(session, this.#withLevels(session, frame));
-    if (isAlone && this.#hasNoWaitingRequests) return frame;
+    if (isAlone && this.#hasNoWaitingRequests()) return frame;
     if (this.#sampler !== undefined && !session.isPeer) this.#sampler.sample(frame);
     const { tokenState } = session;
     const resolved = this.#withLevels(session, frame);
@@ -189,7 +189,7 @@ export class Coordinator implements Stage {
   directAccess(session: Session): number {
     const { view, progress, store, defaultLevel } = this.#deps;
     if (!this.#hasTopology || this.#blocked.has(session)) return DIRECT.none;
-    const isAlone = !this.#hasPeers && this.#hasNoWaitingRequests;
+    const isAlone = !this.#hasPeers && this.#hasNoWaitingRequests();
     if (isAlone && !progress.replicaState.isUnconfirmed) return DIRECT.all;
     if (defaultLevel() !== 'one' || this.#clears.isRunning(session)) return DIRECT.none;
     if (isAlone) return DIRECT.all;
@@ -381,11 +381,11 @@ export class Coordinator implements Stage {
 
   /** True when no request waits for another node. */
   get idle(): boolean {
-    const isIdle = this.#deps.forwarder.idle && this.#hasNoWaitingRequests;
+    const isIdle = this.#deps.forwarder.idle && this.#hasNoWaitingRequests();
     return isIdle && this.#confirmationPoll === undefined;
   }
 
-  get #hasNoWaitingRequests(): boolean {
+  #hasNoWaitingRequests(): boolean {
     return this.#dispatcher.idle && this.#clears.idle && this.#relay.unfinished === 0;
   }
 

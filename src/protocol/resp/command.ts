@@ -7,7 +7,7 @@ import { chargeObjects } from '../../base/workBudget.js';
 import type { FrameWriter } from '../frameWriter.js';
 
 const CR = 0x0d;
-const CRLF = 0x0d0a;
+export const CRLF = 0x0d0a;
 const ZERO = 0x30;
 export const ARRAY = 0x2a;
 export const BULK = 0x24;
@@ -22,6 +22,10 @@ export function digitsOf(value: number): number {
 
 /** Appends a type, a number below 2^31, and CRLF. */
 export function writeHeader(writer: FrameWriter, type: number, value: number): void {
+  if (value < 10) {
+    writer.u32(type | ((ZERO + value) << 8) | 0x0a0d0000);
+    return;
+  }
   const at = writer.extend(1 + digitsOf(value) + 2);
   const { view } = writer;
   const end = writer.at - 2;

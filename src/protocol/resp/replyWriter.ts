@@ -2,7 +2,7 @@
 
 import { copyView, viewOf } from '../bytes.js';
 import { FrameWriter } from '../frameWriter.js';
-import { ARRAY, BULK, endLine, writeHeader } from './command.js';
+import { ARRAY, BULK, CRLF, endLine, writeHeader } from './command.js';
 import type { Reply, RespVersion } from './reply.js';
 
 const INTEGER = 0x3a;
@@ -154,10 +154,10 @@ export class ReplyWriter extends FrameWriter {
 
   /** Appends `source[at, end)` as a bulk string. */
   bulkRange(source: DataView, at: number, end: number): void {
-    this.reserve(MAX_HEADER_BYTES + end - at + 2);
     writeHeader(this, BULK, end - at);
-    copyRange(source, at, end, this);
-    endLine(this);
+    const to = this.extend(end - at + 2);
+    copyView(this.view, to, source, at, end);
+    this.view.setUint16(to + end - at, CRLF);
   }
 
   #asciiBulk(text: string): void {

@@ -17,11 +17,10 @@ import {
   withoutCharge,
 } from '../../base/workBudget.js';
 import type { EngineOptions, Publisher } from '../../pipeline/callRunner.js';
-import { viewOf } from '../../protocol/bytes.js';
 import { RESTORE_COLLECTION } from '../../protocol/collections.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
-import { NOTHING_STORED, type WatchedKey } from '../../protocol/resp/call.js';
-import { ArgumentReader, decodeCommand, writeCommand } from '../../protocol/resp/command.js';
+import { type CallReader, NOTHING_STORED, type WatchedKey } from '../../protocol/resp/call.js';
+import { decodeCommand, writeCommand } from '../../protocol/resp/command.js';
 import { error, ReplyError, type RespVersion, SLOT_ADVICE } from '../../protocol/resp/reply.js';
 import type { ReplyWriter } from '../../protocol/resp/replyWriter.js';
 import { STATUS } from '../../protocol/status.js';
@@ -33,8 +32,17 @@ import { LaneTrap } from '../../store/lane.js';
 import { unknownCommandError } from '../engine/commandTable.js';
 import { Engine, type TransactionHost } from '../engine/engine.js';
 import { arityError } from '../engine/redisCommand.js';
-import { appendReply, CORE_UNITS, MODE, OUTCOME, REFUSALS, W } from '../engine/workspace.js';
-import { evaluate } from '../scripting/evalCommands.js';
+import type { Script } from '../engine/script.js';
+import {
+  appendReply,
+  CORE_UNITS,
+  MODE,
+  OUTCOME,
+  REFUSALS,
+  SCRIPT_REPLY_BYTES,
+  W,
+} from '../engine/workspace.js';
+import { loadedEngine } from '../scripting/evalCommands.js';
 import {
   CallAborted,
   type KeyPage,
@@ -42,7 +50,7 @@ import {
   type ScriptHost,
   WRONG_ARITY,
 } from '../scripting/scriptHost.js';
-import type { Call, Commands, Script } from './preparedCall.js';
+import type { Call } from './preparedCall.js';
 import { type ScriptMessage, topicOf } from './scriptMessages.js';
 import { scanInTransaction } from './scriptScan.js';
 
@@ -92,7 +100,7 @@ export class Attempt implements ScriptHost, TransactionHost {
   readonly user: string;
   readonly limits: CallLimits | undefined;
   readonly database: number;
-  readonly nowMs: number;
+  nowMs: number;
   /** With the name of the command. */
   readonly refusals: { readonly rule: Rule; readonly name: string }[] = [];
   readonly messages: ScriptMessage[] = [];
@@ -105,6 +113,7 @@ export class Attempt implements ScriptHost, TransactionHost {
   readonly #call: Call;
   readonly #fetched: FetchedValues | undefined;
   readonly #budget: WorkBudget;
+  readonly #pause = (): number => PINNED_WORK + 2 * this.#deps.engine.pause();
   /** The command that is running, which may be a script's. */
   #name = 'call';
   #grows = false;
@@ -132,18 +141,38 @@ export class Attempt implements ScriptHost, TransactionHost {
 
   /** Appends the replies to `output`, and lists the keys that the call asks for or has to await. */
   run(output: ReplyWriter, used?: FrameWriter, written?: FrameWriter): Result {
+    return this.#transact(undefined, output, used, written);
+  }
+
+  /** Runs a script of `serve` in place of the call's commands. After a success, another may run. */
+  runServed(script: Script, nowMs: number, output: ReplyWriter): Result {
+    this.nowMs = nowMs;
+    this.#grows = false;
+    this.#messageBytes = this.#budget.used = 0;
+    return this.#transact(script, output);
+  }
+
+  #transact(
+    script: Script | undefined,
+    output: ReplyWriter,
+    used?: FrameWriter,
+    written?: FrameWriter,
+  ): Result {
     const { engine } = this.#deps;
     const call = this.#call;
     const start = output.at;
     const modes = (call.isSharded ? MODE.CLUSTER : 0) | (call.isExclusive ? MODE.EXCLUSIVE : 0);
     call.hits = call.misses = 0;
     engine.begin(this, call.database | modes, this.nowMs);
-    this.#budget.every(PINNED_WORK, () => PINNED_WORK + 2 * engine.pause());
+    this.#budget.every(PINNED_WORK, this.#pause);
     let isStored = false;
     try {
-      const result = this.#budget.run(() => this.#runCommands(output));
+      const result = this.#budget.run(() =>
+        script ? this.#runScript(script, output) : this.#runCommands(output),
+      );
       if (result !== STATUS.OK) return result;
       if (this.#needsCount) return 'count';
+      if (script && output.at > SCRIPT_REPLY_BYTES) return STATUS.TOO_LARGE;
       const outcome = engine.commit(!this.#grows);
       if (outcome !== DONE) return this.#resultOf(outcome);
       isStored = true;
@@ -154,14 +183,14 @@ export class Attempt implements ScriptHost, TransactionHost {
       // A call that has been stored must be neither repeated nor reported as failed.
       if (isStored || thrown instanceof LaneTrap) throw thrown;
       output.truncate(start);
-      return this.#interruption ?? this.#abort(output, thrown);
+      return this.#interruption ?? this.#abort(output, thrown, script !== undefined);
     } finally {
       engine.end();
     }
   }
 
   /** Gives each command the error. Any other exception than the known ones is a bug. */
-  #abort(output: ReplyWriter, thrown: unknown): Result {
+  #abort(output: ReplyWriter, thrown: unknown, isServed: boolean): Result {
     const call = this.#call;
     // A script that has read keys at different times may have been misled.
     if (this.#deps.engine.validate() === CONFLICT) return this.#resultOf(CONFLICT);
@@ -172,7 +201,8 @@ export class Attempt implements ScriptHost, TransactionHost {
       ? `ERR ${thrown.message}${NOTHING_STORED}`
       : prefix + messageOf(thrown);
     call.hits = call.misses = this.messages.length = 0;
-    for (const reader = call.read(); reader.next(); ) output.write(error(text));
+    if (isServed) output.write(error(text));
+    else for (const reader = call.read(); reader.next(); ) output.write(error(text));
     return STATUS.OK;
   }
 
@@ -214,27 +244,26 @@ export class Attempt implements ScriptHost, TransactionHost {
     const work = Math.min(this.#budget.left * CORE_UNITS, 2 ** 30) | 0;
     const outcome = engine.run(bytes, at, end, mode, work, view);
     if (outcome === UNKNOWN || outcome === OUTCOME.MALFORMED) return outcome;
-    const { row } = engine;
+    const { row, current } = engine;
     this.#name = row.name;
     this.#grows ||= row.grows;
     this.isReadOnly &&= row.category === 'read';
-    this.#call.hits += engine.current.word(W.HITS);
-    this.#call.misses += engine.current.word(W.MISSES);
-    if ((mode & MODE.ALONE) === 0) chargeWork(engine.current.word(W.WORK) / CORE_UNITS);
+    this.#call.hits += current.word(W.HITS);
+    this.#call.misses += current.word(W.MISSES);
+    if ((mode & MODE.ALONE) === 0) chargeWork(current.word(W.WORK) / CORE_UNITS);
     return outcome;
   }
 
-  #runCommand(reader: Commands, output: ReplyWriter, isAlone: boolean): Result {
+  #runCommand(reader: CallReader<Uint8Array>, output: ReplyWriter, isAlone: boolean): Result {
     const { engine } = this.#deps;
     const { bytes, commandAt, commandEnd } = reader;
-    if (reader.script !== undefined) return this.#runScript(reader, output, reader.script);
     const writes = this.#call.mayWrite ? MODE.WRITES | (reader.mayBlock ? MODE.BLOCKS : 0) : 0;
     const mode = writes | (reader.version === 3 ? MODE.RESP3 : 0) | (isAlone ? MODE.ALONE : 0);
-    const outcome = this.#runInCore(bytes, commandAt, commandEnd, mode, reader.view);
+    const outcome = this.#runInCore(bytes, commandAt, commandEnd, mode);
     if (outcome === DONE || outcome === FAILED)
       appendReply(output, engine.reply, engine.replyView, engine.replyBytes);
     else if (outcome === SCRIPT && !engine.row.takesSha)
-      return this.#runScript(reader, output, { command: engine.row, source: undefined });
+      return this.#runScript(engine.current.script(false), output);
     else if (outcome === OUTCOME.WRONG_ARITY) output.write(error(arityError(engine.row)));
     else if (outcome === OUTCOME.NOT_NOW) output.write(error(READ_ONLY_CALL));
     else if (outcome === UNKNOWN || outcome === SCRIPT) {
@@ -253,15 +282,15 @@ export class Attempt implements ScriptHost, TransactionHost {
     return this.#name === RESTORE_COLLECTION && this.limits === undefined && this.#call.hasBudget;
   }
 
-  #runScript(reader: Commands, output: ReplyWriter, { command, source }: Script): Result {
+  #runScript(script: Script, output: ReplyWriter): Result {
+    if (loadedEngine === undefined) return 'lua';
+    const { command } = script;
     const start = output.at;
     const { objects } = this.#budget;
     const isReadOnly = command.category === 'read' || !this.#call.mayWrite;
     this.#name = command.name;
     try {
-      const { bytes, view = viewOf(bytes), commandAt, commandEnd } = reader;
-      const args = new ArgumentReader().reset(bytes, commandAt, commandEnd);
-      if (!evaluate(this, args, view, source, isReadOnly, output)) return 'lua';
+      loadedEngine.run(this, script, isReadOnly, output);
     } catch (thrown) {
       if (!(thrown instanceof ReplyError)) throw thrown;
       output.write(error(thrown.message));

@@ -62,19 +62,6 @@ export function hasOnlyKey(call: Uint8Array, key: Uint8Array): boolean {
   return isSame(call, onlyArgs.at, onlyArgs.end, key, prefixLength(key, 0, key.length), key.length);
 }
 
-/** A script whose command has been checked. Without `source`, that is its first argument. */
-export interface Script {
-  readonly command: KeyspaceCommand;
-  readonly source: Buffer | undefined;
-}
-
-/** A cursor over the commands of a call. */
-export interface Commands extends Omit<CallReader<Uint8Array>, never> {
-  readonly script?: Script | undefined;
-  /** On `bytes`, if it has one already. */
-  readonly view?: DataView | undefined;
-}
-
 /** Commands that run as one unit, and what their attempts have learned so far. */
 export abstract class Call implements Lookups {
   /** The commands and watches have names in it. */
@@ -101,7 +88,7 @@ export abstract class Call implements Lookups {
   subscribers: SubscriberCounts | undefined;
 
   /** A cursor before the first command. It charges the running budget. */
-  abstract read(): Commands;
+  abstract read(): CallReader<Uint8Array>;
 
   /** If `isSharded`: whether it may use the key with the name `bytes[at, end)`. */
   abstract isLocal(bytes: Uint8Array, at: number, end: number): boolean;

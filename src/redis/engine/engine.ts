@@ -5,7 +5,7 @@
  */
 import { createRequire } from 'node:module';
 import type { WorkLimits } from '../../base/workBudget.js';
-import { copyView, LOOP_BYTES, viewOf } from '../../protocol/bytes.js';
+import { copyView, LOOP_BYTES } from '../../protocol/bytes.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import type { CallLimits } from '../../security/callLimits.js';
 import type { ArenaGeometry } from '../../store/geometry.js';
@@ -13,7 +13,7 @@ import type { StoreLane } from '../../store/lane.js';
 import { copyShared } from '../../store/sharedMemoryCopy.js';
 import { ROWS } from './commandTable.js';
 import type { KeyspaceCommand } from './redisCommand.js';
-import { INTERRUPTED, load, MODE, OUTCOME, W, Workspace } from './workspace.js';
+import { INTERRUPTED, load, MODE, OUTCOME, RUN_REPLY_AT, W, Workspace } from './workspace.js';
 
 type Geometry = Pick<ArenaGeometry, 'maxValueBytes' | 'maxFrameBytes' | 'largeStageBytes'>;
 
@@ -26,12 +26,20 @@ export interface TransactionHost {
   valueOnDisk(key: Uint8Array, version: bigint): Uint8Array | undefined;
 }
 
+export interface ScriptServer {
+  /**
+   * Runs the script that `serve` has reached in a workspace, whose keys have a routing `slot` in
+   * `MODE.CLUSTER`. Returns DONE or FAILED after `setResult`, and otherwise NOT_NOW or STATUS.
+   */
+  serveScript(workspace: Workspace, slot: number, replyAt: number): number;
+}
+
 interface Xxh3 {
   xxh64(input: Uint8Array): bigint;
 }
 
 // V8 folds the constants of this module, but loads and checks an imported one at each use.
-const { DONE, FAILED, OTHER_ARENA } = OUTCOME;
+const { DONE, OTHER_ARENA } = OUTCOME;
 const KEEP_BYTES = 4096;
 
 const engines = new WeakMap<StoreLane, Engine>();
@@ -50,14 +58,12 @@ export class Engine {
   readonly maxBytes: number;
   /** The one whose words describe the latest result. */
   current: Workspace;
-  /** After `run` or `listKeys`: the reply is the first `replyBytes` of these. */
-  reply: Uint8Array;
-  replyView: DataView;
-  replyBytes = 0;
-  #home: Workspace;
+  /** The number of the row that `run` has found. */
+  #row = 0;
   /** The start of a reply that exceeds the outbox. */
   readonly #spilled = new FrameWriter(KEEP_BYTES);
   #host: TransactionHost | undefined;
+  #scripts: ScriptServer | undefined;
   #mode = 0;
 
   /** A lane has one engine, which its first caller creates. */
@@ -72,9 +78,6 @@ export class Engine {
     const maxBytes = Math.min(Math.max(maxHeapBytes, 4 * maxValueBytes), largeStageBytes);
     this.workspaces = lane.arenaLanes.map((part) => new Workspace(part));
     this.current = this.workspaces[0] as Workspace;
-    this.#home = this.current;
-    this.reply = this.current.outbox;
-    this.replyView = this.current.outboxView;
     this.maxBytes = maxBytes;
     const instances = this.workspaces.map(({ core }) => core);
     for (const [arena, workspace] of this.workspaces.entries()) {
@@ -108,12 +111,19 @@ export class Engine {
         return this.#host?.isLocal(inbox, start, start + length) === true;
       },
       digest: (at, length) => digestOf(workspace.bytesAt(at, length)),
+      evaluate: (slot, arena, replied) => {
+        // Its first command most likely has its first key.
+        this.current = this.workspaces[arena] as Workspace;
+        const outcome = (this.#scripts as ScriptServer).serveScript(workspace, slot, replied);
+        this.current = workspace;
+        return outcome;
+      },
     };
   }
 
   #spill(bytes: number): true {
     const to = this.#spilled.extend(bytes);
-    copyShared(this.#spilled.bytes, to, this.current.outbox.subarray(0, bytes));
+    copyShared(this.#spilled.bytes, to, this.current.reply.subarray(0, bytes));
     return true;
   }
 
@@ -130,10 +140,18 @@ export class Engine {
 
   /**
    * See `assembly/redis/serve.ts`. The input and the results are in the `current` arena. It
-   * overwrites the input of the others. Throws `LaneTrap`.
+   * overwrites the input of the others. `MODE.SCRIPTS` needs `scripts`. Throws `LaneTrap`.
    */
-  serve(at: number, end: number, mode: number, work: number, nowMs: number): number {
+  serve(
+    at: number,
+    end: number,
+    mode: number,
+    work: number,
+    nowMs: number,
+    scripts?: ScriptServer,
+  ): number {
     const serving = this.current;
+    this.#scripts = scripts;
     serving.lane.core.events?.discard();
     try {
       return serving.core.serve(at, end, mode, work, nowMs);
@@ -143,6 +161,8 @@ export class Engine {
       if (interrupted === serving) return outcome;
       this.current = serving;
       return serving.core.recoverFrom(interrupted.word(W.ARENA), outcome);
+    } finally {
+      this.#scripts = undefined;
     }
   }
 
@@ -160,39 +180,55 @@ export class Engine {
    * `OUTCOME`. `mode` may add `RESP3` and `WRITES`. It is faster with a `view` on `bytes`. Throws
    * `LaneTrap`.
    */
-  run(bytes: Uint8Array, at: number, end: number, mode: number, work: number, view?: DataView) {
-    let outcome = OTHER_ARENA;
-    this.#spilled.clear();
-    for (let word = W.ARENA; outcome === OTHER_ARENA; word = W.DETAIL) {
-      this.#home = this.current = this.workspaces[this.current.word(word)] as Workspace;
-      const { core, inbox, inboxView, inboxAt } = this.#home;
-      if (end - at > inbox.length) return OUTCOME.MALFORMED;
-      if (view !== undefined && end - at <= LOOP_BYTES) copyView(inboxView, 0, view, at, end);
-      else load(inbox, bytes, at, end);
-      try {
-        outcome = core.run(inboxAt, (inboxAt + end - at) | 0, this.#mode | mode, work);
-      } catch (thrown) {
-        outcome = this.current.recover(thrown);
-        this.#spilled.clear();
-      }
+  run(
+    bytes: Uint8Array,
+    at: number,
+    end: number,
+    mode: number,
+    work: number,
+    view?: DataView,
+  ): number {
+    const home = this.current;
+    const { core, inbox, inboxView, inboxAt } = home;
+    if (end - at > inbox.length) return OUTCOME.MALFORMED;
+    if (view !== undefined && end - at <= LOOP_BYTES) copyView(inboxView, 0, view, at, end);
+    else load(inbox, bytes, at, end);
+    this.#spilled.truncate(0);
+    let outcome: number;
+    try {
+      outcome = core.run(inboxAt, (inboxAt + end - at) | 0, this.#mode | mode, work);
+    } catch (thrown) {
+      outcome = this.current.recover(thrown);
+      this.#spilled.truncate(0);
     }
-    if (outcome === DONE || outcome === FAILED) this.#takeReply();
-    return outcome;
+    this.#row = home.word(W.ROW);
+    if (this.#spilled.at > 0) this.#spill(this.#restBytes());
+    if (outcome !== OTHER_ARENA) return outcome;
+    this.current = this.workspaces[home.word(W.DETAIL)] as Workspace;
+    return this.run(bytes, at, end, mode, work, view);
   }
 
   /** The command that `run` has found. */
   get row(): KeyspaceCommand {
-    return ROWS[this.#home.word(W.ROW)] as KeyspaceCommand;
+    return ROWS[this.#row] as KeyspaceCommand;
   }
 
-  #takeReply(): void {
-    const spilled = this.#spilled;
-    const bytes = this.current.word(W.REPLY_BYTES);
-    const isWhole = spilled.at === 0;
-    if (!isWhole) this.#spill(bytes);
-    this.reply = isWhole ? this.current.outbox : spilled.bytes;
-    this.replyView = isWhole ? this.current.outboxView : viewOf(spilled.bytes);
-    this.replyBytes = isWhole ? bytes : spilled.at;
+  /** After `run` has returned DONE or FAILED: the reply is the first `replyBytes` of these. */
+  get reply(): Uint8Array {
+    return this.#spilled.at === 0 ? this.current.reply : this.#spilled.bytes;
+  }
+
+  get replyView(): DataView {
+    return this.#spilled.at === 0 ? this.current.replyView : this.#spilled.view;
+  }
+
+  get replyBytes(): number {
+    return this.#spilled.at || this.#restBytes();
+  }
+
+  /** Of the reply, after what has been spilled. */
+  #restBytes(): number {
+    return this.current.word(W.REPLY_BYTES) - RUN_REPLY_AT;
   }
 
   /**
@@ -230,13 +266,14 @@ export class Engine {
       this.current = workspace;
       this.#spilled.clear();
       workspace.core.listUsedKeys(withReads);
-      this.#takeReply();
-      target.data(this.reply.subarray(0, this.replyBytes));
+      target.data(this.#spilled.frame());
+      target.data(workspace.reply.subarray(0, this.#restBytes()));
     }
   }
 
   end(): void {
-    this.pause();
+    // `serve` pauses after each batch.
+    if (this.#scripts === undefined) this.pause();
     this.#host = undefined;
     this.#spilled.clear(KEEP_BYTES);
   }

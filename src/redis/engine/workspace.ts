@@ -1,14 +1,16 @@
 /** The host's side of a lane's workspace in one arena; see `assembly/redis/workspace.ts`. */
 import { copyInto } from '../../base/byteRanges.js';
-import { viewOf } from '../../protocol/bytes.js';
+import { copyView, LOOP_BYTES, viewOf } from '../../protocol/bytes.js';
 import type { FrameWriter } from '../../protocol/frameWriter.js';
+import type { Lookups } from '../../protocol/resp/call.js';
 import { copyRange } from '../../protocol/resp/replyWriter.js';
 import type { CallLimits } from '../../security/callLimits.js';
 import { partsOf } from '../../security/roles.js';
 import type { CoreFunctions } from '../../store/core.js';
-import type { Lane } from '../../store/lane.js';
+import { type Lane, LaneTrap } from '../../store/lane.js';
 import { copyShared } from '../../store/sharedMemoryCopy.js';
 import { nativeFlagsOf } from './commandTable.js';
+import { Script } from './script.js';
 import { constant, constants } from './tableCore.js';
 
 // biome-ignore format: a table
@@ -22,7 +24,7 @@ export const OUTCOME = constants('OUTCOME_', [
 // biome-ignore format: a table
 export const MODE = constants('MODE_', [
   'RESP3', 'READS', 'WRITES', 'CLUSTER', 'LIMITS', 'ANONYMOUS', 'SAMPLE', 'ALONE', 'EXCLUSIVE',
-  'RANGES', 'BLOCKS',
+  'RANGES', 'BLOCKS', 'SCRIPTS',
 ]);
 
 // biome-ignore format: a table
@@ -31,13 +33,16 @@ export const W = constants('W_', [
   'WORK', 'HITS', 'MISSES', 'AT', 'END', 'ROW', 'COUNT', 'KEY_AT', 'KEY_LENGTH', 'SLOT',
   'COUNTED_ROWS', 'COSTLIEST_WORK', 'COSTLIEST_ROW', 'COSTLIEST_KEY_AT', 'COSTLIEST_KEY_LENGTH',
   'SAMPLED_KEYS', 'SAMPLE_ROW', 'SAMPLE_KEY_AT', 'SAMPLE_KEY_LENGTH', 'LINKS', 'COUNTED',
-  'COUNTS', 'UNSHARDED', 'SLOTS', 'LIMITS', 'INPUT',
+  'COUNTS', 'TABLE', 'UNSHARDED', 'SLOTS', 'LIMITS', 'INPUT',
 ]);
 
 /** By the detail of the outcome REFUSED. */
 export const REFUSALS = [undefined, 'category', 'denied_command', 'key', 'key_size'] as const;
 
 export const INPUT_BYTES = constant('INPUT_BYTES');
+/** Where the reply of `run` starts in the outbox. A script starts before this position. */
+export const RUN_REPLY_AT = constant('REPLY_BYTES_ENOUGH');
+export const SCRIPT_REPLY_BYTES = constant('REPLY_BYTES') - RUN_REPLY_AT;
 /** The core's units of work in one unit of `base/workBudget.ts`. */
 export const CORE_UNITS = 4;
 
@@ -110,13 +115,18 @@ export class Workspace {
   /** The replies start at its first byte. */
   readonly outbox: Uint8Array;
   readonly outboxView: DataView;
-  /** The positions of these three in the arena. */
+  /** Its part from `RUN_REPLY_AT` on. */
+  readonly reply: Uint8Array;
+  readonly replyView: DataView;
+  /** The positions of the first three in the arena. */
   readonly inputAt: number;
   readonly inboxAt: number;
   readonly outboxAt: number;
   /** A tag by which the writer of `input` recognizes its own bytes. */
   inputId = 0;
   readonly #words: Int32Array;
+  readonly #inputScript: Script;
+  readonly #inboxScript: Script;
   #limits: CallLimits | undefined;
 
   constructor(lane: Lane) {
@@ -130,6 +140,10 @@ export class Workspace {
     this.inboxView = viewOf(this.inbox);
     this.outbox = lane.outbox();
     this.outboxView = viewOf(this.outbox);
+    this.reply = this.outbox.subarray(RUN_REPLY_AT);
+    this.replyView = viewOf(this.reply);
+    this.#inputScript = new Script(this.input);
+    this.#inboxScript = new Script(this.inbox);
     // Signed like the words, so that differences are small integers in an arena of any size.
     this.inputAt = this.input.byteOffset | 0;
     this.inboxAt = this.inbox.byteOffset | 0;
@@ -164,8 +178,27 @@ export class Workspace {
     this.bytes.set(compiledLimits.get(limits) ?? compile(limits), W.LIMITS);
   }
 
+  /** Of the script that `serve` has reached, or else of the one that `run` has found. */
+  script(isServed: boolean): Script {
+    const script = isServed ? this.#inputScript : this.#inboxScript;
+    return script.select(this.word(W.ROW), this.word(W.TABLE), this.word(W.COUNT));
+  }
+
+  /** Hands `serve` the result of a script, whose reply follows `to` bytes of the outbox. */
+  setResult(reply: FrameWriter, to: number, work: number, { hits, misses }: Lookups): void {
+    if (reply.at <= LOOP_BYTES) copyView(this.outboxView, to, reply.view, 0, reply.at);
+    else copyShared(this.outbox, to, reply.frame());
+    this.setWord(W.ERROR_AT, to);
+    this.setWord(W.REPLY_BYTES, to + reply.at);
+    this.setWord(W.WORK, work * CORE_UNITS);
+    this.setWord(W.HITS, hits);
+    this.setWord(W.MISSES, misses);
+  }
+
   /** Returns the outcome of a call of the core that has thrown. Throws `LaneTrap`. */
   recover(thrown: unknown): number {
+    // A script may have passed it through `serve`.
+    if (thrown instanceof LaneTrap) throw thrown;
     if (thrown !== INTERRUPTED) throw this.lane.fail(thrown);
     return this.core.recover();
   }

@@ -8,7 +8,7 @@ import { ARRAY, writeCommand } from '../../protocol/resp/command.js';
 import { splitInlineCommand } from '../../protocol/resp/inlineCommand.js';
 import type { CallLimits } from '../../security/callLimits.js';
 import { ROWS } from '../engine/commandTable.js';
-import type { Engine } from '../engine/engine.js';
+import type { Engine, ScriptServer } from '../engine/engine.js';
 import {
   INPUT_BYTES,
   load,
@@ -28,7 +28,7 @@ export class RespProtocolError extends Error {
 }
 
 /** How the next commands are to run. */
-export interface ServeOptions {
+export interface ServeOptions extends ScriptServer {
   /** The database and `MODE` bits. */
   readonly mode: number;
   readonly limits: CallLimits | undefined;
@@ -166,8 +166,7 @@ export class CommandInput {
     if (this.#knownBytes > INPUT_BYTES) {
       // It is only parsed, for which the outbox will do.
       load(workspace.outbox, bytes, start, knownEnd);
-      const parseOnly = { ...options, mode: options.mode & ~RUNS };
-      return this.#run(bytes, start, knownEnd, (workspace.outboxAt - start) | 0, parseOnly);
+      return this.#run(bytes, start, knownEnd, (workspace.outboxAt - start) | 0, options, RUNS);
     }
     if (this.#sliceId === 0 || this.#sliceEnd < Math.max(knownEnd, start + 1)) {
       this.#sliceId = ++lastSliceId;
@@ -179,19 +178,21 @@ export class CommandInput {
     if (workspace.inputId !== this.#sliceId)
       load(workspace.input, bytes, this.#sliceAt, this.#sliceEnd);
     workspace.inputId = this.#sliceId;
-    return this.#run(
-      bytes,
-      start,
-      this.#sliceEnd,
-      (workspace.inputAt - this.#sliceAt) | 0,
-      options,
-    );
+    const shift = (workspace.inputAt - this.#sliceAt) | 0;
+    return this.#run(bytes, start, this.#sliceEnd, shift, options);
   }
 
   /** `bytes[at, end)` are in the arena, at positions that are higher by `shift`. */
-  #run(bytes: Uint8Array, at: number, end: number, shift: number, options: ServeOptions): number {
-    const { mode, work, nowMs } = options;
-    const outcome = this.#engine.serve((at + shift) | 0, (end + shift) | 0, mode, work, nowMs);
+  #run(
+    bytes: Uint8Array,
+    at: number,
+    end: number,
+    shift: number,
+    options: ServeOptions,
+    offModes = 0,
+  ): number {
+    const [from, to, mode] = [(at + shift) | 0, (end + shift) | 0, options.mode & ~offModes];
+    const outcome = this.#engine.serve(from, to, mode, options.work, options.nowMs, options);
     const workspace = this.#engine.current;
     const stopAt = (workspace.word(W.AT) - shift) | 0;
     const isInline = bytes !== this.#bytes;
@@ -261,7 +262,6 @@ export class CommandInput {
     workspace.inputId = 0;
     load(workspace.input, command.bytes, 0, command.at);
     // As in Redis, the length of a line is the only limit before a login.
-    const unlimited = { ...options, mode: options.mode & ~MODE.ANONYMOUS };
-    return this.#run(command.bytes, 0, command.at, workspace.inputAt, unlimited);
+    return this.#run(command.bytes, 0, command.at, workspace.inputAt, options, MODE.ANONYMOUS);
   }
 }

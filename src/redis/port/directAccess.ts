@@ -10,9 +10,10 @@ import { ClientPrincipal, userOf } from '../../security/clientPrincipal.js';
 import { CLIENT, UNAUTHENTICATED } from '../../security/principal.js';
 import type { Engine } from '../engine/engine.js';
 import { constants } from '../engine/tableCore.js';
-import { CORE_UNITS, MODE, W } from '../engine/workspace.js';
+import { CORE_UNITS, MODE, OUTCOME, W, type Workspace } from '../engine/workspace.js';
 import type { ServeOptions } from './commandInput.js';
 import { type ConnectionState, mayBlock } from './connectionState.js';
+import { DirectCall } from './directCall.js';
 import type { Routed } from './parsedCommand.js';
 
 /** About a millisecond, in the core's units. Costlier commands wait for a fair turn. */
@@ -40,6 +41,8 @@ export class DirectAccess implements ServeOptions {
   #isSampling = false;
   /** Whether the client's state allows it. */
   #isDirect = false;
+  /** Runs the scripts until the client's state may have changed. */
+  #scripts: DirectCall | undefined;
   /** The core may have written since `begin`. */
   hasWritten = false;
 
@@ -82,6 +85,7 @@ export class DirectAccess implements ServeOptions {
   /** A request has been added that may run on this node. Later commands must not overtake it. */
   suspend(): void {
     this.#access = 0;
+    this.#scripts = undefined;
   }
 
   /** Must follow `begin`, and every command that the host has started. */
@@ -100,10 +104,12 @@ export class DirectAccess implements ServeOptions {
       client.tracking === undefined;
     this.#isDirect = isPermitted && isPlain && !session.hasUnexecutedFrames;
     const isServed = this.#isDirect && !isQueuing && !client.replies.skipsNext;
+    this.#scripts = undefined;
     this.limits = hasRole ? principal.callLimits : undefined;
     this.mode =
       client.database |
       (isServed ? modeOf(this.#access) : 0) |
+      (isServed && this.#access === DIRECT.all ? MODE.SCRIPTS : 0) |
       (client.version === 3 ? MODE.RESP3 : 0) |
       (isQueuing || client.host.hasPeers ? MODE.CLUSTER : 0) |
       (hasRole ? MODE.LIMITS : 0) |
@@ -111,11 +117,20 @@ export class DirectAccess implements ServeOptions {
       (principal === UNAUTHENTICATED ? MODE.ANONYMOUS : this.#isSampling ? MODE.SAMPLE : 0);
   }
 
-  mayCall(key: Routed | undefined): boolean {
+  /** A transaction needs the inboxes for its commands. */
+  #isFree(): boolean {
     const { pipeline, lane } = this.#client.host.thread;
-    if (this.#access !== DIRECT.all || !this.#isDirect) return false;
-    // A transaction needs the inboxes for its commands.
-    if (lane.queuedBytes > 0 || !pipeline.turns.isFree) return false;
+    return lane.queuedBytes === 0 && pipeline.turns.isFree;
+  }
+
+  serveScript(workspace: Workspace, slot: number, replyAt: number): number {
+    if (!this.#isFree()) return OUTCOME.NOT_NOW;
+    this.#scripts ??= new DirectCall(this.#client);
+    return this.#scripts.serve(workspace, slot, replyAt);
+  }
+
+  mayCall(key: Routed | undefined): boolean {
+    if (this.#access !== DIRECT.all || !this.#isDirect || !this.#isFree()) return false;
     if (!this.#client.host.hasPeers) return true;
     if (key === undefined || key.slot < 0) return false;
     const { bytes } = this.#engine.current;
@@ -124,11 +139,13 @@ export class DirectAccess implements ServeOptions {
   }
 
   onCalled(units: number): void {
-    const { pipeline, clock } = this.#client.host.thread;
     this.hasWritten = true;
     this.#uncharged += units;
     if (this.#uncharged < CHARGED_WORK) return;
-    const { session } = this.#client;
+    const { session, host } = this.#client;
+    const { pipeline, clock } = host.thread;
+    // A batch of scripts must not keep the lane pinned for longer than a single one does.
+    this.#engine.pause();
     pipeline.turns.charge(userOf(session.principal), session, this.#uncharged / 1000);
     this.#uncharged = 0;
     this.nowMs = clock.nowMs();

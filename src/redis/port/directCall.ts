@@ -5,47 +5,46 @@
  */
 import { isInMask } from '../../base/databases.js';
 import { slotOfName } from '../../base/slot.js';
+import type { Publisher } from '../../pipeline/callRunner.js';
 import { StatusError } from '../../protocol/errors.js';
-import type { WatchedKey } from '../../protocol/resp/call.js';
-import type { RespVersion } from '../../protocol/resp/reply.js';
+import { FrameWriter } from '../../protocol/frameWriter.js';
+import { CallReader, writeCallHead } from '../../protocol/resp/call.js';
 import { ReplyWriter } from '../../protocol/resp/replyWriter.js';
 import { STATUS } from '../../protocol/status.js';
 import { ClientPrincipal } from '../../security/clientPrincipal.js';
-import { Attempt } from '../calls/attempt.js';
-import { Call, type Commands, type Script } from '../calls/preparedCall.js';
+import { Attempt, type Result } from '../calls/attempt.js';
+import { Call } from '../calls/preparedCall.js';
 import { sendMessages } from '../calls/scriptMessages.js';
+import { OUTCOME, W, type Workspace } from '../engine/workspace.js';
+import type { ScriptCopies } from '../scripting/threadScripts.js';
 import type { ConnectionState } from './connectionState.js';
 import { type CallParts, spansSlots } from './keyedCommands.js';
-import { hasKey, type KeyedCommand, NO_SLOT } from './parsedCommand.js';
+import { hasKey, NO_SLOT } from './parsedCommand.js';
 
 const KEEP_BYTES = 64 * 1024;
-const NO_BYTES = new Uint8Array(0);
+const { DONE, FAILED } = OUTCOME;
+const ERROR = '-'.charCodeAt(0);
 
 /** The replies of the latest direct call of this thread. */
 export const directReplies = new ReplyWriter(2);
 
-export class DirectCall extends Call implements Commands {
-  bytes: Uint8Array = NO_BYTES;
-  view: DataView | undefined;
-  commandAt = 0;
-  commandEnd = 0;
-  script: Script | undefined;
-  readonly isMalformed = false;
-  readonly mayBlock = false;
-  readonly version: RespVersion;
-  readonly watched: readonly WatchedKey[];
-  readonly #commands: readonly KeyedCommand[];
-  #slot = NO_SLOT;
-  #next = 0;
+/** The value of a CALL with the commands of the latest one. */
+const value = new FrameWriter();
 
-  private constructor({ database, host, access }: ConnectionState, parts: CallParts) {
+export class DirectCall extends Call {
+  readonly #client: ConnectionState;
+  readonly #attempt: Attempt;
+  #scripts: ScriptCopies | undefined;
+  #slot = NO_SLOT;
+
+  constructor(client: ConnectionState) {
     super();
-    this.version = parts.version;
+    const { database, host, access } = client;
     this.database = database;
     this.isSharded = host.hasPeers && !isInMask(host.thread.view.unsharded, database);
     this.limits = access.limits;
-    this.watched = parts.watched;
-    this.#commands = parts.commands;
+    this.#client = client;
+    this.#attempt = new Attempt(host.attemptDeps, this, access.nowMs);
   }
 
   /**
@@ -53,49 +52,62 @@ export class DirectCall extends Call implements Commands {
    * array. Throws `StatusError` if only some writes were stored, so that it must not be repeated.
    */
   static run(client: ConnectionState, parts: CallParts, isExec: boolean): DirectCall | undefined {
-    const { host, access, session } = client;
     const key = parts.routed.find(hasKey);
-    if (!access.mayCall(key) || spansSlots(client, parts.routed)) return undefined;
+    if (!client.access.mayCall(key) || spansSlots(client, parts.routed)) return undefined;
     // The same limit as for a CALL, so that a transaction does not depend on the way that it takes.
-    session.checkCallSize(key ? key.keyEnd - key.keyAt : 0, parts);
-    const call = new DirectCall(client, parts);
+    client.session.checkCallSize(key ? key.keyEnd - key.keyAt : 0, parts);
+    const call = new DirectCall(client);
     call.#slot = key?.slot ?? NO_SLOT;
     directReplies.clear(KEEP_BYTES);
+    value.clear(KEEP_BYTES);
+    writeCallHead(value, parts);
+    for (const command of parts.commands) command.writeTo(value);
     if (isExec) directReplies.arrayHeader(parts.commands.length);
-    const attempt = new Attempt(host.attemptDeps, call, access.nowMs);
-    const result = attempt.run(directReplies);
-    access.onCalled(attempt.usedWork);
+    const result = call.#finish(call.#attempt.run(directReplies));
     if (result === STATUS.OUTCOME_UNKNOWN) throw new StatusError(result);
-    if (result !== STATUS.OK) return undefined;
-    const { publisher } = host.attemptDeps;
-    if (publisher !== undefined) sendMessages(publisher, attempt.messages);
+    return result === STATUS.OK ? call : undefined;
+  }
+
+  /** See `ScriptServer`. It may be called again as long as it returns DONE. */
+  serve(workspace: Workspace, slot: number, replyAt: number): number {
+    const { host, access, version } = this.#client;
+    const attempt = this.#attempt;
+    const script = workspace.script(true);
+    const { command, bytes, view, count } = script;
+    this.#scripts ??= host.scripts.copies;
+    script.source = this.#scripts.find(command.takesSha, bytes, script.at(1), script.end(1), view);
+    // Only a CALL finds out whether a large script exceeds the size limit.
+    const size = (script.source?.length ?? Infinity) + script.end(count - 1) - script.at(0);
+    const mayRun = 4 * size < host.thread.limits.maxFrameBytes;
+    this.#slot = slot;
+    directReplies.clear(KEEP_BYTES);
+    directReplies.version = version;
+    const result = mayRun && this.#finish(attempt.runServed(script, access.nowMs, directReplies));
+    if (result !== STATUS.OK) directReplies.clear();
+    workspace.setResult(directReplies, replyAt, attempt.usedWork, this);
+    if (result === STATUS.OK) return directReplies.bytes[0] === ERROR ? FAILED : DONE;
+    if (result !== STATUS.OUTCOME_UNKNOWN) return OUTCOME.NOT_NOW;
+    workspace.setWord(W.DETAIL, result);
+    return OUTCOME.STATUS;
+  }
+
+  #finish(result: Result): Result {
+    const { usedWork, messages, refusals } = this.#attempt;
+    this.#client.access.onCalled(usedWork);
+    if (result !== STATUS.OK || messages.length + refusals.length === 0) return result;
+    const { host, session } = this.#client;
     const { principal } = session;
-    for (const { rule, name } of attempt.refusals) {
+    // Only an attempt with a publisher has messages.
+    sendMessages(host.attemptDeps.publisher as Publisher, messages.splice(0));
+    for (const { rule, name } of refusals.splice(0)) {
       if (rule === 'work') host.thread.pipeline.recordOverBudget(principal, name);
       else if (principal instanceof ClientPrincipal) principal.recordRefusal(rule, name);
     }
-    return call;
+    return result;
   }
 
-  read(): Commands {
-    this.#next = 0;
-    return this;
-  }
-
-  get isAtEnd(): boolean {
-    return this.#next === this.#commands.length;
-  }
-
-  next(): boolean {
-    const parsed = this.#commands[this.#next];
-    if (parsed === undefined) return false;
-    this.#next++;
-    this.bytes = parsed.bytes;
-    this.view = parsed.view;
-    this.commandAt = parsed.at;
-    this.commandEnd = parsed.end;
-    this.script = parsed.command.group === 'scripting' ? parsed : undefined;
-    return true;
+  read(): CallReader<Uint8Array> {
+    return new CallReader(value.bytes, 0, value.at);
   }
 
   isLocal(bytes: Uint8Array, at: number, end: number): boolean {

@@ -22,7 +22,6 @@ import {
   mayBlock,
   Transaction,
 } from './connectionState.js';
-import { DirectCall, directReplies } from './directCall.js';
 import { errorReplyOf, NO_AUTH } from './errorReplies.js';
 import { inTurn } from './inTurn.js';
 import { partsOf, routingKeyOf, sendCall } from './keyedCommands.js';
@@ -39,6 +38,8 @@ export const MAX_UNCHARGED_ARGUMENTS = 200;
 const COMMANDS = new Map<string, ConnectionCommand>(
   SERVER_COMMANDS.map((command) => [command.name, command]),
 );
+/** The arguments of a command that has only its name, which need no copy. */
+const ONLY_NAMES = new Map([...COMMANDS.keys()].map((name) => [name, [Buffer.from(name)]]));
 const NAMES = [...KEYED_COMMANDS, ...SERVER_COMMANDS].map(({ name }) => name);
 const PARENTS = new Set(
   NAMES.filter((name) => name.includes('|')).map((name) => name.split('|')[0]),
@@ -136,12 +137,6 @@ function runServerCommand(client: ConnectionState, name: string, args: Arguments
 function send(client: ConnectionState, parsed: KeyedCommand): void {
   const { name } = parsed.command;
   const parts = partsOf(client, [parsed]);
-  const isScript = parsed.command.group === 'scripting';
-  const call = isScript ? DirectCall.run(client, parts, false) : undefined;
-  if (call !== undefined) {
-    client.replies.putWritten(directReplies, call);
-    return;
-  }
   if (!isSplit(client, name, parts.commands)) {
     sendCall(client, parts);
     return;
@@ -196,8 +191,9 @@ export function dispatch(client: ConnectionState, parsed: ParsedCommand, name = 
   }
   client.tracking?.onCommand(name);
   try {
+    const bare = parsed.count === 1 ? ONLY_NAMES.get(name) : undefined;
     if (isKeyed(parsed)) startKeyed(client, parsed);
-    else runServerCommand(client, name, parsed.keepArguments());
+    else runServerCommand(client, name, bare ?? parsed.keepArguments());
   } catch (thrown) {
     refuse(client, name, thrown);
   }

@@ -1,7 +1,6 @@
 /** A command that the core has parsed and not run. It stays in the bytes that it arrived in. */
 import { asBuffer } from '../../base/asBuffer.js';
 import { pooledCopy } from '../../base/byteRanges.js';
-import { viewOf } from '../../protocol/bytes.js';
 import type { FrameWriter } from '../../protocol/frameWriter.js';
 import {
   ArgumentReader,
@@ -50,30 +49,19 @@ export class ParsedCommand implements Routed {
   refusal: (typeof REFUSALS)[number];
   /** The core has run this blocking command, and it has found nothing. */
   isBlocked = false;
-  /** Of a script, once it is known. */
-  source: Buffer | undefined;
   /** In a CALL, these replace the arguments before `#restAt`. */
   #leading: Arguments | undefined;
   #restAt = 0;
   #isCopy = false;
   #args: Arguments | undefined;
-  #view: DataView | undefined;
 
   /** Makes it the command in `bytes[at, end)`. */
   reset(bytes: Uint8Array, at: number, end: number): void {
-    if (bytes !== this.bytes) this.#view = undefined;
     this.bytes = bytes;
     this.at = at;
     this.end = end;
-    this.source = undefined;
     this.#leading = undefined;
     this.#args = undefined;
-  }
-
-  /** On `bytes`. The commands of one read share it. For a copy, it would not be worth making. */
-  get view(): DataView | undefined {
-    if (!this.#isCopy) this.#view ??= viewOf(this.bytes);
-    return this.#view;
   }
 
   release(): void {

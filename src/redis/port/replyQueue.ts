@@ -10,7 +10,6 @@ import { IdTable } from '../../base/idTable.js';
 import type { Timer, Timers } from '../../base/timers.js';
 import { COUNTER, increment, type ThreadCounters } from '../../pipeline/sharedState.js';
 import { viewOf } from '../../protocol/bytes.js';
-import type { Lookups } from '../../protocol/resp/call.js';
 import type { RespVersion } from '../../protocol/resp/reply.js';
 import { copyRange, ReplyWriter } from '../../protocol/resp/replyWriter.js';
 import { descriptorOf, writeDirectly, writeStart } from '../../sockets/directSocket.js';
@@ -206,14 +205,6 @@ export class ReplyQueue {
     const writer = this.begin(sequence);
     appendReply(writer, outbox, outboxView, length);
     this.#advance(sequence, writer);
-  }
-
-  /** Adds the reply of the latest command. */
-  putWritten({ view, at }: ReplyWriter, { hits, misses }: Lookups): void {
-    const sequence = this.reserve();
-    const writer = this.begin(sequence);
-    copyRange(view, 0, at, writer);
-    this.commit(sequence, writer, hits, misses);
   }
 
   put(sequence: number, outcome: Outcome): void {

@@ -320,9 +320,14 @@ export class RespConnection
     this.#holdsReplies = false;
   }
 
-  sendReplies(): void {
-    if (this.#awaitsPeers()) this.replies.flushLater(this.#thread.timers);
-    else this.replies.flush();
+  /** With `soon`, the replies that the current task may add share the write. */
+  sendReplies(soon = false): void {
+    const { replies, session } = this;
+    // Commands that arrived together get their replies in one write, not in one for each node.
+    const awaitsPeers = session.forwardedBytes > 0 && replies.length > 0;
+    if (awaitsPeers && this.#isOneRead && !this.#isStalled) replies.flushLater(this.#thread.timers);
+    else if (soon) replies.flushSoon();
+    else replies.flush();
   }
 
   #process(): void {
@@ -347,12 +352,6 @@ export class RespConnection
     this.socket.end();
     // The client may keep its side open, and must not count as a subscriber meanwhile.
     this.#callResetListeners();
-  }
-
-  /** Commands that arrived together get their replies in one write, not in one for each node. */
-  #awaitsPeers(): boolean {
-    if (this.session.forwardedBytes === 0 || this.replies.length === 0) return false;
-    return this.#isOneRead && !this.#isStalled;
   }
 
   /**
@@ -623,8 +622,7 @@ export class RespConnection
   complete(sequence: number, outcome: Outcome): void {
     this.replies.put(sequence, outcome);
     if (this.#isProcessing) return;
-    if (this.#awaitsPeers()) this.replies.flushLater(this.#thread.timers);
-    else this.replies.flushSoon();
+    this.sendReplies(true);
     if (this.#isStalled || this.#isClosing) this.#processSoon();
   }
 
@@ -636,10 +634,8 @@ export class RespConnection
 
   onProgress(): void {
     const { replies } = this;
-    if (replies.length === 0) replies.flush();
-    else if (replies.earlyBytes > 2 * maxUnreadBytes(this.#thread.limits)) this.#dropSlowReader();
-    else if (this.#awaitsPeers()) replies.flushLater(this.#thread.timers);
-    else replies.flushSoon();
+    if (replies.earlyBytes > 2 * maxUnreadBytes(this.#thread.limits)) this.#dropSlowReader();
+    else this.sendReplies(replies.length > 0);
     if (this.#isStalled || this.#isClosing || this.session.paused) this.#processSoon();
   }
 

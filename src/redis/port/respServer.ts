@@ -1,6 +1,6 @@
 /** One thread's server of the Redis protocol. */
 
-import { type ScriptRequest, ThreadScripts } from '../../admin/redis/scriptCache.js';
+import type { ScriptRequest } from '../../admin/redis/scriptCache.js';
 import type { ClientConnection } from '../../server/ports/clientConnection.js';
 import { ConnectionSet } from '../../server/ports/connectionSet.js';
 import type {
@@ -10,6 +10,7 @@ import type {
   ProtocolServerFactory,
 } from '../../server/ports/protocolServer.js';
 import { type AttemptDeps, attemptDepsOf } from '../calls/attempt.js';
+import { ThreadScripts } from '../scripting/threadScripts.js';
 import { SlotRouting } from './admin/slotRouting.js';
 import { PORT_COMMANDS } from './portCommands.js';
 import { ReadBatch } from './readBatch.js';

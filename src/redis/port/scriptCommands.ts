@@ -4,21 +4,18 @@
  */
 
 import { asBuffer } from '../../base/asBuffer.js';
-import { BytesMemo } from '../../base/bytesMemo.js';
 import { OK, type Reply, ReplyError, status } from '../../protocol/resp/reply.js';
 import { userOf } from '../../security/clientPrincipal.js';
 import { argument, keyword } from '../engine/arguments.js';
 import type { Arguments } from '../engine/redisCommand.js';
 import { loadScriptEngine } from '../scripting/evalCommands.js';
 import { CallAborted } from '../scripting/scriptHost.js';
-import { sha1Of } from '../scripting/scriptSource.js';
+import { sha1Of, shaIn } from '../scripting/scriptSource.js';
 import { inTurn } from './inTurn.js';
 import type { KeyedCommand } from './parsedCommand.js';
 import type { RespClient, ServerCommand } from './serverCommand.js';
 
 const NO_SCRIPT = 'NOSCRIPT No matching script. Please use EVAL.';
-const SHA_DIGITS = 40;
-const MAX_MEMOIZED_SOURCE_BYTES = 16 * 1024;
 const HELP = [
   'SCRIPT <subcommand> [<arg> ...]. Subcommands are:',
   'EXISTS <sha1> [<sha1> ...]',
@@ -27,18 +24,6 @@ const HELP = [
   'LOAD <script>',
   'HELP',
 ].map(status);
-
-const shaIn = (bytes: Buffer): string => bytes.toString('latin1', 0, SHA_DIGITS + 1).toLowerCase();
-const shasByDigits = new BytesMemo<string>(SHA_DIGITS);
-const shasBySource = new BytesMemo<string>(MAX_MEMOIZED_SOURCE_BYTES);
-
-/** Reads a SHA-1 from, or computes it for, the argument `bytes[at, end)` of a script. */
-function shaOf({ command, bytes, view }: KeyedCommand, at: number, end: number): string {
-  const memo = command.takesSha ? shasByDigits : shasBySource;
-  const compute = command.takesSha ? shaIn : sha1Of;
-  const known = memo.get(bytes, at, end, view);
-  return known ?? memo.set(bytes, at, end, compute(asBuffer(bytes.subarray(at, end))));
-}
 
 /** Only a script that compiles is cached. Resolves to its SHA-1. */
 async function add(
@@ -62,12 +47,11 @@ const NAMES = { write: Buffer.from('eval'), read: Buffer.from('eval_ro') };
 
 /** Makes a script ready for a CALL, and returns true, if this thread has a copy of it. */
 export function tryPrepareScript(client: RespClient, script: KeyedCommand): boolean {
+  const { takesSha, category } = script.command;
   const reader = script.read();
   reader.next();
-  const source = client.host.scripts.peek(shaOf(script, reader.at, reader.end));
-  script.source = source;
-  if (source && script.command.takesSha)
-    script.rewrite(reader, [NAMES[script.command.category], source]);
+  const source = client.host.scripts.copies.find(takesSha, script.bytes, reader.at, reader.end);
+  if (source && takesSha) script.rewrite(reader, [NAMES[category], source]);
   return source !== undefined;
 }
 
@@ -79,8 +63,7 @@ export async function prepareScript(client: RespClient, script: KeyedCommand): P
   if (!script.command.takesSha) return void (await add(client, 'remember', text));
   const source = await client.host.scripts.fetch(userOf(client.principal), shaIn(text));
   if (source === undefined) throw new ReplyError(NO_SCRIPT);
-  script.source = Buffer.from(source, 'latin1');
-  script.rewrite(reader, [NAMES[script.command.category], script.source]);
+  script.rewrite(reader, [NAMES[script.command.category], Buffer.from(source, 'latin1')]);
 }
 
 async function exists(client: RespClient, args: Arguments): Promise<Reply> {

@@ -1,7 +1,6 @@
 /** The Redis commands that run on the thread of the client's connection, and their context. */
 
 import type { Socket } from 'node:net';
-import type { ThreadScripts } from '../../admin/redis/scriptCache.js';
 import type { Request } from '../../protocol/request.js';
 import type { Lookups } from '../../protocol/resp/call.js';
 import type { Reply, RespVersion } from '../../protocol/resp/reply.js';
@@ -9,6 +8,7 @@ import type { ResponseReader } from '../../protocol/responseReader.js';
 import type { Principal } from '../../security/principal.js';
 import type { Mailbox, ProtocolHost } from '../../server/ports/protocolServer.js';
 import type { Arguments, CommandInfo } from '../engine/redisCommand.js';
+import type { ThreadScripts } from '../scripting/threadScripts.js';
 
 /** Reported by INFO, as Valkey does. From 7.4 on, a library could assume HEXPIRE. */
 export const REDIS_VERSION = '7.2.4';

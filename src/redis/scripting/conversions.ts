@@ -11,7 +11,7 @@ import {
   status,
   verbatim,
 } from '../../protocol/resp/reply.js';
-import { isShortAscii, type ReplyWriter } from '../../protocol/resp/replyWriter.js';
+import { isShortAscii, ReplyWriter } from '../../protocol/resp/replyWriter.js';
 import { readText } from '../../protocol/text.js';
 import { truncateToInt64 } from './integerFormats.js';
 import {
@@ -35,6 +35,10 @@ const VALUE_OVERHEAD_BYTES = 32;
 /** Bounds one conversion: a small Lua table can refer to the same large value many times. */
 export class ConversionSize {
   #bytes = 0;
+
+  reset(): void {
+    this.#bytes = 0;
+  }
 
   /** Counts one value, also in the running budget. */
   add(bytes = 0): void {
@@ -106,15 +110,20 @@ function pushAggregate(vm: LuaVm, type: string, count: number, view: DataView, s
 /** Encodes what a script returns. */
 export class ReplyEncoder {
   readonly #vm: LuaVm;
-  readonly #out: ReplyWriter;
+  #out = new ReplyWriter(2, 0);
   /** The one that the script has chosen, which may not be the client's. */
-  readonly #version: RespVersion;
+  #version: RespVersion = 2;
   readonly #size = new ConversionSize();
 
-  constructor(vm: LuaVm, out: ReplyWriter, version: RespVersion) {
+  constructor(vm: LuaVm) {
     this.#vm = vm;
+  }
+
+  encodeTop(out: ReplyWriter, version: RespVersion): void {
     this.#out = out;
     this.#version = version;
+    this.#size.reset();
+    this.encode(this.#vm.slot(-1), 0);
   }
 
   encode(slot: number, depth: number): void {

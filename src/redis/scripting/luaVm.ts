@@ -24,6 +24,7 @@ export const LIGHT_USERDATA = 2;
 export const NUMBER = 3;
 export const STRING = 4;
 export const TABLE = 5;
+const FUNCTION = 6;
 export const TYPE_NAMES = 'nil boolean userdata number string table function userdata thread'.split(
   ' ',
 );
@@ -181,6 +182,11 @@ export class LuaVm {
     this.view.setInt32(this.state + STATE_AT.top, this.slot(-count), true);
   }
 
+  /** Pops the values above an index. */
+  setTop(index: number): void {
+    this.view.setInt32(this.state + STATE_AT.top, this.slot(index + 1), true);
+  }
+
   typeOf(slot: number): number {
     return this.view.getInt32(slot + TYPE_AT, true);
   }
@@ -276,6 +282,11 @@ export class LuaVm {
     const slot = this.#push(this.typeOf(from));
     this.view.setInt32(slot, this.#word(from), true);
     this.view.setInt32(slot + 4, this.#word(from + 4), true);
+  }
+
+  /** For the address of a function that is alive. The collector moves none. */
+  pushClosure(address: number): void {
+    this.view.setInt32(this.#push(FUNCTION), address, true);
   }
 
   pushNil(): void {
@@ -400,11 +411,17 @@ export class LuaVm {
     return this.#word(this.#word(this.slot(-1)) + TABLE_AT.nodes) !== this.#noNodes;
   }
 
-  /** Whether the table on top differs from one of `pushTable(length)` only in its elements. */
-  isPlainArray(length: number): boolean {
-    const table = this.#word(this.slot(-1));
-    if (this.#word(table + TABLE_AT.metatable) !== 0 || this.hasNodes()) return false;
-    return this.#word(table + TABLE_AT.arrayLength) === length;
+  /** Whether a value differs from a table of `pushTable(length)` only in its elements. */
+  isPlainArray(index: number, length: number): boolean {
+    const { view } = this;
+    const slot = this.slot(index);
+    if (view.getInt32(slot + TYPE_AT, true) !== TABLE) return false;
+    const table = view.getInt32(slot, true);
+    return (
+      view.getInt32(table + TABLE_AT.metatable, true) === 0 &&
+      view.getInt32(table + TABLE_AT.nodes, true) === this.#noNodes &&
+      view.getInt32(table + TABLE_AT.arrayLength, true) === length
+    );
   }
 
   /**

@@ -6,10 +6,11 @@ import type { Random } from '../../base/random.js';
 import { MIB } from '../../base/sizes.js';
 import { COST, chargeWork, withoutCharge } from '../../base/workBudget.js';
 import { NOTHING_STORED } from '../../protocol/resp/call.js';
-import type { ArgumentReader } from '../../protocol/resp/command.js';
 import { error, type Reply, ReplyError } from '../../protocol/resp/reply.js';
 import type { ReplyWriter } from '../../protocol/resp/replyWriter.js';
 import type { WasmModule } from '../../store/wasm.js';
+import { parseInteger } from '../engine/arguments.js';
+import type { Script } from '../engine/script.js';
 import { openBitLibrary } from './bitLibrary.js';
 import { ReplyEncoder } from './conversions.js';
 import { openJsonLibrary } from './jsonLibrary.js';
@@ -34,25 +35,27 @@ const INSTANCE_COST = 3000;
 const MAX_ERROR_LEVELS = 4;
 /** The bottom of the main stack, which no script can reach. KEYS and ARGV are the latest ones. */
 const STACK = { globals: 1, errorHandler: 2, KEYS: 3, ARGV: 4 } as const;
+const FIRST_KEY = 3;
+const ZERO = 0x30;
 const COMPILE_ERROR = 'ERR Error compiling script (new function):';
 
-export interface Invocation {
-  readonly script: Buffer;
-  /** Whether `script` is from the cache of sources, so that it recurs and never changes. */
-  readonly isCached?: boolean;
-  /** Its next arguments are the keys, and then the values. `view` is on its bytes. */
-  readonly args: ArgumentReader;
-  readonly view: DataView;
-  readonly keyCount: number;
-  readonly valueCount: number;
-  readonly isReadOnly: boolean;
-}
-
 interface CompiledScript {
-  /** In Lua's registry. */
-  readonly reference: number;
+  /** The address of its function, which Lua's registry keeps alive. */
+  readonly closure: number;
+  readonly sha: string;
   /** Undefined without a shebang. */
   readonly mayWrite: boolean | undefined;
+}
+
+/** Throws `ReplyError`. */
+function keyCountOf(script: Script): number {
+  const digit =
+    script.end(2) - script.at(2) === 1 ? (script.bytes[script.at(2)] as number) - ZERO : -1;
+  const count = digit >= 0 && digit <= 9 ? digit : parseInteger(script.buffer(2));
+  if (count > script.count - FIRST_KEY)
+    throw new ReplyError("ERR Number of keys can't be greater than number of args");
+  if (count < 0) throw new ReplyError("ERR Number of keys can't be negative");
+  return count;
 }
 
 /** A sandbox and the scripts that it has compiled. */
@@ -63,6 +66,7 @@ class Interpreter {
   readonly #recentScripts = new BytesMemo<CompiledScript>(MAX_SCRIPT_BYTES);
   /** By the `Buffer` in the cache of sources, which saves comparing them. */
   readonly #cachedScripts = new WeakMap<Buffer, CompiledScript>();
+  readonly #encoder: ReplyEncoder;
   #scriptBytes = 0;
   #run: Run | undefined;
   /** Such as `user_script:1`. */
@@ -70,6 +74,7 @@ class Interpreter {
 
   constructor(vm: LuaVm, random: Random) {
     this.#vm = vm;
+    this.#encoder = new ReplyEncoder(vm);
     const libraries = {
       redis: () => openRedisLibrary(vm, () => this.#run as Run),
       cjson: openJsonLibrary,
@@ -92,7 +97,7 @@ class Interpreter {
     return this.#vm.memoryBytes;
   }
 
-  /** Throws `ReplyError`. */
+  /** `isCached` says that `script` recurs and never changes. Throws `ReplyError`. */
   compile(script: Buffer, isCached = false): CompiledScript {
     const recent = this.#recentScripts;
     const { length } = script;
@@ -118,30 +123,36 @@ class Interpreter {
       vm.pop();
       throw new ReplyError(`${COMPILE_ERROR} ${message}`);
     }
-    const reference = vm.c.luaL_ref(vm.state, REGISTRY);
-    const compiled = { reference, mayWrite: flags && !flags.includes('no-writes') };
+    const closure = vm.c.lua_topointer(vm.state, -1);
+    vm.c.luaL_ref(vm.state, REGISTRY);
+    const mayWrite = flags && !flags.includes('no-writes');
+    const compiled = { closure, sha: sha1Of(script), mayWrite };
     this.#scripts.set(source, compiled);
     this.#scriptBytes += script.length;
     return compiled;
   }
 
-  run(host: ScriptHost, invocation: Invocation, output: ReplyWriter): void {
-    const { script, isCached, isReadOnly } = invocation;
+  run(host: ScriptHost, script: Script, isReadOnly: boolean, output: ReplyWriter): void {
     const vm = this.#vm;
-    const { c, state } = vm;
+    const { source } = script;
+    const keysEnd = FIRST_KEY + keyCountOf(script);
     chargeWork(2 * COST.command);
-    const { reference, mayWrite } = this.compile(script, isCached);
+    const { closure, sha, mayWrite } = this.compile(
+      source ?? script.buffer(1),
+      source !== undefined,
+    );
     if (isReadOnly && mayWrite)
       throw new ReplyError('ERR Can not execute a script with write flag using *_ro command.');
     const run: Run = { host, isReadOnly: isReadOnly || mayWrite === false, version: 2 };
     this.#run = run;
     this.#errorPosition = '';
-    this.#setArray('KEYS', invocation, invocation.keyCount);
-    this.#setArray('ARGV', invocation, invocation.valueCount);
-    c.lua_rawgeti(state, REGISTRY, reference);
-    if (c.lua_pcall(state, 0, 1, STACK.errorHandler) !== 0) output.write(this.#errorReply(script));
-    else new ReplyEncoder(vm, output, run.version).encode(vm.slot(-1), 0);
-    vm.pop(vm.top - STACK.ARGV);
+    this.#setArray(STACK.KEYS, script, FIRST_KEY, keysEnd);
+    this.#setArray(STACK.ARGV, script, keysEnd, script.count);
+    vm.pushClosure(closure);
+    if (vm.c.lua_pcall(vm.state, 0, 1, STACK.errorHandler) !== 0)
+      output.write(this.#errorReply(sha));
+    else this.#encoder.encodeTop(output, run.version);
+    vm.setTop(STACK.ARGV);
     this.#run = undefined;
   }
 
@@ -149,27 +160,23 @@ class Interpreter {
    * A script can keep nothing for the next one. So the last table is used again, if overwriting its
    * elements leaves it exactly like a new one.
    */
-  #setArray(name: 'KEYS' | 'ARGV', { args, view }: Invocation, count: number): void {
+  #setArray(index: number, script: Script, from: number, to: number): void {
     const vm = this.#vm;
-    vm.pushCopy(vm.slot(name === 'KEYS' ? STACK.KEYS : STACK.ARGV));
-    if (vm.typeAt(-1) !== TABLE || !vm.isPlainArray(count)) this.#replaceArray(name, count);
-    for (let n = 1; n <= count && args.next(); n++) {
-      vm.pushRange(view, args.at, args.end);
-      vm.setElement(n);
+    if (!vm.isPlainArray(index, to - from)) this.#replaceArray(index, to - from);
+    for (let n = from; n < to; n++) {
+      vm.pushRange(script.view, script.at(n), script.end(n));
+      vm.c.lua_rawseti(vm.state, index, n - from + 1);
     }
-    vm.pop();
   }
 
-  /** Replaces the table on top. A stack has room for the few values that this takes. */
-  #replaceArray(name: 'KEYS' | 'ARGV', length: number): void {
+  /** A stack has room for the few values that this takes. */
+  #replaceArray(index: number, length: number): void {
     const vm = this.#vm;
-    vm.pop();
     vm.pushTable(length);
-    vm.pushString(name);
+    vm.pushString(index === STACK.KEYS ? 'KEYS' : 'ARGV');
     vm.pushCopy(vm.slot(-2));
     vm.c.lua_rawset(vm.state, STACK.globals);
-    vm.pushCopy(vm.slot(-1));
-    vm.c.lua_replace(vm.state, STACK[name]);
+    vm.c.lua_replace(vm.state, index);
   }
 
   #recordErrorPosition(): number {
@@ -182,7 +189,7 @@ class Interpreter {
     return 1;
   }
 
-  #errorReply(script: Buffer): Reply {
+  #errorReply(sha: string): Reply {
     const vm = this.#vm;
     const type = vm.typeAt(-1);
     let text: string;
@@ -191,7 +198,7 @@ class Interpreter {
     else if (type === STRING || type === NUMBER) text = `ERR ${vm.bytesAt(-1)}`;
     else text = `ERR ${type === BOOLEAN ? vm.booleanAt(-1) : TYPE_NAMES[type]}`;
     const position = this.#errorPosition;
-    return error(position ? `${text} script: ${sha1Of(script)}, on @${position}.` : text);
+    return error(position ? `${text} script: ${sha}, on @${position}.` : text);
   }
 }
 
@@ -224,8 +231,8 @@ export class ScriptEngine {
    * Appends the reply. After an error of the script, its earlier writes remain, as in Redis.
    * Throws `ReplyError` if it cannot start, and `CallAborted` or `OverBudgetError` at a limit.
    */
-  run(host: ScriptHost, invocation: Invocation, output: ReplyWriter): void {
-    this.#withInterpreter(host.user, (own) => own.run(host, invocation, output));
+  run(host: ScriptHost, script: Script, isReadOnly: boolean, output: ReplyWriter): void {
+    this.#withInterpreter(host.user, (own) => own.run(host, script, isReadOnly, output));
   }
 
   /** After any exception but `ReplyError`, the instance is in an undefined state. */

@@ -5,6 +5,7 @@ import { COST, chargeWork } from '../../base/workBudget.js';
 import { ReplyError } from '../../protocol/resp/reply.js';
 
 export const MAX_SCRIPT_BYTES = 1024 * 1024;
+export const SHA_DIGITS = 40;
 
 /** Only `no-writes` has an effect: the others allow what is never refused, or always. */
 const FLAGS = ['no-writes', 'allow-oom', 'allow-stale', 'no-cluster', 'allow-cross-slot-keys'];
@@ -15,6 +16,10 @@ export interface ScriptSource {
   /** Undefined if there is no shebang, such as `#!lua flags=no-writes`. */
   readonly flags: readonly string[] | undefined;
 }
+
+/** The SHA-1 that an argument names. */
+export const shaIn = (bytes: Buffer): string =>
+  bytes.toString('latin1', 0, SHA_DIGITS + 1).toLowerCase();
 
 export function sha1Of(bytes: Uint8Array): string {
   chargeWork(COST.command + bytes.length * COST.textByte);

@@ -1,9 +1,6 @@
 import { expect, it } from 'vitest';
-import {
-  NodeScripts,
-  type ScriptRequest,
-  ThreadScripts,
-} from '../../../src/admin/redis/scriptCache.js';
+import { NodeScripts, type ScriptRequest } from '../../../src/admin/redis/scriptCache.js';
+import { ThreadScripts } from '../../../src/redis/scripting/threadScripts.js';
 
 function twoThreads(beforeResponse = async (_request: ScriptRequest): Promise<void> => {}) {
   const node = new NodeScripts();
@@ -24,9 +21,9 @@ it('shares a script, also an empty one, until any thread flushes', async () => {
   await a.add('load', { user: 'ann', sha: 'sha', source: '' });
   expect(await b.exist(['other', 'sha'])).toEqual([false, true]);
   expect(await b.fetch('bob', 'sha')).toBe('');
-  expect(b.peek('sha')).toEqual(Buffer.alloc(0));
+  expect(b.copies.get('sha')).toEqual(Buffer.alloc(0));
   await a.flush();
-  expect(b.peek('sha')).toBeUndefined();
+  expect(b.copies.get('sha')).toBeUndefined();
   expect(await b.fetch('bob', 'sha')).toBeUndefined();
 });
 
@@ -36,7 +33,7 @@ it('keeps no copy of a response that a flush has overtaken', async () => {
   });
   await a.add('load', { user: 'ann', sha: 'sha', source: 'return 1' });
   await b.fetch('bob', 'sha');
-  expect(b.peek('sha')).toBeUndefined();
+  expect(b.copies.get('sha')).toBeUndefined();
 });
 
 it('evicts the oldest scripts of EVAL, but not those of SCRIPT LOAD for them', async () => {
@@ -45,7 +42,7 @@ it('evicts the oldest scripts of EVAL, but not those of SCRIPT LOAD for them', a
   for (let n = 0; n < 30; n++)
     await a.add('remember', { user: 'ann', sha: `${n}`, source: ' '.repeat(2 ** 20) });
   expect(await b.exist(['loaded', '0', '29'])).toEqual([true, false, true]);
-  expect(a.peek('0')).toBeUndefined();
+  expect(a.copies.get('0')).toBeUndefined();
 });
 
 it("does not let one user evict another's scripts, even those that both have loaded", async () => {

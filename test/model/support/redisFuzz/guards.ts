@@ -21,7 +21,8 @@ const AREAS: readonly (readonly [string, number, string])[] = [
   ['W_BATCH', 1024, 'W_SEALED'],
   ['W_FOREIGN', constant('FOREIGN_KEY') + 0xffff, 'W_LIMITS'],
   ['W_LIMITS', constant('LIMITS_BYTES'), 'W_ARGUMENTS'],
-  ['W_ARGUMENTS', constant('ARGUMENTS_BYTES'), 'W_INPUT'],
+  ['W_ARGUMENTS', constant('ARGUMENTS_BYTES'), 'W_RUN_ARGUMENTS'],
+  ['W_RUN_ARGUMENTS', constant('RUN_ARGUMENTS_BYTES'), 'W_INPUT'],
   ['W_INPUT', constant('INPUT_BYTES'), 'W_STAGE'],
   ['W_STAGE', constant('STAGE_BYTES'), 'W_WAITERS'],
 ];
@@ -33,7 +34,7 @@ export class Guards {
 
   /** The workspace must be that of the last lane but one, and the last lane must stay unused. */
   constructor(workspace: Workspace, geometry: ArenaGeometry, largeStageBytes: number) {
-    const { inbox, outbox, bytes, lane } = workspace;
+    const { inbox, outbox, reply, bytes, lane } = workspace;
     const at = (name: string): number => bytes.byteOffset + constant(name);
     const largeStageAt = at('WORKSPACE_BYTES') + constant('WORKSPACE_BYTES');
     const scratchAt = workspace.word(constant('W_SCRATCH_AT'));
@@ -48,7 +49,13 @@ export class Guards {
     this.#keep('of the settings', at('W_ARENA'), at('W_DETAIL'));
     this.#keep('of the command table', at('W_ROWS'), at('W_TEXT'));
     const stageEnd = at('W_STAGE') + constant('STAGE_BYTES');
-    this.#poisoned = [outbox.byteOffset, scratchAt, at('W_STAGE'), stageEnd - POISON_BYTES];
+    this.#poisoned = [
+      outbox.byteOffset,
+      reply.byteOffset,
+      scratchAt,
+      at('W_STAGE'),
+      stageEnd - POISON_BYTES,
+    ];
   }
 
   #guard(name: string, from: number, to = from + GUARD_BYTES): void {

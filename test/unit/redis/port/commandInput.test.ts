@@ -37,7 +37,14 @@ class Reader {
   #isRefused = false;
 
   constructor(mode = 0) {
-    this.#options = { mode, limits: undefined, work: 4000, nowMs: node.timers.nowMs() };
+    const serveScript = (): number => OUTCOME.NOT_NOW;
+    this.#options = {
+      mode,
+      limits: undefined,
+      work: 4000,
+      nowMs: node.timers.nowMs(),
+      serveScript,
+    };
   }
 
   /** `maxSteps` leaves commands in the input, as a stalled connection does. */

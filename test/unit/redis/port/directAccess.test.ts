@@ -226,6 +226,71 @@ it('a pipeline over three arenas replies and counts as in one, without a CALL', 
   expect(submit).not.toHaveBeenCalled();
 });
 
+/** Each has the key K and one value. */
+const SCRIPTS = [
+  "return(redis.call('incrby',KEYS[1],ARGV[1]))",
+  "return{redis.call('get',KEYS[1]),redis.call('get',KEYS[1]..'absent'),ARGV[1]}",
+  "redis.call('incr',KEYS[1])return(redis.call('lpop',KEYS[1]))",
+  "return(redis.pcall('lpop',KEYS[1]))",
+  "redis.setresp(3)return(redis.call('hgetall',KEYS[1]..'absent'))",
+  "return(redis.call('set',KEYS[1]..'x',ARGV[1]:rep(300)))",
+  'return(ARGV[1]:rep(70000))',
+];
+
+describe.each<Setup>([{}, { arenas: 3, database: 2, version: 3 }, { hasPeers: true }])(
+  'scripts among other commands, with %j,',
+  (setup) => {
+    const linesOf = (script: string, n: number): string[] =>
+      ['INCR K', `EVAL ${script} 1 K 7`, 'MGET K Kx', `EVAL_RO ${script} 1 K 7`, 'DECR K'].map(
+        (line) => line.replace(/\bK(?=x?\b)/g, `{${n}}`),
+      );
+
+    it('reply and count as in a CALL', async () => {
+      const [direct, called] = [await start(setup), await start({ ...setup, isDirect: false })];
+      const submit = vi.spyOn(direct.node.pipeline, 'submit');
+      for (const [n, script] of SCRIPTS.entries()) {
+        // The first one finds that the script is not cached.
+        for (const needsCall of [true, false]) {
+          submit.mockClear();
+          const lines = linesOf(script, n);
+          expect(await direct.send(...lines)).toEqual(await called.send(...lines));
+          expect(submit.mock.calls.length > 0, script).toBe(needsCall);
+        }
+      }
+      expect(countsOf(direct.node)).toEqual(countsOf(called.node));
+    });
+
+    it.each([
+      [
+        'a reply that exceeds the outbox',
+        `EVAL redis.call('incr',KEYS[1])return(('x'):rep(2^20)) 1 K`,
+      ],
+      [
+        'many arguments',
+        `EVAL redis.call('incr',KEYS[1])return(#ARGV..ARGV[5000]) 1 K${' a'.repeat(5000)}`,
+      ],
+      ['a long command', `EVAL return(redis.call('exists',unpack(ARGV))) 1 K${' K'.repeat(5000)}`],
+      ['no end', "EVAL redis.call('incr',KEYS[1])while(1)do(tostring)(1)end 1 K"],
+    ])('run once if they have %s', async (_, line) => {
+      const [direct, called] = [await start(setup), await start({ ...setup, isDirect: false })];
+      const lines = ['INCR K', line, 'INCR K'];
+      for (let n = 0; n < 2; n++)
+        expect(await direct.send(...lines)).toEqual(await called.send(...lines));
+    });
+  },
+);
+
+it("an error of a script's second key leaves the earlier replies of its batch intact", async () => {
+  const { send } = await start({ arenas: 3 });
+  const script = "EVAL return(redis.pcall('rpoplpush',KEYS[1],KEYS[2])) 2";
+  await send(`${script} a b`);
+  for (let n = 0; n < 12; n++) {
+    await send(`RPUSH from${n} ${LONG}`, `RPUSH full${n} ${'x'.repeat(MAX_VALUE_BYTES - 100)}`);
+    const replies = await send('ECHO before', `${script} from${n} full${n}`, `LLEN from${n}`);
+    expect(replies).toEqual(['$6 before', expect.stringMatching(/^-ERR .*size limit/), ':1']);
+  }
+});
+
 it.each(['INCR K', 'MSET L 1 K 1', 'MSET K 1 L 1', 'EXISTS L K'])(
   'a command waits in its turn for the gate of any arena: %s',
   async (command) => {
@@ -302,7 +367,7 @@ it.each(IN_ONE_ATTEMPT)('a trap of the core in %s fails the thread', async (...c
   // The first script waits for Lua, in a CALL.
   await send(...commands);
   const trap = new LaneTrap('trapped');
-  vi.spyOn(engineOf(node), 'commit').mockImplementation(() => {
+  vi.spyOn(engineOf(node), 'commit').mockImplementationOnce(() => {
     throw trap;
   });
   send(...commands).catch(ignore);

@@ -1,0 +1,91 @@
+/** One thread's copies of the scripts in the node's cache. */
+import {
+  type AddedScript,
+  BoundedScripts,
+  type ScriptRequest,
+} from '../../admin/redis/scriptCache.js';
+import { asBuffer } from '../../base/asBuffer.js';
+import { BytesMemo } from '../../base/bytesMemo.js';
+import { MIB } from '../../base/sizes.js';
+import { SHA_DIGITS, sha1Of, shaIn } from './scriptSource.js';
+
+const COPIED_BYTES = 4 * MIB;
+const MAX_MEMOIZED_SOURCE_BYTES = 16 * 1024;
+
+export interface ThreadScriptsDeps {
+  /** Reaches `NodeScripts.handle`. */
+  readonly ask: (request: ScriptRequest) => Promise<string | undefined>;
+  /** In memory that the node's threads share. A thread drops its copies when the count changes. */
+  readonly flushes: { readonly scriptFlushes: number; countScriptFlush(): void };
+}
+
+export class ScriptCopies extends BoundedScripts<Buffer> {
+  /** Some of them, by the argument of EVALSHA and of EVAL. */
+  readonly #byDigits = new BytesMemo<Buffer>(SHA_DIGITS, 4);
+  readonly #bySource = new BytesMemo<Buffer>(MAX_MEMOIZED_SOURCE_BYTES);
+
+  /** Like `get`, for the argument `bytes[at, end)`, which is a SHA-1 or else a source. */
+  find(isSha: boolean, bytes: Uint8Array, at: number, end: number, view?: DataView) {
+    const memo = isSha ? this.#byDigits : this.#bySource;
+    const known = memo.get(bytes, at, end, view);
+    if (known !== undefined) return known;
+    const source = this.get((isSha ? shaIn : sha1Of)(asBuffer(bytes.subarray(at, end))));
+    return source && memo.set(bytes, at, end, source);
+  }
+
+  override add(user: string, sha: string, source: Buffer): void {
+    super.add(user, sha, source);
+    // It may have evicted others.
+    this.#byDigits.clear();
+    this.#bySource.clear();
+  }
+}
+
+export class ThreadScripts {
+  readonly #deps: ThreadScriptsDeps;
+  #copies = new ScriptCopies(COPIED_BYTES);
+  #flushes = 0;
+
+  constructor(deps: ThreadScriptsDeps) {
+    this.#deps = deps;
+  }
+
+  /** Those since the latest flush. */
+  get copies(): ScriptCopies {
+    const flushes = this.#deps.flushes.scriptFlushes;
+    if (flushes !== this.#flushes) this.#copies = new ScriptCopies(COPIED_BYTES);
+    this.#flushes = flushes;
+    return this.#copies;
+  }
+
+  async fetch(user: string, sha: string): Promise<string | undefined> {
+    const flushes = this.#deps.flushes.scriptFlushes;
+    const source = await this.#deps.ask({ action: 'get', sha });
+    if (source !== undefined) this.#keep({ user, sha, source }, flushes);
+    return source;
+  }
+
+  async add(action: 'load' | 'remember', script: AddedScript): Promise<void> {
+    const flushes = this.#deps.flushes.scriptFlushes;
+    await this.#deps.ask({ action, ...script });
+    this.#keep(script, flushes);
+  }
+
+  async exist(shas: readonly string[]): Promise<boolean[]> {
+    const digits = await this.#deps.ask({ action: 'exists', shas });
+    return shas.map((sha, at) => digits?.[at] === '1' || this.copies.get(sha) !== undefined);
+  }
+
+  async flush(): Promise<void> {
+    await this.#deps.ask({ action: 'flush' });
+    this.#deps.flushes.countScriptFlush();
+  }
+
+  /** A response that a flush has overtaken is not kept. */
+  #keep({ user, sha, source }: AddedScript, flushesAtRequest: number): void {
+    const { copies } = this;
+    // Node's pool would keep more memory alive than is counted.
+    if (this.#flushes === flushesAtRequest)
+      copies.add(user, sha, Buffer.alloc(source.length, source, 'latin1'));
+  }
+}
