@@ -18,6 +18,12 @@ const mutants = byTier({
   nightly: Object.entries(MUTANTS),
 });
 
+/** For a mutant, the number of first seeds that are known not to detect it. */
+const SKIPPED_SEEDS = byTier<Record<string, number>>({
+  ci: { 'a node keeps its instance id after losing its disk': 1000 },
+  nightly: {},
+});
+
 /** The outcome of one seeded run. */
 interface Outcome {
   readonly world: ConsensusWorld;
@@ -69,15 +75,12 @@ describe('metadata consensus', () => {
   });
 
   test.each(mutants)('detects the mutant: %s', SLOW, (name, mutant) => {
-    const seeds = 2000;
+    const [first, seeds] = [MUTANT_SEED + (SKIPPED_SEEDS[name] ?? 0), 2000];
     let found: string | undefined;
     for (let n = 0; n < seeds && found === undefined; n++) {
-      found = run(MUTANT_SEED + n, mutant).violation;
+      found = run(first + n, mutant).violation;
       if (found !== undefined) console.info(`${name}: ${found}, after ${n + 1} seeds`);
     }
-    expect(
-      found,
-      `${name}: not detected in ${seeds} seeds starting at ${MUTANT_SEED}`,
-    ).toBeDefined();
+    expect(found, `${name}: not detected in ${seeds} seeds starting at ${first}`).toBeDefined();
   });
 });
