@@ -1,5 +1,5 @@
 /** Decides whether removing a member loses copies of keys, and says which. */
-import { ownedBy, ownersOf, type Placement } from '../topology/placement.js';
+import { byOwners, type Placement } from '../topology/placement.js';
 
 export interface RemovalSources {
   readonly placement: Placement;
@@ -12,12 +12,15 @@ export interface RemovalSources {
 /** The percentage of the partitions that `id` holds, and no other owner that is up and complete. */
 function onlyCopyPercent(id: string, sources: RemovalSources): number {
   const { placement, previousPlacement: holders = placement, isUp, recovering } = sources;
-  const isOwned = ownedBy(holders, id);
   const hasCopy = (owner: { id: string }): boolean =>
     isUp(owner.id) && !recovering.includes(owner.id);
+  const isOnlyCopy = byOwners(
+    holders,
+    (owners) => owners.some((owner) => owner.id === id) && !owners.some(hasCopy),
+  );
   let count = 0;
   for (let partition = 0; partition < holders.partitions; partition++)
-    if (isOwned(partition) && !ownersOf(holders, partition).some(hasCopy)) count++;
+    if (isOnlyCopy(partition)) count++;
   return Math.ceil((100 * count) / holders.partitions);
 }
 

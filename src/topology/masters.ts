@@ -7,7 +7,7 @@
  * that the previous master has stopped and has delivered its writes (`masterHandover.ts`). The same
  * goes for the roles of the other strategies (`roles.ts`).
  */
-import { type Placement, representativesOf } from './placement.js';
+import { byOwners, type Placement } from './placement.js';
 import type { Layout, Member } from './topology.js';
 
 /** How fit a member is to be a master; the lowest is best. The numbers are sent between nodes. */
@@ -57,29 +57,22 @@ function masterIn({ holders, rankOf }: Assignment, key: Uint8Array): Member | un
 }
 
 function partitionsMasteredBy(id: string, { holders, rankOf }: Assignment): number[] {
-  const representatives = representativesOf(holders.placement);
-  const isMaster = new Uint8Array(representatives.length);
+  const { placement } = holders;
+  const isMaster = byOwners(placement, (owners) => masterAmong(owners, rankOf)?.id === id);
   const partitions: number[] = [];
-  for (let partition = 0; partition < representatives.length; partition++) {
-    const first = representatives[partition] as number;
-    if (first === partition && masterAmong(holders.of(first), rankOf)?.id === id)
-      isMaster[first] = 1;
-    if (isMaster[first] === 1) partitions.push(partition);
-  }
+  for (let partition = 0; partition < placement.partitions; partition++)
+    if (isMaster(partition)) partitions.push(partition);
   return partitions;
 }
 
 /** The distinct lists of owners that these partitions of `layout` had under earlier `holders`. */
-function ownersThen(partitions: number[], layout: Layout, holders: Holders): (readonly Member[])[] {
-  const representatives = representativesOf(holders.placement);
-  const isListed = new Uint8Array(representatives.length);
-  const lists: (readonly Member[])[] = [];
+function ownersThen(partitions: number[], layout: Layout, holders: Holders): Set<Member[]> {
+  const listOf = byOwners(holders.placement, (owners) => owners);
+  const lists = new Set<Member[]>();
   for (const partition of partitions) {
     // Ranges are only ever split, so this one lies within one range of each earlier layout.
     const from = layout.ranges[partition]?.from;
-    const first = representatives[from ? holders.partitionOf(from) : partition] as number;
-    if (isListed[first] === 0) lists.push(holders.of(first));
-    isListed[first] = 1;
+    lists.add(listOf(from ? holders.partitionOf(from) : partition));
   }
   return lists;
 }

@@ -249,6 +249,24 @@ export function representativesOf({ members, partitions, copies, owners }: Place
   return representatives;
 }
 
+/** Returns `compute` for a partition's owners, which runs once for each distinct list of them. */
+export function byOwners<T extends NonNullable<unknown>>(
+  placement: Placement,
+  compute: (owners: Member[]) => T,
+): (partition: number) => T {
+  const representatives = representativesOf(placement);
+  const results = new Map<number, T>();
+  return (partition) => {
+    const first = representatives[partition] as number;
+    let result = results.get(first);
+    if (result === undefined) {
+      result = compute(ownersOf(placement, first));
+      results.set(first, result);
+    }
+    return result;
+  };
+}
+
 /** The number of partitions each member owns, in member order. */
 export function loadsOf(placement: Placement): Uint32Array {
   const loads = new Uint32Array(placement.members.length);

@@ -7,7 +7,7 @@
  */
 import { SLOTS } from '../../base/slot.js';
 import { rangeOf } from '../../topology/partition.js';
-import { ownedBy, ownersOf, type Placement, placementOf } from '../../topology/placement.js';
+import { byOwners, ownedBy, type Placement, placementOf } from '../../topology/placement.js';
 import {
   compareKeys,
   type Layout,
@@ -37,22 +37,24 @@ function mayMiss(before: number, after: number): boolean {
   return Math.floor(after / 2) + 1 <= missing;
 }
 
-function idsOf(placement: Placement, partition: number): string[] {
-  return ownersOf(placement, partition).map(({ id }) => id);
+function idsOf(owners: readonly Member[]): string[] {
+  return owners.map(({ id }) => id);
 }
 
 /** Compares the ownership of two placements. */
 class PlacementDiff {
-  readonly #from: Placement;
   readonly #to: Placement;
+  readonly #sourcesOf: (fromIndex: number) => readonly string[];
+  readonly #ownersOf: (toIndex: number) => string;
   /** For each member of `to`, by index: whether it owns a given partition of `from`. */
   readonly #ownedBefore: readonly ((partition: number) => boolean)[];
   /** Whether owners that stay must stream too. */
   readonly #includesStayingOwners: boolean;
 
   constructor(from: Placement, to: Placement) {
-    this.#from = from;
     this.#to = to;
+    this.#sourcesOf = byOwners(from, idsOf);
+    this.#ownersOf = byOwners(to, (owners) => idsOf(owners).sort().join());
     this.#includesStayingOwners = mayMiss(from.copies, to.copies);
     this.#ownedBefore = to.members.map(({ id }) => ownedBy(from, id));
   }
@@ -65,17 +67,13 @@ class PlacementDiff {
     toIndex: number,
   ): void {
     const { owners, copies, members } = this.#to;
-    let sources: string[] | undefined;
-    let all = '';
     for (let at = toIndex * copies; at < (toIndex + 1) * copies; at++) {
       const owner = owners[at] as number;
       const stays = this.#ownedBefore[owner]?.(fromIndex) === true;
       if (stays && !this.#includesStayingOwners) continue;
       const target = (members[owner] as Member).id;
-      if (sources === undefined) {
-        sources = idsOf(this.#from, fromIndex);
-        all = idsOf(this.#to, toIndex).sort().join();
-      }
+      const sources = this.#sourcesOf(fromIndex);
+      const all = this.#ownersOf(toIndex);
       const others = stays ? sources.filter((id) => id !== target) : sources;
       migrations.push({ partition: partition(), sources: others, target, owners: all });
     }
