@@ -21,11 +21,11 @@ import type { KeyScope } from '../security/roles.js';
 import type { Session } from './session.js';
 
 /** Rejects the requests that the session's principal may not make, and returns the others. */
-export function authorize(session: Session, frame: Uint8Array): Uint8Array | undefined {
+export function authorize(session: Session, frame: Uint8Array, isRateCounted = false) {
   const { principal } = session;
   if (principal instanceof ClientPrincipal) {
     const count = principal.privileges.countPermitted(frame);
-    if (count < 0) return checkEach(session, frame, principal);
+    if (count < 0) return checkEach(session, frame, principal, isRateCounted);
     const allowed = principal.takeRequests(count);
     return allowed === count ? frame : rejectAfter(session, frame, principal, allowed);
   }
@@ -66,6 +66,7 @@ function checkEach(
   session: Session,
   frame: Uint8Array,
   principal: ClientPrincipal,
+  isRateCounted: boolean,
 ): Uint8Array | undefined {
   const { privileges } = principal;
   let limited = 0;
@@ -75,7 +76,7 @@ function checkEach(
     const isExempt = command?.handler === 'service' && request.opcode !== OP_PUBLISH;
     const count = principal.hasRateLimit ? commandsIn(frame, request) : 1;
     const isWithinRate =
-      isExempt || session.isRateCounted || principal.takeRequests(count, count) === count;
+      isExempt || isRateCounted || principal.takeRequests(count, count) === count;
     const rule = isWithinRate ? privileges.checkRequest(frame, request) : principal.exceededRate;
     if (rule !== undefined) {
       principal.recordRefusal(rule, actionOf(session, request));
@@ -148,13 +149,13 @@ function filter(
     responses.push(responseMessage({ id, opcode, status: invalid || refusal }));
     if (responses.length === RESPONSES_PER_MESSAGE)
       session.send(Buffer.concat(responses.splice(0)));
-    if (session.slot < 0) return undefined;
+    if (!session.isOpen) return undefined;
   }
   if (from === 0) return frame;
   if (responses.length > 0) session.send(Buffer.concat(responses));
   // This includes a malformed remainder, which the core reports before it closes the connection.
   if (from < frame.length) allowed.push(frame.subarray(from));
-  return allowed.length === 0 || session.slot < 0 ? undefined : Buffer.concat(allowed);
+  return allowed.length === 0 || !session.isOpen ? undefined : Buffer.concat(allowed);
 }
 
 const RESPONSES_PER_MESSAGE = 1024;

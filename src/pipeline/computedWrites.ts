@@ -70,7 +70,7 @@ class Backlog {
 
 /** The replies of calls can be large, so those of a paused session wait. */
 function canRun({ session, calls, isWaiting }: CallQueue): boolean {
-  return calls.length > 0 && session.slot >= 0 && !session.paused && !isWaiting;
+  return calls.length > 0 && session.isOpen && !session.isPaused && !isWaiting;
 }
 
 /** These limit the work for one client in one tick. */
@@ -140,7 +140,7 @@ export class ComputedWrites implements Stage {
 
   /** A peer's leading calls need no turn while the core can finish them. Returns their end. */
   #runAtOnce(session: Session, frame: Uint8Array): number {
-    const isFirst = session.isPeer && !session.held && !this.#backlogs.has(session);
+    const isFirst = session.isPeer && !session.execution.held && !this.#backlogs.has(session);
     if (!isFirst || !isCall(frame[OPCODE_AT] as number) || !isWellFramed(frame, 0)) return 0;
     return this.#calls?.runAtOnce(session, frame) ?? 0;
   }
@@ -197,7 +197,7 @@ export class ComputedWrites implements Stage {
       for (const { bytes } of frames) backlog.receivedBytes -= bytes.length;
     for (const { bytes } of frames) {
       const local = route(bytes);
-      if (local !== undefined && session.slot >= 0) this.#divert(session, local);
+      if (local !== undefined && session.isOpen) this.#divert(session, local);
     }
     for (const waiter of backlog.waiters)
       waiter.untilBytes = Math.min(waiter.untilBytes, backlog.receivedBytes);
@@ -310,7 +310,7 @@ export class ComputedWrites implements Stage {
   }
 
   #awaitTurn(backlog: Backlog, queue: UserCalls): void {
-    if (backlog.session.slot < 0) queue.calls.clear();
+    if (!backlog.session.isOpen) queue.calls.clear();
     if (queue.calls.length === 0) backlog.calls.delete(queue.user);
     else if (this.#calls === undefined)
       this.#loadingCalls ??= this.#loadCalls().catch(this.#deps.onFailure);
@@ -339,7 +339,7 @@ export class ComputedWrites implements Stage {
     const { session, frames } = backlog;
     for (let frame = frames.peek(); frame !== undefined; frame = frames.peek()) {
       const length = this.#plainLength(frame.bytes);
-      if (session.slot < 0) frames.clear();
+      if (!session.isOpen) frames.clear();
       else if (length === 0 && frame.bytes.length > 0) return true;
       else this.#deps.executor.submit(session, backlog.take(length));
     }

@@ -15,7 +15,7 @@
  *   sessions.
  * - Delivery reports backpressure: all unexecuted frames move from the inbox back to their
  *   sessions' queues. The slow session is paused and the others are resubmitted. A session's frames
- *   stay in order, because new ones go to its queue while that is not empty (`Session.held`).
+ *   stay in order, because new ones go to its queue while that is not empty (`execution.held`).
  * - The inbox is full: it is executed at once, and a frame that still does not fit is queued.
  * - Another thread holds memory that is needed (WAIT): the rest stays in the inbox until the next
  *   tick.
@@ -142,15 +142,15 @@ export class Executor {
   open(session: Session): void {
     const slot = this.#freeSlots.pop() ?? this.#slots.length;
     this.#slots[slot] = session;
-    session.slot = slot;
+    session.execution.slot = slot;
   }
 
   /** Drops the session's queued frames. Those already in the inbox run without a response. */
   close(session: Session): void {
-    const slot = session.slot;
+    const { slot } = session.execution;
     if (slot < 0) return;
-    session.slot = -1;
-    session.queue.clear();
+    session.execution.slot = -1;
+    session.execution.queue.clear();
     this.#slots[slot] = undefined;
     if (this.#lane.queuedBytes === 0) this.#freeSlots.push(slot);
     else this.#closedSlots.push(slot);
@@ -159,15 +159,15 @@ export class Executor {
 
   /** Delivers responses that do not come from the lane. */
   respond(session: Session, responses: Uint8Array): void {
-    if (session.slot >= 0 && this.#deps.deliver(session, responses, 0)) session.pause();
+    if (session.isOpen && this.#deps.deliver(session, responses, 0)) session.pause();
   }
 
   /** Copies a frame of whole requests, to be executed at the end of this tick. */
   submit(session: Session, bytes: Uint8Array): void {
     if (!this.#scheduled) this.#schedule();
-    if (session.held || !this.#push(session, this.#arrivalMs, bytes))
+    if (session.execution.held || !this.#push(session, this.#arrivalMs, bytes))
       this.#submitLater(session, bytes);
-    session.submittedBytes += bytes.length;
+    session.execution.submittedBytes += bytes.length;
   }
 
   /**
@@ -183,8 +183,8 @@ export class Executor {
   /** The inbox must be empty, so that all unexecuted frames are in their sessions' queues. */
   #markDueWaiters(): void {
     for (const waiter of this.#waiters) {
-      const { session, untilBytes = Number.POSITIVE_INFINITY } = waiter;
-      if (session.submittedBytes - session.queue.bytes >= untilBytes) waiter.isDue = true;
+      const { submittedBytes, queue } = waiter.session.execution;
+      waiter.isDue ||= submittedBytes - queue.bytes >= (waiter.untilBytes ?? Infinity);
     }
   }
 
@@ -206,10 +206,11 @@ export class Executor {
   #push(session: Session, arrivalMs: number, bytes: Uint8Array): boolean {
     const lane = this.#lane;
     const { inboxRequests } = this.#deps;
-    const at = inboxRequests?.beforePush(session, bytes) ? lane.queuedBytes : -1;
-    session.inbox = this.#inbox;
-    const isPushed = lane.push(session.slot, session.principal.permissions, arrivalMs, bytes);
-    if (isPushed && at >= 0) inboxRequests?.onPushed(session, at, lane.queuedBytes);
+    const { execution, principal, tracker } = session;
+    const at = inboxRequests?.beforePush(tracker, bytes) ? lane.queuedBytes : -1;
+    execution.inbox = this.#inbox;
+    const isPushed = lane.push(execution.slot, principal.permissions, arrivalMs, bytes);
+    if (isPushed && at >= 0) inboxRequests?.onPushed(at, lane.queuedBytes);
     return isPushed;
   }
 
@@ -256,9 +257,9 @@ export class Executor {
 
   /** Unpauses a session, unless it still waits for too many tier reads. */
   resume(session: Session): void {
-    if (!session.paused || session.slot < 0 || this.#tier?.holds(session)) return;
-    session.paused = false;
-    if (session.queue.length === 0) session.held = false;
+    if (!session.isPaused || !session.isOpen || this.#tier?.holds(session)) return;
+    session.execution.paused = false;
+    if (session.execution.queue.length === 0) session.execution.held = false;
     else this.#addToBacklog(session);
     this.#schedule();
     this.#deps.onResumed?.(session);
@@ -272,29 +273,29 @@ export class Executor {
   }
 
   #submitLater(session: Session, bytes: Uint8Array): void {
-    if (session.slot < 0 || this.#failed) return;
-    if (!session.held) {
+    if (!session.isOpen || this.#failed) return;
+    if (!session.execution.held) {
       this.run();
       // Running may have held or closed the session.
-      if (session.slot < 0) return;
+      if (!session.isOpen) return;
     }
-    if (!session.held && this.#push(session, this.#arrivalMs, bytes)) return;
-    session.held = true;
-    session.queue.push(bytes.slice(), this.#arrivalMs);
+    if (!session.execution.held && this.#push(session, this.#arrivalMs, bytes)) return;
+    session.execution.held = true;
+    session.execution.queue.push(bytes.slice(), this.#arrivalMs);
     this.#addToBacklog(session);
-    if (session.queue.bytes > this.#deps.maxPipelinedBytes) session.overflow();
+    if (session.execution.queue.bytes > this.#deps.maxPipelinedBytes) session.overflow();
   }
 
   #addToBacklog(session: Session): void {
-    if (session.listed || session.paused) return;
-    session.listed = true;
+    if (session.execution.listed || session.execution.paused) return;
+    session.execution.listed = true;
     this.#backlog.push(session);
   }
 
   #tick(): void {
     this.#scheduled = false;
     this.#tickMs = Number.NaN;
-    for (const waiter of this.#waiters) waiter.untilBytes ??= waiter.session.submittedBytes;
+    for (const it of this.#waiters) it.untilBytes ??= it.session.execution.submittedBytes;
     if (this.#lane.queuedBytes === 0) this.#markDueWaiters();
     if (!this.idle) this.run();
     if (this.#waiters.length > 0) this.#callDueWaiters();
@@ -374,8 +375,8 @@ export class Executor {
     for (const { connection, bytes, arrivalMs } of taken.reverse()) {
       const session = this.#slots[connection];
       if (session === undefined) continue;
-      session.held = true;
-      session.queue.unshift(bytes, arrivalMs);
+      session.execution.held = true;
+      session.execution.queue.unshift(bytes, arrivalMs);
       if (session !== interrupted) waiting.add(session);
     }
     // The interrupted session goes last; the others in the order of their last frames.
@@ -397,16 +398,16 @@ export class Executor {
     this.#backlog = [];
     let at = 0;
     for (let session = waiting[at]; session !== undefined; session = waiting[++at]) {
-      session.listed = false;
-      if (session.slot < 0 || session.paused) continue;
-      const frame = session.queue.peek();
+      session.execution.listed = false;
+      if (!session.isOpen || session.execution.paused) continue;
+      const frame = session.execution.queue.peek();
       if (frame === undefined) {
-        session.held = false;
+        session.execution.held = false;
         continue;
       }
-      session.listed = true;
+      session.execution.listed = true;
       if (!this.#push(session, frame.arrivalMs, frame.bytes)) break;
-      session.queue.drop();
+      session.execution.queue.drop();
       waiting.push(session);
     }
     this.#backlog = waiting.slice(at);

@@ -88,8 +88,8 @@ export class HoldQueue<T extends Held> {
     const { session } = entry;
     this.#counts.set(session, (this.#counts.get(session) ?? 0) - 1);
     session.heldBytes -= sizeOf(entry);
-    if (session.slot < 0) return;
+    if (!session.isOpen) return;
     if (this.#deliver(session, responses, entry.closeCode)) session.pause();
-    else if (session.paused && !this.holds(session)) session.resumeIfWritable();
+    else if (session.isPaused && !this.holds(session)) session.resumeIfWritable();
   }
 }

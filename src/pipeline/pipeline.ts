@@ -53,12 +53,10 @@ export interface PipelineDeps
   readonly recorder?: RequestRecorder | undefined;
 }
 
-function toSession(inbox: InboxRequests | undefined): Deliver {
-  return (session, responses, closeCode) => {
-    const { scanScope } = session;
-    if (!inbox?.tryRecord(session, responses)) session.tracker?.onResponses(responses);
-    return session.deliver(scanScope ? filterScans(responses, scanScope) : responses, closeCode);
-  };
+function toSession(session: Session, responses: Uint8Array, closeCode: number): boolean {
+  const { scanScope } = session;
+  session.tracker?.onResponses(responses);
+  return session.deliver(scanScope ? filterScans(responses, scanScope) : responses, closeCode);
 }
 
 export class Pipeline {
@@ -77,7 +75,7 @@ export class Pipeline {
   readonly #executedHooks: (() => void)[] = [];
   readonly #accessHooks: ((session: Session) => number)[] = [];
   /** The response stages in order, followed by the session. */
-  readonly #responsePath: Deliver[];
+  readonly #responsePath: Deliver[] = [toSession];
   #localClient: LocalClient | undefined;
   /** The stage that routes requests, if there is one. */
   #router: Stage | undefined;
@@ -94,7 +92,6 @@ export class Pipeline {
       inbox: new InboxRequests(recorder, deps.lane),
       buffer: new CopyBuffer(() => this.sessions.map((session) => session?.tracker?.pending)),
     };
-    this.#responsePath = [toSession(this.#tracking?.inbox)];
     this.#executor = new Executor({
       ...deps,
       inboxRequests: this.#tracking?.inbox,
@@ -176,11 +173,15 @@ export class Pipeline {
     for (const stage of this.#requestStages) stage.close?.(session);
   }
 
-  /** Takes a frame of whole requests. The bytes are copied if they are needed after the call. */
-  submit(session: Session, frame: Uint8Array): void {
-    const inbox = session.tracker && !session.isPeer ? this.#tracking?.inbox : undefined;
-    inbox?.onArrival(session, frame, this.#executor.tickMs);
-    const local = this.#runRequestStages(session, authorize(session, frame));
+  /**
+   * Takes a frame of whole requests. The bytes are copied if they are needed after the call. With
+   * `isRateCounted`, the requests belong to a command that the rate limits have already admitted.
+   */
+  submit(session: Session, frame: Uint8Array, isRateCounted = false): void {
+    const { tracker } = session;
+    const inbox = tracker && !session.isPeer ? this.#tracking?.inbox : undefined;
+    if (tracker) inbox?.onArrival(tracker, frame, this.#executor.tickMs);
+    const local = this.#runRequestStages(session, authorize(session, frame, isRateCounted));
     if (local !== undefined) this.#computed.submit(session, local);
     inbox?.copyArriving();
   }
@@ -258,11 +259,11 @@ export class Pipeline {
     this.#computed.whenExecuted(session, deadlineMs, callback);
   }
 
-  #runRequestStages(session: Session, authorized: Uint8Array | undefined): Uint8Array | undefined {
+  #runRequestStages(session: Session, authorized: Uint8Array | undefined, isEarlier = false) {
     let rest = authorized;
     const stages = this.#requestStages;
     for (let n = 0; n < stages.length && rest !== undefined; n++) {
-      rest = (stages[n] as Stage).request?.(session, rest);
+      rest = (stages[n] as Stage).request?.(session, rest, isEarlier);
     }
     return rest;
   }
@@ -344,13 +345,14 @@ export class Pipeline {
   reroute(): void {
     for (const session of [...this.sessions]) {
       if (session === undefined || session.principal.kind === 'node') continue;
-      session.isReroutingEarlierFrames = session.forwardedBytes > 0;
-      for (const { bytes, arrivalMs } of session.paused ? session.queue.takeAll() : []) {
-        const local = this.#runRequestStages(session, bytes);
-        if (local !== undefined && session.slot >= 0) session.queue.push(local, arrivalMs);
+      const isEarlier = session.forwardedBytes > 0;
+      const route = (frame: Uint8Array) => this.#runRequestStages(session, frame, isEarlier);
+      const { paused, queue } = session.execution;
+      for (const { bytes, arrivalMs } of paused ? queue.takeAll() : []) {
+        const local = route(bytes);
+        if (local !== undefined && session.isOpen) queue.push(local, arrivalMs);
       }
-      this.#computed.reroute(session, (frame) => this.#runRequestStages(session, frame));
-      session.isReroutingEarlierFrames = false;
+      this.#computed.reroute(session, route);
     }
   }
 

@@ -1,7 +1,7 @@
 /**
  * A session is a source of requests and the sink of their responses: a WebSocket connection, one
  * HTTP request, a backup or the node's own client. A protocol subclasses it and passes frames to
- * `Pipeline.submit`. Stages keep their own per-session state, keyed by the session.
+ * `Pipeline.submit`. A stage keeps its own state by session, unless others have to read it.
  */
 import type { ClientDescription } from '../protocol/http/diagnostics.js';
 import { ClientPrincipal } from '../security/clientPrincipal.js';
@@ -34,40 +34,8 @@ export function labelOf(principal: Principal): string {
   return principal instanceof ClientPrincipal ? `http ${principal.caller.address}` : 'http';
 }
 
-export abstract class Session {
-  /** Set if its frames are requests of a client, which the pipeline then records. */
-  protocol: Protocol | undefined;
-  /** Set when a session with a `protocol` is opened. */
-  tracker: RequestTracker | undefined;
-  /** See `InboxClient`. */
-  uncopiedBytes = 0;
-  uncopiedAt = 0;
-  uncopiedEnd = 0;
-  /** Replaced when a connection authenticates. */
-  principal: Principal;
-  /** Its access has ended: it gets no messages, and new frames are dropped until it is closed. */
-  isRevoked = false;
-  /** Set by a scan of a principal that may read only these keys. */
-  scanScope: KeyScope | undefined;
-  /** Set when the client has asked for read-your-writes consistency. */
-  tokenState: TokenState | undefined;
-  /** All its requests for keys run where CALLs do, so that a GET sees every earlier INCR. */
-  routesToMaster = false;
-  /** The frame being submitted is part of a batch that the rate limits have admitted whole. */
-  isRateCounted = false;
-  /** Bytes of responses that wait for replica acknowledgements or for an fsync. */
-  heldBytes = 0;
-  /** Bytes reserved for requests that wait for other nodes. */
-  forwardedBytes = 0;
-  /** Bytes of frames that the coordinator holds until those requests have finished. */
-  blockedBytes = 0;
-  /** Bytes of computed writes that have not finished, and of the requests behind them. */
-  deferredBytes = 0;
-  /** The frames being routed arrived before requests that wait; see `Pipeline.reroute`. */
-  isReroutingEarlierFrames = false;
-  /** The limit that it shares with the thread's other sessions. Set when it is opened. */
-  memory: SessionMemory | undefined;
-
+/** The executor's state for one session. */
+class ExecutionState {
   /** Index in the executor's table, which tags the session's frames in the lane; -1 if closed. */
   slot = -1;
   /** Frames that wait behind the lane's inbox. */
@@ -82,6 +50,34 @@ export abstract class Session {
   paused = false;
   /** The session is in the executor's backlog. */
   listed = false;
+}
+
+export abstract class Session {
+  /** Set if its frames are requests of a client, which the pipeline then records. */
+  protocol: Protocol | undefined;
+  /** Set when a session with a `protocol` is opened. */
+  tracker: RequestTracker | undefined;
+  /** Replaced when a connection authenticates. */
+  principal: Principal;
+  /** Its access has ended: it gets no messages, and new frames are dropped until it is closed. */
+  isRevoked = false;
+  /** Set by a scan of a principal that may read only these keys. */
+  scanScope: KeyScope | undefined;
+  /** Set when the client has asked for read-your-writes consistency. */
+  tokenState: TokenState | undefined;
+  /** All its requests for keys run where CALLs do, so that a GET sees every earlier INCR. */
+  routesToMaster = false;
+  /** Bytes of responses that wait for replica acknowledgements or for an fsync. */
+  heldBytes = 0;
+  /** Bytes reserved for requests that wait for other nodes. */
+  forwardedBytes = 0;
+  /** Bytes of frames that the coordinator holds until those requests have finished. */
+  blockedBytes = 0;
+  /** Bytes of computed writes that have not finished, and of the requests behind them. */
+  deferredBytes = 0;
+  /** The limit that it shares with the thread's other sessions. Set when it is opened. */
+  memory: SessionMemory | undefined;
+  readonly execution = new ExecutionState();
 
   constructor(principal: Principal) {
     this.principal = principal;
@@ -112,6 +108,15 @@ export abstract class Session {
     return undefined;
   }
 
+  /** True from `Pipeline.open` until `Pipeline.close`. */
+  get isOpen(): boolean {
+    return this.execution.slot >= 0;
+  }
+
+  get isPaused(): boolean {
+    return this.execution.paused;
+  }
+
   get isPeer(): boolean {
     return this.principal.kind === 'peer';
   }
@@ -123,13 +128,13 @@ export abstract class Session {
 
   /** False only if the executor has run all frames that it was given. */
   get hasFramesInExecutor(): boolean {
-    return this.held || this.inbox?.isExecuted === false;
+    return this.execution.held || this.execution.inbox?.isExecuted === false;
   }
 
   /** The bytes of its requests that wait in the pipeline for their turn. */
   get queuedBytes(): number {
     const tokenBytes = this.tokenState?.waitingBytes ?? 0;
-    return tokenBytes + this.blockedBytes + this.deferredBytes + this.queue.bytes;
+    return tokenBytes + this.blockedBytes + this.deferredBytes + this.execution.queue.bytes;
   }
 
   /** The bytes that the stages buffer for it, except `forwardedBytes`, which has its own budget. */
@@ -170,8 +175,8 @@ export abstract class Session {
 
   /** Stops executing the session's requests; further frames are queued. */
   pause(): void {
-    this.paused = true;
-    this.held = true;
+    this.execution.paused = true;
+    this.execution.held = true;
   }
 
   /** Sends responses at once, ahead of any that a stage is holding. Used by services. */

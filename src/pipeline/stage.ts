@@ -19,8 +19,11 @@ export interface Stage {
   directAccessTo?(session: Session, key: Uint8Array): number;
   /** Changes whenever a result of `directAccessTo` may have. */
   readonly routeGeneration?: number;
-  /** Returns the requests of the frame that go on to the next stage, if any. */
-  request?(session: Session, frame: Uint8Array): Uint8Array | undefined;
+  /**
+   * Returns the requests of the frame that go on to the next stage, if any. With `isEarlier`, the
+   * frame is routed again (`Pipeline.reroute`), and later requests already wait for other nodes.
+   */
+  request?(session: Session, frame: Uint8Array, isEarlier: boolean): Uint8Array | undefined;
   /** Hands the responses on, now or later; see `Deliver`. */
   response?(session: Session, responses: Uint8Array, closeCode: number): boolean;
   /** A call of the core has returned, and its responses are about to be delivered. */

@@ -190,7 +190,7 @@ export class TierReads {
     const { deliver, submit, clock, counters } = this.#deps;
     this.#stopSharing(diskRead);
     for (const { session, pending: requested } of waiters) {
-      if (requested.blocking || session.slot < 0) continue;
+      if (requested.blocking || !session.isOpen) continue;
       encodeHit(this.#response, requested, value, clock.nowMs());
       deliver(session, this.#response.frame());
       this.#response.clear(KEEP_BYTES);
@@ -213,7 +213,7 @@ export class TierReads {
     frame.drop({ key, version: pending.version }, pending);
     submit(this.#localClient, frame.bytes());
     for (const { session, pending: requested } of waiters) {
-      if (!requested.blocking && session.slot >= 0) submit(session, requested.request);
+      if (!requested.blocking && session.isOpen) submit(session, requested.request);
     }
   }
 
@@ -223,7 +223,7 @@ export class TierReads {
     increment(counters, COUNTER.tierFailed);
     for (const { session, pending } of waiters) {
       // A held request that has left the queue is about to run and will retry the read.
-      if (session.slot < 0 || (pending.blocking && !session.queue.remove(pending.request)))
+      if (!session.isOpen || (pending.blocking && !session.execution.queue.remove(pending.request)))
         continue;
       const { id, opcode } = readRequest(pending);
       encodeResponse(this.#response, { id, opcode, status: STATUS.INTERNAL });

@@ -558,6 +558,6 @@ function isIdle(session: Session | undefined): boolean {
   if (session === undefined) return true;
   if (session.principal.kind === 'node') return true;
   if (!(session instanceof Connection)) return session.isIdle;
-  if (session.queue.length > 0) return false;
+  if (session.execution.queue.length > 0) return false;
   return (session.socket?.getBufferedAmount() ?? 0) === 0;
 }

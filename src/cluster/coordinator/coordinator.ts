@@ -79,8 +79,20 @@ export interface CoordinatorDeps
 const CONFIRMATION_WAIT_MS = 4_000;
 const CONFIRMATION_POLL_MS = 20;
 
-/** The request that a peer has put in front of a frame. */
-type Prefix = 'fence' | 'forMaster' | undefined;
+/**
+ * `fenced`, `forMaster`: a peer has put FENCE or FOR_MASTER in front of the frame. `earlier`: see
+ * `Stage.request`. Such a frame must not be queued behind the requests that arrived after it.
+ */
+type FrameKind = 'plain' | 'fenced' | 'forMaster' | 'earlier';
+
+/** A frame that is routed request by request. `nowMs` is on the monotonic clock. */
+interface RoutedFrame {
+  readonly session: Session;
+  readonly kind: FrameKind;
+  readonly reader: RequestReader;
+  readonly copier: FrameCopier;
+  readonly nowMs: number;
+}
 
 export class Coordinator implements Stage {
   readonly #deps: CoordinatorDeps;
@@ -156,12 +168,12 @@ export class Coordinator implements Stage {
   }
 
   /** Returns the requests of the frame that are to be executed locally, if any. */
-  request(session: Session, frame: Uint8Array): Uint8Array | undefined {
+  request(session: Session, frame: Uint8Array, isEarlier = false): Uint8Array | undefined {
     if (session.isPeer && isFenced(frame)) {
       const rest = checkFence(this.#deps, session, frame);
       if (rest === undefined || !this.#hasPeers) return rest;
       return this.#deps.view.hasPrimaries
-        ? this.#routeEach(session, rest, 'fence')
+        ? this.#routeEach(session, rest, 'fenced')
         : this.#routeFrame(session, rest);
     }
     const { progress, store, deliver } = this.#deps;
@@ -182,7 +194,7 @@ export class Coordinator implements Stage {
     const resolved = this.#withLevels(session, frame);
     if (tokenState !== undefined && this.readYourWrites.hold(session, tokenState, resolved))
       return undefined;
-    return this.#routeFrame(session, resolved);
+    return this.#routeFrame(session, resolved, isEarlier ? 'earlier' : 'plain');
   }
 
   /** Mirrors `request`, for a client whose requests all run where CALLs do. */
@@ -243,50 +255,49 @@ export class Coordinator implements Stage {
     if (rest !== undefined) this.#deps.submit(session, rest);
   }
 
-  #routeFrame(session: Session, frame: Uint8Array): Uint8Array | undefined {
-    if (this.#clears.isRunning(session) && !session.isReroutingEarlierFrames)
-      return this.#block(session, frame);
-    if (this.#dispatcher.holdsKeys(session)) {
-      return this.#blocked.has(session) && !session.isReroutingEarlierFrames
-        ? this.#block(session, frame)
-        : this.#routeEach(session, frame);
-    }
+  #routeFrame(session: Session, frame: Uint8Array, kind: FrameKind = 'plain') {
+    const holdsKeys = this.#dispatcher.holdsKeys(session);
+    const isBlocked = this.#clears.isRunning(session) || (holdsKeys && this.#blocked.has(session));
+    if (isBlocked && kind !== 'earlier') return this.#block(session, frame);
     // Its relayed requests may be for keys that have become local since.
-    if (session.forwardedBytes > 0 && !session.isPeer) return this.#routeEach(session, frame);
-    if (hasEvictedRead(this.#deps, session, frame)) return this.#routeEach(session, frame);
+    const isWaiting = holdsKeys || (session.forwardedBytes > 0 && !session.isPeer);
+    if (isWaiting || hasEvictedRead(this.#deps, session, frame))
+      return this.#routeEach(session, frame, kind);
     const isLocal = isLocalFrame(this.#deps, session, frame, this.#ownsAll);
     if (isLocal || (session.isPeer && isCurrentPeekFrame(this.#deps, frame))) return frame;
-    return this.#routeEach(session, frame);
+    return this.#routeEach(session, frame, kind);
   }
 
   /** Routes each request separately and returns the local ones. */
-  #routeEach(session: Session, frame: Uint8Array, prefix?: Prefix): Uint8Array | undefined {
+  #routeEach(session: Session, frame: Uint8Array, kind: FrameKind): Uint8Array | undefined {
     const reader = new RequestReader(frame);
     const local: number[] = [];
     const copier = new FrameCopier(frame);
     const nowMs = this.#deps.clock.monotonicMs();
     detectTimeJumps(this.#deps);
     const relay = this.#relay.beginFrame(session);
-    const isForMaster = session.routesToMaster || prefix === 'forMaster';
+    const routed = { session, kind, reader, copier, nowMs };
+    const isForMaster = session.routesToMaster || kind === 'forMaster';
     while (reader.next()) {
       const { opcode, at, end } = reader;
-      const isOrdered = mustFollow(session, reader);
+      const isOrdered = kind !== 'earlier' && mustFollow(session, reader);
       if (isOrdered) relay.lockKeys();
       if (isOrdered && this.#dispatcher.holdsKeys(session)) {
         this.#block(session, frame.subarray(at));
         break;
       }
       let isLocal: boolean;
-      if (isRouted(opcode) && prefix !== 'fence') {
+      if (isRouted(opcode) && kind !== 'fenced') {
         // Only the master is sure to have the result of an earlier call.
         const toMaster = isForMaster || opcode === OP_READ_CALL;
-        const path = relay.route(frame, reader, copier, nowMs, toMaster);
+        const path =
+          kind === 'earlier' ? 'dispatcher' : relay.route(frame, reader, copier, nowMs, toMaster);
         isLocal = path === 'local';
         if (path === 'dispatcher' || (isLocal && isEvictedRead(this.#deps, session, reader))) {
           relay.lockKeys();
-          isLocal = this.#routeKeyed(session, copier, reader, nowMs, local.length > 0, toMaster);
+          isLocal = this.#routeKeyed(routed, local.length > 0, toMaster);
         }
-      } else isLocal = this.#routeOther(session, frame, reader, prefix);
+      } else isLocal = this.#routeOther(session, frame, reader, kind);
       if (isLocal) addRange(local, at, end);
       else if (opcode === OP_CLEAR && this.#clears.isRunning(session)) {
         if (end < frame.length) this.#block(session, frame.subarray(end));
@@ -299,9 +310,9 @@ export class Coordinator implements Stage {
   }
 
   /** Returns true to execute the request locally. */
-  #routeOther(session: Session, frame: Uint8Array, reader: RequestReader, prefix: Prefix): boolean {
+  #routeOther(session: Session, frame: Uint8Array, reader: RequestReader, kind: FrameKind) {
     if (reader.opcode === OP_INDIRECT && session.isPeer) {
-      handleIndirect(this.#deps, session, reader, prefix === 'forMaster');
+      handleIndirect(this.#deps, session, reader, kind === 'forMaster');
       return false;
     }
     if (reader.opcode === OP_CHECK_WATERMARK) {
@@ -310,38 +321,26 @@ export class Coordinator implements Stage {
     }
     if (applyClockChecks(this.#deps, session, reader, frame)) return false;
     // A clear that is routed again behind later requests arrived while this node was alone.
-    if (reader.opcode === OP_CLEAR && !session.isPeer && !session.isReroutingEarlierFrames) {
+    if (reader.opcode === OP_CLEAR && !session.isPeer && kind !== 'earlier') {
       this.#clears.start(session, reader, frame);
       return false;
     }
-    return prefix === 'fence' || allowUnfenced(this.#deps, session, reader);
+    return kind === 'fenced' || allowUnfenced(this.#deps, session, reader);
   }
 
   /** Routes a request for a key. Returns true to execute it locally. */
-  #routeKeyed(
-    session: Session,
-    copier: FrameCopier,
-    reader: RequestReader,
-    nowMs: number,
-    hasLocalBefore: boolean,
-    routesToMaster: boolean,
-  ): boolean {
+  #routeKeyed(frame: RoutedFrame, hasLocalBefore: boolean, routesToMaster: boolean): boolean {
+    const { session, kind, reader, copier, nowMs } = frame;
     const level = decodeLevel(reader.level);
     // The core rejects invalid requests, and peeks from clients.
     if (level === undefined || reader.valueAt === reader.keyAt) return true;
     if ((reader.flags & FLAG_PEEK) !== 0)
       return !session.isPeer || this.#checkPeek(session, reader);
-    const request = new KeyRequest(
-      session,
-      copier,
-      reader,
-      level,
-      nowMs,
-      this.#deps.view.unsharded,
-    );
+    const { unsharded } = this.#deps.view;
+    const request = new KeyRequest(session, copier, reader, level, nowMs, unsharded);
     request.routesToMaster = routesToMaster;
     // It has been through the dispatcher, which would now queue it behind later requests.
-    if (session.isReroutingEarlierFrames && this.#dispatcher.isRoutedHere(request)) return true;
+    if (kind === 'earlier' && this.#dispatcher.isRoutedHere(request)) return true;
     request.followsLocalRequests = !hasLocalBefore && !session.hasUnexecutedFrames;
     return this.#dispatcher.accept(request);
   }
@@ -376,7 +375,7 @@ export class Coordinator implements Stage {
     if (queue === undefined) return;
     this.#blocked.delete(session);
     session.blockedBytes = 0;
-    for (const { bytes } of queue.takeAll()) if (session.slot >= 0) resume(bytes);
+    for (const { bytes } of queue.takeAll()) if (session.isOpen) resume(bytes);
   }
 
   /** True when no request waits for another node. */
@@ -429,10 +428,8 @@ function needsQuorum(frame: Uint8Array): boolean {
 
 /** Whether a request must not start while earlier ones of its session wait for other nodes. */
 function mustFollow(session: Session, { opcode, at, end }: RequestReader): boolean {
-  const { memory, forwardedBytes, isReroutingEarlierFrames } = session;
-  if (isReroutingEarlierFrames) return false;
   if (opcode === OP_SCAN || opcode === OP_CLEAR) return true;
-  return memory?.shouldDelay(forwardedBytes, end - at) ?? false;
+  return session.memory?.shouldDelay(session.forwardedBytes, end - at) ?? false;
 }
 
 /**

@@ -237,7 +237,7 @@ export class Dispatcher {
 
   /** Continues after a wait. Returns true if the request is to be executed locally now. */
   #proceed(request: KeyRequest, nowMs: number): boolean {
-    if (request.session.slot < 0) {
+    if (!request.session.isOpen) {
       this.#finish(request);
       return false;
     }

@@ -68,7 +68,7 @@ export class Forwarding {
       isOverdue: request.isOverdue,
       send: (target, callback) => this.#send(request, target, callback),
       shouldRetry: (response) => {
-        const isAwaited = request.session.slot >= 0 && clock.monotonicMs() < deadlineMs;
+        const isAwaited = request.session.isOpen && clock.monotonicMs() < deadlineMs;
         return (response ? isRefusal(response) : mayReadAnyOwner) && isAwaited;
       },
       done: (response, target) => {
@@ -151,7 +151,7 @@ export class Forwarding {
   #relay(request: KeyRequest, target: Member, response: ResponseReader): void {
     const { respond } = this.#deps;
     const relayed = responseWithId(request.id, response);
-    if (request.isRead || response.status >= FIRST_ERROR || request.session.slot < 0) {
+    if (request.isRead || response.status >= FIRST_ERROR || !request.session.isOpen) {
       respond(request, relayed);
       return;
     }

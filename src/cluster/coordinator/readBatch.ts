@@ -84,7 +84,7 @@ export class ReadComparison implements Comparison {
 
   #deliver(session: Session, run: readonly number[], responses: Uint8Array): void {
     // The fallback charges values to the memory budget, and so limits a client that does not read.
-    if (session.paused && session.isBackpressured) return;
+    if (session.isPaused && session.isBackpressured) return;
     this.#deps.deliver(session, responses);
     for (const index of run) {
       const request = this.#requests[index];

@@ -288,7 +288,7 @@ export class ReadYourWrites {
     tokenState.waiting = undefined;
     tokenState.waitingBytes = 0;
     tokenState.unmet = this.#unmetOf(tokenState);
-    for (const frame of frames) if (session.slot >= 0) this.#deps.resume(session, frame);
+    for (const frame of frames) if (session.isOpen) this.#deps.resume(session, frame);
   }
 
   /** Calls `done` once every check has completed or timed out. */
@@ -392,7 +392,7 @@ export class ReadYourWrites {
   #confirm(session: Session, id: number, watermark: Watermark, from: string): void {
     const respond = (): void => {
       const status = this.#hasReached(watermark) ? STATUS.OK : STATUS.UNAVAILABLE;
-      if (session.slot >= 0) this.#respond(session, id, status);
+      if (session.isOpen) this.#respond(session, id, status);
     };
     // An issuer that announces a watermark is reachable, even if it has left to shut down.
     const canCheck = from === watermark.id || this.#deps.view.isAlive(watermark.id);
@@ -417,7 +417,7 @@ export class ReadYourWrites {
   #tryRespond({ session, id, check, deadlineMs }: PendingCheck, nowMs: number): boolean {
     const { progress } = this.#deps;
     const { watermark, runId } = check;
-    if (session.slot < 0) return true;
+    if (!session.isOpen) return true;
     if (watermark !== undefined && watermark.run !== progress.runId) {
       this.#respond(session, id, STATUS.NOT_FOUND);
       return true;

@@ -220,7 +220,7 @@ export class SessionRelay {
     const session = this.#session;
     const isPlain = isLevelOne(reader.level) && (reader.flags & FLAG_PEEK) === 0;
     if (!isPlain || reader.valueAt === reader.keyAt) return 'dispatcher';
-    if (session.tokenState !== undefined || session.isReroutingEarlierFrames) return 'dispatcher';
+    if (session.tokenState !== undefined) return 'dispatcher';
     const path = this.#relay.routes.pathOf(session, frame, reader, routesToMaster);
     if (path === 'dispatcher') return path;
     if (path === 'local') return this.#isLocked(frame, reader) ? 'dispatcher' : path;

@@ -153,7 +153,7 @@ export class StrongStage implements Stage {
     if (rejections !== undefined) session.send(rejections.frame());
     // The core reports a malformed remainder.
     if (reader.malformed) others.push(frame.subarray(reader.at));
-    return others.length === 0 || session.slot < 0 ? undefined : Buffer.concat(others);
+    return others.length === 0 || !session.isOpen ? undefined : Buffer.concat(others);
   }
 
   #open(session: Session): PendingFrame | undefined {
@@ -209,7 +209,7 @@ export class StrongStage implements Stage {
     const messages = new Map<Session, { parts: Uint8Array[]; bytes: number }>();
     const send = (session: Session, parts: readonly Uint8Array[]): void => {
       messages.delete(session);
-      if (session.slot >= 0) session.send(Buffer.concat(parts));
+      if (session.isOpen) session.send(Buffer.concat(parts));
     };
     for (let at = 0, end = 0; at < responses.length; at = end) {
       end = at + view.getUint32(at + SIZE_AT, true);

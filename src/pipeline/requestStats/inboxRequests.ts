@@ -7,16 +7,16 @@
  * it gets another message, and before the inbox is reused. With several arenas they always are.
  */
 import type { Lane, MessageSummary, StoreLane } from '../../store/lane.js';
+import type { NativeSeries } from './nativeSeries.js';
 import type { PendingRequests } from './pendingRequests.js';
 import type { RequestRecorder } from './recorder.js';
-import type { Protocol } from './requestTable.js';
 
-/** The part of a session that is used here. */
+/** The part of a session's `RequestTracker` that is used here. */
 export interface InboxClient {
-  readonly protocol: Protocol | undefined;
-  readonly tracker: { readonly pending: PendingRequests } | undefined;
-  readonly hasFramesInExecutor: boolean;
-  /** The size of its frames that only the inbox has. They are adjacent there. */
+  readonly session: { readonly hasFramesInExecutor: boolean };
+  readonly series: NativeSeries;
+  readonly pending: PendingRequests;
+  /** The size of the session's frames that only the inbox has. They are adjacent there. */
   uncopiedBytes: number;
   uncopiedAt: number;
   uncopiedEnd: number;
@@ -60,7 +60,7 @@ export class InboxRequests {
     if (client === undefined || frame === undefined) return;
     this.#forgetArriving();
     this.#copyFromInbox(client);
-    client.tracker?.pending.add(frame, this.#arrivingMs);
+    client.pending.add(frame, this.#arrivingMs);
   }
 
   #forgetArriving(): void {
@@ -69,10 +69,11 @@ export class InboxRequests {
   }
 
   /** Call before any frame is pushed. Returns whether `onPushed` is to follow if it fits. */
-  beforePush(client: InboxClient, frame: Uint8Array): boolean {
+  beforePush(client: InboxClient | undefined, frame: Uint8Array): boolean {
     if (this.#isDelivering) this.#copyAll();
-    else if (frame === this.#arriving && client === this.#arrivingClient && this.#lane) {
-      if (client.uncopiedBytes === 0) return !client.hasFramesInExecutor;
+    if (this.#isDelivering || client === undefined) return false;
+    if (frame === this.#arriving && client === this.#arrivingClient && this.#lane) {
+      if (client.uncopiedBytes === 0) return !client.session.hasFramesInExecutor;
       if (client.uncopiedEnd === this.#lane.queuedBytes) return true;
     }
     this.#copyFromInbox(client);
@@ -80,7 +81,8 @@ export class InboxRequests {
   }
 
   /** The arriving frame now takes the inbox's bytes from `at` to `end`. */
-  onPushed(client: InboxClient, at: number, end: number): void {
+  onPushed(at: number, end: number): void {
+    const client = this.#arrivingClient as InboxClient;
     if (client.uncopiedBytes === 0) {
       if (this.#clientCount === 0) this.#arrivalMs = this.#arrivingMs;
       this.#clients[this.#clientCount++] = client;
@@ -106,13 +108,12 @@ export class InboxRequests {
   /** Call before a session gets a message. Returns false if its tracker has to record that. */
   tryRecord(client: InboxClient, message: Uint8Array): boolean {
     const { summary } = this;
-    const { protocol, uncopiedBytes } = client;
-    if (uncopiedBytes === 0 || protocol === undefined) return false;
-    if (message !== this.message || summary.requestBytes !== uncopiedBytes) return false;
+    if (client.uncopiedBytes === 0 || message !== this.message) return false;
+    if (summary.requestBytes !== client.uncopiedBytes) return false;
     const recorder = this.#recorder;
     const durationMs = this.endMs - this.#arrivalMs;
     if (!recorder.canRecordWhole(summary, durationMs) || !recorder.hotKeys.trySkip()) return false;
-    recorder.native(protocol).recordWhole(summary, durationMs);
+    client.series.recordWhole(summary, durationMs);
     client.uncopiedBytes = 0;
     return true;
   }
@@ -127,7 +128,7 @@ export class InboxRequests {
     if (client.uncopiedBytes === 0) return;
     client.uncopiedBytes = 0;
     this.#lane?.forEachFrame(client.uncopiedAt, client.uncopiedEnd, (frame) =>
-      client.tracker?.pending.add(frame, this.#arrivalMs),
+      client.pending.add(frame, this.#arrivalMs),
     );
   }
 

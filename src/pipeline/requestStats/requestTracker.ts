@@ -103,14 +103,17 @@ export interface TrackerDeps {
   readonly inbox: InboxRequests;
 }
 
-type TrackedClient = InboxClient & { readonly label: string };
+type Tracked = InboxClient['session'] & { readonly label: string };
 
-export class RequestTracker {
+export class RequestTracker implements InboxClient {
+  readonly session: Tracked;
+  readonly series: NativeSeries;
   readonly pending: PendingRequests;
+  uncopiedBytes = 0;
+  uncopiedAt = 0;
+  uncopiedEnd = 0;
   readonly #recorder: RequestRecorder;
-  readonly #series: NativeSeries;
   readonly #inbox: InboxRequests;
-  readonly #client: TrackedClient;
   /** Only the native client takes several steps to read a tagged entry. */
   readonly #checksTags: boolean;
   /** By database: the hits that this client may turn into misses. Those of others stay hits. */
@@ -118,19 +121,20 @@ export class RequestTracker {
   #slowest: SlowCandidate | undefined;
   #slowCount = 0;
 
-  constructor({ recorder, buffer, inbox }: TrackerDeps, protocol: Protocol, client: TrackedClient) {
+  constructor({ recorder, buffer, inbox }: TrackerDeps, protocol: Protocol, session: Tracked) {
     this.#inbox = inbox;
     this.pending = new PendingRequests(buffer, recorder.hashSeed);
     this.#recorder = recorder;
-    this.#series = recorder.native(protocol);
-    this.#client = client;
+    this.series = recorder.native(protocol);
+    this.session = session;
     this.#checksTags = protocol === 'websocket';
   }
 
   /** Call just before the session gets a message. */
   onResponses(message: Uint8Array): void {
     const inbox = this.#inbox;
-    inbox.copy(this.#client);
+    if (inbox.tryRecord(this, message)) return;
+    inbox.copy(this);
     if (this.pending.isEmpty) return;
     const { clock, hotKeys } = this.#recorder;
     const isFromCore = message === inbox.message;
@@ -142,11 +146,11 @@ export class RequestTracker {
 
   /** Counts the requests that will get no response. */
   onClose(): void {
-    this.#inbox.copy(this.#client);
+    this.#inbox.copy(this);
     if (this.pending.isEmpty) return;
     this.pending.takeAll((frame) => {
       request.moveTo(frame, this.pending.at);
-      this.#series.of(request.opcode, request.isStrong).count(request.database, OUTCOME.canceled);
+      this.series.of(request.opcode, request.isStrong).count(request.database, OUTCOME.canceled);
     });
   }
 
@@ -154,7 +158,7 @@ export class RequestTracker {
     const durationMs = nowMs - this.pending.arrivalOfAll(summary.requestBytes);
     if (Number.isNaN(durationMs) || !this.#recorder.canRecordWhole(summary, durationMs))
       return false;
-    this.#series.recordWhole(summary, durationMs);
+    this.series.recordWhole(summary, durationMs);
     this.pending.dropAll();
     return true;
   }
@@ -193,10 +197,10 @@ export class RequestTracker {
   #seriesOfRequest(): Series {
     const { opcode } = request;
     if (opcode === OP_CALL && response.flags & wire.RESPONSE_READ_ONLY)
-      return this.#series.readOnlyCall;
+      return this.series.readOnlyCall;
     // A FILL without a value only renews or releases its lease.
     const isLease = opcode === OP_FILL && (request.flags & wire.FLAG_NO_VALUE) !== 0;
-    return this.#series.of(isLease ? OP_LEASE : opcode, request.isStrong);
+    return this.series.of(isLease ? OP_LEASE : opcode, request.isStrong);
   }
 
   /** Counts the current request. Returns whether it is to be timed. */
@@ -264,7 +268,7 @@ export class RequestTracker {
 
   #logSlowest({ series, durationMs, frame, at }: SlowCandidate): void {
     request.moveTo(frame, at);
-    const details = { client: this.#client.label, batch: this.#slowCount, ...request.key };
+    const details = { client: this.session.label, batch: this.#slowCount, ...request.key };
     this.#recorder.slowLog.add(series, durationMs, details);
     this.#slowest = undefined;
     this.#slowCount = 0;

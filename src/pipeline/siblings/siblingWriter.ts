@@ -126,7 +126,7 @@ export class SiblingWriter {
   }
 
   #call(client: LocalClient, request: Request, done: (response: ResponseReader) => void): void {
-    if (client.slot < 0) this.#executor.open(client);
+    if (!client.isOpen) this.#executor.open(client);
     encodeRequest(this.#frame, request);
     const frame = client.expect(this.#frame.frame(), (response) => {
       this.#responses++;

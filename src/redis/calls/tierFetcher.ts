@@ -87,7 +87,7 @@ export class TierFetcher {
 
   #read(database: number, key: Uint8Array): Promise<ResponseReader | undefined> {
     const client = this.#client;
-    if (client.slot < 0) this.#executor.open(client);
+    if (!client.isOpen) this.#executor.open(client);
     const request = requestFrame({ id: 0, opcode: wire.OP_GET, flags: FLAGS, database, key });
     return new Promise((resolve) =>
       this.#executor.submit(

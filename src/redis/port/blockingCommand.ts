@@ -196,7 +196,6 @@ export class BlockingCommand implements Blocking, WaitOwner {
   /** Without a `turn`, it leaves the elements that earlier waiters need. */
   #pop(n: number, turn: ClientWaiter | undefined): void {
     const client = this.#client;
-    const { session } = client;
     const isWhole = turn === undefined && this.#tries === 1;
     const parts = partsOf(client, [isWhole ? this.#parsed : this.#forKey(n)]);
     if (turn !== undefined) turn.state = 'idle';
@@ -207,16 +206,12 @@ export class BlockingCommand implements Blocking, WaitOwner {
     }
     this.#isPopping = true;
     // The rate limits count a command once, however often it pops.
-    const isCounted = turn !== undefined || n > 0;
-    if (isCounted) session.submit();
-    session.isRateCounted = isCounted;
-    try {
-      const mayBlock = turn === undefined;
-      sendCall(client, { ...parts, mayBlock }, (response) => this.#onResponse(response, turn));
-      if (isCounted) session.submit();
-    } finally {
-      session.isRateCounted = false;
-    }
+    const call = {
+      ...parts,
+      mayBlock: turn === undefined,
+      isRateCounted: turn !== undefined || n > 0,
+    };
+    sendCall(client, call, (response) => this.#onResponse(response, turn));
   }
 
   #onResponse(response: ResponseReader | undefined, turn: ClientWaiter | undefined): void {

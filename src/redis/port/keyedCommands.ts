@@ -2,12 +2,13 @@
 import { routingSlotOfName } from '../../base/slot.js';
 import type { ResponseCallback } from '../../pipeline/localClient.js';
 import { maxNameBytes } from '../../protocol/request.js';
-import { type CallHead, NOT_WATCHING, type WatchedKey } from '../../protocol/resp/call.js';
+import { NOT_WATCHING, type WatchedKey } from '../../protocol/resp/call.js';
 import { ReplyError } from '../../protocol/resp/reply.js';
 import { constant } from '../engine/tableCore.js';
 import type { ConnectionState } from './connectionState.js';
 import { CROSS_SLOT } from './errorReplies.js';
 import { hasKey, type KeyedCommand, NO_SLOT, type Routed, SEVERAL_SLOTS } from './parsedCommand.js';
+import type { CallOptions } from './respSession.js';
 import type { RespClient } from './serverCommand.js';
 
 /** A name of this length is a valid key in every database. */
@@ -59,7 +60,7 @@ export function routingKeyOf(client: ConnectionState, parts: readonly Routed[]):
 }
 
 /** Commands on keys that run as one unit, at once or as a CALL. */
-export interface CallParts extends CallHead {
+export interface CallParts extends CallOptions {
   readonly commands: readonly KeyedCommand[];
   readonly watched: readonly (WatchedKey & Routed)[];
   /** The commands, and then the watched keys. */

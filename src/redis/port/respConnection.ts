@@ -190,7 +190,7 @@ export class RespConnection
   }
 
   get isClosed(): boolean {
-    return this.session.slot < 0;
+    return !this.session.isOpen;
   }
 
   get isClosing(): boolean {
@@ -636,7 +636,7 @@ export class RespConnection
     const { replies } = this;
     if (replies.earlyBytes > 2 * maxUnreadBytes(this.#thread.limits)) this.#dropSlowReader();
     else this.sendReplies(replies.length > 0);
-    if (this.#isStalled || this.#isClosing || this.session.paused) this.#processSoon();
+    if (this.#isStalled || this.#isClosing || this.session.isPaused) this.#processSoon();
   }
 
   #continue(): void {
@@ -649,7 +649,7 @@ export class RespConnection
   /** The reply that the early ones wait for may belong to a request that the pause holds back. */
   #resumeIfAllSent(): void {
     const { session, socket } = this;
-    if (session.paused && socket.writableLength === 0) this.#thread.pipeline.resume(session);
+    if (session.isPaused && socket.writableLength === 0) this.#thread.pipeline.resume(session);
   }
 
   onReset(listener: () => void): void {

@@ -55,6 +55,11 @@ export interface CallObserver {
   onResponse(response: ResponseReader): void;
 }
 
+export interface CallOptions extends CallHead {
+  /** See `Pipeline.submit`. */
+  readonly isRateCounted?: boolean;
+}
+
 export const COMMAND_TOO_LARGE = 'ERR the command or transaction exceeds the size limit';
 
 /** A frame is submitted before it exceeds this size, unless it has a single request. */
@@ -66,6 +71,8 @@ const CALLBACK = 1;
 
 /** Shared by a thread's sessions. Each submits its requests before another one adds any. */
 const frame = new FrameWriter(2 * FRAME_BYTES);
+/** `isRateCounted` of all requests in `frame`. */
+let isFrameCounted = false;
 
 export class RespSession extends Session {
   /** The database of the requests that are added. */
@@ -138,7 +145,7 @@ export class RespSession extends Session {
    */
   beginCall(
     { bytes, keyAt: at, keyEnd: end }: Pick<Routed, 'bytes' | 'keyAt' | 'keyEnd'>,
-    head: CallHead,
+    head: CallOptions,
     isReadOnly: boolean,
     callback?: ResponseCallback,
   ): FrameWriter {
@@ -146,7 +153,7 @@ export class RespSession extends Session {
     const prefixBytes = needsPrefix(database, bytes, at, end) ? PREFIX_BYTES : 0;
     const keyBytes = prefixBytes + end - at;
     const size = REQUEST_HEADER_BYTES + keyBytes + valueSizeOf(head);
-    this.#makeRoom(size);
+    this.#makeRoom(size, head.isRateCounted);
     const id = callback ? this.#register(callback) : this.#replies.reserve() << 1;
     callObserver?.onCall(id, isReadOnly);
     const flags = callObserver === undefined ? 0 : FLAG_WITH_META;
@@ -177,7 +184,7 @@ export class RespSession extends Session {
 
   #register(callback: ResponseCallback): number {
     this.#nextCallback = (this.#nextCallback + 1) & SEQUENCE_MASK;
-    if (this.slot < 0) callback(undefined);
+    if (!this.isOpen) callback(undefined);
     else
       this.#callbacks.set(this.#nextCallback, {
         callback,
@@ -186,20 +193,21 @@ export class RespSession extends Session {
     return (this.#nextCallback << 1) | CALLBACK;
   }
 
-  #makeRoom(bytes: number): void {
+  #makeRoom(bytes: number, isRateCounted = false): void {
     this.addedRequests = (this.addedRequests + 1) & SEQUENCE_MASK;
-    if (frame.at + bytes > FRAME_BYTES) this.submit();
+    if (frame.at + bytes > FRAME_BYTES || isRateCounted !== isFrameCounted) this.submit();
+    isFrameCounted = isRateCounted;
   }
 
   submit(): void {
     const { at } = frame;
     if (at === 0) return;
     try {
-      if (this.slot >= 0) this.#thread.pipeline.submit(this, frame.frame());
+      if (this.isOpen) this.#thread.pipeline.submit(this, frame.frame(), isFrameCounted);
     } finally {
       frame.clear(16 * FRAME_BYTES);
     }
-    if (this.held) this.memory?.onBuffered(at);
+    if (this.execution.held) this.memory?.onBuffered(at);
   }
 
   override deliver(responses: Uint8Array, closeCode: number): boolean {
@@ -240,11 +248,11 @@ export class RespSession extends Session {
   }
 
   override resumeIfWritable(): void {
-    if (this.paused && !this.isBackpressured) this.#thread.pipeline.resume(this);
+    if (this.isPaused && !this.isBackpressured) this.#thread.pipeline.resume(this);
   }
 
   override overflow(): void {
-    if (this.slot >= 0) this.#thread.count('closedPipelined');
+    if (this.isOpen) this.#thread.count('closedPipelined');
     this.#owner.destroy();
   }
 

@@ -187,15 +187,13 @@ class SplitBatch {
   send(calls: readonly SlotCall[]): Promise<void> {
     const { session, version, principal, isClosed } = this.#client;
     if (isClosed) throw new StatusError(STATUS.OUTCOME_UNKNOWN);
-    // The batch has been counted, so its CALLs get frames of their own.
-    const isCounted = principal instanceof ClientPrincipal && principal.hasRateLimit;
-    if (isCounted) session.submit();
-    session.isRateCounted = isCounted;
+    // `plan` has counted the whole batch.
+    const isRateCounted = principal instanceof ClientPrincipal && principal.hasRateLimit;
     return new Promise((resolve) => {
       let pending = calls.length;
       for (const { key, pieces } of calls) {
         const commandBytes = pieces.reduce((sum, piece) => sum + sizeOf(piece), 0);
-        const head = { version, watched: NOT_WATCHING, commandBytes };
+        const head = { version, watched: NOT_WATCHING, commandBytes, isRateCounted };
         const frame = session.beginCall(
           key,
           head,
@@ -207,9 +205,7 @@ class SplitBatch {
         );
         for (const piece of pieces) writePiece(frame, piece);
       }
-      if (isCounted) session.submit();
-      else this.#client.submit();
-      session.isRateCounted = false;
+      this.#client.submit();
       if (calls.length === 0) resolve();
     });
   }

@@ -188,7 +188,7 @@ export class Restore extends Session {
     this.#idleTimer?.cancel();
     const frames = [this.#frame, ...this.#ready].map((batch) => batch?.writer);
     for (const writer of [this.#writer, ...frames]) this.#deps.buffers.release(writer);
-    if (this.slot >= 0) this.#deps.pipeline.close(this);
+    if (this.isOpen) this.#deps.pipeline.close(this);
     this.#deps.done(result);
   }
 
@@ -200,7 +200,7 @@ export class Restore extends Session {
   /** Consumes a chunk of the request body. */
   push(chunk: Uint8Array, isLast: boolean): void {
     if (this.#ended || this.#parseError !== undefined) return;
-    if (this.slot < 0) this.#deps.pipeline.open(this);
+    if (!this.isOpen) this.#deps.pipeline.open(this);
     this.#bodyComplete = isLast;
     this.#parse(chunk, isLast);
     this.#updateFlow();

@@ -225,8 +225,7 @@ export class GrpcCall {
     done: (results: OperationResult[]) => void,
   ): void {
     if (this.isClosed) return;
-    if (this.#session === undefined || this.#session.slot < 0)
-      this.#session = new CallSession(this, this.owner);
+    if (!this.#session?.isOpen) this.#session = new CallSession(this, this.owner);
     this.#session.principal = this.principal;
     this.#hasReads ||= operations[0]?.kind === 'get';
     this.#session.execute(operations, { level, isStrong, deadlineMs: this.remainingMs() }, done);

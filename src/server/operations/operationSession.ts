@@ -113,8 +113,8 @@ export class OperationSession extends Session {
   }
 
   #execute(operations: readonly Operation[], options: BatchOptions, done: BatchCallback): void {
-    if (operations.length > MAX_BATCH_OPERATIONS || this.slot < 0) {
-      const refusal = this.slot < 0 ? NOT_READ : TOO_MANY;
+    if (operations.length > MAX_BATCH_OPERATIONS || !this.isOpen) {
+      const refusal = this.isOpen ? TOO_MANY : NOT_READ;
       done(operations.map((operation) => this.#refuse(operation, options, refusal)));
       return;
     }

@@ -43,7 +43,7 @@ export class ThriftSession extends OperationSession {
   }
 
   override resumeIfWritable(): void {
-    if (this.paused && !this.isBackpressured) this.#host.pipeline.resume(this);
+    if (this.isPaused && !this.isBackpressured) this.#host.pipeline.resume(this);
   }
 
   override overflow(): void {

@@ -154,7 +154,8 @@ export class Connection extends Session {
     else if (frame.length === 0) this.#reject(CLOSE_MALFORMED);
     else if (frame[REQUEST_OPCODE_AT] === OP_HELLO) this.#renewLogin(frame);
     else this.#deps.pipeline.submit(this, frame);
-    if (this.held || this.tokenState?.waiting !== undefined) this.memory?.onBuffered(length);
+    if (this.execution.held || this.tokenState?.waiting !== undefined)
+      this.memory?.onBuffered(length);
   }
 
   /** Returns the plaintext frame, `NO_FRAME` for a control message, or undefined if invalid. */
@@ -310,7 +311,7 @@ export class Connection extends Session {
 
   /** Called when the output buffer has shrunk. */
   onDrain(): void {
-    if (this.paused && this.#socket !== undefined && !this.isBackpressured)
+    if (this.isPaused && this.#socket !== undefined && !this.isBackpressured)
       this.#deps.pipeline.resume(this);
   }
 

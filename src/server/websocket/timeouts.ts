@@ -83,7 +83,7 @@ export class Timeouts {
     const bufferedBytes = socket.getBufferedAmount();
     const isReading = bufferedBytes < connection.bufferedBytes;
     connection.bufferedBytes = bufferedBytes;
-    if (isReading || (connection.active && !connection.paused)) {
+    if (isReading || (connection.active && !connection.isPaused)) {
       this.#markActive(connection, nowMs);
     } else {
       this.#pingOrExpire(connection, nowMs, bufferedBytes);

@@ -47,7 +47,7 @@ interface PeerWaiter extends Waiter {
 }
 
 function respond(session: Session, id: number | undefined, status: number): void {
-  if (id !== undefined && session.slot >= 0)
+  if (id !== undefined && session.isOpen)
     session.send(responseMessage({ id, opcode: OP_AWAIT_TURN, status }));
 }
 
@@ -74,7 +74,7 @@ export class PeerWaiters implements Service {
       const known = this.#waiters.get(id);
       if (known !== undefined) finishRequest(known, STATUS.NOT_FOUND);
       // Sending a response may have closed the session, which must not be registered afterwards.
-      if (request.flags & FLAG_TOMBSTONE || session.slot < 0) known?.onExpired();
+      if (request.flags & FLAG_TOMBSTONE || !session.isOpen) known?.onExpired();
       else if (this.#listen(id, session, request)) return;
       else status = STATUS.NO_SPACE;
     }

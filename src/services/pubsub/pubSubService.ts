@@ -59,7 +59,7 @@ export class PubSubService implements Service {
 
   handle(session: Session, request: RequestReader, frame: Uint8Array): void {
     // Sending an earlier response may have closed it, and it must not subscribe afterwards.
-    if (session.slot < 0) return;
+    if (!session.isOpen) return;
     const { id, opcode } = request;
     const status = this.#check(session, request);
     if (opcode === OP_SUBSCRIBE || opcode === OP_UNSUBSCRIBE)
@@ -103,7 +103,7 @@ export class PubSubService implements Service {
       isCountedLocally: () => false,
       send: (message, pattern) => {
         // A deferred message can outlast its subscriber.
-        if (session.slot >= 0) encodeMessage(this.#writerOf(session), message, pattern);
+        if (session.isOpen) encodeMessage(this.#writerOf(session), message, pattern);
       },
       disconnect: () => session.evict(),
     };
@@ -198,7 +198,7 @@ export class PubSubService implements Service {
     const maxUnreadBytes = this.#limits.maxBackpressureBytes + MAX_PENDING_READ_BYTES;
     const isSlow = this.#subscribers.has(session) && session.memoryBytes > maxUnreadBytes;
     if (isSlow) session.evict();
-    else if (session.slot >= 0) session.send(writer.frame());
+    else if (session.isOpen) session.send(writer.frame());
     writer.clear();
   }
 }

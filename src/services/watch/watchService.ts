@@ -81,7 +81,7 @@ export class WatchService implements Service {
 
   handle(session: Session, request: RequestReader): void {
     // Sending an earlier response may have closed it, and it must not be registered afterwards.
-    if (session.slot < 0) return;
+    if (!session.isOpen) return;
     const { id, opcode } = request;
     let status: number | undefined = request.validate(commandOf(opcode));
     if (status === STATUS.OK) {
@@ -245,7 +245,7 @@ export class WatchService implements Service {
 }
 
 function send(stream: Stream, opcode: number, id: number, parts: Uint8Array[], encoding = 0): void {
-  if (stream.session.slot < 0) return;
+  if (!stream.session.isOpen) return;
   const flags = RESPONSE_VERSION | RESPONSE_CURSOR;
   const position = { version: stream.id ?? 0n, cursor: BigInt(stream.position) };
   const body = parts.length === 1 ? (parts[0] as Uint8Array) : Buffer.concat(parts);

@@ -150,8 +150,8 @@ test('a session is paused when too many response bytes are held', async () => {
   const session = harness.session();
   send(session, set(0, 'big', Buffer.alloc(MIB - 1000)));
   for (let n = 1; n <= 3; n++) send(session, get(n, 'big'));
-  expect(session.paused).toBe(true);
-  const { queue } = session;
+  expect(session.isPaused).toBe(true);
+  const { queue } = session.execution;
   send(session, get(9, 'big'));
   expect(queue.length).toBe(1);
   walState.markDurable(walState.beginCommit());

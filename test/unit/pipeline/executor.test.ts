@@ -144,17 +144,17 @@ describe.each([1, 3])('the executor with %i arenas', (arenas) => {
   test("executes a closed session's frames before reusing its slot", () => {
     const harness = new PipelineHarness(arenas);
     const closed = harness.session();
-    const { slot } = closed;
+    const { slot } = closed.execution;
     harness.pipeline.submit(closed, frameOf(set(0, 'last', 'words')));
     harness.pipeline.close(closed);
     const next = harness.session();
-    expect(next.slot).not.toBe(slot);
+    expect(next.execution.slot).not.toBe(slot);
     harness.pipeline.submit(next, frameOf(get(7, 'nothing')));
     harness.timers.runUntilIdle();
     expect(closed.responses).toEqual([]);
     expect(ids(next)).toEqual([7]);
     const third = harness.session();
-    expect(third.slot).toBe(slot);
+    expect(third.execution.slot).toBe(slot);
     harness.pipeline.submit(third, frameOf(get(0, 'last')));
     harness.timers.runUntilIdle();
     expect(third.responses[0]?.status).toBe(0);

@@ -5,8 +5,8 @@ import { RecordingSession } from '../../support/pipelineHarness.js';
 
 function setup(onDeliver: (label: number) => void = () => {}) {
   const [a, b] = [new RecordingSession(CLIENT), new RecordingSession(CLIENT)];
-  a.slot = 0;
-  b.slot = 1;
+  a.execution.slot = 0;
+  b.execution.slot = 1;
   const delivered: number[] = [];
   const queue = new HoldQueue<Held>(100, (_session, [label = 0]) => {
     delivered.push(label);

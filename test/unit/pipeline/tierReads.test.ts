@@ -298,14 +298,14 @@ test('a session with many reads is paused, and a closed one is skipped', async (
   disk.send(greedy, ...keys.map((key, n) => get(n, key)));
   disk.send(closed, get(0, 'key 0'));
   disk.harness.pipeline.close(closed);
-  expect(greedy.paused).toBe(true);
+  expect(greedy.isPaused).toBe(true);
   for (let round = 0; round < 200 && greedy.responses.length < 700; round++) {
     expect(disk.reads.length).toBeLessThanOrEqual(16);
     await disk.serve();
   }
   expect(greedy.responses).toHaveLength(700);
   expect(closed.responses).toEqual([]);
-  expect(greedy.paused).toBe(false);
+  expect(greedy.isPaused).toBe(false);
   for (const { id, body } of greedy.responses) {
     expect(Buffer.from(body).equals(valueFor(`key ${id}`))).toBe(true);
   }

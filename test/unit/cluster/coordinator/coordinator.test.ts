@@ -160,7 +160,7 @@ function rig(strategy: Strategy = 'multi-master') {
     deliver: (to, responses) => void to.deliver(responses, 0),
   });
   const client = new RecordingSession(CLIENT);
-  client.slot = 1;
+  client.execution.slot = 1;
   const token = new SessionToken();
   token.record({ id: 'a', run: RUN, round: 5, timeMs: 0 });
   client.tokenState = new TokenState(1, token);
@@ -173,7 +173,7 @@ function rig(strategy: Strategy = 'multi-master') {
   /** Reroutes a write that was first routed to this node. */
   const rerouteWrite = (): RecordingSession => {
     const writer = new RecordingSession(CLIENT);
-    writer.slot = 2;
+    writer.execution.slot = 2;
     acks.expect(writer, { id: 7, key: Buffer.from(key), keyHash: 0, deadlineMs: 0 });
     coordinator.request(writer, encodeRequest({ op: OP.SET, key, value: 'v', id: 7 }));
     timers.runUntilIdle();
@@ -259,7 +259,7 @@ describe('a node that cannot reach the master', () => {
       deliver: (to, responses) => void to.deliver(responses, 0),
     });
     const client = new RecordingSession(CLIENT);
-    client.slot = 1;
+    client.execution.slot = 1;
     const keys = Array.from({ length: 99 }, (_, n) => `key ${n}`);
     const key = keys.find((candidate) => {
       const [first, second] = view.route(Buffer.from(candidate));

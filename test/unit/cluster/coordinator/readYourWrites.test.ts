@@ -49,7 +49,7 @@ class Client extends Session {
   }
 
   override overflow(): void {
-    this.slot = -1;
+    this.execution.slot = -1;
   }
 }
 
@@ -92,7 +92,7 @@ function pair(): { a: TestNode; b: TestNode; rowOfA: number; rowOfB: number } {
   const a = createNode('a', RUN_A, noLink);
   const toA: LinkFactory = (deps) => {
     const peer = new Client(CLIENT);
-    peer.slot = 1;
+    peer.execution.slot = 1;
     peer.principal = PEER;
     peer.deliver = (responses) => {
       const reader = new ResponseReader();
@@ -128,7 +128,7 @@ function rig() {
   const created = pair();
   nodes.push(created.a, created.b);
   const client = new Client(CLIENT);
-  client.slot = 1;
+  client.execution.slot = 1;
   const token = new SessionToken();
   const tokenState = new TokenState(9, token);
   client.tokenState = tokenState;
@@ -347,6 +347,6 @@ describe('a frame with a token', () => {
     token.record(watermarkOfA(5));
     expect(b.readYourWrites.hold(client, tokenState, new Uint8Array(60))).toBe(true);
     expect(b.readYourWrites.hold(client, tokenState, new Uint8Array(60))).toBe(true);
-    expect(client.slot).toBe(-1);
+    expect(client.execution.slot).toBe(-1);
   });
 });

@@ -1,6 +1,7 @@
 /** The fast path for forwarded requests, and their order when they have to leave it. */
-import { afterEach, describe, expect, test, vi } from 'vitest';
+import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { Dispatcher } from '../../../../src/cluster/coordinator/dispatcher.js';
+import { SessionRelay } from '../../../../src/cluster/coordinator/relay.js';
 import { TokenState } from '../../../../src/pipeline/tokenState.js';
 import { COMMANDS } from '../../../../src/protocol/commands.js';
 import { RequestReader } from '../../../../src/protocol/requestReader.js';
@@ -106,10 +107,11 @@ describe.each(['multi-master', 'primary-replica'] as const)('under %s', (strateg
 
   test('relays every routed opcode, and responds as the dispatcher does', async () => {
     const routed = COMMANDS.filter((command) => command.routed);
+    const relay = vi.spyOn(SessionRelay.prototype, 'route');
+    onTestFinished(() => relay.mockRestore());
     const run = async (isRelayed: boolean) => {
       const { cluster, node, client, key, send } = rig({ strategy, routesToMaster: true });
-      // Such frames are never relayed.
-      client.isReroutingEarlierFrames = !isRelayed;
+      if (!isRelayed) relay.mockReturnValue('dispatcher');
       for (const [n, { opcode }] of routed.entries()) {
         send(opcode === OP_CALL ? call('APPEND', key, 'x') : { op: opcode });
         // The first CALL loads its code.

@@ -38,7 +38,7 @@ function open() {
   const [b, c] = [progress.allocateRow('b') ?? -1, progress.allocateRow('c') ?? -1];
   const view = { self: 'a', topology: topologyOf('a', 'b', 'c') };
   const session = new RecordingSession(CLIENT);
-  session.slot = 0;
+  session.execution.slot = 0;
   const acks = new WriteAcks({
     progress,
     view,

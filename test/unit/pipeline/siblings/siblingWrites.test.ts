@@ -272,7 +272,7 @@ describe('a merge', () => {
     node.pipeline.submit(session, frameOf(node.merge(5, [1, 2])));
     // Runs between the stage's read and its write.
     const other = frameOf(node.merge(1, [1, 3]));
-    node.lane.push(node.session().slot, PEER.permissions, node.timers.nowMs(), other);
+    node.lane.push(node.session().execution.slot, PEER.permissions, node.timers.nowMs(), other);
     node.timers.runUntilIdle();
     expect(session.responses.map(({ status }) => status)).toEqual([STATUS.OK]);
     expect(node.read().values).toEqual(['run 1', 'run 2', 'run 3']);

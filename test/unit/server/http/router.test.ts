@@ -4,6 +4,7 @@ import { systemClock } from '../../../../src/base/clock.js';
 import { seededRandom } from '../../../../src/base/random.js';
 import { RequestRecorder } from '../../../../src/pipeline/requestStats/recorder.js';
 import { RequestTable } from '../../../../src/pipeline/requestStats/requestTable.js';
+import type { Session } from '../../../../src/pipeline/session.js';
 import {
   HTTP_ROUTES,
   type HttpRoute,
@@ -32,8 +33,8 @@ function createRouter() {
   const users = usersFile({ ann: ['admin'], eve: ['writer'], joe: ['some'] }, roles);
   const harness = new AccessHarness({ users: parseUsersFile(users, 'f') });
   const execute = vi.fn(() => new Promise(() => {}));
-  const open = (session: { slot: number }): void => {
-    session.slot = 0;
+  const open = (session: Session): void => {
+    session.execution.slot = 0;
   };
   const router = new HttpRouter({
     access: harness.access,

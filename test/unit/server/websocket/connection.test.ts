@@ -18,7 +18,7 @@ describe('a connection with a full output buffer', () => {
     const { connection, socket, loop } = harness;
     floodWithTopologyRequests(harness);
     expect(socket.unread).toBeGreaterThan(1000);
-    expect([socket.closeCode, connection.paused]).toEqual([undefined, true]);
+    expect([socket.closeCode, connection.isPaused]).toEqual([undefined, true]);
     const before = socket.unread;
     connection.receive(frameOf(get(1, 'k')));
     loop.timers.runUntilIdle();

@@ -50,7 +50,7 @@ describe('connection timeouts', () => {
     harness.socket.stalled = true;
     const four = frameOf(...[1, 2, 3, 4].map((id) => get(id, 'k')));
     harness.advance(4000, () => harness.connection.receive(four));
-    expect(harness.connection.paused).toBe(true);
+    expect(harness.connection.isPaused).toBe(true);
     expect(harness.socket.closeCode).toBe(4429);
   });
 
@@ -59,13 +59,13 @@ describe('connection timeouts', () => {
     harness.socket.stalled = true;
     harness.connection.receive(frameOf(...Array.from({ length: 99 }, (_, id) => get(id, 'k'))));
     harness.loop.timers.runUntilIdle();
-    expect(harness.connection.paused).toBe(true);
+    expect(harness.connection.isPaused).toBe(true);
     const alive = harness.advance(4000, () => {
       harness.socket.unread -= 5;
     });
     expect(alive).toBe(true);
     harness.socket.unread = 0;
     harness.connection.onDrain();
-    expect(harness.connection.paused).toBe(false);
+    expect(harness.connection.isPaused).toBe(false);
   });
 });

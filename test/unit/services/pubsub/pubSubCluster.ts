@@ -67,7 +67,7 @@ export class Client {
   }
 
   close(): void {
-    this.#session.slot = -1;
+    this.#session.execution.slot = -1;
     this.thread.services.close(this.#session);
   }
 }
@@ -127,7 +127,7 @@ export class Thread {
 
   open(principal: Principal, onResponses: (reader: ResponseReader) => void): FrameCall {
     const session = new FrameCall(principal, (responses) => onResponses(readerOf(responses)));
-    session.slot = 0;
+    session.execution.slot = 0;
     return session;
   }
 
@@ -172,7 +172,7 @@ export class PubSubCluster {
       const reconnect = (): void => {
         this.links.delete(link);
         for (const queue of [there, back]) this.#queues.delete(queue);
-        session.slot = -1;
+        session.execution.slot = -1;
         to.services.close(session);
         onDown();
         start();

@@ -19,7 +19,7 @@ test('the watchers of a user with many filters take turns, and delay no other us
   });
   const watcher = (user: string, prefixes: number): RecordingSession => {
     const session = new RecordingSession(principalOf(user));
-    session.slot = 0;
+    session.execution.slot = 0;
     const requests: Request[] = [];
     for (let n = 0; n < prefixes; n++) requests.push({ id: 0, opcode: OP_WATCH, key: `${n}` });
     for (const request of [...requests, { id: 1, opcode: OP_CHANGES }]) {

@@ -48,11 +48,11 @@ const statusNamed = (key: Uint8Array): number | undefined =>
 export function newNode(harness = new PipelineHarness(1, MIB, 1024)): PipelineHarness {
   const { pipeline, timers } = harness;
   const submit = pipeline.submit.bind(pipeline);
-  pipeline.submit = (session, frame) => {
+  pipeline.submit = (session, frame, isRateCounted) => {
     for (const reader = new RequestReader(frame); reader.next(); ) {
       const { id, opcode, at, end, keyAt, valueAt } = reader;
       const status = statusNamed(frame.subarray(keyAt, valueAt));
-      if (status === undefined) submit(session, frame.subarray(at, end));
+      if (status === undefined) submit(session, frame.subarray(at, end), isRateCounted);
       else session.send(responseMessage({ id, opcode, status }));
     }
   };
