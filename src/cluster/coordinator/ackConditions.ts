@@ -2,7 +2,7 @@
  * Builds the conditions that writes wait for (`writeAcks.ts`). The replication streams are sampled
  * once per tick, and the writes of that tick with the same owners and level share one condition.
  *
- * An earlier sample is safe: a generation that has changed since only causes a direct retry.
+ * An outdated sample is safe: a stream whose generation has changed only causes a direct retry.
  */
 import type { ConsistencyLevel } from '../../protocol/consistencyLevel.js';
 import { isLevelMet, type OwnerGroups } from '../replication/consistencyLevel.js';
@@ -43,14 +43,14 @@ export class AckConditions {
       : this.#shared(owners, request.level);
   }
 
-  /** A condition without a direct retry, for owners that follow the topology. */
+  /** A condition without a direct retry, whose `owners` are evaluated again at each check. */
   following(owners: () => OwnerGroups, level: ConsistencyLevel): AckCondition {
     return { owners, level, generations: this.#streams.generations };
   }
 
   #atPrimary(request: KeyRequest, { topology, groups }: OwnerSet): AckCondition {
     const { view } = this.#deps;
-    // The new owners of a migration that begins later stream this write.
+    // If a migration begins later, its new owners get this write by streaming and are not awaited.
     const latest = () => view.groupsOf(request.key).slice(0, groups.length);
     const current = () => (view.topology === topology ? groups : countedOwners(view, latest()));
     return this.following(current, request.level);

@@ -1,10 +1,10 @@
 /**
  * Runs a client's CLEAR on every live member. A clear removes the versions up to its own, and a
- * node whose clock is ahead issues higher ones than this node knows. So it takes three steps:
+ * node whose clock is ahead issues higher ones than this node knows. A clear has three steps:
  *
  * 1. Ask the members for their highest versions, which cover every acknowledged write.
- * 2. Execute the request here, above those versions. It enters the data log and replication like
- *    any write, which is how it reaches a member that is down.
+ * 2. Execute the request here, above those versions. The clear enters the data log and replication
+ * like any write, which is how it reaches a member that is down.
  * 3. Send that version to the members, and wait for them. Until a member has it, a slow clock could
  *    give a later write a lower version, and the clear would remove that write on arrival.
  *
@@ -71,7 +71,7 @@ export class CoordinatedClear {
     return this.#running.size > 0 && this.#running.has(session);
   }
 
-  /** Takes the reader's current request. */
+  /** Starts the CLEAR that is the reader's current request. */
   start(session: Session, reader: RequestReader, frame: Uint8Array): void {
     const { clock, maxWaitingBytes, whenExecuted, holdsKeys } = this.#deps;
     const request = copyBytes(frame, reader.at, reader.end);
@@ -92,7 +92,7 @@ export class CoordinatedClear {
     });
   }
 
-  /** Step 1. It gets half of the time, so that a silent member leaves some for the others. */
+  /** Step 1 gets half of the time, so that a silent member leaves some for steps 2 and 3. */
   #collectVersions(clear: Clear): void {
     const { forwarder, clock, progress, store } = this.#deps;
     const deadlineMs = (clock.monotonicMs() + clear.deadlineMs) / 2;
@@ -149,7 +149,7 @@ export class CoordinatedClear {
     });
   }
 
-  /** Does not wait for a member that has already failed, since the session's requests wait too. */
+  /** Asks all live members, but does not wait for one that has failed an earlier step. */
   #askLiveMembers(
     clear: Clear,
     ask: (member: Member, confirm: Confirm) => void,
@@ -170,7 +170,7 @@ export class CoordinatedClear {
   #finish(clear: Clear, status: number): void {
     const { session } = clear;
     this.#running.get(session)?.close();
-    // Still running during the response, which may make the session submit its next request.
+    // The clear stays in `#running` while responding, which may submit the session's next request.
     this.#respond(clear, status);
     this.#running.delete(session);
     this.#deps.onFinished(session);

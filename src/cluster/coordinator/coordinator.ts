@@ -15,9 +15,9 @@
  *              ├─ a client's clear ─▶ `coordinatedClear.ts`, and hold the rest of the session
  *              └─ any other request for a key ─▶ `dispatcher.ts`
  *
- * A peer's request is never routed to another node: the peer has already chosen this one, and two
- * with different topologies could bounce it between them. On a single node, frames pass through
- * without being parsed.
+ * A peer's request is never forwarded again, because two nodes with different topologies could
+ * bounce it between them. On a single node, frames pass through without being parsed.
+ * `docs/internals/cluster.md` ("Order of requests") lists all places where a request can wait.
  */
 
 import { copyInto } from '../../base/byteRanges.js';
@@ -75,7 +75,7 @@ export interface CoordinatorDeps
   readonly sampler?: RequestSampler | undefined;
 }
 
-/** Longer than a first start takes to confirm its cluster, and shorter than a default deadline. */
+/** A new one-node cluster is confirmed within this time, which is below the default deadline. */
 const CONFIRMATION_WAIT_MS = 4_000;
 const CONFIRMATION_POLL_MS = 20;
 
@@ -106,7 +106,7 @@ export class Coordinator implements Stage {
   #down: readonly string[] = [];
   #hasTopology = false;
   #hasPeers = false;
-  /** Set only under range partitioning. */
+  /** Defined only under range partitioning, which splits ranges by their load. */
   #sampler: RequestSampler | undefined;
   /** This node is a replica of every key. */
   #ownsAll = false;
@@ -152,8 +152,9 @@ export class Coordinator implements Stage {
   }
 
   /**
-   * The requests to a member that is declared dead end at once, and must not run there later on old
-   * values. One that stops in order responds to its own. One that returns need not await a backoff.
+   * Resets the link to a member that is declared dead, so that its requests fail now and cannot run
+   * there later. A member that is shutting down keeps its link, because it still responds. The link
+   * to a member that has returned is reopened without waiting for the backoff.
    */
   #applyLiveness(): void {
     const { view, forwarder } = this.#deps;
@@ -177,12 +178,12 @@ export class Coordinator implements Stage {
         : this.#routeFrame(session, rest);
     }
     const { progress, store, deliver } = this.#deps;
-    // The main thread may take half a second to notice.
+    // Route around a full or failed disk now: the main thread may take half a second to notice it.
     if (this.#hasPeers && store.isRejectingWrites) progress.replicaState.setReadOnly(true);
     if (session.isPeer && frame[REQUEST_OPCODE_AT] === OP_FOR_MASTER)
       return this.#routeEach(session, frame.subarray(FOR_MASTER.length), 'forMaster');
     if (!this.#hasTopology && !session.isPeer) return rejectBeforeJoin(session, frame, deliver);
-    // A peer may learn of the cluster before this thread does.
+    // A peer may reach a recovering node before this thread has a topology that lists any peers.
     const isAlone = !this.#hasPeers && !(session.isPeer && progress.replicaState.isRecovering);
     if (this.#confirmationPoll !== undefined && this.#blocked.has(session))
       return this.#block(session, frame);
@@ -197,7 +198,7 @@ export class Coordinator implements Stage {
     return this.#routeFrame(session, resolved, isEarlier ? 'earlier' : 'plain');
   }
 
-  /** Mirrors `request`, for a client whose requests all run where CALLs do. */
+  /** Makes the same decisions as `request`, for a session with `routesToMaster`. */
   directAccess(session: Session): number {
     const { view, progress, store, defaultLevel } = this.#deps;
     if (!this.#hasTopology || this.#blocked.has(session)) return DIRECT.none;
@@ -208,7 +209,7 @@ export class Coordinator implements Stage {
     if (!this.#hasPeers || view.topology?.partitioner === 'range') return DIRECT.none;
     if (store.isRejectingWrites) progress.replicaState.setReadOnly(true);
     detectTimeJumps(this.#deps);
-    // If the routes have changed, this locks the keys of the session's relayed requests.
+    // After a change of the routes, `beginFrame` locks the keys of the session's relayed requests.
     this.#relay.beginFrame(session);
     return this.#dispatcher.holdsKeys(session) ? DIRECT.none : DIRECT.all;
   }
@@ -229,7 +230,7 @@ export class Coordinator implements Stage {
     return isPeer ? frame : applyDefaultLevel(frame, this.#deps.defaultLevel());
   }
 
-  /** Only level `one` is served meanwhile. The others wait, so that a plain start fails none. */
+  /** Holds frames above level `one` until a new one-node cluster is confirmed, or time is up. */
   #awaitConfirmation(session: Session, frame: Uint8Array): Uint8Array | undefined {
     const { clock, timers, progress, deliver, submit } = this.#deps;
     if (this.#isConfirmationOverdue) return rejectBeforeJoin(session, frame, deliver, LEVEL_QUORUM);
@@ -259,7 +260,7 @@ export class Coordinator implements Stage {
     const holdsKeys = this.#dispatcher.holdsKeys(session);
     const isBlocked = this.#clears.isRunning(session) || (holdsKeys && this.#blocked.has(session));
     if (isBlocked && kind !== 'earlier') return this.#block(session, frame);
-    // Its relayed requests may be for keys that have become local since.
+    // A key may have become local while a relayed request for it is still in flight.
     const isWaiting = holdsKeys || (session.forwardedBytes > 0 && !session.isPeer);
     if (isWaiting || hasEvictedRead(this.#deps, session, frame))
       return this.#routeEach(session, frame, kind);
@@ -320,7 +321,7 @@ export class Coordinator implements Stage {
       return false;
     }
     if (applyClockChecks(this.#deps, session, reader, frame)) return false;
-    // A clear that is routed again behind later requests arrived while this node was alone.
+    // An `earlier` clear was accepted while this node had no peers, so it stays a local one.
     if (reader.opcode === OP_CLEAR && !session.isPeer && kind !== 'earlier') {
       this.#clears.start(session, reader, frame);
       return false;
@@ -339,7 +340,7 @@ export class Coordinator implements Stage {
     const { unsharded } = this.#deps.view;
     const request = new KeyRequest(session, copier, reader, level, nowMs, unsharded);
     request.routesToMaster = routesToMaster;
-    // It has been through the dispatcher, which would now queue it behind later requests.
+    // The dispatcher has already passed an `earlier` request, and would queue it behind later ones.
     if (kind === 'earlier' && this.#dispatcher.isRoutedHere(request)) return true;
     request.followsLocalRequests = !hasLocalBefore && !session.hasUnexecutedFrames;
     return this.#dispatcher.accept(request);
@@ -401,13 +402,13 @@ export class Coordinator implements Stage {
   }
 }
 
-/** `ranges` has the start and the end of each range. Adjacent ones are merged. */
+/** Appends `[at, end)` to a flat list of starts and ends, and merges adjacent ranges. */
 function addRange(ranges: number[], at: number, end: number): void {
   if (ranges.length > 0 && ranges[ranges.length - 1] === at) ranges[ranges.length - 1] = end;
   else ranges.push(at, end);
 }
 
-/** A single range is not copied. */
+/** Concatenates the `ranges` of a frame. A single range is returned as a view. */
 function joinRanges(frame: Uint8Array, ranges: readonly number[]): Uint8Array {
   let length = 0;
   for (let n = 0; n < ranges.length; n += 2)
@@ -434,8 +435,8 @@ function mustFollow(session: Session, { opcode, at, end }: RequestReader): boole
 
 /**
  * Rejects requests for keys, and CLEAR, until the topology is known; returns the other requests.
- * Clients reconnect to a restarted node at once, and on its own it would serve reads from partial
- * data and acknowledge `quorum` writes that no other replica receives. A one-node cluster
+ * Clients reconnect to a restarted node at once, which without its peers would serve reads from
+ * partial data and acknowledge `quorum` writes that no other replica receives. A one-node cluster
  * that is unconfirmed rejects only the requests from `fromLevel` up.
  */
 export function rejectBeforeJoin(

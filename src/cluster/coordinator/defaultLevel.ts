@@ -7,7 +7,7 @@ import { type ConsistencyLevel, encodeLevel } from '../../protocol/consistencyLe
 import { RequestReader } from '../../protocol/requestReader.js';
 import { FLAG_PEEK, LEVEL_DEFAULT, REQUEST_LEVEL_AT } from '../../protocol/wire.js';
 
-/** Changes a copy, since the frame belongs to its caller. Later stages take no level for `one`. */
+/** Changes a copy of the frame. `one` needs no change, because no level means `one` later on. */
 export function applyDefaultLevel(frame: Uint8Array, level: ConsistencyLevel): Uint8Array {
   if (level === 'one') return frame;
   const number = encodeLevel(level);

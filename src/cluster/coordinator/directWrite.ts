@@ -1,9 +1,9 @@
 /**
- * Direct write retry: sends this node's version of a key straight to its owners. It is used when a
- * write's stream acknowledgements cannot count, because the write was dropped from the stream or
- * replicated under an outdated topology (`writeAcks.ts`). Each owner gets a MERGE and is then read
- * back under this node's topology version. If an owner has a newer topology, the retry restarts
- * once this node has it too.
+ * Direct write retry: sends this node's version of a key straight to its owners. The retry starts
+ * when a write's stream acknowledgements cannot count, because the write was dropped from the
+ * stream or replicated under an outdated topology (`writeAcks.ts`). Each owner gets a MERGE and is
+ * then read back under this node's topology version. If an owner has a newer topology, the retry
+ * restarts once this node has it too.
  *
  *   local store ─▶ MERGE ─▶ owner ─▶ read back ─▶ counts towards the level
  *                                       └ newer topology ─▶ restart

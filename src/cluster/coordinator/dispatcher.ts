@@ -11,8 +11,7 @@
  *
  * After a wait, `#resume` routes the request again from the start, because the topology or the
  * key's master may have changed. `KeyRequest` records the steps that it has completed. `accept`,
- * `#dispatch`, `#applyLevel` and `#checkAndExecute` return true if it is to be executed locally
- * now.
+ * `#dispatch`, `#applyLevel` and `#checkAndExecute` return true if it is to run locally now.
  */
 import { MemoryReservation } from '../../pipeline/memoryBudget.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
@@ -67,7 +66,7 @@ type ReadTargets = Pick<QuorumReadRequest, 'groups' | 'required'>;
 /** Any other flag makes a read invalid or a peek, which a batch does not handle. */
 const BATCHED_READ_FLAGS = FLAG_WITH_META | FLAG_NO_VALUE;
 /**
- * A write of this size keeps its memory reservation until it is acknowledged. Its value stays in
+ * A write of this size keeps its memory reservation until it is acknowledged. The value stays in
  * memory for that long, and too many at once would overflow the replication queues.
  */
 const LARGE_WRITE_BYTES = 4096;
@@ -80,18 +79,18 @@ const RETRY = { share: 0.25, minMs: 5, maxMs: 100 };
  * Invariants:
  *
  * - `state` only moves forward: `new`, `queued`, `waiting`, `finished`, and may skip the middle
- *   two. In those a request has a memory reservation and counts in `#unfinished`. One that can be
- *   executed at once stays `new`, and leaves nothing here.
+ *   two. A `queued` or `waiting` request has a memory reservation and counts in `#unfinished`. A
+ *   request that can be executed at once stays `new`, and leaves nothing here.
  * - A request waits for one step at a time, so it is resumed once. The exception is a version check
  *   that starts while the request is queued: whichever of the two ends last resumes it.
- * - A read of several owners starts after the session's earlier local requests have run. So does
- *   forwarding, if this node has a copy of the key; it also waits for the acknowledgements that the
- *   session's earlier writes of the key still need. A write that this node coordinates above `one`
+ * - A read of several owners starts after the session's earlier local requests have run. Forwarding
+ *   waits for them too if this node has a copy of the key, and always waits until the session's
+ *   earlier writes of the key are acknowledged. A write that this node coordinates above `one`
  *   passes the version check, waits for the clock, is registered with `acks`, and is submitted.
  * - A client's requests for one key keep their order, except that reads may overtake each other.
- *   Those that never wait are ordered by the executor. A `waiting` one holds its key, and later
- *   ones queue behind it. It releases the key only after it has been submitted or responded to, so
- *   the next one reaches the executor behind it.
+ *   The executor orders the requests that never wait. A `waiting` request holds its key, and later
+ *   ones queue behind it. The key is released only after the request has been submitted or
+ *   responded to, so the next one reaches the executor behind it.
  */
 export class Dispatcher {
   readonly #deps: DispatcherDeps;
@@ -99,7 +98,7 @@ export class Dispatcher {
   readonly #reads: PeekBatcher;
   readonly #versionCheck: VersionCheck;
   readonly #forwarding: Forwarding;
-  /** Only of sessions that hold a key. A peer has none: its coordinator orders the requests. */
+  /** The locks of each session that holds a key. A peer orders its own requests, and has none. */
   readonly #orders = new Map<Session, KeyOrder<KeyRequest>>();
   readonly #conditions: AckConditions;
   #unfinished = 0;
@@ -156,10 +155,10 @@ export class Dispatcher {
     if (!order?.mustWait(request.keyHash, request.isRead)) return this.#dispatch(request);
     if (!this.#reserve(request)) return false;
     request.state = 'queued';
-    // The requests ahead of it are yet to be submitted.
+    // The requests ahead in the key's queue have not been submitted yet.
     request.followsLocalRequests = false;
     order.enqueue(request);
-    // Without this head start, each pipelined write of one key would cost a round trip.
+    // Check the version while queued, or each pipelined write of one key would cost a round trip.
     const needsCheck = !request.isPlainRead && request.level !== 'one';
     if (needsCheck && this.#routeOf(request).kind === 'localWithLevel' && this.#hasKeys(request))
       this.#versionCheck.start(request);
@@ -257,7 +256,7 @@ export class Dispatcher {
         this.#executeRun(run.splice(0));
         runBytes = request.length;
       }
-      // Not earlier: the run may hand a key to this request, and would then resume it as well.
+      // Set after `#executeRun`, which may pass the key to this request and must not resume it too.
       request.versionCheck = outcome;
       if (request.state === 'waiting' && this.#proceed(request, nowMs)) run.push(request);
     }
@@ -281,7 +280,7 @@ export class Dispatcher {
     this.#finish(request);
   }
 
-  /** Takes over the reservation of a submitted write. Its key is released as usual. */
+  /** Keeps a submitted write's memory reserved until it is acknowledged, but not its key locked. */
   #reserveUntilAcknowledged(request: KeyRequest): void {
     const { session, reservation, keyHash } = request;
     const order = this.#orders.get(session);
@@ -300,7 +299,7 @@ export class Dispatcher {
 
   #respond(request: KeyRequest, response: Uint8Array): void {
     const { session, id, isRead } = request;
-    // It may have been routed locally before; see `Pipeline.reroute`.
+    // A write that was first routed to this node (`Pipeline.reroute`) may be registered for acks.
     if (!isRead) this.#deps.acks.cancel(session, id);
     this.#deps.deliver(session, response);
     this.#finish(request);
@@ -324,7 +323,7 @@ export class Dispatcher {
   }
 
   #removeIfIdle(session: Session, order: KeyOrder<KeyRequest>): void {
-    // Releasing can finish further requests, and one of those may have removed the order.
+    // Releasing a key can finish further requests, and one of them may have removed this entry.
     if (!order.idle || this.#orders.get(session) !== order) return;
     this.#orders.delete(session);
     this.#deps.onSessionIdle(session);
@@ -343,7 +342,8 @@ export class Dispatcher {
   }
 
   #dispatch(request: KeyRequest): boolean {
-    // With primaries, `ComputedWrites` on this node refuses it, whichever nodes are reachable.
+    // Siblings need multi-master. Otherwise the request stays here, and `ComputedWrites` refuses
+    // it.
     const usesSiblings =
       request.type === TYPE_SIBLINGS || commandOf(request.opcode)?.handler === 'siblings';
     if (usesSiblings && this.#deps.view.hasPrimaries) return true;
@@ -371,12 +371,12 @@ export class Dispatcher {
   /** The reachable targets or, without any, the first that can be reached through another node. */
   #usable({ session }: KeyRequest, targets: readonly Member[]): Member[] {
     const reachable = this.#reachable(targets);
-    // The watermarks of a token need a link of their own.
+    // A session with a token needs a direct link, over which the target's watermark is fetched.
     if (reachable.length > 0 || session.tokenState !== undefined) return reachable;
     return targets.filter((target) => intermediaryFor(this.#deps, target)).slice(0, 1);
   }
 
-  /** Requests wait on the node where they arrived, which keeps their order and finds the master. */
+  /** Retries a client's request while its key changes master. A peer retries its own requests. */
   #awaitHandover(request: KeyRequest): false {
     if (request.session.isPeer) return this.#reject(request, STATUS.NOT_MASTER);
     const leftMs = request.deadlineMs - this.#deps.clock.monotonicMs();
@@ -400,7 +400,7 @@ export class Dispatcher {
 
   /**
    * Other nodes may lack a write that this node has executed for the session, until they have
-   * acknowledged it. Returns true if the request now waits for that.
+   * acknowledged it. Returns true if the request now waits for those acknowledgements.
    */
   #awaitEarlierWrites(request: KeyRequest): boolean {
     const { session, keyHash } = request;
@@ -423,7 +423,7 @@ export class Dispatcher {
     const reachable = new Set(this.#reachable(groups.flat()).map(({ id }) => id));
     if (!isLevelMet(countedOwners(view, groups), request.level, (id) => reachable.has(id)))
       return this.#reject(request, STATUS.UNAVAILABLE);
-    // This node may have executed the session's earlier write at level `one`.
+    // Include this node in the quorum: it may be the only one with the session's write at `one`.
     const counts = view.holds(request.key) && view.isInSync(view.self) && progress.countsForQuorum;
     if (!counts && this.#awaitEarlierWrites(request)) return false;
     this.#readFromOwners(request, { groups, required: new Set(counts ? [view.self] : []) });
@@ -459,7 +459,8 @@ export class Dispatcher {
     const base = readingOwner({ view, progress, reachable: this.#reachable }, key);
     if (base === undefined) return false;
     const { ids, unreachable, lost } = readYourWrites.requiredNodes(tokenState, base.id);
-    // So has a primary, unless it has replaced an issuer.
+    // A primary has every acknowledged write, so a plain read is enough. The exception is a
+    // failover: a node that issued the token is unreachable, and its successor may lack its writes.
     if (unreachable.length === 0 && (view.hasPrimaries || (ids.size === 0 && !lost))) return false;
     if (!this.#beginWait(request) || this.#awaitLocalRequests(request)) return true;
     if (lost) for (const { id } of this.#reachable(view.route(key))) ids.add(id);
@@ -496,7 +497,9 @@ export class Dispatcher {
     });
   }
 
-  /** For a write or a call, which runs on this node's copy of its keys. */
+  /**
+   * Takes a write or a call that runs here through the version check and the wait for the clock.
+   */
   #checkAndExecute(request: KeyRequest): boolean {
     const { level, isRead } = request;
     // A script without keys has no owners to wait for.
@@ -519,8 +522,8 @@ export class Dispatcher {
   }
 
   /**
-   * Delays a write that this node's clock would give a lower version than an earlier write which
-   * this node does not have. Returns true if the request now waits, or was rejected.
+   * Delays a write until this node's clock has passed the versions of earlier writes that this node
+   * lacks, so that it wins over them. Returns true if the request now waits, or was rejected.
    */
   #awaitClock(request: KeyRequest): boolean {
     const { view, progress, clock } = this.#deps;

@@ -1,11 +1,11 @@
 /**
- * Owners agree on the hot keys, but each evicts the others at its own time. So a read at level
- * `one` of a key that this node may have evicted is answered by the key's first owner, as are the
- * reads of the Redis port and the key listings.
+ * Owners agree on the hot keys, but each evicts the others at its own time. A read at level `one`
+ * of a key that this node may have evicted is therefore answered by the key's first owner, as are
+ * the reads of the Redis port and the key listings.
  *
  * Native connections are left out: their clients send a read to the first owner themselves, and
- * could not afford a second lookup for each. So is a session with a token, whose writes the first
- * owner may lack.
+ * could not afford a second lookup for each. Sessions with a token are left out too, because the
+ * first owner may lack their writes.
  */
 import type { Session } from '../../pipeline/session.js';
 import { RequestReader } from '../../protocol/requestReader.js';
@@ -21,7 +21,7 @@ function readsAnyOwner({ isPeer, routesToMaster, protocol, tokenState }: Session
   return protocol !== 'websocket' && !routesToMaster && !isPeer && tokenState === undefined;
 }
 
-/** Whether the reader's current request is such a read. */
+/** Whether the reader's current request is a GET that the first owner may have to answer. */
 export function isEvictedRead(deps: ReadDeps, session: Session, reader: RequestReader): boolean {
   return reader.opcode === OP_GET && readsAnyOwner(session) && deps.mayHaveEvicted(reader.key());
 }

@@ -3,7 +3,7 @@
  * the general path; most requests take `relay.ts`.
  *
  * The executing node may lack the client's earlier writes, and this node would lack the forwarded
- * one, because replication is asynchronous. So a forwarded write takes up to four steps:
+ * one, because replication is asynchronous. A forwarded write therefore has up to four steps:
  *
  * 1. If this node is an owner too, it gives the master its copy of the key.
  * 2. With a read-your-writes token, it waits for the target's clock to pass the token's writes.
@@ -41,10 +41,10 @@ export interface ForwardingDeps extends ReplicaAccess {
 
 /** A forwarded read that takes this long is also sent to the next owner. */
 export const HEDGE_MS = 250;
-/** The longest time for which a response waits for step 4. */
+/** The longest time for which a response waits until this node has fetched the result. */
 const FETCH_RESULT_MS = 250;
 
-/** Whether a peer has left a request to other owners. */
+/** Whether a peer has refused a request without running it, so that another owner may try. */
 export function isRefusal({ status }: ResponseReader): boolean {
   return status === STATUS.UNAVAILABLE || status === STATUS.NOT_MASTER;
 }
@@ -94,7 +94,7 @@ export class Forwarding {
     }
   }
 
-  /** Step 1. If it fails, the write still runs, as it would if it had come from another node. */
+  /** Step 1: gives the target this node's copy. If that fails, the write still runs. */
   #shareCopy(request: KeyRequest, target: Member, done: () => void): void {
     const { view, progress } = this.#deps;
     // A replica has no writes of its own, and a recovering node may have keys that were deleted.
@@ -102,7 +102,7 @@ export class Forwarding {
     else this.#sync(request, target, target.id, request.deadlineMs, done);
   }
 
-  /** Step 2. */
+  /** Step 2: waits until the target's clock has passed the writes of the session's token. */
   #awaitTargetClock(request: KeyRequest, target: Member, done: () => void): void {
     const { view, progress, forwarder, clock, timers, reject } = this.#deps;
     const { watermarks = [] } = request.session.tokenState?.token ?? {};
@@ -142,7 +142,7 @@ export class Forwarding {
   /** This node, if steps 1 and 4 apply to its copy of the key. */
   #ownerToSync({ key, session }: KeyRequest): Member | undefined {
     const { view, progress } = this.#deps;
-    // Such a session neither writes nor reads this node's copy.
+    // A session that runs everything on the master neither writes nor reads this node's copy.
     if (session.routesToMaster) return undefined;
     // Peers reject the versions of a node with a wrong clock, and it rejects theirs.
     return view.holds(key) && !progress.isSkewExceeded ? view.memberOf(view.self) : undefined;
@@ -158,7 +158,7 @@ export class Forwarding {
     this.#fetchResult(request, target, () => this.#recordWatermark(request, target, relayed));
   }
 
-  /** Step 4. */
+  /** Step 4: brings this node's copy up to date with the forwarded write. */
   #fetchResult(request: KeyRequest, target: Member, done: () => void): void {
     const { view, clock, readYourWrites } = this.#deps;
     const deadlineMs = clock.monotonicMs() + FETCH_RESULT_MS;

@@ -1,7 +1,7 @@
 /**
  * Keeps one session's requests for the same key in order while some of them wait for other nodes.
  * The executor runs a session's local requests in order, but a request that is forwarded or reads
- * other owners leaves that queue. It therefore holds its key, as with a FIFO readers-writer lock:
+ * other owners leaves that queue. Such a request holds its key, as with a FIFO readers-writer lock:
  * reads run together, a write runs alone, and requests for other keys are not delayed.
  *
  * Keys are identified by a hash. A collision only orders two keys that did not need it.
@@ -41,7 +41,7 @@ function isCompatible(lock: KeyLock<unknown>, isRead: boolean): boolean {
 }
 
 export class KeyOrder<T extends OrderedRequest<T>> {
-  /** Writes that have released their key, but that the session may still have to wait for. */
+  /** The number of large writes that have released their key but still wait for replicas. */
   unacknowledged = 0;
   readonly #locks = new Map<number, KeyLock<T>>();
   readonly #start: (request: T) => void;

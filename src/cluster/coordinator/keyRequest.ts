@@ -20,7 +20,7 @@ const PIECE_BYTES = 4095;
  * request costs more than routing it. One waiting request must not retain a large frame.
  */
 export class FrameCopier {
-  /** The offset in the frame of the latest piece. */
+  /** The offset in the frame at which the latest piece starts. */
   offset = 0;
   readonly #frame: Uint8Array;
   #piece: Uint8Array | undefined;
@@ -66,7 +66,7 @@ export class KeyRequest implements OrderedRequest<KeyRequest> {
   readonly isRead: boolean;
   /** The size of the request in bytes. */
   readonly length: number;
-  /** A copy of the request among others, and the positions of the request and its key in it. */
+  /** A copy of part of the frame, and the offsets of the request and its key in that copy. */
   readonly buffer: Uint8Array;
   readonly at: number;
   readonly keyAt: number;
@@ -81,19 +81,19 @@ export class KeyRequest implements OrderedRequest<KeyRequest> {
   /** `queued`: behind earlier requests for its key. `waiting`: for other nodes or for time. */
   state: 'new' | 'queued' | 'waiting' | 'finished' = 'new';
   next: KeyRequest | undefined;
-  /** Set unless the state is `new`. */
+  /** The request's share of the memory budget. Set once it is `queued` or `waiting`. */
   reservation: MemoryReservation | undefined;
-  /** Cached; valid while its topology is the current one. */
+  /** The cached result of `OwnerSets.ofRequest`, valid until the topology changes. */
   owners: OwnerSet | undefined;
   /** The session's earlier local requests have been executed. */
   followsLocalRequests = false;
-  /** A batch could not resolve it, so it reads the owners on its own. */
+  /** A batch (`readBatch.ts`) could not resolve this read, so `quorumRead.ts` takes it. */
   hasLeftBatch = false;
-  /** It was relayed before, and has waited long enough to be hedged at once. */
+  /** The request was relayed before, and has waited long enough to be hedged at once. */
   isOverdue = false;
   /** For a write or a call above level `one`; see `versionCheck.ts`. */
   versionCheck: 'due' | 'running' | 'passed' | 'failed' = 'due';
-  /** Its check has found that the owners differ in a value which is not a collection. */
+  /** The version check has found that the owners differ in a value which is not a collection. */
   needsRepair = false;
   /** For a call above level `one`: the stored keys that it names, once they are known. */
   callKeys: readonly Uint8Array[] | undefined;
@@ -130,7 +130,7 @@ export class KeyRequest implements OrderedRequest<KeyRequest> {
 
   #key: Uint8Array | undefined;
 
-  /** Whether it is a read that returns a stored item, so that several owners can answer it. */
+  /** Whether this is a read that returns a stored item, so that several owners can answer it. */
   get isPlainRead(): boolean {
     return this.isRead && !isCall(this.opcode);
   }
@@ -147,7 +147,7 @@ export class KeyRequest implements OrderedRequest<KeyRequest> {
   }
 }
 
-/** The requests as one frame. It is a copy unless they are adjacent in their buffer. */
+/** Joins the requests to one frame, which is a copy unless they are adjacent in their buffer. */
 export function frameOf(requests: readonly KeyRequest[]): Uint8Array {
   const { buffer, at } = requests[0] as KeyRequest;
   let [length, areAdjacent] = [0, true];

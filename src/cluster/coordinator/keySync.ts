@@ -22,7 +22,7 @@ import type { KeyRequest } from './keyRequest.js';
 import { type ReplicaAccess, readFromOwners } from './quorumRead.js';
 
 export interface KeySync {
-  /** Its memory reservation is charged for the values. */
+  /** The client's request, whose memory reservation is charged for the values. */
   readonly request: KeyRequest;
   /** The owners to read, and how many of them must respond. */
   readonly groups: readonly (readonly Member[])[];

@@ -15,7 +15,7 @@ export interface OwnerSet {
   readonly topology: Topology | undefined;
   /** The ids that count towards a level: one group, or two during a migration. */
   readonly groups: OwnerGroups;
-  /** The other nodes among them. */
+  /** The members in `groups`, except this node. */
   readonly peers: readonly Member[];
   /** Whether this node holds the data of these keys. */
   readonly isHeld: boolean;

@@ -53,9 +53,9 @@ export interface PeekBatcherDeps extends Omit<ReplicaAccess, 'callLocal'> {
 
 /** The longest time for which a batch is waited for before its requests fall back. */
 const MAX_WAIT_MS = 2000;
-/** The share of that time after which the peeks are also sent to other peers. */
+/** The share of a batch's wait after which the peeks are also sent to other peers. */
 const HEDGE_SHARE = 1 / 8;
-/** With one more peek of any size, this still fits into a frame between nodes. */
+/** A batch is full at this size. One more peek of any size still fits into a peer's frame. */
 const FULL_BYTES = 64 * 1024;
 const INITIAL_BYTES = 512;
 /** After this time, the forwarder forgets a batch that a peer has not responded to. */
@@ -112,7 +112,7 @@ class PeekBatch {
   readonly #header: PeekHeader;
   readonly #peeks = new FrameWriter(INITIAL_BYTES);
   readonly #requests: BatchRequests = [];
-  /** The peers yet to respond, for each set that was asked and has not failed. */
+  /** For the first try and for the hedge, unless it has failed: the peers yet to respond. */
   readonly #attempts = new Set<Set<Member>>();
   #timer: Timer | undefined;
   #endLocalCall: (() => void) | undefined;
@@ -152,7 +152,7 @@ class PeekBatch {
     this.#requestVersions();
   }
 
-  /** The checks that a peer applies to a peek, for this node's own copy. */
+  /** Whether this node's own copy counts for the level, by the checks that a peer makes. */
   get #countsLocally(): boolean {
     const { view, progress } = this.#deps;
     if (view.topology !== this.#owners.topology) return false;

@@ -19,7 +19,7 @@ import {
 } from '../../protocol/wire.js';
 import type { ReplicaAccess } from './quorumRead.js';
 
-/** The flags of every such peek. The version field is the sender's topology version. */
+/** The flags of every quorum peek. The version field is the sender's topology version. */
 export const PEEK_FLAGS = FLAG_PEEK | FLAG_VERSION;
 /** Offset of the key in a peek. */
 export const PEEK_KEY_AT = REQUEST_HEADER_BYTES + FIELD_BYTES;

@@ -1,6 +1,6 @@
 /**
  * Polls on behalf of requests that wait for replication: whenever a peer makes progress, and on a
- * timer to enforce deadlines. It does nothing while no request waits.
+ * timer to enforce deadlines. The poller is idle while no request waits.
  */
 import type { Timer, Timers } from '../../base/timers.js';
 import type { ReplicationProgress } from '../replication/replicationProgress.js';

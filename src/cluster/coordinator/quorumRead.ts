@@ -1,7 +1,7 @@
 /**
  * The quorum read of one key, for the cases that a batch (`readBatch.ts`) does not resolve.
  *
- * It includes read repair, as in Dynamo. Every owner of the key reports its value or
+ * The read includes read repair, as in Dynamo. Every owner of the key reports its value or
  * tombstone. Once enough have responded, the newest version is returned and sent to the stale
  * owners. An owner without the key is repaired only if that version is above its eviction
  * watermark, so that evicted keys are not resurrected.
@@ -113,7 +113,7 @@ export interface QuorumReadDeps {
   readonly flags: number;
   /** The item type that the client asks for. Default: 0, a plain value. */
   readonly type?: number;
-  /** Whether the owners report only their versions. It needs `onResolved`. */
+  /** Whether the owners report only their versions. Needs `onResolved`. */
   readonly omitsValues?: boolean;
   readonly owners: OwnerGroups;
   readonly level: ConsistencyLevel;

@@ -83,7 +83,7 @@ export class ReadComparison implements Comparison {
   }
 
   #deliver(session: Session, run: readonly number[], responses: Uint8Array): void {
-    // The fallback charges values to the memory budget, and so limits a client that does not read.
+    // If the client is not reading, leave its reads to `quorumRead.ts`, which has a memory budget.
     if (session.isPaused && session.isBackpressured) return;
     this.#deps.deliver(session, responses);
     for (const index of run) {
@@ -95,8 +95,8 @@ export class ReadComparison implements Comparison {
 }
 
 /**
- * The fallback refuses a value of another type, and joins siblings. It reads the value from every
- * owner, which would be too costly for the TTL or the type of a large collection.
+ * Whether a batch may answer a read of an item of `type`. `quorumRead.ts` refuses other types and
+ * joins siblings, but reads every owner's value: too costly for a read that omits the value.
  */
 function isResolvable({ flags }: KeyRequest, type: number): boolean {
   return type === 0 || (type !== TYPE_SIBLINGS && (flags & FLAG_NO_VALUE) !== 0);

@@ -2,7 +2,8 @@
  * Read-your-writes consistency: a client that has written through one node sees those writes on any
  * other (Terry et al., "Session Guarantees for Weakly Consistent Replicated Data").
  *
- * The client carries a token with one watermark per node and run that acknowledged its writes.
+ * The client carries a token with a watermark (a position in a node's stream of writes) for each
+ * node that acknowledged its writes, the issuer, and each run (process lifetime) of that node.
  * Broadcasting every node's progress would cost all clusters something, whether or not tokens are
  * used. Instead, a node that does not know whether it has reached a watermark sends one watermark
  * check to the node that issued it and caches the result, which stays true.
@@ -78,7 +79,7 @@ interface PendingCheck {
 
 /** How long a frame is held for watermark checks. */
 const WAIT_MS = 100;
-/** How long a peer may take to respond to an announcement, which includes its own check. */
+/** The time for a peer to respond to an announced watermark, which it first checks itself. */
 const ANNOUNCE_MS = 500;
 /** How many ended runs are remembered. */
 const MAX_ENDED_RUNS = 1024;
@@ -103,11 +104,11 @@ export function skewDelayMs(
 
 export class ReadYourWrites {
   readonly #deps: ReadYourWritesDeps;
-  /** By peer id, its run at the last connect. */
+  /** By peer id, the peer's run id at the last connect. */
   readonly #runs = new Map<string, string>();
   /** This thread's cache of `ReplicationProgress.reachedRound`, by peer id. */
   readonly #reached = new Map<string, { readonly run: string; readonly round: number }>();
-  /** Keyed by `runKeyOf`. */
+  /** The runs that are known to have ended, by `runKeyOf`. */
   readonly #endedRuns = new Set<string>();
   #pendingChecks: PendingCheck[] = [];
   readonly #poller: ProgressPoller;
@@ -137,7 +138,7 @@ export class ReadYourWrites {
   /** The watermark that covers every write this node has acknowledged so far. */
   get currentWatermark(): Watermark {
     const { progress, view, clock, clearVersion } = this.#deps;
-    // Rounded up, because a clear may be in the same millisecond as the highest version.
+    // Both times are rounded up, because a clear may share a millisecond with the highest version.
     const [highestMs, nextMs] = [versionTimeMs(clearVersion() - 1n) + 1, clock.nowMs() + 1];
     // Versions beyond the maximum skew are left by a wrong clock, and no write can wait for them.
     const timeMs = highestMs <= nextMs + progress.maxSkewMs ? highestMs : nextMs;
@@ -169,8 +170,8 @@ export class ReadYourWrites {
   }
 
   /**
-   * Goes by the watermarks that `base` has not reached. A remote base's progress is unknown, so all
-   * watermarks count then.
+   * The nodes that may have writes of the token that `base`, the owner that serves a read, lacks.
+   * If `base` is another node, its progress is unknown, so every watermark counts.
    */
   requiredNodes({ token, unmet, isBestEffort }: TokenState, base: string): RequiredNodes {
     const { view } = this.#deps;
@@ -342,8 +343,8 @@ export class ReadYourWrites {
   }
 
   /**
-   * Fetches the watermark that covers a member's latest writes; `undefined` on failure. Unlike a
-   * check, it has no fallback, so it may take until the write's monotonic `deadlineMs`.
+   * Fetches the watermark that covers a member's latest writes; `undefined` on failure. A failure
+   * fails the forwarded write, so the member has until that write's monotonic `deadlineMs`.
    */
   fetchWatermark(
     member: Member,

@@ -1,11 +1,11 @@
 /**
- * The fast path for frames that are not all local. It splits a frame by the `RouteTable`, copies
- * the requests for each peer into the frame that its link sends at the end of the tick, and passes
- * the responses on as bytes. Links and peers keep the order, so these requests lock no keys.
+ * The fast path for frames that are not all local. The relay splits a frame by the `RouteTable`,
+ * copies the requests for each peer into the frame that its link sends at the end of the tick, and
+ * passes the responses on as bytes. Links and peers keep the order, so these requests lock no keys.
  *
- * They take the locks of `keyOrder.ts` only when that no longer suffices (`lockKeys`): the table
- * has changed, a request of the session takes another path, or a relayed one has failed. Later
- * requests for those keys then wait in the dispatcher, which also takes over the retries.
+ * Requests in flight lock their keys (`lockKeys`) only when the link no longer keeps the order: the
+ * table has changed, a request of the session takes another path, or a relayed one has failed.
+ * Later requests for those keys then wait in the dispatcher, which also takes over the retries.
  *
  * See docs/adr/0064-forwarded-requests-are-relayed-without-locks.md.
  */
@@ -38,24 +38,24 @@ export interface RelayDeps
 
 /** The lock on one key: for one relayed read, or for all relayed requests if any is a write. */
 interface SharedLock extends KeyClaim {
-  /** In the order in which they were sent. */
+  /** The requests that share the lock, in the order in which they were sent. */
   readonly requests: readonly RelayedRequest[];
   unsettled: number;
-  /** The position of the first request that is to be retried. */
+  /** The `position` of the first request that is to be retried; `Infinity` if none has failed. */
   retryFrom: number;
 }
 
 class RelayedRequest implements PendingRequest {
-  /** Its id on the link. */
+  /** The request id on the link, which replaces `clientId` there. */
   id = 0;
   readonly owner: SessionRelay;
   readonly target: Member;
-  /** Its place among all relayed requests of the thread. */
+  /** The sequence number among all relayed requests of the thread. */
   readonly position: number;
   readonly clientId: number;
   readonly opcode: number;
   readonly isRead: boolean;
-  /** A copy of the request among others, for a retry. */
+  /** A copy of part of the frame, kept for a retry. The request starts at `at`. */
   readonly buffer: Uint8Array;
   readonly at: number;
   readonly length: number;
@@ -64,13 +64,13 @@ class RelayedRequest implements PendingRequest {
   readonly timeoutMs: number;
   readonly deadlineMs: number;
   slowAtMs: number | undefined = undefined;
-  /** `failed`: it has had no effect, and its client has had no response. */
+  /** `failed`: the request has had no effect, and the client has had no response. */
   state: 'sent' | 'failed' | 'responded' = 'sent';
-  /** Its neighbours among the session's requests that have no lock. */
+  /** The links of the list of the session's relayed requests that have no lock. */
   previous: RelayedRequest | undefined = undefined;
   next: RelayedRequest | undefined = undefined;
   lock: SharedLock | undefined = undefined;
-  /** Its peer responded to a later write of the session before the key was locked. */
+  /** The peer has already responded to a later write of the session, so a retry is not allowed. */
   isOvertaken = false;
 
   constructor(
@@ -108,7 +108,7 @@ class RelayedRequest implements PendingRequest {
     return this.buffer.subarray(this.at, this.at + this.length);
   }
 
-  /** The same request for the dispatcher, with the same deadline. */
+  /** Converts the request for a retry by the dispatcher, and keeps its deadline. */
   toKeyRequest(session: Session, unsharded: number, nowMs: number): KeyRequest {
     const { bytes } = this;
     const reader = new RequestReader(bytes);
@@ -121,11 +121,11 @@ class RelayedRequest implements PendingRequest {
   }
 }
 
-/** The state that a thread's sessions share. */
+/** The relay's state that all sessions of a thread share. */
 export class Relay {
   readonly deps: RelayDeps;
   readonly routes: RouteTable;
-  /** The number of requests whose memory is reserved. */
+  /** The number of relayed requests that still have a memory reservation. */
   unfinished = 0;
   readonly #sessions = new WeakMap<Session, SessionRelay>();
   /** Consecutive responses for one session, which are delivered as one message. */
@@ -178,20 +178,20 @@ export class Relay {
 /**
  * The relayed requests of one session.
  *
- * Invariant: those without a lock were routed under one generation of the table and are in one
- * order group, and each could have locked its key when it was sent. The caller must call `lockKeys`
- * before it gives a request to the dispatcher, or holds one back.
+ * Invariant: the requests without a lock were routed under one generation of the route table, have
+ * one `orderGroupOf`, and found their keys unlocked when they were sent. The caller must call
+ * `lockKeys` before it gives a request to the dispatcher, or holds one back.
  */
 export class SessionRelay {
   readonly #relay: Relay;
   readonly #deps: RelayDeps;
   readonly #session: Session;
   #generation = 0;
-  /** No local request that was routed under an earlier generation waits to be executed. */
+  /** False while local requests of an older route table may still wait for the executor. */
   #isCurrent = false;
   #orderGroup: string | undefined;
   #lastUnlocked: RelayedRequest | undefined;
-  /** By peer, the position of the last write without a lock that it has responded to. */
+  /** By peer id, the `position` of the last unlocked write that the peer has responded to. */
   #lastWrites: Map<string, number> | undefined;
 
   constructor(relay: Relay, session: Session) {
@@ -224,7 +224,7 @@ export class SessionRelay {
     const path = this.#relay.routes.pathOf(session, frame, reader, routesToMaster);
     if (path === 'dispatcher') return path;
     if (path === 'local') return this.#isLocked(frame, reader) ? 'dispatcher' : path;
-    // The master may lack the session's other writes: see step 1 in `forwarding.ts`.
+    // A native client's READ_CALL needs this node's copy at the master first (`forwarding.ts`).
     if (routesToMaster && !session.routesToMaster) return 'dispatcher';
     const orderGroup = this.#relay.routes.orderGroupOf(reader.opcode);
     if (orderGroup !== this.#orderGroup) this.lockKeys();
@@ -246,7 +246,7 @@ export class SessionRelay {
     return dispatcher.mustWait(session, keyHash, isRead(opcode));
   }
 
-  /** Whether the peers may still lack a write of the key that ran here above level `one`. */
+  /** Whether the session's write of the key, run here above level `one`, is unacknowledged. */
   #awaitsAcks(frame: Uint8Array, { keyAt, valueAt }: RequestReader): boolean {
     const session = this.#session;
     if (session.heldBytes === 0) return false;
@@ -258,7 +258,7 @@ export class SessionRelay {
     const { forwarder, acks } = this.#deps;
     const request = new RelayedRequest(this, target, forwarder.relayed, copier, reader, nowMs);
     if (request.isRead && !this.#session.routesToMaster) request.slowAtMs = nowMs + HEDGE_MS;
-    // It may have been routed locally before; see `Pipeline.reroute`.
+    // A write that was first routed to this node (`Pipeline.reroute`) may be registered for acks.
     if (!request.isRead) acks.cancel(this.#session, reader.id);
     const last = this.#lastUnlocked;
     if (last !== undefined) last.next = request;
@@ -310,18 +310,18 @@ export class SessionRelay {
     this.#deps.dispatcher.lock(this.#session, lock);
   }
 
-  /** A peer responds out of order while it reads from disk. */
+  /** Whether a later write got its response first, as happens while the peer reads from disk. */
   #isOvertaken({ target, position }: RelayedRequest): boolean {
     return (this.#lastWrites?.get(target.id) ?? -1) > position;
   }
 
-  /** Without a response, the link has failed or the deadline has passed. */
+  /** `response` is undefined if the link has failed or the deadline has passed. */
   onResponse(request: RelayedRequest, response: ResponseReader | undefined): void {
     const { lock, isRead, position } = request;
     if (response === undefined && !this.#deps.calls.isRepeatable(request.bytes))
       this.#reject(request, STATUS.OUTCOME_UNKNOWN);
     else if (response === undefined || isRefusal(response)) this.#fail(request);
-    // It has missed a write that is yet to be retried.
+    // This read ran without an earlier write of its key, which has failed. Both are retried.
     else if (isRead && lock !== undefined && lock.retryFrom < position) this.#fail(request);
     else {
       this.#relay.respond(this.#session, request, response);
@@ -336,7 +336,7 @@ export class SessionRelay {
     }
   }
 
-  /** Leaves a slow read to the dispatcher, unless a write of its key is in flight too. */
+  /** Hands a slow read to the dispatcher for hedging, unless a write of its key is in flight. */
   hedge(request: RelayedRequest): void {
     this.lockKeys();
     if (request.lock?.isRead && !request.isOvertaken) this.#fail(request);
@@ -369,7 +369,7 @@ export class SessionRelay {
     if (--lock.unsettled === 0) this.#unlock(lock);
   }
 
-  /** Retries the failed requests, except those that a write which may have run has overtaken. */
+  /** Retries the failed requests, but rejects those before a write that may have run. */
   #unlock(lock: SharedLock): void {
     const { dispatcher, clock } = this.#deps;
     const { requests } = lock;

@@ -1,7 +1,7 @@
 /**
- * One thread's table from partition to node, for requests at level `one` without a token. It caches
- * the decisions of `routing.ts`: a partition is looked up there at its first request, and the table
- * is emptied whenever an input of those decisions changes.
+ * One thread's table from partition to node, for requests at level `one` without a token. The table
+ * caches the decisions of `routing.ts`: a partition is looked up there at its first request, and
+ * the table is emptied whenever an input of those decisions changes.
  *
  * Within one generation of the table, a session's requests for one partition and in one order group
  * go either to this node's executor or to one link, unless they go to the dispatcher.
@@ -34,7 +34,7 @@ const DISPATCHED: Paths = {
   write: 'dispatcher',
   readModifyWrite: 'dispatcher',
 };
-/** Routing tells peers from clients, and for each, the requests that must run on the master. */
+/** Each partition has four entries: for a peer or a client, with or without `routesToMaster`. */
 const SESSION_KINDS = 4;
 const OUTDATED = -1;
 
@@ -45,7 +45,7 @@ export class RouteTable {
   readonly #unsubscribes: readonly Unsubscribe[];
   /** The `routingState` that the entries were made under. */
   #state = OUTDATED;
-  /** 0 if keys cannot be looked up by partition. */
+  /** The number of partitions, or 0 if keys cannot be looked up by partition. */
   #partitions = 0;
   /** By kind of session and partition, an index into `#paths`. Small, to stay in the CPU cache. */
   #indexes = new Uint16Array(0);
@@ -76,7 +76,7 @@ export class RouteTable {
     this.#paths = [undefined];
   }
 
-  /** The path of the reader's current request. A link to the peer may be down. */
+  /** The path of the reader's current request. The caller checks that a peer's link is up. */
   pathOf(
     session: Session,
     frame: Uint8Array,
@@ -116,7 +116,7 @@ export class RouteTable {
 
   #fill(at: number, request: Omit<RoutedRequest, 'opcode'>): Paths {
     const paths = pathsOf(this.#deps, request);
-    // The state may change back before the next frame, which would then keep this entry.
+    // Another thread has changed the state. If it changed back, `refresh` would keep this entry.
     if (this.#deps.progress.routingState !== this.#state) {
       this.#state = OUTDATED;
       return DISPATCHED;
@@ -149,19 +149,19 @@ function pathsOf(
   const targetOf = (route: Route): Member | undefined =>
     route.kind === 'forward' ? reachable(route.targets)[0] : undefined;
   const [read, write, readModifyWrite] = [routeOf(OP_GET), routeOf(OP_SET), routeOf(OP_INCR)];
-  // Requests that run here would not be ordered with those on a link.
+  // Relay a key only if none of its requests run here, where they could overtake those on a link.
   const isRemote = [read, write, readModifyWrite].every(({ kind }) => kind === 'forward');
   const isChain = view.topology?.strategy === 'chain';
   const pathOf = (route: Route, mayRelay: boolean): Path => {
     if (route.kind === 'local' || route.kind === 'localWithLevel') return 'local';
     const target = targetOf(route);
-    // A new master would refuse a request and, once confirmed, run the next one of its key.
+    // During a hand-over, the new master could refuse one request of a key and run the next.
     if (!view.isSettled) return 'dispatcher';
     if (!isRemote || !mayRelay || target === undefined || target.id === view.self)
       return 'dispatcher';
     return isChain || target === targetOf(read) ? target : 'dispatcher';
   };
-  // `forwarding.ts` brings the copy up to date that such a session may read here.
+  // A native client may read this node's copy, which only `forwarding.ts` updates after a write.
   const mayRelayWrites = isChain || request.routesToMaster || !view.holds(request.key);
   return {
     read: pathOf(read, true),

@@ -9,9 +9,9 @@
  * of a chain is acknowledged once every node down to the tail has it, whatever its consistency
  * level. A read that might miss the client's own writes goes to the primary.
  *
- * A node with a wrong clock leaves writes to the other owners. So does a read-only node, whose disk
- * is full or has failed, and since it misses those writes, it leaves them the reads too. If no
- * other owner can take over, its store serves the reads and rejects the writes with their cause.
+ * A node with a wrong clock leaves writes to the other owners. A read-only node, whose disk is full
+ * or has failed, misses all writes, so it leaves them its reads too. If no other owner can take
+ * over, its store serves the reads and rejects the writes with their cause.
  */
 
 import type { Session } from '../../pipeline/session.js';
@@ -111,7 +111,7 @@ export function routePrimary(
   const { session, opcode, key } = request;
   const role = isRead(opcode) ? 'read' : 'write';
   const { isReadOnly, hasOldTopology } = progress.replicaState;
-  // This node is about to be demoted, or has been and could not save that topology. Either way it
+  // A read-only node is about to be demoted, or was and could not save that topology. Either way it
   // does not know its successor, so it tries each owner; those without the role refuse.
   if (role === 'write' ? isReadOnly : hasOldTopology) {
     const targets = view
@@ -163,14 +163,14 @@ export function awaitsDemotion(view: ClusterView, key: Uint8Array): boolean {
 function routeChainWrite(view: ClusterView, progress: ReplicationProgress, key: Uint8Array): Route {
   const chain = (): string[] => view.chainOf(key).map(({ id }) => id);
   const routed = chain();
-  // Evaluated lazily, so that a node demoted in the meantime is not waited for. Nor is one that is
-  // added: it fetches this write before it serves the key, unless this node has lost its role.
+  // Evaluated lazily, so that a node demoted in the meantime is not waited for. A new node fetches
+  // this write before it serves the key, so it is awaited only if this node has lost its role.
   const owners = (ids = chain()): OwnerGroups => [
     ids.includes(view.self) ? ids.filter((id) => routed.includes(id)) : ids,
   ];
   const canAcknowledge = (id: string): boolean => id === view.self || progress.canAcknowledge(id);
   if (routed.every(canAcknowledge)) return { kind: 'chain', owners };
-  // The owner is new or back, and still being connected to; or else it is about to be demoted.
+  // An owner cannot acknowledge yet: its link is still connecting, or it is about to be demoted.
   return view.hasMajority ? HANDOVER : UNAVAILABLE;
 }
 

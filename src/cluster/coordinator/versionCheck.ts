@@ -46,7 +46,7 @@ import { VersionAgreement } from './versionAgreement.js';
 export interface VersionCheckDeps
   extends ReplicaAccess,
     Pick<PeekBatcherDeps, 'ownerSets' | 'callLocalFrame'> {
-  /** Called asynchronously, once for each request. It must set their `versionCheck`. */
+  /** Called asynchronously, once for each request. Must set their `versionCheck`. */
   readonly onChecked: (requests: readonly KeyRequest[], outcome: Outcome) => void;
 }
 
@@ -66,7 +66,7 @@ export class VersionCheck {
   readonly #deps: VersionCheckDeps;
   readonly #writes: PeekBatcher;
   readonly #reads: PeekBatcher;
-  /** By the request for one of the keys. */
+  /** The checks of calls with several keys, by the request for each of those keys. */
   readonly #calls = new Map<KeyRequest, CallCheck>();
 
   constructor(deps: VersionCheckDeps) {
@@ -259,7 +259,7 @@ class WriteComparison implements Comparison {
     return count;
   }
 
-  /** Takes the response to the local peek. */
+  /** Whether the response to the local peek shows that this node has the newest version. */
   protected mayPass(_: KeyRequest, response: ResponseReader): boolean {
     const { id, bytes, at, flags, bodyAt, bodyEnd } = response;
     return (

@@ -38,7 +38,7 @@ export class WatermarkAnnouncer {
     this.#announce();
   }
 
-  /** The peer may have restarted. */
+  /** Announces the watermark to a peer again, because the peer may have restarted. */
   onConnected(id: string): void {
     this.#confirmed.delete(id);
     this.#announce();

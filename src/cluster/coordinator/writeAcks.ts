@@ -11,9 +11,10 @@
  *                      └────────────── deadline: replaced by OUTCOME_UNKNOWN ┘
  *
  * Only owners in the topology count. A peer can pass the position without having received the
- * write, if that was dropped from its stream. So its stream generation must still be what it was
- * before the write was executed. Sampling it at response time would be too late: the main thread
- * may have dropped the write by then, as it constantly does for a peer that is down.
+ * write, if that was dropped from its stream. The peer's stream generation, which counts such gaps,
+ * must therefore be unchanged since before the write was executed. Sampling it at response time
+ * would be too late: the main thread may have dropped the write by then, as it constantly does for
+ * a peer that is down.
  *
  * If too few owners can still acknowledge through the stream, or the topology has changed, the
  * write is sent to the owners directly (`directWrite.ts`).
@@ -90,7 +91,7 @@ interface HeldForAcks extends Held {
   readonly writes: readonly Expectation[];
   readonly heads: readonly number[];
   readonly deadlineMs: number;
-  /** All its writes had the same condition when they were executed, so one stands for all. */
+  /** All `writes` had the same condition when they were executed, so one stands for all. */
   readonly isUniform: boolean;
   /** Called after the responses have been released. */
   waiters?: (() => void)[];
@@ -152,7 +153,7 @@ export class WriteAcks implements Stage {
     return true;
   }
 
-  /** One wake-up covers all writes of a call of the core. */
+  /** The replicator is woken once for all writes of a call of the core. */
   executed(): void {
     this.#hasWokenReplicator = false;
   }
