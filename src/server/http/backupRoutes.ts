@@ -28,7 +28,7 @@ import { RestoreBuffers } from '../backup/restoreBuffers.js';
 import { type SourceDeps, selectSources } from '../backup/sourceNodes.js';
 import { findUnavailableShards, type ShardSelection } from '../backup/strongShards.js';
 import type { HttpExchange, Reply, RouteHandlers } from './exchange.js';
-import { flagOf } from './flagParameter.js';
+import { flagOf } from './queryParameters.js';
 import { jsonReply, statusReply } from './replies.js';
 
 const FLAGS = { backup: ['plain', 'incomplete'], restore: ['merge'] };

@@ -1,13 +1,15 @@
-/** The query and the reply of `GET /v1/collections/{key}`; `keyRoutes.ts` has the route. */
+/** `GET /v1/collections/{key}` lists the elements of a hash, list, set or sorted set. */
+
 import { COST, chargeWork } from '../../base/workBudget.js';
 import { jsonElements } from '../../protocol/packed.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS, type StatusName } from '../../protocol/status.js';
-import { type Query, readElements } from '../../protocol/storedItems.js';
+import { elementsRequest, type Query, readElements } from '../../protocol/storedItems.js';
 import { readText } from '../../protocol/text.js';
 import { badRequest } from '../operations/operations.js';
 import { etagOf } from './etags.js';
 import type { Reply } from './exchange.js';
+import type { KeyCall } from './keyCall.js';
 import { codeReply, jsonReply, statusReply } from './replies.js';
 
 export const DEFAULT_PAGE_ELEMENTS = 100;
@@ -20,7 +22,7 @@ const FAILURES: readonly (readonly [RegExp, StatusName])[] = [
 ];
 
 /** Throws `StatusError`. */
-export function parsePageQuery(query: string): Query {
+function parsePageQuery(query: string): Query {
   const parameters = new URLSearchParams(query);
   const member = parameters.get('member');
   if (member !== null) {
@@ -45,7 +47,7 @@ export function callFailure(response: ResponseReader): Reply | undefined {
 }
 
 /** `response` is that to an `elementsRequest`. */
-export function collectionReply(response: ResponseReader): Reply {
+function collectionReply(response: ResponseReader): Reply {
   const result = readElements(response);
   if (result === undefined) return callFailure(response) ?? codeReply(STATUS.NOT_FOUND);
   const { type, count, packed, version } = result;
@@ -53,4 +55,10 @@ export function collectionReply(response: ResponseReader): Reply {
   chargeWork(packed.length * COST.textByte + maxElements * COST.object);
   const page = { type, length: count, elements: jsonElements(type, packed) };
   return jsonReply(200, page, [['etag', etagOf(version)]]);
+}
+
+export function getCollection(call: KeyCall): void {
+  const flags = call.readFlags(['offset', 'limit', 'member']);
+  const query = parsePageQuery(call.exchange.query);
+  call.execute(elementsRequest(call.storedKey, flags, query), collectionReply);
 }

@@ -15,9 +15,8 @@ import { ClientPrincipal, readableKeys } from '../../security/clientPrincipal.js
 import type { Principal } from '../../security/principal.js';
 import type { ClusterView } from '../../topology/view.js';
 import { badRequest } from '../operations/operations.js';
-import { parseDatabaseParameter } from './databaseParameter.js';
 import type { Reply } from './exchange.js';
-import { flagOf } from './flagParameter.js';
+import { parseDatabaseParameter, parseFlag } from './queryParameters.js';
 import { jsonReply } from './replies.js';
 
 /** Like the other parsers here, throws `StatusError`. */
@@ -42,12 +41,6 @@ export function whoAmIReply(principal: Principal, view: ClusterView): Reply {
 }
 
 const SCAN_PARAMETERS = ['prefix', 'match', 'exclude', 'type', 'limit', 'cursor', 'database'];
-
-export function parseFlag(query: URLSearchParams, name: string): boolean {
-  const flag = flagOf(query, name);
-  if (flag === undefined) throw badRequest(`${name} must be true or false`);
-  return flag;
-}
 
 function parseTypes(name: string | null): number[] | undefined {
   if (name === null) return undefined;

@@ -6,23 +6,17 @@
 
 import type { z } from 'zod';
 import { withoutCharge } from '../../base/workBudget.js';
-import type { Limits } from '../../pipeline/limits.js';
-import type { Pipeline } from '../../pipeline/pipeline.js';
-import type { TokenState } from '../../pipeline/tokenState.js';
 import { InvalidArgumentError } from '../../protocol/errors.js';
 import type { RouteId } from '../../protocol/http/httpRoutes.js';
-import type { Request } from '../../protocol/request.js';
 import { clearRequest } from '../../protocol/requestBuilders.js';
-import type { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
 import { transactionRequest } from '../../protocol/transactionBuilder.js';
-import type { Principal } from '../../security/principal.js';
 import { OperationSession } from '../operations/operationSession.js';
 import { type Operation, requestOf, resultOf } from '../operations/operations.js';
 import { type BatchItem, batchResultText, operationOf } from './batchJson.js';
 import { collectionEditReply, collectionEditRequest } from './collectionEdit.js';
-import type { HttpExchange, Reply } from './exchange.js';
 import { parseBody } from './jsonBody.js';
+import type { KeyCall } from './keyCall.js';
 import { codeReply, jsonReply, jsonTextReply, statusReply } from './replies.js';
 import {
   BatchDeleteRequest,
@@ -35,30 +29,20 @@ import {
 import { parseTransaction, transactionResultText } from './transactionJson.js';
 
 export interface JsonCall {
-  readonly exchange: HttpExchange;
-  readonly principal: Principal;
-  readonly database?: number;
-  readonly level: number;
-  readonly tokenState: TokenState | undefined;
-  /** Empty unless the key is in the path, as that of a counter is. */
-  readonly key: Uint8Array;
+  readonly call: KeyCall;
   readonly body: Uint8Array;
   /** Limits the values in a batch's response. */
   readonly limitBytes: number;
-  readonly pipeline: Pipeline;
-  readonly limits: Limits;
-  /** Executes one request and replies with its translated response. */
-  readonly execute: (request: Request, translate: (response: ResponseReader) => Reply) => void;
-  /** Replies with the result of a task that charges its work. See `runBudgeted`. */
-  readonly replyWith: (produce: () => Reply) => void;
 }
 
 /** Token updates arrive as responses, so they need an id that no operation has. */
 const TOKEN_UPDATE_ID = 2 ** 32 - 1;
 
-function batch(call: JsonCall, kind: Operation['kind'], schema: z.ZodType<{ items: BatchItem[] }>) {
-  const { exchange, pipeline, limits, principal, database, level, tokenState } = call;
-  const operations = parseBody(schema, call.body).items.map((item) => ({
+function batch(json: JsonCall, kind: Operation['kind'], schema: z.ZodType<{ items: BatchItem[] }>) {
+  const { call, body, limitBytes } = json;
+  const { exchange, principal, database, level, tokenState } = call;
+  const { pipeline, limits } = call.deps;
+  const operations = parseBody(schema, body).items.map((item) => ({
     ...operationOf(kind, item),
     database,
   }));
@@ -71,7 +55,7 @@ function batch(call: JsonCall, kind: Operation['kind'], schema: z.ZodType<{ item
   try {
     session.execute(operations, { level }, (results) => {
       session.close();
-      call.replyWith(() => jsonTextReply(batchResultText(results, call.limitBytes)));
+      void call.runBudgeted(() => call.reply(jsonTextReply(batchResultText(results, limitBytes))));
     });
   } catch (overBudget) {
     session.close();
@@ -81,7 +65,7 @@ function batch(call: JsonCall, kind: Operation['kind'], schema: z.ZodType<{ item
   withoutCharge(() => pipeline.flush());
 }
 
-function increment({ key, body, execute }: JsonCall): void {
+function increment({ call, body }: JsonCall): void {
   const {
     delta,
     initial,
@@ -90,35 +74,35 @@ function increment({ key, body, execute }: JsonCall): void {
   } = parseBody(IncrementRequest, body);
   const request = requestOf({
     kind: 'increment',
-    key,
+    key: call.key,
     delta: delta === undefined ? undefined : BigInt(delta),
     initial: initial === undefined ? undefined : BigInt(initial),
     ttlMs,
     ifPresent,
   });
-  execute(request, (response) => {
+  call.execute(request, (response) => {
     const { status, counter, version, ttlMs } = resultOf(response);
     if (status !== STATUS.OK) return codeReply(status);
     return jsonReply(200, { value: `${counter}`, version: `${version}`, ttl_ms: ttlMs });
   });
 }
 
-function editCollection({ key, body, exchange, execute }: JsonCall): void {
+function editCollection({ call, body }: JsonCall): void {
   const edit = parseBody(CollectionEditRequest, body);
-  execute(collectionEditRequest(key, edit, exchange.headers), collectionEditReply);
+  call.execute(collectionEditRequest(call.key, edit, call.exchange.headers), collectionEditReply);
 }
 
-function clear({ body, database, execute }: JsonCall): void {
+function clear({ call, body }: JsonCall): void {
   const { all } = parseBody(ClearRequest, body);
-  if (all && database) throw new InvalidArgumentError('give either a database or "all"');
-  execute(clearRequest({ all }, database), ({ status }) =>
+  if (all && call.database) throw new InvalidArgumentError('give either a database or "all"');
+  call.execute(clearRequest({ all }, call.database), ({ status }) =>
     status === STATUS.OK ? { status: 204, headers: [], body: '' } : codeReply(status),
   );
 }
 
 /** A failed comparison is a result, and not an error: `on_failure` has run. */
-function transact({ body, execute }: JsonCall): void {
-  execute(transactionRequest(parseTransaction(body)), (response) =>
+function transact({ call, body }: JsonCall): void {
+  call.execute(transactionRequest(parseTransaction(body)), (response) =>
     response.status === STATUS.OK
       ? jsonTextReply(transactionResultText(response))
       : codeReply(response.status),
@@ -126,23 +110,23 @@ function transact({ body, execute }: JsonCall): void {
 }
 
 const HANDLERS = {
-  batchGet: (call) => batch(call, 'get', BatchGetRequest),
-  batchSet: (call) => batch(call, 'set', BatchSetRequest),
-  batchDelete: (call) => batch(call, 'delete', BatchDeleteRequest),
+  batchGet: (json) => batch(json, 'get', BatchGetRequest),
+  batchSet: (json) => batch(json, 'set', BatchSetRequest),
+  batchDelete: (json) => batch(json, 'delete', BatchDeleteRequest),
   increment,
   editCollection,
   clear,
   transact,
-} satisfies Partial<Record<RouteId, (call: JsonCall) => void>>;
+} satisfies Partial<Record<RouteId, (json: JsonCall) => void>>;
 
 export type JsonRouteId = keyof typeof HANDLERS;
 
 /** Has no effects before its last charge to the running budget. */
-export function handleJson(id: JsonRouteId, call: JsonCall): void {
+export function handleJson(id: JsonRouteId, json: JsonCall): void {
   try {
-    HANDLERS[id](call);
+    HANDLERS[id](json);
   } catch (error) {
     if (!(error instanceof InvalidArgumentError)) throw error;
-    call.replyWith(() => statusReply('BAD_REQUEST', error.message));
+    json.call.reply(statusReply('BAD_REQUEST', error.message));
   }
 }

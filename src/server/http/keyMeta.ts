@@ -22,6 +22,7 @@ import {
 import type { ClusterView } from '../../topology/view.js';
 import { callFailure } from './collections.js';
 import type { Reply } from './exchange.js';
+import type { KeyCall } from './keyCall.js';
 import { codeReply, jsonReply } from './replies.js';
 
 const TYPE_NAMES: Readonly<Record<number, KeyMeta['type']>> = {
@@ -57,7 +58,7 @@ function contentOf(response: ResponseReader) {
 }
 
 /** Reads an item, and then the key of each of its tags. Its methods are those of `AnyTypeRead`. */
-export class MetaRead {
+class MetaRead {
   readonly #key: Uint8Array;
   readonly #view: ClusterView;
   readonly #item: AnyTypeRead;
@@ -118,4 +119,10 @@ export class MetaRead {
     const checks = { invalidated_tags: this.#invalidated, unchecked_tags: this.#unchecked };
     return jsonReply(200, { ...this.#meta, ...(this.#meta.tags && checks) });
   }
+}
+
+export function getKeyMeta(call: KeyCall): void {
+  call.checkQuery([]);
+  const read = new MetaRead(call.storedKey, call.deps.cluster);
+  call.readInSteps(read, (response) => read.reply(response));
 }

@@ -13,10 +13,9 @@ import { HTTP_ROUTES, type HttpRoute } from '../../protocol/http/httpRoutes.js';
 import { STATUS } from '../../protocol/status.js';
 import { OP_GET } from '../../protocol/wire.js';
 import { type Principal, UNAUTHENTICATED } from '../../security/principal.js';
-import { parseDatabaseParameter } from './databaseParameter.js';
 import type { HttpExchange, Reply } from './exchange.js';
-import { flagOf } from './flagParameter.js';
 import { percentDecode } from './percentEncoding.js';
+import { flagOf, parseDatabaseParameter } from './queryParameters.js';
 
 interface CountedRoute {
   readonly route: HttpRoute;

@@ -36,7 +36,7 @@ import { CONSOLE_REDIRECT, consoleReply } from './consoleFiles.js';
 import { corsHeaders, PREFLIGHT_REPLY } from './cors.js';
 import { whoAmIReply } from './diagnosticRoutes.js';
 import type { HttpExchange, Reply, RequestHead, RouteHandlers, RunCommands } from './exchange.js';
-import { KeyRoutes } from './keyRoutes.js';
+import { keyRoutes } from './keyRoutes.js';
 import { checkOrigin } from './origin.js';
 import {
   errorReply,
@@ -98,7 +98,7 @@ export class HttpRouter {
       corsHeaders: (exchange) => corsHeaders(this.#corsOrigins, exchange),
     });
     this.#handlers = {
-      ...new KeyRoutes({ ...deps, reply }).handlers,
+      ...keyRoutes({ ...deps, reply }),
       ...new AdminRoutes({ ...deps, reply }).handlers,
       ...this.#backupRoutes.handlers,
       getLiveness: (exchange) => reply(exchange, this.#checkLiveness() ?? HEALTHY),

@@ -1,4 +1,5 @@
-/** The queries and bodies of `GET /v1/strong/keys` and `GET /v1/strong/locks`. */
+/** `GET /v1/strong/keys` and `GET /v1/strong/locks`. */
+
 import { MAX_PAGE_KEYS } from '../../admin/diagnostics/keyListRequest.js';
 import { asBuffer } from '../../base/asBuffer.js';
 import { COST, chargeWork } from '../../base/workBudget.js';
@@ -18,9 +19,9 @@ import { VALUE_ENCODINGS } from '../../protocol/typedValue.js';
 import { DEFAULT_SCAN_LIMIT } from '../../protocol/wire.js';
 import { badRequest } from '../operations/operations.js';
 import type { Reply } from './exchange.js';
+import type { KeyCall } from './keyCall.js';
 import { codeReply, jsonReply } from './replies.js';
 
-export const STRONG_LIST_PARAMETERS = ['prefix', 'match', 'limit', 'cursor'];
 /** Each request scans a part of one shard. With this many, a small keyspace is one page. */
 const MAX_REQUESTS = 16;
 const MAX_PAGE_BYTES = 256 * 1024;
@@ -37,7 +38,7 @@ function lockJson(entry: StrongEntry): LockPage['locks'][0] {
 }
 
 /** Collects one page from the responses to several SCAN requests. */
-export class StrongList {
+class StrongList {
   readonly #kind: 'keys' | 'locks';
   readonly #filter: { readonly prefix: string; readonly match: string };
   readonly #limit: number;
@@ -86,4 +87,10 @@ export class StrongList {
     const cursor = this.#cursor === 0n ? null : `${this.#cursor}`;
     return jsonReply(200, { [this.#kind]: entries, cursor });
   }
+}
+
+export function listStrong(call: KeyCall, kind: 'keys' | 'locks'): void {
+  call.checkQuery(['prefix', 'match', 'limit', 'cursor']);
+  const list = new StrongList(kind, call.exchange.query);
+  call.readInSteps(list, (response) => list.reply(response));
 }

@@ -1,0 +1,37 @@
+/** The query parameters that several routes share. */
+import { parseDuration } from '../../base/durations.js';
+import { messageOf } from '../../base/errors.js';
+import { MAX_TTL_MS } from '../../protocol/wire.js';
+import { badRequest } from '../operations/operations.js';
+
+/** True for `?name` and `?name=true`; undefined for any value but those and `false`. */
+export function flagOf(query: URLSearchParams, name: string): boolean | undefined {
+  const text = query.get(name) ?? 'false';
+  return text === 'false' ? false : text === '' || text === 'true' ? true : undefined;
+}
+
+export function parseFlag(query: URLSearchParams, name: string): boolean {
+  const flag = flagOf(query, name);
+  if (flag === undefined) throw badRequest(`${name} must be true or false`);
+  return flag;
+}
+
+/** Returns 0 without `database`, and NaN unless it is one number. The caller checks the range. */
+export function parseDatabaseParameter(query: string): number {
+  const texts = query === '' ? [] : new URLSearchParams(query).getAll('database');
+  if (texts.length === 0) return 0;
+  return /^\d+$/.test(texts.join()) ? Number(texts[0]) : Number.NaN;
+}
+
+/** Returns the `ttl` parameter in ms, or undefined if it is absent. */
+export function parseTtl(query: string): number | undefined {
+  const text = new URLSearchParams(query).get('ttl');
+  if (text === null) return undefined;
+  try {
+    const ttlMs = parseDuration(text);
+    if (ttlMs >= 1 && ttlMs <= MAX_TTL_MS) return ttlMs;
+  } catch (error) {
+    throw badRequest(messageOf(error));
+  }
+  throw badRequest('ttl must be between 1ms and about 34 years');
+}
