@@ -133,7 +133,7 @@ export abstract class Session {
 
   /** The bytes of its requests that wait in the pipeline for their turn. */
   get queuedBytes(): number {
-    const tokenBytes = this.tokenState?.waitingBytes ?? 0;
+    const tokenBytes = this.tokenState?.waiting?.bytes ?? 0;
     return tokenBytes + this.blockedBytes + this.deferredBytes + this.execution.queue.bytes;
   }
 

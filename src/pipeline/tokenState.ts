@@ -1,5 +1,6 @@
 /** A connection's read-your-writes state. */
 import { SessionToken, type Watermark } from '../protocol/sessionToken.js';
+import type { FrameQueue } from './frameQueue.js';
 
 export class TokenState {
   /** The request id under which token updates are pushed to the client. */
@@ -11,8 +12,7 @@ export class TokenState {
   /** The watermarks that this node had not reached as of the last frame. */
   unmet: readonly Watermark[] = [];
   /** Frames held while the watermarks are checked. */
-  waiting: Uint8Array[] | undefined;
-  waitingBytes = 0;
+  waiting: FrameQueue | undefined;
   /** See `FLAG_BEST_EFFORT`. */
   isBestEffort = false;
 

@@ -69,7 +69,7 @@ export interface CoordinatorDeps
     CoordinatedClearDeps['store'] &
     Pick<Store, 'isRejectingWrites'>;
   readonly callLocalFrame: Pipeline['callLocalFrame'];
-  /** The level of the requests that name none. It can change at any time. */
+  /** The level of the requests that name none, which can change at any time. */
   readonly defaultLevel: () => ConsistencyLevel;
   /** Samples client requests for load-based range splitting. */
   readonly sampler?: RequestSampler | undefined;
@@ -442,18 +442,29 @@ function mustFollow(session: Session, { opcode, at, end }: RequestReader): boole
 export function rejectBeforeJoin(
   session: Session,
   frame: Uint8Array,
-  deliver: (session: Session, responses: Uint8Array) => void,
+  deliver: CoordinatorDeps['deliver'],
   fromLevel = LEVEL_DEFAULT,
 ): Uint8Array | undefined {
+  const needsCluster = ({ opcode, level }: RequestReader): boolean =>
+    (isRouted(opcode) || opcode === OP_CLEAR) && level >= fromLevel;
+  return rejectUnavailable(session, frame, deliver, needsCluster);
+}
+
+/** Responds UNAVAILABLE to the requests that match, and returns the others, if any. */
+export function rejectUnavailable(
+  session: Session,
+  frame: Uint8Array,
+  deliver: CoordinatorDeps['deliver'],
+  matches: (request: RequestReader) => boolean,
+): Uint8Array | undefined {
   const reader = new RequestReader(frame);
-  const rest: Uint8Array[] = [];
+  const rest: number[] = [];
   while (reader.next()) {
-    const { id, opcode, level, at, end } = reader;
-    if ((!isRouted(opcode) && opcode !== OP_CLEAR) || level < fromLevel)
-      rest.push(frame.subarray(at, end));
+    const { id, opcode, at, end } = reader;
+    if (!matches(reader)) addRange(rest, at, end);
     else deliver(session, responseMessage({ id, opcode, status: STATUS.UNAVAILABLE }));
   }
   // The core reports a malformed remainder.
-  if (reader.malformed) rest.push(frame.subarray(reader.at));
-  return rest.length === 0 ? undefined : Buffer.concat(rest);
+  if (reader.malformed) addRange(rest, reader.at, frame.length);
+  return rest.length === 0 && frame.length > 0 ? undefined : joinRanges(frame, rest);
 }

@@ -134,7 +134,7 @@ export class Dispatcher {
       reject: (request, status) => this.#reject(request, status),
       retry: (request) => this.#awaitHandover(request),
       runLocally: (request) => {
-        if (this.#applyLevel(request)) this.#execute(request);
+        if (this.#applyLevel(request)) this.#execute([request]);
       },
     });
   }
@@ -231,7 +231,7 @@ export class Dispatcher {
   }
 
   #resume(request: KeyRequest): void {
-    if (this.#proceed(request, this.#deps.clock.monotonicMs())) this.#execute(request);
+    if (this.#proceed(request, this.#deps.clock.monotonicMs())) this.#execute([request]);
   }
 
   /** Continues after a wait. Returns true if the request is to be executed locally now. */
@@ -253,31 +253,25 @@ export class Dispatcher {
     for (const request of requests) {
       runBytes += request.length;
       if (request.session !== run[0]?.session || runBytes > RUN_BYTES) {
-        this.#executeRun(run.splice(0));
+        this.#execute(run.splice(0));
         runBytes = request.length;
       }
-      // Set after `#executeRun`, which may pass the key to this request and must not resume it too.
+      // Set after `#execute`, which may pass the key to this request and must not resume it too.
       request.versionCheck = outcome;
       if (request.state === 'waiting' && this.#proceed(request, nowMs)) run.push(request);
     }
-    this.#executeRun(run);
+    this.#execute(run);
   }
 
-  #executeRun(run: readonly KeyRequest[]): void {
+  /** Submits requests of one session as one frame. */
+  #execute(run: readonly KeyRequest[]): void {
     if (run[0] === undefined) return;
     this.#deps.submit(run[0].session, frameOf(run));
-    for (const request of run) this.#onSubmitted(request);
-  }
-
-  #execute(request: KeyRequest): void {
-    this.#deps.submit(request.session, request.bytes);
-    this.#onSubmitted(request);
-  }
-
-  #onSubmitted(request: KeyRequest): void {
-    if (!request.isRead && request.level !== 'one' && request.length >= LARGE_WRITE_BYTES)
-      this.#reserveUntilAcknowledged(request);
-    this.#finish(request);
+    for (const request of run) {
+      if (!request.isRead && request.level !== 'one' && request.length >= LARGE_WRITE_BYTES)
+        this.#reserveUntilAcknowledged(request);
+      this.#finish(request);
+    }
   }
 
   /** Keeps a submitted write's memory reserved until it is acknowledged, but not its key locked. */
@@ -342,8 +336,7 @@ export class Dispatcher {
   }
 
   #dispatch(request: KeyRequest): boolean {
-    // Siblings need multi-master. Otherwise the request stays here, and `ComputedWrites` refuses
-    // it.
+    // With primaries, a request for siblings stays on this node, where `ComputedWrites` refuses it.
     const usesSiblings =
       request.type === TYPE_SIBLINGS || commandOf(request.opcode)?.handler === 'siblings';
     if (usesSiblings && this.#deps.view.hasPrimaries) return true;
@@ -440,7 +433,7 @@ export class Dispatcher {
     // A miss is a valid response, so a slow or failing owner must not fail the read.
     const untilMs = nowMs + Math.min(HEDGE_MS, (deadlineMs - nowMs) / 2);
     this.#deps.forwarder.request(owner, bytes, untilMs, (response) => {
-      if (response === undefined || response.status >= FIRST_ERROR) this.#execute(request);
+      if (response === undefined || response.status >= FIRST_ERROR) this.#execute([request]);
       else this.#respond(request, responseWithId(request.id, response));
     });
     return true;
@@ -497,9 +490,7 @@ export class Dispatcher {
     });
   }
 
-  /**
-   * Takes a write or a call that runs here through the version check and the wait for the clock.
-   */
+  /** Takes a local write or call through the version check and the wait for the clock. */
   #checkAndExecute(request: KeyRequest): boolean {
     const { level, isRead } = request;
     // A script without keys has no owners to wait for.

@@ -4,7 +4,6 @@
  * allocates nothing and looks up ownership by partition.
  */
 
-import type { Clock } from '../../base/clock.js';
 import type { Session } from '../../pipeline/session.js';
 import { u16At, u32At } from '../../protocol/bytes.js';
 import { isRead, isReadModifyWrite, isRouted, isRoutedWrite } from '../../protocol/commands.js';
@@ -29,12 +28,9 @@ import {
 import type { ClusterView } from '../../topology/view.js';
 import { isFutureWrite } from '../replication/clockMonitor.js';
 import type { ReplicationProgress } from '../replication/replicationProgress.js';
+import type { ReplicaAccess } from './quorumRead.js';
 
-export interface FastPathDeps {
-  readonly view: ClusterView;
-  readonly progress: ReplicationProgress;
-  readonly clock: Clock;
-}
+export type FastPathDeps = Pick<ReplicaAccess, 'view' | 'progress' | 'clock'>;
 
 /**
  * Must run before a write is routed: a jump of the clock or a pause of the process changes which

@@ -33,7 +33,7 @@ import {
   TYPE_MASK,
   TYPE_TAGGED,
 } from '../../protocol/wire.js';
-import { type Member, membersOf } from '../../topology/topology.js';
+import type { Member } from '../../topology/topology.js';
 import type { ClusterView } from '../../topology/view.js';
 import { type OwnerGroups, QuorumTracker } from '../replication/consistencyLevel.js';
 import { resolveVersions } from '../replication/readRepair.js';
@@ -66,6 +66,26 @@ export function canReach(
   return member.id === view.self || (view.isAlive(member.id) && forwarder.canReach(member));
 }
 
+export interface QuorumReadRequest {
+  readonly key: Uint8Array;
+  /** The flags of the client's request. */
+  readonly flags: number;
+  /** The item type that the client asks for. Default: 0, a plain value. */
+  readonly type?: number;
+  /** Whether the owners report only their versions. Needs `onResolved`. */
+  readonly omitsValues?: boolean;
+  readonly groups: readonly (readonly Member[])[];
+  readonly level: ConsistencyLevel;
+  /** Nodes that must respond in addition to the quorum; they need not be owners. */
+  readonly required?: ReadonlySet<string>;
+  /** A response that exceeds the memory budget counts as a failure. */
+  readonly reservation: Pick<MemoryReservation, 'tryReserve'>;
+  /** Whether to leave stale owners as they are. */
+  readonly skipsRepair?: boolean;
+  /** If set, gets the owners' responses once the level is met. */
+  readonly onResolved?: (replicas: readonly ReplicaResponse[]) => void;
+}
+
 /**
  * Runs a quorum read over this thread's links until `deadlineMs` on the monotonic clock. `done` is
  * called once: with the response under request id 0, or with `undefined` if the topology has
@@ -77,71 +97,7 @@ export function readFromOwners(
   deadlineMs: number,
   done: (response: Uint8Array | undefined) => void,
 ): void {
-  const { view, progress, forwarder, clock, timers, callLocal } = deps;
-  const members = new Map(membersOf(view.topology).map((member) => [member.id, member]));
-  const retry = new TopologyRetry(deps, deadlineMs, done);
-  startQuorumRead({
-    ...read,
-    owners: countedOwners(view, read.groups),
-    topologyVersion: view.topology?.version ?? 0,
-    nowMs: () => clock.nowMs(),
-    maxSkewMs: progress.maxVersionLeadMs(clock.nowMs()),
-    readRepair: !view.hasPrimaries && !read.skipsRepair,
-    timers,
-    isReachable: (id) => {
-      const member = members.get(id);
-      return member !== undefined && canReach(deps, member);
-    },
-    send: (owner, request, callback) => {
-      const member = members.get(owner);
-      const isSelf = owner === view.self;
-      // A replica that does not count for quorums must not count for its own reads either.
-      const counts = read.level !== 'quorum' || progress.countsForQuorum;
-      if (isSelf && counts) callLocal(request, callback);
-      else if (!isSelf && member !== undefined)
-        forwarder.request(member, request, deadlineMs, callback);
-      else timers.soon(() => callback(undefined));
-    },
-    onOutdated: () => retry.markOutdated(),
-    done: (response, isReached) => retry.end(response, isReached),
-  });
-}
-
-export interface QuorumReadDeps {
-  readonly key: Uint8Array;
-  /** The flags of the client's request. */
-  readonly flags: number;
-  /** The item type that the client asks for. Default: 0, a plain value. */
-  readonly type?: number;
-  /** Whether the owners report only their versions. Needs `onResolved`. */
-  readonly omitsValues?: boolean;
-  readonly owners: OwnerGroups;
-  readonly level: ConsistencyLevel;
-  /** The version of the topology that names the owners. */
-  readonly topologyVersion: number;
-  /** Nodes that must respond in addition to the quorum; they need not be owners. */
-  readonly required?: ReadonlySet<string>;
-  /** A response that exceeds the memory budget counts as a failure. */
-  readonly reservation: Pick<MemoryReservation, 'tryReserve'>;
-  /** Whether to send the newest version to stale owners. */
-  readonly readRepair: boolean;
-  readonly nowMs: () => number;
-  /** Versions further in the future than this are not spread by read repair. */
-  readonly maxSkewMs: number;
-  readonly timers: Pick<Timers, 'after'>;
-  /** Whether a node is believed to be reachable. */
-  readonly isReachable: (id: string) => boolean;
-  /** Sends to an owner, possibly this node. Calls back once, asynchronously. */
-  readonly send: (
-    id: string,
-    request: Uint8Array,
-    callback: (response: ResponseReader | undefined) => void,
-  ) => void;
-  /** A replica has a newer topology. May be called more than once. */
-  readonly onOutdated: () => void;
-  readonly onResolved?: (replicas: readonly ReplicaResponse[]) => void;
-  /** Called once, with the response under request id 0 and whether the level was met. */
-  readonly done: (response: Uint8Array, isReached: boolean) => void;
+  new QuorumRead(deps, read, deadlineMs, new TopologyRetry(deps, deadlineMs, done)).start();
 }
 
 /** How long to wait for the remaining owners after the quorum is reached. */
@@ -149,21 +105,12 @@ const STRAGGLER_WAIT_MS = 250;
 /** Longer values are kept for only `STRAGGLER_WAIT_MS` to repair owners that respond late. */
 const MAX_RETAINED_BYTES = 16 * 1024;
 
-export interface QuorumReadRequest
-  extends Pick<QuorumReadDeps, 'key' | 'flags' | 'type' | 'omitsValues' | 'level' | 'required'> {
-  readonly groups: readonly (readonly Member[])[];
-  readonly reservation: MemoryReservation;
-  readonly skipsRepair?: boolean;
-  /** If set, gets the owners' responses once the level is met. */
-  readonly onResolved?: (replicas: readonly ReplicaResponse[]) => void;
-}
-
-export function startQuorumRead(deps: QuorumReadDeps): void {
-  new QuorumRead(deps).start();
-}
-
 class QuorumRead {
-  readonly #deps: QuorumReadDeps;
+  readonly #deps: ReplicaAccess;
+  readonly #read: QuorumReadRequest;
+  readonly #deadlineMs: number;
+  readonly #retry: TopologyRetry<Uint8Array>;
+  readonly #owners: OwnerGroups;
   readonly #tracker: QuorumTracker;
   readonly #replicas: ReplicaResponse[] = [];
   readonly #required: Set<string>;
@@ -172,27 +119,49 @@ class QuorumRead {
   #stragglerTimer: Timer | undefined;
   #isDone = false;
 
-  constructor(deps: QuorumReadDeps) {
+  constructor(
+    deps: ReplicaAccess,
+    read: QuorumReadRequest,
+    deadlineMs: number,
+    retry: TopologyRetry<Uint8Array>,
+  ) {
     this.#deps = deps;
-    this.#tracker = new QuorumTracker(deps.owners, deps.level);
-    this.#required = new Set(deps.required);
+    this.#read = read;
+    this.#deadlineMs = deadlineMs;
+    this.#retry = retry;
+    this.#owners = countedOwners(deps.view, read.groups);
+    this.#tracker = new QuorumTracker(this.#owners, read.level);
+    this.#required = new Set(read.required);
   }
 
   start(): void {
-    const { key, owners, level, topologyVersion, omitsValues, send, isReachable } = this.#deps;
-    const levelCode = encodeLevel(level);
-    const request = quorumPeekRequest(key, levelCode, topologyVersion, !omitsValues);
-    for (const id of new Set([...owners.flat(), ...this.#required])) {
-      if (isReachable(id)) this.#outstanding.add(id);
-      send(id, request, (response) => this.#onResponse(id, response));
+    const { view } = this.#deps;
+    const { key, level, omitsValues } = this.#read;
+    const topologyVersion = view.topology?.version ?? 0;
+    const request = quorumPeekRequest(key, encodeLevel(level), topologyVersion, !omitsValues);
+    for (const id of new Set([...this.#owners.flat(), ...this.#required])) {
+      const member = view.memberOf(id);
+      if (member !== undefined && canReach(this.#deps, member)) this.#outstanding.add(id);
+      this.#send(id, request, (response) => this.#onResponse(id, response));
     }
+  }
+
+  /** Sends to an owner, possibly this node. Calls back once, asynchronously. */
+  #send(id: string, request: Uint8Array, callback: ResponseCallback): void {
+    const { view, progress, forwarder, timers, callLocal } = this.#deps;
+    const peer = id === view.self ? undefined : view.memberOf(id);
+    // A replica that does not count for quorums must not count for its own reads either.
+    const counts = this.#read.level !== 'quorum' || progress.countsForQuorum;
+    if (id === view.self && counts) callLocal(request, callback);
+    else if (peer !== undefined) forwarder.request(peer, request, this.#deadlineMs, callback);
+    else timers.soon(() => callback(undefined));
   }
 
   #onResponse(id: string, response: ResponseReader | undefined): void {
     this.#outstanding.delete(id);
-    if (response?.status === STATUS.VERSION_MISMATCH) this.#deps.onOutdated();
+    if (response?.status === STATUS.VERSION_MISMATCH) this.#retry.markOutdated();
     const fitsBudget =
-      response && this.#deps.reservation.tryReserve(response.bodyEnd - response.bodyAt);
+      response && this.#read.reservation.tryReserve(response.bodyEnd - response.bodyAt);
     const replica = fitsBudget ? decodeReplicaResponse(id, response) : undefined;
     if (replica !== undefined) this.#replicas.push(replica);
     const status = replica === undefined ? this.#tracker.fail(id) : this.#tracker.acknowledge(id);
@@ -222,7 +191,7 @@ class QuorumRead {
     this.#isDone = true;
     this.#stragglerTimer?.cancel();
     if (isReached) this.#respond();
-    else this.#deps.done(statusResponse(STATUS.UNAVAILABLE), false);
+    else this.#retry.end(statusResponse(STATUS.UNAVAILABLE), false);
     const isLong = this.#replicas.some(({ value }) => value.length > MAX_RETAINED_BYTES);
     if (isLong) this.#deps.timers.after(STRAGGLER_WAIT_MS, () => this.#replicas.splice(0));
   }
@@ -232,36 +201,38 @@ class QuorumRead {
   }
 
   get #resolved(): ReplicaResponse | undefined {
-    return joinReplicas(this.#deps.key, this.#newest, this.#replicas);
+    return joinReplicas(this.#read.key, this.#newest, this.#replicas);
   }
 
   #respond(): void {
     const newest = this.#resolved;
-    this.#deps.onResolved?.([...this.#replicas]);
-    this.#deps.done(responseOf(newest, this.#deps), true);
+    this.#read.onResolved?.([...this.#replicas]);
+    this.#retry.end(responseOf(newest, this.#read), true);
     this.#readRepair(this.#replicas, newest);
   }
 
   /** Read repair: sends the newest version to the stale owners among `replicas`. */
   #readRepair(replicas: readonly ReplicaResponse[], newest = this.#resolved): void {
-    if (newest?.version === undefined || !this.#deps.readRepair) return;
-    const { nowMs, maxSkewMs } = this.#deps;
-    if (versionTimeMs(newest.version) > nowMs() + maxSkewMs) return;
+    const { view, progress, clock } = this.#deps;
+    if (newest?.version === undefined || view.hasPrimaries || this.#read.skipsRepair) return;
+    const nowMs = clock.nowMs();
+    // A version from a wrong clock must not be spread.
+    if (versionTimeMs(newest.version) > nowMs + progress.maxVersionLeadMs(nowMs)) return;
     const { stale } = resolveVersions(this.#replicas);
-    const owners = this.#deps.owners.flat();
+    const owners = this.#owners.flat();
     const targets = replicas.filter(
       (it) => (stale.includes(it.id) || hasOtherSiblings(it, newest)) && owners.includes(it.id),
     );
     if (targets.length === 0) return;
-    const request = mergeRequest(this.#deps.key, newest, this.#deps.nowMs());
-    for (const { id } of targets) this.#deps.send(id, request, () => {});
+    const request = mergeRequest(this.#read.key, newest, nowMs);
+    for (const { id } of targets) this.#send(id, request, () => {});
   }
 }
 
 /** Builds the client's GET response, under request id 0. */
 function responseOf(
   replica: ReplicaResponse | undefined,
-  { flags, type = 0 }: QuorumReadDeps,
+  { flags, type = 0 }: QuorumReadRequest,
 ): Uint8Array {
   if (replica === undefined || replica.tombstone) return statusResponse(STATUS.NOT_FOUND);
   const { version = 0n, ttlMs, expiryMs, encoding, value } = replica;

@@ -23,9 +23,11 @@
  * with that run stay lost; reads then query all live owners.
  */
 import { versionTimeMs } from '../../base/versionTime.js';
+import { FrameQueue } from '../../pipeline/frameQueue.js';
 import { acknowledgesWrite } from '../../pipeline/responses.js';
 import type { Session } from '../../pipeline/session.js';
 import type { TokenState } from '../../pipeline/tokenState.js';
+import { copyBytes } from '../../protocol/bytes.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import type { RequestReader } from '../../protocol/requestReader.js';
 import { encodeResponse, responseMessage } from '../../protocol/response.js';
@@ -233,7 +235,7 @@ export class ReadYourWrites {
   /** Holds the frame while unmet watermarks are checked. Returns false if it may proceed. */
   hold(session: Session, tokenState: TokenState, frame: Uint8Array): boolean {
     if (tokenState.waiting !== undefined) {
-      this.#enqueue(session, tokenState, tokenState.waiting, frame);
+      this.#enqueue(session, tokenState.waiting, frame);
       return true;
     }
     tokenState.unmet = this.#unmetOf(tokenState);
@@ -242,8 +244,8 @@ export class ReadYourWrites {
         this.statusOf(watermark) === 'pending' && this.#deps.view.isAlive(watermark.id),
     );
     if (unreached.length === 0) return false;
-    tokenState.waiting = [];
-    this.#enqueue(session, tokenState, tokenState.waiting, frame);
+    tokenState.waiting = new FrameQueue();
+    this.#enqueue(session, tokenState.waiting, frame);
     this.#checkAll(unreached, () => this.#resumeHeld(session, tokenState));
     return true;
   }
@@ -273,23 +275,16 @@ export class ReadYourWrites {
     return isKnownRun && !this.#hasEnded(watermark);
   }
 
-  #enqueue(
-    session: Session,
-    tokenState: TokenState,
-    waiting: Uint8Array[],
-    frame: Uint8Array,
-  ): void {
-    tokenState.waitingBytes += frame.length;
-    if (tokenState.waitingBytes > this.#deps.maxWaitingBytes) session.overflow();
-    else waiting.push(frame.slice());
+  #enqueue(session: Session, waiting: FrameQueue, frame: Uint8Array): void {
+    waiting.push(copyBytes(frame), 0);
+    if (waiting.bytes > this.#deps.maxWaitingBytes) session.overflow();
   }
 
   #resumeHeld(session: Session, tokenState: TokenState): void {
-    const frames = tokenState.waiting ?? [];
+    const frames = tokenState.waiting?.takeAll() ?? [];
     tokenState.waiting = undefined;
-    tokenState.waitingBytes = 0;
     tokenState.unmet = this.#unmetOf(tokenState);
-    for (const frame of frames) if (session.isOpen) this.#deps.resume(session, frame);
+    for (const { bytes } of frames) if (session.isOpen) this.#deps.resume(session, bytes);
   }
 
   /** Calls `done` once every check has completed or timed out. */
@@ -416,28 +411,21 @@ export class ReadYourWrites {
 
   /** Returns false if the check must keep waiting. */
   #tryRespond({ session, id, check, deadlineMs }: PendingCheck, nowMs: number): boolean {
-    const { progress } = this.#deps;
+    const { progress, view } = this.#deps;
     const { watermark, runId } = check;
+    const reject = (status: number): true => {
+      this.#respond(session, id, status);
+      return true;
+    };
     if (!session.isOpen) return true;
-    if (watermark !== undefined && watermark.run !== progress.runId) {
-      this.#respond(session, id, STATUS.NOT_FOUND);
-      return true;
-    }
-    if (
-      watermark !== undefined &&
-      check.topologyVersion < (this.#deps.view.topology?.version ?? 0)
-    ) {
-      this.#respond(session, id, STATUS.UNAVAILABLE);
-      return true;
-    }
+    if (watermark && watermark.run !== progress.runId) return reject(STATUS.NOT_FOUND);
+    const isOutdated = check.topologyVersion < (view.topology?.version ?? 0);
+    if (watermark && isOutdated) return reject(STATUS.UNAVAILABLE);
     const row = progress.rowOf(check.id);
     const ackedRound = row === undefined ? -1 : progress.ackedRound(row);
     const known = row !== undefined && progress.runIdOf(row) === runId;
-    if (watermark !== undefined && !(known && ackedRound >= watermark.round)) {
-      if (nowMs < deadlineMs) return false;
-      this.#respond(session, id, STATUS.TIMEOUT);
-      return true;
-    }
+    if (watermark && !(known && ackedRound >= watermark.round))
+      return nowMs >= deadlineMs && reject(STATUS.TIMEOUT);
     // Read after `ackedRound`, so that writes dropped before that round are visible.
     const generation = known ? progress.generation(row) : -1;
     const current = this.currentWatermark;

@@ -11,8 +11,8 @@ import { commandOf, isRead, isReadModifyWrite } from '../../protocol/commands.js
 import type { RequestReader } from '../../protocol/requestReader.js';
 import { OP_GET, OP_INCR, OP_SET } from '../../protocol/wire.js';
 import type { Member } from '../../topology/topology.js';
-import type { ClusterView, Unsubscribe } from '../../topology/view.js';
-import type { ReplicationProgress } from '../replication/replicationProgress.js';
+import type { Unsubscribe } from '../../topology/view.js';
+import type { ReplicaAccess } from './quorumRead.js';
 import { type Route, type RoutedRequest, routeMultiMaster, routePrimary } from './routing.js';
 
 /** The peer to relay a request to, this node's executor, or `dispatcher.ts`. */
@@ -24,10 +24,7 @@ interface Paths {
   readonly readModifyWrite: Path;
 }
 
-export interface RouteTableDeps {
-  readonly view: ClusterView;
-  readonly progress: ReplicationProgress;
-}
+type RouteTableDeps = Pick<ReplicaAccess, 'view' | 'progress'>;
 
 const DISPATCHED: Paths = {
   read: 'dispatcher',

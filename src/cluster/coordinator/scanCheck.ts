@@ -3,12 +3,10 @@
  * so an incomplete list would silently omit keys; after a rejection it asks the other owners.
  */
 import type { Session } from '../../pipeline/session.js';
-import { RequestReader } from '../../protocol/requestReader.js';
-import { responseMessage } from '../../protocol/response.js';
-import { STATUS } from '../../protocol/status.js';
 import { OP_SCAN } from '../../protocol/wire.js';
 import type { ClusterView } from '../../topology/view.js';
 import { missingWritesReason, type ReplicaStates } from '../replication/completeness.js';
+import { rejectUnavailable } from './coordinator.js';
 
 export interface ScanCheckDeps {
   readonly view: ClusterView;
@@ -23,17 +21,5 @@ export function rejectIncompleteScans(
   frame: Uint8Array,
 ): Uint8Array | undefined {
   if (session.isPeer || missingWritesReason(progress, view) === undefined) return frame;
-  const reader = new RequestReader(frame);
-  const rest: Uint8Array[] = [];
-  let from = 0;
-  while (reader.next()) {
-    const { id, opcode, at, end } = reader;
-    if (opcode !== OP_SCAN) continue;
-    deliver(session, responseMessage({ id, opcode, status: STATUS.UNAVAILABLE }));
-    rest.push(frame.subarray(from, at));
-    from = end;
-  }
-  if (from === 0) return frame;
-  const remaining = Buffer.concat([...rest, frame.subarray(from)]);
-  return remaining.length === 0 ? undefined : remaining;
+  return rejectUnavailable(session, frame, deliver, ({ opcode }) => opcode === OP_SCAN);
 }

@@ -50,20 +50,12 @@ export class TopologyService implements Service {
   #responseFor(id: number, opcode: number, knownVersion: number): Uint8Array {
     const { topology } = this.#view;
     const current = topology?.version ?? 0;
-    if (topology === undefined || current <= knownVersion) {
-      const version = BigInt(current);
-      return responseMessage({
-        id,
-        opcode,
-        status: STATUS.NOT_FOUND,
-        flags: RESPONSE_VERSION,
-        version,
-      });
-    }
+    const response = { id, opcode, flags: RESPONSE_VERSION, version: BigInt(current) };
+    if (topology === undefined || current <= knownVersion)
+      return responseMessage({ ...response, status: STATUS.NOT_FOUND });
     this.#encoded ??= encodeTopology(topology);
     const flags = RESPONSE_HAS_VALUE | RESPONSE_VERSION;
-    const response = { id, opcode, status: STATUS.OK, flags, version: BigInt(current) };
-    return responseMessage({ ...response, body: this.#encoded });
+    return responseMessage({ ...response, status: STATUS.OK, flags, body: this.#encoded });
   }
 
   #push(): void {

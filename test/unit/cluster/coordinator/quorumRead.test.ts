@@ -1,5 +1,10 @@
 import { expect, test } from 'vitest';
-import { startQuorumRead } from '../../../../src/cluster/coordinator/quorumRead.js';
+import {
+  type QuorumReadRequest,
+  type ReplicaAccess,
+  readFromOwners,
+} from '../../../../src/cluster/coordinator/quorumRead.js';
+import type { ResponseCallback } from '../../../../src/pipeline/localClient.js';
 import { type Response, responseMessage } from '../../../../src/protocol/response.js';
 import { ResponseReader } from '../../../../src/protocol/responseReader.js';
 import { STATUS } from '../../../../src/protocol/status.js';
@@ -10,7 +15,9 @@ import {
   RESPONSE_HAS_VALUE,
   RESPONSE_VERSION,
 } from '../../../../src/protocol/wire.js';
+import type { Member } from '../../../../src/topology/topology.js';
 import { ManualTimers } from '../../../support/manualTimers.js';
+import { member } from '../support/clusters.js';
 
 const [OLD, NEW] = [1n, 2n];
 
@@ -34,28 +41,33 @@ function evictedUpTo(cursor: bigint): ResponseReader {
 /** A read of a key owned by `a`, `b` and `c`. The nodes in `down` are unreachable. */
 function read(down = '', budgetBytes = 100) {
   const timers = new ManualTimers();
-  const callbacks = new Map<string, (response: ResponseReader | undefined) => void>();
+  const callbacks = new Map<string, ResponseCallback>();
   const versions: (bigint | undefined)[] = [];
-  startQuorumRead({
+  const owners = ['a', 'b', 'c'].map((id) => member(id));
+  const view = {
+    self: 'd',
+    memberOf: (id: string) => owners.find((owner) => owner.id === id),
+    isAlive: (id: string) => !down.includes(id),
+  };
+  const forwarder = {
+    canReach: () => true,
+    request: ({ id }: Member, _: Uint8Array, __: number, callback: ResponseCallback) =>
+      callbacks.set(id, callback),
+  };
+  const deps = { view, forwarder, timers, progress: { countsForQuorum: true } };
+  const request: QuorumReadRequest = {
     key: Buffer.from('key'),
     flags: FLAG_WITH_META,
-    owners: [['a', 'b', 'c']],
+    groups: [owners],
     level: 'quorum',
-    topologyVersion: 1,
     reservation: { tryReserve: (bytes) => bytes <= budgetBytes },
-    readRepair: false,
-    nowMs: () => timers.nowMs(),
-    maxSkewMs: 0,
-    timers,
-    isReachable: (id) => !down.includes(id),
-    send: (id, _, callback) => callbacks.set(id, callback),
-    onOutdated: () => {},
-    done: (response) => {
-      const reader = new ResponseReader();
-      reader.reset(response);
-      reader.next();
-      versions.push(reader.version());
-    },
+    skipsRepair: true,
+  };
+  readFromOwners(deps as unknown as ReplicaAccess, request, 5_000, (response) => {
+    const reader = new ResponseReader();
+    reader.reset(response as Uint8Array);
+    reader.next();
+    versions.push(reader.version());
   });
   const respond = (id: string, response: ResponseReader | undefined): void =>
     callbacks.get(id)?.(response);

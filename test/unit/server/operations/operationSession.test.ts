@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { FrameQueue } from '../../../../src/pipeline/frameQueue.js';
 import type { Session } from '../../../../src/pipeline/session.js';
 import { TokenState } from '../../../../src/pipeline/tokenState.js';
 import { RequestReader } from '../../../../src/protocol/requestReader.js';
@@ -150,7 +151,8 @@ describe('a session', () => {
   it('counts the frames that wait for its token as its memory', () => {
     const { session } = setUp();
     session.tokenState = new TokenState(0, new SessionToken());
-    session.tokenState.waitingBytes = KIB;
+    session.tokenState.waiting = new FrameQueue();
+    session.tokenState.waiting.push(new Uint8Array(KIB), 0);
     expect(session.memoryBytes).toBe(KIB);
   });
 
