@@ -35,7 +35,7 @@ import {
   type Seed,
 } from './member.js';
 import { MemberList } from './memberList.js';
-import { type AppState, type Message, type Ping, readMessages } from './message.js';
+import { type AppState, type Message, type MessageOf, readMessages } from './message.js';
 import { encodeMessage, PacketWriter } from './packetWriter.js';
 import { Prober, sample } from './prober.js';
 import { PushPull } from './pushPull.js';
@@ -269,7 +269,7 @@ export class Gossip {
    * Acks a ping. Also corrects a stale view of this node, and tells the sender if it is not
    * considered alive, so that it can refute.
    */
-  #onPing(bootId: string, endpoint: string, ping: Ping): void {
+  #onPing(bootId: string, endpoint: string, ping: MessageOf<'ping'>): void {
     if (ping.target !== this.self.id) return;
     const { state, incarnation, seq } = ping;
     this.#applyUpdate({ ...this.self, state, incarnation, suspectedBy: '' });

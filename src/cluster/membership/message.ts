@@ -20,11 +20,10 @@
  * A ping carries the sender's view of the target's state and incarnation, so that the target can
  * refute it along with its ack.
  */
-import { FieldReader, type FieldWriter, FormatError } from '../../base/fields.js';
-import { ID_PATTERN } from '../../base/memberId.js';
+import * as field from '../../base/fieldCodec.js';
+import { FieldReader, type FieldWriter } from '../../base/fields.js';
 import { splitAddress } from '../discovery/discovery.js';
-import { MEMBER_STATES, type MemberRecord, type MemberState, precedenceOf } from './member.js';
-import { readRecord, writeRecord } from './recordCodec.js';
+import { memberState, nodeId, readRecord, writeRecord } from './recordCodec.js';
 
 /** Wire values of the message kinds. */
 export const KINDS = {
@@ -46,41 +45,57 @@ export const FRAGMENT_BYTES = 1_200;
 /** Maximum fragments per request or response. */
 export const FRAGMENTS_MAX = 256;
 
-/** A liveness probe. */
-export interface Ping {
-  readonly kind: 'ping';
-  readonly seq: number;
-  readonly state: MemberState;
-  readonly incarnation: number;
-  readonly target: string;
+const ENDPOINT_SHAPE = /^([\w.-]{1,249}|\[[0-9A-Fa-f.:]{2,45}\]):\d{1,5}$/;
+const endpoint = field.checked(field.text(ENDPOINT_SHAPE), (it) => splitAddress(it) !== undefined);
+
+/** The remaining bytes of a payload. */
+function rest(maxBytes: number): field.Codec<Uint8Array> {
+  return field.checked<Uint8Array>(
+    { write: (to, bytes) => to.raw(bytes), read: (from) => from.raw(from.remaining) },
+    ({ length }) => length <= maxBytes,
+  );
 }
 
-/** The response to a ping. A nack reports that an indirect ping timed out. */
-export interface Ack {
-  readonly kind: 'ack' | 'nack';
-  readonly seq: number;
-}
+const isValidFragment = ({ part, parts }: Fragment): boolean =>
+  part < parts && parts <= FRAGMENTS_MAX;
+const probe = { seq: field.u32, state: memberState, incarnation: field.u32, target: nodeId };
+const position = { call: field.count, part: field.u16, parts: field.u16 };
+const bytes = rest(FRAGMENT_BYTES);
+export const APP_STATE_HEADER = { topic: field.u8, version: field.count, from: nodeId };
 
-/** Asks the receiver to ping the target on the sender's behalf (SWIM's ping-req). */
-export interface IndirectPing extends Omit<Ping, 'kind'> {
-  readonly kind: 'indirectPing';
-  readonly endpoint: string;
-}
+const PAYLOADS = {
+  /** A liveness probe. */
+  ping: field.struct(probe),
+  /** The response to a ping. */
+  ack: field.struct({ seq: field.u32 }),
+  /** Reports that an indirect ping timed out. */
+  nack: field.struct({ seq: field.u32 }),
+  /** Asks the receiver to ping the target on the sender's behalf (SWIM's ping-req). */
+  indirectPing: field.struct({ ...probe, endpoint }),
+  /** A membership update. */
+  update: field.struct({ record: { write: writeRecord, read: readRecord } }),
+  /** A small versioned value. The highest version wins. */
+  appState: field.struct({ ...APP_STATE_HEADER, bytes: rest(APP_STATE_MAX) }),
+  /** A fragment of an RPC request. */
+  request: field.checked(
+    field.struct({ ...position, topic: field.u8, from: nodeId, bytes }),
+    isValidFragment,
+  ),
+  /** A fragment of an RPC response. */
+  response: field.checked(field.struct({ ...position, bytes }), isValidFragment),
+  /** Acknowledges one fragment. */
+  fragmentAck: field.struct({
+    call: field.count,
+    part: field.u16,
+    of: field.oneOf(['request', 'response'] as const),
+  }),
+};
+const KIND_NAMES = new Map(Object.entries(KINDS).map(([name, code]) => [code as number, name]));
 
-/** A membership update. */
-export interface UpdateMessage {
-  readonly kind: 'update';
-  readonly record: MemberRecord;
-}
-
-/** A small versioned value. The highest version wins. */
-export interface AppState {
-  readonly kind: 'appState';
-  readonly topic: number;
-  readonly version: number;
-  readonly from: string;
-  readonly bytes: Uint8Array;
-}
+/** Any gossip message. */
+export type Message = field.Tagged<'kind', typeof PAYLOADS>;
+export type MessageOf<Kind extends Message['kind']> = Extract<Message, { readonly kind: Kind }>;
+export type AppState = MessageOf<'appState'>;
 
 /** Fragment number `part` of `parts`. */
 export interface Fragment {
@@ -89,159 +104,11 @@ export interface Fragment {
   readonly bytes: Uint8Array;
 }
 
-/** A fragment of an RPC request. */
-export interface RequestFragment extends Fragment {
-  readonly kind: 'request';
-  readonly call: number;
-  readonly topic: number;
-  readonly from: string;
-}
-
-/** A fragment of an RPC response. */
-export interface ResponseFragment extends Fragment {
-  readonly kind: 'response';
-  readonly call: number;
-}
-
-/** Acknowledges one fragment. */
-export interface FragmentAck {
-  readonly kind: 'fragmentAck';
-  readonly call: number;
-  readonly part: number;
-  readonly of: 'request' | 'response';
-}
-
-/** Any gossip message. */
-export type Message =
-  | Ping
-  | Ack
-  | IndirectPing
-  | UpdateMessage
-  | AppState
-  | RequestFragment
-  | ResponseFragment
-  | FragmentAck;
-
-const ENDPOINT_SHAPE = /^([\w.-]{1,249}|\[[0-9A-Fa-f.:]{2,45}\]):\d{1,5}$/;
-
-function writePayload(to: FieldWriter, message: Message): void {
-  switch (message.kind) {
-    case 'ping':
-    case 'indirectPing':
-      to.u32(message.seq);
-      to.u8(precedenceOf(message.state));
-      to.u32(message.incarnation);
-      to.text(message.target);
-      if (message.kind === 'indirectPing') to.text(message.endpoint);
-      break;
-    case 'ack':
-    case 'nack':
-      to.u32(message.seq);
-      break;
-    case 'update':
-      writeRecord(to, message.record);
-      break;
-    case 'appState':
-      to.u8(message.topic);
-      to.count(message.version);
-      to.text(message.from);
-      to.raw(message.bytes);
-      break;
-    case 'request':
-    case 'response':
-      writeFragment(to, message);
-      break;
-    case 'fragmentAck':
-      to.count(message.call);
-      to.u16(message.part);
-      to.u8(message.of === 'request' ? 0 : 1);
-  }
-}
-
-function writeFragment(to: FieldWriter, message: RequestFragment | ResponseFragment): void {
-  to.count(message.call);
-  to.u16(message.part);
-  to.u16(message.parts);
-  if (message.kind === 'request') {
-    to.u8(message.topic);
-    to.text(message.from);
-  }
-  to.raw(message.bytes);
-}
-
 /** Writes a message with its header. */
 export function writeMessage(to: FieldWriter, message: Message): void {
+  const payload: field.Codec<object> = PAYLOADS[message.kind];
   to.u8(KINDS[message.kind]);
-  to.sized(() => writePayload(to, message));
-}
-
-function readMemberState(from: FieldReader): MemberState {
-  const state = MEMBER_STATES[from.u8()];
-  if (state === undefined) throw new FormatError('invalid member state');
-  return state;
-}
-
-function readPing(from: FieldReader): Omit<Ping, 'kind'> {
-  const seq = from.u32();
-  const state = readMemberState(from);
-  return { seq, state, incarnation: from.u32(), target: from.text(ID_PATTERN) };
-}
-
-function readEndpoint(from: FieldReader): string {
-  const endpoint = from.text(ENDPOINT_SHAPE);
-  if (splitAddress(endpoint) === undefined) throw new FormatError('invalid port');
-  return endpoint;
-}
-
-function readAppState(from: FieldReader): AppState {
-  const topic = from.u8();
-  const version = from.count();
-  const sender = from.text(ID_PATTERN);
-  if (from.remaining > APP_STATE_MAX) throw new FormatError('application state is too long');
-  return { kind: 'appState', topic, version, from: sender, bytes: from.raw(from.remaining) };
-}
-
-function readFragmentHeader(from: FieldReader): { call: number; part: number; parts: number } {
-  const header = { call: from.count(), part: from.u16(), parts: from.u16() };
-  if (header.parts > FRAGMENTS_MAX || header.part >= header.parts)
-    throw new FormatError('invalid fragment number');
-  return header;
-}
-
-function readFragmentBytes(from: FieldReader): Uint8Array {
-  if (from.remaining > FRAGMENT_BYTES) throw new FormatError('fragment is too long');
-  return from.raw(from.remaining);
-}
-
-function readPayload(kind: number, from: FieldReader): Message | undefined {
-  switch (kind) {
-    case KINDS.ping:
-      return { kind: 'ping', ...readPing(from) };
-    case KINDS.ack:
-      return { kind: 'ack', seq: from.u32() };
-    case KINDS.nack:
-      return { kind: 'nack', seq: from.u32() };
-    case KINDS.indirectPing:
-      return { kind: 'indirectPing', ...readPing(from), endpoint: readEndpoint(from) };
-    case KINDS.update:
-      return { kind: 'update', record: readRecord(from) };
-    case KINDS.appState:
-      return readAppState(from);
-    case KINDS.request: {
-      const header = readFragmentHeader(from);
-      const topic = from.u8();
-      const sender = from.text(ID_PATTERN);
-      return { kind: 'request', ...header, topic, from: sender, bytes: readFragmentBytes(from) };
-    }
-    case KINDS.response:
-      return { kind: 'response', ...readFragmentHeader(from), bytes: readFragmentBytes(from) };
-    case KINDS.fragmentAck: {
-      const [call, part] = [from.count(), from.u16()];
-      return { kind: 'fragmentAck', call, part, of: from.u8() === 0 ? 'request' : 'response' };
-    }
-    default:
-      return undefined;
-  }
+  to.sized(() => payload.write(to, message));
 }
 
 /** Parses a datagram body. Throws `FormatError` if any message is malformed. */
@@ -249,10 +116,9 @@ export function readMessages(body: Uint8Array): Message[] {
   const from = new FieldReader(body);
   const messages: Message[] = [];
   while (from.remaining > 0) {
-    const kind = from.u8();
-    const payload = new FieldReader(from.raw(from.u16()));
-    const message = readPayload(kind, payload);
-    if (message !== undefined) messages.push(message);
+    const kind = KIND_NAMES.get(from.u8()) as Message['kind'] | undefined;
+    const payload = new FieldReader(from.view(from.u16()));
+    if (kind !== undefined) messages.push({ kind, ...PAYLOADS[kind].read(payload) } as Message);
   }
   return messages;
 }

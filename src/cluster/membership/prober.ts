@@ -16,7 +16,7 @@ import type { Timer } from '../../base/timers.js';
 import type { Awareness } from './localHealth.js';
 import { endpointOfMember, type GossipMember } from './member.js';
 import type { MemberList } from './memberList.js';
-import type { Ack, IndirectPing, Ping } from './message.js';
+import type { MessageOf } from './message.js';
 import type { PacketWriter } from './packetWriter.js';
 import { LATE_MS } from './suspicion.js';
 
@@ -151,7 +151,7 @@ export class Prober {
 
   #ping(target: GossipMember, seq: number): void {
     const { state, incarnation, id } = this.#deps.memberList.get(target.id) ?? target;
-    const ping: Ping = { kind: 'ping', seq, state, incarnation, target: id };
+    const ping: MessageOf<'ping'> = { kind: 'ping', seq, state, incarnation, target: id };
     this.#deps.packets.send(endpointOfMember(target), ping);
   }
 
@@ -186,7 +186,7 @@ export class Prober {
     const { id: target } = probe.target;
     const { state, incarnation } = memberList.get(target) ?? probe.target;
     const endpoint = endpointOfMember(probe.target);
-    const indirect: IndirectPing = {
+    const indirect: MessageOf<'indirectPing'> = {
       kind: 'indirectPing',
       seq,
       state,
@@ -218,7 +218,7 @@ export class Prober {
   }
 
   /** Handles an ack or nack for a local probe or for an indirect ping. */
-  handleAck({ kind, seq }: Ack): void {
+  handleAck({ kind, seq }: MessageOf<'ack' | 'nack'>): void {
     const { clock, awareness, packets, onAck } = this.#deps;
     const indirect = this.#indirectPings.get(seq);
     if (indirect !== undefined && kind === 'ack') {
@@ -242,7 +242,7 @@ export class Prober {
   /** Pings a target on behalf of the node at `endpoint`. */
   handleIndirectPing(
     endpoint: string,
-    { seq: originSeq, state, incarnation, target, endpoint: to }: IndirectPing,
+    { seq: originSeq, state, incarnation, target, endpoint: to }: MessageOf<'indirectPing'>,
   ): void {
     const { packets, timers } = this.#deps;
     if (this.#indirectPings.size >= INDIRECT_PINGS_MAX) return;

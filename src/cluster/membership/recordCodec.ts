@@ -10,67 +10,42 @@
  * A node with a port for Redis Cluster clients appends it as a u16. A record always ends where its
  * container does, so a later release may append more, after a port of 0 if it has none.
  */
-import { type FieldReader, type FieldWriter, FormatError } from '../../base/fields.js';
+import * as field from '../../base/fieldCodec.js';
+import type { FieldReader, FieldWriter } from '../../base/fields.js';
 import { ID_PATTERN } from '../../base/memberId.js';
-import { MEMBER_STATES, type MemberRecord, precedenceOf } from './member.js';
+import { MAX_WEIGHT } from '../../topology/topology.js';
+import { MEMBER_STATES, type MemberRecord } from './member.js';
 
 /** Valid zone names. */
 export const ZONE_PATTERN = /^[A-Za-z0-9._/-]{0,32}$/;
-/** Maximum member weight. */
-export const WEIGHT_MAX = 1000;
 /** Maximum incarnation, chosen so that incrementing it still fits in a u32. */
 export const INCARNATION_MAX = 2 ** 32 - 2;
 
-const HOST_PATTERN = /^([0-9A-Fa-f.:]{2,45}|[\w.-]{1,249})$/;
-const VERSION_PATTERN = /^[\x21-\x7e]{0,32}$/;
-const SUSPECTED_BY_PATTERN = /^[A-Za-z0-9._-]{0,64}$/;
+export const memberState = field.oneOf(MEMBER_STATES);
+export const nodeId = field.text(ID_PATTERN);
+const required = field.struct<Omit<MemberRecord, 'respPort'>>({
+  state: memberState,
+  incarnation: field.checked(field.u32, (incarnation) => incarnation <= INCARNATION_MAX),
+  bootId: { write: (to, id) => to.hexBytes(id), read: (from) => from.hexBytes() },
+  port: field.u16,
+  gossipPort: field.checked(field.u16, (port) => port > 0),
+  weight: field.checked(field.u16, (weight) => weight <= MAX_WEIGHT),
+  id: nodeId,
+  host: field.text(/^([0-9A-Fa-f.:]{2,45}|[\w.-]{1,249})$/),
+  zone: field.text(ZONE_PATTERN),
+  version: field.text(/^[\x21-\x7e]{0,32}$/),
+  suspectedBy: field.text(/^[A-Za-z0-9._-]{0,64}$/),
+});
 
 /** Writes a member record. */
 export function writeRecord(to: FieldWriter, record: MemberRecord): void {
-  to.u8(precedenceOf(record.state));
-  to.u32(record.incarnation);
-  to.hexBytes(record.bootId);
-  to.u16(record.port);
-  to.u16(record.gossipPort);
-  to.u16(record.weight);
-  to.text(record.id);
-  to.text(record.host);
-  to.text(record.zone);
-  to.text(record.version);
-  to.text(record.suspectedBy);
+  required.write(to, record);
   if (record.respPort !== undefined) to.u16(record.respPort);
 }
 
 /** Reads a member record. Throws `FormatError`. */
 export function readRecord(from: FieldReader): MemberRecord {
-  const state = MEMBER_STATES[from.u8()];
-  const incarnation = from.u32();
-  if (state === undefined || incarnation > INCARNATION_MAX)
-    throw new FormatError('invalid member state');
-  const bootId = from.hexBytes();
-  const port = from.u16();
-  const gossipPort = from.u16();
-  const weight = from.u16();
-  if (gossipPort === 0 || weight > WEIGHT_MAX)
-    throw new FormatError('gossip port or weight is out of range');
-  const id = from.text(ID_PATTERN);
-  const host = from.text(HOST_PATTERN);
-  const zone = from.text(ZONE_PATTERN);
-  const version = from.text(VERSION_PATTERN);
-  const suspectedBy = from.text(SUSPECTED_BY_PATTERN);
+  const record = required.read(from);
   const respPort = from.remaining >= 2 ? from.u16() : 0;
-  return {
-    id,
-    bootId,
-    host,
-    port,
-    gossipPort,
-    zone,
-    weight,
-    version,
-    incarnation,
-    state,
-    suspectedBy,
-    ...(respPort > 0 && { respPort }),
-  };
+  return respPort > 0 ? { ...record, respPort } : record;
 }

@@ -9,13 +9,13 @@
  *
  * The first record is the sender's own.
  */
+import * as field from '../../base/fieldCodec.js';
 import { FieldReader, FieldWriter, FormatError } from '../../base/fields.js';
-import { ID_PATTERN } from '../../base/memberId.js';
 import type { Random } from '../../base/random.js';
 import { RPC_BODY_MAX } from '../transport/rpc.js';
 import type { GossipMember, MemberRecord } from './member.js';
 import { MEMBERS_MAX } from './memberList.js';
-import { APP_STATE_MAX, type AppState } from './message.js';
+import { APP_STATE_HEADER, APP_STATE_MAX, type AppState } from './message.js';
 import { readRecord, writeRecord } from './recordCodec.js';
 
 /** At most one application state per topic. */
@@ -31,15 +31,18 @@ export interface PushPullState {
   readonly appStates: readonly AppState[];
 }
 
-/** Encodes each item into its own buffer. */
-function encodeEach<T>(items: readonly T[], put: (to: FieldWriter, item: T) => void) {
-  const writer = new FieldWriter();
-  return items.map((item) => {
-    writer.clear();
-    put(writer, item);
-    return writer.toBytes();
-  });
-}
+const recordCodec: field.Codec<MemberRecord> = {
+  write: (to, record) => to.sized(() => writeRecord(to, record)),
+  read: (from) => readRecord(new FieldReader(from.view(from.u16()))),
+};
+const valueLength = field.checked(field.u16, (length) => length <= APP_STATE_MAX);
+const appStateCodec = field.struct<Omit<AppState, 'kind'>>({
+  ...APP_STATE_HEADER,
+  bytes: {
+    write: (to, bytes) => to.sized(() => to.raw(bytes)),
+    read: (from) => from.raw(valueLength.read(from)),
+  },
+});
 
 /** Drops random items until the rest fit, so that every item is eventually sent. */
 function trimToFit(all: readonly Uint8Array[], maxBytes: number, random: Random) {
@@ -52,17 +55,6 @@ function trimToFit(all: readonly Uint8Array[], maxBytes: number, random: Random)
   return kept;
 }
 
-function writeAppState(to: FieldWriter, { topic, version, from, bytes }: AppState): void {
-  to.u8(topic);
-  to.count(version);
-  to.text(from);
-  to.sized(() => to.raw(bytes));
-}
-
-function writeSized(to: FieldWriter, record: MemberRecord): void {
-  to.sized(() => writeRecord(to, record));
-}
-
 /**
  * Encodes a node's state, with `self` first. Other nodes control the length of their names and
  * values, so the state may exceed one RPC body. A random subset is sent in that case.
@@ -73,12 +65,15 @@ export function encodeState(
   appStates: readonly AppState[],
   random: Random,
 ): Uint8Array {
-  const [own = new Uint8Array(0)] = encodeEach([self], writeSized);
-  const included = trimToFit(encodeEach(appStates, writeAppState), APP_STATES_BYTES_MAX, random);
+  const own = field.encode(recordCodec, self);
+  const values = appStates.map((appState) => field.encode(appStateCodec, appState));
+  const included = trimToFit(values, APP_STATES_BYTES_MAX, random);
   const appStateBytes = included.reduce((sum, piece) => sum + piece.length, 0);
-  const others = members.filter((member) => member !== self);
+  const others = members
+    .filter((member) => member !== self)
+    .map((member) => field.encode(recordCodec, member));
   const available = RPC_BODY_MAX - COUNTS_BYTES - own.length - appStateBytes;
-  const records = [own, ...trimToFit(encodeEach(others, writeSized), available, random)];
+  const records = [own, ...trimToFit(others, available, random)];
   const writer = new FieldWriter();
   writer.u16(records.length);
   for (const record of records) writer.raw(record);
@@ -92,20 +87,9 @@ export function readState(body: Uint8Array): PushPullState {
   const from = new FieldReader(body);
   const count = from.u16();
   if (count === 0 || count > MEMBERS_MAX) throw new FormatError('invalid member count');
-  const records = Array.from({ length: count }, () => {
-    return readRecord(new FieldReader(from.raw(from.u16())));
-  });
-  const appStates = Array.from({ length: from.u8() }, () => readAppState(from));
-  return { records, appStates };
-}
-
-function readAppState(from: FieldReader): AppState {
-  const topic = from.u8();
-  const version = from.count();
-  const sender = from.text(ID_PATTERN);
-  const length = from.u16();
-  if (length > APP_STATE_MAX) throw new FormatError('application state is too long');
-  return { kind: 'appState', topic, version, from: sender, bytes: from.raw(length) };
+  const records = Array.from({ length: count }, () => recordCodec.read(from));
+  const values = field.list(field.u8, appStateCodec).read(from);
+  return { records, appStates: values.map((value) => ({ kind: 'appState', ...value })) };
 }
 
 /** With names of typical length, the state of the largest cluster must fit in one body. */

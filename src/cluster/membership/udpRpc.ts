@@ -15,14 +15,7 @@ import type { Runtime } from '../../base/runtime.js';
 import type { Timer } from '../../base/timers.js';
 import { RPC_BODY_MAX, type Rpc, type RpcCallback, type RpcHandler } from '../transport/rpc.js';
 import { Fragmenter, Reassembler, SEND_TIMEOUT_MS } from './fragmentation.js';
-import {
-  FRAGMENT_BYTES,
-  FRAGMENTS_MAX,
-  type FragmentAck,
-  type Message,
-  type RequestFragment,
-  type ResponseFragment,
-} from './message.js';
+import { FRAGMENT_BYTES, FRAGMENTS_MAX, type Message, type MessageOf } from './message.js';
 import type { PacketWriter } from './packetWriter.js';
 
 /** How long an inbound request is retained for deduplication, from its first fragment. */
@@ -133,7 +126,7 @@ export class UdpRpc implements Rpc {
   }
 
   /** Handles a request fragment. */
-  onRequest(bootId: string, endpoint: string, part: RequestFragment): void {
+  onRequest(bootId: string, endpoint: string, part: MessageOf<'request'>): void {
     const handler = this.#handlers.get(part.topic);
     if (this.#stopped || handler === undefined) return;
     const key = `${bootId}/${part.call}`;
@@ -150,7 +143,7 @@ export class UdpRpc implements Rpc {
   #beginRequest(
     key: string,
     bootId: string,
-    { call, parts }: RequestFragment,
+    { call, parts }: MessageOf<'request'>,
   ): InboundRequest | undefined {
     if (call <= (this.#floors.get(bootId) ?? -1)) return undefined;
     const bytes = parts * FRAGMENT_BYTES;
@@ -193,7 +186,7 @@ export class UdpRpc implements Rpc {
   }
 
   /** Handles a response fragment. It is acknowledged even for a finished call, to stop retries. */
-  onResponse(endpoint: string, part: ResponseFragment): void {
+  onResponse(endpoint: string, part: MessageOf<'response'>): void {
     const { call } = part;
     const pending = this.#calls.get(call);
     if (pending !== undefined) {
@@ -207,7 +200,7 @@ export class UdpRpc implements Rpc {
   }
 
   /** Handles an acknowledgement of a fragment sent by this node. */
-  onAck(bootId: string, { call, part, of }: FragmentAck): void {
+  onAck(bootId: string, { call, part, of }: MessageOf<'fragmentAck'>): void {
     if (of === 'request') this.#calls.get(call)?.fragmenter?.acknowledge(part);
     else this.#inbound.get(`${bootId}/${call}`)?.response?.acknowledge(part);
   }

@@ -12,8 +12,10 @@
  * neither strong keys nor quorums. Unless it is established (`bootstrapStatus.ts`), it dissolves
  * itself for any cluster that takes precedence. Two established clusters are left to the operator.
  */
+
 import { SUPPORTED_VERSIONS, type VersionRange } from '../../base/clusterVersion.js';
-import { FieldReader, FieldWriter, tryDecode } from '../../base/fields.js';
+import * as field from '../../base/fieldCodec.js';
+import { tryDecode } from '../../base/fields.js';
 import type { Runtime } from '../../base/runtime.js';
 import { type Bootstrap, hasOtherSeeds } from '../../topology/bootstrap.js';
 import type { Change } from '../../topology/change.js';
@@ -78,11 +80,10 @@ const POLL_EVERY_TICKS = 5;
 const WARN_AFTER_TICKS = 10;
 const WARN_EVERY_TICKS = 300;
 
+const announcementCodec = field.struct({ cluster: field.hex64, digest: field.hex64 });
+
 export function encodeAnnouncement(topology: Topology): Uint8Array {
-  const writer = new FieldWriter();
-  writer.hex64(topology.cluster);
-  writer.hex64(topologyDigest(topology));
-  return writer.toBytes();
+  return field.encode(announcementCodec, { ...topology, digest: topologyDigest(topology) });
 }
 
 function selfOf({ gossip, clientAddress, versions = SUPPORTED_VERSIONS }: ControllerDeps): Member {
@@ -100,15 +101,8 @@ function peersOf(gossip: Gossip): string[] {
 }
 
 /** Returns undefined for malformed input. */
-export function decodeAnnouncement(
-  bytes: Uint8Array,
-): { cluster: string; digest: string } | undefined {
-  return tryDecode(() => {
-    const reader = new FieldReader(bytes);
-    const announcement = { cluster: reader.hex64(), digest: reader.hex64() };
-    reader.end();
-    return announcement;
-  });
+export function decodeAnnouncement(bytes: Uint8Array) {
+  return tryDecode(() => field.decode(announcementCodec, bytes));
 }
 
 /** A running metadata service and its reconcile loop. */

@@ -14,6 +14,7 @@
  * length-prefixed node id. An accepted value is its ballot, a u32 length and the value. A dissolved
  * node appends its join targets: a u8 count, then each with a u32 length.
  */
+import * as field from '../../base/fieldCodec.js';
 import { FieldReader, FieldWriter, FormatError } from '../../base/fields.js';
 import { NO_DIGEST, type Topology } from '../../topology/topology.js';
 import {
@@ -21,7 +22,7 @@ import {
   encodeTopology,
   MAX_TOPOLOGY_BYTES,
 } from '../../topology/topologyCodec.js';
-import { readBallot, writeBallot } from '../consensus/paxos/ballot.js';
+import { ballotCodec } from '../consensus/paxos/ballot.js';
 import type { Acceptor } from '../consensus/paxos/paxos.js';
 
 /** The value that Paxos decides: an encoded topology. */
@@ -34,6 +35,13 @@ export interface PaxosInstanceId {
   /** The topology version that the instance decides. */
   readonly version: number;
 }
+
+export const instanceCodec = field.struct<PaxosInstanceId>({
+  group: field.hex64,
+  version: field.count,
+});
+export const valueCodec = field.block(MAX_TOPOLOGY_BYTES);
+export const acceptedCodec = field.struct({ ballot: ballotCodec, value: valueCodec });
 
 export function isSamePaxosInstance(a: PaxosInstanceId, b: PaxosInstanceId): boolean {
   return a.group === b.group && a.version === b.version;
@@ -107,22 +115,17 @@ export function encodeHardState(hardState: HardState): Uint8Array<ArrayBuffer> {
   writer.u8(0);
   writer.hex64(hardState.instanceId);
   writer.block(current === undefined ? new Uint8Array(0) : encodeTopology(current));
-  writer.hex64(instance.group);
-  writer.count(instance.version);
-  if (acceptor.promised !== undefined) writeBallot(writer, acceptor.promised);
-  if (acceptor.accepted !== undefined) {
-    writeBallot(writer, acceptor.accepted.ballot);
-    writer.block(acceptor.accepted.value);
-  }
+  instanceCodec.write(writer, instance);
+  if (acceptor.promised !== undefined) ballotCodec.write(writer, acceptor.promised);
+  if (acceptor.accepted !== undefined) acceptedCodec.write(writer, acceptor.accepted);
   if (isDissolved(hardState)) writeJoinTargets(writer, hardState.joinTargets);
   return writer.toBytes();
 }
 
 function readAcceptor(reader: FieldReader, flags: number): Acceptor<EncodedTopology> {
-  const promised = (flags & PROMISED) === 0 ? undefined : readBallot(reader);
+  const promised = (flags & PROMISED) === 0 ? undefined : ballotCodec.read(reader);
   if ((flags & ACCEPTED) === 0) return promised === undefined ? {} : { promised };
-  const accepted = { ballot: readBallot(reader), value: reader.block(MAX_TOPOLOGY_BYTES) };
-  return { promised, accepted };
+  return { promised, accepted: acceptedCodec.read(reader) };
 }
 
 /** Throws `FormatError` for malformed input. */
@@ -134,7 +137,7 @@ export function decodeHardState(bytes: Uint8Array): HardState {
   if ((flags & ~ALL_FLAGS) !== 0 || reader.u8() !== 0) throw new FormatError('unknown flags');
   const instanceId = reader.hex64();
   const encoded = reader.block(MAX_TOPOLOGY_BYTES);
-  const instance = { group: reader.hex64(), version: reader.count() };
+  const instance = instanceCodec.read(reader);
   const acceptor = readAcceptor(reader, flags);
   const joinTargets = (flags & DISSOLVED) === 0 ? [] : readJoinTargets(reader);
   reader.end();

@@ -10,19 +10,25 @@
  * A Paxos instance is its group and version, both u64. Values and topologies have a u32 length
  * prefix. Members and ballots are encoded as in topologies and in the hard state.
  */
-import { FieldReader, FieldWriter, FormatError, isHex64 } from '../../base/fields.js';
+import * as field from '../../base/fieldCodec.js';
+import { FormatError, isHex64 } from '../../base/fields.js';
 import { isMemberId } from '../../base/memberId.js';
 import type { Member, Topology } from '../../topology/topology.js';
 import {
   decodeTopology,
   encodeTopology,
-  MAX_TOPOLOGY_BYTES,
   readMember,
   writeMember,
 } from '../../topology/topologyCodec.js';
-import { readBallot, writeBallot } from '../consensus/paxos/ballot.js';
+import { ballotCodec } from '../consensus/paxos/ballot.js';
 import type { Request, Response } from '../consensus/paxos/paxos.js';
-import type { EncodedTopology, PaxosInstanceId } from './hardState.js';
+import {
+  acceptedCodec,
+  type EncodedTopology,
+  instanceCodec,
+  type PaxosInstanceId,
+  valueCodec,
+} from './hardState.js';
 
 export type Message =
   | {
@@ -48,141 +54,57 @@ export type Message =
       readonly dissolved: boolean;
     };
 
-export const KINDS = [
-  'prepare',
-  'accept',
-  'promised',
-  'accepted',
-  'refused',
-  'learned',
-  'fetch',
-  'join',
-];
+const paxos = { instance: instanceCodec, ballot: ballotCodec };
+const sender = field.checked<Member>(
+  { write: writeMember, read: readMember },
+  ({ id, instanceId }) => isMemberId(id) && isHex64(instanceId),
+);
+const topology: field.Codec<Topology> = {
+  write: (to, value) => valueCodec.write(to, encodeTopology(value)),
+  read: (from) => decodeTopology(valueCodec.read(from)),
+};
 
-function writeInstanceId(writer: FieldWriter, { group, version }: PaxosInstanceId): void {
-  writer.hex64(group);
-  writer.count(version);
-}
+/** The position in this table is the kind on the wire. */
+const VARIANTS = {
+  prepare: field.struct(paxos),
+  accept: field.struct({ ...paxos, value: valueCodec }),
+  promised: field.struct({ ...paxos, member: sender, accepted: field.optional(acceptedCodec) }),
+  accepted: field.struct(paxos),
+  refused: field.struct({ ...paxos, promised: ballotCodec }),
+  learned: field.struct({ topology }),
+  fetch: field.struct({ cluster: field.hex64, version: field.count }),
+  join: field.struct({ member: sender, dissolved: field.flag, cluster: field.hex64 }),
+};
+export const KINDS = Object.keys(VARIANTS);
+const wire = field.union('kind', VARIANTS);
 
-function writeResponse(
-  writer: FieldWriter,
-  response: Response<EncodedTopology>,
-  member?: Member,
-): void {
-  if (response.kind === 'refused') writeBallot(writer, response.promised);
-  if (response.kind !== 'promised') return;
+/** On the wire, the fields of a Paxos request or response are those of the message itself. */
+function flatten(message: Message): field.ValueOf<typeof wire> {
+  if (message.kind === 'request') return { instance: message.instance, ...message.request };
+  if (message.kind !== 'response') return message;
+  const { instance, response, member } = message;
+  if (response.kind !== 'promised') return { instance, ...response };
   if (member === undefined) throw new FormatError('a promise must include the member');
-  writeMember(writer, member);
-  writer.u8(response.accepted === undefined ? 0 : 1);
-  if (response.accepted === undefined) return;
-  writeBallot(writer, response.accepted.ballot);
-  writer.block(response.accepted.value);
-}
-
-function kindOf(message: Message): string {
-  if (message.kind === 'request') return message.request.kind;
-  return message.kind === 'response' ? message.response.kind : message.kind;
-}
-
-function writeBody(writer: FieldWriter, message: Message): void {
-  switch (message.kind) {
-    case 'request':
-      writeInstanceId(writer, message.instance);
-      writeBallot(writer, message.request.ballot);
-      if (message.request.kind === 'accept') writer.block(message.request.value);
-      return;
-    case 'response':
-      writeInstanceId(writer, message.instance);
-      writeBallot(writer, message.response.ballot);
-      writeResponse(writer, message.response, message.member);
-      return;
-    case 'learned':
-      writer.block(encodeTopology(message.topology));
-      return;
-    case 'fetch':
-      writer.hex64(message.cluster);
-      writer.count(message.version);
-      return;
-    case 'join':
-      writeMember(writer, message.member);
-      writer.u8(message.dissolved ? 1 : 0);
-      writer.hex64(message.cluster);
-  }
+  return { instance, member, accepted: undefined, ...response };
 }
 
 export function encodeMessage(message: Message): Uint8Array<ArrayBuffer> {
-  const writer = new FieldWriter();
-  writer.u8(KINDS.indexOf(kindOf(message)));
-  writeBody(writer, message);
-  return writer.toBytes();
-}
-
-function readFlag(reader: FieldReader): boolean {
-  const flag = reader.u8();
-  if (flag > 1) throw new FormatError(`invalid boolean: ${flag}`);
-  return flag === 1;
-}
-
-function readSender(reader: FieldReader): Member {
-  const member = readMember(reader);
-  if (!isMemberId(member.id) || !isHex64(member.instanceId))
-    throw new FormatError('invalid sender');
-  return member;
-}
-
-function readRequest(reader: FieldReader, kind: 'prepare' | 'accept'): Message {
-  const instance = { group: reader.hex64(), version: reader.count() };
-  const ballot = readBallot(reader);
-  if (kind === 'prepare') return { kind: 'request', instance, request: { kind, ballot } };
-  const value = reader.block(MAX_TOPOLOGY_BYTES);
-  return { kind: 'request', instance, request: { kind, ballot, value } };
-}
-
-function readResponse(reader: FieldReader, kind: 'promised' | 'accepted' | 'refused'): Message {
-  const instance = { group: reader.hex64(), version: reader.count() };
-  const ballot = readBallot(reader);
-  if (kind === 'accepted') return { kind: 'response', instance, response: { kind, ballot } };
-  if (kind === 'refused') {
-    return { kind: 'response', instance, response: { kind, ballot, promised: readBallot(reader) } };
-  }
-  const member = readSender(reader);
-  if (!readFlag(reader)) return { kind: 'response', instance, member, response: { kind, ballot } };
-  const accepted = { ballot: readBallot(reader), value: reader.block(MAX_TOPOLOGY_BYTES) };
-  return { kind: 'response', instance, member, response: { kind, ballot, accepted } };
-}
-
-function readJoin(reader: FieldReader): Message {
-  const member = readSender(reader);
-  const dissolved = readFlag(reader);
-  return { kind: 'join', member, dissolved, cluster: reader.hex64() };
-}
-
-function readBody(reader: FieldReader, kind: string | undefined): Message {
-  switch (kind) {
-    case 'prepare':
-    case 'accept':
-      return readRequest(reader, kind);
-    case 'promised':
-    case 'accepted':
-    case 'refused':
-      return readResponse(reader, kind);
-    case 'learned': {
-      const topology = decodeTopology(reader.block(MAX_TOPOLOGY_BYTES));
-      return { kind, topology };
-    }
-    case 'fetch':
-      return { kind, cluster: reader.hex64(), version: reader.count() };
-    case 'join':
-      return readJoin(reader);
-    default:
-      throw new FormatError('unknown message kind');
-  }
+  return field.encode(wire, flatten(message));
 }
 
 /** Throws `FormatError` for malformed input. */
 export function decodeMessage(bytes: Uint8Array): Message {
-  const reader = new FieldReader(bytes);
-  const message = readBody(reader, KINDS[reader.u8()]);
-  reader.end();
-  return message;
+  const message = field.decode(wire, bytes);
+  if (!('instance' in message)) return message;
+  const { instance, ...body } = message;
+  if (body.kind === 'prepare' || body.kind === 'accept')
+    return { kind: 'request', instance, request: body };
+  if (body.kind !== 'promised') return { kind: 'response', instance, response: body };
+  const { member, accepted, ...promise } = body;
+  return {
+    kind: 'response',
+    instance,
+    member,
+    response: { ...promise, ...(accepted && { accepted }) },
+  };
 }

@@ -14,7 +14,8 @@
  * With primaries, the topology names the masters, and `failover.ts` acts on the polls' results.
  * See docs/adr/0070-masters-hand-their-keys-over.md.
  */
-import { FieldReader, FieldWriter, tryDecode } from '../../base/fields.js';
+import * as field from '../../base/fieldCodec.js';
+import { tryDecode } from '../../base/fields.js';
 import type { Logger } from '../../base/logger.js';
 import type { Runtime } from '../../base/runtime.js';
 import type { Timer } from '../../base/timers.js';
@@ -38,19 +39,20 @@ export interface MasterHandoverDeps extends Pick<Runtime, 'clock' | 'timers'> {
 }
 
 /** The message that nodes exchange, as both request and response. */
-export interface HandoverStatus {
-  readonly cluster: string;
-  readonly version: number;
+const statusCodec = field.struct({
+  cluster: field.hex64,
+  version: field.count,
   /** The digest of the members that the sender takes for down. */
-  readonly down: string;
-  readonly rank: number;
+  down: field.hex64,
+  rank: field.u8,
   /** The rank that the sender gives the receiver. */
-  readonly peerRank: number;
+  peerRank: field.u8,
   /** A sum of `FLAG`. */
-  readonly flags: number;
+  flags: field.u8,
   /** The sender's `ReplicaState` flags. */
-  readonly state: number;
-}
+  state: field.u8,
+});
+export type HandoverStatus = field.ValueOf<typeof statusCodec>;
 
 const FLAG = {
   /** The sender has declared the receiver dead. */
@@ -77,22 +79,11 @@ export const NO_HANDOVER_MESSAGE =
   'keys changed their master without a hand-over; recent writes at level one may be lost';
 
 export function encodeHandoverStatus(status: HandoverStatus): Uint8Array {
-  const writer = new FieldWriter();
-  writer.hex64(status.cluster);
-  writer.count(status.version);
-  writer.hex64(status.down);
-  for (const byte of [status.rank, status.peerRank, status.flags, status.state]) writer.u8(byte);
-  return writer.toBytes();
+  return field.encode(statusCodec, status);
 }
 
 export function decodeHandoverStatus(body: Uint8Array): HandoverStatus | undefined {
-  return tryDecode(() => {
-    const reader = new FieldReader(body);
-    const [cluster, version, down] = [reader.hex64(), reader.count(), reader.hex64()];
-    const [rank, peerRank, flags, state] = [reader.u8(), reader.u8(), reader.u8(), reader.u8()];
-    reader.end();
-    return { cluster, version, down, rank, peerRank, flags, state };
-  });
+  return tryDecode(() => field.decode(statusCodec, body));
 }
 
 interface StepDown {

@@ -18,28 +18,11 @@
  *                               clearVersion: 17 x u64, 0 if none
  *            3 tooMany          list: too many keys to list
  */
-import { type ClearVersions, NO_CLEARS } from '../../base/databases.js';
-import { FieldReader, FieldWriter, FormatError, tryDecode } from '../../base/fields.js';
-import type { Depth } from './hashTree.js';
 
-export type RepairRequest =
-  | {
-      readonly kind: 'begin';
-      readonly cluster: string;
-      readonly topologyVersion: number;
-      readonly seed: number;
-    }
-  | {
-      readonly kind: 'digests';
-      readonly treeId: number;
-      readonly depth: Depth;
-      readonly parents: readonly number[];
-    }
-  | { readonly kind: 'list'; readonly treeId: number; readonly leaves: readonly number[] }
-  | { readonly kind: 'page'; readonly treeId: number; readonly from: number }
-  | { readonly kind: 'repair' }
-  | { readonly kind: 'deletionHorizon' }
-  | { readonly kind: 'clearVersion' };
+import { type ClearVersions, NO_CLEARS } from '../../base/databases.js';
+import * as field from '../../base/fieldCodec.js';
+import { FieldWriter, tryDecode } from '../../base/fields.js';
+import type { Depth } from './hashTree.js';
 
 /** `body` is empty unless `kind` is `ok`. */
 export interface RepairResponse {
@@ -51,70 +34,34 @@ export interface RepairResponse {
 const PARENTS_MAX = 1024;
 export const LIST_LEAVES_MAX = 16_384;
 
-export const KINDS = [
-  'begin',
-  'digests',
-  'list',
-  'page',
-  'repair',
-  'deletionHorizon',
-  'clearVersion',
-] as const;
+const treeId = field.u32;
+const wordsUpTo = (max: number, length: field.Codec<number>) =>
+  field.list(
+    field.checked(length, (count) => count <= max),
+    field.u32,
+  );
+/** The position in this table is the kind on the wire. */
+const REQUESTS = {
+  begin: field.struct({ cluster: field.hex64, topologyVersion: field.count, seed: field.u32 }),
+  digests: field.struct({
+    treeId,
+    depth: field.oneOf<Depth>(['groups', 'slots', 'leaves']),
+    parents: wordsUpTo(PARENTS_MAX, field.u16),
+  }),
+  list: field.struct({ treeId, leaves: wordsUpTo(LIST_LEAVES_MAX, field.u32) }),
+  page: field.struct({ treeId, from: field.u32 }),
+  repair: field.struct({}),
+  deletionHorizon: field.struct({}),
+  clearVersion: field.struct({}),
+};
+export const KINDS = Object.keys(REQUESTS);
+const requestCodec = field.union('kind', REQUESTS);
+export type RepairRequest = field.ValueOf<typeof requestCodec>;
+
 export const RESPONSES = ['rejected', 'pending', 'ok', 'tooMany'] as const;
-const DEPTHS: readonly Depth[] = ['groups', 'slots', 'leaves'];
-const EMPTY = new Uint8Array(0);
 
 export function encodeRepairRequest(request: RepairRequest): Uint8Array {
-  const writer = new FieldWriter();
-  writer.u8(KINDS.indexOf(request.kind));
-  if (request.kind === 'begin') {
-    writer.hex64(request.cluster);
-    writer.count(request.topologyVersion);
-    writer.u32(request.seed);
-  } else if (request.kind === 'digests') {
-    writer.u32(request.treeId);
-    writer.u8(DEPTHS.indexOf(request.depth));
-    writer.u16(request.parents.length);
-    for (const parent of request.parents) writer.u32(parent);
-  } else if (request.kind === 'list') {
-    writer.u32(request.treeId);
-    writer.u32(request.leaves.length);
-    for (const leaf of request.leaves) writer.u32(leaf);
-  } else if (request.kind === 'page') {
-    writer.u32(request.treeId);
-    writer.u32(request.from);
-  }
-  return writer.toBytes();
-}
-
-function readWords(reader: FieldReader, count: number, max: number): number[] {
-  if (count > max) throw new FormatError('list is too long');
-  return Array.from({ length: count }, () => reader.u32());
-}
-
-function readRequest(reader: FieldReader): RepairRequest {
-  const kind = KINDS[reader.u8()];
-  switch (kind) {
-    case 'begin':
-      return { kind, cluster: reader.hex64(), topologyVersion: reader.count(), seed: reader.u32() };
-    case 'digests': {
-      const [treeId, depth] = [reader.u32(), DEPTHS[reader.u8()]];
-      if (depth === undefined) throw new FormatError('unknown tree depth');
-      return { kind, treeId, depth, parents: readWords(reader, reader.u16(), PARENTS_MAX) };
-    }
-    case 'list': {
-      const treeId = reader.u32();
-      return { kind, treeId, leaves: readWords(reader, reader.u32(), LIST_LEAVES_MAX) };
-    }
-    case 'page':
-      return { kind, treeId: reader.u32(), from: reader.u32() };
-    case 'repair':
-    case 'deletionHorizon':
-    case 'clearVersion':
-      return { kind };
-    default:
-      throw new FormatError('unknown request kind');
-  }
+  return field.encode(requestCodec, request);
 }
 
 /** Decodes the body of a `clearVersion` response; undefined if the length is wrong. */
@@ -126,17 +73,12 @@ export function decodeClearVersions(bytes: Uint8Array): ClearVersions | undefine
 
 /** Returns undefined if the request is malformed. */
 export function decodeRepairRequest(bytes: Uint8Array): RepairRequest | undefined {
-  return tryDecode(() => {
-    const reader = new FieldReader(bytes);
-    const request = readRequest(reader);
-    reader.end();
-    return request;
-  });
+  return tryDecode(() => field.decode(requestCodec, bytes));
 }
 
 export function encodeRepairResponse(
   kind: RepairResponse['kind'],
-  body: Uint8Array = EMPTY,
+  body: Uint8Array = new Uint8Array(0),
 ): Uint8Array {
   const bytes = new Uint8Array(1 + body.length);
   bytes[0] = RESPONSES.indexOf(kind);

@@ -3,7 +3,7 @@
  * it has seen or promised and persists its own promise first, and a node that lost its state has a
  * new instance id.
  */
-import type { FieldReader, FieldWriter } from '../../../base/fields.js';
+import * as field from '../../../base/fieldCodec.js';
 
 /** A participant in consensus. */
 export interface Voter {
@@ -34,15 +34,8 @@ export function higherBallot(a: Ballot | undefined, b: Ballot | undefined): Ball
   return compareBallots(a, b) >= 0 ? a : b;
 }
 
-/** Writes a ballot: round, instance id, node id. */
-export function writeBallot(writer: FieldWriter, ballot: Ballot): void {
-  writer.count(ballot.round);
-  writer.hex64(ballot.instanceId);
-  writer.text(ballot.id);
-}
-
-/** Reads a ballot written by `writeBallot`. */
-export function readBallot(reader: FieldReader): Ballot {
-  const [round, instanceId] = [reader.count(), reader.hex64()];
-  return { round, instanceId, id: reader.text() };
-}
+export const ballotCodec = field.struct<Ballot>({
+  round: field.count,
+  instanceId: field.hex64,
+  id: field.text(),
+});

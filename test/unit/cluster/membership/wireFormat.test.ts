@@ -7,9 +7,9 @@ import { MEMBERS_MAX } from '../../../../src/cluster/membership/memberList.js';
 import {
   APP_STATE_MAX,
   FRAGMENT_BYTES,
-  type IndirectPing,
   KINDS,
   type Message,
+  type MessageOf,
   readMessages,
   writeMessage,
 } from '../../../../src/cluster/membership/message.js';
@@ -138,7 +138,7 @@ describe('gossip messages', () => {
     for (const port of [0, 65_536, 99_999]) {
       const [indirectPing] = ALL.filter(({ kind }) => kind === 'indirectPing');
       const bytes = encodeMessage({
-        ...(indirectPing as IndirectPing),
+        ...(indirectPing as MessageOf<'indirectPing'>),
         endpoint: `10.0.0.1:${port}`,
       });
       expect(() => readMessages(bytes), String(port)).toThrow(FormatError);
