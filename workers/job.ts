@@ -12,8 +12,9 @@ import {
 } from '../src/persistence/compaction/relocate.js';
 import { encryptedDevice, removeFiles } from '../src/persistence/disk/device.js';
 import { DataKeys } from '../src/persistence/disk/encryption.js';
+import type { DamageLocation } from '../src/persistence/format/damage.js';
 import type { JobWorkerData } from '../src/persistence/jobs.js';
-import { type LoadResult, type LoadTask, loadFiles } from '../src/persistence/recovery/load.js';
+import { type LoadTask, loadFiles } from '../src/persistence/recovery/load.js';
 import * as residents from '../src/persistence/recovery/residentFile.js';
 import type { Residents } from '../src/persistence/recovery/residentSet.js';
 
@@ -26,7 +27,7 @@ function pause(ms: number): void {
 
 const deps = { device, clock: systemClock, pause };
 
-export function load(task: LoadTask): LoadResult {
+export function load(task: LoadTask): DamageLocation | undefined {
   return loadFiles(task, deps);
 }
 

@@ -7,13 +7,12 @@
  */
 import { MessageChannel, type MessagePort, Worker } from 'node:worker_threads';
 import { messageOf } from '../base/errors.js';
-import type { Logger } from '../base/logger.js';
 import { bundleEntry } from '../base/packageRoot.js';
 import type { Runtime } from '../base/runtime.js';
 import type { DiskFullPolicy, FsyncPolicy } from '../config/config.js';
 import type { Store } from '../store/store.js';
-import { Compactor, type WalControl } from './compaction/compactor.js';
-import { type Device, type DiskSpace, diskSpaceOf } from './disk/device.js';
+import { Compactor, type CompactorDeps, type WalControl } from './compaction/compactor.js';
+import { type DiskSpace, diskSpaceOf } from './disk/device.js';
 import { NO_KEYS } from './disk/encryption.js';
 import type { TierSource } from './format/location.js';
 import { encodeManifest } from './format/manifest.js';
@@ -25,15 +24,11 @@ import { reserveBytes } from './wal/diskReserve.js';
 import type { WalThreadCommand, WalThreadMessage, WalThreadOptions } from './wal/groupCommit.js';
 import { ABANDONED, FAILED, readOnlyStatusFor, WalState } from './wal/walState.js';
 
-export interface DataLogDeps extends Runtime {
-  readonly folder: string;
+export interface DataLogDeps
+  extends Runtime,
+    Pick<CompactorDeps, 'folder' | 'fileBytes' | 'tierBytes' | 'device' | 'logger'> {
   readonly fsync: FsyncPolicy;
   readonly onDiskFull: DiskFullPolicy;
-  readonly fileBytes: number;
-  /** Log space in bytes for evicted values, if the disk tier is enabled. */
-  readonly tierBytes?: number | undefined;
-  readonly device: Device;
-  readonly logger: Pick<Logger, 'info' | 'warn' | 'error'>;
 }
 
 export interface DataLogStartOptions {
@@ -53,7 +48,7 @@ export class DataLog {
   readonly walState: WalState;
   readonly #deps: DataLogDeps;
   readonly #opened: OpenedLog;
-  #thread: { readonly worker: Worker; readonly commands: MessagePort } | undefined;
+  #commands: MessagePort | undefined;
   #store: Store | undefined;
   #compactor: Compactor | undefined;
   #jobs: Jobs | undefined;
@@ -183,7 +178,7 @@ export class DataLog {
       name: 'orlop-log',
       execArgv: [],
     });
-    this.#thread = { worker, commands: port1 };
+    this.#commands = port1;
     await this.#watch(worker);
     store.publish(true);
     const { walState } = this;
@@ -210,7 +205,7 @@ export class DataLog {
     if (this.#hasExited) return Promise.resolve(undefined as T);
     return new Promise((resolve) => {
       this.#pendingRequests.set(id, resolve as (response: unknown) => void);
-      this.#thread?.commands.postMessage(command(id));
+      this.#commands?.postMessage(command(id));
       this.walState.wake();
     });
   }
@@ -297,10 +292,10 @@ export class DataLog {
   async close(onCleanClose?: () => void): Promise<void> {
     await this.#compactor?.stop();
     const command: WalThreadCommand = { kind: 'close' };
-    this.#thread?.commands.postMessage(command);
+    this.#commands?.postMessage(command);
     this.walState.wake();
     await this.#exited;
-    this.#thread?.commands.close();
+    this.#commands?.close();
     await this.#removal;
     if (this.#closedCleanly) onCleanClose?.();
     if (this.#closedCleanly) await this.#compactor?.saveResidentsAtShutdown();

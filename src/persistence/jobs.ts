@@ -1,19 +1,13 @@
 /** Worker pool for blocking log jobs: replay, compaction, the resident set and file removal. */
 import { bundleEntry } from '../base/packageRoot.js';
-import type { CompactResult, CompactTask } from './compaction/compact.js';
-import type { RelocateTask } from './compaction/relocate.js';
-import type { LoadResult, LoadTask } from './recovery/load.js';
-import type { SaveTask } from './recovery/residentFile.js';
+import type { CompactionJobs } from './compaction/compactor.js';
+import type { DamageLocation } from './format/damage.js';
+import type { LoadTask } from './recovery/load.js';
 import type { Residents } from './recovery/residentSet.js';
 
-export interface Jobs {
-  load(task: LoadTask): Promise<LoadResult>;
-  compact(task: CompactTask): Promise<CompactResult>;
-  relocate(task: RelocateTask): Promise<void>;
-  saveResidents(task: SaveTask): Promise<void>;
+export interface Jobs extends CompactionJobs {
+  load(task: LoadTask): Promise<DamageLocation | undefined>;
   readResidents(folder: string): Promise<Residents | undefined>;
-  /** Removes files, ignoring those that do not exist. */
-  remove(paths: readonly string[]): Promise<void>;
   /** Terminates the threads. */
   close(): Promise<void>;
 }
@@ -42,12 +36,12 @@ export async function openJobs(threads: number, workerData: JobWorkerData): Prom
     execArgv: [],
   });
   return {
-    load: (task) => pool.run(task, { name: 'load' }) as Promise<LoadResult>,
-    compact: (task) => pool.run(task, { name: 'compact' }) as Promise<CompactResult>,
-    relocate: (task) => pool.run(task, { name: 'relocate' }) as Promise<void>,
+    load: (task) => pool.run(task, { name: 'load' }),
+    compact: (task) => pool.run(task, { name: 'compact' }),
+    relocate: (task) => pool.run(task, { name: 'relocate' }),
     saveResidents: (task) => pool.run(task, { name: 'saveResidents' }),
     readResidents: (folder) => pool.run(folder, { name: 'readResidents' }),
-    remove: (paths) => pool.run(paths, { name: 'remove' }) as Promise<void>,
+    remove: (paths) => pool.run(paths, { name: 'remove' }),
     close: () => pool.destroy(),
   };
 }

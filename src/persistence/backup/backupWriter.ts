@@ -52,7 +52,7 @@ export class BackupWriter {
   ) {
     const node = new Uint8Array(NODE_ID_BYTES);
     const header = { purpose: 'backup', number: 0, node, salt, createdMs } as const;
-    this.#file = LogFile.wrap(callbackFile(send), header, keys);
+    this.#file = new LogFile(callbackFile(send), header, keys);
   }
 
   get items(): number {

@@ -37,16 +37,14 @@ import {
 import type { StoreLane } from '../../store/lane.js';
 import { DONE } from '../../store/lane.js';
 import { Store } from '../../store/store.js';
-import { type Device, isResourceExhausted } from '../disk/device.js';
-import { logFileName, logPath } from '../disk/fileNames.js';
+import { isResourceExhausted } from '../disk/device.js';
 import { createThrottle, type Throttle } from '../disk/throttle.js';
 import type { DamageLocation } from '../format/damage.js';
-import { FileScan } from '../format/fileScan.js';
+import type { FileScan } from '../format/fileScan.js';
 import { LogFile } from '../format/logFile.js';
 import { encodeRecord, type RecordCursor } from '../format/record.js';
-import { classifyFile } from '../format/tornWrite.js';
-import { scanBlocks } from '../format/verify.js';
-import type { LoadFile } from '../recovery/load.js';
+import { scanFinishedFile } from '../format/verify.js';
+import type { LoadDeps, LoadFile } from '../recovery/load.js';
 import type { SaveTask } from '../recovery/residentFile.js';
 
 /** The output is synced in steps of this size, so that a WAL sync never waits for a large one. */
@@ -76,11 +74,8 @@ export interface CompactResult {
   readonly bytes: number;
 }
 
-export interface CompactDeps {
-  readonly device: Device;
+export interface CompactDeps extends LoadDeps {
   readonly clock: Clock;
-  /** Blocks the thread. */
-  readonly pause: (ms: number) => void;
 }
 
 /** Copies the live records. On success the output is durable but not yet in the manifest. */
@@ -113,10 +108,7 @@ class Compaction {
     this.#deps = deps;
     this.#file = file;
     this.#stop = new Int32Array(task.stop);
-    const store = Store.attach(task.store);
-    const permissions = store.constant('PERMISSIONS_ALL');
-    const lane = store.openLane(task.lane);
-    this.#liveness = new LivenessFilter(lane, permissions, deps);
+    this.#liveness = new LivenessFilter(Store.attach(task.store), task.lane, deps.clock);
     this.#throttle = createThrottle(deps.clock, deps.pause, task.bytesPerSecond);
   }
 
@@ -146,22 +138,13 @@ class Compaction {
     }
   }
 
-  #copy({ number, end }: LoadFile): DamageLocation | undefined {
-    const { folder } = this.#task;
-    const scan = new FileScan(this.#deps.device, logPath(folder, number), end);
-    try {
-      scanBlocks(scan, (cursor) => {
-        this.#copyBlock(scan, cursor);
-        this.#throttle(scan.recordsEnd - scan.recordsAt);
-        if (this.#stopped) scan.abort('cancelled');
-      });
-      if (this.#stopped || classifyFile(scan, false, end !== undefined) === 'intact')
-        return undefined;
-      const reason = scan.problem || 'the footer is missing';
-      return { folder, file: logFileName(number), offset: scan.next, reason };
-    } finally {
-      scan.close();
-    }
+  #copy(file: LoadFile): DamageLocation | undefined {
+    const damage = scanFinishedFile(this.#deps.device, this.#task.folder, file, (scan, cursor) => {
+      this.#copyBlock(scan, cursor);
+      this.#throttle(scan.recordsEnd - scan.recordsAt);
+      if (this.#stopped) scan.abort('cancelled');
+    });
+    return this.#stopped ? undefined : damage;
   }
 
   #copyBlock(scan: FileScan, cursor: RecordCursor): void {
@@ -190,16 +173,16 @@ interface Candidate {
 class LivenessFilter {
   readonly #lane: StoreLane;
   readonly #permissions: number;
-  readonly #deps: CompactDeps;
+  readonly #clock: Clock;
   readonly #frame = new FrameWriter(1 << 16);
   readonly #response = new ResponseReader();
   #candidates: Candidate[] = [];
   #live: Uint8Array[] = [];
 
-  constructor(lane: StoreLane, permissions: number, deps: CompactDeps) {
-    this.#lane = lane;
-    this.#permissions = permissions;
-    this.#deps = deps;
+  constructor(store: Store, lane: number, clock: Clock) {
+    this.#lane = store.openLane(lane);
+    this.#permissions = store.constant('PERMISSIONS_ALL');
+    this.#clock = clock;
   }
 
   /** Returns the records to write in place of the cursor's remaining ones. */
@@ -207,7 +190,7 @@ class LivenessFilter {
     this.#candidates = [];
     this.#live = [];
     this.#frame.clear();
-    const nowMs = this.#deps.clock.nowMs();
+    const nowMs = this.#clock.nowMs();
     while (cursor.next()) {
       const { kind, expiryMs } = cursor;
       if (kind === 'put') this.#addLookup(bytes, cursor, STATUS.OK);
@@ -232,12 +215,12 @@ class LivenessFilter {
   }
 
   #execute(): void {
-    const nowMs = this.#deps.clock.nowMs();
+    const nowMs = this.#clock.nowMs();
     if (!this.#lane.push(0, this.#permissions, nowMs, this.#frame.frame())) {
       throw new Error('a log block has more keys than fit in one request frame');
     }
     for (let result = -1; result !== DONE; ) {
-      result = this.#lane.execute(this.#deps.clock.nowMs());
+      result = this.#lane.execute(this.#clock.nowMs());
       while (this.#lane.next()) this.#readResponses();
     }
   }

@@ -85,6 +85,7 @@ export interface CompactionJobs {
   compact(task: CompactTask): Promise<CompactResult>;
   relocate(task: RelocateTask): Promise<void>;
   saveResidents(task: SaveTask): Promise<void>;
+  /** Removes files, ignoring those that do not exist. */
   remove(paths: readonly string[]): Promise<void>;
 }
 

@@ -3,6 +3,7 @@
  * are Node system errors with a `code`.
  */
 import { close, open, read } from 'node:fs';
+import { promisify } from 'node:util';
 
 /** An open file. Offsets and lengths are in bytes. */
 export interface AsyncFile {
@@ -31,12 +32,5 @@ function systemAsyncFile(descriptor: number): AsyncFile {
 
 /** The real file system. */
 export const systemAsyncDevice: AsyncDevice = {
-  openToRead(path) {
-    return new Promise((resolve, reject) => {
-      open(path, 'r', (error, descriptor) => {
-        if (error === null) resolve(systemAsyncFile(descriptor));
-        else reject(error);
-      });
-    });
-  },
+  openToRead: async (path) => systemAsyncFile(await promisify(open)(path, 'r')),
 };

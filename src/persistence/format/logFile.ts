@@ -64,19 +64,16 @@ export class LogFile {
   #preallocLimit: number;
   #zeroed = 0;
 
-  private constructor(
-    file: FileSink,
-    number: number,
-    seed: number,
-    cipher: FileCipher | undefined,
-    preallocLimit: number,
-  ) {
+  /** Starts a log file on an arbitrary sink, which receives the bytes sequentially. */
+  constructor(file: FileSink, header: NewFileHeader, keys: DataKeys, preallocLimit = 0) {
+    const bytes = encodeFileHeader({ ...header, keyId: keys.activeKeyId });
     this.#file = file;
     this.#preallocLimit = preallocLimit;
-    this.number = number;
-    this.#seed = seed;
-    this.#cipher = cipher;
-    this.#tagBytes = cipher === undefined ? 0 : TAG_BYTES;
+    this.number = header.number;
+    this.#seed = seedOf(bytes);
+    this.#cipher = keys.cipherOf(keys.activeKeyId, header.salt, '');
+    this.#tagBytes = this.#cipher === undefined ? 0 : TAG_BYTES;
+    writeFully(file, bytes, 0);
   }
 
   /**
@@ -84,12 +81,9 @@ export class LogFile {
    * manifest. Space is preallocated until the file reaches `preallocLimit` bytes.
    */
   static create(device: Device, folder: string, header: NewFileHeader, preallocLimit = 0): LogFile {
-    const { keys = NO_KEYS } = device;
-    const path = logPath(folder, header.number);
-    const cipher = keys.cipherOf(keys.activeKeyId, header.salt, path);
-    const file = device.create(path);
+    const file = device.create(logPath(folder, header.number));
     try {
-      const logFile = LogFile.#start(file, header, keys, cipher, preallocLimit);
+      const logFile = new LogFile(file, header, device.keys ?? NO_KEYS, preallocLimit);
       file.sync();
       device.syncFolder(folder);
       return logFile;
@@ -97,23 +91,6 @@ export class LogFile {
       file.close();
       throw error;
     }
-  }
-
-  /** Starts a log file on an arbitrary sink, which receives the bytes sequentially. */
-  static wrap(file: FileSink, header: NewFileHeader, keys: DataKeys): LogFile {
-    return LogFile.#start(file, header, keys, keys.cipherOf(keys.activeKeyId, header.salt, ''), 0);
-  }
-
-  static #start(
-    file: FileSink,
-    header: NewFileHeader,
-    { activeKeyId: keyId }: DataKeys,
-    cipher: FileCipher | undefined,
-    preallocLimit: number,
-  ): LogFile {
-    const bytes = encodeFileHeader({ ...header, keyId });
-    writeFully(file, bytes, 0);
-    return new LogFile(file, header.number, seedOf(bytes), cipher, preallocLimit);
   }
 
   /** File length, including buffered data. */

@@ -29,7 +29,7 @@ import { Footer } from './footer.js';
 export interface ManifestFile {
   readonly number: number;
   /** Length in bytes. Set only for a file that was the active one when a run ended. */
-  readonly end?: number;
+  readonly end?: number | undefined;
   /** Set together with `end`. */
   readonly footer?: Footer;
 }

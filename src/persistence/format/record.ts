@@ -31,16 +31,8 @@ export const KIND = {
 } as const;
 export type RecordKind = keyof typeof KIND;
 
-const KIND_NAMES: readonly (RecordKind | undefined)[] = [
-  undefined,
-  'put',
-  'remove',
-  'clear',
-  'footer',
-  'purge',
-  'strongPut',
-  'edit',
-];
+/** By stored value. */
+const KIND_NAMES = [undefined, ...(Object.keys(KIND) as RecordKind[])];
 
 /** A decoded record. */
 export interface LogRecord {

@@ -2,6 +2,7 @@
 
 import type { Device } from '../disk/device.js';
 import { logFileName, logPath } from '../disk/fileNames.js';
+import type { DamageLocation } from './damage.js';
 import type { Purpose } from './fileHeader.js';
 import { FileScan } from './fileScan.js';
 import { Footer } from './footer.js';
@@ -81,6 +82,24 @@ export function verifyFile(
       trailingBytes,
       trailingBlocks: countTrailingBlocks(scan, scan.next),
     };
+  } finally {
+    scan.close();
+  }
+}
+
+/** Like `scanBlocks`, for a file that must be intact. Returns the location of any damage. */
+export function scanFinishedFile(
+  device: Device,
+  folder: string,
+  { number, end }: ManifestFile,
+  onBlock: (scan: FileScan, cursor: RecordCursor) => void,
+): DamageLocation | undefined {
+  const scan = new FileScan(device, logPath(folder, number), end);
+  try {
+    scanBlocks(scan, (cursor) => onBlock(scan, cursor));
+    if (classifyFile(scan, false, end !== undefined) === 'intact') return undefined;
+    const reason = scan.problem || 'the footer is missing';
+    return { folder, file: logFileName(number), offset: scan.next, reason };
   } finally {
     scan.close();
   }

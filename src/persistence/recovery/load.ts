@@ -6,13 +6,11 @@
 import { type ClearVersions, clearVersionOf, DATABASES, databaseOf } from '../../base/databases.js';
 import { Store, type StoreHandle } from '../../store/store.js';
 import type { Device } from '../disk/device.js';
-import { logFileName, logPath } from '../disk/fileNames.js';
 import type { DamageLocation } from '../format/damage.js';
-import { FileScan } from '../format/fileScan.js';
+import type { FileScan } from '../format/fileScan.js';
 import { TIER_MIN_VALUE_BYTES } from '../format/location.js';
 import type { RecordCursor } from '../format/record.js';
-import { classifyFile } from '../format/tornWrite.js';
-import { scanBlocks } from '../format/verify.js';
+import { scanFinishedFile } from '../format/verify.js';
 import { KeyFilter } from './keyFilter.js';
 import { LoadProgress } from './loadProgress.js';
 import { type LogPosition, PurgeIndex } from './purgeIndex.js';
@@ -84,10 +82,6 @@ export interface LoadTask {
   readonly nowMs: number;
 }
 
-export interface LoadResult {
-  readonly damage: DamageLocation | undefined;
-}
-
 export interface LoadDeps {
   readonly device: Device;
   /** Blocks the thread. */
@@ -95,7 +89,7 @@ export interface LoadDeps {
 }
 
 /** Claims and loads files until none are left or any loader finds damage. */
-export function loadFiles(task: LoadTask, deps: LoadDeps): LoadResult {
+export function loadFiles(task: LoadTask, deps: LoadDeps): DamageLocation | undefined {
   const progress = new LoadProgress(task.progress);
   const loader = new Loader(task, deps, progress);
   while (!progress.stopped) {
@@ -104,9 +98,9 @@ export function loadFiles(task: LoadTask, deps: LoadDeps): LoadResult {
     const damage = loader.load(file);
     if (damage === undefined) continue;
     progress.stop();
-    return { damage };
+    return damage;
   }
-  return { damage: undefined };
+  return undefined;
 }
 
 class Loader {
@@ -155,21 +149,14 @@ class Loader {
 
   /** Returns the location of any damage in the file. */
   load(file: OrderedFile): DamageLocation | undefined {
-    const { folder } = this.#task;
-    const { number, end } = file;
     this.#file = file;
-    const scan = new FileScan(this.#deps.device, logPath(folder, number), end);
-    try {
-      scanBlocks(scan, (cursor) => this.#loadBlock(scan, cursor));
-      if (this.#step === 'edits') this.#replayer.finishEdits();
-      else this.#replayer.flush();
-      this.#report();
-      if (classifyFile(scan, false, end !== undefined) === 'intact') return undefined;
-      const reason = scan.problem || 'the footer is missing';
-      return { folder, file: logFileName(number), offset: scan.next, reason };
-    } finally {
-      scan.close();
-    }
+    const damage = scanFinishedFile(this.#deps.device, this.#task.folder, file, (scan, cursor) =>
+      this.#loadBlock(scan, cursor),
+    );
+    if (this.#step === 'edits') this.#replayer.finishEdits();
+    else this.#replayer.flush();
+    this.#report();
+    return damage;
   }
 
   #loadBlock(scan: FileScan, cursor: RecordCursor): void {

@@ -22,14 +22,11 @@ import {
 import { findMismatch, readHeader } from '../format/manifestCheck.js';
 import { type FileReport, verifyFile } from '../format/verify.js';
 import { discardAbandoned, isAbandoned } from '../wal/abandonedLog.js';
+import type { OrderedFile } from './load.js';
 
 const REWRITE_CHUNK_BYTES = 1 << 20;
 
-export interface OpenedFile {
-  readonly number: number;
-  /** Position in the manifest; 0 is the oldest file. */
-  readonly order: number;
-  readonly end: number | undefined;
+export interface OpenedFile extends OrderedFile {
   readonly bytes: number;
   readonly footer: Footer;
 }
@@ -102,15 +99,11 @@ export function openLockedFolder(
   const files = manifest.files.map((file, n): OpenedFile => {
     const { number, end } = file;
     const bytes = end ?? found[n]?.bytes ?? 0;
-    return {
-      number,
-      order: n,
-      end,
-      bytes,
-      footer: file.footer ?? requireFooter(device, folder, file),
-    };
+    const footer = file.footer ?? requireFooter(device, folder, file);
+    return { number, order: n, end, bytes, footer };
   });
-  const stale = found.map(({ header }) => (isStale(device, header) ? header.number : 0));
+  const { keys = NO_KEYS } = device;
+  const stale = found.map(({ header }) => (keys.isStale(header.keyId) ? header.number : 0));
   return {
     manifest,
     files,
@@ -119,10 +112,6 @@ export function openLockedFolder(
     removed,
     staleUpTo: Math.max(0, ...stale),
   };
-}
-
-function isStale({ keys = NO_KEYS }: Device, { keyId }: FileHeader): boolean {
-  return keys.isStale(keyId);
 }
 
 /** Reads the footer of a finished file. Without one, scans the file to locate the damage. */
@@ -159,18 +148,13 @@ function removeOrphans(device: Device, folder: string, manifest: Manifest): stri
   return orphans.map(logFileName);
 }
 
-interface CheckedFile {
-  readonly header: FileHeader;
-  readonly bytes: number;
-}
-
 /** Throws `LogDamageError` if the file does not match its manifest entry. */
 function checkHeader(
   device: Device,
   folder: string,
   listed: ManifestFile,
   manifest: Manifest,
-): CheckedFile {
+): { readonly header: FileHeader; readonly bytes: number } {
   const file = logFileName(listed.number);
   const fail = (reason: string, offset = 0): never => {
     throw new LogDamageError({ folder, file, offset, reason });

@@ -50,9 +50,9 @@ import type { Timers } from '../../base/timers.js';
 import { firstVersionAt, versionTimeMs } from '../../base/versionTime.js';
 import type { ArenaStats } from '../../store/stats.js';
 import type { Store } from '../../store/store.js';
-import { LogDamageError } from '../format/damage.js';
+import { type DamageLocation, LogDamageError } from '../format/damage.js';
 import { KeyFilter } from './keyFilter.js';
-import type { EditedStep, LoadMode, LoadResult, LoadTask } from './load.js';
+import type { EditedStep, LoadMode, LoadTask } from './load.js';
 import { LoadProgress } from './loadProgress.js';
 import type { OpenedFile, OpenedLog } from './open.js';
 import { PurgeIndex } from './purgeIndex.js';
@@ -129,7 +129,7 @@ export interface RecoveryDeps {
   /** Whether the disk tier is enabled. */
   readonly tier: boolean;
   /** Runs a task on a worker thread. */
-  readonly load: (task: LoadTask) => Promise<LoadResult>;
+  readonly load: (task: LoadTask) => Promise<DamageLocation | undefined>;
   readonly clock: Clock;
   readonly timers: Timers;
   readonly onProgress: (progress: RecoveryProgress) => void;
@@ -227,10 +227,7 @@ class Attempt {
   #sinceMs = 0;
   /** The state of every key written since this time is known. */
   #knownMs = 0;
-  #bytes = 0;
-  #records = 0;
-  #applied = 0;
-  #rejected = 0;
+  readonly #counts = { bytes: 0, records: 0, applied: 0, rejected: 0 };
 
   constructor(deps: RecoveryDeps, totals: Totals, limits: Limits, purges: PurgeIndex | undefined) {
     this.#deps = deps;
@@ -501,29 +498,20 @@ class Attempt {
       const tasks = lanes.map((lane, thread) =>
         load({ ...shared, ...filter, nowMs, lane, thread }),
       );
-      throwOnDamage(await Promise.all(tasks));
+      for (const damage of await Promise.all(tasks)) if (damage) throw new LogDamageError(damage);
     } finally {
       ticker.cancel();
     }
     const main = this.store.openLane(0);
     for (const lane of lanes) main.recoverLane(lane, this.#nowMs);
-    this.#bytes += progress.sum('bytes');
-    this.#records += progress.sum('records');
-    this.#applied += progress.sum('applied');
-    this.#rejected += progress.sum('rejected');
+    for (const name of ['bytes', 'records', 'applied', 'rejected'] as const)
+      this.#counts[name] += progress.sum(name);
     return progress.sum('collected');
   }
 
   result(): Omit<RecoveryResult, 'tookMs'> {
-    return {
-      store: this.store,
-      files: this.#deps.opened.files.length,
-      bytes: this.#bytes,
-      records: this.#records,
-      applied: this.#applied,
-      rejected: this.#rejected,
-      sinceMs: this.#sinceMs,
-    };
+    const files = this.#deps.opened.files.length;
+    return { store: this.store, files, ...this.#counts, sinceMs: this.#sinceMs };
   }
 }
 
@@ -534,8 +522,4 @@ function mayContain({ footer }: OpenedFile, range: PassFilter): boolean {
   if (tombstones && footer.removes > 0) return true;
   if (footer.writes === 0) return false;
   return versionTimeMs(footer.maxVersion) >= sinceMs && versionTimeMs(footer.minVersion) < beforeMs;
-}
-
-function throwOnDamage(results: readonly LoadResult[]): void {
-  for (const { damage } of results) if (damage !== undefined) throw new LogDamageError(damage);
 }

@@ -48,7 +48,7 @@ export function saveResidents(task: SaveTask, { device, pause }: LoadDeps): void
   const store = Store.attach(task.store);
   const sink = device.create(path + TEMP_SUFFIX);
   try {
-    const file = LogFile.wrap(sink, task.header, device.keys ?? NO_KEYS);
+    const file = new LogFile(sink, task.header, device.keys ?? NO_KEYS);
     const word = (name: string): number | undefined => store.arenas[0]?.headerWord(name)[0];
     const [policy, recencyQuantum] = [word('H_POLICY'), word('H_RECENCY_QUANTUM')];
     const state = JSON.stringify({ policy, recencyQuantum, databases: store.stats().databases });

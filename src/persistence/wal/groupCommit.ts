@@ -14,28 +14,22 @@
  * during which the thread sleeps rather than being woken for each write.
  */
 import type { MessagePort } from 'node:worker_threads';
-import type { Clock } from '../../base/clock.js';
 import { Futex } from '../../base/futex.js';
-import type { Random } from '../../base/random.js';
-import type { DiskFullPolicy } from '../../config/config.js';
 import { Store, type StoreHandle } from '../../store/store.js';
-import type { Device } from '../disk/device.js';
 import { decodeManifest, encodeManifest } from '../format/manifest.js';
 import { Locator } from '../tier/locator.js';
+import type { WalEvent } from './health.js';
 import type { ManifestEdit, Rotation } from './manifestEdit.js';
 import { WalState } from './walState.js';
-import { SYNC_PERIOD_MS, type WalEvent, WalWriter } from './writeAheadLog.js';
+import { SYNC_PERIOD_MS, WalWriter, type WalWriterDeps } from './writeAheadLog.js';
 
 /** The `workerData` of the log thread. */
-export interface WalThreadOptions {
+export interface WalThreadOptions
+  extends Pick<WalWriterDeps, 'folder' | 'onDiskFull' | 'fileBytes' | 'existingBytes'> {
   readonly store: StoreHandle;
   readonly walState: SharedArrayBuffer;
-  readonly folder: string;
   /** The encoded manifest, as it is on disk. */
   readonly manifest: string;
-  readonly onDiskFull?: DiskFullPolicy | undefined;
-  readonly fileBytes: number;
-  readonly existingBytes: number;
   /** Encryption keys; empty if the log is unencrypted. */
   readonly secrets: readonly Uint8Array[];
   /** The lane for reporting value locations to the store, if the disk tier is enabled. */
@@ -57,10 +51,7 @@ export type WalThreadCommand =
   | { readonly kind: 'install'; readonly id: number; readonly edit: ManifestEdit }
   | { readonly kind: 'close' };
 
-export interface WalThreadDeps {
-  readonly device: Device;
-  readonly clock: Clock;
-  readonly random: Random;
+export interface WalThreadDeps extends Pick<WalWriterDeps, 'device' | 'clock' | 'random'> {
   readonly notify: (message: WalThreadMessage) => void;
   /** Returns the next command without blocking. */
   readonly receive: () => WalThreadCommand | undefined;
@@ -118,8 +109,7 @@ class GroupCommitLoop {
   #batchPollMs = BATCH_POLL_MS;
 
   constructor(options: WalThreadOptions, deps: WalThreadDeps) {
-    const { folder, onDiskFull, fileBytes, existingBytes, tierLane } = options;
-    const { device, clock, random, notify } = deps;
+    const { tierLane } = options;
     const store = Store.attach(options.store);
     const feeds = store.openAllFeeds();
     const walState = new WalState(options.walState);
@@ -128,19 +118,10 @@ class GroupCommitLoop {
     this.#deps = deps;
     this.#walState = walState;
     this.#pendingBytes = () => feeds.reduce((sum, feed) => sum + feed.pendingBytes, 0);
-    const locator = tierLane === undefined ? undefined : Locator.open(store, tierLane, clock);
-    const where = {
-      folder,
-      feeds,
-      walState,
-      onDiskFull,
-      fileBytes,
-      existingBytes,
-      locator,
-    };
+    const locator = tierLane === undefined ? undefined : Locator.open(store, tierLane, deps.clock);
     const setReadOnly = (status: number): void => store.rejectWrites(status);
     this.#writer = new WalWriter(
-      { ...where, device, clock, random, setReadOnly, notify },
+      { ...options, ...deps, feeds, walState, locator, setReadOnly },
       manifest,
     );
   }

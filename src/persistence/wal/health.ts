@@ -14,7 +14,7 @@ import {
   type WalStatus,
 } from './walState.js';
 
-export type WalHealthEvent =
+export type WalEvent =
   | { readonly kind: 'full'; readonly reason: string }
   | { readonly kind: 'space' }
   | { readonly kind: 'abandoned'; readonly reason: string }
@@ -24,7 +24,7 @@ export interface WalHealthDeps {
   readonly walState: WalState;
   /** Makes the store reject writes with `status`, or accept them again if it is 0. */
   readonly setReadOnly?: (status: number) => void;
-  readonly notify: (event: WalHealthEvent) => void;
+  readonly notify: (event: WalEvent) => void;
 }
 
 export class WalHealth {

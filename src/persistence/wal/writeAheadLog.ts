@@ -34,7 +34,7 @@ import { replaceManifest } from '../format/manifest.js';
 import type { Locator } from '../tier/locator.js';
 import { markAbandoned } from './abandonedLog.js';
 import { reserveBytes } from './diskReserve.js';
-import { WalHealth, type WalHealthDeps, type WalHealthEvent } from './health.js';
+import { WalHealth, type WalHealthDeps } from './health.js';
 import { applyManifestEdit, type ManifestEdit } from './manifestEdit.js';
 import { RotationOverlap } from './rotationOverlap.js';
 
@@ -46,8 +46,6 @@ const WRITE_BYTES = 256 * 1024;
 
 /** Maximum attempts at a commit during which no thread has an unpublished write. */
 const MAX_COMMIT_ATTEMPTS = 100;
-
-export type WalEvent = WalHealthEvent | { readonly kind: 'rotated'; readonly number: number };
 
 export interface WalWriterDeps extends WalHealthDeps {
   readonly device: Device;
@@ -64,7 +62,6 @@ export interface WalWriterDeps extends WalHealthDeps {
   readonly existingBytes: number;
   /** Receives value locations if the disk tier is enabled. */
   readonly locator?: Locator | undefined;
-  readonly notify: (event: WalEvent) => void;
 }
 
 export class WalWriter {
@@ -258,7 +255,6 @@ export class WalWriter {
     this.#finishedBytes += previous.length;
     this.#finishedRecords += previous.footer.records;
     this.#markDurable();
-    this.#deps.notify({ kind: 'rotated', number: this.#file.number });
     previous.close();
   }
 

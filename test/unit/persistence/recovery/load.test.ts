@@ -30,7 +30,7 @@ test('a small value skipped by the stub pass still shadows older values', () => 
     nowMs,
   } as const;
   const deps = { device: systemDevice, pause: () => undefined };
-  expect(loadFiles(task, deps).damage).toBeUndefined();
+  expect(loadFiles(task, deps)).toBeUndefined();
   rig.nowMs = nowMs;
   const flags = FLAG.PEEK | FLAG.WITH_META;
   const { version = 0n, value } = rig.call({ op: OP.GET, key: 'key', flags });

@@ -11,8 +11,9 @@ import { readManifest, replaceManifest } from '../../../../src/persistence/forma
 import { scanBlocks } from '../../../../src/persistence/format/verify.js';
 import { Replayer } from '../../../../src/persistence/recovery/replayer.js';
 import type { Locator } from '../../../../src/persistence/tier/locator.js';
+import type { WalEvent } from '../../../../src/persistence/wal/health.js';
 import { WalState } from '../../../../src/persistence/wal/walState.js';
-import { type WalEvent, WalWriter } from '../../../../src/persistence/wal/writeAheadLog.js';
+import { WalWriter } from '../../../../src/persistence/wal/writeAheadLog.js';
 import type { FeedReader } from '../../../../src/store/feedReader.js';
 import { MIB, Rig } from '../../../support/rig.js';
 import { headerOf, newFolder } from './files.js';

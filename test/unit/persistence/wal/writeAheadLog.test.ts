@@ -136,7 +136,7 @@ test('rotates files at the size limit without losing records', () => {
     rig.set(key, key.repeat(20));
     writer.commit();
   }
-  expect(log.events.length).toBeGreaterThan(3);
+  expect(writer.manifest.files.length).toBeGreaterThan(4);
   const before = inspectFolder(systemDevice, log.folder);
   expect(before.orphans).toEqual([]);
   expect(before.files.map(({ condition }) => condition).filter((c) => c !== 'intact')).toEqual([
@@ -248,7 +248,7 @@ function expectRetried({ index, name, bytes }: Call, code: string): void {
   expect(device.fired).toBe(1);
   log.writer.commit();
   expect([log.writer.full, log.walState.status], name).toEqual([false, RUNNING]);
-  const kinds = log.events.map(({ kind }) => kind).filter((kind) => kind !== 'rotated');
+  const kinds = log.events.map(({ kind }) => kind);
   // A failed preallocation is not reported.
   expect(kinds, name).toEqual(bytes > MAX_COMMIT_BYTES ? [] : ['full', 'space']);
   expect(log.walState.isDurable((log.walState.syncSequence() - 1) | 0)).toBe(true);
