@@ -10,7 +10,11 @@ import type { ClusterNode } from '../cluster/clusterNode.js';
 import { splitAddress } from '../cluster/discovery/discovery.js';
 import { isPresent } from '../cluster/membership/member.js';
 import { recoveredTopology } from '../cluster/metadata/forcedRecovery.js';
-import { PendingProposals, type ProposalOutcome } from '../cluster/metadata/pendingProposals.js';
+import {
+  type PendingProposalsDeps,
+  type ProposalOutcome,
+  submitChange,
+} from '../cluster/metadata/pendingProposals.js';
 import { isTooLargeToSplit } from '../cluster/rebalance/rangeSplitter.js';
 import type { MigrationProgress } from '../cluster/rebalance/streamPlan.js';
 import { maxLagMs } from '../cluster/replication/peerLag.js';
@@ -90,14 +94,14 @@ function requireConsent(to: string, refusal: string | undefined): void {
 /** Runs on the main thread. */
 export class ClusterAdmin {
   readonly #deps: AdminDeps;
-  readonly #proposals: PendingProposals;
+  readonly #proposals: PendingProposalsDeps;
 
   constructor(deps: AdminDeps) {
     this.#deps = deps;
     const { node, timers } = deps;
     const propose = (change: Change): void => node.metadata.propose(change);
     const isProposing = (change: Change): boolean => node.metadata.isProposing(change);
-    this.#proposals = new PendingProposals({ view: node.view, timers, propose, isProposing });
+    this.#proposals = { view: node.view, timers, propose, isProposing };
     peerRpcOf(node).serve('stats', () => ({
       ...this.#ownStats(),
       cluster: node.view.topology?.cluster ?? '',
@@ -188,7 +192,7 @@ export class ClusterAdmin {
   }
 
   async #submit(change: Change): Promise<ChangeResult> {
-    return resultOf(await this.#proposals.submit(change));
+    return resultOf(await submitChange(this.#proposals, change));
   }
 
   /**
@@ -309,7 +313,7 @@ export class ClusterAdmin {
     let outcome: ProposalOutcome = { kind: 'committed', topology };
     // One at a time, so that at most one stays pending if the majority goes away.
     for (const change of changes)
-      if (outcome.kind === 'committed') outcome = await this.#proposals.submit(change);
+      if (outcome.kind === 'committed') outcome = await submitChange(this.#proposals, change);
     const shards = changes.map(({ shard }) => shard);
     return resultOf(outcome, { shards, message: `reset ${nameShards(shards)}` });
   }
@@ -322,7 +326,7 @@ export class ClusterAdmin {
     if (!metadata.isMember) throw new ChangeError('this node is not a member: use another node');
     const members = [metadata.self, ...view.topology.target.members];
     const clusterVersion = requested ?? Math.max(...members.map((it) => versionsOf(it).highest));
-    const outcome = await this.#proposals.submit({ kind: 'raiseVersion', clusterVersion });
+    const outcome = await submitChange(this.#proposals, { kind: 'raiseVersion', clusterVersion });
     return resultOf(outcome, raiseDetails(clusterVersion));
   }
 
@@ -368,7 +372,9 @@ export class ClusterAdmin {
         ? []
         : [{ kind: 'setWeight', id, weight }];
     });
-    const outcomes = await Promise.all(changes.map((change) => this.#proposals.submit(change)));
+    const outcomes = await Promise.all(
+      changes.map((change) => submitChange(this.#proposals, change)),
+    );
     const outcome = outcomes.find(({ kind }) => kind !== 'committed') ?? outcomes.at(-1);
     if (outcome !== undefined) return resultOf(outcome);
     return { isDone: true, document: { topology_version: topology.version, changes: 0 } };

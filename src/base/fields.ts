@@ -76,10 +76,14 @@ export class FieldWriter {
     this.#view.setUint32(at + 4, Math.floor(value / TWO_32), true);
   }
 
+  u64(value: bigint): void {
+    const at = this.#reserve(8);
+    this.#view.setBigUint64(at, value, true);
+  }
+
   /** Writes 16 hex digits as a little-endian u64. */
   hex64(text: string): void {
-    const at = this.#reserve(8);
-    this.#view.setBigUint64(at, BigInt(`0x${text}`), true);
+    this.u64(BigInt(`0x${text}`));
   }
 
   /** Writes 16 hex digits as 8 bytes in text order (big-endian). */

@@ -8,12 +8,11 @@ import { InputError } from '../base/errors.js';
 import { endpointOf } from '../base/hosts.js';
 import type { Logger } from '../base/logger.js';
 import { systemRandom } from '../base/random.js';
-import { type Runtime, systemRuntime } from '../base/runtime.js';
+import { systemRuntime } from '../base/runtime.js';
 import { systemTimers, type Timer } from '../base/timers.js';
 import { VERSION } from '../base/version.js';
 import { bindHost, isLoopback } from '../config/bindAddress.js';
 import type { ClusterConfig, Config } from '../config/config.js';
-import type { SendRequest } from '../pipeline/scan.js';
 import type { ClusterView } from '../topology/view.js';
 import { advertisedAddress, type NodeAddress } from './discovery/advertisedAddress.js';
 import {
@@ -23,7 +22,7 @@ import {
   staticSource,
 } from './discovery/discovery.js';
 import { resolveAt, resolveHost, systemResolve, withFailureLog } from './discovery/dns.js';
-import { joinFileSource, readJoinFile } from './discovery/joinFile.js';
+import { joinFileSource } from './discovery/joinFile.js';
 import { loadProvider } from './discovery/loadProvider.js';
 import { ResolvingChannel } from './discovery/resolvingChannel.js';
 import { Gossip } from './membership/gossip.js';
@@ -31,16 +30,22 @@ import { endpointOfMember, type MemberState } from './membership/member.js';
 import { watchNameConflicts } from './membership/nameConflict.js';
 import { type ClearCheck, createClearCheck } from './metadata/clearCheck.js';
 import type { Controller } from './metadata/controller.js';
-import { peekNodeName, savedNodeName, setUpController } from './metadata/controllerSetup.js';
+import {
+  type ControllerSetupDeps,
+  peekNodeName,
+  savedNodeName,
+  setUpController,
+} from './metadata/controllerSetup.js';
 import { Decommission } from './metadata/decommission.js';
 import { JoinService } from './metadata/join.js';
-import type { HardStateStore, MetadataService } from './metadata/metadataService.js';
+import type { MetadataService } from './metadata/metadataService.js';
 import { resign } from './metadata/resignation.js';
 import { Failover } from './rebalance/failover.js';
 import { NO_HANDOVER_MESSAGE } from './rebalance/masterHandover.js';
-import { startRangeServices } from './rebalance/rangeSetup.js';
-import type { RangeSplitter } from './rebalance/rangeSplitter.js';
+import { RangeReporter, type RangeReporterDeps } from './rebalance/rangeReporter.js';
+import { RangeSplitter } from './rebalance/rangeSplitter.js';
 import { Rebalancer } from './rebalance/rebalancer.js';
+import { createSampleBuffer, RequestSampleReader } from './rebalance/requestSampler.js';
 import type { ReplicationProgress } from './replication/replicationProgress.js';
 import type { Replicator } from './replicator.js';
 import type { RaftGroups } from './strong/raftGroups.js';
@@ -169,23 +174,21 @@ function openChannel({ config, socket, bootId, log, rekey }: ChannelDeps): OpenC
   return { channel: new EncryptedChannel(channelDeps), watch };
 }
 
-export interface ClusterOptions {
-  readonly config: Config;
-  readonly runtime: Runtime;
-  /** Replaces the state file in the data directory. */
-  readonly hardStateStore?: HardStateStore | undefined;
+export interface ClusterOptions
+  extends Pick<
+      ControllerSetupDeps,
+      'config' | 'runtime' | 'log' | 'hardStateStore' | 'onWaitReason'
+    >,
+    Pick<RangeReporterDeps, 'requestLocal' | 'items'> {
   /** The client port. */
   readonly port: number;
   /** The port for Redis Cluster clients. */
   readonly respPort?: number | undefined;
-  readonly log: Logger;
   /** Kept up to date by the cluster services. */
   readonly view: ClusterView;
   /** Tells whether this node or a peer may have lost acknowledged writes, or is read-only. */
   readonly progress: Pick<ReplicationProgress, 'replicaState' | 'isPeerRecovering' | 'isReadOnly'>;
   readonly replicator: Pick<Replicator, 'repairs' | 'cleanup' | 'handover' | 'clusterClear'>;
-  /** Called when the reason why the node has no cluster changes. */
-  readonly onWaitReason?: (reason: string) => void;
   /** The lowest topology version in use by any thread of this node. */
   readonly minThreadVersion: () => number;
   /** Absent in simulations without the strong keyspace. */
@@ -198,10 +201,6 @@ export interface ClusterOptions {
   readonly rekey: (keys: readonly Uint8Array[]) => void;
   /** The shared buffer of sampled client requests. */
   readonly sampleBuffer?: SharedArrayBuffer | undefined;
-  /** Sends a request to the local store. */
-  readonly requestLocal: SendRequest;
-  /** The number of keys on this node. */
-  readonly items: () => number;
   /** Called on a fatal error: metadata consensus stopped, or another node has this name. */
   readonly failed: (error: Error) => void;
 }
@@ -247,6 +246,27 @@ function createFailover(controller: Controller, options: ClusterOptions): Failov
     onFailover: (previous) => log.warn({ previous }, NO_HANDOVER_MESSAGE),
     onEvent: (event, version, rolledBack) => log.info({ version, rolledBack }, event),
   });
+}
+
+/** Starts the reporter and the splitter, which acts only while this node is the controller. */
+function startRangeServices(options: ClusterOptions, controller: Controller, rpc: AdminRpc) {
+  const { config, runtime, sampleBuffer = createSampleBuffer(1) } = options;
+  const requestSamples = new RequestSampleReader(sampleBuffer);
+  const reporter = new RangeReporter({ ...options, ...runtime, requestSamples });
+  const splitter = new RangeSplitter({
+    ...options,
+    ...runtime,
+    rpc,
+    reporter,
+    isController: () => controller.isActive,
+    propose: (change) => controller.metadata.propose(change),
+    maxBytes: config.cluster.splitBytes,
+    hotRequestsPerSecond: config.cluster.splitRequestsPerSecond,
+    thresholdPercent: config.cluster.rebalancePercent,
+  });
+  reporter.start();
+  splitter.start();
+  return { reporter, splitter };
 }
 
 /** Also serves decommission requests from other nodes. */
@@ -381,23 +401,15 @@ function createController(
   clearCheck: ClearCheck,
   options: ClusterOptions,
 ): Controller {
-  const { config, log, view, failed: onFailure, replicator, strong, progress } = options;
-  const { joinFile } = config.cluster;
-  const joinFileSeeds = joinFile === undefined ? [] : readJoinFile(joinFile).addresses;
+  const { view, replicator, strong, progress } = options;
   return setUpController({
+    ...options,
     gossip,
-    config,
-    runtime: options.runtime,
-    hardStateStore: options.hardStateStore,
-    joinFileSeeds,
-    log,
-    view,
-    onFailure,
+    onFailure: options.failed,
     hasCaughtUp: (id) => replicator.handover.hasCaughtUp(id),
     clearCheck,
     isReadOnly: (id) => options.progress.isReadOnly(id, view.self),
     onEmptyState: () => replicator.repairs.recoveryGate.beginRecovery(),
-    onWaitReason: options.onWaitReason,
     savedShards: strong?.savedShards,
     holdsStrongKeys: () => strong?.holdsKeys === true,
     onUnconfirmed: (isUnconfirmed) => progress.replicaState.setUnconfirmed(isUnconfirmed),
@@ -445,7 +457,7 @@ export function startServices(network: Network, options: ClusterOptions): Cluste
   gossip.start();
   rebalancer.start();
   failover.start();
-  const { splitter, stop } = startRangeServices({ ...options, rpc, controller });
+  const { reporter, splitter } = startRangeServices(options, controller, rpc);
   const { host: address, gossipPort } = gossip.self;
   log.info({ address, gossipPort, encrypted: config.keys !== undefined }, 'gossiping');
   const demote = (): void => metadata.propose({ kind: 'setDemoted', id: view.self, demoted: true });
@@ -453,7 +465,8 @@ export function startServices(network: Network, options: ClusterOptions): Cluste
   const close = (): Promise<void> => {
     rebalancer.stop();
     failover.stop();
-    stop();
+    reporter.stop();
+    splitter.stop();
     controller.stop();
     gossip.stop();
     closing ??= network.close();

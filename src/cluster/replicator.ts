@@ -12,19 +12,23 @@
 
 import { coalesce } from '../base/coalesce.js';
 import { sleep, type Timer } from '../base/timers.js';
+import type { Config } from '../config/config.js';
+import { encryptedDevice, systemDevice } from '../persistence/disk/device.js';
+import { DataKeys } from '../persistence/disk/encryption.js';
 import type { FeedReader } from '../store/feedReader.js';
 import type { Store } from '../store/store.js';
 import { INITIAL_VERSION } from '../topology/bootstrap.js';
 import { type Member, membersOf } from '../topology/topology.js';
 import { Cleanup } from './rebalance/cleanup.js';
-import { MasterHandover } from './rebalance/masterHandover.js';
+import { MasterHandover, type MasterHandoverDeps } from './rebalance/masterHandover.js';
 import type { RemoteClusters, ReplicationParts } from './remote/remoteClusters.js';
-import { RepairScheduler } from './repair/antiEntropy.js';
+import { RepairScheduler, type RepairSchedulerDeps } from './repair/antiEntropy.js';
 import { type CallLocalFrame, localBatchSender, type SendBatch } from './repair/batches.js';
+import { clearBaselineFile } from './repair/clearBaselineFile.js';
 import { ClusterClear, type ClusterClearDeps } from './repair/clusterClear.js';
 import { ReadNotifier } from './repair/readNotifier.js';
-import type { ShutdownMarker } from './repair/rejoin/recoveryGate.js';
-import type { LastContactStore } from './repair/rejoin/staleReplicaCheck.js';
+import { lastContactFile } from './repair/rejoin/lastContactFile.js';
+import { shutdownMarkerFile } from './repair/rejoin/shutdownMarker.js';
 import { ClockMonitor } from './replication/clockMonitor.js';
 import { FanOut } from './replication/fanOut.js';
 import type { HintBuffer } from './replication/hints/hintBuffer.js';
@@ -32,28 +36,23 @@ import { HINT_LIMITS, type HintLocation, HintStore } from './replication/hints/h
 import { lagsOf, type PeerLag } from './replication/peerLag.js';
 import { PeerState, type PeerStateDeps } from './replication/peerState.js';
 import { ReplicationFailover } from './replication/replicationFailover.js';
-import type { Sender } from './replication/sender.js';
 import type { Forwarder } from './transport/forwarder.js';
 
 export interface ReplicatorDeps
   extends Omit<PeerStateDeps, 'hintStore' | 'clocks' | 'failover' | 'repairs'>,
-    Pick<ClusterClearDeps, 'lane' | 'dataLog' | 'clearBaseline'> {
+    Pick<ClusterClearDeps, 'lane' | 'dataLog' | 'clearBaseline'>,
+    Pick<RepairSchedulerDeps, 'lastContact' | 'shutdownMarker' | 'hasUnsavedTopology'>,
+    Pick<MasterHandoverDeps, 'minThreadGeneration'> {
   readonly store: Store;
   /** The main thread's forwarder. */
   readonly forwarder: () => Forwarder | undefined;
   readonly callLocalFrame: CallLocalFrame;
-  /** The lowest `ClusterView.generation` that any thread of this node routes by. */
-  readonly minThreadGeneration: () => number;
   /** Called before the records of a feed are freed, for the change stream. */
   readonly beforeRelease?: (feedIndex: number) => void;
   /** The hints' share of the process budget. */
   readonly hintMemoryBytes?: number;
-  /** State that survives a restart. All are absent without a data directory. */
+  /** Absent without a data directory. */
   readonly hints?: HintLocation | undefined;
-  readonly lastContact?: LastContactStore | undefined;
-  readonly shutdownMarker?: ShutdownMarker | undefined;
-  /** Whether the disk had no space for the latest topology. */
-  readonly hasUnsavedTopology?: () => boolean;
   /** Absent without remote clusters. */
   readonly createRemotes?: ((parts: ReplicationParts) => RemoteClusters) | undefined;
 }
@@ -73,6 +72,17 @@ const BUSY_BYTES = 64 * 1024;
 const ASLEEP_MS = 500;
 /** The interval of the housekeeping while every tick finds writes. It costs more than a pump. */
 const HOUSEKEEPING_MS = 50;
+
+/** The files of the data directory that keep the replicator's state, if the node has one. */
+export function replicationFilesOf({ dataDir, dataKeys = [], fsync }: Config) {
+  if (dataDir === undefined) return {};
+  return {
+    hints: { device: encryptedDevice(new DataKeys(dataKeys)), folder: dataDir },
+    clearBaseline: clearBaselineFile(systemDevice, dataDir),
+    lastContact: lastContactFile(systemDevice, dataDir),
+    shutdownMarker: shutdownMarkerFile(systemDevice, dataDir, fsync !== 'always'),
+  };
+}
 
 function openFeeds({ store, beforeRelease }: ReplicatorDeps): FeedReader[] {
   const feeds = store.openAllFeeds('peers');
@@ -123,8 +133,7 @@ export class Replicator {
       view,
       progress,
       clock,
-      senderOf: (id) => this.#peers.get(id)?.sender,
-      senders: () => this.#senders(),
+      peers: this.#peers,
     });
     const limits = { ...HINT_LIMITS, memoryBytes: deps.hintMemoryBytes };
     this.#hintStore = new HintStore({ ...deps, limits, location: deps.hints });
@@ -189,13 +198,9 @@ export class Replicator {
     for (const { member, up } of this.#peers.values()) if (up) yield member;
   }
 
-  *#senders(): Iterable<readonly [string, Sender]> {
-    for (const [id, { sender }] of this.#peers) yield [id, sender];
-  }
-
   /** Replication lag per peer, sorted by id. */
   lags(): PeerLag[] {
-    return lagsOf(this.#senders(), this.#hints, this.#deps.clock.monotonicMs());
+    return lagsOf(this.#peers, this.#hints, this.#deps.clock.monotonicMs());
   }
 
   #connectedPeer(id: string): PeerState | undefined {
@@ -257,12 +262,7 @@ export class Replicator {
       return;
     }
     const { failover, repairs } = this;
-    const shared = {
-      hintStore: this.#hintStore,
-      clocks: this.#clockMonitor,
-      failover,
-      repairs,
-    };
+    const shared = { hintStore: this.#hintStore, clocks: this.#clockMonitor, failover, repairs };
     const peer = new PeerState({ ...this.#deps, ...shared }, member, row);
     this.#peers.set(id, peer);
     for (const [feedIndex, feed] of this.#feeds.entries())

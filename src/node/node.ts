@@ -22,12 +22,8 @@ import { VERSION } from '../base/version.js';
 import { type ClusterNode, expectedNodeName, startCluster } from '../cluster/clusterNode.js';
 import { resolveHost } from '../cluster/discovery/dns.js';
 import { checkSavedUnsharded } from '../cluster/metadata/controllerSetup.js';
-import { clearBaselineStoreOf } from '../cluster/repair/clearBaselineFile.js';
-import { lastContactStoreOf } from '../cluster/repair/rejoin/lastContactFile.js';
-import { shutdownMarkerOf } from '../cluster/repair/rejoin/shutdownMarker.js';
-import { hintLocationOf } from '../cluster/replication/hints/hintedHandoff.js';
 import { sharedOutboxLimits } from '../cluster/replication/peerState.js';
-import { Replicator, type ReplicatorDeps } from '../cluster/replicator.js';
+import { Replicator, type ReplicatorDeps, replicationFilesOf } from '../cluster/replicator.js';
 import { createClusterState, type SharedClusterState } from '../cluster/sharedClusterState.js';
 import { StrongService } from '../cluster/strong/strongService.js';
 import { bindHost, checkProtectedMode } from '../config/bindAddress.js';
@@ -470,7 +466,7 @@ class RunningNode implements Node {
       this.#log.info({}, 'no cluster key; gossip is disabled and the node runs standalone');
       this.#adminService.attachStandalone(openStandaloneVersion(this.#config));
       // A clear from now on is local, even if the node returns to its former cluster.
-      clearBaselineStoreOf(this.#config)?.save(undefined);
+      replicationFilesOf(this.#config).clearBaseline?.save(undefined);
       return;
     }
     const replicator = this.#createReplicator(clusterState, await this.#loadRemotes());
@@ -559,10 +555,7 @@ class RunningNode implements Node {
       limits: sharedOutboxLimits(this.#config.budget.replicationBytes, this.#view),
       beforeRelease: this.#changeRecorder.record,
       hintMemoryBytes: this.#config.budget.hintBytes,
-      hints: hintLocationOf(this.#config),
-      clearBaseline: clearBaselineStoreOf(this.#config),
-      lastContact: lastContactStoreOf(this.#config),
-      shutdownMarker: shutdownMarkerOf(this.#config),
+      ...replicationFilesOf(this.#config),
       hasUnsavedTopology: () => this.#cluster?.metadata.hasUnsavedTopology ?? false,
     });
   }

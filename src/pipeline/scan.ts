@@ -33,8 +33,8 @@ export interface Page {
 export interface ScanOptions {
   readonly timers: Timers;
   readonly send: SendRequest;
-  /** 0n, or the cursor at which an earlier scan stopped. */
-  readonly cursor: bigint;
+  /** The cursor at which an earlier scan stopped. */
+  readonly cursor?: bigint;
   readonly pageKeys: number;
   /** Lists only the keys in use, each with its usage in place of the fingerprint. */
   readonly isInUseOnly?: boolean;
@@ -81,7 +81,7 @@ export function scanPages(options: ScanOptions): void {
       });
     });
   };
-  step(options.cursor, 0);
+  step(options.cursor ?? 0n, 0);
 }
 
 /**
@@ -124,6 +124,10 @@ export function selectEntries({ body }: Page, filter: KeyFilter): number[] {
 /** The end of an entry's key, where its version begins. */
 export function keyEndOf(body: Uint8Array, keyAt: number): number {
   return keyAt + ((body[keyAt - 2] as number) | ((body[keyAt - 1] as number) << 8));
+}
+
+export function keyOfEntry({ body }: Page, entry: number): Uint8Array {
+  return body.subarray(entry, keyEndOf(body, entry));
 }
 
 /** The keys are views into the page. */

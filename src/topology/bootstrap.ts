@@ -58,38 +58,22 @@ export interface Bootstrap extends DynamicBootstrap {
 /**
  * Builds the bootstrap parameters; `cluster` is a random id. The name, strategy, partitioner and
  * unsharded databases are part of the group digest, so nodes that disagree on them do not bootstrap
- * together.
+ * together. All nodes with `expect` share one Paxos instance instead, so that none forgets its vote
+ * when it restarts with other seeds or settings.
  */
 export function createBootstrap(
   addresses: readonly string[],
   self: string | undefined,
   cluster: string,
   settings: BootstrapSettings,
+  dynamic: DynamicBootstrap = {},
 ): Bootstrap {
   const seeds = [...new Set(addresses)].sort();
   const { name, strategy, partitioner, unsharded } = settings;
-  const text = JSON.stringify([
-    seeds,
-    name,
-    strategy,
-    partitioner,
-    ...(unsharded ? [unsharded] : []),
-  ]);
+  const inputs = [seeds, name, strategy, partitioner, ...(unsharded ? [unsharded] : [])];
+  const text = dynamic.expect === undefined ? JSON.stringify(inputs) : name;
   const group = digestOf(new TextEncoder().encode(text));
-  return { seeds, group, self, cluster, settings };
-}
-
-/**
- * Adds the dynamic settings. All nodes with `expect` share one Paxos instance, so that none forgets
- * its vote when it restarts with other seeds or settings.
- */
-export function withDynamicSettings(bootstrap: Bootstrap, dynamic: DynamicBootstrap): Bootstrap {
-  const shared = digestOf(new TextEncoder().encode(bootstrap.settings.name));
-  return {
-    ...bootstrap,
-    ...dynamic,
-    group: dynamic.expect === undefined ? bootstrap.group : shared,
-  };
+  return { seeds, group, self, cluster, settings, ...dynamic };
 }
 
 /** Whether this node votes in the bootstrap as an entry of its seed list. */

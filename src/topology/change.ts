@@ -9,6 +9,7 @@ import { rangeOf } from './partition.js';
 import { hasPrimaries } from './roles.js';
 import {
   compareKeys,
+  copiesOf,
   type KeyRange,
   type Layout,
   type Member,
@@ -56,10 +57,8 @@ function sameMember(a: Member, b: Member): boolean {
 
 /** Inserts or replaces `member`, keeping the members sorted by id. */
 function withMember(layout: Layout, member: Member): Layout {
-  const others = layout.members.filter(({ id }) => id !== member.id);
-  const at = others.findIndex(({ id }) => id > member.id);
-  const place = at < 0 ? others.length : at;
-  return { ...layout, members: [...others.slice(0, place), member, ...others.slice(place)] };
+  const members = [...withoutMember(layout, member.id).members, member];
+  return { ...layout, members: members.sort((a, b) => (a.id < b.id ? -1 : 1)) };
 }
 
 function withoutMember(layout: Layout, id: string): Layout {
@@ -158,10 +157,6 @@ function refreshMembers(previous: Layout, layout: Layout): Layout {
     return now === undefined ? old : { ...now, weight: old.weight, zone: old.zone };
   });
   return { ...previous, members };
-}
-
-function copiesOf({ members, replicas }: Layout): number {
-  return Math.min(replicas, members.filter(({ weight }) => weight > 0).length);
 }
 
 function nextTopology(before: Topology, layout: Layout, version = before.version + 1): Topology {

@@ -20,7 +20,7 @@ import { SLOTS, slotOfDatabase } from '../base/slot.js';
 import { countZones, loadBounds } from './loadBounds.js';
 import { murmur3 } from './murmur.js';
 import { buildRing, RING_SIZE, type Ring, vnodeAt } from './ring.js';
-import type { Layout, Member, Partitioner } from './topology.js';
+import { copiesOf, type Layout, type Member, type Partitioner } from './topology.js';
 
 /** The owners of every partition of a layout. */
 export interface Placement {
@@ -153,7 +153,10 @@ function moveDemotedLast(owners: Uint16Array, copies: number, members: readonly 
 const CACHE_SIZE = 4;
 /** LRU cache of owner tables, keyed by all placement inputs. */
 const ownersCache = new Map<string, Uint16Array>();
-const placementsByLayout = new WeakMap<Layout, Map<Partitioner, Placement>>();
+const placementsByLayout = {
+  hash: new WeakMap<Layout, Placement>(),
+  range: new WeakMap<Layout, Placement>(),
+};
 
 /**
  * The placement of a valid layout. Computing it blocks a thread for several milliseconds, so
@@ -161,25 +164,15 @@ const placementsByLayout = new WeakMap<Layout, Map<Partitioner, Placement>>();
  * becomes the previous one, and the commit of a migration.
  */
 export function placementOf(layout: Layout, partitioner: Partitioner): Placement {
-  let placements = placementsByLayout.get(layout);
-  if (placements === undefined) {
-    placements = new Map();
-    placementsByLayout.set(layout, placements);
-  }
-  let placement = placements.get(partitioner);
-  if (placement === undefined) {
-    placement = computePlacement(layout, partitioner);
-    placements.set(partitioner, placement);
-  }
-  return placement;
+  const placements = placementsByLayout[partitioner];
+  if (!placements.has(layout)) placements.set(layout, computePlacement(layout, partitioner));
+  return placements.get(layout) as Placement;
 }
 
 function computePlacement(layout: Layout, partitioner: Partitioner): Placement {
-  const { members, replicas, ranges, unsharded } = layout;
-  const copies = Math.min(replicas, members.filter(({ weight }) => weight > 0).length);
-  const inputs = members.map(({ id, weight, zone, demoted }) => {
-    return [id, weight, zone, demoted];
-  });
+  const { members, ranges, unsharded } = layout;
+  const copies = copiesOf(layout);
+  const inputs = members.map(({ id, weight, zone, demoted }) => [id, weight, zone, demoted]);
   const ids = ranges.map(({ id }) => id);
   const cacheKey = JSON.stringify([partitioner, copies, inputs, ids, unsharded]);
   const owners = ownersCache.get(cacheKey) ?? assignOwners(layout, partitioner, copies);

@@ -22,17 +22,13 @@ export interface Ring {
   readonly members: Uint16Array;
 }
 
-function bytesOf(id: string): Uint8Array {
-  return Uint8Array.from(id, (char) => char.charCodeAt(0));
-}
-
 /** Builds the ring. `members` must be sorted by id. */
 export function buildRing(members: readonly Pick<Member, 'id' | 'weight'>[]): Ring {
   const count = members.reduce((sum, { weight }) => sum + weight * VNODES_PER_WEIGHT, 0);
   const vnodes = new Float64Array(count);
   let at = 0;
   for (const [index, { id, weight }] of members.entries()) {
-    const bytes = bytesOf(id);
+    const bytes = Uint8Array.from(id, (char) => char.charCodeAt(0));
     for (let n = 0; n < weight * VNODES_PER_WEIGHT; n++) {
       vnodes[at++] = murmur3(bytes, n) * MEMBER_RADIX + index;
     }

@@ -259,6 +259,16 @@ export function validateTopology(topology: Topology): string | undefined {
   return problem ?? (previous === undefined ? undefined : validateLayout(previous, partitioner));
 }
 
+/** The members that own partitions, which are all but the standbys. */
+export function ownersIn({ members }: Pick<Layout, 'members'>): Member[] {
+  return members.filter(({ weight }) => weight > 0);
+}
+
+/** The number of owners of each partition. */
+export function copiesOf(layout: Layout): number {
+  return Math.min(layout.replicas, ownersIn(layout).length);
+}
+
 /** Finds a member by id. */
 export function memberOf(layout: Layout, id: string): Member | undefined {
   return layout.members.find((member) => member.id === id);

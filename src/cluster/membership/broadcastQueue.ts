@@ -28,8 +28,6 @@ function byPriority(a: Broadcast, b: Broadcast): number {
 /** Broadcasts that have not reached their retransmit limit. */
 export class BroadcastQueue {
   readonly #bySubject = new Map<string, Broadcast>();
-  /** Cached sort order; undefined after a change. */
-  #order: Broadcast[] | undefined;
   #count = 0;
 
   /** The number of queued broadcasts. */
@@ -41,7 +39,6 @@ export class BroadcastQueue {
   add(subject: string, bytes: Uint8Array): void {
     this.#count++;
     this.#bySubject.set(subject, { subject, bytes, sequence: this.#count, transmits: 0 });
-    this.#order = undefined;
   }
 
   /**
@@ -52,18 +49,12 @@ export class BroadcastQueue {
     if (this.#bySubject.size === 0) return;
     let remaining = maxBytes;
     const limit = retransmitLimit(nodes);
-    for (const broadcast of this.#sorted()) {
+    for (const broadcast of [...this.#bySubject.values()].sort(byPriority)) {
       if (broadcast.bytes.length > remaining) continue;
       remaining -= broadcast.bytes.length;
       write(broadcast.bytes);
       broadcast.transmits++;
       if (broadcast.transmits >= limit) this.#bySubject.delete(broadcast.subject);
-      this.#order = undefined;
     }
-  }
-
-  #sorted(): Broadcast[] {
-    this.#order ??= [...this.#bySubject.values()].sort(byPriority);
-    return this.#order;
   }
 }

@@ -1,8 +1,8 @@
 /** Fragmentation and reassembly of RPC bodies, with a send window and retransmission. */
 
 import { backoffMs } from '../../base/backoff.js';
-import type { Clock } from '../../base/clock.js';
-import type { Timer, Timers } from '../../base/timers.js';
+import type { Runtime } from '../../base/runtime.js';
+import type { Timer } from '../../base/timers.js';
 import { FRAGMENT_BYTES, type Fragment } from './message.js';
 
 /** Maximum unacknowledged fragments. */
@@ -16,16 +16,10 @@ export const SEND_TIMEOUT_MS = 10_000;
 /** Sends fragment number `part` of `parts`. */
 export type SendFragment = (part: number, parts: number, bytes: Uint8Array) => void;
 
-/** The clock and timers that drive retransmission. */
-export interface Time {
-  readonly clock: Clock;
-  readonly timers: Timers;
-}
-
 /** Sends one body as fragments until all are acknowledged. */
 export class Fragmenter {
   readonly #body: Uint8Array;
-  readonly #time: Time;
+  readonly #time: Pick<Runtime, 'clock' | 'timers'>;
   readonly #endMs: number;
   readonly #send: SendFragment;
   readonly #parts: number;
@@ -34,9 +28,8 @@ export class Fragmenter {
   #next = 0;
   #retries = 0;
   #timer: Timer | undefined;
-  #stopped = false;
 
-  constructor(body: Uint8Array, time: Time, send: SendFragment) {
+  constructor(body: Uint8Array, time: Pick<Runtime, 'clock' | 'timers'>, send: SendFragment) {
     this.#body = body;
     this.#time = time;
     this.#endMs = time.clock.monotonicMs() + SEND_TIMEOUT_MS;
@@ -77,7 +70,7 @@ export class Fragmenter {
 
   /** Handles the acknowledgement of a fragment. */
   acknowledge(part: number): void {
-    if (this.#stopped || !this.#unacked.delete(part)) return;
+    if (!this.#unacked.delete(part)) return;
     this.#retries = 0;
     this.#fill();
     if (this.#unacked.size === 0) this.stop();
@@ -85,10 +78,8 @@ export class Fragmenter {
 
   /** Stops sending. */
   stop(): void {
-    this.#stopped = true;
     this.#timer?.cancel();
     this.#unacked.clear();
-    this.#next = this.#parts;
   }
 }
 

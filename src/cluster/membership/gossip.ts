@@ -86,44 +86,32 @@ export class Gossip {
   #running = false;
 
   constructor(deps: GossipDeps) {
-    const { info, channel, discovery, clock, timers, random } = deps;
+    const { info, channel, clock } = deps;
     this.#deps = deps;
     this.#memberList = new MemberList(info, clock);
-    const memberList = this.#memberList;
-    this.#packets = new PacketWriter(channel, this.#broadcasts, memberList);
-    const packets = this.#packets;
-    const endpoint = (to: string): string | undefined => this.#endpointOf(to);
-    this.#rpc = new UdpRpc({
-      packets,
-      clock,
-      timers,
-      random,
-      self: info.id,
-      endpointOf: endpoint,
+    this.#packets = new PacketWriter(channel, this.#broadcasts, this.#memberList);
+    const shared = { ...deps, memberList: this.#memberList, packets: this.#packets };
+    this.#rpc = new UdpRpc({ ...shared, self: info.id, endpointOf: (to) => this.#endpointOf(to) });
+    this.#prober = new Prober({
+      ...shared,
+      awareness: this.#awareness,
+      onFailed: (member) => this.#suspect(member),
+      onAck: (tookMs) => this.stats.recordProbe(tookMs),
     });
-    const awareness = this.#awareness;
-    const onFailed = (member: GossipMember): void => this.#suspect(member);
-    const onAck = (tookMs: number): void => this.stats.recordProbe(tookMs);
-    const shared = { memberList, clock, timers, random };
-    this.#prober = new Prober({ ...shared, packets, awareness, onFailed, onAck });
     const onTimeout = (member: GossipMember): void => this.#declareDead(member);
     const remind = (member: GossipMember): void => this.#prober.remind(member);
-    this.#suspects = new Suspects({ memberList, clock, timers, onTimeout, remind });
-    const rpc = this.#rpc;
+    this.#suspects = new Suspects({ ...shared, onTimeout, remind });
     this.#pushPull = new PushPull({
       ...shared,
       appStates: this.#appStates,
-      rpc,
+      rpc: this.#rpc,
       applyUpdate: (record) => this.#applyUpdate(record),
       applyAppState: (appState) => this.#applyAppState(appState, true),
-      onMalformed: () => {
-        this.stats.malformed++;
-      },
+      onMalformed: () => this.stats.malformed++,
     });
     this.#joiner = new Joiner({
       ...shared,
-      discovery,
-      rpc,
+      rpc: this.#rpc,
       pushPull: this.#pushPull,
       ping: remind,
       isOwn: (endpoint) => channel.isOwn(endpoint),

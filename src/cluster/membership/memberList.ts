@@ -31,7 +31,6 @@ const CONFLICTS_MAX = 16;
 export class MemberList {
   readonly #clock: Clock;
   readonly #members = new Map<string, GossipMember>();
-  readonly #idsByBoot = new Map<string, string>();
   #self: GossipMember;
   /** Cache for `others()`. */
   #others: GossipMember[] | undefined;
@@ -68,8 +67,7 @@ export class MemberList {
 
   /** Finds a member by its current boot id. */
   byBootId(bootId: string): GossipMember | undefined {
-    const id = this.#idsByBoot.get(bootId);
-    return id === undefined ? undefined : this.#members.get(id);
+    return this.all().find((member) => member.bootId === bootId);
   }
 
   /** Alive or suspect members other than this node. The array is shared. */
@@ -84,19 +82,14 @@ export class MemberList {
   }
 
   #put(member: GossipMember): void {
-    const before = this.#members.get(member.id);
-    if (before !== undefined) this.#idsByBoot.delete(before.bootId);
     this.#members.set(member.id, member);
-    this.#idsByBoot.set(member.bootId, member.id);
     this.#others = undefined;
   }
 
   /** Removes another member from the list. */
   remove(id: string): void {
-    const member = this.#members.get(id);
-    if (member === undefined || member === this.#self) return;
+    if (id === this.#self.id) return;
     this.#members.delete(id);
-    this.#idsByBoot.delete(member.bootId);
     this.#others = undefined;
   }
 
@@ -119,27 +112,18 @@ export class MemberList {
     if (record.incarnation >= INCARNATION_MAX) return 'stale';
     if (record.id === this.#self.id) return this.#mergeOwn(record);
     const known = this.#members.get(record.id);
-    if (known === undefined) return this.#mergeUnknown(record);
-    if (record.incarnation < known.incarnation) return 'stale';
-    if (record.incarnation === known.incarnation) {
+    if (known === undefined) {
+      // An unknown member is not added if it is already dead or has left.
+      if (!isPresent(record) || this.#members.size >= MEMBERS_MAX) return 'stale';
+    } else if (record.incarnation < known.incarnation) return 'stale';
+    else if (record.incarnation === known.incarnation) {
       const order = precedenceOf(record.state) - precedenceOf(known.state);
       if (order < 0) return 'stale';
       if (order === 0) return record.state === 'suspect' ? 'confirmation' : 'stale';
     }
-    this.#accept(record, known);
+    const sinceMs = known?.state === record.state ? known.sinceMs : this.#clock.monotonicMs();
+    this.#put({ ...record, sinceMs });
     return 'accepted';
-  }
-
-  /** An unknown member is not added if it is already dead or has left. */
-  #mergeUnknown(record: MemberRecord): MergeOutcome {
-    if (!isPresent(record) || this.#members.size >= MEMBERS_MAX) return 'stale';
-    this.#accept(record, undefined);
-    return 'accepted';
-  }
-
-  #accept(record: MemberRecord, known: GossipMember | undefined): void {
-    const same = known !== undefined && known.state === record.state;
-    this.#put({ ...record, sinceMs: same ? known.sinceMs : this.#clock.monotonicMs() });
   }
 
   /** Updates about this node are never accepted. One that would win is refuted. */

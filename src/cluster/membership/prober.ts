@@ -149,10 +149,13 @@ export class Prober {
     this.#ping(target, seq);
   }
 
-  #ping(target: GossipMember, seq: number): void {
+  #pingFor(target: GossipMember, seq: number): MessageOf<'ping'> {
     const { state, incarnation, id } = this.#deps.memberList.get(target.id) ?? target;
-    const ping: MessageOf<'ping'> = { kind: 'ping', seq, state, incarnation, target: id };
-    this.#deps.packets.send(endpointOfMember(target), ping);
+    return { kind: 'ping', seq, state, incarnation, target: id };
+  }
+
+  #ping(target: GossipMember, seq: number): void {
+    this.#deps.packets.send(endpointOfMember(target), this.#pingFor(target, seq));
   }
 
   /** Pings a member without awaiting an ack, so that it learns its state and can refute. */
@@ -163,40 +166,34 @@ export class Prober {
   /** The direct ping timed out. */
   #onDirectTimeout(seq: number, dueMs: number): void {
     const { clock, timers, awareness } = this.#deps;
-    const probe = this.#probes.get(seq);
+    const probe = this.#timedOutProbe(seq, dueMs);
     if (probe === undefined) return;
     const nowMs = clock.monotonicMs();
-    if (nowMs - dueMs > LATE_MS) {
-      this.#abandon(seq);
-      return;
-    }
     const restMs = awareness.scaleTimeout(PROBE_TIMEOUT_MS - DIRECT_TIMEOUT_MS);
     probe.timer = timers.after(restMs, () => this.#onProbeTimeout(seq, nowMs + restMs));
     this.#ping(probe.target, seq);
     this.#requestIndirectPings(probe, seq);
   }
 
-  #abandon(seq: number): void {
-    this.#probes.delete(seq);
-    this.#deps.awareness.applyDelta(1);
+  /** A late timer means that this process was paused, so its probe is abandoned. */
+  #timedOutProbe(seq: number, dueMs: number): Probe | undefined {
+    const { clock, awareness } = this.#deps;
+    if (clock.monotonicMs() - dueMs <= LATE_MS) return this.#probes.get(seq);
+    if (this.#probes.delete(seq)) awareness.applyDelta(1);
+    return undefined;
   }
 
   #requestIndirectPings(probe: Probe, seq: number): void {
     const { memberList, packets, random } = this.#deps;
-    const { id: target } = probe.target;
-    const { state, incarnation } = memberList.get(target) ?? probe.target;
     const endpoint = endpointOfMember(probe.target);
-    const indirect: MessageOf<'indirectPing'> = {
+    const indirect = {
+      ...this.#pingFor(probe.target, seq),
       kind: 'indirectPing',
-      seq,
-      state,
-      incarnation,
-      target,
       endpoint,
-    };
+    } as const;
     const helpers = memberList
       .others()
-      .filter(({ id, state }) => id !== target && state === 'alive');
+      .filter(({ id, state }) => id !== probe.target.id && state === 'alive');
     for (const helper of sample(helpers, INDIRECT_CHECKS, random)) {
       probe.expectedNacks++;
       packets.send(endpointOfMember(helper), indirect);
@@ -205,13 +202,9 @@ export class Prober {
 
   /** The probe timed out. */
   #onProbeTimeout(seq: number, dueMs: number): void {
-    const { clock, awareness, onFailed } = this.#deps;
-    const probe = this.#probes.get(seq);
+    const { awareness, onFailed } = this.#deps;
+    const probe = this.#timedOutProbe(seq, dueMs);
     if (probe === undefined) return;
-    if (clock.monotonicMs() - dueMs > LATE_MS) {
-      this.#abandon(seq);
-      return;
-    }
     this.#probes.delete(seq);
     awareness.applyDelta(probe.expectedNacks === 0 ? 1 : probe.expectedNacks - probe.nacks);
     onFailed(probe.target);
@@ -260,9 +253,7 @@ function shuffled(members: readonly GossipMember[], random: Random): string[] {
   const ids = members.map(({ id }) => id);
   for (let at = ids.length - 1; at > 0; at--) {
     const other = random.below(at + 1);
-    const id = ids[at] as string;
-    ids[at] = ids[other] as string;
-    ids[other] = id;
+    [ids[at], ids[other]] = [ids[other] as string, ids[at] as string];
   }
   return ids;
 }

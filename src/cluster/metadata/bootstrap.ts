@@ -17,7 +17,6 @@ import {
   type BootstrapSettings,
   createBootstrap,
   type DynamicBootstrap,
-  withDynamicSettings,
 } from '../../topology/bootstrap.js';
 import type { Topology } from '../../topology/topology.js';
 import { normalizeAddress, splitAddress } from '../discovery/discovery.js';
@@ -70,8 +69,7 @@ export function bootstrapFor(
 ): Bootstrap {
   const own = `@${endpointOfMember(gossip.self)}`;
   const list = join?.map((address) => `@${normalizeAddress(address)}`) ?? [own];
-  const bootstrap = createBootstrap(list, list.includes(own) ? own : undefined, cluster, settings);
-  return withDynamicSettings(bootstrap, dynamic);
+  return createBootstrap(list, list.includes(own) ? own : undefined, cluster, settings, dynamic);
 }
 
 /** The seed list entry that identifies this node, if known. */

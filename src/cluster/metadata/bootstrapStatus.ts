@@ -82,7 +82,7 @@ export function encodeStatus(status: BootstrapStatus): Uint8Array {
   );
   writer.hex64(status.view);
   writer.block(new TextEncoder().encode(status.settings));
-  for (const version of clears ?? []) writer.hex64(version.toString(16).padStart(16, '0'));
+  for (const version of clears ?? []) writer.u64(version);
   if (unsharded) writer.u16(unsharded);
   return writer.toBytes();
 }

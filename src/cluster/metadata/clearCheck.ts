@@ -37,7 +37,6 @@ export function createClearCheck(deps: ClearCheckDeps): ClearCheck {
     scanPages({
       timers: runtime.timers,
       send: requestLocal,
-      cursor: 0n,
       pageKeys: PAGE_KEYS,
       shouldContinue: () => true,
       onPage: (page, next) => {

@@ -4,6 +4,7 @@
  */
 
 import { tryDecode } from '../../base/fields.js';
+import { endpointOf } from '../../base/hosts.js';
 import type { Bootstrap } from '../../topology/bootstrap.js';
 import type { Change } from '../../topology/change.js';
 import { type Member, memberOf, NO_DIGEST, type Topology } from '../../topology/topology.js';
@@ -83,13 +84,8 @@ export function initialState(
   hardState: HardState,
   bootstrap?: Bootstrap,
 ): ConsensusState {
-  const state = {
-    self: { ...self, instanceId: hardState.instanceId },
-    hardState,
-    reconcileActions: [],
-    proposals: [],
-  };
-  return bootstrap === undefined ? state : { ...state, bootstrap };
+  const member = { ...self, instanceId: hardState.instanceId };
+  return { self: member, hardState, bootstrap, reconcileActions: [], proposals: [] };
 }
 
 /** Whether this node, with its current instance id, is a member of the topology. */
@@ -163,7 +159,7 @@ export function isAlone(state: ConsensusState): boolean {
 
 /** A member's gossip address in seed list form. */
 function addressOf({ host, gossipPort }: Member): string {
-  return host.includes(':') ? `@[${host}]:${gossipPort}` : `@${host}:${gossipPort}`;
+  return `@${endpointOf(host, gossipPort)}`;
 }
 
 /** Filters this node out of a list of ids and addresses. */

@@ -18,7 +18,6 @@ import * as field from '../../base/fieldCodec.js';
 import { tryDecode } from '../../base/fields.js';
 import type { Runtime } from '../../base/runtime.js';
 import { type Bootstrap, hasOtherSeeds } from '../../topology/bootstrap.js';
-import type { Change } from '../../topology/change.js';
 import { type Member, memberOf, type Topology } from '../../topology/topology.js';
 import { topologyDigest } from '../../topology/topologyCodec.js';
 import { haveSameVersions } from '../../topology/versions.js';
@@ -35,21 +34,22 @@ import {
   rankOf,
 } from './bootstrapStatus.js';
 import type { ClearCheck } from './clearCheck.js';
-import { type HardStateStore, MetadataService } from './metadataService.js';
+import { MetadataService, type MetadataServiceDeps } from './metadataService.js';
 import { controllerOf, type Liveness, type ReconcilePolicy, reconcile } from './reconcile.js';
 import { STATE_FILE_NAME } from './stateFile.js';
 import { LISTEN_TICKS, StatusExchange } from './statusExchange.js';
 import { Successors } from './successors.js';
 import { unshardedConflict } from './unshardedCheck.js';
 
-export interface ControllerDeps extends Runtime {
+export interface ControllerDeps
+  extends Runtime,
+    Pick<MetadataServiceDeps, 'store' | 'onTopology' | 'onRejected' | 'onFailure'> {
   readonly gossip: Gossip;
   /** `HOST:PORT` for clients, if it differs from the address in gossip. */
   readonly clientAddress?: string | undefined;
   /** The cluster versions that this node supports. Default: those of this release. */
   readonly versions?: VersionRange | undefined;
   readonly bootstrap: Bootstrap;
-  readonly store: HardStateStore;
   readonly policy: ReconcilePolicy;
   /** Whether this node has strong keys that it would lose in another cluster. Default: never. */
   readonly holdsStrongKeys?: (() => boolean) | undefined;
@@ -62,13 +62,10 @@ export interface ControllerDeps extends Runtime {
   readonly onSecondCluster?: (ids: readonly string[]) => void;
   /** Called when this node has no state for the cluster that it learns of next. */
   readonly onEmptyState?: () => void;
-  readonly onTopology: (topology: Topology) => void;
-  readonly onRejected: (change: Change, reason: string) => void;
   /** Called periodically, with the reason, while this node has no cluster. */
   readonly onWaiting?: (reason: string) => void;
   /** Called when that reason changes. `isConflict`: nodes have different bootstrap settings. */
   readonly onWaitReason?: (reason: string, isConflict: boolean) => void;
-  readonly onFailure: (error: Error) => void;
 }
 
 const TICK_MS = 1000;
@@ -133,7 +130,7 @@ export class Controller {
   /** Call before gossip starts. Throws the errors of the hard state store. */
   constructor(deps: ControllerDeps) {
     this.#deps = deps;
-    const { gossip, bootstrap, timers, store, random, onRejected, onFailure } = deps;
+    const { gossip, bootstrap, timers, random } = deps;
     this.#bootstrap = bootstrap;
     this.#successors = new Successors(deps.policy.replaceAfterMs);
     let cluster: string | undefined;
@@ -150,14 +147,10 @@ export class Controller {
       this.#announce(topology);
       deps.onTopology(topology);
     };
-    const wiring = { rpc: gossip.rpc, store, timers, random, onRejected, onFailure };
     const peers = (): string[] => this.#joinPeers();
     const mayAdmit = (): boolean => !this.#isUnconfirmed;
-    this.metadata = new MetadataService(
-      { ...wiring, peers, mayAdmit, onTopology },
-      selfOf(deps),
-      bootstrap,
-    );
+    const serviceDeps = { ...deps, rpc: gossip.rpc, peers, mayAdmit, onTopology };
+    this.metadata = new MetadataService(serviceDeps, selfOf(deps), bootstrap);
     this.#exchange = new StatusExchange({
       gossip,
       random,

@@ -16,6 +16,7 @@ import { membersOf, type Topology } from '../../topology/topology.js';
 import { clusterVersionOf } from '../../topology/versions.js';
 import type { ClusterView } from '../../topology/view.js';
 import { advertisedClientAddress } from '../discovery/advertisedAddress.js';
+import { readJoinFile } from '../discovery/joinFile.js';
 import { isDynamic } from '../discovery/loadProvider.js';
 import type { Gossip } from '../membership/gossip.js';
 import { isPresent } from '../membership/member.js';
@@ -34,8 +35,6 @@ export interface ControllerSetupDeps
   readonly runtime: Runtime;
   /** Replaces the state file in the data directory. */
   readonly hardStateStore?: HardStateStore | undefined;
-  /** The addresses in the join file. */
-  readonly joinFileSeeds: readonly string[];
   /** The number of shards of the strong keys that the node brings along, if it has any. */
   readonly savedShards?: number | undefined;
   readonly log: Logger;
@@ -57,9 +56,9 @@ const SECOND_CLUSTER_MESSAGE =
 
 /** The configured seeds or, without any, this node alone. */
 function configuredBootstrap(deps: ControllerSetupDeps): Bootstrap {
-  const { gossip, joinFileSeeds, config, runtime } = deps;
+  const { gossip, config, runtime } = deps;
   const { cluster: name, join, joinFile, strategy, partitioner, replicas } = config.cluster;
-  const others = [...join, ...joinFileSeeds];
+  const others = [...join, ...(joinFile === undefined ? [] : readJoinFile(joinFile).addresses)];
   const isAlone =
     others.length === 0 && joinFile === undefined && config.cluster.discovery === undefined;
   const id = Buffer.from(runtime.random.bytes(8)).toString('hex');
@@ -108,12 +107,7 @@ function ignoredSettingsLogger({ cluster }: Config, log: Logger): (topology: Top
 /** Keeps the view's down members and Redis ports up to date. */
 function watchLiveness(gossip: Gossip, view: ClusterView): void {
   const update = (): void => {
-    const present = new Set(
-      gossip
-        .members()
-        .filter(isPresent)
-        .map(({ id }) => id),
-    );
+    const present = new Set(gossip.members().flatMap((it) => (isPresent(it) ? it.id : [])));
     const ids = membersOf(view.topology).map(({ id }) => id);
     const ports = gossip.members().map(({ id, respPort = 0 }) => [id, respPort] as const);
     view.setRespPorts(new Map(ports.filter(([, port]) => port > 0)));

@@ -32,48 +32,37 @@ function droppedOutcome(change: Change): ProposalOutcome {
   return { kind: 'rejected', reason };
 }
 
-export class PendingProposals {
-  readonly #deps: PendingProposalsDeps;
-
-  constructor(deps: PendingProposalsDeps) {
-    this.#deps = deps;
-  }
-
-  /** Proposes a change and waits for its outcome. */
-  submit(change: Change): Promise<ProposalOutcome> {
-    const { view, timers, propose, isProposing = () => true } = this.#deps;
-    const known = this.#outcomeOf(change);
-    if (known !== undefined) return Promise.resolve(known);
-    return new Promise((resolve) => {
-      const finish = (outcome: ProposalOutcome): void => {
-        unsubscribe();
-        timer.cancel();
-        resolve(outcome);
-      };
-      const unsubscribe = view.onTopology(() => {
-        const outcome = this.#outcomeOf(change);
-        if (outcome !== undefined) finish(outcome);
-      });
-      // A change that was dropped can still be chosen in a round that had begun, so it waits too.
-      const timer = timers.after(TIMEOUT_MS, () =>
-        finish(isProposing(change) ? { kind: 'pending' } : droppedOutcome(change)),
-      );
-      propose(change);
+/** Proposes a change and waits for its outcome. */
+export function submitChange(deps: PendingProposalsDeps, change: Change): Promise<ProposalOutcome> {
+  const { view, timers, propose, isProposing = () => true } = deps;
+  const known = outcomeOf(view, change);
+  if (known !== undefined) return Promise.resolve(known);
+  return new Promise((resolve) => {
+    const finish = (outcome: ProposalOutcome): void => {
+      unsubscribe();
+      timer.cancel();
+      resolve(outcome);
+    };
+    const unsubscribe = view.onTopology(() => {
+      const outcome = outcomeOf(view, change);
+      if (outcome !== undefined) finish(outcome);
     });
-  }
+    // A change that was dropped can still be chosen in a round that had begun, so it waits too.
+    const timer = timers.after(TIMEOUT_MS, () =>
+      finish(isProposing(change) ? { kind: 'pending' } : droppedOutcome(change)),
+    );
+    propose(change);
+  });
+}
 
-  /** The outcome if the change is already applied or is invalid, otherwise undefined. */
-  #outcomeOf(change: Change): ProposalOutcome | undefined {
-    const { topology } = this.#deps.view;
-    if (topology === undefined)
-      return { kind: 'rejected', reason: 'this node has not joined a cluster yet' };
-    try {
-      return applyChange(topology, change) === topology
-        ? { kind: 'committed', topology }
-        : undefined;
-    } catch (error) {
-      if (error instanceof ChangeError) return { kind: 'rejected', reason: error.message };
-      throw error;
-    }
+/** The outcome if the change is already applied or is invalid, otherwise undefined. */
+function outcomeOf({ topology }: ClusterView, change: Change): ProposalOutcome | undefined {
+  if (topology === undefined)
+    return { kind: 'rejected', reason: 'this node has not joined a cluster yet' };
+  try {
+    return applyChange(topology, change) === topology ? { kind: 'committed', topology } : undefined;
+  } catch (error) {
+    if (error instanceof ChangeError) return { kind: 'rejected', reason: error.message };
+    throw error;
   }
 }

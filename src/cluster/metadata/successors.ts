@@ -14,16 +14,13 @@
  * members that left before it came.
  */
 import type { Change } from '../../topology/change.js';
-import type { Layout, Member, Topology } from '../../topology/topology.js';
+import { copiesOf, ownersIn, type Topology } from '../../topology/topology.js';
 import type { LivenessMap } from './reconcile.js';
-
-const ownersOf = ({ members }: Layout): Member[] => members.filter(({ weight }) => weight > 0);
 
 /** Whether every partition has an owner that is up, from which the successor can stream. */
 function hasLiveSources({ target, previous = target }: Topology, liveness: LivenessMap): boolean {
-  const owners = ownersOf(previous);
-  const down = owners.filter(({ id }) => liveness.get(id)?.state !== 'alive');
-  return down.length < Math.min(previous.replicas, owners.length);
+  const down = ownersIn(previous).filter(({ id }) => liveness.get(id)?.state !== 'alive');
+  return down.length < copiesOf(previous);
 }
 
 /** Pairs the owners that join with those that leave. Times are on the monotonic clock. */
@@ -49,7 +46,7 @@ export class Successors {
     // A new node's first topology shows its own join only as a migration.
     const { target, previous = target } = topology;
     const from = isSameCluster ? before.target : previous;
-    const growth = ownersOf(target).length - ownersOf(from).length;
+    const growth = ownersIn(target).length - ownersIn(from).length;
     for (let n = 0; n < growth; n++) this.#joinedMs.push(nowMs);
     if (growth < 0 && this.#joinedMs.splice(growth).length > 0) this.#pairedMs = nowMs;
   }
@@ -63,7 +60,7 @@ export class Successors {
     const topology = this.#topology;
     const joinedMs = this.#recentJoins(nowMs).at(-1);
     if (topology === undefined || joinedMs === undefined) return [];
-    const owners = ownersOf(topology.target);
+    const owners = ownersIn(topology.target);
     const isRolling =
       nowMs - this.#pairedMs < this.#windowMs && owners.length > topology.target.replicas;
     const replaced = owners.find(({ id }) => {

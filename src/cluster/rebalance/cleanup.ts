@@ -22,7 +22,7 @@ import type { Timers } from '../../base/timers.js';
 import type { ResponseCallback } from '../../pipeline/localClient.js';
 import {
   type KeyFilter,
-  keyEndOf,
+  keyOfEntry,
   type Page,
   type SendRequest,
   scanPages,
@@ -59,16 +59,6 @@ export interface CleanupDeps {
   readonly delayMs?: number | undefined;
 }
 
-/** Cleanup counters since the node started. */
-export interface CleanupStats {
-  /** Items and tombstones dropped. */
-  readonly dropped: number;
-  /** Items that an owner lacked, and was sent. */
-  readonly handedOver: number;
-  /** Items kept because no owner confirmed that it has them. */
-  readonly kept: number;
-}
-
 const DEFAULT_DELAY_MS = 60_000;
 const REPEAT_MS = 600_000;
 const PAGE_KEYS = 4096;
@@ -83,15 +73,21 @@ const HAND_OVER_RETRY_MS = 1_000;
 /** Longer, because an owner may be down for a long time, and each pass scans all keys. */
 const UNANSWERED_RETRY_MS = 5_000;
 
-function keyOf({ body }: Page, entry: number): Uint8Array {
-  return body.subarray(entry, keyEndOf(body, entry));
-}
+export type CleanupStats = Readonly<Cleanup['stats']>;
 
 /** Schedules and runs the cleanup passes of one node. */
 export class Cleanup {
   readonly #deps: CleanupDeps;
   readonly #delayMs: number;
-  #stats = { dropped: 0, handedOver: 0, kept: 0 };
+  /** Counters since the node started. */
+  readonly stats = {
+    /** Items and tombstones dropped. */
+    dropped: 0,
+    /** Items that an owner lacked, and was sent. */
+    handedOver: 0,
+    /** Items kept because no owner confirmed that it has them. */
+    kept: 0,
+  };
   /** The topology version of the current or next pass. */
   #version = -1;
   #dueMs = 0;
@@ -132,10 +128,6 @@ export class Cleanup {
     return !this.#needsHandOver;
   }
 
-  get stats(): CleanupStats {
-    return this.#stats;
-  }
-
   /** Starts a pass if one is due. */
   tick(nowMs: number): void {
     const { topology } = this.#deps.view;
@@ -152,18 +144,18 @@ export class Cleanup {
 
   #runCleanup(): void {
     const { clock, log } = this.#deps;
-    const before = this.#stats.dropped;
+    const before = this.stats.dropped;
     this.#runPass('cleanup', (complete) => {
       // Always repeat: a node with an older topology may have sent more keys in the meantime.
       this.#dueMs = clock.monotonicMs() + (complete ? REPEAT_MS : this.#delayMs);
-      const items = this.#stats.dropped - before;
+      const items = this.stats.dropped - before;
       if (items > 0) log.info({ items, complete }, 'cleanup finished');
     });
   }
 
   #runHandOver(): void {
     const { clock, log } = this.#deps;
-    const before = this.#stats.kept;
+    const before = this.stats.kept;
     this.#runPass('hand-over', (complete) => {
       if (!this.#mayRun()) return;
       // Such a pass does not count: this node may have the only copy, and the owner may return.
@@ -176,7 +168,7 @@ export class Cleanup {
       this.#handOverState = { passes, dueMs: clock.monotonicMs() + HAND_OVER_RETRY_MS, isDone };
       this.#needsHandOver = !isDone;
       if (isDone && !complete)
-        log.warn({ items: this.#stats.kept - before }, 'no owner has confirmed some of the keys');
+        log.warn({ items: this.stats.kept - before }, 'no owner has confirmed some of the keys');
     });
   }
 
@@ -190,7 +182,7 @@ export class Cleanup {
   /** `complete`: every key was scanned, and an owner has each of those that are not owned. */
   #runPass(kind: 'cleanup' | 'hand-over', done: (complete: boolean) => void): void {
     const { timers, requestLocal } = this.#deps;
-    const before = this.#stats.kept;
+    const before = this.stats.kept;
     const isUnowned = this.#unownedFilter();
     if (isUnowned === undefined) {
       done(true);
@@ -202,14 +194,13 @@ export class Cleanup {
     scanPages({
       timers,
       send: requestLocal,
-      cursor: 0n,
       pageKeys: PAGE_KEYS,
       shouldContinue: () => this.#mayRun(),
       onPage: (page, next) =>
         this.#cleanPage(page, selectEntries(page, isUnowned), () => next(PAGE_PAUSE_MS)),
       done: (complete) => {
         this.#running = undefined;
-        done(complete && this.#stats.kept === before);
+        done(complete && this.stats.kept === before);
       },
     });
   }
@@ -226,12 +217,8 @@ export class Cleanup {
     return (bytes, start, end) => owned[routingSlotOf(view.unsharded, bytes, start, end)] === 0;
   }
 
-  #count(name: keyof CleanupStats, keys: number): void {
-    this.#stats = { ...this.#stats, [name]: this.#stats[name] + keys };
-  }
-
   #keepUnanswered(keys: number): void {
-    this.#count('kept', keys);
+    this.stats.kept += keys;
     if (keys > 0) this.#hasUnansweredKey = true;
   }
 
@@ -239,7 +226,7 @@ export class Cleanup {
   #cleanPage(page: Page, unowned: readonly number[], done: () => void): void {
     const byOwner = new Map<Member, number[]>();
     for (const entry of this.#mayRun() ? unowned : []) {
-      const owner = this.#liveOwnerOf(keyOf(page, entry));
+      const owner = this.#liveOwnerOf(keyOfEntry(page, entry));
       if (owner === undefined) this.#keepUnanswered(1);
       else if (byOwner.has(owner)) byOwner.get(owner)?.push(entry);
       else byOwner.set(owner, [entry]);
@@ -273,11 +260,11 @@ export class Cleanup {
     }
     const group = entries.slice(0, HAND_OVER_KEYS);
     const send = (entry: number, callback: (isAccepted: boolean) => void): void =>
-      this.#sendItem(owner, keyOf(page, entry), callback);
+      this.#sendItem(owner, keyOfEntry(page, entry), callback);
     const next = (): void => this.#handOver(owner, page, entries.slice(group.length), done);
     mapConcurrently(group, send, (isAccepted) => {
       const accepted = group.filter((_, n) => isAccepted[n]);
-      this.#count('handedOver', accepted.length);
+      this.stats.handedOver += accepted.length;
       this.#drop(page, accepted, () => this.#deps.timers.after(HAND_OVER_PAUSE_MS, next));
     });
   }
@@ -285,7 +272,7 @@ export class Cleanup {
   #sendItem(owner: Member, key: Uint8Array, callback: (isAccepted: boolean) => void): void {
     const { view, request, replicate, requestLocal, clock } = this.#deps;
     const finish = (isAccepted: boolean): void => {
-      if (!isAccepted) this.#count('kept', 1);
+      if (!isAccepted) this.stats.kept += 1;
       callback(isAccepted);
     };
     requestLocal(peekRequest(key, true), (response) => {
@@ -314,16 +301,12 @@ export class Cleanup {
       done();
       return;
     }
-    let dropped = 0;
     this.#deps.sendLocalBatch({
       frame: frameFor(page, entries, OP_PURGE, FLAG_VERSION),
       onResponse: (_, { status }) => {
-        if (status === STATUS.OK) dropped++;
+        if (status === STATUS.OK) this.stats.dropped++;
       },
-      done: () => {
-        this.#count('dropped', dropped);
-        done();
-      },
+      done,
     });
   }
 

@@ -122,13 +122,8 @@ export function encodeLoads({ version, ranges }: NodeLoads): object {
     ranges: ranges.map((load) => {
       const { id, bytes, requestsPerSecond } = load;
       const sizeSplitPoint = large.has(load) ? hexOf(load.sizeSplitPoint) : null;
-      return [
-        id,
-        bytes,
-        requestsPerSecond,
-        sizeSplitPoint,
-        hot.has(load) ? hexOf(load.loadSplitPoint) : null,
-      ];
+      const loadSplitPoint = hot.has(load) ? hexOf(load.loadSplitPoint) : null;
+      return [id, bytes, requestsPerSecond, sizeSplitPoint, loadSplitPoint];
     }),
   };
 }
@@ -148,15 +143,10 @@ export function parseLoads(response: unknown): NodeLoads | undefined {
   if (!isCount(version) || !Array.isArray(ranges)) return undefined;
   const loads = ranges.map((entry: unknown): RangeLoad | undefined => {
     if (!Array.isArray(entry)) return undefined;
-    const [id, bytes, requestsPerSecond, sizeSplitPoint, loadSplitPoint] = entry as unknown[];
+    const [id, bytes, requestsPerSecond, ...keys] = entry as unknown[];
     if (!isCount(id) || !isCount(bytes) || !isCount(requestsPerSecond)) return undefined;
-    return {
-      id,
-      bytes,
-      requestsPerSecond,
-      sizeSplitPoint: parseKey(sizeSplitPoint),
-      loadSplitPoint: parseKey(loadSplitPoint),
-    };
+    const [sizeSplitPoint, loadSplitPoint] = keys.map(parseKey);
+    return { id, bytes, requestsPerSecond, sizeSplitPoint, loadSplitPoint };
   });
   const valid = loads.filter((load) => load !== undefined);
   return valid.length === loads.length ? { version, ranges: valid } : undefined;

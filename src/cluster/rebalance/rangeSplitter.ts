@@ -5,38 +5,27 @@
  */
 import type { Clock } from '../../base/clock.js';
 import type { Logger } from '../../base/logger.js';
-import type { Timer, Timers } from '../../base/timers.js';
+import type { Timer } from '../../base/timers.js';
 import type { SplittingDocument } from '../../protocol/http/clusterDocuments.js';
-import type { Change } from '../../topology/change.js';
-import { compareKeys, type Topology } from '../../topology/topology.js';
+import { compareKeys, ownersIn, type Topology } from '../../topology/topology.js';
 import { encodeTopology } from '../../topology/topologyCodec.js';
-import type { ClusterView } from '../../topology/view.js';
-import { PendingProposals } from '../metadata/pendingProposals.js';
+import { type PendingProposalsDeps, submitChange } from '../metadata/pendingProposals.js';
 import type { AdminRpc } from '../transport/adminRpc.js';
 import { encodeLoads, mergeLoads, type NodeLoads, parseLoads } from './rangeLoad.js';
 import { chooseSplit, type RangeReport, type Split, type SplitLimits } from './splitPolicy.js';
 
-export interface RangeSplitterDeps {
-  readonly view: ClusterView;
+export interface RangeSplitterDeps extends PendingProposalsDeps {
   readonly rpc: Pick<AdminRpc, 'callAll' | 'serve'>;
   readonly clock: Clock;
-  readonly timers: Timers;
   readonly log: Logger;
   readonly reporter: { readonly loads: NodeLoads | undefined };
   readonly isController: () => boolean;
-  readonly propose: (change: Change) => void;
   /** Size above which a range is split; 0 disables. */
   readonly maxBytes: number;
   /** Request rate from which a range may be split for load; 0 disables. */
   readonly hotRequestsPerSecond: number;
   /** How far a node may exceed its fair share, in percent. */
   readonly thresholdPercent: number;
-}
-
-/** Splits made by this node as the controller, by reason. */
-export interface SplitStats {
-  readonly size: number;
-  readonly load: number;
 }
 
 const TICK_MS = 3_000;
@@ -64,18 +53,13 @@ export function isTooLargeToSplit(topology: Topology): boolean {
 
 const zeroAsInfinity = (limit: number): number => (limit === 0 ? Number.POSITIVE_INFINITY : limit);
 
-/** The number of members with a non-zero weight. */
-function countOwners({ target }: Topology): number {
-  return target.members.filter(({ weight }) => weight > 0).length;
-}
-
 /** Serves this node's range loads and, on the controller, splits ranges. */
 export class RangeSplitter {
   /** How far a node may exceed its fair share, in percent. Adjustable at runtime. */
   thresholdPercent: number;
   readonly #deps: RangeSplitterDeps;
-  readonly #proposals: PendingProposals;
-  readonly #stats = { size: 0, load: 0 };
+  /** Splits made by this node as the controller, by reason. */
+  readonly stats = { size: 0, load: 0 };
   #timer: Timer | undefined;
   #busy = false;
   #stopped = false;
@@ -87,8 +71,6 @@ export class RangeSplitter {
   constructor(deps: RangeSplitterDeps) {
     this.#deps = deps;
     this.thresholdPercent = deps.thresholdPercent;
-    const { view, timers, propose } = deps;
-    this.#proposals = new PendingProposals({ view, timers, propose });
     deps.rpc.serve('ranges', () => {
       const { loads } = deps.reporter;
       return loads && encodeLoads(loads);
@@ -102,10 +84,6 @@ export class RangeSplitter {
   stop(): void {
     this.#stopped = true;
     this.#timer?.cancel();
-  }
-
-  get stats(): SplitStats {
-    return this.#stats;
   }
 
   /** Cluster-wide estimates in range order; undefined under hash partitioning. */
@@ -134,7 +112,7 @@ export class RangeSplitter {
         0,
         ...reports.map((report) => report.requestsPerSecond),
       ),
-      splits: { ...this.#stats },
+      splits: { ...this.stats },
     };
   }
 
@@ -164,7 +142,8 @@ export class RangeSplitter {
   /** If every node is an equal owner of every range, splitting cannot spread load. */
   #limitsFor(topology: Topology): SplitLimits {
     const { view, maxBytes, hotRequestsPerSecond } = this.#deps;
-    const spreads = view.hasPrimaries || topology.target.replicas < countOwners(topology);
+    const spreads =
+      view.hasPrimaries || topology.target.replicas < ownersIn(topology.target).length;
     return {
       maxBytes: zeroAsInfinity(maxBytes),
       hotRequestsPerSecond: zeroAsInfinity(spreads ? hotRequestsPerSecond : 0),
@@ -177,7 +156,7 @@ export class RangeSplitter {
     if (this.#busy || topology === undefined) return;
     this.#busy = true;
     const reports = (await this.reports()) ?? [];
-    const split = chooseSplit(reports, countOwners(topology), this.#limitsFor(topology));
+    const split = chooseSplit(reports, ownersIn(topology.target).length, this.#limitsFor(topology));
     // The topology may have changed while the reports were being collected.
     if (split !== undefined && this.#splittableTopology === topology) await this.#split(split);
     this.#busy = false;
@@ -185,18 +164,16 @@ export class RangeSplitter {
 
   async #split({ from, reason }: Split): Promise<void> {
     const { clock, log } = this.#deps;
-    const outcome = await this.#proposals.submit({ kind: 'split', from });
+    const outcome = await submitChange(this.#deps, { kind: 'split', from });
     const nowMs = clock.monotonicMs();
     this.#pausedUntilMs = nowMs + COOLDOWN_MS;
-    [this.#pendingSplit, this.#pendingSinceMs] = [
-      outcome.kind === 'pending' ? from : undefined,
-      nowMs,
-    ];
+    this.#pendingSplit = outcome.kind === 'pending' ? from : undefined;
+    this.#pendingSinceMs = nowMs;
     // Never log the split point: it is derived from user keys.
     if (outcome.kind === 'rejected')
       log.warn({ reason, rejection: outcome.reason }, 'range split rejected');
     if (outcome.kind !== 'committed') return;
-    this.#stats[reason]++;
+    this.stats[reason]++;
     const { version, target } = outcome.topology;
     log.info({ reason, version, ranges: target.ranges.length }, 'range split');
   }

@@ -22,7 +22,7 @@ import type { Timers } from '../../base/timers.js';
 import { TokenBucket } from '../../base/tokenBucket.js';
 import { ownershipKey } from '../../topology/change.js';
 import { hasFullyDemotedPartition } from '../../topology/placement.js';
-import { memberOf, type Topology } from '../../topology/topology.js';
+import { memberOf, NO_DIGEST, type Topology } from '../../topology/topology.js';
 import type { ClusterView } from '../../topology/view.js';
 import type { StreamRequest, StreamResult } from '../repair/operations.js';
 import { RPC_TOPICS, type Rpc } from '../transport/rpc.js';
@@ -136,8 +136,8 @@ export class Rebalancer {
   #pausedUntilMs = 0;
   readonly #timer: ConditionalTimer;
   #stopped = false;
-  #items = 0;
-  #bytes = 0;
+  /** Total data received since this node started. */
+  readonly received = { items: 0, bytes: 0 };
 
   constructor(deps: RebalancerDeps) {
     this.#deps = deps;
@@ -174,17 +174,12 @@ export class Rebalancer {
   }
 
   report(): MigrationReport {
-    const { cluster = '0'.repeat(16), version: own = 0 } = this.#deps.view.topology ?? {};
+    const { cluster = NO_DIGEST, version: own = 0 } = this.#deps.view.topology ?? {};
     const { bootId, isRecovering, minThreadVersion } = this.#deps;
     const version = Math.min(own, minThreadVersion?.() ?? own);
     const progress = this.#plan.progress((source) => this.#stateOf(source));
     const complete = progress.done === progress.total;
     return { bootId, cluster, version, complete, recovering: isRecovering(), ...progress };
-  }
-
-  /** Total data received since this node started. */
-  get received(): { readonly items: number; readonly bytes: number } {
-    return { items: this.#items, bytes: this.#bytes };
   }
 
   /** Cluster-wide progress according to the latest reports; undefined without a migration. */
@@ -303,8 +298,8 @@ export class Rebalancer {
       onPage: ({ cursor, repaired, bytes }) => {
         this.#cursors.set(cursorKey, cursor);
         plan.recordTransfer(repaired, bytes);
-        this.#items += repaired;
-        this.#bytes += bytes;
+        this.received.items += repaired;
+        this.received.bytes += bytes;
         return Math.ceil(this.#bandwidth.take(bytes));
       },
       done: (end) => this.#onStreamEnd(task, end, plan),

@@ -36,11 +36,6 @@ export interface Split {
 /** Automatic splitting stops here, leaving the remaining ranges for manual splits. */
 export const MAX_AUTOMATIC_RANGES = (MAX_RANGES * 3) / 4;
 
-/** A range's size relative to the limit. Above 1 it must be split. */
-export function sizePressure({ bytes }: RangeReport, { maxBytes }: SplitLimits): number {
-  return bytes / maxBytes;
-}
-
 /** A range's request rate relative to its allowed share of `total`. Above 1 it must be split. */
 export function loadPressure(
   { requestsPerSecond }: RangeReport,
@@ -86,7 +81,7 @@ export function chooseSplit(
     const to = reports[at + 1]?.from;
     const load = loadPressure(report, total, members, limits);
     if (isValidSplitPoint(from, to, sizeSplitPoint))
-      consider(sizePressure(report, limits), sizeSplitPoint, 'size');
+      consider(report.bytes / limits.maxBytes, sizeSplitPoint, 'size');
     if (isValidSplitPoint(from, to, loadSplitPoint)) consider(load, loadSplitPoint, 'load');
   }
   return split;

@@ -12,15 +12,12 @@
  * and rollback to the rebalancer.
  */
 import { type ClearVersions, databaseOf, NO_CLEARS } from '../../base/databases.js';
-import type { Logger } from '../../base/logger.js';
 import type { Runtime } from '../../base/runtime.js';
 import type { ResponseCallback } from '../../pipeline/localClient.js';
 import type { SendRequest } from '../../pipeline/scan.js';
 import { partitionOf } from '../../topology/partition.js';
 import { ownedBy, placementOf } from '../../topology/placement.js';
 import type { Member } from '../../topology/topology.js';
-import type { ClusterView } from '../../topology/view.js';
-import type { ReplicationProgress } from '../replication/replicationProgress.js';
 import { decodeWatermarkResponse, watermarkRequest } from '../replication/watermarkCheck.js';
 import type { Forwarder } from '../transport/forwarder.js';
 import type { Rpc } from '../transport/rpc.js';
@@ -30,9 +27,9 @@ import { NOTHING_SHARED, type SharedKeyFilter } from './hashTreeBuilder.js';
 import { dropEvictedLeftovers } from './leftovers.js';
 import type { RollbackRequest, StreamRequest } from './operations.js';
 import { CatchUpGate, type CatchUpGateDeps } from './rejoin/catchUpGate.js';
-import { RecoveryGate, type ShutdownMarker } from './rejoin/recoveryGate.js';
+import { RecoveryGate, type RecoveryGateDeps } from './rejoin/recoveryGate.js';
 import { rollBackDivergentWrites } from './rejoin/rollback.js';
-import { type LastContactStore, StaleReplicaCheck } from './rejoin/staleReplicaCheck.js';
+import { StaleReplicaCheck, type StaleReplicaCheckDeps } from './rejoin/staleReplicaCheck.js';
 import { RepairClient } from './repairClient.js';
 import { RepairHandler } from './repairHandler.js';
 import { type RepairReport, runRepairSession } from './repairSession.js';
@@ -43,14 +40,11 @@ const WAITS_FOR_ROOM =
 
 export interface RepairSchedulerDeps
   extends Runtime,
-    Pick<CatchUpGateDeps, 'isReadOnly' | 'hasUnsavedTopology'> {
-  readonly view: ClusterView;
-  readonly progress: ReplicationProgress;
-  readonly log: Logger;
+    CatchUpGateDeps,
+    Omit<RecoveryGateDeps, 'repairAll'>,
+    Pick<StaleReplicaCheckDeps, 'sendLocal' | 'isEmpty' | 'lastContact'> {
   /** The main thread's forwarder. */
   readonly forwarder: () => Pick<Forwarder, 'request' | 'requestBatch'> | undefined;
-  /** Sends a request to the local store. */
-  readonly sendLocal: SendRequest;
   readonly sendLocalBatch: SendBatch;
   /** Returns the member if its replication link is up. */
   readonly connected: (id: string) => Member | undefined;
@@ -60,12 +54,6 @@ export interface RepairSchedulerDeps
   readonly hasLocalClears?: () => boolean;
   /** Whether a database refuses writes rather than lose keys. */
   readonly canQuotaRefuse: (database: number) => boolean;
-  /** Whether the node started with no keys. */
-  readonly isEmpty: boolean;
-  /** Absent without a data directory. */
-  readonly lastContact?: LastContactStore | undefined;
-  /** Absent without a data directory. */
-  readonly shutdownMarker?: ShutdownMarker | undefined;
 }
 
 /** Repair totals since the node started. */

@@ -3,8 +3,7 @@
  * absent, so that no clear spreads by mistake.
  */
 import { join } from 'node:path';
-import type { Config } from '../../config/config.js';
-import { type Device, systemDevice } from '../../persistence/disk/device.js';
+import type { Device } from '../../persistence/disk/device.js';
 import { readLine, writeLine } from '../../persistence/disk/lineFile.js';
 import type { ClearBaselineStore } from './clusterClear.js';
 
@@ -26,9 +25,4 @@ export function clearBaselineFile(device: Device, folder: string): ClearBaseline
       }
     },
   };
-}
-
-/** Returns undefined for a node without a data directory. */
-export function clearBaselineStoreOf({ dataDir }: Config): ClearBaselineStore | undefined {
-  return dataDir === undefined ? undefined : clearBaselineFile(systemDevice, dataDir);
 }

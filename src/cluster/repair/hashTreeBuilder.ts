@@ -58,7 +58,6 @@ function scanSharedKeys(
     send,
     shouldContinue,
     done,
-    cursor: 0n,
     pageKeys: PAGE_KEYS,
     onPage: (page, next) => {
       const beganMs = clock.monotonicMs();

@@ -50,7 +50,6 @@ export function pullKeysInUse(
   scanPages({
     timers,
     send: sendRemote,
-    cursor: 0n,
     pageKeys: PAGE_KEYS,
     isInUseOnly: true,
     shouldContinue,

@@ -21,7 +21,6 @@ export function dropEvictedLeftovers(
   scanPages({
     timers,
     send: sendLocal,
-    cursor: 0n,
     pageKeys: PAGE_KEYS,
     shouldContinue,
     onPage: (page, next) => {

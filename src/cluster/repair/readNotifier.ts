@@ -5,7 +5,7 @@
 import type { Runtime } from '../../base/runtime.js';
 import { KIB, MIB } from '../../base/sizes.js';
 import { TokenBucket } from '../../base/tokenBucket.js';
-import { keyEndOf, type Page, selectEntries } from '../../pipeline/scan.js';
+import { keyOfEntry, type Page, selectEntries } from '../../pipeline/scan.js';
 import type { NoticeBuffer } from '../../store/readNotices.js';
 import type { ClusterView } from '../../topology/view.js';
 import { fenceOf } from '../replication/epochFence.js';
@@ -75,7 +75,7 @@ export class ReadNotifier {
     const { view } = this.#deps;
     const byOwner = new Map<string, number[]>();
     for (const entry of selectEntries(page, () => true)) {
-      for (const owners of view.groupsOf(page.body.subarray(entry, keyEndOf(page.body, entry)))) {
+      for (const owners of view.groupsOf(keyOfEntry(page, entry))) {
         for (const { id } of owners) {
           const entries = byOwner.get(id);
           if (entries === undefined) byOwner.set(id, [entry]);

@@ -8,7 +8,7 @@
  */
 import type { Timers } from '../../base/timers.js';
 import { versionTimeMs } from '../../base/versionTime.js';
-import { keyEndOf, type Page } from '../../pipeline/scan.js';
+import { keyOfEntry, type Page } from '../../pipeline/scan.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import { encodeRequest } from '../../protocol/request.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
@@ -192,9 +192,7 @@ class RecordBatch implements Applied {
   }
 
   #keyOf(index: number): Uint8Array {
-    const { body } = this.#page;
-    const keyAt = this.#entries[index] as number;
-    return body.subarray(keyAt, keyEndOf(body, keyAt));
+    return keyOfEntry(this.#page, this.#entries[index] as number);
   }
 
   /** Encodes the same request as `mergeRequest`, without copying the value twice. */

@@ -3,8 +3,8 @@
  * requesting peer. Scans run one at a time, and idle trees expire.
  */
 
-import type { Clock } from '../../base/clock.js';
 import type { ClearVersions } from '../../base/databases.js';
+import { FieldWriter } from '../../base/fields.js';
 import { SLOTS } from '../../base/slot.js';
 import type { ScanEntry } from '../../pipeline/scan.js';
 import { encodeU64 } from '../replication/replicaRequests.js';
@@ -23,8 +23,7 @@ import {
   type RepairRequest,
 } from './repairMessage.js';
 
-export interface RepairHandlerDeps extends Pick<TreeScanDeps, 'timers' | 'send'> {
-  readonly clock: Clock;
+export interface RepairHandlerDeps extends Pick<TreeScanDeps, 'clock' | 'timers' | 'send'> {
   /** The filter for keys shared with a peer; undefined if this node has a different topology. */
   readonly sharedWith: (
     peer: string,
@@ -56,7 +55,6 @@ const IDLE_TIMEOUT_MS = 60_000;
 export const LIST_KEYS_MAX = 65_536;
 /** Approximate maximum size of a response. */
 const PAGE_BYTES = 48 * 1024;
-const ENTRY_BYTES = 14;
 
 function parentCount(depth: Depth): number {
   if (depth === 'groups') return 1;
@@ -66,8 +64,8 @@ function parentCount(depth: Depth): number {
 export class RepairHandler {
   readonly #deps: RepairHandlerDeps;
   readonly #trees = new Map<string, PeerTree>();
-  readonly #waiting: (() => void)[] = [];
-  #busy = false;
+  /** The running scan, and those that wait for it. */
+  readonly #scans: ((next: () => void) => void)[] = [];
   #nextId = 1;
   #stopped = false;
 
@@ -154,21 +152,14 @@ export class RepairHandler {
 
   /** Runs `work` after all previously queued scans. */
   #enqueue(work: (next: () => void) => void): void {
-    this.#waiting.push(() =>
-      work(() => {
-        this.#busy = false;
-        this.#next();
-      }),
-    );
-    this.#next();
+    if (this.#scans.push(work) === 1) this.#runScans();
   }
 
-  #next(): void {
-    if (this.#busy) return;
-    const work = this.#waiting.shift();
-    if (work === undefined) return;
-    this.#busy = true;
-    work();
+  #runScans(): void {
+    this.#scans[0]?.(() => {
+      this.#scans.shift();
+      this.#runScans();
+    });
   }
 
   #digests(
@@ -205,21 +196,13 @@ export class RepairHandler {
 
   #page({ keys }: PeerTree, from: number): Uint8Array {
     if (keys === undefined || keys === 'listing') return encodeRepairResponse('rejected');
-    let bytes = 0;
-    let end = from;
-    for (let key = keys[end]; key !== undefined && bytes < PAGE_BYTES; key = keys[++end]) {
-      bytes += ENTRY_BYTES + key.key.length;
+    const writer = new FieldWriter();
+    for (let at = from; at < keys.length && writer.length < PAGE_BYTES; at++) {
+      const { key, version, fingerprint } = keys[at] as ScanEntry;
+      writer.sized(() => writer.raw(key));
+      writer.u64(version);
+      writer.u32(fingerprint);
     }
-    const body = new Uint8Array(bytes);
-    const view = new DataView(body.buffer);
-    let at = 0;
-    for (const { key, version, fingerprint } of keys.slice(from, end)) {
-      view.setUint16(at, key.length, true);
-      body.set(key, at + 2);
-      view.setBigUint64(at + 2 + key.length, version, true);
-      view.setUint32(at + 10 + key.length, fingerprint, true);
-      at += ENTRY_BYTES + key.length;
-    }
-    return encodeRepairResponse('ok', body);
+    return encodeRepairResponse('ok', writer.view());
   }
 }

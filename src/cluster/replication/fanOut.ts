@@ -27,9 +27,8 @@ export interface FanOutDeps {
   readonly view: ClusterView;
   readonly progress: ReplicationProgress;
   readonly clock: Clock;
-  readonly senderOf: (id: string) => Sender | undefined;
-  /** The senders of all peers, by node id. */
-  readonly senders: () => Iterable<readonly [string, Sender]>;
+  /** The sender of each peer and its row in `progress`, by node id. */
+  readonly peers: ReadonlyMap<string, { readonly sender: Sender; readonly row: number }>;
   /** Also receives each local write, but no clear. Absent without remote clusters. */
   readonly remotes?: { put(feed: FeedReader, nowMs: number): void } | undefined;
 }
@@ -101,9 +100,9 @@ export class FanOut {
       this.#round = undefined;
     }
     const nowMs = this.#deps.clock.monotonicMs();
-    for (const [id, sender] of this.#deps.senders()) {
-      this.#awaitRound(id, sender);
-      if (sender.idle) this.#advanceIdlePeer(id);
+    for (const { row, sender } of this.#deps.peers.values()) {
+      this.#awaitRound(row, sender);
+      if (sender.idle) this.#advanceIdlePeer(row);
       sender.flush();
       sender.tick(nowMs);
     }
@@ -111,11 +110,10 @@ export class FanOut {
   }
 
   /** Records the last completed round as acknowledged once the peer has applied its queue. */
-  #awaitRound(id: string, sender: Sender): void {
+  #awaitRound(row: number, sender: Sender): void {
     const { progress } = this.#deps;
-    const row = progress.rowOf(id);
     const round = this.#completedRound;
-    if (row === undefined || progress.ackedRound(row) >= round) return;
+    if (progress.ackedRound(row) >= round) return;
     const generation = progress.generation(row);
     if (this.#awaited.get(sender) === generation) return;
     this.#awaited.set(sender, generation);
@@ -150,7 +148,7 @@ export class FanOut {
       return;
     }
     if (feed.kind === 'clear') {
-      for (const [, sender] of this.#deps.senders()) sender.put(feed, nowMs);
+      for (const { sender } of this.#deps.peers.values()) sender.put(feed, nowMs);
       return;
     }
     for (const sender of this.#routeOf(feed)) sender.put(feed, nowMs);
@@ -159,11 +157,7 @@ export class FanOut {
 
   /** A pending write may be waiting for a record that was withheld, so invalidate all positions. */
   #markAllDropped(): void {
-    const { progress, senders } = this.#deps;
-    for (const [id] of senders()) {
-      const row = progress.rowOf(id);
-      if (row !== undefined) progress.markDropped(row);
-    }
+    for (const { row } of this.#deps.peers.values()) this.#deps.progress.markDropped(row);
   }
 
   #routeOf(feed: FeedReader): readonly Sender[] {
@@ -184,17 +178,15 @@ export class FanOut {
     const ids = [...new Set(groups.flatMap((group) => group.map(({ id }) => id)))];
     const name = ids.join();
     const route =
-      this.#internedRoutes.get(name) ?? ids.flatMap((id) => this.#deps.senderOf(id) ?? []);
+      this.#internedRoutes.get(name) ?? ids.flatMap((id) => this.#deps.peers.get(id)?.sender ?? []);
     this.#internedRoutes.set(name, route);
     return route;
   }
 
   /** Advances each peer's position once it has applied everything read so far. */
   #trackPosition(feedIndex: number, position: number): void {
-    const { progress, senders } = this.#deps;
-    for (const [id, sender] of senders()) {
-      const row = progress.rowOf(id);
-      if (row === undefined) continue;
+    const { progress, peers } = this.#deps;
+    for (const { row, sender } of peers.values()) {
       if (progress.lagBytes(row, feedIndex, position) > LAG_MAX_BYTES)
         this.#fastForward(row, sender);
       const fastForward = this.#fastForwards.get(sender);
@@ -221,10 +213,8 @@ export class FanOut {
    * An idle sender has delivered everything read, except dropped writes. The callback that would
    * have advanced a feed's position may have been dropped too, and that feed may stay quiet.
    */
-  #advanceIdlePeer(id: string): void {
+  #advanceIdlePeer(row: number): void {
     const { progress, feeds } = this.#deps;
-    const row = progress.rowOf(id);
-    if (row === undefined) return;
     for (const [feedIndex, { position }] of feeds.entries()) {
       if (!progress.hasApplied(row, feedIndex, position))
         progress.advance(row, feedIndex, position);

@@ -5,17 +5,11 @@
  *   ──────┴─────────────────┴────────────────────┴──────  positions, one per record
  *   acked     in flight            waiting
  *
- * Records are sent in batches labelled with their first position. Acknowledgements are cumulative,
- * and everything unacknowledged is resent after a reconnect. A window limits the bytes in flight,
- * so a slow peer does not affect the others. Beyond the capacity the oldest records are dropped and
- * returned to the caller, which stores them as hints.
+ * Records are sent labelled with their position. Acknowledgements are cumulative, and everything
+ * unacknowledged is resent after a reconnect. A window limits the bytes in flight, so a slow peer
+ * does not affect the others. Beyond the capacity the oldest records are dropped and returned to
+ * the caller, which stores them as hints.
  */
-
-export interface OutboxBatch {
-  /** Position of the first record. */
-  readonly first: number;
-  readonly records: readonly Uint8Array[];
-}
 
 /** Maximum bytes in flight (`window`) and queued in total (`capacity`). */
 export interface OutboxLimits {
@@ -109,26 +103,15 @@ export class Outbox {
   }
 
   /**
-   * Returns the next batch: up to `maxBytes`, but at least one record. Undefined if there is
-   * nothing to send or the window is full.
+   * Returns the position of the next record to send. Undefined if there is none or the window is
+   * full. A record that is larger than the window is sent on its own.
    */
-  take(maxBytes: number): OutboxBatch | undefined {
-    const first = this.#sent;
-    const records: Uint8Array[] = [];
-    let bytes = 0;
-    for (let position = first; position < this.end; position++) {
-      const record = this.at(position);
-      const exceedsBatch = bytes + record.length > maxBytes;
-      const exceedsWindow = this.#inFlightBytes + bytes + record.length > this.#limits.window;
-      const alone = bytes === 0 && this.#inFlightBytes === 0;
-      if ((exceedsBatch && bytes > 0) || (exceedsWindow && !alone)) break;
-      records.push(record);
-      bytes += record.length;
-    }
-    if (records.length === 0) return undefined;
-    this.#sent += records.length;
-    this.#inFlightBytes += bytes;
-    return { first, records };
+  take(): number | undefined {
+    if (this.#sent === this.end) return undefined;
+    const bytes = this.#inFlightBytes + this.at(this.#sent).length;
+    if (this.#inFlightBytes > 0 && bytes > this.#limits.window) return undefined;
+    this.#inFlightBytes = bytes;
+    return this.#sent++;
   }
 
   /** Records that the peer has applied everything below `position`. */

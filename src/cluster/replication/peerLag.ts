@@ -23,12 +23,12 @@ export function maxLagMs(lags: readonly PeerLag[]): number {
 
 /** Returns the lag of each peer, sorted by id. `nowMs` is monotonic. */
 export function lagsOf(
-  senders: Iterable<readonly [string, Sender]>,
+  peers: ReadonlyMap<string, { readonly sender: Sender }>,
   hints: HintBuffer,
   nowMs: number,
 ): PeerLag[] {
-  const peers = [...senders].sort(([a], [b]) => (a < b ? -1 : 1));
-  return peers.map(([id, sender]) => ({
+  const sorted = [...peers].sort(([a], [b]) => (a < b ? -1 : 1));
+  return sorted.map(([id, { sender }]) => ({
     id,
     connected: sender.connected,
     ageMs: Math.max(sender.lagMs(nowMs), hints.ageMs(id, nowMs)),

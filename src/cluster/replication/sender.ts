@@ -274,19 +274,15 @@ export class Sender {
     const send = this.#send;
     if (send === undefined) return;
     this.#closeFrame();
-    for (;;) {
-      const batch = this.#outbox.take(FRAME_BYTES);
-      if (batch === undefined) break;
-      for (const [n, frame] of batch.records.entries()) {
-        this.#transmit(batch.first + n, frame, send);
-      }
-    }
+    for (let frame = this.#outbox.take(); frame !== undefined; frame = this.#outbox.take())
+      this.#transmit(frame, send);
     this.#acknowledge();
   }
 
-  #transmit(frame: number, bytes: Uint8Array, send: (frame: Uint8Array) => void): void {
+  #transmit(frame: number, send: (frame: Uint8Array) => void): void {
     const state = this.#frames.get(frame);
     if (state === undefined || state.isDone) return;
+    const bytes = this.#outbox.at(frame);
     const fence = this.#deps.fence?.(this.#idOf(frame), state.topologyVersion);
     if (bytes.length + (fence?.bytes.length ?? 0) > this.#maxFrameBytes) {
       // The peer would close the connection on every attempt.
@@ -329,7 +325,7 @@ export class Sender {
     for (const [frame, dueMs] of this.#retryAtMs) {
       if (nowMs < dueMs) continue;
       this.#retryAtMs.delete(frame);
-      this.#transmit(frame, this.#outbox.at(frame), send);
+      this.#transmit(frame, send);
     }
   }
 

@@ -9,6 +9,7 @@
  */
 import { InputError, messageOf } from '../../base/errors.js';
 import { FieldReader, FieldWriter, FormatError, tryDecode } from '../../base/fields.js';
+import { ignore } from '../../base/ignore.js';
 import type { Logger } from '../../base/logger.js';
 import type { Random } from '../../base/random.js';
 import type { Timers } from '../../base/timers.js';
@@ -51,15 +52,14 @@ export interface RaftStorage {
 
 /** For a node without a data directory, whose Raft ids end with its process. */
 export function volatileStorage(): RaftStorage {
-  const nothing = (): void => {};
   return {
     recovered: new Map(),
     failure: 0,
-    track: nothing,
-    saveState: nothing,
-    saveUpdate: nothing,
+    track: ignore,
+    saveState: ignore,
+    saveUpdate: ignore,
     whenSynced: (callback) => callback(),
-    flush: nothing,
+    flush: ignore,
     setAside: () => undefined,
   };
 }

@@ -1,9 +1,4 @@
-/**
- * Stores the two times of `LastContact` as one line of text in the data directory. A corrupt file
- * reads as zeros, which triggers the stale replica check.
- */
-import type { Config } from '../../../config/config.js';
-import { type Device, systemDevice } from '../../../persistence/disk/device.js';
+import type { Device } from '../../../persistence/disk/device.js';
 import { readLine, writeLine } from '../../../persistence/disk/lineFile.js';
 import type { LastContactStore } from './staleReplicaCheck.js';
 
@@ -24,9 +19,4 @@ export function lastContactFile(device: Device, folder: string): LastContactStor
       writeLine(device, folder, FILE_NAME, line);
     },
   };
-}
-
-/** Returns undefined for a node without a data directory. */
-export function lastContactStoreOf({ dataDir }: Config): LastContactStore | undefined {
-  return dataDir === undefined ? undefined : lastContactFile(systemDevice, dataDir);
 }

@@ -48,7 +48,6 @@ export function rollBackDivergentWrites(deps: RollbackDeps, request: RollbackReq
   scanPages({
     timers: deps.timers,
     send: deps.sendLocal,
-    cursor: 0n,
     pageKeys: PAGE_KEYS,
     shouldContinue,
     onPage: (page, next) => {

@@ -3,9 +3,8 @@
  * missing acknowledged writes.
  */
 import { join } from 'node:path';
-import type { Config } from '../../../config/config.js';
 import { replaceFile } from '../../../persistence/disk/atomicFile.js';
-import { type Device, systemDevice } from '../../../persistence/disk/device.js';
+import type { Device } from '../../../persistence/disk/device.js';
 import { UNCLEAN_SHUTDOWN_MARKER } from '../../../persistence/disk/fileNames.js';
 import type { ShutdownMarker } from './recoveryGate.js';
 
@@ -28,11 +27,4 @@ export function shutdownMarkerFile(
       }
     },
   };
-}
-
-/** Returns undefined for a node without a data directory. */
-export function shutdownMarkerOf({ dataDir, fsync }: Config): ShutdownMarker | undefined {
-  return dataDir === undefined
-    ? undefined
-    : shutdownMarkerFile(systemDevice, dataDir, fsync !== 'always');
 }

@@ -233,7 +233,6 @@ export class StaleReplicaCheck {
     scanPages({
       timers,
       send: sendLocal,
-      cursor: 0n,
       pageKeys: PAGE_KEYS,
       shouldContinue: () => !this.#stopped && this.#isInContact(),
       onPage: (page, next) => {

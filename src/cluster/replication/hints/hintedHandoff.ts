@@ -12,9 +12,7 @@ import { keyOfClear } from '../../../base/databases.js';
 import { messageOf } from '../../../base/errors.js';
 import type { Logger } from '../../../base/logger.js';
 import type { Random } from '../../../base/random.js';
-import type { Config } from '../../../config/config.js';
-import { type Device, encryptedDevice } from '../../../persistence/disk/device.js';
-import { DataKeys } from '../../../persistence/disk/encryption.js';
+import type { Device } from '../../../persistence/disk/device.js';
 import { RequestReader } from '../../../protocol/requestReader.js';
 import { FLAG_VERSION, OP_CLEAR } from '../../../protocol/wire.js';
 import { HintBuffer, type HintLimits } from './hintBuffer.js';
@@ -24,13 +22,6 @@ import { HintFile, readHints } from './hintFile.js';
 export interface HintLocation {
   readonly device: Device;
   readonly folder: string;
-}
-
-/** Returns undefined for a node without a data directory. */
-export function hintLocationOf({ dataDir, dataKeys = [] }: Config): HintLocation | undefined {
-  return dataDir === undefined
-    ? undefined
-    : { device: encryptedDevice(new DataKeys(dataKeys)), folder: dataDir };
 }
 
 /** Size and age limits for hints, over all peers. */

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { PendingProposals } from '../../../../src/cluster/metadata/pendingProposals.js';
+import { submitChange } from '../../../../src/cluster/metadata/pendingProposals.js';
 import { applyChange, type Change } from '../../../../src/topology/change.js';
 import { ClusterView } from '../../../../src/topology/view.js';
 import { ManualTimers } from '../../../support/manualTimers.js';
@@ -13,41 +13,37 @@ function rig() {
   view.setTopology(three);
   const timers = new ManualTimers();
   const proposed: Change[] = [];
-  const proposals = new PendingProposals({
-    view,
-    timers,
-    propose: (change) => proposed.push(change),
-  });
+  const proposals = { view, timers, propose: (change: Change) => proposed.push(change) };
   return { view, timers, proposed, proposals };
 }
 
 describe('a pending proposal', () => {
   test('commits when any later topology includes the change', async () => {
     const { view, proposed, proposals } = rig();
-    const outcome = proposals.submit(weigh);
+    const outcome = submitChange(proposals, weigh);
     view.setTopology(applyChange(three, { kind: 'setDemoted', id: 'a', demoted: true }));
     const next = applyChange(view.topology ?? three, weigh);
     view.setTopology(next);
     expect(await outcome).toEqual({ kind: 'committed', topology: next });
     expect(proposed).toEqual([weigh]);
     // A change that is already applied is not proposed again.
-    expect(await proposals.submit(weigh)).toMatchObject({ kind: 'committed' });
+    expect(await submitChange(proposals, weigh)).toMatchObject({ kind: 'committed' });
     expect(proposed.length).toBe(1);
   });
 
   test('is rejected if the change is or becomes invalid', async () => {
     const { view, proposed, proposals } = rig();
     const unknown = { kind: 'setWeight', id: 'x', weight: 5 } as const;
-    expect(await proposals.submit(unknown)).toMatchObject({ kind: 'rejected' });
+    expect(await submitChange(proposals, unknown)).toMatchObject({ kind: 'rejected' });
     expect(proposed).toEqual([]);
-    const outcome = proposals.submit(weigh);
+    const outcome = submitChange(proposals, weigh);
     view.setTopology(applyChange(three, { kind: 'remove', id: 'b' }));
     expect(await outcome).toMatchObject({ kind: 'rejected' });
   });
 
   test('stays pending if consensus is not reached in time', async () => {
     const { timers, proposals } = rig();
-    const outcome = proposals.submit(weigh);
+    const outcome = submitChange(proposals, weigh);
     timers.advance(10_000);
     expect(await outcome).toEqual({ kind: 'pending' });
   });

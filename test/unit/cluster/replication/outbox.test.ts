@@ -1,19 +1,29 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { seededRandom } from '../../../../src/base/random.js';
-import { Outbox, type OutboxBatch } from '../../../../src/cluster/replication/outbox.js';
+import { Outbox } from '../../../../src/cluster/replication/outbox.js';
+
+type Sent = [position: number, record: Uint8Array];
 
 const record = (n: number, length = 10): Uint8Array => new Uint8Array(length).fill(n);
+
+/** Takes all records that the window allows. */
+function takeAll(outbox: Outbox): Sent[] {
+  const sent: Sent[] = [];
+  for (let at = outbox.take(); at !== undefined; at = outbox.take()) sent.push([at, outbox.at(at)]);
+  return sent;
+}
+
+const numbered = (...positions: number[]): Sent[] => positions.map((n) => [n, record(n)]);
 
 describe('Outbox', () => {
   test('sends at most one window until the peer acknowledges', () => {
     const outbox = new Outbox({ window: 25, capacity: 1000 });
     for (let n = 1; n <= 5; n++) expect(outbox.add(record(n))).toBe(n);
-    expect(outbox.take(15)).toEqual({ first: 1, records: [record(1)] });
-    expect(outbox.take(100)).toEqual({ first: 2, records: [record(2)] });
-    expect(outbox.take(100)).toBeUndefined();
+    expect(takeAll(outbox)).toEqual(numbered(1, 2));
+    expect(outbox.take()).toBeUndefined();
     outbox.acknowledge(3);
-    expect(outbox.take(100)).toEqual({ first: 3, records: [record(3), record(4)] });
+    expect(takeAll(outbox)).toEqual(numbered(3, 4));
     expect([outbox.lag, outbox.bytes, outbox.end]).toEqual([3, 30, 6]);
   });
 
@@ -21,40 +31,39 @@ describe('Outbox', () => {
     const outbox = new Outbox({ window: 25, capacity: 1000 });
     outbox.add(record(1, 90));
     outbox.add(record(2));
-    expect(outbox.take(50)?.records.length).toBe(1);
-    expect(outbox.take(50)).toBeUndefined();
+    expect(takeAll(outbox)).toEqual([[1, record(1, 90)]]);
     outbox.acknowledge(2);
-    expect(outbox.take(50)?.first).toBe(2);
+    expect(outbox.take()).toBe(2);
   });
 
   test('resends unacknowledged records and returns dropped ones', () => {
     const outbox = new Outbox({ window: 100, capacity: 35 });
     for (let n = 1; n <= 3; n++) outbox.add(record(n));
-    outbox.take(100);
+    takeAll(outbox);
     outbox.acknowledge(2);
     outbox.rewind();
-    expect(outbox.take(100)).toEqual({ first: 2, records: [record(2), record(3)] });
+    expect(takeAll(outbox)).toEqual(numbered(2, 3));
     for (let n = 4; n <= 8; n++) outbox.add(record(n));
     expect(outbox.takeDropped()).toEqual([2, 3, 4, 5].map((n) => record(n)));
     expect(outbox.bytes).toBe(30);
     outbox.rewind();
-    expect(outbox.take(100)?.first).toBe(6);
+    expect(outbox.take()).toBe(6);
     outbox.acknowledge(100);
     expect(outbox.lag).toBe(3);
   });
 });
 
-/** Returns the records applied over a link that loses, duplicates and delays batches. */
+/** Returns the records applied over a link that loses, duplicates and delays them. */
 function delivered(seed: number, count: number): number[] {
   const random = seededRandom(seed);
   const outbox = new Outbox({ window: 60, capacity: 1e9 });
   const applied: number[] = [];
-  let link: OutboxBatch[] = [];
+  let link: Sent[] = [];
   for (let n = 0; applied.length < count; ) {
     const roll = random.below(10);
     if (roll < 3 && n < count) outbox.add(record(++n % 256));
-    const batch = roll < 5 ? outbox.take(1 + random.below(50)) : undefined;
-    if (batch !== undefined) link.push(batch);
+    const position = roll < 5 ? outbox.take() : undefined;
+    if (position !== undefined) link.push([position, outbox.at(position)]);
     if (roll === 9) {
       link = [];
       outbox.rewind();
@@ -63,9 +72,7 @@ function delivered(seed: number, count: number): number[] {
     const some = link[at];
     if (some === undefined) continue;
     if (random.below(3) > 0) link.splice(at, 1);
-    for (const [n, one] of some.records.entries()) {
-      if (some.first + n === applied.length + 1) applied.push(one[0] as number);
-    }
+    if (some[0] === applied.length + 1) applied.push(some[1][0] as number);
     if (random.below(2) > 0) outbox.acknowledge(applied.length + 1);
   }
   return applied;

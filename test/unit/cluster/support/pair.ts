@@ -72,8 +72,7 @@ export class Pair {
       view: this.view,
       progress: this.progress,
       clock: { nowMs: () => this.node.nowMs, monotonicMs: () => this.nowMs },
-      senderOf: (id) => (id === 'b' ? this.sender : undefined),
-      senders: () => [['b', this.sender] as const],
+      peers: new Map([['b', { sender: this.sender, row: this.row }]]),
     });
     this.peer.permissions = this.peer.arena.constant('PERMISSIONS_PEER');
   }
