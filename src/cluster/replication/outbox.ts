@@ -114,9 +114,12 @@ export class Outbox {
     return this.#sent++;
   }
 
-  /** Records that the peer has applied everything below `position`. */
+  /**
+   * Records that the peer has applied everything below `position`. That may include records which
+   * were sent before a `rewind`, and have not been taken again because the window has shrunk.
+   */
   acknowledge(position: number): void {
-    if (position > this.#base && position <= this.#sent) this.#freeUpTo(position);
+    if (position > this.#base && position <= this.end) this.#freeUpTo(position);
   }
 
   /** Marks all unacknowledged records as unsent, after a reconnect. */

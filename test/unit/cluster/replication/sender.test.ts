@@ -87,6 +87,28 @@ describe('Sender and FanOut', () => {
     expect([outdated, sender.idle]).toEqual([1, true]);
   });
 
+  test('skip the frames that were applied before a reconnect, also with a smaller window', () => {
+    const limits = { ...LIMITS };
+    const { sender } = new Pair(limits);
+    const sent: Uint8Array[] = [];
+    sender.connect((frame) => sent.push(frame));
+    for (let frame = 1; frame <= 3; frame++) {
+      sender.putRequest(ping());
+      sender.flush();
+    }
+    for (const frame of [2, 3]) sender.onResponse(frame, STATUS.OK, 0);
+    sender.disconnect();
+    // The peers share one budget, so a node that joins makes each window smaller.
+    limits.window = ping().length;
+    sender.connect((frame) => sent.push(frame));
+    sender.onResponse(1, STATUS.OK, 0);
+    expect([sent.length, sender.idle]).toEqual([4, true]);
+    sender.putRequest(ping());
+    sender.flush();
+    sender.onResponse(4, STATUS.OK, 0);
+    expect([sent.length, sender.idle]).toEqual([5, true]);
+  });
+
   test('replicate sets, deletes and clears, and track acknowledgements', () => {
     const pair = new Pair();
     pair.sender.connect((frame) => pair.deliver(frame));
