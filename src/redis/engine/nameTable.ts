@@ -34,39 +34,22 @@ function isNamed(name: string, bytes: Uint8Array, at: number, end: number): bool
   return true;
 }
 
-/** A hash table with linear probing. It leaves out subcommands, which one word cannot name. */
+/** It leaves out subcommands, which one word cannot name. */
 export class NameTable<Command extends { readonly name: string }> {
-  /** Its length is a power of two. */
-  readonly #slots: (Command | undefined)[];
-  readonly #hashes: Int32Array;
+  readonly #byHash = new Map<number, Command>();
 
   constructor(commands: readonly Command[]) {
-    const length = 2 ** Math.ceil(Math.log2(4 * commands.length));
-    this.#slots = new Array<Command | undefined>(length).fill(undefined);
-    this.#hashes = new Int32Array(length);
-    for (const command of commands) {
-      const name = Buffer.from(command.name);
-      if (name.includes('|')) continue;
-      const slot = this.#slotOf(name, 0, name.length);
-      this.#slots[slot] = command;
-      this.#hashes[slot] = hashOf(name, 0, name.length);
+    for (const command of commands.filter(({ name }) => !name.includes('|'))) {
+      const hash = hashOf(Buffer.from(command.name), 0, command.name.length);
+      if (this.#byHash.has(hash)) throw new Error(`the hash of ${command.name} is not unique`);
+      this.#byHash.set(hash, command);
     }
   }
 
   find(bytes: Uint8Array, at: number, end: number): Command | undefined {
-    return end - at > MAX_NAME_BYTES ? undefined : this.#slots[this.#slotOf(bytes, at, end)];
-  }
-
-  /** The slot that has the name, or else the free one for it. */
-  #slotOf(bytes: Uint8Array, at: number, end: number): number {
-    const slots = this.#slots;
+    if (end - at > MAX_NAME_BYTES) return undefined;
     const hash = hashOf(bytes, at, end);
-    for (let probe = hash; ; probe++) {
-      const slot = probe & (slots.length - 1);
-      const command = slots[slot];
-      if (command === undefined) return slot;
-      if (this.#hashes[slot] === hash && (hash > 0 || isNamed(command.name, bytes, at, end)))
-        return slot;
-    }
+    const command = this.#byHash.get(hash);
+    return hash > 0 || isNamed(command?.name ?? '', bytes, at, end) ? command : undefined;
   }
 }

@@ -43,8 +43,8 @@ const BYTES_PER_WORK = 32;
 const databaseOf = (tag: number): number => (tag >> DATABASE_SHIFT) & DATABASE_MASK;
 
 export class CommandRecorder {
-  /** All that the core has run straight from the input. */
-  servedCommands = 0;
+  /** All that have begun, or that the core has served. */
+  commands = 0;
   readonly #table: CommandSeries;
   readonly #recorder: RequestRecorder;
   readonly #counters: ThreadCounters;
@@ -119,6 +119,7 @@ export class CommandRecorder {
 
   /** `selected` is the connection's database. */
   begin(command: RecordedCommand, selected: number): void {
+    this.commands++;
     this.#tag = command.tag | (command.hasDatabase ? selected << DATABASE_SHIFT : 0);
   }
 
@@ -188,7 +189,7 @@ export class CommandRecorder {
     if (commands > hits + misses) series.count(database, OK, commands - hits - misses);
     if (found + missing > 0) series.countLookups(database, found, missing);
     this.#served.push(tag & INDEX_MASK, commands);
-    this.servedCommands += commands;
+    this.commands += commands;
   }
 
   /** Times the served commands, and returns the number of slow ones. */

@@ -7,9 +7,17 @@ import type { Principal } from '../../security/principal.js';
 import type { AttemptDeps } from '../calls/attempt.js';
 import type { Arguments, KeyspaceCommand } from '../engine/redisCommand.js';
 import type { Routed } from './parsedCommand.js';
+import type { ReadBatch } from './readBatch.js';
+import type { CommandSeries } from './recordedCommand.js';
 import type { ReplyQueue } from './replyQueue.js';
 import type { RespSession } from './respSession.js';
 import type { Outcome, RespClient, RespHost, ServerCommand } from './serverCommand.js';
+
+export interface ConnectionHost extends RespHost {
+  readonly attemptDeps: AttemptDeps;
+  readonly commandSeries: CommandSeries;
+  readonly reads: ReadBatch;
+}
 
 /** A command on keys is a `KeyedCommand`. */
 export interface QueuedCommand {
@@ -70,7 +78,7 @@ export const mayBlock = ({ refusedCommands }: ConnectionState): boolean =>
 export interface ConnectionState extends RespClient {
   readonly session: RespSession;
   readonly replies: ReplyQueue;
-  readonly host: RespHost & { readonly attemptDeps: AttemptDeps };
+  readonly host: ConnectionHost;
   readonly access: {
     readonly limits: CallLimits | undefined;
     readonly nowMs: number;

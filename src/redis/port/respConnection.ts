@@ -29,13 +29,13 @@ import type { ClientConnection } from '../../server/ports/clientConnection.js';
 import type { ProtocolConnection } from '../../server/ports/connectionSet.js';
 import type { ProtocolHost } from '../../server/ports/protocolServer.js';
 import { DirectSocket } from '../../sockets/directSocket.js';
-import type { AttemptDeps } from '../calls/attempt.js';
 import { MODE, OUTCOME, W, type Workspace } from '../engine/workspace.js';
 import { matchesKillFilter } from './clientCommands.js';
 import { CommandInput, RespProtocolError } from './commandInput.js';
 import { CommandRecorder } from './commandRecorder.js';
 import {
   type Blocking,
+  type ConnectionHost,
   type ConnectionState,
   type Tracking,
   Transaction,
@@ -47,17 +47,11 @@ import { statusErrorText } from './errorReplies.js';
 import type { ParsedCommand } from './parsedCommand.js';
 import { portCommandOf } from './portCommands.js';
 import { subscriptionFields } from './pubSubCommands.js';
-import type { BatchedConnection, ReadBatch } from './readBatch.js';
-import type { CommandSeries, RecordedCommand } from './recordedCommand.js';
+import type { BatchedConnection } from './readBatch.js';
+import type { RecordedCommand } from './recordedCommand.js';
 import { ReplyQueue } from './replyQueue.js';
 import { RespSession, type SessionOwner } from './respSession.js';
-import { EncodedReplies, type Outcome, type Redirect, type RespHost } from './serverCommand.js';
-
-export interface ConnectionHost extends RespHost {
-  readonly attemptDeps: AttemptDeps;
-  readonly commandSeries: CommandSeries;
-  readonly reads: ReadBatch;
-}
+import { EncodedReplies, type Outcome, type Redirect } from './serverCommand.js';
 
 const MAX_UNANSWERED_COMMANDS = 4096;
 /** A pause does not hold back the replies of other nodes, so fewer are requested at once. */
@@ -74,7 +68,6 @@ const MAX_TIMER_MS = 2 ** 31 - 1;
 // V8 folds the constants of this module, but loads and checks an imported one at each use.
 const { MORE, FAILED, INCOMPLETE, MALFORMED, NEEDS_LOGIN, UNKNOWN_SLOT, OTHER_NODE } = OUTCOME;
 const { CONFLICT, CLEANED } = OUTCOME;
-const RUNS = MODE.READS | MODE.WRITES;
 /** How often `check` must be called within the frame timeout. */
 export const CHECKS_PER_TIMEOUT = 8;
 
@@ -116,7 +109,6 @@ export class RespConnection
   /** The size of the latest read. */
   #readBytes = 0;
   #receivedBytes = 0;
-  #startedCommands = 0;
   #retries = 0;
   #isProcessing = false;
   #holdsReplies = false;
@@ -164,7 +156,10 @@ export class RespConnection
       this.#process();
     });
     socket.on('drain', () => this.onProgress());
-    socket.on('close', () => this.#onClose());
+    socket.on('close', () => {
+      this.destroy();
+      this.#callResetListeners();
+    });
     socket.resume();
   }
 
@@ -244,7 +239,7 @@ export class RespConnection
       `redir=${this.tracking?.options.redirect ?? -1} resp=${this.version}`,
       `lib-name=${this.libraryName} lib-ver=${this.libraryVersion}`,
       `io-thread=${this.#thread.lane.index} tot-net-in=${this.#receivedBytes}`,
-      `tot-net-out=${replies.sentBytes} tot-cmds=${this.#commands}`,
+      `tot-net-out=${replies.sentBytes} tot-cmds=${this.#recorder.commands}`,
     ].join(' ');
   }
 
@@ -256,7 +251,7 @@ export class RespConnection
       user: principal instanceof ClientPrincipal ? principal.userName : null,
       kind: 'client',
       age_ms: Math.round(nowMs - this.openedMs),
-      frames: this.#commands,
+      frames: this.#recorder.commands,
       buffered_bytes: this.session.memoryBytes,
       resp: this.info,
     };
@@ -291,9 +286,7 @@ export class RespConnection
 
   runInput(holdsReplies: boolean): void {
     this.#recorder.onInput();
-    this.#holdsReplies = holdsReplies;
-    this.#process();
-    this.#holdsReplies = false;
+    this.#process(holdsReplies);
     if (this.#input.unreadBytes > 0) this.session.memory?.onBuffered(2 * this.#readBytes);
   }
 
@@ -315,9 +308,7 @@ export class RespConnection
   }
 
   runWoken(): void {
-    this.#holdsReplies = true;
-    this.#process();
-    this.#holdsReplies = false;
+    this.#process(true);
   }
 
   /** With `soon`, the replies that the current task may add share the write. */
@@ -330,7 +321,8 @@ export class RespConnection
     else replies.flush();
   }
 
-  #process(): void {
+  #process(holdsReplies = false): void {
+    this.#holdsReplies = holdsReplies;
     this.#isProcessing = true;
     try {
       this.#startCommands();
@@ -345,7 +337,7 @@ export class RespConnection
     else this.#input.release();
     if (this.#hasInputEnded && !this.#isStalled) this.#isClosing = true;
     // The time of the other connections in the batch must not make these commands count as slow.
-    if (this.#holdsReplies && !this.#isClosing) this.#recorder.onSent(this.replies.length);
+    if (holdsReplies && !this.#isClosing) this.#recorder.onSent(this.replies.length);
     else this.sendReplies();
     this.#setPaused(this.#isStalled && !this.#isClosing && this.#hasEnoughInput());
     if (!this.#isClosing || !this.#hasReplied || this.#holds > 0) return;
@@ -375,7 +367,11 @@ export class RespConnection
   #startCommands(): void {
     this.#isStalled = true;
     this.#refreshLogin();
-    if (this.blocking !== undefined && this.#holds === 0) this.#advance(this.blocking);
+    if (this.blocking !== undefined && this.#holds === 0) {
+      this.access.begin();
+      this.access.update();
+      this.blocking.advance();
+    }
     if (this.#isClosing || this.#holds > 0 || this.#thread.isDraining || this.blocking) return;
     const waiting = this.#waiting;
     if (waiting !== undefined) {
@@ -388,12 +384,6 @@ export class RespConnection
     if (!this.#canStartCommand(MAX_UNANSWERED_COMMANDS)) return;
     this.#isStalled = false;
     if (this.#input.unreadBytes === 0) this.batch++;
-  }
-
-  #advance(blocking: Blocking): void {
-    this.access.begin();
-    this.access.update();
-    blocking.advance();
   }
 
   /** Returns true if it has run out of input. */
@@ -432,7 +422,7 @@ export class RespConnection
     const input = this.#input;
     const access = this.access;
     // See `#keepsOrderOfMessages`.
-    if (this.#isPublishing) access.mode &= ~RUNS;
+    if (this.#isPublishing) access.mode &= ~(MODE.READS | MODE.WRITES);
     const outcome = input.serve(access);
     const workspace = this.host.attemptDeps.engine.current;
     const hasError = outcome === FAILED || outcome === MALFORMED || outcome === NEEDS_LOGIN;
@@ -457,8 +447,7 @@ export class RespConnection
     const bytes = workspace.outbox.slice(at, this.#input.replyBytes);
     if (outcome === FAILED) {
       const lookups = { hits: workspace.word(W.HITS), misses: workspace.word(W.MISSES) };
-      this.#begin(this.host.commandSeries.ofRow[workspace.word(W.ROW)] as RecordedCommand);
-      this.replies.put(this.replies.reserve(), new EncodedReplies(bytes, lookups));
+      this.#fail(workspace, new EncodedReplies(bytes, lookups));
     } else if (outcome === MALFORMED || !this.isAuthenticated())
       this.#closeMalformed(new EncodedReplies(bytes));
   }
@@ -467,8 +456,13 @@ export class RespConnection
   #failPartlyStored(workspace: Workspace): void {
     this.access.hasWritten = true;
     this.#input.skip();
-    this.#begin(this.host.commandSeries.ofRow[workspace.word(W.ROW)] as RecordedCommand);
-    this.replies.put(this.replies.reserve(), error(statusErrorText(STATUS.OUTCOME_UNKNOWN)));
+    this.#fail(workspace, error(statusErrorText(STATUS.OUTCOME_UNKNOWN)));
+  }
+
+  #fail(workspace: Workspace, reply: Outcome): void {
+    const command = this.host.commandSeries.ofRow[workspace.word(W.ROW)] as RecordedCommand;
+    this.#recorder.begin(command, this.database);
+    this.replies.put(this.replies.reserve(), reply);
   }
 
   #closeMalformed(reply: Outcome): void {
@@ -486,7 +480,7 @@ export class RespConnection
     const isPublish = own?.isPublish === true && isDirectPublish(this, parsed);
     if ((isPublish || this.#isPublishing) && !this.#keepsOrderOfMessages(isPublish)) return;
     this.#input.skip();
-    this.#begin(command);
+    this.#recorder.begin(command, this.database);
     // A client without a login must not fill the slow log or the hot keys.
     if (this.#token === undefined) this.#recorder.skipTiming();
     else this.#recorder.offerKey(command, parsed, this.database);
@@ -496,15 +490,6 @@ export class RespConnection
     else dispatch(this, parsed, own?.firstWord);
     if (outcome !== OTHER_NODE && this.session.addedRequests !== addedRequests)
       this.access.suspend();
-  }
-
-  #begin(command: RecordedCommand): void {
-    this.#startedCommands++;
-    this.#recorder.begin(command, this.database);
-  }
-
-  get #commands(): number {
-    return this.#startedCommands + this.#recorder.servedCommands;
   }
 
   /**
@@ -628,13 +613,13 @@ export class RespConnection
 
   push(message: Reply | EncodedReplies): void {
     if (this.#isClosing) return;
-    if (this.replies.unsentBytes >= maxUnreadBytes(this.#thread.limits)) this.#dropSlowReader();
+    if (this.replies.unsentBytes >= maxUnreadBytes(this.#thread.limits)) this.#drop('closedSlow');
     else this.complete(this.replies.reserveForPush(), message);
   }
 
   onProgress(): void {
     const { replies } = this;
-    if (replies.earlyBytes > 2 * maxUnreadBytes(this.#thread.limits)) this.#dropSlowReader();
+    if (replies.earlyBytes > 2 * maxUnreadBytes(this.#thread.limits)) this.#drop('closedSlow');
     else this.sendReplies(replies.length > 0);
     if (this.#isStalled || this.#isClosing || this.session.isPaused) this.#processSoon();
   }
@@ -682,17 +667,16 @@ export class RespConnection
     if (this.#isStalled) this.#processSoon();
     const isUnread = socket.writableLength > 0;
     const awaitsInput = !this.#isStalled && this.#input.unreadBytes > 0;
-    const progress = isUnread ? replies.sentBytes - socket.writableLength : this.#commands;
+    const progress = isUnread ? replies.sentBytes - socket.writableLength : this.#recorder.commands;
     const isDue = isUnread || awaitsInput || socket.writableEnded;
     this.#idleChecks = isDue && progress === this.#progress ? this.#idleChecks + 1 : 0;
     this.#progress = progress;
     if (this.#idleChecks < CHECKS_PER_TIMEOUT) return;
-    this.#thread.count(isUnread ? 'closedSlow' : 'closedFrameTimeout');
-    this.destroy();
+    this.#drop(isUnread ? 'closedSlow' : 'closedFrameTimeout');
   }
 
-  #dropSlowReader(): void {
-    this.#thread.count('closedSlow');
+  #drop(reason: 'closedSlow' | 'closedFrameTimeout'): void {
+    this.#thread.count(reason);
     this.destroy();
   }
 
@@ -709,10 +693,5 @@ export class RespConnection
     this.#recorder.onClosed();
     this.session.close();
     this.socket.destroy();
-  }
-
-  #onClose(): void {
-    this.destroy();
-    this.#callResetListeners();
   }
 }

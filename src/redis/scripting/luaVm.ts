@@ -8,10 +8,11 @@
 import { pooledCopy, writeLatin1 } from '../../base/byteRanges.js';
 import { MIB } from '../../base/sizes.js';
 import { COST, chargeWork, withTemporaryObjects } from '../../base/workBudget.js';
-import { copyView } from '../../protocol/bytes.js';
+import { copyView, LOOP_BYTES } from '../../protocol/bytes.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import { NOTHING_STORED } from '../../protocol/resp/call.js';
 import { copyRange } from '../../protocol/resp/replyWriter.js';
+import { copyShared } from '../../store/sharedMemoryCopy.js';
 import { PAGE_BYTES, type WasmImports, type WasmModule, webAssembly } from '../../store/wasm.js';
 import { type CFunction, type LuaExports, METERING_IMPORT, toWasmFunction } from './luaModule.js';
 import { ITERATIONS_PER_CALL } from './metering.js';
@@ -57,6 +58,9 @@ const TYPE_AT = 8;
 const VALUE_BYTES = 16;
 /** It ends with the length. */
 const STRING_HEADER_BYTES = 16;
+
+// V8 folds the constants of this module, but loads and checks an imported one at each use.
+const { object: OBJECT_COST, byte: BYTE_COST } = COST;
 
 const output = new FrameWriter(SCRATCH_BYTES);
 
@@ -107,7 +111,7 @@ export class LuaVm {
       [METERING_IMPORT]: () => chargeWork(ITERATIONS_PER_CALL * ITERATION_COST),
       emscripten_resize_heap: (bytes) => this.#grow(bytes >>> 0),
       emscripten_memcpy_js: (to, from, length) => {
-        chargeWork(4 * COST.step + length * COST.byte);
+        chargeWork(4 * COST.step + length * BYTE_COST);
         this.heap.copyWithin(to, from, from + length);
       },
       _emscripten_throw_longjmp: () => {
@@ -115,7 +119,7 @@ export class LuaVm {
         throw LONG_JUMP;
       },
       invoke_vii: (pointer, a, b) => {
-        chargeWork(COST.object);
+        chargeWork(OBJECT_COST);
         const stack = this.c.stackSave();
         try {
           this.functionAt(pointer)(a, b);
@@ -147,7 +151,7 @@ export class LuaVm {
     const { memory } = this.c;
     const { length } = this.heap;
     const target = Math.min(Math.max(bytes, 2 * length), MAX_MEMORY_BYTES);
-    chargeWork((target - length) * COST.byte);
+    chargeWork((target - length) * BYTE_COST);
     memory.grow(Math.ceil((target - length) / PAGE_BYTES));
     this.heap = Buffer.from(memory.buffer);
     this.view = new DataView(memory.buffer);
@@ -180,11 +184,6 @@ export class LuaVm {
 
   pop(count = 1): void {
     this.view.setInt32(this.state + STATE_AT.top, this.slot(-count), true);
-  }
-
-  /** Pops the values above an index. */
-  setTop(index: number): void {
-    this.view.setInt32(this.state + STATE_AT.top, this.slot(index + 1), true);
   }
 
   typeOf(slot: number): number {
@@ -241,7 +240,7 @@ export class LuaVm {
   /** A copy of a string. */
   bytesAt(index: number): Buffer {
     const at = this.addressAt(index);
-    return pooledCopy(this.heap, at, at + this.chargeString(at, COST.byte));
+    return pooledCopy(this.heap, at, at + this.chargeString(at, BYTE_COST));
   }
 
   textAt(index: number): string {
@@ -250,13 +249,13 @@ export class LuaVm {
   }
 
   appendString(address: number, target: FrameWriter): void {
-    copyRange(this.view, address, address + this.chargeString(address, COST.byte), target);
+    copyRange(this.view, address, address + this.chargeString(address, BYTE_COST), target);
   }
 
   /** Charges for reading the string at an address, and returns its length. */
   chargeString(address: number, costPerByte: number): number {
     const length = this.lengthOf(address);
-    chargeWork(COST.object + length * costPerByte);
+    chargeWork(OBJECT_COST + length * costPerByte);
     return length;
   }
 
@@ -311,19 +310,21 @@ export class LuaVm {
   /** Pushes `source[at, end)` as a string. The source may be shared memory, or `view`. */
   pushRange(source: DataView, at: number, end: number): void {
     if (source === this.view) {
-      chargeWork(COST.object + (end - at) * COST.byte);
+      chargeWork(OBJECT_COST + (end - at) * BYTE_COST);
       this.c.lua_pushlstring(this.state, at, end - at);
       return;
     }
     const copy = this.#allocate(end - at);
-    copyView(this.view, copy, source, at, end);
+    if (end - at <= LOOP_BYTES) copyView(this.view, copy, source, at, end);
+    else
+      copyShared(this.heap, copy, new Uint8Array(source.buffer, source.byteOffset + at, end - at));
     this.#pushAllocated(copy, end - at);
   }
 
   /** Memory for the bytes of a new string. */
   #allocate(length: number): number {
     if (length > MAX_MEMORY_BYTES) throw outOfMemory();
-    chargeWork(COST.object + length * COST.byte);
+    chargeWork(OBJECT_COST + length * BYTE_COST);
     return length <= SCRATCH_BYTES ? this.#scratch : this.c.malloc(length);
   }
 
@@ -351,7 +352,7 @@ export class LuaVm {
   /** `body` finds its arguments on the stack, and returns the number of its results. */
   pushFunction(body: () => number): void {
     const call: CFunction = (state) => {
-      chargeWork(COST.object);
+      chargeWork(OBJECT_COST);
       const outer = this.state;
       this.state = state;
       try {

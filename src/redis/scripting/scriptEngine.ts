@@ -101,7 +101,7 @@ class Interpreter {
   compile(script: Buffer, isCached = false): CompiledScript {
     const recent = this.#recentScripts;
     const { length } = script;
-    chargeWork(length * COST.byte);
+    chargeWork(2 * COST.command + length * COST.byte);
     let found = isCached ? this.#cachedScripts.get(script) : recent.get(script, 0, length);
     if (found !== undefined) return found;
     found = this.#compileOnce(script);
@@ -136,7 +136,6 @@ class Interpreter {
     const vm = this.#vm;
     const { source } = script;
     const keysEnd = FIRST_KEY + keyCountOf(script);
-    chargeWork(2 * COST.command);
     const { closure, sha, mayWrite } = this.compile(
       source ?? script.buffer(1),
       source !== undefined,
@@ -152,7 +151,7 @@ class Interpreter {
     if (vm.c.lua_pcall(vm.state, 0, 1, STACK.errorHandler) !== 0)
       output.write(this.#errorReply(sha));
     else this.#encoder.encodeTop(output, run.version);
-    vm.setTop(STACK.ARGV);
+    vm.pop(vm.top - STACK.ARGV);
     this.#run = undefined;
   }
 
