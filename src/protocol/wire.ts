@@ -344,9 +344,10 @@ export function writeRequestHeader(
   flags: number,
   keyBytes: number,
 ): void {
-  view.setInt32(at + SIZE_AT, size, true);
-  view.setInt32(at + ID_AT, id, true);
-  view.setInt32(at + REQUEST_OPCODE_AT, opcode, true);
-  view.setInt32(at + REQUEST_FLAGS_AT, flags | (keyBytes << 16), true);
-  view.setInt32(at + REQUEST_DEADLINE_AT, 0, true);
+  // The offsets are literals, because V8 loads and checks an exported constant at each use.
+  view.setInt32(at, size, true);
+  view.setInt32(at + 4, id, true);
+  view.setInt32(at + 8, opcode, true);
+  view.setInt32(at + 12, flags | (keyBytes << 16), true);
+  view.setInt32(at + 16, 0, true);
 }
