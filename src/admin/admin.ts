@@ -3,9 +3,8 @@
  * with `ChangeError` if a change is refused.
  */
 
-import type { Clock } from '../base/clock.js';
 import type { ConsistencyLevel } from '../base/consistencyLevel.js';
-import type { Timers } from '../base/timers.js';
+import type { Runtime } from '../base/runtime.js';
 import type { ClusterNode } from '../cluster/clusterNode.js';
 import { splitAddress } from '../cluster/discovery/discovery.js';
 import { isPresent } from '../cluster/membership/member.js';
@@ -18,6 +17,8 @@ import {
 import { isTooLargeToSplit } from '../cluster/rebalance/rangeSplitter.js';
 import type { MigrationProgress } from '../cluster/rebalance/streamPlan.js';
 import { maxLagMs } from '../cluster/replication/peerLag.js';
+import type { Replicator } from '../cluster/replicator.js';
+import { badRequest } from '../protocol/badRequest.js';
 import { StatusError } from '../protocol/errors.js';
 import type {
   CommittedChange,
@@ -31,45 +32,37 @@ import type {
 import { STATUS } from '../protocol/status.js';
 import { UNKNOWN_ORIGIN } from '../security/audit.js';
 import { type Change, ChangeError } from '../topology/change.js';
-import { MAX_SPLIT_BYTES, type Member, memberOf } from '../topology/topology.js';
+import type { Placement } from '../topology/placement.js';
+import { MAX_SPLIT_BYTES, type Member, memberOf, type Topology } from '../topology/topology.js';
 import { versionsOf } from '../topology/versions.js';
 import type { NodeStats } from './nodeStats.js';
 import type { ChangeResult } from './operations.js';
+import { parseRequest } from './operations.js';
 import { peerRpcOf } from './peerMethods.js';
 import { fetchNodeStats } from './peerStats.js';
 import {
   NodeChangeRequest,
   RebalanceRequest,
   RecoverRequest,
+  ResetShardRequest,
   SplitRequest,
 } from './requestSchemas.js';
-import {
-  nodesDocument,
-  ownershipOf,
-  type ReplicaSource,
-  replicationDocument,
-} from './responseBodies.js';
+import { nodesDocument, ownershipOf, replicationDocument } from './responseBodies.js';
 import type { SettingsAdmin } from './settingsAdmin.js';
-import { parseResetRequest, resetChanges } from './shardReset.js';
+import { resetChanges } from './shardReset.js';
 import { nameShards, type ShardView, shardViews } from './shardStatus.js';
 import { statusDocument } from './status.js';
 import { parseRaiseRequest, raiseDetails } from './versionRaise.js';
 
-export interface AdminDeps {
+export interface AdminDeps extends Pick<Runtime, 'clock' | 'timers'> {
   readonly node: ClusterNode;
   readonly stats: () => NodeStats;
-  readonly peers: ReplicaSource;
-  readonly timers: Timers;
-  readonly clock: Clock;
+  readonly peers: Replicator;
   readonly settings: Pick<SettingsAdmin, 'change' | 'current'>;
 }
 
-const noCluster = (): StatusError =>
-  new StatusError(STATUS.UNAVAILABLE, 'this node has not joined a cluster yet');
 const notAMember = (id: string): StatusError =>
   new StatusError(STATUS.NOT_FOUND, `${id} is not a member`);
-const badRequest = (message: string): StatusError => new StatusError(STATUS.BAD_REQUEST, message);
-
 const NODE_CHANGES =
   'expected {"address": "HOST:GOSSIP_PORT"}, {"id", "weight"} or {"id", "replaces"}';
 
@@ -120,6 +113,17 @@ export class ClusterAdmin {
     };
   }
 
+  /** Throws unless this node has a cluster. */
+  get #joined(): { readonly topology: Topology; readonly placement: Placement } {
+    const { topology, placement } = this.#deps.node.view;
+    if (topology !== undefined && placement !== undefined) return { topology, placement };
+    throw new StatusError(STATUS.UNAVAILABLE, 'this node has not joined a cluster yet');
+  }
+
+  #requireMember(id: string): void {
+    if (memberOf(this.#joined.topology.target, id) === undefined) throw notAMember(id);
+  }
+
   get #defaultLevel(): ConsistencyLevel {
     return this.#deps.settings.current.config.cluster.consistency;
   }
@@ -134,10 +138,9 @@ export class ClusterAdmin {
   }
 
   async partitioning(): Promise<PartitioningDocument> {
-    const { rebalancer, splitter, view } = this.#deps.node;
+    const { rebalancer, splitter } = this.#deps.node;
     const reports = await splitter.reports();
-    const { topology, placement } = view;
-    if (topology === undefined || placement === undefined) throw noCluster();
+    const { topology, placement } = this.#joined;
     return {
       ...ownershipOf(topology, placement, reports),
       splitting: reports && splitter.documentOf(reports),
@@ -147,11 +150,8 @@ export class ClusterAdmin {
   }
 
   replication(): ReplicationDocument {
-    const { node, clock, peers } = this.#deps;
-    const { topology, placement } = node.view;
-    if (topology === undefined || placement === undefined) throw noCluster();
-    const own = { nowMs: clock.monotonicMs(), consistency: this.#defaultLevel };
-    return replicationDocument({ topology, placement, peers, ...own });
+    const { clock, peers } = this.#deps;
+    return replicationDocument(this.#joined, peers, this.#defaultLevel, clock.monotonicMs());
   }
 
   /** Queries all nodes that gossip considers up. */
@@ -167,12 +167,11 @@ export class ClusterAdmin {
 
   async status(): Promise<StatusDocument> {
     const { node, clock } = this.#deps;
-    const { thresholdPercent } = node.splitter;
-    const { gossip, view } = node;
+    const { gossip, view, splitter } = node;
     const nowMs = clock.monotonicMs();
     const members = gossip.members();
     const { stats, unresponsive } = await this.#collectStats();
-    const reports = await node.splitter.reports();
+    const reports = await splitter.reports();
     return statusDocument({
       consistency: this.#defaultLevel,
       cluster: node.cluster,
@@ -185,8 +184,8 @@ export class ClusterAdmin {
       stats,
       shards: shardViews(view.topology, stats),
       migrated: migratedFraction(node.rebalancer.clusterProgress()),
-      ranges: reports && node.splitter.documentOf(reports),
-      thresholdPercent,
+      ranges: reports && splitter.documentOf(reports),
+      thresholdPercent: splitter.thresholdPercent,
       lagMs: maxLagMs(this.#deps.peers.lags()),
     });
   }
@@ -209,14 +208,11 @@ export class ClusterAdmin {
 
   /** Adds a node, sets its weight, or replaces it with a standby. */
   changeNode(request: unknown): Promise<ChangeResult> {
-    const change = NodeChangeRequest.safeParse(request).data;
-    if (change === undefined) throw badRequest(NODE_CHANGES);
+    const change = parseRequest(NodeChangeRequest, request, NODE_CHANGES);
     if ('address' in change) return this.#addNode(change.address, change.discard_strong_keys);
     if ('replaces' in change) return this.#replace(change.replaces, change.id);
     const { id, weight } = change;
-    const { target } = this.#deps.node.view.topology ?? {};
-    if (target === undefined) throw noCluster();
-    if (memberOf(target, id) === undefined) throw notAMember(id);
+    this.#requireMember(id);
     return this.#submit({ kind: 'setWeight', id, weight });
   }
 
@@ -247,12 +243,9 @@ export class ClusterAdmin {
   async removeNode(id: string, force: boolean): Promise<ChangeResult> {
     this.#refuseUndiscovered([id]);
     if (!force) await this.#refuseLossOfCopies(id);
-    const { node } = this.#deps;
-    const { target } = node.view.topology ?? {};
-    if (target === undefined) throw noCluster();
-    if (memberOf(target, id) === undefined) throw notAMember(id);
-    if (!node.view.isAlive(id)) return this.#submit({ kind: 'remove', id });
-    if (target.members.length === 1)
+    this.#requireMember(id);
+    if (!this.#deps.node.view.isAlive(id)) return this.#submit({ kind: 'remove', id });
+    if (this.#joined.topology.target.members.length === 1)
       throw new ChangeError('the last member cannot leave; stop it instead');
     const { refusal, waitsFor } = (await this.#decommission(id)) ?? {};
     requireConsent(id, typeof refusal === 'string' ? refusal : undefined);
@@ -275,9 +268,8 @@ export class ClusterAdmin {
 
   /** Removes the lost majority without its votes. */
   async recover(body: unknown): Promise<ChangeResult> {
-    const request = RecoverRequest.safeParse(body ?? {}).data;
-    if (request === undefined) throw badRequest('expected {"lost": ["<node name>", …]}');
-    const { lost: confirmed = [] } = request;
+    const expected = 'expected {"lost": ["<node name>", …]}';
+    const { lost: confirmed = [] } = parseRequest(RecoverRequest, body ?? {}, expected);
     const { node } = this.#deps;
     const { view, metadata } = node;
     const { self } = view;
@@ -299,9 +291,8 @@ export class ClusterAdmin {
 
   /** Starts shards anew that have lost their majority, with this node as their founder. */
   async resetShards(body: unknown): Promise<ChangeResult> {
-    const request = parseResetRequest(body);
-    if (request === undefined)
-      throw badRequest('expected {"shard": <number> or "all", "confirm": [<number>, …]}');
+    const expected = 'expected {"shard": <number> or "all", "confirm": [<number>, …]}';
+    const request = parseRequest(ResetShardRequest, body, expected);
     this.#refuseUndiscovered();
     const reports = await this.#collectStats();
     const { view, metadata } = this.#deps.node;
@@ -321,10 +312,10 @@ export class ClusterAdmin {
   /** The default is that of the newest member, so that an unfinished upgrade is an error. */
   async raiseVersion(body: unknown): Promise<ChangeResult> {
     const requested = parseRaiseRequest(body);
-    const { view, metadata } = this.#deps.node;
-    if (view.topology === undefined) throw noCluster();
+    const { metadata } = this.#deps.node;
+    const { topology } = this.#joined;
     if (!metadata.isMember) throw new ChangeError('this node is not a member: use another node');
-    const members = [metadata.self, ...view.topology.target.members];
+    const members = [metadata.self, ...topology.target.members];
     const clusterVersion = requested ?? Math.max(...members.map((it) => versionsOf(it).highest));
     const outcome = await submitChange(this.#proposals, { kind: 'raiseVersion', clusterVersion });
     return resultOf(outcome, raiseDetails(clusterVersion));
@@ -332,8 +323,8 @@ export class ClusterAdmin {
 
   /** Splits the range that contains the given key, so that a new range starts at it. */
   splitRange(body: unknown): Promise<ChangeResult> {
-    const split = SplitRequest.safeParse(body).data?.split;
-    if (split === undefined) throw badRequest('expected {"split": "<first key of the new range>"}');
+    const expected = 'expected {"split": "<first key of the new range>"}';
+    const { split } = parseRequest(SplitRequest, body, expected);
     const { topology } = this.#deps.node.view;
     if (topology !== undefined && isTooLargeToSplit(topology))
       throw new ChangeError(
@@ -347,10 +338,8 @@ export class ClusterAdmin {
 
   /** Updates the rebalance settings or, with an empty body, restores the configured weights. */
   async rebalance(body: unknown): Promise<ChangeResult<RebalanceResponse>> {
-    const update = RebalanceRequest.safeParse(body ?? {}).data;
-    if (update === undefined)
-      throw badRequest('expected {"rate": <bytes per second>, "threshold": <percent>} or no body');
-    const { rate, threshold } = update;
+    const expected = 'expected {"rate": <bytes per second>, "threshold": <percent>} or no body';
+    const { rate, threshold } = parseRequest(RebalanceRequest, body ?? {}, expected);
     if ((rate ?? threshold) !== undefined) {
       const settings = {
         ...(rate && { 'rebalance-rate': rate }),
@@ -360,10 +349,8 @@ export class ClusterAdmin {
       const unconfirmed = nodes.filter((it) => it.outcome !== 'changed').map((it) => it.node);
       return { isDone: true, document: { ...this.#rebalanceSettings, unconfirmed } };
     }
-    const { gossip, view } = this.#deps.node;
-    const { topology } = view;
-    if (topology === undefined) throw noCluster();
-    const live = gossip.members().filter(isPresent);
+    const { topology } = this.#joined;
+    const live = this.#deps.node.gossip.members().filter(isPresent);
     const changes = live.flatMap(({ id, weight }): Change[] => {
       const currentWeight = memberOf(topology.target, id)?.weight ?? 0;
       // Skip zero weights: a node started as a standby may have replaced a dead member, and a

@@ -6,6 +6,7 @@ import type { z } from 'zod';
 import type { MetricsPage } from '../metrics/prometheus.js';
 import type { RespActivity } from '../metrics/redis.js';
 import type { StatsDocument } from '../metrics/stats.js';
+import { badRequest } from '../protocol/badRequest.js';
 import { StatusError } from '../protocol/errors.js';
 import type {
   CommittedChange,
@@ -92,6 +93,13 @@ export type AdminHandler = <Name extends AdminOperation>(
   name: Name,
   args: AdminArgs<Name>,
 ) => Promise<AdminResult<Name>>;
+
+/** Validates a client's arguments. Throws `StatusError` with the message `expected`. */
+export function parseRequest<Request>(schema: z.ZodType<Request>, body: unknown, expected: string) {
+  const result = schema.safeParse(body);
+  if (result.success) return result.data;
+  throw badRequest(expected);
+}
 
 /** The cluster rejected a change. Only the admin API has this code. */
 export class RefusedChange extends StatusError {

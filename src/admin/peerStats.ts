@@ -25,9 +25,7 @@ export async function fetchRemoteContacts(
   remote: string,
 ): Promise<Contact[] | undefined> {
   if (node === undefined) return undefined;
-  const { view } = node;
-  const members = membersOf(view.topology).map(({ id }) => id);
-  const ids = members.filter((id) => id !== view.self && view.isAlive(id));
+  const ids = node.view.livePeerIds;
   const stats = await fetchNodeStats(node, ids);
   if (stats.size < ids.length) return undefined;
   const reports = [...stats.values()].flatMap(({ remotes = [] }) => remotes);
@@ -40,8 +38,7 @@ export async function collectClusterCurves(
   node: ClusterNode | undefined,
 ): Promise<ClusterCurves> {
   if (node === undefined) return { hit_ratio_curve: own, nodes: [], unreachable: [] };
-  const { self, topology } = node.view;
-  const ids = membersOf(topology).flatMap(({ id }) => (id === self ? [] : [id]));
+  const { self, peerIds: ids } = node.view;
   const responses = (await peerRpcOf(node).callAll(ids, 'curve', null)).set(self, own);
   const nodes = [...responses].flatMap(([id, curve]) =>
     isCurve(curve) ? [{ id, hit_ratio_curve: curve }] : [],

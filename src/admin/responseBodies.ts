@@ -7,10 +7,8 @@ import { systemClock } from '../base/clock.js';
 import type { ConsistencyLevel } from '../base/consistencyLevel.js';
 import type { ClusterNode } from '../cluster/clusterNode.js';
 import type { GossipMember } from '../cluster/membership/member.js';
-import type { Cleanup, CleanupStats } from '../cluster/rebalance/cleanup.js';
 import type { RangeReport } from '../cluster/rebalance/splitPolicy.js';
-import type { RepairScheduler, RepairStats } from '../cluster/repair/antiEntropy.js';
-import type { PeerLag } from '../cluster/replication/peerLag.js';
+import type { Replicator } from '../cluster/replicator.js';
 import type {
   MembersDocument,
   OwnerRun,
@@ -103,7 +101,7 @@ export function ownershipOf(
 }
 
 /** Replication lag, hints and last repair of each peer. */
-function peersOf(peers: ReplicaSource, nowMs: number): PeerDocument[] {
+function peersOf(peers: Replicator, nowMs: number): PeerDocument[] {
   return peers.lags().map(({ id, connected, records, ageMs, hints, hintBytes }) => {
     const last = peers.repairs.lastRepairOf(id);
     return {
@@ -121,39 +119,18 @@ function peersOf(peers: ReplicaSource, nowMs: number): PeerDocument[] {
   });
 }
 
-function repairTotals(stats: RepairStats): ReplicationDocument['repairs'] {
-  const { runs, equal, slots, keys, items, itemBytes, digestBytes } = stats;
-  return { runs, equal, slots, keys, items, item_bytes: itemBytes, digest_bytes: digestBytes };
-}
-
-function cleanupTotals({
-  dropped,
-  handedOver,
-  kept,
-}: CleanupStats): ReplicationDocument['cleanup'] {
-  return { dropped, handed_over: handedOver, kept };
-}
-
-/** The replication state that the admin API reads. */
-export interface ReplicaSource {
-  lags(): readonly PeerLag[];
-  readonly repairs: Pick<RepairScheduler, 'stats' | 'lastRepairOf' | 'isRecovering'>;
-  readonly cleanup: Pick<Cleanup, 'stats'>;
-}
-
-/** `nowMs` is on the monotonic clock. */
-export interface ReplicationSources {
-  readonly topology: Topology;
-  readonly placement: Placement;
-  readonly peers: ReplicaSource;
-  readonly nowMs: number;
-  /** This node's default level. */
-  readonly consistency: ConsistencyLevel;
-}
-
-/** The body of `GET /cache/replication`. */
-export function replicationDocument(sources: ReplicationSources): ReplicationDocument {
-  const { topology, placement, peers, nowMs, consistency } = sources;
+/**
+ * The body of `GET /cache/replication`. `consistency` is this node's default level, and `nowMs` is
+ * on the monotonic clock.
+ */
+export function replicationDocument(
+  { topology, placement }: { readonly topology: Topology; readonly placement: Placement },
+  peers: Replicator,
+  consistency: ConsistencyLevel,
+  nowMs: number,
+): ReplicationDocument {
+  const { runs, equal, slots, keys, items, itemBytes, digestBytes } = peers.repairs.stats;
+  const { dropped, handedOver, kept } = peers.cleanup.stats;
   const { strategy, target, epoch } = topology;
   const { copies } = placement;
   const demoted = target.members.filter((member) => member.demoted).map(({ id }) => id);
@@ -166,7 +143,7 @@ export function replicationDocument(sources: ReplicationSources): ReplicationDoc
     consistency,
     recovering: peers.repairs.isRecovering,
     peers: peersOf(peers, nowMs),
-    repairs: repairTotals(peers.repairs.stats),
-    cleanup: cleanupTotals(peers.cleanup.stats),
+    repairs: { runs, equal, slots, keys, items, item_bytes: itemBytes, digest_bytes: digestBytes },
+    cleanup: { dropped, handed_over: handedOver, kept },
   };
 }

@@ -5,16 +5,16 @@
 import { messageOf } from '../base/errors.js';
 import { ignore } from '../base/ignore.js';
 import type { Logger } from '../base/logger.js';
+import { withResolvers } from '../base/promises.js';
 import type { Config } from '../config/config.js';
 import { parseChange, RunningSettings, type SettingsChange } from '../config/runningSettings.js';
+import { badRequest } from '../protocol/badRequest.js';
 import { StatusError } from '../protocol/errors.js';
 import type { SettingsOutcome } from '../protocol/http/diagnostics.js';
 import { STATUS } from '../protocol/status.js';
 import { type AuditEvent, type Origin, UNKNOWN_ORIGIN } from '../security/audit.js';
-import { membersOf } from '../topology/topology.js';
 import type { ClusterView } from '../topology/view.js';
-import { STANDALONE } from './diagnostics/messages.js';
-import { RefusedChange } from './operations.js';
+import { parseRequest, RefusedChange } from './operations.js';
 import type { PeerRpc } from './peerMethods.js';
 import { SettingsRequest } from './requestSchemas.js';
 
@@ -34,13 +34,12 @@ const EVENTS = 'notify-keyspace-events';
 const EXPECTED = 'expected {"settings": {NAME: VALUE, …}}, and optionally "node"';
 
 /** Throws `StatusError` for a request that no node would accept. */
-function parseRequest(body: unknown) {
-  const request = SettingsRequest.safeParse(body).data;
-  if (request === undefined) throw new StatusError(STATUS.BAD_REQUEST, EXPECTED);
+function parseSettingsRequest(body: unknown) {
+  const request = parseRequest(SettingsRequest, body, EXPECTED);
   try {
     parseChange(request.settings);
   } catch (error) {
-    throw new StatusError(STATUS.BAD_REQUEST, messageOf(error));
+    throw badRequest(messageOf(error));
   }
   return request;
 }
@@ -52,11 +51,9 @@ export class SettingsAdmin {
   #rpc: SettingsRpc | undefined;
   /** The peers whose settings have been compared with this node's, or are being. */
   readonly #compared = new Set<string>();
-  #onStart: () => void = ignore;
+  readonly #started = withResolvers<void>();
   /** Updates run one at a time, and only after `start`. */
-  #queue: Promise<unknown> = new Promise<void>((resolve) => {
-    this.#onStart = resolve;
-  });
+  #queue: Promise<unknown> = this.#started.promise;
 
   constructor(deps: SettingsAdminDeps) {
     this.#deps = deps;
@@ -72,7 +69,7 @@ export class SettingsAdmin {
     this.#rpc = rpc;
     rpc?.serve('changeSettings', ({ change, origin }) => this.#changeHere(change, origin));
     rpc?.serve('unsavedSettings', () => ({ ...this.#current.unsaved, ...this.#runTimeEvents }));
-    this.#onStart();
+    this.#started.resolve();
     const compare = (): void => this.#compareWithPeers();
     this.#deps.view.onTopology(compare);
     this.#deps.view.onLiveness(compare);
@@ -81,11 +78,8 @@ export class SettingsAdmin {
 
   /** A node that has restarted or joined lacks the changes that were made for all nodes. */
   #compareWithPeers(): void {
-    const { view } = this.#deps;
-    for (const { id } of membersOf(view.topology)) {
-      if (id !== view.self && view.isAlive(id) && !this.#compared.has(id))
-        void this.#compareWith(id);
-    }
+    for (const id of this.#deps.view.livePeerIds)
+      if (!this.#compared.has(id)) void this.#compareWith(id);
   }
 
   async #compareWith(peer: string): Promise<void> {
@@ -126,9 +120,9 @@ export class SettingsAdmin {
 
   /** Rejects with `StatusError` if the request is invalid, or if every node refuses it. */
   async change(body: unknown, origin: Origin): Promise<SettingsOutcome> {
-    const { settings, node } = parseRequest(body);
-    const members = membersOf(this.#deps.view.topology).map(({ id }) => id);
-    const all = [...new Set([this.#self, ...members])].sort();
+    const { settings, node } = parseSettingsRequest(body);
+    const { name, peerIds } = this.#deps.view;
+    const all = [name, ...peerIds].sort();
     if (node !== undefined && !all.includes(node))
       throw new StatusError(STATUS.NOT_FOUND, `${node} is not a member`);
     const ids = node === undefined ? all : [node];
@@ -137,12 +131,8 @@ export class SettingsAdmin {
     throw new RefusedChange([...new Set(nodes.map(({ reason }) => reason))].join('; '));
   }
 
-  get #self(): string {
-    return this.#deps.view.self || STANDALONE;
-  }
-
   async #changeOn(node: string, change: SettingsChange, origin: Origin): Promise<NodeOutcome> {
-    const isSelf = node === this.#self;
+    const isSelf = node === this.#deps.view.name;
     if (!isSelf && !this.#deps.view.isAlive(node))
       return { node, outcome: 'down', reason: 'the node is down, and was not asked' };
     const response = isSelf

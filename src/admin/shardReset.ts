@@ -5,17 +5,13 @@
 import { type Change, ChangeError } from '../topology/change.js';
 import type { Topology } from '../topology/topology.js';
 import type { NodeStats } from './nodeStats.js';
-import { ResetShardRequest } from './requestSchemas.js';
 import { nameShards, type ShardView, shardsIn, shardViews } from './shardStatus.js';
 
-export interface ResetRequest {
+export interface ResetInputs {
   /** `all` selects the shards without a majority. */
   readonly shard: number | 'all';
   /** The shards whose keys the operator has agreed to lose. */
-  readonly confirm: readonly number[];
-}
-
-export interface ResetInputs extends ResetRequest {
+  readonly confirm?: readonly number[] | undefined;
   readonly topology: Topology;
   /** By id, for the nodes that have just responded, including this one. */
   readonly stats: ReadonlyMap<string, NodeStats>;
@@ -24,12 +20,6 @@ export interface ResetInputs extends ResetRequest {
   /** The instance id of this node, a member. */
   readonly founder: string;
   readonly nowMs: number;
-}
-
-/** Returns undefined if the body is malformed. */
-export function parseResetRequest(body: unknown): ResetRequest | undefined {
-  const request = ResetShardRequest.safeParse(body).data;
-  return request && { shard: request.shard, confirm: request.confirm ?? [] };
 }
 
 function requireCompleteView({ topology, stats, unresponsive }: ResetInputs): void {
@@ -48,7 +38,7 @@ function requireCompleteView({ topology, stats, unresponsive }: ResetInputs): vo
   if (ahead) throw new ChangeError(`${ahead.id} has a newer topology than this node: try again`);
 }
 
-function selectShards(views: readonly ShardView[], shard: ResetRequest['shard']): number[] {
+function selectShards(views: readonly ShardView[], shard: ResetInputs['shard']): number[] {
   const lost = shardsIn(views, 'no majority');
   if (shard === 'all') {
     if (lost.length > 0) return lost;

@@ -1,17 +1,15 @@
 /** `orlop cluster raise-version`: the parts that a cluster and a standalone node share. */
 import { formatRange, SUPPORTED_VERSIONS, supports } from '../base/clusterVersion.js';
-import { StatusError } from '../protocol/errors.js';
 import type { CommittedChange } from '../protocol/http/clusterDocuments.js';
-import { STATUS } from '../protocol/status.js';
 import { ChangeError, requireNotLowered } from '../topology/change.js';
 import type { ChangeResult } from './operations.js';
+import { parseRequest } from './operations.js';
 import { RaiseVersionRequest } from './requestSchemas.js';
 
 /** The version that a request names, if any. */
 export function parseRaiseRequest(body: unknown): number | undefined {
-  const request = RaiseVersionRequest.safeParse(body ?? {}).data;
-  if (request !== undefined) return request.version;
-  throw new StatusError(STATUS.BAD_REQUEST, 'expected {"version": <number>} or no body');
+  const expected = 'expected {"version": <number>} or no body';
+  return parseRequest(RaiseVersionRequest, body ?? {}, expected).version;
 }
 
 export function raiseDetails(version: number): Partial<CommittedChange> {

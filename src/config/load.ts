@@ -29,20 +29,14 @@ import { defaultOf, getSetting, SETTING_NAMES, type SettingName, type Values } f
 import { checkPlaintext, toTlsConfig } from './tlsSettings.js';
 import { advertisedGossipPort, mayGossip, validateSettings } from './validation.js';
 
-/** An effective setting formatted for display, with secrets masked. */
-export interface FormattedSetting {
-  readonly name: SettingName;
-  readonly value: string;
-  readonly origin: string;
-}
-
 export function formatValue({ name, value }: EffectiveSetting): string {
   if (value === undefined) return '';
   const setting = getSetting(name);
   return setting.secret ? '********' : setting.format(value);
 }
 
-export function formatSettings(settings: readonly EffectiveSetting[]): FormattedSetting[] {
+/** For display, with secrets masked. */
+export function formatSettings(settings: readonly EffectiveSetting[]) {
   return settings.map((setting) => ({
     name: setting.name,
     value: formatValue(setting),

@@ -14,7 +14,7 @@ import {
   WORKSPACE_BYTES,
 } from '../base/frameLimit.js';
 import { formatSize, GIB, MIB } from '../base/sizes.js';
-import { feedBytes, laneBytes, type ProcessBudget } from './config.js';
+import { type Config, feedBytes, laneBytes, type ProcessBudget } from './config.js';
 import type { Machine } from './machine.js';
 
 /** Node itself and the main thread's heap, with the buffers of gossip, repair and migration. */
@@ -130,18 +130,11 @@ export function isMemoryShort({ limitBytes, requiredBytes }: ProcessBudget): boo
   return limitBytes - requiredBytes < GARBAGE_BYTES;
 }
 
-interface BudgetedConfig {
-  readonly budget: ProcessBudget;
-  readonly threads: number;
-  readonly maxPipelinedBytes: number;
-  readonly maxBackpressureBytes: number;
-}
-
 /**
  * Says why the settings may exceed the limit, or returns undefined if they fit. It is no error,
  * because memory is only taken when it is used.
  */
-export function budgetWarning(config: BudgetedConfig): string | undefined {
+export function budgetWarning(config: Config): string | undefined {
   const { limitBytes, requiredBytes } = config.budget;
   const limit = `the memory limit is ${formatSize(floorToMib(limitBytes))}`;
   if (requiredBytes > limitBytes) {

@@ -1,16 +1,17 @@
 /** Metrics for gossip, the topology and migrations. */
 import { SUPPORTED_VERSIONS } from '../base/clusterVersion.js';
+import type { ClusterNode } from '../cluster/clusterNode.js';
 import { PROBE_BOUNDS_MS } from '../cluster/membership/gossipStats.js';
 import { MEMBER_STATES } from '../cluster/membership/member.js';
 import { countDegradedPartitions } from '../topology/degradedPartitions.js';
 import { clusterVersionOf } from '../topology/versions.js';
-import { type Family, histogram, labelled, scalar } from './family.js';
-import type { ClusterSource } from './snapshot.js';
+import type { ClusterView } from '../topology/view.js';
+import { type Family, histogram, labelled, perItem, prefixed, scalar } from './family.js';
 
 const MS_PER_S = 1000;
 const PROBES = 'orlop_gossip_probe_seconds';
 
-function probeDurations({ gossip }: ClusterSource): Family {
+function probeDurations({ gossip }: ClusterNode): Family {
   const { buckets, probeMs } = gossip.stats;
   const samples = histogram(
     PROBES,
@@ -29,7 +30,7 @@ function probeDurations({ gossip }: ClusterSource): Family {
   };
 }
 
-function versionFamilies({ view: { topology } }: ClusterSource): Family[] {
+function versionFamilies({ view: { topology } }: ClusterNode): Family[] {
   return [
     scalar(
       'orlop_cluster_version',
@@ -44,7 +45,7 @@ function versionFamilies({ view: { topology } }: ClusterSource): Family[] {
   ];
 }
 
-function topologyFamilies(source: ClusterSource): Family[] {
+function topologyFamilies(source: ClusterNode): Family[] {
   const { rebalancer, splitter } = source;
   const { topology } = source.view;
   const { size, load } = splitter.stats;
@@ -86,7 +87,7 @@ function topologyFamilies(source: ClusterSource): Family[] {
 }
 
 /** Uses only this node's view of the members, so that a scrape never waits for a peer. */
-export function availabilityFamilies(view: ClusterSource['view']): Family[] {
+export function availabilityFamilies(view: ClusterView): Family[] {
   const isAlive = (id: string): boolean => view.isAlive(id);
   const voters = view.topology?.target.members ?? [];
   const hasMajority = 2 * voters.filter(({ id }) => isAlive(id)).length > voters.length;
@@ -116,16 +117,39 @@ export function availabilityFamilies(view: ClusterSource['view']): Family[] {
   ];
 }
 
-export function clusterFamilies(cluster: ClusterSource): Family[] {
-  const { gossip, channel } = cluster;
-  const members = gossip.members();
-  const states = MEMBER_STATES.map((state): [string, number] => {
-    return [state, members.filter((member) => member.state === state).length];
-  });
-  const { stats } = channel;
-  const { malformed } = gossip.stats;
+function gossipFamilies({ gossip, channel: { stats } }: ClusterNode): Family[] {
+  const { failedProbes, refutations, malformed } = gossip.stats;
+  const { healthScore } = gossip;
+  return prefixed('orlop_gossip_', [
+    scalar('failed_probes_total', 'Gossip probes that got no response', failedProbes),
+    scalar(
+      'refutations_total',
+      'Times this node refuted a gossip update about itself',
+      refutations,
+    ),
+    scalar('health_score', 'Lifeguard local health score, from 0 (healthy) to 8', healthScore),
+    labelled('datagrams_total', 'Gossip datagrams by direction', 'direction', [
+      ['received', stats.received],
+      ['sent', stats.sent],
+    ]),
+    labelled('bytes_total', 'Gossip bytes by direction', 'direction', [
+      ['received', stats.receivedBytes],
+      ['sent', stats.sentBytes],
+    ]),
+    labelled('refused_total', 'Gossip datagrams rejected, by reason', 'reason', [
+      ['malformed', stats.malformed + malformed],
+      ['forged', stats.forged],
+      ['replayed', stats.replayed],
+    ]),
+  ]);
+}
+
+export function clusterFamilies(cluster: ClusterNode): Family[] {
+  const members = cluster.gossip.members();
+  const byState = perItem('state', MEMBER_STATES, String);
+  const countIn = (state: string): number => members.filter((it) => it.state === state).length;
   return [
-    labelled('orlop_cluster_members', 'Cluster members by gossip state', 'state', states),
+    byState('orlop_cluster_members', 'Cluster members by gossip state', countIn),
     scalar(
       'orlop_cluster_foreign_nodes',
       'Running nodes of a second cluster with the same name and key',
@@ -135,33 +159,6 @@ export function clusterFamilies(cluster: ClusterSource): Family[] {
     ...versionFamilies(cluster),
     ...availabilityFamilies(cluster.view),
     probeDurations(cluster),
-    scalar(
-      'orlop_gossip_failed_probes_total',
-      'Gossip probes that got no response',
-      gossip.stats.failedProbes,
-    ),
-    scalar(
-      'orlop_gossip_refutations_total',
-      'Times this node refuted a gossip update about itself',
-      gossip.stats.refutations,
-    ),
-    scalar(
-      'orlop_gossip_health_score',
-      'Lifeguard local health score, from 0 (healthy) to 8',
-      gossip.healthScore,
-    ),
-    labelled('orlop_gossip_datagrams_total', 'Gossip datagrams by direction', 'direction', [
-      ['received', stats.received],
-      ['sent', stats.sent],
-    ]),
-    labelled('orlop_gossip_bytes_total', 'Gossip bytes by direction', 'direction', [
-      ['received', stats.receivedBytes],
-      ['sent', stats.sentBytes],
-    ]),
-    labelled('orlop_gossip_refused_total', 'Gossip datagrams rejected, by reason', 'reason', [
-      ['malformed', stats.malformed + malformed],
-      ['forged', stats.forged],
-      ['replayed', stats.replayed],
-    ]),
+    ...gossipFamilies(cluster),
   ];
 }

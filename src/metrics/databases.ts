@@ -1,7 +1,7 @@
 /** The figures of each database, for `/v1/stats` and `/metrics`. */
 import type { Quota } from '../base/databases.js';
 import type { ArenaStats } from '../store/stats.js';
-import { type Family, labelled } from './family.js';
+import { type Family, perItem, prefixed } from './family.js';
 
 /** Lists database 0, and the others that have a quota, keys or evictions. */
 export function databaseSections({ databases }: ArenaStats, quotas: readonly Quota[]) {
@@ -16,18 +16,14 @@ export function databaseSections({ databases }: ArenaStats, quotas: readonly Quo
     );
 }
 
-const FAMILIES = [
-  ['orlop_database_keys', 'keys', 'Keys in each database'],
-  ['orlop_database_bytes', 'bytes', 'Bytes that count towards the quota of each database'],
-  ['orlop_database_quota_bytes', 'quota_bytes', 'The quota of each database; 0 if none'],
-  ['orlop_database_evictions_total', 'evicted', 'Values evicted from each database'],
-  ['orlop_database_refused_writes_total', 'refused', 'Writes that a quota has refused'],
-] as const;
-
 export function databaseFamilies(stats: ArenaStats, quotas: readonly Quota[]): Family[] {
   const sections = databaseSections(stats, quotas);
-  return FAMILIES.map(([name, field, help]) => {
-    const values = sections.map((section) => [`${section.database}`, section[field]] as const);
-    return labelled(name, help, 'database', values);
-  });
+  const family = perItem('database', sections, ({ database }) => `${database}`);
+  return prefixed('orlop_database_', [
+    family('keys', 'Keys in each database', (it) => it.keys),
+    family('bytes', 'Bytes that count towards the quota of each database', (it) => it.bytes),
+    family('quota_bytes', 'The quota of each database; 0 if none', (it) => it.quota_bytes),
+    family('evictions_total', 'Values evicted from each database', (it) => it.evicted),
+    family('refused_writes_total', 'Writes that a quota has refused', (it) => it.refused),
+  ]);
 }

@@ -39,6 +39,23 @@ export function labelled(
   return { name, help, type: typeOf(name), samples };
 }
 
+/** Returns a function that makes families with one sample for each of `items`. */
+export function perItem<Item>(
+  label: string,
+  items: readonly Item[],
+  nameOf: (item: Item) => string,
+) {
+  return (name: string, help: string, read: (item: Item) => number): Family => {
+    const values = items.map((item) => [nameOf(item), read(item)] as const);
+    return labelled(name, help, label, values);
+  };
+}
+
+/** Puts the counters and gauges of one subsystem under its prefix. */
+export function prefixed(prefix: string, families: readonly Family[]): Family[] {
+  return families.map((family) => ({ ...family, name: prefix + family.name }));
+}
+
 /** The observations of a histogram. */
 export interface HistogramData {
   /** Upper bounds in seconds, without the final +Inf bucket. */

@@ -1,4 +1,6 @@
 /** The hit ratio curve of a node and of a cluster, for `/v1/stats` and `/metrics`. */
+
+import { sumOf } from '../base/sum.js';
 import {
   CURVE_STATES,
   curveOf,
@@ -27,28 +29,24 @@ export function isCurve(value: unknown): value is HitRatioCurve {
   return isComplete && typeof summary === 'string' && figures.every(Number.isFinite);
 }
 
-function sum(curves: readonly HitRatioCurve[], pick: (curve: HitRatioCurve) => number): number {
-  return curves.reduce((total, curve) => total + pick(curve), 0);
-}
-
 const readRate = (curve: HitRatioCurve): number => curve.reads_per_second;
 
 /** The curve for scaling the memory of all nodes alike. Each node is weighted by its reads. */
 export function combineCurves(curves: readonly HitRatioCurve[]): HitRatioCurve {
-  const memoryBytes = sum(curves, (curve) => curve.memory_bytes);
+  const memoryBytes = sumOf(curves, (curve) => curve.memory_bytes);
   if (curves.every(({ state }) => state === 'off')) return curveOf('off', memoryBytes);
   const window = {
     window_ms: Math.max(...curves.map((curve) => curve.window_ms)),
-    reads_per_second: sum(curves, readRate),
-    sampled_reads: sum(curves, (curve) => curve.sampled_reads),
+    reads_per_second: sumOf(curves, readRate),
+    sampled_reads: sumOf(curves, (curve) => curve.sampled_reads),
   };
   const known = curves.filter(({ points }) => points.length > 0);
-  const covered = sum(known, readRate);
+  const covered = sumOf(known, readRate);
   if (covered === 0 || covered < MIN_COVERED_SHARE * window.reads_per_second)
     return curveOf('collecting', memoryBytes, [], window);
   const ratios = MEMORY_FACTORS.map(
     (_, at) =>
-      sum(known, (curve) => readRate(curve) * (curve.points[at]?.hit_ratio ?? 0)) / covered,
+      sumOf(known, (curve) => readRate(curve) * (curve.points[at]?.hit_ratio ?? 0)) / covered,
   );
   const isWarming = known.some(({ state }) => state === 'warming');
   return curveOf(isWarming ? 'warming' : 'ready', memoryBytes, ratios, window);

@@ -14,7 +14,7 @@ import {
 import { RULES } from '../security/audit.js';
 import { clusterFamilies } from './clusterFamilies.js';
 import { databaseFamilies } from './databases.js';
-import { type Family, labelled, latencySamples, scalar } from './family.js';
+import { type Family, labelled, latencySamples, prefixed, scalar } from './family.js';
 import { curveFamilies } from './hitRatioCurve.js';
 import { memoryFamilies } from './memory.js';
 import { respFamilies } from './redis.js';
@@ -225,53 +225,31 @@ function dataLogFamilies({ log, store }: Snapshot): Family[] {
   const { stats, state } = log;
   const states = LOG_STATES.map((name): [string, number] => [name, name === state ? 1 : 0]);
   const deferred = 'Writes retried because the data log was behind';
-  return [
-    labelled('orlop_log_state', 'State of the data log; 1 for the current state', 'state', states),
-    scalar('orlop_log_records_total', 'Records written to the data log', stats.records),
-    scalar(
-      'orlop_log_written_bytes_total',
-      'Bytes of records written to the data log',
-      stats.bytes,
-    ),
-    scalar('orlop_log_syncs_total', 'Fsync calls on the data log', stats.syncs),
-    scalar(
-      'orlop_log_sync_seconds_total',
-      'Time spent in fsync of the data log',
-      stats.syncMs / MS_PER_S,
-    ),
-    scalar(
-      'orlop_log_sync_seconds_max',
-      'Longest fsync of the data log',
-      stats.syncMsMax / MS_PER_S,
-    ),
-    scalar(
-      'orlop_log_pending_bytes',
-      'Bytes waiting to be written to the data log',
-      stats.pendingBytes,
-    ),
-    scalar('orlop_log_files', 'Number of data log files', stats.files),
-    scalar('orlop_log_bytes', 'Total size of the data log files', stats.logBytes),
-    scalar('orlop_log_compactions_total', 'Compactions of the data log', stats.compactions),
-    scalar('orlop_log_compacted_bytes_total', 'Bytes written by compaction', stats.compactedBytes),
-    scalar(
-      'orlop_log_dropped_bytes_total',
-      'Bytes of files removed by compaction',
-      stats.droppedBytes,
-    ),
-    scalar('orlop_log_full_total', "Times the data log's disk was full", stats.diskFullEvents),
-    scalar('orlop_log_deferred_total', deferred, store.feedDeferred),
-  ];
+  return prefixed('orlop_log_', [
+    labelled('state', 'State of the data log; 1 for the current state', 'state', states),
+    scalar('records_total', 'Records written to the data log', stats.records),
+    scalar('written_bytes_total', 'Bytes of records written to the data log', stats.bytes),
+    scalar('syncs_total', 'Fsync calls on the data log', stats.syncs),
+    scalar('sync_seconds_total', 'Time spent in fsync of the data log', stats.syncMs / MS_PER_S),
+    scalar('sync_seconds_max', 'Longest fsync of the data log', stats.syncMsMax / MS_PER_S),
+    scalar('pending_bytes', 'Bytes waiting to be written to the data log', stats.pendingBytes),
+    scalar('files', 'Number of data log files', stats.files),
+    scalar('bytes', 'Total size of the data log files', stats.logBytes),
+    scalar('compactions_total', 'Compactions of the data log', stats.compactions),
+    scalar('compacted_bytes_total', 'Bytes written by compaction', stats.compactedBytes),
+    scalar('dropped_bytes_total', 'Bytes of files removed by compaction', stats.droppedBytes),
+    scalar('full_total', "Times the data log's disk was full", stats.diskFullEvents),
+    scalar('deferred_total', deferred, store.feedDeferred),
+  ]);
 }
 
 function diskFamilies({ disk: space }: Snapshot): Family[] {
   if (space === undefined) return [];
-  const gauge = (name: string, help: string, value: number): Family =>
-    scalar(`orlop_disk_${name}_bytes`, help, value);
-  return [
-    gauge('size', 'Size of the file system of the data directory', space.sizeBytes),
-    gauge('free', 'Free space on the file system of the data directory', space.freeBytes),
-    gauge('reserved', 'Free space below which the disk counts as full', space.reservedBytes),
-  ];
+  return prefixed('orlop_disk_', [
+    scalar('size_bytes', 'Size of the file system of the data directory', space.sizeBytes),
+    scalar('free_bytes', 'Free space on the file system of the data directory', space.freeBytes),
+    scalar('reserved_bytes', 'Free space below which the disk counts as full', space.reservedBytes),
+  ]);
 }
 
 function tierFamilies({ store, sums, tiered }: Snapshot, shared: SharedState): Family[] {

@@ -1,30 +1,25 @@
 /** The figures of the Redis ports: their metrics, and the statistics of INFO. */
 import { quantileUs } from '../base/latencyHistogram.js';
+import { sumOf } from '../base/sum.js';
 import { outcomesOf, totalsOf } from '../pipeline/requestStats/requestStats.js';
 import type { SeriesStats } from '../pipeline/requestStats/requestTable.js';
 import { ERROR_CODES } from '../protocol/resp/errorCodes.js';
-import { type Family, labelled, scalar } from './family.js';
+import { type Family, labelled, prefixed, scalar } from './family.js';
 import type { Snapshot } from './snapshot.js';
 
 const errorsOf = ({ sums }: Snapshot): [string, number][] =>
   ERROR_CODES.map((code) => [code, sums[`respErrors_${code}`]]);
 
 export function respFamilies(snapshot: Snapshot): Family[] {
-  const { trackingClients, trackedKeys, trackedItems } = snapshot.sums;
+  const { blockedClients, trackingClients, trackedKeys, trackedItems } = snapshot.sums;
   const errors = errorsOf(snapshot).filter(([, count]) => count > 0);
-  const gauge = (name: string, help: string, value: number): Family =>
-    scalar(`orlop_resp_${name}`, help, value);
-  return [
-    labelled('orlop_resp_errors_total', 'Redis error replies, by code', 'code', errors),
-    gauge(
-      'blocked_clients',
-      'Connections that wait in a blocking command',
-      snapshot.sums.blockedClients,
-    ),
-    gauge('tracking_clients', 'Connections with CLIENT TRACKING', trackingClients),
-    gauge('tracking_keys', 'Keys that are tracked, once for each thread', trackedKeys),
-    gauge('tracking_items', 'Keys that are tracked, once for each connection', trackedItems),
-  ];
+  return prefixed('orlop_resp_', [
+    labelled('errors_total', 'Redis error replies, by code', 'code', errors),
+    scalar('blocked_clients', 'Connections that wait in a blocking command', blockedClients),
+    scalar('tracking_clients', 'Connections with CLIENT TRACKING', trackingClients),
+    scalar('tracking_keys', 'Keys that are tracked, once for each thread', trackedKeys),
+    scalar('tracking_items', 'Keys that are tracked, once for each connection', trackedItems),
+  ]);
 }
 
 /** Counts by name. */
@@ -51,8 +46,6 @@ export interface RespActivity {
   readonly commands: readonly CommandActivity[];
 }
 
-const sum = (counts: readonly number[]): number => counts.reduce((a, b) => a + b, 0);
-
 function statsOf(snapshot: Snapshot): Counts {
   const { sums, store } = snapshot;
   const { requests, hits, misses } = totalsOf(snapshot.requests);
@@ -64,10 +57,10 @@ function statsOf(snapshot: Snapshot): Counts {
     rejected_connections: sums.rejected,
     client_output_buffer_limit_disconnections: sums.closedSlow,
     expired_keys: store.expired,
-    evicted_keys: sum(Object.values(store.evicted)),
+    evicted_keys: sumOf(Object.values(store.evicted), Number),
     keyspace_hits: hits,
     keyspace_misses: misses,
-    total_error_replies: sum(errorsOf(snapshot).map(([, count]) => count)),
+    total_error_replies: sumOf(errorsOf(snapshot), ([, count]) => count),
   };
 }
 
@@ -85,7 +78,9 @@ function activityOf(now: SeriesStats, before: SeriesStats | undefined): CommandA
     failed: counts.error,
     rejected: counts.refused,
     totalUs: Math.round(now.latency.sumUs - (before?.latency.sumUs ?? 0)),
-    percentilesUs: sum(buckets) > 0 ? [0.5, 0.99, 0.999].map((q) => quantileUs(buckets, q)) : [],
+    percentilesUs: buckets.some(Boolean)
+      ? [0.5, 0.99, 0.999].map((q) => quantileUs(buckets, q))
+      : [],
   };
 }
 

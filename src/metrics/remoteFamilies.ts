@@ -1,19 +1,13 @@
 /** Metrics for cross-cluster replication, with one series for each remote cluster. */
 import type { RemoteReport } from '../cluster/remote/remoteCluster.js';
-import { type Family, labelled } from './family.js';
+import { type Family, perItem, prefixed } from './family.js';
 
 const MS_PER_S = 1000;
 
 export function remoteFamilies(reports: readonly RemoteReport[]): Family[] {
   if (reports.length === 0) return [];
-  const family = (name: string, help: string, read: (report: RemoteReport) => number): Family =>
-    labelled(
-      `orlop_remote_${name}`,
-      help,
-      'remote',
-      reports.map((report) => [report.name, read(report)]),
-    );
-  return [
+  const family = perItem('remote', reports, ({ name }) => name);
+  return prefixed('orlop_remote_', [
     family('up', '1 if this node is connected to the remote cluster and may resync', (it) =>
       Number(it.connected > 0 && it.state !== 'separated'),
     ),
@@ -28,5 +22,5 @@ export function remoteFamilies(reports: readonly RemoteReport[]): Family[] {
     family('rejected_total', 'Writes that a remote node rejected', (it) => it.rejectedWrites),
     family('resyncs_total', 'Completed resyncs from a remote node', (it) => it.resyncs),
     family('resync_items_total', 'Items and tombstones copied by resync', (it) => it.resyncedItems),
-  ];
+  ]);
 }

@@ -3,16 +3,10 @@
 import type { Clock } from '../base/clock.js';
 import type { ConsistencyLevel } from '../base/consistencyLevel.js';
 import type { Quota } from '../base/databases.js';
-import type { Gossip } from '../cluster/membership/gossip.js';
-import type { CleanupStats } from '../cluster/rebalance/cleanup.js';
-import type { Rebalancer } from '../cluster/rebalance/rebalancer.js';
-import type { RemoteReport } from '../cluster/remote/remoteCluster.js';
-import type { RepairStats } from '../cluster/repair/antiEntropy.js';
-import type { ReadNotifier } from '../cluster/repair/readNotifier.js';
-import type { PeerLag } from '../cluster/replication/peerLag.js';
+import type { ClusterNode } from '../cluster/clusterNode.js';
 import type { ReplicationProgress } from '../cluster/replication/replicationProgress.js';
+import type { Replicator } from '../cluster/replicator.js';
 import type { RaftGroups } from '../cluster/strong/raftGroups.js';
-import type { ChannelStats } from '../cluster/transport/channel.js';
 import type { FsyncPolicy } from '../config/config.js';
 import type { LogDiskSpace } from '../persistence/dataLog.js';
 import { WAL_COUNTERS, type WalCounter, type WalState } from '../persistence/wal/walState.js';
@@ -29,7 +23,6 @@ import type { TlsReloader } from '../security/tlsReloader.js';
 import { type ArenaStats, sumStats } from '../store/stats.js';
 import type { Store } from '../store/store.js';
 import { keyspaceShareOf } from '../topology/placement.js';
-import type { ClusterView } from '../topology/view.js';
 
 /** Properties that are constant while a node runs. */
 export interface NodeInfo {
@@ -53,43 +46,16 @@ export interface MetricSources {
   readonly logOutputs?: { droppedLines(): [output: string, lines: number][] };
   readonly defaultLevel?: () => ConsistencyLevel;
   /** Set once gossip has started. */
-  readonly cluster?: ClusterSource | undefined;
+  readonly cluster?: ClusterNode | undefined;
   /** Clock skew and recovery state. Undefined on a standalone node. */
-  readonly clocks?:
-    | Pick<
-        ReplicationProgress,
-        'skewMs' | 'isSkewExceeded' | 'futureWritesRejected' | 'replicaState' | 'isReadOnly'
-      >
-    | undefined;
+  readonly clocks?: ReplicationProgress | undefined;
   /** Replication state. Undefined on a standalone node. */
-  readonly peers?: PeersSource | undefined;
+  readonly peers?: Replicator | undefined;
   readonly strong?: Pick<RaftGroups, 'status'> | undefined;
   /** Undefined if `hit-ratio-curve` is off. */
   readonly estimator?: { curve(): HitRatioCurve } | undefined;
   /** Undefined without TLS. */
   readonly tls?: Pick<TlsReloader, 'current'> | undefined;
-}
-
-export interface PeersSource {
-  lags(): readonly PeerLag[];
-  readonly remotes?: { reports(): readonly RemoteReport[] } | undefined;
-  readonly repairs: { readonly stats: RepairStats };
-  readonly notifier: Pick<ReadNotifier, 'stats'>;
-  readonly cleanup: { readonly stats: CleanupStats };
-}
-
-export interface ClusterSource {
-  readonly gossip: Pick<Gossip, 'members' | 'stats' | 'healthScore'>;
-  readonly channel: { readonly stats: ChannelStats };
-  readonly view: Pick<
-    ClusterView,
-    'self' | 'topology' | 'placement' | 'previousPlacement' | 'isAlive'
-  >;
-  /** The ids of the nodes of a second cluster. */
-  readonly controller: { readonly foreignNodes: readonly string[] };
-  readonly rebalancer: Pick<Rebalancer, 'report' | 'received'>;
-  /** Splits made by this node as the controller. */
-  readonly splitter: { readonly stats: { readonly size: number; readonly load: number } };
 }
 
 export interface LogSource {
@@ -154,7 +120,7 @@ function sumOf(shared: SharedState, counter: CounterName): number {
 }
 
 /** During a migration, the previous owners hold the partitions. */
-function ownShareOf({ view }: ClusterSource): number {
+function ownShareOf({ view }: ClusterNode): number {
   const placement = view.previousPlacement ?? view.placement;
   return placement === undefined ? 0 : keyspaceShareOf(placement, view.self);
 }

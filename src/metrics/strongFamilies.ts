@@ -1,23 +1,20 @@
 /** Metrics for the shards of the strong keyspace. */
 import type { ShardStatus } from '../cluster/strong/raftGroups.js';
-import { type Family, labelled, scalar } from './family.js';
+import { type Family, perItem, prefixed, scalar } from './family.js';
 
 export const STRONG_PREFIX = 'orlop_strong_';
 
 export function strongFamilies(all: readonly ShardStatus[]): Family[] {
   // A node outside a group has no current knowledge of it.
   const shards = all.filter(({ isMember }) => isMember);
-  const gauge = (name: string, help: string, read: (status: ShardStatus) => number): Family => {
-    const values = shards.map((status) => [String(status.shard), read(status)] as const);
-    return labelled(`${STRONG_PREFIX}${name}`, help, 'shard', values);
-  };
+  const gauge = perItem('shard', shards, ({ shard }) => String(shard));
   const leaders = shards.flatMap(({ shard, leader }) =>
     leader === undefined ? [] : [{ value: 1, labels: { shard: String(shard), leader } }],
   );
-  return [
-    scalar(`${STRONG_PREFIX}shards`, 'Shards of the strong keyspace', all.length),
+  return prefixed(STRONG_PREFIX, [
+    scalar('shards', 'Shards of the strong keyspace', all.length),
     {
-      name: `${STRONG_PREFIX}leader`,
+      name: 'leader',
       help: 'Always 1; names the leader of the shard, if it has one',
       type: 'gauge',
       samples: leaders,
@@ -30,5 +27,5 @@ export function strongFamilies(all: readonly ShardStatus[]): Family[] {
     gauge('lock_waiters', 'Clients that wait for a lock of the shard', (it) => it.waiters),
     gauge('bytes', 'Bytes that count toward the quota of the shard', ({ bytes }) => bytes),
     gauge('quota_bytes', 'Quota of the shard', ({ quotaBytes }) => quotaBytes),
-  ];
+  ]);
 }

@@ -1,6 +1,12 @@
-/** Runs the admin operations on the main thread. */
+/**
+ * Runs the admin operations on the main thread. It records the node's history from its start, and
+ * loads the other diagnostics at their first use.
+ */
 
-import type { ClusterAdmin } from '../admin/admin.js';
+import { ClusterAdmin } from '../admin/admin.js';
+import type { DiagnosticsDeps, NodeDiagnostics } from '../admin/diagnostics/diagnostics.js';
+import { History } from '../admin/diagnostics/history.js';
+import type { InspectThreads, ThreadAction } from '../admin/diagnostics/messages.js';
 import { type NodeStats, shardReportOf } from '../admin/nodeStats.js';
 import {
   type AdminArgs,
@@ -10,12 +16,16 @@ import {
 } from '../admin/operations.js';
 import { peerRpcOf } from '../admin/peerMethods.js';
 import { collectClusterCurves, collectClusterMetrics } from '../admin/peerStats.js';
+import type { RespService } from '../admin/redis/respService.js';
 import { NodeScripts } from '../admin/redis/scriptCache.js';
 import type { SettingsAdmin } from '../admin/settingsAdmin.js';
 import type { StandaloneVersion } from '../admin/versionRaise.js';
+import { systemClock } from '../base/clock.js';
 import { messageOf } from '../base/errors.js';
+import { systemRuntime } from '../base/runtime.js';
 import type { ClusterNode } from '../cluster/clusterNode.js';
 import { incompleteReason, isBehind } from '../cluster/replication/completeness.js';
+import { maxLagMs } from '../cluster/replication/peerLag.js';
 import type { Replicator } from '../cluster/replicator.js';
 import { packFamilies } from '../metrics/aggregation.js';
 import { curveOfNode } from '../metrics/hitRatioCurve.js';
@@ -30,13 +40,15 @@ import {
 import { recentSection, type StatsDocument, statsDocument } from '../metrics/stats.js';
 import { StatusError } from '../protocol/errors.js';
 import { STATUS } from '../protocol/status.js';
+import type { ServerThread } from '../server/serverThread.js';
 import { ChangeError } from '../topology/change.js';
-import type { DiagnosticsService } from './diagnosticsService.js';
-
-interface NodeSources extends MetricSources {
-  readonly cluster?: ClusterNode | undefined;
+export interface AdminServiceDeps extends Pick<DiagnosticsDeps, 'logLines'> {
+  readonly settings: SettingsAdmin;
+  /** The main thread's. */
+  readonly thread: ServerThread;
+  readonly inspectIoThreads: InspectThreads;
+  readonly actOnIoThreads: (action: ThreadAction) => Promise<number>;
 }
-
 type Operations = {
   readonly [Name in AdminOperation]: (
     args: AdminArgs<Name>,
@@ -45,11 +57,12 @@ type Operations = {
 
 export class AdminService {
   readonly #scripts = new NodeScripts();
-  readonly #diagnostics: DiagnosticsService;
-  readonly #settings: SettingsAdmin;
-  #sources: NodeSources;
+  readonly #deps: AdminServiceDeps;
+  readonly #history: History;
+  readonly #startedMs = systemClock.monotonicMs();
+  #sources: MetricSources;
   #admin: ClusterAdmin | undefined;
-  #replicator: Replicator | undefined;
+  #loading: Promise<{ diagnostics: NodeDiagnostics; redis: RespService }> | undefined;
   #standalone: StandaloneVersion | undefined;
   /** The counters at the latest CONFIG RESETSTAT. */
   #atRespReset: Snapshot | undefined;
@@ -57,15 +70,12 @@ export class AdminService {
   #peakBytes = 0;
 
   /** The node is treated as standalone until `attachCluster` is called. */
-  constructor(
-    sources: Omit<MetricSources, 'cluster'>,
-    diagnostics: DiagnosticsService,
-    settings: SettingsAdmin,
-  ) {
-    this.#settings = settings;
+  constructor(sources: MetricSources, deps: AdminServiceDeps) {
+    this.#deps = deps;
     this.#sources = sources;
-    this.#diagnostics = diagnostics;
-    diagnostics.history.start(() => this.#notePeak(takeSnapshot(this.#sources)));
+    const lagMs = (): number => maxLagMs(this.#sources.peers?.lags() ?? []);
+    this.#history = new History({ ...systemRuntime, lagMs });
+    this.#history.start(() => this.#notePeak(takeSnapshot(this.#sources)));
   }
 
   attachStandalone(version: StandaloneVersion): void {
@@ -74,17 +84,28 @@ export class AdminService {
 
   attachReplicator(peers: Replicator): void {
     this.#sources = { ...this.#sources, peers };
-    this.#replicator = peers;
   }
 
-  attachCluster(cluster: ClusterNode, admin: ClusterAdmin): void {
-    this.#sources = { ...this.#sources, cluster };
-    this.#admin = admin;
-    this.#diagnostics.attachCluster(cluster);
-    peerRpcOf(cluster).serve('curve', () => curveOfNode(this.#sources));
-    peerRpcOf(cluster).serve('metrics', () => packFamilies(this.localMetrics()));
+  attachCluster(node: ClusterNode, peers: Replicator): void {
+    this.#sources = { ...this.#sources, cluster: node };
+    const { settings } = this.#deps;
+    const stats = (): NodeStats => this.#nodeStats();
+    this.#admin = new ClusterAdmin({ ...systemRuntime, node, peers, settings, stats });
+    const rpc = peerRpcOf(node);
+    rpc.serve('curve', () => curveOfNode(this.#sources));
+    rpc.serve('metrics', () => packFamilies(collectNodeMetrics(this.#sources)));
+    rpc.serve('report', async (it) =>
+      (await this.#load()).diagnostics.report(it.topic, it.sinceMs),
+    );
+    rpc.serve('keyPage', async (request) => (await this.#keyList()).nodePage(request));
+    // Also on a node without a Redis port.
+    rpc.serve('scanSource', async () => (await this.#load()).redis.scanSource());
+    rpc.serve('catchUp', async (ids) => (await this.#load()).redis.catchUp(ids));
   }
 
+  stop(): void {
+    this.#history.stop();
+  }
   /** Rejects only with `StatusError`. */
   async handle<Name extends AdminOperation>(
     name: Name,
@@ -114,7 +135,7 @@ export class AdminService {
     splitRange: (request) => this.#clusterAdmin.splitRange(request),
     getMetrics: async ({ scope }) => {
       const node = scope === 'cluster' ? this.#sources.cluster : undefined;
-      return renderMetrics(await collectClusterMetrics(this.localMetrics(), node));
+      return renderMetrics(await collectClusterMetrics(collectNodeMetrics(this.#sources), node));
     },
     getStats: async (request) => {
       const stats = this.#stats();
@@ -122,15 +143,16 @@ export class AdminService {
       const cluster = await collectClusterCurves(stats.hit_ratio_curve, this.#sources.cluster);
       return { ...stats, cluster };
     },
-    changeSettings: ({ request, origin }) => this.#settings.change(request, origin),
-    scanKeys: async (request) => (await this.#diagnostics.load()).keyList.page(request),
-    countKeys: async (request) => (await this.#diagnostics.load()).keyList.prefixes(request),
-    diagnostics: async (request) => (await this.#diagnostics.load()).collect(request),
+    changeSettings: ({ request, origin }) => this.#deps.settings.change(request, origin),
+    scanKeys: async (request) => (await this.#keyList()).page(request),
+    countKeys: async (request) => (await this.#keyList()).prefixes(request),
+    diagnostics: async (request) => (await this.#load()).diagnostics.collect(request),
     scripts: (request) => this.#scripts.handle(request),
-    respScanPlan: async () => (await this.#diagnostics.loadResp()).scanPlan(),
-    respKeyPage: async (request) => (await this.#diagnostics.load()).keyList.fetch(request),
-    actOnThreads: (action) => this.#diagnostics.actOnThreads(action),
-    respAcks: async () => (await this.#diagnostics.loadResp()).acks(),
+    respScanPlan: async () => (await this.#load()).redis.scanPlan(),
+    respKeyPage: async (request) => (await this.#keyList()).fetch(request),
+    actOnThreads: async (action) =>
+      this.#deps.thread.act(action) + (await this.#deps.actOnIoThreads(action)),
+    respAcks: async () => (await this.#load()).redis.acks(),
     respActivity: () => ({
       ...respActivity(this.#notePeak(takeMonotonicSnapshot(this.#sources)), this.#atRespReset),
       runId: this.#sources.store.runId,
@@ -141,6 +163,49 @@ export class AdminService {
       return null;
     },
   };
+
+  #load() {
+    this.#loading ??= this.#createDiagnostics();
+    return this.#loading;
+  }
+
+  async #keyList(): Promise<NodeDiagnostics['keyList']> {
+    return (await this.#load()).diagnostics.keyList;
+  }
+
+  async #createDiagnostics() {
+    const { NodeDiagnostics } = await import('../admin/diagnostics/diagnostics.js');
+    const { RespService } = await import('../admin/redis/respService.js');
+    const { settings, thread, logLines, inspectIoThreads } = this.#deps;
+    const { store, lane, view, progress, forwarder } = thread;
+    const common = {
+      ...systemRuntime,
+      view,
+      incompleteReason: () => incompleteReason(progress, view),
+      rpc: () => this.#sources.cluster && peerRpcOf(this.#sources.cluster),
+    };
+    const diagnostics = new NodeDiagnostics({
+      ...common,
+      lane,
+      logLines,
+      history: this.#history,
+      runId: store.runId,
+      maxWork: () => settings.current.config.maxWork,
+      settings: () => settings.current.describe(),
+      slowlogThresholdMs: () => settings.current.config.slowlogThresholdMs,
+      send: (request, callback) => thread.pipeline.callLocal(request, callback),
+      inspectThreads: async (topic) => [thread.inspect(topic), ...(await inspectIoThreads(topic))],
+    });
+    const redis = new RespService({
+      ...common,
+      store,
+      startedMs: this.#startedMs,
+      scan: diagnostics.keyList,
+      replication: progress && forwarder && { progress, forwarder },
+      gossipMembers: () => this.#sources.cluster?.gossip.members() ?? [],
+    });
+    return { diagnostics, redis };
+  }
 
   #notePeak(snapshot: Snapshot): Snapshot {
     this.#peakBytes = Math.max(this.#peakBytes, snapshot.store.memory.usedBytes);
@@ -155,41 +220,31 @@ export class AdminService {
   #stats(): StatsDocument {
     const { cluster, clocks } = this.#sources;
     const incomplete = cluster && incompleteReason(clocks, cluster.view);
-    const recent = recentSection(this.#diagnostics.history.latest);
+    const recent = recentSection(this.#history.latest);
     return { ...statsDocument(this.#sources), recent, incomplete };
   }
 
-  /** The metrics of this node only. */
-  readonly localMetrics = (): ReturnType<typeof collectNodeMetrics> =>
-    collectNodeMetrics(this.#sources);
-
   /** The summary that other nodes request for the cluster status. */
-  readonly nodeStats = (): NodeStats => {
+  #nodeStats(): NodeStats {
     const { store, keys, uptimeMs } = takeSnapshot(this.#sources);
-    const { cluster, clocks, strong, log } = this.#sources;
-    const state = clocks?.replicaState;
-    const recovering =
-      state !== undefined && cluster !== undefined && isBehind(state, cluster.view);
-    const clockIssue = this.#replicator?.clockIssue;
-    const raft = {
+    const { cluster, clocks, peers, strong, log, shared } = this.#sources;
+    const { latest } = this.#history;
+    const isStuck = shared.stuckThreads > 0;
+    return {
+      keys,
+      uptimeMs,
+      memoryBytes: store.memory.usedBytes,
+      memoryLimitBytes: store.memory.storeBytes,
+      requestsPerSecond: latest?.requests,
+      cpuPercent: latest?.cpu_percent,
+      lags: peers?.lags().map(({ id, ageMs }) => ({ id, ageMs })),
+      recovering: clocks && cluster && isBehind(clocks.replicaState, cluster.view),
+      clockIssue: peers?.clockIssue,
+      diskIssue: log?.issue,
+      threadIssue: isStuck ? 'has a stuck I/O thread, and ignores its peers' : undefined,
+      remotes: peers?.remotes?.reports(),
       instanceId: cluster?.view.instanceId,
       shards: strong?.status().map(shardReportOf),
     };
-    const remotes = this.#replicator?.remotes?.reports();
-    const memory = {
-      memoryBytes: store.memory.usedBytes,
-      memoryLimitBytes: store.memory.storeBytes,
-    };
-    const { latest } = this.#diagnostics.history;
-    const load = {
-      requestsPerSecond: latest?.requests,
-      cpuPercent: latest?.cpu_percent,
-      lags: this.#replicator?.lags().map(({ id, ageMs }) => ({ id, ageMs })),
-    };
-    const diskIssue = log?.issue;
-    const isStuck = this.#sources.shared.stuckThreads > 0;
-    const threadIssue = isStuck ? 'has a stuck I/O thread, and ignores its peers' : undefined;
-    const issues = { clockIssue, diskIssue, threadIssue };
-    return { keys, ...memory, ...load, uptimeMs, recovering, ...issues, remotes, ...raft };
-  };
+  }
 }

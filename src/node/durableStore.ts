@@ -3,11 +3,8 @@
  * A loading server holds the node's port during recovery.
  */
 
-import { systemClock } from '../base/clock.js';
 import type { Logger } from '../base/logger.js';
-import { systemRandom } from '../base/random.js';
 import { systemRuntime } from '../base/runtime.js';
-import { systemTimers } from '../base/timers.js';
 import { openRaftStorage } from '../cluster/strong/openRaftStorage.js';
 import type { FileStorage } from '../cluster/strong/storage.js';
 import { bindHost } from '../config/bindAddress.js';
@@ -47,15 +44,13 @@ export async function openStore(
   const { DataLog } = await import('../persistence/dataLog.js');
   const keys = new DataKeys(config.dataKeys ?? []);
   const dataLog = DataLog.open({
+    ...systemRuntime,
     folder,
     fsync: config.fsync,
     onDiskFull: config.onDiskFull,
     fileBytes: config.dataFileBytes,
     device: encryptedDevice(keys),
     tierBytes: config.tierBytes,
-    clock: systemClock,
-    random: systemRandom,
-    timers: systemTimers,
     logger: log,
   });
   try {
@@ -85,10 +80,10 @@ async function load(
     tls,
   );
   try {
-    const { cores } = detectMachine();
-    const jobs = await openJobs(Math.min(lanes - 1, cores), { secrets });
+    const loaders = Math.min(lanes - 1, detectMachine().cores);
+    const jobs = await openJobs(loaders, { secrets });
     try {
-      const loaderLanes = Array.from({ length: Math.min(lanes - 1, cores) }, (_, n) => n + 1);
+      const loaderLanes = Array.from({ length: loaders }, (_, n) => n + 1);
       const { store } = await log.recover(() => Store.create(options), jobs, loaderLanes);
       await log.start(store, { jobs, lane: lanes - 1, tierLane });
       return { store, log, loadingServer };

@@ -16,7 +16,7 @@ import {
 } from '../admin/operations.js';
 import { systemClock } from '../base/clock.js';
 import { messageOf } from '../base/errors.js';
-import { systemRandom } from '../base/random.js';
+import { systemRuntime } from '../base/runtime.js';
 import { sleep, systemTimers } from '../base/timers.js';
 import { deserializeClusterState } from '../cluster/sharedClusterState.js';
 import { WalState } from '../persistence/wal/walState.js';
@@ -69,13 +69,11 @@ export class IoThread {
     const store = Store.attach(data.store);
     this.#thread = new ServerThread({
       ...data,
+      ...systemRuntime,
       callRunner: LAZY_CALL_RUNNER,
       store,
       lane: store.openLane(data.lane),
       sharedState: new SharedState(data.sharedState),
-      clock: systemClock,
-      timers: systemTimers,
-      random: systemRandom,
       handleAdmin: (name, args) => this.#forwardAdmin(name, args),
       writeAudit: (event) => this.#post({ kind: 'audit', event }),
       onBackupFailed: (reason) => this.#post({ kind: 'backupFailed', reason }),

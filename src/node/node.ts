@@ -7,7 +7,6 @@
  */
 
 import type { Logger } from 'pino';
-import { ClusterAdmin } from '../admin/admin.js';
 import { peerRpcOf } from '../admin/peerMethods.js';
 import { fetchRemoteContacts } from '../admin/peerStats.js';
 import { type NotReadyReason, notReadyReason } from '../admin/readiness.js';
@@ -15,7 +14,6 @@ import { SettingsAdmin } from '../admin/settingsAdmin.js';
 import { systemClock } from '../base/clock.js';
 import { InputError, messageOf } from '../base/errors.js';
 import { withResolvers } from '../base/promises.js';
-import { systemRandom } from '../base/random.js';
 import { systemRuntime } from '../base/runtime.js';
 import { sleep, systemTimers } from '../base/timers.js';
 import { VERSION } from '../base/version.js';
@@ -53,7 +51,6 @@ import { Sweeper } from '../store/sweeper.js';
 import { ClusterView } from '../topology/view.js';
 import { AdminService } from './adminService.js';
 import { LAZY_CALL_RUNNER, loadCommandRunner } from './commandRunner.js';
-import { DiagnosticsService } from './diagnosticsService.js';
 import { drainNode } from './drain.js';
 import { type DurableStore, openStore } from './durableStore.js';
 import { EventLoopDelayMonitor } from './eventLoopDelay.js';
@@ -141,10 +138,10 @@ export async function startNode(config: Config, options: StartOptions = {}): Pro
   try {
     // A broken file must stop the start now, and not after the data log has been replayed.
     security = new NodeSecurity(config, log, systemRuntime);
-    tls = config.tls && new TlsReloader(config.tls, { ...systemRuntime, log });
+    tls = config.tls && new TlsReloader(config.tls, systemRuntime, log);
     // A name may have several addresses, and TCP and UDP must use the same one.
     const host = await resolveHost(bindHost(config));
-    return await loadAndListen({ ...config, host }, log, notifier, tls, security, logging);
+    return await loadAndListen({ ...config, host }, { logging, notifier, tls, security });
   } catch (error) {
     security?.stop();
     tls?.stop();
@@ -154,17 +151,19 @@ export async function startNode(config: Config, options: StartOptions = {}): Pro
   }
 }
 
-async function loadAndListen(
-  config: Config,
-  log: Logger,
-  notifier: ServiceNotifier | undefined,
-  tls: TlsReloader | undefined,
-  security: NodeSecurity,
-  logging: NodeLogging,
-): Promise<Node> {
-  const choice = await chooseListener(config, log);
-  const durable = await openStore(config, choice.threads, log, tls?.current);
-  const node = new RunningNode(config, choice, log, durable, notifier, tls, security, logging);
+/** The parts of a node that exist before its data is loaded. */
+interface EarlyParts {
+  readonly logging: NodeLogging;
+  readonly notifier: ServiceNotifier | undefined;
+  readonly tls: TlsReloader | undefined;
+  readonly security: NodeSecurity;
+}
+
+async function loadAndListen(config: Config, parts: EarlyParts): Promise<Node> {
+  const { logging, notifier, tls } = parts;
+  const choice = await chooseListener(config, logging.log);
+  const durable = await openStore(config, choice.threads, logging.log, tls?.current);
+  const node = new RunningNode(config, choice, durable, parts);
   try {
     await node.start();
   } catch (error) {
@@ -207,7 +206,6 @@ class RunningNode implements Node {
   readonly #events: KeyspaceNotifier;
   readonly #estimator: HitRatioEstimator | undefined;
   readonly #adminService: AdminService;
-  readonly #diagnostics: DiagnosticsService;
   readonly #security: NodeSecurity;
   #listener: Listener | undefined;
   #ports: PortListeners | undefined;
@@ -218,16 +216,12 @@ class RunningNode implements Node {
   constructor(
     config: Config,
     { factory, threads }: ListenerChoice,
-    log: Logger,
     { store, log: dataLog, loadingServer, raftStorage }: DurableStore,
-    notifier: ServiceNotifier | undefined,
-    tls: TlsReloader | undefined,
-    security: NodeSecurity,
-    logging: NodeLogging,
+    { logging, notifier, tls, security }: EarlyParts,
   ) {
     this.#config = config;
     this.#listenerFactory = factory;
-    this.#log = log;
+    this.#log = logging.log;
     this.#logging = logging;
     this.#notifier = notifier;
     this.#tls = tls;
@@ -243,7 +237,7 @@ class RunningNode implements Node {
     this.#strong = new StrongService({
       ...systemRuntime,
       config,
-      log,
+      log: this.#log,
       storage: raftStorage,
       view: this.#view,
       credentials: this.#clusterState?.credentials,
@@ -263,7 +257,6 @@ class RunningNode implements Node {
     this.#events = new KeyspaceNotifier({ ...systemRuntime, thread, lane, view: this.#view });
     this.#settings = this.#createSettings();
     this.#estimator = this.#createEstimator();
-    this.#diagnostics = this.#createDiagnostics();
     this.#adminService = this.#createAdminService();
     new EventLoopDelayMonitor(this.#thread.counters, systemClock, systemTimers);
   }
@@ -307,6 +300,7 @@ class RunningNode implements Node {
     const limits = limitsOf(this.#config, this.threads, openFilesMax());
     checkResourceLimits(this.#config, limits, this.#log);
     return new ServerThread({
+      ...systemRuntime,
       callRunner: LAZY_CALL_RUNNER,
       store: this.#store,
       lane: this.#lane,
@@ -315,9 +309,6 @@ class RunningNode implements Node {
       security: this.#security.state,
       writeAudit: (event) => this.#security.writeAudit(event),
       onBackupFailed: (reason) => this.#log.warn({ reason }, 'aborted a backup'),
-      clock: systemClock,
-      timers: systemTimers,
-      random: systemRandom,
       clusterState: this.#clusterState,
       handleAdmin: (name, args) => this.#adminService.handle(name, args),
       connectStrong: this.#strong.connect,
@@ -365,20 +356,6 @@ class RunningNode implements Node {
     return new HitRatioEstimator(this.#store, this.#config, deps);
   }
 
-  #createDiagnostics(): DiagnosticsService {
-    return new DiagnosticsService({
-      settings: () => this.#settings.current,
-      store: this.#store,
-      view: this.#view,
-      thread: this.#thread,
-      actOnIoThreads: async (action) => this.#supervisor?.act(action) ?? 0,
-      inspectIoThreads: async (topic) => this.#supervisor?.inspect(topic) ?? [],
-      progress: this.#clusterState?.progress,
-      lags: () => this.#replicator?.lags() ?? [],
-      logLines: () => this.#logging.recent.lines(),
-    });
-  }
-
   #createAdminService(): AdminService {
     const { policy, memoryBytes, maxValueBytes } = this.#config;
     const sources = {
@@ -402,7 +379,13 @@ class RunningNode implements Node {
       clocks: this.#clusterState?.progress,
       strong: this.#strong.groups,
     };
-    return new AdminService(sources, this.#diagnostics, this.#settings);
+    return new AdminService(sources, {
+      settings: this.#settings,
+      thread: this.#thread,
+      actOnIoThreads: async (action) => this.#supervisor?.act(action) ?? 0,
+      inspectIoThreads: async (topic) => this.#supervisor?.inspect(topic) ?? [],
+      logLines: () => this.#logging.recent.lines(),
+    });
   }
 
   /** Fatal: the main thread has failed, or an I/O thread that cannot be replaced. */
@@ -475,15 +458,7 @@ class RunningNode implements Node {
     const cluster = await this.#startCluster(clusterState, replicator);
     this.#cluster = cluster;
     replicator.repairs.serve(cluster.gossip.rpc);
-    const admin = new ClusterAdmin({
-      node: cluster,
-      timers: systemTimers,
-      clock: systemClock,
-      peers: replicator,
-      settings: this.#settings,
-      stats: this.#adminService.nodeStats,
-    });
-    this.#adminService.attachCluster(cluster, admin);
+    this.#adminService.attachCluster(cluster, replicator);
     void cluster.decommission.done.then(() => this.#onDecommissioned());
   }
 
@@ -536,6 +511,7 @@ class RunningNode implements Node {
     createRemotes: ReplicatorDeps['createRemotes'],
   ): Replicator {
     return new Replicator({
+      ...systemRuntime,
       createRemotes,
       store: this.#store,
       lane: this.#lane,
@@ -543,9 +519,6 @@ class RunningNode implements Node {
       view: this.#view,
       progress,
       credentials,
-      clock: systemClock,
-      timers: systemTimers,
-      random: systemRandom,
       log: this.#log,
       topologyVersion: () => this.#sharedState.minTopologyVersion,
       minThreadGeneration: () => this.#sharedState.minViewGeneration,
@@ -663,7 +636,7 @@ class RunningNode implements Node {
     this.#events.stop();
     this.#estimator?.stop();
     this.#changeRecorder.stop();
-    this.#diagnostics.stop();
+    this.#adminService.stop();
     this.#security.stop();
     this.#replicator?.stop();
     await this.#strong.close();

@@ -1,16 +1,9 @@
-/** Keeps a node's last valid TLS credentials, and replaces them when their files change. */
-import type { Clock } from '../base/clock.js';
 import type { Logger } from '../base/logger.js';
-import type { Timer, Timers } from '../base/timers.js';
+import type { Runtime } from '../base/runtime.js';
+import type { Timer } from '../base/timers.js';
 import type { TlsConfig } from '../config/config.js';
 import { watchFiles } from './fileWatch.js';
 import { loadTlsFiles, type TlsCredentials } from './tlsFiles.js';
-
-export interface TlsReloaderDeps {
-  readonly clock: Clock;
-  readonly timers: Timers;
-  readonly log: Logger;
-}
 
 export class TlsReloader {
   readonly #watch: Timer;
@@ -18,7 +11,7 @@ export class TlsReloader {
   #current: TlsCredentials;
 
   /** Throws `InputError` if the files are not valid. */
-  constructor(config: TlsConfig, { clock, timers, log }: TlsReloaderDeps) {
+  constructor(config: TlsConfig, { clock, timers }: Runtime, log: Logger) {
     this.#current = loadTlsFiles(config, clock.nowMs());
     const reload = (): void => {
       const credentials = loadTlsFiles(config, clock.nowMs());

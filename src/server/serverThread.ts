@@ -6,7 +6,8 @@
 import type { ThreadAction, ThreadReports, ThreadTopic } from '../admin/diagnostics/messages.js';
 import type { AdminHandler } from '../admin/operations.js';
 import type { Clock } from '../base/clock.js';
-import { type Random, seededRandom } from '../base/random.js';
+import { seededRandom } from '../base/random.js';
+import type { Runtime } from '../base/runtime.js';
 import { sleep, type Timer, type Timers } from '../base/timers.js';
 import { RequestSampler } from '../cluster/rebalance/requestSampler.js';
 import type { ReplicationProgress } from '../cluster/replication/replicationProgress.js';
@@ -72,7 +73,7 @@ import { Timeouts, tickMs } from './websocket/timeouts.js';
 /** The connections that a drain closes. */
 export type DrainScope = 'clients' | 'all';
 
-export interface ServerThreadDeps extends Pick<StagesDeps, 'callRunner'> {
+export interface ServerThreadDeps extends Runtime, Pick<StagesDeps, 'callRunner'> {
   readonly store: Store;
   readonly lane: StoreLane;
   readonly sharedState: SharedState;
@@ -82,9 +83,6 @@ export interface ServerThreadDeps extends Pick<StagesDeps, 'callRunner'> {
   readonly writeAudit: (event: AuditEvent) => void;
   /** Logs why a backup failed, which its client cannot be told. */
   readonly onBackupFailed?: (reason: string) => void;
-  readonly clock: Clock;
-  readonly timers: Timers;
-  readonly random: Random;
   readonly handleAdmin: AdminHandler;
   readonly cluster: ClusterView;
   /** The data log, if persistence is on. */
@@ -463,11 +461,6 @@ export class ServerThread implements ExchangeHost {
     const connection = new Connection(this.#connectionDeps, socket, nowMs, initiator);
     this.pipeline.open(connection);
     return connection;
-  }
-
-  /** Must be called exactly once per connection, when its socket has closed. */
-  close(connection: Connection): void {
-    connection.onClose();
   }
 
   /** Counts a connection of another port. False if the node is draining or at its limit. */

@@ -113,6 +113,20 @@ export class ClusterView {
     return this.#self;
   }
 
+  /** The name under which this node reports: `self`, which it lacks if gossip is disabled. */
+  get name(): string {
+    return this.#self || 'standalone';
+  }
+
+  /** The ids of the other members. */
+  get peerIds(): string[] {
+    return membersOf(this.#topology).flatMap(({ id }) => (id === this.#self ? [] : [id]));
+  }
+
+  get livePeerIds(): string[] {
+    return this.peerIds.filter((id) => this.isAlive(id));
+  }
+
   /** This node's instance id; empty until known. */
   get instanceId(): string {
     return this.#instanceId;

@@ -96,7 +96,7 @@ it.each([
 it('a port that is in use stops the start', async () => {
   const other = createServer();
   onTestFinished(() => void other.close());
-  const port = await listenOn(other, { host: '127.0.0.1', port: 0, inUseMessage: '' });
+  const port = await listenOn(other, '127.0.0.1', 0);
   await expect(start({ flags: ['--grpc-port', '0', '--thrift-port', `${port}`] })).rejects.toThrow(
     new RegExp(`exited with 2:[^]*cannot listen on 127.0.0.1:${port}: the port is in use`),
   );

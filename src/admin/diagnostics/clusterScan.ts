@@ -8,13 +8,14 @@
 
 import { ignore } from '../../base/ignore.js';
 import { jsonKeyOf } from '../../pipeline/sampledKey.js';
+import { badRequest } from '../../protocol/badRequest.js';
 import { StatusError } from '../../protocol/errors.js';
 import type { DescribedKey, KeyPage, PrefixPage } from '../../protocol/http/diagnostics.js';
 import { keyTypeOf } from '../../protocol/keyTypes.js';
 import { STATUS } from '../../protocol/status.js';
 import { VALUE_ENCODINGS } from '../../protocol/typedValue.js';
 import { decodeCursor, encodeCursor, type KeyCursor } from './clusterScanCursor.js';
-import { type KeyListRequest, type PrefixRequest, STANDALONE } from './messages.js';
+import type { KeyListRequest, PrefixRequest } from './messages.js';
 import {
   type NodeKeys,
   type NodePage,
@@ -36,8 +37,7 @@ export type UserPageRequest = NodePageRequest & Pick<KeyListRequest, 'user'>;
 
 type ScanState = Omit<KeyPage, 'keys'>;
 
-const badCursor = (): StatusError =>
-  new StatusError(STATUS.BAD_REQUEST, 'cursor must be one from an earlier page');
+const badCursor = (): StatusError => badRequest('cursor must be one from an earlier page');
 
 /** The error of a scan that would miss keys. */
 export function incompleteScan(reason: string): StatusError {
@@ -78,10 +78,6 @@ export class ClusterScan {
 
   constructor(deps: ClusterScanDeps) {
     this.#deps = deps;
-  }
-
-  get #self(): string {
-    return this.#deps.view.self || STANDALONE;
   }
 
   get #version(): number {
@@ -160,9 +156,9 @@ export class ClusterScan {
 
   /** The members that hold keys and are not skipped, in the order in which they are scanned. */
   owners(skipped: readonly string[]): string[] {
-    const { topology } = this.#deps.view;
+    const { topology, name } = this.#deps.view;
     const members = (topology?.previous ?? topology?.target)?.members;
-    const ids = members?.filter(({ weight }) => weight > 0).map(({ id }) => id) ?? [this.#self];
+    const ids = members?.filter(({ weight }) => weight > 0).map(({ id }) => id) ?? [name];
     return ids.filter((id) => !skipped.includes(id)).sort();
   }
 
@@ -213,7 +209,7 @@ export class ClusterScan {
 
   async #fetchNow(request: NodePageRequest): Promise<NodePage | undefined> {
     const { view, call } = this.#deps;
-    if (request.node === this.#self) return this.nodePage(request);
+    if (request.node === view.name) return this.nodePage(request);
     return view.isAlive(request.node) ? call(request.node, request) : undefined;
   }
 

@@ -2,10 +2,9 @@
 
 import type { ByNode, Diagnostics } from '../../protocol/http/diagnostics.js';
 import { KeyScope } from '../../security/roles.js';
-import { membersOf } from '../../topology/topology.js';
 import type { PeerRpc } from '../peerMethods.js';
 import { ClusterScan, type ClusterScanDeps } from './clusterScan.js';
-import { type DiagnosticRequest, STANDALONE } from './messages.js';
+import type { DiagnosticRequest } from './messages.js';
 import {
   createNodeReporter,
   type NodeReporter,
@@ -38,15 +37,14 @@ export class NodeDiagnostics {
   async collect(request: DiagnosticRequest): Promise<ByNode<Diagnostics[Topic]>> {
     const { topic, scope, sinceMs, readable } = request;
     const { view, clock, rpc } = this.#deps;
-    const self = view.self || STANDALONE;
-    const members = scope === 'node' ? [] : membersOf(view.topology).map(({ id }) => id);
-    const ids = [...new Set([self, ...members])].sort();
-    const peers = ids.filter((id) => id !== self && view.isAlive(id));
+    const members = scope === 'node' ? [] : view.peerIds;
+    const ids = [view.name, ...members].sort();
+    const peers = members.filter((id) => view.isAlive(id));
     const [own, others] = await Promise.all([
       this.report(topic, sinceMs),
       rpc()?.callAll(peers, 'report', { topic, sinceMs }),
     ]);
-    const reports = new Map(others).set(self, own);
+    const reports = new Map(others).set(view.name, own);
     const keys = new KeyScope(readable);
     return {
       now_ms: clock.nowMs(),

@@ -1,5 +1,6 @@
 /** Checks a client's request for a page of keys, whichever protocol it came by. */
 import { DATABASE_RULE, isDatabase, storedKey } from '../../base/databases.js';
+import { badRequest } from '../../protocol/badRequest.js';
 import { StatusError } from '../../protocol/errors.js';
 import { literalPrefixOf, MAX_PATTERN_BYTES } from '../../protocol/resp/glob.js';
 import { STATUS } from '../../protocol/status.js';
@@ -23,8 +24,6 @@ export interface ScanPageRequest {
 
 /** The conditions that only the HTTP API has. */
 type Search = Pick<KeyFilter, 'match' | 'exclude' | 'types'>;
-
-const badRequest = (message: string): StatusError => new StatusError(STATUS.BAD_REQUEST, message);
 
 function checkLength(name: string, text: string | undefined, maxBytes: number): void {
   if (Buffer.byteLength(text ?? '') > maxBytes)

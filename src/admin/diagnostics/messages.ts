@@ -6,8 +6,6 @@ import type { SlowRequest } from '../../pipeline/slowLog.js';
 import type { Diagnostics } from '../../protocol/http/diagnostics.js';
 import type { KeyPrefix } from '../../security/roles.js';
 
-/** The name of a node that has none, because gossip is disabled. */
-export const STANDALONE = 'standalone';
 /** The most connections that a thread or a node lists. */
 export const MAX_LISTED_CLIENTS = 200;
 

@@ -19,13 +19,13 @@ import type { Clock } from '../../base/clock.js';
 import { prefixLength, storedKey } from '../../base/databases.js';
 import { ARENA_CURSORS, fromStoreCursor, toStoreCursor } from '../../base/numericCursor.js';
 import { incompleteReason, type ReplicaStates } from '../../cluster/replication/completeness.js';
+import { badRequest } from '../../protocol/badRequest.js';
 import { StatusError } from '../../protocol/errors.js';
 import { STATUS } from '../../protocol/status.js';
 import type { Lane, StoreLane } from '../../store/lane.js';
 import type { ClusterView } from '../../topology/view.js';
 import { incompleteScan, type UserPageRequest } from '../diagnostics/clusterScan.js';
 import { countKeys, KeyShare } from '../diagnostics/keyShare.js';
-import { STANDALONE } from '../diagnostics/messages.js';
 import { countShare } from '../diagnostics/nodeScan.js';
 import type { AdminHandler } from '../operations.js';
 import type { ScanPlan, ScanSource } from './messages.js';
@@ -136,7 +136,7 @@ export class NumericScan {
     const plan = this.#currentPlan();
     if (plan?.version !== (view.topology?.version ?? 0) || plan.gap !== undefined) return undefined;
     const place = placeOf(plan, request);
-    if (place?.source.id !== (view.self || STANDALONE)) return undefined;
+    if (place?.source.id !== view.name) return undefined;
     if (incompleteReason(progress, view) !== undefined) return undefined;
     const { database, prefix, types, limit, isCount } = request;
     const count = isCount
@@ -183,8 +183,7 @@ export class NumericScan {
     const at = { version, skipped, node, run, position: String(toStoreCursor(place.offset)) };
     const page = await this.#deps.handleAdmin('respKeyPage', { ...filter, ...at });
     if (page === undefined) return undefined;
-    if ('refusal' in page && page.refusal === 'cursor')
-      throw new StatusError(STATUS.BAD_REQUEST, 'invalid cursor');
+    if ('refusal' in page && page.refusal === 'cursor') throw badRequest('invalid cursor');
     if ('refusal' in page || page.run !== run) return undefined;
     const names = page.keys.map((key) => Buffer.from(key, 'base64'));
     const bounds: number[] = [];

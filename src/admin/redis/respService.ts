@@ -4,10 +4,8 @@ import type { Clock } from '../../base/clock.js';
 import { type GossipMember, isPresent } from '../../cluster/membership/member.js';
 import { type CatchUpDeps, hasCaughtUpWith } from '../../cluster/replication/catchUpCheck.js';
 import type { Store } from '../../store/store.js';
-import { membersOf } from '../../topology/topology.js';
 import type { ClusterView } from '../../topology/view.js';
 import type { ClusterScan } from '../diagnostics/clusterScan.js';
-import { STANDALONE } from '../diagnostics/messages.js';
 import type { PeerRpc } from '../peerMethods.js';
 import type { AckResult, CatchUpReport, ScanPlan, ScanSource } from './messages.js';
 
@@ -32,10 +30,6 @@ export class RespService {
     this.#deps = deps;
   }
 
-  get #self(): string {
-    return this.#deps.view.self || STANDALONE;
-  }
-
   async scanPlan(): Promise<ScanPlan> {
     const { view, scan } = this.#deps;
     const version = view.topology?.version ?? 0;
@@ -52,26 +46,25 @@ export class RespService {
   async #describe(id: string): Promise<ScanSource | undefined> {
     const { view, rpc } = this.#deps;
     if (!view.isAlive(id)) return undefined;
-    return id === this.#self ? this.scanSource() : rpc()?.call(id, 'scanSource', null);
+    return id === view.name ? this.scanSource() : rpc()?.call(id, 'scanSource', null);
   }
 
   /** Undefined if this node may lack keys. */
   scanSource(): ScanSource | undefined {
-    const { store, incompleteReason } = this.#deps;
+    const { view, store, incompleteReason } = this.#deps;
     if (incompleteReason() !== undefined) return undefined;
-    return { id: this.#self, run: store.runId, arenas: store.arenas.length };
+    return { id: view.name, run: store.runId, arenas: store.arenas.length };
   }
 
   /** Any node may have executed the client's writes, so an owner must have the writes of all. */
   async acks(): Promise<AckResult> {
     const { view, clock, rpc, gossipMembers } = this.#deps;
-    const members = membersOf(view.topology).map(({ id }) => id);
-    const peers = members.filter((id) => id !== this.#self && view.isAlive(id));
+    const peers = view.livePeerIds;
     const [own, others] = await Promise.all([
       this.catchUp(peers),
-      rpc()?.callAll(peers, 'catchUp', [this.#self, ...peers]),
+      rpc()?.callAll(peers, 'catchUp', [view.name, ...peers]),
     ]);
-    const reports = [...new Map(others).set(this.#self, own)];
+    const reports = [...new Map(others).set(view.name, own)];
     const caughtUp = new Set(reports.filter(([, it]) => it.isCaughtUp === true).map(([id]) => id));
     let copies = caughtUp.size;
     for (const holders of view.distinctHolders())
@@ -87,7 +80,7 @@ export class RespService {
   /** Whether this node has all writes so far of the members `ids`. */
   async catchUp(ids: readonly string[]): Promise<CatchUpReport> {
     const { view, clock, replication, startedMs } = this.#deps;
-    const others = ids.filter((id) => id !== this.#self);
+    const others = ids.filter((id) => id !== view.name);
     const results = await Promise.all(
       others.map((id) => replication && hasCaughtUpWith({ ...replication, view, clock }, id)),
     );

@@ -1,5 +1,6 @@
 /** Sums the request tables of a node's threads. */
 import { type LatencyHistogram, mergeHistograms } from '../../base/latencyHistogram.js';
+import { sumOf } from '../../base/sum.js';
 import type { SharedState } from '../sharedState.js';
 import {
   type DatabaseCounts,
@@ -22,9 +23,6 @@ export interface RequestTotals {
   /** Of the reads and writes only, so that keepalives do not hide their latency. */
   readonly latency: LatencyHistogram;
 }
-
-const sumOf = <T>(items: readonly T[], read: (item: T) => number): number =>
-  items.reduce((sum, item) => sum + read(item), 0);
 
 function groupsOf<T, Key extends string | number>(items: T[], keyOf: (item: T) => Key): T[][] {
   const groups = new Map<Key, T[]>();

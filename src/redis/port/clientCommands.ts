@@ -14,6 +14,7 @@ import { argument, keyword, parseAtLeast, parseInteger } from '../engine/argumen
 import type { Arguments } from '../engine/redisCommand.js';
 import { fetchDiagnostic } from './admin/mainThreadRequests.js';
 import type { ConnectionCommand, ConnectionState } from './connectionState.js';
+import { subcommandError } from './errorReplies.js';
 import { type Outcome, SeveralReplies } from './serverCommand.js';
 import { TRACKING_COMMANDS } from './tracking/trackingCommands.js';
 
@@ -123,10 +124,7 @@ async function kill({ id, host }: ConnectionState, args: Arguments): Promise<Rep
 }
 
 async function unblock({ host }: ConnectionState, args: Arguments): Promise<Reply> {
-  if (args.length > 4)
-    throw new ReplyError(
-      `ERR unknown subcommand or wrong number of arguments for '${args[1]}'. Try CLIENT HELP.`,
-    );
+  if (args.length > 4) throw subcommandError('CLIENT', args);
   const reason = args.length === 4 ? keyword(args[3]) : 'TIMEOUT';
   if (reason !== 'TIMEOUT' && reason !== 'ERROR')
     throw new ReplyError('ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR');

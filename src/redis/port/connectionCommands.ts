@@ -11,6 +11,7 @@ import {
   status,
 } from '../../protocol/resp/reply.js';
 import { STATUS } from '../../protocol/status.js';
+import { DEFAULT_USER } from '../../security/callLimits.js';
 import { userOf } from '../../security/clientPrincipal.js';
 import { argument, keyword, parseDatabase, parseInteger } from '../engine/arguments.js';
 import { type Arguments, arityError } from '../engine/redisCommand.js';
@@ -20,7 +21,6 @@ import type { ConnectionCommand, ConnectionState } from './connectionState.js';
 import { HELLO_VERSION } from './serverCommand.js';
 
 const PONG = status('PONG');
-const DEFAULT_USER = 'default';
 /** The header of a JWT is a JSON object in Base64. */
 const JWT = /^eyJ[\w-]*\.[\w-]*\.[\w-]*$/;
 

@@ -15,6 +15,7 @@ import { userOf } from '../../security/clientPrincipal.js';
 import type { Principal } from '../../security/principal.js';
 import { LaneTrap } from '../../store/lane.js';
 import { NOT_AN_INTEGER } from '../engine/arguments.js';
+import type { Arguments } from '../engine/redisCommand.js';
 
 export const NO_AUTH = 'NOAUTH Authentication required.';
 export const NO_CHANNEL_PERMISSION = 'NOPERM No permissions to access a channel';
@@ -76,6 +77,12 @@ export function errorReplyOf(thrown: unknown): Reply {
   if (thrown instanceof ReplyError) return error(thrown.message);
   if (thrown instanceof StatusError) return error(statusErrorText(thrown.status, thrown.message));
   return error(`ERR internal error: ${messageOf(thrown)}`);
+}
+
+/** For a subcommand with too many arguments. */
+export function subcommandError(parent: string, args: Arguments): ReplyError {
+  const problem = `unknown subcommand or wrong number of arguments for '${args[1]}'`;
+  return new ReplyError(`ERR ${problem}. Try ${parent} HELP.`);
 }
 
 export function noPermissionError(principal: Principal, command: string): string {

@@ -15,7 +15,7 @@ import { ClientPrincipal } from '../../security/clientPrincipal.js';
 import { mayRead, type Subscriber } from '../../services/pubsub/subscriber.js';
 import { type Kind, MAX_NAME_BYTES, nameOf } from '../../services/pubsub/subscriptions.js';
 import type { Arguments } from '../engine/redisCommand.js';
-import { NO_CHANNEL_PERMISSION } from './errorReplies.js';
+import { NO_CHANNEL_PERMISSION, subcommandError } from './errorReplies.js';
 import {
   EncodedReplies,
   INVALIDATION_CHANNEL,
@@ -200,10 +200,7 @@ function publishCommand(name: string, flags: number, summary: string): ServerCom
 
 function channelsCommand(name: string, kind: Kind, summary: string): ServerCommand {
   const run = async (client: RespClient, args: Arguments): Promise<Reply> => {
-    if (args.length > 3) {
-      const problem = `unknown subcommand or wrong number of arguments for '${args[1]}'`;
-      throw new ReplyError(`ERR ${problem}. Try PUBSUB HELP.`);
-    }
+    if (args.length > 3) throw subcommandError('PUBSUB', args);
     checkLengths(args.slice(2), MAX_NAME_BYTES.pattern);
     const names = await client.host.thread.pubSub.list(client.principal, kind, args[2] ?? '*');
     return names.map(bytesOf);

@@ -17,10 +17,9 @@
  * A restore is idempotent, so one that has failed is finished by sending the whole backup again.
  */
 
-import type { Clock } from '../../base/clock.js';
 import { messageOf } from '../../base/errors.js';
-import type { Random } from '../../base/random.js';
-import type { Timer, Timers } from '../../base/timers.js';
+import type { Runtime } from '../../base/runtime.js';
+import type { Timer } from '../../base/timers.js';
 import { versionTimeMs } from '../../base/versionTime.js';
 import { BackupReader } from '../../persistence/backup/backupReader.js';
 import type { DataKeys } from '../../persistence/disk/encryption.js';
@@ -30,6 +29,8 @@ import { Session } from '../../pipeline/session.js';
 import { collectionTypeOf } from '../../protocol/collections.js';
 import type { FrameWriter } from '../../protocol/frameWriter.js';
 import { partialRestoreMessage } from '../../protocol/http/partialRestore.js';
+import type * as schemas from '../../protocol/http/responseSchemas.js';
+import type { DocumentOf } from '../../protocol/http/responseSchemas.js';
 import { isDamagedCollection } from '../../protocol/packed.js';
 import { encodeRequest, type Request } from '../../protocol/request.js';
 import { RequestReader } from '../../protocol/requestReader.js';
@@ -76,22 +77,12 @@ const STRONG_FAILURES: Readonly<Record<number, string>> = {
   [STATUS.UNAVAILABLE]: 'a shard of the strong keyspace has no leader',
 };
 
-/** The JSON reply to a completed restore. */
-export interface RestoreSummary {
-  readonly items: number;
-  readonly restored: number;
-  /** Not merged because the stored version is the same or newer, or a strong key that was kept. */
-  readonly older: number;
-  readonly expired: number;
-  /**
-   * Too large, malformed, siblings without multi-master or, when merging, carrying a future
-   * timestamp.
-   */
-  readonly refused: number;
-  /** Only in the restore of one node: the items that belong to others. */
-  readonly skipped?: number;
-}
-
+/**
+ * The JSON reply to a completed restore. An item is `older` if the stored version is the same or
+ * newer, or if it is a strong key that was kept. It is `refused` if it is too large or malformed,
+ * has siblings without multi-master or, when merging, carries a future timestamp.
+ */
+export type RestoreSummary = DocumentOf<typeof schemas.RestoreSummary>;
 /** A frame whose request ids count from 0. */
 interface Batch {
   readonly writer: FrameWriter;
@@ -104,7 +95,7 @@ export interface RestoreFailure {
   readonly message: string;
 }
 
-export interface RestoreDeps {
+export interface RestoreDeps extends Runtime {
   readonly pipeline: Pipeline;
   readonly merge: boolean;
   /** Absent if this node is the whole cluster. */
@@ -115,9 +106,6 @@ export interface RestoreDeps {
   readonly maxSkewMs: number;
   /** Returns the reason why merging is not allowed now, if any. */
   readonly checkMerge: () => string | undefined;
-  readonly clock: Clock;
-  readonly timers: Timers;
-  readonly random: Random;
   readonly maxFrameBytes: number;
   /** Candidate keys for decrypting the backup. */
   readonly keys: DataKeys;

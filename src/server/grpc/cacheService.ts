@@ -1,10 +1,10 @@
 /** The service `Cache`. */
 
+import { badRequest } from '../../protocol/badRequest.js';
 import { StatusError } from '../../protocol/errors.js';
 import { STATUS } from '../../protocol/status.js';
 import { MAX_BATCH_OPERATIONS } from '../operations/operationSession.js';
 import {
-  badRequest,
   isError,
   messageOf,
   OPCODES,

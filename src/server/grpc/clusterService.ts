@@ -1,6 +1,6 @@
 /** The service `Cluster`, which translates to and from the documents of the admin API. */
 import type { ChangeResult } from '../../admin/operations.js';
-import { badRequest } from '../operations/operations.js';
+import { badRequest } from '../../protocol/badRequest.js';
 import { changeCluster, clusterStatus } from '../ports/adminRequests.js';
 import { type Long, toNumber } from './schema.js';
 import type { ServiceBuilder } from './serviceBuilder.js';

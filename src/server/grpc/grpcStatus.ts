@@ -1,13 +1,13 @@
 /** The gRPC status of a failed call. */
 import { status as Code, Metadata, type StatusObject } from '@grpc/grpc-js';
 import { RefusedChange } from '../../admin/operations.js';
+import { badRequest } from '../../protocol/badRequest.js';
 import { InvalidArgumentError, StatusError } from '../../protocol/errors.js';
 import { STATUS, statusOf } from '../../protocol/status.js';
 
 export function toStatusError(error: unknown): StatusError {
   if (error instanceof StatusError) return error;
-  if (error instanceof InvalidArgumentError)
-    return new StatusError(STATUS.BAD_REQUEST, error.message);
+  if (error instanceof InvalidArgumentError) return badRequest(error.message);
   return new StatusError(STATUS.INTERNAL, 'internal error');
 }
 

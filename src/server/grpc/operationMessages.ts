@@ -1,11 +1,11 @@
 /** Translates the messages for operations on keys, which `Cache` and `Strong` have in common. */
 import type { FailedRequest } from '../../pipeline/requestStats/recorder.js';
+import { badRequest } from '../../protocol/badRequest.js';
 import { decodeLevel } from '../../protocol/consistencyLevel.js';
 import { STATUS, statusName } from '../../protocol/status.js';
 import { type TypedValue, VALUE_ENCODINGS } from '../../protocol/typedValue.js';
 import { OP_SCAN, OP_TXN } from '../../protocol/wire.js';
 import {
-  badRequest,
   isError,
   messageOf,
   OPCODES,

@@ -8,6 +8,7 @@ import protobuf from 'protobufjs';
 import { packageFile } from '../../base/packageRoot.js';
 import { COST, chargeWork } from '../../base/workBudget.js';
 import { isFromBudget } from '../../pipeline/budgetedTask.js';
+import { badRequest } from '../../protocol/badRequest.js';
 import { StatusError } from '../../protocol/errors.js';
 import { STATUS } from '../../protocol/status.js';
 import { MAX_BATCH_OPERATIONS } from '../operations/operationSession.js';
@@ -54,7 +55,7 @@ export function decode<Request>(type: protobuf.Type, bytes: Buffer): Request {
     return type.decode(input) as Request;
   } catch (error) {
     if (error instanceof StatusError || isFromBudget(error)) throw error;
-    throw new StatusError(STATUS.BAD_REQUEST, `the message is not a valid ${type.name}`);
+    throw badRequest(`the message is not a valid ${type.name}`);
   }
 }
 

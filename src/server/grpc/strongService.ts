@@ -1,6 +1,7 @@
 /** The service `Strong`. `protocol/transaction.ts` describes the request of a transaction. */
 
 import { withoutCharge } from '../../base/workBudget.js';
+import { badRequest } from '../../protocol/badRequest.js';
 import { StatusError } from '../../protocol/errors.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import { encodeRequest, type Request } from '../../protocol/request.js';
@@ -21,7 +22,7 @@ import {
   OP_COMPARE,
   OP_TXN,
 } from '../../protocol/wire.js';
-import { badRequest, requestOf, resultOf } from '../operations/operations.js';
+import { requestOf, resultOf } from '../operations/operations.js';
 import { addKeyMethods } from './cacheService.js';
 import type { GrpcCall } from './grpcCall.js';
 import {

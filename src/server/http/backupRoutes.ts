@@ -4,10 +4,8 @@
  */
 
 import { mergeRejectionReason } from '../../admin/readiness.js';
-import type { Clock } from '../../base/clock.js';
 import { messageOf } from '../../base/errors.js';
-import type { Random } from '../../base/random.js';
-import type { Timers } from '../../base/timers.js';
+import type { Runtime } from '../../base/runtime.js';
 import { incompleteReason } from '../../cluster/replication/completeness.js';
 import type { ReplicationProgress } from '../../cluster/replication/replicationProgress.js';
 import { DataKeys, NO_KEYS } from '../../persistence/disk/encryption.js';
@@ -18,7 +16,6 @@ import type { Limits } from '../../pipeline/limits.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
 import { MISSING_SHARDS_HEADER, SKIPPED_NODES_HEADER } from '../../protocol/http/backupHeaders.js';
 import type { Principal } from '../../security/principal.js';
-import { membersOf } from '../../topology/topology.js';
 import { hasFeature, missingFeatureReason } from '../../topology/versions.js';
 import type { ClusterView } from '../../topology/view.js';
 import { Backup, type BackupContents } from '../backup/backup.js';
@@ -38,12 +35,9 @@ const ONLY_THIS_NODE = 'to back up only this node, use --node (?scope=node over 
 /** Maximum clock skew of merged versions on a standalone node. */
 const STANDALONE_MAX_SKEW_MS = 60_000;
 
-export interface BackupRoutesDeps {
+export interface BackupRoutesDeps extends Runtime {
   readonly pipeline: Pipeline;
   readonly limits: Limits;
-  readonly clock: Clock;
-  readonly timers: Timers;
-  readonly random: Random;
   /** The data log, if persistence is on. Backups are encrypted with its key. */
   readonly log: LogLink | undefined;
   /** Source of the clock skew and recovery state. Absent on a standalone node. */
@@ -146,16 +140,10 @@ export class BackupRoutes {
   /** The way to the other nodes; undefined if this node is the whole cluster. */
   #peers(): SourceDeps | undefined {
     const { cluster: view, progress, forwarder, clock, timers, pipeline } = this.#deps;
-    const isAlone = membersOf(view.topology).every(({ id }) => id === view.self);
-    if (!progress || !forwarder || (view.topology !== undefined && isAlone)) return undefined;
-    return {
-      view,
-      progress,
-      forwarder,
-      clock,
-      timers,
-      callLocal: pipeline.callLocal.bind(pipeline),
-    };
+    const isAlone = view.topology !== undefined && view.peerIds.length === 0;
+    if (!progress || !forwarder || isAlone) return undefined;
+    const callLocal = pipeline.callLocal.bind(pipeline);
+    return { view, progress, forwarder, clock, timers, callLocal };
   }
 
   #backup(exchange: HttpExchange, transfer: Transfer, options: Options): void {
@@ -250,20 +238,16 @@ export class BackupRoutes {
     record.kind === 'put' && this.#deps.cluster.owns(record.key());
 
   #restore(exchange: HttpExchange, transfer: Transfer, { scope, flags }: Options): void {
-    const { pipeline, limits, clock, timers, reply } = this.#deps;
-    const { progress, cluster, random } = this.#deps;
+    const { limits, clock, reply, progress, cluster } = this.#deps;
     const peers = this.#peers();
     const isPartial = scope === 'node' && peers !== undefined;
     const restore = new Restore({
-      pipeline,
+      ...this.#deps,
       merge: flags.includes('merge'),
       peers,
       isSelected: isPartial ? this.#isOwnItem : undefined,
       maxSkewMs: progress?.maxVersionLeadMs(clock.nowMs()) ?? STANDALONE_MAX_SKEW_MS,
       checkMerge: () => mergeRejectionReason(progress, cluster),
-      clock,
-      timers,
-      random,
       maxFrameBytes: limits.maxFrameBytes,
       keys: this.#keys,
       buffers: this.#buffers,

@@ -1,12 +1,12 @@
 /** `GET /v1/collections/{key}` lists the elements of a hash, list, set or sorted set. */
 
 import { COST, chargeWork } from '../../base/workBudget.js';
+import { badRequest } from '../../protocol/badRequest.js';
 import { jsonElements } from '../../protocol/packed.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS, type StatusName } from '../../protocol/status.js';
 import { elementsRequest, type Query, readElements } from '../../protocol/storedItems.js';
 import { readText } from '../../protocol/text.js';
-import { badRequest } from '../operations/operations.js';
 import { etagOf } from './etags.js';
 import type { Reply } from './exchange.js';
 import type { KeyCall } from './keyCall.js';

@@ -1,10 +1,10 @@
 /** `POST /v1/commands`. `redis/port/httpCommands.ts` runs the commands. */
 
 import { messageOf } from '../../base/errors.js';
+import { badRequest } from '../../protocol/badRequest.js';
 import { StatusError } from '../../protocol/errors.js';
 import { RESP_MEDIA_TYPE } from '../../protocol/http/httpRoutes.js';
 import { ClientPrincipal } from '../../security/clientPrincipal.js';
-import { badRequest } from '../operations/operations.js';
 import type { CommandRequest, Reply, RunCommands } from './exchange.js';
 import type { KeyCall } from './keyCall.js';
 import { codeReply, NO_SNIFFING, statusReply } from './replies.js';

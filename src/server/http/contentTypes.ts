@@ -6,6 +6,7 @@
 import { toJsonText } from '../../base/json.js';
 import { COST, chargeWork } from '../../base/workBudget.js';
 import { fitsBudget } from '../../pipeline/budgetedTask.js';
+import { badRequest } from '../../protocol/badRequest.js';
 import { InvalidArgumentError, StatusError } from '../../protocol/errors.js';
 import { unpack } from '../../protocol/messagePack.js';
 import { STATUS } from '../../protocol/status.js';
@@ -16,7 +17,7 @@ import {
   typedValueOf,
   type ValueEncoding,
 } from '../../protocol/typedValue.js';
-import { badRequest, checkValue, MAX_JSON_BYTES } from '../operations/operations.js';
+import { checkValue, MAX_JSON_BYTES } from '../operations/operations.js';
 import { chargeConversion } from './messagePackCost.js';
 
 export type { StoredValue };

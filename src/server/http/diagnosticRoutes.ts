@@ -1,20 +1,19 @@
 /** The queries of the key scans, `/v1/diagnostics/…` and `/metrics`; the body of `/v1/whoami`. */
 
 import { keyListRequest } from '../../admin/diagnostics/keyListRequest.js';
-import {
-  type DiagnosticRequest,
-  type KeyListRequest,
-  type PrefixRequest,
-  STANDALONE,
+import type {
+  DiagnosticRequest,
+  KeyListRequest,
+  PrefixRequest,
 } from '../../admin/diagnostics/messages.js';
 import { VERSION } from '../../base/version.js';
+import { badRequest } from '../../protocol/badRequest.js';
 import type { WhoAmI } from '../../protocol/http/diagnostics.js';
 import { HTTP_ROUTES } from '../../protocol/http/httpRoutes.js';
 import { KEY_TYPES, kindOfKeyType } from '../../protocol/keyTypes.js';
 import { ClientPrincipal, readableKeys } from '../../security/clientPrincipal.js';
 import type { Principal } from '../../security/principal.js';
 import type { ClusterView } from '../../topology/view.js';
-import { badRequest } from '../operations/operations.js';
 import type { Reply } from './exchange.js';
 import { parseDatabaseParameter, parseFlag } from './queryParameters.js';
 import { jsonReply } from './replies.js';
@@ -33,7 +32,7 @@ export function whoAmIReply(principal: Principal, view: ClusterView): Reply {
     user: client?.userName ?? null,
     roles: client?.privileges.roles ?? ['admin'],
     operations: [...new Set(permitted.map(({ name }) => name))],
-    node: view.self || STANDALONE,
+    node: view.name,
     cluster: view.topology?.name ?? null,
     version: VERSION,
   };

@@ -12,6 +12,7 @@ import { InlineBudget, NEEDS_TURN, runCostly } from '../../pipeline/budgetedTask
 import type { Limits } from '../../pipeline/limits.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
 import { TokenState } from '../../pipeline/tokenState.js';
+import { badRequest } from '../../protocol/badRequest.js';
 import {
   CONSISTENCY_LEVELS,
   encodeLevel,
@@ -35,7 +36,6 @@ import type { AccessControl } from '../../security/accessControl.js';
 import { poolUserOf } from '../../security/clientPrincipal.js';
 import type { Principal } from '../../security/principal.js';
 import type { ClusterView } from '../../topology/view.js';
-import { badRequest } from '../operations/operations.js';
 import { type RoutedRequest, readAuthorizedBody, refuseWrite } from './authorizedBody.js';
 import { type StoredValue, storedValueOf } from './contentTypes.js';
 import type { HttpExchange, Reply, RunCommands } from './exchange.js';

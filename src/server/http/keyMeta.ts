@@ -1,6 +1,5 @@
 /** `GET /v1/meta/{key}`. Its requests are inspections, so they are no access to the key. */
 
-import { STANDALONE } from '../../admin/diagnostics/messages.js';
 import { databaseOf } from '../../base/databases.js';
 import { routingSlotOf } from '../../base/slot.js';
 import type { KeyMeta } from '../../protocol/http/diagnostics.js';
@@ -96,12 +95,11 @@ class MetaRead {
     const isTagged = response.encoding === TYPE_TAGGED;
     const entry = isTagged ? decodeTaggedEntry(bodyOf(response)) : undefined;
     this.#tags = [...(entry?.tags ?? [])];
-    const { self } = this.#view;
     this.#meta = {
       ...content,
       ...(entry !== undefined && { tags: [...entry.tags.keys()] }),
       slot: routingSlotOf(this.#view.unsharded, this.#key),
-      owners: this.#view.groupsOf(this.#key)[0]?.map(({ id }) => id) ?? [self || STANDALONE],
+      owners: this.#view.groupsOf(this.#key)[0]?.map(({ id }) => id) ?? [this.#view.name],
     };
   }
 

@@ -5,9 +5,9 @@
 
 import { messageOf } from '../../base/errors.js';
 import type { Limits } from '../../pipeline/limits.js';
+import { badRequest } from '../../protocol/badRequest.js';
 import { StatusError } from '../../protocol/errors.js';
 import { MAX_STRONG_REQUEST_BYTES } from '../../protocol/transaction.js';
-import { badRequest } from '../operations/operations.js';
 import { getCollection } from './collections.js';
 import { postCommands } from './commands.js';
 import type { RouteHandler, RouteHandlers } from './exchange.js';

@@ -3,10 +3,11 @@
  * The core checks and writes atomically, so only its own conditions are supported: absent, present,
  * or one exact version.
  */
+
+import { badRequest } from '../../protocol/badRequest.js';
 import { StatusError } from '../../protocol/errors.js';
 import { STATUS } from '../../protocol/status.js';
 import { FLAG_IF_ABSENT, FLAG_IF_PRESENT, FLAG_VERSION } from '../../protocol/wire.js';
-import { badRequest } from '../operations/operations.js';
 import { parseEtags } from './etags.js';
 import type { RequestHeaders } from './exchange.js';
 

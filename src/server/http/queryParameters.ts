@@ -1,8 +1,8 @@
 /** The query parameters that several routes share. */
 import { parseDuration } from '../../base/durations.js';
 import { messageOf } from '../../base/errors.js';
+import { badRequest } from '../../protocol/badRequest.js';
 import { MAX_TTL_MS } from '../../protocol/wire.js';
-import { badRequest } from '../operations/operations.js';
 
 /** True for `?name` and `?name=true`; undefined for any value but those and `false`. */
 export function flagOf(query: URLSearchParams, name: string): boolean | undefined {

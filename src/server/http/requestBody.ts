@@ -20,9 +20,6 @@ export class RequestBody {
   #bytes = 0;
   #onRead: (() => void) | undefined;
   #sink: ((chunk: Uint8Array, isLast: boolean) => void) | undefined;
-  /** The chunks that arrive while the request has no handler yet. */
-  #early: [chunk: Uint8Array, isLast: boolean][] | undefined;
-
   /** `expected` is whether the headers announce a body. */
   constructor(expected: boolean) {
     this.#pending = expected;
@@ -50,26 +47,9 @@ export class RequestBody {
     else callback();
   }
 
-  /** Keeps arriving chunks until `resume`. The caller must stop the socket from reading. */
-  suspend(): void {
-    this.#early = [];
-  }
-
-  /** Runs `handler`, which may ask for the body, and then passes on the chunks that were kept. */
-  resume(handler: () => void): void {
-    const early = this.#early ?? [];
-    this.#early = undefined;
-    handler();
-    for (const [chunk, isLast] of early) this.push(chunk, isLast);
-  }
-
-  /** `chunk` is valid only during the call. */
+  /** The last chunk is empty. */
   push(chunk: Uint8Array, isLast: boolean): void {
     if (!this.#pending) return;
-    if (this.#early !== undefined) {
-      this.#early.push([new Uint8Array(chunk), isLast]);
-      return;
-    }
     if (this.#sink !== undefined) {
       if (isLast) this.#pending = false;
       this.#sink(chunk, isLast);
@@ -89,7 +69,7 @@ export class RequestBody {
       this.#complete(undefined);
       return;
     }
-    if (chunk.length > 0) this.#chunks.push(chunk.slice());
+    if (chunk.length > 0) this.#chunks.push(chunk);
     if (!isLast) return;
     this.#complete(this.#chunks.length === 1 ? this.#chunks[0] : Buffer.concat(this.#chunks));
   }

@@ -7,14 +7,7 @@
 
 import type { AdminHandler } from '../../admin/operations.js';
 import { notLiveReason, notReadyReason } from '../../admin/readiness.js';
-import type { Clock } from '../../base/clock.js';
 import { messageOf } from '../../base/errors.js';
-import type { Random } from '../../base/random.js';
-import type { Timers } from '../../base/timers.js';
-import type { ReplicationProgress } from '../../cluster/replication/replicationProgress.js';
-import type { LogLink } from '../../pipeline/executor.js';
-import type { Limits } from '../../pipeline/limits.js';
-import type { Pipeline } from '../../pipeline/pipeline.js';
 import type { RequestRecorder } from '../../pipeline/requestStats/recorder.js';
 import {
   COUNTER,
@@ -28,7 +21,6 @@ import { SOCKET_PATH } from '../../protocol/wire.js';
 import { type AccessControl, type Login, Refusal } from '../../security/accessControl.js';
 import { ClientPrincipal } from '../../security/clientPrincipal.js';
 import { CLIENT, type Principal, UNAUTHENTICATED } from '../../security/principal.js';
-import type { ClusterView } from '../../topology/view.js';
 import { AdminRoutes } from './adminRoutes.js';
 import { admitRequest, PendingLogins, refusalReply, tokenIn } from './authentication.js';
 import { BackupRoutes, type BackupRoutesDeps } from './backupRoutes.js';
@@ -48,15 +40,7 @@ import {
 } from './replies.js';
 import { RequestCounter } from './requestCounter.js';
 
-export interface HttpRouterDeps extends Pick<BackupRoutesDeps, 'forwarder' | 'onBackupFailed'> {
-  readonly pipeline: Pipeline;
-  readonly limits: Limits;
-  /** Source of the clock skew and recovery state. Absent on a standalone node. */
-  readonly progress?: ReplicationProgress | undefined;
-  readonly cluster: ClusterView;
-  readonly clock: Clock;
-  readonly timers: Timers;
-  readonly random: Random;
+export interface HttpRouterDeps extends Omit<BackupRoutesDeps, 'reply' | 'count' | 'corsHeaders'> {
   /** Absent if every client may do everything. */
   readonly access: AccessControl | undefined;
   /** The thread's `ConnectionReserve`. */
@@ -68,10 +52,6 @@ export interface HttpRouterDeps extends Pick<BackupRoutesDeps, 'forwarder' | 'on
   readonly recorder: RequestRecorder;
   readonly handleAdmin: AdminHandler;
   readonly runCommands: RunCommands;
-  /** Runs a callback. An exception fails the thread. */
-  readonly guard: (work: () => void) => void;
-  /** The data log, if persistence is on. */
-  readonly log: LogLink | undefined;
 }
 
 const PATHS = [...new Set(HTTP_ROUTES.map(({ path }) => path))];

@@ -2,6 +2,7 @@
 
 import { isUtf8 } from 'node:buffer';
 import { COST, chargeWork } from '../../base/workBudget.js';
+import { badRequest } from '../../protocol/badRequest.js';
 import { toBase64Url } from '../../protocol/base64Url.js';
 import { StatusError } from '../../protocol/errors.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
@@ -22,7 +23,6 @@ import {
   OP_PUT_SIBLING,
   TYPE_SIBLINGS,
 } from '../../protocol/wire.js';
-import { badRequest } from '../operations/operations.js';
 import type { HttpExchange, Reply } from './exchange.js';
 import type { KeyCall } from './keyCall.js';
 import { parseTtl } from './queryParameters.js';

@@ -4,6 +4,7 @@ import { MAX_PAGE_KEYS } from '../../admin/diagnostics/keyListRequest.js';
 import { asBuffer } from '../../base/asBuffer.js';
 import { COST, chargeWork } from '../../base/workBudget.js';
 import { jsonKeyOf } from '../../pipeline/sampledKey.js';
+import { badRequest } from '../../protocol/badRequest.js';
 import type { LockPage, StrongKeyPage } from '../../protocol/http/diagnostics.js';
 import type { Request } from '../../protocol/request.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
@@ -17,7 +18,6 @@ import {
 } from '../../protocol/strongScan.js';
 import { VALUE_ENCODINGS } from '../../protocol/typedValue.js';
 import { DEFAULT_SCAN_LIMIT } from '../../protocol/wire.js';
-import { badRequest } from '../operations/operations.js';
 import type { Reply } from './exchange.js';
 import type { KeyCall } from './keyCall.js';
 import { codeReply, jsonReply } from './replies.js';

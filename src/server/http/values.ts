@@ -1,3 +1,4 @@
+import { badRequest } from '../../protocol/badRequest.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
 import {
@@ -13,7 +14,6 @@ import {
   OP_TOUCH,
   TYPE_TAGGED,
 } from '../../protocol/wire.js';
-import { badRequest } from '../operations/operations.js';
 import { representationOf } from './contentTypes.js';
 import { etagOf, matchesStrongly, matchesWeakly, parseEtags } from './etags.js';
 import type { HttpExchange, Reply } from './exchange.js';

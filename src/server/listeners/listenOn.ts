@@ -2,21 +2,11 @@
 import type { Server } from 'node:net';
 import { codeOf, InputError } from '../../base/errors.js';
 
-/** `inUseMessage` is the reason reported for EADDRINUSE. */
-export interface ListenOptions {
-  readonly host: string;
-  readonly port: number;
-  readonly inUseMessage: string;
-}
-
 /** Resolves with the bound port. Rejects with `InputError`. */
-export function listenOn(
-  server: Server,
-  { host, port, inUseMessage }: ListenOptions,
-): Promise<number> {
+export function listenOn(server: Server, host: string, port: number): Promise<number> {
   return new Promise((resolve, reject) => {
     server.once('error', (error) => {
-      const reason = codeOf(error) === 'EADDRINUSE' ? inUseMessage : error.message;
+      const reason = codeOf(error) === 'EADDRINUSE' ? 'the port is in use' : error.message;
       reject(new InputError(`cannot listen on ${host}:${port}: ${reason}`));
     });
     server.listen(port, host, () => {

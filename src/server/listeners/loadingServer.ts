@@ -34,7 +34,7 @@ export async function openLoadingServer(
   server.setTimeout(IDLE_TIMEOUT_MS);
   server.on('upgrade', (_, stream: Duplex) => rejectUpgrade(stream, loadingReply(progress())));
   const listener = tls === undefined ? server : withTls(server, tls);
-  const actual = await listenOn(listener, { host, port, inUseMessage: 'the port is in use' });
+  const actual = await listenOn(listener, host, port);
   const close = async (): Promise<void> => {
     // Let the event loop accept the backlog first; closing would reset those connections.
     await new Promise<void>((resolve) => systemTimers.soon(resolve));

@@ -78,7 +78,7 @@ export class SocketDistributor {
 
   /** Resolves with the bound port. Rejects with `InputError`. */
   async listen(host: string, port: number): Promise<number> {
-    const bound = await listenOn(this.#server, { host, port, inUseMessage: 'the port is in use' });
+    const bound = await listenOn(this.#server, host, port);
     this.#bypassSockets();
     return bound;
   }

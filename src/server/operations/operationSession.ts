@@ -13,7 +13,7 @@ import { FrameWriter } from '../../protocol/frameWriter.js';
 import { encodeRequest } from '../../protocol/request.js';
 import { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
-import { NAMESPACE_STRONG, OP_GET } from '../../protocol/wire.js';
+import { MAX_DEADLINE_MS, NAMESPACE_STRONG, OP_GET } from '../../protocol/wire.js';
 import type { Principal } from '../../security/principal.js';
 import {
   checkCost,
@@ -47,8 +47,6 @@ interface Batch {
   valueBytes: number;
 }
 
-/** The request header has 16 bits for it. */
-const MAX_DEADLINE_MS = 0xffff;
 const KEEP_BYTES = 64 * 1024;
 
 const TOO_MANY: OperationResult = {

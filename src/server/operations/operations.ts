@@ -6,7 +6,7 @@
 import { isUtf8 } from 'node:buffer';
 import { DATABASE_RULE, isDatabase } from '../../base/databases.js';
 import { chargeWork } from '../../base/workBudget.js';
-import { InvalidArgumentError, StatusError } from '../../protocol/errors.js';
+import { InvalidArgumentError } from '../../protocol/errors.js';
 import type { Request } from '../../protocol/request.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS, statusOf } from '../../protocol/status.js';
@@ -193,10 +193,6 @@ export type Failure = Pick<OperationResult, 'status' | 'message'>;
 /** The statuses up to `VERSION_MISMATCH` are results, and have the numbers of their `Reason`. */
 export function isError({ status }: Failure): boolean {
   return status > STATUS.VERSION_MISMATCH;
-}
-
-export function badRequest(message: string): StatusError {
-  return new StatusError(STATUS.BAD_REQUEST, message);
 }
 
 export function messageOf({ status, message }: Failure): string {

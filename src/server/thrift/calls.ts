@@ -6,6 +6,7 @@
 
 import type { ScanPageRequest } from '../../admin/diagnostics/keyListRequest.js';
 import { DATABASE_RULE, isDatabase } from '../../base/databases.js';
+import { badRequest } from '../../protocol/badRequest.js';
 import { decodeLevel } from '../../protocol/consistencyLevel.js';
 import { StatusError } from '../../protocol/errors.js';
 import { passwordToken } from '../../protocol/hello.js';
@@ -13,7 +14,7 @@ import { STATUS } from '../../protocol/status.js';
 import { type TypedValue, VALUE_ENCODINGS } from '../../protocol/typedValue.js';
 import { OP_SCAN } from '../../protocol/wire.js';
 import { MAX_BATCH_OPERATIONS } from '../operations/operationSession.js';
-import { badRequest, OPCODES, type Operation } from '../operations/operations.js';
+import { OPCODES, type Operation } from '../operations/operations.js';
 import type { MessageReader } from './messageReader.js';
 
 type Kind = Operation['kind'];

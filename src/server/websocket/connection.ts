@@ -35,7 +35,7 @@ import { ClientPrincipal } from '../../security/clientPrincipal.js';
 import { UNAUTHENTICATED } from '../../security/principal.js';
 import { closeCounter, closeReason } from './closeCodes.js';
 import type { Handshake, HandshakeResult, Initiator } from './handshake.js';
-import type { Socket } from './socket.js';
+import { DROPPED, SENT, type Socket } from './socket.js';
 
 /** Shared by all connections of a thread. */
 export interface ConnectionDeps {
@@ -49,9 +49,6 @@ export interface ConnectionDeps {
   readonly createCipher?: ((send: (message: Uint8Array) => void) => ResponderCipher) | undefined;
 }
 
-/** Results of `Socket.send`. */
-const DROPPED = 2;
-const SENT = 1;
 /** The memory of a kept frame besides its bytes. */
 const EARLY_FRAME_OVERHEAD_BYTES = 256;
 
@@ -346,7 +343,7 @@ export class Connection extends Session {
     return socket;
   }
 
-  /** Called when the socket has closed, from either side. */
+  /** Must be called exactly once, when the socket has closed, from either side. */
   onClose(): void {
     for (const release of this.#releases.splice(0)) release();
     this.#socket = undefined;

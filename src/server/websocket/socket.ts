@@ -1,3 +1,8 @@
+/** Results of `Socket.send`. */
+export const BUFFERED = 0;
+export const SENT = 1;
+export const DROPPED = 2;
+
 /**
  * A WebSocket, independent of the listener. The method names are those of uWebSockets.js, so that
  * its sockets need no wrapper on the response path. No method may be called after either side has

@@ -1,10 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import type { NodeStats, ShardReport } from '../../../src/admin/nodeStats.js';
-import {
-  parseResetRequest,
-  type ResetInputs,
-  resetChanges,
-} from '../../../src/admin/shardReset.js';
+import { ResetShardRequest } from '../../../src/admin/requestSchemas.js';
+import { type ResetInputs, resetChanges } from '../../../src/admin/shardReset.js';
 import { shardIssues, shardViews, statusShardOf } from '../../../src/admin/shardStatus.js';
 import { firstTopology, member } from '../cluster/support/clusters.js';
 
@@ -19,7 +16,7 @@ const votersOf = (ids: string): string[] => [...ids].map((id) => `${id}/${instan
 function node(id: string, report: Partial<ShardReport> = {}, more: Partial<NodeStats> = {}) {
   const group = { term: 1, commitIndex: 1, voterIds: votersOf('abc'), learners: [] };
   const election = { isLeader: false, leader: undefined, leaderlessMs: 0 };
-  const size = { keys: 0, waiters: 0, bytes: 0, quotaBytes: 9 };
+  const size = { keys: 0, bytes: 0, quotaBytes: 9 };
   const shards = [{ shard: 0, generation: GENERATION, ...group, ...election, ...size, ...report }];
   const stats = { keys: 0, memoryBytes: 0, uptimeMs: 0, instanceId: instanceOf(id), shards };
   return [id, { ...stats, ...more }] as const;
@@ -96,6 +93,6 @@ describe('a shard reset', () => {
 
   test.each([undefined, 1, { shard: '0' }, { shard: -1 }, { shard: 0, confirm: true }])(
     'does not accept the body %j',
-    (body) => expect(parseResetRequest(body)).toBeUndefined(),
+    (body) => expect(ResetShardRequest.safeParse(body).success).toBe(false),
   );
 });

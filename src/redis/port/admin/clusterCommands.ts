@@ -1,8 +1,3 @@
-/**
- * The commands with which Redis Cluster clients find the node of a key. The plain port refuses them
- * as a single Redis does, because some clients choose their mode by the reply.
- */
-import { STANDALONE } from '../../../admin/diagnostics/messages.js';
 import { SLOTS } from '../../../base/slot.js';
 import { map, OK, type Reply, ReplyError, verbatim } from '../../../protocol/resp/reply.js';
 import { encodeReply } from '../../../protocol/resp/replyWriter.js';
@@ -11,6 +6,8 @@ import { routedKey } from '../keyedCommands.js';
 import { EncodedReplies, type RespClient, type ServerCommand } from '../serverCommand.js';
 import { type Master, nodeIdOf, type SlotMap, type SlotRange } from './slotMap.js';
 import { READ_ONLY, SlotRouting } from './slotRouting.js';
+
+type Run = ServerCommand['run'];
 
 /** Throws `ReplyError` on the plain port. */
 export function checkClusterSupport({ host }: RespClient): void {
@@ -76,7 +73,7 @@ function infoReply({ masters, ranges, failedSlots, epoch }: SlotMap): Reply {
 }
 
 /** Encodes a reply once for each slot map and protocol version: it has many ranges. */
-function cached(build: (slotMap: SlotMap) => Reply): ServerCommand['run'] {
+function cached(build: (slotMap: SlotMap) => Reply): Run {
   const caches = { 2: new WeakMap<SlotMap, Uint8Array>(), 3: new WeakMap<SlotMap, Uint8Array>() };
   return (client) => {
     const slotMap = SlotRouting.of(client).mapFor(client);
@@ -93,71 +90,34 @@ function setReadOnly(client: RespClient): Reply {
   return OK;
 }
 
-const COMMON = { group: 'cluster', category: undefined, arity: 2 } as const;
+function clearReadOnly(client: RespClient): Reply {
+  if (READ_ONLY.has(client)) READ_ONLY.set(client, false);
+  return OK;
+}
 
-const COMMANDS: readonly ServerCommand[] = [
-  {
-    ...COMMON,
-    name: 'cluster|slots',
-    summary: 'Lists the slot ranges with the address of their master.',
-    run: cached(slotsReply),
-  },
-  {
-    ...COMMON,
-    name: 'cluster|shards',
-    summary: 'Lists the masters with their slot ranges.',
-    run: cached(shardsReply),
-  },
-  {
-    ...COMMON,
-    name: 'cluster|nodes',
-    summary: 'Lists the masters with their slot ranges, as text.',
-    run: cached(nodesReply),
-  },
-  {
-    ...COMMON,
-    name: 'cluster|info',
-    summary: 'Reports the state and size of the cluster.',
-    run: cached(infoReply),
-  },
-  {
-    ...COMMON,
-    name: 'cluster|keyslot',
-    arity: 3,
-    summary: 'Returns the slot of a key in the selected database.',
-    run: (client, args) => routedKey(client, argument(args, 2)).slot,
-  },
-  {
-    ...COMMON,
-    name: 'cluster|myid',
-    summary: 'Returns the id of this node: the SHA-1 of its name.',
-    run: ({ host }) => nodeIdOf(host.thread.view.self || STANDALONE),
-  },
-  {
-    ...COMMON,
-    name: 'readonly',
-    arity: 1,
-    summary: 'Forwards commands in place of redirecting them.',
-    run: setReadOnly,
-  },
-  {
-    ...COMMON,
-    name: 'readwrite',
-    arity: 1,
-    summary: 'Undoes `READONLY`.',
-    run(client) {
-      if (READ_ONLY.has(client)) READ_ONLY.set(client, false);
-      return OK;
-    },
-  },
+const keySlot: Run = (client, args) => routedKey(client, argument(args, 2)).slot;
+const myId: Run = ({ host }) => nodeIdOf(host.thread.view.name);
+
+function row(name: string, arity: number, summary: string, run: Run): ServerCommand {
+  const checked: Run = (client, args) => {
+    checkClusterSupport(client);
+    return run(client, args);
+  };
+  return { name, arity, summary, group: 'cluster', category: undefined, run: checked };
+}
+
+export const CLUSTER_COMMANDS = [
+  row(
+    'cluster|slots',
+    2,
+    'Lists the slot ranges with the address of their master.',
+    cached(slotsReply),
+  ),
+  row('cluster|shards', 2, 'Lists the masters with their slot ranges.', cached(shardsReply)),
+  row('cluster|nodes', 2, 'Lists the masters with their slot ranges, as text.', cached(nodesReply)),
+  row('cluster|info', 2, 'Reports the state and size of the cluster.', cached(infoReply)),
+  row('cluster|keyslot', 3, 'Returns the slot of a key in the selected database.', keySlot),
+  row('cluster|myid', 2, 'Returns the id of this node: the SHA-1 of its name.', myId),
+  row('readonly', 1, 'Forwards commands in place of redirecting them.', setReadOnly),
+  row('readwrite', 1, 'Undoes `READONLY`.', clearReadOnly),
 ];
-
-export const CLUSTER_COMMANDS = COMMANDS.map(
-  (command): ServerCommand => ({
-    ...command,
-    run(client, args) {
-      checkClusterSupport(client);
-      return command.run(client, args);
-    },
-  }),
-);

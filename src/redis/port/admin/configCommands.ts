@@ -1,5 +1,3 @@
-/** CONFIG GET and CONFIG SET: the settings of this node, by their own names and by Redis'. */
-import { STANDALONE } from '../../../admin/diagnostics/messages.js';
 import { DATABASES } from '../../../base/databases.js';
 import { parseDuration } from '../../../base/durations.js';
 import { messageOf } from '../../../base/errors.js';
@@ -131,7 +129,7 @@ async function setConfig(client: RespClient, args: Arguments): Promise<Reply> {
   const change = (request: object) =>
     thread.handleAdmin('changeSettings', { request, origin: originOf(client.principal) });
   try {
-    await change({ settings, node: thread.view.self || STANDALONE });
+    await change({ settings, node: thread.view.name });
     if (settings[EVENTS] === undefined || !thread.view.hasPeers) return OK;
     // A client takes this node for the only server, but each node raises the events of its keys.
     const { nodes } = await change({ settings: { [EVENTS]: settings[EVENTS] } });

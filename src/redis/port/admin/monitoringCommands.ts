@@ -1,7 +1,8 @@
 /** The commands that report on the node. */
-import { OK, type Reply, ReplyError } from '../../../protocol/resp/reply.js';
-import { argument, parseAtLeast } from '../../engine/arguments.js';
+import { OK, type Reply } from '../../../protocol/resp/reply.js';
+import { parseAtLeast } from '../../engine/arguments.js';
 import type { Arguments } from '../../engine/redisCommand.js';
+import { subcommandError } from '../errorReplies.js';
 import type { RespClient, ServerCommand } from '../serverCommand.js';
 import { CONFIG_COMMANDS } from './configCommands.js';
 import { info } from './info.js';
@@ -10,10 +11,7 @@ import { fetchDiagnostic } from './mainThreadRequests.js';
 const DEFAULT_SLOWLOG_COUNT = 10;
 
 async function getSlowLog(client: RespClient, args: Arguments): Promise<Reply> {
-  if (args.length > 3) {
-    const text = `unknown subcommand or wrong number of arguments for '${argument(args, 1)}'`;
-    throw new ReplyError(`ERR ${text}. Try SLOWLOG HELP.`);
-  }
+  if (args.length > 3) throw subcommandError('SLOWLOG', args);
   const message = 'ERR count should be greater than or equal to -1';
   const count = args[2] ? parseAtLeast(args[2], -1, message) : DEFAULT_SLOWLOG_COUNT;
   const { requests } = await fetchDiagnostic(client, 'slowlog');

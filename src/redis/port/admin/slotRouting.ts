@@ -1,12 +1,3 @@
-/**
- * One thread's slot map, and the MOVED replies of the cluster port. Cluster clients fetch the map
- * on connections of their own, so only the port tells their data connections from a plain client's.
- *
- * A frozen node closes no connections, so its clients have no reason to fetch the map again. After
- * a master has failed, each open connection therefore gets MOVED for one batch of commands.
- * See docs/adr/0056-a-second-port-for-redis-cluster-clients.md.
- */
-import { STANDALONE } from '../../../admin/diagnostics/messages.js';
 import { isInMask } from '../../../base/databases.js';
 import { slotOfName } from '../../../base/slot.js';
 import { ReplyError } from '../../../protocol/resp/reply.js';
@@ -76,7 +67,7 @@ export class SlotRouting {
   mapFor({ socket }: RespClient): SlotMap {
     if (this.#thread.progress === undefined) {
       const host = (socket.localAddress ?? '').replace(/^::ffff:(?=\d+\.)/, '');
-      return standaloneSlotMap(STANDALONE, host, socket.localPort ?? 0);
+      return standaloneSlotMap(this.#thread.view.name, host, socket.localPort ?? 0);
     }
     const map = this.#current();
     if (map !== undefined) return map;

@@ -94,12 +94,11 @@ export class NodeExchange implements HttpExchange {
   }
 
   suspend(): (handler: () => void) => void {
-    this.#body.suspend();
     this.#request.pause();
     return (handler) => {
       if (this.#ended) return;
       this.#request.resume();
-      this.#host.guard(() => this.#body.resume(handler));
+      this.#host.guard(handler);
     };
   }
 

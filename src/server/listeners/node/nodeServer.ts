@@ -193,7 +193,7 @@ export class NodeServer implements SocketServer {
       const bytes = new Uint8Array(data.buffer, data.byteOffset, data.length);
       guard(() => (isBinary ? connection.receive(bytes) : connection.receiveText()));
     });
-    socket.on('close', () => guard(() => thread.close(connection)));
+    socket.on('close', () => guard(() => connection.onClose()));
     // Bytes that came with the upgrade request are already queued for `ws`, and may end mid-frame.
     if (stream instanceof DirectSocket && stream.readableLength === 0) {
       this.#readDirectly(socket, stream, connection);

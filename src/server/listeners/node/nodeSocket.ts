@@ -3,11 +3,7 @@ import { WebSocket } from 'ws';
 import type { Timers } from '../../../base/timers.js';
 import { descriptorOf, writeDirectly } from '../../../sockets/directSocket.js';
 import { FINAL_BINARY, LENGTH_16, LENGTH_64 } from '../../../sockets/frameFastPath.js';
-import type { Socket } from '../../websocket/socket.js';
-
-const SENT = 1;
-const BUFFERED = 0;
-const DROPPED = 2;
+import { BUFFERED, DROPPED, SENT, type Socket } from '../../websocket/socket.js';
 
 /** How long a closing socket may take to flush before it is destroyed. */
 const LINGER_MS = 4000;

@@ -125,7 +125,7 @@ function createBehavior(binding: UwsBinding, thread: ServerThread): UwsBehavior 
     },
     close: (socket) => {
       thread.reserve.removeSocket();
-      thread.guard(() => onSocketClose(thread, socket));
+      thread.guard(() => onSocketClose(socket));
     },
   };
 }
@@ -147,11 +147,11 @@ function receive(
   }
 }
 
-function onSocketClose(thread: ServerThread, socket: UwsSocket): void {
+function onSocketClose(socket: UwsSocket): void {
   const connection = socket.connection;
   if (connection === undefined) return;
   socket.connection = undefined;
-  thread.close(connection);
+  connection.onClose();
 }
 
 /** Throws `InputError` if `tls` cannot be used. */

@@ -35,7 +35,7 @@ async function setUp() {
   });
   const ports = (await loadThreadPorts(['resp']))(thread);
   const server = createServer((socket) => ports.accept('resp', socket));
-  const port = await listenOn(server, { host: '127.0.0.1', port: 0, inUseMessage: '' });
+  const port = await listenOn(server, '127.0.0.1', 0);
   onTestFinished(() => {
     server.close();
     ports.destroy();

@@ -54,7 +54,7 @@ async function setUp(policy?: SecurityPolicy, tls?: TlsCredentials) {
   const options = { name: 'test', alpnProtocols: ['h2'], serve: served.push.bind(served) };
   const acceptor = new PortAcceptor(thread, options, tls);
   const server = createServer((socket) => acceptor.accept(socket));
-  const port = await listenOn(server, { host: '127.0.0.1', port: 0, inUseMessage: '' });
+  const port = await listenOn(server, '127.0.0.1', 0);
   onTestFinished(() => {
     server.close();
     acceptor.destroy();
