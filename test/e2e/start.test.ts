@@ -44,8 +44,8 @@ describe('a default node', () => {
       'client/client',
       'cluster/remote/remoteClusters',
       'persistence/dataLog',
-      'redis/scripting/scriptEngine',
-      'server/(grpc|thrift|resp|http/openApi)/',
+      'redis/(port/|scripting/scriptEngine)',
+      'server/(grpc|thrift|http/openApi)/',
     ];
     expect(node.modules()).toContain('src/node/node.ts');
     expect(matching(node.modules(), new RegExp(`^src/(${off.join('|')})`))).toEqual([]);
