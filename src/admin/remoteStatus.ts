@@ -1,9 +1,9 @@
 /** Combines the nodes' reports on the remote clusters for the cluster status. */
+
+import { MS_PER_S } from '../base/durations.js';
 import type { RemoteReport } from '../cluster/remote/remoteCluster.js';
 import type { StatusRemote } from '../protocol/http/clusterDocuments.js';
 import { REMOTE_STATES } from '../protocol/remoteStates.js';
-
-const MS_PER_S = 1000;
 
 /** Validates a report from a peer. */
 export function isRemoteReport(value: unknown): value is RemoteReport {

@@ -5,6 +5,7 @@
 
 import { systemClock } from '../base/clock.js';
 import type { ConsistencyLevel } from '../base/consistencyLevel.js';
+import { MS_PER_S } from '../base/durations.js';
 import type { ClusterNode } from '../cluster/clusterNode.js';
 import type { GossipMember } from '../cluster/membership/member.js';
 import type { RangeReport } from '../cluster/rebalance/splitPolicy.js';
@@ -21,8 +22,6 @@ import type {
 import { ownersOf, type Placement } from '../topology/placement.js';
 import type { Topology } from '../topology/topology.js';
 import { distributionOf } from './status.js';
-
-const MS_PER_S = 1000;
 
 function topologySummary({ cluster, version, target, previous }: Topology): TopologySummary {
   const members = target.members.map(({ id, weight }) => ({ id, weight }));

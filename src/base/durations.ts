@@ -1,21 +1,21 @@
 /** Parses and formats durations such as `250ms`, `10s` and `7d`. */
 import { InputError } from './errors.js';
 
-const SECOND = 1000;
-const MINUTE = 60 * SECOND;
-const HOUR = 60 * MINUTE;
-const DAY = 24 * HOUR;
+export const MS_PER_S = 1000;
+const MINUTE_MS = 60 * MS_PER_S;
+export const HOUR_MS = 60 * MINUTE_MS;
+export const DAY_MS = 24 * HOUR_MS;
 
 /** Milliseconds per unit. */
 const UNITS: Readonly<Record<string, number>> = {
   '': 1,
   ms: 1,
-  s: SECOND,
-  m: MINUTE,
-  min: MINUTE,
-  h: HOUR,
-  d: DAY,
-  w: 7 * DAY,
+  s: MS_PER_S,
+  m: MINUTE_MS,
+  min: MINUTE_MS,
+  h: HOUR_MS,
+  d: DAY_MS,
+  w: 7 * DAY_MS,
 };
 
 const DURATION = /^(\d+(?:\.\d+)?)\s*([a-z]*)$/;
@@ -41,10 +41,10 @@ export function parseDurationWithUnit(text: string): number {
 }
 
 const STEPS: readonly (readonly [number, string])[] = [
-  [DAY, 'd'],
-  [HOUR, 'h'],
-  [MINUTE, 'm'],
-  [SECOND, 's'],
+  [DAY_MS, 'd'],
+  [HOUR_MS, 'h'],
+  [MINUTE_MS, 'm'],
+  [MS_PER_S, 's'],
 ];
 
 /** Formats in the largest unit that fits, with at most two decimals: `1.5h`, `10s`, `250ms`. */

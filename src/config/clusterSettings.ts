@@ -2,6 +2,7 @@
 import { SUPPORTED_VERSIONS } from '../base/clusterVersion.js';
 import { CONSISTENCY_LEVELS } from '../base/consistencyLevel.js';
 import { databasesIn } from '../base/databases.js';
+import { DAY_MS, HOUR_MS } from '../base/durations.js';
 import { parseHostPort } from '../base/hosts.js';
 import { formatSize } from '../base/sizes.js';
 import { PARTITIONERS, STRATEGIES } from './config.js';
@@ -17,9 +18,6 @@ import {
   textField,
 } from './fields.js';
 import { parseKeys } from './keys.js';
-
-const DAY_MS = 86_400_000;
-const HOUR_MS = 3_600_000;
 
 /** Bounds of the migration rate limit, in bytes per second. */
 export const MIGRATION_RATE_MIN = 64 * 1024;

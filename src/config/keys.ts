@@ -28,16 +28,13 @@ export function readKeyFile(path: string): Uint8Array[] {
   lines.forEach((line, index) => {
     const text = line.trim();
     if (text === '' || text.startsWith('#')) return;
-    keys.push(requireKey(text, `${path}, line ${index + 1}`));
+    const key = parseKey(text);
+    if (key === undefined)
+      throw new InputError(`${path}, line ${index + 1}: a key must be 32 bytes in base64 or hex`);
+    keys.push(key);
   });
   if (keys.length > 0) return keys;
   throw new InputError(`no key found in ${path}. Generate one with: openssl rand -base64 32`);
-}
-
-function requireKey(text: string, where: string): Uint8Array {
-  const key = parseKey(text);
-  if (key !== undefined) return key;
-  throw new InputError(`${where}: a key must be 32 bytes in base64 or hex`);
 }
 
 /**

@@ -13,17 +13,6 @@ import { getSetting, SETTING_NAMES, type SettingName } from './settings.js';
 /** Values by name, as a flag would have them. Null returns to the configured value. */
 export type SettingsChange = Readonly<Record<string, string | number | null>>;
 
-export interface SettingDescription {
-  readonly name: SettingName;
-  /** Secrets are masked, here and in `after_restart`. */
-  readonly value: string;
-  readonly origin: string;
-  readonly dynamic: boolean;
-  /** Present if a restart would change the value. */
-  readonly after_restart?: string;
-  readonly help: string;
-}
-
 /** The longest name and value in a change. Errors quote them. */
 export const MAX_SETTING_NAME = 64;
 export const MAX_SETTING_TEXT = 4096;
@@ -142,7 +131,8 @@ export class RunningSettings {
     };
   }
 
-  describe(): SettingDescription[] {
+  /** Secrets are masked. `after_restart` is present if a restart would change the value. */
+  describe() {
     return settingsOf(this.config).map((setting) => {
       const { name, origin } = setting;
       const loaded = find(this.#loaded, name);

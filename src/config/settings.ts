@@ -3,6 +3,8 @@
  * everywhere: `max-value` is the flag `--max-value`, the variable `ORLOP_MAX_VALUE` and the file
  * key `max-value`.
  */
+
+import { HOUR_MS } from '../base/durations.js';
 import { formatSizeExactly, GIB, MIB } from '../base/sizes.js';
 import { DEFAULT_MAX_WORK, MAX_MAX_WORK, MIN_MAX_WORK } from '../base/workBudget.js';
 import { clusterSettings } from './clusterSettings.js';
@@ -39,8 +41,6 @@ import type { MemoryPlan } from './processBudget.js';
 import { remoteSettings } from './remoteSettings.js';
 import { securitySettings } from './securitySettings.js';
 import { tlsSettings } from './tlsSettings.js';
-
-const HOUR_MS = 3_600_000;
 
 const ORIGINS_RULE =
   'must be a comma-separated list of origins such as https://app.example.com, without a path';

@@ -1,5 +1,6 @@
 /** Metrics for gossip, the topology and migrations. */
 import { SUPPORTED_VERSIONS } from '../base/clusterVersion.js';
+import { MS_PER_S } from '../base/durations.js';
 import type { ClusterNode } from '../cluster/clusterNode.js';
 import { PROBE_BOUNDS_MS } from '../cluster/membership/gossipStats.js';
 import { MEMBER_STATES } from '../cluster/membership/member.js';
@@ -8,7 +9,6 @@ import { clusterVersionOf } from '../topology/versions.js';
 import type { ClusterView } from '../topology/view.js';
 import { type Family, histogram, labelled, perItem, prefixed, scalar } from './family.js';
 
-const MS_PER_S = 1000;
 const PROBES = 'orlop_gossip_probe_seconds';
 
 function probeDurations({ gossip }: ClusterNode): Family {

@@ -4,6 +4,7 @@
  */
 
 import { X509Certificate } from 'node:crypto';
+import { MS_PER_S } from '../base/durations.js';
 import { mergeHistograms, readHistogram } from '../base/latencyHistogram.js';
 import {
   COUNTER,
@@ -25,8 +26,6 @@ import { LOG_STATES, type MetricSources, type Snapshot } from './snapshot.js';
 import { strongFamilies } from './strongFamilies.js';
 
 const US_PER_S = 1e6;
-const MS_PER_S = 1000;
-
 function storeOperations({ store }: Snapshot): Family {
   const help = "Operations on this node's store, also those for peers and for its own upkeep";
   const totals = Object.entries(store.commands).map(

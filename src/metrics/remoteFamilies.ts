@@ -1,8 +1,8 @@
 /** Metrics for cross-cluster replication, with one series for each remote cluster. */
+
+import { MS_PER_S } from '../base/durations.js';
 import type { RemoteReport } from '../cluster/remote/remoteCluster.js';
 import { type Family, perItem, prefixed } from './family.js';
-
-const MS_PER_S = 1000;
 
 export function remoteFamilies(reports: readonly RemoteReport[]): Family[] {
   if (reports.length === 0) return [];

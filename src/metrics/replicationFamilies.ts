@@ -1,10 +1,10 @@
 /** Metrics for replication lag, hinted handoff, anti-entropy repair, cleanup and clock skew. */
+
+import { MS_PER_S } from '../base/durations.js';
 import type { PeerLag } from '../cluster/replication/peerLag.js';
 import type { ReplicationProgress } from '../cluster/replication/replicationProgress.js';
 import type { Replicator } from '../cluster/replicator.js';
 import { type Family, perItem, prefixed, scalar } from './family.js';
-
-const MS_PER_S = 1000;
 
 /** Clock skew relative to the peers, and the recovery state of this replica. */
 export function clockFamilies(clocks: ReplicationProgress): Family[] {
