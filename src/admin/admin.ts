@@ -35,7 +35,7 @@ import { type Change, ChangeError } from '../topology/change.js';
 import type { Placement } from '../topology/placement.js';
 import { MAX_SPLIT_BYTES, type Member, memberOf, type Topology } from '../topology/topology.js';
 import { versionsOf } from '../topology/versions.js';
-import type { NodeStats } from './nodeStats.js';
+import type { NodeStats } from './nodeStatsSchemas.js';
 import type { ChangeResult } from './operations.js';
 import { parseRequest } from './operations.js';
 import { peerRpcOf } from './peerMethods.js';

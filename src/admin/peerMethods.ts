@@ -5,7 +5,7 @@ import type { HitRatioCurve } from '../protocol/http/hitRatioCurve.js';
 import type { Origin } from '../security/audit.js';
 import type { NodeReports, Topic } from './diagnostics/nodeReports.js';
 import type { NodePage, NodePageRequest } from './diagnostics/nodeScan.js';
-import type { NodeStats } from './nodeStats.js';
+import type { NodeStats } from './nodeStatsSchemas.js';
 import type { CatchUpReport, ScanSource } from './redis/messages.js';
 
 export interface PeerMethods {

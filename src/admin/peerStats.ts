@@ -6,7 +6,7 @@ import type { Family } from '../metrics/family.js';
 import { combineCurves, isCurve } from '../metrics/hitRatioCurve.js';
 import type { ClusterCurves, HitRatioCurve } from '../protocol/http/hitRatioCurve.js';
 import { membersOf } from '../topology/topology.js';
-import { type NodeStats, parseNodeStats } from './nodeStats.js';
+import { type NodeStats, parseNodeStats } from './nodeStatsSchemas.js';
 import { peerRpcOf } from './peerMethods.js';
 
 /** Fetches statistics by node id, omitting nodes that do not respond in time. */

@@ -4,7 +4,7 @@
  */
 import { type Change, ChangeError } from '../topology/change.js';
 import type { Topology } from '../topology/topology.js';
-import type { NodeStats } from './nodeStats.js';
+import type { NodeStats } from './nodeStatsSchemas.js';
 import { nameShards, type ShardView, shardsIn, shardViews } from './shardStatus.js';
 
 export interface ResetInputs {

@@ -3,7 +3,7 @@
 import type { StatusShard } from '../protocol/http/clusterDocuments.js';
 import { nodeOfRaftId, raftIdOf, wantedVoters } from '../topology/shards.js';
 import type { Topology } from '../topology/topology.js';
-import type { NodeStats, ShardReport } from './nodeStats.js';
+import type { NodeStats, ShardReport } from './nodeStatsSchemas.js';
 
 export interface ShardView {
   readonly shard: number;

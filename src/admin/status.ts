@@ -27,7 +27,7 @@ import {
   type Topology,
 } from '../topology/topology.js';
 import { clusterVersionOf, highestCommonVersion, versionsOf } from '../topology/versions.js';
-import type { NodeStats } from './nodeStats.js';
+import type { NodeStats } from './nodeStatsSchemas.js';
 import { statusRemotesOf } from './remoteStatus.js';
 import { removalWarning } from './removalWarning.js';
 import { missingVoterIssues, type ShardView, shardIssues, statusShardOf } from './shardStatus.js';

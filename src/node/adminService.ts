@@ -7,7 +7,7 @@ import { ClusterAdmin } from '../admin/admin.js';
 import type { DiagnosticsDeps, NodeDiagnostics } from '../admin/diagnostics/diagnostics.js';
 import { History } from '../admin/diagnostics/history.js';
 import type { InspectThreads, ThreadAction } from '../admin/diagnostics/messages.js';
-import { type NodeStats, shardReportOf } from '../admin/nodeStats.js';
+import { type NodeStats, shardReportOf } from '../admin/nodeStatsSchemas.js';
 import {
   type AdminArgs,
   type AdminOperation,

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import type { NodeStats, ShardReport } from '../../../src/admin/nodeStats.js';
+import type { NodeStats, ShardReport } from '../../../src/admin/nodeStatsSchemas.js';
 import { ResetShardRequest } from '../../../src/admin/requestSchemas.js';
 import { type ResetInputs, resetChanges } from '../../../src/admin/shardReset.js';
 import { shardIssues, shardViews, statusShardOf } from '../../../src/admin/shardStatus.js';

@@ -1,5 +1,9 @@
 import { describe, expect, test } from 'vitest';
-import { type NodeStats, parseNodeStats, type ShardReport } from '../../../src/admin/nodeStats.js';
+import {
+  type NodeStats,
+  parseNodeStats,
+  type ShardReport,
+} from '../../../src/admin/nodeStatsSchemas.js';
 import { ownerRunsOf } from '../../../src/admin/responseBodies.js';
 import { type MemberView, type StatusSources, statusDocument } from '../../../src/admin/status.js';
 import type { Flags } from '../../../src/config/layers.js';
