@@ -175,7 +175,7 @@ function layoutsOf({ previous, target }: Topology): Layout[] {
 }
 
 /** The members that own partitions, before or after a migration in progress. */
-export function ownersIn(topology: Topology): Member[] {
+export function ownersInBothLayouts(topology: Topology): Member[] {
   const members = layoutsOf(topology).flatMap((layout) => layout.members);
   const owners = members.filter(({ weight }) => weight > 0);
   return [...new Map(owners.map((member) => [member.id, member])).values()];
@@ -209,7 +209,7 @@ export interface Selection {
 export async function selectSources(deps: SourceDeps): Promise<Selection | string> {
   const { topology, self } = deps.view;
   if (topology === undefined) return 'this node has not joined a cluster yet';
-  const owners = ownersIn(topology)
+  const owners = ownersInBothLayouts(topology)
     .sort((a, b) => Number(a.id === self) - Number(b.id === self))
     .map((member) => new Source(deps, member));
   const checks = await Promise.allSettled(owners.map((it) => it.check(SELECTION_TIMEOUT_MS)));

@@ -1,5 +1,8 @@
 import { expect, it } from 'vitest';
-import { hasQuorumEverywhere, ownersIn } from '../../../../src/server/backup/sourceNodes.js';
+import {
+  hasQuorumEverywhere,
+  ownersInBothLayouts,
+} from '../../../../src/server/backup/sourceNodes.js';
 import type { Topology } from '../../../../src/topology/topology.js';
 import { firstTopology, layout, member } from '../../cluster/support/clusters.js';
 
@@ -15,9 +18,9 @@ it('needs a majority of the owners of every partition, not of the members', () =
 
 it('ignores a standby, unless it is still handing over its partitions', () => {
   const topology = firstTopology([...membersNamed('abc'), member('d', { weight: 0 })]);
-  expect(ownersIn(topology).map(({ id }) => id)).toEqual([...'abc']);
+  expect(ownersInBothLayouts(topology).map(({ id }) => id)).toEqual([...'abc']);
   expect(survives(topology, 'ad')).toBe(true);
   const migrating = { ...topology, previous: layout(membersNamed('abcd'), 3) };
-  expect(ownersIn(migrating).map(({ id }) => id)).toEqual([...'abcd']);
+  expect(ownersInBothLayouts(migrating).map(({ id }) => id)).toEqual([...'abcd']);
   expect([survives(migrating, 'd'), survives(migrating, 'ad')]).toEqual([true, false]);
 });
