@@ -17,6 +17,8 @@ const MEMORY_MB = 256;
 const FILL_KIB = 60;
 const FILL_WRITES = (1.25 * MEMORY_MB * 1024) / FILL_KIB;
 
+const CLUSTER_KEY = ['--cluster-key', Buffer.alloc(32, 'bench').toString('base64')];
+
 export interface Setup {
   /** Follows the name of each row. */
   readonly suffix: string;
@@ -36,6 +38,12 @@ export const SETUPS = {
     suffix: ', three nodes at quorum',
     isCluster: true,
     flags: ['--consistency', 'quorum'],
+  },
+  encrypted: { suffix: ', three nodes with a key', isCluster: true, flags: CLUSTER_KEY },
+  'encrypted-quorum': {
+    suffix: ', three nodes with a key at quorum',
+    isCluster: true,
+    flags: [...CLUSTER_KEY, '--consistency', 'quorum'],
   },
 } as const satisfies Record<string, Setup>;
 

@@ -113,7 +113,7 @@ export interface RemoteConfig {
   /** Its cluster name. */
   readonly name: string;
   /** Client addresses of some of its nodes. */
-  readonly seeds: readonly (Required<HostPort> & { readonly hasTls: boolean })[];
+  readonly seeds: readonly Required<HostPort>[];
   /** One of its cluster keys; undefined if it has the same keys as this cluster. */
   readonly key: Uint8Array | undefined;
 }

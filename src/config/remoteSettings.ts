@@ -10,15 +10,16 @@ type Seed = RemoteConfig['seeds'][number];
 const MAX_REMOTES = 8;
 const MAX_SEEDS = 16;
 const NAMED = /^([A-Za-z0-9][A-Za-z0-9._-]{0,63})=(.+)$/;
-const SEED = /^(?:ws|http)(s?):\/\/([^/]+)\/?$/;
+/** The scheme makes no difference, because a link always uses TLS with the cluster key. */
+const SEED = /^(?:ws|http)s?:\/\/([^/]+)\/?$/;
 
 const wordsOf = (text: string): string[] => text.split(/[\s,]+/).filter((word) => word !== '');
 
 function parseSeed(url: string): Seed | undefined {
-  const [, secure, address = ''] = SEED.exec(url) ?? [];
+  const [, address = ''] = SEED.exec(url) ?? [];
   const { host, port } = parseHostPort(address) ?? {};
   if (host === undefined || port === undefined) return undefined;
-  return { host, port, hasTls: secure === 's' };
+  return { host, port };
 }
 
 /** Parses `eu=URL,URL,us=URL`. Returns undefined if it is malformed or repeats a name. */

@@ -146,7 +146,7 @@ export class IoThread {
       this.#post({ kind: 'report', id: message.id, report: this.#thread.act(message.action) });
     else if (message.kind === 'policy') this.#thread.setPolicy(message.policy);
     else if (message.kind === 'limits') this.#setLimits(message.limits);
-    else if (message.kind === 'keys') this.#thread.replaceKeys(message.keys);
+    else if (message.kind === 'keys') this.#thread.clusterKeys?.replace(message.keys);
     else if (message.kind === 'drain') void this.#drain(message.drainMs, message.scope);
     else if (message.kind === 'tls') this.#replaceTls(message.tls);
     else if (message.kind === 'close') void this.#close();

@@ -9,7 +9,7 @@ export interface RemoteEndpoint {
 }
 
 /**
- * A node sends this header when it connects to a peer. The rules for clients then do not apply,
- * but the connection is accepted only if it authenticates as a node.
+ * A node sends this header when it connects to a peer. In a cluster without keys, the rules for
+ * clients then do not apply, but the connection is accepted only if it authenticates as a node.
  */
 export const PEER_LINK_HEADER = 'orlop-peer';

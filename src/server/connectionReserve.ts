@@ -7,21 +7,16 @@
  * - In the second half of the reserve, an address may have only a few sockets that have not sent a
  *   request. uWebSockets.js has no handle on such a socket, so it cannot be closed to make room,
  *   and if it closes by itself, it still counts until its timeout.
- * - A connection that claims to be a peer and has not proved it gives way to a newer one.
  */
 import type { Clock } from '../base/clock.js';
 import { type Limits, maxClientSockets, RESERVED_SHARE } from '../pipeline/limits.js';
 import type { SharedState } from '../pipeline/sharedState.js';
 import type { RequestHead } from './http/exchange.js';
-import type { Connection } from './websocket/connection.js';
-import type { Socket } from './websocket/socket.js';
 
 /** By this time, the listeners have closed a socket that has sent no request. */
 const SILENT_MS = 15_000;
 /** The quota is a quarter of a thread's part of the reserve, up to this many sockets. */
 const MAX_QUOTA = 16;
-/** Per thread. `max-connections` does not limit these, and each can buffer a frame. */
-const MAX_UNPROVEN_PEERS = 256;
 
 export interface ConnectionReserveDeps {
   readonly sharedState: SharedState;
@@ -35,12 +30,10 @@ export interface ConnectionReserveDeps {
 export class ConnectionReserve {
   readonly #deps: ConnectionReserveDeps;
   readonly #maxClientSockets: number;
-  /** How much of the reserve one address, or all unproven peers, may hold on this thread. */
+  /** How much of the reserve one address may hold on this thread. */
   readonly #quota: number;
   /** By address, the arrival times of the sockets in the reserve that have sent no request. */
   readonly #silent = new Map<string, number[]>();
-  /** The oldest first. */
-  readonly #unproven = new Map<Connection, Socket>();
 
   constructor(deps: ConnectionReserveDeps) {
     const { limits, sharedState } = deps;
@@ -100,19 +93,5 @@ export class ConnectionReserve {
       if (recent.length > 0) this.#silent.set(address, recent);
       else this.#silent.delete(address);
     }
-  }
-
-  /** Takes a new connection that claims to be a peer. */
-  addUnprovenPeer(connection: Connection, socket: Socket): void {
-    const unproven = this.#unproven;
-    for (const other of unproven.keys()) if (other.isPeer) unproven.delete(other);
-    const [oldest] = unproven;
-    if (oldest && unproven.size >= (this.isInUse ? this.#quota : MAX_UNPROVEN_PEERS)) {
-      unproven.delete(oldest[0]);
-      oldest[1].close();
-      this.#deps.countRejection();
-    }
-    unproven.set(connection, socket);
-    connection.onRelease(() => unproven.delete(connection));
   }
 }

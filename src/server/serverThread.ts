@@ -14,7 +14,7 @@ import type { ReplicationProgress } from '../cluster/replication/replicationProg
 import type { SharedClusterState } from '../cluster/sharedClusterState.js';
 import type { ConnectStrong } from '../cluster/strong/keyspace.js';
 import { Forwarder } from '../cluster/transport/forwarder.js';
-import { ResponderCipher } from '../cluster/transport/linkCipher.js';
+import type { LinkKeyring } from '../cluster/transport/linkKeyring.js';
 import { PeerAuthenticator } from '../cluster/transport/peerCredentials.js';
 import type { LinkFactory } from '../cluster/transport/peerLink.js';
 import { systemAsyncDevice } from '../persistence/disk/asyncDevice.js';
@@ -184,7 +184,6 @@ export class ServerThread implements ExchangeHost {
     this.#timeouts = new Timeouts(clock, limits.frameTimeoutMs);
     this.#timeoutTimer = timers.every(tickMs(limits.frameTimeoutMs), () => this.guard(this.#tick));
     this.#timeoutTimer.unref();
-    clusterState?.credentials.keys?.onChange(() => this.#rekey());
     cluster.onTopology(() => this.#onViewChange());
     cluster.onLiveness(() => {
       if (cluster.generation !== this.counters[COUNTER.viewGeneration]) this.#onViewChange();
@@ -212,16 +211,14 @@ export class ServerThread implements ExchangeHost {
   }
 
   #createConnectionDeps(): ConnectionDeps {
-    const { store, limits, cluster, clusterState, random } = this.#deps;
+    const { store, limits, cluster, clusterState } = this.#deps;
     const peerAuthenticator = new PeerAuthenticator(clusterState?.credentials);
-    const keys = clusterState?.credentials.keys;
     return {
       pipeline: this.pipeline,
       handshake: new Handshake(this.access, peerAuthenticator, limits, cluster, store.runId),
       limits,
       counters: this.counters,
       guard: (work) => this.guard(work),
-      createCipher: keys && ((send) => new ResponderCipher({ keys, random, send })),
     };
   }
 
@@ -262,15 +259,8 @@ export class ServerThread implements ExchangeHost {
     return 0;
   }
 
-  /** Closes peer connections that use a cluster key that has been removed. */
-  #rekey(): void {
-    for (const session of [...this.pipeline.sessions]) {
-      if (session instanceof Connection) session.closeIfKeyRevoked();
-    }
-  }
-
-  replaceKeys(keys: readonly Uint8Array[]): void {
-    this.#deps.clusterState?.credentials.keys?.replace(keys);
+  get clusterKeys(): LinkKeyring | undefined {
+    return this.#deps.clusterState?.credentials.keys;
   }
 
   /**
@@ -369,22 +359,19 @@ export class ServerThread implements ExchangeHost {
   /**
    * Decides on a WebSocket upgrade: returns the reply that refuses it, or the argument for `open`.
    * With authentication any web page may connect, because the handshake checks its credentials.
+   * `isPeerLink` says that the connection has proved a cluster key, or see `hasKeylessPeers`.
    */
-  admit(
-    request: RequestHead,
-    claimsToBePeer: boolean,
-  ): { initiator: Initiator } | { reply: Reply } {
+  admit(request: RequestHead, isPeerLink: boolean): { initiator: Initiator } | { reply: Reply } {
     const { access, reserve } = this;
     reserve.onRequest(request);
-    const mayBePeer = this.#mayBePeer(claimsToBePeer);
-    if (this.refusesClients || (reserve.isInUse && !mayBePeer)) {
+    if (this.refusesClients || (reserve.isInUse && !isPeerLink)) {
       this.count('rejected');
       return { reply: this.refusesClients ? NO_IO_THREAD : TOO_MANY_CONNECTIONS };
     }
     if (!access?.requiresCredentials && !isLocalOrigin(request.headers.origin))
       return { reply: BAD_ORIGIN };
     if (access === undefined) return { initiator: request.remoteEndpoint().address };
-    if (mayBePeer) {
+    if (isPeerLink) {
       const endpoint = request.remoteEndpoint();
       const refusal = access.admitPeer(endpoint);
       return refusal ? { reply: refusalReply(refusal) } : { initiator: endpoint.address };
@@ -395,8 +382,9 @@ export class ServerThread implements ExchangeHost {
     return refusal ? { reply: refusalReply(refusal) } : { initiator: caller };
   }
 
-  #mayBePeer(claimsToBePeer: boolean): boolean {
-    return claimsToBePeer && this.#deps.clusterState !== undefined;
+  /** Whether peers announce themselves with `PEER_LINK_HEADER`, and prove it with a token. */
+  get hasKeylessPeers(): boolean {
+    return this.#deps.clusterState !== undefined && this.clusterKeys === undefined;
   }
 
   get refusesClients(): boolean {
@@ -424,17 +412,16 @@ export class ServerThread implements ExchangeHost {
   }
 
   /** Accepts a socket, or closes it if the node is draining or at a connection limit. */
-  open(socket: Socket, initiator: Initiator = '', claimsToBePeer = false): Connection | undefined {
+  open(socket: Socket, initiator: Initiator = '', isPeerLink = false): Connection | undefined {
     const { sharedState, limits } = this.#deps;
     if (this.isDraining) {
       socket.end(CLOSE_GOING_AWAY, closeReason(CLOSE_GOING_AWAY));
       return undefined;
     }
-    if (this.#mayBePeer(claimsToBePeer)) {
+    if (isPeerLink) {
       const connection = this.#openSession(socket, initiator);
       this.count('peerLinks');
       connection.onRelease(() => increment(this.counters, COUNTER.peerLinks, -1));
-      this.reserve.addUnprovenPeer(connection, socket);
       return connection;
     }
     if (!sharedState.tryAddConnection(limits.maxConnections)) {

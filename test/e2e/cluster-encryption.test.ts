@@ -2,26 +2,21 @@
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
+import { connect } from 'node:net';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { WebSocket } from 'ws';
-import { systemRandom } from '../../src/base/random.js';
-import { InitiatorCipher } from '../../src/cluster/transport/linkCipher.js';
 import { LinkKeyring } from '../../src/cluster/transport/linkKeyring.js';
 import { createCredentials } from '../../src/cluster/transport/peerCredentials.js';
 import { encodeHello } from '../../src/protocol/hello.js';
 import { STATUS } from '../../src/protocol/status.js';
-import {
-  FLAG_VERSION,
-  OP_HELLO,
-  OP_MERGE,
-  SOCKET_PATH,
-  SUBPROTOCOL,
-} from '../../src/protocol/wire.js';
+import { FLAG_VERSION, OP_HELLO, OP_MERGE, SUBPROTOCOL } from '../../src/protocol/wire.js';
+import { PEER_LINK_HEADER } from '../../src/security/remoteEndpoint.js';
 import { tempDir } from '../support/tempDir.js';
+import { tryLink } from './support/keyedLink.js';
 import { SLOW_SUITE_LISTENERS } from './support/listeners.js';
 import { startProxiedCluster } from './support/proxiedCluster.js';
 import { frameOf, RawSocket } from './support/rawSocket.js';
+import type { Recording } from './support/recordingProxy.js';
 import type { TestCluster } from './support/testCluster.js';
 
 const KEYS = 30;
@@ -48,14 +43,18 @@ async function generateTraffic(cluster: TestCluster): Promise<void> {
 }
 
 it.each(SLOW_SUITE_LISTENERS)(
-  'encrypted peer traffic cannot be read, forged or replayed: $name',
+  'peer traffic is TLS 1.3, and cannot be read, forged or replayed: $name',
   async ({ flags }) => {
     const { key, text, path } = keyFile();
     const { cluster, proxy } = await startProxiedCluster(['--cluster-key-file', path, ...flags]);
     await generateTraffic(cluster);
     const { servers } = cluster;
-    expect(proxy.messages.length).toBeGreaterThan(KEYS);
-    for (const known of ['known-', 'settled', 'orlop-peer', 'peer a', '"server"']) {
+    // The proxy accepts a connection even if the node behind it does not.
+    const links = proxy.connections.filter(({ received }) => received.length > 0);
+    expect(links.length).toBeGreaterThanOrEqual(6);
+    for (const link of links) expectTls13(link);
+    const { psk } = new LinkKeyring([key], 'orlop').primary;
+    for (const known of ['known-', 'settled', 'orlop-peer', 'peer a', '"server"', key, text, psk]) {
       expect([known, proxy.count(known)]).toEqual([known, 0]);
     }
     for (const server of servers) {
@@ -66,8 +65,12 @@ it.each(SLOW_SUITE_LISTENERS)(
     }
     const url = servers[0]?.url ?? '';
     await expectPlaintextPeerRejected(url, key);
-    await expectWrongKeyRejected(url, randomBytes(32));
-    await expectReplayRejected(url, proxy.messages);
+    const port = servers[0]?.port ?? 0;
+    expect([await tryLink(port, key), await tryLink(port, randomBytes(32))]).toEqual([
+      'up',
+      'key rejected',
+    ]);
+    await expectReplayRejected(port, links.find(({ node }) => node === 0) as Recording);
   },
 );
 
@@ -81,7 +84,8 @@ async function expectPlaintextPeerRejected(url: string, key: Buffer): Promise<vo
     ...tokens,
     createCredentials({ cluster, keys: undefined, authToken: undefined }).token,
   ]) {
-    const peer = await RawSocket.open(url);
+    const peer = new RawSocket(url, SUBPROTOCOL, { [PEER_LINK_HEADER]: '1' });
+    await once(peer.socket, 'open');
     const value = encodeHello(token);
     const merge = { id: 1, opcode: OP_MERGE, flags: FLAG_VERSION, key: 'known-key-0', value: 'x' };
     const version = BigInt(Date.now()) << 22n;
@@ -93,26 +97,49 @@ async function expectPlaintextPeerRejected(url: string, key: Buffer): Promise<vo
   }
 }
 
-async function expectWrongKeyRejected(url: string, key: Uint8Array): Promise<void> {
-  const peer = await RawSocket.open(url);
-  const keys = new LinkKeyring([key], 'orlop');
-  const send = (message: Uint8Array): void => peer.socket.send(message);
-  new InitiatorCipher({ keys, random: systemRandom, send }, () => {}).startHandshake();
-  expect((await peer.closed).code).toBe(4401);
+/** The numbers of RFC 8446. */
+const RECORD = { changeCipherSpec: 20, handshake: 22, encrypted: 23 };
+const EXTENSION = { preSharedKey: 41, supportedVersions: 43, keyShare: 51 };
+
+function recordsOf(chunks: readonly Buffer[]): { type: number; body: Buffer }[] {
+  const bytes = Buffer.concat(chunks);
+  const records = [];
+  for (let at = 0, end = 0; at + 5 <= bytes.length; at = end) {
+    end = at + 5 + bytes.readUInt16BE(at + 3);
+    records.push({ type: bytes.readUInt8(at), body: bytes.subarray(at + 5, end) });
+  }
+  return records;
 }
 
-/** A replay of recorded peer messages must be rejected. */
-async function expectReplayRejected(url: string, messages: readonly Buffer[]): Promise<void> {
-  const at = messages.findIndex(({ length }) => length === 48);
-  const [handshakeInit, later] = [messages[at], messages.find(({ length }) => length > 48)];
-  const socket = new WebSocket(`${url}${SOCKET_PATH}`, SUBPROTOCOL, { perMessageDeflate: false });
-  await once(socket, 'open');
-  socket.send(handshakeInit ?? '');
-  const [reply] = (await once(socket, 'message')) as [Buffer];
-  expect(reply.length).toBe(40);
-  socket.send(later ?? '');
-  const [code] = (await once(socket, 'close')) as [number];
-  expect(code).toBe(4401);
+/** The handshake chose TLS 1.3, the key and an ephemeral key, and all the rest is encrypted. */
+function expectTls13({ sent, received }: Recording): void {
+  for (const chunks of [sent, received]) {
+    const types = recordsOf(chunks).map(({ type }) => type);
+    const [first, ...rest] = types.filter((type) => type !== RECORD.changeCipherSpec);
+    expect([first, rest.filter((type) => type !== RECORD.encrypted)]).toEqual([
+      RECORD.handshake,
+      [],
+    ]);
+  }
+  const serverHello = recordsOf(received)[0]?.body ?? Buffer.of();
+  const extensions = new Map<number, string>();
+  // They follow 38 fixed bytes, the session id with its length, and 5 more fixed bytes.
+  for (let at = 44 + serverHello.readUInt8(38), end = 0; at < serverHello.length; at = end) {
+    end = at + 4 + serverHello.readUInt16BE(at + 2);
+    extensions.set(serverHello.readUInt16BE(at), serverHello.toString('hex', at + 4, end));
+  }
+  expect([...extensions.keys()].sort()).toEqual(Object.values(EXTENSION));
+  expect(extensions.get(EXTENSION.supportedVersions)).toBe('0304');
+}
+
+/** The node responds to a recorded ClientHello, but closes the connection at what follows it. */
+async function expectReplayRejected(port: number, { sent }: Recording): Promise<void> {
+  const socket = connect(port, '127.0.0.1').on('error', () => {});
+  const chunks: Buffer[] = [];
+  socket.on('data', (chunk: Buffer) => chunks.push(chunk)).write(Buffer.concat(sent));
+  await new Promise((resolve) => socket.on('close', resolve));
+  // At most the ServerHello, ChangeCipherSpec, EncryptedExtensions, Finished and an alert.
+  expect(recordsOf(chunks).length).toBeLessThanOrEqual(5);
 }
 
 it('without a key, the proxy sees keys and values in plaintext', async () => {

@@ -92,9 +92,7 @@ describe.each(LISTENER_NAMES)('the %s listener', (listener) => {
     await linkAsPeer(server);
     const silent = Array.from({ length: 100 }, () => open(server.port, '127.0.0.2'));
     await expect.poll(() => silent.filter(({ closed }) => closed).length).toBeGreaterThan(80);
-    const impostors: RawSocket[] = [];
-    for (let n = 0; n < 40; n++) impostors.push(await claimToBePeer(server));
-    await Promise.all(impostors.slice(0, 30).map(({ closed }) => closed));
+    await expect(claimToBePeer(server)).rejects.toThrow('503');
 
     await linkAsPeer(server);
     expect(await request(server, '/livez')).toEqual([200, 'closed']);

@@ -7,7 +7,6 @@ import { connect, createServer as createTlsServer } from 'node:tls';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { systemRandom } from '../../src/base/random.js';
 import { systemTimers } from '../../src/base/timers.js';
-import { LinkTransport } from '../../src/cluster/transport/linkTransport.js';
 import { NO_CREDENTIALS } from '../../src/cluster/transport/peerCredentials.js';
 import { PeerLink } from '../../src/cluster/transport/peerLink.js';
 import { PEER_LINK_HEADER } from '../../src/security/remoteEndpoint.js';
@@ -112,23 +111,5 @@ describe('a peer link', () => {
     link.stop();
     socket.destroy();
     expect(request.headers[PEER_LINK_HEADER]).toBe('1');
-  });
-
-  it('can reset a TLS connection', async () => {
-    const server = createTlsServer({ cert, key });
-    const transport = new LinkTransport({ ...NO_CREDENTIALS, hasTls: true });
-    const socket = transport.connect(HOST, await listen(server));
-    const [accepted] = await once(server, 'secureConnection');
-    // The server may still be writing session tickets, and a failed write would hide the reset.
-    accepted.write('x');
-    await once(socket, 'data');
-    const ended = Promise.all([once(accepted.resume(), 'error'), once(socket, 'close')]);
-    transport.reset();
-    expect((await ended)[0]).toMatchObject([{ code: 'ECONNRESET' }]);
-  });
-
-  it('does not fall back to plain text without a cluster key', () => {
-    const transport = new LinkTransport({ ...NO_CREDENTIALS, hasTls: true });
-    expect(transport.onClose({ code: 'EPROTO' })).toBe(false);
   });
 });

@@ -25,6 +25,7 @@ import {
   INVALID_CLIENT_CERTIFICATES,
   INVALID_SERVER_CERTIFICATES,
 } from './support/invalidCertificates.js';
+import { tryLink } from './support/keyedLink.js';
 import { LISTENER_NAMES } from './support/listeners.js';
 import { freePort, freePorts } from './support/ports.js';
 import { type ServerOptions, startServer, type TestServer } from './support/server.js';
@@ -278,6 +279,15 @@ describe('the client', () => {
     'refuses a server certificate %s',
     async (_, make) => expect(await trusts(await make(authority))).toBe(false),
   );
+});
+
+it('a peer needs only the cluster key where clients need a certificate', async () => {
+  const key = Buffer.alloc(32, 1);
+  const required = ['--tls-ca', caFile, '--tls-client-auth', 'required'];
+  const flags = [...serverFlags, ...required, '--cluster-key', key.toString('hex')];
+  const { port } = await start(flags, { tls: { ca, ...(await issue()) } });
+  expect(await tryLink(port, key)).toBe('up');
+  expect(await tryLink(port, Buffer.alloc(32, 2))).toBe('key rejected');
 });
 
 describe('a cluster of three', () => {

@@ -7,7 +7,7 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vites
 import { connect } from '../../src/client/index.js';
 import { passwordToken } from '../../src/protocol/hello.js';
 import { STATUS } from '../../src/protocol/status.js';
-import { CLOSE_GOING_AWAY, OP_CLEAR, OP_PING, SUBPROTOCOL } from '../../src/protocol/wire.js';
+import { CLOSE_GOING_AWAY, OP_CLEAR, SUBPROTOCOL } from '../../src/protocol/wire.js';
 import { hashApiKey } from '../../src/security/credentialHashing.js';
 import { PEER_LINK_HEADER } from '../../src/security/remoteEndpoint.js';
 import {
@@ -18,6 +18,7 @@ import {
   writeCertificate,
 } from './support/certificates.js';
 import { orlop } from './support/cli.js';
+import { tryLink } from './support/keyedLink.js';
 import { LISTENER_NAMES } from './support/listeners.js';
 import { get, hello, RawSocket, set } from './support/rawSocket.js';
 import {
@@ -133,11 +134,16 @@ describe.each(LISTENER_NAMES)('the %s listener', (listener) => {
     expect([await refusals('denied_address'), await refusals('unlisted_address')]).toEqual([3, 1]);
   });
 
-  it('accepts no client on a connection that claims to be a node', async () => {
-    const socket = new RawSocket(server.url, SUBPROTOCOL, { [PEER_LINK_HEADER]: '1' });
-    await new Promise((resolve) => socket.socket.on('open', resolve));
-    socket.send({ id: 1, opcode: OP_PING }, hello(2, keyOf('root')));
-    expect((await socket.take(2)).map(({ status }) => status)).toEqual([19, 19]);
+  it('applies the rules for clients to a connection that only claims to be a node', async () => {
+    const headers = { [PEER_LINK_HEADER]: '1', 'x-forwarded-for': '198.51.100.1' };
+    expect(await refusedUpgrade(server.url, headers)).toContain('403');
+  });
+
+  it('accepts a node without a login, and counts a wrong cluster key', async () => {
+    const before = await refusals('authentication');
+    expect(await tryLink(server.port, Buffer.alloc(32, 0xab))).toBe('up');
+    expect(await tryLink(server.port, Buffer.alloc(32, 0xcd))).toBe('key rejected');
+    await expect.poll(() => refusals('authentication')).toBeGreaterThan(before);
   });
 
   it('caps connections across threads', async () => {

@@ -63,8 +63,7 @@ export class RemoteClusters {
       if (key !== undefined) this.#keys.set(name, key);
       const keys = new LinkKeyring(this.#keysFor(name), name);
       this.#keyrings.push(keys);
-      const credentials = { token: '', keys, hasTls: seeds.some(({ hasTls }) => hasTls) };
-      return new RemoteCluster({ ...shared, name, seeds, credentials });
+      return new RemoteCluster({ ...shared, name, seeds, credentials: { token: '', keys } });
     });
     this.#unsubscribe = deps.credentials.keys?.onChange(() => this.#rekey());
     this.#keyWatch = remoteKeyFile === undefined ? undefined : this.#watchKeys(remoteKeyFile);

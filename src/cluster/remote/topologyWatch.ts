@@ -46,7 +46,7 @@ export class TopologyWatch {
         host: seed.host,
         port: seed.port,
         name: linkName,
-        credentials: { ...credentials, hasTls: seed.hasTls },
+        credentials,
         timers,
         random,
         onKeyRejected: () => this.onKeyRejected(seed),

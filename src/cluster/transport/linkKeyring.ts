@@ -1,43 +1,38 @@
 /**
  * The keyring for peer links. The initiator uses the first (primary) key and the responder accepts
- * any, so keys rotate without downtime as they do for gossip. Cluster keys are never used directly.
- * Each connection derives one key per direction,
- *
- *   HKDF-SHA-256(key, salt: both nonces, info: "orlop peer link 1 asks " + name of the cluster)
- *
- * with "answers" in place of "asks" for responses. Each side contributes a nonce, so neither can be
- * forced to reuse a key.
+ * any, so keys rotate without downtime as they do for gossip. Cluster keys are never used directly:
+ * each purpose has its own key, derived with HKDF from the cluster key and the cluster's name.
  */
-import { hkdfSync, timingSafeEqual } from 'node:crypto';
+import { hkdfSync } from 'node:crypto';
 import { KEY_BYTES, KEYS_MAX } from '../../config/keys.js';
-import { KEY_ID_BYTES } from './handshakeCodec.js';
 
-/** A cluster key and its id. */
+const KEY_ID_BYTES = 8;
+
+/** The keys that are derived from one cluster key. */
 export interface LinkKey {
-  /** Identifies the key on the wire without revealing it. */
-  readonly id: Uint8Array;
-  readonly key: Uint8Array;
+  /** The PSK identity, which is sent in plain text and does not reveal the key. */
+  readonly identity: string;
+  /** The pre-shared key of the TLS handshake. */
+  readonly psk: Buffer;
+  /** The HMAC key of `keyProofs.ts`. */
+  readonly proofKey: Buffer;
 }
 
-/** The keys of one connection, one per direction. */
-export interface TrafficKeys {
-  readonly requests: Uint8Array;
-  readonly responses: Uint8Array;
-}
-
-function derive(key: Uint8Array, salt: Uint8Array, info: string, bytes: number): Uint8Array {
-  return new Uint8Array(hkdfSync('sha256', key, salt, info, bytes));
-}
-
-/** Derives the public id of a cluster key. */
-export function keyIdOf(key: Uint8Array, cluster: string): Uint8Array {
-  return derive(key, new Uint8Array(), `orlop peer key id 1 ${cluster}`, KEY_ID_BYTES);
+function deriveLinkKey(key: Uint8Array, cluster: string): LinkKey {
+  const derive = (purpose: string, bytes: number): Buffer =>
+    Buffer.from(hkdfSync('sha256', key, '', `orlop peer ${purpose} 1 ${cluster}`, bytes));
+  return {
+    identity: derive('key id', KEY_ID_BYTES).toString('hex'),
+    psk: derive('psk', KEY_BYTES),
+    proofKey: derive('proof', KEY_BYTES),
+  };
 }
 
 /** The current cluster keys, with change notification. */
 export class LinkKeyring {
   readonly cluster: string;
-  #entries: readonly LinkKey[] = [];
+  #clusterKeys: readonly Uint8Array[] = [];
+  #derived: readonly LinkKey[] = [];
   readonly #listeners = new Set<() => void>();
 
   /** Throws `RangeError` if there are no keys or too many. */
@@ -50,8 +45,8 @@ export class LinkKeyring {
   replace(keys: readonly Uint8Array[]): void {
     if (keys.length === 0 || keys.length > KEYS_MAX) throw new RangeError(`${keys.length} keys`);
     // Copy: small Buffers share a pool, which would be cloned to worker threads with them.
-    const copies = keys.map((key) => Uint8Array.from(key));
-    this.#entries = copies.map((key) => ({ key, id: keyIdOf(key, this.cluster) }));
+    this.#clusterKeys = keys.map((key) => Uint8Array.from(key));
+    this.#derived = keys.map((key) => deriveLinkKey(key, this.cluster));
     for (const listener of [...this.#listeners]) listener();
   }
 
@@ -61,33 +56,18 @@ export class LinkKeyring {
     return () => this.#listeners.delete(listener);
   }
 
-  /** The raw keys, in order. */
+  /** The cluster keys, in order. */
   get all(): readonly Uint8Array[] {
-    return this.#entries.map(({ key }) => key);
+    return this.#clusterKeys;
+  }
+
+  /** The keys derived from each of them. */
+  get derived(): readonly LinkKey[] {
+    return this.#derived;
   }
 
   /** The key used to initiate connections. */
   get primary(): LinkKey {
-    return this.#entries[0] as LinkKey;
-  }
-
-  /** Finds a key by id, in constant time. */
-  find(id: Uint8Array): LinkKey | undefined {
-    let found: LinkKey | undefined;
-    if (id.length !== KEY_ID_BYTES) return undefined;
-    for (const entry of this.#entries) if (timingSafeEqual(entry.id, id)) found = entry;
-    return found;
-  }
-
-  /** Derives a connection's keys from both sides' nonces. */
-  deriveTrafficKeys(
-    { key }: LinkKey,
-    initiatorNonce: Uint8Array,
-    responderNonce: Uint8Array,
-  ): TrafficKeys {
-    const salt = Buffer.concat([initiatorNonce, responderNonce]);
-    const keyFor = (name: string): Uint8Array =>
-      derive(key, salt, `orlop peer link 1 ${name} ${this.cluster}`, KEY_BYTES);
-    return { requests: keyFor('asks'), responses: keyFor('answers') };
+    return this.#derived[0] as LinkKey;
   }
 }

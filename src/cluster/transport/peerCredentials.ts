@@ -1,6 +1,6 @@
 /**
  * Credentials that authenticate a node to its peers. With cluster keys, links are encrypted
- * (`linkCipher.ts`) and no plaintext token grants peer access. Without keys, the credential is a
+ * (`linkTls.ts`) and no plaintext token grants peer access. Without keys, the credential is a
  * token derived from the cluster name and, if one is given, the client auth token.
  */
 import { hkdfSync } from 'node:crypto';
@@ -20,7 +20,7 @@ export interface PeerCredentials {
   readonly token: string;
   /** The keys that encrypt links. */
   readonly keys: LinkKeyring | undefined;
-  /** Whether this node's port speaks TLS, so that its peers' ports probably do. */
+  /** Whether this node's port speaks TLS. Without keys, its peers' ports must do the same. */
   readonly hasTls?: boolean;
 }
 

@@ -1,16 +1,17 @@
 /**
  * An outbound connection to another node, using the client protocol, with automatic reconnect. It
- * is encrypted with a cluster key, which also grants peer permissions; on loopback without keys, a
+ * runs over TLS with a cluster key, which also grants peer permissions; on loopback without keys, a
  * token does. The remote node id and instance id must match the topology, because an address can be
  * reassigned. The link does not interpret its traffic.
  *
- *   connecting ─open─▶ key exchange ─reply─▶ HELLO ─OK─▶ up ─closed─▶ backoff ─▶ connecting
+ *   connecting ─open─▶ HELLO ─OK─▶ up ─closed─▶ backoff ─▶ connecting
  *
  * A network partition closes nothing, and TCP retransmits with growing delays. So an idle peer is
  * pinged, and a silent connection is aborted with a TCP reset: data sent on it is treated as lost
  * and must not arrive after the partition heals.
  */
-import type { Socket } from 'node:net';
+import { connect, type Socket } from 'node:net';
+import { connect as connectTls, type TLSSocket } from 'node:tls';
 import { WebSocket } from 'ws';
 import { backoffMs } from '../../base/backoff.js';
 import type { Random } from '../../base/random.js';
@@ -21,16 +22,11 @@ import { requestFrame } from '../../protocol/request.js';
 import { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
 import { readText } from '../../protocol/text.js';
-import {
-  CLOSE_MALFORMED,
-  CLOSE_UNAUTHENTICATED,
-  OP_HELLO,
-  SOCKET_PATH,
-  SUBPROTOCOL,
-} from '../../protocol/wire.js';
+import { ALPN_PROTOCOLS, OP_HELLO, SOCKET_PATH, SUBPROTOCOL } from '../../protocol/wire.js';
 import { PEER_LINK_HEADER } from '../../security/remoteEndpoint.js';
-import { InitiatorCipher, NO_FRAME } from './linkCipher.js';
-import { LinkTransport } from './linkTransport.js';
+import { exchangeKeyProofs } from './keyProofs.js';
+import type { LinkKey } from './linkKeyring.js';
+import { connectWithKey, isKeyRejection } from './linkTls.js';
 import type { PeerCredentials } from './peerCredentials.js';
 
 /** A reconnecting link to a peer. */
@@ -95,19 +91,14 @@ const IDLE_TIMEOUT_MS = 5000;
 const SENT_PER_MS = 10_000;
 /** A message holds at most 1 MiB or a single response. */
 const MAX_MESSAGE_BYTES = 2 ** 30;
-/** Close codes of a peer that lacks this key, or has no keys at all. */
-const KEY_REJECTED_CODES = [CLOSE_UNAUTHENTICATED, CLOSE_MALFORMED];
 
 /** A `Link` over a WebSocket. */
 export class PeerLink implements Link {
   readonly #deps: PeerLinkDeps;
   readonly #reader = new ResponseReader();
-  readonly #unsubscribe: (() => void) | undefined;
-  readonly #transport: LinkTransport;
   #socket: WebSocket | undefined;
-  /** The stream beneath the WebSocket, once it is upgraded. */
-  #stream: Socket | undefined;
-  #cipher: InitiatorCipher | undefined;
+  /** The TCP socket, once it is upgraded. A TLS socket cannot send a reset. */
+  #tcp: Socket | undefined;
   #keyRejected = false;
   #up = false;
   #failed = false;
@@ -117,8 +108,6 @@ export class PeerLink implements Link {
 
   constructor(deps: PeerLinkDeps) {
     this.#deps = deps;
-    this.#transport = new LinkTransport(deps.credentials);
-    this.#unsubscribe = deps.credentials.keys?.onChange(() => this.#rekey());
   }
 
   /** Whether the handshake has completed. */
@@ -138,7 +127,7 @@ export class PeerLink implements Link {
 
   /** Starts connecting. */
   start(): void {
-    const { host, port } = this.#deps;
+    const { host, port, credentials } = this.#deps;
     const address = host.includes(':') ? `[${host}]` : host;
     const url = `ws://${address}:${port}${SOCKET_PATH}`;
     if (!URL.canParse(url)) {
@@ -146,89 +135,72 @@ export class PeerLink implements Link {
       this.#failed = true;
       return;
     }
+    const key = credentials.keys?.primary;
+    const tcp = connect({ host, port });
+    const stream = this.#secure(tcp, key);
     const socket = new WebSocket(url, [SUBPROTOCOL], {
       perMessageDeflate: false,
       maxPayload: MAX_MESSAGE_BYTES,
       handshakeTimeout: CONNECT_TIMEOUT_MS,
       headers: { [PEER_LINK_HEADER]: '1' },
       // Without an agent, node:http leaves it to this function to start the timeout.
-      createConnection: () => this.#transport.connect(host, port).setTimeout(CONNECT_TIMEOUT_MS),
+      createConnection: () => stream.setTimeout(CONNECT_TIMEOUT_MS),
       // Masking protects proxies from chosen bytes (RFC 6455, 10.3), which encryption already does
       // beyond loopback. With a zero mask, `ws` skips copying and masking the frame.
       generateMask: (mask) => void mask.fill(0),
     });
     this.#socket = socket;
-    this.#stream = undefined;
-    this.#cipher = undefined;
-    socket.on('upgrade', ({ socket: stream }) => this.#startKeepalive(socket, stream));
-    socket.on('open', () => this.#onOpen(socket));
+    this.#tcp = undefined;
+    socket.on('open', () => {
+      this.#tcp = tcp;
+      this.#startKeepalive(socket, stream);
+      if (credentials.keys !== undefined && key !== undefined) {
+        const link = { socket, stream: stream as TLSSocket, role: 'initiator', key } as const;
+        exchangeKeyProofs(link, credentials.keys, () => this.drop());
+      }
+      this.#sendHello(socket);
+    });
     socket.on('message', (data) => {
       // Convert to a plain Uint8Array, because `Buffer.slice` does not copy.
       if (!(data instanceof Uint8Array)) socket.terminate();
-      else this.#onMessage(socket, new Uint8Array(data.buffer, data.byteOffset, data.length));
+      else this.#onFrame(socket, new Uint8Array(data.buffer, data.byteOffset, data.length));
     });
-    let openError: unknown;
     socket.on('error', (error) => {
-      if (this.#stream === undefined) openError ??= error;
+      if (isKeyRejection(error)) this.#reportKeyRejection();
       socket.terminate();
     });
-    socket.on('close', (code) => this.#onClose(socket, code, openError));
+    socket.on('close', () => this.#onClose(socket));
+  }
+
+  #secure(socket: Socket, key: LinkKey | undefined): Socket {
+    if (key !== undefined) return connectWithKey(socket, key);
+    if (this.#deps.credentials.hasTls !== true) return socket;
+    // Without keys, a cluster is confined to loopback, and TLS only gets the link through the port.
+    return connectTls({ socket, rejectUnauthorized: false, ALPNProtocols: [...ALPN_PROTOCOLS] });
   }
 
   /** Pings an idle connection and resets a silent one. */
   #startKeepalive(socket: WebSocket, stream: Socket): void {
-    this.#stream = stream;
     let [receivedBytes, silentMs] = [0, 0];
     // Count ticks instead of elapsed time, so a pause of this process is not a timeout.
     const timer = this.#deps.timers.every(KEEPALIVE_INTERVAL_MS, () => {
       silentMs = stream.bytesRead > receivedBytes ? 0 : silentMs + KEEPALIVE_INTERVAL_MS;
       receivedBytes = stream.bytesRead;
-      if (silentMs > IDLE_TIMEOUT_MS + socket.bufferedAmount / SENT_PER_MS) this.#transport.reset();
+      if (silentMs > IDLE_TIMEOUT_MS + socket.bufferedAmount / SENT_PER_MS) this.drop();
       else if (silentMs > 0) socket.ping();
     });
     timer.unref();
     socket.on('close', () => timer.cancel());
   }
 
-  #onOpen(socket: WebSocket): void {
-    const { credentials, random } = this.#deps;
-    const { keys } = credentials;
-    if (socket !== this.#socket) return;
-    if (keys === undefined) {
-      this.#sendHello(socket);
-      return;
-    }
-    const send = (message: Uint8Array): void => socket.send(message);
-    this.#cipher = new InitiatorCipher({ keys, random, send }, () => this.#sendHello(socket));
-    this.#cipher.startHandshake();
-  }
-
   #sendHello(socket: WebSocket): void {
     const { name, credentials } = this.#deps;
     const value = encodeHello(credentials.token);
-    this.#send(socket, requestFrame({ id: 0, opcode: OP_HELLO, key: name, value }));
-  }
-
-  /** Drops frames for a stale socket, whose cipher state is gone. */
-  #send(socket: WebSocket, frame: Uint8Array): void {
-    if (socket !== this.#socket) return;
-    socket.send(this.#cipher === undefined ? frame : this.#cipher.encrypt(frame));
-  }
-
-  /** Switches to the new primary key, or resets the connection if its key was removed. */
-  #rekey(): void {
-    if (this.#cipher?.hasValidKey === false) this.drop();
-    else this.#cipher?.rekey();
-  }
-
-  #onMessage(socket: WebSocket, data: Uint8Array): void {
-    if (socket !== this.#socket) return;
-    const frame = this.#cipher === undefined ? data : this.#cipher.receive(data);
-    if (frame === undefined) socket.terminate();
-    else if (frame !== NO_FRAME) this.#onFrame(socket, frame);
+    socket.send(requestFrame({ id: 0, opcode: OP_HELLO, key: name, value }));
   }
 
   #onFrame(socket: WebSocket, frame: Uint8Array): void {
+    if (socket !== this.#socket) return;
     const reader = this.#reader;
     reader.reset(frame);
     try {
@@ -260,20 +232,17 @@ export class PeerLink implements Link {
     this.#keyRejected = false;
     this.#retries = 0;
     const { run, maxFrame } = hello;
-    this.#deps.onUp((bytes) => this.#send(socket, bytes), run, maxFrame);
+    this.#deps.onUp((bytes) => socket.send(bytes), run, maxFrame);
   }
 
-  #onClose(socket: WebSocket, code: number, openError: unknown): void {
+  #onClose(socket: WebSocket): void {
     if (socket !== this.#socket) return;
     this.#socket = undefined;
-    this.#reportKeyRejection(code);
-    this.#cipher = undefined;
     this.#failed = true;
     this.#up = false;
     this.#deps.onDown();
     if (this.#stopped) return;
-    const waitMs = this.#transport.onClose(openError) ? 0 : this.#nextBackoffMs();
-    this.#timer = this.#deps.timers.after(waitMs, () => this.start());
+    this.#timer = this.#deps.timers.after(this.#nextBackoffMs(), () => this.start());
     this.#timer.unref();
   }
 
@@ -282,22 +251,20 @@ export class PeerLink implements Link {
     return meanMs * (0.5 + this.#deps.random.fraction());
   }
 
-  #reportKeyRejection(code: number): void {
-    if (this.#keyRejected || this.#cipher === undefined || !KEY_REJECTED_CODES.includes(code))
-      return;
+  #reportKeyRejection(): void {
+    if (this.#keyRejected) return;
     this.#keyRejected = true;
     this.#deps.onKeyRejected?.();
   }
 
   /** Resets the current connection, then reconnects. */
   drop(): void {
-    if (this.#stream !== undefined) this.#transport.reset();
+    this.#tcp?.resetAndDestroy();
   }
 
   /** Closes the link permanently. */
   stop(): void {
     this.#stopped = true;
-    this.#unsubscribe?.();
     this.#timer?.cancel();
     this.#socket?.terminate();
   }

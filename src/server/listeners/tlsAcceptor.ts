@@ -33,7 +33,7 @@ export class TlsAcceptor {
       secureOptions: constants.SSL_OP_NO_RENEGOTIATION,
       handshakeTimeout: timeoutMs,
       requestCert: credentials.ca !== undefined,
-      // This would also reject a missing certificate, and links between nodes present none.
+      // This would also reject a missing certificate, which is decided on with the request.
       rejectUnauthorized: false,
     });
     this.#server.on('tlsClientError', (_, socket) => socket.destroy());

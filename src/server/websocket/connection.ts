@@ -1,7 +1,6 @@
 /**
- * The state of one WebSocket connection: handshake, encryption between nodes, backpressure and
- * closing. It is independent of the listener, which calls its event methods and supplies a
- * `Socket`.
+ * The state of one WebSocket connection: handshake, backpressure and closing. It is independent of
+ * the listener, which calls its event methods and supplies a `Socket`.
  *
  *                      HELLO                    output buffer full
  *    unauthenticated ────────▶ authenticated ◀────────────────────▶ paused
@@ -11,8 +10,6 @@
  *                     closed (`socket` is undefined)
  */
 
-import { AUTH_TAG_BYTES, isHandshakeMessage } from '../../cluster/transport/handshakeCodec.js';
-import { NO_FRAME, type ResponderCipher } from '../../cluster/transport/linkCipher.js';
 import { type Limits, MAX_HANDSHAKE_UNREAD_BYTES } from '../../pipeline/limits.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
 import { Session } from '../../pipeline/session.js';
@@ -21,13 +18,11 @@ import type { ClientDescription } from '../../protocol/http/diagnostics.js';
 import { RequestReader } from '../../protocol/requestReader.js';
 import {
   CLOSE_FRAME_TIMEOUT,
-  CLOSE_GOING_AWAY,
   CLOSE_MALFORMED,
   CLOSE_SLOW_READER,
   CLOSE_TEXT,
   CLOSE_TOO_BIG,
   CLOSE_TOO_MUCH_PIPELINED,
-  CLOSE_UNAUTHENTICATED,
   OP_HELLO,
   REQUEST_OPCODE_AT,
 } from '../../protocol/wire.js';
@@ -45,8 +40,6 @@ export interface ConnectionDeps {
   readonly counters: ThreadCounters;
   /** Runs work that is not part of a socket event. An exception fails the thread. */
   readonly guard: (work: () => void) => void;
-  /** Creates the cipher for a connection from a peer. Absent without cluster keys. */
-  readonly createCipher?: ((send: (message: Uint8Array) => void) => ResponderCipher) | undefined;
 }
 
 /** The memory of a kept frame besides its bytes. */
@@ -61,6 +54,8 @@ export class Connection extends Session {
   pingPending = false;
   /** Size of the output buffer at the last timeout check. */
   bufferedBytes = 0;
+  /** The other side has proved in the TLS handshake that it has a cluster key. */
+  hasClusterKey = false;
   /** From its HELLO. */
   name = '';
   /** The number of frames received. */
@@ -76,8 +71,6 @@ export class Connection extends Session {
   /** A HELLO after the handshake is being verified. */
   #isRenewing = false;
   #socket: Socket | undefined;
-  /** Set if the other side is a peer that uses encryption. */
-  #cipher: ResponderCipher | undefined;
 
   constructor(deps: ConnectionDeps, socket: Socket, nowMs: number, initiator: Initiator) {
     super(UNAUTHENTICATED);
@@ -139,46 +132,20 @@ export class Connection extends Session {
     this.frames++;
     increment(counters, COUNTER.framesIn);
     increment(counters, COUNTER.bytesIn, length);
-    const tagBytes = this.#cipher === undefined ? 0 : AUTH_TAG_BYTES;
-    if (length - tagBytes > limits.maxFrameBytes) {
+    if (length > limits.maxFrameBytes) {
       this.#reject(CLOSE_TOO_BIG);
       return;
     }
-    const frame = this.#decrypt(bytes);
-    if (frame === undefined) this.#rejectPeer();
-    else if (frame === NO_FRAME) return;
-    else if (!this.isAuthenticated) this.#authenticate(frame);
-    else if (frame.length === 0) this.#reject(CLOSE_MALFORMED);
-    else if (frame[REQUEST_OPCODE_AT] === OP_HELLO) this.#renewLogin(frame);
-    else this.#deps.pipeline.submit(this, frame);
+    if (!this.isAuthenticated) this.#authenticate(bytes);
+    else if (length === 0) this.#reject(CLOSE_MALFORMED);
+    else if (bytes[REQUEST_OPCODE_AT] === OP_HELLO) this.#renewLogin(bytes);
+    else this.#deps.pipeline.submit(this, bytes);
     if (this.execution.held || this.tokenState?.waiting !== undefined)
       this.memory?.onBuffered(length);
   }
 
-  /** Returns the plaintext frame, `NO_FRAME` for a control message, or undefined if invalid. */
-  #decrypt(bytes: Uint8Array): Uint8Array | undefined {
-    const { createCipher } = this.#deps;
-    const startsEncryption =
-      createCipher !== undefined && !this.isAuthenticated && isHandshakeMessage(bytes);
-    if (this.#cipher === undefined && startsEncryption) {
-      // The cipher protects its own control messages, so they bypass `#send`.
-      this.#cipher = createCipher((message) => this.#transmit(message));
-    }
-    return this.#cipher === undefined ? bytes : this.#cipher.receive(bytes);
-  }
-
-  /** Closes the connection if its cluster key has been removed; the peer then reconnects. */
-  closeIfKeyRevoked(): void {
-    if (this.#cipher?.hasValidKey === false) this.end(CLOSE_GOING_AWAY);
-  }
-
   receiveText(): void {
     this.#reject(CLOSE_TEXT);
-  }
-
-  #rejectPeer(): void {
-    if (!this.isAuthenticated) this.#deps.handshake.onPeerFailed(this.#initiator);
-    this.#reject(CLOSE_UNAUTHENTICATED);
   }
 
   /** Closes because of an invalid message, after executing the requests that preceded it. */
@@ -188,7 +155,7 @@ export class Connection extends Session {
   }
 
   #authenticate(bytes: Uint8Array): void {
-    const result = this.#deps.handshake.process(bytes, this.#initiator, this.#cipher !== undefined);
+    const result = this.#deps.handshake.process(bytes, this.#initiator, this.hasClusterKey);
     if (result.pending === undefined) {
       this.#applyHandshake(result);
       return;
@@ -261,12 +228,7 @@ export class Connection extends Session {
   }
 
   /** Returns true if the output buffer is full and the session must be paused. */
-  #send(responses: Uint8Array): boolean {
-    if (this.#socket === undefined) return false;
-    return this.#transmit(this.#cipher === undefined ? responses : this.#cipher.encrypt(responses));
-  }
-
-  #transmit(message: Uint8Array): boolean {
+  #send(message: Uint8Array): boolean {
     const socket = this.#socket;
     if (socket === undefined) return false;
     const { counters, limits } = this.#deps;

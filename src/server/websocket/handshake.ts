@@ -128,19 +128,18 @@ export class Handshake {
   }
 
   /**
-   * Responds to the requests in `frame` up to and including the first successful HELLO. An
-   * encrypted connection has proved that it holds a cluster key, so it is a peer and needs no
-   * token.
+   * Responds to the requests in `frame` up to and including the first successful HELLO. A
+   * connection that has proved a cluster key (`hasKey`) is a peer and needs no token.
    */
-  process(frame: Uint8Array, initiator: Initiator, isEncrypted = false): HandshakeResult {
+  process(frame: Uint8Array, initiator: Initiator, hasKey = false): HandshakeResult {
     const writer = new FrameWriter(256);
     const reader = new RequestReader(frame);
     // The connection is closed beyond this limit, so further responses would be wasted.
     while (writer.at <= MAX_HANDSHAKE_UNREAD_BYTES && reader.next()) {
-      const isAdmitted = this.#access === undefined || typeof initiator !== 'string' || isEncrypted;
+      const isAdmitted = this.#access === undefined || typeof initiator !== 'string' || hasKey;
       const status = validate(reader, frame, isAdmitted);
       if (reader.opcode === OP_HELLO && status === STATUS.OK)
-        return this.#hello(reader, frame, writer, initiator, isEncrypted);
+        return this.#hello(reader, frame, writer, initiator, hasKey);
       this.#respond(reader, frame, writer, status);
       if (reader.opcode !== OP_HELLO || status !== STATUS.UNSUPPORTED_VERSION) continue;
       const reason = `only protocol version ${PROTOCOL_VERSION} is supported`;
@@ -173,22 +172,17 @@ export class Handshake {
     return { response: writer.frame(), status: STATUS.OK, principal: login };
   }
 
-  /** Audits a key exchange that failed, as with a wrong cluster key. */
-  onPeerFailed(initiator: Initiator): void {
-    this.#access?.refusePeer(typeof initiator === 'string' ? initiator : `${initiator.address}`);
-  }
-
   #hello(
     reader: RequestReader,
     frame: Uint8Array,
     writer: FrameWriter,
     initiator: Initiator,
-    isEncrypted: boolean,
+    hasKey: boolean,
   ): HandshakeResult {
     const { id, valueAt, end } = reader;
     const hello = { id, name: new TextDecoder().decode(reader.key()) };
     const token = tokenOf(frame.subarray(valueAt, end));
-    const login = isEncrypted || this.#peers.accepts(token) ? PEER : this.#login(token, initiator);
+    const login = hasKey || this.#peers.accepts(token) ? PEER : this.#login(token, initiator);
     if (!(login instanceof Promise)) return this.#finish(hello, login, frame.subarray(end), writer);
     const rest = frame.slice(end);
     const pending = login.then((result) => () => this.#finish(hello, result, rest, writer));

@@ -4,13 +4,9 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as wait } from 'node:timers/promises';
 import { expect, it } from 'vitest';
-import { systemRandom } from '../../../src/base/random.js';
-import { readInit } from '../../../src/cluster/transport/handshakeCodec.js';
-import { InitiatorCipher } from '../../../src/cluster/transport/linkCipher.js';
-import { LinkKeyring } from '../../../src/cluster/transport/linkKeyring.js';
 import { tempDir } from '../../support/tempDir.js';
+import { openLink, tryLink } from '../support/keyedLink.js';
 import { startProxiedCluster } from '../support/proxiedCluster.js';
-import { RawSocket } from '../support/rawSocket.js';
 import type { TestCluster } from '../support/testCluster.js';
 
 /** Writes and reads through all nodes. `stop` returns the failures. */
@@ -47,12 +43,12 @@ it('the cluster key is rotated without interruption', async () => {
   write(old);
   const { cluster, proxy } = await startProxiedCluster(['--cluster-key-file', file]);
   const { servers } = cluster;
-  const handshakes = (): Buffer[] =>
-    proxy.messages.filter((message) => readInit(message) !== undefined);
   // All links are up once every node has forwarded requests to every other.
   const traffic = startTraffic(cluster);
   await expect.poll(traffic.rounds).toBeGreaterThan(100);
-  const before = handshakes().length;
+  const stolen = servers.map(({ port }) => openLink(port, old));
+  await expect.poll(() => stolen.map(({ up }) => up)).toEqual([true, true, true]);
+  const before = proxy.connections.length;
   for (const [step, keys] of [[old, next], [next, old], [next]].entries()) {
     write(...keys);
     for (const server of servers) {
@@ -65,26 +61,13 @@ it('the cluster key is rotated without interruption', async () => {
   await wait(200);
   expect(await traffic.stop()).toEqual([]);
   // A link may drop for unrelated reasons, but a rotation bug would reconnect all of them.
-  expect(handshakes().length - before).toBeLessThan(before / 2);
+  expect(proxy.connections.length - before).toBeLessThan(before / 2);
   expect([proxy.count('known-'), proxy.count('value-')]).toEqual([0, 0]);
+  // A node ends a link whose other side has only a removed key.
+  await expect.poll(() => stolen.map(({ up }) => up)).toEqual([false, false, false]);
   // The I/O threads must have the new key too. Use several connections to reach each thread.
   for (let n = 0; n < 6; n++) {
-    expect(await tryHandshake(servers[n % 3]?.url ?? '', old)).toBe(4401);
-    expect(await tryHandshake(servers[n % 3]?.url ?? '', next)).toBe('replied');
+    expect(await tryLink(servers[n % 3]?.port ?? 0, old)).toBe('key rejected');
+    expect(await tryLink(servers[n % 3]?.port ?? 0, next)).toBe('up');
   }
 });
-
-/** Starts a handshake with `key`. Returns the close code, or `replied` if the node accepts it. */
-async function tryHandshake(url: string, key: Uint8Array): Promise<number | 'replied'> {
-  const { socket, closed } = await RawSocket.open(url);
-  socket.removeAllListeners('message');
-  const replied = new Promise<'replied'>((resolve) => {
-    socket.on('message', () => resolve('replied'));
-  });
-  const send = (message: Uint8Array): void => socket.send(message);
-  const keys = new LinkKeyring([key], 'orlop');
-  new InitiatorCipher({ keys, random: systemRandom, send }, () => {}).startHandshake();
-  const outcome = await Promise.race([replied, closed.then(({ code }) => code)]);
-  socket.terminate();
-  return outcome;
-}

@@ -22,7 +22,7 @@ export async function startProxiedCluster(flags: readonly string[]): Promise<Pro
         [],
         ['--advertise', proxyAddress(n), '--join', join],
       );
-      await proxy.forwardWebSockets(n, port);
+      await proxy.forwardConnections(n, port);
     }),
   );
   await cluster.waitForTopology();

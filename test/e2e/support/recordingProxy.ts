@@ -1,34 +1,33 @@
 /**
  * A man-in-the-middle proxy that records traffic between nodes. Each node listens on 127.0.0.1 and
  * advertises its own loopback address, where the proxy listens and forwards gossip datagrams and
- * WebSocket messages. It records message payloads instead of TCP bytes, because WebSocket masking
- * would hide plaintext from a search.
+ * TCP connections. Links use a WebSocket mask of zero, so a search finds their plaintext.
  */
 import { createSocket, type Socket } from 'node:dgram';
 import { once } from 'node:events';
-import { type RawData, WebSocket, WebSocketServer } from 'ws';
-import { SOCKET_PATH, SUBPROTOCOL } from '../../../src/protocol/wire.js';
+import { connect, createServer, type Server, type Socket as TcpSocket } from 'node:net';
 
 const NODE_HOST = '127.0.0.1';
-const MAX_PAYLOAD = 2 ** 28;
 
 /** The address that node `n` advertises to its peers. */
 export function proxyAddress(n: number): string {
   return `127.0.0.${n + 2}`;
 }
 
-/** Forwards a close. Codes such as 1006 must not be sent in a close frame (RFC 6455). */
-function closeWith(socket: WebSocket, code: number): void {
-  if (code === 1000 || (code >= 3000 && code < 5000)) socket.close(code);
-  else socket.terminate();
+/** The bytes of one TCP connection, as they were read. */
+export interface Recording {
+  /** The index of the node that accepted it. */
+  readonly node: number;
+  readonly sent: Buffer[];
+  readonly received: Buffer[];
 }
 
 export class RecordingProxy {
-  /** Payloads of all WebSocket messages between nodes. */
-  readonly messages: Buffer[] = [];
+  readonly connections: Recording[] = [];
+  readonly datagrams: Buffer[] = [];
   readonly #relays: Socket[] = [];
-  readonly #servers: WebSocketServer[] = [];
-  readonly #sockets = new Set<WebSocket>();
+  readonly #servers: Server[] = [];
+  readonly #sockets = new Set<TcpSocket>();
 
   /** Starts forwarding gossip for these ports. Call it before the nodes start. */
   async forwardGossip(ports: readonly number[]): Promise<void> {
@@ -37,6 +36,7 @@ export class RecordingProxy {
       this.#relays.push(relay);
       relay.on('error', () => {});
       relay.on('message', (datagram, { port: from }) => {
+        this.datagrams.push(datagram);
         // Forward from the sender's proxy address, so the response takes the same path back.
         this.#relays[ports.indexOf(from)]?.send(datagram, port, NODE_HOST);
       });
@@ -45,46 +45,35 @@ export class RecordingProxy {
     }
   }
 
-  /** Starts forwarding WebSocket connections to node `n`. */
-  async forwardWebSockets(n: number, port: number): Promise<void> {
-    const handleProtocols = (): string => SUBPROTOCOL;
-    const host = proxyAddress(n);
-    const server = new WebSocketServer({ host, port, handleProtocols, maxPayload: MAX_PAYLOAD });
+  /** Starts forwarding TCP connections to node `n`. */
+  async forwardConnections(n: number, port: number): Promise<void> {
+    const server = createServer({ noDelay: true }, (downstream) => {
+      const upstream = connect({ port, host: NODE_HOST, noDelay: true });
+      const recording = { node: n, sent: [], received: [] };
+      this.connections.push(recording);
+      this.#forward(downstream, upstream, recording.sent);
+      this.#forward(upstream, downstream, recording.received);
+    });
     this.#servers.push(server);
-    server.on('connection', (downstream) => {
-      const upstream = new WebSocket(`ws://${NODE_HOST}:${port}${SOCKET_PATH}`, SUBPROTOCOL, {
-        perMessageDeflate: false,
-        maxPayload: MAX_PAYLOAD,
-      });
-      const opened = once(upstream, 'open').catch(() => {});
-      this.#forward(downstream, upstream, opened);
-      this.#forward(upstream, downstream, Promise.resolve());
-    });
-    await once(server, 'listening');
+    await once(server.listen(port, proxyAddress(n)), 'listening');
   }
 
-  #forward(from: WebSocket, to: WebSocket, ready: Promise<unknown>): void {
+  #forward(from: TcpSocket, to: TcpSocket, chunks: Buffer[]): void {
     this.#sockets.add(from);
-    from.on('error', () => from.terminate());
-    from.on('message', (data: RawData) => {
-      const message = Buffer.from(data as Buffer);
-      this.messages.push(message);
-      void ready.then(() => to.readyState === WebSocket.OPEN && to.send(message));
-    });
-    from.on('close', (code) => {
-      this.#sockets.delete(from);
-      closeWith(to, code);
-    });
+    from.on('data', (chunk: Buffer) => chunks.push(chunk)).pipe(to);
+    from.on('error', () => to.destroy()).on('close', () => this.#sockets.delete(from));
   }
 
-  /** Counts the recorded messages that contain `text`. */
-  count(text: string): number {
-    return this.messages.filter((message) => message.includes(text)).length;
+  /** Counts the occurrences of `text` in all recorded traffic. */
+  count(text: string | Buffer): number {
+    const streams = this.connections.flatMap(({ sent, received }) => [...sent, ...received]);
+    const all = Buffer.concat([...streams, ...this.datagrams]).toString('latin1');
+    return all.split(Buffer.from(text).toString('latin1')).length - 1;
   }
 
   close(): void {
     for (const relay of this.#relays.splice(0)) relay.close();
-    for (const socket of this.#sockets) socket.terminate();
+    for (const socket of this.#sockets) socket.destroy();
     for (const server of this.#servers.splice(0)) server.close();
   }
 }

@@ -16,13 +16,13 @@ describe('the settings for remote clusters', () => {
       {
         name: 'eu',
         seeds: [
-          { host: 'a', port: 1, hasTls: false },
-          { host: 'fd00::1', port: 2, hasTls: true },
+          { host: 'a', port: 1 },
+          { host: 'fd00::1', port: 2 },
         ],
       },
       {
         name: 'us',
-        seeds: [{ host: 'b', port: 3, hasTls: true }],
+        seeds: [{ host: 'b', port: 3 }],
         key: new Uint8Array(32).fill(7),
       },
     ]);

@@ -1,8 +1,7 @@
 import { expect, test } from 'vitest';
 import { SharedState } from '../../../src/pipeline/sharedState.js';
-import { PEER } from '../../../src/security/principal.js';
 import { ConnectionReserve } from '../../../src/server/connectionReserve.js';
-import { ConnectionHarness, LIMITS } from '../../support/connectionHarness.js';
+import { LIMITS } from '../../support/connectionHarness.js';
 import { PipelineHarness } from '../../support/pipelineHarness.js';
 
 /** Two threads. Clients have taken their 112 of 128 sockets, and each quota is 2. */
@@ -40,16 +39,4 @@ test('an address gets its quota back when its silent sockets have timed out', ()
   timers.advance(5_000);
   second.tick();
   expect(accept('a')).toBe(true);
-});
-
-test('the oldest connection that has not proved to be a peer gives way', () => {
-  const { second, accept } = setUp();
-  accept('a');
-  const links = [true, false, false, false].map((isPeer) => {
-    const { connection, socket } = new ConnectionHarness(false);
-    second.addUnprovenPeer(connection, socket);
-    if (isPeer) connection.principal = PEER;
-    return socket;
-  });
-  expect(links.map(({ closeCode }) => closeCode)).toEqual([undefined, 1006, undefined, undefined]);
 });

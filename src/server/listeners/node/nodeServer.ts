@@ -6,11 +6,13 @@
 import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
+import type { TLSSocket } from 'node:tls';
 import { WebSocket, WebSocketServer } from 'ws';
+import { codeOf } from '../../../base/errors.js';
 import { SlotTable } from '../../../base/slotTable.js';
-import { AUTH_TAG_BYTES } from '../../../cluster/transport/handshakeCodec.js';
+import { exchangeKeyProofs } from '../../../cluster/transport/keyProofs.js';
 import { maxUnreadBytes } from '../../../pipeline/limits.js';
-import { SOCKET_PATH, SUBPROTOCOL } from '../../../protocol/wire.js';
+import { CLOSE_GOING_AWAY, SOCKET_PATH, SUBPROTOCOL } from '../../../protocol/wire.js';
 import { PEER_LINK_HEADER } from '../../../security/remoteEndpoint.js';
 import type { TlsCredentials } from '../../../security/tlsFiles.js';
 import { DirectSocket } from '../../../sockets/directSocket.js';
@@ -23,6 +25,7 @@ import type { Connection } from '../../websocket/connection.js';
 import type { Initiator } from '../../websocket/handshake.js';
 import type { SocketServer } from '../listener.js';
 import { createServer } from '../nodeHttp.js';
+import { PeerAcceptor } from '../peerAcceptor.js';
 import { rejectUpgrade } from '../rejectUpgrade.js';
 import { TlsAcceptor } from '../tlsAcceptor.js';
 import { hasBody, headersOf, NodeExchange, remoteEndpointOf } from './nodeExchange.js';
@@ -49,13 +52,15 @@ export class NodeServer implements SocketServer {
   readonly #open = new SlotTable<Socket>();
   /** Per connection, the responses that are not yet fully sent, in request order. */
   readonly #pending = new WeakMap<Socket, ServerResponse[]>();
+  /** Absent without cluster keys. */
+  readonly #peers: PeerAcceptor | undefined;
   #tls: TlsAcceptor | undefined;
 
   constructor(thread: ServerThread, tls?: TlsCredentials) {
     if (tls !== undefined) this.replaceTls(tls);
     this.#thread = thread;
     this.#guard = (work) => thread.guard(work);
-    this.#maxPayloadBytes = thread.limits.maxFrameBytes + AUTH_TAG_BYTES;
+    this.#maxPayloadBytes = thread.limits.maxFrameBytes;
     this.#sockets = new WebSocketServer({
       noServer: true,
       maxPayload: this.#maxPayloadBytes,
@@ -82,6 +87,17 @@ export class NodeServer implements SocketServer {
     this.#server.on('upgrade', (request: IncomingMessage, stream: Duplex, head: Buffer) => {
       this.#guard(() => this.#onUpgrade(request, stream, head));
     });
+    const { clusterKeys: keys, timers, access } = thread;
+    this.#peers =
+      keys &&
+      new PeerAcceptor({
+        keys,
+        timers,
+        timeoutMs: HEADERS_TIMEOUT_MS,
+        servePeer: (socket) => this.#server.emit('connection', socket),
+        serveClient: (socket) => this.#serveClient(socket),
+        onRefused: (address) => access?.refusePeer(address),
+      });
   }
 
   /** Serves a newly accepted socket, or closes it if the node has too many. */
@@ -97,7 +113,12 @@ export class NodeServer implements SocketServer {
       this.#open.delete(slot);
       reserve.removeSocket();
     });
-    if (this.#tls === undefined) this.#server.emit('connection', socket);
+    if (this.#peers === undefined) this.#serveClient(socket);
+    else this.#peers.accept(socket);
+  }
+
+  #serveClient(socket: Socket): void {
+    if (this.#tls === undefined) this.#server.emit('connection', socket.resume());
     else this.#tls.accept(socket);
   }
 
@@ -141,10 +162,11 @@ export class NodeServer implements SocketServer {
       this.#ignoreUpgrade(request, stream, head);
       return;
     }
-    const claimsToBePeer = PEER_LINK_HEADER in headers;
+    const hasKey = this.#peers?.keyOf(request.socket) !== undefined;
+    const isPeerLink = hasKey || (this.#thread.hasKeylessPeers && PEER_LINK_HEADER in headers);
     const admission = this.#thread.admit(
       { headers: headersOf(request), remoteEndpoint: () => remoteEndpointOf(request) },
-      claimsToBePeer,
+      isPeerLink,
     );
     if ('reply' in admission) {
       rejectUpgrade(stream, admission.reply);
@@ -152,9 +174,7 @@ export class NodeServer implements SocketServer {
       rejectUpgrade(stream, NO_SUBPROTOCOL);
     } else {
       this.#sockets.handleUpgrade(request, stream as Socket, head, (socket) => {
-        this.#guard(() =>
-          this.#onOpen(socket, stream as Socket, admission.initiator, claimsToBePeer),
-        );
+        this.#guard(() => this.#onOpen(socket, stream as Socket, admission.initiator, isPeerLink));
       });
     }
   }
@@ -175,14 +195,16 @@ export class NodeServer implements SocketServer {
     this.#server.emit('connection', stream);
   }
 
-  #onOpen(socket: WebSocket, stream: Socket, initiator: Initiator, claimsToBePeer: boolean): void {
+  #onOpen(socket: WebSocket, stream: Socket, initiator: Initiator, isPeerLink: boolean): void {
     const guard = this.#guard;
     const thread = this.#thread;
     // The 'close' event follows any error, but an 'error' without a listener would be thrown.
-    socket.on('error', () => {});
+    socket.on('error', (error) => {
+      if (codeOf(error) === 'WS_ERR_UNSUPPORTED_MESSAGE_LENGTH') thread.count('closedTooBig');
+    });
     const maxBuffered = maxUnreadBytes(thread.limits);
     const adapter = new NodeSocket(socket, stream, thread.timers, maxBuffered);
-    const connection = thread.open(adapter, initiator, claimsToBePeer);
+    const connection = thread.open(adapter, initiator, isPeerLink);
     if (connection === undefined) return;
     stream.on('drain', () => guard(() => connection.onDrain()));
     socket.on('pong', () => {
@@ -194,6 +216,12 @@ export class NodeServer implements SocketServer {
       guard(() => (isBinary ? connection.receive(bytes) : connection.receiveText()));
     });
     socket.on('close', () => guard(() => connection.onClose()));
+    const key = this.#peers?.keyOf(stream);
+    if (key !== undefined && thread.clusterKeys !== undefined) {
+      connection.hasClusterKey = true;
+      const link = { socket, stream: stream as TLSSocket, role: 'responder', key } as const;
+      exchangeKeyProofs(link, thread.clusterKeys, () => connection.end(CLOSE_GOING_AWAY));
+    }
     // Bytes that came with the upgrade request are already queued for `ws`, and may end mid-frame.
     if (stream instanceof DirectSocket && stream.readableLength === 0) {
       this.#readDirectly(socket, stream, connection);

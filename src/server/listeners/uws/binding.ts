@@ -13,7 +13,7 @@ export interface UwsSocket extends Socket {
   /** Set when the socket opens; undefined if the connection was rejected. */
   connection: Connection | undefined;
   readonly initiator: Initiator;
-  readonly claimsToBePeer: boolean;
+  readonly isPeerLink: boolean;
 }
 
 /** Valid only until the request handler returns. */
@@ -33,7 +33,7 @@ export interface UwsResponse {
   end(body?: string | Uint8Array, closeConnection?: boolean): UwsResponse;
   close(): UwsResponse;
   upgrade(
-    userData: { connection: undefined; initiator: Initiator; claimsToBePeer: boolean },
+    userData: { connection: undefined; initiator: Initiator; isPeerLink: boolean },
     key: string,
     protocol: string,
     extensions: string,

@@ -7,10 +7,10 @@ import type { Socket } from 'node:net';
 import type { Timer } from '../../../base/timers.js';
 import type { TlsCredentials } from '../../../security/tlsFiles.js';
 import type { ServerThread } from '../../serverThread.js';
+import { type Purpose, purposeOfPlainText, purposeOfTls } from '../firstBytes.js';
 import type { SocketServer } from '../listener.js';
 import { NodeServer } from '../node/nodeServer.js';
 import type { UwsApp, UwsBinding } from './binding.js';
-import { type Purpose, purposeOfPlainText, purposeOfTls } from './firstBytes.js';
 import type { SocketCalls } from './socketCalls.js';
 import { createApp } from './uwsApp.js';
 

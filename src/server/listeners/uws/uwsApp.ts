@@ -72,8 +72,8 @@ function upgrade(
     headers: readHeaders((name) => request.getHeader(name)),
     remoteEndpoint: () => remoteEndpointOf(response, request),
   };
-  const claimsToBePeer = request.getHeader(PEER_LINK_HEADER) !== '';
-  const admission = thread.admit(head, claimsToBePeer);
+  const isPeerLink = thread.hasKeylessPeers && request.getHeader(PEER_LINK_HEADER) !== '';
+  const admission = thread.admit(head, isPeerLink);
   if ('reply' in admission) {
     reject(response, admission.reply);
     return;
@@ -84,7 +84,7 @@ function upgrade(
   }
   const key = request.getHeader('sec-websocket-key');
   response.upgrade(
-    { connection: undefined, initiator: admission.initiator, claimsToBePeer },
+    { connection: undefined, initiator: admission.initiator, isPeerLink },
     key,
     SUBPROTOCOL,
     '',
@@ -116,7 +116,7 @@ function createBehavior(binding: UwsBinding, thread: ServerThread): UwsBehavior 
       thread.guard(() => upgrade(thread, response, request, context)),
     open: (socket) =>
       thread.guard(() => {
-        socket.connection = thread.open(socket, socket.initiator, socket.claimsToBePeer);
+        socket.connection = thread.open(socket, socket.initiator, socket.isPeerLink);
       }),
     message: (socket, message, isBinary) => receive(thread, socket, message, isBinary),
     drain: (socket) => thread.guard(() => socket.connection?.onDrain()),

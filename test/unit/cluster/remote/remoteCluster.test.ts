@@ -110,7 +110,7 @@ function setUp(
     name: 'west',
     localName: 'east',
     linkName: 'test',
-    seeds: [{ host: 'seed', port: SEED_PORT, hasTls: false }],
+    seeds: [{ host: 'seed', port: SEED_PORT }],
     clock: timers,
     timers,
     random: systemRandom,

@@ -134,7 +134,7 @@ function setUp() {
     name: 'west',
     localName: 'east',
     linkName: 'test',
-    seeds: [{ host: 'seed', port: 1, hasTls: false }],
+    seeds: [{ host: 'seed', port: 1 }],
     clock: timers,
     timers,
     random: seededRandom(1),

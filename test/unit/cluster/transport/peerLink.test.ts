@@ -6,9 +6,6 @@ import { seededRandom } from '../../../../src/base/random.js';
 import { systemRuntime } from '../../../../src/base/runtime.js';
 import { sleep, systemTimers } from '../../../../src/base/timers.js';
 import { Forwarder } from '../../../../src/cluster/transport/forwarder.js';
-import { encodeReply } from '../../../../src/cluster/transport/handshakeCodec.js';
-import { NO_FRAME, ResponderCipher } from '../../../../src/cluster/transport/linkCipher.js';
-import { LinkKeyring } from '../../../../src/cluster/transport/linkKeyring.js';
 import { NO_CREDENTIALS } from '../../../../src/cluster/transport/peerCredentials.js';
 import { PeerLink } from '../../../../src/cluster/transport/peerLink.js';
 import type { HelloResponse } from '../../../../src/protocol/hello.js';
@@ -201,69 +198,6 @@ test('a silent connection is reset, discarding unsent data', async () => {
   expect(downs).toBe(1);
   other?.resume();
   await expect.poll(() => failures, { timeout: 5000 }).toEqual(['ECONNRESET']);
-});
-
-const KEY = seededRandom(2).bytes(32);
-
-/** Starts an encrypted link to a server that passes each message to `onMessage`. */
-async function encryptedLink(onMessage: (socket: WebSocket, message: Uint8Array) => void) {
-  const server = new WebSocketServer({ host: '127.0.0.1', port: 0 });
-  closing.push(() => server.close());
-  let attempts = 0;
-  server.on('connection', (socket) => {
-    attempts++;
-    closing.push(() => socket.terminate());
-    socket.on('message', (message: Buffer) => onMessage(socket, message));
-  });
-  await once(server, 'listening');
-  let refused = 0;
-  const { port } = server.address() as AddressInfo;
-  const link = new PeerLink({
-    host: '127.0.0.1',
-    port,
-    name: 'peer a',
-    timers: systemTimers,
-    credentials: { token: '', keys: new LinkKeyring([KEY], 'c') },
-    random: seededRandom(1),
-    expected: () => ({ id: 'b', instanceId: BOOT }),
-    onUp: () => {},
-    onDown: () => {},
-    onResponses: () => {},
-    onKeyRejected: () => refused++,
-  });
-  closing.push(() => link.stop());
-  link.start();
-  return { link, asked: () => attempts, refused: () => refused };
-}
-
-test('an encrypted link comes up if the peer has the key', async () => {
-  const ciphers = new Map<WebSocket, ResponderCipher>();
-  const { link } = await encryptedLink((socket, message) => {
-    const send = (bytes: Uint8Array): void => socket.send(bytes);
-    const deps = { keys: new LinkKeyring([KEY], 'c'), random: seededRandom(3), send };
-    const cipher = ciphers.get(socket) ?? new ResponderCipher(deps);
-    ciphers.set(socket, cipher);
-    if (cipher.receive(message) !== NO_FRAME) socket.send(cipher.encrypt(HELLO_RESPONSE));
-  });
-  await expect.poll(() => link.up, { timeout: 5000 }).toBe(true);
-});
-
-test.each([
-  ['rejects the key', 1, (socket: WebSocket) => socket.close(4401)],
-  ['has no keys', 1, (socket: WebSocket) => socket.close(4400)],
-  ['responds in plaintext', 0, (socket: WebSocket) => socket.send(HELLO_RESPONSE)],
-  [
-    'replies without the key',
-    0,
-    (socket: WebSocket) => {
-      socket.send(encodeReply(new Uint8Array(32)));
-      socket.send(HELLO_RESPONSE);
-    },
-  ],
-])('an encrypted link stays down if the peer %s', async (_, rejections, onMessage) => {
-  const { link, asked: attempts, refused } = await encryptedLink(onMessage);
-  await expect.poll(attempts, { timeout: 5000 }).toBeGreaterThan(2);
-  expect([link.up, refused()]).toEqual([false, rejections]);
 });
 
 test('a link to an invalid address fails without throwing', () => {

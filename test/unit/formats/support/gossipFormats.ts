@@ -9,12 +9,12 @@ import { type AppState, KINDS, readMessages } from '../../../../src/cluster/memb
 import { encodeMessage } from '../../../../src/cluster/membership/packetWriter.js';
 import { encodeState, readState } from '../../../../src/cluster/membership/stateCodec.js';
 import type { Channel, Datagrams } from '../../../../src/cluster/transport/channel.js';
-import { Decryptor, Encryptor } from '../../../../src/cluster/transport/cipherState.js';
 import { EncryptedChannel } from '../../../../src/cluster/transport/encryptedChannel.js';
 import { PACKET_TYPES } from '../../../../src/cluster/transport/envelope.js';
 import { GossipKeyring } from '../../../../src/cluster/transport/gossipKeyring.js';
-import * as handshake from '../../../../src/cluster/transport/handshakeCodec.js';
+import { proofOf } from '../../../../src/cluster/transport/keyProofs.js';
 import { LinkKeyring } from '../../../../src/cluster/transport/linkKeyring.js';
+import { LINK_TLS } from '../../../../src/cluster/transport/linkTls.js';
 import { createCredentials } from '../../../../src/cluster/transport/peerCredentials.js';
 import { PlainChannel } from '../../../../src/cluster/transport/plainChannel.js';
 import { deriveClusterKey } from '../../../../src/config/keys.js';
@@ -96,16 +96,12 @@ function datagramSample(open: OpenChannel, at: number): Sample {
   };
 }
 
-const LINK_KEYS = new LinkKeyring([CLUSTER_KEY], 'orlop');
-const [NONCE_A, NONCE_B] = [countingRandom(0x10).bytes(32), countingRandom(0x40).bytes(32)];
-const TRAFFIC_KEYS = LINK_KEYS.deriveTrafficKeys(LINK_KEYS.primary, NONCE_A, NONCE_B);
+const LINK_KEY = new LinkKeyring([CLUSTER_KEY], 'orlop').primary;
+const BINDING = countingRandom(0x10).bytes(32);
 
-function linkMessageSample(key: Uint8Array): Sample {
-  return sample(
-    (frame: Uint8Array) => new Encryptor(key).encrypt(frame),
-    (bytes) => new Decryptor(key).decrypt(bytes),
-    BODY,
-  );
+/** A value that both sides of a link compute, and that must be equal. */
+function agreedSample(value: Uint8Array): Sample {
+  return { write: () => value, read: (bytes) => Buffer.from(bytes), meaning: Buffer.from(value) };
 }
 
 const PEER_TOKEN = createCredentials({
@@ -167,21 +163,15 @@ export const GOSSIP_FORMATS: readonly Format[] = [
   },
   {
     name: 'peer-link',
-    kinds: Object.keys(handshake.KINDS),
     samples: {
-      init: sample(handshake.encodeInit, handshake.readInit, {
-        keyId: LINK_KEYS.primary.id,
-        nonce: NONCE_A,
-      }),
-      reply: sample(handshake.encodeReply, handshake.readReply, NONCE_B),
-      keySwitch: { write: handshake.encodeKeySwitch, read: handshake.isKeySwitch, meaning: true },
-      'token of a cluster without keys': {
-        write: () => bytesOf(PEER_TOKEN),
-        read: (bytes) => Buffer.from(bytes).toString(),
-        meaning: PEER_TOKEN,
-      },
-      'first request': linkMessageSample(TRAFFIC_KEYS.requests),
-      'first response': linkMessageSample(TRAFFIC_KEYS.responses),
+      'token of a cluster without keys': agreedSample(bytesOf(PEER_TOKEN)),
+      'ALPN and cipher suite': agreedSample(
+        bytesOf(`${LINK_TLS.ALPNProtocols} ${LINK_TLS.ciphers}`),
+      ),
+      'PSK identity': agreedSample(bytesOf(LINK_KEY.identity)),
+      PSK: agreedSample(LINK_KEY.psk),
+      'key proof: initiator': agreedSample(proofOf(LINK_KEY, 'initiator', BINDING)),
+      'key proof: responder': agreedSample(proofOf(LINK_KEY, 'responder', BINDING)),
     },
   },
 ];
