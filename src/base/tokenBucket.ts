@@ -25,11 +25,11 @@ export class TokenBucket {
     this.#clock = clock;
     this.#burstSeconds = burstSeconds;
     this.#perSecond = perSecond;
-    this.#tokens = startsEmpty ? 0 : this.#capacity;
+    this.#tokens = startsEmpty ? 0 : this.#capacity();
     this.#refilledMs = clock.monotonicMs();
   }
 
-  get #capacity(): number {
+  #capacity(): number {
     return this.#burstSeconds === 0 ? 0 : this.#perSecond * this.#burstSeconds;
   }
 
@@ -39,7 +39,7 @@ export class TokenBucket {
 
   setRate(perSecond: number): void {
     this.#perSecond = perSecond;
-    this.#tokens = Math.min(this.#tokens, this.#capacity);
+    this.#tokens = Math.min(this.#tokens, this.#capacity());
   }
 
   /** Takes `count` tokens, and returns the milliseconds until the bucket is out of debt. */
@@ -47,7 +47,7 @@ export class TokenBucket {
     if (this.#perSecond === Number.POSITIVE_INFINITY) return 0;
     const nowMs = this.#clock.monotonicMs();
     const gained = ((nowMs - this.#refilledMs) * this.#perSecond) / 1000;
-    this.#tokens = Math.min(this.#capacity, this.#tokens + gained) - count;
+    this.#tokens = Math.min(this.#capacity(), this.#tokens + gained) - count;
     this.#refilledMs = nowMs;
     return this.#tokens >= 0 ? 0 : (-this.#tokens * 1000) / this.#perSecond;
   }

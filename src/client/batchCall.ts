@@ -71,18 +71,18 @@ export class BatchCall<T> implements Call {
   writeTo(outlet: RequestSink): boolean {
     const batch = this.#batch;
     if (batch === undefined) return true;
-    for (let n = 0; n < BATCH_SLICE && this.#index < batch.count && outlet.hasCapacity(); n++) {
-      const request = batch.request(this.#index);
+    for (let n = 0; n < BATCH_SLICE && this.#index() < batch.count && outlet.hasCapacity(); n++) {
+      const request = batch.request(this.#index());
       request.level = this.policy.level;
-      outlet.put(this, this.#index, request);
+      outlet.put(this, this.#index(), request);
       if (this.#retries.shift() === undefined) this.#next++;
       this.sent = true;
     }
-    return this.#index === batch.count;
+    return this.#index() === batch.count;
   }
 
   /** The next index to send, or `count` if there is none. */
-  get #index(): number {
+  #index(): number {
     return this.#retries.peek() ?? this.#next;
   }
 

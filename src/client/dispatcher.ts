@@ -204,7 +204,7 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
     return this.#inFlight.count > this.#held.countAt(nowMs);
   }
 
-  get #isCircuitOpen(): boolean {
+  #isCircuitOpen(): boolean {
     return this.#timedOut || (!this.#connection.up && this.#connection.triedAll);
   }
 
@@ -268,7 +268,7 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
   #admissionError(call: Call, isUp: boolean): OrlopError | undefined {
     if (this.#fatalError !== undefined) return this.#fatalError;
     if (isUp && !this.#timedOut) return undefined;
-    if (this.#isCircuitOpen && call.failFast) {
+    if (this.#isCircuitOpen() && call.failFast) {
       return this.#lastError ?? new DisconnectedError('the node is not responding');
     }
     if (isUp) return undefined;
@@ -434,7 +434,7 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
     else if (!this.#standalone || (isFatal(error) && !this.isOnlyNode)) this.#queue.fail(error);
     // Routed calls can fail over, so they need not wait for this node.
     else this.#queue.fail(error, (call) => call.maybeHedge !== undefined);
-    if (this.#isCircuitOpen) this.#queue.fail(error, (call) => call.failFast === true);
+    if (this.#isCircuitOpen()) this.#queue.fail(error, (call) => call.failFast === true);
     this.#checkDrained();
     this.#observer.onDisconnected();
   }

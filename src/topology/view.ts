@@ -184,24 +184,24 @@ export class ClusterView {
    * quorum needs a majority of each. Empty without a topology.
    */
   groupsOf(key: Uint8Array): (readonly Member[])[] {
-    return this.#layouts.map((owners) => owners.of(owners.partitionOf(key)));
+    return this.#layouts().map((owners) => owners.of(owners.partitionOf(key)));
   }
 
   /** Like `groupsOf`, for a routing slot of the `hash` partitioner. */
   groupsOfSlot(slot: number): (readonly Member[])[] {
-    return this.#layouts.map((owners) => owners.of(slot));
+    return this.#layouts().map((owners) => owners.of(slot));
   }
 
   /** For each partition, the owners that hold its data: the first group of `groupsOf`. */
   *holders(): Iterable<readonly Member[]> {
-    const [first] = this.#layouts;
+    const [first] = this.#layouts();
     const { partitions = 0 } = first?.placement ?? {};
     for (let at = 0; at < partitions; at++) yield first?.of(at) ?? [];
   }
 
   /** The lists of `holders` without repetitions. */
   distinctHolders(): (readonly Member[])[] {
-    const holders = this.#holders;
+    const holders = this.#holders();
     if (holders === undefined) return [];
     const firsts = representativesOf(holders.placement).filter((first, at) => first === at);
     return Array.from(firsts, (partition) => holders.of(partition));
@@ -209,7 +209,7 @@ export class ClusterView {
 
   /** Whether this node holds a key's data. A target owner may still be receiving it. */
   holds(bytes: Uint8Array, at = 0, end = bytes.length): boolean {
-    const first = this.#holders;
+    const first = this.#holders();
     return first?.has('hold', first.partitionOf(bytes, at, end), this.#self) ?? false;
   }
 
@@ -283,7 +283,7 @@ export class ClusterView {
    * have failed over. So does a node that is stopping, because its successor needs all its writes.
    */
   canServe(role: Role, bytes: Uint8Array, at = 0, end = bytes.length): boolean {
-    const holders = this.#holders;
+    const holders = this.#holders();
     if (holders === undefined) return false;
     const partition = holders.partitionOf(bytes, at, end);
     if (!holders.has(role, partition, this.#self)) return false;
@@ -311,7 +311,7 @@ export class ClusterView {
    * later. Without a topology, those are all keys.
    */
   masteredKeys(): (key: Uint8Array) => boolean {
-    const [holders, ranks, down, self] = [this.#holders, this.#ranks, this.#down, this.#self];
+    const [holders, ranks, down, self] = [this.#holders(), this.#ranks, this.#down, this.#self];
     if (holders === undefined) return () => true;
     if (this.hasPrimaries) return (key) => holders.chain(holders.partitionOf(key))[0]?.id === self;
     const rankOf = (id: string): number => rankIn(ranks, down, id);
@@ -349,7 +349,7 @@ export class ClusterView {
 
   /** With primaries, only the topology moves a role. */
   #reassign(movesRoles = !this.hasPrimaries): void {
-    const [holders, ranks, down] = [this.#holders, this.#ranks, this.#down];
+    const [holders, ranks, down] = [this.#holders(), this.#ranks, this.#down];
     if (holders && movesRoles)
       this.#masters.assign({ holders, rankOf: (id) => rankIn(ranks, down, id) });
     this.#isSettled = false;
@@ -468,11 +468,11 @@ export class ClusterView {
   }
 
   /** The owners that hold the data: the previous ones during a migration. */
-  get #holders(): Owners | undefined {
+  #holders(): Owners | undefined {
     return this.#previous ?? this.#target;
   }
 
-  get #layouts(): Owners[] {
+  #layouts(): Owners[] {
     return [this.#previous, this.#target].filter((owners) => owners !== undefined);
   }
 }

@@ -45,7 +45,7 @@ export class AckConditions {
 
   /** A condition without a direct retry, whose `owners` are evaluated again at each check. */
   following(owners: () => OwnerGroups, level: ConsistencyLevel): AckCondition {
-    return { owners, level, generations: this.#streams.generations };
+    return { owners, level, generations: this.#streams().generations };
   }
 
   #atPrimary(request: KeyRequest, { topology, groups }: OwnerSet): AckCondition {
@@ -57,7 +57,7 @@ export class AckConditions {
   }
 
   #shared(owners: OwnerSet, level: ConsistencyLevel): SharedCondition {
-    const known = level === 'all' ? this.#streams.all : this.#streams.quorum;
+    const known = level === 'all' ? this.#streams().all : this.#streams().quorum;
     let condition = known.get(owners);
     if (condition === undefined) {
       condition = this.#create(owners, level);
@@ -75,7 +75,7 @@ export class AckConditions {
     return {
       owners: () => groups,
       level,
-      generations: this.#streams.generations,
+      generations: this.#streams().generations,
       retry: {
         topologyVersion: topology?.version ?? 0,
         start: ({ key, deadlineMs }, done) => writeDirectly(deps, { key, level, deadlineMs }, done),
@@ -84,7 +84,7 @@ export class AckConditions {
     };
   }
 
-  get #streams(): StreamSample {
+  #streams(): StreamSample {
     return this.#sample ?? this.#takeSample();
   }
 

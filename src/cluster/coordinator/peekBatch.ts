@@ -145,7 +145,7 @@ class PeekBatch {
     const hedgeMs = Math.ceil(this.waitMs * HEDGE_SHARE);
     this.#timer = timers.after(hedgeMs, () => {
       this.#timer = timers.after(this.waitMs - hedgeMs, () => this.#finish());
-      if (!this.#isAwaitingPeers) return;
+      if (!this.#isAwaitingPeers()) return;
       for (const awaited of this.#attempts) for (const peer of awaited) ownerSets.avoid(peer);
       this.#requestVersions();
     });
@@ -153,20 +153,22 @@ class PeekBatch {
   }
 
   /** Whether this node's own copy counts for the level, by the checks that a peer makes. */
-  get #countsLocally(): boolean {
+  #countsLocally(): boolean {
     const { view, progress } = this.#deps;
     if (view.topology !== this.#owners.topology) return false;
     return this.level === 'all' || progress.countsForQuorum;
   }
 
-  get #isAwaitingPeers(): boolean {
+  #isAwaitingPeers(): boolean {
     return !this.#isFinished && this.#endLocalCall === undefined;
   }
 
   /** Asks just enough peers. If it is called again, the first set of peers to respond is used. */
   #requestVersions(): void {
     const { ownerSets, createComparison } = this.#deps;
-    const peers = this.#countsLocally ? ownerSets.choosePeers(this.#owners, this.level) : undefined;
+    const peers = this.#countsLocally()
+      ? ownerSets.choosePeers(this.#owners, this.level)
+      : undefined;
     if (peers === undefined) {
       this.#finish();
       return;
@@ -181,7 +183,7 @@ class PeekBatch {
           ownerSets.avoid(peer);
           this.#attempts.delete(awaited);
         }
-        if (!this.#isAwaitingPeers) return;
+        if (!this.#isAwaitingPeers()) return;
         if (this.#attempts.size === 0) this.#finish();
         else if (awaited.size === 0 && this.#attempts.has(awaited))
           this.#compareLocally(comparison);
@@ -205,7 +207,7 @@ class PeekBatch {
   }
 
   #compareLocally(comparison: Comparison): void {
-    if (!this.#countsLocally || !comparison.onPeersDone()) {
+    if (!this.#countsLocally() || !comparison.onPeersDone()) {
       this.#finish();
       return;
     }
@@ -217,7 +219,7 @@ class PeekBatch {
     }
     let awaited = this.#requests.length;
     this.#endLocalCall = this.#deps.callLocalFrame(this.#peeks.frame(), (responses) => {
-      awaited = this.#countsLocally ? awaited - comparison.onLocalResponses(responses) : 0;
+      awaited = this.#countsLocally() ? awaited - comparison.onLocalResponses(responses) : 0;
       if (awaited === 0) this.#finish();
     });
   }

@@ -173,14 +173,14 @@ class QuorumRead {
     if (!requiredFailed) this.#required.delete(id);
     if (!requiredFailed && (status === 'pending' || this.#required.size > 0)) return;
     if (status !== 'reached' || requiredFailed) this.#finish(false);
-    else if (this.#outstanding.size === 0 || !this.#mayHaveEvictedNewer) this.#finish(true);
+    else if (this.#outstanding.size === 0 || !this.#mayHaveEvictedNewer()) this.#finish(true);
     else
       this.#stragglerTimer ??= this.#deps.timers.after(STRAGGLER_WAIT_MS, () => this.#finish(true));
   }
 
   /** Whether an owner may have evicted a version newer than any that was reported. */
-  get #mayHaveEvictedNewer(): boolean {
-    const { version } = this.#newest ?? {};
+  #mayHaveEvictedNewer(): boolean {
+    const { version } = this.#newest() ?? {};
     if (version === undefined) return false;
     return this.#replicas.some(
       (replica) => replica.version === undefined && replica.evictionWatermark >= version,
@@ -196,23 +196,23 @@ class QuorumRead {
     if (isLong) this.#deps.timers.after(STRAGGLER_WAIT_MS, () => this.#replicas.splice(0));
   }
 
-  get #newest(): ReplicaResponse | undefined {
+  #newest(): ReplicaResponse | undefined {
     return resolveVersions(this.#replicas).newest;
   }
 
-  get #resolved(): ReplicaResponse | undefined {
-    return joinReplicas(this.#read.key, this.#newest, this.#replicas);
+  #resolved(): ReplicaResponse | undefined {
+    return joinReplicas(this.#read.key, this.#newest(), this.#replicas);
   }
 
   #respond(): void {
-    const newest = this.#resolved;
+    const newest = this.#resolved();
     this.#read.onResolved?.([...this.#replicas]);
     this.#retry.end(responseOf(newest, this.#read), true);
     this.#readRepair(this.#replicas, newest);
   }
 
   /** Read repair: sends the newest version to the stale owners among `replicas`. */
-  #readRepair(replicas: readonly ReplicaResponse[], newest = this.#resolved): void {
+  #readRepair(replicas: readonly ReplicaResponse[], newest = this.#resolved()): void {
     const { view, progress, clock } = this.#deps;
     if (newest?.version === undefined || view.hasPrimaries || this.#read.skipsRepair) return;
     const nowMs = clock.nowMs();

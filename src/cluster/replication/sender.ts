@@ -131,7 +131,7 @@ export class Sender {
   }
 
   /** The position after the last non-empty frame, including the open one. */
-  get #end(): number {
+  #end(): number {
     return this.#outbox.end + (this.#openCount > 0 ? 1 : 0);
   }
 
@@ -226,7 +226,7 @@ export class Sender {
       done();
       return;
     }
-    const frame = this.#end - 1;
+    const frame = this.#end() - 1;
     const last = this.#waiters.findLast(
       (waiter) => waiter.frame < frame || waiter.feedIndex === feedIndex,
     );
@@ -308,7 +308,7 @@ export class Sender {
 
   #updateAges(nowMs: number): void {
     const { base } = this.#outbox;
-    const end = this.#end;
+    const end = this.#end();
     const firstLive = this.#ages.findIndex((age) => age.end > base);
     this.#ages.splice(0, firstLive < 0 ? this.#ages.length : firstLive);
     const last = this.#ages.at(-1)?.end ?? base;

@@ -270,7 +270,7 @@ export class Attempt implements ScriptHost, TransactionHost {
       chargeWork(COST.command);
       const args = decodeCommand(asBuffer(bytes), commandAt, commandEnd, QUOTED_ARGUMENTS) ?? [];
       output.write(error(unknownCommandError(args)));
-    } else if (outcome === OUTCOME.OVER_BUDGET && isAlone && this.#mayLiftBudget) {
+    } else if (outcome === OUTCOME.OVER_BUDGET && isAlone && this.#mayLiftBudget()) {
       this.#call.hasBudget = false;
       return 'again';
     } else return this.#resultOf(outcome);
@@ -278,7 +278,7 @@ export class Attempt implements ScriptHost, TransactionHost {
   }
 
   /** A restore has no role, and must accept every collection that a backup can have. */
-  get #mayLiftBudget(): boolean {
+  #mayLiftBudget(): boolean {
     return this.#name === RESTORE_COLLECTION && this.limits === undefined && this.#call.hasBudget;
   }
 

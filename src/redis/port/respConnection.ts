@@ -193,10 +193,10 @@ export class RespConnection
   }
 
   get isIdle(): boolean {
-    return this.#hasReplied && this.replies.unsentBytes === 0;
+    return this.#hasReplied() && this.replies.unsentBytes === 0;
   }
 
-  get #hasReplied(): boolean {
+  #hasReplied(): boolean {
     return this.replies.length === 0 && this.blocking === undefined;
   }
 
@@ -340,7 +340,7 @@ export class RespConnection
     if (holdsReplies && !this.#isClosing) this.#recorder.onSent(this.replies.length);
     else this.sendReplies();
     this.#setPaused(this.#isStalled && !this.#isClosing && this.#hasEnoughInput());
-    if (!this.#isClosing || !this.#hasReplied || this.#holds > 0) return;
+    if (!this.#isClosing || !this.#hasReplied() || this.#holds > 0) return;
     this.socket.end();
     // The client may keep its side open, and must not count as a subscriber meanwhile.
     this.#callResetListeners();

@@ -79,14 +79,14 @@ export class ThriftConnection implements ProtocolConnection {
   /** Destroys a connection whose frame, reply or close has been unfinished for a whole timeout. */
   check(): void {
     const socket = this.#socket;
-    const awaitsInput = this.#splitter.hasInput && this.#canStartCall;
+    const awaitsInput = this.#splitter.hasInput && this.#canStartCall();
     const awaitsClose = socket.writableEnded && socket.writableLength === 0;
     this.#inputChecks = awaitsInput || awaitsClose ? this.#inputChecks + 1 : 0;
     this.#outputChecks = socket.writableLength > 0 ? this.#outputChecks + 1 : 0;
     if (Math.max(this.#inputChecks, this.#outputChecks) > CHECKS_PER_TIMEOUT) socket.destroy();
   }
 
-  get #canStartCall(): boolean {
+  #canStartCall(): boolean {
     if (this.#isClosing || this.#isVerifying || this.#socket.destroyed) return false;
     if (this.#waitingLogin !== undefined) return this.#calls.length === 0;
     return (
@@ -109,14 +109,14 @@ export class ThriftConnection implements ProtocolConnection {
   }
 
   #startCalls(): void {
-    while (this.#canStartCall) {
+    while (this.#canStartCall()) {
       const message = this.#waitingLogin ?? this.#nextMessage();
       if (message === undefined) break;
       const mustWait = message.reader.header.name === 'login' && this.#calls.length > 0;
       this.#waitingLogin = mustWait ? message : undefined;
       if (!mustWait) this.#start(message);
     }
-    const isFull = this.#splitter.hasInput && !this.#canStartCall && !this.#isClosing;
+    const isFull = this.#splitter.hasInput && !this.#canStartCall() && !this.#isClosing;
     if (isFull) this.#socket.pause();
     else if (this.#socket.isPaused()) this.#socket.resume();
   }
