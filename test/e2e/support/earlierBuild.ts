@@ -17,7 +17,7 @@ import { promisify } from 'node:util';
 import { packageFile, packageRoot } from '../../../src/base/packageRoot.js';
 
 /** The previous release or, until there is one, a commit with the current peer protocol. */
-export const EARLIER_COMMIT = 'f442db6ed9c42bc6dc38b00f8c5521c5fb8d8937';
+export const EARLIER_COMMIT = '3521c0ca390bf5355ae39772e056c79cc7305234';
 /** The highest cluster version that it supports. */
 export const EARLIER_VERSION = 1;
 
