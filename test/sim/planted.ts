@@ -183,9 +183,9 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
   },
   'ring-from-gossip': {
     file: 'src/topology/view.js',
-    find: 'return this.#layouts.map((owners) => owners.of(owners.partitionOf(key)));',
+    find: 'return this.#layouts().map((owners) => owners.of(owners.partitionOf(key)));',
     replace:
-      'return this.#layouts.map((owners) =>' +
+      'return this.#layouts().map((owners) =>' +
       ' owners.of(owners.partitionOf(key)).filter(({ id }) => this.isAlive(id)));',
     description: 'nodes that gossip considers dead lose their ownership',
     scenario: 'rebalance',
