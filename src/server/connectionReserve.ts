@@ -13,8 +13,11 @@ import { type Limits, maxClientSockets, RESERVED_SHARE } from '../pipeline/limit
 import type { SharedState } from '../pipeline/sharedState.js';
 import type { RequestHead } from './http/exchange.js';
 
-/** By this time, the listeners have closed a socket that has sent no request. */
-const SILENT_MS = 15_000;
+/**
+ * By this time, the listeners have closed a socket that has sent no request. On a node with a
+ * cluster key, it has ten seconds for its first bytes, and ten more for the rest.
+ */
+const SILENT_MS = 25_000;
 /** The quota is a quarter of a thread's part of the reserve, up to this many sockets. */
 const MAX_QUOTA = 16;
 

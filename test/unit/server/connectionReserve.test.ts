@@ -33,7 +33,7 @@ test('an address gets its quota back when its silent sockets have timed out', ()
   const { timers, second, accept } = setUp();
   for (let n = 0; n < 8; n++) expect(accept('a')).toBe(true);
   expect(['a', 'a', 'a', 'b'].map(accept)).toEqual([true, true, false, true]);
-  timers.advance(10_000);
+  timers.advance(20_000);
   second.tick();
   expect(accept('a')).toBe(false);
   timers.advance(5_000);
