@@ -75,13 +75,20 @@ export interface CoordinatorDeps
   readonly sampler?: RequestSampler | undefined;
 }
 
-/** A new one-node cluster is confirmed within this time, which is below the default deadline. */
+/**
+ * A node that forms a one-node cluster may have lost its state and belong to another. So its
+ * cluster is *unconfirmed*, and serves no quorums, until the node's `Controller` has waited long
+ * enough to hear from that other cluster. This limit is above that wait, and below the default
+ * deadline.
+ */
 const CONFIRMATION_WAIT_MS = 4_000;
 const CONFIRMATION_POLL_MS = 20;
 
 /**
- * `fenced`, `forMaster`: a peer has put FENCE or FOR_MASTER in front of the frame. `earlier`: see
- * `Stage.request`. Such a frame must not be queued behind the requests that arrived after it.
+ * - `fenced`: a peer's replicated writes, which follow a FENCE request with the sender's epoch.
+ * - `forMaster`: a peer's requests that follow FOR_MASTER, and must run on their keys' masters.
+ * - `earlier`: a frame that waited to run here and is routed again after a cluster change, while
+ *   later requests of its session wait for other nodes. It must not be queued behind those.
  */
 type FrameKind = 'plain' | 'fenced' | 'forMaster' | 'earlier';
 
@@ -110,7 +117,7 @@ export class Coordinator implements Stage {
   #sampler: RequestSampler | undefined;
   /** This node is a replica of every key. */
   #ownsAll = false;
-  /** Runs while frames wait for a one-node cluster to be confirmed. */
+  /** Runs while frames wait because the cluster is unconfirmed (see `CONFIRMATION_WAIT_MS`). */
   #confirmationPoll: Timer | undefined;
   #isConfirmationOverdue = false;
 
@@ -230,7 +237,10 @@ export class Coordinator implements Stage {
     return isPeer ? frame : applyDefaultLevel(frame, this.#deps.defaultLevel());
   }
 
-  /** Holds frames above level `one` until a new one-node cluster is confirmed, or time is up. */
+  /**
+   * Holds frames above level `one` while this node cannot rule out that it belongs to another
+   * cluster. After `CONFIRMATION_WAIT_MS`, rejects the requests above that level instead.
+   */
   #awaitConfirmation(session: Session, frame: Uint8Array): Uint8Array | undefined {
     const { clock, timers, progress, deliver, submit } = this.#deps;
     if (this.#isConfirmationOverdue) return rejectBeforeJoin(session, frame, deliver, LEVEL_QUORUM);
@@ -289,7 +299,7 @@ export class Coordinator implements Stage {
       }
       let isLocal: boolean;
       if (isRouted(opcode) && kind !== 'fenced') {
-        // Only the master is sure to have the result of an earlier call.
+        // A READ_CALL must see the writes of earlier CALLs, which only the master is sure to have.
         const toMaster = isForMaster || opcode === OP_READ_CALL;
         const path =
           kind === 'earlier' ? 'dispatcher' : relay.route(frame, reader, copier, nowMs, toMaster);
@@ -321,7 +331,7 @@ export class Coordinator implements Stage {
       return false;
     }
     if (applyClockChecks(this.#deps, session, reader, frame)) return false;
-    // An `earlier` clear was accepted while this node had no peers, so it stays a local one.
+    // A CLEAR that is routed again (`earlier`) was accepted without peers, so it stays local.
     if (reader.opcode === OP_CLEAR && !session.isPeer && kind !== 'earlier') {
       this.#clears.start(session, reader, frame);
       return false;
@@ -333,6 +343,7 @@ export class Coordinator implements Stage {
   #routeKeyed(frame: RoutedFrame, hasLocalBefore: boolean, routesToMaster: boolean): boolean {
     const { session, kind, reader, copier, nowMs } = frame;
     const level = decodeLevel(reader.level);
+    // A peek (FLAG_PEEK) is an internal read of one node's own copy, and is never forwarded.
     // The core rejects invalid requests, and peeks from clients.
     if (level === undefined || reader.valueAt === reader.keyAt) return true;
     if ((reader.flags & FLAG_PEEK) !== 0)
@@ -340,13 +351,14 @@ export class Coordinator implements Stage {
     const { unsharded } = this.#deps.view;
     const request = new KeyRequest(session, copier, reader, level, nowMs, unsharded);
     request.routesToMaster = routesToMaster;
-    // The dispatcher has already passed an `earlier` request, and would queue it behind later ones.
+    // A request that is routed again (`earlier`) and still belongs here skips the dispatcher,
+    // which would queue it behind the session's later requests for its key.
     if (kind === 'earlier' && this.#dispatcher.isRoutedHere(request)) return true;
     request.followsLocalRequests = !hasLocalBefore && !session.hasUnexecutedFrames;
     return this.#dispatcher.accept(request);
   }
 
-  /** Rejects a peek whose response would count towards a quorum although it may be stale. */
+  /** Rejects a peer's read of this node's copy if a stale response could count for a quorum. */
   #checkPeek(session: Session, reader: RequestReader): boolean {
     const { view, progress, deliver } = this.#deps;
     const { id, opcode, level } = reader;
@@ -437,7 +449,7 @@ function mustFollow(session: Session, { opcode, at, end }: RequestReader): boole
  * Rejects requests for keys, and CLEAR, until the topology is known; returns the other requests.
  * Clients reconnect to a restarted node at once, which without its peers would serve reads from
  * partial data and acknowledge `quorum` writes that no other replica receives. A one-node cluster
- * that is unconfirmed rejects only the requests from `fromLevel` up.
+ * that is unconfirmed (see `CONFIRMATION_WAIT_MS`) rejects only the requests from `fromLevel` up.
  */
 export function rejectBeforeJoin(
   session: Session,

@@ -8,6 +8,10 @@
  * used. Instead, a node that does not know whether it has reached a watermark sends one watermark
  * check to the node that issued it and caches the result, which stays true.
  *
+ * The position is a *round*: the number of a pass in which the issuer's replicator hands on all
+ * writes made before the pass began. A *row* is a peer's entry in `ReplicationProgress`, the table
+ * in which all threads of a node share how far replication has come.
+ *
  *   frame ─▶ all watermarks reached? ──yes──▶ route as usual
  *                │ no
  *                ▼
@@ -108,7 +112,7 @@ export class ReadYourWrites {
   readonly #deps: ReadYourWritesDeps;
   /** By peer id, the peer's run id at the last connect. */
   readonly #runs = new Map<string, string>();
-  /** This thread's cache of `ReplicationProgress.reachedRound`, by peer id. */
+  /** By peer id, the peer's latest round whose writes this node has. A cache for this thread. */
   readonly #reached = new Map<string, { readonly run: string; readonly round: number }>();
   /** The runs that are known to have ended, by `runKeyOf`. */
   readonly #endedRuns = new Set<string>();
@@ -140,7 +144,8 @@ export class ReadYourWrites {
   /** The watermark that covers every write this node has acknowledged so far. */
   get currentWatermark(): Watermark {
     const { progress, view, clock, clearVersion } = this.#deps;
-    // Both times are rounded up, because a clear may share a millisecond with the highest version.
+    // `clearVersion` is only just above the highest version, often in the same millisecond. Both
+    // times are rounded up, so that a clock that reaches them issues only higher versions.
     const [highestMs, nextMs] = [versionTimeMs(clearVersion() - 1n) + 1, clock.nowMs() + 1];
     // Versions beyond the maximum skew are left by a wrong clock, and no write can wait for them.
     const timeMs = highestMs <= nextMs + progress.maxSkewMs ? highestMs : nextMs;
@@ -390,7 +395,7 @@ export class ReadYourWrites {
       const status = this.#hasReached(watermark) ? STATUS.OK : STATUS.UNAVAILABLE;
       if (session.isOpen) this.#respond(session, id, status);
     };
-    // An issuer that announces a watermark is reachable, even if it has left to shut down.
+    // An issuer that sent this request is reachable, even if listed as down while it shuts down.
     const canCheck = from === watermark.id || this.#deps.view.isAlive(watermark.id);
     if (canCheck && this.statusOf(watermark) === 'pending') this.#checkAll([watermark], respond);
     else respond();
@@ -426,7 +431,8 @@ export class ReadYourWrites {
     const known = row !== undefined && progress.runIdOf(row) === runId;
     if (watermark && !(known && ackedRound >= watermark.round))
       return nowMs >= deadlineMs && reject(STATUS.TIMEOUT);
-    // Read after `ackedRound`, so that writes dropped before that round are visible.
+    // The generation counts the times that writes for the peer were dropped instead of sent. It is
+    // read after `ackedRound`, so that it includes all drops up to that round.
     const generation = known ? progress.generation(row) : -1;
     const current = this.currentWatermark;
     // The peer has forwarded a write, and puts this watermark into the client's token.

@@ -36,7 +36,7 @@ export interface RelayDeps
   readonly dispatcher: Pick<Dispatcher, 'holdsKeys' | 'mustWait' | 'lock' | 'unlock'>;
 }
 
-/** The lock on one key: for one relayed read, or for all relayed requests if any is a write. */
+/** The lock on a key: for one relayed read, or all relayed requests of that key if any writes. */
 interface SharedLock extends KeyClaim {
   /** The requests that share the lock, in the order in which they were sent. */
   readonly requests: readonly RelayedRequest[];
@@ -66,7 +66,7 @@ class RelayedRequest implements PendingRequest {
   slowAtMs: number | undefined = undefined;
   /** `failed`: the request has had no effect, and the client has had no response. */
   state: 'sent' | 'failed' | 'responded' = 'sent';
-  /** The links of the list of the session's relayed requests that have no lock. */
+  /** The neighbors in the session's doubly linked list of relayed requests that have no lock. */
   previous: RelayedRequest | undefined = undefined;
   next: RelayedRequest | undefined = undefined;
   lock: SharedLock | undefined = undefined;
@@ -178,8 +178,9 @@ export class Relay {
 /**
  * The relayed requests of one session.
  *
- * Invariant: the requests without a lock were routed under one generation of the route table, have
- * one `orderGroupOf`, and found their keys unlocked when they were sent. The caller must call
+ * Invariant: the requests without a lock were routed under one generation of the route table, found
+ * their keys unlocked when they were sent, and are in one order group: a class of commands that
+ * run in the order in which they are sent (`RouteTable.orderGroupOf`). The caller must call
  * `lockKeys` before it gives a request to the dispatcher, or holds one back.
  */
 export class SessionRelay {
@@ -224,7 +225,8 @@ export class SessionRelay {
     const path = this.#relay.routes.pathOf(session, frame, reader, routesToMaster);
     if (path === 'dispatcher') return path;
     if (path === 'local') return this.#isLocked(frame, reader) ? 'dispatcher' : path;
-    // A native client's READ_CALL needs this node's copy at the master first (`forwarding.ts`).
+    // A native client's READ_CALL runs on the master, which may lack the client's writes on this
+    // node. The dispatcher first sends the master this node's copy of the key (`forwarding.ts`).
     if (routesToMaster && !session.routesToMaster) return 'dispatcher';
     const orderGroup = this.#relay.routes.orderGroupOf(reader.opcode);
     if (orderGroup !== this.#orderGroup) this.lockKeys();
@@ -258,7 +260,8 @@ export class SessionRelay {
     const { forwarder, acks } = this.#deps;
     const request = new RelayedRequest(this, target, forwarder.relayed, copier, reader, nowMs);
     if (request.isRead && !this.#session.routesToMaster) request.slowAtMs = nowMs + HEDGE_MS;
-    // A write that was first routed to this node (`Pipeline.reroute`) may be registered for acks.
+    // If this write was to run here until the cluster changed (`Pipeline.reroute`), `WriteAcks`
+    // may still expect to hold its response until replicas acknowledge it.
     if (!request.isRead) acks.cancel(this.#session, reader.id);
     const last = this.#lastUnlocked;
     if (last !== undefined) last.next = request;
@@ -369,7 +372,10 @@ export class SessionRelay {
     if (--lock.unsettled === 0) this.#unlock(lock);
   }
 
-  /** Retries the failed requests, but rejects those before a write that may have run. */
+  /**
+   * Retries the failed requests of a key. Those sent before a write that may have run are rejected
+   * instead, because a retry would run after that write and so break the session's order.
+   */
   #unlock(lock: SharedLock): void {
     const { dispatcher, clock } = this.#deps;
     const { requests } = lock;
