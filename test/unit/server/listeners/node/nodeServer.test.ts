@@ -18,8 +18,7 @@ test('a message that the pipeline keeps with `slice` does not retain the whole r
     timers: systemTimers,
     guard: (work: () => void) => work(),
     admit: () => ({ origin: '' }),
-    open: () => ({ receive }),
-    close: () => {},
+    open: () => ({ receive, onClose() {} }),
   } as unknown as ServerThread);
   await listener.listen('127.0.0.1', 0);
   onTestFinished(() => listener.close());
