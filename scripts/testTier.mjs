@@ -18,8 +18,6 @@ const WAITING = {
   ci: ['e2e', 'slow', 'slow-unit'],
   nightly: ['e2e', 'ansible-monitoring', 'smoke', 'model', 'isolated', 'unit'],
 };
-/** A file with real processes keeps about half a core busy in CI, and more at its nightly size. */
-const WAITING_WORKERS = { ci: 4, nightly: 3 };
 const COMPUTING = ['sim', 'stress'];
 
 const vitest = (projects, workers) => [
@@ -41,7 +39,7 @@ async function run(command, priority) {
 const waiting = WAITING[process.env.TIER];
 if (waiting === undefined) throw new RangeError('TIER must be ci or nightly');
 const passed = await Promise.all([
-  run(vitest(waiting, WAITING_WORKERS[process.env.TIER])),
+  run(vitest(waiting, 3)),
   run(vitest(COMPUTING, 2), constants.priority.PRIORITY_BELOW_NORMAL),
 ]);
 if (process.env.TIER === 'nightly') passed.push(await run(['scripts/testAdapters.mjs']));
