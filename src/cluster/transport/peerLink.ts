@@ -29,6 +29,24 @@ import type { LinkKey } from './linkKeyring.js';
 import { connectWithKey, isKeyRejection } from './linkTls.js';
 import type { PeerCredentials } from './peerCredentials.js';
 
+/**
+ * A `createConnection` for `ws` that calls `secure` only once `tcp` has connected, because Node 20
+ * has crashed with an earlier start of TLS.
+ */
+function onceConnected(tcp: Socket, secure: () => Socket): typeof connect {
+  const create = (_: unknown, done: (error: Error | null, stream?: Socket) => void): void => {
+    const onTimeout = (): void => void tcp.destroy(new Error('the connection timed out'));
+    tcp.setTimeout(CONNECT_TIMEOUT_MS, onTimeout).on('error', done);
+    tcp.once('connect', () => {
+      tcp.setTimeout(0, onTimeout);
+      // Without an agent, node:http leaves it to this function to start the timeout.
+      done(null, secure().setTimeout(CONNECT_TIMEOUT_MS));
+    });
+  };
+  // The types of `ws` lack the form with a callback.
+  return create as unknown as typeof connect;
+}
+
 /** A reconnecting link to a peer. */
 export interface Link {
   /** Whether the handshake has completed. */
@@ -137,14 +155,17 @@ export class PeerLink implements Link {
     }
     const key = credentials.keys?.primary;
     const tcp = connect({ host, port });
-    const stream = this.#secure(tcp, key);
+    let stream = tcp;
+    const createConnection = onceConnected(tcp, () => {
+      stream = this.#secure(tcp, key);
+      return stream;
+    });
     const socket = new WebSocket(url, [SUBPROTOCOL], {
       perMessageDeflate: false,
       maxPayload: MAX_MESSAGE_BYTES,
       handshakeTimeout: CONNECT_TIMEOUT_MS,
       headers: { [PEER_LINK_HEADER]: '1' },
-      // Without an agent, node:http leaves it to this function to start the timeout.
-      createConnection: () => stream.setTimeout(CONNECT_TIMEOUT_MS),
+      createConnection,
       // Masking protects proxies from chosen bytes (RFC 6455, 10.3), which encryption already does
       // beyond loopback. With a zero mask, `ws` skips copying and masking the frame.
       generateMask: (mask) => void mask.fill(0),
@@ -169,7 +190,11 @@ export class PeerLink implements Link {
       if (isKeyRejection(error)) this.#reportKeyRejection();
       socket.terminate();
     });
-    socket.on('close', () => this.#onClose(socket));
+    socket.on('close', () => {
+      // `ws` does not have the socket before it has connected.
+      if (tcp.connecting) tcp.destroy();
+      this.#onClose(socket);
+    });
   }
 
   #secure(socket: Socket, key: LinkKey | undefined): Socket {
