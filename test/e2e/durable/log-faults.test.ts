@@ -131,6 +131,8 @@ describe('too many connections', () => {
     const server = await startServer({ openFiles: 300, flags });
     const socket = await RawSocket.connect(server.url);
     const value = Buffer.alloc(100_000, 'x');
+    // Later requests reuse this connection, because the node accepts no further ones.
+    await http(server, '/v1/stats');
     const idle = Array.from({ length: 400 }, () => connect(server.port, '127.0.0.1'));
     for (const each of idle) each.on('error', () => undefined);
     for (let compactions = 0; compactions === 0; ) {
