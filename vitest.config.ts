@@ -34,6 +34,7 @@ const ISOLATED = filesIn(
   'test/unit',
   'cluster/replication/hints/hintBuffer',
   'embedded/cache',
+  'node/garbagePacer',
   'persistence/backup/backup',
   'persistence/disk/encryption',
   'persistence/tier/recordReader',

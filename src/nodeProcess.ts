@@ -1,9 +1,11 @@
 /** Starts a node that has the process to itself, and so may change the process's settings. */
 import { Module } from 'node:module';
-import { releaseFreeMemory, releaseLargeBuffers } from './cli/mallocOptions.js';
+import { setEnvironmentData } from 'node:worker_threads';
 import { setV8Flags } from './cli/v8Flags.js';
 import type { Config } from './config/config.js';
 import { isMemoryShort } from './config/processBudget.js';
+import { PACES_GARBAGE, paceGarbage } from './node/garbagePacer.js';
+import { releaseFreeMemory, releaseLargeBuffers } from './node/mallocOptions.js';
 import { type Node, startNode } from './node/node.js';
 
 /** Worker threads use the compile cache that `main.ts` enabled only if the environment names it. */
@@ -17,8 +19,10 @@ export async function startNodeProcess(config: Config): Promise<Node> {
   const isShort = isMemoryShort(config.budget);
   if (isShort) releaseLargeBuffers();
   shareCompileCache();
+  setEnvironmentData(PACES_GARBAGE, true);
   const node = await startNode(config, { notifySystemd: true, logCrashes: true });
   setV8Flags(isShort);
   releaseFreeMemory();
+  paceGarbage();
   return node;
 }

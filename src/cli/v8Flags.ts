@@ -12,9 +12,10 @@ const SWEEPING = '--no-concurrent-array-buffer-sweeping';
 /**
  * V8 allows a stable heap only 8 MB of growth before the next major GC, and young ArrayBuffers
  * count toward it. Replication frames exceed that between two minor GCs, which turns every GC into
- * a major one. The heap is only about 20 MB, so allowing 200% growth is cheap.
+ * a major one. The heap is only about 20 MB, so allowing 100% growth is cheap. Where memory is
+ * short, a fixed value also keeps V8 from choosing up to 300% under load.
  */
-const GROWTH = '--heap-growing-percent=200';
+const GROWTH_PERCENT = { ample: 100, short: 50 };
 
 /**
  * Once many objects of an allocation site have survived, V8 allocates all later ones in the old
@@ -30,5 +31,7 @@ const PRETENURING = '--no-allocation-site-pretenuring';
 export function setV8Flags(isMemoryShort = false): void {
   setFlagsFromString(SWEEPING);
   setFlagsFromString(PRETENURING);
-  if (!isMemoryShort) setFlagsFromString(GROWTH);
+  setFlagsFromString(`--heap-growing-percent=${GROWTH_PERCENT[isMemoryShort ? 'short' : 'ample']}`);
+  // For `garbagePacer.ts`.
+  setFlagsFromString('--expose-gc');
 }

@@ -16,7 +16,7 @@ import { type DiskSpace, diskSpaceOf } from './disk/device.js';
 import { NO_KEYS } from './disk/encryption.js';
 import type { TierSource } from './format/location.js';
 import { encodeManifest } from './format/manifest.js';
-import type { Jobs } from './jobs.js';
+import { type Jobs, LOG_THREAD_LIMITS } from './jobs.js';
 import { type OpenedLog, openFolder, toFolderError } from './recovery/open.js';
 import { type RecoveryResult, recover } from './recovery/recovery.js';
 import { logFilesIn } from './wal/abandonedLog.js';
@@ -177,6 +177,7 @@ export class DataLog {
       transferList: [port2],
       name: 'orlop-log',
       execArgv: [],
+      resourceLimits: LOG_THREAD_LIMITS,
     });
     this.#commands = port1;
     await this.#watch(worker);

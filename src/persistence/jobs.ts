@@ -18,6 +18,9 @@ export interface JobWorkerData {
   readonly secrets: readonly Uint8Array[];
 }
 
+/** By default, V8 grows the young generation of each thread to 48 MiB. */
+export const LOG_THREAD_LIMITS = { maxYoungGenerationSizeMb: 6 };
+
 /** Idle threads exit after this time, except for the last one. */
 const IDLE_MS = 10_000;
 
@@ -34,6 +37,7 @@ export async function openJobs(threads: number, workerData: JobWorkerData): Prom
     idleTimeout: IDLE_MS,
     // Do not inherit the host program's flags, such as a loader or --eval.
     execArgv: [],
+    resourceLimits: LOG_THREAD_LIMITS,
   });
   return {
     load: (task) => pool.run(task, { name: 'load' }),

@@ -1,9 +1,11 @@
 /** Options of the C allocator for a serving process. */
-import { loadNativeFunction } from '../base/ffi.js';
+import { loadNativeFunction, type NativeFunction } from '../base/ffi.js';
 
 const M_MMAP_THRESHOLD = -3;
 /** The initial threshold of glibc. */
 const THRESHOLD_BYTES = 128 * 1024;
+
+let trim: NativeFunction | undefined;
 
 /**
  * Makes glibc return large buffers to the kernel when they are freed. By default it raises its
@@ -21,5 +23,6 @@ export function releaseLargeBuffers(): void {
  */
 export function releaseFreeMemory(): void {
   if (process.platform !== 'linux') return;
-  loadNativeFunction('int malloc_trim(size_t pad)')?.(0);
+  trim ??= loadNativeFunction('int malloc_trim(size_t pad)');
+  trim?.(0);
 }

@@ -1,0 +1,79 @@
+/**
+ * Collects a thread's garbage earlier than V8 would, and returns the memory after a load. V8 lets
+ * 32 MiB of dead buffers pile up in each thread, and keeps its peak for minutes. See ADR 79.
+ */
+import { PerformanceObserver, performance } from 'node:perf_hooks';
+import { getHeapStatistics } from 'node:v8';
+import { runInNewContext } from 'node:vm';
+import { ignore } from '../base/ignore.js';
+import { MIB } from '../base/sizes.js';
+import { systemTimers, type Timers } from '../base/timers.js';
+import { releaseFreeMemory } from './mallocOptions.js';
+
+/** Set in the environment data of a process whose I/O threads are to be paced. */
+export const PACES_GARBAGE = 'orlop.pacesGarbage';
+/** The growth of buffers that is worth a minor collection. */
+const GROWTH_BYTES = 6 * MIB;
+const POLL_MS = { min: 10, max: 320 };
+/** A thread is quiet if its event loop works for less than this share of two windows in a row. */
+const QUIET_SHARE = 0.03;
+const WINDOW_MS = 5000;
+const WINDOWS_PER_TRIM = 12;
+/** Less work may be that of a collection itself, or not justify the pause of compacting. */
+const MIN_WORK_MS = { pace: 30, compact: 500 };
+
+const { eventLoopUtilization } = performance;
+const bufferBytes = (): number => getHeapStatistics().external_memory;
+/** New contexts have it once `setV8Flags` has run. */
+let gc: ((options: { type: 'minor' }) => void) | undefined;
+
+async function paceUntilQuiet(timers: Timers): Promise<void> {
+  let bytes = bufferBytes();
+  let [liveBytes, delayMs] = [bytes, POLL_MS.min];
+  for (let windows = 1, quietWindows = 0; quietWindows < 2; windows++) {
+    const start = eventLoopUtilization();
+    for (let waitedMs = 0; waitedMs < WINDOW_MS; waitedMs += delayMs) {
+      await new Promise<void>((resolve) => timers.after(delayMs, resolve).unref());
+      const lastBytes = bytes;
+      bytes = bufferBytes();
+      const isFast = Math.abs(bytes - lastBytes) > GROWTH_BYTES / 4;
+      delayMs = isFast ? POLL_MS.min : Math.min(2 * delayMs, POLL_MS.max);
+      liveBytes = Math.min(liveBytes, bytes);
+      if (bytes < liveBytes + GROWTH_BYTES) continue;
+      gc ??= runInNewContext('globalThis.gc');
+      gc?.({ type: 'minor' });
+      liveBytes = bytes = bufferBytes();
+    }
+    quietWindows = eventLoopUtilization(start).utilization < QUIET_SHARE ? quietWindows + 1 : 0;
+    if (windows % WINDOWS_PER_TRIM === 0) releaseFreeMemory();
+  }
+}
+
+/** Unlike `gc`, the inspector also shrinks the heap. Its session opens no port. */
+async function compactHeap(timers: Timers): Promise<void> {
+  const session = new (await import('node:inspector/promises')).Session();
+  session.connect();
+  await session.post('HeapProfiler.collectGarbage');
+  // The inspector may still be in its callback, and must not lose the session there.
+  timers.after(0, () => session.disconnect());
+}
+
+/** Paces the calling thread. At rest it has no timer, and looks only after V8's own collections. */
+export function paceGarbage(timers = systemTimers): void {
+  let since = eventLoopUtilization();
+  const observer = new PerformanceObserver(async () => {
+    const { active, utilization } = eventLoopUtilization(since);
+    if (active < MIN_WORK_MS.pace) return;
+    if (utilization >= QUIET_SHARE) {
+      observer.disconnect();
+      await paceUntilQuiet(timers);
+      const hasWorked = eventLoopUtilization(since).active >= MIN_WORK_MS.compact;
+      // Node may have been built without the inspector, or forbid its use.
+      if (hasWorked) await compactHeap(timers).catch(ignore);
+      releaseFreeMemory();
+      observer.observe({ type: 'gc' });
+    }
+    since = eventLoopUtilization();
+  });
+  observer.observe({ type: 'gc' });
+}

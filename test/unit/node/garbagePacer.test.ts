@@ -1,0 +1,109 @@
+import { setImmediate as settle } from 'node:timers/promises';
+import { beforeEach, expect, test, vi } from 'vitest';
+import { MIB } from '../../../src/base/sizes.js';
+import { paceGarbage } from '../../../src/node/garbagePacer.js';
+import { ManualTimers } from '../../support/manualTimers.js';
+
+const thread = vi.hoisted(() => ({
+  active: 0,
+  total: 0,
+  liveBytes: 0,
+  deadBytes: 0,
+  polls: 0,
+  actions: [] as string[],
+  onCollection: undefined as (() => void) | undefined,
+}));
+
+vi.mock('node:perf_hooks', () => ({
+  performance: {
+    eventLoopUtilization(since = { active: 0, total: 0 }) {
+      const [active, total] = [thread.active - since.active, thread.total - since.total];
+      return { active, total, utilization: active / total };
+    },
+  },
+  PerformanceObserver: class {
+    readonly #callback: () => void;
+    constructor(callback: () => void) {
+      this.#callback = callback;
+    }
+    observe(): void {
+      thread.onCollection = this.#callback;
+    }
+    disconnect(): void {
+      thread.onCollection = undefined;
+    }
+  },
+}));
+vi.mock('node:v8', () => ({
+  getHeapStatistics() {
+    thread.polls++;
+    return { external_memory: thread.liveBytes + thread.deadBytes };
+  },
+}));
+vi.mock('node:vm', () => ({
+  runInNewContext: () => () => {
+    thread.deadBytes = 0;
+    thread.actions.push('minor');
+  },
+}));
+vi.mock('node:inspector/promises', () => ({
+  Session: class {
+    connect(): void {}
+    disconnect(): void {}
+    post = async () => thread.actions.push('compact');
+  },
+}));
+vi.mock('../../../src/node/mallocOptions.js', () => ({
+  releaseFreeMemory: () => thread.actions.push('trim'),
+}));
+
+let timers: ManualTimers;
+beforeEach(() => {
+  Object.assign(thread, { liveBytes: 0, deadBytes: 0, polls: 0, actions: [] });
+  timers = new ManualTimers();
+  paceGarbage(timers);
+});
+
+/** Works for a share of the time, in steps of 10 ms. */
+async function run(seconds: number, share: number, step = () => {}): Promise<void> {
+  for (let n = 0; n < 100 * seconds; n++) {
+    thread.active += 10 * share;
+    thread.total += 10;
+    step();
+    thread.onCollection?.();
+    timers.advance(10);
+    await settle();
+  }
+}
+
+test('a thread at rest is left alone', async () => {
+  await run(20, 0.01);
+  expect([thread.polls, thread.actions]).toEqual([0, []]);
+});
+
+test('dead buffers do not pile up', async () => {
+  await run(2, 1, () => {
+    thread.deadBytes += MIB;
+    expect(thread.deadBytes).toBeLessThan(12 * MIB);
+  });
+});
+
+test('buffers that stay alive cause one collection', async () => {
+  await run(1, 1);
+  thread.liveBytes = 50 * MIB;
+  await run(3, 1);
+  expect(thread.actions).toEqual(['minor']);
+});
+
+test('memory is returned once after each load, and the polling ends', async () => {
+  for (let load = 0; load < 2; load++) {
+    await run(2, 1);
+    await run(8, 0);
+    expect(thread.actions).toEqual([]);
+    await run(8, 0);
+    await expect.poll(() => thread.actions).toEqual(['compact', 'trim']);
+    Object.assign(thread, { polls: 0, actions: [] });
+    await run(5, 0.01);
+    expect(thread.polls).toBe(0);
+  }
+});
