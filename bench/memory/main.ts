@@ -4,9 +4,17 @@
  */
 import { Command, InvalidArgumentError } from 'commander';
 import { type PeerFlags, withPeerOptions } from '../lib/binaries.js';
-import { createPrinter, oneOf, runBench, selectedOr, startRun } from '../lib/commandLine.js';
+import {
+  createPrinter,
+  oneOf,
+  positiveInteger,
+  runBench,
+  selectedOr,
+  startRun,
+} from '../lib/commandLine.js';
 import { writeResult } from '../lib/report.js';
 import { benchLive } from './live.js';
+import { benchMember } from './member.js';
 import { benchOverhead } from './overhead.js';
 import {
   interferenceRow,
@@ -20,10 +28,10 @@ import {
 } from './rows.js';
 import type { MemorySettings } from './settings.js';
 
-const PARTS = ['overhead', 'live'] as const;
+const PARTS = ['overhead', 'live', 'member'] as const;
 type Part = (typeof PARTS)[number];
 
-interface Flags extends PeerFlags {
+interface Flags extends PeerFlags, Pick<MemorySettings, 'rounds' | 'baseline'> {
   readonly json: boolean;
   readonly memory: number;
 }
@@ -36,18 +44,21 @@ function parseMebibytes(text: string): number {
 
 function commandLine(): Command {
   return new Command('bench memory')
-    .description('Measures per-item overhead and memory utilization.')
+    .description('Measures per-item overhead, memory utilization, and the size of a member.')
     .argument(
       '[parts...]',
       `parts to run: ${PARTS.join(', ')} (default: all)`,
       oneOf('parts', PARTS),
     )
+    .option('--baseline <directory>', 'member: also measure another built checkout')
+    .option('--rounds <number>', 'member: the median is reported (default: 5)', positiveInteger)
     .option('--json', 'print the rows as JSON; tables go to stderr', false)
     .option('--memory <mb>', 'memory per node or arena, in MiB', parseMebibytes, 256);
 }
 
 async function runPart(part: Part, settings: MemorySettings): Promise<MemoryRow[]> {
   settings.print(`\n${part}`);
+  if (part === 'member') return benchMember(settings);
   if (part === 'live') {
     const { live, beside } = await benchLive(settings);
     settings.print(liveTable(live));
@@ -65,6 +76,8 @@ async function main(): Promise<void> {
   const settings: MemorySettings = {
     memoryMb: flags.memory,
     peers: flags,
+    rounds: flags.rounds,
+    baseline: flags.baseline,
     print: createPrinter(flags.json),
   };
   const { about, seconds } = startRun(settings.print);

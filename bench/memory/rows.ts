@@ -50,7 +50,15 @@ export interface InterferenceRow {
   readonly p99UsBeside: number;
 }
 
-export type MemoryRow = OverheadRow | LiveRow | InterferenceRow;
+/** Resident memory beyond `--memory`, at the end of a load and after a rest. */
+export interface MemberRow {
+  readonly bench: 'member';
+  readonly system: string;
+  readonly loadedMib: number;
+  readonly restedMib: number;
+}
+
+export type MemoryRow = OverheadRow | LiveRow | InterferenceRow | MemberRow;
 
 const tenths = (value: number): number => Number(value.toFixed(1));
 const tenThousandths = (value: number): number => Number(value.toFixed(4));

@@ -67,6 +67,7 @@ function readLocal(file: string): Published<RowTags> | undefined {
 /** Parts that can run separately are published separately, so one does not erase the other. */
 function publishedNameOf(file: string, { scenario = '', bench }: RowTags): string {
   if (file === 'latest') return scenario.split(' ', 1)[0] ?? scenario;
+  if (bench === 'member') return bench;
   return file === 'memory' && bench !== 'overhead' ? 'live' : file;
 }
 

@@ -1,7 +1,7 @@
 /** Renders each table in the documentation from the published results. */
 
 import { type Row, rateText } from '../lib/report.js';
-import type { MemoryRow } from '../memory/rows.js';
+import type { MemberRow, MemoryRow } from '../memory/rows.js';
 import { PIPELINED, SCENARIOS } from '../server/scenarios.js';
 import { labelOf, type MemoryRow as PeerMisses } from '../trace/peers/equalMemory.js';
 import type { TraceRow } from '../trace/point.js';
@@ -210,6 +210,18 @@ const live: View = () => {
   );
 };
 
+const member: View = () => {
+  const lines = readPublished<MemberRow>('member').rows.flatMap((row) => [
+    ['as the load ends', `${row.loadedMib}`],
+    ['20 s later', `${row.restedMib}`],
+  ]);
+  return withCaption(
+    'member',
+    markdownTable(['after writes of 20 KB values', 'MiB beyond `--memory 64mb`'], lines),
+    'Resident memory of the largest of three full members, with no container limit',
+  );
+};
+
 function deviation({ misses, referenceMisses }: TraceRow): string {
   const part = (misses / referenceMisses - 1) * 100;
   return `${part < 0 ? '−' : '+'}${Math.abs(part).toFixed(2)} %`;
@@ -296,6 +308,7 @@ const VIEWS: Readonly<Record<string, View>> = {
   arenas,
   memory,
   live,
+  member,
   trace,
   'trace-peers': tracePeers,
 };
