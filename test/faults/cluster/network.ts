@@ -108,7 +108,8 @@ export class Network {
 
   /** The command prefix that runs a program in the node's namespace. */
   enter(n: number): string[] {
-    return ['ip', 'netns', 'exec', this.#namespace(n)];
+    // `ip netns exec` would mount a new /sys, in which a node cannot see its memory limit.
+    return ['nsenter', `--net=/var/run/netns/${this.#namespace(n)}`];
   }
 
   /** Partitions the sides from each other, in both directions. */

@@ -168,7 +168,7 @@ export class Nodes {
         ...environment?.(n),
       },
       skipReadiness: true,
-      wrapper: this.network.enter(n),
+      wrapper: [...(own?.wrapper ?? []), ...this.network.enter(n)],
       host,
       tls,
     });

@@ -15,6 +15,7 @@ import {
 import type { TestServer } from '../../e2e/support/server.js';
 import { addressOf } from '../cluster/network.js';
 import { Nodes, nameOf, until } from '../cluster/nodes.js';
+import { MemoryCgroups } from './memoryCgroups.js';
 import { unexpectedLines } from './oracles/logLines.js';
 import type { Report } from './report.js';
 
@@ -69,6 +70,13 @@ async function writeSecrets(folder: string): Promise<{ flags: string[]; ca: stri
   return { flags, ca: issuer.cert };
 }
 
+export interface ClusterOptions {
+  /** The entry point of the build that runs until the upgrade. Default: the current one. */
+  readonly earlierMain?: string | undefined;
+  /** The kernel kills a node that exceeds it. Default: none. */
+  readonly memoryLimitBytes?: number | undefined;
+}
+
 export class SoakCluster {
   readonly nodes: Nodes;
   readonly tls: { readonly ca: string };
@@ -89,14 +97,15 @@ export class SoakCluster {
     for (const n of nodes.running) this.#supervise(n);
   }
 
-  /** Runs `work` on a new cluster. The nodes start with the entry point `earlierMain`, if any. */
+  /** Runs `work` on a new cluster. */
   static async with(
     report: Report,
-    earlierMain: string | undefined,
+    { earlierMain, memoryLimitBytes }: ClusterOptions,
     work: (cluster: SoakCluster) => Promise<void>,
   ): Promise<void> {
     const { flags, ca } = await writeSecrets(report.folder);
     const outdated = new Set(SLOTS);
+    const cgroups = memoryLimitBytes ? new MemoryCgroups(memoryLimitBytes) : undefined;
     const options = {
       flags: [...FLAGS, ...flags],
       persistent: true,
@@ -104,6 +113,7 @@ export class SoakCluster {
       tls: { ca },
       server: (n: number) => ({
         main: outdated.has(n) ? earlierMain : undefined,
+        wrapper: cgroups?.enter(n) ?? [],
         flags: ['--threads', n === LONG_LIVED ? '2' : '1'],
       }),
     };

@@ -1,5 +1,5 @@
 /**
- * `npm run test:soak -- [--minutes N] [--seed N] [--light] [--full] [--bail]`
+ * `npm run test:soak -- [--minutes N] [--seed N] [--light] [--full] [--bail] [--memory-limit MIB]`
  *
  * Exits with 1 if a guarantee is violated.
  */
@@ -7,7 +7,8 @@ import { mkdtempSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Command } from 'commander';
-import { positiveNumber } from '../../../bench/lib/commandLine.js';
+import { positiveInteger, positiveNumber } from '../../../bench/lib/commandLine.js';
+import { MIB } from '../../../src/base/sizes.js';
 import { buildEarlierCommit } from '../../e2e/support/earlierBuild.js';
 import { networkProblem } from '../cluster/network.js';
 import { parseSeed } from '../suite.js';
@@ -28,6 +29,7 @@ const command = new Command('test:soak')
   .option('--light', 'as in CI: a fifth of the load, and no earlier build', false)
   .option('--full', 'add skewed reads of far more data than fits; check the hit ratio', false)
   .option('--bail', 'stop after the first round with a violation', false)
+  .option('--memory-limit <mib>', 'run each node in a cgroup with this limit', positiveInteger)
   .parse();
 const flags = command.opts<{
   minutes: number;
@@ -35,6 +37,7 @@ const flags = command.opts<{
   light: boolean;
   full: boolean;
   bail: boolean;
+  memoryLimit?: number;
 }>();
 const { minutes, seed = Math.floor(Math.random() * 2 ** 31), light, full, bail } = flags;
 
@@ -51,7 +54,8 @@ print(`seed ${seed}; logs and histories are in ${report.folder}`);
 const size = light
   ? { tickMs: LIGHT_TICK_MS }
   : { tickMs: FULL_TICK_MS, earlierMain: await buildEarlierCommit() };
-await runSoak(report, { seed, minutes, full, bail, ...size });
+const memoryLimitBytes = flags.memoryLimit && flags.memoryLimit * MIB;
+await runSoak(report, { seed, minutes, full, bail, memoryLimitBytes, ...size });
 
 for (const [name, count] of [...report.counts].sort()) print(`${`${count}`.padStart(9)}  ${name}`);
 for (const violation of report.violations) print(`VIOLATION ${violation}`);

@@ -1,7 +1,7 @@
 /** Samples the resources of each node from outside, once in each round. */
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { formatSize } from '../../../src/base/sizes.js';
+import { formatSize, MIB } from '../../../src/base/sizes.js';
 import { type Nodes, nameOf } from '../cluster/nodes.js';
 import {
   lifeMsOf,
@@ -10,6 +10,7 @@ import {
   problemsOfGrowth,
   problemsOfUsage,
   type Sample,
+  secondHalfOf,
   type Usage,
 } from './oracles/resources.js';
 import type { Report } from './report.js';
@@ -65,6 +66,20 @@ export class ResourceMonitor {
   get cpuMs(): number {
     const pids = [process.pid, ...this.#nodes.running.map((n) => this.#nodes.at(n).pid)];
     return pids.reduce((sum, pid) => sum + cpuMsOf(pid), 0);
+  }
+
+  /** Prints whether the memory of the process with the longest life has been level. */
+  printSecondHalf(): void {
+    const [longest] = [...this.#samples].sort(([, a], [, b]) => b.length - a.length);
+    if (longest === undefined) return;
+    const [process, samples] = longest;
+    const { fromBytes, toBytes, isLevel } = secondHalfOf(samples);
+    const maxBytes = Math.max(...samples.map(({ memoryBytes }) => memoryBytes));
+    const [from, to, max] = [fromBytes, toBytes, maxBytes].map((bytes) => Math.round(bytes / MIB));
+    this.#report.print(
+      `${process}: resident memory is ${isLevel ? 'level' : 'NOT level'} over the second half: ` +
+        `${from} MiB in the third quarter, ${to} MiB in the fourth; highest sample ${max} MiB`,
+    );
   }
 
   /** Judges the processes that have lived long enough. */

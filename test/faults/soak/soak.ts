@@ -9,7 +9,7 @@ import { type Random, seededRandom } from '../../../src/base/random.js';
 import { nameOf } from '../cluster/nodes.js';
 import { emptyResults } from '../cluster/results.js';
 import { Progress } from '../cluster/strong/progress.js';
-import { LONG_LIVED, SoakCluster, WAIT_LIMIT_MS } from './cluster.js';
+import { type ClusterOptions, LONG_LIVED, SoakCluster, WAIT_LIMIT_MS } from './cluster.js';
 import { FAULT_NAMES, FAULTS, type FaultName, schedule } from './faults.js';
 import { PacedCallers } from './pacedCallers.js';
 import { Protocols } from './protocols.js';
@@ -28,15 +28,13 @@ import { StrongKeys } from './workloads/strongKeys.js';
 import { TierKeys } from './workloads/tierKeys.js';
 import type { Context, Workload } from './workloads/workload.js';
 
-export interface SoakOptions {
+export interface SoakOptions extends ClusterOptions {
   /** Decides the faults, their victims and their durations, but not how requests interleave. */
   readonly seed: number;
   /** The run goes on beyond this until every kind of fault has occurred. */
   readonly minutes: number;
   /** Each of the 70 or so callers starts at most one step in this time. */
   readonly tickMs: number;
-  /** The entry point of the build that runs until the upgrade. Default: the current one. */
-  readonly earlierMain?: string | undefined;
   /** Adds skewed reads of far more data than fits, and checks their hit ratio in each round. */
   readonly full?: boolean;
   /** Ends the run after the first round with a violation. */
@@ -95,6 +93,7 @@ class Soak {
     } finally {
       this.#context.protocols.closeConnections();
       this.#resources.checkGrowth();
+      this.#resources.printSecondHalf();
     }
   }
 
@@ -180,7 +179,7 @@ class Soak {
 /** Runs the soak test. Every failure ends up in `report`. */
 export async function runSoak(report: Report, options: SoakOptions): Promise<void> {
   const work = (cluster: SoakCluster) => new Soak(cluster, report, options).run();
-  await SoakCluster.with(report, options.earlierMain, work).catch((error) =>
+  await SoakCluster.with(report, options, work).catch((error) =>
     report.violation('abort', messageOf(error)),
   );
 }

@@ -8,6 +8,7 @@ import {
   problemsOfGrowth,
   problemsOfUsage,
   type Sample,
+  secondHalfOf,
   type Usage,
 } from '../../faults/soak/oracles/resources.js';
 import { problemOfSequence } from '../../faults/soak/oracles/sequence.js';
@@ -120,6 +121,12 @@ describe('the oracle of resources', () => {
     expect(problemsOfGrowth(life(10, name, leak))).toEqual([]);
     expect(problemsOfGrowth(life(60, name, (minute) => leak(Math.min(minute, 20))))).toEqual([]);
     expect(problemsOfGrowth(life(60, name, (minute) => (minute === 55 ? 3 : 1)))).toEqual([]);
+  });
+
+  test('calls memory level if it has stopped growing by half time', () => {
+    const growingUntil = (end: number) =>
+      life(60, 'memoryBytes', (n) => 1 + Math.min(n, end) / 100);
+    expect([30, 60].map((end) => secondHalfOf(growingUntil(end)).isLevel)).toEqual([true, false]);
   });
 
   test.each(RESOURCES)('limits %s in a run of any length', (name) => {

@@ -20,25 +20,36 @@ export const MIN_LIFE_MS = 20 * 60_000;
 /** Usage varies with the number of peers, garbage collection and compaction. */
 const GROWTH_FACTOR = 1.1;
 const GROWTH: Usage = { memoryBytes: 8 * MIB, descriptors: 10, diskBytes: 8 * MIB };
+/** Stricter than the limit on growth, so it is only reported. */
+const LEVEL_FACTOR = 1.05;
 
 export function problemsOfUsage(usage: Usage): string[] {
   const exceeded = RESOURCES.filter((name) => usage[name] > LIMITS[name]);
   return exceeded.map((name) => `${name} is ${usage[name]}, above ${LIMITS[name]}`);
 }
 
+/** The median usage in part `n` of a process's life, counted from 0. */
+function medianOf(samples: readonly Sample[], n: number, parts: number): Usage {
+  const some = samples.slice((n * samples.length) / parts, ((n + 1) * samples.length) / parts);
+  const median = (name: keyof Usage): number =>
+    some.map((one) => one[name]).sort((a, b) => a - b)[some.length >> 1] ?? 0;
+  return {
+    memoryBytes: median('memoryBytes'),
+    descriptors: median('descriptors'),
+    diskBytes: median('diskBytes'),
+  };
+}
+
 /** The median usage in each third of a process's life. */
 export function mediansOf(samples: readonly Sample[]): [Usage, Usage, Usage] {
-  const third = (n: number): Usage => {
-    const some = samples.slice((n * samples.length) / 3, ((n + 1) * samples.length) / 3);
-    const median = (name: keyof Usage): number =>
-      some.map((one) => one[name]).sort((a, b) => a - b)[some.length >> 1] ?? 0;
-    return {
-      memoryBytes: median('memoryBytes'),
-      descriptors: median('descriptors'),
-      diskBytes: median('diskBytes'),
-    };
-  };
-  return [third(0), third(1), third(2)];
+  return [medianOf(samples, 0, 3), medianOf(samples, 1, 3), medianOf(samples, 2, 3)];
+}
+
+/** Compares the median resident memory of the last quarter of a life with the one before. */
+export function secondHalfOf(samples: readonly Sample[]) {
+  const fromBytes = medianOf(samples, 2, 4).memoryBytes;
+  const toBytes = medianOf(samples, 3, 4).memoryBytes;
+  return { fromBytes, toBytes, isLevel: toBytes <= LEVEL_FACTOR * fromBytes };
 }
 
 export function lifeMsOf(samples: readonly Sample[]): number {
