@@ -36,17 +36,17 @@ export function isWithinShare(
 
 /** The user null, which is an administrator or a client of a node without users, may fill it. */
 export class SharedPool extends Usage<string | null> {
-  readonly #capacityBytes: number;
+  readonly capacityBytes: number;
   readonly #factor: number;
 
   constructor(capacityBytes: number, factor = DEFAULT_FACTOR) {
     super();
-    this.#capacityBytes = capacityBytes;
+    this.capacityBytes = capacityBytes;
     this.#factor = factor;
   }
 
   hasRoom(user: string | null, bytes: number): boolean {
-    const freeBytes = this.#capacityBytes - this.totalBytes - bytes;
+    const freeBytes = this.capacityBytes - this.totalBytes - bytes;
     if (user === null) return freeBytes >= 0;
     return isWithinShare(this.of(user) + bytes, freeBytes, this.#factor);
   }

@@ -59,7 +59,7 @@ export class WorkBudget {
   /** The objects that are counted as alive. Lower it when some have become garbage. */
   objects = 0;
   readonly #maxWork: number;
-  readonly #maxHeapBytes: number;
+  readonly maxHeapBytes: number;
   /** Beyond it, `charge` has more to do than to count. */
   #checkAt: number;
   #onProgress: (() => number) | undefined;
@@ -67,7 +67,7 @@ export class WorkBudget {
   /** `roleMaxWork` can only lower the limit. */
   constructor({ maxWork, maxHeapBytes }: WorkLimits, roleMaxWork = maxWork) {
     this.#maxWork = Math.min(maxWork, roleMaxWork);
-    this.#maxHeapBytes = maxHeapBytes;
+    this.maxHeapBytes = maxHeapBytes;
     this.#checkAt = this.#maxWork;
   }
 
@@ -109,8 +109,8 @@ export class WorkBudget {
   chargeObjects(count: number): void {
     this.charge(count * COST.object);
     this.objects += count;
-    if (this.objects * OBJECT_BYTES > this.#maxHeapBytes) {
-      const limit = `${Math.floor(this.#maxHeapBytes / MIB)} MiB`;
+    if (this.objects * OBJECT_BYTES > this.maxHeapBytes) {
+      const limit = `${Math.floor(this.maxHeapBytes / MIB)} MiB`;
       throw new OverBudgetError(`the request exceeds its budget of memory (${limit})`);
     }
   }
@@ -120,6 +120,9 @@ export class WorkBudget {
 export function chargeWork(units: number): void {
   running?.charge(units);
 }
+
+/** The limit of the running budget. */
+export const maxHeapBytes = (): number => (running ?? DEFAULT_WORK_LIMITS).maxHeapBytes;
 
 /** See `WorkBudget.chargeObjects`. */
 export function chargeObjects(count: number): void {

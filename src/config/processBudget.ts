@@ -32,7 +32,7 @@ const GARBAGE_BYTES = 384 * MIB;
 /** Leaves a quarter of an arena for items. */
 const MAX_LANES_BYTES = 3 * GIB;
 
-/** The shares of the queues. The other half is for buffers that await garbage collection. */
+/** The shares of the queues. The other half is for `tableBytes` and for garbage. */
 const SHARES = {
   connections: 0.2,
   waiting: 0.08,
@@ -40,6 +40,8 @@ const SHARES = {
   replication: 0.09,
   hints: 0.09,
 };
+
+export const MAX_TABLE_BYTES = 64 * MIB;
 
 /** The settings that determine the budget. An absent one gets the default that fits. */
 export interface BudgetSettings {
@@ -71,6 +73,11 @@ function defaultMaxValueBytes(limitBytes: number): number {
   return clamp(2 ** Math.floor(Math.log2(limitBytes / 128)), MIB, DEFAULT_MAX_VALUE_BYTES);
 }
 
+/** A thread's ring of keyspace events. The node's ring of changes is twice as large. */
+export function eventRingBytes(limitBytes: number): number {
+  return clamp(2 ** Math.floor(Math.log2(limitBytes / 256)), MIB, 4 * MIB);
+}
+
 /** Plans the memory of a node. Settings that do not fit are kept: see `budgetWarning`. */
 export function planMemory(machine: Machine, settings: BudgetSettings = {}): MemoryPlan {
   const limitBytes = machine.memoryBytes;
@@ -83,9 +90,10 @@ export function planMemory(machine: Machine, settings: BudgetSettings = {}): Mem
   // The lane of the log's jobs publishes no writes.
   const dataLogBytes = settings.hasDataLog ? DATA_LOG_BYTES + lane - feedBytes(maxValueBytes) : 0;
   const minQueueBytes = Math.min(limitBytes / 8, GIB / 2);
-  const mainBytes = MAIN_THREAD_BYTES + (hasHitRatioCurve ? CURVE_BYTES : 0);
+  const ringBytes = eventRingBytes(limitBytes);
+  const mainBytes = MAIN_THREAD_BYTES + 3 * ringBytes + (hasHitRatioCurve ? CURVE_BYTES : 0);
   const baseBytes = memoryBytes + mainBytes + lane + dataLogBytes;
-  const threadBytes = IO_THREAD_BYTES + lane;
+  const threadBytes = IO_THREAD_BYTES + ringBytes + lane;
   const fitting = Math.min(
     (limitBytes - baseBytes - 1.5 * minQueueBytes) / threadBytes,
     (MAX_LANES_BYTES - largeStageBytes(maxValueBytes)) / (lane + WORKSPACE_BYTES) - 2,
@@ -123,6 +131,15 @@ export function planMemory(machine: Machine, settings: BudgetSettings = {}): Mem
  * A thread runs one costly request at a time. */
 export function requestHeapBytes({ limitBytes }: ProcessBudget): number {
   return clamp(floorToMib(limitBytes / 16), 8 * MIB, 256 * MIB);
+}
+
+/**
+ * A thread's limit on each table that grows with its clients: tracked keys, subscriptions, watches
+ * and scripts. Blocked commands count towards the shares of connections and waiting requests.
+ */
+export function tableBytes({ connectionBytes }: ProcessBudget, threads: number): number {
+  const queueBytes = connectionBytes / SHARES.connections;
+  return clamp(floorToMib(queueBytes / 16 / Math.max(1, threads)), 2 * MIB, MAX_TABLE_BYTES);
 }
 
 /** Whether so little memory is spare that garbage should be freed early, at a cost in CPU time. */

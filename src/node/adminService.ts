@@ -56,7 +56,7 @@ type Operations = {
 };
 
 export class AdminService {
-  readonly #scripts = new NodeScripts();
+  readonly #scripts: NodeScripts;
   readonly #deps: AdminServiceDeps;
   readonly #history: History;
   readonly #startedMs = systemClock.monotonicMs();
@@ -72,6 +72,7 @@ export class AdminService {
   /** The node is treated as standalone until `attachCluster` is called. */
   constructor(sources: MetricSources, deps: AdminServiceDeps) {
     this.#deps = deps;
+    this.#scripts = new NodeScripts(deps.thread.limits.tableBytes);
     this.#sources = sources;
     const lagMs = (): number => maxLagMs(this.#sources.peers?.lags() ?? []);
     this.#history = new History({ ...systemRuntime, lagMs });

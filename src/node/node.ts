@@ -27,6 +27,7 @@ import { StrongService } from '../cluster/strong/strongService.js';
 import { bindHost, checkProtectedMode } from '../config/bindAddress.js';
 import type { Config, ProtocolPorts } from '../config/config.js';
 import { openFilesMax } from '../config/machine.js';
+import { eventRingBytes } from '../config/processBudget.js';
 import { checkPlaintext } from '../config/tlsSettings.js';
 import type { DataLog } from '../persistence/dataLog.js';
 import { limitsOf } from '../pipeline/limits.js';
@@ -43,7 +44,7 @@ import { ServerThread } from '../server/serverThread.js';
 import { Broker } from '../services/pubsub/broker.js';
 import { KeyspaceNotifier } from '../services/pubsub/keyspaceNotifier.js';
 import { ChangeRecorder } from '../services/watch/changeRecorder.js';
-import { ChangeRing } from '../services/watch/changeRing.js';
+import { BLOCK_BYTES, ChangeRing } from '../services/watch/changeRing.js';
 import { HitRatioEstimator } from '../store/curve/estimator.js';
 import type { StoreLane } from '../store/lane.js';
 import type { Store } from '../store/store.js';
@@ -196,7 +197,7 @@ class RunningNode implements Node {
   readonly #lane: StoreLane;
   readonly #view = new ClusterView();
   readonly #broker: Broker;
-  readonly #changeRing = ChangeRing.create();
+  readonly #changeRing: ChangeRing;
   readonly #changeRecorder: ChangeRecorder;
   readonly #thread: ServerThread;
   readonly #clusterState: SharedClusterState | undefined;
@@ -220,6 +221,8 @@ class RunningNode implements Node {
     { logging, notifier, tls, security }: EarlyParts,
   ) {
     this.#config = config;
+    const changeBytes = 2 * eventRingBytes(config.budget.limitBytes);
+    this.#changeRing = ChangeRing.create(changeBytes / BLOCK_BYTES);
     this.#listenerFactory = factory;
     this.#log = logging.log;
     this.#logging = logging;

@@ -1,5 +1,7 @@
 /** The size and the lanes of a node's store, from its settings. */
+
 import { type Config, feedBytes } from '../config/config.js';
+import { eventRingBytes } from '../config/processBudget.js';
 import type { TierOptions } from '../store/arena.js';
 import type { StoreOptions } from '../store/store.js';
 import { TIER_MIN_VALUE_BYTES, TIER_VALUES_SHARE } from './format/location.js';
@@ -38,5 +40,6 @@ export function storeOptions(config: Config, threads: number): StoreOptions {
   // Only DBSIZE in a cluster needs these counts, which cost each insert and removal a CRC.
   const { resp, 'resp-cluster': respCluster } = config.protocolPorts ?? {};
   const countsSlots = config.cluster.gossipEnabled && (resp ?? respCluster) !== undefined;
-  return { ...config, lanes, tier, feedBytes: rings, keysOnlyFeeds, countsSlots, hasEvents: true };
+  const events = { hasEvents: true, eventRingBytes: eventRingBytes(config.budget.limitBytes) };
+  return { ...config, lanes, tier, feedBytes: rings, keysOnlyFeeds, countsSlots, ...events };
 }

@@ -7,7 +7,7 @@ import type { Quota } from '../base/databases.js';
 import { maxFrameBytes } from '../base/frameLimit.js';
 import type { WorkLimits } from '../base/workBudget.js';
 import type { Config } from '../config/config.js';
-import { requestHeapBytes } from '../config/processBudget.js';
+import { requestHeapBytes, tableBytes } from '../config/processBudget.js';
 import type { SessionMemoryLimits } from './sessionMemory.js';
 
 /** One thread's share of the process budget. */
@@ -49,6 +49,8 @@ export interface Limits {
   readonly quotas?: readonly Quota[] | undefined;
   /** Without it, only the limits per connection and per peer apply. */
   readonly budget?: ThreadBudget;
+  /** The limit on each table that grows with clients. Without it, the highest one. */
+  readonly tableBytes?: number;
 }
 
 /** Changes `limits` in place, and keeps the identity of its `work`. */
@@ -124,5 +126,6 @@ export function limitsOf(config: Config, threads: number, openFiles: number): Li
     consistency: config.cluster.consistency,
     quotas: config.quotas,
     budget: threadBudget(config, threads),
+    tableBytes: tableBytes(config.budget, threads),
   };
 }

@@ -314,8 +314,8 @@ export class ServerThread implements ExchangeHost {
   #createPipeline(): Pipeline {
     const { store, lane, timers, limits, clusterState, random } = this.#deps;
     const { counters, forwarder, view } = this;
-    const { maxPipelinedBytes, budget, work } = limits;
-    const shared = { counters, maxPipelinedBytes, budget, work };
+    const { maxPipelinedBytes, budget, work, tableBytes } = limits;
+    const shared = { counters, maxPipelinedBytes, budget, work, tableBytes };
     const cluster = clusterState &&
       forwarder && {
         progress: clusterState.progress,

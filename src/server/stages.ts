@@ -32,6 +32,7 @@ export interface StagesDeps extends PipelineDeps {
   readonly waitQueues?: WaitQueues | undefined;
   /** The memory of the node's `ChangeRing`. Without it, watches get UNSUPPORTED. */
   readonly changeRing?: SharedArrayBuffer | undefined;
+  readonly tableBytes?: number | undefined;
   /** Absent on a node that can never have peers. */
   readonly cluster?: Pick<CoordinatorDeps, 'progress' | 'forwarder' | 'sampler'> | undefined;
 }
@@ -46,11 +47,11 @@ const TIER_WAKE_BYTES = 64 * 1024;
 const levelOne = (): ConsistencyLevel => 'one';
 
 function addWatching(pipeline: Pipeline, deps: StagesDeps): Service | undefined {
-  const { changeRing, lane, timers, onFailure, defaultLevel = levelOne } = deps;
+  const { changeRing, lane, timers, onFailure, tableBytes, defaultLevel = levelOne } = deps;
   if (changeRing === undefined) return undefined;
   const ring = new ChangeRing(changeRing);
   pipeline.use(() => new FeedWaker(lane, () => ring.wakeIfAsleep()));
-  return new WatchService({ ring, timers, onFailure, defaultLevel });
+  return new WatchService({ ring, timers, onFailure, tableBytes, defaultLevel });
 }
 
 function addServices(pipeline: Pipeline, deps: StagesDeps): void {

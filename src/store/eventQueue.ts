@@ -22,7 +22,7 @@ export interface KeyspaceEvent {
   readonly removedMs: number;
 }
 
-/** Holds the events of a whole segment of small items, which are evicted at once. */
+/** The default. A ring holds the events of a segment of small items, which are evicted at once. */
 export const RING_BYTES = 4 * MIB;
 const SPARE_BYTES = 65 * KIB;
 const KEY_AT = 20;
@@ -35,6 +35,7 @@ const recordBytes = (keyLength: number): number => KEY_AT + keyLength;
 
 export class EventQueue {
   readonly buffer: SharedArrayBuffer;
+  readonly ringBytes: number;
   readonly #lanes: number[];
   readonly #words: Int32Array<SharedArrayBuffer>;
   readonly #bytes: Uint8Array;
@@ -42,10 +43,11 @@ export class EventQueue {
   readonly #sleepFlag: SleepFlag;
   readonly #wakeups: Futex;
 
-  /** Without a `buffer`, it creates an empty queue. */
-  constructor(lanes: number, buffer?: SharedArrayBuffer) {
+  /** Without a `buffer`, it creates an empty queue with rings of `ringBytes`, a power of two. */
+  constructor(lanes: number, buffer?: SharedArrayBuffer, ringBytes = RING_BYTES) {
     const headerBytes = 4 * headOf(lanes);
-    this.buffer = buffer ?? new SharedArrayBuffer(headerBytes + lanes * (RING_BYTES + SPARE_BYTES));
+    this.buffer = buffer ?? new SharedArrayBuffer(headerBytes + lanes * (ringBytes + SPARE_BYTES));
+    this.ringBytes = (this.buffer.byteLength - headerBytes) / lanes - SPARE_BYTES;
     this.#lanes = Array.from({ length: lanes }, (_, lane) => lane);
     this.#words = new Int32Array(this.buffer, 0, headOf(lanes));
     this.#bytes = new Uint8Array(this.buffer, headerBytes);
@@ -65,8 +67,8 @@ export class EventQueue {
   }
 
   #offsetOf(lane: number, word: number): number {
-    const position = (this.#words[word] as number) & (RING_BYTES - 1);
-    return lane * (RING_BYTES + SPARE_BYTES) + position;
+    const position = (this.#words[word] as number) & (this.ringBytes - 1);
+    return lane * (this.ringBytes + SPARE_BYTES) + position;
   }
 
   usedBytes(lane: number): number {
@@ -80,7 +82,7 @@ export class EventQueue {
 
   /** Only the lane's thread may call it. */
   append(lane: number, { nameAt, database, key, removedMs }: KeyspaceEvent): void {
-    if (this.usedBytes(lane) + recordBytes(key.length) > RING_BYTES) {
+    if (this.usedBytes(lane) + recordBytes(key.length) > this.ringBytes) {
       this.countDrop();
       return;
     }
@@ -146,7 +148,7 @@ export class EventWriter {
 
   /** Sweeping waits while this is true, so that it does not outrun the publishing of its events. */
   get isBacklogged(): boolean {
-    return this.#queue.usedBytes(this.#lane) > RING_BYTES / 2;
+    return this.#queue.usedBytes(this.#lane) > this.#queue.ringBytes / 2;
   }
 
   add(event: KeyspaceEvent, isStaged: boolean): void {
@@ -155,7 +157,7 @@ export class EventWriter {
       return;
     }
     this.#stagedBytes += recordBytes(event.key.length);
-    if (this.#stagedBytes > RING_BYTES) this.#excess++;
+    if (this.#stagedBytes > this.#queue.ringBytes) this.#excess++;
     else this.#staged.push({ ...event, key: Buffer.from(event.key) });
   }
 

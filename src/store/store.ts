@@ -25,6 +25,7 @@ const RUN_ID_BYTES = 8;
 export interface StoreOptions extends ArenaOptions {
   /** Number of arenas, 1 to 256. If 0 or omitted, the fewest that hold the memory. */
   readonly arenas?: number | undefined;
+  readonly eventRingBytes?: number;
 }
 
 /** Can be posted to another thread, which then shares the store's memory. */
@@ -63,7 +64,8 @@ export class Store {
     const arenas = shares.map((share) =>
       forOneArena(shares.length, share.memoryBytes, () => Arena.create({ ...common, ...share })),
     );
-    const events = options.hasEvents ? new EventQueue(options.lanes) : undefined;
+    const { hasEvents, lanes, eventRingBytes } = options;
+    const events = hasEvents ? new EventQueue(lanes, undefined, eventRingBytes) : undefined;
     // Never use the seeded generator here: two stores would get the same run id.
     return new Store(Buffer.from(systemRandom.bytes(RUN_ID_BYTES)).toString('hex'), arenas, events);
   }

@@ -3,9 +3,14 @@
  * every other thread keeps copies of the scripts that its clients use. Sources are Latin-1.
  */
 import { MIB } from '../../base/sizes.js';
+import { MAX_TABLE_BYTES } from '../../config/processBudget.js';
 
 /** The memory of an entry besides its source. */
 const ENTRY_OVERHEAD_BYTES = 256;
+
+/** A share of the limit on tables, but enough for the largest script. */
+export const scriptCacheBytes = (share: number, tableBytes = MAX_TABLE_BYTES): number =>
+  Math.max(share * tableBytes, MIB + ENTRY_OVERHEAD_BYTES);
 
 /** The scripts that one user has added, the oldest first. */
 interface Share {
@@ -80,8 +85,13 @@ export type ScriptRequest =
 
 /** As in Redis, a client that generates scripts for EVAL does not evict those of SCRIPT LOAD. */
 export class NodeScripts {
-  readonly #loaded = new BoundedScripts<string>(16 * MIB);
-  readonly #remembered = new BoundedScripts<string>(4 * MIB);
+  readonly #loaded: BoundedScripts<string>;
+  readonly #remembered: BoundedScripts<string>;
+
+  constructor(tableBytes?: number) {
+    this.#loaded = new BoundedScripts(scriptCacheBytes(1 / 4, tableBytes));
+    this.#remembered = new BoundedScripts(scriptCacheBytes(1 / 16, tableBytes));
+  }
 
   #get(sha: string): string | undefined {
     return this.#loaded.get(sha) ?? this.#remembered.get(sha);

@@ -45,7 +45,8 @@ export class RespServer extends ConnectionSet implements ProtocolServer, Connect
     this.commandSeries = new CommandSeries(thread.recorder, PORT_COMMANDS);
     this.reads = new ReadBatch(thread.timers);
     const ask = (request: ScriptRequest) => thread.handleAdmin('scripts', request);
-    this.scripts = new ThreadScripts({ ask, flushes: thread.sharedState });
+    const { tableBytes } = thread.limits;
+    this.scripts = new ThreadScripts({ ask, tableBytes, flushes: thread.sharedState });
   }
 
   get hasPeers(): boolean {

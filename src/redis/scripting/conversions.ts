@@ -17,7 +17,7 @@ import { truncateToInt64 } from './integerFormats.js';
 import {
   BOOLEAN,
   type LuaVm,
-  MAX_MEMORY_BYTES,
+  maxMemoryBytes,
   NIL,
   NUMBER,
   outOfMemory,
@@ -43,7 +43,7 @@ export class ConversionSize {
   /** Counts one value, also in the running budget. */
   add(bytes = 0): void {
     this.#bytes += VALUE_OVERHEAD_BYTES + bytes;
-    if (this.#bytes > MAX_MEMORY_BYTES) throw outOfMemory();
+    if (this.#bytes > maxMemoryBytes()) throw outOfMemory();
     chargeObjects(1);
   }
 }

@@ -7,7 +7,7 @@
 
 import { pooledCopy, writeLatin1 } from '../../base/byteRanges.js';
 import { MIB } from '../../base/sizes.js';
-import { COST, chargeWork, withTemporaryObjects } from '../../base/workBudget.js';
+import { COST, chargeWork, maxHeapBytes, withTemporaryObjects } from '../../base/workBudget.js';
 import { copyView, LOOP_BYTES } from '../../protocol/bytes.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import { NOTHING_STORED } from '../../protocol/resp/call.js';
@@ -33,7 +33,8 @@ export const TYPE_NAMES = 'nil boolean userdata number string table function use
 export const REGISTRY = -10_000;
 export const GLOBALS = -10_002;
 
-export const MAX_MEMORY_BYTES = 64 * MIB;
+/** An instance starts with 16 MiB. */
+export const maxMemoryBytes = (): number => Math.min(Math.max(maxHeapBytes(), 16 * MIB), 64 * MIB);
 /**
  * Replaces the module's 64 KiB, which Lua's limit of 200 nested C calls would overflow unnoticed.
  */
@@ -65,7 +66,7 @@ const { object: OBJECT_COST, byte: BYTE_COST } = COST;
 const output = new FrameWriter(SCRATCH_BYTES);
 
 export function outOfMemory(): CallAborted {
-  const limit = `${MAX_MEMORY_BYTES / MIB} MiB`;
+  const limit = `${maxMemoryBytes() / MIB} MiB`;
   return new CallAborted(`ERR the script exceeded the memory limit of ${limit}${NOTHING_STORED}`);
 }
 
@@ -147,10 +148,10 @@ export class LuaVm {
   }
 
   #grow(bytes: number): number {
-    if (bytes > MAX_MEMORY_BYTES) throw outOfMemory();
+    if (bytes > maxMemoryBytes()) throw outOfMemory();
     const { memory } = this.c;
     const { length } = this.heap;
-    const target = Math.min(Math.max(bytes, 2 * length), MAX_MEMORY_BYTES);
+    const target = Math.min(Math.max(bytes, 2 * length), maxMemoryBytes());
     chargeWork((target - length) * BYTE_COST);
     memory.grow(Math.ceil((target - length) / PAGE_BYTES));
     this.heap = Buffer.from(memory.buffer);
@@ -323,7 +324,7 @@ export class LuaVm {
 
   /** Memory for the bytes of a new string. */
   #allocate(length: number): number {
-    if (length > MAX_MEMORY_BYTES) throw outOfMemory();
+    if (length > maxMemoryBytes()) throw outOfMemory();
     chargeWork(OBJECT_COST + length * BYTE_COST);
     return length <= SCRATCH_BYTES ? this.#scratch : this.c.malloc(length);
   }

@@ -7,7 +7,7 @@ import { error, ReplyError, type RespVersion } from '../../protocol/resp/reply.j
 import { encodeReply, formatDouble, ReplyWriter } from '../../protocol/resp/replyWriter.js';
 import { pushReply, pushTagged } from './conversions.js';
 import { runKeyless } from './keylessCommands.js';
-import { type LuaVm, MAX_MEMORY_BYTES, NUMBER, outOfMemory, STRING } from './luaVm.js';
+import { type LuaVm, maxMemoryBytes, NUMBER, outOfMemory, STRING } from './luaVm.js';
 import type { ScriptHost } from './scriptHost.js';
 import { sha1Of } from './scriptSource.js';
 
@@ -39,7 +39,7 @@ function encodeArguments(vm: LuaVm): void {
       const at = vm.stringOf(slot);
       const length = vm.chargeString(at, COST.byte);
       // The arguments can all be the same large string.
-      if (command.at + length > MAX_MEMORY_BYTES) throw outOfMemory();
+      if (command.at + length > maxMemoryBytes()) throw outOfMemory();
       command.bulkRange(vm.view, at, at + length);
     } else if (type === NUMBER) {
       chargeWork(COST.number);

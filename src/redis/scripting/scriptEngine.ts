@@ -15,7 +15,16 @@ import { openBitLibrary } from './bitLibrary.js';
 import { ReplyEncoder } from './conversions.js';
 import { openJsonLibrary } from './jsonLibrary.js';
 import { compileLua } from './luaModule.js';
-import { BOOLEAN, LuaVm, NUMBER, REGISTRY, STRING, TABLE, TYPE_NAMES } from './luaVm.js';
+import {
+  BOOLEAN,
+  LuaVm,
+  maxMemoryBytes,
+  NUMBER,
+  REGISTRY,
+  STRING,
+  TABLE,
+  TYPE_NAMES,
+} from './luaVm.js';
 import { openMessagePackLibrary } from './messagePackLibrary.js';
 import { openRedisLibrary, type Run } from './redisLibrary.js';
 import { BYTECODE_MARK, openSandbox } from './sandbox.js';
@@ -265,7 +274,7 @@ export class ScriptEngine {
     let bytes = 0;
     for (const [owner, { memoryBytes }] of [...interpreters].reverse()) {
       bytes += memoryBytes;
-      if (bytes > MAX_TOTAL_BYTES) interpreters.delete(owner);
+      if (bytes > Math.min(2 * maxMemoryBytes(), MAX_TOTAL_BYTES)) interpreters.delete(owner);
     }
   }
 }

@@ -3,16 +3,16 @@ import {
   type AddedScript,
   BoundedScripts,
   type ScriptRequest,
+  scriptCacheBytes,
 } from '../../admin/redis/scriptCache.js';
 import { asBuffer } from '../../base/asBuffer.js';
 import { BytesMemo } from '../../base/bytesMemo.js';
-import { MIB } from '../../base/sizes.js';
 import { SHA_DIGITS, sha1Of, shaIn } from './scriptSource.js';
 
-const COPIED_BYTES = 4 * MIB;
 const MAX_MEMOIZED_SOURCE_BYTES = 16 * 1024;
 
 export interface ThreadScriptsDeps {
+  readonly tableBytes?: number | undefined;
   /** Reaches `NodeScripts.handle`. */
   readonly ask: (request: ScriptRequest) => Promise<string | undefined>;
   /** In memory that the node's threads share. A thread drops its copies when the count changes. */
@@ -43,7 +43,7 @@ export class ScriptCopies extends BoundedScripts<Buffer> {
 
 export class ThreadScripts {
   readonly #deps: ThreadScriptsDeps;
-  #copies = new ScriptCopies(COPIED_BYTES);
+  #copies: ScriptCopies | undefined;
   #flushes = 0;
 
   constructor(deps: ThreadScriptsDeps) {
@@ -53,7 +53,8 @@ export class ThreadScripts {
   /** Those since the latest flush. */
   get copies(): ScriptCopies {
     const flushes = this.#deps.flushes.scriptFlushes;
-    if (flushes !== this.#flushes) this.#copies = new ScriptCopies(COPIED_BYTES);
+    if (flushes !== this.#flushes) this.#copies = undefined;
+    this.#copies ??= new ScriptCopies(scriptCacheBytes(1 / 16, this.#deps.tableBytes));
     this.#flushes = flushes;
     return this.#copies;
   }

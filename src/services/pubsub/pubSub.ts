@@ -53,7 +53,7 @@ import {
 import { KIND_FLAGS, type Kind, kindOf, Subscriptions } from './subscriptions.js';
 
 export interface PubSubDeps extends DeliveryQueueDeps {
-  readonly limits: Pick<Limits, 'work' | 'maxBackpressureBytes'>;
+  readonly limits: Pick<Limits, 'work' | 'maxBackpressureBytes' | 'tableBytes'>;
   readonly connect: ConnectBroker;
   readonly counters: ThreadCounters;
   readonly view: ClusterView;
@@ -102,6 +102,7 @@ export class PubSub {
     this.subscriptions = new Subscriptions({
       ...deps,
       interest: this.#ownInterest,
+      maxBytes: deps.limits.tableBytes,
       maxBacklogBytes: deps.limits.maxBackpressureBytes,
     });
     this.#deliveries = new DeliveryQueue(this.subscriptions, deps);

@@ -2,6 +2,7 @@
 
 import { SharedPool } from '../../base/sharedPool.js';
 import { COST, chargeObjects, chargeWork } from '../../base/workBudget.js';
+import { MAX_TABLE_BYTES } from '../../config/processBudget.js';
 import { COUNTER, type ThreadCounters } from '../../pipeline/sharedState.js';
 import type { Message } from '../../protocol/pubsub.js';
 import { MAX_PATTERN_BYTES, matchesGlob } from '../../protocol/resp/glob.js';
@@ -30,15 +31,13 @@ export const MAX_NAME_BYTES = {
   sharded: MAX_KEY_BYTES,
 };
 export const MAX_PER_CONNECTION = { channel: 100_000, pattern: 1000, sharded: 100_000 };
-const MAX_THREAD_BYTES = 64 * 1024 * 1024;
-/** One connection must not use up the limit of its thread. */
-const MAX_CONNECTION_BYTES = MAX_THREAD_BYTES / 2;
 /** The approximate memory of a subscription besides its name. */
 const OVERHEAD_BYTES = 256;
 
 export interface SubscriptionsDeps extends Pick<MatcherDeps, 'pipeline' | 'onFailure'> {
   /** Tells all threads which messages this thread needs. */
   readonly interest: ThreadInterest;
+  readonly maxBytes: number | undefined;
   /** The limit on the messages that wait for the patterns of all users. */
   readonly maxBacklogBytes: number;
   readonly counters: ThreadCounters;
@@ -63,12 +62,13 @@ export class Subscriptions {
   };
   readonly #matchers = new Map<string | null, PatternMatcher>();
   readonly #owned = new Map<Subscriber, Owned>();
-  readonly #pool = new SharedPool(MAX_THREAD_BYTES);
+  readonly #pool: SharedPool;
   readonly #interest: ThreadInterest;
   readonly #matcherDeps: MatcherDeps;
   readonly #counters: ThreadCounters;
 
   constructor(deps: SubscriptionsDeps) {
+    this.#pool = new SharedPool(deps.maxBytes ?? MAX_TABLE_BYTES);
     this.#interest = deps.interest;
     this.#matcherDeps = {
       ...deps,
@@ -93,7 +93,8 @@ export class Subscriptions {
     const user = owned === undefined ? poolUserOf(subscriber.principal()) : owned.user;
     return (
       existing.size + added.length <= MAX_PER_CONNECTION[kind] &&
-      (owned?.bytes ?? 0) + bytes <= MAX_CONNECTION_BYTES &&
+      // One connection must not use up the limit of its thread.
+      (owned?.bytes ?? 0) + bytes <= this.#pool.capacityBytes / 2 &&
       (bytes === 0 || this.#pool.hasRoom(user, bytes))
     );
   }

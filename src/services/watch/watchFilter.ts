@@ -9,7 +9,7 @@ import type { KeyScope } from '../../security/roles.js';
 
 /** The approximate memory of an entry besides its name. */
 const OVERHEAD_BYTES = 64;
-const MAX_CONNECTION_BYTES = 16 * 1024 * 1024;
+const CONNECTION_SHARE = 1 / 4;
 
 /** Most streams read the same block, so it is examined once. */
 const hasOnlyDatabaseZero = new WeakMap<Uint8Array, boolean>();
@@ -47,7 +47,7 @@ export class WatchFilter {
     if (entries.has(name)) return true;
     const bytes = key.length + OVERHEAD_BYTES;
     if (entries.size >= (isExact ? MAX_WATCHED.keys : MAX_WATCHED.prefixes)) return false;
-    if (this.#bytes + bytes > MAX_CONNECTION_BYTES) return false;
+    if (this.#bytes + bytes > CONNECTION_SHARE * this.#pool.capacityBytes) return false;
     if (!this.#pool.hasRoom(this.#user, bytes)) return false;
     this.#account(bytes);
     this.#countDatabase(key, 1);

@@ -7,6 +7,7 @@
 import { createHash } from 'node:crypto';
 import { SharedPool } from '../../base/sharedPool.js';
 import type { Timer, Timers } from '../../base/timers.js';
+import { MAX_TABLE_BYTES } from '../../config/processBudget.js';
 import type { Service } from '../../pipeline/services.js';
 import type { Session } from '../../pipeline/session.js';
 import { CHANGE_HEADER_BYTES, CHANGE_RESET } from '../../protocol/changes.js';
@@ -33,6 +34,7 @@ import { WatchFilter } from './watchFilter.js';
 
 export interface WatchServiceDeps {
   readonly ring: ChangeRing;
+  readonly tableBytes?: number | undefined;
   readonly timers: Timers;
   readonly defaultLevel: () => ConsistencyLevel;
   /** Fails the thread. */
@@ -52,7 +54,6 @@ interface Stream {
   sync: { readonly requestId: number; readonly ticket: number; head?: number } | undefined;
 }
 
-const MAX_THREAD_BYTES = 64 * 1024 * 1024;
 /** A connection with more unread output gets no further changes. */
 export const MAX_UNREAD_BYTES = 256 * 1024;
 /** In one round, no further stream of a user is served after this much work. */
@@ -70,13 +71,14 @@ export class WatchService implements Service {
   readonly #deps: WatchServiceDeps;
   readonly #filters = new Map<Session, WatchFilter>();
   readonly #streams = new Map<Session, Stream>();
-  readonly #pool = new SharedPool(MAX_THREAD_BYTES);
+  readonly #pool: SharedPool;
   #ticketTimer: Timer | undefined;
   #retryTimer: Timer | undefined;
   #isListening = false;
 
   constructor(deps: WatchServiceDeps) {
     this.#deps = deps;
+    this.#pool = new SharedPool(deps.tableBytes ?? MAX_TABLE_BYTES);
   }
 
   handle(session: Session, request: RequestReader): void {

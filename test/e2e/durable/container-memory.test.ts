@@ -4,6 +4,7 @@ import { expect, test } from 'vitest';
 import { WebSocket } from 'ws';
 import { connect } from '../../../src/client/index.js';
 import { SOCKET_PATH, SUBPROTOCOL } from '../../../src/protocol/wire.js';
+import { RespClient } from '../../support/respClient.js';
 import { fetchNodes } from '../support/cluster.js';
 import { hasMountNamespaces, withMemoryLimit } from '../support/mountNamespace.js';
 import { freePorts } from '../support/ports.js';
@@ -65,4 +66,23 @@ test.runIf(hasMountNamespaces)('while many clients do not read their responses',
   for (const socket of sockets) socket.terminate();
   await cache.close();
   expect(peakMib).toBeLessThan(LIMIT_MIB);
+});
+
+test.runIf(hasMountNamespaces)('while clients fill their tables', async () => {
+  const client = await RespClient.connect((await start('--resp-port', '0')).respPort, 3);
+  const names = Array.from({ length: 100 }, (_, n) => `${n}`.padEnd(50_000));
+  const replies = await client.pipeline(names.map((name) => ['SUBSCRIBE', name]));
+  expect([replies[0]?.type, replies[99]?.type]).toEqual(['>', '-']);
+
+  const script = 'local t = {} for i = 1, 20 do t[i] = ARGV[1] .. i end';
+  expect(await client.raw('EVAL', script, 0, Buffer.alloc(MIB))).toContain('limit of 16 MiB');
+  const shas = await client.pipeline(names.map((name) => ['SCRIPT', 'LOAD', `return ${name}`]));
+  const ends = [shas[0]?.text ?? '', shas[99]?.text ?? ''];
+  expect(await client.call('SCRIPT', 'EXISTS', ...ends)).toEqual([0, 1]);
+
+  await client.call('CLIENT', 'TRACKING', 'ON');
+  const frames: string[] = [];
+  for (const name of names) frames.push(await client.raw('GET', name));
+  expect(frames.some((frame) => frame.includes('invalidate'))).toBe(true);
+  await client.close();
 });

@@ -3,7 +3,10 @@ import { WORKSPACE_BYTES } from '../../../src/base/frameLimit.js';
 import type { Flags } from '../../../src/config/layers.js';
 import { loadConfig } from '../../../src/config/load.js';
 import { budgetWarning, isMemoryShort } from '../../../src/config/processBudget.js';
+import { storeOptions } from '../../../src/persistence/storeOptions.js';
+import { limitsOf } from '../../../src/pipeline/limits.js';
 import { computeGeometry } from '../../../src/store/geometry.js';
+import { Store } from '../../../src/store/store.js';
 
 const MIB = 1024 * 1024;
 
@@ -56,6 +59,17 @@ test.each<[number, string, boolean]>([
 ])('with %i MiB and %s of items, garbage is freed early: %s', (limit, memory, isShort) => {
   const { budget } = configIn(limit, { memory, threads: 1, maxValue: '1mb', dataDir: '/data' });
   expect(isMemoryShort(budget)).toBe(isShort);
+});
+
+test.each([
+  [256, 1, 2, 1],
+  [1024, 4, 7, 4],
+  [16_384, 4, 64, 4],
+])('%i MiB and %i threads give tables of %i MiB and rings of %i', (limit, threads, table, ring) => {
+  const config = configIn(limit, { threads, memory: '64mb', dataDir: '/data' });
+  expect(limitsOf(config, threads, 1024).tableBytes).toBe(table * MIB);
+  const { handle } = Store.create(storeOptions(config, threads));
+  expect(Store.attach(handle).events?.ringBytes).toBe(ring * MIB);
 });
 
 test('connection limits that cannot fit get a warning', () => {

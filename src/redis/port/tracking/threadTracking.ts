@@ -60,7 +60,8 @@ export class ThreadTracking implements ClusterChangesListener {
       thread.counters[COUNTER.trackedKeys] = keys;
       thread.counters[COUNTER.trackedItems] = items;
     };
-    this.table = new TrackedKeys({ timers: thread.timers, peek: this.#peek, onResize });
+    const maxBytes = thread.limits.tableBytes;
+    this.table = new TrackedKeys({ timers: thread.timers, peek: this.#peek, maxBytes, onResize });
   }
 
   #countClients(): void {

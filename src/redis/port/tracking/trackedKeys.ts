@@ -7,8 +7,8 @@
  */
 import { coalesce } from '../../../base/coalesce.js';
 import { SharedPool } from '../../../base/sharedPool.js';
-import { MIB } from '../../../base/sizes.js';
 import type { Timer, Timers } from '../../../base/timers.js';
+import { MAX_TABLE_BYTES } from '../../../config/processBudget.js';
 import type { ResponseCallback } from '../../../pipeline/localClient.js';
 import { CHANGE_DELETE, CHANGE_SET } from '../../../protocol/changes.js';
 import type { ResponseReader } from '../../../protocol/responseReader.js';
@@ -40,7 +40,7 @@ export interface TrackedKeysDeps {
   readonly timers: Timers;
   /** Asks the key's master for its metadata, without counting as an access. */
   readonly peek: (key: string, callback: ResponseCallback) => void;
-  readonly maxBytes?: number;
+  readonly maxBytes?: number | undefined;
   /** Gets the number of keys, and their number for all readers together. */
   readonly onResize?: (keys: number, items: number) => void;
 }
@@ -55,10 +55,9 @@ interface Entry {
   expiry: Timer | undefined;
 }
 
-const MAX_THREAD_BYTES = 64 * MIB;
 const CONNECTION_SHARE = 1 / 2;
 /** The approximate memory of an entry with its timer, besides the key. */
-export const ENTRY_BYTES = 640;
+export const ENTRY_BYTES = 1024;
 export const ABSENT = 0n;
 /** Lower than any real version, so that every change invalidates the copy. */
 const OUTDATED = 1n;
@@ -88,7 +87,7 @@ export class TrackedKeys {
   #items = 0;
 
   constructor(deps: TrackedKeysDeps) {
-    const { maxBytes = MAX_THREAD_BYTES } = deps;
+    const { maxBytes = MAX_TABLE_BYTES } = deps;
     this.#deps = deps;
     this.#pool = new SharedPool(maxBytes);
     this.#maxReaderBytes = CONNECTION_SHARE * maxBytes;
