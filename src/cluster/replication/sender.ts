@@ -49,6 +49,8 @@ export interface FencePrefix {
 
 /** A frame is closed once it reaches this size. */
 const FRAME_BYTES = 64 * 1024;
+/** Room for the longest fence before each frame, so that sending it needs no second copy. */
+const FENCE_BYTES = 96;
 /** Retry delay after a transient error. */
 const RETRY_MS = 100;
 /** Retry delay after a disk error, which usually needs an operator. */
@@ -188,7 +190,10 @@ export class Sender {
 
   #closeFrame(): void {
     if (this.#openCount === 0) return;
-    const frame = this.#outbox.add(this.#open.frame().slice());
+    const { buffer } = Buffer.allocUnsafeSlow(FENCE_BYTES + this.#open.at);
+    const bytes = new Uint8Array(buffer, FENCE_BYTES);
+    bytes.set(this.#open.frame());
+    const frame = this.#outbox.add(bytes);
     const [count, topologyVersion] = [this.#openCount, this.#openTopologyVersion];
     this.#frames.set(frame, {
       count,
@@ -293,7 +298,9 @@ export class Sender {
     state.pendingResponses = state.count + (fence?.expectsResponse === true ? 1 : 0);
     state.retryDelayMs = 0;
     state.minFutureVersion = ABOVE_ALL_VERSIONS;
-    send(fence === undefined ? bytes : Buffer.concat([fence.bytes, bytes]));
+    const fenced = new Uint8Array(bytes.buffer, FENCE_BYTES - (fence?.bytes.length ?? 0));
+    if (fence !== undefined) fenced.set(fence.bytes);
+    send(fenced);
   }
 
   /** Discards all unacknowledged frames without passing them to `onDropped`. */

@@ -402,7 +402,7 @@ describe('replication lag', () => {
     put(400);
     expect([sender.lagMs(1000), sender.lag]).toEqual([900, 2]);
     const idOf = (frame: Uint8Array | undefined): number =>
-      new DataView((frame as Uint8Array).buffer).getUint32(4, true);
+      Buffer.from(frame as Uint8Array).readUInt32LE(4);
     sender.onResponse(idOf(sent[0]), STATUS.OK, 1000);
     sender.tick(1000);
     expect([sender.lagMs(1000), sender.lag]).toEqual([600, 1]);
