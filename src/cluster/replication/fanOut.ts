@@ -95,7 +95,7 @@ export class FanOut {
     };
     const more = this.#drain();
     const { number, heads } = this.#round;
-    if (feeds.every(({ position }, n) => ((position - (heads[n] ?? 0)) | 0) >= 0)) {
+    if (this.#hasRead(heads)) {
       this.#completedRound = number;
       this.#round = undefined;
     }
@@ -107,6 +107,16 @@ export class FanOut {
       sender.tick(nowMs);
     }
     return more;
+  }
+
+  /** Pumps what has been published so far. Writers may never let the feeds become empty. */
+  pumpPublished(): void {
+    const heads = this.#deps.feeds.map(({ head }) => head);
+    while (this.pump() && !this.#hasRead(heads));
+  }
+
+  #hasRead(heads: readonly number[]): boolean {
+    return this.#deps.feeds.every(({ position }, n) => ((position - (heads[n] ?? 0)) | 0) >= 0);
   }
 
   /** Records the last completed round as acknowledged once the peer has applied its queue. */

@@ -30,7 +30,7 @@ export interface ReplicationFailoverDeps {
   readonly hints: HintBuffer;
   readonly peers: ReadonlyMap<string, FailoverPeer>;
   readonly clocks: Pick<ClockMonitor, 'minFutureVersion'>;
-  readonly fanOut: Pick<FanOut, 'pump' | 'isBlocked'>;
+  readonly fanOut: Pick<FanOut, 'pumpPublished' | 'isBlocked'>;
 }
 
 /** Tracks delivery to one peer of the writes made before a generation of the view. */
@@ -96,7 +96,7 @@ export class ReplicationFailover {
 
   #awaitDelivery(barrier: DeliveryBarrier, { sender }: FailoverPeer): void {
     const { fanOut } = this.#deps;
-    while (fanOut.pump());
+    fanOut.pumpPublished();
     if (fanOut.isBlocked) return;
     barrier.done = false;
     sender.whenApplied(() => {

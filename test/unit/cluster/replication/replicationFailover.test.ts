@@ -5,7 +5,7 @@ import { ReplicationProgress } from '../../../../src/cluster/replication/replica
 import { Sender } from '../../../../src/cluster/replication/sender.js';
 import { ClusterView } from '../../../../src/topology/view.js';
 import { firstTopology, member } from '../support/clusters.js';
-import { NO_LOCAL_STORE } from '../support/pair.js';
+import { NO_LOCAL_STORE, Pair } from '../support/pair.js';
 
 const MIN_FUTURE_VERSION = 100n;
 
@@ -27,7 +27,7 @@ test('a successor waits for its hints, except those with future timestamps', () 
     clocks: { minFutureVersion: MIN_FUTURE_VERSION },
     hints,
     peers: new Map([['b', { sender, hintDispatcher: { abandonBatch() {} }, row: 0 }]]),
-    fanOut: { pump: () => false, isBlocked: false },
+    fanOut: { pumpPublished() {}, isBlocked: false },
   });
   const record = new Uint8Array(10);
   hints.add('b', { key: 'of a clock that was wrong', version: MIN_FUTURE_VERSION, record }, 0);
@@ -37,4 +37,19 @@ test('a successor waits for its hints, except those with future timestamps', () 
   expect(failover.hasDelivered('b', 1)).toBe(false);
   hints.markDelivered('b', [now]);
   expect(failover.hasDelivered('b', 1)).toBe(true);
+});
+
+test('the pump for a successor ends although writes keep arriving', () => {
+  const pair = new Pair();
+  const value = 'x'.repeat(270_000);
+  let laterWrites = 0;
+  pair.sender.connect((frame) => {
+    pair.deliver(frame);
+    if (laterWrites < 20) pair.node.set(`later ${laterWrites++}`, value);
+  });
+  pair.node.set('first', value);
+  pair.node.set('second', 'v');
+  pair.fanOut.pumpPublished();
+  expect(pair.peer.get('second')).toBe('v');
+  expect(laterWrites).toBeLessThan(5);
 });
