@@ -31,7 +31,10 @@ const IDS = ['a', 'b', 'c', 'd'];
 const HOUR_MS = 3600 * SECOND_MS;
 /** Their replies are random, or depend on the time or the eviction policy. */
 const VARYING = /rand|spop|ttl|expiretime|object/;
-const CALLS = KEYSPACE_COMMANDS.filter(({ name }) => !VARYING.test(name));
+/** MEMORY USAGE counts the stored key, which has a prefix outside database 0. */
+const CALLS = KEYSPACE_COMMANDS.filter(
+  ({ name }) => !VARYING.test(name) && name !== 'memory|usage',
+);
 
 /** Each uses `key`. `version` is the last one that a response for the key had. */
 const NATIVE: readonly ((key: string, version: bigint) => Command)[] = [
