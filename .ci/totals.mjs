@@ -28,12 +28,17 @@ function linesOf(text) {
   });
 }
 
-/** Lines of a failure's message that are repeated beside its name. */
+/** Lines of a failure's message that are repeated: from its start, and up to its replay line. */
 const MESSAGE_LINES = 20;
 
 /** A test that failed, and why: whoever reads the end of the output has it all. */
 function failureOf({ file, test, messages }) {
-  const lines = messages.join('\n').split('\n').slice(0, MESSAGE_LINES);
+  const all = messages.join('\n').split('\n');
+  // A history ends with the step that failed, just before the replay line.
+  const replayAt = all.findIndex((line) => line.includes('replay with:'));
+  const lines = all.filter(
+    (_, at) => at < MESSAGE_LINES || (at <= replayAt && at > replayAt - MESSAGE_LINES),
+  );
   const name = test === undefined ? file : `${file} > ${test}`;
   return [name, ...lines.map((line) => `    ${line}`)].join('\n');
 }

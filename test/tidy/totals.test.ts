@@ -78,6 +78,13 @@ describe('the CI totals', () => {
     expect(lines.at(-1)).toBe('2 passed, 3 failed');
   });
 
+  it('keep the replay line of a long message, and the lines before it', () => {
+    const messages = [`${'a step\n'.repeat(100)}the last step\nreplay with: SEED=7\nthe stack`];
+    const result = { file: 'some.test.js', passed: false, messages };
+    writeFileSync(join(folder, 'long.jsonl'), JSON.stringify(result));
+    expect(totals()).toMatch(/the last step\n +replay with: SEED=7\n0 passed/);
+  });
+
   it('count a file that fails to load', async () => {
     writeFileSync(join(folder, 'bad.test.js'), `import './nothing.js';`);
     writeFileSync(join(folder, 'good.test.js'), `it('is fine', () => {});`);
