@@ -69,6 +69,13 @@ describe('a node with two threads and three arenas', () => {
     expect(await countBlocked(admin)).toBe(0);
   });
 
+  it('pops from the key that fills, though an earlier one has got another type', async () => {
+    const { reply } = await wait('BLPOP retyped filled 0');
+    await admin.call('SET', 'retyped', 'text');
+    await admin.call('RPUSH', 'filled', 'job');
+    expect(await reply).toEqual(['filled', 'job']);
+  });
+
   it('does each job once under load', () => expectEachJobOnce([server.respPort], 4000));
 
   it('passes an element along a chain of moves, and only within a database', async () => {

@@ -86,6 +86,18 @@ function drawLines(draw: Draw, step: number, prefix: string): string[] {
   ]);
 }
 
+/**
+ * Whether `lines` could give the wrong type to a key of `blocked` other than its last. When a later
+ * key fills, Redis runs the whole command again, which fails. Orlop runs it for that key (ADR 74).
+ */
+function mistypesEarlierKey(lines: readonly string[], blocked: string): boolean {
+  const keysOf = (text: string): string[] => text.split(' ').filter((word) => word.endsWith('}'));
+  const text = lines.join(' ');
+  const fillsOtherType = (blocked.startsWith('BZ') ? /\b[LR]PUSH/i : /ZADD/).test(text);
+  const earlierKeys = keysOf(blocked).slice(0, -1);
+  return fillsOtherType && keysOf(text).some((key) => earlierKeys.includes(key));
+}
+
 /** The connections take turns among the `ports`, which belong to one node or cluster. */
 export async function compareWaiters(ports: number[], steps: number, replay: string, tag = '0') {
   const redis = await startRedis([]);
@@ -93,10 +105,15 @@ export async function compareWaiters(ports: number[], steps: number, replay: str
   const [ours, theirs] = [await new Side().open(ports), await new Side().open([redis.port])];
   const draw = new Draw(seededRandom(seed + Number(tag)));
   const history: string[] = [];
+  /** By connection. */
+  const lastSent: string[] = [];
   for (let step = 0; step < steps || theirs.busyCount > 0; step++) {
     const n = draw.between(0, CONNECTIONS - 1);
     if (!theirs.isBusy[n] && step < steps) {
       const lines = drawLines(draw, step, `waited${tag}`);
+      if (lastSent.some((sent, at) => theirs.isBusy[at] && mistypesEarlierKey(lines, sent)))
+        continue;
+      lastSent[n] = lines.join(' ');
       history.push(`${n}: ${lines.join('; ')}`);
       for (const side of [ours, theirs]) side.send(n, lines);
     } else if (theirs.isBusy[n] && (draw.chance(0.3) || step >= steps)) {
