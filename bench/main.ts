@@ -44,6 +44,9 @@ const BENCHES: Readonly<Record<string, Bench>> = {
   values: { run: benchValues },
   resp: { run: benchResp },
   forwarding: { run: async (s) => (await import('./cluster/forwarding.js')).benchForwarding(s) },
+  'redis-cluster': {
+    run: async (s) => (await import('./cluster/redisCluster.js')).benchRedisCluster(s),
+  },
   client: { run: async (s) => (await import('./server/client.js')).benchClient(s) },
   tls: { run: async (s) => (await import('./server/tls.js')).benchTls(s) },
   roles: { run: async (s) => (await import('./server/roles.js')).benchRoles(s) },
@@ -110,7 +113,7 @@ function commandLine(): Command {
     .option('--seconds <number>', 'measured time per round and scenario', positiveNumber, 3)
     .option(
       '--only <regex>',
-      'forwarding, collections, import: run only the workloads with such names',
+      'forwarding, redis-cluster, collections, import: run only the workloads with such names',
       (text) => new RegExp(text),
     )
     .option(

@@ -47,6 +47,8 @@ export interface ServerOptions {
   readonly tls?: TlsFiles | undefined;
   /** Extra flags for Orlop. */
   readonly flags?: readonly string[];
+  /** Extra flags for Redis and Valkey. */
+  readonly redisFlags?: readonly string[];
   /** Extra environment variables. */
   readonly env?: NodeJS.ProcessEnv;
   /** Timeout for becoming ready. */
@@ -75,7 +77,8 @@ function commandLine(system: System, port: number, options: ServerOptions): Comm
   if (system === 'redis') {
     const persistence = data ? redisData(data) : ['--save', '', '--appendonly', 'no'];
     const address = [...redisPort(port, tls), '--bind', '127.0.0.1'];
-    return [path ?? 'redis-server', ...address, '--io-threads', threads, ...persistence];
+    const flags = ['--io-threads', threads, ...persistence, ...(options.redisFlags ?? [])];
+    return [path ?? 'redis-server', ...address, ...flags];
   }
   if (system === 'memcached') {
     const root = process.getuid?.() === 0 ? ['-u', 'root'] : [];

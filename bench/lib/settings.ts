@@ -23,7 +23,7 @@ export interface Settings extends PeerFlags {
   readonly rounds: number;
   /** Measured time per round and scenario. */
   readonly measuredMs: number;
-  /** Selects the workloads of `forwarding`, `collections` and `import` by their names. */
+  /** Selects the workloads of `forwarding`, `redis-cluster`, `collections` and `import`. */
   readonly only?: RegExp;
   /** Prints human-readable output. */
   readonly print: (text: string) => void;
