@@ -10,7 +10,7 @@ import {
   type ReadingSocket,
   writeStart,
 } from '../sockets/directSocket.js';
-import { FrameFastPath } from '../sockets/frameFastPath.js';
+import { readMessages } from '../sockets/frameFastPath.js';
 import { FrameMasker } from '../sockets/frameMasker.js';
 import { CLOSE_ABNORMAL } from './handshake.js';
 import { toConnectionOptions } from './nodeTls.js';
@@ -58,14 +58,6 @@ function openWithProvider(url: string, events: SocketEvents, provide: TlsProvide
   };
 }
 
-/** From now on, `ws` gets only the frames that are not whole binary messages. */
-function readDirectly(stream: ReadingSocket, { onMessage }: SocketEvents): void {
-  // `ws` parses these before `emit` returns, so all messages stay in order.
-  const onOtherBytes = (bytes: Uint8Array): void => void stream.emit('data', Buffer.from(bytes));
-  const frames = new FrameFastPath({ onMessage, onOtherBytes }, MAX_MESSAGE_BYTES, 'server');
-  stream.reader = (bytes) => frames.read(bytes);
-}
-
 function openSocket(url: string, events: SocketEvents, tls: object): Socket {
   let cause: unknown;
   let stream: ReadingSocket | undefined;
@@ -83,8 +75,7 @@ function openSocket(url: string, events: SocketEvents, tls: object): Socket {
     maxPayload: MAX_MESSAGE_BYTES,
   });
   socket.on('open', () => {
-    // Bytes that came with the handshake's response are already on their way to `ws`.
-    if (stream?.readableLength === 0) readDirectly(stream, events);
+    if (stream !== undefined) readMessages(stream, MAX_MESSAGE_BYTES, events.onMessage);
     events.onOpen();
   });
   socket.on('message', (data, isBinary) => {

@@ -8,6 +8,7 @@
  *
  *   | FIN, opcode | MASK, length | 0, 2 or 8 bytes of length, big-endian | mask 0 or 4 | payload |
  */
+import type { ReadingSocket } from './directSocket.js';
 
 /** The first byte of a frame that is a whole binary message. */
 export const FINAL_BINARY = 0x82;
@@ -174,4 +175,21 @@ export class FrameFastPath {
     this.#sink.onOtherBytes(bytes.subarray(at, end));
     return end;
   }
+}
+
+/**
+ * For the socket of a client's `ws` that has just opened. From now on, `ws` gets only the frames
+ * that are not whole binary messages, unless the server has already sent some bytes.
+ */
+export function readMessages(
+  stream: ReadingSocket,
+  maxBytes: number,
+  onMessage: FrameSink['onMessage'],
+): void {
+  // Bytes that came with the handshake's response are already on their way to `ws`.
+  if (stream.readableLength > 0) return;
+  // `ws` parses these before `emit` returns, so all messages stay in order.
+  const onOtherBytes = (bytes: Uint8Array): void => void stream.emit('data', Buffer.from(bytes));
+  const frames = new FrameFastPath({ onMessage, onOtherBytes }, maxBytes, 'server');
+  stream.reader = (bytes) => frames.read(bytes);
 }

@@ -11,6 +11,25 @@ const PAYLOAD_AT = 16;
 /** Larger frames get a buffer of their own, so that a connection does not keep it. */
 const REUSED_BYTES = 32 * 1024;
 
+/** Writes a header that ends at the mask, and returns its offset. */
+function writeHeader(buffer: Buffer, length: number): number {
+  const lengthBytes = length < LENGTH_16 ? 0 : length <= 0xffff ? 2 : 8;
+  const start = MASK_AT - lengthBytes - 2;
+  buffer.writeUInt32BE(0, MASK_AT - 8);
+  buffer.writeUInt32BE(length, MASK_AT - 4);
+  buffer[start] = FINAL_BINARY;
+  buffer[start + 1] =
+    MASKED | (lengthBytes === 0 ? length : lengthBytes === 2 ? LENGTH_16 : LENGTH_64);
+  return start;
+}
+
+const zeroMasked = Buffer.alloc(PAYLOAD_AT);
+
+/** A header with a mask of zero, which leaves the payload as it is. Valid until the next call. */
+export function zeroMaskHeader(payloadBytes: number): Buffer {
+  return zeroMasked.subarray(writeHeader(zeroMasked, payloadBytes));
+}
+
 /** It reuses one buffer, because allocating costs more than masking a few kilobytes. */
 export class FrameMasker {
   #buffer: Buffer | undefined;
@@ -23,13 +42,7 @@ export class FrameMasker {
     const { length } = payload;
     const end = PAYLOAD_AT + length;
     const buffer = this.#bufferFor(end);
-    const lengthBytes = length < LENGTH_16 ? 0 : length <= 0xffff ? 2 : 8;
-    const start = MASK_AT - lengthBytes - 2;
-    buffer.writeUInt32BE(0, MASK_AT - 8);
-    buffer.writeUInt32BE(length, MASK_AT - 4);
-    buffer[start] = FINAL_BINARY;
-    buffer[start + 1] =
-      MASKED | (lengthBytes === 0 ? length : lengthBytes === 2 ? LENGTH_16 : LENGTH_64);
+    const start = writeHeader(buffer, length);
     buffer.writeUInt32BE(random.below(2 ** 32), MASK_AT);
     buffer.set(payload, PAYLOAD_AT);
     applyMask(buffer, PAYLOAD_AT, end);

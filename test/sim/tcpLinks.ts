@@ -186,6 +186,8 @@ class TcpLink implements Link {
     const reader = new ResponseReader();
     reader.reset(bytes);
     this.#deps.onResponses(reader);
+    // A real link reuses its buffer.
+    bytes.fill(0xff);
   }
 
   isConnectedTo(host: Host): boolean {

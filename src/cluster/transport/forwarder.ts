@@ -270,11 +270,11 @@ export class Forwarder {
   /** Sends the current frame, or queues it until the link is up. */
   #finishFrame(peer: PeerConnection): void {
     if (peer.frame.at === 0) return;
-    const frame = peer.frame.frame().slice();
+    const frame = peer.frame.frame();
     peer.frame.clear(FRAME_BYTES);
     if (peer.send !== undefined) peer.send(frame);
     else {
-      peer.waiting.push(frame);
+      peer.waiting.push(frame.slice());
       peer.waitingBytes += frame.length;
     }
   }

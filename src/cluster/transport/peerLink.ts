@@ -24,6 +24,9 @@ import { STATUS } from '../../protocol/status.js';
 import { readText } from '../../protocol/text.js';
 import { ALPN_PROTOCOLS, OP_HELLO, SOCKET_PATH, SUBPROTOCOL } from '../../protocol/wire.js';
 import { PEER_LINK_HEADER } from '../../security/remoteEndpoint.js';
+import { connectDirectly, descriptorOf, writeDirectly } from '../../sockets/directSocket.js';
+import { readMessages } from '../../sockets/frameFastPath.js';
+import { zeroMaskHeader } from '../../sockets/frameMasker.js';
 import { exchangeKeyProofs } from './keyProofs.js';
 import type { LinkKey } from './linkKeyring.js';
 import { connectWithKey, isKeyRejection } from './linkTls.js';
@@ -45,6 +48,12 @@ function onceConnected(tcp: Socket, secure: () => Socket): typeof connect {
   };
   // The types of `ws` lack the form with a callback.
   return create as unknown as typeof connect;
+}
+
+function startTls(socket: Socket, key: LinkKey | undefined): Socket {
+  if (key !== undefined) return connectWithKey(socket, key);
+  // Without keys, a cluster is confined to loopback, and TLS only gets the link through the port.
+  return connectTls({ socket, rejectUnauthorized: false, ALPNProtocols: [...ALPN_PROTOCOLS] });
 }
 
 /** A reconnecting link to a peer. */
@@ -84,7 +93,7 @@ export interface PeerLinkDeps {
   readonly credentials: PeerCredentials;
   readonly timers: Timers;
   readonly random: Random;
-  /** The handshake completed. `send` is valid until `onDown`. */
+  /** The handshake completed. `send` is valid until `onDown`, and does not keep its argument. */
   readonly onUp: (
     send: (frame: Uint8Array) => void,
     run: string | undefined,
@@ -93,8 +102,8 @@ export interface PeerLinkDeps {
   /** The connection was lost or could not be established. */
   readonly onDown: () => void;
   /**
-   * Receives a frame of responses. The reader is valid only during the call. A `ProtocolError`
-   * from it closes the connection.
+   * Receives a frame of responses. The reader and its bytes are valid only during the call. A
+   * `ProtocolError` from it closes the connection.
    */
   readonly onResponses: (responses: ResponseReader) => void;
 }
@@ -154,38 +163,25 @@ export class PeerLink implements Link {
       return;
     }
     const key = credentials.keys?.primary;
-    const tcp = connect({ host, port });
-    let stream = tcp;
-    const createConnection = onceConnected(tcp, () => {
-      stream = this.#secure(tcp, key);
-      return stream;
-    });
+    const isPlain = key === undefined && credentials.hasTls !== true;
+    const plain = isPlain ? connectDirectly(host, port) : undefined;
+    const tcp = plain ?? connect({ host, port });
     const socket = new WebSocket(url, [SUBPROTOCOL], {
       perMessageDeflate: false,
       maxPayload: MAX_MESSAGE_BYTES,
       handshakeTimeout: CONNECT_TIMEOUT_MS,
       headers: { [PEER_LINK_HEADER]: '1' },
-      createConnection,
-      // Masking protects proxies from chosen bytes (RFC 6455, 10.3), which encryption already does
-      // beyond loopback. With a zero mask, `ws` skips copying and masking the frame.
-      generateMask: (mask) => void mask.fill(0),
+      createConnection: onceConnected(tcp, () => plain ?? startTls(tcp, key)),
     });
     this.#socket = socket;
     this.#tcp = undefined;
-    socket.on('open', () => {
-      this.#tcp = tcp;
-      this.#startKeepalive(socket, stream);
-      if (credentials.keys !== undefined && key !== undefined) {
-        const link = { socket, stream: stream as TLSSocket, role: 'initiator', key } as const;
-        exchangeKeyProofs(link, credentials.keys, () => this.drop());
-      }
-      this.#sendHello(socket);
-    });
-    socket.on('message', (data) => {
-      // Convert to a plain Uint8Array, because `Buffer.slice` does not copy.
-      if (!(data instanceof Uint8Array)) socket.terminate();
-      else this.#onFrame(socket, new Uint8Array(data.buffer, data.byteOffset, data.length));
-    });
+    socket.on('upgrade', ({ socket: stream }) =>
+      socket.on('open', () => {
+        this.#tcp = tcp;
+        if (plain) readMessages(plain, MAX_MESSAGE_BYTES, (data) => socket.emit('message', data));
+        this.#onOpen(socket, stream, key);
+      }),
+    );
     socket.on('error', (error) => {
       if (isKeyRejection(error)) this.#reportKeyRejection();
       socket.terminate();
@@ -197,11 +193,19 @@ export class PeerLink implements Link {
     });
   }
 
-  #secure(socket: Socket, key: LinkKey | undefined): Socket {
-    if (key !== undefined) return connectWithKey(socket, key);
-    if (this.#deps.credentials.hasTls !== true) return socket;
-    // Without keys, a cluster is confined to loopback, and TLS only gets the link through the port.
-    return connectTls({ socket, rejectUnauthorized: false, ALPNProtocols: [...ALPN_PROTOCOLS] });
+  #onOpen(socket: WebSocket, stream: Socket, key: LinkKey | undefined): void {
+    const { name, credentials } = this.#deps;
+    socket.on('message', ({ buffer, byteOffset, length }: Buffer) =>
+      // A plain Uint8Array, because `Buffer.slice` does not copy.
+      this.#onFrame(socket, stream, new Uint8Array(buffer, byteOffset, length)),
+    );
+    this.#startKeepalive(socket, stream);
+    if (credentials.keys !== undefined && key !== undefined) {
+      const link = { socket, stream: stream as TLSSocket, role: 'initiator', key } as const;
+      exchangeKeyProofs(link, credentials.keys, () => this.drop());
+    }
+    const value = encodeHello(credentials.token);
+    socket.send(requestFrame({ id: 0, opcode: OP_HELLO, key: name, value }));
   }
 
   /** Pings an idle connection and resets a silent one. */
@@ -218,19 +222,13 @@ export class PeerLink implements Link {
     socket.on('close', () => timer.cancel());
   }
 
-  #sendHello(socket: WebSocket): void {
-    const { name, credentials } = this.#deps;
-    const value = encodeHello(credentials.token);
-    socket.send(requestFrame({ id: 0, opcode: OP_HELLO, key: name, value }));
-  }
-
-  #onFrame(socket: WebSocket, frame: Uint8Array): void {
+  #onFrame(socket: WebSocket, stream: Socket, frame: Uint8Array): void {
     if (socket !== this.#socket) return;
     const reader = this.#reader;
     reader.reset(frame);
     try {
       if (this.#up) this.#deps.onResponses(reader);
-      else if (reader.next() && reader.status === STATUS.OK) this.#onHello(socket, reader);
+      else if (reader.next() && reader.status === STATUS.OK) this.#onHello(socket, stream);
       else socket.terminate();
     } catch (error) {
       if (!(error instanceof ProtocolError)) throw error;
@@ -240,7 +238,8 @@ export class PeerLink implements Link {
     reader.release();
   }
 
-  #onHello(socket: WebSocket, { bytes, bodyAt, bodyEnd }: ResponseReader): void {
+  #onHello(socket: WebSocket, stream: Socket): void {
+    const { bytes, bodyAt, bodyEnd } = this.#reader;
     const hello = decodeHelloResponse(readText(bytes, bodyAt, bodyEnd));
     const expected = this.#deps.expected?.();
     const isExpected =
@@ -256,8 +255,14 @@ export class PeerLink implements Link {
     this.#failed = false;
     this.#keyRejected = false;
     this.#retries = 0;
-    const { run, maxFrame } = hello;
-    this.#deps.onUp((bytes) => socket.send(bytes), run, maxFrame);
+    const descriptor = descriptorOf(stream);
+    // Masking protects proxies from chosen bytes (RFC 6455, 10.3), which encryption already does
+    // beyond loopback. Without compression, `ws` queues nothing that these writes could overtake.
+    const send = (frame: Uint8Array): void => {
+      if (socket.readyState === WebSocket.OPEN)
+        writeDirectly(stream, descriptor, [zeroMaskHeader(frame.length), frame]);
+    };
+    this.#deps.onUp(send, hello.run, hello.maxFrame);
   }
 
   #onClose(socket: WebSocket): void {

@@ -48,7 +48,8 @@ class Owner implements Link {
 
   start(run = RUN): void {
     this.up = true;
-    this.#deps.onUp((frame) => {
+    this.#deps.onUp((bytes) => {
+      const frame = Uint8Array.from(bytes);
       const requests = new RequestReader(frame);
       while (requests.next()) {
         const response = this.#responseTo(requests, frame, run);

@@ -90,10 +90,15 @@ export class LinkedNode {
     const session = new FrameCall(PEER, (responses) => {
       const reader = new ResponseReader();
       reader.reset(new Uint8Array(responses));
-      timers.soon(() => onResponses(reader));
+      timers.soon(() => {
+        onResponses(reader);
+        // A real link reuses its buffer.
+        reader.bytes.fill(0xff);
+      });
     });
     this.pipeline.open(session);
-    const send = (frame: Uint8Array): void => {
+    const send = (bytes: Uint8Array): void => {
+      const frame = new Uint8Array(bytes);
       const handle = (): void => this.pipeline.submit(session, frame);
       this.received.push(frame);
       if (this.stalled === undefined) timers.soon(handle);

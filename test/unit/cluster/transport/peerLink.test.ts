@@ -114,6 +114,40 @@ test('a link stays down if the HELLO response is malformed', async () => {
   expect(link.up).toBe(false);
 });
 
+test('messages of any size arrive whole and in order, also if the socket is full', async () => {
+  const server = new WebSocketServer({ host: '127.0.0.1', port: 0 });
+  closing.push(() => server.close());
+  server.on('connection', (socket) =>
+    socket.once('message', () => {
+      socket.send(HELLO_RESPONSE);
+      socket.on('message', (data) => {
+        socket.ping();
+        socket.send(data);
+      });
+    }),
+  );
+  await once(server, 'listening');
+  const sizes = [1, 125, 126, 0xffff, 0x10000, 8 << 20, 3, 1 << 20, 200];
+  const echoed: Buffer[] = [];
+  const link = new PeerLink({
+    ...systemRuntime,
+    host: '127.0.0.1',
+    port: (server.address() as AddressInfo).port,
+    name: 'peer a',
+    credentials: NO_CREDENTIALS,
+    onUp: (send) => {
+      const reused = new Uint8Array(Math.max(...sizes));
+      for (const [n, size] of sizes.entries()) send(reused.fill(n).subarray(0, size));
+    },
+    onDown: () => {},
+    onResponses: ({ bytes }) => echoed.push(Buffer.from(bytes)),
+  });
+  closing.push(() => link.stop());
+  link.start();
+  await expect.poll(() => echoed.map(({ length }) => length)).toEqual(sizes);
+  expect(echoed.findIndex((bytes, n) => !bytes.equals(Buffer.alloc(bytes.length, n)))).toBe(-1);
+});
+
 const responseTo = (id: number): Uint8Array =>
   responseMessage({ id, opcode: OP_GET, status: STATUS.OK });
 

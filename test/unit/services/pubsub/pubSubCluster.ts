@@ -179,7 +179,8 @@ export class PubSubCluster {
       };
       const link = { to, reconnect };
       this.links.add(link);
-      onUp((frame) => {
+      onUp((bytes) => {
+        const frame = Uint8Array.from(bytes);
         to.received.frames++;
         if (!from.isDead) there.push(() => to.services.request(session, frame));
       }, undefined);
