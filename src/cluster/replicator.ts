@@ -64,7 +64,7 @@ export interface ReplicatorDeps
 const TICK_MS = 10;
 /** Delay after a tick that found `BUSY_BYTES` of records, so that the feeds do not fill up. */
 const BUSY_MS = 5;
-const BUSY_BYTES = 64 * 1024;
+const BUSY_BYTES = 256 * 1024;
 /**
  * Delay while asleep. Ticks drive the heartbeat, so it must be far below `MAX_PAUSE_MS`. It also
  * bounds the delay of a write whose thread died before it could wake the replicator.

@@ -64,7 +64,7 @@ export function copyToBuffer(bytes: Uint8Array, at: number, end: number): Uint8A
 }
 
 /** Up to this length a loop copies faster than `set`, which needs two more views. */
-export const LOOP_BYTES = 128;
+export const LOOP_BYTES = 256;
 
 /** Copies `source[at, end)` to `target[to]`. The two must not overlap. */
 export function copyView(target: DataView, to: number, source: DataView, at: number, end: number) {

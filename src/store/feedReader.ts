@@ -54,6 +54,7 @@ const isPadding = (kindWord: number): boolean => (kindWord & 0xff) === PADDING;
 export class FeedReader {
   /** The whole arena. Keys and values are views into it, valid until `release`. */
   readonly memory: Uint8Array<SharedArrayBuffer>;
+  readonly view: DataView;
   kind: RecordKind = 'clear';
   /** Value type and encoding, as on the wire. */
   encoding = 0;
@@ -90,6 +91,7 @@ export class FeedReader {
   constructor(core: Core, memory: WasmMemory, lane: number, consumer: FeedConsumer) {
     const { functions } = core;
     this.memory = new Uint8Array(memory.buffer);
+    this.view = new DataView(memory.buffer);
     this.#words = new Uint32Array(memory.buffer);
     this.#versions = new BigUint64Array(memory.buffer);
     this.#ringAt = functions.feedAt(lane) >>> 0;
@@ -226,6 +228,11 @@ export class FeedReader {
   /** The version of the current record. */
   version(): bigint {
     return this.#versions[this.#at / 8 + 1] ?? 0n;
+  }
+
+  /** The offset of that version in `memory`, for copying it without a `bigint`. */
+  get versionAt(): number {
+    return this.#at + 8;
   }
 
   /** The ticket of the current `edit`. Those of one key increase, across all feeds of its arena. */

@@ -221,8 +221,8 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
   'wall-clock-version': {
     scenario: 'replication',
     file: 'src/cluster/replication/replicatedWrite.js',
-    find: 'record.version(), true',
-    replace: 'BigInt(nowMs) << 22n, true',
+    find: 'copyView(view, at + REQUEST_HEADER_BYTES, record.view,',
+    replace: 'view.setBigUint64(at + REQUEST_HEADER_BYTES, BigInt(nowMs) << 22n, true,',
     description: 'a write is replicated with the send time as its version',
   },
   'no-resend': {

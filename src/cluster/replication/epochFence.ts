@@ -8,13 +8,21 @@
  * of its frame. It gets a response like each write in the frame; under multi-master, only if the
  * receiver knows a newer topology.
  */
-import { requestFrame } from '../../protocol/request.js';
-import { RequestReader } from '../../protocol/requestReader.js';
+import { pooledCopy } from '../../base/byteRanges.js';
+import { u16At, u32At } from '../../protocol/bytes.js';
+import { FrameWriter } from '../../protocol/frameWriter.js';
+import { encodeRequest } from '../../protocol/request.js';
+import { isWellFramed, valueOffsetOf } from '../../protocol/requestReader.js';
+import { readText } from '../../protocol/text.js';
 import {
+  FIELD_BYTES,
   FLAG_VERSION,
+  ID_AT,
   OP_FENCE,
+  REQUEST_FLAGS_AT,
   REQUEST_HEADER_BYTES,
   REQUEST_OPCODE_AT,
+  SIZE_AT,
 } from '../../protocol/wire.js';
 import type { ClusterView } from '../../topology/view.js';
 
@@ -28,9 +36,14 @@ export interface EpochFence {
   readonly end: number;
 }
 
+/** Every frame has a fence, and a buffer for each would cost as much as dozens of its writes. */
+const writer = new FrameWriter();
+
 export function encodeFence(id: number, from: string, epoch: number): Uint8Array {
   const version = BigInt(epoch);
-  return requestFrame({ id, opcode: OP_FENCE, flags: FLAG_VERSION, key: from, version });
+  writer.clear();
+  encodeRequest(writer, { id, opcode: OP_FENCE, flags: FLAG_VERSION, key: from, version });
+  return pooledCopy(writer.bytes, 0, writer.at);
 }
 
 /** This node's fence for writes that it has routed under `topologyVersion`. */
@@ -41,12 +54,12 @@ export function fenceOf(view: ClusterView, id: number, topologyVersion: number):
 
 /** Decodes the fence at the start of `frame`; undefined if it is absent or malformed. */
 export function decodeFence(frame: Uint8Array): EpochFence | undefined {
-  if (frame.length < REQUEST_HEADER_BYTES || frame[REQUEST_OPCODE_AT] !== OP_FENCE) {
-    return undefined;
-  }
-  const reader = new RequestReader(frame);
-  if (!reader.next() || reader.flags !== FLAG_VERSION) return undefined;
-  const from = Buffer.from(reader.key()).toString('latin1');
-  const epoch = Number(reader.field(FLAG_VERSION));
-  return { id: reader.id, from, epoch, end: reader.end };
+  if (frame[REQUEST_OPCODE_AT] !== OP_FENCE || !isWellFramed(frame, 0)) return undefined;
+  if (u16At(frame, REQUEST_FLAGS_AT) !== FLAG_VERSION) return undefined;
+  return {
+    id: u32At(frame, ID_AT),
+    from: readText(frame, REQUEST_HEADER_BYTES + FIELD_BYTES, valueOffsetOf(frame, 0)),
+    epoch: u32At(frame, REQUEST_HEADER_BYTES) + u32At(frame, REQUEST_HEADER_BYTES + 4) * 2 ** 32,
+    end: u32At(frame, SIZE_AT),
+  };
 }

@@ -3,6 +3,7 @@
  * versioned CLEAR. Replication therefore needs no separate wire format.
  */
 
+import { copyView, LOOP_BYTES } from '../../protocol/bytes.js';
 import type { FrameWriter } from '../../protocol/frameWriter.js';
 import {
   FIELD_BYTES,
@@ -36,7 +37,8 @@ export type FeedRecord = Pick<
   | 'valueAt'
   | 'valueLength'
   | 'memory'
-  | 'version'
+  | 'view'
+  | 'versionAt'
 >;
 
 /**
@@ -64,14 +66,16 @@ export function encodeReplicatedWrite(
   const opcode = isClear ? OP_CLEAR : OP_MERGE;
   writeRequestHeader(view, at, size, id, opcode, flags, isClear ? 0 : record.keyLength);
   if (!isRemoval) bytes[at + REQUEST_ENCODING_AT] = record.encoding;
-  view.setBigUint64(at + REQUEST_HEADER_BYTES, record.version(), true);
+  const { versionAt, keyAt: dataAt } = record;
+  copyView(view, at + REQUEST_HEADER_BYTES, record.view, versionAt, versionAt + FIELD_BYTES);
   const keyAt = at + REQUEST_HEADER_BYTES + fieldBytes;
   if (hasExpiry) {
     view.setUint32(keyAt - FIELD_BYTES, expiryMs % TWO_32, true);
     view.setUint32(keyAt - 4, Math.floor(expiryMs / TWO_32), true);
   }
   // Key and value are contiguous in both the record and the request.
-  copyShared(bytes, keyAt, record.memory.subarray(record.keyAt, record.keyAt + dataBytes));
+  if (dataBytes <= LOOP_BYTES) copyView(view, keyAt, record.view, dataAt, dataAt + dataBytes);
+  else copyShared(bytes, keyAt, record.memory.subarray(dataAt, dataAt + dataBytes));
 }
 
 /** Overwrites the id of the request at offset `at`. */

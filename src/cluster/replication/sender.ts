@@ -386,7 +386,7 @@ export class Sender {
       this.#deps.onOutdatedTopology?.();
       return;
     }
-    const retryDelayMs = RETRY_DELAYS.get(status);
+    const retryDelayMs = status === STATUS.OK ? undefined : RETRY_DELAYS.get(status);
     if (status === STATUS.FUTURE_TIMESTAMP)
       state.minFutureVersion = version < state.minFutureVersion ? version : state.minFutureVersion;
     else if (retryDelayMs !== undefined)

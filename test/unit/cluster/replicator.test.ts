@@ -86,7 +86,8 @@ function open(
         link.up = false;
         deps.onDown();
       };
-      deps.onUp((frame) => {
+      deps.onUp((bytes) => {
+        const frame = Uint8Array.from(bytes);
         sent.push(frame);
         if (behindMs === undefined) return;
         const reader = new ResponseReader();
@@ -241,7 +242,7 @@ describe('an idle replicator', () => {
     const pump = vi.spyOn(FanOut.prototype, 'pump');
     onTestFinished(() => pump.mockRestore());
     for (let n = 0; n < 100; n++) {
-      rig.set('key', 'v'.repeat(16 * 1024));
+      rig.set('key', 'v'.repeat(64 * 1024));
       timers.advance(1);
     }
     expect(pump).toHaveBeenCalledTimes(100 / 5);

@@ -8,6 +8,7 @@ import type { Contact } from '../../../../src/cluster/remote/remoteContacts.js';
 import { ReplicaState } from '../../../../src/cluster/replication/replicaState.js';
 import { NO_CREDENTIALS } from '../../../../src/cluster/transport/peerCredentials.js';
 import type { PeerLinkDeps } from '../../../../src/cluster/transport/peerLink.js';
+import { viewOf } from '../../../../src/protocol/bytes.js';
 import { RequestReader } from '../../../../src/protocol/requestReader.js';
 import { type Response, responseMessage } from '../../../../src/protocol/response.js';
 import { ResponseReader } from '../../../../src/protocol/responseReader.js';
@@ -135,10 +136,11 @@ function setUp(
     cluster.tick(timers.monotonicMs(), 0);
   };
   const write = (key: string, valueLength = 1): void => {
-    const memory = Buffer.from(key + 'v'.repeat(valueLength));
-    const [keyLength, version] = [key.length, () => firstVersionAt(timers.nowMs())];
+    const memory = Buffer.from(key + 'v'.repeat(valueLength + 8));
+    const [keyLength, versionAt] = [key.length, key.length + valueLength];
+    memory.writeBigUInt64LE(firstVersionAt(timers.nowMs()), versionAt);
     const fields = { kind: 'set', encoding: 0, expiryMs: 0, keyAt: 0, valueAt: keyLength };
-    const record = { ...fields, keyLength, valueLength, memory, version };
+    const record = { ...fields, keyLength, valueLength, memory, view: viewOf(memory), versionAt };
     cluster.put(record as unknown as FeedReader, timers.nowMs());
   };
   /** Acknowledges writes until none are left, and returns their keys. */
