@@ -75,7 +75,7 @@ function measureFailover(victim: number): Promise<number> {
   });
 }
 
-/** Every node is killed at least once, so the slowest failover is that of a leader. */
+/** Every node is killed at least once. Each leads some of the shards. */
 export const benchFailover: Benchmark = async ({ rounds }, print) => {
   const timesMs: number[] = [];
   for (let round = 0; round < Math.max(NODES, rounds); round++)

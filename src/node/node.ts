@@ -245,6 +245,7 @@ class RunningNode implements Node {
       view: this.#view,
       credentials: this.#clusterState?.credentials,
       isSilent: () => this.#isStuck,
+      isSuspect: (id) => this.#cluster?.gossip.member(id)?.state === 'suspect',
       dataForwarder: () => this.#thread.forwarder,
       isUnconfirmed: () => this.#clusterState?.progress.replicaState.isUnconfirmed === true,
       needsBootstrap: () => this.#cluster?.needsBootstrap() === true,

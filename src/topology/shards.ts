@@ -17,8 +17,7 @@ export function nodeOfRaftId(raftId: string): string {
 
 /**
  * By shard, the members that should vote: the owners of one of evenly spaced hash slots, so they
- * follow weights and zones as the cache does. The first by name is the preferred leader. Shards
- * with the same voters thus have the same leader, and share its messages and syncs.
+ * follow weights and zones as the cache does. They are in the order in which they prefer to lead.
  */
 export function wantedVoters({ target, partitioner, shards = [] }: Topology): Member[][] {
   const [only, ...others] = target.members;
@@ -29,8 +28,20 @@ export function wantedVoters({ target, partitioner, shards = [] }: Topology): Me
     isSameLayout ? target : { ...target, replicas, ranges: [] },
     'hash',
   );
-  return shards.map((_, shard) => {
-    const owners = ownersOf(placement, Math.floor((shard * SLOTS) / shards.length));
-    return owners.sort((a, b) => (a.id < b.id ? -1 : 1));
-  });
+  const counts = new Map<string, number>();
+  const slots = shards.map((_, shard) => Math.floor((shard * SLOTS) / shards.length));
+  return slots.map((slot) => leastUsedFirst(ownersOf(placement, slot), counts));
+}
+
+/**
+ * Gives each place to the member that has least often followed the same `predecessors`. That
+ * spreads the leaders, and also the successors of each leader.
+ */
+function leastUsedFirst(all: Member[], counts: Map<string, number>, predecessors = ''): Member[] {
+  const countOf = ({ id }: Member): number => counts.get(`${predecessors} ${id}`) ?? 0;
+  const [first, ...rest] = all.sort((a, b) => countOf(a) - countOf(b) || (a.id < b.id ? -1 : 1));
+  if (first === undefined) return [];
+  const order = `${predecessors} ${first.id}`;
+  counts.set(order, countOf(first) + 1);
+  return [first, ...leastUsedFirst(rest, counts, order)];
 }

@@ -148,13 +148,12 @@ export class RoutingTable {
     return this.#voters[slot % this.#voters.length] ?? [];
   }
 
-  /** Puts a voter first for the shard of `key`, and for those that share its voters and leader. */
+  /** The voters before the leader of the shard of `key` have failed, and go last in all shards. */
   rememberLeader(key: Key, leaderId: string, nowMs: number): void {
     const voters = this.#votersOf(key);
-    this.#voters = this.#voters?.map((others) => {
-      const isSameGroup = others.every((member) => voters.includes(member));
-      return isSameGroup ? moveToEnd(others, ({ id }) => id !== leaderId) : others;
-    });
+    const rank = voters.findIndex(({ id }) => id === leaderId);
+    const failed = voters.filter((_, at) => at < rank);
+    this.#voters = this.#voters?.map((others) => moveToEnd(others, (it) => failed.includes(it)));
     this.#leadersExpiryMs = Math.min(this.#leadersExpiryMs, nowMs + REMEMBER_LEADERS_MS);
   }
 

@@ -102,6 +102,7 @@ export class StrongKeyspace {
       const slot = isForShard(opcode) ? shardOf(reader) : slotOf(frame, keyAt, valueAt);
       const request = new StrongRequest(frame.subarray(at, end), reader, slot, batch, nowMs);
       this.#requests.push(request);
+      this.groups.wake();
       this.#timer ??= timers.every(POLL_MS, () => this.#poll());
       (request.isRead ? this.#reads : this.#writes).add(request);
     }

@@ -2,6 +2,9 @@
  * The Raft groups of one node. Keeps a replica for each shard of the topology, ticks them, connects
  * them to the storage and the other nodes, and has each leader move its group towards the voters
  * that the topology wants. It runs on the main thread, and does its I/O once per event loop tick.
+ *
+ * A group whose voters are all idle is *quiescent*, as in CockroachDB: it is not ticked, and the
+ * links and gossip stand in for its heartbeats. Raft's safety does not depend on ticks.
  */
 import type { Logger } from '../../base/logger.js';
 import type { Runtime } from '../../base/runtime.js';
@@ -9,7 +12,7 @@ import type { Timer } from '../../base/timers.js';
 import { nodeOfRaftId, raftIdOf, wantedVoters } from '../../topology/shards.js';
 import { type Member, membersOf, type Topology } from '../../topology/topology.js';
 import type { ClusterView } from '../../topology/view.js';
-import type { Role } from '../consensus/raft/raft.js';
+import { ELECTION_TICKS, type Role } from '../consensus/raft/raft.js';
 import { initialState } from '../consensus/raft/types.js';
 import type { Forwarder } from '../transport/forwarder.js';
 import { type GroupView, nextConfiguration, nextLeader } from './membership.js';
@@ -33,6 +36,8 @@ export interface RaftGroupsDeps extends Runtime {
   readonly retainedBytes?: number | undefined;
   /** While this returns true, the node may belong to another cluster, and requests wait. */
   readonly isUnconfirmed?: (() => boolean) | undefined;
+  /** Whether a node has missed a probe of gossip. */
+  readonly isSuspect?: ((id: string) => boolean) | undefined;
   /** See `ClusterNode.needsBootstrap`. While this returns true, requests for keys fail. */
   readonly needsBootstrap?: (() => boolean) | undefined;
   /** Called whenever `isCatchingUp` changes. */
@@ -72,6 +77,10 @@ export interface ShardStatus {
 
 /** The heartbeat interval. The election timeout is 1 to 2 seconds. */
 const TICK_MS = 200;
+/** A node is idle after this many ticks with nothing but heartbeats. */
+const IDLE_TICKS = 50;
+/** The interval of the check for failed nodes while all groups are quiescent. */
+const QUIESCENT_TICK_MS = 500;
 /** A server that lacks at most this many committed entries counts as caught up. */
 const MAX_LAG_ENTRIES = 256;
 /** A leader tries at most this often to hand over to a preferred one, which may fail to win. */
@@ -96,12 +105,17 @@ export class RaftGroups {
   #members = new Map<string, Member>();
   /** By shard, the Raft ids that should vote. */
   #wanted: readonly (readonly string[])[] = [];
+  /** This node, and those that should vote in a group with it. */
+  #peers: readonly string[] = [];
   /** The nodes that are not `running`, including this one. */
   readonly #states = new Map<string, NodeState>();
   readonly #dirty = new Set<Replica>();
   readonly #lastTransferMs = new WeakMap<Replica, number>();
   readonly #leaderlessTicks = new WeakMap<Replica, number>();
+  #quiescent: readonly Replica[] = [];
+  #idleTicks = 0;
   #timer: Timer | undefined;
+  #periodMs = 0;
   #isFlushScheduled = false;
   #hasTicked = false;
   #isCatchingUp = false;
@@ -167,6 +181,22 @@ export class RaftGroups {
     return this.#states.get(id) ?? 'running';
   }
 
+  readonly #isIdle = (id: string): boolean => this.#stateOf(id) === 'idle';
+  readonly #isStopping = (id: string): boolean =>
+    this.#stateOf(id) !== 'running' && !this.#isIdle(id);
+
+  #announce(state: NodeState): void {
+    this.#states.set(this.#id, state);
+    for (const id of this.#members.keys()) if (id !== this.#id) this.#transport.announce(id);
+    this.#updateTimer();
+  }
+
+  /** Ends or postpones the quiescence of this node's groups, on all their voters. */
+  wake(): void {
+    this.#idleTicks = 0;
+    if (this.#isIdle(this.#id)) this.#announce('running');
+  }
+
   #sync(): void {
     const { view, storage, clock } = this.#deps;
     const { topology, self, instanceId } = view;
@@ -177,6 +207,8 @@ export class RaftGroups {
     this.#id = raftIdOf({ id: self, instanceId });
     this.#members = new Map(membersOf(topology).map((member) => [raftIdOf(member), member]));
     this.#wanted = wantedVoters(topology).map((members) => members.map(raftIdOf));
+    const groups = this.#wanted.filter((ids) => ids.includes(this.#id));
+    this.#peers = [...new Set([this.#id, ...groups.flat()])];
     for (const id of this.#states.keys())
       if (!this.#members.has(id) && id !== this.#id) this.#states.delete(id);
     const old = this.#replicas;
@@ -196,7 +228,8 @@ export class RaftGroups {
       this.#joinedMs = clock.monotonicMs();
       this.#setCatchingUp(this.#members.size > 1);
     }
-    this.#startOrStopTicking();
+    this.wake();
+    this.#updateTimer();
     for (const replica of this.#replicas) this.scheduleFlush(replica);
   }
 
@@ -241,21 +274,34 @@ export class RaftGroups {
   }
 
   /** A node that is alone in its cluster and in all its groups needs no timer. */
-  #startOrStopTicking(): void {
+  #updateTimer(): void {
     const hasPeers = ({ raft }: Replica): boolean => raft.log.configuration.voters.length > 1;
-    if (this.#members.size > 1 || this.#replicas.some(hasPeers)) {
-      this.#timer ??= this.#deps.timers.every(TICK_MS, () => this.#tick()).unref();
-    } else {
-      this.#timer?.cancel();
-      this.#timer = undefined;
-    }
+    const isAlone = this.#members.size <= 1 && !this.#replicas.some(hasPeers);
+    const tickMs = this.#peers.every(this.#isIdle) ? QUIESCENT_TICK_MS : TICK_MS;
+    const periodMs = isAlone ? 0 : tickMs;
+    if (periodMs === this.#periodMs || this.#isStopped) return;
+    this.#periodMs = periodMs;
+    this.#timer?.cancel();
+    if (!isAlone) this.#timer = this.#deps.timers.every(periodMs, this.#tick).unref();
   }
 
-  #tick(): void {
-    const mayCampaign = this.#stateOf(this.#id) === 'running' && this.#deps.storage.failure === 0;
+  readonly #tick = (): void => {
+    const isBusy = !this.#isIdle(this.#id) && !this.#replicas.every(this.#isAtRest);
+    if (isBusy || this.#peers.some(this.#mayHaveFailed)) this.wake();
+    else if (++this.#idleTicks === IDLE_TICKS && !this.#isStopping(this.#id))
+      this.#announce('idle');
+    const mayCampaign = !this.#isStopping(this.#id) && this.#deps.storage.failure === 0;
+    const wasQuiescent = this.#quiescent;
+    const isQuiescent = ({ shard }: Replica): boolean => this.wantedIn(shard).every(this.#isIdle);
+    this.#quiescent = this.#isIdle(this.#id) ? this.#replicas.filter(isQuiescent) : [];
     for (const replica of this.#replicas) {
+      if (this.#quiescent.includes(replica)) continue;
       const { raft, shard } = replica;
       raft.mayCampaign = mayCampaign;
+      const silent = wasQuiescent.includes(replica) && !raft.leader ? raft.leaderId : undefined;
+      // Detecting the failure has taken the place of the minimum election timeout.
+      if (silent !== undefined && this.#mayHaveFailed(silent))
+        for (let n = 0; n < ELECTION_TICKS; n++) raft.tick();
       replica.tick();
       const ticks = raft.leaderId === undefined ? (this.#leaderlessTicks.get(replica) ?? 0) + 1 : 0;
       this.#leaderlessTicks.set(replica, ticks);
@@ -265,8 +311,30 @@ export class RaftGroups {
       if (this.#isCatchingUp && isPreferred && isIdle) raft.campaign();
     }
     this.#hasTicked = true;
-    this.#startOrStopTicking();
+    this.#updateTimer();
+  };
+
+  #canReach(id: string): boolean {
+    const member = this.#members.get(id);
+    return member !== undefined && this.#deps.forwarder()?.canReach(member) === true;
   }
+
+  readonly #mayHaveFailed = (id: string): boolean => {
+    const { view, isSuspect, storage } = this.#deps;
+    if (id === this.#id) return storage.failure !== 0;
+    const node = nodeOfRaftId(id);
+    return !this.#canReach(id) || !view.isAlive(node) || isSuspect?.(node) === true;
+  };
+
+  /** Whether a replica is as the topology wants it, with nothing left to replicate. */
+  readonly #isAtRest = ({ raft, shard }: Replica): boolean => {
+    const { leaderId, leader, commitIndex, log } = raft;
+    const wanted = this.wantedIn(shard);
+    if (!wanted.includes(raft.id)) return leaderId === undefined;
+    const lags = (id: string): boolean =>
+      (leader?.progressOf(id)?.matchIndex ?? commitIndex) < log.lastIndex;
+    return leaderId === wanted[0] && raft.isVoter && !wanted.some(lags);
+  };
 
   /** Handles the value of a RAFT request. */
   receive(value: Uint8Array): void {
@@ -274,6 +342,7 @@ export class RaftGroups {
     if (sender === undefined || sender.cluster !== this.#topology?.cluster) return;
     if (sender.state !== this.#stateOf(sender.id) && this.#members.has(sender.id)) {
       this.#states.set(sender.id, sender.state);
+      this.#updateTimer();
       for (const replica of this.#replicas) this.scheduleFlush(replica);
     }
     // A server that cannot save must not look healthy to its leader. A leader can still hand over.
@@ -282,6 +351,7 @@ export class RaftGroups {
       const replica = this.#replicas[shard];
       if (replica?.generation !== generation) continue;
       if (isFailing && replica.raft.leader === undefined) continue;
+      if (message.type !== 'heartbeat' && message.type !== 'heartbeatResponse') this.wake();
       replica.raft.step(sender.id, message);
       this.scheduleFlush(replica);
     }
@@ -318,7 +388,7 @@ export class RaftGroups {
     const { raft, shard } = replica;
     const { leader, log } = raft;
     if (leader === undefined || !raft.canChangeConfiguration) return;
-    const mustStepDown = this.#stateOf(raft.id) !== 'running' || this.#deps.storage.failure !== 0;
+    const mustStepDown = this.#isStopping(raft.id) || this.#deps.storage.failure !== 0;
     const wanted = this.wantedIn(shard).filter((id) => this.#stateOf(id) !== 'leaving');
     const { voters, learners } = log.configuration;
     const isSettled = voters.length === wanted.length && wanted.every((id) => voters.includes(id));
@@ -349,7 +419,7 @@ export class RaftGroups {
       isCaughtUp: (id) =>
         isActive(id) && (raft.leader?.progressOf(id)?.matchIndex ?? 0) >= minIndex,
       isGone: (id) => !this.#members.has(id),
-      isStopping: (id) => this.#stateOf(id) !== 'running',
+      isStopping: this.#isStopping,
     };
   }
 
@@ -385,8 +455,7 @@ export class RaftGroups {
    */
   handOver(losesState: boolean, done: () => void): void {
     const { clock, timers } = this.#deps;
-    this.#states.set(this.#id, losesState ? 'leaving' : 'stopping');
-    for (const id of this.#members.keys()) if (id !== this.#id) this.#transport.announce(id);
+    this.#announce(losesState ? 'leaving' : 'stopping');
     for (const replica of this.#replicas) {
       replica.raft.mayCampaign = false;
       this.scheduleFlush(replica);
@@ -402,19 +471,13 @@ export class RaftGroups {
 
   #canHandOver({ raft, shard }: Replica, losesState: boolean): boolean {
     if (losesState ? !raft.isVoter : raft.leader === undefined) return false;
-    const isReachable = (id: string): boolean => {
-      const member = this.#members.get(id);
-      return member !== undefined && this.#deps.forwarder()?.canReach(member) === true;
-    };
-    const stays = (id: string): boolean => this.#stateOf(id) === 'running' && isReachable(id);
+    const stays = (id: string): boolean => !this.#isStopping(id) && this.#canReach(id);
     const others = raft.log.configuration.voters.filter((id) => id !== raft.id);
     // The only voter of a group waits for a learner to catch up.
     if (others.length === 0) return losesState && this.wantedIn(shard).some(stays);
     const staying = others.filter(stays).length;
-    const leaving = others.filter(
-      (id) => this.#stateOf(id) === 'leaving' && isReachable(id),
-    ).length;
-    return 2 * staying > (losesState ? others.length - leaving : others.length + 1);
+    const leaving = others.filter((id) => this.#stateOf(id) === 'leaving' && this.#canReach(id));
+    return 2 * staying > (losesState ? others.length - leaving.length : others.length + 1);
   }
 
   status(): ShardStatus[] {

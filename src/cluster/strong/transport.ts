@@ -10,8 +10,11 @@ import { NAMESPACE_STRONG, OP_RAFT, SIZE_AT } from '../../protocol/wire.js';
 import { readMessage, writeMessage } from '../consensus/raft/codec.js';
 import type { Message } from '../consensus/raft/types.js';
 
-/** A `stopping` node wants to lead no group. A `leaving` one also loses its state when it stops. */
-export const NODE_STATES = ['running', 'stopping', 'leaving'] as const;
+/**
+ * A `stopping` node wants to lead no group. A `leaving` one also loses its state when it stops.
+ * An `idle` one is running, and needs no heartbeats.
+ */
+export const NODE_STATES = ['running', 'stopping', 'leaving', 'idle'] as const;
 export type NodeState = (typeof NODE_STATES)[number];
 
 export interface BatchOrigin {

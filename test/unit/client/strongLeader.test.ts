@@ -4,6 +4,9 @@ import { STATUS } from '../../../src/protocol/status.js';
 import { FakeCluster } from './support/fakeCluster.js';
 import { FakeEnvironment, track } from './support/fakeEnvironment.js';
 
+/** Its shard prefers the leader `a`. */
+const KEY = 'b';
+
 test('the node that served after a refusal gets the strong calls for a while', async () => {
   const env = new FakeEnvironment();
   const nodes = new FakeCluster(env, ['a', 'b'], 2);
@@ -30,10 +33,10 @@ test('the node that served after a refusal gets the strong calls for a while', a
     return asked;
   };
 
-  expect(await write('k', 'b')).toBe('ab');
+  expect(await write(KEY, 'b')).toBe('ab');
   for (let n = 0; n < 10; n++) expect(await write(`k${n}`, 'b')).toBe('b');
-  expect(await write('k', 'a')).toBe('ba');
-  expect(await write('k', 'b')).toBe('ab');
+  expect(await write(KEY, 'a')).toBe('ba');
+  expect(await write(KEY, 'b')).toBe('ab');
   await env.advance(30_000);
-  expect(await write('k', 'a')).toBe('a');
+  expect(await write(KEY, 'a')).toBe('a');
 });
