@@ -16,6 +16,7 @@ import type { Config } from '../config/config.js';
 import { encryptedDevice, systemDevice } from '../persistence/disk/device.js';
 import { DataKeys } from '../persistence/disk/encryption.js';
 import type { FeedReader } from '../store/feedReader.js';
+import type { StoreLane } from '../store/lane.js';
 import type { Store } from '../store/store.js';
 import { INITIAL_VERSION } from '../topology/bootstrap.js';
 import { type Member, membersOf } from '../topology/topology.js';
@@ -40,10 +41,11 @@ import type { Forwarder } from './transport/forwarder.js';
 
 export interface ReplicatorDeps
   extends Omit<PeerStateDeps, 'hintStore' | 'clocks' | 'failover' | 'repairs'>,
-    Pick<ClusterClearDeps, 'lane' | 'dataLog' | 'clearBaseline'>,
+    Pick<ClusterClearDeps, 'dataLog' | 'clearBaseline'>,
     Pick<RepairSchedulerDeps, 'lastContact' | 'shutdownMarker' | 'hasUnsavedTopology'>,
     Pick<MasterHandoverDeps, 'minThreadGeneration'> {
   readonly store: Store;
+  readonly lane: StoreLane;
   /** The main thread's forwarder. */
   readonly forwarder: () => Forwarder | undefined;
   readonly callLocalFrame: CallLocalFrame;
@@ -147,6 +149,7 @@ export class Replicator {
       hasLocalClears: () => this.clusterClear.hasLocalClears,
       isReadOnly: () => store.isRejectingWrites,
       canQuotaRefuse: (database) => store.canQuotaRefuse(database),
+      changeCount: () => deps.lane.changeCount() + store.stats().itemsRemoved,
       isEmpty: store.stats().items === 0,
     });
     this.failover = new ReplicationFailover({

@@ -267,10 +267,14 @@ export function loadsOf(placement: Placement): Uint32Array {
   return loads;
 }
 
+/** The history asks for a share every two seconds. */
+const knownLoads = new WeakMap<Placement, Uint32Array>();
+
 /** The share of all partitions, from 0 to 1, that member `id` owns. */
 export function keyspaceShareOf(placement: Placement, id: string): number {
   const index = placement.members.findIndex((member) => member.id === id);
-  return (loadsOf(placement)[index] ?? 0) / placement.partitions;
+  if (!knownLoads.has(placement)) knownLoads.set(placement, loadsOf(placement));
+  return (knownLoads.get(placement)?.[index] ?? 0) / placement.partitions;
 }
 
 /** Whether some partition has only demoted owners. Checking its first owner is sufficient. */

@@ -55,6 +55,7 @@ export class TestReplica {
       timers: systemTimers,
       clock: systemClock,
       send: this.send,
+      changeCount: () => this.rig.lane.changeCount(),
       onRepairRequested: () => {},
       deletionHorizonMs: () => this.rig.nowMs,
       clearVersions: () => this.#clearVersions,

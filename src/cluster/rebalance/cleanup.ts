@@ -30,6 +30,7 @@ import {
 } from '../../pipeline/scan.js';
 import { STATUS } from '../../protocol/status.js';
 import { FLAG_VERSION, OP_PURGE } from '../../protocol/wire.js';
+import { ownedBy } from '../../topology/placement.js';
 import type { Member } from '../../topology/topology.js';
 import type { ClusterView } from '../../topology/view.js';
 import { type Batch, frameFor, type SendBatch } from '../repair/batches.js';
@@ -55,6 +56,7 @@ export interface CleanupDeps {
   readonly sendBatch: (member: Member, batch: Batch) => void;
   /** Appends a write to the replication stream of a member. */
   readonly replicate: (member: Member, change: Uint8Array) => void;
+  readonly lane: { changeCount(): number };
   /** Delay after a topology change. Defaults to one minute. */
   readonly delayMs?: number | undefined;
 }
@@ -91,6 +93,8 @@ export class Cleanup {
   /** The topology version of the current or next pass. */
   #version = -1;
   #dueMs = 0;
+  /** The store's change count before the last complete pass under this topology. */
+  #cleanCount: number | undefined;
   #cluster: string | undefined;
   #needsHandOver = false;
   /** The hand-over passes under the current topology. */
@@ -135,6 +139,7 @@ export class Cleanup {
     if (topology.version !== this.#version) {
       this.#version = topology.version;
       this.#dueMs = nowMs + this.#delayMs;
+      this.#cleanCount = undefined;
       this.#handOverState = { passes: 0, dueMs: nowMs, isDone: false };
     }
     if (!this.#mayRun()) return;
@@ -145,8 +150,11 @@ export class Cleanup {
   #runCleanup(): void {
     const { clock, log } = this.#deps;
     const before = this.stats.dropped;
+    const changeCount = this.#deps.lane.changeCount();
+    if (changeCount === this.#cleanCount) return;
     this.#runPass('cleanup', (complete) => {
-      // Always repeat: a node with an older topology may have sent more keys in the meantime.
+      if (complete) this.#cleanCount = changeCount;
+      // Repeat: a node with an older topology may have sent more keys in the meantime.
       this.#dueMs = clock.monotonicMs() + (complete ? REPEAT_MS : this.#delayMs);
       const items = this.stats.dropped - before;
       if (items > 0) log.info({ items, complete }, 'cleanup finished');
@@ -210,10 +218,8 @@ export class Cleanup {
     const { view } = this.#deps;
     if (view.topology?.partitioner === 'range')
       return (bytes, start, end) => !view.owns(bytes.subarray(start, end));
-    const owned = slotMask((slot) =>
-      view.groupsOfSlot(slot).some((group) => group.some(({ id }) => id === view.self)),
-    );
-    if (!owned.includes(0)) return undefined;
+    const owned = view.placement && slotMask(ownedBy(view.placement, view.self));
+    if (!owned?.includes(0)) return undefined;
     return (bytes, start, end) => owned[routingSlotOf(view.unsharded, bytes, start, end)] === 0;
   }
 

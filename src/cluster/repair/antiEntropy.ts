@@ -1,6 +1,6 @@
 /**
  * Anti-entropy: schedules repair sessions with each peer, one at a time and throttled so that
- * clients are not affected. A repair runs every ten minutes, and sooner when:
+ * clients are not affected. A repair runs every ten minutes if either store has changed, and when:
  *
  * - a connection comes up, or a peer that was down returns;
  * - a node fails, since it may have replicated a write to only some owners;
@@ -31,7 +31,7 @@ import { RecoveryGate, type RecoveryGateDeps } from './rejoin/recoveryGate.js';
 import { rollBackDivergentWrites } from './rejoin/rollback.js';
 import { StaleReplicaCheck, type StaleReplicaCheckDeps } from './rejoin/staleReplicaCheck.js';
 import { RepairClient } from './repairClient.js';
-import { RepairHandler } from './repairHandler.js';
+import { RepairHandler, type RepairHandlerDeps } from './repairHandler.js';
 import { type RepairReport, runRepairSession } from './repairSession.js';
 import { type StreamDeps, streamFrom } from './streaming.js';
 
@@ -41,6 +41,7 @@ const WAITS_FOR_ROOM =
 export interface RepairSchedulerDeps
   extends Runtime,
     CatchUpGateDeps,
+    Pick<RepairHandlerDeps, 'changeCount'>,
     Omit<RecoveryGateDeps, 'repairAll'>,
     Pick<StaleReplicaCheckDeps, 'sendLocal' | 'isEmpty' | 'lastContact'> {
   /** The main thread's forwarder. */
@@ -99,6 +100,8 @@ export class RepairScheduler {
   readonly #commitRepair = new CommitRepair();
   /** The monotonic time of each peer's next repair. */
   readonly #dueMs = new Map<string, number>();
+  /** Both change counts before the last repair; absent if an event has called for the next one. */
+  readonly #changeCounts = new Map<string, string>();
   readonly #last = new Map<string, LastRepair>();
   #stats = { runs: 0, equal: 0, slots: 0, keys: 0, items: 0, itemBytes: 0, digestBytes: 0 };
   /** Members that are down, with the epoch in which each went down. */
@@ -124,6 +127,7 @@ export class RepairScheduler {
       timers,
       clock,
       send: sendLocal,
+      changeCount: deps.changeCount,
       sharedWith: (peer, cluster, version) => {
         return this.staleCheck.isGraceExceeded
           ? undefined
@@ -216,6 +220,7 @@ export class RepairScheduler {
 
   /** Schedules a repair with a peer in `inMs` at the latest. */
   #scheduleWithin(id: string, inMs: number): void {
+    this.#changeCounts.delete(id);
     const dueMs = this.#deps.clock.monotonicMs() + inMs;
     this.#dueMs.set(id, Math.min(this.#dueMs.get(id) ?? dueMs, dueMs));
   }
@@ -233,9 +238,20 @@ export class RepairScheduler {
       if (nowMs < dueMs || this.#deps.connected(id) === undefined) continue;
       if (!this.#deps.view.canRepairFrom(id)) continue;
       this.#dueMs.set(id, nowMs + REPAIR_INTERVAL_MS);
-      this.#repairFrom(id);
+      if (this.#changeCounts.has(id)) this.#repairIfChanged(id);
+      else this.#repairFrom(id);
       return;
     }
+  }
+
+  #repairIfChanged(id: string): void {
+    this.#running = true;
+    this.client.requestChangeCount(id, (theirs) => {
+      this.#running = false;
+      const counts = `${this.#deps.changeCount()} ${theirs}`;
+      if (theirs === undefined || counts !== this.#changeCounts.get(id))
+        this.#repairFrom(id, counts);
+    });
   }
 
   /** Schedules a repair if a read-your-writes request is waiting for writes the peer dropped. */
@@ -246,10 +262,11 @@ export class RepairScheduler {
   }
 
   /** Repairs from a peer, and records which of its stream generations that covers. */
-  #repairFrom(id: string): void {
+  #repairFrom(id: string, changeCounts = ''): void {
     const { progress, view } = this.#deps;
     const row = progress.rowOf(id);
     if (row === undefined) return;
+    this.#changeCounts.set(id, changeCounts);
     this.#running = true;
     const watermark = { id, run: progress.runIdOf(row), round: 0, timeMs: 0 };
     const { version = 0 } = view.topology ?? {};

@@ -53,9 +53,13 @@ export class RepairClient {
     this.#fetch(id, 'clearVersion', decodeClearVersions, callback);
   }
 
+  requestChangeCount(id: string, callback: (count: bigint | undefined) => void): void {
+    this.#fetch(id, 'changeCount', decodeU64, callback);
+  }
+
   #fetch<T>(
     id: string,
-    kind: 'deletionHorizon' | 'clearVersion',
+    kind: 'deletionHorizon' | 'clearVersion' | 'changeCount',
     decode: (body: Uint8Array) => T | undefined,
     callback: (value: T | undefined) => void,
   ): void {

@@ -36,6 +36,8 @@ export interface RepairHandlerDeps extends Pick<TreeScanDeps, 'clock' | 'timers'
   readonly deletionHorizonMs: () => number;
   /** The latest clears that this node knows. */
   readonly clearVersions: () => ClearVersions;
+  /** A number that changes when the store gains or loses an item, or is cleared. */
+  readonly changeCount: () => number;
   /** See `ReplicaState`. */
   readonly isRecovering: () => boolean;
 }
@@ -101,6 +103,8 @@ export class RepairHandler {
       return encodeRepairResponse('ok', Buffer.concat(this.#deps.clearVersions().map(encodeU64)));
     }
     this.#expireIdle();
+    if (request.kind === 'changeCount')
+      return encodeRepairResponse('ok', encodeU64(BigInt(this.#deps.changeCount() >>> 0)));
     if (request.kind === 'begin') return this.#begin(from, request);
     const peerTree = this.#trees.get(from);
     if (peerTree?.id !== request.treeId || peerTree.state === 'failed')

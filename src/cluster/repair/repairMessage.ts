@@ -9,13 +9,14 @@
  *            4 repair           asks the receiver to repair from the sender
  *            5 deletionHorizon  the time up to which the receiver knows of all deletions
  *            6 clearVersion     the latest CLEAR version of each target
+ *            7 changeCount      a number that changes with the receiver's store
  *
  *   response 0 rejected         different topology, or an unknown or expired tree
  *            1 pending          the scan is still running
  *            2 ok               begin: tree u32, recovering u32 (0 or 1)
  *                               digests: 12 bytes each; page: entries as in a SCAN page
  *                               deletionHorizon: Unix ms u64
- *                               clearVersion: 17 x u64, 0 if none
+ *                               clearVersion: 17 x u64, 0 if none; changeCount: u64
  *            3 tooMany          list: too many keys to list
  */
 
@@ -53,6 +54,7 @@ const REQUESTS = {
   repair: field.struct({}),
   deletionHorizon: field.struct({}),
   clearVersion: field.struct({}),
+  changeCount: field.struct({}),
 };
 export const KINDS = Object.keys(REQUESTS);
 const requestCodec = field.union('kind', REQUESTS);

@@ -37,7 +37,7 @@ import { SkewEstimator } from './skewEstimator.js';
 export interface ClockMonitorDeps {
   readonly clock: Clock;
   readonly progress: ReplicationProgress;
-  readonly store: Pick<Store, 'observeVersion'>;
+  readonly store: Pick<Store, 'observeVersion' | 'highestVersion'>;
   readonly log: Logger;
   /** The main thread's forwarder. */
   readonly forwarder: () => Forwarder | undefined;
@@ -51,6 +51,8 @@ export interface ClockMonitorDeps {
 export const CLOCK_REQUEST = requestFrame({ id: 0, opcode: OP_CLOCK });
 
 const POLL_INTERVAL_MS = 1_000;
+/** The interval once no node has written for as long. A jump of the local clock needs no poll. */
+const IDLE_POLL_INTERVAL_MS = 10_000;
 /** The interval while writes are being rejected, since their sender's clock may be right again. */
 const REJECTING_POLL_INTERVAL_MS = 100;
 /** A rejection is reported for this long. Senders retry once a second. */
@@ -65,6 +67,7 @@ export class ClockMonitor {
   readonly #skew = new SkewEstimator();
   #nextPollMs = 0;
   #lastPollMs = 0;
+  #active = { version: -1n, monotonicMs: 0 };
   #isSkewExceeded = false;
   #rejectedWrites = 0;
   #lastRejectionMs = Number.NEGATIVE_INFINITY;
@@ -96,6 +99,10 @@ export class ClockMonitor {
     this.#checkSkew(monotonicMs);
     this.#checkRejections(monotonicMs);
     if (monotonicMs < this.#nextPollMs) return;
+    const version = this.#deps.store.highestVersion;
+    if (version !== this.#active.version || this.issue) this.#active = { version, monotonicMs };
+    const isIdle = monotonicMs > this.#active.monotonicMs + IDLE_POLL_INTERVAL_MS;
+    if (isIdle && monotonicMs < this.#lastPollMs + IDLE_POLL_INTERVAL_MS) return;
     this.#nextPollMs = monotonicMs + POLL_INTERVAL_MS;
     this.#lastPollMs = monotonicMs;
     const members = [...peers];

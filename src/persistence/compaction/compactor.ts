@@ -66,6 +66,7 @@ const FILE_COUNT_FACTOR = 2;
 /** A compaction counts as productive if its output is below this share of its input. */
 const PRODUCTIVE_RATIO = 0.8;
 const PERIOD_MS = 1000;
+const IDLE_TICKS = 15;
 /** Backoff after running out of space or descriptors, since a retry may waste as much I/O. */
 const BACKOFF_MS = 180_000;
 /** Read rate limit, lifted while writes are rejected or the log is far above its limit. */
@@ -157,9 +158,15 @@ export class Compactor {
     this.#saved = { atMs: deps.clock.monotonicMs(), bytes, hits: 0 };
   }
 
-  /** Checks once a second whether compaction is due. */
+  /** Checks once a second whether compaction is due, and less often while nothing is logged. */
   start(): void {
-    this.#timer = this.#deps.timers.every(PERIOD_MS, () => this.maybeCompact()).unref();
+    let [loggedBytes, idleTicks] = [-1, 0];
+    const tick = (): void => {
+      const bytes = this.#deps.walState.counter('bytes');
+      [loggedBytes, idleTicks] = [bytes, bytes === loggedBytes ? idleTicks + 1 : 0];
+      if (idleTicks < IDLE_TICKS || idleTicks % IDLE_TICKS === 0) this.maybeCompact();
+    };
+    this.#timer = this.#deps.timers.every(PERIOD_MS, tick).unref();
   }
 
   /** Cancels a running compaction and schedules no more. */

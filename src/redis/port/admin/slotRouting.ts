@@ -1,3 +1,4 @@
+import { ConditionalTimer } from '../../../base/conditionalTimer.js';
 import { isInMask } from '../../../base/databases.js';
 import { slotOfName } from '../../../base/slot.js';
 import { ReplyError } from '../../../protocol/resp/reply.js';
@@ -33,7 +34,7 @@ export class SlotRouting {
   #built: SlotMap | undefined;
   #latest: SlotMap | undefined;
   #unchangedRefreshes = 0;
-  #isRefreshing = false;
+  readonly #timer: ConditionalTimer;
   /** The number of settled maps that followed the failure of a master. */
   #failovers = 0;
   #hasUnsettledFailure = false;
@@ -48,9 +49,13 @@ export class SlotRouting {
 
   private constructor(thread: ProtocolHost) {
     this.#thread = thread;
+    const isUnsettled = (): boolean => this.#unchangedRefreshes < SETTLED_REFRESHES;
+    const refresh = (): void => thread.guard(() => this.#refresh());
+    this.#timer = new ConditionalTimer(thread.timers, REFRESH_MS, isUnsettled, refresh);
     const invalidate = (): void => {
       this.#built = undefined;
       this.#unchangedRefreshes = 0;
+      this.#timer.resume();
     };
     thread.view.onTopology(invalidate);
     thread.view.onLiveness(invalidate);
@@ -77,7 +82,8 @@ export class SlotRouting {
 
   /** For `RespClient.redirect`. Without a settled map, it leaves the command to be forwarded. */
   redirectFor(client: ConnectionState): Redirect {
-    this.#startRefreshing();
+    if (this.#latest === undefined) this.#refresh();
+    this.#timer.start();
     let announcedFailovers = this.#failovers;
     let [batch, isAnnouncing] = [-1, false];
     const isSettled = (): boolean =>
@@ -117,14 +123,6 @@ export class SlotRouting {
       this.#hasUnsettledFailure = false;
       this.#failovers++;
     }
-  }
-
-  #startRefreshing(): void {
-    if (this.#isRefreshing) return;
-    this.#isRefreshing = true;
-    const refresh = (): void => this.#refresh();
-    refresh();
-    this.#thread.timers.every(REFRESH_MS, () => this.#thread.guard(refresh)).unref();
   }
 }
 

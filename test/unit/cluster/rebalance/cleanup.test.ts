@@ -67,6 +67,7 @@ class Pair {
       timers: systemTimers,
       log: SILENT,
       delayMs,
+      lane: this.a.lane,
       requestLocal: requesterFor(this.a),
       request: (_, request, callback) => {
         this.onRequest();
@@ -136,6 +137,18 @@ describe('Cleanup', () => {
     const wanted = new Map(others.map((key) => [key, before.get(key)]));
     expect(pair.held(pair.b)).toEqual(wanted.set(newer, later));
     expect(pair.b.get(known)).toBe('v');
+  });
+
+  test('scans again only after a write', async () => {
+    const pair = new Pair();
+    pair.view.setTopology(topologyOf(2, ['a', 'b']));
+    await pair.until(() => pair.held(pair.a).size === pair.owned.length);
+    const pushes = vi.spyOn(pair.a.lane, 'push');
+    let ticks = 0;
+    await pair.until(() => ++ticks > 20, 3_600_000);
+    expect(pushes).not.toHaveBeenCalled();
+    pair.a.set(pair.keys.find((key) => pair.owner(key) === 'b') ?? '', 'late');
+    await pair.until(() => pair.held(pair.a).size === pair.owned.length, 3_600_000);
   });
 
   test('hands over the absolute expiry', async () => {

@@ -79,6 +79,7 @@ class Fixture {
       sendLocalBatch: this.a.sendBatch,
       clearVersions: () => NO_CLEARS,
       isReadOnly: () => this.isReadOnly,
+      changeCount: () => this.a.rig.lane.changeCount(),
       isEmpty: false,
       canQuotaRefuse: () => false,
       connected: (id) => (id === 'b' ? peer : undefined),
@@ -144,6 +145,32 @@ function isRepaired({ progress, row }: { progress: ReplicationProgress; row: num
 }
 
 describe('RepairScheduler', () => {
+  test('skips the periodic repair until a store changes or an event calls for one', async () => {
+    const fixture = new Fixture();
+    const version = BigInt(fixture.a.rig.nowMs) << 22n;
+    fixture.advance(2_000);
+    await fixture.completed(1);
+    const causes = [
+      () => {},
+      () => fixture.a.merge('k', version),
+      () => fixture.b.merge('k', version),
+      () => fixture.repairs.schedule('b'),
+    ];
+    for (const cause of causes) {
+      const { runs } = fixture.repairs.stats;
+      if (runs > 1) {
+        let requests = 0;
+        fixture.beforeRequest = () => void requests++;
+        fixture.advance(600_000);
+        for (let turn = 0; turn < 5; turn++) await new Promise<void>(systemTimers.soon);
+        expect(requests).toBe(1);
+      }
+      cause();
+      fixture.advance(600_000);
+      await fixture.completed(runs + 1);
+    }
+  });
+
   test('repairs again once a deferred future timestamp is acceptable', async () => {
     const fixture = new Fixture();
     fixture.b.merge('from ahead', BigInt(fixture.a.rig.nowMs + 60_000) << 22n);

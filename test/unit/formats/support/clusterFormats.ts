@@ -181,6 +181,7 @@ export const CLUSTER_FORMATS: readonly Format[] = [
       repair: { kind: 'repair' },
       deletionHorizon: { kind: 'deletionHorizon' },
       clearVersion: { kind: 'clearVersion' },
+      changeCount: { kind: 'changeCount' },
     }),
   },
   {
