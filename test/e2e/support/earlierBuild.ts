@@ -52,9 +52,16 @@ function limitVersions(folder: string): void {
   writeFileSync(path, source.replace(/highest: \d+/, `highest: ${EARLIER_VERSION}`));
 }
 
+/** TypeScript refuses to declare a type that it has inferred through a linked `node_modules`. */
+function omitDeclarations(folder: string): void {
+  const path = join(folder, 'tsconfig.json');
+  writeFileSync(path, readFileSync(path, 'utf8').replace('"declaration": true,', ''));
+}
+
 async function build(folder: string): Promise<void> {
   await extract(folder);
   limitVersions(folder);
+  omitDeclarations(folder);
   await installDependencies(folder);
   // The build script keeps a core only if its stamp matches the sources of that commit.
   for (const core of ['release', 'debug']) {
