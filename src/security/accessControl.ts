@@ -8,6 +8,7 @@
  */
 import { X509Certificate } from 'node:crypto';
 import type { Clock } from '../base/clock.js';
+import { cached } from '../base/memoize.js';
 import type { Timers } from '../base/timers.js';
 import { parsePasswordToken } from '../protocol/hello.js';
 import type { StatusName } from '../protocol/status.js';
@@ -58,8 +59,6 @@ export interface AccessControlDeps extends SecurityState {
   readonly writeAudit: (event: AuditEvent) => void;
   readonly countRefusal: (rule: Rule) => void;
 }
-
-const MAX_CACHED = 1024;
 
 /** Whether a node with this policy needs an `AccessControl`. */
 export function restrictsAccess(policy: SecurityPolicy): boolean {
@@ -296,11 +295,4 @@ export class AccessControl {
     this.recordRefusal(rule, { user: UNKNOWN_USER, address: address.toString() });
     return new Refusal(rule, retryAfterMs);
   }
-}
-
-function cached<Value>(cache: Map<string, Value>, key: string, create: () => Value): Value {
-  const value = cache.get(key) ?? create();
-  if (cache.size >= MAX_CACHED) cache.clear();
-  cache.set(key, value);
-  return value;
 }

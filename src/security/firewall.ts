@@ -1,6 +1,8 @@
 /** Applies the firewall's rules about addresses, connection caps, rates and failed logins. */
+
 import { createHmac } from 'node:crypto';
 import type { Clock } from '../base/clock.js';
+import { memoize } from '../base/memoize.js';
 import type { Rule } from './audit.js';
 import type { FirewallRules, Quota } from './firewallFile.js';
 import { AddressRanges, clientBehind, type IpAddress, networkOf, parseIp } from './ipAddresses.js';
@@ -34,6 +36,8 @@ export const DEFAULT_RULES: FirewallRules = {
 };
 
 const MAX_CACHED = 4096;
+/** HTTP checks the address of its connection at every request. */
+const parsePeer = memoize(parseIp);
 
 /** One thread's view of one version of the rules. */
 export class Firewall {
@@ -57,7 +61,7 @@ export class Firewall {
 
   /** The client's address. Undefined if the socket has closed, or a proxy did not give one. */
   addressOf({ address, forwardedFor }: RemoteEndpoint): IpAddress | undefined {
-    const peer = parseIp(address);
+    const peer = parsePeer(address);
     return peer && clientBehind(peer, forwardedFor, this.#proxies);
   }
 

@@ -51,13 +51,7 @@ import type { Store } from '../store/store.js';
 import type { ClusterView } from '../topology/view.js';
 import { ConnectionReserve } from './connectionReserve.js';
 import { admitRequest, refusalReply } from './http/authentication.js';
-import type {
-  ExchangeHost,
-  HttpExchange,
-  Reply,
-  RequestHead,
-  RunCommands,
-} from './http/exchange.js';
+import type { ExchangeHost, Reply, RequestHead, RunCommands } from './http/exchange.js';
 import { BAD_ORIGIN, isLocalOrigin } from './http/origin.js';
 import { NO_IO_THREAD, TOO_MANY_CONNECTIONS } from './http/replies.js';
 import { HttpRouter } from './http/router.js';
@@ -124,7 +118,7 @@ export class ServerThread implements ExchangeHost {
   readonly timers: Timers;
   readonly handleAdmin: AdminHandler;
   readonly view: ClusterView;
-  readonly pendingReplies = new Set<HttpExchange>();
+  pendingReplies = 0;
   /** Absent on a standalone node. */
   readonly forwarder: Forwarder | undefined;
   readonly progress: ReplicationProgress | undefined;
@@ -510,8 +504,7 @@ export class ServerThread implements ExchangeHost {
   }
 
   #isDrained(): boolean {
-    const done =
-      this.pipeline.done && this.pendingReplies.size === 0 && this.ports?.isIdle !== false;
+    const done = this.pipeline.done && this.pendingReplies === 0 && this.ports?.isIdle !== false;
     return this.#failed || (done && this.pipeline.sessions.every(isIdle));
   }
 

@@ -452,6 +452,14 @@ it.each(LISTENERS)('serves HTTP/1.0, and has the idle timeout ($name)', async ({
   await expect.poll(isUpgradedByUws).toBe(flags.includes('native'));
 });
 
+it('replies to the pipelined requests of a client that has ended its side', async () => {
+  const { port } = await startTemporaryServer({});
+  const head = '/v1/keys/a HTTP/1.1\r\nhost: localhost\r\n';
+  const pair = `PUT ${head}content-length: 1\r\n\r\nxGET ${head}\r\n`;
+  const replies = await connect(port, '127.0.0.1').end(pair.repeat(2)).toArray();
+  expect(replies.join('').match(/(?<=HTTP\/1.1 )\d+/g)).toEqual(['204', '200', '204', '200']);
+});
+
 it('shutdown is not delayed by a pipelining client that left without reading', async () => {
   const flags = ['--max-value', '8mb', '--drain-timeout', '20s'];
   const server = await startServer({ flags });

@@ -54,7 +54,8 @@ async function listen(tls?: TlsCredentials, maxClientSockets = 100) {
       removeSocket: () => state.sockets--,
     },
     timers: { ...systemTimers, after },
-    pendingReplies: new Set(),
+    pendingReplies: 0,
+    pipeline: { flush: ignore },
     router: {
       handle: (exchange: HttpExchange) => exchange.respond({ status: 200, headers: [], body: '' }),
     },

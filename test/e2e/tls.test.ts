@@ -97,6 +97,12 @@ describe.each(LISTENER_NAMES)('the %s listener', (listener) => {
   });
   afterAll(async () => expect(await server.stop()).toEqual({ code: 0, signal: null }));
 
+  it('replies to an HTTP client that ends its side with its request', async () => {
+    const socket = connectTls({ host: '127.0.0.1', port: server.port, ca });
+    socket.end('GET /v1/keys/absent HTTP/1.1\r\nhost: localhost\r\n\r\n');
+    expect((await socket.toArray()).join('')).toMatch(/^HTTP\/1.1 404 /);
+  });
+
   it('serves small and large values over wss and https', async () => {
     const client = open(server.url);
     const large = randomBytes(1024 * 1024).toString('hex');

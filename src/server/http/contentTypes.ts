@@ -4,6 +4,7 @@
  */
 
 import { toJsonText } from '../../base/json.js';
+import { memoize } from '../../base/memoize.js';
 import { COST, chargeWork } from '../../base/workBudget.js';
 import { fitsBudget } from '../../pipeline/budgetedTask.js';
 import { badRequest } from '../../protocol/badRequest.js';
@@ -61,16 +62,20 @@ function parameterOf(parameters: readonly string[], name: string): string | unde
   return found?.slice(start.length).replace(/^"(.*)"$/, '$1');
 }
 
-/** The value to store for a body, or the error if the body is not of its content type. */
-export function storedValueOf(contentType: string, body: Uint8Array): StoredValue | StatusError {
+const parseContentType = memoize((contentType) => {
   const [mediaType = '', ...parameters] = contentType.split(';').map((part) => part.trim());
   const encoding = ENCODINGS.get(mediaType.toLowerCase()) ?? 'bytes';
   const { type, parameter } = MEDIA_TYPES[encoding];
+  return { encoding, type, parameter, typeName: parameter && parameterOf(parameters, parameter) };
+});
+
+/** The value to store for a body, or the error if the body is not of its content type. */
+export function storedValueOf(contentType: string, body: Uint8Array): StoredValue | StatusError {
+  const { encoding, type, parameter, typeName } = parseContentType(contentType);
   if (encoding === 'json' && body.length > MAX_JSON_BYTES) {
     const message = 'an application/json body is limited to 16 MiB; use another content type';
     return new StatusError(STATUS.TOO_LARGE, message);
   }
-  const typeName = parameter && parameterOf(parameters, parameter);
   if (parameter !== undefined && typeName === undefined)
     return badRequest(`${type} needs the parameter ${parameter}`);
   try {

@@ -25,21 +25,22 @@ export interface RequestHeaders {
   readonly host: string;
 }
 
-/** `read` returns a header by its name in lower case, or the empty string. */
-export function readHeaders(read: (name: string) => string): RequestHeaders {
+/** The names are in lower case. `node:http` has a list only for `set-cookie`. */
+export function readHeaders(all: Readonly<Record<string, unknown>>): RequestHeaders {
+  const headers = all as Readonly<Record<string, string | undefined>>;
   return {
-    accept: read('accept'),
-    acceptEncoding: read('accept-encoding'),
-    authorization: read('authorization'),
-    contentType: read('content-type'),
-    contentLength: read('content-length'),
-    ifMatch: read('if-match'),
-    ifNoneMatch: read('if-none-match'),
-    level: read('orlop-level'),
-    session: read('orlop-session'),
-    origin: read('origin'),
-    fetchSite: read('sec-fetch-site'),
-    host: read('host'),
+    accept: headers.accept ?? '',
+    acceptEncoding: headers['accept-encoding'] ?? '',
+    authorization: headers.authorization ?? '',
+    contentType: headers['content-type'] ?? '',
+    contentLength: headers['content-length'] ?? '',
+    ifMatch: headers['if-match'] ?? '',
+    ifNoneMatch: headers['if-none-match'] ?? '',
+    level: headers['orlop-level'] ?? '',
+    session: headers['orlop-session'] ?? '',
+    origin: headers.origin ?? '',
+    fetchSite: headers['sec-fetch-site'] ?? '',
+    host: headers.host ?? '',
   };
 }
 
@@ -58,8 +59,8 @@ export interface Reply {
 export interface ExchangeHost {
   /** Runs an event callback. An exception fails the thread. */
   guard(work: () => void): void;
-  /** Exchanges whose reply is partly sent. A draining thread waits for them. */
-  readonly pendingReplies: Set<HttpExchange>;
+  /** The number of replies that are partly sent. A draining thread waits for them. */
+  pendingReplies: number;
 }
 
 /** The head of an ordinary request or of a WebSocket upgrade. */
@@ -67,6 +68,13 @@ export interface RequestHead {
   readonly headers: RequestHeaders;
   /** Must be called before the request handler returns. */
   remoteEndpoint(): RemoteEndpoint;
+}
+
+/** A request for keys that has not been recorded yet. */
+export interface Arrival {
+  readonly route: HttpRoute;
+  readonly arrivalMs: number;
+  principal: Principal;
 }
 
 /** One HTTP request and its reply. */
@@ -79,6 +87,8 @@ export interface HttpExchange extends RequestHead {
   readonly query: string;
   /** Whether the headers announce a body. */
   readonly hasBody: boolean;
+  /** Belongs to `RequestCounter`. A `WeakMap` would cost every garbage collection dearly. */
+  arrival: Arrival | undefined;
   /**
    * Postpones the handling of the request, and stops reading its body. The returned function runs
    * `handler` as the request handler, unless the client has disconnected.

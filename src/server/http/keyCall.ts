@@ -204,15 +204,16 @@ export class KeyCall implements RoutedRequest {
   #submit(request: Request, respond: (response: ResponseReader) => void): void {
     const { pipeline } = this.deps;
     const { exchange, principal, database, level, tokenState } = this;
-    const namespace = database === undefined ? NAMESPACE_STRONG : 0;
-    encodeRequest(writer, { ...request, database, namespace, level });
+    // Set in place: a copy with further properties takes V8's slow path.
+    request.namespace = database === undefined ? NAMESPACE_STRONG : 0;
+    request.level = level;
+    request.database = database;
+    encodeRequest(writer, request);
     // The pipeline also executes the requests of others.
     withoutCharge(() => {
       const cancel = pipeline.call(principal, writer.frame(), respond, tokenState);
       writer.clear(KEEP_BYTES);
       exchange.onAborted(cancel);
-      // Executed at once, so that the reply leaves in the same event loop iteration.
-      pipeline.flush();
     });
   }
 

@@ -8,6 +8,7 @@
  * - `host` must be a loopback name. With DNS rebinding a site can point its own name at this
  *   machine and read without an `origin`, but the browser still sends that name as `host`.
  */
+import { memoize } from '../../base/memoize.js';
 import { isLoopback } from '../../config/bindAddress.js';
 import type { Reply, RequestHeaders } from './exchange.js';
 import { statusReply } from './replies.js';
@@ -28,6 +29,8 @@ function isLoopbackUrl(url: string): boolean {
   return isLoopback(name) || name.endsWith('.localhost');
 }
 
+const isLoopbackHost = memoize((host) => isLoopbackUrl(`http://${host}`));
+
 /** Whether a node without a token accepts `origin`, which is empty for non-browser clients. */
 export function isLocalOrigin(origin: string): boolean {
   return origin === '' || isLoopbackUrl(origin);
@@ -44,5 +47,5 @@ export function checkOrigin(
   // localhost and 127.0.0.1 count as different sites, so `origin` takes precedence if present.
   const isCrossSite = origin === '' && fetchSite === 'cross-site';
   if (isCrossSite || !(isListed || isLocalOrigin(origin))) return BAD_ORIGIN;
-  return host === '' || isLoopbackUrl(`http://${host}`) ? undefined : BAD_HOST;
+  return host === '' || isLoopbackHost(host) ? undefined : BAD_HOST;
 }

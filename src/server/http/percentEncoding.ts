@@ -7,7 +7,7 @@
 export function percentDecode(text: string): Uint8Array | undefined {
   if (/[\x80-\uffff]/.test(text)) return undefined;
   try {
-    return Buffer.from(decodeURIComponent(text));
+    return Buffer.from(text.includes('%') ? decodeURIComponent(text) : text);
   } catch {
     return undefined;
   }

@@ -23,10 +23,12 @@ export function parseDatabaseParameter(query: string): number {
   return /^\d+$/.test(texts.join()) ? Number(texts[0]) : Number.NaN;
 }
 
-/** Returns the `ttl` parameter in ms, or undefined if it is absent. */
-export function parseTtl(query: string): number | undefined {
-  const text = new URLSearchParams(query).get('ttl');
-  if (text === null) return undefined;
+/** Returns the `ttl` parameter in ms, `word` if it is that, or undefined if it is absent. */
+export function parseTtl<Word extends string = never>(query: string, word?: Word) {
+  const texts = query === '' ? [] : new URLSearchParams(query).getAll('ttl');
+  const [text] = texts;
+  if (text === undefined) return undefined;
+  if (text === word && texts.length === 1) return word;
   try {
     const ttlMs = parseDuration(text);
     if (ttlMs >= 1 && ttlMs <= MAX_TTL_MS) return ttlMs;

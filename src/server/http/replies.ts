@@ -63,11 +63,6 @@ export function methodNotAllowed(allowed: string): Reply {
   ]);
 }
 
-/** Copies the body, for a reply that is sent after the caller's buffer may have changed. */
-export function copyReply(reply: Reply): Reply {
-  return typeof reply.body === 'string' ? reply : { ...reply, body: Buffer.from(reply.body) };
-}
-
 /** For a client whose socket has stayed on the main thread of a node with I/O threads. */
 export const NO_IO_THREAD = statusReply('BUSY', 'no I/O thread is available; try again');
 

@@ -24,12 +24,6 @@ interface CountedRoute {
   readonly isBatch: boolean;
 }
 
-interface Arrival {
-  readonly counted: CountedRoute;
-  readonly arrivalMs: number;
-  principal: Principal;
-}
-
 /** The routes that are named after a command. Monitoring and administration are not counted. */
 const COUNTED_ROUTES = new Map(
   HTTP_ROUTES.flatMap((route) => {
@@ -71,7 +65,6 @@ function keyOf(exchange: HttpExchange, counted: CountedRoute): SampledKey | unde
 
 export class RequestCounter {
   readonly #recorder: RequestRecorder;
-  readonly #arrivals = new WeakMap<HttpExchange, Arrival>();
 
   constructor(recorder: RequestRecorder) {
     this.#recorder = recorder;
@@ -81,24 +74,25 @@ export class RequestCounter {
     const counted = route && COUNTED_ROUTES.get(route);
     if (counted === undefined) return;
     const arrivalMs = this.#recorder.clock.monotonicMs();
-    this.#arrivals.set(exchange, { counted, arrivalMs, principal: UNAUTHENTICATED });
+    exchange.arrival = { route: counted.route, arrivalMs, principal: UNAUTHENTICATED };
     exchange.onAborted(() => {
-      if (this.#arrivals.delete(exchange) && !counted.isBatch)
+      if (exchange.arrival !== undefined && !counted.isBatch)
         this.#seriesOf(counted).count(databaseOf(exchange, counted), OUTCOME.canceled);
+      exchange.arrival = undefined;
     });
   }
 
   /** Names the client in the slow log. */
-  onLogin(exchange: HttpExchange, principal: Principal): void {
-    const arrival = this.#arrivals.get(exchange);
+  onLogin({ arrival }: HttpExchange, principal: Principal): void {
     if (arrival !== undefined) arrival.principal = principal;
   }
 
   onReply(exchange: HttpExchange, reply: Reply): void {
-    const arrival = this.#arrivals.get(exchange);
+    const { arrival } = exchange;
     if (arrival === undefined) return;
-    this.#arrivals.delete(exchange);
-    const { counted, arrivalMs, principal } = arrival;
+    exchange.arrival = undefined;
+    const { route, arrivalMs, principal } = arrival;
+    const counted = COUNTED_ROUTES.get(route) as CountedRoute;
     if (counted.isBatch && reply.status === 200) return;
     const { clock, slowLog, hotKeys } = this.#recorder;
     const series = this.#seriesOf(counted);

@@ -53,14 +53,15 @@ export function putValue(call: KeyCall): void {
   const { exchange, key } = call;
   const condition = parseCondition('PUT', exchange.headers);
   call.checkQuery(['ttl']);
-  const keepsTtl = new URLSearchParams(exchange.query).getAll('ttl').join() === 'keep';
-  const ttlMs = keepsTtl ? undefined : parseTtl(exchange.query);
-  const ttlFlag = keepsTtl ? FLAG_KEEP_TTL : ttlMs === undefined ? 0 : FLAG_TTL;
+  const ttl = parseTtl(exchange.query, 'keep');
+  const ttlMs = typeof ttl === 'number' ? ttl : 0;
+  const ttlFlag = ttl === 'keep' ? FLAG_KEEP_TTL : ttl === undefined ? 0 : FLAG_TTL;
   const flags = condition.flags | FLAG_WITH_META | ttlFlag;
-  const base = { ...condition, id: 0, opcode: OP_SET, key, ...(ttlMs ? { ttlMs } : {}), flags };
-  call.collectValue((stored) =>
-    call.execute({ ...base, ...stored }, (response) => writeReply(response, condition.flags)),
-  );
+  const { version = 0n } = condition;
+  call.collectValue(({ value, encoding }) => {
+    const request = { id: 0, opcode: OP_SET, flags, version, ttlMs, encoding, key, value };
+    call.execute(request, (response) => writeReply(response, condition.flags));
+  });
 }
 
 export function deleteValue(call: KeyCall): void {
@@ -69,7 +70,7 @@ export function deleteValue(call: KeyCall): void {
   call.checkQuery([]);
   // DELETE has no if-present flag: it already fails on an absent key.
   const flags = condition.version === undefined ? 0 : condition.flags;
-  const request = { ...condition, id: 0, opcode: OP_DELETE, flags, key };
+  const request = { id: 0, opcode: OP_DELETE, flags, version: condition.version ?? 0n, key };
   call.execute(request, (response) => writeReply(response, condition.flags));
 }
 
@@ -77,13 +78,13 @@ export function touchValue(call: KeyCall): void {
   const { exchange, key } = call;
   call.checkQuery(['ttl']);
   const condition = parseCondition('PATCH', exchange.headers);
-  const isNever = new URLSearchParams(exchange.query).getAll('ttl').join() === 'never';
-  const ttlMs = isNever ? 0 : parseTtl(exchange.query);
+  const ttl = parseTtl(exchange.query, 'never');
+  const ttlMs = ttl === 'never' ? 0 : ttl;
   if (ttlMs === undefined) throw badRequest('expected ?ttl=10s or ?ttl=never');
   // Like DELETE, TOUCH has no if-present flag.
   const versionFlag = condition.version === undefined ? 0 : condition.flags;
-  const flags = versionFlag | FLAG_WITH_META | (isNever ? 0 : FLAG_TTL);
-  const request = { ...condition, id: 0, opcode: OP_TOUCH, flags, key, ttlMs };
+  const flags = versionFlag | FLAG_WITH_META | (ttl === 'never' ? 0 : FLAG_TTL);
+  const request = { id: 0, opcode: OP_TOUCH, flags, version: condition.version ?? 0n, key, ttlMs };
   call.execute(request, (response) => writeReply(response, condition.flags));
 }
 

@@ -2,6 +2,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { MessageChannel } from 'node:worker_threads';
 import type { RemoteEndpoint } from '../../../security/remoteEndpoint.js';
+import { copyShared } from '../../../store/sharedMemoryCopy.js';
 import type { FlowControl, ReplyStream } from '../../backup/streams.js';
 import {
   type ExchangeHost,
@@ -10,13 +11,8 @@ import {
   type RequestHeaders,
   readHeaders,
 } from '../../http/exchange.js';
-import { copyReply } from '../../http/replies.js';
 import { RequestBody } from '../../http/requestBody.js';
 import { clientCertificateOf } from '../tlsAcceptor.js';
-
-export function headersOf({ headers }: IncomingMessage): RequestHeaders {
-  return readHeaders((name) => String(headers[name] ?? ''));
-}
 
 export function remoteEndpointOf({ socket, headers }: IncomingMessage): RemoteEndpoint {
   return {
@@ -43,6 +39,12 @@ function free({ buffer, length }: Uint8Array): void {
     closedPort.postMessage(undefined, [buffer as ArrayBuffer]);
 }
 
+function copyOf(bytes: Uint8Array): Buffer {
+  const copy = Buffer.allocUnsafe(bytes.length);
+  copyShared(copy, 0, bytes);
+  return copy;
+}
+
 export function hasBody({ headers }: IncomingMessage): boolean {
   return (headers['content-length'] ?? '0') !== '0' || headers['transfer-encoding'] !== undefined;
 }
@@ -53,12 +55,14 @@ export class NodeExchange implements HttpExchange {
   readonly query: string;
   readonly headers: RequestHeaders;
   readonly hasBody: boolean;
+  arrival: HttpExchange['arrival'];
   readonly #body: RequestBody;
   readonly #request: IncomingMessage;
   readonly #response: ServerResponse;
   readonly #host: ExchangeHost;
   #abortCallbacks: (() => void)[] = [];
   #ended = false;
+  #hasWrittenHead = false;
 
   constructor(request: IncomingMessage, response: ServerResponse, host: ExchangeHost) {
     const url = request.url ?? '/';
@@ -66,7 +70,7 @@ export class NodeExchange implements HttpExchange {
     this.method = request.method ?? 'GET';
     this.path = queryAt < 0 ? url : url.slice(0, queryAt);
     this.query = queryAt < 0 ? '' : url.slice(queryAt + 1);
-    this.headers = headersOf(request);
+    this.headers = readHeaders(request.headers);
     this.hasBody = hasBody(request);
     this.#body = new RequestBody(this.hasBody);
     this.#request = request;
@@ -83,7 +87,7 @@ export class NodeExchange implements HttpExchange {
   }
 
   #onClose(): void {
-    this.#host.pendingReplies.delete(this);
+    if (this.#hasWrittenHead) this.#host.pendingReplies--;
     if (this.#ended) return;
     this.#ended = true;
     for (const callback of this.#abortCallbacks) callback();
@@ -124,7 +128,7 @@ export class NodeExchange implements HttpExchange {
       this.#writeHead(head.status, head.headers.flat());
       open({
         write: (bytes) => this.#ended || this.#writeCopy(bytes),
-        end: () => this.#finish(() => this.#endWhenSent()),
+        end: () => this.#finish(() => this.#end()),
         abort: () => this.#finish(() => response.destroy()),
       });
     });
@@ -148,39 +152,32 @@ export class NodeExchange implements HttpExchange {
     this.#abortCallbacks = [];
     if (this.hasBody) this.#request.resume();
     // node:http sends asynchronously, and the caller may reuse its buffer before then.
-    const copy = copyReply(reply);
-    if (reply.closesConnection) this.#send(copy);
-    else this.#body.whenRead(() => this.#send(copy));
+    const body = typeof reply.body === 'string' ? reply.body : copyOf(reply.body);
+    if (reply.closesConnection) this.#send(reply, body);
+    else this.#body.whenRead(() => this.#send(reply, body));
   }
 
-  #send(reply: Reply): void {
+  #send(reply: Reply, body: Reply['body']): void {
     if (this.#ended) return;
     this.#ended = true;
-    const { body } = reply;
     const headers: string[] = [];
     for (const [name, value] of reply.headers) headers.push(name, value);
     if (reply.closesConnection) headers.push('connection', 'close');
     const bodyless = reply.status === 204 || reply.status === 304;
     if (!bodyless) headers.push('content-length', String(Buffer.byteLength(body)));
     this.#writeHead(reply.status, headers);
-    if (!bodyless && this.method !== 'HEAD' && body.length > 0) this.#response.write(body);
-    this.#endWhenSent();
+    this.#end(bodyless || this.method === 'HEAD' ? undefined : body);
   }
 
   /** `headers` has names and values in turn. */
   #writeHead(status: number, headers: string[]): void {
-    this.#host.pendingReplies.add(this);
+    this.#hasWrittenHead = true;
+    this.#host.pendingReplies++;
     this.#response.writeHead(status, headers);
   }
 
-  /**
-   * Ends the reply only after the buffer drains. A closing server treats a connection whose reply
-   * has ended as idle, and would drop the unsent part.
-   */
-  #endWhenSent(): void {
-    const response = this.#response;
-    if (response.writableNeedDrain) response.once('drain', () => response.end());
-    else response.end();
+  #end(body?: Reply['body']): void {
+    const response = this.#response.end(body);
     if (!response.writableFinished) response.setTimeout(WRITE_TIMEOUT_MS, () => response.destroy());
   }
 }

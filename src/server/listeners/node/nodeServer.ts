@@ -17,7 +17,7 @@ import { PEER_LINK_HEADER } from '../../../security/remoteEndpoint.js';
 import type { TlsCredentials } from '../../../security/tlsFiles.js';
 import { DirectSocket } from '../../../sockets/directSocket.js';
 import { FrameFastPath } from '../../../sockets/frameFastPath.js';
-import { MAX_HEADER_BYTES } from '../../http/exchange.js';
+import { MAX_HEADER_BYTES, readHeaders } from '../../http/exchange.js';
 import { errorReply } from '../../http/replies.js';
 import { NO_SUBPROTOCOL, offersSubprotocol } from '../../http/subprotocol.js';
 import type { ServerThread } from '../../serverThread.js';
@@ -28,7 +28,7 @@ import { createServer } from '../nodeHttp.js';
 import { PeerAcceptor } from '../peerAcceptor.js';
 import { rejectUpgrade } from '../rejectUpgrade.js';
 import { TlsAcceptor } from '../tlsAcceptor.js';
-import { hasBody, headersOf, NodeExchange, remoteEndpointOf } from './nodeExchange.js';
+import { hasBody, NodeExchange, remoteEndpointOf } from './nodeExchange.js';
 import { NodeSocket } from './nodeSocket.js';
 
 /** Matches uWebSockets.js. */
@@ -55,6 +55,11 @@ export class NodeServer implements SocketServer {
   /** Absent without cluster keys. */
   readonly #peers: PeerAcceptor | undefined;
   #tls: TlsAcceptor | undefined;
+  /**
+   * Requests run together at the end of the tick. But node:http drops the replies to a client that
+   * ends its side, so they cannot wait then, and pipelined ones cannot take a tick each.
+   */
+  readonly #flush = (): void => this.#thread.pipeline.flush();
 
   constructor(thread: ServerThread, tls?: TlsCredentials) {
     if (tls !== undefined) this.replaceTls(tls);
@@ -137,11 +142,10 @@ export class NodeServer implements SocketServer {
    */
   #onRequest(request: IncomingMessage, response: ServerResponse): void {
     const { socket } = request;
-    const pending = this.#pending.get(socket) ?? [];
-    this.#pending.set(socket, pending);
+    const pending = this.#pending.get(socket) ?? this.#onFirstRequest(socket);
     const last = pending.at(-1);
     pending.push(response);
-    response.once('close', () => pending.shift());
+    response.on('close', () => pending.shift());
     const handle = (): void => {
       const exchange = new NodeExchange(request, response, this.#thread);
       this.#thread.router.handle(exchange);
@@ -151,9 +155,19 @@ export class NodeServer implements SocketServer {
     else {
       // Skip the request if the connection closed meanwhile.
       last.once('close', () => {
-        if (!socket.destroyed) this.#guard(handle);
+        if (socket.destroyed) return;
+        this.#guard(handle);
+        this.#flush();
+        request.on('end', this.#flush);
       });
     }
+  }
+
+  #onFirstRequest(socket: Socket): ServerResponse[] {
+    const pending: ServerResponse[] = [];
+    this.#pending.set(socket, pending);
+    socket.prependListener('end', this.#flush);
+    return pending;
   }
 
   #onUpgrade(request: IncomingMessage, stream: Duplex, head: Buffer): void {
@@ -165,7 +179,7 @@ export class NodeServer implements SocketServer {
     const hasKey = this.#peers?.keyOf(request.socket) !== undefined;
     const isPeerLink = hasKey || (this.#thread.hasKeylessPeers && PEER_LINK_HEADER in headers);
     const admission = this.#thread.admit(
-      { headers: headersOf(request), remoteEndpoint: () => remoteEndpointOf(request) },
+      { headers: readHeaders(headers), remoteEndpoint: () => remoteEndpointOf(request) },
       isPeerLink,
     );
     if ('reply' in admission) {

@@ -69,7 +69,7 @@ function upgrade(
   context: unknown,
 ): void {
   const head = {
-    headers: readHeaders((name) => request.getHeader(name)),
+    headers: readHeaders(new Proxy({}, { get: (_, name: string) => request.getHeader(name) })),
     remoteEndpoint: () => remoteEndpointOf(response, request),
   };
   const isPeerLink = thread.hasKeylessPeers && request.getHeader(PEER_LINK_HEADER) !== '';

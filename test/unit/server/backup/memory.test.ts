@@ -56,7 +56,7 @@ async function serve({ harness, deps }: FixtureNode) {
     log: undefined,
   });
   const server = createServer((incoming, response) => {
-    const exchange = new NodeExchange(incoming, response, { guard, pendingReplies: new Set() });
+    const exchange = new NodeExchange(incoming, response, { guard, pendingReplies: 0 });
     const id = exchange.path === ROUTE_BY_ID.restore.path ? 'restore' : 'backUp';
     handlers[id](exchange, ROUTE_BY_ID[id], CLIENT);
   });
