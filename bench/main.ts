@@ -129,7 +129,7 @@ These must be named first, and have their own flags and --help:
   ${PROGRAMS.join(', ')}
 
 Examples:
-  npm run bench                         micro, scale, load and http (about three minutes)
+  npm run bench                         micro, scale, load and http (about four minutes)
   npm run bench -- scale --rounds 5     only the thread scaling benchmark
   npm run bench -- embedded --rounds 5  the in-process cache; also takes --baseline DIR
   npm run bench -- peers                compare with Redis, Valkey and memcached

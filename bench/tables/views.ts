@@ -300,6 +300,7 @@ const VIEWS: Readonly<Record<string, View>> = {
   forwarding: cpuView('forwarding'),
   scale,
   http: latencyView('http'),
+  'http-cpu': cpuView('http'),
   load: latencyView('load'),
   log: latencyView('log'),
   'log-throughput': logThroughput,
