@@ -53,6 +53,7 @@ export abstract class MemberStream {
       ...options.sender,
       clock,
       sendLocal,
+      unsentBytes: () => this.#link.unsentBytes,
       onDropped: (frames) => {
         this.hintDispatcher.abandonBatch();
         this.onDropped(frames);

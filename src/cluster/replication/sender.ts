@@ -24,6 +24,8 @@ import { type LocalStore, WholeValues } from './wholeValues.js';
 
 export interface SenderDeps extends LocalStore {
   readonly limits: OutboxLimits;
+  /** What the link still buffers. A dropped frame leaves the window, but not that buffer. */
+  readonly unsentBytes?: () => number | undefined;
   /** Called with frames that were dropped from the stream. */
   readonly onDropped: (frames: readonly Uint8Array[]) => void;
   /**
@@ -279,8 +281,11 @@ export class Sender {
     const send = this.#send;
     if (send === undefined) return;
     this.#closeFrame();
-    for (let frame = this.#outbox.take(); frame !== undefined; frame = this.#outbox.take())
+    while ((this.#deps.unsentBytes?.() ?? 0) <= this.#deps.limits.window) {
+      const frame = this.#outbox.take();
+      if (frame === undefined) break;
       this.#transmit(frame, send);
+    }
     this.#acknowledge();
   }
 

@@ -410,3 +410,26 @@ describe('replication lag', () => {
     expect([sender.lagMs(1100), sender.lag]).toEqual([0, 0]);
   });
 });
+
+test('a peer that does not read is sent one window, however many frames are dropped', () => {
+  let unsentBytes = 0;
+  const sender = new Sender({
+    ...NO_LOCAL_STORE,
+    limits: { window: 1000, capacity: 2000 },
+    unsentBytes: () => unsentBytes,
+    onDropped: () => {},
+    onFutureTimestamp: () => {},
+    onRejected: () => {},
+  });
+  sender.connect((frame) => {
+    unsentBytes += frame.length;
+  });
+  for (let n = 0; n < 100; n++) {
+    sender.putRequest(new Uint8Array(100));
+    sender.flush();
+  }
+  expect(unsentBytes).toBeLessThanOrEqual(1100);
+  unsentBytes = 0;
+  sender.flush();
+  expect(unsentBytes).toBe(1000);
+});
