@@ -250,7 +250,7 @@ export function configOf(settings: readonly EffectiveSetting[], budget: ProcessB
   const entries = settings.map(({ name, value }) => [name, value]);
   // Every setting is present and has passed the schema that `Values` is derived from.
   const values = Object.fromEntries(entries) as Values;
-  validateSettings(values);
+  validateSettings(values, budget.limitBytes);
   const config = { ...toConfig(values, budget), settings };
   checkPlaintext(config);
   return config;

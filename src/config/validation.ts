@@ -109,6 +109,13 @@ const CLUSTER_ONLY = [
   'bootstrap-expect',
 ] as const;
 
+/** With large values, the hints and repairs after a fault have exceeded a limit of 256 MiB. */
+function checkMemberLimit(values: Values, limitBytes: number): void {
+  const hasSeeds = (values.join ?? values['join-file'] ?? values.discovery) !== undefined;
+  if (!hasSeeds || values['data-dir'] === undefined || limitBytes >= 384 * MIB) return;
+  throw new InputError('a cluster member with a data-dir needs a memory limit of at least 384mb');
+}
+
 function checkGossip(values: Values): void {
   const { port } = values;
   if (port === 65_535 && values['gossip-port'] === undefined && mayGossip(values)) {
@@ -187,12 +194,13 @@ function checkUnsharded(values: Values): void {
   throw new InputError('unsharded-databases requires slots. Set partitioner to hash, or omit it.');
 }
 
-export function validateSettings(values: Values): void {
+export function validateSettings(values: Values, limitBytes: number): void {
   const { host, 'auth-token': authToken, 'users-file': usersFile } = values;
   checkProtectedMode({ host, authToken, usersFile, jwt: toJwtConfig(values) });
   checkGossip(values);
   checkAdvertised(values);
   checkMemory(values);
+  checkMemberLimit(values, limitBytes);
   checkTier(values);
   checkFitsFrame(values, 'max-pipelined');
   checkFitsFrame(values, 'max-backpressure');

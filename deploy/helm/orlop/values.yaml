@@ -62,7 +62,7 @@ resources:
   requests:
     cpu: 1
   limits:
-    # Required, and at least 256Mi. The request defaults to it.
+    # Required, and at least 384Mi, or 256Mi without persistence. The request defaults to it.
     memory: 1Gi
 
 persistence:

@@ -117,6 +117,7 @@ describe('the chart', () => {
 
   it.each([
     [limit('255Mi'), 'resources.limits.memory must be at least 256Mi'],
+    [limit('383Mi'), 'resources.limits.memory must be at least 384Mi'],
     [{ config: { memory: '833mb' } }, 'config.memory must be at most 832Mi'],
     [{ config: { memory: 2 ** 31 } }, 'config.memory must be at most 832Mi'],
     [{ config: { memory: 'much' } }, 'config.memory must be a size'],

@@ -25,7 +25,7 @@ export const EVERYTHING = {
   image: { repository: 'registry.example.com/orlop', digest: `sha256:${'0'.repeat(64)}` },
   imagePullSecrets: [{ name: 'registry' }],
   config: { 'strong-shards': 2, 'data-file-size': 16_777_216 },
-  resources: { limits: { memory: '256Mi' } },
+  resources: { limits: { memory: '384Mi' } },
   persistence: { storageClass: 'fast', annotations: { team: 'shop' } },
   grpc: { enabled: true },
   thrift: { enabled: true },

@@ -72,6 +72,13 @@ test.each([
   expect(Store.attach(handle).events?.ringBytes).toBe(ring * MIB);
 });
 
+test('a member with a data log refuses a limit that it could exceed after a fault', () => {
+  const join = '127.0.0.1:7701';
+  expect(() => configIn(383, { join, dataDir: '/data' })).toThrow('at least 384mb');
+  expect(budgetWarning(configIn(384, { join, dataDir: '/data' }))).toBeUndefined();
+  expect(budgetWarning(configIn(256, { join }))).toBeUndefined();
+});
+
 test('connection limits that cannot fit get a warning', () => {
   expect(budgetWarning(configIn(256, { maxPipelined: '200mb' }))).toMatch(/lower max-pipelined/);
 });

@@ -36,6 +36,8 @@
 {{- $spare := include "orlop.spareBytes" . | int64 }}
 {{- if lt $spare (mul 64 0x100000) }}
 resources.limits.memory must be at least 256Mi
+{{- else if and .Values.persistence.enabled (lt $spare (mul 192 0x100000)) }}
+resources.limits.memory must be at least 384Mi with persistence.enabled
 {{- else if le $memory 0 }}
 config.memory must be a size, such as 512mb or 1.5Gi
 {{- else if gt $memory $spare }}
