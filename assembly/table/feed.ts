@@ -190,10 +190,13 @@ function writeRecordHeader(
   store<u64>(at, u64(length) | (u64(origin) << 32), RECORD_VALUE_LENGTH);
 }
 
-/** Writes the record of an item about to be published; false if the ring is full. */
+/**
+ * Writes the record of an item about to be published; false if the ring is full. A peer's write
+ * gets none if the only consumer is replication, which would skip it.
+ */
 @inline
 export function prepareItem(item: u32): bool {
-  return !feedEnabled || prepareRecordOf(item);
+  return !feedEnabled || (origin != 0 && batchConsumers == FEED_PEERS) || prepareRecordOf(item);
 }
 
 function prepareRecordOf(item: u32): bool {

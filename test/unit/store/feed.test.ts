@@ -243,8 +243,21 @@ describeBuilds('the change feed', (open) => {
     expect(readChanges(peers)).toHaveLength(1);
   });
 
-  test('flags writes from peers so that they are not replicated again', () => {
+  test("omits a peer's value if replication is the only consumer", () => {
     const rig = open(FEED);
+    rig.arena.publish(true, 'peers');
+    rig.permissions = rig.arena.constant('PERMISSIONS_PEER');
+    rig.set('before', 'v');
+    rig.call({ op: OP.MERGE, key: 'told', value: 'v', version: LATER });
+    rig.set('after', 'v');
+    const changes = readChanges(rig.arena.openFeed(0, 'peers'));
+    expect(changes.map(({ key }) => textOf(key))).toEqual(['before', 'after']);
+    expect(rig.meta('told').version).toBe(LATER);
+  });
+
+  test.each(['log', 'watch'] as const)("flags the peers' writes that the %s needs", (consumer) => {
+    const rig = open(FEED);
+    rig.arena.publish(true, consumer);
     rig.arena.publish(true, 'peers');
     const feed = rig.arena.openFeed(0, 'peers');
     const origins = (): boolean[] => {
