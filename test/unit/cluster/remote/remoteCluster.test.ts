@@ -94,6 +94,15 @@ async function serveResync(link: FakeLink, timers: ManualTimers): Promise<void> 
   await new Promise(setImmediate);
 }
 
+function recordOf(key: string, valueLength: number, nowMs: number): FeedReader {
+  const memory = Buffer.from(key + 'v'.repeat(valueLength + 8));
+  const [keyLength, versionAt] = [key.length, key.length + valueLength];
+  memory.writeBigUInt64LE(firstVersionAt(nowMs), versionAt);
+  const fields = { kind: 'set', encoding: 0, expiryMs: 0, keyAt: 0, valueAt: keyLength, versionAt };
+  const record = { ...fields, keyLength, valueLength, memory, view: viewOf(memory) };
+  return record as unknown as FeedReader;
+}
+
 /** With `null`, the seed does not respond. */
 function setUp(
   topology: Topology | null = REMOTE,
@@ -135,14 +144,8 @@ function setUp(
     timers.advance(afterMs);
     cluster.tick(timers.monotonicMs(), 0);
   };
-  const write = (key: string, valueLength = 1): void => {
-    const memory = Buffer.from(key + 'v'.repeat(valueLength + 8));
-    const [keyLength, versionAt] = [key.length, key.length + valueLength];
-    memory.writeBigUInt64LE(firstVersionAt(timers.nowMs()), versionAt);
-    const fields = { kind: 'set', encoding: 0, expiryMs: 0, keyAt: 0, valueAt: keyLength };
-    const record = { ...fields, keyLength, valueLength, memory, view: viewOf(memory), versionAt };
-    cluster.put(record as unknown as FeedReader, timers.nowMs());
-  };
+  const write = (key: string, valueLength = 1): void =>
+    cluster.put(recordOf(key, valueLength, timers.nowMs()), timers.nowMs());
   /** Acknowledges writes until none are left, and returns their keys. */
   const deliver = (link: FakeLink): string[] => {
     const keys: string[] = [];
