@@ -37,6 +37,15 @@ describe('leaders', () => {
     expectSilence(script);
   });
 
+  it.each([1, 2, 3])('are replaced before the election timeout if links break, seed %i', (seed) => {
+    const script = atRest('abc', seed);
+    script.set('a', 'k', 'v');
+    script.world.run(1_000);
+    script.crash('a');
+    script.world.run(900);
+    expect(leadersOf(script)).toMatch(/^[bc]{8}$/);
+  });
+
   it('move to nodes that join, without failing a write or losing a lease', () => {
     const script = atRest('a');
     const keys = Array.from({ length: 200 }, (_, n) => `key ${n}`);

@@ -298,17 +298,19 @@ export class RaftGroups {
       if (this.#quiescent.includes(replica)) continue;
       const { raft, shard } = replica;
       raft.mayCampaign = mayCampaign;
-      const silent = wasQuiescent.includes(replica) && !raft.leader ? raft.leaderId : undefined;
-      // Detecting the failure has taken the place of the minimum election timeout.
-      if (silent !== undefined && this.#mayHaveFailed(silent))
-        for (let n = 0; n < ELECTION_TICKS; n++) raft.tick();
+      const { leaderId = this.#id } = raft;
+      // Heartbeats tell more than gossip does, if there were any.
+      const isSuspected = wasQuiescent.includes(replica) && this.#mayHaveFailed(leaderId);
+      if (leaderId !== this.#id && (isSuspected || !this.#canReach(leaderId))) raft.forgetLeader();
       replica.tick();
       const ticks = raft.leaderId === undefined ? (this.#leaderlessTicks.get(replica) ?? 0) + 1 : 0;
       this.#leaderlessTicks.set(replica, ticks);
-      // After a restart of all nodes, there is no leader to wait a whole election timeout for.
-      const isPreferred = this.wantedIn(shard)[0] === this.#id;
-      const isIdle = raft.leaderId === undefined && raft.role !== 'candidate';
-      if (this.#isCatchingUp && isPreferred && isIdle) raft.campaign();
+      if (ticks === 0 || raft.role === 'candidate') continue;
+      // After a restart of all nodes, or a known failure, there is no leader to wait a whole
+      // election timeout for. Only the first live voter starts early, so no vote is split.
+      const wanted = this.wantedIn(shard);
+      const isDue = wanted[0] === this.#id ? this.#isCatchingUp : ticks < ELECTION_TICKS;
+      if (isDue && wanted.find((id) => !this.#mayHaveFailed(id)) === this.#id) raft.campaign();
     }
     this.#hasTicked = true;
     this.#updateTimer();

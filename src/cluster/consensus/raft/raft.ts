@@ -166,6 +166,11 @@ export class Raft implements LeaderHost {
     this.#isHardStateChanged = true;
   }
 
+  /** Lets a follower vote before its election timeout, until it hears from its leader again. */
+  forgetLeader(): void {
+    this.#leaderId = undefined;
+  }
+
   /** Starts a Pre-Vote round, which cannot disturb a working leader. */
   campaign(): void {
     if (!this.isVoter || !this.mayCampaign || this.#leader !== undefined) return;
