@@ -286,6 +286,12 @@ describe.each(SLOW_SUITE_LISTENERS)('HTTP ($name)', ({ flags }) => {
     expect(received).toMatch(/^HTTP\/1\.1 204 (.*HTTP\/1\.1 200 .*old){2}$/s);
   });
 
+  it('replies in order if an offer is pipelined behind a request', async () => {
+    const put = `PUT ${offered}\r\ncontent-length: 3\r\n\r\nnew`;
+    const received = await sendRaw(server, `${put}GET ${offered}\r\n${offer}\r\n\r\n${lastGet}`);
+    expect(received).toMatch(/^HTTP\/1\.1 204 (.*HTTP\/1\.1 200 .*new){2}$/s);
+  });
+
   // Later versions of node:http drop the request; see `UPGRADE_CONSUMES_BODY`.
   it.runIf(Number.parseInt(process.versions.node, 10) <= 24)(
     'serves a request pipelined behind an HTTP/2 offer with a body',

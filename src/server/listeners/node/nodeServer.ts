@@ -9,6 +9,7 @@ import type { Duplex } from 'node:stream';
 import type { TLSSocket } from 'node:tls';
 import { WebSocket, WebSocketServer } from 'ws';
 import { codeOf } from '../../../base/errors.js';
+import { ignore } from '../../../base/ignore.js';
 import { SlotTable } from '../../../base/slotTable.js';
 import { exchangeKeyProofs } from '../../../cluster/transport/keyProofs.js';
 import { maxUnreadBytes } from '../../../pipeline/limits.js';
@@ -90,7 +91,12 @@ export class NodeServer implements SocketServer {
     this.#server.emit('listening');
     this.#server.on('request', (request, response) => this.#onRequest(request, response));
     this.#server.on('upgrade', (request: IncomingMessage, stream: Duplex, head: Buffer) => {
-      this.#guard(() => this.#onUpgrade(request, stream, head));
+      const upgrade = (): void => this.#guard(() => this.#onUpgrade(request, stream, head));
+      const last = this.#pending.get(request.socket)?.at(-1);
+      if (last === undefined) return upgrade();
+      // Earlier replies still need the socket, whose errors node:http no longer handles.
+      stream.off('error', ignore).on('error', ignore);
+      last.once('close', () => stream.writable && upgrade());
     });
     const { clusterKeys: keys, timers, access } = thread;
     this.#peers =
