@@ -151,6 +151,7 @@ export class Cleanup {
     const { clock, log } = this.#deps;
     const before = this.stats.dropped;
     const changeCount = this.#deps.lane.changeCount();
+    this.#dueMs = clock.monotonicMs() + REPEAT_MS;
     if (changeCount === this.#cleanCount) return;
     this.#runPass('cleanup', (complete) => {
       if (complete) this.#cleanCount = changeCount;

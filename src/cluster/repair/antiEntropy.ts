@@ -266,7 +266,8 @@ export class RepairScheduler {
     const { progress, view } = this.#deps;
     const row = progress.rowOf(id);
     if (row === undefined) return;
-    this.#changeCounts.set(id, changeCounts);
+    // Until the session has completed, no counts equal these.
+    this.#changeCounts.set(id, '');
     this.#running = true;
     const watermark = { id, run: progress.runIdOf(row), round: 0, timeMs: 0 };
     const { version = 0 } = view.topology ?? {};
@@ -276,6 +277,7 @@ export class RepairScheduler {
       // Repair does not cover partitions that are migrating to this node.
       const coversAll = view.previousPlacement === undefined;
       const recordGeneration = (): void => {
+        if (this.#changeCounts.has(id)) this.#changeCounts.set(id, changeCounts);
         const isSameRun = progress.runIdOf(row) === watermark.run;
         if (generation !== undefined && isSameRun && coversAll)
           progress.setRepairedGeneration(row, generation);

@@ -171,6 +171,16 @@ describe('RepairScheduler', () => {
     }
   });
 
+  test('skips no periodic repair while a write is deferred', async () => {
+    const fixture = new Fixture();
+    fixture.b.merge('from ahead', BigInt(fixture.a.rig.nowMs + 86_400_000) << 22n);
+    for (let runs = 1; runs <= 4; runs++) {
+      fixture.advance(600_000);
+      await fixture.completed(runs);
+    }
+    expect(fixture.repairs.stats).toMatchObject({ runs: 4, items: 0 });
+  });
+
   test('repairs again once a deferred future timestamp is acceptable', async () => {
     const fixture = new Fixture();
     fixture.b.merge('from ahead', BigInt(fixture.a.rig.nowMs + 60_000) << 22n);
