@@ -72,7 +72,7 @@ export class AdminService {
   /** The node is treated as standalone until `attachCluster` is called. */
   constructor(sources: MetricSources, deps: AdminServiceDeps) {
     this.#deps = deps;
-    this.#scripts = new NodeScripts(deps.thread.limits.tableBytes);
+    this.#scripts = new NodeScripts(deps.thread.limits.tableBytes, sources.info.threads);
     this.#sources = sources;
     const lagMs = (): number => maxLagMs(this.#sources.peers?.lags() ?? []);
     this.#history = new History({ ...systemRuntime, lagMs });

@@ -88,7 +88,8 @@ export class NodeScripts {
   readonly #loaded: BoundedScripts<string>;
   readonly #remembered: BoundedScripts<string>;
 
-  constructor(tableBytes?: number) {
+  constructor(threadTableBytes = MAX_TABLE_BYTES, threads = 1) {
+    const tableBytes = Math.min(threadTableBytes * Math.max(1, threads), MAX_TABLE_BYTES);
     this.#loaded = new BoundedScripts(scriptCacheBytes(1 / 4, tableBytes));
     this.#remembered = new BoundedScripts(scriptCacheBytes(1 / 16, tableBytes));
   }
