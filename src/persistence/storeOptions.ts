@@ -1,5 +1,4 @@
 /** The size and the lanes of a node's store, from its settings. */
-
 import { type Config, feedBytes } from '../config/config.js';
 import { eventRingBytes } from '../config/processBudget.js';
 import type { TierOptions } from '../store/arena.js';

@@ -1,8 +1,7 @@
 /** Applies the firewall's rules about addresses, connection caps, rates and failed logins. */
-
 import { createHmac } from 'node:crypto';
 import type { Clock } from '../base/clock.js';
-import { memoize } from '../base/memoize.js';
+import { cached, memoize } from '../base/memoize.js';
 import type { Rule } from './audit.js';
 import type { FirewallRules, Quota } from './firewallFile.js';
 import { AddressRanges, clientBehind, type IpAddress, networkOf, parseIp } from './ipAddresses.js';
@@ -35,7 +34,6 @@ export const DEFAULT_RULES: FirewallRules = {
   'login-backoff': { failures: 10, 'max-delay': 60_000 },
 };
 
-const MAX_CACHED = 4096;
 /** HTTP checks the address of its connection at every request. */
 const parsePeer = memoize(parseIp);
 
@@ -81,19 +79,16 @@ export class Firewall {
   }
 
   #limitsOf(name: string, defaults: Quota, own?: Quota): ClientLimits {
-    const cached = this.#limits.get(name);
-    if (cached !== undefined) return cached;
-    const quota = { ...defaults, ...own };
-    const perSecond = quota['requests-per-second'];
-    const burst = own?.burst ?? own?.['requests-per-second'] ?? quota.burst;
-    const limits = {
-      key: this.#tables.keyOf(name),
-      maxConnections: quota.connections,
-      rate: perSecond === undefined ? undefined : { perSecond, burst: burst ?? perSecond },
-    };
-    if (this.#limits.size >= MAX_CACHED) this.#limits.clear();
-    this.#limits.set(name, limits);
-    return limits;
+    return cached(this.#limits, name, () => {
+      const quota = { ...defaults, ...own };
+      const perSecond = quota['requests-per-second'];
+      const burst = own?.burst ?? own?.['requests-per-second'] ?? quota.burst;
+      return {
+        key: this.#tables.keyOf(name),
+        maxConnections: quota.connections,
+        rate: perSecond === undefined ? undefined : { perSecond, burst: burst ?? perSecond },
+      };
+    });
   }
 
   /** Milliseconds until an address may try to log in again; 0 if it may now. */

@@ -16,3 +16,10 @@ export function copyShared(target: Uint8Array, at: number, source: Uint8Array): 
   if (source.length < MIN_NATIVE_BYTES) target.set(source, at);
   else fill.call(target, source, at, at + source.length);
 }
+
+/** A copy that retains no larger message. It is from Node's pool if it is small. */
+export function copyOfShared(source: Uint8Array): Buffer {
+  const copy = Buffer.allocUnsafe(source.length);
+  copyShared(copy, 0, source);
+  return copy;
+}

@@ -11,7 +11,6 @@ import {
   FLAG_EXPIRY,
   FLAG_TOMBSTONE,
   FLAG_VERSION,
-  ID_AT,
   OP_CLEAR,
   OP_MERGE,
   REQUEST_ENCODING_AT,
@@ -76,9 +75,4 @@ export function encodeReplicatedWrite(
   // Key and value are contiguous in both the record and the request.
   if (dataBytes <= LOOP_BYTES) copyView(view, keyAt, record.view, dataAt, dataAt + dataBytes);
   else copyShared(bytes, keyAt, record.memory.subarray(dataAt, dataAt + dataBytes));
-}
-
-/** Overwrites the id of the request at offset `at`. */
-export function setRequestId(writer: FrameWriter, at: number, id: number): void {
-  writer.view.setUint32(at + ID_AT, id, true);
 }

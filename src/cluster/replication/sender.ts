@@ -18,8 +18,9 @@
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { FIRST_ERROR, STATUS } from '../../protocol/status.js';
+import { ID_AT } from '../../protocol/wire.js';
 import { Outbox, type OutboxLimits } from './outbox.js';
-import { encodeReplicatedWrite, type FeedRecord, setRequestId } from './replicatedWrite.js';
+import { encodeReplicatedWrite, type FeedRecord } from './replicatedWrite.js';
 import { type LocalStore, WholeValues } from './wholeValues.js';
 
 export interface SenderDeps extends LocalStore {
@@ -173,7 +174,7 @@ export class Sender {
     this.#closeFrameIfNeeded(request.length);
     const { at } = this.#open;
     this.#open.data(request);
-    setRequestId(this.#open, at, this.#idOf(this.#outbox.end));
+    this.#open.view.setUint32(at + ID_AT, this.#idOf(this.#outbox.end), true);
     this.#afterAppend();
   }
 

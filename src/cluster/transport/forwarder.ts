@@ -262,8 +262,8 @@ export class Forwarder {
 
   #flush(peer: PeerConnection): void {
     if (peer.send === undefined) return;
-    for (const frame of peer.waiting) peer.send(frame);
-    this.#clearWaiting(peer);
+    for (const frame of peer.waiting.splice(0)) peer.send(frame);
+    peer.waitingBytes = 0;
     this.#finishFrame(peer);
   }
 
@@ -277,11 +277,6 @@ export class Forwarder {
       peer.waiting.push(frame.slice());
       peer.waitingBytes += frame.length;
     }
-  }
-
-  #clearWaiting(peer: PeerConnection): void {
-    peer.waiting = [];
-    peer.waitingBytes = 0;
   }
 
   #onResponses(peer: PeerConnection, responses: ResponseReader): void {
@@ -302,7 +297,8 @@ export class Forwarder {
     const failed = inOrder(peer.pending.values());
     for (const { id } of failed) peer.pending.take(id);
     peer.frame.clear(FRAME_BYTES);
-    this.#clearWaiting(peer);
+    peer.waiting = [];
+    peer.waitingBytes = 0;
     failBatches(peer, Number.POSITIVE_INFINITY);
     for (const request of failed) request.callback(undefined);
   }

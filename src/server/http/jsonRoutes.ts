@@ -5,7 +5,6 @@
  */
 
 import type { z } from 'zod';
-import { withoutCharge } from '../../base/workBudget.js';
 import { InvalidArgumentError } from '../../protocol/errors.js';
 import type { RouteId } from '../../protocol/http/httpRoutes.js';
 import { clearRequest } from '../../protocol/requestBuilders.js';
@@ -62,7 +61,6 @@ function batch(json: JsonCall, kind: Operation['kind'], schema: z.ZodType<{ item
     throw overBudget;
   }
   exchange.onAborted(() => session.close());
-  withoutCharge(() => pipeline.flush());
 }
 
 function increment({ call, body }: JsonCall): void {

@@ -29,7 +29,7 @@ import {
   OP_SET,
   OP_TOUCH,
 } from '../../protocol/wire.js';
-import { copyShared } from '../../store/sharedMemoryCopy.js';
+import { copyOfShared } from '../../store/sharedMemoryCopy.js';
 import { scanCost, shapeOf } from './jsonShape.js';
 
 export const OPCODES = {
@@ -163,16 +163,9 @@ export function requestOf(operation: Operation): Request {
   };
 }
 
-/** A copy for each value, from Node's pool if it is small: one must not retain a whole message. */
-function copyBody({ bytes, bodyAt, bodyEnd }: ResponseReader): Uint8Array {
-  const copy = Buffer.allocUnsafe(bodyEnd - bodyAt);
-  copyShared(copy, 0, bytes.subarray(bodyAt, bodyEnd));
-  return copy;
-}
-
 /** The result for the current response. */
 export function resultOf(response: ResponseReader): OperationResult {
-  const { status, opcode, bytes, bodyAt, bodyEnd } = response;
+  const { status, opcode, encoding, bytes, bodyAt, bodyEnd } = response;
   const hasBody = status === STATUS.OK && response.hasValue;
   const isCounter = opcode === OP_INCR;
   return {
@@ -182,7 +175,7 @@ export function resultOf(response: ResponseReader): OperationResult {
     counter: hasBody && isCounter ? BigInt(readText(bytes, bodyAt, bodyEnd)) : undefined,
     value:
       hasBody && !isCounter
-        ? typedValueOf({ value: copyBody(response), encoding: response.encoding })
+        ? typedValueOf({ value: copyOfShared(bytes.subarray(bodyAt, bodyEnd)), encoding })
         : undefined,
   };
 }

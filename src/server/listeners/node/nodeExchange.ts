@@ -2,7 +2,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { MessageChannel } from 'node:worker_threads';
 import type { RemoteEndpoint } from '../../../security/remoteEndpoint.js';
-import { copyShared } from '../../../store/sharedMemoryCopy.js';
+import { copyOfShared } from '../../../store/sharedMemoryCopy.js';
 import type { FlowControl, ReplyStream } from '../../backup/streams.js';
 import {
   type ExchangeHost,
@@ -37,12 +37,6 @@ closedPort.close();
 function free({ buffer, length }: Uint8Array): void {
   if (length > 0 && length === buffer.byteLength)
     closedPort.postMessage(undefined, [buffer as ArrayBuffer]);
-}
-
-function copyOf(bytes: Uint8Array): Buffer {
-  const copy = Buffer.allocUnsafe(bytes.length);
-  copyShared(copy, 0, bytes);
-  return copy;
 }
 
 export function hasBody({ headers }: IncomingMessage): boolean {
@@ -152,7 +146,7 @@ export class NodeExchange implements HttpExchange {
     this.#abortCallbacks = [];
     if (this.hasBody) this.#request.resume();
     // node:http sends asynchronously, and the caller may reuse its buffer before then.
-    const body = typeof reply.body === 'string' ? reply.body : copyOf(reply.body);
+    const body = typeof reply.body === 'string' ? reply.body : copyOfShared(reply.body);
     if (reply.closesConnection) this.#send(reply, body);
     else this.#body.whenRead(() => this.#send(reply, body));
   }
