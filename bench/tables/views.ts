@@ -298,6 +298,7 @@ const VIEWS: Readonly<Record<string, View>> = {
   commands,
   collections: cpuView('collections'),
   forwarding: cpuView('forwarding'),
+  'redis-cluster': cpuView('redis-cluster'),
   scale,
   http: latencyView('http'),
   'http-cpu': cpuView('http'),
