@@ -15,7 +15,7 @@ export const PINNED_SEEDS: Readonly<Record<string, number>> = {
   'dot-by-node-name': 1,
   'lower-epoch-accepted': 1,
   'stale-reads': 1,
-  'relayed-write-resent': 4,
+  'relayed-write-resent': 1,
   'master-without-handover': 1,
   'dead-master-resumes': 5,
   'accepted-before-sync': 1,
