@@ -76,8 +76,9 @@ test.each(SETUPS)(
       if (name !== 'fifo')
         expect(node.hitRatio() - node.hitRatio(rig), REPLAY).toBeLessThan(isOrderly ? 1.5 : 3);
       expect(stores, REPLAY).toBe(1);
-      // LFU ages its items by the requests that load them.
-      const kept = keptShare(ranksOf(node.rig), ranksOf(rig), name === 'lfu' ? 1 : 0);
+      // LFU ages its items by the requests that load them. One tick of a TinyLFU clock shifts the
+      // ranks of a whole region, and keeps their order.
+      const kept = keptShare(ranksOf(node.rig), ranksOf(rig), name.endsWith('lfu') ? 1 : 0);
       if (isOrderly) expect(kept, REPLAY).toBeGreaterThan(0.85);
       // A peer must not bring back what the node had evicted.
       expect(watermarkOf(rig, 'absent'), REPLAY).toBeGreaterThan(0n);
