@@ -25,7 +25,7 @@ import { type LocalStore, WholeValues } from './wholeValues.js';
 
 export interface SenderDeps extends LocalStore {
   readonly limits: OutboxLimits;
-  /** What the link still buffers. A dropped frame leaves the window, but not that buffer. */
+  /** The bytes in the link's buffer. A dropped frame leaves the window, but not that buffer. */
   readonly unsentBytes?: () => number | undefined;
   /** Called with frames that were dropped from the stream. */
   readonly onDropped: (frames: readonly Uint8Array[]) => void;
