@@ -1,4 +1,5 @@
 /** Writers that load a node until it dies and record every write in the oracle. */
+import { setTimeout as sleep } from 'node:timers/promises';
 import { type Random, seededRandom } from '../../../src/base/random.js';
 import type { Request } from '../../../src/protocol/request.js';
 import { STATUS } from '../../../src/protocol/status.js';
@@ -204,6 +205,21 @@ export class Writer {
       return undefined;
     });
   }
+}
+
+/**
+ * Starts the writers, and resolves at the first acknowledged write, or when all have failed. A
+ * crash that is timed from then on hits a node under load, however long it has taken to connect.
+ */
+export async function startWriters(
+  writers: readonly Writer[],
+  url: string,
+  results: Results,
+): Promise<{ readonly ended: Promise<unknown> }> {
+  const { acked } = results;
+  const ended = Promise.all(writers.map((writer) => writer.run(url))).then(() => true);
+  while (results.acked === acked) if (await Promise.race([ended, sleep(1, false)])) break;
+  return { ended };
 }
 
 /** Records the next edit of a large list in its oracle, and returns the request to send. */

@@ -19,7 +19,7 @@ import {
   recordFailure,
   recordVerdict,
 } from '../oracle.js';
-import { readBack, Writer } from '../writers.js';
+import { readBack, startWriters, Writer } from '../writers.js';
 
 export interface KillOptions {
   readonly fsync: FsyncPolicy;
@@ -28,7 +28,7 @@ export interface KillOptions {
   readonly writers: number;
   /** The number of keys with requests in flight, per writer. */
   readonly depth: number;
-  /** The maximum time until the kill. */
+  /** The maximum time from the first acknowledged write until the kill. */
   readonly maxMs: number;
   /** Encrypts the log and checks that its files contain no plaintext. */
   readonly encrypted?: boolean;
@@ -154,11 +154,11 @@ async function killWhileWriting(
   results: Results,
   lifeMs: number,
 ): Promise<number> {
-  const runWorkloadOnDevice = writers.map((writer) => writer.run(server.url));
+  const { ended } = await startWriters(writers, server.url, results);
   await pause(lifeMs);
   const crashMs = performance.now();
   const { signal } = await server.stop('SIGKILL');
   if (signal === 'SIGKILL') results.faultsFired++;
-  await Promise.all(runWorkloadOnDevice);
+  await ended;
   return crashMs;
 }

@@ -11,7 +11,7 @@ import type { FsyncPolicy } from '../../../../src/config/config.js';
 import type { TestServer } from '../../../e2e/support/server.js';
 import { pause, startNode, withFolder } from '../node.js';
 import { emptyResults, type Results } from '../oracle.js';
-import { Writer } from '../writers.js';
+import { startWriters, Writer } from '../writers.js';
 import { checkKeys } from './kill.js';
 
 const IMAGE_BYTES = 256 * 1024 * 1024;
@@ -93,13 +93,13 @@ async function runCycles(
       break;
     }
     const monitor = new SyncMonitor(server);
-    const runWorkloadOnDevice = writers.map((writer) => writer.run(server.url));
+    const { ended } = await startWriters(writers, server.url, results);
     await pause(random.below(maxMs));
     crashMs = performance.now();
     run('python3', '-c', SHUTDOWN, mount);
     results.faultsFired++;
     await server.stop('SIGKILL');
-    await Promise.all(runWorkloadOnDevice);
+    await ended;
     // Data written during one sync is durable only after the next, which may not have finished.
     const syncMs = monitor.stop();
     allowedMs = allowedLossMs(fsync, syncMs);
