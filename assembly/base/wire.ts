@@ -79,6 +79,8 @@ export const ENCODING_MSGPACK: u32 = 2;
 export const ENCODING_JSON: u32 = 3;
 export const ENCODING_PROTOBUF: u32 = 4;
 export const ENCODING_CUSTOM: u32 = 5;
+/** A bit beside the encoding: a client has compressed the value. */
+export const ENCODING_GZIP: u32 = 8;
 /** The item type is the high nibble of the encoding byte; a plain value has type 0. */
 export const TYPE_MASK: u32 = 0xf0;
 export const TYPE_SIBLINGS: u32 = 0x10;

@@ -11,13 +11,14 @@ import {
 } from "../base/permissions";
 import { readOnlyStatus } from "../base/readOnly";
 import {
-  FLAG_CURSOR, FLAG_DELTA, FLAG_EDIT_RECORD, FLAG_EXPIRY, FLAG_IF_ABSENT, FLAG_IF_PRESENT,
-  FLAG_INITIAL, FLAG_INSPECT, FLAG_IN_USE, FLAG_KEEP_TTL, FLAG_LIMIT, FLAG_LOCATION, FLAG_NO_VALUE,
-  FLAG_PEEK, FLAG_RANK, FLAG_RETURN_OLD, FLAG_TOMBSTONE, FLAG_TTL, FLAG_USAGE, FLAG_VERSION,
-  FLAG_WITH_EXPIRY, FLAG_WITH_META, FLAG_WITH_RANK, OP_CLEAR, OP_DELETE, OP_DROP_STUB, OP_FILL,
-  OP_GET, OP_HELLO, OP_INCR, OP_LEASE, OP_LOCATE, OP_MERGE, OP_PING, OP_PROMOTE, OP_PURGE, OP_SCAN,
-  OP_SET, OP_TOUCH, SCAN_LIMIT_MAX, STATUS_BAD_NAMESPACE, STATUS_BAD_REQUEST, STATUS_FORBIDDEN,
-  STATUS_OK, STATUS_TIMEOUT, STATUS_UNSUPPORTED, TYPE_MASK, TYPE_SORTED_SET, TYPE_TAGGED,
+  ENCODING_GZIP, FLAG_CURSOR, FLAG_DELTA, FLAG_EDIT_RECORD, FLAG_EXPIRY, FLAG_IF_ABSENT,
+  FLAG_IF_PRESENT, FLAG_INITIAL, FLAG_INSPECT, FLAG_IN_USE, FLAG_KEEP_TTL, FLAG_LIMIT,
+  FLAG_LOCATION, FLAG_NO_VALUE, FLAG_PEEK, FLAG_RANK, FLAG_RETURN_OLD, FLAG_TOMBSTONE, FLAG_TTL,
+  FLAG_USAGE, FLAG_VERSION, FLAG_WITH_EXPIRY, FLAG_WITH_META, FLAG_WITH_RANK, OP_CLEAR, OP_DELETE,
+  OP_DROP_STUB, OP_FILL, OP_GET, OP_HELLO, OP_INCR, OP_LEASE, OP_LOCATE, OP_MERGE, OP_PING,
+  OP_PROMOTE, OP_PURGE, OP_SCAN, OP_SET, OP_TOUCH, SCAN_LIMIT_MAX, STATUS_BAD_NAMESPACE,
+  STATUS_BAD_REQUEST, STATUS_FORBIDDEN, STATUS_OK, STATUS_TIMEOUT, STATUS_UNSUPPORTED, TYPE_MASK,
+  TYPE_SORTED_SET, TYPE_TAGGED,
 } from "../base/wire";
 import { isSampled, sampleWrite } from "../memory/keySample";
 import { isCollection } from "../memory/packed";
@@ -61,7 +62,7 @@ const SCAN_FLAGS: u32 = FLAG_CURSOR | FLAG_LIMIT | FLAG_PEEK | FLAG_WITH_META | 
   | FLAG_WITH_RANK | FLAG_IN_USE;
 /** The highest consistency level. The coordinator enforces levels; the core only validates them. */
 export const LEVEL_MAX: u32 = 3;
-/** The highest kind of a plain value: type 0 and ENCODING_CUSTOM. */
+/** The highest kind of an uncompressed plain value: type 0 and ENCODING_CUSTOM. */
 export const KIND_MAX: u32 = 5;
 
 @inline
@@ -204,6 +205,7 @@ function isOwn(permissions: u32): bool {
 function isKindValid(op: u32, permissions: u32): bool {
   if (kind() <= KIND_MAX) return true;
   if (op == OP_CLEAR) return kind() < CLEAR_TARGETS;
+  if ((kind() ^ ENCODING_GZIP) <= KIND_MAX) return op == OP_SET || op == OP_FILL || op == OP_MERGE;
   if (kind() == TYPE_TAGGED) return op == OP_GET || op == OP_MERGE || commandFor(op) == COMMAND_SET;
   if ((kind() & ~TYPE_MASK) != 0 || kind() > TYPE_SORTED_SET) return false;
   return op == OP_GET || op == OP_MERGE || (op == OP_SET && isOwn(permissions));

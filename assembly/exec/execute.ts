@@ -20,7 +20,7 @@ import { alignUp, inboxAt_ } from "../base/layout";
 import { refreshReadOnlyStatus } from "../base/readOnly";
 import {
   BUSY_AFTER_MS, CLOSE_MALFORMED, FLAG_IF_ABSENT, FLAG_INSPECT, FLAG_RETURN_OLD, OP_GET, OP_SET,
-  STATUS_BAD_REQUEST, STATUS_BUSY, STATUS_NOT_FOUND, STATUS_VERSION_MISMATCH,
+  STATUS_BAD_REQUEST, STATUS_BUSY, STATUS_NOT_FOUND, STATUS_VERSION_MISMATCH, TYPE_MASK,
 } from "../base/wire";
 import { chargeBudget, isBudgetSpent, resetBudget } from "../base/workBudget";
 import { sealFull } from "../memory/allocator";
@@ -35,7 +35,7 @@ import { setLookupHint } from "../table/table";
 import { beginBatch, endBatch } from "../policy/policy";
 import { cleanIncrementally, cleanOnDemand } from "../eviction/cleaner";
 import { clearQuotaSweepPause, isQuotaSweepPaused } from "../eviction/sweep";
-import { KIND_MAX, dispatch, reject, waitedMs } from "../commands/dispatch";
+import { dispatch, reject, waitedMs } from "../commands/dispatch";
 import { isSummarized, summarize, summarizeMiss } from "../commands/messageSummary";
 import { DONE as COMMAND_DONE, ON_DISK } from "../commands/outcome";
 import { pendingReadsFull, resetPendingReads } from "../commands/pendingReads";
@@ -247,7 +247,7 @@ function summarizeSlot(op: u32, size: u32): void {
   const status = takeStatus();
   // A client creates the token of a tag with both flags.
   const mayCreateTag = (~flags & (FLAG_IF_ABSENT | FLAG_RETURN_OLD)) == 0;
-  if (status > STATUS_VERSION_MISMATCH || kind() > KIND_MAX || mayCreateTag) return;
+  if (status > STATUS_VERSION_MISMATCH || (kind() & TYPE_MASK) != 0 || mayCreateTag) return;
   if (op == OP_GET && (flags & FLAG_INSPECT) != 0) return;
   summarize(currentMessage(), op, size, keyAt, keyLength);
   if (op == OP_GET && status == STATUS_NOT_FOUND) summarizeMiss(currentMessage());

@@ -35,6 +35,7 @@ export type { NearCacheOptions } from './nearCache/options.js';
 export type {
   CallOptions,
   ClientOptions,
+  CompressOptions,
   Credentials,
   CredentialsProvider,
   TlsOptions,

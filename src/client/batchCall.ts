@@ -15,6 +15,8 @@ export interface Batch<T> {
   keyAt(index: number): Key;
   /** The request at `index`. It is consumed before the next call, so the object may be reused. */
   request(index: number): Request;
+  /** Builds all requests of a batch of writes now; `request` then returns these objects. */
+  buildAll?(): readonly Request[];
   /** Records the response for `index`, or throws the error for its status. */
   accept(index: number, response: ResponseReader): void;
   /** The result, once all responses have been accepted. */
@@ -67,6 +69,10 @@ export class BatchCall<T> implements Call {
 
   /** Copies nothing: the arguments of a batch must not change until its promise settles. */
   copyArguments(): void {}
+
+  requests(): readonly Request[] {
+    return this.#batch?.buildAll?.() ?? [];
+  }
 
   writeTo(outlet: RequestSink): boolean {
     const batch = this.#batch;

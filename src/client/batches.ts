@@ -83,6 +83,7 @@ class WriteBatch<T> implements Batch<number> {
   readonly #items: readonly T[];
   readonly #keyOf: (item: T) => Key;
   readonly #requestOf: (item: T) => Request;
+  #built: Request[] | undefined;
   #applied = 0;
 
   constructor(items: readonly T[], keyOf: (item: T) => Key, requestOf: (item: T) => Request) {
@@ -97,7 +98,12 @@ class WriteBatch<T> implements Batch<number> {
   }
 
   request(index: number): Request {
-    return this.#requestOf(this.#items[index] as T);
+    return this.#built?.[index] ?? this.#requestOf(this.#items[index] as T);
+  }
+
+  buildAll(): readonly Request[] {
+    this.#built = this.#items.map(this.#requestOf);
+    return this.#built;
   }
 
   accept(_place: number, response: ResponseReader): void {

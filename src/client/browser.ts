@@ -6,6 +6,7 @@ import { InvalidArgumentError } from '../protocol/errors.js';
 import { browserSocket } from './browserSocket.js';
 import { type Client, createClient } from './client.js';
 import type { ClientOptions } from './options.js';
+import { streamGzip } from './streamGzip.js';
 
 export * from './api.js';
 
@@ -13,6 +14,7 @@ const runtime = {
   clock: clockOf(performance),
   timers: systemTimers,
   random: systemRandom,
+  gzip: streamGzip,
   openSocket: browserSocket,
 };
 

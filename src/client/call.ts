@@ -32,6 +32,8 @@ export interface Call {
   readonly queuedBytes: number;
   /** Copies the caller's buffers, which may be modified while the call is queued. */
   copyArguments(): void;
+  /** The requests that may have a value, to be changed before sending. Throws like `put`. */
+  requests?(): readonly Request[];
   /** Writes requests while `sink` has capacity; true when all are written. Throws like `put`. */
   writeTo(outlet: RequestSink): boolean;
   /** Delivers the reader's current response, which belongs to request `index`. */

@@ -32,6 +32,7 @@ import { ResponseReader } from '../protocol/responseReader.js';
 import { MAX_DEADLINE_MS } from '../protocol/wire.js';
 import type { Call, RequestSink } from './call.js';
 import { CallQueue } from './callQueue.js';
+import { hasCompressedValue, settleDecompressed } from './compression.js';
 import { Connection, type ConnectionOwner } from './connection.js';
 import { DeadlineTimer } from './deadlineTimer.js';
 import { FrameBuilder } from './frameBuilder.js';
@@ -42,7 +43,7 @@ import { Keepalive, PING_ID } from './keepalive.js';
 import { LoginRenewal, RENEWAL_ID } from './loginRenewal.js';
 import type { ExpectedIdentity } from './nodeIdentity.js';
 import type { Settings } from './options.js';
-import type { Runtime } from './runtime.js';
+import type { Gzip, Runtime } from './runtime.js';
 
 /** Observes the lifecycle of a dispatcher's connection. */
 export interface ConnectionObserver {
@@ -76,6 +77,7 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
   readonly #settings: Settings;
   readonly #clock: Clock;
   readonly #timers: Timers;
+  readonly #gzip: Gzip | undefined;
   readonly #scheduleFlush: () => void;
   readonly #connection: Connection;
   readonly #inFlight = new InFlightTable();
@@ -117,6 +119,7 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
     this.#held = new HeldRequests(settings.hedgeMs);
     this.#clock = runtime.clock;
     this.#timers = runtime.timers;
+    this.#gzip = runtime.gzip;
     this.#scheduleFlush = coalesce(runtime.timers, () => this.#flush());
     this.#deadlines = new DeadlineTimer(runtime.clock, runtime.timers, (nowMs) =>
       this.#expire(nowMs),
@@ -392,7 +395,9 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
     const call = this.#inFlight.release(reader.id);
     if (call === undefined)
       throw new ProtocolError(`received a response with unknown request id ${reader.id}`);
-    if (!call.done) call.settle(index, reader);
+    if (call.done) return;
+    if (this.#gzip === undefined || !hasCompressedValue(reader)) call.settle(index, reader);
+    else settleDecompressed(this.#gzip, call, index, reader);
   }
 
   /** Fails overdue calls and returns the earliest remaining deadline. */

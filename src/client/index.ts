@@ -2,6 +2,7 @@
 import { performance } from 'node:perf_hooks';
 import { clockOf } from '../base/clock.js';
 import { systemRandom } from '../base/random.js';
+import { zlibGzip } from '../base/zlibGzip.js';
 import { type Client, createClient } from './client.js';
 import { nodeSockets } from './nodeSocket.js';
 import { nodeTimers } from './nodeTimers.js';
@@ -14,6 +15,7 @@ const runtime = {
   clock: clockOf(performance),
   timers: nodeTimers,
   random: systemRandom,
+  gzip: zlibGzip,
 };
 
 /**

@@ -1,7 +1,7 @@
 /** Client options, with their defaults and validation. */
 
 import { DATABASE_RULE, isDatabase } from '../base/databases.js';
-import { KIB, MIB } from '../base/sizes.js';
+import { KIB, MIB, parseSize } from '../base/sizes.js';
 import { checkOptions } from '../protocol/arguments.js';
 import {
   type ConsistencyLevel,
@@ -59,6 +59,12 @@ export interface TlsOptions {
 }
 
 export type TlsProvider = () => TlsOptions | Promise<TlsOptions>;
+
+/** The `compress` option of `connect`. */
+export interface CompressOptions {
+  /** Larger values are compressed: bytes, or a string such as `'4kb'`. Default: `'1kb'`. */
+  readonly above?: number | string | undefined;
+}
 
 /** Options of `connect`. Times and sizes must be above 0 and at most 2^31 - 1. */
 export interface ClientOptions<V = unknown> {
@@ -144,6 +150,11 @@ export interface ClientOptions<V = unknown> {
   readonly zone?: string | undefined;
   /** How values are encoded; `withSerializer` adds others to a client. Default: `'msgpack'`. */
   readonly serializer?: SerializerOption<V> | undefined;
+  /**
+   * Stores large values of the cache as gzip, if that makes them smaller. Every client reads them,
+   * with or without this option. Default: off.
+   */
+  readonly compress?: CompressOptions | undefined;
   /** Receives connection and topology events. */
   readonly onEvent?: EventListener | undefined;
 }
@@ -162,7 +173,7 @@ export interface CallOptions {
 
 type Defaulted = Omit<
   ClientOptions,
-  'tls' | 'token' | 'credentials' | 'onEvent' | 'serializer' | 'nearCache' | 'level'
+  'tls' | 'token' | 'credentials' | 'onEvent' | 'serializer' | 'nearCache' | 'level' | 'compress'
 >;
 
 /** Client options with defaults applied. */
@@ -171,6 +182,7 @@ export type Settings = { readonly [Name in keyof Defaulted]-?: NonNullable<Defau
   readonly onEvent: EventListener | undefined;
   readonly nearCache?: NearCacheSettings | undefined;
   readonly level?: ConsistencyLevel | undefined;
+  readonly compressAboveBytes?: number | undefined;
   /** The `session` option was not given. */
   readonly isSessionImplied: boolean;
   /** A function supplies the token or the certificate, so a refused login is not final. */
@@ -214,6 +226,7 @@ const OPTION_NAMES: ReadonlySet<string> = new Set([
   'serializer',
   'nearCache',
   'level',
+  'compress',
 ]);
 
 /** Checks that a number is positive and fits a timer. Throws `InvalidArgumentError`. */
@@ -249,6 +262,18 @@ function resolveToken({ token, credentials }: ClientOptions, urlToken = ''): Set
   return typeof credentials === 'function' ? credentials : credentialsToken(credentials);
 }
 
+function resolveCompress(options: CompressOptions | undefined): number | undefined {
+  if (options === undefined) return undefined;
+  if (typeof options !== 'object' || options === null)
+    throw new InvalidArgumentError("compress must be an object, such as { above: '1kb' }");
+  checkOptions(options, new Set(['above']));
+  try {
+    return parseSize(options.above ?? KIB);
+  } catch (cause) {
+    throw new InvalidArgumentError("compress.above must be a size, such as '1kb'", { cause });
+  }
+}
+
 /** Applies defaults and validates. Throws `InvalidArgumentError` for unknown or invalid options. */
 export function resolveOptions(options: ClientOptions, urlToken: string | undefined): Settings {
   checkOptions(options, OPTION_NAMES);
@@ -264,6 +289,7 @@ export function resolveOptions(options: ClientOptions, urlToken: string | undefi
     mayCredentialsChange: typeof token === 'function' || typeof options.tls === 'function',
     liveness: new Liveness(),
     nearCache,
+    compressAboveBytes: resolveCompress(options.compress),
     token,
     onEvent: options.onEvent,
   } as Settings;

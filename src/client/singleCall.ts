@@ -69,6 +69,10 @@ export class SingleCall<T> implements Call {
     }
   }
 
+  requests(): readonly Request[] {
+    return this.#request === undefined ? [] : [this.#request];
+  }
+
   writeTo(outlet: RequestSink): boolean {
     const request = this.#request;
     if (request === undefined) return true;

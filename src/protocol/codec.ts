@@ -17,7 +17,14 @@ import {
 import type { Serializer, SerializerOption } from './serializer.js';
 import { textBytes } from './text.js';
 import { formatOf, type TypedValue, toStoredValue, typedValueOf } from './typedValue.js';
-import { type Decode, decodeJson, decodeValue, PackedValue, readTypedValue } from './value.js';
+import {
+  type Decode,
+  decodeJson,
+  decodeValue,
+  PackedValue,
+  readTypedValue,
+  requireUncompressed,
+} from './value.js';
 import { toJsonData } from './valueValidation.js';
 import { ENCODING_JSON } from './wire.js';
 
@@ -80,7 +87,10 @@ const RAW_CODEC = createCodec(
     if (isBytes((value as TypedValue | undefined)?.data)) return pack(value as TypedValue);
     throw new InvalidArgumentError('a raw value must be { encoding, data }, with bytes as data');
   },
-  (bytes, at, end, encoding) => typedValueOf({ value: copyBytes(bytes, at, end), encoding }),
+  (bytes, at, end, encoding) => {
+    requireUncompressed(encoding);
+    return typedValueOf({ value: copyBytes(bytes, at, end), encoding });
+  },
 );
 
 function encodeWith(serializer: Serializer, format: string, value: unknown): Uint8Array {

@@ -11,6 +11,7 @@ import { type Command, commandOf } from './commands.js';
 import { STATUS } from './status.js';
 import {
   ENCODING_CUSTOM,
+  ENCODING_GZIP,
   FIELD_BYTES,
   FIELD_FLAGS,
   FLAG_CURSOR,
@@ -61,6 +62,7 @@ import {
 } from './wire.js';
 
 const TAGGED_OPCODES = [OP_GET, OP_SET, OP_MERGE, OP_LEASE, OP_FILL];
+const COMPRESSED_OPCODES = [OP_SET, OP_MERGE, OP_FILL];
 
 /** The flags, key and value that a command accepts. */
 type RequestSyntax = Pick<Command, 'flags' | 'key' | 'value'>;
@@ -217,6 +219,7 @@ export class RequestReader {
     const isType = (encoding & ~TYPE_MASK) === 0 && encoding <= TYPE_SORTED_SET;
     const isTyped =
       (isType && (opcode === OP_GET || opcode === OP_MERGE || opcode === OP_AWAIT_TURN)) ||
+      ((encoding ^ ENCODING_GZIP) <= ENCODING_CUSTOM && COMPRESSED_OPCODES.includes(opcode)) ||
       (encoding === TYPE_TAGGED && TAGGED_OPCODES.includes(opcode));
     const maxEncoding = opcode === OP_CLEAR ? CLEAR_TARGETS - 1 : ENCODING_CUSTOM;
     if (this.reserved !== 0 || (encoding > maxEncoding && !isTyped)) return false;

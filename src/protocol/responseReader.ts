@@ -3,8 +3,9 @@
  * fields describe the current one. The message is not copied and may be a view on shared memory,
  * such as an outbox of the core.
  */
-import { copyBytes } from './bytes.js';
+import { copyBytes, viewOf } from './bytes.js';
 import { ProtocolError } from './errors.js';
+import type { StoredValue } from './typedValue.js';
 import {
   FIELD_BYTES,
   ID_AT,
@@ -27,6 +28,13 @@ const EMPTY_VIEW = new DataView(EMPTY.buffer);
 
 function countFields(flags: number): number {
   return (flags & 1) + ((flags >> 1) & 1) + ((flags >> 2) & 1) + ((flags >> 3) & 1);
+}
+
+function readerOn(response: Uint8Array): ResponseReader {
+  const reader = new ResponseReader();
+  reader.reset(response);
+  reader.next();
+  return reader;
 }
 
 /** A reusable cursor over the responses of a message. */
@@ -62,10 +70,18 @@ export class ResponseReader {
 
   /** A reader on a copy of the current response, which outlives the message. */
   copy(): ResponseReader {
-    const copy = new ResponseReader();
-    copy.reset(copyBytes(this.bytes, this.at, this.bodyEnd));
-    copy.next();
-    return copy;
+    return readerOn(copyBytes(this.bytes, this.at, this.bodyEnd));
+  }
+
+  /** Like `copy`, with another value as the body. */
+  withValue({ value, encoding }: StoredValue): ResponseReader {
+    const head = this.bytes.subarray(this.at, this.bodyAt);
+    const bytes = new Uint8Array(head.length + value.length);
+    bytes.set(head);
+    bytes.set(value, head.length);
+    bytes[RESPONSE_ENCODING_AT] = encoding;
+    viewOf(bytes).setUint32(0, bytes.length, true);
+    return readerOn(bytes);
   }
 
   /** Drops the reference to the message so that it can be garbage collected. */

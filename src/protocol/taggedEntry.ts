@@ -9,7 +9,7 @@ import { InvalidArgumentError } from './errors.js';
 import { FrameWriter } from './frameWriter.js';
 import { readText, textBytes } from './text.js';
 import type { StoredValue } from './typedValue.js';
-import { ENCODING_CUSTOM } from './wire.js';
+import { ENCODING_CUSTOM, ENCODING_GZIP } from './wire.js';
 
 /** The key of a tag is this prefix and its name. */
 export const TAG_KEY_PREFIX = 'orlop:tag:';
@@ -64,6 +64,13 @@ export function encodeTaggedEntry(
   return writer.frame();
 }
 
+/** The offset of the value, which is beyond the end if the entry is truncated. */
+export function taggedValueAt(bytes: Uint8Array): number {
+  let at = 1;
+  for (let count = bytes[0] ?? 0; count > 0; count--) at += 2 + u16At(bytes, at) + TOKEN_LENGTH;
+  return at + 1;
+}
+
 /** The value is a view of `bytes`. Undefined if they are malformed, as any client may store. */
 export function decodeTaggedEntry(bytes: Uint8Array): TaggedEntry | undefined {
   const tags = new Map<string, string>();
@@ -77,6 +84,6 @@ export function decodeTaggedEntry(bytes: Uint8Array): TaggedEntry | undefined {
     at = end;
   }
   const encoding = bytes[at];
-  if (encoding === undefined || encoding > ENCODING_CUSTOM) return undefined;
+  if (encoding === undefined || (encoding & ~ENCODING_GZIP) > ENCODING_CUSTOM) return undefined;
   return { tags, encoding, value: bytes.subarray(at + 1) };
 }

@@ -9,6 +9,7 @@ import { RequestReader } from './requestReader.js';
 import { STATUS } from './status.js';
 import { MAX_MATCH_BYTES } from './strongScan.js';
 import {
+  ENCODING_CUSTOM,
   FLAG_CURSOR,
   FLAG_DELTA,
   FLAG_IF_ABSENT,
@@ -32,7 +33,6 @@ import {
   OP_SET,
   OP_TOUCH,
   OP_TXN,
-  TYPE_MASK,
 } from './wire.js';
 
 export const SECTION = { compare: 0, onSuccess: 1, onFailure: 2 } as const;
@@ -69,7 +69,8 @@ function validateStep(step: RequestReader): number {
     return step.validate({ flags: CONDITIONS, key: 'required', value: step.flags === 0 });
   const flags = FLAGS.get(opcode);
   const isOperation = section === SECTION.onSuccess || section === SECTION.onFailure;
-  if (flags === undefined || !isOperation || step.encoding & TYPE_MASK) return STATUS.BAD_REQUEST;
+  if (flags === undefined || !isOperation || step.encoding > ENCODING_CUSTOM)
+    return STATUS.BAD_REQUEST;
   return step.validate(syntaxOf(opcode, flags & ~CONDITIONS));
 }
 
@@ -110,7 +111,7 @@ export function validateStrongRequest(frame: Uint8Array, request: RequestReader)
   if (flags === undefined) return commandOf(opcode) ? STATUS.BAD_NAMESPACE : STATUS.UNSUPPORTED;
   const status = request.validate(syntaxOf(opcode, flags), NAMESPACE_STRONG);
   if (status !== STATUS.OK) return status;
-  if (request.encoding & TYPE_MASK) return STATUS.BAD_REQUEST;
+  if (request.encoding > ENCODING_CUSTOM) return STATUS.BAD_REQUEST;
   if (end - at > MAX_STRONG_REQUEST_BYTES) return STATUS.TOO_LARGE;
   return opcode === OP_TXN ? validateSteps(frame, request) : STATUS.OK;
 }

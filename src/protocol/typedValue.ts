@@ -6,7 +6,7 @@
  */
 import { InvalidArgumentError, ProtocolError } from './errors.js';
 import { readText, textBytes } from './text.js';
-import { ENCODING_MASK } from './wire.js';
+import { ENCODING_GZIP, ENCODING_MASK } from './wire.js';
 
 /** Indexed by the `ENCODING_…` constants. */
 export const VALUE_ENCODINGS = ['bytes', 'text', 'msgpack', 'json', 'protobuf', 'custom'] as const;
@@ -54,9 +54,12 @@ export function toStoredValue({ encoding, data, typeName = '' }: TypedValue): St
   return { value, encoding: code };
 }
 
-/** The data is a view of `stored.value`. Throws `ProtocolError` if the value is malformed. */
+/**
+ * The data is a view of `stored.value`, and compressed if that is. Throws `ProtocolError` if the
+ * value is malformed.
+ */
 export function toTypedValue({ value, encoding: code }: StoredValue): TypedValue {
-  const encoding = VALUE_ENCODINGS[code & ENCODING_MASK];
+  const encoding = VALUE_ENCODINGS[code & ENCODING_MASK & ~ENCODING_GZIP];
   if (encoding === undefined) throw new ProtocolError(`unknown value encoding ${code}`);
   if (!hasTypeName(encoding)) return { encoding, data: value };
   const dataAt = 1 + (value[0] ?? 0);

@@ -13,6 +13,7 @@ import { readText } from './text.js';
 import { formatOf, type TypedValue, toTypedValue } from './typedValue.js';
 import { toPackable } from './valueValidation.js';
 import {
+  ENCODING_GZIP,
   ENCODING_JSON,
   ENCODING_MASK,
   ENCODING_MSGPACK,
@@ -80,6 +81,12 @@ export function decodeJson(bytes: Uint8Array, at: number, end: number): unknown 
   }
 }
 
+/** Throws `ValueError` for a value that the client could not decompress when it arrived. */
+export function requireUncompressed(encoding: number): void {
+  if (encoding & ENCODING_GZIP)
+    throw new ValueError('the compressed value is malformed, or has more than 16 MiB of data');
+}
+
 /** Like `toTypedValue` for `bytes[at, end)`, but throws `ValueError`. */
 export function readTypedValue(
   bytes: Uint8Array,
@@ -87,6 +94,7 @@ export function readTypedValue(
   end: number,
   encoding: number,
 ): TypedValue {
+  requireUncompressed(encoding);
   try {
     return toTypedValue({ value: bytes.subarray(at, end), encoding });
   } catch (cause) {

@@ -282,6 +282,8 @@ export const ENCODING_JSON = 3;
 export const ENCODING_PROTOBUF = 4;
 /** The value is the name of an application's serializer and its output. The highest encoding. */
 export const ENCODING_CUSTOM = 5;
+/** A bit beside any of the encodings: the data is compressed. See `compression.ts`. */
+export const ENCODING_GZIP = 8;
 
 /** Maximum size of a stored key in bytes. */
 export const MAX_KEY_BYTES = 65_535;

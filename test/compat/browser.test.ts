@@ -8,6 +8,7 @@ import { type Browser, chromium, type Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { packageFile, packageRoot } from '../../src/base/packageRoot.js';
 import type * as browserClient from '../../src/client/browser.js';
+import { connect } from '../../src/client/index.js';
 import { SLOW_SUITE_LISTENERS } from '../e2e/support/listeners.js';
 import { startServer, type TestServer } from '../e2e/support/server.js';
 
@@ -158,6 +159,22 @@ describe('in a browser', () => {
         version: 'bigint',
       });
       expect(pageErrors).toEqual([]);
+    });
+
+    test('exchanges compressed values with a client in Node.js', async () => {
+      const text = Array.from({ length: 20_000 }, (_, n) => `<li>${n}</li>`).join('');
+      const client = connect(server.url, { compress: {}, timeoutMs: TIMEOUT_MS });
+      await client.set('from node', text);
+      const length = await page.evaluate(async (url) => {
+        const { connect } = (globalThis as unknown as PageGlobals).orlop;
+        const cache = connect(url, { compress: { above: '1kb' }, timeoutMs: 60_000 });
+        void cache.set('from browser', await cache.get('from node'));
+        return cache.call<number>('STRLEN', 'from browser').finally(() => cache.close());
+      }, server.url);
+      expect(length).toBeGreaterThan(0);
+      expect(length).toBeLessThan(text.length / 2);
+      expect(await client.get('from browser')).toBe(text);
+      await client.close();
     });
 
     test('sequential calls are not delayed by timers', async () => {

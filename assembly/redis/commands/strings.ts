@@ -1,6 +1,6 @@
 /** The commands on strings, except counters. A plain item of any encoding reads as its bytes. */
 import { copyVectors } from "../../base/bytes";
-import { ENCODING_RAW, TYPE_MASK } from "../../base/wire";
+import { ENCODING_GZIP, ENCODING_RAW, TYPE_MASK } from "../../base/wire";
 import { nowMs } from "../../memory/version";
 import { EVENTS_GENERIC } from "../../table/events";
 import { scratchAt } from "../../commands/response";
@@ -62,6 +62,7 @@ export function checkLength(bytes: u64): u32 {
 
 /** Copies the open string to scratch space, and pads it with zeros to at least `bytes`. */
 export function editableString(bytes: u32): u32 {
+  if (exists && (kind & ENCODING_GZIP) != 0) fail("WRONGTYPE A compressed value cannot be edited");
   const at = value();
   chargeBytes(max<u32>(bytes, length()));
   if (at != scratchAt()) copyVectors(scratchAt(), at, length());

@@ -14,6 +14,7 @@ import type { DescribedKey, KeyPage, PrefixPage } from '../../protocol/http/diag
 import { keyTypeOf } from '../../protocol/keyTypes.js';
 import { STATUS } from '../../protocol/status.js';
 import { VALUE_ENCODINGS } from '../../protocol/typedValue.js';
+import { ENCODING_GZIP } from '../../protocol/wire.js';
 import { decodeCursor, encodeCursor, type KeyCursor } from './clusterScanCursor.js';
 import type { KeyListRequest, PrefixRequest } from './messages.js';
 import {
@@ -58,7 +59,7 @@ const nameOf = (base64: string) => jsonKeyOf(Buffer.from(base64, 'base64'));
 
 function describedKeysOf({ keys, details = [] }: NodeKeys): DescribedKey[] {
   return details.map(([kind, bytes, memoryBytes, ttlMs, isOnDisk], at) => {
-    const encoding = VALUE_ENCODINGS[kind];
+    const encoding = VALUE_ENCODINGS[kind & ~ENCODING_GZIP];
     return {
       ...nameOf(keys[at] as string),
       type: keyTypeOf(kind),

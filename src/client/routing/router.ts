@@ -24,6 +24,7 @@ import { STATUS } from '../../protocol/status.js';
 import { clientAddressOf, type Member, type Topology } from '../../topology/topology.js';
 import { BatchCall } from '../batchCall.js';
 import type { Call } from '../call.js';
+import { Compressor } from '../compression.js';
 import { type EventListener, safeListener } from '../events.js';
 import { checkIdentity, type ExpectedIdentity } from '../nodeIdentity.js';
 import type { Settings } from '../options.js';
@@ -59,6 +60,7 @@ export class Router implements CallRouter, PeerOwner {
   readonly #routingTable: RoutingTable;
   readonly #retryQueue: RetryQueue;
   readonly #session: SessionTracker | undefined;
+  readonly #compressor: Compressor | undefined;
   readonly #peers = new Map<string, Peer>();
   /** The connection to a seed URL, until it is matched to a member. */
   #seedPeer: Peer | undefined;
@@ -87,6 +89,8 @@ export class Router implements CallRouter, PeerOwner {
     this.#settings = { ...settings, onEvent };
     this.#routingTable = new RoutingTable(settings.zone, settings.database);
     this.#retryQueue = new RetryQueue(settings);
+    if (runtime.gzip !== undefined && settings.compressAboveBytes !== undefined)
+      this.#compressor = new Compressor(runtime.gzip, settings.compressAboveBytes);
     this.#seedPeer = new Peer(this, urls, this.#settings, runtime, { session });
     this.#single = this.#seedPeer;
     this.#seedPeer.connect();
@@ -136,6 +140,11 @@ export class Router implements CallRouter, PeerOwner {
 
   /** Accepts a call. Never throws, and the call always settles by its deadline. */
   submit(call: Call, nowMs: number): void {
+    if (this.#compressor === undefined) this.#send(call, nowMs);
+    else this.#compressor.submit(call, () => this.#send(call, this.nowMs()));
+  }
+
+  #send(call: Call, nowMs: number): void {
     const single = this.#single;
     if (single !== undefined) single.dispatcher.submit(call, nowMs);
     else this.#route(call, nowMs);
@@ -143,6 +152,11 @@ export class Router implements CallRouter, PeerOwner {
 
   /** Submits a call that only `peer` can serve, such as a scan page. */
   submitTo(peer: Peer, call: Call, nowMs: number): void {
+    if (this.#compressor === undefined) this.#sendTo(peer, call, nowMs);
+    else this.#compressor.submit(call, () => this.#sendTo(peer, call, this.nowMs()));
+  }
+
+  #sendTo(peer: Peer, call: Call, nowMs: number): void {
     if (this.#single === undefined) this.#startPolling();
     if (this.closed) call.fail(new ClosedError());
     else peer.submit(call, nowMs);
@@ -429,6 +443,7 @@ export class Router implements CallRouter, PeerOwner {
 
   /** Rejects new calls, waits up to `drainMs` for pending ones, fails the rest, and disconnects. */
   close(drainMs: number): Promise<void> {
+    this.#compressor?.flush();
     // Set first, so that calls which fail during shutdown do not fail over.
     this.closed = true;
     this.#closing ??= this.#close(drainMs);

@@ -142,6 +142,7 @@ export const KeyMeta = z.object({
   length: int.optional().describe('The number of elements of a collection.'),
   type_name: typeName,
   bytes: int,
+  uncompressed_bytes: int.optional().describe('The size of the data of a compressed value.'),
   version,
   ttl_ms: int.nullable(),
   slot: int,

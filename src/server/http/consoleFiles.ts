@@ -5,6 +5,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { extname } from 'node:path';
 import { packageFile } from '../../base/packageRoot.js';
+import { acceptsGzip } from './contentTypes.js';
 import type { Reply, RequestHeaders } from './exchange.js';
 import { errorReply, jsonReply } from './replies.js';
 
@@ -39,7 +40,6 @@ const SECURITY_HEADERS: Reply['headers'] = [
 
 /** Vite puts a hash of the content into these names. */
 const HASHED_NAME = /-[\w-]{8}\.\w+$/;
-const ACCEPTS_GZIP = /(^|,)\s*gzip\s*(,|$|;\s*q=(1|0\.0*[1-9]))/i;
 
 let files: ReadonlyMap<string, Uint8Array> | undefined;
 
@@ -72,7 +72,7 @@ export function consoleReply(file: string, headers: RequestHeaders, requiresLogi
   const [type, plain] = [CONTENT_TYPES[extname(name)], files.get(name)];
   if (type === undefined || plain === undefined)
     return errorReply(404, 'NO_SUCH_PATH', 'the console has no such file');
-  const gzipped = ACCEPTS_GZIP.test(headers.acceptEncoding) ? files.get(`${name}.gz`) : undefined;
+  const gzipped = acceptsGzip(headers.acceptEncoding) ? files.get(`${name}.gz`) : undefined;
   return {
     status: 200,
     headers: [

@@ -18,7 +18,9 @@ import {
   typedValueOf,
   type ValueEncoding,
 } from '../../protocol/typedValue.js';
+import { decompress } from '../operations/decompression.js';
 import { checkValue, MAX_JSON_BYTES } from '../operations/operations.js';
+import type { RequestHeaders } from './exchange.js';
 import { chargeConversion } from './messagePackCost.js';
 
 export type { StoredValue };
@@ -53,6 +55,7 @@ const MIN_TEXT_LIMIT = 16 * 1024;
 export interface Representation {
   readonly type: string;
   readonly body: string | Uint8Array;
+  readonly isGzipped?: boolean;
 }
 
 /** The value of a media type's parameter, without quotes. Names are case-insensitive. */
@@ -96,10 +99,10 @@ interface Preference {
   readonly specificity: number;
 }
 
-function preferenceFor(type: string, accept: string): Preference {
-  const matchingRanges = ['*/*', 'application/*', type];
+/** `matchingRanges` are in order of increasing specificity. */
+function preferenceAmong(matchingRanges: readonly string[], header: string): Preference {
   let best = { quality: 0, specificity: -1 };
-  for (const element of (accept === '' ? '*/*' : accept.toLowerCase()).split(',')) {
+  for (const element of header.toLowerCase().split(',')) {
     const [range = '', ...parameters] = element.split(';').map((part) => part.trim());
     const specificity = matchingRanges.indexOf(range);
     if (specificity <= best.specificity) continue;
@@ -107,6 +110,15 @@ function preferenceFor(type: string, accept: string): Preference {
     best = { quality: Number(weight ?? 1) || 0, specificity };
   }
   return best;
+}
+
+function preferenceFor(type: string, accept: string): Preference {
+  return preferenceAmong(['*/*', 'application/*', type], accept === '' ? '*/*' : accept);
+}
+
+/** False without the header. RFC 9110 would allow any coding then, but curl decodes none. */
+export function acceptsGzip(acceptEncoding: string): boolean {
+  return preferenceAmong(['*', 'gzip'], acceptEncoding).quality > 0;
 }
 
 /** MessagePack as JSON text; undefined if it is malformed, too large or over the budget. */
@@ -125,16 +137,21 @@ export function convertToJson(bytes: Uint8Array): string | undefined {
   }
 }
 
-function negotiate(bytes: Uint8Array, accept: string): Representation | undefined {
+/** `read` gives the MessagePack to convert, and `asStored` the representation without that. */
+function negotiate(
+  accept: string,
+  read: () => Uint8Array | undefined,
+  asStored: () => Representation | undefined,
+): Representation | undefined {
   const json = preferenceFor(JSON_TYPE, accept);
   const msgpack = preferenceFor(MSGPACK_TYPE, accept);
-  const asStored = { type: MSGPACK_TYPE, body: bytes };
   const prefersMsgpack =
     (msgpack.quality - json.quality || msgpack.specificity - json.specificity) > 0;
-  if (json.quality <= 0 || prefersMsgpack) return asStored;
-  const body = convertToJson(bytes);
+  if (json.quality <= 0 || prefersMsgpack) return asStored();
+  const bytes = read();
+  const body = bytes && convertToJson(bytes);
   if (body !== undefined) return { type: JSON_TYPE, body };
-  return msgpack.quality > 0 ? asStored : undefined;
+  return msgpack.quality > 0 ? asStored() : undefined;
 }
 
 function contentTypeOf({ encoding, typeName }: TypedValue): string {
@@ -149,6 +166,23 @@ function contentTypeOf({ encoding, typeName }: TypedValue): string {
  */
 export function representationOf(stored: StoredValue, accept: string): Representation | undefined {
   const value = typedValueOf(stored);
-  if (value.encoding === 'msgpack') return negotiate(value.data, accept);
-  return { type: contentTypeOf(value), body: value.data };
+  const asStored = () => ({ type: contentTypeOf(value), body: value.data });
+  return value.encoding === 'msgpack' ? negotiate(accept, () => value.data, asStored) : asStored();
+}
+
+/** Like `representationOf`. Undefined also if the value must be decompressed, and cannot be. */
+export function compressedRepresentationOf(
+  stored: StoredValue,
+  { accept, acceptEncoding }: RequestHeaders,
+  maxValueBytes: number,
+): Representation | undefined {
+  const value = typedValueOf(stored);
+  let data: Uint8Array | undefined;
+  const read = () => (data ??= decompress(value.data, maxValueBytes));
+  const asStored = (): Representation | undefined => {
+    const isGzipped = acceptsGzip(acceptEncoding);
+    const body = isGzipped ? value.data : read();
+    return body && { type: contentTypeOf(value), body, isGzipped };
+  };
+  return value.encoding === 'msgpack' ? negotiate(accept, read, asStored) : asStored();
 }

@@ -2,6 +2,7 @@
 
 import { databaseOf } from '../../base/databases.js';
 import { routingSlotOf } from '../../base/slot.js';
+import { isCompressed, uncompressedLength } from '../../protocol/compression.js';
 import type { KeyMeta } from '../../protocol/http/diagnostics.js';
 import type { Request } from '../../protocol/request.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
@@ -46,11 +47,13 @@ function contentOf(response: ResponseReader) {
     return { type, length: count, bytes, version: String(version), ttl_ms: ttlMs };
   }
   if (response.opcode !== OP_GET) return undefined;
-  const { encoding, typeName } = typedValueOf(withoutTags(response));
+  const stored = withoutTags(response);
+  const { encoding, typeName, data } = typedValueOf(stored);
   return {
     type: TYPE_NAMES[response.encoding] ?? encoding,
     ...(typeName !== undefined && { type_name: typeName }),
     bytes: bodyOf(response).length,
+    ...(isCompressed(stored) && { uncompressed_bytes: uncompressedLength(data) }),
     version: String(response.version() ?? 0n),
     ttl_ms: response.ttlMs() ?? null,
   };

@@ -2,7 +2,7 @@ import { badRequest } from '../../protocol/badRequest.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
 import {
-  ENCODING_MASK,
+  ENCODING_GZIP,
   ENCODING_MSGPACK,
   FLAG_INSPECT,
   FLAG_KEEP_TTL,
@@ -14,9 +14,10 @@ import {
   OP_TOUCH,
   TYPE_TAGGED,
 } from '../../protocol/wire.js';
-import { representationOf } from './contentTypes.js';
+import { NOT_DECOMPRESSED } from '../operations/decompression.js';
+import { compressedRepresentationOf, representationOf } from './contentTypes.js';
 import { etagOf, matchesStrongly, matchesWeakly, parseEtags } from './etags.js';
-import type { HttpExchange, Reply } from './exchange.js';
+import type { Reply } from './exchange.js';
 import type { KeyCall } from './keyCall.js';
 import { withoutTags } from './keyMeta.js';
 import { parseCondition } from './preconditions.js';
@@ -35,6 +36,7 @@ const NOT_A_VALUE =
   'and /v1/collections/{key} or /v1/siblings/{key} reads it, unless it is a tagged entry';
 const NOT_CONVERTIBLE =
   'the value is too large to convert to JSON, or is malformed; accept application/vnd.msgpack';
+const NEEDS_GZIP = `${NOT_DECOMPRESSED}; accept gzip and the value's own content type`;
 
 export function getValue(call: KeyCall): void {
   const { exchange, key } = call;
@@ -46,7 +48,7 @@ export function getValue(call: KeyCall): void {
   const flags = call.readFlags();
   const encoding = flags & FLAG_INSPECT ? TYPE_TAGGED : 0;
   const request = { id: 0, opcode: OP_GET, flags, encoding, key };
-  call.execute(request, (response) => readReply(exchange, response));
+  call.execute(request, (response) => readReply(call, response));
 }
 
 export function putValue(call: KeyCall): void {
@@ -103,7 +105,7 @@ function failureReply(status: number, isConditional: boolean): Reply {
 }
 
 /** Builds the reply to GET or HEAD, evaluating the conditional headers. */
-function readReply(exchange: HttpExchange, response: ResponseReader): Reply {
+function readReply({ exchange, deps }: KeyCall, response: ResponseReader): Reply {
   const { ifMatch, ifNoneMatch } = exchange.headers;
   if (response.status === STATUS.WRONG_TYPE) return statusReply('WRONG_TYPE', NOT_A_VALUE);
   if (response.status !== STATUS.OK) return failureReply(response.status, ifMatch !== '');
@@ -114,14 +116,20 @@ function readReply(exchange: HttpExchange, response: ResponseReader): Reply {
   }
   const stored = withoutTags(response);
   const headers = metaHeaders(response);
-  if ((stored.encoding & ENCODING_MASK) === ENCODING_MSGPACK) headers.push(['vary', 'accept']);
+  if ((stored.encoding & ~ENCODING_GZIP) === ENCODING_MSGPACK) headers.push(['vary', 'accept']);
+  const isCompressed = (stored.encoding & ENCODING_GZIP) !== 0;
+  if (isCompressed) headers.push(['vary', 'accept-encoding']);
   const known = ifNoneMatch === '' ? undefined : parseEtags(ifNoneMatch);
   if (known !== undefined && matchesWeakly(known, version)) {
     return { status: 304, headers, body: '' };
   }
-  const representation = representationOf(stored, exchange.headers.accept);
-  if (representation === undefined) return errorReply(406, 'NOT_ACCEPTABLE', NOT_CONVERTIBLE);
-  const { type, body } = representation;
+  const representation = isCompressed
+    ? compressedRepresentationOf(stored, exchange.headers, deps.limits.maxValueBytes)
+    : representationOf(stored, exchange.headers.accept);
+  if (representation === undefined)
+    return errorReply(406, 'NOT_ACCEPTABLE', isCompressed ? NEEDS_GZIP : NOT_CONVERTIBLE);
+  const { type, body, isGzipped } = representation;
+  if (isGzipped) headers.push(['content-encoding', 'gzip']);
   return { status: 200, headers: [['content-type', type], NO_SNIFFING, ...headers], body };
 }
 

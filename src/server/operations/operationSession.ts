@@ -3,18 +3,21 @@
  * the pipeline, and it is not atomic. The operations of a session on one key run in order.
  */
 import { COST, chargeWork, withoutCharge } from '../../base/workBudget.js';
+import { runBudgeted } from '../../pipeline/budgetedTask.js';
 import type { Limits } from '../../pipeline/limits.js';
 import type { RecordedClient } from '../../pipeline/localClient.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
 import { Session } from '../../pipeline/session.js';
 import { isWrite } from '../../protocol/commands.js';
+import { uncompressedLength } from '../../protocol/compression.js';
 import { InvalidArgumentError } from '../../protocol/errors.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import { encodeRequest } from '../../protocol/request.js';
 import { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
-import { MAX_DEADLINE_MS, NAMESPACE_STRONG, OP_GET } from '../../protocol/wire.js';
+import { ENCODING_GZIP, MAX_DEADLINE_MS, NAMESPACE_STRONG, OP_GET } from '../../protocol/wire.js';
 import type { Principal } from '../../security/principal.js';
+import { decompress, NOT_DECOMPRESSED } from './decompression.js';
 import {
   checkCost,
   OPCODES,
@@ -45,6 +48,8 @@ interface Batch {
   readonly done: BatchCallback;
   pending: number;
   valueBytes: number;
+  /** The ids of the requests whose values are still compressed. */
+  compressed?: Set<number>;
 }
 
 const KEEP_BYTES = 64 * 1024;
@@ -61,6 +66,7 @@ const VALUES_TOO_LARGE: OperationResult = {
   status: STATUS.TOO_LARGE,
   message: 'the values of the batch exceed the size limit; read this key in another one',
 };
+const TOO_COSTLY: OperationResult = { status: STATUS.TOO_LARGE, message: NOT_DECOMPRESSED };
 const NOT_READ: OperationResult = { status: STATUS.BUSY };
 const MAYBE_WRITTEN: OperationResult = { status: STATUS.OUTCOME_UNKNOWN };
 
@@ -76,6 +82,8 @@ export class OperationSession extends Session {
   readonly #client: RecordedClient;
   /** The unfinished batch of each request id. */
   readonly #batches = new Map<number, Batch>();
+  /** The batches that wait for a turn to decompress their values. */
+  readonly #decompressing = new Set<Batch>();
   #nextId = 0;
   #valueBytes = 0;
 
@@ -95,7 +103,7 @@ export class OperationSession extends Session {
 
   /** True when no operation waits for its response. */
   override get isIdle(): boolean {
-    return this.#batches.size === 0;
+    return this.#batches.size === 0 && this.#decompressing.size === 0;
   }
 
   /**
@@ -192,7 +200,14 @@ export class OperationSession extends Session {
 
   #resultOf(batch: Batch, response: ResponseReader): OperationResult {
     if (response.opcode !== OP_GET) return resultOf(response);
-    const bytes = response.bodyEnd - response.bodyAt;
+    let bytes = response.bodyEnd - response.bodyAt;
+    if (response.encoding & ENCODING_GZIP) {
+      const length = uncompressedLength(response.bytes.subarray(response.bodyAt, response.bodyEnd));
+      if (length > this.#limits.maxValueBytes) return TOO_COSTLY;
+      bytes = Math.max(bytes, length);
+      batch.compressed ??= new Set();
+      batch.compressed.add(response.id);
+    }
     if (batch.valueBytes + bytes > this.#limits.maxFrameBytes) return VALUES_TOO_LARGE;
     batch.valueBytes += bytes;
     this.#valueBytes += bytes;
@@ -201,6 +216,30 @@ export class OperationSession extends Session {
   }
 
   #finish(batch: Batch): void {
+    if (batch.compressed === undefined) this.#reply(batch);
+    else void this.#decompress(batch, batch.compressed);
+  }
+
+  /** Never rejects: a value that exceeds the budget fails alone. */
+  async #decompress(batch: Batch, ids: Set<number>): Promise<void> {
+    const { principal } = this;
+    const context = { pipeline: this.#pipeline, principal, source: this, action: 'get' };
+    this.#decompressing.add(batch);
+    // If the task is interrupted to wait for a turn, it continues with the remaining values.
+    await runBudgeted(context, () => {
+      for (const id of ids) {
+        const result = batch.results[id - batch.firstId];
+        if (result?.value === undefined || !this.#decompressing.has(batch)) continue;
+        const data = decompress(result.value.data, this.#limits.maxValueBytes);
+        const value = data && { ...result.value, data };
+        batch.results[id - batch.firstId] = value ? { ...result, value } : TOO_COSTLY;
+        ids.delete(id);
+      }
+    });
+    if (this.#decompressing.delete(batch)) this.#reply(batch);
+  }
+
+  #reply(batch: Batch): void {
     this.#valueBytes -= batch.valueBytes;
     // The pipeline is in the middle of a delivery, and must not be entered again from it.
     queueMicrotask(() => batch.done(batch.results as OperationResult[]));
@@ -218,17 +257,22 @@ export class OperationSession extends Session {
   /** Closes the session and fails its unfinished operations. Later batches fail with `BUSY`. */
   override overflow(): void {
     const unfinished = [...this.#batches];
+    const batches = new Set([...this.#batches.values(), ...this.#decompressing]);
     this.close();
     for (const [id, batch] of unfinished) {
       const { kind } = batch.operations[id - batch.firstId] as Operation;
       batch.results[id - batch.firstId] = isWrite(OPCODES[kind]) ? MAYBE_WRITTEN : NOT_READ;
-      if (--batch.pending === 0) this.#finish(batch);
+    }
+    for (const batch of batches) {
+      for (const id of batch.compressed ?? []) batch.results[id - batch.firstId] = NOT_READ;
+      this.#reply(batch);
     }
   }
 
   /** Drops the operations that have not started. Unfinished batches get no callback. */
   close(): void {
     this.#batches.clear();
+    this.#decompressing.clear();
     this.#pipeline.close(this);
   }
 }
