@@ -35,6 +35,7 @@ export function dataOf(stored: StoredValue): Uint8Array {
 export function toggleCompression(stored: StoredValue, data: Uint8Array): StoredValue {
   const { at, encoding } = innerValueOf(stored);
   const dataAt = stored.value.length - dataOf(stored).length;
+  if (dataAt === 0) return { value: data, encoding: encoding ^ ENCODING_GZIP };
   const value = new Uint8Array(dataAt + data.length);
   value.set(stored.value.subarray(0, dataAt));
   value.set(data, dataAt);

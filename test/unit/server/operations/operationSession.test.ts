@@ -1,3 +1,4 @@
+import { gzipSync } from 'node:zlib';
 import { describe, expect, it } from 'vitest';
 import { FrameQueue } from '../../../../src/pipeline/frameQueue.js';
 import type { Session } from '../../../../src/pipeline/session.js';
@@ -7,7 +8,7 @@ import { responseMessage } from '../../../../src/protocol/response.js';
 import { SessionToken } from '../../../../src/protocol/sessionToken.js';
 import { STATUS, statusName } from '../../../../src/protocol/status.js';
 import type { TypedValue } from '../../../../src/protocol/typedValue.js';
-import { OP_GET, RESPONSE_HAS_VALUE } from '../../../../src/protocol/wire.js';
+import { ENCODING_GZIP, OP_GET, RESPONSE_HAS_VALUE } from '../../../../src/protocol/wire.js';
 import { CLIENT } from '../../../../src/security/principal.js';
 import {
   MAX_BATCH_OPERATIONS,
@@ -172,5 +173,35 @@ describe('a session', () => {
     timers.advance(50);
     timers.runUntilIdle();
     expect(statuses(await results)).toEqual(['TIMEOUT']);
+  });
+});
+
+describe('compressed values', () => {
+  /** Answers a batch with a small value, and one that is too costly to decompress at once. */
+  function respond() {
+    const { session, timers, start, intercept } = setUp();
+    intercept(() => undefined);
+    const results = start([get('small'), get('large')]);
+    for (const [id, length] of [KIB, 1024 * KIB].entries()) {
+      const head = { id, status: STATUS.OK, opcode: OP_GET, flags: RESPONSE_HAS_VALUE };
+      const body = gzipSync(Buffer.alloc(length));
+      session.deliver(responseMessage({ ...head, encoding: ENCODING_GZIP, body }), 0);
+    }
+    return { session, timers, results };
+  }
+
+  it('wait for a turn, and meanwhile count with their full size', async () => {
+    const { session, timers, results } = respond();
+    await Promise.resolve();
+    expect([session.isIdle, session.memoryBytes]).toEqual([false, 1025 * KIB]);
+    timers.runUntilIdle();
+    expect((await results).map(({ value }) => value?.data.length)).toEqual([KIB, 1024 * KIB]);
+    expect([session.isIdle, session.memoryBytes]).toEqual([true, 0]);
+  });
+
+  it('are not returned compressed if the session overflows first', async () => {
+    const { session, results } = respond();
+    session.overflow();
+    expect(statuses(await results)).toEqual(['OK', 'BUSY']);
   });
 });
