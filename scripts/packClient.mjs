@@ -39,6 +39,7 @@ const ADAPTERS = {
   'express-rate-limit': 'expressRateLimit',
   unstorage: 'unstorage',
   next: 'next',
+  opentelemetry: 'openTelemetry',
 };
 
 const subpathExport = (name) => [

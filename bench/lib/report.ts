@@ -21,6 +21,8 @@ export interface Row {
   readonly cpuUsPerOp: number | null;
   /** Fraction of a core used by the driver. Near 1, the driver may be the bottleneck. */
   readonly driverCpu: number | null;
+  /** The stored size of the value, in the benchmark of compression. */
+  readonly bytes?: number;
 }
 
 /** The directory for local results. */
@@ -43,6 +45,7 @@ export function rounded(row: Row): Row {
     p999Us: digits(row.p999Us, 1),
     cpuUsPerOp: digits(row.cpuUsPerOp, 4),
     driverCpu: digits(row.driverCpu, 3),
+    ...(row.bytes !== undefined && { bytes: row.bytes }),
   };
 }
 

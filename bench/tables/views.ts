@@ -293,6 +293,25 @@ const tracePeers: View = () => {
   );
 };
 
+const compression: View = () => {
+  const { rows } = readPublished<Row>('compression');
+  const nameOf = ({ scenario }: Row): string => scenario.replace(/^compression |,.*/g, '');
+  const lines = [...new Set(rows.map(nameOf))].map((name) => {
+    const own = rows.filter((row) => nameOf(row) === name);
+    const [plain = 0, gzip = 0] = own.map(({ bytes }) => bytes);
+    const costs = own.map(({ cpuUsPerOp }) => `${cpuUsPerOp?.toFixed(0)} µs`);
+    return [name, `${plain}`, `${gzip}`, `${Math.round(100 * (1 - gzip / plain))} %`, ...costs];
+  });
+  const head = ['value', 'bytes', 'with gzip', 'saved', 'set', 'with gzip', 'get', 'with gzip'];
+  return withCaption('compression', markdownTable(head, lines), 'Client CPU time per call');
+};
+
+const tracing: View = () => {
+  const { rows } = readPublished<Row>('tracing');
+  const lines = rows.map((row) => [row.scenario.replace('tracing ', ''), cpuText(row)]);
+  return withCaption('tracing', markdownTable(['call', 'CPU'], lines), 'Client CPU time per call');
+};
+
 const VIEWS: Readonly<Record<string, View>> = {
   peers,
   commands,
@@ -307,6 +326,8 @@ const VIEWS: Readonly<Record<string, View>> = {
   'log-throughput': logThroughput,
   tier: latencyView('tier'),
   cluster: latencyView('cluster'),
+  compression,
+  tracing,
   arenas,
   memory,
   live,

@@ -47,4 +47,5 @@ export type { ReadYourWritesSession } from './readYourWrites.js';
 export type { CommandArgument, CommandOptions, CommandReply } from './redisCall.js';
 export type { StrongCallOptions, StrongClient, StrongSetOptions } from './strong.js';
 export type { GetOptions, TagOptions } from './tags.js';
+export type { TraceMessage } from './tracing.js';
 export type { WatchEvent, Watcher, WatchOptions } from './watch/watcher.js';

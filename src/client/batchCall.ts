@@ -10,6 +10,7 @@ import { Fifo } from './fifo.js';
 export interface Batch<T> {
   /** The number of requests; at least one. */
   readonly count: number;
+  readonly opcode: number;
   /** Whether the batch is read-only. */
   readonly readOnly: boolean;
   keyAt(index: number): Key;

@@ -9,6 +9,7 @@ import { checkKey, delRequest, getRequest, setRequest } from '../protocol/reques
 import type { ResponseReader } from '../protocol/responseReader.js';
 import { readApplied } from '../protocol/results.js';
 import { checkValue } from '../protocol/value.js';
+import { OP_DELETE, OP_GET, OP_SET } from '../protocol/wire.js';
 import type { Batch } from './batchCall.js';
 import { mayBeTagged, type Tags } from './tags.js';
 
@@ -31,6 +32,7 @@ function validateAll<T>(items: Iterable<T>, check: (item: T) => T): T[] {
 /** Reads many keys; the result is in key order. */
 export class GetBatch implements Batch<unknown[] | Promise<unknown[]>> {
   readonly count: number;
+  readonly opcode = OP_GET;
   readonly readOnly = true;
   readonly #keys: readonly Key[];
   readonly #options: object | undefined;
@@ -79,6 +81,7 @@ export class GetBatch implements Batch<unknown[] | Promise<unknown[]>> {
 /** Writes many keys; the result is the number of writes applied. */
 class WriteBatch<T> implements Batch<number> {
   readonly count: number;
+  readonly opcode: number;
   readonly readOnly = false;
   readonly #items: readonly T[];
   readonly #keyOf: (item: T) => Key;
@@ -86,7 +89,13 @@ class WriteBatch<T> implements Batch<number> {
   #built: Request[] | undefined;
   #applied = 0;
 
-  constructor(items: readonly T[], keyOf: (item: T) => Key, requestOf: (item: T) => Request) {
+  constructor(
+    opcode: number,
+    items: readonly T[],
+    keyOf: (item: T) => Key,
+    requestOf: (item: T) => Request,
+  ) {
+    this.opcode = opcode;
     this.count = items.length;
     this.#items = items;
     this.#keyOf = keyOf;
@@ -127,11 +136,11 @@ export function setBatch(
     return entry;
   });
   const requestOf = ([key, value]: Entry): Request => setRequest(key, value, options, false);
-  return new WriteBatch(list, ([key]) => key, requestOf);
+  return new WriteBatch(OP_SET, list, ([key]) => key, requestOf);
 }
 
 /** Deletes many keys. */
 export function delBatch(keys: Iterable<Key>, options?: DelOptions): Batch<number> {
   const requestOf = (key: Key): Request => delRequest(key, options, false);
-  return new WriteBatch(validateAll(keys, checkKey), (key) => key, requestOf);
+  return new WriteBatch(OP_DELETE, validateAll(keys, checkKey), (key) => key, requestOf);
 }

@@ -34,9 +34,11 @@ import {
 } from './leases.js';
 import type { CallOptions } from './options.js';
 import { decodeEntry, entryOf, type Tags, withTags } from './tags.js';
+import { type Tracer, traced } from './tracing.js';
 
 export interface CacheAsideDeps extends LeaseDeps {
   readonly random: Random;
+  readonly tracer?: Tracer | undefined;
   /** Fails fast, like `submit`. */
   readonly tags: Tags;
   readonly emit: EventListener;
@@ -76,6 +78,8 @@ const REFUSALS = new Set([
 ]);
 
 export class CacheAside {
+  /** The result of the first read. */
+  found: 'hit' | 'miss' | 'stale' = 'miss';
   readonly #deps: CacheAsideDeps;
   readonly #key: Key;
   readonly #codec: Codec;
@@ -106,6 +110,7 @@ export class CacheAside {
       if (entry === undefined) return await this.#loadMissing();
       const { staleMs, revalidateMs } = this.#policy;
       const staleForMs = staleMs - (entry.ttlMs ?? Number.POSITIVE_INFINITY);
+      this.found = staleForMs > 0 ? 'stale' : 'hit';
       if (staleForMs > revalidateMs) return await this.#refreshOrKeep(entry.version);
       if (staleForMs > 0) this.#refreshInBackground(entry.version).catch((e) => this.#report(e));
       return { value: entry.value, lastCall, isHit: true };
@@ -138,11 +143,13 @@ export class CacheAside {
       fail(error);
       controller.abort(error);
     });
-    try {
-      const value = await new Promise((resolve, reject) => {
+    const load = (): Promise<unknown> =>
+      new Promise((resolve, reject) => {
         fail = reject;
         Promise.resolve(this.#load({ signal: controller.signal })).then(resolve, reject);
       });
+    try {
+      const value = await traced(this.#deps.tracer, 'load', this.#key, load);
       prepare(value);
       return { value, lastCall };
     } catch (error) {

@@ -6,7 +6,7 @@
  */
 import type { Clock } from '../base/clock.js';
 import { ignore } from '../base/ignore.js';
-import { rejectOnThrow, withResolvers } from '../base/promises.js';
+import { rejectOnThrow } from '../base/promises.js';
 import type {
   Absent,
   ClearOptions,
@@ -60,7 +60,7 @@ import { readText } from '../protocol/text.js';
 import type { TypedValue } from '../protocol/typedValue.js';
 import { FLAG_PATTERN } from '../protocol/wire.js';
 import { parseAddress, requireTls } from './address.js';
-import { type Batch, BatchCall } from './batchCall.js';
+import type { Batch } from './batchCall.js';
 import { delBatch, GetBatch, setBatch } from './batches.js';
 import { AT_MOST_ONCE, type CallPolicy, IDEMPOTENT, policyOf } from './call.js';
 import { Hashes, Lists, type RunCommand, Sets, SortedSets } from './collections.js';
@@ -72,10 +72,10 @@ import { NearCache, type NearCacheStats } from './nearCache/nearCache.js';
 import {
   type CallOptions,
   type ClientOptions,
-  checkPositive,
   MAX_TIMER_MS,
   resolveOptions,
   type Settings,
+  timeoutOf,
 } from './options.js';
 import {
   type MessageListener,
@@ -99,9 +99,11 @@ import type { Peer } from './routing/peer.js';
 import { Router } from './routing/router.js';
 import { scanCluster } from './routing/scan.js';
 import type { Runtime } from './runtime.js';
-import { type ReadResult, SingleCall } from './singleCall.js';
+import type { ReadResult } from './singleCall.js';
 import { StrongClient, type SubmitCall } from './strong.js';
+import { Submitter } from './submitter.js';
 import { type GetOptions, hasTags, type Send, type TagOptions, Tags } from './tags.js';
+import { type Tracer, traced } from './tracing.js';
 import { ChangeStreams } from './watch/changeStreams.js';
 import { Watcher, type WatchOptions } from './watch/watcher.js';
 
@@ -130,6 +132,8 @@ export class Client<V = unknown> {
   readonly #settings: Settings;
   readonly #clock: Clock;
   readonly #router: Router;
+  readonly #calls: Submitter;
+  readonly #tracer: Tracer | undefined;
   readonly #control: ControlPath;
   readonly #codec: Codec;
   readonly #runtime: Runtime;
@@ -162,7 +166,7 @@ export class Client<V = unknown> {
     this.#runtime = runtime;
     this.#clock = runtime.clock;
     const submit: SubmitCall = (request, read, call, isIdempotent) =>
-      this.#submit(request, read, call, isIdempotent ? IDEMPOTENT : AT_MOST_ONCE);
+      this.#calls.submit(request, read, call, isIdempotent ? IDEMPOTENT : AT_MOST_ONCE);
     this.strong = new StrongClient(submit, this.#codec);
     this.#tags = new Tags(runtime, this.#timeoutMs.bind(this), (request, read, call) =>
       isRead(request.opcode)
@@ -174,6 +178,8 @@ export class Client<V = unknown> {
       this.#settings = source.#settings;
       this.session = source.session;
       this.#router = source.#router;
+      this.#calls = source.#calls;
+      this.#tracer = source.#tracer;
       this.#control = source.#control;
       this.#changes = source.#changes;
       this.#near = source.#near;
@@ -194,9 +200,19 @@ export class Client<V = unknown> {
     const { nearCache, level } = this.#settings;
     const deps = { ...runtime, router: this.#router, changes: this.#changes, level, session };
     this.#near = nearCache && new NearCache(nearCache, deps);
+    const tracer = runtime.createTracer?.(seeds[0] ?? '', this.#settings.database);
+    this.#tracer = tracer;
+    this.#calls = new Submitter({
+      settings: this.#settings,
+      clock: runtime.clock,
+      router: this.#router,
+      near: this.#near,
+      tracer,
+    });
     this.#readThrough = this.#createReadThrough();
     const { timeoutMs, name } = this.#settings;
-    this.#lockDeps = { ...runtime, control: this.#control, timeoutMs, name, held: new Set() };
+    const control = this.#control;
+    this.#lockDeps = { ...runtime, control, tracer, timeoutMs, name, held: new Set() };
   }
 
   #createReadThrough(): ReadThrough {
@@ -205,6 +221,7 @@ export class Client<V = unknown> {
     return new ReadThrough({
       ...this.#runtime,
       tags,
+      tracer: this.#tracer,
       get: (key, options, codec) =>
         submit(getRequest(key, true, options), tags.metaReader(key, codec, options), options),
       submit,
@@ -248,7 +265,7 @@ export class Client<V = unknown> {
     const read = this.#tags.getReader<T>(key, this.#codec, options);
     try {
       const request = getRequest(key, false, options);
-      return this.#submit(request, read, options, this.#policy(options, true));
+      return this.#calls.submit(request, read, options, this.#policy(options, true));
     } catch (error) {
       return Promise.reject(error);
     }
@@ -287,7 +304,9 @@ export class Client<V = unknown> {
     load: Loader<T>,
     options?: GetOrSetOptions,
   ): Promise<T> {
-    return this.#readThrough.read(key, load, this.#codec, options) as Promise<T>;
+    return traced(this.#tracer, 'getOrSet', key, (message) =>
+      this.#readThrough.read(key, load, this.#codec, options, message),
+    ) as Promise<T>;
   }
 
   /**
@@ -475,7 +494,7 @@ export class Client<V = unknown> {
     cursor: bigint | undefined,
   ): Promise<ScanPage<K>> {
     const request = scanRequest(options, cursor);
-    return this.#submit(request, read, options, this.#policy(options, true), peer);
+    return this.#calls.submit(request, read, options, this.#policy(options, true), peer);
   }
 
   /**
@@ -484,7 +503,7 @@ export class Client<V = unknown> {
    * `LockTimeoutError`, or with the last error if the cluster was unavailable.
    */
   lock(name: Key, options?: LockOptions): Promise<Lock> {
-    return acquireLock(this.#lockDeps, name, options);
+    return traced(this.#tracer, 'lock', name, () => acquireLock(this.#lockDeps, name, options));
   }
 
   /**
@@ -506,7 +525,7 @@ export class Client<V = unknown> {
       const policy = this.#policy({ ...options, retryWrites: false }, readOnly);
       // Any argument may be a key that the command writes.
       if (!readOnly) for (const argument of args) this.#readThrough.invalidate(argument);
-      return this.#submit(request, read, options, policy);
+      return this.#calls.submit(request, read, options, policy);
     });
   }
 
@@ -517,7 +536,8 @@ export class Client<V = unknown> {
    */
   async publish(channel: string, message: V, options?: PublishOptions): Promise<number> {
     const request = publishRequest(channel, this.#codec.encode(message), options);
-    return this.#connectPubSub().submit(request, readReceivers, this.#timeoutMs(options));
+    const result = this.#connectPubSub().submit(request, readReceivers, this.#timeoutMs(options));
+    return this.#tracer?.tracesCalls ? this.#tracer.call(request, result) : result;
   }
 
   /**
@@ -597,10 +617,7 @@ export class Client<V = unknown> {
   }
 
   #timeoutMs(options: CallOptions | undefined): number {
-    const timeoutMs = options?.timeoutMs;
-    return timeoutMs === undefined
-      ? this.#settings.timeoutMs
-      : checkPositive('timeoutMs', timeoutMs);
+    return timeoutOf(this.#settings, options);
   }
 
   #policy(options: CallOptions | undefined, readOnly: boolean): CallPolicy {
@@ -615,7 +632,7 @@ export class Client<V = unknown> {
     readOnly = false,
   ): Promise<T> {
     return rejectOnThrow(() =>
-      this.#submit(build(), read, options, this.#policy(options, readOnly)),
+      this.#calls.submit(build(), read, options, this.#policy(options, readOnly)),
     );
   }
 
@@ -623,7 +640,7 @@ export class Client<V = unknown> {
   #failFast<T>(request: Request, read: ReadResult<T>, options: CallOptions): Promise<T> {
     return rejectOnThrow(() => {
       const policy = { ...this.#policy(options, isRead(request.opcode)), failFast: true };
-      return this.#submit(request, read, options, policy);
+      return this.#calls.submit(request, read, options, policy);
     });
   }
 
@@ -634,49 +651,16 @@ export class Client<V = unknown> {
 
   #submitWrite<T>(request: Request, read: ReadResult<T>, options?: CallOptions): Promise<T> {
     this.#readThrough.invalidate(request.key);
-    return this.#submit(request, read, options, this.#policy(options, false));
-  }
-
-  #submit<T>(
-    request: Request,
-    read: ReadResult<T>,
-    options: CallOptions | undefined,
-    policy: CallPolicy,
-    peer?: Peer,
-  ): Promise<T> {
-    const timeoutMs = this.#timeoutMs(options);
-    const nowMs = this.#clock.monotonicMs();
-    const { promise, resolve, reject } = withResolvers<T>();
-    const call = new SingleCall(
-      request,
-      read,
-      nowMs + timeoutMs,
-      timeoutMs,
-      policy,
-      resolve,
-      reject,
-    );
-    if (peer !== undefined) this.#router.submitTo(peer, call, nowMs);
-    else if (this.#near === undefined) this.#router.submit(call, nowMs);
-    else this.#near.submit(call as SingleCall<unknown>, nowMs, options?.nearCache !== false);
-    return promise;
+    return this.#calls.submit(request, read, options, this.#policy(options, false));
   }
 
   async #batch<T>(build: () => Batch<T>, options: CallOptions | undefined): Promise<T> {
     const batch = build();
     if (batch.count === 0) return batch.result();
-    const near = this.#near;
-    const keys = near?.keysToSplit(batch, options);
+    const keys = this.#near?.keysToSplit(batch, options);
     if (keys) return Promise.all(keys.map((key) => this.get(key, options))) as Promise<T>;
     if (!batch.readOnly) this.#readThrough.invalidateMany(batch);
-    const result = new Promise<T>((resolve, reject) => {
-      const timeoutMs = this.#timeoutMs(options);
-      const policy = this.#policy(options, batch.readOnly);
-      const nowMs = this.#clock.monotonicMs();
-      const call = new BatchCall(batch, nowMs + timeoutMs, timeoutMs, policy, resolve, reject);
-      this.#router.submit(call, nowMs);
-    });
-    return near === undefined || batch.readOnly ? result : near.writeBatch(batch, result);
+    return this.#calls.submitBatch(batch, options);
   }
 }
 

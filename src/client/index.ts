@@ -3,6 +3,7 @@ import { performance } from 'node:perf_hooks';
 import { clockOf } from '../base/clock.js';
 import { systemRandom } from '../base/random.js';
 import { zlibGzip } from '../base/zlibGzip.js';
+import { ChannelTracer } from './channelTracer.js';
 import { type Client, createClient } from './client.js';
 import { nodeSockets } from './nodeSocket.js';
 import { nodeTimers } from './nodeTimers.js';
@@ -16,6 +17,7 @@ const runtime = {
   timers: nodeTimers,
   random: systemRandom,
   gzip: zlibGzip,
+  createTracer: (url: string, database: number) => new ChannelTracer(url, database),
 };
 
 /**

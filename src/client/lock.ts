@@ -44,6 +44,7 @@ import { IDEMPOTENT } from './call.js';
 import type { ControlPath } from './controlPath.js';
 import type { Runtime } from './runtime.js';
 import type { ReadResult } from './singleCall.js';
+import { type Tracer, traced } from './tracing.js';
 
 declare global {
   /** Lets the client's types compile in a project that has neither the DOM's nor Node's. */
@@ -66,6 +67,7 @@ export interface LockOptions {
 
 export interface LockDeps extends Pick<Runtime, 'clock' | 'timers' | 'random'> {
   readonly control: Pick<ControlPath, 'submit'>;
+  readonly tracer?: Tracer | undefined;
   /** The client's default timeout. */
   readonly timeoutMs: number;
   /** The client's name, by which the list of locks shows it. */
@@ -228,7 +230,8 @@ export class Lock {
   /** Aborts `signal` and frees the lock, unless another owner has it by now. Never rejects. */
   release(): Promise<void> {
     this.#abort('the lock was released');
-    this.#releasing ??= this.#lease.release();
+    const lease = this.#lease;
+    this.#releasing ??= traced(lease.deps.tracer, 'unlock', lease.name, () => lease.release());
     return this.#releasing;
   }
 

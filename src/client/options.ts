@@ -237,6 +237,12 @@ export function checkPositive(name: string, value: number): number {
   );
 }
 
+/** The timeout of a call, in milliseconds. Throws `InvalidArgumentError`. */
+export function timeoutOf(settings: Settings, options: CallOptions | undefined): number {
+  const timeoutMs = options?.timeoutMs;
+  return timeoutMs === undefined ? settings.timeoutMs : checkPositive('timeoutMs', timeoutMs);
+}
+
 /** The hedge delay for a timeout, in milliseconds. It leaves time to try other nodes. */
 export function hedgeDelayMs(hedgeMs: number, timeoutMs: number): number {
   return Math.min(hedgeMs, Math.ceil(timeoutMs / 4));

@@ -19,6 +19,7 @@ import { encodeValue, encodingOf } from '../protocol/value.js';
 import type { Batch } from './batchCall.js';
 import { CacheAside, type CacheAsideDeps, type Load, type Outcome } from './cacheAside.js';
 import { type GetOrSetOptions, type Loader, loadPolicyOf } from './getOrSetOptions.js';
+import type { TraceMessage } from './tracing.js';
 
 /** The map key for a cache key. A string and its UTF-8 bytes map to the same entry. */
 function mapKeyOf(key: Key): string {
@@ -33,6 +34,7 @@ const loadIdOf = (variant: string, key: Key): string => `${variant}\n${mapKeyOf(
 /** An attempt in progress, shared by all callers for its key. */
 interface PendingLoad {
   readonly codec: Codec;
+  readonly attempt: CacheAside;
   readonly outcome: Promise<Outcome>;
   /** Resolves when the attempt has ended or its load is void. */
   readonly ended: Promise<Pick<Outcome, 'lastCall' | 'isHit'>>;
@@ -61,6 +63,7 @@ export class ReadThrough {
     load: Loader,
     codec: Codec,
     options: GetOrSetOptions = {},
+    trace?: TraceMessage,
   ): Promise<unknown> {
     let policy = loadPolicyOf(key, options);
     if (typeof load !== 'function') {
@@ -76,6 +79,8 @@ export class ReadThrough {
       const existing = this.#loads.get(id);
       const pending = existing ?? this.#start(id, { key: ownKey, codec, policy, load });
       const { lastCall, isHit } = await pending.ended;
+      // A caller that has waited for a load had no hit, even if its second attempt is one.
+      if (trace && (trace.found ?? 'hit') === 'hit') trace.found = pending.attempt.found;
       if (call > lastCall) {
         // A near cache may not know yet that a tag of the loaded value was invalidated.
         if (!isHit) policy = { ...policy, call: { ...policy.call, nearCache: false } };
@@ -95,8 +100,9 @@ export class ReadThrough {
       if (this.#loads.get(id) === pending) this.#loads.delete(id);
       resolve(result);
     };
-    const outcome = new CacheAside(this.#deps, load, (lastCall) => end({ lastCall })).run();
-    const pending = { codec: load.codec, outcome, ended };
+    const attempt = new CacheAside(this.#deps, load, (lastCall) => end({ lastCall }));
+    const outcome = attempt.run();
+    const pending = { codec: load.codec, attempt, outcome, ended };
     void outcome.then(end);
     this.#loads.set(id, pending);
     return pending;

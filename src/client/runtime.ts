@@ -1,5 +1,6 @@
 import type { Runtime as BaseRuntime } from '../base/runtime.js';
 import type { SocketFactory } from './socket.js';
+import type { Tracer } from './tracing.js';
 
 export type MaybePromise<T> = T | Promise<T>;
 
@@ -16,4 +17,5 @@ export interface Runtime extends BaseRuntime {
   readonly openSocket: SocketFactory;
   /** Without it, values pass as they are stored, as a backup needs them. */
   readonly gzip?: Gzip;
+  readonly createTracer?: (url: string, database: number) => Tracer;
 }

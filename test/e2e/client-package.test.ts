@@ -106,12 +106,15 @@ describe('the installed client', () => {
   });
 
   // With a narrower range, npm refuses to install the client beside another version.
-  it.each(FRAMEWORKS)('accepts any version of %s, and does not install it', (name) => {
-    const modules = join(application, 'node_modules');
-    const manifest = readFileSync(join(modules, '@orlop', 'client', 'package.json'), 'utf8');
-    expect(JSON.parse(manifest).peerDependencies[name]).toBe('*');
-    expect(existsSync(join(modules, name))).toBe(false);
-  });
+  it.each([...FRAMEWORKS, '@opentelemetry/api'])(
+    'accepts any version of %s, and does not install it',
+    (name) => {
+      const modules = join(application, 'node_modules');
+      const manifest = readFileSync(join(modules, '@orlop', 'client', 'package.json'), 'utf8');
+      expect(JSON.parse(manifest).peerDependencies[name]).toBe('*');
+      expect(existsSync(join(modules, name))).toBe(false);
+    },
+  );
 
   it("does not name the server's peer dependency", () => {
     const manifest = join(application, 'node_modules', '@orlop', 'client', 'package.json');
@@ -148,6 +151,23 @@ describe('the installed client', () => {
     expect(await run(command, application, { NEXT_RUNTIME: 'edge' })).toMatch(
       /^undefined\nthe Orlop client does not run in the edge runtime/,
     );
+  });
+
+  it('creates spans, once OpenTelemetry is installed', async () => {
+    const program = `
+      import { NodeTracerProvider } from '@opentelemetry/sdk-trace-node';
+      import { connect } from '@orlop/client';
+      import { instrument } from '@orlop/client/opentelemetry';
+      const onEnd = ({ name, attributes }) => console.log(name, attributes['error.type']);
+      instrument();
+      new NodeTracerProvider({ spanProcessors: [{ onStart() {}, onEnd }] }).register();
+      const cache = connect('${server.url}');
+      await cache.close();
+      await cache.get('key').catch(() => {});`;
+    const peer = join(application, 'node_modules', '@opentelemetry');
+    symlinkSync(packageFile('node_modules', '@opentelemetry'), peer);
+    const output = run([NODE, write('spans.mjs', program)]).finally(() => unlinkSync(peer));
+    expect(await output).toBe('GET CLOSED\n');
   });
 
   it('has the protobuf serializer for import and require, once its peer is installed', async () => {

@@ -141,15 +141,16 @@ export class NearCache {
     return true;
   }
 
-  /** Like `Router.submit`. A read is answered from an entry only if `mayHit`. */
-  submit(call: SingleCall<unknown>, nowMs: number, mayHit: boolean): void {
+  /** Like `Router.submit`. A read is answered from an entry only if `mayHit`; true if it was. */
+  submit(call: SingleCall<unknown>, nowMs: number, mayHit: boolean): boolean {
     const request = call.request as Request;
     if (request.namespace !== NAMESPACE_STRONG && isWrite(request.opcode)) {
       const invalidate = this.#beginWrite(keysOf(request));
       this.#router.submit(observed(call, call.policy, invalidate), nowMs);
     } else if (mayHit && isLevelOne(call.policy.level) && this.#isCacheable(request)) {
-      this.#read(call, request, nowMs);
+      return this.#read(call, request, nowMs);
     } else this.#router.submit(call, nowMs);
+    return false;
   }
 
   #isCacheable({ opcode, namespace, flags = 0, encoding = 0, key }: Request): boolean {
@@ -174,15 +175,16 @@ export class NearCache {
     return keys.some((key) => this.#covers(key)) ? keys : undefined;
   }
 
-  #read(call: SingleCall<unknown>, request: Request, nowMs: number): void {
+  #read(call: SingleCall<unknown>, request: Request, nowMs: number): boolean {
     const key = request.key as string;
     const entry = this.#entries.get(key);
     if (entry !== undefined && this.#use(entry, call.policy.level, nowMs)) {
       call.settle(0, entry.responseTo(request, nowMs));
-      return;
+      return true;
     }
     this.#misses++;
     this.#router.submit(this.#fill(call, request, nowMs) ?? call, nowMs);
+    return false;
   }
 
   /** The call that also stores its response; undefined if the key cannot be cached now. */

@@ -1,0 +1,97 @@
+/** Publishes a client's operations on the tracing channels of `node:diagnostics_channel`. */
+import { AsyncResource } from 'node:async_hooks';
+import { type TracingChannel, tracingChannel } from 'node:diagnostics_channel';
+import type { Key } from '../protocol/apiTypes.js';
+import { commandOf, usesDatabase } from '../protocol/commands.js';
+import type { Request } from '../protocol/request.js';
+import { decodeCall } from '../protocol/resp/call.js';
+import { readText } from '../protocol/text.js';
+import { NAMESPACE_STRONG, OP_CALL, OP_CLEAR } from '../protocol/wire.js';
+import type { Batch } from './batchCall.js';
+import type { Operation, Task, TraceMessage, Tracer, TracingChannelName } from './tracing.js';
+
+type Channel = TracingChannel<unknown, TraceMessage>;
+type Server = Pick<TraceMessage, 'serverAddress' | 'serverPort'>;
+type Details = Omit<TraceMessage, keyof Server | 'run'>;
+
+const channelOf = (name: TracingChannelName): Channel => tracingChannel(`orlop:${name}`);
+
+const CALLS = channelOf('call');
+const LOCKS = channelOf('lock');
+const CHANNELS: Readonly<Record<Operation, Channel>> = {
+  getOrSet: channelOf('getOrSet'),
+  load: channelOf('load'),
+  lock: LOCKS,
+  unlock: LOCKS,
+};
+
+/** `TracingChannel.hasSubscribers` needs Node 20.13. */
+const hasSubscribers = ({ start, end, asyncStart, asyncEnd, error }: Channel): boolean =>
+  start.hasSubscribers ||
+  end.hasSubscribers ||
+  asyncStart.hasSubscribers ||
+  asyncEnd.hasSubscribers ||
+  error.hasSubscribers;
+
+const nameOf = (opcode: number): string => commandOf(opcode)?.name.toUpperCase() ?? 'UNKNOWN';
+
+/** The name of a Redis command. A mistaken one, such as `SET key value`, could hold a value. */
+function redisNameOf({ value }: Request): string {
+  const name = readText(decodeCall(value as Uint8Array)?.commands[0]?.[0] ?? new Uint8Array(0));
+  return /^[a-z_]{1,32}$/i.test(name) ? name.toUpperCase() : nameOf(OP_CALL);
+}
+
+export class ChannelTracer implements Tracer {
+  readonly #server: Server;
+  readonly #database: number;
+
+  constructor(url: string, database: number) {
+    const { hostname, port, protocol } = new URL(url);
+    const serverPort = Number(port || (protocol === 'wss:' ? 443 : 80));
+    this.#server = { serverAddress: hostname.replace(/^\[|\]$/g, ''), serverPort };
+    this.#database = database;
+  }
+
+  get tracesCalls(): boolean {
+    return hasSubscribers(CALLS);
+  }
+
+  bind<F extends (...args: never[]) => unknown>(task: F): F {
+    // `AsyncResource.bind` is many times slower.
+    const resource = new AsyncResource('orlop');
+    return ((...args) => resource.runInAsyncScope(() => task(...args))) as F;
+  }
+
+  call<T>(request: Request, result: Promise<T>): Promise<T> {
+    const { opcode, namespace, key } = request;
+    const operation = opcode === OP_CALL ? redisNameOf(request) : nameOf(opcode);
+    const inCache = usesDatabase(opcode) || opcode === OP_CLEAR ? this.#database : undefined;
+    const database = namespace === NAMESPACE_STRONG ? 'strong' : inCache;
+    // A command without arguments has its name as its key.
+    const details = { operation, database, key: operation === 'CALL' ? undefined : key } as const;
+    return this.#publish(CALLS, details, () => result);
+  }
+
+  batch<T>({ opcode, count }: Batch<T>, result: Promise<T>): Promise<T> {
+    const details = { operation: nameOf(opcode), database: this.#database, batchSize: count };
+    return this.#publish(CALLS, details, () => result);
+  }
+
+  trace<T>(operation: Operation, key: Key, task: Task<T>): Promise<T> {
+    const channel = CHANNELS[operation];
+    if (!hasSubscribers(channel)) return task();
+    const database = channel === LOCKS ? 'strong' : this.#database;
+    return this.#publish(channel, { operation, database, key }, task);
+  }
+
+  async #publish<T>(channel: Channel, details: Details, task: Task<T>): Promise<T> {
+    // It bypasses `tracePromise`, which would put it into the message.
+    let result: T | undefined;
+    const run = async (): Promise<void> => {
+      result = await task(message);
+    };
+    const message: TraceMessage = Object.assign(details, this.#server, { run });
+    await channel.tracePromise(() => message.run(), message);
+    return result as T;
+  }
+}

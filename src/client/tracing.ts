@@ -1,0 +1,49 @@
+/** What a client publishes on its tracing channels. No message holds a value (ADR 81). */
+import type { Key } from '../protocol/apiTypes.js';
+import type { Request } from '../protocol/request.js';
+import type { Batch } from './batchCall.js';
+
+/** The message of all `orlop:…` tracing channels. One object serves all events of an operation. */
+export interface TraceMessage {
+  /** A native or Redis command in upper case, or `getOrSet`, `load`, `lock` or `unlock`. */
+  readonly operation: string;
+  /** Of the client's first URL. In a cluster, another node may serve the call. */
+  readonly serverAddress: string;
+  readonly serverPort: number;
+  /** Absent for a command that uses no database. */
+  readonly database?: number | 'strong' | undefined;
+  /** The key, prefix, channel or lock name; absent for a batch. Bytes are valid during `start`. */
+  readonly key?: Key | undefined;
+  /** The number of keys of a batch. */
+  readonly batchSize?: number;
+  /** What `getOrSet` found in the cache; set at its end. An outage counts as a miss. */
+  found?: 'hit' | 'miss' | 'stale';
+  /** What the operation rejected with. */
+  readonly error?: unknown;
+  /** A subscriber of `start` may wrap this, to run the operation in a context of its own. */
+  run: () => Promise<void>;
+}
+
+export const TRACING_CHANNELS = ['call', 'getOrSet', 'load', 'lock'] as const;
+export type TracingChannelName = (typeof TRACING_CHANNELS)[number];
+
+/** Publishes the operations of one client. Only Node.js and its like have one. */
+export interface Tracer {
+  /** Whether calls have a subscriber. Check it first, so that a call pays nothing otherwise. */
+  readonly tracesCalls: boolean;
+  /** Makes `task` run in the current asynchronous context, instead of in that of a socket. */
+  bind<F extends (...args: never[]) => unknown>(task: F): F;
+  /** Publishes a call that has just been submitted, and settles as that does. */
+  call<T>(request: Request, result: Promise<T>): Promise<T>;
+  batch<T>(batch: Batch<T>, result: Promise<T>): Promise<T>;
+  /** Runs `task`, which gets the message if there is a subscriber. */
+  trace<T>(operation: Operation, key: Key, task: Task<T>): Promise<T>;
+}
+
+export type Operation = 'getOrSet' | 'load' | 'lock' | 'unlock';
+export type Task<T> = (message?: TraceMessage) => Promise<T>;
+
+/** `Tracer.trace`, also for a runtime that has no tracer. */
+export function traced<T>(tracer: Tracer | undefined, name: Operation, key: Key, task: Task<T>) {
+  return tracer === undefined ? task() : tracer.trace(name, key, task);
+}
