@@ -26,7 +26,7 @@ async function transform(
 /** A browser inflates a chunk whole, up to a thousandfold, before the limit can be checked. */
 const SLICE_BYTES = 16 * 1024;
 
-function slicesOf(data: Uint8Array): ReadableStream<Uint8Array> {
+function slicesOf(data: Uint8Array): ReadableStream {
   return new ReadableStream({
     start(controller) {
       for (let at = 0; at < data.length; at += SLICE_BYTES)
