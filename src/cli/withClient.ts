@@ -2,29 +2,47 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { codeOf, InputError, messageOf } from '../base/errors.js';
 import { withResolvers } from '../base/promises.js';
+import { systemTimers } from '../base/timers.js';
+import { parseAddress } from '../client/address.js';
 import type { ClientEvent } from '../client/events.js';
 import { type Client, connect } from '../client/index.js';
-import { type ConnectionFlags, resolveConnection } from './connectionFlags.js';
+import { DisconnectedError } from '../protocol/errors.js';
+import {
+  type ConnectionFlags,
+  type ConnectionOptions,
+  resolveConnection,
+} from './connectionFlags.js';
 import type { Shell } from './context.js';
 import { withScheme } from './nodeAddress.js';
 
 /**
  * Calls `fail` once no node is reachable. The client would keep reconnecting, but a CLI user wants
- * an immediate error. In a cluster, losing one node affects only the requests sent to it.
+ * an immediate error. In a cluster, losing one node affects only the requests sent to it. A node
+ * that is only slow gets `timeoutMs`, because the client's first attempts are short.
  */
 function failFastListener(
-  addresses: number,
+  { urls, timeoutMs }: ConnectionOptions,
   fail: (error: Error) => void,
 ): (event: ClientEvent) => void {
-  let remaining = addresses;
+  // An address may contain a token.
+  const nodes = urls.map((url) => parseAddress(withScheme(url)).url).join(', ');
+  const giveUp = (): void =>
+    fail(new DisconnectedError(`${nodes} did not respond within ${timeoutMs} ms`));
+  const deadline = systemTimers.after(timeoutMs, giveUp).unref();
+  let refusalsInRow = 0;
+  let hasConnected = false;
   let isCluster = false;
   return (event) => {
     if (event.type === 'topology') isCluster = true;
     else if (event.type === 'failed') fail(event.error);
-    else if (event.type === 'connected') remaining = 1;
-    else if (event.type === 'disconnected' && !isCluster) {
-      remaining--;
-      if (remaining <= 0) fail(event.error);
+    else if (event.type === 'connected') {
+      hasConnected = true;
+      deadline.cancel();
+    } else if (event.type === 'disconnected' && !isCluster) {
+      const { error } = event;
+      const hasTimedOut = error instanceof DisconnectedError && error.closeCode === undefined;
+      refusalsInRow = hasTimedOut ? 0 : refusalsInRow + 1;
+      if (hasConnected || refusalsInRow >= urls.length) fail(error);
     }
   };
 }
@@ -48,7 +66,8 @@ export async function withClient(
   shell: Shell,
   work: (client: Client, keepReconnecting: () => void) => Promise<number>,
 ): Promise<void> {
-  const { urls, token, tls, timeoutMs } = resolveConnection(flags, shell);
+  const options = resolveConnection(flags, shell);
+  const { urls, token, tls, timeoutMs } = options;
   const { promise: failed, reject } = withResolvers<never>();
   let fail = reject;
   failed.catch(() => undefined);
@@ -64,7 +83,7 @@ export async function withClient(
     level: flags.level,
     session: flags.session !== undefined && (readSessionFile(flags.session) || true),
     name: 'orlop-cli',
-    onEvent: failFastListener(urls.length, (error) => fail(error)),
+    onEvent: failFastListener(options, (error) => fail(error)),
   });
   try {
     shell.exitCode = await Promise.race([failed, work(client, keepReconnecting)]);

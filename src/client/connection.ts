@@ -262,9 +262,11 @@ export class Connection {
 
   #disconnectError(closeCode: number, reason: string, cause: unknown): DisconnectedError {
     const prefix = this.#state === 'up' ? 'lost the connection to' : 'cannot connect to';
-    const detail = cause === undefined ? reason : messageOf(cause);
-    const message = `${prefix} ${this.url}: ${detail === '' ? 'closed' : detail} (${closeCode})`;
-    return new DisconnectedError(message, { closeCode, cause });
+    const detail = cause === undefined ? `${reason || 'closed'} (${closeCode})` : messageOf(cause);
+    return new DisconnectedError(`${prefix} ${this.url}: ${detail || 'closed'}`, {
+      closeCode,
+      cause,
+    });
   }
 
   /** Sends a frame. The connection must be up. */

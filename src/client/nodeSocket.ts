@@ -2,7 +2,9 @@
 import type { TcpNetConnectOpts, Socket as TcpSocket } from 'node:net';
 import { WebSocket } from 'ws';
 import { messageOf } from '../base/errors.js';
+import { tryParseJson } from '../base/json.js';
 import { systemRandom } from '../base/random.js';
+import { readProblem } from '../protocol/http/problem.js';
 import { ALPN_PROTOCOLS, SUBPROTOCOL } from '../protocol/wire.js';
 import {
   connectDirectly,
@@ -83,8 +85,19 @@ function openSocket(url: string, events: SocketEvents, tls: object): Socket {
     events.onMessage(new Uint8Array(data.buffer, data.byteOffset, data.byteLength));
   });
   socket.on('error', (error) => {
-    cause = error;
+    cause ??= error;
   });
+  if (IS_NODE) {
+    socket.on('unexpected-response', (_, response) => {
+      // A node says why it refuses, for example while it starts, in a body of one short chunk.
+      const refuse = (body?: Buffer): void => {
+        const detail = readProblem(tryParseJson(String(body)))?.detail;
+        cause ??= new Error(detail ?? `the server responded with HTTP ${response.statusCode}`);
+        socket.terminate();
+      };
+      response.once('data', refuse).once('close', refuse);
+    });
+  }
   socket.on('close', (code, reason) => events.onClose(code, reason.toString(), cause));
   return new NodeSocket(socket);
 }

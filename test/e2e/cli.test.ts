@@ -3,14 +3,16 @@ import { spawnSync } from 'node:child_process';
 import { existsSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { dirname, join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { packageFile } from '../../src/base/packageRoot.js';
 import { VERSION } from '../../src/base/version.js';
 import { connect } from '../../src/client/index.js';
 import { SETTING_TOPICS } from '../../src/config/settings.js';
+import { openLoadingServer } from '../../src/server/listeners/loadingServer.js';
 import { tempDir } from '../support/tempDir.js';
 import { SLOW } from '../support/tier.js';
 import { type CliOptions, type CliResult, orlop } from './support/cli.js';
+import { PortForwarder } from './support/portForwarder.js';
 import { startServer, type TestServer } from './support/server.js';
 
 const TOKEN = 'open-sesame';
@@ -302,6 +304,23 @@ describe('connecting to a node', () => {
     const silent = await run(['get', 'x', '--url', `ws://127.0.0.1:${port}`, '--timeout', '300ms']);
     expect(silent.code).toBe(3);
     silentServer.close();
+  });
+
+  it('waits for a slow node among several addresses', SLOW, async () => {
+    const forwarder = new PortForwarder();
+    onTestFinished(() => forwarder.close());
+    const host = '127.0.0.1';
+    const port = await forwarder.forwardTcp({ host, port: 0 }, { host, port: server.port }, 150);
+    const args = ['ping', '--url', `${host}:1,${host}:${port}`, '--timeout', '60s'];
+    expect(await run(args)).toMatchObject({ code: 0, stderr: '' });
+  });
+
+  it('says why a starting node refuses the connection', SLOW, async () => {
+    const loading = await openLoadingServer('127.0.0.1', 0, () => 0.4);
+    onTestFinished(() => loading.close());
+    const args = ['get', 'x', '--url', `127.0.0.1:${loading.port}`, '--timeout', '60s'];
+    const stderr = expect.stringMatching(/: the node is loading its data log: 40 %\n$/);
+    expect(await run(args)).toMatchObject({ code: 3, stderr });
   });
 });
 
