@@ -121,7 +121,8 @@ export async function runProgram(
 export interface Instance {
   readonly url: string;
   readonly output: () => string;
-  readonly stop: () => Promise<unknown>;
+  /** Resolves to the exit code and the signal. The default is SIGKILL. */
+  readonly stop: (signal?: NodeJS.Signals) => Promise<unknown>;
 }
 
 /** Starts a Node.js program, and waits until it prints its URL. */
@@ -132,8 +133,8 @@ export async function startInstance(
 ): Promise<Instance> {
   const child = spawn(process.execPath, args, { cwd, env: environmentWith(variables) });
   const exited = once(child, 'exit');
-  const stop = (): Promise<unknown> => {
-    child.kill('SIGKILL');
+  const stop = (signal: NodeJS.Signals = 'SIGKILL'): Promise<unknown> => {
+    child.kill(signal);
     return exited;
   };
   let output = '';

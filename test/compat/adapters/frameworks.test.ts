@@ -1,6 +1,7 @@
-/** The adapters inside applications of NestJS, Next.js and Nitro. */
+/** The adapters inside applications of NestJS, Next.js and Nitro, and those of the guide. */
 import { beforeAll, describe } from 'vitest';
 import { installClient, useDeployment } from './deployment.js';
+import { describeGuide } from './guide.js';
 import { describeNest } from './nest.js';
 import { describeNext } from './next.js';
 import { describeNitro } from './nitro.js';
@@ -12,3 +13,4 @@ beforeAll(installClient);
 describe('NestJS', () => describeNest(deployment));
 describe('Next.js 16.5.3', () => describeNext(deployment));
 describe('nitropack 2.14.0', () => describeNitro(deployment));
+describe('the code of the guide', () => describeGuide(deployment));
