@@ -1,6 +1,8 @@
 /** The key browser in Chromium, on one node with a million keys. The tests run in order. */
+import { randomBytes } from 'node:crypto';
+import { gzipSync } from 'node:zlib';
 import type { Browser, Locator, Route } from 'playwright-core';
-import { afterAll, afterEach, beforeAll, expect, it } from 'vitest';
+import { afterAll, afterEach, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../src/client/index.js';
 import { ConsoleTab, launchChromium, WAIT } from './support/consoleBrowser.js';
 import { startServer, type TestServer } from './support/server.js';
@@ -279,6 +281,39 @@ it('shows only the start of a 16 MiB value, and does not edit it', async () => {
   expect((await tab.region('Stored value').textContent())?.length).toBeLessThan(MIB);
   expect(await tab.button('Edit').isDisabled()).toBe(true);
   await tab.act('Delete');
+});
+
+it('shows and edits values that the client has compressed', async () => {
+  const writer = connect(server.url, { timeoutMs: 60_000, compress: { above: '1kb' } });
+  onTestFinished(() => writer.close());
+  const html = '<p>Hello</p>'.repeat(256);
+  await writer.set('compressed:tagged', { html }, { tags: ['pages'] });
+  await writer.set('compressed:text', html);
+  for (const key of ['compressed:tagged', 'compressed:text']) {
+    await tab.openKey(key);
+    for (const text of [html, 'gzip, shown', /^3[\d.]* KiB$/]) await tab.see(text, selected());
+  }
+  await tab.photograph('compressed');
+  await tab.act('Edit', { Value: 'edited' });
+  expect(await writer.get('compressed:text')).toBe('edited');
+});
+
+it('shows the content of gzip data, and does not edit it', async () => {
+  await client.set('gzip:json', gzipSync('{"name":"Ada"}'));
+  await tab.openKey('gzip:json');
+  for (const text of ['"name": "Ada"', 'gzip, shown decompressed']) await tab.see(text, selected());
+  expect(await tab.button('Edit').isDisabled()).toBe(true);
+  await tab.photograph('gzip');
+});
+
+it.each([
+  ['bomb', () => gzipSync(Buffer.alloc(32 * MIB, 'a')), /^a{65536}$/],
+  ['random', () => gzipSync(randomBytes(MIB).fill(7, 0, 2)), /^0000 {2}07 07 .*\nfff0 [^\n]*$/s],
+  ['damaged', () => gzipSync('text').subarray(0, -1), /^0000 {2}1f 8b /],
+])('shows at most 64 KiB of gzip data, and as stored if it must: %s', async (name, data, shown) => {
+  await client.set(`gzip:${name}`, data());
+  await tab.openKey(`gzip:${name}`);
+  await expect.poll(() => tab.region('Stored value').textContent(), WAIT).toMatch(shown);
 });
 
 it('opens every page of the navigation', async () => {

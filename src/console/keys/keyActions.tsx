@@ -106,8 +106,9 @@ export function CreateKey({ onCreated }: { onCreated: (key: string, session: str
   );
 }
 
-function editProblem({ isTruncated, type, format }: Item): string | undefined {
+function editProblem({ isTruncated, isGzipped, type, format }: Item): string | undefined {
   if (isTruncated) return `Values above ${formatBytes(MAX_VALUE_BYTES)} cannot be edited here.`;
+  if (isGzipped) return 'The application expects gzip data, which cannot be written here.';
   if (type === 'tagged') return 'Tagged entries are written with the client library.';
   if (type === 'siblings') return 'Siblings are resolved with a client library or the HTTP API.';
   return type === 'msgpack' && format !== 'JSON' ? 'This value has no JSON form.' : undefined;

@@ -8,8 +8,10 @@ import type { CollectionPage, JsonKey, KeyMeta } from '../../protocol/http/diagn
 import { ApiError, postOptions, type RequestOptions, request, requestJson } from '../api/http.js';
 import { indentJson, keyUrl, parseHex, readableText } from './encoding.js';
 
-/** The most that is read of a value. */
+/** The most that is shown of a value. */
 export const MAX_VALUE_BYTES = 64 * 1024;
+/** A browser decompresses a whole chunk at once, to as much as a thousand times its size. */
+const GZIP_CHUNK_BYTES = 1024;
 export const PAGE_ELEMENTS = 25;
 /** Looking at a key must change neither the hit ratio nor the order of eviction. */
 const INSPECT = { inspect: 'true' };
@@ -47,6 +49,8 @@ export interface Item extends KeyMeta, Address {
   /** At most `MAX_VALUE_BYTES`. */
   readonly value: Uint8Array;
   readonly isTruncated: boolean;
+  /** The application has stored gzip data, of which `value` is the content. */
+  readonly isGzipped?: boolean;
   readonly format: Format;
   /** Set for protobuf and custom values: an edit must keep their encoding and type name. */
   readonly fixedContentType?: string | undefined;
@@ -100,18 +104,43 @@ function formatOf(contentType: string, content: Pick<Item, 'value' | 'isTruncate
   return /^\s*[[{]/.test(text) && indentJson(text) !== undefined ? 'JSON' : 'Text';
 }
 
-async function readPrefix({ body }: Response): Promise<Pick<Item, 'value' | 'isTruncated'>> {
-  const buffer = new Uint8Array(MAX_VALUE_BYTES);
-  const reader = body?.getReader();
+async function readPrefix(stream: ReadableStream<Uint8Array> | null, maxBytes: number) {
+  const buffer = new Uint8Array(maxBytes);
+  const reader = stream?.getReader();
   let length = 0;
-  while (reader !== undefined && length <= MAX_VALUE_BYTES) {
+  while (reader !== undefined && length < maxBytes) {
     const { done, value } = await reader.read();
     if (done) break;
-    buffer.set(value.subarray(0, MAX_VALUE_BYTES - length), length);
+    buffer.set(value.subarray(0, maxBytes - length), length);
     length += value.length;
   }
   await reader?.cancel();
-  return { value: buffer.subarray(0, length), isTruncated: length > MAX_VALUE_BYTES };
+  return buffer.subarray(0, length);
+}
+
+/** The start of the content. Undefined unless the bytes are valid gzip up to there. */
+async function gunzipPrefix(bytes: Uint8Array<ArrayBuffer>, maxBytes: number) {
+  if (bytes[0] !== 0x1f || bytes[1] !== 0x8b) return undefined;
+  const chunks = new ReadableStream<BufferSource>({
+    start(controller) {
+      for (let at = 0; at < bytes.length; at += GZIP_CHUNK_BYTES)
+        controller.enqueue(bytes.subarray(at, at + GZIP_CHUNK_BYTES));
+      controller.close();
+    },
+  });
+  const content = chunks.pipeThrough(new DecompressionStream('gzip'));
+  return readPrefix(content, maxBytes).catch(() => undefined);
+}
+
+async function readContent({ body }: Response) {
+  // More than is shown, because gzip makes random data longer.
+  const stored = await readPrefix(body, 2 * MAX_VALUE_BYTES);
+  const content = (await gunzipPrefix(stored, MAX_VALUE_BYTES + 1)) ?? stored;
+  return {
+    value: content.subarray(0, MAX_VALUE_BYTES),
+    isTruncated: content.length > MAX_VALUE_BYTES,
+    isGzipped: content !== stored,
+  };
 }
 
 /** Null if the key does not exist. `session` is the read-your-writes token of a write. */
@@ -127,7 +156,7 @@ export async function readItem(
     const isSiblings = meta.type === 'siblings';
     const response = await request(urlOf(isSiblings ? 'siblings' : 'keys', at, INSPECT), options);
     const type = response.headers.get('content-type') ?? '';
-    const content = await readPrefix(response);
+    const content = await readContent(response);
     return {
       ...meta,
       ...content,

@@ -47,10 +47,13 @@ function Value({ item }: { item: Item }) {
 }
 
 function factsOf(item: Item): Record<string, string> {
+  const isCompressed = item.isGzipped || item.uncompressed_bytes !== undefined;
   return {
     Type: [typeLabelOf(item.type), item.type_name].filter(Boolean).join(' '),
     ...(item.length !== undefined && { Elements: formatCount(item.length) }),
     Size: formatBytes(item.bytes),
+    ...(isCompressed && { Compression: 'gzip, shown decompressed' }),
+    ...(item.uncompressed_bytes && { Uncompressed: formatBytes(item.uncompressed_bytes) }),
     Expires: item.ttl_ms === null ? 'never' : `in ${formatDuration(item.ttl_ms)}`,
     Slot: `${item.slot}`,
     Owners: item.owners.join(', ') || 'this node',
