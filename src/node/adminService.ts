@@ -21,6 +21,7 @@ import { NodeScripts } from '../admin/redis/scriptCache.js';
 import type { SettingsAdmin } from '../admin/settingsAdmin.js';
 import type { StandaloneVersion } from '../admin/versionRaise.js';
 import { systemClock } from '../base/clock.js';
+import { databasesIn } from '../base/databases.js';
 import { messageOf } from '../base/errors.js';
 import { systemRuntime } from '../base/runtime.js';
 import type { ClusterNode } from '../cluster/clusterNode.js';
@@ -28,6 +29,7 @@ import { incompleteReason, isBehind } from '../cluster/replication/completeness.
 import { maxLagMs } from '../cluster/replication/peerLag.js';
 import type { Replicator } from '../cluster/replicator.js';
 import { packFamilies } from '../metrics/aggregation.js';
+import { databaseSections } from '../metrics/databases.js';
 import { curveOfNode } from '../metrics/hitRatioCurve.js';
 import { collectNodeMetrics, renderMetrics } from '../metrics/prometheus.js';
 import { respActivity } from '../metrics/redis.js';
@@ -190,6 +192,7 @@ export class AdminService {
       lane,
       logLines,
       history: this.#history,
+      databases: () => this.#databases(),
       runId: store.runId,
       maxWork: () => settings.current.config.maxWork,
       settings: () => settings.current.describe(),
@@ -206,6 +209,13 @@ export class AdminService {
       gossipMembers: () => this.#sources.cluster?.gossip.members() ?? [],
     });
     return { diagnostics, redis };
+  }
+
+  #databases(): ReturnType<DiagnosticsDeps['databases']> {
+    const { store, quotas, keyspaceShare } = takeSnapshot(this.#sources);
+    const databases = databaseSections(store, quotas);
+    const mask = this.#deps.thread.view.topology?.target.unsharded ?? 0;
+    return { keyspace_share: keyspaceShare, unsharded: databasesIn(mask), databases };
   }
 
   #notePeak(snapshot: Snapshot): Snapshot {

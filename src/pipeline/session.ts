@@ -34,6 +34,20 @@ export function labelOf(principal: Principal): string {
   return principal instanceof ClientPrincipal ? `http ${principal.caller.address}` : 'http';
 }
 
+/** Completes a connection's entry in the list of connections with what its session knows. */
+export function describeConnection(
+  { principal, isPeer, memoryBytes }: Session,
+  connection: Omit<ClientDescription, 'user' | 'kind' | 'buffered_bytes'>,
+): ClientDescription {
+  return {
+    ...connection,
+    age_ms: Math.round(connection.age_ms),
+    user: principal instanceof ClientPrincipal ? principal.userName : null,
+    kind: isPeer ? 'peer' : 'client',
+    buffered_bytes: memoryBytes,
+  };
+}
+
 /** The executor's state for one session. */
 class ExecutionState {
   /** Index in the executor's table, which tags the session's frames in the lane; -1 if closed. */

@@ -60,7 +60,7 @@ beforeAll(async () => {
     ...['--users-file', folder.write('users.yaml', JSON.stringify(file))],
     ...['--cluster-key', 'ab'.repeat(32), '--replicas', '2', '--initial-cluster-version', '1'],
     ...['--remote', 'west=ws://127.0.0.1:1', '--remote', 'south=ws://127.0.0.1:1'],
-    ...['--memory', '128mb', '--max-value', '16mb'],
+    ...['--memory', '128mb', '--max-value', '16mb', '--quota', '3=4mb:noeviction'],
   ];
   const flagsOf = (_: string, n: number): string[] => [
     ...flags,
@@ -173,12 +173,19 @@ it.each([
   ['bigkeys', /^product:/],
   ['slowlog', /took longer than \d/],
   ['clients', 'shop'],
+  ['links', 'peer node-2'],
   ['logs', 'node-3'],
 ])('shows the diagnostics: %s', async (name, text) => {
   await tab.goTo(`diagnostics/${name}`);
   if (name === 'logs') await tab.page.getByLabel('Node', { exact: true }).selectOption('node-3');
   await tab.see(text, name === 'slowlog' ? tab.page : tab.page.getByRole('table'));
   await tab.inspect(name);
+});
+
+it('lists clients with their protocol, and without the links between nodes', async () => {
+  await tab.goTo('diagnostics/clients');
+  await tab.see('websocket', tab.page.getByRole('row', { name: /^shop/ }));
+  expect(await tab.page.getByRole('row', { name: /^peer / }).count()).toBe(0);
 });
 
 it('changes a setting on one node, shows that the nodes differ, and resets it', async () => {
@@ -240,7 +247,14 @@ it('shows the overview', async () => {
   await tab.see(/^Keys4(\.\d+)?K8(\.\d+)?K with copies$/, summary);
   await tab.see(/^Memory[\d.]+%[\d.]+ MiB of 384 MiB/, summary);
   await tab.see(/^Clients[1-9]\d*and [1-9]\d* links between nodes$/, summary);
+  const put = { method: 'PUT', body: 'x'.repeat(MIB) };
+  const store = () => request(first(), keyOf('ada'), '/v1/keys/report?database=3', put);
+  await expect.poll(async () => (await store()).status, WAIT).toBeLessThan(300);
+  const row = tab.region('Databases').getByRole('row', { name: /^Database 3/ });
+  for (const text of [/^1$/, /^2[\d.]* MiB$/, /^2\d% of 4 MiB on node-\d \(noeviction\)$/])
+    await tab.see(text, row);
   await tab.inspect('overview');
+  await request(first(), keyOf('ada'), '/v1/keys/report?database=3', { method: 'DELETE' });
 });
 
 it('shows the API reference', async () => {
@@ -357,6 +371,20 @@ it('needs no login on a node without authentication', async () => {
   await tab.goTo('cluster');
   await tab.see('(start)', tab.region('Ranges'));
   await tab.inspect('standalone');
+});
+
+it('does not say that no issue is known above a warning', async () => {
+  await tab.goTo('overview');
+  const health = tab.region('Health');
+  await tab.see('no issue is known', health);
+  await fetch(`${standalones[0]?.httpUrl}/v1/settings`, {
+    method: 'POST',
+    headers: { 'content-type': 'application/json' },
+    body: JSON.stringify({ settings: { quota: '1=4mb' } }),
+  });
+  for (const text of [/^Warning: a restart/, 'but there are warnings']) await tab.see(text, health);
+  expect(await health.getAttribute('class')).not.toContain('good');
+  await tab.photograph('warning');
 });
 
 // In the cluster, a command could fail while its node is suspected on a busy machine.

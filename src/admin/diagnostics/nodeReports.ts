@@ -13,7 +13,8 @@ const MIN_SAMPLES = 2;
 const MAX_LIST_BYTES = 128 * 1024;
 
 /** Like `Diagnostics`, but with compact samples, and with keys as `sampledKey` returns them. */
-export interface NodeReports extends Pick<Diagnostics, 'clients' | 'logs' | 'config'> {
+export interface NodeReports
+  extends Pick<Diagnostics, 'clients' | 'databases' | 'logs' | 'config'> {
   readonly history: { readonly interval_ms: number; readonly rows: readonly HistoryRow[] };
   readonly hotkeys: { readonly keys: readonly HotKey[] };
   readonly bigkeys: BigKeySample;
@@ -26,6 +27,7 @@ export interface NodeReporterDeps extends BigKeysDeps {
   readonly history: Pick<History, 'rows'>;
   readonly inspectThreads: InspectThreads;
   readonly slowlogThresholdMs: () => number;
+  readonly databases: () => Diagnostics['databases'];
   readonly logLines: () => Diagnostics['logs']['lines'];
   /** With the secret settings masked. */
   readonly settings: () => Diagnostics['config']['settings'];
@@ -85,8 +87,10 @@ export function createNodeReporter(deps: NodeReporterDeps): NodeReporter {
       const threads = await inspectThreads('clients');
       const all = threads.flatMap(({ clients }) => clients).sort((a, b) => b.frames - a.frames);
       const total = threads.reduce((sum, thread) => sum + thread.total, 0);
-      return { total, clients: fitting(all.slice(0, MAX_LISTED_CLIENTS)) };
+      const peer_links = threads.reduce((sum, thread) => sum + thread.peer_links, 0);
+      return { total, peer_links, clients: fitting(all.slice(0, MAX_LISTED_CLIENTS)) };
     },
+    databases: async () => deps.databases(),
     logs: async (sinceMs) => ({ lines: fitting(logLines().filter((it) => it.time_ms > sinceMs)) }),
     config: async () => ({
       settings: settings().map((it) => ({

@@ -39,6 +39,7 @@ const PRESENTERS: {
     ),
   }),
   clients: (report) => report,
+  databases: (report) => report,
   logs: (report) => report,
   config: (report) => report,
 };

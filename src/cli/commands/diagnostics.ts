@@ -57,12 +57,12 @@ const VIEWS: { readonly [Name in Topic]: View<Diagnostics[Name]> } = {
       }),
   },
   clients: {
-    description: 'Lists the WebSocket connections of clients and peers, the most active first.',
-    columns: ['KIND', 'ADDRESS', 'USER', 'AGE', 'FRAMES', 'BUFFERED', 'NAME'],
+    description: 'Lists the connections of clients and peers, the most active first.',
+    columns: ['PROTOCOL', 'KIND', 'ADDRESS', 'USER', 'AGE', 'FRAMES', 'BUFFERED', 'NAME'],
     rows: ({ clients }) =>
-      clients.map(({ kind, address, user, age_ms, frames, buffered_bytes, name }) => {
+      clients.map(({ protocol, kind, address, user, age_ms, frames, buffered_bytes, name }) => {
         const age = formatDuration(age_ms - (age_ms % 1000));
-        const cells = [kind, address, user ?? '-', age, frames, buffered_bytes, name];
+        const cells = [protocol, kind, address, user ?? '-', age, frames, buffered_bytes, name];
         return { rank: frames, cells };
       }),
     note: ({ total, clients }) =>

@@ -1,4 +1,8 @@
-import type { Diagnostics, OptionalKey } from '../../protocol/http/diagnostics.js';
+import type {
+  ClientDescription,
+  Diagnostics,
+  OptionalKey,
+} from '../../protocol/http/diagnostics.js';
 import { useDenial } from '../api/permissions.js';
 import {
   formatBytes,
@@ -16,6 +20,7 @@ import { keyLink, route } from '../route.js';
 import { useStore } from '../store.js';
 import { Badge, PageHeader, type Tone } from '../ui/layout.tsx';
 import { Permitted } from '../ui/states.tsx';
+import type { Column } from '../ui/table.tsx';
 import { type Nodes, Report, type ReportSpec } from './report.tsx';
 
 const MAX_LOG_TEXT = 1000;
@@ -57,7 +62,9 @@ const total = (counts: readonly number[]): number => counts.reduce((a, b) => a +
 
 /** Hides a report's types, so that all of them fit into one list. */
 function tabOf<Name extends keyof Diagnostics, Row extends object>(spec: ReportSpec<Name, Row>) {
-  return { name: spec.name, title: spec.title, content: <Report key={spec.name} spec={spec} /> };
+  const { name, title } = spec;
+  const content = <Report key={title} spec={spec} />;
+  return { name, title, path: `/v1/diagnostics/${name}`, content };
 }
 
 const HOT_KEYS = tabOf({
@@ -113,28 +120,53 @@ const SLOW_REQUESTS = tabOf({
   ],
 });
 
+const connectionsOf = (nodes: Nodes<'clients'>, kind: ClientDescription['kind']) =>
+  nodes
+    .flatMap(({ node, clients }) => tagged(node, clients))
+    .filter((row) => row.kind === kind)
+    .sort((a, b) => b.age_ms - a.age_ms);
+
+const TRAFFIC: readonly Column<ClientDescription>[] = [
+  { title: 'Age', kind: 'number', cell: (row) => formatDuration(row.age_ms) },
+  { title: 'Frames', kind: 'number', cell: (row) => formatCount(row.frames) },
+];
+
 const CLIENTS = tabOf({
   name: 'clients',
   title: 'Clients',
   isLive: true,
   describe: (nodes) => {
-    const listed = total(nodes.map(({ clients }) => clients.length));
-    return `${formatCount(listed)} of ${plural(total(nodes.map((n) => n.total)), 'connection')}`;
+    const all = plural(total(nodes.map((n) => n.total - n.peer_links)), 'connection');
+    return `${formatCount(connectionsOf(nodes, 'client').length)} of ${all}; HTTP is not listed`;
   },
   emptyText: 'No clients are connected',
-  rowsOf: (nodes: Nodes<'clients'>) =>
-    nodes
-      .flatMap(({ node, clients }) => tagged(node, clients))
-      .sort((a, b) => a.kind.localeCompare(b.kind) || b.age_ms - a.age_ms),
+  rowsOf: (nodes: Nodes<'clients'>) => connectionsOf(nodes, 'client'),
   columns: [
     { title: 'Name', kind: 'wide', cell: (row) => printable(row.name) || '–' },
-    { title: 'Kind', cell: (row) => <Badge>{row.kind}</Badge> },
+    { title: 'Protocol', cell: (row) => row.protocol },
     { title: 'Address', cell: (row) => row.address },
     { title: 'User', cell: (row) => printable(row.user ?? '–', 40) },
     NODE,
-    { title: 'Age', kind: 'number', cell: (row) => formatDuration(row.age_ms) },
-    { title: 'Frames', kind: 'number', cell: (row) => formatCount(row.frames) },
+    ...TRAFFIC,
     { title: 'Buffered', kind: 'number', cell: (row) => formatBytes(row.buffered_bytes) },
+  ],
+});
+
+const LINKS = tabOf({
+  name: 'clients',
+  title: 'Node links',
+  isLive: true,
+  describe: (nodes) => {
+    const all = plural(total(nodes.map((n) => n.peer_links)), 'link');
+    return `${formatCount(connectionsOf(nodes, 'peer').length)} of ${all} between nodes`;
+  },
+  emptyText: 'No other node is connected',
+  rowsOf: (nodes: Nodes<'clients'>) => connectionsOf(nodes, 'peer'),
+  columns: [
+    { title: 'From', kind: 'name', cell: (row) => printable(row.name) || '–' },
+    { title: 'Address', cell: (row) => row.address },
+    { ...NODE, title: 'To' },
+    ...TRAFFIC,
   ],
 });
 
@@ -167,7 +199,7 @@ const LOGS = tabOf({
   ],
 });
 
-const TABS = [HOT_KEYS, LARGE_KEYS, SLOW_REQUESTS, CLIENTS, LOGS];
+const TABS = [HOT_KEYS, LARGE_KEYS, SLOW_REQUESTS, CLIENTS, { ...LINKS, name: 'links' }, LOGS];
 
 export function DiagnosticsPage() {
   const { tab } = useStore(route);
@@ -186,7 +218,7 @@ export function DiagnosticsPage() {
           </a>
         ))}
       </nav>
-      <Permitted path={`/v1/diagnostics/${current.name}`}>{current.content}</Permitted>
+      <Permitted path={current.path}>{current.content}</Permitted>
     </>
   );
 }

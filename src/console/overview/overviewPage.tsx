@@ -10,6 +10,7 @@ import { PageHeader } from '../ui/layout.tsx';
 import { Loaded, Permitted, Placeholder, Unreachable } from '../ui/states.tsx';
 import { Chart } from './chart.tsx';
 import { CHARTS } from './chartSpecs.js';
+import { DatabasesPanel } from './databases.tsx';
 import { type History, mergeHistory, pointsOf, WINDOW_MS } from './history.js';
 import { HitRatioCurvePanel } from './hitRatioCurve.tsx';
 import { Summary } from './summaryTiles.tsx';
@@ -67,6 +68,7 @@ function Overview() {
           </>
         )}
       </Loaded>
+      <DatabasesPanel node={node} />
       <HitRatioCurvePanel node={node} />
     </>
   );

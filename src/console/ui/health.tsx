@@ -11,13 +11,15 @@ const STATES: Readonly<Record<string, readonly [Tone, summary: string]>> = {
   unavailable: ['bad', 'Some keys cannot be read or written.'],
 };
 
+const WARNED = ['warn', 'All nodes are up, but there are warnings.'] as const;
 const STALE = ['neutral', 'Its present state is unknown.'] as const;
 
 export function Health({ health }: { health: StatusDocument['health'] }) {
   const { overall, warnings = [] } = health;
   const issues = [...health.issues, ...warnings.map((warning) => `Warning: ${warning}`)];
   const isCurrent = useStore(isConnected);
-  const [tone, summary] = (isCurrent ? STATES[overall] : STALE) ?? ['warn', ''];
+  const state = overall === 'healthy' && issues.length > 0 ? WARNED : STATES[overall];
+  const [tone, summary] = (isCurrent ? state : STALE) ?? ['warn', ''];
   return (
     <section className={`health ${tone}`} aria-label="Health">
       <Icon name={tone === 'good' ? 'check' : tone === 'info' ? 'refresh' : 'alert'} />

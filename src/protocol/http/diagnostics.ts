@@ -56,6 +56,8 @@ export interface Diagnostics {
   readonly slowlog: Report<typeof schemas.SlowLog>;
   /** `total` counts all connections, of which `clients` has a limited number. */
   readonly clients: Report<typeof schemas.Clients>;
+  /** The keys, memory and quota of each database, copies included. */
+  readonly databases: Report<typeof schemas.Databases>;
   /** The most recent lines, the newest first; with `?since=TIME_MS` only later ones. */
   readonly logs: Report<typeof schemas.Logs>;
   /** The effective settings. A secret's value is never included. */

@@ -194,6 +194,9 @@ export const WhoAmI = z.object({
 });
 
 const PROTOCOL = z.enum(['websocket', 'http', 'grpc', 'thrift', 'resp']);
+const DATABASES = z
+  .array(counts('database keys bytes quota_bytes evicted refused').extend({ mode: string }))
+  .describe('Database 0, and the others that are in use or have a quota.');
 
 const CURVE = z.object({
   state: z.enum(CURVE_STATES),
@@ -249,9 +252,7 @@ export const Stats = z.object({
     .describe('Rates over two seconds, and percentiles over a minute.'),
   disk: counts('size_bytes free_bytes reserved_bytes').optional(),
   arenas: z.array(counts('items bytes used_bytes')),
-  databases: z
-    .array(counts('database keys bytes quota_bytes evicted refused').extend({ mode: string }))
-    .describe('Database 0, and the others that are in use or have a quota.'),
+  databases: DATABASES,
   segments: counts('total free small main overflow pages stubs nodes bytes reclaimed'),
   busy: int,
   connections: counts(
@@ -339,15 +340,23 @@ export const SlowLog = byNode({
 
 export const Clients = byNode({
   total: int,
+  peer_links: int.describe('The connections among `total` that other nodes have opened.'),
   clients: listOf({
     ...fields(string, 'name address'),
     user: string.nullable(),
     kind: z.enum(['client', 'peer']),
+    protocol: PROTOCOL,
     ...fields(number, 'age_ms frames buffered_bytes'),
     resp: string
       .optional()
       .describe('For a connection to the Redis port, its line in CLIENT LIST.'),
   }),
+});
+
+export const Databases = byNode({
+  keyspace_share: number.describe('The share of all partitions that the node holds, up to 1.'),
+  unsharded: z.array(int).describe('The databases of which an owner holds every key.'),
+  databases: DATABASES,
 });
 
 export const Logs = byNode({

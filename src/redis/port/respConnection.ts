@@ -15,7 +15,7 @@ import { ignore } from '../../base/ignore.js';
 import type { Timer } from '../../base/timers.js';
 import { OBJECT_BYTES } from '../../base/workBudget.js';
 import { MAX_HANDSHAKE_UNREAD_BYTES, maxUnreadBytes } from '../../pipeline/limits.js';
-import type { KillFilter, Unblocking } from '../../pipeline/session.js';
+import { describeConnection, type KillFilter, type Unblocking } from '../../pipeline/session.js';
 import { COUNTER, increment } from '../../pipeline/sharedState.js';
 import type { ClientDescription } from '../../protocol/http/diagnostics.js';
 import type { Request } from '../../protocol/request.js';
@@ -244,17 +244,14 @@ export class RespConnection
   }
 
   describe(nowMs: number): ClientDescription {
-    const { principal } = this;
-    return {
+    return describeConnection(this.session, {
       name: this.name,
       address: this.socket.remoteAddress ?? '',
-      user: principal instanceof ClientPrincipal ? principal.userName : null,
-      kind: 'client',
-      age_ms: Math.round(nowMs - this.openedMs),
+      protocol: 'resp',
+      age_ms: nowMs - this.openedMs,
       frames: this.#recorder.commands,
-      buffered_bytes: this.session.memoryBytes,
       resp: this.info,
-    };
+    });
   }
 
   kill(filter: KillFilter): boolean {

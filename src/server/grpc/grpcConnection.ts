@@ -4,7 +4,8 @@
  */
 import type { ServerHttp2Session } from 'node:http2';
 import { maxUnreadBytes } from '../../pipeline/limits.js';
-import { Session } from '../../pipeline/session.js';
+import { describeConnection, Session } from '../../pipeline/session.js';
+import type { ClientDescription } from '../../protocol/http/diagnostics.js';
 import { UNAUTHENTICATED } from '../../security/principal.js';
 import type { ClientConnection } from '../ports/clientConnection.js';
 import type { ProtocolConnection } from '../ports/connectionSet.js';
@@ -19,6 +20,9 @@ export class GrpcConnection extends Session implements CallOwner, ProtocolConnec
   readonly #connection: ClientConnection;
   readonly #http2: ServerHttp2Session;
   readonly #maxBytes: number;
+  readonly #openedMs: number;
+  /** Each call logs in, and so does each message of a stream. */
+  #logins = 0;
   #bytes = 0;
   #bytesRead = 0;
   #silentChecks = 0;
@@ -29,6 +33,7 @@ export class GrpcConnection extends Session implements CallOwner, ProtocolConnec
     this.#connection = connection;
     this.#http2 = http2;
     this.#maxBytes = maxUnreadBytes(host.limits);
+    this.#openedMs = host.clock.monotonicMs();
     host.pipeline.open(this);
     connection.socket.once('close', () => host.pipeline.close(this));
   }
@@ -37,7 +42,18 @@ export class GrpcConnection extends Session implements CallOwner, ProtocolConnec
     return this.#connection.label;
   }
 
+  override describe(nowMs: number): ClientDescription {
+    return describeConnection(this, {
+      name: '',
+      address: this.#connection.socket.remoteAddress ?? '',
+      protocol: 'grpc',
+      age_ms: nowMs - this.#openedMs,
+      frames: this.#logins,
+    });
+  }
+
   login(token: string): ReturnType<ClientConnection['login']> {
+    this.#logins++;
     return this.#connection.login(token);
   }
 

@@ -90,6 +90,7 @@ export class AdminRoutes {
     getHotKeys: this.#diagnostic('hotkeys'),
     getBigKeys: this.#diagnostic('bigkeys'),
     getSlowLog: this.#diagnostic('slowlog'),
+    getDatabases: this.#diagnostic('databases'),
     getClients: this.#diagnostic('clients'),
     getLogs: this.#diagnostic('logs'),
     getSettings: this.#diagnostic('config'),

@@ -143,6 +143,7 @@ export class ThriftConnection implements ProtocolConnection {
   }
 
   #start({ reader, bytes, isOversized }: Message): void {
+    this.#session.calls++;
     const call: CallInFlight = { requestBytes: bytes, reply: undefined };
     this.#calls.push(call);
     this.#requestBytes += bytes;

@@ -1,4 +1,7 @@
 /** The session of a Thrift connection, which adds the connection's buffers and backpressure. */
+
+import { describeConnection } from '../../pipeline/session.js';
+import type { ClientDescription } from '../../protocol/http/diagnostics.js';
 import { UNAUTHENTICATED } from '../../security/principal.js';
 import { OperationSession } from '../operations/operationSession.js';
 import type { ClientConnection } from '../ports/clientConnection.js';
@@ -12,6 +15,9 @@ export interface SessionOwner {
 }
 
 export class ThriftSession extends OperationSession {
+  /** The calls that the connection has started. */
+  calls = 0;
+  readonly #openedMs: number;
   readonly #host: ProtocolHost;
   readonly #socket: ClientConnection['socket'];
   readonly #owner: SessionOwner;
@@ -21,6 +27,17 @@ export class ThriftSession extends OperationSession {
     this.#host = host;
     this.#socket = socket;
     this.#owner = owner;
+    this.#openedMs = host.clock.monotonicMs();
+  }
+
+  override describe(nowMs: number): ClientDescription {
+    return describeConnection(this, {
+      name: '',
+      address: this.#socket.remoteAddress ?? '',
+      protocol: 'thrift',
+      age_ms: nowMs - this.#openedMs,
+      frames: this.calls,
+    });
   }
 
   override get memoryBytes(): number {

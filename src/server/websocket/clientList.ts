@@ -1,4 +1,4 @@
-/** Lists the WebSocket and RESP connections of one thread. */
+/** Lists the connections of one thread, except those of HTTP. */
 import { MAX_LISTED_CLIENTS } from '../../admin/diagnostics/messages.js';
 import type { Session } from '../../pipeline/session.js';
 import type { Diagnostics } from '../../protocol/http/diagnostics.js';
@@ -10,5 +10,6 @@ export function listClients(
 ): Diagnostics['clients'] {
   const clients = sessions.flatMap((session) => session?.describe(nowMs) ?? []);
   clients.sort((a, b) => b.frames - a.frames);
-  return { total: clients.length, clients: clients.slice(0, MAX_LISTED_CLIENTS) };
+  const peer_links = clients.filter(({ kind }) => kind === 'peer').length;
+  return { total: clients.length, peer_links, clients: clients.slice(0, MAX_LISTED_CLIENTS) };
 }

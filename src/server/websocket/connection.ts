@@ -12,7 +12,7 @@
 
 import { type Limits, MAX_HANDSHAKE_UNREAD_BYTES } from '../../pipeline/limits.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
-import { Session } from '../../pipeline/session.js';
+import { describeConnection, Session } from '../../pipeline/session.js';
 import { COUNTER, increment, type ThreadCounters } from '../../pipeline/sharedState.js';
 import type { ClientDescription } from '../../protocol/http/diagnostics.js';
 import { RequestReader } from '../../protocol/requestReader.js';
@@ -92,16 +92,9 @@ export class Connection extends Session {
   }
 
   override describe(nowMs: number): ClientDescription {
-    const { name, address, principal, frames } = this;
-    return {
-      name,
-      address,
-      user: principal instanceof ClientPrincipal ? principal.userName : null,
-      kind: this.isPeer ? 'peer' : 'client',
-      age_ms: Math.round(nowMs - this.openedMs),
-      frames,
-      buffered_bytes: this.memoryBytes,
-    };
+    const { name, address, frames } = this;
+    const age_ms = nowMs - this.openedMs;
+    return describeConnection(this, { name, address, protocol: 'websocket', age_ms, frames });
   }
 
   /** Undefined once the connection has ended. */

@@ -17,6 +17,7 @@ import type {
 } from './adapter.js';
 import { ADAPTERS } from './adapters.js';
 import { connectResp, respAdapter } from './respAdapter.js';
+import { restAdapter } from './restAdapter.js';
 import { MAX_VALUE_BYTES, PASSWORD, SecureCluster } from './secureCluster.js';
 
 const text = (data: string): TypedValue => ({ encoding: 'text', data: Buffer.from(data) });
@@ -98,6 +99,18 @@ describe.each(WITH_RESP)('$name', (adapter) => {
   beforeAll(async () => {
     client = await open(adapter);
   });
+
+  if (adapter !== restAdapter) {
+    it('is listed among the connections, with its protocol and user', async () => {
+      await (await open(adapter, 'viewer', 1)).call(get('listed'), 'one');
+      const path = '/v1/diagnostics/clients?scope=node';
+      const [node] = JSON.parse(await cluster.fetch(cluster.servers[1] as TestServer, path)).nodes;
+      const protocol = adapter.port === 'main' ? 'websocket' : adapter.port;
+      const entry = { protocol, kind: 'client', user: 'viewer', address: '127.0.0.1' };
+      expect(node.clients).toContainEqual(expect.objectContaining(entry));
+      expect(node.peer_links).toBeGreaterThan(0);
+    });
+  }
 
   it.each(['one', 'quorum', 'all'] as const)('sets, gets and deletes at %s', async (level) => {
     const key = own(`${level} ?#%é`);

@@ -43,6 +43,7 @@ function createNode(overrides: Partial<DiagnosticsDeps> = {}) {
     history: { rows: () => [] },
     inspectThreads: async () => [],
     slowlogThresholdMs: () => 10,
+    databases: () => ({ keyspace_share: 1, unsharded: [], databases: [] }),
     logLines: () => [],
     settings: () => [],
     incompleteReason: () => undefined,

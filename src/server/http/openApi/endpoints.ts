@@ -337,6 +337,7 @@ const MONITORING = {
   getHotKeys: read('List the most used keys', 'HotKeys', SCOPE),
   getBigKeys: read('List the largest keys', 'BigKeys', SCOPE),
   getSlowLog: read('List slow requests', 'SlowLog', SCOPE),
+  getDatabases: read('Get the usage of each database', 'Databases', SCOPE),
   getClients: read('List connections', 'Clients', SCOPE),
   getLogs: read('List recent log lines', 'Logs', SCOPE, SINCE),
 } satisfies Partial<Endpoints>;

@@ -1,0 +1,60 @@
+/** The keys, memory and quota of each database, for one node or for the cluster. */
+import type { ByNode, Diagnostics } from '../../protocol/http/diagnostics.js';
+import { useJson } from '../api/resource.js';
+import { formatBytes, formatCount, formatPercent } from '../format.js';
+import { Card } from '../ui/layout.tsx';
+import { Loaded, Permitted, Unreachable } from '../ui/states.tsx';
+import { type Column, Table } from '../ui/table.tsx';
+import { type DatabaseUsage, databaseUsage } from './databaseUsage.js';
+
+const PATH = '/v1/diagnostics/databases';
+const POLL_MS = 5000;
+
+function quotaCell({ fullest }: DatabaseUsage) {
+  if (fullest === undefined) return 'No quota';
+  const { bytes, quota_bytes, mode, node } = fullest;
+  const percent = formatPercent(Math.round((100 * bytes) / quota_bytes));
+  return (
+    <>
+      {percent} of {formatBytes(quota_bytes)} on {node} ({mode})
+      <progress aria-hidden="true" value={bytes} max={quota_bytes} />
+    </>
+  );
+}
+
+function Databases({ node }: { node: string }) {
+  const report = useJson<ByNode<Diagnostics['databases']>>(PATH, POLL_MS);
+  const isSelected = (name: string): boolean => node === '' || name === node;
+  const rows = databaseUsage(report.data?.nodes.filter((it) => isSelected(it.node)) ?? []);
+  const keys = node === '' ? 'keys' : 'keysWithCopies';
+  const columns: Column<DatabaseUsage>[] = [
+    { title: 'Database', kind: 'name', cell: (row) => `Database ${row.database}` },
+    { title: 'Keys', kind: 'number', cell: (row) => formatCount(row[keys]) },
+    { title: 'Memory', kind: 'number', cell: (row) => formatBytes(row.bytes) },
+    { title: 'Evicted', kind: 'number', cell: (row) => formatCount(row.evicted) },
+    { title: 'Refused', kind: 'number', cell: (row) => formatCount(row.refused) },
+    { title: 'Quota', kind: 'wide', cell: quotaCell },
+  ];
+  const combined = 'Keys without copies, memory with copies, and the quota of the fullest node';
+  return (
+    <Card title="Databases" subtitle={node === '' ? combined : 'On this node'}>
+      <Loaded resource={report}>
+        {({ unreachable }) => (
+          <>
+            <Unreachable nodes={unreachable.filter(isSelected)} />
+            <Table label="databases" columns={columns} rows={rows} />
+          </>
+        )}
+      </Loaded>
+    </Card>
+  );
+}
+
+/** `node` is empty for the whole cluster. */
+export function DatabasesPanel({ node }: { node: string }) {
+  return (
+    <Permitted path={PATH}>
+      <Databases node={node} />
+    </Permitted>
+  );
+}
