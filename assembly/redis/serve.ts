@@ -4,7 +4,6 @@
  * first key is in another arena is forwarded to that arena's instance, in its turn. So is a script
  * to the host.
  */
-import { randomBelow } from "../base/random";
 import { resetBudget, spent } from "../base/workBudget";
 import { nowMs } from "../memory/version";
 import { pauseAll } from "./arenaCommit";
@@ -29,14 +28,13 @@ import {
   report, routingKey, routingSlot, runAlone,
 } from "./runner";
 import {
-  IS_INTERNAL, IS_SCRIPT, WRITES, firstKey, nextKey, row, rowFlags, rowIndex, selectRow,
+  IS_INTERNAL, IS_SCRIPT, WRITES, firstKey, row, rowFlags, rowIndex, selectRow,
 } from "./table";
 import {
-  MODE_CLUSTER, MODE_READS, MODE_SAMPLE, MODE_SCRIPTS, MODE_WRITES, NO_KEY, ROW_COUNTS_BYTES,
+  MODE_CLUSTER, MODE_READS, MODE_SCRIPTS, MODE_WRITES, NO_KEY, ROW_COUNTS_BYTES,
   SLOT_RELAYED, W_ARENA, W_ARGUMENTS, W_AT, W_BATCH, W_COSTLIEST_KEY_AT, W_COSTLIEST_KEY_LENGTH,
   W_COSTLIEST_ROW, W_COSTLIEST_WORK, W_COUNT, W_COUNTED, W_COUNTED_ROWS, W_COUNTS, W_DETAIL, W_END,
-  W_HITS, W_KEY_AT, W_KEY_LENGTH, W_MISSES, W_REPLY_BYTES, W_ROW, W_SAMPLED_KEYS, W_SAMPLE_KEY_AT,
-  W_SAMPLE_KEY_LENGTH, W_SAMPLE_ROW, W_SLOT, W_SLOTS, W_WORK,
+  W_HITS, W_KEY_AT, W_KEY_LENGTH, W_MISSES, W_REPLY_BYTES, W_ROW, W_SLOT, W_SLOTS, W_WORK,
 } from "./workspace";
 
 /**
@@ -205,7 +203,7 @@ function takeResult(): void {
 
 @inline
 function endCommand(): void {
-  noteKeys();
+  noteCostliest();
   keepReply();
   workLeft -= min<u32>(workLeft, spent);
   position = commandEnd;
@@ -228,26 +226,14 @@ function countCommand(): void {
   increase(first + 4, misses);
 }
 
-/** Keeps the key of the costliest command for the slow log, and a sample for the hot keys. */
-function noteKeys(): void {
+/** Keeps the key of the costliest command for the slow log. */
+function noteCostliest(): void {
   const work: u32 = 1 + spent + (argumentCount >> 2) + ((commandEnd - position) >> 9);
   if (work > word(W_COSTLIEST_WORK)) {
     setWord(W_COSTLIEST_WORK, work);
     setWord(W_COSTLIEST_ROW, rowIndex());
     setWord(W_COSTLIEST_KEY_AT, argumentAt(firstKey()));
     setWord(W_COSTLIEST_KEY_LENGTH, firstKey() == 0 ? 0 : argumentLength(firstKey()));
-  }
-  if (hasMode(MODE_SAMPLE)) sampleKeys();
-}
-
-/** A reservoir sample of one key. */
-function sampleKeys(): void {
-  for (let n = firstKey(); n != 0; n = nextKey(n)) {
-    increase(workspace + W_SAMPLED_KEYS, 1);
-    if (randomBelow(word(W_SAMPLED_KEYS)) != 0) continue;
-    setWord(W_SAMPLE_ROW, rowIndex());
-    setWord(W_SAMPLE_KEY_AT, argumentAt(n));
-    setWord(W_SAMPLE_KEY_LENGTH, argumentLength(n));
   }
 }
 
@@ -274,8 +260,6 @@ function describeCommand(outcome: u32): void {
   setWord(W_KEY_AT, argumentAt(n));
   setWord(W_KEY_LENGTH, argumentLength(n));
   setWord(W_SLOT, routingSlot());
-  const isPassedOn = outcome == OUTCOME_NOT_NOW || outcome == OUTCOME_OTHER_NODE;
-  if (isPassedOn && hasMode(MODE_SAMPLE)) sampleKeys();
 }
 
 /** Stops before a command that has run without any effect, unless its status is OUTCOME_UNKNOWN. */

@@ -40,10 +40,6 @@ export const W_COSTLIEST_WORK: u32 = 72;
 export const W_COSTLIEST_ROW: u32 = 76;
 export const W_COSTLIEST_KEY_AT: u32 = 80;
 export const W_COSTLIEST_KEY_LENGTH: u32 = 84;
-export const W_SAMPLED_KEYS: u32 = 88;
-export const W_SAMPLE_ROW: u32 = 92;
-export const W_SAMPLE_KEY_AT: u32 = 96;
-export const W_SAMPLE_KEY_LENGTH: u32 = 100;
 export const W_ROW_COUNT: u32 = 104;
 /** The position of the scratch space, which takes the data of W_FOREIGN. */
 export const W_SCRATCH_AT: u32 = 108;
@@ -128,7 +124,6 @@ export const MODE_WRITES: u32 = 1 << 6;
 export const MODE_CLUSTER: u32 = 1 << 7;
 export const MODE_LIMITS: u32 = 1 << 8;
 export const MODE_ANONYMOUS: u32 = 1 << 9;
-export const MODE_SAMPLE: u32 = 1 << 10;
 /** The transaction has one command, which need not use the stage. */
 export const MODE_ALONE: u32 = 1 << 11;
 /** The host is in the exclusive section. */

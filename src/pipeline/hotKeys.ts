@@ -1,10 +1,10 @@
 /**
  * Estimates the request rates of one thread's most frequent keys.
  *
- * About one client frame in 32 is sampled, at random so that periodic traffic does not bias the
- * result. One random request of it stands for all its requests and for the frames in between. Under
- * heavy load the samples are thinned further, and each is weighted by the inverse of its
- * probability (Horvitz and Thompson, 1952), so the cost grows only with the logarithm of the load.
+ * Every request is sampled with the same probability, however its client batches, and is weighted
+ * by the inverse of it (Horvitz and Thompson, 1952). The sample has two stages, so that most frames
+ * are never parsed: a frame is chosen in proportion to its size, and then each of its requests in
+ * inverse proportion. The probability follows the load, so the cost per second is constant.
  *
  * The samples are counted in two tables, for the current and the previous half minute. A full table
  * drops its less frequent half, so a count can be too low but is never inherited from another key.
@@ -13,9 +13,13 @@ import type { Clock } from '../base/clock.js';
 import type { Random } from '../base/random.js';
 import type { SampledKey } from './sampledKey.js';
 
-const FRAME_INTERVAL = 32;
-/** Of a second's candidate frames, so many are all sampled, then as many at 1/2, 1/3 and so on. */
-const CANDIDATES_PER_STEP = 64;
+const MIN_INTERVAL = 8;
+/** So many samples double the interval, and each second halves it. */
+const SAMPLES_PER_SECOND = 128;
+/** The size of a short request. A wrong guess changes the cost, but not the estimates. */
+const REQUEST_BYTES = 32;
+/** The most requests that are parsed for one sample. */
+const MAX_STRIDE = 32;
 const WINDOW_MS = 30_000;
 /** Keeps the rates of the first samples from being extrapolated. */
 const MIN_SPAN_MS = 1000;
@@ -39,10 +43,13 @@ export const hotKeyId = ({ key, strong }: SampledKey): string => (strong ? 's' :
 export class HotKeys {
   readonly #clock: Clock;
   readonly #random: Random;
-  #skip = 0;
+  /** One in so many requests is sampled, and one in `#stride` of a chosen frame. */
+  #interval = MIN_INTERVAL;
+  #stride = 1;
   #dueWeight = 0;
-  #second = 0;
-  #candidates = 0;
+  /** The last change of the interval, and the samples since then. */
+  #adjustedMs = 0;
+  #samples = 0;
   #current = new Map<string, Count>();
   #previous = new Map<string, Count>();
   /** The start of the current window, on the monotonic clock. */
@@ -55,31 +62,43 @@ export class HotKeys {
   }
 
   /**
-   * Call once for the requests that arrive together. Mostly returns 0; otherwise pass a random one
-   * of them to `add`, with the result times their number as its weight.
+   * Call once for the requests that arrive together, with their size and the monotonic time. Mostly
+   * returns 0; otherwise pass those that `picks` selects to `add`, with the result as their weight.
    */
-  weigh(): number {
-    const weight = this.#dueWeight || this.#draw();
+  weigh(bytes: number, nowMs: number): number {
+    const weight = this.#dueWeight || this.#draw(bytes, nowMs);
     this.#dueWeight = 0;
     return weight;
   }
 
   /** Stands for a call of `weigh` that returns 0. If it returns false, `weigh` must follow. */
-  trySkip(): boolean {
-    this.#dueWeight ||= this.#draw();
+  trySkip(bytes: number, nowMs: number): boolean {
+    this.#dueWeight ||= this.#draw(bytes, nowMs);
     return this.#dueWeight === 0;
   }
 
-  #draw(): number {
-    if (this.#skip-- > 0) return 0;
-    this.#skip = this.#random.below(2 * FRAME_INTERVAL - 1);
-    const thinning = this.#nextThinning();
-    return this.#random.below(thinning) === 0 ? thinning * FRAME_INTERVAL : 0;
+  #draw(bytes: number, nowMs: number): number {
+    if (this.#samples >= SAMPLES_PER_SECOND || nowMs - this.#adjustedMs >= 1000)
+      this.#adjustInterval(nowMs);
+    const stride = Math.min(1 + ((bytes / REQUEST_BYTES) | 0), MAX_STRIDE);
+    if (this.#random.fraction() * this.#interval >= stride) return 0;
+    this.#stride = Math.min(stride, this.#interval);
+    return this.#interval;
   }
 
-  /** Chooses the request to `add`: a random index below `count`. */
-  choose(count: number): number {
-    return this.#random.below(Math.max(1, count));
+  #adjustInterval(nowMs: number): void {
+    const growth = 1 + this.#samples / SAMPLES_PER_SECOND;
+    const decay = 2 ** (Math.max(0, nowMs - this.#adjustedMs) / 1000);
+    this.#interval = Math.max(MIN_INTERVAL, Math.round((this.#interval * growth) / decay));
+    this.#adjustedMs = Math.max(nowMs, this.#adjustedMs);
+    this.#samples = 0;
+  }
+
+  /** Call for each request, or each key, of a chosen frame. */
+  picks(): boolean {
+    const isPicked = this.#random.below(this.#stride) === 0;
+    if (isPicked) this.#samples++;
+    return isPicked;
   }
 
   add(key: SampledKey, isWrite: boolean, weight: number): void {
@@ -87,14 +106,6 @@ export class HotKeys {
     count.samples++;
     count.requests += weight;
     if (isWrite) count.writes += weight;
-  }
-
-  /** Counts a candidate frame, and returns the inverse of the probability to sample it with. */
-  #nextThinning(): number {
-    const second = Math.floor(this.#clock.monotonicMs() / 1000);
-    if (second !== this.#second) this.#candidates = 0;
-    this.#second = second;
-    return Math.ceil(++this.#candidates / CANDIDATES_PER_STEP);
   }
 
   #countOf(key: SampledKey): Count {

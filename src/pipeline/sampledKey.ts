@@ -1,5 +1,5 @@
 /** Keys as the diagnostics keep them: strings with one character for each byte. */
-import { databaseOf, nameOf, PREFIX_BYTES, prefixLength } from '../base/databases.js';
+import { databaseOf, nameOf, PREFIX_BYTES, prefixLength, storedKey } from '../base/databases.js';
 import type { JsonKey } from '../protocol/http/diagnostics.js';
 
 /** Of a longer key, only this prefix is shown. */
@@ -18,6 +18,11 @@ export interface SampledKey {
 export function sampledKey(bytes: Uint8Array, at: number, end: number): string {
   const length = Math.min(end - at, prefixLength(bytes, at, end) + MAX_SHOWN_BYTES + 1);
   return Buffer.from(bytes.buffer, bytes.byteOffset + at, length).toString('latin1');
+}
+
+export function sampledName(database: number, name: Uint8Array): SampledKey {
+  const stored = storedKey(database, name.subarray(0, SAMPLED_KEY_BYTES));
+  return { key: sampledKey(stored, 0, stored.length) };
 }
 
 export function jsonKeyOf(bytes: Buffer): JsonKey {

@@ -112,7 +112,8 @@ export class InboxRequests {
     if (summary.requestBytes !== client.uncopiedBytes) return false;
     const recorder = this.#recorder;
     const durationMs = this.endMs - this.#arrivalMs;
-    if (!recorder.canRecordWhole(summary, durationMs) || !recorder.hotKeys.trySkip()) return false;
+    if (!recorder.canRecordWhole(summary, durationMs)) return false;
+    if (!recorder.hotKeys.trySkip(message.length, this.endMs)) return false;
     client.series.recordWhole(summary, durationMs);
     client.uncopiedBytes = 0;
     return true;

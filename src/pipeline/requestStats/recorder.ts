@@ -4,8 +4,8 @@
  * `protocol`. HTTP and the Redis port, whose requests are not native ones, do it themselves:
  *
  *   const arrivalMs = recorder.clock.monotonicMs();           // once for all that a read returned
- *   const weight = recorder.hotKeys.weigh();                  // once for them too; mostly 0
- *   if (weight > 0) recorder.hotKeys.add(…);
+ *   const weight = recorder.hotKeys.weigh(bytes, arrivalMs);  // once for them too; mostly 0
+ *   if (weight > 0 && recorder.hotKeys.picks()) recorder.hotKeys.add(…);
  *   …
  *   series.count(database, outcome, requests);
  *   series.time(durationMs, requests);

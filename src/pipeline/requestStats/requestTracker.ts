@@ -139,7 +139,7 @@ export class RequestTracker implements InboxClient {
     const { clock, hotKeys } = this.#recorder;
     const isFromCore = message === inbox.message;
     const nowMs = isFromCore ? inbox.endMs : clock.monotonicMs();
-    const weight = hotKeys.weigh();
+    const weight = hotKeys.weigh(message.length, nowMs);
     if (isFromCore && weight === 0 && this.#recordAll(inbox.summary, nowMs)) return;
     this.#recordEach(message, nowMs, weight);
   }
@@ -163,22 +163,20 @@ export class RequestTracker implements InboxClient {
     return true;
   }
 
-  /** With a `weight`, one of the requests is a sample for the hot keys. */
+  /** With a `weight`, some of the requests are samples for the hot keys. */
   #recordEach(message: Uint8Array, nowMs: number, weight: number): void {
     const { pending } = this;
     const { slowLog, hotKeys } = this.#recorder;
-    const responses = weight > 0 ? countResponses(message) : 0;
-    let untilSample = weight > 0 ? hotKeys.choose(responses) : -1;
     // Consecutive requests of one command and frame are timed together.
     let run: Series | undefined;
     let runMs = 0;
     let runLength = 0;
-    for (response.reset(message); response.next(); untilSample--) {
+    for (response.reset(message); response.next(); ) {
       const frame = pending.take(response.id);
       if (frame === undefined) continue;
       request.moveTo(frame, pending.at);
       const series = this.#seriesOfRequest();
-      if (untilSample === 0) this.#sample(series, weight * responses);
+      if (weight > 0 && hotKeys.picks()) this.#sample(series, weight);
       if (!this.#count(series)) continue;
       const durationMs = nowMs - frame.arrivalMs;
       if (slowLog.isSlow(durationMs)) this.#onSlow(series, durationMs, frame);
@@ -273,10 +271,4 @@ export class RequestTracker implements InboxClient {
     this.#slowest = undefined;
     this.#slowCount = 0;
   }
-}
-
-function countResponses(message: Uint8Array): number {
-  let count = 0;
-  for (response.reset(message); response.next(); ) count++;
-  return count;
 }

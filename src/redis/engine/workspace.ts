@@ -23,7 +23,7 @@ export const OUTCOME = constants('OUTCOME_', [
 
 // biome-ignore format: a table
 export const MODE = constants('MODE_', [
-  'RESP3', 'READS', 'WRITES', 'CLUSTER', 'LIMITS', 'ANONYMOUS', 'SAMPLE', 'ALONE', 'EXCLUSIVE',
+  'RESP3', 'READS', 'WRITES', 'CLUSTER', 'LIMITS', 'ANONYMOUS', 'ALONE', 'EXCLUSIVE',
   'RANGES', 'BLOCKS', 'SCRIPTS',
 ]);
 
@@ -32,8 +32,7 @@ export const W = constants('W_', [
   'ARENA', 'ARENAS', 'COMMAND_BYTES_MAX', 'STAGE_BYTES_MAX', 'DETAIL', 'REPLY_BYTES', 'ERROR_AT',
   'WORK', 'HITS', 'MISSES', 'AT', 'END', 'ROW', 'COUNT', 'KEY_AT', 'KEY_LENGTH', 'SLOT',
   'COUNTED_ROWS', 'COSTLIEST_WORK', 'COSTLIEST_ROW', 'COSTLIEST_KEY_AT', 'COSTLIEST_KEY_LENGTH',
-  'SAMPLED_KEYS', 'SAMPLE_ROW', 'SAMPLE_KEY_AT', 'SAMPLE_KEY_LENGTH', 'LINKS', 'COUNTED',
-  'COUNTS', 'TABLE', 'UNSHARDED', 'SLOTS', 'LIMITS', 'INPUT',
+  'LINKS', 'COUNTED', 'COUNTS', 'TABLE', 'UNSHARDED', 'SLOTS', 'LIMITS', 'INPUT',
 ]);
 
 /** By the detail of the outcome REFUSED. */

@@ -37,6 +37,12 @@ export interface ServeOptions extends ScriptServer {
   readonly nowMs: number;
 }
 
+/** Is shown each command once, whether the core or the host runs it. */
+export interface CommandObserver {
+  /** `bytes[at, end)` are whole commands in RESP, all for the database that is selected now. */
+  onCommands(bytes: Uint8Array, at: number, end: number): void;
+}
+
 /** Redis' limit. */
 export const MAX_LINE_BYTES = 64 * 1024;
 /** More than a line, so that every slice gets further than the last. */
@@ -63,6 +69,7 @@ export class CommandInput {
   /** The bytes of replies that the latest `serve` has put in the current outbox. */
   replyBytes = 0;
   readonly #engine: Engine;
+  readonly #observer: CommandObserver | undefined;
   #bytes: Uint8Array = EMPTY;
   #isBorrowed = false;
   /** Offsets in `#bytes`: the next command, the one after `current`, and the end. */
@@ -77,7 +84,8 @@ export class CommandInput {
   #knownBytes = 0;
   #argumentsLeft = 0;
 
-  constructor(engine: Engine) {
+  constructor(engine: Engine, observer?: CommandObserver) {
+    this.#observer = observer;
     this.#engine = engine;
   }
 
@@ -143,6 +151,12 @@ export class CommandInput {
 
   /** Consumes `current`. */
   skip(): void {
+    const { bytes, at, end } = this.current;
+    this.#consume(bytes, at, end);
+  }
+
+  #consume(bytes: Uint8Array, at: number, end: number): void {
+    this.#observer?.onCommands(bytes, at, end);
     this.#start = this.#next;
     this.#knownBytes = 0;
   }
@@ -199,7 +213,7 @@ export class CommandInput {
     this.replyBytes = workspace.word(W.REPLY_BYTES);
     if (stopAt !== at) {
       if (!isInline) this.#next = stopAt;
-      this.skip();
+      this.#consume(bytes, at, stopAt);
     }
     if (outcome === DONE || outcome === MORE || outcome === INLINE) return MORE;
     if (outcome === FAILED || outcome === MALFORMED || outcome === NEEDS_LOGIN) return outcome;

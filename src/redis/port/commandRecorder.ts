@@ -18,9 +18,9 @@ import type { ReplyWriter } from '../../protocol/resp/replyWriter.js';
 import { constant } from '../engine/tableCore.js';
 import { W, type Workspace } from '../engine/workspace.js';
 import { isRefusal } from './errorReplies.js';
-import { CostliestCommand, HotKeySample } from './keySamples.js';
 import { NO_SLOT, type ParsedCommand } from './parsedCommand.js';
 import { type CommandSeries, type RecordedCommand, TAG } from './recordedCommand.js';
+import { SlowCandidates } from './slowCandidates.js';
 
 // V8 folds the constants of this module, but loads and checks an imported one at each use.
 const { INDEX_MASK, DATABASE_SHIFT, DATABASE_MASK, TO_COUNT, TO_TIME, RUNS_QUEUED } = TAG;
@@ -28,9 +28,6 @@ const { OWN_LOOKUPS, NESTED_LOOKUPS, IS_LOOKUP, IS_MISS, IS_SERVED } = TAG;
 const { hit: HIT, miss: MISS, ok: OK } = OUTCOME;
 
 const INITIAL_SLOTS = 8;
-const NONE = -1;
-const UNRESERVED = -2;
-const QUEUED = -3;
 const ERROR = '-'.charCodeAt(0);
 const ARRAY = '*'.charCodeAt(0);
 const LINE_FEED = '\n'.charCodeAt(0);
@@ -61,10 +58,8 @@ export class CommandRecorder {
   /** The tags of the open transaction, and of the running ones by the sequence number of EXEC. */
   #queued: number[] = [];
   #running: IdTable<{ readonly id: number; readonly tags: number[] }> | undefined;
-  readonly #costliest = new CostliestCommand();
-  /** The place of its reply, counted like `#first`. A queued command gets that of its EXEC. */
-  #costliestAt = NONE;
-  #sample: HotKeySample | undefined;
+  /** Their places are counted like `#first`. A queued command gets that of its EXEC. */
+  readonly #candidates = new SlowCandidates();
   /** The index and the number of each kind of served command that has not been timed. */
   readonly #served: number[] = [];
   #servedSinceMs = 0;
@@ -104,19 +99,6 @@ export class CommandRecorder {
     this.#readMs = this.#recorder.clock.monotonicMs();
   }
 
-  /** For a few batches, returns true, and offers one key until `endBatch` to the hot keys. */
-  sampleBatch(): boolean {
-    const { hotKeys } = this.#recorder;
-    const weight = hotKeys.weigh();
-    if (weight > 0) this.#sample = new HotKeySample(hotKeys, weight);
-    return weight > 0;
-  }
-
-  endBatch(): void {
-    this.#sample?.finish();
-    this.#sample = undefined;
-  }
-
   /** `selected` is the connection's database. */
   begin(command: RecordedCommand, selected: number): void {
     this.commands++;
@@ -131,9 +113,8 @@ export class CommandRecorder {
   /** Lets the slow log see the key of the command that has just begun. */
   offerKey({ isCheap }: RecordedCommand, parsed: ParsedCommand, selected: number): void {
     const { bytes, keyAt, keyEnd, slot } = parsed;
-    if (!this.#costliest.offer(isCheap, parsed.end - parsed.at)) return;
-    this.#costliest.keepKey(selected, bytes, keyAt, slot === NO_SLOT ? keyAt : keyEnd);
-    this.#costliestAt = UNRESERVED;
+    const candidate = this.#candidates.offer(isCheap, parsed.end - parsed.at);
+    candidate?.keepKey(selected, bytes, keyAt, slot === NO_SLOT ? keyAt : keyEnd);
   }
 
   /**
@@ -154,24 +135,13 @@ export class CommandRecorder {
       const work = workspace.word(W.COSTLIEST_WORK);
       const command = table.ofRow[workspace.word(W.COSTLIEST_ROW)] as RecordedCommand;
       this.#tag = (command.tag & INDEX_MASK) | IS_SERVED;
-      if (this.#costliest.offer(command.isCheap, work * BYTES_PER_WORK)) {
-        const at = (workspace.word(W.COSTLIEST_KEY_AT) - workspace.inputAt) | 0;
-        const end = at + workspace.word(W.COSTLIEST_KEY_LENGTH);
-        this.#costliest.keepKey(database, workspace.input, at, end);
-        this.#costliestAt = UNRESERVED;
-      }
+      const at = (workspace.word(W.COSTLIEST_KEY_AT) - workspace.inputAt) | 0;
+      const end = at + workspace.word(W.COSTLIEST_KEY_LENGTH);
+      const candidate = this.#candidates.offer(command.isCheap, work * BYTES_PER_WORK);
+      candidate?.keepKey(database, workspace.input, at, end);
     }
     workspace.setWord(W.COUNTED_ROWS, 0);
     workspace.setWord(W.COSTLIEST_WORK, 0);
-    const sampledKeys = workspace.word(W.SAMPLED_KEYS);
-    if (sampledKeys === 0) return mayHaveWritten;
-    workspace.setWord(W.SAMPLED_KEYS, 0);
-    const command = table.ofRow[workspace.word(W.SAMPLE_ROW)] as RecordedCommand;
-    const name = workspace.bytesAt(
-      workspace.word(W.SAMPLE_KEY_AT),
-      workspace.word(W.SAMPLE_KEY_LENGTH),
-    );
-    this.#sample?.offer(command, database, name, sampledKeys);
     return mayHaveWritten;
   }
 
@@ -208,7 +178,6 @@ export class CommandRecorder {
   /** The latest command has joined the open transaction. Call it before its reply is reserved. */
   onQueued(): void {
     this.#queued.push(this.#tag);
-    if (this.#costliestAt === UNRESERVED) this.#costliestAt = QUEUED;
     this.#tag &= ~(TO_COUNT | TO_TIME);
   }
 
@@ -218,18 +187,13 @@ export class CommandRecorder {
     this.#running ??= new IdTable();
     this.#running.add({ id: this.#sequence, tags: this.#queued });
     this.#queued = [];
-    if (this.#costliestAt === QUEUED) this.#costliestAt = this.#first + this.#length - 1;
+    this.#candidates.placeAt(this.#first + this.#length - 1);
     (this.#tags[this.#sequence & (this.#tags.length - 1)] as number) |= RUNS_QUEUED;
   }
 
   onDiscarded(): void {
     for (const tag of this.#queued.splice(0)) this.#count(tag, OUTCOME.canceled);
-    if (this.#costliestAt === QUEUED) this.#forgetCostliest();
-  }
-
-  #forgetCostliest(): void {
-    this.#costliestAt = NONE;
-    this.#costliest.clear();
+    this.#candidates.dropUnplaced();
   }
 
   /** The latest command has reserved its reply. */
@@ -237,7 +201,7 @@ export class CommandRecorder {
     this.#append(sequence, this.#tag);
     this.#tag &= ~(TO_COUNT | TO_TIME);
     this.#sequence = sequence;
-    if (this.#costliestAt === UNRESERVED) this.#costliestAt = this.#first + this.#length - 1;
+    if (this.#queued.length === 0) this.#candidates.placeAt(this.#first + this.#length - 1);
   }
 
   onPushReserved(sequence: number): void {
@@ -347,7 +311,7 @@ export class CommandRecorder {
       if (this.#recorder.slowLog.isSlow(nowMs - arrivalMs)) slow += to - from;
     }
     if (slow > 0) this.#logSlow(nowMs, end, slow);
-    if (this.#costliestAt >= 0 && this.#costliestAt < end) this.#forgetCostliest();
+    this.#candidates.dropBefore(end);
     this.#first = end;
     this.#length = unsent;
   }
@@ -362,11 +326,10 @@ export class CommandRecorder {
   #logSlow(nowMs: number, end: number, batch: number): void {
     const { slowLog } = this.#recorder;
     const isSlow = (at: number): boolean => slowLog.isSlow(nowMs - this.#arrivalAt(at));
-    const isCostliest = this.#costliestAt >= 0 && this.#costliestAt < end;
-    const hasKey = isCostliest && isSlow(this.#costliestAt);
-    let at = hasKey ? this.#costliestAt : this.#first;
-    while (!hasKey && at < end - 1 && (this.#tagAt(at) & (TO_TIME | IS_SERVED)) === 0) at++;
-    const details = { client: this.#client.label, batch, ...(hasKey && this.#costliest.key) };
+    const costliest = this.#candidates.costliest((place) => place < end && isSlow(place));
+    let at = costliest?.place ?? this.#first;
+    while (!costliest && at < end - 1 && (this.#tagAt(at) & (TO_TIME | IS_SERVED)) === 0) at++;
+    const details = { client: this.#client.label, batch, ...costliest?.key };
     const command = this.#table.commandAt(this.#tagAt(at) & INDEX_MASK);
     slowLog.add(command, nowMs - this.#arrivalAt(at), details);
   }

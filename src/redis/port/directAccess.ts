@@ -38,7 +38,6 @@ export class DirectAccess implements ServeOptions {
   /** `DIRECT` bits: what the pipeline allows. */
   #access = 0;
   #uncharged = 0;
-  #isSampling = false;
   /** Whether the client's state allows it. */
   #isDirect = false;
   /** Runs the scripts until the client's state may have changed. */
@@ -63,16 +62,11 @@ export class DirectAccess implements ServeOptions {
     this.#access = pipeline.directAccess(this.#client.session);
     this.work = WORK_PER_READ;
     this.nowMs = clock.nowMs();
-    this.#isSampling = false;
     this.#uncharged = 0;
     const { routeGeneration } = pipeline;
     if (routeGeneration === undefined || generations.get(this.#engine) === routeGeneration) return;
     generations.set(this.#engine, routeGeneration);
     for (const { bytes } of this.#engine.workspaces) bytes.fill(0, W.SLOTS, W.SLOTS + SLOTS);
-  }
-
-  sample(): void {
-    this.#isSampling = true;
   }
 
   /** Wakes those who follow the writes, and ends the run of commands. */
@@ -114,7 +108,7 @@ export class DirectAccess implements ServeOptions {
       (isQueuing || client.host.hasPeers ? MODE.CLUSTER : 0) |
       (hasRole ? MODE.LIMITS : 0) |
       (mayBlock(client) ? MODE.BLOCKS : 0) |
-      (principal === UNAUTHENTICATED ? MODE.ANONYMOUS : this.#isSampling ? MODE.SAMPLE : 0);
+      (principal === UNAUTHENTICATED ? MODE.ANONYMOUS : 0);
   }
 
   /** A transaction needs the inboxes for its commands. */

@@ -33,6 +33,7 @@ import { MODE, OUTCOME, W, type Workspace } from '../engine/workspace.js';
 import { matchesKillFilter } from './clientCommands.js';
 import { CommandInput, RespProtocolError } from './commandInput.js';
 import { CommandRecorder } from './commandRecorder.js';
+import { CommandSampler } from './commandSampler.js';
 import {
   type Blocking,
   type ConnectionHost,
@@ -137,10 +138,11 @@ export class RespConnection
     this.#connection = connection;
     this.#processSoon = coalesce(thread.timers, () => this.#continue());
     this.openedMs = thread.clock.monotonicMs();
-    this.#input = new CommandInput(host.attemptDeps.engine);
     this.access = new DirectAccess(this, host.attemptDeps.engine);
     const onBuffered = (bytes: number): void => this.session.memory?.onBuffered(bytes);
     this.#recorder = new CommandRecorder(host.commandSeries, thread.counters, this);
+    const sampler = new CommandSampler(this, this.#recorder);
+    this.#input = new CommandInput(host.attemptDeps.engine, sampler);
     this.replies = new ReplyQueue(socket, thread.counters, this.#recorder, onBuffered);
     this.session = new RespSession(thread, this.replies, this);
     // Without a login, the first command could not take the fast path.
@@ -323,7 +325,6 @@ export class RespConnection
     this.#isProcessing = true;
     try {
       this.#startCommands();
-      this.#recorder.endBatch();
       this.access.end();
       this.session.submit();
     } catch (thrown) {
@@ -392,7 +393,6 @@ export class RespConnection
     access.begin();
     // Otherwise a client that keeps its pipeline full would never leave the slow path.
     if (access.awaitsRequests) return false;
-    if (this.#recorder.sampleBatch()) access.sample();
     access.update();
     const maxUnanswered = this.#isForwarding()
       ? MAX_UNANSWERED_WHEN_FORWARDING
@@ -478,7 +478,7 @@ export class RespConnection
     if ((isPublish || this.#isPublishing) && !this.#keepsOrderOfMessages(isPublish)) return;
     this.#input.skip();
     this.#recorder.begin(command, this.database);
-    // A client without a login must not fill the slow log or the hot keys.
+    // A client without a login must not fill the slow log.
     if (this.#token === undefined) this.#recorder.skipTiming();
     else this.#recorder.offerKey(command, parsed, this.database);
     const { addedRequests } = this.session;

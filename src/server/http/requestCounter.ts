@@ -3,10 +3,10 @@
  * never reach the pipeline, and a route that takes several steps is one request. Each operation of
  * a batch that runs is a request of its own, and is recorded by the batch's session.
  */
-import { isDatabase, storedKey } from '../../base/databases.js';
+import { isDatabase } from '../../base/databases.js';
 import { outcomeOf, type RequestRecorder } from '../../pipeline/requestStats/recorder.js';
 import { NO_DATABASE, OUTCOME, type Series } from '../../pipeline/requestStats/requestTable.js';
-import { type SampledKey, sampledKey } from '../../pipeline/sampledKey.js';
+import { type SampledKey, sampledKey, sampledName } from '../../pipeline/sampledKey.js';
 import { labelOf } from '../../pipeline/session.js';
 import { COMMANDS } from '../../protocol/commands.js';
 import { HTTP_ROUTES, type HttpRoute } from '../../protocol/http/httpRoutes.js';
@@ -58,9 +58,7 @@ function keyOf(exchange: HttpExchange, counted: CountedRoute): SampledKey | unde
   if (!name?.length) return undefined;
   if (counted.isStrong) return { key: sampledKey(name, 0, name.length), strong: true };
   const database = databaseOf(exchange, counted);
-  if (database === NO_DATABASE) return undefined;
-  const key = storedKey(database, name);
-  return { key: sampledKey(key, 0, key.length) };
+  return database === NO_DATABASE ? undefined : sampledName(database, name);
 }
 
 export class RequestCounter {
@@ -107,8 +105,8 @@ export class RequestCounter {
       const details = { client: labelOf(principal), batch: 1, ...keyOf(exchange, counted) };
       slowLog.add(series, durationMs, details);
     }
-    const weight = isAccess ? hotKeys.weigh() : 0;
-    const key = weight > 0 ? keyOf(exchange, counted) : undefined;
+    const weight = isAccess ? hotKeys.weigh(0, arrivalMs + durationMs) : 0;
+    const key = weight > 0 && hotKeys.picks() ? keyOf(exchange, counted) : undefined;
     if (key !== undefined) hotKeys.add(key, series.access === 'write', weight);
   }
 

@@ -40,12 +40,25 @@ test('estimates rates, whatever the batching and among many cold keys', () => {
   expect(hotKeys.rates().length).toBeLessThanOrEqual(2 * 256);
 });
 
+test('finds the hot key of a client that sends a few large frames, beside a busy one', () => {
+  const { timers, send, rateOf } = create();
+  const requests = Array.from({ length: 1000 }, (_, n) => get(n, n % 4 ? `cold${n}` : 'hot'));
+  for (let second = 0; second < 20; second++) {
+    send(frameOf(...requests), 1);
+    send(frameOf(get(0, 'single')), 200);
+    timers.advance(1000);
+  }
+  expect(rateOf('hot') / 250).toBeCloseTo(1, 0.5);
+  expect(rateOf('single') / 200).toBeCloseTo(1, 0.5);
+});
+
 test('samples few frames under heavy load, without bias towards the start of a second', () => {
   const { timers, hotKeys, rateOf } = create();
   for (let n = 0; n < 10; n++) {
     for (let frame = 0; frame < 200_000; frame++) {
-      const weight = hotKeys.weigh();
-      if (weight > 0) hotKeys.add({ key: n % 2 === 0 ? 'early' : 'late' }, false, weight);
+      const weight = hotKeys.weigh(0, timers.monotonicMs());
+      if (weight > 0 && hotKeys.picks())
+        hotKeys.add({ key: n % 2 === 0 ? 'early' : 'late' }, false, weight);
     }
     timers.advance(500);
   }
@@ -96,7 +109,7 @@ test('a call is a write only if it has a command that writes', async () => {
 
 test('keeps only the start of a long key', () => {
   const { hotKeys, send } = create();
-  send(frameOf(get(0, 'k'.repeat(60_000))), 1);
+  send(frameOf(get(0, 'k'.repeat(60_000))), 50);
   expect(hotKeys.rates().map(({ key }) => jsonKeyOfSample({ key }))).toEqual([
     { key: 'k'.repeat(256), key_truncated: true },
   ]);

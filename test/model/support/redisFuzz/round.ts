@@ -177,7 +177,7 @@ export class Round {
 
   #mode(): number {
     const bit = (mode: number, oneIn: number): number => (this.#inputs.oneIn(oneIn) ? mode : 0);
-    return this.#database | bit(MODE.RESP3, 2) | bit(MODE.CLUSTER, 10) | bit(MODE.SAMPLE, 4);
+    return this.#database | bit(MODE.RESP3, 2) | bit(MODE.CLUSTER, 10);
   }
 
   #note(what: string, command: Command): void {

@@ -136,6 +136,27 @@ it.each([
   },
 );
 
+it('logs the key of each slow collection command of a pipeline', async () => {
+  const node = withoutDirectAccess(newNode());
+  const send = await connect(node);
+  await send('smembers warm');
+  slowDown(node, 'smembers', 1000 * SLOW_MS);
+  node.slowLog.thresholdMs = 1000 * SLOW_MS;
+  node.slowLog.reset();
+  await send('smembers a', 'smembers b', 'smembers c');
+  expect(node.slowLog.entries.map(({ key }) => key)).toEqual(['a', 'b', 'c']);
+});
+
+it('finds the hot key of a few long pipelines', async () => {
+  const node = newNode();
+  const send = await connect(node, { hasPeers: false });
+  const lines = Array.from({ length: 1000 }, (_, n) => (n % 10 ? `get cold${n}` : 'get hot'));
+  for (let n = 0; n < 5; n++) await send(...lines);
+  const [hottest] = node.recorder.hotKeys.rates().sort((a, b) => b.perSecond - a.perSecond);
+  expect(hottest?.key).toBe('hot');
+  expect(hottest?.samples).toBeGreaterThan(5);
+});
+
 it('does not log a command as slow for the time of another connection in its batch', async () => {
   const node = newNode();
   const reads = new ReadBatch(node.timers);
@@ -188,7 +209,9 @@ it('samples hot keys, as reads or writes by the command table', async () => {
   expect(samples).toEqual([
     ['h', false, 1],
     ['s', true, 1],
-    ['k', false, 3],
+    ['k', false, 1],
+    ['k', false, 1],
+    ['k', false, 1],
   ]);
 });
 

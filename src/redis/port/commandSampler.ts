@@ -1,0 +1,59 @@
+/** Parses a connection's commands a second time, if the hot keys want a sample of them. */
+import { asBuffer } from '../../base/asBuffer.js';
+import type { RequestRecorder } from '../../pipeline/requestStats/recorder.js';
+import { sampledName } from '../../pipeline/sampledKey.js';
+import { ArgumentReader } from '../../protocol/resp/command.js';
+import { UNAUTHENTICATED } from '../../security/principal.js';
+import { keyspaceCommandOf } from '../engine/commandTable.js';
+import { type Arguments, fitsArity, keysOf } from '../engine/redisCommand.js';
+import type { CommandObserver } from './commandInput.js';
+import type { ConnectionState } from './connectionState.js';
+
+/** No object is made for the arguments beyond these, so their keys are not seen. */
+const MAX_ARGUMENTS = 1024;
+const LINE_FEED = 0x0a;
+
+export class CommandSampler implements CommandObserver {
+  readonly #client: ConnectionState;
+  readonly #arrival: { readonly readMs: number };
+  readonly #recorder: RequestRecorder;
+
+  constructor(client: ConnectionState, arrival: { readonly readMs: number }) {
+    this.#client = client;
+    this.#arrival = arrival;
+    this.#recorder = client.host.commandSeries.recorder;
+  }
+
+  onCommands(bytes: Uint8Array, at: number, end: number): void {
+    const weight = this.#recorder.hotKeys.weigh(end - at, this.#arrival.readMs);
+    if (weight === 0) return;
+    // A client without a login must not fill the diagnostics with keys of its choice.
+    if (this.#client.session.principal !== UNAUTHENTICATED)
+      this.#parse(asBuffer(bytes.subarray(at, end)), weight);
+  }
+
+  #parse(bytes: Buffer, weight: number): void {
+    const reader = new ArgumentReader();
+    for (let at = 0; at < bytes.length; ) {
+      const { count } = reader.reset(bytes, at, bytes.length);
+      const args: Buffer[] = [];
+      for (let n = 0; n < count && reader.next(); n++)
+        if (n < MAX_ARGUMENTS) args.push(bytes.subarray(reader.at, reader.end));
+      if (args.length > 0) this.#sample(args, count, weight);
+      // An empty or null array is one line.
+      at = args.length > 0 ? reader.end + 2 : bytes.indexOf(LINE_FEED, at) + 1 || bytes.length;
+    }
+  }
+
+  #sample(args: Arguments, count: number, weight: number): void {
+    const { hotKeys } = this.#recorder;
+    const { database } = this.#client;
+    const row = keyspaceCommandOf(args);
+    const keys = row && fitsArity(row, count) ? keysOf(row.keys, args) : [];
+    // A command without keys is drawn too, so that a flood of them lowers the rate of parsing.
+    for (let n = 0; weight > 0 && n < Math.max(1, keys.length); n++) {
+      const key = hotKeys.picks() ? keys[n] : undefined;
+      if (key?.length) hotKeys.add(sampledName(database, key), row?.category === 'write', weight);
+    }
+  }
+}

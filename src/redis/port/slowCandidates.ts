@@ -1,0 +1,77 @@
+/**
+ * The keys of a connection's unanswered commands, of which the slow log names the costliest. A
+ * command that can be slow by itself is always kept, because it may be answered alone. A cheap one
+ * is kept only if it is larger than the last, by powers of two, so that few keys are copied.
+ */
+import { copyInto } from '../../base/byteRanges.js';
+import { SAMPLED_KEY_BYTES, type SampledKey, sampledName } from '../../pipeline/sampledKey.js';
+
+/** Beyond so many, every command is treated like a cheap one. */
+const MAX_CANDIDATES = 1024;
+const NO_BYTES = new Uint8Array(0);
+
+class Candidate {
+  /** The place of its reply among those of the connection. */
+  place = 0;
+  cost = 0;
+  #database = 0;
+  #key = NO_BYTES;
+  #keyBytes = 0;
+
+  get key(): SampledKey | undefined {
+    if (this.#keyBytes === 0) return undefined;
+    return sampledName(this.#database, this.#key.subarray(0, this.#keyBytes));
+  }
+
+  keepKey(database: number, bytes: Uint8Array, at: number, end: number): void {
+    const length = Math.min(end - at, SAMPLED_KEY_BYTES);
+    if (length > this.#key.length) this.#key = new Uint8Array(length);
+    this.#database = database;
+    this.#keyBytes = copyInto(this.#key, 0, bytes, at, at + length);
+  }
+}
+
+/** Shared by the thread's connections, so that a command allocates nothing. */
+const unused: Candidate[] = [];
+
+export class SlowCandidates {
+  /** In the order of their places. */
+  readonly #placed: Candidate[] = [];
+  /** The latest command until it reserves its reply, or the costliest of an open transaction. */
+  #unplaced: Candidate | undefined;
+
+  /** Returns a candidate if a command of this size is one. Its `keepKey` must then follow. */
+  offer(isCheap: boolean, bytes: number): Candidate | undefined {
+    const cost = (isCheap ? 33 : 66) - Math.clz32(bytes);
+    const { length } = this.#placed;
+    const competes = length >= (isCheap ? 1 : MAX_CANDIDATES);
+    const rival = this.#unplaced ?? (competes ? this.#placed[length - 1] : undefined);
+    if (rival !== undefined && cost <= rival.cost) return undefined;
+    this.#unplaced ??= unused.pop() ?? new Candidate();
+    this.#unplaced.cost = cost;
+    return this.#unplaced;
+  }
+
+  placeAt(place: number): void {
+    if (this.#unplaced === undefined) return;
+    this.#unplaced.place = place;
+    this.#placed.push(this.#unplaced);
+    this.#unplaced = undefined;
+  }
+
+  dropUnplaced(): void {
+    this.#unplaced = undefined;
+  }
+
+  dropBefore(end: number): void {
+    const placed = this.#placed;
+    while (placed.length > 0 && (placed[0] as Candidate).place < end) {
+      const candidate = placed.shift() as Candidate;
+      if (unused.length < MAX_CANDIDATES) unused.push(candidate);
+    }
+  }
+
+  costliest(isSlow: (place: number) => boolean): Candidate | undefined {
+    return this.#placed.filter(({ place }) => isSlow(place)).sort((a, b) => b.cost - a.cost)[0];
+  }
+}
