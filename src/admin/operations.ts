@@ -21,6 +21,7 @@ import type {
   ByNode,
   Diagnostics,
   KeyPage,
+  LiveRequests,
   PrefixPage,
   SettingsOutcome,
 } from '../protocol/http/diagnostics.js';
@@ -30,6 +31,7 @@ import type { UserPageRequest } from './diagnostics/clusterScan.js';
 import type {
   DiagnosticRequest,
   KeyListRequest,
+  MonitorRequest,
   PrefixRequest,
   ThreadAction,
 } from './diagnostics/messages.js';
@@ -73,6 +75,7 @@ interface AdminOperations extends ClusterChanges {
   scanKeys: { args: KeyListRequest; result: KeyPage };
   countKeys: { args: PrefixRequest; result: PrefixPage };
   diagnostics: { args: DiagnosticRequest; result: ByNode<Diagnostics[keyof Diagnostics]> };
+  getLiveRequests: { args: MonitorRequest; result: LiveRequests };
   scripts: { args: ScriptRequest; result: string | undefined };
   respScanPlan: { args: null; result: ScanPlan };
   respKeyPage: { args: UserPageRequest; result: NodePage | undefined };

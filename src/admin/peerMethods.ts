@@ -1,6 +1,7 @@
 /** The methods of the admin RPC by which a node asks its peers for their part of an operation. */
 import type { AdminRpc } from '../cluster/transport/adminRpc.js';
 import type { SettingsChange } from '../config/runningSettings.js';
+import type { MonitorQuery, MonitorReport } from '../pipeline/requestMonitor.js';
 import type { HitRatioCurve } from '../protocol/http/hitRatioCurve.js';
 import type { Origin } from '../security/audit.js';
 import type { NodeReports, Topic } from './diagnostics/nodeReports.js';
@@ -14,6 +15,7 @@ export interface PeerMethods {
   /** See `packFamilies`. */
   metrics: { args: null; result: string };
   report: { args: { readonly topic: Topic; readonly sinceMs: number }; result: NodeReports[Topic] };
+  liveRequests: { args: MonitorQuery; result: MonitorReport };
   /** `refusal` is empty if the node has applied the change. */
   changeSettings: {
     args: { readonly change: SettingsChange; readonly origin: Origin };

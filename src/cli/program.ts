@@ -41,6 +41,7 @@ const COMMANDS: readonly [name: string, summary: string, load: Load][] = [
   ['clear', 'remove every key', () => import('./commands/clear.js')],
   ['ping', 'check that the node responds', () => import('./commands/ping.js')],
   ['stats', 'print node statistics', () => import('./commands/stats.js')],
+  ['monitor', 'print requests as they arrive', () => import('./commands/monitor.js')],
   ['hotkeys', 'list the most requested keys', () => import('./commands/diagnostics.js')],
   ['bigkeys', 'list the largest values', () => import('./commands/diagnostics.js')],
   ['slowlog', 'list recent slow requests', () => import('./commands/diagnostics.js')],

@@ -40,6 +40,7 @@ import {
   takeSnapshot,
 } from '../metrics/snapshot.js';
 import { recentSection, type StatsDocument, statsDocument } from '../metrics/stats.js';
+import type { MonitorQuery, MonitorReport } from '../pipeline/requestMonitor.js';
 import { StatusError } from '../protocol/errors.js';
 import { STATUS } from '../protocol/status.js';
 import type { ServerThread } from '../server/serverThread.js';
@@ -50,6 +51,7 @@ export interface AdminServiceDeps extends Pick<DiagnosticsDeps, 'logLines'> {
   readonly thread: ServerThread;
   readonly inspectIoThreads: InspectThreads;
   readonly actOnIoThreads: (action: ThreadAction) => Promise<number>;
+  readonly pollIoThreads: (query: MonitorQuery) => Promise<(MonitorReport | null)[]>;
 }
 type Operations = {
   readonly [Name in AdminOperation]: (
@@ -100,6 +102,7 @@ export class AdminService {
     rpc.serve('report', async (it) =>
       (await this.#load()).diagnostics.report(it.topic, it.sinceMs),
     );
+    rpc.serve('liveRequests', async (it) => (await this.#load()).diagnostics.liveRequests(it));
     rpc.serve('keyPage', async (request) => (await this.#keyList()).nodePage(request));
     // Also on a node without a Redis port.
     rpc.serve('scanSource', async () => (await this.#load()).redis.scanSource());
@@ -150,6 +153,7 @@ export class AdminService {
     scanKeys: async (request) => (await this.#keyList()).page(request),
     countKeys: async (request) => (await this.#keyList()).prefixes(request),
     diagnostics: async (request) => (await this.#load()).diagnostics.collect(request),
+    getLiveRequests: async (it) => (await this.#load()).diagnostics.collectLiveRequests(it),
     scripts: (request) => this.#scripts.handle(request),
     respScanPlan: async () => (await this.#load()).redis.scanPlan(),
     respKeyPage: async (request) => (await this.#keyList()).fetch(request),
@@ -179,7 +183,7 @@ export class AdminService {
   async #createDiagnostics() {
     const { NodeDiagnostics } = await import('../admin/diagnostics/diagnostics.js');
     const { RespService } = await import('../admin/redis/respService.js');
-    const { settings, thread, logLines, inspectIoThreads } = this.#deps;
+    const { settings, thread, logLines, inspectIoThreads, pollIoThreads } = this.#deps;
     const { store, lane, view, progress, forwarder } = thread;
     const common = {
       ...systemRuntime,
@@ -198,6 +202,7 @@ export class AdminService {
       settings: () => settings.current.describe(),
       slowlogThresholdMs: () => settings.current.config.slowlogThresholdMs,
       send: (request, callback) => thread.pipeline.callLocal(request, callback),
+      pollThreads: async (it) => [thread.recorder.monitor.poll(it), ...(await pollIoThreads(it))],
       inspectThreads: async (topic) => [thread.inspect(topic), ...(await inspectIoThreads(topic))],
     });
     const redis = new RespService({

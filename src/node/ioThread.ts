@@ -140,7 +140,10 @@ export class IoThread {
     else if (message.kind === 'adminError')
       this.#takePending(message.id)?.reject(errorOfFailure(message.failure));
     else if (message.kind === 'cluster') applyViewUpdate(this.#cluster, message.update);
-    else if (message.kind === 'inspect')
+    else if (message.kind === 'monitor') {
+      const report = this.#thread.recorder.monitor.poll(message.query);
+      this.#post({ kind: 'report', id: message.id, report });
+    } else if (message.kind === 'inspect')
       this.#post({ kind: 'report', id: message.id, report: this.#thread.inspect(message.topic) });
     else if (message.kind === 'act')
       this.#post({ kind: 'report', id: message.id, report: this.#thread.act(message.action) });

@@ -387,6 +387,7 @@ class RunningNode implements Node {
       settings: this.#settings,
       thread: this.#thread,
       actOnIoThreads: async (action) => this.#supervisor?.act(action) ?? 0,
+      pollIoThreads: async (query) => this.#supervisor?.pollMonitors(query) ?? [],
       inspectIoThreads: async (topic) => this.#supervisor?.inspect(topic) ?? [],
       logLines: () => this.#logging.recent.lines(),
     });

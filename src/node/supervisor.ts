@@ -24,6 +24,7 @@ import { type SharedClusterState, serializeClusterState } from '../cluster/share
 import type { ConnectStrong, SubmitStrong } from '../cluster/strong/keyspace.js';
 import type { LogLink } from '../pipeline/executor.js';
 import type { Limits } from '../pipeline/limits.js';
+import type { MonitorQuery, MonitorReport } from '../pipeline/requestMonitor.js';
 import { COUNTER, increment, type SharedState } from '../pipeline/sharedState.js';
 import type { TlsCredentials } from '../security/tlsFiles.js';
 import type { Listener, ListenerName } from '../server/listeners/listener.js';
@@ -243,6 +244,11 @@ export class Supervisor {
   async inspect<Topic extends ThreadTopic>(topic: Topic): Promise<ThreadReports[Topic][]> {
     const reports = await this.#askAll((id) => ({ kind: 'inspect', id, topic }));
     return reports as ThreadReports[Topic][];
+  }
+
+  async pollMonitors(query: MonitorQuery): Promise<(MonitorReport | null)[]> {
+    const reports = await this.#askAll((id) => ({ kind: 'monitor', id, query }));
+    return reports as (MonitorReport | null)[];
   }
 
   /** A thread that does not respond in time still acts, but adds nothing to the sum. */

@@ -12,6 +12,7 @@ import type { SerializedClusterState } from '../cluster/sharedClusterState.js';
 import type { PortProtocol } from '../config/config.js';
 import type { TierSource } from '../persistence/format/location.js';
 import type { Limits } from '../pipeline/limits.js';
+import type { MonitorQuery } from '../pipeline/requestMonitor.js';
 import type { SecurityState } from '../security/accessControl.js';
 import type { AuditEvent } from '../security/audit.js';
 import type { SecurityPolicy } from '../security/securityPolicy.js';
@@ -66,7 +67,7 @@ export type FromIoThread =
   /** A frame of requests for the strong keyspace. */
   | { readonly kind: 'strong'; readonly bytes: Uint8Array<ArrayBuffer> }
   | { readonly kind: 'pubsub'; readonly message: BrokerMessage }
-  /** The response to `inspect` or `act`. */
+  /** The response to `inspect`, `monitor` or `act`. */
   | { readonly kind: 'report'; readonly id: number; readonly report: unknown }
   | { readonly kind: 'audit'; readonly event: AuditEvent }
   | { readonly kind: 'backupFailed'; readonly reason: string }
@@ -93,6 +94,7 @@ export type ToIoThread =
   | { readonly kind: 'drain'; readonly drainMs: number; readonly scope: DrainScope }
   | { readonly kind: 'cluster'; readonly update: ViewUpdate }
   | { readonly kind: 'inspect'; readonly id: number; readonly topic: ThreadTopic }
+  | { readonly kind: 'monitor'; readonly id: number; readonly query: MonitorQuery }
   | { readonly kind: 'act'; readonly id: number; readonly action: ThreadAction }
   | { readonly kind: 'policy'; readonly policy: SecurityPolicy }
   /** Settings have changed. */

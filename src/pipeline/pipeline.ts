@@ -17,7 +17,7 @@
 import { DEFAULT_WORK_LIMITS, WorkBudget, type WorkLimits } from '../base/workBudget.js';
 import { ResponseReader } from '../protocol/responseReader.js';
 import { ClientPrincipal, userOf } from '../security/clientPrincipal.js';
-import { LOCAL_REPLICA, type Principal } from '../security/principal.js';
+import { LOCAL_REPLICA, type Principal, UNAUTHENTICATED } from '../security/principal.js';
 import { authorize, filterScans } from './authorization.js';
 import type { EngineOptions } from './callRunner.js';
 import { ComputedWrites, type ComputedWritesDeps } from './computedWrites.js';
@@ -30,6 +30,7 @@ import {
   type RecordedClient,
   type ResponseCallback,
 } from './localClient.js';
+import { offerFrame } from './monitoredFrames.js';
 import { InboxRequests } from './requestStats/inboxRequests.js';
 import { CopyBuffer } from './requestStats/pendingRequests.js';
 import type { FailedRequest, RequestRecorder } from './requestStats/recorder.js';
@@ -181,9 +182,18 @@ export class Pipeline {
     const { tracker } = session;
     const inbox = tracker && !session.isPeer ? this.#tracking?.inbox : undefined;
     if (tracker) inbox?.onArrival(tracker, frame, this.#executor.tickMs);
+    if (inbox) this.showToMonitor(session, frame);
     const local = this.#runRequestStages(session, authorize(session, frame, isRateCounted));
     if (local !== undefined) this.#computed.submit(session, local);
     inbox?.copyArriving();
+  }
+
+  /** `submit` does this for a session with a `protocol`. */
+  showToMonitor(client: Pick<Session, 'protocol' | 'label' | 'principal'>, frame: Uint8Array) {
+    const monitor = this.#tracking?.recorder.monitor;
+    if (!monitor?.hasViewers() || client.principal === UNAUTHENTICATED) return;
+    if (client.protocol)
+      offerFrame(monitor, { protocol: client.protocol, label: client.label }, frame);
   }
 
   /**

@@ -59,7 +59,7 @@ export function escapeBytes(text: string): string {
   return text.replace(/[^ -~]/g, (char) => ESCAPES[char] ?? `\\x${hex(char)}`);
 }
 
-function quote(bytes: Uint8Array, maxBytes: number): string {
+export function quote(bytes: Uint8Array, maxBytes: number): string {
   const text = escapeBytes(toLatin1(bytes.subarray(0, maxBytes)).replace(/["\\]/g, '\\$&'));
   return bytes.length > maxBytes ? `"${text}"... (${bytes.length} bytes)` : `"${text}"`;
 }

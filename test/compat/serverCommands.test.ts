@@ -1,8 +1,10 @@
 /** The commands that the random differential test cannot draw get Redis' replies too. */
-import { afterAll, beforeAll, expect, it } from 'vitest';
+
+import { spawn } from 'node:child_process';
+import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { startServer, type TestServer } from '../e2e/support/server.js';
 import { REDIS_CASES, withKeys } from '../support/redisCases.js';
-import { type RedisServer, startRedis } from '../support/redisServer.js';
+import { type RedisServer, redisProgram, startRedis } from '../support/redisServer.js';
 import { encodeCommand, RespClient, type RespValue } from '../support/respClient.js';
 import { subscribeToEvents } from './differential/events.js';
 import { CLIENT_LEFT_OUT, INFO_LEFT_OUT } from './monitoringFields.js';
@@ -242,4 +244,22 @@ it('reports the statistics that Redis reports for the same commands', async () =
     return statistics;
   };
   expect(await run(orlop.respPort)).toEqual(await run(redis.port));
+});
+
+it('redis-cli monitor prints the same line as with Redis, for clients on all threads', async () => {
+  for (const port of [redis.port, orlop.respPort]) {
+    const child = spawn(await redisProgram('redis-cli'), ['-p', `${port}`, 'monitor']);
+    onTestFinished(() => void child.kill());
+    let output = '';
+    child.stdout.on('data', (chunk) => {
+      output += chunk;
+    });
+    for (const client of await Promise.all([0, 1].map(() => RespClient.connect(port)))) {
+      const source = `127.0.0.1:${client.socket.localPort}`;
+      const send = () => client.call('set', 'seen', 'é "b"\n').then(() => output);
+      await expect.poll(send).toContain(String.raw` [0 ${source}] "set" "seen" "\xc3\xa9 \"b\"\n"`);
+      await client.close();
+    }
+    expect(output).toMatch(/^OK\n\d+\.\d{6} \[/);
+  }
 });

@@ -170,6 +170,7 @@ const ROUTE_NEEDS: Readonly<Record<string, string>> = {
   'GET /v1/diagnostics/bigkeys': 'monitor',
   'GET /v1/diagnostics/slowlog': 'monitor',
   'GET /v1/diagnostics/databases': 'monitor',
+  'GET /v1/diagnostics/requests': 'monitor',
   'GET /v1/diagnostics/clients': 'monitor',
   'GET /v1/diagnostics/logs': 'monitor',
   'GET /v1/diagnostics/config': 'monitor',

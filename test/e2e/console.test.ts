@@ -188,6 +188,21 @@ it('lists clients with their protocol, and without the links between nodes', asy
   expect(await tab.page.getByRole('row', { name: /^peer / }).count()).toBe(0);
 });
 
+it('shows live requests, filters them, and keeps them in a pause', async () => {
+  await tab.goTo('diagnostics/requests');
+  const table = tab.page.getByRole('table');
+  await tab.see(/^"get" "product:/, table);
+  await tab.page.getByLabel('Key prefix').fill('session:');
+  await tab.page.getByLabel('Client', { exact: true }).fill('shop');
+  await tab.see(/^"set" "session:\d+" "x"/, table);
+  await tab.button('Pause').click();
+  await tab.inspect('requests');
+  expect(await table.textContent()).not.toContain('product:');
+  await tab.button('Resume').click();
+  await tab.page.getByLabel('Database', { exact: true }).selectOption('3');
+  await tab.see('Waiting for requests');
+});
+
 it('changes a setting on one node, shows that the nodes differ, and resets it', async () => {
   await tab.goTo('settings');
   const row = tab.page.getByRole('row', { name: /^max-work/ });

@@ -1,4 +1,6 @@
 /** The diagnostic routes and commands, on three nodes with two copies of each key. */
+
+import { setTimeout as wait } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connect } from '../../src/client/index.js';
 import type {
@@ -89,6 +91,21 @@ it('whoami names the user and what it may do', async () => {
 it('the status has the zone and the weight of each node', async () => {
   const { nodes } = await json('/cache/cluster/status');
   expect(nodes).toMatchObject([0, 1, 2].map((n) => ({ zone: `z${n}`, weight: 1 })));
+});
+
+it('orlop monitor prints the matching requests that its user may read', async () => {
+  const login = ['--url', cluster.at(0).url, '--auth-token', keyOf('shop'), '--timeout', '1m'];
+  const filter = ['--prefix', 's', '--client', 'tester', '--database', '0'];
+  let isRunning = true;
+  const result = orlop(['monitor', ...login, ...filter, '--count', '4']).finally(() => {
+    isRunning = false;
+  });
+  while (isRunning)
+    await Promise.allSettled([client.get('sales:0'), client.get('shop:1'), wait(200)]);
+  const { code, stdout } = await result;
+  const line = /^\S+Z n\d websocket \[0 tester[ -~]+ 127.0.0.1\] "get" "shop:1"$/;
+  expect(stdout.trim().split('\n')).toEqual(Array(4).fill(expect.stringMatching(line)));
+  expect(code).toBe(0);
 });
 
 describe('the key list', () => {

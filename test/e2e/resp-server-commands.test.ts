@@ -143,7 +143,7 @@ it('selects the sections of INFO in any case, with the fields that clients check
 
 it('does not pretend to have the features that the docs call unsupported', async () => {
   const names = `XADD, XREAD, SORT, OBJECT FREQ, GEOADD, HEXPIRE, HGETEX,
-    HSETEX, FUNCTION, FCALL, MOVE, SWAPDB, CONFIG REWRITE, ACL SETUSER, SAVE, REPLICAOF, MONITOR`;
+    HSETEX, FUNCTION, FCALL, MOVE, SWAPDB, CONFIG REWRITE, ACL SETUSER, SAVE, REPLICAOF`;
   for (const name of names.split(/,\s+/))
     expect(await root.raw(...name.split(' '), 'a', 'b'), name).toMatch(/^-ERR unknown /);
   for (const letter of 'mnocSTIV')

@@ -39,7 +39,7 @@ const BOUNDED: Readonly<Record<string, string>> = {
   'the size of a table, a log or the cluster': `command command|count command|docs command|getkeys
     command|info command|list config|get info slowlog|get slowlog|len client|list cluster|info
     client|kill client|unblock slowlog|reset config|set config|resetstat
-    cluster|nodes cluster|shards cluster|slots object|help`,
+    cluster|nodes cluster|shards cluster|slots object|help monitor`,
   'the limits of tracking': 'client|tracking client|caching client|getredir client|trackinginfo',
   'pages of a fixed size, in fair turns': 'dbsize randomkey',
   'the budget of a CALL': 'exec evalsha evalsha_ro',

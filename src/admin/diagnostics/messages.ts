@@ -1,6 +1,7 @@
 /** The requests behind the diagnostic routes, and the reports of threads and nodes. */
 
 import type { HotKey } from '../../pipeline/hotKeys.js';
+import type { MonitorQuery } from '../../pipeline/requestMonitor.js';
 import type { KillFilter, Unblocking } from '../../pipeline/session.js';
 import type { SlowRequest } from '../../pipeline/slowLog.js';
 import type { Diagnostics } from '../../protocol/http/diagnostics.js';
@@ -15,6 +16,11 @@ export interface DiagnosticRequest {
   readonly sinceMs: number;
   /** The prefixes of the keys that the caller may read. */
   readonly readable: readonly KeyPrefix[];
+}
+
+export interface MonitorRequest {
+  readonly scope: 'node' | 'cluster';
+  readonly query: MonitorQuery;
 }
 
 /** Selects the keys that meet all of its conditions. */

@@ -21,6 +21,7 @@ import { useStore } from '../store.js';
 import { Badge, PageHeader, type Tone } from '../ui/layout.tsx';
 import { Permitted } from '../ui/states.tsx';
 import type { Column } from '../ui/table.tsx';
+import { LiveRequestsCard } from './liveRequests.tsx';
 import { type Nodes, Report, type ReportSpec } from './report.tsx';
 
 const MAX_LOG_TEXT = 1000;
@@ -199,7 +200,15 @@ const LOGS = tabOf({
   ],
 });
 
-const TABS = [HOT_KEYS, LARGE_KEYS, SLOW_REQUESTS, CLIENTS, { ...LINKS, name: 'links' }, LOGS];
+const PEER_LINKS = { ...LINKS, name: 'links' };
+const LIVE_REQUESTS = {
+  path: '/v1/diagnostics/requests',
+  name: 'requests',
+  title: 'Live requests',
+  content: <LiveRequestsCard />,
+};
+
+const TABS = [HOT_KEYS, LARGE_KEYS, SLOW_REQUESTS, LIVE_REQUESTS, CLIENTS, PEER_LINKS, LOGS];
 
 export function DiagnosticsPage() {
   const { tab } = useStore(route);

@@ -96,13 +96,15 @@ export function NodeSelect({ nodes, value, onChange }: NodeSelectProps) {
   );
 }
 
-export function Filter(props: { placeholder?: string; onChange: (text: string) => void }) {
+type FilterProps = { label?: string; placeholder?: string; onChange: (text: string) => void };
+
+export function Filter({ label = 'Filter', placeholder = label, onChange }: FilterProps) {
   return (
     <input
       type="search"
-      aria-label="Filter"
-      placeholder={props.placeholder ?? 'Filter'}
-      onChange={({ target }) => props.onChange(target.value)}
+      aria-label={label}
+      placeholder={placeholder}
+      onChange={({ target }) => onChange(target.value)}
     />
   );
 }

@@ -18,6 +18,7 @@ import { STATUS, STATUSES } from '../../protocol/status.js';
 import { OP_HELLO } from '../../protocol/wire.js';
 import type { MessageSummary } from '../../store/lane.js';
 import { HotKeys } from '../hotKeys.js';
+import { RequestMonitor } from '../requestMonitor.js';
 import { SlowLog } from '../slowLog.js';
 import { NativeSeries } from './nativeSeries.js';
 import {
@@ -82,6 +83,7 @@ export class RequestRecorder {
   readonly clock: Clock;
   readonly slowLog: SlowLog;
   readonly hotKeys: HotKeys;
+  readonly monitor: RequestMonitor;
   /** See `RequestIndex`. */
   readonly hashSeed: number;
   readonly #table: RequestTable;
@@ -96,6 +98,7 @@ export class RequestRecorder {
       nextSlowLogId,
     );
     this.hotKeys = new HotKeys(clock, random);
+    this.monitor = new RequestMonitor(clock, random);
     this.hashSeed = random.below(2 ** 32);
   }
 

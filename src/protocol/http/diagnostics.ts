@@ -64,6 +64,10 @@ export interface Diagnostics {
   readonly config: Report<typeof schemas.Settings>;
 }
 
+/** `GET /v1/diagnostics/requests?id=ID`: the requests since the last poll with this id. */
+export type LiveRequests = DocumentOf<typeof schemas.LiveRequests>;
+export type LiveRequest = LiveRequests['nodes'][number]['requests'][number];
+
 /** `POST /v1/settings`: the outcome on each node. */
 export type SettingsOutcome = DocumentOf<typeof schemas.SettingsOutcome>;
 

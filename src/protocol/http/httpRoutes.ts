@@ -64,6 +64,7 @@ const ROWS = {
   getBigKeys: ['GET', '/v1/diagnostics/bigkeys', 'bigkeys', 'monitor', 'route'],
   getSlowLog: ['GET', '/v1/diagnostics/slowlog', 'slowlog', 'monitor', 'route'],
   getDatabases: ['GET', '/v1/diagnostics/databases', 'stats', 'monitor', 'route'],
+  getLiveRequests: ['GET', '/v1/diagnostics/requests', 'requests', 'monitor', 'route'],
   getClients: ['GET', '/v1/diagnostics/clients', 'clients', 'monitor', 'route'],
   getLogs: ['GET', '/v1/diagnostics/logs', 'logs', 'monitor', 'route'],
   getSettings: ['GET', '/v1/diagnostics/config', 'config', 'monitor', 'route'],

@@ -338,6 +338,23 @@ export const SlowLog = byNode({
   }),
 });
 
+export const LiveRequests = byNode({
+  started: z.boolean().describe('The node, or one of its threads, records only from now on.'),
+  matched: int.describe('The matching requests since the last poll. The list may be a sample.'),
+  requests: listOf({
+    ...SAMPLED_KEY,
+    key: KEY.key.optional(),
+    time_ms: number,
+    protocol: PROTOCOL,
+    ...fields(string, 'client command'),
+    arguments: strings
+      .optional()
+      .describe(
+        'Shortened, with one character for each byte. Absent if the role may not read them.',
+      ),
+  }),
+});
+
 export const Clients = byNode({
   total: int,
   peer_links: int.describe('The connections among `total` that other nodes have opened.'),

@@ -17,7 +17,7 @@ import { RespServer } from './respServer.js';
 
 /** They wait without a bound, change the connection for later requests, or describe its port. */
 const NEED_A_CONNECTION: ReadonlySet<string> = new Set([
-  ...['auth', 'hello', 'reset', 'watch', 'wait'],
+  ...['auth', 'hello', 'reset', 'watch', 'wait', 'monitor'],
   ...['subscribe', 'psubscribe', 'ssubscribe', 'unsubscribe', 'punsubscribe', 'sunsubscribe'],
   ...['client|setname', 'client|setinfo', 'client|reply', 'client|tracking', 'client|caching'],
   ...['cluster|slots', 'cluster|shards', 'cluster|nodes', 'cluster|info', 'cluster|myid'],

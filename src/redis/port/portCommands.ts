@@ -75,6 +75,11 @@ for (const parent of KNOWN) {
   if (subcommands.length > 0) parent.subcommands = new NameTable(subcommands);
 }
 
+/** The name in lower case, or `unknown`. */
+export function firstWordOf(name: Uint8Array): string {
+  return (BY_NAME.find(name, 0, name.length) ?? UNKNOWN).command;
+}
+
 /** For a command that the core does not have. */
 export function portCommandOf(parsed: ParsedCommand): PortCommand {
   const { bytes, keyAt, keyEnd } = parsed;

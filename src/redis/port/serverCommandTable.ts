@@ -5,6 +5,7 @@ import { introspectionCommands } from './admin/introspectionCommands.js';
 import { MONITORING_COMMANDS } from './admin/monitoringCommands.js';
 import { CLIENT_COMMANDS } from './clientCommands.js';
 import { CONNECTION_COMMANDS } from './connectionCommands.js';
+import { MONITOR_COMMAND } from './monitorCommand.js';
 import { PUBSUB_COMMANDS } from './pubSubCommands.js';
 import { SCRIPT_COMMANDS } from './scriptCommands.js';
 import type { ServerCommand } from './serverCommand.js';
@@ -19,5 +20,6 @@ export const SERVER_COMMANDS: readonly ServerCommand[] = [
   ...CLUSTER_COMMANDS,
   ...DATABASE_COMMANDS,
   ...MONITORING_COMMANDS,
+  MONITOR_COMMAND,
   ...introspectionCommands(() => SERVER_COMMANDS),
 ];

@@ -24,8 +24,8 @@ const CR = 0x0d;
 /** Commands of the port whose effects could not be repeated or undone with the script's writes. */
 const NOT_ALLOWED = new Set(
   `acl auth client cluster command config dbsize discard eval eval_ro evalsha evalsha_ro exec
-  flushall flushdb hello info multi psubscribe pubsub punsubscribe quit randomkey reset role script
-  slowlog ssubscribe subscribe sunsubscribe unsubscribe unwatch wait watch`.split(/\s+/),
+  flushall flushdb hello info monitor multi psubscribe pubsub punsubscribe quit randomkey reset role
+  script slowlog ssubscribe subscribe sunsubscribe unsubscribe unwatch wait watch`.split(/\s+/),
 );
 
 function typeOf(host: ScriptHost, key: Buffer): string {

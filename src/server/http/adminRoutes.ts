@@ -23,6 +23,7 @@ import { readAuthorizedBody } from './authorizedBody.js';
 import {
   parseDiagnosticRequest,
   parseKeyList,
+  parseMonitorRequest,
   parsePrefixRequest,
   parseScope,
 } from './diagnosticRoutes.js';
@@ -91,6 +92,7 @@ export class AdminRoutes {
     getBigKeys: this.#diagnostic('bigkeys'),
     getSlowLog: this.#diagnostic('slowlog'),
     getDatabases: this.#diagnostic('databases'),
+    getLiveRequests: this.#get('getLiveRequests', parseMonitorRequest),
     getClients: this.#diagnostic('clients'),
     getLogs: this.#diagnostic('logs'),
     getSettings: this.#diagnostic('config'),

@@ -4,19 +4,23 @@ import { keyListRequest } from '../../admin/diagnostics/keyListRequest.js';
 import type {
   DiagnosticRequest,
   KeyListRequest,
+  MonitorRequest,
   PrefixRequest,
 } from '../../admin/diagnostics/messages.js';
+import { DATABASE_RULE, isDatabase } from '../../base/databases.js';
 import { VERSION } from '../../base/version.js';
 import { badRequest } from '../../protocol/badRequest.js';
 import type { WhoAmI } from '../../protocol/http/diagnostics.js';
 import { HTTP_ROUTES } from '../../protocol/http/httpRoutes.js';
 import { KEY_TYPES, kindOfKeyType } from '../../protocol/keyTypes.js';
-import { ClientPrincipal, readableKeys } from '../../security/clientPrincipal.js';
+import { ClientPrincipal, readableKeys, userOf } from '../../security/clientPrincipal.js';
 import type { Principal } from '../../security/principal.js';
 import type { ClusterView } from '../../topology/view.js';
 import type { Reply } from './exchange.js';
 import { parseDatabaseParameter, parseFlag } from './queryParameters.js';
 import { jsonReply } from './replies.js';
+
+const MAX_MONITOR_QUERY_LENGTH = 1024;
 
 /** Like the other parsers here, throws `StatusError`. */
 function parseQuery(text: string, known: readonly string[]): URLSearchParams {
@@ -87,6 +91,18 @@ export function parseDiagnosticRequest(
   const since = query.get('since') ?? '0';
   if (!/^\d{1,15}$/.test(since)) throw badRequest('since must be a time in Unix milliseconds');
   return { topic, scope, sinceMs: Number(since), readable: readableKeys(principal).prefixes };
+}
+
+export function parseMonitorRequest(text: string, principal: Principal): MonitorRequest {
+  const query = parseQuery(text, ['scope', 'id', 'prefix', 'client', 'database']);
+  const database = query.has('database') ? parseDatabaseParameter(text) : undefined;
+  if (!isDatabase(database ?? 0)) throw badRequest(`database must be ${DATABASE_RULE}`);
+  const [name, prefix, client] = ['id', 'prefix', 'client'].map((it) => query.get(it) ?? '');
+  // Peers keep each query for a while, in memory that gossip and consensus need too.
+  if (text.length > MAX_MONITOR_QUERY_LENGTH) throw badRequest('the query is too long');
+  const id = JSON.stringify([userOf(principal), name]);
+  const readable = readableKeys(principal).prefixes;
+  return { scope: parseScope(text, 'cluster'), query: { id, readable, prefix, client, database } };
 }
 
 /** The default scope is that of `/metrics` and `/v1/stats`. */

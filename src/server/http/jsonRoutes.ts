@@ -47,7 +47,7 @@ function batch(json: JsonCall, kind: Operation['kind'], schema: z.ZodType<{ item
   }));
   const session = new OperationSession(pipeline, limits, principal, {
     protocol: 'http',
-    label: 'http batch',
+    label: call.label,
   });
   if (tokenState !== undefined) tokenState.id = TOKEN_UPDATE_ID;
   session.tokenState = tokenState;

@@ -11,6 +11,7 @@ import { withoutCharge } from '../../base/workBudget.js';
 import { InlineBudget, NEEDS_TURN, runCostly } from '../../pipeline/budgetedTask.js';
 import type { Limits } from '../../pipeline/limits.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
+import { labelOf } from '../../pipeline/session.js';
 import { TokenState } from '../../pipeline/tokenState.js';
 import { badRequest } from '../../protocol/badRequest.js';
 import {
@@ -81,6 +82,7 @@ export function bodyPoolFor({ maxFrameBytes }: Limits): SharedPool {
 
 /** Until its route's handler returns, the constructor and the methods throw `StatusError`. */
 export class KeyCall implements RoutedRequest {
+  readonly protocol = 'http';
   readonly deps: KeyCallDeps & { readonly bodies: SharedPool };
   readonly exchange: HttpExchange;
   readonly route: HttpRoute;
@@ -105,6 +107,10 @@ export class KeyCall implements RoutedRequest {
     // Strong keys are linearizable, so no level or session could add to their guarantee.
     this.level = isStrong ? LEVEL_DEFAULT : parseLevel(exchange);
     this.tokenState = isStrong ? undefined : parseToken(exchange);
+  }
+
+  get label(): string {
+    return labelOf(this.principal);
   }
 
   get storedKey(): Uint8Array {
@@ -211,7 +217,9 @@ export class KeyCall implements RoutedRequest {
     encodeRequest(writer, request);
     // The pipeline also executes the requests of others.
     withoutCharge(() => {
-      const cancel = pipeline.call(principal, writer.frame(), respond, tokenState);
+      const frame = writer.frame();
+      pipeline.showToMonitor(this, frame);
+      const cancel = pipeline.call(principal, frame, respond, tokenState);
       writer.clear(KEEP_BYTES);
       exchange.onAborted(cancel);
     });

@@ -80,9 +80,14 @@ export class RequestCounter {
     });
   }
 
-  /** Names the client in the slow log. */
-  onLogin({ arrival }: HttpExchange, principal: Principal): void {
-    if (arrival !== undefined) arrival.principal = principal;
+  /** Names the client in the slow log. A `KeyCall` shows itself to the monitor. */
+  onLogin(exchange: HttpExchange, principal: Principal): void {
+    const { arrival } = exchange;
+    if (arrival === undefined) return;
+    arrival.principal = principal;
+    if (arrival.route.access !== 'route') return;
+    const client = { protocol: 'http', label: labelOf(principal) } as const;
+    this.#recorder.monitor.offerScan(client, parseDatabaseParameter(exchange.query));
   }
 
   onReply(exchange: HttpExchange, reply: Reply): void {

@@ -28,6 +28,7 @@ export async function scanPage(
 ): Promise<KeyPage> {
   const arrivalMs = host.clock.monotonicMs();
   const { database = 0 } = request;
+  host.recorder.monitor.offerScan({ protocol, label }, database);
   try {
     authorize(host, principal, 'scanKeys');
     const page = await host.handleAdmin('scanKeys', keyListRequest(request, principal));

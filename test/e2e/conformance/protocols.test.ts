@@ -1,4 +1,6 @@
 /** Every protocol behaves alike, and reads what the others wrote, on one secured cluster. */
+
+import { Redis } from 'ioredis';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { seededRandom } from '../../../src/base/random.js';
 import type { TypedValue } from '../../../src/protocol/typedValue.js';
@@ -86,6 +88,41 @@ beforeAll(async () => {
 afterAll(async () => {
   await Promise.all(clients.map((client) => client.close()));
   await cluster.stop();
+});
+
+describe('MONITOR', () => {
+  it('shows ioredis the requests of every protocol and node, each once', async () => {
+    const { host, port, tls } = cluster.target(respAdapter, 1);
+    const options = { host, port, tls: { ...tls }, password: keyOf('root'), lazyConnect: true };
+    const monitor = await new Redis(options).monitor();
+    onTestFinished(() => monitor.disconnect());
+    const seen: string[] = [];
+    monitor.on('monitor', (_time, args: string[], source, database) =>
+      seen.push(`${source.split(':')[0]} ${database} ${args.join(' ')}`),
+    );
+    const login = { credentials: { token: keyOf('app') }, database: 2 };
+    const senders = await Promise.all(WITH_RESP.map((adapter) => open(adapter, login)));
+    // A poll of a starved node can time out, which loses its requests.
+    let round = 0;
+    await waitFor(async () => {
+      const prefix = `live${round++}:`;
+      for (const [n, sender] of senders.entries()) await sender.call(set(prefix + n));
+      await expect
+        .poll(() => seen.filter((line) => line.includes(prefix)).sort(), { timeout: 5000 })
+        .toEqual(senders.map((_, n) => `127.0.0.1 2 set ${prefix}${n} v`));
+    });
+    expect(seen.join()).not.toContain(keyOf('app'));
+  });
+
+  it('ends when its user loses the permission', async () => {
+    const credentials = { token: keyOf('observer') };
+    const client = await connectResp({ ...cluster.target(respAdapter, 0), credentials });
+    onTestFinished(() => client.close());
+    expect(await client.call('MONITOR')).toBe('OK');
+    cluster.writeUsers({ observer: ['reader'] });
+    expect((await client.read()).raw).toMatch(/^-NOPERM/);
+    await expect.poll(() => client.socket.readable).toBe(false);
+  });
 });
 
 describe.each(WITH_RESP)('$name', (adapter) => {

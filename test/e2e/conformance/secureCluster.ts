@@ -29,6 +29,7 @@ const USERS = {
   small: ['small'],
   slow: ['writer'],
   leaving: ['writer'],
+  observer: ['monitor'],
   demoted: ['writer'],
 };
 const ROLES = {

@@ -12,7 +12,7 @@ const PARTIAL = /the batch may have run in part/;
 const RELAY = 'return redis.pcall(unpack(ARGV))';
 /** The commands without key positions that use the selected database. */
 const IN_DATABASE = /^(exec|watch|scan|keys|randomkey|dbsize|flushdb)$/;
-const CHANGES_CONNECTION = /^(select|quit|reset|multi|watch|[ps]?subscribe)$/;
+const CHANGES_CONNECTION = /^(select|monitor|quit|reset|multi|watch|[ps]?subscribe)$/;
 
 function outcomeOf({ type, raw }: RespFrame): Outcome {
   if (type !== '-') return 'ok';

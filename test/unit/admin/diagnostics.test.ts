@@ -42,6 +42,7 @@ function createNode(overrides: Partial<DiagnosticsDeps> = {}) {
     maxWork: () => DEFAULT_MAX_WORK,
     history: { rows: () => [] },
     inspectThreads: async () => [],
+    pollThreads: async () => [],
     slowlogThresholdMs: () => 10,
     databases: () => ({ keyspace_share: 1, unsharded: [], databases: [] }),
     logLines: () => [],

@@ -17,7 +17,7 @@ const SERVER_FLAGS: Readonly<Record<string, string>> = {
   'noscript loading stale fast': 'role',
   'noscript loading stale skip_slowlog': 'exec',
   'admin loading stale': 'slowlog|*',
-  'admin noscript loading stale': 'client|list client|kill client|unblock config|*',
+  'admin noscript loading stale': 'client|list client|kill client|unblock config|* monitor',
   'pubsub loading stale': 'pubsub|*',
   'pubsub loading stale fast': 'publish spublish',
   'pubsub noscript loading stale': 'unsubscribe punsubscribe sunsubscribe',

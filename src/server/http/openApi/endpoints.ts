@@ -338,6 +338,15 @@ const MONITORING = {
   getBigKeys: read('List the largest keys', 'BigKeys', SCOPE),
   getSlowLog: read('List slow requests', 'SlowLog', SCOPE),
   getDatabases: read('Get the usage of each database', 'Databases', SCOPE),
+  getLiveRequests: read(
+    'List the requests since the last poll',
+    'LiveRequests',
+    SCOPE,
+    query('id', 'Any name for this viewer. The nodes record for 10 seconds after each poll.'),
+    query('prefix', 'Only requests for keys that start with it.'),
+    query('client', 'Only requests of clients whose name or address contains it.'),
+    query('database', 'Only requests for this database.', { type: 'integer' }),
+  ),
   getClients: read('List connections', 'Clients', SCOPE),
   getLogs: read('List recent log lines', 'Logs', SCOPE, SINCE),
 } satisfies Partial<Endpoints>;

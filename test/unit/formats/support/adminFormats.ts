@@ -89,6 +89,24 @@ const CALLS: { readonly [Name in keyof Methods]: Required<Some<Methods[Name]>> }
     result: { refusal: '' },
   },
   unsavedSettings: { args: null, result: { policy: 'lru' } },
+  liveRequests: {
+    args: { id: 'v', readable: ['k'], prefix: 'k', client: 'shop', database: 3 },
+    result: {
+      started: false,
+      matched: 2,
+      requests: [
+        {
+          time_ms: 1,
+          protocol: 'resp',
+          client: 'shop',
+          command: 'get',
+          database: 3,
+          key: 'k',
+          arguments: ['k'],
+        },
+      ],
+    },
+  },
   keyPage: {
     args: {
       version: 7,

@@ -25,6 +25,7 @@ it.each([
   ['config', 'config|get config|set'],
   ['change_config', 'config|set'],
   ['slowlog', 'slowlog|get slowlog|len slowlog|reset'],
+  ['requests', 'monitor'],
   ['clear', 'flushall flushdb'],
   ['publish', 'publish spublish'],
   ['subscribe', 'subscribe psubscribe ssubscribe pubsub|channels pubsub|numsub'],

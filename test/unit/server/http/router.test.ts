@@ -39,7 +39,7 @@ function createRouter() {
   const router = new HttpRouter({
     access: harness.access,
     limits: { maxValueBytes: 100, maxFrameBytes: 100 },
-    pipeline: { call: execute, submit: execute, open, flush() {} },
+    pipeline: { showToMonitor() {}, call: execute, submit: execute, open, flush() {} },
     guard: (work: () => void) => work(),
     handleAdmin: execute,
     runCommands: execute,
