@@ -37,7 +37,7 @@ import {
   setUpController,
 } from './metadata/controllerSetup.js';
 import { Decommission } from './metadata/decommission.js';
-import { JoinService } from './metadata/join.js';
+import { JoinService, type JoinServiceDeps } from './metadata/join.js';
 import type { MetadataService } from './metadata/metadataService.js';
 import { resign } from './metadata/resignation.js';
 import { Failover } from './rebalance/failover.js';
@@ -179,6 +179,7 @@ export interface ClusterOptions
       ControllerSetupDeps,
       'config' | 'runtime' | 'log' | 'hardStateStore' | 'onWaitReason'
     >,
+    Pick<JoinServiceDeps, 'seesWrites'>,
     Pick<RangeReporterDeps, 'requestLocal' | 'items'> {
   /** The client port. */
   readonly port: number;
@@ -446,6 +447,7 @@ export function startServices(network: Network, options: ClusterOptions): Cluste
     controller,
     discovery,
     clearCheck,
+    seesWrites: options.seesWrites,
     ownAddress: endpointOfMember(gossip.self),
     unsharded: config.unsharded,
     holdsStrongKeys: () => options.strong?.holdsKeys === true,

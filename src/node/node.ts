@@ -489,6 +489,12 @@ class RunningNode implements Node {
       sampleBuffer: clusterState.load,
       requestLocal: (request, callback) => this.#thread.pipeline.callLocal(request, callback),
       items: () => this.#store.stats().items,
+      seesWrites: async (durationMs) => {
+        const { items, commands: before } = this.#store.stats();
+        if (items > 0) await sleep(systemTimers, durationMs);
+        const { set, incr } = this.#store.stats().commands;
+        return set.ok + incr.ok > before.set.ok + before.incr.ok;
+      },
       minThreadVersion: () => this.#sharedState.minTopologyVersion,
       rekey: (keys) => clusterState.credentials.keys?.replace(keys),
       strong: this.#strong.groups,

@@ -4,6 +4,8 @@
  * cluster declines. So does a node that is already joining another cluster, because it may have
  * been admitted there without knowing it yet. One with strong keys must be told to discard them,
  * and one with cache keys declines if the cluster's clears would remove them (`clearCheck.ts`).
+ * One that clients write to declines too: until it has handed a key over, an update would start
+ * from the owners' absent value, and replace the real one.
  */
 
 import {
@@ -28,12 +30,21 @@ export interface JoinServiceDeps {
   readonly controller: Pick<Controller, 'metadata' | 'dissolve'>;
   readonly holdsStrongKeys?: (() => boolean) | undefined;
   readonly clearCheck?: ClearCheck | undefined;
+  /** Watches the store for so long, and resolves to whether a client has written to it. */
+  readonly seesWrites?: ((durationMs: number) => Promise<boolean>) | undefined;
   /** The mask of this node's unsharded databases. */
   readonly unsharded?: number | undefined;
   readonly discovery: Discovery;
   /** This node's gossip address. */
   readonly ownAddress: string;
 }
+
+/** A client that writes less often may go unnoticed. */
+const WRITE_CHECK_MS = 1000;
+const JOIN_TIMEOUT_MS = WRITE_CHECK_MS + 2000;
+const HAS_WRITERS =
+  'clients are writing to the node, and would lose its values while they move: stop the ' +
+  'clients until it has joined, or add empty nodes to it instead';
 
 function isValidTarget(name: string): boolean {
   if (!name.startsWith('@')) return isMemberId(name);
@@ -55,13 +66,18 @@ export class JoinService {
   constructor(deps: JoinServiceDeps) {
     this.#deps = deps;
     deps.rpc.serve('join', (request) => {
-      const { clearCheck } = deps;
       const respond = (conflict = '') => ({ refusal: this.#onJoinRequest(request, conflict) });
-      if (request?.clears === undefined || clearCheck === undefined) return respond();
-      // A malformed list rejects the promise.
-      const clears = () => request.clears?.map(BigInt) ?? [];
-      return new Promise<string>((done) => clearCheck.check(clears(), done)).then(respond);
+      if (request?.clears === undefined && deps.seesWrites === undefined) return respond();
+      return this.#findKeyConflict(request?.clears).then(respond);
     });
+  }
+
+  /** The reason why joining would lose this node's keys, if any. Rejects malformed `clears`. */
+  async #findKeyConflict(clears: readonly string[] | undefined): Promise<string | undefined> {
+    const { clearCheck, seesWrites } = this.#deps;
+    if (await seesWrites?.(WRITE_CHECK_MS)) return HAS_WRITERS;
+    if (clears === undefined || clearCheck === undefined) return undefined;
+    return new Promise((done) => clearCheck.check(clears.map(BigInt), done));
   }
 
   /**
@@ -82,7 +98,8 @@ export class JoinService {
     const clusterVersion = view.topology && clusterVersionOf(view.topology);
     const clears = this.#deps.clearCheck?.own()?.map(String);
     const request = { hosts, cluster: this.#cluster, clusterVersion, discardStrongKeys, clears };
-    const response = await rpc.call(`@${plain}`, 'join', { ...request, unsharded: view.unsharded });
+    const args = { ...request, unsharded: view.unsharded };
+    const response = await rpc.call(`@${plain}`, 'join', args, JOIN_TIMEOUT_MS);
     const { refusal } = response ?? {};
     // Not before: once their gossip has met, two clusters merge or report each other.
     if (refusal === '') discovery.add([plain]);
@@ -93,7 +110,7 @@ export class JoinService {
     return this.#deps.view.topology?.cluster ?? '';
   }
 
-  #onJoinRequest(request: unknown, clearConflict: string): string {
+  #onJoinRequest(request: unknown, keyConflict: string): string {
     const { controller, discovery, view, holdsStrongKeys } = this.#deps;
     const { metadata } = controller;
     const fields = (request ?? {}) as Record<string, unknown>;
@@ -122,7 +139,7 @@ export class JoinService {
         'instead, or confirm with "orlop cluster add --discard-strong-keys"'
       );
     }
-    if (pending.length === 0 && clearConflict !== '') return clearConflict;
+    if (pending.length === 0 && keyConflict !== '') return keyConflict;
     discovery.add(hosts.filter((host) => host.startsWith('@')).map((host) => host.slice(1)));
     if (metadata.isAlone) controller.dissolve(hosts);
     return '';

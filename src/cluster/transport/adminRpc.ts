@@ -88,10 +88,11 @@ export class AdminRpc<Methods extends MethodTable<Methods> = ClusterMethods> {
     to: string,
     name: Name,
     args: Methods[Name]['args'],
+    timeoutMs = TIMEOUT_MS,
   ): Promise<Methods[Name]['result'] | undefined> {
     const body = encode({ name, args });
     return new Promise((resolve) => {
-      this.#rpc.request(to, RPC_TOPICS.admin, body, TIMEOUT_MS, (response) => {
+      this.#rpc.request(to, RPC_TOPICS.admin, body, timeoutMs, (response) => {
         resolve((response && tryParseJson(response)) ?? undefined);
       });
     });

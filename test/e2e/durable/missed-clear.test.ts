@@ -50,7 +50,7 @@ it.each(STRATEGIES)(
   },
 );
 
-it('an added node loses no keys to a clear of either side, also after a restart', async () => {
+it('an added node loses no keys to its writers or to a clear, also after a restart', async () => {
   const folder = tempDir();
   const flags = (name: string) => ['--data-dir', join(folder, name), ...NO_IO_THREADS];
   const cluster = await TestCluster.prepare(flags, 3);
@@ -64,7 +64,14 @@ it('an added node loses no keys to a clear of either side, also after a restart'
   await statusesOf((key) => cluster.put(1, key, 'tried'));
   await cluster.put(1, 'tried', 'v');
   await clear(1);
-  await cluster.put(1, 'brought', 'v');
+  await withClient(cluster.at(1), async (client) => {
+    let isAdding = true;
+    const adding = add(1).finally(() => {
+      isAdding = false;
+    });
+    while (isAdding) await client.set('brought', 'v');
+    expect((await adding).stderr).toContain('clients are writing to the node');
+  });
   expect(await add(1)).toMatchObject({ code: 0 });
   await cluster.waitForTopology([0, 1]);
   await cluster.waitUntilReady([0, 1]);
