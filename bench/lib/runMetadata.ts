@@ -1,8 +1,14 @@
 /** Records the commit, machine and flags of a benchmark run. */
 import { execFileSync } from 'node:child_process';
 import { cpus, release, totalmem } from 'node:os';
-import { basename } from 'node:path';
+import { basename, resolve } from 'node:path';
 import { packageRoot } from '../../src/base/packageRoot.js';
+
+/** The folder of an installed `orlop` package, whose server runs in place of the checkout's. */
+const { BENCH_PACKAGE } = process.env;
+
+/** The entry script of the Orlop that is measured. */
+export const ORLOP_MAIN = resolve(BENCH_PACKAGE ?? packageRoot(), 'dist', 'src', 'main.js');
 
 /** Stored next to the rows of a run. */
 export interface RunMetadata {
@@ -13,6 +19,7 @@ export interface RunMetadata {
   readonly memoryBytes: number;
   readonly kernel: string;
   readonly node: string;
+  readonly isInstalled?: boolean;
   readonly flags: readonly string[];
 }
 
@@ -46,6 +53,7 @@ export function collectMetadata(flags: readonly string[]): RunMetadata {
     memoryBytes: totalmem(),
     kernel: release(),
     node: process.version,
+    isInstalled: BENCH_PACKAGE !== undefined,
     // Local directories mean nothing to readers of published results.
     flags: flags.map((flag) => basename(flag)),
   };

@@ -3,8 +3,8 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { packageFile } from '../../src/base/packageRoot.js';
 import type { System } from './driver/messages.js';
+import { ORLOP_MAIN } from './runMetadata.js';
 
 const START_TIMEOUT_MS = 10_000;
 const STOP_TIMEOUT_MS = 60_000;
@@ -88,7 +88,7 @@ function commandLine(system: System, port: number, options: ServerOptions): Comm
   }
   const flags = ['--port', String(port), '--threads', threads, '--memory', `${memoryMb}mb`];
   const log = data ? ['--data-dir', data.directory, '--fsync', data.fsync] : [];
-  const main = path ?? packageFile('dist', 'src', 'main.js');
+  const main = path ?? ORLOP_MAIN;
   return [
     options.node ?? process.execPath,
     main,

@@ -5,10 +5,10 @@
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { createClient } from 'redis';
-import { packageFile } from '../../src/base/packageRoot.js';
 import { type Binary, baselineAt, findPeers, ORLOP } from '../lib/binaries.js';
 import { cpuSecondsOf, cpuSecondsOfChildren } from '../lib/processCpu.js';
 import { cpuRow, median, medianRatio, type Row, table, usText } from '../lib/report.js';
+import { ORLOP_MAIN } from '../lib/runMetadata.js';
 import { Server } from '../lib/servers.js';
 import { isSelected, type Settings } from '../lib/settings.js';
 
@@ -50,7 +50,7 @@ async function measure({ path, flags = [] }: Build, url: string, keys: number, s
   const { threads, node } = settings;
   const server = await Server.start('orlop', { path, threads, node, memoryMb: MEMORY_MB });
   try {
-    const main = path ?? packageFile('dist', 'src', 'main.js');
+    const main = path ?? ORLOP_MAIN;
     const args = [main, 'import', url, '--url', `127.0.0.1:${server.port}`, '--timeout', '60s'];
     const [importerBefore, nodeBefore] = [cpuSecondsOfChildren(), cpuSecondsOf(server.pid)];
     const output = await runImport(node ?? process.execPath, [...args, ...flags]);

@@ -5,10 +5,10 @@
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { packageFile } from '../../src/base/packageRoot.js';
 import { type Binary, baselineAt, ORLOP } from '../lib/binaries.js';
 import { cpuSecondsOf, cpuSecondsOfChildren } from '../lib/processCpu.js';
 import { cpuRow, median, type Row, table } from '../lib/report.js';
+import { ORLOP_MAIN } from '../lib/runMetadata.js';
 import { Server } from '../lib/servers.js';
 import type { Settings } from '../lib/settings.js';
 
@@ -45,7 +45,7 @@ async function measure({ path }: Binary, { threads, node }: Settings): Promise<S
     const status = readFileSync(`/proc/${server.pid}/status`, 'utf8');
     const residentMb = Number(/^VmRSS:\s*(\d+)/m.exec(status)?.[1]) / 1024;
     const cpuMs = cpuSecondsOf(server.pid) * 1000;
-    const main = path ?? packageFile('dist', 'src', 'main.js');
+    const main = path ?? ORLOP_MAIN;
     const getCpuMs = measureGet(node ?? process.execPath, main, server.port);
     return { readyMs, cpuMs, residentMb, getCpuMs };
   } finally {

@@ -16,7 +16,8 @@ const MISSING = '–';
 function caption({ about }: Published, legend: string): string {
   const day = about.takenAt.slice(0, 10);
   const machine = `${about.cores} × ${about.cpu}`;
-  return `<sub>${legend}. ${machine}, Node ${about.node.slice(1)}, ${day}.</sub>`;
+  const install = about.isInstalled ? ', the npm package' : '';
+  return `<sub>${legend}. ${machine}, Node ${about.node.slice(1)}${install}, ${day}.</sub>`;
 }
 
 function withCaption(name: string, tableText: string, legend: string): string {
