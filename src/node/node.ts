@@ -492,8 +492,9 @@ class RunningNode implements Node {
       seesWrites: async (durationMs) => {
         const { items, commands: before } = this.#store.stats();
         if (items > 0) await sleep(systemTimers, durationMs);
-        const { set, incr } = this.#store.stats().commands;
-        return set.ok + incr.ok > before.set.ok + before.incr.ok;
+        const { commands } = this.#store.stats();
+        const writes = ['set', 'incr', 'touch', 'delete'] as const;
+        return writes.some((name) => commands[name].ok > before[name].ok);
       },
       minThreadVersion: () => this.#sharedState.minTopologyVersion,
       rekey: (keys) => clusterState.credentials.keys?.replace(keys),

@@ -65,11 +65,12 @@ it('an added node loses no keys to its writers or to a clear, also after a resta
   await cluster.put(1, 'tried', 'v');
   await clear(1);
   await withClient(cluster.at(1), async (client) => {
+    await client.set('brought', 'v');
     let isAdding = true;
     const adding = add(1).finally(() => {
       isAdding = false;
     });
-    while (isAdding) await client.set('brought', 'v');
+    while (isAdding) await client.touch('brought', '1h');
     expect((await adding).stderr).toContain('clients are writing to the node');
   });
   expect(await add(1)).toMatchObject({ code: 0 });
