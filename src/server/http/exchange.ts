@@ -11,6 +11,7 @@ export interface RequestHeaders {
   readonly accept: string;
   readonly acceptEncoding: string;
   readonly authorization: string;
+  readonly contentEncoding: string;
   readonly contentType: string;
   readonly contentLength: string;
   readonly ifMatch: string;
@@ -32,6 +33,7 @@ export function readHeaders(all: Readonly<Record<string, unknown>>): RequestHead
     accept: headers.accept ?? '',
     acceptEncoding: headers['accept-encoding'] ?? '',
     authorization: headers.authorization ?? '',
+    contentEncoding: headers['content-encoding'] ?? '',
     contentType: headers['content-type'] ?? '',
     contentLength: headers['content-length'] ?? '',
     ifMatch: headers['if-match'] ?? '',

@@ -159,7 +159,9 @@ export class KeyCall implements RoutedRequest {
   collect(limitBytes: number, done: (body: Uint8Array) => Promise<void> | undefined): void {
     const { exchange, route } = this;
     const { limits, access, bodies } = this.deps;
-    const { contentLength } = exchange.headers;
+    const { contentLength, contentEncoding } = exchange.headers;
+    if (contentEncoding !== '' && contentEncoding !== 'identity')
+      throw badRequest('content-encoding is not supported: send the body uncompressed');
     // Not every listener validates the header, and NaN would corrupt the running total.
     if (!/^\d*$/.test(contentLength)) throw badRequest('content-length is not a number');
     const declared = Number(contentLength);

@@ -83,6 +83,7 @@ describe('preconditions of writes', () => {
   const headers = (ifMatch: string, ifNoneMatch: string) => ({
     accept: '',
     acceptEncoding: '',
+    contentEncoding: '',
     authorization: '',
     contentType: '',
     contentLength: '',
