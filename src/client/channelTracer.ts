@@ -67,8 +67,9 @@ export class ChannelTracer implements Tracer {
     const operation = opcode === OP_CALL ? redisNameOf(request) : nameOf(opcode);
     const inCache = usesDatabase(opcode) || opcode === OP_CLEAR ? this.#database : undefined;
     const database = namespace === NAMESPACE_STRONG ? 'strong' : inCache;
-    // A command without arguments has its name as its key.
-    const details = { operation, database, key: operation === 'CALL' ? undefined : key } as const;
+    // In place of a key, these have a value, a password or a mistaken name.
+    const hasKey = !/^(AUTH|ECHO|PING|CALL)$/.test(operation);
+    const details = { operation, database, key: hasKey ? key : undefined } as const;
     return this.#publish(CALLS, details, () => result);
   }
 

@@ -397,6 +397,8 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
       throw new ProtocolError(`received a response with unknown request id ${reader.id}`);
     if (call.done) return;
     if (this.#gzip === undefined || !hasCompressedValue(reader)) call.settle(index, reader);
+    // No timer can fire while the values of one message are decompressed.
+    else if (this.#clock.monotonicMs() > call.deadlineMs) call.fail(this.#timeoutError(call));
     else settleDecompressed(this.#gzip, call, index, reader);
   }
 

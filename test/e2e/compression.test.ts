@@ -6,7 +6,7 @@ import { connect as connectSocket } from 'node:net';
 import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { gunzipSync, gzipSync } from 'node:zlib';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { systemRuntime } from '../../src/base/runtime.js';
 import { MIB } from '../../src/base/sizes.js';
 import { zlibGzip } from '../../src/base/zlibGzip.js';
@@ -175,6 +175,19 @@ describe.each([
   });
 });
 
+it('stops decompressing a batch at its deadline', async () => {
+  const timeoutMs = 500;
+  const decompress = vi.fn((data: Uint8Array, length: number) => {
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, timeoutMs + 10);
+    return zlibGzip.decompress(data, length);
+  });
+  const client = open({ ...zlibGzip, decompress });
+  await client.set('slow', asCompressed(gzipSync('text')));
+  const reading = client.getMany(['slow', 'slow', 'slow'], { timeoutMs });
+  await expect(reading).rejects.toMatchObject({ code: 'TIMEOUT' });
+  expect(decompress.mock.calls.length).toBeLessThanOrEqual(1);
+});
+
 it.each([true, { above: -1 }, { above: 'big' }, { level: 9 }])(
   'refuses compress: %o',
   (compress) => {
@@ -227,6 +240,10 @@ describe('a compressed value', () => {
     for (const key of ['oversized', ...Object.keys(UNREADABLE)])
       expect((await http(`keys/${key}`)).status, key).toBe(406);
     expect(gunzipSync((await http('keys/oversized', GZIP)).body).length).toBe(MIB + 1);
+  });
+
+  it('cannot be written with a content coding, which would be lost', async () => {
+    expect((await http('keys/coded', { 'content-encoding': 'gzip' }, 'PUT', 'x')).status).toBe(400);
   });
 
   it('counts with its uncompressed size in a batch', async () => {

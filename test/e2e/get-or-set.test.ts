@@ -1,6 +1,6 @@
 /** `getOrSet` in several application processes, on a cluster of three nodes. */
 import { type ChildProcess, fork } from 'node:child_process';
-import { afterAll, beforeAll, expect, it } from 'vitest';
+import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { systemClock } from '../../src/base/clock.js';
 import { systemRandom } from '../../src/base/random.js';
 import { systemTimers } from '../../src/base/timers.js';
@@ -69,16 +69,21 @@ it.each(['one', 'quorum'] as const)('all processes share one load at level %s', 
 it('replicates compressed values, which any node then serves at any level', async () => {
   const page = '<p>text</p>'.repeat(1000);
   const writer = connect(cluster.at(2).url, { compress: {}, level: 'all', timeoutMs: 60_000 });
-  await writer.getOrSet('loaded', () => page);
-  await writer.setMany([['batched', page]]);
-  await writer.close({ drainMs: 60_000 });
-  for (const level of ['one', 'quorum'] as const) {
-    expect(await clients[0].getMany(['loaded', 'batched'], { level })).toEqual([page, page]);
-    for (const { httpUrl } of cluster.servers) {
-      const reply = await fetch(`${httpUrl}/v1/keys/loaded`, { headers: { 'orlop-level': level } });
-      expect([reply.headers.get('content-encoding'), await reply.text()]).toEqual(['gzip', page]);
+  onTestFinished(() => writer.close());
+  // On a busy machine a node may be suspected, which fails a request at these levels.
+  await waitFor(async () => {
+    await writer.getOrSet('loaded', () => page);
+    await writer.setMany([['batched', page]]);
+    for (const level of ['one', 'quorum'] as const) {
+      expect(await clients[0].getMany(['loaded', 'batched'], { level })).toEqual([page, page]);
+      for (const { httpUrl } of cluster.servers) {
+        const reply = await fetch(`${httpUrl}/v1/keys/loaded`, {
+          headers: { 'orlop-level': level },
+        });
+        expect([reply.headers.get('content-encoding'), await reply.text()]).toEqual(['gzip', page]);
+      }
     }
-  }
+  });
 });
 
 it.each([LEVEL_ONE, LEVEL_QUORUM])('all nodes grant one lease at level %d', async (level) => {

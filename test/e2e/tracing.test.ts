@@ -94,6 +94,7 @@ it('records the type of an error, but nothing that could quote a value', async (
     'load RangeError',
     'getOrSet RangeError',
   ]);
+  await Promise.allSettled(['AUTH', 'ECHO', 'PING'].map((name) => client.call(name, 'secret')));
   const exported = spans().map((it) => [it.name, it.attributes, it.status, it.events]);
   expect(JSON.stringify(exported)).not.toMatch(/secret/i);
 });
