@@ -158,7 +158,7 @@ export async function streamFromNode(
 }
 
 /** Tries each address in turn. If all fail, throws the first error. */
-async function tryEachNode<T>(
+export async function tryEachNode<T>(
   flags: ConnectionFlags,
   context: Context,
   attempt: (nodeFlags: ConnectionFlags) => Promise<T>,

@@ -58,7 +58,9 @@ function describeCall(
   const reader = new ArgumentReader().reset(frame, call.commandAt, call.commandEnd);
   if (!reader.next()) return request;
   const nameEnd = Math.min(reader.end, reader.at + MAX_NAME_BYTES);
-  const command = asBuffer(frame).toString('latin1', reader.at, nameEnd).toLowerCase();
+  const name = asBuffer(frame).toString('latin1', reader.at, nameEnd).toLowerCase();
+  // A mistaken name, such as `SET key value`, could hold a secret.
+  const command = /^[a-z_.]+$/.test(name) ? name : 'unknown';
   const args: Uint8Array[] = [];
   while (args.length < MAX_SHOWN_ARGUMENTS && reader.next())
     args.push(frame.subarray(reader.at, reader.end));

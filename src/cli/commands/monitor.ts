@@ -7,7 +7,7 @@ import type { LiveRequest, LiveRequests } from '../../protocol/http/diagnostics.
 import { addConnectionFlags, addDatabaseFlag, type ConnectionFlags } from '../connectionFlags.js';
 import { print, type Shell, waitForDrain, warn } from '../context.js';
 import { jsonText, printable } from '../formatValue.js';
-import { fetchFromAnyNode } from '../nodeHttp.js';
+import { fetchFromNode, tryEachNode } from '../nodeHttp.js';
 import { parseCountFlag } from '../numbers.js';
 
 interface MonitorFlags extends ConnectionFlags {
@@ -38,8 +38,15 @@ async function monitor(flags: MonitorFlags, shell: Shell): Promise<void> {
   const path = livePath({ id: systemRandom.below(2 ** 32), scope, prefix, client, database });
   let remaining = parseCountFlag(flags.count);
   let unreachable: readonly string[] = [];
+  let current: ConnectionFlags | undefined;
+  const poll = (node: ConnectionFlags): Promise<LiveRequests> => {
+    current = node;
+    return fetchFromNode(path, node, shell);
+  };
+  const pollAny = () => tryEachNode(flags, shell, poll);
   for (;;) {
-    const page = await fetchFromAnyNode<LiveRequests>(path, flags, shell);
+    // The subscriptions would expire if each poll waited for a first address that hangs.
+    const page = await (current ? poll(current).catch(pollAny) : pollAny());
     const started = page.nodes.filter((it) => it.started).map((it) => it.node);
     if (started.length > 0) warn(shell, `monitoring ${started.join(', ')} from now on`);
     const lost = page.unreachable.filter((node) => !unreachable.includes(node));

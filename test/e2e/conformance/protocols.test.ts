@@ -120,7 +120,9 @@ describe('MONITOR', () => {
     onTestFinished(() => client.close());
     expect(await client.call('MONITOR')).toBe('OK');
     cluster.writeUsers({ observer: ['reader'] });
-    expect((await client.read()).raw).toMatch(/^-NOPERM/);
+    let { raw } = await client.read();
+    while (raw.startsWith('+')) ({ raw } = await client.read());
+    expect(raw).toMatch(/^-NOPERM/);
     await expect.poll(() => client.socket.readable).toBe(false);
   });
 });

@@ -4,8 +4,13 @@ import { databaseUsage } from '../../../src/console/overview/databaseUsage.js';
 /** One of four nodes of a cluster with two copies. Database 2 is unsharded. */
 function report(node: string, keysByDatabase: Record<number, number>, quota_bytes = 0) {
   const databases = Object.entries(keysByDatabase).map(([database, keys]) => ({
-    ...{ database: Number(database), keys, bytes: 10 * keys, quota_bytes },
-    ...{ mode: 'evict', evicted: 0, refused: 0 },
+    database: Number(database),
+    keys,
+    bytes: 10 * keys,
+    quota_bytes,
+    mode: 'evict',
+    evicted: 0,
+    refused: 0,
   }));
   return { node, keyspace_share: 0.5, unsharded: [2], databases };
 }

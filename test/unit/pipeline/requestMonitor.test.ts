@@ -1,5 +1,6 @@
 import { expect, test, vi } from 'vitest';
 import { seededRandom } from '../../../src/base/random.js';
+import { parseCall } from '../../../src/client/redisCall.js';
 import { offerFrame } from '../../../src/pipeline/monitoredFrames.js';
 import {
   KEPT_REQUESTS,
@@ -121,6 +122,13 @@ test.each([true, false])(
     expect(take()).toEqual(['ping', 'get c', 'ping']);
   },
 );
+
+test('does not show a whole command that was sent as its name', () => {
+  const node = new PipelineHarness();
+  const take = watch(node, { readable: [] });
+  offerFrame(node.recorder.monitor, FROM, frameOf(parseCall('AUTH secret', []).request));
+  expect(take()).toEqual(['unknown (redacted)']);
+});
 
 test('shows no credentials, and nothing about keys that the role may not read', async () => {
   const node = newNode();
