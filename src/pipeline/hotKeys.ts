@@ -116,7 +116,7 @@ export class HotKeys {
       const ranked = [...this.#current].sort((a, b) => b[1].requests - a[1].requests);
       this.#current = new Map(ranked.slice(0, TABLE_KEYS / 2));
     }
-    const count = { ...key, samples: 0, requests: 0, writes: 0 };
+    const count = { key: key.key, strong: key.strong, samples: 0, requests: 0, writes: 0 };
     this.#current.set(hotKeyId(key), count);
     return count;
   }
