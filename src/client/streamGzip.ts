@@ -1,5 +1,5 @@
 /** Gzip with the Compression Streams of browsers, which are asynchronous. */
-import { copyBytes } from '../protocol/bytes.js';
+import { copyBytes, slicesOf } from '../protocol/bytes.js';
 import type { Gzip } from './runtime.js';
 
 /** Undefined if the stream fails, or yields more than `maxBytes`. */
@@ -21,19 +21,6 @@ async function transform(
   } catch {
     return undefined;
   }
-}
-
-/** A browser inflates a chunk whole, up to a thousandfold, before the limit can be checked. */
-const SLICE_BYTES = 16 * 1024;
-
-function slicesOf(data: Uint8Array): ReadableStream {
-  return new ReadableStream({
-    start(controller) {
-      for (let at = 0; at < data.length; at += SLICE_BYTES)
-        controller.enqueue(data.subarray(at, at + SLICE_BYTES));
-      controller.close();
-    },
-  });
 }
 
 export const streamGzip: Gzip = {

@@ -84,3 +84,14 @@ export function copyView(target: DataView, to: number, source: DataView, at: num
 export function viewOf(bytes: Uint8Array): DataView {
   return new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
 }
+
+/** For `DecompressionStream`, which inflates a chunk whole, up to a thousandfold, at once. */
+export function slicesOf(data: Uint8Array, sliceBytes = 16 * 1024): ReadableStream {
+  return new ReadableStream({
+    start(controller) {
+      for (let at = 0; at < data.length; at += sliceBytes)
+        controller.enqueue(data.subarray(at, at + sliceBytes));
+      controller.close();
+    },
+  });
+}

@@ -6,7 +6,6 @@
  */
 import { databaseOf, prefixLength } from '../base/databases.js';
 import { ProtocolError } from './errors.js';
-import type { FrameWriter } from './frameWriter.js';
 import type { ResponseReader } from './responseReader.js';
 import { readText } from './text.js';
 
@@ -28,18 +27,6 @@ const LIST_SIZE_BYTES = 8;
 
 /** Limits on the watches of one connection. Every change is compared with every prefix. */
 export const MAX_WATCHED = { prefixes: 256, keys: 100_000 };
-
-export function writeChange(
-  writer: FrameWriter,
-  kind: number,
-  version: bigint,
-  key: Uint8Array,
-): void {
-  writer.u8(kind);
-  writer.u16(key.length);
-  writer.bigU64(version);
-  writer.data(key);
-}
 
 /** A reusable cursor over a list of changes. */
 export class ChangeReader {

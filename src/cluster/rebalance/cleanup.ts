@@ -75,8 +75,6 @@ const HAND_OVER_RETRY_MS = 1_000;
 /** Longer, because an owner may be down for a long time, and each pass scans all keys. */
 const UNANSWERED_RETRY_MS = 5_000;
 
-export type CleanupStats = Readonly<Cleanup['stats']>;
-
 /** Schedules and runs the cleanup passes of one node. */
 export class Cleanup {
   readonly #deps: CleanupDeps;

@@ -1,4 +1,5 @@
 /** Reads and writes keys over the HTTP API. */
+import { slicesOf } from '../../protocol/bytes.js';
 import {
   COLLECTION_TYPES,
   type CollectionEdit,
@@ -121,14 +122,7 @@ async function readPrefix(stream: ReadableStream<Uint8Array> | null, maxBytes: n
 /** The start of the content. Undefined unless the bytes are valid gzip up to there. */
 async function gunzipPrefix(bytes: Uint8Array<ArrayBuffer>, maxBytes: number) {
   if (bytes[0] !== 0x1f || bytes[1] !== 0x8b) return undefined;
-  const chunks = new ReadableStream<BufferSource>({
-    start(controller) {
-      for (let at = 0; at < bytes.length; at += GZIP_CHUNK_BYTES)
-        controller.enqueue(bytes.subarray(at, at + GZIP_CHUNK_BYTES));
-      controller.close();
-    },
-  });
-  const content = chunks.pipeThrough(new DecompressionStream('gzip'));
+  const content = slicesOf(bytes, GZIP_CHUNK_BYTES).pipeThrough(new DecompressionStream('gzip'));
   return readPrefix(content, maxBytes).catch(() => undefined);
 }
 

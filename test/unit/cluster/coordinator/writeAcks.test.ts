@@ -5,11 +5,12 @@ import {
   WriteAcks,
 } from '../../../../src/cluster/coordinator/writeAcks.js';
 import { ReplicationProgress } from '../../../../src/cluster/replication/replicationProgress.js';
-import { CHANGE_SET, writeChange } from '../../../../src/protocol/changes.js';
+import { CHANGE_SET } from '../../../../src/protocol/changes.js';
 import { FrameWriter } from '../../../../src/protocol/frameWriter.js';
 import { STATUS } from '../../../../src/protocol/status.js';
 import { CLIENT } from '../../../../src/security/principal.js';
 import type { Topology } from '../../../../src/topology/topology.js';
+import { writeChange } from '../../../support/changes.js';
 import { ManualTimers } from '../../../support/manualTimers.js';
 import { RecordingSession } from '../../../support/pipelineHarness.js';
 import { Rig } from '../../../support/rig.js';

@@ -33,6 +33,7 @@ import * as wire from '../../../../src/protocol/wire.js';
 import { type CallLimitsData, forwardedUserOf } from '../../../../src/security/callLimits.js';
 import { turnRequest } from '../../../../src/services/blocking/peerWaiters.js';
 import * as channels from '../../../../src/services/pubsub/requests.js';
+import { writeChange } from '../../../support/changes.js';
 import { START_MS } from '../../persistence/support/files.js';
 import {
   BOOT_A,
@@ -221,7 +222,7 @@ function changeSample(kind: number): Sample {
     reader.next();
     return [reader.kind, reader.version(), reader.key()];
   };
-  const write = () => framed((writer) => changes.writeChange(writer, kind, VERSION, key));
+  const write = () => framed((writer) => writeChange(writer, kind, VERSION, key));
   return { write, read, meaning: [kind, VERSION, key] };
 }
 
