@@ -336,7 +336,7 @@ class Attempt {
       if (beforeMs === 0 || this.#isFullAgain() || freeBytes < valueBudget * MIN_PASS_SHARE) break;
     }
     if (tier && beforeMs > 0) {
-      await this.#loadStubs(beforeMs, tombstones);
+      await this.#loadStubs(beforeMs, tombstones, stubBytes);
       // Values that are too small for the tier have no stubs, and get the space that is left.
       await this.#loadResidents(0);
     }
@@ -424,19 +424,20 @@ class Attempt {
   }
 
   /** Loads stubs for values written before `beforeMs`, as far back as memory allows. */
-  async #loadStubs(beforeMs: number, tombstones: number): Promise<void> {
-    const sinceMs = this.#totals.ages.cutoffMs(this.#stubBudget(tombstones), beforeMs);
+  async #loadStubs(beforeMs: number, tombstones: number, stubBytes: number): Promise<void> {
+    const sinceMs = this.#totals.ages.cutoffMs(this.#stubBudget(tombstones, stubBytes), beforeMs);
     if (sinceMs >= beforeMs && tombstones === 0) return;
     await this.#load({ sinceMs, beforeMs, mode: 'stubs', tombstones: tombstones > 0 });
     this.#knownMs = sinceMs;
   }
 
   /** Record bytes that can be loaded as stubs, leaving space for `tombstones` tombstones. */
-  #stubBudget(tombstones: number): number {
+  #stubBudget(tombstones: number, reservedBytes = 0): number {
     const { bytes, writes } = this.#totals;
-    return (
-      ((loadBudget(this.store, this.#fill) / STUB_BYTES - tombstones) * bytes) / Math.max(1, writes)
-    );
+    // Values may have exceeded their estimate, which must not cost the whole tier. If the stubs
+    // then cause an eviction, the next attempt loads fewer values.
+    const freeBytes = Math.max(reservedBytes, loadBudget(this.store, this.#fill));
+    return ((freeBytes / STUB_BYTES - tombstones) * bytes) / Math.max(1, writes);
   }
 
   #isFullAgain(): boolean {

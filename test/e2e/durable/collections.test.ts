@@ -183,13 +183,8 @@ it('reads, backs up, recovers and edits them on the disk tier', async () => {
   expect(await orlop(['backup', file, '--url', stopped.url])).toMatchObject({ code: 0 });
   await stopped.stop('SIGTERM');
   const [server, redis] = await start(...SMALL, ...tier);
-  const path = '/v1/keys?details=true&type=hash&limit=1000';
-  let page = (await getJson(server, path)) as KeyPage;
-  // A page may end early, and even be empty.
-  while (page.cursor !== null && !page.keys.some((key) => key.on_disk))
-    page = (await getJson(server, `${path}&cursor=${encodeURIComponent(page.cursor)}`)) as KeyPage;
-  const onDisk = page.keys.find((key) => key.on_disk);
-  expect(onDisk, JSON.stringify(page)).toBeDefined();
+  const { keys } = (await getJson(server, '/v1/keys?details=true&type=hash&limit=1000')) as KeyPage;
+  const onDisk = keys.find((key) => key.on_disk);
   expect(onDisk?.memory_bytes).toBeLessThan(onDisk?.bytes ?? 0);
   expect(await getJson(server, `/v1/collections/${onDisk?.key}`)).toMatchObject({ length: 1 });
   const [large, restored] = await start('--memory', '128mb');
