@@ -1,4 +1,4 @@
-/** What the client costs an application: CPU time for compression and tracing, and its size. */
+/** The client's costs: CPU time for compression and tracing, and its size. */
 import { deepStrictEqual } from 'node:assert';
 import { readFileSync } from 'node:fs';
 import { pathToFileURL } from 'node:url';

@@ -1,4 +1,4 @@
-/** What a client publishes on its tracing channels. No message holds a value (ADR 81). */
+/** The messages of a client's tracing channels. None holds a value (ADR 81). */
 import type { Key } from '../protocol/apiTypes.js';
 import type { Request } from '../protocol/request.js';
 import type { Batch } from './batchCall.js';
@@ -16,9 +16,9 @@ export interface TraceMessage {
   readonly key?: Key | undefined;
   /** The number of keys of a batch. */
   readonly batchSize?: number;
-  /** What `getOrSet` found in the cache; set at its end. An outage counts as a miss. */
+  /** The cache result of `getOrSet`; set at its end. An outage counts as a miss. */
   found?: 'hit' | 'miss' | 'stale';
-  /** What the operation rejected with. */
+  /** The rejection reason of the operation. */
   readonly error?: unknown;
   /** A subscriber of `start` may wrap this, to run the operation in a context of its own. */
   run: () => Promise<void>;

@@ -1,4 +1,4 @@
-/** What the viewers of live requests share: the command line, the console and MONITOR. */
+/** Helpers for the viewers of live requests: the command line, the console and MONITOR. */
 import { sumOf } from '../base/sum.js';
 import type { LiveRequest, LiveRequests } from '../protocol/http/diagnostics.js';
 import { fromLatin1, textBytes } from '../protocol/text.js';
