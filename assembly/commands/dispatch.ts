@@ -179,9 +179,10 @@ function validate(op: u32, permissions: u32, arrivalMs: u32): u32 {
     return STATUS_BAD_REQUEST;
   }
   if (!hasKey(op) ? !isKeylessValid(op) : !isKeyedValid(op)) return STATUS_BAD_REQUEST;
-  // Disk locations and ranks are local to a node, so peers may not send them.
-  const isLocal = op == OP_MERGE && has(FLAG_LOCATION | FLAG_RANK);
-  if ((permissions & PERMISSION_PEER) != 0 && isLocal) return STATUS_BAD_REQUEST;
+  // Disk locations and ranks are local to a node, so only the node itself may use them.
+  const isLocal = (op == OP_MERGE && has(FLAG_LOCATION | FLAG_RANK))
+    || (op == OP_SCAN && has(FLAG_WITH_RANK));
+  if (isLocal && !isOwn(permissions)) return STATUS_BAD_REQUEST;
   if (!authorize(permissions, command, namespace_(), keyAt, keyLength)) return STATUS_FORBIDDEN;
   if (isInternal(op) && !authorize(permissions, COMMAND_MERGE, namespace_(), keyAt, keyLength)) {
     return STATUS_FORBIDDEN;

@@ -149,7 +149,7 @@ export function textOf(data: Uint8Array | undefined): string | undefined {
 }
 
 /** The optional fields of a request, in their order. */
-const FIELDS = [
+export const FIELDS = [
   [FLAG.TTL, 'ttlMs'],
   [FLAG.VERSION, 'version'],
   [FLAG.DELTA, 'delta'],

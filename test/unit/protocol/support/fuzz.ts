@@ -23,7 +23,7 @@ import {
   OP_PING,
   OP_PURGE,
 } from '../../../../src/protocol/wire.js';
-import { Rig } from '../../../support/rig.js';
+import { CLIENT_PERMISSIONS, Rig } from '../../../support/rig.js';
 import { decodeResponses } from '../../../support/wire.js';
 import { hex, unhex, vectorsOf } from './vectors.js';
 
@@ -104,7 +104,7 @@ function agrees(expectation: Expectation, status: number): boolean {
 }
 
 /** Sends one frame to the core. Fails, printing the frame, if the core and the decoder disagree. */
-function checkFrame(rig: Rig, frame: Uint8Array): void {
+export function checkFrame(rig: Rig, frame: Uint8Array): void {
   const { expectations, malformed } = predict(frame);
   const messages = rig.send(frame);
   const responses = messages.flatMap((message) => decodeResponses(message.bytes));
@@ -123,14 +123,19 @@ function checkFrame(rig: Rig, frame: Uint8Array): void {
   );
 }
 
+export function clientRig(build: 'debug' | 'release'): Rig {
+  const rig = new Rig({ build });
+  rig.permissions = CLIENT_PERMISSIONS;
+  return rig;
+}
+
 /** Fuzzes the core while `shouldContinue` returns true; returns the number of frames sent. */
 export function fuzz(
   seed: number,
   build: 'debug' | 'release',
   shouldContinue: (frames: number) => boolean,
 ) {
-  const rig = new Rig({ build });
-  rig.permissions &= ~(1 << 5);
+  const rig = clientRig(build);
   const random = seededRandom(seed);
   const pieces = corpus();
   let frames = 0;
