@@ -219,8 +219,8 @@ export class AdminService {
   #databases(): ReturnType<DiagnosticsDeps['databases']> {
     const { store, quotas, keyspaceShare } = takeSnapshot(this.#sources);
     const databases = databaseSections(store, quotas);
-    const mask = this.#deps.thread.view.topology?.target.unsharded ?? 0;
-    return { keyspace_share: keyspaceShare, unsharded: databasesIn(mask), databases };
+    const unsharded = databasesIn(this.#deps.thread.view.unsharded);
+    return { keyspace_share: keyspaceShare, unsharded, databases };
   }
 
   #notePeak(snapshot: Snapshot): Snapshot {

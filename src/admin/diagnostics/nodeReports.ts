@@ -1,4 +1,5 @@
 /** One node's part of each diagnostic, small enough for an RPC response. */
+import { sumOf } from '../../base/sum.js';
 import { type HotKey, hotKeyId } from '../../pipeline/hotKeys.js';
 import { SLOW_LOG_ENTRIES, type SlowRequest } from '../../pipeline/slowLog.js';
 import type { Diagnostics } from '../../protocol/http/diagnostics.js';
@@ -86,8 +87,8 @@ export function createNodeReporter(deps: NodeReporterDeps): NodeReporter {
     async clients() {
       const threads = await inspectThreads('clients');
       const all = threads.flatMap(({ clients }) => clients).sort((a, b) => b.frames - a.frames);
-      const total = threads.reduce((sum, thread) => sum + thread.total, 0);
-      const peer_links = threads.reduce((sum, thread) => sum + thread.peer_links, 0);
+      const total = sumOf(threads, (thread) => thread.total);
+      const peer_links = sumOf(threads, (thread) => thread.peer_links);
       return { total, peer_links, clients: fitting(all.slice(0, MAX_LISTED_CLIENTS)) };
     },
     databases: async () => deps.databases(),

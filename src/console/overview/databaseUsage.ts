@@ -1,4 +1,5 @@
 /** Combines what the nodes report about each database. */
+import { sumOf } from '../../base/sum.js';
 import { distinctKeys } from '../../protocol/distinctKeys.js';
 import type { ByNode, Diagnostics } from '../../protocol/http/diagnostics.js';
 
@@ -14,7 +15,7 @@ function usageOf(nodes: Nodes, database: number) {
     keyspace_share,
   }));
   const sum = (field: 'keys' | 'bytes' | 'evicted' | 'refused'): number =>
-    parts.reduce((total, part) => total + part[field], 0);
+    sumOf(parts, (part) => part[field]);
   const isUnsharded = nodes.some(({ unsharded }) => unsharded.includes(database));
   // A quota applies to each node, so the fullest one evicts or refuses first.
   const [fullest] = parts
