@@ -71,7 +71,7 @@ describeBuilds('a request', (open) => {
     expect(status(rig, merge)).toBe(STATUS.OK);
     rig.permissions = rig.store.constant('PERMISSIONS_CLIENT');
     const flags = FLAG.PEEK | FLAG.WITH_META | FLAG.NO_VALUE;
-    expect(status(rig, { op: OP.SCAN, flags })).toBe(STATUS.FORBIDDEN);
+    expect(status(rig, { op: OP.SCAN, flags })).toBe(STATUS.BAD_REQUEST);
   });
 
   test.each([

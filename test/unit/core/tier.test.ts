@@ -225,6 +225,6 @@ describeBuilds('a tier', (open) => {
     expect(rig.call({ ...odd, flags: FLAG.NO_VALUE }).status).toBe(STATUS.BAD_REQUEST);
     expect(rig.call({ ...odd, flags: FLAG.IF_PRESENT }).status).toBe(STATUS.BAD_REQUEST);
     rig.permissions = CLIENT_PERMISSIONS;
-    expect(rig.call({ ...odd, location: 1n }).status).toBe(STATUS.FORBIDDEN);
+    expect(rig.call({ ...odd, location: 1n }).status).toBe(STATUS.BAD_REQUEST);
   });
 });
