@@ -131,6 +131,18 @@ describe('with other settings', { ...SLOW, ...LONG }, () => {
     expect(node.hitRatio(withoutSet.rig) - node.hitRatio(rig), REPLAY).toBeLessThan(1e-9);
     expect(node.hitRatio() - node.hitRatio(rig), REPLAY).toBeLessThan(3);
   });
+
+  // Values of these sizes take more memory than estimated, and so part of that for the stubs.
+  test.each([3400, 6000])('a disk tier keeps every key with values of %i bytes', async (bytes) => {
+    const node = new FullNode({ valueBytes: bytes });
+    const keys = Math.floor(1.5 * node.capacity);
+    node.run(keys, (n) => ({ op: OP.SET, key: `key ${n}`, value: new Uint8Array(bytes) }));
+    await node.save();
+    for (const memoryBytes of [2 * MIB, 3 * MIB, 4 * MIB]) {
+      const { rig } = await node.restart({ tier: TIER, memoryBytes });
+      expect(rig.scan('key ', 10_000).length, `in ${memoryBytes} bytes`).toBe(keys);
+    }
+  });
 });
 
 test.each(POLICIES.slice(0, 2))(
