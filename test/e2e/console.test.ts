@@ -124,7 +124,9 @@ it('says whether more memory would help', async () => {
   const panel = tab.region('Would more memory help?');
   // On a busy machine, the background load would take long to give each node enough samples.
   const verdict = async (): Promise<string | null> => {
-    await Promise.allSettled(PRODUCTS.map((key) => shop.get(key)));
+    // All at once, they would keep a node without I/O threads from answering its peers' probes.
+    for (let at = 0; at < KEY_COUNT; at += 100)
+      await Promise.allSettled(PRODUCTS.slice(at, at + 100).map((key) => shop.get(key)));
     return panel.textContent();
   };
   await expect
@@ -147,7 +149,10 @@ it('lists each key of the cluster once', async () => {
     return results.locator('li .key').allTextContents();
   };
   await expect.poll(listed, WAIT).toEqual(PRODUCTS.filter((key) => /:12/.test(key)).sort());
-  expect(tab.problems.splice(0).filter((it) => !/of 503 .*\/v1\/keys\?/.test(it))).toEqual([]);
+  // So does the count of prefixes, with which the page opens.
+  const isUnavailable = (problem: string): boolean =>
+    /of 503 .*\/v1\/(keys|prefixes)\?/.test(problem);
+  expect(tab.problems.splice(0).filter((it) => !isUnavailable(it))).toEqual([]);
 });
 
 it('edits a key, keeps its TTL, and does not overwrite a concurrent write', async () => {
