@@ -1,7 +1,9 @@
 /** The diagnostic routes and commands, on three nodes with two copies of each key. */
 
+import { once } from 'node:events';
+import { type AddressInfo, createServer } from 'node:net';
 import { setTimeout as wait } from 'node:timers/promises';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../src/client/index.js';
 import type {
   ByNode,
@@ -93,19 +95,38 @@ it('the status has the zone and the weight of each node', async () => {
   expect(nodes).toMatchObject([0, 1, 2].map((n) => ({ zone: `z${n}`, weight: 1 })));
 });
 
-it('orlop monitor prints the matching requests that its user may read', async () => {
-  const login = ['--url', cluster.at(0).url, '--auth-token', keyOf('shop'), '--timeout', '1m'];
-  const filter = ['--prefix', 's', '--client', 'tester', '--database', '0'];
+/** Runs `orlop monitor` as the user `shop`, and reads two keys until it has ended. */
+async function monitorReads(urls: string, ...flags: string[]) {
+  const login = ['--url', urls, '--auth-token', keyOf('shop'), '--timeout', '1m'];
   let isRunning = true;
-  const result = orlop(['monitor', ...login, ...filter, '--count', '4']).finally(() => {
+  const result = orlop(['monitor', ...login, ...flags]).finally(() => {
     isRunning = false;
   });
   while (isRunning)
     await Promise.allSettled([client.get('sales:0'), client.get('shop:1'), wait(200)]);
-  const { code, stdout } = await result;
+  return result;
+}
+
+it('orlop monitor prints the matching requests that its user may read', async () => {
+  const filter = ['--prefix', 's', '--client', 'tester', '--database', '0'];
+  const { code, stdout } = await monitorReads(cluster.at(0).url, ...filter, '--count', '4');
   const line = /^\S+Z n\d websocket \[0 tester[ -~]+ 127.0.0.1\] "get" "shop:1"$/;
   expect(stdout.trim().split('\n')).toEqual(Array(4).fill(expect.stringMatching(line)));
   expect(code).toBe(0);
+});
+
+it('orlop monitor stays with the address that has answered', async () => {
+  let attempts = 0;
+  const broken = createServer((socket) => {
+    attempts++;
+    socket.resetAndDestroy();
+  });
+  await once(broken.listen(0, '127.0.0.1'), 'listening');
+  onTestFinished(() => void broken.close());
+  const urls = `ws://127.0.0.1:${(broken.address() as AddressInfo).port},${cluster.at(0).url}`;
+  // The first poll only subscribes, so a request takes at least two.
+  const { code } = await monitorReads(urls, '--count', '1');
+  expect({ code, attempts }).toEqual({ code: 0, attempts: 1 });
 });
 
 describe('the key list', () => {
