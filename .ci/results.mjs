@@ -7,7 +7,9 @@
  *   `test` it is about the file.
  */
 import { appendFileSync } from 'node:fs';
+import { stripVTControlCharacters } from 'node:util';
 
+const MAX_DETAILS = 1000;
 const path = process.env.RESULTS ?? 'results.jsonl';
 /** Put before each file's name, to tell apart several runs of the same files. */
 const prefix = process.env.RESULTS_PREFIX ?? '';
@@ -20,8 +22,12 @@ function fileOf(module) {
   return `${prefix}${module.relativeModuleId}`;
 }
 
+/** An assertion's message abbreviates the values, so its diff comes before the stack. */
 function messagesOf(errors) {
-  return errors.map(({ stack, message }) => stack ?? message);
+  return errors.map(({ stack, message, diff, cause }) => {
+    const details = [diff, cause?.message].filter(Boolean).join(' ').replace(/\s+/g, ' ');
+    return `${stripVTControlCharacters(details).slice(0, MAX_DETAILS)}\n${stack ?? message}`.trim();
+  });
 }
 
 class Results {
