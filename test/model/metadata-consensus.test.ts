@@ -46,7 +46,7 @@ function run(seed: number, mutant: Mutant): Outcome {
 }
 
 describe('metadata consensus', () => {
-  test('is safe under message loss, crashes and disk loss, and converges', () => {
+  test('is safe under message loss, crashes and disk loss, and converges', SLOW, () => {
     const total = { lost: 0, duplicated: 0, crashed: 0, wiped: 0, steps: 0 };
     let healed = 0;
     let highest = 0;

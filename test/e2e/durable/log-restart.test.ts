@@ -58,7 +58,7 @@ describe.each(SLOW_SUITE_LISTENERS)('a node with a log ($name)', ({ flags }) => 
     await server.stop();
   });
 
-  it('serves fifty concurrent writers with group commit', async () => {
+  it('serves fifty concurrent writers with group commit', SLOW, async () => {
     const server = await start('--fsync', 'always', ...flags);
     const sockets = await Promise.all(
       Array.from({ length: 50 }, () => RawSocket.connect(server.url)),

@@ -135,7 +135,7 @@ describe('quotas', () => {
       quotas: [{ database: 1, bytes: 100 * KIB, mode }],
     });
 
-  test('expired keys cause no refusal, however few they are in a large table', () => {
+  test('expired keys cause no refusal, however few they are in a large table', SLOW, () => {
     const rig = sparse();
     for (let round = 0; round < 3; round++) {
       expect(fill(rig, `${round}:`, { ttlMs: 60_000 })).toBe(98);
@@ -154,7 +154,7 @@ describe('quotas', () => {
     expect(large('b')).toBe(STATUS.OK);
   });
 
-  test('a full quota sweeps one pass in slices, and only for keys that can expire', () => {
+  test('a full quota sweeps one pass in slices, and only for keys that can expire', SLOW, () => {
     function blocksSweptByRefusals(rig: Rig, more: object): number {
       const words = new Uint32Array(rig.arena.handle.memory.buffer);
       // The clock stands still, so no further pass is earned.

@@ -5,7 +5,7 @@ import * as pendingReads from '../../../src/store/pendingReads.js';
 import { Disk } from '../../model/support/disk.js';
 import { describeBuilds, type Open } from '../../support/builds.js';
 import { CLIENT_PERMISSIONS, MIB, type Rig } from '../../support/rig.js';
-import { byTier } from '../../support/tier.js';
+import { byTier, SLOW } from '../../support/tier.js';
 import { concat, encodeStub, FLAG, OP, STATUS, textOf } from '../../support/wire.js';
 
 const VERSION = 1_700_000_000_000n << 22n;
@@ -159,7 +159,7 @@ describeBuilds('a tier', (open) => {
     expect(rig.store.stats().tier.items).toBe(0);
   });
 
-  test('caps stubs at 60% of memory and drops the oldest', () => {
+  test('caps stubs at 60% of memory and drops the oldest', SLOW, () => {
     const rig = openTiered(open);
     addStubs(rig, 200_000);
     const { tier: counts, evicted } = rig.store.stats();

@@ -137,7 +137,7 @@ describeBuilds('tinylfu', (open) => {
     expect(hitsUnder(open, 'tinylfu', loop())).toBeGreaterThan(keys * 40 * 0.6);
   });
 
-  test('is scan resistant', () => {
+  test('is scan resistant', SLOW, () => {
     const stream = (scans: boolean) => {
       const draw = zipf(4000, 0.9, seededRandom(seed));
       return take(40_000, (index) => (scans && index % 2000 < 800 ? 10_000 + index : draw()));

@@ -79,7 +79,7 @@ describe.each([1, 3])('a cache with %i arenas shared by threads', (arenas) => {
     expect(cache.incr('n', 0)).toBe(80_000);
   });
 
-  test('reuses the lanes of threads that have exited', async () => {
+  test('reuses the lanes of threads that have exited', SLOW, async () => {
     const cache = create(2);
     const rounds = byTier({ quick: 5, nightly: 25 });
     for (let round = 0; round < rounds; round++) {

@@ -6,6 +6,7 @@ import { PEER } from '../../../src/security/principal.js';
 import { frameOf, get, set } from '../../e2e/support/rawSocket.js';
 import { CallFixture, call } from '../../support/callFixture.js';
 import { PipelineHarness } from '../../support/pipelineHarness.js';
+import { SLOW } from '../../support/tier.js';
 
 function create(harness = new PipelineHarness()) {
   const { timers, pipeline } = harness;
@@ -23,7 +24,7 @@ function create(harness = new PipelineHarness()) {
   return { timers, hotKeys, send, rateOf };
 }
 
-test('estimates rates, whatever the batching and among many cold keys', () => {
+test('estimates rates, whatever the batching and among many cold keys', SLOW, () => {
   const { timers, hotKeys, send, rateOf } = create();
   const single = frameOf(get(0, 'single'));
   const batched = frameOf(get(0, 'a'), get(1, 'a'), get(2, 'a'), set(3, 'b', ''));

@@ -41,28 +41,32 @@ describe('repair session', () => {
     expect(await a.repairWith(b)).toMatchObject({ complete: true, peerHealthy: true });
   });
 
-  test.each([0, 3])('converges on random differences (1 in %i responses lost)', async (loss) => {
-    const random = seededRandom(seed);
-    const [a, b] = [new TestReplica(), new TestReplica()];
-    fill([a, b], 4000);
-    const keys = new Set<string>();
-    for (let n = 0; n < 200; n++) {
-      const key = `key ${random.below(4200)}`;
-      const side = random.below(2) === 0 ? a : b;
-      side.merge(key, FIRST_VERSION + 10_000n + BigInt(n), random.below(3) === 0);
-      keys.add(key);
-    }
-    const first = await a.repairWith(b, { loss });
-    const second = await b.repairWith(a, { loss });
-    expect([first.complete, second.complete], `SEED=${seed}`).toEqual([true, true]);
-    expect(first.repaired + second.repaired, `SEED=${seed}`).toBe(keys.size);
-    for (const key of keys)
-      expect([key, b.versionOf(key)], `SEED=${seed}`).toEqual([key, a.versionOf(key)]);
-    expect(first.keys).toBeLessThan(600);
-    for (const report of [await a.repairWith(b), await b.repairWith(a)]) {
-      expect(report, `SEED=${seed}`).toMatchObject({ complete: true, slots: 0 });
-    }
-  });
+  test.each([0, 3])(
+    'converges on random differences (1 in %i responses lost)',
+    SLOW,
+    async (loss) => {
+      const random = seededRandom(seed);
+      const [a, b] = [new TestReplica(), new TestReplica()];
+      fill([a, b], 4000);
+      const keys = new Set<string>();
+      for (let n = 0; n < 200; n++) {
+        const key = `key ${random.below(4200)}`;
+        const side = random.below(2) === 0 ? a : b;
+        side.merge(key, FIRST_VERSION + 10_000n + BigInt(n), random.below(3) === 0);
+        keys.add(key);
+      }
+      const first = await a.repairWith(b, { loss });
+      const second = await b.repairWith(a, { loss });
+      expect([first.complete, second.complete], `SEED=${seed}`).toEqual([true, true]);
+      expect(first.repaired + second.repaired, `SEED=${seed}`).toBe(keys.size);
+      for (const key of keys)
+        expect([key, b.versionOf(key)], `SEED=${seed}`).toEqual([key, a.versionOf(key)]);
+      expect(first.keys).toBeLessThan(600);
+      for (const report of [await a.repairWith(b), await b.repairWith(a)]) {
+        expect(report, `SEED=${seed}`).toMatchObject({ complete: true, slots: 0 });
+      }
+    },
+  );
 
   test('ignores keys that are not shared', async () => {
     const even = (slot: number): boolean => slot % 2 === 0;

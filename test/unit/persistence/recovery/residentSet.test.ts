@@ -147,7 +147,7 @@ describe('with other settings', { ...SLOW, ...LONG }, () => {
 
 test.each(POLICIES.slice(0, 2))(
   'old collections return with their edits: %s',
-  LONG,
+  { ...SLOW, ...LONG },
   async (policy) => {
     const node = new FullNode({ store: { policy } });
     const members = Array.from({ length: 400 }, (_, n) => ({
@@ -222,7 +222,7 @@ describe.each(QUOTA_MODES)('a database within its quota in the mode %s', (mode) 
   const keyOf = (database: number, n: number): Uint8Array =>
     storedKey(database, Buffer.from(`${n}`));
 
-  test('comes first, whatever the set knows of it', LONG, async () => {
+  test('comes first, whatever the set knows of it', { ...SLOW, ...LONG }, async () => {
     const quotas: Quota[] = [
       { database: 1, bytes: MIB / 4, mode },
       { database: 2, bytes: MIB / 4, mode: 'evict' },

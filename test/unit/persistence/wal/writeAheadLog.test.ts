@@ -10,6 +10,7 @@ import type { FeedReader } from '../../../../src/store/feedReader.js';
 import { DONE } from '../../../../src/store/lane.js';
 import { MIB, type Rig } from '../../../support/rig.js';
 import { replayLine, seed } from '../../../support/seed.js';
+import { SLOW } from '../../../support/tier.js';
 import { STATUS } from '../../../support/wire.js';
 import { type Call, FaultyDevice } from '../support/faultyDevice.js';
 import { newFolder } from '../support/files.js';
@@ -213,12 +214,12 @@ beforeEach(() => {
 const syncsRecords = ({ name, index }: Call): boolean =>
   name === 'sync' && baselineCalls[index - 2]?.name !== 'create';
 
-test('an I/O error at any call fails the log but keeps durable writes', () => {
+test('an I/O error at any call fails the log but keeps durable writes', SLOW, () => {
   expect(baselineCalls.length).toBeGreaterThan(100);
   for (const { index } of baselineCalls) expectFatal(index, 'EIO');
 });
 
-test('a sync that fails with ENOSPC is fatal and is never retried', () => {
+test('a sync that fails with ENOSPC is fatal and is never retried', SLOW, () => {
   const syncs = baselineCalls.filter(syncsRecords);
   expect(syncs.length).toBeGreaterThan(40);
   for (const { index } of syncs) for (const code of ['ENOSPC', 'EDQUOT']) expectFatal(index, code);
@@ -260,7 +261,7 @@ function expectRetried({ index, name, bytes }: Call, code: string): void {
   expect(files.map(({ condition }) => condition)).toEqual(files.map(() => 'intact'));
 }
 
-test('ENOSPC at any other call is retried without data loss', () => {
+test('ENOSPC at any other call is retried without data loss', SLOW, () => {
   for (const call of baselineCalls.filter((call) => !syncsRecords(call)))
     expectRetried(call, 'ENOSPC');
 });

@@ -145,6 +145,7 @@ const linesOf = (row: (typeof KEYSPACE_COMMANDS)[number]): string[][] =>
 
 test.each(['noeviction', 'volatile'] as const)(
   'a full %s quota refuses only what grows',
+  SLOW,
   (mode) => {
     const rig = new Rig({ quotas: [{ database: 0, bytes: 20_000, mode }] });
     const keyspace = new TestKeyspace(rig);

@@ -4,6 +4,7 @@ import { expect, it } from 'vitest';
 import { KEYSPACE_COMMANDS } from '../../../../src/redis/engine/commandTable.js';
 import { fitsArity } from '../../../../src/redis/engine/redisCommand.js';
 import { TestKeyspace } from '../../../support/testKeyspace.js';
+import { SLOW } from '../../../support/tier.js';
 
 const OPTIONS = 'NX XX GT LT CH INCR GET IFEQ IFNE KEEPTTL PERSIST BEFORE'.split(' ');
 /** By group, a command that stores a secret under the key `k`. */
@@ -37,7 +38,7 @@ function* argumentLists(operands: string[] = []): Generator<string[]> {
   if (operands.length < 3) for (const word of ['7', 'm']) yield* argumentLists([...operands, word]);
 }
 
-it('no write replies differently for different values, scores or expiry times', () => {
+it('no write replies differently for different values, scores or expiry times', SLOW, () => {
   const leaks: string[] = [];
   for (const command of KEYSPACE_COMMANDS) {
     const { name, group, category } = command;

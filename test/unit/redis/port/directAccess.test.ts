@@ -10,6 +10,7 @@ import { storedKey } from '../../../../src/base/databases.js';
 import { ignore } from '../../../../src/base/ignore.js';
 import { seededRandom } from '../../../../src/base/random.js';
 import { MIB } from '../../../../src/base/sizes.js';
+import { DEFAULT_WORK_LIMITS, type WorkLimits } from '../../../../src/base/workBudget.js';
 import type { TierLink } from '../../../../src/pipeline/executor.js';
 import { type Request, requestFrame } from '../../../../src/protocol/request.js';
 import { STATUS } from '../../../../src/protocol/status.js';
@@ -106,6 +107,7 @@ interface Setup {
   readonly hasPeers?: boolean;
   readonly isDirect?: boolean;
   readonly principal?: Principal;
+  readonly work?: WorkLimits;
 }
 
 /** A node with a tier and tombstones, whose clock stands still. */
@@ -114,8 +116,16 @@ async function start(setup: Setup = {}) {
   const read: TierLink['reader']['read'] = ({ length }, use) =>
     Promise.resolve(length === ON_DISK.length ? ON_DISK : LIST_ON_DISK).then(use);
   const quotas = [{ database: 15, bytes: MIB, mode: 'noeviction' }] as const;
-  const node = new PipelineHarness(arenas, 64 * MIB, MAX_VALUE_BYTES, undefined, { read }, quotas);
-  vi.spyOn(node.timers, 'nowMs').mockReturnValue(NOW_MS);
+  const node = new PipelineHarness(
+    arenas,
+    64 * MIB,
+    MAX_VALUE_BYTES,
+    undefined,
+    { read },
+    quotas,
+    setup.work,
+  );
+  node.timers.nowMs = () => NOW_MS;
   if (hasPeers) node.store.publish(true, 'peers');
   if (setup.isDirect === false) withoutDirectAccess(node);
   const limits = { maxValueBytes: MAX_VALUE_BYTES, maxPipelinedBytes: 8 * MIB };
@@ -271,11 +281,17 @@ describe.each<Setup>([{}, { arenas: 3, database: 2, version: 3 }, { hasPeers: tr
       ],
       ['a long command', `EVAL return(redis.call('exists',unpack(ARGV))) 1 K${' K'.repeat(5000)}`],
       ['no end', "EVAL redis.call('incr',KEYS[1])while(1)do(tostring)(1)end 1 K"],
-    ])('run once if they have %s', async (_, line) => {
-      const [direct, called] = [await start(setup), await start({ ...setup, isDirect: false })];
+    ])('run once if they have %s', async (name, line) => {
+      // The endless script would take seconds to use up the default budget.
+      const work = { ...DEFAULT_WORK_LIMITS, maxWork: 50_000 };
+      const direct = await start({ ...setup, work });
+      const called = await start({ ...setup, work, isDirect: false });
       const lines = ['INCR K', line, 'INCR K'];
-      for (let n = 0; n < 2; n++)
-        expect(await direct.send(...lines)).toEqual(await called.send(...lines));
+      for (let n = 0; n < 2; n++) {
+        const replies = await direct.send(...lines);
+        expect(replies).toEqual(await called.send(...lines));
+        expect(replies[1]?.includes('max-work')).toBe(name === 'no end');
+      }
     });
   },
 );
@@ -430,7 +446,7 @@ describe('a role', () => {
     [ALL, { 'denied-commands': ['touch', 'delete'] }],
     [ALL, { 'denied-commands': ['set'] }],
     [ALL, { roles: { own: { 'max-key': '1b' } } }],
-  ])('with %j and %j is refused, and audited, as in a CALL', async (grants, firewall) => {
+  ])('with %j and %j is refused, and audited, as in a CALL', SLOW, async (grants, firewall) => {
     const forms = FORMS.map((form) => form.replace(' K', ' Key'));
     const run = async (isDirect: boolean) => {
       const principal = await principalWith(grants, firewall);

@@ -2,6 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import { type Random, seededRandom } from '../../../../../src/base/random.js';
 import { RecoveryQuorum } from '../../../../../src/cluster/repair/rejoin/recoveryQuorum.js';
+import { SLOW } from '../../../../support/tier.js';
 
 const seed = Number(process.env.SEED ?? Math.floor(Math.random() * 2 ** 31));
 const ALL = ['a', 'b', 'c', 'd', 'e', 'f', 'g'];
@@ -116,7 +117,7 @@ class Owners {
   }
 }
 
-test('no read quorum misses an acknowledged write while a majority survives', () => {
+test('no read quorum misses an acknowledged write while a majority survives', SLOW, () => {
   const random = seededRandom(seed);
   for (let run = 0; run < 400; run++) {
     const owners = new Owners(random);
