@@ -87,33 +87,28 @@ test('recovers all data if it fits in memory', async () => {
   expect(recovered.records).toBe(log.walState.counter('records'));
 });
 
-test(
-  'recovers the newest data of an oversized log, and no stale value',
-  SLOW,
-  async () => {
-    const memoryBytes = 8 * MIB;
-    const log = new LogRig({ lanes: 2, fileBytes: 500_000, fsync: 'never', memoryBytes });
-    const oracle: Oracle = new Map();
-    work(log, oracle, 54_000, 24_000, 1000);
-    const nowMs = log.rig.nowMs + 1000;
-    const { rig, recovered, opened } = await recoverRig({
-      folder: log.folder,
-      memoryBytes,
-      nowMs,
-      random: seededRandom(seed),
-    });
-    const bytes = opened.files.reduce((sum, file) => sum + file.bytes, 0);
-    expect(bytes).toBeGreaterThan(4 * memoryBytes);
-    const present = check(rig, oracle);
-    expect(recovered.sinceMs).toBeGreaterThan(0);
-    const { itemBytes } = recovered.store.stats();
-    expect(itemBytes).toBeGreaterThan(memoryBytes * 0.55);
-    expect(present).toBeGreaterThan(1500);
-    const newest = [...oracle].slice(-1000).filter(([, value]) => value !== undefined);
-    expect(newest.length).toBeGreaterThan(100);
-  },
-  60_000,
-);
+test('recovers the newest data of an oversized log, and no stale value', SLOW, async () => {
+  const memoryBytes = 8 * MIB;
+  const log = new LogRig({ lanes: 2, fileBytes: 500_000, fsync: 'never', memoryBytes });
+  const oracle: Oracle = new Map();
+  work(log, oracle, 54_000, 24_000, 1000);
+  const nowMs = log.rig.nowMs + 1000;
+  const { rig, recovered, opened } = await recoverRig({
+    folder: log.folder,
+    memoryBytes,
+    nowMs,
+    random: seededRandom(seed),
+  });
+  const bytes = opened.files.reduce((sum, file) => sum + file.bytes, 0);
+  expect(bytes).toBeGreaterThan(4 * memoryBytes);
+  const present = check(rig, oracle);
+  expect(recovered.sinceMs).toBeGreaterThan(0);
+  const { itemBytes } = recovered.store.stats();
+  expect(itemBytes).toBeGreaterThan(memoryBytes * 0.55);
+  expect(present).toBeGreaterThan(1500);
+  const newest = [...oracle].slice(-1000).filter(([, value]) => value !== undefined);
+  expect(newest.length).toBeGreaterThan(100);
+});
 
 test('new writes win after the clock was set back', async () => {
   const log = new LogRig({ fsync: 'never' });
