@@ -26,7 +26,9 @@ function fileOf(module) {
 function messagesOf(errors) {
   return errors.map(({ stack, message, diff, cause }) => {
     const details = [diff, cause?.message].filter(Boolean).join(' ').replace(/\s+/g, ' ');
-    return `${stripVTControlCharacters(details).slice(0, MAX_DETAILS)}\n${stack ?? message}`.trim();
+    const shown = stripVTControlCharacters(details).slice(0, MAX_DETAILS);
+    const [summary, ...rest] = `${stack ?? message}`.split('\n');
+    return [summary, shown, ...rest].filter(Boolean).join('\n');
   });
 }
 

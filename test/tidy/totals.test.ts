@@ -73,6 +73,7 @@ describe('the CI totals', () => {
     const lines = totals().trim().split('\n');
     expect(lines[0]).toBe('failed: some.test.js > is broken');
     expect(lines[1]).toMatch(/AssertionError: expected 1 to be 2/);
+    expect(lines[2]).toContain('- 2 + 1');
     expect(lines).toContain('failed: some.test.js > a group');
     expect(lines.at(-2)).toBe('failed: long: the run took too long; under way: some.test.js');
     expect(lines.at(-1)).toBe('2 passed, 3 failed');
