@@ -134,15 +134,15 @@ function seekBelow(branch: u32, target: u32): bool {
 /** Like `spliceLeaf` at the path's position. Returns the new root, or 0 on failure. */
 export function splicePath(removed: u32, key: u64, element: u32, bytes: u32): u32 {
   const leaf = pathNode(0);
-  return rewritePath(leaf, spliceLeaf(leaf, pathIndex(0), removed, key, element, bytes));
+  return rewritePath(leaf, spliceLeaf(leaf, pathIndex(0), removed, key, element, bytes), true);
 }
 
 /** Puts `node` in the place of `old`, the end of the path. Returns the new root, or 0. */
-export function rewritePath(old: u32, node: u32): u32 {
+export function rewritePath(old: u32, node: u32, maySplit: bool): u32 {
   for (let level = nodeLevel(old); node != 0; level++) {
     if (node != old) replaceNode(old);
     let right: u32 = 0;
-    if (isOverfull(node)) {
+    if (maySplit && isOverfull(node)) {
       const middle = middleOf(node);
       replaceNode(node);
       right = withoutEntries(node, 0, middle);

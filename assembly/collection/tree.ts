@@ -192,7 +192,8 @@ export function moveNode(node: u32): bool {
   const isByScore = nodeOrder(node) == NODE_BY_SCORE;
   const from = isByScore ? scoreRoot : root;
   if (from == 0 || !seekNode(from, node)) return false;
-  const moved = rewritePath(node, withoutEntries(node, 0, 0));
+  // Splitting an overfull leaf would use more of a quota, although nothing was written.
+  const moved = rewritePath(node, withoutEntries(node, 0, 0), false);
   if (isByScore) scoreRoot = moved;
   else root = moved;
   return true;

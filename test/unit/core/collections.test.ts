@@ -191,6 +191,21 @@ describeBuilds('a collection', (open) => {
     },
   );
 
+  test('is charged the same after the cleaner has moved leaves that an edit would split', () => {
+    const rig = open();
+    store(rig, members(60, 510));
+    const before = rig.arena.stats().databases[0]?.bytes;
+    expect(becomesTree(rig)).toBe(true);
+    for (let round = 0; round < 50; round++) {
+      store(rig, members(60, 510), 'other');
+      becomesTree(rig, 'other');
+      rig.delete('other');
+    }
+    const { trees, databases } = rig.arena.stats();
+    expect(trees.nodesMoved).toBeGreaterThan(0);
+    expect(databases[0]?.bytes).toBe(before);
+  });
+
   test('that a quota has admitted becomes a tree when it is full, and stays within it', () => {
     const rig = open({ quotas: [{ database: 0, bytes: 200_000, mode: 'noeviction' }] });
     const value = pack(TYPE_SET, members(900, 4));
