@@ -1,6 +1,6 @@
 /**
  * Entry point of `npm run bench`. Prints tables, and writes the rows and run metadata to
- * `bench/results/latest.json` or `peers.json`.
+ * `bench/results/NAME.json`, one file for each benchmark.
  */
 import { Command, Option } from 'commander';
 import { LISTENERS } from '../src/config/config.js';
@@ -157,20 +157,21 @@ function settingsOf(flags: Flags): Settings {
 
 async function runAll(names: readonly string[], settings: Settings): Promise<Row[]> {
   const benches = names.map((name) => ({ name, ...BENCHES[name] }));
-  const rows: Row[] = [];
-  for (const { name, run } of benches) {
-    if (run === undefined) continue;
+  const { about, seconds } = startRun(settings.print);
+  const all: Row[] = [];
+  const report = async (name: string, run: () => Row[] | Promise<Row[]>): Promise<void> => {
     settings.print(`\n${name}`);
-    rows.push(...(await run(settings)));
-  }
-  if (!benches.some(({ runOnNode }) => runOnNode)) return rows;
+    const rows = await run();
+    writeReport(name, rows, about);
+    settings.print(`wrote ${rows.length} rows to bench/results/${name}.json after ${seconds()} s`);
+    all.push(...rows);
+  };
+  for (const { name, run } of benches) if (run) await report(name, () => run(settings));
+  if (!benches.some(({ runOnNode }) => runOnNode)) return all;
   return withTargets([ORLOP], settings, async ([node]) => {
-    for (const { name, runOnNode } of benches) {
-      if (runOnNode === undefined) continue;
-      settings.print(`\n${name}`);
-      rows.push(...(await runOnNode(node as Target, settings)));
-    }
-    return rows;
+    for (const { name, runOnNode } of benches)
+      if (runOnNode) await report(name, () => runOnNode(node as Target, settings));
+    return all;
   });
 }
 
@@ -184,13 +185,7 @@ async function main(): Promise<void> {
   }
   const command = withPeerOptions(commandLine()).parse();
   const flags = command.opts<Flags>();
-  const benches = selectedOr(command, DEFAULT_BENCHES);
-  const settings = settingsOf(flags);
-  const { about, seconds } = startRun(settings.print);
-  const rows = await runAll(benches, settings);
-  const name = benches.includes('peers') ? 'peers' : 'latest';
-  writeReport(name, rows, about);
-  settings.print(`\nwrote ${rows.length} rows to bench/results/${name}.json in ${seconds()} s`);
+  const rows = await runAll(selectedOr(command, DEFAULT_BENCHES), settingsOf(flags));
   if (flags.json) process.stdout.write(rowsJson(rows));
 }
 

@@ -19,11 +19,10 @@ export interface Published<R = unknown> {
 interface RowTags {
   readonly system?: string;
   readonly server?: string;
-  readonly scenario?: string;
   readonly bench?: string;
 }
 
-/** Result files in `bench/results`, without the extension. */
+/** The files in `bench/results` that have a table, without the extension. */
 const FILES = [
   'peers',
   'commands',
@@ -33,7 +32,14 @@ const FILES = [
   'log',
   'tier',
   'cluster',
-  'latest',
+  'arenas',
+  'collections',
+  'compression',
+  'forwarding',
+  'http',
+  'redis-cluster',
+  'scale',
+  'tracing',
 ];
 
 function publishedFile(name: string): string {
@@ -65,8 +71,7 @@ function readLocal(file: string): Published<RowTags> | undefined {
 }
 
 /** Parts that can run separately are published separately, so one does not erase the other. */
-function publishedNameOf(file: string, { scenario = '', bench }: RowTags): string {
-  if (file === 'latest') return scenario.split(' ', 1)[0] ?? scenario;
+function publishedNameOf(file: string, { bench }: RowTags): string {
   if (bench === 'member') return bench;
   return file === 'memory' && bench !== 'overhead' ? 'live' : file;
 }
