@@ -7,9 +7,9 @@ import { tier } from './test/support/tier.js';
 //
 //   npm run check          tidy
 //   npm test               unit, isolated, model, smoke, without their `SLOW` tests
-//   npm run test:ci        slow and slow-unit (those tests), e2e, sim, stress
-//   npm run test:nightly   unit, isolated, model, smoke, e2e, sim, stress, ansible-monitoring,
-//                          adapters
+//   npm run test:ci        slow and slow-unit (those tests), e2e, faults, sim, stress
+//   npm run test:nightly   unit, isolated, model, smoke, e2e, faults, sim, stress,
+//                          ansible-monitoring, adapters
 //   npm run test:versions  smoke, on other versions of Node
 //   npm run test:compat    compat
 //   npm run test:adapters  adapters
@@ -59,7 +59,7 @@ const SMOKE = filesIn(
   'durable/replication',
 );
 
-const REAL_PROCESSES = ['test/{e2e,faults,monitoring}/**/*.test.ts', 'test/compat/*.test.ts'];
+const REAL_PROCESSES = ['test/{e2e,monitoring}/**/*.test.ts', 'test/compat/*.test.ts'];
 const TAGS = [{ name: 'slow', description: 'left out of npm test', skip: tier === 'quick' }];
 
 /** Nightly tests do many times the work, so the timeouts of the other tiers are too short. */
@@ -122,6 +122,7 @@ export default defineConfig({
       project('smoke', 300_000, SMOKE),
       ...(tier === 'ci' ? slowProjects() : []),
       project('e2e', 600_000, REAL_PROCESSES, SMOKE),
+      project('faults', 600_000, ['test/faults/**/*.test.ts']),
       project('sim', 1_800_000, ['test/sim/**/*.test.ts']),
       project('stress', 1_800_000, ['test/{explorer,spin,stress}/*.test.ts']),
       compatProject('compat', 'redis'),
