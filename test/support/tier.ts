@@ -18,7 +18,7 @@ function tierNamed(name: string): Tier {
 export const tier = tierNamed(process.env.TIER ?? 'quick');
 
 /**
- * The options of a test or suite that needs seconds of work to show anything, in a file that
+ * The options of a test or suite that needs about a second or more, in a file that
  * `npm test` runs: `it('…', SLOW, () => …)`. `npm test` leaves it to `npm run test:ci`.
  */
 export const SLOW = { tags: ['slow'] };

@@ -16,6 +16,7 @@ import {
 } from '../../../bench/memory/rows.js';
 import { SmallReads, storeSmall } from '../../../bench/memory/smallReads.js';
 import { createCache, type SharedCache } from '../../../src/embedded/index.js';
+import { SLOW } from '../../support/tier.js';
 
 let cache: SharedCache | undefined;
 
@@ -85,7 +86,7 @@ describe('reachable bytes', () => {
     expect(store.stats().itemBytes).toBe(reachable.bytes);
   });
 
-  test('match the core counters after churn without expiry', async () => {
+  test('match the core counters after churn without expiry', SLOW, async () => {
     const store = open('16mb');
     const mix = { ...SMALL_MIX, ttlShare: 0 };
     const writes = new MixedWrites(mix, hotKeysOf(mix, 2 ** 24), 0, 11);

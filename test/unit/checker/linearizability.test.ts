@@ -12,7 +12,7 @@ import {
   type Write,
 } from '../../support/linearizability.js';
 import { checkProperty } from '../../support/seed.js';
-import { byTier } from '../../support/tier.js';
+import { byTier, SLOW } from '../../support/tier.js';
 
 const FILE = 'test/unit/checker/linearizability.test.ts';
 
@@ -241,7 +241,7 @@ describe('the linearizability checker', () => {
     checkProperty(FILE, byTier({ quick: 400, nightly: 20_000 }), property, () => verdicts.size > 1);
   });
 
-  it('accepts 3000 operations of which 300 have an unknown outcome', () => {
+  it('accepts 3000 operations of which 300 have an unknown outcome', SLOW, () => {
     const history = randomHistory(drawsOf(1), 3000, 'abcd', 10);
     expect(checkLinearizable(history)).toEqual({ ok: true });
   });

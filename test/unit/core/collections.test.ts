@@ -15,6 +15,7 @@ import { type Element, editRecord, type Operation } from '../../support/elements
 import { decodeElements } from '../../support/packedElements.js';
 import { MIB, type Rig, START_MS } from '../../support/rig.js';
 import { replayLine, seed } from '../../support/seed.js';
+import { SLOW } from '../../support/tier.js';
 import { bytesOf, FLAG, OP, type Request, STATUS } from '../../support/wire.js';
 
 const { TYPE_HASH, TYPE_LIST, TYPE_SET, TYPE_SORTED_SET } = wire;
@@ -130,7 +131,7 @@ describeBuilds('a collection', (open) => {
     expect(problemsOf(rig)).toEqual([]);
   });
 
-  test('near the maximum size is sorted in several passes, in a full arena', () => {
+  test('near the maximum size is sorted in several passes, in a full arena', SLOW, () => {
     const rig = open({ maxValueBytes: 800_000 });
     const fill = Array.from({ length: 200 }, (_, n) => n);
     for (const n of fill) rig.set(`other ${n}`, new Uint8Array(100_000));

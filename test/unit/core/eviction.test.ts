@@ -200,7 +200,7 @@ describeBuilds('a full arena', (open) => {
     expect([rig.get('early'), rig.get('late')]).toEqual([undefined, 'v']);
   });
 
-  test('sieve evicts old items before new ones despite overwrites', () => {
+  test('sieve evicts old items before new ones despite overwrites', SLOW, () => {
     const rig = open({ memoryBytes: 2 * MIB, segmentBytes: 4096, policy: 'sieve' });
     const count = 20_000;
     for (let index = 0; index < count; index++) {

@@ -22,7 +22,7 @@ function holds(rig: Rig, key: string, expected: Uint8Array): boolean {
 }
 
 describeBuilds('large values', (open) => {
-  test('round-trip up to 16 MiB', () => {
+  test('round-trip up to 16 MiB', SLOW, () => {
     const rig = open({ memoryBytes: 256 * MIB, maxValueBytes: 16 * MIB });
     for (const [index, length] of [MIB, 4 * MIB + 1, 16 * MIB - 1, 16 * MIB].entries()) {
       const value = pattern(length, index);
@@ -43,7 +43,7 @@ describeBuilds('large values', (open) => {
     }
   });
 
-  test('free their pages on overwrite, delete and expiry', () => {
+  test('free their pages on overwrite, delete and expiry', SLOW, () => {
     const rig = open({ memoryBytes: 8 * MIB });
     for (let round = 0; round < 100; round++) {
       const value = pattern(700_000 + round, round);

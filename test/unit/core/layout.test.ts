@@ -97,7 +97,7 @@ describe.each(['debug', 'release'] as const)('layout (%s)', (build) => {
 });
 
 describeBuilds('the static data', (open) => {
-  test('is left alone by every command, since each new thread writes it again', () => {
+  test('is left alone by every command, since each new thread writes it again', SLOW, () => {
     const keyspace = new TestKeyspace(open());
     const { arena, lane } = keyspace.rig;
     const staticData = (): Buffer =>

@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import { describeBuilds } from '../../support/builds.js';
 import { MIB } from '../../support/rig.js';
+import { SLOW } from '../../support/tier.js';
 import { FLAG, OP, STATUS, textOf } from '../../support/wire.js';
 
 describeBuilds('set', (open) => {
@@ -161,7 +162,7 @@ describeBuilds('set', (open) => {
     expect(rig.get('key')).toBe('v'.repeat(100_000));
   });
 
-  test('accepts sizes around segment and page boundaries', () => {
+  test('accepts sizes around segment and page boundaries', SLOW, () => {
     const rig = open({ memoryBytes: 4 * MIB, segmentBytes: 16_384, maxValueBytes: 65_536 });
     const sizes = [0, 1, 7, 8, 9, 1000, 1023, 1024, 1025, 4000, 4047, 4048, 4095, 4096, 4097];
     for (const size of [...sizes, 8191, 8192, 8193, 16_383, 16_384, 16_385, 65_535, 65_536]) {

@@ -172,7 +172,7 @@ describeBuilds('a tier', (open) => {
     expect(first.status).toBe(STATUS.NOT_FOUND);
   });
 
-  test('drops the oldest stubs when the tier exceeds its byte limit', () => {
+  test('drops the oldest stubs when the tier exceeds its byte limit', SLOW, () => {
     const options = { memoryBytes: 6 * MIB, maxValueBytes: 65_536, segmentBytes: 16_384 };
     const rig = open({ ...options, feedBytes: MIB, tier: { ...tier, bytes: 2 * MIB } });
     rig.store.publish(true);

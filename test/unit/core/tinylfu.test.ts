@@ -130,7 +130,7 @@ describeBuilds('tinylfu', (open) => {
     expect(sum()).toBeLessThan(peak * 0.55);
   });
 
-  test('hits on a loop slightly larger than the cache, unlike lru', () => {
+  test('hits on a loop slightly larger than the cache, unlike lru', SLOW, () => {
     const keys = Math.round(ITEMS * 1.25);
     const loop = () => take(keys * 40, (index) => index % keys);
     expect(hitsUnder(open, 'lru', loop())).toBeLessThan(keys * 40 * 0.02);

@@ -63,7 +63,7 @@ describe.each([1, 3])('a cache with %i arenas shared by threads', (arenas) => {
   const create = (maxThreads: number, eachBytes?: number): SharedCache =>
     createIn(arenas, maxThreads, eachBytes);
 
-  test("makes one thread's writes visible to all", async () => {
+  test("makes one thread's writes visible to all", SLOW, async () => {
     const cache = create(4);
     cache.set('from main', { hello: 'thread' });
     const reports = await Promise.all([1, 2, 3].map(() => reportOf(start(cache, 'greet'))));
@@ -71,7 +71,7 @@ describe.each([1, 3])('a cache with %i arenas shared by threads', (arenas) => {
     expect(cache.get('greeted')).toBe('3');
   });
 
-  test('loses no increments across threads', async () => {
+  test('loses no increments across threads', SLOW, async () => {
     const cache = create(4);
     const workers = [1, 2, 3].map(() => start(cache, 'count', 20_000));
     for (let count = 0; count < 20_000; count++) cache.incr('n');
@@ -121,7 +121,7 @@ describe.each([1, 3])('a cache with %i arenas shared by threads', (arenas) => {
     expect(() => attached.get('key')).toThrow(ClosedError);
   });
 
-  test('keeps working after the creating thread closes it', async () => {
+  test('keeps working after the creating thread closes it', SLOW, async () => {
     const cache = create(3);
     const attachments = [attachCache(cache.handle()), attachCache(cache.handle())];
     cache.set('key', 'value');

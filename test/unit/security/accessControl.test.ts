@@ -26,6 +26,7 @@ import { frameOf } from '../../e2e/support/rawSocket.js';
 import { AccessHarness } from '../../support/accessHarness.js';
 import { ManualTimers } from '../../support/manualTimers.js';
 import { replayLine, seed } from '../../support/seed.js';
+import { SLOW } from '../../support/tier.js';
 
 const firewall = (text: string) => parseFirewallFile(text, 'f');
 const tables = () => createSharedTables(2, new Uint8Array(32));
@@ -105,7 +106,7 @@ it.each([
   expect(() => configFromFlags({ jwtIssuer: 'i', jwtAudience: 'a', ...flags })).toThrow(message);
 });
 
-it('the fast path permits no frame that the check of each request refuses', () => {
+it('the fast path permits no frame that the check of each request refuses', SLOW, () => {
   const random = seededRandom(seed);
   const replay = replayLine('test/unit/security/accessControl.test.ts');
   const roles = new Map([
@@ -228,23 +229,28 @@ it('the replacement of a failed thread releases the connections of that thread o
   expect(new ConnectionTable(connections, 1).count(5)).toBe(1);
 });
 
-it('during a back-off, not even a cached password or the auth token is accepted', async () => {
-  const password = await hashPassword('right', seededRandom(1));
-  const users = parseUsersFile(`users: {ann: {roles: [], password: "${password}"}}`, 'f');
-  const tokenDigest = TokenVerifier.digest('token');
-  const harness = new AccessHarness({
-    users,
-    tokenDigest,
-    firewall: firewall('login-backoff: {failures: 1}'),
-  });
-  const right = passwordToken('ann', 'right');
-  expect(await harness.outcomeOf(right)).toBe('ann');
-  expect(await harness.outcomeOf('wrong')).toBe('UNAUTHENTICATED');
-  for (const token of [right, 'token']) expect(await harness.outcomeOf(token)).toBe('RATE_LIMITED');
-  expect(await harness.outcomeOf(right, '127.0.0.2')).toBe('ann');
-  harness.nowMs += 1000;
-  expect(await harness.outcomeOf(right)).toBe('ann');
-});
+it(
+  'during a back-off, not even a cached password or the auth token is accepted',
+  SLOW,
+  async () => {
+    const password = await hashPassword('right', seededRandom(1));
+    const users = parseUsersFile(`users: {ann: {roles: [], password: "${password}"}}`, 'f');
+    const tokenDigest = TokenVerifier.digest('token');
+    const harness = new AccessHarness({
+      users,
+      tokenDigest,
+      firewall: firewall('login-backoff: {failures: 1}'),
+    });
+    const right = passwordToken('ann', 'right');
+    expect(await harness.outcomeOf(right)).toBe('ann');
+    expect(await harness.outcomeOf('wrong')).toBe('UNAUTHENTICATED');
+    for (const token of [right, 'token'])
+      expect(await harness.outcomeOf(token)).toBe('RATE_LIMITED');
+    expect(await harness.outcomeOf(right, '127.0.0.2')).toBe('ann');
+    harness.nowMs += 1000;
+    expect(await harness.outcomeOf(right)).toBe('ann');
+  },
+);
 
 it('the back-off of one address does not make the same password wrong for another', async () => {
   const password = await hashPassword('right', seededRandom(1));

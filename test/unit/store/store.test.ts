@@ -13,6 +13,7 @@ import {
   push,
   upTo,
 } from '../../support/stores.js';
+import { SLOW } from '../../support/tier.js';
 import {
   concat,
   decodeResponses,
@@ -76,7 +77,7 @@ describe('a store of several arenas', () => {
     expect(rig.store.arenaStats().map(({ items }) => items)).toEqual([0, 0, 0]);
   });
 
-  test("recovers a dead thread's lane in all arenas", () => {
+  test("recovers a dead thread's lane in all arenas", SLOW, () => {
     const rig = open({ memoryBytes: 6 * MIB, segmentBytes: 8192 });
     for (let death = 0; death < 50; death++) {
       const dying = rig.onLane(1);

@@ -10,6 +10,7 @@ import {
   representativesOf,
 } from '../../../src/topology/placement.js';
 import type { Member } from '../../../src/topology/topology.js';
+import { SLOW } from '../../support/tier.js';
 import { equalNodes, layout, member, mixedNodes } from '../cluster/support/clusters.js';
 
 /** Fixed, because about one random cluster in a few hundred exceeds the limits by chance. */
@@ -111,7 +112,7 @@ describe('slot placement', () => {
     expect(movedBetween(before, after) / gain, `seed ${SEED}`).toBeLessThanOrEqual(1.3);
   });
 
-  test('uses distinct nodes and zones, and no standby', () => {
+  test('uses distinct nodes and zones, and no standby', SLOW, () => {
     const random = seededRandom(SEED + 30);
     for (let round = 0; round < 30; round++) {
       const replicas = 1 + random.below(5);
@@ -144,7 +145,7 @@ describe('slot placement', () => {
     }
   });
 
-  test('orders demoted members last without changing ownership', () => {
+  test('orders demoted members last without changing ownership', SLOW, () => {
     const nodes = ['a', 'b', 'c', 'd'].map((id) => member(id));
     const without = nodes.map((node) => ({ ...node, demoted: node.id === 'b' }));
     const [before, after] = [slotsOf(nodes, 3), slotsOf(without, 3)];

@@ -14,6 +14,7 @@ import {
   encodeTopology,
   topologyDigest,
 } from '../../../src/topology/topologyCodec.js';
+import { SLOW } from '../../support/tier.js';
 import { firstTopology, layout, member, mixedNodes } from '../cluster/support/clusters.js';
 
 const text = (value: string): Uint8Array => new TextEncoder().encode(value);
@@ -71,7 +72,7 @@ describe('MurmurHash3', () => {
 });
 
 describe('a topology', () => {
-  test('round-trips through its encoding and has a digest', () => {
+  test('round-trips through its encoding and has a digest', SLOW, () => {
     fc.assert(
       fc.property(topologies, (topology) => {
         const bytes = encodeTopology(topology);

@@ -30,6 +30,7 @@ import {
   writeEnvelope,
 } from '../../../../src/cluster/transport/envelope.js';
 import { RPC_BODY_MAX } from '../../../../src/cluster/transport/rpc.js';
+import { SLOW } from '../../../support/tier.js';
 
 const LONGEST: MemberRecord = {
   id: 'i'.repeat(64),
@@ -145,7 +146,7 @@ describe('gossip messages', () => {
     }
   });
 
-  it('throw only FormatError when truncated or corrupted', () => {
+  it('throw only FormatError when truncated or corrupted', SLOW, () => {
     const seed = 20_261_120;
     const random = seededRandom(seed);
     const valid = Buffer.concat(ALL.map((message) => encodeMessage(message)));
@@ -181,7 +182,7 @@ describe('push/pull state', () => {
     expect(state.appStates).toEqual([value]);
   });
 
-  it('is trimmed to fit a body, and eventually includes everything', () => {
+  it('is trimmed to fit a body, and eventually includes everything', SLOW, () => {
     const members = Array.from({ length: MEMBERS_MAX }, (_, n) => {
       return { ...LONGEST, sinceMs: 0, id: `${n}`.padStart(64, 'i') };
     });

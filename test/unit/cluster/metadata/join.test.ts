@@ -3,6 +3,7 @@ import type { Host } from '../../../sim/host.js';
 import { addressOf } from '../../../sim/memberNode.js';
 import { clusterSeenBy, type MetadataNode, startMetadataNode } from '../../../sim/metadataNode.js';
 import { World } from '../../../sim/world.js';
+import { SLOW } from '../../../support/tier.js';
 
 /** Advances time in small steps and lets pending promises settle after each. */
 async function advance(world: World, ms: number): Promise<void> {
@@ -18,7 +19,7 @@ async function addNode(world: World, by: MetadataNode, host: Host): Promise<stri
   return response;
 }
 
-test('a new node at the address of a dead member can be added', async () => {
+test('a new node at the address of a dead member can be added', SLOW, async () => {
   for (const seed of [1, 2, 3, 4, 5]) {
     const { world, hosts, nodes } = await setUp(seed);
     expect(await addNode(world, nodes[0], hosts[2])).toBe('');
@@ -51,7 +52,7 @@ async function setUp(seed: number) {
 }
 
 describe('nodes added while the cluster has no majority', () => {
-  test('wait for the cluster and do not join each other', async () => {
+  test('wait for the cluster and do not join each other', SLOW, async () => {
     for (const seed of [1, 2, 3, 4, 5]) {
       const { world, hosts, nodes } = await setUp(seed);
       hosts[1].crash(false);

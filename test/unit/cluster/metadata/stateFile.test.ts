@@ -16,6 +16,7 @@ import {
 } from '../../../../src/persistence/disk/device.js';
 import { DataKeys, KEY_BYTES } from '../../../../src/persistence/disk/encryption.js';
 import { tempDir } from '../../../support/tempDir.js';
+import { SLOW } from '../../../support/tier.js';
 
 let folder = '';
 beforeEach(() => {
@@ -52,7 +53,7 @@ describe.each([
     expect(existsSync(`${path()}.new`)).toBe(false);
   });
 
-  test('is rejected after any bit flip or truncation', () => {
+  test('is rejected after any bit flip or truncation', SLOW, () => {
     save(Uint8Array.of(7, 8, 9), device);
     const original = readFileSync(path());
     for (let bit = 0; bit < original.length * 8; bit++) {

@@ -11,6 +11,7 @@ import type { Topology } from '../../../../src/topology/topology.js';
 import { ClusterView } from '../../../../src/topology/view.js';
 import { MIB, Rig } from '../../../support/rig.js';
 import { batchSenderFor } from '../../../support/testReplica.js';
+import { SLOW } from '../../../support/tier.js';
 import { FLAG, OP } from '../../../support/wire.js';
 import { firstTopology, layout, member } from '../support/clusters.js';
 
@@ -139,7 +140,7 @@ describe('Cleanup', () => {
     expect(pair.b.get(known)).toBe('v');
   });
 
-  test('scans again only after a write', async () => {
+  test('scans again only after a write', SLOW, async () => {
     const pair = new Pair();
     pair.view.setTopology(topologyOf(2, ['a', 'b']));
     await pair.until(() => pair.held(pair.a).size === pair.owned.length);

@@ -2,13 +2,14 @@ import { describe, expect, test } from 'vitest';
 import { SLOTS } from '../../../../src/base/slot.js';
 import { migrationsBetween } from '../../../../src/cluster/rebalance/migrations.js';
 import { loadsOf, ownersOf, placementOf } from '../../../../src/topology/placement.js';
+import { SLOW } from '../../../support/tier.js';
 import { layout, member } from '../support/clusters.js';
 
 const key = (text: string): Uint8Array => new TextEncoder().encode(text);
 const nodes = ['a', 'b', 'c', 'd'].map((id) => member(id));
 
 describe('migrations between layouts', () => {
-  test('transfer only newly owned slots, from their previous owners', () => {
+  test('transfer only newly owned slots, from their previous owners', SLOW, () => {
     const [before, after] = [layout(nodes.slice(0, 3), 2), layout(nodes, 2)];
     const moves = migrationsBetween(before, after, 'hash');
     const [from, to] = [placementOf(before, 'hash'), placementOf(after, 'hash')];

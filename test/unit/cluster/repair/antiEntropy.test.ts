@@ -14,6 +14,7 @@ import { OP_CHECK_WATERMARK, REQUEST_OPCODE_AT } from '../../../../src/protocol/
 import { NO_DIGEST, type Topology } from '../../../../src/topology/topology.js';
 import { ClusterView } from '../../../../src/topology/view.js';
 import { CLUSTER, FIRST_VERSION, seed, TestReplica } from '../../../support/testReplica.js';
+import { SLOW } from '../../../support/tier.js';
 import { waitFor } from '../../../support/waitFor.js';
 
 const SECOND_MS = 1_000;
@@ -145,33 +146,37 @@ function isRepaired({ progress, row }: { progress: ReplicationProgress; row: num
 }
 
 describe('RepairScheduler', () => {
-  test('skips the periodic repair until a store changes or an event calls for one', async () => {
-    const fixture = new Fixture();
-    const version = BigInt(fixture.a.rig.nowMs) << 22n;
-    fixture.advance(2_000);
-    await fixture.completed(1);
-    const causes = [
-      () => {},
-      () => fixture.a.merge('k', version),
-      () => fixture.b.merge('k', version),
-      () => fixture.repairs.schedule('b'),
-    ];
-    for (const cause of causes) {
-      const { runs } = fixture.repairs.stats;
-      if (runs > 1) {
-        let requests = 0;
-        fixture.beforeRequest = () => void requests++;
+  test(
+    'skips the periodic repair until a store changes or an event calls for one',
+    SLOW,
+    async () => {
+      const fixture = new Fixture();
+      const version = BigInt(fixture.a.rig.nowMs) << 22n;
+      fixture.advance(2_000);
+      await fixture.completed(1);
+      const causes = [
+        () => {},
+        () => fixture.a.merge('k', version),
+        () => fixture.b.merge('k', version),
+        () => fixture.repairs.schedule('b'),
+      ];
+      for (const cause of causes) {
+        const { runs } = fixture.repairs.stats;
+        if (runs > 1) {
+          let requests = 0;
+          fixture.beforeRequest = () => void requests++;
+          fixture.advance(600_000);
+          for (let turn = 0; turn < 5; turn++) await new Promise<void>(systemTimers.soon);
+          expect(requests).toBe(1);
+        }
+        cause();
         fixture.advance(600_000);
-        for (let turn = 0; turn < 5; turn++) await new Promise<void>(systemTimers.soon);
-        expect(requests).toBe(1);
+        await fixture.completed(runs + 1);
       }
-      cause();
-      fixture.advance(600_000);
-      await fixture.completed(runs + 1);
-    }
-  });
+    },
+  );
 
-  test('skips no periodic repair while a write is deferred', async () => {
+  test('skips no periodic repair while a write is deferred', SLOW, async () => {
     const fixture = new Fixture();
     fixture.b.merge('from ahead', BigInt(fixture.a.rig.nowMs + 86_400_000) << 22n);
     for (let runs = 1; runs <= 4; runs++) {

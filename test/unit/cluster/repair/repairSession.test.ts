@@ -287,7 +287,7 @@ describe('streaming', () => {
     return new Promise((done) => streamFrom(deps, { ...all, cursor, onPage, done }));
   }
 
-  test('stops before a failed page and resumes from it', async () => {
+  test('stops before a failed page and resumes from it', SLOW, async () => {
     const [a, b] = [new TestReplica(), new TestReplica()];
     fill([b], 6000);
     const pages: StreamPage[] = [];

@@ -8,6 +8,7 @@ import { TYPE_LIST } from '../../../../src/protocol/wire.js';
 import { edit } from '../../../support/edits.js';
 import type { Operation } from '../../../support/elements.js';
 import { MIB, type Rig } from '../../../support/rig.js';
+import { SLOW } from '../../../support/tier.js';
 import { FLAG, OP, STATUS } from '../../../support/wire.js';
 import { LIMITS, Pair } from '../support/pair.js';
 
@@ -97,7 +98,7 @@ describe('an edit', () => {
     pair.expectEqual();
   });
 
-  test('needs no whole value while four threads edit lists in two arenas', async () => {
+  test('needs no whole value while four threads edit lists in two arenas', SLOW, async () => {
     const [lanes, count] = [[2, 3, 4, 5], 2_000];
     const keys = ['a', 'b', 'c', 'd'];
     const pair = new Replicas(LIMITS, 2, ['a', 'b'], MIB, { lanes: 6, arenas: 2 }).start(keys);

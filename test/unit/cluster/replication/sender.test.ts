@@ -9,6 +9,7 @@ import { STATUS } from '../../../../src/protocol/status.js';
 import { FLAG_EXPIRY, FLAG_TOMBSTONE, FLAG_VERSION } from '../../../../src/protocol/wire.js';
 import { MIB } from '../../../support/rig.js';
 import { seed } from '../../../support/seed.js';
+import { SLOW } from '../../../support/tier.js';
 import { FLAG, OP } from '../../../support/wire.js';
 import { firstTopology, member } from '../support/clusters.js';
 import { LIMITS, NO_LOCAL_STORE, Pair, viewOf } from '../support/pair.js';
@@ -286,7 +287,7 @@ describe('Sender and FanOut', () => {
     expect(pair.peer.get('first')).toBeUndefined();
   });
 
-  test('never mistake a lagging peer for a current one after wraparound', () => {
+  test('never mistake a lagging peer for a current one after wraparound', SLOW, () => {
     // A ring that restarts skips most of its positions, so they wrap around quickly.
     const pair = new Pair(LIMITS, 2, ['a', 'b'], 64 * MIB);
     const value = 'x'.repeat(MIB / 2);

@@ -8,6 +8,7 @@ import { ReplayWindow, WINDOW } from '../../../../src/cluster/transport/replayWi
 import { parseKeys } from '../../../../src/config/keys.js';
 import type { Host } from '../../../sim/host.js';
 import { World } from '../../../sim/world.js';
+import { SLOW } from '../../../support/tier.js';
 
 const KEYS = [1, 2, 3].map((seed) => seededRandom(seed).bytes(32));
 const [KEY, OTHER] = KEYS as [Uint8Array, Uint8Array];
@@ -306,7 +307,7 @@ describe('a nonce', () => {
 });
 
 describe('ReplayWindow', () => {
-  it('admits each counter once, in any order within the window', () => {
+  it('admits each counter once, in any order within the window', SLOW, () => {
     const seed = 99;
     const random = seededRandom(seed);
     const window = new ReplayWindow(0);

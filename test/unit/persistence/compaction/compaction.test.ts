@@ -62,7 +62,7 @@ test('a manifest edit preserves the file order', () => {
   expect(empty).toMatchObject({ floor: 5n, files: [5, 9, 11].map((number) => ({ number })) });
 });
 
-test('random writes and compactions never lose or resurrect a value', async () => {
+test('random writes and compactions never lose or resurrect a value', SLOW, async () => {
   const random = seededRandom(seed);
   for (let run = 0; run < byTier({ quick: 2, nightly: 12 }); run++) {
     const { log, compactor, messages } = openCompacted({ lanes: 4, memoryBytes: 7 * MIB });
@@ -105,7 +105,7 @@ test('random writes and compactions never lose or resurrect a value', async () =
       if (live !== undefined || kept !== undefined) expect(kept, replayLine(FILE)).toBe(value);
     }
   }
-}, 60_000);
+});
 
 /** Sets each cold key once, then overwrites hot keys repeatedly. */
 async function checkBounds(cold: number, hot: number): Promise<void> {
@@ -210,7 +210,7 @@ test('keeps replicated tombstones until their grace period ends', async () => {
   }
 });
 
-test('a purged key stays absent unless it was received again', async () => {
+test('a purged key stays absent unless it was received again', SLOW, async () => {
   const { log, compactor } = openCompacted();
   const { rig } = log;
   const keys = ['away', 'back'];

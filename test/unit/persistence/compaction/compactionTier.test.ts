@@ -12,6 +12,7 @@ import { Locator } from '../../../../src/persistence/tier/locator.js';
 import { RecordReader } from '../../../../src/persistence/tier/recordReader.js';
 import { pendingReadsOf } from '../../../model/support/disk.js';
 import { ALL_PERMISSIONS, MIB, Rig } from '../../../support/rig.js';
+import { SLOW } from '../../../support/tier.js';
 import { decodeResponses, encodeFrame, OP, STATUS } from '../../../support/wire.js';
 import { FaultyDevice } from '../support/faultyDevice.js';
 import { headerOf } from '../support/files.js';
@@ -62,7 +63,7 @@ async function countReadable({ rig, folder }: LogRig): Promise<number> {
   return found;
 }
 
-test('a failed compaction leaves disk-only values readable', async () => {
+test('a failed compaction leaves disk-only values readable', SLOW, async () => {
   const device = new FaultyDevice(systemDevice);
   const { log, compactor } = openTiered(device);
   const before = await countReadable(log);
@@ -81,9 +82,9 @@ test('a failed compaction leaves disk-only values readable', async () => {
   device.plan = () => undefined;
   expect(await compactor.compact()).toBe(true);
   expect(await countReadable(log)).toBe(before);
-}, 60_000);
+});
 
-test('relocation retries while out of file descriptors', async () => {
+test('relocation retries while out of file descriptors', SLOW, async () => {
   const device = new FaultyDevice(systemDevice);
   const { log, compactor } = openTiered(device);
   const before = await countReadable(log);
@@ -98,7 +99,7 @@ test('relocation retries while out of file descriptors', async () => {
   expect(await compactor.compact()).toBe(true);
   expect(device.fired).toBe(3);
   expect(await countReadable(log)).toBe(before);
-}, 60_000);
+});
 
 test('the output file never exceeds the range that a location can address', async () => {
   const GIB = 1024 * MIB;
@@ -128,7 +129,7 @@ test('the output file never exceeds the range that a location can address', asyn
   expect(batchSizes[0]).toBeLessThan((2 ** 32 * 8) / GIB);
 });
 
-test('an abandoned log serves its disk-only values until they are overwritten', async () => {
+test('an abandoned log serves its disk-only values until they are overwritten', SLOW, async () => {
   const device = new FaultyDevice(systemDevice);
   const { log, compactor } = openTiered(device, 'continue');
   device.plan = ({ name }) => (name === 'write' ? { code: 'ENOSPC' } : undefined);
@@ -144,4 +145,4 @@ test('an abandoned log serves its disk-only values until they are overwritten', 
     const [message] = log.rig.send(encodeFrame([{ op: OP.GET, key: Buffer.from(`key ${n}`) }]));
     expect([message !== undefined, pendingReadsOf(log.rig.lane)]).toEqual([true, []]);
   }
-}, 60_000);
+});

@@ -126,7 +126,7 @@ test.each([
   expect(messages.filter((each) => each.startsWith('{'))).toEqual([]);
 });
 
-test('resumes after an unproductive pass once live data shrinks', async () => {
+test('resumes after an unproductive pass once live data shrinks', SLOW, async () => {
   const { log, compactor } = openCompacted();
   for (let n = 0; n < 4_000; n++) {
     log.rig.set(`key ${n}`, 'x'.repeat(500));

@@ -8,6 +8,7 @@ import { FILE_HEADER_BYTES } from '../../../../src/persistence/format/fileHeader
 import { encodeRecord, recordBytes } from '../../../../src/persistence/format/record.js';
 import { type FileReport, verifyFile } from '../../../../src/persistence/format/verify.js';
 import { replayLine, seed } from '../../../support/seed.js';
+import { SLOW } from '../../../support/tier.js';
 import { fileOf, newFolder, putRecord, readKeys } from '../support/files.js';
 
 const FILE = 'test/unit/persistence/format/fileScan.test.ts';
@@ -67,7 +68,7 @@ test('reads blocks larger than the buffer and records larger than a block', () =
   expect({ keys, ended }).toEqual({ keys: keysTo(sizes.length), ended: 'last' });
 });
 
-test('truncation at any byte yields exactly the complete blocks', () => {
+test('truncation at any byte yields exactly the complete blocks', SLOW, () => {
   const folder = newFolder();
   const ends = writeBlocks(folder, 40);
   const path = logPath(folder, 1);
@@ -82,7 +83,7 @@ test('truncation at any byte yields exactly the complete blocks', () => {
   expect(verify(folder)).toMatchObject({ condition: 'damaged', blocks: 0, purpose: undefined });
 });
 
-test('detects every single-bit flip', () => {
+test('detects every single-bit flip', SLOW, () => {
   const folder = newFolder();
   writeBlocks(folder, 4, 1);
   const path = logPath(folder, 1);
@@ -101,7 +102,7 @@ test('detects every single-bit flip', () => {
     );
     bytes[at] = (bytes[at] ?? 0) ^ (1 << (bit & 7));
   }
-}, 60_000);
+});
 
 test('losing unsynced pages in any order is a torn write, not damage', () => {
   const folder = newFolder();

@@ -70,7 +70,7 @@ function check(rig: Rig, oracle: Oracle): number {
 const countLive = (oracle: Oracle): number =>
   [...oracle.values()].filter((value) => value !== undefined).length;
 
-test('recovers all data if it fits in memory', async () => {
+test('recovers all data if it fits in memory', SLOW, async () => {
   const log = new LogRig({ lanes: 3, fileBytes: 100_000, fsync: 'never' });
   const oracle: Oracle = new Map();
   work(log, oracle, 8000, 600, 200);

@@ -50,7 +50,7 @@ test('keeps a tombstone even if newer values do not fit', async () => {
   expect(rig.get(`key ${VALUES - 1}`)).toHaveLength(1000);
 });
 
-test('sets the eviction watermark just below the recovery cutoff', async () => {
+test('sets the eviction watermark just below the recovery cutoff', SLOW, async () => {
   for (const deleted of [0, 30_000]) {
     const { rig, recovered } = await writeAndRecover(deleted);
     const { tombstone, watermark } = absentMeta(rig, 'gone 7');

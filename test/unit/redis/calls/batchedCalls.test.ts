@@ -15,6 +15,7 @@ import { CLIENT, PEER } from '../../../../src/security/principal.js';
 import { frameOf, set } from '../../../e2e/support/rawSocket.js';
 import { call, CallFixture as Fixture, useAttempts } from '../../../support/callFixture.js';
 import { withLimits } from '../../../support/calls.js';
+import { SLOW } from '../../../support/tier.js';
 
 const RANDOM = /^(spop|srandmember|hrandfield|zrandmember)$/;
 const ROWS = KEYSPACE_COMMANDS.filter(({ name, group, example }) => {
@@ -57,7 +58,7 @@ test.each([false, true])('every example gets the same response, with limits: %s'
   expect(inCore.attempts).toBe(0);
 });
 
-test('a call with any one byte changed gets the same response', async () => {
+test('a call with any one byte changed gets the same response', SLOW, async () => {
   const first = withLimits(call('incr n'), { write: ['n'] });
   const requests = [call('incrby n 2'), withLimits(call('incrby n 2'), { write: ['n'] })];
   const frames = requests.flatMap((request) => {

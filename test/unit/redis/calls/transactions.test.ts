@@ -230,7 +230,7 @@ function compareWithOneArena(count: number): void {
   expect(compared).toBeGreaterThan(100);
 }
 
-test('commands on keys of two arenas reply as in one', () => compareWithOneArena(3));
+test('commands on keys of two arenas reply as in one', SLOW, () => compareWithOneArena(3));
 test('commands on trees of two arenas reply as in one', SLOW, () => compareWithOneArena(600));
 
 test('a transaction that one arena refuses stores nothing in the other', async () => {

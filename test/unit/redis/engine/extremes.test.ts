@@ -6,6 +6,7 @@ import { Driver, nameOf } from '../../../model/support/redisFuzz/driver.js';
 import { bytesOf, type Command, encode } from '../../../model/support/redisFuzz/inputs.js';
 import { pack } from '../../../support/collections.js';
 import { MIB } from '../../../support/rig.js';
+import { SLOW } from '../../../support/tier.js';
 
 const VALUE_BYTES = 2 * MIB;
 const AMPLE_WORK = 2 ** 30;
@@ -35,7 +36,7 @@ describe.each([1, 3])('the engine on %i arenas', (arenas) => {
     }
   });
 
-  test('names a command whose arguments do not fit into the stage', () => {
+  test('names a command whose arguments do not fit into the stage', SLOW, () => {
     const command = ['SADD', 's'].concat(new Array(300_000).fill(''));
     expect(call(['unknown'])).toBe('UNKNOWN');
     expect(call(command)).toBe('STAGE_FULL');

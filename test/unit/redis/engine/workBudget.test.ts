@@ -121,7 +121,7 @@ describe('on a core that counts its steps', SLOW, () => {
   });
 });
 
-it('limits the memory of a command, whatever its budget of work', () => {
+it('limits the memory of a command, whatever its budget of work', SLOW, () => {
   const keyspace = new TestKeyspace(new Rig(), { ...DEFAULT_WORK_LIMITS, maxHeapBytes: 64 * 1024 });
   const members = Array.from({ length: 100_000 }, (_, n) => `${n}`);
   for (let at = 0; at < members.length; at += 10_000)

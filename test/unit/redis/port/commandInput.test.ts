@@ -15,6 +15,7 @@ import {
 import { PipelineHarness } from '../../../support/pipelineHarness.js';
 import { encodeCommand } from '../../../support/respClient.js';
 import { checkProperty } from '../../../support/seed.js';
+import { SLOW } from '../../../support/tier.js';
 import { engineOf } from './support/localNode.js';
 
 const FILE = 'test/unit/redis/port/commandInput.test.ts';
@@ -123,7 +124,7 @@ const message = fc.oneof(
 const messages = fc.array(message, { minLength: 1, maxLength: 4 });
 
 describe('the RESP parser', () => {
-  it('returns the commands of a stream that is split at any byte', () => {
+  it('returns the commands of a stream that is split at any byte', SLOW, () => {
     const property = fc.property(messages, (list) => {
       const commands = list.flatMap((one) => one.commands);
       expectAtEverySplit(list.map(({ text }) => text).join(''), commands);
@@ -131,7 +132,7 @@ describe('the RESP parser', () => {
     checkProperty(FILE, 120, property);
   });
 
-  it('treats a damaged stream in the same way wherever it is split', () => {
+  it('treats a damaged stream in the same way wherever it is split', SLOW, () => {
     const problems = new Set<string>();
     const property = fc.property(
       messages,

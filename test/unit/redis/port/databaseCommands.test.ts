@@ -17,6 +17,7 @@ import { Sweeper } from '../../../../src/store/sweeper.js';
 import { frameOf } from '../../../e2e/support/rawSocket.js';
 import { PipelineHarness } from '../../../support/pipelineHarness.js';
 import { parseFrame, plainValue, type RespFrame } from '../../../support/respClient.js';
+import { SLOW } from '../../../support/tier.js';
 import { firstTopology, member } from '../../cluster/support/clusters.js';
 
 const namesOf = (count: number, length = 0): string[] =>
@@ -102,15 +103,19 @@ describe.each([1, 3])('with %i arenas', (arenas) => {
     },
   );
 
-  test('SCAN lists each key once if the pages alternate between the two threads', async () => {
-    const { send, scanAll, state } = createNode(arenas);
-    send(namesOf(20_000), { value: 'v' });
-    // The plan expires at every other page.
-    const wait = (): void => {
-      state.monotonicMs += 600;
-    };
-    expect(await scanAll('COUNT 100', wait)).toEqual(namesOf(20_000));
-  });
+  test(
+    'SCAN lists each key once if the pages alternate between the two threads',
+    SLOW,
+    async () => {
+      const { send, scanAll, state } = createNode(arenas);
+      send(namesOf(20_000), { value: 'v' });
+      // The plan expires at every other page.
+      const wait = (): void => {
+        state.monotonicMs += 600;
+      };
+      expect(await scanAll('COUNT 100', wait)).toEqual(namesOf(20_000));
+    },
+  );
 
   test('DBSIZE scans only until a clear is swept, and counts expired keys until then', async () => {
     const { send, start, run, timers, lane } = createNode(arenas);

@@ -211,7 +211,7 @@ it.each([false, true])('no example needs a CALL, with peers: %s', async (hasPeer
   expect(submit).toHaveBeenCalledOnce();
 });
 
-it('a pipeline over three arenas replies and counts as in one, without a CALL', async () => {
+it('a pipeline over three arenas replies and counts as in one, without a CALL', SLOW, async () => {
   const examples = examplesOf(String).flatMap(({ fixtures, commands }) => [
     ...commands,
     ...fixtures,
@@ -255,7 +255,7 @@ describe.each<Setup>([{}, { arenas: 3, database: 2, version: 3 }, { hasPeers: tr
         (line) => line.replace(/\bK(?=x?\b)/g, `{${n}}`),
       );
 
-    it('reply and count as in a CALL', async () => {
+    it('reply and count as in a CALL', SLOW, async () => {
       const [direct, called] = [await start(setup), await start({ ...setup, isDirect: false })];
       const submit = vi.spyOn(direct.node.pipeline, 'submit');
       for (const [n, script] of SCRIPTS.entries()) {

@@ -3,6 +3,7 @@ import { DEFAULT_WORK_LIMITS, WorkBudget } from '../../../../src/base/workBudget
 import { replyEnd } from '../../../../src/protocol/resp/replyBounds.js';
 import { type RunScript, scriptRunner } from '../../../support/scripts.js';
 import { TestKeyspace } from '../../../support/testKeyspace.js';
+import { SLOW } from '../../../support/tier.js';
 
 let run: RunScript;
 
@@ -214,7 +215,7 @@ describe('limits', () => {
     expect(run(' '.repeat(2 ** 20 + 1))).toContain('exceeds the size limit');
   });
 
-  it('runs more scripts than it keeps compiled', () => {
+  it('runs more scripts than it keeps compiled', SLOW, () => {
     for (let n = 0; n < 2100; n++) expect(run(`return ${n}`)).toBe(`:${n}\r\n`);
   });
 });

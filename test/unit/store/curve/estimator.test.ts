@@ -215,7 +215,7 @@ describe('HitRatioEstimator', () => {
     expect(ratios).toEqual([near(30), near(66), near(100), near(100)]);
   });
 
-  it('samples fewer keys under load, and more again later', () => {
+  it('samples fewer keys under load, and more again later', SLOW, () => {
     const app = new Application();
     const reads = keysOf('key', 20_000).map((key) => ({ op: OP.GET, key }));
     for (let step = 0; step < 6; step++) {

@@ -16,6 +16,7 @@ import {
 import { DataKeys, KEY_BYTES } from '../../../../../src/persistence/disk/encryption.js';
 import { BLOCK_FILE_HEADER_BYTES } from '../../../../../src/persistence/format/blockFile.js';
 import { tempDir } from '../../../../support/tempDir.js';
+import { SLOW } from '../../../../support/tier.js';
 
 const LIMITS = { bytes: 1000, ageMs: 10_000 };
 const [OLD, FRESH] = [1, 2].map((byte) => new Uint8Array(KEY_BYTES).fill(byte)) as [
@@ -163,7 +164,7 @@ describe.each(KINDS)('hint file (%s)', (_, device) => {
     expect(new Run(1_000_002, device).corruptBytes).toBe(0);
   });
 
-  test('is compacted when most entries are obsolete', () => {
+  test('is compacted when most entries are obsolete', SLOW, () => {
     const run = new Run(1_000_000, device);
     for (let n = 1; n <= 12_000; n++) {
       run.keep('b', 'x', n, 500);
