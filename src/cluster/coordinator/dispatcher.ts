@@ -130,7 +130,10 @@ export class Dispatcher {
     });
     this.#forwarding = new Forwarding({
       ...deps,
-      respond: (request, response) => this.#respond(request, response),
+      respond: (request, response) => {
+        this.#orders.get(request.session)?.markRemote(request);
+        this.#respond(request, response);
+      },
       reject: (request, status) => this.#reject(request, status),
       retry: (request) => this.#awaitHandover(request),
       runLocally: (request) => {
@@ -190,6 +193,7 @@ export class Dispatcher {
       request.state = 'queued';
       order.enqueueFirst(request);
     }
+    order.markRemote(claim);
     order.release(claim);
     this.#removeIfIdle(session, order);
   }
@@ -240,6 +244,9 @@ export class Dispatcher {
       this.#finish(request);
       return false;
     }
+    // A check made in the queue cannot have seen that write, and fetching its result may fail.
+    if (request.followsRemoteWrite) request.versionCheck = 'due';
+    request.followsRemoteWrite = false;
     if (request.versionCheck === 'failed') return this.#reject(request, STATUS.UNAVAILABLE);
     if (nowMs >= request.deadlineMs) return this.#reject(request, STATUS.TIMEOUT);
     return this.#dispatch(request);

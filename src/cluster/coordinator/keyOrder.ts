@@ -15,6 +15,8 @@ export interface KeyClaim {
 export interface OrderedRequest<T> extends KeyClaim {
   /** The next request that waits for the same key. Only `KeyOrder` uses it. */
   next: T | undefined;
+  /** While it was queued, another node executed an earlier write. Set when it gets the key. */
+  followsRemoteWrite: boolean;
 }
 
 interface KeyLock<T> {
@@ -22,6 +24,8 @@ interface KeyLock<T> {
   hasWriter: boolean;
   first: T | undefined;
   last: T | undefined;
+  /** The last request that was queued when another node executed a write of this key. */
+  lastBehindRemote: T | undefined;
   /** Set while waiting requests are being started, which can release the lock again at once. */
   isStarting: boolean;
 }
@@ -85,6 +89,12 @@ export class KeyOrder<T extends OrderedRequest<T>> {
     lock.last ??= request;
   }
 
+  /** Records that another node has executed a request that still holds its key. */
+  markRemote(request: KeyClaim): void {
+    const lock = this.#lockOf(request);
+    if (!request.isRead) lock.lastBehindRemote = lock.last;
+  }
+
   /** Releases a request's key, and starts the requests that can now run. */
   release(request: KeyClaim): void {
     const lock = this.#lockOf(request);
@@ -96,6 +106,8 @@ export class KeyOrder<T extends OrderedRequest<T>> {
       lock.first = next.next;
       if (lock.first === undefined) lock.last = undefined;
       next.next = undefined;
+      next.followsRemoteWrite = lock.lastBehindRemote !== undefined;
+      if (next === lock.lastBehindRemote) lock.lastBehindRemote = undefined;
       this.acquire(next);
       this.#start(next);
     }
@@ -106,7 +118,14 @@ export class KeyOrder<T extends OrderedRequest<T>> {
   #lockOf({ keyHash }: KeyClaim): KeyLock<T> {
     let lock = this.#locks.get(keyHash);
     if (lock === undefined) {
-      lock = { readers: 0, hasWriter: false, first: undefined, last: undefined, isStarting: false };
+      lock = {
+        readers: 0,
+        hasWriter: false,
+        first: undefined,
+        last: undefined,
+        lastBehindRemote: undefined,
+        isStarting: false,
+      };
       this.#locks.set(keyHash, lock);
     }
     return lock;

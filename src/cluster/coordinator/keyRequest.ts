@@ -81,6 +81,7 @@ export class KeyRequest implements OrderedRequest<KeyRequest> {
   /** `queued`: behind earlier requests for its key. `waiting`: for other nodes or for time. */
   state: 'new' | 'queued' | 'waiting' | 'finished' = 'new';
   next: KeyRequest | undefined;
+  followsRemoteWrite = false;
   /** The request's share of the memory budget. Set once it is `queued` or `waiting`. */
   reservation: MemoryReservation | undefined;
   /** The cached result of `OwnerSets.ofRequest`, valid until the topology changes. */

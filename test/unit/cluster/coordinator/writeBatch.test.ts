@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { expect, test, vi } from 'vitest';
 import { RequestReader } from '../../../../src/protocol/requestReader.js';
 import { LEVEL_ALL, LEVEL_ONE, LEVEL_QUORUM } from '../../../../src/protocol/wire.js';
-import { encodeFrame, OP, type Request, STATUS } from '../../../support/wire.js';
+import { encodeFrame, FLAG, OP, type Request, STATUS } from '../../../support/wire.js';
 import { firstTopology, member } from '../support/clusters.js';
 import { LinkedPipelines } from '../support/linkedPipelines.js';
 
@@ -92,6 +92,34 @@ test('a write that has timed out is not executed with its neighbors', () => {
   rig.send([{ op: OP.GET, key: 'k1' }]);
   rig.run();
   expect(rig.takeResults()).toEqual([NOT_FOUND]);
+});
+
+test.each([
+  ['DELETE', { op: OP.DELETE }, OK],
+  ['SET', { op: OP.SET, value: 'v', flags: FLAG.RETURN_OLD }, '1'],
+])('a %s finds the forwarded write before it, whose result was not fetched', (_, write, result) => {
+  const rig = new Rig();
+  const { view, forwarder } = rig.node('a');
+  const key = [...'klmnopqrstuvwxyz'].find((it) => view.masterOf(Buffer.from(it))?.id === 'b');
+  const { progress } = rig.node('b');
+  const row = progress.allocateRow('c') ?? -1;
+  progress.setConnected(row, true);
+  progress.advance(row, 0, FEED_BYTES);
+  rig.acknowledge('bc');
+  // Nothing replicates here, so c must not be part of a quorum.
+  rig.node('c').stalled = [];
+  const send = forwarder.request.bind(forwarder);
+  const spy = vi.spyOn(forwarder, 'request').mockImplementation((peer, bytes, untilMs, done) => {
+    const reader = new RequestReader(bytes);
+    // The request after the INCR fetches its result.
+    if (reader.next() && reader.opcode === OP.INCR)
+      spy.mockImplementationOnce((...[, , , fail]) => rig.timers.soon(() => fail(undefined)));
+    // The delay lets the second write's first version check finish before the INCR runs.
+    rig.timers.after(500, () => send(peer, bytes, untilMs, done));
+  });
+  rig.send([{ op: OP.INCR }, write].map((it) => ({ ...it, key: `${key}`, level: LEVEL_QUORUM })));
+  rig.run(4000);
+  expect(rig.takeResults().at(1)).toBe(result);
 });
 
 test('a frame with repeated keys gives the results of level one', () => {
