@@ -443,7 +443,7 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
   'dead-master-resumes': {
     scenario: 'handover',
     file: 'src/cluster/rebalance/masterHandover.js',
-    find: 'this.#declaredDead.set(id, view.generation);',
+    find: 'this.#declaredDead.set(id, { generation, isShared });',
     replace: ';',
     description: 'a node that was declared dead returns as master without catching up',
   },

@@ -92,14 +92,21 @@ interface StepDown {
   readonly done: () => void;
 }
 
+interface Declaration {
+  /** The generation in which the member was declared dead. */
+  readonly generation: number;
+  /** A majority has taken it for down too, so its keys have had other masters. */
+  isShared: boolean;
+}
+
 export class MasterHandover {
   readonly #deps: MasterHandoverDeps;
   #rpc: Rpc | undefined;
   #hasCaughtUp = (): boolean => false;
   /** This node's own, and those that the live peers have reported. */
   readonly #ranks = new Map<string, number>();
-  /** The members that have yet to be told, and the generation in which they were declared dead. */
-  readonly #declaredDead = new Map<string, number>();
+  /** The members that have yet to be told that they were declared dead. */
+  readonly #declaredDead = new Map<string, Declaration>();
   /** The topology and the live peers of the current generation. */
   #topology: Topology | undefined;
   #peers: readonly string[] = [];
@@ -151,18 +158,20 @@ export class MasterHandover {
   /** Starts a new generation if the view or a rank has changed. This node's own is not watched. */
   refresh(force = false): void {
     const { view, progress, clock, catchUpGate } = this.#deps;
-    const { topology, self } = view;
+    const { topology, self, generation } = view;
     if (topology === undefined) return;
     const ids = membersOf(topology).map(({ id }) => id);
     const peers = ids.filter((id) => id !== self && view.isAlive(id));
     for (const id of this.#peers.filter((it) => !peers.includes(it))) {
       this.#ranks.delete(id);
       // With primaries, its demotion makes it catch up.
-      if (!view.hasPrimaries) this.#declaredDead.set(id, view.generation);
+      if (view.hasPrimaries) continue;
+      const isShared = this.#declaredDead.get(id)?.isShared ?? false;
+      this.#declaredDead.set(id, { generation, isShared });
     }
     // The declarations of a minority took no keys from the others.
-    for (const id of this.#declaredDead.keys())
-      if (view.isInMinority || !view.memberOf(id)) this.#declaredDead.delete(id);
+    for (const [id, { isShared }] of this.#declaredDead)
+      if ((view.isInMinority && !isShared) || !view.memberOf(id)) this.#declaredDead.delete(id);
     const isReturning = progress.rank === RANK.catchingUp && catchUpGate.isReturning;
     const rank = isReturning ? RANK.returning : progress.rank;
     this.#ranks.set(self, Math.max(rank, this.#isStopping ? RANK.stopping : 0));
@@ -222,7 +231,8 @@ export class MasterHandover {
       this.#polling.delete(id);
       const status = this.#receive(id, body);
       if (status === undefined) return;
-      if (generation > (this.#declaredDead.get(id) ?? generation)) this.#declaredDead.delete(id);
+      if (generation > (this.#declaredDead.get(id)?.generation ?? generation))
+        this.#declaredDead.delete(id);
       this.#record(id, status);
       if (generation === view.generation) this.#onResponse(id, status);
     });
@@ -236,7 +246,20 @@ export class MasterHandover {
     if (!hasTopology || peerRank !== view.rankOf(view.self) || !(flags & FLAG.applied)) return;
     // Until a peer knows of a death, its requests may reach that node and overwrite newer values.
     this.#agreed.set(id, down === this.#down ? flags : flags & ~FLAG.delivered);
+    this.#markSharedDeclarations();
     this.#advance();
+  }
+
+  /**
+   * A member that was cut off returns with false reports of deaths, which can put this node in a
+   * minority for a moment. It must not then forget that the member has old values.
+   */
+  #markSharedDeclarations(): void {
+    if (this.#declaredDead.size === 0) return;
+    const { view } = this.#deps;
+    const agreeing = 1 + this.#peers.filter((id) => this.hasWritesOf(id)).length;
+    if (2 * agreeing <= membersOf(view.topology).length) return;
+    for (const [id, declaration] of this.#declaredDead) declaration.isShared ||= !view.isAlive(id);
   }
 
   /** Whether a member agrees with this node's view, and has delivered its earlier writes. */
