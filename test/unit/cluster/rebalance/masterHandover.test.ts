@@ -181,6 +181,19 @@ describe('when the master is declared dead', () => {
     expect(run(200)).toEqual(['b', 'a']);
   });
 
+  test('it is still told after its peers were in a minority for a moment', () => {
+    const { a, b, c, cuts, run } = rig();
+    cuts.add('ab').add('ac');
+    for (const { view } of [b, c]) view.setDown(['a']);
+    run(1_000);
+    for (const down of [['a', 'c'], []]) b.view.setDown(down);
+    for (const down of [['a', 'b'], []]) c.view.setDown(down);
+    cuts.clear();
+    run(2_000);
+    const catchingUp = [a, b, c].map(({ progress }) => progress.replicaState.isCatchingUp);
+    expect(catchingUp).toEqual([true, false, false]);
+  });
+
   test('its own declarations in the minority make no other node catch up', () => {
     const { a, b, c, run } = rig();
     for (const down of [['b'], ['b', 'c'], ['c'], []]) a.view.setDown(down);
