@@ -142,8 +142,10 @@ class Search {
       this.#observed.set(item.version, [...(this.#observed.get(item.version) ?? []), item]);
     }
     const mentions = [...items, ...operations.flatMap(({ input }) => conditionsOf(input))];
-    this.#versions = [...new Set(mentions.flatMap(({ version }) => version ?? []))];
-    this.#versions.sort((a, b) => Number(BigInt(a) - BigInt(b)));
+    const versions = new Set(mentions.flatMap(({ version }) => version ?? []));
+    // A condition may name it, but versions start at 1.
+    versions.delete('0');
+    this.#versions = [...versions].sort((a, b) => Number(BigInt(a) - BigInt(b)));
     this.#ranks = new Map(this.#versions.map((version, rank) => [version, rank]));
 
     const values = new Set(mentions.map(({ value }) => value));

@@ -114,6 +114,10 @@ const BAD: Record<string, Row[]> = {
     [2, 5, { op: 'set', key: 'a', value: 'y', ifVersion: '10' }, stored(20)],
     [2, 5, { op: 'set', key: 'a', value: 'z', ifVersion: '10' }, stored(30)],
   ],
+  'a condition on version 0, which no write has, that succeeds': [
+    [0, 1, set('x'), 'unknown'],
+    [2, 3, { op: 'set', key: 'a', value: 'y', ifVersion: '0' }, stored(20)],
+  ],
   'ifAbsent on a key that exists': [
     WRITE,
     [2, 3, { op: 'set', key: 'a', value: 'y', ifAbsent: true }, stored(20)],
