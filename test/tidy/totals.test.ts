@@ -66,7 +66,8 @@ describe('the CI totals', () => {
       `  afterAll(() => { throw new Error('left something behind'); });`,
       `  it('is fine, too', () => {});`,
       '});',
-      `it('hangs', () => new Promise(() => {}), 600_000);`,
+      // Vitest 4.1 may hold results back until the next event. An annotation sends them at once.
+      `it('hangs', ({ annotate }) => annotate('sent').then(() => new Promise(() => {})), 600_000);`,
     ];
     writeFileSync(join(folder, 'some.test.js'), tests.join('\n'));
     await run((results) => results.includes('left something'));
