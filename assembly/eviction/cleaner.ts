@@ -32,7 +32,7 @@ import {
 import { usesSampling } from "../base/policyKind";
 import {
   CURSOR_COMPACT_MAIN, CURSOR_COMPACT_SMALL, CURSOR_COMPACT_STUB, CURSOR_LEAF, CURSOR_MAIN,
-  minFreeSegments, pagedBytesMax, sealLane, survivorReserve, takeAllocated,
+  minFreeSegments, pagedBytesMax, sealCursor, sealLane, survivorReserve, takeAllocated,
 } from "../memory/allocator";
 import { pin } from "../memory/epoch";
 import {
@@ -48,7 +48,7 @@ import {
   retireSegment, sealSegment, segmentBase, segmentDead, segmentHeader, segmentUsed, segmentWord,
   swapWord, takeWouldGrow, wordOf, wordPool, wordStamp, wordState,
 } from "../memory/segment";
-import { countResident } from "../memory/stub";
+import { countResident, tierIsFull, tierTrimBytes } from "../memory/stub";
 import { isTree } from "../memory/treeNode";
 import { removeDead, removeEntry } from "../table/entry";
 import { relocateItem } from "../table/relocate";
@@ -71,8 +71,8 @@ import { NODES_ANY, NODES_DUE, NODES_FRAGMENTED, cleanNodes, findNodeVictim } fr
 import { sweepIncrementally } from "./sweep";
 import { isProtected, refreshTombstoneProtection } from "./tombstoneProtection";
 import {
-  MODE_COMPACT, MODE_POLICY, deadBytesNeeded, hasManyDeadSegments, isNextVictimDead, nextVictim,
-  recordEvicted, selectNodes, victimMode,
+  MODE_COMPACT, MODE_POLICY, MODE_TRIM, deadBytesNeeded, hasManyDeadSegments, isNextVictimDead,
+  nextVictim, recordEvicted, selectNodes, victimMode,
 } from "./victimSelection";
 
 const CLEANER_NEXT: u32 = 4;
@@ -360,8 +360,12 @@ function cleanBatch(limit: u32): u32 {
 
 function finishSegment(header: u32): void {
   const mode = load<u32>(cleanerState(), CLEANER_MODE);
-  if (mode != MODE_COMPACT) {
-    keptAlmostAll = load<u32>(cleanerState(), CLEANER_KEPT) > segmentBytes / 8 * 7;
+  const kept = load<u32>(cleanerState(), CLEANER_KEPT);
+  if (mode == MODE_TRIM) {
+    // The kept stubs are the oldest, so the next trim of any lane must find them.
+    if (kept != 0) sealCursor(CURSOR_COMPACT_STUB);
+  } else if (mode != MODE_COMPACT) {
+    keptAlmostAll = kept > segmentBytes / 8 * 7;
   }
   // Quotas may protect every item, and leave only the dead space between nodes.
   if (mode == MODE_POLICY && isWriteWaiting && evictedBytes == 0 && itemsMax == 0) {
@@ -386,7 +390,13 @@ function cleanItem(item: u32, hash: u64, pool: u32): void {
     removeDead(at, entry, hash);
     return;
   }
-  if (load<u32>(cleanerState(), CLEANER_MODE) == MODE_COMPACT) {
+  const mode = load<u32>(cleanerState(), CLEANER_MODE);
+  const isKeptStub = mode == MODE_TRIM && !tierIsFull(tierTrimBytes());
+  if (isKeptStub) {
+    const kept = load<u32>(cleanerState(), CLEANER_KEPT) + itemBytes(item);
+    store<u32>(cleanerState(), kept, CLEANER_KEPT);
+  }
+  if (mode == MODE_COMPACT || isKeptStub) {
     compactItem(item, hash, at, entry, pool);
   } else if (isExpiryTombstone(item)) {
     removeEntry(at, entry, hash, itemVersion(item));

@@ -21,14 +21,14 @@ import {
 } from "../base/layout";
 import { POLICY_SIEVE, usesSampling } from "../base/policyKind";
 import {
-  CURSOR_COMPACT_MAIN, CURSOR_MAIN, CURSOR_STUB, hasTrees, sealCursor,
+  CURSOR_COMPACT_MAIN, CURSOR_COMPACT_STUB, CURSOR_MAIN, CURSOR_STUB, hasTrees, sealCursor,
 } from "../memory/allocator";
 import { pooledPageBytes } from "../memory/pages";
 import {
   POOL_MAIN, POOL_SMALL, POOL_STUB, SEGMENT_ACTIVE, SEGMENT_EXPIRES_BY, SEGMENT_SEALED, isNodePool,
   segmentDead, segmentHeader, segmentUsed, segmentWord, setPressure, wordPool, wordStamp, wordState,
 } from "../memory/segment";
-import { STUB_SHARE_PERCENT, tierIsFull } from "../memory/stub";
+import { STUB_SHARE_PERCENT, sealStubsEarly, tierIsFull } from "../memory/stub";
 import { nowMs } from "../memory/version";
 import { SMALL_SHARE_PERCENT, setCorrelatedPeriod } from "../policy/s3fifo";
 import { setSieveAtHead, sieveHasPassed, sieveLimit, sieveOrder } from "../policy/sieve";
@@ -38,6 +38,11 @@ export const MODE_POLICY: u32 = 0;
 export const MODE_COMPACT: u32 = 1;
 /** The segment has no live items, so cleaning it does not advance the policy's queue. */
 export const MODE_DEAD: u32 = 2;
+/**
+ * Drops stubs until the tier has room, and keeps the rest. With large values, one segment of stubs
+ * can reference the whole tier.
+ */
+export const MODE_TRIM: u32 = 3;
 
 export const VICTIMS: u32 = 4;
 export const VICTIM_BYTES: u32 = 24;
@@ -60,6 +65,8 @@ const DEAD_PERCENT_TARGET: u32 = 14;
 const KEY_MAX: u64 = u64.MAX_VALUE - 1;
 /** A scan selects at most 1/n of all segments. */
 const SEGMENTS_PER_VICTIM: u32 = 64;
+/** Sealing early wastes memory, so it stops when stubs have 1/n of all segments. */
+const EARLY_SEAL_SHARE: u32 = 32;
 
 /** The remaining victims of the last scan, and their cleaning mode. */
 let next: u32 = 0;
@@ -213,12 +220,7 @@ function choose(evicting: bool): bool {
     return true;
   }
   if (!evicting) setPressure(true);
-  const tooManyStubs = stubSegments * 100 > segments * STUB_SHARE_PERCENT || tierIsFull();
-  if (tooManyStubs && selectFrom(LIST_STUB, MODE_POLICY, KEY_MAX)) {
-    // One segment may be enough, since small stubs reference a lot of disk data.
-    end = next + VICTIM_BYTES;
-    return true;
-  }
+  if (tierMinBytes != 0 && selectExcessStubs()) return true;
   if (usesSampling()) {
     deadBytesNeeded = max<u64>(percent * DEAD_PERCENT_TARGET, deadBytes + segmentBytes) - deadBytes;
     return false;
@@ -230,6 +232,20 @@ function choose(evicting: bool): bool {
     if (selectItemSegments()) return true;
   }
   return selectFrom(LIST_STUB, MODE_POLICY, KEY_MAX);
+}
+
+/** Selects the oldest stub segment if stubs exceed their share of memory, or the tier's limit. */
+function selectExcessStubs(): bool {
+  if (stubSegments <= segments / EARLY_SEAL_SHARE) sealStubsEarly();
+  const isOverShare = stubSegments * 100 > segments * STUB_SHARE_PERCENT;
+  if (!isOverShare && !tierIsFull()) return false;
+  while (!selectFrom(LIST_STUB, isOverShare ? MODE_POLICY : MODE_TRIM, KEY_MAX)) {
+    if (!sealCursor(CURSOR_COMPACT_STUB) && !sealCursor(CURSOR_STUB)) return false;
+    scanSegments();
+  }
+  // One segment may be enough, since small stubs reference a lot of disk data.
+  end = next + VICTIM_BYTES;
+  return true;
 }
 
 /**

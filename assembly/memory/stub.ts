@@ -31,7 +31,7 @@ import {
   count, countBy, countItems, countNet,
 } from "../base/counters";
 import { RECORD_HEADER_BYTES, tierMib, tierMinBytes } from "../base/layout";
-import { CURSOR_STUB, allocate, commitItem } from "./allocator";
+import { CURSOR_STUB, allocate, commitItem, sealCursor } from "./allocator";
 import {
   ITEM_LOCATED, ITEM_PAGED, STATE_LIVE, STATE_PENDING, expiryFrom, itemBytesFor, itemFlags,
   itemInlineAt, itemInlineLength, itemKeyAt, itemKeyLength, writeItemHeader,
@@ -45,6 +45,11 @@ export const LOCATION_FILE_SHIFT: u64 = 32;
 export const LOCATION_BLOCK_SHIFT: u64 = 3;
 /** Stubs may take this share of all segments. */
 export const STUB_SHARE_PERCENT: u32 = 60;
+/** A full tier drops at most about 1/n of its bytes at once. */
+const TRIM_SHARE: u64 = 16;
+
+/** The disk bytes for which this lane has built stubs since it last sealed them early. */
+let builtBytes: u64 = 0;
 
 @inline
 export function isStub(item: u32): bool {
@@ -109,10 +114,27 @@ export function countResident(): u64 {
   return tierMinBytes == 0 ? items : items - min<u64>(items, countStubs());
 }
 
-/** Whether stubs reference more disk data than the tier's limit. */
-export function tierIsFull(): bool {
+/** Whether stubs reference more disk data than the tier's limit, less `margin` bytes. */
+export function tierIsFull(margin: u64 = 0): bool {
   if (tierMib == 0) return false;
-  return countNet(COUNTER_STUB_BYTES_ADDED, COUNTER_STUB_BYTES_REMOVED) > u64(tierMib) << 20;
+  const bytes = countNet(COUNTER_STUB_BYTES_ADDED, COUNTER_STUB_BYTES_REMOVED);
+  return bytes + margin > u64(tierMib) << 20;
+}
+
+/** A full tier is trimmed to at most this many bytes below its limit. */
+@inline
+export function tierTrimBytes(): u64 {
+  return (u64(tierMib) << 20) / TRIM_SHARE;
+}
+
+/**
+ * Seals this lane's segment of stubs once it has built stubs for a trim's worth of values. The lane
+ * may become idle, and other lanes cannot drop stubs from an active segment.
+ */
+export function sealStubsEarly(): void {
+  if (tierMib == 0 || builtBytes < tierTrimBytes()) return;
+  builtBytes = 0;
+  sealCursor(CURSOR_STUB);
 }
 
 /** Builds a stub; returns 0 if no memory is available now. Pass `pending` for `insertItem`. */
@@ -129,5 +151,6 @@ export function buildStub(
   store<u32>(itemInlineAt(stub), length);
   setLocation(stub, location);
   commitItem(CURSOR_STUB, expiryFrom(version, lifetime));
+  builtBytes += stubRecordBytes(stub);
   return stub;
 }

@@ -64,6 +64,7 @@ function dataDirBytes(): number {
 
 interface TierStats {
   readonly items: number;
+  readonly bytes: number;
   readonly hits: number;
   readonly lost: number;
   readonly promoted: number;
@@ -242,6 +243,27 @@ describe('the disk tier', () => {
       expect(await count(client, KEYS / 2 - last, KEYS / 2, 2)).toBeGreaterThan(last * 0.9);
     });
     expect(peakBytes).toBeLessThan(2 * (sizeBytes + 2.5 * memoryBytes));
+  });
+
+  it('stays full and within its size with large values, also after a restart', async () => {
+    const limitBytes = 0.6 * 128 * 2 ** 20;
+    const value = Buffer.alloc(500_000);
+    const shares: number[] = [];
+    for (const count of [400, 150]) {
+      await start('--tier', 'ssd:128mb', '--threads', '2');
+      await withClient(async (client) => {
+        for (let n = 0; n < count; n++) {
+          await client.set(`key ${shares.length}`, value);
+          let now = await stats();
+          while (now.log.records <= n) now = await stats();
+          shares.push(now.tier.bytes / limitBytes);
+        }
+      });
+      await server.stop();
+    }
+    // A restart recovers dropped values that are still in the log, until eviction resumes.
+    expect(Math.max(...shares.slice(0, 400), ...shares.slice(470))).toBeLessThan(1.25);
+    expect(Math.min(...shares.slice(300))).toBeGreaterThan(0.75);
   });
 
   it('requires a data directory', async () => {

@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { POLICIES, type Policy } from '../../../src/config/config.js';
 import { LocationFrame } from '../../../src/persistence/tier/locationFrame.js';
 import * as pendingReads from '../../../src/store/pendingReads.js';
@@ -180,12 +180,47 @@ describeBuilds('a tier', (open) => {
     for (let n = 0; n < 16_000; n++) rig.set(`key ${n}`, valueFor(n));
     const { tier: counts } = rig.store.stats();
     expect(counts.demoted).toBeGreaterThan(8000);
-    // The limit may be exceeded by the values of one segment of stubs.
     expect(counts.bytes).toBeLessThan(2.5 * MIB);
     expect(counts.bytes).toBeGreaterThan(1.2 * MIB);
     rig.disk = undefined;
     const meta = { op: OP.GET, flags: FLAG.NO_VALUE };
     expect(rig.call({ ...meta, key: 'key 9' }).status).toBe(STATUS.NOT_FOUND);
+  });
+
+  // One segment has room for the stubs of more of these values than the whole tier.
+  describe.each([30_000, 250_000])('that is full of values of %i bytes', SLOW, (length) => {
+    const bytes = 32 * MIB;
+    const capacity = Math.floor(bytes / length);
+    const value = new Uint8Array(length);
+
+    function openLanes(policy: Policy, memoryBytes: number): Rig[] {
+      const sizes = { memoryBytes, maxValueBytes: length, segmentBytes: 65_536, feedBytes: MIB };
+      const rig = open({ ...sizes, policy, lanes: 3, tier: { ...tier, bytes } });
+      rig.store.publish(true);
+      rig.disk = new Disk(tier.minValueBytes);
+      return [rig, rig.onLane(1), rig.onLane(2)];
+    }
+
+    const policies = byTier<readonly Policy[]>({ ci: ['s3fifo', 'lru'], nightly: POLICIES });
+    const cases = policies.flatMap((policy) => [1, 3].map((writers) => ({ policy, writers })));
+    test.each(cases)('stays near its limit: %o', ({ policy, writers }) => {
+      const rigs = openLanes(policy, 12 * MIB);
+      const shares = Array.from({ length: 4 * capacity }, (_, n) => {
+        const rig = rigs[n % writers] as Rig;
+        rig.set(`key ${n}`, value);
+        return rig.store.stats().tier.bytes / bytes;
+      });
+      expect(Math.max(...shares)).toBeLessThan(1.15);
+      expect(Math.min(...shares.slice(2 * capacity))).toBeGreaterThan(0.9);
+    });
+
+    test('drops the oldest, although the thread that evicted them is idle', () => {
+      const [first, second] = openLanes('fifo', 32 * MIB) as [Rig, Rig];
+      let written = 0;
+      while (first.store.stats().tier.bytes < 0.9 * bytes) first.set(`old ${written++}`, value);
+      for (let n = 0; n < 3 * capacity; n++) second.set(`new ${n}`, value);
+      expect(second.scan('old').length).toBeLessThan(capacity / 4);
+    });
   });
 
   const item = { key: Buffer.from('key'), version: VERSION };
