@@ -76,7 +76,8 @@ export interface CoreFunctions {
   openGate(lane: number): void;
   /** `onlyPersistent` is 0 or 1. */
   databaseBytes(database: number, onlyPersistent: number): number;
-  collectGauges(): number;
+  /** Updates the `GAUGE_` globals of this instance, which `constant` reads. */
+  collectGauges(): void;
   countersAt(lane: number): number;
   /** The version a CLEAR would get now, as a signed 64-bit integer. */
   versionOfClear(retries: number): bigint;
