@@ -12,9 +12,8 @@ import { H_CLEAR_COUNT } from "../base/layout";
 import { FLAG_VERSION, RESPONSE_VERSION, STATUS_EXISTS, STATUS_OK } from "../base/wire";
 import { clearUpTo, latestBesides, targetVersion, versionOfClear } from "../memory/version";
 import { dropRecord, prepareClear, publishRecord, writeClear } from "../table/feed";
-import { DEFERRED, DONE } from "./outcome";
 import { field, has, kind } from "./request";
-import { respond, respondStatus } from "./response";
+import { DEFERRED, DONE, respond, respondStatus } from "./response";
 
 export function clear(): u32 {
   if (!prepareClear()) return DEFERRED;
@@ -25,8 +24,7 @@ export function clear(): u32 {
     if (clearUpTo(kind(), version)) break;
   }
   finishClear();
-  respondStatus(STATUS_OK);
-  return DONE;
+  return respondStatus(STATUS_OK);
 }
 
 function mergeClear(version: u64): u32 {

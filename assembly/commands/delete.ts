@@ -3,7 +3,7 @@ import {
   COUNTER_DELETE_ERROR, COUNTER_DELETE_MISS, COUNTER_DELETE_OK, count,
 } from "../base/counters";
 import {
-  FLAG_IF_PRESENT, FLAG_RETURN_OLD, FLAG_WITH_META, STATUS_NOT_FOUND, STATUS_OK,
+  FLAG_IF_PRESENT, FLAG_RETURN_OLD, FLAG_WITH_META, STATUS_NOT_FOUND, STATUS_OK, STATUS_WRONG_TYPE,
 } from "../base/wire";
 import { ITEM_TOMBSTONE, itemFlags, itemKeyAt, itemKeyLength, markUnlinked } from "../memory/item";
 import { TOMBSTONE_GRACE_MS, isLease } from "../memory/itemStatus";
@@ -14,12 +14,11 @@ import { EVENTS_GENERIC, notifyWrite } from "../table/events";
 import {
   dropRecord, isFeedEnabled, isReplicating, prepareRemoval, publishRecord,
 } from "../table/feed";
-import { checkConditions, rejectWrongType, returnsWrongType } from "./condition";
+import { checkConditions, returnsWrongType } from "./condition";
 import { abortInserts } from "./insert";
-import { DEFERRED, DONE } from "./outcome";
 import { awaitValue } from "./pendingReads";
 import { has, keyAt, keyLength } from "./request";
-import { respondStatus, respondWrite } from "./response";
+import { DEFERRED, finishWith, respondWrite } from "./response";
 import {
   CONFLICT, NO_MEMORY, WRITTEN, beginWrite, current, entryAt, entryWord, lookUp, nextVersion,
   present, write,
@@ -37,25 +36,22 @@ export function remove(hash: u64): u32 {
   while (true) {
     lookUp(hash, keyAt, keyLength);
     const old = current;
-    if (returnsWrongType(old)) return rejectWrongType(COUNTER_DELETE_ERROR);
+    if (returnsWrongType(old)) return finishWith(COUNTER_DELETE_ERROR, STATUS_WRONG_TYPE);
     if (old != 0 && has(FLAG_RETURN_OLD) && isStub(old)) return awaitValue(old);
     // Without peers, a delete that names a version also ends a lease, and a logged value.
     const isAbsent = old == 0 && !isReplicating() && !has(FLAG_IF_PRESENT);
     const status = isAbsent ? STATUS_OK : checkConditions(old);
     if (status != STATUS_OK) {
       count(COUNTER_DELETE_MISS);
-      if (old == 0) respondStatus(status);
-      else respondWrite(status, old, true, has(FLAG_RETURN_OLD) ? old : 0);
-      return DONE;
+      return respondWrite(status, old, true, has(FLAG_RETURN_OLD) ? old : 0);
     }
     const result = removeKey(hash, keyAt, keyLength);
     if (result == NO_MEMORY) return DEFERRED;
     if (result != WRITTEN) continue;
-    count(old == 0 ? COUNTER_DELETE_MISS : COUNTER_DELETE_OK);
-    if (old != 0) notifyWrite(EVENTS_GENERIC, "del", keyAt, keyLength);
-    if (old == 0) respondStatus(STATUS_NOT_FOUND);
-    else respondWrite(STATUS_OK, old, has(FLAG_WITH_META), has(FLAG_RETURN_OLD) ? old : 0);
-    return DONE;
+    if (old == 0) return finishWith(COUNTER_DELETE_MISS, STATUS_NOT_FOUND);
+    count(COUNTER_DELETE_OK);
+    notifyWrite(EVENTS_GENERIC, "del", keyAt, keyLength);
+    return respondWrite(STATUS_OK, old, has(FLAG_WITH_META), has(FLAG_RETURN_OLD) ? old : 0);
   }
 }
 

@@ -30,14 +30,13 @@ import { get, readNotice } from "./get";
 import { incr } from "./incr";
 import { fill, lease } from "./lease";
 import { merge } from "./merge";
-import { DONE } from "./outcome";
 import { ping } from "./ping";
 import { purge } from "./purge";
 import {
   deadlineMs, field, flags, has, isExpiryValid, keyAt, keyLength, kind, level, namespace_,
   reservedByte, valueLength,
 } from "./request";
-import { respondStatus } from "./response";
+import { DONE, respondStatus } from "./response";
 import { scan } from "./scan";
 import { set } from "./set";
 import { dropStub, locate, promote } from "./tier";
@@ -306,6 +305,5 @@ function isLocationValid(): bool {
 export function reject(op: u32, status: u32): u32 {
   const command = commandFor(op);
   count(command == COMMAND_NONE ? COUNTER_UNKNOWN : COUNTER_GET_ERROR + command * 3);
-  respondStatus(status);
-  return DONE;
+  return respondStatus(status);
 }

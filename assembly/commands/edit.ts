@@ -15,16 +15,14 @@ import { collectionDigest, openCollection } from "../collection/collection";
 import { operationCount, readOperations } from "../collection/operations";
 import { change } from "./change";
 import { OPENED, REFUSED, openCurrent, statusOfResult } from "./collectionAccess";
-import { rejectWith } from "./condition";
-import { DEFERRED, DONE } from "./outcome";
 import { expiryMs, field, keyAt, keyLength, kind, valueAt, valueLength } from "./request";
-import { respond, scratchAt } from "./response";
+import { DEFERRED, DONE, finishWith, respond, scratchAt } from "./response";
 import { CONFLICT, NO_MEMORY, WRITTEN, beginWrite, current, lookUp, present } from "./write";
 
 /** Applies an edit record, if the key is in the state that it names. */
 export function mergeEdit(hash: u64): u32 {
   if (!readOperations(kind(), valueAt + EDIT_HEADER_BYTES, valueAt + valueLength)) {
-    return rejectWith(COUNTER_MERGE_ERROR, STATUS_BAD_REQUEST);
+    return finishWith(COUNTER_MERGE_ERROR, STATUS_BAD_REQUEST);
   }
   const version = field(FLAG_VERSION);
   beginWrite();
@@ -36,19 +34,19 @@ export function mergeEdit(hash: u64): u32 {
       return respondBehind(version);
     }
     if (version <= max<u64>(stored, clearVersionOf(databaseOf(keyAt, keyLength)))) {
-      return rejectWith(COUNTER_MERGE_MISS, STATUS_EXISTS);
+      return finishWith(COUNTER_MERGE_MISS, STATUS_EXISTS);
     }
     const isPrevious = current != 0 && stored == load<u64>(valueAt, EDIT_PREVIOUS_VERSION)
       && itemKind(current) == kind() && !isStub(current);
     result = isPrevious ? openCurrent(hash) : REFUSED | STATUS_BEHIND;
     if (result == OPENED) result = applyRecord(hash, version);
   }
-  if (result == WRITTEN) return rejectWith(COUNTER_MERGE_OK, STATUS_OK);
+  if (result == WRITTEN) return finishWith(COUNTER_MERGE_OK, STATUS_OK);
   if (result == NO_MEMORY) return DEFERRED;
   const status = statusOfResult(result);
   // The whole value repairs both.
   if (status == STATUS_BEHIND || status == STATUS_CORRUPT) return respondBehind(version);
-  return rejectWith(COUNTER_MERGE_ERROR, status);
+  return finishWith(COUNTER_MERGE_ERROR, status);
 }
 
 function applyRecord(hash: u64, version: u64): u32 {

@@ -17,11 +17,9 @@ import { evictionWatermark } from "../table/evictionWatermark";
 import { entryItem, find, findAtHint, foundAt, foundEntry } from "../table/table";
 import { onHit } from "../policy/policy";
 import { applyUsage } from "../policy/usage";
-import { rejectWrongType } from "./condition";
-import { DONE } from "./outcome";
 import { queueRead } from "./pendingReads";
 import { field, has, keyAt, keyLength, kind } from "./request";
-import { respond, respondMeta, respondStatus, respondValue } from "./response";
+import { DONE, finishWith, respond, respondMeta, respondStatus, respondValue } from "./response";
 
 /**
  * Responds with a key's value. Writes only the policy state. A PEEK is not counted in the
@@ -39,10 +37,10 @@ export function get(hash: u64): u32 {
   if ((!isPeek || isForClient()) && !isStub(item)) onHit(hash, item);
   if (!isPeek) count(COUNTER_GET_OK);
   if (!isPeek || isForClient()) sampleRead(hash, keyAt, keyLength, item);
-  if (has(FLAG_CURSOR) && dependsOnRecord(item)) respondValue(STATUS_OK, item, true);
-  else if (has(FLAG_NO_VALUE)) respondMeta(STATUS_OK, item);
-  else if (isStub(item)) queueRead(item);
-  else respondValue(STATUS_OK, item, has(FLAG_WITH_META));
+  if (has(FLAG_CURSOR) && dependsOnRecord(item)) return respondValue(STATUS_OK, item, true);
+  if (has(FLAG_NO_VALUE)) return respondMeta(STATUS_OK, item);
+  if (!isStub(item)) return respondValue(STATUS_OK, item, has(FLAG_WITH_META));
+  queueRead(item);
   return DONE;
 }
 
@@ -55,8 +53,7 @@ export function readNotice(hash: u64): u32 {
   if (isFound && isAlive(entryItem(foundEntry)) && !isStub(entryItem(foundEntry))) {
     applyUsage(hash, foundAt, foundEntry, u32(field(FLAG_USAGE)));
   }
-  respondStatus(isFound ? STATUS_OK : STATUS_NOT_FOUND);
-  return DONE;
+  return respondStatus(isFound ? STATUS_OK : STATUS_NOT_FOUND);
 }
 
 /**
@@ -75,7 +72,7 @@ function acceptsOther(type: u32): bool {
 
 /** Refusing a tagged entry is not counted as an error: it tells a client to read the tags too. */
 function refuse(type: u32): u32 {
-  if (type != TYPE_TAGGED) return rejectWrongType(COUNTER_GET_ERROR);
+  if (type != TYPE_TAGGED) return finishWith(COUNTER_GET_ERROR, STATUS_WRONG_TYPE);
   respond(STATUS_WRONG_TYPE, 0, TYPE_TAGGED, 0);
   return DONE;
 }
@@ -95,8 +92,7 @@ function miss(hash: u64, item: u32): u32 {
   }
   if (!has(FLAG_PEEK | FLAG_INSPECT)) count(COUNTER_GET_MISS);
   else if (has(FLAG_PEEK) && has(FLAG_WITH_META | FLAG_NO_VALUE)) return respondAbsent(hash, item);
-  respondStatus(STATUS_NOT_FOUND);
-  return DONE;
+  return respondStatus(STATUS_NOT_FOUND);
 }
 
 /**

@@ -10,10 +10,8 @@ import { itemEncoding, itemExpiryMs, itemInlineAt, itemType } from "../memory/it
 import { isPaged, valueLength } from "../memory/itemStatus";
 import { isStub } from "../memory/stub";
 import { EVENTS_GENERIC, EVENTS_STRING, notifyWrite } from "../table/events";
-import { rejectWith } from "./condition";
-import { DEFERRED, DONE } from "./outcome";
 import { expiryMs, field, has, keyAt, keyLength } from "./request";
-import { respondValue } from "./response";
+import { DEFERRED, finishWith, respondValue } from "./response";
 import {
   NO_MEMORY, OVER_QUOTA, WRITTEN, beginWrite, checkFits, current, lookUp, nextVersion, write,
   written,
@@ -28,7 +26,7 @@ export function incr(hash: u64): u32 {
   while (true) {
     lookUp(hash, keyAt, keyLength);
     if (current == 0 && has(FLAG_IF_PRESENT)) {
-      return rejectWith(COUNTER_INCR_MISS, STATUS_NOT_FOUND);
+      return finishWith(COUNTER_INCR_MISS, STATUS_NOT_FOUND);
     }
     if (current != 0 && itemType(current) != 0) return reject(STATUS_WRONG_TYPE);
     if (!readCounter(current)) return reject(STATUS_NOT_A_NUMBER);
@@ -46,8 +44,7 @@ export function incr(hash: u64): u32 {
     count(COUNTER_INCR_OK);
     notifyWrite(EVENTS_STRING, "incrby", keyAt, keyLength);
     if (current == 0 && expiry != 0) notifyWrite(EVENTS_GENERIC, "expire", keyAt, keyLength);
-    respondValue(STATUS_OK, written, has(FLAG_WITH_META));
-    return DONE;
+    return respondValue(STATUS_OK, written, has(FLAG_WITH_META));
   }
 }
 
@@ -68,5 +65,5 @@ function canBeDecimal(item: u32): bool {
 }
 
 function reject(status: u32): u32 {
-  return rejectWith(COUNTER_INCR_ERROR, status);
+  return finishWith(COUNTER_INCR_ERROR, status);
 }

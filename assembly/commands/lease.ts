@@ -9,7 +9,7 @@
 import { COUNTER_SET_ERROR, COUNTER_SET_MISS, COUNTER_SET_OK, count } from "../base/counters";
 import {
   FIELD_BYTES, FLAG_IF_PRESENT, FLAG_NO_VALUE, FLAG_TTL, FLAG_VERSION, LEASE_MS_MAX, RESPONSE_TTL,
-  RESPONSE_VERSION, STATUS_EXISTS, STATUS_NOT_FOUND, STATUS_NO_SPACE, STATUS_OK,
+  RESPONSE_VERSION, STATUS_EXISTS, STATUS_NOT_FOUND, STATUS_NO_SPACE, STATUS_OK, STATUS_WRONG_TYPE,
 } from "../base/wire";
 import { ITEM_LOCATED, ITEM_TOMBSTONE, itemExpiryMs, itemType, itemVersion } from "../memory/item";
 import { KIND_LEASE, TOMBSTONE_GRACE_MS, isExpired, isLease } from "../memory/itemStatus";
@@ -17,11 +17,9 @@ import { isStub } from "../memory/stub";
 import { nowMs, versionOfFill } from "../memory/version";
 import { EVENTS_GENERIC, notifyWrite } from "../table/events";
 import { isReplicating } from "../table/feed";
-import { rejectWith, rejectWrongType } from "./condition";
-import { DEFERRED, DONE } from "./outcome";
 import { awaitValue } from "./pendingReads";
 import { expiryMs, field, has, keyAt, keyLength, kind, valueAt, valueLength } from "./request";
-import { respond, respondStatus, respondValue } from "./response";
+import { DEFERRED, DONE, finishWith, respond, respondStatus, respondValue } from "./response";
 import { notifySet } from "./set";
 import {
   NO_MEMORY, OVER_QUOTA, WRITTEN, beginWrite, checkFits, current, lookUp, nextVersion, present,
@@ -35,13 +33,13 @@ import {
  */
 export function lease(hash: u64): u32 {
   const fit = checkFits(keyLength, 0);
-  if (fit != STATUS_OK) return rejectWith(COUNTER_SET_ERROR, fit);
+  if (fit != STATUS_OK) return finishWith(COUNTER_SET_ERROR, fit);
   const leaseMs = min<u64>(field(FLAG_TTL), LEASE_MS_MAX);
   beginWrite();
   while (true) {
     lookUp(hash, keyAt, keyLength);
     if (current != 0 && !isRequestedVersion(current)) return respondCurrent();
-    if (current == 0 && has(FLAG_IF_PRESENT)) return rejectWith(COUNTER_SET_MISS, STATUS_NOT_FOUND);
+    if (current == 0 && has(FLAG_IF_PRESENT)) return finishWith(COUNTER_SET_MISS, STATUS_NOT_FOUND);
     const heldMs = present == 0 ? 0 : remainingMs(present);
     if (heldMs != 0) {
       count(COUNTER_SET_MISS);
@@ -67,7 +65,7 @@ export function lease(hash: u64): u32 {
  */
 export function fill(hash: u64): u32 {
   const fit = checkFits(keyLength, valueLength);
-  if (fit != STATUS_OK) return rejectWith(COUNTER_SET_ERROR, fit);
+  if (fit != STATUS_OK) return finishWith(COUNTER_SET_ERROR, fit);
   const isEmpty = has(FLAG_NO_VALUE);
   const isRenewal = isEmpty && has(FLAG_TTL);
   const flags = isEmpty ? ITEM_TOMBSTONE : ITEM_LOCATED;
@@ -79,19 +77,18 @@ export function fill(hash: u64): u32 {
   while (true) {
     lookUp(hash, keyAt, keyLength);
     if (present == 0 || !isLease(present) || isExpired(present) || !isRequestedVersion(present)) {
-      return rejectWith(COUNTER_SET_MISS, STATUS_NOT_FOUND);
+      return finishWith(COUNTER_SET_MISS, STATUS_NOT_FOUND);
     }
     const result = write(
       hash, keyAt, keyLength, valueAt, valueLength, newKind, flags,
       isRenewal ? itemVersion(present) : versionOfFill(present), expiry,
     );
     if (result == NO_MEMORY) return DEFERRED;
-    if (result == OVER_QUOTA) return rejectWith(COUNTER_SET_ERROR, STATUS_NO_SPACE);
+    if (result == OVER_QUOTA) return finishWith(COUNTER_SET_ERROR, STATUS_NO_SPACE);
     if (result != WRITTEN) continue;
     count(COUNTER_SET_OK);
     if (!isEmpty) notifySet();
-    respondStatus(STATUS_OK);
-    return DONE;
+    return respondStatus(STATUS_OK);
   }
 }
 
@@ -109,11 +106,10 @@ function remainingMs(item: u32): u64 {
 
 function respondCurrent(): u32 {
   const type = itemType(current);
-  if (type != 0 && type != kind()) return rejectWrongType(COUNTER_SET_ERROR);
+  if (type != 0 && type != kind()) return finishWith(COUNTER_SET_ERROR, STATUS_WRONG_TYPE);
   if (isStub(current)) return awaitValue(current);
   count(COUNTER_SET_MISS);
-  respondValue(STATUS_OK, current, true);
-  return DONE;
+  return respondValue(STATUS_OK, current, true);
 }
 
 function respondLease(status: u32, version: u64, leaseMs: u64): u32 {

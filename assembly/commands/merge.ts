@@ -6,7 +6,7 @@
  * The host joins siblings before it merges them. It passes the version of the item that it joined
  * with as CURSOR, 0 for none, and the merge fails if the key has changed since.
  */
-import { COUNTER_MERGE_ERROR, COUNTER_MERGE_MISS, COUNTER_MERGE_OK, count } from "../base/counters";
+import { COUNTER_MERGE_ERROR, COUNTER_MERGE_MISS, COUNTER_MERGE_OK } from "../base/counters";
 import { databaseOf } from "../base/database";
 import {
   FLAG_CURSOR, FLAG_EDIT_RECORD, FLAG_LOCATION, FLAG_NO_VALUE, FLAG_RANK, FLAG_TOMBSTONE,
@@ -23,12 +23,10 @@ import { digestOf, isLargeCollection } from "../memory/packed";
 import { isStub, setLocation, stubLength } from "../memory/stub";
 import { isTree } from "../memory/treeNode";
 import { clearVersionOf, nowMs, recordIssued } from "../memory/version";
-import { rejectWith } from "./condition";
 import { mergeEdit } from "./edit";
-import { DEFERRED, DONE } from "./outcome";
 import { awaitValue } from "./pendingReads";
 import { expiryMs, field, has, keyAt, keyLength, kind, valueAt, valueLength } from "./request";
-import { respondStatus, scratchAt } from "./response";
+import { DEFERRED, finishWith, scratchAt } from "./response";
 import { writeStub } from "./tier";
 import {
   NO_MEMORY, OVER_QUOTA, WRITTEN, beginWrite, checkFits, current, lookUp, present, write, written,
@@ -38,14 +36,14 @@ import {
 export function merge(hash: u64): u32 {
   if (has(FLAG_EDIT_RECORD)) return mergeEdit(hash);
   const fit = checkFits(keyLength, valueLength);
-  if (fit != STATUS_OK) return rejectWith(COUNTER_MERGE_ERROR, fit);
+  if (fit != STATUS_OK) return finishWith(COUNTER_MERGE_ERROR, fit);
   const version = field(FLAG_VERSION);
   const tombstone: u32 = has(FLAG_TOMBSTONE) ? ITEM_TOMBSTONE : 0;
   beginWrite();
   while (true) {
     lookUp(hash, keyAt, keyLength);
     if (has(FLAG_CURSOR) && field(FLAG_CURSOR) != (current == 0 ? 0 : itemVersion(current))) {
-      return rejectWith(COUNTER_MERGE_MISS, STATUS_VERSION_MISMATCH);
+      return finishWith(COUNTER_MERGE_MISS, STATUS_VERSION_MISMATCH);
     }
     if (version <= clearVersionOf(databaseOf(keyAt, keyLength))) return respondSuperseded();
     if (present != 0 && isTieWithStub(version, tombstone, present)) {
@@ -56,11 +54,9 @@ export function merge(hash: u64): u32 {
     recordIssued(version);
     const result = writeMerged(hash, version, tombstone);
     if (result == NO_MEMORY) return DEFERRED;
-    if (result == OVER_QUOTA) return rejectWith(COUNTER_MERGE_ERROR, STATUS_NO_SPACE);
+    if (result == OVER_QUOTA) return finishWith(COUNTER_MERGE_ERROR, STATUS_NO_SPACE);
     if (result != WRITTEN) continue;
-    count(COUNTER_MERGE_OK);
-    respondStatus(STATUS_OK);
-    return DONE;
+    return finishWith(COUNTER_MERGE_OK, STATUS_OK);
   }
 }
 
@@ -93,7 +89,7 @@ function isTieWithStub(version: u64, tombstone: u32, item: u32): bool {
 }
 
 function respondSuperseded(): u32 {
-  return rejectWith(COUNTER_MERGE_MISS, STATUS_EXISTS);
+  return finishWith(COUNTER_MERGE_MISS, STATUS_EXISTS);
 }
 
 /** Whether the request's record wins over `item`. */

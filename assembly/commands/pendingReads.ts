@@ -16,9 +16,8 @@ import { COUNTER_TIER_BLOCKED, COUNTER_TIER_READS, count } from "../base/counter
 import { L_PENDING_READS, laneAt } from "../base/layout";
 import { itemExpiryMs, itemKind, itemVersion } from "../memory/item";
 import { itemLocation, stubLength } from "../memory/stub";
-import { ON_DISK } from "./outcome";
 import { requestAt } from "./request";
-import { currentConnection } from "./response";
+import { ON_DISK, currentConnection } from "./response";
 
 export const PENDING_READS_MAX: u32 = 20;
 /** The list is full once its values total this many bytes. */
@@ -60,16 +59,11 @@ export function queueRead(stub: u32): void {
   append(stub, 0);
 }
 
-/** Queues a read that brings a stub's value back into memory for the current request. */
-export function queueBlockingRead(stub: u32): void {
-  if (pendingReadsFull()) return;
-  count(COUNTER_TIER_BLOCKED);
-  append(stub, 1);
-}
-
 /** Defers the current request until the stub's value is back in memory. */
 export function awaitValue(stub: u32): u32 {
-  queueBlockingRead(stub);
+  if (pendingReadsFull()) return ON_DISK;
+  count(COUNTER_TIER_BLOCKED);
+  append(stub, 1);
   return ON_DISK;
 }
 

@@ -4,9 +4,8 @@ import { itemVersion, markUnlinked } from "../memory/item";
 import { replicatedVersion } from "../memory/itemStatus";
 import { dropEntry } from "../table/entry";
 import { RECORD_PURGE, dropRecord, prepareRemoval, publishRecord } from "../table/feed";
-import { DEFERRED, DONE } from "./outcome";
 import { field, keyAt, keyLength } from "./request";
-import { respondStatus } from "./response";
+import { DEFERRED, respondStatus } from "./response";
 import { entryAt, entryWord, lookUp, present } from "./write";
 
 /**
@@ -19,8 +18,7 @@ export function purge(hash: u64): u32 {
     lookUp(hash, keyAt, keyLength);
     const item = present;
     if (item == 0 || replicatedVersion(item) > field(FLAG_VERSION)) {
-      respondStatus(STATUS_NOT_FOUND);
-      return DONE;
+      return respondStatus(STATUS_NOT_FOUND);
     }
     const version = itemVersion(item);
     if (!prepareRemoval(keyAt, keyLength, version, RECORD_PURGE)) return DEFERRED;
@@ -30,7 +28,6 @@ export function purge(hash: u64): u32 {
     }
     markUnlinked(item);
     publishRecord();
-    respondStatus(STATUS_OK);
-    return DONE;
+    return respondStatus(STATUS_OK);
   }
 }

@@ -5,6 +5,7 @@
  *
  * Consecutive responses to one connection share a message of up to MESSAGE_BYTES_MAX.
  */
+import { count } from "../base/counters";
 import { outboxAt_, outboxBytes_ } from "../base/layout";
 import {
   FIELD_BYTES, FLAG_WITH_EXPIRY, MESSAGE_BYTES_MAX, OP_GET, RESPONSE_CURSOR, RESPONSE_EXPIRY,
@@ -15,6 +16,14 @@ import { copyValue, valueLength } from "../memory/itemStatus";
 import { nowMs } from "../memory/version";
 import { clearSummary } from "./messageSummary";
 import { has, opcode, requestId } from "./request";
+
+/* The outcomes of running a command. */
+/** The command ran and wrote its response. */
+export const DONE: u32 = 0;
+/** No memory or no space in the feed. Nothing was changed; retry later. */
+export const DEFERRED: u32 = 1;
+/** Needs a stub's value and queued a read (`pendingReads.ts`). Nothing was changed; retry later. */
+export const ON_DISK: u32 = 2;
 
 export const MESSAGE_HEADER_BYTES: u32 = 48;
 const MESSAGE_LENGTH: u32 = 4;
@@ -145,18 +154,17 @@ export function respondTo(
   return at + RESPONSE_HEADER_BYTES;
 }
 
+/** Returns DONE, as do the following functions that write a whole response. */
 @inline
-export function respondStatus(status: u32): void {
+export function respondStatus(status: u32): u32 {
   respond(status, 0, 0, 0);
+  return DONE;
 }
 
-/** Responds to unparseable input, of which at most the id is known. */
-export function respondMalformed(status: u32, id: u32): void {
-  openMessage(RESPONSE_HEADER_BYTES);
-  store<u32>(next, RESPONSE_HEADER_BYTES);
-  store<u32>(next, id, 4);
-  store<u32>(next, status, 8);
-  next += RESPONSE_HEADER_BYTES;
+/** Responds with `status` alone, and counts that in `counter`. */
+export function finishWith(counter: u32, status: u32): u32 {
+  count(counter);
+  return respondStatus(status);
 }
 
 @inline
@@ -185,31 +193,30 @@ function writeMeta(at: u32, item: u32, flags: u32): u32 {
 }
 
 /** Responds with the value of `item`, plus its version and TTL if `meta`. */
-export function respondValue(status: u32, item: u32, meta: bool): void {
-  const flags = RESPONSE_HAS_VALUE | (meta ? metaFlags(item) : 0);
-  const length = valueLength(item);
-  const at = respond(status, flags, itemKind(item), length);
-  copyValue(writeMeta(at, item, flags), item, length);
+export function respondValue(status: u32, item: u32, meta: bool): u32 {
+  return respondWrite(status, item, meta, item);
 }
 
 /** Responds with the version and TTL of `item`, without its value. */
-export function respondMeta(status: u32, item: u32): void {
+export function respondMeta(status: u32, item: u32): u32 {
   const flags = metaFlags(item);
   writeMeta(respond(status, flags, itemKind(item), 0), item, flags);
+  return DONE;
 }
 
 /**
  * Responds to a write, with the metadata of `subject` if `meta` and the value of `old` unless 0.
  */
-export function respondWrite(status: u32, subject: u32, meta: bool, old: u32): void {
+export function respondWrite(status: u32, subject: u32, meta: bool, old: u32): u32 {
   let flags: u32 = meta && subject != 0 ? metaFlags(subject) : 0;
   if (old == 0) {
     const at = respond(status, flags, 0, 0);
     if (flags != 0) writeMeta(at, subject, flags);
-    return;
+    return DONE;
   }
   flags |= RESPONSE_HAS_VALUE;
   const length = valueLength(old);
   const at = respond(status, flags, itemKind(old), length);
   copyValue(writeMeta(at, subject, flags), old, length);
+  return DONE;
 }

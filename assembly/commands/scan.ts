@@ -46,11 +46,9 @@ import {
   BUCKET_LINK, ENTRY_BYTES, entryItem, isTentative, loadEntry, overflowOf, peekItem,
 } from "../table/table";
 import { isInUse, rankOf, usageOf } from "../policy/usage";
-import { rejectWith } from "./condition";
 import { valueFingerprint } from "./fingerprint";
-import { DONE } from "./outcome";
 import { field, flags, has, keyAt, keyLength } from "./request";
-import { respond, scratchAt } from "./response";
+import { DONE, finishWith, respond, scratchAt } from "./response";
 
 const FINGERPRINT_BYTES: u32 = 4;
 const DESCRIPTION_BYTES: u32 = 18;
@@ -88,7 +86,7 @@ export function scan(): u32 {
   const cursor: u64 = has(FLAG_CURSOR) ? field(FLAG_CURSOR) : 0;
   const limit: u64 = has(FLAG_LIMIT) ? field(FLAG_LIMIT) : u64(SCAN_LIMIT_DEFAULT);
   if (cursor >= POSITIONS || limit == 0 || limit > u64(SCAN_LIMIT_MAX)) {
-    return rejectWith(COUNTER_SCAN_ERROR, STATUS_BAD_REQUEST);
+    return finishWith(COUNTER_SCAN_ERROR, STATUS_BAD_REQUEST);
   }
   begin(flags, keyAt, keyLength, u32.MAX_VALUE, cursor);
   keysLeft = u32(limit);

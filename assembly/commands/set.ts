@@ -2,16 +2,15 @@
 import { COUNTER_SET_ERROR, COUNTER_SET_MISS, COUNTER_SET_OK, count } from "../base/counters";
 import {
   FLAG_IF_ABSENT, FLAG_IF_PRESENT, FLAG_KEEP_TTL, FLAG_RETURN_OLD, FLAG_VERSION, FLAG_WITH_META,
-  STATUS_NOT_FOUND, STATUS_NO_SPACE, STATUS_OK, STATUS_VERSION_MISMATCH,
+  STATUS_NOT_FOUND, STATUS_NO_SPACE, STATUS_OK, STATUS_VERSION_MISMATCH, STATUS_WRONG_TYPE,
 } from "../base/wire";
 import { ITEM_LOCATED, itemExpiryMs } from "../memory/item";
 import { isStub } from "../memory/stub";
 import { EVENTS_GENERIC, EVENTS_STRING, notifyWrite } from "../table/events";
-import { checkConditions, rejectWith, rejectWrongType, returnsWrongType } from "./condition";
-import { DEFERRED, DONE } from "./outcome";
+import { checkConditions, returnsWrongType } from "./condition";
 import { awaitValue } from "./pendingReads";
 import { expiryMs, has, keyAt, keyLength, kind, valueAt, valueLength } from "./request";
-import { respondWrite } from "./response";
+import { DEFERRED, finishWith, respondWrite } from "./response";
 import {
   NO_MEMORY, OVER_QUOTA, WRITTEN, beginWrite, checkFits, current, lookUp, lookUpForBlindWrite,
   nextVersion, write, written,
@@ -23,7 +22,7 @@ const CONDITIONAL_FLAGS: u32 = FLAG_VERSION | FLAG_IF_ABSENT | FLAG_IF_PRESENT |
 
 export function set(hash: u64): u32 {
   const fit = checkFits(keyLength, valueLength);
-  if (fit != STATUS_OK) return rejectWith(COUNTER_SET_ERROR, fit);
+  if (fit != STATUS_OK) return finishWith(COUNTER_SET_ERROR, fit);
   beginWrite();
   let isBlind = !has(CONDITIONAL_FLAGS);
   while (true) {
@@ -31,7 +30,7 @@ export function set(hash: u64): u32 {
     else lookUp(hash, keyAt, keyLength);
     isBlind = false;
     const old = current;
-    if (returnsWrongType(old)) return rejectWrongType(COUNTER_SET_ERROR);
+    if (returnsWrongType(old)) return finishWith(COUNTER_SET_ERROR, STATUS_WRONG_TYPE);
     if (old != 0 && has(FLAG_RETURN_OLD) && isStub(old)) return awaitValue(old);
     const status = checkConditions(old);
     if (status != STATUS_OK) return reject(status, old);
@@ -41,12 +40,11 @@ export function set(hash: u64): u32 {
       hash, keyAt, keyLength, valueAt, valueLength, kind(), ITEM_LOCATED, version, expiry,
     );
     if (result == NO_MEMORY) return DEFERRED;
-    if (result == OVER_QUOTA) return rejectWith(COUNTER_SET_ERROR, STATUS_NO_SPACE);
+    if (result == OVER_QUOTA) return finishWith(COUNTER_SET_ERROR, STATUS_NO_SPACE);
     if (result != WRITTEN) continue;
     count(COUNTER_SET_OK);
     notifySet();
-    respondWrite(STATUS_OK, written, has(FLAG_WITH_META), has(FLAG_RETURN_OLD) ? old : 0);
-    return DONE;
+    return respondWrite(STATUS_OK, written, has(FLAG_WITH_META), has(FLAG_RETURN_OLD) ? old : 0);
   }
 }
 
@@ -61,6 +59,5 @@ function reject(status: u32, old: u32): u32 {
   const returned = has(FLAG_RETURN_OLD) ? old : 0;
   const meta = status == STATUS_VERSION_MISMATCH
     || (has(FLAG_WITH_META) && status != STATUS_NOT_FOUND);
-  respondWrite(status, old, meta, returned);
-  return DONE;
+  return respondWrite(status, old, meta, returned);
 }

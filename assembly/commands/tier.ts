@@ -25,17 +25,14 @@ import { removeEntry, replaceEntry } from "../table/entry";
 import { loadEntry } from "../table/table";
 import { initialPolicyState, onWritten, poolForNew } from "../policy/policy";
 import { insertItem } from "./insert";
-import { DEFERRED, DONE } from "./outcome";
 import { expiryMs, field, keyAt, keyLength, kind, valueAt, valueLength } from "./request";
-import { respondStatus } from "./response";
+import { DEFERRED, finishWith } from "./response";
 import {
   CONFLICT, NO_MEMORY, WRITTEN, checkFits, current, entryAt, entryWord, lookUp, present,
 } from "./write";
 
 function finish(ok: bool): u32 {
-  count(ok ? COUNTER_MERGE_OK : COUNTER_MERGE_MISS);
-  respondStatus(ok ? STATUS_OK : STATUS_NOT_FOUND);
-  return DONE;
+  return finishWith(ok ? COUNTER_MERGE_OK : COUNTER_MERGE_MISS, ok ? STATUS_OK : STATUS_NOT_FOUND);
 }
 
 /** Whether the item has the request's version and a location field. */

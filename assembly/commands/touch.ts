@@ -1,17 +1,16 @@
 /** TOUCH: changes or removes a key's expiry. */
 import { COUNTER_TOUCH_ERROR, COUNTER_TOUCH_MISS, COUNTER_TOUCH_OK, count } from "../base/counters";
 import {
-  FLAG_RETURN_OLD, FLAG_WITH_META, STATUS_NOT_FOUND, STATUS_NO_SPACE, STATUS_OK,
+  FLAG_RETURN_OLD, FLAG_WITH_META, STATUS_NOT_FOUND, STATUS_NO_SPACE, STATUS_OK, STATUS_WRONG_TYPE,
 } from "../base/wire";
 import { itemExpiryMs } from "../memory/item";
 import { isStub } from "../memory/stub";
 import { versionOfTouch } from "../memory/version";
 import { EVENTS_GENERIC, notifyWrite } from "../table/events";
-import { checkConditions, rejectWith, rejectWrongType, returnsWrongType } from "./condition";
-import { DEFERRED, DONE } from "./outcome";
+import { checkConditions, returnsWrongType } from "./condition";
 import { awaitValue } from "./pendingReads";
 import { expiryMs, has, keyAt, keyLength } from "./request";
-import { respondWrite } from "./response";
+import { DEFERRED, finishWith, respondWrite } from "./response";
 import {
   NO_MEMORY, OVER_QUOTA, WRITTEN, beginWrite, current, lookUp, rewrite, written,
 } from "./write";
@@ -20,24 +19,22 @@ export function touch(hash: u64): u32 {
   beginWrite();
   while (true) {
     lookUp(hash, keyAt, keyLength);
-    if (current == 0) return rejectWith(COUNTER_TOUCH_MISS, STATUS_NOT_FOUND);
-    if (returnsWrongType(current)) return rejectWrongType(COUNTER_TOUCH_ERROR);
+    if (current == 0) return finishWith(COUNTER_TOUCH_MISS, STATUS_NOT_FOUND);
+    if (returnsWrongType(current)) return finishWith(COUNTER_TOUCH_ERROR, STATUS_WRONG_TYPE);
     const status = checkConditions(current);
     const returned = has(FLAG_RETURN_OLD) ? current : 0;
     if (isStub(current) && (status == STATUS_OK || returned != 0)) return awaitValue(current);
     if (status != STATUS_OK) {
       count(COUNTER_TOUCH_MISS);
-      respondWrite(status, current, true, returned);
-      return DONE;
+      return respondWrite(status, current, true, returned);
     }
     const result = rewrite(hash, versionOfTouch(current), expiryMs());
     if (result == NO_MEMORY) return DEFERRED;
-    if (result == OVER_QUOTA) return rejectWith(COUNTER_TOUCH_ERROR, STATUS_NO_SPACE);
+    if (result == OVER_QUOTA) return finishWith(COUNTER_TOUCH_ERROR, STATUS_NO_SPACE);
     if (result != WRITTEN) continue;
     count(COUNTER_TOUCH_OK);
     if (expiryMs() != 0) notifyWrite(EVENTS_GENERIC, "expire", keyAt, keyLength);
     else if (itemExpiryMs(current) != 0) notifyWrite(EVENTS_GENERIC, "persist", keyAt, keyLength);
-    respondWrite(STATUS_OK, written, has(FLAG_WITH_META), returned);
-    return DONE;
+    return respondWrite(STATUS_OK, written, has(FLAG_WITH_META), returned);
   }
 }

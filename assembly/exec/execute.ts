@@ -37,14 +37,13 @@ import { cleanIncrementally, cleanOnDemand } from "../eviction/cleaner";
 import { clearQuotaSweepPause, isQuotaSweepPaused } from "../eviction/sweep";
 import { dispatch, reject, waitedMs } from "../commands/dispatch";
 import { isSummarized, summarize, summarizeMiss } from "../commands/messageSummary";
-import { DONE as COMMAND_DONE, ON_DISK } from "../commands/outcome";
 import { pendingReadsFull, resetPendingReads } from "../commands/pendingReads";
 import {
   flags, keyAt, keyLength, kind, opcodeAt, readRequest, requestSize,
 } from "../commands/request";
 import {
-  closeMessage, currentMessage, openOutbox, outboxFull, requestClose, respondMalformed,
-  setConnection, takeStatus,
+  DONE as COMMAND_DONE, ON_DISK, closeMessage, currentMessage, openOutbox, outboxFull, requestClose,
+  respondTo, setConnection, takeStatus,
 } from "../commands/response";
 import {
   BATCH_SIZE, decodeInto, hashBatch, isMalformed, prefetchBatch, slotAt, slotIndex,
@@ -263,7 +262,7 @@ function isStalledTooLong(arrivalMs: u32): bool {
 /** Rejects a malformed request and closes the connection, since the framing is lost. */
 function rejectMalformed(at: u32, remaining: u32): void {
   count(COUNTER_UNKNOWN);
-  if (remaining >= 8) respondMalformed(STATUS_BAD_REQUEST, load<u32>(at, 4));
+  if (remaining >= 8) respondTo(load<u32>(at, 4), 0, STATUS_BAD_REQUEST, 0, 0, 0);
   requestClose(CLOSE_MALFORMED);
 }
 
