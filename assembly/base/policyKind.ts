@@ -7,7 +7,6 @@ export const POLICY_LRU: u32 = 2;
 export const POLICY_LFU: u32 = 3;
 export const POLICY_SIEVE: u32 = 4;
 export const POLICY_TINYLFU: u32 = 5;
-export const POLICIES: u32 = 6;
 
 /** Whether victims are chosen by sampling rather than by segment order. */
 @inline

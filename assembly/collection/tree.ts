@@ -46,7 +46,7 @@ let publishedBytes: u32 = 0;
 /** The sort key that was sought last. */
 let soughtKey: u64 = 0;
 /** The cursor of the head that was built last. */
-let headCursor: u32 = 0;
+export let cursorOfHead: u32 = 0;
 
 export function openTree(head: u32): void {
   const at = itemInlineAt(head);
@@ -207,7 +207,7 @@ export function buildHead(
   const bytes = itemBytesFor(keyLength, HEAD_BYTES) + locationBytes(flags);
   const head = allocate(cursor, bytes, updateReserve, 0);
   if (head == 0) return 0;
-  headCursor = cursor;
+  cursorOfHead = cursor;
   const lifetime = lifetimeFor(version, expiryMs);
   const state = STATE_LIVE | ITEM_TREE | flags;
   writeItemHeader(head, version, lifetime, state, keyLength, HEAD_BYTES, type, policyState);
@@ -240,15 +240,9 @@ export function buildSameHead(old: u32, flags: u32): u32 {
   return head;
 }
 
-/** The cursor of the last head, for `chargeCursor`. */
-@inline
-export function cursorOfHead(): u32 {
-  return headCursor;
-}
-
 @inline
 export function discardHead(head: u32): void {
-  undoAllocation(headCursor, head);
+  undoAllocation(cursorOfHead, head);
 }
 
 /**

@@ -174,10 +174,6 @@ export function commitUpdate(): void {
 /** Call after winning the compare-and-swap. */
 export function finishUpdate(): void {
   for (let at = replacedAt; at != replacedEnd(); at += 4) markDead(load<u32>(at));
-  sealHeld();
-}
-
-function sealHeld(): void {
   while (held != 0) sealSegment(takeHeld());
 }
 

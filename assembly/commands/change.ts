@@ -127,7 +127,7 @@ function storeTree(hash: u64): u32 {
 function storePacked(hash: u64): u32 {
   if (!needsWrite()) return WRITTEN;
   // Recovery has no feed, so the value would lack the whole record that compaction expects.
-  if (isRecord() && !isFeedEnabled()) return REFUSED | STATUS_BEHIND;
+  if (isRecord() && !isFeedEnabled) return REFUSED | STATUS_BEHIND;
   if (elementCount() == 0) {
     edited = 0;
     // The last element is removed with a record of its own.

@@ -70,8 +70,8 @@ function build(hash: u64): u32 {
   if (!isBuilt && updateResult == UPDATE_OK) return REFUSED | STATUS_CORRUPT;
   const head = isBuilt ? buildSameHead(current, 0) : 0;
   if (head == 0) return deferUpdate();
-  if (!swapHead(entryAt(), entryWord(), hash, head)) return CONFLICT;
-  chargeCursor(cursorOfHead(), treeNodeBytes());
+  if (!swapHead(entryAt, entryWord, hash, head)) return CONFLICT;
+  chargeCursor(cursorOfHead, treeNodeBytes());
   count(COUNTER_TREES_BUILT);
   return WRITTEN;
 }

@@ -39,7 +39,7 @@ export function remove(hash: u64): u32 {
     if (returnsWrongType(old)) return finishWith(COUNTER_DELETE_ERROR, STATUS_WRONG_TYPE);
     if (old != 0 && has(FLAG_RETURN_OLD) && isStub(old)) return awaitValue(old);
     // Without peers, a delete that names a version also ends a lease, and a logged value.
-    const isAbsent = old == 0 && !isReplicating() && !has(FLAG_IF_PRESENT);
+    const isAbsent = old == 0 && !isReplicating && !has(FLAG_IF_PRESENT);
     const status = isAbsent ? STATUS_OK : checkConditions(old);
     if (status != STATUS_OK) {
       count(COUNTER_DELETE_MISS);
@@ -60,13 +60,13 @@ export function remove(hash: u64): u32 {
  * writes a tombstone, even for an absent key, since a peer may still have it.
  */
 export function removeKey(hash: u64, keyAt: u32, keyLength: u32): u32 {
-  removalVersion = isReplicating() ? nextVersion(hash) : 0;
+  removalVersion = isReplicating ? nextVersion(hash) : 0;
   if (removalVersion != 0) {
     const expiryMs = nowMs + TOMBSTONE_GRACE_MS;
     return write(hash, keyAt, keyLength, 0, 0, 0, ITEM_TOMBSTONE, removalVersion, expiryMs);
   }
   if (current != 0 || (present != 0 && isLease(present))) return removePresent(hash);
-  return isFeedEnabled() ? publishAbsentDelete(hash, keyAt, keyLength) : WRITTEN;
+  return isFeedEnabled ? publishAbsentDelete(hash, keyAt, keyLength) : WRITTEN;
 }
 
 /** Removes the entry found by `lookUp` and publishes the removal to the feed. */
@@ -74,7 +74,7 @@ function removePresent(hash: u64): u32 {
   const old = present;
   const version = versionAfter(old);
   if (!prepareRemoval(itemKeyAt(old), itemKeyLength(old), version)) return NO_MEMORY;
-  if (!removeEntry(entryAt(), entryWord(), hash, version)) {
+  if (!removeEntry(entryAt, entryWord, hash, version)) {
     dropRecord();
     return CONFLICT;
   }

@@ -71,7 +71,7 @@ export function fill(hash: u64): u32 {
   const flags = isEmpty ? ITEM_TOMBSTONE : ITEM_LOCATED;
   const newKind = isRenewal ? KIND_LEASE : isEmpty ? 0 : kind();
   // Without replication a release needs no tombstone, so it expires at once.
-  let expiry = isEmpty ? nowMs + (isReplicating() ? TOMBSTONE_GRACE_MS : 0) : expiryMs();
+  let expiry = isEmpty ? nowMs + (isReplicating ? TOMBSTONE_GRACE_MS : 0) : expiryMs();
   if (isRenewal) expiry = nowMs + min<u64>(field(FLAG_TTL), LEASE_MS_MAX) + TOMBSTONE_GRACE_MS;
   beginWrite();
   while (true) {

@@ -69,7 +69,7 @@ export function awaitValue(stub: u32): u32 {
 
 function append(stub: u32, blocking: u32): void {
   const at = laneAt + L_PENDING_READS + PENDING_READS_AT + readCount * PENDING_READ_BYTES;
-  store<u32>(at, currentConnection());
+  store<u32>(at, currentConnection);
   store<u32>(at, requestAt, PENDING_READ_REQUEST);
   store<u64>(at, itemLocation(stub), PENDING_READ_LOCATION);
   store<u64>(at, itemVersion(stub), PENDING_READ_VERSION);

@@ -22,7 +22,7 @@ export function purge(hash: u64): u32 {
     }
     const version = itemVersion(item);
     if (!prepareRemoval(keyAt, keyLength, version, RECORD_PURGE)) return DEFERRED;
-    if (!dropEntry(entryAt(), entryWord(), hash, version)) {
+    if (!dropEntry(entryAt, entryWord, hash, version)) {
       dropRecord();
       continue;
     }

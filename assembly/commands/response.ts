@@ -34,12 +34,12 @@ const FIELDS: u32 = RESPONSE_VERSION | RESPONSE_TTL | RESPONSE_CURSOR | RESPONSE
 /** The write position in the outbox. */
 let next: u32 = 0;
 /** The open message (0 = none) and its connection. */
-let message: u32 = 0;
+export let currentMessage: u32 = 0;
 let messageConnection: u32 = 0;
 /** The offset the open message may grow to; below `next` if no message is open. */
 let messageLimit: u32 = 0;
 /** The connection of the current request. */
-let connection: u32 = 0;
+export let currentConnection: u32 = 0;
 /** The status that `respond` was last given, or NO_STATUS. */
 let lastStatus: u32 = 0;
 const NO_STATUS: u32 = 0xff;
@@ -47,7 +47,7 @@ const NO_STATUS: u32 = 0xff;
 /** The first `reserved` bytes are kept free of responses and of scratch space. */
 export function openOutbox(reserved: u32 = 0): void {
   next = outboxAt_ + reserved;
-  message = 0;
+  currentMessage = 0;
   messageLimit = next - 1;
 }
 
@@ -69,19 +69,7 @@ export function scratchAt(): u32 {
 
 @inline
 export function setConnection(to: u32): void {
-  connection = to;
-}
-
-/** The connection of the current request. */
-@inline
-export function currentConnection(): u32 {
-  return connection;
-}
-
-/** The message that holds the latest response. */
-@inline
-export function currentMessage(): u32 {
-  return message;
+  currentConnection = to;
 }
 
 /** Returns the status of the latest `respond`, once. It is NO_STATUS if it named a tagged entry. */
@@ -94,10 +82,10 @@ export function takeStatus(): u32 {
 
 /** Completes the open message; returns the end of the outbox. */
 export function closeMessage(): u32 {
-  if (message != 0) {
-    store<u32>(message, next - message - MESSAGE_HEADER_BYTES, MESSAGE_LENGTH);
+  if (currentMessage != 0) {
+    store<u32>(currentMessage, next - currentMessage - MESSAGE_HEADER_BYTES, MESSAGE_LENGTH);
     next = (next + 7) & ~7;
-    message = 0;
+    currentMessage = 0;
     messageLimit = next - 1;
   }
   return next;
@@ -106,18 +94,18 @@ export function closeMessage(): u32 {
 /** Ensures that the open message belongs to the current connection and has space. */
 @inline
 function openMessage(bytes: u32): void {
-  if ((u32(i32(messageLimit - next) < i32(bytes)) | (messageConnection ^ connection)) != 0) {
+  if ((u32(i32(messageLimit - next) < i32(bytes)) | (messageConnection ^ currentConnection)) != 0) {
     beginMessage();
   }
 }
 
 function beginMessage(): void {
   closeMessage();
-  message = next;
-  messageConnection = connection;
-  store<u32>(message, connection);
-  store<u32>(message, 0, MESSAGE_CLOSE);
-  clearSummary(message);
+  currentMessage = next;
+  messageConnection = currentConnection;
+  store<u32>(currentMessage, currentConnection);
+  store<u32>(currentMessage, 0, MESSAGE_CLOSE);
+  clearSummary(currentMessage);
   next += MESSAGE_HEADER_BYTES;
   messageLimit = next + MESSAGE_BYTES_MAX;
 }
@@ -125,7 +113,7 @@ function beginMessage(): void {
 /** Tells the host to close the connection with `code` after sending the responses so far. */
 export function requestClose(code: u32): void {
   openMessage(0);
-  store<u32>(message, code, MESSAGE_CLOSE);
+  store<u32>(currentMessage, code, MESSAGE_CLOSE);
   closeMessage();
 }
 

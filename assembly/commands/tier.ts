@@ -54,7 +54,7 @@ export function locate(hash: u64): u32 {
     lookUp(hash, keyAt, keyLength);
     if (!matchesVersion(present)) return finish(false);
     setLocation(present, field(FLAG_LOCATION));
-    if (loadEntry(entryAt()) == entryWord()) return finish(true);
+    if (loadEntry(entryAt) == entryWord) return finish(true);
   }
 }
 
@@ -77,7 +77,7 @@ export function promote(hash: u64): u32 {
     );
     if (item == 0) return DEFERRED;
     setLocation(item, field(FLAG_LOCATION));
-    if (!replaceEntry(entryAt(), entryWord(), hash, item, false)) {
+    if (!replaceEntry(entryAt, entryWord, hash, item, false)) {
       discardPending(item, true);
       continue;
     }
@@ -91,7 +91,7 @@ export function dropStub(hash: u64): u32 {
   while (true) {
     lookUp(hash, keyAt, keyLength);
     if (!matchesStub(present)) return finish(false);
-    if (!removeEntry(entryAt(), entryWord(), hash, itemVersion(present))) continue;
+    if (!removeEntry(entryAt, entryWord, hash, itemVersion(present))) continue;
     count(COUNTER_TIER_DROPPED);
     return finish(true);
   }
@@ -107,7 +107,7 @@ export function writeStub(hash: u64, version: u64): u32 {
   );
   if (stub == 0) return NO_MEMORY;
   if (pending) return insertItem(hash, stub) ? WRITTEN : CONFLICT;
-  if (replaceEntry(entryAt(), entryWord(), hash, stub, false)) return WRITTEN;
+  if (replaceEntry(entryAt, entryWord, hash, stub, false)) return WRITTEN;
   undoAllocation(CURSOR_STUB, stub);
   return CONFLICT;
 }

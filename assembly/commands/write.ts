@@ -50,8 +50,8 @@ export const NO_MEMORY: u32 = 2;
 export const OVER_QUOTA: u32 = 3;
 
 /** The entry of the current key, as found by `lookUp`. */
-let at: u32 = 0;
-let entry: u64 = 0;
+export let entryAt: u32 = 0;
+export let entryWord: u64 = 0;
 /** The key's item, alive or not; 0 if there is no entry. */
 export let present: u32 = 0;
 /** The key's item if it is visible to reads, else 0. */
@@ -72,9 +72,9 @@ export function lookUp(hash: u64, keyAt: u32, keyLength: u32): void {
   present = 0;
   current = 0;
   if (!findAtHint(keyAt, keyLength) && !findForWrite(hash, keyAt, keyLength)) return;
-  at = foundAt;
-  entry = foundEntry;
-  present = entryItem(entry);
+  entryAt = foundAt;
+  entryWord = foundEntry;
+  present = entryItem(entryWord);
   readFloor(present, hash);
   if (isAlive(present)) current = present;
 }
@@ -170,7 +170,7 @@ export function write(
     keyAt, keyLength, valueAt, length, kind, policyState,
   );
   if (item == 0) return NO_MEMORY;
-  const outcome = publish(hash, item, pending ? 0 : at, entry);
+  const outcome = publish(hash, item, pending ? 0 : entryAt, entryWord);
   if (outcome != WRITTEN) return outcome;
   if (pending && itemsMax != 0) onAdded();
   written = item;
@@ -239,7 +239,7 @@ export function rewrite(hash: u64, version: u64, expiryMs: u64): u32 {
     discardPending(item, false);
     return NO_MEMORY;
   }
-  if (!replaceEntry(at, entry, hash, item, true)) {
+  if (!replaceEntry(entryAt, entryWord, hash, item, true)) {
     discardPending(item, false);
     dropRecord();
     return CONFLICT;
@@ -292,26 +292,15 @@ function publishHead(hash: u64, head: u32, operationsAt: u32, operationBytes: u3
     discardHead(head);
     return NO_MEMORY;
   }
-  if (!swapHead(at, entry, hash, head)) {
+  if (!swapHead(entryAt, entryWord, hash, head)) {
     dropRecord();
     return CONFLICT;
   }
   publishRecord();
   // Charging the whole tree would seal a segment every few edits.
-  chargeCursor(cursorOfHead(), u32(max<i32>(addedBytes, 0)));
+  chargeCursor(cursorOfHead, u32(max<i32>(addedBytes, 0)));
   written = head;
   indexExpiry(hash, head);
   onWritten(hash, false);
   return WRITTEN;
-}
-
-/** The offset of the entry found by `lookUp`. */
-@inline
-export function entryAt(): u32 {
-  return at;
-}
-
-@inline
-export function entryWord(): u64 {
-  return entry;
 }

@@ -57,6 +57,6 @@ function republish(at: u32, entry: u64, old: u32): bool {
   }
   publishRecord();
   // The sweeping lane may write little else, and nothing is evicted from an active segment.
-  chargeCursor(cursorOfHead(), headNodeBytes(head));
+  chargeCursor(cursorOfHead, headNodeBytes(head));
   return true;
 }

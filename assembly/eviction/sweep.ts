@@ -16,14 +16,14 @@ import {
 import { POLICY_SIEVE } from "../base/policyKind";
 import { refreshReadOnlyStatus } from "../base/readOnly";
 import { chargeBudget } from "../base/workBudget";
-import { sealFull } from "../memory/allocator";
+import { sealFull, undoAllocation } from "../memory/allocator";
 import { pin, unpin } from "../memory/epoch";
 import { hashOfItem } from "../memory/hash";
 import { ITEM_MERGED, ITEM_TOMBSTONE, itemExpiryMs, itemFlags, itemVersion } from "../memory/item";
 import {
   KIND_EXPIRED, TOMBSTONE_GRACE_MS, isCleared, isExpired, isExpiryTombstone, needsExpiryTombstone,
 } from "../memory/itemStatus";
-import { buildTombstone, discardTombstone } from "../memory/pendingItem";
+import { buildTombstone } from "../memory/pendingItem";
 import { canExpiryMakeRoom } from "../memory/quota";
 import { isStub } from "../memory/stub";
 import { isTree } from "../memory/treeNode";
@@ -306,6 +306,6 @@ export function expireToTombstone(at: u32, entry: u64, hash: u64, item: u32): bo
   const expiryMs = itemExpiryMs(item) + TOMBSTONE_GRACE_MS;
   const tombstone = buildTombstone(item, pool, flags, expiryMs, KIND_EXPIRED, policyState);
   if (tombstone == 0) return false;
-  if (!replaceEntry(at, entry, hash, tombstone, false)) discardTombstone(pool, tombstone);
+  if (!replaceEntry(at, entry, hash, tombstone, false)) undoAllocation(pool, tombstone);
   return true;
 }

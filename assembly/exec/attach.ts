@@ -1,8 +1,8 @@
 /** Attaches an instance to a formatted arena, and tells the host where the lane's buffers are. */
 import {
   H_LANES_ATTACHED, H_MAGIC, L_ATTACHED, L_COUNTERS, L_FEED_HEAD, L_FEED_PEERS_TAIL, L_FEED_TAIL,
-  MAGIC, feedBytes_, feedRing, inboxAt_, inboxBytes_, itemsMax, laneAt, laneBlock, outboxAt_,
-  outboxBytes_, readGeometry,
+  MAGIC, feedBytes_, inboxAt_, inboxBytes_, itemsMax, laneAt, laneBlock, outboxAt_, outboxBytes_,
+  readGeometry,
 } from "../base/layout";
 import { refreshQuotas } from "../memory/quota";
 import { resetClaims } from "../memory/segment";
@@ -46,11 +46,6 @@ export function outboxAt(): u32 {
 
 export function outboxBytes(): u32 {
   return outboxBytes_;
-}
-
-/** The offset of lane `n`'s feed ring. */
-export function feedAt(n: u32): u32 {
-  return feedRing(n);
 }
 
 export function feedBytes(): u32 {

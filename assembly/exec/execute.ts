@@ -248,8 +248,8 @@ function summarizeSlot(op: u32, size: u32): void {
   const mayCreateTag = (~flags & (FLAG_IF_ABSENT | FLAG_RETURN_OLD)) == 0;
   if (status > STATUS_VERSION_MISMATCH || (kind() & TYPE_MASK) != 0 || mayCreateTag) return;
   if (op == OP_GET && (flags & FLAG_INSPECT) != 0) return;
-  summarize(currentMessage(), op, size, keyAt, keyLength);
-  if (op == OP_GET && status == STATUS_NOT_FOUND) summarizeMiss(currentMessage());
+  summarize(currentMessage, op, size, keyAt, keyLength);
+  if (op == OP_GET && status == STATUS_NOT_FOUND) summarizeMiss(currentMessage);
 }
 
 /** Whether a deferred request should get BUSY. Only time spent stalled counts, not queueing. */

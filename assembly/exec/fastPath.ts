@@ -101,9 +101,9 @@ export function runFastGets(slot: u32, end: u32): u32 {
       count(COUNTER_GET_MISS);
       respondTo(idAt(at), OP_GET, STATUS_NOT_FOUND, 0, 0, 0);
       sampleMiss(load<u64>(slot, SLOT_HASH), keyAt, keyLength, 0);
-      summarizeMiss(currentMessage());
+      summarizeMiss(currentMessage);
     }
-    summarize(currentMessage(), OP_GET, REQUEST_HEADER_BYTES + keyLength, keyAt, keyLength);
+    summarize(currentMessage, OP_GET, REQUEST_HEADER_BYTES + keyLength, keyAt, keyLength);
     slot += BATCH_SLOT_BYTES;
     if (outboxFull()) break;
   } while (slot != end);
@@ -148,7 +148,7 @@ export function runFastSets(slot: u32, end: u32): u32 {
     setConnection(load<u32>(load<u32>(slot, SLOT_FRAME)));
     if (flagsAt(at) & FLAG_WITH_META) respondWithMeta(at, item);
     else respondTo(idAt(at), OP_SET, STATUS_OK, 0, 0, 0);
-    summarize(currentMessage(), OP_SET, requestSize(at), keyAt, keyLength);
+    summarize(currentMessage, OP_SET, requestSize(at), keyAt, keyLength);
     slot += BATCH_SLOT_BYTES;
     if (outboxFull()) break;
   } while (slot != end);

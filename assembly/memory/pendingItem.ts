@@ -178,12 +178,6 @@ export function buildTombstone(
   return item;
 }
 
-/** Discards an unpublished tombstone, which must be the last allocation in `pool`. */
-@inline
-export function discardTombstone(pool: u32, item: u32): void {
-  undoAllocation(pool, item);
-}
-
 /** Frees the pages of an unpublished item. */
 @inline
 export function releasePendingPages(item: u32): void {

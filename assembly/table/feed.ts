@@ -33,8 +33,8 @@ import { copyBytes, copyVectors } from "../base/bytes";
 import { COUNTER_FEED_DEFERRED, count } from "../base/counters";
 import {
   FEED_KEYS_ONLY, FEED_LOG, FEED_PEERS, FEED_WATCH, H_FEED_CONSUMERS, H_TICKET, L_EDITED,
-  L_FEED_HEAD, L_FEED_PEERS_TAIL, L_FEED_PREPARED, L_FEED_TAIL, RECORD_HEADER_BYTES, feedAt_,
-  feedBytes_, feedRing, laneAt, laneBlock,
+  L_FEED_HEAD, L_FEED_PEERS_TAIL, L_FEED_PREPARED, L_FEED_TAIL, RECORD_HEADER_BYTES, feedAt,
+  feedAt_, feedBytes_, laneAt, laneBlock,
 } from "../base/layout";
 import { holdsGate } from "../memory/exclusiveSection";
 import { hashKey, hashOfItem } from "../memory/hash";
@@ -75,9 +75,9 @@ const RECORD_VALUE_LENGTH: u32 = 24;
  * Whether the feed has consumers. Read once per batch, so that a prepared record is always
  * published.
  */
-let feedEnabled: bool = false;
-/** Whether replication is a consumer; read together with `feedEnabled`. */
-let replicating: bool = false;
+export let isFeedEnabled: bool = false;
+/** Whether replication is a consumer; read together with `isFeedEnabled`. */
+export let isReplicating: bool = false;
 let batchConsumers: u32 = 0;
 /** The origin of the next record. */
 let origin: u32 = 0;
@@ -86,27 +86,15 @@ let origin: u32 = 0;
 export function readFeedConsumers(): void {
   const consumers = atomic.load<u32>(H_FEED_CONSUMERS);
   batchConsumers = consumers;
-  feedEnabled = consumers != 0;
-  replicating = (consumers & FEED_PEERS) != 0;
-  setReplicated(replicating);
-}
-
-/** Whether writes are replicated, as of the start of this batch. */
-@inline
-export function isReplicating(): bool {
-  return replicating;
+  isFeedEnabled = consumers != 0;
+  isReplicating = (consumers & FEED_PEERS) != 0;
+  setReplicated(isReplicating);
 }
 
 /** Sets the origin of subsequent records: 0 for this node. */
 @inline
 export function setOrigin(from: u32): void {
   origin = from;
-}
-
-/** Whether writes are published, as of the start of this batch. */
-@inline
-export function isFeedEnabled(): bool {
-  return feedEnabled;
 }
 
 /** Sets the consumers as a mask of FEED_* bits. A nonzero mask requires feed rings. */
@@ -145,7 +133,7 @@ export function recordedLength(length: u32): u32 {
 /** Whether a record of this shape could ever be published. */
 @inline
 export function fitsFeed(keyLength: u32, length: u32): bool {
-  return !feedEnabled || recordBytes(keyLength, recordedLength(length)) <= feedBytes_ / 2;
+  return !isFeedEnabled || recordBytes(keyLength, recordedLength(length)) <= feedBytes_ / 2;
 }
 
 /** The free bytes of this lane's ring, or -1 if writes are not published. */
@@ -196,7 +184,7 @@ function writeRecordHeader(
  */
 @inline
 export function prepareItem(item: u32): bool {
-  return !feedEnabled || (origin != 0 && batchConsumers == FEED_PEERS) || prepareRecordOf(item);
+  return !isFeedEnabled || (origin != 0 && batchConsumers == FEED_PEERS) || prepareRecordOf(item);
 }
 
 function prepareRecordOf(item: u32): bool {
@@ -223,7 +211,7 @@ export function recordedDigest(digest: u64): u32 {
 
 /** Writes the record of the edit that turns `old` into `head`; false if the ring is full. */
 export function prepareEdit(old: u32, head: u32, operationsAt: u32, operationBytes: u32): bool {
-  if (!feedEnabled) return true;
+  if (!isFeedEnabled) return true;
   const keyLength = itemKeyLength(head);
   const length = EDIT_HEADER_BYTES + recordedLength(operationBytes);
   const bytes = recordBytes(keyLength, length);
@@ -247,7 +235,7 @@ export function prepareEdit(old: u32, head: u32, operationsAt: u32, operationByt
 export function prepareRemoval(
   keyAt: u32, keyLength: u32, version: u64, kind: u32 = RECORD_REMOVE,
 ): bool {
-  if (!feedEnabled) return true;
+  if (!isFeedEnabled) return true;
   const bytes = recordBytes(keyLength, 0);
   const at = reserveRecord(bytes);
   if (at == 0) return false;
@@ -259,12 +247,12 @@ export function prepareRemoval(
 
 /** Reserves the record of a clear; false if the ring is full. */
 export function prepareClear(): bool {
-  return !feedEnabled || reserveRecord(RECORD_HEADER_BYTES) != 0;
+  return !isFeedEnabled || reserveRecord(RECORD_HEADER_BYTES) != 0;
 }
 
 /** Writes the record of an upcoming clear into the space reserved by `prepareClear`. */
 export function writeClear(target: u32, version: u64): void {
-  if (!feedEnabled) return;
+  if (!isFeedEnabled) return;
   const end = load<u32>(laneAt, L_FEED_PREPARED);
   const at = feedAt_ + ((end - RECORD_HEADER_BYTES) & (feedBytes_ - 1));
   writeRecordHeader(at, RECORD_CLEAR, target, 0, version, 0, 0);
@@ -274,7 +262,7 @@ export function writeClear(target: u32, version: u64): void {
 /** Publishes the prepared record, after its change was applied. */
 @inline
 export function publishRecord(): void {
-  if (!feedEnabled) return;
+  if (!isFeedEnabled) return;
   atomic.store<u32>(laneAt, load<u32>(laneAt, L_FEED_PREPARED), L_FEED_HEAD);
 }
 
@@ -290,7 +278,7 @@ export function recoverFeed(n: u32): void {
   let position = load<u32>(block, L_FEED_HEAD);
   const end = load<u32>(block, L_FEED_PREPARED);
   while (i32(end - position) > 0) {
-    const at = feedRing(n) + (position & (feedBytes_ - 1));
+    const at = feedAt(n) + (position & (feedBytes_ - 1));
     const bytes = load<u32>(at);
     if (bytes == 0 || !wasApplied(n, at)) break;
     position += bytes;
