@@ -2,7 +2,7 @@
  * Statistics counters. Each lane updates its own with plain stores and readers sum over all lanes,
  * so counting never contends.
  */
-import { L_COUNTERS, laneAt, laneBlock, lanes } from "./layout";
+import { L_COUNTERS, laneAt, laneBlock, lanes, sumOverLanes } from "./layout";
 
 /** Three counters per command (ok, miss, error), in the order of `permissions.ts`. */
 export const COUNTER_GET_OK: u32 = 0;
@@ -82,11 +82,7 @@ export function countBy(counter: u32, n: u64): void {
 
 /** The sum of a counter over all lanes. */
 export function countTotal(counter: u32): u64 {
-  let total: u64 = 0;
-  for (let n: u32 = 0; n < lanes; n++) {
-    total += atomic.load<u64>(laneBlock(n) + L_COUNTERS + (counter << 3));
-  }
-  return total;
+  return u64(sumOverLanes(L_COUNTERS + (counter << 3)));
 }
 
 /** The sum of `added` minus `removed` over all lanes; approximate under concurrent updates. */

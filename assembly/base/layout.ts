@@ -300,6 +300,13 @@ export function laneBlock(n: u32): u32 {
   return lanesAt + n * LANE_BYTES;
 }
 
+/** The sum of the 64-bit counters at `offset` in the blocks of all lanes. */
+export function sumOverLanes(offset: u32): i64 {
+  let sum: i64 = 0;
+  for (let n: u32 = 0; n < lanes; n++) sum += atomic.load<i64>(laneBlock(n) + offset);
+  return sum;
+}
+
 /** The mask of the databases that have an enforced quota now. */
 @inline
 export function enforcedQuotas(): u32 {

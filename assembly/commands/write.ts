@@ -12,8 +12,7 @@ import {
 import { isAlive, valueLength } from "../memory/itemStatus";
 import { isCollection } from "../memory/packed";
 import {
-  FITS, KEY_TOO_LONG, buildCopy, buildItem, discardPending, fitsArena, needSegments,
-  releasePendingPages,
+  buildCopy, buildItem, discardPending, fitsArena, needSegments, releasePendingPages,
 } from "../memory/pendingItem";
 import {
   ITEM_CHARGE, countRefusal, exceedsQuota, isPersistent, mayExceedQuota, newValueCharge,
@@ -98,8 +97,7 @@ export function lookUpForBlindWrite(hash: u64, keyAt: u32, keyLength: u32): void
 export function checkFits(keyLength: u32, length: u32): u32 {
   if (length > valueBytesMax) return STATUS_TOO_LARGE;
   const fit = fitsArena(keyLength, length);
-  if (fit == KEY_TOO_LONG) return STATUS_TOO_LARGE;
-  return fit == FITS && fitsFeed(keyLength, length) ? STATUS_OK : STATUS_NO_SPACE;
+  return fit == STATUS_OK && !fitsFeed(keyLength, length) ? STATUS_NO_SPACE : fit;
 }
 
 /** The version for the next write of the current key. */

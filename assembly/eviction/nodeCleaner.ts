@@ -8,10 +8,8 @@
  * same holds whether or not memory is low, so that edits do not fill free memory with garbage.
  */
 import { COUNTER_EVICTED_FORCED, COUNTER_NODES_MOVED, count, countBy } from "../base/counters";
-import { L_CURSORS, L_REMOVING, laneBlock, segmentBytes, segments } from "../base/layout";
-import {
-  CURSORS, CURSOR_BYTES, CURSOR_COMMITTED, CURSOR_LEAF, CURSOR_SEGMENT, MOVE_SEGMENTS,
-} from "../memory/allocator";
+import { L_REMOVING, laneBlock, segmentBytes, segments } from "../base/layout";
+import { MOVE_SEGMENTS, filledBytes } from "../memory/allocator";
 import { isCleared, isExpired } from "../memory/itemStatus";
 import { isProtectedByQuota, refreshQuotas } from "../memory/quota";
 import {
@@ -142,16 +140,6 @@ function reapBelow(node: u32): void {
   reap(node);
 }
 
-/** The bytes of complete nodes in a segment that lane `n` was filling or holding. */
-function filledBytes(n: u32, header: u32): u32 {
-  for (let cursor = CURSOR_LEAF; cursor < CURSORS; cursor++) {
-    const at = laneBlock(n) + L_CURSORS + cursor * CURSOR_BYTES;
-    if (load<u32>(at, CURSOR_SEGMENT) != header) continue;
-    return load<u32>(at, CURSOR_COMMITTED) - segmentBase(header);
-  }
-  return segmentUsed(header);
-}
-
 /**
  * Marks the nodes that dead lane `n` has left unreachable: those of the head that it was replacing,
  * and those of its update. Segments of nodes are chosen only by their dead bytes, so these would
@@ -167,7 +155,7 @@ export function recoverNodes(n: u32): void {
     const header = segmentHeader(segment);
     const word = segmentWord(header);
     if (!isFilledBy(word, n) || !isNodePool(wordPool(word))) continue;
-    const end = segmentBase(header) + filledBytes(n, header);
+    const end = segmentBase(header) + filledBytes(header, word);
     for (let node = segmentBase(header); node < end; node += nodeBytes(node)) reap(node);
   }
 }

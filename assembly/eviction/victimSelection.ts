@@ -145,14 +145,10 @@ function scanSegments(): void {
     else if (pool == POOL_MAIN) mainSegments++;
     else stubSegments++;
     if (state == SEGMENT_ACTIVE) continue;
-    if (pool == POOL_STUB) {
-      insertVictim(listAt(LIST_STUB), limit, wordStamp(word), word, header);
-      rateByLiveBytes(header, word, limit);
-      continue;
-    }
-    const small = pool == POOL_SMALL;
-    const order = policy == POLICY_SIEVE ? sieveOrder(wordStamp(word)) : wordStamp(word);
-    insertVictim(listAt(small ? LIST_SMALL : LIST_MAIN), limit, order, word, header);
+    const list = pool == POOL_STUB ? LIST_STUB : pool == POOL_SMALL ? LIST_SMALL : LIST_MAIN;
+    const hasHand = policy == POLICY_SIEVE && pool != POOL_STUB;
+    const order = hasHand ? sieveOrder(wordStamp(word)) : wordStamp(word);
+    insertVictim(listAt(list), limit, order, word, header);
     rateByLiveBytes(header, word, limit);
   }
   hasManyDeadSegments = load<u64>(last) == 0;

@@ -6,6 +6,7 @@ import { copyBytes } from "../base/bytes";
 import {
   PAGES_PER_SEGMENT, alignUp, pageBytes, pageShift, segmentBytes, segments, tierMinBytes,
 } from "../base/layout";
+import { STATUS_NO_SPACE, STATUS_OK, STATUS_TOO_LARGE } from "../base/wire";
 import { chargeBudget } from "../base/workBudget";
 import {
   allocate, bump, chargeCursor, commitItem, hasSpace, survivorReserve, undoAllocation,
@@ -27,25 +28,21 @@ export let pagesNeeded: u32 = 0;
 /** The segments that the deferred request needs at once for the nodes of a tree, or 0. */
 export let nodeSegmentsNeeded: u32 = 0;
 
-export const FITS: u32 = 0;
-export const KEY_TOO_LONG: u32 = 1;
-export const NO_SPACE: u32 = 2;
-
 /** Whether a value of this length is stored in pages. */
 @inline
 function goesToPages(keyLength: u32, length: u32): bool {
   return length > pageBytes && itemBytesFor(keyLength, length) > segmentBytes >> 2;
 }
 
-/** Whether such an item can ever fit. One value may take at most half of the arena. */
+/** STATUS_OK if such an item can ever fit. One value may take at most half of the arena. */
 export function fitsArena(keyLength: u32, length: u32): u32 {
   if (!goesToPages(keyLength, length)) {
     return itemBytesFor(keyLength, length) + locationBytesFor(length) <= segmentBytes
-      ? FITS : KEY_TOO_LONG;
+      ? STATUS_OK : STATUS_TOO_LARGE;
   }
-  if (pagesFor(length) > (segments / 2) * PAGES_PER_SEGMENT) return NO_SPACE;
+  if (pagesFor(length) > (segments / 2) * PAGES_PER_SEGMENT) return STATUS_NO_SPACE;
   const bytes = itemBytesFor(keyLength, pageListBytes(length)) + locationBytesFor(length);
-  return bytes <= segmentBytes ? FITS : NO_SPACE;
+  return bytes <= segmentBytes ? STATUS_OK : STATUS_NO_SPACE;
 }
 
 /** Bytes reserved for the disk location of a value of this length. */

@@ -21,7 +21,7 @@
  */
 import { databaseOf } from "../base/database";
 import {
-  H_QUOTAS, H_QUOTA_BYTES, H_QUOTA_SLACK, L_DATABASES, laneAt, laneBlock, lanes, packedBytesMax,
+  H_QUOTAS, H_QUOTA_BYTES, H_QUOTA_SLACK, L_DATABASES, laneAt, lanes, packedBytesMax, sumOverLanes,
 } from "../base/layout";
 import {
   ITEM_HEADER_BYTES, ITEM_LIFETIME, LIFETIME_NONE, itemDatabase, itemKeyLength, itemKind,
@@ -156,10 +156,7 @@ export function countRefusal(database: u32): void {
 }
 
 function total(database: u32, counter: u32): i64 {
-  const offset = L_DATABASES + database * DATABASE_COUNTERS_BYTES + counter;
-  let sum: i64 = 0;
-  for (let n: u32 = 0; n < lanes; n++) sum += atomic.load<i64>(laneBlock(n) + offset);
-  return sum;
+  return sumOverLanes(L_DATABASES + database * DATABASE_COUNTERS_BYTES + counter);
 }
 
 /** The bytes of a database's items, or only of those without a TTL. */

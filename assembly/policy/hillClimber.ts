@@ -11,7 +11,7 @@
  * Step and share are fractions of the capacity; 0 means the initial value. The lane that wins the
  * compare-and-swap on the request count takes the step.
  */
-import { H_CLIMB, L_HITS, L_MISSES, itemsMax, laneAt, laneBlock, lanes } from "../base/layout";
+import { H_CLIMB, L_HITS, L_MISSES, itemsMax, laneAt, sumOverLanes } from "../base/layout";
 import { isMemoryLow } from "../memory/allocator";
 import { countResident } from "../memory/stub";
 
@@ -53,13 +53,6 @@ export function recordRequest(isHit: bool): void {
   store<u64>(at, load<u64>(at) + 1);
 }
 
-/** Sums a counter over all lanes. */
-function sum(counter: u32): u64 {
-  let total: u64 = 0;
-  for (let n: u32 = 0; n < lanes; n++) total += atomic.load<u64>(laneBlock(n) + counter);
-  return total;
-}
-
 /** Refreshes the capacity and its division into regions. */
 export function readCapacity(): void {
   const items = u32(countResident());
@@ -79,8 +72,8 @@ function divideCapacity(): void {
 
 /** Takes a step if a full sampling period has passed. */
 export function climb(): void {
-  const hits = sum(L_HITS);
-  const requests = hits + sum(L_MISSES);
+  const hits = u64(sumOverLanes(L_HITS));
+  const requests = hits + u64(sumOverLanes(L_MISSES));
   const before = atomic.load<u64>(H_CLIMB);
   const items = itemsMax == 0 ? max<u32>(capacity, ITEMS_MIN) : capacity;
   if (requests < before + u64(items) * REQUESTS_PER_ITEM) return;

@@ -1,5 +1,5 @@
 /** Per-lane item counts of the W-TinyLFU regions. Their sum over all lanes is the region size. */
-import { L_REGIONS, laneAt, laneBlock, lanes } from "../base/layout";
+import { L_REGIONS, laneAt, sumOverLanes } from "../base/layout";
 import { ITEM_POLICY_STATE } from "../memory/item";
 
 export const REGION_SHIFT: u32 = 6;
@@ -17,11 +17,7 @@ export function addToRegion(region: u32, by: i64): void {
 
 /** The approximate number of items in a region. */
 export function countRegion(region: u32): u32 {
-  let items: i64 = 0;
-  for (let n: u32 = 0; n < lanes; n++) {
-    items += atomic.load<i64>(laneBlock(n) + L_REGIONS + (region << 3));
-  }
-  return u32(max<i64>(items, 0));
+  return u32(max<i64>(sumOverLanes(L_REGIONS + (region << 3)), 0));
 }
 
 /** Counts an item that entered the table with this policy state. */
