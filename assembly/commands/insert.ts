@@ -90,14 +90,11 @@ function installEntry(hash: u64, word: u64): u32 {
 
 /** Installs `word` in an empty entry of the chain at `home`; returns its offset, or 0. */
 function installInChain(home: u32, word: u64): u32 {
-  let bucket = home;
-  do {
-    const end = bucket + BUCKET_LINK;
-    for (let at = bucket; at < end; at += ENTRY_BYTES) {
+  for (let bucket = home; bucket != 0; bucket = overflowOf(bucket)) {
+    for (let at = bucket; at < bucket + BUCKET_LINK; at += ENTRY_BYTES) {
       if (loadEntry(at) == 0 && swapEntry(at, 0, word)) return at;
     }
-    bucket = overflowOf(bucket);
-  } while (bucket);
+  }
   return 0;
 }
 

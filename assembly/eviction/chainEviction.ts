@@ -80,12 +80,10 @@ let victimAt: u32 = 0;
  * `evictionOrder`, which reads every item.
  */
 function chooseVictim(home: u32, useFullOrder: bool): void {
-  let bucket = home;
   let lowest: u64 = 0;
   victimAt = 0;
-  do {
-    const end = bucket + BUCKET_LINK;
-    for (let at = bucket; at < end; at += ENTRY_BYTES) {
+  for (let bucket = home; bucket != 0; bucket = overflowOf(bucket)) {
+    for (let at = bucket; at < bucket + BUCKET_LINK; at += ENTRY_BYTES) {
       let entry = loadEntry(at);
       if (entry != 0 && isTentative(entry)) entry = resolveTentative(at, entry);
       if (entry == 0 || isTentative(entry)) continue;
@@ -95,8 +93,7 @@ function chooseVictim(home: u32, useFullOrder: bool): void {
       victim = entry;
       lowest = order;
     }
-    bucket = overflowOf(bucket);
-  } while (bucket);
+  }
 }
 
 /** Frees one entry of the chain at bucket `home`. Returns false if quotas protect all. */

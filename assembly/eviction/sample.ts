@@ -70,17 +70,14 @@ export function sample(): u32 {
 function collectChain(home: u32): u32 {
   let n: u32 = 0;
   let seen: u64 = 0;
-  let bucket = home;
-  do {
-    const end = bucket + BUCKET_LINK;
-    for (let at = bucket; at < end && n < CHAIN_MAX; at += ENTRY_BYTES) {
+  for (let bucket = home; bucket != 0; bucket = overflowOf(bucket)) {
+    for (let at = bucket; at < bucket + BUCKET_LINK && n < CHAIN_MAX; at += ENTRY_BYTES) {
       const entry = loadEntry(at);
       if (entry == 0 || isTentative(entry)) continue;
       seen += load<u64>(entryItem(entry));
       store<u32>(laneAt + L_SCRATCH + (n++ << 2), at);
     }
-    bucket = overflowOf(bucket);
-  } while (bucket);
+  }
   sink = seen;
   return n;
 }

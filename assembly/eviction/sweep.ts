@@ -235,10 +235,8 @@ function prefetchItems(from: u32, to: u32): void {
 
 function sweepChain(home: u32, leaveTombstones: bool): u32 {
   let removed: u32 = 0;
-  let bucket = home;
-  do {
-    const end = bucket + BUCKET_LINK;
-    for (let at = bucket; at < end; at += ENTRY_BYTES) {
+  for (let bucket = home; bucket != 0; bucket = overflowOf(bucket)) {
+    for (let at = bucket; at < bucket + BUCKET_LINK; at += ENTRY_BYTES) {
       const entry = loadEntry(at);
       if (entry == 0 || isTentative(entry)) continue;
       const item = entryItem(entry);
@@ -255,8 +253,7 @@ function sweepChain(home: u32, leaveTombstones: bool): u32 {
         && expireToTombstone(at, entry, hash, item);
       if (replaced || removeDead(at, entry, hash)) removed++;
     }
-    bucket = overflowOf(bucket);
-  } while (bucket);
+  }
   return removed;
 }
 

@@ -90,10 +90,8 @@ export function lfuAge(requests: u32): void {
 /** Ages the items of chain `n`. Items of other chains in a shared overflow bucket are skipped. */
 function ageChain(n: u32): void {
   const home = tableAt + n * BUCKET_BYTES;
-  let bucket = home;
-  do {
-    const end = bucket + BUCKET_LINK;
-    for (let at = bucket; at < end; at += ENTRY_BYTES) {
+  for (let bucket = home; bucket != 0; bucket = overflowOf(bucket)) {
+    for (let at = bucket; at < bucket + BUCKET_LINK; at += ENTRY_BYTES) {
       const entry = loadEntry(at);
       if (entry == 0 || isTentative(entry)) continue;
       const item = entryItem(entry);
@@ -102,6 +100,5 @@ function ageChain(n: u32): void {
       const after = policyState & CREDIT_MASK ? policyState - 1 : decayed(policyState);
       if (after != policyState) store<u8>(item, u8(after), ITEM_POLICY_STATE);
     }
-    bucket = overflowOf(bucket);
-  } while (bucket);
+  }
 }
