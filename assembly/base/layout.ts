@@ -363,7 +363,7 @@ function readBuffers(n: u32): void {
 }
 
 /** The offset of lane `n`'s feed ring. */
-export function feedAt(n: u32): u32 {
+export function feedRing(n: u32): u32 {
   return load<u32>(H_BUFFERS_AT) + n * (inboxBytes_ + outboxBytes_ + feedBytes_)
     + inboxBytes_ + outboxBytes_;
 }

@@ -33,8 +33,8 @@ import { copyBytes, copyVectors } from "../base/bytes";
 import { COUNTER_FEED_DEFERRED, count } from "../base/counters";
 import {
   FEED_KEYS_ONLY, FEED_LOG, FEED_PEERS, FEED_WATCH, H_FEED_CONSUMERS, H_TICKET, L_EDITED,
-  L_FEED_HEAD, L_FEED_PEERS_TAIL, L_FEED_PREPARED, L_FEED_TAIL, RECORD_HEADER_BYTES, feedAt,
-  feedAt_, feedBytes_, laneAt, laneBlock,
+  L_FEED_HEAD, L_FEED_PEERS_TAIL, L_FEED_PREPARED, L_FEED_TAIL, RECORD_HEADER_BYTES, feedAt_,
+  feedBytes_, feedRing, laneAt, laneBlock,
 } from "../base/layout";
 import { holdsGate } from "../memory/exclusiveSection";
 import { hashKey, hashOfItem } from "../memory/hash";
@@ -278,7 +278,7 @@ export function recoverFeed(n: u32): void {
   let position = load<u32>(block, L_FEED_HEAD);
   const end = load<u32>(block, L_FEED_PREPARED);
   while (i32(end - position) > 0) {
-    const at = feedAt(n) + (position & (feedBytes_ - 1));
+    const at = feedRing(n) + (position & (feedBytes_ - 1));
     const bytes = load<u32>(at);
     if (bytes == 0 || !wasApplied(n, at)) break;
     position += bytes;
