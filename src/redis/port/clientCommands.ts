@@ -1,18 +1,12 @@
 /** The subcommands of CLIENT. */
 import type { KillFilter } from '../../pipeline/session.js';
-import {
-  OK,
-  type Reply,
-  ReplyError,
-  SYNTAX_ERROR,
-  status,
-  verbatim,
-} from '../../protocol/resp/reply.js';
+import { OK, type Reply, ReplyError, SYNTAX_ERROR, verbatim } from '../../protocol/resp/reply.js';
 import { MAX_CLIENT_NAME_BYTES } from '../../protocol/wire.js';
 import { userOf } from '../../security/clientPrincipal.js';
 import { argument, keyword, parseAtLeast, parseInteger } from '../engine/arguments.js';
 import type { Arguments } from '../engine/redisCommand.js';
 import { fetchDiagnostic } from './admin/mainThreadRequests.js';
+import { helpFor, rowsOf } from './commandRows.js';
 import type { ConnectionCommand, ConnectionState } from './connectionState.js';
 import { subcommandError } from './errorReplies.js';
 import { type Outcome, SeveralReplies } from './serverCommand.js';
@@ -139,82 +133,32 @@ function setReplyMode({ replies }: ConnectionState, args: Arguments): Outcome {
   return mode === 'ON' ? OK : new SeveralReplies([]);
 }
 
-const TRAITS = { group: 'connection', category: undefined, arity: 2 } as const;
+const row = rowsOf('connection');
+const admin = rowsOf('connection', { category: 'admin', countsAs: ['clients'] });
 
 export const CLIENT_COMMANDS: readonly ConnectionCommand[] = [
-  { ...TRAITS, name: 'client|id', summary: "Returns the connection's id.", run: ({ id }) => id },
-  {
-    ...TRAITS,
-    name: 'client|setname',
-    arity: 3,
-    summary: 'Names the connection.',
-    run(client, args) {
-      client.name = parseClientName(argument(args, 2));
-      return OK;
-    },
-  },
-  {
-    ...TRAITS,
-    name: 'client|getname',
-    summary: "Returns the connection's name.",
-    run: ({ name }) => (name === '' ? null : name),
-  },
-  {
-    ...TRAITS,
-    name: 'client|setinfo',
-    arity: 4,
-    summary: 'Records the name or version of the client library.',
-    run: setInfo,
-  },
-  {
-    ...TRAITS,
-    name: 'client|reply',
-    arity: 3,
+  row('client|id', 2, "Returns the connection's id.", ({ id }) => id),
+  row('client|setname', 3, 'Names the connection.', (client, args) => {
+    client.name = parseClientName(argument(args, 2));
+    return OK;
+  }),
+  row('client|getname', 2, "Returns the connection's name.", ({ name }) => name || null),
+  row('client|setinfo', 4, 'Records the name or version of the client library.', setInfo),
+  row('client|reply', 3, 'Turns replies off or on, or skips the next one.', setReplyMode, {
     inTransaction: 'refused',
-    summary: 'Turns replies off or on, or skips the next one.',
-    run: setReplyMode,
-  },
-  {
-    ...TRAITS,
-    name: 'client|kill',
-    arity: -3,
-    category: 'admin',
-    countsAs: ['clients'],
-    summary: "Closes the node's Redis connections that match a filter.",
-    run: kill,
-  },
-  {
-    ...TRAITS,
-    name: 'client|unblock',
-    arity: -3,
-    category: 'admin',
-    countsAs: ['clients'],
-    summary: "Ends the wait of one of the node's connections in a blocking command.",
-    run: unblock,
-  },
-  {
-    ...TRAITS,
-    name: 'client|info',
-    summary: 'Describes the connection.',
-    run: ({ info }) => verbatim(`${info}\n`),
-  },
-  {
-    ...TRAITS,
-    name: 'client|list',
-    arity: -2,
+  }),
+  admin('client|kill', -3, "Closes the node's Redis connections that match a filter.", kill),
+  admin(
+    'client|unblock',
+    -3,
+    "Ends the wait of one of the node's connections in a blocking command.",
+    unblock,
+  ),
+  row('client|info', 2, 'Describes the connection.', ({ info }) => verbatim(`${info}\n`)),
+  row('client|list', -2, "Describes the node's busiest Redis connections.", list, {
     category: 'monitor',
     countsAs: ['clients'],
-    summary: "Describes the node's busiest Redis connections.",
-    run: list,
-  },
+  }),
   ...TRACKING_COMMANDS,
-  {
-    ...TRAITS,
-    name: 'client|help',
-    summary: 'Lists the subcommands.',
-    run: (): Reply =>
-      CLIENT_COMMANDS.map(({ name, summary }) =>
-        status(`${name.replace('|', ' ').toUpperCase()}: ${summary}`),
-      ),
-  },
+  row('client|help', 2, 'Lists the subcommands.', () => helpFor(CLIENT_COMMANDS)),
 ];

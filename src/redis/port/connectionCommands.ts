@@ -17,6 +17,7 @@ import { argument, keyword, parseDatabase, parseInteger } from '../engine/argume
 import { type Arguments, arityError } from '../engine/redisCommand.js';
 import { serverModeOf } from './admin/clusterCommands.js';
 import { parseClientName } from './clientCommands.js';
+import { rowsOf } from './commandRows.js';
 import type { ConnectionCommand, ConnectionState } from './connectionState.js';
 import { HELLO_VERSION } from './serverCommand.js';
 
@@ -93,68 +94,36 @@ function select(client: ConnectionState, args: Arguments): Reply {
   return OK;
 }
 
-const TRAITS = { group: 'connection', category: undefined } as const;
-const LOGIN = { ...TRAITS, isAllowedBeforeLogin: true, inTransaction: 'refused' } as const;
-const ALWAYS = { ...LOGIN, isAllowedWhenSubscribed: true, inTransaction: 'immediate' } as const;
+const row = rowsOf('connection');
+const login = rowsOf('connection', { isAllowedBeforeLogin: true, inTransaction: 'refused' });
+const always = rowsOf('connection', {
+  isAllowedBeforeLogin: true,
+  isAllowedWhenSubscribed: true,
+  inTransaction: 'immediate',
+});
 
 export const CONNECTION_COMMANDS: readonly ConnectionCommand[] = [
-  {
-    ...LOGIN,
-    name: 'hello',
-    arity: -1,
-    summary: 'Chooses the protocol version, and may log in and name the connection.',
-    run: hello,
-  },
-  { ...LOGIN, name: 'auth', arity: -2, summary: 'Logs in.', run: auth },
-  {
-    ...TRAITS,
-    name: 'ping',
-    arity: -1,
+  login(
+    'hello',
+    -1,
+    'Chooses the protocol version, and may log in and name the connection.',
+    hello,
+  ),
+  login('auth', -2, 'Logs in.', auth),
+  row('ping', -1, 'Replies with PONG, or with its argument.', ping, {
     isAllowedWhenSubscribed: true,
-    summary: 'Replies with PONG, or with its argument.',
-    run: ping,
-  },
-  {
-    ...TRAITS,
-    name: 'echo',
-    arity: 2,
-    summary: 'Replies with its argument.',
-    run: (_, args) => argument(args, 1),
-  },
-  {
-    ...TRAITS,
-    name: 'select',
-    arity: 2,
-    inTransaction: 'refused',
-    summary: 'Selects one of 16 databases.',
-    run: select,
-  },
-  {
-    ...ALWAYS,
-    name: 'quit',
-    arity: -1,
-    summary: 'Closes the connection.',
-    run(client) {
-      client.close();
-      return OK;
-    },
-  },
-  {
-    ...ALWAYS,
-    name: 'reset',
-    arity: 1,
-    summary: 'Returns the connection to its initial state, and logs out.',
-    run(client) {
-      client.reset();
-      return status('RESET');
-    },
-  },
-  {
-    ...TRAITS,
-    name: 'acl|whoami',
+  }),
+  row('echo', 2, 'Replies with its argument.', (_, args) => argument(args, 1)),
+  row('select', 2, 'Selects one of 16 databases.', select, { inTransaction: 'refused' }),
+  always('quit', -1, 'Closes the connection.', (client) => {
+    client.close();
+    return OK;
+  }),
+  always('reset', 1, 'Returns the connection to its initial state, and logs out.', (client) => {
+    client.reset();
+    return status('RESET');
+  }),
+  row('acl|whoami', 2, 'Returns the name of the user.', ({ principal }) => userOf(principal), {
     group: 'server',
-    arity: 2,
-    summary: 'Returns the name of the user.',
-    run: ({ principal }) => userOf(principal),
-  },
+  }),
 ];

@@ -88,8 +88,3 @@ export function subcommandError(parent: string, args: Arguments): ReplyError {
 export function noPermissionError(principal: Principal, command: string): string {
   return `NOPERM User ${userOf(principal)} has no permissions to run the '${command}' command`;
 }
-
-/** The errors that clients retry promise that nothing ran, but other slots may have. */
-export function partialError(text: string): string {
-  return `ERR the batch may have run in part; a slot failed with: ${text}`;
-}

@@ -7,7 +7,7 @@ import { COST, chargeObjects, chargeWork } from '../../base/workBudget.js';
 import { runBudgeted } from '../../pipeline/budgetedTask.js';
 import { parseEventChannel } from '../../protocol/eventChannels.js';
 import { type Message, readReceivers } from '../../protocol/pubsub.js';
-import { error, push, type Reply, ReplyError, status } from '../../protocol/resp/reply.js';
+import { error, push, type Reply, ReplyError } from '../../protocol/resp/reply.js';
 import { encodeReply, ReplyWriter } from '../../protocol/resp/replyWriter.js';
 import { STATUS } from '../../protocol/status.js';
 import { FLAG_SHARDED, MAX_KEY_BYTES, OP_PUBLISH } from '../../protocol/wire.js';
@@ -15,6 +15,7 @@ import { ClientPrincipal } from '../../security/clientPrincipal.js';
 import { mayRead, type Subscriber } from '../../services/pubsub/subscriber.js';
 import { type Kind, MAX_NAME_BYTES, nameOf } from '../../services/pubsub/subscriptions.js';
 import type { Arguments } from '../engine/redisCommand.js';
+import { helpFor, rowsOf } from './commandRows.js';
 import { NO_CHANNEL_PERMISSION, subcommandError } from './errorReplies.js';
 import {
   EncodedReplies,
@@ -32,7 +33,8 @@ const CONCURRENT_COUNTS = 64;
  */
 const CLUSTER_CLIENT_NAME = /^(io)?redis-cluster/;
 
-const READING = { group: 'pubsub', category: 'read', countsAs: ['subscribe'] } as const;
+const row = rowsOf('pubsub');
+const reading = rowsOf('pubsub', { category: 'read', countsAs: ['subscribe'] });
 
 const subscribers = new WeakMap<RespClient, Subscriber>();
 /** From this size on, the patterns that match a message share its encoded payload. */
@@ -163,7 +165,7 @@ function subscribeCommand(kind: Kind, summary: string): ServerCommand {
   };
   const run: ServerCommand['run'] = (client, args) =>
     runForNames(client, command, args, () => subscribe(client, args));
-  return { name: command, arity: -2, ...READING, isAllowedWhenSubscribed: true, summary, run };
+  return reading(command, -2, summary, run, { isAllowedWhenSubscribed: true });
 }
 
 function unsubscribeCommand(kind: Kind, summary: string): ServerCommand {
@@ -182,8 +184,7 @@ function unsubscribeCommand(kind: Kind, summary: string): ServerCommand {
   };
   const run: ServerCommand['run'] = (client, args) =>
     runForNames(client, command, args, () => unsubscribe(client, args));
-  const traits = { group: 'pubsub', category: undefined, isAllowedWhenSubscribed: true } as const;
-  return { name: command, arity: -1, ...traits, summary, run };
+  return row(command, -1, summary, run, { isAllowedWhenSubscribed: true });
 }
 
 function publishCommand(name: string, flags: number, summary: string): ServerCommand {
@@ -194,22 +195,21 @@ function publishCommand(name: string, flags: number, summary: string): ServerCom
     if (response.status === STATUS.FORBIDDEN) throw new ReplyError(NO_CHANNEL_PERMISSION);
     return readReceivers(response);
   };
-  const traits = { group: 'pubsub', category: 'write', isAuthorizedByPipeline: true } as const;
-  return { name, arity: 3, ...traits, countsAs: ['publish'], summary, run };
+  const traits = { category: 'write', isAuthorizedByPipeline: true } as const;
+  return row(name, 3, summary, run, { ...traits, countsAs: ['publish'] });
 }
 
 function channelsCommand(name: string, kind: Kind, summary: string): ServerCommand {
-  const run = async (client: RespClient, args: Arguments): Promise<Reply> => {
+  return reading(`pubsub|${name}`, -2, summary, async (client, args) => {
     if (args.length > 3) throw subcommandError('PUBSUB', args);
     checkLengths(args.slice(2), MAX_NAME_BYTES.pattern);
     const names = await client.host.thread.pubSub.list(client.principal, kind, args[2] ?? '*');
     return names.map(bytesOf);
-  };
-  return { name: `pubsub|${name}`, arity: -2, ...READING, summary, run };
+  });
 }
 
 function countCommand(name: string, kind: Kind, summary: string): ServerCommand {
-  const run = async (client: RespClient, args: Arguments): Promise<Reply> => {
+  return reading(`pubsub|${name}`, -2, summary, async (client, args) => {
     const channels = args.slice(2);
     checkLengths(channels, MAX_NAME_BYTES[kind]);
     await runForNames(client, 'pubsub', channels, () => checkReadable(client, 'pubsub', channels));
@@ -222,8 +222,11 @@ function countCommand(name: string, kind: Kind, summary: string): ServerCommand 
       reply.push(...(await Promise.all(counts)).flat());
     }
     return reply;
-  };
-  return { name: `pubsub|${name}`, arity: -2, ...READING, summary, run };
+  });
+}
+
+async function countPatterns({ host, principal }: RespClient): Promise<Reply> {
+  return (await host.thread.pubSub.list(principal, 'pattern', '*')).length;
 }
 
 export const PUBSUB_COMMANDS: readonly ServerCommand[] = [
@@ -239,23 +242,6 @@ export const PUBSUB_COMMANDS: readonly ServerCommand[] = [
   channelsCommand('shardchannels', 'sharded', 'Lists the sharded channels that have subscribers.'),
   countCommand('numsub', 'channel', 'Counts the subscribers of channels.'),
   countCommand('shardnumsub', 'sharded', 'Counts the subscribers of sharded channels.'),
-  {
-    name: 'pubsub|numpat',
-    arity: 2,
-    ...READING,
-    summary: 'Counts the distinct patterns that have subscribers.',
-    run: async ({ host, principal }) =>
-      (await host.thread.pubSub.list(principal, 'pattern', '*')).length,
-  },
-  {
-    name: 'pubsub|help',
-    arity: 2,
-    group: 'pubsub',
-    category: undefined,
-    summary: 'Lists the subcommands.',
-    run: (): Reply =>
-      PUBSUB_COMMANDS.filter(({ name }) => name.includes('|')).map(({ name, summary }) =>
-        status(`${name.replace('|', ' ').toUpperCase()}: ${summary}`),
-      ),
-  },
+  reading('pubsub|numpat', 2, 'Counts the distinct patterns that have subscribers.', countPatterns),
+  row('pubsub|help', 2, 'Lists the subcommands.', () => helpFor(PUBSUB_COMMANDS)),
 ];

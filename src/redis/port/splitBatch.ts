@@ -27,7 +27,7 @@ import { ClientPrincipal } from '../../security/clientPrincipal.js';
 import { arityError } from '../engine/redisCommand.js';
 import { authorizeKey, takeRate } from './authorization.js';
 import type { ConnectionState } from './connectionState.js';
-import { partialError, statusErrorText } from './errorReplies.js';
+import { statusErrorText } from './errorReplies.js';
 import { inTurn } from './inTurn.js';
 import { checkKey, routingKeyOf, spansSlots } from './keyedCommands.js';
 import type { KeyedCommand, Routed } from './parsedCommand.js';
@@ -281,7 +281,8 @@ class SplitBatch {
   #errorText(failure: string): string {
     if (this.#isReadOnly) return failure;
     const isDelete = this.#name === 'del' || this.#name === 'unlink';
-    return isDelete ? `ERR not all keys were deleted: ${failure}` : partialError(failure);
+    if (isDelete) return `ERR not all keys were deleted: ${failure}`;
+    return `ERR the batch may have run in part; a slot failed with: ${failure}`;
   }
 
   #hold(bytes: number): void {

@@ -29,6 +29,7 @@ import { FIRST_ERROR, STATUS } from '../../protocol/status.js';
 import { FLAG_NO_VALUE, OP_GET } from '../../protocol/wire.js';
 import type { Arguments } from '../engine/redisCommand.js';
 import { authorize, runAuthorized } from './authorization.js';
+import { rowsOf } from './commandRows.js';
 import {
   type ConnectionCommand,
   type ConnectionState,
@@ -295,64 +296,36 @@ async function watch(client: ConnectionState, args: Arguments): Promise<Reply> {
   return OK;
 }
 
-const TRAITS = {
-  arity: 1,
-  group: 'transactions',
-  category: undefined,
+function unwatch(client: ConnectionState): Reply {
+  client.transaction = new Transaction();
+  return OK;
+}
+
+const row = rowsOf('transactions', {
   inTransaction: 'immediate',
   isAuthorizedByPipeline: true,
   isPipelined: () => true,
-} as const;
+});
 
 export const TRANSACTION_COMMANDS: readonly ConnectionCommand[] = [
-  {
-    ...TRAITS,
-    name: 'multi',
-    summary: 'Starts a transaction.',
-    run({ transaction }) {
-      if (transaction.queued !== undefined)
-        throw new ReplyError('ERR MULTI calls can not be nested');
-      transaction.queued = [];
-      return OK;
-    },
-  },
-  {
-    ...TRAITS,
-    name: 'exec',
-    summary: 'Runs the queued commands, unless a watched key has changed.',
+  row('multi', 1, 'Starts a transaction.', ({ transaction }) => {
+    if (transaction.queued !== undefined) throw new ReplyError('ERR MULTI calls can not be nested');
+    transaction.queued = [];
+    return OK;
+  }),
+  row('exec', 1, 'Runs the queued commands, unless a watched key has changed.', exec, {
     isPipelined: (client) => client.transaction.queued?.every((it) => isReady(client, it)) ?? true,
-    run: exec,
-  },
-  {
-    ...TRAITS,
-    name: 'discard',
-    summary: 'Discards a transaction.',
-    run(client) {
-      if (client.transaction.queued === undefined)
-        throw new ReplyError('ERR DISCARD without MULTI');
-      client.transaction = new Transaction();
-      client.replies.recorder.onDiscarded();
-      return OK;
-    },
-  },
-  {
-    ...TRAITS,
-    name: 'watch',
-    arity: -2,
+  }),
+  row('discard', 1, 'Discards a transaction.', (client) => {
+    if (client.transaction.queued === undefined) throw new ReplyError('ERR DISCARD without MULTI');
+    client.transaction = new Transaction();
+    client.replies.recorder.onDiscarded();
+    return OK;
+  }),
+  row('watch', -2, 'Makes the next transaction conditional on keys staying unchanged.', watch, {
     category: 'read',
     countsAs: ['get'],
-    summary: 'Makes the next transaction conditional on keys staying unchanged.',
     isPipelined: () => false,
-    run: watch,
-  },
-  {
-    ...TRAITS,
-    name: 'unwatch',
-    inTransaction: 'queued',
-    summary: 'Forgets the watched keys.',
-    run(client) {
-      client.transaction = new Transaction();
-      return OK;
-    },
-  },
+  }),
+  row('unwatch', 1, 'Forgets the watched keys.', unwatch, { inTransaction: 'queued' }),
 ];

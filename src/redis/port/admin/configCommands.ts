@@ -10,7 +10,7 @@ import { map, OK, type Reply, ReplyError } from '../../../protocol/resp/reply.js
 import { originOf } from '../../../security/clientPrincipal.js';
 import type { Arguments } from '../../engine/redisCommand.js';
 import { inTurn } from '../inTurn.js';
-import type { RespClient, ServerCommand } from '../serverCommand.js';
+import type { RespClient } from '../serverCommand.js';
 import { maxmemoryPolicyOf } from './info.js';
 import { fetchDiagnostic } from './mainThreadRequests.js';
 
@@ -87,7 +87,7 @@ async function parametersOf(client: RespClient): Promise<Record<string, string |
   return { ...own, ...Object.fromEntries(aliases), ...fixedParameters(client) };
 }
 
-async function getConfig(client: RespClient, args: Arguments): Promise<Reply> {
+export async function getConfig(client: RespClient, args: Arguments): Promise<Reply> {
   const parameters = Object.entries(await parametersOf(client));
   const matching = await inTurn(client, 'config|get', () => {
     const patterns = args.slice(2).map((bytes) => Buffer.from(bytes.toString().toLowerCase()));
@@ -123,7 +123,7 @@ function parseSettings(client: RespClient, args: Arguments): Record<string, stri
   return settings;
 }
 
-async function setConfig(client: RespClient, args: Arguments): Promise<Reply> {
+export async function setConfig(client: RespClient, args: Arguments): Promise<Reply> {
   const { thread } = client.host;
   const settings = parseSettings(client, args);
   const change = (request: object) =>
@@ -140,24 +140,3 @@ async function setConfig(client: RespClient, args: Arguments): Promise<Reply> {
   }
   return OK;
 }
-
-export const CONFIG_COMMANDS: readonly ServerCommand[] = [
-  {
-    name: 'config|get',
-    arity: -3,
-    group: 'server',
-    category: 'monitor',
-    countsAs: ['config'],
-    summary: 'Returns the settings of the node, and the Redis parameters that have a counterpart.',
-    run: getConfig,
-  },
-  {
-    name: 'config|set',
-    arity: -4,
-    group: 'server',
-    category: 'admin',
-    countsAs: ['config', 'change_config'],
-    summary: 'Changes settings of the node until it restarts.',
-    run: setConfig,
-  },
-];

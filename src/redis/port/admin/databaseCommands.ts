@@ -22,6 +22,7 @@ import { membersOf } from '../../../topology/topology.js';
 import { argument, keyword, parseInteger } from '../../engine/arguments.js';
 import { MAX_SCAN_COUNT, parseScan, type ScanFilter } from '../../engine/keyScan.js';
 import type { Arguments } from '../../engine/redisCommand.js';
+import { rowsOf } from '../commandRows.js';
 import { inTurn } from '../inTurn.js';
 import type { RespClient, RespHost, ServerCommand } from '../serverCommand.js';
 import { SlotRouting } from './slotRouting.js';
@@ -244,73 +245,27 @@ async function wait(client: RespClient, args: Arguments): Promise<Reply> {
   return replicas;
 }
 
-const FLUSH = {
-  arity: -1,
-  group: 'server',
+const flushAll: ServerCommand['run'] = (client, args) => flush(client, args, CLEAR_ALL);
+const flushDb: ServerCommand['run'] = (client, args) =>
+  flush(client, args, clearTarget(client.database));
+
+const scanning = rowsOf('generic', { category: 'read', countsAs: ['scan'] });
+const clearing = rowsOf('server', {
+  category: 'admin',
   countsAs: ['clear'],
   isAuthorizedByPipeline: true,
-} as const;
+});
+const waiting = rowsOf('generic', { category: 'write', countsAs: [], inTransaction: 'refused' });
 
 export const DATABASE_COMMANDS: readonly ServerCommand[] = [
-  {
-    name: 'scan',
-    arity: -2,
-    group: 'generic',
-    category: 'read',
-    countsAs: ['scan'],
-    summary: 'Lists keys page by page, with `MATCH`, `COUNT` and `TYPE`.',
-    run: scan,
-  },
-  {
-    name: 'keys',
-    arity: 2,
-    group: 'generic',
-    category: 'read',
-    countsAs: ['scan'],
-    summary: 'Lists the keys that match a pattern, up to 100 000.',
-    run: keys,
-  },
-  {
-    name: 'randomkey',
-    arity: 1,
-    group: 'generic',
-    category: 'read',
-    countsAs: ['scan'],
-    summary: 'Returns a random key.',
-    run: randomKey,
-  },
-  {
-    name: 'dbsize',
-    arity: 1,
-    group: 'server',
-    category: 'read',
-    countsAs: ['scan'],
-    summary: 'Returns the number of keys.',
-    run: dbSize,
-  },
-  {
-    ...FLUSH,
-    name: 'flushall',
-    category: 'admin',
-    summary: 'Removes the keys of all databases in the cluster.',
-    run: (client, args) => flush(client, args, CLEAR_ALL),
-  },
-  {
-    ...FLUSH,
-    name: 'flushdb',
+  scanning('scan', -2, 'Lists keys page by page, with `MATCH`, `COUNT` and `TYPE`.', scan),
+  scanning('keys', 2, 'Lists the keys that match a pattern, up to 100 000.', keys),
+  scanning('randomkey', 1, 'Returns a random key.', randomKey),
+  scanning('dbsize', 1, 'Returns the number of keys.', dbSize, { group: 'server' }),
+  clearing('flushall', -1, 'Removes the keys of all databases in the cluster.', flushAll),
+  clearing('flushdb', -1, 'Removes the keys of the selected database in the cluster.', flushDb, {
     category: 'write',
     writesDatabase: true,
-    summary: 'Removes the keys of the selected database in the cluster.',
-    run: (client, args) => flush(client, args, clearTarget(client.database)),
-  },
-  {
-    name: 'wait',
-    arity: 3,
-    group: 'generic',
-    category: 'write',
-    countsAs: [],
-    inTransaction: 'refused',
-    summary: 'Waits until replicas have the earlier writes of the connection.',
-    run: wait,
-  },
+  }),
+  waiting('wait', 3, 'Waits until replicas have the earlier writes of the connection.', wait),
 ];

@@ -18,6 +18,7 @@ import {
   type KeySpec,
   keysOf,
 } from '../../engine/redisCommand.js';
+import { rowsOf } from '../commandRows.js';
 import { inTurn } from '../inTurn.js';
 import type { ServerCommand } from '../serverCommand.js';
 import { flagsOf, KEYS_OF_SERVER_COMMANDS, SHARDED_CHANNELS } from './commandFlags.js';
@@ -141,23 +142,13 @@ export function introspectionCommands(
   serverCommands: () => readonly DescribedCommand[],
 ): ServerCommand[] {
   let table: Table | undefined;
-  const row = (
-    name: string,
-    arity: number,
-    summary: string,
-    run: typeof listInfo,
-  ): ServerCommand => ({
-    name,
-    arity,
-    summary,
-    group: 'server',
-    category: undefined,
-    run: (client, args) =>
+  const row = (name: string, arity: number, summary: string, run: typeof listInfo) =>
+    rowsOf('server')(name, arity, summary, (client, args) =>
       inTurn(client, name, () => {
         table ??= tableOf(describeCommands(serverCommands()));
         return run(table, args);
       }),
-  });
+    );
   return [
     row('command', -1, 'Describes all commands.', listInfo),
     row('command|count', 2, 'Counts the commands.', (all) => topLevel(all).length),

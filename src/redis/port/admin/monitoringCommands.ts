@@ -1,10 +1,11 @@
-/** The commands that report on the node. */
+/** The commands that report on the node, and CONFIG. */
 import { OK, type Reply } from '../../../protocol/resp/reply.js';
 import { parseAtLeast } from '../../engine/arguments.js';
 import type { Arguments } from '../../engine/redisCommand.js';
+import { rowsOf } from '../commandRows.js';
 import { subcommandError } from '../errorReplies.js';
 import type { RespClient, ServerCommand } from '../serverCommand.js';
-import { CONFIG_COMMANDS } from './configCommands.js';
+import { getConfig, setConfig } from './configCommands.js';
 import { info } from './info.js';
 import { fetchDiagnostic } from './mainThreadRequests.js';
 
@@ -24,75 +25,57 @@ async function getSlowLog(client: RespClient, args: Arguments): Promise<Reply> {
   });
 }
 
+async function countSlowLog(client: RespClient): Promise<Reply> {
+  return (await fetchDiagnostic(client, 'slowlog')).requests.length;
+}
+
+async function resetSlowLog({ host }: RespClient): Promise<Reply> {
+  await host.thread.handleAdmin('actOnThreads', { kind: 'resetSlowLog' });
+  return OK;
+}
+
+async function resetStats({ host }: RespClient): Promise<Reply> {
+  await host.thread.handleAdmin('resetRespActivity', null);
+  return OK;
+}
+
+const row = rowsOf('server');
+const SLOWLOG = { category: 'monitor', countsAs: ['slowlog'] } as const;
+
 export const MONITORING_COMMANDS: readonly ServerCommand[] = [
-  {
-    name: 'info',
-    arity: -1,
-    group: 'server',
-    category: undefined,
-    summary: 'Describes the node. Its statistics need the `monitor` permission.',
-    run: info,
-  },
-  {
-    name: 'role',
-    arity: 1,
-    group: 'server',
-    category: undefined,
-    summary: 'Describes the node as a master without replicas, because every node takes writes.',
-    run: () => ['master', 0, []],
-  },
-  ...CONFIG_COMMANDS,
-  {
-    name: 'config|resetstat',
-    arity: 2,
-    group: 'server',
+  row('info', -1, 'Describes the node. Its statistics need the `monitor` permission.', info),
+  row(
+    'role',
+    1,
+    'Describes the node as a master without replicas, because every node takes writes.',
+    () => ['master', 0, []],
+  ),
+  row(
+    'config|get',
+    -3,
+    'Returns the settings of the node, and the Redis parameters that have a counterpart.',
+    getConfig,
+    { category: 'monitor', countsAs: ['config'] },
+  ),
+  row('config|set', -4, 'Changes settings of the node until it restarts.', setConfig, {
     category: 'admin',
-    countsAs: ['stats'],
-    summary: 'Resets the statistics of `INFO` on the node, but not its metrics.',
-    async run({ host }) {
-      await host.thread.handleAdmin('resetRespActivity', null);
-      return OK;
-    },
-  },
-  {
-    name: 'slowlog|get',
-    arity: -2,
-    group: 'server',
-    category: 'monitor',
-    countsAs: ['slowlog'],
-    summary: 'Lists the latest slow requests of the node.',
-    run: getSlowLog,
-  },
-  {
-    name: 'slowlog|len',
-    arity: 2,
-    group: 'server',
-    category: 'monitor',
-    countsAs: ['slowlog'],
-    summary: 'Counts the entries of the slow log.',
-    run: async (client) => (await fetchDiagnostic(client, 'slowlog')).requests.length,
-  },
-  {
-    name: 'slowlog|reset',
-    arity: 2,
-    group: 'server',
+    countsAs: ['config', 'change_config'],
+  }),
+  row(
+    'config|resetstat',
+    2,
+    'Resets the statistics of `INFO` on the node, but not its metrics.',
+    resetStats,
+    { category: 'admin', countsAs: ['stats'] },
+  ),
+  row('slowlog|get', -2, 'Lists the latest slow requests of the node.', getSlowLog, SLOWLOG),
+  row('slowlog|len', 2, 'Counts the entries of the slow log.', countSlowLog, SLOWLOG),
+  row('slowlog|reset', 2, 'Empties the slow log of the node.', resetSlowLog, {
+    ...SLOWLOG,
     category: 'admin',
-    countsAs: ['slowlog'],
-    summary: 'Empties the slow log of the node.',
-    async run({ host }) {
-      await host.thread.handleAdmin('actOnThreads', { kind: 'resetSlowLog' });
-      return OK;
-    },
-  },
-  {
-    name: 'time',
-    arity: 1,
-    group: 'server',
-    category: undefined,
-    summary: 'Returns the time of the node, to the millisecond.',
-    run({ host }) {
-      const nowMs = Math.floor(host.thread.clock.nowMs());
-      return [String(Math.floor(nowMs / 1000)), String((nowMs % 1000) * 1000)];
-    },
-  },
+  }),
+  row('time', 1, 'Returns the time of the node, to the millisecond.', ({ host }) => {
+    const nowMs = Math.floor(host.thread.clock.nowMs());
+    return [String(Math.floor(nowMs / 1000)), String((nowMs % 1000) * 1000)];
+  }),
 ];

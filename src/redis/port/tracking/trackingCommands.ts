@@ -11,6 +11,7 @@ import {
 import { ClientPrincipal, userOf } from '../../../security/clientPrincipal.js';
 import { argument, keyword, parseInteger } from '../../engine/arguments.js';
 import type { Arguments } from '../../engine/redisCommand.js';
+import { rowsOf } from '../commandRows.js';
 import type { ConnectionCommand, ConnectionState } from '../connectionState.js';
 import { noPermissionError } from '../errorReplies.js';
 import { ThreadTracking } from './threadTracking.js';
@@ -158,38 +159,25 @@ function trackingInfo(client: ConnectionState): Reply {
   return map(['flags', flags, 'redirect', redirect, 'prefixes', sorted]);
 }
 
-const TRAITS = { group: 'connection', category: undefined, arity: 2 } as const;
+const row = rowsOf('connection');
 
 export const TRACKING_COMMANDS: readonly ConnectionCommand[] = [
-  {
-    ...TRAITS,
-    name: 'client|tracking',
-    arity: -3,
-    category: 'read',
-    countsAs: [],
+  row(
+    'client|tracking',
+    -3,
+    'Turns invalidation messages for a client-side cache on or off.',
+    tracking,
     // It would run after the transaction's reads, and so not cover them.
-    inTransaction: 'refused',
-    summary: 'Turns invalidation messages for a client-side cache on or off.',
-    run: tracking,
-  },
-  {
-    ...TRAITS,
-    name: 'client|caching',
-    arity: 3,
-    summary: 'Says whether the keys of the next command are tracked.',
+    { inTransaction: 'refused', category: 'read', countsAs: [] },
+  ),
+  row('client|caching', 3, 'Says whether the keys of the next command are tracked.', caching, {
     isPipelined: () => true,
-    run: caching,
-  },
-  {
-    ...TRAITS,
-    name: 'client|getredir',
-    summary: 'Returns the id of the connection that gets the invalidations.',
-    run: (client) => trackerOf(client)?.options.redirect ?? -1,
-  },
-  {
-    ...TRAITS,
-    name: 'client|trackinginfo',
-    summary: "Describes the connection's tracking.",
-    run: trackingInfo,
-  },
+  }),
+  row(
+    'client|getredir',
+    2,
+    'Returns the id of the connection that gets the invalidations.',
+    (client) => trackerOf(client)?.options.redirect ?? -1,
+  ),
+  row('client|trackinginfo', 2, "Describes the connection's tracking.", trackingInfo),
 ];
