@@ -38,25 +38,18 @@ function countArenas(options: SizingOptions): number {
   );
 }
 
-/** The item limit of arena `index`. The limits of all arenas sum to `maxItems`. */
-function itemLimit(
-  maxItems: number | undefined,
-  arenas: number,
-  index: number,
-): number | undefined {
-  if (maxItems === undefined) return undefined;
-  if (maxItems < arenas) {
-    throw new InputError(`maxItems must be at least the number of arenas, got ${maxItems}`);
-  }
-  return Math.floor(maxItems / arenas) + (index < maxItems % arenas ? 1 : 0);
-}
-
 /** Returns each arena's share. Throws `InputError` if the store cannot be divided as requested. */
 export function sizeArenas(options: SizingOptions): ArenaShare[] {
   const arenas = countArenas(options);
   const memoryBytes = Math.floor(options.memoryBytes / arenas);
-  if (arenas === 1) return [{ memoryBytes, maxItems: options.maxItems }];
-  return Array.from({ length: arenas }, (_, index) => {
-    return { memoryBytes, maxItems: itemLimit(options.maxItems, arenas, index) };
-  });
+  const { maxItems } = options;
+  if (arenas === 1) return [{ memoryBytes, maxItems }];
+  if (maxItems !== undefined && maxItems < arenas) {
+    throw new InputError(`maxItems must be at least the number of arenas, got ${maxItems}`);
+  }
+  // The item limits of all arenas sum to `maxItems`.
+  return Array.from({ length: arenas }, (_, index) => ({
+    memoryBytes,
+    maxItems: maxItems && Math.floor(maxItems / arenas) + (index < maxItems % arenas ? 1 : 0),
+  }));
 }

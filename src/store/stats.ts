@@ -1,5 +1,6 @@
 /** Reads the core's per-lane counters and gauges, and aggregates them over lanes and arenas. */
 import { DATABASES } from '../base/databases.js';
+import { sumOf } from '../base/sum.js';
 import type { Core } from './core.js';
 
 /** Commands that the core counts, named as in its counters. */
@@ -17,39 +18,44 @@ export const COMMANDS = [
 
 export type Command = (typeof COMMANDS)[number];
 
+/** A number for each field of a table that names the core's counters or gauges. */
+type Counts<Table> = { readonly [Field in keyof Table]: number };
+
 /** Outcomes of one command. For `get`, `ok` counts hits. */
-export interface CommandCounts {
-  readonly ok: number;
+const OUTCOMES = {
+  ok: 'OK',
   /** A precondition failed: the key was absent, present, or at a different version. */
-  readonly miss: number;
-  readonly error: number;
-}
+  miss: 'MISS',
+  error: 'ERROR',
+};
 
 /** Evicted items by cause. */
-export interface EvictionCounts {
+const EVICTIONS = {
   /** Chosen by the eviction policy. */
-  readonly policy: number;
+  policy: 'EVICTED_POLICY',
   /** Displaced from a full hash chain by another key. */
-  readonly chain: number;
+  chain: 'EVICTED_CHAIN',
   /** Dropped because their segment had to be freed and there was no space to relocate them. */
-  readonly forced: number;
-}
+  forced: 'EVICTED_FORCED',
+};
+
+export type EvictionCounts = Counts<typeof EVICTIONS>;
 
 /** Segment counts by use. */
-export interface SegmentCounts {
-  readonly total: number;
-  readonly free: number;
-  readonly small: number;
-  readonly main: number;
-  readonly overflow: number;
-  readonly pages: number;
+const SEGMENTS = {
+  total: 'SEGMENTS',
+  free: 'SEGMENTS_FREE',
+  small: 'SEGMENTS_SMALL',
+  main: 'SEGMENTS_MAIN',
+  overflow: 'SEGMENTS_OVERFLOW',
+  pages: 'SEGMENTS_PAGES',
   /** Segments of stubs: items whose value is on disk only. */
-  readonly stubs: number;
+  stubs: 'SEGMENTS_STUBS',
   /** Segments of the nodes of large collections. */
-  readonly nodes: number;
+  nodes: 'SEGMENTS_NODES',
   /** Size of one segment. */
-  readonly bytes: number;
-}
+  bytes: 'SEGMENT_BYTES',
+};
 
 /** Disk tier statistics. */
 export interface TierCounts {
@@ -114,7 +120,7 @@ export interface DatabaseStats {
 
 /** Cumulative counters since the arena was created, and current gauges. */
 export interface ArenaStats {
-  readonly commands: Readonly<Record<Command, CommandCounts>>;
+  readonly commands: Readonly<Record<Command, Counts<typeof OUTCOMES>>>;
   readonly hits: number;
   readonly misses: number;
   readonly items: number;
@@ -135,7 +141,7 @@ export interface ArenaStats {
   readonly trees: { readonly built: number; readonly nodesMoved: number };
   /** Writes retried because the feed was full. */
   readonly feedDeferred: number;
-  readonly segments: SegmentCounts;
+  readonly segments: Counts<typeof SEGMENTS>;
   readonly memory: MemoryUse;
   readonly tier: TierCounts;
   /** By database. */
@@ -163,32 +169,15 @@ function gaugeReader(core: Core): Read {
   return (name) => core.constant(`GAUGE_${name}`);
 }
 
-function readCommand(command: Command, counter: Read): CommandCounts {
-  const name = command.toUpperCase();
-  return {
-    ok: counter(`${name}_OK`),
-    miss: counter(`${name}_MISS`),
-    error: counter(`${name}_ERROR`),
-  };
+function readCounts<Table extends Record<string, string>>(table: Table, read: Read): Counts<Table> {
+  const pairs = Object.entries(table).map(([field, name]) => [field, read(name)]);
+  return Object.fromEntries(pairs);
 }
 
-function readCommands(counter: Read): Record<Command, CommandCounts> {
-  const pairs = COMMANDS.map((command) => [command, readCommand(command, counter)] as const);
-  return Object.fromEntries(pairs) as Record<Command, CommandCounts>;
-}
-
-function readSegments(gauge: Read): SegmentCounts {
-  return {
-    total: gauge('SEGMENTS'),
-    free: gauge('SEGMENTS_FREE'),
-    small: gauge('SEGMENTS_SMALL'),
-    main: gauge('SEGMENTS_MAIN'),
-    overflow: gauge('SEGMENTS_OVERFLOW'),
-    pages: gauge('SEGMENTS_PAGES'),
-    stubs: gauge('SEGMENTS_STUBS'),
-    nodes: gauge('SEGMENTS_NODES'),
-    bytes: gauge('SEGMENT_BYTES'),
-  };
+function readCommands(counter: Read): ArenaStats['commands'] {
+  const outcomesOf = (name: string) => readCounts(OUTCOMES, (it) => counter(`${name}_${it}`));
+  const pairs = COMMANDS.map((command) => [command, outcomesOf(command.toUpperCase())]);
+  return Object.fromEntries(pairs);
 }
 
 function readMemory(gauge: Read): MemoryUse {
@@ -234,29 +223,22 @@ function readTier(counter: Read): TierCounts {
 function readDatabases(core: Core, words: BigUint64Array, lanes: number): DatabaseStats[] {
   const view = new DataView(words.buffer);
   const { functions, constant } = core;
-  const [stride, keysAt, bytesAt, evictedAt, refusedAt] = [
-    constant('DATABASE_COUNTERS_BYTES'),
-    constant('DATABASE_KEYS'),
-    constant('DATABASE_BYTES'),
-    constant('DATABASE_EVICTED'),
-    constant('DATABASE_REFUSED'),
-  ];
+  const stride = constant('DATABASE_COUNTERS_BYTES');
   const offset = constant('L_DATABASES') - constant('L_COUNTERS');
   const blocks = Array.from({ length: lanes }, (_, n) => (functions.countersAt(n) >>> 0) + offset);
   const long = (at: number): number =>
     Number(BigInt.asIntN(64, Atomics.load(words, at / WORD_BYTES)));
   return Array.from({ length: DATABASES }, (_, database) => {
-    const sum = (read: (at: number) => number): number =>
-      blocks.reduce((total, block) => total + read(block + database * stride), 0);
+    const sum = (field: string, read: (at: number) => number): number => {
+      const fieldAt = database * stride + constant(field);
+      return sumOf(blocks, (block) => read(block + fieldAt));
+    };
     return {
       // A lane that only inserts or only removes wraps around, but the sum does not.
-      keys: Math.max(0, sum((at) => view.getInt32(at + keysAt, true)) | 0),
-      bytes: Math.max(
-        0,
-        sum((at) => long(at + bytesAt)),
-      ),
-      evicted: sum((at) => long(at + evictedAt)),
-      refused: sum((at) => view.getUint32(at + refusedAt, true)),
+      keys: Math.max(0, sum('DATABASE_KEYS', (at) => view.getInt32(at, true)) | 0),
+      bytes: Math.max(0, sum('DATABASE_BYTES', long)),
+      evicted: sum('DATABASE_EVICTED', long),
+      refused: sum('DATABASE_REFUSED', (at) => view.getUint32(at, true)),
     };
   });
 }
@@ -280,18 +262,14 @@ export function readStats(core: Core, words: BigUint64Array, lanes: number): Are
     itemBytes: Math.max(0, counter('BYTES_ADDED') - counter('BYTES_REMOVED')),
     itemsAdded,
     itemsRemoved,
-    evicted: {
-      policy: counter('EVICTED_POLICY'),
-      chain: counter('EVICTED_CHAIN'),
-      forced: counter('EVICTED_FORCED'),
-    },
+    evicted: readCounts(EVICTIONS, counter),
     expired: counter('EXPIRED'),
     busy: counter('BUSY'),
     segmentsReclaimed: counter('SEGMENTS_RECLAIMED'),
     relocated: counter('RELOCATED'),
     trees: { built: counter('TREES_BUILT'), nodesMoved: counter('NODES_MOVED') },
     feedDeferred: counter('FEED_DEFERRED'),
-    segments: readSegments(gauge),
+    segments: readCounts(SEGMENTS, gauge),
     memory: readMemory(gauge),
     tier: readTier(counter),
     databases: readDatabases(core, words, lanes),
@@ -303,11 +281,7 @@ function deepSum<T extends object>(all: readonly T[]): T {
   const [first] = all;
   const pairs = Object.entries(first ?? {}).map(([name, value]) => {
     const values = all.map((item) => (item as Record<string, unknown>)[name]);
-    const sum =
-      typeof value === 'number'
-        ? (values as number[]).reduce((total, addend) => total + addend, 0)
-        : deepSum(values as object[]);
-    return [name, sum];
+    return [name, typeof value === 'number' ? sumOf(values, Number) : deepSum(values as object[])];
   });
   return Object.fromEntries(pairs) as T;
 }

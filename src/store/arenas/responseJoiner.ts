@@ -97,7 +97,8 @@ export class ResponseJoiner {
     const last = this.#last;
     if (last === undefined) return false;
     this.#last = undefined;
-    this.#setCurrent(last.bytes, last.bytes.buffer, last.connection, 0, last.bytes.length);
+    this.#setCurrent(last.bytes, last.bytes.buffer, 0, last.bytes.length);
+    this.messageConnection = last.connection;
     this.closeCode = last.closeCode;
     return true;
   }
@@ -118,6 +119,7 @@ export class ResponseJoiner {
       bytes += lane.messageLength;
     }
     if (source === undefined) return false;
+    this.messageConnection = connection;
     if (sources === 1) this.#passThrough(source);
     else this.#join(connection, sources, bytes);
     return true;
@@ -125,8 +127,7 @@ export class ResponseJoiner {
 
   /** Only one arena responded, so its message is used without copying. */
   #passThrough(lane: Lane): void {
-    const { memory, buffer, messageConnection, messageAt, messageLength } = lane;
-    this.#setCurrent(memory, buffer, messageConnection, messageAt, messageLength);
+    this.#setCurrent(lane.memory, lane.buffer, lane.messageAt, lane.messageLength);
     this.closeCode = lane.closeCode;
     if (!lane.next()) this.#open.splice(this.#open.indexOf(lane), 1);
   }
@@ -146,19 +147,12 @@ export class ResponseJoiner {
       this.closeCode ||= lane.closeCode;
       if (!lane.next()) open.splice(n--, 1);
     }
-    this.#setCurrent(this.#joined, this.#joined.buffer, connection, 0, bytes);
+    this.#setCurrent(this.#joined, this.#joined.buffer, 0, bytes);
   }
 
-  #setCurrent(
-    memory: Uint8Array,
-    buffer: ArrayBufferLike,
-    connection: number,
-    at: number,
-    length: number,
-  ): void {
+  #setCurrent(memory: Uint8Array, buffer: ArrayBufferLike, at: number, length: number): void {
     this.memory = memory;
     this.buffer = buffer;
-    this.messageConnection = connection;
     this.messageAt = at;
     this.messageLength = length;
   }

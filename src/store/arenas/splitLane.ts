@@ -31,8 +31,9 @@ import { scanArenas } from './scan.js';
 
 /** A barrier request and the remainder of its frame. */
 interface Barrier {
-  readonly request: LaneRequest;
-  readonly rest: Uint8Array;
+  readonly frame: LaneRequest;
+  /** The end of the barrier request in the frame. */
+  readonly end: number;
   readonly execute: (nowMs: number) => LaneResponse | undefined;
 }
 
@@ -58,10 +59,7 @@ export class SplitLane extends ResponseJoiner implements StoreLane {
   get queuedBytes(): number {
     let bytes = 0;
     for (const lane of this.arenaLanes) bytes += lane.queuedBytes;
-    const barrier = this.#barrier;
-    return barrier === undefined
-      ? bytes
-      : bytes + barrier.request.bytes.length + barrier.rest.length;
+    return bytes + (this.#barrier?.frame.bytes.length ?? 0);
   }
 
   push(connection: number, permissions: number, arrivalMs: number, bytes: Uint8Array): boolean {
@@ -96,16 +94,12 @@ export class SplitLane extends ResponseJoiner implements StoreLane {
   }
 
   /** Holds a barrier request and the rest of its frame until the inboxes are empty. */
-  #setBarrier(request: LaneRequest): void {
+  #setBarrier(frame: LaneRequest): void {
     const { stop } = this.#splitter;
     const isWellFormed = stop === OP_SCAN || stop === OP_CLEAR;
-    const end = isWellFormed ? u32At(request.bytes, SIZE_AT) : request.bytes.length;
-    const single = { ...request, bytes: request.bytes.subarray(0, end) };
-    this.#barrier = {
-      request: single,
-      rest: request.bytes.subarray(end),
-      execute: this.#executorFor(stop, single),
-    };
+    const end = isWellFormed ? u32At(frame.bytes, SIZE_AT) : frame.bytes.length;
+    const request = { ...frame, bytes: frame.bytes.subarray(0, end) };
+    this.#barrier = { frame, end, execute: this.#executorFor(stop, request) };
   }
 
   #executorFor(stop: number, request: LaneRequest): Barrier['execute'] {
@@ -152,11 +146,11 @@ export class SplitLane extends ResponseJoiner implements StoreLane {
   #executeBarrier(barrier: Barrier, nowMs: number): ExecuteResult {
     const response = barrier.execute(nowMs);
     if (response === undefined) return WAIT;
-    const { connection, permissions, arrivalMs } = barrier.request;
+    const { connection, permissions, arrivalMs, bytes } = barrier.frame;
     this.addLastMessage(connection, response.closeCode, response.bytes);
     this.#barrier = undefined;
-    if (barrier.rest.length === 0) return DONE;
-    const pushed = this.push(connection, permissions, arrivalMs, barrier.rest);
+    if (barrier.end === bytes.length) return DONE;
+    const pushed = this.push(connection, permissions, arrivalMs, bytes.subarray(barrier.end));
     if (!pushed) throw new Error('the remainder of a frame does not fit in the empty inboxes');
     return MORE;
   }
@@ -167,12 +161,8 @@ export class SplitLane extends ResponseJoiner implements StoreLane {
       if (lane.queuedBytes > 0) rest.push(...lane.takeUnexecuted(nowMs));
     }
     if (this.#barrier !== undefined) {
-      const { request } = this.#barrier;
-      const { connection, arrivalMs } = request;
-      const bytes = new Uint8Array(request.bytes.length + this.#barrier.rest.length);
-      bytes.set(request.bytes);
-      bytes.set(this.#barrier.rest, request.bytes.length);
-      rest.push({ connection, arrivalMs, bytes });
+      const { connection, arrivalMs, bytes } = this.#barrier.frame;
+      rest.push({ connection, arrivalMs, bytes: new Uint8Array(bytes) });
     }
     this.#barrier = undefined;
     this.discardMessages();

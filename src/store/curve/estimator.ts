@@ -245,7 +245,7 @@ export class HitRatioEstimator {
     this.#utilization.measure(stats, bytes / capacityAt(1));
     for (const cache of this.#simulation?.caches ?? [])
       cache.standFor(this.rate * capacityAt(cache.factor), this.#utilization.value);
-    if (count > 0 && bytes > 0) this.#rate.setCapacity((capacityAt(1) * count) / bytes);
+    if (count > 0 && bytes > 0) this.#rate.capacityItems = (capacityAt(1) * count) / bytes;
   }
 
   /** The store's sweeper needs about as long for a pass. */

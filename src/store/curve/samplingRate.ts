@@ -18,14 +18,14 @@ const PEAK_DECAY = 0.995;
 
 export class SamplingRate {
   #value: number;
-  #capacityItems: number;
+  /** The number of items that the full store holds. */
+  capacityItems: number;
   /** Estimated requests for all keys: in this period, and in the busiest recent one. */
   #load = 0;
   #peakLoad = 0;
 
-  /** `capacityItems` is the number of items that the full store holds. */
   constructor(capacityItems: number) {
-    this.#capacityItems = capacityItems;
+    this.capacityItems = capacityItems;
     this.#value = this.#wanted;
   }
 
@@ -35,15 +35,11 @@ export class SamplingRate {
 
   /** The number of sampled keys in the full store. */
   get sampledItems(): number {
-    return this.#value * this.#capacityItems;
+    return this.#value * this.capacityItems;
   }
 
   get #wanted(): number {
-    return Math.min(1, SAMPLED_ITEMS / this.#capacityItems, RECORDS_PER_PERIOD / this.#peakLoad);
-  }
-
-  setCapacity(items: number): void {
-    this.#capacityItems = items;
+    return Math.min(1, SAMPLED_ITEMS / this.capacityItems, RECORDS_PER_PERIOD / this.#peakLoad);
   }
 
   countRecords(records: number): void {
