@@ -52,8 +52,7 @@ export class DataLog {
   #store: Store | undefined;
   #compactor: Compactor | undefined;
   #jobs: Jobs | undefined;
-  readonly #pendingRequests = new Map<number, (response: unknown) => void>();
-  #nextId = 1;
+  readonly #pendingRequests: ((response: unknown) => void)[] = [];
   #hasExited = false;
   #loadedShare = 0;
   #issue: string | undefined;
@@ -184,8 +183,8 @@ export class DataLog {
     store.publish(true);
     const { walState } = this;
     const log: WalControl = {
-      rotate: () => this.#request((id) => ({ kind: 'rotate', id })),
-      install: (edit) => this.#request((id) => ({ kind: 'install', id, edit })),
+      rotate: () => this.#request({ kind: 'rotate' }),
+      install: (edit) => this.#request({ kind: 'install', edit }),
     };
     const { staleUpTo } = this.#opened;
     const deps = { ...this.#deps, walState, store, lane, jobs, log, staleUpTo };
@@ -201,19 +200,13 @@ export class DataLog {
   }
 
   /** Sends a command to the log thread. Resolves to undefined if the thread exits first. */
-  #request<T>(command: (id: number) => WalThreadCommand): Promise<T> {
-    const id = this.#nextId++;
+  #request<T>(command: WalThreadCommand): Promise<T> {
     if (this.#hasExited) return Promise.resolve(undefined as T);
     return new Promise((resolve) => {
-      this.#pendingRequests.set(id, resolve as (response: unknown) => void);
-      this.#commands?.postMessage(command(id));
+      this.#pendingRequests.push(resolve as (response: unknown) => void);
+      this.#commands?.postMessage(command);
       this.walState.wake();
     });
-  }
-
-  #resolveRequest(id: number, response: unknown): void {
-    this.#pendingRequests.get(id)?.(response);
-    this.#pendingRequests.delete(id);
   }
 
   /** Subscribes to the thread's events. Resolves when the thread is ready. */
@@ -230,7 +223,7 @@ export class DataLog {
       this.#exited = new Promise((onExit) => {
         worker.on('exit', () => {
           this.#hasExited = true;
-          for (const id of this.#pendingRequests.keys()) this.#resolveRequest(id, undefined);
+          for (const respond of this.#pendingRequests.splice(0)) respond(undefined);
           onExit();
         });
       });
@@ -239,7 +232,7 @@ export class DataLog {
 
   #handleMessage(message: WalThreadMessage): void {
     const { logger, folder } = this.#deps;
-    if (message.kind === 'done') this.#resolveRequest(message.id, message.result);
+    if (message.kind === 'done') this.#pendingRequests.shift()?.(message.result);
     else if (message.kind === 'failed') this.#fail(message.reason);
     else if (message.kind === 'abandoned') this.#onAbandoned(message.reason);
     else if (message.kind === 'full') {

@@ -29,8 +29,7 @@ import type { Timer, Timers } from '../base/timers.js';
 import type { TierSource } from '../persistence/format/location.js';
 import type { RecordReader } from '../persistence/tier/recordReader.js';
 import type { WalState } from '../persistence/wal/walState.js';
-import type { StoreLane } from '../store/lane.js';
-import { DONE, WAIT } from '../store/lane.js';
+import { DONE, type StoreLane, WAIT } from '../store/lane.js';
 import type { InboxRequests } from './requestStats/inboxRequests.js';
 import type { Session } from './session.js';
 import { COUNTER, increment, type ThreadCounters } from './sharedState.js';
@@ -111,7 +110,8 @@ export class Executor {
   constructor(deps: ExecutorDeps) {
     this.#deps = deps;
     this.#lane = deps.lane;
-    this.#tier = deps.tier && this.#createTierReads(deps.tier);
+    const wake = (): void => this.#schedule();
+    this.#tier = deps.tier && new TierReads({ ...deps, ...deps.tier, executor: this, wake });
   }
 
   /** True when nothing is queued and no tier read is pending. */
@@ -300,21 +300,6 @@ export class Executor {
     if (!this.idle) this.run();
     if (this.#waiters.length > 0) this.#callDueWaiters();
     if (!this.idle && !this.#tier?.full) this.#schedule();
-  }
-
-  #createTierReads({ reader }: TierLink): TierReads {
-    const { clock, counters } = this.#deps;
-    return new TierReads({
-      reader,
-      clock,
-      counters,
-      sessionAt: (slot) => this.#slots[slot],
-      open: (session) => this.open(session),
-      deliver: (session, responses) => this.respond(session, responses),
-      submit: (session, frame) => this.submit(session, frame),
-      resume: (session) => this.resume(session),
-      wake: () => this.#schedule(),
-    });
   }
 
   #run(): void {

@@ -21,17 +21,19 @@
 
 import type { Clock } from '../base/clock.js';
 import { codeOf } from '../base/errors.js';
-import { LocationFrame } from '../persistence/tier/locationFrame.js';
+import { encodeTierRequest } from '../persistence/tier/locationFrame.js';
 import type { RecordReader } from '../persistence/tier/recordReader.js';
 import { FrameWriter } from '../protocol/frameWriter.js';
-import { RequestReader } from '../protocol/requestReader.js';
-import { encodeResponse, metaFlagsFor } from '../protocol/response.js';
+import { firstRequest } from '../protocol/requestReader.js';
+import { encodeResponse, metaFlagsFor, type Response } from '../protocol/response.js';
 import { STATUS } from '../protocol/status.js';
 import {
   FLAG_INSPECT,
   FLAG_PEEK,
   FLAG_VERSION,
+  OP_DROP_STUB,
   OP_MERGE,
+  OP_PROMOTE,
   RESPONSE_HAS_VALUE,
 } from '../protocol/wire.js';
 import { TIER } from '../security/principal.js';
@@ -56,11 +58,13 @@ export interface TierReadsDeps {
   readonly reader: Pick<RecordReader, 'read'>;
   readonly clock: Clock;
   readonly counters: ThreadCounters;
-  readonly sessionAt: (slot: number) => Session | undefined;
-  readonly open: (session: Session) => void;
-  readonly deliver: (session: Session, responses: Uint8Array) => void;
-  readonly submit: (session: Session, frame: Uint8Array) => void;
-  readonly resume: (session: Session) => void;
+  readonly executor: {
+    readonly sessions: readonly (Session | undefined)[];
+    open(session: Session): void;
+    respond(session: Session, responses: Uint8Array): void;
+    submit(session: Session, frame: Uint8Array): void;
+    resume(session: Session): void;
+  };
   /** Restarts execution after `full` has stopped it. */
   readonly wake: () => void;
 }
@@ -78,7 +82,7 @@ export class TierReads {
   readonly #localClient = new LocalClient(TIER);
   /** Bytes of the values that each session waits for. */
   readonly #pendingBytes = new WeakMap<Session, number>();
-  readonly #frame = new LocationFrame();
+  readonly #frame = new FrameWriter();
   readonly #response = new FrameWriter();
   /** Keyed by location, version and key. */
   #diskReads = new Map<string, DiskRead>();
@@ -88,7 +92,7 @@ export class TierReads {
 
   constructor(deps: TierReadsDeps) {
     this.#deps = deps;
-    deps.open(this.#localClient);
+    deps.executor.open(this.#localClient);
   }
 
   get idle(): boolean {
@@ -119,7 +123,7 @@ export class TierReads {
   }
 
   #take(pending: PendingRead): boolean {
-    const session = this.#deps.sessionAt(pending.connection);
+    const session = this.#deps.executor.sessions[pending.connection];
     if (session === undefined) return false;
     this.#addWaiter({ session, pending });
     const pendingBytes = this.#addPendingBytes(session, weightOf(pending));
@@ -137,7 +141,7 @@ export class TierReads {
 
   #addWaiter(waiter: { readonly session: Session; readonly pending: PendingRead }): void {
     const { pending } = waiter;
-    const key = readRequest(pending).key();
+    const key = firstRequest(pending.request).key();
     const { file, offset, version } = pending;
     const name = `${file}:${offset}:${version}:${Buffer.from(key).toString('latin1')}`;
     const existing = this.#diskReads.get(name);
@@ -167,7 +171,8 @@ export class TierReads {
     if (found === undefined || (!found && diskRead.waiters.some(isMerge))) this.#onLost(diskRead);
     else if (!found) this.#onFailed(diskRead);
     this.#release(diskRead);
-    this.#runNext();
+    const next = this.#queue.shift();
+    if (next !== undefined) void this.#run(next);
   }
 
   /** Responding and promoting can execute further requests, which are too late to share a read. */
@@ -179,69 +184,64 @@ export class TierReads {
     if (this.#diskReads.size === 0) this.#diskReads = new Map();
   }
 
-  #runNext(): void {
-    const next = this.#queue.shift();
-    if (next !== undefined) void this.#run(next);
-  }
-
   /** Responds with the value and promotes it. */
   #onFound(diskRead: DiskRead, value: Uint8Array): true {
-    const { pending, key, waiters } = diskRead;
-    const { deliver, submit, clock, counters } = this.#deps;
+    const { waiters } = diskRead;
+    const { clock, counters } = this.#deps;
     this.#stopSharing(diskRead);
-    for (const { session, pending: requested } of waiters) {
-      if (requested.blocking || !session.isOpen) continue;
-      encodeHit(this.#response, requested, value, clock.nowMs());
-      deliver(session, this.#response.frame());
-      this.#response.clear(KEEP_BYTES);
+    for (const { session, pending } of waiters) {
+      if (pending.blocking || !session.isOpen) continue;
+      this.#respond(session, hitOf(pending, value, clock.nowMs()));
     }
     increment(counters, COUNTER.tierHits, waiters.length);
-    if (waiters.every(isPeek)) return true;
-    const frame = this.#frame;
-    frame.clear();
-    frame.promote({ key, version: pending.version }, pending, value);
-    submit(this.#localClient, frame.bytes());
+    if (!waiters.every(isPeek)) this.#updateStub(OP_PROMOTE, diskRead, value);
     return true;
   }
 
+  #updateStub(opcode: number, { key, pending }: DiskRead, value?: Uint8Array): void {
+    this.#frame.clear();
+    encodeTierRequest(this.#frame, opcode, { key, version: pending.version }, pending, value);
+    this.#deps.executor.submit(this.#localClient, this.#frame.frame());
+  }
+
+  #respond(session: Session, response: Response): void {
+    encodeResponse(this.#response, response);
+    this.#deps.executor.respond(session, this.#response.frame());
+    this.#response.clear(KEEP_BYTES);
+  }
+
   /** Drops the stub of an unreadable value and resubmits the waiting requests. */
-  #onLost({ pending, key, waiters }: DiskRead): void {
-    const { submit, counters } = this.#deps;
+  #onLost(diskRead: DiskRead): void {
+    const { executor, counters } = this.#deps;
     increment(counters, COUNTER.tierLost);
-    const frame = this.#frame;
-    frame.clear();
-    frame.drop({ key, version: pending.version }, pending);
-    submit(this.#localClient, frame.bytes());
-    for (const { session, pending: requested } of waiters) {
-      if (!requested.blocking && session.isOpen) submit(session, requested.request);
+    this.#updateStub(OP_DROP_STUB, diskRead);
+    for (const { session, pending } of diskRead.waiters) {
+      if (!pending.blocking && session.isOpen) executor.submit(session, pending.request);
     }
   }
 
   /** Fails the waiting requests. A held request has not run yet and is removed from its queue. */
   #onFailed({ waiters }: DiskRead): void {
-    const { deliver, counters } = this.#deps;
-    increment(counters, COUNTER.tierFailed);
+    increment(this.#deps.counters, COUNTER.tierFailed);
     for (const { session, pending } of waiters) {
       // A held request that has left the queue is about to run and will retry the read.
       if (!session.isOpen || (pending.blocking && !session.execution.queue.remove(pending.request)))
         continue;
-      const { id, opcode } = readRequest(pending);
-      encodeResponse(this.#response, { id, opcode, status: STATUS.INTERNAL });
-      deliver(session, this.#response.frame());
-      this.#response.clear(KEEP_BYTES);
+      const { id, opcode } = firstRequest(pending.request);
+      this.#respond(session, { id, opcode, status: STATUS.INTERNAL });
     }
   }
 
   /** Releases the waiters' budgets and resumes the sessions that may continue. */
   #release({ waiters }: DiskRead): void {
-    const { resume, wake } = this.#deps;
+    const { executor, wake } = this.#deps;
     const wasFull = this.full;
     for (const { session, pending } of waiters) {
       this.#waiting--;
       const wasHeld = this.holds(session);
       this.#addPendingBytes(session, -weightOf(pending));
       const isBelowLimit = wasHeld && !this.holds(session);
-      if ((pending.blocking || isBelowLimit) && !session.isBackpressured) resume(session);
+      if ((pending.blocking || isBelowLimit) && !session.isBackpressured) executor.resume(session);
     }
     if (wasFull && !this.full) wake();
   }
@@ -249,32 +249,21 @@ export class TierReads {
 
 const weightOf = ({ length }: PendingRead): number => length + VALUE_OVERHEAD_BYTES;
 
-function readRequest(pending: PendingRead): RequestReader {
-  const request = new RequestReader(pending.request);
-  request.next();
-  return request;
-}
-
 /** An internal peek and an inspection are no access, so they do not promote the value. */
 function isPeek({ pending }: { readonly pending: PendingRead }): boolean {
   if (pending.blocking) return false;
-  const { flags } = readRequest(pending);
+  const { flags } = firstRequest(pending.request);
   return (flags & (FLAG_PEEK | FLAG_VERSION)) === FLAG_PEEK || (flags & FLAG_INSPECT) !== 0;
 }
 
 const isMerge = ({ pending }: { readonly pending: PendingRead }): boolean =>
-  readRequest(pending).opcode === OP_MERGE;
+  firstRequest(pending.request).opcode === OP_MERGE;
 
-/** Encodes the response to a read exactly as the core would. */
-function encodeHit(
-  writer: FrameWriter,
-  pending: PendingRead,
-  value: Uint8Array,
-  nowMs: number,
-): void {
+/** The response to a read, exactly as the core would make it. */
+function hitOf(pending: PendingRead, value: Uint8Array, nowMs: number): Response {
   const { version, expiryMs, kind } = pending;
-  const { id, opcode, flags } = readRequest(pending);
-  encodeResponse(writer, {
+  const { id, opcode, flags } = firstRequest(pending.request);
+  return {
     id,
     status: STATUS.OK,
     opcode,
@@ -284,5 +273,5 @@ function encodeHit(
     ttlMs: Math.max(0, expiryMs - nowMs),
     expiryMs,
     body: value,
-  });
+  };
 }

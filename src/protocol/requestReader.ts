@@ -289,3 +289,10 @@ function defaultSyntax(opcode: number): RequestSyntax | undefined {
   const isHandledBefore = command?.handler === 'service' || command?.handler === 'strong';
   return isHandledBefore || opcode === OP_IDENTIFY ? undefined : command;
 }
+
+/** A reader that is on the first request of a frame. */
+export function firstRequest(frame: Uint8Array): RequestReader {
+  const request = new RequestReader(frame);
+  request.next();
+  return request;
+}

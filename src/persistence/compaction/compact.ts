@@ -21,10 +21,11 @@
 
 import type { Clock } from '../../base/clock.js';
 import type { ClearVersions } from '../../base/databases.js';
+import { TokenBucket } from '../../base/tokenBucket.js';
 import { collectionTypeOf } from '../../protocol/collections.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import { encodeRequest } from '../../protocol/request.js';
-import { ResponseReader } from '../../protocol/responseReader.js';
+import type { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
 import {
   FLAG_CURSOR,
@@ -34,18 +35,17 @@ import {
   FLAG_WITH_META,
   OP_GET,
 } from '../../protocol/wire.js';
-import type { StoreLane } from '../../store/lane.js';
-import { DONE } from '../../store/lane.js';
+import { DONE, type StoreLane } from '../../store/lane.js';
 import { Store } from '../../store/store.js';
-import { isResourceExhausted } from '../disk/device.js';
-import { createThrottle, type Throttle } from '../disk/throttle.js';
+import { closing, isResourceExhausted } from '../disk/device.js';
 import type { DamageLocation } from '../format/damage.js';
 import type { FileScan } from '../format/fileScan.js';
 import { LogFile } from '../format/logFile.js';
 import { encodeRecord, type RecordCursor } from '../format/record.js';
 import { scanFinishedFile } from '../format/verify.js';
 import type { LoadDeps, LoadFile } from '../recovery/load.js';
-import type { SaveTask } from '../recovery/residentFile.js';
+import { readOutbox } from '../recovery/replayer.js';
+import { isCancelled, type SaveTask } from '../recovery/residentFile.js';
 
 /** The output is synced in steps of this size, so that a WAL sync never waits for a large one. */
 const SYNC_BYTES = 4 << 20;
@@ -81,12 +81,15 @@ export interface CompactDeps extends LoadDeps {
 /** Copies the live records. On success the output is durable but not yet in the manifest. */
 export function compactFiles(task: CompactTask, deps: CompactDeps): CompactResult {
   try {
-    const file = LogFile.create(deps.device, task.folder, task.header);
-    try {
-      return new Compaction(task, deps, file).run();
-    } finally {
-      file.close();
-    }
+    return closing(LogFile.create(deps.device, task.folder, task.header), (file) => {
+      const damage = copyLiveRecords(task, deps, file);
+      return {
+        damage,
+        stopped: isCancelled(task),
+        records: file.footer.records,
+        bytes: file.length,
+      };
+    });
   } catch (error) {
     // Classify the error here, because its code is lost when it crosses threads.
     if (!isResourceExhausted(error)) throw error;
@@ -94,70 +97,53 @@ export function compactFiles(task: CompactTask, deps: CompactDeps): CompactResul
   }
 }
 
-class Compaction {
-  readonly #task: CompactTask;
-  readonly #deps: CompactDeps;
-  readonly #file: LogFile;
-  readonly #stop: Int32Array;
-  readonly #liveness: LivenessFilter;
-  readonly #throttle: Throttle;
-  #unsynced = 0;
-
-  constructor(task: CompactTask, deps: CompactDeps, file: LogFile) {
-    this.#task = task;
-    this.#deps = deps;
-    this.#file = file;
-    this.#stop = new Int32Array(task.stop);
-    this.#liveness = new LivenessFilter(Store.attach(task.store), task.lane, deps.clock);
-    this.#throttle = createThrottle(deps.clock, deps.pause, task.bytesPerSecond);
-  }
-
-  run(): CompactResult {
-    this.#copyClears();
-    for (const file of this.#task.files) {
-      const damage = this.#copy(file);
-      if (damage !== undefined || this.#stopped) return this.#result(damage);
-    }
-    this.#file.finish();
-    return this.#result(undefined);
-  }
-
-  get #stopped(): boolean {
-    return Atomics.load(this.#stop, 0) !== 0;
-  }
-
-  #result(damage: DamageLocation | undefined): CompactResult {
-    const { footer, length } = this.#file;
-    return { damage, stopped: this.#stopped, records: footer.records, bytes: length };
-  }
-
-  #copyClears(): void {
-    for (const [encoding, version] of this.#task.clearVersions.entries()) {
-      const fields = { kind: 'clear', encoding, version, expiryMs: 0 } as const;
-      if (version !== 0n) this.#file.add(encodeRecord({ ...fields, key: EMPTY, value: EMPTY }));
-    }
-  }
-
-  #copy(file: LoadFile): DamageLocation | undefined {
-    const damage = scanFinishedFile(this.#deps.device, this.#task.folder, file, (scan, cursor) => {
-      this.#copyBlock(scan, cursor);
-      this.#throttle(scan.recordsEnd - scan.recordsAt);
-      if (this.#stopped) scan.abort('cancelled');
+/**
+ * Returns a `scanFinishedFile` that ends when the job is cancelled. It sleeps while the job is
+ * ahead of its average rate, so that its reads do not saturate the disk.
+ */
+export function throttledScan(
+  task: Pick<CompactTask, 'folder' | 'bytesPerSecond' | 'stop'>,
+  { device, clock, pause }: CompactDeps,
+  onBlock: (scan: FileScan, cursor: RecordCursor) => void,
+): (file: LoadFile) => DamageLocation | undefined {
+  const rate = { perSecond: task.bytesPerSecond, burstSeconds: Number.POSITIVE_INFINITY };
+  const bucket = new TokenBucket(clock, { ...rate, startsEmpty: true });
+  return (file) => {
+    const damage = scanFinishedFile(device, task.folder, file, (scan, cursor) => {
+      onBlock(scan, cursor);
+      const aheadMs = bucket.take(scan.recordsEnd - scan.recordsAt);
+      if (aheadMs >= 1) pause(aheadMs);
+      if (isCancelled(task)) scan.abort('cancelled');
     });
-    return this.#stopped ? undefined : damage;
-  }
+    return isCancelled(task) ? undefined : damage;
+  };
+}
 
-  #copyBlock(scan: FileScan, cursor: RecordCursor): void {
-    for (const record of this.#liveness.findLive(scan.bytes, cursor)) {
-      this.#file.add(record);
-      this.#unsynced += record.length;
+/** Finishes `output`, unless the job is cancelled or finds damage, which it returns. */
+function copyLiveRecords(task: CompactTask, deps: CompactDeps, output: LogFile) {
+  const liveness = new LivenessFilter(Store.attach(task.store), task.lane, deps.clock);
+  let unsyncedBytes = 0;
+  const copy = throttledScan(task, deps, (scan, cursor) => {
+    for (const record of liveness.findLive(scan.bytes, cursor)) {
+      output.add(record);
+      unsyncedBytes += record.length;
     }
-    if (this.#file.pendingBytes >= WRITE_BYTES) this.#file.flush();
-    if (this.#unsynced < SYNC_BYTES) return;
-    this.#unsynced = 0;
-    this.#file.flush();
-    this.#file.sync();
+    if (output.pendingBytes >= WRITE_BYTES) output.flush();
+    if (unsyncedBytes < SYNC_BYTES) return;
+    unsyncedBytes = 0;
+    output.flush();
+    output.sync();
+  });
+  for (const [encoding, version] of task.clearVersions.entries()) {
+    const fields = { kind: 'clear', encoding, version, expiryMs: 0 } as const;
+    if (version !== 0n) output.add(encodeRecord({ ...fields, key: EMPTY, value: EMPTY }));
   }
+  for (const file of task.files) {
+    const damage = copy(file);
+    if (damage !== undefined || isCancelled(task)) return damage;
+  }
+  output.finish();
+  return undefined;
 }
 
 /** A record to check, as views of its block. */
@@ -175,9 +161,6 @@ class LivenessFilter {
   readonly #permissions: number;
   readonly #clock: Clock;
   readonly #frame = new FrameWriter(1 << 16);
-  readonly #response = new ResponseReader();
-  #candidates: Candidate[] = [];
-  #live: Uint8Array[] = [];
 
   constructor(store: Store, lane: number, clock: Clock) {
     this.#lane = store.openLane(lane);
@@ -187,54 +170,37 @@ class LivenessFilter {
 
   /** Returns the records to write in place of the cursor's remaining ones. */
   findLive(bytes: Uint8Array, cursor: RecordCursor): readonly Uint8Array[] {
-    this.#candidates = [];
-    this.#live = [];
+    const candidates: Candidate[] = [];
     this.#frame.clear();
     const nowMs = this.#clock.nowMs();
     while (cursor.next()) {
-      const { kind, expiryMs } = cursor;
-      if (kind === 'put') this.#addLookup(bytes, cursor, STATUS.OK);
-      else if (kind === 'remove' && expiryMs > nowMs)
-        this.#addLookup(bytes, cursor, STATUS.NOT_FOUND);
+      const { kind, expiryMs, at, size, encoding } = cursor;
+      const isTombstone = kind === 'remove' && expiryMs > nowMs;
+      if (kind !== 'put' && !isTombstone) continue;
+      const [id, key, version] = [candidates.length, cursor.key(), cursor.version()];
+      const flags = collectionTypeOf(encoding) === undefined ? LOOKUP_FLAGS : COLLECTION_FLAGS;
+      encodeRequest(this.#frame, { id, opcode: OP_GET, flags, cursor: version, key });
+      const status = isTombstone ? STATUS.NOT_FOUND : STATUS.OK;
+      candidates.push({ record: bytes.subarray(at, at + size), key, version, status });
     }
-    if (this.#candidates.length > 0) this.#execute();
-    return this.#live;
+    return candidates.length > 0 ? this.#lookUp(candidates) : [];
   }
 
-  #addLookup(bytes: Uint8Array, cursor: RecordCursor, status: number): void {
-    const { at, size, encoding } = cursor;
-    const [key, version] = [cursor.key(), cursor.version()];
-    encodeRequest(this.#frame, {
-      id: this.#candidates.length,
-      opcode: OP_GET,
-      flags: collectionTypeOf(encoding) === undefined ? LOOKUP_FLAGS : COLLECTION_FLAGS,
-      cursor: version,
-      key,
-    });
-    this.#candidates.push({ record: bytes.subarray(at, at + size), key, version, status });
-  }
-
-  #execute(): void {
-    const nowMs = this.#clock.nowMs();
-    if (!this.#lane.push(0, this.#permissions, nowMs, this.#frame.frame())) {
+  #lookUp(candidates: readonly Candidate[]): Uint8Array[] {
+    if (!this.#lane.push(0, this.#permissions, this.#clock.nowMs(), this.#frame.frame())) {
       throw new Error('a log block has more keys than fit in one request frame');
     }
+    const live: Uint8Array[] = [];
     for (let result = -1; result !== DONE; ) {
       result = this.#lane.execute(this.#clock.nowMs());
-      while (this.#lane.next()) this.#readResponses();
+      readOutbox(this.#lane, (response) => {
+        const candidate = candidates[response.id];
+        if (candidate?.status !== response.status) return;
+        if (response.hasValue) live.push(putOf(candidate.key, response));
+        else if (response.version() === candidate.version) live.push(candidate.record);
+      });
     }
-  }
-
-  #readResponses(): void {
-    const { memory, messageAt, messageLength } = this.#lane;
-    const response = this.#response;
-    response.reset(memory, messageAt, messageLength);
-    while (response.next()) {
-      const candidate = this.#candidates[response.id];
-      if (candidate?.status !== response.status) continue;
-      if (response.hasValue) this.#live.push(putOf(candidate.key, response));
-      else if (response.version() === candidate.version) this.#live.push(candidate.record);
-    }
+    return live;
   }
 }
 

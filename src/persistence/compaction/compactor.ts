@@ -25,7 +25,7 @@ import type { Logger } from '../../base/logger.js';
 import type { Runtime } from '../../base/runtime.js';
 import type { Timer } from '../../base/timers.js';
 import type { Store } from '../../store/store.js';
-import { type Device, isResourceExhausted } from '../disk/device.js';
+import { closing, type Device, isResourceExhausted } from '../disk/device.js';
 import { logPath } from '../disk/fileNames.js';
 import { NODE_ID_BYTES, type Purpose, SALT_BYTES } from '../format/fileHeader.js';
 import { readFooter } from '../format/fileScan.js';
@@ -120,13 +120,6 @@ interface Batch {
   readonly bytes: number;
   readonly clearVersions: ClearVersions;
   readonly maxVersion: bigint;
-}
-
-interface CompactionStats {
-  readonly files: number;
-  readonly bytesDropped: number;
-  readonly bytesAdded: number;
-  readonly tookMs: number;
 }
 
 export class Compactor {
@@ -336,7 +329,8 @@ export class Compactor {
     let [bytes, clearVersions, maxVersion] = [0, NO_CLEARS, 0n];
     for (const file of manifest.files) {
       if (file.number === before || bytes >= targetBytes) break;
-      const fileBytes = file.end ?? sizeOf(device, folder, file.number);
+      const path = logPath(folder, file.number);
+      const fileBytes = file.end ?? closing(device.openToRead(path), (opened) => opened.size());
       if (files.length > 0 && bytes + fileBytes > maxBytes) break;
       const footer = file.footer ?? readFooter(device, folder, file);
       if (footer === undefined) throw new Error(`log file ${file.number} has no footer`);
@@ -351,7 +345,7 @@ export class Compactor {
   }
 
   async #compactBatch(batch: Batch, manifest: Manifest, rotation: Rotation): Promise<boolean> {
-    const { folder, jobs, log, store, lane, clock, walState } = this.#deps;
+    const { folder, jobs, log, store, lane, clock, walState, logger } = this.#deps;
     const { number, before } = rotation;
     const { files, clearVersions, maxVersion } = batch;
     const startMs = clock.monotonicMs();
@@ -382,13 +376,13 @@ export class Compactor {
       return false;
     }
     const tookMs = Math.round(clock.monotonicMs() - startMs);
-    this.#recordResult({ files: files.length, ...sizes, tookMs });
+    this.#recordResult(sizes.bytesDropped, sizes.bytesAdded);
+    logger.info({ files: files.length, ...sizes, tookMs }, 'log compaction finished');
     return true;
   }
 
-  #recordResult(stats: CompactionStats): void {
-    const { walState, logger } = this.#deps;
-    const { bytesAdded, bytesDropped } = stats;
+  #recordResult(bytesDropped: number, bytesAdded: number): void {
+    const { walState } = this.#deps;
     const logBytes = walState.counter('logBytes');
     // Fully live old files may be followed by files with garbage, so back off only after an
     // unproductive pass over the entire log.
@@ -401,7 +395,6 @@ export class Compactor {
     walState.add('compactions', 1);
     walState.add('compactedBytes', bytesAdded);
     walState.add('droppedBytes', bytesDropped);
-    logger.info(stats, 'log compaction finished');
   }
 
   /**
@@ -423,14 +416,5 @@ export class Compactor {
     const { random, clock } = this.#deps;
     const salt = random.bytes(SALT_BYTES);
     return { purpose, number, node, salt, createdMs: clock.nowMs() };
-  }
-}
-
-function sizeOf(device: Device, folder: string, number: number): number {
-  const file = device.openToRead(logPath(folder, number));
-  try {
-    return file.size();
-  } finally {
-    file.close();
   }
 }

@@ -8,12 +8,9 @@
  */
 import { Store } from '../../store/store.js';
 import { isResourceExhausted } from '../disk/device.js';
-import { createThrottle } from '../disk/throttle.js';
-import type { FileScan } from '../format/fileScan.js';
-import type { RecordCursor } from '../format/record.js';
-import { scanFinishedFile } from '../format/verify.js';
+import { isCancelled } from '../recovery/residentFile.js';
 import { Locator } from '../tier/locator.js';
-import type { CompactDeps, CompactTask } from './compact.js';
+import { type CompactDeps, type CompactTask, throttledScan } from './compact.js';
 
 export interface RelocateTask
   extends Pick<CompactTask, 'folder' | 'store' | 'lane' | 'bytesPerSecond' | 'stop'> {
@@ -26,27 +23,20 @@ const RETRY_MS = 100;
 
 /** Reports the location of every value in a file, until cancelled. Throws if it is damaged. */
 export function relocate(task: RelocateTask, deps: CompactDeps): void {
-  const { folder, file, bytesPerSecond } = task;
-  const { device, clock, pause } = deps;
-  const stop = new Int32Array(task.stop);
-  const stopped = (): boolean => Atomics.load(stop, 0) !== 0;
-  const locator = Locator.open(Store.attach(task.store), task.lane, clock);
-  const throttle = createThrottle(clock, pause, bytesPerSecond);
-  const onBlock = (scan: FileScan, cursor: RecordCursor): void => {
-    while (cursor.next()) locator.add(cursor, file, scan.offset);
+  const locator = Locator.open(Store.attach(task.store), task.lane, deps.clock);
+  const locateAll = throttledScan(task, deps, (scan, cursor) => {
+    while (cursor.next()) locator.add(cursor, task.file, scan.offset);
     locator.flush();
-    throttle(scan.recordsEnd - scan.recordsAt);
-    if (stopped()) scan.abort('cancelled');
-  };
-  while (!stopped()) {
+  });
+  while (!isCancelled(task)) {
     try {
-      const damage = scanFinishedFile(device, folder, { number: file }, onBlock);
-      if (damage === undefined || stopped()) return;
+      const damage = locateAll({ number: task.file });
+      if (damage === undefined) return;
       throw new Error(`${damage.file}, ${damage.offset}: ${damage.reason}`);
     } catch (error) {
       // Retry while out of file descriptors.
       if (!isResourceExhausted(error)) throw error;
-      pause(RETRY_MS);
+      deps.pause(RETRY_MS);
     }
   }
 }

@@ -1,6 +1,6 @@
 /** Atomic file replacement: write a temporary file, sync it, rename it, sync the folder. */
 import { join } from 'node:path';
-import { type Device, writeFully } from './device.js';
+import { closing, type Device, writeFully } from './device.js';
 
 /** Suffix of the temporary file. */
 export const TEMP_SUFFIX = '.new';
@@ -11,13 +11,10 @@ export const TEMP_SUFFIX = '.new';
  */
 export function replaceFile(device: Device, folder: string, name: string, bytes: Uint8Array): void {
   const tempPath = join(folder, `${name}${TEMP_SUFFIX}`);
-  const file = device.create(tempPath);
-  try {
+  closing(device.create(tempPath), (file) => {
     writeFully(file, bytes, 0);
     file.sync();
-  } finally {
-    file.close();
-  }
+  });
   device.rename(tempPath, join(folder, name));
   device.syncFolder(folder);
 }

@@ -130,6 +130,15 @@ export function encryptedDevice(keys: DataKeys): Device {
   return { ...systemDevice, keys };
 }
 
+/** Calls `use`, and then closes the file, also after an exception. */
+export function closing<File extends { close(): void }, T>(file: File, use: (file: File) => T): T {
+  try {
+    return use(file);
+  } finally {
+    file.close();
+  }
+}
+
 /** Removes files, ignoring those that do not exist. */
 export function removeFiles(device: Device, paths: readonly string[]): void {
   for (const path of paths) {
@@ -187,11 +196,8 @@ export function writeFully(file: FileSink, bytes: Uint8Array, offset: number): v
 }
 
 export function readWholeFile(device: Device, path: string): Uint8Array<ArrayBuffer> {
-  const file = device.openToRead(path);
-  try {
+  return closing(device.openToRead(path), (file) => {
     const bytes = new Uint8Array(file.size());
     return bytes.subarray(0, readFully(file, bytes, 0, bytes.length, 0));
-  } finally {
-    file.close();
-  }
+  });
 }

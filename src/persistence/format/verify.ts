@@ -1,6 +1,6 @@
 /** Verifies a log file: scans every block and reports the file's contents and condition. */
 
-import type { Device } from '../disk/device.js';
+import { closing, type Device } from '../disk/device.js';
 import { logFileName, logPath } from '../disk/fileNames.js';
 import type { DamageLocation } from './damage.js';
 import type { Purpose } from './fileHeader.js';
@@ -55,8 +55,7 @@ export function verifyFile(
   { number, end }: ManifestFile,
   active: boolean,
 ): FileReport {
-  const scan = new FileScan(device, logPath(folder, number), end);
-  try {
+  return closing(new FileScan(device, logPath(folder, number), end), (scan) => {
     const footer = new Footer();
     let blocks = 0;
     let synced = 0;
@@ -82,9 +81,7 @@ export function verifyFile(
       trailingBytes,
       trailingBlocks: countTrailingBlocks(scan, scan.next),
     };
-  } finally {
-    scan.close();
-  }
+  });
 }
 
 /** Like `scanBlocks`, for a file that must be intact. Returns the location of any damage. */
@@ -94,13 +91,10 @@ export function scanFinishedFile(
   { number, end }: ManifestFile,
   onBlock: (scan: FileScan, cursor: RecordCursor) => void,
 ): DamageLocation | undefined {
-  const scan = new FileScan(device, logPath(folder, number), end);
-  try {
+  return closing(new FileScan(device, logPath(folder, number), end), (scan) => {
     scanBlocks(scan, (cursor) => onBlock(scan, cursor));
     if (classifyFile(scan, false, end !== undefined) === 'intact') return undefined;
     const reason = scan.problem || 'the footer is missing';
     return { folder, file: logFileName(number), offset: scan.next, reason };
-  } finally {
-    scan.close();
-  }
+  });
 }

@@ -9,6 +9,7 @@ import type { Device } from '../disk/device.js';
 import type { DamageLocation } from '../format/damage.js';
 import type { FileScan } from '../format/fileScan.js';
 import { TIER_MIN_VALUE_BYTES } from '../format/location.js';
+import type { ManifestFile } from '../format/manifest.js';
 import type { RecordCursor } from '../format/record.js';
 import { scanFinishedFile } from '../format/verify.js';
 import { KeyFilter } from './keyFilter.js';
@@ -38,10 +39,7 @@ export type LoadMode = 'values' | 'located' | 'stubs' | 'keys' | 'purges' | 'new
 export type EditedStep = 'collect' | 'whole' | 'edits' | 'skip';
 
 /** A log file, and its length if the manifest records one. */
-export interface LoadFile {
-  readonly number: number;
-  readonly end: number | undefined;
-}
+export type LoadFile = Pick<ManifestFile, 'number' | 'end'>;
 
 export interface OrderedFile extends LoadFile {
   /** Position in the manifest; 0 is the oldest file. */
@@ -195,10 +193,10 @@ class Loader {
       const isSkipped = kind === 'remove' || (this.#task.skipsExpiring && expiryMs !== 0);
       if (!isSkipped) this.#keys?.add(bytes, cursor.keyAt, cursor.valueAt);
     } else if (kind === 'remove') {
-      this.#replayer.remove(bytes, cursor);
+      this.#replayer.remove(cursor);
     } else if (!this.#loadsEdited && (isExpired || kind === 'edit')) {
       // An expired value must still shadow older versions of its key, and so must an unused edit.
-      this.#replayer.shadow(bytes, cursor);
+      this.#replayer.shadow(cursor);
     } else this.#loadValue(bytes, cursor, offset);
   }
 
@@ -219,9 +217,9 @@ class Loader {
     if (!fits) this.#replayer.rejected++;
     if (fits && cursor.kind === 'edit') this.#replayer.edit(bytes, cursor);
     else if (fits && mode !== 'stubs') this.#replayer.put(bytes, cursor, location, rank);
-    else if (fits && location !== undefined) this.#replayer.putStub(bytes, cursor, location);
+    else if (fits && location !== undefined) this.#replayer.putStub(cursor, location);
     // A value that is not loaded must still shadow older versions.
-    else this.#replayer.shadow(bytes, cursor);
+    else this.#replayer.shadow(cursor);
   }
 
   #shouldLoad(scan: FileScan, cursor: RecordCursor): boolean {

@@ -4,7 +4,7 @@
  */
 import { codeOf, InputError, messageOf } from '../../base/errors.js';
 import type { Random } from '../../base/random.js';
-import { type Device, type DeviceFile, readFully, writeFully } from '../disk/device.js';
+import { closing, type Device, type DeviceFile, readFully, writeFully } from '../disk/device.js';
 import { NO_KEYS } from '../disk/encryption.js';
 import { LOCK, logFileName, logPath, MANIFEST_TEMP } from '../disk/fileNames.js';
 import { type FolderLock, lockFolder } from '../disk/lock.js';
@@ -189,14 +189,11 @@ function truncateTail(
   tail: FileReport,
 ): Manifest {
   const { number, end, footer } = tail;
-  const file = device.openToWrite(logPath(folder, number));
-  try {
+  closing(device.openToWrite(logPath(folder, number)), (file) => {
     if (file.size() > end) file.truncate(end);
     rewriteRange(file, Math.max(FILE_HEADER_BYTES, tail.synced), end);
     file.sync();
-  } finally {
-    file.close();
-  }
+  });
   const files = manifest.files.map((other) =>
     other.number === number ? { number, end, footer } : other,
   );

@@ -10,7 +10,7 @@
 import { viewOf } from '../../protocol/bytes.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import { encodeRequest, requestFrame } from '../../protocol/request.js';
-import { RequestReader } from '../../protocol/requestReader.js';
+import { firstRequest } from '../../protocol/requestReader.js';
 import { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS, statusName } from '../../protocol/status.js';
 import {
@@ -31,10 +31,10 @@ import {
   REQUEST_HEADER_BYTES,
   writeRequestHeader,
 } from '../../protocol/wire.js';
-import type { StoreLane } from '../../store/lane.js';
-import { DONE, WAIT } from '../../store/lane.js';
+import { DONE, type StoreLane, WAIT } from '../../store/lane.js';
 import type { BlockLocation } from '../format/location.js';
 import { EDIT_PREVIOUS_VERSION_AT, type RecordCursor } from '../format/record.js';
+import { writeLocation } from '../tier/locationFrame.js';
 
 /** A frame is executed when it reaches this size. */
 const FRAME_BYTES = 128 * 1024;
@@ -54,7 +54,6 @@ const REJECTION_STATUSES: readonly number[] = [
 const RETRY_EDITS = 10_000;
 /** The store rounds an expiry up by less than this. */
 const EXPIRY_ROUNDING_MS = 1000;
-const TWO_32 = 2 ** 32;
 
 export interface ReplayerDeps {
   readonly lane: StoreLane;
@@ -84,11 +83,8 @@ export class Replayer {
   rejected = 0;
   readonly #deps: ReplayerDeps;
   readonly #tombstoneMs: number;
-  #frame = new Uint8Array(2 * FRAME_BYTES);
-  #view = new DataView(this.#frame.buffer);
-  #end = 0;
+  readonly #frame = new FrameWriter(2 * FRAME_BYTES);
   readonly #clockMs: number;
-  readonly #responses = new ResponseReader();
   #early: EarlyEdit[] = [];
   #retryAt = RETRY_EDITS;
 
@@ -100,10 +96,7 @@ export class Replayer {
 
   /** Replays the cursor's current put, with its log location and its rank if they are given. */
   put(bytes: Uint8Array, cursor: RecordCursor, location?: BlockLocation, rank?: number): void {
-    const rankAt = this.#end + REQUEST_HEADER_BYTES + 8;
-    const flags = (location ? FLAG_LOCATION : 0) | (rank === undefined ? 0 : FLAG_RANK);
-    this.#addValue(bytes, cursor, flags, location);
-    if (rank !== undefined) this.#view.setUint32(rankAt, rank, true);
+    this.#addValue(bytes, cursor, rank === undefined ? 0 : FLAG_RANK, location, rank);
     this.#flushIfFull();
   }
 
@@ -119,19 +112,11 @@ export class Replayer {
     cursor: RecordCursor,
     modifiers: number,
     location?: BlockLocation,
+    rank?: number,
   ): void {
-    const { keyLength, valueLength, encoding } = cursor;
-    const expiryMs = this.#expiryOf(cursor);
-    const flags = FLAG_VERSION | modifiers | (expiryMs === 0 ? 0 : FLAG_EXPIRY);
-    const at = this.#beginRequest(
-      cursor,
-      flags,
-      expiryMs,
-      encoding,
-      keyLength + valueLength,
-      location,
-    );
-    this.#frame.set(bytes.subarray(cursor.keyAt, cursor.keyAt + keyLength + valueLength), at);
+    const body = bytes.subarray(cursor.keyAt, cursor.valueAt + cursor.valueLength);
+    this.#beginRequest(cursor, modifiers, this.#expiryOf(cursor), body.length, location, rank);
+    this.#frame.data(body);
   }
 
   #expiryOf({ expiryMs }: RecordCursor): number {
@@ -141,13 +126,10 @@ export class Replayer {
   }
 
   /** Replays the cursor's current put as a stub, leaving the value on disk. */
-  putStub(bytes: Uint8Array, cursor: RecordCursor, location: BlockLocation): void {
-    const { keyLength, valueLength, expiryMs, encoding } = cursor;
-    const expires = expiryMs === 0 ? 0 : FLAG_EXPIRY;
-    const flags = FLAG_VERSION | FLAG_LOCATION | FLAG_NO_VALUE | expires;
-    const at = this.#beginRequest(cursor, flags, expiryMs, encoding, keyLength + 4, location);
-    this.#frame.set(bytes.subarray(cursor.keyAt, cursor.keyAt + keyLength), at);
-    this.#view.setUint32(at + keyLength, valueLength, true);
+  putStub(cursor: RecordCursor, location: BlockLocation): void {
+    this.#beginRequest(cursor, FLAG_NO_VALUE, cursor.expiryMs, cursor.keyLength + 4, location);
+    this.#frame.data(cursor.key());
+    this.#frame.u32(cursor.valueLength);
     this.#flushIfFull();
   }
 
@@ -155,8 +137,8 @@ export class Replayer {
    * Replays the cursor's current remove as a tombstone. In a cluster, the record's expiry is the
    * end of the tombstone's grace period.
    */
-  remove(bytes: Uint8Array, cursor: RecordCursor): void {
-    this.#addTombstone(bytes, cursor, Math.max(this.#tombstoneMs, cursor.expiryMs));
+  remove(cursor: RecordCursor): void {
+    this.#addTombstone(cursor, Math.max(this.#tombstoneMs, cursor.expiryMs));
     this.#flushIfFull();
   }
 
@@ -165,78 +147,49 @@ export class Replayer {
    * version below it, because it may be replicated and must not delete that write on other
    * replicas.
    */
-  shadow(bytes: Uint8Array, cursor: RecordCursor): void {
-    const versionAt = this.#end + REQUEST_HEADER_BYTES;
-    this.#addTombstone(bytes, cursor, this.#tombstoneMs);
-    this.#view.setBigUint64(versionAt, cursor.version() - 1n, true);
+  shadow(cursor: RecordCursor): void {
+    const versionAt = this.#frame.at + REQUEST_HEADER_BYTES;
+    this.#addTombstone(cursor, this.#tombstoneMs);
+    this.#frame.view.setBigUint64(versionAt, cursor.version() - 1n, true);
     this.#flushIfFull();
   }
 
-  #addTombstone(bytes: Uint8Array, cursor: RecordCursor, expiryMs: number): void {
-    const at = this.#beginRequest(cursor, TOMBSTONE_FLAGS, expiryMs, 0, cursor.keyLength);
-    this.#frame.set(bytes.subarray(cursor.keyAt, cursor.keyAt + cursor.keyLength), at);
+  #addTombstone(cursor: RecordCursor, expiryMs: number): void {
+    this.#beginRequest(cursor, TOMBSTONE_FLAGS, expiryMs, cursor.keyLength);
+    this.#frame.data(cursor.key());
   }
 
-  /** Writes a request's header and fields. Returns the offset for its key and value. */
+  /** Appends a request's header and fields. Its key and value, of `bodyBytes`, must follow. */
   #beginRequest(
     cursor: RecordCursor,
-    flags: number,
+    modifiers: number,
     expiryMs: number,
-    encoding: number,
     bodyBytes: number,
     location?: BlockLocation,
-  ): number {
-    const expires = (flags & FLAG_EXPIRY) !== 0;
-    const expiryOffset = flags & FLAG_RANK ? 16 : 8;
-    const fieldBytes = expiryOffset + (expires ? 8 : 0) + (location === undefined ? 0 : 8);
-    const size = REQUEST_HEADER_BYTES + fieldBytes + bodyBytes;
-    const at = this.#reserve(size);
-    const view = this.#view;
-    writeRequestHeader(view, at, size, at, OP_MERGE, flags, cursor.keyLength);
-    view.setUint8(at + REQUEST_ENCODING_AT, encoding);
-    view.setUint32(at + REQUEST_HEADER_BYTES, cursor.versionLow(), true);
-    view.setUint32(at + REQUEST_HEADER_BYTES + 4, cursor.versionHigh(), true);
-    if (location !== undefined) {
-      const locationAt = at + REQUEST_HEADER_BYTES + fieldBytes - 8;
-      view.setUint32(locationAt, location.offset / 8, true);
-      view.setUint32(locationAt + 4, location.file, true);
-    }
-    if (expires) {
-      const expiryAt = at + REQUEST_HEADER_BYTES + expiryOffset;
-      view.setUint32(expiryAt, expiryMs % TWO_32, true);
-      view.setUint32(expiryAt + 4, Math.floor(expiryMs / TWO_32), true);
-    }
-    return at + REQUEST_HEADER_BYTES + fieldBytes;
-  }
-
-  /** Extends the frame, and returns the offset of the new bytes. */
-  #reserve(bytes: number): number {
-    const at = this.#end;
-    if (at + bytes > this.#frame.length) this.#grow(at + bytes);
-    this.#end = at + bytes;
-    return at;
-  }
-
-  #grow(need: number): void {
-    const frame = new Uint8Array(Math.max(need, 2 * this.#frame.length));
-    frame.set(this.#frame.subarray(0, this.#end));
-    this.#frame = frame;
-    this.#view = new DataView(frame.buffer);
+    rank?: number,
+  ): void {
+    const frame = this.#frame;
+    const at = frame.extend(REQUEST_HEADER_BYTES);
+    frame.u32(cursor.versionLow());
+    frame.u32(cursor.versionHigh());
+    if (rank !== undefined) frame.u64(rank);
+    if (expiryMs !== 0) frame.u64(expiryMs);
+    if (location !== undefined) writeLocation(frame, location);
+    const fields = FLAG_VERSION | (expiryMs ? FLAG_EXPIRY : 0) | (location ? FLAG_LOCATION : 0);
+    const size = frame.at - at + bodyBytes;
+    writeRequestHeader(frame.view, at, size, at, OP_MERGE, fields | modifiers, cursor.keyLength);
+    if ((modifiers & FLAG_TOMBSTONE) === 0) frame.bytes[at + REQUEST_ENCODING_AT] = cursor.encoding;
   }
 
   #flushIfFull(): void {
-    if (this.#end >= FRAME_BYTES) this.flush();
+    if (this.#frame.at >= FRAME_BYTES) this.flush();
   }
 
   /** Executes the buffered requests. Throws on a timeout or an unexpected status. */
   flush(): void {
-    if (this.#end === 0) return;
-    const frame = this.#frame.subarray(0, this.#end);
-    this.#end = 0;
-    this.#merge(frame);
-  }
-
-  #merge(frame: Uint8Array): void {
+    if (this.#frame.at === 0) return;
+    const frame = this.#frame.frame();
+    this.#frame.clear();
     const rejected: Uint8Array[] = [];
     this.#execute(frame, ({ id, status }) => {
       if (status === STATUS.OK) this.applied++;
@@ -258,9 +211,9 @@ export class Replayer {
     const edits = this.#early.sort((a, b) => (a.version < b.version ? -1 : 1));
     this.#early = [];
     for (const { request } of edits) {
-      const at = this.#reserve(request.length);
-      this.#frame.set(request, at);
-      this.#view.setUint32(at + ID_AT, at, true);
+      const { at } = this.#frame;
+      this.#frame.data(request);
+      this.#frame.view.setUint32(at + ID_AT, at, true);
       this.#flushIfFull();
     }
     this.flush();
@@ -282,7 +235,7 @@ export class Replayer {
     const edits = this.#early.splice(0);
     for (const [id, { request }] of edits.entries()) {
       const flags = FLAG_PEEK | FLAG_NO_VALUE | FLAG_WITH_META;
-      encodeRequest(lookups, { id, opcode: OP_GET, flags, key: keyOf(request) });
+      encodeRequest(lookups, { id, opcode: OP_GET, flags, key: firstRequest(request).key() });
       if (lookups.at < FRAME_BYTES && id < edits.length - 1) continue;
       this.#execute(lookups.frame(), (response) => {
         const edit = (edits[response.id] as EarlyEdit).request;
@@ -300,8 +253,8 @@ export class Replayer {
       id: 0,
       opcode: OP_MERGE,
       flags: TOMBSTONE_FLAGS,
-      key: keyOf(requests),
-      version: (readFirst(requests).field(FLAG_VERSION) ?? 1n) - 1n,
+      key: firstRequest(requests).key(),
+      version: (firstRequest(requests).field(FLAG_VERSION) ?? 1n) - 1n,
       expiryMs: this.#tombstoneMs,
     });
   }
@@ -309,16 +262,12 @@ export class Replayer {
   #execute(frame: Uint8Array, onResponse: (response: ResponseReader) => void): void {
     const { lane, permissions, pause } = this.#deps;
     const nowMs = this.#clockMs;
-    const responses = this.#responses;
     if (!lane.push(0, permissions, nowMs, frame))
       throw new Error('replayed records do not fit in one request frame');
     let waitedMs = 0;
     for (;;) {
       const result = lane.execute(nowMs);
-      while (lane.next()) {
-        responses.reset(lane.memory, lane.messageAt, lane.messageLength);
-        while (responses.next()) onResponse(responses);
-      }
+      readOutbox(lane, onResponse);
       if (result === DONE) return;
       if (result !== WAIT) continue;
       if (waitedMs >= MEMORY_TIMEOUT_MS)
@@ -329,24 +278,22 @@ export class Replayer {
   }
 }
 
-function readFirst(requests: Uint8Array): RequestReader {
-  const request = new RequestReader(requests);
-  request.next();
-  return request;
-}
-
-function keyOf(requests: Uint8Array): Uint8Array {
-  const { keyAt, valueAt } = readFirst(requests);
-  return requests.subarray(keyAt, valueAt);
+/** Visits the responses of the lane's last `execute`. */
+export function readOutbox(lane: StoreLane, visit: (response: ResponseReader) => void): void {
+  const response = new ResponseReader();
+  while (lane.next()) {
+    response.reset(lane.memory, lane.messageAt, lane.messageLength);
+    while (response.next()) visit(response);
+  }
 }
 
 /** Copies the first request in `requests`. */
 function earlyEditOf(requests: Uint8Array): EarlyEdit {
-  const request = readFirst(requests);
+  const request = firstRequest(requests);
   return { version: request.field(FLAG_VERSION) ?? 0n, request: requests.slice(0, request.end) };
 }
 
 /** The store has checked the length of an edit that it found to be early. */
 function previousVersionOf(edit: Uint8Array): bigint {
-  return viewOf(edit).getBigUint64(readFirst(edit).valueAt + EDIT_PREVIOUS_VERSION_AT, true);
+  return viewOf(edit).getBigUint64(firstRequest(edit).valueAt + EDIT_PREVIOUS_VERSION_AT, true);
 }

@@ -9,7 +9,7 @@ import { ResponseReader } from '../../protocol/responseReader.js';
 import * as wire from '../../protocol/wire.js';
 import { Store, type StoreHandle } from '../../store/store.js';
 import { TEMP_SUFFIX } from '../disk/atomicFile.js';
-import { type Device, removeFiles } from '../disk/device.js';
+import { closing, type Device, removeFiles } from '../disk/device.js';
 import { NO_KEYS } from '../disk/encryption.js';
 import { RESIDENT_SET } from '../disk/fileNames.js';
 import { FileScan } from '../format/fileScan.js';
@@ -42,6 +42,10 @@ export interface SaveTask {
   readonly stop: SharedArrayBuffer;
 }
 
+export function isCancelled({ stop }: Pick<SaveTask, 'stop'>): boolean {
+  return Atomics.load(new Int32Array(stop), 0) !== 0;
+}
+
 /** Replaces the file. Throws on an I/O error or if it is cancelled, and then keeps the old one. */
 export function saveResidents(task: SaveTask, { device, pause }: LoadDeps): void {
   const path = join(task.folder, RESIDENT_SET);
@@ -54,7 +58,7 @@ export function saveResidents(task: SaveTask, { device, pause }: LoadDeps): void
     const state = JSON.stringify({ policy, recencyQuantum, databases: store.stats().databases });
     file.add(encodeRecord({ ...FIELDS, version: store.highestVersion, value: Buffer.from(state) }));
     for (const entries of listEntries(store, task, pause)) {
-      if (Atomics.load(new Int32Array(task.stop), 0) !== 0) throw new Error('no time is left');
+      if (isCancelled(task)) throw new Error('no time is left');
       file.add(encodeRecord({ ...FIELDS, version: 0n, value: new Uint8Array(entries.buffer) }));
       if (file.pendingBytes < SYNC_BYTES) continue;
       file.flush();
@@ -92,9 +96,8 @@ function* listEntries(store: Store, task: SaveTask, pause: LoadDeps['pause']) {
 /** Returns undefined if there is no file. Throws if it is damaged or its key is missing. */
 export function readResidents(folder: string, device: Device): Residents | undefined {
   if (!device.list(folder).includes(RESIDENT_SET)) return undefined;
-  const scan = new FileScan(device, join(folder, RESIDENT_SET));
-  let residents: Residents | undefined;
-  try {
+  return closing(new FileScan(device, join(folder, RESIDENT_SET)), (scan) => {
+    let residents: Residents | undefined;
     const count = Math.min(MAX_SLOTS, Math.ceil((scan.fileBytes / SLOT_BYTES) * SLOTS_PER_KEY));
     const slots = new SharedArrayBuffer(count * SLOT_BYTES);
     scanBlocks(scan, (cursor) => {
@@ -107,7 +110,5 @@ export function readResidents(folder: string, device: Device): Residents | undef
     });
     if (scan.ended !== 'last') throw new Error(scan.problem || 'the footer is missing');
     return residents;
-  } finally {
-    scan.close();
-  }
+  });
 }

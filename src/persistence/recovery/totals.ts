@@ -1,5 +1,6 @@
 /** Aggregates the footers of all log files, for planning recovery. */
-import { type ClearVersions, higherVersion, mergeClears, NO_CLEARS } from '../../base/databases.js';
+import { higherVersion, mergeClears, NO_CLEARS } from '../../base/databases.js';
+import { sumOf } from '../../base/sum.js';
 import { versionTimeMs } from '../../base/versionTime.js';
 import { AGE_BUCKETS } from '../format/ageHistogram.js';
 import type { Footer } from '../format/footer.js';
@@ -46,25 +47,16 @@ function bucketsOf({ ages, minVersion }: Footer): Bucket[] {
   return buckets;
 }
 
-export interface Totals {
-  /** Total size of the writes: puts, removes and edits. */
-  readonly bytes: number;
-  readonly writes: number;
-  readonly removes: number;
-  readonly edits: number;
-  readonly purges: number;
-  readonly maxVersion: bigint;
-  readonly clearVersions: ClearVersions;
-  readonly ages: MergedHistogram;
-}
+export type Totals = Readonly<ReturnType<typeof sumFooters>>;
 
-export function sumFooters(footers: readonly Footer[]): Totals {
+export function sumFooters(footers: readonly Footer[]) {
   return {
-    bytes: footers.reduce((sum, { bytes }) => sum + bytes, 0),
-    writes: footers.reduce((sum, { writes }) => sum + writes, 0),
-    removes: footers.reduce((sum, { removes }) => sum + removes, 0),
-    edits: footers.reduce((sum, { edits }) => sum + edits, 0),
-    purges: footers.reduce((sum, { purges }) => sum + purges, 0),
+    /** Total size of the writes: puts, removes and edits. */
+    bytes: sumOf(footers, ({ bytes }) => bytes),
+    writes: sumOf(footers, ({ writes }) => writes),
+    removes: sumOf(footers, ({ removes }) => removes),
+    edits: sumOf(footers, ({ edits }) => edits),
+    purges: sumOf(footers, ({ purges }) => purges),
     maxVersion: footers.map(({ maxVersion }) => maxVersion).reduce(higherVersion, 0n),
     clearVersions: footers.map(({ clearVersions }) => clearVersions).reduce(mergeClears, NO_CLEARS),
     ages: new MergedHistogram(footers),

@@ -5,12 +5,13 @@
  */
 
 import type { Clock } from '../../base/clock.js';
-import type { StoreLane } from '../../store/lane.js';
-import { DONE } from '../../store/lane.js';
+import { FrameWriter } from '../../protocol/frameWriter.js';
+import { OP_LOCATE } from '../../protocol/wire.js';
+import { DONE, type StoreLane } from '../../store/lane.js';
 import type { Store } from '../../store/store.js';
 import { TIER_MIN_VALUE_BYTES } from '../format/location.js';
 import type { RecordCursor } from '../format/record.js';
-import { LocationFrame } from './locationFrame.js';
+import { encodeTierRequest } from './locationFrame.js';
 
 /** Target size of a request frame. */
 const FRAME_BYTES = 128 * 1024;
@@ -24,7 +25,7 @@ export interface LocatorDeps {
 
 export class Locator {
   readonly #deps: LocatorDeps;
-  #frames: LocationFrame[] = [];
+  readonly #frames: FrameWriter[] = [];
 
   constructor(deps: LocatorDeps) {
     this.#deps = deps;
@@ -40,19 +41,18 @@ export class Locator {
   add(cursor: RecordCursor, file: number, offset: number): void {
     if (cursor.kind !== 'put' || cursor.valueLength < TIER_MIN_VALUE_BYTES) return;
     let frame = this.#frames.at(-1);
-    if (frame === undefined || frame.length >= FRAME_BYTES) {
-      frame = new LocationFrame();
+    if (frame === undefined || frame.at >= FRAME_BYTES) {
+      frame = new FrameWriter();
       this.#frames.push(frame);
     }
-    frame.locate({ key: cursor.key(), version: cursor.version() }, { file, offset });
+    const item = { key: cursor.key(), version: cursor.version() };
+    encodeTierRequest(frame, OP_LOCATE, item, { file, offset });
   }
 
   /** Reports the queued locations. Call only after their blocks have been written. */
   flush(): void {
     if (this.#frames.length === 0) return;
-    const frames = this.#frames;
-    this.#frames = [];
-    for (const frame of frames) this.#execute(frame.bytes());
+    for (const frame of this.#frames.splice(0)) this.#execute(frame.frame());
   }
 
   #execute(frame: Uint8Array): void {

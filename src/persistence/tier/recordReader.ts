@@ -140,29 +140,24 @@ export class RecordReader {
       if (length === 0 || length > count) return undefined;
       const block = verifyBlock(buffer, 0, seed, lookup.offset);
       if (typeof block === 'string') return undefined;
-      if (cipher === undefined) return this.#find(buffer, length, lookup, use);
-      if (!cipher.decrypt(buffer, 0, BLOCK_HEADER_BYTES, length, block.number)) return undefined;
-      return this.#find(buffer, length - TAG_BYTES, lookup, use);
+      if (cipher && !cipher.decrypt(buffer, 0, BLOCK_HEADER_BYTES, length, block.number))
+        return undefined;
+      const isFound = this.#seek(buffer, cipher ? length - TAG_BYTES : length, lookup);
+      return isFound ? use(this.#cursor.value()) : undefined;
     } finally {
       if (maxBytes === POOLED_BUFFER_BYTES && this.#buffers.length < MAX_POOLED_BUFFERS)
         this.#buffers.push(buffer);
     }
   }
 
-  #find<T>(
-    block: Uint8Array,
-    end: number,
-    { key, version, length }: RecordLookup,
-    use: (value: Uint8Array) => T,
-  ): T | undefined {
+  #seek(block: Uint8Array, end: number, { key, version, length }: RecordLookup): boolean {
     const cursor = this.#cursor;
     cursor.reset(block, BLOCK_HEADER_BYTES, end);
     while (cursor.next()) {
       if (cursor.kind !== 'put' || cursor.valueLength !== length) continue;
-      if (cursor.version() !== version || Buffer.compare(cursor.key(), key) !== 0) continue;
-      return use(cursor.value());
+      if (cursor.version() === version && Buffer.compare(cursor.key(), key) === 0) return true;
     }
-    return undefined;
+    return false;
   }
 
   #takeBuffer(): Uint8Array<ArrayBuffer> {

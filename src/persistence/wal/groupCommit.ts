@@ -18,10 +18,9 @@ import { Futex } from '../../base/futex.js';
 import { Store, type StoreHandle } from '../../store/store.js';
 import { decodeManifest, encodeManifest } from '../format/manifest.js';
 import { Locator } from '../tier/locator.js';
-import type { WalEvent } from './health.js';
 import type { ManifestEdit, Rotation } from './manifestEdit.js';
 import { WalState } from './walState.js';
-import { SYNC_PERIOD_MS, WalWriter, type WalWriterDeps } from './writeAheadLog.js';
+import { SYNC_PERIOD_MS, type WalEvent, WalWriter, type WalWriterDeps } from './writeAheadLog.js';
 
 /** The `workerData` of the log thread. */
 export interface WalThreadOptions
@@ -41,14 +40,15 @@ export interface WalThreadOptions
 export type WalThreadMessage =
   | WalEvent
   | { readonly kind: 'ready' }
-  | { readonly kind: 'done'; readonly id: number; readonly result: Rotation | undefined | boolean }
+  /** Answers the oldest `rotate` or `install` that has no result yet. */
+  | { readonly kind: 'done'; readonly result: Rotation | undefined | boolean }
   /** The thread is exiting. `clean` is false if the final writes may be lost. */
   | { readonly kind: 'closed'; readonly clean: boolean };
 
 /** Messages to the log thread, which checks for one before each commit. */
 export type WalThreadCommand =
-  | { readonly kind: 'rotate'; readonly id: number }
-  | { readonly kind: 'install'; readonly id: number; readonly edit: ManifestEdit }
+  | { readonly kind: 'rotate' }
+  | { readonly kind: 'install'; readonly edit: ManifestEdit }
   | { readonly kind: 'close' };
 
 export interface WalThreadDeps extends Pick<WalWriterDeps, 'device' | 'clock' | 'random'> {
@@ -96,7 +96,6 @@ class GroupCommitLoop {
   readonly #deps: WalThreadDeps;
   readonly #walState: WalState;
   readonly #writer: WalWriter;
-  readonly #pendingBytes: () => number;
   #syncAlways = false;
   #sleepMs = BUSY_POLL_MS;
   #usualBatchBytes = 0;
@@ -117,7 +116,6 @@ class GroupCommitLoop {
     if (typeof manifest === 'string') throw new Error(manifest);
     this.#deps = deps;
     this.#walState = walState;
-    this.#pendingBytes = () => feeds.reduce((sum, feed) => sum + feed.pendingBytes, 0);
     const locator = tierLane === undefined ? undefined : Locator.open(store, tierLane, deps.clock);
     const setReadOnly = (status: number): void => store.rejectWrites(status);
     this.#writer = new WalWriter(
@@ -136,7 +134,8 @@ class GroupCommitLoop {
         notify({ kind: 'closed', clean: this.#writer.close() });
         return;
       }
-      if (command !== undefined) this.#handleCommand(command);
+      if (command?.kind === 'rotate') notify({ kind: 'done', result: this.#rotate() });
+      else if (command) notify({ kind: 'done', result: this.#writer.install(command.edit) });
       this.#followPolicy();
       const sleepMs = this.#commit();
       if (this.#wasBatched && this.#waitForInterval()) continue;
@@ -150,11 +149,6 @@ class GroupCommitLoop {
     const syncAlways = this.#walState.fsync === 'always';
     if (syncAlways !== this.#syncAlways) this.#deps.onSyncAlways?.(syncAlways);
     this.#syncAlways = syncAlways;
-  }
-
-  #handleCommand(command: Exclude<WalThreadCommand, { readonly kind: 'close' }>): void {
-    const result = command.kind === 'install' ? this.#writer.install(command.edit) : this.#rotate();
-    this.#deps.notify({ kind: 'done', id: command.id, result });
   }
 
   #rotate(): Rotation | undefined {
@@ -190,7 +184,7 @@ class GroupCommitLoop {
   /** A commit that began a whole sync period after the last write has left nothing to sync. */
   #trySleep(): boolean {
     if (this.#commitStartMs - this.#lastWriteMs < SYNC_PERIOD_MS) return false;
-    return this.#walState.sleepFlag.trySleep(() => this.#pendingBytes() > 0);
+    return this.#walState.sleepFlag.trySleep(() => this.#writer.publishedBytes() > 0);
   }
 
   /** Sleeps until the next commit may start. Returns whether any writes are pending. */
@@ -198,7 +192,7 @@ class GroupCommitLoop {
     const remainingMs = COMMIT_INTERVAL_MS - (this.#deps.clock.monotonicMs() - this.#commitStartMs);
     const early = this.#waitForBatch(Math.max(remainingMs, this.#commitDelayMs()));
     this.#batchPollMs = early ? BATCH_POLL_MS : Math.min(COMMIT_INTERVAL_MS, 2 * this.#batchPollMs);
-    return this.#pendingBytes() > 0;
+    return this.#writer.publishedBytes() > 0;
   }
 
   #commitDelayMs(): number {
@@ -210,7 +204,7 @@ class GroupCommitLoop {
     const { clock } = this.#deps;
     const targetBytes = this.#usualBatchBytes * BATCH_FILL_SHARE;
     const endMs = clock.monotonicMs() + limitMs;
-    for (let leftMs = limitMs; this.#pendingBytes() < targetBytes; ) {
+    for (let leftMs = limitMs; this.#writer.publishedBytes() < targetBytes; ) {
       if (leftMs <= 0) return false;
       sleepFutex.wait(0, Math.min(this.#batchPollMs, leftMs));
       leftMs = endMs - clock.monotonicMs();

@@ -29,14 +29,23 @@ import type { FeedReader } from '../../store/feedReader.js';
 import { type Device, isOutOfSpace, isResourceExhausted } from '../disk/device.js';
 import { SALT_BYTES } from '../format/fileHeader.js';
 import { LogFile } from '../format/logFile.js';
-import type { Manifest } from '../format/manifest.js';
-import { replaceManifest } from '../format/manifest.js';
+import { type Manifest, replaceManifest } from '../format/manifest.js';
 import type { Locator } from '../tier/locator.js';
 import { markAbandoned } from './abandonedLog.js';
 import { reserveBytes } from './diskReserve.js';
-import { WalHealth, type WalHealthDeps } from './health.js';
 import { applyManifestEdit, type ManifestEdit } from './manifestEdit.js';
 import { RotationOverlap } from './rotationOverlap.js';
+import {
+  ABANDONED,
+  CLOSED,
+  FAILED,
+  FULL,
+  LOW_SPACE,
+  RUNNING,
+  readOnlyStatusFor,
+  type WalState,
+  type WalStatus,
+} from './walState.js';
 
 /** With `fsync=everysec`, the interval between the starts of two syncs. */
 export const SYNC_PERIOD_MS = 1000;
@@ -47,7 +56,15 @@ const WRITE_BYTES = 256 * 1024;
 /** Maximum attempts at a commit during which no thread has an unpublished write. */
 const MAX_COMMIT_ATTEMPTS = 100;
 
-export interface WalWriterDeps extends WalHealthDeps {
+export type WalEvent =
+  | { readonly kind: 'full' | 'abandoned' | 'failed'; readonly reason: string }
+  | { readonly kind: 'space' };
+
+export interface WalWriterDeps {
+  readonly walState: WalState;
+  /** Makes the store reject writes with `status`, or accept them again if it is 0. */
+  readonly setReadOnly?: (status: number) => void;
+  readonly notify: (event: WalEvent) => void;
   readonly device: Device;
   readonly clock: Clock;
   readonly random: Random;
@@ -75,7 +92,7 @@ export class WalWriter {
   #syncedMs: number;
   /** The latest commit that is completely written, though not necessarily synced. */
   #writtenSequence = 0;
-  readonly #health: WalHealth;
+  #status: WalStatus = RUNNING;
   #allPublished = true;
   /** Total size of all files except the active one. */
   #finishedBytes: number;
@@ -86,7 +103,6 @@ export class WalWriter {
   /** Starts a new log file. Propagates I/O errors. */
   constructor(deps: WalWriterDeps, manifest: Manifest) {
     this.#deps = deps;
-    this.#health = new WalHealth(deps);
     this.#manifest = manifest;
     this.#finishedBytes = deps.existingBytes;
     this.#file = this.#nextFile();
@@ -128,12 +144,12 @@ export class WalWriter {
 
   /** Whether a write or sync has failed, which is permanent. */
   get failed(): boolean {
-    return this.#health.failed;
+    return this.#status === FAILED;
   }
 
   /** Whether writes are being rejected for lack of space. */
   get full(): boolean {
-    return this.#health.full;
+    return this.#status === FULL || this.#status === LOW_SPACE;
   }
 
   /** Whether the last commit may have missed a write that is visible but not yet published. */
@@ -144,7 +160,7 @@ export class WalWriter {
   /** Runs one group commit. Returns the number of record bytes drained. Never throws. */
   commit(): number {
     if (this.failed) return 0;
-    if (this.#health.abandoned) return this.#discardFeeds();
+    if (this.#status === ABANDONED) return this.#discardFeeds();
     try {
       const drainedBytes = this.#commit();
       this.#checkDiskSpace();
@@ -158,7 +174,7 @@ export class WalWriter {
   }
 
   #discardFeeds(): number {
-    const bytes = this.#publishedBytes();
+    const bytes = this.publishedBytes();
     for (const feed of this.#deps.feeds) feed.skip();
     return bytes;
   }
@@ -173,7 +189,7 @@ export class WalWriter {
     this.#allPublished = true;
     for (const feed of feeds) if (!feed.mark()) this.#allPublished = false;
     const shouldRotate =
-      forceRotate || this.#file.length + this.#publishedBytes() >= this.#deps.fileBytes;
+      forceRotate || this.#file.length + this.publishedBytes() >= this.#deps.fileBytes;
     // With an unpublished write outstanding, rotation is deferred to a later commit.
     this.#overlap = shouldRotate && this.#allPublished ? RotationOverlap.capture(feeds) : undefined;
     let drainedBytes = 0;
@@ -298,7 +314,7 @@ export class WalWriter {
 
   /** Runs `work`. Returns false if the disk is full or the log has ended. */
   #attempt(work: () => boolean): boolean {
-    if (this.failed || this.#health.blocked || this.#health.abandoned) return false;
+    if (this.failed || this.#status === FULL || this.#status === ABANDONED) return false;
     try {
       return work();
     } catch (error) {
@@ -315,7 +331,7 @@ export class WalWriter {
     try {
       if (!markAbandoned(device, folder)) return false;
     } catch (error) {
-      this.#health.markFailed(messageOf(error));
+      this.#setStatus(FAILED, { kind: 'failed', reason: messageOf(error) });
       return true;
     }
     // An open file would keep its space after it is removed. Its contents no longer matter.
@@ -326,16 +342,36 @@ export class WalWriter {
         // Network file systems report the lack of space again.
       }
     }
-    this.#health.markAbandoned(reason);
+    if (!this.full) this.#deps.walState.add('diskFullEvents', 1);
+    this.#setStatus(ABANDONED, { kind: 'abandoned', reason });
     return true;
+  }
+
+  /**
+   * Publishes whether the log can accept writes: to the store as a read-only status, to waiting
+   * threads through `WalState`, and to the main thread as an event.
+   */
+  #setStatus(status: WalStatus, event?: WalEvent): void {
+    this.#status = status;
+    this.#deps.setReadOnly?.(readOnlyStatusFor(status));
+    this.#deps.walState.status = status;
+    if (event !== undefined) this.#deps.notify(event);
+  }
+
+  /** Rejects new writes. `FULL` means that accepted writes cannot be written either. */
+  #markFull(status: typeof FULL | typeof LOW_SPACE, reason: string): void {
+    if (!this.full) {
+      this.#deps.walState.add('diskFullEvents', 1);
+      this.#setStatus(status, { kind: 'full', reason });
+    } else if (status !== this.#status) this.#setStatus(status);
   }
 
   #handleError(error: unknown): void {
     const mayAbandon = this.#deps.onDiskFull === 'continue' && isOutOfSpace(error);
     if (mayAbandon && this.#abandon(messageOf(error))) return;
     const isTransient = isResourceExhausted(error) && !this.#file.syncFailed;
-    if (isTransient) this.#health.markFull(messageOf(error), true);
-    else this.#health.markFailed(messageOf(error));
+    if (isTransient) this.#markFull(FULL, messageOf(error));
+    else this.#setStatus(FAILED, { kind: 'failed', reason: messageOf(error) });
   }
 
   /**
@@ -344,31 +380,31 @@ export class WalWriter {
    */
   #checkDiskSpace(): void {
     const { device, folder, fileBytes } = this.#deps;
-    const freeBytes = device.freeBytes(folder) - this.#publishedBytes();
+    const freeBytes = device.freeBytes(folder) - this.publishedBytes();
     const reserve = reserveBytes(this.#finishedBytes + this.#file.length, fileBytes);
     if (freeBytes >= reserve) {
-      this.#health.markSpaceAvailable();
+      if (this.full) this.#setStatus(RUNNING, { kind: 'space' });
       return;
     }
     const reason = `the last ${formatSize(reserve)} of the disk are reserved for compaction`;
     // The commit in progress has to end before its file is closed.
     if (this.#deps.onDiskFull === 'continue')
       throw Object.assign(new Error(reason), { code: 'ENOSPC' });
-    this.#health.markFull(reason, false);
+    this.#markFull(LOW_SPACE, reason);
   }
 
   /** Bytes in the feeds that have not been drained yet. */
-  #publishedBytes(): number {
+  publishedBytes(): number {
     return this.#deps.feeds.reduce((sum, feed) => sum + feed.pendingBytes, 0);
   }
 
   #updateCounters(): void {
     const { walState } = this.#deps;
-    if (this.#health.abandoned) {
+    if (this.#status === ABANDONED) {
       for (const gauge of ['pendingBytes', 'files', 'logBytes'] as const) walState.set(gauge, 0);
       return;
     }
-    walState.set('pendingBytes', this.#file.pendingBytes + this.#publishedBytes());
+    walState.set('pendingBytes', this.#file.pendingBytes + this.publishedBytes());
     walState.set('files', this.#manifest.files.length);
     walState.set('logBytes', this.#finishedBytes + this.#file.length);
     walState.set('records', this.#finishedRecords + this.#file.footer.records);
@@ -394,9 +430,9 @@ export class WalWriter {
    * publishing threads must have stopped.
    */
   close(): boolean {
-    while (!this.failed && !this.#health.blocked && this.commit() > 0);
-    if (this.#health.abandoned) return false;
-    if (this.failed || this.#health.blocked) {
+    while (!this.failed && this.#status !== FULL && this.commit() > 0);
+    if (this.#status === ABANDONED) return false;
+    if (this.failed || this.#status === FULL) {
       this.#file.close();
       return false;
     }
@@ -404,10 +440,10 @@ export class WalWriter {
       this.#file.finish();
       this.#markDurable();
       this.#recordFileEnd();
-      this.#health.markClosed();
+      this.#setStatus(CLOSED);
       return true;
     } catch (error) {
-      this.#health.markFailed(messageOf(error));
+      this.#setStatus(FAILED, { kind: 'failed', reason: messageOf(error) });
       return false;
     } finally {
       this.#file.close();

@@ -1,8 +1,9 @@
-import { LocationFrame } from '../../../src/persistence/tier/locationFrame.js';
+import { encodeTierRequest } from '../../../src/persistence/tier/locationFrame.js';
+import { FrameWriter } from '../../../src/protocol/frameWriter.js';
+import { OP_DROP_STUB, OP_LOCATE, OP_PROMOTE } from '../../../src/protocol/wire.js';
 import type { StoreLane } from '../../../src/store/lane.js';
 import { type PendingRead, takePendingReads } from '../../../src/store/pendingReads.js';
-import type { Message, Rig } from '../../support/rig.js';
-import { ALL_PERMISSIONS } from '../../support/rig.js';
+import { ALL_PERMISSIONS, type Message, type Rig } from '../../support/rig.js';
 import { FLAG, OP, RESPONSE } from '../../support/wire.js';
 
 /** Connection id of the tier's internal frames. Their responses are discarded. */
@@ -44,14 +45,14 @@ export class Disk {
 
   /** Stores the values that the lanes have published and sends their locations to the store. */
   write(rig: Rig): void {
-    const frame = new LocationFrame();
+    const frame = new FrameWriter();
     for (let lane = 0; lane < rig.store.lanes; lane++) {
       for (const feed of rig.store.openFeeds(lane)) {
         while (feed.next()) {
           if (feed.kind !== 'put' || feed.valueLength < this.#minBytes) continue;
           const [key, value] = [feed.key().slice(), feed.value().slice()];
           const record = { key, version: feed.version(), value };
-          frame.locate(record, { file: 3, offset: this.#put(record) });
+          encodeTierRequest(frame, OP_LOCATE, record, { file: 3, offset: this.#put(record) });
         }
         feed.release();
       }
@@ -68,20 +69,21 @@ export class Disk {
   }
 
   /** Loses some values and moves others. */
-  #injectFaults(frame: LocationFrame): void {
+  #injectFaults(frame: FrameWriter): void {
     const step = this.#steps++;
     let n = 0;
     for (const [offset, record] of [...this.#records]) {
       const phase = (n++ + step) % FAULT_ONE_IN;
       if (phase > 1) continue;
       this.#records.delete(offset);
-      if (phase === 1) frame.locate(record, { file: 3, offset: this.#put(record) });
+      if (phase === 1)
+        encodeTierRequest(frame, OP_LOCATE, record, { file: 3, offset: this.#put(record) });
     }
   }
 
-  #push(rig: Rig, frame: LocationFrame): void {
-    if (frame.length === 0) return;
-    if (!rig.lane.push(TIER_CONNECTION, ALL_PERMISSIONS, rig.nowMs, frame.bytes())) {
+  #push(rig: Rig, frame: FrameWriter): void {
+    if (frame.at === 0) return;
+    if (!rig.lane.push(TIER_CONNECTION, ALL_PERMISSIONS, rig.nowMs, frame.frame())) {
       throw new Error('the location frame does not fit into the inbox');
     }
     frame.clear();
@@ -93,14 +95,19 @@ export class Disk {
    */
   serve(rig: Rig, reads: readonly PendingRead[], done: boolean, messages: Message[]): void {
     const rest = done ? [] : rig.lane.takeUnexecuted(rig.nowMs);
-    const frame = new LocationFrame();
+    const frame = new FrameWriter();
     const retries: PendingRead[] = [];
     for (const read of reads) {
       const record = this.#recordOf(read);
       if (read.blocking) this.blocked++;
       if (record === undefined) {
         this.lost++;
-        frame.drop({ key: keyOf(read.request), version: read.version }, read);
+        encodeTierRequest(
+          frame,
+          OP_DROP_STUB,
+          { key: keyOf(read.request), version: read.version },
+          read,
+        );
         if (!read.blocking) {
           this.retried.add(idOf(read.request));
           retries.push(read);
@@ -108,7 +115,7 @@ export class Disk {
         continue;
       }
       this.found++;
-      frame.promote(record, read, record.value);
+      encodeTierRequest(frame, OP_PROMOTE, record, read, record.value);
       if (!read.blocking) messages.push(responseTo(read, record.value, rig.nowMs));
     }
     this.#push(rig, frame);

@@ -1,6 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import { POLICIES, type Policy } from '../../../src/config/config.js';
-import { LocationFrame } from '../../../src/persistence/tier/locationFrame.js';
+import { encodeTierRequest } from '../../../src/persistence/tier/locationFrame.js';
+import { FrameWriter } from '../../../src/protocol/frameWriter.js';
+import { OP_DROP_STUB, OP_LOCATE, OP_PROMOTE } from '../../../src/protocol/wire.js';
 import * as pendingReads from '../../../src/store/pendingReads.js';
 import { Disk } from '../../model/support/disk.js';
 import { describeBuilds, type Open } from '../../support/builds.js';
@@ -229,9 +231,11 @@ describeBuilds('a tier', (open) => {
   test.each(['locate', 'promote', 'drop'] as const)(
     'accepts a %s only from the node itself and only with a tier',
     (operation) => {
-      const frame = new LocationFrame();
-      frame[operation](item, location, Buffer.from('value'));
-      const statusOf = (rig: Rig): number => rig.send(frame.bytes())[0]?.bytes[8] ?? -1;
+      const frame = new FrameWriter();
+      const opcode = { locate: OP_LOCATE, promote: OP_PROMOTE, drop: OP_DROP_STUB }[operation];
+      const value = opcode === OP_PROMOTE ? Buffer.from('value') : undefined;
+      encodeTierRequest(frame, opcode, item, location, value);
+      const statusOf = (rig: Rig): number => rig.send(frame.frame())[0]?.bytes[8] ?? -1;
       const rig = openTiered(open);
       expect(statusOf(rig)).toBe(STATUS.NOT_FOUND);
       for (const permissions of [CLIENT_PERMISSIONS, rig.store.constant('PERMISSIONS_PEER')]) {

@@ -1,10 +1,12 @@
 import { expect, test } from 'vitest';
-import { LocationFrame } from '../../../src/persistence/tier/locationFrame.js';
+import { encodeTierRequest } from '../../../src/persistence/tier/locationFrame.js';
 import type { RecordLookup } from '../../../src/persistence/tier/recordReader.js';
 import type { TierLink } from '../../../src/pipeline/executor.js';
 import { COUNTER } from '../../../src/pipeline/sharedState.js';
+import { FrameWriter } from '../../../src/protocol/frameWriter.js';
 import type { Request } from '../../../src/protocol/request.js';
 import { STATUS } from '../../../src/protocol/status.js';
+import { OP_LOCATE } from '../../../src/protocol/wire.js';
 import { BACKUP } from '../../../src/security/principal.js';
 import { frameOf, get, set } from '../../e2e/support/rawSocket.js';
 import { PipelineHarness, type RecordingSession } from '../../support/pipelineHarness.js';
@@ -278,11 +280,16 @@ test('a value relocated during the read is read from its new location', async ()
   disk.addStubs('a');
   const session = disk.harness.session();
   disk.send(session, get(1, 'a'));
-  const frame = new LocationFrame();
-  frame.locate({ key: Buffer.from('a'), version: VERSION }, { file: 9, offset: 800 });
+  const frame = new FrameWriter();
+  encodeTierRequest(
+    frame,
+    OP_LOCATE,
+    { key: Buffer.from('a'), version: VERSION },
+    { file: 9, offset: 800 },
+  );
   const node = disk.harness.session();
   node.principal = BACKUP;
-  disk.harness.pipeline.submit(node, frame.bytes());
+  disk.harness.pipeline.submit(node, frame.frame());
   disk.harness.timers.runUntilIdle();
   await disk.serve(() => undefined);
   expect(disk.reads[0]?.lookup).toMatchObject({ file: 9, offset: 800 });

@@ -11,9 +11,8 @@ import { readManifest, replaceManifest } from '../../../../src/persistence/forma
 import { scanBlocks } from '../../../../src/persistence/format/verify.js';
 import { Replayer } from '../../../../src/persistence/recovery/replayer.js';
 import type { Locator } from '../../../../src/persistence/tier/locator.js';
-import type { WalEvent } from '../../../../src/persistence/wal/health.js';
 import { WalState } from '../../../../src/persistence/wal/walState.js';
-import { WalWriter } from '../../../../src/persistence/wal/writeAheadLog.js';
+import { type WalEvent, WalWriter } from '../../../../src/persistence/wal/writeAheadLog.js';
 import type { FeedReader } from '../../../../src/store/feedReader.js';
 import { MIB, Rig } from '../../../support/rig.js';
 import { headerOf, newFolder } from './files.js';
@@ -108,7 +107,7 @@ export function replay(folder: string, nowMs: number): Rig {
     scanBlocks(scan, (cursor) => {
       while (cursor.next()) {
         if (cursor.kind === 'put') replayer.put(scan.bytes, cursor);
-        else if (cursor.kind === 'remove') replayer.remove(scan.bytes, cursor);
+        else if (cursor.kind === 'remove') replayer.remove(cursor);
       }
     });
     scan.close();
