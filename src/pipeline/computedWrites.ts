@@ -12,7 +12,7 @@
 import { clearVersionOf, databaseOf } from '../base/databases.js';
 import { copyBytes, u32At } from '../protocol/bytes.js';
 import { isCall, isWrite, requiredPermissions } from '../protocol/commands.js';
-import { isWellFramed, RequestReader } from '../protocol/requestReader.js';
+import { firstRequest, isWellFramed, type RequestReader } from '../protocol/requestReader.js';
 import { responseMessage } from '../protocol/response.js';
 import { STATUS } from '../protocol/status.js';
 import * as wire from '../protocol/wire.js';
@@ -371,14 +371,13 @@ export class ComputedWrites implements Stage {
       if (isCalls) left -= this.#takeCalls(backlog, frame, left);
       else {
         const request = backlog.take(u32At(frame.bytes, 0));
-        this.#start(backlog, new RequestReader(request), frame.arrivalMs);
+        this.#start(backlog, firstRequest(request), frame.arrivalMs);
         left--;
       }
     }
   }
 
   #start(backlog: Backlog, request: RequestReader, arrivalMs: number): void {
-    request.next();
     const { id, opcode } = request;
     const done = (status: number): void => {
       backlog.running--;

@@ -7,6 +7,7 @@
  * budget of work bounds a turn.
  */
 import type { Clock } from '../base/clock.js';
+import { coalesce } from '../base/coalesce.js';
 import type { Timers } from '../base/timers.js';
 
 export interface Turn {
@@ -42,16 +43,20 @@ const MAX_SHARES = 4096;
 export class FairQueue {
   readonly #clock: Clock;
   readonly #timers: Timers;
+  readonly #schedule: () => void;
   readonly #waiting = new Set<Turn>();
   readonly #shares = new Map<string, Share>();
   #now = 0;
   #tickMs = 0;
-  #isScheduled = false;
   #pauses = 0;
 
   constructor(clock: Clock, timers: Timers) {
     this.#clock = clock;
     this.#timers = timers;
+    this.#schedule = coalesce(timers, () => {
+      this.#tickMs = 0;
+      this.flush();
+    });
   }
 
   /** Runs the turn once, however often it is added until then. */
@@ -97,16 +102,6 @@ export class FairQueue {
       this.#schedule();
       if (this.#tickMs >= TICK_MS) return;
     }
-  }
-
-  #schedule(): void {
-    if (this.#isScheduled) return;
-    this.#isScheduled = true;
-    this.#timers.soon(() => {
-      this.#isScheduled = false;
-      this.#tickMs = 0;
-      this.flush();
-    });
   }
 
   #inOrder(): { readonly turn: Turn; readonly share: Share }[] {

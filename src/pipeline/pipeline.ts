@@ -239,11 +239,6 @@ export class Pipeline {
     return this.turns.run(userOf(principal), source, () => budget.run(task));
   }
 
-  /** Like `runInTurn`, for a user who has no connection here. The task brings its own budgets. */
-  runInTurnOf<T>(user: string, source: object, task: () => T): Promise<T> {
-    return this.turns.run(user, source, task);
-  }
-
   /** Counts a client's request that has failed before it could be submitted. */
   recordFailure(protocol: Protocol, request: FailedRequest, status: number): void {
     this.#tracking?.recorder.countFailure(protocol, request, status);

@@ -1,5 +1,5 @@
 /** Sums the request tables of a node's threads. */
-import { type LatencyHistogram, mergeHistograms } from '../../base/latencyHistogram.js';
+import { mergeHistograms } from '../../base/latencyHistogram.js';
 import { sumOf } from '../../base/sum.js';
 import type { SharedState } from '../sharedState.js';
 import {
@@ -9,20 +9,6 @@ import {
   type SeriesStats,
   seriesKey,
 } from './requestTable.js';
-
-/** Sums over commands, protocols and databases since the node started. */
-export interface RequestTotals {
-  readonly requests: number;
-  readonly reads: number;
-  readonly writes: number;
-  /** Keys that reads have found. A request that reads several keys adds each of them. */
-  readonly hits: number;
-  readonly misses: number;
-  readonly errors: number;
-  readonly refused: number;
-  /** Of the reads and writes only, so that keepalives do not hide their latency. */
-  readonly latency: LatencyHistogram;
-}
 
 function groupsOf<T, Key extends string | number>(items: T[], keyOf: (item: T) => Key): T[][] {
   const groups = new Map<Key, T[]>();
@@ -83,7 +69,8 @@ export function withMonotonicHits(all: readonly SeriesStats[], node: SharedState
   }));
 }
 
-export function totalsOf(series: readonly SeriesStats[]): RequestTotals {
+/** Sums over commands, protocols and databases since the node started. */
+export function totalsOf(series: readonly SeriesStats[]) {
   const countsOf = (list: readonly SeriesStats[]) => list.flatMap(({ databases }) => databases);
   const reads = series.filter(({ access }) => access === 'read');
   const writes = series.filter(({ access }) => access === 'write');
@@ -93,10 +80,12 @@ export function totalsOf(series: readonly SeriesStats[]): RequestTotals {
     requests: requestsOf(counts),
     reads: requestsOf(countsOf(reads)),
     writes: requestsOf(countsOf(writes)),
+    /** Keys that reads have found. A request that reads several keys adds each of them. */
     hits: sumOf(counts, ({ hits }) => hits),
     misses: sumOf(counts, ({ misses }) => misses),
     errors: error,
     refused,
+    /** Of the reads and writes only, so that keepalives do not hide their latency. */
     latency: mergeHistograms([...reads, ...writes].map(({ latency }) => latency)),
   };
 }

@@ -122,6 +122,6 @@ export class DeliveryQueue {
       this.#usedMs = 0;
       this.#run();
     };
-    pipeline().runInTurnOf(DELIVERY_USER, this, turn).catch(onFailure);
+    pipeline().turns.run(DELIVERY_USER, this, turn).catch(onFailure);
   }
 }

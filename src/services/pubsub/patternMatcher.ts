@@ -17,7 +17,7 @@ import { mayRead, type Subscriber, sendToAll } from './subscriber.js';
 
 export interface MatcherDeps {
   /** A function, because the pipeline is built from the services. */
-  readonly pipeline: () => Pick<Pipeline, 'budgetFor' | 'runInTurnOf' | 'recordOverBudget'>;
+  readonly pipeline: () => Pick<Pipeline, 'budgetFor' | 'turns' | 'recordOverBudget'>;
   /** The memory of the backlogs of all users. */
   readonly backlogs: SharedPool;
   /** Removes all subscriptions of a subscriber. */
@@ -131,7 +131,7 @@ export class PatternMatcher {
     this.#hasTurn = true;
     const { pipeline, onFailure } = this.#deps;
     pipeline()
-      .runInTurnOf(this.#user ?? DEFAULT_USER, this, () => this.#runTurn())
+      .turns.run(this.#user ?? DEFAULT_USER, this, () => this.#runTurn())
       .catch(onFailure);
   }
 

@@ -20,7 +20,7 @@ import { u16At, u32At } from '../../protocol/bytes.js';
 import { StatusError } from '../../protocol/errors.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import { requestFrame } from '../../protocol/request.js';
-import { RequestReader } from '../../protocol/requestReader.js';
+import { firstRequest, RequestReader } from '../../protocol/requestReader.js';
 import { STATUS } from '../../protocol/status.js';
 import {
   FLAG_SHARDED,
@@ -99,12 +99,7 @@ export class PubSub {
     this.#broker = deps.connect((message) => this.#receive(message));
     const { interest, lane } = this.#broker;
     this.#ownInterest = interest.of(lane);
-    this.subscriptions = new Subscriptions({
-      ...deps,
-      interest: this.#ownInterest,
-      maxBytes: deps.limits.tableBytes,
-      maxBacklogBytes: deps.limits.maxBackpressureBytes,
-    });
+    this.subscriptions = new Subscriptions({ ...deps, interest: this.#ownInterest });
     this.#deliveries = new DeliveryQueue(this.subscriptions, deps);
     this.#flushSoon = coalesce(deps.timers, () => this.#flush());
     deps.view.onTopology(() => this.#updatePeers());
@@ -192,9 +187,7 @@ export class PubSub {
   mayHaveOnNode(key: Uint8Array, isSharded: boolean): boolean {
     const flags = isSharded ? FLAG_SHARDED : 0;
     const frame = requestFrame({ id: 0, opcode: OP_PUBLISH, flags, key });
-    const request = new RequestReader(frame);
-    request.next();
-    return this.#broker.interest.accepts(frame, request);
+    return this.#broker.interest.accepts(frame, firstRequest(frame));
   }
 
   /** The number of subscribers of a channel on this node. */
@@ -300,8 +293,7 @@ export class PubSub {
 
   async #list(request: Uint8Array): Promise<Result> {
     const { pipeline, limits } = this.#deps;
-    const reader = new RequestReader(request);
-    reader.next();
+    const reader = firstRequest(request);
     const requester = tryParseJson(reader.value()) as Requester | null | undefined;
     const { user = '', maxWork, readable = [] } = requester ?? {};
     const [kind, isForPeer] = [kindOf(reader.flags), (reader.flags & FLAG_FROM_PEER) !== 0];
@@ -309,7 +301,7 @@ export class PubSub {
     const list = (): Names =>
       this.subscriptions.list(kind, reader.key(), new KeyScope(readable), isForPeer);
     try {
-      return await pipeline().runInTurnOf(user, this, () => budget.run(list));
+      return await pipeline().turns.run(user, this, () => budget.run(list));
     } catch (thrown) {
       if (thrown instanceof OverBudgetError) return OVER_BUDGET;
       throw thrown;

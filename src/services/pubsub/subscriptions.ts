@@ -3,6 +3,7 @@
 import { SharedPool } from '../../base/sharedPool.js';
 import { COST, chargeObjects, chargeWork } from '../../base/workBudget.js';
 import { MAX_TABLE_BYTES } from '../../config/processBudget.js';
+import type { Limits } from '../../pipeline/limits.js';
 import { COUNTER, type ThreadCounters } from '../../pipeline/sharedState.js';
 import type { Message } from '../../protocol/pubsub.js';
 import { MAX_PATTERN_BYTES, matchesGlob } from '../../protocol/resp/glob.js';
@@ -37,9 +38,8 @@ const OVERHEAD_BYTES = 256;
 export interface SubscriptionsDeps extends Pick<MatcherDeps, 'pipeline' | 'onFailure'> {
   /** Tells all threads which messages this thread needs. */
   readonly interest: ThreadInterest;
-  readonly maxBytes: number | undefined;
-  /** The limit on the messages that wait for the patterns of all users. */
-  readonly maxBacklogBytes: number;
+  /** `maxBackpressureBytes` limits the messages that wait for the patterns of all users. */
+  readonly limits: Pick<Limits, 'tableBytes' | 'maxBackpressureBytes'>;
   readonly counters: ThreadCounters;
 }
 
@@ -68,11 +68,11 @@ export class Subscriptions {
   readonly #counters: ThreadCounters;
 
   constructor(deps: SubscriptionsDeps) {
-    this.#pool = new SharedPool(deps.maxBytes ?? MAX_TABLE_BYTES);
+    this.#pool = new SharedPool(deps.limits.tableBytes ?? MAX_TABLE_BYTES);
     this.#interest = deps.interest;
     this.#matcherDeps = {
       ...deps,
-      backlogs: new SharedPool(deps.maxBacklogBytes),
+      backlogs: new SharedPool(deps.limits.maxBackpressureBytes),
       unsubscribe: (subscriber) => this.removeAll(subscriber),
     };
     this.#counters = deps.counters;
