@@ -3,7 +3,7 @@
 import { ignore } from '../../src/base/ignore.js';
 import { KEYSPACE_COMMANDS } from '../../src/redis/engine/commandTable.js';
 import { Connection, encodeCommands } from './connection.js';
-import { parseExample, VALUE } from './examples.js';
+import { parseExample, TEN_STRINGS, VALUE } from './examples.js';
 import { type Client, limitedRequest, openClient, sessionRequest } from './libraries.js';
 import {
   closedLoop,
@@ -147,6 +147,11 @@ function otherWorkloads(scannedKeys: number): Record<string, Workload> {
     'SET of 4 KiB': example('SET string value', largeValues(4)),
     'GET of 60 KiB': example('GET string', largeValues(60)),
     'SET of 60 KiB': example('SET string value', largeValues(60)),
+    'MGET of 10 keys': example(`MGET ${TEN_STRINGS.join(' ')}`),
+    'DEL, MSET of 10 keys': example(
+      `DEL ${TEN_STRINGS.join(' ')}; MSET ${TEN_STRINGS.join(' value ')} value`,
+    ),
+    'SMEMBERS of 100 members': example('SMEMBERS mediumSet', { keys: 1000 }),
     'LPUSH, RPOP on a tree': example('LPUSH largeList value; RPOP largeList', onePerConnection),
     // With one score for each member, a repeated request would change nothing.
     'ZADD on a tree': example(
