@@ -24,6 +24,12 @@ const COLD = [
   'resolveTentative',
   'grow',
   'isMember',
+  'isInScope',
+  'hasRestOfName',
+  'findCountedKeys',
+  'withPrefix',
+  'writeLongNumber',
+  'fetchValue',
 ];
 
 export default class extends Transform {

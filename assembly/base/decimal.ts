@@ -26,8 +26,17 @@ export function parseNumber(at: u32, length: u32): bool {
   return true;
 }
 
-/** Writes `n` as decimal text at `at`; returns its length. */
+/** Writes `n` as decimal text at `at`, which has room for the longest; returns its length. */
 export function writeNumber(at: u32, n: i64): u32 {
+  if (u64(n) >= 1000) return writeLongNumber(at, n);
+  const small = u32(n);
+  const zeros = u32(small < 10) + u32(small < 100);
+  const digits = small / 100 | (small / 10 % 10 << 8) | (small % 10 << 16);
+  store<u32>(at, (0x303030 | digits) >> (8 * zeros));
+  return 3 - zeros;
+}
+
+function writeLongNumber(at: u32, n: i64): u32 {
   let magnitude: u64 = n < 0 ? u64(-n) : u64(n);
   let digits: u32 = 1;
   for (let power: u64 = 10; power <= magnitude; power *= 10) digits++;

@@ -1,13 +1,13 @@
 /** Reads the elements of the open collection, and builds operations and packed values. */
 import { copyVectors } from "../base/bytes";
-import { EDIT_PUT, EDIT_REMOVE, TYPE_HASH } from "../base/wire";
+import { EDIT_PUT, EDIT_REMOVE, TYPE_HASH, TYPE_SORTED_SET } from "../base/wire";
 import { hashKey } from "../memory/hash";
 import {
-  PACKED_HEADER_BYTES, SCORE_BYTES, memberAt, memberLength, readElement, stringAt,
+  PACKED_HEADER_BYTES, SCORE_BYTES, memberAt, memberLength, readElement, stringAt, stringsOf,
 } from "../memory/packed";
 import { leafElement, nodeEntries } from "../memory/treeNode";
 import { elementCount, findMember, isTreeOpen } from "../collection/collection";
-import { packedAt, passCost, skipElements } from "../collection/packedCollection";
+import { packedAt, packedElement, passCost, skipElements } from "../collection/packedCollection";
 import { pathIndex, pathNode, seekRank } from "../collection/path";
 import { rankRoot } from "../collection/tree";
 import { charge, chargeBytes, temporary } from "./context";
@@ -17,7 +17,7 @@ import {
   removedCount, selectKey, statedSize,
 } from "./keyspace";
 import { argumentAt, argumentCount, argumentLength } from "./parser";
-import { fail, replyBulk, replyInteger } from "./reply";
+import { fail, replyBulk, replyInteger, replyStrings } from "./reply";
 
 let type: u32 = 0;
 /** The end of the element that was read last. `memberAt` and `memberLength` describe it too. */
@@ -141,12 +141,19 @@ export function replyFieldValue(): void {
   replyBulk(stringAt, elementEnd - stringAt);
 }
 
-/** Replies with each of `count` members from `from` on. Reversed, it starts with the last. */
-export function replyMembers(from: u32, count: u32, isReversed: bool): void {
-  chargeElements(count);
+/** Replies with `count` elements from `from` on, without scores. Reversed, the last comes first. */
+export function replyElements(from: u32, count: u32, isReversed: bool): void {
+  chargeElements(stringsOf(type, count));
+  if (!isTreeOpen && !isReversed) {
+    const skipped = type == TYPE_SORTED_SET ? SCORE_BYTES : 0;
+    if (from + count > elementCount()) unreachable();
+    replyStrings(packedElement(from), stringsOf(type, count), skipped);
+    return;
+  }
   for (let n: u32 = 0; n < count; n++) {
     readRank(isReversed ? from + count - 1 - n : from + n);
     replyMember();
+    if (type == TYPE_HASH) replyFieldValue();
   }
 }
 
@@ -246,14 +253,14 @@ export function beginPacked(): void {
 
 /** Replaces key `n` by the packed value of `count` elements, or removes it if there are none. */
 export function putPacked(n: u32, collectionType: u32, count: u32, expiryMs: u64): void {
-  store<u32>(bufferAt, collectionType == TYPE_HASH ? 2 * count : count);
+  store<u32>(bufferAt, stringsOf(collectionType, count));
   selectKey(n, WRITE);
   if (count == 0) remove();
   else put(collectionType, bufferAt, bufferLength, expiryMs);
 }
 
 export function replyPacked(count: u32): void {
-  store<u32>(bufferAt, type == TYPE_HASH ? 2 * count : count);
+  store<u32>(bufferAt, stringsOf(type, count));
   replyBulk(bufferAt, bufferLength);
 }
 

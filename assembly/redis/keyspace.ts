@@ -17,7 +17,10 @@ import {
 import { readOnlyStatus } from "../base/readOnly";
 import { STATUS_OK, TYPE_SIBLINGS } from "../base/wire";
 import { hashKey } from "../memory/hash";
-import { itemBytesFor, itemExpiryMs, itemInlineAt, itemKind, itemVersion } from "../memory/item";
+import {
+  ITEM_SPECIAL_FLAGS, itemBytesFor, itemExpiryMs, itemFlags, itemInlineAt, itemInlineLength,
+  itemKind, itemVersion,
+} from "../memory/item";
 import {
   copyValue, isIndirect, isPaged, itemFootprint, statedCount, valueLength,
 } from "../memory/itemStatus";
@@ -145,28 +148,27 @@ export function setLookups(found: u32, missing: u32): void {
 }
 
 @inline
-function prefixBytesOf(n: u32): u32 {
-  return database() != 0 ? PREFIX_BYTES : prefixLength(argumentAt(n), argumentLength(n));
+function prefixBytesOf(at: u32, length: u32): u32 {
+  return database() != 0 ? PREFIX_BYTES : prefixLength(at, length);
 }
 
-/** Sets `keyAt` and `keyLength`. A key with a prefix is put together in W_FOREIGN. */
-@inline
-function findStoredKey(n: u32): void {
-  keyAt = argumentAt(n);
-  keyLength = argumentLength(n);
-  if (prefixBytesOf(n) == 0) return;
+/** Puts a key together with its prefix in W_FOREIGN, and returns its offset there. */
+function withPrefix(at: u32, length: u32): u32 {
   const to = workspace + W_FOREIGN + FOREIGN_KEY;
   store<u16>(to, PREFIX_MARK | (database() << 8));
-  copyVectors(to + PREFIX_BYTES, keyAt, keyLength);
-  keyAt = to;
-  keyLength += PREFIX_BYTES;
+  copyVectors(to + PREFIX_BYTES, at, length);
+  return to;
 }
 
-/** Must precede any use of argument `n` as a key. */
-export function hashArgument(n: u32): void {
-  if (argumentLength(n) - 1 >= KEY_BYTES_MAX - prefixBytesOf(n)) return;
-  findStoredKey(n);
-  setArgumentHash(n, hashKey(keyAt, keyLength));
+/** Must precede any use of argument `n` as a key. Returns the hash, or 0 for an invalid key. */
+export function hashArgument(n: u32): u64 {
+  const at = argumentAt(n);
+  const length = argumentLength(n);
+  const prefix = prefixBytesOf(at, length);
+  if (length - 1 >= KEY_BYTES_MAX - prefix) return 0;
+  const keyHash = hashKey(prefix == 0 ? at : withPrefix(at, length), prefix + length);
+  setArgumentHash(n, keyHash);
+  return keyHash;
 }
 
 @inline
@@ -177,21 +179,22 @@ function checkAccess(access: u32): void {
 
 /** Makes argument `n` the key of the calls below, without looking it up. */
 export function selectKey(n: u32, access: u32): void {
-  argument = n;
-  checkAccess(access);
+  const at = argumentAt(n);
+  const length = argumentLength(n);
+  const prefix = prefixBytesOf(at, length);
   hash = argumentHash(n);
-  if (hash == 0) {
-    failWithNumber("ERR a key must have 1 to ", KEY_BYTES_MAX - prefixBytesOf(n), " bytes");
-  }
-  findStoredKey(n);
+  argument = n;
+  keyLength = prefix + length;
   foreignArena = -1;
-  // A command runs in the arena of its first key.
-  if (word(W_ARENAS) > 1 && n != firstKey()) {
-    const arena = arenaOfName(argumentAt(n), argumentLength(n));
-    if (arena != word(W_ARENA)) foreignArena = i32(arena);
-  }
   entry = changetype<Entry>(0);
   isCollectionOpen = false;
+  checkAccess(access);
+  if (hash == 0) failWithNumber("ERR a key must have 1 to ", KEY_BYTES_MAX - prefix, " bytes");
+  keyAt = prefix == 0 ? at : withPrefix(at, length);
+  // A command runs in the arena of its first key.
+  if (n == firstKey || word(W_ARENAS) == 1) return;
+  const arena = arenaOfName(at, length);
+  if (arena != word(W_ARENA)) foreignArena = i32(arena);
 }
 
 /** Selects a key and looks it up. Returns whether it exists. */
@@ -311,6 +314,10 @@ export function valuePart(offset: u32, bytes: u32): u32 {
 
 /** Replies with the value of the open key, which exists. */
 export function replyValue(): void {
+  if (foreignArena < 0 && (itemFlags(item) & ITEM_SPECIAL_FLAGS) == 0) {
+    replyBulk(itemInlineAt(item), itemInlineLength(item));
+    return;
+  }
   const to = foreignArena < 0 && isPaged(item) ? reserveBulk(length()) : 0;
   if (to != 0) copyValue(to, item, length());
   else replyBulk(value(), length());

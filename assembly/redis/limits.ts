@@ -58,8 +58,8 @@ export function refusalOfCommand(): u32 {
   if (scopeAt(isWrite) == scopeEnd(isWrite)) return REFUSAL_CATEGORY;
   if (rowFlags & word(DENIED)) return REFUSAL_DENIED_COMMAND;
   if (rowFlags & IS_SCRIPT) return 0;
-  let hasKeyInScope = firstKey() == 0;
-  for (let n = firstKey(); n != 0; n = nextKey(n)) {
+  let hasKeyInScope = firstKey == 0;
+  for (let n = firstKey; n != 0; n = nextKey(n)) {
     if (isInScope(n, isWrite)) hasKeyInScope = true;
     else if (!isInScope(n, false)) return REFUSAL_KEY;
     if (argumentLength(n) > word(KEY_BYTES)) return REFUSAL_KEY_SIZE;

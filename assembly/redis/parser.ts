@@ -20,9 +20,6 @@ const LINE_BYTES_MAX: u32 = 64 << 10;
 const ANONYMOUS_ARGUMENTS_MAX: i32 = 10;
 const ANONYMOUS_BULK_BYTES_MAX: i32 = 16 << 10;
 
-/** `readLength` adds no digit to a larger number, so it loads at most 7 bytes beyond the input. */
-const PLAIN_LENGTH_MAX: u32 = 99_999;
-
 const CR: u32 = 0x0d;
 const ARRAY: u32 = 0x2a;
 const BULK: u32 = 0x24;
@@ -83,18 +80,23 @@ export function setArgumentHash(n: u32, hash: u64): void {
   store<u64>(entryOf(n), hash, 8);
 }
 
-/** Reads the line at `at`, which is before `end`: a type byte, a number and CRLF. */
+/**
+ * Reads the line at `at`, which is before `end`: a type byte, a number and CRLF. It may load four
+ * bytes beyond the input.
+ */
 @inline
 function readLength(at: u32, end: u32): i32 {
-  const first = u32(load<u8>(at, 1)) - 0x30;
-  let length = first;
-  let cr = at + 2;
-  let byte = u32(load<u8>(cr));
-  for (; byte - 0x30 <= 9 && length - 1 < PLAIN_LENGTH_MAX; byte = u32(load<u8>(++cr))) {
-    length = 10 * length + byte - 0x30;
+  const text = load<u32>(at, 1);
+  const first = (text & 0xff) - 0x30;
+  const second = ((text >> 8) & 0xff) - 0x30;
+  if (second == CR - 0x30 && first <= 9 && (lineEnd = at + 4) <= end) return first;
+  if (first - 1 <= 8 && second <= 9) {
+    const third = ((text >> 16) & 0xff) - 0x30;
+    const length = 10 * first + second;
+    if (third == CR - 0x30 && (lineEnd = at + 5) <= end) return length;
+    if (third <= 9 && text >> 24 == CR && (lineEnd = at + 6) <= end) return 10 * length + third;
   }
-  lineEnd = cr + 2;
-  return first <= 9 && byte == CR && cr + 2 <= end ? i32(length) : readAnyLength(at, end);
+  return readAnyLength(at, end);
 }
 
 function readAnyLength(at: u32, end: u32): i32 {

@@ -9,6 +9,7 @@ import { writeNumber } from "../base/decimal";
 import { outboxAt_ } from "../base/layout";
 import { MESSAGE_BYTES_MAX } from "../base/wire";
 import { chargeBudget } from "../base/workBudget";
+import { parseLongString, stringAt } from "../memory/packed";
 import { takeFrom } from "./arenas";
 import { charge, hasMode, interrupt, setWord, word, workspace } from "./context";
 import { writeDouble } from "./floats";
@@ -23,6 +24,7 @@ export const REPLY_BYTES: u32 = MESSAGE_BYTES_MAX;
 /** Replies of this size are sent before more commands run. */
 export const REPLY_BYTES_ENOUGH: u32 = 256 << 10;
 const CRLF: u16 = 0x0a0d;
+const BULK: u32 = 0x24;
 /** A type, a 64-bit number and CRLF. */
 const LINE_BYTES_MAX: u32 = 24;
 
@@ -81,31 +83,24 @@ function reserve(bytes: u32): void {
   if (!hasRoom(bytes)) makeRoom();
 }
 
+/** Writes a line of a type and a number, and returns its end. */
 @inline
-function endLine(): void {
-  store<u16>(next, CRLF);
-  next += 2;
+function writeLine(to: u32, type: u32, n: i64): u32 {
+  if (u64(n) >= 10) return writeLongLine(to, type, n);
+  store<u32>(to, (u32(CRLF) << 16) | ((0x30 + u32(n)) << 8) | type);
+  return to + 4;
 }
 
-/** Appends a line of a type and a number. The room must have been reserved. */
-function writeLine(type: string, n: i64): void {
-  const at = next;
-  store<u8>(at, load<u8>(changetype<usize>(type)));
-  if (u64(n) < 10) {
-    store<u8>(at, u8(0x30 + n), 1);
-    next = at + 2;
-  } else if (u64(n) < 100) {
-    store<u16>(at, u16(0x3030 + u32(n) / 10 + (u32(n) % 10 << 8)), 1);
-    next = at + 3;
-  } else {
-    next = at + 1 + writeNumber(at + 1, n);
-  }
-  endLine();
+function writeLongLine(to: u32, type: u32, n: i64): u32 {
+  store<u8>(to, u8(type));
+  to += 1 + writeNumber(to + 1, n);
+  store<u16>(to, CRLF);
+  return to + 2;
 }
 
 function replyLine(type: string, n: i64): void {
   reserve(LINE_BYTES_MAX);
-  writeLine(type, n);
+  next = writeLine(next, load<u8>(changetype<usize>(type)), n);
 }
 
 /** Appends text that is already encoded, or is part of an error. */
@@ -185,22 +180,52 @@ export function beginPair(): void {
 export function reserveBulk(length: u32): u32 {
   if (!hasRoom(length + LINE_BYTES_MAX)) return 0;
   chargeBudget(length >> 9);
-  writeLine("$", length);
-  const at = next;
-  next += length;
-  endLine();
+  const at = writeLine(next, BULK, length);
+  store<u16>(at + length, CRLF);
+  next = at + length + 2;
   return at;
 }
 
+/** Writes a bulk string, and returns its end. It needs LINE_BYTES_MAX more room than `length`. */
+@inline
+function writeBulk(to: u32, at: u32, length: u32): u32 {
+  to = writeLine(to, BULK, length);
+  // What follows a short string is overwritten, or is not sent.
+  if (length <= 16) v128.store(to, v128.load(at));
+  else copyVectors(to, at, length);
+  store<u16>(to + length, CRLF);
+  return to + length + 2;
+}
+
 export function replyBulk(at: u32, length: u32): void {
-  const to = reserveBulk(length);
-  if (to != 0) {
-    copyVectors(to, at, length);
+  if (hasRoom(length + LINE_BYTES_MAX)) {
+    chargeBudget(length >> 9);
+    next = writeBulk(next, at, length);
     return;
   }
   replyLine("$", length);
   appendBytes(at, length);
   appendText("\r\n");
+}
+
+/** Replies with `count` valid packed strings, each without its first `skipped` bytes. */
+export function replyStrings(at: u32, count: u32, skipped: u32): void {
+  const shortLimit = outboxAt_ + REPLY_BYTES - LINE_BYTES_MAX - 0x80;
+  // In a register, unlike `next`.
+  let to = next;
+  for (; count != 0; count--) {
+    const length = u32(load<u8>(at));
+    if (length < 0x80 && to <= shortLimit) {
+      to = writeBulk(to, at + 1 + skipped, length - skipped);
+      at += 1 + length;
+    } else {
+      next = to;
+      at = parseLongString(at, u32.MAX_VALUE);
+      replyBulk(stringAt + skipped, at - stringAt - skipped);
+      to = next;
+    }
+  }
+  next = to;
 }
 
 export function replyNumberAsBulk(n: i64): void {

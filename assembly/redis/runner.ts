@@ -8,7 +8,7 @@ import { spent } from "../base/workBudget";
 import { isGateClosed } from "../memory/exclusiveSection";
 import { allocateBlock, freeBlock } from "../memory/stage";
 import { nowMs, setClock } from "../memory/version";
-import { bucketOf, candidateIn, peekItem, prefetchBucket } from "../table/table";
+import { bucketOf, candidateIn, overflowOf, peekItem, prefetchBucket, tagOf } from "../table/table";
 import { openOutbox, scratchAt } from "../commands/response";
 import { finishAll, forgetAll, pauseAll } from "./arenaCommit";
 import { EXPECT_KEY, JOIN, PREFETCH_EXPECTED, arenaOfName, linked } from "./arenas";
@@ -24,7 +24,7 @@ import {
   OUTCOME_WRONG_ARITY,
 } from "./outcome";
 import {
-  ARGUMENT_BYTES, argumentAt, argumentCount, argumentHash, argumentLength, parseCommand, parsedEnd,
+  ARGUMENT_BYTES, argumentAt, argumentCount, argumentLength, parseCommand, parsedEnd,
   reportArguments, storedCount,
 } from "./parser";
 import { REPLY_BYTES, REPLY_BYTES_ENOUGH, appendBytes, openReplies, reportReplies } from "./reply";
@@ -64,7 +64,7 @@ export let isServing: bool = false;
 /** The block with the arguments of the last command, if there were too many for the workspace. */
 let largeTable: u32 = 0;
 let largeTableBytes: u32 = 0;
-/** The hashes of the keys that are about to be prefetched are in scratch space. */
+/** The keys that are about to be prefetched are in scratch space: bucket u32 | tag u32. */
 let expectedBytes: u32 = 0;
 /** Receives prefetched words, so that the compiler keeps the loads. */
 let sink: u64 = 0;
@@ -112,7 +112,7 @@ function locateKeys(): void {
   const arenas = word(W_ARENAS);
   const needsSlots = arenas > 1 || hasMode(MODE_CLUSTER);
   keyArena = word(W_ARENA);
-  for (let n = firstKey(); n != 0; n = nextKey(n)) {
+  for (let n = firstKey; n != 0; n = nextKey(n)) {
     // A script may declare an empty key. Using one is an error.
     if (argumentLength(n) == 0) continue;
     const slot = needsSlots ? slotOfName(argumentAt(n), argumentLength(n)) : 0;
@@ -137,13 +137,13 @@ export function routingSlot(): i32 {
 
 /** With `prefetches`, the arena of each key expects it, and `prefetchKeys` must follow. */
 export function hashKeys(prefetches: bool): void {
-  for (let n = firstKey(); n != 0; n = nextKey(n)) {
-    hashArgument(n);
+  for (let n = firstKey; n != 0; n = nextKey(n)) {
+    const hash = hashArgument(n);
     if (!prefetches) continue;
-    if (word(W_ARENAS) == 1) expectKey(argumentHash(n));
+    if (word(W_ARENAS) == 1) expectKey(hash);
     else {
       const arena = n == routingKey ? keyArena : arenaOfName(argumentAt(n), argumentLength(n));
-      call_indirect<void>(linked(arena, EXPECT_KEY), argumentHash(n));
+      call_indirect<void>(linked(arena, EXPECT_KEY), hash);
     }
   }
 }
@@ -162,23 +162,28 @@ export function hashOwnKeys(): void {
 
 export function expectKey(hash: u64): void {
   if (expectedBytes == 8 * PREFETCHED_MAX) return;
-  store<u64>(scratchAt() + expectedBytes, hash);
+  store<u64>(scratchAt() + expectedBytes, (tagOf(hash) << 32) | bucketOf(hash));
   expectedBytes += 8;
 }
 
-/** Loads the buckets of the expected keys, then their items, so that misses overlap. */
+/**
+ * Loads the buckets of the expected keys, then their items. The shorter a loop that loads, the more
+ * of its misses overlap.
+ */
 export function prefetchExpected(): void {
   const start = scratchAt();
   const end = start + expectedBytes;
   expectedBytes = 0;
   // It must not wait at a closed gate, because the lane may be pinned in other arenas.
-  if (start == end || (!isPinned && (isGateClosed() || !tryResume()))) return;
+  if (end - start <= 8 || (!isPinned && (isGateClosed() || !tryResume()))) return;
   let loaded: u64 = 0;
-  for (let it = start; it != end; it += 8) loaded += prefetchBucket(bucketOf(load<u64>(it)));
+  for (let it = start; it != end; it += 8) loaded += prefetchBucket(load<u32>(it));
   for (let it = start; it != end; it += 8) {
-    const at = candidateIn(bucketOf(load<u64>(it)), load<u64>(it));
-    if (at == 0) continue;
-    const item = peekItem(at);
+    const at = candidateIn(load<u32>(it), load<u32>(it, 4));
+    store<u32>(it, at == 0 ? overflowOf(load<u32>(it)) : peekItem(at));
+  }
+  for (let it = start; it != end; it += 8) {
+    const item = load<u32>(it);
     loaded += load<u64>(item) + load<u64>(item, 64) + load<u64>(item, 128);
   }
   sink += loaded;
@@ -236,7 +241,7 @@ function checkAndRun(at: u32, end: u32): u32 {
     return OUTCOME_OTHER_ARENA;
   }
   charge(8 + argumentCount + ((end - at) >> 9));
-  for (let n = firstKey(); n != 0 && hasMode(MODE_CLUSTER); n = nextKey(n)) {
+  for (let n = firstKey; n != 0 && hasMode(MODE_CLUSTER); n = nextKey(n)) {
     const length = argumentLength(n);
     if (length != 0 && !isLocal(argumentAt(n), length)) return OUTCOME_OTHER_NODE;
   }

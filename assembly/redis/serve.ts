@@ -232,8 +232,8 @@ function noteCostliest(): void {
   if (work > word(W_COSTLIEST_WORK)) {
     setWord(W_COSTLIEST_WORK, work);
     setWord(W_COSTLIEST_ROW, rowIndex());
-    setWord(W_COSTLIEST_KEY_AT, argumentAt(firstKey()));
-    setWord(W_COSTLIEST_KEY_LENGTH, firstKey() == 0 ? 0 : argumentLength(firstKey()));
+    setWord(W_COSTLIEST_KEY_AT, argumentAt(firstKey));
+    setWord(W_COSTLIEST_KEY_LENGTH, firstKey == 0 ? 0 : argumentLength(firstKey));
   }
 }
 

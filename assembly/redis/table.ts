@@ -59,6 +59,8 @@ export const ROW_GROUP: u32 = 44;
 export const ROW_SUMMARY: u32 = 48;
 export const ROW_EXAMPLE: u32 = 52;
 const ROW_NAME_LENGTH: u32 = 56;
+/** Whether its name has at most eight letters, and no `|`. */
+const ROW_IS_SHORT: u32 = 60;
 /** The index has a u16 per position: the number of a row plus 1, or 0. */
 const INDEX_BITS: u32 = 10;
 const LOWER_CASE: u64 = 0x2020202020202020;
@@ -67,8 +69,9 @@ const BAR: u32 = 0x7c;
 /** The row of the current command. */
 export let row: u32 = 0;
 export let rowFlags: u32 = 0;
-/** Its keys: that at argument 1 if it has a destination, and those of a sequence. */
-let hasDestination: bool = false;
+/** The argument that is its first key, or 0 if there is none. */
+export let firstKey: u32 = 0;
+/** The sequence of its keys, which a destination may precede. */
 let keysFrom: u32 = 0;
 let keysTo: u32 = 0;
 let keyStep: u32 = 0;
@@ -99,6 +102,7 @@ export function command(
     store<u8>(at + length, u8(letterOf(name, length)));
   }
   store<u32>(at, length, ROW_NAME_LENGTH);
+  store<bool>(at, length <= 8 && length == u32(name.length), ROW_IS_SHORT);
   store<u32>(at, flags, ROW_FLAGS);
   store<i32>(at, arity, ROW_ARITY);
   store<u32>(at, keys, ROW_KEYS);
@@ -134,9 +138,9 @@ function hashOfName(at: u32, length: u32): u32 {
   return u32(((lettersAt(at, length) + length) * 0x9e3779b97f4a7c15) >> (64 - INDEX_BITS));
 }
 
-function isNameOf(candidate: u32, at: u32, length: u32): bool {
-  if (load<u32>(candidate, ROW_NAME_LENGTH) != length) return false;
-  for (let n: u32 = 0; n < length; n += 8) {
+/** For a name that has the length and the first eight letters of the row's. */
+function hasRestOfName(candidate: u32, at: u32, length: u32): bool {
+  for (let n: u32 = 8; n < length; n += 8) {
     if (lettersAt(candidate + n, length - n) != lettersAt(at + n, length - n)) return false;
   }
   const name = changetype<string>(load<u32>(candidate, ROW_NAME));
@@ -155,7 +159,9 @@ export function findRow(): u32 {
   if (length - 1 >= NAME_BYTES) return 0;
   for (let position = hashOfName(at, length); load<u16>(indexAt(position)) != 0; position++) {
     const candidate = workspace + W_ROWS + (u32(load<u16>(indexAt(position))) - 1) * ROW_BYTES;
-    if (isNameOf(candidate, at, length)) return candidate;
+    if (load<u32>(candidate, ROW_NAME_LENGTH) != length) continue;
+    if (lettersAt(candidate, length) != lettersAt(at, length)) continue;
+    if (load<u8>(candidate, ROW_IS_SHORT) || hasRestOfName(candidate, at, length)) return candidate;
   }
   return 0;
 }
@@ -166,13 +172,12 @@ export function selectRow(at: u32): bool {
   rowFlags = load<u32>(at, ROW_FLAGS);
   const arity = load<i32>(at, ROW_ARITY);
   if (arity < 0 ? i32(argumentCount) < -arity : i32(argumentCount) != arity) return false;
-  const last = i32(load<i8>(at, ROW_KEYS + 1));
-  const countAt = u32(load<u8>(at, ROW_KEYS + 3));
-  keysFrom = u32(load<u8>(at, ROW_KEYS));
-  keysTo = u32(last < 0 ? argumentCount + last : last);
-  keyStep = u32(load<u8>(at, ROW_KEYS + 2));
-  hasDestination = countAt != 0 && keysFrom != 0;
-  if (countAt != 0) findCountedKeys(countAt);
+  const keys = load<u32>(at, ROW_KEYS);
+  const last = i32(i8(keys >> 8));
+  firstKey = keysFrom = keys & 0xff;
+  keysTo = min<u32>(last < 0 ? argumentCount + last : last, storedCount - 1);
+  keyStep = (keys >> 16) & 0xff;
+  if (keys >> 24) findCountedKeys(keys >> 24);
   return true;
 }
 
@@ -181,26 +186,23 @@ function findCountedKeys(countAt: u32): void {
   const isNumber = countAt < storedCount
     && parseNumber(argumentAt(countAt), argumentLength(countAt));
   const count = isNumber && u64(parsed) < u64(argumentCount) ? u32(parsed) : 0;
-  keysTo = countAt + count * keyStep;
-  keysFrom = count != 0 && keysTo < argumentCount ? countAt + 1 : 0;
-}
-
-/** The argument that is the first key, or 0 if there is none. */
-@inline
-export function firstKey(): u32 {
-  return hasDestination ? 1 : keysFrom;
+  const last = countAt + count * keyStep;
+  const isValid = count != 0 && last < argumentCount;
+  keysFrom = countAt + 1;
+  keysTo = isValid ? min<u32>(last, storedCount - 1) : 0;
+  if (firstKey == 0 && isValid) firstKey = keysFrom;
 }
 
 /** The key after argument `n`, or 0. It leaves out those that are not in the parser's table. */
 @inline
 export function nextKey(n: u32): u32 {
-  const next = hasDestination && n == 1 ? keysFrom : n + keyStep;
-  return next <= keysTo && next < storedCount ? next : 0;
+  const next = max<u32>(n + keyStep, keysFrom);
+  return next <= keysTo ? next : 0;
 }
 
 @inline
 export function hasSeveralKeys(): bool {
-  return firstKey() != 0 && nextKey(firstKey()) != 0;
+  return nextKey(firstKey) != 0;
 }
 
 @inline

@@ -45,7 +45,7 @@ import { REFUSED, openCurrent, scratchEnd, statusOfResult } from "../commands/co
 import { get } from "../commands/get";
 import { keyAt, keyLength } from "../commands/request";
 import { scratchAt } from "../commands/response";
-import { CONFLICT, NO_MEMORY, WRITTEN, current, lookUp, present } from "../commands/write";
+import { CONFLICT, NO_MEMORY, WRITTEN, current, entryAt, lookUp, present } from "../commands/write";
 import { allocated, charge, chargeBytes, clearStage, interrupt, word } from "./context";
 import {
   findOrAdd, firstRecord, newDictionary, nextRecord, recordHash, recordKeyAt, recordKeyLength,
@@ -69,6 +69,7 @@ export const IS_REVEALED: u32 = 8;
 export const WAS_REVEALED: u32 = 16;
 /** The higher bits count the passes that commands may have made over its packed value. */
 const PASSES_SHIFT: u32 = 8;
+const ENTRY_FIELD_BYTES: u32 = (offsetof<Entry>() + 15) & ~15;
 
 /** The fields of a record of `dictionary.ts`, whose string is the stored key. */
 @unmanaged
@@ -89,9 +90,11 @@ export class Entry {
   operationsAt: u32;
   operationBytes: u32;
   operationCount: u32;
+  /** The offset of the key's entry in the table when `item` was found, or 0. */
+  tableAt: u32;
 
   @inline get record(): u32 {
-    return changetype<u32>(this) + offsetof<Entry>();
+    return changetype<u32>(this) + ENTRY_FIELD_BYTES;
   }
 
   @inline get hash(): u64 {
@@ -193,13 +196,16 @@ export function currentWitness(hash: u64): u64 {
 
 /** Looks an entry's key up again, and returns whether it still has the version that was read. */
 export function isCurrent(entry: Entry): bool {
+  // The table may have shrunk while the lane was unpinned.
+  setLookupHint(entry.pins == pins ? entry.tableAt : 0, 0);
   lookUp(entry.hash, entry.keyAt, entry.keyLength);
+  setLookupHint(0, 0);
   return (entry.state & IS_READ) == 0 || currentVersion() == entry.version;
 }
 
 @inline
 function entryOfRecord(record: u32): Entry {
-  return changetype<Entry>(record == 0 ? 0 : record - offsetof<Entry>());
+  return changetype<Entry>(record == 0 ? 0 : record - ENTRY_FIELD_BYTES);
 }
 
 @inline
@@ -219,7 +225,7 @@ export function nextEntry(entry: Entry): Entry {
 /** The entry of a key, which has not been read if it is new. */
 export function entryOf(hash: u64, keyAt: u32, keyLength: u32): Entry {
   charge(4);
-  if (entries == 0) entries = newDictionary(offsetof<Entry>(), false);
+  if (entries == 0) entries = newDictionary(ENTRY_FIELD_BYTES, false);
   return entryOfRecord(findOrAdd(entries, hash, keyAt, keyLength));
 }
 
@@ -245,12 +251,14 @@ export function adoptCurrent(entry: Entry): void {
   entry.item = current;
   entry.expiryMs = current == 0 ? 0 : itemExpiryMs(current);
   entry.pins = pins;
+  entry.tableAt = present == 0 ? 0 : entryAt;
 }
 
 /** The cleaner may have moved the item, or the nodes that a staged tree shares with it. */
 function refresh(entry: Entry): void {
   if (!isCurrent(entry)) interrupt(OUTCOME_CONFLICT);
   entry.pins = pins;
+  entry.tableAt = 0;
   entry.item = current;
   if (entry.operationCount == 0) return;
   checkResult(openStored(entry.hash, entry.keyAt, entry.keyLength));

@@ -7,7 +7,7 @@ import { isAdded, newDictionary } from "../dictionary";
 import {
   addArgument, addPut, addRemoval, addString, applyEdit, beginOperations, chargeElements,
   fieldValueAt, fieldValueLength, findArgument, openElements, openTyped, readRank, recordOfArgument,
-  removeArguments, replyCount, replyFieldValue, replyMember,
+  removeArguments, replyCount, replyElements, replyFieldValue, replyMember,
 } from "../elements";
 import { nameEvent } from "../events";
 import { isInfinite, zero } from "../floats";
@@ -124,15 +124,20 @@ function hstrlen(): void {
   replyInteger(findField(READ) ? fieldValueLength() : 0);
 }
 
-function list(hasFields: bool, hasValues: bool): void {
+function hgetAll(): void {
+  const size = openElements(1, TYPE_HASH, READ, true);
+  replyMap(size);
+  replyElements(0, size, false);
+}
+
+function list(isFields: bool): void {
   const size = openElements(1, TYPE_HASH, READ, true);
   chargeElements(2 * size);
-  if (hasFields && hasValues) replyMap(size);
-  else replyArray(size);
+  replyArray(size);
   for (let rank: u32 = 0; rank < size; rank++) {
     readRank(rank);
-    if (hasFields) replyMember();
-    if (hasValues) replyFieldValue();
+    if (isFields) replyMember();
+    else replyFieldValue();
   }
 }
 
@@ -162,10 +167,9 @@ export function addHashCommands(): void {
     "HSTRLEN hash f5");
   command("hlen", 2, READS, ONE_KEY, () => replyCount(TYPE_HASH), "Returns the number of fields.",
     "HLEN hash");
-  command("hgetall", 2, READS, ONE_KEY, () => list(true, true), "Returns all fields and values.",
-    "HGETALL hash");
-  command("hkeys", 2, READS, ONE_KEY, () => list(true, false), "Returns all fields.", "HKEYS hash");
-  command("hvals", 2, READS, ONE_KEY, () => list(false, true), "Returns all values.", "HVALS hash");
+  command("hgetall", 2, READS, ONE_KEY, hgetAll, "Returns all fields and values.", "HGETALL hash");
+  command("hkeys", 2, READS, ONE_KEY, () => list(true), "Returns all fields.", "HKEYS hash");
+  command("hvals", 2, READS, ONE_KEY, () => list(false), "Returns all values.", "HVALS hash");
   command("hrandfield", -2, READS, ONE_KEY, () => replyRandom(TYPE_HASH, "WITHVALUES"),
     "Returns random fields.", "HRANDFIELD hash");
   command("hscan", -3, READS, ONE_KEY, () => scanElements(TYPE_HASH),

@@ -14,7 +14,7 @@ import { temporary } from "../context";
 import {
   addArgument, addCode, addElement, addNumber, applyEdit, beginOperations, beginPacked,
   beginReading, chargeElements, openElements, openTyped, putPacked, readRank, replyCount,
-  replyMember, replyMembers,
+  replyMember, replyElements,
 } from "../elements";
 import { nameEvent, notify } from "../events";
 import {
@@ -78,7 +78,7 @@ function push(end: u32, creates: bool): void {
  * Replies with `count` elements of the open list in the order of their removal, and removes them.
  */
 function popElements(end: u32, count: u32): void {
-  replyMembers(end == LEFT ? 0 : elementCount() - count, count, end == RIGHT);
+  replyElements(end == LEFT ? 0 : elementCount() - count, count, end == RIGHT);
   drop(end, count);
 }
 
@@ -152,7 +152,7 @@ function parseRank(n: u32): i32 {
 function lindex(): void {
   const rank = openElements(1, TYPE_LIST, READ) == 0 ? -1 : parseRank(2);
   if (rank < 0) replyNull();
-  else replyMembers(rank, 1, false);
+  else replyElements(rank, 1, false);
 }
 
 function lset(): void {
@@ -195,7 +195,7 @@ function openRange(access: u32): u32 {
 function lrange(): void {
   const count = openRange(READ);
   replyArray(count);
-  replyMembers(rangeFrom, count, false);
+  replyElements(rangeFrom, count, false);
 }
 
 function ltrim(): void {

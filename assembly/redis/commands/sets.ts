@@ -4,7 +4,7 @@ import { EVENTS_SET } from "../../table/events";
 import { SYNTAX_ERROR, areSameArguments, integerAtLeast } from "../arguments";
 import {
   addArgument, addCode, addPut, addRemoval, applyEdit, beginOperations, findArgument, openElements,
-  openTyped, removeArguments, replyCount, replyMember, replyMembers,
+  openTyped, removeArguments, replyCount, replyMember, replyElements,
 } from "../elements";
 import { nameEvent, notify, silenceWrites } from "../events";
 import { AGAIN, READ, WRITE, addedCount, exists, removeElements, selectKey } from "../keyspace";
@@ -65,7 +65,7 @@ function spop(): void {
 function smembers(): void {
   const size = openElements(1, TYPE_SET, READ, true);
   replySet(size);
-  replyMembers(0, size, false);
+  replyElements(0, size, false);
 }
 
 function replyMemberships(isArray: bool): void {

@@ -10,7 +10,7 @@ import {
 import { hasMode } from "../context";
 import {
   addElement, beginPacked, beginReading, chargeElements, openElements, putPacked, readRank,
-  replyMembers,
+  replyElements,
 } from "../elements";
 import { NOT_A_NUMBER, parseDouble, parseResult } from "../floats";
 import { READ, exists } from "../keyspace";
@@ -155,7 +155,7 @@ function replyRange(form: u32): void {
     replyEntries(rangeFrom, count, (query & REV) != 0, hasMode(MODE_RESP3));
   } else {
     replyArray(count);
-    replyMembers(rangeFrom, count, (query & REV) != 0);
+    replyElements(rangeFrom, count, (query & REV) != 0);
   }
 }
 
