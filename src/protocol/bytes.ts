@@ -74,11 +74,17 @@ export function copyView(target: DataView, to: number, source: DataView, at: num
     new Uint8Array(target.buffer, target.byteOffset + to, length).set(bytes);
     return;
   }
-  // From the end, so the first word may overlap the second.
-  for (let n = length - 4; n > 0; n -= 4)
-    target.setInt32(to + n, source.getInt32(at + n, true), true);
-  if (length >= 4) target.setInt32(to, source.getInt32(at, true), true);
-  else for (let n = 0; n < length; n++) target.setUint8(to + n, source.getUint8(at + n));
+  let n = 0;
+  for (; n + 8 <= length; n += 8) {
+    // A double keeps all its bits, unless it is a NaN.
+    const word = source.getFloat64(at + n, true);
+    if (Number.isNaN(word)) break;
+    target.setFloat64(to + n, word, true);
+  }
+  for (; n + 4 < length; n += 4) target.setInt32(to + n, source.getInt32(at + n, true), true);
+  // The last word may overlap the one before it.
+  if (length >= 4) target.setInt32(to + length - 4, source.getInt32(end - 4, true), true);
+  else for (; n < length; n++) target.setUint8(to + n, source.getUint8(at + n));
 }
 
 export function viewOf(bytes: Uint8Array): DataView {

@@ -4,6 +4,7 @@
  * task and with empty inboxes. See docs/adr/0073-redis-commands-run-in-the-core.md.
  */
 import { createRequire } from 'node:module';
+import { SLOTS } from '../../base/slot.js';
 import type { WorkLimits } from '../../base/workBudget.js';
 import { copyView, LOOP_BYTES } from '../../protocol/bytes.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
@@ -65,6 +66,7 @@ export class Engine {
   #host: TransactionHost | undefined;
   #scripts: ScriptServer | undefined;
   #mode = 0;
+  #routeGeneration: number | undefined;
 
   /** A lane has one engine, which its first caller creates. */
   static of(lane: StoreLane, geometry: Geometry, work: WorkLimits): Engine {
@@ -131,6 +133,13 @@ export class Engine {
   setUnsharded(mask: number): void {
     if (this.current.word(W.UNSHARDED) === mask) return;
     for (const workspace of this.workspaces) workspace.setWord(W.UNSHARDED, mask);
+  }
+
+  /** Empties the core's bytes for the slots, if they were filled from other routes. */
+  setRoutes(generation: number | undefined): void {
+    if (generation === this.#routeGeneration) return;
+    this.#routeGeneration = generation;
+    for (const { bytes } of this.workspaces) bytes.fill(0, W.SLOTS, W.SLOTS + SLOTS);
   }
 
   /** Puts the limits where `serve` reads them in `MODE.LIMITS`. */

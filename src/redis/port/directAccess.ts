@@ -3,7 +3,6 @@
  * only parsed, and become CALLs, which pass every stage of the pipeline.
  */
 import { storedKey } from '../../base/databases.js';
-import { SLOTS } from '../../base/slot.js';
 import { DIRECT } from '../../pipeline/stage.js';
 import type { CallLimits } from '../../security/callLimits.js';
 import { ClientPrincipal, userOf } from '../../security/clientPrincipal.js';
@@ -21,9 +20,6 @@ const WORK_PER_READ = 4000;
 /** Direct calls count in the fair queue whenever they have done as much work together. */
 const CHARGED_WORK = WORK_PER_READ / CORE_UNITS;
 const SLOT = constants('SLOT_', ['KNOWN', 'RELAYED']);
-
-/** The generation of the routes that an engine's bytes for the slots were filled from. */
-const generations = new WeakMap<Engine, number>();
 
 const modeOf = (access: number): number =>
   (access & DIRECT.reads ? MODE.READS : 0) | (access & DIRECT.writes ? MODE.WRITES : 0);
@@ -58,15 +54,12 @@ export class DirectAccess implements ServeOptions {
   /** Starts a run of commands. The session has no requests that are not submitted. */
   begin(): void {
     const { pipeline, clock, view } = this.#client.host.thread;
-    this.#engine.setUnsharded(view.unsharded);
     this.#access = pipeline.directAccess(this.#client.session);
+    this.#engine.setUnsharded(view.unsharded);
+    this.#engine.setRoutes(pipeline.routeGeneration);
     this.work = WORK_PER_READ;
     this.nowMs = clock.nowMs();
     this.#uncharged = 0;
-    const { routeGeneration } = pipeline;
-    if (routeGeneration === undefined || generations.get(this.#engine) === routeGeneration) return;
-    generations.set(this.#engine, routeGeneration);
-    for (const { bytes } of this.#engine.workspaces) bytes.fill(0, W.SLOTS, W.SLOTS + SLOTS);
   }
 
   /** Wakes those who follow the writes, and ends the run of commands. */

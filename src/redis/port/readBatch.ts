@@ -24,7 +24,7 @@ export class ReadBatch {
   /** Zeroing it would make it resident. */
   readonly #memory = Buffer.allocUnsafeSlow(BATCH_BYTES).buffer;
   #usedBytes = 0;
-  readonly #connections: BatchedConnection[] = [];
+  #connections: BatchedConnection[] = [];
   #isRunning = false;
   readonly #runSoon: () => void;
   readonly #woken: BatchedConnection[] = [];
@@ -70,7 +70,8 @@ export class ReadBatch {
     last?.runInput(false);
     for (const connection of connections) connection.sendReplies();
     this.#isRunning = false;
-    connections.length = 0;
+    // Setting the length would call into the runtime.
+    if (connections.length > 0) this.#connections = [];
     this.#usedBytes = 0;
   }
 }

@@ -11,6 +11,7 @@ import type { Arguments } from '../engine/redisCommand.js';
 import { loadScriptEngine } from '../scripting/evalCommands.js';
 import { CallAborted } from '../scripting/scriptHost.js';
 import { sha1Of, shaIn } from '../scripting/scriptSource.js';
+import { rowsOf } from './commandRows.js';
 import { inTurn } from './inTurn.js';
 import type { KeyedCommand } from './parsedCommand.js';
 import type { RespClient, ServerCommand } from './serverCommand.js';
@@ -84,28 +85,13 @@ function kill(): never {
   throw new ReplyError('NOTBUSY No scripts in execution right now.');
 }
 
-function subcommand(
-  name: string,
-  arity: number,
-  category: ServerCommand['category'],
-  run: ServerCommand['run'],
-  summary: string,
-): ServerCommand {
-  return {
-    name: `script|${name}`,
-    arity,
-    group: 'scripting',
-    category,
-    countsAs: [],
-    summary,
-    run,
-  };
-}
+const row = rowsOf('scripting', { countsAs: [] });
+const ADMIN = { category: 'admin' } as const;
 
 export const SCRIPT_COMMANDS: readonly ServerCommand[] = [
-  subcommand('load', 3, undefined, load, "Adds a script to the node's cache."),
-  subcommand('exists', -3, undefined, exists, "Tells which scripts are in the node's cache."),
-  subcommand('flush', -2, 'admin', flush, "Empties the node's script cache."),
-  subcommand('kill', 2, 'admin', kill, 'Always NOTBUSY: the budget of work ends a script first.'),
-  subcommand('help', 2, undefined, () => HELP, 'Lists the subcommands.'),
+  row('script|load', 3, "Adds a script to the node's cache.", load),
+  row('script|exists', -3, "Tells which scripts are in the node's cache.", exists),
+  row('script|flush', -2, "Empties the node's script cache.", flush, ADMIN),
+  row('script|kill', 2, 'Always NOTBUSY: the budget of work ends a script first.', kill, ADMIN),
+  row('script|help', 2, 'Lists the subcommands.', () => HELP),
 ];
