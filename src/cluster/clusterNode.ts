@@ -12,7 +12,7 @@ import { systemRuntime } from '../base/runtime.js';
 import { systemTimers, type Timer } from '../base/timers.js';
 import { VERSION } from '../base/version.js';
 import { bindHost, isLoopback } from '../config/bindAddress.js';
-import type { ClusterConfig, Config } from '../config/config.js';
+import type { Config } from '../config/config.js';
 import type { ClusterView } from '../topology/view.js';
 import { advertisedAddress, type NodeAddress } from './discovery/advertisedAddress.js';
 import {
@@ -41,11 +41,10 @@ import { JoinService, type JoinServiceDeps } from './metadata/join.js';
 import type { MetadataService } from './metadata/metadataService.js';
 import { resign } from './metadata/resignation.js';
 import { Failover } from './rebalance/failover.js';
-import { NO_HANDOVER_MESSAGE } from './rebalance/masterHandover.js';
 import { RangeReporter, type RangeReporterDeps } from './rebalance/rangeReporter.js';
 import { RangeSplitter } from './rebalance/rangeSplitter.js';
 import { Rebalancer } from './rebalance/rebalancer.js';
-import { createSampleBuffer, RequestSampleReader } from './rebalance/requestSampler.js';
+import { RequestSampleReader } from './rebalance/requestSampler.js';
 import type { ReplicationProgress } from './replication/replicationProgress.js';
 import type { Replicator } from './replicator.js';
 import type { RaftGroups } from './strong/raftGroups.js';
@@ -143,21 +142,12 @@ function logChanges(gossip: Gossip, log: Logger): void {
   });
 }
 
-interface ChannelDeps {
-  readonly config: ClusterConfig;
-  readonly socket: UdpSocket;
-  readonly bootId: string;
-  readonly log: Logger;
-  readonly rekey: (keys: readonly Uint8Array[]) => void;
-}
-
-interface OpenChannel {
-  readonly channel: Channel & { readonly stats: ChannelStats };
-  readonly watch: Timer | undefined;
-}
-
-function openChannel({ config, socket, bootId, log, rekey }: ChannelDeps): OpenChannel {
-  const { keys, keyFile, cluster } = config;
+function openChannel(
+  { config, log, rekey }: ClusterOptions,
+  socket: UdpSocket,
+  bootId: string,
+): Pick<Network, 'channel'> & { readonly watch: Timer | undefined } {
+  const { keys, keyFile, cluster } = config.cluster;
   if (keys === undefined) {
     return { channel: new PlainChannel(socket, cluster, bootId), watch: undefined };
   }
@@ -201,7 +191,7 @@ export interface ClusterOptions
   /** Called when the key file changes. */
   readonly rekey: (keys: readonly Uint8Array[]) => void;
   /** The shared buffer of sampled client requests. */
-  readonly sampleBuffer?: SharedArrayBuffer | undefined;
+  readonly sampleBuffer: SharedArrayBuffer;
   /** Called on a fatal error: metadata consensus stopped, or another node has this name. */
   readonly failed: (error: Error) => void;
 }
@@ -211,12 +201,11 @@ function createRebalancer(
   controller: Controller,
   options: ClusterOptions,
 ): Rebalancer {
-  const { log, view, progress, replicator, minThreadVersion } = options;
+  const { log, progress, replicator } = options;
   return new Rebalancer({
+    ...options,
     ...options.runtime,
-    view,
     stream: (request) => replicator.repairs.stream(request),
-    minThreadVersion,
     rpc: gossip.rpc,
     bootId: gossip.self.bootId,
     // The migration must wait, or a new node would then hand over keys that this one rejects.
@@ -232,26 +221,22 @@ function createRebalancer(
 }
 
 function createFailover(controller: Controller, options: ClusterOptions): Failover {
-  const { log, view, minThreadVersion } = options;
   const { repairs, handover } = options.replicator;
   return new Failover({
-    view,
+    ...options,
     stream: (request) => repairs.stream(request),
     rollBack: (request) => repairs.rollBack(request),
-    minThreadVersion,
     handover,
     mayBeMissingWritesFrom: (id) => repairs.recoveryGate.needsRepairFrom(id),
     timers: options.runtime.timers,
     isMember: () => controller.metadata.isMember,
     mustStayDemoted: () => options.progress.replicaState.isReadOnly || handover.isStopping,
-    onFailover: (previous) => log.warn({ previous }, NO_HANDOVER_MESSAGE),
-    onEvent: (event, version, rolledBack) => log.info({ version, rolledBack }, event),
   });
 }
 
 /** Starts the reporter and the splitter, which acts only while this node is the controller. */
 function startRangeServices(options: ClusterOptions, controller: Controller, rpc: AdminRpc) {
-  const { config, runtime, sampleBuffer = createSampleBuffer(1) } = options;
+  const { config, runtime, sampleBuffer } = options;
   const requestSamples = new RequestSampleReader(sampleBuffer);
   const reporter = new RangeReporter({ ...options, ...runtime, requestSamples });
   const splitter = new RangeSplitter({
@@ -276,17 +261,15 @@ function createDecommission(
   controller: Controller,
   rpc: AdminRpc,
 ): Decommission {
-  const { view, replicator, progress, strong } = options;
-  const { timers } = options.runtime;
+  const { replicator, progress, strong } = options;
   const decommission = new Decommission({
-    view,
+    ...options,
+    ...options.runtime,
     controller,
     hasDelivered: (id) => replicator.handover.hasDeliveredTo(id),
     hasHandedOver: () => replicator.cleanup.hasHandedOver(),
     isRecovering: (id) => progress.isPeerRecovering(id),
     isRaftVoter: () => strong?.isVoter === true,
-    timers,
-    log: options.log,
   });
   rpc.serve('leave', () => ({
     refusal: decommission.start() ?? '',
@@ -295,18 +278,9 @@ function createDecommission(
   return decommission;
 }
 
-function announceShutdown(
-  gossip: Gossip,
-  controller: Controller,
-  { config, view, runtime: { timers } }: ClusterOptions,
-  done: () => void,
-): void {
-  if (config.dataDir !== undefined) gossip.leave(done);
-  else resign({ view, controller, timers }, () => gossip.leave(done));
-}
-
 /** A node's gossip, not yet started, on an open channel. */
-export interface Network extends Pick<OpenChannel, 'channel'> {
+export interface Network {
+  readonly channel: Channel & { readonly stats: ChannelStats };
   readonly gossip: Gossip;
   readonly discovery: Discovery;
   /** The bound UDP port, if it may differ from the advertised one. */
@@ -362,7 +336,7 @@ async function openNetwork(options: ClusterOptions): Promise<Network> {
     keys = next;
     options.rekey(next);
   };
-  const { channel, watch } = openChannel({ config, socket, bootId, log, rekey });
+  const { channel, watch } = openChannel({ ...options, rekey }, socket, bootId);
   const facts = {
     id,
     bootId,
@@ -439,15 +413,14 @@ export function startServices(network: Network, options: ClusterOptions): Cluste
   const { metadata } = controller;
   view.identify(gossip.self.id, metadata.self.instanceId);
   const rpc = new AdminRpc(gossip.rpc);
-  const { clock } = options.runtime;
+  const { clock, timers } = options.runtime;
   watchNameConflicts({ ...options, onFatal: options.failed, gossip, adminRpc: rpc, clock });
   const joinService = new JoinService({
+    ...options,
     rpc,
-    view,
     controller,
     discovery,
     clearCheck,
-    seesWrites: options.seesWrites,
     ownAddress: endpointOfMember(gossip.self),
     unsharded: config.unsharded,
     holdsStrongKeys: () => options.strong?.holdsKeys === true,
@@ -485,7 +458,10 @@ export function startServices(network: Network, options: ClusterOptions): Cluste
     needsBootstrap: () =>
       config.expectsPeers && controller.mayForgetCluster && !controller.hasHadPeers,
     stepDown: (timeoutMs, done) => handover.stepDown(timeoutMs, demote, done),
-    leave: (done) => announceShutdown(gossip, controller, options, done),
+    leave: (done) => {
+      if (options.config.dataDir !== undefined) gossip.leave(done);
+      else resign({ view, controller, timers }, () => gossip.leave(done));
+    },
     close,
     rpc,
     joinService,

@@ -24,7 +24,7 @@ import { Cleanup } from './rebalance/cleanup.js';
 import { MasterHandover, type MasterHandoverDeps } from './rebalance/masterHandover.js';
 import type { RemoteClusters, ReplicationParts } from './remote/remoteClusters.js';
 import { RepairScheduler, type RepairSchedulerDeps } from './repair/antiEntropy.js';
-import { type CallLocalFrame, localBatchSender, type SendBatch } from './repair/batches.js';
+import { type CallLocalFrame, localBatchSender } from './repair/batches.js';
 import { clearBaselineFile } from './repair/clearBaselineFile.js';
 import { ClusterClear, type ClusterClearDeps } from './repair/clusterClear.js';
 import { ReadNotifier } from './repair/readNotifier.js';
@@ -33,7 +33,8 @@ import { shutdownMarkerFile } from './repair/rejoin/shutdownMarker.js';
 import { ClockMonitor } from './replication/clockMonitor.js';
 import { FanOut } from './replication/fanOut.js';
 import type { HintBuffer } from './replication/hints/hintBuffer.js';
-import { HINT_LIMITS, type HintLocation, HintStore } from './replication/hints/hintedHandoff.js';
+import { HINT_LIMITS, HintStore } from './replication/hints/hintedHandoff.js';
+import type { HintLocation } from './replication/hints/hintFile.js';
 import { lagsOf, type PeerLag } from './replication/peerLag.js';
 import { PeerState, type PeerStateDeps } from './replication/peerState.js';
 import { ReplicationFailover } from './replication/replicationFailover.js';
@@ -153,48 +154,27 @@ export class Replicator {
       isEmpty: store.stats().items === 0,
     });
     this.failover = new ReplicationFailover({
-      view,
-      progress,
+      ...deps,
       clocks: this.#clockMonitor,
       hints: this.#hints,
       peers: this.#peers,
       fanOut: this.#fanOut,
     });
-    this.cleanup = this.#createCleanup(sendLocalBatch);
-    this.notifier = this.#createNotifier(sendLocalBatch);
+    const { client, catchUpGate } = this.repairs;
+    const replicate = ({ id }: Member, request: Uint8Array): void => this.#replicate(id, request);
+    this.cleanup = new Cleanup({ ...deps, sendLocalBatch, client, replicate });
+    this.notifier = new ReadNotifier({
+      ...deps,
+      sendLocalBatch,
+      isConnected: (id) => !this.#stopped && client.isConnected(id),
+      senderTo: (id) => (batch) => client.sendBatchToPeer(id, batch),
+    });
     this.#unsubscribe = view.onTopology(() => this.#syncWithTopology());
     this.#syncWithTopology();
-    this.handover = this.#createHandover();
+    const hasDelivered = this.failover.hasDelivered.bind(this.failover);
+    this.handover = new MasterHandover({ ...deps, hasDelivered, catchUpGate });
     view.onLiveness(() => this.#endSleep());
     this.#listenForWakeups();
-  }
-
-  #createHandover(): MasterHandover {
-    return new MasterHandover({
-      ...this.#deps,
-      hasDelivered: (id, generation) => this.failover.hasDelivered(id, generation),
-      catchUpGate: this.repairs.catchUpGate,
-    });
-  }
-
-  #createCleanup(sendLocalBatch: SendBatch): Cleanup {
-    return new Cleanup({
-      ...this.#deps,
-      requestLocal: this.#deps.sendLocal,
-      sendLocalBatch,
-      request: (member, request, callback) => this.repairs.sendToPeer(member.id, request, callback),
-      sendBatch: (member, batch) => this.repairs.sendBatchToPeer(member.id, batch),
-      replicate: ({ id }, request) => this.#replicate(id, request),
-    });
-  }
-
-  #createNotifier(sendLocalBatch: SendBatch): ReadNotifier {
-    return new ReadNotifier({
-      ...this.#deps,
-      sendLocalBatch,
-      isConnected: (id) => !this.#stopped && this.#connectedPeer(id) !== undefined,
-      senderTo: (id) => (batch) => this.repairs.sendBatchToPeer(id, batch),
-    });
   }
 
   *#connectedPeers(): Iterable<Member> {
@@ -232,7 +212,7 @@ export class Replicator {
       const { host, port } = peer.member;
       const current = members.get(id);
       if (current?.host === host && current.port === port) peer.member = current;
-      else this.#close(id, current === undefined);
+      else this.#close(peer, current === undefined);
     }
     // A node that once had peers keeps writing tombstones: a peer may return with old data.
     const hadPeers = members.size > 0 || (view.topology?.version ?? 0) > INITIAL_VERSION;
@@ -273,11 +253,11 @@ export class Replicator {
     peer.start();
   }
 
-  #close(id: string, permanently: boolean): void {
-    const peer = this.#peers.get(id);
-    peer?.stop();
+  #close(peer: PeerState, permanently: boolean): void {
+    const { id } = peer.member;
+    peer.stop();
     // Release the writes that are waiting for this peer.
-    if (peer !== undefined) this.#deps.progress.markDropped(peer.row);
+    this.#deps.progress.markDropped(peer.row);
     this.#peers.delete(id);
     if (permanently) this.#hints.discardFor(id);
   }

@@ -51,26 +51,12 @@ export function createClusterState(
   };
 }
 
-export function serializeClusterState({
-  progress,
-  load,
-  credentials,
-}: SharedClusterState): SerializedClusterState {
-  return {
-    progress: progress.buffer,
-    load,
-    credentials: serializeCredentials(credentials),
-  };
+export function serializeClusterState(state: SharedClusterState): SerializedClusterState {
+  const credentials = serializeCredentials(state.credentials);
+  return { ...state, progress: state.progress.buffer, credentials };
 }
 
-export function deserializeClusterState({
-  progress,
-  load,
-  credentials,
-}: SerializedClusterState): SharedClusterState {
-  return {
-    progress: new ReplicationProgress(progress),
-    load,
-    credentials: deserializeCredentials(credentials),
-  };
+export function deserializeClusterState(state: SerializedClusterState): SharedClusterState {
+  const credentials = deserializeCredentials(state.credentials);
+  return { ...state, progress: new ReplicationProgress(state.progress), credentials };
 }

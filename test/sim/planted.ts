@@ -323,8 +323,8 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
     scenario: 'replication',
     from: 15,
     file: 'src/cluster/replication/clockMonitor.js',
-    find: '* HIGH_WORD_MS + lowerMs > limitMs',
-    replace: '* HIGH_WORD_MS + lowerMs > Infinity',
+    find: 'at + REQUEST_HEADER_BYTES) > limitMs',
+    replace: 'at + REQUEST_HEADER_BYTES) > Infinity',
     description: 'writes with future timestamps are accepted',
   },
   'watermark-confirmed-early': {

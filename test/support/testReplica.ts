@@ -7,7 +7,7 @@ import { seededRandom } from '../../src/base/random.js';
 import { systemTimers } from '../../src/base/timers.js';
 import { localBatchSender, type SendBatch } from '../../src/cluster/repair/batches.js';
 import { RepairHandler } from '../../src/cluster/repair/repairHandler.js';
-import { type RepairReport, runRepairSession } from '../../src/cluster/repair/repairSession.js';
+import { type RepairReport, RepairSession } from '../../src/cluster/repair/repairSession.js';
 import type { Rpc, RpcHandler } from '../../src/cluster/transport/rpc.js';
 import type { SendRequest } from '../../src/pipeline/scan.js';
 import { ResponseReader } from '../../src/protocol/responseReader.js';
@@ -41,6 +41,7 @@ export function batchSenderFor(rig: Rig): SendBatch {
 /** A store on the release core, with the handler that serves repair requests from peers. */
 export class TestReplica {
   readonly rig = new Rig({ build: 'release', memoryBytes: 24 * MIB, feedBytes: 16 * MIB });
+  readonly clock = { nowMs: () => this.rig.nowMs, monotonicMs: () => systemClock.monotonicMs() };
   handler: RpcHandler | undefined;
   readonly repairHandler: RepairHandler;
   isRecovering = false;
@@ -54,7 +55,7 @@ export class TestReplica {
     this.repairHandler = new RepairHandler({
       timers: systemTimers,
       clock: systemClock,
-      send: this.send,
+      sendLocal: this.send,
       changeCount: () => this.rig.lane.changeCount(),
       onRepairRequested: () => {},
       deletionHorizonMs: () => this.rig.nowMs,
@@ -107,12 +108,11 @@ export class TestReplica {
   ): Promise<RepairReport> {
     let responses = 0;
     return new Promise<RepairReport>((resolve) => {
-      runRepairSession(
+      new RepairSession(
         {
           timers: systemTimers,
-          clock: systemClock,
+          clock: this.clock,
           random: seededRandom(seed),
-          nowMs: () => this.rig.nowMs,
           maxSkewMs,
           requestClearVersions: other.requestClearVersions,
           sendLocal: this.send,
@@ -132,7 +132,7 @@ export class TestReplica {
           shouldContinue: () => true,
         },
         resolve,
-      );
+      ).start();
     });
   }
 

@@ -2,7 +2,6 @@
  * The coordinator's clock checks: responds to a peer's CLOCK request, rejects replicated writes
  * with future timestamps, and rejects CLEAR while this node's clock skew exceeds the limit.
  */
-import type { Clock } from '../../base/clock.js';
 import type { Session } from '../../pipeline/session.js';
 import type { RequestReader } from '../../protocol/requestReader.js';
 import { type Response, responseMessage } from '../../protocol/response.js';
@@ -10,11 +9,9 @@ import { STATUS } from '../../protocol/status.js';
 import { OP_CLEAR, OP_CLOCK, RESPONSE_VERSION } from '../../protocol/wire.js';
 import type { Store } from '../../store/store.js';
 import { clockResponse, firstVersionAfter, isFutureWrite } from '../replication/clockMonitor.js';
-import type { ReplicationProgress } from '../replication/replicationProgress.js';
+import type { NodeContext } from '../replication/nodeContext.js';
 
-export interface ClockChecksDeps {
-  readonly clock: Clock;
-  readonly progress: ReplicationProgress;
+export interface ClockChecksDeps extends Pick<NodeContext, 'clock' | 'progress'> {
   readonly store: Pick<Store, 'highestVersion'>;
   readonly deliver: (session: Session, responses: Uint8Array) => void;
 }

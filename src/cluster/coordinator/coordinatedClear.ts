@@ -19,7 +19,7 @@ import { copyBytes } from '../../protocol/bytes.js';
 import type { RequestReader } from '../../protocol/requestReader.js';
 import { responseMessage } from '../../protocol/response.js';
 import { STATUS } from '../../protocol/status.js';
-import { OP_CLEAR, REQUEST_ENCODING_AT, RESPONSE_STATUS_AT } from '../../protocol/wire.js';
+import { OP_CLEAR, RESPONSE_STATUS_AT } from '../../protocol/wire.js';
 import type { Store } from '../../store/store.js';
 import { type Member, membersOf } from '../../topology/topology.js';
 import { CLOCK_REQUEST } from '../replication/clockMonitor.js';
@@ -43,6 +43,7 @@ interface Clear {
   readonly session: Session;
   readonly id: number;
   readonly request: Uint8Array;
+  readonly target: number;
   /** On the monotonic clock. */
   readonly deadlineMs: number;
   /** The ids of the live members that have failed a step. */
@@ -77,7 +78,8 @@ export class CoordinatedClear {
     const request = copyBytes(frame, reader.at, reader.end);
     const deadlineMs =
       clock.monotonicMs() + (reader.deadlineMs * DEADLINE_SHARE || DEFAULT_TIMEOUT_MS);
-    const clear = { session, id: reader.id, request, deadlineMs, failed: new Set<string>() };
+    const { id, encoding: target } = reader;
+    const clear = { session, id, request, target, deadlineMs, failed: new Set<string>() };
     const reservation = MemoryReservation.open(session, request, maxWaitingBytes);
     if (reservation === undefined) {
       this.#respond(clear, STATUS.BUSY);
@@ -120,11 +122,10 @@ export class CoordinatedClear {
         this.#finish(clear, status);
         return;
       }
-      const target = clear.request[REQUEST_ENCODING_AT] as number;
-      const version = store.clearVersions[target] as bigint;
+      const version = store.clearVersions[clear.target] as bigint;
       this.#askLiveMembers(
         clear,
-        (member, confirm) => this.#send(member, target, version, clear.deadlineMs, confirm),
+        (member, confirm) => this.#send(clear, member, version, confirm),
         () => this.#finish(clear, clear.failed.size === 0 ? STATUS.OK : STATUS.OUTCOME_UNKNOWN),
       );
     };
@@ -132,19 +133,14 @@ export class CoordinatedClear {
   }
 
   /** If the version is too far ahead of the member's clock, tries again once it no longer is. */
-  #send(
-    member: Member,
-    target: number,
-    version: bigint,
-    deadlineMs: number,
-    confirm: Confirm,
-  ): void {
+  #send(clear: Clear, member: Member, version: bigint, confirm: Confirm): void {
+    const { target, deadlineMs } = clear;
     const { forwarder, clock, timers } = this.#deps;
     forwarder.request(member, replicatedClearRequest(target, version), deadlineMs, (response) => {
       const limit = response?.status === STATUS.FUTURE_TIMESTAMP ? response.version() : undefined;
       const delayMs = limit === undefined ? 0 : versionTimeMs(version) - versionTimeMs(limit) + 1;
       if (delayMs > 0 && clock.monotonicMs() + delayMs < deadlineMs)
-        timers.after(delayMs, () => this.#send(member, target, version, deadlineMs, confirm));
+        timers.after(delayMs, () => this.#send(clear, member, version, confirm));
       else confirm(isMerged(response));
     });
   }

@@ -8,7 +8,6 @@
  *   local store ─▶ MERGE ─▶ owner ─▶ read back ─▶ counts towards the level
  *                                       └ newer topology ─▶ restart
  */
-import type { ConsistencyLevel } from '../../protocol/consistencyLevel.js';
 import { STATUS } from '../../protocol/status.js';
 import { LEVEL_ALL } from '../../protocol/wire.js';
 import { type Member, membersOf } from '../../topology/topology.js';
@@ -21,22 +20,14 @@ import {
   quorumPeekRequest,
   type ReplicaResponse,
 } from '../replication/replicaRequests.js';
+import type { KeyRequest } from './keyRequest.js';
 import type { ReplicaAccess } from './quorumRead.js';
 import { TopologyRetry } from './topologyRetry.js';
 
-export interface DirectWriteRequest {
-  readonly key: Uint8Array;
-  readonly level: ConsistencyLevel;
-  /** On the monotonic clock. */
-  readonly deadlineMs: number;
-}
+type DirectWrite = Pick<KeyRequest, 'key' | 'level' | 'deadlineMs'>;
 
 /** Calls `done` only if enough owners have the write before the deadline. */
-export function writeDirectly(
-  deps: ReplicaAccess,
-  write: DirectWriteRequest,
-  done: () => void,
-): void {
+export function writeDirectly(deps: ReplicaAccess, write: DirectWrite, done: () => void): void {
   deps.callLocal(peekRequest(write.key, true), (response) => {
     const local = response && decodeReplicaResponse(deps.view.self, response);
     // A key that has been evicted in the meantime cannot be sent.
@@ -46,7 +37,7 @@ export function writeDirectly(
 
 function sendToOwners(
   deps: ReplicaAccess,
-  write: DirectWriteRequest,
+  write: DirectWrite,
   local: ReplicaResponse,
   done: () => void,
 ): void {

@@ -2,12 +2,10 @@
  * Polls on behalf of requests that wait for replication: whenever a peer makes progress, and on a
  * timer to enforce deadlines. The poller is idle while no request waits.
  */
-import type { Timer, Timers } from '../../base/timers.js';
-import type { ReplicationProgress } from '../replication/replicationProgress.js';
+import type { Timer } from '../../base/timers.js';
+import type { NodeContext } from '../replication/nodeContext.js';
 
-export interface ProgressPollerDeps {
-  readonly progress: Pick<ReplicationProgress, 'changeCount' | 'whenChanged'>;
-  readonly timers: Timers;
+export interface ProgressPollerDeps extends Pick<NodeContext, 'timers' | 'progress'> {
   /** Completes the requests that are ready or overdue. Returns true if others still wait. */
   readonly poll: () => boolean;
 }
@@ -17,7 +15,6 @@ const POLL_INTERVAL_MS = 20;
 
 export class ProgressPoller {
   readonly #deps: ProgressPollerDeps;
-  #watching = false;
   #timer: Timer | undefined;
 
   constructor(deps: ProgressPollerDeps) {
@@ -26,8 +23,7 @@ export class ProgressPoller {
 
   /** Polls now, and keeps polling until nothing waits. */
   start(): void {
-    if (this.#watching) return;
-    this.#watching = true;
+    if (this.#timer !== undefined) return;
     this.#timer = this.#deps.timers.every(POLL_INTERVAL_MS, this.#deps.poll);
     this.#watch();
   }
@@ -35,11 +31,11 @@ export class ProgressPoller {
   #watch(): void {
     const { progress, poll } = this.#deps;
     // Read before polling, so that no change in between is missed.
-    const { changeCount } = progress;
-    if (poll()) progress.whenChanged(changeCount, () => this.#watch());
+    const { value } = progress.changed;
+    if (poll()) progress.changed.waitAsync(value, () => this.#watch());
     else {
-      this.#watching = false;
       this.#timer?.cancel();
+      this.#timer = undefined;
     }
   }
 

@@ -17,8 +17,7 @@
  * one.
  */
 
-import type { Clock } from '../../base/clock.js';
-import type { Timer, Timers } from '../../base/timers.js';
+import type { Timer } from '../../base/timers.js';
 import { versionTimeMs } from '../../base/versionTime.js';
 import type { ResponseCallback } from '../../pipeline/localClient.js';
 import type { MemoryReservation } from '../../pipeline/memoryBudget.js';
@@ -36,6 +35,7 @@ import {
 import type { Member } from '../../topology/topology.js';
 import type { ClusterView } from '../../topology/view.js';
 import { type OwnerGroups, QuorumTracker } from '../replication/consistencyLevel.js';
+import type { NodeContext } from '../replication/nodeContext.js';
 import { resolveVersions } from '../replication/readRepair.js';
 import {
   decodeReplicaResponse,
@@ -43,18 +43,13 @@ import {
   quorumPeekRequest,
   type ReplicaResponse,
 } from '../replication/replicaRequests.js';
-import type { ReplicationProgress } from '../replication/replicationProgress.js';
 import { hasOtherSiblings, joinReplicas } from '../replication/siblingReplicas.js';
 import type { Forwarder } from '../transport/forwarder.js';
 import { countedOwners } from './routing.js';
 import { TopologyRetry } from './topologyRetry.js';
 
-export interface ReplicaAccess {
-  readonly view: ClusterView;
-  readonly progress: ReplicationProgress;
+export interface ReplicaAccess extends Pick<NodeContext, 'clock' | 'timers' | 'view' | 'progress'> {
   readonly forwarder: Forwarder;
-  readonly clock: Clock;
-  readonly timers: Timers;
   /** Executes a request on this node's store. Calls back once, asynchronously. */
   readonly callLocal: (request: Uint8Array, callback: ResponseCallback) => void;
 }

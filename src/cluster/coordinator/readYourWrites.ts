@@ -125,13 +125,8 @@ export class ReadYourWrites {
     this.#poller = new ProgressPoller({ ...deps, poll: () => this.#poll() });
     this.#announcer = new WatermarkAnnouncer({
       ...deps,
-      ask: (member, watermark, done) =>
-        this.#sendCheck(
-          member,
-          watermark,
-          (response) => done(response?.status === STATUS.OK),
-          deps.clock.monotonicMs() + ANNOUNCE_MS,
-        ),
+      ask: (member, watermark, callback) =>
+        this.#sendCheck(member, watermark, callback, deps.clock.monotonicMs() + ANNOUNCE_MS),
     });
     deps.forwarder.onRun = (id, run) => {
       const known = this.#runs.get(id) ?? run;
@@ -313,13 +308,8 @@ export class ReadYourWrites {
     requestDeadlineMs = 0,
   ): void {
     const { forwarder, clock, progress, view } = this.#deps;
-    const { version = 0 } = view.topology ?? {};
-    const check = {
-      id: view.self,
-      runId: progress.runId,
-      watermark,
-      topologyVersion: version,
-    };
+    const topologyVersion = view.topology?.version ?? 0;
+    const check = { id: view.self, runId: progress.runId, watermark, topologyVersion };
     const deadlineMs = Math.max(requestDeadlineMs, clock.monotonicMs() + WAIT_MS);
     forwarder.request(member, watermarkRequest(check, WAIT_MS), deadlineMs, callback);
   }

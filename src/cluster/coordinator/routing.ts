@@ -20,6 +20,7 @@ import { RANK } from '../../topology/masters.js';
 import type { Member } from '../../topology/topology.js';
 import type { ClusterView } from '../../topology/view.js';
 import type { OwnerGroups } from '../replication/consistencyLevel.js';
+import type { NodeContext } from '../replication/nodeContext.js';
 import type { ReplicationProgress } from '../replication/replicationProgress.js';
 
 export interface RoutedRequest {
@@ -40,9 +41,7 @@ export type Route =
   | { readonly kind: 'chain'; readonly owners: () => OwnerGroups }
   | { readonly kind: 'forward'; readonly targets: readonly Member[] };
 
-export interface MultiMasterDeps {
-  readonly view: ClusterView;
-  readonly progress: ReplicationProgress;
+export interface MultiMasterDeps extends Pick<NodeContext, 'view' | 'progress'> {
   /** Filters out the owners that cannot be reached. */
   readonly reachable: (owners: readonly Member[]) => Member[];
 }

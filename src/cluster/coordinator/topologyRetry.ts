@@ -2,15 +2,10 @@
  * Retries an operation that failed because a peer has a newer topology: waits until this thread has
  * that topology too, or until the operation's deadline.
  */
-import type { Clock } from '../../base/clock.js';
-import type { Timers } from '../../base/timers.js';
-import type { ClusterView, Unsubscribe } from '../../topology/view.js';
+import type { Unsubscribe } from '../../topology/view.js';
+import type { NodeContext } from '../replication/nodeContext.js';
 
-export interface TopologyRetryDeps {
-  readonly view: ClusterView;
-  readonly clock: Clock;
-  readonly timers: Timers;
-}
+export type TopologyRetryDeps = Pick<NodeContext, 'clock' | 'timers' | 'view'>;
 
 /** Tracks one attempt. */
 export class TopologyRetry<T> {

@@ -32,6 +32,7 @@ import {
   RESPONSE_HEADER_BYTES,
   RESPONSE_VERSION,
 } from '../../protocol/wire.js';
+import { versionTimeAt } from '../replication/clockMonitor.js';
 import { FrameCopier, KeyRequest } from './keyRequest.js';
 import { syncKey } from './keySync.js';
 import {
@@ -51,6 +52,7 @@ export interface VersionCheckDeps
 }
 
 type Outcome = 'passed' | 'failed';
+type Pass = (requests: readonly KeyRequest[]) => void;
 
 /** The check of a CALL with several keys, each of which is checked as a request of its own. */
 interface CallCheck {
@@ -71,7 +73,7 @@ export class VersionCheck {
 
   constructor(deps: VersionCheckDeps) {
     this.#deps = deps;
-    const pass = (requests: readonly KeyRequest[]): void => this.#report(requests, 'passed');
+    const pass: Pass = (requests) => this.#report(requests, 'passed');
     const fallBack = (request: KeyRequest): void => this.#checkAlone(request);
     this.#reads = new PeekBatcher({
       ...deps,
@@ -149,19 +151,13 @@ function requestsFor(
   unsharded: number,
 ): KeyRequest[] {
   const { session, id, opcode, level, timeoutMs, deadlineMs } = call;
+  const arrivalMs = deadlineMs - timeoutMs;
   const writer = new FrameWriter();
   for (const key of keys) encodeRequest(writer, { id, opcode, key, deadlineMs: timeoutMs });
   const copier = new FrameCopier(writer.frame());
   const requests: KeyRequest[] = [];
   for (const reader = new RequestReader(writer.frame()); reader.next(); ) {
-    const request = new KeyRequest(
-      session,
-      copier,
-      reader,
-      level,
-      deadlineMs - timeoutMs,
-      unsharded,
-    );
+    const request = new KeyRequest(session, copier, reader, level, arrivalMs, unsharded);
     request.reservation = call.reservation;
     requests.push(request);
   }
@@ -178,26 +174,16 @@ function isBlind({ opcode, flags }: KeyRequest): boolean {
 }
 
 const COUNTER_MASK = 2 ** VERSION_COUNTER_BITS - 1;
-const MS_PER_HIGH_WORD = 2 ** (32 - VERSION_COUNTER_BITS);
-
-/** The time of the version at `at`. A `bigint` per response would cost too much. */
-function timeAt(bytes: Uint8Array, at: number): number {
-  return u32At(bytes, at + 4) * MS_PER_HIGH_WORD + (u32At(bytes, at) >>> VERSION_COUNTER_BITS);
-}
 
 /** Passes the writes of a batch for which this node does not have to fetch anything. */
 class WriteComparison implements Comparison {
   readonly #requests: BatchRequests;
   readonly #clock: ReplicaAccess['clock'];
-  readonly #pass: (requests: readonly KeyRequest[]) => void;
+  readonly #pass: Pass;
   /** Per key, the time and the counter of the peers' highest version; 0 if they have none. */
   readonly #newest: Float64Array;
 
-  constructor(
-    requests: BatchRequests,
-    clock: ReplicaAccess['clock'],
-    pass: (requests: readonly KeyRequest[]) => void,
-  ) {
+  constructor(requests: BatchRequests, clock: ReplicaAccess['clock'], pass: Pass) {
     this.#requests = requests;
     this.#clock = clock;
     this.#pass = pass;
@@ -208,7 +194,8 @@ class WriteComparison implements Comparison {
     const { bytes, at, flags, bodyAt, bodyEnd } = response;
     const request = this.#requests[index];
     if (request === undefined) return;
-    if (flags & RESPONSE_CURSOR) waitUntilAfter(request, timeAt(bytes, bodyAt - FIELD_BYTES));
+    if (flags & RESPONSE_CURSOR)
+      waitUntilAfter(request, versionTimeAt(bytes, bodyAt - FIELD_BYTES));
     if (flags & RESPONSE_VERSION) this.#raiseNewest(index, bytes, at + RESPONSE_HEADER_BYTES);
     // The body of a miss is the version of the last clear.
     if (bodyEnd - bodyAt === FIELD_BYTES) this.#raiseNewest(index, bytes, bodyAt);
@@ -216,14 +203,14 @@ class WriteComparison implements Comparison {
 
   #raiseNewest(index: number, bytes: Uint8Array, at: number): void {
     if (this.#reachesNewest(index, bytes, at)) {
-      this.#newest[2 * index] = timeAt(bytes, at);
+      this.#newest[2 * index] = versionTimeAt(bytes, at);
       this.#newest[2 * index + 1] = u32At(bytes, at) & COUNTER_MASK;
     }
   }
 
   /** Whether the version at `at` is at least as high as the peers' highest. */
   #reachesNewest(index: number, bytes: Uint8Array, at: number): boolean {
-    const laterMs = timeAt(bytes, at) - (this.#newest[2 * index] as number);
+    const laterMs = versionTimeAt(bytes, at) - (this.#newest[2 * index] as number);
     if (laterMs !== 0) return laterMs > 0;
     return (u32At(bytes, at) & COUNTER_MASK) >= (this.#newest[2 * index + 1] as number);
   }
@@ -284,7 +271,7 @@ class WriteComparison implements Comparison {
 class ReadCallComparison extends WriteComparison {
   readonly #agreement: VersionAgreement;
 
-  constructor(...[requests, clock, pass]: ConstructorParameters<typeof WriteComparison>) {
+  constructor(requests: BatchRequests, clock: ReplicaAccess['clock'], pass: Pass) {
     super(requests, clock, pass);
     this.#agreement = new VersionAgreement(requests.length);
   }

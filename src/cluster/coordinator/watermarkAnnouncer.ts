@@ -4,14 +4,16 @@
  * writes were replicated long before.
  */
 import type { Timer } from '../../base/timers.js';
+import type { ResponseCallback } from '../../pipeline/localClient.js';
 import type { Watermark } from '../../protocol/sessionToken.js';
+import { STATUS } from '../../protocol/status.js';
 import { type Member, membersOf } from '../../topology/topology.js';
 import { canReach, type ReplicaAccess } from './quorumRead.js';
 
 export interface WatermarkAnnouncerDeps
   extends Pick<ReplicaAccess, 'view' | 'forwarder' | 'timers'> {
   /** Asks a member whether it has reached a watermark. Calls back once, asynchronously. */
-  readonly ask: (member: Member, watermark: Watermark, done: (isReached: boolean) => void) => void;
+  readonly ask: (member: Member, watermark: Watermark, callback: ResponseCallback) => void;
 }
 
 /** The pause between two announcements. */
@@ -77,8 +79,8 @@ export class WatermarkAnnouncer {
     );
     let remaining = peers.length;
     for (const member of peers) {
-      ask(member, watermark, (isReached) => {
-        if (isReached) this.#confirmed.set(member.id, watermark.round);
+      ask(member, watermark, (response) => {
+        if (response?.status === STATUS.OK) this.#confirmed.set(member.id, watermark.round);
         if (--remaining === 0) done();
       });
     }

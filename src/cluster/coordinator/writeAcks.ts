@@ -20,8 +20,6 @@
  * write is sent to the owners directly (`directWrite.ts`).
  */
 
-import type { Clock } from '../../base/clock.js';
-import type { Timers } from '../../base/timers.js';
 import { type Held, HoldQueue } from '../../pipeline/holdQueue.js';
 import { partitionResponses, withStatus } from '../../pipeline/responses.js';
 import type { Session } from '../../pipeline/session.js';
@@ -33,18 +31,12 @@ import { FIRST_ERROR, STATUS } from '../../protocol/status.js';
 import { ID_AT, RESPONSE_STATUS_AT, SIZE_AT } from '../../protocol/wire.js';
 import type { ClusterView } from '../../topology/view.js';
 import { isLevelMet, type OwnerGroups } from '../replication/consistencyLevel.js';
-import type { ReplicationProgress } from '../replication/replicationProgress.js';
+import type { NodeContext } from '../replication/nodeContext.js';
+import type { KeyRequest } from './keyRequest.js';
 import { ProgressPoller } from './progressPoller.js';
 
 /** A write whose response is to be held. */
-export interface PendingWrite {
-  readonly id: number;
-  readonly key: Uint8Array;
-  /** See `keyOrder.ts`. */
-  readonly keyHash: number;
-  /** On the monotonic clock. */
-  readonly deadlineMs: number;
-}
+export type PendingWrite = Pick<KeyRequest, 'id' | 'key' | 'keyHash' | 'deadlineMs'>;
 
 /** The condition that a write's response waits for. Many writes can share one. */
 export interface AckCondition {
@@ -65,14 +57,11 @@ export interface DirectRetry {
   readonly start: (write: PendingWrite, done: () => void) => void;
 }
 
-export interface WriteAcksDeps {
-  readonly progress: ReplicationProgress;
+export interface WriteAcksDeps extends Pick<NodeContext, 'clock' | 'timers' | 'progress'> {
   readonly view: Pick<ClusterView, 'self' | 'topology'>;
   /** The indexes of this lane's feeds, and their current end positions. */
   readonly feedIndexes: readonly number[];
   readonly heads: () => readonly number[];
-  readonly clock: Clock;
-  readonly timers: Timers;
   readonly maxHeldBytes: number;
   readonly deliver: Deliver;
 }

@@ -15,16 +15,11 @@
  * pass* drops nothing, and so starts at once. It runs when the node has come from another cluster,
  * whose keys no migration covers, and before the node leaves.
  */
-import type { Clock } from '../../base/clock.js';
-import type { Logger } from '../../base/logger.js';
 import { routingSlotOf, slotMask } from '../../base/slot.js';
-import type { Timers } from '../../base/timers.js';
-import type { ResponseCallback } from '../../pipeline/localClient.js';
 import {
   type KeyFilter,
   keyOfEntry,
   type Page,
-  type SendRequest,
   scanPages,
   selectEntries,
 } from '../../pipeline/scan.js';
@@ -32,10 +27,11 @@ import { STATUS } from '../../protocol/status.js';
 import { FLAG_VERSION, OP_PURGE } from '../../protocol/wire.js';
 import { ownedBy } from '../../topology/placement.js';
 import type { Member } from '../../topology/topology.js';
-import type { ClusterView } from '../../topology/view.js';
-import { type Batch, frameFor, type SendBatch } from '../repair/batches.js';
+import { frameFor, type SendBatch } from '../repair/batches.js';
+import type { RepairClient } from '../repair/repairClient.js';
 import { mapConcurrently } from '../repair/streaming.js';
 import { compareVersions } from '../repair/versionComparison.js';
+import type { NodeContext } from '../replication/nodeContext.js';
 import {
   decodeReplicaResponse,
   isMerged,
@@ -43,17 +39,10 @@ import {
   peekRequest,
 } from '../replication/replicaRequests.js';
 
-export interface CleanupDeps {
-  readonly view: ClusterView;
-  readonly clock: Clock;
-  readonly timers: Timers;
-  readonly log: Logger;
-  /** Sends a request to the local store. */
-  readonly requestLocal: SendRequest;
-  /** Sends a request to a member. The callback runs once, asynchronously. */
-  readonly request: (member: Member, frame: Uint8Array, callback: ResponseCallback) => void;
+export interface CleanupDeps
+  extends Pick<NodeContext, 'clock' | 'timers' | 'log' | 'view' | 'sendLocal'> {
   readonly sendLocalBatch: SendBatch;
-  readonly sendBatch: (member: Member, batch: Batch) => void;
+  readonly client: Pick<RepairClient, 'sendToPeer' | 'sendBatchToPeer'>;
   /** Appends a write to the replication stream of a member. */
   readonly replicate: (member: Member, change: Uint8Array) => void;
   readonly lane: { changeCount(): number };
@@ -188,7 +177,7 @@ export class Cleanup {
 
   /** `complete`: every key was scanned, and an owner has each of those that are not owned. */
   #runPass(kind: 'cleanup' | 'hand-over', done: (complete: boolean) => void): void {
-    const { timers, requestLocal } = this.#deps;
+    const { timers, sendLocal } = this.#deps;
     const before = this.stats.kept;
     const isUnowned = this.#unownedFilter();
     if (isUnowned === undefined) {
@@ -200,7 +189,7 @@ export class Cleanup {
     this.#running = kind;
     scanPages({
       timers,
-      send: requestLocal,
+      send: sendLocal,
       pageKeys: PAGE_KEYS,
       shouldContinue: () => this.#mayRun(),
       onPage: (page, next) =>
@@ -237,7 +226,7 @@ export class Cleanup {
       else byOwner.set(owner, [entry]);
     }
     const clean = ([owner, entries]: [Member, number[]], callback: (_: null) => void): void => {
-      const send: SendBatch = (batch) => this.#deps.sendBatch(owner, batch);
+      const send: SendBatch = (batch) => this.#deps.client.sendBatchToPeer(owner.id, batch);
       compareVersions(send, page, entries, false, ({ missing, known }) => {
         this.#keepUnanswered(entries.length - missing.length - known.length);
         this.#drop(page, known, () => this.#handOver(owner, page, missing, () => callback(null)));
@@ -275,12 +264,12 @@ export class Cleanup {
   }
 
   #sendItem(owner: Member, key: Uint8Array, callback: (isAccepted: boolean) => void): void {
-    const { view, request, replicate, requestLocal, clock } = this.#deps;
+    const { view, client, replicate, sendLocal, clock } = this.#deps;
     const finish = (isAccepted: boolean): void => {
       if (!isAccepted) this.stats.kept += 1;
       callback(isAccepted);
     };
-    requestLocal(peekRequest(key, true), (response) => {
+    sendLocal(peekRequest(key, true), (response) => {
       const replica = response && decodeReplicaResponse('', response);
       if (replica?.version === undefined) {
         callback(false);
@@ -294,8 +283,8 @@ export class Cleanup {
         finish(false);
         return;
       }
-      for (const member of owners) if (member.id !== owner.id) request(member, change, () => {});
-      request(owner, change, (merged) => finish(isMerged(merged)));
+      for (const { id } of owners) if (id !== owner.id) client.sendToPeer(id, change, () => {});
+      client.sendToPeer(owner.id, change, (merged) => finish(isMerged(merged)));
     });
   }
 

@@ -19,19 +19,16 @@
  */
 
 import { ConditionalTimer } from '../../base/conditionalTimer.js';
-import type { Timers } from '../../base/timers.js';
 import { ownershipKey } from '../../topology/change.js';
 import { inSyncOwners } from '../../topology/roles.js';
 import { type Member, memberOf, membersOf, type Topology } from '../../topology/topology.js';
-import type { ClusterView } from '../../topology/view.js';
 import type { RollbackRequest, StreamRequest } from '../repair/operations.js';
-import type { MasterHandover } from './masterHandover.js';
+import type { NodeContext } from '../replication/nodeContext.js';
+import { type MasterHandover, NO_HANDOVER_MESSAGE } from './masterHandover.js';
 
-export interface FailoverDeps {
-  readonly view: ClusterView;
+export interface FailoverDeps extends Pick<NodeContext, 'timers' | 'log' | 'view'> {
   /** Polls the other members. */
   readonly handover: Pick<MasterHandover, 'hasWritesOf'>;
-  readonly timers: Timers;
   /** The lowest topology version in use by any thread of this node. */
   readonly minThreadVersion: () => number;
   /** Whether this node may have lost acknowledged writes that node `id` still has. */
@@ -44,14 +41,6 @@ export interface FailoverDeps {
   readonly stream: (request: StreamRequest) => void;
   /** Scans the local keys and rolls back the writes that no in-sync owner has. */
   readonly rollBack: (request: RollbackRequest) => void;
-  /** These members were demoted because they are down, and not at their own request. */
-  readonly onFailover: (ids: readonly string[]) => void;
-  /** Reports progress for logging. */
-  readonly onEvent: (
-    event: 'became primary' | 'catching up' | 'caught up',
-    version: number,
-    rolledBack: number,
-  ) => void;
 }
 
 const TICK_MS = 50;
@@ -95,10 +84,12 @@ export class Failover {
     deps.view.onTopology(() => {
       const { topology } = deps.view;
       if (!preservesCatchUp(before, topology)) this.#invalidateCatchUp();
+      // These members were demoted because they are down, and not at their own request.
       const failed = membersOf(before).filter(
         ({ id, demoted }) => !demoted && deps.view.memberOf(id)?.demoted && !deps.view.isAlive(id),
       );
-      if (failed.length > 0) deps.onFailover(failed.map(({ id }) => id));
+      const previous = failed.map(({ id }) => id);
+      if (previous.length > 0) deps.log.warn({ previous }, NO_HANDOVER_MESSAGE);
       before = topology;
       this.#timer.resume();
     });
@@ -140,7 +131,7 @@ export class Failover {
   }
 
   #confirm({ version }: Topology): void {
-    const { view, minThreadVersion, isMember, mayBeMissingWritesFrom, onEvent } = this.#deps;
+    const { view, minThreadVersion, isMember, mayBeMissingWritesFrom, log } = this.#deps;
     if (!isMember() || minThreadVersion() < version) return;
     const others = view.inSyncMembers.filter(({ id }) => id !== view.self);
     if (!others.every(({ id }) => this.#deps.handover.hasWritesOf(id))) return;
@@ -149,7 +140,7 @@ export class Failover {
     const isUnverified = !view.isDemoted && !this.#hasEverCaughtUp;
     if (isUnverified && others.some(({ id }) => mayBeMissingWritesFrom(id))) return;
     view.confirm(version);
-    if (!view.isDemoted) onEvent('became primary', version, 0);
+    if (!view.isDemoted) log.info({ version, rolledBack: 0 }, 'became primary');
   }
 
   /** Starts a catch-up attempt if possible. */
@@ -160,7 +151,7 @@ export class Failover {
     const sources = this.#sources();
     if (sources === undefined) return;
     this.#catchingUp = true;
-    this.#deps.onEvent('catching up', version, 0);
+    this.#deps.log.info({ version, rolledBack: 0 }, 'catching up');
     this.#streamFrom(sources, this.#generation);
   }
 
@@ -208,16 +199,16 @@ export class Failover {
   }
 
   #rollBack(generation: number): void {
-    const { view, rollBack, onEvent } = this.#deps;
+    const { view, rollBack, log } = this.#deps;
     rollBack({
       // Owners that are still receiving the key by migration are not authoritative.
       successorsOf: (key) => inSyncOwners(view.groupsOf(key)[0] ?? []).map(({ id }) => id),
       shouldContinue: () => this.#isCurrent(generation),
-      done: (end) => {
-        if (end.complete && this.#isCurrent(generation)) {
+      done: ({ complete, rolledBack }) => {
+        if (complete && this.#isCurrent(generation)) {
           this.#caughtUp = true;
           this.#hasEverCaughtUp = true;
-          onEvent('caught up', view.topology?.version ?? 0, end.rolledBack);
+          log.info({ version: view.topology?.version ?? 0, rolledBack }, 'caught up');
         }
         this.#endAttempt();
       },

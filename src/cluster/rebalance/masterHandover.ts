@@ -16,21 +16,16 @@
  */
 import * as field from '../../base/fieldCodec.js';
 import { tryDecode } from '../../base/fields.js';
-import type { Logger } from '../../base/logger.js';
-import type { Runtime } from '../../base/runtime.js';
 import type { Timer } from '../../base/timers.js';
 import { RANK } from '../../topology/masters.js';
 import { digestOf } from '../../topology/murmur.js';
 import { membersOf, NO_DIGEST, type Topology } from '../../topology/topology.js';
-import type { ClusterView } from '../../topology/view.js';
 import type { CatchUpGate } from '../repair/rejoin/catchUpGate.js';
-import type { ReplicationProgress } from '../replication/replicationProgress.js';
+import type { NodeContext } from '../replication/nodeContext.js';
 import { RPC_TOPICS, type Rpc } from '../transport/rpc.js';
 
-export interface MasterHandoverDeps extends Pick<Runtime, 'clock' | 'timers'> {
-  readonly view: ClusterView;
-  readonly progress: ReplicationProgress;
-  readonly log: Logger;
+export interface MasterHandoverDeps
+  extends Pick<NodeContext, 'clock' | 'timers' | 'log' | 'view' | 'progress'> {
   /** The lowest `ClusterView.generation` that any thread of this node routes by. */
   readonly minThreadGeneration: () => number;
   /** See `ReplicationFailover.hasDelivered`. */

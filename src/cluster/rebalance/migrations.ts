@@ -7,7 +7,7 @@
  */
 import { SLOTS } from '../../base/slot.js';
 import { rangeOf } from '../../topology/partition.js';
-import { byOwners, ownedBy, type Placement, placementOf } from '../../topology/placement.js';
+import { byOwners, ownedBy, placementOf } from '../../topology/placement.js';
 import {
   compareKeys,
   type Layout,
@@ -41,43 +41,20 @@ function idsOf(owners: readonly Member[]): string[] {
   return owners.map(({ id }) => id);
 }
 
-/** Compares the ownership of two placements. */
-class PlacementDiff {
-  readonly #to: Placement;
-  readonly #sourcesOf: (fromIndex: number) => readonly string[];
-  readonly #ownersOf: (toIndex: number) => string;
-  /** For each member of `to`, by index: whether it owns a given partition of `from`. */
-  readonly #ownedBefore: readonly ((partition: number) => boolean)[];
-  /** Whether owners that stay must stream too. */
-  readonly #includesStayingOwners: boolean;
+/** A partition, and the indexes of the partitions in which it lies before and after. */
+type Piece = readonly [partition: Partition, fromIndex: number, toIndex: number];
 
-  constructor(from: Placement, to: Placement) {
-    this.#to = to;
-    this.#sourcesOf = byOwners(from, idsOf);
-    this.#ownersOf = byOwners(to, (owners) => idsOf(owners).sort().join());
-    this.#includesStayingOwners = mayMiss(from.copies, to.copies);
-    this.#ownedBefore = to.members.map(({ id }) => ownedBy(from, id));
-  }
-
-  /** Adds the migrations of a partition that lies in `fromIndex` before and `toIndex` after. */
-  add(
-    migrations: Migration[],
-    partition: () => Partition,
-    fromIndex: number,
-    toIndex: number,
-  ): void {
-    const { owners, copies, members } = this.#to;
-    for (let at = toIndex * copies; at < (toIndex + 1) * copies; at++) {
-      const owner = owners[at] as number;
-      const stays = this.#ownedBefore[owner]?.(fromIndex) === true;
-      if (stays && !this.#includesStayingOwners) continue;
-      const target = (members[owner] as Member).id;
-      const sources = this.#sourcesOf(fromIndex);
-      const all = this.#ownersOf(toIndex);
-      const others = stays ? sources.filter((id) => id !== target) : sources;
-      migrations.push({ partition: partition(), sources: others, target, owners: all });
-    }
-  }
+function piecesOf(before: Layout, after: Layout, partitioner: Partitioner): Piece[] {
+  if (partitioner === 'hash')
+    return Array.from({ length: SLOTS }, (_, slot) => [{ kind: 'slot', slot }, slot, slot]);
+  const starts = [...before.ranges, ...after.ranges].map(({ from }) => from).sort(compareKeys);
+  const cuts = starts.filter(
+    (from, at) => at === 0 || compareKeys(starts[at - 1] ?? from, from) < 0,
+  );
+  return cuts.map((from, at) => {
+    const partition: Partition = { kind: 'range', from, to: cuts[at + 1] };
+    return [partition, rangeOf(before.ranges, from), rangeOf(after.ranges, from)];
+  });
 }
 
 /** The migrations from one layout to another, in partition order. */
@@ -86,26 +63,24 @@ export function migrationsBetween(
   after: Layout,
   partitioner: Partitioner,
 ): Migration[] {
+  const [from, to] = [placementOf(before, partitioner), placementOf(after, partitioner)];
+  const sourcesOf = byOwners(from, idsOf);
+  const ownersOf = byOwners(to, (owners) => idsOf(owners).sort().join());
+  // For each member of `to`, by index: whether it owns a given partition of `from`.
+  const ownedBefore = to.members.map(({ id }) => ownedBy(from, id));
+  // Whether owners that stay must stream too.
+  const includesStayingOwners = mayMiss(from.copies, to.copies);
   const migrations: Migration[] = [];
-  const diff = new PlacementDiff(placementOf(before, partitioner), placementOf(after, partitioner));
-  if (partitioner === 'hash') {
-    for (let slot = 0; slot < SLOTS; slot++) {
-      diff.add(migrations, () => ({ kind: 'slot', slot }), slot, slot);
+  for (const [partition, fromIndex, toIndex] of piecesOf(before, after, partitioner)) {
+    for (let at = toIndex * to.copies; at < (toIndex + 1) * to.copies; at++) {
+      const owner = to.owners[at] as number;
+      const stays = ownedBefore[owner]?.(fromIndex) === true;
+      if (stays && !includesStayingOwners) continue;
+      const target = (to.members[owner] as Member).id;
+      const sources = sourcesOf(fromIndex);
+      const others = stays ? sources.filter((id) => id !== target) : sources;
+      migrations.push({ partition, sources: others, target, owners: ownersOf(toIndex) });
     }
-    return migrations;
-  }
-  const starts = [...before.ranges, ...after.ranges].map(({ from }) => from).sort(compareKeys);
-  const cuts = starts.filter(
-    (from, at) => at === 0 || compareKeys(starts[at - 1] ?? from, from) < 0,
-  );
-  for (const [at, from] of cuts.entries()) {
-    const partition: Partition = { kind: 'range', from, to: cuts[at + 1] };
-    diff.add(
-      migrations,
-      () => partition,
-      rangeOf(before.ranges, from),
-      rangeOf(after.ranges, from),
-    );
   }
   return migrations;
 }

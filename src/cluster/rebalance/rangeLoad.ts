@@ -11,12 +11,8 @@ import { findSplitPoint, type WeightedKey } from './splitPoint.js';
 import type { RangeReport } from './splitPolicy.js';
 
 /** One node's estimate for one range. */
-export interface RangeLoad {
+export interface RangeLoad extends Omit<RangeReport, 'from'> {
   readonly id: number;
-  readonly bytes: number;
-  readonly requestsPerSecond: number;
-  readonly sizeSplitPoint: Uint8Array | undefined;
-  readonly loadSplitPoint: Uint8Array | undefined;
 }
 
 /** One node's estimates under topology `version`. */

@@ -11,7 +11,7 @@ import type { Runtime } from '../../base/runtime.js';
 import { entriesOf, type Page, type SendRequest, scanPages } from '../../pipeline/scan.js';
 import type { ClusterView } from '../../topology/view.js';
 import { peekRequest } from '../replication/replicaRequests.js';
-import { estimateLoads, type NodeLoads } from './rangeLoad.js';
+import { estimateLoads, type NodeLoads, type StoreSample } from './rangeLoad.js';
 import type { RequestSampleReader } from './requestSampler.js';
 import type { WeightedKey } from './splitPoint.js';
 
@@ -42,8 +42,7 @@ export class RangeReporter {
   #loads: NodeLoads | undefined;
   #cursor = 0n;
   /** The sample from the last scan. */
-  #keys: readonly Uint8Array[] = [];
-  #values: readonly WeightedKey[] = [];
+  #sample: Omit<StoreSample, 'items'> = { keys: [], values: [] };
   #scanning = false;
   #stopped = false;
 
@@ -82,7 +81,7 @@ export class RangeReporter {
     for (const sample of requests) this.#requests.push(sample);
     const windowMs = nowMs - this.#sinceMs;
     if (windowMs < WINDOW_MS || this.#scanning) return;
-    const store = { keys: this.#keys, values: this.#values, items: items() };
+    const store = { ...this.#sample, items: items() };
     const ranges = estimateLoads(topology.target.ranges, store, this.#requests, windowMs);
     this.#loads = { version: topology.version, ranges };
     this.#startWindow(topology.version, nowMs);
@@ -119,7 +118,7 @@ export class RangeReporter {
       done: (_, cursor) => {
         this.#scanning = false;
         this.#cursor = cursor;
-        [this.#keys, this.#values] = [keys, values];
+        this.#sample = { keys, values };
       },
     });
   }

@@ -3,21 +3,20 @@
  * and proposes the most urgent split. It splits one range at a time, never during a migration, and
  * then pauses so that the halves can be measured.
  */
-import type { Clock } from '../../base/clock.js';
-import type { Logger } from '../../base/logger.js';
 import type { Timer } from '../../base/timers.js';
 import type { SplittingDocument } from '../../protocol/http/clusterDocuments.js';
 import { compareKeys, ownersIn, type Topology } from '../../topology/topology.js';
 import { encodeTopology } from '../../topology/topologyCodec.js';
 import { type PendingProposalsDeps, submitChange } from '../metadata/pendingProposals.js';
+import type { NodeContext } from '../replication/nodeContext.js';
 import type { AdminRpc } from '../transport/adminRpc.js';
 import { encodeLoads, mergeLoads, type NodeLoads, parseLoads } from './rangeLoad.js';
 import { chooseSplit, type RangeReport, type Split, type SplitLimits } from './splitPolicy.js';
 
-export interface RangeSplitterDeps extends PendingProposalsDeps {
+export interface RangeSplitterDeps
+  extends PendingProposalsDeps,
+    Pick<NodeContext, 'clock' | 'log'> {
   readonly rpc: Pick<AdminRpc, 'callAll' | 'serve'>;
-  readonly clock: Clock;
-  readonly log: Logger;
   readonly reporter: { readonly loads: NodeLoads | undefined };
   readonly isController: () => boolean;
   /** Size above which a range is split; 0 disables. */
@@ -65,8 +64,7 @@ export class RangeSplitter {
   #stopped = false;
   #pausedUntilMs = 0;
   /** A proposed split that is still undecided. */
-  #pendingSplit: Uint8Array | undefined;
-  #pendingSinceMs = 0;
+  #pendingSplit: { readonly from: Uint8Array; readonly sinceMs: number } | undefined;
 
   constructor(deps: RangeSplitterDeps) {
     this.#deps = deps;
@@ -133,8 +131,8 @@ export class RangeSplitter {
   #hasPendingSplit({ target }: Topology): boolean {
     const pending = this.#pendingSplit;
     if (pending === undefined) return false;
-    const isApplied = target.ranges.some(({ from }) => compareKeys(from, pending) === 0);
-    const isExpired = this.#deps.clock.monotonicMs() - this.#pendingSinceMs > PENDING_TIMEOUT_MS;
+    const isApplied = target.ranges.some(({ from }) => compareKeys(from, pending.from) === 0);
+    const isExpired = this.#deps.clock.monotonicMs() - pending.sinceMs > PENDING_TIMEOUT_MS;
     if (isApplied || isExpired) this.#pendingSplit = undefined;
     return !isApplied && !isExpired;
   }
@@ -167,8 +165,7 @@ export class RangeSplitter {
     const outcome = await submitChange(this.#deps, { kind: 'split', from });
     const nowMs = clock.monotonicMs();
     this.#pausedUntilMs = nowMs + COOLDOWN_MS;
-    this.#pendingSplit = outcome.kind === 'pending' ? from : undefined;
-    this.#pendingSinceMs = nowMs;
+    this.#pendingSplit = outcome.kind === 'pending' ? { from, sinceMs: nowMs } : undefined;
     // Never log the split point: it is derived from user keys.
     if (outcome.kind === 'rejected')
       log.warn({ reason, rejection: outcome.reason }, 'range split rejected');

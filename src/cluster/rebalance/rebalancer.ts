@@ -14,17 +14,15 @@
  * the data it kept, a restarted previous owner is streamed from again, and a new controller repeats
  * the polling.
  */
-import type { Clock } from '../../base/clock.js';
 import { ConditionalTimer } from '../../base/conditionalTimer.js';
 import { FieldReader, FieldWriter, tryDecode } from '../../base/fields.js';
 import { slotMask } from '../../base/slot.js';
-import type { Timers } from '../../base/timers.js';
 import { TokenBucket } from '../../base/tokenBucket.js';
 import { ownershipKey } from '../../topology/change.js';
 import { hasFullyDemotedPartition } from '../../topology/placement.js';
 import { memberOf, NO_DIGEST, type Topology } from '../../topology/topology.js';
-import type { ClusterView } from '../../topology/view.js';
 import type { StreamRequest, StreamResult } from '../repair/operations.js';
+import type { NodeContext } from '../replication/nodeContext.js';
 import { RPC_TOPICS, type Rpc } from '../transport/rpc.js';
 import { isInRange, type Migration, migrationsBetween, type Partition } from './migrations.js';
 import {
@@ -35,15 +33,12 @@ import {
   type StreamTask,
 } from './streamPlan.js';
 
-export interface RebalancerDeps {
-  readonly view: ClusterView;
+export interface RebalancerDeps extends Pick<NodeContext, 'clock' | 'timers' | 'view'> {
   /** The lowest topology version in use by any thread of this node. */
   readonly minThreadVersion?: () => number;
   /** The boot id of this process: 16 hex digits. */
   readonly bootId: string;
   readonly rpc: Rpc;
-  readonly timers: Timers;
-  readonly clock: Clock;
   /** Scans another node's keys and pulls those that are missing or older here. */
   readonly stream: (request: StreamRequest) => void;
   /** Whether this node may have lost writes that it acknowledged. */

@@ -14,10 +14,8 @@
 import type { Random } from '../../base/random.js';
 import { copyBytes, u16At, u32At } from '../../protocol/bytes.js';
 import { isRouted } from '../../protocol/commands.js';
+import { valueOffsetOf } from '../../protocol/requestReader.js';
 import {
-  FIELD_BYTES,
-  fieldsIn,
-  REQUEST_FLAGS_AT,
   REQUEST_HEADER_BYTES,
   REQUEST_KEY_LENGTH_AT,
   REQUEST_OPCODE_AT,
@@ -84,9 +82,8 @@ export class RequestSampler {
   }
 
   #recordKey(frame: Uint8Array, at: number, end: number): void {
-    const fields = fieldsIn(u16At(frame, at + REQUEST_FLAGS_AT));
-    const keyAt = at + REQUEST_HEADER_BYTES + FIELD_BYTES * fields;
     const length = u16At(frame, at + REQUEST_KEY_LENGTH_AT);
+    const keyAt = valueOffsetOf(frame, at) - length;
     if (length === 0 || keyAt + length > end) return;
     const written = Atomics.load(this.#words, WRITTEN) >>> 0;
     const entryAt = HEADER_BYTES + (written % ENTRIES) * ENTRY_BYTES;

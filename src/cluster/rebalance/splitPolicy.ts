@@ -67,22 +67,15 @@ export function chooseSplit(
   const total = reports.reduce((sum, report) => sum + report.requestsPerSecond, 0);
   let worst = 1;
   let split: Split | undefined;
-  const consider = (
-    pressure: number,
-    from: Uint8Array | undefined,
-    reason: Split['reason'],
-  ): void => {
-    if (pressure <= worst || from === undefined) return;
-    worst = pressure;
-    split = { from, reason };
-  };
   for (const [at, report] of reports.entries()) {
-    const { from, sizeSplitPoint, loadSplitPoint } = report;
-    const to = reports[at + 1]?.from;
-    const load = loadPressure(report, total, members, limits);
-    if (isValidSplitPoint(from, to, sizeSplitPoint))
-      consider(report.bytes / limits.maxBytes, sizeSplitPoint, 'size');
-    if (isValidSplitPoint(from, to, loadSplitPoint)) consider(load, loadSplitPoint, 'load');
+    const consider = (reason: Split['reason'], pressure: number, point?: Uint8Array): void => {
+      const to = reports[at + 1]?.from;
+      if (pressure <= worst || !isValidSplitPoint(report.from, to, point)) return;
+      worst = pressure;
+      split = { from: point, reason };
+    };
+    consider('size', report.bytes / limits.maxBytes, report.sizeSplitPoint);
+    consider('load', loadPressure(report, total, members, limits), report.loadSplitPoint);
   }
   return split;
 }

@@ -7,20 +7,15 @@ import { parseRemoteKeys } from '../../config/remoteSettings.js';
 import { systemDevice } from '../../persistence/disk/device.js';
 import { watchFiles } from '../../security/fileWatch.js';
 import type { FeedReader } from '../../store/feedReader.js';
-import type { ReplicationProgress } from '../replication/replicationProgress.js';
+import type { NodeContext } from '../replication/nodeContext.js';
 import { LinkKeyring } from '../transport/linkKeyring.js';
 import { createWebSocketLink, type LinkFactory } from '../transport/peerLink.js';
 import { RemoteCluster, type RemoteClusterDeps, type RemoteReport } from './remoteCluster.js';
 
 /** The dependencies that the replicator provides. */
 export interface ReplicationParts
-  extends Pick<
-    RemoteClusterDeps,
-    'clock' | 'timers' | 'random' | 'log' | 'view' | 'store' | 'clocks' | 'credentials'
-  > {
-  readonly progress: ReplicationProgress;
-  readonly sendLocal: RemoteClusterDeps['sendLocal'];
-  readonly sendLocalBatch: RemoteClusterDeps['sendLocalBatch'];
+  extends NodeContext,
+    Pick<RemoteClusterDeps, 'store' | 'clocks' | 'credentials' | 'sendLocalBatch'> {
   readonly makeLink?: LinkFactory;
 }
 

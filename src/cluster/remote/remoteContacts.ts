@@ -6,11 +6,10 @@
  * The time belongs to the cluster, not to the node. A node that is new, or was down, takes the
  * latest one of its peers, so that restarts during a separation do not hide it.
  */
-import type { Clock } from '../../base/clock.js';
 import { messageOf } from '../../base/errors.js';
-import type { Logger } from '../../base/logger.js';
 import type { Device } from '../../persistence/disk/device.js';
 import { readLine, writeLine } from '../../persistence/disk/lineFile.js';
+import type { NodeContext } from '../replication/nodeContext.js';
 import { TOMBSTONE_GRACE_MS } from '../replication/replicatedWrite.js';
 
 export interface Contact {
@@ -20,10 +19,8 @@ export interface Contact {
   readonly timeMs: number;
 }
 
-export interface RemoteContactsDeps {
+export interface RemoteContactsDeps extends Pick<NodeContext, 'clock' | 'log'> {
   readonly name: string;
-  readonly clock: Clock;
-  readonly log: Logger;
   /** Absent without a data directory. */
   readonly location?: { readonly device: Device; readonly folder: string } | undefined;
   /** The contacts that the live peers know; undefined unless all responded. Never rejects. */

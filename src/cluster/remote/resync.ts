@@ -11,33 +11,27 @@
  * separated (`remoteContacts.ts`).
  */
 import { CLEAR_ALL, DATABASES, NO_CLEARS, storedKey } from '../../base/databases.js';
-import type { Logger } from '../../base/logger.js';
-import type { Runtime } from '../../base/runtime.js';
 import type { TokenBucket } from '../../base/tokenBucket.js';
 import { versionTimeMs } from '../../base/versionTime.js';
 import type { SendRequest } from '../../pipeline/scan.js';
 import { LEVEL_QUORUM } from '../../protocol/wire.js';
 import type { Store } from '../../store/store.js';
 import type { Member, Topology } from '../../topology/topology.js';
-import type { ClusterView } from '../../topology/view.js';
 import type { SendBatch } from '../repair/batches.js';
 import type { StreamResult } from '../repair/operations.js';
-import { streamFrom } from '../repair/streaming.js';
+import { type StreamDeps, streamFrom } from '../repair/streaming.js';
+import type { NodeContext } from '../replication/nodeContext.js';
 import { decodeReplicaResponse, quorumPeekRequest } from '../replication/replicaRequests.js';
 import type { ReplicationProgress } from '../replication/replicationProgress.js';
 import type { Forwarder } from '../transport/forwarder.js';
 import type { RemoteContacts } from './remoteContacts.js';
 
-export interface ResyncDeps extends Runtime {
+export interface ResyncDeps extends Omit<NodeContext, 'progress'> {
   /** The name of the remote cluster. */
   readonly name: string;
-  readonly log: Logger;
-  /** The view of the local cluster. */
-  readonly view: ClusterView;
   readonly progress: Pick<ReplicationProgress, 'maxVersionLeadMs'>;
   readonly store: Pick<Store, 'clearVersions' | 'isRejectingWrites'>;
   readonly maxValueBytes: number;
-  readonly sendLocal: SendRequest;
   readonly sendLocalBatch: SendBatch;
   /** Has links of its own, so that a scan does not delay replicated writes. */
   readonly forwarder: Forwarder;
@@ -282,44 +276,35 @@ export class Resync {
 
   /** Continues a pass, and resolves to whether it is complete. */
   async #stream(member: Member, source: Source, pass: Pass): Promise<boolean> {
-    const { name: remote, log, clock, timers, view, store, progress, maxValueBytes } = this.#deps;
-    const { sendLocal, sendLocalBatch, forwarder, bandwidth, connected } = this.#deps;
+    const { name: remote, log, clock, view, store, progress } = this.#deps;
+    const { forwarder, bandwidth, connected } = this.#deps;
     const itemsBefore = this.stats.items;
+    const deps: StreamDeps = {
+      ...this.#deps,
+      maxSkewMs: progress.maxVersionLeadMs(clock.nowMs()),
+      onUnreadable: () => pass.unreadableKeys++,
+      sendRemote: this.#senderTo(member),
+      sendRemoteBatch: (batch) =>
+        forwarder.requestBatch(member, { ...batch, deadlineMs: this.#nowMs + FETCH_TIMEOUT_MS }),
+      // A clear stays in its cluster.
+      requestClearVersions: (callback) => callback(NO_CLEARS),
+    };
     const { complete, cursor } = await new Promise<StreamResult>((done) =>
-      streamFrom(
-        {
-          timers,
-          nowMs: () => clock.nowMs(),
-          maxSkewMs: progress.maxVersionLeadMs(clock.nowMs()),
-          maxValueBytes,
-          onUnreadable: () => pass.unreadableKeys++,
-          sendLocal,
-          sendLocalBatch,
-          sendRemote: this.#senderTo(member),
-          sendRemoteBatch: (batch) =>
-            forwarder.requestBatch(member, {
-              ...batch,
-              deadlineMs: this.#nowMs + FETCH_TIMEOUT_MS,
-            }),
-          // A clear stays in its cluster.
-          requestClearVersions: (callback) => callback(NO_CLEARS),
+      streamFrom(deps, {
+        cursor: pass.cursor,
+        cleared: store.clearVersions,
+        isWanted: (key) => view.holds(key),
+        // The link may reconnect between two requests, to a member that has restarted.
+        shouldContinue: () =>
+          !this.#isStopped && connected(member.id) !== undefined && source.run === pass.run,
+        onPage: (page) => {
+          this.stats.items += page.repaired;
+          pass.deferredUntilMs = Math.min(pass.deferredUntilMs, page.deferredUntilMs);
+          const pauseMs = Math.ceil(bandwidth.take(page.bytes + page.keys * LISTED_KEY_BYTES));
+          return Math.max(PAGE_PAUSE_MS, pauseMs);
         },
-        {
-          cursor: pass.cursor,
-          cleared: store.clearVersions,
-          isWanted: (key) => view.holds(key),
-          // The link may reconnect between two requests, to a member that has restarted.
-          shouldContinue: () =>
-            !this.#isStopped && connected(member.id) !== undefined && source.run === pass.run,
-          onPage: (page) => {
-            this.stats.items += page.repaired;
-            pass.deferredUntilMs = Math.min(pass.deferredUntilMs, page.deferredUntilMs);
-            const pauseMs = Math.ceil(bandwidth.take(page.bytes + page.keys * LISTED_KEY_BYTES));
-            return Math.max(PAGE_PAUSE_MS, pauseMs);
-          },
-          done,
-        },
-      ),
+        done,
+      }),
     );
     pass.cursor = cursor;
     const items = this.stats.items - itemsBefore;

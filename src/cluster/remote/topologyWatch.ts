@@ -40,15 +40,11 @@ export class TopologyWatch {
 
   constructor(deps: TopologyWatchDeps) {
     this.#deps = deps;
-    const { credentials, timers, random, linkName, makeLink } = deps;
     this.#links = deps.seeds.map((seed) =>
-      makeLink({
-        host: seed.host,
-        port: seed.port,
-        name: linkName,
-        credentials,
-        timers,
-        random,
+      deps.makeLink({
+        ...deps,
+        ...seed,
+        name: deps.linkName,
         onKeyRejected: () => this.onKeyRejected(seed),
         onUp: (send) => this.onUp(seed, send),
         onDown: () => this.#onSeedDown(seed),

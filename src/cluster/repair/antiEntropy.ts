@@ -11,17 +11,13 @@
  * The scheduler also owns the checks for a rejoining replica (`rejoin/`), and provides streaming
  * and rollback to the rebalancer.
  */
-import { type ClearVersions, databaseOf, NO_CLEARS } from '../../base/databases.js';
+import { databaseOf, NO_CLEARS } from '../../base/databases.js';
 import type { Runtime } from '../../base/runtime.js';
-import type { ResponseCallback } from '../../pipeline/localClient.js';
-import type { SendRequest } from '../../pipeline/scan.js';
 import { partitionOf } from '../../topology/partition.js';
 import { ownedBy, placementOf } from '../../topology/placement.js';
-import type { Member } from '../../topology/topology.js';
 import { decodeWatermarkResponse, watermarkRequest } from '../replication/watermarkCheck.js';
-import type { Forwarder } from '../transport/forwarder.js';
 import type { Rpc } from '../transport/rpc.js';
-import type { Batch, SendBatch } from './batches.js';
+import type { SendBatch } from './batches.js';
 import { CommitRepair } from './commitRepair.js';
 import { NOTHING_SHARED, type SharedKeyFilter } from './hashTreeBuilder.js';
 import { dropEvictedLeftovers } from './leftovers.js';
@@ -30,9 +26,9 @@ import { CatchUpGate, type CatchUpGateDeps } from './rejoin/catchUpGate.js';
 import { RecoveryGate, type RecoveryGateDeps } from './rejoin/recoveryGate.js';
 import { rollBackDivergentWrites } from './rejoin/rollback.js';
 import { StaleReplicaCheck, type StaleReplicaCheckDeps } from './rejoin/staleReplicaCheck.js';
-import { RepairClient } from './repairClient.js';
+import { REQUEST_TIMEOUT_MS, RepairClient, type RepairClientDeps } from './repairClient.js';
 import { RepairHandler, type RepairHandlerDeps } from './repairHandler.js';
-import { type RepairReport, runRepairSession } from './repairSession.js';
+import { type RepairReport, RepairSession, type RepairSessionDeps } from './repairSession.js';
 import { type StreamDeps, streamFrom } from './streaming.js';
 
 const WAITS_FOR_ROOM =
@@ -41,34 +37,15 @@ const WAITS_FOR_ROOM =
 export interface RepairSchedulerDeps
   extends Runtime,
     CatchUpGateDeps,
-    Pick<RepairHandlerDeps, 'changeCount'>,
+    RepairClientDeps,
+    Pick<RepairHandlerDeps, 'changeCount' | 'clearVersions'>,
     Omit<RecoveryGateDeps, 'repairAll'>,
     Pick<StaleReplicaCheckDeps, 'sendLocal' | 'isEmpty' | 'lastContact'> {
-  /** The main thread's forwarder. */
-  readonly forwarder: () => Pick<Forwarder, 'request' | 'requestBatch'> | undefined;
   readonly sendLocalBatch: SendBatch;
-  /** Returns the member if its replication link is up. */
-  readonly connected: (id: string) => Member | undefined;
-  /** The latest clears that this node knows. */
-  readonly clearVersions: () => ClearVersions;
   /** While this is true, the store would reject a peer's older keys, so none are fetched. */
   readonly hasLocalClears?: () => boolean;
   /** Whether a database refuses writes rather than lose keys. */
   readonly canQuotaRefuse: (database: number) => boolean;
-}
-
-/** Repair totals since the node started. */
-export interface RepairStats {
-  /** Completed sessions, and how many of them found no difference. */
-  readonly runs: number;
-  readonly equal: number;
-  /** Slots that differed, keys examined, and items fetched. */
-  readonly slots: number;
-  readonly keys: number;
-  readonly items: number;
-  readonly itemBytes: number;
-  /** Bytes of digests and key lists, in both directions. */
-  readonly digestBytes: number;
 }
 
 export interface LastRepair {
@@ -86,8 +63,6 @@ const DELAY_MS = 1_000;
 const RECOVERING_DELAY_MS = 100;
 /** Minimum delay after deferring future timestamps: a wrong clock tends to stay wrong. */
 const DEFERRED_MIN_DELAY_MS = 10_000;
-/** Timeout for requests to a peer's store. */
-const REQUEST_TIMEOUT_MS = 5_000;
 
 /** Runs anti-entropy repair with all peers. */
 export class RepairScheduler {
@@ -103,7 +78,19 @@ export class RepairScheduler {
   /** Both change counts before the last repair; absent if an event has called for the next one. */
   readonly #changeCounts = new Map<string, string>();
   readonly #last = new Map<string, LastRepair>();
-  #stats = { runs: 0, equal: 0, slots: 0, keys: 0, items: 0, itemBytes: 0, digestBytes: 0 };
+  /** Repair totals since the node started. */
+  readonly stats = {
+    /** Completed sessions, and how many of them found no difference. */
+    runs: 0,
+    equal: 0,
+    /** Slots that differed, keys examined, and items fetched. */
+    slots: 0,
+    keys: 0,
+    items: 0,
+    itemBytes: 0,
+    /** Bytes of digests and key lists, in both directions. */
+    digestBytes: 0,
+  };
   /** Members that are down, with the epoch in which each went down. */
   #down = new Map<string, number>();
   #running = false;
@@ -113,32 +100,18 @@ export class RepairScheduler {
 
   constructor(deps: RepairSchedulerDeps) {
     this.#deps = deps;
-    const { timers, clock, sendLocal, view } = deps;
-    const isConnected = (id: string): boolean => deps.connected(id) !== undefined;
-    this.client = new RepairClient({ timers, isConnected });
-    this.staleCheck = new StaleReplicaCheck({
-      ...deps,
-      replicaState: deps.progress.replicaState,
-      isConnected,
-      requestDeletionHorizon: (id, callback) => this.client.requestDeletionHorizon(id, callback),
-      sendToPeer: (id, request, callback) => this.sendToPeer(id, request, callback),
-    });
+    const { view } = deps;
+    const { replicaState } = deps.progress;
+    this.client = new RepairClient(deps);
+    this.staleCheck = new StaleReplicaCheck({ ...deps, replicaState, client: this.client });
     this.#handler = new RepairHandler({
-      timers,
-      clock,
-      send: sendLocal,
-      changeCount: deps.changeCount,
-      sharedWith: (peer, cluster, version) => {
-        return this.staleCheck.isGraceExceeded
-          ? undefined
-          : this.#sharedWith(peer, cluster, version);
-      },
+      ...deps,
+      sharedWith: (peer, cluster, version) =>
+        replicaState.isGraceExceeded ? undefined : this.#sharedWith(peer, cluster, version),
       onRepairRequested: (peer) => this.schedule(peer),
       // A node that started empty cannot vouch for deletions until it has recovered.
       deletionHorizonMs: () =>
-        deps.isEmpty && deps.progress.replicaState.mayHaveLostWrites
-          ? 0
-          : this.staleCheck.deletionHorizonMs,
+        deps.isEmpty && replicaState.mayHaveLostWrites ? 0 : this.staleCheck.deletionHorizonMs,
       // The writes of a demoted node, its clears included, must not spread.
       clearVersions: () => (view.isDemoted ? NO_CLEARS : deps.clearVersions()),
       isRecovering: () => this.isRecovering,
@@ -177,10 +150,6 @@ export class RepairScheduler {
     this.#handler.serve(links);
   }
 
-  get stats(): RepairStats {
-    return this.#stats;
-  }
-
   /** Whether this node is still excluded from quorum reads. */
   get isRecovering(): boolean {
     return this.#deps.progress.replicaState.isRecovering;
@@ -194,7 +163,6 @@ export class RepairScheduler {
   setPeers(ids: ReadonlySet<string>): void {
     for (const id of [...this.#dueMs.keys()]) if (!ids.has(id)) this.#dueMs.delete(id);
     const { view } = this.#deps;
-    const isMigrating = view.previousPlacement !== undefined;
     const { epoch = 0 } = view.topology ?? {};
     // A former primary may have replicated a write to only some owners.
     const all = view.hasPrimaries && epoch !== this.#epoch;
@@ -202,15 +170,12 @@ export class RepairScheduler {
     for (const id of ids) if (!this.#dueMs.has(id) || all) this.schedule(id);
     for (const id of this.#commitRepair.onTopology(view.topology, view.self, [...ids]))
       this.schedule(id);
-    this.#migrating = isMigrating;
+    this.#migrating = view.previousPlacement !== undefined;
   }
 
   /** Schedules a repair with one peer after a short delay. */
   schedule(id: string): void {
-    this.#scheduleWithin(
-      id,
-      this.#deps.progress.replicaState.isRecovering ? RECOVERING_DELAY_MS : DELAY_MS,
-    );
+    this.#scheduleWithin(id, this.isRecovering ? RECOVERING_DELAY_MS : DELAY_MS);
   }
 
   /** Asks a peer to repair from this node. The callback reports whether it responded. */
@@ -235,7 +200,7 @@ export class RepairScheduler {
     for (const [id, dueMs] of this.#dueMs) {
       this.#checkRepairRequest(id);
       if (this.catchUpGate.needsRepairFrom(id)) this.schedule(id);
-      if (nowMs < dueMs || this.#deps.connected(id) === undefined) continue;
+      if (nowMs < dueMs || !this.client.isConnected(id)) continue;
       if (!this.#deps.view.canRepairFrom(id)) continue;
       this.#dueMs.set(id, nowMs + REPAIR_INTERVAL_MS);
       if (this.#changeCounts.has(id)) this.#repairIfChanged(id);
@@ -272,7 +237,7 @@ export class RepairScheduler {
     const watermark = { id, run: progress.runIdOf(row), round: 0, timeMs: 0 };
     const { version = 0 } = view.topology ?? {};
     const check = { id: view.self, runId: progress.runId, watermark, topologyVersion: version };
-    this.sendToPeer(id, watermarkRequest(check, REQUEST_TIMEOUT_MS), (response) => {
+    this.client.sendToPeer(id, watermarkRequest(check, REQUEST_TIMEOUT_MS), (response) => {
       const generation = response && decodeWatermarkResponse(response)?.generation;
       // Repair does not cover partitions that are migrating to this node.
       const coversAll = view.previousPlacement === undefined;
@@ -289,63 +254,52 @@ export class RepairScheduler {
 
   /** Returns whether a session was started. */
   #startSession(id: string, done: () => void): boolean {
-    const { view, clock, random } = this.#deps;
+    const { view, clock, random, progress } = this.#deps;
     const { cluster = '', version = 0 } = view.topology ?? {};
     const isShared = this.#sharedWith(id, cluster, version);
     if (isShared === undefined) return false;
     if (this.#migrating && isShared !== NOTHING_SHARED) this.#commitRepair.onPartialRepair();
     const beganMs = clock.monotonicMs();
     const { attempt } = this.recoveryGate;
-    runRepairSession(
-      {
-        ...this.#streamDeps(id),
-        maxSkewMs: this.#deps.progress.maxVersionLeadMs(clock.nowMs()),
-        clock,
-        random,
-        cluster,
-        topologyVersion: version,
-        isShared,
-        // It has missed read notices too. Otherwise peers would keep each other's keys in use.
-        pullsKeysInUse:
-          this.#deps.progress.replicaState.isCatchingUp && isShared !== NOTHING_SHARED,
-        sendToHandler: (request, callback) => this.client.request(id, request, callback),
-        shouldContinue: () => this.#mayContinue(id),
-      },
-      (report) => {
-        this.#running = false;
-        const counts = report.complete && attempt === this.recoveryGate.attempt;
-        if (counts) {
-          this.catchUpGate.onRepaired(id, beganMs);
-          this.recoveryGate.onFetchedFrom(id);
-        }
-        if (counts && report.deferredUntilMs === Number.POSITIVE_INFINITY) {
-          done();
-          this.recoveryGate.onRepaired(id, report.peerHealthy);
-        }
-        this.#onSessionEnd(id, report);
-      },
-    );
+    const deps: RepairSessionDeps = {
+      ...this.#streamDeps(id),
+      maxSkewMs: progress.maxVersionLeadMs(clock.nowMs()),
+      random,
+      cluster,
+      topologyVersion: version,
+      isShared,
+      // It has missed read notices too. Otherwise peers would keep each other's keys in use.
+      pullsKeysInUse: progress.replicaState.isCatchingUp && isShared !== NOTHING_SHARED,
+      sendToHandler: (request, callback) => this.client.request(id, request, callback),
+      // The peer may have disconnected or been demoted since the session began.
+      shouldContinue: () => !this.#stopped && this.client.isConnected(id) && view.canRepairFrom(id),
+    };
+    new RepairSession(deps, (report) => {
+      this.#running = false;
+      const counts = report.complete && attempt === this.recoveryGate.attempt;
+      if (counts) {
+        this.catchUpGate.onRepaired(id, beganMs);
+        this.recoveryGate.onFetchedFrom(id);
+      }
+      if (counts && report.deferredUntilMs === Number.POSITIVE_INFINITY) {
+        done();
+        this.recoveryGate.onRepaired(id, report.peerHealthy);
+      }
+      this.#onSessionEnd(id, report);
+    }).start();
     return true;
-  }
-
-  /** The peer may have disconnected or been demoted since the session began. */
-  #mayContinue(id: string): boolean {
-    const { connected, view } = this.#deps;
-    return !this.#stopped && connected(id) !== undefined && view.canRepairFrom(id);
   }
 
   #onSessionEnd(id: string, report: RepairReport): void {
     const { complete, slots, keys, repaired, bytes, digestBytes } = report;
     const { stats } = this;
-    this.#stats = {
-      runs: stats.runs + (complete ? 1 : 0),
-      equal: stats.equal + (complete && slots === 0 ? 1 : 0),
-      slots: stats.slots + slots,
-      keys: stats.keys + keys,
-      items: stats.items + repaired,
-      itemBytes: stats.itemBytes + bytes,
-      digestBytes: stats.digestBytes + digestBytes,
-    };
+    if (complete) stats.runs++;
+    if (complete && slots === 0) stats.equal++;
+    stats.slots += slots;
+    stats.keys += keys;
+    stats.items += repaired;
+    stats.itemBytes += bytes;
+    stats.digestBytes += digestBytes;
     const { clock, log } = this.#deps;
     this.#last.set(id, { endedMs: clock.monotonicMs(), complete, slots, items: repaired });
     if (!complete && !this.#stopped) this.schedule(id);
@@ -375,41 +329,15 @@ export class RepairScheduler {
   }
 
   #streamDeps(id: string): StreamDeps {
-    const { timers, clock, sendLocal, sendLocalBatch } = this.#deps;
-    const sendRemote: SendRequest = (request, callback) => this.sendToPeer(id, request, callback);
-    const requestClearVersions: StreamDeps['requestClearVersions'] = (callback) =>
-      this.client.requestClearVersions(id, (versions) =>
-        callback(this.#deps.hasLocalClears?.() ? undefined : versions),
-      );
     return {
-      timers,
-      sendLocal,
-      sendRemote,
-      sendLocalBatch,
-      sendRemoteBatch: (batch) => this.sendBatchToPeer(id, batch),
-      requestClearVersions,
-      nowMs: () => clock.nowMs(),
+      ...this.#deps,
+      sendRemote: (request, callback) => this.client.sendToPeer(id, request, callback),
+      sendRemoteBatch: (batch) => this.client.sendBatchToPeer(id, batch),
+      requestClearVersions: (callback) =>
+        this.client.requestClearVersions(id, (versions) =>
+          callback(this.#deps.hasLocalClears?.() ? undefined : versions),
+        ),
     };
-  }
-
-  /**
-   * Sends a request to a peer's store. Calls back exactly once, asynchronously, with undefined if
-   * there is no connection.
-   */
-  sendToPeer(id: string, request: Uint8Array, callback: ResponseCallback): void {
-    const { timers, clock, forwarder, connected } = this.#deps;
-    const [transport, member] = [forwarder(), connected(id)];
-    if (transport === undefined || member === undefined) timers.soon(() => callback(undefined));
-    else transport.request(member, request, clock.monotonicMs() + REQUEST_TIMEOUT_MS, callback);
-  }
-
-  /** Like `sendToPeer`, for a batch. */
-  sendBatchToPeer(id: string, batch: Batch): void {
-    const { timers, clock, forwarder, connected } = this.#deps;
-    const [transport, member] = [forwarder(), connected(id)];
-    const deadlineMs = clock.monotonicMs() + REQUEST_TIMEOUT_MS;
-    if (transport === undefined || member === undefined) timers.soon(() => batch.done(false));
-    else transport.requestBatch(member, { ...batch, deadlineMs });
   }
 
   /**
@@ -419,7 +347,7 @@ export class RepairScheduler {
   stream(request: StreamRequest): void {
     const { source } = request;
     const shouldContinue = (): boolean =>
-      !this.#stopped && this.#deps.connected(source) !== undefined && request.shouldContinue();
+      !this.#stopped && this.client.isConnected(source) && request.shouldContinue();
     let fullDatabase: number | undefined;
     const waitsForRoom = (key: Uint8Array): boolean => {
       const database = databaseOf(key);
@@ -447,14 +375,8 @@ export class RepairScheduler {
 
   /** Rolls back local writes that no in-sync owner has. Never throws. */
   rollBack(request: RollbackRequest): void {
-    const { timers, clock, sendLocal, progress } = this.#deps;
-    const isRecovering = (id: string): boolean => progress.isPeerRecovering(id);
-    const sendRemote = (id: string): SendRequest => this.#streamDeps(id).sendRemote;
     const shouldContinue = (): boolean => !this.#stopped && request.shouldContinue();
-    rollBackDivergentWrites(
-      { timers, sendLocal, sendRemote, isRecovering, nowMs: () => clock.nowMs() },
-      { ...request, shouldContinue },
-    );
+    rollBackDivergentWrites({ ...this.#deps, client: this.client }, { ...request, shouldContinue });
   }
 
   stop(): void {

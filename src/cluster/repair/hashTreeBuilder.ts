@@ -3,17 +3,15 @@
  * in given leaves. The scan runs on the main thread in slices of about a millisecond, with pauses
  * twice as long, and does not involve the server threads.
  */
-import type { Clock } from '../../base/clock.js';
 import { slotOf } from '../../base/slot.js';
-import type { Timers } from '../../base/timers.js';
 import {
   entryOf,
   type ScanEntry,
-  type SendRequest,
   scanPages,
   type Visitor,
   visitEntries,
 } from '../../pipeline/scan.js';
+import type { NodeContext } from '../replication/nodeContext.js';
 import type { HashTree } from './hashTree.js';
 
 /** Whether both nodes own the key `bytes[start, end)`, whose hash slot is `slot`. */
@@ -27,14 +25,13 @@ export type SharedKeyFilter = (
 /** The filter of two nodes that own no partition in common, which need no scan. */
 export const NOTHING_SHARED: SharedKeyFilter = () => false;
 
-export interface TreeScanDeps {
-  readonly timers: Timers;
-  readonly clock: Clock;
-  readonly send: SendRequest;
+export interface TreeScanDeps extends Pick<NodeContext, 'clock' | 'timers' | 'sendLocal'> {
   readonly isShared: SharedKeyFilter;
   readonly shouldContinue: () => boolean;
 }
 
+/** Maximum keys in a list. With more differences the peer streams instead. */
+export const LIST_KEYS_MAX = 65_536;
 /** About one millisecond of work. */
 const PAGE_KEYS = 4096;
 const PAUSE_MIN_MS = 1;
@@ -48,14 +45,14 @@ function scanSharedKeys(
   visitor: SharedVisitor,
   done: (complete: boolean) => void,
 ): void {
-  const { timers, clock, send, isShared, shouldContinue } = deps;
+  const { timers, clock, sendLocal, isShared, shouldContinue } = deps;
   if (isShared === NOTHING_SHARED) {
     timers.soon(() => done(shouldContinue()));
     return;
   }
   scanPages({
     timers,
-    send,
+    send: sendLocal,
     shouldContinue,
     done,
     pageKeys: PAGE_KEYS,
@@ -83,21 +80,20 @@ export function buildHashTree(
   scanSharedKeys(deps, visitor, done);
 }
 
-/**
- * Lists the keys in `leaves`; undefined on failure. Stops after `max + 1` keys to signal overflow.
- */
+/** Lists the keys in `leaves`; undefined on failure. One key over the maximum signals overflow. */
 export function listLeafKeys(
   deps: TreeScanDeps,
-  { tree, leaves, max }: { tree: HashTree; leaves: ReadonlySet<number>; max: number },
+  tree: HashTree,
+  leaves: ReadonlySet<number>,
   done: (keys: readonly ScanEntry[] | undefined) => void,
 ): void {
   const keys: ScanEntry[] = [];
-  const shouldContinue = (): boolean => keys.length <= max && deps.shouldContinue();
+  const shouldContinue = (): boolean => keys.length <= LIST_KEYS_MAX && deps.shouldContinue();
   const visitor: SharedVisitor = (slot, bytes, start, end, low, high, fingerprint) => {
-    if (keys.length > max || !leaves.has(tree.leafOf(slot, bytes, start, end))) return;
+    if (keys.length > LIST_KEYS_MAX || !leaves.has(tree.leafOf(slot, bytes, start, end))) return;
     keys.push(entryOf(bytes.slice(start, end), low, high, fingerprint));
   };
   scanSharedKeys({ ...deps, shouldContinue }, visitor, (complete) => {
-    done(complete || keys.length > max ? keys : undefined);
+    done(complete || keys.length > LIST_KEYS_MAX ? keys : undefined);
   });
 }

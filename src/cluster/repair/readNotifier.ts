@@ -124,8 +124,7 @@ export class ReadNotifier {
       this.#bandwidth.take(batch.frame.length);
       senderTo(id)({ ...batch, fence: view.hasPrimaries ? fenceOf(view, 0, 0) : undefined });
     };
-    const sides = { sendRemoteBatch: this.#deps.sendLocalBatch, sendLocalBatch };
-    const deps = { timers, nowMs: () => clock.nowMs(), ...sides };
+    const deps = { clock, timers, sendRemoteBatch: this.#deps.sendLocalBatch, sendLocalBatch };
     return new RecordFetcher(deps, {
       // A node that may have missed writes must not spread values whose successors were evicted.
       shouldContinue: () =>

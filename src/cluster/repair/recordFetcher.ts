@@ -6,7 +6,8 @@
  * average size in the previous one. A batch that is far larger than expected is cut short, and the
  * rest is fetched again.
  */
-import type { Timers } from '../../base/timers.js';
+
+import type { Runtime } from '../../base/runtime.js';
 import { versionTimeMs } from '../../base/versionTime.js';
 import { keyOfEntry, type Page } from '../../pipeline/scan.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
@@ -24,10 +25,7 @@ import { peekFlags } from '../replication/replicaRequests.js';
 import { TOMBSTONE_GRACE_MS } from '../replication/replicatedWrite.js';
 import { frameFor, type SendBatch } from './batches.js';
 
-export interface RecordFetcherDeps {
-  readonly timers: Timers;
-  /** Unix milliseconds. */
-  readonly nowMs: () => number;
+export interface RecordFetcherDeps extends Pick<Runtime, 'clock' | 'timers'> {
   /** Writes further than this in the future are deferred. Unlimited by default. */
   readonly maxSkewMs?: number;
   /** Larger values are skipped: a merge that exceeds the inbox would stay queued forever. */
@@ -140,7 +138,7 @@ class RecordBatch implements Applied {
     this.#entries = entries;
     this.#isFinished = new Uint8Array(entries.length);
     this.#frames = [{ writer, indexes: [], sizes: [] }];
-    this.#nowMs = deps.nowMs();
+    this.#nowMs = deps.clock.nowMs();
   }
 
   /** The entries that have to be fetched again. */
@@ -183,10 +181,10 @@ class RecordBatch implements Applied {
 
   /** Returns true if the version is too far in the future to be merged now. */
   #defer(version: bigint): boolean {
-    const { maxSkewMs, nowMs } = this.#deps;
+    const { maxSkewMs, clock } = this.#deps;
     if (maxSkewMs === undefined) return false;
     const dueMs = versionTimeMs(version) - maxSkewMs;
-    if (dueMs <= this.#nowMs || dueMs <= nowMs()) return false;
+    if (dueMs <= this.#nowMs || dueMs <= clock.nowMs()) return false;
     this.deferredUntilMs = Math.min(this.deferredUntilMs, dueMs);
     return true;
   }

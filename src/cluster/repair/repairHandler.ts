@@ -12,6 +12,7 @@ import { RPC_TOPICS, type Rpc } from '../transport/rpc.js';
 import { type Depth, fanoutAt, GROUPS, HashTree, LEAVES } from './hashTree.js';
 import {
   buildHashTree,
+  LIST_KEYS_MAX,
   listLeafKeys,
   type SharedKeyFilter,
   type TreeScanDeps,
@@ -23,7 +24,7 @@ import {
   type RepairRequest,
 } from './repairMessage.js';
 
-export interface RepairHandlerDeps extends Pick<TreeScanDeps, 'clock' | 'timers' | 'send'> {
+export interface RepairHandlerDeps extends Pick<TreeScanDeps, 'clock' | 'timers' | 'sendLocal'> {
   /** The filter for keys shared with a peer; undefined if this node has a different topology. */
   readonly sharedWith: (
     peer: string,
@@ -53,14 +54,16 @@ interface PeerTree {
 
 /** A tree expires after this long without a request. */
 const IDLE_TIMEOUT_MS = 60_000;
-/** Maximum keys in a list. With more differences the peer streams instead. */
-export const LIST_KEYS_MAX = 65_536;
 /** Approximate maximum size of a response. */
 const PAGE_BYTES = 48 * 1024;
 
 function parentCount(depth: Depth): number {
   if (depth === 'groups') return 1;
   return depth === 'slots' ? GROUPS : SLOTS;
+}
+
+function okWith(...values: bigint[]): Uint8Array {
+  return encodeRepairResponse('ok', Buffer.concat(values.map(encodeU64)));
 }
 
 export class RepairHandler {
@@ -93,18 +96,11 @@ export class RepairHandler {
       this.#deps.onRepairRequested(from);
       return encodeRepairResponse('ok');
     }
-    if (request.kind === 'deletionHorizon') {
-      return encodeRepairResponse(
-        'ok',
-        encodeU64(BigInt(Math.floor(this.#deps.deletionHorizonMs()))),
-      );
-    }
-    if (request.kind === 'clearVersion') {
-      return encodeRepairResponse('ok', Buffer.concat(this.#deps.clearVersions().map(encodeU64)));
-    }
+    const { deletionHorizonMs, clearVersions, changeCount } = this.#deps;
+    if (request.kind === 'deletionHorizon') return okWith(BigInt(Math.floor(deletionHorizonMs())));
+    if (request.kind === 'clearVersion') return okWith(...clearVersions());
     this.#expireIdle();
-    if (request.kind === 'changeCount')
-      return encodeRepairResponse('ok', encodeU64(BigInt(this.#deps.changeCount() >>> 0)));
+    if (request.kind === 'changeCount') return okWith(BigInt(changeCount() >>> 0));
     if (request.kind === 'begin') return this.#begin(from, request);
     const peerTree = this.#trees.get(from);
     if (peerTree?.id !== request.treeId || peerTree.state === 'failed')
@@ -149,9 +145,8 @@ export class RepairHandler {
   }
 
   #scanDeps(from: string, peerTree: PeerTree): TreeScanDeps {
-    const { timers, clock, send } = this.#deps;
     const shouldContinue = (): boolean => !this.#stopped && this.#trees.get(from) === peerTree;
-    return { timers, clock, send, isShared: peerTree.isShared, shouldContinue };
+    return { ...this.#deps, isShared: peerTree.isShared, shouldContinue };
   }
 
   /** Runs `work` after all previously queued scans. */
@@ -185,11 +180,9 @@ export class RepairHandler {
       return encodeRepairResponse(peerTree.keys.length > LIST_KEYS_MAX ? 'tooMany' : 'ok');
     }
     peerTree.keys = 'listing';
-    const { tree } = peerTree;
-    const query = { tree, leaves: new Set(leaves.filter((leaf) => leaf < LEAVES)) };
+    const valid = new Set(leaves.filter((leaf) => leaf < LEAVES));
     this.#enqueue((next) => {
-      const deps = this.#scanDeps(from, peerTree);
-      listLeafKeys(deps, { ...query, max: LIST_KEYS_MAX }, (keys) => {
+      listLeafKeys(this.#scanDeps(from, peerTree), peerTree.tree, valid, (keys) => {
         peerTree.keys = keys;
         if (keys === undefined) peerTree.state = 'failed';
         next();

@@ -12,10 +12,10 @@
  * Repair only pulls; the peer runs its own session for the other direction. If both nodes have the
  * same version with different contents, each fetches the other's and the merge picks the winner.
  */
-import type { Clock } from '../../base/clock.js';
 import type { Random } from '../../base/random.js';
 import { slotOf } from '../../base/slot.js';
 import { entriesOf, type KeyFilter, type ScanEntry, selectEntries } from '../../pipeline/scan.js';
+import type { RpcCallback } from '../transport/rpc.js';
 import {
   countKeys,
   type Depth,
@@ -24,10 +24,14 @@ import {
   fanoutAt,
   HashTree,
 } from './hashTree.js';
-import { buildHashTree, listLeafKeys, type SharedKeyFilter } from './hashTreeBuilder.js';
+import {
+  buildHashTree,
+  LIST_KEYS_MAX,
+  listLeafKeys,
+  type SharedKeyFilter,
+} from './hashTreeBuilder.js';
 import { pullKeysInUse } from './keysInUse.js';
 import { type Applied, RecordFetcher } from './recordFetcher.js';
-import { LIST_KEYS_MAX } from './repairHandler.js';
 import {
   decodeRepairResponse,
   decodeWords,
@@ -36,17 +40,13 @@ import {
   type RepairRequest,
   type RepairResponse,
 } from './repairMessage.js';
-import { applyMissedClear, type FetchResult, type StreamDeps, streamFrom } from './streaming.js';
+import { applyMissedClear, type ClearResult, type StreamDeps, streamFrom } from './streaming.js';
 import { compareVersions } from './versionComparison.js';
 
 export interface RepairSessionDeps extends StreamDeps {
-  readonly clock: Clock;
   readonly random: Random;
   /** Sends a request to the peer's `RepairHandler`. Calls back exactly once, asynchronously. */
-  readonly sendToHandler: (
-    request: Uint8Array,
-    callback: (response: Uint8Array | undefined) => void,
-  ) => void;
+  readonly sendToHandler: (request: Uint8Array, callback: RpcCallback) => void;
   /** Identifies the topology that determines which keys are shared. */
   readonly cluster: string;
   readonly topologyVersion: number;
@@ -57,7 +57,7 @@ export interface RepairSessionDeps extends StreamDeps {
   readonly shouldContinue: () => boolean;
 }
 
-export interface RepairReport extends FetchResult {
+export interface RepairReport extends Applied, ClearResult {
   /** Whether all keys were compared and fetched, apart from those with future timestamps. */
   readonly complete: boolean;
   /** Whether the peer was not recovering when the session began. */
@@ -80,17 +80,8 @@ const STREAM_PAUSE_MS = 4;
 
 const keyString = ({ key }: ScanEntry): string => Buffer.from(key).toString('latin1');
 
-type ResponseHandler = (response: RepairResponse) => void;
-
 /** Runs a repair session against one peer. Never throws. */
-export function runRepairSession(
-  deps: RepairSessionDeps,
-  done: (report: RepairReport) => void,
-): void {
-  new RepairSession(deps, done).start();
-}
-
-class RepairSession {
+export class RepairSession {
   readonly #deps: RepairSessionDeps;
   readonly #done: (report: RepairReport) => void;
   readonly #tree: HashTree;
@@ -144,7 +135,7 @@ class RepairSession {
   }
 
   #buildLocalTree(): void {
-    buildHashTree({ ...this.#deps, send: this.#deps.sendLocal }, this.#tree, (complete) => {
+    buildHashTree(this.#deps, this.#tree, (complete) => {
       if (complete) this.#compareTrees();
       else this.#finish(false);
     });
@@ -160,7 +151,7 @@ class RepairSession {
   }
 
   /** Sends a request, retrying and polling as needed. Ends the session on failure. */
-  #request(request: RepairRequest, next: ResponseHandler): void {
+  #request(request: RepairRequest, next: (response: RepairResponse) => void): void {
     const bytes = encodeRepairRequest(request);
     const { sendToHandler, timers, shouldContinue } = this.#deps;
     const step = (attempts: number): void => {
@@ -236,9 +227,7 @@ class RepairSession {
 
   /** Lists the local keys in `leaves` to detect ties: the same version with different contents. */
   #listLocalKeys(leaves: readonly number[]): void {
-    const deps = { ...this.#deps, send: this.#deps.sendLocal };
-    const query = { tree: this.#tree, leaves: new Set(leaves), max: LIST_KEYS_MAX };
-    listLeafKeys(deps, query, (keys) => {
+    listLeafKeys(this.#deps, this.#tree, new Set(leaves), (keys) => {
       for (const entry of keys ?? []) this.#localKeys.set(keyString(entry), entry);
       this.#repairPage(0);
     });

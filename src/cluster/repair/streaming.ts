@@ -41,11 +41,6 @@ export interface StreamOptions extends Omit<StreamRequest, 'source' | 'onPage'> 
   readonly onPage: (page: StreamPage & Applied & { readonly keys: number }) => number;
 }
 
-export interface FetchResult extends Applied {
-  /** Whether some keys remain unchecked because a request failed. */
-  readonly failed: boolean;
-}
-
 const PAGE_KEYS = 4096;
 const NOTHING_APPLIED = { repaired: 0, bytes: 0, deferredUntilMs: Number.POSITIVE_INFINITY };
 
@@ -119,7 +114,10 @@ export function mapConcurrently<T, R>(
   }
 }
 
-export type ClearResult = Pick<FetchResult, 'failed' | 'deferredUntilMs'>;
+export interface ClearResult extends Pick<Applied, 'deferredUntilMs'> {
+  /** Whether some keys remain unchecked because a request failed. */
+  readonly failed: boolean;
+}
 
 /**
  * Fetches the peer's latest clears and applies them locally. Never throws.
@@ -128,14 +126,14 @@ export type ClearResult = Pick<FetchResult, 'failed' | 'deferredUntilMs'>;
  * keys would survive here and spread to new owners.
  */
 export function applyMissedClear(deps: StreamDeps, done: (result: ClearResult) => void): void {
-  const { requestClearVersions, sendLocal, nowMs, maxSkewMs = Number.POSITIVE_INFINITY } = deps;
+  const { requestClearVersions, sendLocal, clock, maxSkewMs = Number.POSITIVE_INFINITY } = deps;
   requestClearVersions((versions) => {
     let deferredUntilMs = Number.POSITIVE_INFINITY;
     const requests: Uint8Array[] = [];
     for (const [target, version] of versions?.entries() ?? []) {
       if (version === 0n) continue;
       const dueMs = versionTimeMs(version) - maxSkewMs;
-      if (dueMs > nowMs()) deferredUntilMs = Math.min(deferredUntilMs, dueMs);
+      if (dueMs > clock.nowMs()) deferredUntilMs = Math.min(deferredUntilMs, dueMs);
       else requests.push(replicatedClearRequest(target, version));
     }
     mapConcurrently<Uint8Array, boolean>(

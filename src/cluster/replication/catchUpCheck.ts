@@ -1,20 +1,15 @@
 /** Finds out whether this node has applied every write that a peer has acknowledged so far. */
-import type { Clock } from '../../base/clock.js';
 import type { Watermark } from '../../protocol/sessionToken.js';
-import type { ClusterView } from '../../topology/view.js';
 import type { Forwarder } from '../transport/forwarder.js';
-import type { ReplicationProgress } from './replicationProgress.js';
+import type { NodeContext } from './nodeContext.js';
 import {
   decodeWatermarkResponse,
   type WatermarkStatus,
   watermarkRequest,
 } from './watermarkCheck.js';
 
-export interface CatchUpDeps {
-  readonly view: ClusterView;
-  readonly progress: ReplicationProgress;
+export interface CatchUpDeps extends Pick<NodeContext, 'clock' | 'view' | 'progress'> {
   readonly forwarder: Pick<Forwarder, 'request'>;
-  readonly clock: Clock;
 }
 
 /** Both exchanges fit the timeout of an administrative RPC. */

@@ -8,8 +8,6 @@
  * peer's clock agrees with the local one, this node accepts writes up to `--max-skew` above that
  * version, and places its clears above it. A peer whose clock is still wrong raises no limit.
  */
-import type { Clock } from '../../base/clock.js';
-import type { Logger } from '../../base/logger.js';
 import { firstVersionAt, VERSION_COUNTER_BITS, versionTimeMs } from '../../base/versionTime.js';
 import { u32At } from '../../protocol/bytes.js';
 import { requestFrame } from '../../protocol/request.js';
@@ -30,15 +28,12 @@ import {
 import type { Store } from '../../store/store.js';
 import type { Member } from '../../topology/topology.js';
 import type { Forwarder } from '../transport/forwarder.js';
+import type { NodeContext } from './nodeContext.js';
 import { decodeU64, encodeU64 } from './replicaRequests.js';
-import type { ReplicationProgress } from './replicationProgress.js';
 import { SkewEstimator } from './skewEstimator.js';
 
-export interface ClockMonitorDeps {
-  readonly clock: Clock;
-  readonly progress: ReplicationProgress;
+export interface ClockMonitorDeps extends Pick<NodeContext, 'clock' | 'log' | 'progress'> {
   readonly store: Pick<Store, 'observeVersion' | 'highestVersion'>;
-  readonly log: Logger;
   /** The main thread's forwarder. */
   readonly forwarder: () => Forwarder | undefined;
   /**
@@ -188,7 +183,10 @@ export function isFutureWrite(frame: Uint8Array, at: number, limitMs: number): b
   if (opcode !== OP_MERGE && opcode !== OP_CLEAR) return false;
   const isVersioned = ((frame[at + REQUEST_FLAGS_AT] ?? 0) & FLAG_VERSION) !== 0;
   if (!isVersioned || frame.length < at + REQUEST_HEADER_BYTES + FIELD_BYTES) return false;
-  const versionAt = at + REQUEST_HEADER_BYTES;
-  const lowerMs = u32At(frame, versionAt) >>> VERSION_COUNTER_BITS;
-  return u32At(frame, versionAt + 4) * HIGH_WORD_MS + lowerMs > limitMs;
+  return versionTimeAt(frame, at + REQUEST_HEADER_BYTES) > limitMs;
+}
+
+/** The time of the version at `at`. A `bigint` per request would cost too much. */
+export function versionTimeAt(bytes: Uint8Array, at: number): number {
+  return u32At(bytes, at + 4) * HIGH_WORD_MS + (u32At(bytes, at) >>> VERSION_COUNTER_BITS);
 }

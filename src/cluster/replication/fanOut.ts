@@ -12,21 +12,16 @@
  * awaited at a time.
  */
 
-import type { Clock } from '../../base/clock.js';
 import { routingSlotOf, SLOTS } from '../../base/slot.js';
 import type { FeedReader } from '../../store/feedReader.js';
-import type { ClusterView } from '../../topology/view.js';
-import type { ReplicationProgress } from './replicationProgress.js';
+import type { NodeContext } from './nodeContext.js';
 import type { Sender } from './sender.js';
 import { TicketOrder } from './ticketOrder.js';
 
-export interface FanOutDeps {
+export interface FanOutDeps extends Pick<NodeContext, 'clock' | 'view' | 'progress'> {
   /** Ordered by lane, then by arena. */
   readonly feeds: readonly FeedReader[];
   readonly arenas: number;
-  readonly view: ClusterView;
-  readonly progress: ReplicationProgress;
-  readonly clock: Clock;
   /** The sender of each peer and its row in `progress`, by node id. */
   readonly peers: ReadonlyMap<string, { readonly sender: Sender; readonly row: number }>;
   /** Also receives each local write, but no clear. Absent without remote clusters. */

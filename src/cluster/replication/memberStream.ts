@@ -44,7 +44,7 @@ export abstract class MemberStream {
   protected isStopped = false;
 
   constructor(deps: MemberStreamDeps, member: Member, options: MemberStreamOptions) {
-    const { clock, timers, random, credentials, hintStore, clocks, sendLocal } = deps;
+    const { clock, hintStore, clocks, sendLocal } = deps;
     this.#deps = deps;
     this.member = member;
     this.#ackTimeoutMs = options.ackTimeoutMs;
@@ -69,12 +69,10 @@ export abstract class MemberStream {
       requestRepair: (callback) => this.requestRepair(callback),
     });
     this.#link = options.makeLink({
+      ...deps,
       ...options.link,
       host: member.host,
       port: member.port,
-      credentials,
-      timers,
-      random,
       onUp: (send, run, maxFrameBytes) => this.onUp(send, run, maxFrameBytes),
       onDown: () => this.onDown(),
       onResponses: (responses) => {

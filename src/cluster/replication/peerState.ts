@@ -1,14 +1,13 @@
 /** The replication stream to a member of this cluster, and its row in `ReplicationProgress`. */
-import type { Logger } from '../../base/logger.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import type { Member } from '../../topology/topology.js';
 import type { ClusterView } from '../../topology/view.js';
 import { createWebSocketLink, type LinkFactory } from '../transport/peerLink.js';
 import type { ClockMonitor } from './clockMonitor.js';
 import { MemberStream, type MemberStreamDeps } from './memberStream.js';
+import type { NodeContext } from './nodeContext.js';
 import type { OutboxLimits } from './outbox.js';
 import type { ReplicationFailover } from './replicationFailover.js';
-import type { ReplicationProgress } from './replicationProgress.js';
 
 /** Starts anti-entropy repair in either direction. */
 export interface RepairTrigger {
@@ -18,10 +17,9 @@ export interface RepairTrigger {
   requestRepair(id: string, callback: (acked: boolean) => void): void;
 }
 
-export interface PeerStateDeps extends MemberStreamDeps {
-  readonly view: ClusterView;
-  readonly progress: ReplicationProgress;
-  readonly log: Logger;
+export interface PeerStateDeps
+  extends MemberStreamDeps,
+    Pick<NodeContext, 'log' | 'view' | 'progress'> {
   /** The lowest topology version in use by any thread of this node. */
   readonly topologyVersion: () => number;
   /** Defaults to WebSocket links. */
@@ -97,15 +95,15 @@ export class PeerState extends MemberStream {
     this.#lastUpMs = deps.clock.monotonicMs();
   }
 
-  protected onUp(
-    send: (frame: Uint8Array) => void,
-    run: string | undefined,
-    maxFrameBytes?: number,
-  ): void {
+  protected onUp(send: (frame: Uint8Array) => void, run?: string, maxFrameBytes?: number): void {
     const { progress, log, repairs, clocks } = this.#deps;
     const { id } = this.member;
     log.info({ peer: id }, 'connected to a peer');
-    this.#onPeerRunId(run);
+    if (run !== undefined && run !== progress.runIdOf(this.row)) {
+      // The peer restarted and may have lost the hints it had applied.
+      this.hintDispatcher.abandonBatch();
+      progress.setPeerRunId(this.row, run);
+    }
     this.sender.connect(send, maxFrameBytes);
     progress.setConnected(this.row, true);
     // Either side may have missed writes or lost its data.
@@ -113,14 +111,6 @@ export class PeerState extends MemberStream {
     clocks.poll(this.member);
     // Hints may be waiting for this peer.
     progress.wakeIfAsleep();
-  }
-
-  #onPeerRunId(run: string | undefined): void {
-    const { progress } = this.#deps;
-    if (run === undefined) return;
-    // The peer restarted and may have lost the hints it had applied.
-    if (run !== progress.runIdOf(this.row)) this.hintDispatcher.abandonBatch();
-    progress.setPeerRunId(this.row, run);
   }
 
   protected onDown(): void {

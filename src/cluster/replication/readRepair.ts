@@ -41,13 +41,8 @@ function needsRepair(replica: ReplicaVersion, newest: ReplicaVersion): boolean {
 export function resolveVersions<T extends ReplicaVersion>(replicas: readonly T[]): Resolution<T> {
   let newest: T | undefined;
   for (const replica of replicas) if (isNewer(replica, newest)) newest = replica;
-  const best = newest;
-  const isCleared = replicas.some(
-    ({ clearVersion = -1n }) => clearVersion >= (best?.version ?? 0n),
-  );
-  if (best === undefined || isCleared) return { newest: undefined, stale: [] };
-  return {
-    newest,
-    stale: replicas.filter((replica) => needsRepair(replica, best)).map(({ id }) => id),
-  };
+  const isCleared = ({ clearVersion = -1n }: T): boolean => clearVersion >= (newest?.version ?? 0n);
+  if (newest === undefined || replicas.some(isCleared)) return { newest: undefined, stale: [] };
+  const stale = replicas.filter((replica) => needsRepair(replica, newest));
+  return { newest, stale: stale.map(({ id }) => id) };
 }

@@ -8,13 +8,12 @@
  * - A node taking over a role asks whether writes are still on their way to it.
  */
 
-import type { ClusterView } from '../../topology/view.js';
 import type { ClockMonitor } from './clockMonitor.js';
 import { fenceOf } from './epochFence.js';
 import type { FanOut } from './fanOut.js';
 import type { HintBuffer } from './hints/hintBuffer.js';
 import type { HintDispatcher } from './hints/hintDispatcher.js';
-import type { ReplicationProgress } from './replicationProgress.js';
+import type { NodeContext } from './nodeContext.js';
 import type { FencePrefix, Sender } from './sender.js';
 
 /** The part of `PeerState` that failover uses. */
@@ -24,9 +23,7 @@ export interface FailoverPeer {
   readonly row: number;
 }
 
-export interface ReplicationFailoverDeps {
-  readonly view: ClusterView;
-  readonly progress: ReplicationProgress;
+export interface ReplicationFailoverDeps extends Pick<NodeContext, 'view' | 'progress'> {
   readonly hints: HintBuffer;
   readonly peers: ReadonlyMap<string, FailoverPeer>;
   readonly clocks: Pick<ClockMonitor, 'minFutureVersion'>;

@@ -80,10 +80,11 @@ export class ReplicationProgress {
   readonly replicaState: ReplicaState;
   /** Set while the replicator does not poll the feeds. */
   readonly sleepFlag: SleepFlag;
+  /** Notified when the progress changes. Read its value before checking progress. */
+  readonly changed: Futex;
   readonly #words: Int32Array<SharedArrayBuffer>;
   readonly #longs: BigUint64Array<SharedArrayBuffer>;
   readonly #rowWords: number;
-  readonly #changed: Futex;
   readonly #wake: Futex;
   /** This thread's cached row index, by node id. */
   readonly #rows = new Map<string, number>();
@@ -97,7 +98,7 @@ export class ReplicationProgress {
     this.#words = new Int32Array(buffer);
     this.#longs = new BigUint64Array(buffer);
     this.replicaState = new ReplicaState(this.#words.subarray(REPLICA_STATE, REPLICA_STATE_END));
-    this.#changed = new Futex(this.#words, CHANGE_COUNT);
+    this.changed = new Futex(this.#words, CHANGE_COUNT);
     this.#wake = new Futex(this.#words, WAKE_COUNT);
     this.sleepFlag = new SleepFlag(this.#words, SLEEP_FLAG);
     this.#rowWords = (this.#words.length - HEADER_BYTES / 4) / ROWS_MAX;
@@ -306,18 +307,8 @@ export class ReplicationProgress {
     Atomics.store(this.#words, at + GENERATION, generation);
     this.#writeId(row, id);
     Atomics.add(this.#words, ROW_SEQUENCE, 1);
-    this.#changed.notify();
+    this.changed.notify();
     return row;
-  }
-
-  /** Read this before checking progress, then pass it to `whenChanged`. */
-  get changeCount(): number {
-    return this.#changed.value;
-  }
-
-  /** Calls back once the progress has changed since `changeCount` was read. */
-  whenChanged(changeCount: number, callback: () => void): void {
-    this.#changed.waitAsync(changeCount, callback);
   }
 
   /** Wakes the replicator because a request is waiting for acknowledgements. */
@@ -354,7 +345,7 @@ export class ReplicationProgress {
 
   #notifyAck(): void {
     this.#hasBatchedChanges = this.#isBatching;
-    if (!this.#isBatching) this.#changed.notify();
+    if (!this.#isBatching) this.changed.notify();
   }
 
   /** Records that a peer has applied a feed up to `position`. */
@@ -405,7 +396,7 @@ export class ReplicationProgress {
     this.setRepairedGeneration(row, NO_GENERATION);
     Atomics.store(this.#longs, this.#longAt(row, REACHED_ROUND_AT), 0n);
     Atomics.store(this.#longs, this.#longAt(row, PEER_RUN_ID_AT), BigInt(`0x${runId}`));
-    this.#changed.notify();
+    this.changed.notify();
   }
 
   /** Whether a peer last reported that it is catching up. */
@@ -489,7 +480,7 @@ export class ReplicationProgress {
   /** Starts a new stream generation because writes for a peer were dropped. */
   markDropped(row: number): void {
     Atomics.add(this.#words, this.#at(row) + GENERATION, 1);
-    this.#changed.notify();
+    this.changed.notify();
   }
 
   /** A peer's stream generation, which counts the gaps in its stream. */
@@ -509,7 +500,7 @@ export class ReplicationProgress {
 
   setConnected(row: number, connected: boolean): void {
     Atomics.store(this.#words, this.#at(row) + CONNECTED, connected ? 1 : 0);
-    this.#changed.notify();
+    this.changed.notify();
   }
 }
 

@@ -262,12 +262,12 @@ describe('an idle replicator', () => {
   test('only pumps when a pending write wakes it, and notifies waiting threads once', () => {
     const { timers, replicator, progress, rig, sent } = openIdle();
     const housekeeping = vi.spyOn(replicator.repairs, 'tick');
-    const { changeCount } = progress;
+    const changeCount = progress.changed.value;
     rig.set('key', 'v');
     progress.wakeReplicator();
     timers.runUntilIdle();
     expect(sent).toHaveLength(2);
-    expect(progress.changeCount - changeCount).toBe(1);
+    expect(progress.changed.value - changeCount).toBe(1);
     expect(housekeeping).not.toHaveBeenCalled();
   });
 

@@ -7,17 +7,12 @@
  * the cluster or declared dead, and after its disk has made it read-only, until it has repaired
  * from every live member. Meanwhile the next owner is the master, unless all are catching up.
  */
-import type { Clock } from '../../../base/clock.js';
 import { membersOf } from '../../../topology/topology.js';
-import type { ClusterView } from '../../../topology/view.js';
+import type { NodeContext } from '../../replication/nodeContext.js';
 import { MAX_PAUSE_MS, type ReplicaState } from '../../replication/replicaState.js';
-import type { ReplicationProgress } from '../../replication/replicationProgress.js';
 import { DISCOVERY_MS } from './recoveryGate.js';
 
-export interface CatchUpGateDeps {
-  readonly view: ClusterView;
-  readonly progress: ReplicationProgress;
-  readonly clock: Clock;
+export interface CatchUpGateDeps extends Pick<NodeContext, 'clock' | 'view' | 'progress'> {
   /** Whether the store currently rejects writes, in which case repair could apply nothing. */
   readonly isReadOnly: () => boolean;
   /** Whether the disk had no space for the latest topology. */
@@ -97,12 +92,11 @@ export class CatchUpGate {
 
   #evaluate(nowMs: number): void {
     const { view } = this.#deps;
-    const others = membersOf(view.topology).filter(({ id }) => id !== view.self);
-    const hasLivePeer = others.some(({ id }) => view.isAlive(id));
-    if (hasLivePeer || nowMs - this.#startMs > STARTUP_MS) this.#state.markStarted();
+    if (view.livePeerIds.length > 0 || nowMs - this.#startMs > STARTUP_MS)
+      this.#state.markStarted();
     const isDiscovering = nowMs - this.#sinceMs < DISCOVERY_MS;
     const isRequired = (id: string): boolean => isDiscovering || view.isAlive(id);
-    if (others.every(({ id }) => this.#repairedFrom.has(id) || !isRequired(id)))
+    if (view.peerIds.every((id) => this.#repairedFrom.has(id) || !isRequired(id)))
       this.#state.setCatchingUp(false);
   }
 }

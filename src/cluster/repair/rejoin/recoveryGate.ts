@@ -12,14 +12,11 @@
  *
  * The first line applies for the rest of a run once it has applied at all.
  */
-import type { Clock } from '../../../base/clock.js';
 import { messageOf } from '../../../base/errors.js';
-import type { Logger } from '../../../base/logger.js';
 import { INITIAL_VERSION } from '../../../topology/bootstrap.js';
 import { ownershipKey } from '../../../topology/change.js';
-import { memberOf, membersOf, type Topology } from '../../../topology/topology.js';
-import type { ClusterView } from '../../../topology/view.js';
-import type { ReplicationProgress } from '../../replication/replicationProgress.js';
+import { memberOf, type Topology } from '../../../topology/topology.js';
+import type { NodeContext } from '../../replication/nodeContext.js';
 import { RecoveryQuorum } from './recoveryQuorum.js';
 
 /** Persists across restarts that the node may be missing acknowledged writes. */
@@ -30,11 +27,7 @@ export interface ShutdownMarker {
   save(unclean: boolean): void;
 }
 
-export interface RecoveryGateDeps {
-  readonly view: ClusterView;
-  readonly progress: ReplicationProgress;
-  readonly clock: Clock;
-  readonly log: Logger;
+export interface RecoveryGateDeps extends Pick<NodeContext, 'clock' | 'log' | 'view' | 'progress'> {
   /** Schedules a repair from every peer. */
   readonly repairAll: () => void;
   /** Absent without a data directory. */
@@ -165,7 +158,8 @@ export class RecoveryGate {
     const { topology } = view;
     if (topology === undefined) return;
     if (this.#mayMissMigrated) this.#trackMigration(topology);
-    if (!progress.replicaState.mayHaveLostWrites || !this.#isMember(topology)) return;
+    const isMember = view.memberOf(view.self)?.instanceId === view.instanceId;
+    if (!progress.replicaState.mayHaveLostWrites || !isMember) return;
     const hasBootstrapped = topology.version === INITIAL_VERSION && !this.#wasUnclean;
     if (!hasBootstrapped && !this.#hasRecovered(topology)) return;
     progress.replicaState.setLostWrites(false);
@@ -173,22 +167,12 @@ export class RecoveryGate {
     log.info({ topologyVersion: topology.version }, 'recovery complete; serving quorum reads');
   }
 
-  #isMember(configuration: Topology): boolean {
-    const { self, instanceId } = this.#deps.view;
-    return membersOf(configuration).some(
-      (member) => member.id === self && member.instanceId === instanceId,
-    );
-  }
-
   #hasRecovered({ target }: Topology): boolean {
     const { view, clock } = this.#deps;
     const isDiscoveryOver = clock.monotonicMs() - this.#startMs > DISCOVERY_MS;
     const isGone = (id: string): boolean =>
       isDiscoveryOver && memberOf(target, id) === undefined && !view.isAlive(id);
-    return this.#quorum.isComplete(view.self, this.#groups(), isGone);
-  }
-
-  *#groups(): Iterable<readonly string[]> {
-    for (const owners of this.#deps.view.distinctHolders()) yield owners.map(({ id }) => id);
+    const groups = view.distinctHolders().map((owners) => owners.map(({ id }) => id));
+    return this.#quorum.isComplete(view.self, groups, isGone);
   }
 }

@@ -16,6 +16,7 @@
  * Limitation: an owner that stays down blocks recovery until it returns or is replaced or removed.
  * That makes two failed owners, which is beyond the guarantee.
  */
+import type { OwnerGroups } from '../../replication/consistencyLevel.js';
 
 /** The peers that a node has repaired from since it lost its data. */
 export class RecoveryQuorum {
@@ -32,25 +33,13 @@ export class RecoveryQuorum {
    * Whether every quorum-acknowledged write has been recovered, for each owner group that includes
    * `self`. `isGone` identifies owners that are not expected to return.
    */
-  isComplete(
-    self: string,
-    groups: Iterable<readonly string[]>,
-    isGone: (id: string) => boolean,
-  ): boolean {
-    for (const group of groups) {
-      if (group.includes(self) && !this.#isGroupRecovered(self, group, isGone)) return false;
-    }
-    return true;
-  }
-
-  #isGroupRecovered(
-    self: string,
-    group: readonly string[],
-    isGone: (id: string) => boolean,
-  ): boolean {
-    const majority = Math.floor(group.length / 2) + 1;
-    const healthy = group.filter((id) => this.#healthy.has(id)).length;
-    if (healthy > group.length - majority) return true;
-    return group.every((id) => id === self || this.#repairedFrom.has(id) || isGone(id));
+  isComplete(self: string, groups: OwnerGroups, isGone: (id: string) => boolean): boolean {
+    return groups.every((group) => {
+      if (!group.includes(self)) return true;
+      const majority = Math.floor(group.length / 2) + 1;
+      const healthy = group.filter((id) => this.#healthy.has(id)).length;
+      if (healthy > group.length - majority) return true;
+      return group.every((id) => id === self || this.#repairedFrom.has(id) || isGone(id));
+    });
   }
 }

@@ -8,13 +8,8 @@
  * the tie. Replaying the data log then gives the same result, and the primary's later writes are
  * newer still.
  */
-import type { Timers } from '../../../base/timers.js';
-import {
-  entriesOf,
-  type SendRequest,
-  scanPages,
-  type VersionedKey,
-} from '../../../pipeline/scan.js';
+import { entriesOf, scanPages, type VersionedKey } from '../../../pipeline/scan.js';
+import type { NodeContext } from '../../replication/nodeContext.js';
 import {
   decodeReplicaResponse,
   isMerged,
@@ -23,16 +18,12 @@ import {
   type ReplicaResponse,
 } from '../../replication/replicaRequests.js';
 import type { RollbackRequest } from '../operations.js';
+import type { RepairClient } from '../repairClient.js';
 import { mapConcurrently } from '../streaming.js';
 
-export interface RollbackDeps {
-  readonly timers: Timers;
-  /** Unix milliseconds. */
-  readonly nowMs: () => number;
-  readonly sendLocal: SendRequest;
-  readonly sendRemote: (id: string) => SendRequest;
-  /** Whether a peer may have lost acknowledged writes. */
-  readonly isRecovering: (id: string) => boolean;
+export interface RollbackDeps extends Pick<NodeContext, 'clock' | 'timers' | 'sendLocal'> {
+  readonly client: Pick<RepairClient, 'sendToPeer'>;
+  readonly progress: Pick<NodeContext['progress'], 'isPeerRecovering'>;
 }
 
 /** The result for one key; undefined if a request failed. */
@@ -78,11 +69,8 @@ function rollBackKey(
   anyReplicaHas(deps, successors, entry, (exists) => {
     if (exists !== false) callback(exists && 'kept');
     // This node and a successor that has since lost its data may have formed the write quorum.
-    else if (successors.some(deps.isRecovering)) callback('kept');
-    else
-      deps.sendRemote(primary)(peekRequest(entry.key, true), (response) =>
-        overwrite(deps, entry, response && decodeReplicaResponse(primary, response), callback),
-      );
+    else if (successors.some((id) => deps.progress.isPeerRecovering(id))) callback('kept');
+    else overwrite(deps, primary, entry, callback);
   });
 }
 
@@ -97,7 +85,7 @@ function anyReplicaHas(
     callback(false);
     return;
   }
-  deps.sendRemote(id)(peekRequest(entry.key, false), (response) => {
+  deps.client.sendToPeer(id, peekRequest(entry.key, false), (response) => {
     const replica = response && decodeReplicaResponse(id, response);
     if (replica === undefined) callback(undefined);
     else if ((replica.version ?? 0n) >= entry.version) callback(true);
@@ -106,17 +94,16 @@ function anyReplicaHas(
 }
 
 function overwrite(
-  { sendLocal, nowMs }: RollbackDeps,
+  { client, sendLocal, clock }: RollbackDeps,
+  primary: string,
   { key, version }: VersionedKey,
-  replica: ReplicaResponse | undefined,
   callback: (outcome: Outcome) => void,
 ): void {
-  if (replica === undefined) {
-    callback(undefined);
-    return;
-  }
-  sendLocal(mergeRequest(key, superseding(replica, version), nowMs()), (merged) => {
-    callback(isMerged(merged) ? 'rolledBack' : undefined);
+  client.sendToPeer(primary, peekRequest(key, true), (response) => {
+    const replica = response && decodeReplicaResponse(primary, response);
+    const request = replica && mergeRequest(key, superseding(replica, version), clock.nowMs());
+    if (request === undefined) callback(undefined);
+    else sendLocal(request, (merged) => callback(isMerged(merged) ? 'rolledBack' : undefined));
   });
 }
 

@@ -15,17 +15,12 @@
  *
  * A single-node cluster cannot miss deletions.
  */
-import type { Clock } from '../../../base/clock.js';
 import { messageOf } from '../../../base/errors.js';
-import type { Logger } from '../../../base/logger.js';
-import type { Timers } from '../../../base/timers.js';
 import { versionTimeMs } from '../../../base/versionTime.js';
-import type { ResponseCallback } from '../../../pipeline/localClient.js';
-import { entriesOf, type ScanEntry, type SendRequest, scanPages } from '../../../pipeline/scan.js';
+import { entriesOf, type ScanEntry, scanPages } from '../../../pipeline/scan.js';
 import { STATUS } from '../../../protocol/status.js';
 import { LEVEL_ALL } from '../../../protocol/wire.js';
-import { membersOf } from '../../../topology/topology.js';
-import type { ClusterView } from '../../../topology/view.js';
+import type { NodeContext } from '../../replication/nodeContext.js';
 import {
   decodeReplicaResponse,
   purgeRequest,
@@ -33,6 +28,7 @@ import {
 } from '../../replication/replicaRequests.js';
 import type { ReplicaState } from '../../replication/replicaState.js';
 import { TOMBSTONE_GRACE_MS } from '../../replication/replicatedWrite.js';
+import type { RepairClient } from '../repairClient.js';
 import { mapConcurrently } from '../streaming.js';
 
 /** When a node was last in contact with its cluster, in Unix milliseconds. */
@@ -51,26 +47,14 @@ export interface LastContactStore {
   readonly save: (contact: LastContact) => void;
 }
 
-export interface StaleReplicaCheckDeps {
-  readonly view: ClusterView;
+export interface StaleReplicaCheckDeps
+  extends Pick<NodeContext, 'clock' | 'timers' | 'log' | 'view' | 'sendLocal'> {
   readonly replicaState: ReplicaState;
-  readonly clock: Clock;
-  readonly timers: Timers;
-  readonly log: Logger;
   /** Whether the node started empty, in which case it holds no deleted keys. */
   readonly isEmpty: boolean;
   /** Absent without a data directory, where a restarted node has no old keys anyway. */
   readonly lastContact?: LastContactStore | undefined;
-  readonly isConnected: (id: string) => boolean;
-  /** Fetches a peer's deletion horizon. Calls back exactly once, asynchronously. */
-  readonly requestDeletionHorizon: (
-    id: string,
-    callback: (deletionHorizonMs: number | undefined) => void,
-  ) => void;
-  /** Sends a request to the local store. */
-  readonly sendLocal: SendRequest;
-  /** Sends a request to a peer's store. */
-  readonly sendToPeer: (id: string, request: Uint8Array, callback: ResponseCallback) => void;
+  readonly client: Pick<RepairClient, 'isConnected' | 'requestDeletionHorizon' | 'sendToPeer'>;
 }
 
 const SAVE_INTERVAL_MS = 600_000;
@@ -147,7 +131,7 @@ export class StaleReplicaCheck {
   /** Also records contact when the first peer joins, because `tick` does not run on a lone node. */
   #onTopologyChange(): void {
     const wasAlone = this.#alone;
-    this.#alone = this.#deps.view.selfIndex >= 0 && this.#others().length === 0;
+    this.#alone = this.#deps.view.selfIndex >= 0 && this.#deps.view.peerIds.length === 0;
     if ((wasAlone || this.#alone) && !this.#stopped) this.#recordContact();
   }
 
@@ -156,20 +140,15 @@ export class StaleReplicaCheck {
     return this.#deps.clock.nowMs() - this.#contactMs > TOMBSTONE_GRACE_MS;
   }
 
-  #others(): string[] {
-    const { view } = this.#deps;
-    return membersOf(view.topology).flatMap(({ id }) => (id === view.self ? [] : [id]));
-  }
-
   /** Whether `count` peers and this node form a majority. */
   #isMajority(count: number): boolean {
-    return 2 * (count + 1) > this.#others().length + 1;
+    return 2 * (count + 1) > this.#deps.view.peerIds.length + 1;
   }
 
   #isInContact(): boolean {
-    const { view, isConnected } = this.#deps;
-    const others = this.#others();
-    const reached = others.filter(isConnected).length;
+    const { view, client } = this.#deps;
+    const others = view.peerIds;
+    const reached = others.filter((id) => client.isConnected(id)).length;
     // Half is enough, so that the survivor of a two-node cluster stays in contact.
     return view.selfIndex >= 0 && 2 * (reached + 1) >= others.length + 1;
   }
@@ -197,8 +176,9 @@ export class StaleReplicaCheck {
   /** Finds the peers that know of deletions made while this node was out of contact. */
   #queryPeers(): void {
     this.#busy = true;
-    const others = this.#others();
-    mapConcurrently(others, this.#deps.requestDeletionHorizon, (times) => {
+    const { view, client } = this.#deps;
+    const others = view.peerIds;
+    mapConcurrently(others, client.requestDeletionHorizon.bind(client), (times) => {
       const responded = times.filter((time) => time !== undefined).length;
       const later = others.filter((_, n) => (times[n] ?? 0) - this.#contactMs > TOMBSTONE_GRACE_MS);
       if (this.#stopped || !this.#isMajority(responded)) this.#finish(false);
@@ -258,7 +238,7 @@ export class StaleReplicaCheck {
     others: ReadonlySet<string>,
     callback: (outcome: KeyOutcome) => void,
   ): void {
-    const { view, sendToPeer } = this.#deps;
+    const { view, client } = this.#deps;
     // Ask only established owners: a migration target may not have the key yet.
     const [owners = []] = view.groupsOf(key);
     const targets = owners.map(({ id }) => id).filter((id) => others.has(id));
@@ -269,7 +249,7 @@ export class StaleReplicaCheck {
     const { version: topologyVersion = 0 } = view.topology ?? {};
     const request = quorumPeekRequest(key, LEVEL_ALL, topologyVersion, false);
     const checkOwner = (id: string, responded: (has: boolean | undefined) => void): void =>
-      sendToPeer(id, request, (response) => {
+      client.sendToPeer(id, request, (response) => {
         const replica = response && decodeReplicaResponse(id, response);
         responded(replica && replica.version !== undefined);
       });

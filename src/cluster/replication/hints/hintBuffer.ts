@@ -144,7 +144,7 @@ export class HintBuffer {
     this.#queues.set(id, queue);
     const existing = queue.get(hint.key);
     if (existing !== undefined && existing.version >= hint.version) return false;
-    this.#remove(id, queue, hint.key);
+    if (existing !== undefined) this.#remove(id, existing);
     queue.set(hint.key, hint);
     this.#count++;
     this.#bytes += hint.record.length;
@@ -153,10 +153,14 @@ export class HintBuffer {
     return queue.get(hint.key) === hint;
   }
 
-  #remove(id: string, queue: HintQueue, key: string): void {
-    const existing = queue.get(key);
-    if (existing === undefined) return;
-    queue.delete(key);
+  /** Removes a hint, and journals that. */
+  #discard(id: string, hint: StoredHint): void {
+    this.#journal?.remove(id, hint);
+    this.#remove(id, hint);
+  }
+
+  #remove(id: string, existing: StoredHint): void {
+    this.#queues.get(id)?.delete(existing.key);
     this.#count--;
     this.#bytes -= existing.record.length;
     this.#entryBytes -= entryBytesOf(id, existing);
@@ -168,22 +172,20 @@ export class HintBuffer {
     for (;;) {
       const first = this.#findOldest();
       if (first === undefined) return;
-      const { id, queue, oldest } = first;
+      const { id, oldest } = first;
       const fits = this.#entryBytes + this.#count * HINT_OVERHEAD_BYTES <= memoryBytes;
       if (fits && this.#bytes <= bytes && nowMs - oldest.sinceMs < ageMs) return;
-      this.#journal?.remove(id, oldest);
-      this.#remove(id, queue, oldest.key);
+      this.#discard(id, oldest);
       this.#needsRepair.add(id);
     }
   }
 
   /** The oldest hint over all nodes. */
-  #findOldest(): { id: string; queue: HintQueue; oldest: StoredHint } | undefined {
-    let first: { id: string; queue: HintQueue; oldest: StoredHint } | undefined;
-    for (const [id, queue] of this.#queues) {
-      const { oldest } = queue;
+  #findOldest(): { id: string; oldest: StoredHint } | undefined {
+    let first: { id: string; oldest: StoredHint } | undefined;
+    for (const [id, { oldest }] of this.#queues) {
       if (oldest === undefined || (first && first.oldest.sinceMs <= oldest.sinceMs)) continue;
-      first = { id, queue, oldest };
+      first = { id, oldest };
     }
     return first;
   }
@@ -211,20 +213,14 @@ export class HintBuffer {
     if (queue === undefined) return;
     for (const { key, version } of hints) {
       const existing = queue.get(key);
-      if (existing?.version !== version) continue;
-      this.#journal?.remove(id, existing);
-      this.#remove(id, queue, key);
+      if (existing?.version === version) this.#discard(id, existing);
     }
     if (queue.size === 0) this.#queues.delete(id);
   }
 
   /** Removes all hints for a node, and its repair flag. */
   discardFor(id: string): void {
-    const queue = this.#queues.get(id) ?? new HintQueue();
-    for (const [key, existing] of [...queue]) {
-      this.#journal?.remove(id, existing);
-      this.#remove(id, queue, key);
-    }
+    for (const hint of this.#queues.get(id)?.values() ?? []) this.#discard(id, hint);
     this.#queues.delete(id);
     this.#needsRepair.delete(id);
   }

@@ -9,7 +9,7 @@
  */
 import { join } from 'node:path';
 import type { Clock } from '../../../base/clock.js';
-import type { Random } from '../../../base/random.js';
+import type { Runtime } from '../../../base/runtime.js';
 import { TEMP_SUFFIX } from '../../../persistence/disk/atomicFile.js';
 import {
   type Device,
@@ -69,12 +69,13 @@ export function readHints(device: Device, folder: string, clock: Clock): LoadedH
   return { hints: [...live.values()], corruptBytes: file.length - offset };
 }
 
-export interface HintFileDeps {
-  /** The file is encrypted if the device has keys. */
+/** Location of the hint file, which is encrypted if the device has keys. */
+export interface HintLocation {
   readonly device: Device;
   readonly folder: string;
-  readonly clock: Clock;
-  readonly random: Random;
+}
+
+export interface HintFileDeps extends HintLocation, Pick<Runtime, 'clock' | 'random'> {
   /** Called once on an I/O error. Nothing is written afterwards. */
   readonly onError: (error: unknown) => void;
 }

@@ -11,29 +11,19 @@ import type { Clock } from '../../../base/clock.js';
 import { keyOfClear } from '../../../base/databases.js';
 import { messageOf } from '../../../base/errors.js';
 import type { Logger } from '../../../base/logger.js';
-import type { Random } from '../../../base/random.js';
-import type { Device } from '../../../persistence/disk/device.js';
 import { RequestReader } from '../../../protocol/requestReader.js';
 import { FLAG_VERSION, OP_CLEAR } from '../../../protocol/wire.js';
+import type { NodeContext } from '../nodeContext.js';
 import { HintBuffer, type HintLimits } from './hintBuffer.js';
-import { HintFile, readHints } from './hintFile.js';
-
-/** Location of the hint file, which is encrypted if the device has keys. */
-export interface HintLocation {
-  readonly device: Device;
-  readonly folder: string;
-}
+import { HintFile, type HintLocation, readHints } from './hintFile.js';
 
 /** Size and age limits for hints, over all peers. */
 export const HINT_LIMITS = { bytes: 64 * 1024 * 1024, ageMs: 3 * 3600 * 1000 };
 
-export interface HintStoreDeps {
+export interface HintStoreDeps extends Pick<NodeContext, 'clock' | 'random' | 'log'> {
   readonly limits: HintLimits;
   /** Undefined keeps hints in memory only. */
   readonly location: HintLocation | undefined;
-  readonly clock: Clock;
-  readonly random: Random;
-  readonly log: Logger;
 }
 
 export class HintStore {

@@ -69,20 +69,22 @@ class Pair {
       log: SILENT,
       delayMs,
       lane: this.a.lane,
-      requestLocal: requesterFor(this.a),
-      request: (_, request, callback) => {
-        this.onRequest();
-        // With primaries, owners accept only epoch-fenced writes.
-        const isMerge = request[REQUEST_OPCODE_AT] === OP.MERGE;
-        const isRefused = isMerge && (this.view.hasPrimaries || this.refusesMerges);
-        if (this.reachable && !isRefused) requestOwner(request, callback);
-        else systemTimers.soon(() => callback(undefined));
-      },
+      sendLocal: requesterFor(this.a),
       sendLocalBatch: batchSenderFor(this.a),
-      sendBatch: (_, batch) => {
-        this.onRequest();
-        if (this.reachable) batchSenderFor(this.b)(batch);
-        else systemTimers.soon(() => batch.done(false));
+      client: {
+        sendToPeer: (_, request, callback) => {
+          this.onRequest();
+          // With primaries, owners accept only epoch-fenced writes.
+          const isMerge = request[REQUEST_OPCODE_AT] === OP.MERGE;
+          const isRefused = isMerge && (this.view.hasPrimaries || this.refusesMerges);
+          if (this.reachable && !isRefused) requestOwner(request, callback);
+          else systemTimers.soon(() => callback(undefined));
+        },
+        sendBatchToPeer: (_, batch) => {
+          this.onRequest();
+          if (this.reachable) batchSenderFor(this.b)(batch);
+          else systemTimers.soon(() => batch.done(false));
+        },
       },
       replicate: (_, change) => expect(this.b.send(change)).toHaveLength(1),
     });

@@ -29,14 +29,13 @@ function start(
     handover: { hasWritesOf: () => false },
     minThreadVersion: () => known(view.topology?.version ?? 0),
     isMember: () => true,
-    onFailover: () => {},
     mustStayDemoted: () => false,
     stream: ({ source, done }) => {
       streamed.push(source);
       done({ complete: true, cursor: 0n });
     },
     rollBack: (order) => void rollbacks.push(order),
-    onEvent: () => undefined,
+    log: { debug() {}, info() {}, warn() {}, error() {} },
     mayBeMissingWritesFrom: () => false,
     ...more,
   });

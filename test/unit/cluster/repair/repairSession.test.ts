@@ -276,7 +276,7 @@ describe('streaming', () => {
   ): Promise<StreamResult> {
     const deps = {
       timers: systemTimers,
-      nowMs: () => a.rig.nowMs,
+      clock: a.clock,
       requestClearVersions: b.requestClearVersions,
       sendRemote: b.sendFromPeer,
       sendRemoteBatch: b.sendBatchFromPeer,

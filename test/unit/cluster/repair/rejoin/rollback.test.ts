@@ -2,19 +2,22 @@
 import { expect, test } from 'vitest';
 import { systemTimers } from '../../../../../src/base/timers.js';
 import type { RollbackResult } from '../../../../../src/cluster/repair/operations.js';
-import { rollBackDivergentWrites } from '../../../../../src/cluster/repair/rejoin/rollback.js';
+import {
+  type RollbackDeps,
+  rollBackDivergentWrites,
+} from '../../../../../src/cluster/repair/rejoin/rollback.js';
 import { FIRST_VERSION, TestReplica } from '../../../../support/testReplica.js';
 
 /** The former primary `a`, the new primary `b`, and the replica `c`. */
 function threeNodes(recovering = '') {
   const [a, b, c] = [new TestReplica(), new TestReplica(), new TestReplica()];
   const rollBack = (): Promise<RollbackResult> => {
-    const deps = {
+    const deps: RollbackDeps = {
       timers: systemTimers,
-      nowMs: () => a.rig.nowMs,
+      clock: a.clock,
       sendLocal: a.send,
-      isRecovering: (id: string) => id === recovering,
-      sendRemote: (id: string) => (id === 'b' ? b : c).sendFromPeer,
+      progress: { isPeerRecovering: (id) => id === recovering },
+      client: { sendToPeer: (id, ...call) => (id === 'b' ? b : c).sendFromPeer(...call) },
     };
     const request = { successorsOf: () => ['b', 'c'], shouldContinue: () => true };
     return new Promise((done) => rollBackDivergentWrites(deps, { ...request, done }));

@@ -96,11 +96,13 @@ class Fixture {
       clock: { nowMs: () => this.nowMs, monotonicMs: () => this.#seconds * 1000 },
       log: { info: () => {}, warn: () => {}, error: () => {}, debug: () => {} },
       lastContact: storage === 'kept' ? store : undefined,
-      isConnected: (id) => this.connected.has(id),
-      requestDeletionHorizon: (id, callback) =>
-        systemTimers.soon(() => callback(this.horizons.get(id))),
-      sendToPeer: (id, request, callback) =>
-        senderFor(this.rigs[id as 'b' | 'c'])(request, callback),
+      client: {
+        isConnected: (id) => this.connected.has(id),
+        requestDeletionHorizon: (id, callback) =>
+          systemTimers.soon(() => callback(this.horizons.get(id))),
+        sendToPeer: (id, request, callback) =>
+          senderFor(this.rigs[id as 'b' | 'c'])(request, callback),
+      },
     });
   }
 
