@@ -25,7 +25,8 @@ export class RawClient {
     const options = { token, timeoutMs, connectTimeoutMs: timeoutMs, name: 'orlop-cli' };
     this.#timeoutMs = timeoutMs;
     this.#level = level;
-    this.#router = new Router([address.url], resolveOptions(options, address.token), {
+    this.#router = new Router([address.url], {
+      ...resolveOptions(options, address.token),
       ...systemRuntime,
       openSocket: nodeSockets(tls),
     });

@@ -8,12 +8,11 @@ import { Fifo } from './fifo.js';
 
 /** The requests of a multi-key call, and the accumulator of its result. */
 export interface Batch<T> {
-  /** The number of requests; at least one. */
-  readonly count: number;
+  /** The key of each request; at least one. */
+  readonly keys: readonly Key[];
   readonly opcode: number;
   /** Whether the batch is read-only. */
   readonly readOnly: boolean;
-  keyAt(index: number): Key;
   /** The request at `index`. It is consumed before the next call, so the object may be reused. */
   request(index: number): Request;
   /** Builds all requests of a batch of writes now; `request` then returns these objects. */
@@ -55,7 +54,7 @@ export class BatchCall<T> implements Call {
     reject: (error: unknown) => void,
   ) {
     this.#batch = batch;
-    this.#unanswered = batch.count;
+    this.#unanswered = batch.keys.length;
     this.deadlineMs = deadlineMs;
     this.timeoutMs = timeoutMs;
     this.policy = policy;
@@ -68,9 +67,6 @@ export class BatchCall<T> implements Call {
     return this.#batch;
   }
 
-  /** Copies nothing: the arguments of a batch must not change until its promise settles. */
-  copyArguments(): void {}
-
   requests(): readonly Request[] {
     return this.#batch?.buildAll?.() ?? [];
   }
@@ -78,17 +74,18 @@ export class BatchCall<T> implements Call {
   writeTo(outlet: RequestSink): boolean {
     const batch = this.#batch;
     if (batch === undefined) return true;
-    for (let n = 0; n < BATCH_SLICE && this.#index() < batch.count && outlet.hasCapacity(); n++) {
+    const count = batch.keys.length;
+    for (let n = 0; n < BATCH_SLICE && this.#index() < count && outlet.hasCapacity(); n++) {
       const request = batch.request(this.#index());
       request.level = this.policy.level;
       outlet.put(this, this.#index(), request);
       if (this.#retries.shift() === undefined) this.#next++;
       this.sent = true;
     }
-    return this.#index() === batch.count;
+    return this.#index() === count;
   }
 
-  /** The next index to send, or `count` if there is none. */
+  /** The next index to send, or the number of keys if there is none. */
   #index(): number {
     return this.#retries.peek() ?? this.#next;
   }

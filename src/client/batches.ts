@@ -17,9 +17,10 @@ import { mayBeTagged, type Tags } from './tags.js';
 const TAGGED_SLICE = 1000;
 
 type Entry = readonly [Key, unknown];
+type RequestOf = (key: Key, index: number) => Request;
 
-/** Validates all items before anything is sent. The error names the offending index. */
-function validateAll<T>(items: Iterable<T>, check: (item: T) => T): T[] {
+/** Validates all items before anything is sent, and returns their keys. Errors name the index. */
+function validateAll<T>(items: Iterable<T>, check: (item: T) => Key): Key[] {
   return toArray(items).map((item, index) => {
     try {
       return check(item);
@@ -31,10 +32,9 @@ function validateAll<T>(items: Iterable<T>, check: (item: T) => T): T[] {
 
 /** Reads many keys; the result is in key order. */
 export class GetBatch implements Batch<unknown[] | Promise<unknown[]>> {
-  readonly count: number;
+  readonly keys: readonly Key[];
   readonly opcode = OP_GET;
   readonly readOnly = true;
-  readonly #keys: readonly Key[];
   readonly #options: object | undefined;
   readonly #codec: Codec;
   readonly #values: unknown[];
@@ -45,18 +45,13 @@ export class GetBatch implements Batch<unknown[] | Promise<unknown[]>> {
   constructor(keys: Iterable<Key>, options: object | undefined, codec: Codec, tags: Tags) {
     this.#tags = tags;
     this.#codec = codec;
-    this.#keys = validateAll(keys, checkKey);
+    this.keys = validateAll(keys, checkKey);
     this.#options = options;
-    this.count = this.#keys.length;
-    this.#values = new Array<unknown>(this.count).fill(undefined);
-  }
-
-  keyAt(index: number): Key {
-    return this.#keys[index] as Key;
+    this.#values = new Array<unknown>(this.keys.length).fill(undefined);
   }
 
   request(index: number): Request {
-    return getRequest(this.#keys[index] as Key, false, this.#options);
+    return getRequest(this.keys[index] as Key, false, this.#options);
   }
 
   accept(index: number, response: ResponseReader): void {
@@ -70,7 +65,8 @@ export class GetBatch implements Batch<unknown[] | Promise<unknown[]>> {
 
   async #readTagged(): Promise<unknown[]> {
     const read = async (index: number): Promise<void> => {
-      this.#values[index] = await this.#tags.get(this.keyAt(index), this.#codec, this.#options);
+      const key = this.keys[index] as Key;
+      this.#values[index] = await this.#tags.get(key, this.#codec, this.#options);
     };
     for (let at = 0; at < this.#refused.length; at += TAGGED_SLICE)
       await Promise.all(this.#refused.slice(at, at + TAGGED_SLICE).map(read));
@@ -79,39 +75,26 @@ export class GetBatch implements Batch<unknown[] | Promise<unknown[]>> {
 }
 
 /** Writes many keys; the result is the number of writes applied. */
-class WriteBatch<T> implements Batch<number> {
-  readonly count: number;
+class WriteBatch implements Batch<number> {
+  readonly keys: readonly Key[];
   readonly opcode: number;
   readonly readOnly = false;
-  readonly #items: readonly T[];
-  readonly #keyOf: (item: T) => Key;
-  readonly #requestOf: (item: T) => Request;
+  readonly #requestOf: RequestOf;
   #built: Request[] | undefined;
   #applied = 0;
 
-  constructor(
-    opcode: number,
-    items: readonly T[],
-    keyOf: (item: T) => Key,
-    requestOf: (item: T) => Request,
-  ) {
+  constructor(opcode: number, keys: readonly Key[], requestOf: RequestOf) {
     this.opcode = opcode;
-    this.count = items.length;
-    this.#items = items;
-    this.#keyOf = keyOf;
+    this.keys = keys;
     this.#requestOf = requestOf;
   }
 
-  keyAt(index: number): Key {
-    return this.#keyOf(this.#items[index] as T);
-  }
-
   request(index: number): Request {
-    return this.#built?.[index] ?? this.#requestOf(this.#items[index] as T);
+    return this.#built?.[index] ?? this.#requestOf(this.keys[index] as Key, index);
   }
 
   buildAll(): readonly Request[] {
-    this.#built = this.#items.map(this.#requestOf);
+    this.#built = this.keys.map(this.#requestOf);
     return this.#built;
   }
 
@@ -130,17 +113,18 @@ export function setBatch(
   options: SetOptions | undefined,
   codec: Codec,
 ): Batch<number> {
-  const list = validateAll(entries, ([key, value]): Entry => {
-    const entry = [checkKey(key), codec.encode(value)] as const;
-    checkValue(entry[1]);
-    return entry;
+  const values: unknown[] = [];
+  const keys = validateAll(entries, ([key, value]) => {
+    checkKey(key);
+    const encoded = codec.encode(value);
+    checkValue(encoded);
+    values.push(encoded);
+    return key;
   });
-  const requestOf = ([key, value]: Entry): Request => setRequest(key, value, options, false);
-  return new WriteBatch(OP_SET, list, ([key]) => key, requestOf);
+  return new WriteBatch(OP_SET, keys, (key, index) => setRequest(key, values[index], options));
 }
 
 /** Deletes many keys. */
 export function delBatch(keys: Iterable<Key>, options?: DelOptions): Batch<number> {
-  const requestOf = (key: Key): Request => delRequest(key, options, false);
-  return new WriteBatch(OP_DELETE, validateAll(keys, checkKey), (key) => key, requestOf);
+  return new WriteBatch(OP_DELETE, validateAll(keys, checkKey), (key) => delRequest(key, options));
 }

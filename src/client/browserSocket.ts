@@ -1,7 +1,7 @@
 /** Adapts the standard (WHATWG) `WebSocket` to the client's `Socket` interface. */
 import { InvalidArgumentError } from '../protocol/errors.js';
 import { CLOSE_NORMAL, SUBPROTOCOL } from '../protocol/wire.js';
-import type { Socket, SocketEvents, SocketFactory } from './socket.js';
+import type { Socket, SocketFactory } from './socket.js';
 
 /** `WebSocket.OPEN`. */
 const OPEN = 1;
@@ -20,13 +20,11 @@ interface StandardSocket {
 
 type StandardSocketClass = new (url: string, protocols: string[]) => StandardSocket;
 
-function standardSocketClass(): StandardSocketClass {
-  const found = (globalThis as unknown as { WebSocket?: StandardSocketClass }).WebSocket;
-  if (found === undefined) throw new InvalidArgumentError('this runtime has no WebSocket');
-  return found;
-}
-
-function listen(socket: StandardSocket, events: SocketEvents): void {
+/** Opens a socket with the global `WebSocket`. Browsers do not report why a connection failed. */
+export const browserSocket: SocketFactory = (url, events): Socket => {
+  const { WebSocket } = globalThis as unknown as { WebSocket?: StandardSocketClass };
+  if (WebSocket === undefined) throw new InvalidArgumentError('this runtime has no WebSocket');
+  const socket = new WebSocket(url, [SUBPROTOCOL]);
   socket.binaryType = 'arraybuffer';
   socket.onopen = () => events.onOpen();
   socket.onmessage = ({ data }) => {
@@ -34,12 +32,6 @@ function listen(socket: StandardSocket, events: SocketEvents): void {
     events.onMessage(new Uint8Array(data));
   };
   socket.onclose = ({ code, reason }) => events.onClose(code, reason, undefined);
-}
-
-/** Opens a socket with the global `WebSocket`. Browsers do not report why a connection failed. */
-export const browserSocket: SocketFactory = (url, events): Socket => {
-  const socket = new (standardSocketClass())(url, [SUBPROTOCOL]);
-  listen(socket, events);
   return {
     get open() {
       return socket.readyState === OPEN;

@@ -33,7 +33,7 @@ import {
   tryLease,
 } from './leases.js';
 import type { CallOptions } from './options.js';
-import { decodeEntry, entryOf, type Tags, withTags } from './tags.js';
+import { entryOf, type Tags, withTags } from './tags.js';
 import { type Tracer, traced } from './tracing.js';
 
 export interface CacheAsideDeps extends LeaseDeps {
@@ -176,8 +176,9 @@ export class CacheAside {
       const result = await awaitLease(this.#deps, { ...lease, replaces });
       if (result.kind !== 'value') return result;
       const { value, version } = result.entry;
-      if (await this.#deps.tags.isValid(value, tags, call))
-        return { kind: 'value', entry: decodeEntry(value, this.#codec) };
+      const hasAllTags = tags.every((tag) => value.tags.has(tag));
+      if (hasAllTags && (await this.#deps.tags.isCurrent(value.tags, call)))
+        return { kind: 'value', entry: this.#codec.decodeStored(value) };
       replaces = version;
     }
     return undefined;
@@ -240,7 +241,7 @@ export class CacheAside {
 
   #setRequest(value: unknown, tags: TagSnapshot, ifVersion?: bigint): Request {
     const options = { ...this.#policy.expiry(this.#deps.random), ifVersion };
-    return withTags(setRequest(this.#key, this.#codec.encode(value), options, false), tags);
+    return withTags(setRequest(this.#key, this.#codec.encode(value), options), tags);
   }
 
   #refreshLease(): LeaseRequest {
@@ -312,11 +313,11 @@ export class CacheAside {
       const outcome = await this.#runLoader((value) => {
         write =
           value === undefined
-            ? delRequest(this.#key, { ifVersion: version }, false)
+            ? delRequest(this.#key, { ifVersion: version })
             : this.#setRequest(value, tags, version);
       });
       if ('error' in outcome && retryMs > 0)
-        failureMark = setRequest(lease.key, '', { ttl: retryMs }, false);
+        failureMark = setRequest(lease.key, '', { ttl: retryMs });
       return outcome;
     } finally {
       timer?.cancel();

@@ -3,7 +3,6 @@ import type { OrlopError } from '../protocol/errors.js';
 import type { Request } from '../protocol/request.js';
 import type { ResponseReader } from '../protocol/responseReader.js';
 import { LEVEL_DEFAULT } from '../protocol/wire.js';
-import { type CallOptions, levelNumber, type Settings } from './options.js';
 
 /** The destination of a call's requests. */
 export interface RequestSink {
@@ -30,8 +29,11 @@ export interface Call {
   readonly failFast?: boolean | undefined;
   /** Bytes counted against `maxQueuedBytes` while it is queued. */
   readonly queuedBytes: number;
-  /** Copies the caller's buffers, which may be modified while the call is queued. */
-  copyArguments(): void;
+  /**
+   * Copies the caller's buffers, which may be modified while the call is queued. Those of a batch
+   * must not change until its promise settles, and those of a routed call are copies already.
+   */
+  copyArguments?(): void;
   /** The requests that may have a value, to be changed before sending. Throws like `put`. */
   requests?(): readonly Request[];
   /** Writes requests while `sink` has capacity; true when all are written. Throws like `put`. */
@@ -70,15 +72,3 @@ export interface CallPolicy {
 
 export const AT_MOST_ONCE: CallPolicy = { level: LEVEL_DEFAULT, idempotent: false };
 export const IDEMPOTENT: CallPolicy = { level: LEVEL_DEFAULT, idempotent: true };
-
-/** Throws `InvalidArgumentError` for an unknown level. */
-export function policyOf(
-  settings: Settings,
-  options: CallOptions | undefined,
-  readOnly: boolean,
-): CallPolicy {
-  const level = options?.level ?? settings.level;
-  const idempotent = readOnly || (options?.retryWrites ?? settings.retryWrites);
-  if (level === undefined) return idempotent ? IDEMPOTENT : AT_MOST_ONCE;
-  return { level: levelNumber(level), idempotent };
-}

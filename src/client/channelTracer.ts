@@ -73,8 +73,9 @@ export class ChannelTracer implements Tracer {
     return this.#publish(CALLS, details, () => result);
   }
 
-  batch<T>({ opcode, count }: Batch<T>, result: Promise<T>): Promise<T> {
-    const details = { operation: nameOf(opcode), database: this.#database, batchSize: count };
+  batch<T>({ opcode, keys }: Batch<T>, result: Promise<T>): Promise<T> {
+    const operation = nameOf(opcode);
+    const details = { operation, database: this.#database, batchSize: keys.length };
     return this.#publish(CALLS, details, () => result);
   }
 

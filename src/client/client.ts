@@ -4,8 +4,6 @@
  * batching is unnecessary. Every call settles by its deadline, whatever happens to the node. There
  * are no events that must be handled, and none can crash the process.
  */
-import type { Clock } from '../base/clock.js';
-import { ignore } from '../base/ignore.js';
 import { rejectOnThrow } from '../base/promises.js';
 import type {
   Absent,
@@ -28,7 +26,7 @@ import type {
 } from '../protocol/apiTypes.js';
 import { type Codec, codecOf } from '../protocol/codec.js';
 import { isRead } from '../protocol/commands.js';
-import { ClosedError, InvalidArgumentError } from '../protocol/errors.js';
+import { InvalidArgumentError } from '../protocol/errors.js';
 import { readReceivers } from '../protocol/pubsub.js';
 import type { Request } from '../protocol/request.js';
 import {
@@ -59,35 +57,23 @@ import type { TagSnapshot } from '../protocol/taggedEntry.js';
 import { readText } from '../protocol/text.js';
 import type { TypedValue } from '../protocol/typedValue.js';
 import { FLAG_PATTERN } from '../protocol/wire.js';
-import { parseAddress, requireTls } from './address.js';
 import type { Batch } from './batchCall.js';
 import { delBatch, GetBatch, setBatch } from './batches.js';
-import { AT_MOST_ONCE, type CallPolicy, IDEMPOTENT, policyOf } from './call.js';
+import { AT_MOST_ONCE, IDEMPOTENT } from './call.js';
 import { Hashes, Lists, type RunCommand, Sets, SortedSets } from './collections.js';
-import { ControlPath } from './controlPath.js';
-import { safeListener } from './events.js';
 import type { GetOrSetOptions, Loader } from './getOrSetOptions.js';
-import { acquireLock, type Lock, type LockDeps, type LockOptions } from './lock.js';
-import { NearCache, type NearCacheStats } from './nearCache/nearCache.js';
-import {
-  type CallOptions,
-  type ClientOptions,
-  MAX_TIMER_MS,
-  resolveOptions,
-  type Settings,
-  timeoutOf,
-} from './options.js';
+import { acquireLock, type Lock, type LockOptions } from './lock.js';
+import type { NearCache, NearCacheStats } from './nearCache/nearCache.js';
+import { type CallOptions, type ClientOptions, MAX_TIMER_MS, timeoutOf } from './options.js';
 import {
   type MessageListener,
   type PublishOptions,
-  PubSubConnection,
   publishRequest,
   type SubscribeOptions,
   type Subscription,
 } from './pubSub.js';
 import * as limiter from './rateLimit.js';
-import { ReadThrough } from './readThrough.js';
-import { type ReadYourWritesSession, sessionOf } from './readYourWrites.js';
+import type { ReadYourWritesSession } from './readYourWrites.js';
 import {
   type CommandArgument,
   type CommandOptions,
@@ -96,15 +82,13 @@ import {
   readReply,
 } from './redisCall.js';
 import type { Peer } from './routing/peer.js';
-import { Router } from './routing/router.js';
 import { scanCluster } from './routing/scan.js';
 import type { Runtime } from './runtime.js';
 import type { ReadResult } from './singleCall.js';
 import { StrongClient, type SubmitCall } from './strong.js';
 import { Submitter } from './submitter.js';
-import { type GetOptions, hasTags, type Send, type TagOptions, Tags } from './tags.js';
-import { type Tracer, traced } from './tracing.js';
-import { ChangeStreams } from './watch/changeStreams.js';
+import { type GetOptions, hasTags, type TagOptions, Tags } from './tags.js';
+import { traced } from './tracing.js';
 import { Watcher, type WatchOptions } from './watch/watcher.js';
 
 /** Options of `close`. */
@@ -129,21 +113,10 @@ const DEFAULT_DRAIN_MS = 5000;
  * a `StatusError` from the node, such as `UnavailableError`.
  */
 export class Client<V = unknown> {
-  readonly #settings: Settings;
-  readonly #clock: Clock;
-  readonly #router: Router;
-  readonly #calls: Submitter;
-  readonly #tracer: Tracer | undefined;
-  readonly #control: ControlPath;
-  readonly #codec: Codec;
-  readonly #runtime: Runtime;
-  readonly #readThrough: ReadThrough;
-  readonly #lockDeps: LockDeps;
-  readonly #tags: Tags;
-  readonly #changes: ChangeStreams;
+  readonly #shared: Submitter;
   readonly #near: NearCache | undefined;
-  /** Shared with the views of this client. It connects on first use. */
-  readonly #pubSub: { connection?: PubSubConnection };
+  readonly #codec: Codec;
+  readonly #tags: Tags;
   /** The strong keyspace: linearizable keys and transactions, separate from the cache. */
   readonly strong: StrongClient<V>;
   readonly #run: RunCommand = (access, [name, ...args], options) =>
@@ -163,76 +136,19 @@ export class Client<V = unknown> {
   constructor(source: readonly string[] | Client, options: ClientOptions<V>, runtime: Runtime) {
     const { serializer = 'msgpack' } = options;
     this.#codec = codecOf(serializer);
-    this.#runtime = runtime;
-    this.#clock = runtime.clock;
+    const shared =
+      source instanceof Client ? source.#shared : new Submitter(source, options, runtime);
+    this.#shared = shared;
+    this.#near = shared.near;
+    this.session = shared.router.session;
     const submit: SubmitCall = (request, read, call, isIdempotent) =>
-      this.#calls.submit(request, read, call, isIdempotent ? IDEMPOTENT : AT_MOST_ONCE);
+      shared.submit(request, read, call, isIdempotent ? IDEMPOTENT : AT_MOST_ONCE);
     this.strong = new StrongClient(submit, this.#codec);
-    this.#tags = new Tags(runtime, this.#timeoutMs.bind(this), (request, read, call) =>
+    this.#tags = new Tags(shared.context, (request, read, call) =>
       isRead(request.opcode)
-        ? this.#call(() => request, read, call, true)
+        ? shared.call(() => request, read, call, true)
         : this.#write(() => request, read, call),
     );
-    this.#pubSub = source instanceof Client ? source.#pubSub : {};
-    if (source instanceof Client) {
-      this.#settings = source.#settings;
-      this.session = source.session;
-      this.#router = source.#router;
-      this.#calls = source.#calls;
-      this.#tracer = source.#tracer;
-      this.#control = source.#control;
-      this.#changes = source.#changes;
-      this.#near = source.#near;
-      this.#readThrough = source.#readThrough;
-      this.#lockDeps = source.#lockDeps;
-      return;
-    }
-    const addresses = source.map((url) => parseAddress(url));
-    const token = addresses.find((address) => address.token !== undefined)?.token;
-    this.#settings = resolveOptions(options, token);
-    if (options.tls !== undefined) addresses.forEach(requireTls);
-    const seeds = addresses.map(({ url }) => url);
-    const session = sessionOf(this.#settings);
-    this.session = session;
-    this.#router = new Router(seeds, this.#settings, runtime, session);
-    this.#control = new ControlPath(seeds, this.#router, this.#settings, runtime);
-    this.#changes = new ChangeStreams(this.#router, this.#settings, runtime);
-    const { nearCache, level } = this.#settings;
-    const deps = { ...runtime, router: this.#router, changes: this.#changes, level, session };
-    this.#near = nearCache && new NearCache(nearCache, deps);
-    const tracer = runtime.createTracer?.(seeds[0] ?? '', this.#settings.database);
-    this.#tracer = tracer;
-    this.#calls = new Submitter({
-      settings: this.#settings,
-      clock: runtime.clock,
-      router: this.#router,
-      near: this.#near,
-      tracer,
-    });
-    this.#readThrough = this.#createReadThrough();
-    const { timeoutMs, name } = this.#settings;
-    const control = this.#control;
-    this.#lockDeps = { ...runtime, control, tracer, timeoutMs, name, held: new Set() };
-  }
-
-  #createReadThrough(): ReadThrough {
-    const submit: Send = (request, read, options) => this.#failFast(request, read, options);
-    const tags = new Tags(this.#runtime, this.#timeoutMs.bind(this), submit);
-    return new ReadThrough({
-      ...this.#runtime,
-      tags,
-      tracer: this.#tracer,
-      get: (key, options, codec) =>
-        submit(getRequest(key, true, options), tags.metaReader(key, codec, options), options),
-      submit,
-      store: (request, options) => this.#call(() => request, readApplied, options),
-      renew: (request, options) => {
-        const policy = this.#policy(options, false);
-        return this.#control.submit(request, readApplied, policy, this.#timeoutMs(options));
-      },
-      emit: safeListener(this.#settings.onEvent),
-      watchKey: (key, wake) => this.#changes.watchKey(key, wake),
-    });
   }
 
   /**
@@ -244,12 +160,13 @@ export class Client<V = unknown> {
   withSerializer<T = unknown>(serializer: SerializerOption<T>): Client<T>;
   withSerializer(serializer: SerializerOption | 'raw'): Client {
     // Unlike the option, the argument has no default.
-    return new Client(this, { serializer: serializer ?? null } as ClientOptions, this.#runtime);
+    const options = { serializer: serializer ?? null } as ClientOptions;
+    return new Client(this, options, this.#shared.context);
   }
 
   /** Whether any node is connected. There is no need to check this before a call. */
   get connected(): boolean {
-    return this.#router.connected;
+    return this.#shared.router.connected;
   }
 
   /** The counters of the near cache; undefined without the `nearCache` option. */
@@ -265,7 +182,7 @@ export class Client<V = unknown> {
     const read = this.#tags.getReader<T>(key, this.#codec, options);
     try {
       const request = getRequest(key, false, options);
-      return this.#calls.submit(request, read, options, this.#policy(options, true));
+      return this.#shared.submit(request, read, options, this.#shared.policy(options, true));
     } catch (error) {
       return Promise.reject(error);
     }
@@ -275,7 +192,7 @@ export class Client<V = unknown> {
   getWithMeta<T extends V = V>(key: Key, options?: GetOptions): Promise<Meta<T> | undefined> {
     if (hasTags(options)) return this.#tags.getWithMeta(key, this.#codec, options);
     const read = this.#tags.metaReader<T>(key, this.#codec, options);
-    return this.#call(() => getRequest(key, true, options), read, options, true);
+    return this.#shared.call(() => getRequest(key, true, options), read, options, true);
   }
 
   /** Resolves to whether `key` exists, without transferring its value. Counts as an access. */
@@ -289,7 +206,7 @@ export class Client<V = unknown> {
    */
   ttl(key: Key, options?: CallOptions): Promise<number | undefined> {
     const read = this.#tags.ttlReader(key, options);
-    return this.#call(() => metaRequest(key, options), read, options, true);
+    return this.#shared.call(() => metaRequest(key, options), read, options, true);
   }
 
   /**
@@ -304,8 +221,8 @@ export class Client<V = unknown> {
     load: Loader<T>,
     options?: GetOrSetOptions,
   ): Promise<T> {
-    return traced(this.#tracer, 'getOrSet', key, (message) =>
-      this.#readThrough.read(key, load, this.#codec, options, message),
+    return traced(this.#shared.tracer, 'getOrSet', key, (message) =>
+      this.#shared.readThrough.read(key, load, this.#codec, options, message),
     ) as Promise<T>;
   }
 
@@ -316,8 +233,8 @@ export class Client<V = unknown> {
   set(key: Key, value: V, options?: SetOptions & TagOptions & CallOptions): Promise<boolean> {
     if (hasTags(options)) return this.#tags.set(key, value, this.#codec, options);
     try {
-      const request = setRequest(key, this.#codec.encode(value), options, false);
-      return this.#submitWrite(request, readApplied, options);
+      const request = setRequest(key, this.#codec.encode(value), options);
+      return this.#shared.submitWrite(request, readApplied, options);
     } catch (error) {
       return Promise.reject(error);
     }
@@ -329,18 +246,14 @@ export class Client<V = unknown> {
     value: V,
     options?: SetWithMetaOptions & CallOptions,
   ): Promise<SetResult<T>> {
-    const read = this.#codec.readSetWithMeta as ReadResult<SetResult<T>>;
-    return this.#write(
-      () => setRequest(key, this.#codec.encode(value), options, true),
-      read,
-      options,
-    );
+    const build = (): Request => setRequest(key, this.#codec.encode(value), options, true);
+    return this.#write(build, this.#codec.readSetWithMeta<T>, options);
   }
 
   /** Turns all entries with any of `tags` into misses, with one delete per tag. */
   invalidateTags(tags: readonly string[], options?: CallOptions): Promise<void> {
     // A pending load may have read one of the tags, so later callers must not join it.
-    this.#readThrough.invalidate(undefined);
+    this.#shared.readThrough.invalidate(undefined);
     return this.#tags.invalidate(tags, options);
   }
 
@@ -351,7 +264,7 @@ export class Client<V = unknown> {
 
   /** Deletes a key. Resolves to false if it was absent or `ifVersion` did not match. */
   del(key: Key, options?: DelOptions & CallOptions): Promise<boolean> {
-    return this.#write(() => delRequest(key, options, false), readApplied, options);
+    return this.#write(() => delRequest(key, options), readApplied, options);
   }
 
   /** Like `del`, but resolves to `{ deleted, reason, version, old }`. */
@@ -359,8 +272,8 @@ export class Client<V = unknown> {
     key: Key,
     options?: DelWithMetaOptions & CallOptions,
   ): Promise<DelResult<T>> {
-    const read = this.#codec.readDelWithMeta as ReadResult<DelResult<T>>;
-    return this.#write(() => delRequest(key, options, true), read, options);
+    const build = (): Request => delRequest(key, options, true);
+    return this.#write(build, this.#codec.readDelWithMeta<T>, options);
   }
 
   /**
@@ -368,7 +281,7 @@ export class Client<V = unknown> {
    * `'never'`. Resolves to false if the key is absent or `ifVersion` did not match.
    */
   touch(key: Key, ttl: Ttl | Date, options?: TouchOptions & CallOptions): Promise<boolean> {
-    return this.#call(() => touchRequest(key, ttl, options), readApplied, options);
+    return this.#shared.call(() => touchRequest(key, ttl, options), readApplied, options);
   }
 
   /**
@@ -382,7 +295,9 @@ export class Client<V = unknown> {
     delta?: D,
     options?: IncrOptions<P> & CallOptions,
   ): Promise<Counter<D> | Absent<P>> {
-    return this.#increment(key, delta ?? 1, options) as Promise<Counter<D> | Absent<P>>;
+    const read = typeof delta === 'bigint' ? readBigCounter : readCounter;
+    const build = (): Request => incrRequest(key, delta ?? 1, options);
+    return this.#write(build, read as ReadResult<Counter<D> | Absent<P>>, options);
   }
 
   /** Like `incr`, but subtracts `delta`. */
@@ -391,17 +306,7 @@ export class Client<V = unknown> {
     delta?: D,
     options?: IncrOptions<P> & CallOptions,
   ): Promise<Counter<D> | Absent<P>> {
-    return this.#increment(key, negate(delta ?? 1), options) as Promise<Counter<D> | Absent<P>>;
-  }
-
-  #increment(
-    key: Key,
-    delta: number | bigint,
-    options: (IncrOptions & CallOptions) | undefined,
-  ): Promise<number | bigint | undefined> {
-    const read: ReadResult<number | bigint | undefined> =
-      typeof delta === 'bigint' ? readBigCounter : readCounter;
-    return this.#write(() => incrRequest(key, delta, options), read, options);
+    return this.incr(key, negate(delta ?? 1) as D, options);
   }
 
   /** Counts a call in a fixed window, and resolves to `{ allowed, count, remaining, resetMs }`. */
@@ -417,8 +322,8 @@ export class Client<V = unknown> {
    * multi-master.
    */
   getSiblings<T extends V = V>(key: Key, options?: CallOptions): Promise<Siblings<T>> {
-    const read = this.#codec.readSiblings as ReadResult<Siblings<T>>;
-    return this.#call(() => getSiblingsRequest(key, options), read, options, true);
+    const read = this.#codec.readSiblings<T>;
+    return this.#shared.call(() => getSiblingsRequest(key, options), read, options, true);
   }
 
   /**
@@ -479,22 +384,17 @@ export class Client<V = unknown> {
     read: ReadResult<ScanPage<K>>,
     keyOf: (key: Uint8Array) => K,
   ): AsyncGenerator<K, void, undefined> {
-    return scanCluster(this.#router, {
-      fetchDecoded: (peer, cursor) => this.#page(options, read, peer, cursor),
-      fetchRaw: (peer, cursor) => this.#page(options, readRawScanPage, peer, cursor),
+    const shared = this.#shared;
+    const page = async <T>(readPage: ReadResult<T>, peer: Peer, cursor: bigint | undefined) => {
+      const request = scanRequest(options, cursor);
+      return shared.submit(request, readPage, options, shared.policy(options, true), peer);
+    };
+    return scanCluster(shared.router, {
+      fetchDecoded: (peer, cursor) => page(read, peer, cursor),
+      fetchRaw: (peer, cursor) => page(readRawScanPage, peer, cursor),
       keyOf,
-      discover: () => this.#call(pingRequest, readOk, options, true),
+      discover: () => shared.call(pingRequest, readOk, options, true),
     });
-  }
-
-  async #page<K>(
-    options: (ScanOptions & CallOptions) | undefined,
-    read: ReadResult<ScanPage<K>>,
-    peer: Peer,
-    cursor: bigint | undefined,
-  ): Promise<ScanPage<K>> {
-    const request = scanRequest(options, cursor);
-    return this.#calls.submit(request, read, options, this.#policy(options, true), peer);
   }
 
   /**
@@ -503,7 +403,8 @@ export class Client<V = unknown> {
    * `LockTimeoutError`, or with the last error if the cluster was unavailable.
    */
   lock(name: Key, options?: LockOptions): Promise<Lock> {
-    return traced(this.#tracer, 'lock', name, () => acquireLock(this.#lockDeps, name, options));
+    const { tracer, lockDeps } = this.#shared;
+    return traced(tracer, 'lock', name, () => acquireLock(lockDeps, name, options));
   }
 
   /**
@@ -522,10 +423,10 @@ export class Client<V = unknown> {
     return rejectOnThrow(() => {
       const { args, request, options } = parseCall(name, rest);
       const read: ReadResult<T> = (response) => readReply(response, options?.bytes === true) as T;
-      const policy = this.#policy({ ...options, retryWrites: false }, readOnly);
+      const policy = this.#shared.policy({ ...options, retryWrites: false }, readOnly);
       // Any argument may be a key that the command writes.
-      if (!readOnly) for (const argument of args) this.#readThrough.invalidate(argument);
-      return this.#calls.submit(request, read, options, policy);
+      if (!readOnly) for (const argument of args) this.#shared.readThrough.invalidate(argument);
+      return this.#shared.submit(request, read, options, policy);
     });
   }
 
@@ -536,8 +437,10 @@ export class Client<V = unknown> {
    */
   async publish(channel: string, message: V, options?: PublishOptions): Promise<number> {
     const request = publishRequest(channel, this.#codec.encode(message), options);
-    const result = this.#connectPubSub().submit(request, readReceivers, this.#timeoutMs(options));
-    return this.#tracer?.tracesCalls ? this.#tracer.call(request, result) : result;
+    const { context, tracer } = this.#shared;
+    const pubSub = this.#shared.pubSub();
+    const result = pubSub.submit(request, readReceivers, timeoutOf(context, options));
+    return tracer?.tracesCalls ? tracer.call(request, result) : result;
   }
 
   /**
@@ -571,32 +474,27 @@ export class Client<V = unknown> {
     listener: MessageListener<never>,
     options: SubscribeOptions | undefined,
   ): Promise<Subscription> {
-    const target = { flags, key, timeoutMs: this.#timeoutMs(options) };
-    return this.#connectPubSub().subscribe(target, this.#codec.decode, listener, options);
-  }
-
-  #connectPubSub(): PubSubConnection {
-    if (this.#router.closed) throw new ClosedError();
-    this.#pubSub.connection ??= new PubSubConnection(this.#router, this.#settings, this.#runtime);
-    return this.#pubSub.connection;
+    const target = { flags, key, timeoutMs: timeoutOf(this.#shared.context, options) };
+    return this.#shared.pubSub().subscribe(target, this.#codec.decode, listener, options);
   }
 
   /** Reports the writes and deletes of the keys that start with `prefix`, on all nodes. */
   watch(prefix: Key = '', options?: WatchOptions): Watcher {
-    const deps = { ...this.#runtime, changes: this.#changes, settings: this.#settings };
-    return new Watcher({ ...deps, ping: () => this.ping() }, prefix, options);
+    const { context, changes } = this.#shared;
+    return new Watcher({ ...context, changes, ping: () => this.ping() }, prefix, options);
   }
 
   /** Deletes the database's keys. Fails with `OUTCOME_UNKNOWN` unless all live nodes confirm. */
   clear(options?: ClearOptions & CallOptions): Promise<void> {
-    return this.#write(() => clearRequest(options, this.#settings.database), readOk, options);
+    const { database } = this.#shared.context;
+    return this.#write(() => clearRequest(options, database), readOk, options);
   }
 
   /** Pings a node and resolves to the round-trip time in milliseconds. */
   async ping(options?: CallOptions): Promise<number> {
-    const startMs = this.#clock.monotonicMs();
-    await this.#call(() => pingRequest(options), readOk, options, true);
-    return this.#clock.monotonicMs() - startMs;
+    const startMs = this.#shared.router.nowMs();
+    await this.#shared.call(() => pingRequest(options), readOk, options, true);
+    return this.#shared.router.nowMs() - startMs;
   }
 
   /**
@@ -604,11 +502,7 @@ export class Client<V = unknown> {
    * pending ones, rejects the rest with `ClosedError`, and closes all connections. Never rejects.
    */
   close(options?: CloseOptions): Promise<void> {
-    for (const lock of this.#lockDeps.held) void lock.release();
-    const drainMs = Math.min(options?.drainMs ?? DEFAULT_DRAIN_MS, MAX_TIMER_MS);
-    const routers = [this.#router.close(drainMs), this.#control.close(drainMs)];
-    const closing = Promise.all([...routers, this.#changes.close()]).then(ignore);
-    return this.#pubSub.connection?.close(drainMs).then(() => closing) ?? closing;
+    return this.#shared.close(Math.min(options?.drainMs ?? DEFAULT_DRAIN_MS, MAX_TIMER_MS));
   }
 
   /** Supports `await using`: closes the client at the end of the block. */
@@ -616,51 +510,17 @@ export class Client<V = unknown> {
     return this.close();
   }
 
-  #timeoutMs(options: CallOptions | undefined): number {
-    return timeoutOf(this.#settings, options);
-  }
-
-  #policy(options: CallOptions | undefined, readOnly: boolean): CallPolicy {
-    return policyOf(this.#settings, options, readOnly);
-  }
-
-  /** Errors thrown by `build` reject the promise. `get` and `set` save the cost of its closure. */
-  #call<T>(
-    build: () => Request,
-    read: ReadResult<T>,
-    options: CallOptions | undefined,
-    readOnly = false,
-  ): Promise<T> {
-    return rejectOnThrow(() =>
-      this.#calls.submit(build(), read, options, this.#policy(options, readOnly)),
-    );
-  }
-
-  /** Like `#call`, but rejects instead of waiting for a node whose circuit breaker is open. */
-  #failFast<T>(request: Request, read: ReadResult<T>, options: CallOptions): Promise<T> {
-    return rejectOnThrow(() => {
-      const policy = { ...this.#policy(options, isRead(request.opcode)), failFast: true };
-      return this.#calls.submit(request, read, options, policy);
-    });
-  }
-
-  /** Like `#call`, but also invalidates pending `getOrSet` loads of the affected keys. */
+  /** Like `Submitter.call`, but also invalidates pending `getOrSet` loads of the affected keys. */
   #write<T>(build: () => Request, read: ReadResult<T>, options?: CallOptions): Promise<T> {
-    return rejectOnThrow(() => this.#submitWrite(build(), read, options));
-  }
-
-  #submitWrite<T>(request: Request, read: ReadResult<T>, options?: CallOptions): Promise<T> {
-    this.#readThrough.invalidate(request.key);
-    return this.#calls.submit(request, read, options, this.#policy(options, false));
+    return rejectOnThrow(() => this.#shared.submitWrite(build(), read, options));
   }
 
   async #batch<T>(build: () => Batch<T>, options: CallOptions | undefined): Promise<T> {
     const batch = build();
-    if (batch.count === 0) return batch.result();
-    const keys = this.#near?.keysToSplit(batch, options);
-    if (keys) return Promise.all(keys.map((key) => this.get(key, options))) as Promise<T>;
-    if (!batch.readOnly) this.#readThrough.invalidateMany(batch);
-    return this.#calls.submitBatch(batch, options);
+    if (batch.keys.length === 0) return batch.result();
+    if (this.#near?.shouldSplit(batch, options))
+      return Promise.all(batch.keys.map((key) => this.get(key, options))) as Promise<T>;
+    return this.#shared.submitBatch(batch, options);
   }
 }
 

@@ -39,7 +39,7 @@ export class Compressor {
   submit(call: Call, send: () => void): void {
     this.#queue.push({ call, send });
     this.#advance();
-    if (this.#isBusy) call.copyArguments();
+    if (this.#isBusy) call.copyArguments?.();
   }
 
   /** Sends the waiting calls as they are. */

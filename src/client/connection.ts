@@ -26,6 +26,7 @@ import {
   UnauthenticatedError,
 } from '../protocol/errors.js';
 import { type HelloResponse, type NodeIdentity, parsePasswordToken } from '../protocol/hello.js';
+import type { Request } from '../protocol/request.js';
 import { ResponseReader } from '../protocol/responseReader.js';
 import { CLOSE_NORMAL, CLOSE_TOO_MANY } from '../protocol/wire.js';
 import { type EventListener, safeListener } from './events.js';
@@ -38,16 +39,31 @@ import {
   readIdentity,
 } from './handshake.js';
 import { checkIdentity, type ExpectedIdentity } from './nodeIdentity.js';
-import { type CredentialsProvider, credentialsToken, type Settings } from './options.js';
-import type { Runtime } from './runtime.js';
+import { type CredentialsProvider, credentialsToken } from './options.js';
+import type { ClientContext } from './runtime.js';
 import type { Socket, SocketEvents } from './socket.js';
 
-/** Receives the events of a connection. */
-export interface ConnectionOwner {
+/** Says which node a connection is for, and observes its lifecycle through the dispatcher. */
+export interface ConnectionObserver {
   /** Whether this is the only known node, which makes a fatal handshake error permanent. */
   readonly isOnlyNode: boolean;
   /** The identity that the node must have; undefined if any node is accepted. */
   expectedIdentity(): ExpectedIdentity | undefined;
+  /** Whether another node could serve the connection, which then leaves a silent one sooner. */
+  readonly canMove?: boolean;
+  /** The handshake completed. Control requests sent now precede all queued calls. */
+  onConnected(hello: HelloResponse): void;
+  /** A response to a control request arrived. Throwing drops the connection. */
+  onControlResponse(response: ResponseReader): void;
+  /** The connection was lost, or the attempt failed. */
+  onDisconnected(): void;
+  /** A control request that must be sent before the next call's request, if any. */
+  readonly nextControlRequest?: (() => Request | undefined) | undefined;
+}
+
+/** Receives the events of a connection. */
+export interface ConnectionOwner {
+  readonly observer: ConnectionObserver;
   /** The handshake completed; requests may be sent. */
   onUp(hello: HelloResponse): void;
   /** A message of responses arrived. */
@@ -70,8 +86,7 @@ const REJECTED_BACKOFF_MS = 5000;
 /** A connection to one node. With several URLs, each failed attempt moves on to the next. */
 export class Connection {
   readonly #urls: readonly string[];
-  readonly #settings: Settings;
-  readonly #runtime: Runtime;
+  readonly #context: ClientContext;
   readonly #owner: ConnectionOwner;
   readonly #emit: EventListener;
   readonly #reader = new ResponseReader();
@@ -79,6 +94,7 @@ export class Connection {
   #socket: Socket | undefined;
   #events: SocketEvents | undefined;
   #timer: Timer | undefined;
+  /** Failures since the last stable connection. */
   #attempt = 0;
   /** Selects the URL of the next attempt, modulo their number. */
   #urlIndex = 0;
@@ -88,17 +104,11 @@ export class Connection {
   #upSinceMs = 0;
 
   /** The connection is idle until `start`. */
-  constructor(
-    urls: readonly string[],
-    settings: Settings,
-    runtime: Runtime,
-    owner: ConnectionOwner,
-  ) {
+  constructor(urls: readonly string[], context: ClientContext, owner: ConnectionOwner) {
     this.#urls = urls;
-    this.#settings = settings;
-    this.#runtime = runtime;
+    this.#context = context;
     this.#owner = owner;
-    this.#emit = safeListener(settings.onEvent);
+    this.#emit = safeListener(context.onEvent);
   }
 
   /** The URL of the current connection or attempt. */
@@ -121,14 +131,14 @@ export class Connection {
     return !this.idle && this.#state !== 'up';
   }
 
+  /** Whether a connection attempt is in progress, with no recent failure. */
+  get isFirstAttempt(): boolean {
+    return this.connecting && this.#attempt === 0;
+  }
+
   /** When the latest attempt started, on the monotonic clock. */
   get startedMs(): number {
     return this.#startedMs;
-  }
-
-  /** Failures since the last stable connection. */
-  get failures(): number {
-    return this.#attempt;
   }
 
   /** Whether every URL has failed since the last stable connection. */
@@ -146,7 +156,7 @@ export class Connection {
     if (this.#state !== 'idle') return;
     this.#state = 'connecting';
     if (this.#attempt <= 1) this.#skipSuspectedUrls();
-    this.#startedMs = this.#runtime.clock.monotonicMs();
+    this.#startedMs = this.#context.clock.monotonicMs();
     const isCurrent = (): boolean => this.#events === events;
     const events: SocketEvents = {
       onOpen: () => isCurrent() && this.#onOpen(),
@@ -162,13 +172,13 @@ export class Connection {
 
   /** Later attempts try every URL, because only a connection can end a suspicion. */
   #skipSuspectedUrls(): void {
-    const { liveness } = this.#settings;
+    const { liveness } = this.#context;
     for (let n = 0; n < this.#urls.length && liveness.isSuspected(this.url); n++) this.#urlIndex++;
   }
 
   #limitAttempt(timeoutMs: number): void {
     this.#timer?.cancel();
-    this.#timer = this.#runtime.timers.after(timeoutMs, () =>
+    this.#timer = this.#context.timers.after(timeoutMs, () =>
       this.drop(new DisconnectedError(`${this.url} did not respond within ${timeoutMs} ms`)),
     );
   }
@@ -180,14 +190,14 @@ export class Connection {
 
   /** The timeout of this attempt. With several URLs it starts short, to fail over quickly. */
   get #attemptTimeoutMs(): number {
-    const { connectTimeoutMs, hedgeMs } = this.#settings;
+    const { connectTimeoutMs, hedgeMs } = this.#context;
     if (this.#urls.length === 1) return connectTimeoutMs;
     return Math.min(connectTimeoutMs, hedgeMs * 4 ** this.#round);
   }
 
   #openSocket(events: SocketEvents): void {
     try {
-      this.#socket = this.#runtime.openSocket(this.url, events);
+      this.#socket = this.#context.openSocket(this.url, events);
     } catch (cause) {
       this.#end(
         new DisconnectedError(`cannot connect to ${this.url}: ${messageOf(cause)}`, { cause }),
@@ -196,26 +206,26 @@ export class Connection {
   }
 
   #onOpen(): void {
-    if (this.#settings.token !== '' && this.#owner.expectedIdentity() !== undefined) {
+    if (this.#context.token !== '' && this.#owner.observer.expectedIdentity() !== undefined) {
       this.#state = 'identifying';
       this.#socket?.send(identifyFrame());
     } else this.#sendHello();
   }
 
   #sendHello(): void {
-    const { name, token } = this.#settings;
+    const { name, token } = this.#context;
     this.#state = 'handshake';
     if (typeof token === 'string') this.#socket?.send(helloFrame(name, token));
     else void this.#sendHelloWith(token);
     // A node that has accepted the socket is up, but credentials can take longer than `hedgeMs`.
     if (typeof token !== 'string' || parsePasswordToken(token) !== undefined)
-      this.#limitAttempt(this.#settings.connectTimeoutMs);
+      this.#limitAttempt(this.#context.connectTimeoutMs);
   }
 
   async #sendHelloWith(provide: CredentialsProvider): Promise<void> {
     const socket = this.#socket;
     try {
-      const frame = helloFrame(this.#settings.name, credentialsToken(await provide()));
+      const frame = helloFrame(this.#context.name, credentialsToken(await provide()));
       if (socket === this.#socket) socket?.send(frame);
     } catch (cause) {
       const message = `the credentials function failed: ${messageOf(cause)}`;
@@ -242,31 +252,25 @@ export class Connection {
   }
 
   #onIdentity(identity: NodeIdentity): void {
-    checkIdentity(this.url, identity, this.#owner.expectedIdentity());
+    checkIdentity(this.url, identity, this.#owner.observer.expectedIdentity());
     this.#sendHello();
   }
 
   #becomeUp(hello: HelloResponse): void {
-    checkIdentity(this.url, hello, this.#owner.expectedIdentity());
+    checkIdentity(this.url, hello, this.#owner.observer.expectedIdentity());
     this.#timer?.cancel();
     this.#state = 'up';
-    this.#upSinceMs = this.#runtime.clock.monotonicMs();
+    this.#upSinceMs = this.#context.clock.monotonicMs();
     this.#owner.onUp(hello);
     this.#emit({ type: 'connected', url: this.url, server: hello.server });
   }
 
-  #onClose(code: number, reason: string, cause: unknown): void {
-    const fatal = fatalErrorOf(code, reason);
-    this.drop(fatal ?? this.#disconnectError(code, reason, cause));
-  }
-
-  #disconnectError(closeCode: number, reason: string, cause: unknown): DisconnectedError {
+  #onClose(closeCode: number, reason: string, cause: unknown): void {
     const prefix = this.#state === 'up' ? 'lost the connection to' : 'cannot connect to';
     const detail = cause === undefined ? `${reason || 'closed'} (${closeCode})` : messageOf(cause);
-    return new DisconnectedError(`${prefix} ${this.url}: ${detail || 'closed'}`, {
-      closeCode,
-      cause,
-    });
+    const message = `${prefix} ${this.url}: ${detail || 'closed'}`;
+    const fatal = fatalErrorOf(closeCode, reason);
+    this.drop(fatal ?? new DisconnectedError(message, { closeCode, cause }));
   }
 
   /** Sends a frame. The connection must be up. */
@@ -276,11 +280,11 @@ export class Connection {
 
   /** Aborts the connection or attempt, and schedules a retry unless the failure is permanent. */
   drop(error: OrlopError): void {
-    if (this.#state === 'ended' || this.#state === 'idle') return;
+    if (this.idle) return;
     this.#rejections = isFatal(error) ? this.#rejections + 1 : 0;
     const isRejected = this.#rejections >= this.#urls.length;
-    const mayChange = this.#settings.mayCredentialsChange && error instanceof UnauthenticatedError;
-    if (isRejected && this.#owner.isOnlyNode && !mayChange) {
+    const mayChange = this.#context.mayCredentialsChange && error instanceof UnauthenticatedError;
+    if (isRejected && this.#owner.observer.isOnlyNode && !mayChange) {
       this.#end(error);
       return;
     }
@@ -289,7 +293,7 @@ export class Connection {
     if (this.#state !== 'up') this.#urlIndex++;
     this.#abandon();
     this.#state = 'idle';
-    const { backoffMinMs, backoffMaxMs } = this.#settings;
+    const { backoffMinMs, backoffMaxMs } = this.#context;
     const isFull =
       error instanceof RateLimitedError ||
       (error instanceof DisconnectedError && error.closeCode === CLOSE_TOO_MANY);
@@ -297,10 +301,10 @@ export class Connection {
       isRejected || isFull
         ? [REJECTED_BACKOFF_MS, REJECTED_BACKOFF_MS]
         : [backoffMinMs, backoffMaxMs];
-    const retryInMs = fullJitterMs(this.#round, minMs, maxMs, this.#runtime.random);
+    const retryInMs = fullJitterMs(this.#round, minMs, maxMs, this.#context.random);
     this.#attempt++;
     // Unref'd so that an idle process can exit; the deadline of a pending call keeps it alive.
-    this.#timer = this.#runtime.timers.after(retryInMs, () => this.start()).unref();
+    this.#timer = this.#context.timers.after(retryInMs, () => this.start()).unref();
     this.#owner.onDown(error);
     this.#emit({ type: 'disconnected', url, error, attempt: this.#attempt, retryInMs });
   }
@@ -308,7 +312,7 @@ export class Connection {
   /** A connection that drops right after the handshake does not reset the backoff. */
   #wasStable(): boolean {
     if (this.#state !== 'up') return false;
-    return this.#runtime.clock.monotonicMs() - this.#upSinceMs >= STABLE_MS;
+    return this.#context.clock.monotonicMs() - this.#upSinceMs >= STABLE_MS;
   }
 
   #abandon(): void {
@@ -344,7 +348,7 @@ export class Connection {
       };
       const events = this.#events;
       if (events !== undefined) events.onClose = closed;
-      this.#timer = this.#runtime.timers.after(CLOSE_TIMEOUT_MS, closed);
+      this.#timer = this.#context.timers.after(CLOSE_TIMEOUT_MS, closed);
       this.#socket?.close(CLOSE_NORMAL, '');
     });
   }

@@ -7,26 +7,18 @@ import { ignore } from '../base/ignore.js';
 import { ClosedError } from '../protocol/errors.js';
 import type { Request } from '../protocol/request.js';
 import type { CallPolicy } from './call.js';
-import type { Settings } from './options.js';
 import { Router } from './routing/router.js';
-import type { Runtime } from './runtime.js';
 import { type ReadResult, submitRequest } from './singleCall.js';
 
 export class ControlPath {
-  readonly #seeds: readonly string[];
   readonly #data: Router;
-  readonly #settings: Settings;
-  readonly #runtime: Runtime;
   #router: Router | undefined;
   /** A request has failed for want of a connection, and none has been seen up since. */
   #isRefused = false;
 
   /** `data` is the router of all other calls. */
-  constructor(seeds: readonly string[], data: Router, settings: Settings, runtime: Runtime) {
-    this.#seeds = seeds;
+  constructor(data: Router) {
     this.#data = data;
-    this.#settings = settings;
-    this.#runtime = runtime;
   }
 
   /** The request may overtake the client's other calls, and bypasses its near cache and session. */
@@ -42,9 +34,8 @@ export class ControlPath {
     this.#isRefused &&= !own.connected;
     // At a connection limit, a late request is better than none.
     const router = this.#isRefused && this.#data.connected ? this.#data : own;
-    const nowMs = this.#runtime.clock.monotonicMs();
     try {
-      return await submitRequest(router, request, read, policy, nowMs, timeoutMs);
+      return await submitRequest(router, request, read, policy, router.nowMs(), timeoutMs);
     } catch (error) {
       this.#isRefused = !own.connected;
       throw error;
@@ -54,7 +45,7 @@ export class ControlPath {
   #open(): Router {
     const data = this.#data;
     // The application's listener already gets the events of the same nodes.
-    const router = new Router(this.#seeds, { ...this.#settings, onEvent: ignore }, this.#runtime);
+    const router = new Router(data.seeds, { ...data.context, onEvent: ignore });
     // The seeds may be gone by now.
     router.learnTopology(data.topology);
     router.onNodesChange = () => {

@@ -17,7 +17,6 @@
 import type { Clock } from '../base/clock.js';
 import { coalesce } from '../base/coalesce.js';
 import { messageOf } from '../base/errors.js';
-import type { Timer, Timers } from '../base/timers.js';
 import {
   ClosedError,
   DisconnectedError,
@@ -33,35 +32,14 @@ import { MAX_DEADLINE_MS } from '../protocol/wire.js';
 import type { Call, RequestSink } from './call.js';
 import { CallQueue } from './callQueue.js';
 import { hasCompressedValue, settleDecompressed } from './compression.js';
-import { Connection, type ConnectionOwner } from './connection.js';
+import { Connection, type ConnectionObserver, type ConnectionOwner } from './connection.js';
 import { DeadlineTimer } from './deadlineTimer.js';
 import { FrameBuilder } from './frameBuilder.js';
 import { isBroken, isFatal, isGracefulShutdown } from './handshake.js';
-import { HeldRequests } from './heldRequests.js';
 import { InFlightTable } from './inFlight.js';
 import { Keepalive, PING_ID } from './keepalive.js';
 import { LoginRenewal, RENEWAL_ID } from './loginRenewal.js';
-import type { ExpectedIdentity } from './nodeIdentity.js';
-import type { Settings } from './options.js';
-import type { Gzip, Runtime } from './runtime.js';
-
-/** Observes the lifecycle of a dispatcher's connection. */
-export interface ConnectionObserver {
-  /** Whether this is the only known node. */
-  readonly isOnlyNode: boolean;
-  /** Whether another node could serve the connection, which then leaves a silent one sooner. */
-  readonly canMove?: boolean;
-  /** The identity that the node must have; undefined if any node is accepted. */
-  expectedIdentity(): ExpectedIdentity | undefined;
-  /** The handshake completed. Control requests sent now precede all queued calls. */
-  onConnected(hello: HelloResponse): void;
-  /** A response to a control request arrived. Throwing drops the connection. */
-  onControlResponse(response: ResponseReader): void;
-  /** The connection was lost, or the attempt failed. */
-  onDisconnected(): void;
-  /** A control request that must be sent before the next call's request, if any. */
-  readonly nextControlRequest?: (() => Request | undefined) | undefined;
-}
+import type { ClientContext, Gzip } from './runtime.js';
 
 /** Ids from here up are reserved for control requests, which may get many responses. */
 const FIRST_CONTROL_ID = 0xffff_ff00;
@@ -74,21 +52,19 @@ const EARLY_FRAME_REQUESTS = 32;
 
 /** The connection to one node, with its queued and in-flight calls. */
 export class Dispatcher implements RequestSink, ConnectionOwner {
-  readonly #settings: Settings;
+  readonly connection: Connection;
+  readonly keepalive: Keepalive;
+  readonly observer: ConnectionObserver;
+  readonly #context: ClientContext;
   readonly #clock: Clock;
-  readonly #timers: Timers;
   readonly #gzip: Gzip | undefined;
   readonly #scheduleFlush: () => void;
-  readonly #connection: Connection;
-  readonly #inFlight = new InFlightTable();
-  readonly #held: HeldRequests;
+  readonly #inFlight: InFlightTable;
   readonly #frames: FrameBuilder;
   readonly #queue: CallQueue;
   readonly #deadlines: DeadlineTimer;
-  readonly #keepalive: Keepalive;
   readonly #renewal: LoginRenewal;
   readonly #reader = new ResponseReader();
-  readonly #observer: ConnectionObserver;
   readonly #nextControlRequest: ConnectionObserver['nextControlRequest'];
   /** No other node is known, so calls may queue even while this one is down. */
   #standalone = true;
@@ -106,65 +82,31 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
   #closing: Promise<void> | undefined;
 
   /** Starts connecting immediately, trying `urls` in order. */
-  constructor(
-    urls: readonly string[],
-    settings: Settings,
-    runtime: Runtime,
-    observer: ConnectionObserver,
-  ) {
-    this.#observer = observer;
+  constructor(urls: readonly string[], context: ClientContext, observer: ConnectionObserver) {
+    this.observer = observer;
     this.#nextControlRequest = observer.nextControlRequest;
-    this.#settings = settings;
-    this.#queue = new CallQueue(settings);
-    this.#held = new HeldRequests(settings.hedgeMs);
-    this.#clock = runtime.clock;
-    this.#timers = runtime.timers;
-    this.#gzip = runtime.gzip;
-    this.#scheduleFlush = coalesce(runtime.timers, () => this.#flush());
-    this.#deadlines = new DeadlineTimer(runtime.clock, runtime.timers, (nowMs) =>
-      this.#expire(nowMs),
-    );
-    this.#connection = new Connection(urls, settings, runtime, this);
-    this.#frames = new FrameBuilder(
-      settings.maxFrameBytes,
-      (frame) => {
-        this.#connection.send(frame);
-        this.#inFlight.markSent();
-      },
-      settings.database,
-    );
+    this.#context = context;
+    this.#queue = new CallQueue(context);
+    this.#inFlight = new InFlightTable(context.hedgeMs);
+    const { clock, timers } = context;
+    this.#clock = clock;
+    this.#gzip = context.gzip;
+    this.#scheduleFlush = coalesce(timers, () => this.#flush());
+    this.#deadlines = new DeadlineTimer(clock, timers, (nowMs) => this.#expire(nowMs));
+    this.connection = new Connection(urls, context, this);
+    this.#frames = new FrameBuilder(context, (frame) => {
+      this.connection.send(frame);
+      this.#inFlight.markSent();
+    });
     const canMove = (): boolean => observer.canMove === true;
-    this.#keepalive = new Keepalive(settings, runtime, this.#inFlight, this.#connection, canMove);
-    this.#renewal = new LoginRenewal(settings, runtime, this.#connection);
-    this.#connection.start();
-  }
-
-  get isOnlyNode(): boolean {
-    return this.#observer.isOnlyNode;
-  }
-
-  expectedIdentity(): ExpectedIdentity | undefined {
-    return this.#observer.expectedIdentity();
-  }
-
-  /** Whether the connection is up and the handshake is complete. */
-  get connected(): boolean {
-    return this.#connection.up;
-  }
-
-  /** The URL of the current connection or attempt. */
-  get url(): string {
-    return this.#connection.url;
-  }
-
-  /** Whether a connection attempt is in progress, with no recent failure. */
-  get isFirstAttempt(): boolean {
-    return this.#connection.connecting && this.#connection.failures === 0;
+    this.keepalive = new Keepalive(context, this.#inFlight, this.connection, canMove);
+    this.#renewal = new LoginRenewal(context, this.connection);
+    this.connection.start();
   }
 
   /** Whether a call submitted now could be served instead of failing immediately. */
   get reachable(): boolean {
-    return this.#fatalError === undefined && (this.#connection.up || this.#connection.connecting);
+    return this.#fatalError === undefined && (this.connection.up || this.connection.connecting);
   }
 
   /** Whether any call is in flight or queued. */
@@ -177,44 +119,19 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
    * attempt started. Infinity while the connection is down after a failure.
    */
   silentMs(nowMs: number): number {
-    if (this.#connection.up)
-      return this.#awaitsResponse(nowMs) ? this.#keepalive.silentMs(nowMs) : 0;
-    return this.isFirstAttempt ? nowMs - this.#connection.startedMs : Number.POSITIVE_INFINITY;
-  }
-
-  /** Whether any of the client's connections suspects the node; see `Liveness`. */
-  get isSuspected(): boolean {
-    return this.#keepalive.isSuspected;
-  }
-
-  /** Whether the process was frozen, and the connection has yet to prove that it still works. */
-  get isThawing(): boolean {
-    return this.#keepalive.isThawing;
-  }
-
-  /** Tells the client's other connections that the node is overdue with a response. */
-  suspect(): void {
-    this.#keepalive.suspect();
-  }
-
-  /** Checks the connection with a ping, and reopens it if it stays silent. */
-  ping(): void {
-    this.#keepalive.ping();
-  }
-
-  /** Whether a request is in flight that a healthy node would respond to at once. */
-  #awaitsResponse(nowMs: number): boolean {
-    return this.#inFlight.count > this.#held.countAt(nowMs);
+    const { up, isFirstAttempt, startedMs } = this.connection;
+    if (up) return this.#inFlight.awaitsResponse(nowMs) ? this.keepalive.silentMs(nowMs) : 0;
+    return isFirstAttempt ? nowMs - startedMs : Number.POSITIVE_INFINITY;
   }
 
   #isCircuitOpen(): boolean {
-    return this.#timedOut || (!this.#connection.up && this.#connection.triedAll);
+    return this.#timedOut || (!this.connection.up && this.connection.triedAll);
   }
 
   /** Opens the circuit breaker, because a call that is pending here has timed out. */
   recordTimeout(): void {
     this.#timedOut = true;
-    if (this.silentMs(this.#clock.monotonicMs()) >= this.#settings.hedgeMs) this.suspect();
+    if (this.silentMs(this.#clock.monotonicMs()) >= this.#context.hedgeMs) this.keepalive.suspect();
   }
 
   /** Other nodes are known: from now on, calls queue here only during a connection attempt. */
@@ -261,8 +178,8 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
   /** Accepts a call. Never throws, and the call always settles by its deadline. */
   submit(call: Call, nowMs: number): void {
     this.#nowMs = nowMs;
-    this.#keepalive.checkThaw(nowMs);
-    const isUp = this.#connection.up;
+    this.keepalive.checkThaw(nowMs);
+    const isUp = this.connection.up;
     const error = this.#admissionError(call, isUp);
     if (error === undefined) this.#accept(call, isUp);
     else call.fail(error);
@@ -275,7 +192,7 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
       return this.#lastError ?? new DisconnectedError('the node is not responding');
     }
     if (isUp) return undefined;
-    if (this.#standalone ? this.#settings.offlineQueue : this.#connection.connecting)
+    if (this.#standalone ? this.#context.offlineQueue : this.connection.connecting)
       return undefined;
     return this.#lastError ?? new DisconnectedError('the connection is not up yet');
   }
@@ -293,7 +210,7 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
       call.fail(error);
       return;
     }
-    call.copyArguments();
+    call.copyArguments?.();
     this.#queue.push(call);
   }
 
@@ -308,9 +225,9 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
   }
 
   hasCapacity(): boolean {
-    const { maxInFlightCalls, maxInFlightBytes } = this.#settings;
+    const { maxInFlightCalls, maxInFlightBytes } = this.#context;
     const { count, bytes } = this.#inFlight;
-    const isHeld = this.#paused || this.#keepalive.isThawing;
+    const isHeld = this.#paused || this.keepalive.isThawing;
     return count < maxInFlightCalls && bytes < maxInFlightBytes && !isHeld;
   }
 
@@ -321,9 +238,9 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
     const control = this.#nextControlRequest?.();
     if (control !== undefined) this.sendControl(control);
     const size = this.#frames.append(request);
-    if (!this.#awaitsResponse(this.#nowMs)) this.#keepalive.recordFirstRequest(this.#nowMs);
-    this.#held.onRequest(request, this.#nowMs);
+    if (!this.#inFlight.awaitsResponse(this.#nowMs)) this.keepalive.recordFirstRequest(this.#nowMs);
     this.#inFlight.add(call, index, size);
+    this.#inFlight.recordHold(request, this.#nowMs);
     const { count, unsentCount } = this.#inFlight;
     const isEarlyFrame = count === EARLY_FRAME_REQUESTS && unsentCount === count;
     if (isEarlyFrame || this.#frames.full) this.#frames.flush();
@@ -334,7 +251,7 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
   }
 
   #flush(): void {
-    if (!this.#connection.up) return;
+    if (!this.connection.up) return;
     this.#frames.flush();
     this.#drain();
     this.#flushSoon();
@@ -354,29 +271,29 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
     this.#timedOut = false;
     this.#frames.setLimits(hello);
     this.#nowMs = this.#clock.monotonicMs();
-    this.#keepalive.start(hello.node);
+    this.keepalive.start(hello.node);
     this.#renewal.start(hello);
-    this.#observer.onConnected(hello);
+    this.observer.onConnected(hello);
     this.#drain();
     this.#frames.flush();
   }
 
   onMessage(message: Uint8Array): void {
     this.#nowMs = this.#clock.monotonicMs();
-    this.#keepalive.recordActivity(this.#nowMs);
+    this.keepalive.recordActivity(this.#nowMs);
     this.#timedOut = false;
     const reader = this.#reader;
     try {
       reader.reset(message);
       while (reader.next()) this.#handleResponse(reader);
     } catch (error) {
-      this.#connection.drop(
+      this.connection.drop(
         error instanceof OrlopError ? error : new ProtocolError(messageOf(error)),
       );
     } finally {
       reader.release();
     }
-    if (this.#queue.length > 0 && this.#connection.up) {
+    if (this.#queue.length > 0 && this.connection.up) {
       this.#drain();
       this.#flushSoon();
     }
@@ -385,12 +302,11 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
 
   #handleResponse(reader: ResponseReader): void {
     if (reader.id >= FIRST_CONTROL_ID) {
-      if (reader.id === PING_ID) this.#keepalive.endPing();
+      if (reader.id === PING_ID) this.keepalive.endPing();
       else if (reader.id === RENEWAL_ID) this.#renewal.onResponse(reader);
-      else this.#observer.onControlResponse(reader);
+      else this.observer.onControlResponse(reader);
       return;
     }
-    this.#held.onResponse(reader.id);
     const index = this.#inFlight.indexOf(reader.id);
     const call = this.#inFlight.release(reader.id);
     if (call === undefined)
@@ -433,17 +349,18 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
   onDown(error: OrlopError): void {
     this.#lastError = error;
     this.#paused = false;
-    this.#keepalive.stop(isBroken(error));
+    this.keepalive.stop(isBroken(error));
     this.#renewal.stop();
     this.#abortInFlight(error);
-    if (this.#fatalError !== undefined && this.#connection.triedAll)
+    if (this.#fatalError !== undefined && this.connection.triedAll)
       this.#queue.fail(this.#fatalError);
-    else if (!this.#standalone || (isFatal(error) && !this.isOnlyNode)) this.#queue.fail(error);
+    else if (!this.#standalone || (isFatal(error) && !this.observer.isOnlyNode))
+      this.#queue.fail(error);
     // Routed calls can fail over, so they need not wait for this node.
     else this.#queue.fail(error, (call) => call.maybeHedge !== undefined);
     if (this.#isCircuitOpen()) this.#queue.fail(error, (call) => call.failFast === true);
     this.#checkDrained();
-    this.#observer.onDisconnected();
+    this.observer.onDisconnected();
   }
 
   /**
@@ -452,9 +369,8 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
    */
   #abortInFlight(error: OrlopError): void {
     this.#frames.discard();
-    this.#held.clear();
     const queuesOffline =
-      this.isOnlyNode && this.#fatalError === undefined && this.#settings.offlineQueue;
+      this.observer.isOnlyNode && this.#fatalError === undefined && this.#context.offlineQueue;
     const mayWait = queuesOffline && error instanceof DisconnectedError;
     const unknown = new DisconnectedError(error.message, { cause: error, outcome: 'unknown' });
     const none = new DisconnectedError(error.message, { cause: error, outcome: 'none' });
@@ -469,7 +385,7 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
 
   onFailed(error: OrlopError): void {
     this.#fatalError ??= error;
-    this.#keepalive.close();
+    this.keepalive.close();
     this.#renewal.stop();
     this.#deadlines.stop();
     this.#abortInFlight(error);
@@ -490,25 +406,24 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
   async #shutDown(drainMs: number): Promise<void> {
     const closed = new ClosedError();
     this.#fatalError ??= closed;
-    if (!this.#connection.idle || !this.#connection.triedAll) await this.#waitForDrain(drainMs);
-    this.#keepalive.close();
+    if (!this.connection.idle || !this.connection.triedAll) await this.#waitForDrain(drainMs);
+    this.keepalive.close();
     this.#renewal.stop();
     this.#deadlines.stop();
     this.#queue.fail(closed);
     for (const { call, sent } of this.#inFlight.takeAll()) {
       call.fail(new ClosedError(undefined, { outcome: sent ? 'unknown' : 'none' }));
     }
-    await this.#connection.stop();
+    await this.connection.stop();
   }
 
   #waitForDrain(drainMs: number): Promise<void> {
     return new Promise((resolve) => {
-      let timer: Timer | undefined;
+      const timer = this.#context.timers.after(drainMs, resolve);
       this.#drained = () => {
-        timer?.cancel();
+        timer.cancel();
         resolve();
       };
-      timer = this.#timers.after(drainMs, this.#drained);
       this.#checkDrained();
     });
   }

@@ -15,6 +15,7 @@ import {
   REQUEST_HEADER_BYTES,
   REQUEST_KEY_LENGTH_AT,
 } from '../protocol/wire.js';
+import type { Settings } from './options.js';
 
 /** A buffer that grew beyond this size is shrunk after the frame that needed it. */
 const KEEP_BYTES = 1024 * 1024;
@@ -28,7 +29,7 @@ function tooLarge(part: string, bytes: number, limit: number): TooLargeError {
   );
 }
 
-/** Builds frames of at most `frameBytes`; a larger request gets a frame of its own. */
+/** Builds frames of at most `maxFrameBytes`; a larger request gets a frame of its own. */
 export class FrameBuilder {
   readonly #writer = new FrameWriter();
   readonly #configuredBytes: number;
@@ -39,14 +40,10 @@ export class FrameBuilder {
   #lastOpcode = 0;
 
   /** The view passed to `send` is valid only until it returns. Keys are names in `database`. */
-  constructor(
-    frameBytes: number,
-    send: (frame: Uint8Array<ArrayBuffer>) => void,
-    database: number,
-  ) {
-    this.#database = database;
-    this.#configuredBytes = frameBytes;
-    this.#frameBytes = frameBytes;
+  constructor(settings: Settings, send: (frame: Uint8Array<ArrayBuffer>) => void) {
+    this.#database = settings.database;
+    this.#configuredBytes = settings.maxFrameBytes;
+    this.#frameBytes = settings.maxFrameBytes;
     this.#send = send;
   }
 

@@ -75,7 +75,7 @@ export function loadPolicyOf(key: Key, options: GetOrSetOptions): LoadPolicy {
   checkOptions(options, NAMES);
   const { ttl, expiresAt, timeoutMs, level, retryWrites, nearCache, jitter = 0 } = options;
   const { leaseTime = DEFAULT_LEASE_MS, staleWhileRevalidate = 0, staleIfError = 0 } = options;
-  setRequest(key, '', { ttl, expiresAt }, false);
+  setRequest(key, '', { ttl, expiresAt });
   const leaseMs = durationMs('leaseTime', leaseTime, 1, MAX_LEASE_MS);
   const ttlMs = ttl === undefined ? undefined : parseTtl(ttl);
   const maxStaleMs = MAX_TTL_MS - (ttlMs ?? 0);

@@ -10,6 +10,8 @@
  *   sequences   [ 4    | -    | 2    | 3    ]     write order
  *   free        [ 1 ]                             stack of unused slots
  */
+import { isLockWait } from '../protocol/lock.js';
+import type { Request } from '../protocol/request.js';
 import type { Call } from './call.js';
 
 /** A request that was in flight when the connection was lost. */
@@ -32,6 +34,14 @@ export class InFlightTable {
   #sentSequence = 0;
   #count = 0;
   #bytes = 0;
+  /** For each lock wait, by id, the monotonic time after which its response is overdue. */
+  readonly #overdueMs = new Map<number, number>();
+  readonly #graceMs: number;
+
+  /** `graceMs` is how long after the end of its hold a response may take. */
+  constructor(graceMs: number) {
+    this.#graceMs = graceMs;
+  }
 
   /** The number of in-flight requests. */
   get count(): number {
@@ -64,6 +74,19 @@ export class InFlightTable {
     this.#bytes += size;
   }
 
+  /** A node holds the response to a lock wait on purpose, which is no sign of a failure. */
+  recordHold({ id, opcode, flags = 0, limit = 0 }: Request, nowMs: number): void {
+    if (isLockWait(opcode, flags)) this.#overdueMs.set(id, nowMs + limit + this.#graceMs);
+  }
+
+  /** Whether a request is in flight that a healthy node would respond to at once. */
+  awaitsResponse(nowMs: number): boolean {
+    if (this.#overdueMs.size === 0) return this.#count > 0;
+    let held = 0;
+    for (const overdueMs of this.#overdueMs.values()) if (nowMs < overdueMs) held++;
+    return this.#count > held;
+  }
+
   /** Marks all requests so far as sent: the node may have run them. */
   markSent(): void {
     this.#sentSequence = this.#sequence;
@@ -80,9 +103,15 @@ export class InFlightTable {
     if (call === undefined) return undefined;
     this.#calls[id] = undefined;
     this.#free.push(id);
+    if (this.#overdueMs.size > 0) this.#overdueMs.delete(id);
     this.#count--;
     this.#bytes -= this.#sizes[id] ?? 0;
     return call;
+  }
+
+  /** Whether a request is in flight whose call has settled without it. */
+  hasTimedOut(): boolean {
+    return this.#calls.some((call) => call?.done);
   }
 
   /** Visits each call once per in-flight request. */
@@ -104,6 +133,7 @@ export class InFlightTable {
     this.markSent();
     this.#calls = [];
     this.#free = [];
+    this.#overdueMs.clear();
     this.#count = 0;
     this.#bytes = 0;
     return requests;

@@ -1,14 +1,12 @@
 /** Keepalive pings and stall detection for one connection. */
-import type { Clock } from '../base/clock.js';
-import type { Timer, Timers } from '../base/timers.js';
+import type { Timer } from '../base/timers.js';
 import { DisconnectedError } from '../protocol/errors.js';
 import { requestFrame } from '../protocol/request.js';
 import { OP_PING } from '../protocol/wire.js';
 import type { Connection } from './connection.js';
 import type { InFlightTable } from './inFlight.js';
 import type { Monitor } from './liveness.js';
-import type { Settings } from './options.js';
-import type { Runtime } from './runtime.js';
+import type { ClientContext } from './runtime.js';
 
 /** The request id of a keepalive ping. Any response to it shows that the connection is alive. */
 export const PING_ID = 0xffff_ff00;
@@ -30,12 +28,11 @@ const OVERDUE_MS = 2000;
 export class Keepalive implements Monitor {
   url: string | undefined;
   node: string | undefined;
+  /** Whether any of the client's connections suspects the node; see `Liveness`. */
   isSuspected = false;
   /** The process was frozen, and the ping that followed has no response yet. */
   isThawing = false;
-  readonly #settings: Settings;
-  readonly #clock: Clock;
-  readonly #timers: Timers;
+  readonly #context: ClientContext;
   readonly #inFlight: InFlightTable;
   readonly #connection: Connection;
   readonly #canMove: () => boolean;
@@ -55,32 +52,29 @@ export class Keepalive implements Monitor {
 
   /** `canMove` says whether another node could serve the connection. */
   constructor(
-    settings: Settings,
-    runtime: Runtime,
+    context: ClientContext,
     inFlight: InFlightTable,
     connection: Connection,
     canMove: () => boolean,
   ) {
-    this.#settings = settings;
-    this.#clock = runtime.clock;
-    this.#timers = runtime.timers;
+    this.#context = context;
     this.#inFlight = inFlight;
     this.#connection = connection;
     this.#canMove = canMove;
-    this.#periodMs = Math.max(1, Math.min(settings.stallMs, settings.keepAliveMs) / 4);
-    this.#frozenMs = Math.max(settings.keepAliveMs + this.#periodMs, OVERDUE_MS);
+    this.#periodMs = Math.max(1, Math.min(context.stallMs, context.keepAliveMs) / 4);
+    this.#frozenMs = Math.max(context.keepAliveMs + this.#periodMs, OVERDUE_MS);
   }
 
   /** Starts monitoring when the connection comes up. */
   start(node: string | undefined): void {
     this.url = this.#connection.url;
     this.node = node ?? this.url;
-    this.#settings.liveness.add(this);
-    this.#settings.liveness.trust(this);
-    this.#checkedMs = this.#clock.monotonicMs();
-    this.#checkedUnixMs = this.#clock.nowMs();
+    this.#context.liveness.add(this);
+    this.#context.liveness.trust(this);
+    this.#checkedMs = this.#context.clock.monotonicMs();
+    this.#checkedUnixMs = this.#context.clock.nowMs();
     this.recordActivity(this.#checkedMs);
-    this.#timer = this.#timers.every(this.#periodMs, () => this.#check()).unref();
+    this.#timer = this.#context.timers.every(this.#periodMs, () => this.#check()).unref();
   }
 
   /** Stops monitoring until the next `start`. `isBroken` makes the client suspect the node. */
@@ -90,20 +84,20 @@ export class Keepalive implements Monitor {
     this.#timer = undefined;
     this.#checkedMs = Number.POSITIVE_INFINITY;
     this.endPing();
-    if (wasUp && isBroken) this.#settings.liveness.suspect(this);
+    if (wasUp && isBroken) this.#context.liveness.suspect(this);
   }
 
   /** Stops monitoring for good. */
   close(): void {
     this.stop(false);
-    this.#settings.liveness.remove(this);
+    this.#context.liveness.remove(this);
   }
 
   /** The node has sent a message, or has taken bytes. */
   recordActivity(nowMs: number): void {
     this.#lastActivityMs = nowMs;
     this.#stalledSinceMs = undefined;
-    if (this.isSuspected) this.#settings.liveness.trust(this);
+    if (this.isSuspected) this.#context.liveness.trust(this);
   }
 
   /** A request goes out with none in flight. Silence counts from the oldest that is unanswered. */
@@ -119,35 +113,36 @@ export class Keepalive implements Monitor {
 
   /** Reports that the node is overdue with a response. */
   suspect(): void {
-    if (this.#timer !== undefined && !this.isSuspected) this.#settings.liveness.suspect(this);
+    if (this.#timer !== undefined && !this.isSuspected) this.#context.liveness.suspect(this);
   }
 
   onSuspicion(): void {
-    const { stallMs } = this.#settings;
+    const { stallMs } = this.#context;
     this.ping(this.#canMove() ? Math.min(stallMs, OVERDUE_MS) : stallMs);
   }
 
   /** Pings the node, unless a ping is pending. The connection may be silent for `timeoutMs`. */
-  ping(timeoutMs = this.#settings.stallMs): void {
+  ping(timeoutMs = this.#context.stallMs): void {
     if (this.#timer === undefined || !this.#connection.up) return;
     if (this.#ping === undefined) {
-      if (this.#inFlight.count === 0) this.recordFirstRequest(this.#clock.monotonicMs());
+      if (this.#inFlight.count === 0) this.recordFirstRequest(this.#context.clock.monotonicMs());
       this.#connection.send(requestFrame({ id: PING_ID, opcode: OP_PING }));
     } else if (this.#ping.timeoutMs <= timeoutMs) return;
     this.#awaitPing(timeoutMs);
   }
 
   #awaitPing(timeoutMs: number): void {
-    const sinceMs = this.#clock.monotonicMs();
+    const { clock, timers } = this.#context;
+    const sinceMs = clock.monotonicMs();
     const expire = (): void => {
       if (this.#ping !== ping) return;
-      const mayDrop = this.isThawing || this.#inFlight.count === 0 || this.#hasTimedOutRequest();
-      const nowMs = this.#clock.monotonicMs();
+      const mayDrop = this.isThawing || this.#inFlight.count === 0 || this.#inFlight.hasTimedOut();
+      const nowMs = clock.monotonicMs();
       if (mayDrop && this.silentMs(nowMs) >= nowMs - sinceMs) this.#drop(nowMs);
       else this.#awaitPing(timeoutMs);
     };
     // After an event-loop stall, timers fire before the response that has arrived is read.
-    const timer = this.#timers.after(timeoutMs, () => this.#timers.soon(expire)).unref();
+    const timer = timers.after(timeoutMs, () => timers.soon(expire)).unref();
     const ping = { timeoutMs, timer };
     this.#ping?.timer.cancel();
     this.#ping = ping;
@@ -167,14 +162,14 @@ export class Keepalive implements Monitor {
 
   #onThaw(nowMs: number): void {
     this.#checkedMs = nowMs;
-    this.#checkedUnixMs = this.#clock.nowMs();
+    this.#checkedUnixMs = this.#context.clock.nowMs();
     this.endPing();
     this.isThawing = true;
-    this.ping(this.#settings.hedgeMs);
+    this.ping(this.#context.hedgeMs);
   }
 
   #check(): void {
-    const [nowMs, unixMs] = [this.#clock.monotonicMs(), this.#clock.nowMs()];
+    const [nowMs, unixMs] = [this.#context.clock.monotonicMs(), this.#context.clock.nowMs()];
     const gapMs = nowMs - this.#checkedMs;
     // The monotonic clock stands still while a whole machine is suspended.
     if (Math.max(gapMs, unixMs - this.#checkedUnixMs) > this.#frozenMs) this.#onThaw(nowMs);
@@ -184,8 +179,8 @@ export class Keepalive implements Monitor {
     if (this.isThawing || gapMs > this.#periodMs + OVERDUE_MS) return;
     const silentMs = this.silentMs(nowMs);
     if (this.#ping !== undefined && silentMs >= OVERDUE_MS) this.suspect();
-    if (this.#hasTimedOutRequest()) this.#dropIfStalled(nowMs);
-    else if (this.#inFlight.count === 0 && silentMs >= this.#settings.keepAliveMs) this.ping();
+    if (this.#inFlight.hasTimedOut()) this.#dropIfStalled(nowMs);
+    else if (this.#inFlight.count === 0 && silentMs >= this.#context.keepAliveMs) this.ping();
   }
 
   #isDraining(): boolean {
@@ -194,17 +189,9 @@ export class Keepalive implements Monitor {
     return this.#bufferedBytes < before;
   }
 
-  #hasTimedOutRequest(): boolean {
-    let overdue = false;
-    this.#inFlight.forEach((call) => {
-      overdue ||= call.done;
-    });
-    return overdue;
-  }
-
   #dropIfStalled(nowMs: number): void {
     this.#stalledSinceMs ??= nowMs;
-    if (nowMs - this.#stalledSinceMs >= this.#settings.stallMs) this.#drop(nowMs);
+    if (nowMs - this.#stalledSinceMs >= this.#context.stallMs) this.#drop(nowMs);
   }
 
   #drop(nowMs: number): void {

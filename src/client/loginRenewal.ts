@@ -9,38 +9,31 @@ import type { ResponseReader } from '../protocol/responseReader.js';
 import { STATUS } from '../protocol/status.js';
 import type { Connection } from './connection.js';
 import { helloFrame, readHelloResponse } from './handshake.js';
-import {
-  type CredentialsProvider,
-  credentialsToken,
-  MAX_TIMER_MS,
-  type Settings,
-} from './options.js';
-import type { Runtime } from './runtime.js';
+import { type CredentialsProvider, credentialsToken, MAX_TIMER_MS } from './options.js';
+import type { ClientContext } from './runtime.js';
 
 /** The request id of a HELLO after the handshake. */
 export const RENEWAL_ID = 0xffff_ff01;
 const MIN_DELAY_MS = 100;
 
 export class LoginRenewal {
-  readonly #settings: Settings;
-  readonly #runtime: Runtime;
+  readonly #context: ClientContext;
   readonly #connection: Connection;
   #timer: Timer | undefined;
   /** The current login, with the monotonic time of its expiry. */
   #login: { readonly expiresMs: number } | undefined;
 
-  constructor(settings: Settings, runtime: Runtime, connection: Connection) {
-    this.#settings = settings;
-    this.#runtime = runtime;
+  constructor(context: ClientContext, connection: Connection) {
+    this.#context = context;
     this.#connection = connection;
   }
 
   /** The node has accepted a login. */
   start({ expiresInMs }: HelloResponse): void {
     this.stop();
-    const { token } = this.#settings;
+    const { token } = this.#context;
     if (typeof token === 'string' || expiresInMs === undefined) return;
-    this.#login = { expiresMs: this.#runtime.clock.monotonicMs() + expiresInMs };
+    this.#login = { expiresMs: this.#context.clock.monotonicMs() + expiresInMs };
     this.#schedule(token);
   }
 
@@ -55,7 +48,7 @@ export class LoginRenewal {
   }
 
   #schedule(provide: CredentialsProvider): void {
-    const { clock, timers } = this.#runtime;
+    const { clock, timers } = this.#context;
     const delayMs = ((this.#login?.expiresMs ?? 0) - clock.monotonicMs()) / 2;
     if (delayMs < MIN_DELAY_MS) return;
     const renew = (): void => void this.#renew(provide);
@@ -66,7 +59,7 @@ export class LoginRenewal {
     const login = this.#login;
     this.#schedule(provide);
     try {
-      const frame = helloFrame(this.#settings.name, credentialsToken(await provide()), RENEWAL_ID);
+      const frame = helloFrame(this.#context.name, credentialsToken(await provide()), RENEWAL_ID);
       // After a reconnect, the identity of the node may not have been checked yet.
       if (login === this.#login && this.#connection.up) this.#connection.send(frame);
     } catch {

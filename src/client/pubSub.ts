@@ -17,16 +17,15 @@ import type { ResponseReader } from '../protocol/responseReader.js';
 import { readOk } from '../protocol/results.js';
 import { STATUS } from '../protocol/status.js';
 import { readText } from '../protocol/text.js';
-import type { Decode } from '../protocol/value.js';
-import { encodeValue, encodingOf } from '../protocol/value.js';
+import { type Decode, encodeValue, encodingOf } from '../protocol/value.js';
 import { FLAG_PATTERN, OP_PUBLISH, OP_SUBSCRIBE, OP_UNSUBSCRIBE } from '../protocol/wire.js';
 import { AT_MOST_ONCE, IDEMPOTENT } from './call.js';
-import { type ConnectionObserver, Dispatcher } from './dispatcher.js';
+import type { ConnectionObserver } from './connection.js';
+import { Dispatcher } from './dispatcher.js';
 import type { ClientEvent } from './events.js';
 import type { ExpectedIdentity } from './nodeIdentity.js';
-import type { CallOptions, Settings } from './options.js';
+import type { CallOptions } from './options.js';
 import type { Router } from './routing/router.js';
-import type { Runtime } from './runtime.js';
 import { type ReadResult, submitRequest } from './singleCall.js';
 
 /** Receives a message and the name of its channel. A returned promise is not awaited. */
@@ -102,8 +101,6 @@ export class PubSubConnection implements ConnectionObserver {
   /** There is no other connection to fail over to. */
   readonly isOnlyNode = true;
   readonly #router: Router;
-  readonly #settings: Settings;
-  readonly #runtime: Runtime;
   readonly #dispatcher: Dispatcher;
   /** The connection reads it for every attempt. */
   readonly #urls: string[];
@@ -113,22 +110,20 @@ export class PubSubConnection implements ConnectionObserver {
   /** Pings, since a dead node looks like a quiet channel. It also keeps the process alive. */
   #keepAlive: Timer | undefined;
 
-  constructor(router: Router, settings: Settings, runtime: Runtime) {
+  constructor(router: Router) {
     this.#router = router;
-    this.#settings = settings;
-    this.#runtime = runtime;
     this.#urls = router.urls;
     const onEvent = (event: ClientEvent): void => {
       if (event.type !== 'failed') return;
       for (const topic of this.#topics.values()) this.#end(topic, event.error);
     };
-    this.#dispatcher = new Dispatcher(this.#urls, { ...settings, onEvent }, runtime, this);
+    this.#dispatcher = new Dispatcher(this.#urls, { ...router.context, onEvent }, this);
   }
 
   /** A PUBLISH that may have run is never sent again. */
   submit<T>(request: Request, read: ReadResult<T>, timeoutMs: number): Promise<T> {
     const policy = request.opcode === OP_PUBLISH ? AT_MOST_ONCE : IDEMPOTENT;
-    const nowMs = this.#runtime.clock.monotonicMs();
+    const nowMs = this.#router.nowMs();
     return submitRequest(this.#dispatcher, request, read, policy, nowMs, timeoutMs);
   }
 
@@ -147,8 +142,8 @@ export class PubSubConnection implements ConnectionObserver {
     const listener = { ...options, decode, onMessage, isConfirmed: false } as Listener;
     this.#topics.set(id, topic);
     topic.listeners.add(listener);
-    const ping = (): void => this.#dispatcher.ping();
-    this.#keepAlive ??= this.#runtime.timers.every(this.#settings.stallMs, ping);
+    const ping = (): void => this.#dispatcher.keepalive.ping();
+    this.#keepAlive ??= this.#router.context.timers.every(this.#router.context.stallMs, ping);
     const unsubscribe = (): Promise<void> => this.#unsubscribe(topic, listener);
     const confirm = (response: ResponseReader): void => {
       readOk(response);
@@ -166,10 +161,10 @@ export class PubSubConnection implements ConnectionObserver {
   async #unsubscribe(topic: Topic, listener: Listener): Promise<void> {
     if (!topic.listeners.delete(listener) || topic.listeners.size > 0) return;
     this.#end(topic);
-    if (!this.#dispatcher.connected) return;
+    if (!this.#dispatcher.connection.up) return;
     const request = { id: 0, opcode: OP_UNSUBSCRIBE, flags: topic.flags, key: topic.key };
     // After a failure the node may send further messages, which are dropped.
-    await this.submit(request, readOk, this.#settings.timeoutMs).catch(ignore);
+    await this.submit(request, readOk, this.#router.context.timeoutMs).catch(ignore);
   }
 
   /** A listener that is not confirmed yet gets the error from its own call. */

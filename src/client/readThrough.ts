@@ -13,10 +13,8 @@ import { withResolvers } from '../base/promises.js';
 import type { Key } from '../protocol/apiTypes.js';
 import type { Codec } from '../protocol/codec.js';
 import { InvalidArgumentError } from '../protocol/errors.js';
-import { checkKey } from '../protocol/requestBuilders.js';
 import { readText } from '../protocol/text.js';
 import { encodeValue, encodingOf } from '../protocol/value.js';
-import type { Batch } from './batchCall.js';
 import { CacheAside, type CacheAsideDeps, type Load, type Outcome } from './cacheAside.js';
 import { type GetOrSetOptions, type Loader, loadPolicyOf } from './getOrSetOptions.js';
 import type { TraceMessage } from './tracing.js';
@@ -113,12 +111,6 @@ export class ReadThrough {
     if (this.#loads.size === 0) return;
     if (key === undefined) this.#loads.clear();
     else for (const variant of this.#variants) this.#loads.delete(loadIdOf(variant, key));
-  }
-
-  /** Invalidates the loads of a batch's keys. Throws `InvalidArgumentError` for an invalid key. */
-  invalidateMany(batch: Batch<unknown>): void {
-    if (this.#loads.size === 0) return;
-    for (let index = 0; index < batch.count; index++) this.invalidate(checkKey(batch.keyAt(index)));
   }
 }
 

@@ -62,32 +62,32 @@ export class SessionTracker implements ReadYourWritesSession {
       if (this.#token.record(watermark)) this.#revision++;
   }
 
-  /** Creates the sync state for one connection. */
-  createSync(): TokenSync {
+  /** Keeps one connection's copy of the token up to date. */
+  createSync() {
     let sentRevision = -1;
     let enabled = false;
-    const nextRequest = (): Request | undefined => {
-      if (!enabled || sentRevision === this.#revision) return undefined;
-      sentRevision = this.#revision;
-      return {
-        id: SESSION_ID,
-        opcode: OP_SESSION,
-        flags: this.#flags,
-        value: this.#token.encode(),
-      };
+    return {
+      /** The SESSION request to send before the next request; undefined if the node is current. */
+      nextRequest: (): Request | undefined => {
+        if (!enabled || sentRevision === this.#revision) return undefined;
+        sentRevision = this.#revision;
+        const value = this.#token.encode();
+        return { id: SESSION_ID, opcode: OP_SESSION, flags: this.#flags, value };
+      },
+      /** Resets the state for a new connection; `supported` if the node accepts tokens. */
+      reset: (supported: boolean): void => {
+        enabled = supported;
+        sentRevision = -1;
+      },
+      /** Merges the watermarks in a response. Throws `ProtocolError` if they are malformed. */
+      onResponse: (response: ResponseReader): void => {
+        if (response.status !== STATUS.OK || !response.hasValue) return;
+        const current = sentRevision === this.#revision;
+        this.#mergeResponse(response.body());
+        // No need to send a node its own watermarks back.
+        if (current) sentRevision = this.#revision;
+      },
     };
-    const reset = (supported: boolean): void => {
-      enabled = supported;
-      sentRevision = -1;
-    };
-    const onResponse = (response: ResponseReader): void => {
-      if (response.status !== STATUS.OK || !response.hasValue) return;
-      const current = sentRevision === this.#revision;
-      this.#mergeResponse(response.body());
-      // No need to send a node its own watermarks back.
-      if (current) sentRevision = this.#revision;
-    };
-    return { nextRequest, reset, onResponse };
   }
 
   #mergeResponse(bytes: Uint8Array): void {
@@ -98,16 +98,6 @@ export class SessionTracker implements ReadYourWritesSession {
       throw new ProtocolError(`the node sent malformed watermarks: ${cause.message}`, { cause });
     }
   }
-}
-
-/** Keeps one connection's copy of the token up to date. */
-export interface TokenSync {
-  /** The SESSION request to send before the next request, or undefined if the node is current. */
-  nextRequest(): Request | undefined;
-  /** Resets the state for a new connection; `supported` if the node accepts tokens. */
-  reset(supported: boolean): void;
-  /** Merges the watermarks in a response. Throws `ProtocolError` if they are malformed. */
-  onResponse(response: ResponseReader): void;
 }
 
 /** The tracker that the settings ask for, if any. */

@@ -1,4 +1,5 @@
 import type { Runtime as BaseRuntime } from '../base/runtime.js';
+import type { Settings } from './options.js';
 import type { SocketFactory } from './socket.js';
 import type { Tracer } from './tracing.js';
 
@@ -19,3 +20,6 @@ export interface Runtime extends BaseRuntime {
   readonly gzip?: Gzip;
   readonly createTracer?: (url: string, database: number) => Tracer;
 }
+
+/** The settings and the platform of one client, which all of its parts get. */
+export type ClientContext = Settings & Runtime;

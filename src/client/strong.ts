@@ -77,8 +77,7 @@ export class StrongClient<V = unknown> {
 
   /** Resolves to the value of `key`, or undefined if it does not exist. */
   get<T extends V = V>(key: Key, options?: StrongCallOptions): Promise<T | undefined> {
-    const read = this.#codec.readGet as ReadResult<T | undefined>;
-    return this.#call(() => getRequest(key, false, options), read, options, true);
+    return this.#call(() => getRequest(key, false, options), this.#codec.readGet<T>, options, true);
   }
 
   /** Resolves to `{ value, version, ttlMs }`, or undefined. `ttlMs` may be a second too high. */
@@ -86,17 +85,14 @@ export class StrongClient<V = unknown> {
     key: Key,
     options?: StrongCallOptions,
   ): Promise<Meta<T> | undefined> {
-    const read = this.#codec.readGetWithMeta as ReadResult<Meta<T> | undefined>;
+    const read = this.#codec.readGetWithMeta<T>;
     return this.#call(() => getRequest(key, true, options), read, options, true);
   }
 
   /** Resolves to false if `ifAbsent`, `ifPresent` or `ifVersion` was not met. */
   set(key: Key, value: V, options?: Omit<StrongSetOptions, 'returnOld'>): Promise<boolean> {
-    return this.#call(
-      () => setRequest(key, this.#codec.encode(value), options, false),
-      readApplied,
-      options,
-    );
+    const build = (): Request => setRequest(key, this.#codec.encode(value), options);
+    return this.#call(build, readApplied, options);
   }
 
   /** Like `set`, but resolves to `{ stored, reason, version, ttlMs, old }`. */
@@ -105,17 +101,13 @@ export class StrongClient<V = unknown> {
     value: V,
     options?: StrongSetOptions,
   ): Promise<SetResult<T>> {
-    const read = this.#codec.readSetWithMeta as ReadResult<SetResult<T>>;
-    return this.#call(
-      () => setRequest(key, this.#codec.encode(value), options, true),
-      read,
-      options,
-    );
+    const build = (): Request => setRequest(key, this.#codec.encode(value), options, true);
+    return this.#call(build, this.#codec.readSetWithMeta<T>, options);
   }
 
   /** Resolves to false if the key was absent or `ifVersion` did not match. */
   del(key: Key, options?: DelOptions & StrongCallOptions): Promise<boolean> {
-    return this.#call(() => delRequest(key, options, false), readApplied, options);
+    return this.#call(() => delRequest(key, options), readApplied, options);
   }
 
   /** Sets the TTL, or removes it with `'never'`. Resolves to false like `del`. */

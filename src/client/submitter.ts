@@ -1,30 +1,123 @@
-/** Turns requests into calls with a deadline, and hands them to the near cache or the router. */
-import type { Clock } from '../base/clock.js';
-import { withResolvers } from '../base/promises.js';
+/**
+ * The connections and caches that a client shares with its views. It turns requests into calls with
+ * a deadline, and hands them to the near cache or the router.
+ */
+import { ignore } from '../base/ignore.js';
+import { rejectOnThrow, withResolvers } from '../base/promises.js';
+import { isRead } from '../protocol/commands.js';
+import { ClosedError } from '../protocol/errors.js';
 import type { Request } from '../protocol/request.js';
+import { getRequest } from '../protocol/requestBuilders.js';
+import { readApplied } from '../protocol/results.js';
+import { parseAddress, requireTls } from './address.js';
 import { type Batch, BatchCall } from './batchCall.js';
-import { type CallPolicy, policyOf } from './call.js';
-import type { NearCache } from './nearCache/nearCache.js';
-import { type CallOptions, type Settings, timeoutOf } from './options.js';
+import { AT_MOST_ONCE, type CallPolicy, IDEMPOTENT } from './call.js';
+import { ControlPath } from './controlPath.js';
+import { safeListener } from './events.js';
+import type { LockDeps } from './lock.js';
+import { NearCache } from './nearCache/nearCache.js';
+import {
+  type CallOptions,
+  type ClientOptions,
+  levelNumber,
+  resolveOptions,
+  timeoutOf,
+} from './options.js';
+import { PubSubConnection } from './pubSub.js';
+import { ReadThrough } from './readThrough.js';
+import { sessionOf } from './readYourWrites.js';
 import type { Peer } from './routing/peer.js';
-import type { Router } from './routing/router.js';
+import { Router } from './routing/router.js';
+import type { ClientContext, Runtime } from './runtime.js';
 import { type ReadResult, SingleCall } from './singleCall.js';
+import { type Send, Tags } from './tags.js';
 import type { Tracer } from './tracing.js';
-
-interface SubmitterDeps {
-  readonly settings: Settings;
-  readonly clock: Clock;
-  readonly router: Router;
-  readonly near: NearCache | undefined;
-  readonly tracer: Tracer | undefined;
-}
+import { ChangeStreams } from './watch/changeStreams.js';
 
 /** Its methods throw `InvalidArgumentError` for invalid options. */
 export class Submitter {
-  readonly #deps: SubmitterDeps;
+  readonly context: ClientContext;
+  readonly router: Router;
+  readonly changes: ChangeStreams;
+  readonly near: NearCache | undefined;
+  readonly tracer: Tracer | undefined;
+  readonly readThrough: ReadThrough;
+  readonly lockDeps: LockDeps;
+  readonly #control: ControlPath;
+  #pubSub: PubSubConnection | undefined;
 
-  constructor(deps: SubmitterDeps) {
-    this.#deps = deps;
+  constructor(urls: readonly string[], options: ClientOptions, runtime: Runtime) {
+    const addresses = urls.map((url) => parseAddress(url));
+    const token = addresses.find((address) => address.token !== undefined)?.token;
+    const context = { ...resolveOptions(options, token), ...runtime };
+    if (options.tls !== undefined) addresses.forEach(requireTls);
+    const seeds = addresses.map(({ url }) => url);
+    this.context = context;
+    this.router = new Router(seeds, context, sessionOf(context));
+    this.#control = new ControlPath(this.router);
+    this.changes = new ChangeStreams(this.router);
+    this.near = context.nearCache && new NearCache(context.nearCache, this.router, this.changes);
+    this.tracer = runtime.createTracer?.(seeds[0] ?? '', context.database);
+    this.readThrough = this.#createReadThrough();
+    this.lockDeps = { ...context, control: this.#control, tracer: this.tracer, held: new Set() };
+  }
+
+  #createReadThrough(): ReadThrough {
+    const submit: Send = (request, read, options) => this.#failFast(request, read, options);
+    const tags = new Tags(this.context, submit);
+    return new ReadThrough({
+      ...this.context,
+      tags,
+      tracer: this.tracer,
+      get: (key, options, codec) =>
+        submit(getRequest(key, true, options), tags.metaReader(key, codec, options), options),
+      submit,
+      store: (request, options) => this.call(() => request, readApplied, options),
+      renew: (request, options) => {
+        const policy = this.policy(options, false);
+        return this.#control.submit(request, readApplied, policy, timeoutOf(this.context, options));
+      },
+      emit: safeListener(this.context.onEvent),
+      watchKey: (key, wake) => this.changes.watchKey(key, wake),
+    });
+  }
+
+  /** Connects on first use. */
+  pubSub(): PubSubConnection {
+    if (this.router.closed) throw new ClosedError();
+    this.#pubSub ??= new PubSubConnection(this.router);
+    return this.#pubSub;
+  }
+
+  /** Throws `InvalidArgumentError` for an unknown level. */
+  policy(options: CallOptions | undefined, readOnly: boolean): CallPolicy {
+    const level = options?.level ?? this.context.level;
+    const idempotent = readOnly || (options?.retryWrites ?? this.context.retryWrites);
+    if (level === undefined) return idempotent ? IDEMPOTENT : AT_MOST_ONCE;
+    return { level: levelNumber(level), idempotent };
+  }
+
+  /** Errors thrown by `build` reject the promise. `get` and `set` save the cost of its closure. */
+  call<T>(
+    build: () => Request,
+    read: ReadResult<T>,
+    options: CallOptions | undefined,
+    readOnly = false,
+  ): Promise<T> {
+    return rejectOnThrow(() => this.submit(build(), read, options, this.policy(options, readOnly)));
+  }
+
+  /** Like `call`, but rejects instead of waiting for a node whose circuit breaker is open. */
+  #failFast<T>(request: Request, read: ReadResult<T>, options: CallOptions): Promise<T> {
+    return rejectOnThrow(() => {
+      const policy = { ...this.policy(options, isRead(request.opcode)), failFast: true };
+      return this.submit(request, read, options, policy);
+    });
+  }
+
+  submitWrite<T>(request: Request, read: ReadResult<T>, options?: CallOptions): Promise<T> {
+    this.readThrough.invalidate(request.key);
+    return this.submit(request, read, options, this.policy(options, false));
   }
 
   /** `peer` is the only node that can serve the request. */
@@ -35,9 +128,9 @@ export class Submitter {
     policy: CallPolicy,
     peer?: Peer,
   ): Promise<T> {
-    const { settings, clock, router, near, tracer } = this.#deps;
-    const timeoutMs = timeoutOf(settings, options);
-    const nowMs = clock.monotonicMs();
+    const { context, router, near, tracer } = this;
+    const timeoutMs = timeoutOf(context, options);
+    const nowMs = context.clock.monotonicMs();
     const { promise, resolve, reject } = withResolvers<T>();
     const isTraced = tracer?.tracesCalls === true;
     const call = new SingleCall(
@@ -58,10 +151,11 @@ export class Submitter {
   }
 
   submitBatch<T>(batch: Batch<T>, options: CallOptions | undefined): Promise<T> {
-    const { settings, clock, router, near, tracer } = this.#deps;
-    const timeoutMs = timeoutOf(settings, options);
-    const policy = policyOf(settings, options, batch.readOnly);
-    const nowMs = clock.monotonicMs();
+    const { context, router, near, tracer } = this;
+    if (!batch.readOnly) for (const key of batch.keys) this.readThrough.invalidate(key);
+    const timeoutMs = timeoutOf(context, options);
+    const policy = this.policy(options, batch.readOnly);
+    const nowMs = context.clock.monotonicMs();
     const { promise, resolve, reject } = withResolvers<T>();
     const isTraced = tracer?.tracesCalls === true;
     if (isTraced) batch.result = tracer.bind(batch.result.bind(batch));
@@ -69,5 +163,12 @@ export class Submitter {
     router.submit(call, nowMs);
     const result = near === undefined || batch.readOnly ? promise : near.writeBatch(batch, promise);
     return isTraced ? tracer.batch(batch, result) : result;
+  }
+
+  close(drainMs: number): Promise<void> {
+    for (const lock of this.lockDeps.held) void lock.release();
+    const routers = [this.router.close(drainMs), this.#control.close(drainMs)];
+    const closing = Promise.all([...routers, this.changes.close()]).then(ignore);
+    return this.#pubSub?.close(drainMs).then(() => closing) ?? closing;
   }
 }

@@ -37,8 +37,8 @@ import {
 import { readText } from '../protocol/text.js';
 import { FLAG_NO_VALUE, TYPE_TAGGED } from '../protocol/wire.js';
 import { CachedResponse } from './nearCache/entry.js';
-import type { CallOptions } from './options.js';
-import type { Runtime } from './runtime.js';
+import { type CallOptions, timeoutOf } from './options.js';
+import type { ClientContext } from './runtime.js';
 import type { ReadResult } from './singleCall.js';
 
 /** Options of `get` and `getWithMeta`. */
@@ -109,10 +109,6 @@ function readEntry(response: ResponseReader): Meta<TaggedEntry> | undefined {
   return readExists(response) ? entryOf(response) : undefined;
 }
 
-export function decodeEntry({ value, encoding }: TaggedEntry, codec: Codec): unknown {
-  return codec.decode(value, 0, value.length, encoding);
-}
-
 /** Turns the value of a write into a tagged entry. */
 export function withTags(request: Request, tags: TagSnapshot): Request {
   if (tags.size === 0) return request;
@@ -143,20 +139,18 @@ const retained = (key: Key): Key => (key instanceof Uint8Array ? copyBytes(key) 
 
 /** The calls of a client that involve tags. They reject, and never throw. */
 export class Tags {
-  readonly #runtime: Runtime;
-  readonly #timeoutMs: (options: CallOptions | undefined) => number;
+  readonly #context: ClientContext;
   readonly #send: Send;
   #shared: { readonly codec: Codec; readonly read: ReadResult<unknown> } | undefined;
 
-  constructor(runtime: Runtime, timeoutMs: (options?: CallOptions) => number, send: Send) {
-    this.#runtime = runtime;
-    this.#timeoutMs = timeoutMs;
+  constructor(context: ClientContext, send: Send) {
+    this.#context = context;
     this.#send = send;
   }
 
   #begin(options: CallOptions | undefined): Step {
-    const { clock } = this.#runtime;
-    const deadlineMs = clock.monotonicMs() + this.#timeoutMs(options);
+    const { clock } = this.#context;
+    const deadlineMs = clock.monotonicMs() + timeoutOf(this.#context, options);
     return (request, read, retryWrites = options?.retryWrites) => {
       const timeoutMs = Math.max(1, Math.ceil(deadlineMs - clock.monotonicMs()));
       const { level, nearCache } = options ?? {};
@@ -169,9 +163,7 @@ export class Tags {
     if (options === undefined) return this.#sharedReader(codec) as ReadResult<T | undefined>;
     const kept = retained(key);
     return (response) =>
-      mayBeTagged(response)
-        ? adopted(this.get<T>(kept, codec, options))
-        : (codec.readGet(response) as T);
+      mayBeTagged(response) ? adopted(this.get<T>(kept, codec, options)) : codec.readGet(response);
   }
 
   /** One reader for all keys, because most calls have no options and a closure each is costly. */
@@ -190,7 +182,7 @@ export class Tags {
     return (response) =>
       mayBeTagged(response)
         ? adopted(this.getWithMeta<T>(kept, codec, options))
-        : (codec.readGetWithMeta(response) as Meta<T>);
+        : codec.readGetWithMeta(response);
   }
 
   /** Like `getReader`, for `ttl`. The tags of an entry are in its value, so that is read too. */
@@ -209,7 +201,7 @@ export class Tags {
 
   async getWithMeta<T>(key: Key, codec: Codec, options?: GetOptions): Promise<Meta<T> | undefined> {
     const item = await this.find(key, options);
-    return item && { ...item, value: decodeEntry(item.value, codec) as T };
+    return item && { ...item, value: codec.decodeStored<T>(item.value) };
   }
 
   /** Like `getWithMeta`, without decoding. */
@@ -224,30 +216,20 @@ export class Tags {
       return readEntry(response);
     };
     const [item, named] = await Promise.all([step(request, read), this.#read(names, step)]);
-    if (item === undefined || (await this.#isValid(item.value, named, step))) return item;
+    if (item === undefined || (await this.#isValid(item.value.tags, named, step))) return item;
     // The node has counted a hit. This request makes it count a miss instead.
     if (isNodeHit) await step({ ...request, flags: FLAG_NO_VALUE }, ignore).catch(ignore);
     return undefined;
   }
 
-  /** Whether the entry has all of `required`, and none of its tags has been invalidated. */
-  async isValid(
-    entry: TaggedEntry,
-    required: readonly string[],
-    options: CallOptions,
-  ): Promise<boolean> {
-    if (!required.every((tag) => entry.tags.has(tag))) return false;
-    return this.isCurrent(entry.tags, options);
-  }
-
   /** Whether none of the tags has been invalidated since the snapshot. */
   async isCurrent(tags: TagSnapshot, options: CallOptions): Promise<boolean> {
-    return this.#isValid({ tags }, NO_TAGS, this.#begin(fromNode(options)));
+    return this.#isValid(tags, NO_TAGS, this.#begin(fromNode(options)));
   }
 
   /** `named` has the current tokens of the tags that the entry must have. */
   async #isValid(
-    { tags }: Pick<TaggedEntry, 'tags'>,
+    tags: TagSnapshot,
     named: ReadonlyMap<string, string | undefined>,
     step: Step,
   ): Promise<boolean> {
@@ -280,8 +262,8 @@ export class Tags {
   }
 
   #create(tag: string, step: Step): Promise<string> {
-    const token = toBase64Url(this.#runtime.random.bytes((TOKEN_LENGTH * 3) / 4));
-    const request = setRequest(keyOf(tag), token, { ifAbsent: true, returnOld: true }, false);
+    const token = toBase64Url(this.#context.random.bytes((TOKEN_LENGTH * 3) / 4));
+    const request = setRequest(keyOf(tag), token, { ifAbsent: true, returnOld: true });
     // Sent again, it could bring back a token that was used and invalidated in between.
     return step(request, (response) => (readApplied(response) ? token : bodyText(response)), false);
   }
@@ -292,7 +274,7 @@ export class Tags {
     codec: Codec,
     { tags = [], ...options }: SetOptions & TagOptions & CallOptions,
   ): Promise<boolean> {
-    const request = setRequest(key, codec.encode(value), options, false);
+    const request = setRequest(key, codec.encode(value), options);
     // For a node, an invalidated entry still exists.
     if (options.ifAbsent || options.ifPresent)
       throw new InvalidArgumentError('tags cannot be combined with ifAbsent or ifPresent');
@@ -312,8 +294,7 @@ export class Tags {
     const step = this.#begin(options);
     // A repeated delete causes at most a few more misses.
     const retry = options?.retryWrites ?? true;
-    await Promise.all(
-      names.map((tag) => step(delRequest(keyOf(tag), undefined, false), readApplied, retry)),
-    ).catch(rethrowTagError);
+    const deletes = names.map((tag) => step(delRequest(keyOf(tag)), readApplied, retry));
+    await Promise.all(deletes).catch(rethrowTagError);
   }
 }

@@ -2,12 +2,10 @@
 import type { MessagePort } from 'node:worker_threads';
 import type { Clock } from '../base/clock.js';
 import { ClosedError, InvalidArgumentError } from '../protocol/errors.js';
-import type { StoreLane } from '../store/lane.js';
-import { LaneTrap } from '../store/lane.js';
 import type { Store } from '../store/store.js';
 import type { CacheHandle } from './handle.js';
 import { HOST } from './host.js';
-import type { LaneLease } from './laneLease.js';
+import { LaneLease } from './laneLease.js';
 import { LaneTable } from './laneTable.js';
 
 /** Ports already used in this thread. Closing a port releases one lane, so each is single-use. */
@@ -31,46 +29,28 @@ function claim(table: LaneTable, handle: CacheHandle): number {
 }
 
 /** An attached thread's lease on a lane. */
-export class Attachment implements LaneLease {
-  readonly lane: StoreLane;
-  readonly #clock: Clock;
-  readonly #table: LaneTable;
-  readonly #holder: number;
+export class Attachment extends LaneLease {
   readonly #port: MessagePort;
-  #closed = false;
 
   constructor(handle: CacheHandle, store: Store, clock: Clock) {
-    this.#clock = clock;
-    this.#table = new LaneTable(handle.lanes);
-    this.#holder = handle.holder;
+    const table = new LaneTable(handle.lanes);
+    super(store, clock, table, claim(table, handle));
     this.#port = handle.port;
-    this.lane = store.openLane(claim(this.#table, handle));
-    this.#port.on('close', () => this.#onHostClosed());
+    this.#port.on('close', () => this.#onHostClosed(handle.holder));
     this.#port.unref();
   }
 
-  get closed(): boolean {
-    return this.#closed;
-  }
-
   /** The host exited or closed its cache. The first attached thread to notice recovers its lane. */
-  #onHostClosed(): void {
-    if (this.#closed) return;
-    const lane = this.#table.laneOf(HOST);
-    if (lane === undefined || !this.#table.transfer(lane, HOST, this.#holder)) return;
-    try {
-      this.lane.recoverLane(lane, this.#clock.nowMs());
-      this.#table.free(lane);
-    } catch (error) {
-      if (!(error instanceof LaneTrap)) throw error;
-      this.close();
-    }
+  #onHostClosed(holder: number): void {
+    if (this.closed) return;
+    const lane = this.table.laneOf(HOST);
+    if (lane !== undefined && this.table.transfer(lane, HOST, holder)) this.recover(lane);
   }
 
   /** The host sees the port close and recovers the lane. */
   close(): void {
-    if (this.#closed) return;
-    this.#closed = true;
+    if (this.closed) return;
+    this.closed = true;
     this.#port.close();
   }
 }

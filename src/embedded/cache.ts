@@ -1,5 +1,4 @@
 /** The synchronous API of the embedded (in-process) cache. */
-import type { Clock } from '../base/clock.js';
 import type {
   Absent,
   Counter,
@@ -18,7 +17,7 @@ import type {
   Ttl,
 } from '../protocol/apiTypes.js';
 import { checkOptions, toArray } from '../protocol/arguments.js';
-import { type Codec, codecOf, createCodec, DEFAULT_CODEC } from '../protocol/codec.js';
+import { Codec, codecOf, DEFAULT_CODEC } from '../protocol/codec.js';
 import {
   BusyError,
   ClosedError,
@@ -59,16 +58,9 @@ import type { TypedValue } from '../protocol/typedValue.js';
 import { MAX_LEASE_MS } from '../protocol/wire.js';
 import { Lane, LaneTrap } from '../store/lane.js';
 import type { ArenaStats } from '../store/stats.js';
-import type { Store } from '../store/store.js';
 import { DirectPath, USE_EXECUTOR } from './directPath.js';
 import type { LaneLease } from './laneLease.js';
 import { type Read, SyncExecutor } from './syncExecutor.js';
-
-export interface CacheDeps {
-  readonly store: Store;
-  readonly lease: LaneLease;
-  readonly clock: Clock;
-}
 
 const countApplied = (results: readonly boolean[]): number =>
   results.filter((applied) => applied).length;
@@ -89,7 +81,6 @@ const countApplied = (results: readonly boolean[]): number =>
  * - `ClosedError` once the cache is closed.
  */
 export class Cache<V = unknown> {
-  readonly #store: Store;
   readonly #lease: LaneLease;
   readonly #executor: SyncExecutor;
   readonly #direct: DirectPath | undefined;
@@ -98,23 +89,21 @@ export class Cache<V = unknown> {
   readonly #state: { isDecoding: boolean };
 
   /** Given a cache, creates a view of it. */
-  constructor(deps: CacheDeps | Cache, codec = DEFAULT_CODEC) {
+  constructor(source: LaneLease | Cache, codec = DEFAULT_CODEC) {
     this.#codec = codec === DEFAULT_CODEC ? codec : this.#guarded(codec);
-    if (deps instanceof Cache) {
-      this.#store = deps.#store;
-      this.#lease = deps.#lease;
-      this.#executor = deps.#executor;
-      this.#direct = deps.#direct;
-      this.#state = deps.#state;
+    if (source instanceof Cache) {
+      this.#lease = source.#lease;
+      this.#executor = source.#executor;
+      this.#direct = source.#direct;
+      this.#state = source.#state;
       return;
     }
     this.#state = { isDecoding: false };
-    this.#store = deps.store;
-    this.#lease = deps.lease;
-    this.#executor = new SyncExecutor(deps.store, deps.lease.lane, deps.clock);
+    const { store, lane, clock } = source;
+    this.#lease = source;
+    this.#executor = new SyncExecutor(store, lane, clock);
     // With several arenas, the lane has to find the key's arena, which it does for frames only.
-    const { lane } = deps.lease;
-    this.#direct = lane instanceof Lane ? new DirectPath(deps.store, lane, deps.clock) : undefined;
+    this.#direct = lane instanceof Lane ? new DirectPath(store, lane, clock) : undefined;
   }
 
   /**
@@ -129,7 +118,7 @@ export class Cache<V = unknown> {
 
   /** Values are decoded while their responses are in the outbox, which a call would overwrite. */
   #guarded({ format, encode, decode }: Codec): Codec {
-    return createCodec(format, encode, (bytes, at, end, encoding) => {
+    return new Codec(format, encode, (bytes, at, end, encoding) => {
       this.#state.isDecoding = true;
       try {
         return decode(bytes, at, end, encoding);
@@ -181,7 +170,7 @@ export class Cache<V = unknown> {
     } catch (error) {
       throw this.#handleTrap(error);
     }
-    return this.#execute(getRequest(key, false), this.#codec.readGet) as T | undefined;
+    return this.#execute(getRequest(key, false), this.#codec.readGet<T>);
   }
 
   /** Returns whether `key` exists, without copying its value. Counts as a read of the key. */
@@ -199,7 +188,7 @@ export class Cache<V = unknown> {
 
   /** Returns `{ value, version, ttlMs }`, or undefined on a miss. */
   getWithMeta<T extends V = V>(key: Key): Meta<T> | undefined {
-    return this.#execute(getRequest(key, true), this.#codec.readGetWithMeta) as Meta<T> | undefined;
+    return this.#execute(getRequest(key, true), this.#codec.readGetWithMeta<T>);
   }
 
   /**
@@ -210,7 +199,7 @@ export class Cache<V = unknown> {
   getOrSet<T extends V | undefined>(key: Key, load: () => T, options?: Expiry): T {
     checkOptions(options, EXPIRY_OPTIONS);
     // Validates the key and expiry before the loader runs.
-    setRequest(key, '', options, false);
+    setRequest(key, '', options);
     const found = this.get(key);
     if (found !== undefined) return found as T;
     // A thread cannot wait for another, so they all load under the same lease.
@@ -222,7 +211,7 @@ export class Cache<V = unknown> {
     try {
       const value = load();
       if (value === undefined) return value;
-      const set = setRequest(key, this.#codec.encode(value), options, false);
+      const set = setRequest(key, this.#codec.encode(value), options);
       if (lease !== undefined)
         isSettled = this.#executeIfPossible(fillRequest(set, lease.version), readApplied) ?? false;
       return value;
@@ -248,7 +237,7 @@ export class Cache<V = unknown> {
    * `ifVersion` was not met.
    */
   set(key: Key, value: V, options?: SetOptions): boolean {
-    const request = setRequest(key, this.#codec.encode(value), options, false);
+    const request = setRequest(key, this.#codec.encode(value), options);
     this.#checkOpen();
     try {
       if (this.#direct?.set(request)) return true;
@@ -260,23 +249,18 @@ export class Cache<V = unknown> {
 
   /** Like `set`, but returns `{ stored, reason, version, ttlMs, old }`. */
   setWithMeta<T extends V = V>(key: Key, value: V, options?: SetWithMetaOptions): SetResult<T> {
-    return this.#execute(
-      setRequest(key, this.#codec.encode(value), options, true),
-      this.#codec.readSetWithMeta,
-    ) as SetResult<T>;
+    const request = setRequest(key, this.#codec.encode(value), options, true);
+    return this.#execute(request, this.#codec.readSetWithMeta<T>);
   }
 
   /** Deletes a key. Returns false if it was absent or `ifVersion` did not match. */
   del(key: Key, options?: DelOptions): boolean {
-    return this.#execute(delRequest(key, options, false), readApplied);
+    return this.#execute(delRequest(key, options), readApplied);
   }
 
   /** Like `del`, but returns `{ deleted, reason, version, old }`. */
   delWithMeta<T extends V = V>(key: Key, options?: DelWithMetaOptions): DelResult<T> {
-    return this.#execute(
-      delRequest(key, options, true),
-      this.#codec.readDelWithMeta,
-    ) as DelResult<T>;
+    return this.#execute(delRequest(key, options, true), this.#codec.readDelWithMeta<T>);
   }
 
   /**
@@ -297,7 +281,8 @@ export class Cache<V = unknown> {
     delta?: D,
     options?: IncrOptions<P>,
   ): Counter<D> | Absent<P> {
-    return this.#increment(key, delta ?? 1, options) as Counter<D> | Absent<P>;
+    const read: Read<unknown> = typeof delta === 'bigint' ? readBigCounter : readCounter;
+    return this.#execute(incrRequest(key, delta ?? 1, options), read) as Counter<D> | Absent<P>;
   }
 
   /** Like `incr`, but subtracts `delta`. */
@@ -306,22 +291,13 @@ export class Cache<V = unknown> {
     delta?: D,
     options?: IncrOptions<P>,
   ): Counter<D> | Absent<P> {
-    return this.#increment(key, negate(delta ?? 1), options) as Counter<D> | Absent<P>;
-  }
-
-  #increment(
-    key: Key,
-    delta: number | bigint,
-    options: IncrOptions | undefined,
-  ): number | bigint | undefined {
-    const read = typeof delta === 'bigint' ? readBigCounter : readCounter;
-    return this.#execute<number | bigint | undefined>(incrRequest(key, delta, options), read);
+    return this.incr(key, negate(delta ?? 1) as D, options);
   }
 
   /** Returns the values of `keys` in the same order, with undefined for each miss. */
   getMany<T extends V = V>(keys: Iterable<Key>): (T | undefined)[] {
     const requests = toArray(keys).map((key) => getRequest(key, false));
-    return this.#executeMany(requests, this.#codec.readGet) as (T | undefined)[];
+    return this.#executeMany(requests, this.#codec.readGet<T>);
   }
 
   /**
@@ -330,14 +306,14 @@ export class Cache<V = unknown> {
    */
   setMany(entries: Iterable<readonly [Key, V]>, options?: SetOptions): number {
     const requests = toArray(entries).map(([key, value]) =>
-      setRequest(key, this.#codec.encode(value), options, false),
+      setRequest(key, this.#codec.encode(value), options),
     );
     return countApplied(this.#executeMany(requests, readApplied));
   }
 
   /** Deletes many keys, not atomically. Returns the number deleted. */
   delMany(keys: Iterable<Key>, options?: DelOptions): number {
-    const requests = toArray(keys).map((key) => delRequest(key, options, false));
+    const requests = toArray(keys).map((key) => delRequest(key, options));
     return countApplied(this.#executeMany(requests, readApplied));
   }
 
@@ -370,7 +346,7 @@ export class Cache<V = unknown> {
 
   /** Returns counters summed over all threads since creation, and current item and memory usage. */
   stats(): ArenaStats {
-    return this.#store.stats();
+    return this.#lease.store.stats();
   }
 
   /** Detaches this thread; the data remains for other threads. Safe to call more than once. */

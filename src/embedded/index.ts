@@ -71,8 +71,8 @@ export interface CacheRuntime {
 export class SharedCache<V = unknown> extends Cache<V> {
   readonly #host: Host;
 
-  constructor(store: Store, host: Host, clock: Clock, codec?: Codec) {
-    super({ store, lease: host, clock }, codec);
+  constructor(host: Host, codec?: Codec) {
+    super(host, codec);
     this.#host = host;
   }
 
@@ -129,7 +129,7 @@ export function createCache<V = unknown>(
   const clock = runtime.clock ?? systemClock;
   const timers = runtime.timers ?? systemTimers;
   const store = createStore(options, runtime.random ?? systemRandom);
-  return new SharedCache(store, new Host(store, clock, timers), clock, codec);
+  return new SharedCache(new Host(store, clock, timers), codec);
 }
 
 /**
@@ -139,5 +139,5 @@ export function createCache<V = unknown>(
 export function attachCache(handle: CacheHandle, runtime: CacheRuntime = {}): Cache {
   const clock = runtime.clock ?? systemClock;
   const store = Store.attach(handle.store);
-  return new Cache({ store, lease: new Attachment(handle, store, clock), clock });
+  return new Cache(new Attachment(handle, store, clock));
 }

@@ -4,19 +4,29 @@
  */
 import { messageOf } from '../base/errors.js';
 import type { DelResult, Meta, SetResult, Siblings } from './apiTypes.js';
+import { toBase64Url } from './base64Url.js';
 import { copyBytes, isBytes } from './bytes.js';
-import { InvalidArgumentError, SerializerMismatchError, ValueError } from './errors.js';
-import type { ResponseReader } from './responseReader.js';
 import {
-  readDelWithMeta,
-  readGet,
-  readGetWithMeta,
-  readSetWithMeta,
-  readSiblings,
-} from './results.js';
+  errorOfStatus,
+  InvalidArgumentError,
+  ProtocolError,
+  SerializerMismatchError,
+  ValueError,
+  withUnknownOutcome,
+} from './errors.js';
+import type { ResponseReader } from './responseReader.js';
+import { failedCondition, readExists } from './results.js';
 import type { Serializer, SerializerOption } from './serializer.js';
+import { splitRegister, storedValuesOf } from './siblings.js';
+import { STATUS } from './status.js';
 import { textBytes } from './text.js';
-import { formatOf, type TypedValue, toStoredValue, typedValueOf } from './typedValue.js';
+import {
+  formatOf,
+  type StoredValue,
+  type TypedValue,
+  toStoredValue,
+  typedValueOf,
+} from './typedValue.js';
 import {
   type Decode,
   decodeJson,
@@ -28,36 +38,77 @@ import {
 import { toJsonData } from './valueValidation.js';
 import { ENCODING_JSON } from './wire.js';
 
-type Read<T> = (response: ResponseReader) => T;
-
-export interface Codec {
+/** Its readers are like those of `results.ts`, and can be passed on without the codec. */
+export class Codec {
   /** Equal for codecs that read each other's values. It has no line feed. */
   readonly format: string;
   /** Returns the value to pass to a request builder. Throws `InvalidArgumentError`. */
   readonly encode: (value: unknown) => unknown;
   readonly decode: Decode;
-  readonly readGet: Read<unknown>;
-  readonly readGetWithMeta: Read<Meta<unknown> | undefined>;
-  readonly readSetWithMeta: Read<SetResult<unknown>>;
-  readonly readDelWithMeta: Read<DelResult<unknown>>;
-  readonly readSiblings: Read<Siblings<unknown>>;
-}
 
-export function createCodec(format: string, encode: Codec['encode'], decode: Decode): Codec {
-  return {
-    format,
-    encode,
-    decode,
-    readGet: (response) => readGet(response, decode),
-    readGetWithMeta: (response) => readGetWithMeta(response, decode),
-    readSetWithMeta: (response) => readSetWithMeta(response, decode),
-    readDelWithMeta: (response) => readDelWithMeta(response, decode),
-    readSiblings: (response) => readSiblings(response, decode),
+  constructor(format: string, encode: Codec['encode'], decode: Decode) {
+    this.format = format;
+    this.encode = encode;
+    this.decode = decode;
+  }
+
+  /** The value, or undefined for a miss. */
+  readonly readGet = <T>(response: ResponseReader): T | undefined =>
+    readExists(response) ? this.#value<T>(response) : undefined;
+
+  /** The value with its version and remaining TTL, or undefined for a miss. */
+  readonly readGetWithMeta = <T>(response: ResponseReader): Meta<T> | undefined => {
+    if (!readExists(response)) return undefined;
+    const value = this.#value(response) as T;
+    return { value, version: response.version() ?? 0n, ttlMs: response.ttlMs() };
   };
+
+  /** The result of `setWithMeta`. */
+  readonly readSetWithMeta = <T>(response: ResponseReader): SetResult<T> => {
+    const reason = failedCondition(response.status);
+    const version = response.version();
+    const ttlMs = response.ttlMs();
+    return { stored: reason === undefined, reason, version, ttlMs, old: this.#oldValue(response) };
+  };
+
+  /** The result of `delWithMeta`. */
+  readonly readDelWithMeta = <T>(response: ResponseReader): DelResult<T> => {
+    const reason = failedCondition(response.status);
+    if (reason === 'exists') throw errorOfStatus(response.status);
+    const version = response.version();
+    return { deleted: reason === undefined, reason, version, old: this.#oldValue(response) };
+  };
+
+  /** The result of `getSiblings`. */
+  readonly readSiblings = <T>(response: ResponseReader): Siblings<T> => {
+    if (!readExists(response)) return { values: [], context: '' };
+    const parts = splitRegister(response.bytes.subarray(response.bodyAt, response.bodyEnd));
+    if (parts === undefined) throw new ProtocolError('the siblings in the response are malformed');
+    const values = storedValuesOf(parts.siblings).map((stored) => this.decodeStored<T>(stored));
+    return { values, context: toBase64Url(parts.context) };
+  };
+
+  decodeStored<T>({ value, encoding }: StoredValue): T {
+    return this.decode(value, 0, value.length, encoding) as T;
+  }
+
+  #value<T>(response: ResponseReader): T | undefined {
+    if (!response.hasValue) return undefined;
+    return this.decode(response.bytes, response.bodyAt, response.bodyEnd, response.encoding) as T;
+  }
+
+  /** The value that a write replaced, or left in place if its condition failed. */
+  #oldValue<T>(response: ResponseReader): T | undefined {
+    try {
+      return this.#value(response);
+    } catch (error) {
+      throw response.status === STATUS.OK ? withUnknownOutcome(error) : error;
+    }
+  }
 }
 
 /** The request builders encode strings, bytes and MessagePack themselves. */
-export const DEFAULT_CODEC = createCodec('msgpack', (value) => value, decodeValue);
+export const DEFAULT_CODEC = new Codec('msgpack', (value) => value, decodeValue);
 
 function pack(typed: TypedValue): PackedValue {
   const { value, encoding } = toStoredValue(typed);
@@ -74,13 +125,13 @@ function decoderOf(format: string, decode: (data: Uint8Array) => unknown): Decod
   };
 }
 
-const JSON_CODEC = createCodec(
+const JSON_CODEC = new Codec(
   'json',
   (value) => new PackedValue(textBytes(JSON.stringify(toJsonData(value))), ENCODING_JSON),
   decoderOf('json', (data) => decodeJson(data, 0, data.length)),
 );
 
-const RAW_CODEC = createCodec(
+const RAW_CODEC = new Codec(
   'raw',
   (value) => {
     if (value instanceof PackedValue) return value;
@@ -123,7 +174,7 @@ function codecOfSerializer(serializer: Serializer): Codec {
   // Validates the name before the first write.
   toStoredValue({ encoding, typeName, data: new Uint8Array(0) });
   const format = formatOf({ encoding, typeName });
-  return createCodec(
+  return new Codec(
     format,
     (value) => pack({ encoding, typeName, data: encodeWith(serializer, format, value) }),
     decoderOf(format, (data) => decodeWith(serializer, format, data)),

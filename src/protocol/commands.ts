@@ -131,43 +131,44 @@ function command(opcode: number, name: string, traits: Traits): Command {
   };
 }
 
+const ROUTED_READ: Traits = { access: 'read', routed: true, category: 'read' };
+const ROUTED_WRITE: Traits = { access: 'write', routed: true, category: 'write' };
+const ROUTED_UPDATE: Traits = { ...ROUTED_WRITE, access: 'read-modify-write' };
+const STRONG_UPDATE: Traits = {
+  handler: 'strong',
+  access: 'read-modify-write',
+  category: 'write',
+  key: 'required',
+  value: true,
+};
+
 export const COMMANDS: readonly Command[] = [
   command(OP_HELLO, 'hello', { handler: 'handshake', key: 'required', value: true }),
   command(OP_PING, 'ping', { permission: PERMISSION.ping, value: true }),
   command(OP_IDENTIFY, 'identify', { handler: 'handshake' }),
   command(OP_GET, 'get', {
-    access: 'read',
-    routed: true,
-    category: 'read',
+    ...ROUTED_READ,
     permission: PERMISSION.get,
     flags: READ_FLAGS | FLAG_NO_VALUE | FLAG_CURSOR | FLAG_USAGE,
   }),
   command(OP_SET, 'set', {
-    access: 'write',
-    routed: true,
-    category: 'write',
+    ...ROUTED_WRITE,
     permission: PERMISSION.set,
     flags: EXPIRY_FLAGS | CONDITION_FLAGS | FLAG_RETURN_OLD | FLAG_WITH_META,
     value: true,
   }),
   command(OP_DELETE, 'delete', {
-    access: 'write',
-    routed: true,
-    category: 'write',
+    ...ROUTED_WRITE,
     permission: PERMISSION.delete,
     flags: FLAG_VERSION | FLAG_IF_PRESENT | FLAG_RETURN_OLD | FLAG_WITH_META,
   }),
   command(OP_TOUCH, 'touch', {
-    access: 'read-modify-write',
-    routed: true,
-    category: 'write',
+    ...ROUTED_UPDATE,
     permission: PERMISSION.touch,
     flags: EXPIRY_FLAGS | FLAG_VERSION | FLAG_RETURN_OLD | FLAG_WITH_META,
   }),
   command(OP_INCR, 'incr', {
-    access: 'read-modify-write',
-    routed: true,
-    category: 'write',
+    ...ROUTED_UPDATE,
     permission: PERMISSION.incr,
     flags: EXPIRY_FLAGS | FLAG_DELTA | FLAG_INITIAL | FLAG_IF_PRESENT | FLAG_WITH_META,
   }),
@@ -204,9 +205,7 @@ export const COMMANDS: readonly Command[] = [
   command(OP_PUT_SIBLING, 'put_sibling', {
     handler: 'siblings',
     // It depends on the stored item, but its results on several owners can be joined.
-    access: 'write',
-    routed: true,
-    category: 'write',
+    ...ROUTED_WRITE,
     permission: PERMISSION.set,
     flags: EXPIRY_FLAGS | FLAG_NO_VALUE,
     value: true,
@@ -221,17 +220,13 @@ export const COMMANDS: readonly Command[] = [
     value: true,
   }),
   command(OP_LEASE, 'lease', {
-    access: 'read-modify-write',
+    ...ROUTED_UPDATE,
     countsAs: 'none',
-    routed: true,
-    category: 'write',
     permission: PERMISSION.set,
     flags: FLAG_TTL | FLAG_VERSION | FLAG_IF_PRESENT,
   }),
   command(OP_FILL, 'fill', {
-    access: 'read-modify-write',
-    routed: true,
-    category: 'write',
+    ...ROUTED_UPDATE,
     permission: PERMISSION.set,
     flags: EXPIRY_FLAGS | FLAG_VERSION | FLAG_NO_VALUE,
     value: true,
@@ -245,9 +240,7 @@ export const COMMANDS: readonly Command[] = [
   }),
   command(OP_READ_CALL, 'read_call', {
     handler: 'calls',
-    access: 'read',
-    routed: true,
-    category: 'read',
+    ...ROUTED_READ,
     flags: FLAG_WITH_META,
     value: true,
   }),
@@ -285,30 +278,16 @@ export const COMMANDS: readonly Command[] = [
     flags: FLAG_VERSION | FLAG_CURSOR,
   }),
   command(OP_SYNC_CHANGES, 'sync_changes', { handler: 'service' }),
-  command(OP_TXN, 'txn', {
-    handler: 'strong',
-    access: 'read-modify-write',
-    category: 'write',
-    key: 'required',
-    value: true,
-  }),
+  command(OP_TXN, 'txn', STRONG_UPDATE),
   command(OP_LOCK, 'lock', {
-    handler: 'strong',
-    access: 'read-modify-write',
-    category: 'write',
+    ...STRONG_UPDATE,
     permission: PERMISSION.set,
     flags: FLAG_TTL | FLAG_LIMIT | FLAG_CURSOR | FLAG_IF_PRESENT | FLAG_WITH_META,
-    key: 'required',
-    value: true,
   }),
   command(OP_UNLOCK, 'unlock', {
-    handler: 'strong',
-    access: 'read-modify-write',
-    category: 'write',
+    ...STRONG_UPDATE,
     permission: PERMISSION.delete,
     flags: FLAG_CURSOR,
-    key: 'required',
-    value: true,
   }),
 ];
 

@@ -330,13 +330,7 @@ const UNKNOWN_OUTCOMES: readonly StatusName[] = [
   'OUTCOME_UNKNOWN',
 ];
 
-type StatusErrorClass = new (
-  status: number,
-  message?: string,
-  details?: ErrorDetails,
-) => StatusError;
-
-const ERROR_CLASSES: Partial<Record<StatusName, StatusErrorClass>> = {
+const ERROR_CLASSES: Partial<Record<StatusName, typeof StatusError>> = {
   NOT_A_NUMBER: NotANumberError,
   OVERFLOW: CounterOverflowError,
   WRONG_TYPE: WrongTypeError,

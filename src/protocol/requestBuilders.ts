@@ -211,8 +211,8 @@ function addConditions(request: Request & { flags: number }, options: SetWithMet
 export function setRequest(
   key: Key,
   value: unknown,
-  options: SetWithMetaOptions | undefined,
-  withMeta: boolean,
+  options?: SetWithMetaOptions,
+  withMeta = false,
 ): Request {
   checkOptions(options, SET_OPTIONS);
   const encoding = encodingOf(value);
@@ -233,11 +233,7 @@ export function setRequest(
 }
 
 /** Builds a DELETE. */
-export function delRequest(
-  key: Key,
-  options: DelWithMetaOptions | undefined,
-  withMeta: boolean,
-): Request {
+export function delRequest(key: Key, options?: DelWithMetaOptions, withMeta = false): Request {
   checkOptions(options, DEL_OPTIONS);
   const request = newRequest(OP_DELETE, checkKey(key));
   addVersion(request, options?.ifVersion);
@@ -247,11 +243,7 @@ export function delRequest(
 }
 
 /** Builds a TOUCH. A `Date` is an absolute expiry. */
-export function touchRequest(
-  key: Key,
-  ttl: Ttl | Date,
-  options: TouchOptions | undefined,
-): Request {
+export function touchRequest(key: Key, ttl: Ttl | Date, options?: TouchOptions): Request {
   checkOptions(options, TOUCH_OPTIONS);
   const request = newRequest(OP_TOUCH, checkKey(key));
   addExpiry(request, ttl instanceof Date ? { expiresAt: ttl } : { ttl });
@@ -274,11 +266,7 @@ export function negate(delta: number | bigint): number | bigint {
 }
 
 /** Builds an INCR. */
-export function incrRequest(
-  key: Key,
-  delta: number | bigint,
-  options: IncrOptions | undefined,
-): Request {
+export function incrRequest(key: Key, delta: number | bigint, options?: IncrOptions): Request {
   checkOptions(options, INCR_OPTIONS);
   const request = newRequest(OP_INCR, checkKey(key));
   request.flags = FLAG_DELTA;

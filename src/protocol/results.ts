@@ -4,42 +4,14 @@
  */
 
 import { prefixLength } from '../base/databases.js';
-import type { DelResult, FailedCondition, Meta, SetResult, Siblings } from './apiTypes.js';
-import { toBase64Url } from './base64Url.js';
+import type { FailedCondition } from './apiTypes.js';
 import { copyBytes, u16At } from './bytes.js';
-import { errorOfStatus, ProtocolError, UnsafeIntegerError, withUnknownOutcome } from './errors.js';
+import { errorOfStatus, ProtocolError, UnsafeIntegerError } from './errors.js';
 import type { ResponseReader } from './responseReader.js';
-import { splitRegister, storedValuesOf } from './siblings.js';
 import { STATUS } from './status.js';
 import { readText } from './text.js';
-import { type Decode, decodeValue } from './value.js';
 
 const { OK, NOT_FOUND, EXISTS, VERSION_MISMATCH } = STATUS;
-
-function bodyValue(response: ResponseReader, decode: Decode): unknown {
-  if (!response.hasValue) return undefined;
-  return decode(response.bytes, response.bodyAt, response.bodyEnd, response.encoding);
-}
-
-/** The value, or undefined for a miss. */
-export function readGet(response: ResponseReader, decode = decodeValue): unknown {
-  if (response.status === OK) return bodyValue(response, decode);
-  if (response.status === NOT_FOUND) return undefined;
-  throw errorOfStatus(response.status);
-}
-
-/** The value with its version and remaining TTL, or undefined for a miss. */
-export function readGetWithMeta(
-  response: ResponseReader,
-  decode = decodeValue,
-): Meta<unknown> | undefined {
-  if (!readExists(response)) return undefined;
-  return {
-    value: bodyValue(response, decode),
-    version: response.version() ?? 0n,
-    ttlMs: response.ttlMs(),
-  };
-}
 
 /** Whether the key of a GET exists. */
 export function readExists(response: ResponseReader): boolean {
@@ -52,7 +24,7 @@ export function readTtl(response: ResponseReader): number | undefined {
   return readExists(response) ? (response.ttlMs() ?? Number.POSITIVE_INFINITY) : undefined;
 }
 
-function failedCondition(status: number): FailedCondition | undefined {
+export function failedCondition(status: number): FailedCondition | undefined {
   if (status === OK) return undefined;
   if (status === EXISTS) return 'exists';
   if (status === NOT_FOUND) return 'absent';
@@ -63,45 +35,6 @@ function failedCondition(status: number): FailedCondition | undefined {
 /** Whether a write was applied; false if its condition failed. */
 export function readApplied(response: ResponseReader): boolean {
   return failedCondition(response.status) === undefined;
-}
-
-/** The value that a write replaced, or left in place if its condition failed. */
-function oldValue(response: ResponseReader, decode: Decode): unknown {
-  try {
-    return bodyValue(response, decode);
-  } catch (error) {
-    throw response.status === OK ? withUnknownOutcome(error) : error;
-  }
-}
-
-/** The result of `setWithMeta`. */
-export function readSetWithMeta(
-  response: ResponseReader,
-  decode = decodeValue,
-): SetResult<unknown> {
-  const reason = failedCondition(response.status);
-  return {
-    stored: reason === undefined,
-    reason,
-    version: response.version(),
-    ttlMs: response.ttlMs(),
-    old: oldValue(response, decode),
-  };
-}
-
-/** The result of `delWithMeta`. */
-export function readDelWithMeta(
-  response: ResponseReader,
-  decode = decodeValue,
-): DelResult<unknown> {
-  const reason = failedCondition(response.status);
-  if (reason === 'exists') throw errorOfStatus(response.status);
-  return {
-    deleted: reason === undefined,
-    reason,
-    version: response.version(),
-    old: oldValue(response, decode),
-  };
 }
 
 /** The counter as a bigint, or undefined if `ifPresent` was set and the key is absent. */
@@ -119,17 +52,6 @@ export function readCounter(response: ResponseReader): number | undefined {
   const number = Number(value);
   if (!Number.isSafeInteger(number)) throw new UnsafeIntegerError(value);
   return number;
-}
-
-/** The result of `getSiblings`. */
-export function readSiblings(response: ResponseReader, decode = decodeValue): Siblings<unknown> {
-  if (!readExists(response)) return { values: [], context: '' };
-  const parts = splitRegister(response.bytes.subarray(response.bodyAt, response.bodyEnd));
-  if (parts === undefined) throw new ProtocolError('the siblings in the response are malformed');
-  const values = storedValuesOf(parts.siblings).map(({ value, encoding }) =>
-    decode(value, 0, value.length, encoding),
-  );
-  return { values, context: toBase64Url(parts.context) };
 }
 
 /** One page of a scan and the next cursor, which is 0 when the scan is complete. */

@@ -101,11 +101,11 @@ function comparisonRequest(comparison: Comparison, codec: Codec): Request {
   if (Object.keys(comparison).length === 2) {
     const opcode = OP_COMPARE;
     if ('value' in comparison)
-      return { ...setRequest(key, codec.encode(comparison.value), undefined, false), opcode };
+      return { ...setRequest(key, codec.encode(comparison.value)), opcode };
     if ('absent' in comparison && typeof comparison.absent === 'boolean')
       return { id: 0, opcode, key, flags: comparison.absent ? FLAG_IF_ABSENT : FLAG_IF_PRESENT };
     if ('version' in comparison && typeof comparison.version === 'bigint')
-      return { ...delRequest(key, { ifVersion: comparison.version }, false), opcode };
+      return { ...delRequest(key, { ifVersion: comparison.version }), opcode };
   }
   throw new InvalidArgumentError(
     'a comparison has a key and exactly one of version (a bigint), value and absent (a boolean)',

@@ -4,10 +4,10 @@
  */
 import { decodeRegister } from '../../src/pipeline/siblings/register.js';
 import type { Siblings } from '../../src/protocol/apiTypes.js';
+import { DEFAULT_CODEC } from '../../src/protocol/codec.js';
 import { type Request, requestFrame } from '../../src/protocol/request.js';
 import { getSiblingsRequest, putSiblingRequest } from '../../src/protocol/requestBuilders.js';
 import { ResponseReader } from '../../src/protocol/responseReader.js';
-import { readSiblings } from '../../src/protocol/results.js';
 import { storedValuesOf } from '../../src/protocol/siblings.js';
 import { STATUS, statusName } from '../../src/protocol/status.js';
 import { LEVEL_ONE, LEVEL_QUORUM } from '../../src/protocol/wire.js';
@@ -95,7 +95,7 @@ export class SiblingsWorkload {
     const required = level === LEVEL_ONE ? [] : this.quorumWritesOf(key);
     this.#send(node, { ...getSiblingsRequest(key), level }, [STATUS.NOT_FOUND], (response) => {
       if (response.status !== STATUS.OK && response.status !== STATUS.NOT_FOUND) return;
-      const read = readSiblings(response) as Siblings<string>;
+      const read = DEFAULT_CODEC.readSiblings(response) as Siblings<string>;
       const seen = this.historyOf(read.values);
       const missed = required.find(({ value }) => !seen.has(value));
       if (missed) this.violations.add(`a quorum read of ${key} missed the write ${missed.value}`);

@@ -3,6 +3,7 @@
  * most of which a random schedule would take long to find. Each has a bug in `planted.ts`.
  */
 import { seededRandom } from '../../src/base/random.js';
+import { DEFAULT_CODEC } from '../../src/protocol/codec.js';
 import type { Request } from '../../src/protocol/request.js';
 import {
   delRequest,
@@ -11,7 +12,6 @@ import {
   setRequest,
   touchRequest,
 } from '../../src/protocol/requestBuilders.js';
-import { readGet } from '../../src/protocol/results.js';
 import { STATUS, statusName } from '../../src/protocol/status.js';
 import { FLAG_AUTHOR } from '../../src/protocol/wire.js';
 import { simulatedConfig } from './config.js';
@@ -62,7 +62,9 @@ export class Script extends StrongCluster {
     const call: { result?: string } = {};
     this.node(id).submit(strongFrame({ ...request, deadlineMs: 20_000 }), (response) => {
       const hasValue = response?.status === STATUS.OK && response.hasValue;
-      call.result = hasValue ? String(readGet(response)) : statusName(response?.status ?? -1);
+      call.result = hasValue
+        ? String(DEFAULT_CODEC.readGet(response))
+        : statusName(response?.status ?? -1);
     });
     return call;
   }

@@ -8,6 +8,7 @@
  * - After healing, every shard has a leader and the voters that the topology wants.
  */
 import { seededRandom } from '../../src/base/random.js';
+import { DEFAULT_CODEC } from '../../src/protocol/codec.js';
 import type { Request } from '../../src/protocol/request.js';
 import {
   delRequest,
@@ -16,7 +17,6 @@ import {
   setRequest,
 } from '../../src/protocol/requestBuilders.js';
 import type { ResponseReader } from '../../src/protocol/responseReader.js';
-import { readGet } from '../../src/protocol/results.js';
 import { FIRST_ERROR, STATUS, statusName } from '../../src/protocol/status.js';
 import {
   type Comparison,
@@ -77,7 +77,9 @@ function resultOf({ op }: Read | Write, response: ResponseReader): Result {
   const ok = response.status === STATUS.OK;
   if (!ok || op === 'del') return { ok };
   const version = String(response.version());
-  return op === 'set' ? { ok, version } : { ok, version, value: String(readGet(response)) };
+  return op === 'set'
+    ? { ok, version }
+    : { ok, version, value: String(DEFAULT_CODEC.readGet(response)) };
 }
 
 export function outputOf(input: Input, response: ResponseReader): Output {

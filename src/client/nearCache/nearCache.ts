@@ -12,7 +12,7 @@ import type { Key } from '../../protocol/apiTypes.js';
 import { CHANGE_CLEAR } from '../../protocol/changes.js';
 import type { Codec } from '../../protocol/codec.js';
 import { isWrite } from '../../protocol/commands.js';
-import { type ConsistencyLevel, encodeLevel, isLevelOne } from '../../protocol/consistencyLevel.js';
+import { encodeLevel, isLevelOne } from '../../protocol/consistencyLevel.js';
 import type { OrlopError } from '../../protocol/errors.js';
 import type { Request } from '../../protocol/request.js';
 import { decodeCall } from '../../protocol/resp/call.js';
@@ -31,7 +31,6 @@ import {
 import type { Batch } from '../batchCall.js';
 import type { CallPolicy } from '../call.js';
 import type { CallOptions } from '../options.js';
-import type { SessionTracker } from '../readYourWrites.js';
 import type { Router } from '../routing/router.js';
 import { SingleCall } from '../singleCall.js';
 import type { ChangeStreams } from '../watch/changeStreams.js';
@@ -52,15 +51,6 @@ export interface NearCacheStats {
   readonly bytes: number;
   /** Why a node refused to report changes; its keys are not cached. Undefined if none did. */
   readonly watchError: unknown;
-}
-
-export interface NearCacheDeps {
-  readonly clock: Clock;
-  readonly router: Router;
-  readonly changes: ChangeStreams;
-  /** The client's default. */
-  readonly level: ConsistencyLevel | undefined;
-  readonly session: SessionTracker | undefined;
 }
 
 interface Watch {
@@ -95,13 +85,11 @@ export class NearCache {
   #hits = 0;
   #misses = 0;
 
-  constructor(
-    settings: NearCacheSettings,
-    { clock, router, changes, level, session }: NearCacheDeps,
-  ) {
+  constructor(settings: NearCacheSettings, router: Router, changes: ChangeStreams) {
+    const { context, session } = router;
     this.#settings = settings;
-    this.#level = encodeLevel(level);
-    this.#clock = clock;
+    this.#level = encodeLevel(context.level);
+    this.#clock = context.clock;
     this.#router = router;
     this.#changes = changes;
     this.#entries = new EntryMap(settings.maxItems, settings.maxBytes);
@@ -164,15 +152,14 @@ export class NearCache {
     return typeof key === 'string' && key.startsWith(this.#settings.prefix);
   }
 
-  /** The keys of a `getMany` that may have hits, to be read one by one; otherwise undefined. */
-  keysToSplit(batch: Batch<unknown>, options: CallOptions | undefined): Key[] | undefined {
-    if (!batch.readOnly || batch.count > MAX_BATCH_KEYS) return undefined;
+  /** Whether this is a `getMany` that may have hits, whose keys are then read one by one. */
+  shouldSplit(batch: Batch<unknown>, options: CallOptions | undefined): boolean {
+    if (!batch.readOnly || batch.keys.length > MAX_BATCH_KEYS) return false;
     const mayBeOne = options?.level ? options.level === 'one' : isLevelOne(this.#level);
-    if (!mayBeOne || options?.nearCache === false) return undefined;
+    if (!mayBeOne || options?.nearCache === false) return false;
     // Throws for an option that only `get` has.
     batch.request(0);
-    const keys = keysOfBatch(batch);
-    return keys.some((key) => this.#covers(key)) ? keys : undefined;
+    return batch.keys.some((key) => this.#covers(key));
   }
 
   #read(call: SingleCall<unknown>, request: Request, nowMs: number): boolean {
@@ -236,7 +223,7 @@ export class NearCache {
 
   /** Invalidates the keys of a batch of writes, now and before `result` settles. */
   writeBatch<T>(batch: Batch<T>, result: Promise<T>): Promise<T> {
-    return result.finally(this.#beginWrite(keysOfBatch(batch)));
+    return result.finally(this.#beginWrite(batch.keys));
   }
 
   /**
@@ -263,10 +250,6 @@ export class NearCache {
     this.#entries.clear();
     this.#placeholders.clear();
   }
-}
-
-function keysOfBatch(batch: Batch<unknown>): Key[] {
-  return Array.from({ length: batch.count }, (_, index) => batch.keyAt(index));
 }
 
 /** The keys that a write may change; undefined for all keys. */

@@ -1,12 +1,12 @@
 import type { Key } from '../../protocol/apiTypes.js';
+import type { ClientContext } from '../runtime.js';
 import type { Peer } from './peer.js';
 import type { ParkedCall } from './retryQueue.js';
 import type { Intent } from './routingTable.js';
 
 /** The part of the router that routed calls use. */
 export interface CallRouter {
-  /** How long to wait for a node before trying another, in milliseconds. */
-  readonly hedgeMs: number;
+  readonly context: ClientContext;
   /** Whether the client has been closed. */
   readonly closed: boolean;
   nowMs(): number;

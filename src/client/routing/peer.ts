@@ -1,16 +1,16 @@
 /** The client's view of one node: its identity, health and lazily opened connection. */
 import type { HelloResponse } from '../../protocol/hello.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
-import type { Call } from '../call.js';
 import { Dispatcher } from '../dispatcher.js';
 import type { Liveness } from '../liveness.js';
 import type { ExpectedIdentity } from '../nodeIdentity.js';
-import type { Settings } from '../options.js';
 import { SESSION_ID, type SessionTracker } from '../readYourWrites.js';
-import type { Runtime } from '../runtime.js';
+import type { ClientContext } from '../runtime.js';
 
 /** Receives the events of peers; implemented by the router. */
 export interface PeerOwner {
+  readonly context: ClientContext;
+  readonly session: SessionTracker | undefined;
   /** The only peer, as long as no multi-node cluster is known. */
   readonly single: Peer | undefined;
   /** The identity that a peer's node must have; undefined if any node is accepted. */
@@ -50,16 +50,11 @@ export class Peer {
   readonly #createDispatcher: () => Dispatcher;
   #dispatcher: Dispatcher | undefined;
 
-  constructor(
-    owner: PeerOwner,
-    urls: readonly string[],
-    settings: Settings,
-    runtime: Runtime,
-    { id, session }: { readonly id?: string; readonly session?: SessionTracker | undefined } = {},
-  ) {
+  constructor(owner: PeerOwner, urls: readonly string[], id?: string) {
+    const { context, session } = owner;
     this.id = id;
     this.urls = urls;
-    this.#liveness = settings.liveness;
+    this.#liveness = context.liveness;
     const sync = session?.createSync();
     const isSingle = (): boolean => owner.single === this;
     const observer = {
@@ -80,7 +75,7 @@ export class Peer {
       onDisconnected: () => owner.onPeerDisconnected(this),
       nextControlRequest: sync?.nextRequest,
     };
-    this.#createDispatcher = () => new Dispatcher(urls, settings, runtime, observer);
+    this.#createDispatcher = () => new Dispatcher(urls, context, observer);
   }
 
   /** The dispatcher, which connects on first access. */
@@ -96,12 +91,13 @@ export class Peer {
 
   /** Whether the node is connected. */
   get up(): boolean {
-    return this.#dispatcher?.connected === true;
+    return this.#dispatcher?.connection.up === true;
   }
 
   /** Whether a connection or an attempt has failed, and none has succeeded since. */
   get failed(): boolean {
-    return this.#dispatcher !== undefined && !this.up && !this.#dispatcher.isFirstAttempt;
+    const connection = this.#dispatcher?.connection;
+    return connection !== undefined && !connection.up && !connection.isFirstAttempt;
   }
 
   /** Whether any call is in flight or queued. */
@@ -116,15 +112,10 @@ export class Peer {
       const isSuspected = this.id !== undefined && this.#liveness.isNodeSuspected(this.id);
       return isSuspected ? RANK.silent : RANK.connecting;
     }
-    if (dispatcher.connected)
-      return this.#silent || dispatcher.isSuspected ? RANK.silent : RANK.ready;
-    if (dispatcher.isFirstAttempt && !this.#silent) return RANK.connecting;
+    if (dispatcher.connection.up)
+      return this.#silent || dispatcher.keepalive.isSuspected ? RANK.silent : RANK.ready;
+    if (dispatcher.connection.isFirstAttempt && !this.#silent) return RANK.connecting;
     return dispatcher.reachable ? RANK.reconnecting : RANK.down;
-  }
-
-  /** Submits a call to this node. */
-  submit(call: Call, nowMs: number): void {
-    this.dispatcher.submit(call, nowMs);
   }
 
   /** Updates the rank and lets slow calls hedge on other nodes. */
@@ -132,7 +123,7 @@ export class Peer {
     const dispatcher = this.#dispatcher;
     if (dispatcher === undefined) return;
     const silentMs = dispatcher.silentMs(nowMs);
-    if (!this.#silent && silentMs >= hedgeMs) dispatcher.suspect();
+    if (!this.#silent && silentMs >= hedgeMs) dispatcher.keepalive.suspect();
     this.#silent = silentMs >= hedgeMs;
     for (const call of dispatcher.pendingCalls())
       if (!call.done) call.maybeHedge?.(nowMs, silentMs);

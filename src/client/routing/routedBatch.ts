@@ -13,7 +13,6 @@ import { hedgeDelayMs } from '../options.js';
 import type { CallRouter } from './callRouter.js';
 import { type Peer, RANK } from './peer.js';
 import { canFailOverOnError, canFailOverOnStatus, isTransient } from './retryPolicy.js';
-import type { Intent } from './routingTable.js';
 
 /** Groups request indexes by target node, preserving their order. */
 export function scatter<N>(
@@ -68,9 +67,6 @@ class SubBatch implements Call {
   get done(): boolean {
     return this.#finished || this.#routedBatch.call.done;
   }
-
-  /** Copies nothing: the arguments of a batch must not change until its promise settles. */
-  copyArguments(): void {}
 
   writeTo(outlet: RequestSink): boolean {
     const end = Math.min(this.#indexes.length, this.#next + BATCH_SLICE);
@@ -146,11 +142,11 @@ export class RoutedBatch {
     this.#router = router;
     this.call = call;
     this.#batch = batch;
-    this.#answered = new Uint8Array(batch.count);
+    this.#answered = new Uint8Array(batch.keys.length);
   }
 
   get hedgeMs(): number {
-    return hedgeDelayMs(this.#router.hedgeMs, this.call.timeoutMs);
+    return hedgeDelayMs(this.#router.context.hedgeMs, this.call.timeoutMs);
   }
 
   /** Whether requests may be resent even if they may have run. */
@@ -158,12 +154,9 @@ export class RoutedBatch {
     return this.call.policy.idempotent;
   }
 
-  get #intent(): Intent {
-    return this.#batch.readOnly ? 'read' : 'write';
-  }
-
   #peerOf(index: number, tried: readonly Peer[]): Peer | undefined {
-    return this.#router.pick(this.#batch.keyAt(index), this.#intent, tried);
+    const { keys, readOnly } = this.#batch;
+    return this.#router.pick(keys[index], readOnly ? 'read' : 'write', tried);
   }
 
   /** Whether a request is unanswered and an untried node is healthy. */
@@ -183,7 +176,7 @@ export class RoutedBatch {
     for (const [peer, group] of scatter(indexes, (index) => this.#peerOf(index, tried))) {
       if (this.call.done) return;
       if (peer === undefined) this.#park(group);
-      else peer.submit(new SubBatch(this, group, [...tried, peer], nowMs), nowMs);
+      else peer.dispatcher.submit(new SubBatch(this, group, [...tried, peer], nowMs), nowMs);
     }
   }
 

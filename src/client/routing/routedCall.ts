@@ -62,9 +62,6 @@ class Attempt implements Call {
     return this.#routedCall.call.failFast;
   }
 
-  /** The routed call has already copied the arguments. */
-  copyArguments(): void {}
-
   writeTo(outlet: RequestSink): boolean {
     if (this.done) return true;
     if (!outlet.hasCapacity()) return false;
@@ -121,7 +118,7 @@ export class RoutedCall implements ParkedCall {
   }
 
   get hedgeMs(): number {
-    return hedgeDelayMs(this.#router.hedgeMs, this.call.timeoutMs);
+    return hedgeDelayMs(this.#router.context.hedgeMs, this.call.timeoutMs);
   }
 
   /** Tries the next eligible node, or parks the call if there is none. */
@@ -144,7 +141,7 @@ export class RoutedCall implements ParkedCall {
     this.call.policy.onAttempt?.(peer.id);
     const attempt = new Attempt(this, peer, nowMs);
     this.#attempts.add(attempt);
-    peer.submit(attempt, nowMs);
+    peer.dispatcher.submit(attempt, nowMs);
   }
 
   #parkOrFail(): void {

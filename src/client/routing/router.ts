@@ -10,7 +10,7 @@
  */
 import type { Clock } from '../../base/clock.js';
 import { messageOf } from '../../base/errors.js';
-import type { Timer, Timers } from '../../base/timers.js';
+import type { Timer } from '../../base/timers.js';
 import type { Key } from '../../protocol/apiTypes.js';
 import {
   ClosedError,
@@ -27,9 +27,8 @@ import type { Call } from '../call.js';
 import { Compressor } from '../compression.js';
 import { type EventListener, safeListener } from '../events.js';
 import { checkIdentity, type ExpectedIdentity } from '../nodeIdentity.js';
-import type { Settings } from '../options.js';
 import type { SessionTracker } from '../readYourWrites.js';
-import type { Runtime } from '../runtime.js';
+import type { ClientContext } from '../runtime.js';
 import { SingleCall } from '../singleCall.js';
 import type { CallRouter } from './callRouter.js';
 import { Peer, type PeerOwner, RANK } from './peer.js';
@@ -48,18 +47,16 @@ const RETIRE_DRAIN_MS = 5000;
 
 /** Owns a client's connections and routing table. */
 export class Router implements CallRouter, PeerOwner {
+  readonly seeds: readonly string[];
+  readonly context: ClientContext;
+  readonly session: SessionTracker | undefined;
   closed = false;
   /** Called when `nodeUrls` or the topology may have changed. */
   onNodesChange: (() => void) | undefined;
-  readonly #settings: Settings;
-  readonly #runtime: Runtime;
   readonly #clock: Clock;
-  readonly #timers: Timers;
   readonly #emit: EventListener;
-  readonly #seeds: readonly string[];
   readonly #routingTable: RoutingTable;
   readonly #retryQueue: RetryQueue;
-  readonly #session: SessionTracker | undefined;
   readonly #compressor: Compressor | undefined;
   readonly #peers = new Map<string, Peer>();
   /** The connection to a seed URL, until it is matched to a member. */
@@ -72,32 +69,21 @@ export class Router implements CallRouter, PeerOwner {
   #closing: Promise<void> | undefined;
 
   /** Starts connecting to one of the seed URLs. */
-  constructor(
-    urls: readonly string[],
-    settings: Settings,
-    runtime: Runtime,
-    session?: SessionTracker | undefined,
-  ) {
-    this.#session = session;
-    this.#seeds = urls;
-    this.#runtime = runtime;
-    this.#clock = runtime.clock;
-    this.#timers = runtime.timers;
-    this.#emit = safeListener(settings.onEvent);
+  constructor(urls: readonly string[], context: ClientContext, session?: SessionTracker) {
+    this.session = session;
+    this.seeds = urls;
+    this.#clock = context.clock;
+    this.#emit = safeListener(context.onEvent);
     // Every connection emits `closed`; suppress those and emit one for the whole client.
     const onEvent: EventListener = (event) => void (event.type !== 'closed' && this.#emit(event));
-    this.#settings = { ...settings, onEvent };
-    this.#routingTable = new RoutingTable(settings.zone, settings.database);
-    this.#retryQueue = new RetryQueue(settings);
-    if (runtime.gzip !== undefined && settings.compressAboveBytes !== undefined)
-      this.#compressor = new Compressor(runtime.gzip, settings.compressAboveBytes);
-    this.#seedPeer = new Peer(this, urls, this.#settings, runtime, { session });
+    this.context = { ...context, onEvent };
+    this.#routingTable = new RoutingTable(context.zone, context.database);
+    this.#retryQueue = new RetryQueue(context);
+    if (context.gzip !== undefined && context.compressAboveBytes !== undefined)
+      this.#compressor = new Compressor(context.gzip, context.compressAboveBytes);
+    this.#seedPeer = new Peer(this, urls);
     this.#single = this.#seedPeer;
     this.#seedPeer.connect();
-  }
-
-  get hedgeMs(): number {
-    return this.#settings.hedgeMs;
   }
 
   nowMs(): number {
@@ -117,13 +103,13 @@ export class Router implements CallRouter, PeerOwner {
   /** The seed URLs, then those of the members. */
   get urls(): string[] {
     const members = this.#single === undefined ? this.#routingTable.members : [];
-    return [...new Set([...this.#seeds, ...members.map((member) => this.#urlOf(member))])];
+    return [...new Set([...this.seeds, ...members.map((member) => this.#urlOf(member))])];
   }
 
   /** The URL of each node by its name, which is '' for `single`. Empty until `discovered`. */
   get nodeUrls(): Map<string, string> {
     if (!this.#discovered) return new Map();
-    if (this.#single !== undefined) return new Map([['', this.#single.dispatcher.url]]);
+    if (this.#single !== undefined) return new Map([['', this.#single.dispatcher.connection.url]]);
     return new Map(this.#routingTable.members.map((member) => [member.id, this.#urlOf(member)]));
   }
 
@@ -159,7 +145,7 @@ export class Router implements CallRouter, PeerOwner {
   #sendTo(peer: Peer, call: Call, nowMs: number): void {
     if (this.#single === undefined) this.#startPolling();
     if (this.closed) call.fail(new ClosedError());
-    else peer.submit(call, nowMs);
+    else peer.dispatcher.submit(call, nowMs);
   }
 
   #route(call: Call, nowMs: number): void {
@@ -249,7 +235,7 @@ export class Router implements CallRouter, PeerOwner {
       parked.fail(new ClosedError());
       return;
     }
-    if (parked.call.failFast || (!this.#settings.offlineQueue && !this.connected)) {
+    if (parked.call.failFast || (!this.context.offlineQueue && !this.connected)) {
       parked.fail(new DisconnectedError('no cluster node is available'));
       return;
     }
@@ -262,7 +248,7 @@ export class Router implements CallRouter, PeerOwner {
   /** Only the seed connection may change the cluster id, and only if every member has failed. */
   expectedIdentityOf(peer: Peer): ExpectedIdentity | undefined {
     const known = this.#routingTable.topology;
-    const { cluster } = this.#settings;
+    const { cluster } = this.context;
     if (known === undefined) return cluster === '' ? undefined : { clusterName: cluster };
     const sameCluster = { clusterName: known.name, clusterId: known.cluster };
     if (peer !== this.#seedPeer) return { ...sameCluster, node: peer.id };
@@ -272,7 +258,7 @@ export class Router implements CallRouter, PeerOwner {
 
   /** For a connection that may reach any node of the cluster, also of a new one with its name. */
   expectedIdentityOfAnyNode(): ExpectedIdentity | undefined {
-    const { cluster } = this.#settings;
+    const { cluster } = this.context;
     const clusterName = this.#routingTable.topology?.name ?? cluster;
     const allowsStandalone = this.#single !== undefined && cluster === '';
     return clusterName === '' ? undefined : { clusterName, allowsStandalone };
@@ -288,7 +274,8 @@ export class Router implements CallRouter, PeerOwner {
     if (!sameCluster && cluster !== undefined) peer.dispatcher.pause();
     peer.id = node;
     if (sameCluster) this.#resolveSeedPeer(peer);
-    if (this.#retryQueue.length > 0) this.#timers.soon(() => this.#retryQueue.resume(this.nowMs()));
+    if (this.#retryQueue.length > 0)
+      this.context.timers.soon(() => this.#retryQueue.resume(this.nowMs()));
   }
 
   onPeerTopology(peer: Peer, response: ResponseReader): void {
@@ -303,7 +290,7 @@ export class Router implements CallRouter, PeerOwner {
   #applyTopology(peer: Peer, topology: Topology): void {
     const { cluster: id, version: number, name } = topology;
     const identity = { node: peer.id, cluster: { id, number, name } };
-    checkIdentity(peer.dispatcher.url, identity, this.expectedIdentityOf(peer));
+    checkIdentity(peer.dispatcher.connection.url, identity, this.expectedIdentityOf(peer));
     // While closing, pending calls finish on their current connections.
     if (this.closed) return;
     if (this.#routingTable.update(topology)) this.#onTopologyChange(topology);
@@ -345,10 +332,7 @@ export class Router implements CallRouter, PeerOwner {
   }
 
   #addPeer(member: Member): void {
-    const urls = [this.#urlOf(member)];
-    const options = { id: member.id, session: this.#session };
-    const peer = new Peer(this, urls, this.#settings, this.#runtime, options);
-    this.#peers.set(member.id, peer);
+    this.#peers.set(member.id, new Peer(this, [this.#urlOf(member)], member.id));
   }
 
   /** Closes a connection after its pending calls have drained. */
@@ -362,14 +346,14 @@ export class Router implements CallRouter, PeerOwner {
   onPeerDisconnected(peer: Peer): void {
     const member = this.#routingTable.members.find(({ id }) => id === peer.id);
     if (this.closed || member === undefined || this.#peers.get(member.id) !== peer) return;
-    if (peer.urls !== this.#seeds && peer.urls.includes(this.#urlOf(member))) return;
+    if (peer.urls !== this.seeds && peer.urls.includes(this.#urlOf(member))) return;
     this.#addPeer(member);
     this.#retire(peer);
   }
 
   /** A member's URL takes its scheme, path and query from the first seed URL. */
   #urlOf(member: Member): string {
-    const url = new URL(this.#seeds[0] ?? '');
+    const url = new URL(this.seeds[0] ?? '');
     const address = clientAddressOf(member);
     url.host = address;
     url.port = address.slice(address.lastIndexOf(':') + 1);
@@ -416,7 +400,7 @@ export class Router implements CallRouter, PeerOwner {
 
   #schedulePoll(): void {
     this.#pollTimer?.cancel();
-    const timer = this.#timers.after(POLL_MS, () => this.#poll());
+    const timer = this.context.timers.after(POLL_MS, () => this.#poll());
     // Submitted calls have a deadline timer that keeps the process alive; parked ones do not.
     this.#pollTimer = this.#retryQueue.length > 0 ? timer : timer.unref();
   }
@@ -426,7 +410,7 @@ export class Router implements CallRouter, PeerOwner {
     const stalled = nowMs - this.#lastPollMs > STALL_MS;
     this.#lastPollMs = nowMs;
     const peers = this.#allPeers();
-    if (!stalled) for (const peer of peers) peer.poll(nowMs, this.hedgeMs);
+    if (!stalled) for (const peer of peers) peer.poll(nowMs, this.context.hedgeMs);
     if (peers.every(({ rank }) => rank >= RANK.reconnecting)) this.#rediscover();
     this.#retryQueue.resume(nowMs, nowMs);
     this.#polling = this.#retryQueue.length > 0 || peers.some(({ busy }) => busy);
@@ -436,8 +420,7 @@ export class Router implements CallRouter, PeerOwner {
   /** No known member is reachable: the cluster may have been replaced or have moved. */
   #rediscover(): void {
     if (this.#seedPeer !== undefined || this.closed) return;
-    const session = this.#session;
-    this.#seedPeer = new Peer(this, this.#seeds, this.#settings, this.#runtime, { session });
+    this.#seedPeer = new Peer(this, this.seeds);
     this.#seedPeer.dispatcher.enableFailover();
   }
 

@@ -46,13 +46,9 @@ class OwnerMap {
     this.#partitioner = partitioner;
   }
 
-  get #lazyPlacement(): Placement {
-    this.#placement ??= placementOf(this.#layout, this.#partitioner);
-    return this.#placement;
-  }
-
   ownersOf(partition: number): readonly Member[] {
-    return ownersOf(this.#lazyPlacement, partition);
+    this.#placement ??= placementOf(this.#layout, this.#partitioner);
+    return ownersOf(this.#placement, partition);
   }
 
   partitionOf(key: Key): number {
@@ -109,8 +105,7 @@ export class RoutingTable {
     const { target, previous, partitioner } = topology;
     this.#topology = topology;
     this.#target = new OwnerMap(target, partitioner, this.#database);
-    this.#previous =
-      previous === undefined ? undefined : new OwnerMap(previous, partitioner, this.#database);
+    this.#previous = previous && new OwnerMap(previous, partitioner, this.#database);
     this.#routes = { read: [], write: [], list: [] };
     this.#forgetLeaders();
     return true;
@@ -128,15 +123,9 @@ export class RoutingTable {
     const routes = this.#routes[intent];
     const known = routes[partition];
     if (known !== undefined) return known;
-    const previousPartition = this.#previous?.partitionOf(key);
-    const route = this.#jointRoute(
-      this.#owners(this.#previous, previousPartition, intent),
-      target,
-      partition,
-      intent,
-    );
+    const route = this.#jointRoute(key, intent, target, partition);
     // Hash slots are the same in both layouts, but ranges may differ and cannot be cached.
-    const cacheable = previousPartition === undefined || this.#topology?.partitioner === 'hash';
+    const cacheable = this.#previous === undefined || this.#topology?.partitioner === 'hash';
     if (cacheable) routes[partition] = route;
     return route;
   }
@@ -166,26 +155,17 @@ export class RoutingTable {
     this.#leadersExpiryMs = Number.POSITIVE_INFINITY;
   }
 
-  #jointRoute(
-    old: readonly Member[],
-    target: OwnerMap,
-    partition: number,
-    intent: OwnerIntent,
-  ): readonly Member[] {
+  #jointRoute(key: Key, intent: OwnerIntent, target: OwnerMap, partition: number) {
+    const previous = this.#previous?.ownersOf(this.#previous.partitionOf(key));
+    const old = previous === undefined ? [] : this.#owners(previous, intent);
     // Primary and chain roles stay with the previous owners until the migration commits.
     if (old.length > 0 && hasPrimaries(this.#topology?.strategy)) return old;
     const isNew = ({ id }: Member): boolean => !old.some((other) => other.id === id);
-    return [...old, ...this.#owners(target, partition, intent).filter(isNew)];
+    return [...old, ...this.#owners(target.ownersOf(partition), intent).filter(isNew)];
   }
 
-  #owners(
-    map: OwnerMap | undefined,
-    partition: number | undefined,
-    intent: OwnerIntent,
-  ): readonly Member[] {
-    if (map === undefined || partition === undefined) return [];
+  #owners(all: readonly Member[], intent: OwnerIntent): readonly Member[] {
     const { strategy = 'multi-master' } = this.#topology ?? {};
-    const all = map.ownersOf(partition);
     if (intent === 'list') return hasPrimaries(strategy) ? inSyncOwners(all) : all;
     const owners = ownersFor(intent, strategy, all);
     if (intent === 'write') return owners;

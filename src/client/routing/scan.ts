@@ -62,64 +62,34 @@ async function* allPages(
   }
 }
 
-/** One pass over the cluster under the current topology. */
-class ClusterScan {
-  readonly #router: Router;
-  readonly #fetchPage: FetchPage<Uint8Array>;
-  /** Nodes that failed during this scan. */
-  readonly #failed = new Set<string>();
-  #error: unknown;
-
-  constructor(router: Router, fetchPage: FetchPage<Uint8Array>) {
-    this.#router = router;
-    this.#fetchPage = fetchPage;
-  }
-
-  /** Yields all keys. Throws if some keys may have no reachable owner. */
-  async *keys(): AsyncGenerator<Uint8Array, void, undefined> {
-    this.#skipFailedNodes();
-    let before: ReadonlySet<string> | undefined;
-    for (;;) {
-      const failed = new Set(this.#failed);
-      yield* this.#round(failed, before);
-      if (this.#failed.size === failed.size) return;
-      before = failed;
-    }
-  }
-
-  /** Avoids waiting for nodes that are known to be unreachable, if others have their keys. */
-  #skipFailedNodes(): void {
-    const failed = this.#router.owners().flatMap(([id, peer]) => (peer.failed ? [id] : []));
-    if (this.#router.canTolerate(new Set(failed))) for (const id of failed) this.#failed.add(id);
-  }
-
-  /**
-   * Scans the nodes that have not failed. Later rounds yield only keys whose responsible node has
-   * failed since `before`.
-   */
-  async *#round(
-    failed: ReadonlySet<string>,
-    before: ReadonlySet<string> | undefined,
-  ): AsyncGenerator<Uint8Array, void, undefined> {
-    const nodes = this.#router.owners().filter(([id]) => !failed.has(id));
-    if (nodes.length === 0) throw this.#error;
-    for await (const { id, keys, error } of allPages(nodes, this.#fetchPage)) {
-      if (error !== undefined) this.#markFailed(id, error);
-      for (const key of keys ?? []) {
-        if (this.#router.scanOwnerOf(key, failed) !== id) continue;
-        const missed =
-          before === undefined || failed.has(this.#router.scanOwnerOf(key, before) ?? '');
-        if (missed) yield key;
+/**
+ * One pass over the cluster under the current topology. Each round scans the nodes that have not
+ * failed. Later rounds yield only keys whose responsible node has failed since the round before.
+ * Throws if some keys may have no reachable owner.
+ */
+async function* scanOwners(router: Router, fetchPage: FetchPage<Uint8Array>) {
+  // Avoids waiting for nodes that are known to be unreachable, if others have their keys.
+  const failed = new Set(router.owners().flatMap(([id, peer]) => (peer.failed ? [id] : [])));
+  if (!router.canTolerate(failed)) failed.clear();
+  let skippedBefore: ReadonlySet<string> | undefined;
+  let lastError: unknown;
+  do {
+    const skipped = new Set(failed);
+    const isMissing = (key: Uint8Array): boolean =>
+      skippedBefore === undefined || skipped.has(router.scanOwnerOf(key, skippedBefore) ?? '');
+    const nodes = router.owners().filter(([id]) => !skipped.has(id));
+    if (nodes.length === 0) throw lastError;
+    for await (const { id, keys = [], error } of allPages(nodes, fetchPage)) {
+      if (error !== undefined) {
+        lastError = error;
+        failed.add(id);
+        if (!router.canTolerate(failed)) throw error;
       }
+      for (const key of keys)
+        if (router.scanOwnerOf(key, skipped) === id && isMissing(key)) yield key;
     }
-  }
-
-  #markFailed(id: string, error: unknown): void {
-    this.#error = error;
-    this.#failed.add(id);
-    if (this.#router.canTolerate(this.#failed)) return;
-    throw error;
-  }
+    skippedBefore = skipped;
+  } while (failed.size > skippedBefore.size);
 }
 
 export interface ScanDeps<K> {
@@ -146,7 +116,7 @@ export async function* scanCluster<K>(
   }
   for (;;) {
     const { topology } = router;
-    for await (const key of new ClusterScan(router, fetchRaw).keys()) yield keyOf(key);
+    for await (const key of scanOwners(router, fetchRaw)) yield keyOf(key);
     if (router.topology === topology) return;
   }
 }

@@ -3,25 +3,19 @@
 import { ignore } from '../../base/ignore.js';
 import type { Key } from '../../protocol/apiTypes.js';
 import type { ExpectedIdentity } from '../nodeIdentity.js';
-import type { Settings } from '../options.js';
 import type { Peer } from '../routing/peer.js';
 import type { Router } from '../routing/router.js';
-import type { Runtime } from '../runtime.js';
 import { NodeChangeStream } from './nodeChangeStream.js';
 
 export class ChangeStreams {
   readonly #router: Router;
-  readonly #settings: Settings;
-  readonly #runtime: Runtime;
   readonly #streams = new Map<string, NodeChangeStream>();
   readonly #listeners = new Set<() => void>();
   #topology: Router['topology'];
   #isClosed = false;
 
-  constructor(router: Router, settings: Settings, runtime: Runtime) {
+  constructor(router: Router) {
     this.#router = router;
-    this.#settings = settings;
-    this.#runtime = runtime;
     router.onNodesChange = () => this.#update();
   }
 
@@ -78,7 +72,7 @@ export class ChangeStreams {
       this.#streams.get(name)?.moveTo(url);
       if (this.#streams.has(name)) continue;
       const identity = (): ExpectedIdentity | undefined => this.#identityOf(name);
-      this.#streams.set(name, new NodeChangeStream(url, this.#settings, this.#runtime, identity));
+      this.#streams.set(name, new NodeChangeStream(url, this.#router.context, identity));
       hasChanged = true;
     }
     if (hasChanged) this.#notify();

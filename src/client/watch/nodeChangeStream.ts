@@ -25,17 +25,17 @@ import {
   FLAG_CURSOR,
   FLAG_EXACT,
   FLAG_VERSION,
-  LEVEL_DEFAULT,
   OP_CHANGES,
   OP_SYNC_CHANGES,
   OP_UNWATCH,
   OP_WATCH,
 } from '../../protocol/wire.js';
-import { type ConnectionObserver, Dispatcher } from '../dispatcher.js';
+import { AT_MOST_ONCE } from '../call.js';
+import type { ConnectionObserver } from '../connection.js';
+import { Dispatcher } from '../dispatcher.js';
 import type { ClientEvent } from '../events.js';
 import type { ExpectedIdentity } from '../nodeIdentity.js';
-import type { Settings } from '../options.js';
-import type { Runtime } from '../runtime.js';
+import type { ClientContext } from '../runtime.js';
 import { submitRequest } from '../singleCall.js';
 
 /** The methods must not throw. They are never called during `watch`, nor after its end. */
@@ -71,8 +71,6 @@ const SYNC_ID = 0xffff_fff1;
 export const SYNC_MS = 500;
 const IDLE_MS = 30_000;
 const NEVER = Number.NEGATIVE_INFINITY;
-/** A reconnect sends every filter again, so a failed request is not queued for it. */
-const POLICY = { level: LEVEL_DEFAULT, idempotent: false };
 
 export class NodeChangeStream {
   /**
@@ -86,8 +84,7 @@ export class NodeChangeStream {
   /** The node's run id, to compare with `Peer.runId`. */
   runId: string | undefined;
   readonly #expectedIdentity: () => ExpectedIdentity | undefined;
-  readonly #settings: Settings;
-  readonly #runtime: Runtime;
+  readonly #context: ClientContext;
   readonly #prefixes = new Map<string, Filter>();
   readonly #keys = new Map<string, Filter>();
   #url: string;
@@ -103,13 +100,11 @@ export class NodeChangeStream {
 
   constructor(
     url: string,
-    settings: Settings,
-    runtime: Runtime,
+    context: ClientContext,
     expectedIdentity: () => ExpectedIdentity | undefined,
   ) {
     this.#url = url;
-    this.#settings = settings;
-    this.#runtime = runtime;
+    this.#context = context;
     this.#expectedIdentity = expectedIdentity;
   }
 
@@ -128,20 +123,20 @@ export class NodeChangeStream {
     filters.set(name, filter);
     filter.listeners.set(listener, false);
     if (this.#dispatcher === undefined) this.#connect();
-    else if (known !== undefined) this.#runtime.timers.soon(() => this.#confirm(filter));
-    else if (this.#dispatcher.connected) void this.#register(filter);
+    else if (known !== undefined) this.#context.timers.soon(() => this.#confirm(filter));
+    else if (this.#dispatcher.connection.up) void this.#register(filter);
     return () => {
       if (!filter.listeners.delete(listener) || filter.listeners.size > 0) return;
       filters.delete(name);
       // After a failure the node may send further changes, which are dropped.
-      if (this.#dispatcher?.connected) this.#submit(OP_UNWATCH, filter).catch(ignore);
+      if (this.#dispatcher?.connection.up) this.#submit(OP_UNWATCH, filter).catch(ignore);
     };
   }
 
   /** False while the client has reason to doubt that changes still arrive. */
   get isTrusted(): boolean {
-    const dispatcher = this.#dispatcher;
-    return dispatcher !== undefined && !dispatcher.isSuspected && !dispatcher.isThawing;
+    const keepalive = this.#dispatcher?.keepalive;
+    return keepalive !== undefined && !keepalive.isSuspected && !keepalive.isThawing;
   }
 
   /** Follows a node to another address, keeping the watches and the position. */
@@ -182,11 +177,11 @@ export class NodeChangeStream {
       for (const { listeners } of this.#filters())
         for (const listener of listeners.keys()) listener.onDisconnected?.(event.error);
     };
-    const settings = { ...this.#settings, onEvent };
-    const dispatcher = new Dispatcher([this.#url], settings, this.#runtime, observer);
+    const context = { ...this.#context, onEvent };
+    const dispatcher = new Dispatcher([this.#url], context, observer);
     this.#dispatcher = dispatcher;
-    this.#lastUsedMs = this.#runtime.clock.monotonicMs();
-    this.#timer = this.#runtime.timers.every(SYNC_MS, () => this.#tick()).unref();
+    this.#lastUsedMs = this.#context.clock.monotonicMs();
+    this.#timer = this.#context.timers.every(SYNC_MS, () => this.#tick()).unref();
   }
 
   async #disconnect(): Promise<void> {
@@ -198,25 +193,26 @@ export class NodeChangeStream {
   }
 
   #tick(): void {
-    const nowMs = this.#runtime.clock.monotonicMs();
+    const nowMs = this.#context.clock.monotonicMs();
     if (this.#prefixes.size + this.#keys.size > 0) this.#lastUsedMs = nowMs;
     if (nowMs - this.#lastUsedMs >= IDLE_MS) void this.close();
     else if (this.#syncSentMs === undefined) this.#sync();
-    else if (nowMs - this.#syncSentMs >= 2 * SYNC_MS) this.#dispatcher?.ping();
+    else if (nowMs - this.#syncSentMs >= 2 * SYNC_MS) this.#dispatcher?.keepalive.ping();
   }
 
   #sync(): void {
     if (!this.#isStreaming || this.#syncSentMs !== undefined) return;
-    this.#syncSentMs = this.#runtime.clock.monotonicMs();
+    this.#syncSentMs = this.#context.clock.monotonicMs();
     this.#dispatcher?.sendControl({ id: SYNC_ID, opcode: OP_SYNC_CHANGES });
   }
 
+  /** A reconnect sends every filter again, so a failed request is not queued for it. */
   #submit(opcode: number, { flags, key }: Filter): Promise<void> {
     const dispatcher = this.#dispatcher;
     if (dispatcher === undefined) return Promise.reject(new DisconnectedError('not connected'));
-    const nowMs = this.#runtime.clock.monotonicMs();
+    const nowMs = this.#context.clock.monotonicMs();
     const request = { id: 0, opcode, flags, key };
-    return submitRequest(dispatcher, request, readOk, POLICY, nowMs, this.#settings.timeoutMs);
+    return submitRequest(dispatcher, request, readOk, AT_MOST_ONCE, nowMs, this.#context.timeoutMs);
   }
 
   async #register(filter: Filter): Promise<void> {
@@ -259,7 +255,7 @@ export class NodeChangeStream {
   async #resume(): Promise<void> {
     const generation = this.#generation;
     await Promise.all(this.#filters().map((filter) => this.#register(filter)));
-    if (generation !== this.#generation || !this.#dispatcher?.connected) return;
+    if (generation !== this.#generation || !this.#dispatcher?.connection.up) return;
     const flags = this.#position === undefined ? 0 : FLAG_VERSION | FLAG_CURSOR;
     this.#dispatcher.sendControl({ id: CHANGES_ID, opcode: OP_CHANGES, flags, ...this.#position });
   }

@@ -43,9 +43,8 @@ export interface WatchOptions {
   readonly timeoutMs?: number | undefined;
 }
 
-export interface WatcherDeps {
+export interface WatcherDeps extends Pick<Settings, 'timeoutMs' | 'mayCredentialsChange'> {
   readonly changes: ChangeStreams;
-  readonly settings: Settings;
   readonly timers: Timers;
   readonly ping: () => Promise<unknown>;
 }
@@ -101,7 +100,7 @@ export class Watcher implements AsyncIterableIterator<WatchEvent, undefined>, As
     this.ready.catch(ignore);
     try {
       checkOptions(options, OPTIONS);
-      const timeoutMs = checkPositive('timeoutMs', options?.timeoutMs ?? deps.settings.timeoutMs);
+      const timeoutMs = checkPositive('timeoutMs', options?.timeoutMs ?? deps.timeoutMs);
       this.#start(prefixBytes(prefix), timeoutMs);
     } catch (error) {
       this.#end(error);
@@ -128,8 +127,7 @@ export class Watcher implements AsyncIterableIterator<WatchEvent, undefined>, As
 
   /** A function may supply other credentials next time. */
   #isRejected(error: unknown): boolean {
-    const { mayCredentialsChange } = this.#deps.settings;
-    return error instanceof OrlopError && isFatal(error) && !mayCredentialsChange;
+    return error instanceof OrlopError && isFatal(error) && !this.#deps.mayCredentialsChange;
   }
 
   #update(prefix: Uint8Array): void {

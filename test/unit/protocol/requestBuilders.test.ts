@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { DEFAULT_CODEC } from '../../../src/protocol/codec.js';
 import { InvalidArgumentError } from '../../../src/protocol/errors.js';
 import { FrameWriter } from '../../../src/protocol/frameWriter.js';
 import {
@@ -27,12 +28,8 @@ import {
   readApplied,
   readBigCounter,
   readCounter,
-  readDelWithMeta,
-  readGet,
-  readGetWithMeta,
   readOk,
   readScanPage,
-  readSetWithMeta,
 } from '../../../src/protocol/results.js';
 import { STATUS } from '../../../src/protocol/status.js';
 import {
@@ -44,6 +41,8 @@ import {
   FLAG_VERSION,
   OP_GET,
 } from '../../../src/protocol/wire.js';
+
+const { readGet, readGetWithMeta, readSetWithMeta, readDelWithMeta } = DEFAULT_CODEC;
 
 function parseValid(request: Request): RequestReader {
   const writer = new FrameWriter();

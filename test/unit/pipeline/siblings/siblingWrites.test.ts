@@ -2,6 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import { WalState } from '../../../../src/persistence/wal/walState.js';
 import { encodeRegister, newSibling } from '../../../../src/pipeline/siblings/register.js';
+import { DEFAULT_CODEC } from '../../../../src/protocol/codec.js';
 import { type Request, requestFrame } from '../../../../src/protocol/request.js';
 import {
   getSiblingsRequest,
@@ -9,7 +10,6 @@ import {
 } from '../../../../src/protocol/requestBuilders.js';
 import { responseMessage } from '../../../../src/protocol/response.js';
 import { ResponseReader } from '../../../../src/protocol/responseReader.js';
-import { readSiblings } from '../../../../src/protocol/results.js';
 import { STATUS, statusName } from '../../../../src/protocol/status.js';
 import * as wire from '../../../../src/protocol/wire.js';
 import { CLIENT, PEER, type Principal } from '../../../../src/security/principal.js';
@@ -26,7 +26,7 @@ function siblingsIn(response: DecodedResponse | undefined) {
   const reader = new ResponseReader();
   reader.reset(responseMessage({ id: 0, opcode: wire.OP_GET, status, body }));
   reader.next();
-  return readSiblings(reader);
+  return DEFAULT_CODEC.readSiblings(reader);
 }
 
 class Node extends PipelineHarness {
