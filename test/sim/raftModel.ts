@@ -4,13 +4,12 @@
  */
 import { createHash } from 'node:crypto';
 import type { Random } from '../../src/base/random.js';
-import { Raft } from '../../src/cluster/consensus/raft/raft.js';
+import type { Message } from '../../src/cluster/consensus/raft/codec.js';
+import { type Envelope, Raft } from '../../src/cluster/consensus/raft/raft.js';
 import {
   type Configuration,
   type Entry,
-  type Envelope,
   initialState,
-  type Message,
   type PersistentState,
   type StateUpdate,
 } from '../../src/cluster/consensus/raft/types.js';

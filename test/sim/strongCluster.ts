@@ -5,7 +5,7 @@
  * each node learns of a change after a delay of its own.
  */
 
-import type { Message } from '../../src/cluster/consensus/raft/types.js';
+import type { Message } from '../../src/cluster/consensus/raft/codec.js';
 import { StrongKeyspace, type SubmitStrong } from '../../src/cluster/strong/keyspace.js';
 import { dropIdentityWithoutRaftFile } from '../../src/cluster/strong/openRaftStorage.js';
 import type { RaftGroups, RaftGroupsDeps } from '../../src/cluster/strong/raftGroups.js';

@@ -11,8 +11,7 @@ import { InputError, messageOf } from '../../base/errors.js';
 import { FieldReader, FieldWriter, FormatError, tryDecode } from '../../base/fields.js';
 import { ignore } from '../../base/ignore.js';
 import type { Logger } from '../../base/logger.js';
-import type { Random } from '../../base/random.js';
-import type { Timers } from '../../base/timers.js';
+import type { Runtime } from '../../base/runtime.js';
 import type { AppendFile } from '../../persistence/disk/appendFile.js';
 import { isResourceExhausted } from '../../persistence/disk/device.js';
 import type { DataKeys } from '../../persistence/disk/encryption.js';
@@ -129,11 +128,9 @@ export function readRaftFile(
   );
 }
 
-export interface FileStorageDeps {
+export interface FileStorageDeps extends Pick<Runtime, 'timers' | 'random'> {
   readonly file: AppendFile;
   readonly keys: DataKeys;
-  readonly random: Random;
-  readonly timers: Timers;
   readonly log: Logger;
   readonly setAside?: RaftStorage['setAside'];
   /** The size below which the file is not rewritten. Default: 4 MiB. */

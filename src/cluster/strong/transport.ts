@@ -7,8 +7,7 @@
 import { FieldReader, FieldWriter, tryDecode } from '../../base/fields.js';
 import { requestFrame } from '../../protocol/request.js';
 import { NAMESPACE_STRONG, OP_RAFT, SIZE_AT } from '../../protocol/wire.js';
-import { readMessage, writeMessage } from '../consensus/raft/codec.js';
-import type { Message } from '../consensus/raft/types.js';
+import { type Message, readMessage, writeMessage } from '../consensus/raft/codec.js';
 
 /**
  * A `stopping` node wants to lead no group. A `leaving` one also loses its state when it stops.

@@ -2,9 +2,11 @@
  * The part of a Raft server that exists only during a term in which it leads: replication (§3.5),
  * the commit rule (§3.6), InstallSnapshot (§5.1), ReadIndex (§6.4) and leadership transfer (§3.10).
  */
+
+import type { Message, MessageBody, MessageOf } from './codec.js';
 import type { RaftLog } from './log.js';
 import { Progress } from './progress.js';
-import type { Message, MessageBody, MessageOf, Snapshot } from './types.js';
+import type { Snapshot } from './types.js';
 
 /** The server that leads. */
 export interface LeaderHost {

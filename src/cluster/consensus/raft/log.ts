@@ -54,12 +54,8 @@ export class RaftLog {
 
   /** Describes a snapshot that ends at `index`. */
   snapshotInfoAt(index: number): SnapshotInfo {
-    const applied = this.#changes.filter((change) => change.index <= index);
-    return {
-      index,
-      term: this.termAt(index),
-      configuration: (applied.at(-1) ?? this.#base).configuration,
-    };
+    const { configuration } = this.#changes.findLast((it) => it.index <= index) ?? this.#base;
+    return { index, term: this.termAt(index), configuration };
   }
 
   /** The entries from `first` to `last` inclusive. */

@@ -7,19 +7,14 @@
  *       ▲─────────── a higher term, a leader of this term, or no quorum ──┘
  */
 import type { Random } from '../../../base/random.js';
+import type { Message, MessageBody, MessageOf } from './codec.js';
 import { Leader, type LeaderHost } from './leader.js';
 import { RaftLog } from './log.js';
 import {
   type Configuration,
   type Entry,
-  type Envelope,
-  type Message,
-  type MessageBody,
-  type MessageOf,
   NO_DATA,
   type PersistentState,
-  type ReadState,
-  type Ready,
   type Snapshot,
   type StateUpdate,
 } from './types.js';
@@ -33,6 +28,37 @@ export interface RaftDeps {
   readonly serializeState: () => Uint8Array;
   /** Bytes of applied entries to keep for servers that lag, which otherwise need a snapshot. */
   readonly retainedBytes?: number | undefined;
+}
+
+export interface Envelope {
+  readonly to: string;
+  readonly message: Message;
+}
+
+/** The read with this context, and all earlier ones, may run once `index` has been applied. */
+export interface ReadState {
+  readonly context: number;
+  readonly index: number;
+}
+
+/** The work that a server's driver must do, in the order of these fields. */
+export interface Ready {
+  /** Replaces the state machine. The whole persistent state must then be saved. */
+  readonly snapshot: Snapshot | undefined;
+  /** Must be saved. */
+  readonly update: StateUpdate | undefined;
+  /** May be sent at once: a leader writes to its disk in parallel with its followers (§10.2.1). */
+  readonly messages: readonly Envelope[];
+  /**
+   * Must wait until everything saved so far is durable. Some are addressed to the server itself,
+   * whose own vote and log count only then.
+   */
+  readonly messagesAfterSync: readonly Envelope[];
+  /** The index of the first entry in `committed`. */
+  readonly committedFrom: number;
+  /** Must be applied to the state machine. */
+  readonly committed: readonly Entry[];
+  readonly readStates: readonly ReadState[];
 }
 
 /** A leader sends heartbeats on every tick. A follower waits once to twice this many for one. */
