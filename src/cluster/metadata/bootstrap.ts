@@ -23,8 +23,6 @@ import { normalizeAddress, splitAddress } from '../discovery/discovery.js';
 import type { Gossip } from '../membership/gossip.js';
 import { endpointOfMember, type Seed } from '../membership/member.js';
 
-const BOOTSTRAP_SETTINGS = ['strategy', 'partitioner', 'replicas', 'strong-shards'] as const;
-
 /**
  * Warnings for bootstrap settings that differ from the cluster's. They apply only when a cluster is
  * created; a node that joins one adopts its settings.
@@ -33,20 +31,17 @@ export function ignoredSettings(
   requested: Omit<BootstrapSettings, 'name'> & { readonly 'strong-shards'?: number },
   { strategy, partitioner, target, shards }: Topology,
 ): string[] {
-  const actual = {
-    strategy,
-    partitioner,
-    replicas: target.replicas,
-    'strong-shards': shards?.length,
-  };
-  // A default value was not requested explicitly, so it needs no warning.
-  const ignored = BOOTSTRAP_SETTINGS.filter((name) => {
-    return (
-      requested[name] !== actual[name] && requested[name] !== clusterSettings[name].defaultValue
-    );
-  });
-  return ignored.map((name) => {
-    return `the cluster was created with ${name} ${actual[name]}; ignoring ${requested[name]}`;
+  const settings = [
+    ['strategy', strategy],
+    ['partitioner', partitioner],
+    ['replicas', target.replicas],
+    ['strong-shards', shards?.length],
+  ] as const;
+  return settings.flatMap(([name, actual]) => {
+    const value = requested[name];
+    // A default value was not requested explicitly, so it needs no warning.
+    if (value === actual || value === clusterSettings[name].defaultValue) return [];
+    return `the cluster was created with ${name} ${actual}; ignoring ${value}`;
   });
 }
 

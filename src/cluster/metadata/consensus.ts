@@ -67,7 +67,7 @@ import {
   MAX_JOIN_TARGETS,
   type PaxosInstanceId,
 } from './hardState.js';
-import type { Message } from './message.js';
+import type { Message, MessageOf } from './message.js';
 
 /** Processes one event, collecting the new state and the outgoing messages. */
 class MetadataConsensus {
@@ -101,8 +101,12 @@ class MetadataConsensus {
     else this.#sends.push({ to, message });
   }
 
+  update(changes: Partial<ConsensusState>): void {
+    this.state = { ...this.state, ...changes };
+  }
+
   #updateHardState(changes: Partial<HardState>): void {
-    this.state = { ...this.state, hardState: { ...this.state.hardState, ...changes } };
+    this.update({ hardState: { ...this.state.hardState, ...changes } });
   }
 
   // Learner.
@@ -122,20 +126,14 @@ class MetadataConsensus {
     const proposals = proposalsAfter(this.state, topology);
     const instance = { group: topology.cluster, version: topology.version + 1 };
     this.#updateHardState({ current: topology, instance, acceptor: {}, joinTargets: [] });
-    this.state = {
-      ...this.state,
-      attempt: undefined,
-      preemptedBy: undefined,
-      reconcileActions: [],
-      proposals,
-    };
+    this.update({ attempt: undefined, preemptedBy: undefined, reconcileActions: [], proposals });
     return true;
   }
 
   #onChosen({ instance, voters, round }: Attempt): void {
     const topology = decodeTopology(round.value as EncodedTopology);
     const before = this.state.hardState.current;
-    this.state = { ...this.state, attempt: undefined };
+    this.update({ attempt: undefined });
     if (!this.learn(topology) && instance.group === before?.cluster) return;
     const recipients = new Set([...voters, ...topology.target.members.map(({ id }) => id)]);
     for (const to of excludingSelf(this.state, [...recipients])) {
@@ -151,9 +149,8 @@ class MetadataConsensus {
     const highest = higherBallot(preemptedBy, hardState.acceptor.promised);
     const ballot = { round: (highest?.round ?? 0) + 1, id: self.id, instanceId: self.instanceId };
     const round = startRound<EncodedTopology>(ballot);
-    this.state = { ...this.state, attempt: { instance, voters, round, promisers: [] } };
-    const request = { kind: 'prepare', ballot } as const;
-    for (const to of voters) this.#send(to, { kind: 'request', instance, request });
+    this.update({ attempt: { instance, voters, round, promisers: [] } });
+    for (const to of voters) this.#send(to, { kind: 'prepare', instance, ballot });
   }
 
   /** Starts a round for the first pending reconcile action or, failing that, proposal. */
@@ -163,7 +160,7 @@ class MetadataConsensus {
     if (attempt !== undefined || current === undefined || !isVoter(this.state, current)) return;
     const reconcileActions = this.#pendingOf(current, this.state.reconcileActions);
     const proposals = this.#pendingOf(current, this.state.proposals);
-    this.state = { ...this.state, reconcileActions, proposals };
+    this.update({ reconcileActions, proposals });
     if (reconcileActions.length + proposals.length === 0 || isDissolved(hardState)) return;
     const voters = current.target.members.map(({ id }) => id);
     this.#startRound({ group: current.cluster, version: current.version + 1 }, voters);
@@ -218,18 +215,17 @@ class MetadataConsensus {
     };
   }
 
-  #onResponse(from: string, { response, instance, member }: Message & { kind: 'response' }): void {
+  #onResponse(from: string, response: MessageOf<'promised' | 'accepted' | 'refused'>): void {
     const { attempt } = this.state;
-    if (attempt === undefined || !isSamePaxosInstance(attempt.instance, instance)) return;
+    if (attempt === undefined || !isSamePaxosInstance(attempt.instance, response.instance)) return;
     if (!attempt.voters.includes(from)) return;
     // A node that has taken over a voter's address must not be counted for both.
-    if (member !== undefined && member.id !== from) return;
+    if (response.kind === 'promised' && response.member.id !== from) return;
     const isNewPromise = response.kind === 'promised' && !attempt.round.votes.has(from);
-    const promisers =
-      isNewPromise && member !== undefined ? [...attempt.promisers, member] : attempt.promisers;
+    const promisers = isNewPromise ? [...attempt.promisers, response.member] : attempt.promisers;
     const round = handleResponse(attempt.round, from, response, this.#rules(attempt, promisers));
     const next = { ...attempt, round, promisers };
-    this.state = { ...this.state, attempt: next };
+    this.update({ attempt: next });
     if (round.phase !== attempt.round.phase) this.#onPhaseChange(next);
   }
 
@@ -239,28 +235,30 @@ class MetadataConsensus {
       this.#onChosen(attempt);
     } else if (round.phase === 'lost') {
       const above = higherBallot(this.state.preemptedBy, round.preemptedBy);
-      this.state = { ...this.state, attempt: undefined, preemptedBy: above };
+      this.update({ attempt: undefined, preemptedBy: above });
     } else if (round.phase === 'accepting' && round.value !== undefined) {
-      const request = { kind: 'accept', ballot: round.ballot, value: round.value } as const;
-      for (const to of voters) this.#send(to, { kind: 'request', instance, request });
+      const { ballot, value } = round;
+      for (const to of voters) this.#send(to, { kind: 'accept', instance, ballot, value });
     }
   }
 
   // Acceptor.
 
-  #onRequest(from: string, message: Message & { kind: 'request' }): void {
+  #onRequest(from: string, request: MessageOf<'prepare' | 'accept'>): void {
     const { hardState } = this.state;
     const { current } = hardState;
-    const { instance, request } = message;
+    const { instance } = request;
     const isOwnCluster =
       current?.cluster === instance.group && current.version + 1 === instance.version;
     const isAcceptor = isOwnCluster && isVoter(this.state, current) && !isDissolved(hardState);
     const mayVote = isAcceptor || this.#isBootstrapVoter(instance);
     if (!mayVote) this.#syncTopology(from, instance);
-    else if (isValidRequest(hardState, message)) {
-      const { acceptor, response } = handleRequest(this.#acceptorOf(instance), request);
+    else if (isValidRequest(hardState, request)) {
+      const before = isSamePaxosInstance(hardState.instance, instance) ? hardState.acceptor : {};
+      const { acceptor, response } = handleRequest(before, request);
       this.#updateHardState({ instance, acceptor });
-      this.#send(from, { kind: 'response', instance, response, member: this.state.self });
+      const message = { ...response, instance, member: this.state.self };
+      this.#send(from, message);
     }
   }
 
@@ -269,11 +267,6 @@ class MetadataConsensus {
     const { bootstrap } = this.state;
     const isSameInstance = bootstrap?.group === instance.group && instance.version === 1;
     return isSameInstance && bootstrapVoters(this.state).length > 0;
-  }
-
-  #acceptorOf(instance: PaxosInstanceId): HardState['acceptor'] {
-    const { hardState } = this.state;
-    return isSamePaxosInstance(hardState.instance, instance) ? hardState.acceptor : {};
   }
 
   /** Sends the topology to a peer that is behind, or fetches it from one that is ahead. */
@@ -290,7 +283,7 @@ class MetadataConsensus {
 
   // Joining.
 
-  #onJoin(from: string, { member, dissolved, cluster }: Message & { kind: 'join' }): void {
+  #onJoin(from: string, { member, dissolved, cluster }: MessageOf<'join'>): void {
     const { self, hardState } = this.state;
     const { current } = hardState;
     if (current === undefined || !isVoter(this.state, current) || member.id === self.id) return;
@@ -314,13 +307,8 @@ class MetadataConsensus {
   propose(change: Change): void {
     const { proposals } = this.state;
     if (!includesChange(proposals, change) && proposals.length < MAX_PROPOSALS) {
-      this.state = { ...this.state, proposals: [...proposals, change] };
+      this.update({ proposals: [...proposals, change] });
     }
-    this.proposeNext();
-  }
-
-  setReconcileActions(reconcileActions: readonly Change[]): void {
-    this.state = { ...this.state, reconcileActions };
     this.proposeNext();
   }
 
@@ -332,7 +320,7 @@ class MetadataConsensus {
     this.#send(to, { kind: 'join', member: self, dissolved: isDissolved(hardState), cluster });
   }
 
-  #onFetch(from: string, { cluster, version }: Message & { kind: 'fetch' }): void {
+  #onFetch(from: string, { cluster, version }: MessageOf<'fetch'>): void {
     const { current } = this.state.hardState;
     if (current === undefined) return;
     if (current.cluster === cluster && current.version <= version) return;
@@ -343,10 +331,13 @@ class MetadataConsensus {
 
   onMessage(from: string, message: Message): void {
     switch (message.kind) {
-      case 'request':
+      case 'prepare':
+      case 'accept':
         this.#onRequest(from, message);
         break;
-      case 'response':
+      case 'promised':
+      case 'accepted':
+      case 'refused':
         this.#onResponse(from, message);
         break;
       case 'learned':
@@ -363,7 +354,7 @@ class MetadataConsensus {
   retry(peers: readonly string[]): void {
     const { hardState } = this.state;
     const { current } = hardState;
-    this.state = { ...this.state, attempt: undefined };
+    this.update({ attempt: undefined });
     this.proposeNext();
     if (current !== undefined && !isDissolved(hardState) && isVoter(this.state, current)) return;
     this.#proposeBootstrap();
@@ -386,7 +377,7 @@ class MetadataConsensus {
     // The list may include this node, which must not admit itself.
     const hosts = excludingSelf(this.state, peers).slice(0, MAX_JOIN_TARGETS);
     if (!isAlone(this.state) || hosts.length === 0) return;
-    this.state = { ...this.state, attempt: undefined, reconcileActions: [], proposals: [] };
+    this.update({ attempt: undefined, reconcileActions: [], proposals: [] });
     this.#updateHardState({ joinTargets: hosts });
     for (const to of hosts) this.#sendJoin(to);
   }
@@ -403,7 +394,8 @@ export function consensusStep(state: ConsensusState, event: Event): Effects {
       machine.propose(event.change);
       break;
     case 'reconcile':
-      machine.setReconcileActions(event.changes);
+      machine.update({ reconcileActions: event.changes });
+      machine.proposeNext();
       break;
     case 'retry':
       machine.retry(event.peers);
@@ -412,7 +404,7 @@ export function consensusStep(state: ConsensusState, event: Event): Effects {
       machine.onMembersAlive(event.ids);
       break;
     case 'votersDiscovered':
-      machine.state = { ...state, discoveredVoters: event.voters };
+      machine.update({ discoveredVoters: event.voters });
       break;
     case 'dissolve':
       machine.dissolve(event.peers);

@@ -12,7 +12,7 @@ import { decodeTopology, topologyDigest } from '../../topology/topologyCodec.js'
 import type { Ballot } from '../consensus/paxos/ballot.js';
 import type { Round } from '../consensus/paxos/paxos.js';
 import type { EncodedTopology, HardState, PaxosInstanceId } from './hardState.js';
-import type { Message } from './message.js';
+import type { Message, MessageOf } from './message.js';
 
 /** A Paxos round that this node is running as the proposer. */
 export interface Attempt {
@@ -113,11 +113,11 @@ export function hasLostMajority(value: EncodedTopology, promisers: readonly Memb
 /** Rejects an accept request whose value is not a direct successor of the current topology. */
 export function isValidRequest(
   { current }: HardState,
-  { instance, request }: Message & { kind: 'request' },
+  request: MessageOf<'prepare' | 'accept'>,
 ): boolean {
   if (request.kind === 'prepare') return true;
   const step = tryDecode(() => decodeTopology(request.value));
-  if (step === undefined || step.version !== instance.version) return false;
+  if (step === undefined || step.version !== request.instance.version) return false;
   if (current === undefined) return step.previousDigest === NO_DIGEST;
   return step.cluster === current.cluster && step.previousDigest === topologyDigest(current);
 }
@@ -158,7 +158,7 @@ export function isAlone(state: ConsensusState): boolean {
 }
 
 /** A member's gossip address in seed list form. */
-function addressOf({ host, gossipPort }: Member): string {
+export function addressOf({ host, gossipPort }: Member): string {
   return `@${endpointOf(host, gossipPort)}`;
 }
 

@@ -16,6 +16,7 @@
 import { SUPPORTED_VERSIONS, type VersionRange } from '../../base/clusterVersion.js';
 import * as field from '../../base/fieldCodec.js';
 import { tryDecode } from '../../base/fields.js';
+import type { Logger } from '../../base/logger.js';
 import type { Runtime } from '../../base/runtime.js';
 import { type Bootstrap, hasOtherSeeds } from '../../topology/bootstrap.js';
 import { type Member, memberOf, type Topology } from '../../topology/topology.js';
@@ -25,7 +26,7 @@ import type { Gossip } from '../membership/gossip.js';
 import { isPresent } from '../membership/member.js';
 import { RPC_TOPICS } from '../transport/rpc.js';
 import { findOwnSeed } from './bootstrap.js';
-import { BootstrapGate, type GateState, viewDigest } from './bootstrapGate.js';
+import { BootstrapGate, viewDigest } from './bootstrapGate.js';
 import {
   type BootstrapStatus,
   describeSettings,
@@ -54,12 +55,9 @@ export interface ControllerDeps
   /** Whether this node has strong keys that it would lose in another cluster. Default: never. */
   readonly holdsStrongKeys?: (() => boolean) | undefined;
   readonly clearCheck?: ClearCheck | undefined;
-  /** Called with each new reason why the `clearCheck` keeps this node out of a cluster. */
-  readonly onRefusal?: (reason: string) => void;
+  readonly log?: Logger;
   /** Called when the node's cluster becomes unconfirmed, and when that ends. */
   readonly onUnconfirmed?: ((isUnconfirmed: boolean) => void) | undefined;
-  /** Called with the ids of its nodes when a second established cluster is seen. */
-  readonly onSecondCluster?: (ids: readonly string[]) => void;
   /** Called when this node has no state for the cluster that it learns of next. */
   readonly onEmptyState?: () => void;
   /** Called periodically, with the reason, while this node has no cluster. */
@@ -76,6 +74,8 @@ const POLL_EVERY_TICKS = 5;
 /** Ticks without a cluster before the first warning. */
 const WARN_AFTER_TICKS = 10;
 const WARN_EVERY_TICKS = 300;
+const SECOND_CLUSTER_MESSAGE =
+  'a second cluster has the same name and key; clients of the two can hold the same lock';
 
 const announcementCodec = field.struct({ cluster: field.hex64, digest: field.hex64 });
 
@@ -116,8 +116,7 @@ export class Controller {
   #ticks = 0;
   readonly #exchange: StatusExchange;
   readonly #gate: BootstrapGate;
-  #gateState: GateState | undefined;
-  #reportedReason: string | undefined;
+  #gateReason: string | undefined;
   /** The tick before which this node's cluster is unconfirmed. */
   #confirmedAtTick = 0;
   #isUnconfirmed = false;
@@ -144,7 +143,7 @@ export class Controller {
       cluster = topology.cluster;
       this.hasHadPeers ||= topology.target.members.length > 1;
       this.#successors.onTopology(topology, deps.clock.monotonicMs());
-      this.#announce(topology);
+      gossip.publishState(RPC_TOPICS.metadata, topology.version, encodeAnnouncement(topology));
       deps.onTopology(topology);
     };
     const peers = (): string[] => this.#joinPeers();
@@ -262,13 +261,14 @@ export class Controller {
 
   /** A node that may have forgotten that cluster is subject to its clears, like any member. */
   #mayJoin({ cluster = '', clears }: BootstrapStatus): boolean {
-    const { clearCheck, onRefusal } = this.#deps;
+    const { clearCheck, log } = this.#deps;
     if (clears === undefined || clearCheck === undefined || this.mayForgetCluster) return true;
     const hasPassed = () => this.#checked.cluster === cluster && this.#checked.refusal === '';
     if (hasPassed() || this.#checked.isRunning) return hasPassed();
     this.#checked.isRunning = true;
     clearCheck.check(clears, (refusal) => {
-      if (refusal !== '' && refusal !== this.#checked.refusal) onRefusal?.(refusal);
+      if (refusal !== '' && refusal !== this.#checked.refusal)
+        log?.error({ reason: refusal }, 'refusing to join a cluster');
       this.#checked = { cluster, refusal, isRunning: false };
     });
     return hasPassed();
@@ -318,17 +318,10 @@ export class Controller {
   }
 
   #reportSecondCluster(): void {
-    const ids = this.foreignNodes;
-    if (ids.length > 0 && !this.#seesSecondCluster) this.#deps.onSecondCluster?.(ids);
-    this.#seesSecondCluster = ids.length > 0;
-  }
-
-  #announce(topology: Topology): void {
-    this.#deps.gossip.publishState(
-      RPC_TOPICS.metadata,
-      topology.version,
-      encodeAnnouncement(topology),
-    );
+    const nodes = this.foreignNodes;
+    const isNew = nodes.length > 0 && !this.#seesSecondCluster;
+    if (isNew) this.#deps.log?.error({ nodes }, SECOND_CLUSTER_MESSAGE);
+    this.#seesSecondCluster = nodes.length > 0;
   }
 
   #tick(): void {
@@ -358,11 +351,11 @@ export class Controller {
 
   #tickWithoutCluster(): void {
     const state = this.#gate.tick(this.#bootstrap, this.#ownStatus());
-    this.#gateState = { ...state, reason: this.#checked.refusal || state.reason };
-    const { voters, reason, isConflict = false } = this.#gateState;
-    this.metadata.setDiscoveredVoters(voters);
-    if (reason !== this.#reportedReason) this.#deps.onWaitReason?.(reason, isConflict);
-    this.#reportedReason = reason;
+    const reason = this.#checked.refusal || state.reason;
+    const isNew = reason !== this.#gateReason;
+    this.#gateReason = reason;
+    this.metadata.setDiscoveredVoters(state.voters);
+    if (isNew) this.#deps.onWaitReason?.(reason, state.isConflict ?? false);
   }
 
   #pollRandomPeer(): void {
@@ -414,7 +407,7 @@ export class Controller {
       );
     }
     if (topology !== undefined) return undefined;
-    return this.#gateState?.reason ?? 'looking for other nodes';
+    return this.#gateReason ?? 'looking for other nodes';
   }
 
   /** Whether this node is the active controller, according to its own view of liveness. */

@@ -29,8 +29,7 @@ import { readStateFile, StateFileCorruptError, stateFile, volatileStore } from '
 import { unshardedConflict } from './unshardedCheck.js';
 
 export interface ControllerSetupDeps
-  extends Pick<ControllerDeps, 'holdsStrongKeys' | 'clearCheck' | 'onUnconfirmed'> {
-  readonly gossip: Gossip;
+  extends Pick<ControllerDeps, 'gossip' | 'holdsStrongKeys' | 'clearCheck' | 'onUnconfirmed'> {
   readonly config: Config;
   readonly runtime: Runtime;
   /** Replaces the state file in the data directory. */
@@ -50,9 +49,6 @@ export interface ControllerSetupDeps
   /** Whether a member's disk keeps it from taking writes. */
   readonly isReadOnly?: (id: string) => boolean;
 }
-
-const SECOND_CLUSTER_MESSAGE =
-  'a second cluster has the same name and key; clients of the two can hold the same lock';
 
 /** The configured seeds or, without any, this node alone. */
 function configuredBootstrap(deps: ControllerSetupDeps): Bootstrap {
@@ -177,8 +173,6 @@ export function setUpController(deps: ControllerSetupDeps): Controller {
         clientAddress: advertisedClientAddress(config.cluster, gossip.self),
         bootstrap: configuredBootstrap(deps),
         store: deps.hardStateStore ?? storeFor(config),
-        onRefusal: (reason) => log.error({ reason }, 'refusing to join a cluster'),
-        onSecondCluster: (nodes) => log.error({ nodes }, SECOND_CLUSTER_MESSAGE),
         policy: { replaceAfterMs, hasCaughtUp: deps.hasCaughtUp, isReadOnly: deps.isReadOnly },
         onTopology: (topology) => {
           logTopology(topology, gossip.self.id, log);

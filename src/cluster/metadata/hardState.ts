@@ -122,12 +122,6 @@ export function encodeHardState(hardState: HardState): Uint8Array<ArrayBuffer> {
   return writer.toBytes();
 }
 
-function readAcceptor(reader: FieldReader, flags: number): Acceptor<EncodedTopology> {
-  const promised = (flags & PROMISED) === 0 ? undefined : ballotCodec.read(reader);
-  if ((flags & ACCEPTED) === 0) return promised === undefined ? {} : { promised };
-  return { promised, accepted: acceptedCodec.read(reader) };
-}
-
 /** Throws `FormatError` for malformed input. */
 export function decodeHardState(bytes: Uint8Array): HardState {
   const reader = new FieldReader(bytes);
@@ -138,9 +132,10 @@ export function decodeHardState(bytes: Uint8Array): HardState {
   const instanceId = reader.hex64();
   const encoded = reader.block(MAX_TOPOLOGY_BYTES);
   const instance = instanceCodec.read(reader);
-  const acceptor = readAcceptor(reader, flags);
+  const promised = (flags & PROMISED) === 0 ? undefined : ballotCodec.read(reader);
+  const accepted = (flags & ACCEPTED) === 0 ? undefined : acceptedCodec.read(reader);
   const joinTargets = (flags & DISSOLVED) === 0 ? [] : readJoinTargets(reader);
   reader.end();
-  const hardState = { instanceId, instance, acceptor, joinTargets };
-  return encoded.length === 0 ? hardState : { ...hardState, current: decodeTopology(encoded) };
+  const current = encoded.length === 0 ? undefined : decodeTopology(encoded);
+  return { instanceId, current, instance, acceptor: { promised, accepted }, joinTargets };
 }

@@ -13,13 +13,14 @@ import {
   supports,
   unsupportedVersionError,
 } from '../../base/clusterVersion.js';
-import { endpointOf, parseHostPort } from '../../base/hosts.js';
+import { parseHostPort } from '../../base/hosts.js';
 import { isMemberId } from '../../base/memberId.js';
 import { clusterVersionOf } from '../../topology/versions.js';
 import type { ClusterView } from '../../topology/view.js';
 import { type Discovery, normalizeAddress } from '../discovery/discovery.js';
 import type { AdminRpc } from '../transport/adminRpc.js';
 import type { ClearCheck } from './clearCheck.js';
+import { addressOf } from './consensusState.js';
 import type { Controller } from './controller.js';
 import { MAX_JOIN_TARGETS } from './hardState.js';
 import { unshardedConflict } from './unshardedCheck.js';
@@ -51,8 +52,7 @@ function isValidTarget(name: string): boolean {
   return parseHostPort(name.slice(1))?.port !== undefined;
 }
 
-function parseTargets(request: unknown): string[] {
-  const { hosts } = (request ?? {}) as { hosts?: unknown };
+function parseTargets(hosts: unknown): string[] {
   if (!Array.isArray(hosts)) return [];
   return hosts
     .filter((host) => typeof host === 'string' && isValidTarget(host))
@@ -90,10 +90,7 @@ export class JoinService {
     if (plain === ownAddress) return "that is this node's own address";
     const members = view.topology?.target.members ?? [];
     // The address works before gossip has found a member, and the id after an address change.
-    const others = members.flatMap(({ id, host, gossipPort }) => [
-      id,
-      `@${endpointOf(host, gossipPort)}`,
-    ]);
+    const others = members.flatMap((member) => [member.id, addressOf(member)]);
     const hosts = [...new Set([`@${ownAddress}`, ...others])].slice(0, MAX_JOIN_TARGETS);
     const clusterVersion = view.topology && clusterVersionOf(view.topology);
     const clears = this.#deps.clearCheck?.own()?.map(String);
@@ -111,20 +108,16 @@ export class JoinService {
   }
 
   #onJoinRequest(request: unknown, keyConflict: string): string {
-    const { controller, discovery, view, holdsStrongKeys } = this.#deps;
+    const { controller, discovery, view, holdsStrongKeys, unsharded: own } = this.#deps;
     const { metadata } = controller;
     const fields = (request ?? {}) as Record<string, unknown>;
     const { cluster, clusterVersion, discardStrongKeys, unsharded } = fields;
-    const hosts = parseTargets(request);
+    const hosts = parseTargets(fields.hosts);
     if (hosts.length === 0) return 'the request lists no members to join';
     if (cluster === this.#cluster && this.#cluster !== '') return '';
     if (typeof clusterVersion === 'number' && !supports(SUPPORTED_VERSIONS, clusterVersion))
       return unsupportedVersionError('this cluster', clusterVersion).message;
-    const conflict = unshardedConflict(
-      'this cluster',
-      Number(unsharded ?? 0),
-      this.#deps.unsharded,
-    );
+    const conflict = unshardedConflict('this cluster', Number(unsharded ?? 0), own);
     if (conflict !== undefined) return conflict.message;
     if (view.topology !== undefined && !metadata.isAlone) {
       return 'the node is a member of another multi-node cluster and must leave it first';

@@ -11,7 +11,7 @@
  * prefix. Members and ballots are encoded as in topologies and in the hard state.
  */
 import * as field from '../../base/fieldCodec.js';
-import { FormatError, isHex64 } from '../../base/fields.js';
+import { isHex64 } from '../../base/fields.js';
 import { isMemberId } from '../../base/memberId.js';
 import type { Member, Topology } from '../../topology/topology.js';
 import {
@@ -21,38 +21,7 @@ import {
   writeMember,
 } from '../../topology/topologyCodec.js';
 import { ballotCodec } from '../consensus/paxos/ballot.js';
-import type { Request, Response } from '../consensus/paxos/paxos.js';
-import {
-  acceptedCodec,
-  type EncodedTopology,
-  instanceCodec,
-  type PaxosInstanceId,
-  valueCodec,
-} from './hardState.js';
-
-export type Message =
-  | {
-      readonly kind: 'request';
-      readonly instance: PaxosInstanceId;
-      readonly request: Request<EncodedTopology>;
-    }
-  | {
-      readonly kind: 'response';
-      readonly instance: PaxosInstanceId;
-      readonly response: Response<EncodedTopology>;
-      /** Sent with a promise, so that a bootstrapping proposer learns the initial members. */
-      readonly member?: Member | undefined;
-    }
-  | { readonly kind: 'learned'; readonly topology: Topology }
-  /** A node that knows a newer topology responds with `learned`. */
-  | { readonly kind: 'fetch'; readonly cluster: string; readonly version: number }
-  | {
-      readonly kind: 'join';
-      readonly member: Member;
-      /** The id of the sender's dissolved cluster, or zeros if it had none. */
-      readonly cluster: string;
-      readonly dissolved: boolean;
-    };
+import { acceptedCodec, instanceCodec, valueCodec } from './hardState.js';
 
 const paxos = { instance: instanceCodec, ballot: ballotCodec };
 const sender = field.checked<Member>(
@@ -68,43 +37,27 @@ const topology: field.Codec<Topology> = {
 const VARIANTS = {
   prepare: field.struct(paxos),
   accept: field.struct({ ...paxos, value: valueCodec }),
+  /** It has its sender, so that a bootstrapping proposer learns the initial members. */
   promised: field.struct({ ...paxos, member: sender, accepted: field.optional(acceptedCodec) }),
   accepted: field.struct(paxos),
   refused: field.struct({ ...paxos, promised: ballotCodec }),
   learned: field.struct({ topology }),
+  /** A node that knows a newer topology responds with `learned`. */
   fetch: field.struct({ cluster: field.hex64, version: field.count }),
+  /** `cluster` is the id of the sender's dissolved cluster, or zeros if it had none. */
   join: field.struct({ member: sender, dissolved: field.flag, cluster: field.hex64 }),
 };
 export const KINDS = Object.keys(VARIANTS);
 const wire = field.union('kind', VARIANTS);
 
-/** On the wire, the fields of a Paxos request or response are those of the message itself. */
-function flatten(message: Message): field.ValueOf<typeof wire> {
-  if (message.kind === 'request') return { instance: message.instance, ...message.request };
-  if (message.kind !== 'response') return message;
-  const { instance, response, member } = message;
-  if (response.kind !== 'promised') return { instance, ...response };
-  if (member === undefined) throw new FormatError('a promise must include the member');
-  return { instance, member, accepted: undefined, ...response };
-}
+export type Message = field.ValueOf<typeof wire>;
+export type MessageOf<Kind extends Message['kind']> = Extract<Message, { readonly kind: Kind }>;
 
 export function encodeMessage(message: Message): Uint8Array<ArrayBuffer> {
-  return field.encode(wire, flatten(message));
+  return field.encode(wire, message);
 }
 
 /** Throws `FormatError` for malformed input. */
 export function decodeMessage(bytes: Uint8Array): Message {
-  const message = field.decode(wire, bytes);
-  if (!('instance' in message)) return message;
-  const { instance, ...body } = message;
-  if (body.kind === 'prepare' || body.kind === 'accept')
-    return { kind: 'request', instance, request: body };
-  if (body.kind !== 'promised') return { kind: 'response', instance, response: body };
-  const { member, accepted, ...promise } = body;
-  return {
-    kind: 'response',
-    instance,
-    member,
-    response: { ...promise, ...(accepted && { accepted }) },
-  };
+  return field.decode(wire, bytes);
 }

@@ -7,8 +7,8 @@
  */
 import { unsupportedVersionError } from '../../base/clusterVersion.js';
 import { tryDecode } from '../../base/fields.js';
-import type { Random } from '../../base/random.js';
-import type { Timer, Timers } from '../../base/timers.js';
+import type { Runtime } from '../../base/runtime.js';
+import type { Timer } from '../../base/timers.js';
 import type { Bootstrap } from '../../topology/bootstrap.js';
 import type { Change } from '../../topology/change.js';
 import type { Member, Topology } from '../../topology/topology.js';
@@ -44,11 +44,9 @@ export interface HardStateStore {
   save(bytes: Uint8Array, done: (error?: Error) => void, clusterVersion?: number): void;
 }
 
-export interface MetadataServiceDeps {
+export interface MetadataServiceDeps extends Pick<Runtime, 'timers' | 'random'> {
   readonly rpc: Rpc;
   readonly store: HardStateStore;
-  readonly timers: Timers;
-  readonly random: Random;
   /** Ids or addresses of the nodes to send join requests to. */
   readonly peers: () => readonly string[];
   /** Whether this node may propose to admit others now. Default: always. */
@@ -225,7 +223,7 @@ export class MetadataService {
     if (version === current.version && digest !== topologyDigest(current)) {
       this.#fail(new Error(`${from} has a conflicting topology version ${version}`));
     } else if (version > current.version) {
-      this.#send(from, { kind: 'fetch', cluster, version: current.version });
+      this.fetchTopology(from);
     }
   }
 
@@ -246,10 +244,8 @@ export class MetadataService {
   }
 
   #hasPendingWork(): boolean {
-    const { reconcileActions, proposals, hardState } = this.#state;
-    return (
-      !this.isMember || isDissolved(hardState) || reconcileActions.length + proposals.length > 0
-    );
+    const { reconcileActions, proposals } = this.#state;
+    return !this.isMember || this.isDissolved || reconcileActions.length + proposals.length > 0;
   }
 
   #enqueue(pending: QueuedEvent): void {

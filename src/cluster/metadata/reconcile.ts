@@ -57,19 +57,6 @@ const isDown = (liveness: LivenessMap, { id }: Member): boolean => {
   return state === 'dead' || state === 'left';
 };
 
-/** Members that have been down for at least `replaceAfterMs`. */
-function lostMembers(
-  members: readonly Member[],
-  liveness: LivenessMap,
-  nowMs: number,
-  replaceAfterMs: number,
-): Member[] {
-  return members.filter((member) => {
-    const sinceMs = liveness.get(member.id)?.sinceMs ?? nowMs;
-    return isDown(liveness, member) && nowMs - sinceMs >= replaceAfterMs;
-  });
-}
-
 /**
  * Replaces each lost member with a standby while there are any, and removes the rest. No member is
  * removed if fewer than `minOwners` owners would remain: no node could take over its replicas, and
@@ -126,7 +113,9 @@ export function reconcile(
   const { members, replicas } = topology.target;
   const alive = members.filter((member) => isAlive(liveness, member));
   if (2 * alive.length <= members.length) return [];
-  const lost = lostMembers(members, liveness, nowMs, policy.replaceAfterMs);
+  const stateAgeMs = ({ id }: Member): number => nowMs - (liveness.get(id)?.sinceMs ?? nowMs);
+  const down = members.filter((member) => isDown(liveness, member));
+  const lost = down.filter((member) => stateAgeMs(member) >= policy.replaceAfterMs);
   // A member that is handing over its partitions may be about to leave.
   const standbys = alive.filter(({ id, weight }) => weight === 0 && !isDraining(topology, id));
   const ownerCount = members.filter((member) => member.weight > 0 && !lost.includes(member)).length;

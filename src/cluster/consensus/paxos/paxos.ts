@@ -35,7 +35,7 @@ export type Request<V> =
 
 /** An acceptor's response; `ballot` echoes the request. */
 export type Response<V> =
-  | { readonly kind: 'promised'; readonly ballot: Ballot; readonly accepted?: Accepted<V> }
+  | Readonly<{ kind: 'promised'; ballot: Ballot; accepted: Accepted<V> | undefined }>
   | { readonly kind: 'accepted'; readonly ballot: Ballot }
   | { readonly kind: 'refused'; readonly ballot: Ballot; readonly promised: Ballot };
 
@@ -57,12 +57,8 @@ export function handleRequest<V>(acceptor: Acceptor<V>, request: Request<V>): Ac
     const next = { promised: ballot, accepted: { ballot, value } };
     return { acceptor: next, response: { kind: 'accepted', ballot } };
   }
-  const next = accepted === undefined ? { promised: ballot } : { promised: ballot, accepted };
-  const response = { kind: 'promised', ballot } as const;
-  return {
-    acceptor: next,
-    response: accepted === undefined ? response : { ...response, accepted },
-  };
+  const next = { promised: ballot, accepted };
+  return { acceptor: next, response: { kind: 'promised', ballot, accepted } };
 }
 
 /** A proposer's state for one ballot. */
@@ -93,13 +89,6 @@ export function startRound<V>(ballot: Ballot): Round<V> {
   return { ballot, phase: 'preparing', votes: new Set() };
 }
 
-function higherAccepted<V>(
-  a: Accepted<V> | undefined,
-  b: Accepted<V> | undefined,
-): Accepted<V> | undefined {
-  return compareBallots(a?.ballot, b?.ballot) >= 0 ? a : b;
-}
-
 function finishPrepare<V>(round: Round<V>, rules: ProposerRules<V>): Round<V> {
   if (!rules.isQuorum(round.votes)) return round;
   const value = rules.change(round.highestAccepted?.value);
@@ -128,7 +117,8 @@ export function handleResponse<V>(
     };
   }
   if (response.kind === 'promised' && round.phase === 'preparing') {
-    const highestAccepted = higherAccepted(round.highestAccepted, response.accepted);
+    const isHigher = compareBallots(response.accepted?.ballot, round.highestAccepted?.ballot) > 0;
+    const highestAccepted = isHigher ? response.accepted : round.highestAccepted;
     return finishPrepare({ ...round, votes, highestAccepted }, rules);
   }
   if (response.kind === 'accepted' && round.phase === 'accepting') {

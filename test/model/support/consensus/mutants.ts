@@ -8,19 +8,15 @@ function withHardState(state: ConsensusState, changes: Partial<HardState>): Cons
   return { ...state, hardState: { ...state.hardState, ...changes } };
 }
 
+const isRequest = ({ kind }: Message): boolean => kind === 'prepare' || kind === 'accept';
+const isResponse = (message: Message): boolean => 'ballot' in message && !isRequest(message);
+
 /** Strips the proposer id from ballots, so a proposer accepts responses meant for another. */
 function anonymizeBallot(message: Message, state: ConsensusState): Message {
   const none = { id: 'x', instanceId: 'f'.repeat(16) };
-  if (message.kind === 'request') {
-    const ballot = { ...message.request.ballot, ...none };
-    return { ...message, request: { ...message.request, ballot } };
-  }
-  if (message.kind !== 'response') return message;
-  const { id, instanceId } = state.self;
-  return {
-    ...message,
-    response: { ...message.response, ballot: { ...message.response.ballot, id, instanceId } },
-  };
+  if (!('ballot' in message)) return message;
+  const { id, instanceId } = isRequest(message) ? none : state.self;
+  return { ...message, ballot: { ...message.ballot, id, instanceId } };
 }
 
 /** Known bugs that the model must detect. */
@@ -31,15 +27,11 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
   'a response is sent before the state is persisted': { skipPersist: true },
   'an acceptor accepts below its promise': {
     before: (state, message) =>
-      message.kind === 'request' && message.request.kind === 'accept'
-        ? withHardState(state, { acceptor: {} })
-        : state,
+      message.kind === 'accept' ? withHardState(state, { acceptor: {} }) : state,
   },
   'a proposer ignores accepted values': {
     arriving: (message) =>
-      message.kind === 'response' && message.response.kind === 'promised'
-        ? { ...message, response: { kind: 'promised', ballot: message.response.ballot } }
-        : message,
+      message.kind === 'promised' ? { ...message, accepted: undefined } : message,
   },
   'two proposers share a ballot': { arriving: anonymizeBallot },
   'a node keeps its instance id after losing its disk': { keepInstanceId: true },
@@ -47,7 +39,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     before: (state, message) => {
       const known =
         state.hardState.current && memberOf(state.hardState.current.target, state.self.id);
-      return message.kind === 'request' && known !== undefined
+      return isRequest(message) && known !== undefined
         ? { ...state, self: { ...state.self, instanceId: known.instanceId } }
         : state;
     },
@@ -72,7 +64,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     before: (state, message, from) => {
       const { attempt } = state;
       const known = attempt?.voters.includes(from) ?? false;
-      if (attempt === undefined || !known || message.kind !== 'response') return state;
+      if (attempt === undefined || !known || !isResponse(message)) return state;
       const voters = [...new Set([...attempt.round.votes, from])];
       return { ...state, attempt: { ...attempt, voters } };
     },

@@ -64,30 +64,18 @@ const clusterOf = (state: ConsensusState | undefined): string | undefined =>
 
 describe('message and hard state codecs', () => {
   const messages: Message[] = [
-    { kind: 'request', instance: register, request: { kind: 'prepare', ballot } },
+    { kind: 'prepare', instance: register, ballot },
+    { kind: 'accept', instance: register, ballot, value: Uint8Array.of(1) },
+    { kind: 'promised', instance: register, member: member('b'), ballot, accepted: undefined },
     {
-      kind: 'request',
-      instance: register,
-      request: { kind: 'accept', ballot, value: Uint8Array.of(1) },
-    },
-    {
-      kind: 'response',
+      kind: 'promised',
       instance: register,
       member: member('b'),
-      response: { kind: 'promised', ballot },
+      ballot,
+      accepted: { ballot, value: Uint8Array.of(2, 3) },
     },
-    {
-      kind: 'response',
-      instance: register,
-      member: member('b'),
-      response: { kind: 'promised', ballot, accepted: { ballot, value: Uint8Array.of(2, 3) } },
-    },
-    { kind: 'response', instance: register, response: { kind: 'accepted', ballot } },
-    {
-      kind: 'response',
-      instance: register,
-      response: { kind: 'refused', ballot, promised: ballot },
-    },
+    { kind: 'accepted', instance: register, ballot },
+    { kind: 'refused', instance: register, ballot, promised: ballot },
     { kind: 'learned', topology: single },
     { kind: 'fetch', cluster: register.group, version: 7 },
     { kind: 'join', member: member('b'), dissolved: true, cluster: register.group },

@@ -235,7 +235,7 @@ describe('MetadataService', () => {
     const node = new TestNode(network, 'a', ['a', 'b'], store, 1);
     const prepared: number[] = [];
     network.services.set('b', (_, body) => {
-      if (decodeMessage(body).kind === 'request') prepared.push(store.saves);
+      if (['prepare', 'accept'].includes(decodeMessage(body).kind)) prepared.push(store.saves);
     });
     network.run(3000);
     expect(prepared.length).toBeGreaterThan(0);
