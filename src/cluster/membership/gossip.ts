@@ -8,7 +8,9 @@
  *   broadcastQueue, packetWriter   dissemination, piggybacked on probes
  *   joiner                         joining through seeds, and healing partitions
  *   pushPull, udpRpc               full state sync
- *   appStates                      small versioned values for other subsystems
+ *
+ * It also carries application state for other subsystems, as Cassandra's gossip does: one small
+ * versioned value per topic, spread to all nodes. The highest version wins.
  *
  * Gossip determines reachability, never ownership, because the two sides of a network partition
  * legitimately disagree.
@@ -19,7 +21,6 @@ import type { Timer } from '../../base/timers.js';
 import type { Discovery } from '../discovery/discovery.js';
 import type { Channel } from '../transport/channel.js';
 import type { Rpc } from '../transport/rpc.js';
-import { type AppStateListener, AppStates } from './appStates.js';
 import { BroadcastQueue } from './broadcastQueue.js';
 import { GossipStats } from './gossipStats.js';
 import { Joiner } from './joiner.js';
@@ -35,7 +36,13 @@ import {
   type Seed,
 } from './member.js';
 import { MemberList } from './memberList.js';
-import { type AppState, type Message, type MessageOf, readMessages } from './message.js';
+import {
+  APP_STATE_MAX,
+  type AppState,
+  type Message,
+  type MessageOf,
+  readMessages,
+} from './message.js';
 import { encodeMessage, PacketWriter } from './packetWriter.js';
 import { Prober, sample } from './prober.js';
 import { PushPull } from './pushPull.js';
@@ -66,6 +73,9 @@ export interface GossipDeps extends Runtime {
 /** Receives a new or changed member and its previous state. */
 export type MemberListener = (member: GossipMember, before: MemberState | undefined) => void;
 
+/** Receives a topic's value whenever its version increases. */
+export type AppStateListener = (version: number, bytes: Uint8Array, from: string) => void;
+
 /** One node's instance of the membership protocol. */
 export class Gossip {
   readonly stats = new GossipStats();
@@ -73,7 +83,9 @@ export class Gossip {
   readonly #memberList: MemberList;
   readonly #broadcasts = new BroadcastQueue();
   readonly #awareness = new Awareness();
-  readonly #appStates = new AppStates();
+  /** The latest known value of each topic. */
+  readonly #appStates = new Map<number, AppState>();
+  readonly #appStateListeners = new Map<number, AppStateListener>();
   readonly #packets: PacketWriter;
   readonly #rpc: UdpRpc;
   readonly #prober: Prober;
@@ -90,13 +102,13 @@ export class Gossip {
     this.#deps = deps;
     this.#memberList = new MemberList(info, clock);
     this.#packets = new PacketWriter(channel, this.#broadcasts, this.#memberList);
-    const shared = { ...deps, memberList: this.#memberList, packets: this.#packets };
+    const shared = { ...deps, memberList: this.#memberList, stats: this.stats };
     this.#rpc = new UdpRpc({ ...shared, self: info.id, endpointOf: (to) => this.#endpointOf(to) });
     this.#prober = new Prober({
       ...shared,
+      packets: this.#packets,
       awareness: this.#awareness,
       onFailed: (member) => this.#suspect(member),
-      onAck: (tookMs) => this.stats.recordProbe(tookMs),
     });
     const onTimeout = (member: GossipMember): void => this.#declareDead(member);
     const remind = (member: GossipMember): void => this.#prober.remind(member);
@@ -107,14 +119,12 @@ export class Gossip {
       rpc: this.#rpc,
       applyUpdate: (record) => this.#applyUpdate(record),
       applyAppState: (appState) => this.#applyAppState(appState, true),
-      onMalformed: () => this.stats.malformed++,
     });
     this.#joiner = new Joiner({
       ...shared,
       rpc: this.#rpc,
       pushPull: this.#pushPull,
       ping: remind,
-      isOwn: (endpoint) => channel.isOwn(endpoint),
     });
   }
 
@@ -207,7 +217,7 @@ export class Gossip {
 
   /** Sets the listener for newer values of a topic received from other nodes. */
   onAppState(topic: number, listener: AppStateListener): void {
-    this.#appStates.listen(topic, listener);
+    this.#appStateListeners.set(topic, listener);
   }
 
   #endpointOf(to: string): string | undefined {
@@ -345,10 +355,14 @@ export class Gossip {
   }
 
   #applyAppState(appState: AppState, notify: boolean): void {
-    if (!this.#appStates.merge(appState)) return;
-    this.#broadcasts.add(`#${appState.topic}`, encodeMessage(appState));
+    const { topic, version, bytes, from } = appState;
+    if (version <= (this.#appStates.get(topic)?.version ?? -1)) return;
+    if (bytes.length > APP_STATE_MAX)
+      throw new RangeError(`application state of ${bytes.length} bytes is too long`);
+    this.#appStates.set(topic, { ...appState, bytes: Uint8Array.from(bytes) });
+    this.#broadcasts.add(`#${topic}`, encodeMessage(appState));
     this.#scheduleGossip();
-    if (notify) this.#appStates.notify(appState);
+    if (notify) this.#appStateListeners.get(topic)?.(version, bytes, from);
   }
 
   /**

@@ -4,9 +4,10 @@
  * members, so a network partition heals even without seeds.
  */
 
-import type { Random } from '../../base/random.js';
-import type { Timer, Timers } from '../../base/timers.js';
+import type { Runtime } from '../../base/runtime.js';
+import type { Timer } from '../../base/timers.js';
 import type { Discovery } from '../discovery/discovery.js';
+import type { Channel } from '../transport/channel.js';
 import { RPC_TOPICS, type Rpc } from '../transport/rpc.js';
 import { endpointOfMember, type GossipMember, isPresent, type Seed } from './member.js';
 import type { MemberList } from './memberList.js';
@@ -20,17 +21,15 @@ const SLOW_RETRY_ROUNDS = 10;
 /** Timeout of one join attempt. */
 const ATTEMPT_TIMEOUT_MS = 3_000;
 
-export interface JoinerDeps {
+export interface JoinerDeps extends Pick<Runtime, 'timers' | 'random'> {
   readonly discovery: Discovery;
   readonly memberList: MemberList;
   readonly rpc: Rpc;
-  readonly timers: Timers;
-  readonly random: Random;
   readonly pushPull: PushPull;
   /** Pings a member that is considered dead. */
   readonly ping: (member: GossipMember) => void;
-  /** Whether an endpoint is this node, which may be listed under any of its addresses. */
-  readonly isOwn: (endpoint: string) => boolean;
+  /** Tells whether an endpoint is this node, which may be listed under any of its addresses. */
+  readonly channel: Pick<Channel, 'isOwn'>;
 }
 
 interface Attempt {
@@ -159,23 +158,18 @@ export class Joiner {
     if (!due || attempt.inFlight) return;
     // Checked each time, because the advertised name may have pointed to an earlier address.
     this.#own.delete(endpoint);
-    if (this.#deps.isOwn(endpoint)) this.#own.add(endpoint);
+    if (this.#deps.channel.isOwn(endpoint)) this.#own.add(endpoint);
     else this.#join(endpoint, attempt);
   }
 
   #join(endpoint: string, attempt: Attempt): void {
     const { rpc, pushPull } = this.#deps;
     attempt.inFlight = true;
-    rpc.request(
-      `@${endpoint}`,
-      RPC_TOPICS.members,
-      pushPull.localState(),
-      ATTEMPT_TIMEOUT_MS,
-      (response) => {
-        attempt.inFlight = false;
-        if (response !== undefined) attempt.id = pushPull.learn(response)?.id;
-      },
-    );
+    const state = pushPull.localState();
+    rpc.request(`@${endpoint}`, RPC_TOPICS.members, state, ATTEMPT_TIMEOUT_MS, (response) => {
+      attempt.inFlight = false;
+      if (response !== undefined) attempt.id = pushPull.learn(response)?.id;
+    });
   }
 
   #pingDeadMember(): void {

@@ -35,12 +35,4 @@ export class PacketWriter {
     this.#broadcasts.fill(BODY_MAX - writer.length, this.#memberList.presentCount, this.#append);
     if (writer.length > 0) this.#channel.send(endpoint, writer.view());
   }
-
-  /** Sends one message and no broadcasts. */
-  sendAlone(endpoint: string, message: Message): void {
-    const writer = this.#writer;
-    writer.clear();
-    writeMessage(writer, message);
-    this.#channel.send(endpoint, writer.view());
-  }
 }

@@ -13,6 +13,7 @@
 import type { Random } from '../../base/random.js';
 import type { Runtime } from '../../base/runtime.js';
 import type { Timer } from '../../base/timers.js';
+import type { GossipStats } from './gossipStats.js';
 import type { Awareness } from './localHealth.js';
 import { endpointOfMember, type GossipMember } from './member.js';
 import type { MemberList } from './memberList.js';
@@ -43,10 +44,9 @@ export interface ProberDeps extends Runtime {
   readonly memberList: MemberList;
   readonly packets: PacketWriter;
   readonly awareness: Awareness;
+  readonly stats: GossipStats;
   /** Called when a probe fails. */
   readonly onFailed: (member: GossipMember) => void;
-  /** Called with the latency of a successful probe. */
-  readonly onAck: (tookMs: number) => void;
 }
 
 interface Probe {
@@ -186,17 +186,13 @@ export class Prober {
   #requestIndirectPings(probe: Probe, seq: number): void {
     const { memberList, packets, random } = this.#deps;
     const endpoint = endpointOfMember(probe.target);
-    const indirect = {
-      ...this.#pingFor(probe.target, seq),
-      kind: 'indirectPing',
-      endpoint,
-    } as const;
+    const ping = this.#pingFor(probe.target, seq);
     const helpers = memberList
       .others()
       .filter(({ id, state }) => id !== probe.target.id && state === 'alive');
     for (const helper of sample(helpers, INDIRECT_CHECKS, random)) {
       probe.expectedNacks++;
-      packets.send(endpointOfMember(helper), indirect);
+      packets.send(endpointOfMember(helper), { ...ping, kind: 'indirectPing', endpoint });
     }
   }
 
@@ -212,7 +208,7 @@ export class Prober {
 
   /** Handles an ack or nack for a local probe or for an indirect ping. */
   handleAck({ kind, seq }: MessageOf<'ack' | 'nack'>): void {
-    const { clock, awareness, packets, onAck } = this.#deps;
+    const { clock, awareness, packets, stats } = this.#deps;
     const indirect = this.#indirectPings.get(seq);
     if (indirect !== undefined && kind === 'ack') {
       indirect.timer.cancel();
@@ -229,7 +225,7 @@ export class Prober {
     probe.timer.cancel();
     this.#probes.delete(seq);
     awareness.applyDelta(-1);
-    onAck(clock.monotonicMs() - probe.sentMs);
+    stats.recordProbe(clock.monotonicMs() - probe.sentMs);
   }
 
   /** Pings a target on behalf of the node at `endpoint`. */

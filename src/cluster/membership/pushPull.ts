@@ -4,10 +4,10 @@
  * step.
  */
 import { tryDecode } from '../../base/fields.js';
-import type { Random } from '../../base/random.js';
-import type { Timer, Timers } from '../../base/timers.js';
+import type { Runtime } from '../../base/runtime.js';
+import type { Timer } from '../../base/timers.js';
 import { RPC_TOPICS, type Rpc } from '../transport/rpc.js';
-import type { AppStates } from './appStates.js';
+import type { GossipStats } from './gossipStats.js';
 import { type GossipMember, isPresent, type MemberRecord } from './member.js';
 import type { MemberList } from './memberList.js';
 import type { AppState } from './message.js';
@@ -20,15 +20,13 @@ const TIMEOUT_MS = 5_000;
 /** Expected number of nodes that sync with a new member. */
 const JOIN_SYNC_NODES = 3;
 
-export interface PushPullDeps {
+export interface PushPullDeps extends Pick<Runtime, 'timers' | 'random'> {
   readonly memberList: MemberList;
-  readonly appStates: AppStates;
+  readonly appStates: ReadonlyMap<number, AppState>;
   readonly rpc: Rpc;
-  readonly timers: Timers;
-  readonly random: Random;
   readonly applyUpdate: (record: MemberRecord) => void;
   readonly applyAppState: (appState: AppState) => void;
-  readonly onMalformed: () => void;
+  readonly stats: GossipStats;
 }
 
 /** Initiates and serves full state syncs. */
@@ -56,7 +54,7 @@ export class PushPull {
   /** This node's encoded state. */
   localState(): Uint8Array {
     const { memberList, appStates, random } = this.#deps;
-    return encodeState(memberList.self, memberList.all(), appStates.all(), random);
+    return encodeState(memberList.self, memberList.all(), [...appStates.values()], random);
   }
 
   /**
@@ -64,10 +62,10 @@ export class PushPull {
    * suspect, so that it has a chance to refute.
    */
   learn(body: Uint8Array): GossipMember | undefined {
-    const { memberList, applyUpdate, applyAppState, onMalformed } = this.#deps;
+    const { memberList, applyUpdate, applyAppState, stats } = this.#deps;
     const localState = tryDecode(() => readState(body));
     if (localState === undefined) {
-      onMalformed();
+      stats.malformed++;
       return undefined;
     }
     const suspectedBy = localState.records[0]?.id ?? '';

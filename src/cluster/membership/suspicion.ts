@@ -7,8 +7,8 @@
  *
  * `confirmations` excludes the first report, and `expected` confirmations give the minimum.
  */
-import type { Clock } from '../../base/clock.js';
-import type { Timer, Timers } from '../../base/timers.js';
+import type { Runtime } from '../../base/runtime.js';
+import type { Timer } from '../../base/timers.js';
 
 /** The minimum timeout in a cluster of up to ten nodes. */
 export const SUSPICION_MS = 1_500;
@@ -47,10 +47,8 @@ export function suspicionMs(bounds: SuspicionBounds, confirmations: number): num
   return Math.max(bounds.minMs, bounds.maxMs - share * (bounds.maxMs - bounds.minMs));
 }
 
-export interface SuspicionDeps {
+export interface SuspicionDeps extends Pick<Runtime, 'clock' | 'timers'> {
   readonly bounds: SuspicionBounds;
-  readonly clock: Clock;
-  readonly timers: Timers;
   /** Called when the suspicion times out. */
   readonly onTimeout: () => void;
 }

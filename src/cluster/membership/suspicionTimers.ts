@@ -2,8 +2,8 @@
  * Runs a suspicion timer for each suspect member. Suspects whose probe failed here are also pinged
  * directly, so that they can refute early (Lifeguard's buddy system).
  */
-import type { Clock } from '../../base/clock.js';
-import type { Timer, Timers } from '../../base/timers.js';
+import type { Runtime } from '../../base/runtime.js';
+import type { Timer } from '../../base/timers.js';
 import type { GossipMember } from './member.js';
 import type { MemberList } from './memberList.js';
 import { Suspicion, suspicionBounds } from './suspicion.js';
@@ -11,10 +11,8 @@ import { Suspicion, suspicionBounds } from './suspicion.js';
 /** How often a suspect is pinged by a node whose probe of it failed. */
 const REMIND_INTERVAL_MS = 300;
 
-export interface SuspectsDeps {
+export interface SuspectsDeps extends Pick<Runtime, 'clock' | 'timers'> {
   readonly memberList: MemberList;
-  readonly clock: Clock;
-  readonly timers: Timers;
   /** Called when a suspicion times out without a refutation. */
   readonly onTimeout: (member: GossipMember) => void;
   /** Pings a suspect to inform it of the suspicion. */

@@ -13,10 +13,11 @@
 
 import type { Runtime } from '../../base/runtime.js';
 import type { Timer } from '../../base/timers.js';
+import type { Channel } from '../transport/channel.js';
 import { RPC_BODY_MAX, type Rpc, type RpcCallback, type RpcHandler } from '../transport/rpc.js';
 import { Fragmenter, Reassembler, SEND_TIMEOUT_MS } from './fragmentation.js';
 import { FRAGMENT_BYTES, FRAGMENTS_MAX, type Message, type MessageOf } from './message.js';
-import type { PacketWriter } from './packetWriter.js';
+import { encodeMessage } from './packetWriter.js';
 
 /** How long an inbound request is retained for deduplication, from its first fragment. */
 export const RETENTION_MS = 15_000;
@@ -31,7 +32,7 @@ const CALLS_PER_BASE = 2 ** 16;
 const FLOORS_MAX = 4_096;
 
 export interface UdpRpcDeps extends Runtime {
-  readonly packets: PacketWriter;
+  readonly channel: Channel;
   /** This node's id. */
   readonly self: string;
   /** Resolves a node id or address to an endpoint; undefined if it is unknown. */
@@ -108,7 +109,7 @@ export class UdpRpc implements Rpc {
    * node has heard them, and an admin call may go to a node of another cluster.
    */
   #send(endpoint: string, message: Message): void {
-    this.#deps.packets.sendAlone(endpoint, message);
+    this.#deps.channel.send(endpoint, encodeMessage(message));
   }
 
   #callSelf(call: number, topic: number, body: Uint8Array): void {
@@ -175,13 +176,10 @@ export class UdpRpc implements Rpc {
     if (this.#stopped || inbound.response !== undefined) return;
     // Remote input can inflate a response, so drop it instead of throwing.
     if (response.length > RPC_BODY_MAX) return;
-    inbound.response = new Fragmenter(
-      Uint8Array.from(response),
-      this.#deps,
-      (part, parts, bytes) => {
-        this.#send(endpoint, { kind: 'response', call, part, parts, bytes });
-      },
-    );
+    const body = Uint8Array.from(response);
+    inbound.response = new Fragmenter(body, this.#deps, (part, parts, bytes) => {
+      this.#send(endpoint, { kind: 'response', call, part, parts, bytes });
+    });
     inbound.response.start();
   }
 

@@ -23,7 +23,7 @@ it('forgets an endpoint that is no longer listed, so a reused address is tried a
     pushPull: { localState: () => new Uint8Array() },
     timers,
     random: seededRandom(1),
-    isOwn: () => false,
+    channel: { isOwn: () => false },
   } as unknown as JoinerDeps).start();
   const attemptsInFiveRounds = (): number => {
     attempts = 0;
