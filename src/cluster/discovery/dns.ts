@@ -45,13 +45,10 @@ export function withFailureLog(resolve: Resolve, deps: ProviderDeps): Resolve {
 }
 
 /** Resolves a host name or IP address to one IP address. Throws `InputError`. */
-export function resolveHost(host: string): Promise<string> {
-  if (isIp(host)) return Promise.resolve(canonicalHost(host));
-  return new Promise((resolve, reject) => {
-    systemResolve(host, (addresses) => {
-      const address = addresses.find((one) => !one.includes(':')) ?? addresses[0];
-      if (address !== undefined) resolve(address);
-      else reject(new InputError(`cannot resolve ${host}: set host to an IP address`));
-    });
-  });
+export async function resolveHost(host: string): Promise<string> {
+  if (isIp(host)) return canonicalHost(host);
+  const addresses = await new Promise<readonly string[]>((done) => systemResolve(host, done));
+  const address = addresses.find((one) => !one.includes(':')) ?? addresses[0];
+  if (address !== undefined) return address;
+  throw new InputError(`cannot resolve ${host}: set host to an IP address`);
 }

@@ -4,6 +4,7 @@
  */
 import { request as httpRequest, type IncomingMessage } from 'node:http';
 import { request as httpsRequest } from 'node:https';
+import { tryParseJson } from '../../base/json.js';
 import type { Timers } from '../../base/timers.js';
 
 /** The longest response, or line of a stream, in UTF-16 code units. */
@@ -75,11 +76,9 @@ function checkLength(text: string): string {
 }
 
 function parseJson(text: string): unknown {
-  try {
-    return JSON.parse(text);
-  } catch {
-    throw malformed('not JSON');
-  }
+  const value = tryParseJson(text);
+  if (value === undefined) throw malformed('not JSON');
+  return value;
 }
 
 export async function readJson(response: AsyncIterable<string>): Promise<unknown> {

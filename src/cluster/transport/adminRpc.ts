@@ -44,17 +44,8 @@ type Handler<Args, Result> = (args: Args) => Result | undefined | Promise<Result
 
 const TIMEOUT_MS = 2_000;
 
-interface Call {
-  readonly name: string;
-  readonly args: unknown;
-}
-
 function encode(value: unknown): Uint8Array {
   return new TextEncoder().encode(JSON.stringify(value));
-}
-
-function isCall(value: unknown): value is Call {
-  return typeof value === 'object' && value !== null && 'name' in value && 'args' in value;
 }
 
 /** Client and server for administrative calls. */
@@ -65,10 +56,10 @@ export class AdminRpc<Methods extends MethodTable<Methods> = ClusterMethods> {
   constructor(rpc: Rpc) {
     this.#rpc = rpc;
     rpc.serve(RPC_TOPICS.admin, (_, body, reply) => {
-      const call = tryParseJson(body);
-      const handler = isCall(call) ? this.#handlers.get(call.name) : undefined;
-      if (!isCall(call) || handler === undefined) return;
-      const result = handler(call.args);
+      const { name = '', args } = (tryParseJson(body) ?? {}) as { name?: string; args?: unknown };
+      const handler = this.#handlers.get(name);
+      if (handler === undefined || args === undefined) return;
+      const result = handler(args);
       const send = (value: unknown): void => reply(encode(value ?? null));
       if (result instanceof Promise) void result.then(send, () => send(null));
       else send(result);

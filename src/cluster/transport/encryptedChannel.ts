@@ -29,8 +29,7 @@
  */
 import { createCipheriv, createDecipheriv, type KeyObject } from 'node:crypto';
 import { asBuffer } from '../../base/asBuffer.js';
-import type { Clock } from '../../base/clock.js';
-import type { Random } from '../../base/random.js';
+import type { Runtime } from '../../base/runtime.js';
 import { type BodyHandler, type Channel, ChannelStats, type Datagrams } from './channel.js';
 import { COOKIE_BYTES, Cookies } from './cookies.js';
 import {
@@ -62,13 +61,11 @@ const WAIT_MS = 1_000;
 /** Minimum interval between handshakes initiated to one endpoint. */
 const HANDSHAKE_RETRY_MS = 150;
 
-export interface EncryptedChannelDeps {
+export interface EncryptedChannelDeps extends Pick<Runtime, 'clock' | 'random'> {
   readonly datagrams: Datagrams;
   readonly keyring: GossipKeyring;
   readonly cluster: string;
   readonly bootId: string;
-  readonly clock: Clock;
-  readonly random: Random;
 }
 
 interface Waiting {

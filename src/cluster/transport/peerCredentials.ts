@@ -46,19 +46,10 @@ export function createCredentials({
 }
 
 /** Credentials in a form that can be posted to another thread. */
-export interface SerializedCredentials {
-  readonly token: string;
-  readonly cluster: string;
-  readonly keys: readonly Uint8Array[] | undefined;
-  readonly hasTls: boolean;
-}
+export type SerializedCredentials = ReturnType<typeof serializeCredentials>;
 
 /** Prepares credentials for posting to another thread. */
-export function serializeCredentials({
-  token,
-  keys,
-  hasTls = false,
-}: PeerCredentials): SerializedCredentials {
+export function serializeCredentials({ token, keys, hasTls = false }: PeerCredentials) {
   return { token, cluster: keys?.cluster ?? '', keys: keys?.all, hasTls };
 }
 

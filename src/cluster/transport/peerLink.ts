@@ -14,8 +14,9 @@ import { connect, type Socket } from 'node:net';
 import { connect as connectTls, type TLSSocket } from 'node:tls';
 import { WebSocket } from 'ws';
 import { backoffMs } from '../../base/backoff.js';
-import type { Random } from '../../base/random.js';
-import type { Timer, Timers } from '../../base/timers.js';
+import { endpointOf } from '../../base/hosts.js';
+import type { Runtime } from '../../base/runtime.js';
+import type { Timer } from '../../base/timers.js';
 import { ProtocolError } from '../../protocol/errors.js';
 import { decodeHelloResponse, encodeHello, type HelloResponse } from '../../protocol/hello.js';
 import { requestFrame } from '../../protocol/request.js';
@@ -76,7 +77,7 @@ export interface Link {
 export type LinkFactory = (deps: PeerLinkDeps) => Link;
 
 /** The target, credentials and callbacks of a link. */
-export interface PeerLinkDeps {
+export interface PeerLinkDeps extends Pick<Runtime, 'timers' | 'random'> {
   readonly host: string;
   readonly port: number;
   /** The client name sent in HELLO. */
@@ -91,8 +92,6 @@ export interface PeerLinkDeps {
   /** Called when the peer rejects this node's key, once until the next successful handshake. */
   readonly onKeyRejected?: () => void;
   readonly credentials: PeerCredentials;
-  readonly timers: Timers;
-  readonly random: Random;
   /** The handshake completed. `send` is valid until `onDown`, and does not keep its argument. */
   readonly onUp: (
     send: (frame: Uint8Array) => void,
@@ -155,8 +154,7 @@ export class PeerLink implements Link {
   /** Starts connecting. */
   start(): void {
     const { host, port, credentials } = this.#deps;
-    const address = host.includes(':') ? `[${host}]` : host;
-    const url = `ws://${address}:${port}${SOCKET_PATH}`;
+    const url = `ws://${endpointOf(host, port)}${SOCKET_PATH}`;
     if (!URL.canParse(url)) {
       // A peer may have joined with an invalid address. A corrected one gets a new link.
       this.#failed = true;

@@ -4,6 +4,7 @@
  * outbound socket on a free port, which also receives their responses.
  */
 import { createSocket, type RemoteInfo, type Socket } from 'node:dgram';
+import { once } from 'node:events';
 import { networkInterfaces } from 'node:os';
 import { codeOf, InputError, messageOf } from '../../base/errors.js';
 import { endpointOf, isWildcard } from '../../base/hosts.js';
@@ -25,26 +26,15 @@ function splitEndpoint(endpoint: string): { host: string; port: number } {
   return { host, port: Number(endpoint.slice(colon + 1)) };
 }
 
-function bindError(error: unknown, host: string, port: number): Error {
-  const code = codeOf(error);
-  if (code === 'EADDRINUSE') {
-    return new InputError(
-      `gossip port ${port} on ${host} is already in use: set gossip-port to another port`,
+async function bind(socket: Socket, host: string, port: number): Promise<void> {
+  const listening = once(socket, 'listening');
+  socket.bind(port, host);
+  await listening.catch((error) => {
+    throw new InputError(
+      codeOf(error) === 'EADDRINUSE'
+        ? `gossip port ${port} on ${host} is already in use: set gossip-port to another port`
+        : `failed to bind the gossip socket to ${host}, port ${port}: ${messageOf(error)}`,
     );
-  }
-  return new InputError(
-    `failed to bind the gossip socket to ${host}, port ${port}: ${messageOf(error)}`,
-  );
-}
-
-function bind(socket: Socket, host: string, port: number): Promise<void> {
-  return new Promise((resolve, reject) => {
-    const fail = (error: unknown): void => reject(bindError(error, host, port));
-    socket.once('error', fail);
-    socket.bind(port, host, () => {
-      socket.off('error', fail);
-      resolve();
-    });
   });
 }
 
