@@ -9,18 +9,13 @@ import {
   type KeyRange,
   type Member,
   NO_DIGEST,
-  type Partitioner,
-  type Strategy,
   type Topology,
   validateTopology,
 } from './topology.js';
 import { highestCommonVersion, versionsOf } from './versions.js';
 
 /** Settings that are chosen when the cluster is created. */
-export interface BootstrapSettings {
-  readonly name: string;
-  readonly strategy: Strategy;
-  readonly partitioner: Partitioner;
+export interface BootstrapSettings extends Pick<Topology, 'name' | 'strategy' | 'partitioner'> {
   readonly replicas: number;
   /** The mask of the unsharded databases. A node joins only a cluster that has the same. */
   readonly unsharded?: number | undefined;

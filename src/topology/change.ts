@@ -65,10 +65,12 @@ function withoutMember(layout: Layout, id: string): Layout {
   return { ...layout, members: layout.members.filter((member) => member.id !== id) };
 }
 
-function requireMember(layout: Layout, id: string): Member {
+/** Returns the same layout if the member already has these values. */
+function updateMember(layout: Layout, id: string, values: Partial<Member>): Layout {
   const member = memberOf(layout, id);
   if (member === undefined) throw new ChangeError(`${id} is not a member`);
-  return member;
+  const updated = { ...member, ...values };
+  return sameMember(member, updated) ? layout : withMember(layout, updated);
 }
 
 function splitRange(ranges: readonly KeyRange[], from: Uint8Array): readonly KeyRange[] {
@@ -119,18 +121,10 @@ function changeLayout(
       }
       return withMember(withoutMember(target, change.id), requireValidHost(change.member));
     }
-    case 'setWeight': {
-      const member = requireMember(target, change.id);
-      if (member.weight === change.weight) return target;
-      return withMember(target, { ...member, weight: change.weight });
-    }
-    case 'setDemoted': {
-      const inPrevious = before.previous && memberOf(before.previous, change.id) !== undefined;
-      if (inPrevious && memberOf(target, change.id) === undefined) return target;
-      const member = requireMember(target, change.id);
-      if (member.demoted === change.demoted) return target;
-      return withMember(target, { ...member, demoted: change.demoted });
-    }
+    case 'setWeight':
+      return updateMember(target, change.id, { weight: change.weight });
+    case 'setDemoted':
+      return updateMember(target, change.id, { demoted: change.demoted });
     case 'split': {
       const ranges = splitRange(target.ranges, change.from);
       return ranges === target.ranges ? target : { ...target, ranges };
@@ -172,25 +166,26 @@ function nextTopology(before: Topology, layout: Layout, version = before.version
   return migrationDone ? next : { ...next, previous: refreshMembers(from, layout) };
 }
 
+/** The next version of a topology, with nothing else changed. */
+function successorOf(before: Topology): Topology {
+  return { ...before, version: before.version + 1, previousDigest: topologyDigest(before) };
+}
+
 function commitMigration(before: Topology, version: number): Topology {
-  const { previous, ...head } = before;
-  if (previous === undefined || before.version !== version) return before;
-  const next = before.version + 1;
+  if (before.previous === undefined || before.version !== version) return before;
+  const { previous: _, ...next } = successorOf(before);
   // Primaries came from the previous layout until now, so committing starts a new epoch.
-  const epoch = hasPrimaries(before.strategy) ? next : before.epoch;
-  return { ...head, version: next, previousDigest: topologyDigest(before), epoch };
+  return hasPrimaries(before.strategy) ? { ...next, epoch: next.version } : next;
 }
 
 function resetShard(before: Topology, change: Change & { kind: 'resetShard' }): Topology {
   const { shard, generation, founder } = change;
-  const old = before.shards?.[shard];
+  const { shards = [] } = before;
+  const old = shards[shard];
   if (old === undefined) throw new ChangeError(`there is no shard ${shard}`);
   if (generation <= old.generation) return before;
-  const shards = (before.shards ?? []).map((it, at) =>
-    at === shard ? { generation, founder } : it,
-  );
-  const previousDigest = topologyDigest(before);
-  return requireValid({ ...before, version: before.version + 1, previousDigest, shards });
+  const reset = shards.with(shard, { generation, founder });
+  return requireValid({ ...successorOf(before), shards: reset });
 }
 
 export function requireNotLowered(current: number, clusterVersion: number): void {
@@ -212,8 +207,7 @@ function raiseVersion(before: Topology, clusterVersion: number): Topology {
   if (clusterVersion === clusterVersionOf(before)) return before;
   requireNotLowered(clusterVersionOf(before), clusterVersion);
   requireSupport(membersOf(before), clusterVersion);
-  const previousDigest = topologyDigest(before);
-  return { ...before, version: before.version + 1, previousDigest, clusterVersion };
+  return { ...successorOf(before), clusterVersion };
 }
 
 /** Long DNS names can fill the encoding before the member limit, and a migration doubles it. */
@@ -223,18 +217,12 @@ function requireRoomToMigrate(topology: Topology): void {
 }
 
 /** Handles demotion of a member that exists only in the previous layout. */
-function demoteInPrevious(
-  before: Topology,
-  { id, demoted }: { readonly id: string; readonly demoted: boolean },
-): Topology | undefined {
-  const { previous, target } = before;
-  if (previous === undefined || memberOf(target, id) !== undefined) return undefined;
-  const member = memberOf(previous, id);
-  if (member === undefined || member.demoted === demoted) return undefined;
-  const version = before.version + 1;
-  const previousDigest = topologyDigest(before);
-  const updated = withMember(previous, { ...member, demoted });
-  return { ...before, version, previousDigest, epoch: version, previous: updated };
+function demoteInPrevious(before: Topology, id: string, demoted: boolean): Topology | undefined {
+  const { previous, target, version } = before;
+  if (previous === undefined || memberOf(target, id) || !memberOf(previous, id)) return undefined;
+  const updated = updateMember(previous, id, { demoted });
+  if (updated === previous) return before;
+  return { ...successorOf(before), epoch: version + 1, previous: updated };
 }
 
 /**
@@ -246,8 +234,9 @@ export function applyChange(before: Topology, change: Change): Topology {
   if (change.kind === 'resetShard') return resetShard(before, change);
   if (change.kind === 'raiseVersion') return raiseVersion(before, change.clusterVersion);
   if ('member' in change) requireSupport([change.member], clusterVersionOf(before));
-  const withDemotion = change.kind === 'setDemoted' ? demoteInPrevious(before, change) : undefined;
-  if (withDemotion !== undefined) return withDemotion;
+  const demoted =
+    change.kind === 'setDemoted' && demoteInPrevious(before, change.id, change.demoted);
+  if (demoted) return demoted;
   const layout = changeLayout(before, change);
   if (layout === before.target) return before;
   const after = requireValid(nextTopology(before, layout));

@@ -184,29 +184,20 @@ function readTopology(reader: FieldReader): Topology {
   const isJoint = oneOf([false, true], reader.u8(), 'a layout');
   const lostCopies = reader.u8();
   const shardCount = reader.u16();
-  const [cluster, version] = [reader.hex64(), reader.count()];
-  const [previousDigest, epoch] = [reader.hex64(), reader.count()];
-  const name = reader.text();
-  const target = readLayout(reader);
-  const previous = isJoint ? readLayout(reader) : undefined;
   const readShard = (): Shard => ({ generation: reader.count(), founder: reader.hex64() });
-  const shards = Array.from({ length: shardCount }, readShard);
-  const clusterVersion = reader.remaining > 0 ? reader.u16() : undefined;
-  if ((clusterVersion ?? 0) <= SUPPORTED_VERSIONS.highest) reader.end();
-  const head = {
-    cluster,
-    name,
-    version,
-    previousDigest,
-    epoch,
-    strategy,
-    partitioner,
-    target,
-    ...(lostCopies > 0 && { lostCopies }),
-    ...(shardCount > 0 && { shards }),
-    ...(clusterVersion !== undefined && { clusterVersion }),
+  const topology = {
+    cluster: reader.hex64(),
+    version: reader.count(),
+    previousDigest: reader.hex64(),
+    epoch: reader.count(),
+    name: reader.text(),
+    target: readLayout(reader),
+    ...(isJoint && { previous: readLayout(reader) }),
+    ...(shardCount > 0 && { shards: Array.from({ length: shardCount }, readShard) }),
+    ...(reader.remaining > 0 && { clusterVersion: reader.u16() }),
   };
-  return previous === undefined ? head : { ...head, previous };
+  if ((topology.clusterVersion ?? 0) <= SUPPORTED_VERSIONS.highest) reader.end();
+  return { ...topology, strategy, partitioner, ...(lostCopies > 0 && { lostCopies }) };
 }
 
 /** Decodes a topology. Throws `FormatError` if it is malformed or invalid. */
