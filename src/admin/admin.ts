@@ -36,8 +36,7 @@ import type { Placement } from '../topology/placement.js';
 import { MAX_SPLIT_BYTES, type Member, memberOf, type Topology } from '../topology/topology.js';
 import { versionsOf } from '../topology/versions.js';
 import type { NodeStats } from './nodeStatsSchemas.js';
-import type { ChangeResult } from './operations.js';
-import { parseRequest } from './operations.js';
+import { type ChangeResult, parseRequest } from './operations.js';
 import { peerRpcOf } from './peerMethods.js';
 import { fetchNodeStats } from './peerStats.js';
 import {
@@ -190,8 +189,8 @@ export class ClusterAdmin {
     });
   }
 
-  async #submit(change: Change): Promise<ChangeResult> {
-    return resultOf(await submitChange(this.#proposals, change));
+  async #submit(change: Change, details?: Partial<CommittedChange>): Promise<ChangeResult> {
+    return resultOf(await submitChange(this.#proposals, change), details);
   }
 
   /**
@@ -317,8 +316,7 @@ export class ClusterAdmin {
     if (!metadata.isMember) throw new ChangeError('this node is not a member: use another node');
     const members = [metadata.self, ...topology.target.members];
     const clusterVersion = requested ?? Math.max(...members.map((it) => versionsOf(it).highest));
-    const outcome = await submitChange(this.#proposals, { kind: 'raiseVersion', clusterVersion });
-    return resultOf(outcome, raiseDetails(clusterVersion));
+    return this.#submit({ kind: 'raiseVersion', clusterVersion }, raiseDetails(clusterVersion));
   }
 
   /** Splits the range that contains the given key, so that a new range starts at it. */

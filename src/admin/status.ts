@@ -5,6 +5,7 @@
 
 import { databasesIn } from '../base/databases.js';
 import { slotOfDatabase } from '../base/slot.js';
+import type { GossipMember } from '../cluster/membership/member.js';
 import { SAFETY_SETTINGS } from '../config/runningSettings.js';
 import type { ConsistencyLevel } from '../protocol/consistencyLevel.js';
 import { distinctKeys } from '../protocol/distinctKeys.js';
@@ -33,13 +34,9 @@ import { removalWarning } from './removalWarning.js';
 import { missingVoterIssues, type ShardView, shardIssues, statusShardOf } from './shardStatus.js';
 
 /** A node as gossip sees it. */
-export interface MemberView {
-  readonly id: string;
-  readonly host: string;
-  readonly port: number;
+export interface MemberView extends Pick<GossipMember, 'id' | 'host' | 'port' | 'state'> {
   readonly zone?: string;
   readonly version?: string;
-  readonly state: 'alive' | 'suspect' | 'dead' | 'left';
   /** Time spent in that state. */
   readonly stateAgeMs: number;
 }
@@ -109,16 +106,12 @@ function nodesOf(sources: StatusSources, availability: Availability | undefined)
   const { members, topology, stats, placement } = sources;
   const removal = placement && availability && { ...sources, ...availability, placement };
   const lagsMs = lagsMsOf(sources);
-  const versions = new Map(members.map(({ id, version }) => [id, version]));
-  const known = new Map<string, Pick<Member, 'host' | 'port'>>(
-    [...membersOf(topology), ...members].map(({ id, host, port }) => [id, { host, port }]),
-  );
-  const states = new Map(members.map(({ id, state }) => [id, state]));
+  const seen = new Map(members.map((member) => [member.id, member]));
   const entries = new Map(membersOf(topology).map((member) => [member.id, member]));
-  const zones = new Map([...members, ...membersOf(topology)].map(({ id, zone }) => [id, zone]));
-  return [...known].map(([id, { host, port }]) => {
+  const known = new Map<string, Member | MemberView>([...entries, ...seen]);
+  return [...known.values()].map(({ id, host, port, zone = '' }) => {
     const warning = removal && removalWarning(id, removal);
-    const status = states.get(id) ?? 'unknown';
+    const { state: status = 'unknown', version = null } = seen.get(id) ?? {};
     const entry = entries.get(id);
     const clientAddress = entry?.clientAddress;
     return {
@@ -128,9 +121,9 @@ function nodesOf(sources: StatusSources, availability: Availability | undefined)
       ...(clientAddress !== undefined && { client_address: clientAddress }),
       status,
       role: roleOf(id, topology, PRESENT.includes(status)),
-      zone: zones.get(id) ?? '',
+      zone: entry?.zone ?? zone,
       weight: (topology && memberOf(topology.target, id))?.weight ?? 0,
-      version: versions.get(id) ?? null,
+      version,
       max_cluster_version: entry === undefined ? null : versionsOf(entry).highest,
       ...figuresOf(stats.get(id), lagsMs.get(id)),
       ...(warning !== undefined && { removal_warning: warning }),
@@ -344,13 +337,9 @@ function healthOf(
   return { overall, issues: [...issues, ...settings] };
 }
 
-function syncStatus(
-  availability: Availability | undefined,
-  isMigrating: boolean,
-  lagMs: number,
-): string {
+function syncStatus({ migrated, lagMs }: StatusSources, availability?: Availability): string {
   if (availability === undefined) return 'unknown';
-  if (isMigrating) return 'migrating';
+  if (migrated !== undefined) return 'migrating';
   if (availability.unavailable + availability.underReplicated > 0) return 'degraded';
   return lagMs > LAG_THRESHOLD_MS ? 'lagging' : 'in_sync';
 }
@@ -359,7 +348,6 @@ export function statusDocument(sources: StatusSources): StatusDocument {
   const { topology, placement, cluster } = sources;
   const availability = placement && availabilityOf(placement, sources);
   const warnings = [warningsOf, unsavedWarnings].flatMap((of) => of(sources));
-  const isMigrating = sources.migrated !== undefined;
   const reports = [...sources.stats.values()].flatMap(({ remotes = [] }) => remotes);
   const hashed = (topology?.partitioner ?? 'hash') === 'hash';
   return {
@@ -379,7 +367,7 @@ export function statusDocument(sources: StatusSources): StatusDocument {
       copies: placement?.copies ?? 0,
       strategy: topology?.strategy ?? 'multi-master',
       consistency: sources.consistency ?? 'one',
-      sync_status: syncStatus(availability, isMigrating, sources.lagMs),
+      sync_status: syncStatus(sources, availability),
     },
     shards: sources.shards?.map(statusShardOf) ?? [],
     ...(reports.length > 0 && { remotes: statusRemotesOf(reports) }),

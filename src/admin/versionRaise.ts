@@ -2,8 +2,7 @@
 import { formatRange, SUPPORTED_VERSIONS, supports } from '../base/clusterVersion.js';
 import type { CommittedChange } from '../protocol/http/clusterDocuments.js';
 import { ChangeError, requireNotLowered } from '../topology/change.js';
-import type { ChangeResult } from './operations.js';
-import { parseRequest } from './operations.js';
+import { type ChangeResult, parseRequest } from './operations.js';
 import { RaiseVersionRequest } from './requestSchemas.js';
 
 /** The version that a request names, if any. */

@@ -3,8 +3,8 @@
  * keys and sizes, so any stretch of it is a fair sample. Each one starts where the last has ended.
  * The scan reads only item headers: it is no access for eviction, and loads nothing from disk.
  */
-import type { Clock } from '../../base/clock.js';
-import { sleep, type Timers } from '../../base/timers.js';
+import type { Runtime } from '../../base/runtime.js';
+import { sleep } from '../../base/timers.js';
 import { sampledKey } from '../../pipeline/sampledKey.js';
 import { type SendRequest, visitEntries } from '../../pipeline/scan.js';
 import { FLAG_PEEK, FLAG_WITH_META } from '../../protocol/wire.js';
@@ -26,10 +26,8 @@ export interface BigKeySample {
   readonly keys: readonly { readonly key: string; readonly bytes: number }[];
 }
 
-export interface BigKeysDeps {
+export interface BigKeysDeps extends Pick<Runtime, 'clock' | 'timers'> {
   readonly send: SendRequest;
-  readonly clock: Clock;
-  readonly timers: Timers;
 }
 
 export class BigKeys {

@@ -15,6 +15,7 @@ import { keyTypeOf } from '../../protocol/keyTypes.js';
 import { STATUS } from '../../protocol/status.js';
 import { VALUE_ENCODINGS } from '../../protocol/typedValue.js';
 import { ENCODING_GZIP } from '../../protocol/wire.js';
+import type { PeerRpc } from '../peerMethods.js';
 import { decodeCursor, encodeCursor, type KeyCursor } from './clusterScanCursor.js';
 import type { KeyListRequest, PrefixRequest } from './messages.js';
 import {
@@ -30,8 +31,8 @@ import { estimateTotals, sumTotals } from './prefixTotals.js';
 const MAX_NODE_PAGES = 4;
 
 export interface ClusterScanDeps extends NodeScanDeps {
-  /** Resolves to the member's `nodePage`, or to undefined if it does not respond. */
-  readonly call: (id: string, request: NodePageRequest) => Promise<NodePage | undefined>;
+  /** Undefined while the node is standalone. */
+  readonly rpc: () => Pick<PeerRpc, 'call' | 'callAll'> | undefined;
 }
 
 export type UserPageRequest = NodePageRequest & Pick<KeyListRequest, 'user'>;
@@ -209,9 +210,9 @@ export class ClusterScan {
   }
 
   async #fetchNow(request: NodePageRequest): Promise<NodePage | undefined> {
-    const { view, call } = this.#deps;
+    const { view, rpc } = this.#deps;
     if (request.node === view.name) return this.nodePage(request);
-    return view.isAlive(request.node) ? call(request.node, request) : undefined;
+    return view.isAlive(request.node) ? rpc()?.call(request.node, 'keyPage', request) : undefined;
   }
 
   /** This node's part of a scan. */

@@ -10,7 +10,6 @@ import { StatusError } from '../../protocol/errors.js';
 import type { ByNode, Diagnostics } from '../../protocol/http/diagnostics.js';
 import { STATUS } from '../../protocol/status.js';
 import { KeyScope } from '../../security/roles.js';
-import type { PeerRpc } from '../peerMethods.js';
 import { ClusterScan, type ClusterScanDeps } from './clusterScan.js';
 import type { DiagnosticRequest, MonitorRequest } from './messages.js';
 import {
@@ -25,9 +24,7 @@ import { present } from './reportResponses.js';
 /** Of one node's live requests as JSON: a quarter of the limit of an RPC response. */
 const MAX_LIVE_BYTES = 64 * 1024;
 
-export interface DiagnosticsDeps extends NodeReporterDeps, Omit<ClusterScanDeps, 'call'> {
-  /** Undefined while the node is standalone. */
-  readonly rpc: () => Pick<PeerRpc, 'call' | 'callAll'> | undefined;
+export interface DiagnosticsDeps extends NodeReporterDeps, ClusterScanDeps {
   readonly pollThreads: (query: MonitorQuery) => Promise<(MonitorReport | null)[]>;
 }
 
@@ -39,10 +36,7 @@ export class NodeDiagnostics {
   constructor(deps: DiagnosticsDeps) {
     this.#deps = deps;
     this.#reporter = createNodeReporter(deps);
-    this.keyList = new ClusterScan({
-      ...deps,
-      call: async (id, request) => deps.rpc()?.call(id, 'keyPage', request),
-    });
+    this.keyList = new ClusterScan(deps);
   }
 
   collect(request: DiagnosticRequest): Promise<ByNode<Diagnostics[Topic]>> {

@@ -1,7 +1,7 @@
 /** The last 15 minutes of a node's rates and gauges, from the same snapshots as its metrics. */
-import type { Clock } from '../../base/clock.js';
 import { quantileUs } from '../../base/latencyHistogram.js';
-import type { Timer, Timers } from '../../base/timers.js';
+import type { Runtime } from '../../base/runtime.js';
+import type { Timer } from '../../base/timers.js';
 import type { Snapshot } from '../../metrics/snapshot.js';
 import { totalsOf } from '../../pipeline/requestStats/requestStats.js';
 import type { HistorySample } from '../../protocol/http/diagnostics.js';
@@ -53,10 +53,8 @@ const FIELDS = [
 /** NaN stands for null, which it also becomes in JSON. */
 export type HistoryRow = readonly number[];
 
-export interface HistoryDeps {
+export interface HistoryDeps extends Pick<Runtime, 'clock' | 'timers'> {
   readonly lagMs: () => number;
-  readonly clock: Clock;
-  readonly timers: Timers;
 }
 
 /** The counters that a sample has as rates. */

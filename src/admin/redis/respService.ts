@@ -1,25 +1,19 @@
 /** Serves the Redis commands that involve every node, and this node's part of them to its peers. */
 import { createHash } from 'node:crypto';
-import type { Clock } from '../../base/clock.js';
 import { type GossipMember, isPresent } from '../../cluster/membership/member.js';
 import { type CatchUpDeps, hasCaughtUpWith } from '../../cluster/replication/catchUpCheck.js';
 import type { Store } from '../../store/store.js';
-import type { ClusterView } from '../../topology/view.js';
-import type { ClusterScan } from '../diagnostics/clusterScan.js';
-import type { PeerRpc } from '../peerMethods.js';
+import type { ClusterScan, ClusterScanDeps } from '../diagnostics/clusterScan.js';
 import type { AckResult, CatchUpReport, ScanPlan, ScanSource } from './messages.js';
 
-export interface RespServiceDeps {
-  readonly view: ClusterView;
-  readonly clock: Clock;
+export interface RespServiceDeps
+  extends Pick<ClusterScanDeps, 'view' | 'clock' | 'rpc' | 'incompleteReason'> {
   /** On the monotonic clock. */
   readonly startedMs: number;
   readonly store: Pick<Store, 'runId' | 'arenas'>;
   readonly scan: ClusterScan;
-  readonly incompleteReason: () => string | undefined;
   /** Absent on a standalone node. */
   readonly replication: Omit<CatchUpDeps, 'view' | 'clock'> | undefined;
-  readonly rpc: () => Pick<PeerRpc, 'call' | 'callAll'> | undefined;
   readonly gossipMembers: () => readonly GossipMember[];
 }
 

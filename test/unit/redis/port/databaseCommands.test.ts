@@ -30,7 +30,7 @@ function createNode(arenas: number, call = async (): Promise<NodePage | undefine
   const keyList = new ClusterScan({
     ...deps,
     lane,
-    call,
+    rpc: () => ({ call, callAll: async () => new Map() }),
     runId: store.runId,
     maxWork: () => DEFAULT_MAX_WORK,
     send(request, callback) {
