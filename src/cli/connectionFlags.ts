@@ -1,13 +1,13 @@
 /** Flags shared by all commands that connect to a node: address, token, TLS, timeout and level. */
 
-import { type Command, InvalidArgumentError, Option } from 'commander';
+import { InvalidArgumentError, Option } from 'commander';
 import { DATABASE_RULE, DATABASES, isDatabase } from '../base/databases.js';
 import { parseDurationWithUnit } from '../base/durations.js';
 import { InputError } from '../base/errors.js';
 import type { TlsOptions } from '../client/options.js';
 import { readFile, readTokenFile } from '../config/readFile.js';
 import { CONSISTENCY_LEVELS, type ConsistencyLevel } from '../protocol/consistencyLevel.js';
-import type { Context } from './context.js';
+import type { CliCommand, Context, Shell } from './context.js';
 import { DEFAULT_TLS_URL, DEFAULT_URL, withTls } from './nodeAddress.js';
 
 /** Unlike `ORLOP_AUTH_TOKEN_FILE`, it does not make its token an administrator's in `serve`. */
@@ -21,7 +21,6 @@ export interface ConnectionFlags {
   readonly tlsCert?: string | undefined;
   readonly tlsKey?: string | undefined;
   readonly timeout: string;
-  readonly json?: boolean;
   /** Set only on commands that use `addDatabaseFlag`. */
   readonly database?: number;
   /** Set only on commands that use `addConsistencyFlags`. */
@@ -29,6 +28,8 @@ export interface ConnectionFlags {
   /** File holding the read-your-writes token; see `addConsistencyFlags`. */
   readonly session?: string;
 }
+
+export type ClientShell = Shell<ConnectionFlags>;
 
 export interface ConnectionOptions {
   /** The first address, for requests that go to a single node. */
@@ -42,7 +43,7 @@ export interface ConnectionOptions {
   readonly timeoutMs: number;
 }
 
-export function addConnectionFlags(command: Command): Command {
+export function addConnectionFlags(command: CliCommand): CliCommand {
   return command
     .option(
       '--url <addresses>',
@@ -62,13 +63,18 @@ function parseDatabase(text: string): number {
   throw new InvalidArgumentError(`It must be ${DATABASE_RULE}.`);
 }
 
-export function addDatabaseFlag(command: Command, fallback = '0'): Command {
+export function addDatabaseFlag(command: CliCommand, fallback = '0'): CliCommand {
   const help = `the database of the keys, 0 to ${DATABASES - 1}; by default ${fallback}`;
   return command.option('--database <number>', help, parseDatabase);
 }
 
+export function scopeOption(): Option {
+  const option = new Option('--scope <scope>', 'all members, or only the node at --url');
+  return option.choices(['cluster', 'node']).default('cluster');
+}
+
 /** Adds the flags of commands that read or write keys. */
-export function addConsistencyFlags(command: Command): Command {
+export function addConsistencyFlags(command: CliCommand): CliCommand {
   return addDatabaseFlag(command)
     .addOption(
       new Option(
@@ -85,11 +91,11 @@ function variable(context: Context, name: string): string | undefined {
 }
 
 /** Flags override variables. At each level, a token and a token file are mutually exclusive. */
-function resolveToken(flags: ConnectionFlags, context: Context): string | undefined {
+function resolveToken(shell: ClientShell): string | undefined {
   const sources = [
-    [flags.authToken, flags.authTokenFile],
-    [undefined, variable(context, CLIENT_TOKEN_FILE)],
-    [variable(context, 'ORLOP_AUTH_TOKEN'), variable(context, 'ORLOP_AUTH_TOKEN_FILE')],
+    [shell.flags.authToken, shell.flags.authTokenFile],
+    [undefined, variable(shell, CLIENT_TOKEN_FILE)],
+    [variable(shell, 'ORLOP_AUTH_TOKEN'), variable(shell, 'ORLOP_AUTH_TOKEN_FILE')],
   ];
   for (const [token, file] of sources) {
     if (token !== undefined && file !== undefined) {
@@ -101,9 +107,10 @@ function resolveToken(flags: ConnectionFlags, context: Context): string | undefi
   return undefined;
 }
 
-function resolveTls(flags: ConnectionFlags, context: Context): TlsOptions | undefined {
+function resolveTls(shell: ClientShell): TlsOptions | undefined {
+  const { flags } = shell;
   const read = (flag: string | undefined, name: string): string | undefined => {
-    const path = flag ?? variable(context, `ORLOP_CLIENT_TLS_${name.toUpperCase()}`);
+    const path = flag ?? variable(shell, `ORLOP_CLIENT_TLS_${name.toUpperCase()}`);
     return path === undefined ? undefined : readFile(path, `--tls-${name} file`);
   };
   const ca = read(flags.tlsCa, 'ca');
@@ -116,18 +123,12 @@ function resolveTls(flags: ConnectionFlags, context: Context): TlsOptions | unde
 }
 
 /** Resolves connection options from flags and the environment. Throws `InputError`. */
-export function resolveConnection(flags: ConnectionFlags, context: Context): ConnectionOptions {
-  const timeoutMs = parseDurationWithUnit(flags.timeout);
+export function resolveConnection(shell: ClientShell): ConnectionOptions {
+  const timeoutMs = parseDurationWithUnit(shell.flags.timeout);
   if (timeoutMs < 1) throw new InputError('--timeout must be at least 1ms');
-  const tls = resolveTls(flags, context);
+  const tls = resolveTls(shell);
   const addresses =
-    flags.url ?? variable(context, 'ORLOP_URL') ?? (tls ? DEFAULT_TLS_URL : DEFAULT_URL);
+    shell.flags.url ?? variable(shell, 'ORLOP_URL') ?? (tls ? DEFAULT_TLS_URL : DEFAULT_URL);
   const urls = addresses.split(',').map((url) => (tls ? withTls(url.trim()) : url.trim()));
-  return {
-    url: urls[0] ?? addresses,
-    urls,
-    token: resolveToken(flags, context),
-    tls,
-    timeoutMs,
-  };
+  return { url: urls[0] ?? addresses, urls, token: resolveToken(shell), tls, timeoutMs };
 }

@@ -1,7 +1,10 @@
 /** The process environment of a command. It is injected by `main.ts`, so that tests can fake it. */
 import { once } from 'node:events';
 import type { Readable, Writable } from 'node:stream';
+import { Command } from 'commander';
 import type { Config } from '../config/config.js';
+import { EXIT } from './exitCodes.js';
+import { jsonText } from './formatValue.js';
 
 export type Output = Writable & { readonly isTTY?: boolean };
 export type Input = Readable & { readonly isTTY?: boolean };
@@ -37,9 +40,31 @@ export interface Context {
 }
 
 /** The context of one command invocation. */
-export interface Shell extends Context {
+export interface Shell<Flags = unknown> extends Context {
+  readonly flags: Flags & { readonly json?: boolean };
   /** The process exit code, unless the command throws: one of `EXIT`, or a program's own. */
-  exitCode: number;
+  readonly setExitCode: (code: number) => void;
+}
+
+/** A command that gives a `Shell` to its handler, as do its subcommands. */
+export class CliCommand extends Command {
+  readonly #shell: Shell;
+
+  constructor(name: string, shell: Shell) {
+    super(name);
+    this.#shell = shell;
+  }
+
+  override createCommand(name: string): CliCommand {
+    return new CliCommand(name, this.#shell);
+  }
+
+  /** `args` are the positional arguments. */
+  handle<Flags>(handler: (shell: Shell<Flags>, ...args: never[]) => void | Promise<void>): this {
+    return this.action(() =>
+      handler({ ...this.#shell, flags: this.opts() }, ...(this.processedArgs as never[])),
+    );
+  }
 }
 
 /** Writes a line of results to stdout. */
@@ -55,4 +80,17 @@ export async function waitForDrain({ stdout }: Context): Promise<void> {
 /** Writes a diagnostic line to stderr. */
 export function warn(context: Context, line: string): void {
   context.stderr.write(`${line}\n`);
+}
+
+/** Prints `json` with `--json`, and otherwise `text`, if there is one. */
+export function printResult(shell: Shell, json: unknown, text: string | undefined): void {
+  const line = shell.flags.json ? jsonText(json) : text;
+  if (line !== undefined) print(shell, line);
+}
+
+/** Reports a negative result, such as a missing key, and sets the exit code for it. */
+export function printNegative(shell: Shell, json: unknown, reason: string): void {
+  if (shell.flags.json) print(shell, jsonText(json));
+  else warn(shell, `orlop: ${reason}`);
+  shell.setExitCode(EXIT.negative);
 }

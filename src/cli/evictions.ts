@@ -3,8 +3,8 @@
  * and evicts another key for it, so the responses do not show what did not fit.
  */
 import { text } from 'node:stream/consumers';
-import type { ConnectionFlags } from './connectionFlags.js';
-import { type Context, warn } from './context.js';
+import type { ClientShell } from './connectionFlags.js';
+import { warn } from './context.js';
 import { streamFromNode } from './nodeHttp.js';
 
 /** A value that has moved to the disk tier is not lost until it is dropped from there. */
@@ -14,8 +14,8 @@ const SIGNS = new Map([
   ['orlop_tier_dropped_total', 1],
 ]);
 
-async function readTotal(flags: ConnectionFlags, context: Context) {
-  const page = await text(await streamFromNode('/metrics?scope=cluster', flags, context));
+async function readTotal(shell: ClientShell) {
+  const page = await text(await streamFromNode('/metrics?scope=cluster', shell));
   let evictions = 0;
   for (const [, name = '', value] of page.matchAll(/^(\w+)\S* (\d+)$/gm))
     evictions += (SIGNS.get(name) ?? 0) * Number(value);
@@ -24,17 +24,16 @@ async function readTotal(flags: ConnectionFlags, context: Context) {
 
 /** Runs `load`, and resolves to the copies evicted meanwhile. Warns if that is unknown. */
 export async function countEvictions(
-  flags: ConnectionFlags,
-  context: Context,
+  shell: ClientShell,
   load: () => Promise<unknown>,
 ): Promise<number> {
-  const read = () => readTotal(flags, context).catch(() => undefined);
+  const read = () => readTotal(shell).catch(() => undefined);
   const before = await read();
   await load();
   const after = before && (await read());
   if (before && after && before.nodes === after.nodes)
     return Math.max(0, after.evictions - before.evictions);
-  warn(context, 'cannot tell whether keys were evicted: the metrics of some nodes were unreadable');
+  warn(shell, 'cannot tell whether keys were evicted: the metrics of some nodes were unreadable');
   return 0;
 }
 

@@ -7,7 +7,7 @@ import {
   OrlopError,
   TimeoutError,
 } from '../protocol/errors.js';
-import { type Context, warn } from './context.js';
+import { type Shell, warn } from './context.js';
 import { EXIT, type ExitCode } from './exitCodes.js';
 import { jsonText } from './formatValue.js';
 
@@ -18,19 +18,10 @@ export interface Failure {
   readonly message: string;
 }
 
-/** Network errors, such as ECONNREFUSED. */
-function isSocketError(error: unknown): error is Error & { readonly code: string } {
-  if (!(error instanceof Error) || !('code' in error)) return false;
-  return /^(E(CONN|HOST|NET|PIPE|AI|ADDR|TIMEDOUT)|ENOTFOUND|UND_ERR|DISCONNECTED)/.test(
-    String(error.code),
-  );
-}
-
-/** File system errors, recognized by their system call. */
-function isFileError(error: unknown): error is Error & { readonly code: string } {
-  if (!(error instanceof Error) || !('code' in error) || !('syscall' in error)) return false;
-  return /^(open|read|write|stat|scandir|rename)$/.test(String(error.syscall));
-}
+/** The codes of network errors, such as ECONNREFUSED. */
+const SOCKET_ERROR = /^(E(CONN|HOST|NET|PIPE|AI|ADDR|TIMEDOUT)|ENOTFOUND|UND_ERR|DISCONNECTED)/;
+/** File system errors are recognized by their system call. */
+const FILE_CALL = /^(open|read|write|stat|scandir|rename)$/;
 
 const LOCK_EXIT_CODES: ReadonlyMap<string, ExitCode> = new Map([
   ['LOCK_TIMEOUT', EXIT.lockNotAcquired],
@@ -42,28 +33,21 @@ const LOCK_EXIT_CODES: ReadonlyMap<string, ExitCode> = new Map([
 function toExitCode(error: OrlopError): ExitCode {
   if (error instanceof InvalidArgumentError) return EXIT.usage;
   const connectionErrors = [TimeoutError, DisconnectedError, ClosedError];
-  return connectionErrors.some((kind) => error instanceof kind) ? EXIT.connection : EXIT.server;
+  if (connectionErrors.some((kind) => error instanceof kind)) return EXIT.connection;
+  return LOCK_EXIT_CODES.get(error.code) ?? EXIT.server;
 }
 
-export function printFailure(
-  { code, message }: Omit<Failure, 'exitCode'>,
-  asJson: boolean,
-  context: Context,
-): void {
-  warn(context, asJson ? jsonText({ error: { code, message } }) : `orlop: ${message}`);
+export function printFailure({ code, message }: Omit<Failure, 'exitCode'>, shell: Shell): void {
+  warn(shell, shell.flags.json ? jsonText({ error: { code, message } }) : `orlop: ${message}`);
 }
 
 export function classifyError(error: unknown): Failure {
   const message = messageOf(error);
   if (error instanceof InputError) return { exitCode: EXIT.usage, code: 'USAGE', message };
-  if (error instanceof OrlopError) {
-    return {
-      exitCode: LOCK_EXIT_CODES.get(error.code) ?? toExitCode(error),
-      code: error.code,
-      message,
-    };
-  }
-  if (isFileError(error)) return { exitCode: EXIT.usage, code: error.code, message };
-  if (isSocketError(error)) return { exitCode: EXIT.connection, code: error.code, message };
+  const { code = '', syscall = '' } =
+    error instanceof Error ? (error as NodeJS.ErrnoException) : {};
+  if (error instanceof OrlopError) return { exitCode: toExitCode(error), code, message };
+  if (code !== '' && FILE_CALL.test(syscall)) return { exitCode: EXIT.usage, code, message };
+  if (SOCKET_ERROR.test(code)) return { exitCode: EXIT.connection, code, message };
   return { exitCode: EXIT.internal, code: 'INTERNAL', message };
 }

@@ -20,6 +20,9 @@ export function jsonText(value: unknown, indent = 0): string {
   return text.replace(BARE_CONTROLS, (char) => `\\u00${char.charCodeAt(0).toString(16)}`);
 }
 
+export const counted = (count: number, noun: string): string =>
+  `${count} ${noun}${count === 1 ? '' : 's'}`;
+
 const DECODED_AS: Partial<Record<TypedValue['encoding'], number>> = {
   text: ENCODING_UTF8,
   msgpack: ENCODING_MSGPACK,

@@ -1,14 +1,14 @@
 /** The two keyspaces, as the commands that exist for both see them. */
-import type { Command } from 'commander';
 import type { Client } from '../client/client.js';
 import type { StrongClient } from '../client/strong.js';
 import { addConnectionFlags, addConsistencyFlags } from './connectionFlags.js';
+import type { CliCommand } from './context.js';
 
 export interface Keyspace {
   keysOf<V>(
     client: Client<V>,
   ): Pick<StrongClient<V>, 'getWithMeta' | 'setWithMeta' | 'del' | 'incr' | 'touch'>;
-  addFlags(command: Command): Command;
+  addFlags(command: CliCommand): CliCommand;
   /** Adapts a help text that was written for the cache. */
   adaptHelp(text: string): string;
 }

@@ -11,8 +11,7 @@ import { DisconnectedError, errorOfStatus, OrlopError, TimeoutError } from '../p
 import { parsePasswordToken } from '../protocol/hello.js';
 import { readProblem } from '../protocol/http/problem.js';
 import { STATUS, type StatusName } from '../protocol/status.js';
-import { type ConnectionFlags, resolveConnection } from './connectionFlags.js';
-import type { Context } from './context.js';
+import { type ClientShell, resolveConnection } from './connectionFlags.js';
 import { httpUrl, tokenFromAddress } from './nodeAddress.js';
 
 export type Chunks = AsyncGenerator<Uint8Array>;
@@ -136,11 +135,10 @@ function send(
 /** Streams a response body. Fails if no data arrives for `--timeout`. */
 export async function streamFromNode(
   path: string,
-  flags: ConnectionFlags,
-  context: Context,
+  shell: ClientShell,
   nodeRequest: NodeRequest = {},
 ): Promise<Chunks> {
-  const { url: address, token, tls, timeoutMs } = resolveConnection(flags, context);
+  const { url: address, token, tls, timeoutMs } = resolveConnection(shell);
   const url = httpUrl(address, path);
   const tlsOptions = tls && toConnectionOptions(tls);
   const timeout = new IdleTimeout(timeoutMs);
@@ -159,14 +157,13 @@ export async function streamFromNode(
 
 /** Tries each address in turn. If all fail, throws the first error. */
 export async function tryEachNode<T>(
-  flags: ConnectionFlags,
-  context: Context,
-  attempt: (nodeFlags: ConnectionFlags) => Promise<T>,
+  shell: ClientShell,
+  attempt: (node: ClientShell) => Promise<T>,
 ): Promise<T> {
   const failures: unknown[] = [];
-  for (const url of resolveConnection(flags, context).urls) {
+  for (const url of resolveConnection(shell).urls) {
     try {
-      return await attempt({ ...flags, url });
+      return await attempt({ ...shell, flags: { ...shell.flags, url } });
     } catch (error) {
       failures.push(error);
     }
@@ -175,35 +172,26 @@ export async function tryEachNode<T>(
 }
 
 /** Fetches a JSON document from the first node that responds successfully. */
-export function fetchFromAnyNode<T>(
-  path: string,
-  flags: ConnectionFlags,
-  context: Context,
-): Promise<T> {
-  return tryEachNode(flags, context, (nodeFlags) => fetchFromNode<T>(path, nodeFlags, context));
+export function fetchFromAnyNode<T>(path: string, shell: ClientShell): Promise<T> {
+  return tryEachNode(shell, (node) => fetchFromNode<T>(path, node));
 }
 
 /** Narrows the flags to the first address that responds successfully to `path`. */
-export async function pickReachableNode(
-  path: string,
-  flags: ConnectionFlags,
-  context: Context,
-): Promise<ConnectionFlags> {
-  if (resolveConnection(flags, context).urls.length === 1) return flags;
-  return tryEachNode(flags, context, async (nodeFlags) => {
-    await fetchFromNode(path, nodeFlags, context);
-    return nodeFlags;
+export async function pickReachableNode(path: string, shell: ClientShell): Promise<ClientShell> {
+  if (resolveConnection(shell).urls.length === 1) return shell;
+  return tryEachNode(shell, async (node) => {
+    await fetchFromNode(path, node);
+    return node;
   });
 }
 
 /** Fetches a JSON object from the first address in the flags. */
 export async function fetchFromNode<T = Readonly<Record<string, unknown>>>(
   path: string,
-  flags: ConnectionFlags,
-  context: Context,
+  shell: ClientShell,
   nodeRequest?: NodeRequest,
 ): Promise<T> {
-  const chunks = await streamFromNode(path, flags, context, nodeRequest);
+  const chunks = await streamFromNode(path, shell, nodeRequest);
   const text = (await buffer(chunks)).toString();
   const body = tryParseJson(text);
   if (typeof body === 'object' && body !== null) return body as T;

@@ -1,12 +1,11 @@
 /** `orlop config get`, `set` and `reset`: the settings of running nodes. */
-import type { Command } from 'commander';
 import { InputError } from '../base/errors.js';
 import { parseChange, parseSettingName, type SettingsChange } from '../config/runningSettings.js';
 import type { ByNode, Diagnostics, SettingsOutcome } from '../protocol/http/diagnostics.js';
 import { ROUTE_BY_ID } from '../protocol/http/httpRoutes.js';
 import { groupSettings } from '../protocol/http/settingGroups.js';
 import { addConnectionFlags, type ConnectionFlags } from './connectionFlags.js';
-import { print, type Shell, warn } from './context.js';
+import { type CliCommand, print, printResult, type Shell, warn } from './context.js';
 import { EXIT } from './exitCodes.js';
 import { jsonText } from './formatValue.js';
 import { fetchFromAnyNode, fetchFromNode, pickReachableNode } from './nodeHttp.js';
@@ -28,12 +27,12 @@ function select(report: Report, names: readonly string[], only: string | undefin
   return { ...report, nodes, unreachable };
 }
 
-async function get(texts: readonly string[], flags: Flags, shell: Shell): Promise<void> {
+async function get(shell: Shell<Flags>, texts: readonly string[]): Promise<void> {
   const names = texts.map(parseSettingName);
-  const all = await fetchFromAnyNode<Report>(ROUTE_BY_ID.getSettings.path, flags, shell);
-  const report = select(all, names, flags.node);
-  if (report.nodes.length === 0) shell.exitCode = EXIT.connection;
-  if (flags.json) return print(shell, jsonText(report));
+  const all = await fetchFromAnyNode<Report>(ROUTE_BY_ID.getSettings.path, shell);
+  const report = select(all, names, shell.flags.node);
+  if (report.nodes.length === 0) shell.setExitCode(EXIT.connection);
+  if (shell.flags.json) return print(shell, jsonText(report));
   const rows = groupSettings(report.nodes).flatMap(({ name, dynamic, variants }) =>
     variants.map(({ value, origin, nodes, after_restart }) => [
       name,
@@ -50,19 +49,19 @@ async function get(texts: readonly string[], flags: Flags, shell: Shell): Promis
     warn(shell, `no response from ${report.unreachable.join(', ')}`);
 }
 
-async function change(settings: SettingsChange, flags: Flags, shell: Shell): Promise<void> {
+async function change(settings: SettingsChange, shell: Shell<Flags>): Promise<void> {
   parseChange(settings);
-  const target = await pickReachableNode(ROUTE_BY_ID.whoAmI.path, flags, shell);
-  const request = { method: 'POST', body: { settings, node: flags.node } };
+  const target = await pickReachableNode(ROUTE_BY_ID.whoAmI.path, shell);
+  const request = { method: 'POST', body: { settings, node: shell.flags.node } };
   const { path } = ROUTE_BY_ID.changeSettings;
-  const result = await fetchFromNode<SettingsOutcome>(path, target, shell, request);
+  const result = await fetchFromNode<SettingsOutcome>(path, target, request);
   const { nodes } = result;
   const rows = nodes.map(({ node, outcome, reason = '' }) => [node, outcome, reason]);
-  print(shell, flags.json ? jsonText(result) : formatTable(rows));
+  printResult(shell, result, formatTable(rows));
   const isReset = Object.values(settings).includes(null);
-  if (!isReset && !flags.json)
+  if (!isReset && !shell.flags.json)
     warn(shell, 'a restart undoes this; to keep it, put it in the configuration too');
-  if (nodes.some(({ outcome }) => outcome !== 'changed')) shell.exitCode = EXIT.server;
+  if (nodes.some(({ outcome }) => outcome !== 'changed')) shell.setExitCode(EXIT.server);
 }
 
 function parsePairs(words: readonly string[]): SettingsChange {
@@ -73,20 +72,20 @@ function parsePairs(words: readonly string[]): SettingsChange {
   return settings;
 }
 
-export function defineNodeSettings(parent: Command, shell: Shell): void {
-  const define = (name: string, description: string): Command =>
+export function defineNodeSettings(parent: CliCommand): void {
+  const define = (name: string, description: string): CliCommand =>
     addConnectionFlags(parent.command(name))
       .description(description)
       .option('--node <name>', 'only this node; by default all members');
   define('get', 'Shows the settings of running nodes.')
     .argument('[names...]', 'by default, all settings')
-    .action((names: string[], flags: Flags) => get(names, flags, shell));
+    .handle(get);
   define('set', 'Changes settings of running nodes until they restart.')
     .argument('<name value...>', 'one or more settings, each followed by its value')
-    .action((words: string[], flags: Flags) => change(parsePairs(words), flags, shell));
+    .handle((shell: Shell<Flags>, words: string[]) => change(parsePairs(words), shell));
   define('reset', 'Returns settings of running nodes to their configured values.')
     .argument('<names...>', 'one or more settings')
-    .action((names: string[], flags: Flags) =>
-      change(Object.fromEntries(names.map((name) => [name, null])), flags, shell),
+    .handle((shell: Shell<Flags>, names: string[]) =>
+      change(Object.fromEntries(names.map((name) => [name, null])), shell),
     );
 }

@@ -6,10 +6,10 @@ import { escapeBytes } from '../prompt/replies.js';
 import { print, type Shell, waitForDrain } from './context.js';
 import { jsonText, printable } from './formatValue.js';
 
-export async function printKey(key: Uint8Array, isJson: boolean, shell: Shell): Promise<void> {
+export async function printKey(key: Uint8Array, shell: Shell): Promise<void> {
   const bytes = asBuffer(key);
   const latin1 = bytes.toString('latin1');
-  if (isJson) print(shell, jsonText(jsonKeyOf(bytes)));
+  if (shell.flags.json) print(shell, jsonText(jsonKeyOf(bytes)));
   else if (shell.stdout.isTTY)
     print(shell, isUtf8(bytes) ? printable(bytes.toString()) : escapeBytes(latin1));
   // A line feed would let the writer of one key name any other to the next command of the pipe.

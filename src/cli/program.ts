@@ -1,9 +1,8 @@
 /**
  * Builds the Commander program. Only the invoked command's module is loaded, to keep startup fast.
  */
-import { Command } from 'commander';
 import { VERSION } from '../base/version.js';
-import type { Shell } from './context.js';
+import { CliCommand, type Shell } from './context.js';
 import { EXIT_CODES_HELP } from './exitCodes.js';
 
 const EXAMPLES = `
@@ -16,7 +15,7 @@ Examples:
 
 ${EXIT_CODES_HELP}`;
 
-type Load = () => Promise<{ define(command: Command, shell: Shell): void }>;
+type Load = () => Promise<{ define(command: CliCommand): void }>;
 
 /** In the order shown by the help. */
 const COMMANDS: readonly [name: string, summary: string, load: Load][] = [
@@ -58,13 +57,8 @@ const COMMANDS: readonly [name: string, summary: string, load: Load][] = [
   ['bench', 'run benchmarks, in a clone', () => import('./commands/bench.js')],
 ];
 
-/** The arguments after `--` are not flags of this program. */
-export function wantsJson(args: readonly string[]): boolean {
-  return args.find((arg) => arg === '--json' || arg === '--') === '--json';
-}
-
-function createRootCommand(args: readonly string[], shell: Shell): Command {
-  return new Command('orlop')
+function createRootCommand(shell: Shell): CliCommand {
+  return new CliCommand('orlop', shell)
     .description('A distributed cache for Node.js: server, client and embedded store.')
     .version(VERSION, '-v, --version', 'print the version')
     .helpOption('-h, --help', 'show this help')
@@ -74,7 +68,7 @@ function createRootCommand(args: readonly string[], shell: Shell): Command {
     .configureOutput({
       writeOut: (text) => shell.stdout.write(text),
       writeErr: (text) => {
-        if (!wantsJson(args)) shell.stderr.write(text);
+        if (!shell.flags.json) shell.stderr.write(text);
       },
     });
 }
@@ -85,12 +79,12 @@ function selectedCommand(args: readonly string[]): string | undefined {
 }
 
 /** Lists all commands, but fully defines only the one selected by `args`. */
-export async function buildProgram(args: readonly string[], shell: Shell): Promise<Command> {
-  const program = createRootCommand(args, shell);
+export async function buildProgram(args: readonly string[], shell: Shell): Promise<CliCommand> {
+  const program = createRootCommand(shell);
   const selected = selectedCommand(args);
   for (const [name, summary, load] of COMMANDS) {
     const command = program.command(name).summary(summary);
-    if (name === selected) (await load()).define(command, shell);
+    if (name === selected) (await load()).define(command);
   }
   return program;
 }

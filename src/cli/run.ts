@@ -4,12 +4,12 @@ import { InputError } from '../base/errors.js';
 import { type Context, type Shell, warn } from './context.js';
 import { EXIT, type ExitCode } from './exitCodes.js';
 import { classifyError, printFailure } from './failure.js';
-import { buildProgram, wantsJson } from './program.js';
+import { buildProgram } from './program.js';
 
-function reportError(error: unknown, asJson: boolean, context: Context): ExitCode {
+function reportError(error: unknown, shell: Shell): ExitCode {
   const { exitCode, ...failure } = classifyError(error);
-  printFailure(failure, asJson, context);
-  if (exitCode === EXIT.internal && error instanceof Error) warn(context, error.stack ?? '');
+  printFailure(failure, shell);
+  if (exitCode === EXIT.internal && error instanceof Error) warn(shell, error.stack ?? '');
   return exitCode;
 }
 
@@ -21,14 +21,19 @@ function usageError({ code, message }: CommanderError): InputError {
 
 /** `args` excludes the program name. Resolves to the exit code. */
 export async function run(args: readonly string[], context: Context): Promise<number> {
-  const shell: Shell = { ...context, exitCode: EXIT.ok };
-  const asJson = wantsJson(args);
+  let exitCode: number = EXIT.ok;
+  const setExitCode = (code: number): void => {
+    exitCode = code;
+  };
+  // The arguments after `--` are not flags of this program.
+  const json = args.find((arg) => arg === '--json' || arg === '--') === '--json';
+  const shell: Shell = { ...context, flags: { json }, setExitCode };
   try {
     await (await buildProgram(args, shell)).parseAsync(args, { from: 'user' });
-    return shell.exitCode;
+    return exitCode;
   } catch (error) {
-    if (!(error instanceof CommanderError)) return reportError(error, asJson, context);
+    if (!(error instanceof CommanderError)) return reportError(error, shell);
     if (error.exitCode === 0) return EXIT.ok;
-    return asJson ? reportError(usageError(error), asJson, context) : EXIT.usage;
+    return json ? reportError(usageError(error), shell) : EXIT.usage;
   }
 }

@@ -1,10 +1,10 @@
 /** Exposes the settings table as command-line flags. */
-import { type Command, Help, Option } from 'commander';
+import { Help, Option } from 'commander';
 import type { Flags } from '../config/layers.js';
 import { environmentVariable, toCamelCase } from '../config/layers.js';
 import { formatSettings, type LoadedConfig, loadConfig } from '../config/load.js';
 import { getSetting, SETTING_NAMES, SETTING_TOPICS, type SettingName } from '../config/settings.js';
-import type { Context } from './context.js';
+import type { CliCommand, Shell } from './context.js';
 
 /** Parsed flags of `serve`, `dev` and `config`: one per setting, plus `config`. */
 export type SettingFlags = Readonly<Record<string, string | undefined>>;
@@ -31,7 +31,7 @@ function settingOption(name: SettingName): Option {
   return isSwitch ? option.preset('true') : option;
 }
 
-export function addSettingFlags(command: Command): Command {
+export function addSettingFlags(command: CliCommand): CliCommand {
   // Added first, so that the help shows the command's own flags before the topics.
   command.option('--config <file>', 'YAML configuration file [ORLOP_CONFIG]');
   for (const { title, names } of SETTING_TOPICS) {
@@ -63,8 +63,6 @@ export function extractSettings(options: SettingFlags): Record<string, string> {
 }
 
 /** Loads the configuration from flags, environment and file. Throws `InputError`. */
-export function loadCliConfig(options: SettingFlags, context: Context): LoadedConfig {
-  const flags = extractSettings(options);
-  const { environment } = context;
-  return loadConfig({ flags: flags as Flags, environment, file: options.config });
+export function loadCliConfig({ flags, environment }: Shell<SettingFlags>): LoadedConfig {
+  return loadConfig({ flags: extractSettings(flags) as Flags, environment, file: flags.config });
 }

@@ -7,12 +7,7 @@ import { parseAddress } from '../client/address.js';
 import type { ClientEvent } from '../client/events.js';
 import { type Client, connect } from '../client/index.js';
 import { DisconnectedError } from '../protocol/errors.js';
-import {
-  type ConnectionFlags,
-  type ConnectionOptions,
-  resolveConnection,
-} from './connectionFlags.js';
-import type { Shell } from './context.js';
+import { type ClientShell, type ConnectionOptions, resolveConnection } from './connectionFlags.js';
 import { withScheme } from './nodeAddress.js';
 
 /**
@@ -58,15 +53,15 @@ function readSessionFile(file: string): string {
 }
 
 /**
- * Runs `work` with a client for the node or cluster in `flags`. Its result becomes the exit code.
+ * Runs `work` with a client for the node or cluster in the flags.
  * The command fails as soon as no node is reachable, unless `work` has called `keepReconnecting`.
  */
 export async function withClient(
-  flags: ConnectionFlags,
-  shell: Shell,
-  work: (client: Client, keepReconnecting: () => void) => Promise<number>,
+  shell: ClientShell,
+  work: (client: Client, keepReconnecting: () => void) => Promise<void>,
 ): Promise<void> {
-  const options = resolveConnection(flags, shell);
+  const { flags } = shell;
+  const options = resolveConnection(shell);
   const { urls, token, tls, timeoutMs } = options;
   const { promise: failed, reject } = withResolvers<never>();
   let fail = reject;
@@ -86,7 +81,7 @@ export async function withClient(
     onEvent: failFastListener(options, (error) => fail(error)),
   });
   try {
-    shell.exitCode = await Promise.race([failed, work(client, keepReconnecting)]);
+    await Promise.race([failed, work(client, keepReconnecting)]);
   } finally {
     const written = client.session?.token;
     if (flags.session !== undefined && written !== undefined) writeFileSync(flags.session, written);

@@ -3,7 +3,7 @@ import type { IncomingHttpHeaders } from 'node:http';
 import { DisconnectedError, OrlopError } from '../../protocol/errors.js';
 import { MISSING_SHARDS_HEADER, SKIPPED_NODES_HEADER } from '../../protocol/http/backupHeaders.js';
 import { ROUTE_BY_ID } from '../../protocol/http/httpRoutes.js';
-import type { ConnectionFlags } from '../connectionFlags.js';
+import type { ClientShell } from '../connectionFlags.js';
 import { type Context, warn } from '../context.js';
 import { type Chunks, pickReachableNode, streamFromNode } from '../nodeHttp.js';
 
@@ -29,15 +29,11 @@ async function* explainingAborts(chunks: Chunks): Chunks {
   }
 }
 
-async function post(
-  options: readonly string[],
-  flags: ConnectionFlags,
-  context: Context,
-): Promise<Chunks> {
+async function post(options: readonly string[], shell: ClientShell): Promise<Chunks> {
   const { method, path } = ROUTE_BY_ID.backUp;
-  const onHeaders = (headers: IncomingHttpHeaders): void => warnOfOmissions(headers, context);
+  const onHeaders = (headers: IncomingHttpHeaders): void => warnOfOmissions(headers, shell);
   const url = `${path}?${options.join('&')}`;
-  return explainingAborts(await streamFromNode(url, flags, context, { method, onHeaders }));
+  return explainingAborts(await streamFromNode(url, shell, { method, onHeaders }));
 }
 
 /**
@@ -47,17 +43,16 @@ async function post(
 export async function requestBackup(
   scope: 'cluster' | 'node',
   options: readonly string[],
-  given: ConnectionFlags,
-  context: Context,
+  given: ClientShell,
 ): Promise<Chunks> {
   const { path } = ROUTE_BY_ID.whoAmI;
-  const flags = scope === 'node' ? given : await pickReachableNode(path, given, context);
+  const shell = scope === 'node' ? given : await pickReachableNode(path, given);
   try {
-    return await post([`scope=${scope}`, ...options], flags, context);
+    return await post([`scope=${scope}`, ...options], shell);
   } catch (error) {
     const isOlderBuild = error instanceof OrlopError && /^unknown query/.test(error.message);
     if (!isOlderBuild) throw error;
-    if (scope === 'node') return post(options, flags, context);
+    if (scope === 'node') return post(options, shell);
     const hint = 'ask a node that has been upgraded, use the CLI of its release, or pass --node';
     throw new OrlopError('UNSUPPORTED', `this node is too old to back up its cluster: ${hint}`);
   }

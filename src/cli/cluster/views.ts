@@ -14,8 +14,8 @@ import type {
   StatusDocument,
   StatusNode,
 } from '../../protocol/http/clusterDocuments.js';
-import type { ConnectionFlags } from '../connectionFlags.js';
-import { print, type Shell } from '../context.js';
+import type { ClientShell } from '../connectionFlags.js';
+import { print, printResult } from '../context.js';
 import { jsonText } from '../formatValue.js';
 import { fetchFromAnyNode } from '../nodeHttp.js';
 import { formatTable } from '../table.js';
@@ -34,8 +34,8 @@ export const NODES_PATH = '/cache/cluster/nodes';
 const WATCH_MS = 1_000;
 const CLEAR_SCREEN = '\u001b[2J\u001b[H';
 
-const fetchPartitioning = (flags: ConnectionFlags, shell: Shell): Promise<PartitioningDocument> =>
-  fetchFromAnyNode('/cache/partitioning', flags, shell);
+const fetchPartitioning = (shell: ClientShell): Promise<PartitioningDocument> =>
+  fetchFromAnyNode('/cache/partitioning', shell);
 
 const formatOptional = <T>(value: T | null, show: (value: T) => string): string =>
   value === null ? '-' : show(value);
@@ -134,15 +134,15 @@ function statusText(status: StatusDocument): string {
 }
 
 /** `orlop cluster status` */
-export async function showStatus(flags: ConnectionFlags, shell: Shell): Promise<void> {
-  const status = await fetchFromAnyNode<StatusDocument>('/cache/cluster/status', flags, shell);
-  print(shell, flags.json ? jsonText(status) : statusText(status));
+export async function showStatus(shell: ClientShell): Promise<void> {
+  const status = await fetchFromAnyNode<StatusDocument>('/cache/cluster/status', shell);
+  print(shell, shell.flags.json ? jsonText(status) : statusText(status));
 }
 
 /** `orlop cluster nodes` */
-export async function showNodes(flags: ConnectionFlags, shell: Shell): Promise<void> {
-  const members = await fetchFromAnyNode<MembersDocument>(NODES_PATH, flags, shell);
-  if (flags.json) return print(shell, jsonText(members));
+export async function showNodes(shell: ClientShell): Promise<void> {
+  const members = await fetchFromAnyNode<MembersDocument>(NODES_PATH, shell);
+  if (shell.flags.json) return print(shell, jsonText(members));
   const rows = members.nodes.map((node) => [
     node.id === members.self ? `${node.id} *` : node.id,
     endpointOf(node.host, node.port),
@@ -152,25 +152,18 @@ export async function showNodes(flags: ConnectionFlags, shell: Shell): Promise<v
     formatDuration(node.state_age_ms),
     node.version,
   ]);
-  print(
-    shell,
-    formatTable([['node', 'address', 'state', 'zone', 'weight', 'since', 'version'], ...rows]),
-  );
+  const head = ['node', 'address', 'state', 'zone', 'weight', 'since', 'version'];
+  print(shell, formatTable([head, ...rows]));
 }
 
 /** `orlop cluster slots` */
-export async function showSlots(
-  slot: string | undefined,
-  flags: ConnectionFlags,
-  shell: Shell,
-): Promise<void> {
-  const document = await fetchPartitioning(flags, shell);
+export async function showSlots(shell: ClientShell, slot: string | undefined): Promise<void> {
+  const document = await fetchPartitioning(shell);
   if (slot !== undefined) {
     const owners = ownersOfSlot(document, slot);
-    print(shell, flags.json ? jsonText({ slot: Number(slot), owners }) : owners.join(' '));
-    return;
+    return printResult(shell, { slot: Number(slot), owners }, owners.join(' '));
   }
-  if (flags.json) return print(shell, jsonText(document));
+  if (shell.flags.json) return print(shell, jsonText(document));
   const rows = Object.entries(document.distribution).map(([id, percent]) => {
     return [id, String(countOwned(id, document)), `${percent} %`];
   });
@@ -192,18 +185,15 @@ function ownersOfSlot(
 }
 
 /** `orlop cluster watch`; runs until the process is interrupted. */
-export async function watchStatus(flags: ConnectionFlags, shell: Shell): Promise<void> {
+export async function watchStatus(shell: ClientShell): Promise<void> {
   const clear = shell.stdout.isTTY === true ? CLEAR_SCREEN : '';
   for (;;) {
-    const status = await fetchFromAnyNode<StatusDocument>('/cache/cluster/status', flags, shell);
-    if (flags.json) print(shell, jsonText(status));
+    const status = await fetchFromAnyNode<StatusDocument>('/cache/cluster/status', shell);
+    if (shell.flags.json) print(shell, jsonText(status));
     else {
-      const { migration } = await fetchPartitioning(flags, shell);
-      const bar =
-        migration === undefined
-          ? ''
-          : `\n${progressBar(migration.done, migration.total, migration.bytes)}`;
-      print(shell, `${clear}${statusText(status)}${bar}`);
+      const { migration } = await fetchPartitioning(shell);
+      print(shell, clear + statusText(status));
+      if (migration) print(shell, progressBar(migration.done, migration.total, migration.bytes));
     }
     await sleep(systemTimers, WATCH_MS);
   }

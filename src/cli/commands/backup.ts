@@ -5,7 +5,7 @@ import { realpath, rename, rm, stat } from 'node:fs/promises';
 import { pipeline as joined, type Writable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { createGzip } from 'node:zlib';
-import { type Command, Option } from 'commander';
+import { Option } from 'commander';
 import { systemClock } from '../../base/clock.js';
 import { InputError } from '../../base/errors.js';
 import { systemRandom } from '../../base/random.js';
@@ -17,8 +17,8 @@ import { DataKeys, NO_KEYS } from '../../persistence/disk/encryption.js';
 import { SALT_BYTES } from '../../persistence/format/fileHeader.js';
 import { requestBackup } from '../backup/requestBackup.js';
 import { addConnectionFlags, type ConnectionFlags } from '../connectionFlags.js';
-import { print, type Shell, warn } from '../context.js';
-import { jsonText } from '../formatValue.js';
+import { type CliCommand, print, type Shell, warn } from '../context.js';
+import { counted, jsonText } from '../formatValue.js';
 import type { Chunks } from '../nodeHttp.js';
 
 interface BackupFlags extends ConnectionFlags {
@@ -119,21 +119,22 @@ export async function writeOutput(
   }
 }
 
-async function openBackup(flags: BackupFlags, shell: Shell, totals: Totals): Promise<Chunks> {
+async function openBackup(shell: Shell<BackupFlags>, totals: Totals): Promise<Chunks> {
+  const { flags } = shell;
   const keys = loadDataKeys(flags);
   const isReencrypted = keys !== NO_KEYS;
   const options = [
     ...(flags.plain || isReencrypted ? ['plain'] : []),
     ...(flags.incomplete ? ['incomplete'] : []),
   ];
-  const response = await requestBackup(flags.node ? 'node' : 'cluster', options, flags, shell);
+  const response = await requestBackup(flags.node ? 'node' : 'cluster', options, shell);
   return isReencrypted ? reencrypt(response, keys, totals) : verify(response, totals);
 }
 
-async function backup(file: string, flags: BackupFlags, shell: Shell): Promise<void> {
+async function backup(shell: Shell<BackupFlags>, file: string): Promise<void> {
   const totals = { items: 0, bytes: 0 };
-  const output = await openBackup(flags, shell, totals);
-  const isCompressed = flags.gzip ?? file.endsWith('.gz');
+  const output = await openBackup(shell, totals);
+  const isCompressed = shell.flags.gzip ?? file.endsWith('.gz');
   const compressed = isCompressed
     ? joined(output, createGzip({ level: 1 }), () => undefined)
     : output;
@@ -142,14 +143,11 @@ async function backup(file: string, flags: BackupFlags, shell: Shell): Promise<v
   else await writeOutput(file, (target) => pipeline(chunks, target));
   const { items, bytes } = totals;
   const report = file === '-' ? warn : print;
-  if (flags.json) report(shell, jsonText({ file, items, bytes }));
-  else {
-    const itemsText = items === 1 ? '1 item' : `${items} items`;
-    report(shell, `${itemsText} in ${file}, ${formatSize(bytes)}`);
-  }
+  const text = `${counted(items, 'item')} in ${file}, ${formatSize(bytes)}`;
+  report(shell, shell.flags.json ? jsonText({ file, items, bytes }) : text);
 }
 
-export function define(command: Command, shell: Shell): void {
+export function define(command: CliCommand): void {
   addConnectionFlags(command)
     .description('Writes all items of a cluster to a file while it keeps serving.')
     .argument('<file>', 'output file, or - for standard output')
@@ -166,5 +164,5 @@ export function define(command: Command, shell: Shell): void {
       'encrypt with the first key in this file instead of the node’s key',
     )
     .addHelpText('after', EXAMPLES)
-    .action((file: string, flags: BackupFlags) => backup(file, flags, shell));
+    .handle(backup);
 }

@@ -1,10 +1,10 @@
 /** `orlop bench`: runs the benchmarks of a clone. The package leaves them out. */
 import { spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { existsSync } from 'node:fs';
-import type { Command } from 'commander';
 import { InputError } from '../../base/errors.js';
 import { packageFile } from '../../base/packageRoot.js';
-import type { Shell } from '../context.js';
+import type { CliCommand, Shell } from '../context.js';
 import { EXIT, type ExitCode } from '../exitCodes.js';
 
 /** The default: a short load test on a small store, enough to reveal gross problems. */
@@ -28,7 +28,7 @@ function toExitCode(code: number | null): ExitCode {
 }
 
 /** Benchmarks run in a separate process, so that the CLI does not affect the results. */
-function bench(args: readonly string[], shell: Shell): Promise<void> {
+async function bench(shell: Shell, args: readonly string[]): Promise<void> {
   const main = packageFile('dist', 'bench', 'main.js');
   if (!existsSync(main)) {
     throw new InputError('the benchmarks are not in the package: run this in a clone of Orlop');
@@ -36,20 +36,15 @@ function bench(args: readonly string[], shell: Shell): Promise<void> {
   const isNamed = args[0] !== undefined && !args[0].startsWith('-');
   const benchArgs = isNamed ? args : [...QUICK, ...args];
   const child = spawn(process.execPath, [main, ...benchArgs], { stdio: 'inherit' });
-  return new Promise((resolve, reject) => {
-    child.once('error', reject);
-    child.once('exit', (code) => {
-      shell.exitCode = toExitCode(code);
-      resolve();
-    });
-  });
+  const [code] = await once(child, 'exit');
+  shell.setExitCode(toExitCode(code));
 }
 
-export function define(command: Command, shell: Shell): void {
+export function define(command: CliCommand): void {
   command
     .description('Starts a temporary node, runs a benchmark against it and prints the results.')
     .argument('[args...]', 'benchmark name and its flags')
     .allowUnknownOption()
     .addHelpText('after', EXAMPLES)
-    .action((args: string[]) => bench(args, shell));
+    .handle(bench);
 }

@@ -1,7 +1,6 @@
 /** `orlop call`: runs a Redis command on keys. */
-import type { Command } from 'commander';
-import { addConnectionFlags, addDatabaseFlag, type ConnectionFlags } from '../connectionFlags.js';
-import { print, type Shell } from '../context.js';
+import { addConnectionFlags, addDatabaseFlag, type ClientShell } from '../connectionFlags.js';
+import { type CliCommand, printResult } from '../context.js';
 import { EXIT } from '../exitCodes.js';
 import { jsonText } from '../formatValue.js';
 import { withClient } from '../withClient.js';
@@ -11,17 +10,17 @@ Examples:
   orlop call HSET user:7 name Ada
   orlop call LRANGE jobs 0 -1                 prints a JSON array`;
 
-export function define(command: Command, shell: Shell): void {
+export function define(command: CliCommand): void {
   addDatabaseFlag(addConnectionFlags(command))
     .description('Runs a Redis command on keys and prints its reply. Needs no Redis port.')
     .argument('<command>', 'the name of the command')
     .argument('[arguments...]', 'its arguments')
     .addHelpText('after', EXAMPLES)
-    .action((name: string, args: string[], flags: ConnectionFlags) =>
-      withClient(flags, shell, async (client) => {
+    .handle((shell: ClientShell, name: string, args: string[]) =>
+      withClient(shell, async (client) => {
         const reply = await client.call(name, ...args);
-        print(shell, typeof reply === 'string' && !flags.json ? reply : jsonText(reply));
-        return reply === null ? EXIT.negative : EXIT.ok;
+        printResult(shell, reply, typeof reply === 'string' ? reply : jsonText(reply));
+        if (reply === null) shell.setExitCode(EXIT.negative);
       }),
     );
 }

@@ -2,8 +2,8 @@
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { existsSync, mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { Command } from 'commander';
 import { systemClock } from '../../base/clock.js';
+import { DAY_MS, HOUR_MS } from '../../base/durations.js';
 import { InputError, messageOf } from '../../base/errors.js';
 import { parseHostPort } from '../../base/hosts.js';
 import {
@@ -12,7 +12,7 @@ import {
   issueCertificate,
 } from '../../security/certificateAuthority.js';
 import { loadTlsFiles } from '../../security/tlsFiles.js';
-import { type Context, print } from '../context.js';
+import { type CliCommand, type Context, print, type Shell } from '../context.js';
 
 const EXAMPLES = `
 Examples:
@@ -23,8 +23,7 @@ Examples:
 
 An authority that is already in the directory is reused. The other files are replaced.`;
 
-const HOUR_MS = 3_600_000;
-const YEAR_MS = 365 * 24 * HOUR_MS;
+const YEAR_MS = 365 * DAY_MS;
 const LOOPBACK_HOSTS = ['localhost', '127.0.0.1', '::1'];
 /** Safe in a file name, and within the 64 characters of a common name. */
 const CLIENT_NAME = /^\w[\w.@-]{0,63}$/;
@@ -85,7 +84,8 @@ async function openAuthority(directory: string, context: Context): Promise<Certi
   return authority;
 }
 
-async function dev({ dir, host = [], client = [] }: DevFlags, context: Context): Promise<void> {
+async function dev(shell: Shell<DevFlags>): Promise<void> {
+  const { dir, host = [], client = [] } = shell.flags;
   const hosts = [...new Set([...LOOPBACK_HOSTS, ...host.map(parseHost)])];
   client.forEach(checkClientName);
   try {
@@ -93,12 +93,12 @@ async function dev({ dir, host = [], client = [] }: DevFlags, context: Context):
   } catch (error) {
     throw new InputError(`cannot create the directory ${dir}: ${messageOf(error)}`);
   }
-  const authority = await openAuthority(dir, context);
+  const authority = await openAuthority(dir, shell);
   const server = { commonName: 'Orlop node', usage: 'server', hosts, ...validFor(1) } as const;
-  save(join(dir, 'server'), await issueCertificate(server, authority), context);
+  save(join(dir, 'server'), await issueCertificate(server, authority), shell);
   for (const commonName of client) {
     const request = { commonName, usage: 'client', ...validFor(1) } as const;
-    save(join(dir, `client-${commonName}`), await issueCertificate(request, authority), context);
+    save(join(dir, `client-${commonName}`), await issueCertificate(request, authority), shell);
   }
 }
 
@@ -106,7 +106,7 @@ function append(value: string, previous: readonly string[] = []): string[] {
   return [...previous, value];
 }
 
-export function define(command: Command, context: Context): void {
+export function define(command: CliCommand): void {
   command
     .description('Makes TLS certificates.')
     .addHelpText('after', EXAMPLES)
@@ -116,5 +116,5 @@ export function define(command: Command, context: Context): void {
     .option('--host <name>', 'a name or IP address of the nodes besides loopback; repeats', append)
     .option('--client <name>', 'also make a client certificate for this user; repeats', append)
     .addHelpText('after', EXAMPLES)
-    .action((flags: DevFlags) => dev(flags, context));
+    .handle(dev);
 }

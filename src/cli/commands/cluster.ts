@@ -1,12 +1,9 @@
 /** `orlop cluster`: defines the subcommands that inspect and change a cluster. */
-import type { Command } from 'commander';
 import { slotOf } from '../../base/slot.js';
 import { textBytes } from '../../protocol/text.js';
 import { defineChanges, subcommand } from '../cluster/changes.js';
 import { showNodes, showSlots, showStatus, watchStatus } from '../cluster/views.js';
-import type { ConnectionFlags } from '../connectionFlags.js';
-import { print, type Shell } from '../context.js';
-import { jsonText } from '../formatValue.js';
+import { type CliCommand, printResult, type Shell } from '../context.js';
 
 const EXAMPLES = `
 Examples:
@@ -18,31 +15,27 @@ Examples:
   orlop cluster leave --url node-3:7700     migrates its data and stops
   orlop cluster forget node-3               removes a permanently failed node`;
 
-interface KeyslotFlags {
-  readonly json?: boolean;
-}
-
-function keyslot(key: string, flags: KeyslotFlags, shell: Shell): void {
+function keyslot(shell: Shell, key: string): void {
   const slot = slotOf(textBytes(key));
-  print(shell, flags.json === true ? jsonText({ key, slot }) : String(slot));
+  printResult(shell, { key, slot }, String(slot));
 }
 
-export function define(cluster: Command, shell: Shell): void {
+export function define(cluster: CliCommand): void {
   cluster.description('Inspects and changes a cluster.').addHelpText('after', EXAMPLES);
   subcommand(cluster, 'status', 'show nodes, data distribution and health issues')
     .description('Shows the cluster as seen by the node.')
-    .action((flags: ConnectionFlags) => showStatus(flags, shell));
+    .handle(showStatus);
   subcommand(cluster, 'nodes', 'list the members as seen by the node')
     .description('Lists the gossip members and their states.')
-    .action((flags: ConnectionFlags) => showNodes(flags, shell));
+    .handle(showNodes);
   subcommand(cluster, 'slots', 'show partition ownership')
     .description('Shows how many partitions each node owns, or the owners of one slot.')
     .argument('[slot]', 'slot number')
-    .action((slot: string | undefined, flags: ConnectionFlags) => showSlots(slot, flags, shell));
-  defineChanges(cluster, shell);
+    .handle(showSlots);
+  defineChanges(cluster);
   subcommand(cluster, 'watch', 'show the status continuously')
     .description('Shows the status and migration progress every second until interrupted.')
-    .action((flags: ConnectionFlags) => watchStatus(flags, shell));
+    .handle(watchStatus);
   cluster
     .command('keyslot')
     .summary('print the slot of a key')
@@ -52,5 +45,5 @@ export function define(cluster: Command, shell: Shell): void {
     )
     .argument('<key>', 'the key, as text')
     .option('--json', 'print JSON')
-    .action((key: string, flags: KeyslotFlags) => keyslot(key, flags, shell));
+    .handle(keyslot);
 }

@@ -1,5 +1,4 @@
 /** `orlop config`: prints or validates a configuration. Its subcommands talk to running nodes. */
-import type { Command } from 'commander';
 import { systemClock } from '../../base/clock.js';
 import { formatSettings } from '../../config/load.js';
 import { budgetWarning } from '../../config/processBudget.js';
@@ -7,8 +6,7 @@ import { storeOptions } from '../../persistence/storeOptions.js';
 import { loadPolicy } from '../../security/securityPolicy.js';
 import { loadTlsFiles } from '../../security/tlsFiles.js';
 import { Store } from '../../store/store.js';
-import { type Context, print, type Shell, warn } from '../context.js';
-import { jsonText } from '../formatValue.js';
+import { type CliCommand, printResult, type Shell, warn } from '../context.js';
 import { defineNodeSettings } from '../nodeSettings.js';
 import { addSettingFlags, loadCliConfig, type SettingFlags } from '../settingFlags.js';
 import { formatTable } from '../table.js';
@@ -26,34 +24,33 @@ Examples:
 
 Precedence: flags, then environment variables (ORLOP_MAX_VALUE), then the file, then defaults.`;
 
-type ConfigFlags = SettingFlags & { readonly json?: boolean; readonly check?: boolean };
+type ConfigFlags = SettingFlags & { readonly check?: boolean };
 
-function check(flags: ConfigFlags, context: Context): void {
-  const { config } = loadCliConfig(flags, context);
+function check(shell: Shell<ConfigFlags>): void {
+  const { config } = loadCliConfig(shell);
   loadPolicy(config);
   if (config.tls !== undefined) loadTlsFiles(config.tls, systemClock.nowMs());
   // Only the core knows whether the threads and quotas fit. An empty store takes little memory.
   Store.create(storeOptions(config, config.threads));
   const warning = budgetWarning(config);
-  if (warning !== undefined) warn(context, warning);
-  print(context, flags.json ? jsonText({ valid: true }) : 'the configuration is valid');
+  if (warning !== undefined) warn(shell, warning);
+  printResult(shell, { valid: true }, 'the configuration is valid');
 }
 
-function show(flags: ConfigFlags, context: Context): void {
-  const settings = formatSettings(loadCliConfig(flags, context).settings);
-  if (flags.json) print(context, jsonText(settings));
-  else
-    print(context, formatTable(settings.map(({ name, value, origin }) => [name, value, origin])));
+function show(shell: Shell<ConfigFlags>): void {
+  const settings = formatSettings(loadCliConfig(shell).settings);
+  const rows = settings.map(({ name, value, origin }) => [name, value, origin]);
+  printResult(shell, settings, formatTable(rows));
 }
 
-export function define(command: Command, context: Shell): void {
+export function define(command: CliCommand): void {
   // The subcommands have flags of the same names, such as `--json` and `--auth-token`.
   command.parent?.enablePositionalOptions();
-  defineNodeSettings(command.enablePositionalOptions(), context);
+  defineNodeSettings(command.enablePositionalOptions());
   addSettingFlags(command)
     .description('Shows the effective value of each node setting and its origin.')
     .option('--check', 'only validate the settings and the secret files that they name')
     .option('--json', 'print JSON')
     .addHelpText('after', EXAMPLES)
-    .action((flags: ConfigFlags) => (flags.check ? check : show)(flags, context));
+    .handle((shell: Shell<ConfigFlags>) => (shell.flags.check ? check : show)(shell));
 }

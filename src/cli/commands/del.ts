@@ -1,10 +1,8 @@
 /** `orlop del`: deletes keys. */
-import type { Command } from 'commander';
 import { InputError } from '../../base/errors.js';
 import type { ConnectionFlags } from '../connectionFlags.js';
-import { print, type Shell, warn } from '../context.js';
-import { EXIT, type ExitCode } from '../exitCodes.js';
-import { jsonText } from '../formatValue.js';
+import { type CliCommand, printResult, type Shell, warn } from '../context.js';
+import { EXIT } from '../exitCodes.js';
 import { CACHE, type Keyspace } from '../keyspaces.js';
 import { parseVersion } from '../numbers.js';
 import { withClient } from '../withClient.js';
@@ -21,35 +19,30 @@ Examples:
 
 Prints the number of keys deleted; exits with 1 if none existed.`;
 
-async function del(
-  keys: readonly string[],
-  flags: DelFlags,
-  shell: Shell,
-  keyspace: Keyspace,
-): Promise<void> {
-  const ifVersion = parseVersion(flags.ifVersion);
+async function del(shell: Shell<DelFlags>, keyspace: Keyspace, keys: string[]): Promise<void> {
+  const ifVersion = parseVersion(shell.flags.ifVersion);
   if (ifVersion !== undefined && keys.length > 1) {
     throw new InputError('--if-version requires exactly one key');
   }
-  await withClient(flags, shell, async (client): Promise<ExitCode> => {
+  await withClient(shell, async (client) => {
     const deleted = await Promise.all(
       keys.map((key) => keyspace.keysOf(client).del(key, { ifVersion })),
     );
     const count = deleted.filter(Boolean).length;
-    if (flags.json) print(shell, jsonText({ deleted: count }));
-    else if (shell.stdout.isTTY || keys.length > 1) print(shell, String(count));
-    if (count > 0) return EXIT.ok;
-    if (!flags.json) warn(shell, 'orlop: nothing was deleted');
-    return EXIT.negative;
+    const text = shell.stdout.isTTY || keys.length > 1 ? String(count) : undefined;
+    printResult(shell, { deleted: count }, text);
+    if (count > 0) return;
+    if (!shell.flags.json) warn(shell, 'orlop: nothing was deleted');
+    shell.setExitCode(EXIT.negative);
   });
 }
 
-export function define(command: Command, shell: Shell, keyspace = CACHE): void {
+export function define(command: CliCommand, keyspace = CACHE): void {
   keyspace
     .addFlags(command)
     .description('Deletes keys.')
     .argument('<keys...>', 'the keys')
     .option('--if-version <version>', 'only if the item has this version')
     .addHelpText('after', keyspace.adaptHelp(EXAMPLES))
-    .action((keys: string[], flags: DelFlags) => del(keys, flags, shell, keyspace));
+    .handle<DelFlags>((shell, keys) => del(shell, keyspace, keys));
 }

@@ -1,7 +1,6 @@
 /** `orlop dev`: runs a local cluster for development. */
-import type { Command } from 'commander';
-import type { Shell } from '../context.js';
-import { addSettingFlags, type SettingFlags } from '../settingFlags.js';
+import type { CliCommand } from '../context.js';
+import { addSettingFlags } from '../settingFlags.js';
 import { addNodesFlag, serveLocalCluster } from './serve.js';
 
 const EXAMPLES = `
@@ -13,9 +12,9 @@ Examples:
 
 Ctrl-C stops all nodes gracefully; a second Ctrl-C kills them.`;
 
-export function define(command: Command, shell: Shell): void {
+export function define(command: CliCommand): void {
   addNodesFlag(addSettingFlags(command), '3')
     .description('Runs a multi-node cluster on this machine, in one terminal.')
     .addHelpText('after', EXAMPLES)
-    .action((flags: SettingFlags) => serveLocalCluster(flags, shell));
+    .handle(serveLocalCluster);
 }

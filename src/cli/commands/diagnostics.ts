@@ -1,9 +1,8 @@
 /** `orlop hotkeys`, `bigkeys`, `slowlog` and `clients`: the diagnostics of all nodes as a table. */
-import { type Command, Option } from 'commander';
 import { formatDuration } from '../../base/durations.js';
 import type { ByNode, Diagnostics, OptionalKey } from '../../protocol/http/diagnostics.js';
-import { addConnectionFlags, type ConnectionFlags } from '../connectionFlags.js';
-import { print, type Shell, warn } from '../context.js';
+import { addConnectionFlags, type ConnectionFlags, scopeOption } from '../connectionFlags.js';
+import { type CliCommand, print, type Shell, warn } from '../context.js';
 import { jsonText, printable } from '../formatValue.js';
 import { fetchFromAnyNode } from '../nodeHttp.js';
 import { formatTable } from '../table.js';
@@ -70,10 +69,10 @@ const VIEWS: { readonly [Name in Topic]: View<Diagnostics[Name]> } = {
   },
 };
 
-async function show<Name extends Topic>(topic: Name, flags: Flags, shell: Shell): Promise<void> {
-  const path = `/v1/diagnostics/${topic}?scope=${flags.scope}`;
-  const document = await fetchFromAnyNode<ByNode<Diagnostics[Name]>>(path, flags, shell);
-  if (flags.json) return print(shell, jsonText(document));
+async function show<Name extends Topic>(topic: Name, shell: Shell<Flags>): Promise<void> {
+  const path = `/v1/diagnostics/${topic}?scope=${shell.flags.scope}`;
+  const document = await fetchFromAnyNode<ByNode<Diagnostics[Name]>>(path, shell);
+  if (shell.flags.json) return print(shell, jsonText(document));
   const { nodes, unreachable } = document;
   const view: View<Diagnostics[Name]> = VIEWS[topic];
   const rows = nodes
@@ -89,13 +88,12 @@ async function show<Name extends Topic>(topic: Name, flags: Flags, shell: Shell)
 }
 
 /** Defines the command that has the name of `command`. */
-export function define(command: Command, shell: Shell): void {
+export function define(command: CliCommand): void {
   const topic = command.name() as Topic;
-  const scope = new Option('--scope <scope>', 'all members, or only the node at --url');
   const examples = ['', ' --scope node', ' --json | jq .nodes'].map((it) => `orlop ${topic}${it}`);
   addConnectionFlags(command)
-    .addOption(scope.choices(['cluster', 'node']).default('cluster'))
+    .addOption(scopeOption())
     .description(VIEWS[topic].description)
     .addHelpText('after', `\nExamples:\n  ${examples.join('\n  ')}`)
-    .action((flags: Flags) => show(topic, flags, shell));
+    .handle((shell: Shell<Flags>) => show(topic, shell));
 }

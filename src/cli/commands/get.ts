@@ -1,7 +1,6 @@
 /** `orlop get`: prints the value of a key. */
 
 import { writeFileSync } from 'node:fs';
-import type { Command } from 'commander';
 import { systemClock } from '../../base/clock.js';
 import { storedKey } from '../../base/databases.js';
 import { formatDuration } from '../../base/durations.js';
@@ -12,8 +11,7 @@ import { jsonElements } from '../../protocol/packed.js';
 import { readText } from '../../protocol/text.js';
 import { formatOf, type TypedValue } from '../../protocol/typedValue.js';
 import { type ConnectionFlags, resolveConnection } from '../connectionFlags.js';
-import { print, type Shell, warn } from '../context.js';
-import { EXIT, type ExitCode } from '../exitCodes.js';
+import { type CliCommand, print, printNegative, type Shell, warn } from '../context.js';
 import { decodedValue, fileBytes, formatValue, jsonText, jsonValue } from '../formatValue.js';
 import { ItemReader } from '../itemReader.js';
 import { CACHE, type Keyspace } from '../keyspaces.js';
@@ -32,8 +30,7 @@ Examples:
   orlop get session:7 --json | jq .value
   orlop get page || echo "not cached"         exits with 1 if the key does not exist`;
 
-function asJson(key: string, item: Meta<TypedValue> | undefined): string {
-  if (item === undefined) return jsonText({ key, found: false });
+function asJson(key: string, item: Meta<TypedValue>): string {
   const { version, ttlMs = null } = item;
   const { encoding, typeName } = item.value;
   const value = { ...jsonValue(decodedValue(item.value)), encoding, type_name: typeName };
@@ -45,27 +42,24 @@ function describe(version: bigint, ttlMs: number | undefined, format: string): s
   return `version ${version}, ${expiry}, ${format}`;
 }
 
-function show(value: unknown, flags: GetFlags, shell: Shell): void {
-  if (flags.out === undefined) {
+function show(value: unknown, shell: Shell<GetFlags>): void {
+  if (shell.flags.out === undefined) {
     shell.stdout.write(formatValue(value, shell.stdout.isTTY === true));
   } else {
-    writeFileSync(flags.out, fileBytes(value));
+    writeFileSync(shell.flags.out, fileBytes(value));
   }
 }
 
-function showValue(
-  { value, version, ttlMs }: Meta<TypedValue>,
-  flags: GetFlags,
-  shell: Shell,
-): void {
+function showValue({ value, version, ttlMs }: Meta<TypedValue>, shell: Shell<GetFlags>): void {
   // JSON is printed as it is stored, because parsing would round large numbers.
-  show(value.encoding === 'json' ? readText(value.data) : decodedValue(value), flags, shell);
-  if (flags.meta) warn(shell, describe(version, ttlMs, formatOf(value)));
+  show(value.encoding === 'json' ? readText(value.data) : decodedValue(value), shell);
+  if (shell.flags.meta) warn(shell, describe(version, ttlMs, formatOf(value)));
 }
 
 /** Returns false if the key holds no collection. */
-async function showCollection(key: string, flags: GetFlags, shell: Shell): Promise<boolean> {
-  const reader = new ItemReader(resolveConnection(flags, shell), flags.level);
+async function showCollection(key: string, shell: Shell<GetFlags>): Promise<boolean> {
+  const { flags } = shell;
+  const reader = new ItemReader(resolveConnection(shell), flags.level);
   const [item] = await reader
     .read([storedKey(flags.database ?? 0, Buffer.from(key))])
     .finally(() => reader.close());
@@ -78,29 +72,27 @@ async function showCollection(key: string, flags: GetFlags, shell: Shell): Promi
     print(shell, jsonText({ key, found: true, type, value, version, ttl_ms: ttlMs ?? null }));
     return true;
   }
-  show(value, flags, shell);
+  show(value, shell);
   if (flags.meta) warn(shell, describe(version, ttlMs, type));
   return true;
 }
 
-async function get(key: string, flags: GetFlags, shell: Shell, keyspace: Keyspace): Promise<void> {
-  await withClient(flags, shell, async (client): Promise<ExitCode> => {
+async function get(shell: Shell<GetFlags>, keyspace: Keyspace, key: string): Promise<void> {
+  await withClient(shell, async (client) => {
     let item: Meta<TypedValue> | undefined;
     try {
       item = await keyspace.keysOf(client.withSerializer('raw')).getWithMeta(key);
     } catch (error) {
-      if (error instanceof WrongTypeError && (await showCollection(key, flags, shell)))
-        return EXIT.ok;
+      if (error instanceof WrongTypeError && (await showCollection(key, shell))) return;
       throw error;
     }
-    if (flags.json) print(shell, asJson(key, item));
-    else if (item === undefined) warn(shell, `orlop: key "${key}" not found`);
-    else showValue(item, flags, shell);
-    return item === undefined ? EXIT.negative : EXIT.ok;
+    if (item === undefined) printNegative(shell, { key, found: false }, `key "${key}" not found`);
+    else if (shell.flags.json) print(shell, asJson(key, item));
+    else showValue(item, shell);
   });
 }
 
-export function define(command: Command, shell: Shell, keyspace = CACHE): void {
+export function define(command: CliCommand, keyspace = CACHE): void {
   keyspace
     .addFlags(command)
     .description('Prints the value of a key as text or JSON, or as raw bytes when piped.')
@@ -108,5 +100,5 @@ export function define(command: Command, shell: Shell, keyspace = CACHE): void {
     .option('--out <file>', 'write the value to a file')
     .option('--meta', 'print version, time to live and encoding to standard error')
     .addHelpText('after', keyspace.adaptHelp(EXAMPLES))
-    .action((key: string, flags: GetFlags) => get(key, flags, shell, keyspace));
+    .handle<GetFlags>((shell, key) => get(shell, keyspace, key));
 }

@@ -1,15 +1,15 @@
 /** `orlop import`: copies the keys of a running Redis, with their TTLs. */
-import { type Command, Option } from 'commander';
+import { Option } from 'commander';
 import { InputError } from '../../base/errors.js';
 import { DEFAULT_MAX_VALUE_BYTES } from '../../base/frameLimit.js';
 import { formatSizeExactly, parseSize } from '../../base/sizes.js';
 import { readFile } from '../../config/readFile.js';
 import { MAX_PATTERN_BYTES } from '../../protocol/resp/glob.js';
 import { addConnectionFlags, type ConnectionFlags, resolveConnection } from '../connectionFlags.js';
-import { print, type Shell, warn } from '../context.js';
+import { type CliCommand, printResult, type Shell, warn } from '../context.js';
 import { countEvictions } from '../evictions.js';
 import { EXIT } from '../exitCodes.js';
-import { escapeControls, jsonText } from '../formatValue.js';
+import { escapeControls } from '../formatValue.js';
 import { DatabaseMap } from '../import/databaseMap.js';
 import { type Comparison, Follower } from '../import/follower.js';
 import { isLoss, KeyCopier, tally } from '../import/keyCopier.js';
@@ -17,7 +17,7 @@ import { KeySynchronizer } from '../import/keySynchronizer.js';
 import { createProgressBar } from '../import/progressBar.js';
 import { parseSourceUrl } from '../import/redisSource.js';
 import { type Page, SourceScan } from '../import/sourceScan.js';
-import { summaryText } from '../import/summary.js';
+import { printSummary } from '../import/summary.js';
 import { ItemReader } from '../itemReader.js';
 
 interface ImportFlags extends ConnectionFlags {
@@ -48,30 +48,30 @@ exit code is 1 if a key may not have been copied, or if --check finds a problem.
 With --follow, changed keys are copied or deleted until Ctrl-C or SIGTERM. Once it says "safe to
 switch", stop the writers, press Ctrl-C, and if it exits with 0, start them on Orlop.`;
 
-function skipReporter(flags: ImportFlags, shell: Shell): (key: Buffer, reason: string) => void {
+function skipReporter(shell: Shell<ImportFlags>): (key: Buffer, reason: string) => void {
   return (key, reason) => {
     // A changed name is looked up in every database, so most lookups find nothing.
-    if (flags.follow && !isLoss(reason)) return;
-    if (flags.listSkipped) warn(shell, `skipped ${escapeControls(key.toString())}: ${reason}`);
+    if (shell.flags.follow && !isLoss(reason)) return;
+    if (shell.flags.listSkipped)
+      warn(shell, `skipped ${escapeControls(key.toString())}: ${reason}`);
   };
 }
 
 async function withProgress<T>(
   scan: SourceScan,
-  flags: ImportFlags,
-  shell: Shell,
+  shell: Shell<ImportFlags>,
   read: (pages: AsyncIterable<Page>) => Promise<T>,
 ): Promise<T> {
   const databases = (await scan.databases()).filter(({ target }) => target !== 'none');
   const total = databases.reduce((sum, { keys }) => sum + keys, 0);
   const bar = createProgressBar(shell);
   async function* pages(): AsyncGenerator<Page> {
-    for await (const page of scan.pages(flags.match)) {
+    for await (const page of scan.pages(shell.flags.match)) {
       yield page;
       bar.increment(page.keys.length);
     }
   }
-  if (!flags.listSkipped) bar.start(total, 0);
+  if (!shell.flags.listSkipped) bar.start(total, 0);
   try {
     return await read(pages());
   } finally {
@@ -79,28 +79,33 @@ async function withProgress<T>(
   }
 }
 
-function copyOptions(flags: ImportFlags, shell: Shell) {
-  const { timeoutMs } = resolveConnection(flags, shell);
-  const onSkip = skipReporter(flags, shell);
-  return { replace: flags.replace === true, maxBytes: parseSize(flags.maxSize), timeoutMs, onSkip };
+function copyOptions(shell: Shell<ImportFlags>) {
+  const { timeoutMs } = resolveConnection(shell);
+  const onSkip = skipReporter(shell);
+  return {
+    replace: shell.flags.replace === true,
+    maxBytes: parseSize(shell.flags.maxSize),
+    timeoutMs,
+    onSkip,
+  };
 }
 
 /** Resolves to whether all keys were copied. */
-async function copyKeys(scan: SourceScan, flags: ImportFlags, shell: Shell): Promise<boolean> {
-  const options = copyOptions(flags, shell);
-  const client = new ItemReader(resolveConnection(flags, shell));
+async function copyKeys(scan: SourceScan, shell: Shell<ImportFlags>): Promise<boolean> {
+  const options = copyOptions(shell);
+  const client = new ItemReader(resolveConnection(shell));
   try {
     await client.topology();
     const [unplaced] = (await scan.databases()).filter(({ target }) => target === undefined);
     if (unplaced !== undefined) throw new InputError(scan.map.whyUnplaced(unplaced.database));
     const [copier, skipped] = [new KeyCopier(client, options), new Map<string, number>()];
-    const evicted = await countEvictions(flags, shell, () =>
-      withProgress(scan, flags, shell, async (pages) => {
+    const evicted = await countEvictions(shell, () =>
+      withProgress(scan, shell, async (pages) => {
         for await (const page of pages)
           for (const reason of (await copier.copy(page)).values()) tally(skipped, reason);
       }),
     );
-    print(shell, summaryText('imported', copier.imported, skipped, evicted, flags.json));
+    printSummary(shell, 'imported', copier.imported, skipped, evicted);
     return ![...skipped.keys()].some(isLoss);
   } finally {
     await client.close();
@@ -108,17 +113,17 @@ async function copyKeys(scan: SourceScan, flags: ImportFlags, shell: Shell): Pro
 }
 
 /** Resolves to whether Orlop has ended with the contents of Redis. */
-async function followKeys(scan: SourceScan, flags: ImportFlags, shell: Shell): Promise<boolean> {
-  if (Buffer.byteLength(flags.match) > MAX_PATTERN_BYTES)
+async function followKeys(scan: SourceScan, shell: Shell<ImportFlags>): Promise<boolean> {
+  if (Buffer.byteLength(shell.flags.match) > MAX_PATTERN_BYTES)
     throw new InputError(`with --follow, --match must be at most ${MAX_PATTERN_BYTES} bytes`);
-  const [options, target] = [copyOptions(flags, shell), resolveConnection(flags, shell)];
+  const [options, target] = [copyOptions(shell), resolveConnection(shell)];
   // Each read must see the previous write, and the copy must survive the loss of a node.
   const client = new ItemReader(target, 'quorum');
   const synchronizer = new KeySynchronizer(client, options);
   const stopper = new AbortController();
   const follower = new Follower(scan, synchronizer, {
     target,
-    match: flags.match,
+    match: shell.flags.match,
     replace: options.replace,
     stop: stopper.signal,
     warn: (message) => warn(shell, message),
@@ -128,11 +133,11 @@ async function followKeys(scan: SourceScan, flags: ImportFlags, shell: Shell): P
     // A further signal is ignored, because npx forwards the one that the terminal has sent to both.
     for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => stopper.abort());
     let sample: Comparison | undefined;
-    const evicted = await countEvictions(flags, shell, async () => {
+    const evicted = await countEvictions(shell, async () => {
       sample = await follower.run();
     });
     const { copier, skipped } = synchronizer;
-    print(shell, summaryText('imported', copier.imported, skipped, evicted, flags.json, sample));
+    printSummary(shell, 'imported', copier.imported, skipped, evicted, sample);
     return sample?.different === 0 && skipped.size === 0 && evicted === 0;
   } finally {
     await client.close();
@@ -140,23 +145,22 @@ async function followKeys(scan: SourceScan, flags: ImportFlags, shell: Shell): P
 }
 
 /** Resolves to whether everything would work. */
-async function checkKeys(scan: SourceScan, flags: ImportFlags, shell: Shell): Promise<boolean> {
+async function checkKeys(scan: SourceScan, shell: Shell<ImportFlags>): Promise<boolean> {
   const options = {
-    maxBytes: parseSize(flags.maxSize),
-    maxValueBytes: parseSize(flags.maxValue ?? DEFAULT_MAX_VALUE_BYTES),
-    onSkip: skipReporter(flags, shell),
+    maxBytes: parseSize(shell.flags.maxSize),
+    maxValueBytes: parseSize(shell.flags.maxValue ?? DEFAULT_MAX_VALUE_BYTES),
+    onSkip: skipReporter(shell),
   };
   // It loads the server's command table.
   const { checkSource, reportText } = await import('../import/check.js');
-  const report = await withProgress(scan, flags, shell, (pages) =>
-    checkSource(scan, pages, options),
-  );
-  print(shell, flags.json ? jsonText(report) : reportText(report));
+  const report = await withProgress(scan, shell, (pages) => checkSource(scan, pages, options));
+  printResult(shell, report, reportText(report));
   return report.problems.length === 0;
 }
 
-async function importKeys(address: string, flags: ImportFlags, shell: Shell): Promise<void> {
-  const { timeoutMs } = resolveConnection(flags, shell);
+async function importKeys(shell: Shell<ImportFlags>, address: string): Promise<void> {
+  const { flags } = shell;
+  const { timeoutMs } = resolveConnection(shell);
   const url = parseSourceUrl(address);
   if (flags.sourceTlsCa !== undefined && url.protocol !== 'rediss:')
     throw new InputError('--source-tls-ca needs a rediss:// source; redis:// is not encrypted');
@@ -172,14 +176,14 @@ async function importKeys(address: string, flags: ImportFlags, shell: Shell): Pr
   const scan = new SourceScan(options, map, (message) => warn(shell, message));
   try {
     const copy = flags.follow ? followKeys : copyKeys;
-    const isFine = await (flags.check ? checkKeys : copy)(scan, flags, shell);
-    shell.exitCode = isFine && scan.isComplete ? EXIT.ok : EXIT.negative;
+    const isFine = await (flags.check ? checkKeys : copy)(scan, shell);
+    shell.setExitCode(isFine && scan.isComplete ? EXIT.ok : EXIT.negative);
   } finally {
     await scan.close();
   }
 }
 
-export function define(command: Command, shell: Shell): void {
+export function define(command: CliCommand): void {
   const check = new Option('--check', 'copy nothing, and report what would not work on Orlop');
   const maxValue = formatSizeExactly(DEFAULT_MAX_VALUE_BYTES);
   addConnectionFlags(command)
@@ -199,5 +203,5 @@ export function define(command: Command, shell: Shell): void {
     .option('--source-tls-ca <file>', "PEM file with the authorities of Redis' certificate")
     .option('--list-skipped', 'name each skipped key on standard error')
     .addHelpText('after', EXAMPLES)
-    .action((source: string, flags: ImportFlags) => importKeys(source, flags, shell));
+    .handle(importKeys);
 }

@@ -1,12 +1,11 @@
 /** `orlop lock`: runs a program while it holds a lock. */
 import { once } from 'node:events';
-import type { Command } from 'commander';
 import { parseDurationWithUnit } from '../../base/durations.js';
 import { codeOf, InputError, messageOf } from '../../base/errors.js';
 import type { Lock } from '../../client/lock.js';
 import { OrlopError } from '../../protocol/errors.js';
 import { addConnectionFlags, type ConnectionFlags } from '../connectionFlags.js';
-import type { Shell } from '../context.js';
+import type { CliCommand, Shell } from '../context.js';
 import { ProcessGroup } from '../processGroup.js';
 import { withClient } from '../withClient.js';
 
@@ -52,21 +51,17 @@ async function runHolding(
   throw lock.signal.reason;
 }
 
-async function lock(
-  name: string,
-  program: string[],
-  flags: LockFlags,
-  shell: Shell,
-): Promise<void> {
+async function lock(shell: Shell<LockFlags>, name: string, program: string[]): Promise<void> {
+  const { flags } = shell;
   const ttl = parseDurationWithUnit(flags.ttl);
   const wait = flags.wait === undefined ? undefined : parseDurationWithUnit(flags.wait);
   if (program[0] === '') throw new InputError('the name of the program is empty');
-  await withClient(flags, shell, async (client, keepReconnecting) => {
+  await withClient(shell, async (client, keepReconnecting) => {
     const held = await client.lock(name, { ttl, wait });
     // From now on only the lease decides how long the program may run.
     keepReconnecting();
     try {
-      return await runHolding(held, ttl, program, shell);
+      shell.setExitCode(await runHolding(held, ttl, program, shell));
     } finally {
       // A lost lock is gone or about to expire, and the cluster may be unreachable.
       if (!held.signal.aborted) await held.release();
@@ -74,7 +69,7 @@ async function lock(
   });
 }
 
-export function define(command: Command, shell: Shell): void {
+export function define(command: CliCommand): void {
   addConnectionFlags(command)
     .description('Runs a program while holding a lock, and renews the lock until the program ends.')
     .usage('[options] <name> -- <program...>')
@@ -83,7 +78,5 @@ export function define(command: Command, shell: Shell): void {
     .option('--ttl <time>', 'how long the lock outlasts a holder that dies, 1s to 1d', '15s')
     .option('--wait <time>', 'how long to wait for the lock, or 0 to try once; by default forever')
     .addHelpText('after', EXAMPLES)
-    .action((name: string, program: string[], flags: LockFlags) =>
-      lock(name, program, flags, shell),
-    );
+    .handle(lock);
 }

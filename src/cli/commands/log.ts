@@ -1,6 +1,5 @@
 /** `orlop log`: inspects, verifies and salvages a data directory without connecting to a node. */
 
-import type { Command } from 'commander';
 import { systemClock } from '../../base/clock.js';
 import { higherVersion } from '../../base/databases.js';
 import { systemRandom } from '../../base/random.js';
@@ -21,7 +20,7 @@ import {
   type SalvageReport,
   salvageFolder,
 } from '../../persistence/recovery/salvage.js';
-import { print, type Shell } from '../context.js';
+import { type CliCommand, print, printResult, type Shell } from '../context.js';
 import { EXIT } from '../exitCodes.js';
 import { jsonText } from '../formatValue.js';
 import { formatTable } from '../table.js';
@@ -36,7 +35,6 @@ inspect and verify are read-only and safe while the node is running. salvage kee
 under a new name and replaces it with its intact records.`;
 
 interface LogFlags {
-  readonly json?: boolean;
   readonly dataKeyFile?: string;
 }
 
@@ -94,19 +92,11 @@ function toJson(file: FileReport): object {
   };
 }
 
-function show(report: FolderReport, flags: LogFlags, shell: Shell): void {
+function show(report: FolderReport, shell: Shell<LogFlags>): void {
   const { folder, node, manifestProblem, files, orphans } = report;
-  if (flags.json) {
-    print(
-      shell,
-      jsonText({
-        directory: folder,
-        node,
-        manifest_problem: manifestProblem,
-        orphans,
-        files: files.map(toJson),
-      }),
-    );
+  const summary = { directory: folder, node, manifest_problem: manifestProblem, orphans };
+  if (shell.flags.json) {
+    print(shell, jsonText({ ...summary, files: files.map(toJson) }));
     return;
   }
   print(shell, `data log of node ${node} in ${folder}`);
@@ -115,24 +105,23 @@ function show(report: FolderReport, flags: LogFlags, shell: Shell): void {
   for (const name of orphans) print(shell, `${name} is not in the manifest and is ignored`);
 }
 
-function inspect(folder: string, flags: LogFlags, shell: Shell): void {
-  show(inspectFolder(openDevice(flags), folder), flags, shell);
+function inspect(folder: string, shell: Shell<LogFlags>): void {
+  show(inspectFolder(openDevice(shell.flags), folder), shell);
 }
 
-function verify(folder: string, flags: LogFlags, shell: Shell): void {
-  const report = inspectFolder(openDevice(flags), folder);
-  show(report, flags, shell);
+function verify(folder: string, shell: Shell<LogFlags>): void {
+  const report = inspectFolder(openDevice(shell.flags), folder);
+  show(report, shell);
   const damaged = report.files.filter(({ condition }) => condition === 'damaged');
-  if (damaged.length > 0 || report.manifestProblem !== undefined) shell.exitCode = EXIT.negative;
+  if (damaged.length > 0 || report.manifestProblem !== undefined) shell.setExitCode(EXIT.negative);
 }
 
-function salvage(folder: string, flags: LogFlags, shell: Shell): void {
+function salvage(folder: string, shell: Shell<LogFlags>): void {
   const lock = lockFolder(folder);
   try {
-    const deps = { device: openDevice(flags), clock: systemClock, random: systemRandom };
+    const deps = { device: openDevice(shell.flags), clock: systemClock, random: systemRandom };
     const report = salvageFolder(deps, folder);
-    if (flags.json) print(shell, jsonText(salvageReportToJson(report)));
-    else for (const line of formatSalvageReport(report)) print(shell, line);
+    printResult(shell, salvageReportToJson(report), formatSalvageReport(report).join('\n'));
   } finally {
     lock.release();
   }
@@ -159,32 +148,26 @@ function formatSalvageReport({ manifestProblem, files }: SalvageReport): string[
   return [...lines, 'keys written in the lost part may revert to older values'];
 }
 
-function formatSalvagedFile({
-  name,
-  problem,
-  into,
-  keptRecords,
-  lostBytes,
-  keptAs,
-}: SalvagedFile): string {
+function formatSalvagedFile(file: SalvagedFile): string {
+  const { name, problem, into, keptRecords, lostBytes, keptAs } = file;
   const kept = `${keptRecords} records salvaged into ${into}, at least ${lostBytes} bytes lost`;
   const parts = [problem, into === undefined ? 'no records salvaged' : kept];
   if (keptAs !== undefined) parts.push(`original kept as ${keptAs}`);
   return `${name}: ${parts.join('; ')}`;
 }
 
-export function define(command: Command, shell: Shell): void {
+export function define(command: CliCommand): void {
   command.description('Inspects and repairs a data log.').addHelpText('after', EXAMPLES);
-  const subcommand = (name: string, run: typeof inspect, description: string): Command =>
+  const subcommand = (name: string, run: typeof inspect, description: string): CliCommand =>
     command
       .command(`${name} <directory>`)
       .description(description)
       .option('--json', 'print JSON')
       .option('--data-key-file <file>', 'key file of an encrypted data log')
-      .action((folder: string, flags: LogFlags) => {
+      .handle((shell: Shell<LogFlags>, folder: string) => {
         // The formats of another cluster version would look like damage.
         readSupportedVersion(systemDevice, folder);
-        run(folder, flags, shell);
+        run(folder, shell);
       });
   subcommand('inspect', inspect, 'Lists the files of a data log and summarizes their contents.');
   subcommand('verify', verify, 'Verifies every block of a data log.');

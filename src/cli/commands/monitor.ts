@@ -1,12 +1,17 @@
 /** `orlop monitor`: prints the requests of all clients as they arrive. */
-import { type Command, Option } from 'commander';
 import { systemRandom } from '../../base/random.js';
 import { sleep, systemTimers } from '../../base/timers.js';
 import { inOrder, livePath, POLL_MS, quotedWords, skippedIn } from '../../prompt/liveRequests.js';
 import type { LiveRequest, LiveRequests } from '../../protocol/http/diagnostics.js';
-import { addConnectionFlags, addDatabaseFlag, type ConnectionFlags } from '../connectionFlags.js';
-import { print, type Shell, waitForDrain, warn } from '../context.js';
-import { jsonText, printable } from '../formatValue.js';
+import {
+  addConnectionFlags,
+  addDatabaseFlag,
+  type ClientShell,
+  type ConnectionFlags,
+  scopeOption,
+} from '../connectionFlags.js';
+import { type CliCommand, printResult, type Shell, waitForDrain, warn } from '../context.js';
+import { printable } from '../formatValue.js';
 import { fetchFromNode, tryEachNode } from '../nodeHttp.js';
 import { parseCountFlag } from '../numbers.js';
 
@@ -33,17 +38,17 @@ function lineOf(request: LiveRequest & { node: string }): string {
   return `${new Date(time_ms).toISOString()} ${source} ${quotedWords(request)}`;
 }
 
-async function monitor(flags: MonitorFlags, shell: Shell): Promise<void> {
-  const { scope, prefix, client, database } = flags;
+async function monitor(shell: Shell<MonitorFlags>): Promise<void> {
+  const { scope, prefix, client, database } = shell.flags;
   const path = livePath({ id: systemRandom.below(2 ** 32), scope, prefix, client, database });
-  let remaining = parseCountFlag(flags.count);
+  let remaining = parseCountFlag(shell.flags.count);
   let unreachable: readonly string[] = [];
-  let current: ConnectionFlags | undefined;
-  const poll = (node: ConnectionFlags): Promise<LiveRequests> => {
+  let current: ClientShell | undefined;
+  const poll = (node: ClientShell): Promise<LiveRequests> => {
     current = node;
-    return fetchFromNode(path, node, shell);
+    return fetchFromNode(path, node);
   };
-  const pollAny = () => tryEachNode(flags, shell, poll);
+  const pollAny = () => tryEachNode(shell, poll);
   for (;;) {
     // The subscriptions would expire if each poll waited for a first address that hangs.
     const page = await (current ? poll(current).catch(pollAny) : pollAny());
@@ -53,7 +58,7 @@ async function monitor(flags: MonitorFlags, shell: Shell): Promise<void> {
     if (lost.length > 0) warn(shell, `no response from ${lost.join(', ')}`);
     unreachable = page.unreachable;
     for (const request of inOrder(page)) {
-      print(shell, flags.json ? jsonText(request) : lineOf(request));
+      printResult(shell, request, lineOf(request));
       if (--remaining === 0) return;
     }
     if (skippedIn(page) > 0) warn(shell, `skipped ${skippedIn(page)} requests; a filter may help`);
@@ -62,14 +67,13 @@ async function monitor(flags: MonitorFlags, shell: Shell): Promise<void> {
   }
 }
 
-export function define(command: Command, shell: Shell): void {
-  const scope = new Option('--scope <scope>', 'all members, or only the node at --url');
+export function define(command: CliCommand): void {
   addDatabaseFlag(addConnectionFlags(command), 'all')
     .description('Prints the requests of all protocols as they arrive, or a sample at high rates.')
     .option('--prefix <text>', 'only requests for keys with this prefix')
     .option('--client <text>', 'only clients whose name or address contains this')
     .option('--count <number>', 'stop after this many requests')
-    .addOption(scope.choices(['cluster', 'node']).default('cluster'))
+    .addOption(scopeOption())
     .addHelpText('after', EXAMPLES)
-    .action((flags: MonitorFlags) => monitor(flags, shell));
+    .handle(monitor);
 }

@@ -1,5 +1,4 @@
 /** `orlop restore`: verifies a backup and sends its items to a node in batches. */
-import type { Command } from 'commander';
 import { systemClock } from '../../base/clock.js';
 import { codeOf, InputError } from '../../base/errors.js';
 import { systemRandom } from '../../base/random.js';
@@ -14,11 +13,10 @@ import {
 } from '../../protocol/http/partialRestore.js';
 import { type BackupFile, isFile, readBackup } from '../backup/readBackup.js';
 import { addConnectionFlags, type ConnectionFlags } from '../connectionFlags.js';
-import { print, type Shell } from '../context.js';
+import { type CliCommand, printResult, type Shell } from '../context.js';
 import { countEvictions, evictionsText } from '../evictions.js';
 import { EXIT } from '../exitCodes.js';
 import { printFailure } from '../failure.js';
-import { jsonText } from '../formatValue.js';
 import { fetchFromNode } from '../nodeHttp.js';
 import { beforeExitBySignal } from '../shutdown.js';
 import { loadDataKeys } from './backup.js';
@@ -29,6 +27,8 @@ interface RestoreFlags extends ConnectionFlags {
   readonly check?: boolean;
   readonly dataKeyFile?: string;
 }
+
+type Source = BackupFile & { readonly shell: Shell<RestoreFlags> };
 
 const EXAMPLES = `
 Examples:
@@ -117,8 +117,7 @@ function mayHaveWritten(error: unknown): boolean {
 
 /** Sends a backup to a node, and tells the user how to finish if that ends early. */
 class Upload {
-  readonly #source: BackupFile;
-  readonly #flags: RestoreFlags;
+  readonly #source: Source;
   readonly #isPiped: boolean;
   readonly total: Outcome & { items: number; restored: number } = {
     items: 0,
@@ -129,9 +128,8 @@ class Upload {
   };
   #isInFlight = false;
 
-  constructor(source: BackupFile, flags: RestoreFlags, isPiped: boolean) {
+  constructor(source: Source, isPiped: boolean) {
     this.#source = source;
-    this.#flags = flags;
     this.#isPiped = isPiped;
   }
 
@@ -157,14 +155,14 @@ class Upload {
 
   /** Waits while the node runs another restore, which may be the rest of an interrupted one. */
   async #send(body: Uint8Array): Promise<void> {
-    const { merge, node } = this.#flags;
+    const { merge, node } = this.#source.shell.flags;
     const options = [...(merge ? ['merge'] : []), ...(node ? ['scope=node'] : [])];
     const path = `/cache/restore${options.length === 0 ? '' : '?'}${options.join('&')}`;
     const request = { method: 'POST', body };
     this.#isInFlight = true;
     for (let retries = 0; this.#isInFlight; retries++) {
       try {
-        const outcome = await fetchFromNode(path, this.#flags, this.#source.shell, request);
+        const outcome = await fetchFromNode(path, this.#source.shell, request);
         for (const name of OUTCOMES.filter((it) => it in outcome))
           this.total[name] = (this.total[name] ?? 0) + Number(outcome[name]);
         this.#isInFlight = false;
@@ -182,7 +180,7 @@ class Upload {
     const message = isPartial
       ? this.#describe(reason, this.#repetition)
       : `${reason}; nothing was restored`;
-    printFailure({ code: 'INTERRUPTED', message }, this.#flags.json === true, this.#source.shell);
+    printFailure({ code: 'INTERRUPTED', message }, this.#source.shell);
   }
 
   #describe(reason: string, remedy: string): string {
@@ -202,29 +200,28 @@ class Upload {
   }
 }
 
-async function restore(file: string, flags: RestoreFlags, shell: Shell): Promise<void> {
-  const source = { file, keys: loadDataKeys(flags), shell };
-  if (flags.check) {
+async function restore(shell: Shell<RestoreFlags>, file: string): Promise<void> {
+  const source = { file, keys: loadDataKeys(shell.flags), shell };
+  if (shell.flags.check) {
     let strong = 0;
     const items = await readBackup(source, ({ kind }) => {
       if (kind === 'strongPut') strong++;
     });
     const strongText = strong === 0 ? '' : `, ${strong} of them in the strong keyspace`;
-    if (flags.json) print(shell, jsonText({ file, items, strong }));
-    else print(shell, `${file} is valid: ${items} items${strongText}`);
+    printResult(shell, { file, items, strong }, `${file} is valid: ${items} items${strongText}`);
     return;
   }
   const isPiped = !(await isFile(file));
   if (!isPiped) await readBackup(source);
-  const upload = new Upload(source, flags, isPiped);
-  const evicted = await countEvictions(flags, shell, () => upload.run());
+  const upload = new Upload(source, isPiped);
+  const evicted = await countEvictions(shell, () => upload.run());
   const { total } = upload;
-  if (flags.json) print(shell, jsonText({ ...total, evicted: evicted || undefined }));
-  else print(shell, formatOutcome(total) + evictionsText(evicted));
-  shell.exitCode = total.refused ? EXIT.negative : EXIT.ok;
+  const text = formatOutcome(total) + evictionsText(evicted);
+  printResult(shell, { ...total, evicted: evicted || undefined }, text);
+  shell.setExitCode(total.refused ? EXIT.negative : EXIT.ok);
 }
 
-export function define(command: Command, shell: Shell): void {
+export function define(command: CliCommand): void {
   addConnectionFlags(command)
     .description('Restores all items of a backup to a cluster.')
     .argument('<file>', 'backup file, optionally gzipped, or - for standard input')
@@ -233,5 +230,5 @@ export function define(command: Command, shell: Shell): void {
     .option('--check', 'only verify the backup')
     .option('--data-key-file <file>', 'key file of an encrypted backup')
     .addHelpText('after', EXAMPLES)
-    .action((file: string, flags: RestoreFlags) => restore(file, flags, shell));
+    .handle(restore);
 }

@@ -1,10 +1,8 @@
 /** `orlop scan`: lists keys. */
-import type { Command } from 'commander';
 import { InputError } from '../../base/errors.js';
 import { literalPrefixOf, MAX_PATTERN_BYTES, matchesGlob } from '../../protocol/resp/glob.js';
 import { addConnectionFlags, addDatabaseFlag, type ConnectionFlags } from '../connectionFlags.js';
-import type { Shell } from '../context.js';
-import { EXIT, type ExitCode } from '../exitCodes.js';
+import type { CliCommand, Shell } from '../context.js';
 import { parseCountFlag } from '../numbers.js';
 import { printKey } from '../printKey.js';
 import { withClient } from '../withClient.js';
@@ -41,15 +39,15 @@ function progressLine({ stderr }: Shell) {
   };
 }
 
-async function scan(glob: string | undefined, flags: ScanFlags, shell: Shell): Promise<void> {
-  const limit = parseCountFlag(flags.count);
+async function scan(shell: Shell<ScanFlags>, glob: string | undefined): Promise<void> {
+  const limit = parseCountFlag(shell.flags.count);
   const pattern = glob === undefined ? undefined : Buffer.from(glob);
   if (pattern !== undefined && pattern.length > MAX_PATTERN_BYTES)
     throw new InputError(`the pattern must be at most ${MAX_PATTERN_BYTES} bytes`);
-  const prefix = flags.prefix ?? literalPrefixOf(pattern);
+  const prefix = shell.flags.prefix ?? literalPrefixOf(pattern);
   const pageSize = pattern === undefined ? Math.min(limit, PAGE_KEYS) : PAGE_KEYS;
   const progress = progressLine(shell);
-  await withClient(flags, shell, async (client): Promise<ExitCode> => {
+  await withClient(shell, async (client) => {
     let [scanned, printed] = [0, 0];
     for await (const key of client.scanBytes({ prefix, pageSize })) {
       scanned += 1;
@@ -58,20 +56,19 @@ async function scan(glob: string | undefined, flags: ScanFlags, shell: Shell): P
         continue;
       }
       progress.clear();
-      await printKey(key, flags.json === true, shell);
+      await printKey(key, shell);
       printed += 1;
       if (printed >= limit) break;
     }
-    return EXIT.ok;
   }).finally(progress.clear);
 }
 
-export function define(command: Command, shell: Shell): void {
+export function define(command: CliCommand): void {
   addDatabaseFlag(addConnectionFlags(command))
     .description('Lists keys in no particular order, without blocking other clients.')
     .argument('[pattern]', 'only keys that match it: *, ?, [a-c] and \\, as in Redis')
     .option('--prefix <text>', 'only keys with this prefix')
     .option('--count <number>', 'stop after this many keys')
     .addHelpText('after', EXAMPLES)
-    .action((pattern: string | undefined, flags: ScanFlags) => scan(pattern, flags, shell));
+    .handle(scan);
 }

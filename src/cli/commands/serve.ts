@@ -1,5 +1,4 @@
 /** `orlop serve`: runs one node, or a local cluster with `--nodes`. */
-import type { Command } from 'commander';
 import { systemClock } from '../../base/clock.js';
 import { InputError } from '../../base/errors.js';
 import { formatSizeExactly } from '../../base/sizes.js';
@@ -7,7 +6,14 @@ import { systemTimers } from '../../base/timers.js';
 import { VERSION } from '../../base/version.js';
 import { type Config, PORT_PROTOCOLS } from '../../config/config.js';
 import type { SettingName } from '../../config/settings.js';
-import { type Context, print, type RunningNode, type Shell, warn } from '../context.js';
+import {
+  type CliCommand,
+  type Context,
+  print,
+  type RunningNode,
+  type Shell,
+  warn,
+} from '../context.js';
 import { EXIT } from '../exitCodes.js';
 import { jsonText } from '../formatValue.js';
 import { runLocalCluster } from '../localCluster.js';
@@ -53,12 +59,13 @@ const PER_NODE_SETTINGS: readonly SettingName[] = [
 ];
 
 /** The flags passed to every node. Logs default to text if this process has a terminal. */
-function sharedFlags(options: SettingFlags, context: Context): string[] {
-  const flags = Object.entries(extractSettings(options)).filter(([name]) => !isPerNode(name));
-  const text = options.logFormat === undefined && context.stdout.isTTY === true;
+function sharedFlags(shell: Shell<SettingFlags>): string[] {
+  const { flags } = shell;
+  const shared = Object.entries(extractSettings(flags)).filter(([name]) => !isPerNode(name));
+  const text = flags.logFormat === undefined && shell.stdout.isTTY === true;
   return [
-    ...flags.flatMap(([name, value]) => [`--${name}`, value]),
-    ...(options.config === undefined ? [] : ['--config', options.config]),
+    ...shared.flatMap(([name, value]) => [`--${name}`, value]),
+    ...(flags.config === undefined ? [] : ['--config', flags.config]),
     ...(text ? ['--log-format', 'text'] : []),
   ];
 }
@@ -97,7 +104,7 @@ function announce(config: Config, node: RunningNode, context: Context): void {
   print(context, jsonLogLine(config, node, 'info', line));
 }
 
-export function addNodesFlag(command: Command, defaultValue?: string): Command {
+export function addNodesFlag(command: CliCommand, defaultValue?: string): CliCommand {
   return command.option(
     '--nodes <number>',
     'number of nodes to run as a local cluster',
@@ -113,47 +120,47 @@ function ignoreStdoutErrors({ stdout }: Context): void {
 }
 
 /** Runs a local cluster of `--nodes` nodes, passing the other flags to each. */
-export async function serveLocalCluster(options: SettingFlags, shell: Shell): Promise<void> {
-  const { config } = loadCliConfig(options, shell);
-  const assigned = ASSIGNED_SETTINGS.find((name) => name in extractSettings(options));
+export async function serveLocalCluster(shell: Shell<SettingFlags>): Promise<void> {
+  const { config } = loadCliConfig(shell);
+  const assigned = ASSIGNED_SETTINGS.find((name) => name in extractSettings(shell.flags));
   if (assigned !== undefined)
     throw new InputError(`--${assigned} cannot be set for a local cluster`);
   ignoreStdoutErrors(shell);
   const main = process.argv[1] ?? '';
   const succeeded = await runLocalCluster(
     {
-      nodes: Number(options.nodes),
+      nodes: Number(shell.flags.nodes),
       port: config.port,
       protocolPorts: config.protocolPorts,
-      flags: sharedFlags(options, shell),
+      flags: sharedFlags(shell),
       dataDir: config.dataDir,
       logFile: config.logOutputs.file?.path,
       command: [process.execPath, ...process.execArgv, main],
     },
     shell,
   );
-  if (!succeeded) shell.exitCode = EXIT.server;
+  if (!succeeded) shell.setExitCode(EXIT.server);
 }
 
-async function serve(options: SettingFlags, context: Shell): Promise<void> {
-  if (options.nodes !== undefined) return serveLocalCluster(options, context);
-  const load = (): Config => loadCliConfig(options, context).config;
+async function serve(shell: Shell<SettingFlags>): Promise<void> {
+  if (shell.flags.nodes !== undefined) return serveLocalCluster(shell);
+  const load = (): Config => loadCliConfig(shell).config;
   const config = load();
-  ignoreStdoutErrors(context);
+  ignoreStdoutErrors(shell);
   const start = async (): Promise<RunningNode> => {
-    const node = await context.startNode(config);
-    announce(config, node, context);
+    const node = await shell.startNode(config);
+    announce(config, node, shell);
     return node;
   };
   // Container runtimes and journald mix standard error into the log, so it gets the same format.
   const notify: Service['notify'] = (node, level, msg) =>
-    warn(context, isTextLog(config, context) ? msg : jsonLogLine(config, node, level, { msg }));
-  await serveUntilSignal({ start, load, drainMs: config.drainMs, notify }, systemTimers, context);
+    warn(shell, isTextLog(config, shell) ? msg : jsonLogLine(config, node, level, { msg }));
+  await serveUntilSignal({ start, load, drainMs: config.drainMs, notify }, systemTimers, shell);
 }
 
-export function define(command: Command, context: Shell): void {
+export function define(command: CliCommand): void {
   addNodesFlag(addSettingFlags(command))
     .description('Runs a node that serves WebSocket and HTTP on one port.')
     .addHelpText('after', EXAMPLES)
-    .action((flags: SettingFlags) => serve(flags, context));
+    .handle(serve);
 }

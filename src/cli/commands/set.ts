@@ -1,13 +1,10 @@
-import type { Command } from 'commander';
 import { InputError, messageOf } from '../../base/errors.js';
-import type { FailedCondition, SetOptions } from '../../protocol/apiTypes.js';
+import type { FailedCondition } from '../../protocol/apiTypes.js';
 import { toStoredValue, VALUE_ENCODINGS } from '../../protocol/typedValue.js';
 import { PackedValue } from '../../protocol/value.js';
 import { checkValue } from '../../server/operations/operations.js';
 import type { ConnectionFlags } from '../connectionFlags.js';
-import { print, type Shell, warn } from '../context.js';
-import { EXIT, type ExitCode } from '../exitCodes.js';
-import { jsonText } from '../formatValue.js';
+import { type CliCommand, printNegative, printResult, type Shell } from '../context.js';
 import { CACHE, type Keyspace } from '../keyspaces.js';
 import { parseTtlFlag, parseVersion } from '../numbers.js';
 import { readInput } from '../readInput.js';
@@ -69,38 +66,24 @@ function convertValue(bytes: Buffer, as: string, typeName: string | undefined): 
   }
 }
 
-function toSetOptions(flags: SetFlags): SetOptions {
-  return {
-    ttl: parseTtlFlag(flags.ttl),
-    keepTtl: flags.keepTtl,
-    ifAbsent: flags.ifAbsent,
-    ifPresent: flags.ifPresent,
-    ifVersion: parseVersion(flags.ifVersion),
-  };
-}
-
-async function set(
-  key: string,
-  argument: string | undefined,
-  flags: SetFlags,
-  shell: Shell,
-  keyspace: Keyspace,
-): Promise<void> {
-  const options = toSetOptions(flags);
+async function set(shell: Shell<SetFlags>, keyspace: Keyspace, key: string, argument?: string) {
+  const { flags } = shell;
+  const { keepTtl, ifAbsent, ifPresent } = flags;
+  const ttl = parseTtlFlag(flags.ttl);
+  const options = { ttl, keepTtl, ifAbsent, ifPresent, ifVersion: parseVersion(flags.ifVersion) };
   const bytes = await readInput('a value', argument, flags.file, shell);
   const as = flags.as ?? (argument === undefined || argument === '-' ? 'bytes' : 'text');
   const value = convertValue(bytes, as, flags.type);
-  await withClient(flags, shell, async (client): Promise<ExitCode> => {
+  await withClient(shell, async (client) => {
     const result = await keyspace.keysOf(client).setWithMeta(key, value, options);
     const { stored, reason, version, ttlMs = null } = result;
-    if (flags.json) print(shell, jsonText({ key, stored, reason, version, ttl_ms: ttlMs }));
-    else if (reason !== undefined) warn(shell, `orlop: not stored: ${REFUSALS[reason]}`);
-    else if (shell.stdout.isTTY) print(shell, 'OK');
-    return stored ? EXIT.ok : EXIT.negative;
+    const json = { key, stored, reason, version, ttl_ms: ttlMs };
+    if (reason === undefined) printResult(shell, json, shell.stdout.isTTY ? 'OK' : undefined);
+    else printNegative(shell, json, `not stored: ${REFUSALS[reason]}`);
   });
 }
 
-export function define(command: Command, shell: Shell, keyspace = CACHE): void {
+export function define(command: CliCommand, keyspace = CACHE): void {
   keyspace
     .addFlags(command)
     .description('Stores a value under a key.')
@@ -115,7 +98,5 @@ export function define(command: Command, shell: Shell, keyspace = CACHE): void {
     .option('--if-present', 'only if the key exists')
     .option('--if-version <version>', 'only if the item has this version')
     .addHelpText('after', keyspace.adaptHelp(EXAMPLES))
-    .action((key: string, value: string | undefined, flags: SetFlags) =>
-      set(key, value, flags, shell, keyspace),
-    );
+    .handle<SetFlags>((shell, key, value) => set(shell, keyspace, key, value));
 }

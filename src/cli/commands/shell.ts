@@ -1,7 +1,6 @@
 /** `orlop shell`: a prompt for Redis commands, which needs no Redis port. */
 import { createInterface } from 'node:readline';
 import { buffer } from 'node:stream/consumers';
-import type { Command } from 'commander';
 import { InputError } from '../../base/errors.js';
 import { linesOf, nameOf, Prompt, parseLine, type Result } from '../../prompt/prompt.js';
 import { escapeBytes, type Reply, rawLines, textOf, type Words } from '../../prompt/replies.js';
@@ -13,7 +12,7 @@ import {
   type ConnectionFlags,
   resolveConnection,
 } from '../connectionFlags.js';
-import { print, type Shell, waitForDrain } from '../context.js';
+import { type CliCommand, print, type Shell, waitForDrain } from '../context.js';
 import { EXIT, type ExitCode } from '../exitCodes.js';
 import { classifyError, printFailure } from '../failure.js';
 import { jsonText } from '../formatValue.js';
@@ -48,9 +47,9 @@ function jsonOf(reply: Reply): unknown {
 }
 
 /** As in redis-cli, a terminal gets quoted strings, and a pipe their bytes. */
-async function show(result: Result, flags: ShellFlags, shell: Shell): Promise<void> {
-  if (flags.json) print(shell, jsonText(jsonOf(result.reply)));
-  else if (shell.stdout.isTTY || !flags.raw) print(shell, [...linesOf(result)].join('\n'));
+async function show(result: Result, shell: Shell<ShellFlags>): Promise<void> {
+  if (shell.flags.json) print(shell, jsonText(jsonOf(result.reply)));
+  else if (shell.stdout.isTTY || !shell.flags.raw) print(shell, [...linesOf(result)].join('\n'));
   else {
     const newline = Buffer.from('\n');
     shell.stdout.write(Buffer.concat([...rawLines(result.reply)].flatMap((it) => [it, newline])));
@@ -62,38 +61,37 @@ async function show(result: Result, flags: ShellFlags, shell: Shell): Promise<vo
 async function runUnattended(
   prompt: Prompt,
   words: Words,
-  flags: ShellFlags,
-  shell: Shell,
+  shell: Shell<ShellFlags>,
 ): Promise<ExitCode> {
   const result = await prompt.run(words);
   const { reply } = result;
   const refusal = textOf(reply, 'error');
-  if (refusal === undefined) await show(result, flags, shell);
+  if (refusal === undefined) await show(result, shell);
   // EXEC has the errors of its commands among its replies.
   const errors = Array.isArray(reply) ? reply.map((it) => textOf(it, 'error')) : [refusal];
   const error = errors.find((text) => text !== undefined);
   if (error === undefined) return reply === null ? EXIT.negative : EXIT.ok;
   const message = escapeBytes(error);
-  printFailure({ code: message.split(' ')[0] ?? '', message }, flags.json === true, shell);
+  printFailure({ code: message.split(' ')[0] ?? '', message }, shell);
   return EXIT.server;
 }
 
 /** Stops at an error, because later lines may depend on it, as FLUSHDB does on SELECT. */
-async function runScript(prompt: Prompt, flags: ShellFlags, shell: Shell): Promise<ExitCode> {
+async function runScript(prompt: Prompt, shell: Shell<ShellFlags>): Promise<ExitCode> {
   // Latin-1 keeps the bytes of values that are not UTF-8.
   const input = shell.stdin.setEncoding('latin1');
   for await (const line of createInterface({ input, crlfDelay: Number.POSITIVE_INFINITY })) {
     const words = parseLine(fromLatin1(line));
     if (isExit(words)) break;
     if (words.length === 0) continue;
-    if ((await runUnattended(prompt, words, flags, shell)) === EXIT.server) return EXIT.server;
+    if ((await runUnattended(prompt, words, shell)) === EXIT.server) return EXIT.server;
   }
   return EXIT.ok;
 }
 
-async function interact(prompt: Prompt, flags: ShellFlags, shell: Shell): Promise<ExitCode> {
+async function interact(prompt: Prompt, shell: Shell<ShellFlags>): Promise<void> {
   const docs = await prompt.docs();
-  const { host } = new URL(httpUrl(resolveConnection(flags, shell).url, '/'));
+  const { host } = new URL(httpUrl(resolveConnection(shell).url, '/'));
   const terminal = createInterface({
     input: shell.stdin,
     output: shell.stdout,
@@ -113,42 +111,40 @@ async function interact(prompt: Prompt, flags: ShellFlags, shell: Shell): Promis
     try {
       const words = parseLine(Buffer.from(line));
       if (isExit(words)) break;
-      if (words.length > 0) await show(await prompt.run(words), flags, shell);
+      if (words.length > 0) await show(await prompt.run(words), shell);
     } catch (error) {
       const failure = classifyError(error);
       if (failure.exitCode === EXIT.internal) throw error;
-      printFailure(failure, flags.json === true, shell);
+      printFailure(failure, shell);
     }
     ask();
   }
   terminal.close();
-  return EXIT.ok;
 }
 
-async function runShell(args: string[], given: ShellFlags, shell: Shell): Promise<void> {
-  const flags = { ...given, ...(await pickReachableNode('/v1/whoami', given, shell)) };
+async function runShell(given: Shell<ShellFlags>, args: string[]): Promise<void> {
+  const node = await pickReachableNode('/v1/whoami', given);
+  const shell = { ...given, flags: { ...given.flags, ...node.flags } };
   const post = async (path: string, body: Uint8Array): Promise<Uint8Array> => {
     const request = { method: 'POST', body, contentType: RESP_MEDIA_TYPE };
-    return buffer(await streamFromNode(path, flags, shell, request));
+    return buffer(await streamFromNode(path, shell, request));
   };
-  const prompt = new Prompt(post, flags.database);
-  if (args.length === 0 && shell.stdin.isTTY) {
-    shell.exitCode = await interact(prompt, flags, shell);
-    return;
-  }
+  const prompt = new Prompt(post, shell.flags.database);
+  if (args.length === 0 && shell.stdin.isTTY) return interact(prompt, shell);
   const words = args.map((arg) => toLatin1(Buffer.from(arg)));
-  shell.exitCode = await (words.length > 0
-    ? runUnattended(prompt, words, flags, shell)
-    : runScript(prompt, flags, shell));
-  if (prompt.isInTransaction && shell.exitCode === EXIT.ok)
+  const exitCode = await (words.length > 0
+    ? runUnattended(prompt, words, shell)
+    : runScript(prompt, shell));
+  shell.setExitCode(exitCode);
+  if (prompt.isInTransaction && exitCode === EXIT.ok)
     throw new InputError('MULTI without EXEC: the queued commands did not run');
 }
 
-export function define(command: Command, shell: Shell): void {
+export function define(command: CliCommand): void {
   addDatabaseFlag(addConnectionFlags(command))
     .description('Runs Redis commands from a prompt, standard input or the arguments.')
     .argument('[command...]', 'one command and its arguments')
     .option('--no-raw', 'quote and number the replies also if the output is not a terminal')
     .addHelpText('after', EXAMPLES)
-    .action((args: string[], flags: ShellFlags) => runShell(args, flags, shell));
+    .handle(runShell);
 }

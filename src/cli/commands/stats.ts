@@ -1,10 +1,9 @@
 /** `orlop stats`: prints a node's statistics. */
-import type { Command } from 'commander';
 import { formatSize } from '../../base/sizes.js';
 import type { StatsDocument } from '../../metrics/stats.js';
 import type { HitRatioCurve } from '../../protocol/http/hitRatioCurve.js';
 import { addConnectionFlags, type ConnectionFlags } from '../connectionFlags.js';
-import { print, type Shell } from '../context.js';
+import { type CliCommand, print, type Shell } from '../context.js';
 import { jsonText } from '../formatValue.js';
 import { fetchFromNode } from '../nodeHttp.js';
 import { formatSummary } from '../statsSummary.js';
@@ -82,9 +81,10 @@ function formatAll({ hit_ratio_curve, cluster, commands, ...figures }: StatsDocu
   ].join('\n');
 }
 
-async function stats(flags: StatsFlags, shell: Shell): Promise<void> {
+async function stats(shell: Shell<StatsFlags>): Promise<void> {
+  const { flags } = shell;
   const path = flags.cluster ? '/v1/stats?scope=cluster' : '/v1/stats';
-  const document = await fetchFromNode<StatsDocument>(path, flags, shell);
+  const document = await fetchFromNode<StatsDocument>(path, shell);
   if (flags.json) return print(shell, jsonText(document));
   print(shell, flags.all ? formatAll(document) : formatSummary(document));
   const { cluster } = document;
@@ -94,11 +94,11 @@ async function stats(flags: StatsFlags, shell: Shell): Promise<void> {
   print(shell, formatCurve(`the cluster${without}`, hit_ratio_curve));
 }
 
-export function define(command: Command, shell: Shell): void {
+export function define(command: CliCommand): void {
   addConnectionFlags(command)
     .description('Prints the node’s statistics: requests, hits, memory, connections.')
     .option('--all', 'print every figure instead of a summary')
     .option('--cluster', 'also estimate the hit ratio of the cluster at other memory sizes')
     .addHelpText('after', EXAMPLES)
-    .action((flags: StatsFlags) => stats(flags, shell));
+    .handle(stats);
 }

@@ -1,10 +1,9 @@
-import type { Command } from 'commander';
 import type { OperationResult, Transaction } from '../../protocol/transactionBuilder.js';
 import type { TypedValue } from '../../protocol/typedValue.js';
 import { parseTransaction } from '../../server/http/transactionJson.js';
 import { base64Members } from '../../server/http/valueJson.js';
 import { addConnectionFlags, type ConnectionFlags } from '../connectionFlags.js';
-import { print, type Shell } from '../context.js';
+import { type CliCommand, print, type Shell } from '../context.js';
 import { EXIT } from '../exitCodes.js';
 import { decodedValue, jsonText } from '../formatValue.js';
 import { STRONG } from '../keyspaces.js';
@@ -62,29 +61,32 @@ function resultJson({ ok, value, version, ttlMs }: OperationResult<TypedValue>):
   };
 }
 
-async function txn(text: string | undefined, flags: TxnFlags, shell: Shell): Promise<void> {
-  const input = await readInput('JSON', text, flags.file, shell);
+async function txn(shell: Shell<TxnFlags>, text: string | undefined): Promise<void> {
+  const input = await readInput('JSON', text, shell.flags.file, shell);
   // Its values are encoded already, and the raw serializer stores those as they are.
   const transaction = parseTransaction(input) as Transaction<never>;
-  await withClient(flags, shell, async (client) => {
+  await withClient(shell, async (client) => {
     const { succeeded, results } = await client.withSerializer('raw').strong.txn(transaction);
-    print(shell, jsonText({ succeeded, results: results.map(resultJson) }, flags.json ? 0 : 2));
-    return succeeded ? EXIT.ok : EXIT.negative;
+    print(
+      shell,
+      jsonText({ succeeded, results: results.map(resultJson) }, shell.flags.json ? 0 : 2),
+    );
+    if (!succeeded) shell.setExitCode(EXIT.negative);
   });
 }
 
-export function define(command: Command, shell: Shell): void {
+export function define(command: CliCommand): void {
   command
     .description('Reads and writes strong keys: linearizable, never evicted, apart from the cache.')
     .addHelpText('after', EXAMPLES);
   for (const [name, summary, defineCommand] of KEY_COMMANDS)
-    defineCommand(command.command(name).summary(summary), shell, STRONG);
-  defineLists(command, shell);
+    defineCommand(command.command(name).summary(summary), STRONG);
+  defineLists(command);
   addConnectionFlags(command.command('txn'))
     .summary('run a transaction')
     .description('Atomically evaluates "compare", and runs "on_success" or "on_failure".')
     .argument('[json]', 'the transaction, or - to read it from standard input')
     .option('--file <file>', 'read the transaction from a file')
     .addHelpText('after', TXN_EXAMPLES)
-    .action((text: string | undefined, flags: TxnFlags) => txn(text, flags, shell));
+    .handle(txn);
 }

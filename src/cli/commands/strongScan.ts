@@ -1,10 +1,8 @@
 /** `orlop strong scan` and `orlop strong locks`. */
-import type { Command } from 'commander';
 import { formatDuration } from '../../base/durations.js';
 import type { HeldLock } from '../../protocol/strongScan.js';
 import { addConnectionFlags, type ConnectionFlags } from '../connectionFlags.js';
-import { print, type Shell } from '../context.js';
-import { EXIT } from '../exitCodes.js';
+import { type CliCommand, print, type Shell } from '../context.js';
 import { jsonText, printable } from '../formatValue.js';
 import { parseCountFlag } from '../numbers.js';
 import { printKey } from '../printKey.js';
@@ -35,54 +33,49 @@ function rowOf({ name, holder, token, ttlMs, waiters, waiterCount }: HeldLock): 
   return [name, holder || '-', `${token}`, left, queue || '-'].map(printable);
 }
 
-function listLocks(match: string | undefined, flags: ListFlags, shell: Shell): Promise<void> {
+function listLocks(shell: Shell<ListFlags>, match: string | undefined): Promise<void> {
+  const { flags } = shell;
   const limit = parseCountFlag(flags.count);
-  return withClient(flags, shell, async (client) => {
+  return withClient(shell, async (client) => {
     const locks: HeldLock[] = [];
     for await (const lock of client.strong.locks({ prefix: flags.prefix, match }))
       if (locks.push(lock) >= limit) break;
     locks.sort((a, b) => (a.name < b.name ? -1 : 1));
-    if (flags.json) {
-      for (const { ttlMs, waiterCount, ...lock } of locks)
-        print(shell, jsonText({ ...lock, ttl_ms: ttlMs, waiter_count: waiterCount }));
-    } else
-      print(
-        shell,
-        formatTable([['LOCK', 'HOLDER', 'TOKEN', 'LEFT', 'WAITERS'], ...locks.map(rowOf)]),
-      );
-    return EXIT.ok;
+    const head = ['LOCK', 'HOLDER', 'TOKEN', 'LEFT', 'WAITERS'];
+    if (!flags.json) return print(shell, formatTable([head, ...locks.map(rowOf)]));
+    for (const { ttlMs, waiterCount, ...lock } of locks)
+      print(shell, jsonText({ ...lock, ttl_ms: ttlMs, waiter_count: waiterCount }));
   });
 }
 
-function listKeys(match: string | undefined, flags: ListFlags, shell: Shell): Promise<void> {
-  const limit = parseCountFlag(flags.count);
-  const options = { prefix: flags.prefix, match, pageSize: Math.min(limit, PAGE_KEYS) };
-  return withClient(flags, shell, async (client) => {
+function listKeys(shell: Shell<ListFlags>, match: string | undefined): Promise<void> {
+  const limit = parseCountFlag(shell.flags.count);
+  const options = { prefix: shell.flags.prefix, match, pageSize: Math.min(limit, PAGE_KEYS) };
+  return withClient(shell, async (client) => {
     let printed = 0;
     for await (const key of client.strong.scanBytes(options)) {
-      await printKey(key, flags.json === true, shell);
+      await printKey(key, shell);
       if (++printed >= limit) break;
     }
-    return EXIT.ok;
   });
 }
 
-function addListFlags(command: Command): Command {
+function addListFlags(command: CliCommand): CliCommand {
   return addConnectionFlags(command)
     .argument('[pattern]', 'only names that match it: *, ?, [a-c] and \\, as in Redis')
     .option('--prefix <text>', 'only names with this prefix')
     .option('--count <number>', 'stop after this many');
 }
 
-export function defineLists(strong: Command, shell: Shell): void {
+export function defineLists(strong: CliCommand): void {
   addListFlags(strong.command('scan'))
     .summary('list keys')
     .description('Lists the strong keys in no particular order. Locks are left out.')
     .addHelpText('after', SCAN_EXAMPLES)
-    .action((match: string | undefined, flags: ListFlags) => listKeys(match, flags, shell));
+    .handle(listKeys);
   addListFlags(strong.command('locks'))
     .summary('list held locks')
     .description('Lists the held locks, with their holders and their waiters in order.')
     .addHelpText('after', LOCKS_EXAMPLES)
-    .action((match: string | undefined, flags: ListFlags) => listLocks(match, flags, shell));
+    .handle(listLocks);
 }

@@ -1,14 +1,11 @@
 /** `orlop ttl`: prints the remaining time to live of a key. */
-import type { Command } from 'commander';
 import { formatDuration } from '../../base/durations.js';
 import {
   addConnectionFlags,
   addConsistencyFlags,
   type ConnectionFlags,
 } from '../connectionFlags.js';
-import { print, type Shell, warn } from '../context.js';
-import { EXIT, type ExitCode } from '../exitCodes.js';
-import { jsonText } from '../formatValue.js';
+import { type CliCommand, printNegative, printResult, type Shell } from '../context.js';
 import { withClient } from '../withClient.js';
 
 interface TtlFlags extends ConnectionFlags {
@@ -25,23 +22,22 @@ function formatTtl(ttlMs: number | undefined, inMs: boolean): string {
   return ttlMs === undefined ? 'never' : formatDuration(ttlMs);
 }
 
-async function ttl(key: string, flags: TtlFlags, shell: Shell): Promise<void> {
-  await withClient(flags, shell, async (client): Promise<ExitCode> => {
+async function ttl(shell: Shell<TtlFlags>, key: string): Promise<void> {
+  await withClient(shell, async (client) => {
     const remainingMs = await client.ttl(key);
     const found = remainingMs !== undefined;
     const ttlMs = Number.isFinite(remainingMs) ? remainingMs : undefined;
-    if (flags.json) print(shell, jsonText({ key, found, ttl_ms: ttlMs ?? null }));
-    else if (!found) warn(shell, `orlop: key "${key}" not found`);
-    else print(shell, formatTtl(ttlMs, flags.ms === true));
-    return found ? EXIT.ok : EXIT.negative;
+    const json = { key, found, ttl_ms: ttlMs ?? null };
+    if (found) printResult(shell, json, formatTtl(ttlMs, shell.flags.ms === true));
+    else printNegative(shell, json, `key "${key}" not found`);
   });
 }
 
-export function define(command: Command, shell: Shell): void {
+export function define(command: CliCommand): void {
   addConsistencyFlags(addConnectionFlags(command))
     .description('Prints the remaining time to live of a key.')
     .argument('<key>', 'the key')
     .option('--ms', 'print milliseconds')
     .addHelpText('after', EXAMPLES)
-    .action((key: string, flags: TtlFlags) => ttl(key, flags, shell));
+    .handle(ttl);
 }

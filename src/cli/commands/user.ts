@@ -1,7 +1,6 @@
 /** `orlop user`: manages the users file. It needs no running node. */
 import { createInterface } from 'node:readline';
 import { Writable } from 'node:stream';
-import type { Command } from 'commander';
 import type { Document } from 'yaml';
 import { InputError } from '../../base/errors.js';
 import { systemRandom } from '../../base/random.js';
@@ -11,8 +10,7 @@ import { createApiKey, hashApiKey, hashPassword } from '../../security/credentia
 import { roleNames } from '../../security/roles.js';
 import { MAX_KEYS, parseUsersFile, type User } from '../../security/usersFile.js';
 import { NAME, NAME_RULE } from '../../security/yamlFile.js';
-import { type Context, print, warn } from '../context.js';
-import { jsonText } from '../formatValue.js';
+import { type CliCommand, type Context, print, printResult, type Shell, warn } from '../context.js';
 import { formatTable } from '../table.js';
 import { editUsersFile } from '../usersFileEditor.js';
 
@@ -20,7 +18,6 @@ interface UserFlags {
   readonly usersFile?: string;
   readonly role?: string[];
   readonly retireOld?: boolean;
-  readonly json?: boolean;
 }
 
 const EXAMPLES = `
@@ -35,7 +32,7 @@ Running nodes apply the change within two seconds. Each node reads its own copy 
 const MIN_PASSWORD_LENGTH = 8;
 const MAX_PASSWORD_LENGTH = 1024;
 
-function fileOf(flags: UserFlags, { environment }: Context): string {
+function fileOf({ flags, environment }: Shell<UserFlags>): string {
   const file = flags.usersFile ?? environment.ORLOP_USERS_FILE;
   if (file) return file;
   throw new InputError('name the users file with --users-file or ORLOP_USERS_FILE');
@@ -54,11 +51,11 @@ function editUser(
   });
 }
 
-function add(name: string, flags: UserFlags, context: Context): void {
+function add(shell: Shell<UserFlags>, name: string): void {
   if (!NAME.test(name)) throw new InputError(`invalid user name: ${NAME_RULE}`);
-  const roles = (flags.role ?? []).flatMap((list) => list.split(','));
+  const roles = (shell.flags.role ?? []).flatMap((list) => list.split(','));
   const key = createApiKey(systemRandom);
-  editUsersFile(fileOf(flags, context), (document, current) => {
+  editUsersFile(fileOf(shell), (document, current) => {
     if (current.users.has(name))
       throw new InputError(
         `the user ${name} exists; for a new key, use: orlop user rotate ${name}`,
@@ -70,20 +67,20 @@ function add(name: string, flags: UserFlags, context: Context): void {
     const user = { roles: document.createNode(roles, { flow: true }), keys: [hashApiKey(key)] };
     document.setIn(['users', name], document.createNode(user));
   });
-  print(context, key);
+  print(shell, key);
 }
 
-function rotate(name: string, flags: UserFlags, context: Context): void {
-  const key = flags.retireOld ? undefined : createApiKey(systemRandom);
+function rotate(shell: Shell<UserFlags>, name: string): void {
+  const key = shell.flags.retireOld ? undefined : createApiKey(systemRandom);
   let hasRevoked = false;
-  editUser(name, fileOf(flags, context), (document, { keys }) => {
+  editUser(name, fileOf(shell), (document, { keys }) => {
     const kept = keys.slice(0, 1);
     hasRevoked = key !== undefined && keys.length === MAX_KEYS;
     const next = key === undefined ? kept : [hashApiKey(key), ...kept];
     document.setIn(['users', name, 'keys'], document.createNode(next));
   });
-  if (hasRevoked) warn(context, `${name} had ${MAX_KEYS} keys; the older one is now revoked`);
-  if (key !== undefined) print(context, key);
+  if (hasRevoked) warn(shell, `${name} had ${MAX_KEYS} keys; the older one is now revoked`);
+  if (key !== undefined) print(shell, key);
 }
 
 /** Asks twice on a terminal, without echo. Otherwise reads the first line. */
@@ -107,9 +104,9 @@ async function readPassword({ stdin, stderr }: Context): Promise<string> {
   }
 }
 
-async function passwd(name: string, flags: UserFlags, context: Context): Promise<void> {
-  const file = fileOf(flags, context);
-  const password = await readPassword(context);
+async function passwd(shell: Shell<UserFlags>, name: string): Promise<void> {
+  const file = fileOf(shell);
+  const password = await readPassword(shell);
   if (password.length < MIN_PASSWORD_LENGTH || password.length > MAX_PASSWORD_LENGTH) {
     throw new InputError(
       `a password has ${MIN_PASSWORD_LENGTH} to ${MAX_PASSWORD_LENGTH} characters`,
@@ -119,8 +116,8 @@ async function passwd(name: string, flags: UserFlags, context: Context): Promise
   editUser(name, file, (document) => document.setIn(['users', name, 'password'], hash));
 }
 
-function list(flags: UserFlags, context: Context): void {
-  const file = fileOf(flags, context);
+function list(shell: Shell<UserFlags>): void {
+  const file = fileOf(shell);
   const { users } = parseUsersFile(readFile(file, 'users file'), file);
   const rows = [...users].map(([name, { roles, keys, password, disabled }]) => {
     return { name, roles, keys: keys.length, password: password !== undefined, disabled };
@@ -135,42 +132,40 @@ function list(flags: UserFlags, context: Context): void {
     ];
   });
   const heading = ['NAME', 'ROLES', 'KEYS', 'PASSWORD', 'STATE'];
-  print(context, flags.json ? jsonText(rows) : formatTable([heading, ...cells]));
+  printResult(shell, rows, formatTable([heading, ...cells]));
 }
 
-export function define(command: Command, context: Context): void {
+/** A handler that edits the entry of the named user, which is at `path`. */
+function change(edit: (document: Document, path: string[]) => void) {
+  return (shell: Shell<UserFlags>, name: string): void =>
+    editUser(name, fileOf(shell), (document) => edit(document, ['users', name]));
+}
+
+export function define(command: CliCommand): void {
   command.description('Manages the users of a users file.').addHelpText('after', EXAMPLES);
-  const subcommand = (usage: string, description: string): Command =>
+  const subcommand = (usage: string, description: string): CliCommand =>
     command
       .command(usage)
       .description(description)
       .option('--users-file <file>', 'the users file; by default ORLOP_USERS_FILE');
-  const change = (edit: (document: Document, path: string[]) => void) => {
-    return (name: string, flags: UserFlags): void =>
-      editUser(name, fileOf(flags, context), (document) => edit(document, ['users', name]));
-  };
+  const append = (role: string, all: string[] = []): string[] => [...all, role];
   subcommand('add <name>', 'add a user and print its API key, which is shown only once')
-    .requiredOption('--role <role>', 'a role; may be repeated', (role, all: string[] = []) => [
-      ...all,
-      role,
-    ])
-    .action((name: string, flags: UserFlags) => add(name, flags, context));
-  subcommand('list', 'list the users')
-    .option('--json', 'print JSON')
-    .action((flags: UserFlags) => list(flags, context));
-  subcommand('passwd <name>', 'set a password, read from the terminal or standard input').action(
-    (name: string, flags: UserFlags) => passwd(name, flags, context),
+    .requiredOption('--role <role>', 'a role; may be repeated', append)
+    .handle(add);
+  subcommand('list', 'list the users').option('--json', 'print JSON').handle(list);
+  subcommand('passwd <name>', 'set a password, read from the terminal or standard input').handle(
+    passwd,
   );
   subcommand('rotate <name>', 'print a new API key; the previous one stays valid')
     .option('--retire-old', 'create no key, but revoke the previous one')
-    .action((name: string, flags: UserFlags) => rotate(name, flags, context));
-  subcommand('disable <name>', 'refuse all credentials of a user and close its connections').action(
+    .handle(rotate);
+  subcommand('disable <name>', 'refuse all credentials of a user and close its connections').handle(
     change((document, path) => document.setIn([...path, 'disabled'], 'true')),
   );
-  subcommand('enable <name>', 'undo disable').action(
+  subcommand('enable <name>', 'undo disable').handle(
     change((document, path) => document.deleteIn([...path, 'disabled'])),
   );
-  subcommand('remove <name>', 'remove a user').action(
+  subcommand('remove <name>', 'remove a user').handle(
     change((document, path) => document.deleteIn(path)),
   );
 }

@@ -1,6 +1,5 @@
 /** `orlop warm`: fills a cluster from another one or from a backup, without overwriting. */
 
-import type { Command } from 'commander';
 import { systemClock } from '../../base/clock.js';
 import { DATABASE_NUMBERS } from '../../base/databases.js';
 import { InputError } from '../../base/errors.js';
@@ -12,11 +11,11 @@ import {
   type ConnectionFlags,
   resolveConnection,
 } from '../connectionFlags.js';
-import { print, type Shell } from '../context.js';
+import type { CliCommand, Shell } from '../context.js';
 import { countEvictions } from '../evictions.js';
 import { EXIT } from '../exitCodes.js';
 import { createProgressBar } from '../import/progressBar.js';
-import { summaryText } from '../import/summary.js';
+import { printSummary } from '../import/summary.js';
 import { parseCount } from '../numbers.js';
 import { RawClient } from '../rawClient.js';
 import { backupSource, clusterSource, type Source } from '../warm/sources.js';
@@ -45,7 +44,8 @@ left out. The exit code is 1 if a key could not be copied.`;
 
 const MAX_RATE = 100_000_000;
 
-async function openSource(flags: WarmFlags, shell: Shell): Promise<Source> {
+async function openSource(shell: Shell<WarmFlags>): Promise<Source> {
+  const { flags } = shell;
   const { from, prefix = '', fromTokenFile, timeout } = flags;
   const databases = flags.database === undefined ? DATABASE_NUMBERS : [flags.database];
   if (from.includes('://')) {
@@ -58,20 +58,18 @@ async function openSource(flags: WarmFlags, shell: Shell): Promise<Source> {
       ...(fromTokenFile !== undefined && { authTokenFile: fromTokenFile }),
     };
     // The environment has the credentials of the target, which the source must not get.
-    return clusterSource(
-      resolveConnection(sourceFlags, { ...shell, environment: {} }),
-      prefix,
-      databases,
-    );
+    const options = resolveConnection({ ...shell, flags: sourceFlags, environment: {} });
+    return clusterSource(options, prefix, databases);
   }
   if (!(await isFile(from).catch(() => false)))
     throw new InputError('--from must be a backup file, or a URL such as orlop://HOST:7700');
   return backupSource({ file: from, keys: loadDataKeys(flags), shell }, prefix, databases);
 }
 
-async function warm(flags: WarmFlags, shell: Shell): Promise<void> {
-  const rate = flags.rate === undefined ? Infinity : parseCount(flags.rate, '--rate', MAX_RATE);
-  const target = new RawClient(resolveConnection(flags, shell));
+async function warm(shell: Shell<WarmFlags>): Promise<void> {
+  const rate =
+    shell.flags.rate === undefined ? Infinity : parseCount(shell.flags.rate, '--rate', MAX_RATE);
+  const target = new RawClient(resolveConnection(shell));
   const bar = createProgressBar(shell);
   let done = 0;
   const onProgress = (items: number): void => {
@@ -84,22 +82,20 @@ async function warm(flags: WarmFlags, shell: Shell): Promise<void> {
   let source: Source | undefined;
   let evicted: number;
   try {
-    source = await openSource(flags, shell);
+    source = await openSource(shell);
     await target.topology();
     // Counting scans a cluster once more, which is not worth it if there is no bar to draw.
-    if ((shell.stderr as { isTTY?: boolean }).isTTY) bar.start(await source.count(), 0);
-    evicted = await countEvictions(flags, shell, async () =>
-      source?.read((items) => warmer.copy(items)),
-    );
+    if (shell.stderr.isTTY) bar.start(await source.count(), 0);
+    evicted = await countEvictions(shell, async () => source?.read((items) => warmer.copy(items)));
   } finally {
     bar.stop();
     await Promise.all([source?.close(), target.close()]);
   }
-  print(shell, summaryText('copied', warmer.copied, warmer.skipped, evicted, flags.json));
-  shell.exitCode = warmer.hasLosses ? EXIT.negative : EXIT.ok;
+  printSummary(shell, 'copied', warmer.copied, warmer.skipped, evicted);
+  shell.setExitCode(warmer.hasLosses ? EXIT.negative : EXIT.ok);
 }
 
-export function define(command: Command, shell: Shell): void {
+export function define(command: CliCommand): void {
   addDatabaseFlag(addConnectionFlags(command), 'all')
     .description('Copies the keys that a cluster lacks from another cluster or from a backup.')
     .requiredOption('--from <source>', 'a backup file, or the URL of a node, with its scheme')
@@ -111,5 +107,5 @@ export function define(command: Command, shell: Shell): void {
     .option('--from-tls-key <file>', 'PEM file with its private key')
     .option('--data-key-file <file>', 'key file of an encrypted backup')
     .addHelpText('after', EXAMPLES)
-    .action((flags: WarmFlags) => warm(flags, shell));
+    .handle(warm);
 }

@@ -1,9 +1,7 @@
 /** `orlop watch`: prints the changes of keys as they happen. */
-import type { Command } from 'commander';
 import type { WatchEvent } from '../../client/index.js';
 import { addConnectionFlags, addDatabaseFlag, type ConnectionFlags } from '../connectionFlags.js';
-import { print, type Shell, waitForDrain, warn } from '../context.js';
-import { EXIT, type ExitCode } from '../exitCodes.js';
+import { type CliCommand, print, type Shell, waitForDrain, warn } from '../context.js';
 import { escapeControls, jsonText } from '../formatValue.js';
 import { parseCountFlag } from '../numbers.js';
 import { withClient } from '../withClient.js';
@@ -29,9 +27,10 @@ function lineOf(event: WatchEvent, isJson: boolean): string {
   return `${event.type} ${escapeControls(event.key).replaceAll('\n', '\\x0a')}`;
 }
 
-async function watch(flags: WatchFlags, shell: Shell): Promise<void> {
+async function watch(shell: Shell<WatchFlags>): Promise<void> {
+  const { flags } = shell;
   let remaining = parseCountFlag(flags.count);
-  await withClient(flags, shell, async (client, keepReconnecting): Promise<ExitCode> => {
+  await withClient(shell, async (client, keepReconnecting) => {
     const watcher = client.watch(flags.prefix);
     await watcher.ready;
     keepReconnecting();
@@ -41,15 +40,14 @@ async function watch(flags: WatchFlags, shell: Shell): Promise<void> {
       await waitForDrain(shell);
       if (--remaining === 0) break;
     }
-    return EXIT.ok;
   });
 }
 
-export function define(command: Command, shell: Shell): void {
+export function define(command: CliCommand): void {
   addDatabaseFlag(addConnectionFlags(command))
     .description('Prints writes and deletes on all nodes as they happen.')
     .option('--prefix <text>', 'only keys with this prefix')
     .option('--count <number>', 'stop after this many events')
     .addHelpText('after', EXAMPLES)
-    .action((flags: WatchFlags) => watch(flags, shell));
+    .handle(watch);
 }

@@ -2,7 +2,7 @@
 import { formatSize } from '../../base/sizes.js';
 import { normalizeEvents } from '../../config/keyspaceEvents.js';
 import { hasCommand } from '../../redis/port/dispatch.js';
-import { escapeControls } from '../formatValue.js';
+import { counted, escapeControls } from '../formatValue.js';
 import { formatTable } from '../table.js';
 import { EXPIRING_FIELDS, isLoss, reasonOf, reasonToSkip, TOO_LARGE, tally } from './keyCopier.js';
 import type { KeyInfo } from './redisSource.js';
@@ -40,9 +40,6 @@ const NEEDS_ONE_SLOT = new Set(
   brpoplpush lmove blmove smove sdiff sinter sunion sdiffstore sinterstore sunionstore zdiff zinter
   zunion zdiffstore zinterstore zunionstore zrangestore`.split(/\s+/),
 );
-
-const counted = (count: number, noun: string): string =>
-  `${count} ${noun}${count === 1 ? '' : 's'}`;
 
 class KeyCensus {
   readonly groups = new Map<string, KeyGroup>();

@@ -1,27 +1,23 @@
 /** The summary that `orlop import` and `orlop warm` print. */
+
+import { printResult, type Shell } from '../context.js';
 import { evictionsText } from '../evictions.js';
-import { jsonText } from '../formatValue.js';
+import { counted } from '../formatValue.js';
 
 /** `verb` names `count`, also as its JSON field. `skipped` has the number of keys by reason. */
-export function summaryText(
+export function printSummary(
+  shell: Shell,
   verb: 'imported' | 'copied',
   count: number,
   skipped: ReadonlyMap<string, number>,
   evicted: number,
-  asJson: boolean | undefined,
   sample?: { readonly compared: number; readonly different: number },
-): string {
-  if (asJson)
-    return jsonText({
-      [verb]: count,
-      skipped: Object.fromEntries(skipped),
-      evicted: evicted || undefined,
-      ...sample,
-    });
+): void {
+  const omitted = { skipped: Object.fromEntries(skipped), evicted: evicted || undefined };
   const lines = [...skipped].map(([reason, keys]) => `skipped ${keys} ${reason}`);
-  return (
-    [`${verb} ${count} ${count === 1 ? 'key' : 'keys'}`, ...lines.sort()].join('\n') +
+  const text =
+    [`${verb} ${counted(count, 'key')}`, ...lines.sort()].join('\n') +
     evictionsText(evicted) +
-    (sample ? `\ncompared a sample of ${sample.compared} keys: ${sample.different} differ` : '')
-  );
+    (sample ? `\ncompared a sample of ${sample.compared} keys: ${sample.different} differ` : '');
+  printResult(shell, { [verb]: count, ...omitted, ...sample }, text);
 }

@@ -11,14 +11,14 @@ const timeout = '5s';
 test('a change is sent only to the first reachable node', async () => {
   const { address, changes } = await fakeNode(MEMBERS);
   const flags = { url: [UNREACHABLE, address, address].join(), timeout };
-  await rebalance(flags, newShell());
-  await forgetNode('a', flags, newShell());
+  await rebalance(newShell(flags));
+  await forgetNode(newShell(flags), 'a');
   expect(changes).toEqual(['POST /cache/cluster/rebalance', 'DELETE /cache/cluster/nodes/a']);
 });
 
 test('leave requires exactly one node address', async () => {
   const { address, changes } = await fakeNode(MEMBERS);
-  const leaving = leaveCluster({ url: `${address},${UNREACHABLE}`, timeout }, newShell());
+  const leaving = leaveCluster(newShell({ url: `${address},${UNREACHABLE}`, timeout }));
   await expect(leaving).rejects.toThrow('--url must name exactly one node to leave');
   expect(changes).toEqual([]);
 });
@@ -34,8 +34,8 @@ test('slot counts come from ranges, not rounded percentages', async () => {
       { from: 15_461, to: 16_383, owners: ['a'] },
     ],
   });
-  const shell = newShell();
-  await showSlots(undefined, { url: address, timeout }, shell);
+  const shell = newShell({ url: address, timeout });
+  await showSlots(shell, undefined);
   expect(String((shell.stdout as PassThrough).read())).toMatch(/^a +10923 .*\nb +5461 /m);
 });
 

@@ -9,8 +9,6 @@ import { newShell } from './support/fakeNode.js';
 
 const TIMEOUT_MS = 1000;
 
-const context = newShell();
-
 let server: Server;
 let reply: ServerResponse;
 let chunks: Chunks;
@@ -23,7 +21,7 @@ beforeEach(async () => {
   });
   await once(server.listen(0, '127.0.0.1'), 'listening');
   const url = `ws://127.0.0.1:${(server.address() as AddressInfo).port}`;
-  chunks = await streamFromNode('/', { url, timeout: `${TIMEOUT_MS}ms` }, context);
+  chunks = await streamFromNode('/', newShell({ url, timeout: `${TIMEOUT_MS}ms` }));
   expect(await nextChunk()).toBe('first');
 });
 afterEach(() => {

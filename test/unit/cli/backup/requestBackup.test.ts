@@ -4,8 +4,8 @@ import type { AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { expect, it, onTestFinished } from 'vitest';
 import { requestBackup } from '../../../../src/cli/backup/requestBackup.js';
-import type { Context } from '../../../../src/cli/context.js';
 import { problemOf } from '../../../../src/protocol/http/problem.js';
+import { newShell } from '../support/fakeNode.js';
 
 it('backs up a node of cluster version 1, but never takes it for its cluster', async () => {
   const detail = 'unknown query parameter; expected plain or keys or strong or incomplete';
@@ -16,8 +16,8 @@ it('backs up a node of cluster version 1, but never takes it for its cluster', a
   onTestFinished(() => void server.close());
   await once(server.listen(0, '127.0.0.1'), 'listening');
   const flags = { url: `127.0.0.1:${(server.address() as AddressInfo).port}`, timeout: '50s' };
-  const context = { environment: {} } as Context;
-  const chunks = await requestBackup('node', ['plain'], flags, context);
+  const shell = newShell(flags);
+  const chunks = await requestBackup('node', ['plain'], shell);
   expect(await text(chunks)).toBe('/cache/backup?plain');
-  await expect(requestBackup('cluster', [], flags, context)).rejects.toThrow(/too old.*--node/);
+  await expect(requestBackup('cluster', [], shell)).rejects.toThrow(/too old.*--node/);
 });

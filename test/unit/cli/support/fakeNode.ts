@@ -4,10 +4,10 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { PassThrough } from 'node:stream';
 import { onTestFinished } from 'vitest';
-import type { Shell } from '../../../../src/cli/context.js';
+import type { ClientShell, ConnectionFlags } from '../../../../src/cli/connectionFlags.js';
 
 /** A shell whose output can be read from `stdout`. */
-export function newShell(): Shell {
+export function newShell(flags: ConnectionFlags): ClientShell {
   return {
     stdin: new PassThrough(),
     stdout: new PassThrough(),
@@ -15,7 +15,8 @@ export function newShell(): Shell {
     environment: {},
     startNode: () => Promise.reject(new Error('the fake shell cannot start a node')),
     exit: () => undefined,
-    exitCode: 0,
+    flags,
+    setExitCode: () => undefined,
   };
 }
 
