@@ -12,7 +12,7 @@ import { InputError } from '../base/errors.js';
 import type { ProtocolPorts } from '../config/config.js';
 import { isPortFree } from '../server/listeners/freePort.js';
 import { type Context, print, warn } from './context.js';
-import { closedTerminals, SHUTDOWN_SIGNALS } from './shutdown.js';
+import { closedTerminals, onShutdownSignal } from './shutdown.js';
 
 /** Port spacing between nodes. Each uses one port for clients and the next for gossip. */
 const PORT_STEP = 10;
@@ -30,8 +30,6 @@ export interface LocalClusterOptions {
   readonly dataDir: string | undefined;
   /** If set, each node gets its own file, whose name starts with the node's. */
   readonly logFile?: string | undefined;
-  /** The executable and leading arguments that run `orlop`. */
-  readonly command: readonly string[];
 }
 
 interface NodeProcess {
@@ -64,9 +62,9 @@ function forwardOutput(stream: Readable | null, name: string, context: Context):
 }
 
 function spawnNode(options: LocalClusterOptions, at: number, context: Context): NodeProcess {
-  const [program = '', ...first] = options.command;
+  const args = [...process.execArgv, process.argv[1] ?? '', 'serve', ...nodeFlags(options, at)];
   const name = `node-${at + 1}`;
-  const child = spawn(program, [...first, 'serve', ...nodeFlags(options, at)], {
+  const child = spawn(process.execPath, args, {
     // One node's state is not the state of the service, so no node may notify systemd.
     env: { ...context.environment, NOTIFY_SOCKET: undefined },
     detached: true,
@@ -93,16 +91,12 @@ function spawnNode(options: LocalClusterOptions, at: number, context: Context): 
  */
 function forwardSignals(processes: readonly NodeProcess[], context: Context): () => void {
   let count = 0;
-  const forward = (signal: NodeJS.Signals): void => {
+  return onShutdownSignal((signal) => {
     if (count > 0 && signal === 'SIGHUP') return;
     const isReload = signal === 'SIGHUP' && closedTerminals(context).length === 0;
     const forwarded = isReload ? signal : count++ === 0 ? 'SIGTERM' : 'SIGKILL';
     for (const { child } of processes) child.kill(forwarded);
-  };
-  for (const signal of SHUTDOWN_SIGNALS) process.on(signal, forward);
-  return () => {
-    for (const signal of SHUTDOWN_SIGNALS) process.off(signal, forward);
-  };
+  });
 }
 
 /**

@@ -10,7 +10,7 @@ import { closeSync, openSync } from 'node:fs';
 import { constants, devNull } from 'node:os';
 import { isatty } from 'node:tty';
 import { ignore } from '../base/ignore.js';
-import type { Timers } from '../base/timers.js';
+import { systemTimers } from '../base/timers.js';
 import type { Config } from '../config/config.js';
 import type { Context, RunningNode } from './context.js';
 
@@ -39,11 +39,11 @@ export function detachClosedTerminals(context: Context): void {
  */
 const FORCE_SIGNALS = ['SIGTERM', 'SIGINT'] as const;
 /** Signals that can start a graceful shutdown. */
-export const SHUTDOWN_SIGNALS = [...FORCE_SIGNALS, 'SIGHUP'] as const;
+const SHUTDOWN_SIGNALS = [...FORCE_SIGNALS, 'SIGHUP'] as const;
 /** Time allowed for closing, on top of draining, before shutdown counts as stuck. */
 const CLOSE_TIMEOUT_MS = 6_000;
 
-type Signal = (typeof SHUTDOWN_SIGNALS)[number];
+export type Signal = (typeof SHUTDOWN_SIGNALS)[number];
 
 /** A node to serve with, and what its shutdown needs. */
 export interface Service {
@@ -72,7 +72,7 @@ function nextHangUp(reload: () => void, context: Context): Promise<Signal> {
 }
 
 /** Re-raises the signal, so that the parent sees the cause of the exit. */
-function exitBySignal(signal: Signal | 'SIGKILL', context: Context): void {
+export function exitBySignal(signal: Signal | 'SIGKILL', context: Context): void {
   process.removeAllListeners(signal);
   process.kill(process.pid, signal);
   // PID 1 in a container ignores its own signals unless it handles them, so it has to exit
@@ -80,27 +80,18 @@ function exitBySignal(signal: Signal | 'SIGKILL', context: Context): void {
   if (process.pid === 1) context.exit(128 + constants.signals[signal]);
 }
 
-/** Until the returned function is called, runs `report` before a signal ends the process. */
-export function beforeExitBySignal(report: (signal: Signal) => void, context: Context): () => void {
-  const onSignal = (signal: Signal): void => {
-    report(signal);
-    exitBySignal(signal, context);
-  };
-  for (const signal of SHUTDOWN_SIGNALS) process.on(signal, onSignal);
+/** Calls `listener` at each signal that can start a shutdown. Returns a function that ends this. */
+export function onShutdownSignal(listener: (signal: Signal) => void): () => void {
+  for (const signal of SHUTDOWN_SIGNALS) process.on(signal, listener);
   return () => {
-    for (const signal of SHUTDOWN_SIGNALS) process.off(signal, onSignal);
+    for (const signal of SHUTDOWN_SIGNALS) process.off(signal, listener);
   };
 }
 
 /** Closes the node, and kills the process if that takes too long. */
-async function close(
-  node: RunningNode,
-  { drainMs, notify }: Service,
-  timers: Timers,
-  context: Context,
-): Promise<void> {
-  const watchdog = timers.after(drainMs + CLOSE_TIMEOUT_MS, () => {
-    notify(node, 'error', 'shutdown timed out: exiting immediately');
+async function close(node: RunningNode, service: Service, context: Context): Promise<void> {
+  const watchdog = systemTimers.after(service.drainMs + CLOSE_TIMEOUT_MS, () => {
+    service.notify(node, 'error', 'shutdown timed out: exiting immediately');
     exitBySignal('SIGKILL', context);
   });
   await node.close();
@@ -132,11 +123,7 @@ function shutdownMessage(cause: Exclude<ShutdownCause, Error>): string {
  * closes it. Rejects with the failure, if any. A signal during startup exits immediately, and a
  * reload waits for the end of the startup.
  */
-export async function serveUntilSignal(
-  service: Service,
-  timers: Timers,
-  context: Context,
-): Promise<void> {
+export async function serveUntilSignal(service: Service, context: Context): Promise<void> {
   const { start, load, notify } = service;
   // Listen before starting: PID 1 in a container ignores signals that have no handler.
   const reload = (): void => void starting.then((node) => node.reload(load), ignore);
@@ -152,6 +139,6 @@ export async function serveUntilSignal(
   if (cause === 'SIGTERM') {
     failure = await Promise.race([node.leaveIfScaledDown().then(() => undefined), node.failure]);
   }
-  await close(node, service, timers, context);
+  await close(node, service, context);
   if (failure !== undefined) throw failure;
 }

@@ -6,15 +6,13 @@ import { pipeline as joined, type Writable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { createGzip } from 'node:zlib';
 import { Option } from 'commander';
-import { systemClock } from '../../base/clock.js';
 import { InputError } from '../../base/errors.js';
 import { systemRandom } from '../../base/random.js';
 import { formatSize } from '../../base/sizes.js';
 import { readKeyFile } from '../../config/keys.js';
 import { BackupReader } from '../../persistence/backup/backupReader.js';
-import { BackupWriter } from '../../persistence/backup/backupWriter.js';
 import { DataKeys, NO_KEYS } from '../../persistence/disk/encryption.js';
-import { SALT_BYTES } from '../../persistence/format/fileHeader.js';
+import { bufferedWriter } from '../backup/bufferedWriter.js';
 import { requestBackup } from '../backup/requestBackup.js';
 import { addConnectionFlags, type ConnectionFlags } from '../connectionFlags.js';
 import { type CliCommand, print, type Shell, warn } from '../context.js';
@@ -69,18 +67,12 @@ async function* verify(chunks: Chunks, totals: Totals): Chunks {
 
 /** Verifies a plaintext backup as it streams through and encrypts it with `keys`. */
 async function* reencrypt(chunks: Chunks, keys: DataKeys, totals: Totals): Chunks {
-  let output: Uint8Array[] = [];
-  const salt = systemRandom.bytes(SALT_BYTES);
-  const send = (bytes: Uint8Array): void => {
-    output.push(bytes.slice());
-  };
-  const writer = new BackupWriter(salt, systemClock.nowMs(), send, keys);
+  const output: Uint8Array[] = [];
+  const writer = bufferedWriter(output, keys);
   const reader = new BackupReader(Number.POSITIVE_INFINITY, (record) => writer.copy(record));
   for await (const chunk of chunks) {
     reader.push(chunk);
-    const ready = output;
-    output = [];
-    yield* ready;
+    yield* output.splice(0);
   }
   reader.finish();
   writer.finish();

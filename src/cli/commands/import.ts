@@ -81,13 +81,8 @@ async function withProgress<T>(
 
 function copyOptions(shell: Shell<ImportFlags>) {
   const { timeoutMs } = resolveConnection(shell);
-  const onSkip = skipReporter(shell);
-  return {
-    replace: shell.flags.replace === true,
-    maxBytes: parseSize(shell.flags.maxSize),
-    timeoutMs,
-    onSkip,
-  };
+  const { replace = false, maxSize } = shell.flags;
+  return { replace, maxBytes: parseSize(maxSize), timeoutMs, onSkip: skipReporter(shell) };
 }
 
 /** Resolves to whether all keys were copied. */

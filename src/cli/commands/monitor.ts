@@ -10,8 +10,8 @@ import {
   type ConnectionFlags,
   scopeOption,
 } from '../connectionFlags.js';
-import { type CliCommand, printResult, type Shell, waitForDrain, warn } from '../context.js';
-import { printable } from '../formatValue.js';
+import { type CliCommand, print, type Shell, waitForDrain, warn } from '../context.js';
+import { jsonText, printable } from '../formatValue.js';
 import { fetchFromNode, tryEachNode } from '../nodeHttp.js';
 import { parseCountFlag } from '../numbers.js';
 
@@ -58,7 +58,7 @@ async function monitor(shell: Shell<MonitorFlags>): Promise<void> {
     if (lost.length > 0) warn(shell, `no response from ${lost.join(', ')}`);
     unreachable = page.unreachable;
     for (const request of inOrder(page)) {
-      printResult(shell, request, lineOf(request));
+      print(shell, shell.flags.json ? jsonText(request) : lineOf(request));
       if (--remaining === 0) return;
     }
     if (skippedIn(page) > 0) warn(shell, `skipped ${skippedIn(page)} requests; a filter may help`);

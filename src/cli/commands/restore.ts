@@ -1,16 +1,15 @@
 /** `orlop restore`: verifies a backup and sends its items to a node in batches. */
-import { systemClock } from '../../base/clock.js';
 import { codeOf, InputError } from '../../base/errors.js';
-import { systemRandom } from '../../base/random.js';
+import { sumOf } from '../../base/sum.js';
 import { sleep, systemTimers } from '../../base/timers.js';
-import { BackupWriter } from '../../persistence/backup/backupWriter.js';
-import { SALT_BYTES } from '../../persistence/format/fileHeader.js';
+import type { BackupWriter } from '../../persistence/backup/backupWriter.js';
 import type { RecordCursor } from '../../persistence/format/record.js';
 import { BusyError, OrlopError, TimeoutError } from '../../protocol/errors.js';
 import {
   isPartialRestoreMessage,
   partialRestoreMessage,
 } from '../../protocol/http/partialRestore.js';
+import { bufferedWriter } from '../backup/bufferedWriter.js';
 import { type BackupFile, isFile, readBackup } from '../backup/readBackup.js';
 import { addConnectionFlags, type ConnectionFlags } from '../connectionFlags.js';
 import { type CliCommand, printResult, type Shell } from '../context.js';
@@ -18,7 +17,7 @@ import { countEvictions, evictionsText } from '../evictions.js';
 import { EXIT } from '../exitCodes.js';
 import { printFailure } from '../failure.js';
 import { fetchFromNode } from '../nodeHttp.js';
-import { beforeExitBySignal } from '../shutdown.js';
+import { exitBySignal, onShutdownSignal, type Signal } from '../shutdown.js';
 import { loadDataKeys } from './backup.js';
 
 interface RestoreFlags extends ConnectionFlags {
@@ -56,39 +55,22 @@ const BUSY_RETRIES = 80;
 const BUSY_RETRY_MS = 250;
 
 /** Sends items in batches, each encoded as a complete backup. */
-class Batcher {
-  readonly #send: (batch: Uint8Array) => Promise<void>;
-  #chunks: Uint8Array[] = [];
-  #bytes = 0;
-  #writer: BackupWriter | undefined;
-
-  constructor(send: (batch: Uint8Array) => Promise<void>) {
-    this.#send = send;
-  }
-
-  /** Adds the record at the cursor. */
-  add(record: RecordCursor): void {
-    this.#writer ??= new BackupWriter(
-      systemRandom.bytes(SALT_BYTES),
-      systemClock.nowMs(),
-      (bytes) => {
-        this.#chunks.push(bytes.slice());
-        this.#bytes += bytes.length;
-      },
-    );
-    this.#writer.copy(record);
-  }
-
+async function sendInBatches(source: BackupFile, send: (batch: Uint8Array) => Promise<void>) {
+  const chunks: Uint8Array[] = [];
+  let writer: BackupWriter | undefined;
+  const add = (record: RecordCursor): void => {
+    writer ??= bufferedWriter(chunks);
+    writer.copy(record);
+  };
   /** Sends the current batch if it has at least `minBytes`. */
-  async flush(minBytes: number): Promise<void> {
-    if (this.#writer === undefined || this.#bytes < minBytes) return;
-    this.#writer.finish();
-    const batch = Buffer.concat(this.#chunks);
-    this.#writer = undefined;
-    this.#chunks = [];
-    this.#bytes = 0;
-    await this.#send(batch);
-  }
+  const flush = async (minBytes: number): Promise<void> => {
+    if (writer === undefined || sumOf(chunks, ({ length }) => length) < minBytes) return;
+    writer.finish();
+    writer = undefined;
+    await send(Buffer.concat(chunks.splice(0)));
+  };
+  await readBackup(source, add, () => flush(BATCH_BYTES));
+  await flush(0);
 }
 
 const OUTCOMES = ['items', 'restored', 'older', 'expired', 'refused', 'skipped'] as const;
@@ -134,15 +116,9 @@ class Upload {
   }
 
   async run(): Promise<void> {
-    const batcher = new Batcher((body) => this.#send(body));
-    const stopListening = beforeExitBySignal((it) => this.#onSignal(it), this.#source.shell);
+    const stopListening = onShutdownSignal((signal) => this.#onSignal(signal));
     try {
-      await readBackup(
-        this.#source,
-        (record) => batcher.add(record),
-        () => batcher.flush(BATCH_BYTES),
-      );
-      await batcher.flush(0);
+      await sendInBatches(this.#source, (body) => this.#send(body));
     } catch (error) {
       // The error keeps its class, which decides the exit code.
       if (error instanceof Error && (this.total.items > 0 || mayHaveWritten(error)))
@@ -174,13 +150,14 @@ class Upload {
     }
   }
 
-  #onSignal(signal: string): void {
+  #onSignal(signal: Signal): void {
     const reason = `interrupted by ${signal}`;
     const isPartial = this.#isInFlight || this.total.items > 0;
     const message = isPartial
       ? this.#describe(reason, this.#repetition)
       : `${reason}; nothing was restored`;
     printFailure({ code: 'INTERRUPTED', message }, this.#source.shell);
+    exitBySignal(signal, this.#source.shell);
   }
 
   #describe(reason: string, remedy: string): string {

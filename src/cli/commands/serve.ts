@@ -2,18 +2,10 @@
 import { systemClock } from '../../base/clock.js';
 import { InputError } from '../../base/errors.js';
 import { formatSizeExactly } from '../../base/sizes.js';
-import { systemTimers } from '../../base/timers.js';
 import { VERSION } from '../../base/version.js';
 import { type Config, PORT_PROTOCOLS } from '../../config/config.js';
 import type { SettingName } from '../../config/settings.js';
-import {
-  type CliCommand,
-  type Context,
-  print,
-  type RunningNode,
-  type Shell,
-  warn,
-} from '../context.js';
+import { type CliCommand, print, type RunningNode, type Shell, warn } from '../context.js';
 import { EXIT } from '../exitCodes.js';
 import { jsonText } from '../formatValue.js';
 import { runLocalCluster } from '../localCluster.js';
@@ -42,36 +34,34 @@ function nodeUrl(config: Config, port: number): string {
   return `${config.tls === undefined ? 'ws' : 'wss'}://${host}:${port}`;
 }
 
-function isTextLog(config: Config, context: Context): boolean {
-  if (config.logFormat === 'auto') return context.stdout.isTTY === true;
+function isTextLog(config: Config, shell: Shell): boolean {
+  if (config.logFormat === 'auto') return shell.stdout.isTTY === true;
   return config.logFormat === 'text';
 }
 
 /** Settings that a local cluster assigns to each node; the user may not set them. */
 const ASSIGNED_SETTINGS: readonly SettingName[] = ['name', 'gossip-port', 'join'];
 /** Settings that differ per node, including those derived from the user's values. */
-const PER_NODE_SETTINGS: readonly SettingName[] = [
+const PER_NODE_SETTINGS: ReadonlySet<string> = new Set<SettingName>([
   ...ASSIGNED_SETTINGS,
   'port',
   ...PORT_PROTOCOLS.map((name) => `${name}-port` as const),
   'data-dir',
   'log-file',
-];
+]);
 
 /** The flags passed to every node. Logs default to text if this process has a terminal. */
 function sharedFlags(shell: Shell<SettingFlags>): string[] {
   const { flags } = shell;
-  const shared = Object.entries(extractSettings(flags)).filter(([name]) => !isPerNode(name));
+  const shared = Object.entries(extractSettings(flags)).filter(
+    ([name]) => !PER_NODE_SETTINGS.has(name),
+  );
   const text = flags.logFormat === undefined && shell.stdout.isTTY === true;
   return [
     ...shared.flatMap(([name, value]) => [`--${name}`, value]),
     ...(flags.config === undefined ? [] : ['--config', flags.config]),
     ...(text ? ['--log-format', 'text'] : []),
   ];
-}
-
-function isPerNode(name: string): boolean {
-  return PER_NODE_SETTINGS.includes(name as SettingName);
 }
 
 /** A line in the format of the node's JSON log. */
@@ -81,18 +71,17 @@ function jsonLogLine(config: Config, node: RunningNode, level: string, fields: o
 }
 
 /** Prints the startup line, as text or as a JSON log line depending on the log format. */
-function announce(config: Config, node: RunningNode, context: Context): void {
+function announce(config: Config, node: RunningNode, shell: Shell): void {
   const url = nodeUrl(config, node.port);
   const consoleUrl = `${url.replace(/^ws/, 'http')}/console`;
   const { threads, protocolPorts = {} } = node;
   const { policy } = config;
   const memory = formatSizeExactly(config.memoryBytes);
-  if (isTextLog(config, context)) {
+  if (isTextLog(config, shell)) {
     const served = threads === 0 ? 'main thread' : `${threads} I/O thread${threads > 1 ? 's' : ''}`;
-    print(context, `orlop ${VERSION} listening on ${url} (${served}, ${memory}, ${policy})`);
-    print(context, `console: ${consoleUrl}`);
-    for (const [name, port] of Object.entries(protocolPorts))
-      print(context, `${name}: port ${port}`);
+    print(shell, `orlop ${VERSION} listening on ${url} (${served}, ${memory}, ${policy})`);
+    print(shell, `console: ${consoleUrl}`);
+    for (const [name, port] of Object.entries(protocolPorts)) print(shell, `${name}: port ${port}`);
     return;
   }
   const fields = { version: VERSION, url, port: node.port, threads, memory, policy };
@@ -101,7 +90,7 @@ function announce(config: Config, node: RunningNode, context: Context): void {
     port,
   ]);
   const line = { ...fields, ...Object.fromEntries(ports), console: consoleUrl, msg: 'listening' };
-  print(context, jsonLogLine(config, node, 'info', line));
+  print(shell, jsonLogLine(config, node, 'info', line));
 }
 
 export function addNodesFlag(command: CliCommand, defaultValue?: string): CliCommand {
@@ -113,7 +102,7 @@ export function addNodesFlag(command: CliCommand, defaultValue?: string): CliCom
 }
 
 /** A node must keep running if its stdout is closed or the disk it goes to is full. */
-function ignoreStdoutErrors({ stdout }: Context): void {
+function ignoreStdoutErrors({ stdout }: Shell): void {
   // Remove the handler that makes other commands exit on a write error.
   stdout.removeAllListeners('error');
   stdout.on('error', () => {});
@@ -126,20 +115,10 @@ export async function serveLocalCluster(shell: Shell<SettingFlags>): Promise<voi
   if (assigned !== undefined)
     throw new InputError(`--${assigned} cannot be set for a local cluster`);
   ignoreStdoutErrors(shell);
-  const main = process.argv[1] ?? '';
-  const succeeded = await runLocalCluster(
-    {
-      nodes: Number(shell.flags.nodes),
-      port: config.port,
-      protocolPorts: config.protocolPorts,
-      flags: sharedFlags(shell),
-      dataDir: config.dataDir,
-      logFile: config.logOutputs.file?.path,
-      command: [process.execPath, ...process.execArgv, main],
-    },
-    shell,
-  );
-  if (!succeeded) shell.setExitCode(EXIT.server);
+  const { port, protocolPorts, dataDir } = config;
+  const own = { port, protocolPorts, dataDir, logFile: config.logOutputs.file?.path };
+  const options = { ...own, nodes: Number(shell.flags.nodes), flags: sharedFlags(shell) };
+  if (!(await runLocalCluster(options, shell))) shell.setExitCode(EXIT.server);
 }
 
 async function serve(shell: Shell<SettingFlags>): Promise<void> {
@@ -155,7 +134,7 @@ async function serve(shell: Shell<SettingFlags>): Promise<void> {
   // Container runtimes and journald mix standard error into the log, so it gets the same format.
   const notify: Service['notify'] = (node, level, msg) =>
     warn(shell, isTextLog(config, shell) ? msg : jsonLogLine(config, node, level, { msg }));
-  await serveUntilSignal({ start, load, drainMs: config.drainMs, notify }, systemTimers, shell);
+  await serveUntilSignal({ start, load, drainMs: config.drainMs, notify }, shell);
 }
 
 export function define(command: CliCommand): void {

@@ -3,7 +3,7 @@ import type { TypedValue } from '../../protocol/typedValue.js';
 import { parseTransaction } from '../../server/http/transactionJson.js';
 import { base64Members } from '../../server/http/valueJson.js';
 import { addConnectionFlags, type ConnectionFlags } from '../connectionFlags.js';
-import { type CliCommand, print, type Shell } from '../context.js';
+import { type CliCommand, printResult, type Shell } from '../context.js';
 import { EXIT } from '../exitCodes.js';
 import { decodedValue, jsonText } from '../formatValue.js';
 import { STRONG } from '../keyspaces.js';
@@ -67,10 +67,8 @@ async function txn(shell: Shell<TxnFlags>, text: string | undefined): Promise<vo
   const transaction = parseTransaction(input) as Transaction<never>;
   await withClient(shell, async (client) => {
     const { succeeded, results } = await client.withSerializer('raw').strong.txn(transaction);
-    print(
-      shell,
-      jsonText({ succeeded, results: results.map(resultJson) }, shell.flags.json ? 0 : 2),
-    );
+    const json = { succeeded, results: results.map(resultJson) };
+    printResult(shell, json, jsonText(json, 2));
     if (!succeeded) shell.setExitCode(EXIT.negative);
   });
 }

@@ -4,7 +4,14 @@ import { normalizeEvents } from '../../config/keyspaceEvents.js';
 import { hasCommand } from '../../redis/port/dispatch.js';
 import { counted, escapeControls } from '../formatValue.js';
 import { formatTable } from '../table.js';
-import { EXPIRING_FIELDS, isLoss, reasonOf, reasonToSkip, TOO_LARGE, tally } from './keyCopier.js';
+import {
+  EXPIRING_FIELDS,
+  isLoss,
+  reasonToSkip,
+  skipReasonOf,
+  TOO_LARGE,
+  tally,
+} from './keyCopier.js';
 import type { KeyInfo } from './redisSource.js';
 import type { Page, SourceScan } from './sourceScan.js';
 
@@ -41,50 +48,27 @@ const NEEDS_ONE_SLOT = new Set(
   zunion zdiffstore zinterstore zunionstore zrangestore`.split(/\s+/),
 );
 
-class KeyCensus {
-  readonly groups = new Map<string, KeyGroup>();
-  /** The number of keys that an import would skip, by reason. */
-  readonly skipped = new Map<string, number>();
-  readonly #options: CheckOptions;
+/** Why an import would skip a key, if it would. */
+async function examine(page: Page, info: KeyInfo, { maxBytes, maxValueBytes }: CheckOptions) {
+  const reason = reasonToSkip(info, page.target, maxBytes);
+  if (reason !== undefined) return reason;
+  if (info.type === 'string')
+    return (await page.source.stringLength(info)) > maxValueBytes ? TOO_LARGE : undefined;
+  // The size of a collection in Orlop is known only from its elements.
+  return info.bytes > maxValueBytes ? `probably ${TOO_LARGE}` : undefined;
+}
 
-  constructor(options: CheckOptions) {
-    this.#options = options;
-  }
-
-  async count(page: Page, key: Buffer): Promise<void> {
-    const reason = await this.#examine(page, key).catch((error) => {
-      const known = reasonOf(error);
-      if (known === undefined) throw error;
-      return known;
-    });
-    if (reason === undefined || !isLoss(reason)) return;
-    tally(this.skipped, reason);
-    this.#options.onSkip(key, reason);
-  }
-
-  async #examine(page: Page, key: Buffer): Promise<string | undefined> {
-    const { maxBytes, maxValueBytes } = this.#options;
-    const info = await page.source.describe(key);
-    if (info.type !== 'none') this.#addToGroup(page, info);
-    const reason = reasonToSkip(info, page.target, maxBytes);
-    if (reason !== undefined) return reason;
-    if (info.type === 'string')
-      return (await page.source.stringLength(info)) > maxValueBytes ? TOO_LARGE : undefined;
-    // The size of a collection in Orlop is known only from its elements.
-    return info.bytes > maxValueBytes ? `probably ${TOO_LARGE}` : undefined;
-  }
-
-  #addToGroup({ database, target }: Page, { type, bytes }: KeyInfo): void {
-    const name = `${database} ${type}`;
-    const group = this.groups.get(name) ?? { database, target, type, keys: 0, bytes: 0 };
-    this.groups.set(name, group);
-    group.keys++;
-    group.bytes += bytes;
-  }
+function addToGroup(groups: Map<string, KeyGroup>, page: Page, { type, bytes }: KeyInfo): void {
+  const { database, target } = page;
+  const name = `${database} ${type}`;
+  const group = groups.get(name) ?? { database, target, type, keys: 0, bytes: 0 };
+  groups.set(name, group);
+  group.keys++;
+  group.bytes += bytes;
 }
 
 /** The commands that the source has run and Orlop lacks, the most frequent first. */
-async function checkCommands(scan: SourceScan): Promise<Omit<CheckReport, 'keys'>> {
+async function checkCommands(scan: SourceScan) {
   const servers = await scan.servers();
   const totals = new Map<string, number>();
   for (const server of servers)
@@ -117,18 +101,28 @@ export async function checkSource(
   pages: AsyncIterable<Page>,
   options: CheckOptions,
 ): Promise<CheckReport> {
-  const commands = await checkCommands(scan);
-  const [problems, warnings] = [[...commands.problems], [...commands.warnings]];
-  const census = new KeyCensus(options);
+  const { problems, warnings } = await checkCommands(scan);
+  const groups = new Map<string, KeyGroup>();
+  /** The number of keys that an import would skip, by reason. */
+  const skipped = new Map<string, number>();
+  const count = async (page: Page, key: Buffer): Promise<void> => {
+    const examined = page.source.describe(key).then((info) => {
+      if (info.type !== 'none') addToGroup(groups, page, info);
+      return examine(page, info, options);
+    });
+    const reason = await examined.catch(skipReasonOf);
+    if (reason === undefined || !isLoss(reason)) return;
+    tally(skipped, reason);
+    options.onSkip(key, reason);
+  };
   for (const { database, target, hashesWithExpiringFields: hashes } of await scan.databases()) {
     if (target === undefined) problems.push(scan.map.whyUnplaced(database));
-    if (target !== 'none' && hashes > 0) tally(census.skipped, EXPIRING_FIELDS, hashes);
+    if (target !== 'none' && hashes > 0) tally(skipped, EXPIRING_FIELDS, hashes);
   }
-  for await (const page of pages)
-    await Promise.all(page.keys.map((key) => census.count(page, key)));
-  for (const [reason, keys] of [...census.skipped].sort())
+  for await (const page of pages) await Promise.all(page.keys.map((key) => count(page, key)));
+  for (const [reason, keys] of [...skipped].sort())
     problems.push(`an import would skip ${counted(keys, 'key')} ${reason}`);
-  const keys = [...census.groups.values()].sort(
+  const keys = [...groups.values()].sort(
     (a, b) => a.database - b.database || a.type.localeCompare(b.type),
   );
   return { keys, problems, warnings };

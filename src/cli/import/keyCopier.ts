@@ -105,13 +105,20 @@ export function reasonToSkip(
 }
 
 /** Undefined if the error concerns more than one key. */
-export function reasonOf(error: unknown): string | undefined {
+function reasonOf(error: unknown): string | undefined {
   if (error instanceof TooLargeError) return TOO_LARGE;
   if (error instanceof NoSpaceError) return NO_SPACE;
   if (error instanceof ForbiddenError) return 'not writable by the Orlop user';
   if ([CommandError, CorruptError, WrongTypeError].some((kind) => error instanceof kind))
     return `refused by Orlop: ${(error as Error).message}`;
   return error instanceof SourceError ? KEY_ERRORS[error.prefix] : undefined;
+}
+
+/** Rethrows an error that concerns more than one key. */
+export function skipReasonOf(error: unknown): string {
+  const reason = reasonOf(error);
+  if (reason === undefined) throw error;
+  return reason;
 }
 
 /** Ignores the order of all elements but those of a list. */
@@ -213,11 +220,7 @@ async function forEachKey(page: Page, maxBytes: number, step: Step): Promise<Map
   const attempt = (key: Buffer, result: Promise<string | undefined>): Promise<unknown> =>
     result.then(
       (reason) => reason !== undefined && reasons.set(key, reason),
-      (error) => {
-        const reason = reasonOf(error);
-        if (reason === undefined) throw error;
-        reasons.set(key, reason);
-      },
+      (error) => reasons.set(key, skipReasonOf(error)),
     );
   const infos: KeyInfo[] = [];
   const select = (info: KeyInfo): string | undefined => {

@@ -95,14 +95,14 @@ const isRedirect = (reply: unknown): reply is SourceError =>
 
 /** One server. Its methods throw `SourceError`, or `DisconnectedError` if it stops responding. */
 export class RedisSource {
-  readonly #options: SourceOptions;
+  readonly url: URL;
   readonly #connection: RespConnection;
   readonly #connectTo: ConnectTo;
   #supportsFieldExpiry = true;
 
   private constructor(options: SourceOptions, connectTo: ConnectTo) {
     this.#connectTo = connectTo;
-    this.#options = options;
+    this.url = options.url;
     this.#connection = new RespConnection(options);
   }
 
@@ -121,10 +121,6 @@ export class RedisSource {
       throw error;
     }
     return source;
-  }
-
-  get url(): URL {
-    return this.#options.url;
   }
 
   /** By node id, the URLs of the masters with slots. Undefined if the server is in no cluster. */

@@ -1,5 +1,4 @@
 /** The summary that `orlop import` and `orlop warm` print. */
-
 import { printResult, type Shell } from '../context.js';
 import { evictionsText } from '../evictions.js';
 import { counted } from '../formatValue.js';

@@ -10,7 +10,7 @@ import {
 } from '../../protocol/errors.js';
 import { TYPE_SIBLINGS } from '../../protocol/wire.js';
 import { writeStoredItemIfAbsent } from '../import/itemWriter.js';
-import { inBatches, NO_SPACE } from '../import/keyCopier.js';
+import { inBatches, NO_SPACE, tally } from '../import/keyCopier.js';
 import type { Item } from '../itemReader.js';
 import type { RawClient } from '../rawClient.js';
 
@@ -72,7 +72,7 @@ export class Warmer {
       );
       for (const reason of reasons) {
         if (reason === undefined) this.copied++;
-        else this.skipped.set(reason, (this.skipped.get(reason) ?? 0) + 1);
+        else tally(this.skipped, reason);
       }
       onProgress(batch.length);
     }
