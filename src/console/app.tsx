@@ -13,7 +13,7 @@ const USER_POLL_MS = 15_000;
 
 function Console() {
   const whoami = useJson<WhoAmI>('/v1/whoami', USER_POLL_MS);
-  if (whoami.data === undefined) return <Loaded resource={whoami}>{() => null}</Loaded>;
+  if (whoami.data === undefined) return <Loaded resource={whoami}>{null}</Loaded>;
   return (
     <UserContext value={whoami.data}>
       <Shell user={whoami.data} />

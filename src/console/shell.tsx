@@ -36,20 +36,20 @@ const PAGES = [
 function Account({ user }: { user: WhoAmI }) {
   const otherTheme = useStore(theme) === 'dark' ? 'light' : 'dark';
   const isLoggedIn = useStore(authorization) !== null;
+  const logOut = (): void => setAuthorization(null);
   return (
     <div className="account">
       <div>
         <strong>{user.user ?? (isLoggedIn ? 'Auth token' : 'No login')}</strong>
         <small>{user.roles.join(', ')}</small>
       </div>
-      <Button variant="quiet" label={`Use the ${otherTheme} theme`} onClick={toggleTheme}>
-        <Icon name={otherTheme} />
-      </Button>
-      {isLoggedIn && (
-        <Button variant="quiet" label="Log out" onClick={() => setAuthorization(null)}>
-          <Icon name="logout" />
-        </Button>
-      )}
+      <Button
+        icon={otherTheme}
+        variant="quiet"
+        label={`Use the ${otherTheme} theme`}
+        onClick={toggleTheme}
+      />
+      {isLoggedIn && <Button icon="logout" variant="quiet" label="Log out" onClick={logOut} />}
     </div>
   );
 }

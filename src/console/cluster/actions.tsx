@@ -6,7 +6,7 @@ import type { StatusNode } from '../../protocol/http/clusterDocuments.js';
 import { partialRestoreMessage } from '../../protocol/http/partialRestore.js';
 import { NODES_PATH } from '../api/clusterPaths.js';
 import { ApiError, postJson, request, requestJson } from '../api/http.js';
-import { UserContext, useDenial } from '../api/permissions.js';
+import { UserContext } from '../api/permissions.js';
 import { formatBytes, formatCount, plural } from '../format.js';
 import { Action } from '../ui/action.tsx';
 import { Field, textOf } from '../ui/form.tsx';
@@ -44,7 +44,7 @@ export function AddNode() {
       variant="primary"
       title="Add a node"
       confirm="Add"
-      disabledReason={useDenial()('POST', NODES_PATH)}
+      needs={['POST', NODES_PATH]}
       run={add}
     >
       <p>
@@ -67,8 +67,7 @@ export function Rebalance() {
     <Action
       button="Rebalance"
       title="Rebalance the cluster"
-      confirm="Rebalance"
-      disabledReason={useDenial()('POST', REBALANCE_PATH)}
+      needs={['POST', REBALANCE_PATH]}
       run={() => describe(postJson(REBALANCE_PATH, {}), 'The weights are reset.')}
     >
       <p>
@@ -90,7 +89,7 @@ export function RaiseVersion({ version }: { version: number }) {
       button="Raise version"
       title={`Raise the cluster version to ${version}`}
       confirm="Raise"
-      disabledReason={useDenial()('POST', RAISE_VERSION_PATH)}
+      needs={['POST', RAISE_VERSION_PATH]}
       run={raise}
     >
       <p>All members support version {version}. Raising it turns on its formats and commands.</p>
@@ -125,7 +124,7 @@ export function Backup() {
       button="Back up"
       title="Back up the cluster"
       confirm="Download"
-      disabledReason={useDenial()('POST', BACKUP_PATH)}
+      needs={['POST', BACKUP_PATH]}
       run={() => downloadBackup(cluster)}
     >
       <p>
@@ -159,8 +158,7 @@ export function Restore() {
       button="Restore"
       variant="danger"
       title="Restore a backup"
-      confirm="Restore"
-      disabledReason={useDenial()('POST', RESTORE_PATH)}
+      needs={['POST', RESTORE_PATH]}
       run={uploadBackup}
     >
       <p>
@@ -184,7 +182,7 @@ function SetWeight({ node: { id, weight } }: { node: StatusNode }) {
       label={`Set the weight of ${id}`}
       title={`Set the weight of ${id}`}
       confirm="Set weight"
-      disabledReason={useDenial()('POST', NODES_PATH)}
+      needs={['POST', NODES_PATH]}
       run={setWeight}
     >
       <p>A node's share of the data is proportional to its weight. Data migrates to match.</p>
@@ -205,7 +203,6 @@ function SetWeight({ node: { id, weight } }: { node: StatusNode }) {
 export function NodeActions({ node }: { node: StatusNode }) {
   const { id, role, status, removal_warning: warning } = node;
   const path = `${NODES_PATH}/${encodeURIComponent(id)}`;
-  const denial = useDenial()('DELETE', path);
   if (role === 'none' || role === 'joining') return null;
   const isUp = status === 'alive' || status === 'suspect';
   const verb = isUp ? 'Decommission' : 'Forget';
@@ -224,8 +221,7 @@ export function NodeActions({ node }: { node: StatusNode }) {
         label={`${verb} ${id}`}
         variant="danger"
         title={`${verb} ${id}`}
-        confirm={verb}
-        disabledReason={denial}
+        needs={['DELETE', path]}
         run={remove}
       >
         <p>

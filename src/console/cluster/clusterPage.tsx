@@ -1,3 +1,4 @@
+import { endpointOf } from '../../base/hosts.js';
 import type {
   StatusDocument,
   StatusNode,
@@ -14,8 +15,8 @@ import {
   formatRate,
 } from '../format.js';
 import { Health } from '../ui/health.tsx';
-import { Badge, Card, PageHeader, Swatch, type Tone } from '../ui/layout.tsx';
-import { Loaded, Permitted, Placeholder } from '../ui/states.tsx';
+import { Badge, Card, Page, Swatch, type Tone } from '../ui/layout.tsx';
+import { Loaded, Permitted } from '../ui/states.tsx';
 import { type Column, Table } from '../ui/table.tsx';
 import { AddNode, Backup, NodeActions, RaiseVersion, Rebalance, Restore } from './actions.tsx';
 import { MigrationCard, RangesCard, usePartitioning } from './ownership.tsx';
@@ -51,7 +52,7 @@ const NODE_COLUMNS: readonly Column<NodeRow>[] = [
         <Swatch index={color} />
         <div>
           <strong>{id}</strong>
-          <small>{`${host.includes(':') ? `[${host}]` : host}:${port}`}</small>
+          <small>{endpointOf(host, port)}</small>
           {zone && <small>zone {zone}</small>}
         </div>
       </div>
@@ -137,11 +138,12 @@ function ClusterView({ status }: { status: StatusDocument }) {
           </Loaded>
         </Card>
         <Card title="Raft shards" subtitle="They hold the strong keyspace.">
-          {status.shards.length === 0 ? (
-            <Placeholder title="No shards" />
-          ) : (
-            <Table label="shards" columns={SHARD_COLUMNS} rows={status.shards} />
-          )}
+          <Table
+            label="shards"
+            columns={SHARD_COLUMNS}
+            rows={status.shards}
+            emptyText="No shards"
+          />
         </Card>
       </div>
       {data?.ranges && <RangesCard partitioning={data} />}
@@ -155,23 +157,19 @@ function Cluster() {
 }
 
 export function ClusterPage() {
-  return (
+  const actions = (
     <>
-      <PageHeader
-        title="Cluster"
-        subtitle="Nodes and the placement of data"
-        actions={
-          <>
-            <Backup />
-            <Restore />
-            <Rebalance />
-            <AddNode />
-          </>
-        }
-      />
+      <Backup />
+      <Restore />
+      <Rebalance />
+      <AddNode />
+    </>
+  );
+  return (
+    <Page title="Cluster" subtitle="Nodes and the placement of data" actions={actions}>
       <Permitted path={STATUS_PATH}>
         <Cluster />
       </Permitted>
-    </>
+    </Page>
   );
 }

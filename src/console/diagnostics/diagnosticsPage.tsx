@@ -18,11 +18,11 @@ import {
 import { addressProblem } from '../keys/encoding.js';
 import { keyLink, route } from '../route.js';
 import { useStore } from '../store.js';
-import { Badge, PageHeader, type Tone } from '../ui/layout.tsx';
+import { Badge, Page, type Tone } from '../ui/layout.tsx';
 import { Permitted } from '../ui/states.tsx';
 import type { Column } from '../ui/table.tsx';
 import { LiveRequestsCard } from './liveRequests.tsx';
-import { type Nodes, Report, type ReportSpec } from './report.tsx';
+import { Report, type ReportSpec } from './report.tsx';
 
 const MAX_LOG_TEXT = 1000;
 const LEVEL_TONES: Readonly<Record<string, Tone>> = {
@@ -43,11 +43,8 @@ function KeyName({ name }: { name: OptionalKey }) {
       {name.strong && ' (strong)'}
     </>
   );
-  return mayRead && !name.strong && !addressProblem({ ...name, key }) ? (
-    <a href={keyLink(key, database)}>{text}</a>
-  ) : (
-    text
-  );
+  if (!mayRead || name.strong || addressProblem({ ...name, key })) return text;
+  return <a href={keyLink(key, database)}>{text}</a>;
 }
 
 const KEY = {
@@ -58,13 +55,12 @@ const KEY = {
 const NODE = { title: 'Node', cell: (row: { node: string }) => row.node };
 const TIME = { title: 'Time', cell: (row: { time_ms: number }) => formatDateTime(row.time_ms) };
 
-const tagged = <Row,>(node: string, rows: readonly Row[]) => rows.map((row) => ({ ...row, node }));
 const total = (counts: readonly number[]): number => counts.reduce((a, b) => a + b, 0);
 
 /** Hides a report's types, so that all of them fit into one list. */
-function tabOf<Name extends keyof Diagnostics, Row extends object>(spec: ReportSpec<Name, Row>) {
+function tabOf<Name extends keyof Diagnostics, Row>(spec: ReportSpec<Name, Row>) {
   const { name, title } = spec;
-  const content = <Report key={title} spec={spec} />;
+  const content = <Report key={title} {...spec} />;
   return { name, title, path: `/v1/diagnostics/${name}`, content };
 }
 
@@ -74,10 +70,8 @@ const HOT_KEYS = tabOf({
   isLive: true,
   describe: () => 'Estimated from sampled requests of about the last minute',
   emptyText: 'No requests were sampled',
-  rowsOf: (nodes: Nodes<'hotkeys'>) =>
-    nodes
-      .flatMap(({ node, keys }) => tagged(node, keys))
-      .sort((a, b) => b.per_second - a.per_second),
+  rowsOf: ({ keys }: Diagnostics['hotkeys']) => keys,
+  rankOf: (row) => row.per_second,
   columns: [
     KEY,
     NODE,
@@ -93,8 +87,8 @@ const LARGE_KEYS = tabOf({
   describe: (nodes) =>
     `The largest of ${plural(total(nodes.map((n) => n.sampled)), 'sampled key')}`,
   emptyText: 'No keys were found',
-  rowsOf: (nodes: Nodes<'bigkeys'>) =>
-    nodes.flatMap(({ node, keys }) => tagged(node, keys)).sort((a, b) => b.bytes - a.bytes),
+  rowsOf: ({ keys }: Diagnostics['bigkeys']) => keys,
+  rankOf: (row) => row.bytes,
   columns: [KEY, NODE, { title: 'Size', kind: 'number', cell: (row) => formatBytes(row.bytes) }],
 });
 
@@ -105,10 +99,8 @@ const SLOW_REQUESTS = tabOf({
   describe: (nodes) =>
     `Requests that took longer than ${formatMilliseconds(nodes[0]?.threshold_ms)}`,
   emptyText: 'No slow requests',
-  rowsOf: (nodes: Nodes<'slowlog'>) =>
-    nodes
-      .flatMap(({ node, requests }) => tagged(node, requests))
-      .sort((a, b) => b.time_ms - a.time_ms),
+  rowsOf: ({ requests }: Diagnostics['slowlog']) => requests,
+  rankOf: (row) => row.time_ms,
   columns: [
     TIME,
     NODE,
@@ -121,12 +113,6 @@ const SLOW_REQUESTS = tabOf({
   ],
 });
 
-const connectionsOf = (nodes: Nodes<'clients'>, kind: ClientDescription['kind']) =>
-  nodes
-    .flatMap(({ node, clients }) => tagged(node, clients))
-    .filter((row) => row.kind === kind)
-    .sort((a, b) => b.age_ms - a.age_ms);
-
 const TRAFFIC: readonly Column<ClientDescription>[] = [
   { title: 'Age', kind: 'number', cell: (row) => formatDuration(row.age_ms) },
   { title: 'Frames', kind: 'number', cell: (row) => formatCount(row.frames) },
@@ -136,12 +122,13 @@ const CLIENTS = tabOf({
   name: 'clients',
   title: 'Clients',
   isLive: true,
-  describe: (nodes) => {
+  describe: (nodes, listed) => {
     const all = plural(total(nodes.map((n) => n.total - n.peer_links)), 'connection');
-    return `${formatCount(connectionsOf(nodes, 'client').length)} of ${all}; HTTP is not listed`;
+    return `${formatCount(listed)} of ${all}; HTTP is not listed`;
   },
   emptyText: 'No clients are connected',
-  rowsOf: (nodes: Nodes<'clients'>) => connectionsOf(nodes, 'client'),
+  rowsOf: ({ clients }: Diagnostics['clients']) => clients.filter(({ kind }) => kind === 'client'),
+  rankOf: (row) => row.age_ms,
   columns: [
     { title: 'Name', kind: 'wide', cell: (row) => printable(row.name) || '–' },
     { title: 'Protocol', cell: (row) => row.protocol },
@@ -157,12 +144,13 @@ const LINKS = tabOf({
   name: 'clients',
   title: 'Node links',
   isLive: true,
-  describe: (nodes) => {
+  describe: (nodes, listed) => {
     const all = plural(total(nodes.map((n) => n.peer_links)), 'link');
-    return `${formatCount(connectionsOf(nodes, 'peer').length)} of ${all} between nodes`;
+    return `${formatCount(listed)} of ${all} between nodes`;
   },
   emptyText: 'No other node is connected',
-  rowsOf: (nodes: Nodes<'clients'>) => connectionsOf(nodes, 'peer'),
+  rowsOf: ({ clients }: Diagnostics['clients']) => clients.filter(({ kind }) => kind === 'peer'),
+  rankOf: (row) => row.age_ms,
   columns: [
     { title: 'From', kind: 'name', cell: (row) => printable(row.name) || '–' },
     { title: 'Address', cell: (row) => row.address },
@@ -190,8 +178,8 @@ const LOGS = tabOf({
   isLive: true,
   describe: () => 'The most recent lines of each node, the newest first',
   emptyText: 'Nothing was logged',
-  rowsOf: (nodes: Nodes<'logs'>) =>
-    nodes.flatMap(({ node, lines }) => tagged(node, lines)).sort((a, b) => b.time_ms - a.time_ms),
+  rowsOf: ({ lines }: Diagnostics['logs']) => lines,
+  rankOf: (row) => row.time_ms,
   columns: [
     TIME,
     NODE,
@@ -214,8 +202,7 @@ export function DiagnosticsPage() {
   const { tab } = useStore(route);
   const current = TABS.find(({ name }) => name === tab) ?? HOT_KEYS;
   return (
-    <>
-      <PageHeader title="Diagnostics" subtitle="What the nodes are doing" />
+    <Page title="Diagnostics" subtitle="What the nodes are doing">
       <nav className="tabs" aria-label="Diagnostics">
         {TABS.map(({ name, title }) => (
           <a
@@ -228,6 +215,6 @@ export function DiagnosticsPage() {
         ))}
       </nav>
       <Permitted path={current.path}>{current.content}</Permitted>
-    </>
+    </Page>
   );
 }

@@ -10,7 +10,7 @@ import { formatTime, plural, printable } from '../format.js';
 import { Button } from '../ui/button.tsx';
 import { Filter, Select } from '../ui/form.tsx';
 import { Card } from '../ui/layout.tsx';
-import { Loaded, Placeholder, Unreachable } from '../ui/states.tsx';
+import { Loaded, Unreachable } from '../ui/states.tsx';
 import { type Column, Table } from '../ui/table.tsx';
 
 const KEPT_ROWS = 1000;
@@ -52,7 +52,8 @@ export function LiveRequestsCard() {
   const [database, setDatabase] = useState(ALL);
   const filter = { prefix, client, ...(database !== ALL && { database }) };
   const feed = useFeed(livePath({ id: VIEWER_ID, ...filter }), isPaused);
-  const skipped = feed.data?.skipped;
+  const { rows = [], skipped, unreachable } = feed.data ?? {};
+  const emptyText = isPaused ? 'Paused' : 'Waiting for requests';
   const extent = skipped ? `A sample that skips ${plural(skipped, 'request')}` : 'As they arrive';
   const controls = (
     <>
@@ -71,16 +72,8 @@ export function LiveRequestsCard() {
   return (
     <Card title="Live requests" subtitle={`${extent}, the newest first`} actions={controls}>
       <Loaded resource={feed}>
-        {({ rows, unreachable }) => (
-          <>
-            <Unreachable nodes={unreachable} />
-            {rows.length === 0 ? (
-              <Placeholder title={isPaused ? 'Paused' : 'Waiting for requests'} />
-            ) : (
-              <Table label="live requests" columns={COLUMNS} rows={rows} />
-            )}
-          </>
-        )}
+        <Unreachable nodes={unreachable} />
+        <Table label="live requests" columns={COLUMNS} rows={rows} emptyText={emptyText} />
       </Loaded>
     </Card>
   );

@@ -4,24 +4,23 @@ import type { ByNode, Diagnostics } from '../../protocol/http/diagnostics.js';
 import { useJson } from '../api/resource.js';
 import { Button } from '../ui/button.tsx';
 import { Filter, NodeSelect } from '../ui/form.tsx';
-import { Icon } from '../ui/icon.tsx';
 import { Card } from '../ui/layout.tsx';
-import { Loaded, Placeholder, Unreachable } from '../ui/states.tsx';
+import { Loaded, Unreachable } from '../ui/states.tsx';
 import { type Column, Table } from '../ui/table.tsx';
 
 const POLL_MS = 5000;
-
-export type Nodes<Name extends keyof Diagnostics> = ByNode<Diagnostics[Name]>['nodes'];
 
 export interface ReportSpec<Name extends keyof Diagnostics, Row> {
   readonly name: Name;
   readonly title: string;
   /** False for a report that is costly or constant, and so is loaded only on request. */
   readonly isLive: boolean;
-  readonly describe: (nodes: Nodes<Name>) => string;
+  readonly describe: (nodes: readonly Diagnostics[Name][], rowCount: number) => string;
   readonly emptyText: string;
-  readonly rowsOf: (nodes: Nodes<Name>) => Row[];
-  readonly columns: readonly Column<NoInfer<Row>>[];
+  readonly rowsOf: (report: Diagnostics[Name]) => readonly Row[];
+  /** Rows are shown from the highest rank down. */
+  readonly rankOf: (row: Row) => number;
+  readonly columns: readonly Column<NoInfer<Row> & { readonly node: string }>[];
 }
 
 function matches(row: object, filter: string): boolean {
@@ -29,11 +28,8 @@ function matches(row: object, filter: string): boolean {
   return texts.join(' ').toLowerCase().includes(filter.toLowerCase());
 }
 
-export function Report<Name extends keyof Diagnostics, Row extends object>({
-  spec,
-}: {
-  spec: ReportSpec<Name, Row>;
-}) {
+export function Report<Name extends keyof Diagnostics, Row>(spec: ReportSpec<Name, Row>) {
+  const { title, columns, rankOf } = spec;
   const [isPaused, setPaused] = useState(false);
   const intervalMs = spec.isLive && !isPaused ? POLL_MS : undefined;
   const report = useJson<ByNode<Diagnostics[Name]>>(`/v1/diagnostics/${spec.name}`, intervalMs);
@@ -41,7 +37,12 @@ export function Report<Name extends keyof Diagnostics, Row extends object>({
   const [filter, setFilter] = useState('');
   const all = report.data?.nodes ?? [];
   const nodes = all.filter((one) => node === '' || one.node === node);
-  const rows = spec.rowsOf(nodes).filter((row) => filter === '' || matches(row, filter));
+  const ranked = nodes
+    .flatMap((one) => spec.rowsOf(one).map((row) => ({ ...row, node: one.node })))
+    .sort((a, b) => rankOf(b) - rankOf(a));
+  const rows = ranked.filter((row) => filter === '' || matches(row, filter));
+  const emptyText = filter === '' ? spec.emptyText : 'Nothing matches the filter';
+  const subtitle = report.data && spec.describe(nodes, ranked.length);
   const controls = (
     <>
       <Filter onChange={setFilter} />
@@ -49,25 +50,15 @@ export function Report<Name extends keyof Diagnostics, Row extends object>({
       {spec.isLive ? (
         <Button onClick={() => setPaused(!isPaused)}>{isPaused ? 'Resume' : 'Pause'}</Button>
       ) : (
-        <Button label="Reload" onClick={report.reload}>
-          <Icon name="refresh" />
-        </Button>
+        <Button icon="refresh" label="Reload" onClick={report.reload} />
       )}
     </>
   );
   return (
-    <Card title={spec.title} subtitle={report.data && spec.describe(nodes)} actions={controls}>
+    <Card title={title} subtitle={subtitle} actions={controls}>
       <Loaded resource={report}>
-        {({ unreachable }) => (
-          <>
-            <Unreachable nodes={unreachable} />
-            {rows.length === 0 ? (
-              <Placeholder title={filter === '' ? spec.emptyText : 'Nothing matches the filter'} />
-            ) : (
-              <Table label={spec.title.toLowerCase()} columns={spec.columns} rows={rows} />
-            )}
-          </>
-        )}
+        <Unreachable nodes={report.data?.unreachable} />
+        <Table label={title.toLowerCase()} columns={columns} rows={rows} emptyText={emptyText} />
       </Loaded>
     </Card>
   );

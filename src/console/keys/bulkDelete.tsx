@@ -6,7 +6,6 @@
 import { useEffect, useState } from 'react';
 import { messageOf } from '../../base/errors.js';
 import type { PrefixPage } from '../../protocol/http/diagnostics.js';
-import { useDenial } from '../api/permissions.js';
 import { formatBytes, formatCount, plural, printable } from '../format.js';
 import { Action } from '../ui/action.tsx';
 import { Button } from '../ui/button.tsx';
@@ -120,7 +119,6 @@ interface BulkDeleteProps {
 }
 
 export function BulkDelete({ search, isSearched, onDone }: BulkDeleteProps) {
-  const denial = useDenial()('POST', '/v1/batch/delete');
   const [run, setRun] = useState<Run>();
   const { database, pattern, type, prefix } = search;
   const start = async (form: FormData): Promise<string> => {
@@ -141,7 +139,8 @@ export function BulkDelete({ search, isSearched, onDone }: BulkDeleteProps) {
       variant="danger"
       title="Delete the matching keys"
       confirm="Delete"
-      disabledReason={denial ?? (isSearched ? undefined : 'Search for the new pattern first.')}
+      needs={['POST', '/v1/batch/delete']}
+      disabledReason={isSearched ? undefined : 'Search for the new pattern first.'}
       run={start}
     >
       <p>

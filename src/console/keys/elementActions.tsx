@@ -3,7 +3,6 @@
 import { useState } from 'react';
 import type { CollectionType, JsonBytes } from '../../protocol/collections.js';
 import type { JsonElement } from '../../protocol/http/diagnostics.js';
-import { useDenial } from '../api/permissions.js';
 import { formatBytes, printable } from '../format.js';
 import { Action } from '../ui/action.tsx';
 import { Choice, Field, TextArea, textOf } from '../ui/form.tsx';
@@ -96,14 +95,7 @@ export function AddElement({ type, item, onChanged }: CollectionProps) {
     return 'Element saved.';
   };
   return (
-    <Action
-      icon="add"
-      button="Add"
-      title="Add an element"
-      confirm="Add"
-      disabledReason={useDenial()('POST', PATH)}
-      run={add}
-    >
+    <Action icon="add" button="Add" title="Add an element" needs={['POST', PATH]} run={add}>
       {type === 'list' && <Choice label="Position" options={ENDS} value={end} onChange={setEnd} />}
       <ElementFields type={type} />
       {type === 'hash' && <p>A field that exists already gets the new value.</p>}
@@ -127,7 +119,6 @@ export function ElementActions(
   props: CollectionProps & { row: ElementRow; onRemoved: CollectionProps['onChanged'] },
 ) {
   const { type, item, row } = props;
-  const denial = useDenial()('POST', PATH);
   const save = async (form: FormData): Promise<string> => {
     const put = elementOf(type, form);
     const isRenamed = JSON.stringify(nameOf(put)) !== JSON.stringify(nameOf(row));
@@ -155,7 +146,8 @@ export function ElementActions(
         label="Edit the element"
         title="Edit an element"
         confirm="Save"
-        disabledReason={denial ?? sizeProblem(row)}
+        needs={['POST', PATH]}
+        disabledReason={sizeProblem(row)}
         run={save}
       >
         <ElementFields type={type} element={row} />
@@ -166,7 +158,7 @@ export function ElementActions(
         variant="danger"
         title="Remove an element"
         confirm="Remove"
-        disabledReason={denial}
+        needs={['POST', PATH]}
         run={remove}
       >
         <Bytes bytes={nameOf(row)} />

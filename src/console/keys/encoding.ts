@@ -1,4 +1,5 @@
 /** Converts keys and values between bytes and what the page shows. */
+import { tryParseJson } from '../../base/json.js';
 import type { JsonBytes } from '../../protocol/collections.js';
 import type { JsonKey } from '../../protocol/http/diagnostics.js';
 import { fromLatin1, toLatin1 } from '../../protocol/text.js';
@@ -80,11 +81,7 @@ export function hexDump(bytes: Uint8Array): string {
 
 /** Undefined unless the text is JSON. Works on tokens, because parsing rounds large numbers. */
 export function indentJson(text: string): string | undefined {
-  try {
-    JSON.parse(text);
-  } catch {
-    return undefined;
-  }
+  if (tryParseJson(text) === undefined) return undefined;
   let depth = 0;
   const newline = (): string => `\n${'  '.repeat(Math.min(depth, MAX_INDENT_LEVELS))}`;
   return text.replace(/"(?:[^"\\]|\\.)*"|\{\s*\}|\[\s*\]|[{}[\],:]|\s+/g, (token) => {

@@ -3,7 +3,6 @@
 import { useState } from 'react';
 import { parseDuration } from '../../base/durations.js';
 import { COLLECTION_TYPES } from '../../protocol/collections.js';
-import { useDenial } from '../api/permissions.js';
 import { formatBytes, printable } from '../format.js';
 import { route } from '../route.js';
 import { useStore } from '../store.js';
@@ -14,13 +13,15 @@ import { ElementFields, elementOf } from './elementActions.tsx';
 import { decodeText, toHex } from './encoding.js';
 import {
   type Address,
-  createCollection,
+  collectionTypeOf,
   createItem,
   type Draft,
   deleteItem,
+  editCollection,
   expireItem,
   FORMATS,
   type Format,
+  IF_ABSENT,
   type Item,
   MAX_VALUE_BYTES,
   updateItem,
@@ -79,7 +80,7 @@ function createFrom(at: Address, form: FormData): Promise<string> {
   const type = COLLECTION_TYPES.find((candidate) => candidate === textOf(form, 'type'));
   if (type === undefined) return createItem(at, draftOf(form), ttl);
   const ttlMs = ttl === '' ? undefined : parseDuration(ttl);
-  return createCollection(at, { type, put: elementOf(type, form), ttl_ms: ttlMs });
+  return editCollection(at, { type, put: elementOf(type, form), ttl_ms: ttlMs }, IF_ABSENT);
 }
 
 export function CreateKey({ onCreated }: { onCreated: (key: string, session: string) => void }) {
@@ -96,7 +97,7 @@ export function CreateKey({ onCreated }: { onCreated: (key: string, session: str
       variant="primary"
       title="Create a key"
       confirm="Create"
-      disabledReason={useDenial()('PUT', KEY_PATH)}
+      needs={['PUT', KEY_PATH]}
       run={create}
     >
       <Field label="Key" name="key" required />
@@ -118,6 +119,7 @@ interface ItemActionProps {
   readonly item: Item;
   /** Receives the read-your-writes token of the change. */
   readonly onChanged: (session: string) => void;
+  readonly onDeleted: () => void;
 }
 
 function EditFields({ item: { format, value, type, fixedContentType } }: { item: Item }) {
@@ -145,58 +147,43 @@ function EditFields({ item: { format, value, type, fixedContentType } }: { item:
   );
 }
 
-export function EditKey({ item, onChanged }: ItemActionProps) {
-  const save = async (form: FormData): Promise<string> => {
-    onChanged(await updateItem(item, draftOf(form)));
-    return 'Value saved.';
-  };
+export function KeyActions({ item, onChanged, onDeleted }: ItemActionProps) {
+  const name = printable(item.key, 60);
   return (
-    <Action
-      button="Edit"
-      title={`Edit ${printable(item.key, 60)}`}
-      confirm="Save"
-      disabledReason={useDenial()('PUT', KEY_PATH) ?? editProblem(item)}
-      run={save}
-    >
-      <EditFields item={item} />
-    </Action>
-  );
-}
-
-export function ExpireKey({ item, onChanged }: ItemActionProps) {
-  const expire = async (form: FormData): Promise<string> => {
-    onChanged(await expireItem(item, textOf(form, 'ttl')));
-    return 'Time to live set.';
-  };
-  return (
-    <Action
-      button="Expire"
-      title={`Expire ${printable(item.key, 60)}`}
-      confirm="Set"
-      disabledReason={useDenial()('PATCH', KEY_PATH)}
-      run={expire}
-    >
-      <TtlField />
-    </Action>
-  );
-}
-
-export function DeleteKey({ item, onDeleted }: { item: Item; onDeleted: () => void }) {
-  const remove = async (): Promise<string> => {
-    await deleteItem(item);
-    onDeleted();
-    return 'Key deleted.';
-  };
-  return (
-    <Action
-      button="Delete"
-      variant="danger"
-      title={`Delete ${printable(item.key, 60)}`}
-      confirm="Delete"
-      disabledReason={useDenial()('DELETE', KEY_PATH)}
-      run={remove}
-    >
-      <p>The key is deleted on all of its owners. This cannot be undone.</p>
-    </Action>
+    <>
+      {!collectionTypeOf(item) && (
+        <Action
+          button="Edit"
+          title={`Edit ${name}`}
+          confirm="Save"
+          needs={['PUT', KEY_PATH]}
+          disabledReason={editProblem(item)}
+          run={(form) => updateItem(item, draftOf(form)).then(onChanged)}
+          done="Value saved."
+        >
+          <EditFields item={item} />
+        </Action>
+      )}
+      <Action
+        button="Expire"
+        title={`Expire ${name}`}
+        confirm="Set"
+        needs={['PATCH', KEY_PATH]}
+        run={(form) => expireItem(item, textOf(form, 'ttl')).then(onChanged)}
+        done="Time to live set."
+      >
+        <TtlField />
+      </Action>
+      <Action
+        button="Delete"
+        variant="danger"
+        title={`Delete ${name}`}
+        needs={['DELETE', KEY_PATH]}
+        run={() => deleteItem(item).then(onDeleted)}
+        done="Key deleted."
+      >
+        <p>The key is deleted on all of its owners. This cannot be undone.</p>
+      </Action>
+    </>
   );
 }

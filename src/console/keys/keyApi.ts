@@ -165,14 +165,12 @@ export async function readItem(
   }
 }
 
+const EXISTS = 'This key exists already.';
 const CHANGED = 'The key has changed since it was loaded. Reload it, and try again.';
 
-/** `conflict` is the message if a condition fails. */
-export async function requestWrite(
-  url: string,
-  options: RequestOptions,
-  conflict = CHANGED,
-): Promise<Response> {
+/** Explains a condition that has failed. */
+export async function requestWrite(url: string, options: RequestOptions): Promise<Response> {
+  const conflict = options.headers?.['if-none-match'] === undefined ? CHANGED : EXISTS;
   try {
     return await request(url, options);
   } catch (error) {
@@ -181,9 +179,9 @@ export async function requestWrite(
 }
 
 /** Resolves to a read-your-writes token. */
-async function write(url: string, options: RequestOptions, conflict?: string): Promise<string> {
+async function write(url: string, options: RequestOptions): Promise<string> {
   const headers = { ...options.headers, 'orlop-session': 'new' };
-  const response = await requestWrite(url, { ...options, headers }, conflict);
+  const response = await requestWrite(url, { ...options, headers });
   return response.headers.get('orlop-session') ?? '';
 }
 
@@ -207,10 +205,9 @@ export const ifUnchanged = ({ version }: { version: string }): Record<string, st
   'if-match': `"${version}"`,
 });
 export const IF_ABSENT = { 'if-none-match': '*' };
-export const EXISTS = 'This key exists already.';
 
 export function createItem(at: Address, draft: Draft, ttl: string): Promise<string> {
-  return write(withTtl(at, ttl), putOptions(draft, IF_ABSENT), EXISTS);
+  return write(withTtl(at, ttl), putOptions(draft, IF_ABSENT));
 }
 
 /** Bytes that are shown as text stay bytes, so that clients read the same type as before. */
@@ -232,15 +229,7 @@ export function deleteItem(item: Item): Promise<string> {
   return write(urlOf('keys', item), { method: 'DELETE', headers: ifUnchanged(item) });
 }
 
-export function createCollection(at: Address, edit: CollectionEdit): Promise<string> {
-  return write(urlOf('collections', at), postOptions(edit, IF_ABSENT), EXISTS);
-}
-
-export function editCollection(
-  at: Address,
-  edit: CollectionEdit,
-  condition?: Record<string, string>,
-): Promise<string> {
+export function editCollection(at: Address, edit: CollectionEdit, condition = {}): Promise<string> {
   return write(urlOf('collections', at), postOptions(edit, condition));
 }
 

@@ -1,4 +1,5 @@
 import { useCallback, useEffect, useMemo, useRef, useState } from 'react';
+import type { JsonKey } from '../../protocol/http/diagnostics.js';
 import { useResource } from '../api/resource.js';
 import { formatBytes, formatCount, formatDuration } from '../format.js';
 import { route } from '../route.js';
@@ -8,7 +9,7 @@ import { Facts } from '../ui/layout.tsx';
 import { Notice, Placeholder } from '../ui/states.tsx';
 import { Elements } from './elements.tsx';
 import { hexDump, indentJson } from './encoding.js';
-import { DeleteKey, EditKey, ExpireKey } from './keyActions.tsx';
+import { KeyActions } from './keyActions.tsx';
 import {
   collectionTypeOf,
   FORMATS,
@@ -61,12 +62,12 @@ function factsOf(item: Item): Record<string, string> {
   };
 }
 
-interface KeyDetailProps {
+export interface KeyDetailProps {
   readonly name: string;
   /** The read-your-writes token of the write that created the key. */
   readonly session: string | undefined;
   /** Gets null if the key does not exist. */
-  readonly onLoaded: (key: string, item: Item | null) => void;
+  readonly onLoaded: (key: JsonKey, item: Item | null) => void;
   readonly onDeleted: () => void;
 }
 
@@ -80,7 +81,9 @@ export function KeyDetail({ name, session, onLoaded, onDeleted }: KeyDetailProps
     ),
   );
   const { data } = resource;
-  useEffect(() => (data === undefined ? undefined : onLoaded(name, data)), [name, data, onLoaded]);
+  useEffect(() => {
+    if (data !== undefined) onLoaded({ key: name }, data);
+  }, [name, data, onLoaded]);
   const reload = (next?: string): void => {
     token.current = next;
     resource.reload();
@@ -91,11 +94,7 @@ export function KeyDetail({ name, session, onLoaded, onDeleted }: KeyDetailProps
     return <Elements key={type} type={type} item={item} onChanged={reload} onEmptied={onDeleted} />;
   };
   const actions = (item: Item) => (
-    <>
-      {!collectionTypeOf(item) && <EditKey item={item} onChanged={reload} />}
-      <ExpireKey item={item} onChanged={reload} />
-      <DeleteKey item={item} onDeleted={onDeleted} />
-    </>
+    <KeyActions item={item} onChanged={reload} onDeleted={onDeleted} />
   );
   return (
     <KeyView name={name} resource={resource} onReload={reload} actions={actions}>

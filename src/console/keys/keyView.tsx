@@ -3,7 +3,6 @@ import { type ReactNode, useEffect, useRef } from 'react';
 import type { Resource } from '../api/resource.js';
 import { printable } from '../format.js';
 import { Button } from '../ui/button.tsx';
-import { Icon } from '../ui/icon.tsx';
 import { Scrollable } from '../ui/layout.tsx';
 import { Loaded, Placeholder } from '../ui/states.tsx';
 
@@ -45,9 +44,7 @@ export function KeyView<T>({ name, resource, onReload, actions, children }: KeyV
       <header className="heading">
         <h2 className="key">{printable(name, 500)}</h2>
         <div className="row">
-          <Button label="Reload the key" onClick={onReload}>
-            <Icon name="refresh" />
-          </Button>
+          <Button icon="refresh" label="Reload the key" onClick={onReload} />
           {resource.data && actions(resource.data)}
         </div>
       </header>

@@ -5,38 +5,24 @@ import { printable } from '../format.js';
 import { keyLink, route } from '../route.js';
 import { useStore } from '../store.js';
 import { Select } from '../ui/form.tsx';
-import { PageHeader } from '../ui/layout.tsx';
+import { Page } from '../ui/layout.tsx';
 import { Permitted, Placeholder } from '../ui/states.tsx';
 import { addressProblem } from './encoding.js';
 import { CreateKey } from './keyActions.tsx';
 import { type Item, identityOf } from './keyApi.js';
-import { KeyDetail } from './keyDetail.tsx';
+import { KeyDetail, type KeyDetailProps } from './keyDetail.tsx';
 import { SelectionContext, type Updates } from './keyRow.tsx';
 import { SelectionCard } from './keyView.tsx';
 import { SearchPanel } from './searchPanel.tsx';
 
 type Selection = JsonKey & { readonly session?: string };
+type KeyEvents = Pick<KeyDetailProps, 'onLoaded' | 'onDeleted'>;
 
-function SelectedKey(props: {
-  selected: Selection;
-  onLoaded: (key: string, item: Item | null) => void;
-  onDeleted: (key: JsonKey) => void;
-}) {
-  const { selected } = props;
+function SelectedKey({ selected, ...events }: KeyEvents & { selected: Selection }) {
   const { key, key_base64: base64, session } = selected;
   const problem = addressProblem(selected);
-  if (problem === undefined) {
-    const onDeleted = (): void => props.onDeleted(selected);
-    return (
-      <KeyDetail
-        key={`${session} ${key}`}
-        name={key}
-        session={session}
-        onLoaded={props.onLoaded}
-        onDeleted={onDeleted}
-      />
-    );
-  }
+  if (problem === undefined)
+    return <KeyDetail key={`${session} ${key}`} name={key} session={session} {...events} />;
   return (
     <Placeholder icon="alert" title="The console cannot open this key">
       <p>{problem} Use a client library.</p>
@@ -53,11 +39,8 @@ function useSelection(): [Selection | undefined, (selection?: Selection) => void
   const select = (selection?: Selection): void => {
     setSelected(selection);
     const isLinkable = selection !== undefined && addressProblem(selection) === undefined;
-    history.replaceState(
-      null,
-      '',
-      keyLink(isLinkable ? selection.key : undefined, current.database),
-    );
+    const link = keyLink(isLinkable ? selection.key : undefined, current.database);
+    history.replaceState(null, '', link);
   };
   return [selected, select];
 }
@@ -72,7 +55,6 @@ function Browser({ database, ref }: { database: number; ref: Ref<ShowCreated> })
     const figures = item && { bytes: item.bytes, ttl_ms: item.ttl_ms };
     setUpdates((known) => new Map(known).set(identityOf(key), figures));
   }, []);
-  const onLoaded = useCallback((key: string, item: Item | null) => update({ key }, item), [update]);
   const refresh = (): void => {
     setUpdates(new Map());
     setSerial((last) => last + 1);
@@ -98,7 +80,9 @@ function Browser({ database, ref }: { database: number; ref: Ref<ShowCreated> })
             onBulkDeleted={() => select()}
           />
           <SelectionCard selected={selected}>
-            {(key) => <SelectedKey selected={key} onLoaded={onLoaded} onDeleted={onDeleted} />}
+            {(key) => (
+              <SelectedKey selected={key} onLoaded={update} onDeleted={() => onDeleted(key)} />
+            )}
           </SelectionCard>
         </div>
       </Permitted>
@@ -122,9 +106,8 @@ export function KeysPage() {
     </>
   );
   return (
-    <>
-      <PageHeader title="Keys" subtitle="The cache of the whole cluster" actions={actions} />
+    <Page title="Keys" subtitle="The cache of the whole cluster" actions={actions}>
       <Browser key={database} database={database} ref={showCreated} />
-    </>
+    </Page>
   );
 }

@@ -60,12 +60,11 @@ function Branch({ entry, share, isEstimate, ...tree }: BranchProps) {
           <Figures totals={entry} isEstimate={isEstimate} />
         </button>
         <Button
+          icon="list"
           variant="quiet"
           label={`List the keys of ${printable(prefix)}`}
           onClick={() => tree.onList(prefix)}
-        >
-          <Icon name="list" />
-        </Button>
+        />
       </div>
       {isOpen && <PrefixTree {...tree} search={{ ...tree.search, prefix }} />}
     </li>
@@ -143,12 +142,6 @@ function CountedLevel({ onCountAll, ...tree }: TreeProps & { onCountAll: () => v
 
 export function PrefixTree(tree: TreeProps) {
   const [isExact, setExact] = useState(tree.isExact ?? false);
-  return (
-    <CountedLevel
-      key={`${isExact}`}
-      {...tree}
-      isExact={isExact}
-      onCountAll={() => setExact(true)}
-    />
-  );
+  const countAll = (): void => setExact(true);
+  return <CountedLevel key={`${isExact}`} {...tree} isExact={isExact} onCountAll={countAll} />;
 }

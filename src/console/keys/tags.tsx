@@ -2,7 +2,6 @@
 
 import type { JsonKey } from '../../protocol/http/diagnostics.js';
 import { TAG_KEY_PREFIX } from '../../protocol/taggedEntry.js';
-import { useDenial } from '../api/permissions.js';
 import { printable } from '../format.js';
 import { Action } from '../ui/action.tsx';
 import { Badge } from '../ui/layout.tsx';
@@ -34,8 +33,7 @@ function Invalidate({ database, tagKey, onInvalidated }: InvalidateProps) {
       label={title}
       variant="danger"
       title={title}
-      confirm="Invalidate"
-      disabledReason={useDenial()('POST', '/v1/batch/delete')}
+      needs={['POST', '/v1/batch/delete']}
       run={invalidate}
     >
       <p>Every entry with this tag becomes a miss, on all nodes. This cannot be undone.</p>

@@ -3,11 +3,11 @@ import type { ByNode, Diagnostics } from '../../protocol/http/diagnostics.js';
 import { useJson } from '../api/resource.js';
 import { formatBytes, formatCount, formatPercent } from '../format.js';
 import { Card } from '../ui/layout.tsx';
-import { Loaded, Permitted, Unreachable } from '../ui/states.tsx';
+import { Loaded, Unreachable } from '../ui/states.tsx';
 import { type Column, Table } from '../ui/table.tsx';
 import { type DatabaseUsage, databaseUsage } from './databaseUsage.js';
 
-const PATH = '/v1/diagnostics/databases';
+export const DATABASES_PATH = '/v1/diagnostics/databases';
 const POLL_MS = 5000;
 
 function quotaCell({ fullest }: DatabaseUsage) {
@@ -22,8 +22,9 @@ function quotaCell({ fullest }: DatabaseUsage) {
   );
 }
 
-function Databases({ node }: { node: string }) {
-  const report = useJson<ByNode<Diagnostics['databases']>>(PATH, POLL_MS);
+/** `node` is empty for the whole cluster. */
+export function DatabasesPanel({ node }: { node: string }) {
+  const report = useJson<ByNode<Diagnostics['databases']>>(DATABASES_PATH, POLL_MS);
   const isSelected = (name: string): boolean => node === '' || name === node;
   const rows = databaseUsage(report.data?.nodes.filter((it) => isSelected(it.node)) ?? []);
   const keys = node === '' ? 'keys' : 'keysWithCopies';
@@ -39,22 +40,9 @@ function Databases({ node }: { node: string }) {
   return (
     <Card title="Databases" subtitle={node === '' ? combined : 'On this node'}>
       <Loaded resource={report}>
-        {({ unreachable }) => (
-          <>
-            <Unreachable nodes={unreachable.filter(isSelected)} />
-            <Table label="databases" columns={columns} rows={rows} />
-          </>
-        )}
+        <Unreachable nodes={report.data?.unreachable.filter(isSelected)} />
+        <Table label="databases" columns={columns} rows={rows} />
       </Loaded>
     </Card>
-  );
-}
-
-/** `node` is empty for the whole cluster. */
-export function DatabasesPanel({ node }: { node: string }) {
-  return (
-    <Permitted path={PATH}>
-      <Databases node={node} />
-    </Permitted>
   );
 }

@@ -7,9 +7,9 @@ import type {
 import { useJson } from '../api/resource.js';
 import { formatBytes, formatDuration, plural } from '../format.js';
 import { Card } from '../ui/layout.tsx';
-import { Loaded, Permitted } from '../ui/states.tsx';
+import { Loaded } from '../ui/states.tsx';
 
-const STATS_PATH = '/v1/stats';
+export const STATS_PATH = '/v1/stats';
 const POLL_MS = 5000;
 const SIZE_NAMES: Readonly<Record<number, string>> = {
   0.5: 'Half',
@@ -62,7 +62,8 @@ function Answer({ curve, missing }: { curve: HitRatioCurve; missing: readonly st
   );
 }
 
-function Curve({ node }: { node: string }) {
+/** `node` is empty for the whole cluster. */
+export function HitRatioCurvePanel({ node }: { node: string }) {
   const stats = useJson<{ cluster: ClusterCurves }>(`${STATS_PATH}?scope=cluster`, POLL_MS);
   return (
     <Card title="Would more memory help?" subtitle="Estimated hit ratio at other memory sizes">
@@ -76,14 +77,5 @@ function Curve({ node }: { node: string }) {
         }}
       </Loaded>
     </Card>
-  );
-}
-
-/** `node` is empty for the whole cluster. */
-export function HitRatioCurvePanel({ node }: { node: string }) {
-  return (
-    <Permitted path={STATS_PATH}>
-      <Curve node={node} />
-    </Permitted>
   );
 }

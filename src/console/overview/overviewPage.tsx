@@ -6,13 +6,13 @@ import { requestJson } from '../api/http.js';
 import { type Loader, useJson, useResource } from '../api/resource.js';
 import { Choice, NodeSelect } from '../ui/form.tsx';
 import { Health } from '../ui/health.tsx';
-import { PageHeader } from '../ui/layout.tsx';
+import { Page } from '../ui/layout.tsx';
 import { Loaded, Permitted, Placeholder, Unreachable } from '../ui/states.tsx';
 import { Chart } from './chart.tsx';
 import { CHARTS } from './chartSpecs.js';
-import { DatabasesPanel } from './databases.tsx';
+import { DATABASES_PATH, DatabasesPanel } from './databases.tsx';
 import { type History, mergeHistory, pointsOf, WINDOW_MS } from './history.js';
-import { HitRatioCurvePanel } from './hitRatioCurve.tsx';
+import { HitRatioCurvePanel, STATS_PATH } from './hitRatioCurve.tsx';
 import { Summary } from './summaryTiles.tsx';
 
 const HISTORY_PATH = '/v1/diagnostics/history';
@@ -53,34 +53,33 @@ function Overview() {
       </header>
       <Summary status={status.data} samples={latest} isCombined={node === ''} />
       <Loaded resource={history}>
-        {({ unreachable }) => (
-          <>
-            <Unreachable nodes={unreachable} />
-            {points.length === 0 ? (
-              <Placeholder title="No samples yet">The charts start in a few seconds.</Placeholder>
-            ) : (
-              <div className="charts">
-                {CHARTS.filter(({ needsDisk }) => hasDisk || !needsDisk).map((spec) => (
-                  <Chart key={spec.title} spec={spec} points={points} isCombined={node === ''} />
-                ))}
-              </div>
-            )}
-          </>
+        <Unreachable nodes={history.data?.unreachable} />
+        {points.length === 0 ? (
+          <Placeholder title="No samples yet">The charts start in a few seconds.</Placeholder>
+        ) : (
+          <div className="charts">
+            {CHARTS.filter(({ needsDisk }) => hasDisk || !needsDisk).map((spec) => (
+              <Chart key={spec.title} spec={spec} points={points} isCombined={node === ''} />
+            ))}
+          </div>
         )}
       </Loaded>
-      <DatabasesPanel node={node} />
-      <HitRatioCurvePanel node={node} />
+      <Permitted path={DATABASES_PATH}>
+        <DatabasesPanel node={node} />
+      </Permitted>
+      <Permitted path={STATS_PATH}>
+        <HitRatioCurvePanel node={node} />
+      </Permitted>
     </>
   );
 }
 
 export function OverviewPage() {
   return (
-    <>
-      <PageHeader title="Overview" subtitle="Health and live metrics" />
+    <Page title="Overview" subtitle="Health and live metrics">
       <Permitted path={HISTORY_PATH}>
         <Overview />
       </Permitted>
-    </>
+    </Page>
   );
 }

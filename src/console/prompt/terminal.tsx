@@ -130,7 +130,7 @@ export function Terminal() {
           title={unconfirmed.question}
           confirm="Delete"
           variant="danger"
-          run={() => current.run(unconfirmed.line).then(() => '')}
+          run={() => current.run(unconfirmed.line)}
           onClose={() => setUnconfirmed(undefined)}
         >
           <p>They are deleted on all nodes. This cannot be undone. Strong keys stay.</p>

@@ -2,7 +2,7 @@
 import type { OpenApiDocument } from '../../protocol/http/openApi.js';
 import { requestJson } from '../api/http.js';
 import { useResource } from '../api/resource.js';
-import { PageHeader } from '../ui/layout.tsx';
+import { Page } from '../ui/layout.tsx';
 import { Loaded } from '../ui/states.tsx';
 
 const DOCUMENT_PATH = '/openapi.json';
@@ -15,13 +15,12 @@ function load(signal: AbortSignal) {
 export function ReferencePage() {
   const resource = useResource(load);
   return (
-    <>
-      <PageHeader
-        title="API"
-        subtitle="The REST API of this node"
-        actions={<a href={DOCUMENT_PATH}>openapi.json</a>}
-      />
+    <Page
+      title="API"
+      subtitle="The REST API of this node"
+      actions={<a href={DOCUMENT_PATH}>openapi.json</a>}
+    >
       <Loaded resource={resource}>{([{ Reference }, api]) => <Reference api={api} />}</Loaded>
-    </>
+    </Page>
   );
 }

@@ -4,7 +4,6 @@ import type { SettingsOutcome } from '../../protocol/http/diagnostics.js';
 import { ROUTE_BY_ID } from '../../protocol/http/httpRoutes.js';
 import type { SettingGroup } from '../../protocol/http/settingGroups.js';
 import { postJson } from '../api/http.js';
-import { useDenial } from '../api/permissions.js';
 import { Action } from '../ui/action.tsx';
 import { Field, textOf } from '../ui/form.tsx';
 
@@ -69,7 +68,7 @@ export function ChangeSetting({ setting, nodes, onChange }: ChangeProps) {
       label={`Change ${name}`}
       title={`Change ${name}`}
       confirm="Apply"
-      disabledReason={useDenial()('POST', PATH)}
+      needs={['POST', PATH]}
       run={run}
     >
       <Fields setting={setting} nodes={nodes} />

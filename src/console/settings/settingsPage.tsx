@@ -6,8 +6,8 @@ import { groupSettings, type SettingGroup } from '../../protocol/http/settingGro
 import { useJson } from '../api/resource.js';
 import { printable } from '../format.js';
 import { Choice, Filter } from '../ui/form.tsx';
-import { Badge, Card, PageHeader } from '../ui/layout.tsx';
-import { Loaded, Permitted, Placeholder, Unreachable } from '../ui/states.tsx';
+import { Badge, Card, Page } from '../ui/layout.tsx';
+import { Loaded, Permitted, Unreachable } from '../ui/states.tsx';
 import { type Column, Table } from '../ui/table.tsx';
 import { ChangeSetting } from './changeSetting.tsx';
 
@@ -84,10 +84,8 @@ function Settings() {
         VIEWS[view](it) && `${it.name} ${it.help}`.toLowerCase().includes(filter.toLowerCase()),
     )
     .sort((a, b) => Number(b.dynamic) - Number(a.dynamic) || a.name.localeCompare(b.name));
-  const columns = columnsOf(
-    nodes.map(({ node }) => node),
-    report.reload,
-  );
+  const names = nodes.map(({ node }) => node);
+  const columns = columnsOf(names, report.reload);
   const controls = (
     <>
       <Filter onChange={setFilter} />
@@ -97,16 +95,16 @@ function Settings() {
   return (
     <Card title="Current values" subtitle="Secrets are never shown" actions={controls}>
       <Loaded resource={report}>
-        {({ unreachable }) => (
-          <div className="stack settings">
-            <Unreachable nodes={unreachable} />
-            {rows.length === 0 ? (
-              <Placeholder title="No setting matches" />
-            ) : (
-              <Table label="settings" columns={columns} rows={rows} idOf={({ name }) => name} />
-            )}
-          </div>
-        )}
+        <div className="stack settings">
+          <Unreachable nodes={report.data?.unreachable} />
+          <Table
+            label="settings"
+            columns={columns}
+            rows={rows}
+            idOf={({ name }) => name}
+            emptyText="No setting matches"
+          />
+        </div>
       </Loaded>
     </Card>
   );
@@ -114,11 +112,10 @@ function Settings() {
 
 export function SettingsPage() {
   return (
-    <>
-      <PageHeader title="Settings" subtitle="A change lasts until the node restarts" />
+    <Page title="Settings" subtitle="A change lasts until the node restarts">
       <Permitted path={PATH}>
         <Settings />
       </Permitted>
-    </>
+    </Page>
   );
 }

@@ -1,10 +1,11 @@
 /** A search field and the pages of its results, for strong keys or for locks. */
-import { type ReactNode, useState } from 'react';
+import { useState } from 'react';
 import type { JsonKey } from '../../protocol/http/diagnostics.js';
 import { type Resource, useJson } from '../api/resource.js';
+import { byName } from '../keys/keyRow.tsx';
 import { Button } from '../ui/button.tsx';
 import { SearchForm } from '../ui/form.tsx';
-import { Loaded, Placeholder } from '../ui/states.tsx';
+import { Loaded } from '../ui/states.tsx';
 import { type Column, Table } from '../ui/table.tsx';
 import { listUrl } from './strongApi.js';
 
@@ -41,12 +42,10 @@ interface ListingProps<P, Row> {
 
 export function Listing<P extends Page, Row extends JsonKey>(props: ListingProps<P, Row>) {
   const { noun, search, rowsOf, columns } = props;
-  const cursor = search.page.data?.cursor ?? undefined;
-  const show = (page: P): ReactNode => {
-    const rows = rowsOf(page).toSorted((a, b) => (a.key < b.key ? -1 : 1));
-    if (rows.length > 0) return <Table label={noun} columns={columns} rows={rows} />;
-    return <Placeholder title={cursor === undefined ? `No ${noun} found` : 'No match so far'} />;
-  };
+  const { data } = search.page;
+  const cursor = data?.cursor ?? undefined;
+  const rows = data === undefined ? [] : rowsOf(data).toSorted(byName);
+  const emptyText = cursor === undefined ? `No ${noun} found` : 'No match so far';
   return (
     <section className="card stack" aria-label="Search">
       <SearchForm
@@ -54,7 +53,9 @@ export function Listing<P extends Page, Row extends JsonKey>(props: ListingProps
         placeholder="Prefix or pattern, such as job:*"
         onSearch={search.start}
       />
-      <Loaded resource={search.page}>{show}</Loaded>
+      <Loaded resource={search.page}>
+        <Table label={noun} columns={columns} rows={rows} emptyText={emptyText} />
+      </Loaded>
       {(cursor !== undefined || !search.isFirstPage) && (
         <div className="row pager">
           <span>This is one part of the search.</span>

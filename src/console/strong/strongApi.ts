@@ -2,7 +2,7 @@
 import type { StrongKeyPage } from '../../protocol/http/diagnostics.js';
 import { ApiError, request } from '../api/http.js';
 import { addressProblem, decodeText, parseHex, toHex } from '../keys/encoding.js';
-import { EXISTS, IF_ABSENT, ifUnchanged, requestWrite } from '../keys/keyApi.js';
+import { IF_ABSENT, ifUnchanged, requestWrite } from '../keys/keyApi.js';
 
 export const KEYS_PATH = '/v1/strong/keys';
 export const LOCKS_PATH = '/v1/strong/locks';
@@ -64,7 +64,7 @@ export async function readItem(listed: ListedKey, signal: AbortSignal): Promise<
 export function createItem(key: string, text: string, ttl: string): Promise<Response> {
   const url = urlOf({ key }) + (ttl === '' ? '' : `?${new URLSearchParams({ ttl })}`);
   const headers = { ...IF_ABSENT, 'content-type': 'text/plain' };
-  return requestWrite(url, { method: 'PUT', headers, body: text }, EXISTS);
+  return requestWrite(url, { method: 'PUT', headers, body: text });
 }
 
 export function updateItem(item: StrongItem, text: string): Promise<Response> {

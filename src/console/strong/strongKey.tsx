@@ -1,6 +1,5 @@
 /** The value of a strong key, and the dialogs that create, edit and delete one. */
 import { useCallback } from 'react';
-import { useDenial } from '../api/permissions.js';
 import { useResource } from '../api/resource.js';
 import { formatDuration, printable } from '../format.js';
 import { hexDump, indentJson } from '../keys/encoding.js';
@@ -36,7 +35,7 @@ export function CreateStrongKey({ onCreated }: { onCreated: () => void }) {
       variant="primary"
       title="Create a strong key"
       confirm="Create"
-      disabledReason={useDenial()('PUT', `${KEYS_PATH}/`)}
+      needs={['PUT', `${KEYS_PATH}/`]}
       run={create}
     >
       <Field label="Key" name="key" required />
@@ -54,26 +53,16 @@ interface ActionsProps {
 }
 
 function Actions({ item, type, onChanged, onDeleted }: ActionsProps) {
-  const denial = useDenial();
   const name = printable(item.key, 60);
-  const save = async (form: FormData): Promise<string> => {
-    await updateItem(item, textOf(form, 'value'));
-    onChanged();
-    return 'Value saved.';
-  };
-  const remove = async (): Promise<string> => {
-    await deleteItem(item);
-    onDeleted();
-    return 'Key deleted.';
-  };
   return (
     <>
       <Action
         button="Edit"
         title={`Edit ${name}`}
         confirm="Save"
-        disabledReason={denial('PUT', `${KEYS_PATH}/`)}
-        run={save}
+        needs={['PUT', `${KEYS_PATH}/`]}
+        run={(form) => updateItem(item, textOf(form, 'value')).then(onChanged)}
+        done="Value saved."
       >
         <TextArea label="Value" name="value" rows={9} defaultValue={item.text} />
         {item.isHex && <p>Edited in hex. The encoding stays.</p>}
@@ -88,9 +77,9 @@ function Actions({ item, type, onChanged, onDeleted }: ActionsProps) {
         button="Delete"
         variant="danger"
         title={`Delete ${name}`}
-        confirm="Delete"
-        disabledReason={denial('DELETE', `${KEYS_PATH}/`)}
-        run={remove}
+        needs={['DELETE', `${KEYS_PATH}/`]}
+        run={() => deleteItem(item).then(onDeleted)}
+        done="Key deleted."
       >
         <p>This cannot be undone.</p>
       </Action>

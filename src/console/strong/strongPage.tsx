@@ -5,7 +5,7 @@ import { formatBytes, formatCount, formatDuration, printable } from '../format.j
 import { SelectionCard } from '../keys/keyView.tsx';
 import { route } from '../route.js';
 import { useStore } from '../store.js';
-import { PageHeader } from '../ui/layout.tsx';
+import { Page } from '../ui/layout.tsx';
 import { Permitted } from '../ui/states.tsx';
 import type { Column } from '../ui/table.tsx';
 import { Listing, useSearch } from './listing.tsx';
@@ -93,12 +93,11 @@ export function StrongPage() {
   const showsLocks = useStore(route).tab === 'locks';
   const [creations, setCreations] = useState(0);
   return (
-    <>
-      <PageHeader
-        title="Strong keys"
-        subtitle="Linearizable keys and locks, apart from the cache"
-        actions={!showsLocks && <CreateStrongKey onCreated={() => setCreations(creations + 1)} />}
-      />
+    <Page
+      title="Strong keys"
+      subtitle="Linearizable keys and locks, apart from the cache"
+      actions={!showsLocks && <CreateStrongKey onCreated={() => setCreations(creations + 1)} />}
+    >
       <nav className="tabs" aria-label="Strong keyspace">
         <a href="#/strong" aria-current={showsLocks ? undefined : 'page'}>
           Values
@@ -110,6 +109,6 @@ export function StrongPage() {
       <Permitted path={KEYS_PATH}>
         {showsLocks ? <Locks /> : <Keys creations={creations} />}
       </Permitted>
-    </>
+    </Page>
   );
 }

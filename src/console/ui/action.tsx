@@ -1,8 +1,8 @@
 /** A button that opens a modal dialog, in which the user confirms a change. */
 import { type ReactNode, useEffect, useId, useRef, useState } from 'react';
+import { type Denial, useDenial } from '../api/permissions.js';
 import { Button, type ButtonProps } from './button.tsx';
 import { useSubmit } from './form.tsx';
-import { Icon, type IconName } from './icon.tsx';
 import { Notice } from './states.tsx';
 import { showToast } from './toast.tsx';
 
@@ -12,7 +12,9 @@ interface DialogProps {
   readonly confirm: string;
   readonly variant?: ButtonProps['variant'];
   /** Resolves to a message for the user. An error keeps the dialog open. */
-  readonly run: (form: FormData) => Promise<string>;
+  readonly run: (form: FormData) => Promise<unknown>;
+  /** A fixed message, in place of the result of `run`. */
+  readonly done?: string;
   readonly children: ReactNode;
 }
 
@@ -22,7 +24,8 @@ export function Dialog(props: DialogProps & { readonly onClose: () => void }) {
   useEffect(() => dialog.current?.showModal(), []);
   const { isBusy, error, onSubmit } = useSubmit(async (form) => {
     try {
-      showToast(await props.run(form));
+      const message = await props.run(form);
+      showToast(props.done ?? String(message ?? ''));
       dialog.current?.close();
     } catch (reason) {
       // The user may have closed the dialog while the request ran.
@@ -48,26 +51,26 @@ export function Dialog(props: DialogProps & { readonly onClose: () => void }) {
   );
 }
 
-type ActionProps = DialogProps &
-  Pick<ButtonProps, 'label' | 'disabledReason'> & {
-    readonly icon?: IconName;
-    readonly button?: string;
-  };
+interface ActionProps
+  extends Omit<DialogProps, 'confirm'>,
+    Pick<ButtonProps, 'icon' | 'label' | 'disabledReason'> {
+  readonly button?: string;
+  /** By default the text of `button`. */
+  readonly confirm?: string;
+  /** The route that the user must be permitted to use. */
+  readonly needs: Parameters<Denial>;
+}
 
-export function Action({ icon, button, label, disabledReason, ...dialog }: ActionProps) {
+export function Action(props: ActionProps) {
+  const { icon, button = '', label, variant, confirm = button } = props;
   const [isOpen, setOpen] = useState(false);
+  const disabledReason = useDenial()(...props.needs) ?? props.disabledReason;
   return (
     <>
-      <Button
-        variant={dialog.variant}
-        label={label}
-        disabledReason={disabledReason}
-        onClick={() => setOpen(true)}
-      >
-        {icon && <Icon name={icon} />}
+      <Button {...{ icon, label, variant, disabledReason }} onClick={() => setOpen(true)}>
         {button}
       </Button>
-      {isOpen && <Dialog {...dialog} onClose={() => setOpen(false)} />}
+      {isOpen && <Dialog {...props} confirm={confirm} onClose={() => setOpen(false)} />}
     </>
   );
 }

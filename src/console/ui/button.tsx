@@ -1,8 +1,10 @@
 import type { ReactNode } from 'react';
+import { Icon, type IconName } from './icon.tsx';
 import { showToast } from './toast.tsx';
 
 export interface ButtonProps {
-  readonly children: ReactNode;
+  readonly icon?: IconName | undefined;
+  readonly children?: ReactNode;
   readonly onClick: () => void;
   readonly variant?: 'primary' | 'danger' | 'quiet' | undefined;
   /** The accessible name, if the content does not say enough. */
@@ -11,7 +13,7 @@ export interface ButtonProps {
   readonly disabledReason?: string | undefined;
 }
 
-export function Button({ children, onClick, variant, label, disabledReason }: ButtonProps) {
+export function Button({ icon, children, onClick, variant, label, disabledReason }: ButtonProps) {
   return (
     <button
       type="button"
@@ -21,6 +23,7 @@ export function Button({ children, onClick, variant, label, disabledReason }: Bu
       title={disabledReason ?? label}
       onClick={() => (disabledReason === undefined ? onClick() : showToast(disabledReason))}
     >
+      {icon && <Icon name={icon} />}
       {children}
     </button>
   );

@@ -7,28 +7,31 @@ interface SectionProps {
   readonly children?: ReactNode;
 }
 
-export function PageHeader({ title, subtitle, actions }: SectionProps) {
+function Heading({ Tag, title, subtitle, actions }: SectionProps & { Tag: 'h1' | 'h2' }) {
   return (
     <header className="heading">
       <div>
-        <h1>{title}</h1>
-        <p>{subtitle}</p>
+        <Tag>{title}</Tag>
+        {subtitle && <p>{subtitle}</p>}
       </div>
       {actions && <div className="row">{actions}</div>}
     </header>
   );
 }
 
-export function Card({ title, subtitle, actions, children }: SectionProps) {
+export function Page({ children, ...heading }: SectionProps) {
   return (
-    <section className="card stack" aria-label={title}>
-      <header className="heading">
-        <div>
-          <h2>{title}</h2>
-          {subtitle && <p>{subtitle}</p>}
-        </div>
-        {actions && <div className="row">{actions}</div>}
-      </header>
+    <>
+      <Heading Tag="h1" {...heading} />
+      {children}
+    </>
+  );
+}
+
+export function Card({ children, ...heading }: SectionProps) {
+  return (
+    <section className="card stack" aria-label={heading.title}>
+      <Heading Tag="h2" {...heading} />
       {children}
     </section>
   );
@@ -36,14 +39,8 @@ export function Card({ title, subtitle, actions, children }: SectionProps) {
 
 export type Tone = 'good' | 'info' | 'warn' | 'bad' | 'neutral';
 
-export function Badge({
-  tone = 'neutral',
-  children,
-}: {
-  tone?: Tone | undefined;
-  children: string;
-}) {
-  return <span className={`badge ${tone}`}>{children}</span>;
+export function Badge(props: { tone?: Tone | undefined; children: string }) {
+  return <span className={`badge ${props.tone ?? 'neutral'}`}>{props.children}</span>;
 }
 
 const PALETTE_SIZE = 8;

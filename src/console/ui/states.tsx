@@ -31,23 +31,21 @@ export function Placeholder({ icon = 'empty', title, children }: PlaceholderProp
   );
 }
 
-export function Loading() {
-  return (
-    <div className="placeholder" aria-busy="true">
-      <span className="spinner" />
-      Loading…
-    </div>
-  );
-}
-
 interface LoadedProps<T> {
   readonly resource: Resource<T>;
-  readonly children: (data: T) => ReactNode;
+  readonly children: ReactNode | ((data: T) => ReactNode);
 }
 
 /** Renders a resource's data, which stays visible while later requests fail. */
 export function Loaded<T>({ resource: { data, error, reload }, children }: LoadedProps<T>) {
-  if (data === undefined && error === undefined) return <Loading />;
+  if (data === undefined && error === undefined) {
+    return (
+      <div className="placeholder" aria-busy="true">
+        <span className="spinner" />
+        Loading…
+      </div>
+    );
+  }
   if (data === undefined) {
     return (
       <Placeholder icon="alert" title="Could not load this">
@@ -61,7 +59,7 @@ export function Loaded<T>({ resource: { data, error, reload }, children }: Loade
   return (
     <>
       {isShown && <Notice tone="bad">This may be out of date: {error.message}</Notice>}
-      {children(data)}
+      {typeof children === 'function' ? children(data) : children}
     </>
   );
 }
@@ -79,7 +77,7 @@ export function Permitted({ path, children }: { path: string; children: ReactNod
   );
 }
 
-export function Unreachable({ nodes }: { nodes: readonly string[] }) {
+export function Unreachable({ nodes = [] }: { nodes: readonly string[] | undefined }) {
   if (nodes.length === 0) return null;
   return <Notice tone="warn">No response from {nodes.join(', ')}, so data is missing.</Notice>;
 }

@@ -2,6 +2,7 @@ import { type ReactNode, useState } from 'react';
 import { formatCount } from '../format.js';
 import { Button } from './button.tsx';
 import { Scrollable } from './layout.tsx';
+import { Placeholder } from './states.tsx';
 
 const PAGE_ROWS = 25;
 
@@ -44,10 +45,17 @@ interface TableProps<Row> {
   readonly rows: readonly Row[];
   /** Needed if a row has state, such as an open dialog, that must not pass to another row. */
   readonly idOf?: (row: Row) => string;
+  /** Shown in place of a table without rows. */
+  readonly emptyText?: string;
+}
+
+export function Table<Row>({ emptyText, ...table }: TableProps<Row>) {
+  if (emptyText !== undefined && table.rows.length === 0) return <Placeholder title={emptyText} />;
+  return <PagedTable {...table} />;
 }
 
 /** Renders one page of rows at a time. */
-export function Table<Row>({ label, columns, rows, idOf }: TableProps<Row>) {
+function PagedTable<Row>({ label, columns, rows, idOf }: TableProps<Row>) {
   const [wanted, setPage] = useState(0);
   const lastPage = Math.max(0, Math.ceil(rows.length / PAGE_ROWS) - 1);
   const page = Math.min(wanted, lastPage);
