@@ -25,8 +25,9 @@ export type LogLevel = (typeof LOG_LEVELS)[number];
 export const LOG_FORMATS = ['auto', 'json', 'text'] as const;
 export type LogFormat = (typeof LOG_FORMATS)[number];
 
-/** `native` serves WebSockets with uWebSockets.js, `portable` with `ws`; `auto` prefers native. */
 export const CROSS_SLOT_POLICIES = ['split', 'refuse'] as const;
+
+/** `native` serves WebSockets with uWebSockets.js, `portable` with `ws`; `auto` prefers native. */
 export const LISTENERS = ['auto', 'native', 'portable'] as const;
 export type ListenerKind = (typeof LISTENERS)[number];
 

@@ -64,14 +64,13 @@ export interface LoadedConfig {
 
 const DEFAULT_ORIGIN: Origin = { kind: 'default', label: 'default' };
 
-function readLayers(sources: ConfigSources): Layer[] {
+/** Merges the layers, of which a later one overrides the earlier ones. */
+function readLayers(sources: ConfigSources): Layer {
   const environment = sources.environment ?? {};
   const path = sources.file ?? environment.ORLOP_CONFIG;
-  return [
-    flagLayer(sources.flags ?? {}),
-    environmentLayer(environment),
-    path ? fileLayer(path) : new Map(),
-  ];
+  const flags = flagLayer(sources.flags ?? {});
+  const variables = environmentLayer(environment);
+  return new Map([...(path ? fileLayer(path) : []), ...variables, ...flags]);
 }
 
 /** Throws `InputError`. */
@@ -83,35 +82,24 @@ export function validate(name: SettingName, raw: RawSetting): EffectiveSetting {
   throw new InputError(`${name}: ${reason}${where}`);
 }
 
-function findRaw(name: string, layers: readonly Layer[]): RawSetting | undefined {
-  return layers.find((layer) => layer.has(name))?.get(name);
-}
-
-function planMemoryFor(layers: readonly Layer[], machine: Machine): MemoryPlan {
-  const given = (name: 'memory' | 'max-value' | 'threads'): number | undefined => {
-    const raw = findRaw(name, layers);
-    return raw && Number(validate(name, raw).value);
+function planMemoryFor(layer: Layer, machine: Machine): MemoryPlan {
+  const given = <Name extends SettingName>(name: Name): Values[Name] | undefined => {
+    const raw = layer.get(name);
+    return raw && (validate(name, raw).value as Values[Name]);
   };
-  const curve = findRaw('hit-ratio-curve', layers);
   return planMemory(machine, {
     memoryBytes: given('memory'),
     maxValueBytes: given('max-value'),
     threads: given('threads'),
-    hasDataLog: findRaw('data-dir', layers) !== undefined,
-    hasHitRatioCurve: curve && validate('hit-ratio-curve', curve).value === true,
+    hasDataLog: layer.has('data-dir'),
+    hasHitRatioCurve: given('hit-ratio-curve'),
   });
 }
 
-function resolveSettings(
-  layers: readonly Layer[],
-  plan: MemoryPlan,
-): Map<SettingName, EffectiveSetting> {
-  const resolveOne = (name: SettingName): EffectiveSetting => {
-    const raw = findRaw(name, layers);
-    if (raw !== undefined) return validate(name, raw);
-    return { name, value: defaultOf(name, plan), origin: DEFAULT_ORIGIN };
-  };
-  return new Map(SETTING_NAMES.map((name) => [name, resolveOne(name)]));
+function resolveSetting(name: SettingName, layer: Layer, plan: MemoryPlan): EffectiveSetting {
+  const raw = layer.get(name);
+  if (raw !== undefined) return validate(name, raw);
+  return { name, value: defaultOf(name, plan), origin: DEFAULT_ORIGIN };
 }
 
 /**
@@ -258,9 +246,9 @@ export function configOf(settings: readonly EffectiveSetting[], budget: ProcessB
 
 /** Loads and validates the configuration. Throws `InputError`. */
 export function loadConfig(sources: ConfigSources): LoadedConfig {
-  const layers = readLayers(sources);
-  const plan = planMemoryFor(layers, sources.machine ?? detectMachine());
-  const resolved = resolveSettings(layers, plan);
+  const layer = readLayers(sources);
+  const plan = planMemoryFor(layer, sources.machine ?? detectMachine());
+  const resolved = new Map(SETTING_NAMES.map((name) => [name, resolveSetting(name, layer, plan)]));
   resolveSecret(resolved, 'auth-token', readTokenFile);
   resolveSecret(resolved, 'cluster-key', readSecretFile);
   resolveSecret(resolved, 'remote-key', readSecretFile);

@@ -53,16 +53,7 @@ export interface BudgetSettings {
 }
 
 /** A budget, and the values of the settings that follow from it. */
-export interface MemoryPlan {
-  readonly memoryBytes: number;
-  readonly maxValueBytes: number;
-  readonly threads: number;
-  readonly hasHitRatioCurve: boolean;
-  readonly maxPipelinedBytes: number;
-  readonly maxBackpressureBytes: number;
-  readonly strongMemoryBytes: number;
-  readonly budget: ProcessBudget;
-}
+export type MemoryPlan = Readonly<ReturnType<typeof planMemory>>;
 
 const clamp = (value: number, min: number, max: number): number =>
   Math.max(min, Math.min(max, value));
@@ -79,7 +70,7 @@ export function eventRingBytes(limitBytes: number): number {
 }
 
 /** Plans the memory of a node. Settings that do not fit are kept: see `budgetWarning`. */
-export function planMemory(machine: Machine, settings: BudgetSettings = {}): MemoryPlan {
+export function planMemory(machine: Machine, settings: BudgetSettings = {}) {
   const limitBytes = machine.memoryBytes;
   const {
     memoryBytes = Math.min(GIB, floorToMib(limitBytes / 4)),
@@ -123,7 +114,7 @@ export function planMemory(machine: Machine, settings: BudgetSettings = {}): Mem
       forwardingBytes: share('forwarding'),
       replicationBytes: share('replication'),
       hintBytes: share('hints'),
-    },
+    } satisfies ProcessBudget,
   };
 }
 
