@@ -194,10 +194,7 @@ export class FieldReader {
 
   /** Returns a copy of the next `bytes` bytes. */
   raw(bytes: number): Uint8Array<ArrayBuffer> {
-    const at = this.#take(bytes);
-    const copy = new Uint8Array(bytes);
-    copy.set(this.#bytes.subarray(at, at + bytes));
-    return copy;
+    return new Uint8Array(this.view(bytes));
   }
 
   /** Like `raw`, without the copy. */
