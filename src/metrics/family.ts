@@ -18,7 +18,7 @@ export interface Family {
   readonly samples: readonly Sample[];
 }
 
-type LabelledValues = readonly (readonly [label: string, value: number])[];
+type LabelledValues = readonly (readonly [label: string | number, value: number])[];
 
 /** By the convention of Prometheus, only the name of a counter ends with `_total`. */
 const typeOf = (name: string): Family['type'] => (name.endsWith('_total') ? 'counter' : 'gauge');
@@ -43,7 +43,7 @@ export function labelled(
 export function perItem<Item>(
   label: string,
   items: readonly Item[],
-  nameOf: (item: Item) => string,
+  nameOf: (item: Item) => string | number,
 ) {
   return (name: string, help: string, read: (item: Item) => number): Family => {
     const values = items.map((item) => [nameOf(item), read(item)] as const);

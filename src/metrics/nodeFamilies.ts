@@ -6,26 +6,23 @@
 import { X509Certificate } from 'node:crypto';
 import { MS_PER_S } from '../base/durations.js';
 import { mergeHistograms, readHistogram } from '../base/latencyHistogram.js';
-import {
-  COUNTER,
-  type SharedState,
-  type ThreadCounters,
-  TIER_HISTOGRAM_AT,
-} from '../pipeline/sharedState.js';
+import { COUNTER, type SharedState, TIER_HISTOGRAM_AT } from '../pipeline/sharedState.js';
 import { RULES } from '../security/audit.js';
 import { clusterFamilies } from './clusterFamilies.js';
 import { databaseFamilies } from './databases.js';
-import { type Family, labelled, latencySamples, prefixed, scalar } from './family.js';
+import { type Family, labelled, latencySamples, perItem, prefixed, scalar } from './family.js';
 import { curveFamilies } from './hitRatioCurve.js';
 import { memoryFamilies } from './memory.js';
 import { respFamilies } from './redis.js';
 import { remoteFamilies } from './remoteFamilies.js';
 import { clockFamilies, replicationFamilies } from './replicationFamilies.js';
 import { requestFamilies } from './requests.js';
-import { LOG_STATES, type MetricSources, type Snapshot } from './snapshot.js';
+import { LOG_STATES, type MetricSources, type Snapshot, threadCountersOf } from './snapshot.js';
 import { strongFamilies } from './strongFamilies.js';
 
 const US_PER_S = 1e6;
+const SEGMENT_USES = ['free', 'small', 'main', 'overflow', 'pages', 'stubs', 'nodes'] as const;
+
 function storeOperations({ store }: Snapshot): Family {
   const help = "Operations on this node's store, also those for peers and for its own upkeep";
   const totals = Object.entries(store.commands).map(
@@ -36,7 +33,7 @@ function storeOperations({ store }: Snapshot): Family {
 
 function storeFamilies(snapshot: Snapshot): Family[] {
   const { store } = snapshot;
-  const { segments } = store;
+  const byUse = perItem('use', SEGMENT_USES, String);
   return [
     storeOperations(snapshot),
     labelled('orlop_evictions_total', 'Items evicted, by cause', 'cause', [
@@ -53,15 +50,7 @@ function storeFamilies(snapshot: Snapshot): Family[] {
     scalar('orlop_tombstones', 'Tombstones of deleted and expired items', store.tombstones),
     ...keyFamilies(snapshot),
     ...memoryFamilies(snapshot),
-    labelled('orlop_segments', 'Segments of the store by use', 'use', [
-      ['free', segments.free],
-      ['small', segments.small],
-      ['main', segments.main],
-      ['overflow', segments.overflow],
-      ['pages', segments.pages],
-      ['stubs', segments.stubs],
-      ['nodes', segments.nodes],
-    ]),
+    byUse('orlop_segments', 'Segments of the store by use', (use) => store.segments[use]),
     ...arenaFamilies(snapshot),
     ...databaseFamilies(store, snapshot.quotas),
     scalar(
@@ -92,15 +81,10 @@ function keyFamilies({ keys, keyspaceShare }: Snapshot): Family[] {
 
 /** Keys with the same hash tag share an arena, so arenas can fill unevenly. */
 function arenaFamilies({ arenas }: Snapshot): Family[] {
-  const perArena = (name: string, help: string, values: readonly number[]): Family => {
-    const samples = values.map((value, arena) => ({ value, labels: { arena } }));
-    return { name, help, type: 'gauge', samples };
-  };
-  const items = arenas.map((arena) => arena.items);
-  const bytes = arenas.map((arena) => arena.memory.usedBytes);
+  const perArena = perItem('arena', arenas, (arena) => arenas.indexOf(arena));
   return [
-    perArena('orlop_arena_items', 'Items in each arena', items),
-    perArena('orlop_arena_used_bytes', 'Memory in use in each arena', bytes),
+    perArena('orlop_arena_items', 'Items in each arena', (it) => it.items),
+    perArena('orlop_arena_used_bytes', 'Memory in use in each arena', (it) => it.memory.usedBytes),
   ];
 }
 
@@ -148,10 +132,6 @@ function serverFamilies({ connections, sums }: Snapshot): Family[] {
     ),
     scalar('orlop_memory_waits_total', 'Batches that had to wait for memory', sums.memoryWaits),
   ];
-}
-
-function threadCountersOf(shared: SharedState): ThreadCounters[] {
-  return Array.from({ length: shared.lanes }, (_, lane) => shared.counters(lane));
 }
 
 function threadFamilies(shared: SharedState): Family[] {

@@ -2,25 +2,24 @@
 
 import type { Clock } from '../base/clock.js';
 import type { ConsistencyLevel } from '../base/consistencyLevel.js';
-import type { Quota } from '../base/databases.js';
+import { sumOf } from '../base/sum.js';
 import type { ClusterNode } from '../cluster/clusterNode.js';
 import type { ReplicationProgress } from '../cluster/replication/replicationProgress.js';
 import type { Replicator } from '../cluster/replicator.js';
 import type { RaftGroups } from '../cluster/strong/raftGroups.js';
-import type { FsyncPolicy } from '../config/config.js';
 import type { LogDiskSpace } from '../persistence/dataLog.js';
 import { WAL_COUNTERS, type WalCounter, type WalState } from '../persistence/wal/walState.js';
 import { readRequests, withMonotonicHits } from '../pipeline/requestStats/requestStats.js';
-import type { SeriesStats } from '../pipeline/requestStats/requestTable.js';
 import {
   COUNTER,
   COUNTER_NAMES,
   type CounterName,
   type SharedState,
+  type ThreadCounters,
 } from '../pipeline/sharedState.js';
 import type { HitRatioCurve } from '../protocol/http/hitRatioCurve.js';
 import type { TlsReloader } from '../security/tlsReloader.js';
-import { type ArenaStats, sumStats } from '../store/stats.js';
+import { sumStats } from '../store/stats.js';
 import type { Store } from '../store/store.js';
 import { keyspaceShareOf } from '../topology/placement.js';
 
@@ -68,42 +67,13 @@ export interface LogSource {
 }
 
 /** A node's counters at approximately one point in time. */
-export interface Snapshot {
-  /** Summed over all arenas. */
-  readonly store: ArenaStats;
-  readonly arenas: readonly ArenaStats[];
-  readonly quotas: readonly Quota[];
-  /** The requests of clients, summed over all threads. */
-  readonly requests: readonly SeriesStats[];
-  /** Without tombstones. */
-  readonly keys: number;
-  /** The share of all partitions, from 0 to 1, of which this node holds a copy. */
-  readonly keyspaceShare: number;
-  /** Those of clients. */
-  readonly connections: number;
-  /** In microseconds. */
-  readonly cpu: NodeJS.CpuUsage;
-  /** Undefined without a data log. */
-  readonly disk: LogDiskSpace | undefined;
-  readonly uptimeMs: number;
-  /** Summed over all threads. Meaningless for event loop delays, which are read per thread. */
-  readonly sums: Readonly<Record<CounterName, number>>;
-  readonly log: LogSnapshot | undefined;
-  /** Whether the disk tier is enabled. */
-  readonly tiered: boolean;
-}
-
-export interface LogSnapshot {
-  readonly fsync: FsyncPolicy;
-  /** One of `LOG_STATES`. */
-  readonly state: string;
-  readonly stats: Readonly<Record<WalCounter, number>>;
-}
+export type Snapshot = Readonly<ReturnType<typeof takeSnapshot>>;
+export type LogSnapshot = ReturnType<typeof snapshotOf>;
 
 /** Names of the data log states, indexed by state number. */
 export const LOG_STATES = ['running', 'full', 'failed', 'closed', 'short', 'abandoned'] as const;
 
-function snapshotOf({ walState }: LogSource): LogSnapshot {
+function snapshotOf({ walState }: LogSource) {
   const stats = WAL_COUNTERS.map((name) => [name, walState.counter(name)] as const);
   return {
     fsync: walState.fsync,
@@ -112,11 +82,8 @@ function snapshotOf({ walState }: LogSource): LogSnapshot {
   };
 }
 
-function sumOf(shared: SharedState, counter: CounterName): number {
-  let sum = 0;
-  for (let lane = 0; lane < shared.lanes; lane++)
-    sum += shared.counters(lane)[COUNTER[counter]] ?? 0;
-  return sum;
+export function threadCountersOf(shared: SharedState): ThreadCounters[] {
+  return Array.from({ length: shared.lanes }, (_, lane) => shared.counters(lane));
 }
 
 /** During a migration, the previous owners hold the partitions. */
@@ -125,24 +92,34 @@ function ownShareOf({ view }: ClusterNode): number {
   return placement === undefined ? 0 : keyspaceShareOf(placement, view.self);
 }
 
-export function takeSnapshot(sources: MetricSources): Snapshot {
+export function takeSnapshot(sources: MetricSources) {
   const { store, shared, info, clock, log, cluster } = sources;
   const arenas = store.arenaStats();
   const total = sumStats(arenas);
-  const sums = COUNTER_NAMES.map((counter) => [counter, sumOf(shared, counter)] as const);
+  const threads = threadCountersOf(shared);
+  const sums = COUNTER_NAMES.map((name) => [name, sumOf(threads, (it) => it[COUNTER[name]] ?? 0)]);
   return {
+    /** Summed over all arenas. */
     store: total,
     arenas,
     quotas: store.quotas,
+    /** The requests of clients, summed over all threads. */
     requests: readRequests(shared),
+    /** Without tombstones. */
     keys: Math.max(0, total.items - total.tombstones),
+    /** The share of all partitions, from 0 to 1, of which this node holds a copy. */
     keyspaceShare: cluster === undefined ? 1 : ownShareOf(cluster),
+    /** Those of clients. */
     connections: shared.connections,
+    /** In microseconds. */
     cpu: process.cpuUsage(),
+    /** Undefined without a data log. */
     disk: log?.diskSpace?.(),
     uptimeMs: Math.max(0, clock.nowMs() - info.startedMs),
+    /** Summed over all threads. Meaningless for event loop delays, which are read per thread. */
     sums: Object.fromEntries(sums) as Record<CounterName, number>,
     log: log && snapshotOf(log),
+    /** Whether the disk tier is enabled. */
     tiered: log?.tier !== undefined,
   };
 }

@@ -6,7 +6,7 @@
 import { ClusterAdmin } from '../admin/admin.js';
 import type { DiagnosticsDeps, NodeDiagnostics } from '../admin/diagnostics/diagnostics.js';
 import { History } from '../admin/diagnostics/history.js';
-import type { InspectThreads, ThreadAction } from '../admin/diagnostics/messages.js';
+import type { InspectThreads } from '../admin/diagnostics/messages.js';
 import { type NodeStats, shardReportOf } from '../admin/nodeStatsSchemas.js';
 import {
   type AdminArgs,
@@ -24,6 +24,7 @@ import { systemClock } from '../base/clock.js';
 import { databasesIn } from '../base/databases.js';
 import { messageOf } from '../base/errors.js';
 import { systemRuntime } from '../base/runtime.js';
+import { sumOf } from '../base/sum.js';
 import type { ClusterNode } from '../cluster/clusterNode.js';
 import { incompleteReason, isBehind } from '../cluster/replication/completeness.js';
 import { maxLagMs } from '../cluster/replication/peerLag.js';
@@ -40,18 +41,16 @@ import {
   takeSnapshot,
 } from '../metrics/snapshot.js';
 import { recentSection, type StatsDocument, statsDocument } from '../metrics/stats.js';
-import type { MonitorQuery, MonitorReport } from '../pipeline/requestMonitor.js';
 import { StatusError } from '../protocol/errors.js';
 import { STATUS } from '../protocol/status.js';
 import type { ServerThread } from '../server/serverThread.js';
 import { ChangeError } from '../topology/change.js';
+import type { Supervisor } from './supervisor.js';
 export interface AdminServiceDeps extends Pick<DiagnosticsDeps, 'logLines'> {
   readonly settings: SettingsAdmin;
   /** The main thread's. */
   readonly thread: ServerThread;
-  readonly inspectIoThreads: InspectThreads;
-  readonly actOnIoThreads: (action: ThreadAction) => Promise<number>;
-  readonly pollIoThreads: (query: MonitorQuery) => Promise<(MonitorReport | null)[]>;
+  readonly askThreads: Supervisor['askAll'];
 }
 type Operations = {
   readonly [Name in AdminOperation]: (
@@ -157,8 +156,7 @@ export class AdminService {
     scripts: (request) => this.#scripts.handle(request),
     respScanPlan: async () => (await this.#load()).redis.scanPlan(),
     respKeyPage: async (request) => (await this.#keyList()).fetch(request),
-    actOnThreads: async (action) =>
-      this.#deps.thread.act(action) + (await this.#deps.actOnIoThreads(action)),
+    actOnThreads: async (action) => sumOf(await this.#deps.askThreads('act', action), Number),
     respAcks: async () => (await this.#load()).redis.acks(),
     respActivity: () => ({
       ...respActivity(this.#notePeak(takeMonotonicSnapshot(this.#sources)), this.#atRespReset),
@@ -183,7 +181,7 @@ export class AdminService {
   async #createDiagnostics() {
     const { NodeDiagnostics } = await import('../admin/diagnostics/diagnostics.js');
     const { RespService } = await import('../admin/redis/respService.js');
-    const { settings, thread, logLines, inspectIoThreads, pollIoThreads } = this.#deps;
+    const { settings, thread, logLines, askThreads } = this.#deps;
     const { store, lane, view, progress, forwarder } = thread;
     const common = {
       ...systemRuntime,
@@ -202,8 +200,8 @@ export class AdminService {
       settings: () => settings.current.describe(),
       slowlogThresholdMs: () => settings.current.config.slowlogThresholdMs,
       send: (request, callback) => thread.pipeline.callLocal(request, callback),
-      pollThreads: async (it) => [thread.recorder.monitor.poll(it), ...(await pollIoThreads(it))],
-      inspectThreads: async (topic) => [thread.inspect(topic), ...(await inspectIoThreads(topic))],
+      pollThreads: (query) => askThreads('pollMonitor', query),
+      inspectThreads: ((topic) => askThreads('inspect', topic)) as InspectThreads,
     });
     const redis = new RespService({
       ...common,

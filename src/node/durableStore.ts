@@ -13,7 +13,7 @@ import { detectMachine } from '../config/machine.js';
 import type { DataLog } from '../persistence/dataLog.js';
 import { encryptedDevice } from '../persistence/disk/device.js';
 import { DataKeys } from '../persistence/disk/encryption.js';
-import { openJobs } from '../persistence/jobs.js';
+import { type Jobs, openJobs } from '../persistence/jobs.js';
 import { laneCount, storeOptions } from '../persistence/storeOptions.js';
 import type { TlsCredentials } from '../security/tlsFiles.js';
 import { type LoadingServer, openLoadingServer } from '../server/listeners/loadingServer.js';
@@ -21,7 +21,7 @@ import { Store } from '../store/store.js';
 
 export interface DurableStore {
   readonly store: Store;
-  readonly log: DataLog | undefined;
+  readonly dataLog: DataLog | undefined;
   /** The state of the Raft groups, if there is a data directory. */
   readonly raftStorage?: FileStorage | undefined;
   /** Still holds the port. The node must close it before listening. */
@@ -38,7 +38,7 @@ export async function openStore(
   const folder = config.dataDir;
   if (folder === undefined) {
     const store = Store.create(storeOptions(config, threads));
-    return { store, log: undefined, loadingServer: undefined };
+    return { store, dataLog: undefined, loadingServer: undefined };
   }
   // Imported lazily, so that a node without a data directory pays nothing for it.
   const { DataLog } = await import('../persistence/dataLog.js');
@@ -53,46 +53,25 @@ export async function openStore(
     tierBytes: config.tierBytes,
     logger: log,
   });
+  let loadingServer: LoadingServer | undefined;
+  let jobs: Jobs | undefined;
   try {
     const raftStorage = openRaftStorage(config, systemRuntime, log);
-    return { ...(await load(config, threads, dataLog, keys, tls)), raftStorage };
-  } catch (error) {
-    await dataLog.close();
-    throw error;
-  }
-}
-
-/** Recovers the store from the data log, then starts logging its writes. */
-async function load(
-  config: Config,
-  threads: number,
-  log: DataLog,
-  { secrets }: DataKeys,
-  tls: TlsCredentials | undefined,
-): Promise<DurableStore> {
-  const lanes = laneCount(threads, true);
-  const options = storeOptions(config, threads);
-  const tierLane = options.tier && lanes;
-  const loadingServer = await openLoadingServer(
-    bindHost(config),
-    config.port,
-    () => log.loadedShare,
-    tls,
-  );
-  try {
+    const lanes = laneCount(threads, true);
+    const options = storeOptions(config, threads);
+    const progress = (): number => dataLog.loadedShare;
+    loadingServer = await openLoadingServer(bindHost(config), config.port, progress, tls);
     const loaders = Math.min(lanes - 1, detectMachine().cores);
-    const jobs = await openJobs(loaders, { secrets });
-    try {
-      const loaderLanes = Array.from({ length: loaders }, (_, n) => n + 1);
-      const { store } = await log.recover(() => Store.create(options), jobs, loaderLanes);
-      await log.start(store, { jobs, lane: lanes - 1, tierLane });
-      return { store, log, loadingServer };
-    } catch (error) {
-      await jobs.close();
-      throw error;
-    }
+    jobs = await openJobs(loaders, { secrets: keys.secrets });
+    const loaderLanes = Array.from({ length: loaders }, (_, n) => n + 1);
+    // Recovers the store from the data log, then starts logging its writes.
+    const { store } = await dataLog.recover(() => Store.create(options), jobs, loaderLanes);
+    await dataLog.start(store, { jobs, lane: lanes - 1, tierLane: options.tier && lanes });
+    return { store, dataLog, raftStorage, loadingServer };
   } catch (error) {
-    await loadingServer.close();
+    await jobs?.close();
+    await loadingServer?.close();
+    await dataLog.close();
     throw error;
   }
 }

@@ -5,10 +5,10 @@
  * idle, and resumed after one in which it was not. Meanwhile the only sample of a period is the
  * lateness of the timer that ends it.
  */
+
 import { type IntervalHistogram, monitorEventLoopDelay, performance } from 'node:perf_hooks';
-import type { Clock } from '../base/clock.js';
-import type { Timers } from '../base/timers.js';
-import { COUNTER, type ThreadCounters } from '../pipeline/sharedState.js';
+import { COUNTER } from '../pipeline/sharedState.js';
+import type { ServerThread } from '../server/serverThread.js';
 
 /** Node's measurements of the calling thread's event loop. */
 export interface EventLoop {
@@ -19,6 +19,8 @@ export interface EventLoop {
   /** Total time spent outside the wait for events. */
   readonly activeMs: () => number;
 }
+
+type Thread = Pick<ServerThread, 'counters' | 'clock' | 'timers'>;
 
 const RESOLUTION_MS = 20;
 const PERIOD_MS = 2000;
@@ -34,55 +36,28 @@ function currentEventLoop(): EventLoop {
   };
 }
 
-export class EventLoopDelayMonitor {
-  readonly #counters: ThreadCounters;
-  readonly #clock: Clock;
-  readonly #loop: EventLoop;
-  #periodStartMs: number;
-  #activeMs = 0;
-  #batches = 0;
-
-  /** Measures for the lifetime of the thread. */
-  constructor(counters: ThreadCounters, clock: Clock, timers: Timers, loop = currentEventLoop()) {
-    this.#counters = counters;
-    this.#clock = clock;
-    this.#loop = loop;
-    this.#periodStartMs = clock.monotonicMs();
-    loop.delays.enable();
-    timers.every(PERIOD_MS, () => this.#endPeriod()).unref();
-  }
-
-  #endPeriod(): void {
-    const { delays } = this.#loop;
-    const nowMs = this.#clock.monotonicMs();
-    const lateUs = Math.max(0, nowMs - this.#periodStartMs - PERIOD_MS) * US_PER_MS;
-    this.#periodStartMs = nowMs;
-    if (delays.count === 0) this.#publish(lateUs, lateUs, lateUs);
-    else {
-      const [p50, p99] = [delays.percentile(50), delays.percentile(99)];
-      this.#publish(delayUs(p50), delayUs(p99), delayUs(delays.max));
-    }
+/** Measures for the lifetime of the thread. */
+export function publishEventLoopDelay(thread: Thread, loop = currentEventLoop()): void {
+  const { counters, clock, timers } = thread;
+  const { delays } = loop;
+  let start = { timeMs: clock.monotonicMs(), activeMs: 0, batches: 0 };
+  const endPeriod = (): void => {
+    const batches = counters[COUNTER.batches] ?? 0;
+    const end = { timeMs: clock.monotonicMs(), activeMs: loop.activeMs(), batches };
+    const lateUs = Math.max(0, end.timeMs - start.timeMs - PERIOD_MS) * US_PER_MS;
+    const hasSamples = delays.count > 0;
+    counters[COUNTER.loopDelayP50Us] = hasSamples ? delayUs(delays.percentile(50)) : lateUs;
+    counters[COUNTER.loopDelayP99Us] = hasSamples ? delayUs(delays.percentile(99)) : lateUs;
+    counters[COUNTER.loopDelayMaxUs] = hasSamples ? delayUs(delays.max) : lateUs;
     // This also forgets the time of the last sample, so a suspension is not taken for a delay.
     delays.reset();
-    if (this.#wasIdle()) delays.disable();
+    const wasIdle = batches === start.batches && end.activeMs - start.activeMs < IDLE_ACTIVE_MS;
+    if (wasIdle) delays.disable();
     else delays.enable();
-  }
-
-  #publish(p50Us: number, p99Us: number, maxUs: number): void {
-    this.#counters[COUNTER.loopDelayP50Us] = p50Us;
-    this.#counters[COUNTER.loopDelayP99Us] = p99Us;
-    this.#counters[COUNTER.loopDelayMaxUs] = maxUs;
-  }
-
-  /** Whether the thread was idle since the last call. */
-  #wasIdle(): boolean {
-    const activeMs = this.#loop.activeMs();
-    const batches = this.#counters[COUNTER.batches] ?? 0;
-    const wasIdle = batches === this.#batches && activeMs - this.#activeMs < IDLE_ACTIVE_MS;
-    this.#activeMs = activeMs;
-    this.#batches = batches;
-    return wasIdle;
-  }
+    start = end;
+  };
+  delays.enable();
+  timers.every(PERIOD_MS, endPeriod).unref();
 }
 
 /** The histogram records the whole interval between samples, including the resolution. */

@@ -8,13 +8,7 @@
  */
 
 import type { MessagePort } from 'node:worker_threads';
-import {
-  type AdminArgs,
-  type AdminOperation,
-  type AdminResult,
-  errorOfFailure,
-} from '../admin/operations.js';
-import { systemClock } from '../base/clock.js';
+import { type AdminHandler, errorOfFailure } from '../admin/operations.js';
 import { messageOf } from '../base/errors.js';
 import { systemRuntime } from '../base/runtime.js';
 import { sleep, systemTimers } from '../base/timers.js';
@@ -33,18 +27,13 @@ import { InterestTable } from '../services/pubsub/interestTable.js';
 import { Store } from '../store/store.js';
 import { ClusterView } from '../topology/view.js';
 import { LAZY_CALL_RUNNER, loadCommandRunner } from './commandRunner.js';
-import { EventLoopDelayMonitor } from './eventLoopDelay.js';
-import type { FromIoThread, IoThreadData, ToIoThread } from './threadMessages.js';
+import { publishEventLoopDelay } from './eventLoopDelay.js';
+import type { AdminResponse, FromIoThread, IoThreadData, ToIoThread } from './threadMessages.js';
 import { applyViewUpdate } from './threadMessages.js';
 import type { ThreadPorts, ThreadPortsFactory } from './threadPorts.js';
 
 /** Sockets handed over just before the main thread detached this thread arrive within this time. */
 const HANDOVER_GRACE_MS = 20;
-
-interface PendingRequest {
-  readonly resolve: (result: AdminResult<AdminOperation>) => void;
-  readonly reject: (error: Error) => void;
-}
 
 export class IoThread {
   readonly #port: MessagePort;
@@ -52,7 +41,7 @@ export class IoThread {
   readonly #server: SocketServer;
   readonly #receiver: SocketReceiver;
   readonly #ports: ThreadPorts | undefined;
-  readonly #pending = new Map<number, PendingRequest>();
+  readonly #pending = new Map<number, (response: AdminResponse) => void>();
   readonly #cluster = new ClusterView();
   #nextRequestId = 1;
   #hasFailed = false;
@@ -74,7 +63,7 @@ export class IoThread {
       store,
       lane: store.openLane(data.lane),
       sharedState: new SharedState(data.sharedState),
-      handleAdmin: (name, args) => this.#forwardAdmin(name, args),
+      handleAdmin: this.#forwardAdmin,
       writeAudit: (event) => this.#post({ kind: 'audit', event }),
       onBackupFailed: (reason) => this.#post({ kind: 'backupFailed', reason }),
       loadCommandRunner,
@@ -95,7 +84,7 @@ export class IoThread {
     this.#server = factory.forIoThread(this.#thread, data.tls);
     this.#receiver = receiveDescriptors((descriptor) => this.#server.adopt(descriptor));
     this.#ports = createPorts?.(this.#thread, data.tls);
-    new EventLoopDelayMonitor(this.#thread.counters, systemClock, systemTimers);
+    publishEventLoopDelay(this.#thread);
     port.on('message', (message: ToIoThread) => {
       this.#thread.guard(() => this.#receive(message));
     });
@@ -122,32 +111,24 @@ export class IoThread {
     this.#port.postMessage(message);
   }
 
-  #forwardAdmin<Name extends AdminOperation>(
-    name: Name,
-    args: AdminArgs<Name>,
-  ): Promise<AdminResult<Name>> {
+  readonly #forwardAdmin: AdminHandler = async (name, args) => {
     const id = this.#nextRequestId++;
-    return new Promise((resolve, reject) => {
-      this.#pending.set(id, { resolve, reject });
-      this.#post({ kind: 'adminRequest', id, request: { name, args } });
-    });
-  }
+    this.#post({ kind: 'adminRequest', id, request: { name, args } });
+    const response = await new Promise<AdminResponse>((resolve) => this.#pending.set(id, resolve));
+    this.#pending.delete(id);
+    if ('result' in response) return response.result;
+    throw errorOfFailure(response);
+  };
 
   #receive(message: ToIoThread): void {
     if (message.kind === 'strong') this.#deliverStrong?.(message.bytes);
     else if (message.kind === 'pubsub') this.#deliverPubSub?.(message.message);
-    else if (message.kind === 'adminResult') this.#takePending(message.id)?.resolve(message.result);
-    else if (message.kind === 'adminError')
-      this.#takePending(message.id)?.reject(errorOfFailure(message.failure));
+    else if (message.kind === 'adminResponse') this.#pending.get(message.id)?.(message.response);
     else if (message.kind === 'cluster') applyViewUpdate(this.#cluster, message.update);
-    else if (message.kind === 'monitor') {
-      const report = this.#thread.recorder.monitor.poll(message.query);
+    else if (message.kind === 'ask') {
+      const report = this.#thread[message.name](message.arg as never);
       this.#post({ kind: 'report', id: message.id, report });
-    } else if (message.kind === 'inspect')
-      this.#post({ kind: 'report', id: message.id, report: this.#thread.inspect(message.topic) });
-    else if (message.kind === 'act')
-      this.#post({ kind: 'report', id: message.id, report: this.#thread.act(message.action) });
-    else if (message.kind === 'policy') this.#thread.setPolicy(message.policy);
+    } else if (message.kind === 'policy') this.#thread.setPolicy(message.policy);
     else if (message.kind === 'limits') this.#setLimits(message.limits);
     else if (message.kind === 'keys') this.#thread.clusterKeys?.replace(message.keys);
     else if (message.kind === 'drain') void this.#drain(message.drainMs, message.scope);
@@ -165,12 +146,6 @@ export class IoThread {
   #replaceTls(tls: TlsCredentials): void {
     this.#ports?.replaceTls(tls);
     this.#server.replaceTls(tls);
-  }
-
-  #takePending(id: number): PendingRequest | undefined {
-    const pending = this.#pending.get(id);
-    this.#pending.delete(id);
-    return pending;
   }
 
   #onFailure(error: unknown): void {

@@ -6,10 +6,11 @@
  *   I/O threads   sockets from the listener ─ server thread on lanes 1 … N
  */
 
+import { isDeepStrictEqual } from 'node:util';
 import type { Logger } from 'pino';
 import { peerRpcOf } from '../admin/peerMethods.js';
 import { fetchRemoteContacts } from '../admin/peerStats.js';
-import { type NotReadyReason, notReadyReason } from '../admin/readiness.js';
+import type { NotReadyReason } from '../admin/readiness.js';
 import { SettingsAdmin } from '../admin/settingsAdmin.js';
 import { systemClock } from '../base/clock.js';
 import { InputError, messageOf } from '../base/errors.js';
@@ -29,16 +30,11 @@ import type { Config, ProtocolPorts } from '../config/config.js';
 import { openFilesMax } from '../config/machine.js';
 import { eventRingBytes } from '../config/processBudget.js';
 import { checkPlaintext } from '../config/tlsSettings.js';
-import type { DataLog } from '../persistence/dataLog.js';
 import { limitsOf } from '../pipeline/limits.js';
 import { DRAINING, SERVING, SharedState } from '../pipeline/sharedState.js';
 import { DiskFailedError } from '../protocol/errors.js';
 import { TlsReloader } from '../security/tlsReloader.js';
-import {
-  chooseListener,
-  type ListenerChoice,
-  type ListenerFactory,
-} from '../server/listeners/chooseListener.js';
+import { chooseListener, type ListenerChoice } from '../server/listeners/chooseListener.js';
 import type { Listener } from '../server/listeners/listener.js';
 import { ServerThread } from '../server/serverThread.js';
 import { Broker } from '../services/pubsub/broker.js';
@@ -47,20 +43,18 @@ import { ChangeRecorder } from '../services/watch/changeRecorder.js';
 import { BLOCK_BYTES, ChangeRing } from '../services/watch/changeRing.js';
 import { HitRatioEstimator } from '../store/curve/estimator.js';
 import type { StoreLane } from '../store/lane.js';
-import type { Store } from '../store/store.js';
 import { Sweeper } from '../store/sweeper.js';
 import { ClusterView } from '../topology/view.js';
 import { AdminService } from './adminService.js';
 import { LAZY_CALL_RUNNER, loadCommandRunner } from './commandRunner.js';
 import { drainNode } from './drain.js';
 import { type DurableStore, openStore } from './durableStore.js';
-import { EventLoopDelayMonitor } from './eventLoopDelay.js';
+import { publishEventLoopDelay } from './eventLoopDelay.js';
 import { NodeLogging } from './logging/nodeLogging.js';
 import { NodeSecurity } from './nodeSecurity.js';
 import type { PortListeners } from './portListeners.js';
-import { reconfigure } from './reconfigure.js';
 import { nodeStatusOf, openServiceNotifier, type ServiceNotifier } from './serviceNotifier.js';
-import { checkResourceLimits } from './startupChecks.js';
+import { checkConnectionLimit, checkResourceLimits } from './startupChecks.js';
 import { Supervisor } from './supervisor.js';
 import { checkDirectoryVersion, openStandaloneVersion } from './versionChecks.js';
 
@@ -160,11 +154,13 @@ interface EarlyParts {
   readonly security: NodeSecurity;
 }
 
+type NodeParts = EarlyParts & ListenerChoice & DurableStore;
+
 async function loadAndListen(config: Config, parts: EarlyParts): Promise<Node> {
   const { logging, notifier, tls } = parts;
   const choice = await chooseListener(config, logging.log);
   const durable = await openStore(config, choice.threads, logging.log, tls?.current);
-  const node = new RunningNode(config, choice, durable, parts);
+  const node = new RunningNode(config, { ...parts, ...choice, ...durable });
   try {
     await node.start();
   } catch (error) {
@@ -184,15 +180,8 @@ class RunningNode implements Node {
   /** As at the start. `#settings` has the current values. */
   readonly #config: Config;
   readonly #settings: SettingsAdmin;
-  readonly #listenerFactory: ListenerFactory;
+  readonly #parts: NodeParts;
   readonly #log: Logger;
-  readonly #logging: NodeLogging;
-  readonly #notifier: ServiceNotifier | undefined;
-  readonly #tls: TlsReloader | undefined;
-  readonly #store: Store;
-  readonly #dataLog: DataLog | undefined;
-  /** Holds the port until the listener binds it. */
-  readonly #loadingServer: DurableStore['loadingServer'];
   readonly #sharedState: SharedState;
   readonly #lane: StoreLane;
   readonly #view = new ClusterView();
@@ -207,35 +196,23 @@ class RunningNode implements Node {
   readonly #events: KeyspaceNotifier;
   readonly #estimator: HitRatioEstimator | undefined;
   readonly #adminService: AdminService;
-  readonly #security: NodeSecurity;
   #listener: Listener | undefined;
   #ports: PortListeners | undefined;
   #cluster: ClusterNode | undefined;
   #supervisor: Supervisor | undefined;
   #closing: Promise<void> | undefined;
 
-  constructor(
-    config: Config,
-    { factory, threads }: ListenerChoice,
-    { store, log: dataLog, loadingServer, raftStorage }: DurableStore,
-    { logging, notifier, tls, security }: EarlyParts,
-  ) {
+  constructor(config: Config, parts: NodeParts) {
+    const { store, raftStorage, security } = parts;
     this.#config = config;
     const changeBytes = 2 * eventRingBytes(config.budget.limitBytes);
     this.#changeRing = ChangeRing.create(changeBytes / BLOCK_BYTES);
-    this.#listenerFactory = factory;
-    this.#log = logging.log;
-    this.#logging = logging;
-    this.#notifier = notifier;
-    this.#tls = tls;
-    this.threads = threads;
-    this.#store = store;
-    this.#dataLog = dataLog;
-    this.#loadingServer = loadingServer;
+    this.#parts = parts;
+    this.#log = parts.logging.log;
+    this.threads = parts.threads;
     this.#sharedState = SharedState.create(this.threads + 1);
     this.#broker = new Broker(this.threads + 1);
-    this.#lane = this.#store.openLane(0);
-    this.#security = security;
+    this.#lane = store.openLane(0);
     this.#clusterState = createClusterState(config, store);
     this.#strong = new StrongService({
       ...systemRuntime,
@@ -255,14 +232,15 @@ class RunningNode implements Node {
     });
     this.#changeRecorder = new ChangeRecorder({ ...systemRuntime, store, ring: this.#changeRing });
     this.#thread = this.#createThread();
-    this.#security.onChange((policy) => this.#thread.guard(() => this.#thread.setPolicy(policy)));
+    security.onChange((policy) => this.#thread.guard(() => this.#thread.setPolicy(policy)));
     const [thread, lane] = [this.#thread, this.#lane];
     this.#sweeper = new Sweeper(lane, systemClock, systemTimers, (error) => thread.fail(error));
     this.#events = new KeyspaceNotifier({ ...systemRuntime, thread, lane, view: this.#view });
     this.#settings = this.#createSettings();
-    this.#estimator = this.#createEstimator();
+    if (config.hasHitRatioCurve)
+      this.#estimator = new HitRatioEstimator(store, config, { ...systemRuntime, log: this.#log });
     this.#adminService = this.#createAdminService();
-    new EventLoopDelayMonitor(this.#thread.counters, systemClock, systemTimers);
+    publishEventLoopDelay(this.#thread);
   }
 
   readonly #injectFailure = (): void => {
@@ -271,7 +249,7 @@ class RunningNode implements Node {
   };
 
   get name(): string {
-    return this.#logging.node;
+    return this.#parts.logging.node;
   }
 
   get port(): number {
@@ -287,12 +265,7 @@ class RunningNode implements Node {
   }
 
   get notReadyReason(): NotReadyReason | undefined {
-    return notReadyReason({
-      sharedState: this.#sharedState,
-      cluster: this.#view,
-      progress: this.#clusterState?.progress,
-      log: this.#dataLog,
-    });
+    return this.#thread.router.notReadyReason;
   }
 
   /** A stuck node sends neither gossip nor Raft messages, so that its peers take over. */
@@ -306,12 +279,12 @@ class RunningNode implements Node {
     return new ServerThread({
       ...systemRuntime,
       callRunner: LAZY_CALL_RUNNER,
-      store: this.#store,
+      store: this.#parts.store,
       lane: this.#lane,
       sharedState: this.#sharedState,
       limits,
-      security: this.#security.state,
-      writeAudit: (event) => this.#security.writeAudit(event),
+      security: this.#parts.security.state,
+      writeAudit: (event) => this.#parts.security.writeAudit(event),
       onBackupFailed: (reason) => this.#log.warn({ reason }, 'aborted a backup'),
       clusterState: this.#clusterState,
       handleAdmin: (name, args) => this.#adminService.handle(name, args),
@@ -320,58 +293,65 @@ class RunningNode implements Node {
       connectBroker: this.#broker.connect,
       changeRing: this.#changeRing.buffer,
       cluster: this.#view,
-      log: this.#dataLog,
+      log: this.#parts.dataLog,
       refusesClients: this.threads > 0,
       onFailure: (error) => this.#onFailure(error),
     });
   }
 
   #createSettings(): SettingsAdmin {
-    const parts = () => ({
-      log: this.#log,
-      security: this.#security,
-      thread: this.#thread,
-      threads: this.threads,
-      notifier: this.#events,
-      supervisor: this.#supervisor,
-      dataLog: this.#dataLog,
-      cluster: this.#cluster,
-      recoveryGate: this.#replicator?.repairs.recoveryGate,
-    });
     return new SettingsAdmin({
       config: this.#config,
       view: this.#view,
       log: this.#log,
-      writeAudit: (event) => this.#security.writeAudit(event),
-      apply: async (next, previous) => {
-        if (this.#closing !== undefined) throw new Error('the node is shutting down');
-        await reconfigure(parts(), next, previous);
-      },
+      writeAudit: (event) => this.#parts.security.writeAudit(event),
+      apply: (next, previous) => this.#reconfigure(next, previous),
     });
+  }
+
+  /** Resolves once all threads follow `next`. If it rejects, no setting has changed. */
+  async #reconfigure(next: Config, previous: Config): Promise<void> {
+    if (this.#closing !== undefined) throw new Error('the node is shutting down');
+    const { store, security, dataLog } = this.#parts;
+    const { quotas = [] } = next;
+    const hasNewQuotas = !isDeepStrictEqual(next.quotas, previous.quotas);
+    // The steps that can fail come first.
+    if (hasNewQuotas) store.checkQuotas(quotas);
+    if (previous.fsync === 'always' && next.fsync !== 'always')
+      this.#replicator?.repairs.recoveryGate.allowAcksBeforeSync();
+    security.configure(next);
+
+    this.#log.level = next.logLevel;
+    this.#events.configure(next.keyspaceEvents);
+    if (hasNewQuotas) store.setQuotas(quotas);
+    if (dataLog !== undefined) dataLog.walState.fsync = next.fsync;
+    if (this.#cluster !== undefined) {
+      this.#cluster.rebalancer.setRate(next.cluster.migrationBytesPerSecond);
+      this.#cluster.splitter.thresholdPercent = next.cluster.rebalancePercent;
+    }
+    const limits = limitsOf(next, this.threads, openFilesMax());
+    if (next.maxConnections !== previous.maxConnections)
+      checkConnectionLimit(next, limits, this.#log);
+    this.#thread.setLimits(limits);
+    await this.#supervisor?.sendLimits();
   }
 
   reload(load: () => Config): Promise<void> {
     return this.#settings.reload(load);
   }
 
-  #createEstimator(): HitRatioEstimator | undefined {
-    if (!this.#config.hasHitRatioCurve) return undefined;
-    const deps = { ...systemRuntime, log: this.#log };
-    return new HitRatioEstimator(this.#store, this.#config, deps);
-  }
-
   #createAdminService(): AdminService {
     const { policy, memoryBytes, maxValueBytes } = this.#config;
     const sources = {
-      store: this.#store,
+      store: this.#parts.store,
       shared: this.#sharedState,
       clock: systemClock,
-      log: this.#dataLog,
-      logOutputs: this.#logging,
+      log: this.#parts.dataLog,
+      logOutputs: this.#parts.logging,
       defaultLevel: () => this.#settings.current.config.cluster.consistency,
       info: {
         version: VERSION,
-        listener: this.#listenerFactory.name,
+        listener: this.#parts.factory.name,
         threads: this.threads,
         policy,
         memoryBytes,
@@ -379,17 +359,15 @@ class RunningNode implements Node {
         startedMs: systemClock.nowMs(),
       },
       estimator: this.#estimator,
-      tls: this.#tls,
+      tls: this.#parts.tls,
       clocks: this.#clusterState?.progress,
       strong: this.#strong.groups,
     };
     return new AdminService(sources, {
       settings: this.#settings,
       thread: this.#thread,
-      actOnIoThreads: async (action) => this.#supervisor?.act(action) ?? 0,
-      pollIoThreads: async (query) => this.#supervisor?.pollMonitors(query) ?? [],
-      inspectIoThreads: async (topic) => this.#supervisor?.inspect(topic) ?? [],
-      logLines: () => this.#logging.recent.lines(),
+      askThreads: async (name, arg) => this.#supervisor?.askAll(name, arg) ?? [],
+      logLines: () => this.#parts.logging.recent.lines(),
     });
   }
 
@@ -405,7 +383,7 @@ class RunningNode implements Node {
     await this.#strong.start();
     await this.#listen();
     // The default name has the port, which may have been 0 until now.
-    this.#logging.node = expectedNodeName(this.#config, this.port);
+    this.#parts.logging.node = expectedNodeName(this.#config, this.port);
     this.#events.configure(this.#config.keyspaceEvents);
     this.#sweeper.start();
     this.#estimator?.start();
@@ -440,9 +418,9 @@ class RunningNode implements Node {
       thriftPort: this.protocolPorts.thrift,
       respPort: this.protocolPorts.resp,
       respClusterPort: this.protocolPorts['resp-cluster'],
-      listener: this.#listenerFactory.name,
+      listener: this.#parts.factory.name,
       threads: this.threads,
-      arenas: this.#store.arenas.length,
+      arenas: this.#parts.store.arenas.length,
     };
     this.#log.info(fields, 'ready');
   }
@@ -488,11 +466,11 @@ class RunningNode implements Node {
       progress: clusterState.progress,
       sampleBuffer: clusterState.load,
       requestLocal: (request, callback) => this.#thread.pipeline.callLocal(request, callback),
-      items: () => this.#store.stats().items,
+      items: () => this.#parts.store.stats().items,
       seesWrites: async (durationMs) => {
-        const { items, commands: before } = this.#store.stats();
+        const { items, commands: before } = this.#parts.store.stats();
         if (items > 0) await sleep(systemTimers, durationMs);
-        const { commands } = this.#store.stats();
+        const { commands } = this.#parts.store.stats();
         const writes = ['set', 'incr', 'touch', 'delete'] as const;
         return writes.some((name) => commands[name].ok > before[name].ok);
       },
@@ -525,9 +503,9 @@ class RunningNode implements Node {
     return new Replicator({
       ...systemRuntime,
       createRemotes,
-      store: this.#store,
+      store: this.#parts.store,
       lane: this.#lane,
-      dataLog: this.#dataLog,
+      dataLog: this.#parts.dataLog,
       view: this.#view,
       progress,
       credentials,
@@ -547,11 +525,11 @@ class RunningNode implements Node {
 
   async #listen(): Promise<void> {
     // With port 0, keep the port that the loading server was given.
-    const { port } = this.#loadingServer ?? this.#config;
+    const { port } = this.#parts.loadingServer ?? this.#config;
     await this.#loadPorts();
-    const listener = this.#listenerFactory.forMainThread(this.#thread, this.#tls?.current);
+    const listener = this.#parts.factory.forMainThread(this.#thread, this.#parts.tls?.current);
     this.#listener = listener;
-    this.#tls?.onChange((tls) => {
+    this.#parts.tls?.onChange((tls) => {
       // The main thread goes first: if the listener refuses the credentials, nothing has changed.
       listener.replaceTls(tls);
       this.#ports?.replaceTls(tls);
@@ -559,7 +537,7 @@ class RunningNode implements Node {
     });
     // Start the threads first, or early clients would be refused.
     await this.#startThreads(listener);
-    await this.#loadingServer?.close();
+    await this.#parts.loadingServer?.close();
     await listener.listen(bindHost(this.#config), port);
     await this.#ports?.listen(bindHost(this.#config));
   }
@@ -569,7 +547,7 @@ class RunningNode implements Node {
     const { protocolPorts } = this.#config;
     if (protocolPorts === undefined) return;
     const { PortListeners } = await import('./portListeners.js');
-    this.#ports = await PortListeners.load(protocolPorts, this.#thread, this.#tls);
+    this.#ports = await PortListeners.load(protocolPorts, this.#thread, this.#parts.tls);
     if (this.threads > 0 && this.#ports.threadProtocols.length === 0)
       this.#log.warn(
         {},
@@ -579,25 +557,16 @@ class RunningNode implements Node {
 
   async #startThreads(listener: Listener): Promise<void> {
     this.#supervisor = new Supervisor({
+      ...this.#parts,
+      main: this.#thread,
       listener,
       ports: this.#ports,
-      listenerName: this.#listenerFactory.name,
-      tls: this.#tls,
-      store: this.#store.handle,
+      listenerName: this.#parts.factory.name,
       clusterState: this.#clusterState,
-      sharedState: this.#sharedState,
-      limits: this.#thread.limits,
-      security: this.#security,
-      handleAdmin: (name, args) => this.#adminService.handle(name, args),
       connectStrong: this.#strong.connect,
       broker: this.#broker,
       changeRing: this.#changeRing.buffer,
-      timers: systemTimers,
       log: this.#log,
-      cluster: this.#view,
-      dataLog: this.#dataLog,
-      recoverLane: (lane) =>
-        this.#thread.guard(() => this.#lane.recoverLane(lane, systemClock.nowMs())),
       threadTimeoutMs: this.#config.threadTimeoutMs,
       onFatal: (error) => this.#onFailure(error),
     });
@@ -618,14 +587,14 @@ class RunningNode implements Node {
   }
 
   close(): Promise<void> {
-    this.#closing ??= this.#close().finally(() => this.#logging.close());
+    this.#closing ??= this.#close().finally(() => this.#parts.logging.close());
     return this.#closing;
   }
 
   async #close(): Promise<void> {
     const { drainMs } = this.#config;
     this.#log.info({ connections: this.#sharedState.connections }, 'stopping');
-    this.#notifier?.stopping();
+    this.#parts.notifier?.stopping();
     this.#sharedState.state = DRAINING;
     this.#listener?.stop();
     this.#ports?.stop();
@@ -636,30 +605,30 @@ class RunningNode implements Node {
     await cluster?.close();
     await sleep(systemTimers, LINGER_MS);
     await this.destroy();
-    await this.#notifier?.close();
+    await this.#parts.notifier?.close();
     this.#log.info({}, 'stopped');
   }
 
   /** Frees all resources without draining. */
   async destroy(): Promise<void> {
     process.off('SIGUSR2', this.#injectFailure);
-    this.#tls?.stop();
+    this.#parts.tls?.stop();
     this.#sweeper.stop();
     this.#events.stop();
     this.#estimator?.stop();
     this.#changeRecorder.stop();
     this.#adminService.stop();
-    this.#security.stop();
+    this.#parts.security.stop();
     this.#replicator?.stop();
     await this.#strong.close();
-    await this.#loadingServer?.close();
+    await this.#parts.loadingServer?.close();
     this.#listener?.stop();
     this.#ports?.close();
     await this.#cluster?.close();
     const haveThreadsStopped = (await this.#supervisor?.close()) ?? true;
     this.#listener?.close();
     this.#thread.stop();
-    await this.#dataLog?.close(() => {
+    await this.#parts.dataLog?.close(() => {
       if (haveThreadsStopped) this.#replicator?.repairs.recoveryGate.onCleanShutdown();
     });
   }

@@ -12,38 +12,30 @@
  */
 
 import { type MessagePort, Worker } from 'node:worker_threads';
-import type { ThreadAction, ThreadReports, ThreadTopic } from '../admin/diagnostics/messages.js';
-import type { AdminFailure, AdminHandler, AdminRequest } from '../admin/operations.js';
+import type { AdminFailure, AdminRequest } from '../admin/operations.js';
 import { backoffMs } from '../base/backoff.js';
 import { messageOf } from '../base/errors.js';
 import { loadNativeFunction } from '../base/ffi.js';
 import type { Logger } from '../base/logger.js';
 import { bundleEntry } from '../base/packageRoot.js';
-import type { Timers } from '../base/timers.js';
 import { type SharedClusterState, serializeClusterState } from '../cluster/sharedClusterState.js';
 import type { ConnectStrong, SubmitStrong } from '../cluster/strong/keyspace.js';
 import type { LogLink } from '../pipeline/executor.js';
-import type { Limits } from '../pipeline/limits.js';
-import type { MonitorQuery, MonitorReport } from '../pipeline/requestMonitor.js';
-import { COUNTER, increment, type SharedState } from '../pipeline/sharedState.js';
+import { COUNTER } from '../pipeline/sharedState.js';
 import type { TlsCredentials } from '../security/tlsFiles.js';
 import type { Listener, ListenerName } from '../server/listeners/listener.js';
-import type { DrainScope } from '../server/serverThread.js';
+import type { DrainScope, ServerThread } from '../server/serverThread.js';
 import type { Broker, BrokerLink } from '../services/pubsub/broker.js';
-import type { StoreHandle } from '../store/store.js';
-import type { ClusterView } from '../topology/view.js';
 import { Heartbeats } from './heartbeats.js';
 import type { NodeSecurity } from './nodeSecurity.js';
 import type { PortListeners } from './portListeners.js';
-import type { FromIoThread, IoThreadData, ToIoThread } from './threadMessages.js';
+import type { FromIoThread, IoThreadData, Question, ToIoThread } from './threadMessages.js';
 import { createViewUpdate } from './threadMessages.js';
 import type { PortTargets } from './threadPorts.js';
 
 export interface SupervisorDeps {
-  readonly store: StoreHandle;
-  readonly sharedState: SharedState;
-  /** The main thread's, which change in place. A thread starts with a copy. */
-  readonly limits: Limits;
+  /** The main thread's. Its limits change in place, and a thread starts with a copy of them. */
+  readonly main: ServerThread;
   readonly security: NodeSecurity;
   readonly listenerName: ListenerName;
   readonly listener: Pick<Listener, 'attach' | 'detach'>;
@@ -53,18 +45,12 @@ export interface SupervisorDeps {
   readonly tls?: { readonly current: TlsCredentials } | undefined;
   /** Absent on a standalone node. */
   readonly clusterState: SharedClusterState | undefined;
-  readonly handleAdmin: AdminHandler;
   readonly connectStrong: ConnectStrong;
   readonly broker: Broker;
   readonly changeRing: SharedArrayBuffer;
-  readonly timers: Timers;
   readonly log: Logger;
-  /** Changes to this view are broadcast to the threads. */
-  readonly cluster: ClusterView;
   /** The data log, if persistence is on. */
   readonly dataLog: LogLink | undefined;
-  /** Frees the locks and memory that a dead thread's lane still holds in the store. */
-  readonly recoverLane: (lane: number) => void;
   readonly threadTimeoutMs: number;
   /** Called if a failed thread cannot be replaced. The node must shut down. */
   readonly onFatal: (error: Error) => void;
@@ -116,20 +102,17 @@ export class Supervisor {
   #stopping = false;
   #lastFailure = 'see the log for the cause';
   #failedStarts = 0;
-  #waiters: (() => void)[] = [];
+  readonly #waiters: (() => void)[] = [];
 
   constructor(deps: SupervisorDeps) {
     this.#deps = deps;
-    const { cluster, clusterState } = deps;
-    const keys = clusterState?.credentials.keys;
+    const { view, clusterKeys: keys } = deps.main;
     keys?.onChange(() => this.#broadcast({ kind: 'keys', keys: keys.all }));
     deps.security.onChange((policy) => this.#broadcast({ kind: 'policy', policy }));
-    cluster.onTopology(() =>
-      this.#broadcast({ kind: 'cluster', update: createViewUpdate(cluster, true) }),
-    );
-    cluster.onLiveness(() =>
-      this.#broadcast({ kind: 'cluster', update: createViewUpdate(cluster, false) }),
-    );
+    const sendView = (withTopology: boolean): void =>
+      this.#broadcast({ kind: 'cluster', update: createViewUpdate(view, withTopology) });
+    view.onTopology(() => sendView(true));
+    view.onLiveness(() => sendView(false));
   }
 
   /**
@@ -146,7 +129,7 @@ export class Supervisor {
     this.#heartbeats = new Heartbeats({
       count,
       timeoutMs: this.#deps.threadTimeoutMs,
-      timers: this.#deps.timers,
+      timers: this.#deps.main.timers,
       ping: (lane) => this.#postToLane(lane, { kind: 'ping' }),
       onTimeout: (lane) => this.#onTimeout(lane),
     });
@@ -161,7 +144,7 @@ export class Supervisor {
   }
 
   #spawn(lane: number): void {
-    const { store, sharedState, limits, security, dataLog, clusterState } = this.#deps;
+    const { main, security, dataLog, clusterState } = this.#deps;
     const log = dataLog && {
       walState: dataLog.walState.buffer,
       secrets: dataLog.secrets,
@@ -172,15 +155,15 @@ export class Supervisor {
       lane,
     );
     const workerData: IoThreadData = {
-      store,
+      store: main.store.handle,
       lane,
       listener: this.#deps.listenerName,
       protocols: this.#deps.ports?.threadProtocols ?? [],
       tls: this.#deps.tls?.current,
-      sharedState: sharedState.buffer,
+      sharedState: main.sharedState.buffer,
       interest: broker.interest.buffer,
       changeRing: this.#deps.changeRing,
-      limits,
+      limits: main.limits,
       security: security.state,
       log,
       clusterState: clusterState && serializeClusterState(clusterState),
@@ -233,36 +216,24 @@ export class Supervisor {
 
   #onReady(thread: Thread, target: MessagePort, portTargets: PortTargets): void {
     thread.targets = { main: target, ports: portTargets };
-    this.#post(thread, { kind: 'cluster', update: createViewUpdate(this.#deps.cluster, true) });
+    this.#post(thread, { kind: 'cluster', update: createViewUpdate(this.#deps.main.view, true) });
     this.#failedStarts = 0;
     this.#onHeartbeat(thread);
     this.#attach(thread);
     this.#deps.log.debug({ lane: thread.lane }, 'I/O thread ready');
   }
 
-  /** Collects the reports of the serving threads, omitting those that do not respond in time. */
-  async inspect<Topic extends ThreadTopic>(topic: Topic): Promise<ThreadReports[Topic][]> {
-    const reports = await this.#askAll((id) => ({ kind: 'inspect', id, topic }));
-    return reports as ThreadReports[Topic][];
+  /**
+   * Calls a method of the main thread and of the serving threads, and collects their reports. A
+   * thread that does not respond in time is omitted, but still acts.
+   */
+  async askAll<Name extends Question>(name: Name, arg: Parameters<ServerThread[Name]>[0]) {
+    const own = this.#deps.main[name](arg as never);
+    const others = await Promise.all(this.#serving.map((thread) => this.#ask(thread, name, arg)));
+    return [own, ...others].filter((it) => it !== undefined) as ReturnType<ServerThread[Name]>[];
   }
 
-  async pollMonitors(query: MonitorQuery): Promise<(MonitorReport | null)[]> {
-    const reports = await this.#askAll((id) => ({ kind: 'monitor', id, query }));
-    return reports as (MonitorReport | null)[];
-  }
-
-  /** A thread that does not respond in time still acts, but adds nothing to the sum. */
-  async act(action: ThreadAction): Promise<number> {
-    const counts = (await this.#askAll((id) => ({ kind: 'act', id, action }))) as number[];
-    return counts.reduce((sum, count) => sum + count, 0);
-  }
-
-  async #askAll(message: (id: number) => ToIoThread): Promise<unknown[]> {
-    const reports = await Promise.all(this.#serving.map((thread) => this.#ask(thread, message)));
-    return reports.filter((report) => report !== undefined);
-  }
-
-  #ask(thread: Thread, message: (id: number) => ToIoThread): Promise<unknown> {
+  #ask(thread: Thread, name: Question, arg: unknown): Promise<unknown> {
     const id = this.#nextInspection++;
     return new Promise((resolve) => {
       const finish = (report?: unknown): void => {
@@ -270,9 +241,9 @@ export class Supervisor {
         this.#inspections.delete(id);
         resolve(report);
       };
-      const timer = this.#deps.timers.after(INSPECT_TIMEOUT_MS, finish);
+      const timer = this.#deps.main.timers.after(INSPECT_TIMEOUT_MS, finish);
       this.#inspections.set(id, finish);
-      this.#post(thread, message(id));
+      this.#post(thread, { kind: 'ask', id, name, arg });
     });
   }
 
@@ -282,7 +253,7 @@ export class Supervisor {
    */
   async sendLimits(): Promise<void> {
     for (const thread of this.#threads.values()) thread.pendingLimits++;
-    this.#broadcast({ kind: 'limits', limits: this.#deps.limits });
+    this.#broadcast({ kind: 'limits', limits: this.#deps.main.limits });
     await this.#waitUntil(() => this.#responsive.every(({ pendingLimits }) => pendingLimits === 0));
   }
 
@@ -292,10 +263,10 @@ export class Supervisor {
   }
 
   #handleAdmin(thread: Thread, id: number, { name, args }: AdminRequest): void {
-    this.#deps.handleAdmin(name, args).then(
-      (result) => this.#post(thread, { kind: 'adminResult', id, result }),
+    this.#deps.main.handleAdmin(name, args).then(
+      (result) => this.#post(thread, { kind: 'adminResponse', id, response: { result } }),
       ({ status, code, message }: AdminFailure) =>
-        this.#post(thread, { kind: 'adminError', id, failure: { status, code, message } }),
+        this.#post(thread, { kind: 'adminResponse', id, response: { status, code, message } }),
     );
   }
 
@@ -313,11 +284,11 @@ export class Supervisor {
 
   #onFailure(thread: Thread, reason: string, stack: string | undefined): void {
     if (thread.failure !== undefined) return;
-    const { log, sharedState } = this.#deps;
+    const { log, main } = this.#deps;
     thread.failure = reason;
     this.#lastFailure = reason;
     log.error({ lane: thread.lane, reason, stack }, 'I/O thread failed; restarting it');
-    increment(sharedState.counters(0), COUNTER.threadFailures);
+    main.count('threadFailures');
     // A serving or stuck thread gets a whole timeout to close its sockets.
     if (thread.targets !== undefined) this.#heartbeats?.reset(thread.lane);
     this.#detach(thread);
@@ -367,8 +338,7 @@ export class Supervisor {
   }
 
   #publishCounts(): void {
-    const { sharedState } = this.#deps;
-    const counters = sharedState.counters(0);
+    const { sharedState, counters } = this.#deps.main;
     counters[COUNTER.stuckThreads] = this.#stuckLanes.size;
     counters[COUNTER.unavailableThreads] = sharedState.lanes - 1 - this.#serving.length;
   }
@@ -377,27 +347,29 @@ export class Supervisor {
     this.#detach(thread);
     this.#threads.delete(thread.lane);
     this.#releaseConnections(thread.lane);
-    this.#deps.recoverLane(thread.lane);
+    const { main } = this.#deps;
+    // Frees the locks and memory that the dead thread's lane still holds in the store.
+    main.guard(() => main.lane.recoverLane(thread.lane, main.clock.nowMs()));
     this.#notify();
     if (this.#stopping || this.#starting) return;
-    this.#deps.timers.after(backoffMs(this.#failedStarts++, MIN_BACKOFF_MS, MAX_BACKOFF_MS), () => {
+    main.timers.after(backoffMs(this.#failedStarts++, MIN_BACKOFF_MS, MAX_BACKOFF_MS), () => {
       if (!this.#stopping) this.#spawn(thread.lane);
     });
   }
 
   /** Subtracts a dead thread's open connections and sockets from the node's totals. */
   #releaseConnections(lane: number): void {
-    const counters = this.#deps.sharedState.counters(lane);
+    const counters = this.#deps.main.sharedState.counters(lane);
     const opened = counters[COUNTER.opened] ?? 0;
     const open = opened - (counters[COUNTER.closed] ?? 0);
-    if (open > 0) this.#deps.sharedState.removeConnections(open);
+    if (open > 0) this.#deps.main.sharedState.removeConnections(open);
     counters[COUNTER.closed] = opened;
     counters[COUNTER.peerLinks] = 0;
     counters[COUNTER.blockedClients] = 0;
     counters[COUNTER.trackingClients] = 0;
     counters[COUNTER.trackedKeys] = 0;
     counters[COUNTER.trackedItems] = 0;
-    this.#deps.sharedState.addSockets(lane, -(counters[COUNTER.sockets] ?? 0));
+    this.#deps.main.sharedState.addSockets(lane, -(counters[COUNTER.sockets] ?? 0));
   }
 
   /** Drains every thread for at most `drainMs`, closing the connections in `scope`. */
@@ -429,16 +401,10 @@ export class Supervisor {
   }
 
   async #waitUntil(condition: () => boolean): Promise<void> {
-    while (!condition()) {
-      await new Promise<void>((resolve) => {
-        this.#waiters.push(resolve);
-      });
-    }
+    while (!condition()) await new Promise<void>((resolve) => this.#waiters.push(resolve));
   }
 
   #notify(): void {
-    const waiting = this.#waiters;
-    this.#waiters = [];
-    for (const resolve of waiting) resolve();
+    while (this.#waiters.length > 0) this.#waiters.shift()?.();
   }
 }

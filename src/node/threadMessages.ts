@@ -1,7 +1,6 @@
 /** Messages between the main thread and the I/O threads. */
 
 import type { MessagePort } from 'node:worker_threads';
-import type { ThreadAction, ThreadTopic } from '../admin/diagnostics/messages.js';
 import type {
   AdminFailure,
   AdminOperation,
@@ -10,9 +9,8 @@ import type {
 } from '../admin/operations.js';
 import type { SerializedClusterState } from '../cluster/sharedClusterState.js';
 import type { PortProtocol } from '../config/config.js';
-import type { TierSource } from '../persistence/format/location.js';
+import type { LogLink } from '../pipeline/executor.js';
 import type { Limits } from '../pipeline/limits.js';
-import type { MonitorQuery } from '../pipeline/requestMonitor.js';
 import type { SecurityState } from '../security/accessControl.js';
 import type { AuditEvent } from '../security/audit.js';
 import type { SecurityPolicy } from '../security/securityPolicy.js';
@@ -42,13 +40,7 @@ export interface IoThreadData {
   /** Absent on a standalone node. */
   readonly clusterState: SerializedClusterState | undefined;
   /** The data log, if persistence is on. */
-  readonly log:
-    | {
-        readonly walState: SharedArrayBuffer;
-        readonly secrets: readonly Uint8Array[];
-        readonly tier: TierSource | undefined;
-      }
-    | undefined;
+  readonly log: (Omit<LogLink, 'walState'> & { readonly walState: SharedArrayBuffer }) | undefined;
 }
 
 /** Brings an I/O thread's `ClusterView` up to date with the main thread's. */
@@ -59,6 +51,11 @@ export interface ViewUpdate
   readonly topology: Uint8Array | undefined;
 }
 
+/** The methods that the main thread calls on every thread. */
+export type Question = 'inspect' | 'act' | 'pollMonitor';
+
+export type AdminResponse = { readonly result: AdminResult<AdminOperation> } | AdminFailure;
+
 /** From an I/O thread to the main thread. */
 export type FromIoThread =
   /** Sockets can now be handed to this thread. */
@@ -67,7 +64,7 @@ export type FromIoThread =
   /** A frame of requests for the strong keyspace. */
   | { readonly kind: 'strong'; readonly bytes: Uint8Array<ArrayBuffer> }
   | { readonly kind: 'pubsub'; readonly message: BrokerMessage }
-  /** The response to `inspect`, `monitor` or `act`. */
+  /** The response to `ask`. */
   | { readonly kind: 'report'; readonly id: number; readonly report: unknown }
   | { readonly kind: 'audit'; readonly event: AuditEvent }
   | { readonly kind: 'backupFailed'; readonly reason: string }
@@ -82,20 +79,13 @@ export type FromIoThread =
 
 /** From the main thread to an I/O thread. */
 export type ToIoThread =
-  | {
-      readonly kind: 'adminResult';
-      readonly id: number;
-      readonly result: AdminResult<AdminOperation>;
-    }
-  | { readonly kind: 'adminError'; readonly id: number; readonly failure: AdminFailure }
+  | { readonly kind: 'adminResponse'; readonly id: number; readonly response: AdminResponse }
   /** Responses from the strong keyspace. */
   | { readonly kind: 'strong'; readonly bytes: Uint8Array<ArrayBuffer> }
   | { readonly kind: 'pubsub'; readonly message: BrokerMessage }
   | { readonly kind: 'drain'; readonly drainMs: number; readonly scope: DrainScope }
   | { readonly kind: 'cluster'; readonly update: ViewUpdate }
-  | { readonly kind: 'inspect'; readonly id: number; readonly topic: ThreadTopic }
-  | { readonly kind: 'monitor'; readonly id: number; readonly query: MonitorQuery }
-  | { readonly kind: 'act'; readonly id: number; readonly action: ThreadAction }
+  | { readonly kind: 'ask'; readonly id: number; readonly name: Question; readonly arg: unknown }
   | { readonly kind: 'policy'; readonly policy: SecurityPolicy }
   /** Settings have changed. */
   | { readonly kind: 'limits'; readonly limits: Limits }

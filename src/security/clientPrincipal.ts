@@ -108,6 +108,13 @@ export class ClientPrincipal implements Principal {
     this.record({ event: 'refusal', outcome: 'refused', rule, action });
   }
 
+  /** A request without an HTTP status was aborted. */
+  recordAdmin(request: Pick<AuditEvent, 'action' | 'path' | 'status'>): void {
+    const { status } = request;
+    const outcome = status === undefined ? 'aborted' : status < 400 ? 'succeeded' : 'failed';
+    this.record({ event: 'admin', outcome, ...request });
+  }
+
   /** Writes to the audit log. */
   record(event: Omit<AuditEvent, 'user' | 'address'>): void {
     this.#deps.audit.record({ ...event, ...this.origin });

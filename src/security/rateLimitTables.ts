@@ -16,7 +16,7 @@ const NS_PER_MS = 1_000_000n;
  */
 class TimeTable {
   static readonly BYTES = SLOTS * 12;
-  readonly times: BigInt64Array<SharedArrayBuffer>;
+  protected readonly times: BigInt64Array<SharedArrayBuffer>;
   readonly #keys: Int32Array<SharedArrayBuffer>;
 
   constructor(buffer: SharedArrayBuffer) {
@@ -25,7 +25,7 @@ class TimeTable {
   }
 
   /** The slot of `key`, or -1. */
-  find(key: number): number {
+  protected find(key: number): number {
     const first = key & (SLOTS - WAYS);
     for (let slot = first; slot < first + WAYS; slot++) {
       if (Atomics.load(this.#keys, slot) === key) return slot;
@@ -34,7 +34,7 @@ class TimeTable {
   }
 
   /** A new entry has the time 0. */
-  findOrAdd(key: number): number {
+  protected findOrAdd(key: number): number {
     const found = this.find(key);
     if (found >= 0) return found;
     const first = key & (SLOTS - WAYS);
@@ -54,20 +54,14 @@ export interface Rate {
 }
 
 /** Token buckets, each stored as the time at which it is full again (GCRA, ITU-T I.371). */
-export class RateLimiter {
-  readonly #table: TimeTable;
-
-  constructor(buffer: SharedArrayBuffer) {
-    this.#table = new TimeTable(buffer);
-  }
-
+export class RateLimiter extends TimeTable {
   /**
    * Returns how many of `count` requests are allowed: none unless `least` of them. `nowMs` is the
    * Unix time.
    */
   take(key: number, { perSecond, burst }: Rate, count: number, nowMs: number, least = 1): number {
-    const { times } = this.#table;
-    const slot = this.#table.findOrAdd(key);
+    const { times } = this;
+    const slot = this.findOrAdd(key);
     const intervalNs = Math.round(1e9 / perSecond);
     const capacityNs = burst * intervalNs;
     const now = BigInt(Math.floor(nowMs)) * NS_PER_MS;
@@ -96,25 +90,19 @@ const FORGET_MS = 600_000;
 const FAILURES_RADIX = 1_000_000n;
 
 /** Exponential back-off. A success does not reset it, or one account could shield guesses. */
-export class LoginBackoff {
-  readonly #table: TimeTable;
-
-  constructor(buffer: SharedArrayBuffer) {
-    this.#table = new TimeTable(buffer);
-  }
-
+export class LoginBackoff extends TimeTable {
   /** Milliseconds until the next attempt is allowed; 0 if it is now. */
   remainingMs(key: number, { maxDelayMs }: BackoffRule, nowMs: number): number {
-    const slot = this.#table.find(key);
+    const slot = this.find(key);
     if (slot < 0) return 0;
-    const remainingMs = Number(Atomics.load(this.#table.times, slot) / FAILURES_RADIX) - nowMs;
+    const remainingMs = Number(Atomics.load(this.times, slot) / FAILURES_RADIX) - nowMs;
     // A longer time means that the clock was set back or the limit was lowered.
     return remainingMs > maxDelayMs ? 0 : Math.max(0, remainingMs);
   }
 
   recordFailure(key: number, rule: BackoffRule, nowMs: number): void {
-    const { times } = this.#table;
-    const slot = this.#table.findOrAdd(key);
+    const { times } = this;
+    const slot = this.findOrAdd(key);
     for (;;) {
       const entry = Atomics.load(times, slot);
       const isForgotten = nowMs - Number(entry / FAILURES_RADIX) > FORGET_MS;

@@ -23,6 +23,7 @@ import { RecordReader } from '../persistence/tier/recordReader.js';
 import type { LogLink, TierLink } from '../pipeline/executor.js';
 import { type Limits, updateLimits } from '../pipeline/limits.js';
 import type { Pipeline } from '../pipeline/pipeline.js';
+import type { MonitorQuery, MonitorReport } from '../pipeline/requestMonitor.js';
 import { RequestRecorder } from '../pipeline/requestStats/recorder.js';
 import type { Session } from '../pipeline/session.js';
 import {
@@ -67,7 +68,7 @@ import { Timeouts, tickMs } from './websocket/timeouts.js';
 /** The connections that a drain closes. */
 export type DrainScope = 'clients' | 'all';
 
-export interface ServerThreadDeps extends Runtime, Pick<StagesDeps, 'callRunner'> {
+export interface ServerThreadDeps extends Runtime, Pick<StagesDeps, 'callRunner' | 'changeRing'> {
   readonly store: Store;
   readonly lane: StoreLane;
   readonly sharedState: SharedState;
@@ -89,8 +90,6 @@ export interface ServerThreadDeps extends Runtime, Pick<StagesDeps, 'callRunner'
   readonly connectBroker?: ConnectBroker | undefined;
   /** Called at the first `POST /v1/commands`, which without it gets UNSUPPORTED. */
   readonly loadCommandRunner?: (thread: ServerThread) => Promise<RunCommands>;
-  /** The memory of the node's `ChangeRing`. Without it, watches get UNSUPPORTED. */
-  readonly changeRing?: SharedArrayBuffer | undefined;
   /**
    * Set on the main thread of a node with I/O threads, where an error would end the node. It gets
    * sockets only while none of them is available, and answers only probes and monitoring.
@@ -112,6 +111,8 @@ export class ServerThread implements ExchangeHost {
   readonly router: HttpRouter;
   readonly limits: Limits;
   readonly reserve: ConnectionReserve;
+  readonly store: Store;
+  readonly sharedState: SharedState;
   readonly lane: StoreLane;
   readonly counters: ThreadCounters;
   readonly clock: Clock;
@@ -140,6 +141,8 @@ export class ServerThread implements ExchangeHost {
   constructor(deps: ServerThreadDeps) {
     const { lane, sharedState, limits, clock, timers, cluster, clusterState } = deps;
     this.#deps = deps;
+    this.store = deps.store;
+    this.sharedState = sharedState;
     this.lane = lane;
     this.limits = limits;
     this.clock = clock;
@@ -173,7 +176,10 @@ export class ServerThread implements ExchangeHost {
       nextSlowLogId: () => sharedState.nextSlowLogId(),
     });
     this.pipeline = this.#createPipeline();
-    this.#connectionDeps = this.#createConnectionDeps();
+    const peers = new PeerAuthenticator(clusterState?.credentials);
+    const handshake = new Handshake(this.access, peers, limits, cluster, deps.store.runId);
+    const { pipeline, counters } = this;
+    this.#connectionDeps = { pipeline, handshake, limits, counters, guard };
     this.router = this.#createRouter();
     this.#timeouts = new Timeouts(clock, limits.frameTimeoutMs);
     this.#timeoutTimer = timers.every(tickMs(limits.frameTimeoutMs), () => this.guard(this.#tick));
@@ -202,18 +208,6 @@ export class ServerThread implements ExchangeHost {
     const countRefusal = (rule: Rule): void => this.count(`refused_${rule}`);
     const deps = { lane: lane.index, clock, timers, writeAudit, countRefusal };
     return new AccessControl({ ...security, ...deps });
-  }
-
-  #createConnectionDeps(): ConnectionDeps {
-    const { store, limits, cluster, clusterState } = this.#deps;
-    const peerAuthenticator = new PeerAuthenticator(clusterState?.credentials);
-    return {
-      pipeline: this.pipeline,
-      handshake: new Handshake(this.access, peerAuthenticator, limits, cluster, store.runId),
-      limits,
-      counters: this.counters,
-      guard: (work) => this.guard(work),
-    };
   }
 
   #createRouter(): HttpRouter {
@@ -251,6 +245,10 @@ export class ServerThread implements ExchangeHost {
       return this.pipeline.sessions.filter((session) => session?.unblock(action)).length;
     this.recorder.slowLog.reset();
     return 0;
+  }
+
+  pollMonitor(query: MonitorQuery): MonitorReport | null {
+    return this.recorder.monitor.poll(query);
   }
 
   get clusterKeys(): LinkKeyring | undefined {
@@ -392,14 +390,6 @@ export class ServerThread implements ExchangeHost {
     return new ClusterChanges({ ...this.#deps, pipeline, view, credentials }, listener);
   };
 
-  get store(): Store {
-    return this.#deps.store;
-  }
-
-  get sharedState(): SharedState {
-    return this.#deps.sharedState;
-  }
-
   /** New connections and requests must be refused. */
   get isDraining(): boolean {
     return this.#deps.sharedState.state === DRAINING || this.#failed;
@@ -408,10 +398,8 @@ export class ServerThread implements ExchangeHost {
   /** Accepts a socket, or closes it if the node is draining or at a connection limit. */
   open(socket: Socket, initiator: Initiator = '', isPeerLink = false): Connection | undefined {
     const { sharedState, limits } = this.#deps;
-    if (this.isDraining) {
-      socket.end(CLOSE_GOING_AWAY, closeReason(CLOSE_GOING_AWAY));
-      return undefined;
-    }
+    const refuse = (code: number): undefined => void socket.end(code, closeReason(code));
+    if (this.isDraining) return refuse(CLOSE_GOING_AWAY);
     if (isPeerLink) {
       const connection = this.#openSession(socket, initiator);
       this.count('peerLinks');
@@ -420,15 +408,13 @@ export class ServerThread implements ExchangeHost {
     }
     if (!sharedState.tryAddConnection(limits.maxConnections)) {
       this.count('rejected');
-      socket.end(CLOSE_TOO_MANY, closeReason(CLOSE_TOO_MANY));
-      return undefined;
+      return refuse(CLOSE_TOO_MANY);
     }
     const release =
       typeof initiator === 'string' ? undefined : this.access?.openConnection(initiator);
     if (release instanceof Refusal) {
       sharedState.removeConnections(1);
-      socket.end(CLOSE_TOO_MANY, closeReason(CLOSE_TOO_MANY));
-      return undefined;
+      return refuse(CLOSE_TOO_MANY);
     }
     this.count('opened');
     const connection = this.#openSession(socket, initiator);

@@ -46,8 +46,13 @@ async function echoCertificate(listener: string, tls: TlsCredentials): Promise<n
   const app = createSslApp(binding, tls);
   onTestFinished(() => void app.close());
   app.any('/*', (reply, request) => reply.end(uwsEndpointOf(reply, request).certificate));
+  // A node never lets uWebSockets.js listen, so its types lack these methods.
+  const server = app as typeof app & {
+    listen(host: string, port: number, flags: number, done: (socket: object | false) => void): void;
+  };
+  const calls = binding as typeof binding & { us_socket_local_port(socket: object): number };
   return new Promise((resolve) => {
-    app.listen(HOST, 0, 0, (socket) => resolve(socket ? binding.us_socket_local_port(socket) : 0));
+    server.listen(HOST, 0, 0, (socket) => resolve(socket ? calls.us_socket_local_port(socket) : 0));
   });
 }
 

@@ -15,6 +15,8 @@
 
 import type { Clock } from '../../base/clock.js';
 import { messageOf } from '../../base/errors.js';
+import { ignore } from '../../base/ignore.js';
+import { withResolvers } from '../../base/promises.js';
 import type { Timer, Timers } from '../../base/timers.js';
 import { BackupWriter } from '../../persistence/backup/backupWriter.js';
 import type { DataKeys } from '../../persistence/disk/encryption.js';
@@ -23,28 +25,27 @@ import { entriesOf } from '../../pipeline/scan.js';
 import { Session } from '../../pipeline/session.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import { encodeRequest } from '../../protocol/request.js';
+import { RequestReader } from '../../protocol/requestReader.js';
 import { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
-import {
-  FLAG_PEEK,
-  FLAG_WITH_EXPIRY,
-  FLAG_WITH_META,
-  OP_DUMP_SHARD,
-  OP_GET,
-  OP_SCAN,
-} from '../../protocol/wire.js';
+import { FLAG_PEEK, FLAG_WITH_EXPIRY, FLAG_WITH_META, OP_GET } from '../../protocol/wire.js';
 import { BACKUP } from '../../security/principal.js';
 import type { BackupItem } from './clusterItems.js';
 import { liveKeysRequest } from './sourceNodes.js';
 import type { ReplyStream } from './streams.js';
-import { ShardCopier, type ShardSelection } from './strongShards.js';
+import { firstSelected, readShard, type ShardSelection } from './strongShards.js';
 
 /** How long a client may stop reading. It may be blocked on a disk or a downstream consumer. */
 const MAX_PAUSE_MS = 600_000;
+/** Written per event loop iteration, so that other sessions on the thread are not delayed. */
+const SHARD_PAGE_BYTES = 64 * 1024;
+
+/** A local request goes to this node's store. */
+type Path = 'local' | 'routed';
 
 export interface BackupContents {
   /** The items of the whole cluster. Without them, the backup has those of this node. */
-  readonly clusterItems: AsyncIterator<BackupItem[]> | undefined;
+  readonly clusterItems: AsyncIterable<BackupItem[]> | undefined;
   readonly shards: ShardSelection;
 }
 
@@ -63,16 +64,12 @@ export interface BackupDeps extends BackupContents {
 export class Backup extends Session {
   readonly #deps: BackupDeps;
   readonly #writer: BackupWriter;
-  readonly #shards: ShardCopier;
-  /** Undefined once they have all been written. */
-  #clusterItems: BackupContents['clusterItems'];
   readonly #frame = new FrameWriter();
   readonly #reader = new ResponseReader();
-  /** Keys of the current page. A GET's request id is the index of its key. */
-  #keys: readonly Uint8Array[] = [];
-  #cursor = 0n;
-  /** Whether the last frame submitted was a SCAN rather than GETs. */
-  #lastWasScan = false;
+  /** Takes the responses to the frame in flight. */
+  #onResponse: (response: ResponseReader) => void = ignore;
+  /** Ends the wait in `#nextTurn`. */
+  #proceed: () => void = ignore;
   #pendingResponses = 0;
   #backpressured = false;
   #ended = false;
@@ -85,14 +82,85 @@ export class Backup extends Session {
       if (!deps.stream.write(bytes)) this.#onBackpressure();
     };
     this.#writer = new BackupWriter(deps.salt, deps.clock.nowMs(), send, deps.keys);
-    this.#shards = new ShardCopier(deps.clock, this.#writer, deps.shards);
-    this.#clusterItems = deps.clusterItems;
   }
 
-  start(): void {
-    this.#deps.pipeline.open(this);
-    if (this.#clusterItems === undefined) this.#scan();
-    else this.#scheduleStep();
+  /** An error goes to `done`. The promise of a backup that is stopped never settles. */
+  async run(): Promise<void> {
+    const { pipeline, clusterItems, shards, stream } = this.#deps;
+    pipeline.open(this);
+    try {
+      await (clusterItems === undefined ? this.#copyStore() : this.#copyCluster(clusterItems));
+      for (let shard = firstSelected(shards, 0); shard !== undefined; ) {
+        const next = await this.#copyShard(shard);
+        shard = next === 0 ? undefined : firstSelected(shards, next);
+      }
+      this.#writer.finish();
+      stream.end();
+      this.#end(undefined);
+    } catch (error) {
+      this.stop(messageOf(error));
+    }
+  }
+
+  async #copyStore(): Promise<void> {
+    let cursor = 0n;
+    do {
+      const page = await this.#request(liveKeysRequest(cursor), 'local');
+      if (page.status !== STATUS.OK) throw new Error(`SCAN failed with status ${page.status}`);
+      cursor = page.cursor() ?? 0n;
+      const keys = entriesOf({ cursor, body: page.body() }).map(({ key }) => key);
+      if (keys.length > 0) await this.#copyKeys(keys);
+    } while (cursor !== 0n);
+  }
+
+  /** A GET's request id is the index of its key. */
+  #copyKeys(keys: readonly Uint8Array[]): Promise<void> {
+    const flags = FLAG_PEEK | FLAG_WITH_META | FLAG_WITH_EXPIRY;
+    this.#frame.clear();
+    for (const [id, key] of keys.entries())
+      encodeRequest(this.#frame, { id, opcode: OP_GET, flags, key });
+    this.#onResponse = (response) => {
+      const key = keys[response.id];
+      // The key was removed after the scan.
+      if (key === undefined || response.status === STATUS.NOT_FOUND) return;
+      if (response.status !== STATUS.OK)
+        throw new Error(`GET failed with status ${response.status}`);
+      const expiryMs = response.expiryMs();
+      const version = response.version() ?? 0n;
+      const fields = { kind: 'put', encoding: response.encoding, version, expiryMs } as const;
+      const value = response.bytes.subarray(response.bodyAt, response.bodyEnd);
+      this.#writer.put(fields, key, value);
+    };
+    return this.#submit(this.#frame.frame(), keys.length, 'local');
+  }
+
+  async #copyCluster(batches: AsyncIterable<BackupItem[]>): Promise<void> {
+    await this.#nextTurn();
+    for await (const batch of batches) {
+      if (!this.#ended) {
+        for (const { fields, key, value } of batch) this.#writer.put(fields, key, value);
+        // The next batch may take long.
+        this.#writer.flush();
+      }
+      await this.#nextTurn();
+    }
+    await this.#nextTurn();
+  }
+
+  /** Holds the shard in memory meanwhile. Resolves to the next shard, or to 0 after the last. */
+  async #copyShard(shard: number): Promise<number> {
+    const snapshot = await readShard(shard, (request) => this.#request(request, 'routed'));
+    // Counting the TTLs from the arrival of the snapshot never shortens them.
+    const receivedMs = this.#deps.clock.nowMs();
+    const bytes = snapshot.bytes.subarray(snapshot.bodyAt, snapshot.bodyEnd);
+    let pageAt = 0;
+    for (const keys = new RequestReader(bytes); keys.next(); ) {
+      this.#writer.putStrong(bytes, keys, receivedMs);
+      if (keys.end - pageAt < SHARD_PAGE_BYTES && keys.end < bytes.length) continue;
+      pageAt = keys.end;
+      await this.#nextTurn();
+    }
+    return Number(snapshot.cursor() ?? 0);
   }
 
   #onBackpressure(): void {
@@ -109,7 +177,7 @@ export class Backup extends Session {
     this.#backpressured = false;
     this.#pauseTimer?.cancel();
     this.#deps.pipeline.resume(this);
-    if (this.#pendingResponses === 0) this.#scheduleStep();
+    this.#scheduleTurn();
   }
 
   /** Aborts the backup. */
@@ -125,25 +193,23 @@ export class Backup extends Session {
     this.#deps.done(failure);
   }
 
-  #scan(): void {
-    this.#lastWasScan = true;
-    this.#submit(liveKeysRequest(this.#cursor), 1);
+  /** Resolves to a copy of the response. */
+  async #request(request: Uint8Array, path: Path): Promise<ResponseReader> {
+    const { promise, resolve } = withResolvers<ResponseReader>();
+    this.#onResponse = (response) => resolve(response.copy());
+    await this.#submit(request, 1, path);
+    return promise;
   }
 
-  #get(): void {
-    const flags = FLAG_PEEK | FLAG_WITH_META | FLAG_WITH_EXPIRY;
-    this.#frame.clear();
-    this.#keys.forEach((key, id) => {
-      encodeRequest(this.#frame, { id, opcode: OP_GET, flags, key });
-    });
-    this.#lastWasScan = false;
-    this.#submit(this.#frame.frame(), this.#keys.length);
-  }
-
-  #submit(frame: Uint8Array, requests: number): void {
+  #submit(frame: Uint8Array, requests: number, path: Path): Promise<void> {
+    const { pipeline } = this.#deps;
     this.#pendingResponses = requests;
-    this.#deps.pipeline.submitLocal(this, frame);
-    this.#deps.pipeline.flush();
+    if (path === 'routed') pipeline.submit(this, frame);
+    else {
+      pipeline.submitLocal(this, frame);
+      pipeline.flush();
+    }
+    return this.#nextTurn();
   }
 
   override get isBackpressured(): boolean {
@@ -160,79 +226,26 @@ export class Backup extends Session {
       if (closeCode !== 0)
         throw new Error(`the core closed the backup session with code ${closeCode}`);
       this.#reader.reset(responses);
-      while (this.#reader.next()) this.#onResponse(this.#reader);
+      for (; this.#reader.next(); this.#pendingResponses--) this.#onResponse(this.#reader);
       this.#reader.release();
-      if (this.#pendingResponses === 0 && !this.#backpressured) this.#scheduleStep();
+      this.#scheduleTurn();
     } catch (error) {
-      this.#end(new Error(messageOf(error)));
+      this.stop(messageOf(error));
     }
     return this.#backpressured;
   }
 
-  #onResponse(response: ResponseReader): void {
-    this.#pendingResponses--;
-    if (response.opcode === OP_DUMP_SHARD) {
-      this.#shards.onResponse(response);
-      return;
-    }
-    if (response.opcode === OP_SCAN) {
-      if (response.status !== STATUS.OK)
-        throw new Error(`SCAN failed with status ${response.status}`);
-      this.#cursor = response.cursor() ?? 0n;
-      this.#keys = entriesOf({ cursor: this.#cursor, body: response.body() }).map(({ key }) => key);
-      return;
-    }
-    const key = this.#keys[response.id];
-    // The key was removed after the scan.
-    if (key === undefined || response.status === STATUS.NOT_FOUND) return;
-    if (response.status !== STATUS.OK) throw new Error(`GET failed with status ${response.status}`);
-    const expiryMs = response.expiryMs();
-    const version = response.version() ?? 0n;
-    const fields = { kind: 'put', encoding: response.encoding, version, expiryMs } as const;
-    const value = response.bytes.subarray(response.bodyAt, response.bodyEnd);
-    this.#writer.put(fields, key, value);
-  }
-
-  #scheduleStep(): void {
-    this.#deps.timers.soon(() => {
-      if (!this.#ended) this.#step();
+  /** Waits for all responses, for the client to read, and for another event loop iteration. */
+  #nextTurn(): Promise<void> {
+    return new Promise((resolve) => {
+      this.#proceed = resolve;
+      this.#scheduleTurn();
     });
   }
 
-  #step(): void {
+  #scheduleTurn(): void {
     if (this.#backpressured || this.#pendingResponses > 0) return;
-    if (this.#clusterItems !== undefined) void this.#writeBatch(this.#clusterItems);
-    else if (this.#lastWasScan && this.#keys.length > 0) this.#get();
-    else if (this.#cursor !== 0n) this.#scan();
-    else if (this.#shards.writePage()) this.#scheduleStep();
-    else this.#requestShardOrFinish();
-  }
-
-  async #writeBatch(items: AsyncIterator<BackupItem[]>): Promise<void> {
-    this.#pendingResponses = 1;
-    try {
-      const batch = await items.next();
-      if (this.#ended) return;
-      if (batch.done) this.#clusterItems = undefined;
-      else for (const { fields, key, value } of batch.value) this.#writer.put(fields, key, value);
-      // The next batch may take long.
-      this.#writer.flush();
-      this.#pendingResponses = 0;
-      this.#scheduleStep();
-    } catch (error) {
-      this.#end(new Error(messageOf(error)));
-    }
-  }
-
-  #requestShardOrFinish(): void {
-    const request = this.#shards.nextRequest();
-    if (request === undefined) {
-      this.#writer.finish();
-      this.#deps.stream.end();
-      this.#end(undefined);
-      return;
-    }
-    this.#pendingResponses = 1;
-    this.#deps.pipeline.submit(this, request);
+    const proceed = this.#proceed;
+    this.#deps.timers.soon(() => this.#ended || proceed());
   }
 }

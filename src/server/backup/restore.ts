@@ -35,7 +35,7 @@ import { isDamagedCollection } from '../../protocol/packed.js';
 import { encodeRequest, type Request } from '../../protocol/request.js';
 import { RequestReader } from '../../protocol/requestReader.js';
 import { ResponseReader } from '../../protocol/responseReader.js';
-import { STATUS, type StatusName, statusName, statusOf } from '../../protocol/status.js';
+import { STATUS, type StatusName, statusOf } from '../../protocol/status.js';
 import { restoreCollectionRequest } from '../../protocol/storedItems.js';
 import {
   FLAG_AUTHOR,
@@ -86,8 +86,8 @@ export type RestoreSummary = DocumentOf<typeof schemas.RestoreSummary>;
 /** A frame whose request ids count from 0. */
 interface Batch {
   readonly writer: FrameWriter;
-  readonly requests: number;
-  readonly isStrong: boolean;
+  requests: number;
+  isStrong: boolean;
 }
 
 export interface RestoreFailure {
@@ -119,9 +119,8 @@ export class Restore extends Session {
   readonly #backup: BackupReader;
   readonly #reader = new ResponseReader();
   #flow: FlowControl | undefined;
-  #writer: FrameWriter;
-  #requestsInWriter = 0;
-  #isWriterStrong = false;
+  /** The frame that is being written. */
+  #next: Batch;
   readonly #ready: Batch[] = [];
   /** The frame in flight. */
   #frame: Batch | undefined;
@@ -137,10 +136,7 @@ export class Restore extends Session {
   #hasSubmitted = false;
   /** Runs while the restore waits for more of the body. */
   #idleTimer: Timer | undefined;
-  #restored = 0;
-  #older = 0;
-  #expired = 0;
-  #refused = 0;
+  readonly #counts = { restored: 0, older: 0, expired: 0, refused: 0 };
   #skipped = 0;
   /** Final statuses by request id. Counted at the end of the frame, unless they are retried. */
   readonly #outcomes = new Map<number, number>();
@@ -148,7 +144,7 @@ export class Restore extends Session {
   constructor(deps: RestoreDeps) {
     super(BACKUP);
     this.#deps = deps;
-    this.#writer = deps.buffers.acquire();
+    this.#next = { writer: deps.buffers.acquire(), requests: 0, isStrong: false };
     this.#backup = new BackupReader(
       deps.maxFrameBytes,
       (record) => this.#add(record),
@@ -174,14 +170,14 @@ export class Restore extends Session {
     if (this.#ended) return;
     this.#ended = true;
     this.#idleTimer?.cancel();
-    const frames = [this.#frame, ...this.#ready].map((batch) => batch?.writer);
-    for (const writer of [this.#writer, ...frames]) this.#deps.buffers.release(writer);
+    for (const batch of [this.#next, this.#frame, ...this.#ready])
+      this.#deps.buffers.release(batch?.writer);
     if (this.isOpen) this.#deps.pipeline.close(this);
     this.#deps.done(result);
   }
 
   #fail(status: StatusName, reason: string, remedy = SEND_AGAIN): void {
-    const partial = partialRestoreMessage(reason, this.#restored, remedy);
+    const partial = partialRestoreMessage(reason, this.#counts.restored, remedy);
     this.#end({ status, message: this.#hasSubmitted ? partial : reason });
   }
 
@@ -215,31 +211,31 @@ export class Restore extends Session {
     }
     const nowMs = clock.nowMs();
     if (record.expiryMs !== 0 && record.expiryMs <= nowMs) {
-      this.#expired++;
+      this.#counts.expired++;
       return;
     }
     const isStrong = record.kind === 'strongPut';
     if (merge && !isStrong && !this.#mayMerge(record)) {
-      this.#refused++;
+      this.#counts.refused++;
       return;
     }
-    if (isStrong !== this.#isWriterStrong) this.#finishFrame();
-    this.#isWriterStrong = isStrong;
-    const id = this.#requestsInWriter;
-    const at = this.#writer.at;
+    if (isStrong !== this.#next.isStrong) this.#finishFrame();
+    this.#next.isStrong = isStrong;
+    const { writer, requests: id } = this.#next;
+    const at = writer.at;
     const request = isStrong
       ? strongRequest(id, record, merge, nowMs)
       : cacheRequest(id, record, merge);
     // Whatever the default, so that all records are replicated as the merged ones are.
     request.level = LEVEL_ONE;
-    encodeRequest(this.#writer, request);
-    if (this.#writer.at - at > this.#deps.maxFrameBytes) {
-      this.#writer.truncate(at);
-      this.#refused++;
+    encodeRequest(writer, request);
+    if (writer.at - at > this.#deps.maxFrameBytes) {
+      writer.truncate(at);
+      this.#counts.refused++;
       return;
     }
-    this.#requestsInWriter++;
-    if (this.#writer.at >= FRAME_BYTES) this.#finishFrame();
+    this.#next.requests++;
+    if (writer.at >= FRAME_BYTES) this.#finishFrame();
   }
 
   /** A MERGE stores any version and any bytes. */
@@ -259,14 +255,9 @@ export class Restore extends Session {
 
   /** Queues the requests written so far as one frame. */
   #finishFrame(): void {
-    if (this.#requestsInWriter === 0) return;
-    this.#ready.push({
-      writer: this.#writer,
-      requests: this.#requestsInWriter,
-      isStrong: this.#isWriterStrong,
-    });
-    this.#writer = this.#deps.buffers.acquire();
-    this.#requestsInWriter = 0;
+    if (this.#next.requests === 0) return;
+    this.#ready.push(this.#next);
+    this.#next = { writer: this.#deps.buffers.acquire(), requests: 0, isStrong: false };
   }
 
   /** Reads more of the body only while no work is pending. */
@@ -297,10 +288,8 @@ export class Restore extends Session {
     const { skipped, items } = this.#backup;
     this.#end({
       items: items + skipped,
-      restored: this.#restored,
-      older: this.#older,
-      expired: this.#expired,
-      refused: this.#refused + skipped,
+      ...this.#counts,
+      refused: this.#counts.refused + skipped,
       ...(this.#deps.isSelected && { skipped: this.#skipped }),
     });
   }
@@ -348,7 +337,7 @@ export class Restore extends Session {
     else if (status in RETRYABLE) {
       this.#retryFrom = Math.min(this.#retryFrom, id);
       this.#retryStatus = status;
-    } else if (isOutcome(status)) this.#outcomes.set(id, status);
+    } else if (OUTCOMES.includes(status)) this.#outcomes.set(id, status);
     else this.#fail(toStatusName(status), statusOf(status)?.message ?? 'the node rejected an item');
   }
 
@@ -375,9 +364,9 @@ export class Restore extends Session {
   }
 
   #count(status: number): void {
-    if (status === STATUS.OK) this.#restored++;
-    else if (status === STATUS.EXISTS) this.#older++;
-    else this.#refused++;
+    if (status === STATUS.OK) this.#counts.restored++;
+    else if (status === STATUS.EXISTS) this.#counts.older++;
+    else this.#counts.refused++;
   }
 
   override overflow(): void {
@@ -431,12 +420,7 @@ const OUTCOMES: readonly number[] = [
   STATUS.BAD_REQUEST,
 ];
 
-const isOutcome = (status: number): boolean => OUTCOMES.includes(status);
-
-function toStatusName(status: number): StatusName {
-  const name = statusName(status);
-  return Object.hasOwn(STATUS, name) ? (name as StatusName) : 'INTERNAL';
-}
+const toStatusName = (status: number): StatusName => statusOf(status)?.name ?? 'INTERNAL';
 
 /** Returns the rest of the frame, starting at the request with this id. */
 function requestsFrom(frame: Uint8Array, id: number): Uint8Array {

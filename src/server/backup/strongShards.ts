@@ -2,11 +2,8 @@
  * Reads the shards of the strong keyspace for a backup. Any node can do so, and each read is a
  * linearizable snapshot of one shard.
  */
-import type { Clock } from '../../base/clock.js';
-import type { BackupWriter } from '../../persistence/backup/backupWriter.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
 import { requestFrame } from '../../protocol/request.js';
-import { RequestReader } from '../../protocol/requestReader.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS, statusName } from '../../protocol/status.js';
 import {
@@ -25,8 +22,6 @@ export const STRONG_DEADLINE_MS = 8_000;
 /** A large shard may have to come from another node. */
 const DUMP_DEADLINE_MS = 30_000;
 const MAX_ATTEMPTS = 3;
-/** Written per event loop iteration, so that other sessions on the thread are not delayed. */
-const PAGE_BYTES = 64 * 1024;
 
 function dumpRequest(shard: number, flags: number, deadlineMs: number): Uint8Array {
   const fields = { flags: FLAG_CURSOR | flags, cursor: BigInt(shard), deadlineMs };
@@ -45,58 +40,18 @@ export async function findUnavailableShards(pipeline: Pipeline, count: number): 
   return shards.filter((shard) => !results[shard]);
 }
 
-/** Copies the keys of all shards into a backup. It holds one shard in memory at a time. */
-export class ShardCopier {
-  readonly #clock: Clock;
-  readonly #writer: BackupWriter;
-  readonly #selection: ShardSelection;
-  /** The shard to request next; undefined after the last. */
-  #next: number | undefined;
-  #attempts = 0;
-  #snapshot: { readonly bytes: Uint8Array; readonly keys: RequestReader } | undefined;
-  /** When the snapshot arrived. Counting its TTLs from then never shortens them. */
-  #receivedMs = 0;
-
-  constructor(clock: Clock, writer: BackupWriter, selection: ShardSelection) {
-    this.#clock = clock;
-    this.#writer = writer;
-    this.#selection = selection;
-    this.#next = firstSelected(selection, 0);
-  }
-
-  /** The request for the next shard, if there is one. Call it when `writePage` returns false. */
-  nextRequest(): Uint8Array | undefined {
-    return this.#next === undefined ? undefined : dumpRequest(this.#next, 0, DUMP_DEADLINE_MS);
-  }
-
-  /** Throws if the shard cannot be read. */
-  onResponse(response: ResponseReader): void {
+/** Resolves to the response with the shard's keys. Rejects if the shard cannot be read. */
+export async function readShard(
+  shard: number,
+  send: (request: Uint8Array) => Promise<ResponseReader>,
+): Promise<ResponseReader> {
+  for (let attempt = 1; ; attempt++) {
+    const response = await send(dumpRequest(shard, 0, DUMP_DEADLINE_MS));
     const { status } = response;
-    if (status !== STATUS.OK) {
-      const isTransient = status === STATUS.BUSY || status === STATUS.UNAVAILABLE;
-      if (isTransient && ++this.#attempts < MAX_ATTEMPTS) return;
-      throw new Error(`failed to read strong shard ${this.#next}: ${statusName(status)}`);
-    }
-    const bytes = new Uint8Array(response.bytes.subarray(response.bodyAt, response.bodyEnd));
-    const cursor = Number(response.cursor() ?? 0);
-    this.#snapshot = { bytes, keys: new RequestReader(bytes) };
-    this.#receivedMs = this.#clock.nowMs();
-    this.#next = cursor === 0 ? undefined : firstSelected(this.#selection, cursor);
-    this.#attempts = 0;
-  }
-
-  /** Writes some keys of the current shard. Returns false if there is no current shard. */
-  writePage(): boolean {
-    if (this.#snapshot === undefined) return false;
-    const { bytes, keys } = this.#snapshot;
-    for (let written = 0; written < PAGE_BYTES; written += keys.end - keys.at) {
-      if (!keys.next()) {
-        this.#snapshot = undefined;
-        break;
-      }
-      this.#writer.putStrong(bytes, keys, this.#receivedMs);
-    }
-    return true;
+    if (status === STATUS.OK) return response;
+    const isTransient = status === STATUS.BUSY || status === STATUS.UNAVAILABLE;
+    if (!isTransient || attempt === MAX_ATTEMPTS)
+      throw new Error(`failed to read strong shard ${shard}: ${statusName(status)}`);
   }
 }
 
@@ -107,7 +62,7 @@ export interface ShardSelection {
 }
 
 /** The first selected shard from `shard` on, which must exist. */
-function firstSelected(selection: ShardSelection, shard: number): number | undefined {
+export function firstSelected(selection: ShardSelection, shard: number): number | undefined {
   if (!selection.skipped.includes(shard)) return shard;
   return shard + 1 < selection.count ? firstSelected(selection, shard + 1) : undefined;
 }

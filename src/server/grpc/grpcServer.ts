@@ -147,7 +147,7 @@ class GrpcServer extends ConnectionSet implements ProtocolServer {
   }
 
   #updateHealth(): void {
-    const isServing = this.#host.router.isReady && !this.#host.isDraining;
+    const isServing = this.#host.router.notReadyReason === undefined && !this.#host.isDraining;
     if (isServing === this.#isServing) return;
     this.#isServing = isServing;
     for (const name of ['', ...Object.keys(SERVICES)])

@@ -2,10 +2,10 @@
  * The routes of the admin operations, which the main thread runs: the cluster admin API, metrics,
  * statistics, diagnostics and the list of keys. Here their results and errors become replies.
  */
+
 import type { DiagnosticRequest } from '../../admin/diagnostics/messages.js';
 import {
   type AdminArgs,
-  type AdminHandler,
   type AdminOperation,
   type ChangeResult,
   type ClusterChange,
@@ -13,13 +13,12 @@ import {
 } from '../../admin/operations.js';
 import { messageOf } from '../../base/errors.js';
 import { tryParseJson } from '../../base/json.js';
-import type { Pipeline } from '../../pipeline/pipeline.js';
+import { badRequest } from '../../protocol/badRequest.js';
 import { StatusError } from '../../protocol/errors.js';
 import { STATUS, statusOf } from '../../protocol/status.js';
-import type { AccessControl } from '../../security/accessControl.js';
 import { originOf } from '../../security/clientPrincipal.js';
 import type { Principal } from '../../security/principal.js';
-import { readAuthorizedBody } from './authorizedBody.js';
+import { type AuthorizedBody, type RoutedRequest, readAuthorizedBody } from './authorizedBody.js';
 import {
   parseDiagnosticRequest,
   parseKeyList,
@@ -30,6 +29,7 @@ import {
 import type { HttpExchange, Reply, RouteHandler, RouteHandlers } from './exchange.js';
 import { percentDecode } from './percentEncoding.js';
 import { errorReply, jsonReply, statusReply } from './replies.js';
+import type { RouteDeps } from './routeDeps.js';
 
 const BODY_MAX_BYTES = 16 * 1024;
 const FORCE_BY_QUERY = new Map([
@@ -39,14 +39,6 @@ const FORCE_BY_QUERY = new Map([
   ['force=true', true],
 ]);
 const JSON_TYPE = /^application\/json\b/i;
-
-export interface AdminRoutesDeps {
-  readonly access: AccessControl | undefined;
-  readonly handleAdmin: AdminHandler;
-  readonly pipeline: Pick<Pipeline, 'recordOverBudget'>;
-  /** Sends a reply and counts it in the metrics. */
-  readonly reply: (exchange: HttpExchange, reply: Reply) => void;
-}
 
 export function changeStatus({ isDone }: ChangeResult<object>): number {
   return isDone ? 200 : 202;
@@ -61,147 +53,112 @@ function failureReply(error: unknown): Reply {
   return { ...errorReply(failureStatus(error), error.code, error.message), code: error.status };
 }
 
-/** Returns undefined if the body is not valid UTF-8 JSON. An empty body is valid. */
-function parseBody(body: Uint8Array): { readonly value: unknown } | undefined {
-  if (body.length === 0) return { value: undefined };
-  const value = tryParseJson(body);
-  return value === undefined ? undefined : { value };
+/** Like the next parser, throws `StatusError`. An empty body is valid. */
+function parseBody(bytes: Uint8Array | undefined): unknown {
+  const value = bytes && tryParseJson(bytes);
+  if (value !== undefined || bytes?.length === 0) return value;
+  throw badRequest('the body is not valid JSON or is too large');
 }
 
-export class AdminRoutes {
-  readonly #deps: AdminRoutesDeps;
+function parseRemoval({ exchange, route }: RoutedRequest): AdminArgs<'removeNode'> {
+  const id = percentDecode(exchange.path.slice(route.parameterAt));
+  const force = FORCE_BY_QUERY.get(exchange.query);
+  if (id === undefined) throw badRequest('the node name is not percent-encoded UTF-8');
+  if (force === undefined) throw badRequest('the only query parameter is force');
+  return { id: new TextDecoder().decode(id), force };
+}
 
-  readonly handlers = {
-    getStatus: this.#get('getStatus', () => null),
-    listNodes: this.#get('listNodes', () => null),
-    getPartitioning: this.#get('getPartitioning', () => null),
-    getReplication: this.#get('getReplication', () => null),
-    changeNode: this.#post('changeNode'),
-    removeNode: (exchange, { parameterAt }) => this.#removeNode(exchange, parameterAt),
-    rebalance: this.#post('rebalance'),
-    recover: this.#post('recover'),
-    resetShard: this.#post('resetShard'),
-    raiseVersion: this.#post('raiseVersion'),
-    splitRange: this.#post('splitRange'),
-    getMetrics: (exchange) => this.#metrics(exchange),
-    getStats: this.#get('getStats', (query) => ({ scope: parseScope(query) })),
-    scanKeys: this.#get('scanKeys', parseKeyList),
-    countKeys: this.#get('countKeys', parsePrefixRequest),
-    getHistory: this.#diagnostic('history'),
-    getHotKeys: this.#diagnostic('hotkeys'),
-    getBigKeys: this.#diagnostic('bigkeys'),
-    getSlowLog: this.#diagnostic('slowlog'),
-    getDatabases: this.#diagnostic('databases'),
-    getLiveRequests: this.#get('getLiveRequests', parseMonitorRequest),
-    getClients: this.#diagnostic('clients'),
-    getLogs: this.#diagnostic('logs'),
-    getSettings: this.#diagnostic('config'),
-    changeSettings: this.#withJsonBody((exchange, request, principal) =>
-      this.#changeSettings(exchange, { request, origin: originOf(principal) }),
-    ),
-  } satisfies Partial<RouteHandlers>;
+function replyWith({ reply }: RouteDeps, exchange: HttpExchange, result: Promise<Reply>): void {
+  let isAborted = false;
+  exchange.onAborted(() => {
+    isAborted = true;
+  });
+  void result.catch(failureReply).then((it) => isAborted || reply(exchange, it));
+}
 
-  constructor(deps: AdminRoutesDeps) {
-    this.#deps = deps;
-  }
-
-  /** A route whose body is the result of an operation. `parse` may throw `StatusError`. */
-  #get<Name extends AdminOperation>(
-    name: Name,
-    parse: (query: string, principal: Principal) => AdminArgs<Name>,
-  ): RouteHandler {
-    return (exchange, route, principal) =>
-      this.#replyWith(exchange, async () => {
-        const args = parse(exchange.query, principal);
-        try {
-          return jsonReply(200, await this.#deps.handleAdmin(name, args));
-        } catch (error) {
-          // The pattern of a scan has exceeded the budget, on a node that does not know the user.
-          if (error instanceof StatusError && error.status === STATUS.TOO_LARGE)
-            this.#deps.pipeline.recordOverBudget(principal, route.name);
-          throw error;
-        }
-      });
-  }
-
-  #diagnostic(topic: DiagnosticRequest['topic']): RouteHandler {
-    return this.#get('diagnostics', (query, principal) =>
-      parseDiagnosticRequest(topic, query, principal),
-    );
-  }
-
-  #metrics(exchange: HttpExchange): void {
-    this.#replyWith(exchange, async () => {
-      const scope = parseScope(exchange.query);
-      const { contentType, body } = await this.#deps.handleAdmin('getMetrics', { scope });
-      return { status: 200, headers: [['content-type', contentType]], body };
+function withJsonBody(
+  deps: RouteDeps,
+  produce: (body: unknown, principal: Principal) => Promise<Reply>,
+): RouteHandler {
+  const run = async ({ bytes, principal }: AuthorizedBody) => produce(parseBody(bytes), principal);
+  return (exchange, route, principal) => {
+    const { access, reply } = deps;
+    // A browser cannot send this content type cross-origin without a CORS preflight.
+    if (!JSON_TYPE.test(exchange.headers.contentType))
+      return reply(exchange, statusReply('BAD_REQUEST', 'content-type must be application/json'));
+    readAuthorizedBody({ exchange, route, principal }, access, BODY_MAX_BYTES, (body) => {
+      if ('status' in body) reply(exchange, body);
+      else replyWith(deps, exchange, run(body));
     });
-  }
+  };
+}
 
+/** May throw `StatusError`. */
+type ParseQuery<Args> = (query: string, principal: Principal) => Args;
+
+export function adminRoutes(deps: RouteDeps) {
+  const { handleAdmin, pipeline } = deps;
+  const handler =
+    (produce: (request: RoutedRequest) => Promise<Reply>): RouteHandler =>
+    (exchange, route, principal) =>
+      replyWith(deps, exchange, produce({ exchange, route, principal }));
+
+  /** A route whose body is the result of an operation. */
+  const get = <Name extends AdminOperation>(name: Name, parse: ParseQuery<AdminArgs<Name>>) =>
+    handler(async ({ exchange, route, principal }) => {
+      const args = parse(exchange.query, principal);
+      try {
+        return jsonReply(200, await handleAdmin(name, args));
+      } catch (error) {
+        // The pattern of a scan has exceeded the budget, on a node that does not know the user.
+        if (error instanceof StatusError && error.status === STATUS.TOO_LARGE)
+          pipeline.recordOverBudget(principal, route.name);
+        throw error;
+      }
+    });
+  const diagnostic = (topic: DiagnosticRequest['topic']) =>
+    get('diagnostics', (query, principal) => parseDiagnosticRequest(topic, query, principal));
+
+  const change = async <Name extends ClusterChange>(name: Name, args: AdminArgs<Name>) => {
+    const result = await handleAdmin(name, args);
+    return jsonReply(changeStatus(result), result.document);
+  };
   /** A route whose body has the arguments of a change. */
-  #post<Name extends ClusterChange>(name: Name): RouteHandler {
-    return this.#withJsonBody((exchange, body) =>
-      this.#change(exchange, name, body as AdminArgs<Name>),
-    );
-  }
+  const post = <Name extends ClusterChange>(name: Name) =>
+    withJsonBody(deps, (body) => change(name, body as AdminArgs<Name>));
 
-  #withJsonBody(
-    handle: (exchange: HttpExchange, body: unknown, principal: Principal) => void,
-  ): RouteHandler {
-    return (exchange, route, principal) => {
-      const { access, reply } = this.#deps;
-      // A browser cannot send this content type cross-origin without a CORS preflight.
-      if (!JSON_TYPE.test(exchange.headers.contentType))
-        return this.#reject(exchange, 'content-type must be application/json');
-      readAuthorizedBody({ exchange, route, principal }, access, BODY_MAX_BYTES, (received) => {
-        if ('status' in received) return reply(exchange, received);
-        const body = received.bytes && parseBody(received.bytes);
-        if (body === undefined)
-          this.#reject(exchange, 'the body is not valid JSON or is too large');
-        else handle(exchange, body.value, received.principal);
-      });
-    };
-  }
-
-  #changeSettings(exchange: HttpExchange, args: AdminArgs<'changeSettings'>): void {
-    this.#replyWith(exchange, async () => {
-      const result = await this.#deps.handleAdmin('changeSettings', args);
+  return {
+    getStatus: get('getStatus', () => null),
+    listNodes: get('listNodes', () => null),
+    getPartitioning: get('getPartitioning', () => null),
+    getReplication: get('getReplication', () => null),
+    changeNode: post('changeNode'),
+    removeNode: handler(async (request) => change('removeNode', parseRemoval(request))),
+    rebalance: post('rebalance'),
+    recover: post('recover'),
+    resetShard: post('resetShard'),
+    raiseVersion: post('raiseVersion'),
+    splitRange: post('splitRange'),
+    getMetrics: handler(async ({ exchange: { query } }) => {
+      const { contentType, body } = await handleAdmin('getMetrics', { scope: parseScope(query) });
+      return { status: 200, headers: [['content-type', contentType]], body };
+    }),
+    getStats: get('getStats', (query) => ({ scope: parseScope(query) })),
+    scanKeys: get('scanKeys', parseKeyList),
+    countKeys: get('countKeys', parsePrefixRequest),
+    getHistory: diagnostic('history'),
+    getHotKeys: diagnostic('hotkeys'),
+    getBigKeys: diagnostic('bigkeys'),
+    getSlowLog: diagnostic('slowlog'),
+    getDatabases: diagnostic('databases'),
+    getLiveRequests: get('getLiveRequests', parseMonitorRequest),
+    getClients: diagnostic('clients'),
+    getLogs: diagnostic('logs'),
+    getSettings: diagnostic('config'),
+    changeSettings: withJsonBody(deps, async (request, principal) => {
+      const result = await handleAdmin('changeSettings', { request, origin: originOf(principal) });
       const isComplete = result.nodes.every(({ outcome }) => outcome === 'changed');
       return jsonReply(isComplete ? 200 : 207, result);
-    });
-  }
-
-  #removeNode(exchange: HttpExchange, idAt: number): void {
-    const id = percentDecode(exchange.path.slice(idAt));
-    const force = FORCE_BY_QUERY.get(exchange.query);
-    if (id === undefined) this.#reject(exchange, 'the node name is not percent-encoded UTF-8');
-    else if (force === undefined) this.#reject(exchange, 'the only query parameter is force');
-    else this.#change(exchange, 'removeNode', { id: new TextDecoder().decode(id), force });
-  }
-
-  #change<Name extends ClusterChange>(
-    exchange: HttpExchange,
-    name: Name,
-    args: AdminArgs<Name>,
-  ): void {
-    this.#replyWith(exchange, async () => {
-      const result = await this.#deps.handleAdmin(name, args);
-      return jsonReply(changeStatus(result), result.document);
-    });
-  }
-
-  #replyWith(exchange: HttpExchange, produce: () => Promise<Reply>): void {
-    let isAborted = false;
-    exchange.onAborted(() => {
-      isAborted = true;
-    });
-    const send = (reply: Reply): void => {
-      if (!isAborted) this.#deps.reply(exchange, reply);
-    };
-    produce().then(send, (error) => send(failureReply(error)));
-  }
-
-  #reject(exchange: HttpExchange, message: string): void {
-    this.#deps.reply(exchange, statusReply('BAD_REQUEST', message));
-  }
+    }),
+  } satisfies Partial<RouteHandlers>;
 }

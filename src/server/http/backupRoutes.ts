@@ -5,19 +5,15 @@
 
 import { mergeRejectionReason } from '../../admin/readiness.js';
 import { messageOf } from '../../base/errors.js';
-import type { Runtime } from '../../base/runtime.js';
 import { incompleteReason } from '../../cluster/replication/completeness.js';
 import type { ReplicationProgress } from '../../cluster/replication/replicationProgress.js';
 import { DataKeys, NO_KEYS } from '../../persistence/disk/encryption.js';
 import { SALT_BYTES } from '../../persistence/format/fileHeader.js';
 import type { RecordCursor } from '../../persistence/format/record.js';
 import type { LogLink } from '../../pipeline/executor.js';
-import type { Limits } from '../../pipeline/limits.js';
-import type { Pipeline } from '../../pipeline/pipeline.js';
 import { MISSING_SHARDS_HEADER, SKIPPED_NODES_HEADER } from '../../protocol/http/backupHeaders.js';
 import type { Principal } from '../../security/principal.js';
 import { hasFeature, missingFeatureReason } from '../../topology/versions.js';
-import type { ClusterView } from '../../topology/view.js';
 import { Backup, type BackupContents } from '../backup/backup.js';
 import { ClusterItems } from '../backup/clusterItems.js';
 import { Restore } from '../backup/restore.js';
@@ -27,6 +23,7 @@ import { findUnavailableShards, type ShardSelection } from '../backup/strongShar
 import type { HttpExchange, Reply, RouteHandlers } from './exchange.js';
 import { flagOf } from './queryParameters.js';
 import { jsonReply, statusReply } from './replies.js';
+import type { RouteDeps } from './routeDeps.js';
 
 const FLAGS = { backup: ['plain', 'incomplete'], restore: ['merge'] };
 const ACCESS_ENDED = 'access has ended';
@@ -35,22 +32,15 @@ const ONLY_THIS_NODE = 'to back up only this node, use --node (?scope=node over 
 /** Maximum clock skew of merged versions on a standalone node. */
 const STANDALONE_MAX_SKEW_MS = 60_000;
 
-export interface BackupRoutesDeps extends Runtime {
-  readonly pipeline: Pipeline;
-  readonly limits: Limits;
+export interface BackupRoutesDeps extends RouteDeps {
   /** The data log, if persistence is on. Backups are encrypted with its key. */
   readonly log: LogLink | undefined;
   /** Source of the clock skew and recovery state. Absent on a standalone node. */
   readonly progress?: ReplicationProgress | undefined;
-  readonly cluster: ClusterView;
   /** Absent on a standalone node. */
   readonly forwarder?: SourceDeps['forwarder'] | undefined;
   /** Logs why a backup failed after its reply had started. */
   readonly onBackupFailed?: ((reason: string) => void) | undefined;
-  /** Runs a callback. An exception fails the thread. */
-  readonly guard: (work: () => void) => void;
-  /** Sends a reply and counts it in the metrics. */
-  readonly reply: (exchange: HttpExchange, reply: Reply) => void;
   /** Counts a streamed reply that has ended, in the metrics and the audit log. */
   readonly count: (exchange: HttpExchange, status: number) => void;
   readonly corsHeaders: (exchange: HttpExchange) => Reply['headers'];
@@ -228,7 +218,7 @@ export class BackupRoutes {
         const salt = random.bytes(SALT_BYTES);
         backup = new Backup({ ...plan, pipeline, clock, timers, salt, keys, stream, done });
         transfer.abort = () => backup?.stop(ACCESS_ENDED);
-        backup.start();
+        void backup.run();
       },
     );
   }

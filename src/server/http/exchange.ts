@@ -7,27 +7,10 @@ import type { FlowControl, ReplyStream } from '../backup/streams.js';
 export const MAX_HEADER_BYTES = 16 * 1024;
 
 /** The request headers that the server uses. An absent header is the empty string. */
-export interface RequestHeaders {
-  readonly accept: string;
-  readonly acceptEncoding: string;
-  readonly authorization: string;
-  readonly contentEncoding: string;
-  readonly contentType: string;
-  readonly contentLength: string;
-  readonly ifMatch: string;
-  readonly ifNoneMatch: string;
-  /** `orlop-level`: the consistency level. */
-  readonly level: string;
-  /** `orlop-session`: the read-your-writes token from an earlier reply. */
-  readonly session: string;
-  readonly origin: string;
-  /** `sec-fetch-site`. Browsers send it even on requests without an `origin`. */
-  readonly fetchSite: string;
-  readonly host: string;
-}
+export type RequestHeaders = Readonly<ReturnType<typeof readHeaders>>;
 
 /** The names are in lower case. `node:http` has a list only for `set-cookie`. */
-export function readHeaders(all: Readonly<Record<string, unknown>>): RequestHeaders {
+export function readHeaders(all: Readonly<Record<string, unknown>>) {
   const headers = all as Readonly<Record<string, string | undefined>>;
   return {
     accept: headers.accept ?? '',
@@ -38,9 +21,12 @@ export function readHeaders(all: Readonly<Record<string, unknown>>): RequestHead
     contentLength: headers['content-length'] ?? '',
     ifMatch: headers['if-match'] ?? '',
     ifNoneMatch: headers['if-none-match'] ?? '',
+    /** `orlop-level`: the consistency level. */
     level: headers['orlop-level'] ?? '',
+    /** `orlop-session`: the read-your-writes token from an earlier reply. */
     session: headers['orlop-session'] ?? '',
     origin: headers.origin ?? '',
+    /** `sec-fetch-site`. Browsers send it even on requests without an `origin`. */
     fetchSite: headers['sec-fetch-site'] ?? '',
     host: headers.host ?? '',
   };

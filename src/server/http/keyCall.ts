@@ -6,11 +6,9 @@
 
 import { DATABASE_RULE, isDatabase, storedKey } from '../../base/databases.js';
 import { SharedPool } from '../../base/sharedPool.js';
-import type { Timers } from '../../base/timers.js';
 import { withoutCharge } from '../../base/workBudget.js';
 import { InlineBudget, NEEDS_TURN, runCostly } from '../../pipeline/budgetedTask.js';
 import type { Limits } from '../../pipeline/limits.js';
-import type { Pipeline } from '../../pipeline/pipeline.js';
 import { labelOf } from '../../pipeline/session.js';
 import { TokenState } from '../../pipeline/tokenState.js';
 import { badRequest } from '../../protocol/badRequest.js';
@@ -33,16 +31,15 @@ import {
   LEVEL_DEFAULT,
   NAMESPACE_STRONG,
 } from '../../protocol/wire.js';
-import type { AccessControl } from '../../security/accessControl.js';
 import { poolUserOf } from '../../security/clientPrincipal.js';
 import type { Principal } from '../../security/principal.js';
-import type { ClusterView } from '../../topology/view.js';
 import { type RoutedRequest, readAuthorizedBody, refuseWrite } from './authorizedBody.js';
 import { type StoredValue, storedValueOf } from './contentTypes.js';
-import type { HttpExchange, Reply, RunCommands } from './exchange.js';
+import type { HttpExchange, Reply } from './exchange.js';
 import { percentDecode } from './percentEncoding.js';
 import { parseDatabaseParameter, parseFlag } from './queryParameters.js';
 import { codeReply } from './replies.js';
+import type { RouteDeps } from './routeDeps.js';
 
 /** The frame writer shrinks back to this size after a larger request. */
 const KEEP_BYTES = 64 * 1024;
@@ -52,19 +49,6 @@ const BODY_BUDGET_FRAMES = 8;
 const BODY_SHARE_FACTOR = 5;
 /** A JSON body of this size is admitted beyond the budget: a socket's headers may be as large. */
 const SMALL_BODY_BYTES = 16 * 1024;
-
-export interface KeyCallDeps {
-  readonly pipeline: Pipeline;
-  readonly limits: Limits;
-  readonly cluster: ClusterView;
-  readonly timers: Timers;
-  readonly runCommands: RunCommands;
-  /** Sends a reply and counts it in the metrics. */
-  readonly reply: (exchange: HttpExchange, reply: Reply) => void;
-  readonly access: AccessControl | undefined;
-  /** Runs a callback. An exception fails the thread. */
-  readonly guard: (work: () => void) => void;
-}
 
 /** A read that takes several requests. */
 type Steps = Pick<AnyTypeRead, 'request' | 'accept'>;
@@ -83,7 +67,7 @@ export function bodyPoolFor({ maxFrameBytes }: Limits): SharedPool {
 /** Until its route's handler returns, the constructor and the methods throw `StatusError`. */
 export class KeyCall implements RoutedRequest {
   readonly protocol = 'http';
-  readonly deps: KeyCallDeps & { readonly bodies: SharedPool };
+  readonly deps: RouteDeps & { readonly bodies: SharedPool };
   readonly exchange: HttpExchange;
   readonly route: HttpRoute;
   /** Replaced when the body has arrived, by the same client under the current policy. */

@@ -4,7 +4,6 @@
  */
 
 import { messageOf } from '../../base/errors.js';
-import type { Limits } from '../../pipeline/limits.js';
 import { badRequest } from '../../protocol/badRequest.js';
 import { StatusError } from '../../protocol/errors.js';
 import { MAX_STRONG_REQUEST_BYTES } from '../../protocol/transaction.js';
@@ -12,9 +11,10 @@ import { getCollection } from './collections.js';
 import { postCommands } from './commands.js';
 import type { RouteHandler, RouteHandlers } from './exchange.js';
 import type { JsonRouteId } from './jsonRoutes.js';
-import { bodyPoolFor, KeyCall, type KeyCallDeps } from './keyCall.js';
+import { bodyPoolFor, KeyCall } from './keyCall.js';
 import { getKeyMeta } from './keyMeta.js';
 import { codeReply, statusReply } from './replies.js';
+import type { RouteDeps } from './routeDeps.js';
 import { getSiblings, writeSibling } from './siblings.js';
 import { listStrong } from './strongScan.js';
 import { deleteValue, getValue, putValue, touchValue } from './values.js';
@@ -26,7 +26,7 @@ const MAX_OPTIONS_BODY_BYTES = 4096;
 
 let jsonRoutes: Promise<typeof import('./jsonRoutes.js')> | undefined;
 
-export function keyRoutes(deps: KeyCallDeps) {
+export function keyRoutes(deps: RouteDeps) {
   const shared = { ...deps, bodies: bodyPoolFor(deps.limits) };
   const handler =
     (serve: (call: KeyCall) => void, isStrong = false): RouteHandler =>
@@ -39,6 +39,11 @@ export function keyRoutes(deps: KeyCallDeps) {
       }
     };
   const strongHandler = (serve: (call: KeyCall) => void): RouteHandler => handler(serve, true);
+  const { maxFrameBytes } = deps.limits;
+  // Twice a frame leaves room for the largest value in base64.
+  const batchLimitBytes = Math.min(MAX_BATCH_BODY_BYTES, 2 * maxFrameBytes);
+  const optionsLimitBytes = Math.min(MAX_OPTIONS_BODY_BYTES, maxFrameBytes);
+  const transactionLimitBytes = Math.min(MAX_TXN_BODY_BYTES, maxFrameBytes);
   return {
     getKey: handler(getValue),
     setKey: handler(putValue),
@@ -65,36 +70,21 @@ export function keyRoutes(deps: KeyCallDeps) {
   } satisfies Partial<RouteHandlers>;
 }
 
-function post(call: KeyCall, id: JsonRouteId, limitOf: (limits: Limits) => number): void {
-  const { limits, guard } = call.deps;
+function post(call: KeyCall, id: JsonRouteId, limitBytes: number): void {
   // A browser cannot send this content type cross-origin without a CORS preflight.
   if (!/^application\/json\s*(;|$)/i.test(call.exchange.headers.contentType))
     throw badRequest('content-type must be application/json');
   call.checkQuery([]);
-  const limitBytes = limitOf(limits);
   call.collect(limitBytes, async (body) => {
     let turn: Promise<void> | undefined;
     jsonRoutes ??= import('./jsonRoutes.js');
     await jsonRoutes.then(
       ({ handleJson }) =>
-        guard(() => {
+        call.deps.guard(() => {
           turn = call.runBudgeted(() => handleJson(id, { call, body, limitBytes }));
         }),
       (error) => call.reply(statusReply('INTERNAL', messageOf(error))),
     );
     await turn;
   });
-}
-
-function transactionLimitBytes({ maxFrameBytes }: Limits): number {
-  return Math.min(MAX_TXN_BODY_BYTES, maxFrameBytes);
-}
-
-/** Twice a frame leaves room for the largest value in base64. */
-function batchLimitBytes({ maxFrameBytes }: Limits): number {
-  return Math.min(MAX_BATCH_BODY_BYTES, 2 * maxFrameBytes);
-}
-
-function optionsLimitBytes({ maxFrameBytes }: Limits): number {
-  return Math.min(MAX_OPTIONS_BODY_BYTES, maxFrameBytes);
 }

@@ -48,6 +48,7 @@ export function codeReply(code: number, message?: string): Reply {
   return { ...errorReply(row.http, row.name, message ?? row.message, headers), code };
 }
 
+export const HEALTHY = jsonReply(200, { status: 'ok' });
 /** Built once, because a miss is as common as a hit. */
 export const NOT_FOUND = statusReply('NOT_FOUND');
 /** A condition on an absent key. */

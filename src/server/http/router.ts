@@ -5,8 +5,7 @@
  * authentication, the others reject cross-site browser requests instead (see `origin.ts`).
  */
 
-import type { AdminHandler } from '../../admin/operations.js';
-import { notLiveReason, notReadyReason } from '../../admin/readiness.js';
+import { type NotReadyReason, notLiveReason, notReadyReason } from '../../admin/readiness.js';
 import { messageOf } from '../../base/errors.js';
 import type { RequestRecorder } from '../../pipeline/requestStats/recorder.js';
 import {
@@ -18,21 +17,21 @@ import {
 } from '../../pipeline/sharedState.js';
 import { HTTP_ROUTES, type HttpRoute, isPublic, routesAt } from '../../protocol/http/httpRoutes.js';
 import { SOCKET_PATH } from '../../protocol/wire.js';
-import { type AccessControl, type Login, Refusal } from '../../security/accessControl.js';
+import { type Login, Refusal } from '../../security/accessControl.js';
 import { ClientPrincipal } from '../../security/clientPrincipal.js';
 import { CLIENT, type Principal, UNAUTHENTICATED } from '../../security/principal.js';
-import { AdminRoutes } from './adminRoutes.js';
+import { adminRoutes } from './adminRoutes.js';
 import { admitRequest, PendingLogins, refusalReply, tokenIn } from './authentication.js';
 import { BackupRoutes, type BackupRoutesDeps } from './backupRoutes.js';
 import { CONSOLE_REDIRECT, consoleReply } from './consoleFiles.js';
 import { corsHeaders, PREFLIGHT_REPLY } from './cors.js';
 import { whoAmIReply } from './diagnosticRoutes.js';
-import type { HttpExchange, Reply, RequestHead, RouteHandlers, RunCommands } from './exchange.js';
+import type { HttpExchange, Reply, RequestHead, RouteHandlers } from './exchange.js';
 import { keyRoutes } from './keyRoutes.js';
 import { checkOrigin } from './origin.js';
 import {
   errorReply,
-  jsonReply,
+  HEALTHY,
   methodNotAllowed,
   NO_IO_THREAD,
   statusReply,
@@ -41,8 +40,6 @@ import {
 import { RequestCounter } from './requestCounter.js';
 
 export interface HttpRouterDeps extends Omit<BackupRoutesDeps, 'reply' | 'count' | 'corsHeaders'> {
-  /** Absent if every client may do everything. */
-  readonly access: AccessControl | undefined;
   /** The thread's `ConnectionReserve`. */
   readonly reserve: { readonly isInUse: boolean; onRequest(request: RequestHead): void };
   /** See `ServerThreadDeps`. */
@@ -50,13 +47,10 @@ export interface HttpRouterDeps extends Omit<BackupRoutesDeps, 'reply' | 'count'
   readonly sharedState: SharedState;
   readonly counters: ThreadCounters;
   readonly recorder: RequestRecorder;
-  readonly handleAdmin: AdminHandler;
-  readonly runCommands: RunCommands;
 }
 
 const PATHS = [...new Set(HTTP_ROUTES.map(({ path }) => path))];
 const NO_ORIGINS: readonly string[] = [];
-const HEALTHY = jsonReply(200, { status: 'ok' });
 
 export class HttpRouter {
   readonly #deps: HttpRouterDeps;
@@ -79,7 +73,7 @@ export class HttpRouter {
     });
     this.#handlers = {
       ...keyRoutes({ ...deps, reply }),
-      ...new AdminRoutes({ ...deps, reply }).handlers,
+      ...adminRoutes({ ...deps, reply }),
       ...this.#backupRoutes.handlers,
       getLiveness: (exchange) => reply(exchange, this.#checkLiveness() ?? HEALTHY),
       getReadiness: (exchange) => reply(exchange, this.#checkReadiness(exchange) ?? HEALTHY),
@@ -166,14 +160,7 @@ export class HttpRouter {
   #auditWhenReplied(exchange: HttpExchange, route: HttpRoute, principal: ClientPrincipal): void {
     const audit = (status: number | undefined): void => {
       if (!this.#audits.delete(exchange)) return;
-      const outcome = status === undefined ? 'aborted' : status < 400 ? 'succeeded' : 'failed';
-      principal.record({
-        event: 'admin',
-        outcome,
-        action: route.name,
-        path: exchange.path,
-        status,
-      });
+      principal.recordAdmin({ action: route.name, path: exchange.path, status });
     };
     this.#audits.set(exchange, audit);
     exchange.onAborted(() => audit(undefined));
@@ -198,8 +185,8 @@ export class HttpRouter {
   }
 
   /** As `/readyz` reports it. */
-  get isReady(): boolean {
-    return notReadyReason(this.#deps) === undefined;
+  get notReadyReason(): NotReadyReason | undefined {
+    return notReadyReason(this.#deps);
   }
 
   #checkLiveness(): Reply | undefined {

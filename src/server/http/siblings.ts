@@ -1,6 +1,5 @@
 /** `/v1/siblings/{key}`: GET, PUT and DELETE of a key's siblings. */
 
-import { isUtf8 } from 'node:buffer';
 import { COST, chargeWork } from '../../base/workBudget.js';
 import { badRequest } from '../../protocol/badRequest.js';
 import { toBase64Url } from '../../protocol/base64Url.js';
@@ -13,10 +12,8 @@ import {
   storedValuesOf,
 } from '../../protocol/siblings.js';
 import { STATUS } from '../../protocol/status.js';
-import { readText } from '../../protocol/text.js';
-import { type StoredValue, typedValueOf } from '../../protocol/typedValue.js';
+import type { StoredValue } from '../../protocol/typedValue.js';
 import {
-  ENCODING_UTF8,
   FLAG_NO_VALUE,
   FLAG_TTL,
   OP_GET,
@@ -27,7 +24,7 @@ import type { HttpExchange, Reply } from './exchange.js';
 import type { KeyCall } from './keyCall.js';
 import { parseTtl } from './queryParameters.js';
 import { codeReply } from './replies.js';
-import { base64Members, documentOf } from './valueJson.js';
+import { membersOf } from './valueJson.js';
 import { writeReply } from './values.js';
 
 const JSON_TYPE = 'application/json';
@@ -45,14 +42,7 @@ function parseContextParameter({ method, query }: HttpExchange): Uint8Array {
   }
 }
 
-function siblingJson(stored: StoredValue): string {
-  if (stored.encoding === ENCODING_UTF8 && isUtf8(stored.value))
-    return JSON.stringify({ text: readText(stored.value) });
-  const json = documentOf(stored);
-  return json === undefined
-    ? JSON.stringify(base64Members(typedValueOf(stored)))
-    : `{"json":${json}}`;
-}
+const siblingJson = (stored: StoredValue): string => `{${membersOf(stored, 'text', 'json')}}`;
 
 /** A miss is a key without siblings, so that a first write needs no special case. */
 function siblingsReply(response: ResponseReader): Reply {

@@ -5,24 +5,17 @@
  * or data in the given `encoding`, with a `type_name` for protobuf and custom values.
  */
 
-import { isUtf8 } from 'node:buffer';
 import type { z } from 'zod';
 import { COST, chargeWork } from '../../base/workBudget.js';
 import { fitsBudget } from '../../pipeline/budgetedTask.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { readBigCounter } from '../../protocol/results.js';
 import { STATUS } from '../../protocol/status.js';
-import { readText, textBytes } from '../../protocol/text.js';
+import { textBytes } from '../../protocol/text.js';
 import { nestedResponses, type Transaction } from '../../protocol/transactionBuilder.js';
-import {
-  type StoredValue,
-  type TypedValue,
-  toStoredValue,
-  typedValueOf,
-  type ValueEncoding,
-} from '../../protocol/typedValue.js';
+import { type TypedValue, toStoredValue, type ValueEncoding } from '../../protocol/typedValue.js';
 import { PackedValue } from '../../protocol/value.js';
-import { ENCODING_UTF8, OP_GET, OP_INCR } from '../../protocol/wire.js';
+import { OP_GET, OP_INCR } from '../../protocol/wire.js';
 import { checkValue } from '../operations/operations.js';
 import { jsonBytesOf, parseBody } from './jsonBody.js';
 import {
@@ -30,7 +23,7 @@ import {
   type TransactionOperation,
   TransactionRequest,
 } from './requestSchemas.js';
-import { base64Members, documentOf } from './valueJson.js';
+import { membersOf } from './valueJson.js';
 
 type Step = z.infer<typeof TransactionComparison> | z.infer<typeof TransactionOperation>;
 
@@ -82,15 +75,6 @@ export function parseTransaction(body: Uint8Array): Transaction {
   } as Transaction;
 }
 
-/** The members for a stored value: `value` if it has a JSON form, and otherwise `base64`. */
-function storedMembers(stored: StoredValue): string {
-  const { value, encoding } = stored;
-  const isText = encoding === ENCODING_UTF8 && isUtf8(value);
-  const text = isText ? JSON.stringify(readText(value)) : documentOf(stored);
-  if (text !== undefined) return `"value":${text}`;
-  return JSON.stringify(base64Members(typedValueOf(stored))).slice(1, -1);
-}
-
 function valueMember(response: ResponseReader): string | undefined {
   if (response.status !== STATUS.OK) return undefined;
   if (response.opcode === OP_INCR) {
@@ -99,7 +83,7 @@ function valueMember(response: ResponseReader): string | undefined {
   }
   if (response.opcode !== OP_GET) return undefined;
   const value = response.bytes.subarray(response.bodyAt, response.bodyEnd);
-  return storedMembers({ value, encoding: response.encoding });
+  return membersOf({ value, encoding: response.encoding }, 'value', 'value');
 }
 
 /** The JSON text for a successful response to a TXN. A stored document is included verbatim. */

@@ -2,13 +2,12 @@
  * A temporary HTTP server that holds the node's port while the data log loads. `/livez` succeeds;
  * every other request gets a 503 with `retry-after`.
  */
-import type { IncomingMessage, ServerResponse } from 'node:http';
 import { createServer as createTcpServer, type Server, type Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { systemTimers } from '../../base/timers.js';
 import type { TlsCredentials } from '../../security/tlsFiles.js';
 import type { Reply } from '../http/exchange.js';
-import { errorReply, jsonReply } from '../http/replies.js';
+import { errorReply, HEALTHY } from '../http/replies.js';
 import { listenOn } from './listenOn.js';
 import { createServer } from './nodeHttp.js';
 import { rejectUpgrade } from './rejectUpgrade.js';
@@ -30,7 +29,12 @@ export async function openLoadingServer(
   progress: () => number,
   tls?: TlsCredentials,
 ): Promise<LoadingServer> {
-  const server = createServer((request, response) => respond(request, response, progress()));
+  const server = createServer(({ url = '/', method }, response) => {
+    const isLiveness = url.split('?')[0] === '/livez';
+    const { status, headers, body } = isLiveness ? HEALTHY : loadingReply(progress());
+    response.writeHead(status, { ...Object.fromEntries(headers), connection: 'close' });
+    response.end(method === 'HEAD' ? undefined : body);
+  });
   server.setTimeout(IDLE_TIMEOUT_MS);
   server.on('upgrade', (_, stream: Duplex) => rejectUpgrade(stream, loadingReply(progress())));
   const listener = tls === undefined ? server : withTls(server, tls);
@@ -47,20 +51,6 @@ function withTls(server: Server, tls: TlsCredentials): Server {
   const serve = (socket: Socket): void => void server.emit('connection', socket);
   const acceptor = new TlsAcceptor(tls, HANDSHAKE_TIMEOUT_MS, serve);
   return createTcpServer((socket) => acceptor.accept(socket));
-}
-
-function respond(
-  { url, method }: IncomingMessage,
-  response: ServerResponse,
-  progress: number,
-): void {
-  const { status, headers, body = '' } = replyTo(url ?? '/', progress);
-  response.writeHead(status, { ...Object.fromEntries(headers), connection: 'close' });
-  response.end(method === 'HEAD' ? undefined : body);
-}
-
-function replyTo(url: string, progress: number): Reply {
-  return url.split('?')[0] === '/livez' ? jsonReply(200, { status: 'ok' }) : loadingReply(progress);
 }
 
 function loadingReply(progress: number): Reply {

@@ -67,15 +67,8 @@ export async function changeCluster<Name extends ClusterChange>(
   // The audit log has the HTTP status of a change, whichever protocol asked for it.
   const status = await result.then(changeStatus, failureStatus);
   if (principal instanceof ClientPrincipal) {
-    const outcome = status < 400 ? 'succeeded' : 'failed';
     const path = 'id' in args && { path: `nodes/${args.id}` };
-    principal.record({
-      event: 'admin',
-      outcome,
-      action: ROUTE_BY_ID[name].name,
-      status,
-      ...path,
-    });
+    principal.recordAdmin({ action: ROUTE_BY_ID[name].name, status, ...path });
   }
   return result;
 }

@@ -83,25 +83,15 @@ export class Timeouts {
     const bufferedBytes = socket.getBufferedAmount();
     const isReading = bufferedBytes < connection.bufferedBytes;
     connection.bufferedBytes = bufferedBytes;
-    if (isReading || (connection.active && !connection.isPaused)) {
-      this.#markActive(connection, nowMs);
-    } else {
-      this.#pingOrExpire(connection, nowMs, bufferedBytes);
-    }
-  }
-
-  #markActive(connection: Connection, nowMs: number): void {
-    connection.active = false;
-    connection.pingPending = false;
-    connection.lastActiveMs = nowMs;
-  }
-
-  #pingOrExpire(connection: Connection, nowMs: number, bufferedBytes: number): void {
     const silentMs = nowMs - connection.lastActiveMs;
-    if (silentMs >= this.#timeoutMs * 1.5) connection.expire(bufferedBytes > 0);
+    if (isReading || (connection.active && !connection.isPaused)) {
+      connection.active = false;
+      connection.pingPending = false;
+      connection.lastActiveMs = nowMs;
+    } else if (silentMs >= this.#timeoutMs * 1.5) connection.expire(bufferedBytes > 0);
     else if (silentMs >= this.#timeoutMs / 2 && !connection.pingPending) {
       connection.pingPending = true;
-      connection.socket?.ping();
+      socket.ping();
     }
   }
 }

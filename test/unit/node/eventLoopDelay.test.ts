@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { EventLoopDelayMonitor } from '../../../src/node/eventLoopDelay.js';
+import { publishEventLoopDelay } from '../../../src/node/eventLoopDelay.js';
 import { COUNTER, increment, SharedState } from '../../../src/pipeline/sharedState.js';
 import { ManualTimers } from '../../support/manualTimers.js';
 
@@ -26,7 +26,7 @@ function start() {
     },
   };
   const clock = { nowMs: () => 0, monotonicMs: () => timers.monotonicMs() + thread.lateMs };
-  new EventLoopDelayMonitor(counters, clock, timers, { delays, activeMs: () => thread.activeMs });
+  publishEventLoopDelay({ counters, clock, timers }, { delays, activeMs: () => thread.activeMs });
   timers.advance(PERIOD_MS);
   return { timers, counters, thread };
 }

@@ -63,13 +63,6 @@ export interface UwsApp {
   any(pattern: string, handler: (response: UwsResponse, request: UwsRequest) => void): UwsApp;
   /** Calls back with 1 when a socket opens, and with -1 when one closes without an upgrade. */
   filter(handler: (response: UwsResponse, change: number) => void): UwsApp;
-  /** Only for tests and benchmarks. */
-  listen(
-    host: string,
-    port: number,
-    options: number,
-    callback: (listenSocket: object | false) => void,
-  ): UwsApp;
   /**
    * Takes over an accepted socket. Since v20.66.0 it reports `address`, which is 4 or 16 bytes, as
    * the remote one. Earlier releases ignore that, and ask the kernel.
@@ -90,7 +83,6 @@ export interface SslOptions {
 export interface UwsBinding {
   App(): UwsApp;
   SSLApp(options: SslOptions): UwsApp;
-  us_socket_local_port(listenSocket: object): number;
   readonly DISABLED: number;
 }
 

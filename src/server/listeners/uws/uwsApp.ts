@@ -74,22 +74,11 @@ function upgrade(
   };
   const isPeerLink = thread.hasKeylessPeers && request.getHeader(PEER_LINK_HEADER) !== '';
   const admission = thread.admit(head, isPeerLink);
-  if ('reply' in admission) {
-    reject(response, admission.reply);
-    return;
-  }
-  if (!offersSubprotocol(request.getHeader('sec-websocket-protocol'))) {
-    reject(response, NO_SUBPROTOCOL);
-    return;
-  }
-  const key = request.getHeader('sec-websocket-key');
-  response.upgrade(
-    { connection: undefined, initiator: admission.initiator, isPeerLink },
-    key,
-    SUBPROTOCOL,
-    '',
-    context,
-  );
+  if ('reply' in admission) reject(response, admission.reply);
+  else if (offersSubprotocol(request.getHeader('sec-websocket-protocol'))) {
+    const userData = { connection: undefined, initiator: admission.initiator, isPeerLink };
+    response.upgrade(userData, request.getHeader('sec-websocket-key'), SUBPROTOCOL, '', context);
+  } else reject(response, NO_SUBPROTOCOL);
 }
 
 /**

@@ -54,6 +54,9 @@ async function serve({ harness, deps }: FixtureNode) {
     count: () => {},
     corsHeaders: () => [],
     log: undefined,
+    access: undefined,
+    handleAdmin: () => expect.fail('unexpected admin request'),
+    runCommands: () => expect.fail('unexpected commands'),
   });
   const server = createServer((incoming, response) => {
     const exchange = new NodeExchange(incoming, response, { guard, pendingReplies: 0 });

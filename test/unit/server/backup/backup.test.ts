@@ -1,0 +1,76 @@
+import { expect, it } from 'vitest';
+import { systemRuntime } from '../../../../src/base/runtime.js';
+import { BackupReader } from '../../../../src/persistence/backup/backupReader.js';
+import { NO_KEYS } from '../../../../src/persistence/disk/encryption.js';
+import type { Pipeline } from '../../../../src/pipeline/pipeline.js';
+import { requestFrame } from '../../../../src/protocol/request.js';
+import { RequestReader } from '../../../../src/protocol/requestReader.js';
+import { responseMessage } from '../../../../src/protocol/response.js';
+import { STATUS } from '../../../../src/protocol/status.js';
+import {
+  FLAG_CURSOR,
+  OP_DUMP_SHARD,
+  OP_SET,
+  RESPONSE_CURSOR,
+  RESPONSE_HAS_VALUE,
+} from '../../../../src/protocol/wire.js';
+import { Backup } from '../../../../src/server/backup/backup.js';
+
+/** Ten keys, which take several pages. */
+const SHARD = Buffer.concat(
+  [...'0123456789'].map((key) =>
+    requestFrame({ id: 0, opcode: OP_SET, key, value: 'v'.repeat(30_000) }),
+  ),
+);
+
+/** Backs up shards 0 and 2 for a slow reader. The first requests get `statuses`. */
+async function backUp(statuses: number[]) {
+  const asked: number[] = [];
+  const submit = (_: unknown, frame: Uint8Array): void => {
+    const request = new RequestReader(frame);
+    request.next();
+    const shard = Number(request.field(FLAG_CURSOR));
+    asked.push(shard);
+    const head = { id: 0, opcode: OP_DUMP_SHARD, status: statuses.shift() ?? STATUS.OK };
+    const flags = RESPONSE_CURSOR | RESPONSE_HAS_VALUE;
+    const response = responseMessage({
+      ...head,
+      flags,
+      cursor: BigInt((shard + 1) % 3),
+      body: SHARD,
+    });
+    systemRuntime.timers.soon(() => backup.deliver(response, 0));
+  };
+  const reader = new BackupReader(Infinity, () => {});
+  const write = (bytes: Uint8Array): boolean => {
+    reader.push(bytes);
+    systemRuntime.timers.soon(() => backup.onDrain());
+    return false;
+  };
+  const failures: (string | undefined)[] = [];
+  const backup = new Backup({
+    ...systemRuntime,
+    pipeline: { open() {}, close() {}, resume() {}, submit } as unknown as Pipeline,
+    clusterItems: (async function* () {})(),
+    shards: { count: 3, skipped: [1] },
+    salt: new Uint8Array(32),
+    keys: NO_KEYS,
+    stream: { write, end: () => reader.finish(), abort() {} },
+    done: (failure) => failures.push(failure?.message),
+  });
+  await backup.run();
+  return { asked, failures, items: reader.items };
+}
+
+it('copies the selected strong shards, and asks again for a busy one', async () => {
+  expect(await backUp([STATUS.BUSY])).toEqual({
+    asked: [0, 0, 2],
+    failures: [undefined],
+    items: 20,
+  });
+});
+
+it('fails after three attempts to read a shard', async () => {
+  const { failures } = await backUp([STATUS.BUSY, STATUS.BUSY, STATUS.UNAVAILABLE]);
+  expect(failures).toEqual(['failed to read strong shard 0: UNAVAILABLE']);
+});
