@@ -70,8 +70,7 @@ export const LOOP_BYTES = 256;
 export function copyView(target: DataView, to: number, source: DataView, at: number, end: number) {
   const length = end - at;
   if (length > LOOP_BYTES) {
-    const bytes = new Uint8Array(source.buffer, source.byteOffset + at, length);
-    new Uint8Array(target.buffer, target.byteOffset + to, length).set(bytes);
+    bytesOf(target, to, to + length).set(bytesOf(source, at, end));
     return;
   }
   let n = 0;
@@ -85,6 +84,11 @@ export function copyView(target: DataView, to: number, source: DataView, at: num
   // The last word may overlap the one before it.
   if (length >= 4) target.setInt32(to + length - 4, source.getInt32(end - 4, true), true);
   else for (; n < length; n++) target.setUint8(to + n, source.getUint8(at + n));
+}
+
+/** `view[at, end)`, without a copy. */
+export function bytesOf(view: DataView, at: number, end: number): Uint8Array {
+  return new Uint8Array(view.buffer, view.byteOffset + at, end - at);
 }
 
 export function viewOf(bytes: Uint8Array): DataView {

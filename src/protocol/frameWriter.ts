@@ -56,7 +56,7 @@ export class FrameWriter {
   /** Appends `length` bytes, and returns their offset. The caller must then fill in all of them. */
   extend(length: number): number {
     const at = this.#at;
-    this.reserve(length);
+    if (at + length > this.bytes.length) this.reserve(length);
     this.#at = at + length;
     return at;
   }

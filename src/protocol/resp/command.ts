@@ -7,6 +7,7 @@ import { chargeObjects } from '../../base/workBudget.js';
 import type { FrameWriter } from '../frameWriter.js';
 
 const CR = 0x0d;
+const LF = 0x0a;
 export const CRLF = 0x0d0a;
 const ZERO = 0x30;
 export const ARRAY = 0x2a;
@@ -20,19 +21,22 @@ export function digitsOf(value: number): number {
   return digits;
 }
 
-/** Appends a type, a number below 2^31, and CRLF. */
-export function writeHeader(writer: FrameWriter, type: number, value: number): void {
-  if (value < 10) {
-    writer.u32(type | ((ZERO + value) << 8) | 0x0a0d0000);
-    return;
-  }
-  const at = writer.extend(1 + digitsOf(value) + 2);
-  const { view } = writer;
-  const end = writer.at - 2;
-  view.setUint8(at, type);
-  for (let to = end - 1, rest = value | 0; to > at; to--, rest = (rest / 10) | 0)
-    view.setUint8(to, ZERO + (rest % 10));
-  view.setUint16(end, CRLF);
+/**
+ * Appends a type, a number below 2^31, and CRLF. Returns the offset of `extra` more bytes, which
+ * the caller must fill in.
+ */
+export function writeHeader(writer: FrameWriter, type: number, value: number, extra = 0): number {
+  const digits = value < 10 ? 1 : value < 100 ? 2 : digitsOf(value);
+  const at = writer.extend(digits + 3 + extra);
+  const { bytes } = writer;
+  bytes[at] = type;
+  let rest = value | 0;
+  for (let to = at + digits; rest >= 10; to--, rest = (rest / 10) | 0)
+    bytes[to] = ZERO + (rest % 10);
+  bytes[at + 1] = ZERO + rest;
+  bytes[at + digits + 1] = CR;
+  bytes[at + digits + 2] = LF;
+  return at + digits + 3;
 }
 
 export function endLine(writer: FrameWriter): void {

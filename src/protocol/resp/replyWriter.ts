@@ -154,8 +154,7 @@ export class ReplyWriter extends FrameWriter {
 
   /** Appends `source[at, end)` as a bulk string. */
   bulkRange(source: DataView, at: number, end: number): void {
-    writeHeader(this, BULK, end - at);
-    const to = this.extend(end - at + 2);
+    const to = writeHeader(this, BULK, end - at, end - at + 2);
     copyView(this.view, to, source, at, end);
     this.view.setUint16(to + end - at, CRLF);
   }

@@ -2,7 +2,6 @@
  * Between replies and Lua values, by the rules of Redis' "Lua API reference", "Data type
  * conversion".
  */
-import { COST, chargeObjects, chargeWork } from '../../base/workBudget.js';
 import {
   double,
   error,
@@ -16,11 +15,12 @@ import { readText } from '../../protocol/text.js';
 import { truncateToInt64 } from './integerFormats.js';
 import {
   BOOLEAN,
+  checkMemory,
   type LuaVm,
-  maxMemoryBytes,
   NIL,
   NUMBER,
-  outOfMemory,
+  OBJECT_COST,
+  STEP_COST,
   STRING,
   TABLE,
 } from './luaVm.js';
@@ -34,7 +34,12 @@ const VALUE_OVERHEAD_BYTES = 32;
 
 /** Bounds one conversion: a small Lua table can refer to the same large value many times. */
 export class ConversionSize {
+  readonly #vm: LuaVm;
   #bytes = 0;
+
+  constructor(vm: LuaVm) {
+    this.#vm = vm;
+  }
 
   reset(): void {
     this.#bytes = 0;
@@ -43,8 +48,8 @@ export class ConversionSize {
   /** Counts one value, also in the running budget. */
   add(bytes = 0): void {
     this.#bytes += VALUE_OVERHEAD_BYTES + bytes;
-    if (this.#bytes > maxMemoryBytes()) throw outOfMemory();
-    chargeObjects(1);
+    checkMemory(this.#bytes);
+    this.#vm.charge(OBJECT_COST);
   }
 }
 
@@ -63,7 +68,7 @@ export function pushReply(vm: LuaVm, view: DataView, start: number): number {
   for (; view.getUint8(end) !== CR; end++) number = 10 * number + (view.getUint8(end) - ZERO);
   const next = end + 2;
   const isNegative = view.getUint8(start + 1) === MINUS;
-  chargeWork(4 * COST.step);
+  vm.charge(4 * STEP_COST);
   if (type === '_') vm.pushNil();
   else if (type === ':') {
     const isPlain = !isNegative && number <= Number.MAX_SAFE_INTEGER;
@@ -113,9 +118,10 @@ export class ReplyEncoder {
   #out = new ReplyWriter(2, 0);
   /** The one that the script has chosen, which may not be the client's. */
   #version: RespVersion = 2;
-  readonly #size = new ConversionSize();
+  readonly #size: ConversionSize;
 
   constructor(vm: LuaVm) {
+    this.#size = new ConversionSize(vm);
     this.#vm = vm;
   }
 
@@ -133,7 +139,7 @@ export class ReplyEncoder {
     this.#size.add();
     if (type === STRING) {
       const at = vm.stringOf(slot);
-      const length = vm.chargeString(at, COST.byte);
+      const length = vm.chargeString(at);
       this.#size.add(length);
       out.bulkRange(vm.view, at, at + length);
     } else if (type === NUMBER) {
@@ -148,7 +154,7 @@ export class ReplyEncoder {
   #table(slot: number, depth: number): void {
     const vm = this.#vm;
     vm.pushCopy(slot);
-    chargeWork(2 * COST.object);
+    vm.charge(2 * OBJECT_COST);
     if (depth > MAX_DEPTH || !vm.reserve()) this.#out.write(error('ERR reached lua stack limit'));
     else if (!vm.hasNodes() || !this.#tagged(depth)) this.#array(depth);
     vm.pop();
@@ -205,7 +211,7 @@ export class ReplyEncoder {
     const vm = this.#vm;
     let count = 0;
     while (vm.typeOf(vm.elementAt(count + 1)) !== NIL) count++;
-    chargeWork(count * COST.step);
+    vm.charge(count * STEP_COST);
     this.#out.arrayHeader(count);
     for (let position = 1; position <= count; position++)
       this.encode(vm.elementAt(position), depth);

@@ -12,17 +12,16 @@ import {
   type LuaVm,
   NIL,
   NUMBER,
+  OBJECT_COST,
+  STEP_COST,
   STRING,
   TABLE,
+  TEXT_BYTE_COST,
   TYPE_NAMES,
 } from './luaVm.js';
 
 /** A longer array is an error if over half of its elements are nil. */
 const SPARSE_SAFE_LENGTH = 10;
-/** Strings are escaped in pieces, because that can multiply both the size and the time. */
-const PIECE_BYTES = 16_384;
-/** The longest is `\u0000`. */
-const MAX_ESCAPE_BYTES = 6;
 
 const code = (character: string): number => character.charCodeAt(0);
 const QUOTE = code('"');
@@ -38,9 +37,8 @@ const ESCAPES = Array.from({ length: 256 }, (_, byte) => {
   const letter = ESCAPE_LETTERS[ESCAPED.indexOf(String.fromCharCode(byte))];
   if (letter !== undefined) return `\\${letter}`;
   return byte < 0x20 || byte === 0x7f ? `\\u${byte.toString(16).padStart(4, '0')}` : '';
-});
-const ESCAPE_LENGTHS = Uint8Array.from(ESCAPES, ({ length }) => length);
-const ESCAPE_BYTES = Buffer.from(ESCAPES.map((text) => text.padEnd(MAX_ESCAPE_BYTES)).join(''));
+}).map((text) => Buffer.from(text));
+const ENCODED_LENGTHS = Uint8Array.from(ESCAPES, ({ length }) => length || 1);
 
 /** Appends what `%.14g` prints, if that is exact and has no exponent. C's code is much slower. */
 function writeShortNumber(out: FrameWriter, value: number): boolean {
@@ -66,11 +64,12 @@ function writeShortNumber(out: FrameWriter, value: number): boolean {
 class Encoder {
   readonly #vm: LuaVm;
   readonly #out: FrameWriter;
-  readonly #size = new ConversionSize();
+  readonly #size: ConversionSize;
 
   constructor(vm: LuaVm, out: FrameWriter) {
     this.#vm = vm;
     this.#out = out;
+    this.#size = new ConversionSize(vm);
   }
 
   encode(slot: number, depth: number): void {
@@ -86,35 +85,32 @@ class Encoder {
   }
 
   #string(slot: number): void {
-    const out = this.#out;
-    let at = this.#vm.stringOf(slot);
-    const end = at + this.#vm.chargeString(at, COST.textByte);
-    const { heap } = this.#vm;
-    out.u8(QUOTE);
-    while (at < end) {
-      const pieceEnd = Math.min(at + PIECE_BYTES, end);
-      const start = out.extend(MAX_ESCAPE_BYTES * (pieceEnd - at));
-      const { bytes } = out;
-      let to = start;
-      for (; at < pieceEnd; at++) {
-        const byte = heap[at] as number;
-        const length = ESCAPE_LENGTHS[byte] as number;
-        const from = byte * MAX_ESCAPE_BYTES;
-        if (length === 0) bytes[to++] = byte;
-        else to = copyInto(bytes, to, ESCAPE_BYTES, from, from + length);
-      }
-      out.truncate(to);
-      chargeWork((to - start) * COST.step);
-      this.#size.add(to - start);
+    const vm = this.#vm;
+    const { heap } = vm;
+    const start = vm.stringOf(slot);
+    const end = start + vm.chargeString(start, TEXT_BYTE_COST);
+    // Escapes can multiply both the size and the time, so those are charged first.
+    let size = 2;
+    for (let at = start; at < end; at++) size += ENCODED_LENGTHS[heap[at] as number] as number;
+    this.#size.add(size);
+    vm.charge(size * STEP_COST);
+    let to = this.#out.extend(size);
+    const { bytes } = this.#out;
+    bytes[to++] = QUOTE;
+    for (let at = start; at < end; at++) {
+      const byte = heap[at] as number;
+      const length = ENCODED_LENGTHS[byte] as number;
+      if (length === 1) bytes[to++] = byte;
+      else to = copyInto(bytes, to, ESCAPES[byte] as Buffer, 0, length);
     }
-    out.u8(QUOTE);
+    bytes[to] = QUOTE;
   }
 
   #number(slot: number): void {
     const vm = this.#vm;
     const value = vm.numberOf(slot);
     if (!Number.isFinite(value)) vm.raise('Cannot serialise number: must not be NaN or Inf');
-    chargeWork(COST.object);
+    vm.charge(OBJECT_COST);
     if (writeShortNumber(this.#out, value)) return;
     // Lua's own format is also CJSON's. It converts in place, so it gets a copy.
     vm.pushNumber(value);
@@ -201,7 +197,7 @@ class Decoder {
   decode(): void {
     const vm = this.#vm;
     const at = this.#start;
-    if (vm.chargeString(at, COST.textByte) >= 2 && (vm.heap[at] === 0 || vm.heap[at + 1] === 0))
+    if (vm.chargeString(at, TEXT_BYTE_COST) >= 2 && (vm.heap[at] === 0 || vm.heap[at + 1] === 0))
       vm.raise('JSON parser does not support UTF-16 or UTF-32');
     this.#next();
     this.#value(1);
@@ -215,7 +211,7 @@ class Decoder {
 
   /** Also pushes the value of a string or a scalar. */
   #next(): string {
-    chargeWork(COST.object);
+    this.#vm.charge(OBJECT_COST);
     const { heap } = this.#vm;
     let at = this.#at;
     while (isSpace(heap[at])) at++;
@@ -235,6 +231,7 @@ class Decoder {
 
   #scalar(): string {
     const vm = this.#vm;
+    if ((vm.heap[this.#tokenAt] as number) <= ZERO + 9) return this.#number();
     const isTrue = this.#isWord('true');
     if (isTrue || this.#isWord('false')) {
       vm.pushBoolean(isTrue);
@@ -254,7 +251,7 @@ class Decoder {
     let integer = 0;
     // It is 0 before the point.
     let scale = 0;
-    chargeWork(COST.object);
+    vm.charge(OBJECT_COST);
     for (; TOKENS[heap[end] as number] === undefined && !isSpace(heap[end]); end++) {
       const digit = (heap[end] as number) - ZERO;
       if (heap[end] === POINT && scale === 0 && end > first) scale = 1;
@@ -272,7 +269,7 @@ class Decoder {
     if (text === undefined)
       return first > start || heap[start] === code('+') ? 'invalid number' : 'invalid token';
     this.#at = start + text.length;
-    vm.pushRange(vm.view, start, this.#at);
+    vm.pushFromHeap(start, text.length);
     // Lua's conversion is slower, but also knows the forms that are not decimal.
     const value = Number(text) || vm.numberAt(-1);
     vm.pop();
@@ -287,7 +284,7 @@ class Decoder {
     while (heap[end] !== QUOTE && heap[end] !== BACKSLASH && heap[end] !== 0) end++;
     let token = 'T_STRING';
     if (heap[end] === QUOTE) {
-      vm.pushRange(vm.view, this.#at, end);
+      vm.pushFromHeap(this.#at, end - this.#at);
       this.#at = end + 1;
     } else vm.pushWritten((out) => (token = this.#unescape(out)));
     return token;

@@ -8,7 +8,7 @@
 import { pooledCopy, writeLatin1 } from '../../base/byteRanges.js';
 import { MIB } from '../../base/sizes.js';
 import { COST, chargeWork, maxHeapBytes, withTemporaryObjects } from '../../base/workBudget.js';
-import { copyView, LOOP_BYTES } from '../../protocol/bytes.js';
+import { bytesOf, copyView, LOOP_BYTES } from '../../protocol/bytes.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import { NOTHING_STORED } from '../../protocol/resp/call.js';
 import { copyRange } from '../../protocol/resp/replyWriter.js';
@@ -34,7 +34,9 @@ export const REGISTRY = -10_000;
 export const GLOBALS = -10_002;
 
 /** An instance starts with 16 MiB. */
-export const maxMemoryBytes = (): number => Math.min(Math.max(maxHeapBytes(), 16 * MIB), 64 * MIB);
+const MIN_MEMORY_BYTES = 16 * MIB;
+export const maxMemoryBytes = (): number =>
+  Math.min(Math.max(maxHeapBytes(), MIN_MEMORY_BYTES), 64 * MIB);
 /**
  * Replaces the module's 64 KiB, which Lua's limit of 200 nested C calls would overflow unnoticed.
  */
@@ -53,21 +55,33 @@ const LONG_JUMP = Symbol('longjmp');
  * Offsets and sizes in Lua's structures (`lstate.h` and `lobject.h`). A call into WebAssembly takes
  * longer than most functions of the C API, so those that cannot allocate are done here instead.
  */
-const STATE_AT = { top: 8, base: 12 } as const;
+const TOP_AT = 8;
+const BASE_AT = 12;
 const TABLE_AT = { log2Nodes: 7, metatable: 8, array: 12, nodes: 16, arrayLength: 28 } as const;
 const TYPE_AT = 8;
 const VALUE_BYTES = 16;
 /** It ends with the length. */
 const STRING_HEADER_BYTES = 16;
 
-// V8 folds the constants of this module, but loads and checks an imported one at each use.
-const { object: OBJECT_COST, byte: BYTE_COST } = COST;
+/** The amounts of `LuaVm.charge` are integers, because V8 allocates a fraction to pass it on. */
+const inBytes = (units: number): number => Math.round(units / COST.byte);
+export const OBJECT_COST = inBytes(COST.object);
+export const STEP_COST = inBytes(COST.step);
+export const TEXT_BYTE_COST = inBytes(COST.textByte);
+const SLOT_COST = inBytes(ITERATION_COST);
+const MAX_UNSETTLED = inBytes(50);
 
 const output = new FrameWriter(SCRATCH_BYTES);
 
-export function outOfMemory(): CallAborted {
+/** Throws `CallAborted` if so many bytes exceed the memory of a script. */
+export function checkMemory(bytes: number): void {
+  if (bytes > MIN_MEMORY_BYTES) checkLimit(bytes);
+}
+
+function checkLimit(bytes: number): void {
+  if (bytes <= maxMemoryBytes()) return;
   const limit = `${maxMemoryBytes() / MIB} MiB`;
-  return new CallAborted(`ERR the script exceeded the memory limit of ${limit}${NOTHING_STORED}`);
+  throw new CallAborted(`ERR the script exceeded the memory limit of ${limit}${NOTHING_STORED}`);
 }
 
 /**
@@ -78,9 +92,12 @@ export class LuaVm {
   readonly c: LuaExports;
   /** The `lua_State` of the running coroutine. */
   state: number;
-  /** Any allocation in Lua may replace these two. */
+  /** Any allocation in Lua may replace these three. */
   heap: Buffer;
   view: DataView;
+  words: Int32Array;
+  /** The work that the running budget has yet to be charged for. */
+  #unsettled = 0;
   readonly #scratch: number;
   /** The slot for the key of an element of an array, which Lua does not store. */
   readonly #position: number;
@@ -95,15 +112,16 @@ export class LuaVm {
     this.c = Object.fromEntries(Object.entries(c)) as LuaExports;
     this.heap = Buffer.from(c.memory.buffer);
     this.view = new DataView(c.memory.buffer);
+    this.words = new Int32Array(c.memory.buffer);
     c.emscripten_stack_init();
     c.__wasm_call_ctors();
     c.stackRestore((c.malloc(C_STACK_BYTES) + C_STACK_BYTES) & ~15);
     this.#scratch = c.malloc(SCRATCH_BYTES);
     this.#position = c.malloc(VALUE_BYTES);
-    this.view.setInt32(this.#position + TYPE_AT, NUMBER, true);
+    this.setWord(this.#position + TYPE_AT, NUMBER);
     this.state = c.luaL_newstate();
     this.pushTable();
-    this.#noNodes = this.view.getInt32(c.lua_topointer(this.state, -1) + TABLE_AT.nodes, true);
+    this.#noNodes = this.word(c.lua_topointer(this.state, -1) + TABLE_AT.nodes);
     this.pop();
   }
 
@@ -112,7 +130,7 @@ export class LuaVm {
       [METERING_IMPORT]: () => chargeWork(ITERATIONS_PER_CALL * ITERATION_COST),
       emscripten_resize_heap: (bytes) => this.#grow(bytes >>> 0),
       emscripten_memcpy_js: (to, from, length) => {
-        chargeWork(4 * COST.step + length * BYTE_COST);
+        this.charge(4 * STEP_COST + length);
         this.heap.copyWithin(to, from, from + length);
       },
       _emscripten_throw_longjmp: () => {
@@ -120,7 +138,7 @@ export class LuaVm {
         throw LONG_JUMP;
       },
       invoke_vii: (pointer, a, b) => {
-        chargeWork(OBJECT_COST);
+        this.charge(OBJECT_COST);
         const stack = this.c.stackSave();
         try {
           this.functionAt(pointer)(a, b);
@@ -148,14 +166,15 @@ export class LuaVm {
   }
 
   #grow(bytes: number): number {
-    if (bytes > maxMemoryBytes()) throw outOfMemory();
+    checkMemory(bytes);
     const { memory } = this.c;
     const { length } = this.heap;
     const target = Math.min(Math.max(bytes, 2 * length), maxMemoryBytes());
-    chargeWork((target - length) * BYTE_COST);
+    this.charge(target - length);
     memory.grow(Math.ceil((target - length) / PAGE_BYTES));
     this.heap = Buffer.from(memory.buffer);
     this.view = new DataView(memory.buffer);
+    this.words = new Int32Array(memory.buffer);
     return 1;
   }
 
@@ -169,26 +188,43 @@ export class LuaVm {
     return this.#functions[pointer];
   }
 
-  #word(at: number): number {
-    return this.view.getInt32(at, true);
+  /** Charges the running budget, at the latest in `settle`, for the work of copying `bytes`. */
+  charge(bytes: number): void {
+    this.#unsettled += bytes;
+    if (this.#unsettled > MAX_UNSETTLED) this.settle();
+  }
+
+  settle(): void {
+    const units = this.#unsettled * COST.byte;
+    this.#unsettled = 0;
+    chargeWork(units);
+  }
+
+  /** Not private, which would make it and its callers too long for V8 to inline. */
+  word(at: number): number {
+    return this.words[at >> 2] as number;
+  }
+
+  setWord(at: number, value: number): void {
+    this.words[at >> 2] = value;
   }
 
   /** With 0, the first free slot. */
   slot(index: number): number {
-    if (index > 0) return this.#word(this.state + STATE_AT.base) + (index - 1) * VALUE_BYTES;
-    return this.#word(this.state + STATE_AT.top) + index * VALUE_BYTES;
+    if (index > 0) return this.word(this.state + BASE_AT) + (index - 1) * VALUE_BYTES;
+    return this.word(this.state + TOP_AT) + index * VALUE_BYTES;
   }
 
   get top(): number {
-    return (this.slot(0) - this.slot(1)) / VALUE_BYTES;
+    return (this.word(this.state + TOP_AT) - this.word(this.state + BASE_AT)) / VALUE_BYTES;
   }
 
   pop(count = 1): void {
-    this.view.setInt32(this.state + STATE_AT.top, this.slot(-count), true);
+    this.setWord(this.state + TOP_AT, this.word(this.state + TOP_AT) - count * VALUE_BYTES);
   }
 
   typeOf(slot: number): number {
-    return this.view.getInt32(slot + TYPE_AT, true);
+    return this.word(slot + TYPE_AT);
   }
 
   /** These three are for a slot that is known to have their type. */
@@ -197,17 +233,17 @@ export class LuaVm {
   }
 
   booleanOf(slot: number): boolean {
-    return this.view.getInt32(slot, true) !== 0;
+    return this.word(slot) !== 0;
   }
 
   /** Where the bytes of a string are in `heap`, followed by a zero. */
   stringOf(slot: number): number {
-    return this.view.getInt32(slot, true) + STRING_HEADER_BYTES;
+    return this.word(slot) + STRING_HEADER_BYTES;
   }
 
   /** The bytes of the string at an address. */
   lengthOf(address: number): number {
-    return address === 0 ? 0 : this.view.getInt32(address - 4, true);
+    return address === 0 ? 0 : this.word(address - 4);
   }
 
   /** Returns whether there is room for the few values that one level of a conversion pushes. */
@@ -241,22 +277,22 @@ export class LuaVm {
   /** A copy of a string. */
   bytesAt(index: number): Buffer {
     const at = this.addressAt(index);
-    return pooledCopy(this.heap, at, at + this.chargeString(at, BYTE_COST));
+    return pooledCopy(this.heap, at, at + this.chargeString(at));
   }
 
   textAt(index: number): string {
     const at = this.addressAt(index);
-    return this.heap.toString('latin1', at, at + this.chargeString(at, COST.textByte));
+    return this.heap.toString('latin1', at, at + this.chargeString(at, TEXT_BYTE_COST));
   }
 
   appendString(address: number, target: FrameWriter): void {
-    copyRange(this.view, address, address + this.chargeString(address, BYTE_COST), target);
+    copyRange(this.view, address, address + this.chargeString(address), target);
   }
 
   /** Charges for reading the string at an address, and returns its length. */
-  chargeString(address: number, costPerByte: number): number {
+  chargeString(address: number, costPerByte = 1): number {
     const length = this.lengthOf(address);
-    chargeWork(OBJECT_COST + length * costPerByte);
+    this.charge(OBJECT_COST + length * costPerByte);
     return length;
   }
 
@@ -272,21 +308,21 @@ export class LuaVm {
 
   /** Returns the slot of the new value. */
   #push(type: number): number {
-    const slot = this.slot(0);
-    this.view.setInt32(slot + TYPE_AT, type, true);
-    this.view.setInt32(this.state + STATE_AT.top, slot + VALUE_BYTES, true);
+    const slot = this.word(this.state + TOP_AT);
+    this.setWord(slot + TYPE_AT, type);
+    this.setWord(this.state + TOP_AT, slot + VALUE_BYTES);
     return slot;
   }
 
   pushCopy(from: number): void {
     const slot = this.#push(this.typeOf(from));
-    this.view.setInt32(slot, this.#word(from), true);
-    this.view.setInt32(slot + 4, this.#word(from + 4), true);
+    this.setWord(slot, this.word(from));
+    this.setWord(slot + 4, this.word(from + 4));
   }
 
   /** For the address of a function that is alive. The collector moves none. */
   pushClosure(address: number): void {
-    this.view.setInt32(this.#push(FUNCTION), address, true);
+    this.setWord(this.#push(FUNCTION), address);
   }
 
   pushNil(): void {
@@ -298,40 +334,34 @@ export class LuaVm {
   }
 
   pushBoolean(value: boolean): void {
-    this.view.setInt32(this.#push(BOOLEAN), value ? 1 : 0, true);
+    this.setWord(this.#push(BOOLEAN), value ? 1 : 0);
   }
 
+  /** The bytes may be shared memory. */
   pushString(value: Uint8Array | string): void {
-    const copy = this.#allocate(value.length);
+    const { length } = value;
+    checkMemory(length);
+    const copy = length <= SCRATCH_BYTES ? this.#scratch : this.c.malloc(length);
     if (typeof value === 'string') writeLatin1(this.heap, copy, value);
-    else this.heap.set(value, copy);
-    this.#pushAllocated(copy, value.length);
+    else copyShared(this.heap, copy, value);
+    this.pushFromHeap(copy, length);
+    if (copy !== this.#scratch) this.c.free(copy);
   }
 
-  /** Pushes `source[at, end)` as a string. The source may be shared memory, or `view`. */
+  /** Pushes `source[at, end)` as a string. The source may be shared memory, but not `view`. */
   pushRange(source: DataView, at: number, end: number): void {
-    if (source === this.view) {
-      chargeWork(OBJECT_COST + (end - at) * BYTE_COST);
-      this.c.lua_pushlstring(this.state, at, end - at);
+    if (end - at > LOOP_BYTES) {
+      this.pushString(bytesOf(source, at, end));
       return;
     }
-    const copy = this.#allocate(end - at);
-    if (end - at <= LOOP_BYTES) copyView(this.view, copy, source, at, end);
-    else
-      copyShared(this.heap, copy, new Uint8Array(source.buffer, source.byteOffset + at, end - at));
-    this.#pushAllocated(copy, end - at);
+    copyView(this.view, this.#scratch, source, at, end);
+    this.pushFromHeap(this.#scratch, end - at);
   }
 
-  /** Memory for the bytes of a new string. */
-  #allocate(length: number): number {
-    if (length > maxMemoryBytes()) throw outOfMemory();
-    chargeWork(OBJECT_COST + length * BYTE_COST);
-    return length <= SCRATCH_BYTES ? this.#scratch : this.c.malloc(length);
-  }
-
-  #pushAllocated(at: number, length: number): void {
+  /** Pushes bytes of `heap` as a string. */
+  pushFromHeap(at: number, length: number): void {
+    this.charge(OBJECT_COST + length);
     this.c.lua_pushlstring(this.state, at, length);
-    if (at !== this.#scratch) this.c.free(at);
   }
 
   /** Pushes the bytes that `write` appends as a string. Calls cannot be nested. */
@@ -353,7 +383,7 @@ export class LuaVm {
   /** `body` finds its arguments on the stack, and returns the number of its results. */
   pushFunction(body: () => number): void {
     const call: CFunction = (state) => {
-      chargeWork(OBJECT_COST);
+      this.charge(OBJECT_COST);
       const outer = this.state;
       this.state = state;
       try {
@@ -380,9 +410,9 @@ export class LuaVm {
    * push. `position` is 1 or more.
    */
   elementAt(position: number): number {
-    const table = this.#word(this.slot(-1));
-    if (position <= this.#word(table + TABLE_AT.arrayLength))
-      return this.#word(table + TABLE_AT.array) + (position - 1) * VALUE_BYTES;
+    const table = this.word(this.slot(-1));
+    if (position <= this.word(table + TABLE_AT.arrayLength))
+      return this.word(table + TABLE_AT.array) + (position - 1) * VALUE_BYTES;
     this.c.lua_rawgeti(this.state, -1, position);
     this.pop();
     return this.slot(0);
@@ -410,19 +440,18 @@ export class LuaVm {
 
   /** Whether the table on top has a hash part, without which it has no string as a key. */
   hasNodes(): boolean {
-    return this.#word(this.#word(this.slot(-1)) + TABLE_AT.nodes) !== this.#noNodes;
+    return this.word(this.word(this.slot(-1)) + TABLE_AT.nodes) !== this.#noNodes;
   }
 
   /** Whether a value differs from a table of `pushTable(length)` only in its elements. */
   isPlainArray(index: number, length: number): boolean {
-    const { view } = this;
     const slot = this.slot(index);
-    if (view.getInt32(slot + TYPE_AT, true) !== TABLE) return false;
-    const table = view.getInt32(slot, true);
+    if (this.word(slot + TYPE_AT) !== TABLE) return false;
+    const table = this.word(slot);
     return (
-      view.getInt32(table + TABLE_AT.metatable, true) === 0 &&
-      view.getInt32(table + TABLE_AT.nodes, true) === this.#noNodes &&
-      view.getInt32(table + TABLE_AT.arrayLength, true) === length
+      this.word(table + TABLE_AT.metatable) === 0 &&
+      this.word(table + TABLE_AT.nodes) === this.#noNodes &&
+      this.word(table + TABLE_AT.arrayLength) === length
     );
   }
 
@@ -431,12 +460,12 @@ export class LuaVm {
    * it visits another table, and must not change this one.
    */
   forEachPair(visit: (key: number, value: number) => void): void {
-    const table = this.#word(this.slot(-1));
-    const array = this.#word(table + TABLE_AT.array);
-    const nodes = this.#word(table + TABLE_AT.nodes);
-    const length = this.#word(table + TABLE_AT.arrayLength);
+    const table = this.word(this.slot(-1));
+    const array = this.word(table + TABLE_AT.array);
+    const nodes = this.word(table + TABLE_AT.nodes);
+    const length = this.word(table + TABLE_AT.arrayLength);
     const slots = length + (1 << this.view.getUint8(table + TABLE_AT.log2Nodes));
-    chargeWork(slots * ITERATION_COST);
+    this.charge(slots * SLOT_COST);
     let pairs = 0;
     for (let n = 0; n < slots; n++) {
       // A node is a value and then its key.
@@ -446,7 +475,7 @@ export class LuaVm {
       if (n < length) this.view.setFloat64(this.#position, n + 1, true);
       visit(n < length ? this.#position : value + VALUE_BYTES, value);
     }
-    chargeWork(pairs * 4 * COST.step);
+    this.charge(pairs * 4 * STEP_COST);
   }
 
   /** Of the table on top. `highest` is NaN unless all keys are positive integers. */

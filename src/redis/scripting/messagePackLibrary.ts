@@ -5,7 +5,7 @@
 import { COST, chargeWork } from '../../base/workBudget.js';
 import type { FrameWriter } from '../../protocol/frameWriter.js';
 import { ConversionSize, MAX_DEPTH } from './conversions.js';
-import { BOOLEAN, type LuaVm, NUMBER, STRING, TABLE } from './luaVm.js';
+import { BOOLEAN, type LuaVm, NUMBER, STRING, TABLE, TEXT_BYTE_COST } from './luaVm.js';
 
 /** As in Redis, tables that are nested deeper become nil. */
 const MAX_PACKED_DEPTH = 16;
@@ -96,7 +96,7 @@ class Unpacker {
   constructor(vm: LuaVm) {
     this.#vm = vm;
     this.#at = vm.c.luaL_checklstring(vm.state, 1, 0);
-    this.#end = this.#at + vm.chargeString(this.#at, COST.textByte);
+    this.#end = this.#at + vm.chargeString(this.#at, TEXT_BYTE_COST);
   }
 
   get isAtEnd(): boolean {
@@ -134,7 +134,7 @@ class Unpacker {
     if (depth > MAX_DEPTH || !vm.reserve()) vm.raise('too many or too deeply nested values');
     const tag = this.#integer(0);
     const length = this.#lengthOf(STR, tag);
-    if (length !== undefined) vm.pushRange(vm.view, this.#take(length), this.#at);
+    if (length !== undefined) vm.pushFromHeap(this.#take(length), length);
     else if (tag < 0x80 || tag >= 0xe0) vm.pushNumber((tag << 24) >> 24);
     else if (tag >= UINT8_TAG && tag <= INT8_TAG + 3)
       vm.pushNumber(this.#integer(tag & 3, tag >= INT8_TAG));
@@ -164,7 +164,7 @@ export function openMessagePackLibrary(vm: LuaVm): void {
     pack: () => {
       const { top } = vm;
       if (top === 0) vm.raiseBadArgument(0, 'MessagePack pack needs input.');
-      const size = new ConversionSize();
+      const size = new ConversionSize(vm);
       vm.pushWritten((out) => {
         for (let index = 1; index <= top; index++) pack(vm, out, size, vm.slot(index));
       });

@@ -7,7 +7,7 @@ import { error, ReplyError, type RespVersion } from '../../protocol/resp/reply.j
 import { encodeReply, formatDouble, ReplyWriter } from '../../protocol/resp/replyWriter.js';
 import { pushReply, pushTagged } from './conversions.js';
 import { runKeyless } from './keylessCommands.js';
-import { type LuaVm, maxMemoryBytes, NUMBER, outOfMemory, STRING } from './luaVm.js';
+import { checkMemory, type LuaVm, NUMBER, STRING } from './luaVm.js';
 import type { ScriptHost } from './scriptHost.js';
 import { sha1Of } from './scriptSource.js';
 
@@ -37,9 +37,9 @@ function encodeArguments(vm: LuaVm): void {
     const type = vm.typeOf(slot);
     if (type === STRING) {
       const at = vm.stringOf(slot);
-      const length = vm.chargeString(at, COST.byte);
+      const length = vm.chargeString(at);
       // The arguments can all be the same large string.
-      if (command.at + length > maxMemoryBytes()) throw outOfMemory();
+      checkMemory(command.at + length);
       command.bulkRange(vm.view, at, at + length);
     } else if (type === NUMBER) {
       chargeWork(COST.number);

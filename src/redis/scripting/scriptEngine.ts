@@ -94,6 +94,7 @@ class Interpreter {
     openSandbox(vm, libraries, random.below(2 ** 31));
     vm.pushFunction(() => this.#recordErrorPosition());
     vm.c.lua_settop(vm.state, STACK.ARGV);
+    vm.settle();
   }
 
   get isTooLarge(): boolean {
@@ -162,6 +163,7 @@ class Interpreter {
     else this.#encoder.encodeTop(output, run.version);
     vm.pop(vm.top - STACK.ARGV);
     this.#run = undefined;
+    vm.settle();
   }
 
   /**

@@ -108,7 +108,7 @@ function packNumber(out: FrameWriter, format: Format, value: number): void {
 }
 
 function pack(vm: LuaVm, out: FrameWriter, format: Format): void {
-  const total = new ConversionSize();
+  const total = new ConversionSize(vm);
   for (let index = 2; format.next(); ) {
     const { code, size } = format;
     for (let zeros = code === 'x' ? 1 : format.paddingAt(out.at); zeros > 0; zeros--) out.u8(0);
@@ -170,9 +170,9 @@ function unpack(vm: LuaVm): number {
       const end = vm.heap.indexOf(0, at);
       chargeWork((end - at) * COST.byte);
       if (end === data + length) vm.raise('unfinished string in data');
-      vm.pushRange(vm.view, at, end);
+      vm.pushFromHeap(at, end - at);
       offset = end + 1 - data;
-    } else if (code === 'c') vm.pushRange(vm.view, at, at + size);
+    } else if (code === 'c') vm.pushFromHeap(at, size);
     else if (code !== 'x') vm.pushNumber(unpackNumber(vm, format, at));
   }
   vm.pushNumber(offset + 1);

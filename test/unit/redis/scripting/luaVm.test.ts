@@ -18,7 +18,7 @@ it.each([0, 1, 127, 128, 129, 16_384, 16_385, 5_000_000])(
     const target = new FrameWriter(1);
     target.u8(7);
     vm.pushRange(viewOf(source), 3, 3 + length);
-    vm.pushRange(vm.view, vm.addressAt(-1), vm.addressAt(-1) + length);
+    vm.pushFromHeap(vm.addressAt(-1), length);
     expect(vm.lengthOf(vm.addressAt(-1))).toBe(length);
     vm.appendString(vm.addressAt(-1), target);
     vm.pop(2);
