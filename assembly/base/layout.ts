@@ -195,6 +195,8 @@ export const H_CHILDREN_MAX: u32 = 3976;
 export const H_HAS_TREES: u32 = 3980;
 /** The ticket of the next edit record: see `feed.ts`. */
 export const H_TICKET: u32 = 4032;
+/** The block of u64 gauges written by `collectGauges`. */
+export const H_GAUGES: u32 = 1024;
 
 export const MAGIC: u32 = 0x4f524c01;
 

@@ -1,12 +1,10 @@
 /**
  * Memory gauges, computed on demand from the segment headers. Each byte of a segment goes into one
  * gauge, so they add up even while other lanes write.
- *
- * They are globals of the instance, which the host reads after `collectGauges`, so concurrent
- * callers do not corrupt each other's results.
  */
 import {
-  BUCKET_BYTES, H_MIN_STORE_BYTES, H_STORE_BYTES, pageShift, segmentBytes, segments, tableBuckets,
+  BUCKET_BYTES, H_GAUGES, H_MIN_STORE_BYTES, H_STORE_BYTES, pageShift, segmentBytes, segments,
+  tableBuckets,
 } from "../base/layout";
 import { filledBytes } from "../memory/allocator";
 import { freePagesIn } from "../memory/pages";
@@ -17,40 +15,79 @@ import {
 import { overflowCount } from "../table/overflow";
 import { ghostBytes } from "../policy/ghost";
 
-export let GAUGE_SEGMENTS: u64 = 0;
-export let GAUGE_SEGMENTS_FREE: u64 = 0;
-export let GAUGE_SEGMENTS_SMALL: u64 = 0;
-export let GAUGE_SEGMENTS_MAIN: u64 = 0;
-export let GAUGE_SEGMENTS_OVERFLOW: u64 = 0;
-export let GAUGE_SEGMENTS_PAGES: u64 = 0;
-export let GAUGE_SEGMENTS_STUBS: u64 = 0;
-export let GAUGE_SEGMENTS_NODES: u64 = 0;
-export let GAUGE_SEGMENT_BYTES: u64 = 0;
-export let GAUGE_STORE_BYTES: u64 = 0;
-export let GAUGE_MIN_STORE_BYTES: u64 = 0;
-export let GAUGE_TABLE_BYTES: u64 = 0;
-export let GAUGE_GHOST_BYTES: u64 = 0;
-export let GAUGE_ITEM_BYTES: u64 = 0;
-export let GAUGE_PAGE_BYTES: u64 = 0;
-export let GAUGE_NODE_BYTES: u64 = 0;
-export let GAUGE_STUB_BYTES: u64 = 0;
-export let GAUGE_DEAD_BYTES: u64 = 0;
-export let GAUGE_SLACK_BYTES: u64 = 0;
-export let GAUGE_FREE_BYTES: u64 = 0;
+export const GAUGE_SEGMENTS: u32 = 0;
+export const GAUGE_SEGMENTS_FREE: u32 = 1;
+export const GAUGE_SEGMENTS_SMALL: u32 = 2;
+export const GAUGE_SEGMENTS_MAIN: u32 = 3;
+export const GAUGE_SEGMENTS_OVERFLOW: u32 = 4;
+export const GAUGE_SEGMENTS_PAGES: u32 = 5;
+export const GAUGE_SEGMENTS_STUBS: u32 = 6;
+export const GAUGE_SEGMENTS_NODES: u32 = 7;
+export const GAUGE_SEGMENT_BYTES: u32 = 8;
+export const GAUGE_STORE_BYTES: u32 = 9;
+export const GAUGE_MIN_STORE_BYTES: u32 = 10;
+export const GAUGE_TABLE_BYTES: u32 = 11;
+export const GAUGE_GHOST_BYTES: u32 = 12;
+export const GAUGE_ITEM_BYTES: u32 = 13;
+export const GAUGE_PAGE_BYTES: u32 = 14;
+export const GAUGE_NODE_BYTES: u32 = 15;
+export const GAUGE_STUB_BYTES: u32 = 16;
+export const GAUGE_DEAD_BYTES: u32 = 17;
+export const GAUGE_SLACK_BYTES: u32 = 18;
+export const GAUGE_FREE_BYTES: u32 = 19;
+export const GAUGES: u32 = 20;
 
-export function collectGauges(): void {
+let free: u32 = 0;
+let small: u32 = 0;
+let main: u32 = 0;
+let stubs: u32 = 0;
+let nodes: u32 = 0;
+let overflow: u32 = 0;
+let pages: u32 = 0;
+
+let itemBytes: u32 = 0;
+let pageBytes: u32 = 0;
+let nodeBytes: u32 = 0;
+let stubBytes: u32 = 0;
+let deadBytes: u32 = 0;
+let slackBytes: u32 = 0;
+let freeBytes: u32 = 0;
+
+@inline
+function put(gauge: u32, n: u64): void {
+  store<u64>(H_GAUGES + (gauge << 3), n);
+}
+
+/**
+ * Computes all gauges and returns their offset. Totals are accumulated in this instance and then
+ * stored, so concurrent callers do not corrupt each other's results.
+ */
+export function collectGauges(): u32 {
   // These come first, so that a segment that they take meanwhile is not also counted as free.
-  GAUGE_TABLE_BYTES = u64(tableBuckets) * BUCKET_BYTES + overflowCount() * BUCKET_BYTES;
-  GAUGE_GHOST_BYTES = ghostBytes();
-  GAUGE_SEGMENTS = segments;
-  GAUGE_SEGMENT_BYTES = segmentBytes;
-  GAUGE_STORE_BYTES = load<u32>(H_STORE_BYTES);
-  GAUGE_MIN_STORE_BYTES = load<u32>(H_MIN_STORE_BYTES);
-  GAUGE_SEGMENTS_FREE = GAUGE_SEGMENTS_OVERFLOW = GAUGE_SEGMENTS_PAGES = 0;
-  GAUGE_SEGMENTS_SMALL = GAUGE_SEGMENTS_MAIN = GAUGE_SEGMENTS_STUBS = GAUGE_SEGMENTS_NODES = 0;
-  GAUGE_ITEM_BYTES = GAUGE_PAGE_BYTES = GAUGE_NODE_BYTES = GAUGE_STUB_BYTES = 0;
-  GAUGE_DEAD_BYTES = GAUGE_SLACK_BYTES = GAUGE_FREE_BYTES = 0;
+  put(GAUGE_TABLE_BYTES, u64(tableBuckets) * BUCKET_BYTES + overflowCount() * BUCKET_BYTES);
+  put(GAUGE_GHOST_BYTES, ghostBytes());
+  free = small = main = stubs = nodes = overflow = pages = 0;
+  itemBytes = pageBytes = nodeBytes = stubBytes = deadBytes = slackBytes = freeBytes = 0;
   for (let n: u32 = 0; n < segments; n++) countSegment(n);
+  put(GAUGE_SEGMENTS, segments);
+  put(GAUGE_SEGMENTS_FREE, free);
+  put(GAUGE_SEGMENTS_SMALL, small);
+  put(GAUGE_SEGMENTS_MAIN, main);
+  put(GAUGE_SEGMENTS_OVERFLOW, overflow);
+  put(GAUGE_SEGMENTS_PAGES, pages);
+  put(GAUGE_SEGMENTS_STUBS, stubs);
+  put(GAUGE_SEGMENTS_NODES, nodes);
+  put(GAUGE_SEGMENT_BYTES, segmentBytes);
+  put(GAUGE_STORE_BYTES, load<u32>(H_STORE_BYTES));
+  put(GAUGE_MIN_STORE_BYTES, load<u32>(H_MIN_STORE_BYTES));
+  put(GAUGE_ITEM_BYTES, itemBytes);
+  put(GAUGE_PAGE_BYTES, pageBytes);
+  put(GAUGE_NODE_BYTES, nodeBytes);
+  put(GAUGE_STUB_BYTES, stubBytes);
+  put(GAUGE_DEAD_BYTES, deadBytes);
+  put(GAUGE_SLACK_BYTES, slackBytes);
+  put(GAUGE_FREE_BYTES, freeBytes);
+  return H_GAUGES;
 }
 
 function countSegment(n: u32): void {
@@ -59,11 +96,11 @@ function countSegment(n: u32): void {
   switch (wordState(word)) {
     case SEGMENT_FREE:
     case SEGMENT_RETIRED:
-      GAUGE_SEGMENTS_FREE++;
-      GAUGE_FREE_BYTES += segmentBytes;
+      free++;
+      freeBytes += segmentBytes;
       break;
     case SEGMENT_OVERFLOW:
-      GAUGE_SEGMENTS_OVERFLOW++;
+      overflow++;
       break;
     case SEGMENT_PAGES:
       countPages(n);
@@ -75,28 +112,28 @@ function countSegment(n: u32): void {
 
 function countPages(segment: u32): void {
   const unused = freePagesIn(segment) << pageShift;
-  GAUGE_SEGMENTS_PAGES++;
-  GAUGE_FREE_BYTES += unused;
-  GAUGE_PAGE_BYTES += segmentBytes - unused;
+  pages++;
+  freeBytes += unused;
+  pageBytes += segmentBytes - unused;
 }
 
 function countFilled(header: u32, word: u64): void {
   const filled = filledBytes(header, word);
   // The segment may have been reclaimed since its word was read.
   const dead = min<u32>(segmentDead(header), filled);
-  GAUGE_DEAD_BYTES += dead;
-  if (wordState(word) == SEGMENT_ACTIVE) GAUGE_FREE_BYTES += segmentBytes - filled;
-  else GAUGE_SLACK_BYTES += segmentBytes - filled;
+  deadBytes += dead;
+  if (wordState(word) == SEGMENT_ACTIVE) freeBytes += segmentBytes - filled;
+  else slackBytes += segmentBytes - filled;
   const pool = wordPool(word);
   if (pool == POOL_STUB) {
-    GAUGE_SEGMENTS_STUBS++;
-    GAUGE_STUB_BYTES += filled - dead;
+    stubs++;
+    stubBytes += filled - dead;
   } else if (isNodePool(pool)) {
-    GAUGE_SEGMENTS_NODES++;
-    GAUGE_NODE_BYTES += filled - dead;
+    nodes++;
+    nodeBytes += filled - dead;
   } else {
-    if (pool == POOL_SMALL) GAUGE_SEGMENTS_SMALL++;
-    else GAUGE_SEGMENTS_MAIN++;
-    GAUGE_ITEM_BYTES += filled - dead;
+    if (pool == POOL_SMALL) small++;
+    else main++;
+    itemBytes += filled - dead;
   }
 }

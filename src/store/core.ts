@@ -76,8 +76,7 @@ export interface CoreFunctions {
   openGate(lane: number): void;
   /** `onlyPersistent` is 0 or 1. */
   databaseBytes(database: number, onlyPersistent: number): number;
-  /** Updates the `GAUGE_` globals of this instance, which `constant` reads. */
-  collectGauges(): void;
+  collectGauges(): number;
   countersAt(lane: number): number;
   /** The version a CLEAR would get now, as a signed 64-bit integer. */
   versionOfClear(retries: number): bigint;

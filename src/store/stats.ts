@@ -164,9 +164,9 @@ function counterReader(core: Core, words: BigUint64Array, lanes: number): Read {
   };
 }
 
-function gaugeReader(core: Core): Read {
-  core.functions.collectGauges();
-  return (name) => core.constant(`GAUGE_${name}`);
+function gaugeReader(core: Core, words: BigUint64Array): Read {
+  const block = (core.functions.collectGauges() >>> 0) / WORD_BYTES;
+  return (name) => Number(Atomics.load(words, block + core.constant(`GAUGE_${name}`)));
 }
 
 function readCounts<Table extends Record<string, string>>(table: Table, read: Read): Counts<Table> {
@@ -249,7 +249,7 @@ function readDatabases(core: Core, words: BigUint64Array, lanes: number): Databa
  */
 export function readStats(core: Core, words: BigUint64Array, lanes: number): ArenaStats {
   const counter = counterReader(core, words, lanes);
-  const gauge = gaugeReader(core);
+  const gauge = gaugeReader(core, words);
   const commands = readCommands(counter);
   const itemsAdded = counter('ITEMS_ADDED');
   const itemsRemoved = counter('ITEMS_REMOVED');

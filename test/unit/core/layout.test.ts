@@ -85,11 +85,14 @@ describe.each(['debug', 'release'] as const)('layout (%s)', (build) => {
     expect(evictedEnd).toBeLessThanOrEqual(at('L_TEXT'));
   });
 
-  test('counter indices are contiguous', () => {
+  test('counter and gauge indices are contiguous', () => {
     const { ...counters } = startingWith(all, 'COUNTER_');
     const indices = Object.values(counters).sort((a, b) => a - b);
     expect(indices).toEqual(indices.map((_, index) => index));
     expect(all.get('COUNTERS')).toBe(indices.length);
+    const gauges = Object.values(startingWith(all, 'GAUGE_')).sort((a, b) => a - b);
+    expect(gauges).toEqual(gauges.map((_, index) => index));
+    expect(all.get('GAUGES')).toBe(gauges.length);
   });
 });
 
