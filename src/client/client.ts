@@ -295,9 +295,7 @@ export class Client<V = unknown> {
     delta?: D,
     options?: IncrOptions<P> & CallOptions,
   ): Promise<Counter<D> | Absent<P>> {
-    const read = typeof delta === 'bigint' ? readBigCounter : readCounter;
-    const build = (): Request => incrRequest(key, delta ?? 1, options);
-    return this.#write(build, read as ReadResult<Counter<D> | Absent<P>>, options);
+    return this.#increment(key, delta ?? 1, options) as Promise<Counter<D> | Absent<P>>;
   }
 
   /** Like `incr`, but subtracts `delta`. */
@@ -306,7 +304,17 @@ export class Client<V = unknown> {
     delta?: D,
     options?: IncrOptions<P> & CallOptions,
   ): Promise<Counter<D> | Absent<P>> {
-    return this.incr(key, negate(delta ?? 1) as D, options);
+    return this.#increment(key, negate(delta ?? 1), options) as Promise<Counter<D> | Absent<P>>;
+  }
+
+  #increment(
+    key: Key,
+    delta: number | bigint,
+    options: (IncrOptions & CallOptions) | undefined,
+  ): Promise<number | bigint | undefined> {
+    const read: ReadResult<number | bigint | undefined> =
+      typeof delta === 'bigint' ? readBigCounter : readCounter;
+    return this.#write(() => incrRequest(key, delta, options), read, options);
   }
 
   /** Counts a call in a fixed window, and resolves to `{ allowed, count, remaining, resetMs }`. */

@@ -281,8 +281,7 @@ export class Cache<V = unknown> {
     delta?: D,
     options?: IncrOptions<P>,
   ): Counter<D> | Absent<P> {
-    const read: Read<unknown> = typeof delta === 'bigint' ? readBigCounter : readCounter;
-    return this.#execute(incrRequest(key, delta ?? 1, options), read) as Counter<D> | Absent<P>;
+    return this.#increment(key, delta ?? 1, options) as Counter<D> | Absent<P>;
   }
 
   /** Like `incr`, but subtracts `delta`. */
@@ -291,7 +290,16 @@ export class Cache<V = unknown> {
     delta?: D,
     options?: IncrOptions<P>,
   ): Counter<D> | Absent<P> {
-    return this.incr(key, negate(delta ?? 1) as D, options);
+    return this.#increment(key, negate(delta ?? 1), options) as Counter<D> | Absent<P>;
+  }
+
+  #increment(
+    key: Key,
+    delta: number | bigint,
+    options: IncrOptions | undefined,
+  ): number | bigint | undefined {
+    const read = typeof delta === 'bigint' ? readBigCounter : readCounter;
+    return this.#execute<number | bigint | undefined>(incrRequest(key, delta, options), read);
   }
 
   /** Returns the values of `keys` in the same order, with undefined for each miss. */

@@ -3,6 +3,7 @@
  * A loading server holds the node's port during recovery.
  */
 
+import { ignore } from '../base/ignore.js';
 import type { Logger } from '../base/logger.js';
 import { systemRuntime } from '../base/runtime.js';
 import { openRaftStorage } from '../cluster/strong/openRaftStorage.js';
@@ -69,8 +70,8 @@ export async function openStore(
     await dataLog.start(store, { jobs, lane: lanes - 1, tierLane: options.tier && lanes });
     return { store, dataLog, raftStorage, loadingServer };
   } catch (error) {
-    await jobs?.close();
-    await loadingServer?.close();
+    await jobs?.close().catch(ignore);
+    await loadingServer?.close().catch(ignore);
     await dataLog.close();
     throw error;
   }

@@ -556,12 +556,15 @@ class RunningNode implements Node {
   }
 
   async #startThreads(listener: Listener): Promise<void> {
+    const { security, tls, dataLog, factory } = this.#parts;
     this.#supervisor = new Supervisor({
-      ...this.#parts,
+      security,
+      tls,
+      dataLog,
       main: this.#thread,
       listener,
       ports: this.#ports,
-      listenerName: this.#parts.factory.name,
+      listenerName: factory.name,
       clusterState: this.#clusterState,
       connectStrong: this.#strong.connect,
       broker: this.#broker,

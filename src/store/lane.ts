@@ -17,6 +17,7 @@
 import { Futex } from '../base/futex.js';
 import { SLOTS } from '../base/slot.js';
 import { u32At } from '../protocol/bytes.js';
+import { ResponseReader } from '../protocol/responseReader.js';
 import type { Core, CoreFunctions } from './core.js';
 import { copyShared } from './sharedMemoryCopy.js';
 import type { WasmMemory } from './wasm.js';
@@ -489,5 +490,14 @@ export class Lane implements StoreLane {
     } catch (cause) {
       throw this.fail(cause);
     }
+  }
+}
+
+/** Visits the responses of the lane's last `execute`. */
+export function readOutbox(lane: StoreLane, visit: (response: ResponseReader) => void): void {
+  const response = new ResponseReader();
+  while (lane.next()) {
+    response.reset(lane.memory, lane.messageAt, lane.messageLength);
+    while (response.next()) visit(response);
   }
 }

@@ -50,6 +50,9 @@ export function sizeArenas(options: SizingOptions): ArenaShare[] {
   // The item limits of all arenas sum to `maxItems`.
   return Array.from({ length: arenas }, (_, index) => ({
     memoryBytes,
-    maxItems: maxItems && Math.floor(maxItems / arenas) + (index < maxItems % arenas ? 1 : 0),
+    maxItems:
+      maxItems === undefined
+        ? undefined
+        : Math.floor(maxItems / arenas) + (index < maxItems % arenas ? 1 : 0),
   }));
 }

@@ -234,9 +234,10 @@ export function applyChange(before: Topology, change: Change): Topology {
   if (change.kind === 'resetShard') return resetShard(before, change);
   if (change.kind === 'raiseVersion') return raiseVersion(before, change.clusterVersion);
   if ('member' in change) requireSupport([change.member], clusterVersionOf(before));
-  const demoted =
-    change.kind === 'setDemoted' && demoteInPrevious(before, change.id, change.demoted);
-  if (demoted) return demoted;
+  if (change.kind === 'setDemoted') {
+    const demoted = demoteInPrevious(before, change.id, change.demoted);
+    if (demoted !== undefined) return demoted;
+  }
   const layout = changeLayout(before, change);
   if (layout === before.target) return before;
   const after = requireValid(nextTopology(before, layout));

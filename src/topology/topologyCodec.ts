@@ -185,6 +185,7 @@ function readTopology(reader: FieldReader): Topology {
   const lostCopies = reader.u8();
   const shardCount = reader.u16();
   const readShard = (): Shard => ({ generation: reader.count(), founder: reader.hex64() });
+  // The properties are read in wire order.
   const topology = {
     cluster: reader.hex64(),
     version: reader.count(),

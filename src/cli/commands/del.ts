@@ -44,5 +44,5 @@ export function define(command: CliCommand, keyspace = CACHE): void {
     .argument('<keys...>', 'the keys')
     .option('--if-version <version>', 'only if the item has this version')
     .addHelpText('after', keyspace.adaptHelp(EXAMPLES))
-    .handle<DelFlags>((shell, keys) => del(shell, keyspace, keys));
+    .handle<DelFlags>((shell, keys: string[]) => del(shell, keyspace, keys));
 }

@@ -100,5 +100,5 @@ export function define(command: CliCommand, keyspace = CACHE): void {
     .option('--out <file>', 'write the value to a file')
     .option('--meta', 'print version, time to live and encoding to standard error')
     .addHelpText('after', keyspace.adaptHelp(EXAMPLES))
-    .handle<GetFlags>((shell, key) => get(shell, keyspace, key));
+    .handle<GetFlags>((shell, key: string) => get(shell, keyspace, key));
 }

@@ -42,5 +42,5 @@ export function define(command: CliCommand, keyspace = CACHE): void {
     .option('--ttl <time>', 'time to live, if the counter is created')
     .option('--if-present', 'only if the counter exists')
     .addHelpText('after', keyspace.adaptHelp(EXAMPLES))
-    .handle<IncrFlags>((shell, key, by) => incr(shell, keyspace, key, by));
+    .handle<IncrFlags>((shell, key: string, by: string) => incr(shell, keyspace, key, by));
 }

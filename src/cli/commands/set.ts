@@ -98,5 +98,5 @@ export function define(command: CliCommand, keyspace = CACHE): void {
     .option('--if-present', 'only if the key exists')
     .option('--if-version <version>', 'only if the item has this version')
     .addHelpText('after', keyspace.adaptHelp(EXAMPLES))
-    .handle<SetFlags>((shell, key, value) => set(shell, keyspace, key, value));
+    .handle<SetFlags>((shell, key: string, value?: string) => set(shell, keyspace, key, value));
 }

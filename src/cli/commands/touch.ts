@@ -37,5 +37,5 @@ export function define(command: CliCommand, keyspace = CACHE): void {
     .option('--ttl <time>', 'new time to live, such as 10s')
     .option('--persist', 'remove the expiry')
     .addHelpText('after', keyspace.adaptHelp(EXAMPLES))
-    .handle<TouchFlags>((shell, key) => touch(shell, keyspace, key));
+    .handle<TouchFlags>((shell, key: string) => touch(shell, keyspace, key));
 }

@@ -37,7 +37,7 @@ const topology: field.Codec<Topology> = {
 const VARIANTS = {
   prepare: field.struct(paxos),
   accept: field.struct({ ...paxos, value: valueCodec }),
-  /** It has its sender, so that a bootstrapping proposer learns the initial members. */
+  /** `member` is the sender, so that a bootstrapping proposer learns the initial members. */
   promised: field.struct({ ...paxos, member: sender, accepted: field.optional(acceptedCodec) }),
   accepted: field.struct(paxos),
   refused: field.struct({ ...paxos, promised: ballotCodec }),

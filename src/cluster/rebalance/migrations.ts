@@ -44,17 +44,19 @@ function idsOf(owners: readonly Member[]): string[] {
 /** A partition, and the indexes of the partitions in which it lies before and after. */
 type Piece = readonly [partition: Partition, fromIndex: number, toIndex: number];
 
-function piecesOf(before: Layout, after: Layout, partitioner: Partitioner): Piece[] {
-  if (partitioner === 'hash')
-    return Array.from({ length: SLOTS }, (_, slot) => [{ kind: 'slot', slot }, slot, slot]);
+function* piecesOf(before: Layout, after: Layout, partitioner: Partitioner): Generator<Piece> {
+  if (partitioner === 'hash') {
+    for (let slot = 0; slot < SLOTS; slot++) yield [{ kind: 'slot', slot }, slot, slot];
+    return;
+  }
   const starts = [...before.ranges, ...after.ranges].map(({ from }) => from).sort(compareKeys);
   const cuts = starts.filter(
     (from, at) => at === 0 || compareKeys(starts[at - 1] ?? from, from) < 0,
   );
-  return cuts.map((from, at) => {
+  for (const [at, from] of cuts.entries()) {
     const partition: Partition = { kind: 'range', from, to: cuts[at + 1] };
-    return [partition, rangeOf(before.ranges, from), rangeOf(after.ranges, from)];
-  });
+    yield [partition, rangeOf(before.ranges, from), rangeOf(after.ranges, from)];
+  }
 }
 
 /** The migrations from one layout to another, in partition order. */

@@ -329,8 +329,12 @@ export class RepairScheduler {
   }
 
   #streamDeps(id: string): StreamDeps {
+    const { clock, timers, sendLocal, sendLocalBatch } = this.#deps;
     return {
-      ...this.#deps,
+      clock,
+      timers,
+      sendLocal,
+      sendLocalBatch,
       sendRemote: (request, callback) => this.client.sendToPeer(id, request, callback),
       sendRemoteBatch: (batch) => this.client.sendBatchToPeer(id, batch),
       requestClearVersions: (callback) =>

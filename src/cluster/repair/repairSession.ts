@@ -40,7 +40,7 @@ import {
   type RepairRequest,
   type RepairResponse,
 } from './repairMessage.js';
-import { applyMissedClear, type ClearResult, type StreamDeps, streamFrom } from './streaming.js';
+import { applyMissedClear, type StreamDeps, streamFrom } from './streaming.js';
 import { compareVersions } from './versionComparison.js';
 
 export interface RepairSessionDeps extends StreamDeps {
@@ -57,7 +57,7 @@ export interface RepairSessionDeps extends StreamDeps {
   readonly shouldContinue: () => boolean;
 }
 
-export interface RepairReport extends Applied, ClearResult {
+export interface RepairReport extends Applied {
   /** Whether all keys were compared and fetched, apart from those with future timestamps. */
   readonly complete: boolean;
   /** Whether the peer was not recovering when the session began. */
@@ -89,7 +89,6 @@ export class RepairSession {
   readonly #fetcher: RecordFetcher;
   readonly #localKeys = new Map<string, ScanEntry>();
   readonly #totals = {
-    failed: false,
     deferredUntilMs: Number.POSITIVE_INFINITY,
     peerHealthy: false,
     slots: 0,
@@ -99,6 +98,8 @@ export class RepairSession {
     bytes: 0,
   };
   #treeId = 0;
+  /** Whether some keys remain unchecked because a request failed. */
+  #hasUncheckedKeys = false;
 
   constructor(deps: RepairSessionDeps, done: (report: RepairReport) => void) {
     this.#deps = deps;
@@ -147,7 +148,7 @@ export class RepairSession {
   }
 
   #report(complete: boolean): void {
-    this.#done({ ...this.#totals, complete: complete && !this.#totals.failed });
+    this.#done({ ...this.#totals, complete: complete && !this.#hasUncheckedKeys });
   }
 
   /** Sends a request, retrying and polling as needed. Ends the session on failure. */
@@ -246,7 +247,7 @@ export class RepairSession {
       compareVersions(this.#deps.sendLocalBatch, page, entries, false, ({ missing, known }) => {
         const wanted = missing.concat(known.filter((entry) => ties.has(entry)));
         this.#fetcher.fetch(page, wanted, (isComplete) => {
-          this.#totals.failed ||= !isComplete || missing.length + known.length < entries.length;
+          this.#hasUncheckedKeys ||= !isComplete || missing.length + known.length < entries.length;
           this.#totals.keys += entries.length;
           this.#repairPage(from + entries.length);
         });

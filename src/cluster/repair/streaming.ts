@@ -114,8 +114,8 @@ export function mapConcurrently<T, R>(
   }
 }
 
-export interface ClearResult extends Pick<Applied, 'deferredUntilMs'> {
-  /** Whether some keys remain unchecked because a request failed. */
+interface ClearResult extends Pick<Applied, 'deferredUntilMs'> {
+  /** Whether the peer's clears could not be fetched, or one of them could not be applied. */
   readonly failed: boolean;
 }
 

@@ -1,10 +1,10 @@
+/** The dependencies that replication and the layers above it share. Each part picks its own. */
 import type { Logger } from '../../base/logger.js';
 import type { Runtime } from '../../base/runtime.js';
 import type { SendRequest } from '../../pipeline/scan.js';
 import type { ClusterView } from '../../topology/view.js';
 import type { ReplicationProgress } from './replicationProgress.js';
 
-/** The dependencies that replication and the layers above it share. Each part picks its own. */
 export interface NodeContext extends Runtime {
   readonly log: Logger;
   /** The view of the local cluster. */

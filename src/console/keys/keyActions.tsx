@@ -158,7 +158,7 @@ export function KeyActions({ item, onChanged, onDeleted }: ItemActionProps) {
           confirm="Save"
           needs={['PUT', KEY_PATH]}
           disabledReason={editProblem(item)}
-          run={(form) => updateItem(item, draftOf(form)).then(onChanged)}
+          run={(form) => updateItem(item, draftOf(form)).then<void>(onChanged)}
           done="Value saved."
         >
           <EditFields item={item} />
@@ -169,7 +169,7 @@ export function KeyActions({ item, onChanged, onDeleted }: ItemActionProps) {
         title={`Expire ${name}`}
         confirm="Set"
         needs={['PATCH', KEY_PATH]}
-        run={(form) => expireItem(item, textOf(form, 'ttl')).then(onChanged)}
+        run={(form) => expireItem(item, textOf(form, 'ttl')).then<void>(onChanged)}
         done="Time to live set."
       >
         <TtlField />
@@ -179,7 +179,7 @@ export function KeyActions({ item, onChanged, onDeleted }: ItemActionProps) {
         variant="danger"
         title={`Delete ${name}`}
         needs={['DELETE', KEY_PATH]}
-        run={() => deleteItem(item).then(onDeleted)}
+        run={() => deleteItem(item).then<void>(onDeleted)}
         done="Key deleted."
       >
         <p>The key is deleted on all of its owners. This cannot be undone.</p>

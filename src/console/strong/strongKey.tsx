@@ -61,7 +61,7 @@ function Actions({ item, type, onChanged, onDeleted }: ActionsProps) {
         title={`Edit ${name}`}
         confirm="Save"
         needs={['PUT', `${KEYS_PATH}/`]}
-        run={(form) => updateItem(item, textOf(form, 'value')).then(onChanged)}
+        run={(form) => updateItem(item, textOf(form, 'value')).then<void>(onChanged)}
         done="Value saved."
       >
         <TextArea label="Value" name="value" rows={9} defaultValue={item.text} />
@@ -78,7 +78,7 @@ function Actions({ item, type, onChanged, onDeleted }: ActionsProps) {
         variant="danger"
         title={`Delete ${name}`}
         needs={['DELETE', `${KEYS_PATH}/`]}
-        run={() => deleteItem(item).then(onDeleted)}
+        run={() => deleteItem(item).then<void>(onDeleted)}
         done="Key deleted."
       >
         <p>This cannot be undone.</p>

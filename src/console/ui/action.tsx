@@ -12,7 +12,7 @@ interface DialogProps {
   readonly confirm: string;
   readonly variant?: ButtonProps['variant'];
   /** Resolves to a message for the user. An error keeps the dialog open. */
-  readonly run: (form: FormData) => Promise<unknown>;
+  readonly run: (form: FormData) => Promise<string> | Promise<void>;
   /** A fixed message, in place of the result of `run`. */
   readonly done?: string;
   readonly children: ReactNode;
@@ -25,7 +25,7 @@ export function Dialog(props: DialogProps & { readonly onClose: () => void }) {
   const { isBusy, error, onSubmit } = useSubmit(async (form) => {
     try {
       const message = await props.run(form);
-      showToast(props.done ?? String(message ?? ''));
+      showToast(props.done ?? message ?? '');
       dialog.current?.close();
     } catch (reason) {
       // The user may have closed the dialog while the request ran.

@@ -35,7 +35,7 @@ import {
   FLAG_WITH_META,
   OP_GET,
 } from '../../protocol/wire.js';
-import { DONE, type StoreLane } from '../../store/lane.js';
+import { DONE, readOutbox, type StoreLane } from '../../store/lane.js';
 import { Store } from '../../store/store.js';
 import { closing, isResourceExhausted } from '../disk/device.js';
 import type { DamageLocation } from '../format/damage.js';
@@ -44,7 +44,6 @@ import { LogFile } from '../format/logFile.js';
 import { encodeRecord, type RecordCursor } from '../format/record.js';
 import { scanFinishedFile } from '../format/verify.js';
 import type { LoadDeps, LoadFile } from '../recovery/load.js';
-import { readOutbox } from '../recovery/replayer.js';
 import { isCancelled, type SaveTask } from '../recovery/residentFile.js';
 
 /** The output is synced in steps of this size, so that a WAL sync never waits for a large one. */

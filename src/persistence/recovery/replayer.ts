@@ -11,7 +11,7 @@ import { viewOf } from '../../protocol/bytes.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import { encodeRequest, requestFrame } from '../../protocol/request.js';
 import { firstRequest } from '../../protocol/requestReader.js';
-import { ResponseReader } from '../../protocol/responseReader.js';
+import type { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS, statusName } from '../../protocol/status.js';
 import {
   FLAG_EDIT_RECORD,
@@ -31,7 +31,7 @@ import {
   REQUEST_HEADER_BYTES,
   writeRequestHeader,
 } from '../../protocol/wire.js';
-import { DONE, type StoreLane, WAIT } from '../../store/lane.js';
+import { DONE, readOutbox, type StoreLane, WAIT } from '../../store/lane.js';
 import type { BlockLocation } from '../format/location.js';
 import { EDIT_PREVIOUS_VERSION_AT, type RecordCursor } from '../format/record.js';
 import { writeLocation } from '../tier/locationFrame.js';
@@ -275,15 +275,6 @@ export class Replayer {
       pause(PAUSE_MS);
       waitedMs += PAUSE_MS;
     }
-  }
-}
-
-/** Visits the responses of the lane's last `execute`. */
-export function readOutbox(lane: StoreLane, visit: (response: ResponseReader) => void): void {
-  const response = new ResponseReader();
-  while (lane.next()) {
-    response.reset(lane.memory, lane.messageAt, lane.messageLength);
-    while (response.next()) visit(response);
   }
 }
 

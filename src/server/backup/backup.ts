@@ -150,12 +150,12 @@ export class Backup extends Session {
   /** Holds the shard in memory meanwhile. Resolves to the next shard, or to 0 after the last. */
   async #copyShard(shard: number): Promise<number> {
     const snapshot = await readShard(shard, (request) => this.#request(request, 'routed'));
-    // Counting the TTLs from the arrival of the snapshot never shortens them.
-    const receivedMs = this.#deps.clock.nowMs();
+    // Counting the TTLs from after the snapshot never shortens them.
+    const nowMs = this.#deps.clock.nowMs();
     const bytes = snapshot.bytes.subarray(snapshot.bodyAt, snapshot.bodyEnd);
     let pageAt = 0;
     for (const keys = new RequestReader(bytes); keys.next(); ) {
-      this.#writer.putStrong(bytes, keys, receivedMs);
+      this.#writer.putStrong(bytes, keys, nowMs);
       if (keys.end - pageAt < SHARD_PAGE_BYTES && keys.end < bytes.length) continue;
       pageAt = keys.end;
       await this.#nextTurn();

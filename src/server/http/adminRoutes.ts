@@ -53,13 +53,14 @@ function failureReply(error: unknown): Reply {
   return { ...errorReply(failureStatus(error), error.code, error.message), code: error.status };
 }
 
-/** Like the next parser, throws `StatusError`. An empty body is valid. */
+/** Throws `StatusError`. An empty body is valid. */
 function parseBody(bytes: Uint8Array | undefined): unknown {
   const value = bytes && tryParseJson(bytes);
   if (value !== undefined || bytes?.length === 0) return value;
   throw badRequest('the body is not valid JSON or is too large');
 }
 
+/** Throws `StatusError`. */
 function parseRemoval({ exchange, route }: RoutedRequest): AdminArgs<'removeNode'> {
   const id = percentDecode(exchange.path.slice(route.parameterAt));
   const force = FORCE_BY_QUERY.get(exchange.query);
