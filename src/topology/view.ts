@@ -10,7 +10,7 @@
 
 import { Masters, masterAmong, RANK } from './masters.js';
 import { partitionOf } from './partition.js';
-import { ownersOf, type Placement, placementOf, representativesOf } from './placement.js';
+import { byOwners, type Placement, placementOf, representativesOf } from './placement.js';
 import { hasPrimaries, inSyncOwners, ownersFor, type Role } from './roles.js';
 import {
   type Layout,
@@ -32,7 +32,7 @@ function rankIn(ranks: ReadonlyMap<string, number>, down: ReadonlySet<string>, i
   return down.has(id) ? RANK.down : (ranks.get(id) ?? RANK.eligible);
 }
 
-/** The owners under one layout. Per-partition lists are built lazily. */
+/** The owners under one layout. Partitions share their lists, which are built lazily. */
 class Owners {
   readonly layout: Layout;
   readonly placement: Placement;
@@ -40,8 +40,8 @@ class Owners {
   readonly #partitioner: Partitioner;
   readonly #strategy: Strategy;
   #self: string;
-  readonly #lists: (readonly Member[] | undefined)[] = [];
-  readonly #chains: (readonly Member[] | undefined)[] = [];
+  #listOf: ((partition: number) => readonly Member[]) | undefined;
+  #chainOf: ((partition: number) => readonly Member[]) | undefined;
   /** This node's `ROLE_BITS` per partition; 0 if not computed yet. */
   readonly #roles: Uint8Array;
 
@@ -81,13 +81,13 @@ class Owners {
 
   /** The in-sync owners of a partition. */
   chain(partition: number): readonly Member[] {
-    this.#chains[partition] ??= inSyncOwners(this.of(partition));
-    return this.#chains[partition];
+    this.#chainOf ??= byOwners(this.placement, inSyncOwners);
+    return this.#chainOf(partition);
   }
 
   of(partition: number): readonly Member[] {
-    this.#lists[partition] ??= ownersOf(this.placement, partition);
-    return this.#lists[partition];
+    this.#listOf ??= byOwners(this.placement, (owners) => owners);
+    return this.#listOf(partition);
   }
 }
 

@@ -360,8 +360,8 @@ export class Dispatcher {
       const mayWait = awaitsDemotion(view, request.key) && calls.isRepeatable(request.bytes);
       return mayWait ? this.#awaitHandover(request) : this.#reject(request, STATUS.UNAVAILABLE);
     }
-    const hasLocalCopy = this.#deps.view.holds(request.key);
-    if (!this.#beginWait(request) || (hasLocalCopy && this.#awaitLocalRequests(request)))
+    const mayOvertake = !request.followsLocalRequests && this.#deps.view.holds(request.key);
+    if (!this.#beginWait(request) || (mayOvertake && this.#awaitLocalRequests(request)))
       return false;
     if (this.#awaitEarlierWrites(request)) return false;
     this.#forwarding.start(request, targets);

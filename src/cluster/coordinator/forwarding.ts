@@ -81,9 +81,11 @@ export class Forwarding {
 
   #send(request: KeyRequest, target: Member, callback: ResponseCallback): void {
     const { view, clock, runLocally, reject } = this.#deps;
-    const { deadlineMs } = request;
+    const { deadlineMs, session } = request;
+    const usesOnlyMaster = session.routesToMaster && session.tokenState === undefined;
     if (target.id === view.self) runLocally(request);
-    else if (request.isPlainRead) forwardRequest(this.#deps, target, request, callback);
+    else if (request.isPlainRead || (request.isRead && usesOnlyMaster))
+      forwardRequest(this.#deps, target, request, callback);
     else {
       this.#shareCopy(request, target, () =>
         this.#awaitTargetClock(request, target, () => {

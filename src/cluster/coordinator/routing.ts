@@ -93,11 +93,11 @@ function routeToMaster(
   { session, key }: RoutedRequest,
 ): Route {
   const master = view.masterOf(key);
-  // This thread may have noticed a pause or a full disk that the view does not show yet.
-  if (master?.id === view.self)
-    return view.canServeAsMaster(key) && progress.rank <= view.rankOf(view.self)
-      ? LOCAL_WITH_LEVEL
-      : HANDOVER;
+  if (master?.id === view.self) {
+    const isReady = view.isConfirmed || view.canServeAsMaster(key);
+    // This thread may have noticed a pause or a full disk that the view does not show yet.
+    return isReady && progress.rank <= view.rankOf(view.self) ? LOCAL_WITH_LEVEL : HANDOVER;
+  }
   if (session.isPeer) return HANDOVER;
   return master === undefined ? UNAVAILABLE : { kind: 'forward', targets: [master] };
 }
