@@ -60,6 +60,8 @@ export interface RepairSessionDeps extends StreamDeps {
 export interface RepairReport extends Applied {
   /** Whether all keys were compared and fetched, apart from those with future timestamps. */
   readonly complete: boolean;
+  /** Whether some keys remain unchecked because a request failed. */
+  readonly failed: boolean;
   /** Whether the peer was not recovering when the session began. */
   readonly peerHealthy: boolean;
   /** Slots that differed, and keys examined. */
@@ -98,7 +100,6 @@ export class RepairSession {
     bytes: 0,
   };
   #treeId = 0;
-  /** Whether some keys remain unchecked because a request failed. */
   #hasUncheckedKeys = false;
 
   constructor(deps: RepairSessionDeps, done: (report: RepairReport) => void) {
@@ -148,7 +149,8 @@ export class RepairSession {
   }
 
   #report(complete: boolean): void {
-    this.#done({ ...this.#totals, complete: complete && !this.#hasUncheckedKeys });
+    const failed = this.#hasUncheckedKeys;
+    this.#done({ ...this.#totals, failed, complete: complete && !failed });
   }
 
   /** Sends a request, retrying and polling as needed. Ends the session on failure. */
