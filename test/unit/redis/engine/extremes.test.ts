@@ -24,6 +24,30 @@ describe.each([1, 3])('the engine on %i arenas', (arenas) => {
     });
   }
 
+  const bulk = (text: string): string => `$${text.length}\r\n${text}\r\n`;
+
+  test('parses and replies elements whose lengths have any number of digits', () => {
+    for (const length of [0, 1, 8, 9, 10, 16, 17, 99, 100, 119, 120, 127, 128, 999, 1000]) {
+      const text = 'm'.repeat(length);
+      const both = `*2\r\n${bulk(text)}${bulk('z')}`;
+      call(['HSET', `h${length}`, text, 'z']);
+      call(['RPUSH', `l${length}`, 'first', text, 'z', 'last']);
+      call(['ZADD', `z${length}`, '1', text, '2', 'z']);
+      expect(call(['HGETALL', `h${length}`])).toBe(both);
+      expect(call(['LRANGE', `l${length}`, '1', '2'])).toBe(both);
+      expect(call(['ZRANGE', `z${length}`, '0', '-1'])).toBe(both);
+    }
+  });
+
+  test('replies a packed set whose members take more than the outbox', () => {
+    const members = Array.from({ length: 12_000 }, (_, n) => `${n}`.padEnd(5 + (n % 140), 'm'));
+    call(['SADD', 'spilled', ...members], AMPLE_WORK, MODE.EXCLUSIVE);
+    const lines = call(['SMEMBERS', 'spilled']).split(/(?=\$)/);
+    expect(lines.sort().join('')).toBe(
+      [`*${members.length}\r\n`, ...members.map(bulk)].sort().join(''),
+    );
+  });
+
   test('does not interrupt a command that has written, whatever its budget', () => {
     // Printing a score of another magnitude than the last takes work.
     for (let work = 0; work < 60; work++) {
