@@ -131,6 +131,7 @@ class Interpreter {
     if (!vm.compile(code, '@user_script')) {
       const message = vm.bytesAt(-1).toString();
       vm.pop();
+      vm.settle();
       throw new ReplyError(`${COMPILE_ERROR} ${message}`);
     }
     const closure = vm.c.lua_topointer(vm.state, -1);
@@ -139,6 +140,7 @@ class Interpreter {
     const compiled = { closure, sha: sha1Of(script), mayWrite };
     this.#scripts.set(source, compiled);
     this.#scriptBytes += script.length;
+    vm.settle();
     return compiled;
   }
 
