@@ -204,10 +204,10 @@ export function instantiateCore(module: WasmModule, memory: WasmMemory): Core {
     },
     commitEvents: () => core.events?.commit(),
   });
-  const callable = Object.entries(exported).filter(([, it]) => typeof it === 'function');
+  const withoutConstants = Object.entries(exported).filter(([name]) => /^[a-z]/.test(name));
   const core: Core = {
-    // V8 keeps so many exports in a hash table, but gives a copy of the functions fixed offsets.
-    functions: Object.fromEntries(callable) as typeof exported,
+    // V8 keeps so many exports in a hash table, but gives a smaller copy fixed offsets.
+    functions: Object.fromEntries(withoutConstants) as typeof exported,
     host: undefined,
     events: undefined,
     constant(name) {
