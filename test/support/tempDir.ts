@@ -2,7 +2,7 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeEach, onTestFinished, TestRunner } from 'vitest';
+import { afterAll, beforeEach, onTestFinished, type RunnerTestCase, TestRunner } from 'vitest';
 
 /**
  * Creates an empty directory. Called in a test or in `beforeEach`, it lasts for that test; called
@@ -11,8 +11,12 @@ import { afterAll, beforeEach, onTestFinished, TestRunner } from 'vitest';
 export function tempDir(parent = tmpdir()): string {
   const path = mkdtempSync(join(parent, 'orlop-test-'));
   const remove = (): void => rmSync(path, { recursive: true, force: true });
-  if (TestRunner.getCurrentTest() === undefined) afterAll(remove);
+  const test: (RunnerTestCase & { onFinished?: unknown[] }) | undefined =
+    TestRunner.getCurrentTest();
+  if (test === undefined) afterAll(remove);
   else onTestFinished(remove);
+  // Hooks run in reverse, and an earlier one may stop the nodes that still write to the directory.
+  test?.onFinished?.unshift(test.onFinished.pop());
   return path;
 }
 
