@@ -346,8 +346,8 @@ export class Supervisor {
   #onExit(thread: Thread): void {
     this.#detach(thread);
     this.#threads.delete(thread.lane);
-    this.#releaseConnections(thread.lane);
     const { main } = this.#deps;
+    main.sharedState.releaseLane(thread.lane);
     // Frees the locks and memory that the dead thread's lane still holds in the store.
     main.guard(() => main.lane.recoverLane(thread.lane, main.clock.nowMs()));
     this.#notify();
@@ -355,21 +355,6 @@ export class Supervisor {
     main.timers.after(backoffMs(this.#failedStarts++, MIN_BACKOFF_MS, MAX_BACKOFF_MS), () => {
       if (!this.#stopping) this.#spawn(thread.lane);
     });
-  }
-
-  /** Subtracts a dead thread's open connections and sockets from the node's totals. */
-  #releaseConnections(lane: number): void {
-    const counters = this.#deps.main.sharedState.counters(lane);
-    const opened = counters[COUNTER.opened] ?? 0;
-    const open = opened - (counters[COUNTER.closed] ?? 0);
-    if (open > 0) this.#deps.main.sharedState.removeConnections(open);
-    counters[COUNTER.closed] = opened;
-    counters[COUNTER.peerLinks] = 0;
-    counters[COUNTER.blockedClients] = 0;
-    counters[COUNTER.trackingClients] = 0;
-    counters[COUNTER.trackedKeys] = 0;
-    counters[COUNTER.trackedItems] = 0;
-    this.#deps.main.sharedState.addSockets(lane, -(counters[COUNTER.sockets] ?? 0));
   }
 
   /** Drains every thread for at most `drainMs`, closing the connections in `scope`. */

@@ -1,13 +1,13 @@
 /**
  * The memory that all threads of a node share besides the arena: the node's lifecycle state, the
- * numbers of open connections and sockets, the counter of the siblings' dots, and one block of
+ * counter of the siblings' dots, the numbers of open connections and sockets, and one block of
  * counters per lane that only its thread writes. A block ends with the lane's `RequestTable`.
  *
- *    0            4             8            16       32                   576
- *   +------------+-------------+------------+--------+--------------------+-----------------+ …
- *   | state      | connections | last dot   | flags, | wait reason        | lane 0 counters |
- *   | i32 atomic | i32 atomic  | u64 atomic | counts | i32 length, UTF-8  | f64 each        |
- *   +------------+-------------+------------+--------+--------------------+-----------------+ …
+ *    0            8            16       32                  576            1088
+ *   +------------+------------+--------+-------------------+--------------+-----------------+ …
+ *   | state      | last dot   | flags, | wait reason       | connections, | lane 0 counters |
+ *   | i32 atomic | u64 atomic | counts | i32 length, UTF-8 | sockets      | f64 each        |
+ *   +------------+------------+--------+-------------------+--------------+-----------------+ …
  *
  * Each block has a single writer and needs no atomics. A reader on another thread may see two
  * counters from different moments, but never a torn value (they are aligned 8-byte words).
@@ -15,6 +15,7 @@
 import { HISTOGRAM_WORDS, recordLatency } from '../base/latencyHistogram.js';
 import { ERROR_CODES } from '../protocol/resp/errorCodes.js';
 import { RULES } from '../security/audit.js';
+import { LANES_MAX } from '../store/geometry.js';
 import { REQUEST_TABLE_BYTES, RequestTable } from './requestStats/requestTable.js';
 
 export const STARTING = 0;
@@ -23,22 +24,23 @@ export const SERVING = 1;
 export const DRAINING = 2;
 
 const STATE = 0;
-const CONNECTIONS = 1;
 const LAST_DOT_AT = 8;
 const RAFT_CATCHING_UP = 4;
 const SCRIPT_FLUSHES = 5;
-const SOCKETS = 6;
 const SLOW_LOG_IDS = 7;
 const WAIT_REASON_LENGTH = 8;
 const WAIT_REASON_AT = 36;
-const HEADER_BYTES = 576;
+const WAIT_REASON_END = 576;
+/** A word per lane, and no total: a thread can be terminated between any two updates. */
+const CONNECTIONS = WAIT_REASON_END / 4;
+const SOCKETS = CONNECTIONS + LANES_MAX;
+const HEADER_BYTES = 4 * (SOCKETS + LANES_MAX);
 
 /** The per-thread counters and gauges, in storage order. */
 export const COUNTER_NAMES = [
   'opened',
   'closed',
   'rejected',
-  'sockets',
   'peerLinks',
   'closedText',
   'closedTooBig',
@@ -157,7 +159,7 @@ export class SharedState {
   }
 
   set waitReason(reason: string) {
-    const bytes = Buffer.from(this.buffer, WAIT_REASON_AT, HEADER_BYTES - WAIT_REASON_AT);
+    const bytes = Buffer.from(this.buffer, WAIT_REASON_AT, WAIT_REASON_END - WAIT_REASON_AT);
     Atomics.store(this.#words, WAIT_REASON_LENGTH, bytes.write(reason));
   }
 
@@ -177,29 +179,46 @@ export class SharedState {
 
   /** Open connections of clients across all threads. */
   get connections(): number {
-    return Atomics.load(this.#words, CONNECTIONS);
+    return this.#sumOverLanes(CONNECTIONS);
   }
 
   /** Counts a new connection, or returns false if there are already `limit`. */
-  tryAddConnection(limit: number): boolean {
-    if (Atomics.add(this.#words, CONNECTIONS, 1) < limit) return true;
-    Atomics.sub(this.#words, CONNECTIONS, 1);
+  tryAddConnection(lane: number, limit: number): boolean {
+    Atomics.add(this.#words, CONNECTIONS + lane, 1);
+    if (this.connections <= limit) return true;
+    this.removeConnection(lane);
     return false;
   }
 
-  removeConnections(count: number): void {
-    Atomics.sub(this.#words, CONNECTIONS, count);
+  removeConnection(lane: number): void {
+    Atomics.sub(this.#words, CONNECTIONS + lane, 1);
   }
 
   /** Accepted sockets across all threads. */
   get sockets(): number {
-    return Atomics.load(this.#words, SOCKETS);
+    return this.#sumOverLanes(SOCKETS);
   }
 
-  /** Returns the new total. The lane's own count is kept for the case that its thread dies. */
+  /** Returns the new total. */
   addSockets(lane: number, count: number): number {
-    increment(this.counters(lane), COUNTER.sockets, count);
-    return Atomics.add(this.#words, SOCKETS, count) + count;
+    Atomics.add(this.#words, SOCKETS + lane, count);
+    return this.sockets;
+  }
+
+  #sumOverLanes(first: number): number {
+    let total = 0;
+    for (let lane = 0; lane < this.lanes; lane++) total += Atomics.load(this.#words, first + lane);
+    return total;
+  }
+
+  /** Counts all connections and sockets of a dead thread as closed. */
+  releaseLane(lane: number): void {
+    const counters = this.counters(lane);
+    for (const first of [CONNECTIONS, SOCKETS]) Atomics.store(this.#words, first + lane, 0);
+    counters[COUNTER.closed] = counters[COUNTER.opened] ?? 0;
+    const { peerLinks, blockedClients, trackingClients, trackedKeys, trackedItems } = COUNTER;
+    for (const gauge of [peerLinks, blockedClients, trackingClients, trackedKeys, trackedItems])
+      counters[gauge] = 0;
   }
 
   /** Counts from 1 in each run, across all threads and keys. */

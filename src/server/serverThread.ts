@@ -406,14 +406,14 @@ export class ServerThread implements ExchangeHost {
       connection.onRelease(() => increment(this.counters, COUNTER.peerLinks, -1));
       return connection;
     }
-    if (!sharedState.tryAddConnection(limits.maxConnections)) {
+    if (!sharedState.tryAddConnection(this.lane.index, limits.maxConnections)) {
       this.count('rejected');
       return refuse(CLOSE_TOO_MANY);
     }
     const release =
       typeof initiator === 'string' ? undefined : this.access?.openConnection(initiator);
     if (release instanceof Refusal) {
-      sharedState.removeConnections(1);
+      sharedState.removeConnection(this.lane.index);
       return refuse(CLOSE_TOO_MANY);
     }
     this.count('opened');
@@ -434,7 +434,8 @@ export class ServerThread implements ExchangeHost {
   tryAddConnection(): boolean {
     if (this.isDraining) return false;
     const hasSocket = this.reserve.tryAddClientSocket();
-    const isAdded = hasSocket && this.sharedState.tryAddConnection(this.limits.maxConnections);
+    const isAdded =
+      hasSocket && this.sharedState.tryAddConnection(this.lane.index, this.limits.maxConnections);
     if (hasSocket && !isAdded) this.reserve.removeSocket();
     this.count(isAdded ? 'opened' : 'rejected');
     return isAdded;
@@ -448,7 +449,7 @@ export class ServerThread implements ExchangeHost {
 
   #countClosed(): void {
     this.count('closed');
-    this.#deps.sharedState.removeConnections(1);
+    this.#deps.sharedState.removeConnection(this.lane.index);
   }
 
   count(name: CounterName): void {

@@ -20,17 +20,29 @@ describe('SharedState', () => {
   });
 
   test('limits connections across threads', () => {
-    const shared = SharedState.create(1);
+    const shared = SharedState.create(2);
     const other = new SharedState(shared.buffer);
     expect([
-      shared.tryAddConnection(2),
-      other.tryAddConnection(2),
-      shared.tryAddConnection(2),
-      other.tryAddConnection(2),
+      shared.tryAddConnection(0, 2),
+      other.tryAddConnection(1, 2),
+      shared.tryAddConnection(0, 2),
+      other.tryAddConnection(1, 2),
     ]).toEqual([true, true, false, false]);
     expect(shared.connections).toBe(2);
-    other.removeConnections(1);
-    expect(shared.tryAddConnection(2)).toBe(true);
+    other.removeConnection(1);
+    expect(shared.tryAddConnection(0, 2)).toBe(true);
+  });
+
+  test('releases a connection that its thread had counted as closed just before it died', () => {
+    const shared = SharedState.create(2);
+    for (const lane of [0, 1]) {
+      shared.addSockets(lane, 1);
+      shared.tryAddConnection(lane, 2);
+      shared.counters(lane)[COUNTER.opened] = 1;
+    }
+    shared.counters(1)[COUNTER.closed] = 1;
+    shared.releaseLane(1);
+    expect([shared.connections, shared.sockets]).toEqual([1, 1]);
   });
 
   test('keeps the counters of each lane separate', () => {
