@@ -25,6 +25,7 @@ export {
   H_LARGE_STAGE_BYTES, STATIC_END, H_SLOT_KEYS_AT, H_EVENT_CLASSES, WORKSPACE_BYTES,
   feedRing as feedAt,
 } from "./base/layout";
+export { copyVectors } from "./base/bytes";
 export * from "./base/permissions";
 export { POLICY_TINYLFU } from "./base/policyKind";
 export { rejectWrites } from "./base/readOnly";

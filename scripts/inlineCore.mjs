@@ -30,6 +30,7 @@ const COLD = [
   'withPrefix',
   'writeLongNumber',
   'fetchValue',
+  '*Multi',
 ];
 
 export default class extends Transform {

@@ -38,7 +38,7 @@ export const PAGES_PER_SEGMENT: u32 = 16;
 export const PAGES_PER_SEGMENT_SHIFT: u32 = 4;
 export const BUFFER_ALIGN: u32 = 64;
 /** See `redis/workspace.ts`. A workspace ends with the table of `waiters.ts`. */
-export const WORKSPACE_BYTES: u32 = 7 << 20;
+export const WORKSPACE_BYTES: u32 = 8 << 20;
 export const WAITERS_BYTES: u32 = 1 << 20;
 
 /** The low bits of a version: see `version.ts`. */

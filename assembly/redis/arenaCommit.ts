@@ -73,6 +73,7 @@ export function pauseAll(): u32 {
 
 /** Like `validate`. */
 export function validateAll(): u32 {
+  if (word(W_ARENAS) == 1 && entries == 0) return OUTCOME_DONE;
   sealedEnd = workspace + W_SEALED;
   for (let arena: u32 = 0; arena < word(W_ARENAS); arena++, sealedEnd += 2) {
     store<u8>(sealedEnd, u8(arena));

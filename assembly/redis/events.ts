@@ -11,9 +11,9 @@ import { database } from "./context";
 import { argumentAt, argumentLength } from "./parser";
 import { ROW_NAME, row } from "./table";
 
-
+/** Publishes the staged events of all arenas. */
 @external("env", "commitEvents")
-declare function commitEvents(): void;
+export declare function commitEvents(): void;
 
 const NAMED_BY_ROW: u32 = 0;
 const SILENT: u32 = 1;

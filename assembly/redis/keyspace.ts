@@ -56,6 +56,7 @@ import {
   OUTCOME_CONFLICT, OUTCOME_ON_DISK, OUTCOME_REFUSED, OUTCOME_STATUS, REFUSAL_KEY,
 } from "./outcome";
 import { argumentAt, argumentCount, argumentHash, argumentLength, setArgumentHash } from "./parser";
+import { addToReadSet, closeReadSet, hasRoomInReadSet } from "./readSet";
 import { fail, failWithNumber, replyBulk, reserveBulk } from "./reply";
 import { IS_INTERNAL, LOOKS_UP, WRITES, firstKey, rowFlags } from "./table";
 import {
@@ -128,6 +129,7 @@ let lastLookup: u32 = 0;
 @inline
 export function beginCommand(usesStage: bool): void {
   releaseTemporary();
+  closeReadSet();
   beginWrite();
   resetEventName();
   isStaging = usesStage;
@@ -199,10 +201,11 @@ export function selectKey(n: u32, access: u32): void {
 
 /** Selects a key and looks it up. Returns whether it exists. */
 export function open(n: u32, access: u32): bool {
-  selectKey(n, access);
+  // Without the calls, a read of several keys takes 4 % less time.
+  inline.always(selectKey(n, access));
   if ((access & READ) != 0 && (rowFlags & LOOKS_UP) != 0 && n != lastLookup) access |= IS_LOOKUP;
   if ((rowFlags & (WRITES | IS_INTERNAL)) == 0) access |= REVEALS;
-  if (foreignArena < 0) find(access);
+  if (foreignArena < 0) inline.always(find(access));
   else ask(OPEN, access, 0, 0, 0);
   if ((access & IS_LOOKUP) == 0) return exists;
   lastLookup = n;
@@ -212,13 +215,14 @@ export function open(n: u32, access: u32): bool {
 }
 
 function find(access: u32): void {
-  if (isStaging) {
-    readEntry(stagedEntry());
+  const hasReadSet = hasRoomInReadSet();
+  if (hasReadSet || !(isStaging || isLookedUp)) lookUpKey(hash, keyAt, keyLength);
+  if (isStaging && !(hasReadSet && addToReadSet())) {
+    readEntry(stagedEntry(), hasReadSet);
     if (access & REVEALS) entry.state |= IS_REVEALED;
     item = entry.item;
     expiryMs = entry.expiryMs;
   } else {
-    if (!isLookedUp) lookUpKey(hash, keyAt, keyLength);
     isLookedUp = true;
     item = current;
     expiryMs = item == 0 ? 0 : itemExpiryMs(item);
@@ -315,7 +319,7 @@ export function valuePart(offset: u32, bytes: u32): u32 {
 /** Replies with the value of the open key, which exists. */
 export function replyValue(): void {
   if (foreignArena < 0 && (itemFlags(item) & ITEM_SPECIAL_FLAGS) == 0) {
-    replyBulk(itemInlineAt(item), itemInlineLength(item));
+    inline.always(replyBulk(itemInlineAt(item), itemInlineLength(item)));
     return;
   }
   const to = foreignArena < 0 && isPaged(item) ? reserveBulk(length()) : 0;

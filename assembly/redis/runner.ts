@@ -10,7 +10,7 @@ import { allocateBlock, freeBlock } from "../memory/stage";
 import { nowMs, setClock } from "../memory/version";
 import { bucketOf, candidateIn, overflowOf, peekItem, prefetchBucket, tagOf } from "../table/table";
 import { openOutbox, scratchAt } from "../commands/response";
-import { finishAll, forgetAll, pauseAll } from "./arenaCommit";
+import { finishAll, forgetAll, pauseAll, validateAll } from "./arenaCommit";
 import { EXPECT_KEY, JOIN, PREFETCH_EXPECTED, arenaOfName, linked } from "./arenas";
 import {
   allocated, charge, database, hasMode, setMode, setWord, startBudget, word, workspace,
@@ -19,14 +19,15 @@ import { publishEvents } from "./events";
 import { beginCommand, hashArgument, hits, isBlocked, isStaging, misses } from "./keyspace";
 import { refusalOfCommand } from "./limits";
 import {
-  OUTCOME_BLOCKED, OUTCOME_DONE, OUTCOME_MALFORMED, OUTCOME_NOT_NOW, OUTCOME_OTHER_ARENA,
-  OUTCOME_OTHER_NODE, OUTCOME_REFUSED, OUTCOME_SCRIPT, OUTCOME_UNKNOWN, OUTCOME_WAIT,
-  OUTCOME_WRONG_ARITY,
+  OUTCOME_BLOCKED, OUTCOME_CONFLICT, OUTCOME_DONE, OUTCOME_MALFORMED, OUTCOME_NOT_NOW,
+  OUTCOME_OTHER_ARENA, OUTCOME_OTHER_NODE, OUTCOME_REFUSED, OUTCOME_SCRIPT, OUTCOME_UNKNOWN,
+  OUTCOME_WAIT, OUTCOME_WRONG_ARITY,
 } from "./outcome";
 import {
   ARGUMENT_BYTES, argumentAt, argumentCount, argumentLength, parseCommand, parsedEnd,
   reportArguments, storedCount,
 } from "./parser";
+import { isReadSetCurrent, openReadSet } from "./readSet";
 import { REPLY_BYTES, REPLY_BYTES_ENOUGH, appendBytes, openReplies, reportReplies } from "./reply";
 import {
   GROWS, IS_SCRIPT, WRITES, findRow, firstKey, hasSeveralKeys, nextKey, rowFlags, rowIndex, runRow,
@@ -200,17 +201,29 @@ export function runAlone(work: u32): u32 {
   startBudget(work);
   beginTransaction();
   beginCommand(hasSeveralKeys());
+  const hasReadSet = isStaging && (rowFlags & WRITES) == 0;
+  if (hasReadSet) openReadSet(argumentCount);
   runRow();
   if (isBlocked) {
     forgetAll();
     return OUTCOME_BLOCKED;
   }
   if (isStaging) {
-    const outcome = finishAll((rowFlags & GROWS) == 0);
+    const outcome = !hasReadSet ? finishAll((rowFlags & GROWS) == 0)
+      : isReadSetCurrent() ? validateAll() : OUTCOME_CONFLICT;
     forgetAll();
     if (outcome != OUTCOME_DONE) return outcome;
   }
   publishEvents();
+  return OUTCOME_DONE;
+}
+
+/** Like `runAlone`, as a part of the running transaction. */
+export function runStaged(work: u32): u32 {
+  resume();
+  startBudget(work);
+  beginCommand(true);
+  runRow();
   return OUTCOME_DONE;
 }
 

@@ -95,7 +95,8 @@ export function command(
   example: string,
 ): void {
   const index = word(W_ROW_COUNT);
-  if (index == ROWS_MAX) unreachable();
+  // MULTI and EXEC are counted like two further rows.
+  if (index + 2 == ROWS_MAX) unreachable();
   const at = workspace + W_ROWS + index * ROW_BYTES;
   let length: u32 = 0;
   for (; length < u32(name.length) && letterOf(name, length) != BAR; length++) {

@@ -177,7 +177,7 @@ export function pause(): u32 {
 @inline
 export function lookUpKey(hash: u64, keyAt: u32, keyLength: u32): void {
   lookups++;
-  lookUp(hash, keyAt, keyLength);
+  inline.always(lookUp(hash, keyAt, keyLength));
 }
 
 @inline
@@ -229,14 +229,14 @@ export function entryOf(hash: u64, keyAt: u32, keyLength: u32): Entry {
   return entryOfRecord(findOrAdd(entries, hash, keyAt, keyLength));
 }
 
-/** Makes the entry's item usable. */
-export function readEntry(entry: Entry): void {
+/** Makes the entry's item usable. With `isLookedUp`, the last `lookUp` was for its key. */
+export function readEntry(entry: Entry, isLookedUp: bool = false): void {
   if (entry.state & IS_WHOLE) return;
   if (entry.state & IS_READ) {
     if (entry.pins != pins) refresh(entry);
     return;
   }
-  lookUpKey(entry.hash, entry.keyAt, entry.keyLength);
+  if (!isLookedUp) lookUpKey(entry.hash, entry.keyAt, entry.keyLength);
   const witness = currentWitness(entry.hash);
   // The floor counts only if it was read before the lookup.
   if (present == 0) lookUp(entry.hash, entry.keyAt, entry.keyLength);

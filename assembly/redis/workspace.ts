@@ -53,7 +53,7 @@ export const W_LINKS: u32 = 124;
 export const W_RECEIVED: u32 = 192;
 
 export const ROWS_MAX: u32 = 256;
-/** The W_COUNTED_ROWS rows that have counts, a byte each. */
+/** The W_COUNTED_ROWS rows that have counts, a byte each. MULTI and EXEC follow the last row. */
 export const W_COUNTED: u32 = 256;
 /** Per row, u32 each: commands | those with one hit | with one miss | other hits | other misses. */
 export const W_COUNTS: u32 = 512;
@@ -107,13 +107,13 @@ export const W_ARGUMENTS: u32 = 512 << 10;
 export const ARGUMENTS_BYTES: u32 = 440 << 10;
 export const W_RUN_ARGUMENTS: u32 = 956 << 10;
 export const RUN_ARGUMENTS_BYTES: u32 = 64 << 10;
-/** The input of `serve`. */
+/** The input of `serve`, which the host divides further. */
 export const W_INPUT: u32 = 1 << 20;
-export const INPUT_BYTES: u32 = 1020 << 10;
-export const W_STAGE: u32 = 2 << 20;
+export const INPUT_BYTES: u32 = 2044 << 10;
+export const W_STAGE: u32 = 3 << 20;
 export const STAGE_BYTES: u32 = 4092 << 10;
 /** The last WAITERS_BYTES of WORKSPACE_BYTES; see `table/waiters.ts`. */
-export const W_WAITERS: u32 = 6 << 20;
+export const W_WAITERS: u32 = 7 << 20;
 
 /** The bits of a mode. The lowest four are the database. */
 export const MODE_RESP3: u32 = 1 << 4;
@@ -124,6 +124,8 @@ export const MODE_WRITES: u32 = 1 << 6;
 export const MODE_CLUSTER: u32 = 1 << 7;
 export const MODE_LIMITS: u32 = 1 << 8;
 export const MODE_ANONYMOUS: u32 = 1 << 9;
+/** `serve` runs a transaction that has arrived whole, from MULTI to EXEC. */
+export const MODE_MULTI: u32 = 1 << 10;
 /** The transaction has one command, which need not use the stage. */
 export const MODE_ALONE: u32 = 1 << 11;
 /** The host is in the exclusive section. */
