@@ -62,6 +62,8 @@ export class CommandRecorder {
   readonly #candidates = new SlowCandidates();
   /** The index and the number of each kind of served command that has not been timed. */
   readonly #served: number[] = [];
+  /** `pop` would free the array's memory each time. */
+  #servedLength = 0;
   #servedSinceMs = 0;
 
   constructor(table: CommandSeries, counters: ThreadCounters, client: { readonly label: string }) {
@@ -125,7 +127,7 @@ export class CommandRecorder {
     const table = this.#table;
     let mayHaveWritten = false;
     const rows = workspace.word(W.COUNTED_ROWS);
-    if (this.#served.length === 0) this.#servedSinceMs = this.#readMs;
+    if (this.#servedLength === 0) this.#servedSinceMs = this.#readMs;
     for (let n = 0; n < rows; n++) {
       const row = workspace.bytes[W.COUNTED + n] as number;
       this.#countServed(workspace, row, database);
@@ -158,7 +160,8 @@ export class CommandRecorder {
     if (misses > 0) series.count(database, MISS, misses);
     if (commands > hits + misses) series.count(database, OK, commands - hits - misses);
     if (found + missing > 0) series.countLookups(database, found, missing);
-    this.#served.push(tag & INDEX_MASK, commands);
+    this.#served[this.#servedLength++] = tag & INDEX_MASK;
+    this.#served[this.#servedLength++] = commands;
     this.commands += commands;
   }
 
@@ -167,9 +170,9 @@ export class CommandRecorder {
     const durationMs = nowMs - this.#servedSinceMs;
     const served = this.#served;
     let total = 0;
-    while (served.length > 0) {
-      const commands = served.pop() as number;
-      this.#table.seriesAt(served.pop() as number).time(durationMs, commands);
+    while (this.#servedLength > 0) {
+      const commands = served[--this.#servedLength] as number;
+      this.#table.seriesAt(served[--this.#servedLength] as number).time(durationMs, commands);
       total += commands;
     }
     return this.#recorder.slowLog.isSlow(durationMs) ? total : 0;
@@ -230,6 +233,7 @@ export class CommandRecorder {
   /** Frees the memory that a long pipeline has left. */
   trim(): void {
     if (this.#length === 0 && this.#tags.length > INITIAL_SLOTS) this.#resize(INITIAL_SLOTS);
+    this.#served.length = this.#servedLength;
   }
 
   /** The reply is in `writer` from `at` on. `hits` and `misses` are the keys that it has read. */

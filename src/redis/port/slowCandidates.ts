@@ -14,6 +14,7 @@ class Candidate {
   /** The place of its reply among those of the connection. */
   place = 0;
   cost = 0;
+  next: Candidate | undefined;
   #database = 0;
   #key = NO_BYTES;
   #keyBytes = 0;
@@ -31,23 +32,45 @@ class Candidate {
   }
 }
 
+/** A queue. An array would call into the runtime whenever it became empty. */
+class CandidateList {
+  length = 0;
+  first: Candidate | undefined;
+  last: Candidate | undefined;
+
+  push(candidate: Candidate): void {
+    if (this.length++ === 0) this.first = candidate;
+    else (this.last as Candidate).next = candidate;
+    this.last = candidate;
+  }
+
+  /** It must not be empty. */
+  shift(): Candidate {
+    const candidate = this.first as Candidate;
+    this.first = candidate.next;
+    this.length--;
+    candidate.next = undefined;
+    return candidate;
+  }
+}
+
 /** Shared by the thread's connections, so that a command allocates nothing. */
-const unused: Candidate[] = [];
+const unused = new CandidateList();
 
 export class SlowCandidates {
   /** In the order of their places. */
-  readonly #placed: Candidate[] = [];
+  readonly #placed = new CandidateList();
   /** The latest command until it reserves its reply, or the costliest of an open transaction. */
   #unplaced: Candidate | undefined;
 
   /** Returns a candidate if a command of this size is one. Its `keepKey` must then follow. */
   offer(isCheap: boolean, bytes: number): Candidate | undefined {
     const cost = (isCheap ? 33 : 66) - Math.clz32(bytes);
-    const { length } = this.#placed;
+    const { length, last } = this.#placed;
     const competes = length >= (isCheap ? 1 : MAX_CANDIDATES);
-    const rival = this.#unplaced ?? (competes ? this.#placed[length - 1] : undefined);
+    const rival = this.#unplaced ?? (competes ? last : undefined);
     if (rival !== undefined && cost <= rival.cost) return undefined;
-    this.#unplaced ??= unused.pop() ?? new Candidate();
+    this.#unplaced ??= unused.length > 0 ? unused.shift() : new Candidate();
     this.#unplaced.cost = cost;
     return this.#unplaced;
   }
@@ -65,13 +88,16 @@ export class SlowCandidates {
 
   dropBefore(end: number): void {
     const placed = this.#placed;
-    while (placed.length > 0 && (placed[0] as Candidate).place < end) {
-      const candidate = placed.shift() as Candidate;
+    while (placed.first !== undefined && placed.first.place < end) {
+      const candidate = placed.shift();
       if (unused.length < MAX_CANDIDATES) unused.push(candidate);
     }
   }
 
   costliest(isSlow: (place: number) => boolean): Candidate | undefined {
-    return this.#placed.filter(({ place }) => isSlow(place)).sort((a, b) => b.cost - a.cost)[0];
+    let found: Candidate | undefined;
+    for (let it = this.#placed.first; it !== undefined; it = it.next)
+      if (it.cost > (found?.cost ?? 0) && isSlow(it.place)) found = it;
+    return found;
   }
 }
