@@ -40,7 +40,7 @@ export async function loadThreadPorts(names: readonly PortProtocol[]): Promise<T
 
 export class ThreadPorts {
   readonly #thread: ServerThread;
-  readonly #servers: ProtocolServer[] = [];
+  readonly #servers = new Map<PortProtocol, ProtocolServer>();
   readonly #acceptors = new Map<PortProtocol, PortAcceptor>();
   readonly #receivers: SocketReceiver[] = [];
   readonly #mailbox: ThreadMailbox;
@@ -61,14 +61,14 @@ export class ThreadPorts {
         else server.accept(connection);
       };
       const { alpnProtocols } = PROTOCOLS[name];
-      this.#servers.push(server);
+      this.#servers.set(name, server);
       this.#acceptors.set(name, new PortAcceptor(thread, { name, alpnProtocols, serve }, tls));
     }
     thread.ports = this;
   }
 
   get isIdle(): boolean {
-    return this.#servers.every(({ isIdle }) => isIdle);
+    return [...this.#servers.values()].every(({ isIdle }) => isIdle);
   }
 
   accept(name: PortProtocol, socket: Socket): void {
@@ -78,8 +78,8 @@ export class ThreadPorts {
   /** On an I/O thread: starts to receive sockets. The targets go to `PortListeners.attach`. */
   receive(): PortTargets {
     const targets = new Map<PortProtocol, MessagePort>();
-    for (const name of this.#acceptors.keys()) {
-      const receiver = receiveSockets((socket) => this.accept(name, socket));
+    for (const [name, { readBuffer }] of this.#servers) {
+      const receiver = receiveSockets((socket) => this.accept(name, socket), readBuffer);
       this.#receivers.push(receiver);
       targets.set(name, receiver.target);
     }
@@ -94,7 +94,7 @@ export class ThreadPorts {
   close(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    for (const server of this.#servers) server.close();
+    for (const server of this.#servers.values()) server.close();
   }
 
   /** Closes the remaining sockets at once. */

@@ -74,7 +74,7 @@ export class Pipeline {
   readonly #stages: Stage[] = [];
   readonly #requestStages: Stage[] = [];
   readonly #executedHooks: (() => void)[] = [];
-  readonly #accessHooks: ((session: Session) => number)[] = [];
+  readonly #accessHooks: ((session: Session, nowMs: number) => number)[] = [];
   /** The response stages in order, followed by the session. */
   readonly #responsePath: Deliver[] = [toSession];
   #localClient: LocalClient | undefined;
@@ -200,9 +200,9 @@ export class Pipeline {
    * `DIRECT` bits: the Redis commands that the session may now run in the core, outside a delivery
    * and once it has no unexecuted frames. `onDirectWrites` must follow.
    */
-  directAccess(session: Session): number {
+  directAccess(session: Session, nowMs: number): number {
     let access: number = DIRECT.all;
-    for (const accessOf of this.#accessHooks) access &= accessOf(session);
+    for (const accessOf of this.#accessHooks) access &= accessOf(session, nowMs);
     return access;
   }
 

@@ -14,7 +14,7 @@ export interface Stage {
   /**
    * `DIRECT` bits: those that it would now pass on unchanged, with their responses. Default: all.
    */
-  directAccess?(session: Session): number;
+  directAccess?(session: Session, nowMs: number): number;
   /** Like `directAccess`, for a stored key's slot. `relayed` if one peer runs all its requests. */
   directAccessTo?(session: Session, key: Uint8Array): number;
   /** Changes whenever a result of `directAccessTo` may have. */

@@ -5,10 +5,8 @@
 import { writeSync, writevSync } from 'node:fs';
 import { connect, Socket, type SocketConstructorOpts } from 'node:net';
 
-/** All sockets of a thread read into this buffer. Zeroing it would make it resident. */
-const READ_BUFFER = Buffer.allocUnsafeSlow(512 * 1024).buffer;
-const READ_VIEW = new Uint8Array(READ_BUFFER);
-const READ_DATA_VIEW = new DataView(READ_BUFFER);
+/** By default, a thread's sockets read into this buffer. Zeroing it would make it resident. */
+const READ_BUFFER: Uint8Array = new Uint8Array(Buffer.allocUnsafeSlow(512 * 1024).buffer);
 
 /** The socket's file descriptor, or -1 if it is closed or has none, as on Windows. */
 export function descriptorOf(socket: Socket): number {
@@ -20,10 +18,10 @@ export function descriptorOf(socket: Socket): number {
 
 export type ReadingSocket = Socket & Pick<DirectSocket, 'reader'>;
 
-function onRead(socket: ReadingSocket, length: number): boolean {
-  const bytes = new Uint8Array(READ_BUFFER, 0, length);
-  if (socket.reader === undefined) return socket.push(Buffer.from(bytes));
-  socket.reader(bytes, READ_DATA_VIEW);
+/** Node calls it with the socket as `this`. */
+function onRead(this: ReadingSocket, length: number, buffer: Uint8Array): boolean {
+  if (this.reader === undefined) return this.push(Buffer.from(buffer.subarray(0, length)));
+  this.reader(buffer, length);
   return true;
 }
 
@@ -32,23 +30,20 @@ function onRead(socket: ReadingSocket, length: number): boolean {
  * the sockets of `net.connect` on the diagnostics channel that tracing tools use.
  */
 export function connectDirectly(host: string | undefined, port: number): ReadingSocket {
-  const onread = { buffer: READ_VIEW, callback: (length: number) => onRead(socket, length) };
-  const socket: ReadingSocket = Object.assign(connect({ host, port, onread }), {
-    reader: undefined,
-  });
-  return socket;
+  const onread = { buffer: READ_BUFFER, callback: onRead };
+  return Object.assign(connect({ host, port, onread }), { reader: undefined });
 }
 
 /** A socket over an open descriptor. It is an ordinary stream until `reader` is set. */
 export class DirectSocket extends Socket {
   /**
-   * Gets the received bytes in place of `data` events. It may modify them, and must copy those
-   * that it needs after the call. `view` starts with them, and saves creating one for each read.
+   * Gets the received bytes, which are the first `length` of `buffer`, in place of `data` events.
+   * It may modify them, and must copy those that it needs after the call.
    */
-  reader: ((bytes: Uint8Array, view: DataView) => void) | undefined;
+  reader: ((buffer: Uint8Array, length: number) => void) | undefined;
 
-  constructor(descriptor: number) {
-    const onread = { buffer: READ_VIEW, callback: (length: number) => onRead(this, length) };
+  constructor(descriptor: number, buffer = READ_BUFFER) {
+    const onread = { buffer, callback: onRead };
     // Node sets the last three itself, on a copy of this object. If it has to add them, V8 makes
     // new hidden classes for every socket.
     super({

@@ -191,5 +191,5 @@ export function readMessages(
   // `ws` parses these before `emit` returns, so all messages stay in order.
   const onOtherBytes = (bytes: Uint8Array): void => void stream.emit('data', Buffer.from(bytes));
   const frames = new FrameFastPath({ onMessage, onOtherBytes }, maxBytes, 'server');
-  stream.reader = (bytes) => frames.read(bytes);
+  stream.reader = (buffer, length) => frames.read(buffer.subarray(0, length));
 }

@@ -109,6 +109,7 @@ export interface CoreFunctions {
     ticket: number,
     nowMs: number,
   ): number;
+  copyVectors(to: number, from: number, length: number): void;
   /** From here on, see `assembly/redis/`. */
   attachWorkspace(): number;
   serve(at: number, end: number, mode: number, work: number, nowMs: number): number;

@@ -3,6 +3,7 @@
  * by byte unless both sides are equally aligned: 25 times slower than memcpy for 64 KiB. Of Node's
  * methods, `Buffer.fill` with a pattern as long as the range is a memcpy on every version.
  */
+import { copyInto } from '../base/byteRanges.js';
 
 /** Below this size, the call into Node costs more than it saves. */
 const MIN_NATIVE_BYTES = 512;
@@ -11,15 +12,24 @@ const { fill } = Buffer.prototype as {
   fill(this: Uint8Array, pattern: Uint8Array, from: number, to: number): void;
 };
 
-/** Like `target.set(source, at)`. The two must not overlap. */
-export function copyShared(target: Uint8Array, at: number, source: Uint8Array): void {
-  if (source.length < MIN_NATIVE_BYTES) target.set(source, at);
-  else fill.call(target, source, at, at + source.length);
+/** Copies `source[at, end)` to `target[to]`. The two must not overlap. */
+export function copyShared(
+  target: Uint8Array,
+  to: number,
+  source: Uint8Array,
+  at = 0,
+  end = source.length,
+): void {
+  const isShort = end - at < MIN_NATIVE_BYTES;
+  if (isShort && end - at === source.length) target.set(source, to);
+  else if (isShort) copyInto(target, to, source, at, end);
+  // A pattern may be longer than the range, which saves a view.
+  else fill.call(target, at === 0 ? source : source.subarray(at, end), to, to + end - at);
 }
 
 /** A copy that retains no larger message. It is from Node's pool if it is small. */
-export function copyOfShared(source: Uint8Array): Buffer {
-  const copy = Buffer.allocUnsafe(source.length);
-  copyShared(copy, 0, source);
+export function copyOfShared(source: Uint8Array, at = 0, end = source.length): Buffer {
+  const copy = Buffer.allocUnsafe(end - at);
+  copyShared(copy, 0, source, at, end);
   return copy;
 }

@@ -44,6 +44,7 @@ test('hostile Redis commands and stored values do no harm', {
     if (CAMPAIGN_MS > 0) process.stdout.write(`seed ${seed}: ${totals}\n`);
   }
   expect(unsuccessful(), replayLine(FILE)).toEqual([]);
+  expect(totals.servedTransactions).toBeGreaterThan(5);
   expect(totals.cuts).toBeGreaterThan(1000);
   expect(totals.malformedValues).toBeGreaterThan(50);
 });

@@ -83,11 +83,12 @@ export class PipelineHarness {
     reader: TierLink['reader'] | undefined = undefined,
     quotas: readonly Quota[] | undefined = undefined,
     work: WorkLimits | undefined = undefined,
+    hasEvents = false,
   ) {
     const memoryBytes = arenas * 64 * MIB;
     const feedBytes = (log ?? quotas) && 4 * MIB;
     const tier = reader && { minValueBytes: 256, stubs: 1000 };
-    const options = { memoryBytes, arenas, maxValueBytes, tier, feedBytes, quotas };
+    const options = { memoryBytes, arenas, maxValueBytes, tier, feedBytes, quotas, hasEvents };
     this.store = Store.create({ ...options, lanes: 2, hashKey: HASH_KEY });
     this.lane = this.store.openLane(0);
     this.counters = this.shared.counters(0);

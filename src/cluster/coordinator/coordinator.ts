@@ -206,7 +206,7 @@ export class Coordinator implements Stage {
   }
 
   /** Makes the same decisions as `request`, for a session with `routesToMaster`. */
-  directAccess(session: Session): number {
+  directAccess(session: Session, nowMs: number): number {
     const { view, progress, store, defaultLevel } = this.#deps;
     if (!this.#hasTopology || this.#blocked.has(session)) return DIRECT.none;
     const isAlone = !this.#hasPeers && this.#hasNoWaitingRequests();
@@ -215,7 +215,7 @@ export class Coordinator implements Stage {
     if (isAlone) return DIRECT.all;
     if (!this.#hasPeers || view.topology?.partitioner === 'range') return DIRECT.none;
     if (store.isRejectingWrites) progress.replicaState.setReadOnly(true);
-    detectTimeJumps(this.#deps);
+    detectTimeJumps(this.#deps, nowMs);
     // After a change of the routes, `beginFrame` locks the keys of the session's relayed requests.
     this.#relay.beginFrame(session);
     return this.#dispatcher.holdsKeys(session) ? DIRECT.none : DIRECT.all;

@@ -36,8 +36,7 @@ export type FastPathDeps = Pick<ReplicaAccess, 'view' | 'progress' | 'clock'>;
  * Must run before a write is routed: a jump of the clock or a pause of the process changes which
  * writes this node may execute. Returns the Unix time in ms.
  */
-export function detectTimeJumps({ view, clock, progress }: FastPathDeps): number {
-  const nowMs = clock.nowMs();
+export function detectTimeJumps({ view, clock, progress }: FastPathDeps, nowMs = clock.nowMs()) {
   progress.detectClockJump(nowMs, clock);
   if (!view.hasPrimaries) progress.replicaState.detectPause(nowMs);
   return nowMs;

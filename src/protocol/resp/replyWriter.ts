@@ -186,19 +186,6 @@ export function copyRange(source: DataView, at: number, end: number, target: Fra
   copyView(target.view, to, source, at, end);
 }
 
-/** Like `copyRange`, for bytes without a view. */
-export function appendRange(
-  target: FrameWriter,
-  source: Uint8Array,
-  at: number,
-  end: number,
-): void {
-  const to = target.extend(end - at);
-  const { bytes } = target;
-  if (end - at > SHORT_BYTES / 2) bytes.set(source.subarray(at, end), to);
-  else for (let n = at; n < end; n++) bytes[to + n - at] = source[n] as number;
-}
-
 /** Encodes one reply into new memory. */
 export function encodeReply(reply: Reply, version: RespVersion): Uint8Array {
   const writer = new ReplyWriter(version, 64);

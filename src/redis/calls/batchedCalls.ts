@@ -9,16 +9,9 @@ import type { FrameWriter } from '../../protocol/frameWriter.js';
 import { valueOffsetOf } from '../../protocol/requestReader.js';
 import { decodeLimits } from '../../protocol/resp/call.js';
 import { parseLimits } from '../../security/callLimits.js';
+import { copyShared } from '../../store/sharedMemoryCopy.js';
 import type { Engine } from '../engine/engine.js';
-import {
-  appendReply,
-  CORE_UNITS,
-  load,
-  MODE,
-  OUTCOME,
-  W,
-  type Workspace,
-} from '../engine/workspace.js';
+import { appendReply, CORE_UNITS, MODE, OUTCOME, W, type Workspace } from '../engine/workspace.js';
 
 interface BatchedCallsDeps {
   readonly view: CallView;
@@ -76,7 +69,7 @@ export class BatchedCalls {
       if (length > inbox.length) break;
       if (!loaded.includes(workspace)) {
         loaded.push(workspace);
-        load(inbox, frame, at, at + length);
+        copyShared(inbox, 0, frame, at, at + length);
         if (limits !== undefined) workspace.loadLimits(limits);
       }
       workspace.lane.core.events?.discard();

@@ -14,7 +14,7 @@ import type { StoreLane } from '../../store/lane.js';
 import { copyShared } from '../../store/sharedMemoryCopy.js';
 import { ROWS } from './commandTable.js';
 import type { KeyspaceCommand } from './redisCommand.js';
-import { INTERRUPTED, load, MODE, OUTCOME, RUN_REPLY_AT, W, Workspace } from './workspace.js';
+import { INTERRUPTED, MODE, OUTCOME, RUN_REPLY_AT, W, Workspace } from './workspace.js';
 
 type Geometry = Pick<ArenaGeometry, 'maxValueBytes' | 'maxFrameBytes' | 'largeStageBytes'>;
 
@@ -201,7 +201,7 @@ export class Engine {
     const { core, inbox, inboxView, inboxAt } = home;
     if (end - at > inbox.length) return OUTCOME.MALFORMED;
     if (view !== undefined && end - at <= LOOP_BYTES) copyView(inboxView, 0, view, at, end);
-    else load(inbox, bytes, at, end);
+    else copyShared(inbox, 0, bytes, at, end);
     this.#spilled.truncate(0);
     let outcome: number;
     try {

@@ -1,5 +1,4 @@
 /** The host's side of a lane's workspace in one arena; see `assembly/redis/workspace.ts`. */
-import { copyInto } from '../../base/byteRanges.js';
 import { copyView, LOOP_BYTES, viewOf } from '../../protocol/bytes.js';
 import type { FrameWriter } from '../../protocol/frameWriter.js';
 import type { Lookups } from '../../protocol/resp/call.js';
@@ -24,7 +23,7 @@ export const OUTCOME = constants('OUTCOME_', [
 // biome-ignore format: a table
 export const MODE = constants('MODE_', [
   'RESP3', 'READS', 'WRITES', 'CLUSTER', 'LIMITS', 'ANONYMOUS', 'ALONE', 'EXCLUSIVE',
-  'RANGES', 'BLOCKS', 'SCRIPTS',
+  'RANGES', 'BLOCKS', 'SCRIPTS', 'MULTI',
 ]);
 
 // biome-ignore format: a table
@@ -38,7 +37,15 @@ export const W = constants('W_', [
 /** By the detail of the outcome REFUSED. */
 export const REFUSALS = [undefined, 'category', 'denied_command', 'key', 'key_size'] as const;
 
-export const INPUT_BYTES = constant('INPUT_BYTES');
+/**
+ * The parts of a workspace's input. Sockets read into it, so most commands are not copied.
+ *
+ *   | input from elsewhere | the start of a cut command | the latest read | batched short reads |
+ *   0                      INPUT_BYTES                  READ_AT           BATCH_AT
+ */
+export const INPUT_BYTES = 1020 * 1024;
+export const READ_AT = 1408 * 1024;
+export const BATCH_AT = READ_AT + 512 * 1024;
 /** Where the reply of `run` starts in the outbox. A script starts before this position. */
 export const RUN_REPLY_AT = constant('REPLY_BYTES_ENOUGH');
 export const SCRIPT_REPLY_BYTES = constant('REPLY_BYTES') - RUN_REPLY_AT;
@@ -48,7 +55,6 @@ export const CORE_UNITS = 4;
 const LIMITS_BYTES = constant('LIMITS_BYTES');
 const PREFIXES_AT = 20;
 const MAX_PREFIX_BYTES = 0xffff;
-const SHORT_BYTES = 512;
 const SHORT_REPLY_BYTES = 128;
 
 /** The error that `unwind` throws through the core. Reused, because a stack trace is costly. */
@@ -81,12 +87,6 @@ function compile(limits: CallLimits): Uint8Array {
   return bytes;
 }
 
-/** Copies `source[at, end)` to the start of `target`, which is shared memory. */
-export function load(target: Uint8Array, source: Uint8Array, at: number, end: number): void {
-  if (end - at < SHORT_BYTES) copyInto(target, 0, source, at, end);
-  else copyShared(target, 0, source.subarray(at, end));
-}
-
 /** Appends the first bytes of an outbox, or of other memory that `view` is on. */
 export function appendReply(
   target: FrameWriter,
@@ -97,7 +97,7 @@ export function appendReply(
   if (length <= SHORT_REPLY_BYTES) copyRange(view, 0, length, target);
   else {
     const to = target.extend(length);
-    copyShared(target.bytes, to, bytes.subarray(0, length));
+    copyShared(target.bytes, to, bytes, 0, length);
   }
 }
 
@@ -108,6 +108,7 @@ export class Workspace {
   readonly bytes: Uint8Array;
   /** The input of `serve`. */
   readonly input: Uint8Array;
+  readonly inputView: DataView;
   /** The input of `run`. */
   readonly inbox: Uint8Array;
   readonly inboxView: DataView;
@@ -134,7 +135,8 @@ export class Workspace {
     this.core = lane.core.functions;
     this.#words = new Int32Array(lane.buffer, at, W.INPUT / 4);
     this.bytes = new Uint8Array(lane.buffer, at, W.INPUT);
-    this.input = new Uint8Array(lane.buffer, at + W.INPUT, INPUT_BYTES);
+    this.input = new Uint8Array(lane.buffer, at + W.INPUT, constant('INPUT_BYTES'));
+    this.inputView = viewOf(this.input);
     this.inbox = lane.inbox();
     this.inboxView = viewOf(this.inbox);
     this.outbox = lane.outbox();

@@ -1,19 +1,21 @@
 /**
- * The input of one connection, which it hands to the core's `serve` in slices. Only what is left
- * over of a chunk is kept. An incomplete command is checked from its last whole argument on, so the
- * time is linear however the input is split.
+ * The input of one connection. The core's `serve` runs it where the socket has put it, or else gets
+ * it in slices. Only what is left over of a chunk is kept. An incomplete command is checked from
+ * its last whole argument on, so the time is linear however the input is split.
  */
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import { ARRAY, writeCommand } from '../../protocol/resp/command.js';
 import { splitInlineCommand } from '../../protocol/resp/inlineCommand.js';
 import type { CallLimits } from '../../security/callLimits.js';
+import { copyShared } from '../../store/sharedMemoryCopy.js';
 import { ROWS } from '../engine/commandTable.js';
 import type { Engine, ScriptServer } from '../engine/engine.js';
 import {
+  BATCH_AT,
   INPUT_BYTES,
-  load,
   MODE,
   OUTCOME,
+  READ_AT,
   REFUSALS,
   W,
   type Workspace,
@@ -58,8 +60,6 @@ const RUNS = MODE.READS | MODE.WRITES;
 /** Not zeroed, and not part of a pool that it would keep alive. */
 const allocate = (bytes: number): Uint8Array =>
   new Uint8Array(Buffer.allocUnsafeSlow(bytes).buffer);
-/** Lent to a connection until its `release`. A new buffer for each large read would be costly. */
-const JOIN_BUFFER = allocate(INPUT_BYTES);
 
 let lastSliceId = 0;
 
@@ -69,6 +69,7 @@ export class CommandInput {
   /** The bytes of replies that the latest `serve` has put in the current outbox. */
   replyBytes = 0;
   readonly #engine: Engine;
+  readonly #workspace: Workspace;
   readonly #observer: CommandObserver | undefined;
   #bytes: Uint8Array = EMPTY;
   #isBorrowed = false;
@@ -87,6 +88,7 @@ export class CommandInput {
   constructor(engine: Engine, observer?: CommandObserver) {
     this.#observer = observer;
     this.#engine = engine;
+    this.#workspace = engine.workspaces[0] as Workspace;
   }
 
   get unreadBytes(): number {
@@ -94,30 +96,31 @@ export class CommandInput {
   }
 
   get memoryBytes(): number {
-    return this.#bytes.length;
+    return this.#isBorrowed ? this.unreadBytes : this.#bytes.length;
   }
 
-  /** Adds input. The chunk must stay unchanged until `release`. */
-  push(chunk: Uint8Array): void {
-    if (this.#start === this.#end) {
-      this.#use(chunk, chunk.length);
-      this.#isBorrowed = true;
-      return;
-    }
+  /** Adds `length` bytes from `at` on, which must stay unchanged until `release`. */
+  push(bytes: Uint8Array, at = 0, length = bytes.length): void {
+    if (this.#start === this.#end) this.#use(bytes, at, at + length, true);
+    else this.#append(bytes.subarray(at, at + length), bytes === this.#workspace.input);
+  }
+
+  #append(chunk: Uint8Array, isAtReadPosition: boolean): void {
     const { unreadBytes } = this;
-    const hasRoom = !this.#isBorrowed && this.#end + chunk.length <= this.#bytes.length;
+    const { input } = this.#workspace;
     const endsCommand = unreadBytes + chunk.length >= this.#knownBytes && this.#knownBytes > 0;
     // What is left may be copied there and back, which only a chunk of a like size pays for.
     const isLarge = unreadBytes <= 4 * chunk.length;
-    if (!hasRoom && endsCommand && isLarge && unreadBytes + chunk.length <= JOIN_BUFFER.length) {
-      this.#moveTo(JOIN_BUFFER);
-      this.#isBorrowed = true;
-    } else if (!hasRoom) {
+    const fits = READ_AT - unreadBytes >= INPUT_BYTES && READ_AT + chunk.length <= BATCH_AT;
+    if (endsCommand && isLarge && fits) {
+      this.#moveTo(input, READ_AT - unreadBytes);
+      this.#knownBytes = 0;
+    } else if (this.#isBorrowed || this.#end + chunk.length > this.#bytes.length) {
       // Room for a whole argument saves moving it several times.
       const expected = Math.min(this.#knownBytes, 8 * (unreadBytes + chunk.length));
       this.#moveTo(allocate(Math.max(2 * unreadBytes, expected) + chunk.length));
     }
-    this.#bytes.set(chunk, this.#end);
+    if (!isAtReadPosition || this.#bytes !== input) copyShared(this.#bytes, this.#end, chunk);
     this.#end += chunk.length;
   }
 
@@ -132,21 +135,21 @@ export class CommandInput {
 
   /** Discards all input. */
   clear(): void {
-    this.#use(EMPTY, 0);
+    this.#use(EMPTY, 0, 0, false);
     this.#knownBytes = 0;
   }
 
-  #use(bytes: Uint8Array, end: number): void {
+  #use(bytes: Uint8Array, at: number, end: number, isBorrowed: boolean): void {
     this.#bytes = bytes;
-    this.#isBorrowed = false;
-    this.#start = 0;
+    this.#isBorrowed = isBorrowed;
+    this.#start = at;
     this.#end = end;
     this.#sliceId = 0;
   }
 
-  #moveTo(bytes: Uint8Array): void {
-    bytes.set(this.#bytes.subarray(this.#start, this.#end));
-    this.#use(bytes, this.unreadBytes);
+  #moveTo(bytes: Uint8Array, at = 0): void {
+    copyShared(bytes, at, this.#bytes, this.#start, this.#end);
+    this.#use(bytes, at, at + this.unreadBytes, bytes === this.#workspace.input);
   }
 
   /** Consumes `current`. */
@@ -167,11 +170,16 @@ export class CommandInput {
    */
   serve(options: ServeOptions): number {
     const engine = this.#engine;
-    const workspace = engine.workspaces[0] as Workspace;
+    const workspace = this.#workspace;
     engine.current = workspace;
     this.replyBytes = 0;
     if (options.limits !== undefined) engine.loadLimits(options.limits);
     if (this.#bytes[this.#start] !== ARRAY) return this.#serveInline(options);
+    if (this.#bytes !== workspace.input) return this.#serveSlice(workspace, options);
+    return this.#run(this.#bytes, this.#start, this.#end, workspace.inputAt, options);
+  }
+
+  #serveSlice(workspace: Workspace, options: ServeOptions): number {
     const outcome = this.#knownBytes === 0 ? DONE : this.#findEnd(workspace, options.mode);
     if (outcome !== DONE) return outcome;
     const bytes = this.#bytes;
@@ -179,7 +187,7 @@ export class CommandInput {
     const knownEnd = start + this.#knownBytes;
     if (this.#knownBytes > INPUT_BYTES) {
       // It is only parsed, for which the outbox will do.
-      load(workspace.outbox, bytes, start, knownEnd);
+      copyShared(workspace.outbox, 0, bytes, start, knownEnd);
       return this.#run(bytes, start, knownEnd, (workspace.outboxAt - start) | 0, options, RUNS);
     }
     if (this.#sliceId === 0 || this.#sliceEnd < Math.max(knownEnd, start + 1)) {
@@ -190,7 +198,7 @@ export class CommandInput {
       this.#sliceEnd = Math.min(this.#end, start + sliceBytes);
     }
     if (workspace.inputId !== this.#sliceId)
-      load(workspace.input, bytes, this.#sliceAt, this.#sliceEnd);
+      copyShared(workspace.input, 0, bytes, this.#sliceAt, this.#sliceEnd);
     workspace.inputId = this.#sliceId;
     const shift = (workspace.inputAt - this.#sliceAt) | 0;
     return this.#run(bytes, start, this.#sliceEnd, shift, options);
@@ -227,6 +235,7 @@ export class CommandInput {
     if (!isInline) this.#next = commandEnd;
     const { current } = this;
     current.reset(bytes, stopAt, commandEnd);
+    if (bytes === workspace.input) current.view = workspace.inputView;
     current.count = workspace.word(W.COUNT);
     current.command = outcome === UNKNOWN ? undefined : ROWS[workspace.word(W.ROW)];
     current.keyAt = (workspace.word(W.KEY_AT) - shift) | 0;
@@ -244,7 +253,7 @@ export class CommandInput {
       const at = this.#start + this.#knownBytes;
       const length = Math.min(this.#end - at, SLICE_BYTES);
       workspace.inputId = 0;
-      load(workspace.input, this.#bytes, at, at + length);
+      copyShared(workspace.input, 0, this.#bytes, at, at + length);
       const [left, known] = [this.#argumentsLeft, this.#knownBytes];
       const outcome = core.skipArguments(inputAt, (inputAt + length) | 0, left, known, mode);
       this.replyBytes = workspace.word(W.REPLY_BYTES);
@@ -274,7 +283,7 @@ export class CommandInput {
     const workspace = this.#engine.current;
     this.#next = start + length + 1;
     workspace.inputId = 0;
-    load(workspace.input, command.bytes, 0, command.at);
+    copyShared(workspace.input, 0, command.bytes, 0, command.at);
     // As in Redis, the length of a line is the only limit before a login.
     return this.#run(command.bytes, 0, command.at, workspace.inputAt, options, MODE.ANONYMOUS);
   }

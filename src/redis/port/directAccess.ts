@@ -54,11 +54,11 @@ export class DirectAccess implements ServeOptions {
   /** Starts a run of commands. The session has no requests that are not submitted. */
   begin(): void {
     const { pipeline, clock, view } = this.#client.host.thread;
-    this.#access = pipeline.directAccess(this.#client.session);
+    this.nowMs = clock.nowMs();
+    this.#access = pipeline.directAccess(this.#client.session, this.nowMs);
     this.#engine.setUnsharded(view.unsharded);
     this.#engine.setRoutes(pipeline.routeGeneration);
     this.work = WORK_PER_READ;
-    this.nowMs = clock.nowMs();
     this.#uncharged = 0;
   }
 
@@ -81,6 +81,7 @@ export class DirectAccess implements ServeOptions {
     const { session, transaction } = client;
     const { principal } = session;
     const isQueuing = transaction.queued !== undefined;
+    const isNew = transaction.watched === undefined && !transaction.hasErrors;
     const hasRole = principal instanceof ClientPrincipal;
     const isPermitted = hasRole
       ? !principal.hasRateLimit && principal.privileges.permitsCalls
@@ -96,7 +97,7 @@ export class DirectAccess implements ServeOptions {
     this.mode =
       client.database |
       (isServed ? modeOf(this.#access) : 0) |
-      (isServed && this.#access === DIRECT.all ? MODE.SCRIPTS : 0) |
+      (isServed && this.#access === DIRECT.all ? MODE.SCRIPTS | (isNew ? MODE.MULTI : 0) : 0) |
       (client.version === 3 ? MODE.RESP3 : 0) |
       (isQueuing || client.host.hasPeers ? MODE.CLUSTER : 0) |
       (hasRole ? MODE.LIMITS : 0) |

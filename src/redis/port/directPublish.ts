@@ -8,7 +8,7 @@ import type { Session } from '../../pipeline/session.js';
 import { errorOfStatus } from '../../protocol/errors.js';
 import type { FrameWriter } from '../../protocol/frameWriter.js';
 import { error } from '../../protocol/resp/reply.js';
-import { appendRange, type ReplyWriter } from '../../protocol/resp/replyWriter.js';
+import type { ReplyWriter } from '../../protocol/resp/replyWriter.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
 import {
@@ -60,7 +60,7 @@ export function encodePublish(frame: FrameWriter, parsed: ParsedCommand, id: num
   const at = frame.extend(REQUEST_HEADER_BYTES);
   reader.next();
   const channelBytes = reader.end - reader.at;
-  do appendRange(frame, parsed.bytes, reader.at, reader.end);
+  do parsed.appendTo(frame, reader.at, reader.end);
   while (reader.next());
   writeRequestHeader(frame.view, at, frame.at - at, id, OP_PUBLISH, flags, channelBytes);
 }

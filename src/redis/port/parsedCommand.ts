@@ -1,6 +1,6 @@
 /** A command that the core has parsed and not run. It stays in the bytes that it arrived in. */
 import { asBuffer } from '../../base/asBuffer.js';
-import { pooledCopy } from '../../base/byteRanges.js';
+import { LOOP_BYTES } from '../../protocol/bytes.js';
 import type { FrameWriter } from '../../protocol/frameWriter.js';
 import {
   ArgumentReader,
@@ -8,7 +8,8 @@ import {
   encodedSizeOf,
   writeCommand,
 } from '../../protocol/resp/command.js';
-import { appendRange } from '../../protocol/resp/replyWriter.js';
+import { copyRange } from '../../protocol/resp/replyWriter.js';
+import { copyOfShared, copyShared } from '../../store/sharedMemoryCopy.js';
 import type { Arguments, KeyspaceCommand } from '../engine/redisCommand.js';
 import { constant } from '../engine/tableCore.js';
 import type { REFUSALS } from '../engine/workspace.js';
@@ -36,6 +37,8 @@ export const hasKey = ({ slot }: Routed): boolean => slot !== NO_SLOT;
 export class ParsedCommand implements Routed {
   /** It is `bytes[at, end)`. */
   bytes: Uint8Array = NO_BYTES;
+  /** On `bytes`, if one exists already. */
+  view: DataView | undefined;
   at = 0;
   end = 0;
   count = 0;
@@ -58,6 +61,7 @@ export class ParsedCommand implements Routed {
   /** Makes it the command in `bytes[at, end)`. */
   reset(bytes: Uint8Array, at: number, end: number): void {
     this.bytes = bytes;
+    this.view = undefined;
     this.at = at;
     this.end = end;
     this.#leading = undefined;
@@ -71,7 +75,7 @@ export class ParsedCommand implements Routed {
   /** One that may be kept. */
   copy(): this {
     const copy = new ParsedCommand() as this;
-    copy.reset(pooledCopy(this.bytes, this.at, this.end), 0, this.end - this.at);
+    copy.reset(copyOfShared(this.bytes, this.at, this.end), 0, this.end - this.at);
     copy.count = this.count;
     copy.command = this.command;
     copy.keyAt = this.keyAt - this.at;
@@ -116,7 +120,16 @@ export class ParsedCommand implements Routed {
   writeTo(frame: FrameWriter): void {
     frame.u32(this.size - LENGTH_BYTES);
     if (this.#leading !== undefined) writeCommand(frame, this.#leading, this.count);
-    appendRange(frame, this.bytes, this.#leading ? this.#restAt : this.at, this.end);
+    this.appendTo(frame, this.#leading ? this.#restAt : this.at, this.end);
+  }
+
+  /** Appends `bytes[at, end)`. */
+  appendTo(frame: FrameWriter, at: number, end: number): void {
+    if (this.view !== undefined && end - at <= LOOP_BYTES) copyRange(this.view, at, end, frame);
+    else {
+      const to = frame.extend(end - at);
+      copyShared(frame.bytes, to, this.bytes, at, end);
+    }
   }
 }
 

@@ -5,6 +5,9 @@
  */
 import { coalesce, microtasks } from '../../base/coalesce.js';
 import type { Timers } from '../../base/timers.js';
+import { copyShared } from '../../store/sharedMemoryCopy.js';
+import type { Engine } from '../engine/engine.js';
+import { BATCH_AT, type Workspace } from '../engine/workspace.js';
 
 export interface BatchedConnection {
   /** Runs the input that it has received. With `holdsReplies`, `sendReplies` follows. */
@@ -16,39 +19,52 @@ export interface BatchedConnection {
 
 /** A longer read has enough commands of its own, and is not worth a copy. */
 const MAX_READ_BYTES = 16 * 1024;
-const BATCH_BYTES = 8 * MAX_READ_BYTES;
 /** More would gain nothing, and would delay the replies of the first. */
 const MAX_CONNECTIONS = 32;
 
+const batches = new WeakMap<Engine, ReadBatch>();
+
 export class ReadBatch {
-  /** Zeroing it would make it resident. */
-  readonly #memory = Buffer.allocUnsafeSlow(BATCH_BYTES).buffer;
-  #usedBytes = 0;
-  #connections: BatchedConnection[] = [];
+  /** The core's input, of which the copies take the last part. */
+  readonly memory: Uint8Array;
+  readonly #workspace: Workspace;
+  #end = BATCH_AT;
+  readonly #connections = new Array<BatchedConnection | undefined>(MAX_CONNECTIONS);
+  #count = 0;
   #isRunning = false;
   readonly #runSoon: () => void;
   readonly #woken: BatchedConnection[] = [];
 
-  constructor(timers: Timers) {
+  /** All ports of a thread share one, as they share its memory. */
+  static of(engine: Engine, timers: Timers): ReadBatch {
+    const batch = batches.get(engine) ?? new ReadBatch(engine.workspaces[0] as Workspace, timers);
+    batches.set(engine, batch);
+    return batch;
+  }
+
+  private constructor(workspace: Workspace, timers: Timers) {
+    this.memory = workspace.input;
+    this.#workspace = workspace;
     this.#runSoon = coalesce(timers, () => this.#run());
   }
 
   /**
-   * Returns a copy of the bytes that is valid until the connection's `runInput`, or undefined if
-   * the connection has to run them now.
+   * Copies `length` bytes from `at` on into `memory`, where they stay until the connection's
+   * `runInput`. Returns their offset there, or 0 if the connection has to run them now.
    */
-  add(connection: BatchedConnection, bytes: Uint8Array): Uint8Array | undefined {
+  add(connection: BatchedConnection, bytes: Uint8Array, at: number, length: number): number {
     // A stream may deliver input from within a write.
-    if (bytes.length > MAX_READ_BYTES || this.#isRunning) return undefined;
-    const isFull = this.#usedBytes + bytes.length > BATCH_BYTES;
-    if (isFull || this.#connections.length === MAX_CONNECTIONS) this.#run();
-    const copy = new Uint8Array(this.#memory, this.#usedBytes, bytes.length);
-    copy.set(bytes);
-    // The copy from here to the core is fastest between aligned addresses.
-    this.#usedBytes += (bytes.length + 7) & ~7;
-    this.#connections.push(connection);
+    if (length > MAX_READ_BYTES || this.#isRunning) return 0;
+    if (this.#end + length > this.memory.length || this.#count === MAX_CONNECTIONS) this.#run();
+    const { core, inputAt } = this.#workspace;
+    const to = this.#end;
+    if (bytes === this.memory) core.copyVectors((inputAt + to) | 0, (inputAt + at) | 0, length);
+    else copyShared(this.memory, to, bytes, at, at + length);
+    // A copy is fastest between aligned addresses.
+    this.#end += (length + 7) & ~7;
+    this.#connections[this.#count++] = connection;
     this.#runSoon();
-    return copy;
+    return to;
   }
 
   /** Runs a connection whose blocked command can go on, with the others, before any further I/O. */
@@ -64,14 +80,15 @@ export class ReadBatch {
 
   #run(): void {
     const connections = this.#connections;
-    const last = connections.pop();
+    const last = this.#count - 1;
     this.#isRunning = true;
-    for (const connection of connections) connection.runInput(true);
-    last?.runInput(false);
-    for (const connection of connections) connection.sendReplies();
+    for (let n = 0; n <= last; n++) connections[n]?.runInput(n < last);
+    for (let n = 0; n <= last; n++) {
+      if (n < last) connections[n]?.sendReplies();
+      connections[n] = undefined;
+    }
     this.#isRunning = false;
-    // Setting the length would call into the runtime.
-    if (connections.length > 0) this.#connections = [];
-    this.#usedBytes = 0;
+    this.#count = 0;
+    this.#end = BATCH_AT;
   }
 }

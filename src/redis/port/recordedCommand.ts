@@ -37,15 +37,15 @@ export interface RecordedCommand extends SeriesName {
 export class CommandSeries {
   readonly recorder: RequestRecorder;
   readonly #commands: readonly RecordedCommand[];
-  /** By the index of its row in the core's table. */
+  /** By the index of its row in the core's table, after which it counts MULTI and EXEC. */
   readonly ofRow: readonly RecordedCommand[];
   readonly #series: (Series | undefined)[];
 
   constructor(recorder: RequestRecorder, commands: readonly RecordedCommand[]) {
     this.recorder = recorder;
     this.#commands = commands;
-    this.ofRow = ROWS.map(
-      ({ name }) => commands.find(({ command }) => command === name) ?? this.commandAt(0),
+    this.ofRow = [...ROWS.map(({ name }) => name), 'multi', 'exec'].map(
+      (name) => commands.find(({ command }) => command === name) ?? this.commandAt(0),
     );
     this.#series = commands.map(() => undefined);
   }

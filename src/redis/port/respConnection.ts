@@ -29,7 +29,7 @@ import type { ClientConnection } from '../../server/ports/clientConnection.js';
 import type { ProtocolConnection } from '../../server/ports/connectionSet.js';
 import type { ProtocolHost } from '../../server/ports/protocolServer.js';
 import { DirectSocket } from '../../sockets/directSocket.js';
-import { MODE, OUTCOME, W, type Workspace } from '../engine/workspace.js';
+import { MODE, OUTCOME, READ_AT, W, type Workspace } from '../engine/workspace.js';
 import { matchesKillFilter } from './clientCommands.js';
 import { CommandInput, RespProtocolError } from './commandInput.js';
 import { CommandRecorder } from './commandRecorder.js';
@@ -147,9 +147,10 @@ export class RespConnection
     this.session = new RespSession(thread, this.replies, this);
     // Without a login, the first command could not take the fast path.
     if (!thread.access?.requiresCredentials) this.isAuthenticated();
-    if (socket instanceof DirectSocket) socket.reader = (bytes) => this.#onData(bytes);
+    if (socket instanceof DirectSocket)
+      socket.reader = (_, length) => this.#onData(host.reads.memory, READ_AT, length);
     socket.on('data', ({ buffer, byteOffset, length }: Buffer) =>
-      this.#onData(new Uint8Array(buffer, byteOffset, length)),
+      this.#onData(new Uint8Array(buffer, byteOffset, length), 0, length),
     );
     // A client such as netcat ends its side first, and then reads the replies.
     socket.allowHalfOpen = true;
@@ -270,17 +271,18 @@ export class RespConnection
     return true;
   }
 
-  #onData(bytes: Uint8Array): void {
+  #onData(bytes: Uint8Array, at: number, length: number): void {
     // Input is still read, because closing a socket with unread input discards its output.
     if (this.#isClosing) return;
-    increment(this.#thread.counters, COUNTER.bytesIn, bytes.length);
-    this.#receivedBytes += bytes.length;
+    const { reads } = this.host;
+    increment(this.#thread.counters, COUNTER.bytesIn, length);
+    this.#receivedBytes += length;
     this.#isOneRead = this.replies.length === 0;
     // The rest of a command may be joined with it in memory that all connections share.
-    const copy = this.#input.unreadBytes === 0 ? this.host.reads.add(this, bytes) : undefined;
-    this.#input.push(copy ?? bytes);
-    this.#readBytes = bytes.length;
-    if (copy === undefined) this.runInput(false);
+    const copyAt = this.#input.unreadBytes === 0 ? reads.add(this, bytes, at, length) : 0;
+    this.#input.push(copyAt === 0 ? bytes : reads.memory, copyAt || at, length);
+    this.#readBytes = length;
+    if (copyAt === 0) this.runInput(false);
   }
 
   runInput(holdsReplies: boolean): void {

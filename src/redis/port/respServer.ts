@@ -10,6 +10,7 @@ import type {
   ProtocolServerFactory,
 } from '../../server/ports/protocolServer.js';
 import { type AttemptDeps, attemptDepsOf } from '../calls/attempt.js';
+import { BATCH_AT, READ_AT } from '../engine/workspace.js';
 import { ThreadScripts } from '../scripting/threadScripts.js';
 import { SlotRouting } from './admin/slotRouting.js';
 import type { ConnectionHost } from './connectionState.js';
@@ -29,6 +30,7 @@ export class RespServer extends ConnectionSet implements ProtocolServer, Connect
   readonly attemptDeps: AttemptDeps;
   readonly commandSeries: CommandSeries;
   readonly reads: ReadBatch;
+  readonly readBuffer: Uint8Array;
   readonly scripts: ThreadScripts;
   readonly kind: RespHost['kind'];
   readonly #tracking: ThreadTracking;
@@ -43,7 +45,8 @@ export class RespServer extends ConnectionSet implements ProtocolServer, Connect
     this.attemptDeps = attemptDepsOf(thread.pipeline.engineOptions);
     this.#lastId = thread.lane.index + FIRST_IDS[kind];
     this.commandSeries = new CommandSeries(thread.recorder, PORT_COMMANDS);
-    this.reads = new ReadBatch(thread.timers);
+    this.reads = ReadBatch.of(this.attemptDeps.engine, thread.timers);
+    this.readBuffer = this.reads.memory.subarray(READ_AT, BATCH_AT);
     const ask = (request: ScriptRequest) => thread.handleAdmin('scripts', request);
     const { tableBytes } = thread.limits;
     this.scripts = new ThreadScripts({ ask, tableBytes, flushes: thread.sharedState });

@@ -20,7 +20,7 @@ import { hitsOf, missesOf, NOT_WATCHING } from '../../protocol/resp/call.js';
 import { ARRAY, digitsOf, writeHeader } from '../../protocol/resp/command.js';
 import { error, OK, ReplyError } from '../../protocol/resp/reply.js';
 import { replyEnd } from '../../protocol/resp/replyBounds.js';
-import { appendRange, copyRange, ReplyWriter } from '../../protocol/resp/replyWriter.js';
+import { copyRange, ReplyWriter } from '../../protocol/resp/replyWriter.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
 import { ClientPrincipal } from '../../security/clientPrincipal.js';
@@ -81,7 +81,7 @@ function writePiece(frame: FrameWriter, piece: Piece): void {
     writeHeader(frame, ARRAY, count);
   }
   for (let n = 0; n < ranges.length; n += 2)
-    appendRange(frame, source.bytes, ranges[n] as number, ranges[n + 1] as number);
+    source.appendTo(frame, ranges[n] as number, ranges[n + 1] as number);
 }
 
 /** The error of an MSET that would fail as a whole on a single node. */

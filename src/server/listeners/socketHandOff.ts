@@ -161,8 +161,8 @@ export interface SocketReceiver {
 }
 
 /** Calls `serve` with each socket that is handed to this thread. */
-export function receiveSockets(serve: (socket: DirectSocket) => void): SocketReceiver {
-  return receiveDescriptors((descriptor) => serve(new DirectSocket(descriptor)));
+export function receiveSockets(serve: (socket: DirectSocket) => void, readBuffer?: Uint8Array) {
+  return receiveDescriptors((descriptor) => serve(new DirectSocket(descriptor, readBuffer)));
 }
 
 /** Like `receiveSockets`, but `adopt` gets the bare descriptor, and has to close it. */

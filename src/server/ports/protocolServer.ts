@@ -27,6 +27,8 @@ export interface Mailbox {
 /** One protocol's server on one thread. No input may make it throw. */
 export interface ProtocolServer {
   accept(connection: ClientConnection): void;
+  /** The memory into which its `DirectSocket`s must read. */
+  readonly readBuffer?: Uint8Array;
   /** True when every request that was accepted has been answered. */
   readonly isIdle: boolean;
   /** Ends streams and closes the connections gracefully; the thread destroys what is left. */

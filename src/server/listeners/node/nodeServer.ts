@@ -256,7 +256,8 @@ export class NodeServer implements SocketServer {
     // `ws` parses these before `emit` returns, so all messages stay in order.
     const onOtherBytes = (bytes: Uint8Array): void => void stream.emit('data', Buffer.from(bytes));
     const frames = new FrameFastPath({ onMessage, onOtherBytes }, this.#maxPayloadBytes);
-    stream.reader = (bytes) => {
+    stream.reader = (buffer, length) => {
+      const bytes = buffer.subarray(0, length);
       try {
         frames.read(bytes);
       } catch (error) {

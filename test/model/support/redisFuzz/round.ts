@@ -43,6 +43,7 @@ export class Totals {
   commands = 0;
   inputsCut = 0;
   cuts = 0;
+  servedTransactions = 0;
   malformedValues = 0;
   readonly outcomes = new Map<number, number>();
   readonly rows = ROWS.map(({ name }) => ({ name, successes: 0, errors: 0 }));
@@ -53,6 +54,7 @@ export class Totals {
     return [
       `${this.rounds} rounds, ${this.commands} commands, ${this.malformedValues} malformed values`,
       `${this.inputsCut} inputs cut in ${this.cuts} ways`,
+      `${this.servedTransactions} transactions run by serve`,
       `outcomes: ${outcomes.sort().join(', ')}`,
       `successes/errors: ${rows.join(', ')}`,
     ].join('\n');
@@ -133,7 +135,8 @@ export class Round {
     this.#driver.rig.nowMs += this.#random.below(20);
     if (this.#isFull) this.#flood(1);
     if (roll < 20) this.#store(inputs.pick(KEY_NAMES));
-    else if (roll < 55) this.#pipeline(commands([1]));
+    else if (roll < 45) this.#pipeline(commands([1]));
+    else if (roll < 55) this.#multi(commands([0, 1, 1, 1, 2, 2, 3, 70]));
     else if (roll < 65) this.#pipeline(commands([2, 5, 5, 10, 80]));
     else if (roll < 80) this.#call(commands([1]), MODE.ALONE);
     else if (roll < 96) this.#call(commands([1, 3, 10, 40]), 0);
@@ -177,7 +180,7 @@ export class Round {
 
   #mode(): number {
     const bit = (mode: number, oneIn: number): number => (this.#inputs.oneIn(oneIn) ? mode : 0);
-    return this.#database | bit(MODE.RESP3, 2) | bit(MODE.CLUSTER, 10);
+    return this.#database | MODE.MULTI | bit(MODE.RESP3, 2) | bit(MODE.CLUSTER, 10);
   }
 
   #note(what: string, command: Command): void {
@@ -232,6 +235,29 @@ export class Round {
       assert.equal(at - from, served.end, 'the end of the command that was passed on');
       this.#call([commands[next++] as Command], MODE.ALONE);
     }
+  }
+
+  /** `serve` runs all of a transaction, or stops at MULTI without any effect. */
+  #multi(commands: Command[]): void {
+    const driver = this.#driver;
+    const mode = this.#mode() | MODE.READS | MODE.WRITES;
+    const input = Buffer.concat([['MULTI'], ...commands, ['EXEC']].map(encode));
+    if (input.length > INPUT_BYTES) return;
+    for (const command of commands) this.#note(`serve after MULTI in mode ${mode}`, command);
+    const { writes } = driver;
+    const work = this.#inputs.pick([0, 30, 4000, 4000]);
+    const { outcome, replies, at, end } = driver.serve(input, mode, work);
+    if (this.#saw(outcome) === DONE) {
+      assert.equal(at, input.length);
+      assert.ok(replies.pop()?.startsWith(`*${commands.length}\r\n`), 'the reply of EXEC');
+      assert.deepEqual(replies, ['+OK\r\n', ...commands.map(() => '+QUEUED\r\n')]);
+      this.#totals.servedTransactions++;
+      return;
+    }
+    const atMulti = ['UNKNOWN', [], 0, encode(['MULTI']).length];
+    assert.deepEqual([nameOf(outcome), replies, at, end], atMulti);
+    assert.equal(driver.writes, writes, 'a transaction that is left to the host has written');
+    this.#call(commands, 0);
   }
 
   /** Repeats a transaction until it has ended, as `CallRunner` does. */

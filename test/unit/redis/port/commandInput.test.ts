@@ -2,9 +2,11 @@ import fc from 'fast-check';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { MIB } from '../../../../src/base/sizes.js';
 import {
+  BATCH_AT,
   INPUT_BYTES,
   MODE,
   OUTCOME,
+  READ_AT,
   type Workspace,
 } from '../../../../src/redis/engine/workspace.js';
 import {
@@ -23,6 +25,7 @@ const MAX_ARGUMENTS = 2 ** 20;
 const RUNS = MODE.READS | MODE.WRITES;
 const node = new PipelineHarness(3, MIB, 2 * MIB);
 const engine = engineOf(node);
+const { input: arenaInput } = engine.workspaces[0] as Workspace;
 const MAX_COMMAND_BYTES = node.store.geometry.maxFrameBytes;
 
 /** The commands that the core has not run and its replies, then any protocol error. */
@@ -36,6 +39,8 @@ class Reader {
   readonly input = new CommandInput(engine);
   readonly #options;
   #isRefused = false;
+  /** Whether chunks arrive where a `DirectSocket` puts them. */
+  readsIntoArena = false;
 
   constructor(mode = 0) {
     const serveScript = (): number => OUTCOME.NOT_NOW;
@@ -51,7 +56,11 @@ class Reader {
   /** `maxSteps` leaves commands in the input, as a stalled connection does. */
   push(text: string, maxSteps = Infinity): void {
     const chunk = new Uint8Array(Buffer.from(text, 'latin1'));
-    this.input.push(chunk);
+    const joinAt = Math.max(READ_AT - this.input.unreadBytes, INPUT_BYTES);
+    if (this.readsIntoArena) {
+      arenaInput.set(chunk, READ_AT);
+      this.input.push(arenaInput, READ_AT, chunk.length);
+    } else this.input.push(chunk);
     try {
       for (let n = 0; n < maxSteps && this.input.unreadBytes > 0 && !this.#isRefused; n++)
         if (!this.#step()) break;
@@ -62,6 +71,7 @@ class Reader {
     this.input.release();
     // The socket reuses its buffer.
     chunk.fill(0xff);
+    arenaInput.fill(0xff, joinAt, Math.min(READ_AT + chunk.length, BATCH_AT));
   }
 
   #step(): boolean {
@@ -87,8 +97,9 @@ class Reader {
   }
 }
 
-function parse(chunks: readonly string[], mode = 0, maxSteps = Infinity): Parsed {
+function parse(chunks: readonly string[], mode = 0, maxSteps = Infinity, inArena = false): Parsed {
   const reader = new Reader(mode);
+  reader.readsIntoArena = inArena;
   for (const text of chunks) reader.push(text, maxSteps);
   reader.push('');
   return reader.parsed;
@@ -104,7 +115,10 @@ function expectAtEverySplit(input: string, expected: Parsed, mode = 0): void {
   for (let at = 0; at <= input.length; at++) splits.push([input.slice(0, at), input.slice(at)]);
   const json = JSON.stringify(expected);
   for (const chunks of splits) {
-    for (const parsed of [parse(chunks, mode), parse(chunks, mode, 1)])
+    const ways = [false, true].flatMap((inArena) =>
+      [Infinity, 1].map((maxSteps) => parse(chunks, mode, maxSteps, inArena)),
+    );
+    for (const parsed of ways)
       if (JSON.stringify(parsed) !== json) expect(parsed, JSON.stringify(chunks)).toEqual(expected);
   }
 }
@@ -260,4 +274,23 @@ it.each([
     5 * text.length,
   );
   expect(reader.input.memoryBytes).toBe(0);
+});
+
+describe.each([false, true])('a long command, with reads into the arena: %s,', (inArena) => {
+  const [room, readBytes] = [READ_AT - INPUT_BYTES, BATCH_AT - READ_AT];
+  const lengths = [room / 4 - 1, room / 4, readBytes, ...(inArena ? [] : [readBytes + 1])];
+  const cases = [room - 1, room, room + 1].flatMap((left) => lengths.map((read) => [left, read]));
+
+  it.each(cases)('is joined from %i and %i bytes within its region', (left, read) => {
+    const command = ['UNKNOWN', ''.padEnd(left + read - 40, 'abcdefg')];
+    const next = ['NEXT', 'is cut too'];
+    const text = encode(command) + encode(next);
+    const chunks = [text.slice(0, left), text.slice(left, left + read), text.slice(left + read)];
+    // These may belong to other connections.
+    const neighbors = [INPUT_BYTES - 1, BATCH_AT];
+    for (const at of neighbors) arenaInput[at] = 1;
+    const parsed = parse(chunks, 0, Infinity, inArena);
+    expect(JSON.stringify(parsed) === JSON.stringify([command, next])).toBe(true);
+    expect(neighbors.map((at) => arenaInput[at])).toEqual([1, 1]);
+  });
 });

@@ -10,7 +10,6 @@ import { keyspaceCommandOf } from '../../../../src/redis/engine/commandTable.js'
 import { constant } from '../../../../src/redis/engine/tableCore.js';
 import { OUTCOME, W } from '../../../../src/redis/engine/workspace.js';
 import { PORT_COMMANDS } from '../../../../src/redis/port/portCommands.js';
-import { ReadBatch } from '../../../../src/redis/port/readBatch.js';
 import type { RespConnection } from '../../../../src/redis/port/respConnection.js';
 import { principalWith } from '../../../support/accessHarness.js';
 import { useAttempts } from '../../../support/callFixture.js';
@@ -159,11 +158,10 @@ it('finds the hot key of a few long pipelines', async () => {
 
 it('does not log a command as slow for the time of another connection in its batch', async () => {
   const node = newNode();
-  const reads = new ReadBatch(node.timers);
   const connections: RespConnection[] = [];
   for (let n = 0; n < 3; n++) {
     const onConnection = (connection: RespConnection) => connections.push(connection);
-    await (await connect(node, { hasPeers: false, reads, onConnection }))('get k');
+    await (await connect(node, { hasPeers: false, onConnection }))('get k');
   }
   slowDown(node, 'hlen', 1000 * SLOW_MS);
   node.slowLog.thresholdMs = 1000 * SLOW_MS;

@@ -1,11 +1,5 @@
 /** Commands that the core runs straight from the input, against the same commands in CALLs. */
 import { describe, expect, it, vi } from 'vitest';
-import {
-  createFixtures,
-  expand,
-  fixturesOf,
-  parseExample,
-} from '../../../../bench/commands/examples.js';
 import { storedKey } from '../../../../src/base/databases.js';
 import { ignore } from '../../../../src/base/ignore.js';
 import { seededRandom } from '../../../../src/base/random.js';
@@ -15,9 +9,7 @@ import type { TierLink } from '../../../../src/pipeline/executor.js';
 import { type Request, requestFrame } from '../../../../src/protocol/request.js';
 import { STATUS } from '../../../../src/protocol/status.js';
 import * as wire from '../../../../src/protocol/wire.js';
-import { KEYSPACE_COMMANDS } from '../../../../src/redis/engine/commandTable.js';
 import { MODE, OUTCOME, W } from '../../../../src/redis/engine/workspace.js';
-import { PORT_COMMANDS } from '../../../../src/redis/port/portCommands.js';
 import { BACKUP, CLIENT, type Principal } from '../../../../src/security/principal.js';
 import { LaneTrap } from '../../../../src/store/lane.js';
 import { principalWith } from '../../../support/accessHarness.js';
@@ -27,6 +19,7 @@ import { replayLine, seed } from '../../../support/seed.js';
 import { SLOW } from '../../../support/tier.js';
 import { waitFor } from '../../../support/waitFor.js';
 import { encodeStub } from '../../../support/wire.js';
+import { countsOf, examplesOf } from './support/examples.js';
 import { connect, engineOf, newNode, withoutDirectAccess } from './support/localNode.js';
 
 const FILE = 'test/unit/redis/port/directAccess.test.ts';
@@ -36,21 +29,6 @@ const MAX_VALUE_BYTES = 8192;
 const LONG = 'x'.repeat(1500);
 const ON_DISK = Buffer.alloc(300, 'd');
 const LIST_ON_DISK = pack(wire.TYPE_LIST, [{ member: Buffer.from('a') }, { member: ON_DISK }]);
-/** Their replies or effects are random. */
-const RANDOM = /^(spop|srandmember|hrandfield|zrandmember)$/;
-
-/** The first number of a blocking command: the seconds for which it waits if its key is absent. */
-const TIMEOUT = /(?<=(^|; )B[LRZ]\D*) 1\b/g;
-
-/** Each row's example, on the keys with `id`. The first commands create them. */
-function examplesOf(id: (row: number) => string, skipped = RANDOM) {
-  return KEYSPACE_COMMANDS.filter(({ name }) => !skipped.test(name)).map(({ example, index }) => {
-    const cycle = parseExample(example.replace(TIMEOUT, ' 0.001'));
-    const lines = (commands: readonly (readonly string[])[]) => commands.map((it) => it.join(' '));
-    const fixtures = lines(createFixtures(fixturesOf(cycle), id(index)));
-    return { fixtures, commands: lines(expand(cycle, id(index), seededRandom(1))) };
-  });
-}
 
 /** Each row's own command, with `K` for its first key and `L`, a string, for any other. */
 const FORMS = examplesOf(() => 'K').map(({ commands: [line = ''] }) =>
@@ -178,10 +156,6 @@ it.each<Setup>([{ arenas: 2, database: 3, version: 3 }, { hasPeers: true }])(
     expect(pairs.filter(([own, expected]) => own !== expected).slice(0, 20)).toEqual([]);
   },
 );
-
-/** The node's counts for each command. */
-const countsOf = ({ recorder }: PipelineHarness) =>
-  PORT_COMMANDS.map((it) => [it.command, recorder.series(it).read().databases]);
 
 it.each([false, true])(
   'every example replies and counts as in a CALL, with peers: %s',
@@ -374,7 +348,8 @@ it('a full database refuses an element as in a transaction, and lets one go', as
 });
 
 const IN_ONE_ATTEMPT = [
-  ['MULTI', 'INCR K', 'INCR L', 'EXEC'],
+  // WATCH leaves the transaction to the host.
+  ['WATCH K', 'MULTI', 'INCR K', 'INCR L', 'EXEC'],
   ["EVAL return(redis.call('incr',KEYS[1])) 1 K"],
 ];
 

@@ -1,5 +1,4 @@
 import { expect, it } from 'vitest';
-import { ReadBatch } from '../../../../src/redis/port/readBatch.js';
 import type { RespConnection } from '../../../../src/redis/port/respConnection.js';
 import { encodeCommand } from '../../../support/respClient.js';
 import { connect, newNode } from './support/localNode.js';
@@ -7,13 +6,12 @@ import { connect, newNode } from './support/localNode.js';
 /** Connections that share a batch. */
 async function connectAll(count: number) {
   const node = newNode();
-  const reads = new ReadBatch(node.timers);
   const clients: { connection: RespConnection; sentBytes: () => number }[] = [];
   const sends = [];
   for (let n = 0; n < count; n++) {
     const onConnection = (connection: RespConnection) =>
       clients.push({ connection, sentBytes: () => connection.replies.sentBytes });
-    sends.push(await connect(node, { hasPeers: false, reads, onConnection }));
+    sends.push(await connect(node, { hasPeers: false, onConnection }));
     await sends[n]?.('echo ready');
   }
   return { node, clients, sends };

@@ -27,7 +27,6 @@ export interface Options {
   readonly needsLogin?: boolean;
   readonly hasPeers?: boolean;
   readonly limits?: Partial<Limits>;
-  readonly reads?: ReadBatch;
   readonly onConnection?: (connection: RespConnection) => void;
 }
 
@@ -90,7 +89,7 @@ export async function connect(node: PipelineHarness, options: Options = {}) {
     hasPeers,
     attemptDeps: attemptDepsOf(node.pipeline.engineOptions),
     commandSeries,
-    reads: options.reads ?? new ReadBatch(timers),
+    reads: ReadBatch.of(engineOf(node), timers),
     scripts: localScripts(),
   };
   const currentLogin = () => principal;
