@@ -12,7 +12,7 @@ import { formatSize } from '../../base/sizes.js';
 import { readKeyFile } from '../../config/keys.js';
 import { BackupReader } from '../../persistence/backup/backupReader.js';
 import { DataKeys, NO_KEYS } from '../../persistence/disk/encryption.js';
-import { bufferedWriter } from '../backup/bufferedWriter.js';
+import { startInMemoryBackup } from '../backup/inMemoryBackup.js';
 import { requestBackup } from '../backup/requestBackup.js';
 import { addConnectionFlags, type ConnectionFlags } from '../connectionFlags.js';
 import { type CliCommand, print, type Shell, warn } from '../context.js';
@@ -68,7 +68,7 @@ async function* verify(chunks: Chunks, totals: Totals): Chunks {
 /** Verifies a plaintext backup as it streams through and encrypts it with `keys`. */
 async function* reencrypt(chunks: Chunks, keys: DataKeys, totals: Totals): Chunks {
   const output: Uint8Array[] = [];
-  const writer = bufferedWriter(output, keys);
+  const writer = startInMemoryBackup(output, keys);
   const reader = new BackupReader(Number.POSITIVE_INFINITY, (record) => writer.copy(record));
   for await (const chunk of chunks) {
     reader.push(chunk);

@@ -9,7 +9,7 @@ import {
   isPartialRestoreMessage,
   partialRestoreMessage,
 } from '../../protocol/http/partialRestore.js';
-import { bufferedWriter } from '../backup/bufferedWriter.js';
+import { startInMemoryBackup } from '../backup/inMemoryBackup.js';
 import { type BackupFile, isFile, readBackup } from '../backup/readBackup.js';
 import { addConnectionFlags, type ConnectionFlags } from '../connectionFlags.js';
 import { type CliCommand, printResult, type Shell } from '../context.js';
@@ -59,7 +59,7 @@ async function sendInBatches(source: BackupFile, send: (batch: Uint8Array) => Pr
   const chunks: Uint8Array[] = [];
   let writer: BackupWriter | undefined;
   const add = (record: RecordCursor): void => {
-    writer ??= bufferedWriter(chunks);
+    writer ??= startInMemoryBackup(chunks);
     writer.copy(record);
   };
   /** Sends the current batch if it has at least `minBytes`. */

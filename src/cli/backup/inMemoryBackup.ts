@@ -5,7 +5,7 @@ import type { DataKeys } from '../../persistence/disk/encryption.js';
 import { SALT_BYTES } from '../../persistence/format/fileHeader.js';
 
 /** Starts a backup whose output is appended to `chunks`. */
-export function bufferedWriter(chunks: Uint8Array[], keys?: DataKeys): BackupWriter {
+export function startInMemoryBackup(chunks: Uint8Array[], keys?: DataKeys): BackupWriter {
   const salt = systemRandom.bytes(SALT_BYTES);
   return new BackupWriter(salt, systemClock.nowMs(), (bytes) => chunks.push(bytes.slice()), keys);
 }
