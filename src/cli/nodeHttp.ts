@@ -47,16 +47,12 @@ class IdleTimeout {
     const timer = systemTimers.after(this.#timeoutMs, () => {
       // If this process was paused, handle data that arrived meanwhile before timing out.
       systemTimers.soon(() => {
-        if (this.#timer === timer) this.#expire();
+        if (this.#timer !== timer) return;
+        const message = `the node did not respond within ${this.#timeoutMs} ms`;
+        this.#controller.abort(new TimeoutError(message));
       });
     });
     this.#timer = timer;
-  }
-
-  #expire(): void {
-    this.#controller.abort(
-      new TimeoutError(`the node did not respond within ${this.#timeoutMs} ms`),
-    );
   }
 
   stop(): void {

@@ -10,7 +10,6 @@ import type { ConsistencyLevel } from '../protocol/consistencyLevel.js';
 import type { Request } from '../protocol/request.js';
 import { pingRequest } from '../protocol/requestBuilders.js';
 import { readOk } from '../protocol/results.js';
-import type { Topology } from '../topology/topology.js';
 import type { ConnectionOptions } from './connectionFlags.js';
 import { withScheme } from './nodeAddress.js';
 
@@ -32,11 +31,10 @@ export class RawClient {
     });
   }
 
-  /** Resolves to undefined for a standalone node. */
-  async topology(): Promise<Topology | undefined> {
+  /** Resolves once a node has responded. */
+  ready(): Promise<void> {
     // The router holds calls until it has the topology.
-    await this.send(pingRequest(undefined), readOk);
-    return this.#router.topology;
+    return this.send(pingRequest(undefined), readOk);
   }
 
   /** The request must be idempotent, because it is sent again after a lost connection. */

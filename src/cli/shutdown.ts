@@ -100,11 +100,6 @@ async function close(node: RunningNode, service: Service, context: Context): Pro
 
 type ShutdownCause = Signal | 'parent' | 'decommissioned' | Error;
 
-const REASONS: Readonly<Record<'parent' | 'decommissioned', string>> = {
-  parent: 'parent process exited: draining in-flight requests',
-  decommissioned: 'this node has left its cluster: draining in-flight requests',
-};
-
 /** Resolves when the parent's IPC channel closes, if there is one. */
 function parentExit(): Promise<'parent'> {
   return new Promise((resolve) => {
@@ -113,9 +108,11 @@ function parentExit(): Promise<'parent'> {
 }
 
 function shutdownMessage(cause: Exclude<ShutdownCause, Error>): string {
-  if (cause === 'parent' || cause === 'decommissioned') return REASONS[cause];
+  const draining = 'draining in-flight requests';
+  if (cause === 'parent') return `parent process exited: ${draining}`;
+  if (cause === 'decommissioned') return `this node has left its cluster: ${draining}`;
   const again = cause === 'SIGHUP' ? 'SIGTERM' : 'signal again';
-  return `${cause}: draining in-flight requests; ${again} to exit immediately`;
+  return `${cause}: ${draining}; ${again} to exit immediately`;
 }
 
 /**

@@ -90,7 +90,7 @@ async function copyKeys(scan: SourceScan, shell: Shell<ImportFlags>): Promise<bo
   const options = copyOptions(shell);
   const client = new ItemReader(resolveConnection(shell));
   try {
-    await client.topology();
+    await client.ready();
     const [unplaced] = (await scan.databases()).filter(({ target }) => target === undefined);
     if (unplaced !== undefined) throw new InputError(scan.map.whyUnplaced(unplaced.database));
     const [copier, skipped] = [new KeyCopier(client, options), new Map<string, number>()];
@@ -124,7 +124,7 @@ async function followKeys(scan: SourceScan, shell: Shell<ImportFlags>): Promise<
     warn: (message) => warn(shell, message),
   });
   try {
-    await client.topology();
+    await client.ready();
     // A further signal is ignored, because npx forwards the one that the terminal has sent to both.
     for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => stopper.abort());
     let sample: Comparison | undefined;

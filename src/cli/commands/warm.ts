@@ -83,7 +83,7 @@ async function warm(shell: Shell<WarmFlags>): Promise<void> {
   let evicted: number;
   try {
     source = await openSource(shell);
-    await target.topology();
+    await target.ready();
     // Counting scans a cluster once more, which is not worth it if there is no bar to draw.
     if (shell.stderr.isTTY) bar.start(await source.count(), 0);
     evicted = await countEvictions(shell, async () => source?.read((items) => warmer.copy(items)));
