@@ -167,7 +167,7 @@ export class Backup extends Session {
     if (this.#backpressured) return;
     this.#backpressured = true;
     this.#pauseTimer = this.#deps.timers.after(MAX_PAUSE_MS, () =>
-      this.#end(new Error('the client stopped reading')),
+      this.stop('the client stopped reading'),
     );
   }
 
@@ -217,7 +217,7 @@ export class Backup extends Session {
   }
 
   override overflow(): void {
-    this.#end(new Error('a page of keys exceeds the limit on pipelined bytes'));
+    this.stop('a page of keys exceeds the limit on pipelined bytes');
   }
 
   override deliver(responses: Uint8Array, closeCode: number): boolean {

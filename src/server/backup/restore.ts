@@ -159,13 +159,6 @@ export class Restore extends Session {
     if (!this.#ended) this.#updateFlow();
   }
 
-  /** Aborts, by default because the client disconnected. Items already restored are kept. */
-  stop(
-    failure: RestoreFailure = { status: 'BAD_REQUEST', message: 'the client disconnected' },
-  ): void {
-    this.#fail(failure.status, failure.message);
-  }
-
   #end(result: RestoreSummary | RestoreFailure): void {
     if (this.#ended) return;
     this.#ended = true;
@@ -176,7 +169,8 @@ export class Restore extends Session {
     this.#deps.done(result);
   }
 
-  #fail(status: StatusName, reason: string, remedy = SEND_AGAIN): void {
+  /** Aborts. Items already restored are kept. */
+  fail(status: StatusName, reason: string, remedy = SEND_AGAIN): void {
     const partial = partialRestoreMessage(reason, this.#counts.restored, remedy);
     this.#end({ status, message: this.#hasSubmitted ? partial : reason });
   }
@@ -267,7 +261,7 @@ export class Restore extends Session {
       this.#flow?.pause();
       return;
     }
-    const expire = (): void => this.#fail('TIMEOUT', 'the rest of the body did not arrive');
+    const expire = (): void => this.fail('TIMEOUT', 'the rest of the body did not arrive');
     this.#idleTimer = this.#deps.timers.after(IDLE_TIMEOUT_MS, expire);
     this.#flow?.resume();
   }
@@ -279,7 +273,7 @@ export class Restore extends Session {
     this.#retries = 0;
     if (this.#frame !== undefined) this.#execute(this.#frame, 0);
     else if (this.#parseError !== undefined)
-      this.#fail('BAD_REQUEST', this.#parseError, 'send an intact copy of the whole backup');
+      this.fail('BAD_REQUEST', this.#parseError, 'send an intact copy of the whole backup');
     else if (this.#bodyComplete) this.#finish();
     else this.#updateFlow();
   }
@@ -299,7 +293,7 @@ export class Restore extends Session {
     const { pipeline, merge, peers, checkMerge } = this.#deps;
     const rejection = merge ? checkMerge() : undefined;
     if (rejection !== undefined) {
-      this.#fail('UNAVAILABLE', rejection);
+      this.fail('UNAVAILABLE', rejection);
       return;
     }
     this.#hasSubmitted = true;
@@ -319,7 +313,7 @@ export class Restore extends Session {
   override deliver(responses: Uint8Array, closeCode: number): boolean {
     if (this.#ended) return false;
     if (closeCode !== 0) {
-      this.#fail('INTERNAL', `the core rejected a frame with close code ${closeCode}`);
+      this.fail('INTERNAL', `the core rejected a frame with close code ${closeCode}`);
       return false;
     }
     this.#reader.reset(responses);
@@ -333,12 +327,12 @@ export class Restore extends Session {
   #onResponse(id: number, status: number): void {
     this.#pendingResponses--;
     const failure = this.#frame?.isStrong ? STRONG_FAILURES[status] : undefined;
-    if (failure !== undefined) this.#fail(toStatusName(status), failure);
+    if (failure !== undefined) this.fail(toStatusName(status), failure);
     else if (status in RETRYABLE) {
       this.#retryFrom = Math.min(this.#retryFrom, id);
       this.#retryStatus = status;
     } else if (OUTCOMES.includes(status)) this.#outcomes.set(id, status);
-    else this.#fail(toStatusName(status), statusOf(status)?.message ?? 'the node rejected an item');
+    else this.fail(toStatusName(status), statusOf(status)?.message ?? 'the node rejected an item');
   }
 
   /** Counts the frame's outcomes, then retries it or moves on to the next. */
@@ -355,7 +349,7 @@ export class Restore extends Session {
       return;
     }
     if (++this.#retries > MAX_RETRIES) {
-      this.#fail(toStatusName(this.#retryStatus), RETRYABLE[this.#retryStatus] ?? '');
+      this.fail(toStatusName(this.#retryStatus), RETRYABLE[this.#retryStatus] ?? '');
       return;
     }
     timers.after(RETRY_DELAY_MS, () => {
@@ -370,7 +364,7 @@ export class Restore extends Session {
   }
 
   override overflow(): void {
-    this.#fail('INTERNAL', 'a frame exceeds the limit on pipelined bytes');
+    this.fail('INTERNAL', 'a frame exceeds the limit on pipelined bytes');
   }
 }
 

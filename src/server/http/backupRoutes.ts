@@ -247,8 +247,8 @@ export class BackupRoutes {
         else reply(exchange, jsonReply(200, result));
       },
     });
-    exchange.onAborted(() => restore.stop());
-    transfer.abort = () => restore.stop({ status: 'UNAUTHENTICATED', message: ACCESS_ENDED });
+    exchange.onAborted(() => restore.fail('BAD_REQUEST', 'the client disconnected'));
+    transfer.abort = () => restore.fail('UNAUTHENTICATED', ACCESS_ENDED);
     const flow = exchange.receive((chunk, isLast) => restore.push(chunk, isLast));
     restore.start(flow);
   }

@@ -153,14 +153,15 @@ describe('an interrupted restore', () => {
     const { restore, timers, results } = setUp();
     restore.push(half, false);
     timers.runUntilIdle();
-    restore.stop({ status: 'UNAUTHENTICATED', message: 'access has ended' });
+    restore.fail('UNAUTHENTICATED', 'access has ended');
     expect(results).toEqual([{ status: 'UNAUTHENTICATED', message }]);
   });
 
   test('may be partial as soon as items are in flight, and not before', () => {
     const [idle, writing] = [setUp(), setUp()];
     writing.restore.push(half, false);
-    for (const { restore } of [idle, writing]) restore.stop();
+    for (const { restore } of [idle, writing])
+      restore.fail('BAD_REQUEST', 'the client disconnected');
     expect([...idle.results, ...writing.results]).toMatchObject([
       { message: 'the client disconnected' },
       { message: `the client disconnected; the restore may be partial. ${remedy}` },
