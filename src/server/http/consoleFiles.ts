@@ -7,7 +7,7 @@ import { extname } from 'node:path';
 import { packageFile } from '../../base/packageRoot.js';
 import { acceptsGzip } from './contentTypes.js';
 import type { Reply, RequestHeaders } from './exchange.js';
-import { errorReply, jsonReply } from './replies.js';
+import { errorReply, jsonReply, NO_SNIFFING } from './replies.js';
 
 const INDEX = 'index.html';
 
@@ -33,7 +33,7 @@ const POLICY = [
 
 const SECURITY_HEADERS: Reply['headers'] = [
   ['content-security-policy', POLICY],
-  ['x-content-type-options', 'nosniff'],
+  NO_SNIFFING,
   ['referrer-policy', 'same-origin'],
   ['cross-origin-opener-policy', 'same-origin'],
 ];

@@ -23,8 +23,6 @@ import { checkValue, MAX_JSON_BYTES } from '../operations/operations.js';
 import type { RequestHeaders } from './exchange.js';
 import { chargeConversion } from './messagePackCost.js';
 
-export type { StoredValue };
-
 const JSON_TYPE = 'application/json';
 const MSGPACK_TYPE = 'application/vnd.msgpack';
 

@@ -25,6 +25,7 @@ import type { ResponseReader } from '../../protocol/responseReader.js';
 import { readToken, SessionToken } from '../../protocol/sessionToken.js';
 import { STATUS } from '../../protocol/status.js';
 import type { AnyTypeRead } from '../../protocol/storedItems.js';
+import type { StoredValue } from '../../protocol/typedValue.js';
 import {
   FLAG_INSPECT,
   FLAG_WITH_META,
@@ -34,7 +35,7 @@ import {
 import { poolUserOf } from '../../security/clientPrincipal.js';
 import type { Principal } from '../../security/principal.js';
 import { type RoutedRequest, readAuthorizedBody, refuseWrite } from './authorizedBody.js';
-import { type StoredValue, storedValueOf } from './contentTypes.js';
+import { storedValueOf } from './contentTypes.js';
 import type { HttpExchange, Reply } from './exchange.js';
 import { percentDecode } from './percentEncoding.js';
 import { parseDatabaseParameter, parseFlag } from './queryParameters.js';

@@ -65,7 +65,6 @@ export class RequestBody {
 
   #buffer(chunk: Uint8Array, isLast: boolean): void {
     if (this.#bytes > this.#limitBytes) {
-      this.#chunks = [];
       this.#complete(undefined);
       return;
     }
