@@ -76,11 +76,9 @@ export class KeyNamespace {
   }
 
   async *#pages(): AsyncGenerator<string[], void> {
-    let page: string[] = [];
+    const page: string[] = [];
     for await (const key of this.client.scan({ prefix: this.prefix, pageSize: PAGE_SIZE })) {
-      if (page.push(key) < PAGE_SIZE) continue;
-      yield page;
-      page = [];
+      if (page.push(key) === PAGE_SIZE) yield page.splice(0);
     }
     yield page;
   }

@@ -49,10 +49,9 @@ export type EventListener = (event: ClientEvent) => void;
 
 /** Wraps `listener` so that its exceptions and rejections cannot break the client. */
 export function safeListener(listener: EventListener | undefined): EventListener {
-  if (listener === undefined) return () => undefined;
   return async (event) => {
     try {
-      await listener(event);
+      await listener?.(event);
     } catch {
       // There is no caller to report the error to.
     }
