@@ -85,8 +85,6 @@ export class Cache<V = unknown> {
   readonly #executor: SyncExecutor;
   readonly #direct: DirectPath | undefined;
   readonly #codec: Codec;
-  /** Shared with all views, because they use the same lane. */
-  readonly #state: { isDecoding: boolean };
 
   /** Given a cache, creates a view of it. */
   constructor(source: LaneLease | Cache, codec = DEFAULT_CODEC) {
@@ -95,10 +93,8 @@ export class Cache<V = unknown> {
       this.#lease = source.#lease;
       this.#executor = source.#executor;
       this.#direct = source.#direct;
-      this.#state = source.#state;
       return;
     }
-    this.#state = { isDecoding: false };
     const { store, lane, clock } = source;
     this.#lease = source;
     this.#executor = new SyncExecutor(store, lane, clock);
@@ -119,11 +115,11 @@ export class Cache<V = unknown> {
   /** Values are decoded while their responses are in the outbox, which a call would overwrite. */
   #guarded({ format, encode, decode }: Codec): Codec {
     return new Codec(format, encode, (bytes, at, end, encoding) => {
-      this.#state.isDecoding = true;
+      this.#lease.isDecoding = true;
       try {
         return decode(bytes, at, end, encoding);
       } finally {
-        this.#state.isDecoding = false;
+        this.#lease.isDecoding = false;
       }
     });
   }
@@ -148,7 +144,7 @@ export class Cache<V = unknown> {
 
   #checkOpen(): void {
     if (this.#lease.closed) throw new ClosedError('the cache is closed');
-    if (this.#state.isDecoding)
+    if (this.#lease.isDecoding)
       throw new InvalidArgumentError("a serializer's decode must not use the cache");
   }
 
@@ -281,7 +277,8 @@ export class Cache<V = unknown> {
     delta?: D,
     options?: IncrOptions<P>,
   ): Counter<D> | Absent<P> {
-    return this.#increment(key, delta ?? 1, options) as Counter<D> | Absent<P>;
+    const read: Read<unknown> = typeof delta === 'bigint' ? readBigCounter : readCounter;
+    return this.#execute(incrRequest(key, delta ?? 1, options), read) as Counter<D> | Absent<P>;
   }
 
   /** Like `incr`, but subtracts `delta`. */
@@ -290,16 +287,7 @@ export class Cache<V = unknown> {
     delta?: D,
     options?: IncrOptions<P>,
   ): Counter<D> | Absent<P> {
-    return this.#increment(key, negate(delta ?? 1), options) as Counter<D> | Absent<P>;
-  }
-
-  #increment(
-    key: Key,
-    delta: number | bigint,
-    options: IncrOptions | undefined,
-  ): number | bigint | undefined {
-    const read = typeof delta === 'bigint' ? readBigCounter : readCounter;
-    return this.#execute<number | bigint | undefined>(incrRequest(key, delta, options), read);
+    return this.incr(key, negate(delta ?? 1) as D, options);
   }
 
   /** Returns the values of `keys` in the same order, with undefined for each miss. */

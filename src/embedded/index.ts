@@ -23,7 +23,7 @@ import { checkOptions, optionNames } from '../protocol/arguments.js';
 import { type Codec, codecOf } from '../protocol/codec.js';
 import { InvalidArgumentError } from '../protocol/errors.js';
 import type { SerializerOption } from '../protocol/serializer.js';
-import { Store, type StoreOptions } from '../store/store.js';
+import { Store } from '../store/store.js';
 import { Attachment } from './attachment.js';
 import { Cache } from './cache.js';
 import type { CacheHandle } from './handle.js';
@@ -96,23 +96,19 @@ const OPTION_NAMES = optionNames<CacheOptions>({
   serializer: true,
 });
 
-function storeOptions(options: CacheOptions, random: Random): StoreOptions {
-  return {
-    memoryBytes: parseSize(options.memory ?? MEMORY_DEFAULT),
-    arenas: options.arenas,
-    lanes: options.maxThreads ?? MAX_THREADS_DEFAULT,
-    policy: options.policy,
-    maxItems: options.maxItems,
-    itemBytes: options.itemSize === undefined ? undefined : parseSize(options.itemSize),
-    maxValueBytes: options.maxValue === undefined ? undefined : parseSize(options.maxValue),
-    random,
-  };
-}
-
 /** Reports the store's configuration errors as `InvalidArgumentError`. */
 function createStore(options: CacheOptions, random: Random): Store {
   try {
-    return Store.create(storeOptions(options, random));
+    return Store.create({
+      memoryBytes: parseSize(options.memory ?? MEMORY_DEFAULT),
+      arenas: options.arenas,
+      lanes: options.maxThreads ?? MAX_THREADS_DEFAULT,
+      policy: options.policy,
+      maxItems: options.maxItems,
+      itemBytes: options.itemSize === undefined ? undefined : parseSize(options.itemSize),
+      maxValueBytes: options.maxValue === undefined ? undefined : parseSize(options.maxValue),
+      random,
+    });
   } catch (error) {
     if (!(error instanceof InputError)) throw error;
     throw new InvalidArgumentError(error.message, { cause: error });

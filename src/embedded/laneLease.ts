@@ -10,6 +10,8 @@ export abstract class LaneLease {
   readonly lane: StoreLane;
   /** True once the lease is released; the lane must not be used after that. */
   closed = false;
+  /** Shared by all views of the cache, because they use the same lane. */
+  isDecoding = false;
   protected readonly table: LaneTable;
 
   constructor(store: Store, clock: Clock, table: LaneTable, lane: number) {

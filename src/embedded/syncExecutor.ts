@@ -5,8 +5,7 @@ import { FrameWriter } from '../protocol/frameWriter.js';
 import { encodeRequest, type Request } from '../protocol/request.js';
 import { ResponseReader } from '../protocol/responseReader.js';
 import { STATUS } from '../protocol/status.js';
-import type { StoreLane } from '../store/lane.js';
-import { DONE, LaneTrap, WAIT } from '../store/lane.js';
+import { DONE, LaneTrap, type StoreLane, WAIT } from '../store/lane.js';
 import type { Store } from '../store/store.js';
 
 /** Requests are batched into frames of about this many bytes. */
