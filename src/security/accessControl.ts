@@ -21,12 +21,7 @@ import {
   UNKNOWN_USER,
 } from './audit.js';
 import { Authenticator, type Identity, type Verification } from './authenticator.js';
-import {
-  type Caller,
-  type ClientCertificate,
-  ClientPrincipal,
-  type ClientPrincipalDeps,
-} from './clientPrincipal.js';
+import { type Caller, type ClientCertificate, ClientPrincipal } from './clientPrincipal.js';
 import { type ClientLimits, DEFAULT_RULES, Firewall, FirewallTables } from './firewall.js';
 import { Privileges } from './privileges.js';
 import type { SharedTables } from './rateLimitTables.js';
@@ -74,7 +69,7 @@ export class AccessControl {
   readonly #privileges = new Map<string, Privileges>();
   readonly #certificates = new Map<string, ClientCertificate>();
   #policy: SecurityPolicy;
-  #principalDeps: ClientPrincipalDeps;
+  #firewall: Firewall;
 
   constructor(deps: AccessControlDeps) {
     const { policy, tables, lane, clock, timers, writeAudit } = deps;
@@ -83,16 +78,7 @@ export class AccessControl {
     this.#authenticator = new Authenticator(policy, clock, tables.hashKey);
     this.#tables = new FirewallTables(tables, lane, clock);
     this.#policy = policy;
-    this.#principalDeps = this.#createPrincipalDeps();
-  }
-
-  #createPrincipalDeps(): ClientPrincipalDeps {
-    const firewall = new Firewall(this.#policy.firewall ?? DEFAULT_RULES, this.#tables);
-    return { firewall, audit: this.#audit, countRefusal: this.#deps.countRefusal };
-  }
-
-  get #firewall(): Firewall {
-    return this.#principalDeps.firewall;
+    this.#firewall = new Firewall(policy.firewall ?? DEFAULT_RULES, this.#tables);
   }
 
   get requiresCredentials(): boolean {
@@ -107,7 +93,7 @@ export class AccessControl {
   update(policy: SecurityPolicy): void {
     this.#policy = policy;
     this.#authenticator.update(policy);
-    this.#principalDeps = this.#createPrincipalDeps();
+    this.#firewall = new Firewall(policy.firewall ?? DEFAULT_RULES, this.#tables);
     this.#privileges.clear();
   }
 
@@ -224,8 +210,10 @@ export class AccessControl {
     const defined = this.#policy.users?.roles ?? new Map();
     const create = (): Privileges => new Privileges(roles, defined, this.#firewall.rules);
     const privileges = cached(this.#privileges, JSON.stringify(roles), create);
-    const principal = new ClientPrincipal(this.#principalDeps, caller, identity, privileges);
-    return this.#deps.clock.nowMs() < principal.expiresMs ? principal : undefined;
+    const { countRefusal, clock } = this.#deps;
+    const deps = { firewall: this.#firewall, audit: this.#audit, countRefusal };
+    const principal = new ClientPrincipal(deps, caller, identity, privileges);
+    return clock.nowMs() < principal.expiresMs ? principal : undefined;
   }
 
   /** The same client under the current policy. Undefined, and audited, if it has lost access. */
