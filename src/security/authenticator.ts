@@ -12,7 +12,7 @@ import { parsePasswordToken } from '../protocol/hello.js';
 import { hashApiKey, NO_PASSWORD, verifyPassword } from './credentialHashing.js';
 import { JwtVerifier } from './jwt.js';
 import type { SecurityPolicy } from './securityPolicy.js';
-import { TokenVerifier } from './tokenVerifier.js';
+import { verifyToken } from './tokenVerifier.js';
 
 /** A verified credential. `user` of a built-in or JWT identity cannot be a name in the file. */
 export type Identity = { readonly user: string } & (
@@ -53,7 +53,7 @@ export class Authenticator {
   readonly isRequired: boolean;
   readonly #clock: Clock;
   readonly #cacheKey: Uint8Array;
-  readonly #authToken: TokenVerifier | undefined;
+  readonly #tokenDigest: Uint8Array | undefined;
   readonly #cache = new Map<string, Identity>();
   readonly #pending = {
     password: new Map<string, Promise<Verification>>(),
@@ -69,7 +69,7 @@ export class Authenticator {
     this.isRequired = (policy.tokenDigest ?? policy.users ?? policy.jwt) !== undefined;
     this.#clock = clock;
     this.#cacheKey = cacheKey;
-    this.#authToken = policy.tokenDigest && new TokenVerifier(policy.tokenDigest);
+    this.#tokenDigest = policy.tokenDigest;
     this.update(policy);
   }
 
@@ -113,7 +113,7 @@ export class Authenticator {
     const login = parsePasswordToken(token);
     // Clients that only know user and password may give an API key as the password.
     const secret = login?.password ?? token;
-    if (this.#authToken?.accepts(secret)) return TOKEN_HOLDER;
+    if (verifyToken(secret, this.#tokenDigest)) return TOKEN_HOLDER;
     const hash = hashApiKey(secret);
     const user = this.#usersByKey.get(hash);
     if (user !== undefined) return { method: 'api-key', user, hash };
@@ -130,10 +130,6 @@ export class Authenticator {
       this.#lastPasswordCheck = check.catch(() => {});
       return check;
     });
-  }
-
-  #cacheKeyOf(token: string): string {
-    return createHmac('sha256', this.#cacheKey).update(token).digest('base64');
   }
 
   #verifyCertificate(name: string | undefined): Verification {
@@ -156,7 +152,7 @@ export class Authenticator {
     token: string,
     verify: () => Promise<Verification>,
   ): Verification | Promise<Verification> {
-    const key = this.#cacheKeyOf(token);
+    const key = createHmac('sha256', this.#cacheKey).update(token).digest('base64');
     const cached = this.#cache.get(key);
     if (cached !== undefined && this.rolesOf(cached) !== undefined) return cached;
     const pending = this.#pending[kind];

@@ -9,7 +9,7 @@ import { watchFiles } from './fileWatch.js';
 import { type FirewallRules, parseFirewallFile } from './firewallFile.js';
 import { readJwtKeyFile } from './jwt.js';
 import { roleNames } from './roles.js';
-import { TokenVerifier } from './tokenVerifier.js';
+import { digestToken } from './tokenVerifier.js';
 import { parseUsersFile, type UsersFile } from './usersFile.js';
 
 /** A feature is off if its field is undefined. A reload never switches one on or off. */
@@ -29,20 +29,24 @@ interface PolicyFile {
   readonly description: string;
   readonly file: string;
   /** Returns `policy` with the file's current contents. Throws `InputError`. */
-  readonly load: (policy: SecurityPolicy) => SecurityPolicy;
+  readonly load: (policy: SecurityPolicy, file: string) => SecurityPolicy;
 }
 
-function readUsers(file: string): UsersFile {
-  return parseUsersFile(readFile(file, 'users file'), file);
+function withUsers(policy: SecurityPolicy, file: string): SecurityPolicy {
+  return { ...policy, users: parseUsersFile(readFile(file, 'users file'), file) };
+}
+
+function withJwtKeys(policy: SecurityPolicy, file: string): SecurityPolicy {
+  return { ...policy, jwtKeys: policy.jwt && readJwtKeyFile(file, policy.jwt) };
 }
 
 /** A size limit for a misspelled role would silently not apply. */
-function readFirewall(file: string, users: UsersFile | undefined): FirewallRules {
+function withFirewall(policy: SecurityPolicy, file: string): SecurityPolicy {
   const text = readFile(file, 'firewall file');
   const rules = parseFirewallFile(text, file);
-  const known = roleNames(users?.roles);
+  const known = roleNames(policy.users?.roles);
   const role = [...rules.roles.keys()].find((name) => !known.includes(name));
-  if (role === undefined) return rules;
+  if (role === undefined) return { ...policy, firewall: rules };
   const line = text.split('\n').findLastIndex((one) => one.includes(role)) + 1;
   throw new InputError(
     `${file}, line ${line}: unknown role "${role}"${didYouMean(role, known)}; define it in the ` +
@@ -51,32 +55,21 @@ function readFirewall(file: string, users: UsersFile | undefined): FirewallRules
 }
 
 function filesOf({ usersFile, firewallFile, jwt }: PolicyConfig): PolicyFile[] {
-  const files: PolicyFile[] = [];
-  const add = (
-    description: string,
-    file: string | undefined,
-    read: (file: string, policy: SecurityPolicy) => SecurityPolicy,
-  ): void => {
-    if (file === undefined) return;
-    files.push({ description, file, load: (policy) => ({ ...policy, ...read(file, policy) }) });
-  };
-  add('users file', usersFile, (file) => ({ users: readUsers(file) }));
-  add('firewall file', firewallFile, (file, { users }) => ({
-    firewall: readFirewall(file, users),
-  }));
-  if (jwt) add('JWT key file', jwt.keyFile, (file) => ({ jwtKeys: readJwtKeyFile(file, jwt) }));
-  return files;
+  return [
+    { description: 'users file', file: usersFile, load: withUsers },
+    { description: 'firewall file', file: firewallFile, load: withFirewall },
+    { description: 'JWT key file', file: jwt?.keyFile, load: withJwtKeys },
+  ].filter((entry): entry is PolicyFile => entry.file !== undefined);
 }
 
 /** Throws `InputError` with the file, the line and the remedy. */
 export function loadPolicy(config: PolicyConfig): SecurityPolicy {
   const settings: SecurityPolicy = {
-    tokenDigest:
-      config.authToken === undefined ? undefined : TokenVerifier.digest(config.authToken),
+    tokenDigest: config.authToken === undefined ? undefined : digestToken(config.authToken),
     jwt: config.jwt,
     requiresCertificate: config.tls?.clientAuth === 'required',
   };
-  return filesOf(config).reduce((policy, { load }) => load(policy), settings);
+  return filesOf(config).reduce((policy, { file, load }) => load(policy, file), settings);
 }
 
 /** The current policy of a node. Each file reloads by itself, so a broken one delays no other. */
@@ -90,7 +83,7 @@ export class PolicyWatcher {
     this.#current = loadPolicy(config);
     this.#timers = filesOf(config).map(({ description, file, load }) => {
       const reload = (): void => {
-        this.#current = load(this.#current);
+        this.#current = load(this.#current, file);
         for (const listener of this.#listeners) listener(this.#current);
       };
       return watchFiles([file], { description, log, timers, reload });

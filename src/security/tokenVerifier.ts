@@ -1,23 +1,15 @@
 /** Checks a token that all callers share: `auth-token`, or that of the nodes. */
 import { createHash, timingSafeEqual } from 'node:crypto';
 
+/** Threads are given the digest, never the token. */
+export function digestToken(token: string | Uint8Array): Uint8Array {
+  return createHash('sha256').update(token).digest();
+}
+
 /**
  * Compares SHA-256 digests in constant time, so timing reveals neither the token nor its length.
- * Threads are given the digest, never the token.
+ * Without a digest, no token is valid.
  */
-export class TokenVerifier {
-  readonly #digest: Uint8Array;
-
-  constructor(digest: Uint8Array) {
-    this.#digest = digest;
-  }
-
-  /** The digest to pass to the constructor, on any thread. */
-  static digest(token: string | Uint8Array): Uint8Array {
-    return createHash('sha256').update(token).digest();
-  }
-
-  accepts(token: string | Uint8Array): boolean {
-    return timingSafeEqual(this.#digest, TokenVerifier.digest(token));
-  }
+export function verifyToken(token: string | Uint8Array, digest: Uint8Array | undefined): boolean {
+  return digest !== undefined && timingSafeEqual(digest, digestToken(token));
 }

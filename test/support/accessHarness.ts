@@ -7,7 +7,7 @@ import { parseFirewallFile } from '../../src/security/firewallFile.js';
 import { type IpAddress, parseIp } from '../../src/security/ipAddresses.js';
 import { createSharedTables } from '../../src/security/rateLimitTables.js';
 import type { SecurityPolicy } from '../../src/security/securityPolicy.js';
-import { TokenVerifier } from '../../src/security/tokenVerifier.js';
+import { digestToken } from '../../src/security/tokenVerifier.js';
 import { parseUsersFile } from '../../src/security/usersFile.js';
 import { keyOf, usersFile } from '../e2e/support/security.js';
 
@@ -58,5 +58,5 @@ export async function principalWith(grants: object[], firewall = {}): Promise<Cl
 }
 
 export function accessWithToken(token: string): AccessControl {
-  return new AccessHarness({ tokenDigest: TokenVerifier.digest(token) }).access;
+  return new AccessHarness({ tokenDigest: digestToken(token) }).access;
 }

@@ -4,7 +4,7 @@
  * token derived from the cluster name and, if one is given, the client auth token.
  */
 import { hkdfSync } from 'node:crypto';
-import { TokenVerifier } from '../../security/tokenVerifier.js';
+import { digestToken, verifyToken } from '../../security/tokenVerifier.js';
 import { LinkKeyring } from './linkKeyring.js';
 
 /** The settings that credentials are derived from. */
@@ -66,17 +66,17 @@ export function deserializeCredentials({
 /** Checks peer tokens in constant time. */
 export class PeerAuthenticator {
   /** Undefined if no token is valid. */
-  readonly #verifier: TokenVerifier | undefined;
+  readonly #digest: Uint8Array | undefined;
 
   /** Rejects every token if the credentials are empty or links are encrypted. */
   constructor(credentials: PeerCredentials = NO_CREDENTIALS) {
     const { token, keys } = credentials;
     const isToken = keys === undefined && token !== '';
-    this.#verifier = isToken ? new TokenVerifier(TokenVerifier.digest(token)) : undefined;
+    this.#digest = isToken ? digestToken(token) : undefined;
   }
 
   /** Whether `token` is the peer token. */
   accepts(token: Uint8Array): boolean {
-    return this.#verifier?.accepts(token) === true;
+    return verifyToken(token, this.#digest);
   }
 }

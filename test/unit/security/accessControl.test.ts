@@ -20,7 +20,7 @@ import {
   RateLimiter,
 } from '../../../src/security/rateLimitTables.js';
 import { KeyScope } from '../../../src/security/roles.js';
-import { TokenVerifier } from '../../../src/security/tokenVerifier.js';
+import { digestToken } from '../../../src/security/tokenVerifier.js';
 import { parseUsersFile } from '../../../src/security/usersFile.js';
 import { frameOf } from '../../e2e/support/rawSocket.js';
 import { AccessHarness } from '../../support/accessHarness.js';
@@ -235,7 +235,7 @@ it(
   async () => {
     const password = await hashPassword('right', seededRandom(1));
     const users = parseUsersFile(`users: {ann: {roles: [], password: "${password}"}}`, 'f');
-    const tokenDigest = TokenVerifier.digest('token');
+    const tokenDigest = digestToken('token');
     const harness = new AccessHarness({
       users,
       tokenDigest,

@@ -1,12 +1,12 @@
 import { describe, expect, test } from 'vitest';
-import { TokenVerifier } from '../../../src/security/tokenVerifier.js';
+import { digestToken, verifyToken } from '../../../src/security/tokenVerifier.js';
 
-describe('TokenVerifier', () => {
+describe('verifyToken', () => {
   test('accepts only the configured token, as text or bytes', () => {
-    const verifier = new TokenVerifier(TokenVerifier.digest('secret'));
-    expect(verifier.accepts('secret')).toBe(true);
-    expect(verifier.accepts(Buffer.from('secret'))).toBe(true);
+    const digest = digestToken('secret');
+    expect(verifyToken('secret', digest)).toBe(true);
+    expect(verifyToken(Buffer.from('secret'), digest)).toBe(true);
     for (const wrong of ['', 'secre', 'secret ', 'Secret'])
-      expect(verifier.accepts(wrong)).toBe(false);
+      expect(verifyToken(wrong, digest)).toBe(false);
   });
 });
