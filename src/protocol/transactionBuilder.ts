@@ -161,11 +161,15 @@ function sectionOf<T>(
 /** Throws `InvalidArgumentError`. The node checks that all keys are in one slot. */
 export function transactionRequest(transaction: Transaction, codec = DEFAULT_CODEC): Request {
   checkOptions(transaction ?? null, SECTION_NAMES);
-  const steps = [
+  return requestOfSteps([
     ...sectionOf('compare', transaction.compare, comparisonRequest, codec),
     ...sectionOf('onSuccess', transaction.onSuccess, operationRequest, codec),
     ...sectionOf('onFailure', transaction.onFailure, operationRequest, codec),
-  ];
+  ]);
+}
+
+/** The id of each step is its `SECTION`. Throws `InvalidArgumentError`. */
+export function requestOfSteps(steps: readonly Request[]): Request & { value: Uint8Array } {
   const key = steps[0]?.key;
   if (key === undefined || steps.length > MAX_TRANSACTION_STEPS) {
     throw new InvalidArgumentError(

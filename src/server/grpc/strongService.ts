@@ -3,8 +3,7 @@
 import { withoutCharge } from '../../base/workBudget.js';
 import { badRequest } from '../../protocol/badRequest.js';
 import { StatusError } from '../../protocol/errors.js';
-import { FrameWriter } from '../../protocol/frameWriter.js';
-import { encodeRequest, type Request } from '../../protocol/request.js';
+import { type Request, requestFrame } from '../../protocol/request.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
 import {
@@ -12,16 +11,9 @@ import {
   MAX_TRANSACTION_STEPS,
   SECTION,
 } from '../../protocol/transaction.js';
-import { nestedResponses } from '../../protocol/transactionBuilder.js';
+import { nestedResponses, requestOfSteps } from '../../protocol/transactionBuilder.js';
 import { toStoredValue } from '../../protocol/typedValue.js';
-import {
-  FLAG_IF_ABSENT,
-  FLAG_IF_PRESENT,
-  FLAG_VERSION,
-  NAMESPACE_STRONG,
-  OP_COMPARE,
-  OP_TXN,
-} from '../../protocol/wire.js';
+import { FLAG_IF_ABSENT, FLAG_IF_PRESENT, FLAG_VERSION, OP_COMPARE } from '../../protocol/wire.js';
 import { requestOf, resultOf } from '../operations/operations.js';
 import { addKeyMethods } from './cacheService.js';
 import type { GrpcCall } from './grpcCall.js';
@@ -69,25 +61,17 @@ function stepRequest(step: OneOperation, section: number): Request {
   return { ...requestOf(operation), id: section };
 }
 
-function frameOf(requests: readonly Request[]): Uint8Array {
-  const writer = new FrameWriter(256);
-  for (const request of requests) encodeRequest(writer, request);
-  return writer.frame();
-}
-
 function transactionFrame({ compare, on_success, on_failure }: TransactRequest): Uint8Array {
   const count = compare.length + on_success.length + on_failure.length;
   if (count === 0 || count > MAX_TRANSACTION_STEPS)
     throw badRequest(`a transaction has 1 to ${MAX_TRANSACTION_STEPS} comparisons and operations`);
-  const steps = [
+  const request = requestOfSteps([
     ...compare.map(comparisonRequest),
     ...on_success.map((step) => stepRequest(step, SECTION.onSuccess)),
     ...on_failure.map((step) => stepRequest(step, SECTION.onFailure)),
-  ];
-  const value = frameOf(steps);
-  if (value.length > MAX_STRONG_REQUEST_BYTES) throw new StatusError(STATUS.TOO_LARGE);
-  const key = steps[0]?.key ?? '';
-  return frameOf([{ id: 0, opcode: OP_TXN, namespace: NAMESPACE_STRONG, key, value }]);
+  ]);
+  if (request.value.length > MAX_STRONG_REQUEST_BYTES) throw new StatusError(STATUS.TOO_LARGE);
+  return requestFrame(request);
 }
 
 function transact(request: TransactRequest, call: GrpcCall, reply: Reply): void {
