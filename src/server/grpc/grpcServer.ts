@@ -127,16 +127,14 @@ class GrpcServer extends ConnectionSet implements ProtocolServer {
 
   accept(accepted: ClientConnection): void {
     // The event is emitted during the injection, unless the client has chosen HTTP/1.1 by ALPN.
-    const open = (session: ServerHttp2Session): void => this.#open(accepted, session);
+    const open = (session: ServerHttp2Session): void => {
+      const connection = new GrpcConnection(this.#host, accepted, session);
+      this.add(connection, accepted.socket);
+      session.on('stream', (stream, headers) => this.#admit(connection, stream, headers));
+    };
     this.#http2.on('session', open);
     this.#injector.injectConnection(accepted.socket);
     this.#http2.off('session', open);
-  }
-
-  #open(accepted: ClientConnection, session: ServerHttp2Session): void {
-    const connection = new GrpcConnection(this.#host, accepted, session);
-    this.add(connection, accepted.socket);
-    session.on('stream', (stream, headers) => this.#admit(connection, stream, headers));
   }
 
   protected override check(): void {

@@ -109,12 +109,9 @@ export class PipelineStream {
 
   /** Runs no more requests. Every request that has run gets its response before the status. */
   #end(error: StatusError | undefined): void {
-    if (this.#isEnding) {
-      if (this.#pending > 0) this.#error ??= error;
-      return;
-    }
+    if (this.#isEnding && this.#pending === 0) return;
     this.#isEnding = true;
-    this.#error = error;
+    this.#error ??= error;
     this.#endIfAnswered();
   }
 
