@@ -29,11 +29,9 @@ export interface Request {
 
 type Login = Principal | Refusal;
 
-const OVERSIZED: Failure = {
-  status: STATUS.TOO_LARGE,
-  message: 'the frame exceeds the size limit',
-};
-const INTERNAL: Failure = { status: STATUS.INTERNAL };
+const OVERSIZED = new StatusError(STATUS.TOO_LARGE, 'the frame exceeds the size limit');
+const failureOf = (error: unknown): Failure =>
+  error instanceof StatusError ? error : { status: STATUS.INTERNAL };
 
 export class CallHandler {
   readonly #host: ProtocolHost;
@@ -84,7 +82,7 @@ export class CallHandler {
     try {
       await runCostly(context, () => this.#decodeAndRun({ ...request, reader }));
     } catch (error) {
-      this.#fail(request, error instanceof StatusError ? error : INTERNAL);
+      this.#fail(request, failureOf(error));
     }
   }
 
@@ -99,8 +97,7 @@ export class CallHandler {
       const client = { protocol: 'thrift', label: this.#connection.label } as const;
       scanPage(this.#host, client, this.#session.principal, call.request).then(
         (page) => request.reply(scanReply(header, page)),
-        (error) =>
-          request.reply(errorReply(header, error instanceof StatusError ? error : INTERNAL)),
+        (error) => request.reply(errorReply(header, failureOf(error))),
       );
     }
     return call?.type === 'login' ? this.#login(call.token, request) : undefined;
@@ -110,15 +107,12 @@ export class CallHandler {
   #decode(request: Request): Call | undefined {
     const { reader, isOversized } = request;
     try {
-      const call = isOversized ? undefined : readCall(reader);
+      if (isOversized) throw OVERSIZED;
+      const call = readCall(reader);
       if (call !== undefined) return call;
-      if (isOversized) this.#fail(request, OVERSIZED);
-      else {
-        const type = APPLICATION_ERROR.UNKNOWN_METHOD;
-        const reply = applicationErrorReply(reader.header, type, 'unknown method');
-        this.#count(request, STATUS.UNSUPPORTED);
-        request.reply(reply);
-      }
+      const type = APPLICATION_ERROR.UNKNOWN_METHOD;
+      this.#count(request, STATUS.UNSUPPORTED);
+      request.reply(applicationErrorReply(reader.header, type, 'unknown method'));
     } catch (error) {
       if (isFromBudget(error)) throw error;
       if (error instanceof StatusError) this.#fail(request, error);
