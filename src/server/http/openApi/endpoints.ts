@@ -76,6 +76,7 @@ const SCOPE = query('scope', 'All members, or only this node.', {
   enum: ['cluster', 'node'],
   default: 'cluster',
 });
+const NODE_SCOPE = { ...SCOPE, schema: { ...SCOPE.schema, default: 'node' } };
 const SINCE = query('since', 'Only later entries; in Unix milliseconds.', { type: 'integer' });
 
 const INSPECT = flag('inspect', 'Counts neither as a hit or miss, nor as an access for eviction.');
@@ -323,14 +324,10 @@ const MONITORING = {
     parameters: [query('exclude', 'A check to skip.', { enum: ['NO_MAJORITY'] })],
     responses: { 200: ['Ready.', 'Health'], 503: ['Not ready; the code says why.'] },
   },
-  getMetrics: read('Get the Prometheus metrics', ['text/plain'], {
-    ...SCOPE,
-    schema: { ...SCOPE.schema, default: 'node' },
-  }),
+  getMetrics: read('Get the Prometheus metrics', ['text/plain'], NODE_SCOPE),
   getStats: read('Get the statistics of this node', 'Stats', {
-    ...SCOPE,
+    ...NODE_SCOPE,
     description: 'With `cluster`, the hit ratio curves of all nodes are added.',
-    schema: { ...SCOPE.schema, default: 'node' },
   }),
   whoAmI: read('Get the user and permissions of the client', 'WhoAmI'),
   getHistory: read('Get recent load', 'History', SCOPE, SINCE),
