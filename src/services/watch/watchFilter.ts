@@ -49,46 +49,36 @@ export class WatchFilter {
     if (entries.size >= (isExact ? MAX_WATCHED.keys : MAX_WATCHED.prefixes)) return false;
     if (this.#bytes + bytes > CONNECTION_SHARE * this.#pool.capacityBytes) return false;
     if (!this.#pool.hasRoom(this.#user, bytes)) return false;
-    this.#account(bytes);
-    this.#countDatabase(key, 1);
-    if (isExact) {
-      this.#keys.add(name);
-      this.#countLength(key.length, 1);
-    } else this.#prefixes.set(name, Uint8Array.from(key));
+    if (isExact) this.#keys.add(name);
+    else this.#prefixes.set(name, Uint8Array.from(key));
+    this.#account(key, isExact, 1);
     return true;
   }
 
   remove(key: Uint8Array, isExact: boolean): void {
     if (!(isExact ? this.#keys : this.#prefixes).delete(toLatin1(key))) return;
-    this.#account(-key.length - OVERHEAD_BYTES);
-    this.#countDatabase(key, -1);
-    if (isExact) this.#countLength(key.length, -1);
+    this.#account(key, isExact, -1);
   }
 
   /** Returns its memory to the pool. It must not be used afterwards. */
   close(): void {
-    this.#account(-this.#bytes);
+    this.#pool.add(this.#user, -this.#bytes);
   }
 
-  #account(bytes: number): void {
+  #account(key: Uint8Array, isExact: boolean, change: 1 | -1): void {
+    const bytes = change * (key.length + OVERHEAD_BYTES);
     this.#bytes += bytes;
     this.#pool.add(this.#user, bytes);
+    (this.#counts[databaseOf(key)] as number) += change;
+    if (!isExact) return;
+    const count = (this.#keysByLength.get(key.length) ?? 0) + change;
+    if (count === 0) this.#keysByLength.delete(key.length);
+    else this.#keysByLength.set(key.length, count);
   }
 
   /** The most work that `select` takes for changes of this size. */
   costOf(changeBytes: number): number {
     return changeBytes * (this.#prefixes.size + (this.#keys.size > 0 ? 4 : 1)) * 2 * COST.byte;
-  }
-
-  #countDatabase(key: Uint8Array, change: 1 | -1): void {
-    const database = databaseOf(key);
-    this.#counts[database] = (this.#counts[database] ?? 0) + change;
-  }
-
-  #countLength(length: number, change: 1 | -1): void {
-    const count = (this.#keysByLength.get(length) ?? 0) + change;
-    if (count === 0) this.#keysByLength.delete(length);
-    else this.#keysByLength.set(length, count);
   }
 
   /** Returns the changes that match and are in `scope`, in as few parts as possible. */
