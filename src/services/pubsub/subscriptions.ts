@@ -1,6 +1,7 @@
 /** The subscriptions of one thread's connections. Names are bytes, held as Latin-1 strings. */
 
 import { SharedPool } from '../../base/sharedPool.js';
+import { sumOf } from '../../base/sum.js';
 import { COST, chargeObjects, chargeWork } from '../../base/workBudget.js';
 import { MAX_TABLE_BYTES } from '../../config/processBudget.js';
 import type { Limits } from '../../pipeline/limits.js';
@@ -88,7 +89,7 @@ export class Subscriptions {
   hasRoom(subscriber: Subscriber, kind: Kind, names: readonly string[]): boolean {
     const existing = this.of(subscriber, kind);
     const added = [...new Set(names)].filter((name) => !existing.has(name));
-    const bytes = added.reduce((sum, { length }) => sum + length + OVERHEAD_BYTES, 0);
+    const bytes = sumOf(added, ({ length }) => length + OVERHEAD_BYTES);
     const owned = this.#owned.get(subscriber);
     const user = owned === undefined ? poolUserOf(subscriber.principal()) : owned.user;
     return (
@@ -199,18 +200,11 @@ export class Subscriptions {
   }
 
   count(kind: Kind, name: string, isForPeer: boolean): number {
-    let count = 0;
-    for (const subscribers of this.#subscribersOf(kind, name))
-      count += isForPeer ? countForPeer(subscribers) : subscribers.size;
-    return count;
-  }
-
-  #subscribersOf(kind: Kind, name: string): Set<Subscriber>[] {
-    const sets =
-      kind === 'pattern'
-        ? [...this.#matchers.values()].map(({ patterns }) => patterns.get(name)?.subscribers)
-        : [this.#channels[kind].get(name)];
-    return sets.filter((subscribers) => subscribers !== undefined);
+    const countOf = (subscribers: Set<Subscriber> = new Set()): number =>
+      isForPeer ? countForPeer(subscribers) : subscribers.size;
+    if (kind !== 'pattern') return countOf(this.#channels[kind].get(name));
+    const matchers = [...this.#matchers.values()];
+    return sumOf(matchers, ({ patterns }) => countOf(patterns.get(name)?.subscribers));
   }
 
   /** The names in `scope` that have subscribers and match `glob`. Charges the running budget. */
