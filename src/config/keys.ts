@@ -10,6 +10,8 @@ export const KEYS_MAX = 8;
 const HEX = /^[0-9A-Fa-f]{64}$/;
 const BASE64 = /^[A-Za-z0-9+/]{43}=?$/;
 
+export const wordsOf = (text: string): string[] => text.match(/[^\s,]+/g) ?? [];
+
 /** Decodes a key from 64 hex digits or 44 base64 characters; undefined if it is neither. */
 export function parseKey(text: string): Uint8Array | undefined {
   const encoding = HEX.test(text) ? 'hex' : BASE64.test(text) ? 'base64' : undefined;
@@ -42,10 +44,7 @@ export function readKeyFile(path: string): Uint8Array[] {
  * undefined if any key is malformed or the count is out of range.
  */
 export function parseKeys(text: string): Uint8Array[] | undefined {
-  const words = text
-    .replace(/#.*/g, '')
-    .split(/[\s,]+/)
-    .filter((word) => word !== '');
+  const words = wordsOf(text.replace(/#.*/g, ''));
   const keys = words.map(parseKey).filter((key) => key !== undefined);
   const allValid = keys.length === words.length;
   return allValid && keys.length > 0 && keys.length <= KEYS_MAX ? keys : undefined;

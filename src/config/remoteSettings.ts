@@ -3,7 +3,7 @@ import { InputError } from '../base/errors.js';
 import { parseHostPort } from '../base/hosts.js';
 import type { RemoteConfig } from './config.js';
 import { checkedText, fileSetting, setting, type ValuesOf } from './fields.js';
-import { parseKey } from './keys.js';
+import { parseKey, wordsOf } from './keys.js';
 
 type Seed = RemoteConfig['seeds'][number];
 
@@ -12,8 +12,6 @@ const MAX_SEEDS = 16;
 const NAMED = /^([A-Za-z0-9][A-Za-z0-9._-]{0,63})=(.+)$/;
 /** The scheme makes no difference, because a link always uses TLS with the cluster key. */
 const SEED = /^(?:ws|http)s?:\/\/([^/]+)\/?$/;
-
-const wordsOf = (text: string): string[] => text.split(/[\s,]+/).filter((word) => word !== '');
 
 function parseSeed(url: string): Seed | undefined {
   const [, address = ''] = SEED.exec(url) ?? [];
