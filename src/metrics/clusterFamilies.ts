@@ -30,24 +30,22 @@ function probeDurations({ gossip }: ClusterNode): Family {
   };
 }
 
-function versionFamilies({ view: { topology } }: ClusterNode): Family[] {
-  return [
-    scalar(
-      'orlop_cluster_version',
-      'Cluster version known to this node; 0 if it has no cluster',
-      topology === undefined ? 0 : clusterVersionOf(topology),
-    ),
-    scalar(
-      'orlop_cluster_max_version',
-      'Highest cluster version that this node supports',
-      SUPPORTED_VERSIONS.highest,
-    ),
-  ];
+function topologyFamilies({ topology }: ClusterView): Family[] {
+  const { version = 0, target, previous } = topology ?? {};
+  const { ranges = [], members = [] } = target ?? {};
+  const clusterVersion = topology === undefined ? 0 : clusterVersionOf(topology);
+  const { highest } = SUPPORTED_VERSIONS;
+  return prefixed('orlop_cluster_', [
+    scalar('ranges', 'Ranges in the topology; 0 under hash partitioning', ranges.length),
+    scalar('topology_version', 'Topology version known to this node; 0 if it has none', version),
+    scalar('topology_members', 'Members in the topology', members.length),
+    scalar('migrating', '1 if a migration is in progress', previous === undefined ? 0 : 1),
+    scalar('version', 'Cluster version known to this node; 0 if it has no cluster', clusterVersion),
+    scalar('max_version', 'Highest cluster version that this node supports', highest),
+  ]);
 }
 
-function topologyFamilies(source: ClusterNode): Family[] {
-  const { rebalancer, splitter } = source;
-  const { topology } = source.view;
+function rebalanceFamilies({ rebalancer, splitter }: ClusterNode): Family[] {
   const { size, load } = splitter.stats;
   const { total, done, stuck } = rebalancer.report();
   const { bytes, items } = rebalancer.received;
@@ -63,26 +61,6 @@ function topologyFamilies(source: ClusterNode): Family[] {
       ['size', size],
       ['load', load],
     ]),
-    scalar(
-      'orlop_cluster_ranges',
-      'Ranges in the topology; 0 under hash partitioning',
-      topology?.target.ranges.length ?? 0,
-    ),
-    scalar(
-      'orlop_cluster_topology_version',
-      'Topology version known to this node; 0 if it has none',
-      topology?.version ?? 0,
-    ),
-    scalar(
-      'orlop_cluster_topology_members',
-      'Members in the topology',
-      topology?.target.members.length ?? 0,
-    ),
-    scalar(
-      'orlop_cluster_migrating',
-      '1 if a migration is in progress',
-      topology?.previous === undefined ? 0 : 1,
-    ),
   ];
 }
 
@@ -155,8 +133,8 @@ export function clusterFamilies(cluster: ClusterNode): Family[] {
       'Running nodes of a second cluster with the same name and key',
       cluster.controller.foreignNodes.length,
     ),
-    ...topologyFamilies(cluster),
-    ...versionFamilies(cluster),
+    ...rebalanceFamilies(cluster),
+    ...topologyFamilies(cluster.view),
     ...availabilityFamilies(cluster.view),
     probeDurations(cluster),
     ...gossipFamilies(cluster),

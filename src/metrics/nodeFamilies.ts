@@ -160,7 +160,8 @@ function loopDelays(shared: SharedState): Family {
 }
 
 function processFamilies(snapshot: Snapshot, { info, defaultLevel }: MetricSources): Family[] {
-  const { cpu } = snapshot;
+  const cpuSeconds = (snapshot.cpu.user + snapshot.cpu.system) / US_PER_S;
+  const startSeconds = info.startedMs / MS_PER_S;
   const { version, policy, listener } = info;
   const consistency = defaultLevel?.() ?? 'one';
   const labels = { version, policy, listener, node: process.version, consistency };
@@ -172,21 +173,11 @@ function processFamilies(snapshot: Snapshot, { info, defaultLevel }: MetricSourc
       samples: [{ value: 1, labels }],
     },
     scalar('orlop_uptime_seconds', 'Time since the node started', snapshot.uptimeMs / 1000),
-    scalar(
-      'process_cpu_seconds_total',
-      'User and system CPU time of the process',
-      (cpu.user + cpu.system) / US_PER_S,
-    ),
-    scalar(
-      'process_resident_memory_bytes',
-      'Resident memory of the process',
-      process.memoryUsage.rss(),
-    ),
-    scalar(
-      'process_start_time_seconds',
-      'Start time of the process since the Unix epoch',
-      info.startedMs / 1000,
-    ),
+    ...prefixed('process_', [
+      scalar('cpu_seconds_total', 'User and system CPU time of the process', cpuSeconds),
+      scalar('resident_memory_bytes', 'Resident memory of the process', process.memoryUsage.rss()),
+      scalar('start_time_seconds', 'Start time of the process since the Unix epoch', startSeconds),
+    ]),
   ];
 }
 

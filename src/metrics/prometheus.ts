@@ -14,9 +14,7 @@ export interface MetricsPage {
  * Adapts a family to the prom-client registry. Our counters and histograms are maintained elsewhere
  * and only read here, so this implements just the part of `Metric` that the registry reads.
  */
-function metricOf(family: Family): Metric {
-  const { name, help, type, samples } = family;
-  const values = samples.map((sample) => ({ ...sample }));
+function metricOf({ name, help, type, samples: values }: Family): Metric {
   const metric = { name, get: async () => ({ name, help, type, values, aggregator: 'sum' }) };
   return metric as unknown as Metric;
 }
