@@ -48,20 +48,18 @@ export class DataLog {
   readonly walState: WalState;
   readonly #deps: DataLogDeps;
   readonly #opened: OpenedLog;
+  /** Set while the log thread runs. */
   #commands: MessagePort | undefined;
   #store: Store | undefined;
   #compactor: Compactor | undefined;
   #jobs: Jobs | undefined;
   readonly #pendingRequests: ((response: unknown) => void)[] = [];
-  #hasExited = false;
   #loadedShare = 0;
   #issue: string | undefined;
   /** The removal of an abandoned log's files. */
   #removal: Promise<void> | undefined;
   /** Whether the log was closed with every write persisted. */
   #closedCleanly = false;
-  /** Resolves when the log thread has exited. */
-  #exited: Promise<void> = Promise.resolve();
 
   private constructor(deps: DataLogDeps, opened: OpenedLog) {
     this.#deps = deps;
@@ -201,7 +199,7 @@ export class DataLog {
 
   /** Sends a command to the log thread. Resolves to undefined if the thread exits first. */
   #request<T>(command: WalThreadCommand): Promise<T> {
-    if (this.#hasExited) return Promise.resolve(undefined as T);
+    if (this.#commands === undefined) return Promise.resolve(undefined as T);
     return new Promise((resolve) => {
       this.#pendingRequests.push(resolve as (response: unknown) => void);
       this.#commands?.postMessage(command);
@@ -220,12 +218,10 @@ export class DataLog {
         reject(toFolderError(error, this.#deps.folder));
         this.#fail(messageOf(error));
       });
-      this.#exited = new Promise((onExit) => {
-        worker.on('exit', () => {
-          this.#hasExited = true;
-          for (const respond of this.#pendingRequests.splice(0)) respond(undefined);
-          onExit();
-        });
+      worker.on('exit', () => {
+        this.#commands?.close();
+        this.#commands = undefined;
+        for (const respond of this.#pendingRequests.splice(0)) respond(undefined);
       });
     });
   }
@@ -285,11 +281,8 @@ export class DataLog {
    */
   async close(onCleanClose?: () => void): Promise<void> {
     await this.#compactor?.stop();
-    const command: WalThreadCommand = { kind: 'close' };
-    this.#commands?.postMessage(command);
-    this.walState.wake();
-    await this.#exited;
-    this.#commands?.close();
+    // This command has no response, so it resolves when the thread has exited.
+    await this.#request({ kind: 'close' });
     await this.#removal;
     if (this.#closedCleanly) onCleanClose?.();
     if (this.#closedCleanly) await this.#compactor?.saveResidentsAtShutdown();
