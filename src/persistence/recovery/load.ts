@@ -153,7 +153,10 @@ class Loader {
     );
     if (this.#step === 'edits') this.#replayer.finishEdits();
     else this.#replayer.flush();
-    this.#report();
+    for (const counter of ['applied', 'rejected'] as const) {
+      this.#progress.add(this.#task.thread, counter, this.#replayer[counter]);
+      this.#replayer[counter] = 0;
+    }
     return damage;
   }
 
@@ -168,7 +171,6 @@ class Loader {
     }
     this.#progress.add(this.#task.thread, 'records', records);
     this.#progress.add(this.#task.thread, 'bytes', scan.recordsEnd - scan.recordsAt);
-    this.#report();
   }
 
   #indexPurge(scan: FileScan, cursor: RecordCursor): void {
@@ -259,13 +261,5 @@ class Loader {
   /** Whether a record is a replicated delete that is still within its grace period. */
   #isLiveTombstone({ kind, expiryMs }: RecordCursor): boolean {
     return kind === 'remove' && expiryMs > this.#task.nowMs;
-  }
-
-  #report(): void {
-    const { thread } = this.#task;
-    this.#progress.add(thread, 'applied', this.#replayer.applied);
-    this.#progress.add(thread, 'rejected', this.#replayer.rejected);
-    this.#replayer.applied = 0;
-    this.#replayer.rejected = 0;
   }
 }

@@ -57,7 +57,7 @@ import { LoadProgress } from './loadProgress.js';
 import type { OpenedFile, OpenedLog } from './open.js';
 import { PurgeIndex } from './purgeIndex.js';
 import { ResidentSet, type Residents } from './residentSet.js';
-import { sumFooters, type Totals } from './totals.js';
+import { findCutoffMs, sumFooters, type Totals } from './totals.js';
 
 /** Share of the estimated free memory that the first attempt fills. */
 const INITIAL_FILL = 0.95;
@@ -308,17 +308,17 @@ class Attempt {
     const tombstones = isFirst && bytes > budgetBytes ? this.#countTombstones(budgetBytes) : 0;
     const tombstoneBytes = tier ? 0 : tombstones * STUB_BYTES;
     let [freeBytes, beforeMs] = [valueBudget - tombstoneBytes, Number.POSITIVE_INFINITY];
-    let firstMs = bytes <= freeBytes ? 0 : ages.cutoffMs(freeBytes, beforeMs);
+    let firstMs = bytes <= freeBytes ? 0 : findCutoffMs(ages, freeBytes, beforeMs);
     if (residents !== undefined && this.#residents !== undefined) {
       const newer = await this.#runPass({ ...FULL_RANGE, mode: 'newest' }, opened.files, undefined);
       freeBytes = Math.min(newer, RECENT_SHARE * freeBytes);
-      const cutoffMs = freeBytes < newer ? ages.cutoffMs(freeBytes, beforeMs) : 0;
+      const cutoffMs = freeBytes < newer ? findCutoffMs(ages, freeBytes, beforeMs) : 0;
       firstMs = Math.max(cutoffMs, versionTimeMs(residents.highestVersion));
       const quotas = this.store.quotas.map((it) => ({ ...it, bytes: QUOTA_MARGIN * it.bytes }));
       await this.#loadResidents(stubBytes + tombstoneBytes + freeBytes, 1, quotas);
     }
     for (let pass = 0; pass < MAX_PASSES; pass++) {
-      let sinceMs = pass === 0 ? firstMs : ages.cutoffMs(freeBytes, beforeMs);
+      let sinceMs = pass === 0 ? firstMs : findCutoffMs(ages, freeBytes, beforeMs);
       if (sinceMs >= beforeMs) {
         // A single histogram bucket exceeds the budget, but most of it may be overwritten.
         if (freeBytes < valueBudget * OPTIMISTIC_SHARE) break;
@@ -425,7 +425,8 @@ class Attempt {
 
   /** Loads stubs for values written before `beforeMs`, as far back as memory allows. */
   async #loadStubs(beforeMs: number, tombstones: number, stubBytes: number): Promise<void> {
-    const sinceMs = this.#totals.ages.cutoffMs(this.#stubBudget(tombstones, stubBytes), beforeMs);
+    const { ages } = this.#totals;
+    const sinceMs = findCutoffMs(ages, this.#stubBudget(tombstones, stubBytes), beforeMs);
     if (sinceMs >= beforeMs && tombstones === 0) return;
     await this.#load({ sinceMs, beforeMs, mode: 'stubs', tombstones: tombstones > 0 });
     this.#knownMs = sinceMs;

@@ -12,27 +12,18 @@ interface Bucket {
   readonly bytes: number;
 }
 
-/** The histogram buckets of all files, sorted by end time, newest first. */
-export class MergedHistogram {
-  readonly #buckets: readonly Bucket[];
-
-  constructor(footers: readonly Footer[]) {
-    this.#buckets = footers.flatMap(bucketsOf).sort((a, b) => b.endMs - a.endMs);
+/**
+ * Returns the earliest time such that the records from then until `beforeMs` are known to fit in
+ * `budgetBytes`, or 0 if all older records fit.
+ */
+export function findCutoffMs(ages: Bucket[], budgetBytes: number, beforeMs: number): number {
+  let left = budgetBytes;
+  for (const { startMs, endMs, bytes } of ages) {
+    if (startMs >= beforeMs) continue;
+    left -= bytes;
+    if (left < 0) return Math.min(endMs, beforeMs);
   }
-
-  /**
-   * Returns the earliest time such that the records from then until `beforeMs` are known to fit in
-   * `budgetBytes`, or 0 if all older records fit.
-   */
-  cutoffMs(budgetBytes: number, beforeMs: number): number {
-    let left = budgetBytes;
-    for (const { startMs, endMs, bytes } of this.#buckets) {
-      if (startMs >= beforeMs) continue;
-      left -= bytes;
-      if (left < 0) return Math.min(endMs, beforeMs);
-    }
-    return 0;
-  }
+  return 0;
 }
 
 function bucketsOf({ ages, minVersion }: Footer): Bucket[] {
@@ -59,6 +50,7 @@ export function sumFooters(footers: readonly Footer[]) {
     purges: sumOf(footers, ({ purges }) => purges),
     maxVersion: footers.map(({ maxVersion }) => maxVersion).reduce(higherVersion, 0n),
     clearVersions: footers.map(({ clearVersions }) => clearVersions).reduce(mergeClears, NO_CLEARS),
-    ages: new MergedHistogram(footers),
+    /** The histogram buckets of all files, sorted by end time, newest first. */
+    ages: footers.flatMap(bucketsOf).sort((a, b) => b.endMs - a.endMs),
   };
 }
