@@ -119,9 +119,9 @@ export class Masters<H extends Holders> {
     return this.#masters[partition];
   }
 
-  /** Whether `self` is the master of a key, and needs no hand-over for it. */
-  canServe(self: string, key: Uint8Array): boolean {
-    if (this.isConfirmed) return this.masterOf(key)?.id === self;
+  /** Whether `self`, which is the master of a key, needs no hand-over for it. */
+  hasTakenOver(self: string, key: Uint8Array): boolean {
+    if (this.isConfirmed) return true;
     return this.heldThroughout(
       (it) => this.#isReliable(it, self) && masterIn(it, key)?.id === self,
     );

@@ -301,9 +301,9 @@ export class ClusterView {
     return this.#masters.masterOf(key);
   }
 
-  /** Whether this node is the master of a key, and needs no hand-over for it. */
-  canServeAsMaster(key: Uint8Array): boolean {
-    return this.#masters.canServe(this.#self, key);
+  /** Whether this node, which is the master of a key, needs no hand-over for it. */
+  hasTakenOver(key: Uint8Array): boolean {
+    return this.#masters.hasTakenOver(this.#self, key);
   }
 
   /**

@@ -94,7 +94,7 @@ function routeToMaster(
 ): Route {
   const master = view.masterOf(key);
   if (master?.id === view.self) {
-    const isReady = view.isConfirmed || view.canServeAsMaster(key);
+    const isReady = view.hasTakenOver(key);
     // This thread may have noticed a pause or a full disk that the view does not show yet.
     return isReady && progress.rank <= view.rankOf(view.self) ? LOCAL_WITH_LEVEL : HANDOVER;
   }

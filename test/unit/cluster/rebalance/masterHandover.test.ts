@@ -71,7 +71,11 @@ function rig(strategy: Strategy = 'multi-master') {
     KEYS.find((it) => `${a.view.route(it).map(({ id }) => id)}` === `${[...owners]}`) as Buffer;
   const key = keyOf('abc');
   const masters = (of = key): string =>
-    [...nodes].flatMap(([id, { view }]) => (view.canServeAsMaster(of) ? [id] : [])).join('');
+    [...nodes]
+      .flatMap(([id, { view }]) =>
+        view.masterOf(of)?.id === id && view.hasTakenOver(of) ? [id] : [],
+      )
+      .join('');
   /** Returns each state of `masters` on the way. */
   const run = (forMs: number): string[] => {
     const states = [masters()];
