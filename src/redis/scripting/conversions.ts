@@ -19,8 +19,8 @@ import {
   type LuaVm,
   NIL,
   NUMBER,
-  OBJECT_COST,
-  STEP_COST,
+  OBJECT_CHARGE,
+  STEP_CHARGE,
   STRING,
   TABLE,
 } from './luaVm.js';
@@ -49,7 +49,7 @@ export class ConversionSize {
   add(bytes = 0): void {
     this.#bytes += VALUE_OVERHEAD_BYTES + bytes;
     checkMemory(this.#bytes);
-    this.#vm.charge(OBJECT_COST);
+    this.#vm.charge(OBJECT_CHARGE);
   }
 }
 
@@ -68,7 +68,7 @@ export function pushReply(vm: LuaVm, view: DataView, start: number): number {
   for (; view.getUint8(end) !== CR; end++) number = 10 * number + (view.getUint8(end) - ZERO);
   const next = end + 2;
   const isNegative = view.getUint8(start + 1) === MINUS;
-  vm.charge(4 * STEP_COST);
+  vm.charge(4 * STEP_CHARGE);
   if (type === '_') vm.pushNil();
   else if (type === ':') {
     const isPlain = !isNegative && number <= Number.MAX_SAFE_INTEGER;
@@ -154,7 +154,7 @@ export class ReplyEncoder {
   #table(slot: number, depth: number): void {
     const vm = this.#vm;
     vm.pushCopy(slot);
-    vm.charge(2 * OBJECT_COST);
+    vm.charge(2 * OBJECT_CHARGE);
     if (depth > MAX_DEPTH || !vm.reserve()) this.#out.write(error('ERR reached lua stack limit'));
     else if (!vm.hasNodes() || !this.#tagged(depth)) this.#array(depth);
     vm.pop();
@@ -211,7 +211,7 @@ export class ReplyEncoder {
     const vm = this.#vm;
     let count = 0;
     while (vm.typeOf(vm.elementAt(count + 1)) !== NIL) count++;
-    vm.charge(count * STEP_COST);
+    vm.charge(count * STEP_CHARGE);
     this.#out.arrayHeader(count);
     for (let position = 1; position <= count; position++)
       this.encode(vm.elementAt(position), depth);

@@ -12,11 +12,11 @@ import {
   type LuaVm,
   NIL,
   NUMBER,
-  OBJECT_COST,
-  STEP_COST,
+  OBJECT_CHARGE,
+  STEP_CHARGE,
   STRING,
   TABLE,
-  TEXT_BYTE_COST,
+  TEXT_BYTE_CHARGE,
   TYPE_NAMES,
 } from './luaVm.js';
 
@@ -88,12 +88,12 @@ class Encoder {
     const vm = this.#vm;
     const { heap } = vm;
     const start = vm.stringOf(slot);
-    const end = start + vm.chargeString(start, TEXT_BYTE_COST);
+    const end = start + vm.chargeString(start, TEXT_BYTE_CHARGE);
     // Escapes can multiply both the size and the time, so those are charged first.
     let size = 2;
     for (let at = start; at < end; at++) size += ENCODED_LENGTHS[heap[at] as number] as number;
     this.#size.add(size);
-    vm.charge(size * STEP_COST);
+    vm.charge(size * STEP_CHARGE);
     let to = this.#out.extend(size);
     const { bytes } = this.#out;
     bytes[to++] = QUOTE;
@@ -110,7 +110,7 @@ class Encoder {
     const vm = this.#vm;
     const value = vm.numberOf(slot);
     if (!Number.isFinite(value)) vm.raise('Cannot serialise number: must not be NaN or Inf');
-    vm.charge(OBJECT_COST);
+    vm.charge(OBJECT_CHARGE);
     if (writeShortNumber(this.#out, value)) return;
     // Lua's own format is also CJSON's. It converts in place, so it gets a copy.
     vm.pushNumber(value);
@@ -197,7 +197,7 @@ class Decoder {
   decode(): void {
     const vm = this.#vm;
     const at = this.#start;
-    if (vm.chargeString(at, TEXT_BYTE_COST) >= 2 && (vm.heap[at] === 0 || vm.heap[at + 1] === 0))
+    if (vm.chargeString(at, TEXT_BYTE_CHARGE) >= 2 && (vm.heap[at] === 0 || vm.heap[at + 1] === 0))
       vm.raise('JSON parser does not support UTF-16 or UTF-32');
     this.#next();
     this.#value(1);
@@ -211,7 +211,7 @@ class Decoder {
 
   /** Also pushes the value of a string or a scalar. */
   #next(): string {
-    this.#vm.charge(OBJECT_COST);
+    this.#vm.charge(OBJECT_CHARGE);
     const { heap } = this.#vm;
     let at = this.#at;
     while (isSpace(heap[at])) at++;
@@ -251,7 +251,7 @@ class Decoder {
     let integer = 0;
     // It is 0 before the point.
     let scale = 0;
-    vm.charge(OBJECT_COST);
+    vm.charge(OBJECT_CHARGE);
     for (; TOKENS[heap[end] as number] === undefined && !isSpace(heap[end]); end++) {
       const digit = (heap[end] as number) - ZERO;
       if (heap[end] === POINT && scale === 0 && end > first) scale = 1;

@@ -63,12 +63,12 @@ const VALUE_BYTES = 16;
 /** It ends with the length. */
 const STRING_HEADER_BYTES = 16;
 
-/** The amounts of `LuaVm.charge` are integers, because V8 allocates a fraction to pass it on. */
+/** `LuaVm.charge` counts whole bytes copied, because V8 allocates a fraction to pass it on. */
 const inBytes = (units: number): number => Math.round(units / COST.byte);
-export const OBJECT_COST = inBytes(COST.object);
-export const STEP_COST = inBytes(COST.step);
-export const TEXT_BYTE_COST = inBytes(COST.textByte);
-const SLOT_COST = inBytes(ITERATION_COST);
+export const OBJECT_CHARGE = inBytes(COST.object);
+export const STEP_CHARGE = inBytes(COST.step);
+export const TEXT_BYTE_CHARGE = inBytes(COST.textByte);
+const SLOT_CHARGE = inBytes(ITERATION_COST);
 const MAX_UNSETTLED = inBytes(50);
 
 const output = new FrameWriter(SCRATCH_BYTES);
@@ -130,7 +130,7 @@ export class LuaVm {
       [METERING_IMPORT]: () => chargeWork(ITERATIONS_PER_CALL * ITERATION_COST),
       emscripten_resize_heap: (bytes) => this.#grow(bytes >>> 0),
       emscripten_memcpy_js: (to, from, length) => {
-        this.charge(4 * STEP_COST + length);
+        this.charge(4 * STEP_CHARGE + length);
         this.heap.copyWithin(to, from, from + length);
       },
       _emscripten_throw_longjmp: () => {
@@ -138,7 +138,7 @@ export class LuaVm {
         throw LONG_JUMP;
       },
       invoke_vii: (pointer, a, b) => {
-        this.charge(OBJECT_COST);
+        this.charge(OBJECT_CHARGE);
         const stack = this.c.stackSave();
         try {
           this.functionAt(pointer)(a, b);
@@ -282,7 +282,7 @@ export class LuaVm {
 
   textAt(index: number): string {
     const at = this.addressAt(index);
-    return this.heap.toString('latin1', at, at + this.chargeString(at, TEXT_BYTE_COST));
+    return this.heap.toString('latin1', at, at + this.chargeString(at, TEXT_BYTE_CHARGE));
   }
 
   appendString(address: number, target: FrameWriter): void {
@@ -290,9 +290,9 @@ export class LuaVm {
   }
 
   /** Charges for reading the string at an address, and returns its length. */
-  chargeString(address: number, costPerByte = 1): number {
+  chargeString(address: number, chargePerByte = 1): number {
     const length = this.lengthOf(address);
-    this.charge(OBJECT_COST + length * costPerByte);
+    this.charge(OBJECT_CHARGE + length * chargePerByte);
     return length;
   }
 
@@ -360,7 +360,7 @@ export class LuaVm {
 
   /** Pushes bytes of `heap` as a string. */
   pushFromHeap(at: number, length: number): void {
-    this.charge(OBJECT_COST + length);
+    this.charge(OBJECT_CHARGE + length);
     this.c.lua_pushlstring(this.state, at, length);
   }
 
@@ -383,7 +383,7 @@ export class LuaVm {
   /** `body` finds its arguments on the stack, and returns the number of its results. */
   pushFunction(body: () => number): void {
     const call: CFunction = (state) => {
-      this.charge(OBJECT_COST);
+      this.charge(OBJECT_CHARGE);
       const outer = this.state;
       this.state = state;
       try {
@@ -465,7 +465,7 @@ export class LuaVm {
     const nodes = this.word(table + TABLE_AT.nodes);
     const length = this.word(table + TABLE_AT.arrayLength);
     const slots = length + (1 << this.view.getUint8(table + TABLE_AT.log2Nodes));
-    this.charge(slots * SLOT_COST);
+    this.charge(slots * SLOT_CHARGE);
     let pairs = 0;
     for (let n = 0; n < slots; n++) {
       // A node is a value and then its key.
@@ -475,7 +475,7 @@ export class LuaVm {
       if (n < length) this.view.setFloat64(this.#position, n + 1, true);
       visit(n < length ? this.#position : value + VALUE_BYTES, value);
     }
-    this.charge(pairs * 4 * STEP_COST);
+    this.charge(pairs * 4 * STEP_CHARGE);
   }
 
   /** Of the table on top. `highest` is NaN unless all keys are positive integers. */

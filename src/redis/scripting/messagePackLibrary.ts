@@ -5,7 +5,7 @@
 import { COST, chargeWork } from '../../base/workBudget.js';
 import type { FrameWriter } from '../../protocol/frameWriter.js';
 import { ConversionSize, MAX_DEPTH } from './conversions.js';
-import { BOOLEAN, type LuaVm, NUMBER, STRING, TABLE, TEXT_BYTE_COST } from './luaVm.js';
+import { BOOLEAN, type LuaVm, NUMBER, STRING, TABLE, TEXT_BYTE_CHARGE } from './luaVm.js';
 
 /** As in Redis, tables that are nested deeper become nil. */
 const MAX_PACKED_DEPTH = 16;
@@ -96,7 +96,7 @@ class Unpacker {
   constructor(vm: LuaVm) {
     this.#vm = vm;
     this.#at = vm.c.luaL_checklstring(vm.state, 1, 0);
-    this.#end = this.#at + vm.chargeString(this.#at, TEXT_BYTE_COST);
+    this.#end = this.#at + vm.chargeString(this.#at, TEXT_BYTE_CHARGE);
   }
 
   get isAtEnd(): boolean {
