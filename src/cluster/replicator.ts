@@ -19,7 +19,7 @@ import type { FeedReader } from '../store/feedReader.js';
 import type { StoreLane } from '../store/lane.js';
 import type { Store } from '../store/store.js';
 import { INITIAL_VERSION } from '../topology/bootstrap.js';
-import { type Member, membersOf } from '../topology/topology.js';
+import type { Member } from '../topology/topology.js';
 import { Cleanup } from './rebalance/cleanup.js';
 import { MasterHandover, type MasterHandoverDeps } from './rebalance/masterHandover.js';
 import type { RemoteClusters, ReplicationParts } from './remote/remoteClusters.js';
@@ -204,8 +204,7 @@ export class Replicator {
   /** Opens and closes links to match the topology's members. */
   #syncWithTopology(): void {
     const { view } = this.#deps;
-    const members = new Map(membersOf(view.topology).map((member) => [member.id, member]));
-    members.delete(view.self);
+    const members = new Map(view.peers.map((member) => [member.id, member]));
     this.#hintStore.onPeers([...members.keys()]);
     this.failover.onTopologyChange();
     for (const [id, peer] of [...this.#peers]) {

@@ -32,6 +32,10 @@ function rankIn(ranks: ReadonlyMap<string, number>, down: ReadonlySet<string>, i
   return down.has(id) ? RANK.down : (ranks.get(id) ?? RANK.eligible);
 }
 
+function distinctMembers(members: readonly Member[]): Member[] {
+  return [...new Map(members.map((member) => [member.id, member])).values()];
+}
+
 /** The owners under one layout. Partitions share their lists, which are built lazily. */
 class Owners {
   readonly layout: Layout;
@@ -118,9 +122,13 @@ export class ClusterView {
     return this.#self || 'standalone';
   }
 
-  /** The ids of the other members. */
+  /** The other members. */
+  get peers(): Member[] {
+    return membersOf(this.#topology).filter(({ id }) => id !== this.#self);
+  }
+
   get peerIds(): string[] {
-    return membersOf(this.#topology).flatMap(({ id }) => (id === this.#self ? [] : [id]));
+    return this.peers.map(({ id }) => id);
   }
 
   get livePeerIds(): string[] {
@@ -220,10 +228,7 @@ export class ClusterView {
 
   /** A key's owners in the order to try: live before down, then previous before target. */
   route(key: Uint8Array): Member[] {
-    const owners = new Map(
-      this.groupsOf(key).flatMap((group) => group.map((member) => [member.id, member])),
-    );
-    return this.#aliveFirst([...owners.values()]);
+    return this.#aliveFirst(distinctMembers(this.groupsOf(key).flat()));
   }
 
   /** Whether the replication strategy gives each partition a primary. */
@@ -388,12 +393,7 @@ export class ClusterView {
     if (this.#previous === undefined && this.#target !== undefined) {
       return this.#target.chain(this.#target.partitionOf(key));
     }
-    const chain = new Map(
-      this.groupsOf(key).flatMap((group) =>
-        inSyncOwners(group).map((member) => [member.id, member]),
-      ),
-    );
-    return [...chain.values()];
+    return distinctMembers(this.groupsOf(key).flatMap(inSyncOwners));
   }
 
   /** Whether this node's roles under the latest topology are confirmed. */

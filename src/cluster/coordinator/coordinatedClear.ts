@@ -21,7 +21,7 @@ import { responseMessage } from '../../protocol/response.js';
 import { STATUS } from '../../protocol/status.js';
 import { OP_CLEAR, RESPONSE_STATUS_AT } from '../../protocol/wire.js';
 import type { Store } from '../../store/store.js';
-import { type Member, membersOf } from '../../topology/topology.js';
+import type { Member } from '../../topology/topology.js';
 import { CLOCK_REQUEST } from '../replication/clockMonitor.js';
 import { decodeU64, isMerged, replicatedClearRequest } from '../replication/replicaRequests.js';
 import type { DispatcherDeps } from './dispatcher.js';
@@ -152,7 +152,7 @@ export class CoordinatedClear {
     done: () => void,
   ): void {
     const { view } = this.#deps;
-    const peers = membersOf(view.topology).filter(({ id }) => id !== view.self && view.isAlive(id));
+    const peers = view.peers.filter(({ id }) => view.isAlive(id));
     const awaited = new Set(peers.filter(({ id }) => !clear.failed.has(id)));
     if (awaited.size === 0) done();
     for (const member of peers) {

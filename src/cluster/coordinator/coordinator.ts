@@ -47,7 +47,6 @@ import {
 } from '../../protocol/wire.js';
 import type { Store } from '../../store/store.js';
 import { RANK } from '../../topology/masters.js';
-import { membersOf } from '../../topology/topology.js';
 import type { RequestSampler } from '../rebalance/requestSampler.js';
 import { applyClockChecks, type ClockChecksDeps } from './clockChecks.js';
 import { CoordinatedClear, type CoordinatedClearDeps } from './coordinatedClear.js';
@@ -153,9 +152,7 @@ export class Coordinator implements Stage {
     const owners = members.filter(({ weight }) => weight > 0).length;
     const isOwner = (members[selfIndex]?.weight ?? 0) > 0;
     this.#ownsAll = isOwner && previousPlacement === undefined && placement?.copies === owners;
-    const others = membersOf(view.topology).filter(({ id }) => id !== view.self);
-    forwarder.retain(new Set(others.map(({ id }) => id)));
-    for (const member of others) forwarder.canReach(member);
+    forwarder.setPeers(view.peers);
   }
 
   /**

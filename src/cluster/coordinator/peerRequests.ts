@@ -15,7 +15,7 @@ import { responseMessage } from '../../protocol/response.js';
 import { STATUS } from '../../protocol/status.js';
 import { OP_AWAIT_TURN, OP_FOR_MASTER, OP_INDIRECT } from '../../protocol/wire.js';
 import { RANK } from '../../topology/masters.js';
-import { type Member, membersOf } from '../../topology/topology.js';
+import type { Member } from '../../topology/topology.js';
 import { DEFAULT_TIMEOUT_MS } from './keyRequest.js';
 import { canReach, type ReplicaAccess } from './quorumRead.js';
 
@@ -36,8 +36,8 @@ export function indirectRequest(target: string, request: Uint8Array): Uint8Array
 export function intermediaryFor(deps: Deps, target: Member): Member | undefined {
   const { view } = deps;
   const isUsable = (member: Member): boolean =>
-    member.id !== view.self && view.rankOf(member.id) !== RANK.stopping && canReach(deps, member);
-  return view.isAlive(target.id) ? membersOf(view.topology).find(isUsable) : undefined;
+    view.rankOf(member.id) !== RANK.stopping && canReach(deps, member);
+  return view.isAlive(target.id) ? view.peers.find(isUsable) : undefined;
 }
 
 /** Like `Forwarder.request`, through an intermediary if the link to `target` has failed. */

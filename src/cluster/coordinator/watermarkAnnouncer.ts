@@ -7,7 +7,7 @@ import type { Timer } from '../../base/timers.js';
 import type { ResponseCallback } from '../../pipeline/localClient.js';
 import type { Watermark } from '../../protocol/sessionToken.js';
 import { STATUS } from '../../protocol/status.js';
-import { type Member, membersOf } from '../../topology/topology.js';
+import type { Member } from '../../topology/topology.js';
 import { canReach, type ReplicaAccess } from './quorumRead.js';
 
 export interface WatermarkAnnouncerDeps
@@ -71,11 +71,9 @@ export class WatermarkAnnouncer {
     const { view, ask } = this.#deps;
     const watermark = this.#latest;
     if (watermark === undefined) return false;
-    const peers = membersOf(view.topology).filter(
+    const peers = view.peers.filter(
       (member) =>
-        member.id !== view.self &&
-        (this.#confirmed.get(member.id) ?? 0) < watermark.round &&
-        canReach(this.#deps, member),
+        (this.#confirmed.get(member.id) ?? 0) < watermark.round && canReach(this.#deps, member),
     );
     let remaining = peers.length;
     for (const member of peers) {

@@ -180,7 +180,7 @@ export class Resync {
     this.#isRunning = true;
     void this.#resyncFrom(member, source, topology).then((failure) => {
       this.#isRunning = false;
-      this.#deps.forwarder.retain(new Set());
+      this.#deps.forwarder.setPeers([]);
       if (failure !== undefined && !this.#isStopped) this.#onFailure(member.id, source, failure);
     });
   }

@@ -2,7 +2,7 @@
 import type { Config } from '../../config/config.js';
 import { createBootstrap, initialTopology } from '../../topology/bootstrap.js';
 import { nodeOfRaftId } from '../../topology/shards.js';
-import { membersOf, NO_DIGEST } from '../../topology/topology.js';
+import { NO_DIGEST } from '../../topology/topology.js';
 import { ClusterView } from '../../topology/view.js';
 import { Forwarder } from '../transport/forwarder.js';
 import type { PeerCredentials } from '../transport/peerCredentials.js';
@@ -55,11 +55,7 @@ function standaloneView({ config, storage, clock, log }: StrongServiceDeps): Clu
 function controlLinks(deps: StrongServiceDeps, credentials: PeerCredentials) {
   const { view, clock, timers, random } = deps;
   const forwarder = new Forwarder({ self: () => view.self, credentials, clock, timers, random });
-  const unsubscribe = view.onTopology(() => {
-    const others = membersOf(view.topology).filter(({ id }) => id !== view.self);
-    forwarder.retain(new Set(others.map(({ id }) => id)));
-    for (const member of others) forwarder.canReach(member);
-  });
+  const unsubscribe = view.onTopology(() => forwarder.setPeers(view.peers));
   const stop = (): void => {
     unsubscribe();
     forwarder.stop();

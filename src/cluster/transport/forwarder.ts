@@ -341,19 +341,20 @@ export class Forwarder {
     this.#open(peer.member).run = peer.run;
   }
 
-  /** Closes the links to all members not in `ids`. */
-  retain(ids: ReadonlySet<string>): void {
+  /** Opens the missing links to `members`, and closes all others. */
+  setPeers(members: readonly Member[]): void {
     for (const [id, peer] of [...this.#peers]) {
-      if (ids.has(id)) continue;
+      if (members.some((member) => member.id === id)) continue;
       this.#peers.delete(id);
       this.#close(peer);
     }
+    for (const member of members) this.#peerFor(member);
   }
 
   /** Closes all links. */
   stop(): void {
     this.#timer?.cancel();
-    this.retain(new Set());
+    this.setPeers([]);
   }
 }
 

@@ -33,7 +33,7 @@ import {
 import { ClientPrincipal, readableKeys, userOf } from '../../security/clientPrincipal.js';
 import type { Principal } from '../../security/principal.js';
 import { type KeyPrefix, KeyScope } from '../../security/roles.js';
-import { type Member, membersOf } from '../../topology/topology.js';
+import type { Member } from '../../topology/topology.js';
 import type { ClusterView } from '../../topology/view.js';
 import type { BrokerLink, BrokerMessage, ConnectBroker } from './broker.js';
 import { DeliveryQueue, type DeliveryQueueDeps } from './deliveryQueue.js';
@@ -109,7 +109,7 @@ export class PubSub {
   #updatePeers(): void {
     const { view, forwarder } = this.#deps;
     if (forwarder === undefined) return;
-    this.#peers = membersOf(view.topology).filter(({ id }) => id !== view.self);
+    this.#peers = view.peers;
   }
 
   /** False while the node waits to join its cluster, whose subscribers it cannot reach yet. */

@@ -15,7 +15,7 @@ import { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
 import { OP_CHANGES, OP_WATCH } from '../../protocol/wire.js';
 import { LOCAL_REPLICA } from '../../security/principal.js';
-import { type Member, membersOf } from '../../topology/topology.js';
+import type { Member } from '../../topology/topology.js';
 import type { ClusterView, Unsubscribe } from '../../topology/view.js';
 
 export interface ClusterChangesDeps {
@@ -75,19 +75,14 @@ export class ClusterChanges {
 
   /** Whether every live node reports its changes. */
   get isComplete(): boolean {
-    const live = this.#peers.filter(({ id }) => this.#deps.view.isAlive(id));
+    const live = this.#deps.view.peers.filter(({ id }) => this.#deps.view.isAlive(id));
     return [LOCAL, ...live.map(addressOf)].every(
       (name) => this.#streams.get(name)?.state === 'started',
     );
   }
 
-  get #peers(): Member[] {
-    const { view } = this.#deps;
-    return membersOf(view.topology).filter(({ id }) => id !== view.self);
-  }
-
   #update(): void {
-    const peers = new Map(this.#peers.map((peer) => [addressOf(peer), peer]));
+    const peers = new Map(this.#deps.view.peers.map((peer) => [addressOf(peer), peer]));
     for (const [name, stream] of this.#streams) {
       if (stream.state !== 'refused' && (name === LOCAL || peers.has(name))) continue;
       stream.stop();

@@ -46,7 +46,7 @@ it('pauses for an hour between periodic resyncs that take more than an hour', as
     maxValueBytes: 1024,
     sendLocal: ignore,
     sendLocalBatch: ignore,
-    forwarder: { request, retain: ignore } as unknown as ResyncDeps['forwarder'],
+    forwarder: { request, setPeers: ignore } as unknown as ResyncDeps['forwarder'],
     bandwidth: new TokenBucket(timers, { perSecond: 1e9, burstSeconds: 1 }),
     lastContact: { advance: ignore, isSeparated: () => false },
     connected: () => remote,

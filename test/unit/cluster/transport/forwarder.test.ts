@@ -153,7 +153,7 @@ describe('a request waiting for a connection', () => {
   test('fails when the member is removed', async () => {
     const sender = forwarder();
     const results = sendPeek(sender, memberAt(7700));
-    sender.retain(new Set());
+    sender.setPeers([]);
     expect(await results).toBeUndefined();
     expect(sender.idle).toBe(true);
     sender.stop();
