@@ -30,7 +30,7 @@ function countFields(flags: number): number {
   return (flags & 1) + ((flags >> 1) & 1) + ((flags >> 2) & 1) + ((flags >> 3) & 1);
 }
 
-function readerOn(response: Uint8Array): ResponseReader {
+export function firstResponse(response: Uint8Array): ResponseReader {
   const reader = new ResponseReader();
   reader.reset(response);
   reader.next();
@@ -70,7 +70,7 @@ export class ResponseReader {
 
   /** A reader on a copy of the current response, which outlives the message. */
   copy(): ResponseReader {
-    return readerOn(copyBytes(this.bytes, this.at, this.bodyEnd));
+    return firstResponse(copyBytes(this.bytes, this.at, this.bodyEnd));
   }
 
   /** Like `copy`, with another value as the body. */
@@ -81,7 +81,7 @@ export class ResponseReader {
     bytes.set(value, head.length);
     bytes[RESPONSE_ENCODING_AT] = encoding;
     viewOf(bytes).setUint32(0, bytes.length, true);
-    return readerOn(bytes);
+    return firstResponse(bytes);
   }
 
   /** Drops the reference to the message so that it can be garbage collected. */

@@ -274,9 +274,11 @@ export function memberOf(layout: Layout, id: string): Member | undefined {
   return layout.members.find((member) => member.id === id);
 }
 
+export function isOwnerIn(layout: Layout | undefined, id: string): boolean {
+  return layout !== undefined && (memberOf(layout, id)?.weight ?? 0) > 0;
+}
+
 /** Whether a member owns partitions only until the migration is committed. */
 export function isDraining({ target, previous }: Topology, id: string): boolean {
-  const weightIn = (layout: Layout | undefined): number =>
-    (layout && memberOf(layout, id))?.weight ?? 0;
-  return weightIn(previous) > 0 && weightIn(target) === 0;
+  return isOwnerIn(previous, id) && !isOwnerIn(target, id);
 }

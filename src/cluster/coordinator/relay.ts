@@ -14,7 +14,7 @@ import { releaseWaiting, reserveWaiting } from '../../pipeline/memoryBudget.js';
 import type { Session } from '../../pipeline/session.js';
 import { isRead } from '../../protocol/commands.js';
 import { isLevelOne } from '../../protocol/consistencyLevel.js';
-import { RequestReader } from '../../protocol/requestReader.js';
+import { firstRequest, type RequestReader } from '../../protocol/requestReader.js';
 import { responseMessage } from '../../protocol/response.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
@@ -111,8 +111,7 @@ class RelayedRequest implements PendingRequest {
   /** Converts the request for a retry by the dispatcher, and keeps its deadline. */
   toKeyRequest(session: Session, unsharded: number, nowMs: number): KeyRequest {
     const { bytes } = this;
-    const reader = new RequestReader(bytes);
-    reader.next();
+    const reader = firstRequest(bytes);
     const arrivalMs = this.deadlineMs - this.timeoutMs;
     const copier = new FrameCopier(bytes);
     const request = new KeyRequest(session, copier, reader, 'one', arrivalMs, unsharded);

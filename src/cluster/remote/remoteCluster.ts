@@ -7,6 +7,7 @@
  */
 import { parseHostPort } from '../../base/hosts.js';
 import { routingSlotOf, SLOTS } from '../../base/slot.js';
+import { sumOf } from '../../base/sum.js';
 import type { RemoteState } from '../../protocol/remoteStates.js';
 import type { FeedReader } from '../../store/feedReader.js';
 import { type Member, membersOf, type Topology } from '../../topology/topology.js';
@@ -304,10 +305,8 @@ export class RemoteCluster {
       lagRecords: Math.max(0, ...members.map(({ lagRecords }) => lagRecords)),
       lagMs: Math.max(behindMs, resyncLagMs, ...members.map((member) => member.lagMs(nowMs))),
       sentWrites: this.#sentWrites,
-      sentWholeValues: members.reduce(
-        (sum, { sender }) => sum + sender.sentWholeValues,
-        this.#formerWholeValues,
-      ),
+      sentWholeValues:
+        this.#formerWholeValues + sumOf(members, ({ sender }) => sender.sentWholeValues),
       rejectedWrites: this.#rejectedWrites,
       resyncs: this.#resync.stats.runs,
       resyncedItems: this.#resync.stats.items,

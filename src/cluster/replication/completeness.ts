@@ -2,7 +2,7 @@
  * Whether a node's keys can stand for its share of the cluster's data. Whatever lists or copies all
  * of them must ask, because it cannot tell a missing key from one that does not exist.
  */
-import { type Layout, memberOf } from '../../topology/topology.js';
+import { isOwnerIn } from '../../topology/topology.js';
 import type { ClusterView } from '../../topology/view.js';
 import type { ReplicaState } from './replicaState.js';
 import type { ReplicationProgress } from './replicationProgress.js';
@@ -11,10 +11,6 @@ export type ReplicaStates = Pick<ReplicationProgress, 'replicaState' | 'isReadOn
 
 export const NO_MAJORITY_REASON = 'this node cannot reach a majority of the members';
 export const RECEIVING_REASON = 'this node is still receiving its partitions';
-
-function isOwnerIn(layout: Layout | undefined, id: string): boolean {
-  return layout !== undefined && (memberOf(layout, id)?.weight ?? 0) > 0;
-}
 
 /** During a migration, the previous owners hold the partitions. */
 function holdsPartitions({ topology, self }: ClusterView): boolean {

@@ -5,7 +5,7 @@
  */
 
 import { createHash } from 'node:crypto';
-import { RequestReader } from '../../protocol/requestReader.js';
+import { firstRequest, type RequestReader } from '../../protocol/requestReader.js';
 import { validateStrongRequest } from '../../protocol/transaction.js';
 import {
   FIELD_BYTES,
@@ -54,9 +54,7 @@ export function validateWithAuthor(frame: Uint8Array, request: RequestReader): n
   ]);
   plain.writeUInt32LE(plain.length, SIZE_AT);
   plain.writeUInt16LE(flags & ~FLAG_AUTHOR, REQUEST_FLAGS_AT);
-  const reader = new RequestReader(plain);
-  reader.next();
-  return validateStrongRequest(plain, reader);
+  return validateStrongRequest(plain, firstRequest(plain));
 }
 
 export function authorOf(request: RequestReader): number {

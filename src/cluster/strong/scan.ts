@@ -10,7 +10,7 @@ import { tryParseJson } from '../../base/json.js';
 import { COST, DEFAULT_WORK_LIMITS, OverBudgetError, WorkBudget } from '../../base/workBudget.js';
 import { viewOf } from '../../protocol/bytes.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
-import { RequestReader } from '../../protocol/requestReader.js';
+import { firstRequest, type RequestReader } from '../../protocol/requestReader.js';
 import { matchesGlob } from '../../protocol/resp/glob.js';
 import type { Response } from '../../protocol/response.js';
 import { STATUS } from '../../protocol/status.js';
@@ -99,8 +99,7 @@ export function scanShard(
   bytes: Uint8Array,
   shardCount: number,
 ): { readonly response: Response; readonly work: number } {
-  const request = new RequestReader(bytes);
-  request.next();
+  const request = firstRequest(bytes);
   const { id, opcode } = request;
   const shard = shardOf(request);
   if (shard >= shardCount) return { response: { id, opcode, status: STATUS.BAD_REQUEST }, work: 0 };

@@ -16,7 +16,7 @@ import { FrameWriter } from '../../protocol/frameWriter.js';
 import type { RequestReader } from '../../protocol/requestReader.js';
 import { copyRange } from '../../protocol/resp/replyWriter.js';
 import { responseMessage } from '../../protocol/response.js';
-import { ResponseReader } from '../../protocol/responseReader.js';
+import { firstResponse, type ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
 import { ID_AT, OP_AWAIT_TURN, REQUEST_OPCODE_AT, SIZE_AT } from '../../protocol/wire.js';
 import type { Member } from '../../topology/topology.js';
@@ -407,8 +407,5 @@ function rejectionFor(
 }
 
 function responseTo(opcode: number, status: number): ResponseReader {
-  const reader = new ResponseReader();
-  reader.reset(responseMessage({ id: 0, opcode, status }));
-  reader.next();
-  return reader;
+  return firstResponse(responseMessage({ id: 0, opcode, status }));
 }
