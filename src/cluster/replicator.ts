@@ -145,7 +145,10 @@ export class Replicator {
     this.repairs = new RepairScheduler({
       ...deps,
       sendLocalBatch,
-      connected: (id) => this.#connectedPeer(id)?.member,
+      connected: (id) => {
+        const peer = this.#peers.get(id);
+        return peer?.up ? peer.member : undefined;
+      },
       clearVersions: () => this.clusterClear.versions,
       hasLocalClears: () => this.clusterClear.hasLocalClears,
       isReadOnly: () => store.isRejectingWrites,
@@ -184,11 +187,6 @@ export class Replicator {
   /** Replication lag per peer, sorted by id. */
   lags(): PeerLag[] {
     return lagsOf(this.#peers, this.#hints, this.#deps.clock.monotonicMs());
-  }
-
-  #connectedPeer(id: string): PeerState | undefined {
-    const peer = this.#peers.get(id);
-    return peer?.up === true ? peer : undefined;
   }
 
   /** See `ClockMonitor.issue`. */

@@ -29,10 +29,7 @@ const LEAF_SHIFT = 32 - Math.log2(SLOT_LEAVES);
 export type Depth = 'groups' | 'slots' | 'leaves';
 
 /** The number of children per parent at a level. */
-export function fanoutAt(depth: Depth): number {
-  if (depth === 'groups') return GROUPS;
-  return depth === 'slots' ? GROUP_SLOTS : SLOT_LEAVES;
-}
+export const FANOUT = { groups: GROUPS, slots: GROUP_SLOTS, leaves: SLOT_LEAVES } as const;
 
 /** Sets each digest of `parents` to the sum of its consecutive `children`. */
 function sumInto(parents: Uint32Array, children: Uint32Array): void {
@@ -119,7 +116,7 @@ export class HashTree {
     }
     if (depth === 'groups') return this.#groups;
     const words = depth === 'slots' ? this.#slots : this.#leaves;
-    const width = DIGEST_WORDS * fanoutAt(depth);
+    const width = DIGEST_WORDS * FANOUT[depth];
     return words.subarray(parent * width, (parent + 1) * width);
   }
 }

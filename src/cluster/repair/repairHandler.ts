@@ -9,7 +9,7 @@ import { SLOTS } from '../../base/slot.js';
 import type { ScanEntry } from '../../pipeline/scan.js';
 import { encodeU64 } from '../replication/replicaRequests.js';
 import { RPC_TOPICS, type Rpc } from '../transport/rpc.js';
-import { type Depth, fanoutAt, GROUPS, HashTree, LEAVES } from './hashTree.js';
+import { FANOUT, GROUPS, HashTree, LEAVES } from './hashTree.js';
 import {
   buildHashTree,
   LIST_KEYS_MAX,
@@ -57,10 +57,7 @@ const IDLE_TIMEOUT_MS = 60_000;
 /** Approximate maximum size of a response. */
 const PAGE_BYTES = 48 * 1024;
 
-function parentCount(depth: Depth): number {
-  if (depth === 'groups') return 1;
-  return depth === 'slots' ? GROUPS : SLOTS;
-}
+const PARENT_COUNT = { groups: 1, slots: GROUPS, leaves: SLOTS } as const;
 
 function okWith(...values: bigint[]): Uint8Array {
   return encodeRepairResponse('ok', Buffer.concat(values.map(encodeU64)));
@@ -165,8 +162,8 @@ export class RepairHandler {
     { tree }: PeerTree,
     { depth, parents }: RepairRequest & { kind: 'digests' },
   ): Uint8Array {
-    const count = parentCount(depth);
-    if (parents.length * fanoutAt(depth) > SLOTS || parents.some((parent) => parent >= count)) {
+    const count = PARENT_COUNT[depth];
+    if (parents.length * FANOUT[depth] > SLOTS || parents.some((parent) => parent >= count)) {
       return encodeRepairResponse('rejected');
     }
     const words = parents.map((parent) => tree.children(depth, parent));

@@ -16,14 +16,7 @@ import type { Random } from '../../base/random.js';
 import { slotOf } from '../../base/slot.js';
 import { entriesOf, type KeyFilter, type ScanEntry, selectEntries } from '../../pipeline/scan.js';
 import type { RpcCallback } from '../transport/rpc.js';
-import {
-  countKeys,
-  type Depth,
-  DIGEST_WORDS,
-  diffDigests,
-  fanoutAt,
-  HashTree,
-} from './hashTree.js';
+import { countKeys, type Depth, DIGEST_WORDS, diffDigests, FANOUT, HashTree } from './hashTree.js';
 import {
   buildHashTree,
   LIST_KEYS_MAX,
@@ -190,7 +183,7 @@ export class RepairSession {
     parents: readonly number[],
     next: (indexes: number[], keys: number) => void,
   ): void {
-    const width = fanoutAt(depth);
+    const width = FANOUT[depth];
     const batchSize = Math.max(1, Math.floor(DIGESTS_PER_REQUEST / width));
     const found: number[] = [];
     let keys = 0;
