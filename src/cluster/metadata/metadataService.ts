@@ -30,7 +30,7 @@ import { decodeMessage, encodeMessage, type Message } from './message.js';
 
 /** The hard state could not be saved for lack of space; a later save may succeed. */
 export class StateStoreFullError extends Error {
-  override readonly name = 'MemoryFullError';
+  override readonly name = 'StateStoreFullError';
 }
 
 /** Stable storage for the encoded hard state. */

@@ -27,7 +27,7 @@ const MAGIC = 0x4d4c524f;
 
 /** The state file is corrupt. The message tells the operator how to recover. */
 export class StateFileCorruptError extends Error {
-  override readonly name = 'MemoryDamagedError';
+  override readonly name = 'StateFileCorruptError';
 }
 
 function encodeFile(hardState: Uint8Array, keys: DataKeys, random: Random): Uint8Array {

@@ -33,7 +33,7 @@ export const TYPE_NAMES = 'nil boolean userdata number string table function use
 export const REGISTRY = -10_000;
 export const GLOBALS = -10_002;
 
-/** An instance starts with 16 MiB. */
+/** Twice what an instance starts with. */
 const MIN_MEMORY_BYTES = 16 * MIB;
 export const maxMemoryBytes = (): number =>
   Math.min(Math.max(maxHeapBytes(), MIN_MEMORY_BYTES), 64 * MIB);
