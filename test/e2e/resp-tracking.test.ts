@@ -6,8 +6,11 @@ import { encodeCommand, plainValue, RespClient, type RespValue } from '../suppor
 import { keyOf, request, SecretFolder, usersFile } from './support/security.js';
 import { startServer, type TestServer } from './support/server.js';
 
-const ROLES = { shop: [{ allow: ['read', 'write'], prefixes: ['shop:'] }] };
-const USERS = { root: ['admin'], shop: ['shop'], demoted: ['writer'] };
+const ROLES = {
+  shop: [{ allow: ['read', 'write'], prefixes: ['shop:'] }],
+  blind: [{ allow: ['write'] }],
+};
+const USERS = { root: ['admin'], shop: ['shop'], demoted: ['writer'], blinded: ['writer'] };
 
 const folder = new SecretFolder();
 let server: TestServer;
@@ -248,4 +251,10 @@ it('flushes when the role changes, and then keeps to the new one', async () => {
   folder.write('users.yaml', usersFile({ ...USERS, demoted: ['shop'] }, ROLES));
   await client.until(null);
   expect(await afterWrites(client, 'SET secret 2')).toEqual([]);
+});
+
+it('flushes when a role that could read all keys can read none', async () => {
+  const client = await openSettled('blinded', 'CLIENT TRACKING ON BCAST');
+  folder.write('users.yaml', usersFile({ ...USERS, blinded: ['blind'] }, ROLES));
+  await client.until(null);
 });

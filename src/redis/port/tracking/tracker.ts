@@ -4,6 +4,7 @@
  * of a value never precedes it.
  */
 
+import { isDeepStrictEqual } from 'node:util';
 import { coalesce, microtasks } from '../../../base/coalesce.js';
 import { DATABASES, PREFIX_BYTES, PREFIX_MARK } from '../../../base/databases.js';
 import { MIB } from '../../../base/sizes.js';
@@ -124,7 +125,7 @@ export class Tracker implements Reader, Tracking {
     const isDenied = this.#options.mode === 'bcast' && !mayBroadcast(principal);
     const scope = isDenied ? NO_KEYS : readableKeys(principal);
     const user = poolUserOf(principal);
-    const isSame = user === this.user && `${scope.prefixes}` === `${this.#scope.prefixes}`;
+    const isSame = user === this.user && isDeepStrictEqual(scope.prefixes, this.#scope.prefixes);
     if (this.#principal !== undefined && !isSame) this.flush();
     this.#principal = principal;
     this.#scope = scope;
