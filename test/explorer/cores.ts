@@ -5,6 +5,9 @@ import type { CoreBuild } from '../../src/store/wasm.js';
 import { byTier } from '../support/tier.js';
 import { instrument } from './instrument.js';
 
+/** CI runs too few schedules to repay the minute that optimizing takes. */
+const OPTIMIZE_LEVEL = byTier({ ci: 0, nightly: 1 });
+
 const modules = new Map<CoreBuild, WebAssembly.Module>();
 
 /** The WAT source of a build. */
@@ -16,9 +19,7 @@ export function coreText(build: CoreBuild): string {
 export function instrumentedCore(build: CoreBuild): WebAssembly.Module {
   const known = modules.get(build);
   if (known !== undefined) return known;
-  // CI runs too few schedules on the debug build to repay the time that optimizing takes.
-  const optimized = byTier<CoreBuild[]>({ ci: ['release'], nightly: ['release', 'debug'] });
-  const module = new WebAssembly.Module(instrument(coreText(build), optimized.includes(build)));
+  const module = instrument(coreText(build), OPTIMIZE_LEVEL);
   modules.set(build, module);
   return module;
 }

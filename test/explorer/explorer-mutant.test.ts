@@ -24,7 +24,7 @@ const TORN_SWAP = `(func $torn (param $at i32) (param $old i64) (param $new i64)
 function tornCore(): WebAssembly.Module {
   const text = coreText('release').replace(SWAP, (_, at = 0) => `i32.const ${at} call $torn`);
   const mutated = text.replace(/\)\s*$/, () => `${TORN_SWAP}\n)`);
-  return new WebAssembly.Module(instrument(mutated, false));
+  return instrument(mutated, 0);
 }
 
 function failureOf(search: () => void): Failure | undefined {

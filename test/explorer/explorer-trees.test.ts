@@ -101,7 +101,7 @@ beforeAll(async () => {
     },
   });
   if (error) throw new Error(String(stderr), { cause: error });
-  core = new WebAssembly.Module(instrument(text, false));
+  core = instrument(text, 0);
 });
 
 function plant({ world }: Fixture, bug: Bug | undefined): void {

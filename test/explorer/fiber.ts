@@ -5,8 +5,8 @@
 import { INTERRUPTED } from '../../src/redis/engine/workspace.js';
 import type { CoreFunctions } from '../../src/store/core.js';
 
-/** Maximum size of a suspended stack. */
-export const STACK_BYTES = 32_768;
+/** Maximum size of a suspended stack. Without optimization, some exceed 32 KiB. */
+export const STACK_BYTES = 262_144;
 const STACK_HEADER_BYTES = 8;
 
 /** Exports of the instrumented core. */

@@ -12,6 +12,7 @@
  *
  * All mutable globals are exported, so that an instance can be restored from a snapshot.
  */
+import { setFlagsFromString } from 'node:v8';
 import binaryen from 'assemblyscript/binaryen';
 
 /** Access kinds. A read-modify-write counts as a write. */
@@ -129,17 +130,20 @@ function rewrite(text: string): string {
   return [...body, ...exported, ...helpers.values(), ')'].join('\n');
 }
 
-/** Compiles the core's WAT into an instrumented binary. Optimizing pays only for many schedules. */
-export function instrument(text: string, optimizes = true): Uint8Array<ArrayBuffer> {
+/** Compiles the core's WAT into an instrumented module. Optimizing pays only for many schedules. */
+export function instrument(text: string, optimizeLevel: number): WebAssembly.Module {
+  // V8 would spend longer on optimizing the huge functions than they run. This applies to all
+  // modules that the process compiles from now on.
+  if (optimizeLevel === 0) setFlagsFromString('--no-wasm-dynamic-tiering --no-wasm-tier-up');
   const module = binaryen.parseText(rewrite(text));
   try {
     module.setFeatures(FEATURES);
     binaryen.setPassArgument('asyncify-imports', 'env.point');
-    binaryen.setOptimizeLevel(optimizes ? 1 : 0);
+    binaryen.setOptimizeLevel(optimizeLevel);
     module.runPasses(['asyncify']);
-    if (optimizes) module.optimize();
+    if (optimizeLevel > 0) module.optimize();
     if (module.validate() !== 1) throw new Error('the instrumented core is not a valid module');
-    return Uint8Array.from(module.emitBinary());
+    return new WebAssembly.Module(Uint8Array.from(module.emitBinary()));
   } finally {
     module.dispose();
   }
