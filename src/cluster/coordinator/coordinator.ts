@@ -300,9 +300,9 @@ export class Coordinator implements Stage {
         const toMaster = isForMaster || opcode === OP_READ_CALL;
         const path =
           kind === 'earlier' ? 'dispatcher' : relay.route(frame, reader, copier, nowMs, toMaster);
-        isLocal = path === 'local';
-        if (path === 'dispatcher' || (isLocal && isEvictedRead(this.#deps, session, reader))) {
-          relay.lockKeys();
+        isLocal = path === 'local' && !isEvictedRead(this.#deps, session, reader);
+        if (!isLocal && path !== 'relayed') {
+          if (path !== 'localWithLevel') relay.lockKeys();
           isLocal = this.#routeKeyed(routed, local.length > 0, toMaster);
         }
       } else isLocal = this.#routeOther(session, frame, reader, kind);

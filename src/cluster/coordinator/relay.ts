@@ -13,12 +13,12 @@ import { ignore } from '../../base/ignore.js';
 import { releaseWaiting, reserveWaiting } from '../../pipeline/memoryBudget.js';
 import type { Session } from '../../pipeline/session.js';
 import { isRead } from '../../protocol/commands.js';
-import { isLevelOne } from '../../protocol/consistencyLevel.js';
+import { decodeLevel, isLevelOne } from '../../protocol/consistencyLevel.js';
 import { firstRequest, type RequestReader } from '../../protocol/requestReader.js';
 import { responseMessage } from '../../protocol/response.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
-import { FLAG_PEEK, ID_AT } from '../../protocol/wire.js';
+import { FLAG_PEEK, ID_AT, OP_READ_CALL } from '../../protocol/wire.js';
 import type { Member } from '../../topology/topology.js';
 import type { PendingRequest } from '../transport/forwarder.js';
 import type { Dispatcher, DispatcherDeps } from './dispatcher.js';
@@ -114,7 +114,8 @@ class RelayedRequest implements PendingRequest {
     const reader = firstRequest(bytes);
     const arrivalMs = this.deadlineMs - this.timeoutMs;
     const copier = new FrameCopier(bytes);
-    const request = new KeyRequest(session, copier, reader, 'one', arrivalMs, unsharded);
+    const level = decodeLevel(reader.level) ?? 'one';
+    const request = new KeyRequest(session, copier, reader, level, arrivalMs, unsharded);
     request.isOverdue = nowMs - arrivalMs >= HEDGE_MS;
     return request;
   }
@@ -180,7 +181,8 @@ export class Relay {
  * Invariant: the requests without a lock were routed under one generation of the route table, found
  * their keys unlocked when they were sent, and are in one order group: a class of commands that
  * run in the order in which they are sent (`RouteTable.orderGroupOf`). The caller must call
- * `lockKeys` before it gives a request to the dispatcher, or holds one back.
+ * `lockKeys` before it gives a request to the dispatcher, or holds one back. One that is
+ * `localWithLevel` needs no locks, because none of these requests is for its partition.
  */
 export class SessionRelay {
   readonly #relay: Relay;
@@ -216,18 +218,22 @@ export class SessionRelay {
     copier: FrameCopier,
     nowMs: number,
     routesToMaster: boolean,
-  ): 'local' | 'relayed' | 'dispatcher' {
+  ): 'local' | 'localWithLevel' | 'relayed' | 'dispatcher' {
     const session = this.#session;
-    const isPlain = isLevelOne(reader.level) && (reader.flags & FLAG_PEEK) === 0;
-    if (!isPlain || reader.valueAt === reader.keyAt) return 'dispatcher';
+    // The master does not order requests that wait for other owners, but reads need no order.
+    const hasLevel = !isLevelOne(reader.level);
+    if (hasLevel && !(reader.opcode === OP_READ_CALL && session.routesToMaster))
+      return 'dispatcher';
+    if ((reader.flags & FLAG_PEEK) !== 0 || reader.valueAt === reader.keyAt) return 'dispatcher';
     if (session.tokenState !== undefined) return 'dispatcher';
     const path = this.#relay.routes.pathOf(session, frame, reader, routesToMaster);
     if (path === 'dispatcher') return path;
+    if (path === 'local' && hasLevel) return 'localWithLevel';
     if (path === 'local') return this.#isLocked(frame, reader) ? 'dispatcher' : path;
     // A native client's READ_CALL runs on the master, which may lack the client's writes on this
     // node. The dispatcher first sends the master this node's copy of the key (`forwarding.ts`).
     if (routesToMaster && !session.routesToMaster) return 'dispatcher';
-    const orderGroup = this.#relay.routes.orderGroupOf(reader.opcode);
+    const orderGroup = hasLevel ? 'unordered' : this.#relay.routes.orderGroupOf(reader.opcode);
     if (orderGroup !== this.#orderGroup) this.lockKeys();
     this.#orderGroup = orderGroup;
     const { forwarder, maxWaitingBytes } = this.#deps;

@@ -1,5 +1,5 @@
 /**
- * One thread's table from partition to node, for requests at level `one` without a token. The table
+ * One thread's table from partition to node, for the requests that may be relayed. The table
  * caches the decisions of `routing.ts`: a partition is looked up there at its first request, and
  * the table is emptied whenever an input of those decisions changes.
  *

@@ -130,6 +130,37 @@ describe.each(['multi-master', 'primary-replica'] as const)('under %s', (strateg
   });
 });
 
+describe('a read-only call above level one', () => {
+  const atQuorum = (...args: string[]): Request => ({ ...call(...args), level: LEVEL_QUORUM });
+  const read = (key: string): Request => ({ ...atQuorum('GET', key), op: OP_READ_CALL, key });
+
+  test.each([call, atQuorum])('is relayed, and a later write waits for it (%#)', (write) => {
+    const { cluster, node, client, key, send, framesAt } = rig({ routesToMaster: true });
+    cluster.node('a').stalled = [];
+    send(read(key), read(key), write('INCR', key));
+    expect([framesAt('a'), node.forwarder.relayed]).toEqual([[[OP_READ_CALL, OP_READ_CALL]], 2]);
+    cluster.node('a').resume();
+    cluster.run();
+    expect(client.responses.slice(0, 2).map(outcomeOf)).toEqual(['$-1', '$-1']);
+    expect(framesAt('a').at(-1)).toEqual([OP_CALL]);
+  });
+
+  test.each([call, atQuorum])('waits for an earlier write (%#)', (write) => {
+    const { cluster, key, send, framesAt } = rig({ routesToMaster: true });
+    cluster.node('a').stalled = [];
+    send(write('INCR', key), read(key));
+    expect(framesAt('a')).toEqual([[OP_CALL]]);
+  });
+
+  test.each(['ad', 'da'])('keeps its level if it runs here (owners %s)', (owners) => {
+    const { cluster, keyOf, submit, results, passOver, framesAt } = rig({ routesToMaster: true });
+    submit(read(keyOf(owners)));
+    passOver('a');
+    cluster.run(200);
+    expect([results(), framesAt('a').at(-1)]).toEqual([['$-1\r\n'], [OP.GET]]);
+  });
+});
+
 test('a session with a token is not relayed', () => {
   const { node, client, send } = rig();
   client.tokenState = new TokenState(99, new SessionToken());
