@@ -1,7 +1,7 @@
 /**
- * Copies and compares byte ranges, without accessing any byte outside them. `memory.copy` calls out
- * of WebAssembly, which costs more than a short copy, and is slower for a long one into memory that
- * is not cached. Short ranges are handled as an overlapping head and tail, without a loop.
+ * Copies and compares short byte ranges. `memory.copy` calls out of WebAssembly, which costs more
+ * than a short copy. Short ranges are therefore handled as an overlapping head and tail, without a
+ * loop and without accessing any byte outside the range.
  */
 
 @inline
@@ -32,7 +32,7 @@ export function copyBytes(to: u32, from: u32, length: u32): void {
   } else if (length < 16) {
     copyWords(to, from, length);
   } else {
-    copyVectors(to, from, length);
+    memory.copy(to, from, length);
   }
 }
 
@@ -51,7 +51,7 @@ function copyWords(to: u32, from: u32, length: u32): void {
   }
 }
 
-/** Like `copyBytes`, but not inlined. */
+/** Like `copyBytes`, and faster than `memory.copy` up to a few kilobytes. */
 export function copyVectors(to: u32, from: u32, length: u32): void {
   if (length < 16) {
     copyWords(to, from, length);

@@ -18,7 +18,6 @@
  * pages. Pages taken by a lane that died become owned if their item reached the table, and are
  * retired otherwise (`recoverPages`).
  */
-import { copyVectors } from "../base/bytes";
 import { shouldInjectFault } from "../base/faultInjection";
 import {
   H_PAGE_BYTES_MAIN, H_PAGE_BYTES_SMALL, PAGES_PER_SEGMENT, lane, pageBytes, pageShift, pageWordsAt,
@@ -197,7 +196,7 @@ export function pooledPageBytes(pool: u32): u64 {
 export function fillPages(listAt: u32, from: u32, length: u32): void {
   let page = listAt + PAGE_LIST_HEADER;
   for (let done: u32 = 0; done < length; done += pageBytes) {
-    copyVectors(load<u32>(page), from + done, min<u32>(pageBytes, length - done));
+    memory.copy(load<u32>(page), from + done, min<u32>(pageBytes, length - done));
     page += 4;
   }
 }

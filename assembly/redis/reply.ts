@@ -4,7 +4,7 @@
  *
  * The reply of `run` starts at REPLY_BYTES_ENOUGH, so a script leaves those of its batch intact.
  */
-import { copyBytes, copyVectors } from "../base/bytes";
+import { copyVectors } from "../base/bytes";
 import { writeNumber } from "../base/decimal";
 import { outboxAt_ } from "../base/layout";
 import { MESSAGE_BYTES_MAX } from "../base/wire";
@@ -192,7 +192,7 @@ function writeBulk(to: u32, at: u32, length: u32): u32 {
   to = writeLine(to, BULK, length);
   // What follows a short string is overwritten, or is not sent.
   if (length <= 16) v128.store(to, v128.load(at));
-  else copyBytes(to, at, length);
+  else copyVectors(to, at, length);
   store<u16>(to + length, CRLF);
   return to + length + 2;
 }
