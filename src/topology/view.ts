@@ -124,7 +124,7 @@ export class ClusterView {
 
   /** The other members. */
   get peers(): Member[] {
-    return membersOf(this.#topology).filter(({ id }) => id !== this.#self);
+    return membersOf(this.topology).filter(({ id }) => id !== this.#self);
   }
 
   get peerIds(): string[] {
