@@ -10,7 +10,7 @@ import type { Rule } from '../../security/audit.js';
 import { ClientPrincipal } from '../../security/clientPrincipal.js';
 import { type Arguments, type KeyspaceCommand, keysOf } from '../engine/redisCommand.js';
 import type { ConnectionCommand, ConnectionState, QueuedCommand } from './connectionState.js';
-import { noPermissionError, statusErrorText } from './errorReplies.js';
+import { NO_CHANNEL_PERMISSION, noPermissionError, statusErrorText } from './errorReplies.js';
 import type { KeyedCommand } from './parsedCommand.js';
 import type { Outcome } from './serverCommand.js';
 
@@ -29,6 +29,8 @@ export function refusalOf(
   const { privileges } = principal;
   const isPartial = command.writesDatabase && !privileges.mayWriteDatabase(database);
   const rule = isPartial ? 'role' : privileges.checkCommand(category, countsAs);
+  if (!rule && command.refusesChannel?.(principal, args))
+    return { rule: 'role', text: NO_CHANNEL_PERMISSION };
   return rule && { rule, text: noPermissionError(principal, name) };
 }
 

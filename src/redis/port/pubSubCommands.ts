@@ -137,12 +137,15 @@ function checkLengths(names: Arguments, maxBytes: number): void {
     throw new ReplyError(`ERR channel name or pattern is longer than ${maxBytes} bytes`);
 }
 
-function checkReadable({ principal }: RespClient, command: string, channels: Arguments): void {
-  // Invalidations have their own checks, and what is published there still needs the permission.
-  const isOpen = (channel: Buffer): boolean =>
-    command === 'subscribe' && nameOf(channel) === INVALIDATION_CHANNEL;
-  if (channels.every((channel) => mayRead(principal, channel) || isOpen(channel))) return;
-  if (principal instanceof ClientPrincipal) principal.recordRefusal('role', command);
+/** Invalidations have their own checks, and what is published there still needs the permission. */
+function maySubscribe(principal: ClientPrincipal, kind: Kind, name: Buffer): boolean {
+  if (kind === 'pattern' || mayRead(principal, name)) return true;
+  return kind === 'channel' && nameOf(name) === INVALIDATION_CHANNEL;
+}
+
+function checkReadable({ principal }: RespClient, channels: Arguments): void {
+  if (channels.every((channel) => mayRead(principal, channel))) return;
+  if (principal instanceof ClientPrincipal) principal.recordRefusal('role', 'pubsub');
   throw new ReplyError(NO_CHANNEL_PERMISSION);
 }
 
@@ -151,7 +154,6 @@ function subscribeCommand(kind: Kind, summary: string): ServerCommand {
   const subscribe = (client: RespClient, args: Arguments): SeveralReplies => {
     const { subscriptions } = client.host.thread.pubSub;
     checkLengths(args.slice(1), MAX_NAME_BYTES[kind]);
-    if (kind !== 'pattern') checkReadable(client, command, args.slice(1));
     // Its subscriptions would never be removed.
     if (client.isClosed) return new SeveralReplies([]);
     const [subscriber, names] = [subscriberOf(client), args.slice(1).map(nameOf)];
@@ -165,7 +167,11 @@ function subscribeCommand(kind: Kind, summary: string): ServerCommand {
   };
   const run: ServerCommand['run'] = (client, args) =>
     runForNames(client, command, args, () => subscribe(client, args));
-  return reading(command, -2, summary, run, { isAllowedWhenSubscribed: true });
+  return reading(command, -2, summary, run, {
+    isAllowedWhenSubscribed: true,
+    refusesChannel: (principal, [, ...names]) =>
+      !names.every((it) => maySubscribe(principal, kind, it)),
+  });
 }
 
 function unsubscribeCommand(kind: Kind, summary: string): ServerCommand {
@@ -195,7 +201,9 @@ function publishCommand(name: string, flags: number, summary: string): ServerCom
     if (response.status === STATUS.FORBIDDEN) throw new ReplyError(NO_CHANNEL_PERMISSION);
     return readReceivers(response);
   };
-  const traits = { category: 'write', isAuthorizedByPipeline: true } as const;
+  const refusesChannel = ({ callLimits }: ClientPrincipal, args: Arguments): boolean =>
+    callLimits.checkChannel(args[1] as Buffer, args[2] as Buffer)?.rule === 'role';
+  const traits = { category: 'write', isAuthorizedByPipeline: true, refusesChannel } as const;
   return row(name, 3, summary, run, { ...traits, countsAs: ['publish'] });
 }
 
@@ -212,7 +220,7 @@ function countCommand(name: string, kind: Kind, summary: string): ServerCommand 
   return reading(`pubsub|${name}`, -2, summary, async (client, args) => {
     const channels = args.slice(2);
     checkLengths(channels, MAX_NAME_BYTES[kind]);
-    await runForNames(client, 'pubsub', channels, () => checkReadable(client, 'pubsub', channels));
+    await runForNames(client, 'pubsub', channels, () => checkReadable(client, channels));
     const reply: Reply[] = [];
     // A slice at a time bounds the requests that one command has between threads and nodes.
     for (let at = 0; at < channels.length && !client.isClosed; at += CONCURRENT_COUNTS) {

@@ -5,6 +5,7 @@ import type { Request } from '../../protocol/request.js';
 import type { Lookups } from '../../protocol/resp/call.js';
 import type { Reply, RespVersion } from '../../protocol/resp/reply.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
+import type { ClientPrincipal } from '../../security/clientPrincipal.js';
 import type { Principal } from '../../security/principal.js';
 import type { Mailbox, ProtocolHost } from '../../server/ports/protocolServer.js';
 import type { Arguments, CommandInfo } from '../engine/redisCommand.js';
@@ -117,6 +118,8 @@ export interface ServerCommand extends CommandInfo {
   readonly inTransaction?: 'queued' | 'immediate' | 'refused';
   /** `run` only submits pipeline requests, which are rate limited and audited there. */
   readonly isAuthorizedByPipeline?: boolean;
+  /** Whether the role refuses a channel that it names. */
+  refusesChannel?(principal: ClientPrincipal, args: Arguments): boolean;
   /** `args` includes the names, and may be kept. Throws `ReplyError` or `StatusError`. */
   run(client: RespClient, args: Arguments): Outcome | Promise<Outcome>;
 }

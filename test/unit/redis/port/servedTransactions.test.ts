@@ -154,6 +154,17 @@ it('a role applies to each command', async () => {
   compareCounts();
 });
 
+it.each(['PUBLISH b 1', 'SPUBLISH b 1', 'SUBSCRIBE a b', 'SSUBSCRIBE b'])(
+  'a channel that the role refuses discards the transaction, as in Redis 7.0: %s',
+  async (command) => {
+    const principal = await principalWith([{ allow: ['read', 'write'], prefixes: ['a'] }]);
+    const send = await connect(newNode(), { principal, hasPeers: false });
+    const replies = await send('MULTI', 'INCR a', 'PUBLISH a 1', command, 'EXEC', 'GET a');
+    const codes = replies.map((reply) => reply.split(' ')[0]).join(' ');
+    expect(codes).toBe('+OK +QUEUED +QUEUED -NOPERM -EXECABORT $-1');
+  },
+);
+
 /** Exports its import `e.f`, of (i32, i32) to i32, as a function that a table accepts. */
 const ADAPTER = '0061736d0100000001070160027f7f017f02070101650166000007050101660000';
 /** The step of `assembly/redis/arenaCommit.ts`. */
