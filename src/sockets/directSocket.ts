@@ -18,10 +18,9 @@ export function descriptorOf(socket: Socket): number {
 
 export type ReadingSocket = Socket & Pick<DirectSocket, 'reader'>;
 
-/** Node calls it with the socket as `this`. */
-function onRead(this: ReadingSocket, length: number, buffer: Uint8Array): boolean {
-  if (this.reader === undefined) return this.push(Buffer.from(buffer.subarray(0, length)));
-  this.reader(buffer, length);
+function onRead(socket: ReadingSocket, buffer: Uint8Array, length: number): boolean {
+  if (socket.reader === undefined) return socket.push(Buffer.from(buffer.subarray(0, length)));
+  socket.reader(buffer, length);
   return true;
 }
 
@@ -30,8 +29,10 @@ function onRead(this: ReadingSocket, length: number, buffer: Uint8Array): boolea
  * the sockets of `net.connect` on the diagnostics channel that tracing tools use.
  */
 export function connectDirectly(host: string | undefined, port: number): ReadingSocket {
-  const onread = { buffer: READ_BUFFER, callback: onRead };
-  return Object.assign(connect({ host, port, onread }), { reader: undefined });
+  const callback = (length: number): boolean => onRead(socket, READ_BUFFER, length);
+  const onread = { buffer: READ_BUFFER, callback };
+  const socket = Object.assign(connect({ host, port, onread }), { reader: undefined });
+  return socket;
 }
 
 /** A socket over an open descriptor. It is an ordinary stream until `reader` is set. */
@@ -43,7 +44,7 @@ export class DirectSocket extends Socket {
   reader: ((buffer: Uint8Array, length: number) => void) | undefined;
 
   constructor(descriptor: number, buffer = READ_BUFFER) {
-    const onread = { buffer, callback: onRead };
+    const onread = { buffer, callback: (length: number) => onRead(this, buffer, length) };
     // Node sets the last three itself, on a copy of this object. If it has to add them, V8 makes
     // new hidden classes for every socket.
     super({
