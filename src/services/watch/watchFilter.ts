@@ -63,6 +63,7 @@ export class WatchFilter {
   /** Returns its memory to the pool. It must not be used afterwards. */
   close(): void {
     this.#pool.add(this.#user, -this.#bytes);
+    this.#bytes = 0;
   }
 
   #account(key: Uint8Array, isExact: boolean, change: 1 | -1): void {
