@@ -201,7 +201,7 @@ export function selectKey(n: u32, access: u32): void {
 
 /** Selects a key and looks it up. Returns whether it exists. */
 export function open(n: u32, access: u32): bool {
-  // Without the calls, a read of several keys takes 4 % less time.
+  // With the lookup inlined, a read of several keys takes 4 % less time.
   inline.always(selectKey(n, access));
   if ((access & READ) != 0 && (rowFlags & LOOKS_UP) != 0 && n != lastLookup) access |= IS_LOOKUP;
   if ((rowFlags & (WRITES | IS_INTERNAL)) == 0) access |= REVEALS;

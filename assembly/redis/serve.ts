@@ -5,7 +5,7 @@
  * to the host.
  *
  * The commands from MULTI to EXEC join a batch if all of them do. They get one attempt: after an
- * error or any other obstacle nothing has happened, and `serve` stops at MULTI for the host.
+ * error, a conflict or a wait nothing is stored, and `serve` stops at MULTI for the host.
  */
 import { STATUS_OUTCOME_UNKNOWN } from "../base/wire";
 import { resetBudget, spent } from "../base/workBudget";

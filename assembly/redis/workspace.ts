@@ -109,7 +109,7 @@ export const W_RUN_ARGUMENTS: u32 = 956 << 10;
 export const RUN_ARGUMENTS_BYTES: u32 = 64 << 10;
 /** The input of `serve`, which the host divides further. */
 export const W_INPUT: u32 = 1 << 20;
-export const INPUT_BYTES: u32 = 2044 << 10;
+export const INPUT_AREA_BYTES: u32 = 2044 << 10;
 export const W_STAGE: u32 = 3 << 20;
 export const STAGE_BYTES: u32 = 4092 << 10;
 /** The last WAITERS_BYTES of WORKSPACE_BYTES; see `table/waiters.ts`. */

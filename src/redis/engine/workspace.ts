@@ -135,7 +135,7 @@ export class Workspace {
     this.core = lane.core.functions;
     this.#words = new Int32Array(lane.buffer, at, W.INPUT / 4);
     this.bytes = new Uint8Array(lane.buffer, at, W.INPUT);
-    this.input = new Uint8Array(lane.buffer, at + W.INPUT, constant('INPUT_BYTES'));
+    this.input = new Uint8Array(lane.buffer, at + W.INPUT, constant('INPUT_AREA_BYTES'));
     this.inputView = viewOf(this.input);
     this.inbox = lane.inbox();
     this.inboxView = viewOf(this.inbox);

@@ -23,7 +23,7 @@ const AREAS: readonly (readonly [string, number, string])[] = [
   ['W_LIMITS', constant('LIMITS_BYTES'), 'W_ARGUMENTS'],
   ['W_ARGUMENTS', constant('ARGUMENTS_BYTES'), 'W_RUN_ARGUMENTS'],
   ['W_RUN_ARGUMENTS', constant('RUN_ARGUMENTS_BYTES'), 'W_INPUT'],
-  ['W_INPUT', constant('INPUT_BYTES'), 'W_STAGE'],
+  ['W_INPUT', constant('INPUT_AREA_BYTES'), 'W_STAGE'],
   ['W_STAGE', constant('STAGE_BYTES'), 'W_WAITERS'],
 ];
 

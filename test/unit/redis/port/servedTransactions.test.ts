@@ -77,15 +77,15 @@ describe.each([1, 3])('with %i arenas', (arenas) => {
     compareCounts();
   });
 
-  it('an obstacle in the middle leaves all of it to the host', async () => {
+  it('a command that the core cannot finish leaves all of it to the host', async () => {
     const { compare, compareCounts } = await startBoth(arenas);
-    const obstacles = [
+    const unserved = [
       ...KEYS.flatMap((key) => [`LPOP ${key}`, `SUNION absent ${key}`]),
       ...['GET', 'GET ', 'NOSUCH', 'MULTI', 'WATCH a', 'PING', 'BLPOP absent 0', 'SELECT 1'],
       `SET long ${'x'.repeat(17_000)}`,
       `MGET${' long'.repeat(70)}`,
     ];
-    for (const line of obstacles) {
+    for (const line of unserved) {
       expect(await compare(WRITES, [...WRITES, line, ...WRITES], [READ]), line).toBe(false);
       expect(await compare(WRITES, WRITES, [READ])).toBe(true);
     }
