@@ -19,10 +19,11 @@ export async function startNodeProcess(config: Config): Promise<Node> {
   const isShort = isMemoryShort(config.budget);
   if (isShort) releaseLargeBuffers();
   shareCompileCache();
-  setEnvironmentData(PACES_GARBAGE, true);
+  const busyAt = new Int32Array(new SharedArrayBuffer(4));
+  setEnvironmentData(PACES_GARBAGE, busyAt);
   const node = await startNode(config, { notifySystemd: true, logCrashes: true });
   setV8Flags(isShort);
   releaseFreeMemory();
-  paceGarbage();
+  paceGarbage(busyAt);
   return node;
 }

@@ -6,6 +6,7 @@ import type { IoThreadData } from '../src/node/threadMessages.js';
 
 if (parentPort === null) throw new Error('this file must be run as a worker thread');
 const thread = await IoThread.start(parentPort, workerData as IoThreadData);
-if (getEnvironmentData(PACES_GARBAGE)) paceGarbage();
+const busyAt = getEnvironmentData(PACES_GARBAGE);
+if (busyAt instanceof Int32Array) paceGarbage(busyAt);
 process.on('uncaughtException', (error) => thread.fail(error));
 process.on('unhandledRejection', (error) => thread.fail(error));

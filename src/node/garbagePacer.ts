@@ -5,19 +5,22 @@
 import { PerformanceObserver, performance } from 'node:perf_hooks';
 import { getHeapStatistics } from 'node:v8';
 import { runInNewContext } from 'node:vm';
+import { type Clock, systemClock } from '../base/clock.js';
 import { ignore } from '../base/ignore.js';
 import { MIB } from '../base/sizes.js';
 import { systemTimers, type Timers } from '../base/timers.js';
 import { releaseFreeMemory } from './mallocOptions.js';
 
-/** Set in the environment data of a process whose I/O threads are to be paced. */
+/** The key of `busyAt` in the environment data of a process whose I/O threads are to be paced. */
 export const PACES_GARBAGE = 'orlop.pacesGarbage';
 /** The growth of buffers that is worth a minor collection. */
 const GROWTH_BYTES = 6 * MIB;
 const POLL_MS = { min: 10, max: 320 };
-/** A thread is quiet if its event loop works for less than this share of two windows in a row. */
-const QUIET_SHARE = 0.03;
+/** A thread is busy if its event loop works for this share of a window. */
+const BUSY_SHARE = 0.03;
 const WINDOW_MS = 5000;
+/** The time without a busy thread that ends a load. Each thread has ended a window by then. */
+const QUIET_SECONDS = 8;
 const WINDOWS_PER_TRIM = 12;
 /** Less work may be that of a collection itself, or not justify the pause of compacting. */
 const MIN_WORK_MS = { pace: 30, compact: 500 };
@@ -27,10 +30,13 @@ const bufferBytes = (): number => getHeapStatistics().external_memory;
 /** New contexts have it once `setV8Flags` has run. */
 let gc: ((options: { type: 'minor' }) => void) | undefined;
 
-async function paceUntilQuiet(timers: Timers): Promise<void> {
+/** Waits for all threads, because the requests of a busy one may need any other. */
+async function paceUntilQuiet(busyAt: Int32Array, timers: Timers, clock: Clock): Promise<void> {
+  const seconds = (): number => Math.floor(clock.monotonicMs() / 1000);
+  Atomics.store(busyAt, 0, seconds());
   let bytes = bufferBytes();
   let [liveBytes, delayMs] = [bytes, POLL_MS.min];
-  for (let windows = 1, quietWindows = 0; quietWindows < 2; windows++) {
+  for (let windows = 1; seconds() - Atomics.load(busyAt, 0) < QUIET_SECONDS; windows++) {
     const start = eventLoopUtilization();
     for (let waitedMs = 0; waitedMs < WINDOW_MS; waitedMs += delayMs) {
       await new Promise<void>((resolve) => timers.after(delayMs, resolve).unref());
@@ -44,7 +50,7 @@ async function paceUntilQuiet(timers: Timers): Promise<void> {
       gc?.({ type: 'minor' });
       liveBytes = bytes = bufferBytes();
     }
-    quietWindows = eventLoopUtilization(start).utilization < QUIET_SHARE ? quietWindows + 1 : 0;
+    if (eventLoopUtilization(start).utilization >= BUSY_SHARE) Atomics.store(busyAt, 0, seconds());
     if (windows % WINDOWS_PER_TRIM === 0) releaseFreeMemory();
   }
 }
@@ -58,15 +64,18 @@ async function compactHeap(timers: Timers): Promise<void> {
   timers.after(0, () => session.disconnect());
 }
 
-/** Paces the calling thread. At rest it has no timer, and looks only after V8's own collections. */
-export function paceGarbage(timers = systemTimers): void {
+/**
+ * Paces the calling thread. At rest it has no timer, and looks only after V8's own collections.
+ * All threads share the one word of `busyAt`: the monotonic second in which one was last busy.
+ */
+export function paceGarbage(busyAt: Int32Array, timers = systemTimers, clock = systemClock): void {
   let since = eventLoopUtilization();
   const observer = new PerformanceObserver(async () => {
     const { active, utilization } = eventLoopUtilization(since);
     if (active < MIN_WORK_MS.pace) return;
-    if (utilization >= QUIET_SHARE) {
+    if (utilization >= BUSY_SHARE) {
       observer.disconnect();
-      await paceUntilQuiet(timers);
+      await paceUntilQuiet(busyAt, timers, clock);
       const hasWorked = eventLoopUtilization(since).active >= MIN_WORK_MS.compact;
       // Node may have been built without the inspector, or forbid its use.
       if (hasWorked) await compactHeap(timers).catch(ignore);

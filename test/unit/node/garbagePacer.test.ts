@@ -57,11 +57,12 @@ vi.mock('../../../src/node/mallocOptions.js', () => ({
   releaseFreeMemory: () => thread.actions.push('trim'),
 }));
 
+const busyAt = new Int32Array(new SharedArrayBuffer(4));
 let timers: ManualTimers;
 beforeEach(() => {
   Object.assign(thread, { liveBytes: 0, deadBytes: 0, polls: 0, actions: [] });
   timers = new ManualTimers();
-  paceGarbage(timers);
+  paceGarbage(busyAt, timers, timers);
 });
 
 /** Works for a share of the time, in steps of 10 ms. */
@@ -106,4 +107,15 @@ test('memory is returned once after each load, and the polling ends', async () =
     await run(5, 0.01);
     expect(thread.polls).toBe(0);
   }
+});
+
+test('a quiet thread does not stop to compact while another one is busy', async () => {
+  await run(2, 1);
+  for (let window = 0; window < 6; window++) {
+    await run(5.3, 0);
+    busyAt[0] = timers.monotonicMs() / 1000;
+  }
+  expect(thread.actions).toEqual([]);
+  await run(14, 0);
+  await expect.poll(() => thread.actions).toEqual(['compact', 'trim']);
 });
