@@ -16,9 +16,12 @@ export const NODES = 3;
 export const CALLERS = 256;
 export const VALUE = 'x'.repeat(100);
 /** A multiple of `CALLERS`, so that no two callers share a key. */
-const KEYS = Array.from({ length: 16 * CALLERS }, (_, n) => `key:${String(n).padStart(12, '0')}`);
+export const KEYS = Array.from(
+  { length: 16 * CALLERS },
+  (_, n) => `key:${String(n).padStart(12, '0')}`,
+);
 /** Replication that continues after the last response is part of the cost. */
-const DRAIN_MS = 100;
+export const DRAIN_MS = 100;
 /** Three servers compile their code on the cores that also run the load. */
 export const MIN_WARM_UP_SECONDS = 3;
 

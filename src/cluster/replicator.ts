@@ -61,13 +61,13 @@ export interface ReplicatorDeps
 }
 
 /**
- * Delay between ticks. It lets frames fill, since a frame costs both sides as much as dozens of
- * writes. A request waiting for acknowledgements has its writes sent sooner.
+ * The delay between ticks lets frames fill, since a frame costs both sides as much as a hundred
+ * writes. It is `FRAME_MS` for each peer that was sent one, so that a node's frames per second do
+ * not grow with the cluster. A request waiting for acknowledgements has its writes sent at once.
  */
-const TICK_MS = 10;
-/** Delay after a tick that found `BUSY_BYTES` of records, so that the feeds do not fill up. */
-const BUSY_MS = 5;
-const BUSY_BYTES = 256 * 1024;
+const FRAME_MS = 5;
+const MIN_TICK_MS = 10;
+const MAX_TICK_MS = 50;
 /**
  * Delay while asleep. Ticks drive the heartbeat, so it must be far below `MAX_PAUSE_MS`. It also
  * bounds the delay of a write whose thread died before it could wake the replicator.
@@ -230,7 +230,7 @@ export class Replicator {
     this.#deps.store.publish(on, 'peers');
     if (!on) return;
     this.#fanOut.start();
-    this.#schedule(BUSY_MS);
+    this.#schedule(FRAME_MS);
   }
 
   #open(member: Member): void {
@@ -300,13 +300,14 @@ export class Replicator {
   #scheduleNextTick(): void {
     const { sleepFlag } = this.#deps.progress;
     const position = this.#feeds.reduce((sum, feed) => sum + feed.position, 0);
-    const readBytes = (position - this.#tickPosition) >>> 0;
+    const hasRead = position !== this.#tickPosition;
     this.#tickPosition = position;
-    this.#isAsleep = readBytes === 0 && !this.#isWaiting() && sleepFlag.trySleep(this.#hasUnread);
+    this.#isAsleep = !hasRead && !this.#isWaiting() && sleepFlag.trySleep(this.#hasUnread);
     if (this.#isAsleep) this.#schedule(ASLEEP_MS);
     else {
       sleepFlag.clear();
-      this.#schedule(readBytes >= BUSY_BYTES ? BUSY_MS : TICK_MS);
+      const frames = this.#hasBacklog() || this.notifier.isBusy ? 0 : this.#fanOut.busyPeers;
+      this.#schedule(Math.min(Math.max(frames * FRAME_MS, MIN_TICK_MS), MAX_TICK_MS));
     }
   }
 
@@ -341,7 +342,7 @@ export class Replicator {
     if (!this.#isAsleep) return;
     this.#isAsleep = false;
     this.#deps.progress.sleepFlag.clear();
-    this.#schedule(BUSY_MS);
+    this.#schedule(FRAME_MS);
   }
 
   /**
@@ -370,7 +371,7 @@ export class Replicator {
     while (clock.monotonicMs() < endMs) {
       this.#tick();
       if (!busy()) return;
-      await sleep(timers, TICK_MS);
+      await sleep(timers, MIN_TICK_MS);
     }
   }
 

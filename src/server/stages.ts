@@ -43,6 +43,8 @@ export interface StagesDeps extends PipelineDeps {
  * when no response waits for it.
  */
 const TIER_WAKE_BYTES = 64 * 1024;
+/** So many writes do not wait for the replicator's next tick, before which the feed could fill. */
+const BURST_BYTES = 2 * 1024 * 1024;
 
 const levelOne = (): ConsistencyLevel => 'one';
 
@@ -76,6 +78,8 @@ export function buildPipeline(deps: StagesDeps): Pipeline {
     pipeline.use(() => new FeedWaker(lane, () => log.walState.wake(), TIER_WAKE_BYTES));
   if (log) pipeline.use(() => new FeedWaker(lane, () => log.walState.wakeIfAsleep()));
   if (cluster) pipeline.use(() => new FeedWaker(lane, () => cluster.progress.wakeIfAsleep()));
+  if (cluster)
+    pipeline.use(() => new FeedWaker(lane, () => cluster.progress.wakeReplicator(), BURST_BYTES));
   addServices(pipeline, deps);
   const { connectStrong: connect } = deps;
   const onCostlyScan: StrongStageDeps['onCostlyScan'] = ({ principal }) =>

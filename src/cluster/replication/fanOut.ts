@@ -32,6 +32,8 @@ export interface FanOutDeps extends Pick<NodeContext, 'clock' | 'view' | 'progre
 const LAG_MAX_BYTES = 2 ** 30;
 
 export class FanOut {
+  /** The connected peers for which the last pump had writes. */
+  busyPeers = 0;
   readonly #deps: FanOutDeps;
   /** The senders for each slot, computed lazily. */
   readonly #routes = new Array<readonly Sender[] | undefined>(SLOTS);
@@ -95,9 +97,11 @@ export class FanOut {
       this.#round = undefined;
     }
     const nowMs = this.#deps.clock.monotonicMs();
+    this.busyPeers = 0;
     for (const { row, sender } of this.#deps.peers.values()) {
       this.#awaitRound(row, sender);
       if (sender.idle) this.#advanceIdlePeer(row);
+      else if (sender.connected) this.busyPeers++;
       sender.flush();
       sender.tick(nowMs);
     }

@@ -7,7 +7,6 @@ import { seededRandom } from '../../../src/base/random.js';
 import { applyClockChecks } from '../../../src/cluster/coordinator/clockChecks.js';
 import type { RemoteClusters } from '../../../src/cluster/remote/remoteClusters.js';
 import { decodeRepairRequest } from '../../../src/cluster/repair/repairMessage.js';
-import { FanOut } from '../../../src/cluster/replication/fanOut.js';
 import { ReplicationProgress } from '../../../src/cluster/replication/replicationProgress.js';
 import { Replicator } from '../../../src/cluster/replicator.js';
 import { Forwarder, type ForwarderDeps } from '../../../src/cluster/transport/forwarder.js';
@@ -200,10 +199,11 @@ describe('while a peer keeps rejecting the newest writes as future timestamps', 
 
 describe('an idle replicator', () => {
   /** A node that has caught up with its peer and has had nothing to do for a second. */
-  function openIdle(wakeups?: 'real') {
+  function openIdle(wakeups?: 'real', nodes = 3) {
     const node = open(0, wakeups);
     onTestFinished(() => node.replicator.stop());
-    node.view.setTopology(firstTopology([member('a'), member('b'), member('c')]));
+    const ids = [...'abcdefghijklmnopqrstuvwxyz'].slice(0, nodes);
+    node.view.setTopology(firstTopology(ids.map((id) => member(id))));
     node.progress.replicaState.setCatchingUp(false);
     node.timers.advance(1_100);
     return node;
@@ -235,18 +235,34 @@ describe('an idle replicator', () => {
     expect(sent).toHaveLength(2 * (1 + 100 / 10));
   });
 
-  test('ticks twice as often under heavy writes, but spaces out its housekeeping', () => {
-    const { timers, replicator, rig, write } = openIdle();
+  test('spaces out its housekeeping under writes', () => {
+    const { replicator, write } = openIdle();
     const housekeeping = vi.spyOn(replicator.repairs, 'tick');
-    write('first', 0);
-    const pump = vi.spyOn(FanOut.prototype, 'pump');
-    onTestFinished(() => pump.mockRestore());
-    for (let n = 0; n < 100; n++) {
-      rig.set('key', 'v'.repeat(64 * 1024));
-      timers.advance(1);
-    }
-    expect(pump).toHaveBeenCalledTimes(100 / 5);
+    for (let n = 0; n < 100; n++) write('key', 1);
     expect(housekeeping).toHaveBeenCalledTimes(100 / 50);
+  });
+
+  test.each([
+    { nodes: 3, delayMs: 10 },
+    { nodes: 6, delayMs: 25 },
+    { nodes: 9, delayMs: 40 },
+    { nodes: 21, delayMs: 50 },
+  ])('of $nodes nodes sends each peer a frame every $delayMs ms', ({ nodes, delayMs }) => {
+    const { write, sent } = openIdle(undefined, nodes);
+    for (let n = 0; n < 11_000; n++) {
+      if (n === 1000) sent.length = 0;
+      write(`key ${n % 1000}`, n % 10 === 0 ? 1 : 0);
+    }
+    expect(sent).toHaveLength(((nodes - 1) * 1000) / delayMs);
+  });
+
+  test('of a large cluster keeps a short delay while few peers get writes', () => {
+    const { write, sent } = openIdle(undefined, 21);
+    for (let n = 0; n < 20; n++) {
+      sent.length = 0;
+      write('key', 15);
+      expect(sent).not.toHaveLength(0);
+    }
   });
 
   test('does not sleep on a write that was published during its last tick', () => {

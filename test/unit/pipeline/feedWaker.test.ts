@@ -3,6 +3,8 @@ import { FeedWaker } from '../../../src/pipeline/feedWaker.js';
 import type { Request } from '../../../src/protocol/request.js';
 import { Store } from '../../../src/store/store.js';
 import { frameOf, get, set } from '../../e2e/support/rawSocket.js';
+import { firstTopology, member } from '../cluster/support/clusters.js';
+import { LinkedPipelines } from '../cluster/support/linkedPipelines.js';
 
 const MIB = 1024 * 1024;
 const WAKE_BYTES = 64 * 1024;
@@ -31,4 +33,19 @@ test.each([1, 3])('wakes the log after every WAKE_BYTES of writes (%i arenas)', 
   expect(wakes).toBe(1);
   execute(set(9, 'key 9', Buffer.alloc(MIB - 1000)));
   expect(wakes).toBe(2);
+});
+
+test('a burst of writes wakes the replicator between its ticks, before the feed is full', () => {
+  const topology = firstTopology(['a', 'b'].map((id) => member(id, { host: id })));
+  const cluster = new LinkedPipelines(topology, { feedBytes: 8 * MIB });
+  const node = cluster.node('a');
+  const client = node.openClient();
+  const wakeCounts = [1, 2, 3, 4].map(() => {
+    for (let n = 0; n < 32; n++) {
+      node.pipeline.submit(client, frameOf(set(n, 'key', Buffer.alloc(MIB / 32))));
+      cluster.run();
+    }
+    return node.progress.wakeCount;
+  });
+  expect(wakeCounts).toEqual([0, 1, 1, 2]);
 });
