@@ -47,9 +47,10 @@ export class HotKeys {
   #interval = MIN_INTERVAL;
   #stride = 1;
   #dueWeight = 0;
-  /** The last change of the interval, and the samples since then. */
+  /** The last change of the interval, and the requests and keys sampled since then. */
   #adjustedMs = 0;
-  #samples = 0;
+  #picks = 0;
+  #keys = 0;
   #current = new Map<string, Count>();
   #previous = new Map<string, Count>();
   /** The start of the current window, on the monotonic clock. */
@@ -78,31 +79,33 @@ export class HotKeys {
   }
 
   #draw(bytes: number, nowMs: number): number {
-    if (this.#samples >= SAMPLES_PER_SECOND || nowMs - this.#adjustedMs >= 1000)
-      this.#adjustInterval(nowMs);
+    const samples = Math.max(this.#picks, this.#keys);
+    if (samples >= SAMPLES_PER_SECOND || nowMs - this.#adjustedMs >= 1000)
+      this.#adjustInterval(samples, nowMs);
     const stride = Math.min(1 + ((bytes / REQUEST_BYTES) | 0), MAX_STRIDE);
     if (this.#random.fraction() * this.#interval >= stride) return 0;
     this.#stride = Math.min(stride, this.#interval);
     return this.#interval;
   }
 
-  #adjustInterval(nowMs: number): void {
-    const growth = 1 + this.#samples / SAMPLES_PER_SECOND;
+  #adjustInterval(samples: number, nowMs: number): void {
+    const growth = 1 + samples / SAMPLES_PER_SECOND;
     const decay = 2 ** (Math.max(0, nowMs - this.#adjustedMs) / 1000);
     this.#interval = Math.max(MIN_INTERVAL, Math.round((this.#interval * growth) / decay));
     this.#adjustedMs = Math.max(nowMs, this.#adjustedMs);
-    this.#samples = 0;
+    this.#picks = this.#keys = 0;
   }
 
-  /** Call for each request, or each key, of a chosen frame. */
+  /** Call for each request of a chosen frame. The answer holds for all its keys. */
   picks(): boolean {
     const isPicked = this.#random.below(this.#stride) === 0;
-    if (isPicked) this.#samples++;
+    if (isPicked) this.#picks++;
     return isPicked;
   }
 
   add(key: SampledKey, isWrite: boolean, weight: number): void {
     const count = this.#countOf(key);
+    this.#keys++;
     count.samples++;
     count.requests += weight;
     if (isWrite) count.writes += weight;

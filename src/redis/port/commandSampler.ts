@@ -45,12 +45,15 @@ export class CommandSampler implements CommandObserver {
     const reader = new ArgumentReader();
     for (let at = 0; at < bytes.length; ) {
       const { count } = reader.reset(bytes, at, bytes.length);
+      // A command without keys is drawn too, so that a flood of them lowers the rate of parsing.
+      const isPicked = weight > 0 && this.#recorder.hotKeys.picks();
+      const wanted = isPicked || isMonitored ? MAX_ARGUMENTS : 0;
       const args: Buffer[] = [];
       for (let n = 0; n < count && reader.next(); n++)
-        if (n < MAX_ARGUMENTS) args.push(bytes.subarray(reader.at, reader.end));
-      if (args.length > 0) this.#sample(args, count, weight, from);
+        if (n < wanted) args.push(bytes.subarray(reader.at, reader.end));
+      if (args.length > 0) this.#sample(args, count, isPicked ? weight : 0, from);
       // An empty or null array is one line.
-      at = args.length > 0 ? reader.end + 2 : bytes.indexOf(LINE_FEED, at) + 1 || bytes.length;
+      at = count > 0 ? reader.end + 2 : bytes.indexOf(LINE_FEED, at) + 1 || bytes.length;
     }
   }
 
@@ -59,11 +62,8 @@ export class CommandSampler implements CommandObserver {
     const { database } = this.#client;
     const row = keyspaceCommandOf(args);
     const keys = row && fitsArity(row, count) ? keysOf(row.keys, args) : [];
-    // A command without keys is drawn too, so that a flood of them lowers the rate of parsing.
-    for (let n = 0; weight > 0 && n < Math.max(1, keys.length); n++) {
-      const key = hotKeys.picks() ? keys[n] : undefined;
+    for (const key of weight > 0 ? keys : [])
       if (key?.length) hotKeys.add(sampledName(database, key), row?.category === 'write', weight);
-    }
     if (!from) return;
     monitor.offer(from, {
       command: firstWordOf(args[0] as Buffer),

@@ -115,3 +115,17 @@ test('keeps only the start of a long key', () => {
     { key: 'k'.repeat(256), key_truncated: true },
   ]);
 });
+
+test('samples fewer requests if each has many keys', () => {
+  const { timers, hotKeys } = create();
+  let picked = 0;
+  for (let ms = 0; ms < 10_000; ms++) {
+    const weight = hotKeys.weigh(0, timers.monotonicMs());
+    timers.advance(1);
+    if (weight === 0 || !hotKeys.picks()) continue;
+    picked++;
+    for (let n = 0; n < 50; n++) hotKeys.add({ key: `${n}` }, false, weight);
+  }
+  expect(picked).toBeGreaterThan(10);
+  expect(picked).toBeLessThan(100);
+});
