@@ -5,6 +5,8 @@ export interface Clock {
   nowMs(): number;
   /** Monotonic time in fractional milliseconds since an arbitrary origin. */
   monotonicMs(): number;
+  /** The total time for which this thread's event loop has waited, if that is known. */
+  idleMs?(): number | undefined;
 }
 
 /** The system clock with its monotonic time from `source`, even if tests replace the global one. */
@@ -14,8 +16,10 @@ export function clockOf(source: { now(): number }): Clock {
 
 /** Node's global is a getter. */
 const { performance } = globalThis;
+const { nodeTiming } = performance as { readonly nodeTiming?: { readonly idleTime: number } };
 
 export const systemClock: Clock = {
   nowMs: () => Date.now(),
   monotonicMs: () => performance.now(),
+  idleMs: () => nodeTiming?.idleTime,
 };

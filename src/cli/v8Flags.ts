@@ -24,13 +24,15 @@ const GROWTH_PERCENT = { ample: 100, short: 50 };
  */
 const PRETENURING = '--no-allocation-site-pretenuring';
 
+/** Node's sockets have more than the four hidden classes for which V8 inlines a property access. */
+const POLYMORPHISM = '--max-valid-polymorphic-map-count=10';
+
 /**
  * Applies to all threads. Call it after they have started: once a flag has changed, V8 rejects all
  * cached code, even that of Node's own modules, and a thread takes twice as long to start.
  */
 export function setV8Flags(isMemoryShort = false): void {
-  setFlagsFromString(SWEEPING);
-  setFlagsFromString(PRETENURING);
+  for (const flag of [SWEEPING, PRETENURING, POLYMORPHISM]) setFlagsFromString(flag);
   setFlagsFromString(`--heap-growing-percent=${GROWTH_PERCENT[isMemoryShort ? 'short' : 'ample']}`);
   // For `garbagePacer.ts`.
   setFlagsFromString('--expose-gc');

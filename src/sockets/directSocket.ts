@@ -87,11 +87,22 @@ export function writeDirectly(socket: Socket, descriptor: number, parts: readonl
   if (rest !== undefined) socket.write(Buffer.concat(rest));
 }
 
+/** Writes the first `length` bytes without blocking, and returns how many the kernel has taken. */
+export type Send = (descriptor: number, bytes: Uint8Array, length: number) => number;
+
+const write: Send = (descriptor, bytes, length) => writeSync(descriptor, bytes, 0, length);
+
 /** `writeDirectly` for the first `length` of some bytes, which needs no view of them. */
-export function writeStart(socket: Socket, descriptor: number, bytes: Uint8Array, length: number) {
+export function writeStart(
+  socket: Socket,
+  descriptor: number,
+  bytes: Uint8Array,
+  length: number,
+  send = write,
+): void {
   let written = 0;
   try {
-    if (isDirect(socket, descriptor)) written = writeSync(descriptor, bytes, 0, length);
+    if (isDirect(socket, descriptor)) written = send(descriptor, bytes, length);
   } catch {
     // As in `writeDirectly`.
   }

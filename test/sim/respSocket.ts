@@ -63,7 +63,7 @@ export class RespSocket {
       nextSlowLogId: () => 0,
     };
     const commandSeries = new CommandSeries(new RequestRecorder(recording), PORT_COMMANDS);
-    const reads = ReadBatch.of(attemptDeps.engine, thread.timers);
+    const reads = ReadBatch.of(attemptDeps.engine, thread);
     const hasPeers = cluster.nodes.size > 1;
     const host = { thread, hasPeers, attemptDeps, commandSeries, reads, scripts: localScripts() };
     const mailbox = { lanes: 0, listen() {}, send() {} };

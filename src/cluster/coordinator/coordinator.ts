@@ -214,7 +214,8 @@ export class Coordinator implements Stage {
     if (store.isRejectingWrites) progress.replicaState.setReadOnly(true);
     detectTimeJumps(this.#deps, nowMs);
     // After a change of the routes, `beginFrame` locks the keys of the session's relayed requests.
-    this.#relay.beginFrame(session);
+    if (session.forwardedBytes > 0) this.#relay.beginFrame(session);
+    else this.#relay.routes.refresh();
     return this.#dispatcher.holdsKeys(session) ? DIRECT.none : DIRECT.all;
   }
 

@@ -54,7 +54,7 @@ export class DirectAccess implements ServeOptions {
   /** Starts a run of commands. The session has no requests that are not submitted. */
   begin(): void {
     const { pipeline, clock, view } = this.#client.host.thread;
-    this.nowMs = clock.nowMs();
+    this.nowMs = this.#client.host.reads.nowMs ?? clock.nowMs();
     this.#access = pipeline.directAccess(this.#client.session, this.nowMs);
     this.#engine.setUnsharded(view.unsharded);
     this.#engine.setRoutes(pipeline.routeGeneration);

@@ -4,7 +4,7 @@
  * tenth of a pipelined command if the connections are served one by one.
  */
 import { coalesce, microtasks } from '../../base/coalesce.js';
-import type { Timers } from '../../base/timers.js';
+import type { Runtime } from '../../base/runtime.js';
 import { copyShared } from '../../store/sharedMemoryCopy.js';
 import type { Engine } from '../engine/engine.js';
 import { BATCH_AT, type Workspace } from '../engine/workspace.js';
@@ -22,27 +22,33 @@ const MAX_READ_BYTES = 16 * 1024;
 /** More would gain nothing, and would delay the replies of the first. */
 const MAX_CONNECTIONS = 32;
 
+type Deps = Pick<Runtime, 'clock' | 'timers'>;
+
 const batches = new WeakMap<Engine, ReadBatch>();
 
 export class ReadBatch {
   /** The core's input, of which the copies take the last part. */
   readonly memory: Uint8Array;
   readonly #workspace: Workspace;
+  readonly #clock: Deps['clock'];
+  #idleMs: number | undefined;
   #end = BATCH_AT;
   readonly #connections = new Array<BatchedConnection | undefined>(MAX_CONNECTIONS);
   #count = 0;
-  #isRunning = false;
+  /** While it runs: its Unix time, which its commands share like those of one long read. */
+  nowMs: number | undefined;
   readonly #runSoon: () => void;
   readonly #woken: BatchedConnection[] = [];
 
   /** All ports of a thread share one, as they share its memory. */
-  static of(engine: Engine, timers: Timers): ReadBatch {
-    const batch = batches.get(engine) ?? new ReadBatch(engine.workspaces[0] as Workspace, timers);
+  static of(engine: Engine, deps: Deps): ReadBatch {
+    const batch = batches.get(engine) ?? new ReadBatch(engine.workspaces[0] as Workspace, deps);
     batches.set(engine, batch);
     return batch;
   }
 
-  private constructor(workspace: Workspace, timers: Timers) {
+  private constructor(workspace: Workspace, { clock, timers }: Deps) {
+    this.#clock = clock;
     this.memory = workspace.input;
     this.#workspace = workspace;
     this.#runSoon = coalesce(timers, () => this.#run());
@@ -54,7 +60,8 @@ export class ReadBatch {
    */
   add(connection: BatchedConnection, bytes: Uint8Array, at: number, length: number): number {
     // A stream may deliver input from within a write.
-    if (length > MAX_READ_BYTES || this.#isRunning) return 0;
+    if (length > MAX_READ_BYTES || this.nowMs !== undefined) return 0;
+    if (this.#count === 0 && this.#hasWaited()) return 0;
     if (this.#end + length > this.memory.length || this.#count === MAX_CONNECTIONS) this.#run();
     const { core, inputAt } = this.#workspace;
     const to = this.#end;
@@ -65,6 +72,13 @@ export class ReadBatch {
     this.#connections[this.#count++] = connection;
     this.#runSoon();
     return to;
+  }
+
+  /** The read that wakes the thread is mostly alone, and a batch of one only adds work. */
+  #hasWaited(): boolean {
+    const before = this.#idleMs;
+    this.#idleMs = this.#clock.idleMs?.();
+    return this.#idleMs !== before;
   }
 
   /** Runs a connection whose blocked command can go on, with the others, before any further I/O. */
@@ -81,13 +95,13 @@ export class ReadBatch {
   #run(): void {
     const connections = this.#connections;
     const last = this.#count - 1;
-    this.#isRunning = true;
+    this.nowMs = this.#clock.nowMs();
     for (let n = 0; n <= last; n++) connections[n]?.runInput(n < last);
     for (let n = 0; n <= last; n++) {
       if (n < last) connections[n]?.sendReplies();
       connections[n] = undefined;
     }
-    this.#isRunning = false;
+    this.nowMs = undefined;
     this.#count = 0;
     this.#end = BATCH_AT;
   }

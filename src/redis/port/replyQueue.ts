@@ -12,9 +12,9 @@ import { COUNTER, increment, type ThreadCounters } from '../../pipeline/sharedSt
 import { viewOf } from '../../protocol/bytes.js';
 import type { RespVersion } from '../../protocol/resp/reply.js';
 import { copyRange, ReplyWriter } from '../../protocol/resp/replyWriter.js';
+import { nativeSend } from '../../server/ports/nativeSend.js';
 import { descriptorOf, writeDirectly, writeStart } from '../../sockets/directSocket.js';
 import { appendReply, type Workspace } from '../engine/workspace.js';
-
 import type { CommandRecorder } from './commandRecorder.js';
 import { EncodedReplies, type Outcome, SeveralReplies } from './serverCommand.js';
 
@@ -249,7 +249,8 @@ export class ReplyQueue {
   /** Writes the output, and then the first bytes of `more`. */
   flush(more?: Uint8Array, length = 0): void {
     const writer = this.#output;
-    if (writer === undefined && more === undefined) return;
+    const source = more ?? writer?.bytes;
+    if (source === undefined) return;
     this.#output = undefined;
     this.#flushTimer?.cancel();
     this.#flushTimer = undefined;
@@ -259,7 +260,7 @@ export class ReplyQueue {
     if (socket.writable && bytes > 0) {
       if (writer && more)
         writeDirectly(socket, this.#descriptor, [writer.frame(), more.subarray(0, length)]);
-      else writeStart(socket, this.#descriptor, more ?? (writer as ReplyWriter).bytes, bytes);
+      else writeStart(socket, this.#descriptor, source, bytes, nativeSend);
       this.sentBytes += bytes;
       increment(this.#counters, COUNTER.bytesOut, bytes);
       if (socket.writableLength > 0) this.#onBuffered(bytes);

@@ -45,7 +45,7 @@ export class RespServer extends ConnectionSet implements ProtocolServer, Connect
     this.attemptDeps = attemptDepsOf(thread.pipeline.engineOptions);
     this.#lastId = thread.lane.index + FIRST_IDS[kind];
     this.commandSeries = new CommandSeries(thread.recorder, PORT_COMMANDS);
-    this.reads = ReadBatch.of(this.attemptDeps.engine, thread.timers);
+    this.reads = ReadBatch.of(this.attemptDeps.engine, thread);
     this.readBuffer = this.reads.memory.subarray(READ_AT, BATCH_AT);
     const ask = (request: ScriptRequest) => thread.handleAdmin('scripts', request);
     const { tableBytes } = thread.limits;

@@ -55,3 +55,16 @@ it('runs and answers the input of a connection that ends in the same turn', asyn
   expect(clients.map(({ sentBytes }, n) => sentBytes() - (before[n] ?? 0))).toEqual([4, 4]);
   expect(await (await connect(node, { hasPeers: false }))('get n')).toEqual(['$1 2']);
 });
+
+it('serves the read that wakes the thread at once, and the others of its turn together', async () => {
+  const { node, clients } = await connectAll(3);
+  for (const idleMs of [1, 2]) {
+    Object.assign(node.timers, { idleMs: () => idleMs });
+    const before = clients.map(({ sentBytes }) => sentBytes());
+    const sent = () => clients.map(({ sentBytes }, n) => sentBytes() - (before[n] ?? 0));
+    for (const { connection } of clients) connection.socket.emit('data', Buffer.from('incr n\r\n'));
+    expect(sent()).toEqual([4, 0, 0]);
+    node.timers.runUntilIdle();
+    expect(sent()).toEqual([4, 4, 4]);
+  }
+});

@@ -89,7 +89,7 @@ export async function connect(node: PipelineHarness, options: Options = {}) {
     hasPeers,
     attemptDeps: attemptDepsOf(node.pipeline.engineOptions),
     commandSeries,
-    reads: ReadBatch.of(engineOf(node), timers),
+    reads: ReadBatch.of(engineOf(node), thread),
     scripts: localScripts(),
   };
   const currentLogin = () => principal;
