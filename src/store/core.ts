@@ -1,4 +1,5 @@
 /** The typed interface of the WebAssembly core. */
+import { memoize } from '../base/memoize.js';
 import type { EventWriter } from './eventQueue.js';
 import { instantiate, type WasmMemory, type WasmModule } from './wasm.js';
 
@@ -211,11 +212,11 @@ export function instantiateCore(module: WasmModule, memory: WasmMemory): Core {
     functions: Object.fromEntries(withoutConstants) as typeof exported,
     host: undefined,
     events: undefined,
-    constant(name) {
+    constant: memoize((name) => {
       const global = exported[name];
       if (!hasValue(global)) throw new Error(`the core exports no constant ${name}; rebuild it`);
       return Number(global.value);
-    },
+    }),
     constantNames: () => Object.keys(exported).filter((name) => hasValue(exported[name])),
     link(instances) {
       const table = exported.table as FunctionTable;
