@@ -29,6 +29,11 @@ export interface ConnectionFlags {
   readonly session?: string;
 }
 
+export interface ListFlags extends ConnectionFlags {
+  readonly prefix?: string;
+  readonly count?: string;
+}
+
 export type ClientShell = Shell<ConnectionFlags>;
 
 export interface ConnectionOptions {

@@ -3,7 +3,7 @@
  * which members responded, so that a partial sum is not mistaken for the total.
  */
 import { deflateRawSync, inflateRawSync } from 'node:zlib';
-import type { Family, Sample } from './family.js';
+import { type Family, labelled, type Sample } from './family.js';
 import { STRONG_PREFIX } from './strongFamilies.js';
 
 /** A member's metrics; `families` is undefined if it did not respond. */
@@ -107,12 +107,10 @@ export function aggregate(members: readonly MemberFamilies[]): Family[] {
   for (const family of members.flatMap(({ families = [] }) => families)) {
     byName.set(family.name, [...(byName.get(family.name) ?? []), family]);
   }
-  const up = members.map(({ id, families }) => {
-    return { value: families === undefined ? 0 : 1, labels: { node: id } };
-  });
+  const up = members.map(({ id, families }) => [id, families === undefined ? 0 : 1] as const);
   const help = '1 if the member responded and is included in the aggregated metrics';
   return [
-    { name: 'orlop_cluster_node_up', help, type: 'gauge', samples: up },
+    labelled('orlop_cluster_node_up', help, 'node', up),
     ...[...byName.values()].map(mergeFamilies),
   ];
 }

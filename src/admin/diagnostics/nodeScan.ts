@@ -19,7 +19,7 @@ import type { KeyCursor } from './clusterScanCursor.js';
 import { commonPrefixOf } from './keyListRequest.js';
 import { KeyShare } from './keyShare.js';
 import { scanLocally } from './localScan.js';
-import type { KeyFilter } from './messages.js';
+import type { KeyListRequest } from './messages.js';
 import { PrefixCounter, type PrefixTotals } from './prefixTotals.js';
 
 /** SCAN requests for one page. The core bounds the work of each. */
@@ -42,9 +42,7 @@ const [LENGTH_AT, MEMORY_AT, KIND_AT, IS_STUB_AT, DESCRIPTION_BYTES] = [8, 12, 1
 /** An upper bound of the size of `KeyDetails` in JSON. */
 const DETAILS_BYTES = 48;
 
-export interface NodePageRequest extends KeyCursor, KeyFilter {
-  readonly limit: number;
-  readonly hasDetails?: boolean;
+export interface NodePageRequest extends KeyCursor, Omit<KeyListRequest, 'cursor' | 'user'> {
   /** The page has no keys, and `limit` only sizes each step. Its only filter is `readable`. */
   readonly isCount?: boolean;
   /** The page has `totals`, and its keys are up to `limit` examples of the leaves. */

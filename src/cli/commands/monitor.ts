@@ -7,7 +7,7 @@ import {
   addConnectionFlags,
   addDatabaseFlag,
   type ClientShell,
-  type ConnectionFlags,
+  type ListFlags,
   scopeOption,
 } from '../connectionFlags.js';
 import { type CliCommand, print, type Shell, waitForDrain, warn } from '../context.js';
@@ -15,11 +15,9 @@ import { jsonText, printable } from '../formatValue.js';
 import { fetchFromNode, tryEachNode } from '../nodeHttp.js';
 import { parseCountFlag } from '../numbers.js';
 
-interface MonitorFlags extends ConnectionFlags {
+interface MonitorFlags extends ListFlags {
   readonly scope: string;
-  readonly prefix?: string;
   readonly client?: string;
-  readonly count?: string;
 }
 
 const EXAMPLES = `

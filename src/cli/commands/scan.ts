@@ -1,16 +1,11 @@
 /** `orlop scan`: lists keys. */
 import { InputError } from '../../base/errors.js';
 import { literalPrefixOf, MAX_PATTERN_BYTES, matchesGlob } from '../../protocol/resp/glob.js';
-import { addConnectionFlags, addDatabaseFlag, type ConnectionFlags } from '../connectionFlags.js';
+import { addConnectionFlags, addDatabaseFlag, type ListFlags } from '../connectionFlags.js';
 import type { CliCommand, Shell } from '../context.js';
 import { parseCountFlag } from '../numbers.js';
 import { printKey } from '../printKey.js';
 import { withClient } from '../withClient.js';
-
-interface ScanFlags extends ConnectionFlags {
-  readonly prefix?: string;
-  readonly count?: string;
-}
 
 const EXAMPLES = `
 Examples:
@@ -39,7 +34,7 @@ function progressLine({ stderr }: Shell) {
   };
 }
 
-async function scan(shell: Shell<ScanFlags>, glob: string | undefined): Promise<void> {
+async function scan(shell: Shell<ListFlags>, glob: string | undefined): Promise<void> {
   const limit = parseCountFlag(shell.flags.count);
   const pattern = glob === undefined ? undefined : Buffer.from(glob);
   if (pattern !== undefined && pattern.length > MAX_PATTERN_BYTES)

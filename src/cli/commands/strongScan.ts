@@ -1,18 +1,13 @@
 /** `orlop strong scan` and `orlop strong locks`. */
 import { formatDuration } from '../../base/durations.js';
 import type { HeldLock } from '../../protocol/strongScan.js';
-import { addConnectionFlags, type ConnectionFlags } from '../connectionFlags.js';
+import { addConnectionFlags, type ListFlags } from '../connectionFlags.js';
 import { type CliCommand, print, type Shell } from '../context.js';
 import { jsonText, printable } from '../formatValue.js';
 import { parseCountFlag } from '../numbers.js';
 import { printKey } from '../printKey.js';
 import { formatTable } from '../table.js';
 import { withClient } from '../withClient.js';
-
-interface ListFlags extends ConnectionFlags {
-  readonly prefix?: string;
-  readonly count?: string;
-}
 
 const SCAN_EXAMPLES = `
 Examples:

@@ -1,11 +1,8 @@
 /** `orlop ttl`: prints the remaining time to live of a key. */
 import { formatDuration } from '../../base/durations.js';
-import {
-  addConnectionFlags,
-  addConsistencyFlags,
-  type ConnectionFlags,
-} from '../connectionFlags.js';
+import type { ConnectionFlags } from '../connectionFlags.js';
 import { type CliCommand, printNegative, printResult, type Shell } from '../context.js';
+import { CACHE } from '../keyspaces.js';
 import { withClient } from '../withClient.js';
 
 interface TtlFlags extends ConnectionFlags {
@@ -34,7 +31,7 @@ async function ttl(shell: Shell<TtlFlags>, key: string): Promise<void> {
 }
 
 export function define(command: CliCommand): void {
-  addConsistencyFlags(addConnectionFlags(command))
+  CACHE.addFlags(command)
     .description('Prints the remaining time to live of a key.')
     .argument('<key>', 'the key')
     .option('--ms', 'print milliseconds')

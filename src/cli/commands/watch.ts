@@ -1,15 +1,10 @@
 /** `orlop watch`: prints the changes of keys as they happen. */
 import type { WatchEvent } from '../../client/index.js';
-import { addConnectionFlags, addDatabaseFlag, type ConnectionFlags } from '../connectionFlags.js';
+import { addConnectionFlags, addDatabaseFlag, type ListFlags } from '../connectionFlags.js';
 import { type CliCommand, print, type Shell, waitForDrain, warn } from '../context.js';
 import { escapeControls, jsonText } from '../formatValue.js';
 import { parseCountFlag } from '../numbers.js';
 import { withClient } from '../withClient.js';
-
-interface WatchFlags extends ConnectionFlags {
-  readonly prefix?: string;
-  readonly count?: string;
-}
 
 const EXAMPLES = `
 Examples:
@@ -27,7 +22,7 @@ function lineOf(event: WatchEvent, isJson: boolean): string {
   return `${event.type} ${escapeControls(event.key).replaceAll('\n', '\\x0a')}`;
 }
 
-async function watch(shell: Shell<WatchFlags>): Promise<void> {
+async function watch(shell: Shell<ListFlags>): Promise<void> {
   const { flags } = shell;
   let remaining = parseCountFlag(flags.count);
   await withClient(shell, async (client, keepReconnecting) => {

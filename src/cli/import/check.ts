@@ -5,6 +5,7 @@ import { hasCommand } from '../../redis/port/dispatch.js';
 import { counted, escapeControls } from '../formatValue.js';
 import { formatTable } from '../table.js';
 import {
+  type CopyOptions,
   EXPIRING_FIELDS,
   isLoss,
   reasonToSkip,
@@ -15,12 +16,9 @@ import {
 import type { KeyInfo } from './redisSource.js';
 import type { Page, SourceScan } from './sourceScan.js';
 
-export interface CheckOptions {
-  /** As in `CopyOptions`. */
-  readonly maxBytes: number;
+export interface CheckOptions extends Pick<CopyOptions, 'maxBytes' | 'onSkip'> {
   /** The `--max-value` of the nodes. */
   readonly maxValueBytes: number;
-  readonly onSkip: (key: Buffer, reason: string) => void;
 }
 
 /** The keys of one type in one database. `bytes` is their memory in Redis. */

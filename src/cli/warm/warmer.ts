@@ -1,6 +1,6 @@
 /** Writes the items that a cluster lacks, at a limited rate, and counts the skipped ones. */
-import type { Clock } from '../../base/clock.js';
-import { sleep, type Timers } from '../../base/timers.js';
+import type { Runtime } from '../../base/runtime.js';
+import { sleep } from '../../base/timers.js';
 import { TokenBucket } from '../../base/tokenBucket.js';
 import {
   CommandError,
@@ -20,10 +20,8 @@ const EXPIRED = 'expired';
 /** A limited rate is kept over each such interval, so that the target sees no bursts. */
 const INTERVAL_MS = 50;
 
-export interface WarmerDeps {
+export interface WarmerDeps extends Pick<Runtime, 'clock' | 'timers'> {
   readonly target: Pick<RawClient, 'send'>;
-  readonly clock: Clock;
-  readonly timers: Timers;
   /** Called with the number of items that were just copied or skipped. */
   readonly onProgress: (items: number) => void;
 }

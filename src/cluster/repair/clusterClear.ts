@@ -14,12 +14,11 @@
  */
 import { type ClearVersions, higherVersion } from '../../base/databases.js';
 import { messageOf } from '../../base/errors.js';
-import type { Logger } from '../../base/logger.js';
-import type { Runtime } from '../../base/runtime.js';
 import type { Timer } from '../../base/timers.js';
 import type { DataLog } from '../../persistence/dataLog.js';
 import type { StoreLane } from '../../store/lane.js';
 import type { Store } from '../../store/store.js';
+import type { NodeContext } from '../replication/nodeContext.js';
 
 export interface ClearBaseline {
   /** The id of the cluster. */
@@ -35,11 +34,10 @@ export interface ClearBaselineStore {
   save(baseline: ClearBaseline | undefined): void;
 }
 
-export interface ClusterClearDeps extends Pick<Runtime, 'clock' | 'timers'> {
+export interface ClusterClearDeps extends Pick<NodeContext, 'clock' | 'timers' | 'log'> {
   readonly store: Pick<Store, 'clearVersions' | 'setLocalClearVersion' | 'arenas'>;
   /** The main thread's lane. */
   readonly lane: Pick<StoreLane, 'sweep' | 'sweepLines'>;
-  readonly log: Logger;
   /** Both are absent without a data directory. */
   readonly dataLog?: Pick<DataLog, 'hasDroppedClears'> | undefined;
   readonly clearBaseline?: ClearBaselineStore | undefined;

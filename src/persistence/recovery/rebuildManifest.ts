@@ -4,8 +4,7 @@ import type { Device } from '../disk/device.js';
 import { parseFileNumber } from '../disk/fileNames.js';
 import { LogDamageError } from '../format/damage.js';
 import { type FileHeader, NODE_ID_BYTES } from '../format/fileHeader.js';
-import type { Manifest } from '../format/manifest.js';
-import { readManifest } from '../format/manifest.js';
+import { type Manifest, readManifest } from '../format/manifest.js';
 import { readHeader } from '../format/manifestCheck.js';
 import { isAbandoned } from '../wal/abandonedLog.js';
 

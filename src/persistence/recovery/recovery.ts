@@ -44,9 +44,8 @@
  * store is discarded and recovery restarts with a smaller budget.
  */
 
-import type { Clock } from '../../base/clock.js';
 import { DATABASES, maskOf, maskOfModes, type Quota } from '../../base/databases.js';
-import type { Timers } from '../../base/timers.js';
+import type { Runtime } from '../../base/runtime.js';
 import { firstVersionAt, versionTimeMs } from '../../base/versionTime.js';
 import type { ArenaStats } from '../../store/stats.js';
 import type { Store } from '../../store/store.js';
@@ -118,7 +117,7 @@ export interface RecoveryResult {
   readonly tookMs: number;
 }
 
-export interface RecoveryDeps {
+export interface RecoveryDeps extends Pick<Runtime, 'clock' | 'timers'> {
   readonly opened: OpenedLog;
   /** The keys that the node held in memory, if it has saved them. */
   readonly residents?: Residents | undefined;
@@ -130,8 +129,6 @@ export interface RecoveryDeps {
   readonly tier: boolean;
   /** Runs a task on a worker thread. */
   readonly load: (task: LoadTask) => Promise<DamageLocation | undefined>;
-  readonly clock: Clock;
-  readonly timers: Timers;
   readonly onProgress: (progress: RecoveryProgress) => void;
 }
 

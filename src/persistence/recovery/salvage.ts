@@ -7,9 +7,8 @@
  * before it serves quorum reads again.
  */
 import { join } from 'node:path';
-import type { Clock } from '../../base/clock.js';
 import { InputError } from '../../base/errors.js';
-import type { Random } from '../../base/random.js';
+import type { Runtime } from '../../base/runtime.js';
 import { replaceFile } from '../disk/atomicFile.js';
 import type { Device } from '../disk/device.js';
 import {
@@ -51,10 +50,8 @@ export interface SalvageReport {
   readonly files: readonly SalvagedFile[];
 }
 
-export interface SalvageDeps {
+export interface SalvageDeps extends Pick<Runtime, 'clock' | 'random'> {
   readonly device: Device;
-  readonly clock: Clock;
-  readonly random: Random;
 }
 
 /** Salvages a folder that the caller has locked. Throws `InputError` if a key is missing. */

@@ -20,9 +20,8 @@
  *   advance the durable sequence; a later commit does.
  */
 
-import type { Clock } from '../../base/clock.js';
 import { messageOf } from '../../base/errors.js';
-import type { Random } from '../../base/random.js';
+import type { Runtime } from '../../base/runtime.js';
 import { formatSize } from '../../base/sizes.js';
 import type { DiskFullPolicy } from '../../config/config.js';
 import type { FeedReader } from '../../store/feedReader.js';
@@ -60,14 +59,12 @@ export type WalEvent =
   | { readonly kind: 'full' | 'abandoned' | 'failed'; readonly reason: string }
   | { readonly kind: 'space' };
 
-export interface WalWriterDeps {
+export interface WalWriterDeps extends Pick<Runtime, 'clock' | 'random'> {
   readonly walState: WalState;
   /** Makes the store reject writes with `status`, or accept them again if it is 0. */
   readonly setReadOnly?: (status: number) => void;
   readonly notify: (event: WalEvent) => void;
   readonly device: Device;
-  readonly clock: Clock;
-  readonly random: Random;
   readonly folder: string;
   /** One per lane of each arena. */
   readonly feeds: readonly FeedReader[];

@@ -13,11 +13,11 @@
  *     └──────────── next page ◀───────────┘
  */
 
-import type { Clock } from '../../base/clock.js';
 import { messageOf } from '../../base/errors.js';
 import { ignore } from '../../base/ignore.js';
 import { withResolvers } from '../../base/promises.js';
-import type { Timer, Timers } from '../../base/timers.js';
+import type { Runtime } from '../../base/runtime.js';
+import type { Timer } from '../../base/timers.js';
 import { BackupWriter } from '../../persistence/backup/backupWriter.js';
 import type { DataKeys } from '../../persistence/disk/encryption.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
@@ -49,10 +49,8 @@ export interface BackupContents {
   readonly shards: ShardSelection;
 }
 
-export interface BackupDeps extends BackupContents {
+export interface BackupDeps extends BackupContents, Pick<Runtime, 'clock' | 'timers'> {
   readonly pipeline: Pipeline;
-  readonly clock: Clock;
-  readonly timers: Timers;
   readonly salt: Uint8Array;
   /** The first key encrypts the backup. With no keys it is written in plaintext. */
   readonly keys: DataKeys;

@@ -3,7 +3,7 @@ import { PROBLEM_MEDIA_TYPE, problemOf } from '../../protocol/http/problem.js';
 import { STATUS, type StatusName, statusOf } from '../../protocol/status.js';
 import type { Reply } from './exchange.js';
 
-const JSON_TYPE = ['content-type', 'application/json'] as const;
+export const JSON_TYPE = ['content-type', 'application/json'] as const;
 const PROBLEM_TYPE = ['content-type', PROBLEM_MEDIA_TYPE] as const;
 
 /** The JSON body ends with a newline. */

@@ -23,11 +23,10 @@ import {
 import type { HttpExchange, Reply } from './exchange.js';
 import type { KeyCall } from './keyCall.js';
 import { parseTtl } from './queryParameters.js';
-import { codeReply } from './replies.js';
+import { codeReply, JSON_TYPE } from './replies.js';
 import { membersOf } from './valueJson.js';
 import { writeReply } from './values.js';
 
-const JSON_TYPE = 'application/json';
 const NO_VALUE: StoredValue = { value: new Uint8Array(0), encoding: 0 };
 
 /** Throws `StatusError`. A DELETE needs a context, because without one it would delete nothing. */
@@ -53,7 +52,7 @@ function siblingsReply(response: ResponseReader): Reply {
   const context = parts === undefined ? '' : toBase64Url(parts.context);
   const siblings = storedValuesOf(parts?.siblings ?? []).map(siblingJson);
   const body = `{"context":"${context}","siblings":[${siblings.join()}]}\n`;
-  return { status: 200, code: status, headers: [['content-type', JSON_TYPE]], body };
+  return { status: 200, code: status, headers: [JSON_TYPE], body };
 }
 
 function checkNoCondition({ headers }: HttpExchange): void {

@@ -5,22 +5,19 @@
  * The first waiter gets a turn while its key has elements. It then pops like any other command, and
  * leaves, which starts the next turn. So a queue decides only the order, and never changes data.
  */
-import type { Clock } from '../../base/clock.js';
 import { coalesce, microtasks } from '../../base/coalesce.js';
 import { ConditionalTimer } from '../../base/conditionalTimer.js';
 import { Futex } from '../../base/futex.js';
+import type { Runtime } from '../../base/runtime.js';
 import { SharedPool } from '../../base/sharedPool.js';
 import { slotOf } from '../../base/slot.js';
-import type { Timers } from '../../base/timers.js';
 import type { Stage } from '../../pipeline/stage.js';
 import { arenaOfSlot } from '../../store/arenas/placement.js';
 import type { Lane, StoreLane } from '../../store/lane.js';
 import { copyShared } from '../../store/sharedMemoryCopy.js';
 
-export interface WaitQueuesDeps {
+export interface WaitQueuesDeps extends Pick<Runtime, 'clock' | 'timers'> {
   readonly lane: Pick<StoreLane, 'arenaLanes'>;
-  readonly clock: Clock;
-  readonly timers: Timers;
   /** Runs work that is not part of a socket event. An exception fails the thread. */
   readonly guard: (work: () => void) => void;
 }

@@ -6,10 +6,10 @@
  * an eviction count only on the node that was the key's master at that time. The time of the sweep
  * would not do: owners sweep at different times, and the master may change in between.
  */
-import type { Clock } from '../../base/clock.js';
 import { storedKey } from '../../base/databases.js';
+import type { Runtime } from '../../base/runtime.js';
 import { KIB, MIB } from '../../base/sizes.js';
-import { sleep, type Timer, type Timers } from '../../base/timers.js';
+import { sleep, type Timer } from '../../base/timers.js';
 import { eventClassesOf } from '../../config/keyspaceEvents.js';
 import { KEYEVENT_PREFIXES, KEYSPACE_PREFIXES } from '../../protocol/eventChannels.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
@@ -22,7 +22,7 @@ import type { Store } from '../../store/store.js';
 import type { ClusterView } from '../../topology/view.js';
 import type { PubSub } from './pubSub.js';
 
-export interface KeyspaceNotifierDeps {
+export interface KeyspaceNotifierDeps extends Pick<Runtime, 'clock' | 'timers'> {
   /** The main thread. */
   readonly thread: {
     readonly store: Store;
@@ -33,8 +33,6 @@ export interface KeyspaceNotifierDeps {
   /** The lane of the sweeper. */
   readonly lane: StoreLane;
   readonly view: ClusterView;
-  readonly clock: Clock;
-  readonly timers: Timers;
 }
 
 /** Each range is checked about twice a second, which also bounds the work of sweeping. */

@@ -4,8 +4,8 @@
  * dropped, because the owner that serves the reads may be the last to apply it.
  */
 import { DATABASE_NUMBERS, storedKey } from '../../base/databases.js';
-import type { Random } from '../../base/random.js';
-import type { Timer, Timers } from '../../base/timers.js';
+import type { Runtime } from '../../base/runtime.js';
+import type { Timer } from '../../base/timers.js';
 import type { PeerCredentials } from '../../cluster/transport/peerCredentials.js';
 import { createWebSocketLink, type LinkFactory } from '../../cluster/transport/peerLink.js';
 import { FrameCall } from '../../pipeline/localClient.js';
@@ -18,11 +18,9 @@ import { LOCAL_REPLICA } from '../../security/principal.js';
 import type { Member } from '../../topology/topology.js';
 import type { ClusterView, Unsubscribe } from '../../topology/view.js';
 
-export interface ClusterChangesDeps {
+export interface ClusterChangesDeps extends Pick<Runtime, 'timers' | 'random'> {
   readonly pipeline: Pick<Pipeline, 'open' | 'submit' | 'close'>;
   readonly view: ClusterView;
-  readonly timers: Timers;
-  readonly random: Random;
   /** Absent on a standalone node. */
   readonly credentials: PeerCredentials | undefined;
   readonly makeLink?: LinkFactory | undefined;
