@@ -25,6 +25,8 @@ const COLD = [
   'grow',
   'isMember',
   'isInScope',
+  'searchRow',
+  'loadRow',
   'hasRestOfName',
   'findCountedKeys',
   'withPrefix',

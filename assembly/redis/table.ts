@@ -75,10 +75,16 @@ export let firstKey: u32 = 0;
 let keysFrom: u32 = 0;
 let keysTo: u32 = 0;
 let keyStep: u32 = 0;
+/** The number of arguments for which those hold, or 0 if they depend on more than that. */
+let selectedCount: u32 = 0;
+/** The last short name that was found, as `lettersAt` has it, and its row. */
+let lastName: u64 = 0;
+let lastRow: u32 = 0;
 let group: string = "";
 
 export function clearTable(): void {
   setWord(W_ROW_COUNT, 0);
+  lastName = 0;
   memory.fill(workspace + W_ROW_INDEX, 0, 2 << INDEX_BITS);
 }
 
@@ -157,18 +163,34 @@ function hasRestOfName(candidate: u32, at: u32, length: u32): bool {
 export function findRow(): u32 {
   const at = argumentAt(0);
   const length = argumentLength(0);
+  // A pipeline mostly repeats a command.
+  return length - 1 < 8 && lettersAt(at, length) == lastName ? lastRow : searchRow(at, length);
+}
+
+function searchRow(at: u32, length: u32): u32 {
   if (length - 1 >= NAME_BYTES) return 0;
   for (let position = hashOfName(at, length); load<u16>(indexAt(position)) != 0; position++) {
     const candidate = workspace + W_ROWS + (u32(load<u16>(indexAt(position))) - 1) * ROW_BYTES;
     if (load<u32>(candidate, ROW_NAME_LENGTH) != length) continue;
     if (lettersAt(candidate, length) != lettersAt(at, length)) continue;
-    if (load<u8>(candidate, ROW_IS_SHORT) || hasRestOfName(candidate, at, length)) return candidate;
+    if (load<u8>(candidate, ROW_IS_SHORT)) {
+      lastName = lettersAt(at, length);
+      return lastRow = candidate;
+    }
+    if (hasRestOfName(candidate, at, length)) return candidate;
   }
   return 0;
 }
 
 /** Sets the row of the current command, and finds its keys. Returns false for a wrong arity. */
+@inline
 export function selectRow(at: u32): bool {
+  const isWhole = storedCount == argumentCount;
+  return (at == row && argumentCount == selectedCount && isWhole) || loadRow(at);
+}
+
+function loadRow(at: u32): bool {
+  selectedCount = 0;
   row = at;
   rowFlags = load<u32>(at, ROW_FLAGS);
   const arity = load<i32>(at, ROW_ARITY);
@@ -179,6 +201,7 @@ export function selectRow(at: u32): bool {
   keysTo = min<u32>(last < 0 ? argumentCount + last : last, storedCount - 1);
   keyStep = (keys >> 16) & 0xff;
   if (keys >> 24) findCountedKeys(keys >> 24);
+  else if (storedCount == argumentCount) selectedCount = argumentCount;
   return true;
 }
 
