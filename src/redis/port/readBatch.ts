@@ -7,12 +7,12 @@ import { coalesce, microtasks } from '../../base/coalesce.js';
 import type { Runtime } from '../../base/runtime.js';
 import { copyShared } from '../../store/sharedMemoryCopy.js';
 import type { Engine } from '../engine/engine.js';
-import { BATCH_AT, type Workspace } from '../engine/workspace.js';
+import { BATCH_AT, REPLIES_AT, type Workspace } from '../engine/workspace.js';
 
 export interface BatchedConnection {
-  /** Runs the input that it has received. With `holdsReplies`, `sendReplies` follows. */
-  runInput(holdsReplies: boolean): void;
-  /** Like `runInput`, after `wake`. */
+  /** Runs its input. With a `replyBuffer`, which is lent until then, `sendReplies` follows. */
+  runInput(replyBuffer?: Uint8Array): void;
+  /** Like `runInput`, after `wake`. `sendReplies` follows. */
   runWoken(): void;
   sendReplies(): void;
 }
@@ -21,6 +21,8 @@ export interface BatchedConnection {
 const MAX_READ_BYTES = 16 * 1024;
 /** More would gain nothing, and would delay the replies of the first. */
 const MAX_CONNECTIONS = 32;
+/** The buffer for the replies of each but the last. The core copies there faster than Node can. */
+const REPLY_BYTES = 4096;
 
 type Deps = Pick<Runtime, 'clock' | 'timers'>;
 
@@ -34,6 +36,7 @@ export class ReadBatch {
   #idleMs: number | undefined;
   #end = BATCH_AT;
   readonly #connections = new Array<BatchedConnection | undefined>(MAX_CONNECTIONS);
+  readonly #replyBuffers: readonly Uint8Array[];
   #count = 0;
   /** While it runs: its Unix time, which its commands share like those of one long read. */
   nowMs: number | undefined;
@@ -51,6 +54,9 @@ export class ReadBatch {
     this.#clock = clock;
     this.memory = workspace.input;
     this.#workspace = workspace;
+    this.#replyBuffers = Array.from({ length: MAX_CONNECTIONS - 1 }, (_, n) =>
+      this.memory.subarray(REPLIES_AT + n * REPLY_BYTES, REPLIES_AT + (n + 1) * REPLY_BYTES),
+    );
     this.#runSoon = coalesce(timers, () => this.#run());
   }
 
@@ -62,7 +68,7 @@ export class ReadBatch {
     // A stream may deliver input from within a write.
     if (length > MAX_READ_BYTES || this.nowMs !== undefined) return 0;
     if (this.#count === 0 && this.#hasWaited()) return 0;
-    if (this.#end + length > this.memory.length || this.#count === MAX_CONNECTIONS) this.#run();
+    if (this.#end + length > REPLIES_AT || this.#count === MAX_CONNECTIONS) this.#run();
     const { core, inputAt } = this.#workspace;
     const to = this.#end;
     if (bytes === this.memory) core.copyVectors((inputAt + to) | 0, (inputAt + at) | 0, length);
@@ -96,7 +102,8 @@ export class ReadBatch {
     const connections = this.#connections;
     const last = this.#count - 1;
     this.nowMs = this.#clock.nowMs();
-    for (let n = 0; n <= last; n++) connections[n]?.runInput(n < last);
+    for (let n = 0; n < last; n++) connections[n]?.runInput(this.#replyBuffers[n]);
+    connections[last]?.runInput();
     for (let n = 0; n <= last; n++) {
       if (n < last) connections[n]?.sendReplies();
       connections[n] = undefined;

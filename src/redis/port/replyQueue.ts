@@ -98,6 +98,9 @@ export class ReplyQueue {
   readonly #onBuffered: (bytes: number) => void;
   readonly #early = new IdTable<EarlyReply>();
   #output: ReplyWriter | undefined;
+  /** The replies before the output, in a buffer that was lent to `putServed`. */
+  #held: Uint8Array | undefined;
+  #heldBytes = 0;
   #nextToReserve = 0;
   #nextToWrite = 0;
   #mode: ReplyMode = 'ON';
@@ -193,18 +196,27 @@ export class ReplyQueue {
     if (writer.at >= FLUSH_BYTES) this.flush();
   }
 
-  /** Adds the first `length` bytes of an outbox: the replies of commands that the core has run. */
-  putServed({ outbox, outboxView }: Workspace, length: number, isLast: boolean): void {
+  /**
+   * Adds the first `length` bytes of an outbox: the replies of commands that the core has run. They
+   * may stay in `buffer`, a part of the same arena, until `flush` or `flushLater`.
+   */
+  putServed(workspace: Workspace, length: number, isLast: boolean, buffer?: Uint8Array): void {
     const sequence = this.reserve();
     const isNext = sequence === this.#nextToWrite && this.#muted === undefined;
-    if (isNext && (length >= UNCOPIED_BYTES || (isLast && this.#output === undefined))) {
+    const isFirst = isNext && this.#output === undefined && this.#held === undefined;
+    if ((isNext && length >= UNCOPIED_BYTES) || (isFirst && isLast)) {
       this.#nextToWrite = this.#nextToReserve;
-      this.flush(outbox, length);
-      return;
+      this.flush(workspace.outbox, length);
+    } else if (isFirst && buffer !== undefined && length <= buffer.length) {
+      this.#nextToWrite = this.#nextToReserve;
+      workspace.core.copyVectors(buffer.byteOffset | 0, workspace.outboxAt, length);
+      this.#held = buffer;
+      this.#heldBytes = length;
+    } else {
+      const writer = this.begin(sequence);
+      appendReply(writer, workspace.outbox, workspace.outboxView, length);
+      this.#advance(sequence, writer);
     }
-    const writer = this.begin(sequence);
-    appendReply(writer, outbox, outboxView, length);
-    this.#advance(sequence, writer);
   }
 
   put(sequence: number, outcome: Outcome): void {
@@ -242,25 +254,29 @@ export class ReplyQueue {
 
   /** Waits a short time for further replies, and for a `flush` that they then share. */
   flushLater(timers: Timers): void {
-    if (this.#output !== undefined)
+    if (this.#held !== undefined) this.flush();
+    else if (this.#output !== undefined)
       this.#flushTimer ??= timers.after(MAX_DELAY_MS, () => this.flush());
   }
 
   /** Writes the output, and then the first bytes of `more`. */
   flush(more?: Uint8Array, length = 0): void {
     const writer = this.#output;
+    const held = this.#held;
     const source = more ?? writer?.bytes;
-    if (source === undefined) return;
-    this.#output = undefined;
+    if (source === undefined && held === undefined) return;
+    this.#output = this.#held = undefined;
     this.#flushTimer?.cancel();
     this.#flushTimer = undefined;
     this.recorder.onSent(this.length);
     const socket = this.#socket;
-    const bytes = (writer?.at ?? 0) + length;
+    const rest = (writer?.at ?? 0) + length;
+    const bytes = (held ? this.#heldBytes : 0) + rest;
     if (socket.writable && bytes > 0) {
+      if (held) writeStart(socket, this.#descriptor, held, this.#heldBytes, nativeSend);
       if (writer && more)
         writeDirectly(socket, this.#descriptor, [writer.frame(), more.subarray(0, length)]);
-      else writeStart(socket, this.#descriptor, source, bytes, nativeSend);
+      else if (source) writeStart(socket, this.#descriptor, source, rest, nativeSend);
       this.sentBytes += bytes;
       increment(this.#counters, COUNTER.bytesOut, bytes);
       if (socket.writableLength > 0) this.#onBuffered(bytes);

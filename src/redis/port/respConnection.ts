@@ -113,6 +113,7 @@ export class RespConnection
   #retries = 0;
   #isProcessing = false;
   #holdsReplies = false;
+  #replyBuffer: Uint8Array | undefined;
   /** The pipeline may be in the middle of a delivery, and must not be entered again from it. */
   readonly #processSoon: () => void;
   /** The last pass stopped for another reason than a lack of input. */
@@ -282,12 +283,12 @@ export class RespConnection
     const copyAt = this.#input.unreadBytes === 0 ? reads.add(this, bytes, at, length) : 0;
     this.#input.push(copyAt === 0 ? bytes : reads.memory, copyAt || at, length);
     this.#readBytes = length;
-    if (copyAt === 0) this.runInput(false);
+    if (copyAt === 0) this.runInput();
   }
 
-  runInput(holdsReplies: boolean): void {
+  runInput(replyBuffer?: Uint8Array): void {
     this.#recorder.onInput();
-    this.#process(holdsReplies);
+    this.#process(replyBuffer !== undefined, replyBuffer);
     if (this.#input.unreadBytes > 0) this.session.memory?.onBuffered(2 * this.#readBytes);
   }
 
@@ -322,8 +323,9 @@ export class RespConnection
     else replies.flush();
   }
 
-  #process(holdsReplies = false): void {
+  #process(holdsReplies = false, replyBuffer?: Uint8Array): void {
     this.#holdsReplies = holdsReplies;
+    this.#replyBuffer = replyBuffer;
     this.#isProcessing = true;
     try {
       this.#startCommands();
@@ -429,7 +431,8 @@ export class RespConnection
     if (this.#recorder.takeServed(workspace, this.database)) access.hasWritten = true;
     if (input.replyBytes > 0) access.work = workspace.word(W.WORK);
     const isLast = !hasError && !this.#holdsReplies && input.unreadBytes === 0;
-    if (servedBytes > 0) this.replies.putServed(workspace, servedBytes, isLast);
+    const buffer = !hasError && input.unreadBytes === 0 ? this.#replyBuffer : undefined;
+    if (servedBytes > 0) this.replies.putServed(workspace, servedBytes, isLast, buffer);
     if (outcome === MORE || outcome === INCOMPLETE) return outcome === MORE;
     if (hasError) this.#takeError(outcome, workspace, servedBytes);
     else if (outcome === UNKNOWN_SLOT) access.learnSlot(input.current);

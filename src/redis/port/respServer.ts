@@ -33,6 +33,11 @@ export class RespServer extends ConnectionSet implements ProtocolServer, Connect
   readonly readBuffer: Uint8Array;
   readonly scripts: ThreadScripts;
   readonly kind: RespHost['kind'];
+  /**
+   * Keeps the hidden classes of a connection alive. Otherwise a collection between two clients
+   * discards the optimized code of the whole port, which takes many requests to come back.
+   */
+  lastClosed: RespConnection | undefined;
   readonly #tracking: ThreadTracking;
   #lastId: number;
 
@@ -63,6 +68,9 @@ export class RespServer extends ConnectionSet implements ProtocolServer, Connect
       connection.redirect = SlotRouting.of(connection).redirectFor(connection);
     this.add(connection, connection.socket);
     this.#tracking.redirects.add(connection);
+    connection.socket.once('close', () => {
+      if (connection.session.memoryBytes === 0) this.lastClosed = connection;
+    });
     return connection;
   }
 

@@ -103,7 +103,7 @@ it('counts the commands that never ran, or got no reply, as canceled', async () 
   await send('watch k', 'set k 1', 'multi', 'hlen k', 'exec');
   expect(countsOf(node, 'hlen')?.outcomes).toMatchObject({ canceled: 4, ok: 0 });
   connection?.socket.emit('data', Buffer.from('multi\r\nllen k\r\nexec\r\nttl k\r\necho 1\r\n'));
-  connection?.runInput(false);
+  connection?.runInput();
   connection?.destroy();
   connection?.destroy();
   node.timers.runUntilIdle();

@@ -1,11 +1,12 @@
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import type { RespConnection } from '../../../../src/redis/port/respConnection.js';
+import { PipelineHarness } from '../../../support/pipelineHarness.js';
 import { encodeCommand } from '../../../support/respClient.js';
 import { connect, newNode } from './support/localNode.js';
 
 /** Connections that share a batch. */
 async function connectAll(count: number) {
-  const node = newNode();
+  const node = newNode(new PipelineHarness());
   const clients: { connection: RespConnection; sentBytes: () => number }[] = [];
   const sends = [];
   for (let n = 0; n < count; n++) {
@@ -68,3 +69,26 @@ it('serves the read that wakes the thread at once, and the others of its turn to
     expect(sent()).toEqual([4, 4, 4]);
   }
 });
+
+it.each([1, 4087, 4088, 20_000])(
+  'keeps replies of %i bytes apart in a full batch',
+  async (bytes) => {
+    const { node, clients, sends } = await connectAll(34);
+    const values = clients.map((_, n) => String.fromCharCode(65 + n).repeat(bytes));
+    await sends[0]?.(...values.map((value, n) => `set ${n} ${value}`));
+    const writes = clients.map(({ connection: { socket } }) => {
+      // Output that is waiting makes all further output pass the stream.
+      vi.spyOn(socket, 'writableLength', 'get').mockReturnValue(1);
+      return vi.spyOn(socket, 'write').mockReturnValue(true);
+    });
+    // While the reply of the first is held, the second pushes a message to it.
+    const [first, second] = clients.map(({ connection }) => connection);
+    const { recorder } = (second as RespConnection).replies;
+    vi.spyOn(recorder, 'onInput').mockImplementationOnce(() => first?.push(7));
+    for (const [n, { connection }] of clients.entries())
+      connection.socket.emit('data', Buffer.from(`get ${n}\r\n`));
+    node.timers.runUntilIdle();
+    const replies = values.map((value, n) => `$${bytes}\r\n${value}\r\n${n === 0 ? ':7\r\n' : ''}`);
+    expect(writes.map(({ mock }) => mock.calls.join(''))).toEqual(replies);
+  },
+);
