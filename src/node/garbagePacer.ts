@@ -14,7 +14,7 @@ import { releaseFreeMemory } from './mallocOptions.js';
 /** The key of `busyAt` in the environment data of a process whose I/O threads are to be paced. */
 export const PACES_GARBAGE = 'orlop.pacesGarbage';
 /** The growth of buffers that is worth a minor collection. */
-const GROWTH_BYTES = 6 * MIB;
+const GROWTH_BYTES = 3 * MIB;
 const POLL_MS = { min: 10, max: 320 };
 /** A thread is busy if its event loop works for this share of a window. */
 const BUSY_SHARE = 0.03;
@@ -38,20 +38,22 @@ async function paceUntilQuiet(busyAt: Int32Array, timers: Timers, clock: Clock):
   let [liveBytes, delayMs] = [bytes, POLL_MS.min];
   for (let windows = 1; seconds() - Atomics.load(busyAt, 0) < QUIET_SECONDS; windows++) {
     const start = eventLoopUtilization();
+    let isTrimDue = windows % WINDOWS_PER_TRIM === 0;
     for (let waitedMs = 0; waitedMs < WINDOW_MS; waitedMs += delayMs) {
       await new Promise<void>((resolve) => timers.after(delayMs, resolve).unref());
       const lastBytes = bytes;
       bytes = bufferBytes();
-      const isFast = Math.abs(bytes - lastBytes) > GROWTH_BYTES / 4;
+      const isFast = Math.abs(bytes - lastBytes) > GROWTH_BYTES / 2;
       delayMs = isFast ? POLL_MS.min : Math.min(2 * delayMs, POLL_MS.max);
       liveBytes = Math.min(liveBytes, bytes);
       if (bytes < liveBytes + GROWTH_BYTES) continue;
       gc ??= runInNewContext('globalThis.gc');
       gc?.({ type: 'minor' });
       liveBytes = bytes = bufferBytes();
+      isTrimDue = true;
     }
     if (eventLoopUtilization(start).utilization >= BUSY_SHARE) Atomics.store(busyAt, 0, seconds());
-    if (windows % WINDOWS_PER_TRIM === 0) releaseFreeMemory();
+    if (isTrimDue) releaseFreeMemory();
   }
 }
 

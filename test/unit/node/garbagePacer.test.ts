@@ -89,11 +89,11 @@ test('dead buffers do not pile up', async () => {
   });
 });
 
-test('buffers that stay alive cause one collection', async () => {
+test('buffers that stay alive cause one collection, and one trim', async () => {
   await run(1, 1);
   thread.liveBytes = 50 * MIB;
-  await run(3, 1);
-  expect(thread.actions).toEqual(['minor']);
+  await run(12, 1);
+  expect(thread.actions).toEqual(['minor', 'trim']);
 });
 
 test('memory is returned once after each load, and the polling ends', async () => {
