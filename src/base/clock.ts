@@ -14,12 +14,6 @@ export function clockOf(source: { now(): number }): Clock {
   return { nowMs: () => Date.now(), monotonicMs: () => source.now() };
 }
 
-/** Node's global is a getter. */
-const { performance } = globalThis;
 const { nodeTiming } = performance as { readonly nodeTiming?: { readonly idleTime: number } };
 
-export const systemClock: Clock = {
-  nowMs: () => Date.now(),
-  monotonicMs: () => performance.now(),
-  idleMs: () => nodeTiming?.idleTime,
-};
+export const systemClock: Clock = { ...clockOf(performance), idleMs: () => nodeTiming?.idleTime };

@@ -1,7 +1,8 @@
 /** Takes, awaits, renews, fills and releases the leases of missing keys (ADR 59). */
-import type { Clock } from '../base/clock.js';
+
 import { ignore } from '../base/ignore.js';
-import type { Timer, Timers } from '../base/timers.js';
+import type { Runtime } from '../base/runtime.js';
+import type { Timer } from '../base/timers.js';
 import type { Key } from '../protocol/apiTypes.js';
 import {
   BusyError,
@@ -25,9 +26,7 @@ import { TYPE_TAGGED } from '../protocol/wire.js';
 import type { CallOptions } from './options.js';
 import type { ReadResult } from './singleCall.js';
 
-export interface LeaseDeps {
-  readonly clock: Clock;
-  readonly timers: Timers;
+export interface LeaseDeps extends Pick<Runtime, 'clock' | 'timers'> {
   /** Sends a request. It fails instead of waiting for a node whose circuit breaker is open. */
   submit<T>(request: Request, read: ReadResult<T>, options: CallOptions): Promise<T>;
   /** Sends a write. It ignores the circuit breaker, because other clients wait for this write. */

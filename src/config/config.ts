@@ -232,10 +232,8 @@ export interface LogFileConfig {
   readonly keep: number;
 }
 
-export interface SyslogConfig {
+export interface SyslogConfig extends Required<HostPort> {
   readonly protocol: 'udp' | 'tcp';
-  readonly host: string;
-  readonly port: number;
 }
 
 export interface LokiConfig {

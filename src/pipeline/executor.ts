@@ -24,17 +24,16 @@
  *   responses are dropped. Its slot is not reused until the inbox is empty.
  */
 
-import type { Clock } from '../base/clock.js';
-import type { Timer, Timers } from '../base/timers.js';
+import type { Runtime } from '../base/runtime.js';
+import type { Timer } from '../base/timers.js';
 import type { TierSource } from '../persistence/format/location.js';
-import type { RecordReader } from '../persistence/tier/recordReader.js';
 import type { WalState } from '../persistence/wal/walState.js';
 import { DONE, type StoreLane, WAIT } from '../store/lane.js';
 import type { InboxRequests } from './requestStats/inboxRequests.js';
 import type { Session } from './session.js';
 import { COUNTER, increment, type ThreadCounters } from './sharedState.js';
 import type { Deliver } from './stage.js';
-import { TierReads } from './tierReads.js';
+import { TierReads, type TierReadsDeps } from './tierReads.js';
 
 /** Calls of the core per tick, after which sockets are read again. */
 const ROUNDS_PER_TICK = 4;
@@ -50,14 +49,10 @@ export interface LogLink {
   readonly tier?: TierSource | undefined;
 }
 
-export interface TierLink {
-  readonly reader: Pick<RecordReader, 'read'>;
-}
+export type TierLink = Pick<TierReadsDeps, 'reader'>;
 
-export interface ExecutorDeps {
+export interface ExecutorDeps extends Pick<Runtime, 'clock' | 'timers'> {
   readonly lane: StoreLane;
-  readonly clock: Clock;
-  readonly timers: Timers;
   readonly counters: ThreadCounters;
   readonly inboxRequests?: InboxRequests | undefined;
   /** The limit on one session's queued request bytes. */

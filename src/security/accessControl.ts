@@ -7,9 +7,8 @@
  * `ClientPrincipal.expiresMs` has passed. Every refusal is counted and audited here.
  */
 import { X509Certificate } from 'node:crypto';
-import type { Clock } from '../base/clock.js';
 import { cached } from '../base/memoize.js';
-import type { Timers } from '../base/timers.js';
+import type { Runtime } from '../base/runtime.js';
 import { parsePasswordToken } from '../protocol/hello.js';
 import type { StatusName } from '../protocol/status.js';
 import {
@@ -47,10 +46,8 @@ export interface SecurityState {
   readonly tables: SharedTables;
 }
 
-export interface AccessControlDeps extends SecurityState {
+export interface AccessControlDeps extends SecurityState, Pick<Runtime, 'clock' | 'timers'> {
   readonly lane: number;
-  readonly clock: Clock;
-  readonly timers: Timers;
   readonly writeAudit: (event: AuditEvent) => void;
   readonly countRefusal: (rule: Rule) => void;
 }

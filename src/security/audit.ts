@@ -1,6 +1,5 @@
 /** The audit log. Its events never contain a credential, a key or a value. */
-import type { Clock } from '../base/clock.js';
-import type { Timers } from '../base/timers.js';
+import type { Runtime } from '../base/runtime.js';
 import type { StatusName } from '../protocol/status.js';
 
 /** The reasons for a refusal, as in the audit log and in `orlop_refusals_total`, with statuses. */
@@ -53,9 +52,7 @@ export const UNKNOWN_ORIGIN: Origin = { user: UNKNOWN_USER, address: '-' };
 const LINES_PER_SECOND = { login: 100, refusal: 10, revocation: 100 } as const;
 const WINDOW_MS = 1000;
 
-export interface AuditLogDeps {
-  readonly clock: Clock;
-  readonly timers: Timers;
+export interface AuditLogDeps extends Pick<Runtime, 'clock' | 'timers'> {
   readonly write: (event: AuditEvent) => void;
 }
 

@@ -63,8 +63,7 @@ interface Proposal {
 }
 
 /** Reads that share one ReadIndex request. */
-interface ReadBatch {
-  readonly context: number;
+interface ReadBatch extends ReadState {
   requests: StrongRequest[];
   /** The index to wait for; infinite until the leader has confirmed it. */
   index: number;

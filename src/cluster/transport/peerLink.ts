@@ -14,7 +14,7 @@ import { connect, type Socket } from 'node:net';
 import { connect as connectTls, type TLSSocket } from 'node:tls';
 import { WebSocket } from 'ws';
 import { backoffMs } from '../../base/backoff.js';
-import { endpointOf } from '../../base/hosts.js';
+import { endpointOf, type HostPort } from '../../base/hosts.js';
 import type { Runtime } from '../../base/runtime.js';
 import type { Timer } from '../../base/timers.js';
 import { ProtocolError } from '../../protocol/errors.js';
@@ -77,9 +77,7 @@ export interface Link {
 export type LinkFactory = (deps: PeerLinkDeps) => Link;
 
 /** The target, credentials and callbacks of a link. */
-export interface PeerLinkDeps extends Pick<Runtime, 'timers' | 'random'> {
-  readonly host: string;
-  readonly port: number;
+export interface PeerLinkDeps extends Pick<Runtime, 'timers' | 'random'>, Required<HostPort> {
   /** The client name sent in HELLO. */
   readonly name: string;
   /**

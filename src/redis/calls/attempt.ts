@@ -25,8 +25,7 @@ import { error, ReplyError, type RespVersion, SLOT_ADVICE } from '../../protocol
 import type { ReplyWriter } from '../../protocol/resp/replyWriter.js';
 import { STATUS } from '../../protocol/status.js';
 import { MAX_KEY_BYTES } from '../../protocol/wire.js';
-import type { Rule } from '../../security/audit.js';
-import { STATUS_BY_RULE } from '../../security/audit.js';
+import { type Rule, STATUS_BY_RULE } from '../../security/audit.js';
 import { type CallLimits, DEFAULT_USER, type Refusal } from '../../security/callLimits.js';
 import { LaneTrap } from '../../store/lane.js';
 import { unknownCommandError } from '../engine/commandTable.js';

@@ -7,11 +7,10 @@
  * The miniature caches are created for the first sampled request, so an unused store has none.
  */
 import { isDeepStrictEqual } from 'node:util';
-import type { Clock } from '../../base/clock.js';
 import { CLEAR_ALL, type ClearVersions } from '../../base/databases.js';
 import { messageOf } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
-import type { Random } from '../../base/random.js';
+import type { Runtime } from '../../base/runtime.js';
 import type { Timer, Timers } from '../../base/timers.js';
 import type { Config } from '../../config/config.js';
 import {
@@ -55,10 +54,8 @@ const STORE_GROWTH = 1.01;
 
 export type EstimatorOptions = Pick<Config, 'policy' | 'promotion' | 'itemBytes' | 'memoryBytes'>;
 
-export interface EstimatorDeps {
-  readonly clock: Clock;
+export interface EstimatorDeps extends Pick<Runtime, 'clock' | 'random'> {
   readonly timers: Pick<Timers, 'after'>;
-  readonly random: Random;
   readonly log: Pick<Logger, 'warn'>;
 }
 
