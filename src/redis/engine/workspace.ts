@@ -44,8 +44,8 @@ export const REFUSALS = [undefined, 'category', 'denied_command', 'key', 'key_si
  *   0                INPUT_BYTES              READ_AT           BATCH_AT        REPLIES_AT
  */
 export const INPUT_BYTES = 1020 * 1024;
-export const READ_AT = 1376 * 1024;
-export const BATCH_AT = READ_AT + 420 * 1024;
+export const READ_AT = 1284 * 1024;
+export const BATCH_AT = READ_AT + 512 * 1024;
 export const REPLIES_AT = BATCH_AT + 124 * 1024;
 /** Where the reply of `run` starts in the outbox. A script starts before this position. */
 export const RUN_REPLY_AT = constant('REPLY_BYTES_ENOUGH');
