@@ -508,3 +508,12 @@ it.each([
   const replay = replayLine(FILE);
   expect(await direct(...batches.flat()), replay).toEqual(await called(...batches.flat()));
 });
+
+it('checks the arity and finds the keys of each repetition of a command', async () => {
+  const send = await connect(newNode(), { hasPeers: false });
+  await send('mset a 1 b 2', 'sadd s x y', 'sadd limit x', 'sadd 0 x');
+  const wrong = "-ERR wrong number of arguments for 'get' command";
+  const replies = await send('get a', 'get a b', 'get a b', 'GET b', 'exists a', 'exists a b');
+  expect(replies).toEqual(['$1 1', wrong, wrong, '$1 2', ':1', ':2']);
+  expect(await send('sintercard 1 s limit 0', 'sintercard 3 s limit 0')).toEqual([':2', ':1']);
+});
