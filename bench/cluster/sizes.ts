@@ -1,7 +1,7 @@
 /**
- * How cost grows with the cluster: the CPU time of all nodes per operation of a routing client, that
- * of a copy when each node has the same load, and that of one node without requests. Keys have up
- * to three copies.
+ * How cost grows with the cluster: the CPU time of all nodes per operation of a routing client,
+ * that of a copy when each node has the same load, and that of one node without requests. Keys have
+ * up to three copies.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from '../../src/client/index.js';

@@ -57,7 +57,7 @@ it('runs and answers the input of a connection that ends in the same turn', asyn
   expect(await (await connect(node, { hasPeers: false }))('get n')).toEqual(['$1 2']);
 });
 
-it('serves the read that wakes the thread at once, and the others of its turn together', async () => {
+it('serves the read that wakes the thread at once, and the next ones together', async () => {
   const { node, clients } = await connectAll(3);
   for (const idleMs of [1, 2]) {
     Object.assign(node.timers, { idleMs: () => idleMs });
