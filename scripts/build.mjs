@@ -2,6 +2,8 @@
  * Builds what has changed: both builds of the core, the console and the bundle in `build/`, and
  * `dist/`. A target is skipped when its inputs and its outputs have the same content as after its
  * last build. Types are not checked here; `npm run check` does that.
+ *
+ * Usage: node scripts/build.mjs [TARGET...]. The default is every target but `declarations`.
  */
 import { spawn } from 'node:child_process';
 import { createHash } from 'node:crypto';
@@ -15,14 +17,12 @@ import {
   rmSync,
   writeFileSync,
 } from 'node:fs';
-import { join, relative } from 'node:path';
+import { dirname, join, sep } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
 process.chdir(fileURLToPath(new URL('..', import.meta.url)));
 
 const STAMPS = join('build', 'stamps');
-const TSC_STATE = join(STAMPS, 'tsc.tsbuildinfo');
-const TSC_OUTPUT = /\.(js|js\.map|d\.ts)$/;
 
 const readJson = (path) => JSON.parse(readFileSync(path, 'utf8'));
 
@@ -35,6 +35,8 @@ function filesUnder(folder) {
     return entry.isDirectory() ? filesUnder(path) : [path];
   });
 }
+
+const filesInDist = (suffix) => filesUnder('dist').filter((path) => path.endsWith(suffix));
 
 function sourcesUnder(folders) {
   return folders.flatMap(filesUnder).filter((path) => /(?<!\.test)\.ts$/.test(path));
@@ -70,36 +72,57 @@ function coreTarget(name, transforms = []) {
   };
 }
 
-/** The compiler leaves behind what it made of a source that was since deleted or renamed. */
-function removeStaleOutputs() {
-  for (const path of filesUnder('dist').filter((one) => TSC_OUTPUT.test(one))) {
-    if (!existsSync(relative('dist', path).replace(TSC_OUTPUT, '.ts'))) rmSync(path);
-  }
+/** Leaves an unchanged file alone, because a running node may be loading it. */
+function writeIfChanged(path, text) {
+  if (existsSync(path) && readFileSync(path, 'utf8') === text) return;
+  mkdirSync(dirname(path), { recursive: true });
+  writeFileSync(path, text);
 }
 
-function typescriptTarget() {
-  // Whole top-level folders, because test/sim imports from other parts of test/.
-  const folders = readJson('tsconfig.json').include.map((path) => path.split('/')[0]);
-  const args = [
-    '-p',
-    'tsconfig.json',
-    '--noCheck',
-    '--incremental',
-    '--tsBuildInfoFile',
-    TSC_STATE,
-  ];
+async function stripTypes(sources) {
+  const { transformSync } = await import('rolldown/utils');
+  const options = {
+    target: 'es2022',
+    tsconfig: false,
+    typescript: { onlyRemoveTypeImports: true },
+  };
+  const stale = new Set(filesInDist('.js'));
+  for (const source of sources) {
+    const { code, errors } = transformSync(source, readFileSync(source, 'utf8'), options);
+    if (errors.length > 0) throw errors[0];
+    const output = join('dist', source.replace(/\.ts$/, '.js'));
+    writeIfChanged(output, code);
+    stale.delete(output);
+  }
+  for (const path of stale) rmSync(path);
+  // npm's links to the command need this.
+  chmodSync(readJson('package.json').bin.orlop, 0o755);
+}
+
+function javascriptTarget() {
+  // The simulator and the fault tests are programs, and import from other parts of test/.
+  const sources = sourcesUnder(['src', 'workers', 'bench', 'test']).filter(
+    (path) => !path.startsWith(join('src', 'console', sep)),
+  );
   return {
-    name: 'typescript',
+    name: 'javascript',
+    args: [],
+    inputs: ['scripts/build.mjs', 'package.json', ...sources],
+    outputs: () => filesInDist('.js'),
+    build: () => stripTypes(sources),
+  };
+}
+
+function declarationsTarget() {
+  const args = ['-p', 'tsconfig.json', '--noCheck', '--emitDeclarationOnly'];
+  return {
+    name: 'declarations',
     args,
-    inputs: ['tsconfig.json', 'package.json', ...sourcesUnder(folders)],
-    outputs: () => filesUnder('dist'),
-    async build(outputsAreIntact) {
-      // An incremental build trusts its state, and would not restore a missing or changed output.
-      if (!outputsAreIntact) rmSync(TSC_STATE, { force: true });
+    inputs: ['tsconfig.json', 'package.json', ...sourcesUnder(['src'])],
+    outputs: () => filesInDist('.d.ts'),
+    async build() {
+      for (const path of filesInDist('.d.ts')) rmSync(path);
       await runNode(['node_modules/typescript/bin/tsc', ...args]);
-      removeStaleOutputs();
-      // The compiler does not set this, and npm's links to the command would break without it.
-      chmodSync(readJson('package.json').bin.orlop, 0o755);
     },
   };
 }
@@ -133,17 +156,36 @@ async function buildIfChanged(target) {
   const stampPath = join(STAMPS, target.name);
   const stamp = existsSync(stampPath) ? readFileSync(stampPath, 'utf8').split(' ') : [];
   const inputs = hashOf(target.inputs, target.args.join(' '));
-  const outputsAreIntact = stamp[1] === hashOf(target.outputs());
-  if (stamp[0] === inputs && outputsAreIntact) return;
+  if (stamp[0] === inputs && stamp[1] === hashOf(target.outputs())) return;
   console.error(`building ${target.name}`);
   rmSync(stampPath, { force: true });
-  await target.build(outputsAreIntact);
+  await target.build();
   writeFileSync(stampPath, `${inputs} ${hashOf(target.outputs())}`);
 }
 
+// The slowest start first.
+const TARGETS = [
+  coreTarget('release', ['scripts/inlineCore.mjs']),
+  declarationsTarget(),
+  coreTarget('debug'),
+  bundleTarget(),
+  consoleTarget(),
+  javascriptTarget(),
+];
+
+function selectTargets(names) {
+  if (names.length === 0) return TARGETS.filter(({ name }) => name !== 'declarations');
+  const known = TARGETS.map(({ name }) => name);
+  const unknown = names.find((name) => !known.includes(name));
+  if (unknown !== undefined) {
+    console.error(`unknown target ${unknown}: choose from ${known.join(', ')}`);
+    process.exit(2);
+  }
+  return TARGETS.filter(({ name }) => names.includes(name));
+}
+
 mkdirSync(STAMPS, { recursive: true });
-const cores = [coreTarget('release', ['scripts/inlineCore.mjs']), coreTarget('debug')];
-const targets = [typescriptTarget(), bundleTarget(), consoleTarget(), ...cores];
+const targets = selectTargets(process.argv.slice(2));
 const results = await Promise.allSettled(targets.map(buildIfChanged));
 for (const { reason } of results.filter(({ status }) => status === 'rejected')) {
   console.error(reason.message);

@@ -37,7 +37,7 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
   },
   'no-rejoin': {
     file: 'src/cluster/membership/joiner.js',
-    find: "filter(({ state }) => state === 'dead')",
+    find: 'filter(({ state }) => state === "dead")',
     replace: 'filter(() => false)',
     description: 'nodes never try to reconnect to dead members',
   },
@@ -49,7 +49,7 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
   },
   'left-is-dead': {
     file: 'src/cluster/membership/gossip.js',
-    find: "updateSelf({ state: 'left' })",
+    find: 'updateSelf({ state: "left" })',
     replace: "updateSelf({ state: 'dead' })",
     description: 'a leaving node announces itself as dead',
   },
@@ -61,8 +61,8 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
   },
   'suspect-forever': {
     file: 'src/cluster/membership/gossip.js',
-    find: "this.#applyUpdate({ ...member, state: 'dead', suspectedBy: this.self.id });",
-    replace: '',
+    find: 'this.#applyUpdate({\n\t\t\t...member,\n\t\t\tstate: "dead",',
+    replace: 'void ({',
     description: 'a suspect is never declared dead',
   },
   'no-replay-window': {
@@ -249,7 +249,7 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
   'acknowledged-on-behind': {
     scenario: 'edits',
     file: 'src/cluster/replication/wholeValues.js',
-    find: 'behind.edits.push({ version, done });',
+    find: 'behind.edits.push({\n\t\t\tversion,\n\t\t\tdone\n\t\t});',
     replace: 'behind.edits.push({ version, done() {} }); done();',
     description: 'an edit that gets BEHIND is acknowledged before the replica has the value',
   },
@@ -443,7 +443,7 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
   'dead-master-resumes': {
     scenario: 'handover',
     file: 'src/cluster/rebalance/masterHandover.js',
-    find: 'this.#declaredDead.set(id, { generation, isShared });',
+    find: 'this.#declaredDead.set(id, {\n\t\t\t\tgeneration,\n\t\t\t\tisShared\n\t\t\t});',
     replace: ';',
     description: 'a node that was declared dead returns as master without catching up',
   },
@@ -464,7 +464,7 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
   'configuration-on-commit': {
     scenario: 'strong-cases',
     file: 'src/cluster/consensus/raft/raft.js',
-    find: 'this.#votes.add(from);\n        const { voters } = this.#log.configuration;',
+    find: 'this.#votes.add(from);\n\t\tconst { voters } = this.#log.configuration;',
     replace:
       'this.#votes.add(from); const { voters } = ' +
       'this.#log.snapshotInfoAt(this.#commitIndex || 1).configuration;',
@@ -587,7 +587,7 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
   'stop-without-leaving': {
     scenario: 'strong-cases',
     file: 'src/cluster/strong/raftGroups.js',
-    find: "losesState ? 'leaving' : 'stopping'",
+    find: 'losesState ? "leaving" : "stopping"',
     replace: "'stopping'",
     description: 'a node without a disk stops as a voter',
   },
