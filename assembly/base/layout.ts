@@ -17,7 +17,7 @@
  *   notices    a buffer per lane, if there are feeds: see `readNotices.ts`
  *   slot keys  4 per database and key slot, if they are counted: see `keyCounts.ts`
  *   due times  8 per range of the table, if there can be events: see `events.ts`
- *   workspaces one per lane, and the large stage: see `redis/workspace.ts`
+ *   workspaces one per lane, and the large staging area: see `redis/workspace.ts`
  *   samples    the ring of `keySample.ts`, at the end of the memory
  *
  * All static data is constant, because every new instance rewrites it in the shared memory.
@@ -107,7 +107,7 @@ export const H_TIER_MIB: u32 = 180;
 export const H_WATERMARKS_AT: u32 = 184;
 /** The offset of the ring of `keySample.ts`. Written by the host. */
 export const H_SAMPLES_AT: u32 = 188;
-/** The offset of the workspaces, and the size of the large stage. Written by the host. */
+/** The offset of the workspaces, and the size of the large staging area. Written by the host. */
 export const H_WORKSPACES_AT: u32 = 192;
 export const H_LARGE_STAGE_BYTES: u32 = 196;
 /** The offset of the table of `keyCounts.ts`, 0 = none. Written by the host. */

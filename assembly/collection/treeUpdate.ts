@@ -9,8 +9,8 @@
  * The list of replaced nodes grows down from the end of the outbox, which responses never reach
  * while a request runs.
  *
- * A staged update takes its nodes from the stage instead, and leaves the store as it is. There, the
- * hash of a node holds the number of its update and the link of a list.
+ * A staged update takes its nodes from the staging area instead, and leaves the store as it is.
+ * There, the hash of a node holds the number of its update and the link of a list.
  */
 import { alignUp, outboxAt_, outboxBytes_, segments } from "../base/layout";
 import {
@@ -48,7 +48,7 @@ let replacedAt: u32 = 0;
 let held: u32 = 0;
 let isStaged: bool = false;
 let stagedUpdates: u32 = 0;
-/** The replaced nodes of the stage: those of this update, and those of earlier ones. */
+/** The replaced nodes of the staging area: those of this update, and those of earlier ones. */
 let replacedNew: u32 = 0;
 let replacedOld: u32 = 0;
 const NODE_LINK: u32 = NODE_HASH + 4;

@@ -1,7 +1,7 @@
 /**
- * The stage: memory in which a transaction keeps its writes until it commits, and a command its
- * temporary data. Only its lane uses it. Blocks last until the transaction ends or they are freed,
- * and temporary data until the next command. An allocation that does not fit returns 0.
+ * The staging area: memory in which a transaction keeps its writes until it commits, and a command
+ * its temporary data. Only its lane uses it. Blocks last until the transaction ends or they are
+ * freed, and temporary data until the next command. An allocation that does not fit returns 0.
  *
  *   | heads of the free lists | blocks ─▶          ◀─ temporary data |
  */
@@ -17,7 +17,7 @@ let temporaryAt: u32 = 0;
 /** Most transactions free nothing, and need not clear the lists. */
 let hasFreeLists: bool = false;
 
-/** Starts with an empty stage. Both numbers must be multiples of 8. */
+/** Starts with an empty staging area. Both numbers must be multiples of 8. */
 @inline
 export function openStage(at: u32, bytes: u32): void {
   stageAt = at;

@@ -13,8 +13,8 @@
  * Entries are ordered by sort key and then by member. The sort key is the member's hash or, in a
  * list, one of consecutive integers. A sorted set has a second tree, whose sort keys are scores.
  *
- * Only a leaf in the stage can reach 64 KiB. The high halves of its offsets then run back from its
- * end.
+ * Only a leaf in the staging area can reach 64 KiB. The high halves of its offsets then run back
+ * from its end.
  *
  * The base version is that of the key's last whole record in the feed.
  *

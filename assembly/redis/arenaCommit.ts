@@ -81,7 +81,7 @@ export function validateAll(): u32 {
   return tryInEach(VALIDATE, false);
 }
 
-/** Empties the stages, so that the next command starts a new transaction in any arena. */
+/** Empties the staging areas, so that the next command starts a new transaction in any arena. */
 @inline
 export function forgetAll(): void {
   if (word(W_ARENAS) > 1) stepInAll(FORGET);

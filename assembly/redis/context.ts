@@ -92,7 +92,7 @@ export function chargeBytes(bytes: u32): void {
   charge(bytes >> 9);
 }
 
-/** Checks the result of an allocation in the stage. */
+/** Checks the result of an allocation in the staging area. */
 @inline
 export function allocated(at: u32): u32 {
   if (at == 0) interrupt(OUTCOME_STAGE_FULL);

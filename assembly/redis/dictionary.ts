@@ -1,6 +1,6 @@
 /**
- * A hash table of byte strings in the stage, with chaining. It keeps the order of insertion. Its
- * memory is temporary, or lasts for the transaction.
+ * A hash table of byte strings in the staging area, with chaining. It keeps the order of insertion.
+ * Its memory is temporary, or lasts for the transaction.
  *
  *   dictionary   0 buckets u32 | 4 their number u32 | 8 size u32 | 12 first u32 | 16 last u32
  *                20 bytes of a record's fields u32 | 24 is temporary u32

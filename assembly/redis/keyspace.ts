@@ -3,7 +3,7 @@
  * `remove` it. A command keeps no state, and may be repeated. It writes last, and checks before its
  * first write whatever could refuse a later one. Each write raises its event (`events.ts`).
  *
- * A lone command on one key works on the store itself. Any other works on the stage
+ * A lone command on one key works on the store itself. Any other works in the staging area
  * (`transaction.ts`). For a key of another arena, each call is passed on to that arena's instance.
  */
 import { copyVectors } from "../base/bytes";
@@ -120,7 +120,7 @@ let hash: u64 = 0;
 let foreignArena: i32 = -1;
 let item: u32 = 0;
 let entry: Entry = changetype<Entry>(0);
-/** Without the stage, a command looks its key up once, and its write depends on that. */
+/** Without the staging area, a command looks its key up once, and its write depends on that. */
 let isLookedUp: bool = false;
 let isCollectionOpen: bool = false;
 /** A command may read an argument twice in a row, which is one lookup. */
@@ -236,7 +236,7 @@ function find(access: u32): void {
   sampleRead(hash, keyAt, keyLength, item);
 }
 
-/** The entry of the selected key. A command that has not used the stage so far does from now on. */
+/** The entry of the selected key. From now on, the command uses the staging area. */
 function stagedEntry(): Entry {
   if (changetype<u32>(entry) == 0) entry = entryOf(hash, keyAt, keyLength);
   if (!isStaging) {

@@ -274,7 +274,7 @@ function parseWhole(at: u32, end: u32): bool {
   largeTable = 0;
   const outcome = parseCommand(at, end, workspace + W_RUN_ARGUMENTS, RUN_CAPACITY);
   if (outcome != OUTCOME_DONE || parsedEnd != end || argumentCount == 0) return false;
-  // The host needs the row even if the stage has no room for the arguments.
+  // The host needs the row even if the staging area has no room for the arguments.
   if (storedCount == argumentCount || checkCommand() == OUTCOME_UNKNOWN) return true;
   largeTableBytes = argumentCount * ARGUMENT_BYTES;
   largeTable = allocated(allocateBlock(largeTableBytes));

@@ -1,7 +1,7 @@
 /**
  * A transaction: the keys that its commands have used, each with the version that it had and the
- * item that it has now. A written item is in the stage, in the normal format. A staged edit of a
- * tree puts only the changed nodes there, and keeps its operations for the commit.
+ * item that it has now. A written item is in the staging area, in the normal format. A staged edit
+ * of a tree puts only the changed nodes there, and keeps its operations for the commit.
  *
  * The lane may be unpinned between commands. Items of the store are then looked up again.
  */
@@ -118,7 +118,7 @@ export const PACKED_OPERATIONS_MAX: u32 = 32;
 export const PASSES_MAX: u32 = 256;
 const PASSES_PER_COMMAND: u32 = 32;
 
-/** The dictionary of entries; 0 while no command has used the stage. */
+/** The dictionary of entries; 0 while no command has used the staging area. */
 export let entries: u32 = 0;
 export let isPinned: bool = false;
 let pins: u32 = 0;
@@ -299,7 +299,9 @@ export function checkResult(result: u32): void {
   interrupt(OUTCOME_STATUS, statusOfResult(result));
 }
 
-/** An item in the stage, whose value the caller writes. Its entry has the key and the expiry. */
+/**
+ * An item in the staging area, whose value the caller writes. Its entry has the key and the expiry.
+ */
 export function newStagedItem(kind: u32, length: u32, flags: u32 = 0): u32 {
   chargeBytes(length);
   const item = allocated(allocateBlock(itemBytesFor(1, length)));

@@ -1,7 +1,7 @@
 /**
  * A lane's workspace: the memory in which it runs Redis commands, and through which it talks to the
  * host. Offsets are from its start. A gap follows each area that input can fill, so that tests can
- * see an overrun. The large stage, for the lane in the exclusive section, follows the last
+ * see an overrun. The large staging area, for the lane in the exclusive section, follows the last
  * workspace.
  */
 
@@ -126,7 +126,7 @@ export const MODE_LIMITS: u32 = 1 << 8;
 export const MODE_ANONYMOUS: u32 = 1 << 9;
 /** `serve` runs a transaction that has arrived whole, from MULTI to EXEC. */
 export const MODE_MULTI: u32 = 1 << 10;
-/** The transaction has one command, which need not use the stage. */
+/** The transaction has one command, which need not use the staging area. */
 export const MODE_ALONE: u32 = 1 << 11;
 /** The host is in the exclusive section. */
 export const MODE_EXCLUSIVE: u32 = 1 << 12;

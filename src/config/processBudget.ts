@@ -118,7 +118,7 @@ export function planMemory(machine: Machine, settings: BudgetSettings = {}) {
   };
 }
 
-/** The heap for the objects of one request, and the part of the large stage that it may use.
+/** The heap for the objects of one request, and the part of the large staging area that it may use.
  * A thread runs one costly request at a time. */
 export function requestHeapBytes({ limitBytes }: ProcessBudget): number {
   return clamp(floorToMib(limitBytes / 16), 8 * MIB, 256 * MIB);

@@ -145,7 +145,7 @@ function computeBufferSizes({ lanes, ...options }: GeometryOptions): BufferSizes
   return { maxValueBytes, maxFrameBytes, ...buffers, overheadBytes };
 }
 
-/** The workspaces and the large stage come last, before the control area. */
+/** The workspaces and the large staging area come last, before the control area. */
 export function workspacesAt({ pages, lanes, largeStageBytes }: ArenaGeometry): number {
   return pages * PAGE_BYTES - CONTROL_BYTES - largeStageBytes - lanes * WORKSPACE_BYTES;
 }

@@ -30,7 +30,7 @@ describe('arena geometry', () => {
     const noticeBytes = 128 * 1024;
     const laneBytes = geometry.inboxBytes + geometry.outboxBytes + geometry.feedBytes + noticeBytes;
     const watermarkBytes = 16_384 * 8;
-    // The static data, a workspace for each lane, and the large stage.
+    // The static data, a workspace for each lane, and the large staging area.
     const engineBytes = 128 * 1024 + 3 * 8 * MIB + 64 * MIB;
     const requiredBytes = 256 * MIB + 3 * laneBytes + watermarkBytes + engineBytes + 65_536;
     expect(geometry.pages * PAGE_BYTES).toBeGreaterThanOrEqual(requiredBytes);

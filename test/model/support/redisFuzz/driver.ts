@@ -49,7 +49,7 @@ export class Driver {
   readonly #maps: ArenaMap[];
   readonly #guards: Guards[];
 
-  /** `stageBytes` is the size of the stage in `MODE.EXCLUSIVE`, a multiple of 8. */
+  /** `stageBytes` is the size of the staging area in `MODE.EXCLUSIVE`, a multiple of 8. */
   constructor(options: Partial<StoreOptions>, limits?: CallLimits, stageBytes = 8 * MIB) {
     this.rig = new Rig({ ...options, lanes: LANE + 2 });
     const { store } = this.rig;

@@ -85,7 +85,7 @@ export class Round {
     this.#isFull = options.memoryBytes <= 2 * MIB;
     this.#inputs = new Inputs(random, options.maxValueBytes, this.#damages);
     this.#database = this.#inputs.pick([0, 0, 1, 15]);
-    // A small stage makes each allocation fail at some time.
+    // A small staging area makes each allocation fail at some time.
     const stageBytes = this.#inputs.pick([8 * MIB, 1024, 4096, 32_768]) + 8 * random.below(64);
     const limits = this.#hasLimits ? this.#limits() : undefined;
     this.#driver = new Driver({ ...options, hasEvents: seed % 4 < 2 }, limits, stageBytes);

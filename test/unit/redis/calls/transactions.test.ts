@@ -1,4 +1,6 @@
-/** Guarantees of the stage: cheap edits, all arenas, any size, pauses, and values on disk. */
+/**
+ * Guarantees of the staging area: cheap edits, all arenas, any size, pauses, and values on disk.
+ */
 
 import { beforeAll, describe, expect, test, vi } from 'vitest';
 import type { Quota } from '../../../../src/base/databases.js';

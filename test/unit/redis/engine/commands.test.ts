@@ -92,7 +92,7 @@ it.each([
   run('sadd shortSet 123456');
   expect(keyspace.writes).toBe(7);
   expect(run(command)).toEqual(reply);
-  // In a transaction, the writes of a command that has failed would stay in the stage.
+  // In a transaction, the writes of a command that has failed would stay in the staging area.
   expect(keyspace.call(command, 'exists none')).toMatch(/^-ERR/);
   expect(keyspace.writes).toBe(7);
 });
