@@ -1,6 +1,6 @@
 /**
  * Bundles the `orlop` command and the worker threads into `build/bundle/`, because Node takes
- * longer to find and link a small module than to run it. ADR 69 gives the reasoning.
+ * longer to find and link a small module than to run it. ADR 23 gives the reasoning.
  */
 import {
   copyFileSync,

@@ -1,4 +1,4 @@
-/** Keeps the start of a node and of a command small; see ADR 69. */
+/** Keeps the start of a node and of a command small; see ADR 23. */
 import { readFileSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { packageFile } from '../../src/base/packageRoot.js';

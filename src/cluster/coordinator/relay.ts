@@ -7,7 +7,7 @@
  * table has changed, a request of the session takes another path, or a relayed one has failed.
  * Later requests for those keys then wait in the dispatcher, which also takes over the retries.
  *
- * See docs/adr/0064-forwarded-requests-are-relayed-without-locks.md.
+ * See docs/adr/0033-how-the-coordinator-writes-reads-and-forwards.md.
  */
 import { ignore } from '../../base/ignore.js';
 import { releaseWaiting, reserveWaiting } from '../../pipeline/memoryBudget.js';
