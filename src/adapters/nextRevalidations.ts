@@ -1,5 +1,6 @@
 /**
- * The revalidations of Next.js's tags, which both of its cache handlers share (ADR 62).
+ * The revalidations of Next.js's tags, which both of its cache handlers share
+ * (docs/guides/adapters.md).
  *
  * A tag has two records: its last immediate revalidation, and its last one that lets entries be
  * served while they are renewed. An entry stores the versions of these keys, and is fresh while

@@ -9,7 +9,8 @@
  *
  * A key's *routing slot* decides which nodes own it. That is its hash slot, except in an unsharded
  * database, whose keys all have one routing slot. Within a node, only the hash slot is used, so
- * that such a database is spread over arenas and hash trees like any other (ADR 75).
+ * that such a database is spread over arenas and hash trees like any other
+ * (docs/internals/cluster.md).
  */
 import { DATABASES, databaseOf, isInMask, prefixLength } from './databases.js';
 

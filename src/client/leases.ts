@@ -1,4 +1,6 @@
-/** Takes, awaits, renews, fills and releases the leases of missing keys (ADR 59). */
+/**
+ * Takes, awaits, renews, fills and releases the leases of missing keys (docs/guides/caching.md).
+ */
 
 import { ignore } from '../base/ignore.js';
 import type { Runtime } from '../base/runtime.js';

@@ -1,7 +1,8 @@
 /**
- * Tag-based invalidation (ADR 60). A tag is a key that holds a random token. An entry stores the
- * tokens of its tags, and is a miss unless all of them are still there. Invalidation deletes the
- * key of the tag, so a tag that is evicted or lost also causes only misses.
+ * Tag-based invalidation (docs/guides/caching.md). A tag is a key that holds a random token. An
+ * entry stores the tokens of its tags, and is a miss unless all of them are still there.
+ * Invalidation deletes the key of the tag, so a tag that is evicted or lost also causes only
+ * misses.
  */
 import { ignore } from '../base/ignore.js';
 import type { Key, Meta, SetOptions } from '../protocol/apiTypes.js';

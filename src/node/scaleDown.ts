@@ -1,7 +1,8 @@
 /**
- * Decommissions a stopping node whose StatefulSet was scaled down (ADR 51). The kubelet sends the
- * same signal for a restart, so the node reads the StatefulSet. When in doubt it stays a member:
- * it then keeps its data, and the cluster replaces it after `replace-after` if it does not return.
+ * Decommissions a stopping node whose StatefulSet was scaled down (docs/deployment/kubernetes.md).
+ * The kubelet sends the same signal for a restart, so the node reads the StatefulSet. When in doubt
+ * it stays a member: it then keeps its data, and the cluster replaces it after `replace-after` if
+ * it does not return.
  */
 import { messageOf } from '../base/errors.js';
 import type { Logger } from '../base/logger.js';

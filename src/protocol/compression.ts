@@ -1,6 +1,7 @@
 /**
- * The format of compressed values (ADR 80). With `ENCODING_GZIP`, the data of a value is one gzip
- * member. Tags and a type name stay in front of it as they are, so HTTP can pass the data on.
+ * The format of compressed values (docs/guides/client.md). With `ENCODING_GZIP`, the data of a
+ * value is one gzip member. Tags and a type name stay in front of it as they are, so HTTP can pass
+ * the data on.
  */
 import { MIB } from '../base/sizes.js';
 import { u32At } from './bytes.js';

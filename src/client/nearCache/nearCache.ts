@@ -1,7 +1,7 @@
 /**
  * A cache of recently read keys inside the client, invalidated by the nodes' change streams
- * (ADR 58). It sits between the client and the router, so it serves every kind of GET and sees
- * every write of the client.
+ * (docs/guides/caching.md). It sits between the client and the router, so it serves every kind of
+ * GET and sees every write of the client.
  *
  * A value is read from the key's first owner, once that node has confirmed the watch. A placeholder
  * is put in before the read. An invalidation removes it, and the response is then not stored.

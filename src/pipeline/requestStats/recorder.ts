@@ -1,7 +1,8 @@
 /**
- * One thread's record of client requests (ADR 65). A request is counted once, on the thread where
- * it arrives, when its response is sent. The pipeline does that for the sessions that have a
- * `protocol`. HTTP and the Redis port, whose requests are not native ones, do it themselves:
+ * One thread's record of client requests (docs/guides/monitoring.md). A request is counted once, on
+ * the thread where it arrives, when its response is sent. The pipeline does that for the sessions
+ * that have a `protocol`. HTTP and the Redis port, whose requests are not native ones, do it
+ * themselves:
  *
  *   const arrivalMs = recorder.clock.monotonicMs();           // once for all that a read returned
  *   const weight = recorder.hotKeys.weigh(bytes, arrivalMs);  // once for them too; mostly 0

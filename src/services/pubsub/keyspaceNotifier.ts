@@ -1,6 +1,6 @@
 /**
  * Publishes the keyspace events of a node, on its main thread, and sweeps the ranges of the table
- * in which a key has expired. See docs/adr/0076-keyspace-events-are-raised-in-the-core.md.
+ * in which a key has expired. See docs/internals/concurrency.md#keyspace-events.
  *
  * A write has an event only on the node that ran it. Every copy of a key expires, so that event and
  * an eviction count only on the node that was the key's master at that time. The time of the sweep
