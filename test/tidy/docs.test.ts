@@ -170,9 +170,9 @@ describe('the overview of the protocols', () => {
   });
 });
 
-describe('the page on the Redis port', () => {
+describe('the list of Redis commands', () => {
   it('has the current command table (npm run generate -- docs)', async () => {
-    const page = 'docs/api/redis.md';
+    const page = 'docs/api/redis-commands.md';
     const rows = describeCommands(SERVER_COMMANDS)
       .sort((a, b) => a.group.localeCompare(b.group, 'en'))
       .map(({ name, group, category, summary }) => [
