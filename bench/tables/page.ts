@@ -10,7 +10,6 @@
 export const PAGES = [
   'README.md',
   'docs/guides/benchmarks.md',
-  'docs/internals/performance.md',
   'docs/internals/memory.md',
 ] as const;
 
