@@ -75,7 +75,10 @@ function project(name: string, baseTimeoutMs: number, include: string[], exclude
   // Most polls are requests to a node, which cost both processes milliseconds.
   const interval = name === 'unit' ? 50 : 100;
   const expect = { poll: { timeout: Math.min(timeoutMs / 2, 120_000), interval } };
-  return { test: { name, include, exclude, pool, isolate, expect, tags: TAGS, ...timeouts } };
+  const setupFiles = ['test/support/failOnViolations.ts'];
+  return {
+    test: { name, include, exclude, pool, isolate, expect, setupFiles, tags: TAGS, ...timeouts },
+  };
 }
 
 /** Only the `SLOW` tests, so that CI need not run the rest of their files a second time. */

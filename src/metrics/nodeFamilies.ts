@@ -5,6 +5,7 @@
 
 import { X509Certificate } from 'node:crypto';
 import { MS_PER_S } from '../base/durations.js';
+import { violationCount } from '../base/invariant.js';
 import { mergeHistograms, readHistogram } from '../base/latencyHistogram.js';
 import { COUNTER, type SharedState, TIER_HISTOGRAM_AT } from '../pipeline/sharedState.js';
 import { RULES } from '../security/audit.js';
@@ -139,6 +140,7 @@ function threadFamilies(shared: SharedState): Family[] {
   return [
     scalar('orlop_io_thread_failures_total', 'I/O threads that have failed', failures),
     scalar('orlop_io_threads_stuck', 'Unresponsive I/O threads', shared.stuckThreads),
+    scalar('orlop_invariant_violations_total', 'Failed internal checks', violationCount()),
   ];
 }
 

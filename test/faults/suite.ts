@@ -4,6 +4,7 @@
  * object per scenario and all other output goes to stderr.
  */
 import { Command, InvalidArgumentError } from 'commander';
+import { recordViolations, takeViolations } from '../support/violations.js';
 
 /** `result` is undefined if the scenario was skipped. */
 export interface Outcome<R> {
@@ -58,10 +59,13 @@ export async function runSuite<S extends { readonly name: string }, R>(
   }
   const seed = flags.seed ?? Math.floor(Math.random() * 2 ** 31);
   const results: R[] = [];
+  recordViolations();
   for (const scenario of selected) {
     const { result, clean } = await runOne(scenario, seed, print);
     if (result !== undefined) results.push(result);
-    if (!clean) process.exitCode = 1;
+    const violations = takeViolations();
+    for (const violation of violations) print(`${scenario.name}, seed ${seed}: ${violation}`);
+    if (!clean || violations.length > 0) process.exitCode = 1;
   }
   if (flags.json) process.stdout.write(`${JSON.stringify(results)}\n`);
   else if (summary !== undefined) print(summary(results));

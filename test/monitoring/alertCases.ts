@@ -92,6 +92,10 @@ export const ALERT_CASES: Readonly<Record<string, readonly AlertCase[]>> = {
     firing('at the first sample', 1, A, of('a', 'orlop_io_threads_stuck', '0 1')),
     silent('threads that respond', 5, of('a', 'orlop_io_threads_stuck', '0x5')),
   ],
+  OrlopInvariantViolated: [
+    firing('before the first scrape', 1, A, of('a', 'orlop_invariant_violations_total', '1 1')),
+    silent('no violation', 5, of('a', 'orlop_invariant_violations_total', '0x5')),
+  ],
   OrlopTargetsMissing: [
     firing('only other jobs', 6, 'job="orlop"', { 'up{job="other"}': '1x6' }),
     silent('a target that is down', 10, up('a', '0x10')),

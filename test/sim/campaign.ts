@@ -6,6 +6,7 @@
  */
 import { parseArgs } from 'node:util';
 import { seededRandom } from '../../src/base/random.js';
+import { recordViolations } from '../support/violations.js';
 import { problemsOf } from './report.js';
 import { getScenario } from './scenarios.js';
 import { freeWorlds } from './world.js';
@@ -70,6 +71,7 @@ function checkSeed(name: string, seed: number): string[] {
   }
 }
 
+recordViolations();
 for (let seed = first; seed < end; seed++) {
   const name = scenarioOf(seed);
   const problems = checkSeed(name, seed);

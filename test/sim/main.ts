@@ -13,6 +13,8 @@
  */
 import { register } from 'node:module';
 import { parseArgs } from 'node:util';
+import { VIOLATIONS_FILE_ENV } from '../../src/base/invariant.js';
+import { recordViolations } from '../support/violations.js';
 import { PLANTED } from './planted.js';
 import type { Report } from './report.js';
 
@@ -74,6 +76,10 @@ async function runAll(): Promise<boolean> {
   }
   return true;
 }
+
+// A planted bug tests the scenario's own checks, so `invariant()` must not end the run before them.
+if (values.planted === undefined) recordViolations();
+else delete process.env[VIOLATIONS_FILE_ENV];
 
 if (values.planted !== undefined && !plant(values.planted)) process.exitCode = 2;
 else process.exitCode = (await runAll()) ? 0 : 1;

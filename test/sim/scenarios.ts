@@ -1,3 +1,4 @@
+import { takeViolations } from '../support/violations.js';
 import { runBootstrap } from './bootstrapScenario.js';
 import { runCombined } from './combinedScenario.js';
 import { runConsensus } from './consensusScenario.js';
@@ -17,7 +18,7 @@ import { runStale } from './staleScenario.js';
 import { runStrongCases } from './strongCases.js';
 import { runStrong } from './strongScenario.js';
 
-export const SCENARIOS: Readonly<Record<string, (seed: number) => Report>> = {
+const SCENARIOS: Readonly<Record<string, (seed: number) => Report>> = {
   membership: runMembership,
   consensus: runConsensus,
   bootstrap: runBootstrap,
@@ -37,9 +38,30 @@ export const SCENARIOS: Readonly<Record<string, (seed: number) => Report>> = {
   operator: runOperator,
 };
 
+/** Adds the violations of `invariant()` to the report, whether or not they have ended the run. */
+export function runChecked(scenario: (seed: number) => Report, seed: number): Report {
+  try {
+    const report = scenario(seed);
+    return { ...report, violations: [...takeViolations(), ...report.violations] };
+  } catch (error) {
+    const violations = takeViolations();
+    if (violations.length === 0) throw error;
+    return {
+      seed,
+      nodes: 0,
+      acked: 0,
+      faultsFired: {},
+      simulatedMs: 0,
+      events: 0,
+      hash: 'none',
+      violations,
+    };
+  }
+}
+
 /** Looks up a scenario. Throws a `RangeError` for an unknown name. */
 export function getScenario(name: string): (seed: number) => Report {
   const scenario = SCENARIOS[name];
-  if (scenario !== undefined) return scenario;
+  if (scenario !== undefined) return (seed) => runChecked(scenario, seed);
   throw new RangeError(`unknown scenario; choose one of ${Object.keys(SCENARIOS).join(', ')}`);
 }

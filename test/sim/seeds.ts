@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { effort } from '../support/seed.js';
 import { byTier } from '../support/tier.js';
 import { problemsOf } from './report.js';
-import { SCENARIOS } from './scenarios.js';
+import { getScenario } from './scenarios.js';
 import { freeWorlds } from './world.js';
 
 /** Seeds per scenario, weighted by coverage per second of run time. */
@@ -28,16 +28,16 @@ const REPEATED = byTier({ ci: ['combined', 'strong'], nightly: Object.keys(SEEDS
 
 /** Defines tests that run a scenario's seeds in batches. */
 export function testAllSeeds(name: string): void {
-  const run = SCENARIOS[name];
+  const run = getScenario(name);
   const last = Math.ceil((SEEDS[name] ?? 0) * Math.max(1, effort));
   const firsts = Array.from({ length: Math.ceil(last / AT_A_TIME) }, (_, n) => 1 + n * AT_A_TIME);
   it.each(firsts)('the seeds from %i keep all invariants', async (first) => {
     for (let seed = first; seed < first + AT_A_TIME && seed <= last; seed++) {
-      const report = run?.(seed);
+      const report = run(seed);
       const again = `npm run sim -- --scenario ${name} --seed ${seed}`;
-      expect(report && problemsOf(report), again).toEqual([]);
+      expect(problemsOf(report), again).toEqual([]);
       if (seed === first && REPEATED.includes(name))
-        expect(run?.(seed).hash, again).toBe(report?.hash);
+        expect(run(seed).hash, again).toBe(report.hash);
       await freeWorlds();
     }
   });

@@ -1,8 +1,10 @@
 /** Tests of the simulator itself: scheduler, hosts, network, disk and determinism. */
 import { describe, expect, it } from 'vitest';
+import { invariant } from '../../src/base/invariant.js';
 import { Rig } from '../support/rig.js';
 import { runMembership } from './membershipScenario.js';
 import { problemsOf } from './report.js';
+import { runChecked } from './scenarios.js';
 import { Scheduler } from './scheduler.js';
 import { createStore } from './store.js';
 import { World } from './world.js';
@@ -178,4 +180,19 @@ describe('a seed', () => {
       'only 999 operations were acknowledged',
     ]);
   });
+});
+
+it('reports a violated invariant for its seed, whether or not the error is caught', () => {
+  const violate = (): never => {
+    invariant(false, 'a rule');
+    expect.unreachable();
+  };
+  const expected = { seed: 7, violations: [expect.stringContaining('violated: a rule')] };
+  const aborted = runChecked(violate, 7);
+  expect(aborted).toMatchObject(expected);
+  const completed = runChecked(() => {
+    expect(violate).toThrow();
+    return { ...aborted, violations: [] };
+  }, 7);
+  expect(completed).toMatchObject(expected);
 });

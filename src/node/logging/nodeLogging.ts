@@ -1,6 +1,7 @@
 /** The logger of a node with its outputs. A sink's module is loaded only if its output is on. */
 import type { Logger } from 'pino';
 import { messageOf } from '../../base/errors.js';
+import { logViolations } from '../../base/invariant.js';
 import type { Timers } from '../../base/timers.js';
 import type { Config } from '../../config/config.js';
 import { createLogger } from '../logger.js';
@@ -28,6 +29,7 @@ export class NodeLogging {
   node: string;
   readonly #outputs = new Map<string, LogOutput>();
   readonly #timers: Timers;
+  readonly #stopLoggingViolations: () => void;
 
   /** Throws `InputError` if the log file cannot be opened. */
   static async open(config: Config, node: string, timers: Timers): Promise<NodeLogging> {
@@ -40,6 +42,7 @@ export class NodeLogging {
     for (const [name, sink] of sinks) this.#outputs.set(name, this.#createOutput(name, sink));
     const source = () => ({ node: this.node, cluster: config.cluster.cluster });
     this.log = createLogger(config.logLevel, source, [this.recent, ...this.#outputs.values()]);
+    this.#stopLoggingViolations = logViolations(this.log);
   }
 
   #createOutput(output: string, sink: Sink): LogOutput {
@@ -75,6 +78,7 @@ export class NodeLogging {
 
   /** Gives all outputs at most two seconds to write their remaining lines. */
   async close(): Promise<void> {
+    this.#stopLoggingViolations();
     process.off('uncaughtException', this.#onCrash);
     await Promise.all([...this.#outputs.values()].map((output) => output.close()));
   }

@@ -97,9 +97,9 @@ function isStopped(pid: number): boolean {
   }
 }
 
-/** The environment without `ORLOP_*`, and without extra certificates, which slow each start. */
+/** The environment without settings, and without extra certificates, which slow each start. */
 export function plainEnvironment(): Record<string, string> {
-  const isKept = (name: string): boolean => !/^(ORLOP_|NODE_EXTRA_CA_CERTS$)/.test(name);
+  const isKept = (name: string): boolean => !/^(ORLOP_(?!TEST_)|NODE_EXTRA_CA_CERTS$)/.test(name);
   const entries = Object.entries(process.env).filter(([name]) => isKept(name));
   return Object.fromEntries(entries) as Record<string, string>;
 }

@@ -10,6 +10,7 @@ import { Command } from 'commander';
 import { positiveInteger, positiveNumber } from '../../../bench/lib/commandLine.js';
 import { MIB } from '../../../src/base/sizes.js';
 import { buildEarlierCommit } from '../../e2e/support/earlierBuild.js';
+import { recordViolations, takeViolations } from '../../support/violations.js';
 import { networkProblem } from '../cluster/network.js';
 import { parseSeed } from '../suite.js';
 import { Report } from './report.js';
@@ -55,7 +56,9 @@ const size = light
   ? { tickMs: LIGHT_TICK_MS }
   : { tickMs: FULL_TICK_MS, earlierMain: await buildEarlierCommit() };
 const memoryLimitBytes = flags.memoryLimit && flags.memoryLimit * MIB;
+recordViolations();
 await runSoak(report, { seed, minutes, full, bail, memoryLimitBytes, ...size });
+for (const violation of takeViolations()) report.violation('invariant', violation);
 
 for (const [name, count] of [...report.counts].sort()) print(`${`${count}`.padStart(9)}  ${name}`);
 for (const violation of report.violations) print(`VIOLATION ${violation}`);

@@ -13,7 +13,7 @@ interface Ban {
 /** The files that may access the file system, or use its calls on sockets. */
 const FS_ALLOWED = new RegExp(
   `^src/(${[
-    'base/packageRoot',
+    'base/(invariant|packageRoot)',
     'config/readFile',
     'node/logging/(file|stdout)Sink',
     'persistence/disk/(device|asyncDevice|appendFile|\\w*[lL]ock)',

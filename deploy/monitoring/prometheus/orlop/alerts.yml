@@ -19,6 +19,14 @@ groups:
           summary: "An I/O thread of {{ $labels.instance }} of {{ $labels.cluster }} is stuck."
           runbook_url: docs/guides/runbook.md#orlopthreadstuck
 
+      # Not `increase`, which would miss a violation before the first scrape.
+      - alert: OrlopInvariantViolated
+        expr: orlop_invariant_violations_total > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "An internal check has failed on {{ $labels.instance }}."
+          runbook_url: docs/guides/runbook.md#orlopinvariantviolated
+
       # Without targets, no other alert can fire.
       - alert: OrlopTargetsMissing
         expr: absent(up{job="orlop"})
