@@ -353,7 +353,7 @@ export class Coordinator implements Stage {
     // which would queue it behind the session's later requests for its key.
     if (kind === 'earlier' && this.#dispatcher.isRoutedHere(request)) return true;
     request.followsLocalRequests = !hasLocalBefore && !session.hasUnexecutedFrames;
-    return this.#dispatcher.accept(request);
+    return this.#dispatcher.accept(request) === 'run';
   }
 
   /** Rejects a peer's read of this node's copy if a stale response could count for a quorum. */

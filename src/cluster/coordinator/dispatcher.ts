@@ -10,8 +10,7 @@
  *                         └─ otherwise ─▶ execute
  *
  * After a wait, `#resume` routes the request again from the start, because the topology or the
- * key's master may have changed. `KeyRequest` records the steps that it has completed. `accept`,
- * `#dispatch`, `#applyLevel` and `#checkAndExecute` return true if it is to run locally now.
+ * key's master may have changed. `KeyRequest` records the steps that it has completed.
  */
 import { MemoryReservation } from '../../pipeline/memoryBudget.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
@@ -60,6 +59,12 @@ export interface DispatcherDeps extends ReadDeps, Pick<PeekBatcherDeps, 'callLoc
   /** The last of a session's requests that held a key has finished. */
   readonly onSessionIdle: (session: Session) => void;
 }
+
+/**
+ * The result of a step. `run`: the caller continues with the request, and after the last step has
+ * it executed locally. `taken`: the request waits or has finished, and the caller must leave it.
+ */
+type Decision = 'run' | 'taken';
 
 type ReadTargets = Pick<QuorumReadRequest, 'groups' | 'required'>;
 
@@ -137,7 +142,7 @@ export class Dispatcher {
       reject: (request, status) => this.#reject(request, status),
       retry: (request) => this.#awaitHandover(request),
       runLocally: (request) => {
-        if (this.#applyLevel(request)) this.#execute([request]);
+        if (this.#applyLevel(request) === 'run') this.#execute([request]);
       },
     });
   }
@@ -152,11 +157,11 @@ export class Dispatcher {
     return this.#orders.size > 0 && this.#orders.has(session);
   }
 
-  /** Takes a new request. If it returns true, the caller must have the request executed. */
-  accept(request: KeyRequest): boolean {
+  /** Handles a new request. After `run`, the caller must have the request executed. */
+  accept(request: KeyRequest): Decision {
     const order = this.#orders.get(request.session);
     if (!order?.mustWait(request.keyHash, request.isRead)) return this.#dispatch(request);
-    if (!this.#reserve(request)) return false;
+    if (!this.#reserve(request)) return 'taken';
     request.state = 'queued';
     // The requests ahead in the key's queue have not been submitted yet.
     request.followsLocalRequests = false;
@@ -165,7 +170,7 @@ export class Dispatcher {
     const needsCheck = !request.isPlainRead && request.level !== 'one';
     if (needsCheck && this.#routeOf(request).kind === 'localWithLevel' && this.#hasKeys(request))
       this.#versionCheck.start(request);
-    return false;
+    return 'taken';
   }
 
   /** Whether a request uses any key. Undefined for a call while the commands are not loaded. */
@@ -208,7 +213,10 @@ export class Dispatcher {
   #reserve(request: KeyRequest): boolean {
     const { session } = request;
     request.reservation = MemoryReservation.open(session, request, this.#deps.maxWaitingBytes);
-    if (request.reservation === undefined) return this.#reject(request, STATUS.BUSY);
+    if (request.reservation === undefined) {
+      this.#reject(request, STATUS.BUSY);
+      return false;
+    }
     this.#unfinished++;
     return true;
   }
@@ -235,14 +243,14 @@ export class Dispatcher {
   }
 
   #resume(request: KeyRequest): void {
-    if (this.#proceed(request, this.#deps.clock.monotonicMs())) this.#execute([request]);
+    if (this.#proceed(request, this.#deps.clock.monotonicMs()) === 'run') this.#execute([request]);
   }
 
-  /** Continues after a wait. Returns true if the request is to be executed locally now. */
-  #proceed(request: KeyRequest, nowMs: number): boolean {
+  /** Continues after a wait. */
+  #proceed(request: KeyRequest, nowMs: number): Decision {
     if (!request.session.isOpen) {
       this.#finish(request);
-      return false;
+      return 'taken';
     }
     // A check made in the queue cannot have seen that write, and fetching its result may fail.
     if (request.followsRemoteWrite) request.versionCheck = 'due';
@@ -265,7 +273,7 @@ export class Dispatcher {
       }
       // Set after `#execute`, which may pass the key to this request and must not resume it too.
       request.versionCheck = outcome;
-      if (request.state === 'waiting' && this.#proceed(request, nowMs)) run.push(request);
+      if (request.state === 'waiting' && this.#proceed(request, nowMs) === 'run') run.push(request);
     }
     this.#execute(run);
   }
@@ -306,9 +314,9 @@ export class Dispatcher {
     this.#finish(request);
   }
 
-  #reject(request: KeyRequest, status: number): false {
+  #reject(request: KeyRequest, status: number): 'taken' {
     this.#respond(request, responseMessage({ id: request.id, opcode: request.opcode, status }));
-    return false;
+    return 'taken';
   }
 
   #finish(request: KeyRequest): void {
@@ -342,14 +350,14 @@ export class Dispatcher {
     return routeMultiMaster({ view, progress, reachable: this.#reachable }, request);
   }
 
-  #dispatch(request: KeyRequest): boolean {
+  #dispatch(request: KeyRequest): Decision {
     // With primaries, a request for siblings stays on this node, where `ComputedWrites` refuses it.
     const usesSiblings =
       request.type === TYPE_SIBLINGS || commandOf(request.opcode)?.handler === 'siblings';
-    if (usesSiblings && this.#deps.view.hasPrimaries) return true;
-    if (request.isPlainRead && this.#readWithToken(request)) return false;
+    if (usesSiblings && this.#deps.view.hasPrimaries) return 'run';
+    if (request.isPlainRead && this.#readWithToken(request) === 'taken') return 'taken';
     const route = this.#routeOf(request);
-    if (route.kind === 'local') return true;
+    if (route.kind === 'local') return 'run';
     if (route.kind === 'localWithLevel') return this.#applyLevel(request);
     if (route.kind === 'chain')
       return this.#awaitAcks(request, this.#conditions.following(route.owners, 'all'));
@@ -361,11 +369,11 @@ export class Dispatcher {
       return mayWait ? this.#awaitHandover(request) : this.#reject(request, STATUS.UNAVAILABLE);
     }
     const mayOvertake = !request.followsLocalRequests && this.#deps.view.holds(request.key);
-    if (!this.#beginWait(request) || (mayOvertake && this.#awaitLocalRequests(request)))
-      return false;
-    if (this.#awaitEarlierWrites(request)) return false;
+    if (!this.#beginWait(request) || (mayOvertake && this.#awaitLocalRequests(request) === 'taken'))
+      return 'taken';
+    if (this.#awaitEarlierWrites(request) === 'taken') return 'taken';
     this.#forwarding.start(request, targets);
-    return false;
+    return 'taken';
   }
 
   /** The reachable targets or, without any, the first that can be reached through another node. */
@@ -377,46 +385,47 @@ export class Dispatcher {
   }
 
   /** Retries a client's request while its key changes master. A peer retries its own requests. */
-  #awaitHandover(request: KeyRequest): false {
+  #awaitHandover(request: KeyRequest): 'taken' {
     if (request.session.isPeer) return this.#reject(request, STATUS.NOT_MASTER);
     const leftMs = request.deadlineMs - this.#deps.clock.monotonicMs();
     const shareMs = Math.ceil(RETRY.share * (request.timeoutMs - leftMs));
     const delayMs = Math.min(RETRY.maxMs, Math.max(RETRY.minMs, shareMs));
     if (delayMs >= leftMs) return this.#reject(request, STATUS.UNAVAILABLE);
     if (this.#beginWait(request)) this.#resumeAfter(request, delayMs);
-    return false;
+    return 'taken';
   }
 
   /**
    * A peek at this node's copy could overtake the session's earlier requests in the executor.
-   * Returns true if the request now waits for them.
+   * The request therefore waits for them.
    */
-  #awaitLocalRequests(request: KeyRequest): boolean {
-    if (request.followsLocalRequests) return false;
+  #awaitLocalRequests(request: KeyRequest): Decision {
+    if (request.followsLocalRequests) return 'run';
     request.followsLocalRequests = true;
     this.#deps.whenExecuted(request.session, request.deadlineMs, () => this.#resume(request));
-    return true;
+    return 'taken';
   }
 
   /**
    * Other nodes may lack a write that this node has executed for the session, until they have
-   * acknowledged it. Returns true if the request now waits for those acknowledgements.
+   * acknowledged it. The request waits for those acknowledgements.
    */
-  #awaitEarlierWrites(request: KeyRequest): boolean {
+  #awaitEarlierWrites(request: KeyRequest): Decision {
     const { session, keyHash } = request;
-    return this.#deps.acks.whenAcknowledged(session, keyHash, () => this.#resume(request));
+    const waits = this.#deps.acks.whenAcknowledged(session, keyHash, () => this.#resume(request));
+    return waits ? 'taken' : 'run';
   }
 
   /** Involves as many owners as the level requires, for a request that this node coordinates. */
-  #applyLevel(request: KeyRequest): boolean {
+  #applyLevel(request: KeyRequest): Decision {
     if (!request.isPlainRead) return this.#checkAndExecute(request);
-    if (request.level === 'one') return !this.#readEvicted(request);
-    if (!this.#beginWait(request) || this.#awaitLocalRequests(request)) return false;
+    if (request.level === 'one') return this.#readEvicted(request);
+    if (!this.#beginWait(request) || this.#awaitLocalRequests(request) === 'taken') return 'taken';
     // A batch compares only versions, and two different joins of siblings can have the same one.
     const isPlain = request.type === 0 && (request.flags & ~BATCHED_READ_FLAGS) === 0;
     if (isPlain && !request.hasLeftBatch) {
       this.#reads.add(request);
-      return false;
+      return 'taken';
     }
     const { view, progress } = this.#deps;
     const groups = view.groupsOf(request.key);
@@ -425,17 +434,17 @@ export class Dispatcher {
       return this.#reject(request, STATUS.UNAVAILABLE);
     // Include this node in the quorum: it may be the only one with the session's write at `one`.
     const counts = view.holds(request.key) && view.isInSync(view.self) && progress.countsForQuorum;
-    if (!counts && this.#awaitEarlierWrites(request)) return false;
+    if (!counts && this.#awaitEarlierWrites(request) === 'taken') return 'taken';
     this.#readFromOwners(request, { groups, required: new Set(counts ? [view.self] : []) });
-    return false;
+    return 'taken';
   }
 
-  /** Asks the first owner for a key that was evicted here. Returns true if the read now waits. */
-  #readEvicted(request: KeyRequest): boolean {
+  /** Asks the first owner for a key that was evicted here. */
+  #readEvicted(request: KeyRequest): Decision {
     const { session, key, bytes, deadlineMs } = request;
     const owner = ownerForEvictedRead(this.#deps, session, key);
-    if (owner === undefined) return false;
-    if (!this.#beginWait(request) || this.#awaitLocalRequests(request)) return true;
+    if (owner === undefined) return 'run';
+    if (!this.#beginWait(request) || this.#awaitLocalRequests(request) === 'taken') return 'taken';
     const nowMs = this.#deps.clock.monotonicMs();
     // A miss is a valid response, so a slow or failing owner must not fail the read.
     const untilMs = nowMs + Math.min(HEDGE_MS, (deadlineMs - nowMs) / 2);
@@ -443,26 +452,26 @@ export class Dispatcher {
       if (response === undefined || response.status >= FIRST_ERROR) this.#execute([request]);
       else this.#respond(request, responseWithId(request.id, response));
     });
-    return true;
+    return 'taken';
   }
 
   /**
    * If the serving replica may lack writes that the client's token covers, also reads from the
-   * nodes that executed them, or from witnesses. Returns true if it has taken over the read.
+   * nodes that executed them, or from witnesses.
    */
-  #readWithToken(request: KeyRequest): boolean {
+  #readWithToken(request: KeyRequest): Decision {
     const { view, progress, readYourWrites } = this.#deps;
     const { tokenState } = request.session;
     // The tail of a chain has every acknowledged write.
-    if (tokenState === undefined || view.topology?.strategy === 'chain') return false;
+    if (tokenState === undefined || view.topology?.strategy === 'chain') return 'run';
     const { key, level, deadlineMs } = request;
     const base = readingOwner({ view, progress, reachable: this.#reachable }, key);
-    if (base === undefined) return false;
+    if (base === undefined) return 'run';
     const { ids, unreachable, lost } = readYourWrites.requiredNodes(tokenState, base.id);
     // A primary has every acknowledged write, so a plain read is enough. The exception is a
     // failover: a node that issued the token is unreachable, and its successor may lack its writes.
-    if (unreachable.length === 0 && (view.hasPrimaries || (ids.size === 0 && !lost))) return false;
-    if (!this.#beginWait(request) || this.#awaitLocalRequests(request)) return true;
+    if (unreachable.length === 0 && (view.hasPrimaries || (ids.size === 0 && !lost))) return 'run';
+    if (!this.#beginWait(request) || this.#awaitLocalRequests(request) === 'taken') return 'taken';
     if (lost) for (const { id } of this.#reachable(view.route(key))) ids.add(id);
     ids.add(base.id);
     const groups = level === 'one' ? [[base]] : view.groupsOf(key);
@@ -480,7 +489,7 @@ export class Dispatcher {
         this.#readFromOwners(request, { groups, required }, isValid);
       }
     });
-    return true;
+    return 'taken';
   }
 
   /** Routes the read again if the topology has changed or `isValid` returns false. */
@@ -498,41 +507,41 @@ export class Dispatcher {
   }
 
   /** Takes a local write or call through the version check and the wait for the clock. */
-  #checkAndExecute(request: KeyRequest): boolean {
+  #checkAndExecute(request: KeyRequest): Decision {
     const { level, isRead } = request;
     // A script without keys has no owners to wait for.
     const needsOwners = level !== 'one' && this.#hasKeys(request);
-    if (needsOwners === false) return isRead || !this.#awaitClock(request);
+    if (needsOwners === false) return isRead ? 'run' : this.#awaitClock(request);
     if (needsOwners === undefined) {
       if (this.#beginWait(request)) this.#deps.calls.whenLoaded(() => this.#resume(request));
-      return false;
+      return 'taken';
     }
     const owners = this.#ownerSets.ofRequest(request);
     if (!isRead && !this.#conditions.isWritable(owners, level))
       return this.#reject(request, STATUS.UNAVAILABLE);
     if (request.versionCheck === 'due') {
       if (this.#beginWait(request)) this.#versionCheck.start(request);
-      return false;
+      return 'taken';
     }
-    if (isRead) return true;
-    if (this.#awaitClock(request)) return false;
+    if (isRead) return 'run';
+    if (this.#awaitClock(request) === 'taken') return 'taken';
     return this.#awaitAcks(request, this.#conditions.ofWrite(request, owners));
   }
 
   /**
    * Delays a write until this node's clock has passed the versions of earlier writes that this node
-   * lacks, so that it wins over them. Returns true if the request now waits, or was rejected.
+   * lacks, so that it wins over them.
    */
-  #awaitClock(request: KeyRequest): boolean {
+  #awaitClock(request: KeyRequest): Decision {
     const { view, progress, clock } = this.#deps;
     const { tokenState } = request.session;
     const tokenMs = tokenState && !view.hasPrimaries ? latestTimeMs(tokenState.unmet) : 0;
     const timeMs = Math.max(request.notBeforeMs, tokenMs);
     const delayMs = timeMs === 0 ? 0 : skewDelayMs(progress, timeMs, clock.nowMs());
-    if (delayMs === 0) return false;
+    if (delayMs === 0) return 'run';
     const untilDeadlineMs = Math.ceil(request.deadlineMs - clock.monotonicMs());
     if (this.#beginWait(request)) this.#resumeAfter(request, Math.min(delayMs, untilDeadlineMs));
-    return true;
+    return 'taken';
   }
 
   #resumeAfter(request: KeyRequest, delayMs: number): void {
@@ -540,8 +549,8 @@ export class Dispatcher {
   }
 
   /** Makes the response to a write that is executed now wait until enough owners have it. */
-  #awaitAcks(request: KeyRequest, condition: AckCondition): true {
+  #awaitAcks(request: KeyRequest, condition: AckCondition): 'run' {
     this.#deps.acks.expect(request.session, request, condition);
-    return true;
+    return 'run';
   }
 }
