@@ -3,6 +3,8 @@
  * acknowledgement stage each have one queue; both charge the session's `heldBytes`, and a session
  * that exceeds the limit is paused until a queue has released all that it holds of it.
  */
+
+import { invariant } from '../base/invariant.js';
 import type { Session } from './session.js';
 import type { Deliver } from './stage.js';
 
@@ -88,6 +90,7 @@ export class HoldQueue<T extends Held> {
     const { session } = entry;
     this.#counts.set(session, (this.#counts.get(session) ?? 0) - 1);
     session.heldBytes -= sizeOf(entry);
+    invariant(session.heldBytes >= 0, 'a held response is released once');
     if (!session.isOpen) return;
     if (this.#deliver(session, responses, entry.closeCode)) session.pause();
     else if (session.isPaused && !this.holds(session)) session.resumeIfWritable();

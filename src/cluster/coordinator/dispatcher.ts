@@ -12,6 +12,8 @@
  * After a wait, `#resume` routes the request again from the start, because the topology or the
  * key's master may have changed. `KeyRequest` records the steps that it has completed.
  */
+
+import { invariant } from '../../base/invariant.js';
 import { MemoryReservation } from '../../pipeline/memoryBudget.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
 import { responseWithId } from '../../pipeline/responses.js';
@@ -159,6 +161,7 @@ export class Dispatcher {
 
   /** Handles a new request. After `run`, the caller must have the request executed. */
   accept(request: KeyRequest): Decision {
+    invariant(request.state === 'new', 'a request is accepted once');
     const order = this.#orders.get(request.session);
     if (!order?.mustWait(request.keyHash, request.isRead)) return this.#dispatch(request);
     if (!this.#reserve(request)) return 'taken';
@@ -211,6 +214,7 @@ export class Dispatcher {
 
   /** Reserves memory for a request that has to wait, or responds BUSY. */
   #reserve(request: KeyRequest): boolean {
+    invariant(request.state === 'new', 'a request reserves memory once');
     const { session } = request;
     request.reservation = MemoryReservation.open(session, request, this.#deps.maxWaitingBytes);
     if (request.reservation === undefined) {
@@ -234,6 +238,7 @@ export class Dispatcher {
     let order = this.#orders.get(session);
     if (order === undefined) {
       order = new KeyOrder((request) => {
+        invariant(request.state === 'queued', 'only a queued request is given its key');
         request.state = 'waiting';
         if (request.versionCheck !== 'running') this.#resume(request);
       });
@@ -248,6 +253,7 @@ export class Dispatcher {
 
   /** Continues after a wait. */
   #proceed(request: KeyRequest, nowMs: number): Decision {
+    invariant(request.state === 'waiting', 'only a waiting request is resumed');
     if (!request.session.isOpen) {
       this.#finish(request);
       return 'taken';
@@ -283,6 +289,7 @@ export class Dispatcher {
     if (run[0] === undefined) return;
     this.#deps.submit(run[0].session, frameOf(run));
     for (const request of run) {
+      invariant(request.state === 'waiting', 'a request holds its key until it is submitted');
       if (!request.isRead && request.level !== 'one' && request.length >= LARGE_WRITE_BYTES)
         this.#reserveUntilAcknowledged(request);
       this.#finish(request);
@@ -299,6 +306,7 @@ export class Dispatcher {
       reservation?.close();
       if (order === undefined) return;
       order.unacknowledged--;
+      invariant(order.unacknowledged >= 0, 'a large write is released once');
       this.#removeIfIdle(session, order);
     };
     this.#deps.whenExecuted(session, request.deadlineMs, () => {
@@ -321,10 +329,13 @@ export class Dispatcher {
 
   #finish(request: KeyRequest): void {
     const { session, state } = request;
+    invariant(state !== 'finished', 'a request finishes once');
+    invariant(state !== 'queued', 'a request leaves its queue before it finishes');
     request.state = 'finished';
     if (state !== 'waiting') return;
     request.reservation?.close();
     this.#unfinished--;
+    invariant(this.#unfinished >= 0, 'every waiting request is counted');
     const order = this.#orders.get(session);
     if (order === undefined) return;
     order.release(request);
@@ -494,6 +505,7 @@ export class Dispatcher {
 
   /** Routes the read again if the topology has changed or `isValid` returns false. */
   #readFromOwners(request: KeyRequest, from: ReadTargets, isValid = () => true): void {
+    invariant(request.followsLocalRequests, 'a quorum read follows earlier local requests');
     const { id, key, flags, type, level, deadlineMs } = request;
     const reservation = request.reservation as MemoryReservation;
     const read = { key, flags, type, level, reservation, ...from };
@@ -523,6 +535,7 @@ export class Dispatcher {
       if (this.#beginWait(request)) this.#versionCheck.start(request);
       return 'taken';
     }
+    invariant(request.versionCheck === 'passed', 'a request runs after its version check');
     if (isRead) return 'run';
     if (this.#awaitClock(request) === 'taken') return 'taken';
     return this.#awaitAcks(request, this.#conditions.ofWrite(request, owners));
@@ -550,6 +563,7 @@ export class Dispatcher {
 
   /** Makes the response to a write that is executed now wait until enough owners have it. */
   #awaitAcks(request: KeyRequest, condition: AckCondition): 'run' {
+    invariant(!request.isRead, 'only a write waits for acknowledgements');
     this.#deps.acks.expect(request.session, request, condition);
     return 'run';
   }

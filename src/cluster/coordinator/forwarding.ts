@@ -13,6 +13,8 @@
  *
  * A READ_CALL takes the first three, because it runs on the master too.
  */
+
+import { invariant } from '../../base/invariant.js';
 import type { ResponseCallback } from '../../pipeline/localClient.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
 import { responseWithId } from '../../pipeline/responses.js';
@@ -58,6 +60,7 @@ export class Forwarding {
 
   /** Forwards to the first target that can respond; reads are hedged. */
   start(request: KeyRequest, targets: readonly Member[]): void {
+    invariant(targets.length > 0, 'a forwarded request has a target');
     const { clock, timers, retry } = this.#deps;
     const { isRead, deadlineMs } = request;
     const mayReadAnyOwner = isRead && !request.routesToMaster;
@@ -80,6 +83,7 @@ export class Forwarding {
   }
 
   #send(request: KeyRequest, target: Member, callback: ResponseCallback): void {
+    invariant(request.state === 'waiting', 'a request holds its key while it is forwarded');
     const { view, clock, runLocally, reject } = this.#deps;
     const { deadlineMs, session } = request;
     const usesOnlyMaster = session.routesToMaster && session.tokenState === undefined;

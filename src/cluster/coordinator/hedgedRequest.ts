@@ -3,6 +3,8 @@
  * duplicate is harmless, also when one is slow (a hedged request; Dean and Barroso, "The Tail at
  * Scale"). The first acceptable response wins.
  */
+
+import { invariant } from '../../base/invariant.js';
 import type { Timers } from '../../base/timers.js';
 import type { ResponseCallback } from '../../pipeline/localClient.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
@@ -38,12 +40,14 @@ export function sendWithFailover({
     const target = remaining.shift();
     if (isDone || target === undefined) return;
     inFlight++;
+    invariant(inFlight === 1 || hedgeMs !== undefined, 'only a hedged request is sent in parallel');
     const isHedged = hedgeMs !== undefined && remaining.length > 0;
     const isDue = isOverdue && target === targets[0];
     const hedge = isHedged ? timers.after(isDue ? 0 : hedgeMs, sendNext) : undefined;
     send(target, (response) => {
       hedge?.cancel();
       inFlight--;
+      invariant(inFlight >= 0, 'each target responds once');
       if (isDone) return;
       isDone = inFlight + remaining.length === 0 || !shouldRetry(response);
       if (isDone) done(response, target);

@@ -6,6 +6,7 @@
  *
  * Keys are identified by a hash. A collision only orders two keys that did not need it.
  */
+import { invariant } from '../../base/invariant.js';
 
 export interface KeyClaim {
   readonly keyHash: number;
@@ -84,6 +85,7 @@ export class KeyOrder<T extends OrderedRequest<T>> {
   /** Queues a request ahead of all others. The caller holds its key, and releases it next. */
   enqueueFirst(request: T): void {
     const lock = this.#lockOf(request);
+    invariant(lock.hasWriter || lock.readers > 0, 'a retry is queued while its key is held');
     request.next = lock.first;
     lock.first = request;
     lock.last ??= request;
@@ -98,6 +100,7 @@ export class KeyOrder<T extends OrderedRequest<T>> {
   /** Releases a request's key, and starts the requests that can now run. */
   release(request: KeyClaim): void {
     const lock = this.#lockOf(request);
+    invariant(request.isRead ? lock.readers > 0 : lock.hasWriter, 'only a held key is released');
     if (request.isRead) lock.readers--;
     else lock.hasWriter = false;
     if (lock.isStarting) return;

@@ -17,6 +17,7 @@
  * one.
  */
 
+import { invariant } from '../../base/invariant.js';
 import type { Timer } from '../../base/timers.js';
 import { versionTimeMs } from '../../base/versionTime.js';
 import type { ResponseCallback } from '../../pipeline/localClient.js';
@@ -183,6 +184,7 @@ class QuorumRead {
   }
 
   #finish(isReached: boolean): void {
+    invariant(!this.#isDone, 'a quorum read finishes once');
     this.#isDone = true;
     this.#stragglerTimer?.cancel();
     if (isReached) this.#respond();
@@ -200,6 +202,7 @@ class QuorumRead {
   }
 
   #respond(): void {
+    invariant(this.#required.size === 0, 'a quorum read waits for its required nodes');
     const newest = this.#resolved();
     this.#read.onResolved?.([...this.#replicas]);
     this.#retry.end(responseOf(newest, this.#read), true);

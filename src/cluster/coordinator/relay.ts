@@ -10,6 +10,7 @@
  * See docs/adr/0033-how-the-coordinator-writes-reads-and-forwards.md.
  */
 import { ignore } from '../../base/ignore.js';
+import { invariant } from '../../base/invariant.js';
 import { releaseWaiting, reserveWaiting } from '../../pipeline/memoryBudget.js';
 import type { Session } from '../../pipeline/session.js';
 import { isRead } from '../../protocol/commands.js';
@@ -161,6 +162,7 @@ export class Relay {
       this.#runBytes = bytes;
       this.#runAt = at;
     }
+    invariant(bytes === this.#runBytes, 'joined responses come from one message');
     this.#runEnd = response.bodyEnd;
     response.view.setUint32(at + ID_AT, request.clientId, true);
   }
@@ -278,6 +280,10 @@ export class SessionRelay {
 
   #unlink(request: RelayedRequest): void {
     const { previous, next } = request;
+    invariant(
+      next !== undefined || request === this.#lastUnlocked,
+      'only a listed request is unlinked',
+    );
     if (previous !== undefined) previous.next = next;
     if (next !== undefined) next.previous = previous;
     else this.#lastUnlocked = previous;
@@ -288,6 +294,7 @@ export class SessionRelay {
   #release(request: RelayedRequest): void {
     releaseWaiting(this.#session, request.length);
     this.#relay.unfinished--;
+    invariant(this.#relay.unfinished >= 0, 'a relayed request is released once');
   }
 
   /** Makes the requests in flight lock their keys, so that later ones wait for them. */
@@ -312,6 +319,7 @@ export class SessionRelay {
   #lock(keyHash: number, isRead: boolean, requests: readonly RelayedRequest[]): void {
     const lock = { keyHash, isRead, requests, unsettled: requests.length, retryFrom: Infinity };
     for (const request of requests) {
+      invariant(request.lock === undefined, 'a relayed request locks its key once');
       request.lock = lock;
       request.isOvertaken = this.#isOvertaken(request);
     }
@@ -372,6 +380,7 @@ export class SessionRelay {
 
   #settle(request: RelayedRequest, state: 'failed' | 'responded'): void {
     const lock = request.lock as SharedLock;
+    invariant(request.state === 'sent', 'a relayed request is settled once');
     request.state = state;
     if (state === 'failed') lock.retryFrom = Math.min(lock.retryFrom, request.position);
     if (--lock.unsettled === 0) this.#unlock(lock);
@@ -387,8 +396,10 @@ export class SessionRelay {
     const lastWrite = requests.findLastIndex(({ isRead, state }) => !isRead && state !== 'failed');
     const retries: KeyRequest[] = [];
     for (const [index, request] of requests.entries()) {
+      invariant(request.state !== 'sent', 'a key stays locked while its requests are in flight');
       this.#release(request);
       if (request.state !== 'failed') continue;
+      invariant(!request.isOvertaken, 'a request is not retried after a later write');
       if (index < lastWrite) this.#deliverStatus(request, this.#failureOf(request));
       else
         retries.push(

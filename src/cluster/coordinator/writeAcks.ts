@@ -20,6 +20,7 @@
  * write is sent to the owners directly (`directWrite.ts`).
  */
 
+import { invariant } from '../../base/invariant.js';
 import { type Held, HoldQueue } from '../../pipeline/holdQueue.js';
 import { partitionResponses, withStatus } from '../../pipeline/responses.js';
 import type { Session } from '../../pipeline/session.js';
@@ -222,6 +223,7 @@ export class WriteAcks implements Stage {
     if (id === view.self) return true;
     const row = progress.rowOf(id);
     if (row === undefined) return false;
+    invariant(heads.length === feedIndexes.length, 'a held write has a position in every feed');
     if (!feedIndexes.every((feedIndex, n) => progress.hasApplied(row, feedIndex, heads[n] ?? 0)))
       return false;
     // Read after the positions, so that writes dropped before them are visible.
@@ -262,6 +264,7 @@ function startRetry(expectation: Expectation): void {
   expectation.retryState = unconfirmed === 0 ? 'done' : 'begun';
   for (const key of keys) {
     retry.start({ ...expectation.write, key }, () => {
+      invariant(unconfirmed > 0, 'a direct write is confirmed once');
       if (--unconfirmed === 0) expectation.retryState = 'done';
     });
   }

@@ -28,12 +28,13 @@
  */
 
 import { FormatError } from '../../base/fields.js';
+import { invariant } from '../../base/invariant.js';
 import { initialTopology } from '../../topology/bootstrap.js';
 import { applyChange, type Change, ChangeError } from '../../topology/change.js';
 import { type Member, memberOf, NO_DIGEST, type Topology } from '../../topology/topology.js';
 import { decodeTopology, encodeTopology } from '../../topology/topologyCodec.js';
 import { canRun } from '../../topology/versions.js';
-import { higherBallot } from '../consensus/paxos/ballot.js';
+import { compareBallots, higherBallot } from '../consensus/paxos/ballot.js';
 import {
   handleRequest,
   handleResponse,
@@ -131,6 +132,7 @@ class MetadataConsensus {
   }
 
   #onChosen({ instance, voters, round }: Attempt): void {
+    invariant(isMajority(round.votes, voters), 'a chosen topology was accepted by a majority');
     const topology = decodeTopology(round.value as EncodedTopology);
     const before = this.state.hardState.current;
     this.update({ attempt: undefined });
@@ -145,6 +147,7 @@ class MetadataConsensus {
   // Proposer.
 
   #startRound(instance: PaxosInstanceId, voters: readonly string[]): void {
+    invariant(this.state.attempt === undefined, 'a proposer runs one round at a time');
     const { self, hardState, preemptedBy } = this.state;
     const highest = higherBallot(preemptedBy, hardState.acceptor.promised);
     const ballot = { round: (highest?.round ?? 0) + 1, id: self.id, instanceId: self.instanceId };
@@ -175,6 +178,10 @@ class MetadataConsensus {
   #isPending(current: Topology, change: Change): boolean {
     try {
       const next = applyChange(current, change);
+      invariant(
+        next === current || next.version === current.version + 1,
+        'a change raises the topology version by one',
+      );
       if (next !== current) encodeTopology(next);
       return next !== current;
     } catch (error) {
@@ -256,6 +263,14 @@ class MetadataConsensus {
     else if (isValidRequest(hardState, request)) {
       const before = isSamePaxosInstance(hardState.instance, instance) ? hardState.acceptor : {};
       const { acceptor, response } = handleRequest(before, request);
+      invariant(
+        compareBallots(acceptor.promised, before.promised) >= 0,
+        'an acceptor never lowers its promise',
+      );
+      invariant(
+        before.accepted === undefined || acceptor.accepted !== undefined,
+        'an acceptor never forgets that it has accepted a value',
+      );
       this.#updateHardState({ instance, acceptor });
       const message = { ...response, instance, member: this.state.self };
       this.#send(from, message);

@@ -15,6 +15,8 @@
  * pass* drops nothing, and so starts at once. It runs when the node has come from another cluster,
  * whose keys no migration covers, and before the node leaves.
  */
+
+import { invariant } from '../../base/invariant.js';
 import { routingSlotOf, slotMask } from '../../base/slot.js';
 import {
   type KeyFilter,
@@ -186,6 +188,7 @@ export class Cleanup {
     }
     this.#owners.clear();
     this.#hasUnansweredKey = false;
+    invariant(this.#running === undefined, 'one cleanup pass runs at a time');
     this.#running = kind;
     scanPages({
       timers,
@@ -295,6 +298,7 @@ export class Cleanup {
       done();
       return;
     }
+    invariant(this.#running === 'cleanup', 'keys are dropped only during a cleanup pass');
     this.#deps.sendLocalBatch({
       frame: frameFor(page, entries, OP_PURGE, FLAG_VERSION),
       onResponse: (_, { status }) => {

@@ -16,6 +16,7 @@
  */
 import { ConditionalTimer } from '../../base/conditionalTimer.js';
 import { FieldReader, FieldWriter, tryDecode } from '../../base/fields.js';
+import { invariant } from '../../base/invariant.js';
 import { slotMask } from '../../base/slot.js';
 import { TokenBucket } from '../../base/tokenBucket.js';
 import { ownershipKey } from '../../topology/change.js';
@@ -281,6 +282,7 @@ export class Rebalancer {
     const partitionOf = (key: Uint8Array): number => view.partitionOf(key);
     const fresh = task.partitions.filter((partition) => !this.#started.has(keyOf(partition)));
     for (const partition of fresh) this.#started.add(keyOf(partition));
+    invariant(task.source !== view.self, 'a node does not stream from itself');
     this.#current = task;
     onStreamEvent('started', task);
     this.#deps.stream({
@@ -302,6 +304,7 @@ export class Rebalancer {
   }
 
   #onStreamEnd(task: StreamTask, { complete }: StreamResult, plan: StreamPlan): void {
+    invariant(this.#current === task, 'one stream runs at a time, and ends once');
     this.#current = undefined;
     if (this.#stopped || this.#plan !== plan) return;
     if (complete) plan.markComplete(task);

@@ -17,6 +17,8 @@
  *
  * This module performs no I/O.
  */
+
+import { invariant } from '../../base/invariant.js';
 import type { Migration, Partition } from './migrations.js';
 
 /**
@@ -141,6 +143,10 @@ export class StreamPlan {
     for (const group of this.#groups)
       counts[groupStateOf(group, stateOf)] += group.partitions.length;
     const { done, stuck } = counts;
+    invariant(
+      done + stuck + counts.pending === this.#groupOf.size,
+      'each incoming partition is in one group',
+    );
     return { total: this.#groupOf.size, done, stuck, bytes: this.#bytes, items: this.#items };
   }
 }

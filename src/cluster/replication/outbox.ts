@@ -10,6 +10,7 @@
  * does not affect the others. Beyond the capacity the oldest records are dropped and returned to
  * the caller, which stores them as hints.
  */
+import { invariant } from '../../base/invariant.js';
 
 /** Maximum bytes in flight (`window`) and queued in total (`capacity`). */
 export interface OutboxLimits {
@@ -78,8 +79,8 @@ export class Outbox {
     return this.#base;
   }
 
-  /** `position` must be at least `base`. */
   at(position: number): Uint8Array {
+    invariant(position >= this.#base && position < this.end, 'only a queued record is read');
     return this.#records[this.#head + position - this.#base] as Uint8Array;
   }
 
@@ -92,6 +93,11 @@ export class Outbox {
       this.#records[this.#head++] = EMPTY;
     }
     this.#sent = Math.max(this.#sent, position);
+    invariant(this.lag > 0 || this.#queuedBytes === 0, 'an empty outbox counts no bytes');
+    invariant(
+      this.#sent > this.#base || this.#inFlightBytes === 0,
+      'only records in flight use the window',
+    );
     if (this.#head < 1024 || 2 * this.#head < this.#records.length) return;
     this.#records = this.#records.slice(this.#head);
     this.#head = 0;

@@ -15,6 +15,8 @@
  * (`wholeValues.ts`). Those values have a second sender on the same connection, because this one's
  * window may be full of frames that wait for them.
  */
+
+import { invariant } from '../../base/invariant.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { FIRST_ERROR, STATUS } from '../../protocol/status.js';
@@ -293,6 +295,7 @@ export class Sender {
   #transmit(frame: number, send: (frame: Uint8Array) => void): void {
     const state = this.#frames.get(frame);
     if (state === undefined || state.isDone) return;
+    invariant(state.pendingResponses === 0, 'a frame is not resent while it is in flight');
     const bytes = this.#outbox.at(frame);
     const fence = this.#deps.fence?.(this.#idOf(frame), state.topologyVersion);
     if (bytes.length + (fence?.bytes.length ?? 0) > this.#maxFrameBytes) {
@@ -388,6 +391,7 @@ export class Sender {
     const frame = this.#frameOf(id);
     const state = this.#frames.get(frame);
     if (state === undefined || state.pendingResponses === 0) return;
+    invariant(!state.isDone, 'a complete frame awaits no response');
     if (status === STATUS.VERSION_MISMATCH) {
       this.#deps.onOutdatedTopology?.();
       return;
@@ -420,6 +424,7 @@ export class Sender {
     while (this.#frames.get(base)?.isDone === true) this.#frames.delete(base++);
     if (base === this.#outbox.base) return;
     this.#outbox.acknowledge(base);
+    invariant(this.#frames.size === this.#outbox.lag, 'every queued frame has a state');
     const open = this.#waiters.findIndex(({ frame }) => frame >= base);
     const reached = this.#waiters.splice(0, open < 0 ? this.#waiters.length : open);
     for (const { done } of reached) done();

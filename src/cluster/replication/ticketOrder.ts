@@ -8,6 +8,8 @@
  * published every edit with a lower ticket, and every write that such an edit depends on. Each feed
  * is read up to its next edit, then the edit with the lowest ticket is taken, and so on.
  */
+
+import { invariant } from '../../base/invariant.js';
 import type { FeedReader } from '../../store/feedReader.js';
 
 /** Maximum bytes read from one feed at a time, so that no feed starves the others. */
@@ -86,6 +88,7 @@ export class TicketOrder {
   #readEdit(cursor: Cursor): void {
     const { feed } = cursor;
     feed.next();
+    invariant(feed.kind === 'edit', 'a feed with a ticket has stopped at an edit');
     cursor.readBytes += feed.keyLength + feed.valueLength;
     this.#visit(feed);
     this.#readToEdit(cursor);

@@ -9,6 +9,7 @@
  */
 import type { Clock } from '../../base/clock.js';
 import { higherVersion } from '../../base/databases.js';
+import { invariant } from '../../base/invariant.js';
 import type { ResponseCallback } from '../../pipeline/localClient.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
@@ -87,6 +88,10 @@ export class WholeValues {
   }
 
   #send(behind: BehindKey, editVersion: bigint, response: ResponseReader): void {
+    invariant(
+      this.#keys.get(behind.name) === behind,
+      'a whole value is sent only while edits wait for it',
+    );
     const { clock, send, onRejected } = this.#deps;
     const local = decodeReplicaResponse('', response);
     const version = local?.version ?? 0n;

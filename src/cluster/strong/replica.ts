@@ -7,6 +7,7 @@
  * shard a second time.
  */
 
+import { invariant } from '../../base/invariant.js';
 import type { Runtime } from '../../base/runtime.js';
 import { isWithinShare, Usage } from '../../base/sharedPool.js';
 import type { Timer } from '../../base/timers.js';
@@ -277,6 +278,7 @@ export class Replica {
   }
 
   #apply(index: number, { term, data }: Entry): void {
+    invariant(index === this.#appliedIndex + 1, 'entries are applied once and in order');
     const outcome = data.length > 0 ? this.#machine.apply(index, data) : undefined;
     this.#appliedIndex = index;
     const proposal = this.#takeProposal(index);

@@ -21,6 +21,7 @@
  */
 
 import { messageOf } from '../../base/errors.js';
+import { invariant } from '../../base/invariant.js';
 import type { Runtime } from '../../base/runtime.js';
 import { formatSize } from '../../base/sizes.js';
 import type { DiskFullPolicy } from '../../config/config.js';
@@ -181,6 +182,7 @@ export class WalWriter {
     const { walState, feeds } = this.#deps;
     // Data left over from an earlier commit must be written first.
     this.#resumePending();
+    invariant(!this.#rotating, 'a rotation ends before the next commit begins');
     const commit = walState.beginCommit();
     walState.add('commits', 1);
     this.#allPublished = true;
@@ -192,6 +194,7 @@ export class WalWriter {
     let drainedBytes = 0;
     for (const feed of feeds) drainedBytes += this.#drain(feed);
     this.#flush();
+    invariant(this.#file.pendingBytes === 0, 'a commit writes all that it has drained');
     if (this.#allPublished) this.#writtenSequence = commit;
     this.#syncIfDue();
     if (this.#overlap !== undefined) this.#rotate();
@@ -253,15 +256,18 @@ export class WalWriter {
 
   /** Updates the counters first, since a released client may read the statistics at once. */
   #markDurable(): void {
+    invariant(!this.failed && !this.#file.syncFailed, 'nothing becomes durable after a failure');
     this.#updateCounters();
     this.#deps.walState.markDurable(this.#writtenSequence);
   }
 
   /** Finishes the active file and starts the next. Resumable after a full disk. */
   #rotate(): void {
+    invariant(this.#allPublished, 'the log rotates only when all writes are published');
     this.#rotating = true;
     this.#file.finish();
     const previous = this.#file;
+    invariant(previous.synced === previous.length, 'a log file is synced before the next begins');
     this.#file = this.#nextFile();
     for (const record of this.#overlap?.records ?? []) this.#file.add(record);
     this.#rotating = false;

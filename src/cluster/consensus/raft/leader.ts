@@ -3,6 +3,7 @@
  * the commit rule (§3.6), InstallSnapshot (§5.1), ReadIndex (§6.4) and leadership transfer (§3.10).
  */
 
+import { invariant } from '../../../base/invariant.js';
 import type { Message, MessageBody, MessageOf } from './codec.js';
 import type { RaftLog } from './log.js';
 import { Progress } from './progress.js';
@@ -174,6 +175,7 @@ export class Leader {
   #sendEntries(to: string, peer: Progress, maxBytes: number): boolean {
     const { log, commitIndex } = this.#host;
     const prevIndex = peer.nextIndex - 1;
+    invariant(prevIndex >= peer.matchIndex, 'replication continues after the matched entries');
     if (prevIndex < log.baseIndex) {
       if (!peer.isActive) return false;
       peer.transfer = { snapshot: this.#host.takeSnapshot(), offset: 0 };

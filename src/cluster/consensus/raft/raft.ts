@@ -6,6 +6,8 @@
  *   follower ─timeout─▶ pre-candidate ─majority─▶ candidate ─majority─▶ leader
  *       ▲─────────── a higher term, a leader of this term, or no quorum ──┘
  */
+
+import { invariant } from '../../../base/invariant.js';
 import type { Random } from '../../../base/random.js';
 import type { Message, MessageBody, MessageOf } from './codec.js';
 import { Leader, type LeaderHost } from './leader.js';
@@ -150,6 +152,10 @@ export class Raft implements LeaderHost {
   }
 
   send(to: string, body: MessageBody, term = this.#term): void {
+    invariant(
+      body.type !== 'voteGranted' && body.type !== 'appendAccepted',
+      'votes and entries are durable before they are confirmed',
+    );
     this.#messages.push({ to, message: Object.assign(body, { term }) });
   }
 
@@ -158,6 +164,10 @@ export class Raft implements LeaderHost {
   }
 
   commitTo(index: number): void {
+    invariant(
+      this.#leader === undefined || this.#log.termAt(index) === this.#term,
+      'a leader commits only by an entry of its own term',
+    );
     this.#commitIndex = Math.max(this.#commitIndex, Math.min(index, this.#log.lastIndex));
   }
 
@@ -187,6 +197,11 @@ export class Raft implements LeaderHost {
   }
 
   #setHardState(term: number, votedFor: string): void {
+    invariant(term >= this.#term, 'the term never decreases');
+    invariant(
+      term > this.#term || this.#votedFor === '' || this.#votedFor === votedFor,
+      'a server votes for one candidate in a term',
+    );
     this.#term = term;
     this.#votedFor = votedFor;
     this.#isHardStateChanged = true;
@@ -234,6 +249,10 @@ export class Raft implements LeaderHost {
   }
 
   #becomeLeader(): void {
+    invariant(
+      this.#role === 'candidate' && this.#votedFor === this.id,
+      'only a candidate of this term becomes leader',
+    );
     this.#role = 'leader';
     this.#leaderId = this.id;
     this.#elapsedTicks = 0;
@@ -318,12 +337,14 @@ export class Raft implements LeaderHost {
   }
 
   #follow(leaderId: string): void {
+    invariant(this.#leader === undefined, 'a leader steps down before it follows');
     this.#role = 'follower';
     this.#leaderId = leaderId;
     this.#elapsedTicks = 0;
   }
 
   #accept(leaderId: string, matchIndex: number): void {
+    invariant(matchIndex <= this.#log.lastIndex, 'a server confirms only entries that it has');
     this.#sendAfterSync(leaderId, { type: 'appendAccepted', matchIndex });
   }
 
@@ -337,12 +358,18 @@ export class Raft implements LeaderHost {
     let index = prevIndex;
     for (const entry of entries) {
       if (++index <= this.#commitIndex || log.termAt(index) === entry.term) continue;
-      if (index <= log.lastIndex) log.truncate(index);
+      if (index <= log.lastIndex) this.#truncate(index);
       this.#unsavedIndex = Math.min(this.#unsavedIndex, index);
       log.append(entry);
     }
     this.commitTo(Math.min(message.commitIndex, index));
     this.#accept(from, Math.max(index, this.#commitIndex));
+  }
+
+  #truncate(first: number): void {
+    invariant(this.#role === 'follower', 'only a follower removes entries');
+    invariant(first > this.#commitIndex, 'a committed entry is never removed');
+    this.#log.truncate(first);
   }
 
   /** Skips the whole term that conflicts at `prevIndex` (§3.5). */
@@ -421,6 +448,10 @@ export class Raft implements LeaderHost {
    */
   changeConfiguration(configuration: Configuration): boolean {
     if (!this.canChangeConfiguration) return false;
+    const { voters } = configuration;
+    const added = voters.length - this.#log.configuration.voters.length;
+    invariant(Math.abs(added) <= 1, 'the number of voters changes by at most one');
+    invariant(voters.includes(this.id), 'a leader does not remove itself');
     this.#append({ term: this.#term, data: NO_DATA, configuration });
     this.#leader?.trackMembers();
     return true;
@@ -438,6 +469,7 @@ export class Raft implements LeaderHost {
 
   onReadIndex(from: string, context: number, index: number): void {
     const commitTerm = this.#log.termAt(index);
+    invariant(commitTerm === this.#term, 'a leader confirms reads after a commit in its term');
     if (from === this.id) this.#readStates.push({ context, index });
     else this.send(from, { type: 'readIndexResponse', context, commitIndex: index, commitTerm });
   }
@@ -448,6 +480,9 @@ export class Raft implements LeaderHost {
     const update = this.#takeUpdate();
     if (this.#leader !== undefined && update !== undefined)
       this.#accept(this.id, this.#log.lastIndex);
+    invariant(this.#log.baseIndex <= this.#appliedIndex, 'only applied entries are compacted');
+    invariant(this.#appliedIndex <= this.#commitIndex, 'only committed entries are applied');
+    invariant(this.#commitIndex <= this.#log.lastIndex, 'the log has every committed entry');
     const ready = {
       snapshot: this.#installed,
       update,

@@ -4,6 +4,8 @@
  * node whose hints were evicted is flagged as needing repair. A hint never counts towards a
  * consistency level. An optional journal (`hintFile.ts`) persists the hints.
  */
+
+import { invariant } from '../../../base/invariant.js';
 import { entryBytesOf, type Hint } from './hintEntry.js';
 
 export interface HintLimits {
@@ -164,6 +166,7 @@ export class HintBuffer {
     this.#count--;
     this.#bytes -= existing.record.length;
     this.#entryBytes -= entryBytesOf(id, existing);
+    invariant(this.#count > 0 || this.#bytes === 0, 'an empty hint buffer counts no bytes');
   }
 
   /** Evicts the oldest hints until the size and age limits are met. */
