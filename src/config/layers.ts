@@ -7,12 +7,15 @@ import { createRequire } from 'node:module';
 import type * as Yaml from 'yaml';
 import { InputError } from '../base/errors.js';
 import { didYouMean } from '../base/suggestion.js';
-import type { ResolvedSetting } from './config.js';
+import type { Origin } from './config.js';
 import { readFile } from './readFile.js';
 import { SETTING_NAMES, type SettingName, type Values } from './settings.js';
 
 /** A setting's value before validation. */
-export type RawSetting = Omit<ResolvedSetting, 'name'>;
+export interface RawSetting {
+  readonly value: unknown;
+  readonly origin: Origin;
+}
 
 /** The settings given by one source, by name. */
 export type Layer = ReadonlyMap<string, RawSetting>;

@@ -27,13 +27,14 @@
 import type { Runtime } from '../base/runtime.js';
 import type { Timer } from '../base/timers.js';
 import type { TierSource } from '../persistence/format/location.js';
+import type { RecordReader } from '../persistence/tier/recordReader.js';
 import type { WalState } from '../persistence/wal/walState.js';
 import { DONE, type StoreLane, WAIT } from '../store/lane.js';
 import type { InboxRequests } from './requestStats/inboxRequests.js';
 import type { Session } from './session.js';
 import { COUNTER, increment, type ThreadCounters } from './sharedState.js';
 import type { Deliver } from './stage.js';
-import { TierReads, type TierReadsDeps } from './tierReads.js';
+import { TierReads } from './tierReads.js';
 
 /** Calls of the core per tick, after which sockets are read again. */
 const ROUNDS_PER_TICK = 4;
@@ -49,7 +50,9 @@ export interface LogLink {
   readonly tier?: TierSource | undefined;
 }
 
-export type TierLink = Pick<TierReadsDeps, 'reader'>;
+export interface TierLink {
+  readonly reader: Pick<RecordReader, 'read'>;
+}
 
 export interface ExecutorDeps extends Pick<Runtime, 'clock' | 'timers'> {
   readonly lane: StoreLane;

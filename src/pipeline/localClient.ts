@@ -2,7 +2,7 @@
 import { ResponseReader } from '../protocol/responseReader.js';
 import { ID_AT } from '../protocol/wire.js';
 import type { Principal } from '../security/principal.js';
-import type { MonitoredClient } from './requestMonitor.js';
+import type { Protocol } from './requestStats/requestTable.js';
 import { Session } from './session.js';
 
 /** Called once, with a response that is valid during the call, or with `undefined` on failure. */
@@ -57,8 +57,11 @@ export class UnlimitedClient extends LocalClient {
 /** Receives some of a frame's responses, in any order. The bytes are valid only during the call. */
 export type FrameCallback = (responses: Uint8Array) => void;
 
-/** Its `label` also names it in the slow log. */
-export type RecordedClient = MonitoredClient;
+export interface RecordedClient {
+  readonly protocol: Protocol;
+  /** Names it in the slow log. */
+  readonly label: string;
+}
 
 /** A session with one frame of requests, which are recorded only if it has a `client`. */
 export class FrameCall extends Session {

@@ -15,16 +15,19 @@
  * Each server thread has its own instance. It reads the pages of its node from its lane, and asks
  * the main thread for the others.
  */
+
+import type { Clock } from '../../base/clock.js';
 import { prefixLength, storedKey } from '../../base/databases.js';
 import { ARENA_CURSORS, fromStoreCursor, toStoreCursor } from '../../base/numericCursor.js';
 import { incompleteReason, type ReplicaStates } from '../../cluster/replication/completeness.js';
 import { badRequest } from '../../protocol/badRequest.js';
 import { StatusError } from '../../protocol/errors.js';
 import { STATUS } from '../../protocol/status.js';
-import type { Lane } from '../../store/lane.js';
+import type { Lane, StoreLane } from '../../store/lane.js';
+import type { ClusterView } from '../../topology/view.js';
 import { incompleteScan, type UserPageRequest } from '../diagnostics/clusterScan.js';
 import { countKeys, KeyShare } from '../diagnostics/keyShare.js';
-import { countShare, type NodeScanDeps } from '../diagnostics/nodeScan.js';
+import { countShare } from '../diagnostics/nodeScan.js';
 import type { AdminHandler } from '../operations.js';
 import type { ScanPlan, ScanSource } from './messages.js';
 
@@ -49,7 +52,10 @@ export interface ScanPage {
   readonly isRestarted: boolean;
 }
 
-export interface NumericScanDeps extends Pick<NodeScanDeps, 'view' | 'clock' | 'lane'> {
+export interface NumericScanDeps {
+  readonly view: ClusterView;
+  readonly clock: Clock;
+  readonly lane: StoreLane;
   /** Absent on a standalone node. */
   readonly progress: ReplicaStates | undefined;
   readonly handleAdmin: AdminHandler;

@@ -1,13 +1,21 @@
 /** Serves the Redis commands that involve every node, and this node's part of them to its peers. */
 import { createHash } from 'node:crypto';
+import type { Clock } from '../../base/clock.js';
 import { type GossipMember, isPresent } from '../../cluster/membership/member.js';
 import { type CatchUpDeps, hasCaughtUpWith } from '../../cluster/replication/catchUpCheck.js';
 import type { Store } from '../../store/store.js';
-import type { ClusterScan, ClusterScanDeps } from '../diagnostics/clusterScan.js';
+import type { ClusterView } from '../../topology/view.js';
+import type { ClusterScan } from '../diagnostics/clusterScan.js';
+import type { PeerRpc } from '../peerMethods.js';
 import type { AckResult, CatchUpReport, ScanPlan, ScanSource } from './messages.js';
 
-export interface RespServiceDeps
-  extends Pick<ClusterScanDeps, 'view' | 'clock' | 'rpc' | 'incompleteReason'> {
+export interface RespServiceDeps {
+  readonly view: ClusterView;
+  readonly clock: Clock;
+  /** Undefined while the node is standalone. */
+  readonly rpc: () => Pick<PeerRpc, 'call' | 'callAll'> | undefined;
+  /** Why this node's keys may be incomplete, if they may be. */
+  readonly incompleteReason: () => string | undefined;
   /** On the monotonic clock. */
   readonly startedMs: number;
   readonly store: Pick<Store, 'runId' | 'arenas'>;

@@ -24,13 +24,15 @@ import type { Store } from '../../store/store.js';
 import type { Member } from '../../topology/topology.js';
 import { CLOCK_REQUEST } from '../replication/clockMonitor.js';
 import { decodeU64, isMerged, replicatedClearRequest } from '../replication/replicaRequests.js';
-import type { DispatcherDeps } from './dispatcher.js';
 import { DEFAULT_TIMEOUT_MS } from './keyRequest.js';
 import type { ReplicaAccess } from './quorumRead.js';
 
-export interface CoordinatedClearDeps
-  extends ReplicaAccess,
-    Pick<DispatcherDeps, 'maxWaitingBytes' | 'whenExecuted' | 'deliver'> {
+export interface CoordinatedClearDeps extends ReplicaAccess {
+  /** The limit on one session's waiting request bytes. */
+  readonly maxWaitingBytes: number;
+  readonly deliver: (session: Session, responses: Uint8Array) => void;
+  /** Calls back once the session's submitted frames have been executed, or at the deadline. */
+  readonly whenExecuted: (session: Session, deadlineMs: number, callback: () => void) => void;
   readonly store: Pick<Store, 'clearVersions' | 'observeVersion'>;
   readonly callLocalFrame: Pipeline['callLocalFrame'];
   /** Whether some of a session's requests for keys wait for other nodes. */

@@ -12,6 +12,7 @@
 import { ignore } from '../../base/ignore.js';
 import { invariant } from '../../base/invariant.js';
 import { releaseWaiting, reserveWaiting } from '../../pipeline/memoryBudget.js';
+import type { Pipeline } from '../../pipeline/pipeline.js';
 import type { Session } from '../../pipeline/session.js';
 import { isRead } from '../../protocol/commands.js';
 import { decodeLevel, isLevelOne } from '../../protocol/consistencyLevel.js';
@@ -21,19 +22,23 @@ import type { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
 import { FLAG_PEEK, ID_AT, OP_READ_CALL } from '../../protocol/wire.js';
 import type { Member } from '../../topology/topology.js';
-import type { PendingRequest } from '../transport/forwarder.js';
-import type { Dispatcher, DispatcherDeps } from './dispatcher.js';
+import type { NodeContext } from '../replication/nodeContext.js';
+import type { Forwarder, PendingRequest } from '../transport/forwarder.js';
+import type { Dispatcher } from './dispatcher.js';
 import { HEDGE_MS, isRefusal } from './forwarding.js';
 import type { KeyClaim } from './keyOrder.js';
 import { DEFAULT_TIMEOUT_MS, FrameCopier, KeyRequest, orderHashOf } from './keyRequest.js';
 import { prefixFor } from './peerRequests.js';
 import { RouteTable } from './routeTable.js';
+import type { WriteAcks } from './writeAcks.js';
 
-export interface RelayDeps
-  extends Pick<
-    DispatcherDeps,
-    'view' | 'progress' | 'forwarder' | 'clock' | 'acks' | 'calls' | 'deliver' | 'maxWaitingBytes'
-  > {
+export interface RelayDeps extends Pick<NodeContext, 'view' | 'progress' | 'clock'> {
+  readonly forwarder: Forwarder;
+  readonly acks: Pick<WriteAcks, 'cancel' | 'whenAcknowledged'>;
+  readonly calls: Pick<Pipeline['calls'], 'isRepeatable'>;
+  /** The limit on one session's waiting request bytes. */
+  readonly maxWaitingBytes: number;
+  readonly deliver: (session: Session, responses: Uint8Array) => void;
   readonly dispatcher: Pick<Dispatcher, 'holdsKeys' | 'mustWait' | 'lock' | 'unlock'>;
 }
 

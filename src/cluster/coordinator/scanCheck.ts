@@ -4,11 +4,14 @@
  */
 import type { Session } from '../../pipeline/session.js';
 import { OP_SCAN } from '../../protocol/wire.js';
+import type { ClusterView } from '../../topology/view.js';
 import { missingWritesReason, type ReplicaStates } from '../replication/completeness.js';
-import { type CoordinatorDeps, rejectUnavailable } from './coordinator.js';
+import { rejectUnavailable } from './coordinator.js';
 
-export interface ScanCheckDeps extends Pick<CoordinatorDeps, 'view' | 'deliver'> {
+export interface ScanCheckDeps {
+  readonly view: ClusterView;
   readonly progress: ReplicaStates;
+  readonly deliver: (session: Session, responses: Uint8Array) => void;
 }
 
 /** Returns the requests of the frame that were not rejected, if any. */

@@ -4,12 +4,14 @@
  * members, so a network partition heals even without seeds.
  */
 
+import type { Runtime } from '../../base/runtime.js';
 import type { Timer } from '../../base/timers.js';
 import type { Discovery } from '../discovery/discovery.js';
 import type { Channel } from '../transport/channel.js';
-import { RPC_TOPICS } from '../transport/rpc.js';
+import { RPC_TOPICS, type Rpc } from '../transport/rpc.js';
 import { endpointOfMember, type GossipMember, isPresent, type Seed } from './member.js';
-import type { PushPull, PushPullDeps } from './pushPull.js';
+import type { MemberList } from './memberList.js';
+import type { PushPull } from './pushPull.js';
 
 /** Interval between join rounds. */
 export const JOIN_INTERVAL_MS = 1_000;
@@ -19,8 +21,10 @@ const SLOW_RETRY_ROUNDS = 10;
 /** Timeout of one join attempt. */
 const ATTEMPT_TIMEOUT_MS = 3_000;
 
-export interface JoinerDeps extends Pick<PushPullDeps, 'timers' | 'random' | 'memberList' | 'rpc'> {
+export interface JoinerDeps extends Pick<Runtime, 'timers' | 'random'> {
   readonly discovery: Discovery;
+  readonly memberList: MemberList;
+  readonly rpc: Rpc;
   readonly pushPull: PushPull;
   /** Pings a member that is considered dead. */
   readonly ping: (member: GossipMember) => void;

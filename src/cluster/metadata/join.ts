@@ -19,15 +19,18 @@ import { clusterVersionOf } from '../../topology/versions.js';
 import type { ClusterView } from '../../topology/view.js';
 import { type Discovery, normalizeAddress } from '../discovery/discovery.js';
 import type { AdminRpc } from '../transport/adminRpc.js';
+import type { ClearCheck } from './clearCheck.js';
 import { addressOf } from './consensusState.js';
-import type { Controller, ControllerDeps } from './controller.js';
+import type { Controller } from './controller.js';
 import { MAX_JOIN_TARGETS } from './hardState.js';
 import { unshardedConflict } from './unshardedCheck.js';
 
-export interface JoinServiceDeps extends Pick<ControllerDeps, 'holdsStrongKeys' | 'clearCheck'> {
+export interface JoinServiceDeps {
   readonly rpc: AdminRpc;
   readonly view: ClusterView;
   readonly controller: Pick<Controller, 'metadata' | 'dissolve'>;
+  readonly holdsStrongKeys?: (() => boolean) | undefined;
+  readonly clearCheck?: ClearCheck | undefined;
   /** Watches the store for so long, and resolves to whether a client has written to it. */
   readonly seesWrites?: ((durationMs: number) => Promise<boolean>) | undefined;
   /** The mask of this node's unsharded databases. */

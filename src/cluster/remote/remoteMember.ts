@@ -5,6 +5,7 @@
  * writes count as lag until the member reports that its resync is complete.
  */
 import { endpointOf } from '../../base/hosts.js';
+import type { Logger } from '../../base/logger.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
 import { OP_CHECK_RESYNC, OP_RESYNC, OP_WATCH_TOPOLOGY } from '../../protocol/wire.js';
@@ -12,14 +13,15 @@ import type { Member } from '../../topology/topology.js';
 import { MemberStream, type MemberStreamDeps } from '../replication/memberStream.js';
 import type { OutboxLimits } from '../replication/outbox.js';
 import type { FeedRecord } from '../replication/replicatedWrite.js';
+import type { LinkFactory } from '../transport/peerLink.js';
 import { resyncBitOf } from './resyncRequest.js';
-import type { TopologyWatch, TopologyWatchDeps } from './topologyWatch.js';
+import type { TopologyWatch } from './topologyWatch.js';
 
-export interface RemoteMemberDeps
-  extends MemberStreamDeps,
-    Pick<TopologyWatchDeps, 'log' | 'makeLink'> {
+export interface RemoteMemberDeps extends MemberStreamDeps {
   /** The name of the remote cluster. */
   readonly name: string;
+  readonly log: Logger;
+  readonly makeLink: LinkFactory;
   /** The client name of the link. */
   readonly linkName: string;
   readonly limits: OutboxLimits;

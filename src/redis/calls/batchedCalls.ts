@@ -1,7 +1,9 @@
 /** Lets the core run consecutive calls of one data command each; see `assembly/exec/calls.ts`. */
 
-import type { CallRunnerDeps } from '../../pipeline/callRunner.js';
+import type { WorkLimits } from '../../base/workBudget.js';
+import type { CallView } from '../../pipeline/callRunner.js';
 import type { Session } from '../../pipeline/session.js';
+import type { Stage } from '../../pipeline/stage.js';
 import { u32At } from '../../protocol/bytes.js';
 import type { FrameWriter } from '../../protocol/frameWriter.js';
 import { valueOffsetOf } from '../../protocol/requestReader.js';
@@ -11,7 +13,11 @@ import { copyShared } from '../../store/sharedMemoryCopy.js';
 import type { Engine } from '../engine/engine.js';
 import { appendReply, CORE_UNITS, MODE, OUTCOME, W, type Workspace } from '../engine/workspace.js';
 
-type BatchedCallsDeps = Pick<CallRunnerDeps, 'view' | 'work' | 'onCalled'>;
+interface BatchedCallsDeps {
+  readonly view: CallView;
+  readonly work: WorkLimits;
+  readonly onCalled: NonNullable<Stage['called']>;
+}
 
 /** The core gets so much of a frame at once. What follows a call that it leaves is copied again. */
 const WINDOW_BYTES = 16 * 1024;

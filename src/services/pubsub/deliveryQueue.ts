@@ -5,13 +5,18 @@
  */
 import type { Clock } from '../../base/clock.js';
 import type { Timer, Timers } from '../../base/timers.js';
+import type { Pipeline } from '../../pipeline/pipeline.js';
 import { RequestReader } from '../../protocol/requestReader.js';
 import { FLAG_SHARDED, OP_PUBLISH } from '../../protocol/wire.js';
-import type { Deferred, MatcherDeps } from './patternMatcher.js';
+import type { Deferred } from './patternMatcher.js';
 import { FLAG_FROM_PEER } from './requests.js';
 import { kindOf, nameOf, type Subscriptions } from './subscriptions.js';
 
-export interface DeliveryQueueDeps extends Pick<MatcherDeps, 'pipeline' | 'onFailure'> {
+export interface DeliveryQueueDeps {
+  /** A function, because the pipeline is built from the services. */
+  readonly pipeline: () => Pick<Pipeline, 'turns'>;
+  /** Fails the thread. */
+  readonly onFailure: (error: unknown) => void;
   readonly clock: Clock;
   readonly timers: Timers;
 }

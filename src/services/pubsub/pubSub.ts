@@ -15,6 +15,7 @@ import { tryParseJson } from '../../base/json.js';
 import { DEFAULT_WORK_LIMITS, OverBudgetError, WorkBudget } from '../../base/workBudget.js';
 import type { Forwarder } from '../../cluster/transport/forwarder.js';
 import type { Limits } from '../../pipeline/limits.js';
+import type { Pipeline } from '../../pipeline/pipeline.js';
 import type { ThreadCounters } from '../../pipeline/sharedState.js';
 import { u16At, u32At } from '../../protocol/bytes.js';
 import { StatusError } from '../../protocol/errors.js';
@@ -53,6 +54,7 @@ import {
 import { KIND_FLAGS, type Kind, kindOf, Subscriptions } from './subscriptions.js';
 
 export interface PubSubDeps extends DeliveryQueueDeps {
+  readonly pipeline: () => Pick<Pipeline, 'budgetFor' | 'turns' | 'recordOverBudget'>;
   readonly limits: Pick<Limits, 'work' | 'maxBackpressureBytes' | 'tableBytes'>;
   readonly connect: ConnectBroker;
   readonly counters: ThreadCounters;
