@@ -41,7 +41,7 @@ async function authenticate(client: ConnectionState, user: string, secret: strin
   const { users, jwt } = access?.policy ?? {};
   const namesNoUser = user === DEFAULT_USER && users?.users.has(user) !== true;
   const isToken = (namesNoUser && secret !== '') || (jwt !== undefined && JWT.test(secret));
-  const refusal = await client.logIn(isToken ? secret : passwordToken(user, secret));
+  const refusal = await client.login.logIn(isToken ? secret : passwordToken(user, secret));
   if (refusal?.status === 'UNAUTHENTICATED') throw new ReplyError(WRONG_PASSWORD);
   if (refusal !== undefined) throw new StatusError(STATUS[refusal.status]);
 }
@@ -71,7 +71,7 @@ async function hello(client: ConnectionState, args: Arguments): Promise<Reply> {
     else throw new ReplyError(`ERR Syntax error in HELLO option '${args[at]}'`);
   }
   if (credentials !== undefined) await authenticate(client, ...credentials);
-  if (!client.isAuthenticated()) throw new ReplyError(HELLO_NEEDS_AUTH);
+  if (!client.login.ensure()) throw new ReplyError(HELLO_NEEDS_AUTH);
   client.name = name ?? client.name;
   client.version = version;
   const mode = serverModeOf(client);

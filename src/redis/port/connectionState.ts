@@ -1,7 +1,6 @@
 /** The state that handshake and transaction commands need beyond `RespClient`. */
 import type { WorkBudget } from '../../base/workBudget.js';
 import type { WatchedKey } from '../../protocol/resp/call.js';
-import type { Refusal } from '../../security/accessControl.js';
 import type { CallLimits } from '../../security/callLimits.js';
 import type { Principal } from '../../security/principal.js';
 import type { AttemptDeps } from '../calls/attempt.js';
@@ -10,6 +9,7 @@ import type { Routed } from './parsedCommand.js';
 import type { ReadBatch } from './readBatch.js';
 import type { CommandSeries } from './recordedCommand.js';
 import type { ReplyQueue } from './replyQueue.js';
+import type { RespLogin } from './respLogin.js';
 import type { RespSession } from './respSession.js';
 import type { Outcome, RespClient, RespHost, ServerCommand } from './serverCommand.js';
 
@@ -77,6 +77,7 @@ export const mayBlock = ({ refusedCommands }: ConnectionState): boolean =>
 
 export interface ConnectionState extends RespClient {
   readonly session: RespSession;
+  readonly login: RespLogin;
   readonly replies: ReplyQueue;
   readonly host: ConnectionHost;
   readonly access: {
@@ -103,10 +104,6 @@ export interface ConnectionState extends RespClient {
   libraryVersion: string;
   /** The connection's line in CLIENT LIST. */
   readonly info: string;
-  /** Whether it has a login. Tries the client certificate, or no credentials, if it has none. */
-  isAuthenticated(): boolean;
-  /** After a refusal the previous login remains, as in Redis. */
-  logIn(token: string): Promise<Refusal | undefined>;
   /** Submits the requests that were added to the session, unless that will happen anyway. */
   submit(): void;
   /** Calls `start` once all earlier commands have their replies. Later commands wait until then. */

@@ -68,7 +68,7 @@ function check(client: ConnectionState, command: ConnectionCommand, args: Argume
     throw new ReplyError(`ERR ${name} needs a connection to the ${port}`);
   }
   if (!fitsArity(command, args.length)) throw new ReplyError(arityError(command));
-  if (!command.isAllowedBeforeLogin && !client.isAuthenticated()) throw new ReplyError(NO_AUTH);
+  if (!command.isAllowedBeforeLogin && !client.login.ensure()) throw new ReplyError(NO_AUTH);
   if (command.inTransaction === 'refused' && client.transaction.queued !== undefined)
     throw new ReplyError('ERR Command not allowed inside a transaction');
   checkRate(client, command);

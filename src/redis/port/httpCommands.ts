@@ -82,7 +82,7 @@ function run(server: RespServer, request: CommandRequest): Promise<Uint8Array> {
   const connection = server.accept({ socket, label, ...loginOf(access, principal) });
   connection.database = database;
   connection.refusedCommands = NEED_A_CONNECTION;
-  connection.isAuthenticated();
+  connection.login.ensure();
   request.onAborted(() => connection.destroy());
   const chunks: Buffer[] = [];
   let bytes = 0;

@@ -1,5 +1,5 @@
 /**
- * One RESP connection: its input loop, login and flow control.
+ * One RESP connection: its input loop and flow control.
  *
  *   socket ─▶ the core's `serve` ─┬─ has run them ───────────────────┬▶ reply queue ─▶ socket
  *                                 └▶ dispatch ─┬▶ CALL ─▶ pipeline ──┤
@@ -22,15 +22,14 @@ import type { Request } from '../../protocol/request.js';
 import { error, type Reply, ReplyError, type RespVersion } from '../../protocol/resp/reply.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
-import { Refusal } from '../../security/accessControl.js';
-import { ClientPrincipal, userOf } from '../../security/clientPrincipal.js';
-import { type Principal, UNAUTHENTICATED } from '../../security/principal.js';
+import type { Principal } from '../../security/principal.js';
 import type { ClientConnection } from '../../server/ports/clientConnection.js';
 import type { ProtocolConnection } from '../../server/ports/connectionSet.js';
 import type { ProtocolHost } from '../../server/ports/protocolServer.js';
 import { DirectSocket } from '../../sockets/directSocket.js';
 import { MODE, OUTCOME, READ_AT, W, type Workspace } from '../engine/workspace.js';
 import { matchesKillFilter } from './clientCommands.js';
+import { clientInfo } from './clientInfo.js';
 import { CommandInput, RespProtocolError } from './commandInput.js';
 import { CommandRecorder } from './commandRecorder.js';
 import { CommandSampler } from './commandSampler.js';
@@ -47,10 +46,11 @@ import { dispatch, dispatchLong, isKeyed, isLong } from './dispatch.js';
 import { statusErrorText } from './errorReplies.js';
 import type { ParsedCommand } from './parsedCommand.js';
 import { portCommandOf } from './portCommands.js';
-import { subscriptionFields } from './pubSubCommands.js';
+import { type DropReason, ProgressCheck } from './progressCheck.js';
 import type { BatchedConnection } from './readBatch.js';
 import type { RecordedCommand } from './recordedCommand.js';
 import { ReplyQueue } from './replyQueue.js';
+import { RespLogin } from './respLogin.js';
 import { RespSession, type SessionOwner } from './respSession.js';
 import { EncodedReplies, type Outcome, type Redirect } from './serverCommand.js';
 
@@ -69,8 +69,6 @@ const MAX_TIMER_MS = 2 ** 31 - 1;
 // V8 folds the constants of this module, but loads and checks an imported one at each use.
 const { MORE, FAILED, INCOMPLETE, MALFORMED, NEEDS_LOGIN, UNKNOWN_SLOT, OTHER_NODE } = OUTCOME;
 const { CONFLICT, CLEANED } = OUTCOME;
-/** How often `check` must be called within the frame timeout. */
-export const CHECKS_PER_TIMEOUT = 8;
 
 export class RespConnection
   implements ConnectionState, SessionOwner, ProtocolConnection, BatchedConnection
@@ -81,6 +79,7 @@ export class RespConnection
   readonly session: RespSession;
   readonly replies: ReplyQueue;
   readonly access: DirectAccess;
+  readonly login: RespLogin;
   name = '';
   libraryName = '';
   libraryVersion = '';
@@ -96,10 +95,9 @@ export class RespConnection
   readonly #connection: ClientConnection;
   readonly #input: CommandInput;
   readonly #recorder: CommandRecorder;
+  readonly #progress = new ProgressCheck();
   readonly openedMs: number;
   #resetListeners: (() => void)[] = [];
-  /** The token of the login, if there is one. */
-  #token: string | undefined;
   /** Starts the command that waits for the replies to earlier ones. */
   #waiting: (() => void) | undefined;
   #holds = 0;
@@ -123,9 +121,6 @@ export class RespConnection
   #isOneRead = false;
   #hasInputEnded = false;
   #isClosing = false;
-  /** The progress at the last check, and the number of checks without any while some was due. */
-  #progress = 0;
-  #idleChecks = 0;
   #resumeTimer: Timer | undefined;
   #resumeAtMs = Number.POSITIVE_INFINITY;
 
@@ -146,8 +141,13 @@ export class RespConnection
     this.#input = new CommandInput(host.attemptDeps.engine, sampler);
     this.replies = new ReplyQueue(socket, thread.counters, this.#recorder, onBuffered);
     this.session = new RespSession(thread, this.replies, this);
+    this.login = new RespLogin(connection, this.session, () => {
+      // Clients log in again after a close.
+      thread.count('closedUnauthenticated');
+      this.close();
+    });
     // Without a login, the first command could not take the fast path.
-    if (!thread.access?.requiresCredentials) this.isAuthenticated();
+    if (!thread.access?.requiresCredentials) this.login.ensure();
     if (socket instanceof DirectSocket)
       socket.reader = (_, length) => this.#onData(host.reads.memory, READ_AT, length);
     socket.on('data', ({ buffer, byteOffset, length }: Buffer) =>
@@ -220,31 +220,11 @@ export class RespConnection
   }
 
   get info(): string {
-    const { socket, transaction, replies } = this;
-    const { name, readMs } = this.#recorder;
-    const { unreadBytes, memoryBytes } = this.#input;
-    const secondsSince = (timeMs: number): number =>
-      Math.floor((this.#thread.clock.monotonicMs() - timeMs) / 1000);
-    const flags =
-      (this.subscriptionCount > 0 ? 'P' : '') +
-      (transaction.queued ? 'x' : '') +
-      (this.blocking?.isBlocked ? 'b' : '');
-    return [
-      `id=${this.id} addr=${socket.remoteAddress}:${socket.remotePort}`,
-      `laddr=${socket.localAddress}:${socket.localPort} name=${this.name}`,
-      `age=${secondsSince(this.openedMs)} idle=${secondsSince(Math.max(this.openedMs, readMs))}`,
-      `flags=${flags + (this.tracking?.flags ?? '') || 'N'} db=${this.database}`,
-      subscriptionFields(this),
-      `multi=${transaction.queued?.length ?? -1} watch=${transaction.watched?.size ?? 0}`,
-      `qbuf=${unreadBytes} qbuf-free=${Math.max(memoryBytes - unreadBytes, 0)}`,
-      `argv-mem=${this.#argumentBytes} multi-mem=${transaction.memoryBytes}`,
-      `obl=0 oll=${replies.length} omem=${replies.unsentBytes} tot-mem=${this.session.memoryBytes}`,
-      `cmd=${name === 'unknown' ? 'NULL' : name} user=${userOf(this.principal)}`,
-      `redir=${this.tracking?.options.redirect ?? -1} resp=${this.version}`,
-      `lib-name=${this.libraryName} lib-ver=${this.libraryVersion}`,
-      `io-thread=${this.#thread.lane.index} tot-net-in=${this.#receivedBytes}`,
-      `tot-net-out=${replies.sentBytes} tot-cmds=${this.#recorder.commands}`,
-    ].join(' ');
+    return clientInfo(this, {
+      input: this.#input,
+      argumentBytes: this.#argumentBytes,
+      receivedBytes: this.#receivedBytes,
+    });
   }
 
   describe(nowMs: number): ClientDescription {
@@ -353,7 +333,7 @@ export class RespConnection
    * does a blocked command, because a socket that is not read does not report its end.
    */
   #hasEnoughInput(): boolean {
-    const isWriting = this.#token !== undefined && this.socket.writableLength > 0;
+    const isWriting = this.login.isLoggedIn && this.socket.writableLength > 0;
     const { maxPipelinedBytes } = this.#thread.limits;
     const readsOn = isWriting || this.blocking?.isBlocked === true;
     return this.#input.unreadBytes >= (readsOn ? maxPipelinedBytes : READ_AHEAD_BYTES);
@@ -450,7 +430,7 @@ export class RespConnection
     if (outcome === FAILED) {
       const lookups = { hits: workspace.word(W.HITS), misses: workspace.word(W.MISSES) };
       this.#fail(workspace, new EncodedReplies(bytes, lookups));
-    } else if (outcome === MALFORMED || !this.isAuthenticated())
+    } else if (outcome === MALFORMED || !this.login.ensure())
       this.#closeMalformed(new EncodedReplies(bytes));
   }
 
@@ -475,7 +455,7 @@ export class RespConnection
 
   #start(parsed: ParsedCommand, outcome: number): void {
     // The core has to check the command again, with the limits of that login.
-    if (this.#token === undefined && isKeyed(parsed) && this.isAuthenticated()) return;
+    if (!this.login.isLoggedIn && isKeyed(parsed) && this.login.ensure()) return;
     const own = parsed.command ? undefined : portCommandOf(parsed);
     const command =
       own ?? (this.host.commandSeries.ofRow[parsed.command?.index ?? 0] as RecordedCommand);
@@ -484,7 +464,7 @@ export class RespConnection
     this.#input.skip();
     this.#recorder.begin(command, this.database);
     // A client without a login must not fill the slow log.
-    if (this.#token === undefined) this.#recorder.skipTiming();
+    if (!this.login.isLoggedIn) this.#recorder.skipTiming();
     else this.#recorder.offerKey(command, parsed, this.database);
     const { addedRequests } = this.session;
     if (isPublish) this.session.addPublish(parsed);
@@ -526,52 +506,18 @@ export class RespConnection
     if (this.blocking || replies.length + session.callbackCount >= maxUnanswered) return false;
     if (session.queuedBytes >= MAX_QUEUED_BYTES) return false;
     const { maxBackpressureBytes } = this.#thread.limits;
-    const maxBytes = this.#token === undefined ? MAX_HANDSHAKE_UNREAD_BYTES : maxBackpressureBytes;
+    const maxBytes = this.login.isLoggedIn ? maxBackpressureBytes : MAX_HANDSHAKE_UNREAD_BYTES;
     return replies.unsentBytes < maxBytes;
   }
 
-  isAuthenticated(): boolean {
-    if (this.#token !== undefined) return true;
-    const login = this.#connection.login('');
-    if (login instanceof Promise || login instanceof Refusal) return false;
-    this.#token = '';
-    this.session.principal = login;
-    return true;
-  }
-
-  async logIn(token: string): Promise<Refusal | undefined> {
-    const login = await this.#connection.login(token);
-    if (login instanceof Refusal) return login;
-    this.#token = token;
-    this.session.principal = login;
-    return undefined;
-  }
-
-  /** Unlike `#refreshLogin`, it never waits, so it also applies while a command is running. */
   #applyPolicy(): void {
-    const { session } = this;
-    if (!(session.principal instanceof ClientPrincipal) || this.isClosed) return;
-    const current = this.#connection.currentLogin();
-    const previous = session.principal;
-    session.principal = current ?? previous.withoutRoles();
-    if (current === undefined && session.principal !== previous) this.#processSoon();
+    if (this.login.applyPolicy()) this.#processSoon();
   }
 
-  /** Verifies the token again if its login has ended. Clients log in again after a close. */
   #refreshLogin(): void {
-    const isChecked = this.#token === undefined || this.#thread.access === undefined;
-    if (isChecked || this.#isClosing || this.#holds > 0) return;
-    const login = this.#connection.login(this.#token as string);
-    if (login instanceof Promise) this.holdUntil(login.then((result) => this.#applyLogin(result)));
-    else this.#applyLogin(login);
-  }
-
-  #applyLogin(login: Principal | Refusal): void {
-    if (!(login instanceof Refusal)) this.session.principal = login;
-    else {
-      this.#thread.count('closedUnauthenticated');
-      this.close();
-    }
+    if (this.#thread.access === undefined || this.#isClosing || this.#holds > 0) return;
+    const verifying = this.login.refresh();
+    if (verifying !== undefined) this.holdUntil(verifying);
   }
 
   submit(): void {
@@ -652,8 +598,7 @@ export class RespConnection
     this.replies.setMode('ON');
     this.name = '';
     this.database = 0;
-    this.#token = undefined;
-    this.session.principal = UNAUTHENTICATED;
+    this.login.logOut();
   }
 
   #callResetListeners(): void {
@@ -662,22 +607,19 @@ export class RespConnection
 
   /** Notices a revoked login, and a command, reply or close that makes no progress. */
   check(): void {
-    const { socket, replies } = this;
     this.#refreshLogin();
     this.#resumeIfAllSent();
     this.#recorder.trim();
     if (this.#isStalled) this.#processSoon();
-    const isUnread = socket.writableLength > 0;
-    const awaitsInput = !this.#isStalled && this.#input.unreadBytes > 0;
-    const progress = isUnread ? replies.sentBytes - socket.writableLength : this.#recorder.commands;
-    const isDue = isUnread || awaitsInput || socket.writableEnded;
-    this.#idleChecks = isDue && progress === this.#progress ? this.#idleChecks + 1 : 0;
-    this.#progress = progress;
-    if (this.#idleChecks < CHECKS_PER_TIMEOUT) return;
-    this.#drop(isUnread ? 'closedSlow' : 'closedFrameTimeout');
+    const reason = this.#progress.run(this.socket, {
+      sentBytes: this.replies.sentBytes,
+      commands: this.#recorder.commands,
+      awaitsInput: !this.#isStalled && this.#input.unreadBytes > 0,
+    });
+    if (reason !== undefined) this.#drop(reason);
   }
 
-  #drop(reason: 'closedSlow' | 'closedFrameTimeout'): void {
+  #drop(reason: DropReason): void {
     this.#thread.count(reason);
     this.destroy();
   }

@@ -15,9 +15,10 @@ import { ThreadScripts } from '../scripting/threadScripts.js';
 import { SlotRouting } from './admin/slotRouting.js';
 import type { ConnectionHost } from './connectionState.js';
 import { PORT_COMMANDS } from './portCommands.js';
+import { CHECKS_PER_TIMEOUT } from './progressCheck.js';
 import { ReadBatch } from './readBatch.js';
 import { CommandSeries } from './recordedCommand.js';
-import { CHECKS_PER_TIMEOUT, RespConnection } from './respConnection.js';
+import { RespConnection } from './respConnection.js';
 import { ID_STEP, type RespHost } from './serverCommand.js';
 import { ThreadTracking } from './tracking/threadTracking.js';
 
