@@ -110,8 +110,6 @@ export class RespConnection
   #receivedBytes = 0;
   #retries = 0;
   #isProcessing = false;
-  #holdsReplies = false;
-  #replyBuffer: Uint8Array | undefined;
   /** The pipeline may be in the middle of a delivery, and must not be entered again from it. */
   readonly #processSoon: () => void;
   /** The last pass stopped for another reason than a lack of input. */
@@ -303,12 +301,14 @@ export class RespConnection
     else replies.flush();
   }
 
+  /**
+   * Makes a pass over the input. With `holdsReplies`, the caller calls `sendReplies` afterwards,
+   * and may lend a `replyBuffer` until then.
+   */
   #process(holdsReplies = false, replyBuffer?: Uint8Array): void {
-    this.#holdsReplies = holdsReplies;
-    this.#replyBuffer = replyBuffer;
     this.#isProcessing = true;
     try {
-      this.#startCommands();
+      this.#startCommands(holdsReplies, replyBuffer);
       this.access.end();
       this.session.submit();
     } catch (thrown) {
@@ -346,7 +346,7 @@ export class RespConnection
     else this.socket.resume();
   }
 
-  #startCommands(): void {
+  #startCommands(holdsReplies: boolean, replyBuffer: Uint8Array | undefined): void {
     this.#isStalled = true;
     this.#refreshLogin();
     if (this.blocking !== undefined && this.#holds === 0) {
@@ -362,14 +362,14 @@ export class RespConnection
       waiting();
     }
     if (this.#holds === 0) this.#argumentBytes = 0;
-    if (this.#input.unreadBytes > 0 && !this.#runInput()) return;
+    if (this.#input.unreadBytes > 0 && !this.#runInput(holdsReplies, replyBuffer)) return;
     if (!this.#canStartCommand(MAX_UNANSWERED_COMMANDS)) return;
     this.#isStalled = false;
     if (this.#input.unreadBytes === 0) this.batch++;
   }
 
   /** Returns true if it has run out of input. */
-  #runInput(): boolean {
+  #runInput(holdsReplies: boolean, replyBuffer: Uint8Array | undefined): boolean {
     const input = this.#input;
     const access = this.access;
     // A command that has waited may have added requests.
@@ -386,7 +386,7 @@ export class RespConnection
     try {
       while (input.unreadBytes > restBytes) {
         if (!this.#canStartCommand(maxUnanswered)) return false;
-        if (!this.#serve()) return true;
+        if (!this.#serve(holdsReplies, replyBuffer)) return true;
       }
     } catch (thrown) {
       if (!(thrown instanceof RespProtocolError)) throw thrown;
@@ -399,7 +399,7 @@ export class RespConnection
   /**
    * Runs the commands that the core can, and starts the next. Returns false if it is incomplete.
    */
-  #serve(): boolean {
+  #serve(holdsReplies: boolean, replyBuffer: Uint8Array | undefined): boolean {
     const input = this.#input;
     const access = this.access;
     // See `#keepsOrderOfMessages`.
@@ -410,8 +410,8 @@ export class RespConnection
     const servedBytes = hasError ? workspace.word(W.ERROR_AT) : input.replyBytes;
     if (this.#recorder.takeServed(workspace, this.database)) access.hasWritten = true;
     if (input.replyBytes > 0) access.work = workspace.word(W.WORK);
-    const isLast = !hasError && !this.#holdsReplies && input.unreadBytes === 0;
-    const buffer = !hasError && input.unreadBytes === 0 ? this.#replyBuffer : undefined;
+    const isLast = !hasError && !holdsReplies && input.unreadBytes === 0;
+    const buffer = !hasError && input.unreadBytes === 0 ? replyBuffer : undefined;
     if (servedBytes > 0) this.replies.putServed(workspace, servedBytes, isLast, buffer);
     if (outcome === MORE || outcome === INCOMPLETE) return outcome === MORE;
     if (hasError) this.#takeError(outcome, workspace, servedBytes);
