@@ -131,7 +131,9 @@ export class ReplyQueue {
 
   /** The bytes of replies that the kernel has not taken. */
   get unsentBytes(): number {
-    return this.earlyBytes + (this.#output?.at ?? 0) + this.#socket.writableLength;
+    return (
+      this.earlyBytes + this.#heldBytes + (this.#output?.at ?? 0) + this.#socket.writableLength
+    );
   }
 
   get skipsNext(): boolean {
@@ -263,17 +265,19 @@ export class ReplyQueue {
   flush(more?: Uint8Array, length = 0): void {
     const writer = this.#output;
     const held = this.#held;
+    const heldBytes = this.#heldBytes;
     const source = more ?? writer?.bytes;
     if (source === undefined && held === undefined) return;
     this.#output = this.#held = undefined;
+    this.#heldBytes = 0;
     this.#flushTimer?.cancel();
     this.#flushTimer = undefined;
     this.recorder.onSent(this.length);
     const socket = this.#socket;
     const rest = (writer?.at ?? 0) + length;
-    const bytes = (held ? this.#heldBytes : 0) + rest;
+    const bytes = heldBytes + rest;
     if (socket.writable && bytes > 0) {
-      if (held) writeStart(socket, this.#descriptor, held, this.#heldBytes, nativeSend);
+      if (held) writeStart(socket, this.#descriptor, held, heldBytes, nativeSend);
       if (writer && more)
         writeDirectly(socket, this.#descriptor, [writer.frame(), more.subarray(0, length)]);
       else if (source) writeStart(socket, this.#descriptor, source, rest, nativeSend);

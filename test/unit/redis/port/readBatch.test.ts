@@ -70,6 +70,18 @@ it('serves the read that wakes the thread at once, and the next ones together', 
   }
 });
 
+it('counts a reply as unsent while the batch holds it', async () => {
+  const { node, clients } = await connectAll(2);
+  const [first, second] = clients.map(({ connection }) => connection);
+  const stateOfFirst = () => ({ unsentBytes: first?.replies.unsentBytes, isIdle: first?.isIdle });
+  const { recorder } = (second as RespConnection).replies;
+  const onSecondInput = vi.spyOn(recorder, 'onInput').mockImplementationOnce(stateOfFirst);
+  for (const { connection } of clients) connection.socket.emit('data', Buffer.from('incr n\r\n'));
+  node.timers.runUntilIdle();
+  expect(onSecondInput).toHaveReturnedWith({ unsentBytes: 4, isIdle: false });
+  expect(stateOfFirst()).toEqual({ unsentBytes: 0, isIdle: true });
+});
+
 it.each([1, 4087, 4088, 20_000])(
   'keeps replies of %i bytes apart in a full batch',
   async (bytes) => {
