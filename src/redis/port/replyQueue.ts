@@ -12,7 +12,7 @@ import { COUNTER, increment, type ThreadCounters } from '../../pipeline/sharedSt
 import { viewOf } from '../../protocol/bytes.js';
 import type { RespVersion } from '../../protocol/resp/reply.js';
 import { copyRange, ReplyWriter } from '../../protocol/resp/replyWriter.js';
-import { nativeSend } from '../../server/ports/nativeSend.js';
+import { sendSyscall } from '../../server/ports/sendSyscall.js';
 import { descriptorOf, writeDirectly, writeStart } from '../../sockets/directSocket.js';
 import { appendReply, type Workspace } from '../engine/workspace.js';
 import type { CommandRecorder } from './commandRecorder.js';
@@ -277,10 +277,10 @@ export class ReplyQueue {
     const rest = (writer?.at ?? 0) + length;
     const bytes = heldBytes + rest;
     if (socket.writable && bytes > 0) {
-      if (held) writeStart(socket, this.#descriptor, held, heldBytes, nativeSend);
+      if (held) writeStart(socket, this.#descriptor, held, heldBytes, sendSyscall);
       if (writer && more)
         writeDirectly(socket, this.#descriptor, [writer.frame(), more.subarray(0, length)]);
-      else if (source) writeStart(socket, this.#descriptor, source, rest, nativeSend);
+      else if (source) writeStart(socket, this.#descriptor, source, rest, sendSyscall);
       this.sentBytes += bytes;
       increment(this.#counters, COUNTER.bytesOut, bytes);
       if (socket.writableLength > 0) this.#onBuffered(bytes);

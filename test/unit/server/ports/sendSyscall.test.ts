@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { buffer } from 'node:stream/consumers';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { nativeSend } from '../../../../src/server/ports/nativeSend.js';
+import { sendSyscall } from '../../../../src/server/ports/sendSyscall.js';
 import { descriptorOf, writeStart } from '../../../../src/sockets/directSocket.js';
 
 async function openPair(): Promise<[Socket, Socket]> {
@@ -16,7 +16,7 @@ async function openPair(): Promise<[Socket, Socket]> {
 }
 
 describe.each([
-  ['send(2)', nativeSend],
+  ['send(2)', sendSyscall],
   ["Node's write", undefined],
 ])('%s', (_name, send) => {
   test('keeps the order of reused shared memory when the kernel takes only a part', async () => {
