@@ -71,7 +71,7 @@ async function list(client: ConnectionState, args: Arguments): Promise<Reply> {
 
 function parseKillFilter(callerId: number, args: Arguments): KillFilter {
   if (args.length === 3) return { fields: [`addr=${args[2]}`], callerId, skipsCaller: false };
-  // Of a repeated option, the last one counts.
+  // If an option is repeated, its last value counts.
   const fields = new Map<string, string>();
   let filter: Omit<KillFilter, 'fields'> = { callerId, skipsCaller: true };
   for (let at = 2; at < args.length; at += 2) {

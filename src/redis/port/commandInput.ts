@@ -81,7 +81,7 @@ export class CommandInput {
   #sliceId = 0;
   #sliceAt = 0;
   #sliceEnd = 0;
-  /** Of a command that was incomplete: its size so far, and the arguments that follow. */
+  /** The size so far of a command that was incomplete, and how many arguments follow. */
   #knownBytes = 0;
   #argumentsLeft = 0;
 
@@ -186,7 +186,7 @@ export class CommandInput {
     const start = this.#start;
     const knownEnd = start + this.#knownBytes;
     if (this.#knownBytes > INPUT_BYTES) {
-      // It is only parsed, for which the outbox will do.
+      // A command this large is only parsed, so the outbox is free to hold it.
       copyShared(workspace.outbox, 0, bytes, start, knownEnd);
       return this.#run(bytes, start, knownEnd, (workspace.outboxAt - start) | 0, options, RUNS);
     }

@@ -60,7 +60,7 @@ export interface Tracking {
 
 /** The blocking command that holds up a connection. */
 export interface Blocking {
-  /** It has tried its keys, and waits for them. */
+  /** The command has tried its keys, and waits for them. */
   readonly isBlocked: boolean;
   readonly memoryBytes: number;
   /** Takes its next step, if one is due. Only in a pass over the connection's input. */

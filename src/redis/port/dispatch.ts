@@ -210,7 +210,7 @@ export async function dispatchLong(client: ConnectionState, parsed: ParsedComman
     // Each key, channel or other operand of a server command may become a request of its own.
     chargeWork(args.length * COST.key);
     chargeObjects(2 * args.length);
-    // It may run the requests of other clients.
+    // Dispatching may run the requests of other clients, which this one must not pay for.
     withoutCharge(() => dispatch(client, parsed, name));
   };
   await inTurn(client, 'call', task).catch((thrown) => {

@@ -15,7 +15,7 @@ import type { Mailbox } from '../../server/ports/protocolServer.js';
 import type { ServerThread } from '../../server/serverThread.js';
 import { RespServer } from './respServer.js';
 
-/** They wait without a bound, change the connection for later requests, or describe its port. */
+/** Commands that wait without a bound, affect later requests, or describe the connection's port. */
 const NEED_A_CONNECTION: ReadonlySet<string> = new Set([
   ...['auth', 'hello', 'reset', 'watch', 'wait', 'monitor'],
   ...['subscribe', 'psubscribe', 'ssubscribe', 'unsubscribe', 'punsubscribe', 'sunsubscribe'],

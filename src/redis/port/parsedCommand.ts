@@ -35,7 +35,7 @@ export interface Routed {
 export const hasKey = ({ slot }: Routed): boolean => slot !== NO_SLOT;
 
 export class ParsedCommand implements Routed {
-  /** It is `bytes[at, end)`. */
+  /** The command is `bytes[at, end)`. */
   bytes: Uint8Array = NO_BYTES;
   /** On `bytes`, if one exists already. */
   view: DataView | undefined;

@@ -10,7 +10,7 @@ import { SERVER_COMMANDS } from './serverCommandTable.js';
 /** The native commands that make a command without key positions a read or a write. */
 const ON_KEYSPACE = ['get', 'scan', 'clear'];
 
-/** They wait on purpose: for replicas, or for the check of a password. */
+/** Commands that wait on purpose: for replicas, or for the check of a password. */
 const UNTIMED = ['wait', 'auth', 'hello'];
 
 function accessOf({ keys, category, countsAs = [] }: DescribedCommand): RecordedCommand['access'] {

@@ -154,7 +154,7 @@ function subscribeCommand(kind: Kind, summary: string): ServerCommand {
   const subscribe = (client: RespClient, args: Arguments): SeveralReplies => {
     const { subscriptions } = client.host.thread.pubSub;
     checkLengths(args.slice(1), MAX_NAME_BYTES[kind]);
-    // Its subscriptions would never be removed.
+    // The subscriptions of a closed client would never be removed.
     if (client.isClosed) return new SeveralReplies([]);
     const [subscriber, names] = [subscriberOf(client), args.slice(1).map(nameOf)];
     if (!subscriptions.hasRoom(subscriber, kind, names))

@@ -14,22 +14,22 @@ export const TAG = {
   /** Not set for a command that waits on purpose. */
   TO_TIME: 1 << 16,
   RUNS_QUEUED: 1 << 17,
-  /** Its reads of keys are hits and misses. */
+  /** The command's reads of keys count as hits and misses. */
   OWN_LOOKUPS: 1 << 18,
-  /** Those of the commands that it runs are. */
+  /** The reads of the commands that this command runs count as hits and misses. */
   NESTED_LOOKUPS: 1 << 19,
-  /** It has read one key, which is a hit unless `IS_MISS` is set too. */
+  /** The command has read one key, which is a hit unless `IS_MISS` is set too. */
   IS_LOOKUP: 1 << 20,
   IS_MISS: 1 << 21,
-  /** It stands for a run of commands that the core has served, and names the costliest. */
+  /** The tag stands for a run of commands that the core has served, and names the costliest. */
   IS_SERVED: 1 << 22,
 } as const;
 
 export interface RecordedCommand extends SeriesName {
-  /** Its tag when it begins in database 0. */
+  /** The command's tag when it begins in database 0. */
   readonly tag: number;
   readonly hasDatabase: boolean;
-  /** Its work does not grow with the stored data. */
+  /** The command's work does not grow with the stored data. */
   readonly isCheap: boolean;
 }
 

@@ -56,7 +56,7 @@ const EARLY_BUFFER_BYTES = 8 * 1024;
 let earlyWriter = new ReplyWriter(2, EARLY_BUFFER_BYTES);
 
 interface EarlyReply {
-  /** Its sequence number. */
+  /** The reply's sequence number. */
   readonly id: number;
   readonly view: DataView;
   readonly at: number;
@@ -67,7 +67,7 @@ interface EarlyReply {
 function takeEarlyReply(id: number, at: number): EarlyReply {
   const { bytes, view, at: end } = earlyWriter;
   if (bytes.length > EARLY_BUFFER_BYTES) {
-    // It has grown, and may be much larger than the reply.
+    // The buffer has grown, and may be much larger than the reply.
     earlyWriter = new ReplyWriter(2, EARLY_BUFFER_BYTES);
     return { id, view: viewOf(bytes.slice(at, end)), at: 0, end: end - at };
   }

@@ -63,7 +63,7 @@ const MAX_QUEUED_BYTES = 256 * 1024;
 const READ_AHEAD_BYTES = 64 * 1024;
 /** After so much input, other connections get their turn. */
 const BYTES_PER_TICK = 640 * 1024;
-/** Of the commands of one read that have met a conflict. Then they become CALLs. */
+/** How many conflicts one read may retry in the core. Further conflicts become CALLs. */
 const MAX_RETRIES = 16;
 const MAX_TIMER_MS = 2 ** 31 - 1;
 // V8 folds the constants of this module, but loads and checks an imported one at each use.

@@ -37,7 +37,7 @@ import { type ReplyQueue, SEQUENCE_MASK } from './replyQueue.js';
 
 export interface SessionOwner {
   readonly label: string;
-  /** The input that it buffers. */
+  /** The input that the owner buffers. */
   readonly memoryBytes: number;
   describe(nowMs: number): ClientDescription;
   kill(filter: KillFilter): boolean;

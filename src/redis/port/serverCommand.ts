@@ -56,7 +56,7 @@ export interface RespClient {
   /** On the monotonic clock. */
   readonly openedMs: number;
   readonly isClosed: boolean;
-  /** It takes no more commands or pushes, as after QUIT. Its socket may still be open. */
+  /** The client takes no more commands or pushes, as after QUIT. Its socket may still be open. */
   readonly isClosing: boolean;
   version: RespVersion;
   name: string;
@@ -83,7 +83,7 @@ export interface RespClient {
 /** Bytes that are sent as they are. */
 export class EncodedReplies {
   readonly bytes: Uint8Array;
-  /** Those of the CALLs that the replies came from. */
+  /** The hits and misses of the CALLs that the replies came from. */
   readonly lookups: Lookups | undefined;
 
   constructor(bytes: Uint8Array, lookups?: Lookups) {

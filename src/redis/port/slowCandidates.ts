@@ -44,7 +44,7 @@ class CandidateList {
     this.last = candidate;
   }
 
-  /** It must not be empty. */
+  /** The queue must not be empty. */
   shift(): Candidate {
     const candidate = this.first as Candidate;
     this.first = candidate.next;

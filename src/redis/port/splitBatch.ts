@@ -107,7 +107,7 @@ class SplitBatch {
   /** The first error of a CALL, and the number of those that certainly did not run. */
   #failure: Error | undefined;
   #refusals = 0;
-  /** Its part of the client's `collectedBytes`. */
+  /** This command's part of the client's `collectedBytes`. */
   #heldBytes = 0;
 
   constructor(client: ConnectionState, name: string) {

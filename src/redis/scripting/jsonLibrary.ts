@@ -249,7 +249,7 @@ class Decoder {
     const first = heap[start] === MINUS ? start + 1 : start;
     let end = first;
     let integer = 0;
-    // It is 0 before the point.
+    // The scale stays 0 until the decimal point.
     let scale = 0;
     vm.charge(OBJECT_CHARGE);
     for (; TOKENS[heap[end] as number] === undefined && !isSpace(heap[end]); end++) {

@@ -60,7 +60,7 @@ const BASE_AT = 12;
 const TABLE_AT = { log2Nodes: 7, metatable: 8, array: 12, nodes: 16, arrayLength: 28 } as const;
 const TYPE_AT = 8;
 const VALUE_BYTES = 16;
-/** It ends with the length. */
+/** The header of a Lua string ends with the string's length. */
 const STRING_HEADER_BYTES = 16;
 
 /** `LuaVm.charge` counts whole bytes copied, because V8 allocates a fraction to pass it on. */
@@ -478,7 +478,7 @@ export class LuaVm {
     this.charge(pairs * 4 * STEP_CHARGE);
   }
 
-  /** Of the table on top. `highest` is NaN unless all keys are positive integers. */
+  /** Counts the keys of the table on top. `highest` is NaN unless all are positive integers. */
   countKeys(): { count: number; highest: number } {
     const keys = { count: 0, highest: 0 };
     this.forEachPair((slot) => {

@@ -110,7 +110,7 @@ class Unpacker {
     return this.#at - length;
   }
 
-  /** Of `2 ** size` bytes. */
+  /** Reads an integer of `2 ** size` bytes. */
   #integer(size: number, isSigned = false): number {
     if (size === 3) return this.#integer(2, isSigned) * 2 ** 32 + this.#integer(2);
     const { heap } = this.#vm;

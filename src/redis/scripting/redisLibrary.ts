@@ -119,7 +119,7 @@ export function openRedisLibrary(vm: LuaVm, currentRun: () => Run): void {
       currentRun().version = version;
       return 0;
     },
-    // It asks for a script's effects to be replicated instead of its source, as they always are.
+    // A script calls this to replicate its effects instead of its source, which Orlop always does.
     replicate_commands: () => {
       vm.pushBoolean(true);
       return 1;

@@ -5,7 +5,7 @@ import { widenIntegerFormats } from './integerFormats.js';
 import { GLOBALS, type LuaVm, NIL, STRING, TABLE } from './luaVm.js';
 
 const READ_ONLY = 'Attempt to modify a readonly table';
-/** They reach files, other functions' environments or finalizers, or can load bytecode. */
+/** Globals that reach files, other functions' environments or finalizers, or can load bytecode. */
 const REMOVED = ['dofile', 'loadfile', 'load', 'print', 'getfenv', 'setfenv', 'newproxy'];
 const STANDARD_LIBRARIES = ['string', 'table', 'math', 'coroutine'];
 /** The other options of `collectgarbage` would affect later scripts. */

@@ -35,7 +35,7 @@ export class ScriptCopies extends BoundedScripts<Buffer> {
 
   override add(user: string, sha: string, source: Buffer): void {
     super.add(user, sha, source);
-    // It may have evicted others.
+    // Adding a script may have evicted others.
     this.#byDigits.clear();
     this.#bySource.clear();
   }
@@ -50,7 +50,7 @@ export class ThreadScripts {
     this.#deps = deps;
   }
 
-  /** Those since the latest flush. */
+  /** The scripts that this thread has copied since the latest flush. */
   get copies(): ScriptCopies {
     const flushes = this.#deps.flushes.scriptFlushes;
     if (flushes !== this.#flushes) this.#copies = undefined;

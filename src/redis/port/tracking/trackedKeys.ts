@@ -18,7 +18,7 @@ export interface Change {
   readonly kind: number;
   readonly key: string;
   readonly version: bigint;
-  /** It was inferred from a peek. A delete then has the last version that was known before. */
+  /** The change was inferred from a peek. A delete then has the last version known before. */
   readonly isInferred?: boolean;
 }
 

@@ -167,7 +167,7 @@ export const TRACKING_COMMANDS: readonly ConnectionCommand[] = [
     -3,
     'Turns invalidation messages for a client-side cache on or off.',
     tracking,
-    // It would run after the transaction's reads, and so not cover them.
+    // A queued CLIENT TRACKING would run after the transaction's reads, and so not cover them.
     { inTransaction: 'refused', category: 'read', countsAs: [] },
   ),
   row('client|caching', 3, 'Says whether the keys of the next command are tracked.', caching, {
