@@ -9,8 +9,10 @@
  * roles, levels and routing apply as usual, and a pop is repeated only if it has had no effect.
  * The reply is reserved last, so that pushed messages do not wait behind it.
  */
+
 import { asBuffer } from '../../base/asBuffer.js';
 import { storedKey } from '../../base/databases.js';
+import { invariant } from '../../base/invariant.js';
 import type { Timer } from '../../base/timers.js';
 import { COUNTER, increment } from '../../pipeline/sharedState.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
@@ -98,6 +100,7 @@ export class BlockingCommand implements Blocking, WaitOwner {
       );
     const command = new BlockingCommand(client, parsed.copy());
     if (parsed.isBlocked) command.#tried = command.#tries;
+    invariant(client.blocking === undefined, 'a client has at most one blocking command');
     client.blocking = command;
     client.session.memory?.onBuffered(command.memoryBytes);
     command.advance();

@@ -7,6 +7,7 @@
 import type { Socket } from 'node:net';
 import { coalesce, microtasks } from '../../base/coalesce.js';
 import { IdTable } from '../../base/idTable.js';
+import { invariant } from '../../base/invariant.js';
 import type { Timer, Timers } from '../../base/timers.js';
 import { COUNTER, increment, type ThreadCounters } from '../../pipeline/sharedState.js';
 import { viewOf } from '../../protocol/bytes.js';
@@ -171,6 +172,8 @@ export class ReplyQueue {
 
   /** Returns the writer for a reserved reply. `commit` must follow. */
   begin(sequence: number): ReplyWriter {
+    const earlierReplies = (sequence - this.#nextToWrite) & SEQUENCE_MASK;
+    invariant(earlierReplies < this.length, 'a reply is reserved and not yet written');
     let writer = earlyWriter;
     if (sequence === this.#nextToWrite) {
       this.#output ??= takeWriter();
@@ -193,6 +196,7 @@ export class ReplyQueue {
       this.#keepEarly(sequence);
       return;
     }
+    invariant(writer === this.#output, 'no flush happens between begin and commit');
     this.#nextToWrite = (sequence + 1) & SEQUENCE_MASK;
     if (this.earlyBytes > 0) this.#writeEarly(writer);
     if (writer.at >= FLUSH_BYTES) this.flush();
@@ -241,12 +245,13 @@ export class ReplyQueue {
   #writeEarly(writer: ReplyWriter): void {
     for (;;) {
       const reply = this.#early.take(this.#nextToWrite);
-      if (reply === undefined) return;
+      if (reply === undefined) break;
       const { view, at, end } = reply;
       this.earlyBytes -= end - at + EARLY_OVERHEAD_BYTES;
       this.#nextToWrite = (this.#nextToWrite + 1) & SEQUENCE_MASK;
       copyRange(view, at, end, writer);
     }
+    invariant(this.length > 0 || this.earlyBytes === 0, 'an early reply waits for an earlier one');
   }
 
   /** Replies that are added before the current task ends share one write. */

@@ -12,6 +12,7 @@
 import type { Socket } from 'node:net';
 import { coalesce } from '../../base/coalesce.js';
 import { ignore } from '../../base/ignore.js';
+import { invariant } from '../../base/invariant.js';
 import type { Timer } from '../../base/timers.js';
 import { OBJECT_BYTES } from '../../base/workBudget.js';
 import { MAX_HANDSHAKE_UNREAD_BYTES, maxUnreadBytes } from '../../pipeline/limits.js';
@@ -537,6 +538,7 @@ export class RespConnection
   }
 
   afterEarlierCommands(start: () => void): void {
+    invariant(this.#waiting === undefined, 'at most one command waits for earlier replies');
     if (this.replies.length === 0) start();
     else this.#waiting = start;
   }

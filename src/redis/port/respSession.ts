@@ -2,6 +2,7 @@
 
 import { copyInto } from '../../base/byteRanges.js';
 import { needsPrefix, PREFIX_BYTES, PREFIX_MARK } from '../../base/databases.js';
+import { invariant } from '../../base/invariant.js';
 import type { ResponseCallback } from '../../pipeline/localClient.js';
 import { type KillFilter, Session, type Unblocking } from '../../pipeline/session.js';
 import { isShared } from '../../protocol/bytes.js';
@@ -71,6 +72,8 @@ const CALLBACK = 1;
 
 /** Shared by a thread's sessions. Each submits its requests before another one adds any. */
 const frame = new FrameWriter(2 * FRAME_BYTES);
+/** The session whose requests are in `frame`. */
+let frameOwner: RespSession | undefined;
 /** `isRateCounted` of all requests in `frame`. */
 let isFrameCounted = false;
 
@@ -196,12 +199,16 @@ export class RespSession extends Session {
   #makeRoom(bytes: number, isRateCounted = false): void {
     this.addedRequests = (this.addedRequests + 1) & SEQUENCE_MASK;
     if (frame.at + bytes > FRAME_BYTES || isRateCounted !== isFrameCounted) this.submit();
+    invariant(frame.at === 0 || frameOwner === this, 'a frame has the requests of one session');
+    frameOwner = this;
     isFrameCounted = isRateCounted;
   }
 
   submit(): void {
     const { at } = frame;
     if (at === 0) return;
+    invariant(frameOwner === this, 'a session submits only its own requests, and only once');
+    frameOwner = undefined;
     try {
       if (this.isOpen) this.#thread.pipeline.submit(this, frame.frame(), isFrameCounted);
     } finally {

@@ -60,3 +60,11 @@ test('share a write, but do not wait long for a slow node', () => {
   timers.advance(10);
   expect(writes).toEqual([':0\r\n:1\r\n']);
 });
+
+test('must be reserved, and are written once', () => {
+  const { replies } = createQueue();
+  const sequence = replies.reserve();
+  expect(() => replies.put(sequence + 1, 'unreserved')).toThrow('a reply is reserved');
+  replies.put(sequence, 'first');
+  expect(() => replies.put(sequence, 'second')).toThrow('a reply is reserved');
+});
