@@ -1,10 +1,9 @@
 /** Starts a node that has the process to itself, and so may change the process's settings. */
 import { Module } from 'node:module';
-import { setEnvironmentData } from 'node:worker_threads';
 import { setV8Flags } from './cli/v8Flags.js';
 import type { Config } from './config/config.js';
 import { isMemoryShort } from './config/processBudget.js';
-import { PACES_GARBAGE, paceGarbage } from './node/garbagePacer.js';
+import { enableGarbagePacing } from './node/garbagePacer.js';
 import { releaseFreeMemory, releaseLargeBuffers } from './node/mallocOptions.js';
 import { type Node, startNode } from './node/node.js';
 
@@ -19,11 +18,9 @@ export async function startNodeProcess(config: Config): Promise<Node> {
   const isShort = isMemoryShort(config.budget);
   if (isShort) releaseLargeBuffers();
   shareCompileCache();
-  const busyAt = new Int32Array(new SharedArrayBuffer(4));
-  setEnvironmentData(PACES_GARBAGE, busyAt);
+  enableGarbagePacing();
   const node = await startNode(config, { notifySystemd: true, logCrashes: true });
   setV8Flags(isShort);
   releaseFreeMemory();
-  paceGarbage(busyAt);
   return node;
 }

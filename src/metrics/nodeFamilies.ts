@@ -132,6 +132,16 @@ function serverFamilies({ connections, sums }: Snapshot): Family[] {
       sums.batches,
     ),
     scalar('orlop_memory_waits_total', 'Batches that had to wait for memory', sums.memoryWaits),
+    scalar(
+      'orlop_heap_compactions_total',
+      'Pauses of a thread to shrink its JavaScript heap after a load',
+      sums.heapCompactions,
+    ),
+    scalar(
+      'orlop_heap_compaction_seconds_total',
+      'Time that threads have paused to shrink their JavaScript heaps',
+      sums.heapCompactionMs / MS_PER_S,
+    ),
   ];
 }
 

@@ -5,14 +5,16 @@
 import { PerformanceObserver, performance } from 'node:perf_hooks';
 import { getHeapStatistics } from 'node:v8';
 import { runInNewContext } from 'node:vm';
+import { getEnvironmentData, setEnvironmentData } from 'node:worker_threads';
 import { type Clock, systemClock } from '../base/clock.js';
 import { ignore } from '../base/ignore.js';
 import { MIB } from '../base/sizes.js';
 import { systemTimers, type Timers } from '../base/timers.js';
+import { COUNTER, increment, type ThreadCounters } from '../pipeline/sharedState.js';
 import { releaseFreeMemory } from './mallocOptions.js';
 
-/** The key of `busyAt` in the environment data of a process whose I/O threads are to be paced. */
-export const PACES_GARBAGE = 'orlop.pacesGarbage';
+/** Names one word that all threads share: the monotonic second in which one was last busy. */
+const BUSY_AT_KEY = 'orlop.busyAt';
 /** The growth of buffers that is worth a minor collection. */
 const GROWTH_BYTES = 3 * MIB;
 const POLL_MS = { min: 10, max: 320 };
@@ -58,19 +60,33 @@ async function paceUntilQuiet(busyAt: Int32Array, timers: Timers, clock: Clock):
 }
 
 /** Unlike `gc`, the inspector also shrinks the heap. Its session opens no port. */
-async function compactHeap(timers: Timers): Promise<void> {
+async function compactHeap(counters: ThreadCounters, timers: Timers, clock: Clock): Promise<void> {
   const session = new (await import('node:inspector/promises')).Session();
   session.connect();
+  const startMs = clock.monotonicMs();
   await session.post('HeapProfiler.collectGarbage');
+  increment(counters, COUNTER.heapCompactions);
+  increment(counters, COUNTER.heapCompactionMs, clock.monotonicMs() - startMs);
   // The inspector may still be in its callback, and must not lose the session there.
   timers.after(0, () => session.disconnect());
 }
 
+/** Turns `paceGarbage` on for this thread and those that it starts later. */
+export function enableGarbagePacing(busyAt = new Int32Array(new SharedArrayBuffer(4))): void {
+  setEnvironmentData(BUSY_AT_KEY, busyAt);
+}
+
 /**
- * Paces the calling thread. At rest it has no timer, and looks only after V8's own collections.
- * All threads share the one word of `busyAt`: the monotonic second in which one was last busy.
+ * Paces the calling thread, if the process has enabled that. At rest the thread has no timer, and
+ * looks only after V8's own collections.
  */
-export function paceGarbage(busyAt: Int32Array, timers = systemTimers, clock = systemClock): void {
+export function paceGarbage(
+  counters: ThreadCounters,
+  timers = systemTimers,
+  clock = systemClock,
+): void {
+  const busyAt = getEnvironmentData(BUSY_AT_KEY);
+  if (!(busyAt instanceof Int32Array)) return;
   let since = eventLoopUtilization();
   const observer = new PerformanceObserver(async () => {
     const { active, utilization } = eventLoopUtilization(since);
@@ -80,7 +96,7 @@ export function paceGarbage(busyAt: Int32Array, timers = systemTimers, clock = s
       await paceUntilQuiet(busyAt, timers, clock);
       const hasWorked = eventLoopUtilization(since).active >= MIN_WORK_MS.compact;
       // Node may have been built without the inspector, or forbid its use.
-      if (hasWorked) await compactHeap(timers).catch(ignore);
+      if (hasWorked) await compactHeap(counters, timers, clock).catch(ignore);
       releaseFreeMemory();
       observer.observe({ type: 'gc' });
     }

@@ -50,6 +50,7 @@ import { LAZY_CALL_RUNNER, loadCommandRunner } from './commandRunner.js';
 import { drainNode } from './drain.js';
 import { type DurableStore, openStore } from './durableStore.js';
 import { publishEventLoopDelay } from './eventLoopDelay.js';
+import { paceGarbage } from './garbagePacer.js';
 import { NodeLogging } from './logging/nodeLogging.js';
 import { NodeSecurity } from './nodeSecurity.js';
 import type { PortListeners } from './portListeners.js';
@@ -398,6 +399,7 @@ class RunningNode implements Node {
         void this.#becomeReady();
       });
     }
+    paceGarbage(this.#sharedState.counters(0));
   }
 
   /** Whether the node is a member of its cluster, or is standalone. */

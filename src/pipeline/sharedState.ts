@@ -62,6 +62,8 @@ export const COUNTER_NAMES = [
   'loopDelayP50Us',
   'loopDelayP99Us',
   'loopDelayMaxUs',
+  'heapCompactions',
+  'heapCompactionMs',
   'tierHits',
   'tierLost',
   'tierFailed',

@@ -33,6 +33,15 @@ describe('the metrics page', () => {
     expect(body).toMatch(/^orlop_info\{version="1\.2\.3",policy="s3fifo",listener="native"/m);
   });
 
+  test('has the pauses for compacting the heap, in seconds', async () => {
+    const from = sources();
+    from.shared.counters(1)[COUNTER.heapCompactions] = 2;
+    from.shared.counters(1)[COUNTER.heapCompactionMs] = 250;
+    const { body } = await renderMetrics(collectNodeMetrics(from));
+    expect(body).toMatch(/^orlop_heap_compactions_total 2$/m);
+    expect(body).toMatch(/^orlop_heap_compaction_seconds_total 0.25$/m);
+  });
+
   test('includes data log metrics only with persistence', async () => {
     expect((await renderMetrics(collectNodeMetrics(sources()))).body).not.toMatch(/orlop_log/);
     const walState = WalState.create('always');

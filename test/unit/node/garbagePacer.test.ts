@@ -1,7 +1,8 @@
 import { setImmediate as settle } from 'node:timers/promises';
 import { beforeEach, expect, test, vi } from 'vitest';
 import { MIB } from '../../../src/base/sizes.js';
-import { paceGarbage } from '../../../src/node/garbagePacer.js';
+import { enableGarbagePacing, paceGarbage } from '../../../src/node/garbagePacer.js';
+import { COUNTER, SharedState } from '../../../src/pipeline/sharedState.js';
 import { ManualTimers } from '../../support/manualTimers.js';
 
 const thread = vi.hoisted(() => ({
@@ -50,7 +51,10 @@ vi.mock('node:inspector/promises', () => ({
   Session: class {
     connect(): void {}
     disconnect(): void {}
-    post = async () => thread.actions.push('compact');
+    async post(): Promise<void> {
+      thread.actions.push('compact');
+      timers.advance(PAUSE_MS);
+    }
   },
 }));
 vi.mock('../../../src/node/mallocOptions.js', () => ({
@@ -58,11 +62,15 @@ vi.mock('../../../src/node/mallocOptions.js', () => ({
 }));
 
 const busyAt = new Int32Array(new SharedArrayBuffer(4));
+const counters = SharedState.create(1).counters(0);
+const PAUSE_MS = 150;
 let timers: ManualTimers;
 beforeEach(() => {
   Object.assign(thread, { liveBytes: 0, deadBytes: 0, polls: 0, actions: [] });
   timers = new ManualTimers();
-  paceGarbage(busyAt, timers, timers);
+  counters.fill(0);
+  enableGarbagePacing(busyAt);
+  paceGarbage(counters, timers, timers);
 });
 
 /** Works for a share of the time, in steps of 10 ms. */
@@ -107,6 +115,14 @@ test('memory is returned once after each load, and the polling ends', async () =
     await run(5, 0.01);
     expect(thread.polls).toBe(0);
   }
+});
+
+test('the pause of compacting is counted and timed', async () => {
+  await run(2, 1);
+  expect(counters[COUNTER.heapCompactions]).toBe(0);
+  await run(16, 0);
+  await expect.poll(() => counters[COUNTER.heapCompactions]).toBe(1);
+  expect(counters[COUNTER.heapCompactionMs]).toBe(PAUSE_MS);
 });
 
 test('a quiet thread does not stop to compact while another one is busy', async () => {
