@@ -346,7 +346,8 @@ export class SessionRelay {
     else if (isRead && lock !== undefined && lock.retryFrom < position) this.#fail(request);
     else {
       this.#relay.respond(this.#session, request, response);
-      if (lock !== undefined) this.#settle(request, 'responded');
+      // `respond` may deliver earlier responses, upon which the session may have locked its keys.
+      if (request.lock !== undefined) this.#settle(request, 'responded');
       else {
         this.#lastWrites ??= new Map();
         if (!isRead && !this.#isOvertaken(request))

@@ -382,3 +382,21 @@ test("a session is delayed when its thread's budget is short, and keeps its orde
   cluster.run();
   expect(results()).toEqual(Array.from({ length: 300 }, (_, n) => `${n + 1}`));
 });
+
+test('releases a key that its session locks while an earlier response is delivered', () => {
+  const { cluster, node, client, key, submit, send, results } = rig();
+  // Its response is not relayed, and so separates the client's two in the peer's message.
+  const other = node.openClient();
+  other.tokenState = new TokenState(99, new SessionToken());
+  const deliver = client.deliver.bind(client);
+  vi.spyOn(client, 'deliver').mockImplementationOnce((...args) => {
+    submit({ ...GET, level: LEVEL_QUORUM });
+    return deliver(...args);
+  });
+  submit(GET);
+  node.pipeline.submit(other, encodeRequest({ ...GET, key, id: 0 }));
+  submit(GET);
+  cluster.run();
+  send(set('a'));
+  expect(results()).toEqual([NOT_FOUND, NOT_FOUND, NOT_FOUND, OK]);
+});
