@@ -12,12 +12,14 @@ import {
   chmodSync,
   existsSync,
   mkdirSync,
+  mkdtempSync,
   readdirSync,
   readFileSync,
+  renameSync,
   rmSync,
   writeFileSync,
 } from 'node:fs';
-import { dirname, join, sep } from 'node:path';
+import { dirname, join, relative, sep } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
 process.chdir(fileURLToPath(new URL('..', import.meta.url)));
@@ -72,11 +74,21 @@ function coreTarget(name, transforms = []) {
   };
 }
 
-/** Leaves an unchanged file alone, because a running node may be loading it. */
-function writeIfChanged(path, text) {
-  if (existsSync(path) && readFileSync(path, 'utf8') === text) return;
-  mkdirSync(dirname(path), { recursive: true });
-  writeFileSync(path, text);
+/**
+ * Makes `texts`, by their paths in `dist/`, the only files there that end in `suffix`. Each file is
+ * replaced atomically, because a node or another build may be reading it.
+ */
+function updateDist(suffix, texts) {
+  const temporary = join('dist', `${process.pid}.tmp`);
+  for (const [path, text] of texts) {
+    if (existsSync(path) && readFileSync(path, 'utf8') === text) continue;
+    mkdirSync(dirname(path), { recursive: true });
+    writeFileSync(temporary, text);
+    renameSync(temporary, path);
+  }
+  for (const path of filesInDist(suffix)) {
+    if (!texts.has(path)) rmSync(path, { force: true });
+  }
 }
 
 async function stripTypes(sources) {
@@ -86,15 +98,13 @@ async function stripTypes(sources) {
     tsconfig: false,
     typescript: { onlyRemoveTypeImports: true },
   };
-  const stale = new Set(filesInDist('.js'));
+  const texts = new Map();
   for (const source of sources) {
     const { code, errors } = transformSync(source, readFileSync(source, 'utf8'), options);
     if (errors.length > 0) throw errors[0];
-    const output = join('dist', source.replace(/\.ts$/, '.js'));
-    writeIfChanged(output, code);
-    stale.delete(output);
+    texts.set(join('dist', source.replace(/\.ts$/, '.js')), code);
   }
-  for (const path of stale) rmSync(path);
+  updateDist('.js', texts);
   // npm's links to the command need this.
   chmodSync(readJson('package.json').bin.orlop, 0o755);
 }
@@ -113,17 +123,26 @@ function javascriptTarget() {
   };
 }
 
+async function emitDeclarations(args) {
+  const folder = mkdtempSync(join('build', 'declarations-'));
+  try {
+    await runNode([...args, '--outDir', folder]);
+    const entryOf = (path) => [join('dist', relative(folder, path)), readFileSync(path, 'utf8')];
+    updateDist('.d.ts', new Map(filesUnder(folder).map(entryOf)));
+  } finally {
+    rmSync(folder, { recursive: true, force: true });
+  }
+}
+
 function declarationsTarget() {
-  const args = ['-p', 'tsconfig.json', '--noCheck', '--emitDeclarationOnly'];
+  const config = 'scripts/tsconfig.declarations.json';
+  const args = ['node_modules/typescript/bin/tsc', '-p', config];
   return {
     name: 'declarations',
     args,
-    inputs: ['tsconfig.json', 'package.json', ...sourcesUnder(['src'])],
+    inputs: [config, 'tsconfig.json', 'package.json', ...sourcesUnder(['src'])],
     outputs: () => filesInDist('.d.ts'),
-    async build() {
-      for (const path of filesInDist('.d.ts')) rmSync(path);
-      await runNode(['node_modules/typescript/bin/tsc', ...args]);
-    },
+    build: () => emitDeclarations(args),
   };
 }
 
@@ -158,7 +177,6 @@ async function buildIfChanged(target) {
   const inputs = hashOf(target.inputs, target.args.join(' '));
   if (stamp[0] === inputs && stamp[1] === hashOf(target.outputs())) return;
   console.error(`building ${target.name}`);
-  rmSync(stampPath, { force: true });
   await target.build();
   writeFileSync(stampPath, `${inputs} ${hashOf(target.outputs())}`);
 }

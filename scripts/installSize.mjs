@@ -66,6 +66,7 @@ function report(modules) {
 const { out } = parseFlags();
 if (out !== undefined && existsSync(out)) fail(`${out} exists already`);
 if (!existsSync(join(root, 'dist/src/main.js'))) fail('nothing is built: run npm run build');
+run(root, process.execPath, 'scripts/build.mjs', 'declarations');
 
 const project = resolve(out ?? mkdtempSync(join(tmpdir(), 'orlop-size-')));
 try {

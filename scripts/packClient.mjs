@@ -185,7 +185,10 @@ async function assemble(folder) {
 }
 
 const out = resolve(parseFlags().out);
-if (!existsSync(join(built, 'client/index.d.ts'))) fail('nothing is built: run npm run build');
+if (!existsSync(join(built, 'client/index.js'))) fail('nothing is built: run npm run build');
+execFileSync(process.execPath, [join(root, 'scripts/build.mjs'), 'declarations'], {
+  stdio: 'inherit',
+});
 
 const staging = mkdtempSync(join(tmpdir(), 'orlop-pack-'));
 try {

@@ -87,6 +87,7 @@ const out = resolve(flags.out);
 const staging = mkdtempSync(join(tmpdir(), 'orlop-pack-'));
 try {
   mkdirSync(join(out, 'npm'), { recursive: true });
+  run(root, process.execPath, 'scripts/build.mjs', 'declarations');
   run(root, process.execPath, 'scripts/packClient.mjs', '--out', staging);
   run(root, 'npm', 'pack', ...QUIET, '--pack-destination', staging);
   for (const name of ['orlop', 'orlop-client']) {

@@ -85,6 +85,7 @@ const { cpu, node, out } = parseFlags();
 const abis = abisFor(node);
 if (!['x64', 'arm64'].includes(cpu)) fail(`--cpu must be x64 or arm64, not ${cpu}`);
 if (!existsSync(join(root, 'dist/src/main.js'))) fail('nothing is built: run npm run build');
+run(root, process.execPath, 'scripts/build.mjs', 'declarations');
 
 const { version } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
 const tarball = resolve(out, `orlop-server-${version}-linux-${cpu}.tgz`);

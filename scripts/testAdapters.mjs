@@ -28,6 +28,7 @@ function run(command, ...args) {
 }
 
 run('npm', 'ci', '--prefix', FOLDER, '--ignore-scripts', '--prefer-offline');
+run(node, 'scripts/build.mjs', 'declarations');
 run(node, 'node_modules/typescript/bin/tsc', '-p', FOLDER);
 const vitest = ['node_modules/vitest/vitest.mjs', 'run', '--project', 'adapters'];
 run(node, ...vitest, ...process.argv.slice(2));

@@ -1,9 +1,8 @@
 /** Tests the built package as a dependency, imported by name. */
-import { spawnSync } from 'node:child_process';
-import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { execFileSync, spawnSync } from 'node:child_process';
+import { copyFileSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { describe, expect, it } from 'vitest';
+import { beforeAll, describe, expect, it } from 'vitest';
 import { packageFile, packageRoot } from '../../src/base/packageRoot.js';
 import { tempDir } from '../support/tempDir.js';
 import { plainEnvironment } from './support/server.js';
@@ -41,6 +40,24 @@ function runModule(code: string): { status: number | null; stdout: string; stder
   });
 }
 
+/** The targets of each build that `prepare.mjs` starts in a clone that is already built. */
+function buildsOfPrepare(command: string, calledIn: 'the clone' | 'another project'): string[] {
+  const clone = tempDir();
+  for (const folder of ['scripts', 'src', 'dist/src', 'node_modules/typescript'])
+    mkdirSync(join(clone, folder), { recursive: true });
+  writeFileSync(join(clone, 'dist/src/main.js'), '');
+  const printTargets = "console.log(process.argv.slice(2).join(' ') || 'default')";
+  writeFileSync(join(clone, 'scripts/build.mjs'), printTargets);
+  const script = join(clone, 'scripts/prepare.mjs');
+  copyFileSync(packageFile('scripts', 'prepare.mjs'), script);
+  const env = { npm_command: command, INIT_CWD: calledIn === 'the clone' ? clone : tempDir() };
+  return execFileSync(process.execPath, [script], { env, encoding: 'utf8' }).match(/.+/g) ?? [];
+}
+
+beforeAll(() => {
+  execFileSync(process.execPath, [packageFile('scripts', 'build.mjs'), 'declarations']);
+});
+
 describe('the package', () => {
   it.each([
     ['orlop', ['connect', 'createCache', 'attachCache', 'OrlopError']],
@@ -54,11 +71,13 @@ describe('the package', () => {
     expect(JSON.parse(stdout)).toEqual(expect.arrayContaining(exports));
   });
 
-  it('is not rebuilt when another project installs a clone', () => {
-    // With an empty PATH, any attempt to run npm would fail.
-    const env = { ...plainEnvironment(), INIT_CWD: tmpdir(), PATH: '' };
-    const script = packageFile('scripts', 'prepare.mjs');
-    expect(spawnSync(process.execPath, [script], { env, timeout: 60_000 }).status).toBe(0);
+  it.each([
+    ['install', 'the clone', ['default']],
+    ['install', 'another project', ['declarations']],
+    ['exec', 'the clone', []],
+    ['pack', 'the clone', ['default', 'declarations']],
+  ] as const)('on npm %s in %s, builds %j', (command, calledIn, builds) => {
+    expect(buildsOfPrepare(command, calledIn)).toEqual(builds);
   });
 
   it('has type declarations for every entry point', () => {

@@ -134,7 +134,7 @@ describe('/openapi.json', () => {
     const loaded = new Set([packageFile('dist', 'workers', 'io.js')]);
     for (const file of loaded) {
       const source = file.endsWith('.js') ? readFileSync(file, 'utf8') : '';
-      for (const [, name = ''] of source.matchAll(/^(?:import|export) .* from '(.+)';$/gm))
+      for (const [, name = ''] of source.matchAll(/^(?:import|export) .* from "(.+)";$/gm))
         loaded.add(name.startsWith('.') ? join(dirname(file), name) : name);
     }
     expect(loaded).toContain(packageFile('dist', 'src', 'server', 'http', 'keyRoutes.js'));
