@@ -14,7 +14,7 @@ const GENERATORS = {
   docs: snapshots('test/tidy/docs.test.ts'),
   dashboards: snapshots('test/tidy/monitoring.test.ts'),
   manifests: snapshots('test/deploy/static/helm.test.ts'),
-  serializers: 'buf generate --template examples/serializers/buf.gen.yaml',
+  serializers: 'tools/node_modules/.bin/buf generate --template examples/serializers/buf.gen.yaml',
   thrift: 'scripts/generateThrift.sh',
 };
 

@@ -4,11 +4,11 @@ import { readFile } from 'node:fs/promises';
 import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join, normalize } from 'node:path';
-import { type Browser, chromium, type Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { packageFile, packageRoot } from '../../src/base/packageRoot.js';
 import type * as browserClient from '../../src/client/browser.js';
 import { connect } from '../../src/client/index.js';
+import { type Browser, chromium, type Page } from '../../tools/playwright.js';
 import { SLOW_SUITE_LISTENERS } from '../e2e/support/listeners.js';
 import { startServer, type TestServer } from '../e2e/support/server.js';
 

@@ -85,7 +85,7 @@ beforeAll(async () => {
   writeFileSync(join(folder, 'program.ts'), PROGRAM);
   copyFileSync(packageFile('examples', 'rest', 'client.ts'), join(folder, 'example.ts'));
   const url = `${server.httpUrl}/openapi.json`;
-  await run('node_modules/.bin/openapi-typescript', url, '--output', 'api.ts');
+  await run(packageFile('tools/node_modules/.bin/openapi-typescript'), url, '--output', 'api.ts');
   const flags = '--strict --skipLibCheck --module nodenext --target es2022 --types node'.split(' ');
   await run('node_modules/.bin/tsc', ...flags, 'program.ts', 'example.ts');
 });

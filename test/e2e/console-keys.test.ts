@@ -1,9 +1,9 @@
 /** The key browser in Chromium, on one node with a million keys. The tests run in order. */
 import { randomBytes } from 'node:crypto';
 import { gzipSync } from 'node:zlib';
-import type { Browser, Locator, Route } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../src/client/index.js';
+import type { Browser, Locator, Route } from '../../tools/playwright.js';
 import { ConsoleTab, launchChromium, WAIT } from './support/consoleBrowser.js';
 import { startServer, type TestServer } from './support/server.js';
 

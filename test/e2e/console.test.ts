@@ -1,7 +1,6 @@
 /** The console in Chromium, against one three-node cluster under load. The tests run in order. */
 
 import { setTimeout as wait } from 'node:timers/promises';
-import type { Browser } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { SUPPORTED_VERSIONS } from '../../src/base/clusterVersion.js';
 import { systemRandom } from '../../src/base/random.js';
@@ -9,6 +8,7 @@ import { VERSION } from '../../src/base/version.js';
 import { connect } from '../../src/client/index.js';
 import { HTTP_ROUTES } from '../../src/protocol/http/httpRoutes.js';
 import { hashPassword } from '../../src/security/credentialHashing.js';
+import type { Browser } from '../../tools/playwright.js';
 import { waitFor } from '../support/waitFor.js';
 import { ConsoleTab, launchChromium, WAIT } from './support/consoleBrowser.js';
 import { freePorts } from './support/ports.js';

@@ -191,7 +191,8 @@ describe('the example', () => {
 
   it('has current generated code (npm run generate -- serializers)', async () => {
     const template = ['--template', 'examples/serializers/buf.gen.yaml'];
-    await run('npx', ['buf', 'generate', ...template, '--output', folder], { cwd: packageRoot() });
+    const buf = packageFile('tools/node_modules/.bin/buf');
+    await run(buf, ['generate', ...template, '--output', folder], { cwd: packageRoot() });
     for (const name of ['shop_pb.js', 'shop_pb.d.ts']) {
       const path = join('examples', 'serializers', 'shop', 'v1', name);
       expect(readFileSync(packageFile(path), 'utf8')).toBe(

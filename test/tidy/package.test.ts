@@ -52,7 +52,7 @@ describe('the package', () => {
     expect(looseVersions(manifest)).toEqual([]);
   });
 
-  const packages = ['.', 'test/compat/redis', 'test/compat/adapters'];
+  const packages = ['.', 'tools', 'test/compat/redis', 'test/compat/adapters'];
   it.each(packages)('has a lockfile without registry URLs in %s', (folder) => {
     const lockfile = readFileSync(packageFile(folder, 'package-lock.json'), 'utf8');
     expect(registryHosts(lockfile)).toEqual([]);

@@ -1,9 +1,5 @@
 /** Turns rows of panel descriptions into a Grafana dashboard. */
-import * as common from '@grafana/grafana-foundation-sdk/common';
-import * as grafana from '@grafana/grafana-foundation-sdk/dashboard';
-import { DataqueryBuilder } from '@grafana/grafana-foundation-sdk/prometheus';
-import * as stat from '@grafana/grafana-foundation-sdk/stat';
-import * as timeseries from '@grafana/grafana-foundation-sdk/timeseries';
+import { common, DataqueryBuilder, grafana, stat, timeseries } from '../../../tools/grafana.js';
 
 export interface Panel {
   readonly title: string;

@@ -1,8 +1,8 @@
 /** Drives the console in Debian's Chromium. */
 import { join } from 'node:path';
 import axe from 'axe-core';
-import { type Browser, chromium, type Locator, type Page } from 'playwright-core';
 import { expect } from 'vitest';
+import { type Browser, chromium, type Locator, type Page } from '../../../tools/playwright.js';
 
 const TIMEOUT_MS = 90_000;
 export const WAIT = { timeout: TIMEOUT_MS, interval: 100 };
