@@ -48,12 +48,31 @@ jobs:
           path: build/release
           if-no-files-found: error
 
+  # The image ships a binary of uws-pack; see docs/adr/0006-uwebsockets-from-npm.md. The job `test`
+  # checks that the recorded hashes are those of the installed package.
+  uws-binaries:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 10
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/checkout@v5
+        with:
+          repository: uNetworking/uWebSockets.js
+          ref: v20.49.0
+          path: build/uws-official
+          persist-credentials: false
+      - name: Compare the binaries of uws-pack with the official ones
+        working-directory: build/uws-official
+        run: sha256sum --check --strict ../../docs/uws-pack.sha256
+
   test:
     needs: pack
     uses: ./.github/workflows/ci.yml
 
   image:
-    needs: [pack, test]
+    needs: [pack, test, uws-binaries]
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     environment: release
