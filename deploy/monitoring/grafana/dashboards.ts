@@ -1,4 +1,5 @@
 /** The Grafana dashboards. `npm run generate -- dashboards` writes them to dashboards/. */
+import type { grafana } from '../../../tools/grafana.js';
 import { buildDashboard, type Layout, type Panel } from './layout.js';
 
 /** Builds PromQL for the series of the selected cluster or node. */
@@ -340,4 +341,7 @@ const NODE: Layout = {
 };
 
 /** By file name, without `.json`. */
-export const DASHBOARDS = { cluster: buildDashboard(CLUSTER), node: buildDashboard(NODE) };
+export const DASHBOARDS: Record<'cluster' | 'node', grafana.Dashboard> = {
+  cluster: buildDashboard(CLUSTER),
+  node: buildDashboard(NODE),
+};
