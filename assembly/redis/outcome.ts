@@ -16,7 +16,8 @@ export const OUTCOME_MALFORMED: u32 = 5;
 export const OUTCOME_NEEDS_LOGIN: u32 = 6;
 
 /* The command has not started. */
-export const OUTCOME_UNKNOWN: u32 = 7;
+/** The table has no such command for this caller, so the host runs or rejects it. */
+export const OUTCOME_FOR_HOST: u32 = 7;
 export const OUTCOME_WRONG_ARITY: u32 = 8;
 /** The limits of its user refuse it. The detail is a `REFUSAL_…`. */
 export const OUTCOME_REFUSED: u32 = 9;

@@ -19,8 +19,8 @@ import { publishEvents } from "./events";
 import { beginCommand, hashArgument, hits, isBlocked, isStaging, misses } from "./keyspace";
 import { refusalOfCommand } from "./limits";
 import {
-  OUTCOME_BLOCKED, OUTCOME_CONFLICT, OUTCOME_DONE, OUTCOME_MALFORMED, OUTCOME_NOT_NOW,
-  OUTCOME_OTHER_ARENA, OUTCOME_OTHER_NODE, OUTCOME_REFUSED, OUTCOME_SCRIPT, OUTCOME_UNKNOWN,
+  OUTCOME_BLOCKED, OUTCOME_CONFLICT, OUTCOME_DONE, OUTCOME_FOR_HOST, OUTCOME_MALFORMED,
+  OUTCOME_NOT_NOW, OUTCOME_OTHER_ARENA, OUTCOME_OTHER_NODE, OUTCOME_REFUSED, OUTCOME_SCRIPT,
   OUTCOME_WAIT, OUTCOME_WRONG_ARITY,
 } from "./outcome";
 import {
@@ -99,7 +99,7 @@ export function checkCommand(): u32 {
   keySlot = NO_KEY;
   const found = findRow();
   setWord(W_ROW, -1);
-  if (found == 0) return OUTCOME_UNKNOWN;
+  if (found == 0) return OUTCOME_FOR_HOST;
   const hasArity = selectRow(found);
   setWord(W_ROW, rowIndex());
   if (!hasArity) return OUTCOME_WRONG_ARITY;
@@ -275,7 +275,7 @@ function parseWhole(at: u32, end: u32): bool {
   const outcome = parseCommand(at, end, workspace + W_RUN_ARGUMENTS, RUN_CAPACITY);
   if (outcome != OUTCOME_DONE || parsedEnd != end || argumentCount == 0) return false;
   // The host needs the row even if the staging area has no room for the arguments.
-  if (storedCount == argumentCount || checkCommand() == OUTCOME_UNKNOWN) return true;
+  if (storedCount == argumentCount || checkCommand() == OUTCOME_FOR_HOST) return true;
   largeTableBytes = argumentCount * ARGUMENT_BYTES;
   largeTable = allocated(allocateBlock(largeTableBytes));
   return parseCommand(at, end, largeTable, argumentCount) == OUTCOME_DONE;

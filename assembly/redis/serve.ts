@@ -19,9 +19,9 @@ import { hasMode, interruption, setMode, setWord, word, workspace } from "./cont
 import { commitEvents } from "./events";
 import { hits, misses, setLookups } from "./keyspace";
 import {
-  OUTCOME_CLEANED, OUTCOME_DONE, OUTCOME_FAILED, OUTCOME_INCOMPLETE, OUTCOME_INLINE,
-  OUTCOME_MALFORMED, OUTCOME_MORE, OUTCOME_NEEDS_LOGIN, OUTCOME_NOT_NOW, OUTCOME_OTHER_NODE,
-  OUTCOME_STATUS, OUTCOME_UNKNOWN, OUTCOME_UNKNOWN_SLOT, OUTCOME_WAIT,
+  OUTCOME_CLEANED, OUTCOME_DONE, OUTCOME_FAILED, OUTCOME_FOR_HOST, OUTCOME_INCOMPLETE,
+  OUTCOME_INLINE, OUTCOME_MALFORMED, OUTCOME_MORE, OUTCOME_NEEDS_LOGIN, OUTCOME_NOT_NOW,
+  OUTCOME_OTHER_NODE, OUTCOME_STATUS, OUTCOME_UNKNOWN_SLOT, OUTCOME_WAIT,
 } from "./outcome";
 import {
   ARGUMENT_BYTES, argumentAt, argumentCount, argumentLength, argumentsLeft, parseArguments,
@@ -115,7 +115,7 @@ function admit(at: u32, used: u32, isInMulti: bool = false): u32 {
   if (outcome != OUTCOME_DONE || argumentCount == 0) return outcome;
   if (used != 0 && storedCount < argumentCount) return OUTCOME_NOT_NOW;
   outcome = checkCommand();
-  if (outcome != OUTCOME_UNKNOWN && (rowFlags & IS_INTERNAL) != 0) return OUTCOME_UNKNOWN;
+  if (outcome != OUTCOME_FOR_HOST && (rowFlags & IS_INTERNAL) != 0) return OUTCOME_FOR_HOST;
   if (outcome != OUTCOME_DONE) return outcome;
   const isScript = (rowFlags & IS_SCRIPT) != 0;
   const needed = isScript || isInMulti ? MODE_READS | MODE_WRITES
@@ -135,7 +135,7 @@ function admit(at: u32, used: u32, isInMulti: bool = false): u32 {
 
 /** For an outcome of `admit`: whether the command is this name alone. */
 function isBare(outcome: u32, name: string): bool {
-  return outcome == OUTCOME_UNKNOWN && argumentCount == 1 && isWord(0, name);
+  return outcome == OUTCOME_FOR_HOST && argumentCount == 1 && isWord(0, name);
 }
 
 @inline
@@ -193,7 +193,7 @@ function queueMulti(): bool {
 function runBatch(end: u32): u32 {
   prefetchKeys();
   // It starts with a MULTI that is left to the host.
-  if (end == workspace + W_BATCH) return OUTCOME_UNKNOWN;
+  if (end == workspace + W_BATCH) return OUTCOME_FOR_HOST;
   for (let queued = workspace + W_BATCH; queued != end; queued += QUEUED_BYTES) {
     let outcome: u32;
     if (load<u32>(queued, 8) != 0) outcome = runCommand(queued);
@@ -388,20 +388,20 @@ function stopBefore(outcome: u32): u32 {
 }
 
 function describeCommand(outcome: u32): void {
-  const n = outcome == OUTCOME_UNKNOWN ? 0 : routingKey;
+  const n = outcome == OUTCOME_FOR_HOST ? 0 : routingKey;
   setWord(W_COUNT, argumentCount);
   setWord(W_KEY_AT, argumentAt(n));
   setWord(W_KEY_LENGTH, argumentLength(n));
   setWord(W_SLOT, routingSlot());
 }
 
-/** Stops before a command that has run without any effect, unless its status is OUTCOME_UNKNOWN. */
+/** Stops before a command that has run. Except with STATUS_OUTCOME_UNKNOWN, it had no effect. */
 function stopAtCurrent(outcome: u32): u32 {
   const status = word(W_DETAIL);
   if (repliedBeforeMulti >= 0) {
     openReplies(repliedBeforeMulti);
     repliedBeforeMulti = -1;
-    outcome = OUTCOME_UNKNOWN;
+    outcome = OUTCOME_FOR_HOST;
   }
   dropReply();
   if (isBare(admit(position, 0), "EXEC")) setWord(W_ROW, word(W_ROW_COUNT) + 1);

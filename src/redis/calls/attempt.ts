@@ -75,7 +75,7 @@ export function attemptDepsOf({ lane, store, work, publisher }: EngineOptions): 
 }
 
 // V8 folds the constants of this module, but loads and checks an imported one at each use.
-const { DONE, FAILED, CONFLICT, UNKNOWN, SCRIPT, REFUSED } = OUTCOME;
+const { DONE, FAILED, CONFLICT, FOR_HOST, SCRIPT, REFUSED } = OUTCOME;
 /** After this many, the exclusive section guarantees progress. */
 const MAX_CONFLICTS = 4;
 /** After this many in a row the call waits, because cleaning does not help against a full feed. */
@@ -242,7 +242,7 @@ export class Attempt implements ScriptHost, TransactionHost {
     const { engine } = this.#deps;
     const work = Math.min(this.#budget.left * CORE_UNITS, 2 ** 30) | 0;
     const outcome = engine.run(bytes, at, end, mode, work, view);
-    if (outcome === UNKNOWN || outcome === OUTCOME.MALFORMED) return outcome;
+    if (outcome === FOR_HOST || outcome === OUTCOME.MALFORMED) return outcome;
     const { row, current } = engine;
     this.#name = row.name;
     this.#grows ||= row.grows;
@@ -265,7 +265,7 @@ export class Attempt implements ScriptHost, TransactionHost {
       return this.#runScript(engine.current.script(false), output);
     else if (outcome === OUTCOME.WRONG_ARITY) output.write(error(arityError(engine.row)));
     else if (outcome === OUTCOME.NOT_NOW) output.write(error(READ_ONLY_CALL));
-    else if (outcome === UNKNOWN || outcome === SCRIPT) {
+    else if (outcome === FOR_HOST || outcome === SCRIPT) {
       chargeWork(COST.command);
       const args = decodeCommand(asBuffer(bytes), commandAt, commandEnd, QUOTED_ARGUMENTS) ?? [];
       output.write(error(unknownCommandError(args)));
@@ -360,7 +360,7 @@ export class Attempt implements ScriptHost, TransactionHost {
     const mode = (version === 3 ? MODE.RESP3 : 0) | (isReadOnly ? 0 : MODE.WRITES);
     const outcome = this.#runInCore(bytes, 0, at, mode, view);
     if (outcome === DONE || outcome === FAILED) return this.#deps.engine.replyView;
-    if (outcome === UNKNOWN || outcome === SCRIPT) return undefined;
+    if (outcome === FOR_HOST || outcome === SCRIPT) return undefined;
     if (outcome === OUTCOME.WRONG_ARITY) throw new ReplyError(WRONG_ARITY);
     if (outcome === OUTCOME.NOT_NOW) throw new ReplyError(READ_ONLY_SCRIPT);
     if (outcome === OUTCOME.OTHER_NODE) throw new ReplyError(`${NOT_LOCAL}; ${SLOT_ADVICE}`);

@@ -14,7 +14,7 @@ import { constant, constants } from './tableCore.js';
 
 // biome-ignore format: a table
 export const OUTCOME = constants('OUTCOME_', [
-  'DONE', 'MORE', 'FAILED', 'INCOMPLETE', 'INLINE', 'MALFORMED', 'NEEDS_LOGIN', 'UNKNOWN',
+  'DONE', 'MORE', 'FAILED', 'INCOMPLETE', 'INLINE', 'MALFORMED', 'NEEDS_LOGIN', 'FOR_HOST',
   'WRONG_ARITY', 'REFUSED', 'SCRIPT', 'UNKNOWN_SLOT', 'OTHER_NODE', 'OTHER_ARENA', 'NOT_NOW',
   'CONFLICT', 'CLEANED', 'WAIT', 'ON_DISK', 'STAGE_FULL', 'OVER_BUDGET', 'STATUS', 'UNCHANGED',
   'BLOCKED',

@@ -54,7 +54,7 @@ const EMPTY = new Uint8Array(0);
 
 // V8 folds the constants of this module, but loads and checks an imported one at each use.
 const { DONE, MORE, FAILED, INCOMPLETE, INLINE, MALFORMED, NEEDS_LOGIN } = OUTCOME;
-const { UNKNOWN, REFUSED, BLOCKED } = OUTCOME;
+const { FOR_HOST, REFUSED, BLOCKED } = OUTCOME;
 const RUNS = MODE.READS | MODE.WRITES;
 
 /** Not zeroed, and not part of a pool that it would keep alive. */
@@ -237,7 +237,7 @@ export class CommandInput {
     current.reset(bytes, stopAt, commandEnd);
     if (bytes === workspace.input) current.view = workspace.inputView;
     current.count = workspace.word(W.COUNT);
-    current.command = outcome === UNKNOWN ? undefined : ROWS[workspace.word(W.ROW)];
+    current.command = outcome === FOR_HOST ? undefined : ROWS[workspace.word(W.ROW)];
     current.keyAt = (workspace.word(W.KEY_AT) - shift) | 0;
     current.keyEnd = current.keyAt + workspace.word(W.KEY_LENGTH);
     current.slot = workspace.word(W.SLOT);

@@ -156,7 +156,7 @@ export class Driver {
     for (const { inbox } of engine.workspaces)
       if (input.length < MIB) inbox.set(AFTER_INPUT, input.length);
     const outcome = engine.run(input, 0, input.length, mode, work);
-    if (outcome !== OUTCOME.UNKNOWN && outcome !== OUTCOME.MALFORMED)
+    if (outcome !== OUTCOME.FOR_HOST && outcome !== OUTCOME.MALFORMED)
       assert.ok(engine.row, `the outcome ${nameOf(outcome)} has no row`);
     if (outcome !== OUTCOME.DONE && outcome !== OUTCOME.FAILED) return { outcome, replies: [] };
     const replies = splitReplies(

@@ -17,7 +17,7 @@ import { bytesOf, type Command, encode, Inputs, KEY_NAMES, PRIVATE_KEY } from '.
 const { DONE, MORE, FAILED, INCOMPLETE, CONFLICT, CLEANED, WAIT, STAGE_FULL } = OUTCOME;
 const { OVER_BUDGET, NOT_NOW, STATUS, SCRIPT } = OUTCOME;
 /** A command with these outcomes gets an error from the host, and its transaction goes on. */
-const REJECTED = [OUTCOME.UNKNOWN, OUTCOME.WRONG_ARITY, OUTCOME.REFUSED, OUTCOME.OTHER_NODE];
+const REJECTED = [OUTCOME.FOR_HOST, OUTCOME.WRONG_ARITY, OUTCOME.REFUSED, OUTCOME.OTHER_NODE];
 const CLOSING = [OUTCOME.MALFORMED, OUTCOME.NEEDS_LOGIN, OUTCOME.INLINE];
 const REPEATED = [CONFLICT, CLEANED, WAIT];
 const ATTEMPTS_MAX = 500;
@@ -254,7 +254,7 @@ export class Round {
       this.#totals.servedTransactions++;
       return;
     }
-    const atMulti = ['UNKNOWN', [], 0, encode(['MULTI']).length];
+    const atMulti = ['FOR_HOST', [], 0, encode(['MULTI']).length];
     assert.deepEqual([nameOf(outcome), replies, at, end], atMulti);
     assert.equal(driver.writes, writes, 'a transaction that is left to the host has written');
     this.#call(commands, 0);

@@ -77,6 +77,6 @@ describe.each([1, 3])('with %i arenas', (arenas) => {
     const lines = ['MULTI', 'INCR n', `MGET ${KEYS}`, 'EXEC'];
     expect(serve(lines, write('other', 1))).toMatch(/^DONE/);
     const { writes } = driver;
-    expect([serve(lines, change), driver.writes]).toEqual(['UNKNOWN', writes]);
+    expect([serve(lines, change), driver.writes]).toEqual(['FOR_HOST', writes]);
   });
 });
