@@ -36,7 +36,7 @@ import { IS_INTERNAL, IS_SCRIPT, WRITES, hasSeveralKeys, rowFlags } from "../red
 import { pause, resume } from "../redis/transaction";
 import {
   MODE_BLOCKS, MODE_CLUSTER, MODE_RANGES, MODE_RESP3, SEVERAL_SLOTS, W_ARENA, W_ARENAS, W_ARGUMENTS,
-  W_AT, W_DETAIL, W_REPLY_BYTES, W_WORK,
+  W_AT, W_KEY_ARENA, W_REPLY_BYTES, W_REQUEST_ID, W_STATUS, W_WORK,
 } from "../redis/workspace";
 import { BATCH_SIZE, STRIDE_ITEM, hashBatch, prefetchBatch, slotAt } from "./batch";
 import { SLOT_KEY, SLOT_KEY_LENGTH, SLOT_STRIDE } from "./slot";
@@ -129,7 +129,7 @@ function admit(at: u32, end: u32): u32 {
   // Replicas must confirm each written key, and only an attempt lists others than the request's.
   if (level() > 1 && (rowFlags & WRITES) != 0 && hasSeveralKeys()) return OUTCOME_NOT_NOW;
   if (hasMode(MODE_CLUSTER) && !hasOwnersOfRequest()) return OUTCOME_NOT_NOW;
-  setWord(W_DETAIL, keyArena);
+  setWord(W_KEY_ARENA, keyArena);
   return keyArena == word(W_ARENA) ? OUTCOME_DONE : OUTCOME_OTHER_ARENA;
 }
 
@@ -164,7 +164,7 @@ function respond(status: u32): u32 {
   workDone += 1 + spent;
   position += requestSize(position);
   if (opcode() != OP_CALL || level() <= 1 || stores != storesBefore) return OUTCOME_MORE;
-  setWord(W_DETAIL, requestId());
+  setWord(W_REQUEST_ID, requestId());
   return OUTCOME_UNCHANGED;
 }
 
@@ -174,7 +174,7 @@ function respond(status: u32): u32 {
  */
 export function endCalls(outcome: u32): u32 {
   if (outcome == OUTCOME_FAILED) outcome = respond(STATUS_OK);
-  else if (outcome == OUTCOME_STATUS) outcome = respond(word(W_DETAIL));
+  else if (outcome == OUTCOME_STATUS) outcome = respond(word(W_STATUS));
   pauseAll();
   setWord(W_AT, position);
   setWord(W_WORK, workDone);

@@ -9,9 +9,10 @@ import { commit, finish, prepareCommit, seal, validate } from "./commit";
 import { hasMode, word, workspace } from "./context";
 import {
   HAS_KEYS, HAS_REMOVALS, HAS_SEVERAL_KEYS, HAS_WRITES, OUTCOME_CONFLICT, OUTCOME_DONE,
+  OUTCOME_STATUS,
 } from "./outcome";
 import { beginTransaction, entries, pause } from "./transaction";
-import { MODE_EXCLUSIVE, W_ARENAS, W_DETAIL, W_SEALED } from "./workspace";
+import { MODE_EXCLUSIVE, W_ARENAS, W_SEALED, W_STATUS } from "./workspace";
 
 const PAUSE: u32 = 0;
 const SEAL: u32 = 1;
@@ -43,10 +44,10 @@ function stepIn(arena: u32, step: u32, flag: bool): u32 {
   return call_indirect<u32>(linked(arena, TAKE_STEP), step, flag);
 }
 
-/** For a step that returns an outcome, whose detail it copies. */
+/** For a step that returns an outcome, whose status it copies. */
 function tryIn(arena: u32, step: u32, flag: bool): u32 {
   const outcome = stepIn(arena, step, flag);
-  if (outcome != OUTCOME_DONE) takeFrom(arena, workspace + W_DETAIL, workspace + W_DETAIL, 4);
+  if (outcome == OUTCOME_STATUS) takeFrom(arena, workspace + W_STATUS, workspace + W_STATUS, 4);
   return outcome;
 }
 

@@ -49,7 +49,7 @@ import {
   Entry, GATE_SPINS, IS_READ, IS_WHOLE, IS_WRITTEN, currentWitness, entries, firstEntry, isCurrent,
   isEntry, newStagedItem, nextEntry, openStored, pause, readEntry, resume, setItem, tryResume,
 } from "./transaction";
-import { MODE_EXCLUSIVE, W_DETAIL } from "./workspace";
+import { MODE_EXCLUSIVE, W_STATUS } from "./workspace";
 
 /** So many operations make an edit record in any case. */
 const FEW_OPERATIONS: u32 = 256;
@@ -163,7 +163,7 @@ export function validate(): u32 {
 }
 
 function endWith(status: u32): u32 {
-  setWord(W_DETAIL, status);
+  setWord(W_STATUS, status);
   return OUTCOME_STATUS;
 }
 

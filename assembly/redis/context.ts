@@ -8,8 +8,8 @@ import { DATABASES } from "../base/database";
 import { H_LARGE_STAGE_BYTES, H_WORKSPACES_AT, WORKSPACE_BYTES, lane, lanes } from "../base/layout";
 import { chargeBudget, resetBudget, spent } from "../base/workBudget";
 import { allocateTemporary, openStage } from "../memory/stage";
-import { OUTCOME_OVER_BUDGET, OUTCOME_STAGE_FULL } from "./outcome";
-import { MODE_EXCLUSIVE, STAGE_BYTES, W_DETAIL, W_STAGE, W_STAGE_BYTES_MAX } from "./workspace";
+import { OUTCOME_OVER_BUDGET, OUTCOME_STAGE_FULL, OUTCOME_STATUS } from "./outcome";
+import { MODE_EXCLUSIVE, STAGE_BYTES, W_STAGE, W_STAGE_BYTES_MAX, W_STATUS } from "./workspace";
 
 /** Never returns. */
 @external("env", "unwind")
@@ -61,10 +61,15 @@ export function clearStage(): void {
 }
 
 /** Ends the command with an outcome. It must have written nothing. */
-export function interrupt(outcome: u32, detail: u32 = 0): void {
+export function interrupt(outcome: u32): void {
   interruption = outcome;
-  setWord(W_DETAIL, detail);
   unwind();
+}
+
+/** Ends the command, and its whole request, with a status. */
+export function refuseWithStatus(status: u32): void {
+  setWord(W_STATUS, status);
+  interrupt(OUTCOME_STATUS);
 }
 
 @inline

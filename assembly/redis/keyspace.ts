@@ -48,13 +48,12 @@ import { CONFLICT, beginWrite, current, lookUp, present } from "../commands/writ
 import { SERVE_FOREIGN_KEY, arenaOfName, linked, send, takeFrom } from "./arenas";
 import { isWorthEditing, storeEdit, storeExpiry, storeRemoval, storeValue } from "./commit";
 import {
-  charge, chargeBytes, database, hasMode, interrupt, startBudget, temporary, word, workspace,
+  charge, chargeBytes, database, hasMode, interrupt, refuseWithStatus, setWord, startBudget,
+  temporary, word, workspace,
 } from "./context";
 import { notify, notifyChange, raisesEvents, resetEventName } from "./events";
 import { isInScope, valueBytesLimit } from "./limits";
-import {
-  OUTCOME_CONFLICT, OUTCOME_ON_DISK, OUTCOME_REFUSED, OUTCOME_STATUS, REFUSAL_KEY,
-} from "./outcome";
+import { OUTCOME_CONFLICT, OUTCOME_ON_DISK, OUTCOME_REFUSED, REFUSAL_KEY } from "./outcome";
 import { argumentAt, argumentCount, argumentHash, argumentLength, setArgumentHash } from "./parser";
 import { addToReadSet, closeReadSet, hasRoomInReadSet } from "./readSet";
 import { fail, failWithNumber, replyBulk, reserveBulk } from "./reply";
@@ -68,7 +67,7 @@ import {
 import {
   FOREIGN_ADDED, FOREIGN_COUNT, FOREIGN_DATA_AT, FOREIGN_DATA_LENGTH, FOREIGN_EXPIRY, FOREIGN_KEY,
   FOREIGN_KIND, FOREIGN_LENGTH, FOREIGN_REMOVED, FOREIGN_STATE, FOREIGN_WAITERS, KEY_ABSENT,
-  KEY_IN_MEMORY, KEY_ON_DISK, MODE_LIMITS, W_ARENA, W_ARENAS, W_FOREIGN,
+  KEY_IN_MEMORY, KEY_ON_DISK, MODE_LIMITS, W_ARENA, W_ARENAS, W_FOREIGN, W_REFUSAL,
 } from "./workspace";
 
 /** Copies the value of this version to `to`, if the host has read it from the disk tier. */
@@ -176,7 +175,12 @@ export function hashArgument(n: u32): u64 {
 @inline
 function checkAccess(access: u32): void {
   if (!hasMode(MODE_LIMITS) || (access & (READ | WRITE)) == 0) return;
-  if (!isInScope(argument, (access & WRITE) != 0)) interrupt(OUTCOME_REFUSED, REFUSAL_KEY);
+  if (!isInScope(argument, (access & WRITE) != 0)) refuseKey();
+}
+
+function refuseKey(): void {
+  setWord(W_REFUSAL, REFUSAL_KEY);
+  interrupt(OUTCOME_REFUSED);
 }
 
 /** Makes argument `n` the key of the calls below, without looking it up. */
@@ -354,7 +358,7 @@ export function openContents(type: u32, isWhole: bool): void {
 
 function beginWriting(): void {
   checkAccess(WRITE);
-  if (readOnlyStatus != STATUS_OK) interrupt(OUTCOME_STATUS, readOnlyStatus);
+  if (readOnlyStatus != STATUS_OK) refuseWithStatus(readOnlyStatus);
 }
 
 /** Replaces the selected key by a value. An expiry that has passed removes the key. */

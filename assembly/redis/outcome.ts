@@ -19,13 +19,13 @@ export const OUTCOME_NEEDS_LOGIN: u32 = 6;
 /** The table has no such command for this caller, so the host runs or rejects it. */
 export const OUTCOME_FOR_HOST: u32 = 7;
 export const OUTCOME_WRONG_ARITY: u32 = 8;
-/** The limits of its user refuse it. The detail is a `REFUSAL_…`. */
+/** The user's limits refuse the command; see W_REFUSAL. */
 export const OUTCOME_REFUSED: u32 = 9;
 export const OUTCOME_SCRIPT: u32 = 10;
 /** The host has not said whether this node serves its slot. */
 export const OUTCOME_UNKNOWN_SLOT: u32 = 11;
 export const OUTCOME_OTHER_NODE: u32 = 12;
-/** The detail is the arena of its first key. */
+/** The command has to run in the arena W_KEY_ARENA. */
 export const OUTCOME_OTHER_ARENA: u32 = 13;
 /** The mode does not let it run now. */
 export const OUTCOME_NOT_NOW: u32 = 14;
@@ -41,9 +41,9 @@ export const OUTCOME_WAIT: u32 = 17;
 export const OUTCOME_ON_DISK: u32 = 18;
 export const OUTCOME_STAGE_FULL: u32 = 19;
 export const OUTCOME_OVER_BUDGET: u32 = 20;
-/** The detail is the status with which the whole request ends. */
+/** The whole request ends with W_STATUS. */
 export const OUTCOME_STATUS: u32 = 21;
-/** A CALL above level `one` has ended without a write for its replicas. The detail is its id. */
+/** The CALL W_REQUEST_ID, above level `one`, has ended without a write for its replicas. */
 export const OUTCOME_UNCHANGED: u32 = 22;
 /** A blocking command has found nothing to take, and has had no effect. */
 export const OUTCOME_BLOCKED: u32 = 23;

@@ -39,8 +39,8 @@ import {
 } from "./transaction";
 import {
   ARGUMENTS_BYTES, MODE_ALONE, MODE_CLUSTER, MODE_LIMITS, MODE_READS, MODE_WRITES, NO_KEY,
-  RUN_ARGUMENTS_BYTES, SEVERAL_SLOTS, W_ARENA, W_ARENAS, W_DETAIL, W_HITS, W_MISSES, W_ROW,
-  W_RUN_ARGUMENTS, W_TEXT, W_UNSHARDED, W_WORK,
+  RUN_ARGUMENTS_BYTES, SEVERAL_SLOTS, W_ARENA, W_ARENAS, W_HITS, W_KEY_ARENA, W_MISSES, W_REFUSAL,
+  W_ROW, W_RUN_ARGUMENTS, W_TEXT, W_UNSHARDED, W_WORK,
 } from "./workspace";
 
 /** Whether the transaction may use the key with this name on this node. */
@@ -105,7 +105,7 @@ export function checkCommand(): u32 {
   if (!hasArity) return OUTCOME_WRONG_ARITY;
   locateKeys();
   const refusal = hasMode(MODE_LIMITS) && rowFlags != 0 ? refusalOfCommand() : 0;
-  setWord(W_DETAIL, refusal);
+  setWord(W_REFUSAL, refusal);
   return refusal == 0 ? OUTCOME_DONE : OUTCOME_REFUSED;
 }
 
@@ -250,7 +250,7 @@ function checkAndRun(at: u32, end: u32): u32 {
   if (outcome != OUTCOME_DONE) return outcome;
   if ((rowFlags & (WRITES | IS_SCRIPT)) == WRITES && !hasMode(MODE_WRITES)) return OUTCOME_NOT_NOW;
   if (keyArena != word(W_ARENA) && (rowFlags & IS_SCRIPT) == 0) {
-    setWord(W_DETAIL, keyArena);
+    setWord(W_KEY_ARENA, keyArena);
     return OUTCOME_OTHER_ARENA;
   }
   charge(8 + argumentCount + ((end - at) >> 9));

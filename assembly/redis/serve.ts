@@ -42,8 +42,8 @@ import { beginTransaction } from "./transaction";
 import {
   MODE_CLUSTER, MODE_MULTI, MODE_READS, MODE_SCRIPTS, MODE_WRITES, NO_KEY, ROW_COUNTS_BYTES,
   SLOT_RELAYED, W_ARENA, W_ARGUMENTS, W_AT, W_BATCH, W_COSTLIEST_KEY_AT, W_COSTLIEST_KEY_LENGTH,
-  W_COSTLIEST_ROW, W_COSTLIEST_WORK, W_COUNT, W_COUNTED, W_COUNTED_ROWS, W_COUNTS, W_DETAIL, W_END,
-  W_HITS, W_KEY_AT, W_KEY_LENGTH, W_MISSES, W_REPLY_BYTES, W_ROW, W_ROW_COUNT, W_SLOT, W_SLOTS,
+  W_COSTLIEST_ROW, W_COSTLIEST_WORK, W_COUNT, W_COUNTED, W_COUNTED_ROWS, W_COUNTS, W_END, W_HITS,
+  W_KEY_AT, W_KEY_LENGTH, W_MISSES, W_REPLY_BYTES, W_ROW, W_ROW_COUNT, W_SLOT, W_SLOTS, W_STATUS,
   W_WORK,
 } from "./workspace";
 
@@ -237,7 +237,7 @@ function runMulti(multi: u32): u32 {
   const repliedBeforeExec = replyBytes();
   replyArray(count);
   const outcome = runTogether(multi + QUEUED_BYTES, last, grantWork(count));
-  const isPartial = outcome == OUTCOME_STATUS && word(W_DETAIL) == STATUS_OUTCOME_UNKNOWN;
+  const isPartial = outcome == OUTCOME_STATUS && word(W_STATUS) == STATUS_OUTCOME_UNKNOWN;
   if (outcome != OUTCOME_DONE && !isPartial) return outcome;
   repliedBeforeMulti = -1;
   countCommand(exec - 1, 0, 0, false);
@@ -326,8 +326,8 @@ export function runForwarded(
 
 /** Continues from what the command's arena has reported, as if the command had run here. */
 function takeResult(): void {
-  const words = workspace + W_DETAIL;
-  if (commandArena != word(W_ARENA)) takeFrom(commandArena, words, words, W_AT - W_DETAIL);
+  const words = workspace + W_STATUS;
+  if (commandArena != word(W_ARENA)) takeFrom(commandArena, words, words, W_AT - W_STATUS);
   takeReply(commandArena, word(W_REPLY_BYTES));
   resetBudget(word(W_WORK));
   setLookups(word(W_HITS), word(W_MISSES));
@@ -397,7 +397,6 @@ function describeCommand(outcome: u32): void {
 
 /** Stops before a command that has run. Except with STATUS_OUTCOME_UNKNOWN, it had no effect. */
 function stopAtCurrent(outcome: u32): u32 {
-  const status = word(W_DETAIL);
   if (repliedBeforeMulti >= 0) {
     openReplies(repliedBeforeMulti);
     repliedBeforeMulti = -1;
@@ -405,7 +404,6 @@ function stopAtCurrent(outcome: u32): u32 {
   }
   dropReply();
   if (isBare(admit(position, 0), "EXEC")) setWord(W_ROW, word(W_ROW_COUNT) + 1);
-  if (outcome == OUTCOME_STATUS) setWord(W_DETAIL, status);
   return stopBefore(outcome);
 }
 

@@ -46,14 +46,14 @@ import { get } from "../commands/get";
 import { keyAt, keyLength } from "../commands/request";
 import { scratchAt } from "../commands/response";
 import { CONFLICT, NO_MEMORY, WRITTEN, current, entryAt, lookUp, present } from "../commands/write";
-import { allocated, charge, chargeBytes, clearStage, interrupt, word } from "./context";
+import {
+  allocated, charge, chargeBytes, clearStage, interrupt, refuseWithStatus, word,
+} from "./context";
 import {
   findOrAdd, firstRecord, newDictionary, nextRecord, recordHash, recordKeyAt, recordKeyLength,
 } from "./dictionary";
 import { valueBytesLimit } from "./limits";
-import {
-  OUTCOME_CLEANED, OUTCOME_CONFLICT, OUTCOME_STAGE_FULL, OUTCOME_STATUS, OUTCOME_WAIT,
-} from "./outcome";
+import { OUTCOME_CLEANED, OUTCOME_CONFLICT, OUTCOME_STAGE_FULL, OUTCOME_WAIT } from "./outcome";
 import { fail, failWithNumber } from "./reply";
 import { W_STAGE_BYTES_MAX } from "./workspace";
 
@@ -296,7 +296,7 @@ export function checkResult(result: u32): void {
   if (result == NO_MEMORY) interrupt(OUTCOME_CLEANED);
   if (result == (REFUSED | STATUS_CORRUPT)) fail(CORRUPT);
   if (result == (REFUSED | STATUS_TOO_LARGE)) failTooLarge();
-  interrupt(OUTCOME_STATUS, statusOfResult(result));
+  refuseWithStatus(statusOfResult(result));
 }
 
 /**

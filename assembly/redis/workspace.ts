@@ -11,35 +11,43 @@ export const W_ARENAS: u32 = 4;
 export const W_COMMAND_BYTES_MAX: u32 = 8;
 export const W_STAGE_BYTES_MAX: u32 = 12;
 
-/** The words of the result. A position is an offset in the arena. */
-export const W_DETAIL: u32 = 16;
-export const W_REPLY_BYTES: u32 = 20;
+/* The words of the result. A position is an offset in the arena. */
+/** With OUTCOME_STATUS: the status with which the whole request ends. */
+export const W_STATUS: u32 = 16;
+/** With OUTCOME_REFUSED: a `REFUSAL_…`. `serve` leaves 0 if the command had already started. */
+export const W_REFUSAL: u32 = 20;
+export const W_REPLY_BYTES: u32 = 24;
 /** Where the reply of the command that has failed starts, counted like W_REPLY_BYTES. */
-export const W_ERROR_AT: u32 = 24;
-export const W_WORK: u32 = 28;
-export const W_HITS: u32 = 32;
-export const W_MISSES: u32 = 36;
+export const W_ERROR_AT: u32 = 28;
+export const W_WORK: u32 = 32;
+export const W_HITS: u32 = 36;
+export const W_MISSES: u32 = 40;
 /** The first position that `serve` has not consumed. The next words describe the command there. */
-export const W_AT: u32 = 40;
-export const W_END: u32 = 44;
-export const W_ROW: u32 = 48;
+export const W_AT: u32 = 44;
+export const W_END: u32 = 48;
+export const W_ROW: u32 = 52;
 /** Its arguments, with the name. Of an incomplete command, those that follow W_END. */
-export const W_COUNT: u32 = 52;
+export const W_COUNT: u32 = 56;
 /** Its first key that is not empty, or else its name. */
-export const W_KEY_AT: u32 = 56;
-export const W_KEY_LENGTH: u32 = 60;
+export const W_KEY_AT: u32 = 60;
+export const W_KEY_LENGTH: u32 = 64;
 /** The routing slot of its keys. */
-export const W_SLOT: u32 = 64;
+export const W_SLOT: u32 = 68;
 export const NO_KEY: i32 = -1;
 /** Its keys are in several slots, or too many to tell. */
 export const SEVERAL_SLOTS: i32 = -2;
 
 /** The results of `serve` since the host last cleared these words. */
-export const W_COUNTED_ROWS: u32 = 68;
-export const W_COSTLIEST_WORK: u32 = 72;
-export const W_COSTLIEST_ROW: u32 = 76;
-export const W_COSTLIEST_KEY_AT: u32 = 80;
-export const W_COSTLIEST_KEY_LENGTH: u32 = 84;
+export const W_COUNTED_ROWS: u32 = 72;
+export const W_COSTLIEST_WORK: u32 = 76;
+export const W_COSTLIEST_ROW: u32 = 80;
+export const W_COSTLIEST_KEY_AT: u32 = 84;
+export const W_COSTLIEST_KEY_LENGTH: u32 = 88;
+
+/** With OUTCOME_OTHER_ARENA: the arena of the command's first key. */
+export const W_KEY_ARENA: u32 = 92;
+/** With OUTCOME_UNCHANGED: the id of the CALL. */
+export const W_REQUEST_ID: u32 = 96;
 export const W_ROW_COUNT: u32 = 104;
 /** The position of the scratch space, which takes the data of W_FOREIGN. */
 export const W_SCRATCH_AT: u32 = 108;

@@ -326,7 +326,7 @@ export class Attempt implements ScriptHost, TransactionHost {
       case OUTCOME.OVER_BUDGET:
         return this.#budget.exceed();
       case OUTCOME.STATUS:
-        return engine.current.word(W.DETAIL);
+        return engine.current.word(W.STATUS);
       case OUTCOME.OTHER_NODE:
         return STATUS.CROSS_SLOT;
       case REFUSED:
@@ -339,7 +339,7 @@ export class Attempt implements ScriptHost, TransactionHost {
   }
 
   #keepRefusalOfCore(): Refusal {
-    const reason = REFUSALS[this.#deps.engine.current.word(W.DETAIL)] ?? 'key';
+    const reason = REFUSALS[this.#deps.engine.current.word(W.REFUSAL)] ?? 'key';
     return this.#keep((this.limits as CallLimits).refusal(reason, this.#name));
   }
 

@@ -83,8 +83,8 @@ export class BatchedCalls {
       appendReply(output, workspace.outbox, workspace.outboxView, workspace.word(W.REPLY_BYTES));
       done = (workspace.word(W.AT) - inboxAt) | 0;
       workDone += workspace.word(W.WORK);
-      arena = workspace.word(W.DETAIL);
-      if (outcome === UNCHANGED) onCalled(session, workspace.word(W.DETAIL) >>> 0, NO_CHANGES);
+      arena = workspace.word(W.KEY_ARENA);
+      if (outcome === UNCHANGED) onCalled(session, workspace.word(W.REQUEST_ID) >>> 0, NO_CHANGES);
     }
     this.needsAttempt = done === 0 || ![MORE, UNCHANGED, OTHER_ARENA].includes(outcome);
     return at + done;

@@ -213,7 +213,7 @@ export class Engine {
     this.#row = home.word(W.ROW);
     if (this.#spilled.at > 0) this.#spill(this.#restBytes());
     if (outcome !== OTHER_ARENA) return outcome;
-    this.current = this.workspaces[home.word(W.DETAIL)] as Workspace;
+    this.current = this.workspaces[home.word(W.KEY_ARENA)] as Workspace;
     return this.run(bytes, at, end, mode, work, view);
   }
 

@@ -28,13 +28,14 @@ export const MODE = constants('MODE_', [
 
 // biome-ignore format: a table
 export const W = constants('W_', [
-  'ARENA', 'ARENAS', 'COMMAND_BYTES_MAX', 'STAGE_BYTES_MAX', 'DETAIL', 'REPLY_BYTES', 'ERROR_AT',
+  'ARENA', 'ARENAS', 'COMMAND_BYTES_MAX', 'STAGE_BYTES_MAX', 'STATUS', 'REPLY_BYTES', 'ERROR_AT',
   'WORK', 'HITS', 'MISSES', 'AT', 'END', 'ROW', 'COUNT', 'KEY_AT', 'KEY_LENGTH', 'SLOT',
   'COUNTED_ROWS', 'COSTLIEST_WORK', 'COSTLIEST_ROW', 'COSTLIEST_KEY_AT', 'COSTLIEST_KEY_LENGTH',
-  'LINKS', 'COUNTED', 'COUNTS', 'TABLE', 'UNSHARDED', 'SLOTS', 'LIMITS', 'INPUT',
+  'LINKS', 'COUNTED', 'COUNTS', 'TABLE', 'UNSHARDED', 'SLOTS', 'LIMITS', 'INPUT', 'REFUSAL',
+  'KEY_ARENA', 'REQUEST_ID',
 ]);
 
-/** By the detail of the outcome REFUSED. */
+/** The reasons for the outcome REFUSED, by `W.REFUSAL`. */
 export const REFUSALS = [undefined, 'category', 'denied_command', 'key', 'key_size'] as const;
 
 /**

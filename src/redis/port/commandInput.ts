@@ -242,7 +242,7 @@ export class CommandInput {
     current.keyEnd = current.keyAt + workspace.word(W.KEY_LENGTH);
     current.slot = workspace.word(W.SLOT);
     current.isBlocked = outcome === BLOCKED;
-    current.refusal = outcome === REFUSED ? REFUSALS[workspace.word(W.DETAIL)] : undefined;
+    current.refusal = outcome === REFUSED ? REFUSALS[workspace.word(W.REFUSAL)] : undefined;
     return outcome;
   }
 

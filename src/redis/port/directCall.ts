@@ -87,7 +87,7 @@ export class DirectCall extends Call {
     workspace.setResult(directReplies, replyAt, attempt.usedWork, this);
     if (result === STATUS.OK) return directReplies.bytes[0] === ERROR ? FAILED : DONE;
     if (result !== STATUS.OUTCOME_UNKNOWN) return OUTCOME.NOT_NOW;
-    workspace.setWord(W.DETAIL, result);
+    workspace.setWord(W.STATUS, result);
     return OUTCOME.STATUS;
   }
 

@@ -419,7 +419,7 @@ export class RespConnection
     else if (outcome === UNKNOWN_SLOT) access.learnSlot(input.current);
     else if ((outcome === CONFLICT || outcome === CLEANED) && ++this.#retries < MAX_RETRIES)
       return true;
-    else if (outcome === OUTCOME.STATUS && workspace.word(W.DETAIL) === STATUS.OUTCOME_UNKNOWN)
+    else if (outcome === OUTCOME.STATUS && workspace.word(W.STATUS) === STATUS.OUTCOME_UNKNOWN)
       this.#failPartlyStored(workspace);
     else this.#start(input.current, outcome);
     access.update();

@@ -46,7 +46,7 @@ export class Guards {
     this.#guard('after the replies', outbox.byteOffset + REPLY_BYTES, scratchAt);
     this.#guard('after the outbox', outbox.byteOffset + outbox.length + geometry.feedBytes);
     this.#keep('of the static data', STATIC_AT, constant('STATIC_END'));
-    this.#keep('of the settings', at('W_ARENA'), at('W_DETAIL'));
+    this.#keep('of the settings', at('W_ARENA'), at('W_STATUS'));
     this.#keep('of the command table', at('W_ROWS'), at('W_TEXT'));
     const stageEnd = at('W_STAGE') + constant('STAGE_BYTES');
     this.#poisoned = [

@@ -305,7 +305,7 @@ export class Round {
     }
     const outcome = this.#saw(engine.commit(inputs.oneIn(2)));
     if (!mayHaveWritten) assert.equal(driver.writes, writes, 'a read or an error has written');
-    if (outcome === STATUS) this.trace.push(`status ${engine.current.word(W.DETAIL)}`);
+    if (outcome === STATUS) this.trace.push(`status ${engine.current.word(W.STATUS)}`);
     return outcome;
   }
 

@@ -374,7 +374,7 @@ it.each([
   await send(...commands);
   const engine = engineOf(node);
   const endCutShort = (): number => {
-    engine.current.setWord(W.DETAIL, STATUS.OUTCOME_UNKNOWN);
+    engine.current.setWord(W.STATUS, STATUS.OUTCOME_UNKNOWN);
     return OUTCOME.STATUS;
   };
   const [serve, commit] = [engine.serve.bind(engine), engine.commit.bind(engine)];

@@ -188,7 +188,7 @@ it('a commit that is cut short fails its EXEC, and is not repeated', async () =>
   const { core, host, compare } = await startBoth(3);
   for (const { node } of [core, host]) {
     cutCommits(node, (workspace) => {
-      workspace.setWord(W.DETAIL, STATUS.OUTCOME_UNKNOWN);
+      workspace.setWord(W.STATUS, STATUS.OUTCOME_UNKNOWN);
       return OUTCOME.STATUS;
     });
   }
