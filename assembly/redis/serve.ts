@@ -41,10 +41,10 @@ import {
 import { beginTransaction } from "./transaction";
 import {
   MODE_CLUSTER, MODE_MULTI, MODE_READS, MODE_SCRIPTS, MODE_WRITES, NO_KEY, ROW_COUNTS_BYTES,
-  SLOT_RELAYED, W_ARENA, W_ARGUMENTS, W_AT, W_BATCH, W_COSTLIEST_KEY_AT, W_COSTLIEST_KEY_LENGTH,
-  W_COSTLIEST_ROW, W_COSTLIEST_WORK, W_COUNT, W_COUNTED, W_COUNTED_ROWS, W_COUNTS, W_END, W_HITS,
-  W_KEY_AT, W_KEY_LENGTH, W_MISSES, W_REPLY_BYTES, W_ROW, W_ROW_COUNT, W_SLOT, W_SLOTS, W_STATUS,
-  W_WORK,
+  SLOT_RELAYED, WORK_SLICE, W_ARENA, W_ARGUMENTS, W_AT, W_BATCH, W_COSTLIEST_KEY_AT,
+  W_COSTLIEST_KEY_LENGTH, W_COSTLIEST_ROW, W_COSTLIEST_WORK, W_COUNT, W_COUNTED, W_COUNTED_ROWS,
+  W_COUNTS, W_END, W_HITS, W_KEY_AT, W_KEY_LENGTH, W_MISSES, W_REPLY_BYTES, W_ROW, W_ROW_COUNT,
+  W_SLOT, W_SLOTS, W_STATUS, W_WORK,
 } from "./workspace";
 
 /**
@@ -62,9 +62,8 @@ const QUEUED_BYTES: u32 = 16;
 const BATCH_COMMANDS: u32 = 64;
 /** A longer transaction could exceed one of the host's limits on its queue. */
 const MULTI_BYTES_MAX: u32 = 16 << 10;
-/** The work that each command may do without a fair turn, and the most that one may do at all. */
+/** Each command adds this share to the work that is left. None may do more than WORK_SLICE. */
 const WORK_PER_COMMAND: u32 = 16;
-const COMMAND_WORK_MAX: u32 = 4000;
 
 /** The start of the first command that has not run, its end once it runs, and that of the input. */
 let position: u32 = 0;
@@ -105,7 +104,7 @@ export function serve(at: u32, end: u32, mode: u32, work: u32, now: f64): u32 {
 /** After a long script, the host has to read the clock again. */
 @inline
 function hasDoneEnough(): bool {
-  return replyBytes() >= REPLY_BYTES_ENOUGH || spent > COMMAND_WORK_MAX;
+  return replyBytes() >= REPLY_BYTES_ENOUGH || spent > WORK_SLICE;
 }
 
 /** Parses a command behind `used` arguments of the table. Returns DONE if it may run here now. */
@@ -212,7 +211,7 @@ function runBatch(end: u32): u32 {
 @inline
 function grantWork(commands: u32): u32 {
   workLeft += commands * WORK_PER_COMMAND;
-  return min<u32>(workLeft, COMMAND_WORK_MAX);
+  return min<u32>(workLeft, WORK_SLICE);
 }
 
 @inline

@@ -123,6 +123,12 @@ export const STAGE_BYTES: u32 = 4092 << 10;
 /** The last WAITERS_BYTES of WORKSPACE_BYTES; see `table/waiters.ts`. */
 export const W_WAITERS: u32 = 7 << 20;
 
+/**
+ * The work that may be done without a turn in the host's fair queue: about a millisecond, in the
+ * units of `workBudget.ts`.
+ */
+export const WORK_SLICE: u32 = 4000;
+
 /** The bits of a mode. The lowest four are the database. */
 export const MODE_RESP3: u32 = 1 << 4;
 /** Without these two, `serve` only parses. */

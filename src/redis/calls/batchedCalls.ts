@@ -11,7 +11,15 @@ import { decodeLimits } from '../../protocol/resp/call.js';
 import { parseLimits } from '../../security/callLimits.js';
 import { copyShared } from '../../store/sharedMemoryCopy.js';
 import type { Engine } from '../engine/engine.js';
-import { appendReply, CORE_UNITS, MODE, OUTCOME, W, type Workspace } from '../engine/workspace.js';
+import {
+  appendReply,
+  CORE_UNITS,
+  MODE,
+  OUTCOME,
+  W,
+  WORK_SLICE,
+  type Workspace,
+} from '../engine/workspace.js';
 
 interface BatchedCallsDeps {
   readonly view: CallView;
@@ -21,8 +29,7 @@ interface BatchedCallsDeps {
 
 /** The core gets so much of a frame at once. What follows a call that it leaves is copied again. */
 const WINDOW_BYTES = 16 * 1024;
-/** A run ends after about a millisecond, in the core's units, or after this much output. */
-const RUN_WORK = 4000;
+/** A run ends after a slice of work, or after this much output. */
 const RUN_BYTES = 256 * 1024;
 const NO_CHANGES = new Uint8Array(0);
 const { MORE, UNCHANGED, OTHER_ARENA } = OUTCOME;
@@ -61,7 +68,7 @@ export class BatchedCalls {
     const output = this.#output;
     const maxBytes = output.at + RUN_BYTES;
     const maxWork = Math.min(this.#deps.work.maxWork, limits?.maxWork ?? Infinity);
-    const work = Math.min(RUN_WORK, CORE_UNITS * maxWork);
+    const work = Math.min(WORK_SLICE, CORE_UNITS * maxWork);
     let [arena, done, workDone, outcome] = [0, 0, 0, OTHER_ARENA];
     while (outcome === OTHER_ARENA && workDone < work && output.at < maxBytes) {
       const workspace = workspaces[arena] as Workspace;

@@ -53,6 +53,8 @@ export const RUN_REPLY_AT = constant('REPLY_BYTES_ENOUGH');
 export const SCRIPT_REPLY_BYTES = constant('REPLY_BYTES') - RUN_REPLY_AT;
 /** The core's units of work in one unit of `base/workBudget.ts`. */
 export const CORE_UNITS = 4;
+/** About a millisecond, in the core's units. Costlier commands wait for a fair turn. */
+export const WORK_SLICE = constant('WORK_SLICE');
 
 const LIMITS_BYTES = constant('LIMITS_BYTES');
 const PREFIXES_AT = 20;

@@ -9,16 +9,14 @@ import { ClientPrincipal, userOf } from '../../security/clientPrincipal.js';
 import { CLIENT, UNAUTHENTICATED } from '../../security/principal.js';
 import type { Engine } from '../engine/engine.js';
 import { constants } from '../engine/tableCore.js';
-import { CORE_UNITS, MODE, OUTCOME, W, type Workspace } from '../engine/workspace.js';
+import { CORE_UNITS, MODE, OUTCOME, W, WORK_SLICE, type Workspace } from '../engine/workspace.js';
 import type { ServeOptions } from './commandInput.js';
 import { type ConnectionState, mayBlock } from './connectionState.js';
 import { DirectCall } from './directCall.js';
 import type { Routed } from './parsedCommand.js';
 
-/** About a millisecond, in the core's units. Costlier commands wait for a fair turn. */
-const WORK_PER_READ = 4000;
 /** Direct calls count in the fair queue whenever they have done as much work together. */
-const CHARGED_WORK = WORK_PER_READ / CORE_UNITS;
+const CHARGED_WORK = WORK_SLICE / CORE_UNITS;
 const SLOT = constants('SLOT_', ['KNOWN', 'RELAYED']);
 
 const modeOf = (access: number): number =>
@@ -58,7 +56,7 @@ export class DirectAccess implements ServeOptions {
     this.#access = pipeline.directAccess(this.#client.session, this.nowMs);
     this.#engine.setUnsharded(view.unsharded);
     this.#engine.setRoutes(pipeline.routeGeneration);
-    this.work = WORK_PER_READ;
+    this.work = WORK_SLICE;
     this.#uncharged = 0;
   }
 
