@@ -57,7 +57,7 @@ import { OUTCOME_CONFLICT, OUTCOME_ON_DISK, OUTCOME_REFUSED, REFUSAL_KEY } from 
 import { argumentAt, argumentCount, argumentHash, argumentLength, setArgumentHash } from "./parser";
 import { addToReadSet, closeReadSet, hasRoomInReadSet } from "./readSet";
 import { fail, failWithNumber, replyBulk, reserveBulk } from "./reply";
-import { IS_INTERNAL, LOOKS_UP, WRITES, firstKey, rowFlags } from "./table";
+import { IS_INTERNAL, LOOKS_UP, OPENS_ONCE, WRITES, firstKey, rowFlags } from "./table";
 import {
   CORRUPT, Entry, IS_REVEALED, IS_WHOLE, IS_WRITTEN, PACKED_OPERATIONS_MAX, PASSES_MAX,
   adoptCurrent, checkResult, countPasses, currentWitness, editEntry, entryOf, failTooLarge,
@@ -209,6 +209,7 @@ export function open(n: u32, access: u32): bool {
   inline.always(selectKey(n, access));
   if ((access & READ) != 0 && (rowFlags & LOOKS_UP) != 0 && n != lastLookup) access |= IS_LOOKUP;
   if ((rowFlags & (WRITES | IS_INTERNAL)) == 0) access |= REVEALS;
+  assert((rowFlags & OPENS_ONCE) == 0 || ((access & IS_LOOKUP) != 0 && n > lastLookup));
   if (foreignArena < 0) inline.always(find(access));
   else ask(OPEN, access, 0, 0, 0);
   if ((access & IS_LOOKUP) == 0) return exists;

@@ -30,8 +30,8 @@ import {
 import { isReadSetCurrent, openReadSet } from "./readSet";
 import { REPLY_BYTES, REPLY_BYTES_ENOUGH, appendBytes, openReplies, reportReplies } from "./reply";
 import {
-  GROWS, IS_SCRIPT, WRITES, findRow, firstKey, hasSeveralKeys, nextKey, rowFlags, rowIndex, runRow,
-  selectRow,
+  GROWS, IS_SCRIPT, OPENS_ONCE, WRITES, findRow, firstKey, hasSeveralKeys, nextKey, rowFlags,
+  rowIndex, runRow, selectRow,
 } from "./table";
 import {
   Entry, IS_REVEALED, IS_WRITTEN, WAS_REVEALED, beginTransaction, firstEntry, isEntry, isPinned,
@@ -201,7 +201,7 @@ export function runAlone(work: u32): u32 {
   startBudget(work);
   beginTransaction();
   beginCommand(hasSeveralKeys());
-  const hasReadSet = isStaging && (rowFlags & WRITES) == 0;
+  const hasReadSet = isStaging && (rowFlags & OPENS_ONCE) != 0;
   if (hasReadSet) openReadSet(argumentCount);
   runRow();
   if (isBlocked) {

@@ -21,6 +21,8 @@ export const GROWS: u32 = 4;
 export const IS_SCRIPT: u32 = 8;
 /** Only a CALL may have it. */
 export const IS_INTERNAL: u32 = 16;
+/** The command only looks its keys up, each once and in order, so it may use `readSet.ts`. */
+export const OPENS_ONCE: u32 = 32;
 /** It waits for an element if it finds none. */
 export const BLOCKS: u32 = 128;
 /** The native commands whose denial by the firewall denies it too. */
@@ -100,6 +102,7 @@ export function command(
   name: string, arity: i32, flags: u32, keys: u32, run: () => void, summary: string,
   example: string,
 ): void {
+  assert((flags & OPENS_ONCE) == 0 || (flags & WRITES) == 0);
   const index = word(W_ROW_COUNT);
   // MULTI and EXEC are counted like two further rows.
   if (index + 2 == ROWS_MAX) unreachable();

@@ -8,7 +8,9 @@ import {
 import { AGAIN, READ, WRITE, exists, expiryMs, length, open, put, value } from "../keyspace";
 import { argumentAt, argumentCount, argumentLength } from "../parser";
 import { replyInteger, replyOk } from "../reply";
-import { ADDS, ALL_KEYS, LOOKS_UP, ONE_KEY, READS, beginGroup, command } from "../table";
+import {
+  ADDS, ALL_KEYS, LOOKS_UP, ONE_KEY, OPENS_ONCE, READS, beginGroup, command,
+} from "../table";
 import { openString } from "./strings";
 
 /** Set by `mergeKeys`. */
@@ -63,7 +65,7 @@ export function addHyperLogLogCommands(): void {
   beginGroup("hyperloglog");
   command("pfadd", -2, ADDS, ONE_KEY, pfAdd, "Adds elements to a HyperLogLog.",
     "PFADD visitors m1; PFADD other m1; PFADD other m2; DEL other");
-  command("pfcount", -2, READS, ALL_KEYS, pfCount,
+  command("pfcount", -2, READS | OPENS_ONCE, ALL_KEYS, pfCount,
     "Estimates the number of distinct elements in one or more HyperLogLogs.", "PFCOUNT visitors");
   command("pfmerge", -2, ADDS | LOOKS_UP, ALL_KEYS, pfMerge,
     "Adds the elements of other HyperLogLogs to the first.", "PFMERGE visitors visitors2");

@@ -19,7 +19,6 @@ import {
 } from "../elements";
 import { AGAIN, READ, WRONG_TYPE, kind, open, statedSize } from "../keyspace";
 import { argumentCount } from "../parser";
-import { closeReadSet } from "../readSet";
 import {
   beginPair, fail, replyArray, replyBulk, replyDouble, replyInteger, replyPairs, replySet,
 } from "../reply";
@@ -115,8 +114,6 @@ function isEntryBefore(a: u32, b: u32): bool {
 
 /** With `hasScores`, an input may also be a sorted set. A member of a set has the score 1. */
 function findInputs(from: u32, count: u32, hasScores: bool): void {
-  // `readInput` must find the same items again.
-  closeReadSet();
   inputs = temporary(count, 4);
   inputCount = count;
   aggregate = 0;

@@ -18,7 +18,7 @@ import { argumentAt, argumentCount, argumentLength } from "../parser";
 import { fail, replyArray, replyBulk, replyInteger, replyNull, replyOk } from "../reply";
 import {
   ADDS, ALL_KEYS, AS_DELETE, AS_TOUCH, COUNTED_KEYS_WITH_VALUES, KEYS_WITH_VALUES, LOOKS_UP,
-  ONE_KEY, READS, WRITES, beginGroup, command, failArity,
+  ONE_KEY, OPENS_ONCE, READS, WRITES, beginGroup, command, failArity,
 } from "../table";
 import { W_TEXT } from "../workspace";
 import { EX, PX, TIME_OPTIONS, parseExpiry } from "./expiry";
@@ -320,7 +320,7 @@ export function addStringCommands(): void {
     "Deletes a key if it has a given value.", "DELIFEQ string value; SET string value");
   command("digest", 2, READS, ONE_KEY, digest, "Returns the XXH3 hash of a string.",
     "DIGEST string");
-  command("mget", -2, READS, ALL_KEYS, mget, "Returns several strings.",
+  command("mget", -2, READS | OPENS_ONCE, ALL_KEYS, mget, "Returns several strings.",
     "MGET string string2 number");
   command("mset", -3, ADDS, KEYS_WITH_VALUES, mset, "Sets several strings.",
     "MSET string value string2 value");
