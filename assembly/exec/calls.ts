@@ -77,7 +77,7 @@ export function runCalls(
     const options = (load<u8>(head) & 1 ? MODE_RESP3 : 0)
       | (load<u8>(head) & MAY_BLOCK ? MODE_BLOCKS : 0);
     setMode(mode | databaseOf(keyAt, keyLength) | options);
-    let outcome = admit(head + HEAD_BYTES, valueAt + valueLength);
+    let outcome = admitForCalls(head + HEAD_BYTES, valueAt + valueLength);
     if (outcome == OUTCOME_DONE) outcome = runCommand(work);
     if (outcome == OUTCOME_DONE) outcome = respond(STATUS_OK);
     if (outcome != OUTCOME_MORE) return outcome;
@@ -119,8 +119,8 @@ function findHead(limitsBytes: u32): u32 {
   return load<u32>(head, 5) == valueLength - skipped - HEAD_BYTES ? head : 0;
 }
 
-/** Parses the command. Returns DONE if it may run here. */
-function admit(at: u32, end: u32): u32 {
+/** Parses the command. Returns DONE if it may run here; see the table in `runner.ts`. */
+function admitForCalls(at: u32, end: u32): u32 {
   const outcome = parseCommand(at, end, workspace + W_ARGUMENTS, ARGUMENTS_CAPACITY);
   const isWhole = outcome == OUTCOME_DONE && parsedEnd == end && storedCount == argumentCount;
   if (!isWhole || argumentCount == 0 || checkCommand() != OUTCOME_DONE) return OUTCOME_NOT_NOW;

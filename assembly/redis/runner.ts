@@ -1,6 +1,29 @@
 /**
  * Checks and runs one command. The host drives a transaction through `begin`, `run`, a commit
  * (`commit.ts`) and `pause`; `serve.ts` uses the same steps for each command of a socket.
+ *
+ * A command enters the core in one of three ways. Each has an admission check, which starts with
+ * `checkCommand` (the name, the arity and the user's limits), and refuses more:
+ *
+ *   entry, check    used for           also refuses                        falls back to
+ *   ─────────────────────────────────────────────────────────────────────────────────────────────
+ *   serve           the input of       internal commands; more arguments   the connection, which
+ *   admitForServe   a socket           than the workspace holds; what      replies itself or
+ *                                      the mode or W_SLOTS forbids; in a   sends a CALL
+ *                                      cluster, keys in several slots
+ *
+ *   runCalls        CALLs with one     internal commands; scripts; too     an attempt of the
+ *   admitForCalls   command each       many arguments; no key; a write     host, which uses `run`
+ *                                      in a READ_CALL, or of several keys
+ *                                      above level `one`; keys that may
+ *                                      lack the owners of the request
+ *
+ *   run             each command of    a write without MODE_WRITES;        nothing: the client
+ *   admitForRun     an attempt or      a key that is not local             gets an error
+ *                   of a script
+ *
+ * If the first key is in another arena, `serve` forwards the command, and the other two return
+ * OTHER_ARENA, so that the host calls them there. `serve` and `run` have the host run a script.
  */
 import { L_NOW, laneAt } from "../base/layout";
 import { slotOfDatabase, slotOfName } from "../base/slot";
@@ -241,10 +264,17 @@ export function run(at: u32, end: u32, mode: u32, work: u32): u32 {
   openReplies(REPLY_BYTES_ENOUGH, true);
   startBudget(work);
   beginCommand(true);
-  return report(checkAndRun(at, end));
+  const outcome = admitForRun(at, end);
+  if (outcome != OUTCOME_DONE) return report(outcome);
+  resume();
+  hashOwnKeys();
+  beginCommand(hasSeveralKeys() || !hasMode(MODE_ALONE));
+  runRow();
+  return report(OUTCOME_DONE);
 }
 
-function checkAndRun(at: u32, end: u32): u32 {
+/** Parses the command, and charges for that. Returns DONE if it may run here. */
+function admitForRun(at: u32, end: u32): u32 {
   if (!parseWhole(at, end)) return OUTCOME_MALFORMED;
   const outcome = checkCommand();
   if (outcome != OUTCOME_DONE) return outcome;
@@ -262,10 +292,6 @@ function checkAndRun(at: u32, end: u32): u32 {
     reportArguments();
     return OUTCOME_SCRIPT;
   }
-  resume();
-  hashOwnKeys();
-  beginCommand(hasSeveralKeys() || !hasMode(MODE_ALONE));
-  runRow();
   return OUTCOME_DONE;
 }
 

@@ -92,7 +92,7 @@ export function serve(at: u32, end: u32, mode: u32, work: u32, now: f64): u32 {
   workLeft = work;
   while (position != end) {
     if (hasDoneEnough()) return stop(OUTCOME_MORE);
-    let outcome = admit(position, 0);
+    let outcome = admitForServe(position, 0);
     if (outcome != OUTCOME_DONE && !isMulti(outcome)) return stopBefore(outcome);
     // An empty array gets no reply.
     if (argumentCount == 0) position = parsedEnd;
@@ -108,7 +108,7 @@ function hasDoneEnough(): bool {
 }
 
 /** Parses a command behind `used` arguments of the table. Returns DONE if it may run here now. */
-function admit(at: u32, used: u32, isInMulti: bool = false): u32 {
+function admitForServe(at: u32, used: u32, isInMulti: bool = false): u32 {
   const table = workspace + W_ARGUMENTS + used * ARGUMENT_BYTES;
   let outcome = parseCommand(at, inputEnd, table, ARGUMENTS_CAPACITY - used);
   if (outcome != OUTCOME_DONE || argumentCount == 0) return outcome;
@@ -132,7 +132,7 @@ function admit(at: u32, used: u32, isInMulti: bool = false): u32 {
   return OUTCOME_DONE;
 }
 
-/** For an outcome of `admit`: whether the command is this name alone. */
+/** For an outcome of `admitForServe`: whether the command is this name alone. */
 function isBare(outcome: u32, name: string): bool {
   return outcome == OUTCOME_FOR_HOST && argumentCount == 1 && isWord(0, name);
 }
@@ -142,7 +142,7 @@ function isMulti(outcome: u32): bool {
   return hasMode(MODE_MULTI) && isBare(outcome, "MULTI");
 }
 
-/** Queues what `admit` has just looked at, and what may follow it. Returns the end of the batch. */
+/** Queues the command that was just parsed, and what may follow it. Returns the end of the batch. */
 function fillBatch(outcome: u32): u32 {
   batchEnd = workspace + W_BATCH;
   usedArguments = 0;
@@ -151,7 +151,7 @@ function fillBatch(outcome: u32): u32 {
     if (outcome == OUTCOME_DONE && argumentCount != 0) queueCommand();
     else if (!isMulti(outcome) || !queueMulti()) return end;
     if (!mayAdmitMore()) return batchEnd;
-    outcome = admit(parsedEnd, usedArguments);
+    outcome = admitForServe(parsedEnd, usedArguments);
   }
 }
 
@@ -176,7 +176,7 @@ function queueMulti(): bool {
   let slot = NO_KEY;
   batchEnd += QUEUED_BYTES;
   for (let count: u32 = 0; mayAdmitMore() && parsedEnd - start <= MULTI_BYTES_MAX; count++) {
-    const outcome = admit(parsedEnd, usedArguments, true);
+    const outcome = admitForServe(parsedEnd, usedArguments, true);
     if (outcome != OUTCOME_DONE) {
       v128.store(multi, i32x4(parsedEnd, count, 0, start));
       return count != 0 && isBare(outcome, "EXEC");
@@ -377,7 +377,7 @@ function stop(outcome: u32): u32 {
   return outcome;
 }
 
-/** Stops, and describes the command that `admit` has just looked at. */
+/** Stops, and describes the command that `admitForServe` has just looked at. */
 function stopBefore(outcome: u32): u32 {
   setWord(W_END, parsedEnd);
   setWord(W_COUNT, argumentsLeft);
@@ -402,7 +402,7 @@ function stopAtCurrent(outcome: u32): u32 {
     outcome = OUTCOME_FOR_HOST;
   }
   dropReply();
-  if (isBare(admit(position, 0), "EXEC")) setWord(W_ROW, word(W_ROW_COUNT) + 1);
+  if (isBare(admitForServe(position, 0), "EXEC")) setWord(W_ROW, word(W_ROW_COUNT) + 1);
   return stopBefore(outcome);
 }
 
