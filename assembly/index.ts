@@ -97,7 +97,8 @@ export {
 } from "./redis/table";
 export { REPLY_BYTES, REPLY_BYTES_ENOUGH } from "./redis/reply";
 export { attachWorkspace } from "./redis/commandList";
-export { skipArguments, serve, runForwarded, recover, recoverFrom } from "./redis/serve";
+export { runForwarded } from "./redis/commandBatch";
+export { skipArguments, serve, recover, recoverFrom } from "./redis/serve";
 export {
   ARGUMENTS_CAPACITY, begin, join, expectKey, prefetchExpected, run, listUsedKeys,
 } from "./redis/runner";
