@@ -109,7 +109,7 @@ export const H_WATERMARKS_AT: u32 = 184;
 export const H_SAMPLES_AT: u32 = 188;
 /** The offset of the workspaces, and the size of the large staging area. Written by the host. */
 export const H_WORKSPACES_AT: u32 = 192;
-export const H_LARGE_STAGE_BYTES: u32 = 196;
+export const H_LARGE_STAGING_BYTES: u32 = 196;
 /** The offset of the table of `keyCounts.ts`, 0 = none. Written by the host. */
 export const H_SLOT_KEYS_AT: u32 = 200;
 

@@ -14,13 +14,13 @@
  */
 import { alignUp, outboxAt_, outboxBytes_, segments } from "../base/layout";
 import {
-  CURSOR_BRANCH, CURSOR_UPDATE, CURSOR_LEAF, CURSOR_NEXT, bump, commitItem, cursorAt, cursorSegment,
+  CURSOR_BRANCH, CURSOR_LEAF, CURSOR_NEXT, CURSOR_UPDATE, bump, commitItem, cursorAt, cursorSegment,
   hasSpace, openSegment, resetCursor, undoAllocation,
 } from "../memory/allocator";
 import {
   SEGMENT_NEXT_HELD, SEGMENT_PUBLISHED, SEGMENT_USED, retireSegment, sealSegment, segmentBase,
 } from "../memory/segment";
-import { allocateBlock, freeBlock, isInStage } from "../memory/stage";
+import { allocateBlock, freeBlock, isInStagingArea } from "../memory/stagingArea";
 import { NODE_ALIGN, NODE_ENTRIES, NODE_HASH, markDead, nodeBytes } from "../memory/treeNode";
 
 /** The part of the outbox that the list of replaced nodes may take. */
@@ -140,7 +140,7 @@ function holdSegment(cursor: u32): void {
 
 /** Whether a branch is known to be part of the update, and so may be changed in place. */
 export function isNewBranch(branch: u32): bool {
-  if (isStaged) return isInStage(branch) && load<u32>(branch, NODE_HASH) == stagedUpdates;
+  if (isStaged) return isInStagingArea(branch) && load<u32>(branch, NODE_HASH) == stagedUpdates;
   const start = updateStart(CURSOR_BRANCH);
   return branch - start < load<u32>(cursorAt(CURSOR_BRANCH), CURSOR_NEXT) - start;
 }
@@ -149,7 +149,7 @@ export function isNewBranch(branch: u32): bool {
 export function replaceNode(node: u32): void {
   addedBytes -= nodeBytes(node);
   if (isStaged) {
-    if (isInStage(node)) replaceStagedNode(node);
+    if (isInStagingArea(node)) replaceStagedNode(node);
   } else if (replacedEnd() - replacedAt == REPLACED_BYTES_MAX) {
     updateResult = UPDATE_TOO_LARGE;
   } else {

@@ -5,11 +5,15 @@
  * `longjmp`. The host then calls `recover`. No change of the store may be in progress meanwhile.
  */
 import { DATABASES } from "../base/database";
-import { H_LARGE_STAGE_BYTES, H_WORKSPACES_AT, WORKSPACE_BYTES, lane, lanes } from "../base/layout";
+import {
+  H_LARGE_STAGING_BYTES, H_WORKSPACES_AT, WORKSPACE_BYTES, lane, lanes,
+} from "../base/layout";
 import { chargeBudget, resetBudget, spent } from "../base/workBudget";
-import { allocateTemporary, openStage } from "../memory/stage";
-import { OUTCOME_OVER_BUDGET, OUTCOME_STAGE_FULL, OUTCOME_STATUS } from "./outcome";
-import { MODE_EXCLUSIVE, STAGE_BYTES, W_STAGE, W_STAGE_BYTES_MAX, W_STATUS } from "./workspace";
+import { allocateTemporary, openStagingArea } from "../memory/stagingArea";
+import { OUTCOME_OVER_BUDGET, OUTCOME_STAGING_FULL, OUTCOME_STATUS } from "./outcome";
+import {
+  MODE_EXCLUSIVE, STAGING_BYTES, W_STAGING_AREA, W_STAGING_BYTES_MAX, W_STATUS,
+} from "./workspace";
 
 /** Never returns. */
 @external("env", "unwind")
@@ -51,13 +55,13 @@ export function database(): u32 {
   return mode & (DATABASES - 1);
 }
 
-export function clearStage(): void {
+export function clearStagingArea(): void {
   if (!hasMode(MODE_EXCLUSIVE)) {
-    openStage(workspace + W_STAGE, STAGE_BYTES);
+    openStagingArea(workspace + W_STAGING_AREA, STAGING_BYTES);
     return;
   }
-  const bytes = min<u32>(load<u32>(H_LARGE_STAGE_BYTES), word(W_STAGE_BYTES_MAX));
-  openStage(load<u32>(H_WORKSPACES_AT) + lanes * WORKSPACE_BYTES, bytes & ~7);
+  const bytes = min<u32>(load<u32>(H_LARGE_STAGING_BYTES), word(W_STAGING_BYTES_MAX));
+  openStagingArea(load<u32>(H_WORKSPACES_AT) + lanes * WORKSPACE_BYTES, bytes & ~7);
 }
 
 /** Ends the command with an outcome. It must have written nothing. */
@@ -100,7 +104,7 @@ export function chargeBytes(bytes: u32): void {
 /** Checks the result of an allocation in the staging area. */
 @inline
 export function allocated(at: u32): u32 {
-  if (at == 0) interrupt(OUTCOME_STAGE_FULL);
+  if (at == 0) interrupt(OUTCOME_STAGING_FULL);
   return at;
 }
 

@@ -10,7 +10,7 @@
  * The fields are the user's. They lie before the record's offset, and start as zeros.
  */
 import { copyVectors, sameBytes } from "../base/bytes";
-import { allocateBlock } from "../memory/stage";
+import { allocateBlock } from "../memory/stagingArea";
 import { allocated, temporary } from "./context";
 
 const BUCKET_COUNT: u32 = 4;

@@ -48,10 +48,10 @@ export function raisesEvents(classes: u32): bool {
 /** Raises an event for the key that is argument `n`. */
 @inline
 export function notify(n: u32, eventClass: u32, name: string): void {
-  if (hasEvents(eventClass)) stage(n, name);
+  if (hasEvents(eventClass)) stageEvent(n, name);
 }
 
-function stage(n: u32, name: string): void {
+function stageEvent(n: u32, name: string): void {
   hasStagedEvents = true;
   addEvent(name, database(), argumentAt(n), argumentLength(n), 0, true);
 }

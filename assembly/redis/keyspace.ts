@@ -26,7 +26,7 @@ import {
 } from "../memory/itemStatus";
 import { sampleRead } from "../memory/keySample";
 import { PAGE_LIST_HEADER } from "../memory/pages";
-import { isInStage, releaseTemporary } from "../memory/stage";
+import { isInStagingArea, releaseTemporary } from "../memory/stagingArea";
 import { isStub, stubLength } from "../memory/stub";
 import { isTree } from "../memory/treeNode";
 import { nowMs } from "../memory/version";
@@ -126,12 +126,12 @@ let isCollectionOpen: bool = false;
 let lastLookup: u32 = 0;
 
 @inline
-export function beginCommand(usesStage: bool): void {
+export function beginCommand(usesStagingArea: bool): void {
   releaseTemporary();
   closeReadSet();
   beginWrite();
   resetEventName();
-  isStaging = usesStage;
+  isStaging = usesStagingArea;
   isLookedUp = isBlocked = false;
   hits = misses = lastLookup = 0;
 }
@@ -234,7 +234,7 @@ function find(access: u32): void {
   }
   exists = item != 0;
   kind = exists ? itemKind(item) : 0;
-  if ((access & IS_LOOKUP) == 0 || isInStage(item)) return;
+  if ((access & IS_LOOKUP) == 0 || isInStagingArea(item)) return;
   count(exists ? COUNTER_GET_OK : COUNTER_GET_MISS);
   // A value read from disk is new to the policy once it is promoted.
   if (exists && !isStub(item)) onHit(hash, item);
@@ -272,7 +272,7 @@ export function waiterCount(): u32 {
 
 /** The memory that the open key occupies. It exists, and is the command's only key. */
 export function footprint(): u32 {
-  return isInStage(item) ? itemBytesFor(keyLength, length()) : itemFootprint(item);
+  return isInStagingArea(item) ? itemBytesFor(keyLength, length()) : itemFootprint(item);
 }
 
 export function hasValueOnDisk(): bool {
@@ -340,7 +340,9 @@ export function openContents(type: u32, isWhole: bool): void {
   let isValid = true;
   if (!exists) openEmpty(type, scratchAt());
   else if (foreignArena >= 0) isValid = openValue(type, value(), length());
-  else if (isInStage(residentItem()) || isTree(item) || isWhole || length() <= packedBytesMax) {
+  else if (
+    isInStagingArea(residentItem()) || isTree(item) || isWhole || length() <= packedBytesMax
+  ) {
     isValid = openCollection(item, scratchAt());
   } else {
     if (isStaging && !isCurrent(entry)) interrupt(OUTCOME_CONFLICT);

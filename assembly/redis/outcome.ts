@@ -39,7 +39,7 @@ export const OUTCOME_CLEANED: u32 = 16;
 export const OUTCOME_WAIT: u32 = 17;
 /** It needs a value from the disk tier. */
 export const OUTCOME_ON_DISK: u32 = 18;
-export const OUTCOME_STAGE_FULL: u32 = 19;
+export const OUTCOME_STAGING_FULL: u32 = 19;
 export const OUTCOME_OVER_BUDGET: u32 = 20;
 /** The whole request ends with W_STATUS. */
 export const OUTCOME_STATUS: u32 = 21;

@@ -1,8 +1,8 @@
 /**
  * The table entries that a lone command has read, if it has several keys and writes none. The lane
  * stays pinned meanwhile, so an entry that is unchanged afterwards has been so throughout. That
- * takes neither a copy of the key nor a second lookup, as the stage does. But a key that is opened
- * twice may differ, so only a command whose row has OPENS_ONCE gets a read set.
+ * takes neither a copy of the key nor a second lookup, as the staging area does. But a key that is
+ * opened twice may differ, so only a command whose row has OPENS_ONCE gets a read set.
  *
  *   read   0 offset of the entry u32 | 4 its item u32
  */
@@ -27,7 +27,7 @@ export function openReadSet(capacity: u32): void {
   end = start + capacity * READ_BYTES;
 }
 
-/** Further reads use the stage. */
+/** Further reads use the staging area. */
 @inline
 export function closeReadSet(): void {
   end = next;

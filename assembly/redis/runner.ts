@@ -29,7 +29,7 @@ import { L_NOW, laneAt } from "../base/layout";
 import { slotOfDatabase, slotOfName } from "../base/slot";
 import { spent } from "../base/workBudget";
 import { isGateClosed } from "../memory/exclusiveSection";
-import { allocateBlock, freeBlock } from "../memory/stage";
+import { allocateBlock, freeBlock } from "../memory/stagingArea";
 import { nowMs, setClock } from "../memory/version";
 import { bucketOf, candidateIn, overflowOf, peekItem, prefetchBucket, tagOf } from "../table/table";
 import { openOutbox, scratchAt } from "../commands/response";

@@ -19,7 +19,7 @@ import {
 } from "../memory/item";
 import { clearBlockedEpoch } from "../memory/pendingItem";
 import { followQuotas } from "../memory/quota";
-import { allocateBlock, blockBytes, freeBlock, isInStage } from "../memory/stage";
+import { allocateBlock, blockBytes, freeBlock, isInStagingArea } from "../memory/stagingArea";
 import { isStub } from "../memory/stub";
 import { HEAD_BYTES } from "../memory/treeNode";
 import { floorVersion, readClearVersion } from "../memory/version";
@@ -47,15 +47,15 @@ import { keyAt, keyLength } from "../commands/request";
 import { scratchAt } from "../commands/response";
 import { CONFLICT, NO_MEMORY, WRITTEN, current, entryAt, lookUp, present } from "../commands/write";
 import {
-  allocated, charge, chargeBytes, clearStage, interrupt, refuseWithStatus, word,
+  allocated, charge, chargeBytes, clearStagingArea, interrupt, refuseWithStatus, word,
 } from "./context";
 import {
   findOrAdd, firstRecord, newDictionary, nextRecord, recordHash, recordKeyAt, recordKeyLength,
 } from "./dictionary";
 import { valueBytesLimit } from "./limits";
-import { OUTCOME_CLEANED, OUTCOME_CONFLICT, OUTCOME_STAGE_FULL, OUTCOME_WAIT } from "./outcome";
+import { OUTCOME_CLEANED, OUTCOME_CONFLICT, OUTCOME_STAGING_FULL, OUTCOME_WAIT } from "./outcome";
 import { fail, failWithNumber } from "./reply";
-import { W_STAGE_BYTES_MAX } from "./workspace";
+import { W_STAGING_BYTES_MAX } from "./workspace";
 
 export const CORRUPT = "ERR the stored collection is corrupt";
 
@@ -129,7 +129,7 @@ let stagedOperations: u32 = 0;
 
 @inline
 export function beginTransaction(): void {
-  clearStage();
+  clearStagingArea();
   entries = stagedOperations = 0;
 }
 
@@ -265,7 +265,7 @@ function refresh(entry: Entry): void {
   const type = itemKind(current);
   readOperations(type, entry.operationsAt, entry.operationsAt + entry.operationBytes);
   if (!isTreeOpen) entry.state |= IS_WHOLE;
-  applyInStage(type, true);
+  applyStaged(type, true);
   entry.item = stageCollection(type);
 }
 
@@ -300,7 +300,7 @@ export function checkResult(result: u32): void {
 }
 
 /**
- * An item in the staging area, whose value the caller writes. Its entry has the key and the expiry.
+ * A staged item, whose value the caller writes. Its entry has the key and the expiry.
  */
 export function newStagedItem(kind: u32, length: u32, flags: u32 = 0): u32 {
   chargeBytes(length);
@@ -323,7 +323,7 @@ export function markChanged(entry: Entry): void {
 
 /** Replaces an entry's item, and adds `state` to its state. An item of 0 removes the key. */
 export function setItem(entry: Entry, item: u32, state: u32): void {
-  if (isInStage(entry.item)) freeBlock(entry.item, itemBytes(entry.item));
+  if (isInStagingArea(entry.item)) freeBlock(entry.item, itemBytes(entry.item));
   if ((state & IS_WRITTEN) != 0 && (entry.item | item) != 0) markChanged(entry);
   entry.item = item;
   entry.state |= state;
@@ -340,7 +340,7 @@ function stageCollection(type: u32): u32 {
 
 /** A staged leaf need not fit in a segment, but an edit makes several copies of it. */
 function fitsStagedLeaf(elementBytes: u32): bool {
-  return elementBytes <= word(W_STAGE_BYTES_MAX) >> 4;
+  return elementBytes <= word(W_STAGING_BYTES_MAX) >> 4;
 }
 
 /**
@@ -354,11 +354,11 @@ export function countPasses(entry: Entry, type: u32, passes: u32): void {
   chargeBytes(packedLength());
   packInScratch(scratchAt());
   beginStagedUpdate();
-  if (buildInStage(type)) setItem(entry, stageCollection(type), IS_WHOLE);
+  if (buildStaged(type)) setItem(entry, stageCollection(type), IS_WHOLE);
 }
 
 /** Applies the operations to the open collection. With `mayBuild`, a large one becomes a tree. */
-function applyInStage(type: u32, mayBuild: bool): void {
+function applyStaged(type: u32, mayBuild: bool): void {
   const fitsLeaves = fitsStagedLeaf(largestOperand);
   if (!isTreeOpen || !fitsLeaves) {
     chargeBytes(packedLength());
@@ -367,23 +367,23 @@ function applyInStage(type: u32, mayBuild: bool): void {
   mayBuild = mayBuild && fitsLeaves && fitsStagedLeaf(largestElement);
   beginStagedUpdate();
   for (rewindOperations(); hasOperation(); freeReplacedNodes(false)) {
-    if (mayBuild && !isTreeOpen && packedLength() > packedBytesMax) mayBuild = buildInStage(type);
+    if (mayBuild && !isTreeOpen && packedLength() > packedBytesMax) mayBuild = buildStaged(type);
     charge(isTreeOpen ? 4 : 1 + passCost());
     const status = applyOperation(isTreeOpen ? u32.MAX_VALUE : scratchEnd() - packedAt);
     if (status != STATUS_OK) checkResult(REFUSED | status);
   }
-  if (updateResult != UPDATE_OK) interrupt(OUTCOME_STAGE_FULL);
+  if (updateResult != UPDATE_OK) interrupt(OUTCOME_STAGING_FULL);
 }
 
 /**
  * Returns false if there is too little scratch space, or if members are repeated or out of order.
  * The value then stays packed: an error could come after the command has written another key.
  */
-function buildInStage(type: u32): bool {
+function buildStaged(type: u32): bool {
   if (!prepareBuild(type, packedEnd, scratchEnd())) return false;
   charge(elementCount());
   if (buildTree(0)) useBuiltTree();
-  else if (updateResult != UPDATE_OK) interrupt(OUTCOME_STAGE_FULL);
+  else if (updateResult != UPDATE_OK) interrupt(OUTCOME_STAGING_FULL);
   return isTreeOpen;
 }
 
@@ -391,7 +391,7 @@ function buildInStage(type: u32): bool {
 export function editEntry(entry: Entry, type: u32): void {
   const lengthBefore = packedLength();
   const wasTree = isTreeOpen;
-  applyInStage(type, operationCount > PACKED_OPERATIONS_MAX);
+  applyStaged(type, operationCount > PACKED_OPERATIONS_MAX);
   if (!isChanged) return;
   if (packedLength() > max<u32>(valueBytesLimit(), lengthBefore)) failTooLarge();
   const item = stageCollection(type);

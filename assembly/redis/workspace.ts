@@ -9,7 +9,7 @@
 export const W_ARENA: u32 = 0;
 export const W_ARENAS: u32 = 4;
 export const W_COMMAND_BYTES_MAX: u32 = 8;
-export const W_STAGE_BYTES_MAX: u32 = 12;
+export const W_STAGING_BYTES_MAX: u32 = 12;
 
 /* The words of the result. A position is an offset in the arena. */
 /** With OUTCOME_STATUS: the status with which the whole request ends. */
@@ -118,8 +118,8 @@ export const RUN_ARGUMENTS_BYTES: u32 = 64 << 10;
 /** The input of `serve`, which the host divides further. */
 export const W_INPUT: u32 = 1 << 20;
 export const INPUT_AREA_BYTES: u32 = 2044 << 10;
-export const W_STAGE: u32 = 3 << 20;
-export const STAGE_BYTES: u32 = 4092 << 10;
+export const W_STAGING_AREA: u32 = 3 << 20;
+export const STAGING_BYTES: u32 = 4092 << 10;
 /** The last WAITERS_BYTES of WORKSPACE_BYTES; see `table/waiters.ts`. */
 export const W_WAITERS: u32 = 7 << 20;
 

@@ -15,7 +15,7 @@ export function maxFrameBytes(maxValueBytes: number): number {
 /** The memory in which a lane runs Redis commands. Its pages are touched as they are needed. */
 export const WORKSPACE_BYTES = 8 * 1024 * 1024;
 
-/** An arena's staging area for the transactions that exceed a workspace: room for a few values. */
-export function largeStageBytes(maxValueBytes: number): number {
+/** An arena's staging area for transactions that exceed a workspace: room for a few values. */
+export function largeStagingBytes(maxValueBytes: number): number {
   return Math.min(Math.max(64, Math.ceil((4 * maxValueBytes) / 2 ** 20)), 256) * 2 ** 20;
 }

@@ -9,7 +9,7 @@
  */
 import {
   DEFAULT_MAX_VALUE_BYTES,
-  largeStageBytes,
+  largeStagingBytes,
   maxFrameBytes,
   WORKSPACE_BYTES,
 } from '../base/frameLimit.js';
@@ -87,7 +87,7 @@ export function planMemory(machine: Machine, settings: BudgetSettings = {}) {
   const threadBytes = IO_THREAD_BYTES + ringBytes + lane;
   const fitting = Math.min(
     (limitBytes - baseBytes - 1.5 * minQueueBytes) / threadBytes,
-    (MAX_LANES_BYTES - largeStageBytes(maxValueBytes)) / (lane + WORKSPACE_BYTES) - 2,
+    (MAX_LANES_BYTES - largeStagingBytes(maxValueBytes)) / (lane + WORKSPACE_BYTES) - 2,
   );
   const threads =
     settings.threads ?? clamp(Math.floor(Math.min(machine.cores - 1, fitting)), 1, 63);

@@ -1,7 +1,7 @@
 /** Validation across settings. Each check throws an `InputError` that says how to fix it. */
 
 import { InputError } from '../base/errors.js';
-import { largeStageBytes, maxFrameBytes, WORKSPACE_BYTES } from '../base/frameLimit.js';
+import { largeStagingBytes, maxFrameBytes, WORKSPACE_BYTES } from '../base/frameLimit.js';
 import { parseHostPort } from '../base/hosts.js';
 import { formatSize, MIB } from '../base/sizes.js';
 import { checkProtectedMode, isLoopback } from './bindAddress.js';
@@ -23,7 +23,7 @@ function arenaCapacity(values: Values): number {
   // One lane each for the main thread, the I/O threads, the data log's jobs and the tier.
   const lanes = 1 + values.threads + (hasDataLog ? 1 : 0) + (values.tier === undefined ? 0 : 1);
   const lane = laneBytes(values['max-value'], !hasDataLog && !mayGossip(values));
-  const engineBytes = lanes * WORKSPACE_BYTES + largeStageBytes(values['max-value']);
+  const engineBytes = lanes * WORKSPACE_BYTES + largeStagingBytes(values['max-value']);
   const bytes = ARENA_BYTES - ARENA_OVERHEAD_BYTES - lanes * lane - engineBytes;
   return Math.max(0, Math.floor(bytes / MIB) * MIB);
 }

@@ -122,7 +122,7 @@ export class Arena {
     format(core, geometry, options);
     const arena = new Arena(handle, core);
     arena.headerWord('H_WORKSPACES_AT')[0] = workspacesAt(geometry);
-    arena.headerWord('H_LARGE_STAGE_BYTES')[0] = geometry.largeStageBytes;
+    arena.headerWord('H_LARGE_STAGING_BYTES')[0] = geometry.largeStagingBytes;
     if (geometry.feedBytes > 0) placeEvictionWatermarks(arena);
     if (geometry.feedBytes > 0 && options.countsSlots)
       arena.headerWord('H_SLOT_KEYS_AT')[0] = core.functions.noticeBufferAt(geometry.lanes);

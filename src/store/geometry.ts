@@ -6,7 +6,7 @@ import { DATABASES } from '../base/databases.js';
 import { InputError } from '../base/errors.js';
 import {
   DEFAULT_MAX_VALUE_BYTES,
-  largeStageBytes as largeStageBytesFor,
+  largeStagingBytes as largeStagingBytesFor,
   maxFrameBytes as maxFrameBytesFor,
   WORKSPACE_BYTES,
 } from '../base/frameLimit.js';
@@ -64,7 +64,7 @@ interface BufferSizes {
   readonly inboxBytes: number;
   readonly outboxBytes: number;
   readonly feedBytes: number;
-  readonly largeStageBytes: number;
+  readonly largeStagingBytes: number;
   /** Total size of everything outside the store. */
   readonly overheadBytes: number;
 }
@@ -135,19 +135,19 @@ function computeBufferSizes({ lanes, ...options }: GeometryOptions): BufferSizes
   const outboxBytes = alignUp(BATCH_BYTES + maxValueBytes + OUTBOX_SLACK_BYTES);
   const bufferBytes = lanes * (inboxBytes + outboxBytes + feedBytes);
   const peerBytes = feedBytes > 0 ? EVICTION_WATERMARK_BYTES + lanes * NOTICE_BUFFER_BYTES : 0;
-  const largeStageBytes = largeStageBytesFor(maxValueBytes);
-  const engineBytes = STATIC_BYTES + lanes * WORKSPACE_BYTES + largeStageBytes;
+  const largeStagingBytes = largeStagingBytesFor(maxValueBytes);
+  const engineBytes = STATIC_BYTES + lanes * WORKSPACE_BYTES + largeStagingBytes;
   const slotBytes = options.countsSlots ? SLOT_KEYS_BYTES : 0;
   const dueBytes = options.hasEvents ? 8 * EXPIRY_RANGES : 0;
   const overheadBytes =
     bufferBytes + peerBytes + slotBytes + dueBytes + engineBytes + CONTROL_BYTES;
-  const buffers = { inboxBytes, outboxBytes, feedBytes, largeStageBytes };
+  const buffers = { inboxBytes, outboxBytes, feedBytes, largeStagingBytes };
   return { maxValueBytes, maxFrameBytes, ...buffers, overheadBytes };
 }
 
 /** The workspaces and the large staging area come last, before the control area. */
-export function workspacesAt({ pages, lanes, largeStageBytes }: ArenaGeometry): number {
-  return pages * PAGE_BYTES - CONTROL_BYTES - largeStageBytes - lanes * WORKSPACE_BYTES;
+export function workspacesAt({ pages, lanes, largeStagingBytes }: ArenaGeometry): number {
+  return pages * PAGE_BYTES - CONTROL_BYTES - largeStagingBytes - lanes * WORKSPACE_BYTES;
 }
 
 /**

@@ -76,7 +76,7 @@ export class World {
       fiber.exports.attach(lane);
       const workspace = fiber.exports.attachWorkspace();
       this.words[(workspace + W.ARENAS) >> 2] = 1;
-      for (const limit of [W.COMMAND_BYTES_MAX, W.STAGE_BYTES_MAX])
+      for (const limit of [W.COMMAND_BYTES_MAX, W.STAGING_BYTES_MAX])
         this.words[(workspace + limit) >> 2] = arena.geometry.maxFrameBytes;
     });
   }

@@ -310,7 +310,7 @@ export class Attempt implements ScriptHost, TransactionHost {
         call.conflicts += 1 + this.#budget.used / PINNED_WORK;
         call.isExclusive ||= call.conflicts >= MAX_CONFLICTS;
         return 'again';
-      case OUTCOME.STAGE_FULL:
+      case OUTCOME.STAGING_FULL:
         if (call.isExclusive) {
           const problem = `ERR the keys and values of one call exceed ${maxBytes} bytes`;
           throw new CallAborted(problem + NOTHING_STORED);

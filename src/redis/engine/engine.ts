@@ -16,7 +16,7 @@ import { ROWS } from './commandTable.js';
 import type { KeyspaceCommand } from './redisCommand.js';
 import { INTERRUPTED, MODE, OUTCOME, RUN_REPLY_AT, W, Workspace } from './workspace.js';
 
-type Geometry = Pick<ArenaGeometry, 'maxValueBytes' | 'maxFrameBytes' | 'largeStageBytes'>;
+type Geometry = Pick<ArenaGeometry, 'maxValueBytes' | 'maxFrameBytes' | 'largeStagingBytes'>;
 
 /** The callbacks of a transaction. The keys are views that are valid during the call. */
 export interface TransactionHost {
@@ -76,8 +76,8 @@ export class Engine {
   }
 
   private constructor(lane: StoreLane, geometry: Geometry, { maxHeapBytes }: WorkLimits) {
-    const { maxValueBytes, maxFrameBytes, largeStageBytes } = geometry;
-    const maxBytes = Math.min(Math.max(maxHeapBytes, 4 * maxValueBytes), largeStageBytes);
+    const { maxValueBytes, maxFrameBytes, largeStagingBytes } = geometry;
+    const maxBytes = Math.min(Math.max(maxHeapBytes, 4 * maxValueBytes), largeStagingBytes);
     this.workspaces = lane.arenaLanes.map((part) => new Workspace(part));
     this.current = this.workspaces[0] as Workspace;
     this.maxBytes = maxBytes;
@@ -87,7 +87,7 @@ export class Engine {
       workspace.setWord(W.ARENA, arena);
       workspace.setWord(W.ARENAS, this.workspaces.length);
       workspace.setWord(W.COMMAND_BYTES_MAX, maxFrameBytes);
-      workspace.setWord(W.STAGE_BYTES_MAX, maxBytes);
+      workspace.setWord(W.STAGING_BYTES_MAX, maxBytes);
       this.#provideImports(workspace);
     }
   }

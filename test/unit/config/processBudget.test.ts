@@ -21,9 +21,9 @@ test.each([256, 300, 512, 1024, 2048, 16_384, 262_144])('the defaults fit in %i 
     const { limitBytes, requiredBytes, ...queues } = config.budget;
     const queueBytes = Object.values(queues).reduce((sum, bytes) => sum + bytes);
     const arena = { ...config, lanes: config.threads + 1, feedBytes: 4 * config.maxValueBytes };
-    const { pages, largeStageBytes } = computeGeometry(arena);
+    const { pages, largeStagingBytes } = computeGeometry(arena);
     // The budget counts these with the heaps, whose place they take.
-    const arenaBytes = pages * 65_536 - largeStageBytes - arena.lanes * WORKSPACE_BYTES;
+    const arenaBytes = pages * 65_536 - largeStagingBytes - arena.lanes * WORKSPACE_BYTES;
     const heapBytes = (config.threads + 1) * 24 * MIB;
     expect(arenaBytes + heapBytes + 2 * queueBytes).toBeLessThan(limit * MIB);
   }

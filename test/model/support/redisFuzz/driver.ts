@@ -49,8 +49,8 @@ export class Driver {
   readonly #maps: ArenaMap[];
   readonly #guards: Guards[];
 
-  /** `stageBytes` is the size of the staging area in `MODE.EXCLUSIVE`, a multiple of 8. */
-  constructor(options: Partial<StoreOptions>, limits?: CallLimits, stageBytes = 8 * MIB) {
+  /** `stagingBytes` is the size of the staging area in `MODE.EXCLUSIVE`, a multiple of 8. */
+  constructor(options: Partial<StoreOptions>, limits?: CallLimits, stagingBytes = 8 * MIB) {
     this.rig = new Rig({ ...options, lanes: LANE + 2 });
     const { store } = this.rig;
     if (options.hasEvents) store.setEventClasses(eventClassesOf('EA'));
@@ -60,11 +60,13 @@ export class Driver {
       maxHeapBytes: 8 * MIB,
     });
     const { workspaces } = this.engine;
-    for (const workspace of workspaces) workspace.setWord(W.STAGE_BYTES_MAX, stageBytes);
+    for (const workspace of workspaces) workspace.setWord(W.STAGING_BYTES_MAX, stagingBytes);
     this.#host = { limits, isLocal: (_, at, end) => end - at !== 7, valueOnDisk: () => undefined };
     this.#section = new ExclusiveSection(lane);
     this.#maps = store.arenas.map((arena) => new ArenaMap(memoryOf(arena)));
-    this.#guards = workspaces.map((workspace) => new Guards(workspace, store.geometry, stageBytes));
+    this.#guards = workspaces.map(
+      (workspace) => new Guards(workspace, store.geometry, stagingBytes),
+    );
     for (const workspace of workspaces) {
       if (limits !== undefined) workspace.loadLimits(limits);
       // Most slots are served here; the others are unknown, relayed, closed or read-only.

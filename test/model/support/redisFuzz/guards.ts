@@ -23,8 +23,8 @@ const AREAS: readonly (readonly [string, number, string])[] = [
   ['W_LIMITS', constant('LIMITS_BYTES'), 'W_ARGUMENTS'],
   ['W_ARGUMENTS', constant('ARGUMENTS_BYTES'), 'W_RUN_ARGUMENTS'],
   ['W_RUN_ARGUMENTS', constant('RUN_ARGUMENTS_BYTES'), 'W_INPUT'],
-  ['W_INPUT', constant('INPUT_AREA_BYTES'), 'W_STAGE'],
-  ['W_STAGE', constant('STAGE_BYTES'), 'W_WAITERS'],
+  ['W_INPUT', constant('INPUT_AREA_BYTES'), 'W_STAGING_AREA'],
+  ['W_STAGING_AREA', constant('STAGING_BYTES'), 'W_WAITERS'],
 ];
 
 export class Guards {
@@ -33,28 +33,28 @@ export class Guards {
   readonly #poisoned: number[];
 
   /** The workspace must be that of the last lane but one, and the last lane must stay unused. */
-  constructor(workspace: Workspace, geometry: ArenaGeometry, largeStageBytes: number) {
+  constructor(workspace: Workspace, geometry: ArenaGeometry, largeStagingBytes: number) {
     const { inbox, outbox, reply, bytes, lane } = workspace;
     const at = (name: string): number => bytes.byteOffset + constant(name);
-    const largeStageAt = at('WORKSPACE_BYTES') + constant('WORKSPACE_BYTES');
+    const largeStagingAt = at('WORKSPACE_BYTES') + constant('WORKSPACE_BYTES');
     const scratchAt = workspace.word(constant('W_SCRATCH_AT'));
     this.#memory = Buffer.from(lane.buffer);
     for (const [name, size, next] of AREAS) this.#guard(`after ${name}`, at(name) + size, at(next));
-    this.#guard('before the large stage', largeStageAt - GUARD_BYTES);
-    this.#guard('after the large stage', largeStageAt + largeStageBytes);
+    this.#guard('before the large staging area', largeStagingAt - GUARD_BYTES);
+    this.#guard('after the large staging area', largeStagingAt + largeStagingBytes);
     this.#guard('at the end of the inbox', inbox.byteOffset + inbox.length - GUARD_BYTES);
     this.#guard('after the replies', outbox.byteOffset + REPLY_BYTES, scratchAt);
     this.#guard('after the outbox', outbox.byteOffset + outbox.length + geometry.feedBytes);
     this.#keep('of the static data', STATIC_AT, constant('STATIC_END'));
     this.#keep('of the settings', at('W_ARENA'), at('W_STATUS'));
     this.#keep('of the command table', at('W_ROWS'), at('W_TEXT'));
-    const stageEnd = at('W_STAGE') + constant('STAGE_BYTES');
+    const stagingEnd = at('W_STAGING_AREA') + constant('STAGING_BYTES');
     this.#poisoned = [
       outbox.byteOffset,
       reply.byteOffset,
       scratchAt,
-      at('W_STAGE'),
-      stageEnd - POISON_BYTES,
+      at('W_STAGING_AREA'),
+      stagingEnd - POISON_BYTES,
     ];
   }
 

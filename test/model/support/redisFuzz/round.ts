@@ -14,7 +14,7 @@ import { Driver, nameOf } from './driver.js';
 import { SECRET } from './guards.js';
 import { bytesOf, type Command, encode, Inputs, KEY_NAMES, PRIVATE_KEY } from './inputs.js';
 
-const { DONE, MORE, FAILED, INCOMPLETE, CONFLICT, CLEANED, WAIT, STAGE_FULL } = OUTCOME;
+const { DONE, MORE, FAILED, INCOMPLETE, CONFLICT, CLEANED, WAIT, STAGING_FULL } = OUTCOME;
 const { OVER_BUDGET, NOT_NOW, STATUS, SCRIPT } = OUTCOME;
 /** A command with these outcomes gets an error from the host, and its transaction goes on. */
 const REJECTED = [OUTCOME.FOR_HOST, OUTCOME.WRONG_ARITY, OUTCOME.REFUSED, OUTCOME.OTHER_NODE];
@@ -86,9 +86,9 @@ export class Round {
     this.#inputs = new Inputs(random, options.maxValueBytes, this.#damages);
     this.#database = this.#inputs.pick([0, 0, 1, 15]);
     // A small staging area makes each allocation fail at some time.
-    const stageBytes = this.#inputs.pick([8 * MIB, 1024, 4096, 32_768]) + 8 * random.below(64);
+    const stagingBytes = this.#inputs.pick([8 * MIB, 1024, 4096, 32_768]) + 8 * random.below(64);
     const limits = this.#hasLimits ? this.#limits() : undefined;
-    this.#driver = new Driver({ ...options, hasEvents: seed % 4 < 2 }, limits, stageBytes);
+    this.#driver = new Driver({ ...options, hasEvents: seed % 4 < 2 }, limits, stagingBytes);
     const { store } = this.#driver.rig;
     if (options.feedBytes) store.publish(true);
     this.#feeds = options.feedBytes ? [0, 1].flatMap((lane) => store.openFeeds(lane)) : [];
@@ -273,7 +273,7 @@ export class Round {
       this.#readFeeds();
       if (outcome === DONE) return;
       assert.equal(driver.writes, writes, `a transaction has written before ${nameOf(outcome)}`);
-      if (outcome === STAGE_FULL && exclusive === 0) exclusive = MODE.EXCLUSIVE;
+      if (outcome === STAGING_FULL && exclusive === 0) exclusive = MODE.EXCLUSIVE;
       else if (!REPEATED.includes(outcome)) return;
       assert.ok(attempts < ATTEMPTS_MAX, `no progress after ${nameOf(outcome)}`);
     }

@@ -92,7 +92,7 @@ describe.each([
     });
   });
 
-  test('that overflows its stage is repeated on the large one, and stored once', async () => {
+  test('that overflows its staging area moves to the large one, and is stored once', async () => {
     const f = await CallFixture.start();
     const closeGate = vi.spyOn(f.lane.arenaLanes[0] as Lane, 'closeGate');
     const keys = times(8, (n) => `{k}${n}`);
@@ -102,7 +102,7 @@ describe.each([
     expect(f.run(call('get {k}n', ['exists', ...keys]))).toEqual(['$1 1 :8']);
   });
 
-  test('that overflows the large stage stores nothing', async () => {
+  test('that overflows the large staging area stores nothing', async () => {
     const f = await CallFixture.start();
     const commands = times(70, (n) => `setrange {k}${n} ${MIB - 1} x`);
     expect(f.runFor(50, [requestOf(commands)])[0]).toMatch(/^-ERR .* exceed .*nothing was stored/);

@@ -60,10 +60,10 @@ describe.each([1, 3])('the engine on %i arenas', (arenas) => {
     }
   });
 
-  test('names a command whose arguments do not fit into the stage', SLOW, () => {
+  test('names a command whose arguments do not fit into the staging area', SLOW, () => {
     const command = ['SADD', 's'].concat(new Array(300_000).fill(''));
     expect(call(['unknown'])).toBe('FOR_HOST');
-    expect(call(command)).toBe('STAGE_FULL');
+    expect(call(command)).toBe('STAGING_FULL');
     expect(driver.engine.row.name).toBe('sadd');
     expect(call(command, AMPLE_WORK, MODE.EXCLUSIVE)).toBe(':1\r\n');
     expect(call(command.with(0, 'unknown'))).toBe('FOR_HOST');

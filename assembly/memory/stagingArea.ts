@@ -10,8 +10,8 @@ import { alignUp } from "../base/layout";
 /** There are four sizes of blocks for each power of two. */
 const FREE_LISTS_BYTES: u32 = 4 * 128;
 
-let stageAt: u32 = 0;
-let stageEnd: u32 = 0;
+let stagingAt: u32 = 0;
+let stagingEnd: u32 = 0;
 let blocksEnd: u32 = 0;
 let temporaryAt: u32 = 0;
 /** Most transactions free nothing, and need not clear the lists. */
@@ -19,16 +19,16 @@ let hasFreeLists: bool = false;
 
 /** Starts with an empty staging area. Both numbers must be multiples of 8. */
 @inline
-export function openStage(at: u32, bytes: u32): void {
-  stageAt = at;
-  stageEnd = temporaryAt = at + bytes;
+export function openStagingArea(at: u32, bytes: u32): void {
+  stagingAt = at;
+  stagingEnd = temporaryAt = at + bytes;
   blocksEnd = at + FREE_LISTS_BYTES;
   hasFreeLists = false;
 }
 
 @inline
-export function isInStage(at: u32): bool {
-  return at - stageAt < stageEnd - stageAt;
+export function isInStagingArea(at: u32): bool {
+  return at - stagingAt < stagingEnd - stagingAt;
 }
 
 export function allocateTemporary(bytes: u64): u32 {
@@ -38,7 +38,7 @@ export function allocateTemporary(bytes: u64): u32 {
 
 @inline
 export function releaseTemporary(): void {
-  temporaryAt = stageEnd;
+  temporaryAt = stagingEnd;
 }
 
 @inline
@@ -52,7 +52,7 @@ export function blockBytes(bytes: u32): u32 {
 }
 
 function freeListOf(bytes: u32): u32 {
-  return stageAt + 4 * (4 * shiftOf(bytes) + ((bytes - 1) >> shiftOf(bytes)));
+  return stagingAt + 4 * (4 * shiftOf(bytes) + ((bytes - 1) >> shiftOf(bytes)));
 }
 
 export function allocateBlock(bytes: u32): u32 {
@@ -68,7 +68,7 @@ export function allocateBlock(bytes: u32): u32 {
 
 /** Overwrites the first four bytes of the block. */
 export function freeBlock(block: u32, bytes: u32): void {
-  if (!hasFreeLists) memory.fill(stageAt, 0, FREE_LISTS_BYTES);
+  if (!hasFreeLists) memory.fill(stagingAt, 0, FREE_LISTS_BYTES);
   hasFreeLists = true;
   store<u32>(block, load<u32>(freeListOf(bytes)));
   store<u32>(freeListOf(bytes), block);
