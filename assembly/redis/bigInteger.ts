@@ -5,7 +5,7 @@ import { BIG_INTEGER_BYTES, W_BIG_INTEGER } from "./workspace";
 /** The highest power of five in 32 bits. */
 const FIVES_MAX: u32 = 13;
 
-/** Its 32-bit limbs, the lowest first. The highest is not 0. */
+/** The number of 32-bit limbs. The lowest comes first, and the highest is not 0. */
 let size: u32 = 0;
 
 @inline

@@ -192,7 +192,7 @@ function runScript(queued: Queued): u32 {
   openReplies(replied);
   commandArena = word(W_ARENA);
   takeResult();
-  // It counts in the host's fair queue instead.
+  // A script's work counts in the host's fair queue instead.
   workLeft += spent;
   return outcome;
 }
@@ -209,7 +209,7 @@ export function forward(queued: Queued, at: u32, work: u32, isAlone: bool): u32 
   return outcome;
 }
 
-/** Its reply follows `replied` bytes of the outbox, as it will in the arena that serves. */
+/** Runs the command of `forward`. The reply follows `replied` bytes, as in the serving arena. */
 export function runForwarded(
   table: u32, count: u32, row: u32, work: u32, replied: u32, isAlone: bool,
 ): u32 {

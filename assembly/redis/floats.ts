@@ -23,7 +23,7 @@ const MAGNITUDE_MAX: i64 = 5000;
 const DECIMALS: u32 = 17;
 
 export const PARSED: u32 = 0;
-/** It has overflowed, or has been rounded to zero. */
+/** The number has overflowed, or has been rounded to zero. */
 export const OUT_OF_RANGE: u32 = 1;
 export const NOT_A_NUMBER: u32 = 2;
 export let parseResult: u32 = 0;

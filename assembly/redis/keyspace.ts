@@ -96,7 +96,7 @@ const EDIT: u32 = 3;
 const EXPIRE: u32 = 4;
 const REMOVE: u32 = 5;
 
-/** Of the open key. The expiry is in Unix ms; it is 0 if there is none. */
+/** The state of the open key. The expiry is in Unix ms; it is 0 if there is none. */
 export let exists: bool = false;
 export let kind: u32 = 0;
 export let expiryMs: u64 = 0;
@@ -104,7 +104,7 @@ export let expiryMs: u64 = 0;
 export let addedCount: u32 = 0;
 export let removedCount: u32 = 0;
 export let editedCount: u32 = 0;
-/** Those of the current command. */
+/** The lookups and the state of the current command. */
 export let hits: u32 = 0;
 export let misses: u32 = 0;
 export let isStaging: bool = false;
@@ -115,7 +115,7 @@ let argument: u32 = 0;
 let keyAt: u32 = 0;
 let keyLength: u32 = 0;
 let hash: u64 = 0;
-/** Its arena if that is another, or else -1. */
+/** The selected key's arena, or -1 if it is this one. */
 let foreignArena: i32 = -1;
 let item: u32 = 0;
 let entry: Entry = changetype<Entry>(0);

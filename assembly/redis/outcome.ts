@@ -27,7 +27,7 @@ export const OUTCOME_UNKNOWN_SLOT: u32 = 11;
 export const OUTCOME_OTHER_NODE: u32 = 12;
 /** The command has to run in the arena W_KEY_ARENA. */
 export const OUTCOME_OTHER_ARENA: u32 = 13;
-/** The mode does not let it run now. */
+/** The mode does not let the command run now. */
 export const OUTCOME_NOT_NOW: u32 = 14;
 
 /* The command, and its transaction, have had no effect and can be repeated. */
@@ -37,7 +37,7 @@ export const OUTCOME_CONFLICT: u32 = 15;
 export const OUTCOME_CLEANED: u32 = 16;
 /** Other threads hold the memory, the feed or the gate. */
 export const OUTCOME_WAIT: u32 = 17;
-/** It needs a value from the disk tier. */
+/** The command needs a value from the disk tier. */
 export const OUTCOME_ON_DISK: u32 = 18;
 export const OUTCOME_STAGING_FULL: u32 = 19;
 export const OUTCOME_OVER_BUDGET: u32 = 20;

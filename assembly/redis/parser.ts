@@ -31,12 +31,12 @@ const TOO_LONG: i32 = -4;
 
 /** The arguments of the current command, with its name. An empty command has none. */
 export let argumentCount: u32 = 0;
-/** Those that are in the table, which may have been too small. */
+/** The number of arguments in the table, which may have been too small. */
 export let storedCount: u32 = 0;
 let table: u32 = 0;
 /** The end of what has been parsed. It may lie beyond the input. */
 export let parsedEnd: u32 = 0;
-/** Of an incomplete command: the arguments after `parsedEnd`. With none before, its first line. */
+/** How many arguments an incomplete command has after `parsedEnd`; 0 if its first line is cut. */
 export let argumentsLeft: u32 = 0;
 let problem: string = "";
 let lineEnd: u32 = 0;

@@ -198,7 +198,7 @@ export function prefetchExpected(): void {
   const start = scratchAt();
   const end = start + expectedBytes;
   expectedBytes = 0;
-  // It must not wait at a closed gate, because the lane may be pinned in other arenas.
+  // A prefetch must not wait at a closed gate, because the lane may be pinned in other arenas.
   if (end - start <= 8 || (!isPinned && (isGateClosed() || !tryResume()))) return;
   let loaded: u64 = 0;
   for (let it = start; it != end; it += 8) loaded += prefetchBucket(load<u32>(it));

@@ -57,7 +57,7 @@ function hasDoneEnough(): bool {
   return replyBytes() >= REPLY_BYTES_ENOUGH || spent > WORK_SLICE;
 }
 
-/** Queues the command that was just parsed, and what may follow it. Returns the end of the batch. */
+/** Queues the command just parsed, and what may follow it. Returns the end of the batch. */
 function fillBatch(outcome: u32): Queued {
   clearBatch();
   while (true) {
@@ -71,7 +71,7 @@ function fillBatch(outcome: u32): Queued {
 
 function runBatch(end: Queued): u32 {
   prefetchKeys();
-  // It starts with a MULTI that is left to the host.
+  // The batch is empty if it would start with a MULTI that is left to the host.
   if (end == batchStart()) return OUTCOME_FOR_HOST;
   for (let queued = batchStart(); queued != end; queued = queued.plus(1)) {
     let outcome: u32;

@@ -11,19 +11,19 @@ import { argumentAt, argumentCount, argumentLength, storedCount } from "./parser
 import { appendText, beginError, throwError } from "./reply";
 import { ROWS_MAX, ROW_BYTES, W_ROWS, W_ROW_COUNT, W_ROW_INDEX } from "./workspace";
 
-/** It may write, and needs the category `write`. */
+/** The command may write, and needs the category `write`. */
 export const WRITES: u32 = 1;
-/** Its reads of keys are hits and misses, as in Redis' `keyspace_hits`. */
+/** The command's reads of keys are hits and misses, as in Redis' `keyspace_hits`. */
 export const LOOKS_UP: u32 = 2;
-/** Redis refuses it when memory is full. */
+/** Redis refuses the command when memory is full. */
 export const GROWS: u32 = 4;
-/** The host runs it. */
+/** The host runs the command. */
 export const IS_SCRIPT: u32 = 8;
-/** Only a CALL may have it. */
+/** Only a CALL may have the command. */
 export const IS_INTERNAL: u32 = 16;
 /** The command only looks its keys up, each once and in order, so it may use `readSet.ts`. */
 export const OPENS_ONCE: u32 = 32;
-/** It waits for an element if it finds none. */
+/** The command waits for an element if it finds none. */
 export const BLOCKS: u32 = 128;
 /** The native commands whose denial by the firewall denies it too. */
 export const AS_GET: u32 = 1 << 8;

@@ -62,7 +62,7 @@ export const CORRUPT = "ERR the stored collection is corrupt";
 /** The transaction depends on the entry's version. */
 export const IS_READ: u32 = 1;
 export const IS_WRITTEN: u32 = 2;
-/** Its item, or its absence, does not refer to the store. */
+/** The entry's item, or its absence, does not refer to the store. */
 export const IS_WHOLE: u32 = 4;
 /** A command that only reads has used it since its last change, or before that change. */
 export const IS_REVEALED: u32 = 8;
@@ -74,7 +74,7 @@ const ENTRY_FIELD_BYTES: u32 = (offsetof<Entry>() + 15) & ~15;
 /** The fields of a record of `dictionary.ts`, whose string is the stored key. */
 @unmanaged
 export class Entry {
-  /** Of the live item that was read, or 0; after the commit, of the item that was written. */
+  /** The version of the live item that was read, or 0; after the commit, of the written item. */
   version: u64;
   /**
    * Changes with every write of the key, even one that leaves it absent again. After the commit of

@@ -26,15 +26,15 @@ export const W_MISSES: u32 = 40;
 export const W_AT: u32 = 44;
 export const W_END: u32 = 48;
 export const W_ROW: u32 = 52;
-/** Its arguments, with the name. Of an incomplete command, those that follow W_END. */
+/** The number of arguments, with the name. For an incomplete command, the number after W_END. */
 export const W_COUNT: u32 = 56;
-/** Its first key that is not empty, or else its name. */
+/** The command's first key that is not empty, or else its name. */
 export const W_KEY_AT: u32 = 60;
 export const W_KEY_LENGTH: u32 = 64;
 /** The routing slot of its keys. */
 export const W_SLOT: u32 = 68;
 export const NO_KEY: i32 = -1;
-/** Its keys are in several slots, or too many to tell. */
+/** The command's keys are in several slots, or too many to tell. */
 export const SEVERAL_SLOTS: i32 = -2;
 
 /** The results of `serve` since the host last cleared these words. */
@@ -51,7 +51,7 @@ export const W_REQUEST_ID: u32 = 96;
 export const W_ROW_COUNT: u32 = 104;
 /** The position of the scratch space, which takes the data of W_FOREIGN. */
 export const W_SCRATCH_AT: u32 = 108;
-/** Of a script: the position of its W_COUNT arguments, as in `parser.ts`. */
+/** The position of a script's W_COUNT arguments, as in `parser.ts`. */
 export const W_TABLE: u32 = 112;
 /** Set by the host: the mask of the unsharded databases. */
 export const W_UNSHARDED: u32 = 120;

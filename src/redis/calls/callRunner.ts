@@ -263,7 +263,7 @@ export class RedisCallRunner implements CallRunner {
     prepared.stalledSinceMs ??= nowMs;
     const stalledMs = nowMs - prepared.stalledSinceMs;
     if (stalledMs > BUSY_AFTER_MS) return STATUS.BUSY;
-    // It may be waiting for the log thread to drain the feed.
+    // The call may be waiting for the log thread to drain the feed.
     log?.walState.wake();
     if (stalledMs < EAGER_MS) timers.soon(beginWait(queue));
     else timers.after(1, beginWait(queue));

@@ -73,7 +73,7 @@ export abstract class Call implements Lookups {
   mayWrite = true;
   /** Whether the response lists the keys that it has read and written. */
   listsKeys = false;
-  /** Its response will be held until other owners have its writes. */
+  /** The response will be held until other owners have the call's writes. */
   awaitsReplicas = false;
   isExclusive = false;
   /** Whether `max-work` applies to it. */
@@ -81,7 +81,7 @@ export abstract class Call implements Lookups {
   conflicts = 0;
   /** The attempts in a row that have found no memory, and cleaned. */
   cleanings = 0;
-  /** Those of the latest attempt, so that a repeated call does not count them twice. */
+  /** The lookups of the latest attempt, so that a repeated call does not count them twice. */
   hits = 0;
   misses = 0;
   /** Set once the channels of a script's messages have been looked up. */
@@ -165,7 +165,7 @@ export class PreparedCall extends Call {
     return { isReadOnly, keys: keys.flat() };
   }
 
-  /** It must have the same owners as the request's key. */
+  /** A key is local if it has the same owners as the request's key. */
   isLocal(bytes: Uint8Array, at: number, end: number): boolean {
     if (isSame(bytes, at, end, this.frame.bytes, this.#nameAt, this.#valueAt)) return true;
     const own = this.frame.viewOf(this.#nameAt, this.#valueAt);

@@ -114,7 +114,7 @@ export class Engine {
       },
       digest: (at, length) => digestOf(workspace.bytesAt(at, length)),
       evaluate: (slot, arena, replied) => {
-        // Its first command most likely has its first key.
+        // A script's first command most likely uses the script's first key.
         this.current = this.workspaces[arena] as Workspace;
         const outcome = (this.#scripts as ScriptServer).serveScript(workspace, slot, replied);
         this.current = workspace;
@@ -235,7 +235,7 @@ export class Engine {
     return this.#spilled.at || this.#restBytes();
   }
 
-  /** Of the reply, after what has been spilled. */
+  /** The bytes of the reply that have not been spilled. */
   #restBytes(): number {
     return this.current.word(W.REPLY_BYTES) - RUN_REPLY_AT;
   }

@@ -34,7 +34,7 @@ function isNamed(name: string, bytes: Uint8Array, at: number, end: number): bool
   return true;
 }
 
-/** It leaves out subcommands, which one word cannot name. */
+/** Finds commands by name, except subcommands, which one word cannot name. */
 export class NameTable<Command extends { readonly name: string }> {
   readonly #byHash = new Map<number, Command>();
 

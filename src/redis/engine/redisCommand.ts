@@ -52,22 +52,22 @@ const MAX_COUNT_DIGITS = 9;
 
 /** A row of the core's table. It travels in a CALL, and may be part of a transaction or script. */
 export interface KeyspaceCommand extends CommandInfo {
-  /** Its number in the table. */
+  /** The command's number in the table. */
   readonly index: number;
   readonly category: 'read' | 'write';
   readonly countsAs: readonly string[];
   readonly keys: KeySpec;
   /** The case that `bench/commands/` measures. */
   readonly example: string;
-  /** Its reads of keys are hits and misses, as in Redis' `keyspace_hits`. */
+  /** The command's reads of keys are hits and misses, as in Redis' `keyspace_hits`. */
   readonly looksUp: boolean;
   /** Redis refuses it when memory is full. */
   readonly grows: boolean;
-  /** It waits for an element if it finds none, except in a transaction or script. */
+  /** The command waits for an element if it finds none, except in a transaction or script. */
   readonly blocks: boolean;
   /** The Redis port does not accept it. */
   readonly isInternal: boolean;
-  /** Its first argument is the SHA-1 of a script. */
+  /** The first argument is the SHA-1 of a script. */
   readonly takesSha: boolean;
 }
 

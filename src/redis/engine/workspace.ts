@@ -119,7 +119,7 @@ export class Workspace {
   /** The replies start at its first byte. */
   readonly outbox: Uint8Array;
   readonly outboxView: DataView;
-  /** Its part from `RUN_REPLY_AT` on. */
+  /** The part of the outbox from `RUN_REPLY_AT` on. */
   readonly reply: Uint8Array;
   readonly replyView: DataView;
   /** The positions of the first three in the arena. */
@@ -183,7 +183,7 @@ export class Workspace {
     this.bytes.set(compiledLimits.get(limits) ?? compile(limits), W.LIMITS);
   }
 
-  /** Of the script that `serve` has reached, or else of the one that `run` has found. */
+  /** The script that `serve` has reached, or else the one that `run` has found. */
   script(isServed: boolean): Script {
     const script = isServed ? this.#inputScript : this.#inboxScript;
     return script.select(this.word(W.ROW), this.word(W.TABLE), this.word(W.COUNT));
