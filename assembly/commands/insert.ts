@@ -17,6 +17,7 @@
  *
  * A full chain grows or evicts an item: see `chainEviction.ts`.
  */
+import { isLanePinned } from "../memory/epoch";
 import {
   ITEM_MERGED, STATE_DEAD, STATE_LIVE, STATE_PENDING, decideItem, itemBytes, itemFlags, itemHasKey,
   itemKeyAt, itemKeyLength, itemPolicyState, itemState, itemVersion, segmentOfItem,
@@ -49,6 +50,7 @@ const SCAN_LOST: u32 = 2;
  * key up again.
  */
 export function insertItem(hash: u64, item: u32): bool {
+  if (!ASC_NO_ASSERT) assert(isLanePinned() && itemState(item) == STATE_PENDING);
   const word = entryOf(hash, item) | ENTRY_TENTATIVE;
   const policyState = itemPolicyState(item);
   const at = freeAt != 0 && swapEntry(freeAt, 0, word) ? freeAt : installEntry(hash, word);

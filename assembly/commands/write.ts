@@ -218,6 +218,7 @@ export function abortWrite(item: u32): void {
 
 /** Republishes the current value with a new expiry. The key must be alive. */
 export function rewrite(hash: u64, version: u64, expiryMs: u64): u32 {
+  assert(current != 0);
   if (isTree(current)) {
     beginUpdate(hash, survivorReserve());
     openTree(current);

@@ -24,6 +24,10 @@ export function unpin(): void {
   atomic.store<u64>(laneAt, UNPINNED, L_EPOCH);
 }
 
+export function isLanePinned(): bool {
+  return atomic.load<u64>(laneAt, L_EPOCH) != UNPINNED;
+}
+
 /** Unpins a dead lane. */
 @inline
 export function unpinLane(n: u32): void {

@@ -17,9 +17,10 @@ let temporaryAt: u32 = 0;
 /** Most transactions free nothing, and need not clear the lists. */
 let hasFreeLists: bool = false;
 
-/** Starts with an empty staging area. Both numbers must be multiples of 8. */
+/** Starts with an empty staging area. */
 @inline
 export function openStagingArea(at: u32, bytes: u32): void {
+  assert(((at | bytes) & 7) == 0 && bytes >= FREE_LISTS_BYTES);
   stagingAt = at;
   stagingEnd = temporaryAt = at + bytes;
   blocksEnd = at + FREE_LISTS_BYTES;
@@ -56,6 +57,7 @@ function freeListOf(bytes: u32): u32 {
 }
 
 export function allocateBlock(bytes: u32): u32 {
+  assert(bytes != 0 && blocksEnd <= temporaryAt);
   let block: u32 = hasFreeLists ? load<u32>(freeListOf(bytes)) : 0;
   if (block != 0) {
     store<u32>(freeListOf(bytes), load<u32>(block));
@@ -68,6 +70,7 @@ export function allocateBlock(bytes: u32): u32 {
 
 /** Overwrites the first four bytes of the block. */
 export function freeBlock(block: u32, bytes: u32): void {
+  assert(block >= stagingAt + FREE_LISTS_BYTES && block + bytes <= blocksEnd);
   if (!hasFreeLists) memory.fill(stagingAt, 0, FREE_LISTS_BYTES);
   hasFreeLists = true;
   store<u32>(block, load<u32>(freeListOf(bytes)));

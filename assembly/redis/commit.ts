@@ -17,13 +17,14 @@ import {
   EDIT_OPERATIONS_MAX, STATUS_NO_SPACE, STATUS_OK, STATUS_OUTCOME_UNKNOWN,
 } from "../base/wire";
 import { pin, safeEpoch } from "../memory/epoch";
-import { closeGate, haveLanesLeft, openGate } from "../memory/exclusiveSection";
-import { ITEM_LOCATED, itemInlineAt, itemKind, itemVersion } from "../memory/item";
+import { closeGate, haveLanesLeft, holdsGate, openGate } from "../memory/exclusiveSection";
+import { ITEM_LOCATED, itemHasKey, itemInlineAt, itemKind, itemVersion } from "../memory/item";
 import { copyValue, statedCount, valueLength } from "../memory/itemStatus";
 import { sampleWrite } from "../memory/keySample";
 import { blockedEpoch, clearBlockedEpoch } from "../memory/pendingItem";
 import { ITEM_CHARGE, canQuotaRefuse, isPersistent, valueCharge } from "../memory/quota";
 import { growFreeReserve } from "../memory/segment";
+import { isInStagingArea } from "../memory/stagingArea";
 import { isStub } from "../memory/stub";
 import { isTree } from "../memory/treeNode";
 import { readClearVersion, versionOfTouch } from "../memory/version";
@@ -36,8 +37,8 @@ import { change, edited, mayChangeTree } from "../commands/change";
 import { REFUSED, statusOfResult } from "../commands/collectionAccess";
 import { removalVersion, removeKey } from "../commands/delete";
 import {
-  CONFLICT, NO_MEMORY, WRITTEN, beginWrite, checkFits, checkQuota, current, nextVersion, rewrite,
-  setQuotaChecked, write, written,
+  CONFLICT, NO_MEMORY, WRITTEN, beginWrite, checkFits, checkQuota, current, nextVersion, present,
+  rewrite, setQuotaChecked, write, written,
 } from "../commands/write";
 import { database, hasMode, liftBudget, setWord } from "./context";
 import { sizeOf } from "./dictionary";
@@ -47,7 +48,8 @@ import {
 } from "./outcome";
 import {
   Entry, GATE_SPINS, IS_READ, IS_WHOLE, IS_WRITTEN, currentWitness, entries, firstEntry, isCurrent,
-  isEntry, newStagedItem, nextEntry, openStored, pause, readEntry, resume, setItem, tryResume,
+  isEntry, isPinned, newStagedItem, nextEntry, openStored, pause, readEntry, resume, setItem,
+  tryResume,
 } from "./transaction";
 import { MODE_EXCLUSIVE, W_STATUS } from "./workspace";
 
@@ -65,28 +67,37 @@ let stored: u32 = 0;
 /** Counts the writes. */
 export let stores: u32 = 0;
 
+function assertLookedUp(keyAt: u32, keyLength: u32): void {
+  assert(isPinned && (present == 0 || itemHasKey(present, keyAt, keyLength)));
+}
+
 /** These four follow a `lookUp` of the key, and return a result like `change`. */
 export function storeValue(
   hash: u64, keyAt: u32, keyLength: u32, kind: u32, at: u32, length: u32, expiryMs: u64,
 ): u32 {
+  if (!ASC_NO_ASSERT) assertLookedUp(keyAt, keyLength);
   const fit = checkFits(keyLength, length);
   if (fit != STATUS_OK) return REFUSED | fit;
   const version = nextVersion(hash);
+  if (!ASC_NO_ASSERT) assert(present == 0 || version > itemVersion(present));
   const result = write(hash, keyAt, keyLength, at, length, kind, ITEM_LOCATED, version, expiryMs);
   return counted(result, COUNTER_SET_OK, hash, keyAt, keyLength, written);
 }
 
 export function storeExpiry(hash: u64, keyAt: u32, keyLength: u32, expiryMs: u64): u32 {
+  if (!ASC_NO_ASSERT) assertLookedUp(keyAt, keyLength);
   const result = rewrite(hash, versionOfTouch(current), expiryMs);
   return counted(result, COUNTER_TOUCH_OK, hash, keyAt, keyLength, written);
 }
 
 export function storeEdit(hash: u64, keyAt: u32, keyLength: u32, type: u32, expiryMs: u64): u32 {
+  if (!ASC_NO_ASSERT) assertLookedUp(keyAt, keyLength);
   const result = change(hash, keyAt, keyLength, type, expiryMs, 0);
   return counted(result, COUNTER_SET_OK, hash, keyAt, keyLength, edited);
 }
 
 export function storeRemoval(hash: u64, keyAt: u32, keyLength: u32): u32 {
+  if (!ASC_NO_ASSERT) assertLookedUp(keyAt, keyLength);
   const counter = current == 0 ? COUNTER_DELETE_MISS : COUNTER_DELETE_OK;
   return counted(removeKey(hash, keyAt, keyLength), counter, hash, keyAt, keyLength, 0);
 }
@@ -230,6 +241,7 @@ export function prepareCommit(hasSlack: bool, mayWait: bool): u32 {
 
 /** Writes an entry whose key has just been looked up. */
 function storeEntry(entry: Entry): u32 {
+  if (!ASC_NO_ASSERT) assert(entry.state & IS_WRITTEN);
   const hash = entry.hash;
   const keyAt = entry.keyAt;
   const keyLength = entry.keyLength;
@@ -240,6 +252,8 @@ function storeEntry(entry: Entry): u32 {
   if (isWhole ? item == 0 : current == 0 || isStub(current)) {
     result = storeRemoval(hash, keyAt, keyLength);
   } else if (isWhole) {
+    // `seal` has packed the value.
+    if (!ASC_NO_ASSERT) assert(isInStagingArea(item) && !isTree(item));
     result = storeValue(
       hash, keyAt, keyLength, itemKind(item), itemInlineAt(item), valueLength(item), entry.expiryMs,
     );
@@ -262,6 +276,7 @@ function outcomeOfResult(result: u32): u32 {
 }
 
 function commitOne(entry: Entry): u32 {
+  if (!ASC_NO_ASSERT) assert(sizeOf(entries) == 1);
   if (!tryResume()) return OUTCOME_WAIT;
   beginWrite();
   let result = CONFLICT;
@@ -278,6 +293,7 @@ function commitOne(entry: Entry): u32 {
  * With `isFirst`, no other arena has stored anything, so the first write may still give up.
  */
 export function commit(isFirst: bool): u32 {
+  if (!ASC_NO_ASSERT) assert(isPinned && holdsGate());
   let result = WRITTEN;
   setQuotaChecked(true);
   for (let turn: u32 = 0; turn < 3; turn++) {

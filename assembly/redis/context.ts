@@ -10,7 +10,10 @@ import {
 } from "../base/layout";
 import { chargeBudget, resetBudget, spent } from "../base/workBudget";
 import { allocateTemporary, openStagingArea } from "../memory/stagingArea";
-import { OUTCOME_OVER_BUDGET, OUTCOME_STAGING_FULL, OUTCOME_STATUS } from "./outcome";
+import { hasPreparedRecord } from "../table/feed";
+import {
+  OUTCOME_FAILED, OUTCOME_OVER_BUDGET, OUTCOME_REFUSED, OUTCOME_STAGING_FULL, OUTCOME_STATUS,
+} from "./outcome";
 import {
   MODE_EXCLUSIVE, STAGING_BYTES, W_STAGING_AREA, W_STAGING_BYTES_MAX, W_STATUS,
 } from "./workspace";
@@ -25,6 +28,9 @@ let mode: u32 = 0;
 export let interruption: u32 = 0;
 /** In the units of `workBudget.ts`. */
 let workLimit: u32 = 0;
+/** Where the running command has written. Only the debug build sets these, for its assertions. */
+let hasStored: bool = false;
+let hasStaged: bool = false;
 
 export function findWorkspace(): void {
   workspace = load<u32>(H_WORKSPACES_AT) + lane * WORKSPACE_BYTES;
@@ -64,8 +70,26 @@ export function clearStagingArea(): void {
   openStagingArea(load<u32>(H_WORKSPACES_AT) + lanes * WORKSPACE_BYTES, bytes & ~7);
 }
 
-/** Ends the command with an outcome. It must have written nothing. */
+@inline
+export function noteWrite(isStaged: bool): void {
+  if (ASC_NO_ASSERT) return;
+  if (isStaged) hasStaged = true;
+  else hasStored = true;
+}
+
+@inline
+export function noteCommandEnd(): void {
+  if (!ASC_NO_ASSERT) hasStored = hasStaged = false;
+}
+
+/** Ends the command with an outcome. The host relies on it having had no effect. */
 export function interrupt(outcome: u32): void {
+  if (!ASC_NO_ASSERT) {
+    assert(!hasStored && !hasPreparedRecord());
+    // After these two, a transaction goes on, and would commit what the command has staged.
+    assert(!hasStaged || (outcome != OUTCOME_FAILED && outcome != OUTCOME_REFUSED));
+  }
+  noteCommandEnd();
   interruption = outcome;
   unwind();
 }

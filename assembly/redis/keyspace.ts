@@ -48,8 +48,8 @@ import { CONFLICT, beginWrite, current, lookUp, present } from "../commands/writ
 import { SERVE_FOREIGN_KEY, arenaOfName, linked, send, takeFrom } from "./arenas";
 import { isWorthEditing, storeEdit, storeExpiry, storeRemoval, storeValue } from "./commit";
 import {
-  charge, chargeBytes, database, hasMode, interrupt, refuseWithStatus, setWord, startBudget,
-  temporary, word, workspace,
+  charge, chargeBytes, database, hasMode, interrupt, noteWrite, refuseWithStatus, setWord,
+  startBudget, temporary, word, workspace,
 } from "./context";
 import { notify, notifyChange, raisesEvents, resetEventName } from "./events";
 import { isInScope, valueBytesLimit } from "./limits";
@@ -197,6 +197,7 @@ export function selectKey(n: u32, access: u32): void {
   checkAccess(access);
   if (hash == 0) failWithNumber("ERR a key must have 1 to ", KEY_BYTES_MAX - prefix, " bytes");
   keyAt = prefix == 0 ? at : withPrefix(at, length);
+  assert(isStaging || n == firstKey);
   // A command runs in the arena of its first key.
   if (n == firstKey || word(W_ARENAS) == 1) return;
   const arena = arenaOfName(at, length);
@@ -272,6 +273,7 @@ export function waiterCount(): u32 {
 
 /** The memory that the open key occupies. It exists, and is the command's only key. */
 export function footprint(): u32 {
+  assert(exists && foreignArena < 0);
   return isInStagingArea(item) ? itemBytesFor(keyLength, length()) : itemFootprint(item);
 }
 
@@ -287,6 +289,7 @@ export function version(): u64 {
 /** The open item, which exists, with its value in memory. */
 @inline
 function residentItem(): u32 {
+  assert(exists);
   if (isStub(item)) fetchValue();
   return item;
 }
@@ -314,6 +317,7 @@ export function value(): u32 {
 
 /** Like `value`, for `bytes` from `offset` on, which must be within it. */
 export function valuePart(offset: u32, bytes: u32): u32 {
+  if (!ASC_NO_ASSERT) assert(bytes == 0 || offset + bytes <= length());
   const inPage = offset & (pageBytes - 1);
   if (foreignArena >= 0 || !exists || !isPaged(item) || bytes == 0 || inPage + bytes > pageBytes) {
     return value() + offset;
@@ -323,6 +327,7 @@ export function valuePart(offset: u32, bytes: u32): u32 {
 
 /** Replies with the value of the open key, which exists. */
 export function replyValue(): void {
+  assert(exists);
   if (foreignArena < 0 && (itemFlags(item) & ITEM_SPECIAL_FLAGS) == 0) {
     inline.always(replyBulk(itemInlineAt(item), itemInlineLength(item)));
     return;
@@ -337,6 +342,7 @@ export function replyValue(): void {
  * becomes a tree, unless the command is to visit all of it anyway.
  */
 export function openContents(type: u32, isWhole: bool): void {
+  assert(!exists || kind == type);
   let isValid = true;
   if (!exists) openEmpty(type, scratchAt());
   else if (foreignArena >= 0) isValid = openValue(type, value(), length());
@@ -360,6 +366,7 @@ export function openContents(type: u32, isWhole: bool): void {
 }
 
 function beginWriting(): void {
+  assert(rowFlags & WRITES);
   checkAccess(WRITE);
   if (readOnlyStatus != STATUS_OK) refuseWithStatus(readOnlyStatus);
 }
@@ -375,6 +382,7 @@ export function put(valueKind: u32, at: u32, bytes: u32, expiry: u64): void {
     return;
   }
   putValue(valueKind, at, bytes, min<u64>(expiry, nowMs + TTL_MS_MAX));
+  noteWrite(isStaging);
   if (raisesEvents(EVENTS_ALL)) notifyChange(argument, valueKind, false);
 }
 
@@ -405,10 +413,12 @@ function putValue(valueKind: u32, at: u32, bytes: u32, expiry: u64): void {
 
 /** Changes the expiry of the open key, which exists, like `put`. */
 export function expire(expiry: u64): void {
+  assert(exists);
   beginWriting();
   if (kind == TYPE_SIBLINGS) fail(WRONG_TYPE);
   if (expiry - 1 < nowMs) remove();
   else setExpiry(min<u64>(expiry, nowMs + TTL_MS_MAX));
+  noteWrite(isStaging);
   notifyExpiry(expiry);
 }
 
@@ -431,13 +441,16 @@ export function remove(): void {
   beginWriting();
   const isReported = raisesEvents(EVENTS_GENERIC) && open(argument, AGAIN);
   removeValue();
+  noteWrite(isStaging);
   if (isReported) notify(argument, EVENTS_GENERIC, "del");
 }
 
 /** Removes all elements of the open collection, which has some, and so its key. */
 export function removeElements(): void {
+  assert(exists);
   beginWriting();
   removeValue();
+  noteWrite(isStaging);
   if (raisesEvents(EVENTS_ALL)) notifyChange(argument, kind, true);
 }
 
@@ -480,12 +493,14 @@ export function edit(type: u32, at: u32, bytes: u32): void {
     removedCount = word(W_FOREIGN + FOREIGN_REMOVED);
     editedCount = word(W_FOREIGN + FOREIGN_COUNT);
   }
+  noteWrite(isStaging);
   if (!raisesEvents(EVENTS_ALL)) return;
   const hasChanged = foreignArena < 0 ? isChanged : addedCount + removedCount != 0;
   if (hasChanged) notifyChange(argument, type, editedCount == 0);
 }
 
 function editValue(type: u32, at: u32, bytes: u32): void {
+  if (!ASC_NO_ASSERT) assert(at + bytes <= scratchAt() || at >= scratchEnd());
   if (!isCollectionOpen) openContents(type, false);
   isCollectionOpen = false;
   if (!readOperations(type, at, at + bytes)) unreachable();

@@ -78,6 +78,7 @@ export function isExec(outcome: u32): bool {
 
 /** Queues the commands up to EXEC. Returns false unless they can all run here, at once. */
 export function queueMulti(): bool {
+  assert(offsetof<QueuedMulti>() == offsetof<Queued>());
   const multi = changetype<QueuedMulti>(extendBatch());
   multi.row = 0;
   multi.end = parsedEnd;

@@ -41,6 +41,7 @@ export function hasRoomInReadSet(): bool {
 /** Adds what `lookUp` has found, unless it is absent or may be fetched or become a tree. */
 @inline
 export function addToReadSet(): bool {
+  assert(next < end);
   if (current == 0 || (itemFlags(current) & ITEM_SPECIAL_FLAGS) != 0) return false;
   if (itemInlineLength(current) > packedBytesMax) return false;
   charge(4);

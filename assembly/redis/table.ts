@@ -6,7 +6,7 @@
  *   keys  first u8 | last i8, from the end if negative | step u8 | position of `numkeys` u8
  */
 import { parseNumber, parsed } from "../base/decimal";
-import { setWord, word, workspace } from "./context";
+import { noteCommandEnd, setWord, word, workspace } from "./context";
 import { argumentAt, argumentCount, argumentLength, storedCount } from "./parser";
 import { appendText, beginError, throwError } from "./reply";
 import { ROWS_MAX, ROW_BYTES, W_ROWS, W_ROW_COUNT, W_ROW_INDEX } from "./workspace";
@@ -240,6 +240,7 @@ export function rowIndex(): u32 {
 @inline
 export function runRow(): void {
   call_indirect<void>(load<u32>(row, ROW_FUNCTION));
+  noteCommandEnd();
 }
 
 /** Fails with an error that ends with the quoted name of the command. */

@@ -176,6 +176,7 @@ export function pause(): u32 {
 /** `lookUp` for a command, which the policies count as a request. */
 @inline
 export function lookUpKey(hash: u64, keyAt: u32, keyLength: u32): void {
+  assert(isPinned);
   lookups++;
   inline.always(lookUp(hash, keyAt, keyLength));
 }
@@ -196,6 +197,7 @@ export function currentWitness(hash: u64): u64 {
 
 /** Looks an entry's key up again, and returns whether it still has the version that was read. */
 export function isCurrent(entry: Entry): bool {
+  assert(isPinned);
   // The table may have shrunk while the lane was unpinned.
   setLookupHint(entry.pins == pins ? entry.tableAt : 0, 0);
   lookUp(entry.hash, entry.keyAt, entry.keyLength);
@@ -246,6 +248,7 @@ export function readEntry(entry: Entry, isLookedUp: bool = false): void {
 
 /** Gives a new entry the result of the last `lookUp`. */
 export function adoptCurrent(entry: Entry): void {
+  if (!ASC_NO_ASSERT) assert(entry.state == 0);
   entry.state |= IS_READ;
   entry.version = currentVersion();
   entry.item = current;
@@ -323,6 +326,7 @@ export function markChanged(entry: Entry): void {
 
 /** Replaces an entry's item, and adds `state` to its state. An item of 0 removes the key. */
 export function setItem(entry: Entry, item: u32, state: u32): void {
+  if (!ASC_NO_ASSERT) assert(item == 0 || isInStagingArea(item));
   if (isInStagingArea(entry.item)) freeBlock(entry.item, itemBytes(entry.item));
   if ((state & IS_WRITTEN) != 0 && (entry.item | item) != 0) markChanged(entry);
   entry.item = item;
@@ -402,6 +406,7 @@ export function editEntry(entry: Entry, type: u32): void {
 }
 
 function keepOperations(entry: Entry): void {
+  if (!ASC_NO_ASSERT) assert((entry.state & IS_READ) != 0 && entry.pins == pins);
   const kept = entry.operationBytes;
   const bytes = kept + operationsEnd - operationsAt;
   if (kept == 0 || bytes > blockBytes(kept)) {

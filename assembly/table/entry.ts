@@ -9,11 +9,12 @@ import {
 } from "../base/counters";
 import { L_REMOVING, alignUp, laneAt, laneBlock, packedBytesMax } from "../base/layout";
 import { hasRegions } from "../base/policyKind";
+import { isLanePinned } from "../memory/epoch";
 import { hashOfItem } from "../memory/hash";
 import {
-  ITEM_ALIGN, ITEM_HEADER_BYTES, ITEM_POLICY_STATE, ITEM_SPECIAL_FLAGS, itemBytes, itemFlags,
-  itemInlineAt, itemInlineLength, itemKeyAt, itemKeyLength, itemLength, itemVersion, markUnlinked,
-  segmentOfItem, shortKeyLength, shortValueLength,
+  ITEM_ALIGN, ITEM_HEADER_BYTES, ITEM_POLICY_STATE, ITEM_SPECIAL_FLAGS, STATE_LIVE, itemBytes,
+  itemFlags, itemInlineAt, itemInlineLength, itemKeyAt, itemKeyLength, itemLength, itemState,
+  itemVersion, markUnlinked, segmentOfItem, shortKeyLength, shortValueLength,
 } from "../memory/item";
 import {
   indirectBytes, isCleared, isExpired, isExpiryTombstone, isIndirect, isPaged, isTombstone,
@@ -139,6 +140,7 @@ function isSimple(item: u32): bool {
 
 /** Replaces `entry` with `item`. Pass `samePages` if the items share their pages or nodes. */
 export function replaceEntry(at: u32, entry: u64, hash: u64, item: u32, samePages: bool): bool {
+  if (!ASC_NO_ASSERT) assert(isLanePinned() && itemState(item) == STATE_LIVE);
   const policyState = u32(load<u8>(item, ITEM_POLICY_STATE));
   const old = entryItem(entry);
   const retires = !samePages && isIndirect(old);

@@ -143,6 +143,11 @@ export function feedFreeBytes(): i32 {
   return feedBytes_ - min<u32>(head - slowerTail(head), feedBytes_);
 }
 
+/** Whether this lane has a record that it has neither published nor dropped. */
+export function hasPreparedRecord(): bool {
+  return load<u32>(laneAt, L_FEED_PREPARED) != load<u32>(laneAt, L_FEED_HEAD);
+}
+
 /**
  * Reserves `bytes` for a record; returns its offset, or 0 if a consumer is too far behind.
  *
@@ -150,6 +155,7 @@ export function feedFreeBytes(): i32 {
  * stays in the CPU cache. It does not in an exclusive section, which relies on `feedFreeBytes`.
  */
 function reserveRecord(bytes: u32): u32 {
+  if (!ASC_NO_ASSERT) assert(!hasPreparedRecord());
   let head = load<u32>(laneAt, L_FEED_HEAD);
   const tail = slowerTail(head);
   const at = head & (feedBytes_ - 1);
