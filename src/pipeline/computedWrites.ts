@@ -15,7 +15,17 @@ import { isCall, isWrite, requiredPermissions } from '../protocol/commands.js';
 import { firstRequest, isWellFramed, type RequestReader } from '../protocol/requestReader.js';
 import { responseMessage } from '../protocol/response.js';
 import { STATUS } from '../protocol/status.js';
-import * as wire from '../protocol/wire.js';
+import {
+  OP_CALL,
+  OP_GET,
+  OP_JOIN_SIBLINGS,
+  OP_MERGE,
+  OP_READ_CALL,
+  REQUEST_ENCODING_AT,
+  REQUEST_HEADER_BYTES,
+  REQUEST_OPCODE_AT,
+  TYPE_SIBLINGS,
+} from '../protocol/wire.js';
 import { forwardedUserOf } from '../security/callLimits.js';
 import { userOf } from '../security/clientPrincipal.js';
 import type { Store } from '../store/store.js';
@@ -77,12 +87,6 @@ function canRun({ session, calls, isWaiting }: CallQueue): boolean {
 const BATCH_REQUESTS = 256;
 const BATCHES_PER_TICK = 16;
 
-// V8 folds the constants of this module, but loads and checks an imported one at each use.
-const HEADER_BYTES = wire.REQUEST_HEADER_BYTES;
-const OPCODE_AT = wire.REQUEST_OPCODE_AT;
-const ENCODING_AT = wire.REQUEST_ENCODING_AT;
-const { OP_CALL, OP_GET, OP_MERGE, OP_JOIN_SIBLINGS, OP_READ_CALL, TYPE_SIBLINGS } = wire;
-
 /**
  * Invariants:
  *
@@ -141,7 +145,8 @@ export class ComputedWrites implements Stage {
   /** A peer's leading calls need no turn while the core can finish them. Returns their end. */
   #runAtOnce(session: Session, frame: Uint8Array): number {
     const isFirst = session.isPeer && !session.execution.held && !this.#backlogs.has(session);
-    if (!isFirst || !isCall(frame[OPCODE_AT] as number) || !isWellFramed(frame, 0)) return 0;
+    if (!isFirst || !isCall(frame[REQUEST_OPCODE_AT] as number) || !isWellFramed(frame, 0))
+      return 0;
     return this.#calls?.runAtOnce(session, frame) ?? 0;
   }
 
@@ -163,7 +168,7 @@ export class ComputedWrites implements Stage {
 
   /** Whether a request is known to change nothing, so that it may be sent twice. */
   isRepeatable(request: Uint8Array): boolean {
-    const opcode = request[OPCODE_AT] as number;
+    const opcode = request[REQUEST_OPCODE_AT] as number;
     return opcode === OP_CALL ? this.#calls?.isReadOnly(request) === true : !isWrite(opcode);
   }
 
@@ -207,12 +212,12 @@ export class ComputedWrites implements Stage {
   /** The size of the leading requests that are for the core. It also reports malformed ones. */
   #plainLength(frame: Uint8Array): number {
     const { length } = frame;
-    for (let at = 0; at + HEADER_BYTES <= length; ) {
-      const opcode = frame[at + OPCODE_AT] as number;
-      const isCandidate = opcode >= OP_CALL || frame[at + ENCODING_AT] === TYPE_SIBLINGS;
+    for (let at = 0; at + REQUEST_HEADER_BYTES <= length; ) {
+      const opcode = frame[at + REQUEST_OPCODE_AT] as number;
+      const isCandidate = opcode >= OP_CALL || frame[at + REQUEST_ENCODING_AT] === TYPE_SIBLINGS;
       if (isCandidate && this.#takes(frame, at, opcode)) return at;
       const size = u32At(frame, at);
-      if (size < HEADER_BYTES) break;
+      if (size < REQUEST_HEADER_BYTES) break;
       at += size;
     }
     return length;
@@ -285,7 +290,7 @@ export class ComputedWrites implements Stage {
     let end = u32At(bytes, 0);
     let count = 1;
     for (; count < maxCount && isWellFramed(bytes, end); count++) {
-      if (!isCall(bytes[end + OPCODE_AT] as number)) break;
+      if (!isCall(bytes[end + REQUEST_OPCODE_AT] as number)) break;
       if (session.isPeer && forwardedUserOf(bytes, end) !== user) break;
       end += u32At(bytes, end);
     }
@@ -363,11 +368,11 @@ export class ComputedWrites implements Stage {
 
   /** A batch has either calls or writes of siblings, because the two run independently. */
   #startBatch(backlog: Backlog): void {
-    const isCalls = isCall(backlog.frames.peek()?.bytes[OPCODE_AT] ?? 0);
+    const isCalls = isCall(backlog.frames.peek()?.bytes[REQUEST_OPCODE_AT] ?? 0);
     for (let left = BATCH_REQUESTS; left > 0; ) {
       const frame = backlog.frames.peek();
       if (!frame?.bytes.length || this.#plainLength(frame.bytes) > 0) return;
-      if (isCalls !== isCall(frame.bytes[OPCODE_AT] as number)) return;
+      if (isCalls !== isCall(frame.bytes[REQUEST_OPCODE_AT] as number)) return;
       if (isCalls) left -= this.#takeCalls(backlog, frame, left);
       else {
         const request = backlog.take(u32At(frame.bytes, 0));

@@ -65,14 +65,6 @@ const DENIED_WITH: Readonly<Record<string, readonly string[]>> = {
 /** Above every size on the wire, and still a small integer for V8. */
 const NO_LIMIT = 2 ** 30;
 
-// V8 folds the constants of this module, but loads and checks an imported one at each use.
-const HEADER_BYTES = REQUEST_HEADER_BYTES;
-const LENGTH_AT = SIZE_AT;
-const OPCODE_AT = REQUEST_OPCODE_AT;
-const NAMESPACE_AT = REQUEST_NAMESPACE_AT;
-const FLAGS_AT = REQUEST_FLAGS_AT;
-const KEY_LENGTH_AT = REQUEST_KEY_LENGTH_AT;
-
 export class Privileges {
   /** The mask of `PERMISSION` bits, which the core checks again. */
   readonly permissions: number;
@@ -251,21 +243,21 @@ export class Privileges {
     const view = temporaryViewOf(frame);
     let count = 0;
     let at = 0;
-    for (; at + HEADER_BYTES <= length; count++) {
-      const scope = scopes[view.getUint8(at + OPCODE_AT)];
-      const flags = view.getUint16(at + FLAGS_AT, true);
+    for (; at + REQUEST_HEADER_BYTES <= length; count++) {
+      const scope = scopes[view.getUint8(at + REQUEST_OPCODE_AT)];
+      const flags = view.getUint16(at + REQUEST_FLAGS_AT, true);
       if (scope === undefined || (flags & SPECIAL_FLAGS) !== 0) return -1;
-      const keyBytes = view.getUint16(at + KEY_LENGTH_AT, true);
-      const keyAt = at + HEADER_BYTES + (flags === 0 ? 0 : FIELD_BYTES * fieldsIn(flags));
+      const keyBytes = view.getUint16(at + REQUEST_KEY_LENGTH_AT, true);
+      const keyAt = at + REQUEST_HEADER_BYTES + (flags === 0 ? 0 : FIELD_BYTES * fieldsIn(flags));
       const keyEnd = keyAt + keyBytes;
       // Signed, to stay an integer. A size of 2 GiB or more is negative, and is rejected below.
-      const size = view.getInt32(at + LENGTH_AT, true);
+      const size = view.getInt32(at + SIZE_AT, true);
       at += size;
       if (keyEnd > at || at > length) return -1;
       if (keyBytes > maxKeyBytes || at - keyEnd > maxValueBytes) return -1;
       // A strong key has no database prefix.
       const isIncluded =
-        view.getUint16(at - size + NAMESPACE_AT, true) === 0
+        view.getUint16(at - size + REQUEST_NAMESPACE_AT, true) === 0
           ? scope.includes(view, keyAt, keyEnd)
           : scope.includesName(0, view, keyAt, keyEnd);
       if (!isIncluded) return -1;

@@ -59,15 +59,11 @@ const MESSAGE_BYTES = 1024 * 1024;
 const REQUEST_OVERHEAD_BYTES = 400;
 const DUMP_SYNTAX = { flags: FLAG_CURSOR | FLAG_NO_VALUE, key: 'none', value: false } as const;
 
-// V8 folds the constants of this module, but loads and checks an imported one at each use.
-const HEADER_BYTES = REQUEST_HEADER_BYTES;
-const NAMESPACE_AT = REQUEST_NAMESPACE_AT;
-
 /** Every frame passes this check, so it reads no more than it must. */
 function mayHaveStrongRequest(frame: Uint8Array): boolean {
-  for (let at = 0; at + HEADER_BYTES <= frame.length; ) {
-    if (frame[at + NAMESPACE_AT] !== 0) return true;
-    at += Math.max(HEADER_BYTES, u32At(frame, at));
+  for (let at = 0; at + REQUEST_HEADER_BYTES <= frame.length; ) {
+    if (frame[at + REQUEST_NAMESPACE_AT] !== 0) return true;
+    at += Math.max(REQUEST_HEADER_BYTES, u32At(frame, at));
   }
   return false;
 }

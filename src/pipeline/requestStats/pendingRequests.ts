@@ -9,20 +9,17 @@
 import { copyInto } from '../../base/byteRanges.js';
 import { u32At } from '../../protocol/bytes.js';
 import { isWellFramed, valueOffsetOf } from '../../protocol/requestReader.js';
-import * as wire from '../../protocol/wire.js';
+import { FIELD_BYTES, ID_AT, REQUEST_HEADER_BYTES } from '../../protocol/wire.js';
 import { copyShared } from '../../store/sharedMemoryCopy.js';
 import { SAMPLED_KEY_BYTES } from '../sampledKey.js';
 import { RequestIndex } from './requestIndex.js';
-
-// V8 folds the constants of this module, but loads and checks an imported one at each use.
-const { REQUEST_HEADER_BYTES: HEADER_BYTES, ID_AT } = wire;
 
 /** Room for the frames of a tick, which ends when the inbox of about 1 MiB is full. */
 const BUFFER_BYTES = 2 * 1024 * 1024;
 /** A larger frame is copied request by request, without the values. */
 const MAX_COPY_BYTES = 16 * 1024;
 /** The header, all optional fields, and as much of the key as the diagnostics keep. */
-const MAX_HEAD_BYTES = HEADER_BYTES + 8 * wire.FIELD_BYTES + SAMPLED_KEY_BYTES;
+const MAX_HEAD_BYTES = REQUEST_HEADER_BYTES + 8 * FIELD_BYTES + SAMPLED_KEY_BYTES;
 /** The memory of a frame with a copy of its own, besides its bytes. */
 const FRAME_OVERHEAD_BYTES = 384;
 
@@ -198,8 +195,8 @@ export class PendingRequests {
     for (let frame = this.#first; frame !== undefined; frame = this.#first) {
       const left = frame.length - frame.cursor;
       this.at = frame.start + frame.cursor;
-      const size = left < HEADER_BYTES ? 0 : frame.view.getInt32(this.at, true);
-      if (size >= HEADER_BYTES && size <= left) {
+      const size = left < REQUEST_HEADER_BYTES ? 0 : frame.view.getInt32(this.at, true);
+      if (size >= REQUEST_HEADER_BYTES && size <= left) {
         frame.cursor += size;
         return frame;
       }

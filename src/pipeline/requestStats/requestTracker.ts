@@ -11,7 +11,30 @@ import { hitsOf, missesOf } from '../../protocol/resp/call.js';
 import { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
 import { TAG_KEY_PREFIX } from '../../protocol/taggedEntry.js';
-import * as wire from '../../protocol/wire.js';
+import {
+  FIELD_BYTES,
+  FIELD_FLAGS,
+  FLAG_IF_ABSENT,
+  FLAG_INSPECT,
+  FLAG_NO_VALUE,
+  fieldsIn,
+  NAMESPACE_STRONG,
+  OP_CALL,
+  OP_CLEAR,
+  OP_FILL,
+  OP_GET,
+  OP_HELLO,
+  OP_LEASE,
+  OP_LOCK,
+  OP_SET,
+  REQUEST_ENCODING_AT,
+  REQUEST_FLAGS_AT,
+  REQUEST_HEADER_BYTES,
+  REQUEST_NAMESPACE_AT,
+  REQUEST_OPCODE_AT,
+  RESPONSE_READ_ONLY,
+  TYPE_TAGGED,
+} from '../../protocol/wire.js';
 import type { MessageSummary } from '../../store/lane.js';
 import { type SampledKey, sampledKey } from '../sampledKey.js';
 import type { InboxClient, InboxRequests } from './inboxRequests.js';
@@ -20,17 +43,12 @@ import { type CopiedFrame, type CopyBuffer, PendingRequests } from './pendingReq
 import { outcomeOf, type RequestRecorder } from './recorder.js';
 import { NO_DATABASE, OUTCOME, type Outcome, type Protocol, type Series } from './requestTable.js';
 
-// V8 folds the constants of this module, but loads and checks an imported one at each use.
-const { OP_GET, OP_SET, OP_CALL, OP_CLEAR, OP_FILL, OP_LEASE, OP_LOCK, TYPE_TAGGED } = wire;
-const { REQUEST_OPCODE_AT, REQUEST_NAMESPACE_AT, REQUEST_FLAGS_AT, REQUEST_ENCODING_AT } = wire;
-const { REQUEST_HEADER_BYTES, FIELD_BYTES, FIELD_FLAGS, NAMESPACE_STRONG } = wire;
-const { hit: HIT, miss: MISS, ok: OK } = OUTCOME;
 const RESP_ERROR = '-'.charCodeAt(0);
 
 const byOpcode = (compute: (opcode: number) => number): Uint8Array =>
   Uint8Array.from({ length: 256 }, (_, opcode) => compute(opcode));
 const HAS_DATABASE = byOpcode((opcode) => Number(usesDatabase(opcode)));
-const FIELDS_BYTES = byOpcode((flags) => FIELD_BYTES * wire.fieldsIn(flags));
+const FIELDS_BYTES = byOpcode((flags) => FIELD_BYTES * fieldsIn(flags));
 
 /** A cursor on a copied request. Its key may be cut or, if it is malformed, missing. */
 class CopiedRequest {
@@ -65,14 +83,14 @@ class CopiedRequest {
   }
 
   get key(): SampledKey | undefined {
-    if (this.keyEnd <= this.keyAt || this.opcode === wire.OP_HELLO) return undefined;
+    if (this.keyEnd <= this.keyAt || this.opcode === OP_HELLO) return undefined;
     const key = sampledKey(new Uint8Array(this.view.buffer), this.keyAt, this.keyEnd);
     return this.isStrong ? { key, strong: true } : { key };
   }
 
   /** Such a read is neither a hit nor a miss, and makes no key hot. */
   get isInspection(): boolean {
-    return this.opcode === OP_GET && (this.flags & wire.FLAG_INSPECT) !== 0;
+    return this.opcode === OP_GET && (this.flags & FLAG_INSPECT) !== 0;
   }
 
   get hasTagKey(): boolean {
@@ -194,10 +212,9 @@ export class RequestTracker implements InboxClient {
 
   #seriesOfRequest(): Series {
     const { opcode } = request;
-    if (opcode === OP_CALL && response.flags & wire.RESPONSE_READ_ONLY)
-      return this.series.readOnlyCall;
+    if (opcode === OP_CALL && response.flags & RESPONSE_READ_ONLY) return this.series.readOnlyCall;
     // A FILL without a value only renews or releases its lease.
-    const isLease = opcode === OP_FILL && (request.flags & wire.FLAG_NO_VALUE) !== 0;
+    const isLease = opcode === OP_FILL && (request.flags & FLAG_NO_VALUE) !== 0;
     return this.series.of(isLease ? OP_LEASE : opcode, request.isStrong);
   }
 
@@ -223,16 +240,16 @@ export class RequestTracker implements InboxClient {
     const { opcode, flags, encoding, isStrong } = request;
     if (isStrong) return false;
     if (opcode === OP_SET)
-      return outcome === OK && (flags & wire.FLAG_IF_ABSENT) !== 0 && request.hasTagKey;
+      return outcome === OUTCOME.ok && (flags & FLAG_IF_ABSENT) !== 0 && request.hasTagKey;
     if (opcode !== OP_GET) return false;
     if (encoding !== TYPE_TAGGED) return response.encoding === TYPE_TAGGED;
-    if (outcome !== HIT && outcome !== MISS) return false;
+    if (outcome !== OUTCOME.hit && outcome !== OUTCOME.miss) return false;
     if (request.hasTagKey) return true;
     const { database } = request;
     this.#revocableHits ??= new Float64Array(NO_DATABASE + 1);
     const hits = this.#revocableHits;
-    if ((flags & wire.FLAG_NO_VALUE) === 0) {
-      if (outcome === HIT) (hits[database] as number)++;
+    if ((flags & FLAG_NO_VALUE) === 0) {
+      if (outcome === OUTCOME.hit) (hits[database] as number)++;
       return false;
     }
     if (hits[database] === 0) return false;

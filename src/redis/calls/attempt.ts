@@ -74,8 +74,6 @@ export function attemptDepsOf({ lane, store, work, publisher }: EngineOptions): 
   return { engine, work, publisher, maxValueBytes: store.geometry.maxValueBytes };
 }
 
-// V8 folds the constants of this module, but loads and checks an imported one at each use.
-const { DONE, FAILED, CONFLICT, FOR_HOST, SCRIPT, REFUSED } = OUTCOME;
 /** After this many, the exclusive section guarantees progress. */
 const MAX_CONFLICTS = 4;
 /** After this many in a row the call waits, because cleaning does not help against a full feed. */
@@ -173,7 +171,7 @@ export class Attempt implements ScriptHost, TransactionHost {
       if (this.#needsCount) return 'count';
       if (script && output.at > SCRIPT_REPLY_BYTES) return STATUS.TOO_LARGE;
       const outcome = engine.commit(!this.#grows);
-      if (outcome !== DONE) return this.#resultOf(outcome);
+      if (outcome !== OUTCOME.DONE) return this.#resultOf(outcome);
       isStored = true;
       if (used && call.listsKeys) engine.listKeys(used, true);
       if (written && call.awaitsReplicas) engine.listKeys(written, false);
@@ -192,7 +190,7 @@ export class Attempt implements ScriptHost, TransactionHost {
   #abort(output: ReplyWriter, thrown: unknown, isServed: boolean): Result {
     const call = this.#call;
     // A script that has read keys at different times may have been misled.
-    if (this.#deps.engine.validate() === CONFLICT) return this.#resultOf(CONFLICT);
+    if (this.#deps.engine.validate() === OUTCOME.CONFLICT) return this.#resultOf(OUTCOME.CONFLICT);
     const isOverBudget = thrown instanceof OverBudgetError;
     if (isOverBudget) this.refusals.push({ rule: 'work', name: this.#name });
     const prefix = thrown instanceof CallAborted ? '' : 'ERR internal error: ';
@@ -234,7 +232,7 @@ export class Attempt implements ScriptHost, TransactionHost {
     writeCommand(command, [HAS_VERSION, key, expected]);
     const outcome = this.#runInCore(command.bytes, 0, command.at, 0);
     this.#name = 'watch';
-    if (outcome !== DONE && outcome !== FAILED) return this.#resultOf(outcome);
+    if (outcome !== OUTCOME.DONE && outcome !== OUTCOME.FAILED) return this.#resultOf(outcome);
     return this.#deps.engine.reply[1] === ONE ? STATUS.OK : STATUS.VERSION_MISMATCH;
   }
 
@@ -242,7 +240,7 @@ export class Attempt implements ScriptHost, TransactionHost {
     const { engine } = this.#deps;
     const work = Math.min(this.#budget.left * CORE_UNITS, 2 ** 30) | 0;
     const outcome = engine.run(bytes, at, end, mode, work, view);
-    if (outcome === FOR_HOST || outcome === OUTCOME.MALFORMED) return outcome;
+    if (outcome === OUTCOME.FOR_HOST || outcome === OUTCOME.MALFORMED) return outcome;
     const { row, current } = engine;
     this.#name = row.name;
     this.#grows ||= row.grows;
@@ -259,13 +257,13 @@ export class Attempt implements ScriptHost, TransactionHost {
     const writes = this.#call.mayWrite ? MODE.WRITES | (reader.mayBlock ? MODE.BLOCKS : 0) : 0;
     const mode = writes | (reader.version === 3 ? MODE.RESP3 : 0) | (isAlone ? MODE.ALONE : 0);
     const outcome = this.#runInCore(bytes, commandAt, commandEnd, mode);
-    if (outcome === DONE || outcome === FAILED)
+    if (outcome === OUTCOME.DONE || outcome === OUTCOME.FAILED)
       appendReply(output, engine.reply, engine.replyView, engine.replyBytes);
-    else if (outcome === SCRIPT && !engine.row.takesSha)
+    else if (outcome === OUTCOME.SCRIPT && !engine.row.takesSha)
       return this.#runScript(engine.current.script(false), output);
     else if (outcome === OUTCOME.WRONG_ARITY) output.write(error(arityError(engine.row)));
     else if (outcome === OUTCOME.NOT_NOW) output.write(error(READ_ONLY_CALL));
-    else if (outcome === FOR_HOST || outcome === SCRIPT) {
+    else if (outcome === OUTCOME.FOR_HOST || outcome === OUTCOME.SCRIPT) {
       chargeWork(COST.command);
       const args = decodeCommand(asBuffer(bytes), commandAt, commandEnd, QUOTED_ARGUMENTS) ?? [];
       output.write(error(unknownCommandError(args)));
@@ -305,7 +303,7 @@ export class Attempt implements ScriptHost, TransactionHost {
     const { maxBytes } = engine;
     const call = this.#call;
     switch (outcome) {
-      case CONFLICT:
+      case OUTCOME.CONFLICT:
         // A costly attempt counts as several.
         call.conflicts += 1 + this.#budget.used / PINNED_WORK;
         call.isExclusive ||= call.conflicts >= MAX_CONFLICTS;
@@ -329,9 +327,9 @@ export class Attempt implements ScriptHost, TransactionHost {
         return engine.current.word(W.STATUS);
       case OUTCOME.OTHER_NODE:
         return STATUS.CROSS_SLOT;
-      case REFUSED:
+      case OUTCOME.REFUSED:
         return STATUS[STATUS_BY_RULE[this.#keepRefusalOfCore().rule]];
-      case FAILED:
+      case OUTCOME.FAILED:
         throw new CallAborted(`ERR a stored collection is corrupt${NOTHING_STORED}`);
       default:
         return STATUS.BAD_REQUEST;
@@ -359,14 +357,14 @@ export class Attempt implements ScriptHost, TransactionHost {
     if (this.#interruption !== undefined) this.#interrupt(this.#interruption);
     const mode = (version === 3 ? MODE.RESP3 : 0) | (isReadOnly ? 0 : MODE.WRITES);
     const outcome = this.#runInCore(bytes, 0, at, mode, view);
-    if (outcome === DONE || outcome === FAILED) return this.#deps.engine.replyView;
-    if (outcome === FOR_HOST || outcome === SCRIPT) return undefined;
+    if (outcome === OUTCOME.DONE || outcome === OUTCOME.FAILED) return this.#deps.engine.replyView;
+    if (outcome === OUTCOME.FOR_HOST || outcome === OUTCOME.SCRIPT) return undefined;
     if (outcome === OUTCOME.WRONG_ARITY) throw new ReplyError(WRONG_ARITY);
     if (outcome === OUTCOME.NOT_NOW) throw new ReplyError(READ_ONLY_SCRIPT);
     if (outcome === OUTCOME.OTHER_NODE) throw new ReplyError(`${NOT_LOCAL}; ${SLOT_ADVICE}`);
     if (outcome === OUTCOME.MALFORMED)
       throw new ReplyError('ERR the command exceeds the size limit');
-    if (outcome === REFUSED) throw new ReplyError(this.#keepRefusalOfCore().text);
+    if (outcome === OUTCOME.REFUSED) throw new ReplyError(this.#keepRefusalOfCore().text);
     return this.#interrupt(this.#resultOf(outcome));
   }
 

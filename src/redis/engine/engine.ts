@@ -39,8 +39,6 @@ interface Xxh3 {
   xxh64(input: Uint8Array): bigint;
 }
 
-// V8 folds the constants of this module, but loads and checks an imported one at each use.
-const { DONE, OTHER_ARENA } = OUTCOME;
 const KEEP_BYTES = 4096;
 
 const engines = new WeakMap<StoreLane, Engine>();
@@ -212,7 +210,7 @@ export class Engine {
     }
     this.#row = home.word(W.ROW);
     if (this.#spilled.at > 0) this.#spill(this.#restBytes());
-    if (outcome !== OTHER_ARENA) return outcome;
+    if (outcome !== OUTCOME.OTHER_ARENA) return outcome;
     this.current = this.workspaces[home.word(W.KEY_ARENA)] as Workspace;
     return this.run(bytes, at, end, mode, work, view);
   }
@@ -259,7 +257,7 @@ export class Engine {
   commit(hasSlack: boolean): number {
     try {
       const outcome = this.current.core.finishAll(hasSlack);
-      if (outcome === DONE) this.current.lane.core.events?.commit();
+      if (outcome === OUTCOME.DONE) this.current.lane.core.events?.commit();
       return outcome;
     } catch (thrown) {
       return this.current.recover(thrown);

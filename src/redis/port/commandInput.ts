@@ -52,9 +52,6 @@ const SLICE_BYTES = 2 * MAX_LINE_BYTES;
 const LF = 0x0a;
 const EMPTY = new Uint8Array(0);
 
-// V8 folds the constants of this module, but loads and checks an imported one at each use.
-const { DONE, MORE, FAILED, INCOMPLETE, INLINE, MALFORMED, NEEDS_LOGIN } = OUTCOME;
-const { FOR_HOST, REFUSED, BLOCKED } = OUTCOME;
 const RUNS = MODE.READS | MODE.WRITES;
 
 /** Not zeroed, and not part of a pool that it would keep alive. */
@@ -180,8 +177,8 @@ export class CommandInput {
   }
 
   #serveSlice(workspace: Workspace, options: ServeOptions): number {
-    const outcome = this.#knownBytes === 0 ? DONE : this.#findEnd(workspace, options.mode);
-    if (outcome !== DONE) return outcome;
+    const outcome = this.#knownBytes === 0 ? OUTCOME.DONE : this.#findEnd(workspace, options.mode);
+    if (outcome !== OUTCOME.DONE) return outcome;
     const bytes = this.#bytes;
     const start = this.#start;
     const knownEnd = start + this.#knownBytes;
@@ -223,26 +220,32 @@ export class CommandInput {
       if (!isInline) this.#next = stopAt;
       this.#consume(bytes, at, stopAt);
     }
-    if (outcome === DONE || outcome === MORE || outcome === INLINE) return MORE;
-    if (outcome === FAILED || outcome === MALFORMED || outcome === NEEDS_LOGIN) return outcome;
+    if (outcome === OUTCOME.DONE || outcome === OUTCOME.MORE || outcome === OUTCOME.INLINE)
+      return OUTCOME.MORE;
+    if (
+      outcome === OUTCOME.FAILED ||
+      outcome === OUTCOME.MALFORMED ||
+      outcome === OUTCOME.NEEDS_LOGIN
+    )
+      return outcome;
     const commandEnd = (workspace.word(W.END) - shift) | 0;
-    if (outcome === INCOMPLETE) {
+    if (outcome === OUTCOME.INCOMPLETE) {
       this.#knownBytes = commandEnd - stopAt;
       this.#argumentsLeft = workspace.word(W.COUNT);
       this.#sliceId = 0;
-      return end < this.#end ? MORE : INCOMPLETE;
+      return end < this.#end ? OUTCOME.MORE : OUTCOME.INCOMPLETE;
     }
     if (!isInline) this.#next = commandEnd;
     const { current } = this;
     current.reset(bytes, stopAt, commandEnd);
     if (bytes === workspace.input) current.view = workspace.inputView;
     current.count = workspace.word(W.COUNT);
-    current.command = outcome === FOR_HOST ? undefined : ROWS[workspace.word(W.ROW)];
+    current.command = outcome === OUTCOME.FOR_HOST ? undefined : ROWS[workspace.word(W.ROW)];
     current.keyAt = (workspace.word(W.KEY_AT) - shift) | 0;
     current.keyEnd = current.keyAt + workspace.word(W.KEY_LENGTH);
     current.slot = workspace.word(W.SLOT);
-    current.isBlocked = outcome === BLOCKED;
-    current.refusal = outcome === REFUSED ? REFUSALS[workspace.word(W.REFUSAL)] : undefined;
+    current.isBlocked = outcome === OUTCOME.BLOCKED;
+    current.refusal = outcome === OUTCOME.REFUSED ? REFUSALS[workspace.word(W.REFUSAL)] : undefined;
     return outcome;
   }
 
@@ -257,12 +260,14 @@ export class CommandInput {
       const [left, known] = [this.#argumentsLeft, this.#knownBytes];
       const outcome = core.skipArguments(inputAt, (inputAt + length) | 0, left, known, mode);
       this.replyBytes = workspace.word(W.REPLY_BYTES);
-      if (outcome !== INCOMPLETE) return outcome;
+      if (outcome !== OUTCOME.INCOMPLETE) return outcome;
       this.#argumentsLeft = workspace.word(W.COUNT);
       this.#knownBytes += (workspace.word(W.END) - inputAt) | 0;
       if (this.#knownBytes === known) break;
     }
-    return this.#argumentsLeft > 0 || this.#knownBytes > this.unreadBytes ? INCOMPLETE : DONE;
+    return this.#argumentsLeft > 0 || this.#knownBytes > this.unreadBytes
+      ? OUTCOME.INCOMPLETE
+      : OUTCOME.DONE;
   }
 
   /** The core gets an inline command in RESP. */
@@ -272,7 +277,7 @@ export class CommandInput {
     const length = line.indexOf(LF);
     if (length < 0 && line.length > MAX_LINE_BYTES)
       throw new RespProtocolError('too big inline request');
-    if (length < 0) return INCOMPLETE;
+    if (length < 0) return OUTCOME.INCOMPLETE;
     const words = splitInlineCommand(Buffer.from(line.subarray(0, length)).toString('latin1'));
     if (words === undefined) throw new RespProtocolError('unbalanced quotes in request');
     const command = new FrameWriter(64);

@@ -22,11 +22,6 @@ import { NO_SLOT, type ParsedCommand } from './parsedCommand.js';
 import { type CommandSeries, type RecordedCommand, TAG } from './recordedCommand.js';
 import { SlowCandidates } from './slowCandidates.js';
 
-// V8 folds the constants of this module, but loads and checks an imported one at each use.
-const { INDEX_MASK, DATABASE_SHIFT, DATABASE_MASK, TO_COUNT, TO_TIME, RUNS_QUEUED } = TAG;
-const { OWN_LOOKUPS, NESTED_LOOKUPS, IS_LOOKUP, IS_MISS, IS_SERVED } = TAG;
-const { hit: HIT, miss: MISS, ok: OK } = OUTCOME;
-
 const INITIAL_SLOTS = 8;
 const ERROR = '-'.charCodeAt(0);
 const ARRAY = '*'.charCodeAt(0);
@@ -37,7 +32,7 @@ const ROW_COUNTS_BYTES = constant('ROW_COUNTS_BYTES');
 /** Puts the core's units of work on the scale of a command's size. */
 const BYTES_PER_WORK = 32;
 
-const databaseOf = (tag: number): number => (tag >> DATABASE_SHIFT) & DATABASE_MASK;
+const databaseOf = (tag: number): number => (tag >> TAG.DATABASE_SHIFT) & TAG.DATABASE_MASK;
 
 export class CommandRecorder {
   /** All that have begun, or that the core has served. */
@@ -75,7 +70,7 @@ export class CommandRecorder {
 
   /** The name of the latest command. */
   get name(): string {
-    return this.#table.commandAt(this.#tag & INDEX_MASK).command;
+    return this.#table.commandAt(this.#tag & TAG.INDEX_MASK).command;
   }
 
   /** The time of the latest input on the monotonic clock, or 0. */
@@ -85,7 +80,7 @@ export class CommandRecorder {
 
   /** The name of the command that has reserved an unsent reply. */
   nameAt(sequence: number): string {
-    return this.#table.commandAt(this.#tagAt(sequence) & INDEX_MASK).command;
+    return this.#table.commandAt(this.#tagAt(sequence) & TAG.INDEX_MASK).command;
   }
 
   #tagAt(sequence: number): number {
@@ -104,12 +99,12 @@ export class CommandRecorder {
   /** `selected` is the connection's database. */
   begin(command: RecordedCommand, selected: number): void {
     this.commands++;
-    this.#tag = command.tag | (command.hasDatabase ? selected << DATABASE_SHIFT : 0);
+    this.#tag = command.tag | (command.hasDatabase ? selected << TAG.DATABASE_SHIFT : 0);
   }
 
   /** Only counts the command that has just begun. */
   skipTiming(): void {
-    this.#tag &= ~TO_TIME;
+    this.#tag &= ~TAG.TO_TIME;
   }
 
   /** Lets the slow log see the key of the command that has just begun. */
@@ -136,7 +131,7 @@ export class CommandRecorder {
     if (rows > 0) {
       const work = workspace.word(W.COSTLIEST_WORK);
       const command = table.ofRow[workspace.word(W.COSTLIEST_ROW)] as RecordedCommand;
-      this.#tag = (command.tag & INDEX_MASK) | IS_SERVED;
+      this.#tag = (command.tag & TAG.INDEX_MASK) | TAG.IS_SERVED;
       const at = (workspace.word(W.COSTLIEST_KEY_AT) - workspace.inputAt) | 0;
       const end = at + workspace.word(W.COSTLIEST_KEY_LENGTH);
       const candidate = this.#candidates.offer(command.isCheap, work * BYTES_PER_WORK);
@@ -149,18 +144,18 @@ export class CommandRecorder {
 
   #countServed(workspace: Workspace, row: number, selected: number): void {
     const { tag, hasDatabase } = this.#table.ofRow[row] as RecordedCommand;
-    const series = this.#table.seriesAt(tag & INDEX_MASK);
+    const series = this.#table.seriesAt(tag & TAG.INDEX_MASK);
     const database = hasDatabase ? selected : databaseOf(tag);
     const at = W.COUNTS + row * ROW_COUNTS_BYTES;
     const commands = workspace.takeWord(at);
     const hits = workspace.takeWord(at + 4);
     const misses = workspace.takeWord(at + 8);
     const [found, missing] = [workspace.takeWord(at + 12), workspace.takeWord(at + 16)];
-    if (hits > 0) series.count(database, HIT, hits);
-    if (misses > 0) series.count(database, MISS, misses);
-    if (commands > hits + misses) series.count(database, OK, commands - hits - misses);
+    if (hits > 0) series.count(database, OUTCOME.hit, hits);
+    if (misses > 0) series.count(database, OUTCOME.miss, misses);
+    if (commands > hits + misses) series.count(database, OUTCOME.ok, commands - hits - misses);
     if (found + missing > 0) series.countLookups(database, found, missing);
-    this.#served[this.#servedLength++] = tag & INDEX_MASK;
+    this.#served[this.#servedLength++] = tag & TAG.INDEX_MASK;
     this.#served[this.#servedLength++] = commands;
     this.commands += commands;
   }
@@ -181,7 +176,7 @@ export class CommandRecorder {
   /** The latest command has joined the open transaction. Call it before its reply is reserved. */
   onQueued(): void {
     this.#queued.push(this.#tag);
-    this.#tag &= ~(TO_COUNT | TO_TIME);
+    this.#tag &= ~(TAG.TO_COUNT | TAG.TO_TIME);
   }
 
   /** The latest command runs the queued ones. Call it after its reply is reserved. */
@@ -191,7 +186,7 @@ export class CommandRecorder {
     this.#running.add({ id: this.#sequence, tags: this.#queued });
     this.#queued = [];
     this.#candidates.placeAt(this.#first + this.#length - 1);
-    (this.#tags[this.#sequence & (this.#tags.length - 1)] as number) |= RUNS_QUEUED;
+    (this.#tags[this.#sequence & (this.#tags.length - 1)] as number) |= TAG.RUNS_QUEUED;
   }
 
   onDiscarded(): void {
@@ -202,7 +197,7 @@ export class CommandRecorder {
   /** The latest command has reserved its reply. */
   onReserved(sequence: number): void {
     this.#append(sequence, this.#tag);
-    this.#tag &= ~(TO_COUNT | TO_TIME);
+    this.#tag &= ~(TAG.TO_COUNT | TAG.TO_TIME);
     this.#sequence = sequence;
     if (this.#queued.length === 0) this.#candidates.placeAt(this.#first + this.#length - 1);
   }
@@ -240,26 +235,26 @@ export class CommandRecorder {
   onReply(sequence: number, writer: ReplyWriter, at: number, hits: number, misses: number): void {
     const slot = sequence & (this.#tags.length - 1);
     const tag = this.#tags[slot] as number;
-    if (writer.bytes[at] === ERROR || (tag & NESTED_LOOKUPS) !== 0 || hits + misses > 1)
+    if (writer.bytes[at] === ERROR || (tag & TAG.NESTED_LOOKUPS) !== 0 || hits + misses > 1)
       this.#countNow(sequence, writer, at, hits, misses);
-    else if ((tag & OWN_LOOKUPS) !== 0 && hits !== misses)
-      this.#tags[slot] = tag | IS_LOOKUP | (misses * IS_MISS);
+    else if ((tag & TAG.OWN_LOOKUPS) !== 0 && hits !== misses)
+      this.#tags[slot] = tag | TAG.IS_LOOKUP | (misses * TAG.IS_MISS);
   }
 
   /** For the outcomes that a tag cannot hold: an error, or other keys than one of its own. */
   #countNow(sequence: number, writer: ReplyWriter, at: number, hits: number, misses: number): void {
     const tag = this.#tagAt(sequence);
     const outcome = this.#outcomeOf(writer, at);
-    if ((tag & TO_COUNT) === 0) return;
-    this.#tags[sequence & (this.#tags.length - 1)] = tag & ~TO_COUNT;
+    if ((tag & TAG.TO_COUNT) === 0) return;
+    this.#tags[sequence & (this.#tags.length - 1)] = tag & ~TAG.TO_COUNT;
     this.#count(tag, outcome);
-    if ((tag & (OWN_LOOKUPS | NESTED_LOOKUPS)) !== 0)
-      this.#table.seriesAt(tag & INDEX_MASK).countLookups(databaseOf(tag), hits, misses);
-    if ((tag & RUNS_QUEUED) !== 0) this.#recordQueued(sequence, writer, at);
+    if ((tag & (TAG.OWN_LOOKUPS | TAG.NESTED_LOOKUPS)) !== 0)
+      this.#table.seriesAt(tag & TAG.INDEX_MASK).countLookups(databaseOf(tag), hits, misses);
+    if ((tag & TAG.RUNS_QUEUED) !== 0) this.#recordQueued(sequence, writer, at);
   }
 
   #outcomeOf(writer: ReplyWriter, at: number): Outcome {
-    return at < writer.at && writer.bytes[at] === ERROR ? this.#countError(writer, at) : OK;
+    return at < writer.at && writer.bytes[at] === ERROR ? this.#countError(writer, at) : OUTCOME.ok;
   }
 
   #countError({ bytes }: ReplyWriter, at: number): Outcome {
@@ -279,14 +274,14 @@ export class CommandRecorder {
       if (at >= writer.at) this.#count(tag, OUTCOME.canceled);
       else {
         this.#count(tag, this.#outcomeOf(writer, at));
-        this.#table.seriesAt(tag & INDEX_MASK).time(durationMs);
+        this.#table.seriesAt(tag & TAG.INDEX_MASK).time(durationMs);
         at = replyEnd(bytes, at);
       }
     }
   }
 
   #count(tag: number, outcome: Outcome): void {
-    this.#table.seriesAt(tag & INDEX_MASK).count(databaseOf(tag), outcome);
+    this.#table.seriesAt(tag & TAG.INDEX_MASK).count(databaseOf(tag), outcome);
   }
 
   /** All replies but the last `unsent` are going to the socket. */
@@ -301,17 +296,17 @@ export class CommandRecorder {
     const mask = tags.length - 1;
     // Commands of one kind that arrived together are recorded together.
     for (let from = this.#first, to = from; from < end; from = to) {
-      const tag = (tags[from & mask] as number) | IS_MISS;
+      const tag = (tags[from & mask] as number) | TAG.IS_MISS;
       const arrivalMs = arrivalsMs[from & mask] as number;
       let misses = 0;
       for (; to < end && arrivalsMs[to & mask] === arrivalMs; to++) {
         const next = tags[to & mask] as number;
-        if ((next | IS_MISS) !== tag) break;
+        if ((next | TAG.IS_MISS) !== tag) break;
         misses += Number(next === tag);
       }
-      if ((tag & TO_COUNT) !== 0) this.#countRun(tag, to - from, misses);
-      if ((tag & TO_TIME) === 0) continue;
-      this.#table.seriesAt(tag & INDEX_MASK).time(nowMs - arrivalMs, to - from);
+      if ((tag & TAG.TO_COUNT) !== 0) this.#countRun(tag, to - from, misses);
+      if ((tag & TAG.TO_TIME) === 0) continue;
+      this.#table.seriesAt(tag & TAG.INDEX_MASK).time(nowMs - arrivalMs, to - from);
       if (this.#recorder.slowLog.isSlow(nowMs - arrivalMs)) slow += to - from;
     }
     if (slow > 0) this.#logSlow(nowMs, end, slow);
@@ -321,9 +316,13 @@ export class CommandRecorder {
   }
 
   #countRun(tag: number, commands: number, misses: number): void {
-    const series = this.#table.seriesAt(tag & INDEX_MASK);
-    series.count(databaseOf(tag), (tag & IS_LOOKUP) === 0 ? OK : HIT, commands - misses);
-    if (misses > 0) series.count(databaseOf(tag), MISS, misses);
+    const series = this.#table.seriesAt(tag & TAG.INDEX_MASK);
+    series.count(
+      databaseOf(tag),
+      (tag & TAG.IS_LOOKUP) === 0 ? OUTCOME.ok : OUTCOME.hit,
+      commands - misses,
+    );
+    if (misses > 0) series.count(databaseOf(tag), OUTCOME.miss, misses);
   }
 
   /** Logs the costliest of the slow commands before `end`, or else the first, without its key. */
@@ -332,9 +331,10 @@ export class CommandRecorder {
     const isSlow = (at: number): boolean => slowLog.isSlow(nowMs - this.#arrivalAt(at));
     const costliest = this.#candidates.costliest((place) => place < end && isSlow(place));
     let at = costliest?.place ?? this.#first;
-    while (!costliest && at < end - 1 && (this.#tagAt(at) & (TO_TIME | IS_SERVED)) === 0) at++;
+    while (!costliest && at < end - 1 && (this.#tagAt(at) & (TAG.TO_TIME | TAG.IS_SERVED)) === 0)
+      at++;
     const details = { client: this.#client.label, batch, ...costliest?.key };
-    const command = this.#table.commandAt(this.#tagAt(at) & INDEX_MASK);
+    const command = this.#table.commandAt(this.#tagAt(at) & TAG.INDEX_MASK);
     slowLog.add(command, nowMs - this.#arrivalAt(at), details);
   }
 
@@ -343,13 +343,13 @@ export class CommandRecorder {
     const running = this.#running?.values().flatMap(({ tags }) => tags) ?? [];
     this.#running = undefined;
     for (const tag of [this.#tag, ...this.#queued.splice(0), ...running])
-      if ((tag & TO_COUNT) !== 0) this.#count(tag, OUTCOME.canceled);
-    this.#tag &= INDEX_MASK;
+      if ((tag & TAG.TO_COUNT) !== 0) this.#count(tag, OUTCOME.canceled);
+    this.#tag &= TAG.INDEX_MASK;
     for (let at = this.#first; at < this.#first + this.#length; at++) {
       const tag = this.#tagAt(at);
-      if ((tag & TO_COUNT) === 0) continue;
+      if ((tag & TAG.TO_COUNT) === 0) continue;
       this.#count(tag, OUTCOME.canceled);
-      this.#tags[at & (this.#tags.length - 1)] = tag & INDEX_MASK;
+      this.#tags[at & (this.#tags.length - 1)] = tag & TAG.INDEX_MASK;
     }
   }
 }

@@ -67,9 +67,6 @@ const BYTES_PER_TICK = 640 * 1024;
 /** How many conflicts one read may retry in the core. Further conflicts become CALLs. */
 const MAX_RETRIES = 16;
 const MAX_TIMER_MS = 2 ** 31 - 1;
-// V8 folds the constants of this module, but loads and checks an imported one at each use.
-const { MORE, FAILED, INCOMPLETE, MALFORMED, NEEDS_LOGIN, UNKNOWN_SLOT, OTHER_NODE } = OUTCOME;
-const { CONFLICT, CLEANED } = OUTCOME;
 
 export class RespConnection
   implements ConnectionState, SessionOwner, ProtocolConnection, BatchedConnection
@@ -407,17 +404,23 @@ export class RespConnection
     if (this.#isPublishing) access.mode &= ~(MODE.READS | MODE.WRITES);
     const outcome = input.serve(access);
     const workspace = this.host.attemptDeps.engine.current;
-    const hasError = outcome === FAILED || outcome === MALFORMED || outcome === NEEDS_LOGIN;
+    const hasError =
+      outcome === OUTCOME.FAILED ||
+      outcome === OUTCOME.MALFORMED ||
+      outcome === OUTCOME.NEEDS_LOGIN;
     const servedBytes = hasError ? workspace.word(W.ERROR_AT) : input.replyBytes;
     if (this.#recorder.takeServed(workspace, this.database)) access.hasWritten = true;
     if (input.replyBytes > 0) access.work = workspace.word(W.WORK);
     const isLast = !hasError && !holdsReplies && input.unreadBytes === 0;
     const buffer = !hasError && input.unreadBytes === 0 ? replyBuffer : undefined;
     if (servedBytes > 0) this.replies.putServed(workspace, servedBytes, isLast, buffer);
-    if (outcome === MORE || outcome === INCOMPLETE) return outcome === MORE;
+    if (outcome === OUTCOME.MORE || outcome === OUTCOME.INCOMPLETE) return outcome === OUTCOME.MORE;
     if (hasError) this.#takeError(outcome, workspace, servedBytes);
-    else if (outcome === UNKNOWN_SLOT) access.learnSlot(input.current);
-    else if ((outcome === CONFLICT || outcome === CLEANED) && ++this.#retries < MAX_RETRIES)
+    else if (outcome === OUTCOME.UNKNOWN_SLOT) access.learnSlot(input.current);
+    else if (
+      (outcome === OUTCOME.CONFLICT || outcome === OUTCOME.CLEANED) &&
+      ++this.#retries < MAX_RETRIES
+    )
       return true;
     else if (outcome === OUTCOME.STATUS && workspace.word(W.STATUS) === STATUS.OUTCOME_UNKNOWN)
       this.#failPartlyStored(workspace);
@@ -428,10 +431,10 @@ export class RespConnection
 
   #takeError(outcome: number, workspace: Workspace, at: number): void {
     const bytes = workspace.outbox.slice(at, this.#input.replyBytes);
-    if (outcome === FAILED) {
+    if (outcome === OUTCOME.FAILED) {
       const lookups = { hits: workspace.word(W.HITS), misses: workspace.word(W.MISSES) };
       this.#fail(workspace, new EncodedReplies(bytes, lookups));
-    } else if (outcome === MALFORMED || !this.login.ensure())
+    } else if (outcome === OUTCOME.MALFORMED || !this.login.ensure())
       this.#closeMalformed(new EncodedReplies(bytes));
   }
 
@@ -471,7 +474,7 @@ export class RespConnection
     if (isPublish) this.session.addPublish(parsed);
     else if (isLong(parsed)) this.holdUntil(this.#startLong(parsed.copy()));
     else dispatch(this, parsed, own?.firstWord);
-    if (outcome !== OTHER_NODE && this.session.addedRequests !== addedRequests)
+    if (outcome !== OUTCOME.OTHER_NODE && this.session.addedRequests !== addedRequests)
       this.access.suspend();
   }
 
