@@ -15,6 +15,5 @@ export function constants<const Name extends string>(
   names: readonly Name[],
 ): Readonly<Record<Name, number>> {
   const entries = names.map((name) => [name, constant(prefix + name)]);
-  // V8 would keep an object that grows key by key as a hash table, which is slow to read.
-  return JSON.parse(JSON.stringify(Object.fromEntries(entries)));
+  return Object.fromEntries(entries);
 }
