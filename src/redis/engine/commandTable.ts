@@ -1,4 +1,5 @@
 /** The rows of the core's command table (`assembly/redis/table.ts`). */
+import { intern } from '../../base/v8.js';
 import { stringIn } from '../../store/core.js';
 import { NameTable } from './nameTable.js';
 import type { Arguments, CommandGroup, KeySpec, KeyspaceCommand } from './redisCommand.js';
@@ -15,9 +16,7 @@ export function nativeFlagsOf(names: readonly string[]): number {
 }
 
 function stringAt(pointerAt: number): string {
-  const text = stringIn(tableMemory, tableMemory.readUInt32LE(pointerAt));
-  // V8 interns the name of a property, and then compares it by its address.
-  return Object.keys({ [text]: true })[0] as string;
+  return intern(stringIn(tableMemory, tableMemory.readUInt32LE(pointerAt)));
 }
 
 function keySpecAt(at: number): KeySpec {

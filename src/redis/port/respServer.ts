@@ -1,6 +1,7 @@
 /** One thread's server of the Redis protocol. */
 
 import type { ScriptRequest } from '../../admin/redis/scriptCache.js';
+import { keepHiddenClasses } from '../../base/v8.js';
 import type { ClientConnection } from '../../server/ports/clientConnection.js';
 import { ConnectionSet } from '../../server/ports/connectionSet.js';
 import type {
@@ -34,11 +35,6 @@ export class RespServer extends ConnectionSet implements ProtocolServer, Connect
   readonly readBuffer: Uint8Array;
   readonly scripts: ThreadScripts;
   readonly kind: RespHost['kind'];
-  /**
-   * Keeps the hidden classes of a connection alive. Otherwise a collection between two clients
-   * discards the optimized code of the whole port, which takes many requests to come back.
-   */
-  lastClosed: RespConnection | undefined;
   readonly #tracking: ThreadTracking;
   #lastId: number;
 
@@ -70,7 +66,8 @@ export class RespServer extends ConnectionSet implements ProtocolServer, Connect
     this.add(connection, connection.socket);
     this.#tracking.redirects.add(connection);
     connection.socket.once('close', () => {
-      if (connection.session.memoryBytes === 0) this.lastClosed = connection;
+      // Otherwise a collection between two clients discards the optimized code of the whole port.
+      if (connection.session.memoryBytes === 0) keepHiddenClasses(this, connection);
     });
     return connection;
   }

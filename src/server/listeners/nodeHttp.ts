@@ -5,6 +5,7 @@
 import { executionAsyncResource } from 'node:async_hooks';
 import type * as Http from 'node:http';
 import { createRequire } from 'node:module';
+import { keepHiddenClasses } from '../../base/v8.js';
 
 export const { createServer, STATUS_CODES }: typeof Http = createRequire(import.meta.url)(
   'node:http',
@@ -12,4 +13,4 @@ export const { createServer, STATUS_CODES }: typeof Http = createRequire(import.
 
 // node:http calls `nextTick` many times for a request. If V8 collects the hidden class of Node's
 // tick objects while none exists, every later call is several times slower. So one is kept.
-process.nextTick(() => Reflect.set(globalThis, Symbol('tick object'), executionAsyncResource()));
+process.nextTick(() => keepHiddenClasses(process, executionAsyncResource()));

@@ -1,0 +1,24 @@
+/**
+ * Helpers that change no behavior, and only make V8 run the code faster. Their measurements are in
+ * docs/internals/performance.md.
+ */
+
+const samples = new WeakMap<object, object>();
+
+/**
+ * Keeps `sample` alive as long as `owner`, in place of the owner's previous sample. A full
+ * collection frees the hidden classes that no object has, and V8 then discards the code that it has
+ * optimized for them. Without a sample, the load after such a collection took 35 % more CPU time on
+ * the Redis port, and 10 % more on HTTP (Node 24).
+ */
+export function keepHiddenClasses(owner: object, sample: object): void {
+  samples.set(owner, sample);
+}
+
+/**
+ * Returns an equal string that V8 compares with literals by its address, as it does the name of a
+ * property. The gain for scripts on Node 24 was within the noise of the measurement.
+ */
+export function intern(text: string): string {
+  return Object.keys({ [text]: true })[0] as string;
+}
