@@ -33,7 +33,8 @@ function throwInvalidUrl(text: string): never {
 /** Parses as http(s), because runtimes differ in how `URL` treats non-standard schemes. */
 function parse(scheme: string, rest: string): { url: URL; token: string | undefined } {
   const url = new URL(`${scheme === 'ws:' ? 'http:' : 'https:'}${rest}`);
-  const [username, password] = [decodeURIComponent(url.username), decodeURIComponent(url.password)];
+  const username = decodeURIComponent(url.username);
+  const password = decodeURIComponent(url.password);
   const token = username && password ? passwordToken(username, password) : username || password;
   return { url, token: token === '' ? undefined : token };
 }

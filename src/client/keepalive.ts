@@ -169,7 +169,8 @@ export class Keepalive implements Monitor {
   }
 
   #check(): void {
-    const [nowMs, unixMs] = [this.#context.clock.monotonicMs(), this.#context.clock.nowMs()];
+    const nowMs = this.#context.clock.monotonicMs();
+    const unixMs = this.#context.clock.nowMs();
     const gapMs = nowMs - this.#checkedMs;
     // The monotonic clock stands still while a whole machine is suspended.
     if (Math.max(gapMs, unixMs - this.#checkedUnixMs) > this.#frozenMs) this.#onThaw(nowMs);

@@ -33,7 +33,9 @@ export function toConnectionOptions(tls: TlsOptions): ConnectionOptions {
   checkOptions(tls, NAMES);
   const { servername } = tls;
   checkServerName(servername);
-  const [ca, cert, key] = [pemOf(tls, 'ca'), pemOf(tls, 'cert'), pemOf(tls, 'key')];
+  const ca = pemOf(tls, 'ca');
+  const cert = pemOf(tls, 'cert');
+  const key = pemOf(tls, 'key');
   if ((cert === undefined) !== (key === undefined)) {
     throw new InvalidArgumentError('a client certificate needs both tls.cert and tls.key');
   }

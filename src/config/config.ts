@@ -362,7 +362,8 @@ export function feedBytes(maxValueBytes: number, keysOnly = false): number {
 
 /** Size of one thread's inbox, outbox, read notices and feed, rounded up. */
 export function laneBytes(maxValueBytes: number, keysOnlyFeed = false): number {
-  const [batchBytes, pageBytes] = [1024 * 1024, 65_536];
+  const batchBytes = 1024 * 1024;
+  const pageBytes = 65_536;
   const inboxBytes = batchBytes + maxFrameBytes(maxValueBytes) + pageBytes;
   const outboxBytes = batchBytes + maxValueBytes + 4 * pageBytes;
   const noticeBytes = 2 * pageBytes;

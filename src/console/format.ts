@@ -33,7 +33,8 @@ export const formatDateTime = (ms: number): string => `${DATE.format(ms)}, ${TIM
 /** The two largest units of a number of milliseconds, such as `3h 20m`. */
 export const formatDuration = orMissing((durationMs) => {
   const seconds = Math.floor(durationMs / 1000);
-  const [minutes, hours] = [Math.floor(seconds / 60), Math.floor(seconds / 3600)];
+  const minutes = Math.floor(seconds / 60);
+  const hours = Math.floor(seconds / 3600);
   if (hours >= 24) return `${Math.floor(hours / 24)}d ${hours % 24}h`;
   if (hours > 0) return `${hours}h ${minutes % 60}m`;
   return minutes > 0 ? `${minutes}m ${seconds % 60}s` : `${seconds}s`;

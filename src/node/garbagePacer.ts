@@ -37,7 +37,8 @@ async function paceUntilQuiet(busyAt: Int32Array, timers: Timers, clock: Clock):
   const seconds = (): number => Math.floor(clock.monotonicMs() / 1000);
   Atomics.store(busyAt, 0, seconds());
   let bytes = bufferBytes();
-  let [liveBytes, delayMs] = [bytes, POLL_MS.min];
+  let liveBytes = bytes;
+  let delayMs = POLL_MS.min;
   for (let windows = 1; seconds() - Atomics.load(busyAt, 0) < QUIET_SECONDS; windows++) {
     const start = eventLoopUtilization();
     let isTrimDue = windows % WINDOWS_PER_TRIM === 0;

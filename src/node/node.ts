@@ -234,7 +234,8 @@ class RunningNode implements Node {
     this.#changeRecorder = new ChangeRecorder({ ...systemRuntime, store, ring: this.#changeRing });
     this.#thread = this.#createThread();
     security.onChange((policy) => this.#thread.guard(() => this.#thread.setPolicy(policy)));
-    const [thread, lane] = [this.#thread, this.#lane];
+    const thread = this.#thread;
+    const lane = this.#lane;
     this.#sweeper = new Sweeper(lane, systemClock, systemTimers, (error) => thread.fail(error));
     this.#events = new KeyspaceNotifier({ ...systemRuntime, thread, lane, view: this.#view });
     this.#settings = this.#createSettings();
@@ -604,7 +605,9 @@ class RunningNode implements Node {
     this.#listener?.stop();
     this.#ports?.stop();
     await this.#strong.handOver();
-    const [cluster, replicator, notifier] = [this.#cluster, this.#replicator, this.#events];
+    const cluster = this.#cluster;
+    const replicator = this.#replicator;
+    const notifier = this.#events;
     const threads = [this.#thread, this.#supervisor];
     await drainNode({ clock: systemClock, threads, notifier, replicator, cluster }, drainMs);
     await cluster?.close();

@@ -73,7 +73,8 @@ function replaceWithStatus(
   const parts: Uint8Array[] = [];
   for (let at = 0; at < responses.length; ) {
     const end = at + u32At(responses, at + SIZE_AT);
-    const [id, opcode] = [u32At(responses, at + ID_AT), responses[at + RESPONSE_OPCODE_AT] ?? 0];
+    const id = u32At(responses, at + ID_AT);
+    const opcode = responses[at + RESPONSE_OPCODE_AT] ?? 0;
     parts.push(matches(at) ? responseMessage({ id, opcode, status }) : responses.subarray(at, end));
     at = end;
   }

@@ -24,7 +24,8 @@ function mapOf(reply: Reply | undefined): Map<string, Reply> {
 function docsOf(reply: Reply | undefined): CommandDoc[] {
   return [...mapOf(reply)].flatMap(([name, value]) => {
     const fields = mapOf(value);
-    const [summary, group] = [stringOf(fields.get('summary')), stringOf(fields.get('group'))];
+    const summary = stringOf(fields.get('summary'));
+    const group = stringOf(fields.get('group'));
     const doc = { name: name.replace('|', ' ').toUpperCase(), summary, group };
     return [doc, ...docsOf(fields.get('subcommands'))];
   });

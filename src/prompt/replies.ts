@@ -32,7 +32,8 @@ export function parseReplies(bytes: Uint8Array): Reply[] {
   const next = (): Reply => {
     const end = bytes.indexOf(CARRIAGE_RETURN, at);
     const line = toLatin1(bytes.subarray(at, Math.max(at, end)));
-    const [kind, text] = [line[0], line.slice(1)];
+    const kind = line[0];
+    const text = line.slice(1);
     at = end + 2;
     if (kind === '+' || kind === '-' || kind === ':') return { type: LINE_TYPES[kind], text };
     const length = Number(text);

@@ -101,7 +101,9 @@ export function packedElements(type: CollectionType, value: Uint8Array) {
 }
 
 function isSorted(packed: Buffer): boolean {
-  let [previous, start, end] = [Number.NEGATIVE_INFINITY, 0, 0];
+  let previous = Number.NEGATIVE_INFINITY;
+  let start = 0;
+  let end = 0;
   for (const cursor = new Cursor('zset', packed); cursor.read(); { start, end } = cursor) {
     const { score } = cursor;
     if (Number.isNaN(score) || score < previous) return false;
@@ -122,7 +124,8 @@ function hashOf(packed: Buffer, { start, end }: Cursor, seed: number): number {
 /** Uses linear probing in a table of offsets: a string for each name would take far more memory. */
 function hasDistinctNames(type: CollectionType, packed: Buffer, count: number, seed: number) {
   const offsets = new Uint32Array(2 * count);
-  const [cursor, other] = [new Cursor(type, packed), new Cursor(type, packed)];
+  const cursor = new Cursor(type, packed);
+  const other = new Cursor(type, packed);
   for (let at = cursor.next; cursor.read(); at = cursor.next) {
     let slot = Math.floor(hashOf(packed, cursor, seed) * offsets.length);
     for (; offsets[slot] !== 0; slot = (slot + 1) % offsets.length) {

@@ -69,7 +69,8 @@ function writeFields(writer: FrameWriter, request: Request, flags: number): void
 }
 
 function throwKeyTooLong(keyBytes: number, prefixBytes: number): never {
-  const [bytes, maxBytes] = [keyBytes - prefixBytes, MAX_KEY_BYTES - prefixBytes];
+  const bytes = keyBytes - prefixBytes;
+  const maxBytes = MAX_KEY_BYTES - prefixBytes;
   throw new InvalidArgumentError(`the key is ${bytes} bytes long; the maximum is ${maxBytes}`);
 }
 

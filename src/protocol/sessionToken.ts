@@ -92,7 +92,9 @@ export class SessionToken {
       throw new FormatError(`the token has ${count} watermarks; the maximum is ${MAX_WATERMARKS}`);
     const token = new SessionToken();
     for (let n = 0; n < count; n++) {
-      const [run, round, timeMs] = [reader.hex64(), reader.count(), reader.count()];
+      const run = reader.hex64();
+      const round = reader.count();
+      const timeMs = reader.count();
       const id = reader.text();
       if (!isMemberId(id)) throw new FormatError('a watermark has an invalid node id');
       token.record({ id, run, round, timeMs });

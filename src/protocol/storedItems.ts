@@ -86,7 +86,8 @@ export class AnyTypeRead {
     const encoding = this.#type ?? 0;
     const flags =
       this.#type === undefined ? FLAG_NO_VALUE | (this.#flags & FLAG_INSPECT) : this.#flags;
-    const [database, key] = [databaseOf(this.#key), nameOf(this.#key)];
+    const database = databaseOf(this.#key);
+    const key = nameOf(this.#key);
     const get = { id: 0, opcode: OP_GET, database, key, flags, encoding };
     if (this.#query === undefined || collectionTypeOf(encoding) === undefined) return get;
     return elementsRequest(this.#key, flags, this.#query);

@@ -86,7 +86,8 @@ export class Privileges {
 
   constructor(names: readonly string[], defined: Roles, firewall: FirewallRules) {
     const scope = (category: Category): KeyScope => scopeOf(names, defined, category);
-    const [read, write] = [scope('read'), scope('write')];
+    const read = scope('read');
+    const write = scope('write');
     this.#scopes = { read, write, admin: scope('admin'), monitor: scope('monitor') };
     this.readable = read;
     this.roles = names;

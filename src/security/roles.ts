@@ -132,7 +132,8 @@ export class KeyScope {
 
   /** Whether it has any key of the database of the stored `prefix` that starts with it. */
   hasKeysUnder(prefix: Uint8Array): boolean {
-    const [database, name] = [databaseOf(prefix), nameOf(prefix)];
+    const database = databaseOf(prefix);
+    const name = nameOf(prefix);
     const overlaps = ({ view, length, databases }: EncodedPrefix): boolean =>
       ((databases >> database) & 1) !== 0 &&
       startsWith(viewOf(name), 0, view, Math.min(length, name.length));

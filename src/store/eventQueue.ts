@@ -26,7 +26,10 @@ export interface KeyspaceEvent {
 export const RING_BYTES = 4 * MIB;
 const SPARE_BYTES = 65 * KIB;
 const KEY_AT = 20;
-const [TICKET, SLEEP_FLAG, FUTEX, DROPPED] = [0, 1, 2, 3];
+const TICKET = 0;
+const SLEEP_FLAG = 1;
+const FUTEX = 2;
+const DROPPED = 3;
 /** A cache line. The tail of a ring is the word after its head. */
 const LINE_WORDS = 16;
 
@@ -86,7 +89,8 @@ export class EventQueue {
       this.countDrop();
       return;
     }
-    const [view, at] = [this.#view, this.#offsetOf(lane, headOf(lane))];
+    const view = this.#view;
+    const at = this.#offsetOf(lane, headOf(lane));
     view.setInt32(at, Atomics.add(this.#words, TICKET, 1), true);
     view.setUint32(at + 4, nameAt, true);
     view.setFloat64(at + 8, removedMs, true);
@@ -103,7 +107,9 @@ export class EventQueue {
     const lanes = this.#lanes.filter((lane) => this.usedBytes(lane) > 0);
     const view = this.#view;
     for (let wantsMore = true; wantsMore; ) {
-      let [oldest, at, maxAge] = [-1, 0, 0];
+      let oldest = -1;
+      let at = 0;
+      let maxAge = 0;
       for (const lane of lanes) {
         const first = this.#offsetOf(lane, headOf(lane) + 1);
         const age = this.usedBytes(lane) > 0 ? (end - view.getInt32(first, true)) | 0 : 0;

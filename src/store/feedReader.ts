@@ -191,7 +191,8 @@ export class FeedReader {
    * false in the same case as `mark`.
    */
   peek(visit: () => void): boolean {
-    const [position, marked] = [this.#position, this.#marked];
+    const position = this.#position;
+    const marked = this.#marked;
     const isComplete = this.mark();
     const end = this.#marked;
     this.#position = marked;

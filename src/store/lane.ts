@@ -326,7 +326,8 @@ export class Lane implements StoreLane {
    * small, or the gate is closed. Throws `LaneTrap`.
    */
   listKeys(prefix: Uint8Array, typeMask: number, cursor: number, wanted: number, nowMs: number) {
-    const [at, { length }] = [this.#inboxEnd, prefix];
+    const at = this.#inboxEnd;
+    const { length } = prefix;
     if (length + this.#maxListBytes > this.freeBytes) return undefined;
     copyShared(this.memory, at, prefix);
     if (!this.#guard(() => this.#core.listKeys(at, length, typeMask, cursor, wanted, nowMs)))

@@ -196,7 +196,8 @@ function readMemory(gauge: Read): MemoryUse {
     free: gauge('FREE_BYTES'),
   };
   const storeBytes = gauge('STORE_BYTES');
-  const [usedBytes, dataBytes] = [storeBytes - sum(unused), sum(data)];
+  const usedBytes = storeBytes - sum(unused);
+  const dataBytes = sum(data);
   return {
     storeBytes,
     usedBytes,

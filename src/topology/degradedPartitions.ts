@@ -15,9 +15,11 @@ export function countDegradedPartitions(
 ): DegradedPartitions {
   const present = members.map(({ id }) => isPresent(id));
   const complete = members.map(({ id }) => isPresent(id) && !recovering.includes(id));
-  let [unavailable, underReplicated] = [0, 0];
+  let unavailable = 0;
+  let underReplicated = 0;
   for (let at = 0; at < partitions * copies; at += copies) {
-    let [alive, intact] = [0, 0];
+    let alive = 0;
+    let intact = 0;
     for (let copy = at; copy < at + copies; copy++) {
       if (present[owners[copy] ?? 0]) alive++;
       if (complete[owners[copy] ?? 0]) intact++;

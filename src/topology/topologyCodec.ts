@@ -92,8 +92,11 @@ export function readMember(reader: FieldReader): Member {
   const flags = reader.u16();
   if ((flags & ~(DEMOTED | HAS_CLIENT_ADDRESS | HAS_VERSIONS)) !== 0)
     throw new FormatError('member has unknown flags');
-  const [port, gossipPort] = [reader.u16(), reader.u16()];
-  const [id, host, zone] = [reader.text(), reader.text(), reader.text()];
+  const port = reader.u16();
+  const gossipPort = reader.u16();
+  const id = reader.text();
+  const host = reader.text();
+  const zone = reader.text();
   const demoted = (flags & DEMOTED) !== 0;
   const member = { id, instanceId, host, port, gossipPort, zone, weight, demoted };
   return {
@@ -130,7 +133,8 @@ function readLayout(reader: FieldReader): Layout {
   const replicas = reader.u8();
   const flags = reader.u8();
   if ((flags & ~HAS_UNSHARDED) !== 0) throw new FormatError('layout has unknown flags');
-  const [memberCount, rangeCount] = [reader.u16(), reader.u16()];
+  const memberCount = reader.u16();
+  const rangeCount = reader.u16();
   if (memberCount > MAX_MEMBERS) throw new FormatError(`${memberCount} members`);
   if (rangeCount > MAX_RANGES) throw new FormatError(`${rangeCount} ranges`);
   const optional = flags & HAS_UNSHARDED ? { unsharded: reader.u16() } : {};

@@ -39,7 +39,8 @@ export function canRun(member: Member, topology: Topology): boolean {
 }
 
 export function haveSameVersions(a: Member, b: Member): boolean {
-  const [first, second] = [versionsOf(a), versionsOf(b)];
+  const first = versionsOf(a);
+  const second = versionsOf(b);
   return first.lowest === second.lowest && first.highest === second.highest;
 }
 

@@ -316,7 +316,10 @@ export class ClusterView {
    * later. Without a topology, those are all keys.
    */
   masteredKeys(): (key: Uint8Array) => boolean {
-    const [holders, ranks, down, self] = [this.#holders(), this.#ranks, this.#down, this.#self];
+    const holders = this.#holders();
+    const ranks = this.#ranks;
+    const down = this.#down;
+    const self = this.#self;
     if (holders === undefined) return () => true;
     if (this.hasPrimaries) return (key) => holders.chain(holders.partitionOf(key))[0]?.id === self;
     const rankOf = (id: string): number => rankIn(ranks, down, id);
@@ -354,7 +357,9 @@ export class ClusterView {
 
   /** With primaries, only the topology moves a role. */
   #reassign(movesRoles = !this.hasPrimaries): void {
-    const [holders, ranks, down] = [this.#holders(), this.#ranks, this.#down];
+    const holders = this.#holders();
+    const ranks = this.#ranks;
+    const down = this.#down;
     if (holders && movesRoles)
       this.#masters.assign({ holders, rankOf: (id) => rankIn(ranks, down, id) });
     this.#isSettled = false;

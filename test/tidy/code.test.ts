@@ -5,6 +5,7 @@ import {
   noAny,
   noDefaultExport,
   noLeftovers,
+  noParallelDeclaration,
   noSkippedTests,
   noSpreadLiteral,
 } from './rules/language.js';
@@ -68,6 +69,10 @@ describe('the code', () => {
 
   it('does not spread object literals', () => {
     expect(findings(typescript, noSpreadLiteral)).toEqual([]);
+  });
+
+  it('declares each variable by itself', () => {
+    expect(findings(production, noParallelDeclaration)).toEqual([]);
   });
 
   it('has no leftover markers or suppressed checks', () => {

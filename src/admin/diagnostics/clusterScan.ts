@@ -116,7 +116,8 @@ export class ClusterScan {
     let cursor: KeyCursor | undefined = given?.version === this.#version ? given : this.#start([]);
     let isRestarted = cursor !== given;
     let pages: NodeKeys[] = [];
-    let [limit, progress] = [request.limit, 0];
+    let limit = request.limit;
+    let progress = 0;
     for (let n = 0; n < MAX_NODE_PAGES && cursor !== undefined && limit > 0; n++) {
       this.#check(cursor);
       const page = keysOf(await this.fetch({ ...selection, ...cursor, limit }));

@@ -166,7 +166,8 @@ export class History {
   #record(snapshot: Snapshot): void {
     const { clock, lagMs } = this.#deps;
     const now = { ...countersOf(snapshot), monotonicMs: clock.monotonicMs() };
-    const [oldest, previous] = [this.#totals[0], this.#totals.at(-1)];
+    const oldest = this.#totals[0];
+    const previous = this.#totals.at(-1);
     if (this.#totals.push(now) > LATENCY_INTERVALS) this.#totals.shift();
     if (oldest === undefined || previous === undefined) return;
     // The hits of tagged entries may have become misses since then, and a rate is never negative.

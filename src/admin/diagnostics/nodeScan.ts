@@ -38,7 +38,11 @@ const WORK_PER_KEY = 10;
 
 const FLAGS = FLAG_PEEK | FLAG_WITH_META | FLAG_WITH_EXPIRY;
 /** The description that follows each key: see `assembly/commands/scan.ts`. */
-const [LENGTH_AT, MEMORY_AT, KIND_AT, IS_STUB_AT, DESCRIPTION_BYTES] = [8, 12, 16, 17, 18];
+const LENGTH_AT = 8;
+const MEMORY_AT = 12;
+const KIND_AT = 16;
+const IS_STUB_AT = 17;
+const DESCRIPTION_BYTES = 18;
 /** An upper bound of the size of `KeyDetails` in JSON. */
 const DETAILS_BYTES = 48;
 

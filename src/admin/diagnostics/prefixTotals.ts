@@ -93,7 +93,9 @@ export class PrefixCounter {
 }
 
 function merge(pages: readonly CountedPage[], weightOf: (page: CountedPage) => number): Level {
-  const [other, leaves, byPrefix] = [none(), none(), new Map<string, Totals>()];
+  const other = none();
+  const leaves = none();
+  const byPrefix = new Map<string, Totals>();
   for (const page of pages) {
     const { totals } = page;
     if (totals === undefined) continue;

@@ -153,7 +153,8 @@ export class NumericScan {
       step = lane.arenaLanes[arena]?.listKeys(key, typeMask, position, limit, clock.nowMs());
     });
     if (step === undefined) return undefined;
-    const [{ body }, share] = [step, KeyShare.of(view, plan.skipped)];
+    const { body } = step;
+    const share = KeyShare.of(view, plan.skipped);
     const bounds: number[] = [];
     for (let at = 2, end = 0; at < body.length; at = end + 2) {
       end = at + body.readUInt16LE(at - 2);

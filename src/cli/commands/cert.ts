@@ -76,7 +76,8 @@ function readAuthority(certFile: string, keyFile: string): CertifiedKey {
 
 async function openAuthority(directory: string, context: Context): Promise<CertifiedKey> {
   const stem = join(directory, 'ca');
-  const [certFile, keyFile] = [`${stem}.pem`, `${stem}-key.pem`];
+  const certFile = `${stem}.pem`;
+  const keyFile = `${stem}-key.pem`;
   if (existsSync(certFile) || existsSync(keyFile)) return readAuthority(certFile, keyFile);
   const commonName = 'Orlop development CA';
   const authority = await issueCertificate({ commonName, usage: 'authority', ...validFor(10) });

@@ -93,7 +93,8 @@ async function copyKeys(scan: SourceScan, shell: Shell<ImportFlags>): Promise<bo
     await client.ready();
     const [unplaced] = (await scan.databases()).filter(({ target }) => target === undefined);
     if (unplaced !== undefined) throw new InputError(scan.map.whyUnplaced(unplaced.database));
-    const [copier, skipped] = [new KeyCopier(client, options), new Map<string, number>()];
+    const copier = new KeyCopier(client, options);
+    const skipped = new Map<string, number>();
     const evicted = await countEvictions(shell, () =>
       withProgress(scan, shell, async (pages) => {
         for await (const page of pages)
@@ -111,7 +112,8 @@ async function copyKeys(scan: SourceScan, shell: Shell<ImportFlags>): Promise<bo
 async function followKeys(scan: SourceScan, shell: Shell<ImportFlags>): Promise<boolean> {
   if (Buffer.byteLength(shell.flags.match) > MAX_PATTERN_BYTES)
     throw new InputError(`with --follow, --match must be at most ${MAX_PATTERN_BYTES} bytes`);
-  const [options, target] = [copyOptions(shell), resolveConnection(shell)];
+  const options = copyOptions(shell);
+  const target = resolveConnection(shell);
   // Each read must see the previous write, and the copy must survive the loss of a node.
   const client = new ItemReader(target, 'quorum');
   const synchronizer = new KeySynchronizer(client, options);

@@ -43,7 +43,8 @@ async function scan(shell: Shell<ListFlags>, glob: string | undefined): Promise<
   const pageSize = pattern === undefined ? Math.min(limit, PAGE_KEYS) : PAGE_KEYS;
   const progress = progressLine(shell);
   await withClient(shell, async (client) => {
-    let [scanned, printed] = [0, 0];
+    let scanned = 0;
+    let printed = 0;
     for await (const key of client.scanBytes({ prefix, pageSize })) {
       scanned += 1;
       if (pattern !== undefined && !matchesGlob(pattern, key)) {

@@ -71,7 +71,8 @@ async function checkCommands(scan: SourceScan) {
   const totals = new Map<string, number>();
   for (const server of servers)
     for (const [name, calls] of await server.commandCalls()) tally(totals, name, calls);
-  const [problems, warnings]: [string[], string[]] = [[], []];
+  const problems: string[] = [];
+  const warnings: string[] = [];
   for (const [name, calls] of [...totals].sort((a, b) => b[1] - a[1])) {
     if (calls === 0 || hasCommand(name) || NOT_FROM_APPLICATIONS.has(name)) continue;
     const command = escapeControls(name.replace('|', ' ').toUpperCase());

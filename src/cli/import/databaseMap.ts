@@ -15,7 +15,8 @@ export class DatabaseMap {
     this.#selected = pathname.length > 1 ? Number(pathname.slice(1)) : undefined;
     for (const entry of entries) {
       const [, from, to] = /^(\d+):(\d+|none)$/.exec(entry.trim()) ?? [];
-      const [database, target] = [Number(from), to === 'none' ? to : Number(to)] as const;
+      const database = Number(from);
+      const target = to === 'none' ? to : Number(to);
       if (target !== 'none' && !isDatabase(target))
         throw new InputError(`--map takes FROM:TO, where TO is "none" or ${DATABASE_RULE}`);
       if (this.#targets.has(database))

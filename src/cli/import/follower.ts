@@ -87,7 +87,8 @@ export class Follower {
   }
 
   async #follow(): Promise<Comparison> {
-    const [scan, synchronizer] = [this.#scan, this.#synchronizer];
+    const scan = this.#scan;
+    const synchronizer = this.#synchronizer;
     const backlog = new Backlog();
     this.#backlog = backlog;
     const masters = await scan.servers();
@@ -146,7 +147,8 @@ export class Follower {
     const names = this.#backlog.takeAll();
     // Only now, so that it covers the databases of all these names.
     if (names.length > 0) await this.#claimDatabases();
-    let [tookMs, left] = [0, names.length];
+    let tookMs = 0;
+    let left = names.length;
     for (const [database, target] of this.#databases) {
       for await (const page of this.#scan.pagesOfNames(names, database, target)) {
         await this.#synchronizer.checkOwn(page);
@@ -162,7 +164,8 @@ export class Follower {
 
   /** Adds the databases that now have keys in Redis. Resolves to the number of all keys. */
   async #claimDatabases(): Promise<number> {
-    let [total, hasOldKeys] = [0, false];
+    let total = 0;
+    let hasOldKeys = false;
     for (const { database, target, keys } of await this.#scan.databases()) {
       if (target === undefined) throw new InputError(this.#scan.map.whyUnplaced(database));
       if (target === 'none') continue;
@@ -231,7 +234,8 @@ export class Follower {
   }
 
   #report(state: string, text: string): void {
-    const [last, atMs] = [this.#status, systemClock.monotonicMs()];
+    const last = this.#status;
+    const atMs = systemClock.monotonicMs();
     const isDue = text !== last.text && atMs - last.atMs >= STATUS_INTERVAL_MS;
     if (state === last.state && !isDue) return;
     this.#status = { state, text, atMs };

@@ -45,7 +45,8 @@ const MAX_REDIRECTS = 5;
 const REDIRECT = /^(MOVED|ASK) \d+ (.*):(\d+)$/;
 const UNKNOWN_COMMAND = /unknown command/i;
 /** The replies to PTTL for a key without expiry, and for a missing key. */
-const [NO_EXPIRY, NO_KEY] = [-1, -2];
+const NO_EXPIRY = -1;
+const NO_KEY = -2;
 
 function isDecodable(text: string): boolean {
   try {

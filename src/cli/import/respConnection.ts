@@ -38,7 +38,11 @@ export class SourceError extends OrlopError {
   }
 }
 
-const [CR, PLUS, MINUS, ZERO, COLON] = [0x0d, 0x2b, 0x2d, 0x30, 0x3a];
+const CR = 0x0d;
+const PLUS = 0x2b;
+const MINUS = 0x2d;
+const ZERO = 0x30;
+const COLON = 0x3a;
 const MAX_LINE_BYTES = 64 * KIB;
 /** The default limit of Redis. */
 const MAX_BULK_BYTES = 512 * MIB;

@@ -35,7 +35,8 @@ export function sendWithFailover({
   done,
 }: FailoverOptions): void {
   const remaining = [...targets];
-  let [inFlight, isDone] = [0, false];
+  let inFlight = 0;
+  let isDone = false;
   const sendNext = (): void => {
     const target = remaining.shift();
     if (isDone || target === undefined) return;

@@ -151,7 +151,8 @@ export class KeyRequest implements OrderedRequest<KeyRequest> {
 /** Joins the requests to one frame, which is a copy unless they are adjacent in their buffer. */
 export function frameOf(requests: readonly KeyRequest[]): Uint8Array {
   const { buffer, at } = requests[0] as KeyRequest;
-  let [length, areAdjacent] = [0, true];
+  let length = 0;
+  let areAdjacent = true;
   for (const request of requests) {
     areAdjacent &&= request.buffer === buffer && request.at === at + length;
     length += request.length;

@@ -61,7 +61,9 @@ export class ReadComparison implements Comparison {
     response.reset(bytes);
     const run: number[] = [];
     let session: Session | undefined;
-    let [count, runAt, end] = [0, 0, 0];
+    let count = 0;
+    let runAt = 0;
+    let end = 0;
     for (; response.next(); count++) {
       const index = response.id;
       const request = this.#requests[index];

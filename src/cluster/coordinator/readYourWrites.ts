@@ -141,7 +141,8 @@ export class ReadYourWrites {
     const { progress, view, clock, clearVersion } = this.#deps;
     // `clearVersion` is only just above the highest version, often in the same millisecond. Both
     // times are rounded up, so that a clock that reaches them issues only higher versions.
-    const [highestMs, nextMs] = [versionTimeMs(clearVersion() - 1n) + 1, clock.nowMs() + 1];
+    const highestMs = versionTimeMs(clearVersion() - 1n) + 1;
+    const nextMs = clock.nowMs() + 1;
     // Versions beyond the maximum skew are left by a wrong clock, and no write can wait for them.
     const timeMs = highestMs <= nextMs + progress.maxSkewMs ? highestMs : nextMs;
     return { id: view.self, run: progress.runId, round: progress.round + 1, timeMs };

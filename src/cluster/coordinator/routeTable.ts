@@ -145,7 +145,9 @@ function pathsOf(
       : routeMultiMaster({ view, progress, reachable }, { ...request, opcode, flags: 0 });
   const targetOf = (route: Route): Member | undefined =>
     route.kind === 'forward' ? reachable(route.targets)[0] : undefined;
-  const [read, write, readModifyWrite] = [routeOf(OP_GET), routeOf(OP_SET), routeOf(OP_INCR)];
+  const read = routeOf(OP_GET);
+  const write = routeOf(OP_SET);
+  const readModifyWrite = routeOf(OP_INCR);
   // Relay a key only if none of its requests run here, where they could overtake those on a link.
   const isRemote = [read, write, readModifyWrite].every(({ kind }) => kind === 'forward');
   const isChain = view.topology?.strategy === 'chain';

@@ -5,7 +5,11 @@ import { STATUS } from '../../protocol/status.js';
 import { RESPONSE_HEADER_BYTES, RESPONSE_VERSION } from '../../protocol/wire.js';
 
 /** The states of a key. `DIFFERENT` also stands for an error, and is final. */
-const [UNKNOWN, ITEM, TOMBSTONE, ABSENT, DIFFERENT] = [0, 1, 2, 3, 4];
+const UNKNOWN = 0;
+const ITEM = 1;
+const TOMBSTONE = 2;
+const ABSENT = 3;
+const DIFFERENT = 4;
 /** Per key: its state, and the low and high half of its version. */
 const WORDS = 3;
 

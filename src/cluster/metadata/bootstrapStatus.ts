@@ -91,8 +91,11 @@ export function encodeStatus(status: BootstrapStatus): Uint8Array {
 export function decodeStatus(bytes: Uint8Array): BootstrapStatus | undefined {
   return tryDecode(() => {
     const reader = new FieldReader(bytes);
-    const [id, bootId, cluster] = [reader.text(), reader.hex64(), reader.hex64()];
-    const [rank, flags] = [reader.u16(), reader.u8()];
+    const id = reader.text();
+    const bootId = reader.hex64();
+    const cluster = reader.hex64();
+    const rank = reader.u16();
+    const flags = reader.u8();
     return {
       id,
       bootId,

@@ -213,8 +213,10 @@ export class MasterHandover {
     if (this.hasDeliveredTo(id)) flags |= FLAG.delivered;
     if (view.isConfirmed) flags |= FLAG.confirmed;
     if (this.#hasCaughtUp()) flags |= FLAG.caughtUp;
-    const [rank, peerRank] = [view.rankOf(view.self), view.rankOf(id)];
-    const [down, state] = [this.#down, progress.replicaState.flags];
+    const rank = view.rankOf(view.self);
+    const peerRank = view.rankOf(id);
+    const down = this.#down;
+    const state = progress.replicaState.flags;
     return encodeHandoverStatus({ cluster, version, down, rank, peerRank, flags, state });
   }
 

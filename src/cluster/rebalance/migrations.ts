@@ -65,7 +65,8 @@ export function migrationsBetween(
   after: Layout,
   partitioner: Partitioner,
 ): Migration[] {
-  const [from, to] = [placementOf(before, partitioner), placementOf(after, partitioner)];
+  const from = placementOf(before, partitioner);
+  const to = placementOf(after, partitioner);
   const sourcesOf = byOwners(from, idsOf);
   const ownersOf = byOwners(to, (owners) => idsOf(owners).sort().join());
   // For each member of `to`, by index: whether it owns a given partition of `from`.

@@ -69,7 +69,8 @@ export function estimateLoads(
   const sizes = byRange(ranges, weighByBytes(ranges, store));
   const requestsByRange = byRange(ranges, requests);
   const loads = ranges.map(({ id }, at): RangeLoad => {
-    const [size, rangeRequests] = [sizes[at] ?? [], requestsByRange[at] ?? []];
+    const size = sizes[at] ?? [];
+    const rangeRequests = requestsByRange[at] ?? [];
     return {
       id,
       bytes: Math.round(weightOf(size)),

@@ -86,11 +86,17 @@ export function encodeReport(report: MigrationReport): Uint8Array {
 export function decodeReport(body: Uint8Array): MigrationReport | undefined {
   return tryDecode(() => {
     const reader = new FieldReader(body);
-    const [bootId, cluster] = [reader.hex64(), reader.hex64()];
-    const [version, flags] = [reader.count(), reader.u8()];
-    const [complete, recovering] = [(flags & COMPLETE) !== 0, (flags & RECOVERING) !== 0];
-    const [total, done, stuck] = [reader.count(), reader.count(), reader.count()];
-    const [bytes, items] = [reader.count(), reader.count()];
+    const bootId = reader.hex64();
+    const cluster = reader.hex64();
+    const version = reader.count();
+    const flags = reader.u8();
+    const complete = (flags & COMPLETE) !== 0;
+    const recovering = (flags & RECOVERING) !== 0;
+    const total = reader.count();
+    const done = reader.count();
+    const stuck = reader.count();
+    const bytes = reader.count();
+    const items = reader.count();
     reader.end();
     return { bootId, cluster, version, complete, recovering, total, done, stuck, bytes, items };
   });
@@ -186,7 +192,10 @@ export class Rebalancer {
     const sum = (name: keyof MigrationProgress): number =>
       all.reduce((total, report) => total + (report?.[name] ?? 0), 0);
     const total = migrationsOf(topology).length;
-    const [done, stuck, bytes, items] = [sum('done'), sum('stuck'), sum('bytes'), sum('items')];
+    const done = sum('done');
+    const stuck = sum('stuck');
+    const bytes = sum('bytes');
+    const items = sum('items');
     return { total, done, stuck, bytes, items };
   }
 

@@ -94,7 +94,8 @@ export class RemoteClusters {
   tick(nowMs: number): void {
     const { progress } = this.#deps;
     const resyncRequests = progress.takeResyncRequests();
-    let [done, pending] = [0, 0];
+    let done = 0;
+    let pending = 0;
     for (const cluster of this.clusters) {
       cluster.tick(nowMs, resyncRequests);
       const bits = cluster.resyncBits;

@@ -318,7 +318,8 @@ export class RepairScheduler {
     // During a migration only the previous owners have the data. Targets get it by streaming.
     const { target, previous = target, partitioner } = topology;
     const placement = placementOf(previous, partitioner);
-    const [isMine, isTheirs] = [ownedBy(placement, self), ownedBy(placement, peer)];
+    const isMine = ownedBy(placement, self);
+    const isTheirs = ownedBy(placement, peer);
     const shared = new Uint8Array(placement.partitions).map((_, partition) =>
       isMine(partition) && isTheirs(partition) ? 1 : 0,
     );

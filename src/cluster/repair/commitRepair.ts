@@ -39,9 +39,11 @@ export class CommitRepair {
 
 /** Whether a member may own a partition in the target layout that it did not own before. */
 function hasGained({ target, previous = target, partitioner }: Topology, id: string): boolean {
-  const [from, to] = [placementOf(previous, partitioner), placementOf(target, partitioner)];
+  const from = placementOf(previous, partitioner);
+  const to = placementOf(target, partitioner);
   if (from.partitions !== to.partitions || from.copies !== to.copies) return true;
-  const [owned, owns] = [ownedBy(from, id), ownedBy(to, id)];
+  const owned = ownedBy(from, id);
+  const owns = ownedBy(to, id);
   for (let partition = 0; partition < to.partitions; partition++) {
     if (owns(partition) && !owned(partition)) return true;
   }

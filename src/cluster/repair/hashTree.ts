@@ -96,7 +96,8 @@ export class HashTree {
 
   /** Adds the pending hashes to their leaves. In a loop of its own, the cache misses overlap. */
   #flush(): void {
-    const [pending, leaves] = [this.#pending, this.#leaves];
+    const pending = this.#pending;
+    const leaves = this.#leaves;
     for (let from = 0; from < this.#pendingWords; from += 3) {
       const at = DIGEST_WORDS * (pending[from] as number);
       leaves[at] = (leaves[at] as number) + 1;

@@ -38,7 +38,8 @@ export class RepairClient {
   /** Sends a request to a peer's store. Calls back with undefined if there is no connection. */
   sendToPeer(id: string, request: Uint8Array, callback: ResponseCallback): void {
     const { timers, clock, forwarder, connected } = this.#deps;
-    const [transport, member] = [forwarder(), connected(id)];
+    const transport = forwarder();
+    const member = connected(id);
     if (transport === undefined || member === undefined) timers.soon(() => callback(undefined));
     else transport.request(member, request, clock.monotonicMs() + REQUEST_TIMEOUT_MS, callback);
   }
@@ -46,7 +47,8 @@ export class RepairClient {
   /** Like `sendToPeer`, for a batch. */
   sendBatchToPeer(id: string, batch: Batch): void {
     const { timers, clock, forwarder, connected } = this.#deps;
-    const [transport, member] = [forwarder(), connected(id)];
+    const transport = forwarder();
+    const member = connected(id);
     const deadlineMs = clock.monotonicMs() + REQUEST_TIMEOUT_MS;
     if (transport === undefined || member === undefined) timers.soon(() => batch.done(false));
     else transport.requestBatch(member, { ...batch, deadlineMs });

@@ -199,7 +199,8 @@ export class Sender {
     const bytes = new Uint8Array(buffer, FENCE_BYTES);
     bytes.set(this.#open.frame());
     const frame = this.#outbox.add(bytes);
-    const [count, topologyVersion] = [this.#openCount, this.#openTopologyVersion];
+    const count = this.#openCount;
+    const topologyVersion = this.#openTopologyVersion;
     this.#frames.set(frame, {
       count,
       topologyVersion,

@@ -98,7 +98,8 @@ export function watermarkResponse(
 
 /** Returns undefined for an error or a malformed response. */
 export function decodeWatermarkResponse(response: ResponseReader): WatermarkStatus | undefined {
-  const [version, cursor] = [response.version(), response.cursor()];
+  const version = response.version();
+  const cursor = response.cursor();
   if (response.status !== STATUS.OK || version === undefined || cursor === undefined)
     return undefined;
   const [current] = readToken(response.body())?.watermarks ?? [];

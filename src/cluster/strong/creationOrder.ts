@@ -36,7 +36,8 @@ export class CreationOrder<Item> {
   /** The positions below `index`, the newest first, so that new keys cannot prolong a scan. */
   *below(index: number): Generator<Position<Item>> {
     const positions = this.#positions;
-    let [low, high] = [0, positions.length];
+    let low = 0;
+    let high = positions.length;
     while (low < high) {
       const middle = (low + high) >>> 1;
       if ((positions[middle] as Position<Item>).index < index) low = middle + 1;

@@ -76,7 +76,8 @@ function writePage(
   const listsLocks = (request.flags & FLAG_LOCKS) !== 0;
   const limit = Number(request.field(FLAG_LIMIT) ?? DEFAULT_SCAN_LIMIT);
   const start = Number((request.field(FLAG_CURSOR) ?? 0n) >> BigInt(SHARD_BITS));
-  let [count, lastIndex] = [0, 0];
+  let count = 0;
+  let lastIndex = 0;
   for (const { index, item } of machine.order.below(start || Number.POSITIVE_INFINITY)) {
     const isFull = count >= limit || writer.at >= PAGE_BYTES || budget.used >= PAGE_WORK;
     // A cursor cannot point between the keys that one log entry has created.

@@ -217,7 +217,8 @@ export class StateMachine {
     this.#timeMs = bytes.readDoubleLE(0);
     this.#wallMs = Math.max(generation, bytes.readDoubleLE(WALL_CLOCK_AT));
     for (let at = this.#waiters.read(bytes, TIME_BYTES); at < bytes.length; ) {
-      const [index, expiryMs] = [bytes.readDoubleLE(at), bytes.readDoubleLE(at + 8)];
+      const index = bytes.readDoubleLE(at);
+      const expiryMs = bytes.readDoubleLE(at + 8);
       const encoding = bytes.readUInt8(at + 16);
       const valueAt = at + ITEM_HEADER_BYTES + bytes.readUInt16LE(at + 17);
       const end = valueAt + bytes.readUInt32LE(at + 19);
@@ -445,7 +446,9 @@ export class StateMachine {
     token = 0n,
     position = this.#items.get(key)?.position ?? this.order.add(this.#index),
   ): Item {
-    const [index, wallMs, author] = [this.#index, this.#wallMs, this.#author];
+    const index = this.#index;
+    const wallMs = this.#wallMs;
+    const author = this.#author;
     const item = {
       key,
       value,

@@ -83,9 +83,12 @@ function encodeState(shard: number, replica: SavedReplica): Uint8Array {
 }
 
 function replayRecord(reader: FieldReader, replicas: Map<number, SavedReplica>): void {
-  const [shard, kind] = [reader.u8(), reader.u8()];
+  const shard = reader.u8();
+  const kind = reader.u8();
   if (kind === RECORD.state) {
-    const [cluster, generation, id] = [reader.hex64(), reader.count(), reader.text()];
+    const cluster = reader.hex64();
+    const generation = reader.count();
+    const id = reader.text();
     replicas.set(shard, { cluster, generation, id, state: persistentStateCodec.read(reader) });
     return;
   }

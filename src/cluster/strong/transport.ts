@@ -106,7 +106,8 @@ export function decodeRaftRequest(
 ): { readonly sender: BatchOrigin; readonly messages: readonly ShardMessage[] } | undefined {
   return tryDecode(() => {
     const reader = new FieldReader(value);
-    const [cluster, id] = [reader.hex64(), reader.text()];
+    const cluster = reader.hex64();
+    const id = reader.text();
     const state = NODE_STATES[reader.u8()] ?? 'running';
     const messages: ShardMessage[] = [];
     while (reader.remaining > 0)

@@ -206,7 +206,8 @@ export class PeerLink implements Link {
 
   /** Pings an idle connection and resets a silent one. */
   #startKeepalive(socket: WebSocket, stream: Socket): void {
-    let [receivedBytes, silentMs] = [0, 0];
+    let receivedBytes = 0;
+    let silentMs = 0;
     // Count ticks instead of elapsed time, so a pause of this process is not a timeout.
     const timer = this.#deps.timers.every(KEEPALIVE_INTERVAL_MS, () => {
       silentMs = stream.bytesRead > receivedBytes ? 0 : silentMs + KEEPALIVE_INTERVAL_MS;

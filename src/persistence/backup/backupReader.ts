@@ -179,7 +179,8 @@ export class BackupReader {
   ): void {
     const cursor = this.#cursor;
     const from = at + BLOCK_HEADER_BYTES;
-    const [bytes, to] = [this.#bytes, from + length];
+    const bytes = this.#bytes;
+    const to = from + length;
     if (cipher === undefined) cursor.reset(bytes, from, to);
     else if (cipher.decrypt(bytes, at, from, to, number)) cursor.reset(bytes, from, to - TAG_BYTES);
     else this.#fail(at, 'block authentication failed');

@@ -176,7 +176,9 @@ class LivenessFilter {
       const { kind, expiryMs, at, size, encoding } = cursor;
       const isTombstone = kind === 'remove' && expiryMs > nowMs;
       if (kind !== 'put' && !isTombstone) continue;
-      const [id, key, version] = [candidates.length, cursor.key(), cursor.version()];
+      const id = candidates.length;
+      const key = cursor.key();
+      const version = cursor.version();
       const flags = collectionTypeOf(encoding) === undefined ? LOOKUP_FLAGS : COLLECTION_FLAGS;
       encodeRequest(this.#frame, { id, opcode: OP_GET, flags, cursor: version, key });
       const status = isTombstone ? STATUS.NOT_FOUND : STATUS.OK;

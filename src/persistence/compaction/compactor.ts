@@ -153,7 +153,8 @@ export class Compactor {
 
   /** Checks once a second whether compaction is due, and less often while nothing is logged. */
   start(): void {
-    let [loggedBytes, idleTicks] = [-1, 0];
+    let loggedBytes = -1;
+    let idleTicks = 0;
     const tick = (): void => {
       const bytes = this.#deps.walState.counter('bytes');
       [loggedBytes, idleTicks] = [bytes, bytes === loggedBytes ? idleTicks + 1 : 0];
@@ -326,7 +327,9 @@ export class Compactor {
     const files: ManifestFile[] = [];
     const targetBytes = batchBytes(this.#limitBytes(), this.#deps.fileBytes);
     const maxBytes = Math.min(2 * targetBytes, MAX_BATCH_BYTES, device.freeBytes(folder));
-    let [bytes, clearVersions, maxVersion] = [0, NO_CLEARS, 0n];
+    let bytes = 0;
+    let clearVersions = NO_CLEARS;
+    let maxVersion = 0n;
     for (const file of manifest.files) {
       if (file.number === before || bytes >= targetBytes) break;
       const path = logPath(folder, file.number);

@@ -66,7 +66,8 @@ export class PurgeIndex {
 
   #isAfter(entry: number, cursor: RecordCursor, { file, at }: LogPosition): boolean {
     const [low = 0, high = 0, purgedIn = 0, purgedAt = 0] = this.#words.subarray(entry + 2);
-    const [versionHigh, versionLow] = [cursor.versionHigh(), cursor.versionLow()];
+    const versionHigh = cursor.versionHigh();
+    const versionLow = cursor.versionLow();
     if (versionHigh > high || (versionHigh === high && versionLow > low)) return false;
     return purgedIn > file || (purgedIn === file && purgedAt > at / 8);
   }

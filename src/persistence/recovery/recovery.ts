@@ -140,7 +140,10 @@ export async function recover(deps: RecoveryDeps): Promise<RecoveryResult> {
   const startMs = deps.clock.monotonicMs();
   const totals = sumFooters(deps.opened.files.map(({ footer }) => footer));
   const purges = totals.purges > 0 ? PurgeIndex.create(totals.purges) : undefined;
-  let [tries, fill, overflows, excluded] = [0, INITIAL_FILL, 0, 0];
+  let tries = 0;
+  let fill = INITIAL_FILL;
+  let overflows = 0;
+  let excluded = 0;
   while (tries < MAX_ATTEMPTS) {
     const attempt = new Attempt(deps, totals, { fill, overflows }, purges);
     if (purges !== undefined && tries === 0 && excluded === 0) await attempt.indexPurges();
@@ -304,7 +307,8 @@ class Attempt {
     const stubBytes = Math.min(reservedBytes, writes * STUB_BYTES);
     const tombstones = isFirst && bytes > budgetBytes ? this.#countTombstones(budgetBytes) : 0;
     const tombstoneBytes = tier ? 0 : tombstones * STUB_BYTES;
-    let [freeBytes, beforeMs] = [valueBudget - tombstoneBytes, Number.POSITIVE_INFINITY];
+    let freeBytes = valueBudget - tombstoneBytes;
+    let beforeMs = Number.POSITIVE_INFINITY;
     let firstMs = bytes <= freeBytes ? 0 : findCutoffMs(ages, freeBytes, beforeMs);
     if (residents !== undefined && this.#residents !== undefined) {
       const newer = await this.#runPass({ ...FULL_RANGE, mode: 'newest' }, opened.files, undefined);
@@ -383,7 +387,8 @@ class Attempt {
 
   /** Pops about `bytes` of files off `files`, and loads their keys from the whole log. */
   async #loadNewest(files: OpenedFile[], bytes: number, mode: LoadMode): Promise<void> {
-    let [first, left] = [files.length - 1, bytes - (files.at(-1)?.footer.bytes ?? 0)];
+    let first = files.length - 1;
+    let left = bytes - (files.at(-1)?.footer.bytes ?? 0);
     for (; first > 0; first--) {
       left -= files[first - 1]?.footer.bytes ?? 0;
       if (left < 0) break;
@@ -489,7 +494,8 @@ class Attempt {
     });
     const { folder } = opened;
     const { clearVersions } = this.#totals;
-    const [store, nowMs] = [this.store.handle, this.#nowMs];
+    const store = this.store.handle;
+    const nowMs = this.#nowMs;
     const shared = { folder, files, store, clearVersions, residents, progress: progress.buffer };
     const edited = step && this.#editedKeys && { keys: this.#editedKeys.buffer, step };
     const filter = { ...range, edited, keys: keys?.buffer, purges: this.#purges?.buffer };

@@ -54,7 +54,8 @@ export function saveResidents(task: SaveTask, { device, pause }: LoadDeps): void
   try {
     const file = new LogFile(sink, task.header, device.keys ?? NO_KEYS);
     const word = (name: string): number | undefined => store.arenas[0]?.headerWord(name)[0];
-    const [policy, recencyQuantum] = [word('H_POLICY'), word('H_RECENCY_QUANTUM')];
+    const policy = word('H_POLICY');
+    const recencyQuantum = word('H_RECENCY_QUANTUM');
     const state = JSON.stringify({ policy, recencyQuantum, databases: store.stats().databases });
     file.add(encodeRecord({ ...FIELDS, version: store.highestVersion, value: Buffer.from(state) }));
     for (const entries of listEntries(store, task, pause)) {
@@ -74,16 +75,19 @@ export function saveResidents(task: SaveTask, { device, pause }: LoadDeps): void
 
 /** Scans the store, and yields the entries of each page. */
 function* listEntries(store: Store, task: SaveTask, pause: LoadDeps['pause']) {
-  const [lane, page] = [store.openLane(task.lane), new ResponseReader()];
-  const [nowMs, permissions] = [task.header.createdMs, store.constant('PERMISSIONS_ALL')];
+  const lane = store.openLane(task.lane);
+  const page = new ResponseReader();
+  const nowMs = task.header.createdMs;
+  const permissions = store.constant('PERMISSIONS_ALL');
   for (let cursor: bigint | undefined = 0n; cursor !== undefined; ) {
     lane.push(0, permissions, nowMs, requestFrame({ ...SCAN, cursor, limit: PAGE_KEYS }));
     // The request waits only while another lane is in the exclusive section.
     for (lane.execute(nowMs); !lane.next(); lane.execute(nowMs)) pause(1);
     page.reset(lane.memory, lane.messageAt, lane.messageLength);
     page.next();
-    const [body, entries] = [page.body(), [] as number[]];
-    for (let [at, view] = [0, viewOf(body)]; at < body.length; at += FIELD_BYTES) {
+    const body = page.body();
+    const entries = [] as number[];
+    for (let at = 0, view = viewOf(body); at < body.length; at += FIELD_BYTES) {
       const keyAt = at + 2;
       at = keyAt + view.getUint16(at, true);
       entries.push(...entryOf(body, keyAt, at, view.getUint8(at), view.getUint32(at + 8, true)));

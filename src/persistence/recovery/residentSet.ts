@@ -15,7 +15,9 @@ import { hashKey } from './keyFilter.js';
 
 export const SLOT_BYTES = 16;
 const WORDS = SLOT_BYTES / 4;
-const [BYTES, RANK, NEWEST] = [1, 2, 3];
+const BYTES = 1;
+const RANK = 2;
+const NEWEST = 3;
 const RANKS = 256;
 const SELECTED = 1 << 16;
 /** The hashes have no secret key, so this bounds the work that colliding keys can cause. */
@@ -35,7 +37,8 @@ export interface Residents {
 
 /** The words of the file's entry for the key in `page[at, end)`. */
 export function entryOf(page: Uint8Array, at: number, end: number, rank: number, bytes: number) {
-  const [hash, second] = [hashKey(page, at, end) || 1, hashKey(page, at, end, SECOND_MULTIPLIER)];
+  const hash = hashKey(page, at, end) || 1;
+  const second = hashKey(page, at, end, SECOND_MULTIPLIER);
   return [hash, bytes, rank | (databaseOf(page, at, end) << 8), second];
 }
 
@@ -88,7 +91,9 @@ export class ResidentSet {
    * newer than the set, or at most a millisecond older.
    */
   note(bytes: Uint8Array, cursor: RecordCursor): boolean {
-    const [words, slot, offset] = [this.#words, this.#find(bytes, cursor), this.#offsetOf(cursor)];
+    const words = this.#words;
+    const slot = this.#find(bytes, cursor);
+    const offset = this.#offsetOf(cursor);
     if (slot >= 0 && offset >= (this.#floats[slot + NEWEST] ?? 0)) {
       this.#floats[slot + NEWEST] = offset;
       // The value may have grown since the set was saved.
@@ -140,7 +145,8 @@ export class ResidentSet {
     };
     const byRank = new Float64Array(RANKS);
     forEachCandidate((_, rank, bytes) => ((byRank[rank] as number) += bytes));
-    let [lowest, left] = [RANKS - 1, budgetBytes];
+    let lowest = RANKS - 1;
+    let left = budgetBytes;
     while (lowest >= 0 && (byRank[lowest] ?? 0) <= left) left -= byRank[lowest--] ?? 0;
     forEachCandidate((slot, rank, bytes) => {
       if (rank < lowest || (rank === lowest && bytes > left)) return;

@@ -141,7 +141,8 @@ export class PendingRequests {
   #addHeads(frame: Uint8Array, from: number, arrivalMs: number): number {
     const buffer = this.#buffer;
     const start = this.#append(MAX_COPY_BYTES, arrivalMs);
-    let [at, to] = [from, start];
+    let at = from;
+    let to = start;
     while (to + MAX_HEAD_BYTES <= start + MAX_COPY_BYTES && isWellFramed(frame, at)) {
       const size = Math.min(valueOffsetOf(frame, at) - at, MAX_HEAD_BYTES);
       copyInto(buffer.bytes, to, frame, at, at + size);

@@ -96,7 +96,9 @@ export class RequestIndex<Frame> {
 
   /** Leaves room for at least as many entries again. */
   #rebuild(): void {
-    const [entries, frames, used] = [this.#entries, this.#frames, this.#used];
+    const entries = this.#entries;
+    const frames = this.#frames;
+    const used = this.#used;
     const bits = Math.ceil(Math.log2(Math.max(MIN_CAPACITY, 2 * this.size)));
     this.#shift = 32 - bits;
     this.#buckets = new Int32Array(1 << bits);

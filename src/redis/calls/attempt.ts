@@ -227,7 +227,8 @@ export class Attempt implements ScriptHost, TransactionHost {
   }
 
   #checkWatch({ key, version }: WatchedKey): Result {
-    const [command, expected] = [new FrameWriter(128), Buffer.allocUnsafe(8)];
+    const command = new FrameWriter(128);
+    const expected = Buffer.allocUnsafe(8);
     expected.writeBigUInt64LE(version);
     writeCommand(command, [HAS_VERSION, key, expected]);
     const outcome = this.#runInCore(command.bytes, 0, command.at, 0);

@@ -55,7 +55,8 @@ export class BatchedCalls {
     const { view, onCalled } = this.#deps;
     const { workspaces } = this.#engine;
     this.#engine.setUnsharded(view.unsharded);
-    const [size, valueAt] = [u32At(frame, at), valueOffsetOf(frame, at)];
+    const size = u32At(frame, at);
+    const valueAt = valueOffsetOf(frame, at);
     const length = Math.max(size, Math.min(frame.length - at, WINDOW_BYTES));
     const prefix = decodeLimits(frame, valueAt, at + size);
     const limits = prefix && parseLimits(frame, prefix.limitsAt, prefix.limitsEnd);
@@ -69,7 +70,10 @@ export class BatchedCalls {
     const maxBytes = output.at + RUN_BYTES;
     const maxWork = Math.min(this.#deps.work.maxWork, limits?.maxWork ?? Infinity);
     const work = Math.min(WORK_SLICE, CORE_UNITS * maxWork);
-    let [arena, done, workDone, outcome] = [0, 0, 0, OTHER_ARENA];
+    let arena = 0;
+    let done = 0;
+    let workDone = 0;
+    let outcome = OTHER_ARENA;
     while (outcome === OTHER_ARENA && workDone < work && output.at < maxBytes) {
       const workspace = workspaces[arena] as Workspace;
       const { core, inbox, inboxAt } = workspace;

@@ -160,7 +160,9 @@ export class RedisCallRunner implements CallRunner {
     let resumed = queue.first?.frame === queued ? queue.first.prepared : undefined;
     queue.first = undefined;
     let frame: CallFrame | undefined;
-    let [at, hasTime, needsAttempt] = [0, true, resumed !== undefined];
+    let at = 0;
+    let hasTime = true;
+    let needsAttempt = resumed !== undefined;
     while (hasTime && at < bytes.length) {
       if (!needsAttempt && isPlain(bytes, at)) {
         at = this.#core.run(queue.session, bytes, at, arrivalMs, clock.nowMs());

@@ -47,7 +47,8 @@ const onlyArgs = new ArgumentReader();
 
 /** The command of the well-framed call at `at`, if it has only one and watches no key. */
 export function onlyCommandOf(frame: Uint8Array, at: number): KeyspaceCommand | undefined {
-  const [valueAt, end] = [valueOffsetOf(frame, at), at + u32At(frame, at)];
+  const valueAt = valueOffsetOf(frame, at);
+  const end = at + u32At(frame, at);
   if (hasWatches(frame, valueAt, end)) return undefined;
   const reader = new CallReader(frame, valueAt, end);
   if (!reader.next() || !reader.isAtEnd) return undefined;

@@ -35,7 +35,8 @@ export function parseScan(
     throw new ReplyError(INVALID_CURSOR);
   let filter: ScanFilter = { limit: defaultLimit };
   for (let at = 2; at < args.length; at += 2) {
-    const [option, value] = [keyword(args[at]), args[at + 1]];
+    const option = keyword(args[at]);
+    const value = args[at + 1];
     if (value === undefined) throw new ReplyError(SYNTAX_ERROR);
     if (option === 'MATCH') filter = { ...filter, pattern: value };
     else if (option === 'COUNT') {

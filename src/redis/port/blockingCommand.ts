@@ -41,7 +41,8 @@ const UNBLOCKED = 'UNBLOCKED client unblocked via CLIENT UNBLOCK';
 const TOO_MANY_WAITERS = 'OOM too many commands are blocked';
 const HEXADECIMAL = /^\+?0x([\da-f]*)(?:\.([\da-f]*))?(?:p(.+))?$/i;
 const ONE = Buffer.from('1');
-const [RESP3_NULL, MINUS] = ['_'.charCodeAt(0), '-'.charCodeAt(0)];
+const RESP3_NULL = '_'.charCodeAt(0);
+const MINUS = '-'.charCodeAt(0);
 
 /** Infinity for no timeout. Only meaningful for a text that the core accepts. */
 function timeoutMsOf(text: string): number {

@@ -75,7 +75,8 @@ function parseKillFilter(callerId: number, args: Arguments): KillFilter {
   const fields = new Map<string, string>();
   let filter: Omit<KillFilter, 'fields'> = { callerId, skipsCaller: true };
   for (let at = 2; at < args.length; at += 2) {
-    const [option, value] = [keyword(args[at]).toLowerCase(), args[at + 1]];
+    const option = keyword(args[at]).toLowerCase();
+    const value = args[at + 1];
     if (value === undefined) throw new ReplyError(SYNTAX_ERROR);
     if (['addr', 'laddr', 'user'].includes(option)) fields.set(option, `${option}=${value}`);
     else if (option === 'id')
@@ -122,7 +123,8 @@ async function unblock({ host }: ConnectionState, args: Arguments): Promise<Repl
   const reason = args.length === 4 ? keyword(args[3]) : 'TIMEOUT';
   if (reason !== 'TIMEOUT' && reason !== 'ERROR')
     throw new ReplyError('ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR');
-  const [id, fails] = [parseInteger(argument(args, 2)), reason === 'ERROR'];
+  const id = parseInteger(argument(args, 2));
+  const fails = reason === 'ERROR';
   return host.thread.handleAdmin('actOnThreads', { kind: 'unblockClients', id, fails });
 }
 

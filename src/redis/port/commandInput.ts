@@ -210,7 +210,9 @@ export class CommandInput {
     options: ServeOptions,
     offModes = 0,
   ): number {
-    const [from, to, mode] = [(at + shift) | 0, (end + shift) | 0, options.mode & ~offModes];
+    const from = (at + shift) | 0;
+    const to = (end + shift) | 0;
+    const mode = options.mode & ~offModes;
     const outcome = this.#engine.serve(from, to, mode, options.work, options.nowMs, options);
     const workspace = this.#engine.current;
     const stopAt = (workspace.word(W.AT) - shift) | 0;
@@ -257,7 +259,8 @@ export class CommandInput {
       const length = Math.min(this.#end - at, SLICE_BYTES);
       workspace.inputId = 0;
       copyShared(workspace.input, 0, this.#bytes, at, at + length);
-      const [left, known] = [this.#argumentsLeft, this.#knownBytes];
+      const left = this.#argumentsLeft;
+      const known = this.#knownBytes;
       const outcome = core.skipArguments(inputAt, (inputAt + length) | 0, left, known, mode);
       this.replyBytes = workspace.word(W.REPLY_BYTES);
       if (outcome !== OUTCOME.INCOMPLETE) return outcome;

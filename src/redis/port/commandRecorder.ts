@@ -150,7 +150,8 @@ export class CommandRecorder {
     const commands = workspace.takeWord(at);
     const hits = workspace.takeWord(at + 4);
     const misses = workspace.takeWord(at + 8);
-    const [found, missing] = [workspace.takeWord(at + 12), workspace.takeWord(at + 16)];
+    const found = workspace.takeWord(at + 12);
+    const missing = workspace.takeWord(at + 16);
     if (hits > 0) series.count(database, OUTCOME.hit, hits);
     if (misses > 0) series.count(database, OUTCOME.miss, misses);
     if (commands > hits + misses) series.count(database, OUTCOME.ok, commands - hits - misses);
@@ -216,7 +217,8 @@ export class CommandRecorder {
   }
 
   #resize(slots: number): void {
-    const [tags, arrivalsMs] = [new Int32Array(slots), new Float64Array(slots)];
+    const tags = new Int32Array(slots);
+    const arrivalsMs = new Float64Array(slots);
     for (let sequence = this.#first; sequence < this.#first + this.#length; sequence++) {
       tags[sequence & (slots - 1)] = this.#tagAt(sequence);
       arrivalsMs[sequence & (slots - 1)] = this.#arrivalAt(sequence);

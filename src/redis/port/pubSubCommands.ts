@@ -126,7 +126,8 @@ const bytesOf = (name: string): Buffer => Buffer.from(name, 'latin1');
 function confirmation(client: RespClient, command: string, kind: Kind, name?: string): Reply {
   const { subscriptions } = client.host.thread.pubSub;
   const sizeOf = (of: Kind): number => subscriptions.of(subscriberOf(client), of).size;
-  const [plain, sharded] = [sizeOf('channel') + sizeOf('pattern'), sizeOf('sharded')];
+  const plain = sizeOf('channel') + sizeOf('pattern');
+  const sharded = sizeOf('sharded');
   client.subscriptionCount = plain + sharded;
   const count = kind === 'sharded' ? sharded : plain;
   return push([command, name === undefined ? null : bytesOf(name), count]);
@@ -156,7 +157,8 @@ function subscribeCommand(kind: Kind, summary: string): ServerCommand {
     checkLengths(args.slice(1), MAX_NAME_BYTES[kind]);
     // The subscriptions of a closed client would never be removed.
     if (client.isClosed) return new SeveralReplies([]);
-    const [subscriber, names] = [subscriberOf(client), args.slice(1).map(nameOf)];
+    const subscriber = subscriberOf(client);
+    const names = args.slice(1).map(nameOf);
     if (!subscriptions.hasRoom(subscriber, kind, names))
       throw new ReplyError('ERR too many subscriptions');
     const replies = names.map((name) => {

@@ -145,7 +145,8 @@ class SplitBatch {
     const { bytes, command } = source;
     const pieces: Piece[] = [];
     const reader = source.read();
-    const [nameAt, nameEnd] = [source.at + digitsOf(source.count) + 3, reader.end + 2];
+    const nameAt = source.at + digitsOf(source.count) + 3;
+    const nameEnd = reader.end + 2;
     for (let at = nameEnd; reader.next(); at = reader.end + 2) {
       const { at: keyAt, end: keyEnd } = reader;
       chargeWork(COST.key);

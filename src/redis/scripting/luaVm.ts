@@ -494,7 +494,8 @@ export class LuaVm {
     const { c, state } = this;
     this.pushString(chunkName);
     this.pushString(source);
-    const [name, text] = [this.addressAt(-2), this.addressAt(-1)];
+    const name = this.addressAt(-2);
+    const text = this.addressAt(-1);
     const status = c.luaL_loadbuffer(state, text, source.length, name);
     c.lua_insert(state, -3);
     this.pop(2);

@@ -119,7 +119,8 @@ export class ClusterItems {
   }
 
   #checkOwners(): void {
-    const [before, now] = [this.#selection.topology, this.#deps.view.topology];
+    const before = this.#selection.topology;
+    const now = this.#deps.view.topology;
     const isSame = now?.cluster === before.cluster && now.epoch === before.epoch;
     if (isSame && (now.previous === undefined) === (before.previous === undefined)) return;
     throw new Error('the owners of the keys have changed');

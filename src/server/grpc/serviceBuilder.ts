@@ -41,7 +41,8 @@ export class ServiceBuilder {
 
   typesOf(name: string): MessageTypes {
     const method = this.#service.methods[name];
-    const [request, response] = [method?.resolvedRequestType, method?.resolvedResponseType];
+    const request = method?.resolvedRequestType;
+    const response = method?.resolvedResponseType;
     if (!request || !response) throw new Error(`${this.#service.name} has no method ${name}`);
     return { request, response };
   }

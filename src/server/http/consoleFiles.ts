@@ -69,7 +69,8 @@ export function consoleReply(file: string, headers: RequestHeaders, requiresLogi
   files ??= readFiles();
   if (files === undefined)
     return errorReply(404, 'NO_SUCH_PATH', 'cannot read the console; run "npm run build"');
-  const [type, plain] = [CONTENT_TYPES[extname(name)], files.get(name)];
+  const type = CONTENT_TYPES[extname(name)];
+  const plain = files.get(name);
   if (type === undefined || plain === undefined)
     return errorReply(404, 'NO_SUCH_PATH', 'the console has no such file');
   const gzipped = acceptsGzip(headers.acceptEncoding) ? files.get(`${name}.gz`) : undefined;

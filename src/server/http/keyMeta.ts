@@ -34,7 +34,8 @@ const bodyOf = ({ bytes, bodyAt, bodyEnd }: ResponseReader) => bytes.subarray(bo
 
 /** The value of a response, without the tags of a tagged entry. A malformed one is bytes. */
 export function withoutTags(response: ResponseReader): StoredValue {
-  const [value, { encoding }] = [bodyOf(response), response];
+  const value = bodyOf(response);
+  const { encoding } = response;
   if (encoding !== TYPE_TAGGED) return { value, encoding };
   return decodeTaggedEntry(value) ?? { value, encoding: ENCODING_RAW };
 }
@@ -80,7 +81,8 @@ class MetaRead {
   get request(): Request {
     const [tag] = this.#tags;
     if (tag === undefined) return this.#item.request;
-    const [database, key] = [databaseOf(this.#key), TAG_KEY_PREFIX + tag[0]];
+    const database = databaseOf(this.#key);
+    const key = TAG_KEY_PREFIX + tag[0];
     return { id: 0, opcode: OP_GET, flags: FLAG_INSPECT, database, key };
   }
 

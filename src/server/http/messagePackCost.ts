@@ -53,7 +53,9 @@ function endOf(bytes: Buffer, at: number): number {
 
 /** The type is at `typeAt`. Some extensions take the value at `end` as their content. */
 function chargeExtension(bytes: Buffer, typeAt: number, end: number): boolean {
-  const [type, size, next] = [bytes[typeAt], end - typeAt - 1, bytes[end] ?? 0];
+  const type = bytes[typeAt];
+  const size = end - typeAt - 1;
+  const next = bytes[end] ?? 0;
   if (type === EXTENSION.bigint) chargeWork(size * size * BIGINT_COST);
   else if (type === EXTENSION.record) chargeWork(COMPILE_COST);
   else if (type === EXTENSION.typedArray) chargeTree({ objects: 0, members: 0, scalars: size });

@@ -93,7 +93,8 @@ export function transactionResultText(response: ResponseReader): string {
   const [succeeded, nested] = nestedResponses(response);
   const results: string[] = [];
   while (nested.next()) {
-    const [version, ttlMs] = [nested.version(), nested.ttlMs()];
+    const version = nested.version();
+    const ttlMs = nested.ttlMs();
     const members = [
       `"ok":${nested.status === STATUS.OK}`,
       valueMember(nested),

@@ -16,10 +16,22 @@ export interface JsonShape {
 }
 
 const code = (character: string): number => character.charCodeAt(0);
-const [QUOTE, BACKSLASH, COMMA, COLON] = [code('"'), code('\\'), code(','), code(':')];
-const [OPEN_ARRAY, OPEN_OBJECT, CLOSE_OBJECT] = [code('['), code('{'), code('}')];
-const [MINUS, PLUS, POINT, ZERO, NINE] = [code('-'), code('+'), code('.'), code('0'), code('9')];
-const [SPACE, LOWER_E, UPPER_E, LOWER_U] = [code(' '), code('e'), code('E'), code('u')];
+const QUOTE = code('"');
+const BACKSLASH = code('\\');
+const COMMA = code(',');
+const COLON = code(':');
+const OPEN_ARRAY = code('[');
+const OPEN_OBJECT = code('{');
+const CLOSE_OBJECT = code('}');
+const MINUS = code('-');
+const PLUS = code('+');
+const POINT = code('.');
+const ZERO = code('0');
+const NINE = code('9');
+const SPACE = code(' ');
+const LOWER_E = code('e');
+const UPPER_E = code('E');
+const LOWER_U = code('u');
 /** In ASCII, the distance from either opening bracket to its closing one. */
 const TO_CLOSE = 2;
 const ESCAPES = new Set(Buffer.from('"\\/bfnrt'));

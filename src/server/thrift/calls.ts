@@ -94,7 +94,8 @@ function readBatch(reader: MessageReader, kind: Kind): Operation[] {
 
 function readKeyCall(reader: MessageReader, kind: Kind, isBatch: boolean): KeyCall {
   let operations: Operation[] | undefined;
-  let [level, database] = [0, 0];
+  let level = 0;
+  let database = 0;
   reader.beginStruct();
   while (reader.nextField()) {
     if (reader.fieldId === 1)
@@ -124,7 +125,9 @@ function readArgument(reader: MessageReader, readField: (id: number) => void): v
 }
 
 function readLogin(reader: MessageReader): Call {
-  let [token, username, password] = ['', '', ''];
+  let token = '';
+  let username = '';
+  let password = '';
   readArgument(reader, (id) => {
     if (id === 1) token = reader.string();
     else if (id === 2) username = reader.string();

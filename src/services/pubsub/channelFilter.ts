@@ -30,7 +30,8 @@ export function bitOf(flags: number, name: string): number {
 }
 
 export function setBit(filter: Uint8Array, bit: number, isSet: boolean): void {
-  const [byte, mask] = [filter[bit >> 3] as number, 1 << (bit & 7)];
+  const byte = filter[bit >> 3] as number;
+  const mask = 1 << (bit & 7);
   filter[bit >> 3] = isSet ? byte | mask : byte & ~mask;
 }
 

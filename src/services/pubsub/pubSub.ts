@@ -252,7 +252,8 @@ export class PubSub {
   }
 
   #flush(): void {
-    const [frame, parts] = [this.#batch.frame().slice(), this.#parts];
+    const frame = this.#batch.frame().slice();
+    const parts = this.#parts;
     this.#parts = [];
     this.#batch.clear(KEEP_BYTES);
     const onResults = (results: Results): void => {
@@ -298,7 +299,8 @@ export class PubSub {
     const reader = firstRequest(request);
     const requester = tryParseJson(reader.value()) as Requester | null | undefined;
     const { user = '', maxWork, readable = [] } = requester ?? {};
-    const [kind, isForPeer] = [kindOf(reader.flags), (reader.flags & FLAG_FROM_PEER) !== 0];
+    const kind = kindOf(reader.flags);
+    const isForPeer = (reader.flags & FLAG_FROM_PEER) !== 0;
     const budget = new WorkBudget(limits.work ?? DEFAULT_WORK_LIMITS, maxWork);
     const list = (): Names =>
       this.subscriptions.list(kind, reader.key(), new KeyScope(readable), isForPeer);

@@ -89,7 +89,8 @@ export class PubSubService implements Service {
   #change(session: Session, request: RequestReader): number {
     const { subscriptions } = this.#pubSub;
     const subscriber = this.#subscribers.get(session) ?? this.#addSubscriber(session);
-    const [kind, name] = [kindOf(request.flags), nameOf(request.key())];
+    const kind = kindOf(request.flags);
+    const name = nameOf(request.key());
     if (request.opcode === OP_UNSUBSCRIBE) subscriptions.remove(subscriber, kind, name);
     else if (name.length > MAX_NAME_BYTES[kind]) return STATUS.TOO_LARGE;
     else if (!subscriptions.hasRoom(subscriber, kind, [name])) return STATUS.NO_SPACE;

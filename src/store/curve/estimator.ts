@@ -81,7 +81,8 @@ function fitsInHalf(stats: ArenaStats): boolean {
 /** Whether the store is growing into free memory, or the largest miniature beyond the store. */
 function isFilling(start: Fill, now: Fill): boolean {
   if (now.evictions === start.evictions && now.bytes > STORE_GROWTH * start.bytes) return true;
-  const [before, share] = [start.largestShare, now.largestShare];
+  const before = start.largestShare;
+  const share = now.largestShare;
   const exceedsStore = share * Math.max(...MEMORY_FACTORS) > FULL_SHARE;
   return exceedsStore && before < FULL_SHARE && share > FILLING_GROWTH * before;
 }

@@ -106,7 +106,8 @@ export class MiniatureCache {
     this.#writeKey(request);
     if (this.#lane.setDirect(KEY_BYTES, length, 0, ttlMs, nowMs) === this.#directStored) return;
     // Only a request in a frame makes room for itself.
-    const [key, value] = [this.#inboxBytes(KEY_BYTES), this.#inboxBytes(length)];
+    const key = this.#inboxBytes(KEY_BYTES);
+    const value = this.#inboxBytes(length);
     this.#execute({ id: 0, opcode: OP_SET, flags: ttlMs && FLAG_TTL, ttlMs, key, value }, nowMs);
   }
 

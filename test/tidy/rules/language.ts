@@ -23,6 +23,19 @@ export function noSpreadLiteral(source: Source): Finding[] {
     .map((node) => at(source, node, 'spread object literal: inline its properties'));
 }
 
+/** In `const [a, b] = [x, y]`, the reader has to count to find a name's value. */
+export function noParallelDeclaration(source: Source): Finding[] {
+  return nodesOf(source)
+    .filter(ts.isVariableDeclaration)
+    .filter(({ name, initializer }) => {
+      if (!ts.isArrayBindingPattern(name) || initializer === undefined) return false;
+      return (
+        ts.isArrayLiteralExpression(initializer) && !initializer.elements.some(ts.isSpreadElement)
+      );
+    })
+    .map((node) => at(source, node, 'destructured array literal: declare each variable by itself'));
+}
+
 export function noSkippedTests(source: Source): Finding[] {
   return nodesOf(source)
     .filter(ts.isPropertyAccessExpression)

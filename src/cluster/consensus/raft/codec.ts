@@ -39,7 +39,8 @@ const entries: Codec<readonly Entry[]> = {
     const from = new FieldReader(bytes.read(outer));
     const all: Entry[] = [];
     while (from.remaining > 0) {
-      const [term, configuration] = [from.count(), change.read(from)];
+      const term = from.count();
+      const configuration = change.read(from);
       all.push({ term, data: from.view(from.u32()), configuration });
     }
     return all;

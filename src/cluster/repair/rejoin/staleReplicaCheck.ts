@@ -203,7 +203,8 @@ export class StaleReplicaCheck {
   #dropStaleKeys(others: ReadonlySet<string>): void {
     const { timers, sendLocal, clock, log } = this.#deps;
     const beforeMs = clock.nowMs() - TOMBSTONE_GRACE_MS;
-    let [unknown, dropped] = [0, 0];
+    let unknown = 0;
+    let dropped = 0;
     const sinceMs = this.#contactMs;
     log.info(
       { sinceMs },

@@ -70,12 +70,15 @@ function membersFor(client: RespClient): string[] | undefined {
 
 /** Keeps the keys that the client may read and that match. Matching charges the running budget. */
 function select(client: RespClient, page: ScanPage, pattern: Buffer | undefined): ScanPage {
-  const [scope, { database }] = [readableKeys(client.principal), client];
+  const scope = readableKeys(client.principal);
+  const { database } = client;
   if (pattern === undefined && scope.hasDatabase(database)) return page;
   const { buffer, byteOffset } = page.bytes;
-  const [view, bounds] = [viewOf(page.bytes), [] as number[]];
+  const view = viewOf(page.bytes);
+  const bounds = [] as number[];
   for (let n = 0; n < page.bounds.length; n += 2) {
-    const [at, end] = [page.bounds[n] as number, page.bounds[n + 1] as number];
+    const at = page.bounds[n] as number;
+    const end = page.bounds[n + 1] as number;
     if (!scope.includesName(database, view, at, end)) continue;
     if (!pattern || matchesGlob(pattern, new Uint8Array(buffer, byteOffset + at, end - at)))
       bounds.push(at, end);
@@ -95,11 +98,13 @@ function scanPage(
   budget?: WorkBudget,
 ): ScanPage | Promise<ScanPage> {
   const { database, principal } = client;
-  const [prefix, scope] = [literalPrefixOf(pattern), readableKeys(principal)];
+  const prefix = literalPrefixOf(pattern);
+  const scope = readableKeys(principal);
   const readable = scope.hasDatabase(database) ? undefined : scope.prefixes;
   // The cursor would reveal whether any key has the prefix.
   if (readable && !scope.hasKeysUnder(storedKey(database, Buffer.from(prefix)))) return EMPTY_PAGE;
-  const [members, user] = [membersFor(client), userOf(principal)];
+  const members = membersFor(client);
+  const user = userOf(principal);
   const request = { cursor, limit, types, isCount, database, prefix, readable, members, user };
   const scans = scansOf(client);
   const readLocally = (): ScanPage | undefined => {
@@ -128,7 +133,8 @@ const nameAt = ({ bytes, bounds }: ScanPage, n: number): Buffer =>
   bytes.subarray(bounds[2 * n], bounds[2 * n + 1]);
 
 async function* allPages(client: RespClient, filter: Filter): AsyncGenerator<ScanPage> {
-  let [cursor, restarts] = [0, 0];
+  let cursor = 0;
+  let restarts = 0;
   const budget = filter.pattern && client.host.thread.pipeline.budgetFor(client.principal);
   do {
     const page = await scanPage(client, cursor, filter, budget);

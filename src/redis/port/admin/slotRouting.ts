@@ -85,7 +85,8 @@ export class SlotRouting {
     if (this.#latest === undefined) this.#refresh();
     this.#timer.start();
     let announcedFailovers = this.#failovers;
-    let [batch, isAnnouncing] = [-1, false];
+    let batch = -1;
+    let isAnnouncing = false;
     const isSettled = (): boolean =>
       this.#latest !== undefined && this.#unchangedRefreshes >= SETTLED_REFRESHES;
     const isDue = (): boolean =>

@@ -213,7 +213,8 @@ export class TrackedKeys {
       this.onChange({ kind, key, version, isInferred: true });
     if (response?.status === STATUS.NOT_FOUND) infer(CHANGE_DELETE, newest);
     else if (response?.status === STATUS.OK) {
-      const [version, ttlMs] = [response.version() as bigint, response.ttlMs()];
+      const version = response.version() as bigint;
+      const ttlMs = response.ttlMs();
       infer(CHANGE_SET, version);
       if (entry.readers.size === 0) return;
       // The peek has been overtaken by a write, whose TTL may differ.

@@ -26,7 +26,8 @@ const trackerOf = (client: ConnectionState): Tracker | undefined =>
   trackingOf(client).trackerOf(client);
 
 function modeOf(switches: ReadonlySet<string>): TrackingOptions['mode'] {
-  const [isOptIn, isOptOut] = [switches.has('OPTIN'), switches.has('OPTOUT')];
+  const isOptIn = switches.has('OPTIN');
+  const isOptOut = switches.has('OPTOUT');
   if (switches.has('BCAST')) {
     if (!isOptIn && !isOptOut) return 'bcast';
     throw new ReplyError('ERR OPTIN and OPTOUT are not compatible with BCAST');
