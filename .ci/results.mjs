@@ -2,9 +2,9 @@
  * A reporter of vitest that writes down what happens as it happens, one line of JSON each, to the
  * file that `RESULTS` names: a run that is stopped in the middle leaves what it has found by then.
  *
- * - `{began: FILE}` and `{ended: FILE, seconds}`: the tests of a file run in between.
- * - `{file, test, passed, messages}`: a test that ran, or a group whose hooks failed; without
- *   `test` it is about the file.
+ * - `{began: FILE}` and `{ended: FILE, seconds, cpuSeconds}`: the tests of a file run in between.
+ * - `{file, test, passed, messages, seconds, cpuSeconds}`: a test that ran, or a group whose hooks
+ *   failed; without `test` it is about the file.
  */
 import { appendFileSync } from 'node:fs';
 import { stripVTControlCharacters } from 'node:util';
@@ -42,7 +42,9 @@ class Results {
     if (state === 'skipped') return;
     const file = fileOf(test.module);
     const passed = state === 'passed';
-    note({ file, test: test.fullName, passed, messages: messagesOf(errors) });
+    const seconds = Math.round(test.diagnostic()?.duration ?? 0) / 1000;
+    const { cpuSeconds } = test.meta();
+    note({ file, test: test.fullName, passed, messages: messagesOf(errors), seconds, cpuSeconds });
   }
 
   onTestSuiteResult(suite) {
@@ -57,7 +59,8 @@ class Results {
     const messages = messagesOf(module.errors());
     if (messages.length > 0) note({ file, passed: false, messages });
     const { collectDuration, duration } = module.diagnostic();
-    note({ ended: file, seconds: Math.round((collectDuration + duration) / 1000) });
+    const seconds = Math.round((collectDuration + duration) / 1000);
+    note({ ended: file, seconds, cpuSeconds: module.meta().cpuSeconds });
   }
 
   onTestRunEnd(_modules, errors) {

@@ -6,8 +6,8 @@ import { byTier } from '../../support/tier.js';
  */
 export const HAS_NATIVE = Number.parseInt(process.versions.node, 10) <= 22;
 
-/** The values of `--listener` that work on this Node, the preferred one first. */
-export const LISTENER_NAMES = HAS_NATIVE ? ['native', 'portable'] : ['portable'];
+/** The values of `--listener` that work on this Node, first the one that the npm package uses. */
+export const LISTENER_NAMES = HAS_NATIVE ? ['portable', 'native'] : ['portable'];
 
 const [PREFERRED = ''] = LISTENER_NAMES;
 
@@ -26,10 +26,10 @@ function configuration(listener: string, threads: number, arenas?: number) {
 const MOST = [
   configuration(PREFERRED, 2),
   configuration(PREFERRED, 0),
-  ...(HAS_NATIVE ? [configuration('portable', 2)] : []),
+  ...(HAS_NATIVE ? [configuration('native', 2)] : []),
   configuration(PREFERRED, 2, 3),
 ];
-const ALL = [...MOST, ...(HAS_NATIVE ? [configuration('portable', 0)] : [])];
+const ALL = [...MOST, ...(HAS_NATIVE ? [configuration('native', 0)] : [])];
 
 /** `npm test` uses only the first configuration. */
 export const CONFIGURATIONS = byTier({ quick: ALL.slice(0, 1), ci: MOST, nightly: ALL });
