@@ -166,6 +166,9 @@ fsync: everysec
 # The cluster version of a new cluster. Default: the highest that this release supports.
 # initial-cluster-version: 1
 
+# How long a node may be silent without being declared dead. Raise it on machines that stall.
+# failure-timeout: 2s
+
 # How long a node may be down before its data is reassigned, and the percentage above its fair
 # share at which a node makes the cluster unbalanced.
 # replace-after: 10m

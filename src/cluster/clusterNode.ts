@@ -361,7 +361,13 @@ async function openNetwork(options: ClusterOptions): Promise<Network> {
     clock: systemClock,
     ownAddress: endpointOfMember(facts),
   });
-  const gossip = new Gossip({ info: facts, channel: resolving, discovery, ...systemRuntime });
+  const gossip = new Gossip({
+    info: facts,
+    channel: resolving,
+    discovery,
+    failureTimeoutMs: config.failureTimeoutMs,
+    ...systemRuntime,
+  });
   logChanges(gossip, log);
   view.identify(gossip.self.id);
   const close = async (): Promise<void> => {

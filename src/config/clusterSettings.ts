@@ -5,7 +5,7 @@ import { databasesIn } from '../base/databases.js';
 import { DAY_MS, HOUR_MS } from '../base/durations.js';
 import { parseHostPort } from '../base/hosts.js';
 import { formatSize } from '../base/sizes.js';
-import { PARTITIONERS, STRATEGIES } from './config.js';
+import { FAILURE_TIMEOUT_MS, PARTITIONERS, STRATEGIES } from './config.js';
 import {
   checkedText,
   choiceField,
@@ -117,6 +117,10 @@ export const clusterSettings = {
   'initial-cluster-version': integerSetting(SUPPORTED_VERSIONS.lowest, SUPPORTED_VERSIONS.highest, {
     defaultValue: SUPPORTED_VERSIONS.highest,
     help: 'cluster version of a new cluster; a lower one lets earlier releases join',
+  }),
+  'failure-timeout': durationSetting(FAILURE_TIMEOUT_MS, 300_000, {
+    defaultValue: FAILURE_TIMEOUT_MS,
+    help: 'how long a node may be silent without being declared dead',
   }),
   'replace-after': durationSetting(1_000, 30 * DAY_MS, {
     defaultValue: 600_000,

@@ -31,6 +31,12 @@ export const CROSS_SLOT_POLICIES = ['split', 'refuse'] as const;
 export const LISTENERS = ['auto', 'native', 'portable'] as const;
 export type ListenerKind = (typeof LISTENERS)[number];
 
+/**
+ * The default of `--failure-timeout`. It is also the minimum, so that a node that was paused for
+ * less knows that it has not been declared dead, whatever the settings of its peers.
+ */
+export const FAILURE_TIMEOUT_MS = 2_000;
+
 export const RPC_PROTOCOLS = ['grpc', 'thrift', 'resp'] as const;
 /** The protocols that have a port of their own, the setting `NAME-port`. */
 export const PORT_PROTOCOLS = [...RPC_PROTOCOLS, 'resp-cluster'] as const;
@@ -161,6 +167,8 @@ export interface ClusterConfig {
   readonly initialVersion: number;
   /** The level of the requests that arrive at this node and name none. */
   readonly consistency: ConsistencyLevel;
+  /** How long a node may be silent without being declared dead. */
+  readonly failureTimeoutMs: number;
   /** How long a node may be down before it is replaced. */
   readonly replaceAfterMs: number;
   /** Maximum clock skew between nodes. */

@@ -157,6 +157,7 @@ function toClusterConfig(values: Values): ClusterConfig {
     strongShards: values['strong-shards'],
     initialVersion: values['initial-cluster-version'],
     consistency: values.consistency,
+    failureTimeoutMs: values['failure-timeout'],
     replaceAfterMs: values['replace-after'],
     maxSkewMs: values['max-skew'],
     rebalancePercent: values['rebalance-threshold'],

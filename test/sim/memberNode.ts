@@ -6,6 +6,7 @@ import type { Channel } from '../../src/cluster/transport/channel.js';
 import { EncryptedChannel } from '../../src/cluster/transport/encryptedChannel.js';
 import { GossipKeyring } from '../../src/cluster/transport/gossipKeyring.js';
 import { PlainChannel } from '../../src/cluster/transport/plainChannel.js';
+import { FAILURE_TIMEOUT_MS } from '../../src/config/config.js';
 import type { Host } from './host.js';
 
 export const GOSSIP_PORT = 7701;
@@ -21,6 +22,7 @@ export interface MemberOptions {
   readonly key?: Uint8Array | undefined;
   readonly zone?: string;
   readonly weight?: number;
+  readonly failureTimeoutMs?: number | undefined;
 }
 
 export interface MemberNode {
@@ -73,9 +75,9 @@ export function createMemberNode(host: Host, options: MemberOptions): MemberNode
     version: '0.0.0',
   };
   const source = joinSource(options);
-  const { names = {} } = options;
+  const { names = {}, failureTimeoutMs = FAILURE_TIMEOUT_MS } = options;
   const discovery = new Discovery([source], (name, found) => found(names[name] ?? []), timers);
   const deps = { info, channel: channel as Channel, discovery, clock, timers, random };
-  const gossip = new Gossip(deps);
+  const gossip = new Gossip({ ...deps, failureTimeoutMs });
   return { gossip, channel, bootId, discovery, stop: () => gossip.stop() };
 }

@@ -5,6 +5,7 @@
 import { describe, expect, it } from 'vitest';
 import { byTier } from '../support/tier.js';
 import {
+  GossipCluster,
   measureDetection,
   measureFalsePositives,
   measureJoinRounds,
@@ -33,6 +34,27 @@ describe('a healthy node', () => {
     // The loss must cause suspicions, or the test proves nothing.
     expect(suspected).toBeGreaterThan(0);
     expect(died).toBe(0);
+  });
+});
+
+describe.each([2_000, 10_000, 300_000])('with a failure timeout of %i ms', (timeoutMs) => {
+  it.each([2, 3, 7])('one of %i nodes survives a pause of that length', (nodes) => {
+    const cluster = new GossipCluster(1, nodes, 10_000, timeoutMs);
+    const states = new Set<string>();
+    for (const { gossip } of cluster.nodes.values())
+      gossip.onChange(({ state }) => states.add(state));
+    cluster.world.host('n1').pause(timeoutMs);
+    cluster.world.run(3 * timeoutMs);
+    expect(states).toEqual(new Set(['suspect', 'alive']));
+  });
+
+  it.each([2, 3, 7])('one of %i nodes is declared dead within 2.5 times as long', (nodes) => {
+    const cluster = new GossipCluster(1, nodes, 10_000, timeoutMs);
+    cluster.kill(cluster.world.host('n1'));
+    cluster.world.run(timeoutMs);
+    expect(cluster.countSeenAs('n1', 'dead')).toBe(0);
+    cluster.world.run(1.5 * timeoutMs);
+    expect(cluster.countSeenAs('n1', 'dead')).toBe(nodes - 1);
   });
 });
 

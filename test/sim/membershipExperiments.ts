@@ -11,8 +11,10 @@ export class GossipCluster {
   readonly world: World;
   readonly nodes = new Map<Host, MemberNode>();
   readonly #join: string[];
+  readonly #failureTimeoutMs: number | undefined;
 
-  constructor(seed: number, count: number, settleMs = 60_000) {
+  constructor(seed: number, count: number, settleMs = 60_000, failureTimeoutMs?: number) {
+    this.#failureTimeoutMs = failureTimeoutMs;
     this.world = new World(seed);
     const hosts = Array.from({ length: count }, () => this.world.addHost());
     this.#join = hosts.slice(0, 3).map(addressOf);
@@ -21,7 +23,10 @@ export class GossipCluster {
   }
 
   start(host: Host): MemberNode {
-    const node = createMemberNode(host, { join: this.#join });
+    const node = createMemberNode(host, {
+      join: this.#join,
+      failureTimeoutMs: this.#failureTimeoutMs,
+    });
     host.start(() => node);
     this.nodes.set(host, node);
     node.gossip.start();

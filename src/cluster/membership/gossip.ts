@@ -18,6 +18,7 @@
 import { tryDecode } from '../../base/fields.js';
 import type { Runtime } from '../../base/runtime.js';
 import type { Timer } from '../../base/timers.js';
+import { FAILURE_TIMEOUT_MS } from '../../config/config.js';
 import type { Discovery } from '../discovery/discovery.js';
 import type { Channel } from '../transport/channel.js';
 import type { Rpc } from '../transport/rpc.js';
@@ -68,6 +69,8 @@ export interface GossipDeps extends Runtime {
   readonly info: NodeInfo;
   readonly channel: Channel;
   readonly discovery: Discovery;
+  /** How long a member may be silent without being declared dead. */
+  readonly failureTimeoutMs: number;
 }
 
 /** Receives a new or changed member and its previous state. */
@@ -104,15 +107,17 @@ export class Gossip {
     this.#packets = new PacketWriter(channel, this.#broadcasts, this.#memberList);
     const shared = { ...deps, memberList: this.#memberList, stats: this.stats };
     this.#rpc = new UdpRpc({ ...shared, self: info.id, endpointOf: (to) => this.#endpointOf(to) });
+    const timeoutScale = deps.failureTimeoutMs / FAILURE_TIMEOUT_MS;
     this.#prober = new Prober({
       ...shared,
+      timeoutScale,
       packets: this.#packets,
       awareness: this.#awareness,
       onFailed: (member) => this.#suspect(member),
     });
     const onTimeout = (member: GossipMember): void => this.#declareDead(member);
     const remind = (member: GossipMember): void => this.#prober.remind(member);
-    this.#suspects = new Suspects({ ...shared, onTimeout, remind });
+    this.#suspects = new Suspects({ ...shared, timeoutScale, onTimeout, remind });
     this.#pushPull = new PushPull({
       ...shared,
       appStates: this.#appStates,

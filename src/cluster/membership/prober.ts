@@ -8,7 +8,8 @@
  *               |ping, indirect pings ------>| failed
  *
  * Helpers send a nack if the target does not respond (Lifeguard). Missing nacks suggest that this
- * node is the unhealthy one. Both timeouts scale with its `Awareness` score.
+ * node is the unhealthy one. Both timeouts scale with its `Awareness` score, and with
+ * `--failure-timeout`.
  */
 import type { Random } from '../../base/random.js';
 import type { Runtime } from '../../base/runtime.js';
@@ -45,6 +46,8 @@ export interface ProberDeps extends Runtime {
   readonly packets: PacketWriter;
   readonly awareness: Awareness;
   readonly stats: GossipStats;
+  /** `--failure-timeout` as a multiple of its default. */
+  readonly timeoutScale: number;
   /** Called when a probe fails. */
   readonly onFailed: (member: GossipMember) => void;
 }
@@ -140,9 +143,9 @@ export class Prober {
   }
 
   #probe(target: GossipMember): void {
-    const { clock, timers, awareness } = this.#deps;
+    const { clock, timers, awareness, timeoutScale } = this.#deps;
     const seq = this.#nextSeq();
-    const directMs = awareness.scaleTimeout(DIRECT_TIMEOUT_MS);
+    const directMs = awareness.scaleTimeout(timeoutScale * DIRECT_TIMEOUT_MS);
     const sentMs = clock.monotonicMs();
     const timer = timers.after(directMs, () => this.#onDirectTimeout(seq, sentMs + directMs));
     this.#probes.set(seq, { target, sentMs, timer, expectedNacks: 0, nacks: 0 });
@@ -165,11 +168,11 @@ export class Prober {
 
   /** The direct ping timed out. */
   #onDirectTimeout(seq: number, dueMs: number): void {
-    const { clock, timers, awareness } = this.#deps;
+    const { clock, timers, awareness, timeoutScale } = this.#deps;
     const probe = this.#timedOutProbe(seq, dueMs);
     if (probe === undefined) return;
     const nowMs = clock.monotonicMs();
-    const restMs = awareness.scaleTimeout(PROBE_TIMEOUT_MS - DIRECT_TIMEOUT_MS);
+    const restMs = awareness.scaleTimeout(timeoutScale * (PROBE_TIMEOUT_MS - DIRECT_TIMEOUT_MS));
     probe.timer = timers.after(restMs, () => this.#onProbeTimeout(seq, nowMs + restMs));
     this.#ping(probe.target, seq);
     this.#requestIndirectPings(probe, seq);
@@ -233,10 +236,10 @@ export class Prober {
     endpoint: string,
     { seq: originSeq, state, incarnation, target, endpoint: to }: MessageOf<'indirectPing'>,
   ): void {
-    const { packets, timers } = this.#deps;
+    const { packets, timers, timeoutScale } = this.#deps;
     if (this.#indirectPings.size >= INDIRECT_PINGS_MAX) return;
     const seq = this.#nextSeq();
-    const timer = timers.after(INDIRECT_TIMEOUT_MS, () => {
+    const timer = timers.after(timeoutScale * INDIRECT_TIMEOUT_MS, () => {
       this.#indirectPings.delete(seq);
       packets.send(endpoint, { kind: 'nack', seq: originSeq });
     });

@@ -10,7 +10,7 @@
 import type { Runtime } from '../../base/runtime.js';
 import type { Timer } from '../../base/timers.js';
 
-/** The minimum timeout in a cluster of up to ten nodes. */
+/** The minimum timeout in a cluster of up to ten nodes, with the default `--failure-timeout`. */
 export const SUSPICION_MS = 1_500;
 /** Added per tenfold increase in nodes, because updates take longer to spread. */
 const PER_DECADE_MS = 500;
@@ -32,8 +32,8 @@ export interface SuspicionBounds {
 }
 
 /** The bounds for a cluster of `nodes` live nodes, including the suspect. */
-export function suspicionBounds(nodes: number): SuspicionBounds {
-  const minMs = SUSPICION_MS + PER_DECADE_MS * Math.log10(Math.max(10, nodes) / 10);
+export function suspicionBounds(nodes: number, timeoutScale = 1): SuspicionBounds {
+  const minMs = timeoutScale * SUSPICION_MS + PER_DECADE_MS * Math.log10(Math.max(10, nodes) / 10);
   // Neither this node nor the suspect can confirm.
   const expected = Math.min(EXPECTED_CONFIRMATIONS, Math.max(0, nodes - 2));
   const maxMs = minMs * (expected === 0 ? UNCONFIRMABLE_MULTIPLIER : MAX_MULTIPLIER);

@@ -13,6 +13,8 @@ const REMIND_INTERVAL_MS = 300;
 
 export interface SuspectsDeps extends Pick<Runtime, 'clock' | 'timers'> {
   readonly memberList: MemberList;
+  /** `--failure-timeout` as a multiple of its default. */
+  readonly timeoutScale: number;
   /** Called when a suspicion times out without a refutation. */
   readonly onTimeout: (member: GossipMember) => void;
   /** Pings a suspect to inform it of the suspicion. */
@@ -31,9 +33,9 @@ export class Suspects {
 
   /** Starts or restarts the suspicion of a member. */
   begin(member: GossipMember): void {
-    const { memberList, clock, timers, onTimeout } = this.#deps;
+    const { memberList, clock, timers, timeoutScale, onTimeout } = this.#deps;
     this.end(member.id);
-    const bounds = suspicionBounds(memberList.presentCount);
+    const bounds = suspicionBounds(memberList.presentCount, timeoutScale);
     const deps = { bounds, clock, timers, onTimeout: () => onTimeout(member) };
     this.#suspicions.set(member.id, new Suspicion(deps, member.suspectedBy));
   }

@@ -14,6 +14,8 @@
  *
  * The main thread stores a heartbeat so that any thread can detect a process pause.
  */
+import { FAILURE_TIMEOUT_MS } from '../../config/config.js';
+
 const LOST_WRITES = 1;
 const GRACE_EXCEEDED = 2;
 const CATCHING_UP = 4;
@@ -27,7 +29,7 @@ const FLAGS = 0;
 const HEARTBEAT = 1;
 
 /** A pause up to this long cannot get a node declared dead. */
-export const MAX_PAUSE_MS = 2_000;
+export const MAX_PAUSE_MS = FAILURE_TIMEOUT_MS;
 
 /** Whether a replica with these flags is excluded from quorum reads. */
 export const hasRecoveringFlags = (flags: number): boolean =>

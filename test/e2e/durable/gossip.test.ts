@@ -52,6 +52,15 @@ describe('three nodes with the same seed list', () => {
   });
 });
 
+it('--failure-timeout keeps a node that is paused for longer than the default allows', async () => {
+  const cluster = await TestCluster.prepare([...NO_IO_THREADS, '--failure-timeout', '5m'], 2);
+  await cluster.launchAll();
+  await waitForView(cluster.at(0), 'a alive, b alive');
+  await cluster.at(1).freeze();
+  await wait(5_000);
+  expect(await fetchView(cluster.at(0))).toBe('a alive, b alive');
+});
+
 describe('a cluster key', () => {
   const key = randomBytes(32).toString('base64');
 
