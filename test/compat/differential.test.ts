@@ -3,6 +3,7 @@ import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { seededRandom } from '../../src/base/random.js';
 import { CONSISTENCY_LEVELS } from '../../src/protocol/consistencyLevel.js';
 import { KEYSPACE_COMMANDS } from '../../src/redis/engine/commandTable.js';
+import { NO_FAULTS } from '../e2e/support/cluster.js';
 import { startServer, type TestServer } from '../e2e/support/server.js';
 import { TestCluster } from '../e2e/support/testCluster.js';
 import { randomHyperLogLog } from '../support/hyperLogLogs.js';
@@ -288,7 +289,7 @@ describe('a node with a disk tier', () => {
 });
 
 describe('a cluster', () => {
-  const cluster = TestCluster.shared(['--resp-port', '0']);
+  const cluster = TestCluster.shared([...NO_FAULTS, '--resp-port', '0']);
   beforeAll(async () => {
     await cluster.waitUntilReady();
     // On a busy machine, a forwarded script could time out while its node loads the interpreter.

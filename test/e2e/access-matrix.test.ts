@@ -17,6 +17,7 @@ import { callRequest, outcomeOf } from '../support/calls.js';
 import { RespClient } from '../support/respClient.js';
 import { byTier } from '../support/tier.js';
 import { waitFor } from '../support/waitFor.js';
+import { NO_FAULTS } from './support/cluster.js';
 import { RawSocket } from './support/rawSocket.js';
 import { auditLines, keyOf, request, SecretFolder, usersFile } from './support/security.js';
 import { TestCluster } from './support/testCluster.js';
@@ -222,6 +223,7 @@ function writeUsers(isChanged: boolean): string {
 
 const cluster = TestCluster.shared(
   [
+    ...NO_FAULTS,
     ...['--users-file', writeUsers(false), '--resp-port', '0'],
     ...['--cluster-key', 'ab'.repeat(32), '--replicas', '2'],
   ],

@@ -12,6 +12,7 @@ import { tempDir } from '../support/tempDir.js';
 import { clientOn, types } from '../support/thriftClient.js';
 import { waitFor } from '../support/waitFor.js';
 import { orlop } from './support/cli.js';
+import { NO_FAULTS } from './support/cluster.js';
 import { GrpcClient } from './support/grpcClient.js';
 import { keyOf, SecretFolder, usersFile } from './support/security.js';
 import { RPC_PORT_FLAGS, type TestServer } from './support/server.js';
@@ -26,6 +27,7 @@ const ROLES = {
 const TOKEN = keyOf('root');
 const cluster = TestCluster.shared(
   [
+    ...NO_FAULTS,
     ...[
       '--users-file',
       new SecretFolder().write(

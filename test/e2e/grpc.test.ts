@@ -4,6 +4,7 @@ import { status as Code } from '@grpc/grpc-js';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { STATUSES } from '../../src/protocol/status.js';
 import { waitFor } from '../support/waitFor.js';
+import { NO_FAULTS } from './support/cluster.js';
 import { GrpcClient, orlopStatusOf, type Response } from './support/grpcClient.js';
 import { keyOf, SecretFolder, untilLogged, usersFile } from './support/security.js';
 import type { TestServer } from './support/server.js';
@@ -39,7 +40,7 @@ beforeAll(async () => {
   // Idle connections and streams must not delay the shutdown until this timeout.
   flags.push('--drain-timeout', '1h', '--bootstrap-expect', '1');
   const environment = { ORLOP_CLUSTER_KEY: Buffer.alloc(32, 'test key').toString('base64') };
-  nodes = await TestCluster.prepare(flags, 2, { environment });
+  nodes = await TestCluster.prepare([...NO_FAULTS, ...flags], 2, { environment });
   await nodes.launchAll([]);
   server = nodes.at(0);
   root = connect('root');
@@ -226,7 +227,7 @@ describe('Cluster', () => {
 
 describe('health and shutdown', () => {
   test('a node that has not joined its cluster is not serving', async () => {
-    const cluster = await TestCluster.prepare(['--grpc-port', '0'], 2);
+    const cluster = await TestCluster.prepare([...NO_FAULTS, '--grpc-port', '0'], 2);
     const lonely = await cluster.launch(0, cluster.ports.slice(1));
     const { status } = await connect(undefined, lonely).call('Health/Check');
     expect(status).toBe('NOT_SERVING');

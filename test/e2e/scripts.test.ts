@@ -1,6 +1,7 @@
 /** EVAL and SCRIPT through the Redis port of node processes. */
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { RespClient } from '../support/respClient.js';
+import { NO_FAULTS } from './support/cluster.js';
 import { keyOf, SecretFolder, usersFile } from './support/security.js';
 import { startServer, type TestServer } from './support/server.js';
 import { TestCluster } from './support/testCluster.js';
@@ -58,7 +59,7 @@ it("forwards scripts in a cluster, also in transactions, with the user's permiss
   const roles = { some: [{ allow: ['read', 'write'], prefixes: ['ann:'] }] };
   const users = folder.write('users.yaml', usersFile({ ann: ['some'], root: ['admin'] }, roles));
   const flags = [...RESP, '--cluster-key', 'ab'.repeat(32), '--users-file', users];
-  const cluster = await TestCluster.start(flags, 3, { token: keyOf('root') });
+  const cluster = await TestCluster.start([...NO_FAULTS, ...flags], 3, { token: keyOf('root') });
   const client = await clientOf(cluster.at(0));
   expect(await client.call('AUTH', 'ann', keyOf('ann'))).toBe('OK');
   const sha = (await client.call('SCRIPT', 'LOAD', INCREMENT)) as string;

@@ -5,9 +5,10 @@ import { type Client, connect } from '../../src/client/index.js';
 import { tempDir } from '../support/tempDir.js';
 import { waitFor } from '../support/waitFor.js';
 import { orlop } from './support/cli.js';
+import { NO_FAULTS } from './support/cluster.js';
 import { TestCluster } from './support/testCluster.js';
 
-const cluster = TestCluster.shared(['--replicas', '2']);
+const cluster = TestCluster.shared([...NO_FAULTS, '--replicas', '2']);
 let client: Client;
 
 beforeAll(async () => {

@@ -12,6 +12,7 @@ import { waitFor } from '../support/waitFor.js';
 import { ADAPTERS } from './conformance/adapters.js';
 import { portOf } from './conformance/secureCluster.js';
 import { orlop } from './support/cli.js';
+import { NO_FAULTS } from './support/cluster.js';
 import { keyOf, SecretFolder, usersFile } from './support/security.js';
 import { RPC_PORT_FLAGS, startServer } from './support/server.js';
 import { TestCluster } from './support/testCluster.js';
@@ -26,7 +27,14 @@ let other: Client;
 beforeAll(async () => {
   const memory = byTier({ ci: '64mb', nightly: '384mb' });
   const ports = ['--resp-port', '0', ...RPC_PORT_FLAGS];
-  cluster = await TestCluster.start(['--replicas', '2', '--memory', memory, ...ports]);
+  cluster = await TestCluster.start([
+    ...NO_FAULTS,
+    '--replicas',
+    '2',
+    '--memory',
+    memory,
+    ...ports,
+  ]);
   client = connect(cluster.at(0).url, OPTIONS);
   other = connect(cluster.at(1).url, { ...OPTIONS, level: 'one' });
 });

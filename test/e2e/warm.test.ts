@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { type Client, connect } from '../../src/client/index.js';
 import { type CliResult, orlop } from './support/cli.js';
+import { NO_FAULTS } from './support/cluster.js';
 import { keyOf, SecretFolder } from './support/security.js';
 import { startServer, type TestServer } from './support/server.js';
 import { TestCluster } from './support/testCluster.js';
@@ -19,7 +20,7 @@ let target: Client;
 
 beforeAll(async () => {
   [cluster, server] = await Promise.all([
-    TestCluster.start(['--replicas', '2']),
+    TestCluster.start([...NO_FAULTS, '--replicas', '2']),
     startServer({ flags: ['--max-value', '64kb'], environment: { ORLOP_AUTH_TOKEN: TOKEN } }),
   ]);
   target = connect(server.url, { token: TOKEN });

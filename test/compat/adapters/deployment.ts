@@ -9,6 +9,7 @@ import { promisify } from 'node:util';
 import { afterAll, beforeAll, beforeEach, expect, onTestFinished, vi } from 'vitest';
 import { packageFile } from '../../../src/base/packageRoot.js';
 import { type Client, connect } from '../../../src/client/index.js';
+import { NO_FAULTS } from '../../e2e/support/cluster.js';
 import { plainEnvironment } from '../../e2e/support/server.js';
 import { TestCluster } from '../../e2e/support/testCluster.js';
 
@@ -27,7 +28,7 @@ export function useDeployment(): Deployment {
   const deployment = {} as Deployment;
 
   beforeAll(async () => {
-    const cluster = await TestCluster.start();
+    const cluster = await TestCluster.start(NO_FAULTS);
     await cluster.waitUntilRecovered();
     deployment.urls = cluster.servers.map(({ url }) => url);
     const options = { level: 'quorum', timeoutMs: 30_000 } as const;

@@ -2,6 +2,7 @@ import { copyFileSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { packageFile } from '../../../src/base/packageRoot.js';
+import { NO_FAULTS } from '../../e2e/support/cluster.js';
 import { freePorts } from '../../e2e/support/ports.js';
 import { TestCluster } from '../../e2e/support/testCluster.js';
 import { browser, copyApplication, type Deployment, startInstance } from './deployment.js';
@@ -49,6 +50,7 @@ async function startRegions(): Promise<string[]> {
   const starts = names.map(async (name, n) => {
     const cluster = await TestCluster.start(
       [
+        ...NO_FAULTS,
         ...['--cluster', name, '--cluster-key', Buffer.alloc(32, 'key').toString('base64')],
         ...['--port', `${ports[n]}`, '--remote', `${names[1 - n]}=ws://127.0.0.1:${ports[1 - n]}`],
       ],

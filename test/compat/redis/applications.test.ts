@@ -1,5 +1,6 @@
 /** Runs every suite against one node and three, and against Redis, which checks the suites. */
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { NO_FAULTS } from '../../e2e/support/cluster.js';
 import { RESP_PORT_FLAGS, respClusterPortOf, respPortOf } from '../../e2e/support/respPorts.js';
 import { startServer, type TestServer } from '../../e2e/support/server.js';
 import { stopClusters, TestCluster } from '../../e2e/support/testCluster.js';
@@ -62,7 +63,7 @@ describe('three nodes', () => {
   let cluster: TestCluster;
   beforeAll(async () => {
     const flags = [...RESP_PORT_FLAGS, ...SYMFONY_FLAGS, '--replicas', '2'];
-    cluster = await TestCluster.start(flags);
+    cluster = await TestCluster.start([...NO_FAULTS, ...flags]);
     deployment.ports = cluster.servers.map(respPortOf);
     clusterPorts.ports = cluster.servers.map(respClusterPortOf);
     await cluster.waitUntilRecovered();

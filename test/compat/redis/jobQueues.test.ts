@@ -6,6 +6,7 @@ import { setTimeout as wait } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { packageFile } from '../../../src/base/packageRoot.js';
+import { NO_FAULTS } from '../../e2e/support/cluster.js';
 import { commandsOf, patternOf } from '../../e2e/support/pageCommands.js';
 import { RESP_PORT_FLAGS, respClusterPortOf, respPortOf } from '../../e2e/support/respPorts.js';
 import { startServer, type TestServer } from '../../e2e/support/server.js';
@@ -27,6 +28,7 @@ const folder = tempDir();
 let redis: RedisServer;
 let server: TestServer;
 const cluster = TestCluster.shared((name, n) => [
+  ...NO_FAULTS,
   ...[...RESP_PORT_FLAGS, '--memory', '16mb', '--data-dir', join(folder, name)],
   ...['--unsharded-databases', `${QUEUES}`, ...(n > 0 ? ['--threads', '0'] : [])],
   ...['--quota', `${QUEUES}=8mb:noeviction,${SHARDED}=1mb:noeviction`],

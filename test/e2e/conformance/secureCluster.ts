@@ -13,6 +13,7 @@ import {
   writeCertificate,
 } from '../support/certificates.js';
 import type { NodesJson } from '../support/cluster.js';
+import { NO_FAULTS } from '../support/cluster.js';
 import { freePorts } from '../support/ports.js';
 import { keyOf, SecretFolder, usersFile } from '../support/security.js';
 import { RPC_PORT_FLAGS, startServer, type TestServer } from '../support/server.js';
@@ -66,6 +67,7 @@ export class SecureCluster {
     this.#passwordHash = await hashPassword(PASSWORD, systemRandom);
     const gossipPorts = await freePorts(3);
     const flags = [
+      ...NO_FAULTS,
       ...RPC_PORT_FLAGS,
       ...['--resp-port', '0'],
       ...writeCertificate(folder.path, 'server', await makeCertificate({ issuer })),

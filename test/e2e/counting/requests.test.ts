@@ -13,6 +13,7 @@ import { REDIS_CASES } from '../../support/redisCases.js';
 import { RespClient } from '../../support/respClient.js';
 import { byTier } from '../../support/tier.js';
 import { waitFor } from '../../support/waitFor.js';
+import { NO_FAULTS } from '../support/cluster.js';
 import { RawSocket } from '../support/rawSocket.js';
 import { RESP_PORT_FLAGS } from '../support/respPorts.js';
 import { keyOf, request, SecretFolder, usersFile } from '../support/security.js';
@@ -28,6 +29,7 @@ const ADMIN = keyOf('admin');
 const users = usersFile({ admin: ['admin'], guest: ['empty'] }, { empty: [] });
 const cluster = TestCluster.shared(
   [
+    ...NO_FAULTS,
     ...['--users-file', new SecretFolder().write('users.yaml', users)],
     ...['--cluster-key', 'ab'.repeat(32), '--replicas', '2'],
     ...RPC_PORT_FLAGS,

@@ -4,6 +4,7 @@ import { type Client, connect } from '../../../src/client/index.js';
 import { tempDir } from '../../support/tempDir.js';
 import { waitFor } from '../../support/waitFor.js';
 import { orlop } from '../support/cli.js';
+import { NO_FAULTS } from '../support/cluster.js';
 import { TestCluster } from '../support/testCluster.js';
 
 const KEYS = Array.from({ length: 40 }, (_, n) => `key:${n}`);
@@ -11,7 +12,12 @@ const KEYS = Array.from({ length: 40 }, (_, n) => `key:${n}`);
 it('a flush that one node has missed affects only its database after a restart', async () => {
   const folder = tempDir();
   const flags = ['--replicas', '2', '--quota', '2=1mb:noeviction'];
-  const cluster = await TestCluster.start((name) => [...flags, '--data-dir', join(folder, name)]);
+  const cluster = await TestCluster.start((name) => [
+    ...NO_FAULTS,
+    ...flags,
+    '--data-dir',
+    join(folder, name),
+  ]);
   await cluster.waitUntilReady();
   async function inDatabase<T>(database: number, task: (client: Client) => Promise<T>): Promise<T> {
     const client = connect(cluster.at(0).url, { database, level: 'all' });
@@ -33,7 +39,7 @@ it('a flush that one node has missed affects only its database after a restart',
 });
 
 it('a new node adopts quotas from run time, and the status names a difference', async () => {
-  const cluster = await TestCluster.start(['--memory', '32mb'], 1);
+  const cluster = await TestCluster.start([...NO_FAULTS, '--memory', '32mb'], 1);
   const run = (...args: string[]) => orlop([...args, '--url', cluster.at(0).url]);
   const health = async () => JSON.parse((await run('cluster', 'status', '--json')).stdout).health;
   await cluster.waitUntilReady();

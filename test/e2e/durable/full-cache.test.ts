@@ -4,6 +4,7 @@ import { setTimeout } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import { tempDir } from '../../support/tempDir.js';
 import { ADAPTERS } from '../conformance/adapters.js';
+import { NO_FAULTS } from '../support/cluster.js';
 import { RPC_PORT_FLAGS, type TestServer } from '../support/server.js';
 import { TestCluster } from '../support/testCluster.js';
 import { withClient } from '../support/withClient.js';
@@ -72,6 +73,7 @@ it('the hot keys survive a stopped node and a rolling restart', async () => {
   const folder = tempDir();
   // Node c returns empty.
   const cluster = await TestCluster.start((name) => [
+    ...NO_FAULTS,
     ...['--memory', '16mb', '--max-value', '64kb', ...RPC_PORT_FLAGS],
     ...(name === 'c' ? [] : ['--data-dir', join(folder, name)]),
   ]);

@@ -2,6 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { type Client, connect } from '../../../src/client/index.js';
 import { orlop } from '../support/cli.js';
+import { NO_FAULTS } from '../support/cluster.js';
 import { TestCluster } from '../support/testCluster.js';
 
 const LONG_TIMEOUT = { timeoutMs: 20_000 };
@@ -45,6 +46,7 @@ async function missingKeys(client: Client, keys: number, value: string): Promise
 describe('range splitting', () => {
   it('splits ranges until all are within the size limit, without data loss', async () => {
     const cluster = await TestCluster.start([
+      ...NO_FAULTS,
       ...RANGES,
       '--split-size',
       '400kb',
@@ -78,7 +80,14 @@ describe('range splitting', () => {
   });
 
   it('splits a hot range at its hot keys', async () => {
-    const cluster = await TestCluster.start([...RANGES, '--split-size', '0', '--split-rate', '50']);
+    const cluster = await TestCluster.start([
+      ...NO_FAULTS,
+      ...RANGES,
+      '--split-size',
+      '0',
+      '--split-rate',
+      '50',
+    ]);
     const client = await connect(
       cluster.servers.map(({ url }) => url),
       LONG_TIMEOUT,

@@ -3,12 +3,12 @@ import { setTimeout as wait } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
 import { connect } from '../../../src/client/index.js';
 import { SLOW } from '../../support/tier.js';
-import { waitForView } from '../support/cluster.js';
+import { NO_FAULTS, waitForView } from '../support/cluster.js';
 import { TestCluster } from '../support/testCluster.js';
 
 describe('three nodes', () => {
   it('replicate writes and deletes from any node', async () => {
-    const cluster = await TestCluster.start(['--replicas', '3']);
+    const cluster = await TestCluster.start([...NO_FAULTS, '--replicas', '3']);
     for (const n of [0, 1, 2]) {
       expect(await cluster.put(n, `key ${n}`, `from ${n}`, 'all')).toBe(204);
     }
@@ -22,7 +22,7 @@ describe('three nodes', () => {
   });
 
   it('forward requests for keys they do not own, and keep counters exact', SLOW, async () => {
-    const cluster = await TestCluster.start(['--replicas', '2']);
+    const cluster = await TestCluster.start([...NO_FAULTS, '--replicas', '2']);
     const clients = cluster.servers.map(({ url }) => connect(url, { timeoutMs: 20_000 }));
     const sets = Array.from({ length: 300 }, (_, n) => clients[n % 3]?.set(`key ${n}`, n));
     await Promise.all(sets);

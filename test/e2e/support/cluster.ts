@@ -6,6 +6,9 @@ import { startServer, type TestServer } from './server.js';
 /** For tests of membership alone: a node without I/O threads starts with 40 % less CPU time. */
 export const NO_IO_THREADS = ['--threads', '0'] as const;
 
+/** For a cluster in which no node fails, so that a busy machine cannot get one declared dead. */
+export const NO_FAULTS = ['--failure-timeout', '2m'] as const;
+
 /** A member in the response of `GET /cache/cluster/nodes`. */
 export interface MemberJson {
   readonly id: string;

@@ -19,7 +19,7 @@ const RECOVERED_FRACTION = 0.9;
  * Relaxed limits for a busy machine. The error budget assumes at least `callsPerSecond`, because
  * the number of calls stuck on a paused node does not shrink with the throughput.
  */
-const BUSY_LIMITS = { maxErrorRate: 0.005, recoveredFraction: 0.5, callsPerSecond: 3_000 };
+const BUSY_LIMITS = { maxErrorRate: 0.005, callsPerSecond: 3_000 };
 const SMOOTH_SECONDS = 3;
 const FAILURES_SHOWN = 10;
 
@@ -74,11 +74,7 @@ export async function runWithFault(context: ScenarioContext, plan: FaultPlan): P
       Math.max(errorRate, BUSY_LIMITS.maxErrorRate),
       nominalCalls,
     );
-  const recoveredFraction = context.idleMachine
-    ? RECOVERED_FRACTION
-    : BUSY_LIMITS.recoveredFraction;
-  if (plan.mustRecover === true)
-    checkThroughput(context.results, loads, faultSecond, recoveredFraction);
+  if (plan.mustRecover === true) checkThroughput(context, loads, faultSecond);
   return client;
 }
 
@@ -99,12 +95,14 @@ function checkErrorRate(
   }
 }
 
-/** Measures how long throughput took to return to the baseline. */
+/**
+ * Measures how long throughput took to return to the baseline. On a busy machine that depends on
+ * other processes, so there it is enough that calls succeed again.
+ */
 function checkThroughput(
-  results: Results,
+  { results, idleMachine }: ScenarioContext,
   loads: readonly Load[],
   faultSecond: number,
-  recoveredFraction: number,
 ): void {
   const rate = (from: number, seconds: number): number => {
     let sum = 0;
@@ -119,15 +117,16 @@ function checkThroughput(
   let recoveredAt = fault;
   while (
     recoveredAt + SMOOTH_SECONDS < last &&
-    rate(recoveredAt, SMOOTH_SECONDS) < recoveredFraction * before
+    rate(recoveredAt, SMOOTH_SECONDS) < RECOVERED_FRACTION * before
   )
     recoveredAt++;
   const after = rate(recoveredAt, SMOOTH_SECONDS);
   results.measurements.callsPerSecondBefore = Math.round(before);
   results.measurements.callsPerSecondAfter = Math.round(after);
   results.measurements.recoverySeconds = recoveredAt - fault;
-  if (after >= recoveredFraction * before && recoveredAt - fault <= MAX_RECOVERY_SECONDS) return;
-  results.late.push(
+  const isInTime = recoveredAt - fault <= MAX_RECOVERY_SECONDS;
+  if (idleMachine ? after >= RECOVERED_FRACTION * before && isInTime : after > 0) return;
+  results.problems.push(
     `throughput is ${after.toFixed(0)} calls/s ${recoveredAt - fault} s after the fault; the ` +
       `baseline was ${before.toFixed(0)}`,
   );

@@ -14,13 +14,11 @@ export interface Results {
   readonly measurements: Record<string, number>;
   /** Violated guarantees. */
   readonly problems: string[];
-  /** Missed timing limits, which a busy machine can also cause. */
-  readonly late: string[];
 }
 
 export function emptyResults(): Results {
   const counts = { acked: 0, lost: 0, stale: 0, failed: 0, calls: 0, faultsFired: 0 };
-  return { ...counts, measurements: {}, problems: [], late: [] };
+  return { ...counts, measurements: {}, problems: [] };
 }
 
 /** A run with fewer acknowledged writes proves little. */
@@ -28,8 +26,8 @@ const ACKED_MIN = 100;
 
 /** All failures of a run. Empty if it passed. */
 export function problemsOf(results: Results): string[] {
-  const { acked, lost, stale, faultsFired, problems, late } = results;
-  const all = [...problems, ...late];
+  const { acked, lost, stale, faultsFired, problems } = results;
+  const all = [...problems];
   if (lost > 0) all.push(`${lost} acknowledged writes were lost`);
   if (stale > 0) all.push(`${stale} stale values were read`);
   if (faultsFired === 0) all.push('no fault fired');

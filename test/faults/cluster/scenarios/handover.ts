@@ -162,19 +162,15 @@ async function withoutLoss(context: ScenarioContext, event: string, change: () =
   await change().finally(() => wait(AFTERMATH_MS).then(() => load.stop()));
   const hasLogged = (message: string): boolean =>
     nodes.running.some((n) => timesOf(nodes, n, message).some((atMs) => atMs > startMs));
-  const [lostBefore, { failures, staleReads }] = [results.lost, load];
+  const { failures, staleReads } = load;
   const problems = await checkKeys(context, load.keys);
   if (failures.length > 0) problems.push(`${event}: ${failures.length} failed: ${failures[0]}`);
   if (staleReads > 0) problems.push(`${event}: ${staleReads} reads missed the client's write`);
   if (hasLogged(NO_HANDOVER_MESSAGE)) problems.push(`${event}: a node logged a missed hand-over`);
   results.failed += failures.length;
   results.faultsFired++;
-  if (!hasLogged('member dead')) results.problems.push(...problems);
-  else {
-    // On an overloaded machine, a failover was part of the event.
-    results.lost = lostBefore;
-    results.late.push(`${event}: a running node was declared dead`, ...problems);
-  }
+  if (hasLogged('member dead')) problems.push(`${event}: a running node was declared dead`);
+  results.problems.push(...problems);
 }
 
 /** In each round a node joins, one restarts in order, and one leaves. */

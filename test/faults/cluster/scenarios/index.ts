@@ -1,6 +1,7 @@
 /** The list of cluster scenarios, and their runner. */
 import { messageOf } from '../../../../src/base/errors.js';
 import { seededRandom } from '../../../../src/base/random.js';
+import { NO_FAULTS } from '../../../e2e/support/cluster.js';
 import type { ScenarioContext } from '../faultUnderLoad.js';
 import { Histories } from '../history.js';
 import { networkProblem } from '../network.js';
@@ -71,7 +72,7 @@ const withDataDir = (...flags: string[]): NodesOptions => ({ persistent: true, f
 const problem = networkProblem;
 
 function handover(name: string, large: number, options: NodesOptions): Scenario {
-  const flags = [...LAGGING.flags, ...(options.flags ?? [])];
+  const flags = [...LAGGING.flags, ...NO_FAULTS, ...(options.flags ?? [])];
   const run = onCluster({ ...LAGGING, spares: 1, ...options, flags }, changeMasters);
   return { name, small: 1, large, problem, run };
 }
@@ -102,13 +103,19 @@ export const SCENARIOS: readonly Scenario[] = [
     run: skewed,
     problem: () => networkProblem() ?? skewProblem(),
   },
-  { name: 'join', small: 8, large: 30, problem, run: onCluster({ spares: 1 }, joinOne) },
+  {
+    name: 'join',
+    small: 8,
+    large: 30,
+    problem,
+    run: onCluster({ spares: 1, flags: NO_FAULTS }, joinOne),
+  },
   {
     name: 'join-leave',
     small: 12,
     large: 60,
     problem,
-    run: onCluster({ spares: 1, flags: TWO_REPLICAS }, joinAndLeave),
+    run: onCluster({ spares: 1, flags: [...NO_FAULTS, ...TWO_REPLICAS] }, joinAndLeave),
   },
   { name: 'rolling', small: 12, large: 60, problem, run: onCluster(withDataDir(), rollingRestart) },
   {
@@ -141,8 +148,7 @@ export const SCENARIOS: readonly Scenario[] = [
 
 /**
  * Runs a scenario and collects all failures in `problems`, including a fault that never fired. An
- * unsupported scenario fails, or resolves to undefined with `ORLOP_ALLOW_SKIP=1`. On a busy
- * machine, a run that only missed timing limits is retried once.
+ * unsupported scenario fails, or resolves to undefined with `ORLOP_ALLOW_SKIP=1`.
  */
 export async function runScenario(
   scenario: Scenario,
@@ -153,12 +159,6 @@ export async function runScenario(
     if (process.env.ORLOP_ALLOW_SKIP === '1') return undefined;
     return { ...emptyResults(), failed: 1, problems: [`not supported on this machine: ${reason}`] };
   }
-  const results = await runOnce(scenario, amount);
-  const isOnlyLate = results.late.length > 0 && results.problems.length === results.late.length;
-  return isOnlyLate && !amount.idleMachine ? runOnce(scenario, amount) : results;
-}
-
-async function runOnce(scenario: Scenario, amount: RunOptions): Promise<Results> {
   const results = emptyResults();
   const options = { ...amount, name: scenario.name };
   await scenario.run(results, options).catch((error) => results.problems.push(messageOf(error)));

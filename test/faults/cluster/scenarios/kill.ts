@@ -25,7 +25,9 @@ async function awaitDetection(
   const tookMs = performance.now() - startMs;
   results.measurements.deadMs = Math.max(results.measurements.deadMs ?? 0, Math.round(tookMs));
   if (tookMs > (idleMachine ? DETECTION_MS : BUSY_DETECTION_MS)) {
-    results.late.push(`detecting the failure of ${nameOf(victim)} took ${Math.round(tookMs)} ms`);
+    results.problems.push(
+      `detecting the failure of ${nameOf(victim)} took ${Math.round(tookMs)} ms`,
+    );
   }
   return tookMs;
 }

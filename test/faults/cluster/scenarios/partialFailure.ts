@@ -135,7 +135,7 @@ export async function partition(context: ScenarioContext): Promise<void> {
   await compareDigests(nodes, isolated, others);
   results.measurements.digestsEqualMs = Math.round(performance.now() - healedMs);
   if (context.idleMachine && results.measurements.digestsEqualMs > EQUAL_MS)
-    results.late.push('digests converged too slowly');
+    results.problems.push('digests converged too slowly');
 }
 
 /**

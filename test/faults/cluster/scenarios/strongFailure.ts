@@ -46,7 +46,7 @@ async function loseMajority(
     if (call.status === 'fulfilled') results.problems.push('a call succeeded without a majority');
     else if (!mayBeApplied(call.reason, results) && idleMachine) {
       const { code } = call.reason as OrlopError;
-      if (code !== 'UNAVAILABLE') results.late.push(`a call without a majority got ${code}`);
+      if (code !== 'UNAVAILABLE') results.problems.push(`a call without a majority got ${code}`);
     }
   }
   const successes = operations.countSuccesses(fromMs, performance.now());
