@@ -3,6 +3,7 @@
  * The churn runs for one minute by default and for ten with `npm run test:churn`.
  */
 import { readFileSync } from 'node:fs';
+import { seed } from '../support/seed.js';
 import { afterEach, expect, test } from 'vitest';
 import { connect } from '../../src/client/index.js';
 import { byTier } from '../support/tier.js';
@@ -10,7 +11,6 @@ import { startServer, type TestServer } from './support/server.js';
 
 const MIB = 1024 * 1024;
 const SECONDS = Number(process.env.CHURN_SECONDS ?? byTier({ ci: 3, nightly: 60 }));
-const SEED = Number(process.env.SEED ?? 1 + Math.floor(Math.random() * 2 ** 31));
 /** Memory budget for the Node.js process, in addition to the arena. */
 const PROCESS_BYTES = 150 * MIB;
 
@@ -55,7 +55,7 @@ test(`stays within its memory limit during ${SECONDS} s of churn`, async () => {
   const flags = ['--memory', '256mb', '--threads', '2', '--max-value', '16mb'];
   server = await startServer({ flags });
   const client = connect(server.url);
-  const next = random(SEED);
+  const next = random(seed + 1);
   const blob = new Uint8Array(2 * MIB).fill(7);
   let peakBytes = 0;
   let written = 0;
@@ -77,7 +77,7 @@ test(`stays within its memory limit during ${SECONDS} s of churn`, async () => {
   }
   await client.close();
   const mib = (bytes: number): string => (bytes / MIB).toFixed(0);
-  const peak = `seed ${SEED}: at most ${mib(peakBytes)} MiB resident, ${mib(written)} MiB written`;
+  const peak = `seed ${seed}: at most ${mib(peakBytes)} MiB resident, ${mib(written)} MiB written`;
   console.log(peak);
   expect(peakBytes, peak).toBeLessThanOrEqual(memoryBytes * 1.25 + PROCESS_BYTES);
 });

@@ -3,6 +3,7 @@
  * Traces are generated from a seed, and the printed command reproduces a failure.
  */
 import { execFile } from 'node:child_process';
+import { seed } from '../support/seed.js';
 import { promisify } from 'node:util';
 import { describe, expect, test } from 'vitest';
 import { packageFile } from '../../src/base/packageRoot.js';
@@ -52,7 +53,6 @@ const STREAMS = byTier({ ci: ['zipf'], nightly: ['zipf', 'scan-zipf', 'loop'] })
 
 describe('the miss counts of the store', () => {
   test.each(STREAMS)('match exact simulations on %s', async (stream) => {
-    const seed = Math.floor(Math.random() * 2 ** 30);
     const { rows, command } = await replay(stream, seed);
     console.info(command);
     const capacities = new Set(rows.map(({ capacity }) => capacity));

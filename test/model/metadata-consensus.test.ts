@@ -1,10 +1,10 @@
 import { describe, expect, test } from 'vitest';
+import { seed as SEED } from '../support/seed.js';
 import { seededRandom } from '../../src/base/random.js';
 import { byTier, SLOW } from '../support/tier.js';
 import { MUTANTS } from './support/consensus/mutants.js';
 import { ConsensusWorld, type Mutant, Violation } from './support/consensus/world.js';
 
-const SEED = Number(process.env.RING_SEED ?? Date.now() % 2 ** 31);
 /** Mutants validate the test itself, so they start from a fixed seed that is known to find them. */
 const MUTANT_SEED = Number(process.env.RING_SEED ?? 1);
 const RUNS = Number(process.env.RING_RUNS ?? 150);
@@ -52,7 +52,7 @@ describe('metadata consensus', () => {
     let highest = 0;
     for (let n = 0; n < RUNS; n++) {
       const seed = SEED + n;
-      const hint = `replay with RING_SEED=${seed} RING_RUNS=1`;
+      const hint = `replay with SEED=${seed} RING_RUNS=1`;
       const { world, violation, agreed } = run(seed, {});
       expect(violation, hint).toBeUndefined();
       expect(agreed || !world.hasQuorum(), `${hint}: no convergence after healing`).toBe(true);
@@ -62,7 +62,7 @@ describe('metadata consensus', () => {
         total[name as keyof typeof total] += count;
       }
     }
-    console.info(`RING_SEED=${SEED}: ${healed} of ${RUNS} agreed, up to ${highest}`, total);
+    console.info(`SEED=${SEED}: ${healed} of ${RUNS} agreed, up to ${highest}`, total);
     expect(healed / RUNS).toBeGreaterThan(0.6);
     expect(highest).toBeGreaterThan(3);
     expect(Math.min(...Object.values(total))).toBeGreaterThan(RUNS / 10);

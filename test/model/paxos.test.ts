@@ -5,6 +5,7 @@
  */
 
 import { describe, expect, test } from 'vitest';
+import { seed as SEED } from '../support/seed.js';
 import { type Random, seededRandom } from '../../src/base/random.js';
 import type { Ballot } from '../../src/cluster/consensus/paxos/ballot.js';
 import {
@@ -20,7 +21,6 @@ import {
 } from '../../src/cluster/consensus/paxos/paxos.js';
 import { SLOW } from '../support/tier.js';
 
-const SEED = Number(process.env.RING_SEED ?? Date.now() % 2 ** 31);
 const ACCEPTORS = ['x', 'y', 'z'];
 
 /** The functions under test, or a mutant of them. */
@@ -251,7 +251,7 @@ describe('single-decree Paxos', () => {
   test.each(Object.entries(MUTANTS))('violates safety when %s', (name, paxos) => {
     const runs = runsUntilBroken(paxos, seededRandom(SEED), 20_000);
     console.info(`${name}: found in run ${runs}`);
-    expect(runs, `replay with RING_SEED=${SEED}`).toBeDefined();
+    expect(runs, `replay with SEED=${SEED}`).toBeDefined();
   });
 
   test('adopts the value accepted under the highest ballot', () => {

@@ -7,6 +7,9 @@ export const seed =
     ? Math.floor(Math.random() * 2 ** 31)
     : Number.parseInt(process.env.SEED, 10);
 
+// This is a setup file of Vitest too, so that a plain `fc.assert` also uses the seed.
+fc.configureGlobal({ seed });
+
 /** How many times longer than usual to try: `EFFORT` from the environment, or 1. */
 export const effort = Number(process.env.EFFORT ?? 1);
 

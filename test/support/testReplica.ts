@@ -1,6 +1,7 @@
 /** In-process replicas for testing anti-entropy repair. */
 
 import { expect } from 'vitest';
+import { seed } from './seed.js';
 import { systemClock } from '../../src/base/clock.js';
 import { type ClearVersions, NO_CLEARS } from '../../src/base/databases.js';
 import { seededRandom } from '../../src/base/random.js';
@@ -17,7 +18,6 @@ import { FLAG, OP, STATUS } from './wire.js';
 /** The lowest version at the test's start time. */
 export const FIRST_VERSION = BigInt(START_MS) << 22n;
 export const CLUSTER = '1'.repeat(16);
-export const seed = Number(process.env.SEED ?? Math.floor(Math.random() * 2 ** 31));
 
 /** Overrides for one repair session. */
 export interface RepairOptions {

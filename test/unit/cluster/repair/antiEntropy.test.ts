@@ -1,6 +1,7 @@
 /** Scheduling of anti-entropy repair. */
 
 import { describe, expect, test, vi } from 'vitest';
+import { seed } from '../../../support/seed.js';
 import { NO_CLEARS } from '../../../../src/base/databases.js';
 import { seededRandom } from '../../../../src/base/random.js';
 import { systemTimers } from '../../../../src/base/timers.js';
@@ -13,7 +14,7 @@ import { ResponseReader } from '../../../../src/protocol/responseReader.js';
 import { OP_CHECK_WATERMARK, REQUEST_OPCODE_AT } from '../../../../src/protocol/wire.js';
 import { NO_DIGEST, type Topology } from '../../../../src/topology/topology.js';
 import { ClusterView } from '../../../../src/topology/view.js';
-import { CLUSTER, FIRST_VERSION, seed, TestReplica } from '../../../support/testReplica.js';
+import { CLUSTER, FIRST_VERSION, TestReplica } from '../../../support/testReplica.js';
 import { SLOW } from '../../../support/tier.js';
 import { waitFor } from '../../../support/waitFor.js';
 

@@ -1,6 +1,7 @@
 /** Repair sessions between two stores on the release core. */
 
 import { describe, expect, test } from 'vitest';
+import { seed } from '../../../support/seed.js';
 import { NO_CLEARS } from '../../../../src/base/databases.js';
 import { seededRandom } from '../../../../src/base/random.js';
 import { slotOf } from '../../../../src/base/slot.js';
@@ -9,7 +10,7 @@ import type { StreamPage, StreamResult } from '../../../../src/cluster/repair/op
 import { streamFrom } from '../../../../src/cluster/repair/streaming.js';
 import { REQUEST_OPCODE_AT } from '../../../../src/protocol/wire.js';
 import { MIB } from '../../../support/rig.js';
-import { FIRST_VERSION, seed, TestReplica } from '../../../support/testReplica.js';
+import { FIRST_VERSION, TestReplica } from '../../../support/testReplica.js';
 import { SLOW } from '../../../support/tier.js';
 import { FLAG, OP } from '../../../support/wire.js';
 

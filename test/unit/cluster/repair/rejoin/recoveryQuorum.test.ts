@@ -1,10 +1,10 @@
 /** Recovery must not end while a read quorum could still miss an acknowledged write. */
 import { describe, expect, test } from 'vitest';
+import { seed } from '../../../../support/seed.js';
 import { type Random, seededRandom } from '../../../../../src/base/random.js';
 import { RecoveryQuorum } from '../../../../../src/cluster/repair/rejoin/recoveryQuorum.js';
 import { SLOW } from '../../../../support/tier.js';
 
-const seed = Number(process.env.SEED ?? Math.floor(Math.random() * 2 ** 31));
 const ALL = ['a', 'b', 'c', 'd', 'e', 'f', 'g'];
 const NONE_GONE = (): boolean => false;
 
