@@ -67,7 +67,7 @@ function testRuntime({ name, version, args }) {
     ORLOP_TEST_NODE: process.execPath,
     RESULTS_PREFIX: `${name}: `,
   };
-  const selection = ['--project', 'smoke', 'test/e2e/client.test.ts', ...process.argv.slice(2)];
+  const selection = ['--project', 'smoke', 'test/smoke/client.test.ts', ...process.argv.slice(2)];
   const program = join(prefix, 'node_modules', '.bin', name);
   const options = { cwd: root, env, stdio: 'inherit' };
   return spawnSync(program, [...args, ...VITEST, ...selection], options).status === 0;

@@ -236,7 +236,7 @@ describe('the installed client', () => {
 
   it("passes the client's smoke tests", async () => {
     const entry = join(application, write('entry.mjs', "export * from '@orlop/client';"));
-    const args = ['run', '--project', 'smoke', 'test/e2e/client.test.ts'];
+    const args = ['run', '--project', 'smoke', 'test/smoke/client.test.ts'];
     const variables = { ORLOP_TEST_CLIENT: entry, ORLOP_TEST_NODE: NODE, TIER: 'quick' };
     const output = await run([...tool('vitest', 'vitest.mjs'), ...args], packageRoot(), variables);
     expect(output).toMatch(/Tests +\d+ passed/);

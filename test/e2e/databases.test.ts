@@ -1,6 +1,6 @@
 /**
  * Databases and quotas on every protocol, on three nodes with two copies of each key. The checks
- * are retried, because a loaded machine can make the nodes suspect each other at any time.
+ * are retried, because a write reaches the second copy later, and a busy machine can time out.
  */
 import { once } from 'node:events';
 import { createConnection } from 'node:net';

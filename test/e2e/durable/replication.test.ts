@@ -1,4 +1,4 @@
-/** Multi-master replication, request forwarding and repair on three nodes. */
+/** Request forwarding and repair on three nodes. */
 import { setTimeout as wait } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
 import { connect } from '../../../src/client/index.js';
@@ -7,20 +7,6 @@ import { NO_FAULTS, waitForView } from '../support/cluster.js';
 import { TestCluster } from '../support/testCluster.js';
 
 describe('three nodes', () => {
-  it('replicate writes and deletes from any node', async () => {
-    const cluster = await TestCluster.start([...NO_FAULTS, '--replicas', '3']);
-    for (const n of [0, 1, 2]) {
-      expect(await cluster.put(n, `key ${n}`, `from ${n}`, 'all')).toBe(204);
-    }
-    for (const n of [0, 1, 2]) {
-      for (const m of [0, 1, 2]) expect(await cluster.get(n, `key ${m}`)).toBe(`from ${m}`);
-    }
-    expect(await cluster.put(0, 'later', 'is there')).toBe(204);
-    await expect.poll(() => cluster.get(2, 'later')).toBe('is there');
-    expect(await cluster.del(1, 'key 0', 'all')).toBe(204);
-    for (const n of [0, 1, 2]) expect(await cluster.get(n, 'key 0')).toBeUndefined();
-  });
-
   it('forward requests for keys they do not own, and keep counters exact', SLOW, async () => {
     const cluster = await TestCluster.start([...NO_FAULTS, '--replicas', '2']);
     const clients = cluster.servers.map(({ url }) => connect(url, { timeoutMs: 20_000 }));

@@ -51,7 +51,7 @@ const NODE_FLAGS = process.versions.node.startsWith(`${OPTIMIZING_LATER}.`)
   ? ['--require', packageFile('test', 'e2e', 'support', 'optimizeLater.cjs')]
   : [];
 /** A clone has uWebSockets.js, but the npm package does not, and tests run what users install. */
-const DEFAULT_ENVIRONMENT = { ORLOP_LISTENER: 'portable' };
+const AS_PACKAGE = { ORLOP_LISTENER: 'portable' };
 const running = new Set<ChildProcess>();
 process.on('exit', () => {
   for (const child of running) kill(child);
@@ -193,7 +193,7 @@ export async function startServer(options: ServerOptions = {}): Promise<TestServ
     '--log-format',
     'json',
   ];
-  const env = { ...plainEnvironment(), ...DEFAULT_ENVIRONMENT, ...environment };
+  const env = { ...plainEnvironment(), ...(options.main === undefined && AS_PACKAGE), ...environment };
   const command = [node, ...NODE_FLAGS, options.main ?? MAIN, 'serve', ...defaults, ...flags];
   const limited = withOpenFiles(options.openFiles, command);
   const [file = node, ...rest] = [...(options.wrapper ?? []), ...limited];

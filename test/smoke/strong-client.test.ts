@@ -5,8 +5,8 @@ import { lockRequest } from '../../src/protocol/lock.js';
 import { type Request, requestFrame } from '../../src/protocol/request.js';
 import { STATUS } from '../../src/protocol/status.js';
 import * as wire from '../../src/protocol/wire.js';
-import { RawSocket } from './support/rawSocket.js';
-import { startServer, type TestServer } from './support/server.js';
+import { RawSocket } from '../e2e/support/rawSocket.js';
+import { startServer, type TestServer } from '../e2e/support/server.js';
 
 let server: TestServer;
 let client: Client;

@@ -1,11 +1,11 @@
 /** `--threads` is in effect with the default listener. `test:versions` runs it on each Node. */
 import { expect, it, onTestFinished } from 'vitest';
-import { HAS_NATIVE } from './support/listeners.js';
-import { get, RawSocket, set } from './support/rawSocket.js';
-import { startServer } from './support/server.js';
+import { HAS_NATIVE } from '../e2e/support/listeners.js';
+import { get, RawSocket, set } from '../e2e/support/rawSocket.js';
+import { startServer } from '../e2e/support/server.js';
 
 it('two I/O threads share the connections and the store', async () => {
-  const environment = { ORLOP_FAULT_INJECTION: '1' };
+  const environment = { ORLOP_FAULT_INJECTION: '1', ORLOP_LISTENER: 'auto' };
   const server = await startServer({ flags: ['--threads', '2'], environment });
   onTestFinished(async () => void (await server.stop('SIGKILL')));
   const stats = await (await fetch(`${server.httpUrl}/v1/stats`)).json();

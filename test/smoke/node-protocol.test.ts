@@ -13,9 +13,9 @@ import {
   OP_SCAN,
   OP_SET,
 } from '../../src/protocol/wire.js';
-import { CONFIGURATIONS } from './support/listeners.js';
-import { frameOf, get, hello, helloValue, RawSocket, set } from './support/rawSocket.js';
-import { startServer, type TestServer } from './support/server.js';
+import { CONFIGURATIONS } from '../e2e/support/listeners.js';
+import { frameOf, get, hello, helloValue, RawSocket, set } from '../e2e/support/rawSocket.js';
+import { startServer, type TestServer } from '../e2e/support/server.js';
 
 const text = (bytes: Uint8Array): string => Buffer.from(bytes).toString();
 
