@@ -66,21 +66,25 @@ function sumUp(name) {
   if (STOPPED.has(code) || unexplained) failures.push(endOf(name, code, lines));
   if (failures.length === 0 && passed === 0) failures.push(`${name}: no test ran`);
   const files = lines.flatMap((line) => (line.ended ? [{ ...line, name: line.ended }] : []));
-  return { name, seconds, files, passed, failures };
+  const cpuSeconds = files.reduce((sum, file) => sum + (file.cpuSeconds ?? 0), 0);
+  return { name, seconds, cpuSeconds, files, passed, failures };
 }
 
 const SLOWEST_FILES = 20;
 
 function printTimes(title, rows) {
   console.log(title);
-  for (const { seconds, name } of rows) console.log(`${String(seconds).padStart(6)} s  ${name}`);
+  const column = (seconds) => `${seconds.toFixed(0).padStart(6)} s`;
+  for (const { cpuSeconds = 0, seconds, name } of rows) {
+    console.log(`${column(cpuSeconds)}${column(seconds)}  ${name}`);
+  }
   console.log();
 }
 
 const runs = names.map(sumUp);
-const files = runs.flatMap((run) => run.files).sort((a, b) => b.seconds - a.seconds);
-printTimes('The steps:', runs);
-printTimes('The slowest files:', files.slice(0, SLOWEST_FILES));
+const files = runs.flatMap((run) => run.files).sort((a, b) => (b.cpuSeconds ?? 0) - (a.cpuSeconds ?? 0));
+printTimes('The steps, with the CPU time of their tests and their wall time:', runs);
+printTimes('The files with the most CPU time:', files.slice(0, SLOWEST_FILES));
 const passed = runs.reduce((sum, run) => sum + run.passed, 0);
 const failures = runs.flatMap((run) => run.failures);
 for (const failure of failures) console.log(`failed: ${failure}`);

@@ -27,8 +27,8 @@ function run(command, ...args) {
   if (status !== 0) process.exit(status ?? 1);
 }
 
-run('npm', 'ci', '--prefix', FOLDER, '--ignore-scripts', '--prefer-offline');
+run('npm', 'ci', '--prefix', FOLDER, '--ignore-scripts', '--prefer-offline', '--no-audit');
 run(node, 'scripts/build.mjs', 'declarations');
-run(node, 'node_modules/typescript/bin/tsc', '-p', FOLDER);
+run('npm', 'run', 'tsc', '--', '-p', FOLDER);
 const vitest = ['node_modules/vitest/vitest.mjs', 'run', '--project', 'adapters'];
 run(node, ...vitest, ...process.argv.slice(2));

@@ -16,7 +16,8 @@ import { fileURLToPath } from 'node:url';
 import { findNode } from './findNode.mjs';
 
 const SUPPORTED = ['20', '22', '24', '26'];
-const NIGHTLY_SUITES = ['node-protocol', 'node-lifecycle', 'http', 'malformed-frames'];
+const SUITES = ['test/smoke/', 'test/e2e/http.test.ts'];
+const NIGHTLY_SUITES = ['smoke/node-protocol', 'e2e/node-lifecycle', 'e2e/http', 'e2e/malformed-frames'];
 /** Their makers' npm packages, with the arguments that run a script. */
 const RUNTIMES = [
   { name: 'bun', version: '1.5.0', args: [] },
@@ -46,9 +47,9 @@ function runTests(major, node, tier, selection) {
 }
 
 function testVersion(major, node) {
-  const passed = runTests(major, node, 'quick', ['--project', 'smoke']);
+  const passed = runTests(major, node, 'quick', SUITES);
   if (process.env.TIER !== 'nightly') return passed;
-  const files = NIGHTLY_SUITES.map((suite) => `test/e2e/${suite}.test.ts`);
+  const files = NIGHTLY_SUITES.map((suite) => `test/${suite}.test.ts`);
   return runTests(major, node, 'nightly', files) && passed;
 }
 

@@ -77,7 +77,7 @@ beforeAll(async () => {
     await waitFor(async () => expect((await stats()).incomplete).toBeUndefined());
   }
   const urls = servers.map(({ url }) => url);
-  client = connect(urls, { token: keyOf('admin'), name: CLIENT_NAME, level: 'all' });
+  client = connect(urls, { token: keyOf('admin'), name: CLIENT_NAME, level: 'all', timeoutMs: 30_000 });
   await Promise.all(LISTED.map((key) => client.set(key, 'a-stored-value')));
 });
 

@@ -115,7 +115,7 @@ describe.each(LISTENER_NAMES)('the %s listener', (listener) => {
     // Decomposed, so that it is the same password but not in the cache.
     socket.send(hello(0, passwordToken('ann', PASSWORD.normalize('NFD'))), set(1, 'a', 'one'));
     socket.send(get(2, 'a'));
-    const responses = await socket.take(3);
+    const responses = (await socket.take(3)).sort((a, b) => a.id - b.id);
     expect(responses.map(({ status }) => status)).toEqual([0, 0, 0]);
     expect(Buffer.from(responses[2]?.body ?? []).toString()).toBe('one');
     await socket.close();

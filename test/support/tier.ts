@@ -1,11 +1,11 @@
 /**
- * How much the tests try. `TIER` in the environment chooses; the npm scripts set it. A tier changes
+ * How much the tests try. `TIER` in the environment chooses; `.ci/run` sets it. A tier changes
  * counts and configurations. CI and the nightly tier test the same behaviors.
  */
 
 const TIERS = ['quick', 'ci', 'nightly'] as const;
 
-/** `quick` is `npm test`, `ci` is `npm run test:ci`, and `nightly` is `npm run test:nightly`. */
+/** `quick` is `npm test`, `ci` is `.ci/run`, and `nightly` is `TIER=nightly .ci/run all`. */
 type Tier = (typeof TIERS)[number];
 
 function tierNamed(name: string): Tier {
@@ -17,11 +17,20 @@ function tierNamed(name: string): Tier {
 /** The tier of this run; `quick` by default. Only `vitest.config.ts` may read it. */
 export const tier = tierNamed(process.env.TIER ?? 'quick');
 
+/** False only in a `.ci/run` that names no part. Only `vitest.config.ts` may read it. */
+export const hasAllVariants = process.env.VARIANTS !== 'one';
+
 /**
- * The options of a test or suite that needs about a second or more, in a file that
- * `npm test` runs: `it('…', SLOW, () => …)`. `npm test` leaves it to `npm run test:ci`.
+ * The options of a costly test or suite whose feature, or kind of fault, another one covers too:
+ * `it('…', VARIANT, () => …)`. A plain `.ci/run` leaves it to the run of its part. For whole files,
+ * see `test/variants.ts`.
  */
-export const SLOW = { tags: ['slow'] };
+export const VARIANT = { tags: ['variant'] };
+
+/** The cases of a parameterized test. A plain `.ci/run` gets only the first. */
+export function variants<const T>(cases: readonly T[]): T[] {
+  return cases.slice(0, hasAllVariants ? cases.length : 1);
+}
 
 /** A value for each tier. The one of `quick` and `ci` that is left out is the same as the other. */
 type PerTier<T> =

@@ -47,13 +47,13 @@ function output(): string {
 const totals = (): string => output().split('\n\n').slice(2).join('\n\n');
 
 describe('the CI totals', () => {
-  it('begin with the time of each step and of the 20 slowest files', () => {
-    const files = Array.from({ length: 25 }, (_, n) => ({ ended: `file-${n}`, seconds: n }));
+  it('begin with the time of each step and of the 20 files with the most CPU time', () => {
+    const files = Array.from({ length: 25 }, (_, n) => ({ ended: `file-${n}`, seconds: 99 - n, cpuSeconds: n }));
     writeFileSync(join(folder, 'long.jsonl'), files.map((file) => JSON.stringify(file)).join('\n'));
     writeFileSync(join(folder, 'long.code'), '0 42\n');
     const [steps, slowest = ''] = output().split('\n\n');
-    expect(steps).toMatch(/ 42 s +long$/);
-    expect(slowest.match(/\d+(?= s +file)/g)?.map(Number)).toEqual(
+    expect(steps).toMatch(/ 300 s +42 s +long$/);
+    expect(slowest.match(/\d+(?= s +\d+ s +file)/g)?.map(Number)).toEqual(
       files.map((_, n) => 24 - n).slice(0, 20),
     );
   });

@@ -1,0 +1,1 @@
+export const VARIANT_FILES: Readonly<Record<string, string>> = {};
