@@ -60,7 +60,9 @@ function project(name: string, baseTimeoutMs: number, include: string[], exclude
       isolate,
       setupFiles,
       expect: { poll },
-      tags: [{ name: 'variant', description: 'left out of a plain .ci/run', skip: !hasAllVariants }],
+      tags: [
+        { name: 'variant', description: 'left out of a plain .ci/run', skip: !hasAllVariants },
+      ],
       testTimeout: timeoutMs,
       hookTimeout: timeoutMs,
     },

@@ -82,7 +82,9 @@ function printTimes(title, rows) {
 }
 
 const runs = names.map(sumUp);
-const files = runs.flatMap((run) => run.files).sort((a, b) => (b.cpuSeconds ?? 0) - (a.cpuSeconds ?? 0));
+const files = runs
+  .flatMap((run) => run.files)
+  .sort((a, b) => (b.cpuSeconds ?? 0) - (a.cpuSeconds ?? 0));
 printTimes('The steps, with the CPU time of their tests and their wall time:', runs);
 printTimes('The files with the most CPU time:', files.slice(0, SLOWEST_FILES));
 const passed = runs.reduce((sum, run) => sum + run.passed, 0);

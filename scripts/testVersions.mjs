@@ -17,7 +17,12 @@ import { findNode } from './findNode.mjs';
 
 const SUPPORTED = ['20', '22', '24', '26'];
 const SUITES = ['test/smoke/', 'test/e2e/http.test.ts'];
-const NIGHTLY_SUITES = ['smoke/node-protocol', 'e2e/node-lifecycle', 'e2e/http', 'e2e/malformed-frames'];
+const NIGHTLY_SUITES = [
+  'smoke/node-protocol',
+  'e2e/node-lifecycle',
+  'e2e/http',
+  'e2e/malformed-frames',
+];
 /** Their makers' npm packages, with the arguments that run a script. */
 const RUNTIMES = [
   { name: 'bun', version: '1.5.0', args: [] },

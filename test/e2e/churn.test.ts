@@ -3,9 +3,9 @@
  * The churn runs for one minute by default and for ten with `npm run test:churn`.
  */
 import { readFileSync } from 'node:fs';
-import { seed } from '../support/seed.js';
 import { afterEach, expect, test } from 'vitest';
 import { connect } from '../../src/client/index.js';
+import { seed } from '../support/seed.js';
 import { byTier } from '../support/tier.js';
 import { startServer, type TestServer } from './support/server.js';
 

@@ -10,7 +10,6 @@ import { connect } from '../../src/client/index.js';
 import { SETTING_TOPICS } from '../../src/config/settings.js';
 import { openLoadingServer } from '../../src/server/listeners/loadingServer.js';
 import { tempDir } from '../support/tempDir.js';
-import { SLOW } from '../support/tier.js';
 import { type CliOptions, type CliResult, orlop } from './support/cli.js';
 import { PortForwarder } from './support/portForwarder.js';
 import { startServer, type TestServer } from './support/server.js';
@@ -65,7 +64,7 @@ describe('set and get', () => {
     expect(readFileSync(to).equals(bytes)).toBe(true);
   });
 
-  it('round-trip structured data and piped text with --as', SLOW, async () => {
+  it('round-trip structured data and piped text with --as', async () => {
     await run(['set', 'data', '{"a":[1,null,"é"]}', '--as', 'data']);
     expect(JSON.parse((await run(['get', 'data'])).stdout)).toEqual({ a: [1, null, 'é'] });
     expect(await json(['get', 'data'])).toMatchObject({
@@ -76,7 +75,7 @@ describe('set and get', () => {
     expect(await json(['get', 'piped'])).toMatchObject({ type: 'text', value: 'é' });
   });
 
-  it('reject a missing value or one that does not match --as', SLOW, async () => {
+  it('reject a missing value or one that does not match --as', async () => {
     expect(await run(['set', 'k', '{', '--as', 'data'])).toMatchObject({ code: 2 });
     expect(await run(['set', 'k', 'v', '--as', 'xml'])).toMatchObject({ code: 2 });
     const notText = await run(['set', 'k', '-', '--as', 'text'], { stdin: Buffer.from([0xff]) });
@@ -85,7 +84,7 @@ describe('set and get', () => {
     expect(await run(['set', 'k', '--file', join(folder, 'none')])).toMatchObject({ code: 2 });
   });
 
-  it('report the version and TTL', SLOW, async () => {
+  it('report the version and TTL', async () => {
     const stored = await json(['set', 'timed', 'x', '--ttl', '1h']);
     expect(stored).toMatchObject({ key: 'timed', stored: true, ttl_ms: 3_600_000 });
     const got = await json(['get', 'timed']);
@@ -93,7 +92,7 @@ describe('set and get', () => {
     expect((await run(['get', 'timed', '--meta'])).stderr).toContain(`version ${stored.version}`);
   });
 
-  it('honour conditions', SLOW, async () => {
+  it('honour conditions', async () => {
     await run(['set', 'there', 'a']);
     const exists = await run(['set', 'there', 'b', '--if-absent']);
     expect(exists).toMatchObject({
@@ -120,7 +119,7 @@ describe('del', () => {
 });
 
 describe('incr', () => {
-  it('increments and decrements beyond double precision', SLOW, async () => {
+  it('increments and decrements beyond double precision', async () => {
     expect(await run(['incr', 'visits'])).toMatchObject({ code: 0, stdout: '1\n' });
     expect(await run(['incr', 'visits', '-11'])).toMatchObject({ code: 0, stdout: '-10\n' });
     const big = await run(['incr', 'big', '1', '--initial', '9007199254740992']);
@@ -128,7 +127,7 @@ describe('incr', () => {
     expect(await json(['incr', 'big'])).toEqual({ key: 'big', value: '9007199254740994' });
   });
 
-  it('distinguishes a non-numeric value from a missing key', SLOW, async () => {
+  it('distinguishes a non-numeric value from a missing key', async () => {
     await run(['set', 'word', 'x']);
     const word = await run(['incr', 'word', '--json']);
     expect(word.code).toBe(4);
@@ -139,7 +138,7 @@ describe('incr', () => {
 });
 
 describe('touch and ttl', () => {
-  it('update and report the TTL', SLOW, async () => {
+  it('update and report the TTL', async () => {
     await run(['set', 'brief', 'x']);
     expect(await run(['ttl', 'brief'])).toMatchObject({ code: 0, stdout: 'never\n' });
     expect(await run(['ttl', 'brief', '--ms'])).toMatchObject({ code: 0, stdout: '-1\n' });
@@ -151,7 +150,7 @@ describe('touch and ttl', () => {
     expect(await json(['ttl', 'brief'])).toEqual({ key: 'brief', found: true, ttl_ms: null });
   });
 
-  it('exit with 1 on a miss and with 2 on invalid arguments', SLOW, async () => {
+  it('exit with 1 on a miss and with 2 on invalid arguments', async () => {
     expect(await run(['touch', 'absent', '--ttl', '1h'])).toMatchObject({ code: 1 });
     expect(await run(['ttl', 'absent'])).toMatchObject({ code: 1 });
     expect(await run(['touch', 'brief'])).toMatchObject({ code: 2 });
@@ -165,7 +164,7 @@ describe('touch and ttl', () => {
 });
 
 describe('scan', () => {
-  it('lists keys by prefix, pattern and count', SLOW, async () => {
+  it('lists keys by prefix, pattern and count', async () => {
     const names = Array.from({ length: 30 }, (_, i) => `scan:${i}`);
     await Promise.all(names.slice(0, 3).map((name) => run(['set', name, 'x'])));
     const lines = (await run(['scan', '--prefix', 'scan:'])).stdout.trim().split('\n');
@@ -179,7 +178,7 @@ describe('scan', () => {
     expect(await run(['scan', '--count', '0'])).toMatchObject({ code: 2 });
   });
 
-  it('can be piped into del as shown in the help', SLOW, async () => {
+  it('can be piped into del as shown in the help', async () => {
     const client = connect(server.url, { token: TOKEN });
     const gone = ['session:9 a', "session:it's", 'session:"'];
     await client.setMany(['a', 'session:\na', ...gone].map((name) => [name, 1] as const));
@@ -192,7 +191,7 @@ describe('scan', () => {
     await client.close();
   });
 
-  it('matches and names a key that is not text', SLOW, async () => {
+  it('matches and names a key that is not text', async () => {
     const client = connect(server.url, { token: TOKEN });
     await client.set(Buffer.from('bin:\xff', 'latin1'), 1);
     const { stdout } = await run(['scan', 'bin:?', '--json']);
@@ -200,7 +199,7 @@ describe('scan', () => {
     await client.close();
   });
 
-  it('loses nothing when its output is read late', SLOW, async () => {
+  it('loses nothing when its output is read late', async () => {
     const client = connect(server.url, { token: TOKEN });
     const names = Array.from({ length: 20_000 }, (_, i) => `late:key:number:${i}`);
     await client.setMany(names.map((name) => [name, 1] as const));
@@ -218,13 +217,13 @@ describe('cluster, with several addresses', () => {
     variables: { ORLOP_URL: `127.0.0.1:1,${server.url}` },
   });
 
-  it('reads from any reachable node', SLOW, async () => {
+  it('reads from any reachable node', async () => {
     for (const view of ['status', 'nodes', 'slots']) {
       expect(await run(['cluster', view], firstNodeDown())).toMatchObject({ code: 0, stderr: '' });
     }
   });
 
-  it('fails over for topology changes, but not for leave without a name', SLOW, async () => {
+  it('fails over for topology changes, but not for leave without a name', async () => {
     expect(await run(['cluster', 'leave'], firstNodeDown())).toMatchObject({ code: 2 });
     expect(await run(['cluster', 'rebalance'], firstNodeDown())).toMatchObject({ code: 0 });
   });
@@ -250,7 +249,7 @@ describe('ping, stats and clear', () => {
     expect(await json(['stats'])).toMatchObject({ server: { version: VERSION, pid: server.pid } });
   });
 
-  it('clear requires --yes', SLOW, async () => {
+  it('clear requires --yes', async () => {
     await run(['set', 'kept', 'x']);
     const unconfirmed = await run(['clear']);
     expect(unconfirmed).toMatchObject({ code: 2 });
@@ -263,7 +262,7 @@ describe('ping, stats and clear', () => {
 });
 
 describe('connecting to a node', () => {
-  it('reads the token from a flag, a file or the environment', SLOW, async () => {
+  it('reads the token from a flag, a file or the environment', async () => {
     const path = join(folder, 'token');
     writeFileSync(path, `${TOKEN}\n`);
     const bare = { variables: { ORLOP_URL: server.url } };
@@ -281,7 +280,7 @@ describe('connecting to a node', () => {
     expect(await orlop(both, bare)).toMatchObject({ code: 2 });
   });
 
-  it('accepts host:port', SLOW, async () => {
+  it('accepts host:port', async () => {
     const short = ['get', 'x', '--url', `127.0.0.1:${server.port}`];
     expect(await run(short)).toMatchObject({ code: 0, stdout: 'y\n' });
     expect(await run(['ping', '--url', 'ftp://127.0.0.1'])).toMatchObject({ code: 2 });
@@ -296,7 +295,7 @@ describe('connecting to a node', () => {
     expect(await run(['stats', '--url', 'ws://127.0.0.1:1'])).toMatchObject({ code: 3 });
   });
 
-  it('exits with 3 after the timeout if the server never responds', SLOW, async () => {
+  it('exits with 3 after the timeout if the server never responds', async () => {
     const silentServer = createServer(() => undefined);
     await new Promise<void>((resolve) => silentServer.listen(0, '127.0.0.1', resolve));
     const address = silentServer.address();
@@ -306,7 +305,7 @@ describe('connecting to a node', () => {
     silentServer.close();
   });
 
-  it('waits for a slow node among several addresses', SLOW, async () => {
+  it('waits for a slow node among several addresses', async () => {
     const forwarder = new PortForwarder();
     onTestFinished(() => forwarder.close());
     const host = '127.0.0.1';
@@ -315,7 +314,7 @@ describe('connecting to a node', () => {
     expect(await run(args)).toMatchObject({ code: 0, stderr: '' });
   });
 
-  it('says why a starting node refuses the connection', SLOW, async () => {
+  it('says why a starting node refuses the connection', async () => {
     const loading = await openLoadingServer('127.0.0.1', 0, () => 0.4);
     onTestFinished(() => loading.close());
     const args = ['get', 'x', '--url', `127.0.0.1:${loading.port}`, '--timeout', '60s'];
@@ -325,7 +324,7 @@ describe('connecting to a node', () => {
 });
 
 describe('help', () => {
-  it('shows examples for every command', SLOW, async () => {
+  it('shows examples for every command', async () => {
     const main = await run(['--help']);
     for (const name of COMMANDS) expect(main.stdout).toMatch(new RegExp(`^  ${name} `, 'm'));
     expect(main.stdout).toContain('Exit codes:');
@@ -348,7 +347,7 @@ describe('help', () => {
     );
   });
 
-  it('suggests corrections for typos', SLOW, async () => {
+  it('suggests corrections for typos', async () => {
     const command = await run(['stast']);
     expect(command).toMatchObject({ code: 2 });
     expect(command.stderr).toContain('Did you mean stats?');
@@ -364,13 +363,13 @@ describe('help', () => {
     ['incr', 'unitless', '--ttl', '10'],
     ['touch', 'unitless', '--ttl', '10'],
     ['get', 'unitless', '--timeout', '10'],
-  ])('%s rejects a duration without a unit', SLOW, async (...args) => {
+  ])('%s rejects a duration without a unit', async (...args) => {
     const { code, stderr } = await run(args);
     expect(code).toBe(2);
     expect(stderr).toContain('needs a unit, such as 10s');
   });
 
-  it('reports usage errors as JSON with --json', SLOW, async () => {
+  it('reports usage errors as JSON with --json', async () => {
     const wrong = [['get', 'x', '--tttl', '5'], ['get'], ['gett', 'x'], ['clear'], ['cluster']];
     for (const args of wrong) {
       const { code, stdout, stderr } = await run([...args, '--json']);
@@ -391,7 +390,7 @@ it.runIf(existsSync('/dev/full'))('fails if stdout cannot be written (ENOSPC)', 
 });
 
 describe('bench', () => {
-  it('forwards flags to the load generator and rejects unknown names', SLOW, async () => {
+  it('forwards flags to the load generator and rejects unknown names', async () => {
     const help = await orlop(['bench', '--', '--help']);
     expect(help).toMatchObject({ code: 0, stdout: expect.stringContaining('--connections') });
     expect(await orlop(['bench', 'nope'])).toMatchObject({ code: 2 });

@@ -77,7 +77,12 @@ beforeAll(async () => {
     await waitFor(async () => expect((await stats()).incomplete).toBeUndefined());
   }
   const urls = servers.map(({ url }) => url);
-  client = connect(urls, { token: keyOf('admin'), name: CLIENT_NAME, level: 'all', timeoutMs: 30_000 });
+  client = connect(urls, {
+    token: keyOf('admin'),
+    name: CLIENT_NAME,
+    level: 'all',
+    timeoutMs: 30_000,
+  });
   await Promise.all(LISTED.map((key) => client.set(key, 'a-stored-value')));
 });
 

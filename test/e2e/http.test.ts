@@ -4,7 +4,6 @@ import { connect } from 'node:net';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connect as connectClient } from '../../src/client/index.js';
 import { ENCODING_MSGPACK, OP_SET } from '../../src/protocol/wire.js';
-import { SLOW } from '../support/tier.js';
 import { LISTENERS, SLOW_SUITE_LISTENERS } from './support/listeners.js';
 import { get, RawSocket } from './support/rawSocket.js';
 import { startServer, type TestServer } from './support/server.js';
@@ -421,7 +420,7 @@ describe('a node on a non-loopback address', () => {
 });
 
 describe.each(SLOW_SUITE_LISTENERS)('mixed responses ($name)', ({ flags }) => {
-  it('cause no warnings from the HTTP library', SLOW, async () => {
+  it('cause no warnings from the HTTP library', async () => {
     const server = await startServer({ flags: [...flags, '--log-level', 'warn'] });
     const before = server.output();
     const value = Buffer.alloc(300_000, 'value');
@@ -467,7 +466,7 @@ it('replies to the pipelined requests of a client that has ended its side', asyn
   expect(replies.join('').match(/(?<=HTTP\/1.1 )\d+/g)).toEqual(['204', '200', '204', '200']);
 });
 
-it('shutdown is not delayed by a pipelining client that left without reading', SLOW, async () => {
+it('shutdown is not delayed by a pipelining client that left without reading', async () => {
   const flags = ['--max-value', '8mb', '--drain-timeout', '20s'];
   const server = await startServer({ flags });
   const body = Buffer.alloc(8_000_000, 'x');

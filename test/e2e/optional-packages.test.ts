@@ -23,7 +23,10 @@ async function start(options: ServerOptions): Promise<TestServer> {
 
 /** Starts a node with two threads, checks that it serves, and returns its output and settings. */
 async function serveWith(packages: Parameters<typeof withPackages>[0]) {
-  const server = await start({ flags: ['--threads=2', '--listener=auto'], environment: withPackages(packages) });
+  const server = await start({
+    flags: ['--threads=2', '--listener=auto'],
+    environment: withPackages(packages),
+  });
   const socket = await RawSocket.connect(server.url);
   expect((await socket.request(set(1, 'key', 'value'))).status).toBe(0);
   const stats = (await (await fetch(`${server.httpUrl}/v1/stats`)).json()) as { settings: object };

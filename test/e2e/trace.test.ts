@@ -3,10 +3,10 @@
  * Traces are generated from a seed, and the printed command reproduces a failure.
  */
 import { execFile } from 'node:child_process';
-import { seed } from '../support/seed.js';
 import { promisify } from 'node:util';
 import { describe, expect, test } from 'vitest';
 import { packageFile } from '../../src/base/packageRoot.js';
+import { seed } from '../support/seed.js';
 import { byTier } from '../support/tier.js';
 
 interface Row {

@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { POLICIES } from '../../src/config/config.js';
 import { TINY_TREES } from '../support/collections.js';
 import { DRAWS_MAX, effort, replayLine, seed } from '../support/seed.js';
-import { byTier, SLOW } from '../support/tier.js';
+import { byTier } from '../support/tier.js';
 import { CollectionRun, DATABASE, type RunOptions } from './support/collectionRun.js';
 
 const STEPS = Math.ceil(byTier({ quick: 1000, nightly: 30_000 }) * effort);
@@ -31,14 +31,14 @@ describe('collections agree with the model', () => {
     expect(rig.arena.stats().trees.built).toBeGreaterThan(3);
   });
 
-  test('at sizes around 4 KiB, in several arenas', SLOW, () => {
+  test('at sizes around 4 KiB, in several arenas', () => {
     const store = { arenas: 2, memoryBytes: 4_000_000 };
     const { seen } = play({ store, members: 450 }, 3 * STEPS);
     expect(seen.edits).toBeGreaterThan(0);
   });
 });
 
-describe.each(POLICIES)('under %s, with a flood and failing allocations', SLOW, (policy) => {
+describe.each(POLICIES)('under %s, with a flood and failing allocations', (policy) => {
   const flooded = { members: 120, flood: 4000, faultOneIn: 20 };
   const store = { ...TINY, policy, memoryBytes: 450_000 };
 

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { seed } from '../support/seed.js';
-import { byTier, SLOW } from '../support/tier.js';
+import { byTier } from '../support/tier.js';
 import { runDeaths } from './support/deaths.js';
 
 const CASES = [
@@ -13,7 +13,7 @@ const CASES = [
 describe.each(CASES.slice(0, byTier({ quick: 2, nightly: 3 })))(
   'threads that die ($build, feed: $publish, arenas: $arenas)',
   (options) => {
-    test('leave nothing locked, and their memory is reclaimed', SLOW, async () => {
+    test('leave nothing locked, and their memory is reclaimed', async () => {
       const kills = byTier({ quick: 2, nightly: options.publish ? 4 : 8 });
       const reports = await runDeaths({ ...options, kills, seed });
       expect(reports).toHaveLength(3);

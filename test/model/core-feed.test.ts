@@ -3,7 +3,6 @@ import { describe, expect, test } from 'vitest';
 import { seededRandom } from '../../src/base/random.js';
 import { MIB, Rig } from '../support/rig.js';
 import { checkProperty, seed } from '../support/seed.js';
-import { SLOW } from '../support/tier.js';
 import { FLAG, OP, type Request, type Response } from '../support/wire.js';
 import { LastChanges, mergeOf, readChanges } from './support/replay.js';
 import {
@@ -89,7 +88,7 @@ describe.each(['debug', 'release'] as const)('the feed (%s)', (build) => {
     checkProperty(FILE, 60, property);
   });
 
-  test('contains the last write of every key under concurrent threads', SLOW, async () => {
+  test('contains the last write of every key under concurrent threads', async () => {
     const lanes = 3;
     const workers = new WorkerGroup(
       { ...options, memoryBytes: 1_000_000, segmentBytes: 4096, lanes, feedBytes: 2 * MIB },

@@ -7,7 +7,7 @@ import { shrinkStep } from '../../src/store/sweeper.js';
 import type { CoreBuild } from '../../src/store/wasm.js';
 import { MIB, Rig, START_MS } from '../support/rig.js';
 import { checkProperty } from '../support/seed.js';
-import { byTier, SLOW } from '../support/tier.js';
+import { byTier } from '../support/tier.js';
 import { bytesOf, FLAG, OP, type Request, STATUS } from '../support/wire.js';
 import { Disk } from './support/disk.js';
 import { Oracle } from './support/oracle.js';
@@ -327,7 +327,7 @@ describe.each(BUILDS)('the core against a Map model (%s)', (build) => {
       { policy, arenas: 1, memoryBytes: 400_000 },
       { policy, arenas: 3, memoryBytes: 900_000 },
     ]),
-  )('matches the model with a disk tier ($policy, $arenas)', SLOW, (bounds) => {
+  )('matches the model with a disk tier ($policy, $arenas)', (bounds) => {
     const options = {
       build,
       ...bounds,
@@ -346,7 +346,7 @@ describe.each(BUILDS)('the core against a Map model (%s)', (build) => {
     checkProperty(FILE, 20, property);
   });
 
-  test('the tiered runs covered every tier event', SLOW, () => {
+  test('the tiered runs covered every tier event', () => {
     for (const [event, count] of Object.entries(seen)) {
       expect([event, count > 0]).toEqual([event, true]);
     }

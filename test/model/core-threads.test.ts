@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { seed } from '../support/seed.js';
-import { byTier, SLOW } from '../support/tier.js';
+import { byTier } from '../support/tier.js';
 import {
   checkIncrements,
   checkNoStarvation,
@@ -52,7 +52,7 @@ describe.each(cases)('threads on $arenas arenas ($build)', ({ build, arenas }) =
     }
   });
 
-  test('never duplicate a key under concurrent inserts and deletes', SLOW, async () => {
+  test('never duplicate a key under concurrent inserts and deletes', async () => {
     const workers = new WorkerGroup(
       {
         build,

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
-import { seed as SEED } from '../support/seed.js';
 import { seededRandom } from '../../src/base/random.js';
-import { byTier, SLOW } from '../support/tier.js';
+import { seed as SEED } from '../support/seed.js';
+import { byTier } from '../support/tier.js';
 import { MUTANTS } from './support/consensus/mutants.js';
 import { ConsensusWorld, type Mutant, Violation } from './support/consensus/world.js';
 
@@ -46,7 +46,7 @@ function run(seed: number, mutant: Mutant): Outcome {
 }
 
 describe('metadata consensus', () => {
-  test('is safe under message loss, crashes and disk loss, and converges', SLOW, () => {
+  test('is safe under message loss, crashes and disk loss, and converges', () => {
     const total = { lost: 0, duplicated: 0, crashed: 0, wiped: 0, steps: 0 };
     let healed = 0;
     let highest = 0;
@@ -74,7 +74,7 @@ describe('metadata consensus', () => {
     expect([...first.world.learned]).toEqual([...second.world.learned]);
   });
 
-  test.each(mutants)('detects the mutant: %s', SLOW, (name, mutant) => {
+  test.each(mutants)('detects the mutant: %s', (name, mutant) => {
     const [first, seeds] = [MUTANT_SEED + (SKIPPED_SEEDS[name] ?? 0), 2000];
     let found: string | undefined;
     for (let n = 0; n < seeds && found === undefined; n++) {

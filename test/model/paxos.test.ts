@@ -5,7 +5,6 @@
  */
 
 import { describe, expect, test } from 'vitest';
-import { seed as SEED } from '../support/seed.js';
 import { type Random, seededRandom } from '../../src/base/random.js';
 import type { Ballot } from '../../src/cluster/consensus/paxos/ballot.js';
 import {
@@ -19,7 +18,7 @@ import {
   type Round,
   startRound,
 } from '../../src/cluster/consensus/paxos/paxos.js';
-import { SLOW } from '../support/tier.js';
+import { seed as SEED } from '../support/seed.js';
 
 const ACCEPTORS = ['x', 'y', 'z'];
 
@@ -240,7 +239,7 @@ const MUTANTS: Readonly<Record<string, Implementation>> = {
 };
 
 describe('single-decree Paxos', () => {
-  test('never chooses two values under any message order', SLOW, () => {
+  test('never chooses two values under any message order', () => {
     const { states, chosen, violated } = explore(PRODUCTION, BALLOTS);
     console.info(`${states} states`);
     expect(violated).toBe(false);

@@ -10,7 +10,21 @@ const MAIN = packageFile('dist', 'test', 'sim', 'main.js');
 const MIB = 1024 * 1024;
 const WITHIN = 300;
 /** One of the first few seeds finds each of these. */
-const FOUND_EARLY = ['no-rejoin', 'bootstrap-beside-cluster', 'unconfirmed-cluster-serves', 'migration-committed-early', 'acknowledged-early', 'acknowledged-on-behind', 'dot-by-node-name', 'lower-epoch-accepted', 'stale-reads', 'relayed-write-resent', 'master-without-handover', 'dead-master-resumes', 'accepted-before-sync'];
+const FOUND_EARLY = [
+  'no-rejoin',
+  'bootstrap-beside-cluster',
+  'unconfirmed-cluster-serves',
+  'migration-committed-early',
+  'acknowledged-early',
+  'acknowledged-on-behind',
+  'dot-by-node-name',
+  'lower-epoch-accepted',
+  'stale-reads',
+  'relayed-write-resent',
+  'master-without-handover',
+  'dead-master-resumes',
+  'accepted-before-sync',
+];
 const NAMES = byTier({ ci: FOUND_EARLY, nightly: Object.keys(PLANTED) });
 
 describe('a planted bug', () => {

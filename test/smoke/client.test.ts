@@ -1,9 +1,9 @@
 import fc from 'fast-check';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import type { Client } from '../../src/client/index.js';
-import { testValueProperties } from '../support/values.js';
 import { SLOW_SUITE_LISTENERS } from '../e2e/support/listeners.js';
 import { startServer, type TestServer } from '../e2e/support/server.js';
+import { testValueProperties } from '../support/values.js';
 
 // client-package.test.ts runs this file against the installed `@orlop/client`.
 const { connect }: typeof import('../../src/client/index.js') = await import(

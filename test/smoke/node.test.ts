@@ -19,7 +19,8 @@ afterAll(async () => {
 });
 
 const run = (...args: string[]) => orlop([...args, '--url', server.url]);
-const request = (key: string, init?: RequestInit) => fetch(`${server.httpUrl}/v1/keys/${key}`, init);
+const request = (key: string, init?: RequestInit) =>
+  fetch(`${server.httpUrl}/v1/keys/${key}`, init);
 
 async function connectRedis(): Promise<RespClient> {
   const redis = await RespClient.connect(server.respPort);

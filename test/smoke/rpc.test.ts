@@ -2,9 +2,9 @@
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { expect, it, onTestFinished } from 'vitest';
-import { clientOn, thrift, types } from '../support/thriftClient.js';
 import { GrpcClient, orlopStatusOf } from '../e2e/support/grpcClient.js';
 import { RPC_PORT_FLAGS, startServer } from '../e2e/support/server.js';
+import { clientOn, thrift, types } from '../support/thriftClient.js';
 
 it('Thrift reads what gRPC wrote, and open connections do not hold the shutdown', async () => {
   const flags = [...RPC_PORT_FLAGS, '--drain-timeout', '1h'];

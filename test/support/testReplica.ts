@@ -1,7 +1,6 @@
 /** In-process replicas for testing anti-entropy repair. */
 
 import { expect } from 'vitest';
-import { seed } from './seed.js';
 import { systemClock } from '../../src/base/clock.js';
 import { type ClearVersions, NO_CLEARS } from '../../src/base/databases.js';
 import { seededRandom } from '../../src/base/random.js';
@@ -13,6 +12,7 @@ import type { Rpc, RpcHandler } from '../../src/cluster/transport/rpc.js';
 import type { SendRequest } from '../../src/pipeline/scan.js';
 import { ResponseReader } from '../../src/protocol/responseReader.js';
 import { MIB, Rig, START_MS } from './rig.js';
+import { seed } from './seed.js';
 import { FLAG, OP, STATUS } from './wire.js';
 
 /** The lowest version at the test's start time. */

@@ -48,7 +48,11 @@ const totals = (): string => output().split('\n\n').slice(2).join('\n\n');
 
 describe('the CI totals', () => {
   it('begin with the time of each step and of the 20 files with the most CPU time', () => {
-    const files = Array.from({ length: 25 }, (_, n) => ({ ended: `file-${n}`, seconds: 99 - n, cpuSeconds: n }));
+    const files = Array.from({ length: 25 }, (_, n) => ({
+      ended: `file-${n}`,
+      seconds: 99 - n,
+      cpuSeconds: n,
+    }));
     writeFileSync(join(folder, 'long.jsonl'), files.map((file) => JSON.stringify(file)).join('\n'));
     writeFileSync(join(folder, 'long.code'), '0 42\n');
     const [steps, slowest = ''] = output().split('\n\n');

@@ -4,7 +4,6 @@ import { gunzipSync } from 'node:zlib';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { type Client, connect } from '../../../src/client/index.js';
 import { useTempDir } from '../../support/tempDir.js';
-import { SLOW } from '../../support/tier.js';
 import { orlop } from '../support/cli.js';
 import { keyFlags } from '../support/keyFile.js';
 import { SLOW_SUITE_LISTENERS } from '../support/listeners.js';
@@ -25,7 +24,7 @@ async function fill(client: Client): Promise<void> {
   await client.set('long', 'lived', { ttl: '1h' });
 }
 
-describe.each(SLOW_SUITE_LISTENERS)('backup and restore ($name)', SLOW, ({ flags }) => {
+describe.each(SLOW_SUITE_LISTENERS)('backup and restore ($name)', ({ flags }) => {
   let server: TestServer;
   let client: Client;
   beforeAll(async () => {
@@ -218,7 +217,7 @@ it('requires the token, and restored items survive a restart', async () => {
   await server.stop();
 });
 
-it('an encrypted backup cannot be read without the key', SLOW, async () => {
+it('an encrypted backup cannot be read without the key', async () => {
   const server = await startServer({ flags: ['--memory', '64mb'] });
   const file = join(temp.root, 'sealed.orlop');
   const keyArgs = keyFlags(temp.root);
@@ -235,7 +234,7 @@ it('an encrypted backup cannot be read without the key', SLOW, async () => {
   await server.stop();
 });
 
-it('a restored key that was deleted survives a restart', SLOW, async () => {
+it('a restored key that was deleted survives a restart', async () => {
   const start = (): Promise<TestServer> =>
     startServer({ flags: ['--memory', '64mb', '--data-dir', temp.dataDir] });
   const file = join(temp.root, 'all.orlop');
@@ -254,7 +253,7 @@ it('a restored key that was deleted survives a restart', SLOW, async () => {
   await second.stop();
 });
 
-it('restores into a smaller node, and counts what did not fit', SLOW, async () => {
+it('restores into a smaller node, and counts what did not fit', async () => {
   const file = join(temp.root, 'all.orlop');
   const large = await startServer({ flags: ['--memory', '128mb', '--max-value', '1mb'] });
   const client = connectTo(large);

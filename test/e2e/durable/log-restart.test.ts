@@ -4,7 +4,6 @@ import { describe, expect, it } from 'vitest';
 import { codeOf } from '../../../src/base/errors.js';
 import type { Client } from '../../../src/client/index.js';
 import { useTempDir } from '../../support/tempDir.js';
-import { SLOW } from '../../support/tier.js';
 import { orlop } from '../support/cli.js';
 import { SLOW_SUITE_LISTENERS } from '../support/listeners.js';
 import { RawSocket, set } from '../support/rawSocket.js';
@@ -58,7 +57,7 @@ describe.each(SLOW_SUITE_LISTENERS)('a node with a log ($name)', ({ flags }) => 
     await server.stop();
   });
 
-  it('serves fifty concurrent writers with group commit', SLOW, async () => {
+  it('serves fifty concurrent writers with group commit', async () => {
     const server = await start('--fsync', 'always', ...flags);
     const sockets = await Promise.all(
       Array.from({ length: 50 }, () => RawSocket.connect(server.url)),
@@ -76,66 +75,58 @@ describe.each(SLOW_SUITE_LISTENERS)('a node with a log ($name)', ({ flags }) => 
 });
 
 describe('a node with a log', () => {
-  it.each(['everysec', 'never'])(
-    'keeps all writes after a clean shutdown (%s)',
-    SLOW,
-    async (fsync) => {
-      let server = await start('--fsync', fsync);
-      await withClient(server, fill);
-      expect((await server.stop()).code).toBe(0);
-      await new Promise((resolve) => setTimeout(resolve, 1000));
-      server = await start('--fsync', fsync);
-      await withClient(server, check);
-      expect((await server.stop()).code).toBe(0);
-      const { stdout } = await orlop(['log', 'verify', temp.dataDir]);
-      expect(stdout.match(/intact$/gm)).toHaveLength(2);
-    },
-  );
+  it.each(['everysec', 'never'])('keeps all writes after a clean shutdown (%s)', async (fsync) => {
+    let server = await start('--fsync', fsync);
+    await withClient(server, fill);
+    expect((await server.stop()).code).toBe(0);
+    await new Promise((resolve) => setTimeout(resolve, 1000));
+    server = await start('--fsync', fsync);
+    await withClient(server, check);
+    expect((await server.stop()).code).toBe(0);
+    const { stdout } = await orlop(['log', 'verify', temp.dataDir]);
+    expect(stdout.match(/intact$/gm)).toHaveLength(2);
+  });
 
-  it(
-    'restarts with its hot keys when it is full, and starts without their list',
-    SLOW,
-    async () => {
-      const flags = ['--memory', '16mb', '--threads', '1', '--fsync', 'always'];
-      const path = join(temp.dataDir, 'RESIDENT');
-      const hot = Array.from({ length: 100 }, (_, n) => `hot ${n}`);
-      const value = 'v'.repeat(3000);
-      const countHot = async (client: Client): Promise<number> =>
-        (await client.getMany(hot)).filter((found) => found !== undefined).length;
-      let server = await start(...flags);
-      await withClient(server, async (client) => {
-        await client.setMany(hot.map((key) => [key, value]));
-        for (let round = 0; round < 60; round++) {
-          await countHot(client);
-          await client.setMany(Array.from({ length: 200 }, (_, n) => [`${round} ${n}`, value]));
-        }
-        await expect.poll(() => existsSync(path)).toBe(true);
-        await client.del('hot 0');
-      });
-      for (const signal of ['SIGKILL', 'SIGTERM'] as const) {
-        if (signal === 'SIGTERM') rmSync(path);
-        await server.stop(signal);
-        server = await start(...flags);
-        expect(await withClient(server, countHot), signal).toBe(99);
+  it('restarts with its hot keys when it is full, and starts without their list', async () => {
+    const flags = ['--memory', '16mb', '--threads', '1', '--fsync', 'always'];
+    const path = join(temp.dataDir, 'RESIDENT');
+    const hot = Array.from({ length: 100 }, (_, n) => `hot ${n}`);
+    const value = 'v'.repeat(3000);
+    const countHot = async (client: Client): Promise<number> =>
+      (await client.getMany(hot)).filter((found) => found !== undefined).length;
+    let server = await start(...flags);
+    await withClient(server, async (client) => {
+      await client.setMany(hot.map((key) => [key, value]));
+      for (let round = 0; round < 60; round++) {
+        await countHot(client);
+        await client.setMany(Array.from({ length: 200 }, (_, n) => [`${round} ${n}`, value]));
       }
-      await withClient(server, (client) => client.set('last', 'write'));
-      await server.stop();
-      truncateSync(path, 1000);
+      await expect.poll(() => existsSync(path)).toBe(true);
+      await client.del('hot 0');
+    });
+    for (const signal of ['SIGKILL', 'SIGTERM'] as const) {
+      if (signal === 'SIGTERM') rmSync(path);
+      await server.stop(signal);
       server = await start(...flags);
-      expect(server.output()).toContain('ignored an unreadable resident set');
-      expect(await withClient(server, (client) => client.get('last'))).toBe('write');
-      await server.stop();
-    },
-  );
+      expect(await withClient(server, countHot), signal).toBe(99);
+    }
+    await withClient(server, (client) => client.set('last', 'write'));
+    await server.stop();
+    truncateSync(path, 1000);
+    server = await start(...flags);
+    expect(server.output()).toContain('ignored an unreadable resident set');
+    expect(await withClient(server, (client) => client.get('last'))).toBe('write');
+    await server.stop();
+  });
 
-  it('writes nothing without a data directory', SLOW, async () => {
+  it('writes nothing without a data directory', async () => {
     const server = await startServer();
     await withClient(server, fill);
     await server.stop();
     expect(existsSync(temp.dataDir)).toBe(false);
   });
 
-  it('can restart with a different number of arenas', SLOW, async () => {
+  it('can restart with a different number of arenas', async () => {
     for (const arenas of ['3', '1', '2']) {
       const server = await start('--fsync', 'always', '--arenas', arenas, '--memory', '96mb');
       if (arenas === '3') await withClient(server, fill);
@@ -155,14 +146,14 @@ describe('a node with a log', () => {
     await again.stop();
   });
 
-  it('locks its data directory', SLOW, async () => {
+  it('locks its data directory', async () => {
     const server = await start();
     await expect(start()).rejects.toThrow(/another process uses/);
     await server.stop('SIGKILL');
     await (await start()).stop();
   });
 
-  it('reports damage and refuses to start until the log is salvaged', SLOW, async () => {
+  it('reports damage and refuses to start until the log is salvaged', async () => {
     const first = await start('--fsync', 'always');
     await withClient(first, (client) => client.set('a', '1'));
     await withClient(first, (client) => client.set('b', '2'));
@@ -184,7 +175,7 @@ describe('a node with a log', () => {
     await server.stop();
   });
 
-  it('is live but not ready while loading', SLOW, async () => {
+  it('is live but not ready while loading', async () => {
     const server = await start('--memory', '512mb');
     const socket = await RawSocket.connect(server.url);
     const value = Buffer.alloc(1000, 'x');

@@ -2,12 +2,11 @@
 import { setTimeout as wait } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
 import { connect } from '../../../src/client/index.js';
-import { SLOW } from '../../support/tier.js';
 import { NO_FAULTS, waitForView } from '../support/cluster.js';
 import { TestCluster } from '../support/testCluster.js';
 
 describe('three nodes', () => {
-  it('forward requests for keys they do not own, and keep counters exact', SLOW, async () => {
+  it('forward requests for keys they do not own, and keep counters exact', async () => {
     const cluster = await TestCluster.start([...NO_FAULTS, '--replicas', '2']);
     const clients = cluster.servers.map(({ url }) => connect(url, { timeoutMs: 20_000 }));
     const sets = Array.from({ length: 300 }, (_, n) => clients[n % 3]?.set(`key ${n}`, n));
@@ -23,7 +22,7 @@ describe('three nodes', () => {
     await Promise.all(clients.map((client) => client.close()));
   });
 
-  it('repair a node that restarts empty', SLOW, async () => {
+  it('repair a node that restarts empty', async () => {
     const cluster = await TestCluster.start(['--replicas', '3']);
     for (let n = 0; n < 100; n++) await cluster.put(0, `old ${n}`, 'old');
     await cluster.at(2).stop('SIGKILL');

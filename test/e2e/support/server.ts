@@ -193,7 +193,11 @@ export async function startServer(options: ServerOptions = {}): Promise<TestServ
     '--log-format',
     'json',
   ];
-  const env = { ...plainEnvironment(), ...(options.main === undefined && AS_PACKAGE), ...environment };
+  const env = {
+    ...plainEnvironment(),
+    ...(options.main === undefined && AS_PACKAGE),
+    ...environment,
+  };
   const command = [node, ...NODE_FLAGS, options.main ?? MAIN, 'serve', ...defaults, ...flags];
   const limited = withOpenFiles(options.openFiles, command);
   const [file = node, ...rest] = [...(options.wrapper ?? []), ...limited];

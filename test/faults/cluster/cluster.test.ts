@@ -1,7 +1,7 @@
 /** The short version of `npm run test:cluster`, and checks that the suite can fail. */
 import { describe, expect, test } from 'vitest';
 import { seed } from '../../support/seed.js';
-import { byTier } from '../../support/tier.js';
+import { byTier, VARIANT } from '../../support/tier.js';
 import { History } from './history.js';
 import { emptyResults, problemsOf } from './results.js';
 import { FULL_SCENARIOS, runScenario, SCENARIOS } from './scenarios/index.js';
@@ -11,7 +11,7 @@ import { FencedCounter, problemsOfGrants } from './strong/fencedCounter.js';
  * These repeat another scenario: with a log, more often, without its last step, on two nodes, or
  * with settings that the simulator varies too.
  */
-const VARIANTS = [
+const NIGHTLY = [
   'kill-logged',
   'deaths',
   'join',
@@ -20,20 +20,25 @@ const VARIANTS = [
   'handover-primary',
   'handover-chain',
 ];
+/** These have a kind of fault that another scenario has too. */
+const VARIANTS = ['join-leave', 'rolling', 'short-cut', 'lock', 'strong-rolling', 'strong-replace'];
 const scenarios = byTier({
-  ci: SCENARIOS.filter((it) => !VARIANTS.includes(it.name) && !FULL_SCENARIOS.includes(it)),
+  ci: SCENARIOS.filter((it) => !NIGHTLY.includes(it.name) && !FULL_SCENARIOS.includes(it)),
   nightly: SCENARIOS,
 });
 
 const pauseFactor = byTier({ ci: 3, nightly: 1 });
 
-test.each(scenarios)('a cluster keeps its guarantees: $name', async (scenario) => {
-  const amount = { seed, seconds: scenario.small, idleMachine: false, pauseFactor };
-  const results = await runScenario(scenario, amount);
-  if (results === undefined) return;
-  const reproduce = `npm run test:cluster -- --small --scenario ${scenario.name} --seed ${seed}`;
-  expect(results.problems, reproduce).toEqual([]);
-});
+for (const scenario of scenarios) {
+  const options = VARIANTS.includes(scenario.name) ? VARIANT : {};
+  test(`a cluster keeps its guarantees: ${scenario.name}`, options, async () => {
+    const amount = { seed, seconds: scenario.small, idleMachine: false, pauseFactor };
+    const results = await runScenario(scenario, amount);
+    if (results === undefined) return;
+    const reproduce = `npm run test:cluster -- --small --scenario ${scenario.name} --seed ${seed}`;
+    expect(results.problems, reproduce).toEqual([]);
+  });
+}
 
 describe('the oracle', () => {
   const history = (): History => {

@@ -2,7 +2,7 @@
 
 import { expect, test } from 'vitest';
 import { effort, seed } from '../../support/seed.js';
-import { byTier } from '../../support/tier.js';
+import { byTier, VARIANT } from '../../support/tier.js';
 import { checkPrefix, emptyResults, KeyOracle, type Results, recordVerdict } from './oracle.js';
 import { isClean, type RunOptions, runScenario, SCENARIOS } from './scenarios/index.js';
 import { simulatePowerLoss } from './scenarios/simulatedPowerLoss.js';
@@ -21,10 +21,12 @@ const NIGHTLY_SHARE = 0.34;
 const stride = byTier({ ci: 23, nightly: 1 });
 
 /** These repeat another scenario with other settings. */
-const VARIANTS = ['kill-live-tier', 'power-everysec', 'power-never'];
+const NIGHTLY = ['kill-live-tier', 'power-everysec', 'power-never'];
+/** These have a kind of fault that another scenario has too. */
+const VARIANTS = ['kill-everysec', 'kill-encrypted', 'kill-tier', 'kill-at-calls'];
 
 const scenarios = byTier({
-  ci: SCENARIOS.filter(({ name }) => !VARIANTS.includes(name)),
+  ci: SCENARIOS.filter(({ name }) => !NIGHTLY.includes(name)),
   nightly: SCENARIOS,
 }).map((scenario) => {
   const nightly = Math.max(scenario.minCount ?? 1, scenario.small * NIGHTLY_SHARE);
@@ -34,14 +36,17 @@ const scenarios = byTier({
 /** The nightly tier restarts a node a hundred times in one test. */
 const LIMIT = { timeout: byTier({ ci: 600_000, nightly: 1_800_000 }) };
 
-test.each(scenarios)('the data log survives $name', LIMIT, async (scenario) => {
-  const count = Math.ceil(scenario.count * effort);
-  const results = await runScenario(scenario, { seed, count, stride });
-  if (results === undefined) return;
-  const again = `npm run test:crash -- --scenario ${scenario.name} --small --seed ${seed}`;
-  const problems = results.problems.slice(0, 20).join('\n');
-  expect(isClean(results), `${problems}\nreproduce with: ${again}`).toBe(true);
-});
+for (const scenario of scenarios) {
+  const options = { ...LIMIT, ...(VARIANTS.includes(scenario.name) && VARIANT) };
+  test(`the data log survives ${scenario.name}`, options, async () => {
+    const count = Math.ceil(scenario.count * effort);
+    const results = await runScenario(scenario, { seed, count, stride });
+    if (results === undefined) return;
+    const again = `npm run test:crash -- --scenario ${scenario.name} --small --seed ${seed}`;
+    const problems = results.problems.slice(0, 20).join('\n');
+    expect(isClean(results), `${problems}\nreproduce with: ${again}`).toBe(true);
+  });
+}
 
 /** The lost, stale and failed counts when a key holds `found` after a crash. */
 function told(found: string | undefined, sinceCrash: number, allowedMs = 0): unknown {

@@ -1,7 +1,6 @@
 import { expect, test } from 'vitest';
 import { describeBuilds } from '../../support/builds.js';
 import { CLIENT_PERMISSIONS, type Rig, START_MS } from '../../support/rig.js';
-import { SLOW } from '../../support/tier.js';
 import { FLAG, OP, type Request, STATUS } from '../../support/wire.js';
 
 /** The version of a write at time `ms`. */
@@ -72,7 +71,7 @@ describeBuilds('merge', (open) => {
     expect(rig.meta('key').version).toBeGreaterThan(version);
   });
 
-  test('records with equal versions converge in either arrival order', SLOW, () => {
+  test('records with equal versions converge in either arrival order', () => {
     const expiryMs = START_MS + 5000;
     const version = at(START_MS);
     const records: Partial<Request>[] = [

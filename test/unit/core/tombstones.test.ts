@@ -6,7 +6,7 @@ import { expect, test } from 'vitest';
 import { POLICIES } from '../../../src/config/config.js';
 import { describeBuilds, type Open } from '../../support/builds.js';
 import { MIB, type Rig } from '../../support/rig.js';
-import { byTier, SLOW } from '../../support/tier.js';
+import { byTier } from '../../support/tier.js';
 import { FLAG, OP, STATUS } from '../../support/wire.js';
 
 const PEEK = FLAG.PEEK | FLAG.WITH_META | FLAG.NO_VALUE;
@@ -48,7 +48,7 @@ function churn(rig: Rig, name: string, count: number, deletes: boolean): Set<num
 const policies = byTier({ quick: POLICIES.slice(0, 1), nightly: [...POLICIES] });
 
 describeBuilds('delete tombstones', (open) => {
-  test.each(policies)('are evicted like items when they are many (%s)', SLOW, (policy) => {
+  test.each(policies)('are evicted like items when they are many (%s)', (policy) => {
     const rig = openReplicated(open, policy);
     const count = 40_000;
     const statuses = churn(rig, 'key', count, true);

@@ -10,7 +10,6 @@ import {
   TooLargeError,
   UnsafeIntegerError,
 } from '../../../src/embedded/index.js';
-import { SLOW } from '../../support/tier.js';
 import { testValueProperties } from '../../support/values.js';
 
 const START_MS = 1_750_000_000_000;
@@ -188,7 +187,7 @@ describe.each([1, 3])('an embedded cache with %i arenas', (arenas) => {
     expect(() => cache.incr('n', 1, { ttl: '1d', inital: 100 })).toThrow(/unknown option "inital"/);
   });
 
-  test('runs multi-key commands in order', SLOW, () => {
+  test('runs multi-key commands in order', () => {
     const keys = Array.from({ length: 10_000 }, (_, index) => `key ${index}`);
     expect(cache.setMany(keys.map((key, index) => [key, index]))).toBe(10_000);
     expect(cache.getMany(keys)).toEqual(keys.map((_, index) => index));
@@ -284,7 +283,7 @@ describe.each([1, 3])('an embedded cache with %i arenas', (arenas) => {
     expect(() => indexBytes('1mb')).toThrow(/itemSize must be from 32 to 2048 bytes/);
   });
 
-  test('evicts when it is full', SLOW, () => {
+  test('evicts when it is full', () => {
     for (let index = 0; index < 60_000; index++) cache.set(`key ${index}`, 'v'.repeat(1000));
     const { evicted, items } = cache.stats();
     expect(evicted.policy).toBeGreaterThan(20_000);
@@ -300,7 +299,7 @@ describe.each([1, 3])('an embedded cache with %i arenas', (arenas) => {
   });
 });
 
-test('a 9gb cache uses several arenas and commits memory lazily', SLOW, () => {
+test('a 9gb cache uses several arenas and commits memory lazily', () => {
   const large = createCache({ memory: '9gb', maxThreads: 2 }, { clock });
   const keys = Array.from({ length: 300 }, (_, index) => `key ${index}`);
   expect(large.setMany(keys.map((key, index) => [key, index]))).toBe(300);

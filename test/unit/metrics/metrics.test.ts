@@ -10,7 +10,6 @@ import { NO_DATABASE, OUTCOME } from '../../../src/pipeline/requestStats/request
 import { COUNTER } from '../../../src/pipeline/sharedState.js';
 import { Store } from '../../../src/store/store.js';
 import { metricSourcesOf } from '../../support/metricSources.js';
-import { SLOW } from '../../support/tier.js';
 
 const MIB = 1024 * 1024;
 const GET = { protocol: 'http', command: 'get', access: 'read' } as const;
@@ -97,7 +96,7 @@ describe('the metrics page', () => {
     expect(await scrape()).toBe('3');
   });
 
-  test('fits a response to a peer when hundreds of commands are in use', SLOW, () => {
+  test('fits a response to a peer when hundreds of commands are in use', () => {
     const from = sources();
     for (let n = 0; n < 400; n++) {
       const series = from.shared.requests(0).series({ ...GET, command: `command${n}` });

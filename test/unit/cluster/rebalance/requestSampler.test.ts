@@ -6,7 +6,6 @@ import {
   RequestSampler,
 } from '../../../../src/cluster/rebalance/requestSampler.js';
 import { seed } from '../../../support/seed.js';
-import { SLOW } from '../../../support/tier.js';
 import { concat, encodeFrame, encodeRequest, OP } from '../../../support/wire.js';
 
 const random = seededRandom(seed);
@@ -22,7 +21,7 @@ function sums(reader: RequestSampleReader): Record<string, number> {
 }
 
 describe('request sampling', () => {
-  test('is unbiased for any number of requests per frame', SLOW, () => {
+  test('is unbiased for any number of requests per frame', () => {
     for (const batch of [1, 3, 100]) {
       const buffer = createSampleBuffer(1);
       const [writer, reader] = [

@@ -1,7 +1,6 @@
 /** Scheduling of anti-entropy repair. */
 
 import { describe, expect, test, vi } from 'vitest';
-import { seed } from '../../../support/seed.js';
 import { NO_CLEARS } from '../../../../src/base/databases.js';
 import { seededRandom } from '../../../../src/base/random.js';
 import { systemTimers } from '../../../../src/base/timers.js';
@@ -14,8 +13,8 @@ import { ResponseReader } from '../../../../src/protocol/responseReader.js';
 import { OP_CHECK_WATERMARK, REQUEST_OPCODE_AT } from '../../../../src/protocol/wire.js';
 import { NO_DIGEST, type Topology } from '../../../../src/topology/topology.js';
 import { ClusterView } from '../../../../src/topology/view.js';
+import { seed } from '../../../support/seed.js';
 import { CLUSTER, FIRST_VERSION, TestReplica } from '../../../support/testReplica.js';
-import { SLOW } from '../../../support/tier.js';
 import { waitFor } from '../../../support/waitFor.js';
 
 const SECOND_MS = 1_000;
@@ -147,37 +146,33 @@ function isRepaired({ progress, row }: { progress: ReplicationProgress; row: num
 }
 
 describe('RepairScheduler', () => {
-  test(
-    'skips the periodic repair until a store changes or an event calls for one',
-    SLOW,
-    async () => {
-      const fixture = new Fixture();
-      const version = BigInt(fixture.a.rig.nowMs) << 22n;
-      fixture.advance(2_000);
-      await fixture.completed(1);
-      const causes = [
-        () => {},
-        () => fixture.a.merge('k', version),
-        () => fixture.b.merge('k', version),
-        () => fixture.repairs.schedule('b'),
-      ];
-      for (const cause of causes) {
-        const { runs } = fixture.repairs.stats;
-        if (runs > 1) {
-          let requests = 0;
-          fixture.beforeRequest = () => void requests++;
-          fixture.advance(600_000);
-          for (let turn = 0; turn < 5; turn++) await new Promise<void>(systemTimers.soon);
-          expect(requests).toBe(1);
-        }
-        cause();
+  test('skips the periodic repair until a store changes or an event calls for one', async () => {
+    const fixture = new Fixture();
+    const version = BigInt(fixture.a.rig.nowMs) << 22n;
+    fixture.advance(2_000);
+    await fixture.completed(1);
+    const causes = [
+      () => {},
+      () => fixture.a.merge('k', version),
+      () => fixture.b.merge('k', version),
+      () => fixture.repairs.schedule('b'),
+    ];
+    for (const cause of causes) {
+      const { runs } = fixture.repairs.stats;
+      if (runs > 1) {
+        let requests = 0;
+        fixture.beforeRequest = () => void requests++;
         fixture.advance(600_000);
-        await fixture.completed(runs + 1);
+        for (let turn = 0; turn < 5; turn++) await new Promise<void>(systemTimers.soon);
+        expect(requests).toBe(1);
       }
-    },
-  );
+      cause();
+      fixture.advance(600_000);
+      await fixture.completed(runs + 1);
+    }
+  });
 
-  test('skips no periodic repair while a write is deferred', SLOW, async () => {
+  test('skips no periodic repair while a write is deferred', async () => {
     const fixture = new Fixture();
     fixture.b.merge('from ahead', BigInt(fixture.a.rig.nowMs + 86_400_000) << 22n);
     for (let runs = 1; runs <= 4; runs++) {

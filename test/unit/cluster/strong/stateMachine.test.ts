@@ -22,7 +22,6 @@ import {
 } from '../../../../src/protocol/wire.js';
 import { PipelineHarness } from '../../../support/pipelineHarness.js';
 import { checkProperty } from '../../../support/seed.js';
-import { SLOW } from '../../../support/tier.js';
 
 const FILE = 'test/unit/cluster/strong/stateMachine.test.ts';
 
@@ -207,7 +206,7 @@ describe('the state machine of a shard', () => {
   });
 });
 
-it('the expiry queue yields the earliest item after any additions and removals', SLOW, () => {
+it('the expiry queue yields the earliest item after any additions and removals', () => {
   const property = fc.property(
     fc.array(fc.integer({ min: -20, max: 50 }), { size: 'large' }),
     (steps) => {

@@ -8,7 +8,6 @@ import { BackupWriter } from '../../../../src/persistence/backup/backupWriter.js
 import { readWholeFile, systemDevice } from '../../../../src/persistence/disk/device.js';
 import { logPath } from '../../../../src/persistence/disk/fileNames.js';
 import { replayLine, seed } from '../../../support/seed.js';
-import { SLOW } from '../../../support/tier.js';
 import { BufferGrowth } from '../support/bufferGrowth.js';
 import { fileOf, newFolder, putRecord } from '../support/files.js';
 import { GOLDEN_ITEMS, GOLDEN_KEYS, makeGoldenBackup } from '../support/goldenLogs.js';
@@ -78,7 +77,7 @@ test('round-trips an empty backup', () => {
   expect(read(backupOf([]), 100).items).toEqual([]);
 });
 
-test('detects truncation at any byte, and trailing data', SLOW, () => {
+test('detects truncation at any byte, and trailing data', () => {
   const bytes = backupOf(itemsOf(20, 100));
   for (let end = 0; end < bytes.length; end++) {
     expect(() => read(bytes.subarray(0, end), 1000)).toThrow(/the footer is missing/);
@@ -107,7 +106,7 @@ test('detects a flipped bit and emits no record from its block', () => {
   }
 });
 
-test('an encrypted backup can be verified but not read without its key', SLOW, () => {
+test('an encrypted backup can be verified but not read without its key', () => {
   const bytes = makeGoldenBackup(GOLDEN_KEYS);
   const check = (backup: Uint8Array): number => {
     const failOnPut = (): never => {

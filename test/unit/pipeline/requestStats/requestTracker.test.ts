@@ -12,7 +12,6 @@ import { PEER, UNAUTHENTICATED } from '../../../../src/security/principal.js';
 import { get, set } from '../../../e2e/support/rawSocket.js';
 import { CallFixture, call } from '../../../support/callFixture.js';
 import { PipelineHarness } from '../../../support/pipelineHarness.js';
-import { SLOW } from '../../../support/tier.js';
 
 const frameOf = (requests: readonly Request[]): Uint8Array =>
   Buffer.concat(requests.map((request) => requestFrame(request)));
@@ -106,33 +105,29 @@ describe.each([1, 3])('with %i arenas', (arenas) => {
   });
 });
 
-test(
-  'responses may come in any order, with repeated ids, and after the buffer was reused',
-  SLOW,
-  () => {
-    const harness = new PipelineHarness();
-    const { pipeline } = harness;
-    pipeline.use(() => ({ request: () => undefined }));
-    const sessions = [harness.session(), harness.session()];
-    const requests = Array.from({ length: 6000 }, (_, n) => {
-      return { ...get(n % 3000, `key:${n}`.padEnd(200)), database: n % 3 };
-    });
-    const respond = (ids: number[]): void => {
-      const responses = ids.map((id) => responseMessage({ id, opcode: OP_GET, status: STATUS.OK }));
-      for (const session of sessions) pipeline.respond(session, Buffer.concat(responses));
-    };
-    for (let at = 0; at < requests.length; at += 50) {
-      const some = requests.slice(at, at + 50);
-      for (const session of sessions) pipeline.submit(session, frameOf(some));
-      respond(some.slice(40).map(({ id }) => id));
-    }
-    expect(sessions[0]?.pipelineBytes).toBeGreaterThan(0);
-    const late = requests.filter((_, n) => n % 50 < 40).map(({ id }) => id);
-    respond([9999, ...late.reverse()]);
-    expect(countsOf(harness)).toEqual({ 'get 0 hit': 4000, 'get 1 hit': 4000, 'get 2 hit': 4000 });
-    expect(sessions.map(({ pipelineBytes }) => pipelineBytes)).toEqual([0, 0]);
-  },
-);
+test('responses may come in any order, with repeated ids, and after the buffer was reused', () => {
+  const harness = new PipelineHarness();
+  const { pipeline } = harness;
+  pipeline.use(() => ({ request: () => undefined }));
+  const sessions = [harness.session(), harness.session()];
+  const requests = Array.from({ length: 6000 }, (_, n) => {
+    return { ...get(n % 3000, `key:${n}`.padEnd(200)), database: n % 3 };
+  });
+  const respond = (ids: number[]): void => {
+    const responses = ids.map((id) => responseMessage({ id, opcode: OP_GET, status: STATUS.OK }));
+    for (const session of sessions) pipeline.respond(session, Buffer.concat(responses));
+  };
+  for (let at = 0; at < requests.length; at += 50) {
+    const some = requests.slice(at, at + 50);
+    for (const session of sessions) pipeline.submit(session, frameOf(some));
+    respond(some.slice(40).map(({ id }) => id));
+  }
+  expect(sessions[0]?.pipelineBytes).toBeGreaterThan(0);
+  const late = requests.filter((_, n) => n % 50 < 40).map(({ id }) => id);
+  respond([9999, ...late.reverse()]);
+  expect(countsOf(harness)).toEqual({ 'get 0 hit': 4000, 'get 1 hit': 4000, 'get 2 hit': 4000 });
+  expect(sessions.map(({ pipelineBytes }) => pipelineBytes)).toEqual([0, 0]);
+});
 
 test('a frame is not lost when a delivery reuses the inbox', () => {
   const harness = new PipelineHarness();

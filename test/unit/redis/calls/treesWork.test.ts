@@ -5,7 +5,6 @@ import { packageFile } from '../../../../src/base/packageRoot.js';
 import { KEYSPACE_COMMANDS } from '../../../../src/redis/engine/commandTable.js';
 import { CallFixture, call } from '../../../support/callFixture.js';
 import { fillCommand } from '../../../support/commandExamples.js';
-import { SLOW } from '../../../support/tier.js';
 
 const ELEMENTS = 10_000;
 /** Copying the smallest of the collections once costs twice as much. */
@@ -92,7 +91,7 @@ it('has an example of each command that accepts a collection', () => {
   expect(ROWS.map(({ name }) => name).sort()).toEqual(rows.map(({ name }) => name).sort());
 });
 
-it('only the documented commands read or record a whole collection', SLOW, async () => {
+it('only the documented commands read or record a whole collection', async () => {
   const f = await CallFixture.start(undefined, []);
   const feeds = f.store.openFeeds(0);
   f.store.publish(true);

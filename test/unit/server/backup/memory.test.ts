@@ -18,7 +18,6 @@ import { ROUTE_BY_ID } from '../../../../src/protocol/http/httpRoutes.js';
 import { CLIENT } from '../../../../src/security/principal.js';
 import { BackupRoutes, type BackupRoutesDeps } from '../../../../src/server/http/backupRoutes.js';
 import { NodeExchange } from '../../../../src/server/listeners/node/nodeExchange.js';
-import { SLOW } from '../../../support/tier.js';
 import { ClusterFixture, type FixtureNode } from './clusterFixture.js';
 
 const MIB = 2 ** 20;
@@ -73,7 +72,7 @@ async function serve({ harness, deps }: FixtureNode) {
   return (path: string) => request({ host: '127.0.0.1', port, path, method: 'POST', agent: false });
 }
 
-it.each(['node', 'cluster'])('a backup of the %s waits for its reader', SLOW, async (scope) => {
+it.each(['node', 'cluster'])('a backup of the %s waits for its reader', async (scope) => {
   const cluster = new ClusterFixture('ab', 2);
   for (let n = 0; n < ITEMS; n++) cluster.put('ab', `key ${n}`, VALUE);
   const post = await serve(cluster.node('a'));
@@ -97,7 +96,7 @@ it.each(['node', 'cluster'])('a backup of the %s waits for its reader', SLOW, as
   expect(Math.max(...samples) - before).toBeLessThan(MAX_GROWTH_BYTES);
 });
 
-it('a restore waits for its store', SLOW, async () => {
+it('a restore waits for its store', async () => {
   const cluster = new ClusterFixture('a', 1);
   const post = await serve(cluster.node('a'));
   const before = liveBytes();

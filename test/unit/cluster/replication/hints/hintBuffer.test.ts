@@ -4,7 +4,6 @@ import { runInNewContext } from 'node:vm';
 import { describe, expect, test } from 'vitest';
 import { HintBuffer } from '../../../../../src/cluster/replication/hints/hintBuffer.js';
 import type { Hint } from '../../../../../src/cluster/replication/hints/hintEntry.js';
-import { SLOW } from '../../../../support/tier.js';
 
 const hint = (key: string, version: number, length = 10): Hint => ({
   key,
@@ -72,7 +71,7 @@ describe('HintBuffer', () => {
     expect(hints.needsRepair('a')).toBe(false);
   });
 
-  test('stays fast when full of small hints', { ...SLOW, timeout: 15_000 }, () => {
+  test('stays fast when full of small hints', { timeout: 15_000 }, () => {
     const hints = new HintBuffer({ bytes: 100_000, ageMs: 1000 });
     const record = new Uint8Array(1);
     for (let n = 0; n < 300_000; n++) hints.add('a', { key: `k${n}`, version: 1n, record }, 0);

@@ -1,0 +1,165 @@
+import { once } from 'node:events';
+import { Worker } from 'node:worker_threads';
+import { afterEach, describe, expect, test } from 'vitest';
+import { systemTimers } from '../../../src/base/timers.js';
+import {
+  attachCache,
+  ClosedError,
+  createCache,
+  InternalError,
+  InvalidArgumentError,
+  type SharedCache,
+} from '../../../src/embedded/index.js';
+import { ManualTimers } from '../../support/manualTimers.js';
+import { byTier } from '../../support/tier.js';
+
+const WORKER = new URL('../../support/embedded-thread.mjs', import.meta.url);
+
+const open: SharedCache[] = [];
+
+const MIB = 1024 * 1024;
+
+/** Creates a cache with `eachBytes` of memory per arena. */
+function createIn(arenas: number, maxThreads: number, eachBytes = 24 * MIB): SharedCache {
+  const memory = arenas * eachBytes;
+  const cache = createCache({ memory, arenas, maxThreads, maxValue: '64kb' });
+  open.push(cache);
+  return cache;
+}
+
+afterEach(() => {
+  for (const cache of open.splice(0)) cache.close();
+});
+
+function start(cache: SharedCache, job: string, amount = 0): Worker {
+  const handle = cache.handle();
+  return new Worker(WORKER, {
+    workerData: { handle, job, amount },
+    transferList: [handle.port],
+  });
+}
+
+/** Resolves to a worker's message once it exits; rejects if it throws. */
+async function reportOf(worker: Worker): Promise<unknown> {
+  const [[report]] = await Promise.all([once(worker, 'message'), once(worker, 'exit')]);
+  return report;
+}
+
+const nextTick = () => new Promise((resolve) => systemTimers.soon(() => resolve(undefined)));
+
+/** Retries until a lane is free, which happens when its previous thread's port closes. */
+async function attachWhenFree(cache: SharedCache) {
+  for (let tries = 0; ; tries++) {
+    try {
+      return attachCache(cache.handle());
+    } catch (error) {
+      if (!(error instanceof ClosedError) || tries > 10_000) throw error;
+      await nextTick();
+    }
+  }
+}
+
+describe.each([1, 3])('a cache with %i arenas shared by threads', (arenas) => {
+  const create = (maxThreads: number, eachBytes?: number): SharedCache =>
+    createIn(arenas, maxThreads, eachBytes);
+
+  test("makes one thread's writes visible to all", async () => {
+    const cache = create(4);
+    cache.set('from main', { hello: 'thread' });
+    const reports = await Promise.all([1, 2, 3].map(() => reportOf(start(cache, 'greet'))));
+    expect(reports).toEqual([1, 2, 3].map(() => ({ hello: 'thread' })));
+    expect(cache.get('greeted')).toBe('3');
+  });
+
+  test('loses no increments across threads', async () => {
+    const cache = create(4);
+    const workers = [1, 2, 3].map(() => start(cache, 'count', 20_000));
+    for (let count = 0; count < 20_000; count++) cache.incr('n');
+    await Promise.all(workers.map(reportOf));
+    expect(cache.incr('n', 0)).toBe(80_000);
+  });
+
+  test('reuses the lanes of threads that have exited', async () => {
+    const cache = create(2);
+    const rounds = byTier({ quick: 5, nightly: 25 });
+    for (let round = 0; round < rounds; round++) {
+      await reportOf(start(cache, 'greet'));
+      const again = await attachWhenFree(cache);
+      again.close();
+      await attachWhenFree(cache).then((last) => last.close());
+    }
+    expect(cache.get('greeted')).toBe(String(rounds));
+  });
+
+  test('survives threads that are terminated in the middle of operations', async () => {
+    const cache = create(3, 12 * MIB);
+    let written = 0;
+    for (let round = 0; round < byTier({ quick: 7, nightly: 40 }); round++) {
+      const worker = start(cache, 'churn');
+      await once(worker, 'message');
+      for (let count = 0; count < 50 * (round % 7); count++) cache.set(`main ${written++}`, 'x');
+      await worker.terminate();
+      const attached = await attachWhenFree(cache);
+      attached.set('guest', round);
+      expect(cache.get('guest')).toBe(round);
+      attached.close();
+    }
+    for (let count = 0; count < 30_000; count++) {
+      cache.set(`after ${count}`, 'x'.repeat(500));
+      if (count > 0) expect(cache.get(`after ${count - 1}`)).toBe('x'.repeat(500));
+    }
+    expect(cache.stats().busy).toBe(0);
+  });
+
+  test('rejects more than maxThreads threads, and a reused handle', () => {
+    const cache = create(2);
+    const handle = cache.handle();
+    const attached = attachCache(handle);
+    expect(() => attachCache(cache.handle())).toThrow(/all 2 thread slots/);
+    expect(() => attachCache(handle)).toThrow(InvalidArgumentError);
+    attached.close();
+    expect(() => attached.get('key')).toThrow(ClosedError);
+  });
+
+  test('keeps working after the creating thread closes it', async () => {
+    const cache = create(3);
+    const attachments = [attachCache(cache.handle()), attachCache(cache.handle())];
+    cache.set('key', 'value');
+    cache.close();
+    await nextTick();
+    await nextTick();
+    for (const attached of attachments) expect(attached.get('key')).toBe('value');
+    for (let count = 0; count < 60_000; count++)
+      attachments[0]?.set(`key ${count}`, 'v'.repeat(500));
+    expect(attachments[1]?.get('key 59999')).toBe('v'.repeat(500));
+    for (const attached of attachments) attached.close();
+  });
+
+  test('sweeps expired items on a timer that close cancels', () => {
+    const timers = new ManualTimers();
+    const cache = createCache(
+      { memory: arenas * 16 * MIB, arenas, maxThreads: 1 },
+      { clock: timers, timers },
+    );
+    for (let index = 0; index < 5000; index++) cache.set(`key ${index}`, 'v', { ttl: 100 });
+    timers.advance(30_000);
+    expect(cache.stats()).toMatchObject({ items: 0, expired: 5000 });
+    cache.close();
+    const { fired } = timers;
+    timers.advance(30_000);
+    expect(timers.fired).toBe(fired);
+  });
+
+  test('throws InternalError and closes when its memory is corrupt', () => {
+    const cache = create(2);
+    const handle = cache.handle();
+    const attached = attachCache(handle);
+    cache.set('key', 'value');
+    for (const { memory } of handle.store.arenas) {
+      new Uint8Array(memory.buffer).fill(0xff, 65_536, 8 * 1024 * 1024);
+    }
+    expect(() => cache.get('key')).toThrow(InternalError);
+    expect(() => cache.get('key')).toThrow(ClosedError);
+    attached.close();
+  });
+});
