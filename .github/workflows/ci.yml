@@ -15,17 +15,28 @@ concurrency:
 
 jobs:
   test:
-    name: Node ${{ matrix.node }}
+    name: ${{ matrix.part }} ${{ matrix.shard }} on Node ${{ matrix.node }}
     strategy:
       fail-fast: false
       matrix:
-        node: [20, 22, 24, 26]
+        include:
+          - { part: quick, node: 20 }
+          - { part: quick, node: 22 }
+          - { part: quick, node: 24 }
+          - { part: quick, node: 26 }
+          - { part: e2e, node: 24, shard: 1/3 }
+          - { part: e2e, node: 24, shard: 2/3 }
+          - { part: e2e, node: 24, shard: 3/3 }
+          - { part: faults, node: 24 }
+          - { part: sim, node: 24 }
+          - { part: compat, node: 24 }
+          - { part: packages, node: 24 }
     runs-on: ubuntu-24.04
     # .ci/run installs Debian's packages as root, and its tests make network and mount namespaces.
     container:
       image: node:${{ matrix.node }}-bookworm
       options: --privileged --init --shm-size 1g
-    timeout-minutes: 100
+    timeout-minutes: 60
     steps:
       - uses: actions/checkout@v5
         with:
@@ -33,12 +44,27 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
-      - run: .ci/run
-      - if: failure()
+      - run: .ci/run ${{ matrix.part }}
+        env:
+          SHARD: ${{ matrix.shard }}
+      - if: always()
         uses: actions/upload-artifact@v4
         with:
-          name: reports-node-${{ matrix.node }}
+          name: reports-${{ matrix.part }}-${{ strategy.job-index }}
           path: reports
+
+  macos:
+    name: quick on macOS
+    runs-on: macos-15
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 24
+      - run: .ci/run quick
 
   # test:deploy uses a stand-in for the base image and no engine. This job uses the real ones.
   compose:
