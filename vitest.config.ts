@@ -22,6 +22,7 @@ const SLOW = 'test/unit/**/*.slow.test.ts';
 /** These need a process of their own: they measure its memory, or change its modules or flags. */
 const ISOLATED = filesIn(
   'test/unit',
+  'base/invariant',
   'cluster/replication/hints/hintBuffer',
   'embedded/cache',
   'node/garbagePacer',

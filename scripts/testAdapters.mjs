@@ -27,8 +27,14 @@ function run(command, ...args) {
   if (status !== 0) process.exit(status ?? 1);
 }
 
-run('npm', 'ci', '--prefix', FOLDER, '--ignore-scripts', '--prefer-offline', '--no-audit');
-run(node, 'scripts/build.mjs', 'declarations');
-run('npm', 'run', 'tsc', '--', '-p', FOLDER);
+const install = ['ci', '--prefix', FOLDER, '--ignore-scripts', '--prefer-offline', '--no-audit'];
+if (process.env.VARIANTS === 'one') {
+  // The devDependencies are the large frameworks, whose tests a plain .ci/run leaves out.
+  run('npm', ...install, '--omit=dev');
+} else {
+  run('npm', ...install);
+  run(node, 'scripts/build.mjs', 'declarations');
+  run('npm', 'run', 'tsc', '--', '-p', FOLDER);
+}
 const vitest = ['node_modules/vitest/vitest.mjs', 'run', '--project', 'adapters'];
 run(node, ...vitest, ...process.argv.slice(2));

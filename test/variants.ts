@@ -4,8 +4,11 @@
  */
 export const VARIANT_FILES: Readonly<Record<string, string>> = {
   // Further sizes, protocols and peers of a feature.
+  'compat/grpc': 'e2e/grpc',
   'compat/proxies': 'e2e/resp-wire',
   'compat/redis/topologyChanges': 'e2e/resp-cluster',
+  'compat/rest': 'e2e/rest',
+  'compat/thrift': 'e2e/thrift',
   'e2e/churn': 'e2e/durable/container-memory',
   'e2e/console-keys': 'e2e/console',
   'e2e/counting/requests': 'unit/pipeline/requestStats/requestTracker',
@@ -16,20 +19,22 @@ export const VARIANT_FILES: Readonly<Record<string, string>> = {
   'e2e/near-cache-oracle': 'e2e/near-cache',
   'e2e/rsyslog': 'e2e/log-sinks',
   'e2e/trace': 'unit/core/eviction.slow',
+  'monitoring/scrape': 'e2e/metrics',
 
   // Further cases of a fault that the fault suites inject into real nodes.
   'e2e/durable/clock-skew': 'faults/cluster/cluster',
+  'e2e/durable/log-compaction': 'faults/crash/crash',
+  'e2e/durable/log-restart': 'faults/crash/crash',
   'e2e/durable/migration': 'faults/cluster/cluster',
   'e2e/durable/replica-recovery': 'faults/cluster/cluster',
   'e2e/durable/replication': 'faults/cluster/cluster',
-  'e2e/durable/unclean-shutdown': 'faults/cluster/cluster',
-  'e2e/durable/log-compaction': 'faults/crash/crash',
-  'e2e/durable/log-restart': 'faults/crash/crash',
+  'e2e/durable/unclean-shutdown': 'faults/crash/crash',
 
   // On real nodes, what the simulator checks with the same code.
   'e2e/default-level': 'sim/defaultLevel',
   'e2e/durable/bootstrap-expect': 'sim/bootstrap',
   'e2e/durable/full-cache': 'sim/full',
+  'e2e/durable/lost-majority': 'sim/rollout',
   'e2e/durable/missed-clear': 'sim/missedClear',
   'e2e/durable/read-your-writes': 'sim/readYourWrites',
   'e2e/durable/replication-strategies': 'sim/failover',
@@ -38,6 +43,7 @@ export const VARIANT_FILES: Readonly<Record<string, string>> = {
 
   // Longer runs of a model, and tests of the tests.
   'explorer/explorer-mutant': 'explorer/explorer',
+  'explorer/explorer-trees': 'explorer/explorer',
   'sim/planted': 'tidy/planted',
   'spin/spin': 'explorer/explorer',
   'stress/core-collections': 'model/core-collections',

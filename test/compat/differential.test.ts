@@ -17,7 +17,7 @@ import {
 } from '../support/respClient.js';
 import { effort, replayLine, seed } from '../support/seed.js';
 import { useTempDir } from '../support/tempDir.js';
-import { byTier } from '../support/tier.js';
+import { byTier, VARIANT, variants } from '../support/tier.js';
 import { waitFor } from '../support/waitFor.js';
 import { Comparison, forRedis, nameOf } from './differential/comparison.js';
 import {
@@ -170,16 +170,22 @@ it.each([
   expect(names.filter((name) => !succeeded.has(name))).toEqual([]);
 });
 
-it.each([1, 3])('replies like Redis on two threads at once, with %i arenas', async (arenas) => {
-  const { respPort } = await startNode('--threads', '2', '--arenas', `${arenas}`);
-  const runs: Run[] = [
-    { version: 2, hasTrees: false, count: COMMANDS / 6 },
-    { version: 3, hasTrees: false, count: COMMANDS / 6, events: arenas > 1 && 'KEA' },
-    { version: 3, hasTrees: true, count: COMMANDS / 15, events: arenas > 1 && 'KEA' },
-  ];
-  await Promise.all(runs.map((run, n) => compare(respPort, { ...run, prefix: `${arenas}${n}0` })));
-  await compareWaiters([respPort], WAITER_STEPS, replayLine(FILE));
-});
+it.each([1, 3])(
+  'replies like Redis on two threads at once, with %i arenas',
+  VARIANT,
+  async (arenas) => {
+    const { respPort } = await startNode('--threads', '2', '--arenas', `${arenas}`);
+    const runs: Run[] = [
+      { version: 2, hasTrees: false, count: COMMANDS / 6 },
+      { version: 3, hasTrees: false, count: COMMANDS / 6, events: arenas > 1 && 'KEA' },
+      { version: 3, hasTrees: true, count: COMMANDS / 15, events: arenas > 1 && 'KEA' },
+    ];
+    await Promise.all(
+      runs.map((run, n) => compare(respPort, { ...run, prefix: `${arenas}${n}0` })),
+    );
+    await compareWaiters([respPort], WAITER_STEPS, replayLine(FILE));
+  },
+);
 
 it('counts like Redis as a HyperLogLog grows, and exchanges its values with Redis', async () => {
   const node = await startNode('--memory', '32mb', '--max-value', '1mb');
@@ -303,7 +309,7 @@ describe('a cluster', () => {
     [false, true].map((isTracking) => ({ level, isTracking })),
   ).map((run, n) => ({ ...run, n }));
 
-  it.each(runs)('replies like Redis at $level, tracking: $isTracking', async (run) => {
+  it.each(variants(runs))('replies like Redis at $level, tracking: $isTracking', async (run) => {
     const { level, isTracking, n } = run;
     const { httpUrl, respPort } = cluster.at(n % 3);
     const body = JSON.stringify({ settings: { consistency: level } });

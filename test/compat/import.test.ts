@@ -22,6 +22,7 @@ import { startServer, type TestServer } from '../e2e/support/server.js';
 import { TestCluster } from '../e2e/support/testCluster.js';
 import { type RedisServer, startRedis } from '../support/redisServer.js';
 import { RespClient, type RespCommand } from '../support/respClient.js';
+import { VARIANT } from '../support/tier.js';
 import {
   type ClusterRedis,
   contentsOf,
@@ -56,24 +57,30 @@ afterAll(async () => {
 });
 
 describe('orlop import', () => {
-  it('says how many keys did not fit, and exits with 1 only if a quota refused them', async () => {
-    const small = await startServer({
-      flags: ['--memory', '16mb', '--quota', '1=64kb:noeviction'],
-    });
-    onTestFinished(async () => void (await small.stop()));
-    const value = 'v'.repeat(20_000);
-    await source.pipeline(Array.from({ length: 1000 }, (_, n): RespCommand => ['SET', n, value]));
-    const run = (...flags: string[]) =>
-      orlop(['import', redis.url, '--url', small.url, '--timeout', '30s', ...flags]);
-    expect(await run()).toMatchObject({
-      code: 0,
-      stdout: expect.stringMatching(/^imported 1000 keys\nmemory is full: \d{3} keys were evicted/),
-    });
-    expect(await run('--map', '0:1')).toMatchObject({
-      code: 1,
-      stdout: expect.stringMatching(/^imported 3 keys\nskipped 997 for which a quota/),
-    });
-  });
+  it(
+    'says how many keys did not fit, and exits with 1 only if a quota refused them',
+    VARIANT,
+    async () => {
+      const small = await startServer({
+        flags: ['--memory', '16mb', '--quota', '1=64kb:noeviction'],
+      });
+      onTestFinished(async () => void (await small.stop()));
+      const value = 'v'.repeat(20_000);
+      await source.pipeline(Array.from({ length: 1000 }, (_, n): RespCommand => ['SET', n, value]));
+      const run = (...flags: string[]) =>
+        orlop(['import', redis.url, '--url', small.url, '--timeout', '30s', ...flags]);
+      expect(await run()).toMatchObject({
+        code: 0,
+        stdout: expect.stringMatching(
+          /^imported 1000 keys\nmemory is full: \d{3} keys were evicted/,
+        ),
+      });
+      expect(await run('--map', '0:1')).toMatchObject({
+        code: 1,
+        stdout: expect.stringMatching(/^imported 3 keys\nskipped 997 for which a quota/),
+      });
+    },
+  );
 
   it('copies every type with its TTL, byte for byte', async () => {
     const many = Array.from({ length: 3000 }, (_, at): RespCommand => ['SET', `key:${at}`, at]);
@@ -489,33 +496,37 @@ describe('orlop import --follow', () => {
     expect(await contentsOf([node.respPort], [9])).toHaveLength(1);
   });
 
-  it('follows a Redis Cluster into a cluster, through resharding and a failover', async () => {
-    const masters = await startRedisCluster(true);
-    const [first, second, replica] = masters as [ClusterRedis, ClusterRedis, ClusterRedis];
-    const writer = await RandomWriter.connect(masters.map(({ server }) => server.port));
-    await writer.write(500);
-    writer.start();
-    // The new cluster has keys of its own, which the import must delete.
-    const run = follow(first.server.url, cluster.at(0).url, ['--replace']);
-    await run.next(SAFE);
-    await migrateSlot('{a}', second, first);
-    await writer.write(300);
-    await expect.poll(() => replica.client.call('INFO', 'replication')).toContain('status:up');
-    // The server that the URL names is gone for good.
-    await first.server.stop();
-    await replica.client.call('CLUSTER', 'FAILOVER', 'TAKEOVER');
-    // Redis would take 15 seconds to mark it as failed.
-    for (const { client } of [second, replica]) await client.call('CLUSTER', 'FORGET', first.id);
-    await run.next(/copying all keys again/);
-    await run.next(SAFE);
-    await writer.write(500);
-    await writer.stop();
-    const { code, summary, stderr } = await run.stop();
-    expect([code, summary], `${writer.seed}\n${stderr}`).toMatchObject([0, EQUAL]);
-    const expected = await contentsOf([second.server.port, replica.server.port]);
-    expect(expected.length).toBeGreaterThan(20);
-    expect(await contentsOf([cluster.at(1).respPort]), writer.seed).toEqual(expected);
-  });
+  it(
+    'follows a Redis Cluster into a cluster, through resharding and a failover',
+    VARIANT,
+    async () => {
+      const masters = await startRedisCluster(true);
+      const [first, second, replica] = masters as [ClusterRedis, ClusterRedis, ClusterRedis];
+      const writer = await RandomWriter.connect(masters.map(({ server }) => server.port));
+      await writer.write(500);
+      writer.start();
+      // The new cluster has keys of its own, which the import must delete.
+      const run = follow(first.server.url, cluster.at(0).url, ['--replace']);
+      await run.next(SAFE);
+      await migrateSlot('{a}', second, first);
+      await writer.write(300);
+      await expect.poll(() => replica.client.call('INFO', 'replication')).toContain('status:up');
+      // The server that the URL names is gone for good.
+      await first.server.stop();
+      await replica.client.call('CLUSTER', 'FAILOVER', 'TAKEOVER');
+      // Redis would take 15 seconds to mark it as failed.
+      for (const { client } of [second, replica]) await client.call('CLUSTER', 'FORGET', first.id);
+      await run.next(/copying all keys again/);
+      await run.next(SAFE);
+      await writer.write(500);
+      await writer.stop();
+      const { code, summary, stderr } = await run.stop();
+      expect([code, summary], `${writer.seed}\n${stderr}`).toMatchObject([0, EQUAL]);
+      const expected = await contentsOf([second.server.port, replica.server.port]);
+      expect(expected.length).toBeGreaterThan(20);
+      expect(await contentsOf([cluster.at(1).respPort]), writer.seed).toEqual(expected);
+    },
+  );
 
   // A second copy could run after a later part or value, and undo it.
   it('does not send a write again while a slow node may still run it', async () => {

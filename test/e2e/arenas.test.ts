@@ -7,6 +7,7 @@ import type { Request } from '../../src/protocol/request.js';
 import { STATUS } from '../../src/protocol/status.js';
 import { OP_CLEAR, OP_DELETE, OP_GET, OP_INCR, OP_SET } from '../../src/protocol/wire.js';
 import { replayLine, seed } from '../support/seed.js';
+import { VARIANT, variants } from '../support/tier.js';
 import { type DecodedResponse, get, RawSocket, set } from './support/rawSocket.js';
 import { startServer, type TestServer } from './support/server.js';
 
@@ -102,7 +103,7 @@ class Writer {
   }
 }
 
-describe.each([1, 3])('a node with %i arenas', (arenas) => {
+describe.each(variants([3, 1]))('a node with %i arenas', (arenas) => {
   let server: TestServer;
 
   beforeAll(async () => {
@@ -191,7 +192,7 @@ describe.each([1, 3])('a node with %i arenas', (arenas) => {
   });
 });
 
-test('a 9gb node uses three arenas and only touches the memory it needs', async () => {
+test('a 9gb node uses three arenas and only touches the memory it needs', VARIANT, async () => {
   const flags = ['--memory', '9gb', '--threads', '1', '--max-value', '16mb'];
   const server = await startServer({ flags });
   const cache = connect(server.url, LONG_TIMEOUT);

@@ -6,6 +6,7 @@ import { connect, type Socket } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
 import { seededRandom } from '../../src/base/random.js';
 import { OP_PING, OP_SET } from '../../src/protocol/wire.js';
+import { VARIANT } from '../support/tier.js';
 import { CanaryClient } from './support/canaryClient.js';
 import { SLOW_SUITE_LISTENERS } from './support/listeners.js';
 import { frameOf, get, hello, RawSocket, set, webSocketHeader } from './support/rawSocket.js';
@@ -244,7 +245,7 @@ describe.each(SLOW_SUITE_LISTENERS)('limits ($name)', ({ flags }) => {
     await socket.close();
   });
 
-  it('holds ten thousand idle connections', async () => {
+  it('holds ten thousand idle connections', VARIANT, async () => {
     const node = await start(['--max-connections', '12000'], { openFiles: 16_384 });
     const canary = await CanaryClient.start(node.url);
     const before = residentMiB(node);
@@ -268,6 +269,7 @@ describe.each(SLOW_SUITE_LISTENERS)('limits ($name)', ({ flags }) => {
 describe.concurrent('an HTTP connection', () => {
   it.each(SLOW_SUITE_LISTENERS)(
     'is closed if the client never reads the response ($name)',
+    { ...VARIANT, timeout: 90_000 },
     async ({ flags }) => {
       const sizes = ['--memory', '192mb', '--max-value', '16mb'];
       const server = await startServer({ flags: [...flags, ...sizes] });
@@ -281,7 +283,6 @@ describe.concurrent('an HTTP connection', () => {
       stalled.destroy();
       await server.stop();
     },
-    90_000,
   );
 
   it.each(SLOW_SUITE_LISTENERS)(

@@ -9,6 +9,7 @@ import { connect } from '../../src/client/index.js';
 import { HTTP_ROUTES } from '../../src/protocol/http/httpRoutes.js';
 import { hashPassword } from '../../src/security/credentialHashing.js';
 import type { Browser } from '../../tools/playwright.js';
+import { VARIANT } from '../support/tier.js';
 import { waitFor } from '../support/waitFor.js';
 import { ConsoleTab, launchChromium, WAIT } from './support/consoleBrowser.js';
 import { freePorts } from './support/ports.js';
@@ -288,7 +289,7 @@ it('shows the API reference', async () => {
   await expect.poll(() => tab.page.locator('details').count(), WAIT).toBe(1);
 });
 
-it('shows a killed node as dead, and as disconnected in its own console', async () => {
+it('shows a killed node as dead, and as disconnected in its own console', VARIANT, async () => {
   await tab.goTo('overview');
   const victim = cluster.at(2);
   const own = await logInWithKey(victim, 'ada');
@@ -321,7 +322,7 @@ it('shows a killed node as dead, and as disconnected in its own console', async 
   await tab.page.keyboard.press('Escape');
 });
 
-it('adds a node, and shows the migration', async () => {
+it('adds a node, and shows the migration', VARIANT, async () => {
   const [port = 0] = await freePorts(1);
   // At this rate, the migration lasts until the test raises it.
   await cluster.launch(3, [], ['--gossip-port', `${port}`, '--rebalance-rate', '64kb']);
@@ -336,7 +337,7 @@ it('adds a node, and shows the migration', async () => {
   await tab.region('Health').waitFor({ state: 'detached' });
 });
 
-it('sets a weight, resets it, and decommissions a node', async () => {
+it('sets a weight, resets it, and decommissions a node', VARIANT, async () => {
   const expectWeight = async (weight: number): Promise<void> => {
     const state = async (): Promise<unknown> => {
       const { nodes } = JSON.parse(await admin('/cache/cluster/status'));
@@ -382,7 +383,7 @@ it('lets a reader read, and nothing else', async () => {
   expect(await tab.page.evaluate(() => sessionStorage.length)).toBe(0);
 });
 
-it('needs no login on a node without authentication', async () => {
+it('needs no login on a node without authentication', VARIANT, async () => {
   const server = await startServer({ flags: ['--partitioner', 'range'] });
   standalones.push(server);
   await tab.page.close();

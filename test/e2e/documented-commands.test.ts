@@ -11,6 +11,7 @@ import { createInterface } from 'node:readline';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { packageFile, packageRoot } from '../../src/base/packageRoot.js';
 import { tempDir } from '../support/tempDir.js';
+import { VARIANT } from '../support/tier.js';
 import { commandsOf, type PageCommand, patternOf } from './support/pageCommands.js';
 import { plainEnvironment, THREADS } from './support/server.js';
 
@@ -135,7 +136,7 @@ describe('the documented commands', () => {
     await runPage([setup, ...commands], folder);
   });
 
-  it.runIf(hasNamespaces)('of the tutorial run in an empty folder', async () => {
+  it.runIf(hasNamespaces)('of the tutorial run in an empty folder', VARIANT, async () => {
     const commands = tutorial.map(({ script, output }) => ({
       script: script.replace('/path/to/orlop', `'${packageRoot()}'`),
       output,

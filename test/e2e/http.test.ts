@@ -4,6 +4,7 @@ import { connect } from 'node:net';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connect as connectClient } from '../../src/client/index.js';
 import { ENCODING_MSGPACK, OP_SET } from '../../src/protocol/wire.js';
+import { variants } from '../support/tier.js';
 import { LISTENERS, SLOW_SUITE_LISTENERS } from './support/listeners.js';
 import { get, RawSocket } from './support/rawSocket.js';
 import { startServer, type TestServer } from './support/server.js';
@@ -319,7 +320,7 @@ describe.each(SLOW_SUITE_LISTENERS)('HTTP ($name)', ({ flags }) => {
   });
 });
 
-describe.each(LISTENERS)('browser requests ($name)', ({ flags }) => {
+describe.each(variants(LISTENERS))('browser requests ($name)', ({ flags }) => {
   let server: TestServer;
   beforeAll(async () => {
     server = await startServer({ flags: [...flags] });
@@ -366,7 +367,7 @@ describe.each(LISTENERS)('browser requests ($name)', ({ flags }) => {
   });
 });
 
-describe.each(LISTENERS)('HTTP with a token ($name)', ({ flags }) => {
+describe.each(variants(LISTENERS))('HTTP with a token ($name)', ({ flags }) => {
   let server: TestServer;
   beforeAll(async () => {
     const environment = { ORLOP_AUTH_TOKEN: 'open-sesame' };
@@ -441,22 +442,25 @@ describe.each(SLOW_SUITE_LISTENERS)('mixed responses ($name)', ({ flags }) => {
   });
 });
 
-it.each(LISTENERS)('serves HTTP/1.0, and has the idle timeout ($name)', async ({ flags }) => {
-  const server = await startTemporaryServer({ flags: [...flags, '--http-idle-timeout', '1s'] });
-  // The first is the request of HAProxy's bare `option httpchk`.
-  for (const line of ['OPTIONS / HTTP/1.0', 'GET /readyz HTTP/1.0'])
-    expect(await sendRaw(server, `${line}\r\n\r\n`)).toMatch(/^HTTP\/1\.1 200 /);
-  // It resolves only when the node has closed the connection.
-  const reply = await sendRaw(server, 'GET /livez HTTP/1.1\r\nhost: localhost\r\n\r\n');
-  expect(reply).toMatch(/^keep-alive: timeout=1\r$/im);
+it.each(variants(LISTENERS))(
+  'serves HTTP/1.0, and has the idle timeout ($name)',
+  async ({ flags }) => {
+    const server = await startTemporaryServer({ flags: [...flags, '--http-idle-timeout', '1s'] });
+    // The first is the request of HAProxy's bare `option httpchk`.
+    for (const line of ['OPTIONS / HTTP/1.0', 'GET /readyz HTTP/1.0'])
+      expect(await sendRaw(server, `${line}\r\n\r\n`)).toMatch(/^HTTP\/1\.1 200 /);
+    // It resolves only when the node has closed the connection.
+    const reply = await sendRaw(server, 'GET /livez HTTP/1.1\r\nhost: localhost\r\n\r\n');
+    expect(reply).toMatch(/^keep-alive: timeout=1\r$/im);
 
-  // uWebSockets.js names itself in a header. Node serves a client that is too slow.
-  const isUpgradedByUws = async (): Promise<boolean> => {
-    const [response] = await once(new RawSocket(server.url).socket, 'upgrade');
-    return 'uwebsockets' in response.headers;
-  };
-  await expect.poll(isUpgradedByUws).toBe(flags.includes('native'));
-});
+    // uWebSockets.js names itself in a header. Node serves a client that is too slow.
+    const isUpgradedByUws = async (): Promise<boolean> => {
+      const [response] = await once(new RawSocket(server.url).socket, 'upgrade');
+      return 'uwebsockets' in response.headers;
+    };
+    await expect.poll(isUpgradedByUws).toBe(flags.includes('native'));
+  },
+);
 
 it('replies to the pipelined requests of a client that has ended its side', async () => {
   const { port } = await startTemporaryServer({});

@@ -3,7 +3,7 @@
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { describe, expect, it, test } from 'vitest';
-import { byTier } from '../support/tier.js';
+import { byTier, variants } from '../support/tier.js';
 import { CanaryClient } from './support/canaryClient.js';
 import { CONFIGURATIONS, LISTENER_NAMES, LISTENERS } from './support/listeners.js';
 import { type CloseInfo, get, RawSocket, set } from './support/rawSocket.js';
@@ -26,7 +26,7 @@ function tryConnect(port: number): Promise<string> {
 
 const SIGNALS = byTier<NodeJS.Signals[]>({ ci: ['SIGTERM'], nightly: ['SIGTERM', 'SIGINT'] });
 
-describe.each(CONFIGURATIONS)('shutdown ($name)', ({ flags }) => {
+describe.each(variants(CONFIGURATIONS))('shutdown ($name)', ({ flags }) => {
   it.each(SIGNALS)('sends clients a close reason on %s and exits with 0', async (signal) => {
     const server = await startServer({ flags: [...flags, ...LONG_DRAIN] });
     const sockets = await Promise.all(
@@ -57,7 +57,7 @@ describe.each(CONFIGURATIONS)('shutdown ($name)', ({ flags }) => {
   });
 });
 
-describe.each(LISTENERS)('draining ($name)', ({ flags }) => {
+describe.each(variants(LISTENERS))('draining ($name)', ({ flags }) => {
   it('finishes sending HTTP responses', async () => {
     const limits = ['--max-value', '16mb', '--memory', '256mb'];
     const server = await startServer({ flags: [...flags, ...limits] });
@@ -130,7 +130,7 @@ describe.each(LISTENERS)('draining ($name)', ({ flags }) => {
   });
 });
 
-describe.each([...LISTENER_NAMES.map((listener) => [listener, '1']), ['auto', '3']])(
+describe.each(variants([...LISTENER_NAMES.map((listener) => [listener, '1']), ['auto', '3']]))(
   'a failed I/O thread (%s listener, %s arenas)',
   (listener, arenas) => {
     const waitForLog = async (
@@ -207,18 +207,21 @@ describe.each([...LISTENER_NAMES.map((listener) => [listener, '1']), ['auto', '3
 );
 
 describe('a failed main thread', () => {
-  it.each(LISTENER_NAMES)('closes connections and exits with an error code (%s)', async (name) => {
-    const flags = ['--listener', name, '--threads', '0'];
-    const environment = { ORLOP_FAULT_INJECTION: '1' };
-    const server = await startServer({ flags, environment });
-    const socket = await RawSocket.connect(server.url);
-    process.kill(server.pid, 'SIGUSR2');
-    expect((await socket.closed).code).toBe(1011);
-    const { code, signal } = await server.exited;
-    expect(signal).toBeNull();
-    expect(code).toBeGreaterThan(0);
-    expect(server.output()).toMatch(/"msg":"node failed"/);
-  });
+  it.each(variants(LISTENER_NAMES))(
+    'closes connections and exits with an error code (%s)',
+    async (name) => {
+      const flags = ['--listener', name, '--threads', '0'];
+      const environment = { ORLOP_FAULT_INJECTION: '1' };
+      const server = await startServer({ flags, environment });
+      const socket = await RawSocket.connect(server.url);
+      process.kill(server.pid, 'SIGUSR2');
+      expect((await socket.closed).code).toBe(1011);
+      const { code, signal } = await server.exited;
+      expect(signal).toBeNull();
+      expect(code).toBeGreaterThan(0);
+      expect(server.output()).toMatch(/"msg":"node failed"/);
+    },
+  );
 });
 
 test('a node keeps running when its stdout and stderr are closed', async () => {
@@ -251,7 +254,7 @@ describe('a cluster node', () => {
 });
 
 describe('a port in use', () => {
-  it.each(LISTENERS)('is named in the error ($name)', async ({ flags }) => {
+  it.each(variants(LISTENERS))('is named in the error ($name)', async ({ flags }) => {
     const first = await startServer({ flags: [...flags] });
     const again = startServer({ flags: [...flags, '--port', String(first.port)] });
     await expect(again).rejects.toThrow(new RegExp(`cannot listen on 127.0.0.1:${first.port}`));

@@ -5,6 +5,7 @@ import { sleep, systemTimers } from '../../src/base/timers.js';
 import { MAX_BLOCKING_ARGUMENTS } from '../../src/redis/port/blockingCommand.js';
 import { type Blocked, block, countBlocked, openClient } from '../support/blockedClients.js';
 import { encodeCommand, RespClient, type RespValue } from '../support/respClient.js';
+import { VARIANT } from '../support/tier.js';
 import { RESP_PORT_FLAGS, respClusterPortOf } from './support/respPorts.js';
 import { fetchMetric, startServer, type TestServer } from './support/server.js';
 import { TestCluster } from './support/testCluster.js';
@@ -76,7 +77,7 @@ describe('a node with two threads and three arenas', () => {
     expect(await reply).toEqual(['filled', 'job']);
   });
 
-  it('does each job once under load', () => expectEachJobOnce([server.respPort], 4000));
+  it('does each job once under load', VARIANT, () => expectEachJobOnce([server.respPort], 4000));
 
   it('passes an element along a chain of moves, and only within a database', async () => {
     const elsewhere = await open();

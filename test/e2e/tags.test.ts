@@ -7,7 +7,7 @@ import type { StatsDocument } from '../../src/metrics/stats.js';
 import { PackedValue } from '../../src/protocol/value.js';
 import { TYPE_TAGGED } from '../../src/protocol/wire.js';
 import { RespClient } from '../support/respClient.js';
-import { byTier } from '../support/tier.js';
+import { byTier, VARIANT } from '../support/tier.js';
 import { waitFor } from '../support/waitFor.js';
 import { ADAPTERS } from './conformance/adapters.js';
 import { portOf } from './conformance/secureCluster.js';
@@ -313,7 +313,7 @@ it('needs access to the keys of its tags', async () => {
 
 const KEYS = byTier({ ci: 5000, nightly: 1_000_000 });
 
-it(`invalidates ${KEYS} keys with one delete`, { timeout: 1_200_000 }, async () => {
+it(`invalidates ${KEYS} keys with one delete`, { ...VARIANT, timeout: 1_200_000 }, async () => {
   const batches = Array.from({ length: KEYS / 5000 }, (_, batch) => batch);
   const keysOf = (batch: number): string[] =>
     Array.from({ length: 5000 }, (_, n) => `m:${batch}:${n}`);

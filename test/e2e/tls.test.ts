@@ -10,7 +10,7 @@ import { promisify } from 'node:util';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { type Client, type ClientOptions, connect } from '../../src/client/index.js';
 import { tempDir } from '../support/tempDir.js';
-import { byTier } from '../support/tier.js';
+import { byTier, VARIANT, variants } from '../support/tier.js';
 import {
   fetchTls,
   makeAuthority,
@@ -87,7 +87,7 @@ async function servedSerials({ port }: TestServer): Promise<string[]> {
   return [...new Set(await Promise.all([1, 2, 3, 4].map(() => servedSerial(port))))];
 }
 
-describe.each(LISTENER_NAMES)('the %s listener', (listener) => {
+describe.each(variants(LISTENER_NAMES))('the %s listener', (listener) => {
   const flags = [...serverFlags, '--listener', listener];
   let server: TestServer;
   beforeAll(async () => {
@@ -201,60 +201,63 @@ const RELOAD_CASES = LISTENER_NAMES.flatMap((listener) =>
   }),
 );
 
-describe.each(RELOAD_CASES)('a reload ($listener, $threads threads)', ({ listener, threads }) => {
-  const name = `${listener}-${threads}`;
-  const flags = ['--listener', listener, '--threads', String(threads)];
+describe.each(variants(RELOAD_CASES))(
+  'a reload ($listener, $threads threads)',
+  ({ listener, threads }) => {
+    const name = `${listener}-${threads}`;
+    const flags = ['--listener', listener, '--threads', String(threads)];
 
-  it('fails no call under load, and a bad file keeps the last certificate', async () => {
-    const [first, second] = [await issue(), await issue()];
-    const environment = { ORLOP_FAULT_INJECTION: '1' };
-    const files = writeCertificate(folder, name, first);
-    const server = await start([...flags, ...files, '--log-level', 'debug'], { environment });
-    const events: string[] = [];
-    const client = open(server.url, { onEvent: ({ type }) => events.push(type) });
-    let isLoaded = true;
-    const repeat = async (call: (n: number) => Promise<void>): Promise<void> => {
-      for (let n = 0; isLoaded; n++) await call(n);
-    };
-    const rotate = async (): Promise<void> => {
-      await client.ping();
-      writeCertificate(folder, name, second);
-      await expect.poll(() => servedSerials(server)).toEqual([serialOf(second)]);
-      writeCertificate(folder, name, { cert: first.cert, key: second.key });
-      await expect.poll(server.output).toMatch(/does not match.*keeping the previous/);
-    };
-    await Promise.all([
-      rotate().finally(() => (isLoaded = false)),
-      repeat(async (n) => expect(await client.incr('calls')).toBe(n + 1)),
-      repeat(async () =>
-        expect((await fetchTls(`${server.httpUrl}/livez`, { ca })).status).toBe(200),
-      ),
-    ]);
-    expect(events.filter((type) => type !== 'topology')).toEqual(['connected']);
-    if (threads > 0) {
-      // The files are still bad, so the new thread must get the certificate from the main thread.
-      server.process.kill('SIGUSR2');
-      const started = (): number => server.output().split('I/O thread ready').length - 1;
-      await expect.poll(started).toBe(threads + 1);
-    }
-    expect(await servedSerials(server)).toEqual([serialOf(second)]);
-    expect(await server.stop()).toEqual({ code: 0, signal: null });
-  });
+    it('fails no call under load, and a bad file keeps the last certificate', async () => {
+      const [first, second] = [await issue(), await issue()];
+      const environment = { ORLOP_FAULT_INJECTION: '1' };
+      const files = writeCertificate(folder, name, first);
+      const server = await start([...flags, ...files, '--log-level', 'debug'], { environment });
+      const events: string[] = [];
+      const client = open(server.url, { onEvent: ({ type }) => events.push(type) });
+      let isLoaded = true;
+      const repeat = async (call: (n: number) => Promise<void>): Promise<void> => {
+        for (let n = 0; isLoaded; n++) await call(n);
+      };
+      const rotate = async (): Promise<void> => {
+        await client.ping();
+        writeCertificate(folder, name, second);
+        await expect.poll(() => servedSerials(server)).toEqual([serialOf(second)]);
+        writeCertificate(folder, name, { cert: first.cert, key: second.key });
+        await expect.poll(server.output).toMatch(/does not match.*keeping the previous/);
+      };
+      await Promise.all([
+        rotate().finally(() => (isLoaded = false)),
+        repeat(async (n) => expect(await client.incr('calls')).toBe(n + 1)),
+        repeat(async () =>
+          expect((await fetchTls(`${server.httpUrl}/livez`, { ca })).status).toBe(200),
+        ),
+      ]);
+      expect(events.filter((type) => type !== 'topology')).toEqual(['connected']);
+      if (threads > 0) {
+        // The files are still bad, so the new thread must get the certificate from the main thread.
+        server.process.kill('SIGUSR2');
+        const started = (): number => server.output().split('I/O thread ready').length - 1;
+        await expect.poll(started).toBe(threads + 1);
+      }
+      expect(await servedSerials(server)).toEqual([serialOf(second)]);
+      expect(await server.stop()).toEqual({ code: 0, signal: null });
+    });
 
-  it('stops trusting an authority that is removed', async () => {
-    const [client, next] = [await issue(), await makeAuthority({ name: 'next' })];
-    const trusted = join(folder, `${name}-ca.pem`);
-    writeFileSync(trusted, ca);
-    const clientAuth = ['--tls-ca', trusted, '--tls-client-auth', 'optional'];
-    const { url } = await start([...flags, ...serverFlags, ...clientAuth]);
-    const attempt = ({ cert, key }: TestCertificate) => firstAttempt(url, { ca, cert, key });
-    expect(await attempt(client)).toBe('connected');
-    writeFileSync(trusted, next.cert);
-    await expect.poll(() => attempt(client)).toMatch(/^cannot connect/);
-    const successor = await makeCertificate({ issuer: next });
-    await expect.poll(() => attempt(successor)).toBe('connected');
-  });
-});
+    it('stops trusting an authority that is removed', async () => {
+      const [client, next] = [await issue(), await makeAuthority({ name: 'next' })];
+      const trusted = join(folder, `${name}-ca.pem`);
+      writeFileSync(trusted, ca);
+      const clientAuth = ['--tls-ca', trusted, '--tls-client-auth', 'optional'];
+      const { url } = await start([...flags, ...serverFlags, ...clientAuth]);
+      const attempt = ({ cert, key }: TestCertificate) => firstAttempt(url, { ca, cert, key });
+      expect(await attempt(client)).toBe('connected');
+      writeFileSync(trusted, next.cert);
+      await expect.poll(() => attempt(client)).toMatch(/^cannot connect/);
+      const successor = await makeCertificate({ issuer: next });
+      await expect.poll(() => attempt(successor)).toBe('connected');
+    });
+  },
+);
 
 describe('the client', () => {
   /** Whether the client sends anything to a server with this certificate. */
@@ -339,7 +342,7 @@ describe('a cluster of three', () => {
     }
   }
 
-  it('serves quorum writes and the CLI, and a client verifies each node', async () => {
+  it('serves quorum writes and the CLI, and a client verifies each node', VARIANT, async () => {
     const launch = await launcher('tls');
     const misnamed = await makeCertificate({ issuer: authority, hosts: ['localhost'] });
     const lastFlags = writeCertificate(folder, 'last', await issue());
@@ -383,7 +386,7 @@ describe('a cluster of three', () => {
     await expect.poll(() => outcomes.get(`${last}/v1`)).toContain('altnames');
   });
 
-  it('switches to TLS by a rolling restart', async () => {
+  it('switches to TLS by a rolling restart', VARIANT, async () => {
     const launch = await launcher('rolling');
     const nodes = await Promise.all([0, 1, 2].map((n) => launch(n, [])));
     await waitForLinks(nodes);

@@ -7,7 +7,7 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { seededRandom } from '../../src/base/random.js';
 import { effort, seed } from '../support/seed.js';
-import { byTier } from '../support/tier.js';
+import { byTier, VARIANT, variants } from '../support/tier.js';
 import { STATUS } from '../support/wire.js';
 import { instrumentedCore } from './cores.js';
 import { Explorer, Failure } from './explorer.js';
@@ -25,7 +25,7 @@ const SHARE_MAX = 3;
 const { BUILD, BOUND, COUNT, SCENARIO, SCHEDULE } = process.env;
 const bound = Number(BOUND ?? byTier({ ci: 1, nightly: BOUND_DEFAULT }));
 const count = Number(COUNT ?? Math.ceil(byTier({ ci: 6, nightly: 102 }) * effort));
-const builds = (['release', 'debug'] as const).filter((build) => (BUILD ?? build) === build);
+const builds = variants(['debug', 'release']).filter((build) => (BUILD ?? build) === build);
 const scenarios = SCENARIOS.filter(({ name }) => name.includes(SCENARIO ?? ''));
 
 /**
@@ -104,7 +104,7 @@ const HOT_KEYS = ['a', 'b', 'c', 'd'];
 const ACCESSES_BETWEEN_READS = 200;
 
 // As a scenario, this would have too many schedules.
-test('lru keeps the keys that another lane reads during an eviction', () => {
+test('lru keeps the keys that another lane reads during an eviction', VARIANT, () => {
   const options = { memoryBytes: 310_000, policy: 'lru', lanes: 2 } as const;
   const world = new World(instrumentedCore('release'), options);
   const fixture = new Fixture(world);

@@ -3,7 +3,7 @@
  */
 
 import { describe, expect, it } from 'vitest';
-import { byTier } from '../support/tier.js';
+import { byTier, VARIANT } from '../support/tier.js';
 import {
   GossipCluster,
   measureDetection,
@@ -59,7 +59,7 @@ describe.each([2_000, 10_000, 300_000])('with a failure timeout of %i ms', (time
 });
 
 describe('a node that joins', () => {
-  it.each(JOINS)('is known to 100 others within 10 rounds (seed %i)', (seed) => {
+  it.each(JOINS)('is known to 100 others within 10 rounds (seed %i)', VARIANT, (seed) => {
     expect(measureJoinRounds(seed, 100)).toBeLessThan(10);
   });
 });

@@ -17,7 +17,7 @@ import {
 } from '../../src/protocol/wire.js';
 import type { Strategy, Topology } from '../../src/topology/topology.js';
 import { topologyDigest } from '../../src/topology/topologyCodec.js';
-import { byTier } from '../support/tier.js';
+import { byTier, variants } from '../support/tier.js';
 import { simulatedConfig } from './config.js';
 import { FullNode, Volume } from './fullNode.js';
 import { addressOf } from './memberNode.js';
@@ -204,11 +204,13 @@ class Fleet {
 }
 
 describe.each(SEEDS)('with seed %i', (seed) => {
-  it.each<FleetOptions>([
-    { hasDataDir: false },
-    { hasDataDir: true },
-    { hasDataDir: false, strategy: 'primary-replica' },
-  ])('a rollout with new names keeps all keys while datagrams are lost: %o', (options) => {
+  it.each<FleetOptions>(
+    variants([
+      { hasDataDir: false },
+      { hasDataDir: true },
+      { hasDataDir: false, strategy: 'primary-replica' },
+    ]),
+  )('a rollout with new names keeps all keys while datagrams are lost: %o', (options) => {
     const fleet = new Fleet('mno', { ...options, seed, hasStrongKeys: true });
     fleet.world.network.conditions.loss = 0.05;
     // The new nodes have the lower ids, so the controller has not seen the old ones leave.
@@ -263,7 +265,7 @@ describe.each(SEEDS)('with seed %i', (seed) => {
   });
 });
 
-describe.each<Strategy>(['multi-master', 'primary-replica', 'chain'])(
+describe.each<Strategy>(variants(['multi-master', 'primary-replica', 'chain']))(
   'the keys that a single node brings reach all their owners: %s',
   (strategy) => {
     function addNodeWithKeys(): Fleet {

@@ -1,9 +1,9 @@
 import { execFileSync } from 'node:child_process';
-import { VARIANT_FILES } from '../variants.js';
 import { relative } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { packageRoot } from '../../src/base/packageRoot.js';
 import { byTier } from '../support/tier.js';
+import { VARIANT_FILES } from '../variants.js';
 import { allPaths, sourceAt, sourcesMatching } from './support/sources.js';
 
 /** These boot hosts, or download gigabytes. The nightly workflow runs them. */
@@ -60,7 +60,8 @@ it('npm test has no test that can be skipped', () => {
 
 describe('the tiers', () => {
   it('reach a test only as a count or a configuration', () => {
-    const readsTier = /import \{[^}]*\b(tier|hasAllVariants)\b[^}]*\} from '[./]*(support\/)?tier\.js'|env\.TIER\b/;
+    const readsTier =
+      /import \{[^}]*\b(tier|hasAllVariants)\b[^}]*\} from '[./]*(support\/)?tier\.js'|env\.TIER\b/;
     const readers = sourcesMatching(/^test\/.*\.ts$/).filter(({ text }) => readsTier.test(text));
     expect(readers.map(({ path }) => path)).toEqual(['test/support/tier.ts']);
     expect(() => byTier({ ci: [], nightly: ['lru'] })).toThrow('must not turn a test off');

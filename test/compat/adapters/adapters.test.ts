@@ -2,7 +2,6 @@
 import { describe } from 'vitest';
 import { useDeployment } from './deployment.js';
 import { describeRateLimit, describeSessions } from './express.js';
-import { describeFastifySessions } from './fastify.js';
 import {
   describeCacheManager,
   describeKeyv,
@@ -10,7 +9,6 @@ import {
   describeKeyvUsers,
 } from './keyv.js';
 import { describeNextHandlers } from './nextHandlers.js';
-import { describeRedisStores } from './redisStores.js';
 import { describeShop } from './shop.js';
 import { describeUnstorage } from './unstorage.js';
 
@@ -23,7 +21,5 @@ describe('Keyv in other libraries', () => describeKeyvUsers(deployment));
 describe('unstorage', () => describeUnstorage(deployment));
 describe('express-session', () => describeSessions(deployment));
 describe('express-rate-limit', () => describeRateLimit(deployment));
-describe('@fastify/session 11.2.2', () => describeFastifySessions(deployment));
 describe('the handlers of Next.js 16.5.3', () => describeNextHandlers(deployment));
-describe('frameworks without an adapter, on the Redis port of one node', describeRedisStores);
 describe('the shop example', () => describeShop(deployment));

@@ -1,15 +1,19 @@
-/** The adapters inside applications of NestJS, Next.js and Nitro, and those of the guide. */
+/** The adapters inside Fastify, NestJS, Next.js and Nitro, and those of the guide. */
 import { beforeAll, describe } from 'vitest';
 import { installClient, useDeployment } from './deployment.js';
+import { describeFastifySessions } from './fastify.js';
 import { describeGuide } from './guide.js';
 import { describeNest } from './nest.js';
 import { describeNext } from './next.js';
 import { describeNitro } from './nitro.js';
+import { describeRedisStores } from './redisStores.js';
 
 const deployment = useDeployment();
 
 beforeAll(installClient);
 
+describe('@fastify/session 11.2.2', () => describeFastifySessions(deployment));
+describe('frameworks without an adapter, on the Redis port of one node', describeRedisStores);
 describe('NestJS', () => describeNest(deployment));
 describe('Next.js 16.5.3', () => describeNext(deployment));
 describe('nitropack 2.14.0', () => describeNitro(deployment));

@@ -24,8 +24,7 @@ export function describeKeyvSuite(deployment: Deployment): void {
   // The parts of the default suite, and the optional one. Apart, each runs only its own hooks.
   const parts = { keyvApiTests, keyvValueTests, keyvNamespaceTest, keyvIteratorTests };
   for (const [name, part] of Object.entries(parts)) {
-    // Some of its tests read a value within a short TTL, which a busy machine can miss.
-    describe(name, { retry: 2 }, () => part(runner, Keyv, store));
+    describe(name, () => part(runner, Keyv, store));
   }
 }
 

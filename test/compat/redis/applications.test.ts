@@ -5,6 +5,7 @@ import { RESP_PORT_FLAGS, respClusterPortOf, respPortOf } from '../../e2e/suppor
 import { startServer, type TestServer } from '../../e2e/support/server.js';
 import { stopClusters, TestCluster } from '../../e2e/support/testCluster.js';
 import { startRedis } from '../../support/redisServer.js';
+import { VARIANT } from '../../support/tier.js';
 import { describeClusterClients, describeIoredis, describeNodeRedis } from './clients.js';
 import { type Deployment, ioredis, portAt } from './deployment.js';
 import { describeFrameworks, describeRedisPyCluster, SYMFONY_FLAGS } from './frameworks.js';
@@ -29,7 +30,7 @@ function describePlainClients(deployment: Deployment): void {
   describeTools(deployment);
 }
 
-describe('Redis 8.8', () => {
+describe('Redis 8.8', VARIANT, () => {
   const deployment: Deployment = { ports: [] };
   beforeAll(async () => {
     const redis = await startRedis();
@@ -39,7 +40,7 @@ describe('Redis 8.8', () => {
   describePlainClients(deployment);
 });
 
-describe('one node', () => {
+describe('one node', VARIANT, () => {
   const deployment: Deployment = { ports: [] };
   let server: TestServer;
   beforeAll(async () => {

@@ -13,6 +13,7 @@ import { startServer, type TestServer } from '../../e2e/support/server.js';
 import { TestCluster } from '../../e2e/support/testCluster.js';
 import { type RedisServer, startRedis } from '../../support/redisServer.js';
 import { tempDir } from '../../support/tempDir.js';
+import { VARIANT, variants } from '../../support/tier.js';
 import { ioredis, portAt, urlOf } from './deployment.js';
 import { openBull, runBull, runCelery, runSidekiq, type Urls } from './queues.js';
 
@@ -53,11 +54,13 @@ function urlsOf(ports: readonly number[], first: number, database = QUEUES): Url
 
 // The libraries mostly wait for their timers, so they run together. Starting all their programs for
 // all servers at once could starve the cluster until its requests time out.
-describe.each([
-  ['Redis 8.8', () => [redis.port]],
-  ['one node', () => [respPortOf(server)]],
-  ['three nodes', clusterPorts],
-])('%s', (_, ports) => {
+describe.each(
+  variants([
+    ['three nodes', clusterPorts],
+    ['one node', () => [respPortOf(server)]],
+    ['Redis 8.8', () => [redis.port]],
+  ]),
+)('%s', (_, ports) => {
   it.concurrent('Sidekiq runs, schedules, retries and buries jobs', (test) =>
     runSidekiq(test, urlsOf(ports(), 0)));
   it.concurrent('Celery runs, delays, retries, fails and returns tasks', (test) =>
@@ -66,8 +69,11 @@ describe.each([
     runBull(test, urlsOf(ports(), 2)));
 });
 
-it.concurrent('Sidekiq also waits for queues of several slots, in a sharded database', (test) =>
-  runSidekiq(test, urlsOf(clusterPorts(), 0, SHARDED)));
+it.concurrent(
+  'Sidekiq also waits for queues of several slots, in a sharded database',
+  VARIANT,
+  (test) => runSidekiq(test, urlsOf(clusterPorts(), 0, SHARDED)),
+);
 
 it.concurrent('the examples of the guide print what it shows', async ({ expect }) => {
   expect(EXAMPLES).not.toEqual([]);
@@ -104,7 +110,10 @@ async function floodCache(): Promise<void> {
   for (const client of clients) client.disconnect();
 }
 
-it('Bull does 10,000 jobs once each, through a flood, a join and restarts', LONG, async (test) => {
+it('Bull does 10,000 jobs once each, through a flood, a join and restarts', {
+  ...LONG,
+  ...VARIANT,
+}, async (test) => {
   // The clients stay on one node, and the master is among the others.
   const home = ((await masterOfQueues()) + 1) % 3;
   const [url] = urlsOf(clusterPorts(), home);

@@ -6,6 +6,7 @@ import { afterEach, expect, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
 import { hasIpv6 } from '../../support/ipv6.js';
 import { useTempDir } from '../../support/tempDir.js';
+import { VARIANT } from '../../support/tier.js';
 import { orlop } from '../support/cli.js';
 import type { NodesJson } from '../support/cluster.js';
 import { hasMountNamespaces, withHostsFile } from '../support/mountNamespace.js';
@@ -110,6 +111,7 @@ test.runIf(hasIpv6)('a cluster forms over mapped ports and both IP families', as
 
 test.runIf(hasMountNamespaces && hasIpv6)(
   'nodes advertise DNS names, and follow a name to its new address',
+  VARIANT,
   async () => {
     const hostsFile = join(temp.root, 'hosts');
     // Each name also has an address at which its node does not listen.

@@ -5,6 +5,7 @@ import { WebSocket } from 'ws';
 import { connect } from '../../../src/client/index.js';
 import { SOCKET_PATH, SUBPROTOCOL } from '../../../src/protocol/wire.js';
 import { RespClient } from '../../support/respClient.js';
+import { VARIANT } from '../../support/tier.js';
 import { fetchNodes } from '../support/cluster.js';
 import { hasMountNamespaces, withMemoryLimit } from '../support/mountNamespace.js';
 import { freePorts } from '../support/ports.js';
@@ -29,23 +30,31 @@ function anonymousMib({ pid }: TestServer): number {
 test.runIf(hasMountNamespaces).each([
   { valueBytes: 2000, writes: 150_000 },
   { valueBytes: 50, writes: 600_000 },
-])('while a peer misses $writes values of $valueBytes bytes', async ({ valueBytes, writes }) => {
-  const ports = await freePorts(3);
-  const join = ports.map((port) => `127.0.0.1:${port}`).join();
-  const startAt = (port: number) => start('--gossip-port', `${port}`, '--join', join);
-  const [a, b, c] = (await Promise.all(ports.map(startAt))) as [TestServer, TestServer, TestServer];
-  await expect.poll(async () => (await fetchNodes(a)).topology?.members.length).toBe(3);
-  await c.stop('SIGKILL');
-  const cache = connect(a.url, { timeoutMs: 60_000, retryWrites: true });
-  const value = Buffer.alloc(valueBytes, 1);
-  let peakMib = 0;
-  for (let done = 0; done < writes; done += 1000) {
-    await Promise.all(Array.from({ length: 1000 }, (_, n) => cache.set(`k${done + n}`, value)));
-    peakMib = Math.max(peakMib, anonymousMib(a), anonymousMib(b));
-  }
-  await cache.close();
-  expect(peakMib).toBeLessThan(LIMIT_MIB);
-});
+])(
+  'while a peer misses $writes values of $valueBytes bytes',
+  VARIANT,
+  async ({ valueBytes, writes }) => {
+    const ports = await freePorts(3);
+    const join = ports.map((port) => `127.0.0.1:${port}`).join();
+    const startAt = (port: number) => start('--gossip-port', `${port}`, '--join', join);
+    const [a, b, c] = (await Promise.all(ports.map(startAt))) as [
+      TestServer,
+      TestServer,
+      TestServer,
+    ];
+    await expect.poll(async () => (await fetchNodes(a)).topology?.members.length).toBe(3);
+    await c.stop('SIGKILL');
+    const cache = connect(a.url, { timeoutMs: 60_000, retryWrites: true });
+    const value = Buffer.alloc(valueBytes, 1);
+    let peakMib = 0;
+    for (let done = 0; done < writes; done += 1000) {
+      await Promise.all(Array.from({ length: 1000 }, (_, n) => cache.set(`k${done + n}`, value)));
+      peakMib = Math.max(peakMib, anonymousMib(a), anonymousMib(b));
+    }
+    await cache.close();
+    expect(peakMib).toBeLessThan(LIMIT_MIB);
+  },
+);
 
 test.runIf(hasMountNamespaces)('while many clients do not read their responses', async () => {
   const server = await start();

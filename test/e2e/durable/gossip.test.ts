@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { setTimeout as wait } from 'node:timers/promises';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { tempDir } from '../../support/tempDir.js';
+import { VARIANT } from '../../support/tier.js';
 import { fetchNodes, fetchView, NO_IO_THREADS, waitForView } from '../support/cluster.js';
 import { TestCluster } from '../support/testCluster.js';
 
@@ -82,7 +83,7 @@ describe('a cluster key', () => {
     expect(a.output()).not.toContain(key);
   });
 
-  it('can be rotated while the nodes run', async () => {
+  it('can be rotated while the nodes run', VARIANT, async () => {
     const file = join(tempDir(), 'keys');
     const next = randomBytes(32).toString('base64');
     writeFileSync(file, key, { mode: 0o600 });

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { HINT_FILE } from '../../../src/cluster/replication/hints/hintFile.js';
 import { tempDir } from '../../support/tempDir.js';
+import { variants } from '../../support/tier.js';
 import type { TestServer } from '../support/server.js';
 import { TestCluster } from '../support/testCluster.js';
 
@@ -27,10 +28,12 @@ async function leaks(folder: string): Promise<string[]> {
   return (await Promise.all(files)).flat();
 }
 
-it.each([
-  ['unencrypted', []],
-  ['encrypted', ['--data-key-file']],
-])('a killed node delivers its hints after a restart (%s)', async (_, keyFlag) => {
+it.each(
+  variants([
+    ['encrypted', ['--data-key-file']],
+    ['unencrypted', []],
+  ]),
+)('a killed node delivers its hints after a restart (%s)', async (_, keyFlag) => {
   const folder = tempDir();
   const keyFile = join(folder, 'key');
   await writeFile(keyFile, SECRET, { mode: 0o600 });

@@ -5,7 +5,7 @@ import { connect } from 'node:net';
 import { describe, expect, it } from 'vitest';
 import { OP_GET } from '../../../src/protocol/wire.js';
 import { useTempDir } from '../../support/tempDir.js';
-import { byTier } from '../../support/tier.js';
+import { byTier, VARIANT } from '../../support/tier.js';
 import { RawSocket, set } from '../support/rawSocket.js';
 import { startServer, type TestServer } from '../support/server.js';
 
@@ -167,7 +167,7 @@ describe('a slow disk', () => {
     await stopNode(server);
   });
 
-  it('bounds the log backlog and returns BUSY', async () => {
+  it('bounds the log backlog and returns BUSY', VARIANT, async () => {
     const flags = ['--fsync', 'everysec', '--max-value', '1mb'];
     const server = await startFaulty('fdatasync:delay_enter=4000000:when=3+', ...flags);
     const socket = await RawSocket.connect(server.url);

@@ -10,7 +10,7 @@ import type { StatusRemote } from '../../../src/protocol/http/clusterDocuments.j
 import { STATUS } from '../../../src/protocol/status.js';
 import { OP_CHECK_RESYNC, OP_RESYNC } from '../../../src/protocol/wire.js';
 import { tempDir } from '../../support/tempDir.js';
-import { byTier } from '../../support/tier.js';
+import { byTier, VARIANT } from '../../support/tier.js';
 import { waitFor } from '../../support/waitFor.js';
 import { orlop } from '../support/cli.js';
 import { GrpcClient } from '../support/grpcClient.js';
@@ -262,7 +262,7 @@ describe('two clusters of three nodes', () => {
   });
 });
 
-describe('two single nodes', () => {
+describe('two single nodes', VARIANT, () => {
   const link = new PortForwarder();
   const [east, west] = [new Region('east'), new Region('west')];
   const folder = tempDir();

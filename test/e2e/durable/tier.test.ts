@@ -4,7 +4,7 @@ import { setTimeout as wait } from 'node:timers/promises';
 import { afterEach, describe, expect, it } from 'vitest';
 import { type Client, connect } from '../../../src/client/index.js';
 import { useTempDir } from '../../support/tempDir.js';
-import { byTier } from '../../support/tier.js';
+import { byTier, VARIANT } from '../../support/tier.js';
 import { orlop } from '../support/cli.js';
 import { httpRequest } from '../support/httpRequest.js';
 import { SLOW_SUITE_LISTENERS } from '../support/listeners.js';
@@ -138,7 +138,7 @@ describe.each(SLOW_SUITE_LISTENERS)('the disk tier ($name)', ({ flags }) => {
 });
 
 describe('the disk tier', () => {
-  it('sends many large values to a slow reader', async () => {
+  it('sends many large values to a slow reader', VARIANT, async () => {
     await start();
     const keys = Array.from({ length: 100 }, (_, n) => `key ${n}`);
     await withClient(async (client) => {
@@ -157,7 +157,7 @@ describe('the disk tier', () => {
     socket.socket.terminate();
   });
 
-  it('survives a restart and a crash, including a change of arena count', async () => {
+  it('survives a restart and a crash, including a change of arena count', VARIANT, async () => {
     await start('--arenas', '2');
     await withClient(fill);
     for (const signal of ['SIGTERM', 'SIGKILL'] as const) {
@@ -173,7 +173,7 @@ describe('the disk tier', () => {
     }
   });
 
-  it('never returns wrong values when its files are deleted or corrupted', async () => {
+  it('never returns wrong values when its files are deleted or corrupted', VARIANT, async () => {
     await start();
     await withClient(async (client) => {
       await fill(client);
@@ -200,7 +200,7 @@ describe('the disk tier', () => {
 
   // The other tests cover the default policy, and the model tests all of them.
   const policies = byTier({ ci: ['lru'], nightly: ['lru', 'lfu', 'tinylfu', 'sieve', 'fifo'] });
-  it.each(policies)('works with %s', async (policy) => {
+  it.each(policies)('works with %s', VARIANT, async (policy) => {
     await start('--policy', policy);
     await withClient(async (client) => {
       await fill(client);
@@ -212,7 +212,7 @@ describe('the disk tier', () => {
     });
   });
 
-  it('is backed up without promoting items to memory', async () => {
+  it('is backed up without promoting items to memory', VARIANT, async () => {
     await start();
     await withClient(fill);
     const before = (await stats()).tier;
@@ -224,7 +224,7 @@ describe('the disk tier', () => {
     expect([tier.promoted, tier.items]).toEqual([before.promoted, before.items]);
   });
 
-  it('bounds the data directory by the tier size plus the log of the memory', async () => {
+  it('bounds the data directory by the tier size plus the log of the memory', VARIANT, async () => {
     const [sizeBytes, memoryBytes] = [32 * 2 ** 20, 16 * 2 ** 20];
     await start('--tier', 'ssd:32mb', '--memory', '16mb');
     let peakBytes = 0;
@@ -245,26 +245,30 @@ describe('the disk tier', () => {
     expect(peakBytes).toBeLessThan(2 * (sizeBytes + 2.5 * memoryBytes));
   });
 
-  it('stays full and within its size with large values, also after a restart', async () => {
-    const limitBytes = 0.6 * 128 * 2 ** 20;
-    const value = Buffer.alloc(500_000);
-    const shares: number[] = [];
-    for (const count of [400, 150]) {
-      await start('--tier', 'ssd:128mb', '--threads', '2');
-      await withClient(async (client) => {
-        for (let n = 0; n < count; n++) {
-          await client.set(`key ${shares.length}`, value);
-          let now = await stats();
-          while (now.log.records <= n) now = await stats();
-          shares.push(now.tier.bytes / limitBytes);
-        }
-      });
-      await server.stop();
-    }
-    // A restart recovers dropped values that are still in the log, until eviction resumes.
-    expect(Math.max(...shares.slice(0, 400), ...shares.slice(470))).toBeLessThan(1.25);
-    expect(Math.min(...shares.slice(300))).toBeGreaterThan(0.75);
-  });
+  it(
+    'stays full and within its size with large values, also after a restart',
+    VARIANT,
+    async () => {
+      const limitBytes = 0.6 * 128 * 2 ** 20;
+      const value = Buffer.alloc(500_000);
+      const shares: number[] = [];
+      for (const count of [400, 150]) {
+        await start('--tier', 'ssd:128mb', '--threads', '2');
+        await withClient(async (client) => {
+          for (let n = 0; n < count; n++) {
+            await client.set(`key ${shares.length}`, value);
+            let now = await stats();
+            while (now.log.records <= n) now = await stats();
+            shares.push(now.tier.bytes / limitBytes);
+          }
+        });
+        await server.stop();
+      }
+      // A restart recovers dropped values that are still in the log, until eviction resumes.
+      expect(Math.max(...shares.slice(0, 400), ...shares.slice(470))).toBeLessThan(1.25);
+      expect(Math.min(...shares.slice(300))).toBeGreaterThan(0.75);
+    },
+  );
 
   it('requires a data directory', async () => {
     const refused = await orlop(['serve', '--port', '0', '--tier', 'ssd:1gb']);

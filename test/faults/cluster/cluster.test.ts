@@ -21,7 +21,15 @@ const NIGHTLY = [
   'handover-chain',
 ];
 /** These have a kind of fault that another scenario has too. */
-const VARIANTS = ['join-leave', 'rolling', 'short-cut', 'lock', 'strong-rolling', 'strong-replace'];
+const VARIANTS = [
+  'join-leave',
+  'rolling',
+  'kill-all',
+  'short-cut',
+  'lock',
+  'strong-rolling',
+  'strong-replace',
+];
 const scenarios = byTier({
   ci: SCENARIOS.filter((it) => !NIGHTLY.includes(it.name) && !FULL_SCENARIOS.includes(it)),
   nightly: SCENARIOS,

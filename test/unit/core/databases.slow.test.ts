@@ -18,6 +18,7 @@ import { describeStores } from '../../support/builds.js';
 import { MIB, Rig } from '../../support/rig.js';
 import { replayLine, seed } from '../../support/seed.js';
 import { TestKeyspace } from '../../support/testKeyspace.js';
+import { variants } from '../../support/tier.js';
 import { decodeKeys, encodeFrame, FLAG, OP, STATUS } from '../../support/wire.js';
 
 const FILE = 'test/unit/core/databases.slow.test.ts';
@@ -272,7 +273,7 @@ describe('quotas', () => {
   const MEMORY = 8 * MIB;
   const QUOTAS = parseQuotas('1=1600kb,2=1600kb:noeviction,3=1600kb:volatile', MEMORY);
 
-  test.each(POLICIES)(
+  test.each(variants(POLICIES))(
     '%s evicts none of their keys in a flood of ten times the memory',
     (policy) => {
       const random = seededRandom(seed);

@@ -7,7 +7,7 @@ import * as pendingReads from '../../../src/store/pendingReads.js';
 import { Disk } from '../../model/support/disk.js';
 import { describeBuilds, type Open } from '../../support/builds.js';
 import { CLIENT_PERMISSIONS, MIB, type Rig } from '../../support/rig.js';
-import { byTier } from '../../support/tier.js';
+import { byTier, variants } from '../../support/tier.js';
 import { concat, encodeStub, FLAG, OP, STATUS, textOf } from '../../support/wire.js';
 
 const VERSION = 1_700_000_000_000n << 22n;
@@ -205,7 +205,7 @@ describeBuilds('a tier', (open) => {
 
     const policies = byTier<readonly Policy[]>({ ci: ['s3fifo', 'lru'], nightly: POLICIES });
     const cases = policies.flatMap((policy) => [1, 3].map((writers) => ({ policy, writers })));
-    test.each(cases)('stays near its limit: %o', ({ policy, writers }) => {
+    test.each(variants(cases))('stays near its limit: %o', ({ policy, writers }) => {
       const rigs = openLanes(policy, 12 * MIB);
       const shares = Array.from({ length: 4 * capacity }, (_, n) => {
         const rig = rigs[n % writers] as Rig;

@@ -13,6 +13,7 @@ import {
 } from '../../support/regions.js';
 import { MIB, type Rig } from '../../support/rig.js';
 import { seed } from '../../support/seed.js';
+import { VARIANT } from '../../support/tier.js';
 import { FLAG, OP, STATUS } from '../../support/wire.js';
 import { zipf } from '../../support/zipf.js';
 
@@ -149,7 +150,7 @@ describeBuilds('tinylfu', (open) => {
     expect(through).toBeGreaterThan(lru * 1.15);
   });
 
-  test('grows the window more for recency than for frequency workloads', () => {
+  test('grows the window more for recency than for frequency workloads', VARIANT, () => {
     const recent = open({ ...BOUNDED, policy: 'tinylfu' });
     // Each key is hot for a short time and then never requested again.
     const random = seededRandom(seed);

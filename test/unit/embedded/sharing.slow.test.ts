@@ -11,7 +11,7 @@ import {
   type SharedCache,
 } from '../../../src/embedded/index.js';
 import { ManualTimers } from '../../support/manualTimers.js';
-import { byTier } from '../../support/tier.js';
+import { byTier, variants } from '../../support/tier.js';
 
 const WORKER = new URL('../../support/embedded-thread.mjs', import.meta.url);
 
@@ -59,7 +59,7 @@ async function attachWhenFree(cache: SharedCache) {
   }
 }
 
-describe.each([1, 3])('a cache with %i arenas shared by threads', (arenas) => {
+describe.each(variants([3, 1]))('a cache with %i arenas shared by threads', (arenas) => {
   const create = (maxThreads: number, eachBytes?: number): SharedCache =>
     createIn(arenas, maxThreads, eachBytes);
 

@@ -13,6 +13,7 @@ import { pack } from '../../../support/collections.js';
 import { edit } from '../../../support/edits.js';
 import { MIB, type Rig } from '../../../support/rig.js';
 import { replayLine, seed } from '../../../support/seed.js';
+import { variants } from '../../../support/tier.js';
 import { FLAG, OP, STATUS } from '../../../support/wire.js';
 import { compactUntilIdle } from '../support/compactionRig.js';
 import { FaultyDevice } from '../support/faultyDevice.js';
@@ -62,7 +63,7 @@ const SETUPS: [string, FullNodeOptions][] = [
   ['values that leave slack', { valueBytes: 3400 }],
 ];
 
-test.each(SETUPS)(
+test.each(variants(SETUPS))(
   'a restart keeps the hit ratio and the ranks: %s',
   { ...LONG },
   async (name, options) => {
@@ -94,7 +95,7 @@ test.each(SETUPS)(
 );
 
 describe('with other settings', { ...LONG }, () => {
-  test.each(POLICIES.slice(0, 2))('the highest ranks come first: %s', async (policy) => {
+  test.each(variants(POLICIES.slice(0, 2)))('the highest ranks come first: %s', async (policy) => {
     const node = new FullNode({ store: { policy } });
     node.load(2);
     await node.save();
@@ -144,7 +145,7 @@ describe('with other settings', { ...LONG }, () => {
   });
 });
 
-test.each(POLICIES.slice(0, 2))(
+test.each(variants(POLICIES.slice(0, 2)))(
   'old collections return with their edits: %s',
   { ...LONG },
   async (policy) => {

@@ -11,6 +11,7 @@ import { CommandSeries } from '../../../../src/redis/port/recordedCommand.js';
 import { ReplyQueue } from '../../../../src/redis/port/replyQueue.js';
 import { ManualTimers } from '../../../support/manualTimers.js';
 import { replayLine, seed } from '../../../support/seed.js';
+import { takeViolations } from '../../../support/violations.js';
 
 function createQueue() {
   const writes: string[] = [];
@@ -67,4 +68,5 @@ test('must be reserved, and are written once', () => {
   expect(() => replies.put(sequence + 1, 'unreserved')).toThrow('a reply is reserved');
   replies.put(sequence, 'first');
   expect(() => replies.put(sequence, 'second')).toThrow('a reply is reserved');
+  expect(takeViolations()).toHaveLength(2);
 });
