@@ -30,7 +30,7 @@ export let interruption: u32 = 0;
 let workLimit: u32 = 0;
 /** Where the running command has written. Only the debug build sets these, for its assertions. */
 let hasStored: bool = false;
-let hasStaged: bool = false;
+export let hasStaged: bool = false;
 
 export function findWorkspace(): void {
   workspace = load<u32>(H_WORKSPACES_AT) + lane * WORKSPACE_BYTES;

@@ -48,8 +48,8 @@ import { CONFLICT, beginWrite, current, lookUp, present } from "../commands/writ
 import { SERVE_FOREIGN_KEY, arenaOfName, linked, send, takeFrom } from "./arenas";
 import { isWorthEditing, storeEdit, storeExpiry, storeRemoval, storeValue } from "./commit";
 import {
-  charge, chargeBytes, database, hasMode, interrupt, noteWrite, refuseWithStatus, setWord,
-  startBudget, temporary, word, workspace,
+  charge, chargeBytes, database, hasMode, hasStaged, interrupt, noteCommandEnd, noteWrite,
+  refuseWithStatus, setWord, startBudget, temporary, word, workspace,
 } from "./context";
 import { notify, notifyChange, raisesEvents, resetEventName } from "./events";
 import { isInScope, valueBytesLimit } from "./limits";
@@ -526,9 +526,13 @@ function ask(operation: u32, option: u32, at: u32, bytes: u32, expiry: u64): voi
   if (bytes > scratchEnd() - scratchAt()) unreachable();
   send(arena, response + FOREIGN_KEY, keyAt, keyLength);
   send(arena, scratchAt(), at, bytes);
+  // If the other arena interrupts the command, this instance does not learn of its end.
+  const hadStaged = !ASC_NO_ASSERT && hasStaged;
+  noteCommandEnd();
   call_indirect<void>(
     linked(arena, SERVE_FOREIGN_KEY), operation, option, keyLength, hash, bytes, expiry,
   );
+  if (hadStaged) noteWrite(true);
   takeFrom(arena, response, response, FOREIGN_KEY);
   if (operation > GET_VALUE) return;
   const dataBytes = load<u32>(response, FOREIGN_DATA_LENGTH);

@@ -26,6 +26,10 @@ function play(roundSeed: number, totals: Totals): void {
   }
 }
 
+test('a command that another arena interrupts leaves no state behind', () => {
+  expect(() => play(1283261539, new Totals())).not.toThrow();
+});
+
 test('hostile Redis commands and stored values do no harm', {
   timeout: CAMPAIGN_MS + 1_200_000,
 }, async () => {
