@@ -13,6 +13,7 @@ import { CallFrame, PreparedCall } from '../../src/redis/calls/preparedCall.js';
 import { Engine } from '../../src/redis/engine/engine.js';
 import { INPUT_BYTES, MODE, OUTCOME, W } from '../../src/redis/engine/workspace.js';
 import type { CallLimits, CallLimitsData } from '../../src/security/callLimits.js';
+import { ExclusiveSection } from '../../src/store/exclusiveSection.js';
 import { withLimits } from './calls.js';
 import {
   encodeCommand,
@@ -147,12 +148,13 @@ export class TestKeyspace {
   }
 
   /** Runs `task` on the host of a script, and stores its writes unless it throws. */
-  transact<T>(task: (host: Attempt) => T): T {
+  transact<T>(task: (host: Attempt) => T, { isExclusive = true } = {}): T {
     const call = this.prepare([]);
-    // No other lane is running.
-    call.isExclusive = true;
+    const section = new ExclusiveSection(this.rig.lane);
+    if (isExclusive && section.enter() !== 'entered') throw new Error('another lane is running');
+    call.isExclusive = isExclusive;
     const host = this.newAttempt(call);
-    this.engine.begin(host, this.database | MODE.EXCLUSIVE, this.rig.nowMs);
+    this.engine.begin(host, this.database | (isExclusive ? MODE.EXCLUSIVE : 0), this.rig.nowMs);
     try {
       const result = task(host);
       const outcome = this.engine.commit(false);
@@ -160,6 +162,7 @@ export class TestKeyspace {
       return result;
     } finally {
       this.engine.end();
+      section.leave();
     }
   }
 }

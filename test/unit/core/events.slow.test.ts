@@ -80,10 +80,13 @@ describeStores('keyspace events', (open) => {
     const [keyspace, other] = [new TestKeyspace(rig), rig.onLane(1)];
     const conflict = (): void => {
       expect(() =>
-        keyspace.transact((host) => {
-          host.call(keyspace.encode('INCR a'), 2, false);
-          other.set('a', '5');
-        }),
+        keyspace.transact(
+          (host) => {
+            host.call(keyspace.encode('INCR a'), 2, false);
+            other.set('a', '5');
+          },
+          { isExclusive: false },
+        ),
       ).toThrow('the commit has the outcome');
     };
     conflict();
