@@ -14,11 +14,3 @@ const samples = new WeakMap<object, object>();
 export function keepHiddenClasses(owner: object, sample: object): void {
   samples.set(owner, sample);
 }
-
-/**
- * Returns an equal string that V8 compares with literals by its address, as it does the name of a
- * property. The gain for scripts on Node 24 was within the noise of the measurement.
- */
-export function intern(text: string): string {
-  return Object.keys({ [text]: true })[0] as string;
-}

@@ -1,5 +1,4 @@
 /** The rows of the core's command table (`assembly/redis/table.ts`). */
-import { intern } from '../../base/v8.js';
 import { stringIn } from '../../store/core.js';
 import { NameTable } from './nameTable.js';
 import type { Arguments, CommandGroup, KeySpec, KeyspaceCommand } from './redisCommand.js';
@@ -16,7 +15,7 @@ export function nativeFlagsOf(names: readonly string[]): number {
 }
 
 function stringAt(pointerAt: number): string {
-  return intern(stringIn(tableMemory, tableMemory.readUInt32LE(pointerAt)));
+  return stringIn(tableMemory, tableMemory.readUInt32LE(pointerAt));
 }
 
 function keySpecAt(at: number): KeySpec {
