@@ -27,6 +27,10 @@ jobs:
           - { part: e2e, node: 24, shard: 1/3 }
           - { part: e2e, node: 24, shard: 2/3 }
           - { part: e2e, node: 24, shard: 3/3 }
+          # The image's Node, on which the suites about sockets also test uWebSockets.js.
+          - { part: e2e, node: 22, shard: 1/3 }
+          - { part: e2e, node: 22, shard: 2/3 }
+          - { part: e2e, node: 22, shard: 3/3 }
           - { part: faults, node: 24 }
           - { part: sim, node: 24 }
           - { part: compat, node: 24 }
