@@ -5,7 +5,6 @@
 export const VARIANT_FILES: Readonly<Record<string, string>> = {
   // Further sizes, protocols and peers of a feature.
   'compat/grpc': 'e2e/grpc',
-  'compat/proxies': 'e2e/resp-wire',
   'compat/redis/topologyChanges': 'e2e/resp-cluster',
   'compat/rest': 'e2e/rest',
   'compat/thrift': 'e2e/thrift',
@@ -19,7 +18,6 @@ export const VARIANT_FILES: Readonly<Record<string, string>> = {
   'e2e/near-cache-oracle': 'e2e/near-cache',
   'e2e/rsyslog': 'e2e/log-sinks',
   'e2e/trace': 'unit/core/eviction.slow',
-  'monitoring/scrape': 'e2e/metrics',
 
   // Further cases of a fault that the fault suites inject into real nodes.
   'e2e/durable/clock-skew': 'faults/cluster/cluster',

@@ -1,5 +1,5 @@
 import fc from 'fast-check';
-import { byTier } from './tier.js';
+import { byTier, TIER_VARIABLE } from './tier.js';
 
 /** The seed of this run: `SEED` from the environment, or a random one. */
 export const seed =
@@ -21,7 +21,7 @@ export const DRAWS_MAX = 10;
 
 /** The command that reproduces this run. */
 export function replayLine(file: string): string {
-  return `replay with: SEED=${seed} npx vitest run ${file}`;
+  return `replay with: SEED=${seed} ${TIER_VARIABLE} npx vitest run ${file}`;
 }
 
 /**

@@ -17,6 +17,9 @@ function tierNamed(name: string): Tier {
 /** The tier of this run; `quick` by default. Only `vitest.config.ts` may read it. */
 export const tier = tierNamed(process.env.TIER ?? 'quick');
 
+/** For a command that replays a test at the same size. */
+export const TIER_VARIABLE = `TIER=${tier}`;
+
 /** False only in a `.ci/run` that names no part. Only `vitest.config.ts` may read it. */
 export const hasAllVariants = process.env.VARIANTS !== 'one';
 

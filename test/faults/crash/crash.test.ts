@@ -23,7 +23,7 @@ const stride = byTier({ ci: 23, nightly: 1 });
 /** These repeat another scenario with other settings. */
 const NIGHTLY = ['kill-live-tier', 'power-everysec', 'power-never'];
 /** These have a kind of fault that another scenario has too. */
-const VARIANTS = ['kill-everysec', 'kill-encrypted', 'kill-tier', 'kill-at-calls'];
+const VARIANTS = ['kill-everysec', 'kill-encrypted', 'kill-at-calls'];
 
 const scenarios = byTier({
   ci: SCENARIOS.filter(({ name }) => !NIGHTLY.includes(name)),
