@@ -7,7 +7,7 @@ import { packageFile } from '../../../src/base/packageRoot.js';
 function outputOf(program: string): string {
   const url = pathToFileURL(packageFile('dist', 'src', 'base', 'v8.js'));
   const source = `import { keepHiddenClasses } from ${JSON.stringify(url)}; ${program}`;
-  const flags = ['--expose-gc', '--allow-natives-syntax', '--input-type=module'];
+  const flags = ['--expose-gc', '--input-type=module'];
   return execFileSync(process.execPath, [...flags, '--eval', source], { encoding: 'utf8' }).trim();
 }
 
