@@ -202,7 +202,10 @@ export class FullNode implements Process {
   #startCluster(): ClusterNode {
     const { host, config, volume } = this.#deps;
     const { clock, timers, random } = host;
-    const member = createMemberNode(host, { join: config.cluster.join });
+    const member = createMemberNode(host, {
+      join: config.cluster.join,
+      failureTimeoutMs: config.cluster.failureTimeoutMs,
+    });
     this.view.identify(host.id);
     const network = { ...member, close: () => Promise.resolve() };
     return startServices(network, {

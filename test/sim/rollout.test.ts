@@ -419,6 +419,17 @@ describe('a member that gossip has not met yet', () => {
     fleet.until('b has left', () => fleet.membersOn('a') === 'a');
   });
 
+  it('does not count as dead before a long failure timeout has passed', () => {
+    const fleet = new Fleet('abc', { hasDataDir: true });
+    for (const id of 'abc') fleet.kill(id);
+    for (const id of 'ab') fleet.start(id, 'abc', { 'failure-timeout': '30s' });
+    const { controller } = fleet.node('a').cluster;
+    fleet.world.run(25_000);
+    expect(controller.undiscoveredMembers).toEqual(['c']);
+    fleet.world.run(10_000);
+    expect(controller.undiscoveredMembers).toEqual([]);
+  });
+
   it('can be given up once a restarted node has had time to find it', async () => {
     const fleet = new Fleet('abc', { hasDataDir: true });
     for (const id of 'abc') fleet.kill(id);

@@ -170,6 +170,10 @@ export class Gossip {
     });
   }
 
+  get failureTimeoutMs(): number {
+    return this.#deps.failureTimeoutMs;
+  }
+
   /** This node. */
   get self(): GossipMember {
     return this.#memberList.self;

@@ -384,8 +384,9 @@ export class Controller {
     this.#missingSinceMs = new Map(
       missing.map(({ id }) => [id, this.#missingSinceMs.get(id) ?? nowMs]),
     );
+    const graceMs = Math.max(FIRST_CONTACT_GRACE_MS, gossip.failureTimeoutMs);
     for (const [id, sinceMs] of this.#missingSinceMs)
-      if (nowMs - sinceMs >= FIRST_CONTACT_GRACE_MS) liveness.set(id, { state: 'dead', sinceMs });
+      if (nowMs - sinceMs >= graceMs) liveness.set(id, { state: 'dead', sinceMs });
     return liveness;
   }
 
