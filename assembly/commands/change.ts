@@ -5,12 +5,13 @@
  * record, which names the exact state that it applies to. Peers and recovery apply such a record
  * with the same code.
  */
-import { packedBytesMax } from "../base/layout";
+import { PAGES_PER_SEGMENT, packedBytesMax } from "../base/layout";
 import { STATUS_BEHIND, STATUS_OK, STATUS_TOO_LARGE } from "../base/wire";
 import { WORK_BUDGET, chargeBudget } from "../base/workBudget";
 import { survivorReserve } from "../memory/allocator";
 import { ITEM_LOCATED, ITEM_MERGED, itemExpiryMs } from "../memory/item";
 import { valueLength } from "../memory/itemStatus";
+import { needSegments, pagesNeeded } from "../memory/pendingItem";
 import { recordIssued } from "../memory/version";
 import { EDIT_HEADER_BYTES, isFeedEnabled } from "../table/feed";
 import { elementBytesMax, fitsAsTree } from "../collection/build";
@@ -23,12 +24,15 @@ import {
 } from "../collection/operations";
 import { packedAt, passCost } from "../collection/packedCollection";
 import {
-  UPDATE_NO_MEMORY, UPDATE_TOO_LARGE, abortUpdate, addedBytes, beginUpdate, updateResult,
+  UPDATE_NO_MEMORY, UPDATE_TOO_LARGE, abortUpdate, addedBytes, beginUpdate, openedSegments,
+  updateResult,
 } from "../collection/treeUpdate";
 import { REFUSED, deferUpdate, scratchEnd } from "./collectionAccess";
 import { removeKey } from "./delete";
 import { scratchAt } from "./response";
-import { WRITTEN, checkFits, current, nextVersion, write, writeTree, written } from "./write";
+import {
+  NO_MEMORY, WRITTEN, checkFits, current, nextVersion, write, writeTree, written,
+} from "./write";
 
 /** Each operation on a packed value is a pass over it. A record's may cost at most this. */
 const PACKED_COST_MAX: u64 = 64 * WORK_BUDGET;
@@ -61,14 +65,25 @@ export function change(hash: u64, at: u32, length: u32, kind: u32, expiry: u64, 
   if (updateResult == UPDATE_TOO_LARGE) {
     abortUpdate();
     openCollection(current, scratchAt());
-    return changePacked(hash);
+    return afterAbortedUpdate(changePacked(hash));
   }
   if (updateResult == UPDATE_NO_MEMORY) return abortWith(deferUpdate());
   if (status != STATUS_OK) return abortWith(REFUSED | status);
   if (packedLength() > packedBytesMax) return storeTree(hash);
   packInScratch(scratchAt());
   abortUpdate();
-  return storePacked(hash);
+  return afterAbortedUpdate(storePacked(hash));
+}
+
+/**
+ * The segments of an aborted update are free only after this attempt, and the next one takes them
+ * again. So a write that lacks memory must ask for its own on top of them, or it fails forever.
+ */
+function afterAbortedUpdate(result: u32): u32 {
+  if (result == NO_MEMORY && openedSegments != 0) {
+    needSegments(openedSegments + pagesNeeded / PAGES_PER_SEGMENT + 2);
+  }
+  return result;
 }
 
 function abortWith(result: u32): u32 {

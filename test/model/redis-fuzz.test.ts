@@ -26,8 +26,11 @@ function play(roundSeed: number, totals: Totals): void {
   }
 }
 
-test('a command that another arena interrupts leaves no state behind', () => {
-  expect(() => play(1283261539, new Totals())).not.toThrow();
+test.each([
+  ['a command that another arena interrupts leaves no state behind', 1283261539],
+  ['a tree that shrinks to a packed value finds memory in a full store', 1370549056],
+])('%s', (_, roundSeed) => {
+  expect(() => play(roundSeed, new Totals())).not.toThrow();
 });
 
 test('hostile Redis commands and stored values do no harm', {
