@@ -383,7 +383,7 @@ it('lets a reader read, and nothing else', async () => {
   expect(await tab.page.evaluate(() => sessionStorage.length)).toBe(0);
 });
 
-it('needs no login on a node without authentication', VARIANT, async () => {
+it('needs no login on a node without authentication', async () => {
   const server = await startServer({ flags: ['--partitioner', 'range'] });
   standalones.push(server);
   await tab.page.close();

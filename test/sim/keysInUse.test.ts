@@ -10,7 +10,6 @@ import * as wire from '../../src/protocol/wire.js';
 import { Store } from '../../src/store/store.js';
 import type { Strategy } from '../../src/topology/topology.js';
 import { callRequest } from '../support/calls.js';
-import { variants } from '../support/tier.js';
 import { ScriptedCluster, SECOND_MS } from './scriptedCluster.js';
 
 type Command = Omit<Request, 'id'>;
@@ -184,7 +183,7 @@ it('a node that owns a key again does not serve its old copy if the new one was 
   expect(cluster.nodesWith(key)).toEqual([]);
 });
 
-describe.each(variants(['multi-master', 'primary-replica']))('%s: an evicted key', (strategy) => {
+describe.each(['multi-master', 'primary-replica'] as const)('%s: an evicted key', (strategy) => {
   /** Nodes b and c have evicted the key, which clients read at a. */
   function setUp(): { cluster: FullCluster; key: string } {
     const cluster = new FullCluster('sieve', strategy);

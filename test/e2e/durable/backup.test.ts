@@ -4,7 +4,6 @@ import { gunzipSync } from 'node:zlib';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { type Client, connect } from '../../../src/client/index.js';
 import { useTempDir } from '../../support/tempDir.js';
-import { VARIANT } from '../../support/tier.js';
 import { orlop } from '../support/cli.js';
 import { keyFlags } from '../support/keyFile.js';
 import { SLOW_SUITE_LISTENERS } from '../support/listeners.js';
@@ -235,7 +234,7 @@ it('an encrypted backup cannot be read without the key', async () => {
   await server.stop();
 });
 
-it('a restored key that was deleted survives a restart', VARIANT, async () => {
+it('a restored key that was deleted survives a restart', async () => {
   const start = (): Promise<TestServer> =>
     startServer({ flags: ['--memory', '64mb', '--data-dir', temp.dataDir] });
   const file = join(temp.root, 'all.orlop');
@@ -254,7 +253,7 @@ it('a restored key that was deleted survives a restart', VARIANT, async () => {
   await second.stop();
 });
 
-it('restores into a smaller node, and counts what did not fit', VARIANT, async () => {
+it('restores into a smaller node, and counts what did not fit', async () => {
   const file = join(temp.root, 'all.orlop');
   const large = await startServer({ flags: ['--memory', '128mb', '--max-value', '1mb'] });
   const client = connectTo(large);

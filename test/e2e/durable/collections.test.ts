@@ -8,7 +8,6 @@ import { STATUS } from '../../../src/protocol/status.js';
 import { FLAG_WITH_META } from '../../../src/protocol/wire.js';
 import { RespClient, type RespValue } from '../../support/respClient.js';
 import { useTempDir } from '../../support/tempDir.js';
-import { VARIANT } from '../../support/tier.js';
 import { orlop } from '../support/cli.js';
 import { get, RawSocket } from '../support/rawSocket.js';
 import { startServer, type TestServer } from '../support/server.js';
@@ -110,7 +109,7 @@ it('shows them over HTTP and on the command line, and expires them', async () =>
   }
 });
 
-it('recovers them from the log after a crash, and from a backup', VARIANT, async () => {
+it('recovers them from the log after a crash, and from a backup', async () => {
   const flags = ['--data-dir', temp.dataDir, '--fsync', 'always', '--max-value', '64kb'];
   const [crashed, before] = await start(...flags);
   await fill(before);
@@ -166,7 +165,7 @@ async function overfill(redis: RespClient): Promise<void> {
   }
 }
 
-it('evicts them whole', VARIANT, async () => {
+it('evicts them whole', async () => {
   const [, redis] = await start(...SMALL);
   await overfill(redis);
   for (const type of NAMES) {
@@ -176,7 +175,7 @@ it('evicts them whole', VARIANT, async () => {
   }
 });
 
-it('reads, backs up, recovers and edits them on the disk tier', VARIANT, async () => {
+it('reads, backs up, recovers and edits them on the disk tier', async () => {
   const tier = ['--data-dir', temp.dataDir, '--tier', 'ssd:256mb', '--data-file-size', '4mb'];
   const [stopped, before] = await start(...SMALL, ...tier);
   await overfill(before);

@@ -114,7 +114,7 @@ class Region {
 
 const SETTLED = { state: 'replicating', lag_records: 0, lag_seconds: 0 } as const;
 
-describe('two clusters of three nodes', () => {
+describe('two clusters of three nodes', VARIANT, () => {
   const link = new PortForwarder();
   const [east, west] = [new Region('east'), new Region('west')];
   const settle = () => Promise.all([east.waitFor(SETTLED), west.waitFor(SETTLED)]);
@@ -262,7 +262,7 @@ describe('two clusters of three nodes', () => {
   });
 });
 
-describe('two single nodes', VARIANT, () => {
+describe('two single nodes', () => {
   const link = new PortForwarder();
   const [east, west] = [new Region('east'), new Region('west')];
   const folder = tempDir();

@@ -7,7 +7,6 @@ import { connect } from '../../../src/client/index.js';
 import type { StatusDocument } from '../../../src/protocol/http/clusterDocuments.js';
 import { RespClient } from '../../support/respClient.js';
 import { tempDir } from '../../support/tempDir.js';
-import { VARIANT } from '../../support/tier.js';
 import { waitFor } from '../../support/waitFor.js';
 import { orlop } from '../support/cli.js';
 import { fetchNodes } from '../support/cluster.js';
@@ -210,32 +209,28 @@ it('a node that disagrees is refused, and backups restore in both directions', a
   await expectOnlyOnOwners();
 });
 
-it(
-  'a database moves to new owners under scripts, and loses none of their writes',
-  VARIANT,
-  async () => {
-    const [master = 0, replica = 0] = await ownersOf(2);
-    const client = await through(3 - master - replica);
-    let [runs, isMoving] = [5, true];
-    const write = async (): Promise<void> => {
-      for (; isMoving; await sleep(20)) {
-        const reply = await client.raw('EVAL', INCREMENT_ALL, 0);
-        // A hand-over can outlast the deadline on a busy machine, and then the script has not run.
-        if (/^-(TRYAGAIN|CLUSTERDOWN)/.test(reply)) continue;
-        expect(reply).toBe(`:${KEYS.length}\r\n`);
-        runs++;
-      }
-    };
-    const move = async (): Promise<void> => {
-      await cluster.addNode();
-      expect((await cli(cluster.at(master), 'cluster', 'leave')).code).toBe(0);
-      await cluster.at(master).exited;
-    };
-    const moved = move().finally(() => {
-      isMoving = false;
-    });
-    await Promise.all([write(), moved]);
-    expect(runs).toBeGreaterThan(5);
-    expect(await client.call('EVAL', SUM, 0)).toBe(runs * KEYS.length);
-  },
-);
+it('a database moves to new owners under scripts, and loses none of their writes', async () => {
+  const [master = 0, replica = 0] = await ownersOf(2);
+  const client = await through(3 - master - replica);
+  let [runs, isMoving] = [5, true];
+  const write = async (): Promise<void> => {
+    for (; isMoving; await sleep(20)) {
+      const reply = await client.raw('EVAL', INCREMENT_ALL, 0);
+      // A hand-over can outlast the deadline on a busy machine, and then the script has not run.
+      if (/^-(TRYAGAIN|CLUSTERDOWN)/.test(reply)) continue;
+      expect(reply).toBe(`:${KEYS.length}\r\n`);
+      runs++;
+    }
+  };
+  const move = async (): Promise<void> => {
+    await cluster.addNode();
+    expect((await cli(cluster.at(master), 'cluster', 'leave')).code).toBe(0);
+    await cluster.at(master).exited;
+  };
+  const moved = move().finally(() => {
+    isMoving = false;
+  });
+  await Promise.all([write(), moved]);
+  expect(runs).toBeGreaterThan(5);
+  expect(await client.call('EVAL', SUM, 0)).toBe(runs * KEYS.length);
+});
