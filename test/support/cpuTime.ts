@@ -27,18 +27,18 @@ function cpuTicks(pid: number | string): number {
   }
 }
 
-function startStopwatch(): () => number {
+function startCpuTimer(): () => number {
   const start = cpuTicks(process.pid);
   return () => (cpuTicks(process.pid) - start) / TICKS_PER_SECOND;
 }
 
 aroundEach(async (runTest, { task }) => {
-  const elapsed = startStopwatch();
+  const elapsed = startCpuTimer();
   await runTest();
   task.meta.cpuSeconds = elapsed();
 });
 
-const elapsedInFile = startStopwatch();
+const elapsedInFile = startCpuTimer();
 // biome-ignore lint/correctness/noEmptyPattern: Vitest requires a pattern here.
 afterAll(({}, file) => {
   file.meta.cpuSeconds = elapsedInFile();
