@@ -34,8 +34,16 @@ export type Change =
   /** Replaces a permanently failed node with `member`. */
   | { readonly kind: 'replace'; readonly id: string; readonly member: Member }
   | { readonly kind: 'setWeight'; readonly id: string; readonly weight: number }
-  /** Revokes or restores a node's eligibility to be a primary. */
-  | { readonly kind: 'setDemoted'; readonly id: string; readonly demoted: boolean }
+  /**
+   * Revokes or restores a node's eligibility to be a master. With `version`, it is ignored if the
+   * topology has changed since.
+   */
+  | {
+      readonly kind: 'setDemoted';
+      readonly id: string;
+      readonly demoted: boolean;
+      readonly version?: number;
+    }
   /** Splits the range containing `from` at that key. */
   | { readonly kind: 'split'; readonly from: Uint8Array }
   /** Starts a shard anew, without keys. Ignored unless the generation is higher than its own. */
@@ -73,6 +81,14 @@ function updateMember(layout: Layout, id: string, values: Partial<Member>): Layo
   return sameMember(member, updated) ? layout : withMember(layout, updated);
 }
 
+/** Demotes or restores a member in topology `version`. Returns the same layout if it is already. */
+function setDemoted(layout: Layout, id: string, demoted: boolean, version: number): Layout {
+  const updated = updateMember(layout, id, { demoted });
+  if (updated === layout) return layout;
+  const { demotedAt: _, ...member } = memberOf(updated, id) as Member;
+  return withMember(layout, demoted ? { ...member, demotedAt: version } : member);
+}
+
 function splitRange(ranges: readonly KeyRange[], from: Uint8Array): readonly KeyRange[] {
   if (ranges.length === 0) throw new ChangeError('only ranges can be split, not slots');
   const at = rangeOf(ranges, from) + 1;
@@ -91,14 +107,19 @@ function requireValidHost(member: Member): Member {
   throw new ChangeError(`invalid host ${JSON.stringify(host)} for member ${id}`);
 }
 
-function admitMember({ target: layout, previous, strategy }: Topology, member: Member): Layout {
+function admitMember(
+  { target: layout, previous, strategy, version }: Topology,
+  member: Member,
+): Layout {
   const current = memberOf(layout, member.id);
   // A removed member keeps its roles in the previous layout until the migration commits.
   const existing = current ?? (previous && memberOf(previous, member.id));
   if (existing === undefined) return withMember(layout, requireValidHost(member));
   const lostData = existing.instanceId !== member.instanceId && strategy !== 'multi-master';
   const { weight } = current ?? member;
-  const updated = { ...member, weight, demoted: existing.demoted || lostData };
+  const demotedAt = existing.demotedAt ?? (lostData ? version + 1 : undefined);
+  const demoted = existing.demoted || lostData;
+  const updated = { ...member, weight, demoted, ...(demotedAt !== undefined && { demotedAt }) };
   return current && sameMember(current, updated)
     ? layout
     : withMember(layout, requireValidHost(updated));
@@ -124,7 +145,7 @@ function changeLayout(
     case 'setWeight':
       return updateMember(target, change.id, { weight: change.weight });
     case 'setDemoted':
-      return updateMember(target, change.id, { demoted: change.demoted });
+      return setDemoted(target, change.id, change.demoted, before.version + 1);
     case 'split': {
       const ranges = splitRange(target.ranges, change.from);
       return ranges === target.ranges ? target : { ...target, ranges };
@@ -140,8 +161,9 @@ export function ownershipKey({ members, replicas, ranges }: Layout): string {
   return JSON.stringify([owners, replicas, ranges.map(({ id, from }) => [id, ...from])]);
 }
 
-function ownerOrderKey({ members }: Layout): string {
-  return JSON.stringify(members.map(({ id, demoted }) => [id, demoted]));
+/** Under multi-master a demoted member still replicates, so its writes need no new epoch. */
+function ownerOrderKey({ members }: Layout, { strategy }: Topology): string {
+  return JSON.stringify(members.map(({ id, demoted }) => [id, demoted && hasPrimaries(strategy)]));
 }
 
 /** Refreshes the previous layout's members from the target, keeping their weight and zone. */
@@ -160,7 +182,8 @@ function nextTopology(before: Topology, layout: Layout, version = before.version
   const head = lostCopies > 0 ? { ...rest, lostCopies } : rest;
   const from = older ?? (ownershipChanged ? before.target : undefined);
   const migrationDone = from === undefined || ownershipKey(from) === ownershipKey(layout);
-  const ownersChanged = ownershipChanged || ownerOrderKey(before.target) !== ownerOrderKey(layout);
+  const ownersChanged =
+    ownershipChanged || ownerOrderKey(before.target, before) !== ownerOrderKey(layout, before);
   const epoch = ownersChanged ? version : before.epoch;
   const next = { ...head, version, previousDigest: topologyDigest(before), epoch, target: layout };
   return migrationDone ? next : { ...next, previous: refreshMembers(from, layout) };
@@ -220,9 +243,10 @@ function requireRoomToMigrate(topology: Topology): void {
 function demoteInPrevious(before: Topology, id: string, demoted: boolean): Topology | undefined {
   const { previous, target, version } = before;
   if (previous === undefined || memberOf(target, id) || !memberOf(previous, id)) return undefined;
-  const updated = updateMember(previous, id, { demoted });
+  const updated = setDemoted(previous, id, demoted, version + 1);
   if (updated === previous) return before;
-  return { ...successorOf(before), epoch: version + 1, previous: updated };
+  const epoch = hasPrimaries(before.strategy) ? version + 1 : before.epoch;
+  return { ...successorOf(before), epoch, previous: updated };
 }
 
 /**
@@ -235,6 +259,7 @@ export function applyChange(before: Topology, change: Change): Topology {
   if (change.kind === 'raiseVersion') return raiseVersion(before, change.clusterVersion);
   if ('member' in change) requireSupport([change.member], clusterVersionOf(before));
   if (change.kind === 'setDemoted') {
+    if ((change.version ?? before.version) !== before.version) return before;
     const demoted = demoteInPrevious(before, change.id, change.demoted);
     if (demoted !== undefined) return demoted;
   }

@@ -142,10 +142,15 @@ function spreadUnsharded(owners: Uint16Array, copies: number, unsharded: number)
 
 /** Moves demoted owners to the end of each owner list, otherwise preserving order. */
 function moveDemotedLast(owners: Uint16Array, copies: number, members: readonly Member[]): void {
-  const rank = (owner: number): number => (members[owner]?.demoted === true ? 1 : 0);
-  for (let at = 0; at < owners.length; at += copies) {
-    const list = owners.subarray(at, at + copies);
-    list.set([...list].sort((a, b) => rank(a) - rank(b)));
+  const demoted = new Uint16Array(copies);
+  for (let start = 0; start < owners.length; start += copies) {
+    let count = 0;
+    for (let at = start; at < start + copies; at++) {
+      const owner = owners[at] as number;
+      if (members[owner]?.demoted) demoted[count++] = owner;
+      else owners[at - count] = owner;
+    }
+    for (let n = 0; n < count; n++) owners[start + copies - count + n] = demoted[n] as number;
   }
 }
 

@@ -44,6 +44,8 @@ export interface Member {
   readonly weight: number;
   /** A demoted member is ordered after all other owners of a partition. */
   readonly demoted: boolean;
+  /** The topology version that demoted it. */
+  readonly demotedAt?: number;
   /** The cluster versions that its release supports. Read it with `versionsOf`. */
   readonly versions?: VersionRange;
 }
@@ -86,7 +88,7 @@ export interface Topology {
   readonly version: number;
   /** Digest of the preceding version; zeros at bootstrap. */
   readonly previousDigest: string;
-  /** The last version that changed the owners or their order. */
+  /** The last version that changed the owners or, with primaries, their order. */
   readonly epoch: number;
   readonly strategy: Strategy;
   readonly partitioner: Partitioner;

@@ -78,15 +78,25 @@ describe('a topology change', () => {
     expect(again.target.members[1]).toEqual({ ...wiped, weight: 5 });
     const chain: Topology = { ...heavy, strategy: 'chain' };
     const demoted = applyChange(chain, { kind: 'admit', member: wiped });
-    expect(demoted.target.members[1]).toEqual({ ...wiped, weight: 5, demoted: true });
+    expect(demoted.target.members[1]).toEqual({ ...wiped, weight: 5, demoted: true, demotedAt: 3 });
     const moved = applyChange(demoted, { kind: 'admit', member: { ...wiped, host: 'b3' } });
     expect(moved.target.members[1]).toMatchObject({ host: 'b3', demoted: true });
   });
 
   test('demotes a member without a migration', () => {
     const after = applyChange(before, { kind: 'setDemoted', id: 'a', demoted: true });
-    expect(after).toMatchObject({ version: 2, epoch: 2 });
+    expect(after).toMatchObject({ version: 2, epoch: 1 });
     expect(after.previous).toBeUndefined();
+    const chain: Topology = { ...before, strategy: 'chain' };
+    expect(applyChange(chain, { kind: 'setDemoted', id: 'a', demoted: true }).epoch).toBe(2);
+  });
+
+  test('restores a member only in the version in which it has caught up', () => {
+    const demoted = applyChange(before, { kind: 'setDemoted', id: 'a', demoted: true });
+    const restore = { kind: 'setDemoted', id: 'a', demoted: false } as const;
+    expect(demoted.target.members[0]?.demotedAt).toBe(2);
+    expect(applyChange(demoted, { ...restore, version: 1 })).toBe(demoted);
+    expect(applyChange(demoted, { ...restore, version: 2 }).target).toEqual(before.target);
   });
 
   test('keeps the previous layout, with current addresses, until the commit', () => {
@@ -156,5 +166,5 @@ test('a removed primary that returns without its state during the migration is d
   const moving = applyChange({ ...three, strategy: 'chain' }, { kind: 'remove', id: 'a' });
   const restarted = member('a', { instanceId: '00000000000000b1' });
   const { target } = applyChange(moving, { kind: 'admit', member: restarted });
-  expect(target.members[0]).toEqual({ ...restarted, demoted: true });
+  expect(target.members[0]).toEqual({ ...restarted, demoted: true, demotedAt: 3 });
 });
