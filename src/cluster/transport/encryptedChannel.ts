@@ -18,6 +18,9 @@
  * addressed to an earlier boot of the receiver, triggers a new handshake. A replayed handshake only
  * causes one response, whose challenge the attacker cannot meet.
  *
+ * A proof that comes too late gets no new challenge, or two slow nodes would challenge each other
+ * forever. The handshake ends there, and its initiator backs off.
+ *
  * A host with several addresses may respond from another one than it was sent to. So the first
  * handshake ends with its destination, which the response repeats if it is the responder's own. The
  * proof alone would not do: an attacker can deliver the challenge to another node. A node that gets
@@ -29,6 +32,7 @@
  */
 import { createCipheriv, createDecipheriv, type KeyObject } from 'node:crypto';
 import { asBuffer } from '../../base/asBuffer.js';
+import { backoffMs } from '../../base/backoff.js';
 import type { Runtime } from '../../base/runtime.js';
 import { type BodyHandler, type Channel, ChannelStats, type Datagrams } from './channel.js';
 import { COOKIE_BYTES, Cookies } from './cookies.js';
@@ -60,6 +64,8 @@ const WAITING_BODIES_MAX = 8;
 const WAIT_MS = 1_000;
 /** Minimum interval between handshakes initiated to one endpoint. */
 const HANDSHAKE_RETRY_MS = 150;
+/** The interval doubles with each late proof, up to this. */
+const MAX_HANDSHAKE_RETRY_MS = 5_000;
 
 export interface EncryptedChannelDeps extends Pick<Runtime, 'clock' | 'random'> {
   readonly datagrams: Datagrams;
@@ -70,6 +76,7 @@ export interface EncryptedChannelDeps extends Pick<Runtime, 'clock' | 'random'> 
 
 interface Waiting {
   handshakeMs: number;
+  lateProofs: number;
   bodies: { readonly body: Uint8Array; readonly sinceMs: number }[];
 }
 
@@ -120,7 +127,11 @@ export class EncryptedChannel implements Channel {
   /** Queues a body until the handshake with the endpoint completes. */
   #enqueue(endpoint: string, body: Uint8Array): void {
     const nowMs = this.#deps.clock.monotonicMs();
-    const waiting = this.#waiting.get(endpoint) ?? { handshakeMs: -HANDSHAKE_RETRY_MS, bodies: [] };
+    const waiting = this.#waiting.get(endpoint) ?? {
+      handshakeMs: -HANDSHAKE_RETRY_MS,
+      lateProofs: 0,
+      bodies: [],
+    };
     this.#waiting.delete(endpoint);
     this.#waiting.set(endpoint, waiting);
     // Refusing the newest instead would let silent endpoints block handshakes with live ones.
@@ -129,7 +140,8 @@ export class EncryptedChannel implements Channel {
     waiting.bodies = waiting.bodies.filter(({ sinceMs }) => nowMs - sinceMs < WAIT_MS);
     if (waiting.bodies.length >= WAITING_BODIES_MAX) waiting.bodies.shift();
     waiting.bodies.push({ body: Uint8Array.from(body), sinceMs: nowMs });
-    if (nowMs - waiting.handshakeMs < HANDSHAKE_RETRY_MS) return;
+    const retryMs = backoffMs(waiting.lateProofs, HANDSHAKE_RETRY_MS, MAX_HANDSHAKE_RETRY_MS);
+    if (nowMs - waiting.handshakeMs < retryMs) return;
     waiting.handshakeMs = nowMs;
     this.#sendHandshake(endpoint, UNKNOWN_BOOT_ID, NO_COOKIE, endpoint, endpoint);
   }
@@ -233,11 +245,14 @@ export class EncryptedChannel implements Channel {
     const destination = body.toString('latin1', HANDSHAKE_BYTES);
     const proved = isForSelf ? this.#checkProof(endpoint, from, proof, destination) : [];
     for (const address of proved) this.#trust(address, from, counter);
+    const isLate = proved.length === 0 && !proof.endsWith(UNKNOWN_BOOT_ID);
+    const waiting = this.#waiting.get(destination || endpoint);
+    if (isLate && waiting !== undefined) waiting.lateProofs++;
     // Send the proof before the queued bodies, or the peer would drop them.
     if (challenge !== NO_COOKIE) {
-      const known = this.#sessions.has(from);
+      const challengeFor = isLate || this.#sessions.has(from) ? undefined : from;
       const own = !isForSelf && this.isOwn(destination) ? destination : '';
-      this.#sendHandshake(endpoint, from, challenge, known ? undefined : from, own);
+      this.#sendHandshake(endpoint, from, challenge, challengeFor, own);
     }
     for (const address of proved) this.#sendWaiting(address);
   }

@@ -110,6 +110,25 @@ describe('two nodes with the same key', () => {
     expect(b.bodies).toEqual([`${a.bootId}: one`, `${a.bootId}: two`]);
   });
 
+  it('back off while a round trip outlasts the cookie, and connect once it is short', () => {
+    const { world, recorded } = recording();
+    const [a, b] = [new Peer(world.addHost()), new Peer(world.addHost())];
+    const datagramsInTenSeconds = (delayMs: number): number => {
+      world.network.conditions.delayMs = delayMs;
+      for (let n = 0; n < 50; n++) {
+        a.send(b, 'ping');
+        b.send(a, 'ping');
+        world.run(200);
+      }
+      return recorded.splice(0).length;
+    };
+    for (let n = 0; n < 2; n++) datagramsInTenSeconds(1_700);
+    // Each node starts two handshakes of three datagrams.
+    expect(datagramsInTenSeconds(1_700)).toBeLessThanOrEqual(12);
+    datagramsInTenSeconds(1);
+    expect([a.bodies[0], b.bodies[0]]).toEqual([`${b.bootId}: ping`, `${a.bootId}: ping`]);
+  });
+
   it('send no plaintext', () => {
     const { world, recorded } = recording();
     const [a, b] = [new Peer(world.addHost()), new Peer(world.addHost())];
