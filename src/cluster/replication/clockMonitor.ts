@@ -54,6 +54,7 @@ const REJECTING_POLL_INTERVAL_MS = 100;
 const REJECTION_REPORT_MS = 3_000;
 /** Slower responses are discarded as too imprecise. */
 const POLL_TIMEOUT_MS = 500;
+const MAX_READING_GAP_MS = 5;
 /** Milliseconds per unit of a version's high word. The low word holds the remainder. */
 const HIGH_WORD_MS = 1024;
 
@@ -108,6 +109,8 @@ export class ClockMonitor {
   #checkSkew(monotonicMs: number): void {
     const { clock, progress, log, repairAll } = this.#deps;
     const nowMs = clock.nowMs();
+    // A pause between the readings of the two clocks would look like skew.
+    if (clock.monotonicMs() - monotonicMs > MAX_READING_GAP_MS) return;
     const skewMs = Math.round(this.#skew.skewMs(nowMs, monotonicMs));
     progress.setClusterTime(nowMs - skewMs, monotonicMs);
     progress.setSkew(skewMs);
@@ -145,15 +148,20 @@ export class ClockMonitor {
 
   /** Requests a peer's time. */
   poll(member: Member): void {
-    const { clock, forwarder } = this.#deps;
+    const { clock, forwarder, progress } = this.#deps;
     const sentMs = clock.monotonicMs();
     forwarder()?.request(member, CLOCK_REQUEST, sentMs + POLL_TIMEOUT_MS, (response) => {
       const peerMs = response?.status === STATUS.OK ? response.version() : undefined;
       if (peerMs === undefined) return;
       const receivedMs = clock.monotonicMs();
-      this.#skew.addSample(member.id, Number(peerMs), sentMs, receivedMs);
+      const rttMs = receivedMs - sentMs;
+      // A starved process may read a response before the timer of its deadline fires.
+      if (rttMs > POLL_TIMEOUT_MS) return;
+      // A sample is off by up to half its round trip, which must stay well within the limit.
+      if (rttMs <= progress.maxSkewMs)
+        this.#skew.addSample(member.id, Number(peerMs), sentMs, receivedMs);
       const highest = response && decodeU64(response.body());
-      if (highest !== undefined) this.#acceptVersion(highest, Number(peerMs), receivedMs - sentMs);
+      if (highest !== undefined) this.#acceptVersion(highest, Number(peerMs), rttMs);
     });
   }
 }

@@ -1,11 +1,20 @@
 import { describe, expect, test } from 'vitest';
+import { ignore } from '../../../../src/base/ignore.js';
 import { versionTimeMs } from '../../../../src/base/versionTime.js';
-import { isFutureWrite } from '../../../../src/cluster/replication/clockMonitor.js';
+import {
+  ClockMonitor,
+  clockResponse,
+  isFutureWrite,
+} from '../../../../src/cluster/replication/clockMonitor.js';
 import { ReplicationProgress } from '../../../../src/cluster/replication/replicationProgress.js';
 import { SkewEstimator } from '../../../../src/cluster/replication/skewEstimator.js';
+import type { Forwarder } from '../../../../src/cluster/transport/forwarder.js';
 import { FrameWriter } from '../../../../src/protocol/frameWriter.js';
 import { encodeRequest } from '../../../../src/protocol/request.js';
+import { firstResponse } from '../../../../src/protocol/responseReader.js';
 import { FLAG_VERSION, OP_CLEAR, OP_MERGE, OP_SET } from '../../../../src/protocol/wire.js';
+import { ManualTimers } from '../../../support/manualTimers.js';
+import { member } from '../support/clusters.js';
 
 const NOW_MS = 1_800_000_000_000;
 
@@ -70,6 +79,36 @@ describe('clock skew', () => {
       ]);
     }
   });
+});
+
+test.each([
+  ['reads its responses late', false, { rttMs: 3000 }],
+  ['reads them later than a tight limit allows', false, { rttMs: 400 }],
+  ['is paused between reading its two clocks', false, { pauseMs: 3000 }],
+  ['has a wrong clock', true, { rttMs: 50, offsetMs: 3000 }],
+])('a node that %s rejects writes: %s', (_, rejects, given) => {
+  const { rttMs, pauseMs, offsetMs } = { rttMs: 0, pauseMs: 0, offsetMs: 0, ...given };
+  const time = new ManualTimers();
+  const progress = ReplicationProgress.create(1, undefined, 100);
+  const request: Forwarder['request'] = (_member, _request, _deadlineMs, callback) => {
+    const response = firstResponse(clockResponse(0, time.nowMs(), 0n));
+    time.advance(rttMs);
+    callback(response);
+  };
+  const nowMs = (): number => {
+    time.advance(pauseMs);
+    return time.nowMs() + offsetMs;
+  };
+  const monitor = new ClockMonitor({
+    clock: { nowMs, monotonicMs: () => time.monotonicMs() },
+    progress,
+    log: { debug: ignore, info: ignore, warn: ignore, error: ignore },
+    store: { observeVersion: ignore, highestVersion: 0n },
+    forwarder: () => ({ request }) as Forwarder,
+    repairAll: ignore,
+  });
+  for (let n = 0; n < 2; n++) monitor.tick([member('b'), member('c')]);
+  expect(progress.isSkewExceeded).toBe(rejects);
 });
 
 describe('isFutureWrite', () => {
