@@ -163,6 +163,10 @@ describe('a node with two threads and three arenas', () => {
         client.socket.end();
       },
     ],
+    [
+      'has exceeded its buffer',
+      ({ client }) => write(client, ...numbers(33).map(() => `ECHO ${'x'.repeat(2 ** 20)}`)),
+    ],
   ])('pops nothing for a connection that %s', async (_, leave) => {
     await admin.call('DEL', 'kept');
     const [gone, next] = [await wait('BLPOP kept 0'), await wait('BLPOP kept 0')];
@@ -172,6 +176,17 @@ describe('a node with two threads and three arenas', () => {
     expect(await next.reply).toEqual(['kept', 'a']);
     await gone.client.closed;
     expect(await admin.call('LRANGE', 'kept', 0, -1)).toEqual(['b']);
+  });
+
+  it('pops nothing for a connection that has closed behind WAIT and a long pipeline', async () => {
+    await admin.call('RPUSH', 'behind', 'job');
+    const client = await open();
+    const reply = client.call('WAIT', 1, 0);
+    write(client, ...numbers(20_000).map(() => 'BLPOP behind 0'));
+    client.socket.end();
+    expect(await reply).toBe(0);
+    await client.closed;
+    expect(await admin.call('LLEN', 'behind')).toBe(1);
   });
 
   it('keeps the element of a move that a full quota refuses, for the next waiter', async () => {

@@ -6,7 +6,8 @@
  *                                              └▶ server command ────┘
  *
  * No command starts while too many are unanswered or the client does not read its replies. Input
- * then collects up to a limit, beyond which the socket is no longer read.
+ * then collects up to a limit, beyond which the socket is no longer read. A blocked connection
+ * is closed instead: unread input would hide that its client has gone, and it would pop for nobody.
  */
 
 import type { Socket } from 'node:net';
@@ -99,6 +100,8 @@ export class RespConnection
   /** Starts the command that waits for the replies to earlier ones. */
   #waiting: (() => void) | undefined;
   #holds = 0;
+  /** See `onBlocked`. */
+  #isHoldBlocked = false;
   /** The latest command was a PUBLISH on the fast path. */
   #isPublishing = false;
   /** The memory of a long command that has not finished. */
@@ -313,6 +316,7 @@ export class RespConnection
       this.#thread.fail(thrown);
     }
     this.#isProcessing = false;
+    this.#checkBlockedClient();
     if (this.#isClosing) this.#input.clear();
     else this.#input.release();
     if (this.#hasInputEnded && !this.#isStalled) this.#isClosing = true;
@@ -326,6 +330,18 @@ export class RespConnection
     this.#callResetListeners();
   }
 
+  /** The close is orderly, so that a pop in progress still delivers its element. */
+  #checkBlockedClient(): void {
+    if (this.#isClosing || !this.#isBlocked()) return;
+    const isFull = this.#hasEnoughInput();
+    if (isFull) this.#thread.count('closedPipelined');
+    if (isFull || this.#hasInputEnded) this.close();
+  }
+
+  #isBlocked(): boolean {
+    return this.#isHoldBlocked || this.blocking?.isBlocked === true;
+  }
+
   /**
    * Some clients send a whole pipeline before they read, so unread replies allow more input. So
    * does a blocked command, because a socket that is not read does not report its end.
@@ -333,7 +349,7 @@ export class RespConnection
   #hasEnoughInput(): boolean {
     const isWriting = this.login.isLoggedIn && this.socket.writableLength > 0;
     const { maxPipelinedBytes } = this.#thread.limits;
-    const readsOn = isWriting || this.blocking?.isBlocked === true;
+    const readsOn = isWriting || this.#isBlocked();
     return this.#input.unreadBytes >= (readsOn ? maxPipelinedBytes : READ_AHEAD_BYTES);
   }
 
@@ -546,11 +562,16 @@ export class RespConnection
     else this.#waiting = start;
   }
 
+  onBlocked(): void {
+    this.#isHoldBlocked = this.#holds > 0;
+    this.#processSoon();
+  }
+
   holdUntil(work: Promise<void>): void {
     this.#holds++;
     work.then(
       () => {
-        this.#holds--;
+        if (--this.#holds === 0) this.#isHoldBlocked = false;
         this.#process();
       },
       (thrown) => this.#thread.fail(thrown),

@@ -71,6 +71,11 @@ export interface RespClient {
    * precedes the reply of a command that is running. A client that does not read is disconnected.
    */
   push(message: Reply | EncodedReplies): void;
+  /**
+   * Says that the running command may wait without a limit. If the client ends its side or exceeds
+   * its buffer before the reply, the connection closes, and the commands behind it do not run.
+   */
+  onBlocked(): void;
   /** Calls back once, at the next RESET or when the connection closes. */
   onReset(listener: () => void): void;
   /**

@@ -233,7 +233,7 @@ async function wait(client: RespClient, args: Arguments): Promise<Reply> {
   LAST_WAIT_MS.set(client, clock.monotonicMs());
   const deadlineMs = clock.monotonicMs() + (timeoutMs || Number.POSITIVE_INFINITY);
   const isWaiting = (): boolean =>
-    clock.monotonicMs() < deadlineMs && !client.isClosed && !thread.isDraining;
+    clock.monotonicMs() < deadlineMs && !client.isClosing && !thread.isDraining;
   let replicas = 0;
   while (isWaiting()) {
     let hasResponse = false;
@@ -246,6 +246,7 @@ async function wait(client: RespClient, args: Arguments): Promise<Reply> {
     if (acks.stableMs < clock.monotonicMs() - sinceMs) return 0;
     replicas = Math.max(replicas, acks.replicas);
     if (replicas >= wanted) break;
+    client.onBlocked();
     await sleep(timers, Math.min(WAIT_POLL_MS, deadlineMs - clock.monotonicMs()));
   }
   return replicas;
