@@ -4,12 +4,14 @@ import { parentPort, receiveMessageOnPort, workerData } from 'node:worker_thread
 import { systemClock } from '../src/base/clock.js';
 import { systemRandom } from '../src/base/random.js';
 import { encryptedDevice } from '../src/persistence/disk/device.js';
+import { watchedDevice } from '../src/persistence/disk/diskWatchdog.js';
 import { DataKeys } from '../src/persistence/disk/encryption.js';
 import {
   runGroupCommitLoop,
   type WalThreadCommand,
   type WalThreadOptions,
 } from '../src/persistence/wal/groupCommit.js';
+import { WalState } from '../src/persistence/wal/walState.js';
 
 /** Nice value of this thread. The default is 0, and lower values are scheduled first. */
 const HIGH_PRIORITY = -10;
@@ -29,8 +31,9 @@ function trySetPriority(priority: number): void {
 if (parentPort === null) throw new Error('this module must run in a worker thread');
 const port = parentPort;
 const options = workerData as WalThreadOptions;
+const { diskActivity } = new WalState(options.walState);
 runGroupCommitLoop(options, {
-  device: encryptedDevice(new DataKeys(options.secrets)),
+  device: watchedDevice(encryptedDevice(new DataKeys(options.secrets)), diskActivity),
   clock: systemClock,
   random: systemRandom,
   notify: (message) => port.postMessage(message),

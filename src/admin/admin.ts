@@ -283,6 +283,7 @@ export class ClusterAdmin {
     const stats = new Map([...reports, [self, this.#deps.stats()]]);
     const details = recoveryDetails(shardViews(topology, stats));
     metadata.force(recovered);
+    await metadata.whenIdle();
     if ((view.topology?.version ?? 0) < recovered.version)
       throw new StatusError(STATUS.UNAVAILABLE, 'this node failed to save the new topology');
     return resultOf({ kind: 'committed', topology: recovered }, details);

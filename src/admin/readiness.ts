@@ -5,7 +5,7 @@ import {
   RECEIVING_REASON,
 } from '../cluster/replication/completeness.js';
 import type { ReplicationProgress } from '../cluster/replication/replicationProgress.js';
-import { FAILED, type WalState } from '../persistence/wal/walState.js';
+import { FAILED, HUNG, type WalState } from '../persistence/wal/walState.js';
 import { DRAINING, SERVING, type SharedState } from '../pipeline/sharedState.js';
 import { STATUS, statusOf } from '../protocol/status.js';
 import type { ClusterView } from '../topology/view.js';
@@ -66,7 +66,8 @@ export function notReadyReason(
   }
   if (sharedState.areAllThreadsUnavailable)
     return { code: 'RESTARTING', message: 'all I/O threads are restarting' };
-  if (log?.walState.status === FAILED) return statusReason('DISK_FAILED');
+  const logStatus = log?.walState.status;
+  if (logStatus === FAILED || logStatus === HUNG) return statusReason('DISK_FAILED');
   if (progress?.isSkewExceeded) return { code: 'CLOCK_SKEW', message: clockSkewMessage(progress) };
   if (cluster.isInMinority && excluded !== 'NO_MAJORITY')
     return { code: 'NO_MAJORITY', message: NO_MAJORITY_REASON };

@@ -15,6 +15,7 @@ import { sleep, type Timer } from '../base/timers.js';
 import type { Config } from '../config/config.js';
 import { encryptedDevice, systemDevice } from '../persistence/disk/device.js';
 import { DataKeys } from '../persistence/disk/encryption.js';
+import { failFastDevice, writeBehindDevice } from '../persistence/disk/writeBehind.js';
 import type { FeedReader } from '../store/feedReader.js';
 import type { StoreLane } from '../store/lane.js';
 import type { Store } from '../store/store.js';
@@ -80,10 +81,10 @@ const HOUSEKEEPING_MS = 50;
 export function replicationFilesOf({ dataDir, dataKeys = [], fsync }: Config) {
   if (dataDir === undefined) return {};
   return {
-    hints: { device: encryptedDevice(new DataKeys(dataKeys)), folder: dataDir },
+    hints: { device: writeBehindDevice(encryptedDevice(new DataKeys(dataKeys))), folder: dataDir },
     clearBaseline: clearBaselineFile(systemDevice, dataDir),
-    lastContact: lastContactFile(systemDevice, dataDir),
-    shutdownMarker: shutdownMarkerFile(systemDevice, dataDir, fsync !== 'always'),
+    lastContact: lastContactFile(writeBehindDevice(systemDevice), dataDir),
+    shutdownMarker: shutdownMarkerFile(failFastDevice(systemDevice), dataDir, fsync !== 'always'),
   };
 }
 

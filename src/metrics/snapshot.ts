@@ -71,7 +71,15 @@ export type Snapshot = Readonly<ReturnType<typeof takeSnapshot>>;
 export type LogSnapshot = ReturnType<typeof snapshotOf>;
 
 /** Names of the data log states, indexed by state number. */
-export const LOG_STATES = ['running', 'full', 'failed', 'closed', 'short', 'abandoned'] as const;
+export const LOG_STATES = [
+  'running',
+  'full',
+  'failed',
+  'closed',
+  'short',
+  'abandoned',
+  'hung',
+] as const;
 
 function snapshotOf({ walState }: LogSource) {
   const stats = WAL_COUNTERS.map((name) => [name, walState.counter(name)] as const);

@@ -392,6 +392,8 @@ class RunningNode implements Node {
     await this.#join();
     this.#settings.start(this.#cluster && peerRpcOf(this.#cluster));
     if (process.env[FAULT_INJECTION_ENV] === '1') process.on('SIGUSR2', this.#injectFailure);
+    // A node that forms a cluster by itself is a member once it has saved the topology.
+    await this.#cluster?.metadata.whenIdle();
     if (this.#isMember) await this.#becomeReady();
     else {
       const unsubscribe = this.#view.onTopology(() => {

@@ -6,6 +6,7 @@ import { startingVersion } from '../cluster/metadata/startingVersion.js';
 import type { Config } from '../config/config.js';
 import { systemDevice } from '../persistence/disk/device.js';
 import { recordVersion } from '../persistence/disk/versionFile.js';
+import { failFastDevice } from '../persistence/disk/writeBehind.js';
 import { toFolderError } from '../persistence/recovery/open.js';
 
 /** Call before anything is written. Throws `InputError` if the release cannot use the directory. */
@@ -23,7 +24,7 @@ export function openStandaloneVersion(config: Config): StandaloneVersion {
   const { dataDir } = config;
   return new StandaloneVersion(startingVersion(config), (version) => {
     try {
-      if (dataDir !== undefined) recordVersion(systemDevice, dataDir, version);
+      if (dataDir !== undefined) recordVersion(failFastDevice(systemDevice), dataDir, version);
     } catch (error) {
       throw toFolderError(error, dataDir ?? '');
     }

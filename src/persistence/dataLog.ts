@@ -2,18 +2,21 @@
  * The main thread's interface to the data log, which serves as the node's write-ahead log. It opens
  * and replays the log, then starts the log thread and the compactor.
  *
- *   opened ──recover──▶ recovered ──start──▶ running ⇄ full
+ *   opened ──recover──▶ recovered ──start──▶ running ⇄ full or hung
  *                                               └──▶ failed or abandoned    then closed
  */
 import { MessageChannel, type MessagePort, Worker } from 'node:worker_threads';
 import { messageOf } from '../base/errors.js';
 import { bundleEntry } from '../base/packageRoot.js';
 import type { Runtime } from '../base/runtime.js';
+import type { Timer } from '../base/timers.js';
 import type { DiskFullPolicy, FsyncPolicy } from '../config/config.js';
 import type { Store } from '../store/store.js';
 import { Compactor, type CompactorDeps, type WalControl } from './compaction/compactor.js';
-import { type DiskSpace, diskSpaceOf } from './disk/device.js';
+import { type DiskSpace, diskSpaceOf, diskSpaceOfAsync } from './disk/device.js';
+import { DISK_CHECK_INTERVAL_MS, DiskWatchdog } from './disk/diskWatchdog.js';
 import { NO_KEYS } from './disk/encryption.js';
+import { diskQueue } from './disk/writeBehind.js';
 import type { TierSource } from './format/location.js';
 import { encodeManifest } from './format/manifest.js';
 import { type Jobs, LOG_THREAD_LIMITS } from './jobs.js';
@@ -22,7 +25,7 @@ import { type RecoveryResult, recover } from './recovery/recovery.js';
 import { logFilesIn } from './wal/abandonedLog.js';
 import { reserveBytes } from './wal/diskReserve.js';
 import type { WalThreadCommand, WalThreadMessage, WalThreadOptions } from './wal/groupCommit.js';
-import { ABANDONED, FAILED, readOnlyStatusFor, WalState } from './wal/walState.js';
+import { ABANDONED, FAILED, HUNG, readOnlyStatusFor, WalState } from './wal/walState.js';
 
 export interface DataLogDeps
   extends Runtime,
@@ -54,6 +57,9 @@ export class DataLog {
   #compactor: Compactor | undefined;
   #jobs: Jobs | undefined;
   readonly #pendingRequests: ((response: unknown) => void)[] = [];
+  #diskTimer: Timer | undefined;
+  /** Measured in the background, because even that call blocks on a hung network file system. */
+  #space: DiskSpace | undefined;
   #loadedShare = 0;
   #issue: string | undefined;
   /** The removal of an abandoned log's files. */
@@ -65,6 +71,7 @@ export class DataLog {
     this.#deps = deps;
     this.#opened = opened;
     this.walState = WalState.create(deps.fsync);
+    this.#space = diskSpaceOf(deps.folder);
   }
 
   /** Locks and opens the data directory. Throws `InputError` or `LogDamageError`. */
@@ -94,13 +101,14 @@ export class DataLog {
 
   /** How the disk currently impairs this node, if it does. Follows the node's name. */
   get issue(): string | undefined {
-    return this.#issue;
+    if (this.walState.status !== HUNG) return this.#issue;
+    return `rejects writes: the disk of ${this.#deps.folder} does not respond`;
   }
 
   /** Undefined if the file system does not report its size. */
   diskSpace(): LogDiskSpace | undefined {
-    const { folder, fileBytes } = this.#deps;
-    const space = diskSpaceOf(folder);
+    const { fileBytes } = this.#deps;
+    const space = this.#space;
     const reservedBytes = reserveBytes(this.walState.counter('logBytes'), fileBytes);
     return space && { ...space, reservedBytes };
   }
@@ -185,9 +193,46 @@ export class DataLog {
       install: (edit) => this.#request({ kind: 'install', edit }),
     };
     const { staleUpTo } = this.#opened;
-    const deps = { ...this.#deps, walState, store, lane, jobs, log, staleUpTo };
+    const freeBytes = (): number => this.#space?.freeBytes ?? Number.POSITIVE_INFINITY;
+    const device = { ...this.#deps.device, freeBytes };
+    const deps = { ...this.#deps, device, walState, store, lane, jobs, log, staleUpTo };
     this.#compactor = new Compactor(deps);
     this.#compactor.start();
+    this.#watchDisk();
+  }
+
+  #watchDisk(): void {
+    const { folder, timers } = this.#deps;
+    const watchdog = new DiskWatchdog([this.walState.diskActivity, diskQueue.activity]);
+    let wasHung = false;
+    const check = (): void => {
+      const isHung = watchdog.check();
+      if (isHung !== wasHung) this.#setHung(isHung);
+      wasHung = isHung;
+      if (isHung) return;
+      void diskQueue.run(async () => {
+        this.#space = await diskSpaceOfAsync(folder);
+      });
+    };
+    this.#diskTimer = timers.every(DISK_CHECK_INTERVAL_MS, check).unref();
+  }
+
+  #setHung(isHung: boolean): void {
+    const { logger, folder } = this.#deps;
+    if (isHung)
+      logger.error({ folder }, 'log disk does not respond; rejecting writes until it does');
+    else logger.info({ folder }, 'log disk responds again');
+    this.walState.setHung(isHung);
+    this.#applyStatus();
+    diskQueue.setHung(isHung);
+  }
+
+  /**
+   * The log thread also sets the store's status, and the two threads can overwrite each other. So
+   * this is repeated after each change that the log thread reports.
+   */
+  #applyStatus(): void {
+    this.#store?.rejectWrites(readOnlyStatusFor(this.walState.status));
   }
 
   /** See `Compactor.hasDroppedClears`. An abandoned log is never loaded again. */
@@ -228,6 +273,7 @@ export class DataLog {
 
   #handleMessage(message: WalThreadMessage): void {
     const { logger, folder } = this.#deps;
+    if (message.kind !== 'done') this.#applyStatus();
     if (message.kind === 'done') this.#pendingRequests.shift()?.(message.result);
     else if (message.kind === 'failed') this.#fail(message.reason);
     else if (message.kind === 'abandoned') this.#onAbandoned(message.reason);
@@ -287,6 +333,9 @@ export class DataLog {
     if (this.#closedCleanly) onCleanClose?.();
     if (this.#closedCleanly) await this.#compactor?.saveResidentsAtShutdown();
     await this.#jobs?.close();
+    this.#diskTimer?.cancel();
+    await new Promise((resolve) => diskQueue.whenDrained(resolve));
+    diskQueue.setHung(false);
     this.#opened.lock.release();
   }
 }

@@ -56,7 +56,7 @@ const TABLE = {
     29,
     500,
     'INTERNAL',
-    'the data log disk failed; writes are rejected until the node restarts',
+    'the data log disk failed or does not respond; writes are rejected',
   ],
   UNAVAILABLE: [
     30,

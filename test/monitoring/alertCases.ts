@@ -252,6 +252,7 @@ export const ALERT_CASES: Readonly<Record<string, readonly AlertCase[]>> = {
   ],
   OrlopDiskFailed: [
     firing('at the first sample', 1, A, logState('failed', '0 1')),
+    firing('a hung disk', 1, A, logState('hung', '0 1')),
     silent('a full disk', 5, logState('failed', '0x5'), logState('full', '1x5')),
   ],
   OrlopClockSkew: [

@@ -11,6 +11,7 @@ import type { Runtime } from '../../base/runtime.js';
 import type { Config } from '../../config/config.js';
 import { encryptedDevice } from '../../persistence/disk/device.js';
 import { DataKeys } from '../../persistence/disk/encryption.js';
+import { writeBehindDevice } from '../../persistence/disk/writeBehind.js';
 import type { Bootstrap } from '../../topology/bootstrap.js';
 import { membersOf, type Topology } from '../../topology/topology.js';
 import { clusterVersionOf } from '../../topology/versions.js';
@@ -76,7 +77,8 @@ function configuredBootstrap(deps: ControllerSetupDeps): Bootstrap {
 
 function storeFor({ dataDir, dataKeys = [] }: Config): HardStateStore {
   if (dataDir === undefined) return volatileStore;
-  return stateFile(encryptedDevice(new DataKeys(dataKeys)), dataDir, systemRandom);
+  const device = writeBehindDevice(encryptedDevice(new DataKeys(dataKeys)));
+  return stateFile(device, dataDir, systemRandom);
 }
 
 function logTopology(topology: Topology, self: string, log: Logger): void {

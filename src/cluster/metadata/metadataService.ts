@@ -28,7 +28,7 @@ import {
 import { decodeHardState, emptyHardState, encodeHardState, isDissolved } from './hardState.js';
 import { decodeMessage, encodeMessage, type Message } from './message.js';
 
-/** The hard state could not be saved for lack of space; a later save may succeed. */
+/** The hard state could not be saved on a full or hung disk; a later save may succeed. */
 export class StateStoreFullError extends Error {
   override readonly name = 'StateStoreFullError';
 }
@@ -81,6 +81,7 @@ export class MetadataService {
   readonly #deferred: QueuedEvent[] = [];
   /** Whether the node started without a topology. */
   readonly startedEmpty: boolean;
+  readonly #idleWaiters: (() => void)[] = [];
   #saving = false;
   #hasUnsavedTopology = false;
   #stopped = false;
@@ -140,6 +141,17 @@ export class MetadataService {
     this.#stopped = true;
     this.#timer?.cancel();
     this.#queue.length = 0;
+    this.#onIdle();
+  }
+
+  /** Resolves once no event waits for the disk: each has had its effects, or was rolled back. */
+  whenIdle(): Promise<void> {
+    if (!this.#saving || this.#stopped) return Promise.resolve();
+    return new Promise((resolve) => this.#idleWaiters.push(resolve));
+  }
+
+  #onIdle(): void {
+    for (const resolve of this.#idleWaiters.splice(0)) resolve();
   }
 
   /** Proposes a change and retries until it is applied or rejected. */
@@ -276,6 +288,7 @@ export class MetadataService {
       else if (error !== undefined) this.#fail(error);
       else this.#runEffects(effects, pending);
       this.#drain();
+      if (!this.#saving) this.#onIdle();
     };
     const { hardState } = effects.state;
     const clusterVersion = hardState.current && clusterVersionOf(hardState.current);

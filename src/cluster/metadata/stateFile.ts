@@ -10,11 +10,13 @@
 
 import { join } from 'node:path';
 import { messageOf } from '../../base/errors.js';
+import { ignore } from '../../base/ignore.js';
 import type { Random } from '../../base/random.js';
 import { replaceFile } from '../../persistence/disk/atomicFile.js';
 import { type Device, isResourceExhausted, readWholeFile } from '../../persistence/disk/device.js';
 import { type DataKeys, NO_KEYS } from '../../persistence/disk/encryption.js';
 import { recordVersion } from '../../persistence/disk/versionFile.js';
+import { DiskHungError } from '../../persistence/disk/writeBehind.js';
 import { BlockWriter, isStaleFile, readBlocks } from '../../persistence/format/blockFile.js';
 import { copyBytes } from '../../protocol/bytes.js';
 import { DiskFailedError } from '../../protocol/errors.js';
@@ -44,24 +46,39 @@ function decodeFile(file: Uint8Array, keys: DataKeys, path: string): Uint8Array 
 }
 
 /**
+ * A save on a hung disk may take effect after its event was rolled back. That is safe: nothing was
+ * sent for the event, so after a restart it merely seems to have arrived late.
+ */
+function toSaveError(error: unknown): Error {
+  return isResourceExhausted(error) || error instanceof DiskHungError
+    ? new StateStoreFullError(messageOf(error))
+    : new DiskFailedError(STATUS.DISK_FAILED, messageOf(error));
+}
+
+/**
  * A store in `folder`, encrypted with the device's keys. After any write error other than a full
- * disk, all further saves fail. `load` throws `InputError` if the file's key is missing.
+ * or hung disk, all further saves fail. `load` throws `InputError` if the file's key is missing.
  */
 export function stateFile(device: Device, folder: string, random: Random): HardStateStore {
   const { keys = NO_KEYS } = device;
   const path = join(folder, STATE_FILE_NAME);
-  const write = (hardState: Uint8Array, clusterVersion?: number): Error | undefined => {
+  /** Spares most saves a blocking read of the version file. */
+  let recordedVersion: number | undefined;
+  const write: HardStateStore['save'] = (hardState, done, clusterVersion) => {
+    const finish = (error?: unknown): void => {
+      recordedVersion = error === undefined ? clusterVersion : undefined;
+      done(error === undefined ? undefined : toSaveError(error));
+    };
     try {
       // First, because the node uses the formats of a version once its topology is saved.
-      if (clusterVersion !== undefined) recordVersion(device, folder, clusterVersion);
+      if (clusterVersion !== undefined && clusterVersion !== recordedVersion)
+        recordVersion(device, folder, clusterVersion);
       replaceFile(device, folder, STATE_FILE_NAME, encodeFile(hardState, keys, random));
-      return undefined;
     } catch (error) {
-      const reason = messageOf(error);
-      return isResourceExhausted(error)
-        ? new StateStoreFullError(reason)
-        : new DiskFailedError(STATUS.DISK_FAILED, reason);
+      return finish(error);
     }
+    if (device.whenWritten === undefined) finish();
+    else device.whenWritten(finish);
   };
   let failure: Error | undefined;
   return {
@@ -71,13 +88,16 @@ export function stateFile(device: Device, folder: string, random: Random): HardS
       const file = readWholeFile(device, path);
       const hardState = decodeFile(file, keys, path);
       // Re-encrypt now so that the old key can be retired. An error will recur on the next save.
-      if (isStaleFile(file, keys)) write(hardState);
+      if (isStaleFile(file, keys)) write(hardState, ignore);
       return hardState;
     },
     save(hardState, done, clusterVersion) {
-      const error = failure ?? write(hardState, clusterVersion);
-      if (error instanceof DiskFailedError) failure = error;
-      done(error);
+      if (failure !== undefined) return done(failure);
+      const onWritten = (error?: Error): void => {
+        if (error instanceof DiskFailedError) failure = error;
+        done(error);
+      };
+      write(hardState, onWritten, clusterVersion);
     },
   };
 }

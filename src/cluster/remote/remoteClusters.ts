@@ -5,6 +5,7 @@ import type { Config } from '../../config/config.js';
 import { readSecretFile } from '../../config/readFile.js';
 import { parseRemoteKeys } from '../../config/remoteSettings.js';
 import { systemDevice } from '../../persistence/disk/device.js';
+import { writeBehindDevice } from '../../persistence/disk/writeBehind.js';
 import { watchFiles } from '../../security/fileWatch.js';
 import type { FeedReader } from '../../store/feedReader.js';
 import type { NodeContext } from '../replication/nodeContext.js';
@@ -45,7 +46,10 @@ export class RemoteClusters {
       maxValueBytes,
       localName: cluster.cluster,
       linkName: `peer of ${cluster.cluster}`,
-      location: dataDir === undefined ? undefined : { device: systemDevice, folder: dataDir },
+      location:
+        dataDir === undefined
+          ? undefined
+          : { device: writeBehindDevice(systemDevice), folder: dataDir },
       bandwidth: new TokenBucket(deps.clock, {
         perSecond: cluster.migrationBytesPerSecond,
         burstSeconds: 1,

@@ -9,6 +9,7 @@ import { SystemAppendFile } from '../../persistence/disk/appendFile.js';
 import { replaceFile } from '../../persistence/disk/atomicFile.js';
 import { type Device, readWholeFile, systemDevice } from '../../persistence/disk/device.js';
 import { DataKeys } from '../../persistence/disk/encryption.js';
+import { diskQueue, failFastDevice } from '../../persistence/disk/writeBehind.js';
 import { SALT_BYTES } from '../../persistence/format/fileHeader.js';
 import { RequestReader } from '../../protocol/requestReader.js';
 import { STATE_FILE_NAME } from '../metadata/stateFile.js';
@@ -47,7 +48,7 @@ function writeBackup(
   for (const dump of dumps)
     for (const set = new RequestReader(dump); set.next(); ) writer.putStrong(dump, set, nowMs);
   writer.finish();
-  systemDevice.makeFolder(folder);
+  failFastDevice(systemDevice).makeFolder(folder);
   // Several shards can be reset within a millisecond.
   const name = `strong-${nowMs}-${systemDevice.list(folder).length}.orlop`;
   replaceFile(systemDevice, folder, name, Buffer.concat(chunks));
@@ -71,6 +72,7 @@ export function openRaftStorage(
   const recovered = systemDevice.list(folder).includes(CLUSTER_RAFT_FILE)
     ? readRaftFile(readWholeFile(systemDevice, path), keys, path)
     : new Map();
+  const isDiskHung = (): boolean => diskQueue.isHung;
   const setAside = (dumps: readonly Uint8Array[]): string | undefined => {
     try {
       return writeBackup(dumps, join(folder, SET_ASIDE_FOLDER), keys, runtime);
@@ -80,5 +82,5 @@ export function openRaftStorage(
     }
   };
   const file = new SystemAppendFile(path);
-  return new FileStorage({ ...runtime, file, keys, log, setAside }, recovered);
+  return new FileStorage({ ...runtime, file, keys, log, setAside, isDiskHung }, recovered);
 }

@@ -138,6 +138,7 @@ export interface FileStorageDeps extends Pick<Runtime, 'timers' | 'random'> {
   readonly setAside?: RaftStorage['setAside'];
   /** The size below which the file is not rewritten. Default: 4 MiB. */
   readonly minRewriteBytes?: number | undefined;
+  readonly isDiskHung?: () => boolean;
 }
 
 /** One operation on the file. */
@@ -170,7 +171,7 @@ export class FileStorage implements RaftStorage {
 
   get failure(): number {
     const isStalled = this.#waitingUpdateBytes > MAX_WAITING_UPDATE_BYTES;
-    return this.#writeFailure || (isStalled ? STATUS.DISK_FAILED : 0);
+    return this.#writeFailure || (isStalled || this.#deps.isDiskHung?.() ? STATUS.DISK_FAILED : 0);
   }
 
   /** Calls back, perhaps more than once, when the first rewrite has succeeded or failed. */

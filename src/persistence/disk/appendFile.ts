@@ -6,7 +6,7 @@ import { constants, write } from 'node:fs';
 import { type FileHandle, open, rename, rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { TEMP_SUFFIX } from './atomicFile.js';
-import { FILE_MODE, systemDevice } from './device.js';
+import { FILE_MODE, syncFolderAsync } from './device.js';
 
 /** Called once, never synchronously, with a Node system error on failure. */
 export type WriteCallback = (error?: unknown) => void;
@@ -81,7 +81,7 @@ export class SystemAppendFile implements AppendFile {
       const old = this.#file;
       [this.#file, this.#replacement] = [this.#replacement, undefined];
       await old?.close();
-      systemDevice.syncFolder(dirname(this.#path));
+      await syncFolderAsync(dirname(this.#path));
     }, done);
   }
 

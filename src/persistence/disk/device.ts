@@ -15,10 +15,12 @@ import {
   readdirSync,
   readSync,
   renameSync,
+  type StatsFs,
   statfsSync,
   unlinkSync,
   writeSync,
 } from 'node:fs';
+import { open, statfs } from 'node:fs/promises';
 import { codeOf, messageOf } from '../../base/errors.js';
 import type { DataKeys } from './encryption.js';
 
@@ -54,6 +56,10 @@ export interface Device {
   remove(path: string): void;
   /** Makes creations, renames and removals in the folder durable. */
   syncFolder(folder: string): void;
+  /** Only if changes are queued (`writeBehindDevice`): calls back with the result of all so far. */
+  whenWritten?(done: (error?: unknown) => void): void;
+  /** Only if changes are queued: whether the next one would have to wait. */
+  isBehind?(): boolean;
 }
 
 function systemFile(descriptor: number): DeviceFile {
@@ -69,7 +75,7 @@ function systemFile(descriptor: number): DeviceFile {
 
 /** The log contains user data, so only the owner may read it. */
 export const FILE_MODE = 0o600;
-const FOLDER_MODE = 0o700;
+export const FOLDER_MODE = 0o700;
 
 /** Errors from file systems that cannot sync a folder, such as VM shared folders. */
 const SYNC_UNSUPPORTED_CODES: ReadonlySet<string> = new Set(['EINVAL', 'ENOTSUP']);
@@ -79,15 +85,35 @@ export interface DiskSpace {
   readonly sizeBytes: number;
 }
 
+function toDiskSpace({ bavail, bsize, blocks }: StatsFs): DiskSpace | undefined {
+  // Some file systems report no size.
+  return blocks === 0 ? undefined : { freeBytes: bavail * bsize, sizeBytes: blocks * bsize };
+}
+
 /** The space on a folder's file system; undefined if unknown. */
 export function diskSpaceOf(folder: string): DiskSpace | undefined {
   try {
-    const { bavail, bsize, blocks } = statfsSync(folder);
-    // Some file systems report no size.
-    return blocks === 0 ? undefined : { freeBytes: bavail * bsize, sizeBytes: blocks * bsize };
+    return toDiskSpace(statfsSync(folder));
   } catch {
     // A real problem will surface on the next write.
     return undefined;
+  }
+}
+
+/** `diskSpaceOf` without blocking. */
+export function diskSpaceOfAsync(folder: string): Promise<DiskSpace | undefined> {
+  return statfs(folder).then(toDiskSpace, () => undefined);
+}
+
+/** `Device.syncFolder` without blocking. */
+export async function syncFolderAsync(folder: string): Promise<void> {
+  const handle = await open(folder, constants.O_RDONLY);
+  try {
+    await handle.sync();
+  } catch (error) {
+    if (!SYNC_UNSUPPORTED_CODES.has(codeOf(error) ?? '')) throw error;
+  } finally {
+    await handle.close();
   }
 }
 

@@ -2,7 +2,7 @@
  * Shared-memory state between the write-ahead log thread and the threads that serve requests.
  *
  *    0 work | 4 started | 8 durable | 12 status | 16 progress | 20 sleep flag
- *   24 fsync policy | 28 sync request, i32 each
+ *   24 fsync policy | 28 sync request | 56 disk activity | 60 hung flag, i32 each
  *   64 counters, f64 each
  *
  * Each group commit drains all feeds, writes and syncs. `started` is the sequence number of the
@@ -18,6 +18,7 @@ import { Futex } from '../../base/futex.js';
 import { SleepFlag } from '../../base/sleepFlag.js';
 import { FSYNC_POLICIES, type FsyncPolicy } from '../../config/config.js';
 import { STATUS } from '../../protocol/status.js';
+import { DiskActivity } from '../disk/diskWatchdog.js';
 
 export const RUNNING = 0;
 /** The disk is full: accepted writes cannot be written until space is freed. */
@@ -29,6 +30,8 @@ export const CLOSED = 3;
 export const LOW_SPACE = 4;
 /** The disk was full: writes are accepted but not logged until the node is restarted. */
 export const ABANDONED = 5;
+/** The disk does not respond: it counts as failed until it does. */
+export const HUNG = 6;
 
 export type WalStatus =
   | typeof RUNNING
@@ -36,7 +39,8 @@ export type WalStatus =
   | typeof FAILED
   | typeof CLOSED
   | typeof LOW_SPACE
-  | typeof ABANDONED;
+  | typeof ABANDONED
+  | typeof HUNG;
 
 /** The response status with which writes are rejected, or 0 if they are accepted. */
 export function readOnlyStatusFor(status: WalStatus): number {
@@ -52,6 +56,8 @@ const PROGRESS = 4;
 const SLEEP_FLAG = 5;
 const FSYNC_POLICY = 6;
 const SYNC_REQUEST = 7;
+const DISK_ACTIVITY = 14;
+const HUNG_FLAG = 15;
 const HEADER_BYTES = 64;
 
 /** Counters and gauges, in their order in shared memory. */
@@ -83,6 +89,8 @@ export class WalState {
   readonly buffer: SharedArrayBuffer;
   /** Set while the log thread does not poll the feeds. */
   readonly sleepFlag: SleepFlag;
+  /** The disk calls of the log thread. */
+  readonly diskActivity: DiskActivity;
   readonly #words: Int32Array<SharedArrayBuffer>;
   readonly #counters: Float64Array<SharedArrayBuffer>;
   readonly #work: Futex;
@@ -95,6 +103,7 @@ export class WalState {
     this.#work = new Futex(this.#words, WORK);
     this.#progress = new Futex(this.#words, PROGRESS);
     this.sleepFlag = new SleepFlag(this.#words, SLEEP_FLAG);
+    this.diskActivity = new DiskActivity(this.#words.subarray(DISK_ACTIVITY));
   }
 
   /** Allocates new state with status `RUNNING`. */
@@ -116,12 +125,20 @@ export class WalState {
   }
 
   get status(): WalStatus {
-    return Atomics.load(this.#words, STATUS_WORD) as WalStatus;
+    const status = Atomics.load(this.#words, STATUS_WORD) as WalStatus;
+    const hasEnded = status === FAILED || status === CLOSED || status === ABANDONED;
+    return !hasEnded && Atomics.load(this.#words, HUNG_FLAG) === 1 ? HUNG : status;
   }
 
   /** Wakes all waiters. Set only by the log thread, or by the main thread if that has died. */
   set status(status: WalStatus) {
     Atomics.store(this.#words, STATUS_WORD, status);
+    this.#progress.notify();
+  }
+
+  /** Wakes all waiters. Called by the main thread, because the log thread may be blocked. */
+  setHung(isHung: boolean): void {
+    Atomics.store(this.#words, HUNG_FLAG, isHung ? 1 : 0);
     this.#progress.notify();
   }
 

@@ -47,6 +47,24 @@ async function writeUntilRejected(
   throw new Error('no write was rejected');
 }
 
+it('a sync that hangs fails the writes until it returns', async () => {
+  const server = await startFaulty('fdatasync:delay_enter=10000000:when=12', '--fsync', 'always');
+  expect(await writeUntilRejected(server)).toMatchObject({ error: 'DISK_FAILED' });
+  const put = () => http(server, '/v1/keys/other', { method: 'PUT', body: 'v' });
+  const [rejected, ready, metrics, status] = await Promise.all([
+    put(),
+    http(server, '/readyz'),
+    http(server, '/metrics'),
+    http(server, '/cache/cluster/status'),
+  ]);
+  expect([rejected.json().code, ready.json().code]).toEqual(['DISK_FAILED', 'DISK_FAILED']);
+  expect(metrics.body).toMatch(/^orlop_log_state\{state="hung"\} 1$/m);
+  expect(status.body).toContain(`the disk of ${temp.dataDir} does not respond`);
+  expect((await http(server, '/v1/keys/other')).status).toBe(404);
+  await expect.poll(async () => (await put()).status, { interval: 500, timeout: 30_000 }).toBe(204);
+  await stopNode(server);
+});
+
 describe('a failed sync', () => {
   const codes = byTier({ ci: ['ENOSPC'], nightly: ['EIO', 'ENOSPC'] });
   it.each(codes)('fails all further writes while reads continue (%s)', async (code) => {

@@ -16,7 +16,7 @@ const FS_ALLOWED = new RegExp(
     'base/(invariant|packageRoot)',
     'config/readFile',
     'node/logging/(file|stdout)Sink',
-    'persistence/disk/(device|asyncDevice|appendFile|\\w*[lL]ock)',
+    'persistence/disk/(device|asyncDevice|appendFile|writeBehind|\\w*[lL]ock)',
     'server/http/consoleFiles',
     'redis/scripting/luaModule',
     'server/listeners/(socketHandOff|uws/sslApp)',

@@ -186,7 +186,7 @@ groups:
 
       # The state lasts until a restart, so there is nothing to wait for.
       - alert: OrlopDiskFailed
-        expr: max without (state) (orlop_log_state{state="failed"}) == 1
+        expr: max without (state) (orlop_log_state{state=~"failed|hung"}) == 1
         labels: {severity: critical}
         annotations:
           summary: "The disk of {{ $labels.instance }} of {{ $labels.cluster }} has failed."

@@ -86,6 +86,8 @@ export class HintFile implements HintJournal {
   #blocks: BlockWriter | undefined;
   #pending: Uint8Array[] = [];
   #pendingBytes = 0;
+  /** Stays set while a rewrite waits for the disk, which bounds the memory of queued writes. */
+  #needsRewrite = false;
 
   constructor(deps: HintFileDeps) {
     this.#deps = deps;
@@ -114,6 +116,7 @@ export class HintFile implements HintJournal {
       const { device, folder, random } = this.#deps;
       this.close();
       this.#clearPending();
+      this.#needsRewrite = false;
       const path = join(folder, HINT_FILE);
       device.makeFolder(folder);
       this.#file = device.create(`${path}${TEMP_SUFFIX}`);
@@ -130,10 +133,12 @@ export class HintFile implements HintJournal {
 
   /** Appends pending entries, or compacts. `liveBytes` is the encoded size of all `hints`. */
   flush(liveBytes: number, hints: () => Iterable<readonly [id: string, kept: StoredHint]>): void {
-    if (this.#file === undefined || this.#pending.length === 0) return;
+    if (this.#file === undefined || (this.#pending.length === 0 && !this.#needsRewrite)) return;
     const fileBytes = (this.#blocks?.bytes ?? 0) + this.#pendingBytes;
-    if (fileBytes > 2 * liveBytes + SLACK_BYTES) this.rewrite(hints());
-    else this.#attempt(() => this.#write());
+    this.#needsRewrite ||= fileBytes > 2 * liveBytes + SLACK_BYTES;
+    if (!this.#needsRewrite) this.#attempt(() => this.#write());
+    else if (this.#deps.device.isBehind?.()) this.#clearPending();
+    else this.rewrite(hints());
   }
 
   /** Writes all pending entries as blocks. */

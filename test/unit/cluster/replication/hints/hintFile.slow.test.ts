@@ -174,6 +174,17 @@ describe.each(KINDS)('hint file (%s)', (_, device) => {
     expect(new Run(1_000_001, device).kept).toEqual(['b x 12000']);
   });
 
+  test('queues a bounded amount for a disk that is behind, and then catches up', () => {
+    let isBehind = true;
+    const run = new Run(1_000_000, { ...device, isBehind: () => isBehind });
+    for (let n = 1; n <= 12_000; n++) run.keep('b', 'x', n, 500);
+    run.flush();
+    expect(statSync(path()).size).toBe(BLOCK_FILE_HEADER_BYTES);
+    isBehind = false;
+    run.flush();
+    expect(new Run(1_000_001, device).kept).toEqual(['b x 12000']);
+  });
+
   test('is abandoned after an I/O error, and hints stay in memory', () => {
     let closed = 0;
     const full: Device = {
