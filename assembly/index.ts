@@ -23,7 +23,7 @@ export {
   H_CLEAR_COUNT, H_SHRINK_CHAINS, H_PACKED_BYTES_MAX, H_LEAF_BYTES_MAX, H_CHILDREN_MAX, H_TICKET,
   H_SAMPLES_AT, H_SAMPLE_LIMIT, L_SAMPLE_HITS, L_SAMPLE_MISSES, H_RECENCY_QUANTUM, H_WORKSPACES_AT,
   H_LARGE_STAGING_BYTES, STATIC_END, H_SLOT_KEYS_AT, H_EVENT_CLASSES, WORKSPACE_BYTES,
-  feedRing as feedAt,
+  L_CUT_WORD, H_DELETES_HORIZON, feedRing as feedAt,
 } from "./base/layout";
 export { copyVectors } from "./base/bytes";
 export * from "./base/permissions";
@@ -63,6 +63,7 @@ export {
   HEAD_NODE_BYTES, NODE_ENTRIES, NODE_LEVEL, NODE_FLAGS, NODE_HEADER_BYTES, NODE_DEAD,
 } from "./memory/treeNode";
 export { highestVersion, versionOfClear } from "./memory/version";
+export { beginDurableBatch, endDurableBatch, setApplyingBatch } from "./table/cut";
 export { EVENTS_EXPIRED, EXPIRY_RANGES } from "./table/events";
 export { WATERMARK_SLOTS } from "./table/evictionWatermark";
 export {

@@ -187,6 +187,13 @@ export const H_QUOTAS: u32 = 2816;
 export const H_QUOTA_SLACK: u32 = 2828;
 /** One u64 per database: see `evictionWatermark.ts`. */
 export const H_DATABASE_WATERMARKS: u32 = 2880;
+/**
+ * `recentDeletes.ts`, a u64 each: the bytes counted, and the expiries at which the current
+ * generation and the one before began. The host resets the last when a database becomes durable.
+ */
+export const H_DELETES_BYTES: u32 = 3776;
+export const H_DELETES_GENERATION: u32 = 3784;
+export const H_DELETES_HORIZON: u32 = 3792;
 /** Written by the host: a smaller shape of trees, for tests; 0 = the default. */
 export const H_PACKED_BYTES_MAX: u32 = 3968;
 export const H_LEAF_BYTES_MAX: u32 = 3972;
@@ -218,6 +225,8 @@ export const L_FEED_PREPARED: u32 = 68;
 /** The last clear version that the lane has read, and its L_VERSION_MAX then: see `version.ts`. */
 export const L_CLEAR_SEEN: u32 = 72;
 export const L_VERSION_BEFORE_CLEAR: u32 = 80;
+/** The changes of durable databases that the lane has begun and not ended: see `cut.ts`. */
+export const L_CUT_WORD: u32 = 88;
 /** The tails of the two feed consumers: the data log and replication. */
 export const L_FEED_TAIL: u32 = 128;
 export const L_FEED_PEERS_TAIL: u32 = 160;

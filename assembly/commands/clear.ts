@@ -16,7 +16,7 @@ import { field, has, kind } from "./request";
 import { DEFERRED, DONE, respond, respondStatus } from "./response";
 
 export function clear(): u32 {
-  if (!prepareClear()) return DEFERRED;
+  if (!prepareClear(kind())) return DEFERRED;
   if (has(FLAG_VERSION)) return mergeClear(field(FLAG_VERSION));
   for (let retries: u32 = 0; ; retries++) {
     const version = versionOfClear(retries);

@@ -23,6 +23,7 @@ import {
 import { isSampled, sampleWrite } from "../memory/keySample";
 import { isCollection } from "../memory/packed";
 import { CLEAR_VERSION_MAX, VERSION_MAX, nowMs } from "../memory/version";
+import { isApplyingBatch } from "../table/cut";
 import { EDIT_HEADER_BYTES, setOrigin } from "../table/feed";
 import { clear } from "./clear";
 import { remove } from "./delete";
@@ -186,7 +187,7 @@ function validate(op: u32, permissions: u32, arrivalMs: u32): u32 {
   if (isInternal(op) && !authorize(permissions, COMMAND_MERGE, namespace_(), keyAt, keyLength)) {
     return STATUS_FORBIDDEN;
   }
-  if (readOnlyStatus != STATUS_OK && isWrite(op)) return readOnlyStatus;
+  if (readOnlyStatus != STATUS_OK && isWrite(op) && !isApplyingBatch) return readOnlyStatus;
   if (isPastDeadline(deadlineMs(), arrivalMs)) return STATUS_TIMEOUT;
   return STATUS_OK;
 }

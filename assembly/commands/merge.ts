@@ -23,6 +23,7 @@ import { digestOf, isLargeCollection } from "../memory/packed";
 import { isStub, setLocation, stubLength } from "../memory/stub";
 import { isTree } from "../memory/treeNode";
 import { clearVersionOf, nowMs, recordIssued } from "../memory/version";
+import { isApplyingBatch } from "../table/cut";
 import { mergeEdit } from "./edit";
 import { awaitValue } from "./pendingReads";
 import { expiryMs, field, has, keyAt, keyLength, kind, valueAt, valueLength } from "./request";
@@ -47,8 +48,9 @@ export function merge(hash: u64): u32 {
     }
     if (version <= clearVersionOf(databaseOf(keyAt, keyLength))) return respondSuperseded();
     if (present != 0 && isTieWithStub(version, tombstone, present)) {
-      // A record with a disk location is the one that the stub already points at.
-      return has(FLAG_LOCATION) ? respondSuperseded() : awaitValue(present);
+      // A record with a disk location is the one that the stub already points at. A batch cannot
+      // wait for the disk, and its master gives each version only one value.
+      return has(FLAG_LOCATION) || isApplyingBatch ? respondSuperseded() : awaitValue(present);
     }
     if (present != 0 && !isNewer(version, tombstone, present)) return respondSuperseded();
     recordIssued(version);

@@ -4,6 +4,7 @@ import {
   FLAG_RETURN_OLD, FLAG_WITH_META, STATUS_NOT_FOUND, STATUS_NO_SPACE, STATUS_OK, STATUS_WRONG_TYPE,
 } from "../base/wire";
 import { itemExpiryMs } from "../memory/item";
+import { isDurableItem } from "../memory/quota";
 import { isStub } from "../memory/stub";
 import { versionOfTouch } from "../memory/version";
 import { EVENTS_GENERIC, notifyWrite } from "../table/events";
@@ -28,7 +29,7 @@ export function touch(hash: u64): u32 {
       count(COUNTER_TOUCH_MISS);
       return respondWrite(status, current, true, returned);
     }
-    const result = rewrite(hash, versionOfTouch(current), expiryMs());
+    const result = rewrite(hash, versionOfTouch(current, isDurableItem(current)), expiryMs());
     if (result == NO_MEMORY) return DEFERRED;
     if (result == OVER_QUOTA) return finishWith(COUNTER_TOUCH_ERROR, STATUS_NO_SPACE);
     if (result != WRITTEN) continue;

@@ -15,12 +15,14 @@ import {
   buildCopy, buildItem, discardPending, fitsArena, needSegments, releasePendingPages,
 } from "../memory/pendingItem";
 import {
-  ITEM_CHARGE, countRefusal, exceedsQuota, isPersistent, mayExceedQuota, newValueCharge,
-  storedValueCharge, usesQuota, valueCharge,
+  ITEM_CHARGE, countRefusal, exceedsQuota, isDurableItem, isPersistent, mayExceedQuota,
+  newValueCharge, storedValueCharge, usesQuota, valueCharge,
 } from "../memory/quota";
+import { countDelete } from "../memory/recentDeletes";
 import { isStub } from "../memory/stub";
 import { isTree } from "../memory/treeNode";
 import { readFloor, versionAfter, versionOfInsert } from "../memory/version";
+import { isApplyingBatch } from "../table/cut";
 import { replaceEntry } from "../table/entry";
 import { indexExpiry } from "../table/events";
 import { dropRecord, fitsFeed, prepareEdit, prepareItem, publishRecord } from "../table/feed";
@@ -137,7 +139,7 @@ export function setQuotaChecked(isChecked: bool): void {
 
 /** `checkQuota` for replacing `present`. A merge has slack: replicas are not equally full. */
 function checkWrite(keyAt: u32, keyLength: u32, charge: i64, expiryMs: u64, isMerge: bool): u32 {
-  if (isQuotaChecked) return WRITTEN;
+  if (isQuotaChecked || isApplyingBatch) return WRITTEN;
   const overhead = keyLength + ITEM_CHARGE;
   const added = charge + overhead;
   let removed = present != 0 && usesQuota(present) ? storedValueCharge(present) + overhead : 0;
@@ -171,6 +173,7 @@ export function write(
   const outcome = publish(hash, item, pending ? 0 : entryAt, entryWord);
   if (outcome != WRITTEN) return outcome;
   if (pending && itemsMax != 0) onAdded();
+  if ((flags & ITEM_TOMBSTONE) != 0 && isDurableItem(item)) countDelete(item);
   written = item;
   indexExpiry(hash, item);
   onWritten(hash, current == 0);

@@ -23,6 +23,7 @@ import {
   segmentWord, wordLane, wordOf, wordPool, wordStamp, wordState,
 } from "../memory/segment";
 import { readClearVersion, setClock } from "../memory/version";
+import { recoverCutWord } from "../table/cut";
 import { recoverRemoval } from "../table/entry";
 import { recoverFeed } from "../table/feed";
 import {
@@ -33,8 +34,11 @@ import { abandonCleaning } from "../eviction/cleaner";
 import { recoverNodes } from "../eviction/nodeCleaner";
 import { recoverMove } from "./shrink";
 
-/** Recovers lane `n`, whose thread must have exited. The lane can then be attached again. */
-export function recoverLane(n: u32, now: f64): void {
+/**
+ * Recovers lane `n`, whose thread must have exited. The lane can then be attached again, unless
+ * the result is false: see `recoverCutWord`.
+ */
+export function recoverLane(n: u32, now: f64): bool {
   setClock(u64(now));
   pin();
   readClearVersion();
@@ -51,6 +55,7 @@ export function recoverLane(n: u32, now: f64): void {
   recoverWaiters(n);
   if (atomic.xchg<u32>(laneBlock(n), 0, L_ATTACHED) != 0) atomic.sub<u32>(H_LANES_ATTACHED, 1);
   unpin();
+  return recoverCutWord(n);
 }
 
 /**

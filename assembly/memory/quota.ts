@@ -9,7 +9,8 @@
  *
  * Each lane counts with plain stores, like `counters.ts`. It sums all lanes' counters only after it
  * has written or evicted STEP_BYTES, or near a limit, so a quota is exact to that much per lane.
- * Tombstones and stubs use no quota, and it does not protect them.
+ * Tombstones and stubs use no quota, and it protects only those of `recentDeletes.ts`.
+ * A database in the mode noeviction is called durable.
  *
  *   counters, per lane and database   0 bytes i64 | 8 bytes without a TTL i64 | 16 evictions u64
  *                                     24 keys i32 | 28 refused writes u32
@@ -29,6 +30,7 @@ import {
 } from "./item";
 import { isTombstone, itemFootprint, statedCount, valueLength } from "./itemStatus";
 import { isLargeCollection, statedCountAt } from "./packed";
+import { isRecentDelete } from "./recentDeletes";
 import { isStub } from "./stub";
 import { HEAD_BYTES, estimateTreeBytes, headNodeBytes, isTree } from "./treeNode";
 
@@ -52,6 +54,8 @@ let quotaWord: u64 = 0;
 let quotas: u32 = 0;
 let noevictionQuotas: u32 = 0;
 let volatileQuotas: u32 = 0;
+/** Also while quotas are not enforced. */
+export let durableDatabases: u32 = 0;
 let withinQuota: u32 = 0;
 let nearLimit: u32 = 0;
 /** Bytes that this lane may write or evict before the next. */
@@ -189,7 +193,8 @@ export function canExpiryMakeRoom(database: u32): bool {
 export function refreshQuotas(): void {
   quotaWord = atomic.load<u64>(H_QUOTAS);
   quotas = u32(quotaWord) & 0xffff;
-  noevictionQuotas = quotas & u32(quotaWord >> 16);
+  durableDatabases = u32(quotaWord) >> 16;
+  noevictionQuotas = quotas & durableDatabases;
   volatileQuotas = quotas & u32(quotaWord >> 32);
   withinQuota = nearLimit = 0;
   stepBytesLeft = STEP_BYTES;
@@ -223,7 +228,18 @@ export function isProtectedByQuota(item: u32): bool {
 
 function isProtectedInDatabase(item: u32): bool {
   const mask = withinQuota | noevictionQuotas | (isPersistent(item) ? volatileQuotas : 0);
-  return includes(mask, itemDatabase(item)) && usesQuota(item);
+  if (!includes(mask, itemDatabase(item))) return false;
+  return usesQuota(item) || (isDurableItem(item) && isRecentDelete(item));
+}
+
+@inline
+export function isDurable(database: u32): bool {
+  return includes(durableDatabases, database);
+}
+
+@inline
+export function isDurableItem(item: u32): bool {
+  return durableDatabases != 0 && isDurable(itemDatabase(item));
 }
 
 export function canQuotaRefuse(database: u32): bool {

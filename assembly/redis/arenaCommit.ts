@@ -4,8 +4,9 @@
  */
 import { lane } from "../base/layout";
 import { openGate } from "../memory/exclusiveSection";
+import { endDurableBatch } from "../table/cut";
 import { TAKE_STEP, linked, takeFrom } from "./arenas";
-import { commit, finish, prepareCommit, seal, validate } from "./commit";
+import { beginCommit, commit, finish, prepareCommit, seal, validate } from "./commit";
 import { hasMode, word, workspace } from "./context";
 import {
   HAS_KEYS, HAS_REMOVALS, HAS_SEVERAL_KEYS, HAS_WRITES, OUTCOME_CONFLICT, OUTCOME_DONE,
@@ -107,7 +108,11 @@ export function finishAll(hasSlack: bool): u32 {
     pauseAll();
     outcome = tryInEach(PREPARE, hasSlack);
   }
-  if (outcome == OUTCOME_DONE) outcome = commitAll();
+  if (outcome == OUTCOME_DONE) {
+    const isBatch = beginCommit();
+    outcome = commitAll();
+    if (isBatch) endDurableBatch();
+  }
   if (!hasMode(MODE_EXCLUSIVE)) tryInEach(OPEN_GATE, false);
   return outcome;
 }

@@ -11,7 +11,7 @@
 import {
   COUNTER_DELETE_MISS, COUNTER_DELETE_OK, COUNTER_SET_OK, COUNTER_TOUCH_OK, count,
 } from "../base/counters";
-import { RECORD_HEADER_BYTES, feedBytes_, lane, packedBytesMax } from "../base/layout";
+import { H_GATE, RECORD_HEADER_BYTES, feedBytes_, lane, packedBytesMax } from "../base/layout";
 import { readOnlyStatus } from "../base/readOnly";
 import {
   EDIT_OPERATIONS_MAX, STATUS_NO_SPACE, STATUS_OK, STATUS_OUTCOME_UNKNOWN,
@@ -22,12 +22,15 @@ import { ITEM_LOCATED, itemHasKey, itemInlineAt, itemKind, itemVersion } from ".
 import { copyValue, statedCount, valueLength } from "../memory/itemStatus";
 import { sampleWrite } from "../memory/keySample";
 import { blockedEpoch, clearBlockedEpoch } from "../memory/pendingItem";
-import { ITEM_CHARGE, canQuotaRefuse, isPersistent, valueCharge } from "../memory/quota";
+import {
+  ITEM_CHARGE, canQuotaRefuse, followQuotas, isDurable, isPersistent, valueCharge,
+} from "../memory/quota";
 import { growFreeReserve } from "../memory/segment";
 import { isInStagingArea } from "../memory/stagingArea";
 import { isStub } from "../memory/stub";
 import { isTree } from "../memory/treeNode";
 import { readClearVersion, versionOfTouch } from "../memory/version";
+import { areCutsKept, beginDurableBatch, endDurableBatch } from "../table/cut";
 import { EDIT_HEADER_BYTES, feedFreeBytes, recordedLength } from "../table/feed";
 import { openCollection, packedLength } from "../collection/collection";
 import { operationCount, readOperations } from "../collection/operations";
@@ -59,6 +62,9 @@ const FEW_OPERATIONS: u32 = 256;
 const OPERATION_COST_BYTES: u32 = 2048;
 /** Other lanes are outside the section, so only a sweep can hold memory back from a commit. */
 const COMMIT_ATTEMPTS: u32 = 100_000;
+/** In a durable database it then waits so many times, in case that thread has been preempted. */
+const COMMIT_PAUSES: u32 = 5000;
+const PAUSE_NS: i64 = 1_000_000;
 
 /** The epoch that last kept this lane from getting memory. */
 let lastBlockedEpoch: u64 = 0;
@@ -86,7 +92,7 @@ export function storeValue(
 
 export function storeExpiry(hash: u64, keyAt: u32, keyLength: u32, expiryMs: u64): u32 {
   if (!ASC_NO_ASSERT) assertLookedUp(keyAt, keyLength);
-  const result = rewrite(hash, versionOfTouch(current), expiryMs);
+  const result = rewrite(hash, versionOfTouch(current, isDurable(database())), expiryMs);
   return counted(result, COUNTER_TOUCH_OK, hash, keyAt, keyLength, written);
 }
 
@@ -300,13 +306,34 @@ export function commit(isFirst: bool): u32 {
     for (let entry = firstEntry(); isEntry(entry) && result == WRITTEN; entry = nextEntry(entry)) {
       const own: u32 = (entry.state & IS_WHOLE) == 0 ? 0 : entry.item != 0 ? 1 : 2;
       if ((entry.state & IS_WRITTEN) == 0 || own != turn) continue;
-      result = storeInSection(entry, isFirst ? 1 : COMMIT_ATTEMPTS);
+      result = isFirst ? storeInSection(entry, 1) : storeFurther(entry);
       if (result == WRITTEN) isFirst = false;
     }
   }
   setQuotaChecked(false);
   if (result == WRITTEN) return OUTCOME_DONE;
-  return isFirst ? outcomeOfResult(result) : endWith(STATUS_OUTCOME_UNKNOWN);
+  if (isFirst) return outcomeOfResult(result);
+  // The trap leaves the batch open and stops the node, which returns to the last cut.
+  if (isDurable(database()) && areCutsKept()) unreachable();
+  return endWith(STATUS_OUTCOME_UNKNOWN);
+}
+
+/** Stores a write after the first, when giving up would leave a part of the transaction. */
+function storeFurther(entry: Entry): u32 {
+  let result = storeInSection(entry, COMMIT_ATTEMPTS);
+  for (let n: u32 = 0; result == NO_MEMORY && isDurable(database()) && n < COMMIT_PAUSES; n++) {
+    atomic.wait<i32>(H_GATE, atomic.load<i32>(H_GATE), PAUSE_NS);
+    result = storeInSection(entry, 2);
+  }
+  return result;
+}
+
+/** Keeps cuts out of the commit in all arenas. After true, `endDurableBatch` must follow. */
+export function beginCommit(): bool {
+  // This instance may have had no key of the transaction.
+  followQuotas();
+  if (isDurable(database())) beginDurableBatch();
+  return isDurable(database());
 }
 
 function storeInSection(entry: Entry, attempts: u32): u32 {
@@ -335,7 +362,11 @@ export function finish(hasSlack: bool): u32 {
   if ((bits & HAS_WRITES) == 0) return bits & HAS_SEVERAL_KEYS ? validate() : OUTCOME_DONE;
   if ((bits & HAS_SEVERAL_KEYS) == 0) return commitOne(firstEntry());
   let outcome = prepareCommit(hasSlack, true);
-  if (outcome == OUTCOME_DONE) outcome = commit(true);
+  if (outcome == OUTCOME_DONE) {
+    const isBatch = beginCommit();
+    outcome = commit(true);
+    if (isBatch) endDurableBatch();
+  }
   if (!hasMode(MODE_EXCLUSIVE)) openGate(lane);
   return outcome;
 }

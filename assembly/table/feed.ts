@@ -31,6 +31,7 @@
  */
 import { copyBytes, copyVectors } from "../base/bytes";
 import { COUNTER_FEED_DEFERRED, count } from "../base/counters";
+import { CLEAR_ALL, databaseOf } from "../base/database";
 import {
   FEED_KEYS_ONLY, FEED_LOG, FEED_PEERS, FEED_WATCH, H_FEED_CONSUMERS, H_TICKET, L_EDITED,
   L_FEED_HEAD, L_FEED_PEERS_TAIL, L_FEED_PREPARED, L_FEED_TAIL, RECORD_HEADER_BYTES, feedAt_,
@@ -42,8 +43,10 @@ import {
   ITEM_TOMBSTONE, itemExpiryMs, itemFlags, itemKeyAt, itemKeyLength, itemKind, itemVersion,
 } from "../memory/item";
 import { compareValue, copyValue, valueLength } from "../memory/itemStatus";
+import { durableDatabases, isDurable, isDurableItem } from "../memory/quota";
 import { headBaseVersion, headDigest, isTree, wasSeen } from "../memory/treeNode";
 import { floorVersion, raiseClearVersion, setReplicated, targetVersion } from "../memory/version";
+import { beginDurableWrite, endDurableWrite } from "./cut";
 import { entryItem, find, findItem, foundEntry } from "./table";
 
 export const RECORD_FILLER: u32 = 0;
@@ -154,7 +157,7 @@ export function hasPreparedRecord(): bool {
  * An empty ring restarts at its front, so while consumers keep up only the front is used and it
  * stays in the CPU cache. It does not in an exclusive section, which relies on `feedFreeBytes`.
  */
-function reserveRecord(bytes: u32): u32 {
+function reserveRecord(bytes: u32, isOfDurable: bool): u32 {
   if (!ASC_NO_ASSERT) assert(!hasPreparedRecord());
   let head = load<u32>(laneAt, L_FEED_HEAD);
   const tail = slowerTail(head);
@@ -172,6 +175,7 @@ function reserveRecord(bytes: u32): u32 {
   const record = feedAt_ + (head & (feedBytes_ - 1));
   store<u32>(record, 0);
   store<u32>(laneAt, head + bytes, L_FEED_PREPARED);
+  if (isOfDurable) beginDurableWrite();
   return record;
 }
 
@@ -197,7 +201,7 @@ function prepareRecordOf(item: u32): bool {
   const keyLength = itemKeyLength(item);
   const length = recordedLength(valueLength(item));
   const bytes = recordBytes(keyLength, length);
-  const at = reserveRecord(bytes);
+  const at = reserveRecord(bytes, isDurableItem(item));
   if (at == 0) return false;
   const kind = itemFlags(item) & ITEM_TOMBSTONE ? RECORD_REMOVE : RECORD_PUT;
   const encoding = itemKind(item);
@@ -221,7 +225,7 @@ export function prepareEdit(old: u32, head: u32, operationsAt: u32, operationByt
   const keyLength = itemKeyLength(head);
   const length = EDIT_HEADER_BYTES + recordedLength(operationBytes);
   const bytes = recordBytes(keyLength, length);
-  const at = reserveRecord(bytes);
+  const at = reserveRecord(bytes, isDurableItem(head));
   if (at == 0) return false;
   const expiry = itemExpiryMs(head);
   writeRecordHeader(at, RECORD_EDIT, itemKind(head), keyLength, itemVersion(head), expiry, length);
@@ -243,7 +247,7 @@ export function prepareRemoval(
 ): bool {
   if (!isFeedEnabled) return true;
   const bytes = recordBytes(keyLength, 0);
-  const at = reserveRecord(bytes);
+  const at = reserveRecord(bytes, isDurable(databaseOf(keyAt, keyLength)));
   if (at == 0) return false;
   writeRecordHeader(at, kind, 0, keyLength, version, 0, 0);
   memory.copy(at + RECORD_HEADER_BYTES, keyAt, keyLength);
@@ -252,8 +256,9 @@ export function prepareRemoval(
 }
 
 /** Reserves the record of a clear; false if the ring is full. */
-export function prepareClear(): bool {
-  return !isFeedEnabled || reserveRecord(RECORD_HEADER_BYTES) != 0;
+export function prepareClear(target: u32): bool {
+  const isOfDurable = target == CLEAR_ALL ? durableDatabases != 0 : isDurable(target - 1);
+  return !isFeedEnabled || reserveRecord(RECORD_HEADER_BYTES, isOfDurable) != 0;
 }
 
 /** Writes the record of an upcoming clear into the space reserved by `prepareClear`. */
@@ -270,12 +275,14 @@ export function writeClear(target: u32, version: u64): void {
 export function publishRecord(): void {
   if (!isFeedEnabled) return;
   atomic.store<u32>(laneAt, load<u32>(laneAt, L_FEED_PREPARED), L_FEED_HEAD);
+  endDurableWrite();
 }
 
 /** Drops the prepared record, because its change was not applied. */
 @inline
 export function dropRecord(): void {
   store<u32>(laneAt, load<u32>(laneAt, L_FEED_HEAD), L_FEED_PREPARED);
+  endDurableWrite();
 }
 
 /** Publishes the record prepared by dead lane `n`, if the table shows that it was applied. */

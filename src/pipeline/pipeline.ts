@@ -19,6 +19,7 @@ import { ResponseReader } from '../protocol/responseReader.js';
 import { ClientPrincipal, userOf } from '../security/clientPrincipal.js';
 import { LOCAL_REPLICA, type Principal, UNAUTHENTICATED } from '../security/principal.js';
 import { authorize, filterScans } from './authorization.js';
+import { BatchApplier, type BatchApplierDeps, type BatchCallback } from './batchApplier.js';
 import type { EngineOptions } from './callRunner.js';
 import { ComputedWrites, type ComputedWritesDeps } from './computedWrites.js';
 import { Executor, type ExecutorDeps } from './executor.js';
@@ -44,10 +45,8 @@ import type { TokenState } from './tokenState.js';
 
 export interface PipelineDeps
   extends Omit<ExecutorDeps, 'deliver' | 'inboxRequests' | 'onExecuted' | 'onResumed'>,
-    Pick<
-      ComputedWritesDeps,
-      'store' | 'view' | 'nextDot' | 'recordRefusal' | 'publisher' | 'callRunner'
-    > {
+    Pick<ComputedWritesDeps, 'view' | 'nextDot' | 'recordRefusal' | 'publisher' | 'callRunner'> {
+  readonly store: ComputedWritesDeps['store'] & BatchApplierDeps['store'];
   /** The limits on all sessions together. */
   readonly budget?: SessionMemoryLimits | undefined;
   readonly work?: WorkLimits | undefined;
@@ -66,6 +65,7 @@ export class Pipeline {
   readonly turns: FairQueue;
   readonly #executor: Executor;
   readonly #computed: ComputedWrites;
+  readonly #batches: BatchApplier;
   readonly #work: WorkLimits;
   readonly #counters: ThreadCounters;
   readonly #memory: SessionMemory | undefined;
@@ -108,6 +108,7 @@ export class Pipeline {
     };
     const shared = { ...deps, executor, onCalled, turns: this.turns, work: this.#work };
     this.#computed = this.use((deliver) => new ComputedWrites({ ...shared, deliver }));
+    this.#batches = this.use(() => new BatchApplier(shared));
   }
 
   /**
@@ -321,6 +322,14 @@ export class Pipeline {
     this.open(session);
     this.submitLocal(session, frame);
     return () => this.close(session);
+  }
+
+  /**
+   * Applies a peer's MERGEs and CLEARs of durable databases as one batch, after the earlier ones.
+   * The frame must not change until the callback, which runs later and does not wait for the log.
+   */
+  applyBatch(frame: Uint8Array, callback: BatchCallback): void {
+    this.#batches.apply(frame, callback);
   }
 
   /** Passes responses that did not come from the local core through the response stages. */

@@ -306,9 +306,9 @@ export class Arena {
     this.#core.functions.rejectWrites(status);
   }
 
-  get isRejectingWrites(): boolean {
+  get readOnlyStatus(): number {
     this.#readOnlyStatus ??= this.headerWord('H_READ_ONLY_STATUS');
-    return Atomics.load(this.#readOnlyStatus, 0) !== 0;
+    return Atomics.load(this.#readOnlyStatus, 0);
   }
 }
 

@@ -2,7 +2,13 @@
  * The quotas of one arena. They are kept only in its header (see `assembly/memory/quota.ts`), so
  * every thread and every lane sees a change. One thread at a time may make changes.
  */
-import { DATABASE_NUMBERS, maskOfModes, QUOTA_MODES, type Quota } from '../base/databases.js';
+import {
+  DATABASE_NUMBERS,
+  databasesIn,
+  maskOfModes,
+  QUOTA_MODES,
+  type Quota,
+} from '../base/databases.js';
 import { InputError } from '../base/errors.js';
 import { formatSize } from '../base/sizes.js';
 import type { Core } from './core.js';
@@ -51,7 +57,7 @@ export class ArenaQuotas {
   /** Whether enforced or not. */
   get all(): Quota[] {
     return DATABASE_NUMBERS.flatMap((database): Quota[] => {
-      const bytes = Atomics.load(this.#words, this.#indexOf('H_QUOTA_BYTES') + database);
+      const bytes = this.#quotaBytes(database);
       const isIn = (field: number): boolean => ((this.#field(field) >> database) & 1) !== 0;
       const mode = isIn(NOEVICTION) ? 'noeviction' : isIn(VOLATILE) ? 'volatile' : 'evict';
       return bytes === 0 ? [] : [{ database, bytes, mode }];
@@ -60,6 +66,23 @@ export class ArenaQuotas {
 
   canRefuse(database: number): boolean {
     return (((this.#field(NOEVICTION) | this.#field(VOLATILE)) >> database) & 1) !== 0;
+  }
+
+  get durableDatabases(): number {
+    return this.#field(NOEVICTION);
+  }
+
+  /** Whether records that no quota refuses have left too little memory that can be evicted. */
+  get isOvercommitted(): boolean {
+    const { databaseBytes } = this.#core.functions;
+    const isAbove = (database: number): boolean =>
+      databaseBytes(database, 0) > QUOTA_SLACK * this.#quotaBytes(database);
+    if (!databasesIn(this.durableDatabases).some(isAbove)) return false;
+    return this.#protectedBytes(this.all) > this.#usableBytes / QUOTA_SLACK;
+  }
+
+  #quotaBytes(database: number): number {
+    return Atomics.load(this.#words, this.#indexOf('H_QUOTA_BYTES') + database);
   }
 
   get #usableBytes(): number {
@@ -105,6 +128,11 @@ export class ArenaQuotas {
     const spare = (QUOTA_SLACK_SHARE * this.#usableBytes) / (this.#protectedBytes(quotas) || 1);
     const floats = new Float32Array(this.#words.buffer);
     floats[this.#indexOf('H_QUOTA_SLACK')] = Math.max(QUOTA_SLACK, spare);
+    // The tombstones that a database had before were not counted, and may be any number.
+    if ((maskOfModes(quotas, 'noeviction') & ~this.durableDatabases) !== 0) {
+      const horizonAt = this.#core.constant('H_DELETES_HORIZON');
+      Atomics.store(new BigUint64Array(this.#words.buffer, horizonAt, 1), 0, 0n);
+    }
     this.#publish(quotas, true);
     for (const { database } of removed) Atomics.store(this.#words, bytesAt + database, 0);
   }

@@ -68,8 +68,12 @@ export interface CoreFunctions {
   sweepLines(): number;
   sweptExpiry(): number;
   changeCount(): number;
-  recoverLane(lane: number, nowMs: number): void;
-  /** These four return 0 or 1. */
+  /** For these three, see `assembly/table/cut.ts`. */
+  beginDurableBatch(): void;
+  endDurableBatch(): void;
+  setApplyingBatch(isApplying: boolean): void;
+  /** These five return 0 or 1. */
+  recoverLane(lane: number, nowMs: number): number;
   needsShrink(): number;
   shrink(work: number): number;
   closeGate(): number;

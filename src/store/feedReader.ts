@@ -81,6 +81,7 @@ export class FeedReader {
   readonly #headWord: number;
   readonly #tailWord: number;
   readonly #preparedWord: number;
+  readonly #cutWord: number;
   readonly #ticketWord: number;
   #at = 0;
   #position: number;
@@ -101,6 +102,8 @@ export class FeedReader {
     this.#tailWord = (tailAt(lane) >>> 0) / 4;
     const preparedBytes = core.constant('L_FEED_PREPARED') - core.constant('L_FEED_HEAD');
     this.#preparedWord = this.#headWord + preparedBytes / 4;
+    const cutBytes = core.constant('L_CUT_WORD') - core.constant('L_FEED_HEAD');
+    this.#cutWord = this.#headWord + cutBytes / 4;
     this.#ticketWord = core.constant('H_TICKET') / 8;
     this.#position = Atomics.load(this.#words, this.#tailWord);
     this.#marked = this.#position;
@@ -108,8 +111,16 @@ export class FeedReader {
 
   /** Advances to the next published record and loads its fields; false if there is none. */
   next(): boolean {
-    const head = Atomics.load(this.#words, this.#headWord);
-    while (this.#position !== head) {
+    return this.#nextBefore(this.head);
+  }
+
+  /** Like `next`, up to the mark, which `next` must not have passed. */
+  nextMarked(): boolean {
+    return this.#nextBefore(this.#marked);
+  }
+
+  #nextBefore(end: number): boolean {
+    while (this.#position !== end) {
       const at = this.#ringAt + (this.#position & this.#ringMask);
       const word = at >>> 2;
       const size = this.#words[word] ?? 0;
@@ -157,6 +168,21 @@ export class FeedReader {
   /** End of the published records, modulo 2^32. */
   get head(): number {
     return Atomics.load(this.#words, this.#headWord);
+  }
+
+  /** The head at the last `mark` or `markHead`. */
+  get marked(): number {
+    return this.#marked;
+  }
+
+  /** See `cut.ts`. */
+  get cutWord(): number {
+    return Atomics.load(this.#words, this.#cutWord);
+  }
+
+  /** Like `mark`, without regard to unpublished records. */
+  markHead(): void {
+    this.#marked = this.head;
   }
 
   /** Bytes published but not released, excluding a padding record at the tail. */

@@ -113,7 +113,10 @@ export interface StoreLane {
   /** A number that changes when any lane stores an item or clears the store. */
   changeCount(): number;
 
-  /** Releases the resources of a lane whose thread died, so that it can be opened again. */
+  /**
+   * Releases the resources of a lane whose thread died, so that it can be opened again. Throws if
+   * it has left a part of a durable transaction: the node must then stop.
+   */
   recoverLane(lane: number, nowMs: number): void;
 }
 
@@ -458,7 +461,8 @@ export class Lane implements StoreLane {
 
   /** Releases the resources of a lane whose thread died, so that it can be opened again. */
   recoverLane(lane: number, nowMs: number): void {
-    this.#guard(() => this.#core.recoverLane(lane, nowMs));
+    if (this.#guard(() => this.#core.recoverLane(lane, nowMs)) === 0)
+      throw new Error('a thread has failed within a transaction of a noeviction database');
   }
 
   /** Whether the table and the ghost have segments to free; see `assembly/exec/shrink.ts`. */

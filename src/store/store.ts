@@ -156,6 +156,16 @@ export class Store {
     return this.#first.quotas.canRefuse(database);
   }
 
+  /** The mask of the databases whose quota has the mode `noeviction`. */
+  get durableDatabases(): number {
+    return this.#first.quotas.durableDatabases;
+  }
+
+  /** See `ArenaQuotas.isOvercommitted`. */
+  get isOvercommitted(): boolean {
+    return this.arenas.some(({ quotas }) => quotas.isOvercommitted);
+  }
+
   /** Throws `InputError` unless `setQuotas` may be called with these. */
   checkQuotas(quotas: readonly Quota[]): void {
     const { length } = this.arenas;
@@ -200,7 +210,12 @@ export class Store {
   }
 
   get isRejectingWrites(): boolean {
-    return this.#first.isRejectingWrites;
+    return this.readOnlyStatus !== 0;
+  }
+
+  /** The argument of the last `rejectWrites`. */
+  get readOnlyStatus(): number {
+    return this.#first.readOnlyStatus;
   }
 
   /** The index of the arena that holds `key`. */

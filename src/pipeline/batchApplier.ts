@@ -1,0 +1,168 @@
+/**
+ * Applies a peer's records of durable databases as atomic batches: no cut (`store/cut.ts`) falls
+ * inside one, so the data log restores all of its records or none.
+ *
+ * Nothing can be undone, so a batch is refused only before its first record. It runs in the
+ * exclusive section, and readers see it whole. If it has to wait for memory or for the feed, it
+ * leaves the section and continues in a later tick, because the cache must not wait with it.
+ */
+import { invariant } from '../base/invariant.js';
+import { RequestReader } from '../protocol/requestReader.js';
+import { STATUS } from '../protocol/status.js';
+import { FLAG_TOMBSTONE, OP_MERGE } from '../protocol/wire.js';
+import { LOCAL_REPLICA } from '../security/principal.js';
+import { ExclusiveSection } from '../store/exclusiveSection.js';
+import { type ExecuteResult, type Lane, MORE, WAIT } from '../store/lane.js';
+import type { Store } from '../store/store.js';
+import type { Executor, ExecutorDeps } from './executor.js';
+import type { Stage } from './stage.js';
+
+/** Unless `status` is OK, nothing was applied and there are no responses. */
+export type BatchCallback = (status: number, responses: Uint8Array) => void;
+
+export interface BatchApplierDeps
+  extends Pick<ExecutorDeps, 'lane' | 'clock' | 'timers' | 'log' | 'onFailure'> {
+  readonly store: Pick<Store, 'geometry' | 'readOnlyStatus' | 'isOvercommitted'>;
+  readonly executor: Pick<Executor, 'lendLane'>;
+}
+
+interface Batch {
+  /** The requests that have not run, in frames that fit the inbox. */
+  readonly parts: Uint8Array[];
+  readonly hasValues: boolean;
+  readonly responses: Uint8Array[];
+  readonly callback: BatchCallback;
+  status: number;
+  hasBegun: boolean;
+}
+
+const PART_BYTES = 64 * 1024;
+/** An attempt without progress is repeated in every tick at first, then once per millisecond. */
+const EAGER_ATTEMPTS = 8;
+/** After so many, a thread that does not leave its own batch no longer keeps the gate closed. */
+const SECTION_ATTEMPTS = 100;
+/** After so many the node stops, because an open batch keeps all later writes from the log. */
+const MAX_ATTEMPTS = 30_000;
+
+function batchOf(frame: Uint8Array, maxRequestBytes: number, callback: BatchCallback): Batch {
+  const parts: Uint8Array[] = [];
+  const request = new RequestReader(frame);
+  let status: number = STATUS.OK;
+  let hasValues = false;
+  let start = 0;
+  while (request.next()) {
+    if (request.end - request.at > maxRequestBytes) status = STATUS.TOO_LARGE;
+    hasValues ||= request.opcode === OP_MERGE && (request.flags & FLAG_TOMBSTONE) === 0;
+    if (request.end - start <= PART_BYTES || request.at === start) continue;
+    parts.push(frame.subarray(start, request.at));
+    start = request.at;
+  }
+  if (request.malformed) status = STATUS.BAD_REQUEST;
+  if (start < frame.length) parts.push(frame.subarray(start));
+  return { parts, hasValues, responses: [], callback, status, hasBegun: false };
+}
+
+export class BatchApplier implements Stage {
+  readonly #deps: BatchApplierDeps;
+  readonly #section: ExclusiveSection;
+  readonly #batches: Batch[] = [];
+  /** Since the last progress. */
+  #attempts = 0;
+  #isStopped = false;
+
+  constructor(deps: BatchApplierDeps) {
+    this.#deps = deps;
+    this.#section = new ExclusiveSection(deps.lane);
+  }
+
+  get idle(): boolean {
+    return this.#batches.length === 0;
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#section.leave();
+  }
+
+  apply(frame: Uint8Array, callback: BatchCallback): void {
+    if (this.idle) this.#schedule();
+    this.#batches.push(batchOf(frame, this.#deps.store.geometry.maxFrameBytes, callback));
+  }
+
+  #schedule(): void {
+    const { timers } = this.#deps;
+    if (this.#attempts < EAGER_ATTEMPTS) timers.soon(() => this.#attempt());
+    else timers.after(1, () => this.#attempt());
+  }
+
+  #attempt(): void {
+    if (this.#isStopped) return;
+    const { executor, store, log, onFailure } = this.#deps;
+    this.#attempts++;
+    const count = executor.lendLane(() => this.#runInSection());
+    if (count === undefined) this.#section.leave();
+    const finished = this.#batches.splice(0, count ?? 0);
+    // The feed stays full for as long as the disk does, and the node still serves reads.
+    if (store.readOnlyStatus !== STATUS.OK)
+      this.#attempts = Math.min(this.#attempts, SECTION_ATTEMPTS);
+    if (this.#attempts >= MAX_ATTEMPTS && this.#batches[0]?.hasBegun)
+      onFailure(new Error('there is no room for the rest of a replicated transaction'));
+    else if (!this.idle) {
+      log?.walState.wake();
+      this.#schedule();
+    }
+    for (const { callback, status, responses } of finished)
+      callback(status, Buffer.concat(responses));
+  }
+
+  /** Returns the number of batches that have finished. */
+  #runInSection(): number {
+    if (this.#attempts < SECTION_ATTEMPTS && this.#section.enter() !== 'entered') return 0;
+    const { arenaLanes } = this.#deps.lane;
+    for (const { core } of arenaLanes) core.functions.setApplyingBatch(true);
+    let count = 0;
+    for (const batch of this.#batches) {
+      if (!this.#advance(batch)) break;
+      this.#attempts = 0;
+      count++;
+    }
+    for (const { core } of arenaLanes) core.functions.setApplyingBatch(false);
+    this.#section.leave();
+    return count;
+  }
+
+  /** Returns false if the batch has to wait. */
+  #advance(batch: Batch): boolean {
+    const { lane, store } = this.#deps;
+    const { functions } = (lane.arenaLanes[0] as Lane).core;
+    if (!batch.hasBegun) {
+      batch.status ||= store.readOnlyStatus;
+      if (batch.hasValues && store.isOvercommitted) batch.status ||= STATUS.NO_SPACE;
+      if (batch.status !== STATUS.OK) return true;
+      batch.hasBegun = true;
+      functions.beginDurableBatch();
+    }
+    while (batch.parts.length > 0) if (!this.#runPart(batch)) return false;
+    functions.endDurableBatch();
+    return true;
+  }
+
+  /** A part arrives anew at each attempt, so the core never answers BUSY. */
+  #runPart({ parts, responses }: Batch): boolean {
+    const { lane, clock } = this.#deps;
+    const nowMs = clock.nowMs();
+    const isPushed = lane.push(0, LOCAL_REPLICA.permissions, nowMs, parts.shift() as Uint8Array);
+    invariant(isPushed, 'a part of a batch fits in the empty inbox');
+    let result: ExecuteResult = MORE;
+    while (result === MORE) {
+      result = lane.execute(nowMs);
+      while (lane.next()) {
+        const { memory, messageAt, messageLength } = lane;
+        responses.push(Buffer.from(memory.subarray(messageAt, messageAt + messageLength)));
+        this.#attempts = 0;
+      }
+    }
+    if (result === WAIT) parts.unshift(...lane.takeUnexecuted(nowMs).map(({ bytes }) => bytes));
+    return result !== WAIT;
+  }
+}
