@@ -8,7 +8,9 @@ import { MAX_SPLIT_BYTES, MAX_WEIGHT } from '../topology/topology.js';
 
 export const NodeChangeRequest = z.union([
   z.strictObject({
-    address: z.string().describe('`HOST:GOSSIP_PORT` of a standalone node, which then joins.'),
+    address: z
+      .string()
+      .describe('`HOST:GOSSIP_PORT` of an empty standalone node, which then joins.'),
     discard_strong_keys: z
       .boolean()
       .optional()

@@ -28,7 +28,6 @@ import { ResolvingChannel } from './discovery/resolvingChannel.js';
 import { Gossip } from './membership/gossip.js';
 import { endpointOfMember, type MemberState } from './membership/member.js';
 import { watchNameConflicts } from './membership/nameConflict.js';
-import { type ClearCheck, createClearCheck } from './metadata/clearCheck.js';
 import type { Controller } from './metadata/controller.js';
 import {
   type ControllerSetupDeps,
@@ -37,7 +36,7 @@ import {
   setUpController,
 } from './metadata/controllerSetup.js';
 import { Decommission } from './metadata/decommission.js';
-import { JoinService, type JoinServiceDeps } from './metadata/join.js';
+import { JoinService } from './metadata/join.js';
 import type { MetadataService } from './metadata/metadataService.js';
 import { resign } from './metadata/resignation.js';
 import { Failover } from './rebalance/failover.js';
@@ -169,7 +168,6 @@ export interface ClusterOptions
       ControllerSetupDeps,
       'config' | 'runtime' | 'log' | 'hardStateStore' | 'onWaitReason'
     >,
-    Pick<JoinServiceDeps, 'seesWrites'>,
     Pick<RangeReporterDeps, 'requestLocal' | 'items'> {
   /** The client port. */
   readonly port: number;
@@ -179,7 +177,10 @@ export interface ClusterOptions
   readonly view: ClusterView;
   /** Tells whether this node or a peer may have lost acknowledged writes, or is read-only. */
   readonly progress: Pick<ReplicationProgress, 'replicaState' | 'isPeerRecovering' | 'isReadOnly'>;
-  readonly replicator: Pick<Replicator, 'repairs' | 'cleanup' | 'handover' | 'clusterClear'>;
+  readonly replicator: Pick<
+    Replicator,
+    'repairs' | 'cleanup' | 'handover' | 'clusterClear' | 'joinCheck'
+  >;
   /** The lowest topology version in use by any thread of this node. */
   readonly minThreadVersion: () => number;
   /** Absent in simulations without the strong keyspace. */
@@ -208,7 +209,7 @@ function createRebalancer(
     stream: (request) => replicator.repairs.stream(request),
     rpc: gossip.rpc,
     bootId: gossip.self.bootId,
-    // The migration must wait, or a new node would then hand over keys that this one rejects.
+    // The migration must wait, because this node rejects older keys until its clears have ended.
     isRecovering: () =>
       progress.replicaState.isRecovering || replicator.clusterClear.hasLocalClears,
     onComplete: () => replicator.repairs.recoveryGate.onMigrationStreamed(),
@@ -377,18 +378,14 @@ async function openNetwork(options: ClusterOptions): Promise<Network> {
   return { gossip, channel, discovery, gossipPort: socket.port, close };
 }
 
-function createController(
-  gossip: Gossip,
-  clearCheck: ClearCheck,
-  options: ClusterOptions,
-): Controller {
+function createController(gossip: Gossip, options: ClusterOptions): Controller {
   const { view, replicator, strong, progress } = options;
   return setUpController({
     ...options,
     gossip,
     onFailure: options.failed,
     hasCaughtUp: (id) => replicator.handover.hasCaughtUp(id),
-    clearCheck,
+    joinCheck: replicator.joinCheck,
     isReadOnly: (id) => options.progress.isReadOnly(id, view.self),
     onEmptyState: () => replicator.repairs.recoveryGate.beginRecovery(),
     savedShards: strong?.savedShards,
@@ -413,9 +410,8 @@ export function startServices(network: Network, options: ClusterOptions): Cluste
   const { log, view } = options;
   const config = options.config.cluster;
   const { gossip, channel, discovery } = network;
-  const { handover, clusterClear } = options.replicator;
-  const clearCheck = createClearCheck({ ...options, clusterClear });
-  const controller = createController(gossip, clearCheck, options);
+  const { handover } = options.replicator;
+  const controller = createController(gossip, options);
   const { metadata } = controller;
   view.identify(gossip.self.id, metadata.self.instanceId);
   const rpc = new AdminRpc(gossip.rpc);
@@ -426,7 +422,6 @@ export function startServices(network: Network, options: ClusterOptions): Cluste
     rpc,
     controller,
     discovery,
-    clearCheck,
     ownAddress: endpointOfMember(gossip.self),
     unsharded: config.unsharded,
     holdsStrongKeys: () => options.strong?.holdsKeys === true,

@@ -31,6 +31,7 @@ import { ClusterClear, type ClusterClearDeps } from './repair/clusterClear.js';
 import { ReadNotifier } from './repair/readNotifier.js';
 import { lastContactFile } from './repair/rejoin/lastContactFile.js';
 import { shutdownMarkerFile } from './repair/rejoin/shutdownMarker.js';
+import { StoreJoinCheck } from './repair/storeJoinCheck.js';
 import { ClockMonitor } from './replication/clockMonitor.js';
 import { FanOut } from './replication/fanOut.js';
 import type { HintBuffer } from './replication/hints/hintBuffer.js';
@@ -106,6 +107,7 @@ export class Replicator {
   readonly #unsubscribe: () => void;
   readonly #clockMonitor: ClockMonitor;
   readonly clusterClear: ClusterClear;
+  readonly joinCheck: StoreJoinCheck;
   readonly #pumpSoon: () => void;
   #timer: Timer | undefined;
   #publishing = false;
@@ -143,6 +145,8 @@ export class Replicator {
     this.#hintStore = new HintStore({ ...deps, limits, location: deps.hints });
     this.#hints = this.#hintStore.hints;
     this.clusterClear = new ClusterClear(deps);
+    const hasRemotes = this.remotes !== undefined;
+    this.joinCheck = new StoreJoinCheck({ ...deps, clusterClear: this.clusterClear, hasRemotes });
     this.repairs = new RepairScheduler({
       ...deps,
       sendLocalBatch,

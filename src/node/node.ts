@@ -472,13 +472,6 @@ class RunningNode implements Node {
       sampleBuffer: clusterState.load,
       requestLocal: (request, callback) => this.#thread.pipeline.callLocal(request, callback),
       items: () => this.#parts.store.stats().items,
-      seesWrites: async (durationMs) => {
-        const { items, commands: before } = this.#parts.store.stats();
-        if (items > 0) await sleep(systemTimers, durationMs);
-        const { commands } = this.#parts.store.stats();
-        const writes = ['set', 'incr', 'touch', 'delete'] as const;
-        return writes.some((name) => commands[name].ok > before[name].ok);
-      },
       minThreadVersion: () => this.#sharedState.minTopologyVersion,
       rekey: (keys) => clusterState.credentials.keys?.replace(keys),
       strong: this.#strong.groups,

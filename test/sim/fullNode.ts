@@ -6,6 +6,7 @@
 import { recoveryReason } from '../../src/admin/readiness.js';
 import { statusDocument } from '../../src/admin/status.js';
 import { type ClusterNode, startServices } from '../../src/cluster/clusterNode.js';
+import type { ClearBaseline, ClearBaselineStore } from '../../src/cluster/repair/clusterClear.js';
 import type { ShutdownMarker } from '../../src/cluster/repair/rejoin/recoveryGate.js';
 import { Replicator } from '../../src/cluster/replicator.js';
 import {
@@ -44,6 +45,13 @@ export class Volume implements ShutdownMarker {
   readonly store: Store;
   readonly acksBeforeSync = false;
   #isUnclean = false;
+  #baseline: ClearBaseline | undefined;
+  readonly clearBaseline: ClearBaselineStore = {
+    load: () => this.#baseline,
+    save: (baseline) => {
+      this.#baseline = baseline;
+    },
+  };
 
   constructor(host: Host, store = createStore(host, 2)) {
     this.store = store;
@@ -146,6 +154,7 @@ export class FullNode implements Process {
       sendLocal: (request, callback) => this.#thread.pipeline.callLocal(request, callback),
       callLocalFrame: (frame, callback) => this.#thread.pipeline.callLocalFrame(frame, callback),
       shutdownMarker: volume,
+      clearBaseline: volume.clearBaseline,
       hasUnsavedTopology: () => this.#cluster.metadata.hasUnsavedTopology,
     });
     this.#strong?.start();

@@ -11,6 +11,7 @@ import {
   LEVEL_QUORUM,
   NAMESPACE_STRONG,
   OP_CLEAR,
+  OP_DELETE,
   OP_GET,
   OP_SCAN,
   OP_SET,
@@ -94,6 +95,13 @@ class Fleet {
 
   kill(id: string): void {
     this.world.host(id).crash(!this.#options.hasDataDir);
+    this.nodes.delete(id);
+  }
+
+  /** Kills a node, and keeps of its data directory only what belongs to the cache. */
+  loseClusterState(id: string): void {
+    this.world.host(id).crash(true);
+    this.#raftDisks.delete(id);
     this.nodes.delete(id);
   }
 
@@ -265,40 +273,9 @@ describe.each(SEEDS)('with seed %i', (seed) => {
   });
 });
 
-describe.each<Strategy>(variants(['multi-master', 'primary-replica', 'chain']))(
-  'the keys that a single node brings reach all their owners: %s',
-  (strategy) => {
-    function addNodeWithKeys(): Fleet {
-      const fleet = new Fleet('abc', { hasDataDir: true, strategy });
-      fleet.start('d', 'd');
-      for (let n = 0; n < 4; n++) fleet.write('d');
-      void fleet.node('a').cluster.joinService.addNode(addressOf(fleet.world.host('d')));
-      fleet.until('d is a member', () => fleet.membersOn('d') === 'abcd');
-      return fleet;
-    }
-    const missingOn = (fleet: Fleet, ids: string) => [...ids].flatMap((id) => fleet.missingOn(id));
-
-    it('without waiting for the cleanup', () => {
-      const fleet = addNodeWithKeys();
-      fleet.world.run(20_000);
-      expect(missingOn(fleet, 'abcd')).toEqual([]);
-    });
-
-    it('if it leaves at once', () => {
-      const fleet = addNodeWithKeys();
-      const { decommission } = fleet.node('d').cluster;
-      fleet.until('d is leaving', () => decommission.start() === undefined);
-      fleet.until('d has left', () => fleet.membersOn('a') === 'abc');
-      fleet.kill('d');
-      fleet.world.run(10_000);
-      expect(missingOn(fleet, 'abc')).toEqual([]);
-    });
-  },
-);
-
-describe('a node that enters a cluster, when either has been cleared', () => {
+describe('a node that enters a cluster', () => {
   const clear = (fleet: Fleet, id: string, encoding = 0): void => {
-    fleet.until('the clear is done', () => fleet.send(id, { opcode: OP_CLEAR, encoding }) === 0);
+    expect(fleet.send(id, { opcode: OP_CLEAR, encoding })).toBe(STATUS.OK);
     fleet.world.run(100);
   };
   const enter = {
@@ -326,39 +303,141 @@ describe('a node that enters a cluster, when either has been cleared', () => {
     fleet.untilReady('d');
     expect(fleet.send('d', { opcode: OP_SET, key: 'tried', value: 'v' })).toBe(STATUS.OK);
     clear(fleet, 'd', target);
-    fleet.write('d');
     void enter[way](fleet);
     await run(fleet, 2_000);
     fleet.expectHealthy('abcd');
     for (const id of 'abcd') expect(fleet.node(id).peek('tried').value).toBe('');
   });
 
-  it('a single node that was cleared accepts the older keys of one that is added', () => {
-    const fleet = new Fleet('d', { hasDataDir: true });
-    fleet.start('a', 'a', { replicas: '1' });
-    fleet.world.run(3_000);
-    clear(fleet, 'a');
-    void enter['cluster add'](fleet);
-    fleet.expectHealthy('ad');
-    expect(fleet.storedOn('a')).not.toEqual([]);
-  });
+  const set = (fleet: Fleet, id: string, key: string) =>
+    fleet.send(id, { opcode: OP_SET, key, value: 'own' });
 
-  it.each(ways)('by %s, it stays out while a clear would remove its keys', async (way) => {
+  it.each(ways)('by %s, it stays out while it has a key', async (way) => {
     const fleet = new Fleet('abc', { hasDataDir: true });
     fleet.start('d', 'd');
-    fleet.write('d');
+    fleet.untilReady('d');
     fleet.send('d', { opcode: OP_SET, database: 5, key: 'old', value: 'v' });
-    for (const database of [4, 5]) clear(fleet, 'a', clearTarget(database));
     const refusal = enter[way](fleet);
     await run(fleet, 10_000);
     expect([fleet.membersOn('a'), fleet.membersOn('d')]).toEqual(['abc', 'd']);
-    if (refusal !== undefined) expect(await refusal).toContain('keys in database 5');
+    const reason = (await refusal) ?? fleet.node('d').cluster.controller.waitReason;
+    expect(reason).toMatch(/keys in database 5.*orlop backup/);
     expect(fleet.send('d', { opcode: OP_GET, database: 5, key: 'old' })).toBe(STATUS.OK);
 
     clear(fleet, 'd', clearTarget(5));
     if (way === 'cluster add') void enter[way](fleet);
     await run(fleet, 2_000);
     fleet.expectHealthy('abcd');
+  });
+
+  it.each(ways)("by %s, its tombstones delete none of the cluster's keys", async (way) => {
+    const fleet = new Fleet('abc', { hasDataDir: true });
+    for (const id of 'de') fleet.start(id, 'd');
+    fleet.untilReady('e');
+    fleet.until('e is leaving', () => fleet.node('e').cluster.decommission.start() === undefined);
+    fleet.until('e has left', () => fleet.membersOn('d') === 'd');
+    fleet.kill('e');
+    for (const key of fleet.storedOn('a')) fleet.send('d', { opcode: OP_DELETE, key });
+    void enter[way](fleet);
+    await run(fleet, 2_000);
+    fleet.expectHealthy('abcd');
+  });
+
+  it('takes no write between the check and its admission, also after a restart', () => {
+    const fleet = new Fleet('abc', { hasDataDir: true });
+    fleet.start('d', 'd');
+    fleet.untilReady('d');
+    for (const id of 'bc') fleet.kill(id);
+    void enter['cluster add'](fleet);
+    fleet.world.run(5_000);
+    expect(set(fleet, 'd', 'key 0')).toBe(STATUS.UNAVAILABLE);
+    fleet.kill('d');
+    fleet.start('d', 'd');
+    expect(set(fleet, 'd', 'key 0')).toBe(STATUS.UNAVAILABLE);
+    for (const id of 'bc') fleet.start(id, 'abc');
+    fleet.expectHealthy('abcd');
+    expect(set(fleet, 'd', 'new')).toBe(STATUS.OK);
+  });
+
+  it('stays out if a write arrives during the check', () => {
+    const fleet = new Fleet('a');
+    fleet.start('d', 'd');
+    fleet.untilReady('d');
+    const results: unknown[] = [];
+    const node = fleet.node('d');
+    node.send({ opcode: OP_SET, key: 'k', value: 'v' }, ({ status }) => results.push(status));
+    node.cluster.controller.requireEmpty((refusal) => results.push(refusal));
+    fleet.world.run(100);
+    expect(results).toEqual([STATUS.OK, expect.stringContaining('the node has keys')]);
+    expect(set(fleet, 'd', 'k')).toBe(STATUS.OK);
+  });
+
+  it('returns with its keys if it was a member, and has lost only its cluster state', () => {
+    const fleet = new Fleet('abc', { hasDataDir: true });
+    fleet.loseClusterState('c');
+    fleet.start('c', 'abc');
+    fleet.expectHealthy('abc');
+  });
+
+  it('bootstraps with empty nodes, but not with another that has keys', () => {
+    const fleet = new Fleet('a', { hasDataDir: true });
+    fleet.start('b', 'b');
+    fleet.untilReady('b');
+    expect(set(fleet, 'b', 'key 0')).toBe(STATUS.OK);
+    for (const id of 'ab') fleet.loseClusterState(id);
+    for (const id of 'ab') fleet.start(id, 'ab');
+    fleet.world.run(10_000);
+    expect(fleet.node('a').cluster.controller.waitReason).toContain('a, b each have keys');
+    for (const id of 'ab') fleet.kill(id);
+    for (const id of 'ca') fleet.start(id, 'ac');
+    fleet.expectHealthy('ac');
+  });
+
+  it('is joined by its seed instead, if only the seed is empty', () => {
+    const fleet = new Fleet('d', { hasDataDir: true });
+    fleet.start('a', 'a');
+    fleet.kill('d');
+    fleet.start('d', 'a');
+    fleet.expectHealthy('ad');
+  });
+
+  it('keeps serving its keys if it has no seeds, and a newer cluster finds it', () => {
+    const fleet = new Fleet('d');
+    for (const id of 'ab') fleet.start(id, 'a');
+    fleet.untilReady('b');
+    fleet.start('c', 'abd');
+    fleet.world.run(15_000);
+    expect(fleet.node('d').cluster.controller.waitReason).toContain('the node has keys');
+    fleet.write('d');
+    expect(fleet.storedOn('d')).toHaveLength(2 * KEYS_PER_WRITE);
+  });
+
+  describe.each(['ab', 'abc'])('as the restarted first node of %s', (ids) => {
+    function restartOutOfReach(): Fleet {
+      const fleet = new Fleet('a');
+      for (const id of ids.slice(1)) fleet.start(id, 'a');
+      fleet.expectHealthy(ids);
+      fleet.stop('a');
+      fleet.world.network.conditions.loss = 1;
+      fleet.start('a', 'a');
+      return fleet;
+    }
+
+    it('returns with the sets of its first seconds', () => {
+      const fleet = restartOutOfReach();
+      fleet.until('a takes a set', () => set(fleet, 'a', 'early') === STATUS.OK);
+      fleet.world.network.conditions.loss = 0;
+      fleet.expectHealthy(ids);
+      fleet.until('b has it', () => fleet.node('b').peek('early').value === 'own');
+    });
+
+    it('returns without its keys if it is found late', () => {
+      const fleet = restartOutOfReach();
+      fleet.world.run(10_000);
+      expect(set(fleet, 'a', 'key 0')).toBe(STATUS.OK);
+      fleet.world.network.conditions.loss = 0;
+      fleet.expectHealthy(ids);
+    });
   });
 });
 

@@ -103,8 +103,8 @@ export function subcommand(cluster: CliCommand, name: string, summary: string): 
 }
 
 function definePlacementChanges(cluster: CliCommand): void {
-  subcommand(cluster, 'add', 'add a standalone node to the cluster')
-    .description('Makes a standalone node dissolve its one-node cluster and join this one.')
+  subcommand(cluster, 'add', 'add an empty standalone node to the cluster')
+    .description('Makes a standalone node join this cluster. The node must have no cache keys.')
     .argument('<address>', 'its gossip address, HOST:GOSSIP_PORT')
     .option('--discard-strong-keys', 'add it even if it has strong keys, which it sets aside')
     .handle((shell: Shell<ConnectionFlags & { discardStrongKeys?: boolean }>, address: string) => {

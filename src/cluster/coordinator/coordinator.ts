@@ -186,7 +186,7 @@ export class Coordinator implements Stage {
     if (this.#hasPeers && store.isRejectingWrites) progress.replicaState.setReadOnly(true);
     if (session.isPeer && frame[REQUEST_OPCODE_AT] === OP_FOR_MASTER)
       return this.#routeEach(session, frame.subarray(FOR_MASTER.length), 'forMaster');
-    if (!this.#hasTopology && !session.isPeer) return rejectBeforeJoin(session, frame, deliver);
+    if (this.#isBeforeJoin && !session.isPeer) return rejectBeforeJoin(session, frame, deliver);
     // A peer may reach a recovering node before this thread has a topology that lists any peers.
     const isAlone = !this.#hasPeers && !(session.isPeer && progress.replicaState.isRecovering);
     if (this.#confirmationPoll !== undefined && this.#blocked.has(session))
@@ -205,7 +205,7 @@ export class Coordinator implements Stage {
   /** Makes the same decisions as `request`, for a session with `routesToMaster`. */
   directAccess(session: Session, nowMs: number): number {
     const { view, progress, store, defaultLevel } = this.#deps;
-    if (!this.#hasTopology || this.#blocked.has(session)) return DIRECT.none;
+    if (this.#isBeforeJoin || this.#blocked.has(session)) return DIRECT.none;
     const isAlone = !this.#hasPeers && this.#hasNoWaitingRequests();
     if (isAlone && !progress.replicaState.isUnconfirmed) return DIRECT.all;
     if (defaultLevel() !== 'one' || this.#clears.isRunning(session)) return DIRECT.none;
@@ -229,6 +229,10 @@ export class Coordinator implements Stage {
 
   get routeGeneration(): number {
     return this.#relay.routes.generation;
+  }
+
+  get #isBeforeJoin(): boolean {
+    return !this.#hasTopology || (!this.#hasPeers && this.#deps.progress.replicaState.isJoining);
   }
 
   #withLevels({ isPeer }: Session, frame: Uint8Array): Uint8Array {

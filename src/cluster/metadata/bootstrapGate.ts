@@ -9,6 +9,7 @@
  *
  * - no node is known to be in a cluster,
  * - there are enough voters, and no node that matters has other bootstrap settings,
+ * - at most one voter has keys from running alone,
  * - every listed address has responded, or has been silent for a long time, and
  * - the voters see the same live nodes, and have done so for long enough to hear from a cluster.
  *
@@ -24,7 +25,7 @@ import { REFRESH_INTERVAL_MS } from '../discovery/discovery.js';
 import type { Gossip } from '../membership/gossip.js';
 import { type GossipMember, isPresent } from '../membership/member.js';
 import { bootstrapWaitReason } from './bootstrap.js';
-import type { BootstrapStatus } from './bootstrapStatus.js';
+import { type BootstrapStatus, hasUnsharedKeys } from './bootstrapStatus.js';
 import { LISTEN_TICKS, type StatusExchange } from './statusExchange.js';
 
 /** Ticks of one second after which discovery has listed all nodes that it is going to. */
@@ -156,6 +157,13 @@ export class BootstrapGate {
       return closed(this.#tooFewReason(expect, live, voters));
     if (voters.every(({ weight }) => weight === 0))
       return closed('all nodes found are standbys; waiting for a node with a weight above 0');
+    const withKeys = voters.filter((node) => hasUnsharedKeys(this.#statusOf(node) ?? own));
+    if (withKeys.length > 1) {
+      return closed(
+        `cannot bootstrap: ${idsOf(withKeys)} each have keys of their own; empty the data ` +
+          'directories of all but one, after a backup if you need their keys',
+      );
+    }
     const silenceReason = this.#silenceReason(bootstrap);
     if (silenceReason !== undefined) return closed(silenceReason);
     const unknown = live.filter((node) => this.#statusOf(node) === undefined);

@@ -3,11 +3,10 @@
  * RPC topic `bootstrap`, which every node serves.
  *
  *   id | boot id u64 | cluster u64 | rank u16 | flags u8 | view u64 | settings (u32 length)
- *   | with flag bit 2: clears, 17 x u64 | with flag bit 3: unsharded u16
+ *   | with flag bit 2: seconds since peers u32 | with flag bit 3: unsharded u16
  *
  * Flags: bit 0 `hasSeeds`, bit 1 `listsAllMembers`. A later release may append fields.
  */
-import { type ClearVersions, NO_CLEARS } from '../../base/databases.js';
 import { FieldReader, FieldWriter, tryDecode } from '../../base/fields.js';
 import { type Bootstrap, isListedSeed } from '../../topology/bootstrap.js';
 import { NO_DIGEST } from '../../topology/topology.js';
@@ -27,22 +26,40 @@ export interface BootstrapStatus {
   readonly view: string;
   /** See `describeSettings`. */
   readonly settings: string;
-  /** The latest clears of its cluster, if there were any. */
-  readonly clears?: ClearVersions | undefined;
+  /** The time since its process was first in a cluster with others, if it ever was. */
+  readonly secondsSincePeers?: number | undefined;
   /** The mask of the unsharded databases of its cluster, if there are any. */
   readonly unsharded?: number | undefined;
 }
 
 const SETTINGS_BYTES_MAX = 256;
-const ESTABLISHED_RANK = 2;
+const KEYS_RANK = 2;
+const LAST_MEMBER_RANK = 4;
+const ESTABLISHED_RANK = 6;
+
+export interface RankFacts {
+  readonly members: number;
+  /** Whether the cluster has other members than this node, or any strong key. */
+  readonly isBound: boolean;
+  readonly hasKeys: boolean;
+  readonly hasHadPeers: boolean;
+  readonly hasSeeds: boolean;
+}
 
 /**
  * The precedence of a cluster. It is *established* if it has several members or any strong key, and
- * then never joins another by itself. Of two others, the one that was given seeds joins.
+ * then never joins another by itself. Of two others, an empty one joins one with keys, and the last
+ * member of a larger cluster keeps its keys. Otherwise the one that was given seeds joins.
  */
-export function rankOf(members: number, holdsStrongKeys: boolean, hasSeeds: boolean): number {
-  if (members > 1 || holdsStrongKeys) return ESTABLISHED_RANK + members;
-  return hasSeeds ? 0 : 1;
+export function rankOf({ members, isBound, hasKeys, hasHadPeers, hasSeeds }: RankFacts): number {
+  if (members > 1 || isBound) return ESTABLISHED_RANK + members;
+  const keyRank = hasHadPeers ? LAST_MEMBER_RANK : KEYS_RANK;
+  return (hasKeys ? keyRank : 0) + (hasSeeds ? 0 : 1);
+}
+
+/** Whether the node has keys that it has never shared with a peer. */
+export function hasUnsharedKeys({ rank }: BootstrapStatus): boolean {
+  return rank >= KEYS_RANK && rank < LAST_MEMBER_RANK;
 }
 
 export function isEstablished({ rank }: BootstrapStatus): boolean {
@@ -76,13 +93,12 @@ export function encodeStatus(status: BootstrapStatus): Uint8Array {
   writer.hex64(status.bootId);
   writer.hex64(status.cluster ?? NO_DIGEST);
   writer.u16(status.rank);
-  const { hasSeeds, listsAllMembers, clears, unsharded } = status;
-  writer.u8(
-    Number(hasSeeds) | (Number(listsAllMembers) << 1) | (clears ? 4 : 0) | (unsharded ? 8 : 0),
-  );
+  const { hasSeeds, listsAllMembers, secondsSincePeers, unsharded } = status;
+  const optional = (secondsSincePeers === undefined ? 0 : 4) | (unsharded ? 8 : 0);
+  writer.u8(Number(hasSeeds) | (Number(listsAllMembers) << 1) | optional);
   writer.hex64(status.view);
   writer.block(new TextEncoder().encode(status.settings));
-  for (const version of clears ?? []) writer.u64(version);
+  if (secondsSincePeers !== undefined) writer.u32(secondsSincePeers);
   if (unsharded) writer.u16(unsharded);
   return writer.toBytes();
 }
@@ -105,7 +121,7 @@ export function decodeStatus(bytes: Uint8Array): BootstrapStatus | undefined {
       listsAllMembers: (flags & 2) !== 0,
       view: reader.hex64(),
       settings: new TextDecoder().decode(reader.block(SETTINGS_BYTES_MAX)),
-      ...((flags & 4) !== 0 && { clears: NO_CLEARS.map(() => BigInt(`0x${reader.hex64()}`)) }),
+      ...((flags & 4) !== 0 && { secondsSincePeers: reader.u32() }),
       ...((flags & 8) !== 0 && { unsharded: reader.u16() }),
     };
   });

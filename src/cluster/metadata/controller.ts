@@ -10,7 +10,8 @@
  * one-node cluster at once, although it may be a member elsewhere that has lost its state. Until it
  * has had time to hear from such a cluster, its own is *unconfirmed*: it admits no node, and serves
  * neither strong keys nor quorums. Unless it is established (`bootstrapStatus.ts`), it dissolves
- * itself for any cluster that takes precedence. Two established clusters are left to the operator.
+ * itself for any cluster that takes precedence, if it is empty (`joinCheck.ts`) or returns to that
+ * cluster. All other cases are left to the operator.
  */
 
 import { SUPPORTED_VERSIONS, type VersionRange } from '../../base/clusterVersion.js';
@@ -18,7 +19,7 @@ import * as field from '../../base/fieldCodec.js';
 import { tryDecode } from '../../base/fields.js';
 import type { Logger } from '../../base/logger.js';
 import type { Runtime } from '../../base/runtime.js';
-import { type Bootstrap, hasOtherSeeds } from '../../topology/bootstrap.js';
+import { type Bootstrap, hasOtherSeeds, INITIAL_VERSION } from '../../topology/bootstrap.js';
 import { type Member, memberOf, type Topology } from '../../topology/topology.js';
 import { topologyDigest } from '../../topology/topologyCodec.js';
 import { haveSameVersions } from '../../topology/versions.js';
@@ -34,7 +35,7 @@ import {
   preferredOf,
   rankOf,
 } from './bootstrapStatus.js';
-import type { ClearCheck } from './clearCheck.js';
+import type { JoinCheck } from './joinCheck.js';
 import { MetadataService, type MetadataServiceDeps } from './metadataService.js';
 import { controllerOf, type Liveness, type ReconcilePolicy, reconcile } from './reconcile.js';
 import { STATE_FILE_NAME } from './stateFile.js';
@@ -54,7 +55,8 @@ export interface ControllerDeps
   readonly policy: ReconcilePolicy;
   /** Whether this node has strong keys that it would lose in another cluster. Default: never. */
   readonly holdsStrongKeys?: (() => boolean) | undefined;
-  readonly clearCheck?: ClearCheck | undefined;
+  /** Absent if the node has no store. */
+  readonly joinCheck?: JoinCheck | undefined;
   readonly log?: Logger;
   /** Called when the node's cluster becomes unconfirmed, and when that ends. */
   readonly onUnconfirmed?: ((isUnconfirmed: boolean) => void) | undefined;
@@ -121,16 +123,20 @@ export class Controller {
   #confirmedAtTick = 0;
   #isUnconfirmed = false;
   #seesSecondCluster = false;
-  /** Whether this node has been in a cluster with others since it started. */
-  hasHadPeers = false;
-  /** The last result of the `ClearCheck`, and the cluster that it was for. */
-  #checked = { cluster: '', refusal: '', isRunning: false };
+  readonly #startedMs: number;
+  /** When this process was first in a cluster with others, in monotonic milliseconds. */
+  #firstPeersMs: number | undefined;
+  /** Whether this process has ever served as a member of a confirmed cluster. */
+  #wasConfirmed = false;
+  /** The last result of the `JoinCheck` for a cluster that this node has found by itself. */
+  #refusal: string | undefined;
 
   /** Call before gossip starts. Throws the errors of the hard state store. */
   constructor(deps: ControllerDeps) {
     this.#deps = deps;
     const { gossip, bootstrap, timers, random } = deps;
     this.#bootstrap = bootstrap;
+    this.#startedMs = deps.clock.monotonicMs();
     this.#successors = new Successors(deps.policy.replaceAfterMs);
     let cluster: string | undefined;
     const onTopology = (topology: Topology): void => {
@@ -141,13 +147,14 @@ export class Controller {
         this.#listen();
       }
       cluster = topology.cluster;
-      this.hasHadPeers ||= topology.target.members.length > 1;
+      if (topology.target.members.length > 1) this.#firstPeersMs ??= deps.clock.monotonicMs();
+      this.#wasConfirmed ||= !this.#isUnconfirmed;
       this.#successors.onTopology(topology, deps.clock.monotonicMs());
       gossip.publishState(RPC_TOPICS.metadata, topology.version, encodeAnnouncement(topology));
       deps.onTopology(topology);
     };
     const peers = (): string[] => this.#joinPeers();
-    const mayAdmit = (): boolean => !this.#isUnconfirmed;
+    const mayAdmit = (): boolean => !this.#isUnconfirmed && !deps.joinCheck?.isRunning;
     const serviceDeps = { ...deps, rpc: gossip.rpc, peers, mayAdmit, onTopology };
     this.metadata = new MetadataService(serviceDeps, selfOf(deps), bootstrap);
     this.#exchange = new StatusExchange({
@@ -189,6 +196,7 @@ export class Controller {
     const canBeFound = hasSeeds || !bootstrap.hasRandomPort;
     if ((formsAlone || metadata.isAlone) && !isEstablishedAlone && canBeFound) this.#listen();
     this.#updateConfirmation();
+    this.#deps.joinCheck?.setJoining(metadata.isDissolved);
     if (metadata.startedEmpty) onEmptyState?.();
     if (known !== undefined) onTopology(known);
     metadata.start();
@@ -200,6 +208,19 @@ export class Controller {
   /** Whether this node was given any node to contact. */
   get hasSeeds(): boolean {
     return hasOtherSeeds(this.#bootstrap);
+  }
+
+  /** Whether this node has been in a cluster with others since it started. */
+  get hasHadPeers(): boolean {
+    return this.#firstPeersMs !== undefined;
+  }
+
+  get #hasKeys(): boolean {
+    return (this.#deps.joinCheck?.keys ?? 0) > 0;
+  }
+
+  #secondsSince(monotonicMs: number): number {
+    return Math.floor((this.#deps.clock.monotonicMs() - monotonicMs) / 1000);
   }
 
   /** Whether this node has neither seeds nor a data directory to find its cluster again. */
@@ -223,16 +244,22 @@ export class Controller {
     const listed = new Set([gossip.self.id, ...configured.map(({ id }) => id)]);
     // A node that was removed has a cluster of other members, so it counts as established.
     const isBound = topology !== undefined && (!isAlone || holdsStrongKeys?.() === true);
+    const hasKeys = !isBound && this.#hasKeys;
+    const hasHadPeers =
+      topology === undefined
+        ? this.#deps.joinCheck?.savedCluster !== undefined
+        : topology.version > INITIAL_VERSION;
+    const peersMs = this.#firstPeersMs;
     return {
       id: gossip.self.id,
       bootId: gossip.self.bootId,
       cluster: isDissolved ? undefined : topology?.cluster,
-      rank: isDissolved ? 0 : rankOf(members, isBound, hasSeeds),
+      rank: isDissolved ? 0 : rankOf({ members, isBound, hasKeys, hasHadPeers, hasSeeds }),
       hasSeeds,
       listsAllMembers: topology?.target.members.every(({ id }) => listed.has(id)) ?? false,
       view: viewDigest(gossip),
       settings: topology === undefined ? describeSettings(this.#bootstrap) : '',
-      clears: this.#deps.clearCheck?.own(),
+      secondsSincePeers: peersMs === undefined ? undefined : this.#secondsSince(peersMs),
       unsharded: topology?.target.unsharded,
     };
   }
@@ -242,11 +269,18 @@ export class Controller {
     this.#gate.onStatus(status);
     if (status.cluster === undefined || status.cluster === metadata.topology?.cluster) return;
     if (metadata.topology === undefined) metadata.setDiscoveredVoters([]);
-    if (!metadata.isAlone || metadata.isDissolved) return;
+    if (!this.#shouldJoin(status) || !this.#requireSameUnsharded(status)) return;
+    // A node with keys goes on serving them, unless it was told to join a cluster.
+    if (this.hasSeeds || !this.#hasKeys) this.#listen();
+    if (this.#returnsWithKeys(status)) this.dissolve([status.id]);
+    else this.#checkKeys(status);
+  }
+
+  /** Whether this node is a one-node cluster that should give way to that cluster. */
+  #shouldJoin(status: BootstrapStatus): boolean {
+    if (!this.metadata.isAlone || this.metadata.isDissolved) return false;
     const own = this.#ownStatus();
-    if (isEstablished(own) || preferredOf([own, status]) !== status) return;
-    if (this.#requireSameUnsharded(status) && this.#mayJoin(status)) this.dissolve([status.id]);
-    else this.#listen();
+    return !isEstablished(own) && preferredOf([own, status]) === status;
   }
 
   /** Fails, and returns false, if the cluster that this node would join has other databases. */
@@ -259,19 +293,46 @@ export class Controller {
     return false;
   }
 
-  /** A node that may have forgotten that cluster is subject to its clears, like any member. */
-  #mayJoin({ cluster = '', clears }: BootstrapStatus): boolean {
-    const { clearCheck, log } = this.#deps;
-    if (clears === undefined || clearCheck === undefined || this.mayForgetCluster) return true;
-    const hasPassed = () => this.#checked.cluster === cluster && this.#checked.refusal === '';
-    if (hasPassed() || this.#checked.isRunning) return hasPassed();
-    this.#checked.isRunning = true;
-    clearCheck.check(clears, (refusal) => {
-      if (refusal !== '' && refusal !== this.#checked.refusal)
-        log?.error({ reason: refusal }, 'refusing to join a cluster');
-      this.#checked = { cluster, refusal, isRunning: false };
-    });
-    return hasPassed();
+  /**
+   * Whether this node's keys belong to that cluster: it has lost its state or missed the result of
+   * its bootstrap, and has since taken only the writes that a member in a minority takes.
+   */
+  #returnsWithKeys({ cluster }: BootstrapStatus): boolean {
+    if (this.#wasConfirmed) return false;
+    const known = [this.#deps.joinCheck?.savedCluster, this.metadata.acceptedCluster];
+    return this.mayForgetCluster || known.includes(cluster);
+  }
+
+  /**
+   * Dissolves this node's cluster, if it has one, once the node is empty. A first node that its
+   * cluster finds late has computed values from an empty store, and must drop them. A node that was
+   * running before that cluster had several members cannot be such a node.
+   */
+  #checkKeys(status: BootstrapStatus): void {
+    const isYounger = this.#secondsSince(this.#startedMs) <= (status.secondsSincePeers ?? -1);
+    const dropsKeys = this.mayForgetCluster && !this.hasHadPeers && isYounger;
+    this.requireEmpty((refusal) => {
+      if (refusal !== '' && refusal !== this.#refusal)
+        this.#deps.log?.error({ reason: refusal }, 'refusing to join a cluster');
+      this.#refusal = refusal;
+      if (refusal === '' && this.#shouldJoin(status)) this.dissolve([status.id]);
+    }, dropsKeys);
+  }
+
+  /** Whether this node, which has no cluster, may ask that one for admission. */
+  #mayJoin(status: BootstrapStatus): boolean {
+    if (this.#returnsWithKeys(status)) return true;
+    if (this.#refusal !== '') this.#checkKeys(status);
+    return this.#refusal === '';
+  }
+
+  /** Runs the `JoinCheck`. Its result holds only during the call of `done`. */
+  requireEmpty(done: (refusal: string) => void, dropsKeys = false): void {
+    const { joinCheck } = this.#deps;
+    const { topology } = this.metadata;
+    const isCurrent = (): boolean => this.metadata.topology === topology;
+    if (joinCheck === undefined) done('');
+    else joinCheck.run({ dropsKeys, isCurrent, done });
   }
 
   /** Dissolves a one-node cluster, whatever it holds, and asks these nodes to admit this one. */
@@ -288,6 +349,8 @@ export class Controller {
 
   #updateConfirmation(): void {
     const isUnconfirmed = this.#ticks < this.#confirmedAtTick || this.metadata.isDissolved;
+    if (!isUnconfirmed) this.#deps.joinCheck?.setJoining(false);
+    this.#wasConfirmed ||= !isUnconfirmed && this.metadata.topology !== undefined;
     if (isUnconfirmed === this.#isUnconfirmed) return;
     this.#isUnconfirmed = isUnconfirmed;
     this.#deps.onUnconfirmed?.(isUnconfirmed);
@@ -351,7 +414,7 @@ export class Controller {
 
   #tickWithoutCluster(): void {
     const state = this.#gate.tick(this.#bootstrap, this.#ownStatus());
-    const reason = this.#checked.refusal || state.reason;
+    const reason = this.#refusal || state.reason;
     const isNew = reason !== this.#gateReason;
     this.#gateReason = reason;
     this.metadata.setDiscoveredVoters(state.voters);
@@ -398,7 +461,7 @@ export class Controller {
     return topology.target.members.map(({ id }) => id).filter((id) => !liveness.has(id));
   }
 
-  /** For operators: why this node has no cluster, or only a dissolved one. Otherwise undefined. */
+  /** For operators: why this node has no cluster, or has not joined the one that it should. */
   get waitReason(): string | undefined {
     const { topology, isDissolved, joinTargets } = this.metadata;
     if (isDissolved) {
@@ -407,7 +470,10 @@ export class Controller {
         `gone for good, restart this node without its ${STATE_FILE_NAME}`
       );
     }
-    if (topology !== undefined) return undefined;
+    if (topology !== undefined) {
+      const isOutranked = (status: BootstrapStatus): boolean => this.#shouldJoin(status);
+      return this.#refusal && this.#exchange.current.some(isOutranked) ? this.#refusal : undefined;
+    }
     return this.#gateReason ?? 'looking for other nodes';
   }
 

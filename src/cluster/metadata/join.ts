@@ -3,9 +3,7 @@
  * dissolves its own cluster and sends join requests to those members only. A member of a larger
  * cluster declines. So does a node that is already joining another cluster, because it may have
  * been admitted there without knowing it yet. One with strong keys must be told to discard them,
- * and one with cache keys declines if the cluster's clears would remove them (`clearCheck.ts`).
- * One that clients write to declines too: until it has handed a key over, an update would start
- * from the owners' absent value, and replace the real one.
+ * and one with cache keys declines (`joinCheck.ts`).
  */
 
 import {
@@ -19,7 +17,6 @@ import { clusterVersionOf } from '../../topology/versions.js';
 import type { ClusterView } from '../../topology/view.js';
 import { type Discovery, normalizeAddress } from '../discovery/discovery.js';
 import type { AdminRpc } from '../transport/adminRpc.js';
-import type { ClearCheck } from './clearCheck.js';
 import { addressOf } from './consensusState.js';
 import type { Controller } from './controller.js';
 import { MAX_JOIN_TARGETS } from './hardState.js';
@@ -28,11 +25,8 @@ import { unshardedConflict } from './unshardedCheck.js';
 export interface JoinServiceDeps {
   readonly rpc: AdminRpc;
   readonly view: ClusterView;
-  readonly controller: Pick<Controller, 'metadata' | 'dissolve'>;
+  readonly controller: Pick<Controller, 'metadata' | 'dissolve' | 'requireEmpty'>;
   readonly holdsStrongKeys?: (() => boolean) | undefined;
-  readonly clearCheck?: ClearCheck | undefined;
-  /** Watches the store for so long, and resolves to whether a client has written to it. */
-  readonly seesWrites?: ((durationMs: number) => Promise<boolean>) | undefined;
   /** The mask of this node's unsharded databases. */
   readonly unsharded?: number | undefined;
   readonly discovery: Discovery;
@@ -40,12 +34,8 @@ export interface JoinServiceDeps {
   readonly ownAddress: string;
 }
 
-/** A client that writes less often may go unnoticed. */
-const WRITE_CHECK_MS = 1000;
-const JOIN_TIMEOUT_MS = WRITE_CHECK_MS + 2000;
-const HAS_WRITERS =
-  'clients are writing to the node, and would lose its values while they move: stop the ' +
-  'clients until it has joined, or add empty nodes to it instead';
+/** Leaves the node time to scan its store. */
+const JOIN_TIMEOUT_MS = 3000;
 
 function isValidTarget(name: string): boolean {
   if (!name.startsWith('@')) return isMemberId(name);
@@ -66,18 +56,9 @@ export class JoinService {
   constructor(deps: JoinServiceDeps) {
     this.#deps = deps;
     deps.rpc.serve('join', (request) => {
-      const respond = (conflict = '') => ({ refusal: this.#onJoinRequest(request, conflict) });
-      if (request?.clears === undefined && deps.seesWrites === undefined) return respond();
-      return this.#findKeyConflict(request?.clears).then(respond);
+      const refusal = this.#onJoinRequest(request ?? {});
+      return typeof refusal === 'string' ? { refusal } : refusal.then((it) => ({ refusal: it }));
     });
-  }
-
-  /** The reason why joining would lose this node's keys, if any. Rejects malformed `clears`. */
-  async #findKeyConflict(clears: readonly string[] | undefined): Promise<string | undefined> {
-    const { clearCheck, seesWrites } = this.#deps;
-    if (await seesWrites?.(WRITE_CHECK_MS)) return HAS_WRITERS;
-    if (clears === undefined || clearCheck === undefined) return undefined;
-    return new Promise((done) => clearCheck.check(clears.map(BigInt), done));
   }
 
   /**
@@ -93,8 +74,7 @@ export class JoinService {
     const others = members.flatMap((member) => [member.id, addressOf(member)]);
     const hosts = [...new Set([`@${ownAddress}`, ...others])].slice(0, MAX_JOIN_TARGETS);
     const clusterVersion = view.topology && clusterVersionOf(view.topology);
-    const clears = this.#deps.clearCheck?.own()?.map(String);
-    const request = { hosts, cluster: this.#cluster, clusterVersion, discardStrongKeys, clears };
+    const request = { hosts, cluster: this.#cluster, clusterVersion, discardStrongKeys };
     const args = { ...request, unsharded: view.unsharded };
     const response = await rpc.call(`@${plain}`, 'join', args, JOIN_TIMEOUT_MS);
     const { refusal } = response ?? {};
@@ -107,14 +87,38 @@ export class JoinService {
     return this.#deps.view.topology?.cluster ?? '';
   }
 
-  #onJoinRequest(request: unknown, keyConflict: string): string {
-    const { controller, discovery, view, holdsStrongKeys, unsharded: own } = this.#deps;
-    const { metadata } = controller;
-    const fields = (request ?? {}) as Record<string, unknown>;
-    const { cluster, clusterVersion, discardStrongKeys, unsharded } = fields;
-    const hosts = parseTargets(fields.hosts);
+  #onJoinRequest(request: Record<string, unknown>): string | Promise<string> {
+    const { controller } = this.#deps;
+    const hosts = parseTargets(request.hosts);
     if (hosts.length === 0) return 'the request lists no members to join';
-    if (cluster === this.#cluster && this.#cluster !== '') return '';
+    if (request.cluster === this.#cluster && this.#cluster !== '') return '';
+    const refusal = this.#refusalOf(request, hosts);
+    if (refusal !== '') return refusal;
+    if (controller.metadata.isDissolved) {
+      this.#join(hosts);
+      return '';
+    }
+    return new Promise((resolve) => {
+      controller.requireEmpty((keyRefusal) => {
+        // The node may have got strong keys or another request in the meantime.
+        const result = keyRefusal || this.#refusalOf(request, hosts);
+        if (result === '') this.#join(hosts);
+        resolve(result);
+      });
+    });
+  }
+
+  #join(hosts: readonly string[]): void {
+    const { controller, discovery } = this.#deps;
+    discovery.add(hosts.filter((host) => host.startsWith('@')).map((host) => host.slice(1)));
+    if (controller.metadata.isAlone) controller.dissolve(hosts);
+  }
+
+  /** The reason to decline, apart from cache keys, or an empty string. */
+  #refusalOf(request: Record<string, unknown>, hosts: readonly string[]): string {
+    const { controller, view, holdsStrongKeys, unsharded: own } = this.#deps;
+    const { metadata } = controller;
+    const { clusterVersion, discardStrongKeys, unsharded } = request;
     if (typeof clusterVersion === 'number' && !supports(SUPPORTED_VERSIONS, clusterVersion))
       return unsupportedVersionError('this cluster', clusterVersion).message;
     const conflict = unshardedConflict('this cluster', Number(unsharded ?? 0), own);
@@ -132,9 +136,6 @@ export class JoinService {
         'instead, or confirm with "orlop cluster add --discard-strong-keys"'
       );
     }
-    if (pending.length === 0 && keyConflict !== '') return keyConflict;
-    discovery.add(hosts.filter((host) => host.startsWith('@')).map((host) => host.slice(1)));
-    if (metadata.isAlone) controller.dissolve(hosts);
     return '';
   }
 }

@@ -12,7 +12,7 @@ import type { Timer } from '../../base/timers.js';
 import type { Bootstrap } from '../../topology/bootstrap.js';
 import type { Change } from '../../topology/change.js';
 import type { Member, Topology } from '../../topology/topology.js';
-import { topologyDigest } from '../../topology/topologyCodec.js';
+import { decodeTopology, topologyDigest } from '../../topology/topologyCodec.js';
 import { canRun, clusterVersionOf, versionsOf } from '../../topology/versions.js';
 import { RPC_TOPICS, type Rpc } from '../transport/rpc.js';
 import { consensusStep } from './consensus.js';
@@ -110,6 +110,12 @@ export class MetadataService {
   /** The latest topology known to this node. */
   get topology(): Topology | undefined {
     return this.#state.hardState.current;
+  }
+
+  /** The cluster of the topology that this node has voted for and not yet learned, if any. */
+  get acceptedCluster(): string | undefined {
+    const { accepted } = this.#state.hardState.acceptor;
+    return accepted && tryDecode(() => decodeTopology(accepted.value))?.cluster;
   }
 
   /** Whether this node is a member of the latest topology it knows. */

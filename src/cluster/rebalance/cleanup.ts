@@ -12,8 +12,7 @@
  * the replication stream and is dropped in a later pass.
  *
  * Cleanup starts after a delay, because other nodes may still use an older topology. A *hand-over
- * pass* drops nothing, and so starts at once. It runs when the node has come from another cluster,
- * whose keys no migration covers, and before the node leaves.
+ * pass* drops nothing, and so starts at once. It runs before the node leaves.
  */
 
 import { invariant } from '../../base/invariant.js';
@@ -84,7 +83,6 @@ export class Cleanup {
   #dueMs = 0;
   /** The store's change count before the last complete pass under this topology. */
   #cleanCount: number | undefined;
-  #cluster: string | undefined;
   #needsHandOver = false;
   /** The hand-over passes under the current topology. */
   #handOverState = { passes: 0, dueMs: 0, isDone: false };
@@ -98,17 +96,6 @@ export class Cleanup {
   constructor(deps: CleanupDeps) {
     this.#deps = deps;
     this.#delayMs = deps.delayMs ?? DEFAULT_DELAY_MS;
-    this.#watchCluster();
-    deps.view.onTopology(() => this.#watchCluster());
-  }
-
-  #watchCluster(): void {
-    const { cluster } = this.#deps.view.topology ?? {};
-    if (this.#cluster !== undefined && cluster !== this.#cluster) {
-      this.#needsHandOver = true;
-      this.#version = -1;
-    }
-    this.#cluster = cluster;
   }
 
   /**

@@ -53,11 +53,14 @@ export class ClusterClear {
   #baseline: ClearBaseline | undefined;
   /** Clears up to this version are local. All are, until the node knows that it has peers. */
   #localVersion = ALL_VERSIONS;
+  /** The cluster in which the node had peers when it last ran, if any. */
+  readonly savedCluster: string | undefined;
   #timer: Timer | undefined;
 
   constructor(deps: ClusterClearDeps) {
     this.#deps = deps;
     this.#baseline = deps.clearBaseline?.load();
+    this.savedCluster = this.#baseline?.cluster;
     deps.store.setLocalClearVersion(this.#localVersion);
   }
 
@@ -78,6 +81,12 @@ export class ClusterClear {
     if (!this.hasLocalClears) return;
     this.#deps.log.info({}, 'removing cleared keys; migration and repair wait for that');
     this.#endLocalClears({ cluster, version }, this.#deps.lane.sweepLines());
+  }
+
+  /** Makes all clears local until the next topology, whichever cluster that is of. */
+  makeLocal(): void {
+    this.stop();
+    this.#setBaseline(undefined);
   }
 
   /** Whether the node has peers, and clears from before that have yet to end. */

@@ -11,6 +11,7 @@
  *   32 READ_ONLY       its disk is full or has failed, so it misses writes (`CatchUpGate`)
  *   64 OLD_TOPOLOGY    the disk had no space for the latest topology; implies READ_ONLY
  *  128 UNCONFIRMED     may belong to another cluster than its own (`Controller`); not reported
+ *  256 JOINING         must stay empty until another cluster admits it (`JoinCheck`); not reported
  *
  * The main thread stores a heartbeat so that any thread can detect a process pause.
  */
@@ -24,6 +25,7 @@ const STARTING = 16;
 const READ_ONLY = 32;
 const OLD_TOPOLOGY = 64;
 const UNCONFIRMED = 128;
+const JOINING = 256;
 
 const FLAGS = 0;
 const HEARTBEAT = 1;
@@ -48,7 +50,7 @@ export class ReplicaState {
 
   /** The flags reported to peers; 0 for a healthy replica. */
   get flags(): number {
-    return Atomics.load(this.#words, FLAGS) & ~(STARTING | UNCONFIRMED);
+    return Atomics.load(this.#words, FLAGS) & ~(STARTING | UNCONFIRMED | JOINING);
   }
 
   /**
@@ -79,6 +81,15 @@ export class ReplicaState {
 
   setUnconfirmed(isUnconfirmed: boolean): void {
     this.#set(UNCONFIRMED, isUnconfirmed);
+  }
+
+  /** Whether a thread that knows of no peers must reject its clients' requests for keys. */
+  get isJoining(): boolean {
+    return this.#has(JOINING);
+  }
+
+  setJoining(isJoining: boolean): void {
+    this.#set(JOINING, isJoining);
   }
 
   /** Whether this node may have lost writes that it acknowledged. */

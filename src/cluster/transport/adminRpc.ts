@@ -25,8 +25,6 @@ export interface ClusterMethods {
       discardStrongKeys: boolean;
       /** The mask of the cluster's unsharded databases. */
       unsharded?: number | undefined;
-      /** The cluster's `ClearVersions` in decimal, if it has been cleared. */
-      clears?: readonly string[] | undefined;
     };
     result: Consent;
   };

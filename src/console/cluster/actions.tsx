@@ -48,8 +48,9 @@ export function AddNode() {
       run={add}
     >
       <p>
-        The node must be running on its own, with the same cluster name and cluster key. It
-        dissolves its one-node cluster, joins this one and receives its share of the data.
+        The node must be running on its own, with the same cluster name and cluster key. It must
+        have no keys: back them up if you need them, and clear it. It then joins this cluster and
+        receives its share of the data.
       </p>
       <Field
         label="Gossip address"

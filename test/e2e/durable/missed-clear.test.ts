@@ -5,7 +5,6 @@ import { expect, it } from 'vitest';
 import { connect } from '../../../src/client/index.js';
 import { tempDir } from '../../support/tempDir.js';
 import { byTier } from '../../support/tier.js';
-import { waitFor } from '../../support/waitFor.js';
 import { orlop } from '../support/cli.js';
 import { NO_IO_THREADS } from '../support/cluster.js';
 import { TestCluster } from '../support/testCluster.js';
@@ -50,7 +49,7 @@ it.each(STRATEGIES)(
   },
 );
 
-it('an added node loses no keys to its writers or to a clear, also after a restart', async () => {
+it('only an empty node is added, and its past removes no keys, also after a restart', async () => {
   const folder = tempDir();
   const flags = (name: string) => ['--data-dir', join(folder, name), ...NO_IO_THREADS];
   const cluster = await TestCluster.prepare(flags, 3);
@@ -59,39 +58,28 @@ it('an added node loses no keys to its writers or to a clear, also after a resta
   const add = (n: number) =>
     orlop(['cluster', 'add', `127.0.0.1:${cluster.ports[n]}`, '--url', cluster.at(0).url]);
   await cluster.waitUntilReady();
-  await cluster.put(2, 'older than the clear', 'v');
+  await cluster.put(2, 'own', 'v');
   await statusesOf((key) => cluster.put(0, key, key));
   await statusesOf((key) => cluster.put(1, key, 'tried'));
   await cluster.put(1, 'tried', 'v');
+  const refusal = 'the node has keys in database 0, and only an empty node can join';
+  expect((await add(1)).stderr).toContain(refusal);
   await clear(1);
-  await withClient(cluster.at(1), async (client) => {
-    await client.set('brought', 'v');
-    let isAdding = true;
-    const adding = add(1).finally(() => {
-      isAdding = false;
-    });
-    while (isAdding) await client.touch('brought', '1h');
-    expect((await adding).stderr).toContain('clients are writing to the node');
-  });
+  // These deletes leave no tombstones, but the log has them.
+  await statusesOf((key) => cluster.put(1, key, 'tried again'));
+  await withClient(cluster.at(1), (client) => Promise.all(KEYS.map((key) => client.del(key))));
   expect(await add(1)).toMatchObject({ code: 0 });
   await cluster.waitForTopology([0, 1]);
   await cluster.waitUntilReady([0, 1]);
-  await expect.poll(() => cluster.get(0, 'brought')).toBe('v');
 
   // Without its peer, the node can have the keys only from its own log.
   await Promise.all([a?.stop('SIGTERM'), b?.stop('SIGTERM')]);
   await cluster.launch(1, []);
   await expect.poll(() => Promise.all(KEYS.map((key) => cluster.get(1, key)))).toEqual(KEYS);
-  expect([await cluster.get(1, 'tried'), await cluster.get(1, 'brought')]).toEqual([
-    undefined,
-    'v',
-  ]);
+  expect(await cluster.get(1, 'tried')).toBeUndefined();
   await cluster.launch(0, []);
   await cluster.waitUntilReady([0, 1]);
 
-  await waitFor(() => clear(0));
-  const refusal = "keys in database 0 that the cluster's last clear would remove";
-  expect((await add(2)).stderr).toContain(refusal);
   // A node that has a log but no cluster state joins without forming a cluster first.
   await c?.stop('SIGTERM');
   for (const file of ['cluster.memory', 'cluster.raft']) rmSync(join(folder, 'c', file));

@@ -211,7 +211,7 @@ describe('with data directories', () => {
     });
   });
 
-  it('a node of a discarded cluster joins without its cluster files', async () => {
+  it('a former member returns without its cluster files', async () => {
     for (const file of ['cluster.memory', 'cluster.raft'])
       renameSync(join(folder, 'f', file), join(folder, `f.${file}`));
     await operator.start('f', 'a');
