@@ -29,6 +29,7 @@ export { copyVectors } from "./base/bytes";
 export * from "./base/permissions";
 export { POLICY_TINYLFU } from "./base/policyKind";
 export { rejectWrites } from "./base/readOnly";
+export { setMasterLease } from "./memory/masterLease";
 export { sipHash13 } from "./base/siphash";
 export { SLOTS, fillCrcTables, slotOf } from "./base/slot";
 export {
@@ -93,8 +94,8 @@ export { BODY_BYTES_MAX, LIST_HEADER_BYTES, listKeys } from "./commands/scan";
 export * from "./redis/outcome";
 export * from "./redis/workspace";
 export {
-  WRITES, LOOKS_UP, GROWS, IS_INTERNAL, AS_GET, AS_SET, AS_DELETE, AS_TOUCH, AS_INCR, ROW_FLAGS,
-  ROW_ARITY, ROW_KEYS, ROW_NAME, ROW_GROUP, ROW_SUMMARY, ROW_EXAMPLE, BLOCKS, OPENS_ONCE,
+  WRITES, LOOKS_UP, GROWS, IS_INTERNAL, IS_BLIND, AS_GET, AS_SET, AS_DELETE, AS_TOUCH, AS_INCR,
+  ROW_FLAGS, ROW_ARITY, ROW_KEYS, ROW_NAME, ROW_GROUP, ROW_SUMMARY, ROW_EXAMPLE, BLOCKS, OPENS_ONCE,
 } from "./redis/table";
 export { REPLY_BYTES, REPLY_BYTES_ENOUGH } from "./redis/reply";
 export { attachWorkspace } from "./redis/commandList";

@@ -149,6 +149,8 @@ export const H_GATE: u32 = 776;
 export const H_SAMPLE_LIMIT: u32 = 780;
 /** The classes of keyspace events that are on: see `events.ts`. Written by the host. */
 export const H_EVENT_CLASSES: u32 = 784;
+/** A u64: see `masterLease.ts`. */
+export const H_MASTER_LEASE: u32 = 816;
 /** A bit for each lane that has waiters, in a u64, and their next ticket: see `waiters.ts`. */
 export const H_WAITING_LANES: u32 = 3840;
 export const H_WAITER_TICKET: u32 = 3904;

@@ -134,6 +134,7 @@ export const STATUS_WRONG_STRATEGY: u32 = 37;
 export const STATUS_CORRUPT: u32 = 38;
 export const STATUS_NOT_BOOTSTRAPPED: u32 = 39;
 export const STATUS_NOT_MASTER: u32 = 40;
+export const STATUS_NO_MASTER: u32 = 41;
 
 /** The close code for a frame that cannot be split into requests. */
 export const CLOSE_MALFORMED: u32 = 4400;

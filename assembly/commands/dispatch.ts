@@ -3,7 +3,7 @@
  * order in which `docs/internals/protocol.md` lists their statuses.
  */
 import { COUNTER_GET_ERROR, COUNTER_UNKNOWN, count } from "../base/counters";
-import { CLEAR_TARGETS } from "../base/database";
+import { CLEAR_TARGETS, databaseOf } from "../base/database";
 import { tierMinBytes } from "../base/layout";
 import {
   COMMAND_CLEAR, COMMAND_DELETE, COMMAND_GET, COMMAND_INCR, COMMAND_MERGE, COMMAND_NONE,
@@ -17,10 +17,11 @@ import {
   FLAG_USAGE, FLAG_VERSION, FLAG_WITH_EXPIRY, FLAG_WITH_META, FLAG_WITH_RANK, OP_CLEAR, OP_DELETE,
   OP_DROP_STUB, OP_FILL, OP_GET, OP_HELLO, OP_INCR, OP_LEASE, OP_LOCATE, OP_MERGE, OP_PING,
   OP_PROMOTE, OP_PURGE, OP_SCAN, OP_SET, OP_TOUCH, SCAN_LIMIT_MAX, STATUS_BAD_NAMESPACE,
-  STATUS_BAD_REQUEST, STATUS_FORBIDDEN, STATUS_OK, STATUS_TIMEOUT, STATUS_UNSUPPORTED, TYPE_MASK,
-  TYPE_SORTED_SET, TYPE_TAGGED,
+  STATUS_BAD_REQUEST, STATUS_FORBIDDEN, STATUS_NO_MASTER, STATUS_OK, STATUS_TIMEOUT,
+  STATUS_UNSUPPORTED, TYPE_MASK, TYPE_SIBLINGS, TYPE_SORTED_SET, TYPE_TAGGED,
 } from "../base/wire";
 import { isSampled, sampleWrite } from "../memory/keySample";
+import { hasMasterLease, isMasterOnly } from "../memory/masterLease";
 import { isCollection } from "../memory/packed";
 import { CLEAR_VERSION_MAX, VERSION_MAX, nowMs } from "../memory/version";
 import { isApplyingBatch } from "../table/cut";
@@ -60,6 +61,7 @@ const LEASE_FLAGS: u32 = FLAG_TTL | FLAG_VERSION | FLAG_IF_PRESENT;
 const FILL_FLAGS: u32 = FLAG_TTL | FLAG_EXPIRY | FLAG_VERSION | FLAG_NO_VALUE;
 const SCAN_FLAGS: u32 = FLAG_CURSOR | FLAG_LIMIT | FLAG_PEEK | FLAG_WITH_META | FLAG_WITH_EXPIRY
   | FLAG_WITH_RANK | FLAG_IN_USE;
+const CONDITION_FLAGS: u32 = FLAG_VERSION | FLAG_IF_ABSENT | FLAG_IF_PRESENT | FLAG_KEEP_TTL;
 /** The highest consistency level. The coordinator enforces levels; the core only validates them. */
 export const LEVEL_MAX: u32 = 3;
 /** The highest kind of an uncompressed plain value: type 0 and ENCODING_CUSTOM. */
@@ -189,7 +191,19 @@ function validate(op: u32, permissions: u32, arrivalMs: u32): u32 {
   }
   if (readOnlyStatus != STATUS_OK && isWrite(op) && !isApplyingBatch) return readOnlyStatus;
   if (isPastDeadline(deadlineMs(), arrivalMs)) return STATUS_TIMEOUT;
+  if (!hasMasterLease() && needsMasterLease(op)) return STATUS_NO_MASTER;
   return STATUS_OK;
+}
+
+/**
+ * Agrees with `isReadModifyWrite` of `src/protocol/commands.ts`. The condition of a SET of siblings
+ * guards only against other threads: the results of several nodes are joined.
+ */
+function needsMasterLease(op: u32): bool {
+  if (op == OP_TOUCH || op == OP_INCR || op == OP_LEASE || op == OP_FILL) return true;
+  if (op != OP_SET && op != OP_DELETE) return false;
+  return (has(CONDITION_FLAGS) && kind() != TYPE_SIBLINGS)
+    || isMasterOnly(databaseOf(keyAt, keyLength));
 }
 
 /** Whether the request is from the node itself. */

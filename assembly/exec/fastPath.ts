@@ -25,6 +25,7 @@ import {
 } from "../memory/item";
 import { isCleared, isExpired } from "../memory/itemStatus";
 import { sampleHit, sampleMiss, sampleWrite } from "../memory/keySample";
+import { hasMasterLease } from "../memory/masterLease";
 import { isLargeCollection } from "../memory/packed";
 import { buildSimpleItem, simpleLengthMax } from "../memory/pendingItem";
 import { mayExceedQuota } from "../memory/quota";
@@ -121,7 +122,7 @@ export function fastLengthMax(): i32 {
 /** Runs consecutive fast-path SETs from `slot` on; returns the next slot. */
 export function runFastSets(slot: u32, end: u32): u32 {
   const lengthMax = fastLengthMax();
-  if (lengthMax < 0) return slot;
+  if (lengthMax < 0 || !hasMasterLease()) return slot;
   do {
     if (load<u8>(slot, SLOT_FAST_OPCODE) != OP_SET) break;
     const at = load<u32>(slot);

@@ -27,16 +27,20 @@
  */
 import { L_NOW, laneAt } from "../base/layout";
 import { slotOfDatabase, slotOfName } from "../base/slot";
+import { STATUS_NO_MASTER } from "../base/wire";
 import { spent } from "../base/workBudget";
 import { isGateClosed } from "../memory/exclusiveSection";
+import { hasMasterLease, isMasterOnly } from "../memory/masterLease";
 import { allocateBlock, freeBlock } from "../memory/stagingArea";
 import { nowMs, setClock } from "../memory/version";
 import { bucketOf, candidateIn, overflowOf, peekItem, prefetchBucket, tagOf } from "../table/table";
 import { openOutbox, scratchAt } from "../commands/response";
 import { finishAll, forgetAll, pauseAll, validateAll } from "./arenaCommit";
 import { EXPECT_KEY, JOIN, PREFETCH_EXPECTED, arenaOfName, linked } from "./arenas";
+import { wordIndex } from "./arguments";
 import {
-  allocated, charge, database, hasMode, setMode, setWord, startBudget, word, workspace,
+  allocated, charge, database, hasMode, refuseWithStatus, setMode, setWord, startBudget, word,
+  workspace,
 } from "./context";
 import { publishEvents } from "./events";
 import { beginCommand, hashArgument, hits, isBlocked, isStaging, misses } from "./keyspace";
@@ -53,17 +57,17 @@ import {
 import { isReadSetCurrent, openReadSet } from "./readSet";
 import { REPLY_BYTES, REPLY_BYTES_ENOUGH, appendBytes, openReplies, reportReplies } from "./reply";
 import {
-  GROWS, IS_SCRIPT, OPENS_ONCE, WRITES, findRow, firstKey, hasSeveralKeys, nextKey, rowFlags,
-  rowIndex, runRow, selectRow,
+  GROWS, IS_BLIND, IS_SCRIPT, OPENS_ONCE, WRITES, findRow, firstKey, firstOption, hasSeveralKeys,
+  nextKey, rowFlags, rowIndex, runRow, selectRow,
 } from "./table";
 import {
   Entry, IS_REVEALED, IS_WRITTEN, WAS_REVEALED, beginTransaction, firstEntry, isEntry, isPinned,
   nextEntry, resume, tryResume,
 } from "./transaction";
 import {
-  ARGUMENTS_BYTES, MODE_ALONE, MODE_CLUSTER, MODE_LIMITS, MODE_READS, MODE_WRITES, NO_KEY,
-  RUN_ARGUMENTS_BYTES, SEVERAL_SLOTS, W_ARENA, W_ARENAS, W_HITS, W_KEY_ARENA, W_MISSES, W_REFUSAL,
-  W_ROW, W_RUN_ARGUMENTS, W_TEXT, W_UNSHARDED, W_WORK,
+  ARGUMENTS_BYTES, MODE_ALONE, MODE_CLUSTER, MODE_CONDITIONAL, MODE_LIMITS, MODE_READS, MODE_WRITES,
+  NO_KEY, RUN_ARGUMENTS_BYTES, SEVERAL_SLOTS, W_ARENA, W_ARENAS, W_HITS, W_KEY_ARENA, W_MISSES,
+  W_REFUSAL, W_ROW, W_RUN_ARGUMENTS, W_TEXT, W_UNSHARDED, W_WORK,
 } from "./workspace";
 
 /** Whether the transaction may use the key with this name on this node. */
@@ -213,6 +217,27 @@ export function prefetchExpected(): void {
   sink += loaded;
 }
 
+/** For a command that may write. Agrees with `isBlind` of `src/redis/engine/redisCommand.ts`. */
+function needsMasterLease(): bool {
+  if ((rowFlags & IS_BLIND) == 0 || hasMode(MODE_CONDITIONAL)) return true;
+  for (let n = firstOption(); n < argumentCount; n += 2) {
+    if (wordIndex(n, "EX PX EXAT PXAT") < 0) return true;
+  }
+  return isMasterOnly(database());
+}
+
+/**
+ * Without the lease, this ends the whole transaction, even if the command would have changed
+ * nothing: a failed condition or an empty list may be due to a stale copy.
+ */
+@inline
+function runUnderLease(): void {
+  if ((rowFlags & WRITES) != 0 && !hasMasterLease() && needsMasterLease()) {
+    refuseWithStatus(STATUS_NO_MASTER);
+  }
+  runRow();
+}
+
 /** Runs the selected command, whose first key is in this arena, as a transaction of its own. */
 @inline
 export function runAlone(work: u32): u32 {
@@ -226,7 +251,7 @@ export function runAlone(work: u32): u32 {
   beginCommand(hasSeveralKeys());
   const hasReadSet = isStaging && (rowFlags & OPENS_ONCE) != 0;
   if (hasReadSet) openReadSet(argumentCount);
-  runRow();
+  runUnderLease();
   if (isBlocked) {
     forgetAll();
     return OUTCOME_BLOCKED;
@@ -246,7 +271,7 @@ export function runStaged(work: u32): u32 {
   resume();
   startBudget(work);
   beginCommand(true);
-  runRow();
+  runUnderLease();
   return OUTCOME_DONE;
 }
 
@@ -256,7 +281,7 @@ export function begin(mode: u32, now: f64): void {
 
 /**
  * Runs the command from `at` to `end` in the transaction, with `work` units. `mode` may differ from
- * that of `begin` in its RESP version and in MODE_WRITES.
+ * that of `begin` in its RESP version, MODE_WRITES and MODE_CONDITIONAL.
  */
 export function run(at: u32, end: u32, mode: u32, work: u32): u32 {
   setMode(mode);
@@ -269,7 +294,7 @@ export function run(at: u32, end: u32, mode: u32, work: u32): u32 {
   resume();
   hashOwnKeys();
   beginCommand(hasSeveralKeys() || !hasMode(MODE_ALONE));
-  runRow();
+  runUnderLease();
   return report(OUTCOME_DONE);
 }
 

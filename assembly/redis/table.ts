@@ -23,6 +23,8 @@ export const IS_SCRIPT: u32 = 8;
 export const IS_INTERNAL: u32 = 16;
 /** The command only looks its keys up, each once and in order, so it may use `readSet.ts`. */
 export const OPENS_ONCE: u32 = 32;
+/** What the command writes does not depend on stored data, if its only option is an expiry. */
+export const IS_BLIND: u32 = 64;
 /** The command waits for an element if it finds none. */
 export const BLOCKS: u32 = 128;
 /** The native commands whose denial by the firewall denies it too. */
@@ -230,6 +232,11 @@ export function nextKey(n: u32): u32 {
 @inline
 export function hasSeveralKeys(): bool {
   return nextKey(firstKey) != 0;
+}
+
+/** The first argument after the keys and the other required ones. */
+export function firstOption(): u32 {
+  return max<u32>(abs<i32>(load<i32>(row, ROW_ARITY)), keysTo + 1);
 }
 
 @inline

@@ -150,3 +150,5 @@ export const MODE_SCRIPTS: u32 = 1 << 13;
 export const MODE_BLOCKS: u32 = 1 << 14;
 /** Keys of one slot can have different owners. */
 export const MODE_RANGES: u32 = 1 << 15;
+/** Even a blind write depends on what was read: it is part of a script, or keys are watched. */
+export const MODE_CONDITIONAL: u32 = 1 << 16;

@@ -72,6 +72,8 @@ export interface CallRunner {
   keysOf(request: Uint8Array, own: Uint8Array): Uint8Array[];
   /** Whether a CALL request is valid, and all its commands only read. */
   isReadOnly(request: Uint8Array): boolean;
+  /** Whether a CALL request is valid, and none of its writes depends on stored data. */
+  isPlain(request: Uint8Array): boolean;
 }
 
 export type CallRunnerClass = new (deps: CallRunnerDeps) => CallRunner;

@@ -10,8 +10,9 @@
  * `FairQueue`, also the forwarded ones, which are queued by their user.
  */
 import { clearVersionOf, databaseOf } from '../base/databases.js';
+import { ignore } from '../base/ignore.js';
 import { copyBytes, u32At } from '../protocol/bytes.js';
-import { isCall, isWrite, requiredPermissions } from '../protocol/commands.js';
+import { isCall, isReadModifyWrite, isWrite, requiredPermissions } from '../protocol/commands.js';
 import { firstRequest, isWellFramed, type RequestReader } from '../protocol/requestReader.js';
 import { responseMessage } from '../protocol/response.js';
 import { STATUS } from '../protocol/status.js';
@@ -170,6 +171,17 @@ export class ComputedWrites implements Stage {
   isRepeatable(request: Uint8Array): boolean {
     const opcode = request[REQUEST_OPCODE_AT] as number;
     return opcode === OP_CALL ? this.#calls?.isReadOnly(request) === true : !isWrite(opcode);
+  }
+
+  /**
+   * Whether a request only reads, or sets and deletes blindly, so that it needs no master. For a
+   * CALL this is false until the commands are loaded, which it starts.
+   */
+  isPlain(request: Uint8Array): boolean {
+    const { opcode, flags } = firstRequest(request);
+    if (opcode !== OP_CALL) return !isReadModifyWrite(opcode, flags);
+    if (this.#calls === undefined) this.whenLoaded(ignore);
+    return this.#calls?.isPlain(request) === true;
   }
 
   /** Advances the waiting requests now instead of at the end of the tick. */

@@ -134,7 +134,7 @@ export class Pipeline {
   }
 
   /** Tells a stage what a CALL does. */
-  get calls(): Pick<ComputedWrites, 'keysOf' | 'isRepeatable' | 'whenLoaded'> {
+  get calls(): Pick<ComputedWrites, 'keysOf' | 'isPlain' | 'isRepeatable' | 'whenLoaded'> {
     return this.#computed;
   }
 

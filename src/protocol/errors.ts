@@ -289,7 +289,10 @@ export class DiskFailedError extends StatusError {
   override readonly name = 'DiskFailedError';
 }
 
-/** `UNAVAILABLE`: too few owners are reachable for the consistency level; nothing was written. */
+/**
+ * `UNAVAILABLE`: too few owners are reachable for the consistency level. `NO_MASTER`: no master of
+ * the key is confirmed by a majority of the nodes. In both cases nothing was written.
+ */
 export class UnavailableError extends StatusError {
   override readonly name = 'UnavailableError';
 }
@@ -353,6 +356,7 @@ const ERROR_CLASSES: Partial<Record<StatusName, typeof StatusError>> = {
   DISK_FULL: DiskFullError,
   DISK_FAILED: DiskFailedError,
   UNAVAILABLE: UnavailableError,
+  NO_MASTER: UnavailableError,
   NOT_MASTER: UnavailableError,
   OUTCOME_UNKNOWN: OutcomeUnknownError,
   FUTURE_TIMESTAMP: FutureTimestampError,

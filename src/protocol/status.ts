@@ -100,6 +100,12 @@ const TABLE = {
       '--bootstrap-expect 1 if it runs alone',
   ],
   NOT_MASTER: [40, 503, 'UNAVAILABLE', 'the node is not, or not yet, the master of the key'],
+  NO_MASTER: [
+    41,
+    503,
+    'UNAVAILABLE',
+    'no master of the key is confirmed by a majority of the nodes; nothing was written',
+  ],
 } satisfies Record<string, [code: number, http: number, grpc: string, message: string]>;
 
 /** The stable name of a status, such as `NOT_FOUND`. */

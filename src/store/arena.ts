@@ -306,6 +306,11 @@ export class Arena {
     this.#core.functions.rejectWrites(status);
   }
 
+  /** See `Store.setLease`. */
+  setLease(untilMs: number, databases: number): void {
+    this.#core.functions.setMasterLease(untilMs, databases);
+  }
+
   get readOnlyStatus(): number {
     this.#readOnlyStatus ??= this.headerWord('H_READ_ONLY_STATUS');
     return Atomics.load(this.#readOnlyStatus, 0);

@@ -218,6 +218,15 @@ export class Store {
     return this.#first.readOnlyStatus;
   }
 
+  /**
+   * Sets the end of the node's lease as a master, in Unix ms; it is Infinity at first. From then
+   * on, writes that depend on the old value get NO_MASTER, and so do all writes of keys in the
+   * mask `databases`. Merges and clears are not affected.
+   */
+  setLease(untilMs: number, databases: number): void {
+    for (const arena of this.arenas) arena.setLease(untilMs, databases);
+  }
+
   /** The index of the arena that holds `key`. */
   arenaOf(key: Uint8Array): number {
     return arenaOfSlot(slotOf(key), this.arenas.length);

@@ -56,6 +56,7 @@ export const STATUS = {
   CORRUPT: 38,
   NOT_BOOTSTRAPPED: 39,
   NOT_MASTER: 40,
+  NO_MASTER: 41,
 } as const;
 
 export const FLAG = {

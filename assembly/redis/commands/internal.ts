@@ -20,7 +20,7 @@ import {
 } from "../keyspace";
 import { argumentAt, argumentCount, argumentLength } from "../parser";
 import { fail, replyArray, replyInteger, replyNull, replyNumberAsBulk, replyOk } from "../reply";
-import { ADDS, AS_GET, IS_INTERNAL, ONE_KEY, READS, beginGroup, command } from "../table";
+import { ADDS, AS_GET, IS_BLIND, IS_INTERNAL, ONE_KEY, READS, beginGroup, command } from "../table";
 import { CORRUPT } from "../transaction";
 
 /** Uses linear probing in a table of offsets: a dictionary would copy all members. */
@@ -120,7 +120,7 @@ function isOnDisk(): void {
 
 export function addInternalCommands(): void {
   beginGroup("generic");
-  command("orlop.restore", 5, ADDS | IS_INTERNAL, ONE_KEY, restore,
+  command("orlop.restore", 5, ADDS | IS_BLIND | IS_INTERNAL, ONE_KEY, restore,
     "Replaces a key with a collection from a backup.", "");
   command("orlop.hasversion", 3, AS_GET | IS_INTERNAL, ONE_KEY, hasVersion,
     "Checks a key that a transaction watches.", "");

@@ -17,8 +17,8 @@ import { valueBytesLimit } from "../limits";
 import { argumentAt, argumentCount, argumentLength } from "../parser";
 import { fail, replyArray, replyBulk, replyInteger, replyNull, replyOk } from "../reply";
 import {
-  ADDS, ALL_KEYS, AS_DELETE, AS_TOUCH, COUNTED_KEYS_WITH_VALUES, KEYS_WITH_VALUES, LOOKS_UP,
-  ONE_KEY, OPENS_ONCE, READS, WRITES, beginGroup, command, failArity,
+  ADDS, ALL_KEYS, AS_DELETE, AS_TOUCH, COUNTED_KEYS_WITH_VALUES, IS_BLIND, KEYS_WITH_VALUES,
+  LOOKS_UP, ONE_KEY, OPENS_ONCE, READS, WRITES, beginGroup, command, failArity,
 } from "../table";
 import { W_TEXT } from "../workspace";
 import { EX, PX, TIME_OPTIONS, parseExpiry } from "./expiry";
@@ -299,13 +299,13 @@ function getRange(): void {
 export function addStringCommands(): void {
   beginGroup("string");
   command("get", 2, READS, ONE_KEY, get, "Returns a string.", "GET string");
-  command("set", -3, ADDS | LOOKS_UP, ONE_KEY, set,
+  command("set", -3, ADDS | IS_BLIND | LOOKS_UP, ONE_KEY, set,
     "Sets a string, optionally with an expiry or on a condition.", "SET string value");
   command("setnx", 3, ADDS, ONE_KEY, msetNx, "Sets a string if the key does not exist.",
     "SETNX other value; DEL other");
-  command("setex", 4, ADDS, ONE_KEY, () => setExpiring(EX), "Sets a string and its TTL in seconds.",
-    "SETEX string 3600 value");
-  command("psetex", 4, ADDS, ONE_KEY, () => setExpiring(PX),
+  command("setex", 4, ADDS | IS_BLIND, ONE_KEY, () => setExpiring(EX),
+    "Sets a string and its TTL in seconds.", "SETEX string 3600 value");
+  command("psetex", 4, ADDS | IS_BLIND, ONE_KEY, () => setExpiring(PX),
     "Sets a string and its TTL in milliseconds.", "PSETEX string 3600000 value");
   command("getset", 3, ADDS | LOOKS_UP, ONE_KEY, getSet,
     "Sets a string and returns the previous one.", "GETSET string value");
@@ -313,7 +313,7 @@ export function addStringCommands(): void {
     "Returns a string and deletes it.", "GETDEL string; SET string value");
   command("getex", -2, WRITES | READS | AS_TOUCH, ONE_KEY, getEx,
     "Returns a string and changes its expiry.", "GETEX string EX 3600");
-  command("delex", -2, WRITES | LOOKS_UP | AS_DELETE, ONE_KEY, delEx,
+  command("delex", -2, WRITES | IS_BLIND | LOOKS_UP | AS_DELETE, ONE_KEY, delEx,
     "Deletes a key, optionally depending on its value or digest.",
     "DELEX string IFEQ value; SET string value");
   command("delifeq", 3, WRITES | AS_DELETE, ONE_KEY, delIfEq,
@@ -322,12 +322,12 @@ export function addStringCommands(): void {
     "DIGEST string");
   command("mget", -2, READS | OPENS_ONCE, ALL_KEYS, mget, "Returns several strings.",
     "MGET string string2 number");
-  command("mset", -3, ADDS, KEYS_WITH_VALUES, mset, "Sets several strings.",
+  command("mset", -3, ADDS | IS_BLIND, KEYS_WITH_VALUES, mset, "Sets several strings.",
     "MSET string value string2 value");
   command("msetnx", -3, ADDS, KEYS_WITH_VALUES, msetNx,
     "Sets several strings if none of them exists.",
     "MSETNX other value string value; MSETNX other value; DEL other");
-  command("msetex", -4, ADDS, COUNTED_KEYS_WITH_VALUES, msetEx,
+  command("msetex", -4, ADDS | IS_BLIND, COUNTED_KEYS_WITH_VALUES, msetEx,
     "Sets several strings with one expiry.", "MSETEX 2 string value string2 value EX 3600");
   command("append", 3, ADDS, ONE_KEY, append, "Appends to a string.",
     "APPEND string abcdefgh; SET string value");

@@ -15,6 +15,7 @@ const FAILOVER_STATUSES: ReadonlyMap<number, boolean> = new Map([
   [STATUS.BUSY, true],
   [STATUS.SHUTTING_DOWN, true],
   [STATUS.UNAVAILABLE, true],
+  [STATUS.NO_MASTER, true],
   [STATUS.INTERNAL, false],
   [STATUS.DISK_FULL, false],
   [STATUS.DISK_FAILED, false],

@@ -48,7 +48,12 @@ const FETCH_RESULT_MS = 250;
 
 /** Whether a peer has refused a request without running it, so that another owner may try. */
 export function isRefusal({ status }: ResponseReader): boolean {
-  return status === STATUS.UNAVAILABLE || status === STATUS.NOT_MASTER;
+  return status === STATUS.UNAVAILABLE || isNotServing(status);
+}
+
+/** Whether a peer has refused a request because it is not the master, or has no lease. */
+function isNotServing(status: number): boolean {
+  return status === STATUS.NOT_MASTER || status === STATUS.NO_MASTER;
 }
 
 export class Forwarding {
@@ -76,7 +81,7 @@ export class Forwarding {
       },
       done: (response, target) => {
         if (response === undefined) this.#onUnanswered(request);
-        else if (response.status === STATUS.NOT_MASTER) retry(request);
+        else if (isNotServing(response.status)) retry(request);
         else this.#relay(request, target, response);
       },
     });

@@ -256,8 +256,9 @@ export class Attempt implements ScriptHost, TransactionHost {
     const { engine } = this.#deps;
     const { bytes, commandAt, commandEnd } = reader;
     const writes = this.#call.mayWrite ? MODE.WRITES | (reader.mayBlock ? MODE.BLOCKS : 0) : 0;
+    const watches = reader.watched.length > 0 ? MODE.CONDITIONAL : 0;
     const mode = writes | (reader.version === 3 ? MODE.RESP3 : 0) | (isAlone ? MODE.ALONE : 0);
-    const outcome = this.#runInCore(bytes, commandAt, commandEnd, mode);
+    const outcome = this.#runInCore(bytes, commandAt, commandEnd, mode | watches);
     if (outcome === OUTCOME.DONE || outcome === OUTCOME.FAILED)
       appendReply(output, engine.reply, engine.replyView, engine.replyBytes);
     else if (outcome === OUTCOME.SCRIPT && !engine.row.takesSha)
@@ -356,7 +357,8 @@ export class Attempt implements ScriptHost, TransactionHost {
 
   call({ bytes, view, at }: FrameWriter, version: RespVersion, isReadOnly: boolean) {
     if (this.#interruption !== undefined) this.#interrupt(this.#interruption);
-    const mode = (version === 3 ? MODE.RESP3 : 0) | (isReadOnly ? 0 : MODE.WRITES);
+    const mode =
+      (version === 3 ? MODE.RESP3 : 0) | (isReadOnly ? 0 : MODE.WRITES | MODE.CONDITIONAL);
     const outcome = this.#runInCore(bytes, 0, at, mode, view);
     if (outcome === OUTCOME.DONE || outcome === OUTCOME.FAILED) return this.#deps.engine.replyView;
     if (outcome === OUTCOME.FOR_HOST || outcome === OUTCOME.SCRIPT) return undefined;

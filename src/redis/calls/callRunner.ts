@@ -122,9 +122,7 @@ export class RedisCallRunner implements CallRunner {
 
   keysOf(request: Uint8Array, own: Uint8Array): Uint8Array[] {
     if (hasOnlyKey(request, own)) return [own];
-    const frame = new CallFrame(request);
-    frame.request.next();
-    const call = new PreparedCall(frame, this.#deps.view);
+    const call = this.#prepare(request);
     const names = this.#describe(call)?.keys;
     if (names === undefined) return [own];
     const keys = new Map<string, Uint8Array>();
@@ -137,9 +135,17 @@ export class RedisCallRunner implements CallRunner {
   }
 
   isReadOnly(request: Uint8Array): boolean {
+    return this.#describe(this.#prepare(request))?.isReadOnly === true;
+  }
+
+  isPlain(request: Uint8Array): boolean {
+    return this.#describe(this.#prepare(request))?.isPlain === true;
+  }
+
+  #prepare(request: Uint8Array): PreparedCall {
     const frame = new CallFrame(request);
     frame.request.next();
-    return this.#describe(new PreparedCall(frame, this.#deps.view))?.isReadOnly === true;
+    return new PreparedCall(frame, this.#deps.view);
   }
 
   #describe(call: PreparedCall): ReturnType<PreparedCall['describe']> | undefined {
@@ -164,7 +170,7 @@ export class RedisCallRunner implements CallRunner {
     let hasTime = true;
     let needsAttempt = resumed !== undefined;
     while (hasTime && at < bytes.length) {
-      if (!needsAttempt && isPlain(bytes, at)) {
+      if (!needsAttempt && mayRunInCore(bytes, at)) {
         at = this.#core.run(queue.session, bytes, at, arrivalMs, clock.nowMs());
         needsAttempt = this.#core.needsAttempt;
       } else {
@@ -339,7 +345,7 @@ export class RedisCallRunner implements CallRunner {
 }
 
 /** Whether the core may be able to run a call. Asking it costs a copy of the frame. */
-function isPlain(frame: Uint8Array, at: number): boolean {
+function mayRunInCore(frame: Uint8Array, at: number): boolean {
   if ((u32At(frame, at + wire.REQUEST_FLAGS_AT) & wire.FLAG_WITH_META) !== 0) return false;
   return (onlyCommandOf(frame, at)?.group ?? 'scripting') !== 'scripting';
 }

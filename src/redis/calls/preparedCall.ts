@@ -13,7 +13,7 @@ import { STATUS } from '../../protocol/status.js';
 import { FLAG_WITH_META, OP_READ_CALL } from '../../protocol/wire.js';
 import { type CallLimits, parseLimits } from '../../security/callLimits.js';
 import { commandNamed, keyspaceCommandOf } from '../engine/commandTable.js';
-import { hasValidArity, type KeyspaceCommand, keysOf } from '../engine/redisCommand.js';
+import { hasValidArity, isBlind, type KeyspaceCommand, keysOf } from '../engine/redisCommand.js';
 import type { SubscriberCounts } from './scriptMessages.js';
 
 /** A frame of well-framed CALL requests. */
@@ -152,18 +152,21 @@ export class PreparedCall extends Call {
   }
 
   /** The valid commands' rows, and the keys that they and the watches name. Charges like `read`. */
-  describe(): { readonly isReadOnly: boolean; readonly keys: Buffer[] } {
+  describe(): { readonly isReadOnly: boolean; readonly isPlain: boolean; readonly keys: Buffer[] } {
     const reader = this.read();
     const keys: Buffer[][] = [reader.watched.map(({ key }) => key)];
     let isReadOnly = true;
+    let isPlain = true;
     while (reader.next()) {
       const args = decodeCommand(reader.bytes, reader.commandAt, reader.commandEnd) ?? [];
       const command = keyspaceCommandOf(args);
       if (command === undefined || !hasValidArity(command, args)) continue;
       isReadOnly &&= command.category === 'read';
+      isPlain &&=
+        command.category === 'read' || (reader.watched.length === 0 && isBlind(command, args));
       keys.push(keysOf(command.keys, args));
     }
-    return { isReadOnly, keys: keys.flat() };
+    return { isReadOnly, isPlain, keys: keys.flat() };
   }
 
   /** A key is local if it has the same owners as the request's key. */

@@ -5,7 +5,7 @@ import type { Arguments, CommandGroup, KeySpec, KeyspaceCommand } from './redisC
 import { constant, constants, tableCore, tableMemory } from './tableCore.js';
 
 const ROW = constants('ROW_', ['FLAGS', 'ARITY', 'KEYS', 'NAME', 'GROUP', 'SUMMARY', 'EXAMPLE']);
-const FLAG = constants('', ['WRITES', 'LOOKS_UP', 'GROWS', 'IS_INTERNAL', 'BLOCKS']);
+const FLAG = constants('', ['WRITES', 'LOOKS_UP', 'GROWS', 'IS_INTERNAL', 'IS_BLIND', 'BLOCKS']);
 const NATIVE_NAMES = ['get', 'set', 'delete', 'touch', 'incr'];
 
 /** The bits of a row's flags that stand for these native commands. */
@@ -38,6 +38,7 @@ function rowAt(at: number, index: number): KeyspaceCommand {
     example: stringAt(at + ROW.EXAMPLE),
     looksUp: (flags & FLAG.LOOKS_UP) !== 0,
     grows: (flags & FLAG.GROWS) !== 0,
+    mayBeBlind: (flags & FLAG.IS_BLIND) !== 0,
     blocks: (flags & FLAG.BLOCKS) !== 0,
     isInternal: (flags & FLAG.IS_INTERNAL) !== 0,
     takesSha: stringAt(at + ROW.NAME).startsWith('evalsha'),

@@ -49,6 +49,9 @@ export type KeySpec =
 
 /** More than the number of arguments can have. */
 const MAX_COUNT_DIGITS = 9;
+const EXPIRY_OPTION = /^[EP]X(AT)?$/i;
+/** More than any of these options has. */
+const MAX_OPTION_BYTES = 5;
 
 /** A row of the core's table. It travels in a CALL, and may be part of a transaction or script. */
 export interface KeyspaceCommand extends CommandInfo {
@@ -63,6 +66,8 @@ export interface KeyspaceCommand extends CommandInfo {
   readonly looksUp: boolean;
   /** Redis refuses it when memory is full. */
   readonly grows: boolean;
+  /** See `isBlind`. */
+  readonly mayBeBlind: boolean;
   /** The command waits for an element if it finds none, except in a transaction or script. */
   readonly blocks: boolean;
   /** The Redis port does not accept it. */
@@ -96,12 +101,26 @@ function select(args: Arguments, first: number, last: number, step: number): Buf
   return keys;
 }
 
+/** The position of the last key, or of its value. */
+function endOfKeys(spec: KeySpec, args: Arguments): number {
+  if ('countAt' in spec) return spec.countAt + keyCountOf(args[spec.countAt]) * (spec.step ?? 1);
+  return spec.last < 0 ? args.length + spec.last : spec.last;
+}
+
+/** Whether a command sets or deletes keys regardless of what they hold. */
+export function isBlind({ mayBeBlind, arity, keys }: KeyspaceCommand, args: Arguments): boolean {
+  if (!mayBeBlind) return false;
+  const firstOption = Math.max(Math.abs(arity), endOfKeys(keys, args) + 1);
+  return select(args, firstOption, args.length - 1, 2).every((option) =>
+    EXPIRY_OPTION.test(option.toString('latin1', 0, MAX_OPTION_BYTES)),
+  );
+}
+
 /** An invalid `numkeys` names no keys; the command reports it when it runs. */
 export function keysOf(spec: KeySpec, args: Arguments): Buffer[] {
-  if (!('countAt' in spec))
-    return select(args, spec.first, spec.last < 0 ? args.length + spec.last : spec.last, spec.step);
+  const last = endOfKeys(spec, args);
+  if (!('countAt' in spec)) return select(args, spec.first, last, spec.step);
   const { countAt, hasDestination, step = 1 } = spec;
-  const last = countAt + keyCountOf(args[countAt]) * step;
   const keys = last < args.length ? select(args, countAt + 1, last, step) : [];
   return hasDestination ? [args[1] as Buffer, ...keys] : keys;
 }
