@@ -25,6 +25,7 @@ const SHARES = {
   siblings: 1,
   combined: 2,
   relay: 2,
+  queue: 2,
 };
 const WEIGHTED_SCENARIOS = Object.entries(SHARES).flatMap(([name, share]) =>
   Array<string>(share).fill(name),
@@ -58,13 +59,13 @@ function scenarioOf(seed: number): string {
   );
 }
 
-function checkSeed(name: string, seed: number): string[] {
+async function checkSeed(name: string, seed: number): Promise<string[]> {
   const run = getScenario(name);
   runs.set(name, (runs.get(name) ?? 0) + 1);
   try {
-    const report = run(seed);
+    const report = await run(seed);
     acked += report.acked;
-    const differs = seed % RERUN_EVERY === 0 && run(seed).hash !== report.hash;
+    const differs = seed % RERUN_EVERY === 0 && (await run(seed)).hash !== report.hash;
     return [...problemsOf(report), ...(differs ? ['a second run has a different trace'] : [])];
   } catch (error) {
     return [String(error)];
@@ -74,7 +75,7 @@ function checkSeed(name: string, seed: number): string[] {
 recordViolations();
 for (let seed = first; seed < end; seed++) {
   const name = scenarioOf(seed);
-  const problems = checkSeed(name, seed);
+  const problems = await checkSeed(name, seed);
   if (problems.length > 0) {
     failed++;
     console.log([`npm run sim -- --scenario ${name} --seed ${seed}`, ...problems].join('\n  '));

@@ -76,8 +76,15 @@ export interface KeyState {
 }
 
 /** Reads the state of a key without side effects, on a lane that no pipeline uses. */
-export function peekKey(store: Store, lane: StoreLane, nowMs: number, key: string): KeyState {
-  const frame = requestFrame({ id: 0, opcode: OP_GET, flags: FLAG_PEEK | FLAG_WITH_META, key });
+export function peekKey(
+  store: Store,
+  lane: StoreLane,
+  nowMs: number,
+  key: string,
+  database = 0,
+): KeyState {
+  const flags = FLAG_PEEK | FLAG_WITH_META;
+  const frame = requestFrame({ id: 0, opcode: OP_GET, flags, key, database });
   const permissions = store.constant('PERMISSIONS_ALL');
   if (!lane.push(1, permissions, nowMs, frame)) throw new Error('the inbox is full');
   lane.execute(nowMs);

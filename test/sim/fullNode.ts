@@ -1,10 +1,11 @@
 /**
  * A simulated node with all cluster modules: the production server thread, replicator and cluster
- * services over the release core, composed as in `src/node/node.ts` without I/O threads.
+ * services over the release core, composed as in `src/node/node.ts`.
  */
 
 import { recoveryReason } from '../../src/admin/readiness.js';
 import { statusDocument } from '../../src/admin/status.js';
+import type { Logger } from '../../src/base/logger.js';
 import { type ClusterNode, startServices } from '../../src/cluster/clusterNode.js';
 import type { ClearBaseline, ClearBaselineStore } from '../../src/cluster/repair/clusterClear.js';
 import type { ShutdownMarker } from '../../src/cluster/repair/rejoin/recoveryGate.js';
@@ -16,8 +17,10 @@ import {
 import { StrongKeyspace } from '../../src/cluster/strong/keyspace.js';
 import type { RaftGroups } from '../../src/cluster/strong/raftGroups.js';
 import { volatileStorage } from '../../src/cluster/strong/storage.js';
-import type { LinkFactory } from '../../src/cluster/transport/peerLink.js';
 import type { Config } from '../../src/config/config.js';
+import { drainNode } from '../../src/node/drain.js';
+import { applyViewUpdate, createViewUpdate } from '../../src/node/threadMessages.js';
+import type { LogLink } from '../../src/pipeline/executor.js';
 import { limitsOf } from '../../src/pipeline/limits.js';
 import { SharedState } from '../../src/pipeline/sharedState.js';
 import { type Request, requestFrame } from '../../src/protocol/request.js';
@@ -28,7 +31,7 @@ import { ServerThread } from '../../src/server/serverThread.js';
 import type { StoreLane } from '../../src/store/lane.js';
 import type { Store } from '../../src/store/store.js';
 import { ClusterView } from '../../src/topology/view.js';
-import { simulateWakeups } from '../support/simulatedWakeups.js';
+import { simulateFutex, simulateWakeups } from '../support/simulatedWakeups.js';
 import { CallbackSession, type KeyState, peekKey, SILENT_LOG } from './dataNode.js';
 import type { Host, Process } from './host.js';
 import { createMemberNode } from './memberNode.js';
@@ -39,11 +42,14 @@ import type { AcceptedConnection, TcpNetwork } from './tcpLinks.js';
 
 const OPEN_FILES = 1_024;
 const CLIENT_PORT = 7700;
+/** An I/O thread learns of a change of the view after up to this time. */
+const THREAD_DELAY_MAX_MS = 10;
 
 /** Stands in for the data directory of a node that syncs every write. A crash keeps it. */
 export class Volume implements ShutdownMarker {
   readonly store: Store;
-  readonly acksBeforeSync = false;
+  readonly acksBeforeSync: boolean = false;
+  readonly log: LogLink | undefined;
   #isUnclean = false;
   #baseline: ClearBaseline | undefined;
   readonly clearBaseline: ClearBaselineStore = {
@@ -64,6 +70,11 @@ export class Volume implements ShutdownMarker {
   save(isUnclean: boolean): void {
     this.#isUnclean = isUnclean;
   }
+
+  /** Returns whether all writes are saved. */
+  close(): boolean {
+    return true;
+  }
 }
 
 export interface FullNodeDeps {
@@ -71,6 +82,9 @@ export interface FullNodeDeps {
   readonly config: Config;
   readonly network: TcpNetwork;
   readonly volume: Volume;
+  /** I/O threads, which take turns between events. The store needs two more lanes than this. */
+  readonly threads?: number;
+  readonly log?: Logger;
   /** Where the node keeps its Raft groups. Without this, it has no strong keyspace. */
   readonly raft?: RaftDisk | 'memory' | undefined;
   /** Slows down its replication to an address, but not the requests that it forwards. */
@@ -102,44 +116,34 @@ function observedRunner({ onExecute }: FullNodeDeps): typeof RedisCallRunner {
 export class FullNode implements Process {
   readonly view = new ClusterView();
   readonly #deps: FullNodeDeps;
-  readonly #sharedState = SharedState.create(1);
+  readonly #sharedState: SharedState;
   readonly #clusterState: SharedClusterState;
   readonly #thread: ServerThread;
+  readonly #ioThreads: readonly ServerThread[];
   readonly #observer: StoreLane;
   readonly #replicator: Replicator;
   readonly #cluster: ClusterNode;
   readonly #strong: StrongKeyspace | undefined;
   #isRunning = true;
+  #connections = 0;
 
   constructor(deps: FullNodeDeps) {
     this.#deps = deps;
-    const { host, config, network, volume } = deps;
+    const { host, config, network, volume, threads = 0 } = deps;
+    this.#sharedState = SharedState.create(1 + threads);
     const { store } = volume;
     const { clock, timers, random, runId } = host;
     const { lanes, arenas } = store;
     const clusterState = createClusterState(config, { runId, lanes, arenas });
     this.#clusterState = clusterState ?? fail(new Error('gossip is disabled'));
     simulateWakeups(this.#clusterState.progress, timers);
-    const makeLink: LinkFactory = (linkDeps) => network.link(host, linkDeps);
-    const shared = { store, clock, timers, random, makeLink };
-    this.#observer = store.openLane(1);
+    if (volume.log !== undefined) simulateFutex(this.#clusterState.progress.changed, timers);
+    const shared = { store, clock, timers, random };
+    this.#observer = store.openLane(1 + threads);
     this.#strong = this.#createStrongKeyspace();
     const lane = this.#openLane();
-    this.#thread = new ServerThread({
-      ...shared,
-      connectStrong: this.#strong?.connect,
-      lane,
-      sharedState: this.#sharedState,
-      limits: limitsOf(config, 0, OPEN_FILES),
-      callRunner: observedRunner(deps),
-      security: undefined,
-      writeAudit: () => {},
-      clusterState,
-      handleAdmin: () => fail(new Error('a simulated node has no HTTP API')),
-      cluster: this.view,
-      log: undefined,
-      onFailure: fail,
-    });
+    this.#thread = this.#createThread(lane, this.view);
+    this.#ioThreads = Array.from({ length: threads }, (_, n) => this.#createIoThread(1 + n));
     this.#replicator = new Replicator({
       ...shared,
       ...this.#clusterState,
@@ -147,7 +151,7 @@ export class FullNode implements Process {
       makeLink: (linkDeps) =>
         network.link(host, linkDeps, () => deps.replicationDelayMs?.(linkDeps.host) ?? 0),
       view: this.view,
-      log: SILENT_LOG,
+      log: deps.log ?? SILENT_LOG,
       topologyVersion: () => this.#sharedState.minTopologyVersion,
       minThreadGeneration: () => this.#sharedState.minViewGeneration,
       forwarder: () => this.#thread.forwarder,
@@ -162,6 +166,43 @@ export class FullNode implements Process {
     this.#replicator.repairs.serve(this.#cluster.gossip.rpc);
     const { instanceId } = this.#cluster.metadata.self;
     network.listen({ host, instanceId, accept: (respond) => this.#accept(PEER, respond) });
+  }
+
+  #createThread(lane: StoreLane, view: ClusterView): ServerThread {
+    const { host, config, network, volume, threads = 0 } = this.#deps;
+    const { clock, timers, random } = host;
+    return new ServerThread({
+      store: volume.store,
+      clock,
+      timers,
+      random,
+      makeLink: (linkDeps) => network.link(host, linkDeps),
+      connectStrong: this.#strong?.connect,
+      lane,
+      sharedState: this.#sharedState,
+      limits: limitsOf(config, threads, OPEN_FILES),
+      callRunner: observedRunner(this.#deps),
+      security: undefined,
+      writeAudit: () => {},
+      clusterState: this.#clusterState,
+      handleAdmin: () => fail(new Error('a simulated node has no HTTP API')),
+      cluster: view,
+      log: volume.log,
+      onFailure: fail,
+    });
+  }
+
+  #createIoThread(index: number): ServerThread {
+    const { host, volume } = this.#deps;
+    const view = new ClusterView();
+    const delayMs = THREAD_DELAY_MAX_MS * host.random.fraction();
+    const sendView = (withTopology: boolean): void => {
+      const update = createViewUpdate(this.view, withTopology);
+      host.timers.after(delayMs, () => applyViewUpdate(view, update));
+    };
+    this.view.onTopology(() => sendView(true));
+    this.view.onLiveness(() => sendView(false));
+    return this.#createThread(volume.store.openLane(index), view);
   }
 
   #openLane(): StoreLane {
@@ -208,6 +249,15 @@ export class FullNode implements Process {
     });
   }
 
+  /** A whole orderly shutdown, for a scenario that lets promises settle. Call `stop` next. */
+  async shutDown(): Promise<void> {
+    const { host, config, volume } = this.#deps;
+    const [replicator, cluster] = [this.#replicator, this.#cluster];
+    const threads = [this.#thread, ...this.#ioThreads];
+    await drainNode({ clock: host.clock, threads, replicator, cluster }, config.drainMs);
+    if (volume.close()) replicator.repairs.recoveryGate.onCleanShutdown();
+  }
+
   #startCluster(): ClusterNode {
     const { host, config, volume } = this.#deps;
     const { clock, timers, random } = host;
@@ -222,7 +272,7 @@ export class FullNode implements Process {
       runtime: { clock, timers, random },
       hardStateStore: hardStateStoreOf(host),
       port: CLIENT_PORT,
-      log: SILENT_LOG,
+      log: this.#deps.log ?? SILENT_LOG,
       view: this.view,
       replicator: this.#replicator,
       failed: fail,
@@ -280,7 +330,8 @@ export class FullNode implements Process {
     respond: (responses: Uint8Array) => void,
     routesToMaster = false,
   ): AcceptedConnection {
-    const { pipeline } = this.#thread;
+    const threads = this.#ioThreads;
+    const { pipeline } = threads[this.#connections++ % threads.length] ?? this.#thread;
     const session = new CallbackSession(principal, (responses) => {
       if (this.#isRunning) respond(responses);
     });
@@ -297,9 +348,9 @@ export class FullNode implements Process {
   }
 
   /** Reads the local state of a key without side effects. */
-  peek(key: string): KeyState {
+  peek(key: string, database = 0): KeyState {
     const { volume, host } = this.#deps;
-    return peekKey(volume.store, this.#observer, host.clock.nowMs(), key);
+    return peekKey(volume.store, this.#observer, host.clock.nowMs(), key, database);
   }
 
   /** The issues in this node's cluster status; none if it is healthy. */
@@ -326,6 +377,6 @@ export class FullNode implements Process {
     this.#strong?.stop();
     this.#replicator.stop();
     void this.#cluster.close();
-    this.#thread.stop();
+    for (const thread of [this.#thread, ...this.#ioThreads]) thread.stop();
   }
 }

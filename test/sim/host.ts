@@ -51,6 +51,8 @@ export class Host {
   /** Incremented by each crash, which cancels the tasks scheduled before it. */
   #generation = 0;
   #pausedUntilMs = 0;
+  /** Schedule the tasks that wait for the end of a pause without a time limit. */
+  readonly #onResume: (() => void)[] = [];
   #process: Process | undefined;
 
   constructor(deps: HostDeps) {
@@ -64,6 +66,11 @@ export class Host {
 
   get running(): boolean {
     return this.#process !== undefined;
+  }
+
+  /** Whether it is paused until `resume`. */
+  get isFrozen(): boolean {
+    return this.#pausedUntilMs === Number.POSITIVE_INFINITY;
   }
 
   /** The run id of the current process: 16 hex digits, unique among all hosts. */
@@ -119,9 +126,11 @@ export class Host {
   #dispatch(generation: number, task: () => void, afterMs: number): void {
     if (generation !== this.#generation) return;
     const { scheduler } = this.#deps;
+    const retryAt = (endMs: number) =>
+      scheduler.at(endMs + afterMs, () => this.#dispatch(generation, task, afterMs));
     if (scheduler.nowMs >= this.#pausedUntilMs) task();
-    else
-      scheduler.at(this.#pausedUntilMs + afterMs, () => this.#dispatch(generation, task, afterMs));
+    else if (this.isFrozen) this.#onResume.push(() => retryAt(scheduler.nowMs));
+    else retryAt(this.#pausedUntilMs);
   }
 
   /** Opens a UDP socket on `port`. */
@@ -166,5 +175,6 @@ export class Host {
   /** Ends a pause immediately. */
   resume(): void {
     this.#pausedUntilMs = 0;
+    for (const schedule of this.#onResume.splice(0)) schedule();
   }
 }

@@ -5,8 +5,8 @@
  *   --seed S         the first seed (default: 1, or the planted bug's starting seed)
  *   --seeds N        number of consecutive seeds (default: 1)
  *   --scenario NAME  membership, consensus, rebalance, replication, failover, stale, combined,
- *                    bootstrap, edits, siblings, relay, handover, full, raft, strong, strong-cases
- *                    or operator (default: replication, or the planted bug's scenario)
+ *                    bootstrap, edits, siblings, relay, handover, queue, full, raft, strong,
+ *                    strong-cases or operator (default: replication, or the planted bug's scenario)
  *   --planted NAME   plant a known bug; `--planted list` lists them
  *   --once           skip the second run that checks determinism
  *   --json           print one line of JSON per seed
@@ -64,10 +64,10 @@ async function runAll(): Promise<boolean> {
   const run = getScenario(scenario);
   const first = Number(values.seed ?? planted?.from ?? 1);
   for (let seed = first; seed < first + Number(values.seeds); seed++) {
-    const report = run(seed);
+    const report = await run(seed);
     // Only a violated invariant detects a planted bug; a seed with too little coverage does not.
     const problems = values.planted === undefined ? problemsOf(report) : [...report.violations];
-    const rerun = values.once || problems.length > 0 ? report : run(seed);
+    const rerun = values.once || problems.length > 0 ? report : await run(seed);
     if (rerun.hash !== report.hash)
       problems.push(`a second run has a different trace: ${rerun.hash}`);
     print(scenario, report, problems);

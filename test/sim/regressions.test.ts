@@ -7,6 +7,6 @@ it.each([
   ['the later of two boots with one incarnation wins', 'membership', 10716],
   ['a commit proposal is not carried into another cluster', 'rebalance', 18976],
   ['a moment in a minority does not let a dead master resume', 'handover', 7],
-])('%s: %s, seed %i', (_, name, seed) => {
-  expect(problemsOf(getScenario(name)(seed))).toEqual([]);
+])('%s: %s, seed %i', async (_, name, seed) => {
+  expect(problemsOf(await getScenario(name)(seed))).toEqual([]);
 });

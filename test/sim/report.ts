@@ -10,7 +10,7 @@ export interface Report {
   readonly events: number;
   /** Hash of all delivered datagrams and their delivery times. */
   readonly hash: string;
-  /** The run asserts its own progress, and counts nothing. */
+  /** The run asserts its own progress, so it needs no number of operations. */
   readonly isScripted?: boolean;
   readonly violations: readonly string[];
 }

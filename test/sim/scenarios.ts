@@ -8,6 +8,7 @@ import { runFull } from './fullScenario.js';
 import { runHandover } from './handoverScenario.js';
 import { runMembership } from './membershipScenario.js';
 import { runOperator } from './operatorScenario.js';
+import { runQueue } from './queueScenario.js';
 import { runRaft } from './raftScenario.js';
 import { runRebalance } from './rebalanceScenario.js';
 import { runRelay } from './relayScenario.js';
@@ -18,7 +19,9 @@ import { runStale } from './staleScenario.js';
 import { runStrongCases } from './strongCases.js';
 import { runStrong } from './strongScenario.js';
 
-const SCENARIOS: Readonly<Record<string, (seed: number) => Report>> = {
+type Scenario = (seed: number) => Report | Promise<Report>;
+
+const SCENARIOS: Readonly<Record<string, Scenario>> = {
   membership: runMembership,
   consensus: runConsensus,
   bootstrap: runBootstrap,
@@ -31,6 +34,7 @@ const SCENARIOS: Readonly<Record<string, (seed: number) => Report>> = {
   combined: runCombined,
   relay: runRelay,
   handover: runHandover,
+  queue: runQueue,
   full: runFull,
   raft: runRaft,
   strong: runStrong,
@@ -39,9 +43,9 @@ const SCENARIOS: Readonly<Record<string, (seed: number) => Report>> = {
 };
 
 /** Adds the violations of `invariant()` to the report, whether or not they have ended the run. */
-export function runChecked(scenario: (seed: number) => Report, seed: number): Report {
+export async function runChecked(scenario: Scenario, seed: number): Promise<Report> {
   try {
-    const report = scenario(seed);
+    const report = await scenario(seed);
     return { ...report, violations: [...takeViolations(), ...report.violations] };
   } catch (error) {
     const violations = takeViolations();
@@ -60,7 +64,7 @@ export function runChecked(scenario: (seed: number) => Report, seed: number): Re
 }
 
 /** Looks up a scenario. Throws a `RangeError` for an unknown name. */
-export function getScenario(name: string): (seed: number) => Report {
+export function getScenario(name: string): (seed: number) => Promise<Report> {
   const scenario = SCENARIOS[name];
   if (scenario !== undefined) return (seed) => runChecked(scenario, seed);
   throw new RangeError(`unknown scenario; choose one of ${Object.keys(SCENARIOS).join(', ')}`);

@@ -45,11 +45,21 @@ export class Scheduler {
     for (;;) {
       const [next] = this.#heap;
       if (next === undefined || next.atMs > untilMs) break;
-      this.#pop();
-      this.#nowMs = next.atMs;
-      next.task?.();
+      this.#runNext();
     }
     this.#nowMs = Math.max(this.#nowMs, untilMs);
+  }
+
+  /** Runs the next `count` events, even if further ones are due at the same time. */
+  runEvents(count: number): void {
+    for (let n = 0; n < count && this.#heap.length > 0; n++) this.#runNext();
+  }
+
+  #runNext(): void {
+    const next = this.#heap[0] as ScheduledEvent;
+    this.#pop();
+    this.#nowMs = next.atMs;
+    next.task?.();
   }
 
   #push(entry: ScheduledEvent): void {

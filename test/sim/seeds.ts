@@ -19,6 +19,7 @@ const SEEDS: Readonly<Record<string, number>> = {
   combined: byTier({ ci: 2, nightly: 60 }),
   relay: byTier({ ci: 2, nightly: 100 }),
   handover: byTier({ ci: 3, nightly: 100 }),
+  queue: byTier({ ci: 4, nightly: 500 }),
   full: byTier({ ci: 1, nightly: 15 }),
   siblings: byTier({ ci: 2, nightly: 30 }),
 };
@@ -33,11 +34,11 @@ export function testAllSeeds(name: string): void {
   const firsts = Array.from({ length: Math.ceil(last / AT_A_TIME) }, (_, n) => 1 + n * AT_A_TIME);
   it.each(firsts)('the seeds from %i keep all invariants', async (first) => {
     for (let seed = first; seed < first + AT_A_TIME && seed <= last; seed++) {
-      const report = run(seed);
+      const report = await run(seed);
       const again = `npm run sim -- --scenario ${name} --seed ${seed}`;
       expect(problemsOf(report), again).toEqual([]);
       if (seed === first && REPEATED.includes(name))
-        expect(run(seed).hash, again).toBe(report.hash);
+        expect((await run(seed)).hash, again).toBe(report.hash);
       await freeWorlds();
     }
   });

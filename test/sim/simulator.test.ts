@@ -182,15 +182,15 @@ describe('a seed', () => {
   });
 });
 
-it('reports a violated invariant for its seed, whether or not the error is caught', () => {
+it('reports a violated invariant for its seed, whether or not the error is caught', async () => {
   const violate = (): never => {
     invariant(false, 'a rule');
     expect.unreachable();
   };
   const expected = { seed: 7, violations: [expect.stringContaining('violated: a rule')] };
-  const aborted = runChecked(violate, 7);
+  const aborted = await runChecked(violate, 7);
   expect(aborted).toMatchObject(expected);
-  const completed = runChecked(() => {
+  const completed = await runChecked(() => {
     expect(violate).toThrow();
     return { ...aborted, violations: [] };
   }, 7);

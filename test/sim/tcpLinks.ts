@@ -1,7 +1,8 @@
 /**
  * Simulated peer links that behave like the WebSockets of a real node. Unlike those of `links.ts`,
  * a connection delivers its messages in order and without gaps. A cut delays them until it heals or
- * the connection times out, and the connections of a killed process are reset.
+ * the connection times out, and the connections of a killed process are reset. A frozen host is as
+ * silent as one that is cut off.
  */
 import type { Timer } from '../../src/base/timers.js';
 import type { Link, PeerLinkDeps } from '../../src/cluster/transport/peerLink.js';
@@ -152,8 +153,9 @@ class TcpLink implements Link {
       return;
     }
     const isCut = (): boolean => network.isCut(this.host, listener.host);
-    const requests = new Pipe(network.world, isCut, this.#extraDelayMs);
-    const responses = new Pipe(network.world, isCut);
+    const isSilent = (): boolean => isCut() || listener.host.isFrozen;
+    const requests = new Pipe(network.world, isSilent, this.#extraDelayMs);
+    const responses = new Pipe(network.world, () => isCut() || this.host.isFrozen);
     const accepted = listener.accept((bytes) =>
       responses.send(() => this.#receive(connection, bytes)),
     );
@@ -163,7 +165,7 @@ class TcpLink implements Link {
     requests.send(() => responses.send(() => this.#onUp(connection, runId)));
     let cutMs = 0;
     this.#timer = this.host.timers.every(RECONNECT_MS.max, () => {
-      cutMs = isCut() ? cutMs + RECONNECT_MS.max : 0;
+      cutMs = isSilent() ? cutMs + RECONNECT_MS.max : 0;
       if (cutMs > TIMEOUT_MS) this.drop();
     });
   }

@@ -1,3 +1,4 @@
+import type { Futex } from '../../src/base/futex.js';
 import type { Timers } from '../../src/base/timers.js';
 import type { ReplicationProgress } from '../../src/cluster/replication/replicationProgress.js';
 
@@ -14,6 +15,20 @@ export function simulateWakeups(progress: ReplicationProgress, timers: Timers): 
   };
   progress.whenWoken = (wakeCount, callback) => {
     if (wakeCount === progress.wakeCount) waiters.push(callback);
+    else timers.soon(callback);
+  };
+}
+
+/** The same for a futex whose waiters and notifiers all use this instance. */
+export function simulateFutex(futex: Futex, timers: Timers): void {
+  const waiters: (() => void)[] = [];
+  const notify = futex.notify.bind(futex);
+  futex.notify = () => {
+    notify();
+    for (const waiter of waiters.splice(0)) timers.soon(waiter);
+  };
+  futex.waitAsync = (expected, callback) => {
+    if (expected === futex.value) waiters.push(callback);
     else timers.soon(callback);
   };
 }

@@ -1,0 +1,93 @@
+/**
+ * A data directory with the production log writer and recovery, on a device in memory. A kill keeps
+ * what the writer has given to the device, and loses what is still in the feeds.
+ */
+import { ignore } from '../../src/base/ignore.js';
+import type { Config } from '../../src/config/config.js';
+import { loadFiles } from '../../src/persistence/recovery/load.js';
+import { type OpenedLog, openLockedFolder } from '../../src/persistence/recovery/open.js';
+import { recover } from '../../src/persistence/recovery/recovery.js';
+import { storeOptions } from '../../src/persistence/storeOptions.js';
+import { WalState } from '../../src/persistence/wal/walState.js';
+import { WalWriter } from '../../src/persistence/wal/writeAheadLog.js';
+import type { LogLink } from '../../src/pipeline/executor.js';
+import { Store } from '../../src/store/store.js';
+import { MemoryDevice } from '../faults/crash/memoryDevice.js';
+import { Volume } from './fullNode.js';
+import type { Host } from './host.js';
+
+export const DATA_DIR = '/simulated';
+/** Small, so that the log rotates. */
+const FILE_BYTES = 64 * 1024;
+const POLL_MS = 50;
+/** The log thread is late by up to this time, and so often slower than the network. */
+const WAKE_MAX_MS = 10;
+
+/** Serves one process. */
+export class LoggedVolume extends Volume {
+  override readonly acksBeforeSync = true;
+  override readonly log: LogLink = { walState: WalState.create(), secrets: [] };
+  readonly #host: Host;
+  readonly #device: MemoryDevice;
+  readonly #writer: WalWriter;
+  readonly #waiters: (() => void)[] = [];
+  #isWoken = false;
+
+  /** Recovers what the `previous` process of the host has left. */
+  static async open(host: Host, config: Config, threads: number, previous?: LoggedVolume) {
+    const { clock, timers, random } = host;
+    const device = previous === undefined ? new MemoryDevice() : previous.#device.afterKill();
+    const files = openLockedFolder({ device, random }, DATA_DIR);
+    const opened = { ...files, folder: DATA_DIR, lock: { release: ignore } };
+    const { store } = await recover({
+      clock,
+      timers,
+      opened,
+      makeStore: () => Store.create({ ...storeOptions(config, threads), build: 'release', random }),
+      lanes: [1],
+      tier: false,
+      load: async (task) => loadFiles(task, { device, clock, pause: ignore }),
+      onProgress: ignore,
+    });
+    const volume = new LoggedVolume(host, store, device, opened);
+    volume.save(previous?.load() ?? false);
+    return volume;
+  }
+
+  private constructor(host: Host, store: Store, device: MemoryDevice, opened: OpenedLog) {
+    super(host, store);
+    this.#host = host;
+    this.#device = device;
+    const { clock, timers, random } = host;
+    const { walState } = this.log;
+    const files = { device, folder: DATA_DIR, fileBytes: FILE_BYTES, existingBytes: 0 };
+    const deps = { clock, random, walState, feeds: store.openAllFeeds(), notify: ignore };
+    this.#writer = new WalWriter({ ...files, ...deps }, opened.manifest);
+    store.publish(true);
+    walState.wake = () => this.#wake();
+    walState.onProgress = (progress, callback) => {
+      if (progress === walState.progress) this.#waiters.push(callback);
+      else timers.soon(callback);
+    };
+    timers.every(POLL_MS, () => {
+      if (this.#writer.publishedBytes() > 0) this.#wake();
+    });
+  }
+
+  #wake(): void {
+    if (this.#isWoken) return;
+    this.#isWoken = true;
+    const { timers, random } = this.#host;
+    timers.after(WAKE_MAX_MS * random.fraction() ** 2, () => {
+      this.#isWoken = false;
+      this.#writer.commit();
+      if (this.#writer.failed) throw new Error('the data log has failed');
+      if (this.#writer.hasUnpublishedWrites) this.#wake();
+      for (const waiter of this.#waiters.splice(0)) timers.soon(waiter);
+    });
+  }
+
+  override close(): boolean {
+    return this.#writer.close();
+  }
+}

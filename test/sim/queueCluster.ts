@@ -1,0 +1,208 @@
+/** Complete nodes with data logs and I/O threads, for the queue workload. */
+import { storedKey } from '../../src/base/databases.js';
+import type { Logger } from '../../src/base/logger.js';
+import type { Config } from '../../src/config/config.js';
+import type { Flags } from '../../src/config/layers.js';
+import { requestFrame } from '../../src/protocol/request.js';
+import { ResponseReader } from '../../src/protocol/responseReader.js';
+import { STATUS, statusName, statusOf } from '../../src/protocol/status.js';
+import { membersOf } from '../../src/topology/topology.js';
+import { callRequest } from '../support/calls.js';
+import type { QueueCluster } from '../support/queue/queueFaults.js';
+import { formatTime } from '../support/queue/queueHistory.js';
+import { type Command, labelOf, type Queue } from '../support/queue/transactions.js';
+import { parseFrame, plainValue, type RespValue } from '../support/respClient.js';
+import { simulatedConfig } from './config.js';
+import { SILENT_LOG } from './dataNode.js';
+import { FullNode } from './fullNode.js';
+import { DATA_DIR, LoggedVolume } from './loggedVolume.js';
+import { addressOf } from './memberNode.js';
+import { type AcceptedConnection, TcpNetwork } from './tcpLinks.js';
+import type { World } from './world.js';
+
+const REPLICATION_DELAY_MAX_MS = 150;
+const IS_LOGGING = process.env.SIM_LOG === '1';
+
+interface Running {
+  readonly node: FullNode;
+  readonly connections: Map<Queue, AcceptedConnection>;
+  readonly pending: Map<number, (response: ResponseReader | undefined) => void>;
+  isStopping: boolean;
+}
+
+function replyOf(response: ResponseReader | undefined, commands: number): RespValue {
+  if (response === undefined) return new Error('the connection has closed');
+  const { status } = response;
+  if (status !== STATUS.OK) return new Error(`${statusName(status)} ${statusOf(status)?.message}`);
+  const body = Buffer.from(response.body()).toString('latin1');
+  const frame = parseFrame(commands > 1 ? `*${commands}\r\n${body}` : body);
+  if (frame === undefined) throw new Error(`an incomplete reply: ${body}`);
+  return plainValue(frame);
+}
+
+const keyOf = ({ database }: Queue, name: string) => storedKey(database, Buffer.from(name));
+
+export class SimulatedQueueCluster implements QueueCluster {
+  readonly stepMs = 50;
+  readonly lagMs = 3 * REPLICATION_DELAY_MAX_MS;
+  /** The faults and the topologies. */
+  readonly events: string[] = [];
+  readonly #world: World;
+  readonly #network: TcpNetwork;
+  readonly #config: Config;
+  readonly #threads: number;
+  readonly #running = new Map<string, Running>();
+  readonly #volumes = new Map<string, LoggedVolume>();
+  #version = 0;
+  #nextId = 0;
+
+  constructor(world: World, flags: Flags, threads: number) {
+    this.#world = world;
+    this.#network = new TcpNetwork(world);
+    this.#threads = threads;
+    const join = [...world.hosts.values()].map(addressOf).join(',');
+    this.#config = simulatedConfig({ cluster: 'sim', join, 'data-dir': DATA_DIR, ...flags });
+  }
+
+  get nowMs(): number {
+    return this.#world.nowMs;
+  }
+
+  get members(): string[] {
+    return [...this.#world.hosts.keys()];
+  }
+
+  get listening(): string[] {
+    return this.members.filter((id) => this.#running.get(id)?.isStopping === false);
+  }
+
+  note(event: string): void {
+    this.events.push(`${formatTime(this.nowMs)}: ${event}`);
+    if (IS_LOGGING) console.log(this.events.at(-1));
+  }
+
+  /** Promises settle first. The real event loop does not turn, as it would not do so repeatably. */
+  async sleep(ms: number): Promise<void> {
+    await new Promise((resolve) => process.nextTick(resolve));
+    this.#world.run(ms);
+  }
+
+  #loggerOf(id: string): Logger {
+    const print = (fields: object, message: string): void =>
+      console.log(`${formatTime(this.nowMs)}:   ${id}: ${message}`, JSON.stringify(fields));
+    return IS_LOGGING ? { ...SILENT_LOG, info: print, warn: print, error: print } : SILENT_LOG;
+  }
+
+  async start(id: string): Promise<void> {
+    const [host, config, threads] = [this.#world.host(id), this.#config, this.#threads];
+    const volume = await LoggedVolume.open(host, config, threads, this.#volumes.get(id));
+    this.#volumes.set(id, volume);
+    const delaysMs = new Map<string, number>();
+    for (const { address } of this.#world.hosts.values())
+      if (host.random.below(3) === 0)
+        delaysMs.set(address, host.random.below(REPLICATION_DELAY_MAX_MS));
+    const node = new FullNode({
+      host,
+      config,
+      threads,
+      volume,
+      network: this.#network,
+      log: this.#loggerOf(id),
+      replicationDelayMs: (address) => delaysMs.get(address) ?? 0,
+    });
+    host.start(() => node);
+    node.view.onTopology(() => this.#noteTopology(node));
+    this.#running.set(id, { node, connections: new Map(), pending: new Map(), isStopping: false });
+  }
+
+  #noteTopology({ view }: FullNode): void {
+    const { topology } = view;
+    if (topology === undefined || topology.version <= this.#version) return;
+    this.#version = topology.version;
+    const members = membersOf(topology).map(({ id }) => (view.isInSync(id) ? id : `(${id})`));
+    const migration = topology.previous === undefined ? '' : ', migrating';
+    this.note(`  topology ${topology.version}: ${members.join(' ')}${migration}`);
+  }
+
+  async stop(id: string, signal: 'SIGKILL' | 'SIGTERM'): Promise<void> {
+    const running = this.#running.get(id) as Running;
+    running.isStopping = true;
+    if (signal === 'SIGTERM') await running.node.shutDown();
+    this.#world.host(id).crash(false);
+    this.#running.delete(id);
+    for (const respond of running.pending.values()) respond(undefined);
+  }
+
+  /** A few events later, so that the node may be between routing a request and running it. */
+  async freeze(id: string): Promise<void> {
+    this.#world.scheduler.runEvents(this.#world.random.below(8));
+    this.#world.host(id).pause(Number.POSITIVE_INFINITY);
+  }
+
+  thaw(id: string): void {
+    this.#world.host(id).resume();
+  }
+
+  cutOff(ids: readonly string[]): void {
+    const world = this.#world;
+    const others = this.members.filter((id) => !ids.includes(id));
+    for (const inside of ids.map((id) => addressOf(world.host(id))))
+      for (const outside of others.map((id) => addressOf(world.host(id)))) {
+        world.network.cut(inside, outside);
+        world.network.cut(outside, inside);
+      }
+  }
+
+  heal(): void {
+    this.#world.network.heal();
+  }
+
+  call(via: string, queue: Queue, commands: Command[], done: (reply: RespValue) => void): void {
+    const { node, connections, pending } = this.#running.get(via) as Running;
+    const onResponses = (responses: Uint8Array): void => {
+      const response = new ResponseReader();
+      for (response.reset(responses); response.next(); ) {
+        pending.get(response.id)?.(response);
+        pending.delete(response.id);
+      }
+    };
+    const connection = connections.get(queue) ?? node.connect(onResponses, true);
+    connections.set(queue, connection);
+    const request = { ...callRequest(this.#nextId++, commands), database: queue.database };
+    pending.set(request.id, (response) => done(replyOf(response, commands.length)));
+    this.#world.host(via).timers.soon(() => connection.receive(requestFrame(request)));
+  }
+
+  async masterOf(queue: Queue, id: string): Promise<string | undefined> {
+    return this.#running.get(id)?.node.view.chainOf(keyOf(queue, queue.prefix))[0]?.id;
+  }
+
+  async findInstability(): Promise<string | undefined> {
+    for (const [id, { node }] of this.#running) {
+      const { topology, inSyncMembers, isConfirmed } = node.view;
+      if (topology?.version !== this.#version) return `${id} has an old topology`;
+      if (topology.previous !== undefined) return 'a migration has not ended';
+      if (inSyncMembers.length < this.members.length) return 'a member is not in sync';
+      if (!isConfirmed) return `${id} is not confirmed`;
+      if (!node.isReady) return `${id} is not ready`;
+      const [issue] = node.healthIssues();
+      if (issue !== undefined) return `${id} reports: ${issue}`;
+    }
+    return undefined;
+  }
+
+  async findDisagreement(queue: Queue, names: readonly string[]): Promise<string | undefined> {
+    const nodes = [...this.#running.values()].map(({ node }) => node);
+    const owners = nodes.filter(({ view }) => view.holds(keyOf(queue, queue.prefix)));
+    for (const name of names) {
+      const copies = owners.map((owner) => {
+        const { status, version, value } = owner.peek(name, queue.database);
+        return status === STATUS.OK ? `${value.length} bytes of version ${version}` : 'nothing';
+      });
+      if (new Set(copies).size === 1) continue;
+      const list = owners.map(({ view }, n) => `${view.self} has ${copies[n]}`).join(', ');
+      return `the owners of the ${labelOf(queue)} differ in ${name}: ${list}`;
+    }
+    return undefined;
+  }
+}

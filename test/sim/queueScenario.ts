@@ -1,0 +1,69 @@
+/**
+ * The `queue` scenario: the rounds of `queueFaults.ts` on simulated nodes. The seed selects the
+ * rounds, the strategy, and the numbers of nodes, copies, threads and arenas. A failure lists the
+ * faults and topologies, with demoted members in parentheses. `SIM_LOG=1` adds the nodes' logs.
+ */
+import { seededRandom } from '../../src/base/random.js';
+import { loadScriptEngine } from '../../src/redis/scripting/evalCommands.js';
+import { QueueFaults, ROUNDS } from '../support/queue/queueFaults.js';
+import { pick, QueueViolation } from '../support/queue/queueWorkload.js';
+import { QUEUE_SETTINGS } from '../support/queue/transactions.js';
+import { SimulatedQueueCluster } from './queueCluster.js';
+import type { Report } from './report.js';
+import { World } from './world.js';
+
+const NETWORK = { delayMs: 1, jitterMs: 2 };
+const SIZES = { memory: '16mb', 'max-value': '512kb' };
+const ROUNDS_PER_SEED = 2;
+/** Those with the most orders of events are drawn more often. */
+const WEIGHTED_ROUNDS = [...ROUNDS, 'two faults', 'two faults', 'stop of all'] as const;
+
+export async function runQueue(seed: number): Promise<Report> {
+  await loadScriptEngine();
+  const world = new World(seed);
+  const random = seededRandom(seed ^ 0x2545f491);
+  const size = seed % 2 === 1 ? 3 : 5;
+  const threads = pick(random, [0, 0, 2]);
+  const settings = {
+    strategy: random.below(5) > 0 ? 'multi-master' : pick(random, ['primary-replica', 'chain']),
+    replicas: pick(random, [2, 3, 3, 3]),
+    arenas: pick(random, [1, 1, 2]),
+  };
+  for (let n = 0; n < size; n++) world.addHost();
+  Object.assign(world.network.conditions, NETWORK);
+  const flags = { ...QUEUE_SETTINGS, ...SIZES, ...settings };
+  const cluster = new SimulatedQueueCluster(world, flags, threads);
+  cluster.note(JSON.stringify({ ...settings, threads }));
+  const faults = new QueueFaults(cluster, random, `q${seed}`);
+  const join = async (): Promise<void> => {
+    cluster.note('a node joins');
+    await cluster.start(world.addHost().id);
+    await faults.workload.work(random.below(3_000));
+  };
+  const faultsFired: Record<string, number> = {};
+  const violations: string[] = [];
+  try {
+    for (const id of cluster.members) await cluster.start(id);
+    for (let n = 0; n < ROUNDS_PER_SEED; n++) {
+      const round = pick(random, WEIGHTED_ROUNDS);
+      faultsFired[round] = (faultsFired[round] ?? 0) + 1;
+      const joins = world.hosts.size === size && random.below(12) === 0;
+      await faults.run(round, joins ? join : undefined);
+    }
+  } catch (error) {
+    if (!(error instanceof QueueViolation)) throw error;
+    violations.push(...error.message.split('\n'), ['events:', ...cluster.events].join('\n    '));
+  }
+  for (const host of world.hosts.values()) host.crash(false);
+  return {
+    seed,
+    nodes: world.hosts.size,
+    acked: faults.workload.count('acknowledged'),
+    isScripted: true,
+    faultsFired,
+    simulatedMs: world.nowMs,
+    events: world.scheduler.count,
+    hash: world.trace.hash,
+    violations,
+  };
+}

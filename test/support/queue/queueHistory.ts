@@ -1,0 +1,85 @@
+/** The writes that were sent to one queue, and the check of its contents against them. */
+import type { RespValue } from '../respClient.js';
+import { applyTo, type Contents, labelOf, type Queue, type Write } from './transactions.js';
+
+export interface SentWrite extends Write {
+  /** The node that the client is connected to. */
+  readonly via: string;
+  readonly sentMs: number;
+  endedMs: number;
+  /** A write is `refused` if its error says that nothing was written. */
+  outcome: 'pending' | 'acknowledged' | 'refused' | 'unknown';
+  reply?: RespValue;
+}
+
+export const formatTime = (ms: number): string => `${(ms / 1000).toFixed(3)} s`;
+
+export function describeWrite({ name, via, sentMs, endedMs, reply }: SentWrite): string {
+  const end = reply === undefined ? 'no reply' : `"${reply}" at ${formatTime(endedMs)}`;
+  return `${name} (sent to ${via} at ${formatTime(sentMs)}, ${end})`;
+}
+
+function summarize(what: string, writes: readonly SentWrite[]): string[] {
+  const ends = writes.filter((_, n) => n === 0 || n === writes.length - 1).map(describeWrite);
+  return writes.length === 0 ? [] : [`${writes.length} ${what}: ${ends.join(' to ')}`];
+}
+
+export class QueueHistory {
+  readonly queue: Queue;
+  readonly writes: SentWrite[] = [];
+  /** The acknowledged writes that the last check did not find, whether or not that is allowed. */
+  lost = 0;
+  readonly #allowedLosses: ((write: SentWrite) => boolean)[] = [];
+
+  constructor(queue: Queue) {
+    this.queue = queue;
+  }
+
+  /** Has no effect on a durable queue. */
+  allowLoss(matches: (write: SentWrite) => boolean): void {
+    if (!this.queue.isDurable) this.#allowedLosses.push(matches);
+  }
+
+  /** Returns the violations. */
+  check(found: Contents): string[] {
+    const journal = found.get('journal') ?? [];
+    const names = new Set(journal);
+    const hasRun = ({ name }: Write): boolean => names.has(name) || found.get(name)?.length === 1;
+    const isKept = (write: Write): boolean =>
+      write.kind === 'note' ? hasRun(write) : names.has(write.name);
+    const lost = this.writes.filter((it) => it.outcome === 'acknowledged' && !isKept(it));
+    const required = lost.filter((it) => !this.#allowedLosses.some((matches) => matches(it)));
+    const refused = this.writes.filter((it) => it.outcome === 'refused' && hasRun(it));
+    this.lost = lost.length;
+    const problems = [
+      ...summarize('acknowledged writes are lost', required),
+      ...summarize('refused writes have run', refused),
+      ...(this.queue.isDurable ? this.#replay(journal, found) : []),
+    ];
+    if (names.size < journal.length)
+      problems.push(`${journal.find((name, n) => journal.indexOf(name) < n)} has run twice`);
+    return problems.map((problem) => `${labelOf(this.queue)}: ${problem}`);
+  }
+
+  /** The transactions of the journal must explain every reply and every key. */
+  #replay(journal: readonly string[], found: Contents): string[] {
+    const byName = new Map(this.writes.map((write) => [write.name, write]));
+    const model: Contents = new Map();
+    const problems: string[] = [];
+    for (const name of journal) {
+      const write = byName.get(name);
+      if (write === undefined) return [`the journal has ${name}, which was never sent`];
+      const reply = `${applyTo(model, write)}`;
+      if (write.outcome === 'acknowledged' && reply !== `${write.reply}` && problems.length === 0)
+        problems.push(`by the journal, ${describeWrite(write)} should have got "${reply}"`);
+    }
+    for (const [key, elements] of found) {
+      const expected = model.get(key) ?? [];
+      if (byName.get(key)?.kind === 'note' || `${elements}` === `${expected}`) continue;
+      const extra = elements.filter((it) => !expected.includes(it));
+      const missing = expected.filter((it) => !elements.includes(it));
+      return [...problems, `a transaction is torn: ${key} has [${extra}] and lacks [${missing}]`];
+    }
+    return problems;
+  }
+}
