@@ -24,6 +24,8 @@ import {
   replaceByLeaseRequest,
 } from '../protocol/leaseRequests.js';
 import type { Request } from '../protocol/request.js';
+import { metaRequest } from '../protocol/requestBuilders.js';
+import { readExists } from '../protocol/results.js';
 import { TYPE_TAGGED } from '../protocol/wire.js';
 import type { CallOptions } from './options.js';
 import type { ReadResult } from './singleCall.js';
@@ -57,10 +59,13 @@ const MAX_HOLDERS = 2;
 /** A waiter asks again after this long, because its watch may be refused or on a failed node. */
 const POLL_MS = 1000;
 /**
- * How long a waiter keeps asking while its requests fail, at most until the lease ends. Otherwise
- * the failure of the granting node would start the loaders of all waiters at once.
+ * A waiter keeps asking while its requests fail, or the failure of the granting node would start
+ * the loaders of all waiters at once. A failover takes as long as the nodes' settings say, so the
+ * waiter gives up only when the lease ends, or no owner has served a read for this long.
  */
-const FAILOVER_MS = 10_000;
+const OUTAGE_MS = 10_000;
+/** NO_MASTER for longer than a hand-over takes means that the nodes have no majority. */
+const HANDOVER_MS = 3000;
 /** A holder renews at least this often, which is also how soon it learns that its load is void. */
 const MAX_RENEWAL_PERIOD_MS = 1000;
 const NODE_FAILURES = [
@@ -95,6 +100,37 @@ export async function replaceByLease(
   return new HeldLease(deps, lease, result.version, onVoid);
 }
 
+/** Decides how long a waiter tolerates failures after it has found the lease held. */
+class Patience {
+  readonly #deps: LeaseDeps;
+  /** Both are on the monotonic clock. */
+  #endMs: number;
+  #respondedMs: number;
+
+  constructor(deps: LeaseDeps, leaseMs: number) {
+    this.#deps = deps;
+    this.#respondedMs = deps.clock.monotonicMs();
+    this.#endMs = this.#respondedMs + leaseMs;
+  }
+
+  get remainingMs(): number {
+    return Math.min(this.#endMs, this.#respondedMs + OUTAGE_MS) - this.#deps.clock.monotonicMs();
+  }
+
+  /** Returns whether to keep waiting. */
+  onFailure(error: unknown, { key, call }: LeaseRequest): boolean {
+    const { clock } = this.#deps;
+    if (this.remainingMs <= 0 || !NODE_FAILURES.some((kind) => error instanceof kind)) return false;
+    if (error instanceof UnavailableError && error.code === 'NO_MASTER')
+      this.#endMs = Math.min(this.#endMs, clock.monotonicMs() + HANDOVER_MS);
+    const options = { ...call, level: 'one', nearCache: false } as const;
+    this.#deps.submit(metaRequest(key), readExists, options).then(() => {
+      this.#respondedMs = clock.monotonicMs();
+    }, ignore);
+    return true;
+  }
+}
+
 /**
  * Asks until there is a value or the lease is granted. `held`: `MAX_HOLDERS` stored no value, or
  * the monotonic time `deadlineMs` has passed.
@@ -108,8 +144,7 @@ export async function awaitLease<T>(
   const holders = new Set<bigint>();
   let unwatch: (() => void) | undefined;
   let wake = (): void => {};
-  let waitUntilMs = Number.NEGATIVE_INFINITY;
-  const remainingMs = (): number => waitUntilMs - deps.clock.monotonicMs();
+  let patience: Patience | undefined;
   try {
     while (true) {
       // Created first, so that a change during the request is not missed.
@@ -120,14 +155,15 @@ export async function awaitLease<T>(
         const result = await tryLease(deps, lease);
         if (result.kind !== 'held' || holders.add(result.version).size > MAX_HOLDERS) return result;
         held = result;
-        waitUntilMs = deps.clock.monotonicMs() + Math.min(result.remainingMs, FAILOVER_MS);
+        patience = new Patience(deps, result.remainingMs);
       } catch (error) {
-        if (remainingMs() <= 0 || !NODE_FAILURES.some((kind) => error instanceof kind)) throw error;
+        if (!patience?.onFailure(error, lease)) throw error;
       }
       const allowedMs = deadlineMs - deps.clock.monotonicMs();
       if (held !== undefined && allowedMs <= 0) return held;
       unwatch ??= deps.watchKey(lease.key, () => wake());
-      const timer = deps.timers.after(Math.ceil(Math.min(remainingMs(), allowedMs, POLL_MS)), wake);
+      const delayMs = Math.ceil(Math.min(patience.remainingMs, allowedMs, POLL_MS));
+      const timer = deps.timers.after(delayMs, wake);
       await woken;
       timer.cancel();
     }

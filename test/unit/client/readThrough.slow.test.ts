@@ -4,6 +4,7 @@ import { describe, expect, test } from 'vitest';
 import type { Client } from '../../../src/client/client.js';
 import type { GetOrSetOptions, Loader } from '../../../src/client/getOrSetOptions.js';
 import { isWatch } from '../../../src/protocol/commands.js';
+import { STATUS } from '../../../src/protocol/status.js';
 import { OP_HELLO, REQUEST_OPCODE_AT } from '../../../src/protocol/wire.js';
 import { ALL_PERMISSIONS, CLIENT_PERMISSIONS, MIB, Rig, START_MS } from '../../support/rig.js';
 import { FakeEnvironment, type FakeSocket, requestsIn, track } from './support/fakeEnvironment.js';
@@ -328,6 +329,43 @@ describe('among several clients', () => {
     await first.end('first');
     await fleet.wait(2);
     expect([second.result.value, second.loader.calls]).toEqual(['first', 0]);
+  });
+
+  test('a waiter outlasts a slow failover while reads are served', async () => {
+    const fleet = new Fleet();
+    const [first, second] = [await fleet.start({ leaseTime: '1m' }), await fleet.start()];
+    fleet.rig.store.rejectWrites(STATUS.UNAVAILABLE);
+    await fleet.wait(30);
+    fleet.rig.store.rejectWrites(STATUS.OK);
+    await first.end('first');
+    await fleet.wait(2);
+    expect([second.result.value, second.loader.calls]).toEqual(['first', 0]);
+  });
+
+  test.each([{}, { tags: ['t'] }])('without a master, each caller loads: %j', async (options) => {
+    const fleet = new Fleet();
+    const [holder, waiter] = [await fleet.start(options), await fleet.start(options)];
+    fleet.rig.store.setLease(0, 0);
+    const late = await fleet.start(options);
+    await late.end('late');
+    expect(late.result.value).toBe('late');
+    await holder.end('first');
+    await fleet.wait(3);
+    expect([holder.result.value, waiter.loader.calls]).toEqual(['first', 0]);
+    await fleet.wait(1);
+    expect(waiter.loader.calls).toBe(1);
+  });
+
+  test('without a master, a stale value is refreshed for its caller', async () => {
+    const fleet = new Fleet();
+    const options = { ttl: '1s', staleIfError: '1m', tags: ['t'] };
+    await (await fleet.start(options)).end('old');
+    await fleet.wait(2);
+    fleet.rig.store.setLease(0, 0);
+    const { result, end } = await fleet.start(options);
+    await end('new');
+    await fleet.wait(1);
+    expect(result.value).toBe('new');
   });
 
   test.each([
