@@ -1,6 +1,7 @@
 /** Entry point of the job pool's threads. Piscina selects a task by its export name. */
 import { workerData } from 'node:worker_threads';
 import { systemClock } from '../src/base/clock.js';
+import { pause } from '../src/base/futex.js';
 import {
   type CompactResult,
   type CompactTask,
@@ -19,12 +20,6 @@ import * as residents from '../src/persistence/recovery/residentFile.js';
 import type { Residents } from '../src/persistence/recovery/residentSet.js';
 
 const device = encryptedDevice(new DataKeys((workerData as JobWorkerData).secrets));
-const pauseWords = new Int32Array(new SharedArrayBuffer(4));
-
-function pause(ms: number): void {
-  Atomics.wait(pauseWords, 0, 0, ms);
-}
-
 const deps = { device, clock: systemClock, pause };
 
 export function load(task: LoadTask): DamageLocation | undefined {

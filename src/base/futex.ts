@@ -38,3 +38,11 @@ export class Futex {
     Atomics.wait(this.#words, this.#index, expected, timeoutMs);
   }
 }
+
+let neverNotified: Futex | undefined;
+
+/** Blocks the thread. */
+export function pause(ms: number): void {
+  neverNotified ??= new Futex(new Int32Array(new SharedArrayBuffer(4)), 0);
+  neverNotified.wait(0, ms);
+}

@@ -9,6 +9,7 @@
  *   16 synced u32       file offset up to which data was durable when this block was built
  *   20 records u32      record count
  *   24 flags u16        bit 0: last block of the file; its only record is the footer
+ *                       bit 1: the block does not end at a cut, and counts only if a later one does
  *   26 zeros
  *   32 records; if encrypted, the AES-256-GCM ciphertext and its 16-byte tag
  *
@@ -24,7 +25,9 @@ export const BLOCK_HEADER_BYTES = 32;
 export const BLOCK_MAGIC = 0x4b4c424f;
 /** Marks the footer block. */
 export const FLAG_LAST = 1 << 0;
-const KNOWN_FLAGS = FLAG_LAST;
+/** Marks a block whose end may be within a transaction of a durable database. */
+export const FLAG_CONTINUED = 1 << 1;
+const KNOWN_FLAGS = FLAG_LAST | FLAG_CONTINUED;
 /** Alignment of all blocks and records in a file. */
 export const ALIGN_BYTES = 8;
 

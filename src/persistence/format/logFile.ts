@@ -12,10 +12,11 @@
  * file ends where they start, and `finish` truncates them.
  */
 
+import { invariant } from '../../base/invariant.js';
 import { type Device, type FileSink, isResourceExhausted, writeFully } from '../disk/device.js';
 import { type DataKeys, type FileCipher, NO_KEYS, TAG_BYTES } from '../disk/encryption.js';
 import { logPath } from '../disk/fileNames.js';
-import { BLOCK_HEADER_BYTES, FLAG_LAST, finalizeBlock } from './block.js';
+import { BLOCK_HEADER_BYTES, FLAG_CONTINUED, FLAG_LAST, finalizeBlock } from './block.js';
 import { encodeFileHeader, FILE_HEADER_BYTES, type FileHeader, seedOf } from './fileHeader.js';
 import { Footer } from './footer.js';
 import { encodeRecord, RecordCursor } from './record.js';
@@ -60,6 +61,7 @@ export class LogFile {
   #end = BLOCK_HEADER_BYTES;
   #records = 0;
   #hasFooter = false;
+  #isInBatch = false;
   /** File length at which preallocation stops. */
   #preallocLimit: number;
   #zeroed = 0;
@@ -160,9 +162,27 @@ export class LogFile {
     this.appendReserved(record.length);
   }
 
+  get isInBatch(): boolean {
+    return this.#isInBatch;
+  }
+
+  /** Recovery keeps the following records only if the file has all of them up to `endBatch`. */
+  beginBatch(): void {
+    this.#isInBatch = true;
+  }
+
+  /** Ends the batch, if there is one, with a block that may be empty. */
+  endBatch(): void {
+    if (this.#isInBatch) this.#closeBlock(0);
+    this.#isInBatch = false;
+  }
+
   /** Closes the open block unless it is empty. */
-  closeBlock(flags = 0): void {
-    if (this.#records === 0) return;
+  closeBlock(flags = this.#isInBatch ? FLAG_CONTINUED : 0): void {
+    if (this.#records > 0) this.#closeBlock(flags);
+  }
+
+  #closeBlock(flags: number): void {
     const end = this.#end + this.#tagBytes;
     if (end > this.bytes.length) this.#grow(end);
     const header = {
@@ -233,6 +253,7 @@ export class LogFile {
 
   /** Appends the footer and syncs. May be retried after ENOSPC, unless `syncFailed` is set. */
   finish(): void {
+    invariant(!this.#isInBatch, 'a log file ends at a cut');
     this.flush();
     this.#trimPreallocation();
     if (!this.#hasFooter) this.#addFooter();

@@ -2,6 +2,7 @@
 
 import { closing, type Device } from '../disk/device.js';
 import { logFileName, logPath } from '../disk/fileNames.js';
+import { FLAG_CONTINUED } from './block.js';
 import type { DamageLocation } from './damage.js';
 import type { Purpose } from './fileHeader.js';
 import { FileScan } from './fileScan.js';
@@ -48,7 +49,7 @@ export function scanBlocks(scan: FileScan, onBlock: (cursor: RecordCursor) => vo
   }
 }
 
-/** `active` is true for the last file in the manifest. */
+/** `active` is true for the last file in the manifest. If torn, it is valid to its last cut. */
 export function verifyFile(
   device: Device,
   folder: string,
@@ -59,12 +60,24 @@ export function verifyFile(
     const footer = new Footer();
     let blocks = 0;
     let synced = 0;
+    let cutEnd = scan.next;
     scanBlocks(scan, (cursor) => {
       blocks++;
+      if ((scan.block.flags & FLAG_CONTINUED) === 0) cutEnd = scan.next;
       synced = Math.max(synced, scan.block.synced);
       while (cursor.next()) footer.add(cursor);
     });
     const condition = classifyFile(scan, active, end !== undefined);
+    if (condition === 'torn' && cutEnd < scan.next) {
+      return {
+        ...verifyFile(device, folder, { number, end: cutEnd }, active),
+        condition,
+        fileBytes: scan.fileBytes,
+        problem: 'incomplete transaction',
+        trailingBytes: countTrailingBytes(scan, cutEnd),
+        trailingBlocks: countTrailingBlocks(scan, cutEnd),
+      };
+    }
     const trailingBytes = countTrailingBytes(scan, scan.next);
     return {
       name: logFileName(number),

@@ -14,13 +14,19 @@
  * during which the thread sleeps rather than being woken for each write.
  */
 import type { MessagePort } from 'node:worker_threads';
-import { Futex } from '../../base/futex.js';
+import { pause } from '../../base/futex.js';
 import { Store, type StoreHandle } from '../../store/store.js';
 import { decodeManifest, encodeManifest } from '../format/manifest.js';
 import { Locator } from '../tier/locator.js';
 import type { ManifestEdit, Rotation } from './manifestEdit.js';
 import { WalState } from './walState.js';
-import { SYNC_PERIOD_MS, type WalEvent, WalWriter, type WalWriterDeps } from './writeAheadLog.js';
+import {
+  SYNC_PERIOD_MS,
+  UNPUBLISHED_RETRY_MS,
+  type WalEvent,
+  WalWriter,
+  type WalWriterDeps,
+} from './writeAheadLog.js';
 
 /** The `workerData` of the log thread. */
 export interface WalThreadOptions
@@ -67,8 +73,6 @@ const IDLE_POLL_MS = 100;
 const ASLEEP_MS = 1_000;
 /** Retry interval while the disk is full. */
 const DISK_FULL_RETRY_MS = 100;
-/** Retry interval while a preempted thread has a visible but unpublished write. */
-const UNPUBLISHED_RETRY_MS = 0.2;
 
 /** With `fsync=always`, the commit delay as a share of the last commit's duration. */
 const COMMIT_DELAY_SHARE = 0.15;
@@ -84,8 +88,6 @@ const BATCH_FILL_SHARE = 0.8;
 const BATCH_SIZE_DECAY = 0.95;
 /** Poll interval during the delay. Backs off while batches do not fill early. */
 const BATCH_POLL_MS = 0.2;
-/** Never notified, so waiting on it is a plain sleep. */
-const sleepFutex = new Futex(new Int32Array(new SharedArrayBuffer(4)), 0);
 
 /** Runs group commits until a `close` command arrives. */
 export function runGroupCommitLoop(options: WalThreadOptions, deps: WalThreadDeps): void {
@@ -206,7 +208,7 @@ class GroupCommitLoop {
     const endMs = clock.monotonicMs() + limitMs;
     for (let leftMs = limitMs; this.#writer.publishedBytes() < targetBytes; ) {
       if (leftMs <= 0) return false;
-      sleepFutex.wait(0, Math.min(this.#batchPollMs, leftMs));
+      pause(Math.min(this.#batchPollMs, leftMs));
       leftMs = endMs - clock.monotonicMs();
     }
     return true;

@@ -2,7 +2,7 @@
  * Shared-memory state between the write-ahead log thread and the threads that serve requests.
  *
  *    0 work | 4 started | 8 durable | 12 status | 16 progress | 20 sleep flag
- *   24 fsync policy | 28 sync request | 56 disk activity | 60 hung flag, i32 each
+ *   24 fsync policy | 28 sync request | 32 written cut | 56 disk activity | 60 hung flag, i32 each
  *   64 counters, f64 each
  *
  * Each group commit drains all feeds, writes and syncs. `started` is the sequence number of the
@@ -10,9 +10,11 @@
  * thread has made or observed is included in commit `started + 1` at the latest. That number is the
  * write's *sync sequence*: it is durable once `durable` reaches it. The numbers wrap around.
  *
+ * `written cut` is the `changeSequence` (`store/cut.ts`) of the last cut that the kernel has.
+ *
  * `work` and `progress` are futexes. `work` wakes the log thread. `progress` changes whenever
- * `durable`, `status` or the policy does: a waiter reads it, checks those, and then waits for it to
- * change.
+ * `durable`, the written cut, `status` or the policy does: a waiter reads it, checks those, and
+ * then waits for it to change.
  */
 import { Futex } from '../../base/futex.js';
 import { SleepFlag } from '../../base/sleepFlag.js';
@@ -58,6 +60,7 @@ const FSYNC_POLICY = 6;
 const SYNC_REQUEST = 7;
 const DISK_ACTIVITY = 14;
 const HUNG_FLAG = 15;
+const WRITTEN_CUT = 8;
 const HEADER_BYTES = 64;
 
 /** Counters and gauges, in their order in shared memory. */
@@ -149,6 +152,15 @@ export class WalState {
 
   isDurable(syncSequence: number): boolean {
     return ((Atomics.load(this.#words, DURABLE) - syncSequence) | 0) >= 0;
+  }
+
+  /** Whether the changes of durable databases up to a `changeSequence` outlive the process. */
+  isWritten(changeSequence: number): boolean {
+    return ((Atomics.load(this.#words, WRITTEN_CUT) - changeSequence) | 0) >= 0;
+  }
+
+  markWritten(cut: number): void {
+    if (Atomics.exchange(this.#words, WRITTEN_CUT, cut) !== cut) this.#progress.notify();
   }
 
   /** Wakes the log thread. */

@@ -18,13 +18,17 @@
  * - A thread may be preempted after making a write visible but before publishing its record. A
  *   request that observed the write must wait for it, so such a commit is written but does not
  *   advance the durable sequence; a later commit does.
+ * - The same holds for a commit that finds no cut (`store/cut.ts`). The blocks from one cut to the
+ *   next are a batch, which recovery keeps whole or not at all, and which never spans two files.
  */
 
 import { messageOf } from '../../base/errors.js';
+import { pause } from '../../base/futex.js';
 import { invariant } from '../../base/invariant.js';
 import type { Runtime } from '../../base/runtime.js';
 import { formatSize } from '../../base/sizes.js';
 import type { DiskFullPolicy } from '../../config/config.js';
+import { takeCut } from '../../store/cut.js';
 import type { FeedReader } from '../../store/feedReader.js';
 import { type Device, isOutOfSpace, isResourceExhausted } from '../disk/device.js';
 import { SALT_BYTES } from '../format/fileHeader.js';
@@ -55,6 +59,8 @@ const WRITE_BYTES = 256 * 1024;
 
 /** Maximum attempts at a commit during which no thread has an unpublished write. */
 const MAX_COMMIT_ATTEMPTS = 100;
+/** The pause between them, since that thread may need the core that this one is running on. */
+export const UNPUBLISHED_RETRY_MS = 0.2;
 
 export type WalEvent =
   | { readonly kind: 'full' | 'abandoned' | 'failed'; readonly reason: string }
@@ -92,6 +98,8 @@ export class WalWriter {
   #writtenSequence = 0;
   #status: WalStatus = RUNNING;
   #allPublished = true;
+  /** The `changeSequence` of the last cut that the file has. */
+  #lastCut = 0;
   /** Total size of all files except the active one. */
   #finishedBytes: number;
   #finishedRecords = 0;
@@ -187,14 +195,20 @@ export class WalWriter {
     walState.add('commits', 1);
     this.#allPublished = true;
     for (const feed of feeds) if (!feed.mark()) this.#allPublished = false;
+    const cut = takeCut(feeds);
+    if (cut === undefined) this.#allPublished = false;
+    if (cut !== this.#lastCut) this.#file.beginBatch();
     const shouldRotate =
       forceRotate || this.#file.length + this.publishedBytes() >= this.#deps.fileBytes;
     // With an unpublished write outstanding, rotation is deferred to a later commit.
     this.#overlap = shouldRotate && this.#allPublished ? RotationOverlap.capture(feeds) : undefined;
     let drainedBytes = 0;
     for (const feed of feeds) drainedBytes += this.#drain(feed);
+    if (cut !== undefined) this.#file.endBatch();
+    this.#lastCut = cut ?? this.#lastCut;
     this.#flush();
     invariant(this.#file.pendingBytes === 0, 'a commit writes all that it has drained');
+    walState.markWritten(this.#lastCut);
     if (this.#allPublished) this.#writtenSequence = commit;
     this.#syncIfDue();
     if (this.#overlap !== undefined) this.#rotate();
@@ -284,6 +298,7 @@ export class WalWriter {
       for (let tries = 0; tries < MAX_COMMIT_ATTEMPTS; tries++) {
         this.#commit(true);
         if (this.#file.number !== number) return true;
+        pause(UNPUBLISHED_RETRY_MS);
       }
       return false;
     });
@@ -303,6 +318,7 @@ export class WalWriter {
       for (let tries = 0; tries < MAX_COMMIT_ATTEMPTS; tries++) {
         this.#commit();
         if (this.#allPublished) break;
+        pause(UNPUBLISHED_RETRY_MS);
       }
       if (!this.#allPublished) return false;
       this.#sync();
@@ -435,7 +451,7 @@ export class WalWriter {
   close(): boolean {
     while (!this.failed && this.#status !== FULL && this.commit() > 0);
     if (this.#status === ABANDONED) return false;
-    if (this.failed || this.#status === FULL) {
+    if (this.failed || this.#status === FULL || this.#file.isInBatch) {
       this.#file.close();
       return false;
     }

@@ -32,15 +32,15 @@ export class InlineLog {
     const { rig, manifest } = options;
     this.#options = options;
     // Closing the previous log left the store read-only.
-    rig.arena.rejectWrites(0);
-    rig.arena.publish(true);
+    rig.store.rejectWrites(0);
+    rig.store.publish(true);
     this.walState.fsync = options.fsync;
     this.writer = new WalWriter(
       {
         ...this.#common(),
-        feeds: [rig.arena.openFeed(0)],
+        feeds: rig.store.openAllFeeds(),
         existingBytes: 0,
-        setReadOnly: (status) => rig.arena.rejectWrites(status),
+        setReadOnly: (status) => rig.store.rejectWrites(status),
         notify: () => undefined,
       },
       manifest,
