@@ -14,10 +14,13 @@
  * which runs CALLs and lets no MERGE of siblings reach the core without being joined.
  */
 
+import { isInMask } from '../base/databases.js';
 import { DEFAULT_WORK_LIMITS, WorkBudget, type WorkLimits } from '../base/workBudget.js';
 import { ResponseReader } from '../protocol/responseReader.js';
+import { STATUS } from '../protocol/status.js';
 import { ClientPrincipal, userOf } from '../security/clientPrincipal.js';
 import { LOCAL_REPLICA, type Principal, UNAUTHENTICATED } from '../security/principal.js';
+import type { Store } from '../store/store.js';
 import { authorize, filterScans } from './authorization.js';
 import { BatchApplier, type BatchApplierDeps, type BatchCallback } from './batchApplier.js';
 import type { EngineOptions } from './callRunner.js';
@@ -40,13 +43,15 @@ import { RequestTracker, type TrackerDeps } from './requestStats/requestTracker.
 import type { Session } from './session.js';
 import { SessionMemory, type SessionMemoryLimits } from './sessionMemory.js';
 import { COUNTER, increment, type ThreadCounters } from './sharedState.js';
-import { type Deliver, DIRECT, type Stage } from './stage.js';
+import { type Confirm, type Deliver, DIRECT, type Stage } from './stage.js';
 import type { TokenState } from './tokenState.js';
 
 export interface PipelineDeps
   extends Omit<ExecutorDeps, 'deliver' | 'inboxRequests' | 'onExecuted' | 'onResumed'>,
     Pick<ComputedWritesDeps, 'view' | 'nextDot' | 'recordRefusal' | 'publisher' | 'callRunner'> {
-  readonly store: ComputedWritesDeps['store'] & BatchApplierDeps['store'];
+  readonly store: ComputedWritesDeps['store'] &
+    BatchApplierDeps['store'] &
+    Pick<Store, 'durableDatabases'>;
   /** The limits on all sessions together. */
   readonly budget?: SessionMemoryLimits | undefined;
   readonly work?: WorkLimits | undefined;
@@ -66,6 +71,7 @@ export class Pipeline {
   readonly #executor: Executor;
   readonly #computed: ComputedWrites;
   readonly #batches: BatchApplier;
+  readonly #store: PipelineDeps['store'];
   readonly #work: WorkLimits;
   readonly #counters: ThreadCounters;
   readonly #memory: SessionMemory | undefined;
@@ -73,6 +79,7 @@ export class Pipeline {
   readonly #tracking: TrackerDeps | undefined;
   readonly #stages: Stage[] = [];
   readonly #requestStages: Stage[] = [];
+  readonly #confirmingStages: Stage[] = [];
   readonly #executedHooks: (() => void)[] = [];
   readonly #accessHooks: ((session: Session, nowMs: number) => number)[] = [];
   /** The response stages in order, followed by the session. */
@@ -80,12 +87,15 @@ export class Pipeline {
   #localClient: LocalClient | undefined;
   /** The stage that routes requests, if there is one. */
   #router: Stage | undefined;
+  /** The stage that waits for the data log, if there is one. */
+  #logStage: Stage | undefined;
 
   constructor(deps: PipelineDeps) {
     this.#memory = deps.budget && new SessionMemory(deps.budget, deps.timers, () => this.sessions);
     this.#work = deps.work ?? DEFAULT_WORK_LIMITS;
     this.engineOptions = { ...deps, work: this.#work };
     this.turns = new FairQueue(deps.clock, deps.timers);
+    this.#store = deps.store;
     this.#counters = deps.counters;
     const { recorder } = deps;
     this.#tracking = recorder && {
@@ -122,6 +132,8 @@ export class Pipeline {
     if (stage.executed !== undefined) this.#executedHooks.push(stage.executed.bind(stage));
     if (stage.directAccess !== undefined) this.#accessHooks.push(stage.directAccess.bind(stage));
     if (stage.directAccessTo !== undefined) this.#router = stage;
+    if (stage.whenLogged !== undefined) this.#logStage = stage;
+    if (stage.confirmDirect !== undefined) this.#confirmingStages.push(stage);
     if (stage.request !== undefined) this.#requestStages.push(stage);
     if (stage.response !== undefined) path.splice(-1, 0, stage.response.bind(stage));
     return stage;
@@ -185,7 +197,7 @@ export class Pipeline {
     if (tracker) inbox?.onArrival(tracker, frame, this.#executor.tickMs);
     if (inbox) this.showToMonitor(session, frame);
     const local = this.#runRequestStages(session, authorize(session, frame, isRateCounted));
-    if (local !== undefined) this.#computed.submit(session, local);
+    if (local !== undefined) this.submitLocal(session, local);
     inbox?.copyArriving();
   }
 
@@ -219,6 +231,32 @@ export class Pipeline {
   /** Wakes the log and the replicator. */
   onDirectWrites(): void {
     this.#executor.afterDirectUse();
+  }
+
+  /** Whether the replies to direct writes in a database must wait for `confirmDirect`. */
+  needsConfirmation(database: number): boolean {
+    return this.#confirmingStages.length > 0 && isInMask(this.#store.durableDatabases, database);
+  }
+
+  /** Follows `onDirectWrites`. Calls back once all stages have, with the first failure if any. */
+  confirmDirect(session: Session, database: number, done: Confirm): void {
+    let left = this.#confirmingStages.length;
+    let result: number = STATUS.OK;
+    const onConfirmed = (status: number): void => {
+      result ||= status;
+      if (--left === 0) done(result);
+    };
+    for (const stage of this.#confirmingStages)
+      stage.confirmDirect?.(session, database, onConfirmed);
+  }
+
+  /**
+   * Calls back, in order and possibly at once, when the data log has all that this thread has
+   * written to durable databases or seen in them: in the kernel, or as the fsync policy demands.
+   */
+  whenLogged(done: Confirm): void {
+    if (this.#logStage === undefined) done(STATUS.OK);
+    else this.#logStage.whenLogged?.(done);
   }
 
   /** A new budget for work that a protocol or a service does for one request of `principal`. */
@@ -257,6 +295,7 @@ export class Pipeline {
 
   /** Executes a frame on this node's store. Only the core's permission mask checks it. */
   submitLocal(session: Session, frame: Uint8Array): void {
+    this.#logStage?.submitted?.(session, frame);
     this.#computed.submit(session, frame);
   }
 

@@ -81,6 +81,8 @@ export abstract class Session {
   tokenState: TokenState | undefined;
   /** All its requests for keys run where CALLs do, so that a GET sees every earlier INCR. */
   routesToMaster = false;
+  /** It has written to a durable database, so its acknowledgements wait for the data log. */
+  writesDurably = false;
   /** Bytes of responses that wait for replica acknowledgements or for an fsync. */
   heldBytes = 0;
   /** Bytes reserved for requests that wait for other nodes. */

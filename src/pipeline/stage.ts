@@ -7,6 +7,9 @@ import type { Session } from './session.js';
  */
 export type Deliver = (session: Session, responses: Uint8Array, closeCode: number) => boolean;
 
+/** Ends a wait for writes. Unless `status` is OK, they were applied but may not survive. */
+export type Confirm = (status: number) => void;
+
 /** The commands that a session may run in the core without passing a stage. */
 export const DIRECT = { none: 0, reads: 1, writes: 2, all: 3, relayed: 4 } as const;
 
@@ -24,6 +27,15 @@ export interface Stage {
    * frame is routed again (`Pipeline.reroute`), and later requests already wait for other nodes.
    */
   request?(session: Session, frame: Uint8Array, isEarlier: boolean): Uint8Array | undefined;
+  /** Shows the stage that has `whenLogged` each frame that is to run on this node. */
+  submitted?(session: Session, frame: Uint8Array): void;
+  /**
+   * Direct commands may have written to a durable database, and `executed` has been called. Their
+   * replies wait for `done`, which may be called at once. A failure closes the connection.
+   */
+  confirmDirect?(session: Session, database: number, done: Confirm): void;
+  /** See `Pipeline.whenLogged`. At most one stage has it. */
+  whenLogged?(done: Confirm): void;
   /** Hands the responses on, now or later; see `Deliver`. */
   response?(session: Session, responses: Uint8Array, closeCode: number): boolean;
   /** A call of the core has returned, and its responses are about to be delivered. */

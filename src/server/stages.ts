@@ -7,7 +7,7 @@ import { WriteAcks } from '../cluster/coordinator/writeAcks.js';
 import { resyncService } from '../cluster/remote/resyncRequest.js';
 import type { ConnectStrong } from '../cluster/strong/keyspace.js';
 import { StrongStage, type StrongStageDeps } from '../cluster/strong/stage.js';
-import { Durability } from '../pipeline/durability.js';
+import { Durability, type DurabilityDeps } from '../pipeline/durability.js';
 import { FeedWaker } from '../pipeline/feedWaker.js';
 import { Pipeline, type PipelineDeps } from '../pipeline/pipeline.js';
 import { type Service, Services } from '../pipeline/services.js';
@@ -19,7 +19,7 @@ import { WatchService } from '../services/watch/watchService.js';
 import type { ClusterView } from '../topology/view.js';
 
 export interface StagesDeps extends PipelineDeps {
-  readonly store: PipelineDeps['store'] & CoordinatorDeps['store'];
+  readonly store: PipelineDeps['store'] & CoordinatorDeps['store'] & DurabilityDeps['store'];
   readonly view: ClusterView;
   /** The level of the requests that name none. Without it, `one`. */
   readonly defaultLevel?: (() => ConsistencyLevel) | undefined;
@@ -103,7 +103,9 @@ export function buildPipeline(deps: StagesDeps): Pipeline {
         }),
     );
   if (log) {
-    pipeline.use((deliver) => new Durability({ walState: log.walState, maxHeldBytes, deliver }));
+    pipeline.use(
+      (deliver) => new Durability({ ...deps, walState: log.walState, maxHeldBytes, deliver }),
+    );
   }
   if (cluster === undefined || acks === undefined) return pipeline;
   const scanDeps = { view, progress: cluster.progress, deliver: pipeline.respond.bind(pipeline) };

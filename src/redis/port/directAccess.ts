@@ -4,6 +4,7 @@
  */
 import { storedKey } from '../../base/databases.js';
 import { DIRECT } from '../../pipeline/stage.js';
+import { STATUS } from '../../protocol/status.js';
 import type { CallLimits } from '../../security/callLimits.js';
 import { ClientPrincipal, userOf } from '../../security/clientPrincipal.js';
 import { CLIENT, UNAUTHENTICATED } from '../../security/principal.js';
@@ -14,10 +15,14 @@ import type { ServeOptions } from './commandInput.js';
 import { type ConnectionState, mayBlock } from './connectionState.js';
 import { DirectCall } from './directCall.js';
 import type { Routed } from './parsedCommand.js';
+import type { Withheld } from './replyQueue.js';
+import type { SessionOwner } from './respSession.js';
 
 /** Direct calls count in the fair queue whenever they have done as much work together. */
 const CHARGED_WORK = WORK_SLICE / CORE_UNITS;
 const SLOT = constants('SLOT_', ['KNOWN', 'RELAYED']);
+
+type Client = ConnectionState & Pick<SessionOwner, 'onProgress' | 'destroy'>;
 
 const modeOf = (access: number): number =>
   (access & DIRECT.reads ? MODE.READS : 0) | (access & DIRECT.writes ? MODE.WRITES : 0);
@@ -27,7 +32,7 @@ export class DirectAccess implements ServeOptions {
   limits: CallLimits | undefined;
   work = 0;
   nowMs = 0;
-  readonly #client: ConnectionState;
+  readonly #client: Client;
   readonly #engine: Engine;
   /** `DIRECT` bits: what the pipeline allows. */
   #access = 0;
@@ -37,9 +42,11 @@ export class DirectAccess implements ServeOptions {
   /** Runs the scripts until the client's state may have changed. */
   #scripts: DirectCall | undefined;
   /** The core may have written since `begin`. */
-  hasWritten = false;
+  #hasWritten = false;
+  /** The durable databases that it may have written to, and the output that waits for each. */
+  readonly #unconfirmed: { readonly database: number; readonly output: Withheld }[] = [];
 
-  constructor(client: ConnectionState, engine: Engine) {
+  constructor(client: Client, engine: Engine) {
     this.#client = client;
     this.#engine = engine;
   }
@@ -62,9 +69,31 @@ export class DirectAccess implements ServeOptions {
 
   /** Wakes those who follow the writes, and ends the run of commands. */
   end(): void {
-    if (this.hasWritten) this.#client.host.thread.pipeline.onDirectWrites();
-    this.hasWritten = false;
     this.suspend();
+    if (!this.#hasWritten) return;
+    this.#hasWritten = false;
+    this.#client.host.thread.pipeline.onDirectWrites();
+    for (let it = this.#unconfirmed.pop(); it !== undefined; it = this.#unconfirmed.pop())
+      this.#confirm(it.database, it.output);
+  }
+
+  /** Must precede the replies of commands that may have written. */
+  onWritten(): void {
+    const { database, host, replies } = this.#client;
+    this.#hasWritten = true;
+    if (!host.thread.pipeline.needsConfirmation(database)) return;
+    if (this.#unconfirmed.some((it) => it.database === database)) return;
+    this.#unconfirmed.push({ database, output: replies.withhold() });
+  }
+
+  /** Encoded replies cannot be turned into errors, so a close says that the outcome is unknown. */
+  #confirm(database: number, output: Withheld): void {
+    const client = this.#client;
+    client.host.thread.pipeline.confirmDirect(client.session, database, (status) => {
+      if (status !== STATUS.OK) return client.destroy();
+      client.replies.confirm(output);
+      client.onProgress();
+    });
   }
 
   /** A request has been added that may run on this node. Later commands must not overtake it. */
@@ -125,7 +154,7 @@ export class DirectAccess implements ServeOptions {
   }
 
   onCalled(units: number): void {
-    this.hasWritten = true;
+    this.onWritten();
     this.#uncharged += units;
     if (this.#uncharged < CHARGED_WORK) return;
     const { session, host } = this.#client;

@@ -83,6 +83,12 @@ export function writeOutcome(writer: ReplyWriter, outcome: Outcome): void {
   else writer.write(outcome);
 }
 
+/** Output that waits until the writes of directly run commands are confirmed. */
+export interface Withheld {
+  readonly parts: Uint8Array[];
+  isConfirmed: boolean;
+}
+
 /** The argument of CLIENT REPLY. */
 export type ReplyMode = 'ON' | 'OFF' | 'SKIP';
 
@@ -102,6 +108,8 @@ export class ReplyQueue {
   /** The replies before the output, in a buffer that was lent to `putServed`. */
   #held: Uint8Array | undefined;
   #heldBytes = 0;
+  readonly #withheld: Withheld[] = [];
+  #withheldBytes = 0;
   #nextToReserve = 0;
   #nextToWrite = 0;
   #mode: ReplyMode = 'ON';
@@ -132,9 +140,44 @@ export class ReplyQueue {
 
   /** The bytes of replies that the kernel has not taken. */
   get unsentBytes(): number {
-    return (
-      this.earlyBytes + this.#heldBytes + (this.#output?.at ?? 0) + this.#socket.writableLength
-    );
+    const waitingBytes = this.earlyBytes + this.#heldBytes + this.#withheldBytes;
+    return waitingBytes + (this.#output?.at ?? 0) + this.#socket.writableLength;
+  }
+
+  get isWithholding(): boolean {
+    return this.#withheld.length > 0;
+  }
+
+  /** Keeps all further output from the socket until the result is passed to `confirm`. */
+  withhold(): Withheld {
+    const withheld = { parts: [], isConfirmed: false };
+    this.#withheld.push(withheld);
+    return withheld;
+  }
+
+  confirm(withheld: Withheld): void {
+    withheld.isConfirmed = true;
+    while (this.#withheld[0]?.isConfirmed) {
+      for (const part of (this.#withheld.shift() as Withheld).parts) {
+        this.#withheldBytes -= part.length + EARLY_OVERHEAD_BYTES;
+        if (!this.#socket.writable) continue;
+        writeStart(this.#socket, this.#descriptor, part, part.length, sendSyscall);
+        this.#countSent(part.length);
+      }
+    }
+  }
+
+  #addWithheld(parts: readonly (Uint8Array | undefined)[]): void {
+    const copy = Buffer.concat(parts.filter((part) => part !== undefined));
+    this.#withheld.at(-1)?.parts.push(copy);
+    this.#withheldBytes += copy.length + EARLY_OVERHEAD_BYTES;
+    this.#onBuffered(copy.length + EARLY_OVERHEAD_BYTES);
+  }
+
+  #countSent(bytes: number): void {
+    this.sentBytes += bytes;
+    increment(this.#counters, COUNTER.bytesOut, bytes);
+    if (this.#socket.writableLength > 0) this.#onBuffered(bytes);
   }
 
   get skipsNext(): boolean {
@@ -281,14 +324,14 @@ export class ReplyQueue {
     const socket = this.#socket;
     const rest = (writer?.at ?? 0) + length;
     const bytes = heldBytes + rest;
-    if (socket.writable && bytes > 0) {
+    if (this.isWithholding && bytes > 0)
+      this.#addWithheld([held?.subarray(0, heldBytes), writer?.frame(), more?.subarray(0, length)]);
+    else if (socket.writable && bytes > 0) {
       if (held) writeStart(socket, this.#descriptor, held, heldBytes, sendSyscall);
       if (writer && more)
         writeDirectly(socket, this.#descriptor, [writer.frame(), more.subarray(0, length)]);
       else if (source) writeStart(socket, this.#descriptor, source, rest, sendSyscall);
-      this.sentBytes += bytes;
-      increment(this.#counters, COUNTER.bytesOut, bytes);
-      if (socket.writableLength > 0) this.#onBuffered(bytes);
+      this.#countSent(bytes);
     }
     if (writer !== undefined) returnWriter(writer);
   }

@@ -200,7 +200,7 @@ export class RespConnection
   }
 
   #hasReplied(): boolean {
-    return this.replies.length === 0 && this.blocking === undefined;
+    return this.replies.length === 0 && !this.replies.isWithholding && this.blocking === undefined;
   }
 
   get isLeaving(): boolean {
@@ -425,7 +425,7 @@ export class RespConnection
       outcome === OUTCOME.MALFORMED ||
       outcome === OUTCOME.NEEDS_LOGIN;
     const servedBytes = hasError ? workspace.word(W.ERROR_AT) : input.replyBytes;
-    if (this.#recorder.takeServed(workspace, this.database)) access.hasWritten = true;
+    if (this.#recorder.takeServed(workspace, this.database)) access.onWritten();
     if (input.replyBytes > 0) access.work = workspace.word(W.WORK);
     const isLast = !hasError && !holdsReplies && input.unreadBytes === 0;
     const buffer = !hasError && input.unreadBytes === 0 ? replyBuffer : undefined;
@@ -456,7 +456,7 @@ export class RespConnection
 
   /** The command must not be repeated as a CALL. */
   #failPartlyStored(workspace: Workspace): void {
-    this.access.hasWritten = true;
+    this.access.onWritten();
     this.#input.skip();
     this.#fail(workspace, error(statusErrorText(STATUS.OUTCOME_UNKNOWN)));
   }

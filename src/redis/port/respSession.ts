@@ -120,7 +120,7 @@ export class RespSession extends Session {
   }
 
   override get isIdle(): boolean {
-    return this.#replies.length === 0;
+    return this.#replies.length === 0 && !this.#replies.isWithholding;
   }
 
   get callbackCount(): number {
