@@ -169,6 +169,10 @@ fsync: everysec
 # How long a node may be silent without being declared dead. Raise it on machines that stall.
 # failure-timeout: 2s
 
+# With `continue`, a node that reaches no majority still edits counters and collections. Its old
+# copy may then replace the newer one of the other side.
+# on-lost-majority: refuse
+
 # How long a node may be down before its data is reassigned, and the percentage above its fair
 # share at which a node makes the cluster unbalanced.
 # replace-after: 10m

@@ -99,7 +99,7 @@ export function mergeRejectionReason(
   if (progress === undefined) return undefined;
   if (cluster.topology === undefined) return 'this node has not joined a cluster yet';
   if (progress.isSkewExceeded) return clockSkewMessage(progress);
-  const mayBeDemoted = cluster.isDemoted || (cluster.hasPrimaries && cluster.isInMinority);
+  const mayBeDemoted = cluster.mayHaveDiverged || (cluster.hasPrimaries && cluster.isInMinority);
   return mayBeDemoted
     ? 'this node may no longer be a primary; merge into an in-sync node'
     : undefined;

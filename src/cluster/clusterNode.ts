@@ -4,6 +4,7 @@
  */
 import { hostname } from 'node:os';
 import { systemClock } from '../base/clock.js';
+import { ALL_DATABASES } from '../base/databases.js';
 import { InputError } from '../base/errors.js';
 import { endpointOf } from '../base/hosts.js';
 import type { Logger } from '../base/logger.js';
@@ -13,6 +14,7 @@ import { systemTimers, type Timer } from '../base/timers.js';
 import { VERSION } from '../base/version.js';
 import { bindHost, isLoopback } from '../config/bindAddress.js';
 import type { Config } from '../config/config.js';
+import type { Store } from '../store/store.js';
 import type { ClusterView } from '../topology/view.js';
 import { advertisedAddress, type NodeAddress } from './discovery/advertisedAddress.js';
 import {
@@ -40,6 +42,7 @@ import { JoinService } from './metadata/join.js';
 import type { MetadataService } from './metadata/metadataService.js';
 import { resign } from './metadata/resignation.js';
 import { Failover } from './rebalance/failover.js';
+import { MasterLease } from './rebalance/masterLease.js';
 import { RangeReporter, type RangeReporterDeps } from './rebalance/rangeReporter.js';
 import { RangeSplitter } from './rebalance/rangeSplitter.js';
 import { Rebalancer } from './rebalance/rebalancer.js';
@@ -176,7 +179,8 @@ export interface ClusterOptions
   /** Kept up to date by the cluster services. */
   readonly view: ClusterView;
   /** Tells whether this node or a peer may have lost acknowledged writes, or is read-only. */
-  readonly progress: Pick<ReplicationProgress, 'replicaState' | 'isPeerRecovering' | 'isReadOnly'>;
+  readonly progress: ReplicationProgress;
+  readonly store: Pick<Store, 'setLease'>;
   readonly replicator: Pick<
     Replicator,
     'repairs' | 'cleanup' | 'handover' | 'clusterClear' | 'joinCheck'
@@ -221,7 +225,24 @@ function createRebalancer(
   });
 }
 
-function createFailover(controller: Controller, options: ClusterOptions): Failover {
+function createLease(gossip: Gossip, options: ClusterOptions): MasterLease {
+  const { view, store, replicator } = options;
+  return new MasterLease({
+    ...options,
+    ...options.runtime,
+    rpc: gossip.rpc,
+    config: options.config.cluster,
+    hasLostState: (id) => replicator.handover.hasLostState(id),
+    setEnd: (endMs) => store.setLease(endMs, view.hasPrimaries ? ALL_DATABASES : 0),
+    onChange: () => replicator.handover.refresh(),
+  });
+}
+
+function createFailover(
+  controller: Controller,
+  lease: MasterLease,
+  options: ClusterOptions,
+): Failover {
   const { repairs, handover } = options.replicator;
   return new Failover({
     ...options,
@@ -229,9 +250,10 @@ function createFailover(controller: Controller, options: ClusterOptions): Failov
     rollBack: (request) => repairs.rollBack(request),
     handover,
     mayBeMissingWritesFrom: (id) => repairs.recoveryGate.needsRepairFrom(id),
-    timers: options.runtime.timers,
-    isMember: () => controller.metadata.isMember,
-    mustStayDemoted: () => options.progress.replicaState.isReadOnly || handover.isStopping,
+    hasRepairedFrom: (id) => repairs.catchUpGate.hasRepairedFrom(id),
+    ...options.runtime,
+    lease,
+    propose: (change) => controller.metadata.propose(change),
   });
 }
 
@@ -378,19 +400,22 @@ async function openNetwork(options: ClusterOptions): Promise<Network> {
   return { gossip, channel, discovery, gossipPort: socket.port, close };
 }
 
-function createController(gossip: Gossip, options: ClusterOptions): Controller {
+function createController(gossip: Gossip, lease: MasterLease, options: ClusterOptions): Controller {
   const { view, replicator, strong, progress } = options;
   return setUpController({
     ...options,
     gossip,
     onFailure: options.failed,
-    hasCaughtUp: (id) => replicator.handover.hasCaughtUp(id),
+    hasLostState: (id) => replicator.handover.hasLostState(id),
     joinCheck: replicator.joinCheck,
     isReadOnly: (id) => options.progress.isReadOnly(id, view.self),
     onEmptyState: () => replicator.repairs.recoveryGate.beginRecovery(),
     savedShards: strong?.savedShards,
     holdsStrongKeys: () => strong?.holdsKeys === true,
-    onUnconfirmed: (isUnconfirmed) => progress.replicaState.setUnconfirmed(isUnconfirmed),
+    onUnconfirmed: (isUnconfirmed) => {
+      progress.replicaState.setUnconfirmed(isUnconfirmed);
+      lease.renew();
+    },
   });
 }
 
@@ -411,7 +436,8 @@ export function startServices(network: Network, options: ClusterOptions): Cluste
   const config = options.config.cluster;
   const { gossip, channel, discovery } = network;
   const { handover } = options.replicator;
-  const controller = createController(gossip, options);
+  const lease = createLease(gossip, options);
+  const controller = createController(gossip, lease, options);
   const { metadata } = controller;
   view.identify(gossip.self.id, metadata.self.instanceId);
   const rpc = new AdminRpc(gossip.rpc);
@@ -428,19 +454,20 @@ export function startServices(network: Network, options: ClusterOptions): Cluste
   });
   const decommission = createDecommission(options, controller, rpc);
   const rebalancer = createRebalancer(gossip, controller, options);
-  const failover = createFailover(controller, options);
-  handover.start(gossip.rpc, () => failover.hasCaughtUp);
+  const failover = createFailover(controller, lease, options);
+  handover.start({ rpc: gossip.rpc, lease, mayConfirm: () => failover.mayConfirm });
+  lease.renew();
   gossip.start();
   rebalancer.start();
   failover.start();
   const { reporter, splitter } = startRangeServices(options, controller, rpc);
   const { host: address, gossipPort } = gossip.self;
   log.info({ address, gossipPort, encrypted: config.keys !== undefined }, 'gossiping');
-  const demote = (): void => metadata.propose({ kind: 'setDemoted', id: view.self, demoted: true });
   let closing: Promise<void> | undefined;
   const close = (): Promise<void> => {
     rebalancer.stop();
     failover.stop();
+    lease.stop();
     reporter.stop();
     splitter.stop();
     controller.stop();
@@ -458,7 +485,7 @@ export function startServices(network: Network, options: ClusterOptions): Cluste
     controller,
     needsBootstrap: () =>
       config.expectsPeers && controller.mayForgetCluster && !controller.hasHadPeers,
-    stepDown: (timeoutMs, done) => handover.stepDown(timeoutMs, demote, done),
+    stepDown: (timeoutMs, done) => failover.stepDown(timeoutMs, done),
     leave: (done) => {
       if (options.config.dataDir !== undefined) gossip.leave(done);
       else resign({ view, controller, timers }, () => gossip.leave(done));

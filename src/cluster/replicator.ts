@@ -71,7 +71,7 @@ const FRAME_MS = 5;
 const MIN_TICK_MS = 10;
 const MAX_TICK_MS = 50;
 /**
- * Delay while asleep. Ticks drive the heartbeat, so it must be far below `MAX_PAUSE_MS`. It also
+ * Delay while asleep. It must be far below what the `CatchUpGate` takes for a pause. It also
  * bounds the delay of a write whose thread died before it could wake the replicator.
  */
 const ASLEEP_MS = 500;
@@ -168,7 +168,7 @@ export class Replicator {
       peers: this.#peers,
       fanOut: this.#fanOut,
     });
-    const { client, catchUpGate } = this.repairs;
+    const { client } = this.repairs;
     const replicate = ({ id }: Member, request: Uint8Array): void => this.#replicate(id, request);
     this.cleanup = new Cleanup({ ...deps, sendLocalBatch, client, replicate });
     this.notifier = new ReadNotifier({
@@ -180,7 +180,7 @@ export class Replicator {
     this.#unsubscribe = view.onTopology(() => this.#syncWithTopology());
     this.#syncWithTopology();
     const hasDelivered = this.failover.hasDelivered.bind(this.failover);
-    this.handover = new MasterHandover({ ...deps, hasDelivered, catchUpGate });
+    this.handover = new MasterHandover({ ...deps, hasDelivered });
     view.onLiveness(() => this.#endSleep());
     this.#listenForWakeups();
   }

@@ -5,7 +5,7 @@ import { databasesIn } from '../base/databases.js';
 import { DAY_MS, HOUR_MS } from '../base/durations.js';
 import { parseHostPort } from '../base/hosts.js';
 import { formatSize } from '../base/sizes.js';
-import { FAILURE_TIMEOUT_MS, PARTITIONERS, STRATEGIES } from './config.js';
+import { FAILURE_TIMEOUT_MS, LOST_MAJORITY_POLICIES, PARTITIONERS, STRATEGIES } from './config.js';
 import {
   checkedText,
   choiceField,
@@ -121,6 +121,10 @@ export const clusterSettings = {
   'failure-timeout': durationSetting(FAILURE_TIMEOUT_MS, 300_000, {
     defaultValue: FAILURE_TIMEOUT_MS,
     help: 'how long a node may be silent without being declared dead',
+  }),
+  'on-lost-majority': setting(choiceField(LOST_MAJORITY_POLICIES), 'action', {
+    defaultValue: 'refuse',
+    help: 'in a minority: refuse edits of counters and collections, or continue and risk newer data',
   }),
   'replace-after': durationSetting(1_000, 30 * DAY_MS, {
     defaultValue: 600_000,

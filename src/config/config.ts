@@ -37,6 +37,9 @@ export type ListenerKind = (typeof LISTENERS)[number];
  */
 export const FAILURE_TIMEOUT_MS = 2_000;
 
+/** Whether a node that reaches no majority runs writes that depend on the old value. */
+export const LOST_MAJORITY_POLICIES = ['refuse', 'continue'] as const;
+
 export const RPC_PROTOCOLS = ['grpc', 'thrift', 'resp'] as const;
 /** The protocols that have a port of their own, the setting `NAME-port`. */
 export const PORT_PROTOCOLS = [...RPC_PROTOCOLS, 'resp-cluster'] as const;
@@ -169,6 +172,7 @@ export interface ClusterConfig {
   readonly consistency: ConsistencyLevel;
   /** How long a node may be silent without being declared dead. */
   readonly failureTimeoutMs: number;
+  readonly onLostMajority: (typeof LOST_MAJORITY_POLICIES)[number];
   /** How long a node may be down before it is replaced. */
   readonly replaceAfterMs: number;
   /** Maximum clock skew between nodes. */

@@ -158,6 +158,7 @@ function toClusterConfig(values: Values): ClusterConfig {
     initialVersion: values['initial-cluster-version'],
     consistency: values.consistency,
     failureTimeoutMs: values['failure-timeout'],
+    onLostMajority: values['on-lost-majority'],
     replaceAfterMs: values['replace-after'],
     maxSkewMs: values['max-skew'],
     rebalancePercent: values['rebalance-threshold'],

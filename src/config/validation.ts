@@ -194,6 +194,11 @@ function checkUnsharded(values: Values): void {
   throw new InputError('unsharded-databases requires slots. Set partitioner to hash, or omit it.');
 }
 
+function checkLostMajority(values: Values): void {
+  if (values['on-lost-majority'] === 'refuse' || values.strategy === 'multi-master') return;
+  throw new InputError('on-lost-majority can be continue only with the strategy multi-master');
+}
+
 export function validateSettings(values: Values, limitBytes: number): void {
   const { host, 'auth-token': authToken, 'users-file': usersFile } = values;
   checkProtectedMode({ host, authToken, usersFile, jwt: toJwtConfig(values) });
@@ -208,4 +213,5 @@ export function validateSettings(values: Values, limitBytes: number): void {
   checkKeys(values);
   checkFsync(values);
   checkUnsharded(values);
+  checkLostMajority(values);
 }

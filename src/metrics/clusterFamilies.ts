@@ -67,8 +67,6 @@ function rebalanceFamilies({ rebalancer, splitter }: ClusterNode): Family[] {
 /** Uses only this node's view of the members, so that a scrape never waits for a peer. */
 export function availabilityFamilies(view: ClusterView): Family[] {
   const isAlive = (id: string): boolean => view.isAlive(id);
-  const voters = view.topology?.target.members ?? [];
-  const hasMajority = 2 * voters.filter(({ id }) => isAlive(id)).length > voters.length;
   // During a migration, the previous owners have the data.
   const holders = view.previousPlacement ?? view.placement;
   const degraded = holders && countDegradedPartitions(holders, isAlive, []);
@@ -76,7 +74,7 @@ export function availabilityFamilies(view: ClusterView): Family[] {
     scalar(
       'orlop_cluster_has_majority',
       '1 if more than half of the members are reachable from this node',
-      hasMajority ? 1 : 0,
+      view.hasMajority ? 1 : 0,
     ),
     labelled(
       'orlop_cluster_degraded_partitions',

@@ -472,6 +472,7 @@ class RunningNode implements Node {
       sampleBuffer: clusterState.load,
       requestLocal: (request, callback) => this.#thread.pipeline.callLocal(request, callback),
       items: () => this.#parts.store.stats().items,
+      store: this.#parts.store,
       minThreadVersion: () => this.#sharedState.minTopologyVersion,
       rekey: (keys) => clusterState.credentials.keys?.replace(keys),
       strong: this.#strong.groups,

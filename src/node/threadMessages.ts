@@ -46,7 +46,7 @@ export interface IoThreadData {
 /** Brings an I/O thread's `ClusterView` up to date with the main thread's. */
 export interface ViewUpdate
   extends Pick<ClusterView, 'self' | 'instanceId' | 'down' | 'respPorts'>,
-    Pick<ClusterView, 'ranks' | 'generation' | 'isConfirmed' | 'isSettled'> {
+    Pick<ClusterView, 'masterState' | 'generation' | 'isConfirmed' | 'isSettled'> {
   /** The encoded topology. Omitted if only liveness changed. */
   readonly topology: Uint8Array | undefined;
 }
@@ -101,9 +101,20 @@ export type ToIoThread =
 
 /** Captures the main thread's view for an I/O thread. */
 export function createViewUpdate(view: ClusterView, withTopology: boolean): ViewUpdate {
-  const { self, instanceId, down, respPorts, ranks, generation, isConfirmed, isSettled } = view;
+  const { self, instanceId, down, respPorts, masterState, generation, isConfirmed, isSettled } =
+    view;
   const topology = withTopology && view.topology ? encodeTopology(view.topology) : undefined;
-  return { self, instanceId, topology, down, respPorts, ranks, generation, isConfirmed, isSettled };
+  return {
+    self,
+    instanceId,
+    topology,
+    down,
+    respPorts,
+    masterState,
+    generation,
+    isConfirmed,
+    isSettled,
+  };
 }
 
 export function applyViewUpdate(view: ClusterView, update: ViewUpdate): void {
@@ -112,7 +123,7 @@ export function applyViewUpdate(view: ClusterView, update: ViewUpdate): void {
   if (topology !== undefined) view.setTopology(decodeTopology(topology));
   view.setRespPorts(update.respPorts);
   view.setDown(down);
-  view.setRanks(update.ranks, update.generation);
+  view.setMasterState(update.masterState, update.generation);
   if (update.isConfirmed) view.confirm();
   if (update.isSettled) view.settle();
 }

@@ -26,8 +26,7 @@ import { clusterVersionOf, haveSameVersions, versionsOf } from './versions.js';
 export type Change =
   /**
    * Adds a node, or updates its address, zone, versions or instance id. An existing member keeps
-   * its weight. A new instance id means that the node lost its data, so under a strategy with
-   * primaries it is demoted.
+   * its weight. A new instance id means that the node lost its data, so it is demoted.
    */
   | { readonly kind: 'admit'; readonly member: Member }
   | { readonly kind: 'remove'; readonly id: string }
@@ -107,15 +106,12 @@ function requireValidHost(member: Member): Member {
   throw new ChangeError(`invalid host ${JSON.stringify(host)} for member ${id}`);
 }
 
-function admitMember(
-  { target: layout, previous, strategy, version }: Topology,
-  member: Member,
-): Layout {
+function admitMember({ target: layout, previous, version }: Topology, member: Member): Layout {
   const current = memberOf(layout, member.id);
   // A removed member keeps its roles in the previous layout until the migration commits.
   const existing = current ?? (previous && memberOf(previous, member.id));
   if (existing === undefined) return withMember(layout, requireValidHost(member));
-  const lostData = existing.instanceId !== member.instanceId && strategy !== 'multi-master';
+  const lostData = existing.instanceId !== member.instanceId;
   const { weight } = current ?? member;
   const demotedAt = existing.demotedAt ?? (lostData ? version + 1 : undefined);
   const demoted = existing.demoted || lostData;

@@ -1,88 +1,52 @@
 /**
- * The master of each key under multi-master replication: the one owner that runs its
- * read-modify-writes and the requests of Redis clients. It is the first owner of the best rank.
+ * The master of a key is its first in-sync owner in the agreed topology, under every strategy. It
+ * runs the writes that depend on the old value, and the requests of Redis clients.
  *
- * Each node works that out from its own view of the cluster, and two views differ while a change
- * spreads. So a node serves a key that it has gained only once the view is confirmed, which means
- * that the previous master has stopped and has delivered its writes (`masterHandover.ts`). The same
- * goes for the roles of the other strategies (`roles.ts`).
+ * Nodes learn of a new topology at different times. So a node takes up a role that it has gained
+ * only once its view is confirmed, which means that the previous master has stopped and has
+ * delivered its writes, or that its lease has ended (`masterHandover.ts`).
  */
-import { byOwners, type Placement } from './placement.js';
-import type { Layout, Member } from './topology.js';
+import type { Member } from './topology.js';
 
-/** How fit a member is to be a master; the lowest is best. The numbers are sent between nodes. */
-export const RANK = {
-  eligible: 0,
-  /** It may have missed writes. */
-  catchingUp: 1,
-  /** It is catching up after a time in which the others have run without it. */
-  returning: 2,
-  stopping: 3,
-  /** Its disk or its clock keeps it from writing. */
-  unwritable: 4,
-  /** It is alive, but has not reported its rank since it was down. */
-  unknown: 5,
-  down: 6,
-} as const;
-
-/** The owners that hold the data of each partition. */
-export interface Holders {
-  readonly layout: Layout;
-  readonly placement: Placement;
-  partitionOf(bytes: Uint8Array): number;
-  of(partition: number): readonly Member[];
+/** What routing needs besides the topology and the live members. The main thread decides it. */
+export interface MasterState {
+  /** The members that are shutting down, which may include this node. */
+  readonly stopping: readonly string[];
+  /** The members whose keys go to other owners although no majority has demoted them. */
+  readonly bypassed: readonly string[];
+  /** This node runs no more writes as a master, because it is about to be demoted. */
+  readonly isSteppingDown: boolean;
+  /** No majority of the members responds to this node. */
+  readonly isIsolated: boolean;
+  /** This node has been unable to act as a master for longer than a hand-over takes. */
+  readonly isStalled: boolean;
 }
 
-/** The inputs that decide the masters. They must not change. */
-export interface Assignment<H = Holders> {
-  readonly holders: H;
-  readonly rankOf: (id: string) => number;
-}
+export const NORMAL_STATE: MasterState = {
+  stopping: [],
+  bypassed: [],
+  isSteppingDown: false,
+  isIsolated: false,
+  isStalled: false,
+};
 
-/** After this many unconfirmed changes, all keys need confirmation again. */
-const MAX_HISTORY = 64;
-
-/** The first of the owners that have the best rank. */
+/** `owners` are in placement order. Only without a majority can a demoted one be the master. */
 export function masterAmong(
   owners: readonly Member[],
-  rankOf: Assignment['rankOf'],
+  bypassed: readonly string[],
 ): Member | undefined {
-  let best = owners[0];
-  for (const owner of owners) if (best && rankOf(owner.id) < rankOf(best.id)) best = owner;
-  return best;
+  if (bypassed.length > 0) return owners.find(({ id }) => !bypassed.includes(id));
+  return owners[0]?.demoted ? undefined : owners[0];
 }
 
-function masterIn({ holders, rankOf }: Assignment, key: Uint8Array): Member | undefined {
-  return masterAmong(holders.of(holders.partitionOf(key)), rankOf);
-}
+/** After this many unconfirmed changes, all roles need confirmation again. */
+const MAX_HISTORY = 64;
 
-function partitionsMasteredBy(id: string, { holders, rankOf }: Assignment): number[] {
-  const { placement } = holders;
-  const isMaster = byOwners(placement, (owners) => masterAmong(owners, rankOf)?.id === id);
-  const partitions: number[] = [];
-  for (let partition = 0; partition < placement.partitions; partition++)
-    if (isMaster(partition)) partitions.push(partition);
-  return partitions;
-}
-
-/** The distinct lists of owners that these partitions of `layout` had under earlier `holders`. */
-function ownersThen(partitions: number[], layout: Layout, holders: Holders): Set<Member[]> {
-  const listOf = byOwners(holders.placement, (owners) => owners);
-  const lists = new Set<Member[]>();
-  for (const partition of partitions) {
-    // Ranges are only ever split, so this one lies within one range of each earlier layout.
-    const from = layout.ranges[partition]?.from;
-    lists.add(listOf(from ? holders.partitionOf(from) : partition));
-  }
-  return lists;
-}
-
-export class Masters<H extends Holders> {
-  /** The last confirmed assignment if `#wasConfirmed`, and all since then. */
-  #history: Assignment<H>[] = [];
+/** The assignments of roles since the last confirmed one. */
+export class RoleHistory<Assignment> {
+  /** Starts with the last confirmed assignment if `#wasConfirmed`. */
+  #history: Assignment[] = [];
   #wasConfirmed = false;
-  /** By partition, those of the current assignment that have been looked up. */
-  #masters: (Member | undefined)[] | undefined;
 
   get isConfirmed(): boolean {
     return this.#wasConfirmed && this.#history.length === 1;
@@ -93,10 +57,9 @@ export class Masters<H extends Holders> {
     return this.#wasConfirmed;
   }
 
-  assign(assignment: Assignment<H>): void {
+  assign(assignment: Assignment): void {
     if (this.#history.length === MAX_HISTORY) this.reset();
     this.#history.push(assignment);
-    this.#masters = undefined;
   }
 
   /** Makes every role need a confirmation. An assignment must follow. */
@@ -110,46 +73,8 @@ export class Masters<H extends Holders> {
     this.#wasConfirmed = true;
   }
 
-  masterOf(key: Uint8Array): Member | undefined {
-    const current = this.#history.at(-1);
-    if (current === undefined) return undefined;
-    this.#masters ??= new Array(current.holders.placement.partitions).fill(undefined);
-    const partition = current.holders.partitionOf(key);
-    this.#masters[partition] ??= masterIn(current, key);
-    return this.#masters[partition];
-  }
-
-  /** Whether `self`, which is the master of a key, needs no hand-over for it. */
-  hasTakenOver(self: string, key: Uint8Array): boolean {
-    if (this.isConfirmed) return true;
-    return this.heldThroughout(
-      (it) => this.#isReliable(it, self) && masterIn(it, key)?.id === self,
-    );
-  }
-
   /** Whether this node has had a role ever since the last confirmation. */
-  heldThroughout(hasRole: (assignment: Assignment<H>) => boolean): boolean {
+  heldThroughout(hasRole: (assignment: Assignment) => boolean): boolean {
     return this.#wasConfirmed && this.#history.every(hasRole);
-  }
-
-  /** A node that is not eligible may have been out of touch, and wrong about the masters. */
-  #isReliable({ rankOf }: Assignment, self: string): boolean {
-    return this.#wasConfirmed && rankOf(self) === RANK.eligible;
-  }
-
-  /** The other members that may have been masters of the keys of `self` since the confirmation. */
-  predecessorsOf(self: string): Set<string> {
-    const ids = new Set<string>();
-    const current = this.#history.at(-1);
-    if (current === undefined || this.isConfirmed) return ids;
-    const mastered = partitionsMasteredBy(self, current);
-    for (const it of this.#history) {
-      for (const owners of ownersThen(mastered, current.holders.layout, it.holders)) {
-        if (this.#isReliable(it, self)) ids.add(masterAmong(owners, it.rankOf)?.id ?? self);
-        else for (const { id } of owners) if (it.rankOf(id) !== RANK.down) ids.add(id);
-      }
-    }
-    ids.delete(self);
-    return ids;
   }
 }

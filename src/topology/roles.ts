@@ -6,8 +6,8 @@
  *   primary-replica   writes: the first      reads: any in-sync owner
  *   chain             writes: the first      reads: the last in-sync owner
  *
- * A demoted owner was down, so its data may have diverged from its successors'. It has no role
- * until a topology change restores it.
+ * A demoted owner was down, so its data may have diverged from its successors'. It is no master,
+ * and with primaries has no role at all, until a topology change restores it.
  */
 import type { Member, Strategy } from './topology.js';
 

@@ -2,13 +2,11 @@
  * One thread's view of the cluster: the latest topology, its placements, and the members that are
  * down. Other components read it and subscribe to changes; only its creator updates it.
  *
- * Liveness affects the order in which owners are tried, never ownership. Under a strategy with
- * primaries, a node assumes a new role only after confirmation: every other in-sync member has
- * learned the topology and has sent this node its pending writes. Under multi-master, the same
- * holds for the keys of which it becomes the master (`masters.ts`).
+ * Liveness affects the order in which owners are tried, never ownership. A node assumes a new
+ * role only after confirmation (`masters.ts`).
  */
 
-import { Masters, masterAmong, RANK } from './masters.js';
+import { type MasterState, masterAmong, NORMAL_STATE, RoleHistory } from './masters.js';
 import { partitionOf } from './partition.js';
 import { byOwners, type Placement, placementOf, representativesOf } from './placement.js';
 import { hasPrimaries, inSyncOwners, ownersFor, type Role } from './roles.js';
@@ -27,10 +25,6 @@ const ROLE_BITS = { read: 2, write: 4, hold: 8 } as const;
 
 /** Removes a listener. */
 export type Unsubscribe = () => void;
-
-function rankIn(ranks: ReadonlyMap<string, number>, down: ReadonlySet<string>, id: string): number {
-  return down.has(id) ? RANK.down : (ranks.get(id) ?? RANK.eligible);
-}
 
 function distinctMembers(members: readonly Member[]): Member[] {
   return [...new Map(members.map((member) => [member.id, member])).values()];
@@ -95,6 +89,16 @@ class Owners {
   }
 }
 
+/** The inputs that decide the roles. */
+interface Assignment {
+  readonly holders: Owners;
+  readonly bypassed: readonly string[];
+}
+
+function masterIn({ holders, bypassed }: Assignment, key: Uint8Array): Member | undefined {
+  return masterAmong(holders.of(holders.partitionOf(key)), bypassed);
+}
+
 /** Topology, ownership and liveness as seen by one thread. */
 export class ClusterView {
   #self = '';
@@ -105,9 +109,11 @@ export class ClusterView {
   #down: ReadonlySet<string> = new Set();
   #respPorts: ReadonlyMap<string, number> = new Map();
   #isInMinority = false;
-  #ranks: ReadonlyMap<string, number> = new Map();
+  #masterState = NORMAL_STATE;
+  #assignment: Assignment | undefined;
+  #hasRejoined = false;
   #generation = 0;
-  readonly #masters = new Masters<Owners>();
+  readonly #roles = new RoleHistory<Assignment>();
   #isSettled = false;
   readonly #onTopology = new Set<() => void>();
   readonly #onLiveness = new Set<() => void>();
@@ -236,14 +242,30 @@ export class ClusterView {
     return hasPrimaries(this.#topology?.strategy);
   }
 
-  /** Whether this node is demoted. It may hold divergent writes and must not replicate them. */
-  get isDemoted(): boolean {
-    return this.hasPrimaries && !this.isInSync(this.#self);
+  /** Whether this node is a member of either layout, with the state that it was admitted with. */
+  get isMember(): boolean {
+    return this.memberOf(this.#self)?.instanceId === this.#instanceId;
   }
 
-  /** Whether the strategy has primaries and this node is demoted or not yet confirmed. */
+  /** Whether this node has a topology in which it is demoted, or no member. */
+  get isDemoted(): boolean {
+    return this.#topology !== undefined && !this.isInSync(this.#self);
+  }
+
+  /** With primaries, a demoted node may hold divergent writes, and must not replicate them. */
+  get mayHaveDiverged(): boolean {
+    return this.hasPrimaries && this.isDemoted;
+  }
+
+  /** Whether this node has been confirmed in sync since it started, or entered its cluster. */
+  get hasRejoined(): boolean {
+    return this.#hasRejoined;
+  }
+
+  /** Whether this node waits for its roles. Under multi-master it can serve without any. */
   get isRejoining(): boolean {
-    return this.hasPrimaries && (this.isDemoted || !this.#masters.wasConfirmed);
+    if (this.hasPrimaries) return this.isDemoted || !this.#roles.wasConfirmed;
+    return !this.#hasRejoined && this.hasPeers && this.hasMajority;
   }
 
   /** Finds a member in either layout. */
@@ -267,6 +289,11 @@ export class ClusterView {
     return membersOf(this.#topology).filter(({ id }) => this.isInSync(id));
   }
 
+  /** The other members that may be masters: they are neither demoted nor bypassed. */
+  get inSyncPeerIds(): string[] {
+    return this.peerIds.filter((id) => this.isInSync(id) && !this.bypassed.includes(id));
+  }
+
   /**
    * The owners that serve a role for a key, live ones first. A target owner still receiving data
    * has no role, except that it accepts writes under multi-master.
@@ -284,61 +311,58 @@ export class ClusterView {
 
   /**
    * Whether this node may serve a role for the key in `bytes[at, end)`, under a strategy with
-   * primaries. In a minority partition it refuses writes and chain reads, because the majority may
-   * have failed over. So does a node that is stopping, because its successor needs all its writes.
+   * primaries. Writes and the reads of a chain also need the lease. A node that is stepping down
+   * refuses writes, because its successor needs all of them.
    */
   canServe(role: Role, bytes: Uint8Array, at = 0, end = bytes.length): boolean {
     const holders = this.#holders();
     if (holders === undefined) return false;
     const partition = holders.partitionOf(bytes, at, end);
     if (!holders.has(role, partition, this.#self)) return false;
-    const isExclusive = role === 'write' || this.#topology?.strategy === 'chain';
-    if (isExclusive && this.isInMinority) return false;
-    if (role === 'write' && this.#ranks.get(this.#self) === RANK.stopping) return false;
-    if (this.#masters.isConfirmed) return true;
-    return this.#masters.heldThroughout(({ holders: owners }) =>
+    if (role === 'write' && this.#masterState.isSteppingDown) return false;
+    if (this.#roles.isConfirmed) return true;
+    return this.#roles.heldThroughout(({ holders: owners }) =>
       owners.has(role, owners.partitionOf(bytes, at, end), this.#self),
     );
   }
 
-  /** The master of a key under multi-master. It is down only if all owners are. */
+  /** The master of a key, which may be down. Undefined if all its owners are demoted. */
   masterOf(key: Uint8Array): Member | undefined {
-    return this.#masters.masterOf(key);
+    return this.#assignment && masterIn(this.#assignment, key);
   }
 
-  /** Whether this node, which is the master of a key, needs no hand-over for it. */
+  /** Whether this node, which is the master of a key, neither awaits nor makes a hand-over. */
   hasTakenOver(key: Uint8Array): boolean {
-    return this.#masters.hasTakenOver(this.#self, key);
+    if (this.#masterState.isSteppingDown) return false;
+    if (this.#roles.isConfirmed) return true;
+    return this.#roles.heldThroughout((it) => masterIn(it, key)?.id === this.#self);
   }
 
   /**
-   * Returns a test for the keys of which this node is the master or primary now, whatever changes
+   * Returns a test for the keys of which this node is the master now, whatever changes
    * later. Without a topology, those are all keys.
    */
   masteredKeys(): (key: Uint8Array) => boolean {
-    const holders = this.#holders();
-    const ranks = this.#ranks;
-    const down = this.#down;
+    const assignment = this.#assignment;
     const self = this.#self;
-    if (holders === undefined) return () => true;
-    if (this.hasPrimaries) return (key) => holders.chain(holders.partitionOf(key))[0]?.id === self;
-    const rankOf = (id: string): number => rankIn(ranks, down, id);
-    return (key) => masterAmong(holders.of(holders.partitionOf(key)), rankOf)?.id === self;
+    return (key) => assignment === undefined || masterIn(assignment, key)?.id === self;
   }
 
-  /** See `Masters.predecessorsOf`. */
-  predecessors(): Set<string> {
-    return this.#masters.predecessorsOf(this.#self);
+  get masterState(): MasterState {
+    return this.#masterState;
   }
 
-  /** The `RANK` of a member. */
-  rankOf(id: string): number {
-    return rankIn(this.#ranks, this.#down, id);
+  /** See `MasterState`, like the next two. */
+  get bypassed(): readonly string[] {
+    return this.#masterState.bypassed;
   }
 
-  /** The ranks as they were last set, whether or not their members are down by now. */
-  get ranks(): ReadonlyMap<string, number> {
-    return this.#ranks;
+  get isIsolated(): boolean {
+    return this.#masterState.isIsolated;
+  }
+
+  isStopping(id: string): boolean {
+    return this.#masterState.stopping.includes(id);
   }
 
   /** Numbers the views of a node. It increases right after each change that may move a master. */
@@ -346,22 +370,23 @@ export class ClusterView {
     return this.#generation;
   }
 
-  /** Replaces the ranks, if `generation` is new, and notifies liveness listeners. */
-  setRanks(ranks: ReadonlyMap<string, number>, generation: number): void {
+  /** Replaces the state, if `generation` is new, and notifies liveness listeners. */
+  setMasterState(state: MasterState, generation: number): void {
     if (generation === this.#generation) return;
-    this.#ranks = ranks;
+    const before = this.bypassed;
+    const { bypassed } = state;
+    this.#masterState = state;
     this.#generation = generation;
-    this.#reassign();
+    this.#isSettled = false;
+    if (bypassed.length !== before.length || bypassed.some((id) => !before.includes(id)))
+      this.#reassign();
     this.#notifyLiveness();
   }
 
-  /** With primaries, only the topology moves a role. */
-  #reassign(movesRoles = !this.hasPrimaries): void {
+  #reassign(): void {
     const holders = this.#holders();
-    const ranks = this.#ranks;
-    const down = this.#down;
-    if (holders && movesRoles)
-      this.#masters.assign({ holders, rankOf: (id) => rankIn(ranks, down, id) });
+    this.#assignment = holders && { holders, bypassed: this.bypassed };
+    if (this.#assignment) this.#roles.assign(this.#assignment);
     this.#isSettled = false;
   }
 
@@ -378,8 +403,13 @@ export class ClusterView {
 
   /** Whether most members are reachable, so that they can demote the others. */
   get hasMajority(): boolean {
+    return this.isMajority((id) => this.isAlive(id));
+  }
+
+  /** Whether a test holds for more than half of the members. Only the target layout's vote. */
+  isMajority(test: (id: string) => boolean): boolean {
     const voters = this.#topology?.target.members ?? [];
-    return 2 * voters.filter(({ id }) => this.isAlive(id)).length > voters.length;
+    return 2 * voters.filter(({ id }) => test(id)).length > voters.length;
   }
 
   /** Whether a majority of members is unreachable, and so may proceed without this node. */
@@ -387,10 +417,8 @@ export class ClusterView {
     return this.#isInMinority;
   }
 
-  /** Only members of the target layout vote. */
   #updateMinority(): void {
-    const voters = this.#topology?.target.members ?? [];
-    this.#isInMinority = 2 * voters.filter(({ id }) => this.#down.has(id)).length > voters.length;
+    this.#isInMinority = this.isMajority((id) => this.#down.has(id));
   }
 
   /** The in-sync owners of a key in chain order, without duplicates. */
@@ -403,13 +431,14 @@ export class ClusterView {
 
   /** Whether this node's roles under the latest topology are confirmed. */
   get isConfirmed(): boolean {
-    return this.#masters.isConfirmed;
+    return this.#roles.isConfirmed;
   }
 
   /** Records that all other in-sync members know `version` and have sent their pending writes. */
   confirm(version = this.#topology?.version): void {
     if (this.isConfirmed || this.#topology?.version !== version) return;
-    this.#masters.confirm();
+    this.#roles.confirm();
+    this.#hasRejoined ||= !this.isDemoted;
     this.#notifyLiveness();
   }
 
@@ -429,7 +458,7 @@ export class ClusterView {
     return () => this.#onTopology.delete(listener);
   }
 
-  /** Subscribes to changes of liveness, of ranks, of this node's identity and of confirmation. */
+  /** Subscribes to changes of liveness, the master state, this node's identity and confirmation. */
   onLiveness(listener: () => void): Unsubscribe {
     this.#onLiveness.add(listener);
     return () => this.#onLiveness.delete(listener);
@@ -438,14 +467,15 @@ export class ClusterView {
   /** Installs a topology and notifies listeners. */
   setTopology(topology: Topology): void {
     const { target, previous, cluster } = topology;
+    if (this.#topology?.cluster !== cluster) this.#hasRejoined = false;
     // A role may have been lost in a version that this node has not seen.
     if (this.#topology?.cluster !== cluster || this.#topology.version + 1 !== topology.version)
-      this.#masters.reset();
+      this.#roles.reset();
     this.#topology = topology;
     this.#target = new Owners(target, topology, this.self);
     this.#previous = previous && new Owners(previous, topology, this.self);
     this.#updateMinority();
-    this.#reassign(true);
+    this.#reassign();
     for (const listener of [...this.#onTopology]) listener();
   }
 
@@ -454,7 +484,7 @@ export class ClusterView {
     if (ids.length === this.#down.size && ids.every((id) => this.#down.has(id))) return;
     this.#down = new Set(ids);
     this.#updateMinority();
-    this.#reassign();
+    this.#isSettled = false;
     this.#notifyLiveness();
   }
 

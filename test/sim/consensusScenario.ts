@@ -110,7 +110,7 @@ class ConsensusScenario {
         timers,
         random,
         store: hardStateStoreOf(host),
-        policy: { replaceAfterMs: REPLACE_AFTER_MS, hasCaughtUp: () => true },
+        policy: { replaceAfterMs: REPLACE_AFTER_MS },
         onTopology: (topology) => {
           this.#history.record(host.id, topology, known);
           known = topology;

@@ -28,6 +28,7 @@ import { buildPipeline } from '../../src/server/stages.js';
 import { ClientWaiters } from '../../src/services/blocking/clientWaiters.js';
 import type { StoreLane } from '../../src/store/lane.js';
 import type { Store } from '../../src/store/store.js';
+import { NORMAL_STATE } from '../../src/topology/masters.js';
 import type { Topology } from '../../src/topology/topology.js';
 import { ClusterView } from '../../src/topology/view.js';
 import { simulateWakeups } from '../support/simulatedWakeups.js';
@@ -47,6 +48,14 @@ export const SILENT_LOG = { trace() {}, debug() {}, info() {}, warn() {}, error(
 
 /** The saved baseline survives a restart exactly when the store does. */
 const CLEAR_BASELINES = new WeakMap<Store, ClearBaseline | undefined>();
+
+/** A lease needs consensus, which only `FullNode` has. */
+const UNLIMITED_LEASE = {
+  state: NORMAL_STATE,
+  actsAlone: true,
+  release() {},
+  haveGrantsEnded: () => true,
+};
 
 /** A session that passes its responses to a callback. */
 export class CallbackSession extends Session {
@@ -185,7 +194,12 @@ export class DataNode implements Process {
     });
     const addressOf = (id: string): string => view.memberOf(id)?.host ?? '';
     if (hasRepair) this.#replicator.repairs.serve(this.#transport.createRpc(addressOf));
-    this.#replicator.handover.start(this.#transport.createRpc(addressOf));
+    this.#replicator.handover.start({
+      rpc: this.#transport.createRpc(addressOf),
+      lease: UNLIMITED_LEASE,
+      // With primaries, the test confirms the roles.
+      mayConfirm: () => !view.hasPrimaries,
+    });
     const sweep = (): void => void lane.sweep(clock.nowMs(), lane.sweepLines());
     this.#sweepTimer = timers.every(SWEEP_EVERY_MS, sweep);
     this.#client = new CallbackSession(CLIENT, (all) => this.#dispatchResponses(all));

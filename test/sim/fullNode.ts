@@ -280,6 +280,7 @@ export class FullNode implements Process {
       sampleBuffer: this.#clusterState.load,
       requestLocal: (request, callback) => this.#thread.pipeline.callLocal(request, callback),
       items: () => volume.store.stats().items,
+      store: volume.store,
       minThreadVersion: () => this.#sharedState.minTopologyVersion,
       rekey: () => undefined,
       strong: this.strongGroups,

@@ -183,16 +183,13 @@ class HandoverScenario {
   }
 
   #isStable(): boolean {
-    const isEligible = ({ view }: FullNode): boolean =>
-      view.hasPrimaries || [...view.ranks.values()].every((rank) => rank === 0);
     return [...this.#nodes.values()].every(
       (node) =>
         node.isReady &&
         node.view.topology?.target.members.length === this.#nodes.size &&
         node.view.topology.previous === undefined &&
         node.view.isConfirmed &&
-        node.view.inSyncMembers.length === this.#nodes.size &&
-        isEligible(node),
+        node.view.inSyncMembers.length === this.#nodes.size,
     );
   }
 

@@ -124,7 +124,7 @@ export function createMetadataNode(host: Host, options: MetadataNodeOptions): Me
     timers,
     random,
     store: options.store ?? hardStateStoreOf(host),
-    policy: { replaceAfterMs, hasCaughtUp: () => true },
+    policy: { replaceAfterMs },
     holdsStrongKeys,
     onUnconfirmed,
     onEmptyState: () => {

@@ -364,7 +364,7 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
   'stale-write-counted': {
     scenario: 'stale',
     file: 'src/cluster/coordinator/fenceCheck.js',
-    find: 'if (epoch < topology.version) {',
+    find: 'if (epoch < topology.epoch) {',
     replace: 'if (false) {',
     description: 'an owner with a stale topology is not told that it is stale',
   },
@@ -436,16 +436,16 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
   'master-without-handover': {
     scenario: 'handover',
     file: 'src/cluster/rebalance/masterHandover.js',
-    find: 'if (this.hasDeliveredTo(id))',
-    replace: 'if (true)',
+    find: '&& this.hasDeliveredTo(id))',
+    replace: ')',
     description: "a key's master changes before the writes of the previous one have arrived",
   },
   'dead-master-resumes': {
     scenario: 'handover',
     file: 'src/cluster/rebalance/masterHandover.js',
-    find: 'this.#declaredDead.set(id, {\n\t\t\t\tgeneration,\n\t\t\t\tisShared\n\t\t\t});',
-    replace: ';',
-    description: 'a node that was declared dead returns as master without catching up',
+    find: 'view.inSyncPeerIds.every((id) => this.hasWritesOf(id))',
+    replace: 'true',
+    description: 'a restored node resumes as master without the last writes of its successor',
   },
   'old-term-committed': {
     scenario: 'strong-cases',

@@ -172,7 +172,7 @@ class RebalanceScenario {
       timers,
       random,
       store: hardStateStoreOf(host),
-      policy: { replaceAfterMs: 1e9, hasCaughtUp: () => true },
+      policy: { replaceAfterMs: 1e9 },
       onTopology: (topology) => {
         this.#onTopology(topology);
         view.setTopology(this.#intern(topology));

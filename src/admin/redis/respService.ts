@@ -86,7 +86,7 @@ export class RespService {
     const results = await Promise.all(
       others.map((id) => replication && hasCaughtUpWith({ ...replication, view, clock }, id)),
     );
-    const isCaughtUp = !view.isDemoted && results.every((result) => result === true);
+    const isCaughtUp = !view.mayHaveDiverged && results.every((result) => result === true);
     return { isCaughtUp, uptimeMs: clock.monotonicMs() - startedMs };
   }
 }

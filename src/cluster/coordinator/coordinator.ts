@@ -26,7 +26,7 @@ import { FrameQueue } from '../../pipeline/frameQueue.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
 import type { Session } from '../../pipeline/session.js';
 import { DIRECT, type Stage } from '../../pipeline/stage.js';
-import { isRouted } from '../../protocol/commands.js';
+import { isRouted, isRoutedWrite } from '../../protocol/commands.js';
 import { type ConsistencyLevel, decodeLevel, isLevelOne } from '../../protocol/consistencyLevel.js';
 import { RequestReader } from '../../protocol/requestReader.js';
 import { responseMessage } from '../../protocol/response.js';
@@ -46,7 +46,6 @@ import {
   REQUEST_OPCODE_AT,
 } from '../../protocol/wire.js';
 import type { Store } from '../../store/store.js';
-import { RANK } from '../../topology/masters.js';
 import type { RequestSampler } from '../rebalance/requestSampler.js';
 import { applyClockChecks, type ClockChecksDeps } from './clockChecks.js';
 import { CoordinatedClear, type CoordinatedClearDeps } from './coordinatedClear.js';
@@ -60,6 +59,7 @@ import { isCurrentPeekFrame } from './peekFrame.js';
 import { FOR_MASTER, handleIndirect } from './peerRequests.js';
 import { ReadYourWrites, type ReadYourWritesDeps } from './readYourWrites.js';
 import { Relay } from './relay.js';
+import { isPlain } from './routing.js';
 
 export interface CoordinatorDeps
   extends Omit<DispatcherDeps, 'readYourWrites' | 'onSessionIdle'>,
@@ -76,9 +76,9 @@ export interface CoordinatorDeps
 
 /**
  * A node that forms a one-node cluster may have lost its state and belong to another. So its
- * cluster is *unconfirmed*, and serves no quorums, until the node's `Controller` has waited long
- * enough to hear from that other cluster. This limit is above that wait, and below the default
- * deadline.
+ * cluster is *unconfirmed*, and has neither quorums nor a lease, until the node's `Controller` has
+ * waited long enough to hear from that other cluster. This limit is above that wait, and below the
+ * default deadline.
  */
 const CONFIRMATION_WAIT_MS = 4_000;
 const CONFIRMATION_POLL_MS = 20;
@@ -165,7 +165,7 @@ export class Coordinator implements Stage {
     const before = this.#down;
     this.#down = view.down;
     for (const id of this.#down)
-      if (!before.includes(id) && view.ranks.get(id) !== RANK.stopping) forwarder.reconnect(id);
+      if (!before.includes(id) && !view.isStopping(id)) forwarder.reconnect(id);
     for (const id of before) {
       const member = view.isAlive(id) ? view.memberOf(id) : undefined;
       if (member && id !== view.self && !forwarder.canReach(member)) forwarder.reconnect(id);
@@ -209,7 +209,7 @@ export class Coordinator implements Stage {
     const isAlone = !this.#hasPeers && this.#hasNoWaitingRequests();
     if (isAlone && !progress.replicaState.isUnconfirmed) return DIRECT.all;
     if (defaultLevel() !== 'one' || this.#clears.isRunning(session)) return DIRECT.none;
-    if (isAlone) return DIRECT.all;
+    if (isAlone) return DIRECT.reads;
     if (!this.#hasPeers || view.topology?.partitioner === 'range') return DIRECT.none;
     if (store.isRejectingWrites) progress.replicaState.setReadOnly(true);
     detectTimeJumps(this.#deps, nowMs);
@@ -240,13 +240,20 @@ export class Coordinator implements Stage {
   }
 
   /**
-   * Holds frames above level `one` while this node cannot rule out that it belongs to another
-   * cluster. After `CONFIRMATION_WAIT_MS`, rejects the requests above that level instead.
+   * Holds frames that need a quorum or the lease while this node cannot rule out that it belongs to
+   * another cluster. After `CONFIRMATION_WAIT_MS`, rejects those requests instead.
    */
   #awaitConfirmation(session: Session, frame: Uint8Array): Uint8Array | undefined {
-    const { clock, timers, progress, deliver, submit } = this.#deps;
-    if (this.#isConfirmationOverdue) return rejectBeforeJoin(session, frame, deliver, LEVEL_QUORUM);
-    if (!needsQuorum(frame)) return frame;
+    const { clock, timers, view, progress, calls, deliver, submit } = this.#deps;
+    const needsLease = ({ opcode, flags, at, end }: RequestReader): boolean =>
+      view.hasPrimaries
+        ? isRoutedWrite(opcode)
+        : !isPlain(calls, { opcode, flags, bytes: frame.subarray(at, end) });
+    if (this.#isConfirmationOverdue) {
+      const rest = rejectUnavailable(session, frame, deliver, needsLease, STATUS.NO_MASTER);
+      return rest && rejectBeforeJoin(session, rest, deliver, LEVEL_QUORUM);
+    }
+    if (!hasRequest(frame, needsQuorum) && !hasRequest(frame, needsLease)) return frame;
     const endMs = clock.monotonicMs() + CONFIRMATION_WAIT_MS;
     this.#confirmationPoll ??= timers.every(CONFIRMATION_POLL_MS, () => {
       this.#isConfirmationOverdue = clock.monotonicMs() >= endMs;
@@ -435,9 +442,12 @@ function joinRanges(frame: Uint8Array, ranges: readonly number[]): Uint8Array {
   return joined;
 }
 
-function needsQuorum(frame: Uint8Array): boolean {
-  for (const reader = new RequestReader(frame); reader.next(); )
-    if (isRouted(reader.opcode) && !isLevelOne(reader.level)) return true;
+function needsQuorum({ opcode, level }: RequestReader): boolean {
+  return isRouted(opcode) && !isLevelOne(level);
+}
+
+function hasRequest(frame: Uint8Array, matches: (request: RequestReader) => boolean): boolean {
+  for (const reader = new RequestReader(frame); reader.next(); ) if (matches(reader)) return true;
   return false;
 }
 
@@ -464,19 +474,20 @@ export function rejectBeforeJoin(
   return rejectUnavailable(session, frame, deliver, needsCluster);
 }
 
-/** Responds UNAVAILABLE to the requests that match, and returns the others, if any. */
+/** Responds with `status` to the requests that match, and returns the others, if any. */
 export function rejectUnavailable(
   session: Session,
   frame: Uint8Array,
   deliver: CoordinatorDeps['deliver'],
   matches: (request: RequestReader) => boolean,
+  status: number = STATUS.UNAVAILABLE,
 ): Uint8Array | undefined {
   const reader = new RequestReader(frame);
   const rest: number[] = [];
   while (reader.next()) {
     const { id, opcode, at, end } = reader;
     if (!matches(reader)) addRange(rest, at, end);
-    else deliver(session, responseMessage({ id, opcode, status: STATUS.UNAVAILABLE }));
+    else deliver(session, responseMessage({ id, opcode, status }));
   }
   // The core reports a malformed remainder.
   if (reader.malformed) addRange(rest, reader.at, frame.length);

@@ -21,11 +21,19 @@ import type { Session } from '../../pipeline/session.js';
 import { commandOf, isCall, isReadModifyWrite } from '../../protocol/commands.js';
 import { responseMessage } from '../../protocol/response.js';
 import { FIRST_ERROR, STATUS } from '../../protocol/status.js';
-import { FLAG_NO_VALUE, FLAG_WITH_META, ID_AT, TYPE_SIBLINGS } from '../../protocol/wire.js';
+import {
+  FLAG_NO_VALUE,
+  FLAG_WITH_META,
+  ID_AT,
+  OP_FILL,
+  OP_LEASE,
+  TYPE_SIBLINGS,
+} from '../../protocol/wire.js';
 import type { Member } from '../../topology/topology.js';
 import { isLevelMet } from '../replication/consistencyLevel.js';
 import { AckConditions } from './ackConditions.js';
 import { ownerForEvictedRead, type ReadDeps } from './evictedRead.js';
+import { detectTimeJumps } from './fastPath.js';
 import { Forwarding, HEDGE_MS } from './forwarding.js';
 import { type KeyClaim, KeyOrder } from './keyOrder.js';
 import { frameOf, type KeyRequest } from './keyRequest.js';
@@ -38,7 +46,9 @@ import { latestTimeMs, type ReadYourWrites, skewDelayMs } from './readYourWrites
 import {
   awaitsDemotion,
   countedOwners,
+  isCutOff,
   LOCAL_WITH_LEVEL,
+  lacksMaster,
   type Route,
   readingOwner,
   routeMultiMaster,
@@ -81,6 +91,8 @@ const LARGE_WRITE_BYTES = 4096;
 const RUN_BYTES = 16 * 1024;
 /** A request that waits for a hand-over is routed again after this share of its age. */
 const RETRY = { share: 0.25, minMs: 5, maxMs: 100 };
+/** In a minority a master is not to be expected soon, and later replies wait for this one. */
+const MINORITY_WAIT_MS = 500;
 
 /**
  * Invariants:
@@ -248,6 +260,7 @@ export class Dispatcher {
   }
 
   #resume(request: KeyRequest): void {
+    detectTimeJumps(this.#deps);
     if (this.#proceed(request, this.#deps.clock.monotonicMs()) === 'run') this.#execute([request]);
   }
 
@@ -269,6 +282,7 @@ export class Dispatcher {
   /** Consecutive requests of a session are submitted as one frame again. */
   #resumeChecked(requests: readonly KeyRequest[], outcome: 'passed' | 'failed'): void {
     const nowMs = this.#deps.clock.monotonicMs();
+    detectTimeJumps(this.#deps);
     const run: KeyRequest[] = [];
     let runBytes = 0;
     for (const request of requests) {
@@ -350,7 +364,7 @@ export class Dispatcher {
   }
 
   #routeOf(request: KeyRequest): Route {
-    const { view, progress } = this.#deps;
+    const { view, progress, calls } = this.#deps;
     if (view.hasPrimaries) return routePrimary(view, progress, request);
     // The common case of `routeMultiMaster`, without hashing the key again after each wait.
     const { level, isRead, opcode, flags } = request;
@@ -358,7 +372,7 @@ export class Dispatcher {
     const mayRunOnAnyOwner = isPlain && !request.routesToMaster;
     if (level !== 'one' && mayRunOnAnyOwner && this.#ownerSets.ofRequest(request).isHeld)
       return LOCAL_WITH_LEVEL;
-    return routeMultiMaster({ view, progress, reachable: this.#reachable }, request);
+    return routeMultiMaster({ view, progress, calls, reachable: this.#reachable }, request);
   }
 
   #dispatch(request: KeyRequest): Decision {
@@ -399,11 +413,21 @@ export class Dispatcher {
   #awaitHandover(request: KeyRequest): 'taken' {
     if (request.session.isPeer) return this.#reject(request, STATUS.NOT_MASTER);
     const leftMs = request.deadlineMs - this.#deps.clock.monotonicMs();
-    const shareMs = Math.ceil(RETRY.share * (request.timeoutMs - leftMs));
+    const ageMs = request.timeoutMs - leftMs;
+    const shareMs = Math.ceil(RETRY.share * ageMs);
     const delayMs = Math.min(RETRY.maxMs, Math.max(RETRY.minMs, shareMs));
-    if (delayMs >= leftMs) return this.#reject(request, STATUS.UNAVAILABLE);
+    if (delayMs >= leftMs || ageMs >= this.#patienceMs(request))
+      return this.#reject(request, request.isPlainRead ? STATUS.UNAVAILABLE : STATUS.NO_MASTER);
     if (this.#beginWait(request)) this.#resumeAfter(request, delayMs);
     return 'taken';
+  }
+
+  /** How long a request waits for a master, if its deadline allows. */
+  #patienceMs({ opcode, key }: KeyRequest): number {
+    const { view, progress } = this.#deps;
+    // `getOrSet` can call its loader without these.
+    if ((opcode === OP_LEASE || opcode === OP_FILL) && lacksMaster(view, progress, key)) return 0;
+    return view.isInMinority && isCutOff(view) ? MINORITY_WAIT_MS : Number.POSITIVE_INFINITY;
   }
 
   /**
@@ -444,7 +468,7 @@ export class Dispatcher {
     if (!isLevelMet(countedOwners(view, groups), request.level, (id) => reachable.has(id)))
       return this.#reject(request, STATUS.UNAVAILABLE);
     // Include this node in the quorum: it may be the only one with the session's write at `one`.
-    const counts = view.holds(request.key) && view.isInSync(view.self) && progress.countsForQuorum;
+    const counts = view.holds(request.key) && !view.mayHaveDiverged && progress.countsForQuorum;
     if (!counts && this.#awaitEarlierWrites(request) === 'taken') return 'taken';
     this.#readFromOwners(request, { groups, required: new Set(counts ? [view.self] : []) });
     return 'taken';

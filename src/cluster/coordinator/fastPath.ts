@@ -33,12 +33,12 @@ import type { ReplicaAccess } from './quorumRead.js';
 export type FastPathDeps = Pick<ReplicaAccess, 'view' | 'progress' | 'clock'>;
 
 /**
- * Must run before a write is routed: a jump of the clock or a pause of the process changes which
+ * Must run before a write is routed: a jump of the clock or the end of the lease changes which
  * writes this node may execute. Returns the Unix time in ms.
  */
-export function detectTimeJumps({ view, clock, progress }: FastPathDeps, nowMs = clock.nowMs()) {
+export function detectTimeJumps({ clock, progress }: FastPathDeps, nowMs = clock.nowMs()) {
   progress.detectClockJump(nowMs, clock);
-  if (!view.hasPrimaries) progress.replicaState.detectPause(nowMs);
+  progress.replicaState.checkLease(nowMs);
   return nowMs;
 }
 
@@ -115,6 +115,7 @@ function isLocalWithPrimaries(
   progress: ReplicationProgress,
   frame: Uint8Array,
 ): boolean {
+  if (!progress.replicaState.isLeaseValid) return false;
   const { isSkewExceeded } = progress;
   const isChain = view.topology?.strategy === 'chain';
   const end = frame.length - REQUEST_HEADER_BYTES;

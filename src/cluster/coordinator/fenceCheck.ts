@@ -7,7 +7,7 @@
  * once it has the newer topology.
  *
  * Multi-master: the fence carries the topology version under which the writes were made. A receiver
- * with a newer version applies them but first responds VERSION_MISMATCH. New owners may already
+ * with a later epoch applies them but first responds VERSION_MISMATCH. New owners may already
  * have streamed its data and the sender did not replicate to them, so this acknowledgement must not
  * count towards a quorum: a later quorum read could miss the write.
  */
@@ -49,12 +49,10 @@ export function checkFence(
   const { id, epoch, end } = fence;
   if (view.hasPrimaries) {
     deliver(session, responseMessage({ id, opcode: OP_FENCE, status: STATUS.OK }));
-  } else {
+  } else if (epoch < topology.epoch) {
     // During a migration, the repair that follows its commit covers late writes.
-    if (epoch < topology.epoch && topology.previous === undefined) progress.markLateWrites();
-    if (epoch < topology.version) {
-      deliver(session, responseMessage({ id, opcode: OP_FENCE, status: STATUS.VERSION_MISMATCH }));
-    }
+    if (topology.previous === undefined) progress.markLateWrites();
+    deliver(session, responseMessage({ id, opcode: OP_FENCE, status: STATUS.VERSION_MISMATCH }));
   }
   return end === frame.length ? undefined : frame.subarray(end);
 }

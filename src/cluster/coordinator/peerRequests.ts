@@ -14,7 +14,6 @@ import { RequestReader } from '../../protocol/requestReader.js';
 import { responseMessage } from '../../protocol/response.js';
 import { STATUS } from '../../protocol/status.js';
 import { OP_AWAIT_TURN, OP_FOR_MASTER, OP_INDIRECT } from '../../protocol/wire.js';
-import { RANK } from '../../topology/masters.js';
 import type { Member } from '../../topology/topology.js';
 import { DEFAULT_TIMEOUT_MS } from './keyRequest.js';
 import { canReach, type ReplicaAccess } from './quorumRead.js';
@@ -36,7 +35,7 @@ export function indirectRequest(target: string, request: Uint8Array): Uint8Array
 export function intermediaryFor(deps: Deps, target: Member): Member | undefined {
   const { view } = deps;
   const isUsable = (member: Member): boolean =>
-    view.rankOf(member.id) !== RANK.stopping && canReach(deps, member);
+    !view.isStopping(member.id) && canReach(deps, member);
   return view.isAlive(target.id) ? view.peers.find(isUsable) : undefined;
 }
 

@@ -3,7 +3,8 @@
  *
  * Multi-master: any owner may execute it, except that read-modify-writes, calls and the requests of
  * Redis clients run on one owner, the master (`topology/masters.ts`). No other owner stands in for
- * a master that is alive but unreachable, because two nodes would update the key concurrently.
+ * it, because two nodes would update the key concurrently. Only if there is no master with a lease
+ * do the reads and plain writes of Redis clients run on any owner too.
  *
  * Primary-replica and chain: the request runs on a node with the required role. A write at the head
  * of a chain is acknowledged once every node down to the tail has it, whatever its consistency
@@ -14,9 +15,10 @@
  * over, its store serves the reads and rejects the writes with their cause.
  */
 
+import type { Pipeline } from '../../pipeline/pipeline.js';
 import type { Session } from '../../pipeline/session.js';
 import { isRead, isReadModifyWrite, isRoutedWrite } from '../../protocol/commands.js';
-import { RANK } from '../../topology/masters.js';
+import { OP_CALL } from '../../protocol/wire.js';
 import type { Member } from '../../topology/topology.js';
 import type { ClusterView } from '../../topology/view.js';
 import type { OwnerGroups } from '../replication/consistencyLevel.js';
@@ -33,7 +35,7 @@ export interface RoutedRequest {
 
 export type Route =
   | { readonly kind: 'local' | 'unavailable' }
-  /** The key is changing its master. A client's request waits, and a peer's gets NOT_MASTER. */
+  /** The key has no master now. A client's request waits, and a peer's gets NOT_MASTER. */
   | { readonly kind: 'handover' }
   /** Execute locally and apply the request's consistency level. */
   | { readonly kind: 'localWithLevel' }
@@ -42,6 +44,7 @@ export type Route =
   | { readonly kind: 'forward'; readonly targets: readonly Member[] };
 
 export interface MultiMasterDeps extends Pick<NodeContext, 'view' | 'progress'> {
+  readonly calls?: Pick<Pipeline['calls'], 'isPlain'>;
   /** Filters out the owners that cannot be reached. */
   readonly reachable: (owners: readonly Member[]) => Member[];
 }
@@ -50,17 +53,45 @@ export const LOCAL_WITH_LEVEL: Route = { kind: 'localWithLevel' };
 const UNAVAILABLE: Route = { kind: 'unavailable' };
 const HANDOVER: Route = { kind: 'handover' };
 
-export function routeMultiMaster(
-  deps: MultiMasterDeps,
-  request: RoutedRequest & { flags: number },
-): Route {
+interface Command {
+  readonly opcode: number;
+  readonly flags: number;
+  /** The whole request, which is needed only for a CALL. */
+  readonly bytes?: Uint8Array;
+}
+
+/** Whether a request writes nothing that depends on an old value. */
+export function isPlain(calls: MultiMasterDeps['calls'], command: Command): boolean {
+  if (command.opcode !== OP_CALL) return !isReadModifyWrite(command.opcode, command.flags);
+  return command.bytes !== undefined && calls?.isPlain(command.bytes) === true;
+}
+
+/** Whether this node reaches no majority, and does not go on without one. */
+export function isCutOff(view: ClusterView): boolean {
+  return view.isIsolated && view.bypassed.length === 0;
+}
+
+/** Whether a key has no master with a lease, for a reason that lasts longer than a hand-over. */
+export function lacksMaster(
+  view: ClusterView,
+  progress: ReplicationProgress,
+  key: Uint8Array,
+): boolean {
+  const master = view.masterOf(key);
+  if (master?.id !== view.self) return master === undefined || isCutOff(view);
+  const { isLeaseValid, isReadOnly } = progress.replicaState;
+  if (isLeaseValid && view.hasTakenOver(key)) return false;
+  return isCutOff(view) || (view.masterState.isStalled && !isReadOnly);
+}
+
+export function routeMultiMaster(deps: MultiMasterDeps, request: RoutedRequest & Command): Route {
   const { view, progress } = deps;
   const { session, opcode, flags, key } = request;
   // Peers reject the versions of a node whose clock skew exceeds the limit.
   const isSkewedWrite = isRoutedWrite(opcode) && progress.isSkewExceeded;
   if (request.routesToMaster || isReadModifyWrite(opcode, flags)) {
-    const route = routeToMaster(deps, request);
-    return route === LOCAL_WITH_LEVEL && isSkewedWrite ? UNAVAILABLE : route;
+    const mayRunAnywhere = lacksMaster(view, progress, key) && isPlain(deps.calls, request);
+    if (!mayRunAnywhere) return routeToMaster(deps, request);
   }
   const isReadOnly = (id: string): boolean => progress.isReadOnly(id, view.self);
   const hasWritableOwner = (): boolean =>
@@ -72,7 +103,7 @@ export function routeMultiMaster(
   if (session.isPeer || (mayRunHere && view.holds(key))) return LOCAL_WITH_LEVEL;
   const role = isRead(opcode) ? 'read' : 'write';
   // A request in transit to a node that stops would get no response.
-  const isStopping = ({ id }: Member): number => Number(view.rankOf(id) === RANK.stopping);
+  const isStopping = ({ id }: Member): number => Number(view.isStopping(id));
   const targets = view.candidatesFor(role, key).filter(isEligible);
   return { kind: 'forward', targets: targets.sort((a, b) => isStopping(a) - isStopping(b)) };
 }
@@ -88,18 +119,44 @@ export function readingOwner(
   return eligible.find(({ id }) => id === view.self) ?? eligible[0];
 }
 
-function routeToMaster(
-  { view, progress }: MultiMasterDeps,
-  { session, key }: RoutedRequest,
-): Route {
+function routeToMaster({ view, progress }: MultiMasterDeps, request: RoutedRequest): Route {
+  const { session, opcode, key } = request;
   const master = view.masterOf(key);
-  if (master?.id === view.self) {
-    const isReady = view.hasTakenOver(key);
-    // This thread may have noticed a pause or a full disk that the view does not show yet.
-    return isReady && progress.rank <= view.rankOf(view.self) ? LOCAL_WITH_LEVEL : HANDOVER;
+  if (master?.id !== view.self) {
+    if (session.isPeer) return HANDOVER;
+    if (master && view.isAlive(master.id) && !isCutOff(view))
+      return { kind: 'forward', targets: [master] };
+    return view.candidatesFor('read', key).some(({ id }) => view.isAlive(id))
+      ? HANDOVER
+      : UNAVAILABLE;
   }
-  if (session.isPeer) return HANDOVER;
-  return master === undefined ? UNAVAILABLE : { kind: 'forward', targets: [master] };
+  const { isReadOnly, isLeaseValid } = progress.replicaState;
+  if (isReadOnly) return routeAroundDisk(view, progress, request) ?? LOCAL_WITH_LEVEL;
+  if (isRoutedWrite(opcode) && progress.isSkewExceeded) return routeSkewedWrite(view, key);
+  return isLeaseValid && view.hasTakenOver(key) ? LOCAL_WITH_LEVEL : HANDOVER;
+}
+
+/**
+ * A read-only node is about to be demoted, or was and could not save that topology. Either way it
+ * does not know its successor, so it tries each owner; those without the role refuse. If its lease
+ * is still renewed after some seconds, it keeps its roles.
+ */
+function routeAroundDisk(
+  view: ClusterView,
+  progress: ReplicationProgress,
+  { session, key }: RoutedRequest,
+): Route | undefined {
+  if (view.masterState.isStalled && progress.replicaState.isLeaseValid) return undefined;
+  const targets = view
+    .chainOf(key)
+    .filter(({ id }) => view.isAlive(id) && !progress.isReadOnly(id, view.self));
+  if (targets.length === 0) return undefined;
+  return session.isPeer ? HANDOVER : { kind: 'forward', targets };
+}
+
+/** A master whose clock is wrong steps down, if another owner can take over. */
+function routeSkewedWrite(view: ClusterView, key: Uint8Array): Route {
+  return view.chainOf(key).length > 1 ? HANDOVER : UNAVAILABLE;
 }
 
 export function routePrimary(
@@ -109,31 +166,27 @@ export function routePrimary(
 ): Route {
   const { session, opcode, key } = request;
   const role = isRead(opcode) ? 'read' : 'write';
-  const { isReadOnly, hasOldTopology } = progress.replicaState;
-  // A read-only node is about to be demoted, or was and could not save that topology. Either way it
-  // does not know its successor, so it tries each owner; those without the role refuse.
-  if (role === 'write' ? isReadOnly : hasOldTopology) {
-    const targets = view
-      .chainOf(key)
-      .filter(({ id }) => view.isAlive(id) && !progress.isReadOnly(id, view.self));
-    if (targets.length > 0) return session.isPeer ? UNAVAILABLE : { kind: 'forward', targets };
-  }
+  const { isReadOnly, hasOldTopology, isLeaseValid } = progress.replicaState;
+  const avoidsDisk = role === 'write' ? isReadOnly : hasOldTopology;
+  const detour = avoidsDisk ? routeAroundDisk(view, progress, request) : undefined;
+  if (detour !== undefined) return detour;
   const isChain = view.topology?.strategy === 'chain';
   const { token, unmet = [] } = session.tokenState ?? {};
+  const mayReadAnyCopy = role === 'read' && !isChain && unmet.length === 0;
+  if (mayReadAnyCopy && !view.isDemoted && lacksMaster(view, progress, key) && view.holds(key))
+    return LOCAL_WITH_LEVEL;
+  const isPrimary = isLeaseValid && view.canServe('write', key);
   // The tail of a chain has every acknowledged write, but another replica may not.
-  if (request.routesToMaster && !isChain && !view.canServe('write', key))
-    return forwardTo(view, 'write', request);
-  if (!view.canServe(role, key)) {
+  if (request.routesToMaster && !isChain && !isPrimary) return forwardTo(view, 'write', request);
+  if (!view.canServe(role, key) || (!isLeaseValid && (role === 'write' || isChain))) {
     const hasWritten = token !== undefined && token.watermarks.length > 0;
     return forwardTo(view, hasWritten && !isChain ? 'write' : role, request);
   }
   // Replicas reject the versions of a primary whose clock skew exceeds the limit.
-  if (role === 'write' && progress.isSkewExceeded) return UNAVAILABLE;
+  if (role === 'write' && progress.isSkewExceeded) return routeSkewedWrite(view, key);
   if (role === 'write') return isChain ? routeChainWrite(view, progress, key) : LOCAL_WITH_LEVEL;
   if (isChain) return { kind: 'local' };
-  return unmet.length > 0 && !view.canServe('write', key)
-    ? forwardTo(view, 'write', request)
-    : LOCAL_WITH_LEVEL;
+  return unmet.length > 0 && !isPrimary ? forwardTo(view, 'write', request) : LOCAL_WITH_LEVEL;
 }
 
 function forwardTo(
@@ -141,6 +194,7 @@ function forwardTo(
   role: 'read' | 'write',
   { session, key }: RoutedRequest,
 ): Route {
+  if (role === 'write' && isCutOff(view)) return HANDOVER;
   const candidates = view.candidatesFor(role, key);
   const targets = candidates.filter(({ id }) => id !== view.self);
   // Without a majority to demote those that are down, this node's role may never be confirmed.

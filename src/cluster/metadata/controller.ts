@@ -19,8 +19,11 @@ import * as field from '../../base/fieldCodec.js';
 import { tryDecode } from '../../base/fields.js';
 import type { Logger } from '../../base/logger.js';
 import type { Runtime } from '../../base/runtime.js';
+import type { Timer } from '../../base/timers.js';
+import { FAILURE_TIMEOUT_MS } from '../../config/config.js';
 import { type Bootstrap, hasOtherSeeds, INITIAL_VERSION } from '../../topology/bootstrap.js';
-import { type Member, memberOf, type Topology } from '../../topology/topology.js';
+import type { Change } from '../../topology/change.js';
+import { type Member, memberOf, membersOf, type Topology } from '../../topology/topology.js';
 import { topologyDigest } from '../../topology/topologyCodec.js';
 import { haveSameVersions } from '../../topology/versions.js';
 import type { Gossip } from '../membership/gossip.js';
@@ -37,7 +40,14 @@ import {
 } from './bootstrapStatus.js';
 import type { JoinCheck } from './joinCheck.js';
 import { MetadataService, type MetadataServiceDeps } from './metadataService.js';
-import { controllerOf, type Liveness, type ReconcilePolicy, reconcile } from './reconcile.js';
+import {
+  controllerOf,
+  type Liveness,
+  type LivenessMap,
+  type ReconcilePolicy,
+  reconcile,
+  seesMajority,
+} from './reconcile.js';
 import { STATE_FILE_NAME } from './stateFile.js';
 import { LISTEN_TICKS, StatusExchange } from './statusExchange.js';
 import { Successors } from './successors.js';
@@ -71,6 +81,10 @@ export interface ControllerDeps
 const TICK_MS = 1000;
 /** Grace period before a member that gossip has never seen counts as down. */
 const FIRST_CONTACT_GRACE_MS = 15_000;
+/** A shorter one before such a member is demoted, because all masters wait for that. */
+const FIRST_CONTACT_DEMOTION_MS = 3_000;
+/** A member that was falsely reported dead refutes that within this time. */
+const REFUTATION_MS = 100;
 /** A random peer is polled for a newer topology once in this many ticks. */
 const POLL_EVERY_TICKS = 5;
 /** Ticks without a cluster before the first warning. */
@@ -114,6 +128,9 @@ export class Controller {
   #missingSinceMs = new Map<string, number>();
   readonly #successors: Successors;
   readonly #timer;
+  #reconcileTimer: Timer | undefined;
+  /** When this node last saw no majority. */
+  #inMinorityMs = Number.NEGATIVE_INFINITY;
   #joiningSuspended = false;
   #ticks = 0;
   readonly #exchange: StatusExchange;
@@ -152,6 +169,7 @@ export class Controller {
       this.#successors.onTopology(topology, deps.clock.monotonicMs());
       gossip.publishState(RPC_TOPICS.metadata, topology.version, encodeAnnouncement(topology));
       deps.onTopology(topology);
+      this.#reconcileSoon();
     };
     const peers = (): string[] => this.#joinPeers();
     const mayAdmit = (): boolean => !this.#isUnconfirmed && !deps.joinCheck?.isRunning;
@@ -178,6 +196,7 @@ export class Controller {
       this.metadata.onAnnouncement(announcement.cluster, version, announcement.digest, from);
     });
     gossip.onChange((member, before) => {
+      if (!isPresent(member)) this.#reconcileSoon();
       if (before === 'alive' || member.state !== 'alive' || member.id === gossip.self.id) return;
       if (before !== undefined) this.metadata.onMemberAlive(member.id);
       const { topology, isAlone } = this.metadata;
@@ -403,11 +422,30 @@ export class Controller {
     this.#reportSecondCluster();
     if (!isMember) return;
     if (!this.#joiningSuspended) this.#updateOwnEntry(topology);
+    this.#reconcile();
+  }
+
+  /** A failover does not wait for the next tick. */
+  #reconcileSoon(): void {
+    this.#reconcileTimer?.cancel();
+    this.#reconcileTimer = this.#deps.timers.after(REFUTATION_MS, () => this.#reconcile()).unref();
+  }
+
+  #reconcile(): void {
+    const { topology, isMember } = this.metadata;
+    if (topology === undefined || !isMember) return;
     const { gossip, clock, policy } = this.#deps;
     const nowMs = clock.monotonicMs();
     const liveness = this.#liveness(topology, nowMs);
+    const early = this.#liveness(topology, nowMs, FIRST_CONTACT_DEMOTION_MS);
+    if (!seesMajority(topology, liveness)) this.#inMinorityMs = nowMs;
+    // After a cut, the members come back to life one by one.
+    const mayDemote = nowMs - this.#inMinorityMs >= FAILURE_TIMEOUT_MS;
+    const isDemotion = ({ kind }: Change): boolean => kind === 'setDemoted';
+    const changesFor = (it: LivenessMap) => reconcile(gossip.self.id, topology, it, nowMs, policy);
     this.metadata.setReconcileActions([
-      ...reconcile(gossip.self.id, topology, liveness, nowMs, policy),
+      ...(mayDemote ? changesFor(early).filter(isDemotion) : []),
+      ...changesFor(liveness).filter((change) => !isDemotion(change)),
       ...this.#successors.removals(liveness, nowMs),
     ]);
   }
@@ -438,16 +476,20 @@ export class Controller {
   }
 
   /** A member that gossip has never seen counts as dead since it was first missed. */
-  #liveness({ target }: Topology, nowMs: number): Map<string, Liveness> {
+  #liveness(
+    topology: Topology,
+    nowMs: number,
+    minGraceMs = FIRST_CONTACT_GRACE_MS,
+  ): Map<string, Liveness> {
     const { gossip, policy } = this.#deps;
     const liveness = new Map<string, Liveness>();
     for (const { id, state, sinceMs } of gossip.members())
       liveness.set(id, { state, sinceMs, isReadOnly: policy.isReadOnly?.(id) ?? false });
-    const missing = target.members.filter(({ id }) => !liveness.has(id));
+    const missing = membersOf(topology).filter(({ id }) => !liveness.has(id));
     this.#missingSinceMs = new Map(
       missing.map(({ id }) => [id, this.#missingSinceMs.get(id) ?? nowMs]),
     );
-    const graceMs = Math.max(FIRST_CONTACT_GRACE_MS, gossip.failureTimeoutMs);
+    const graceMs = Math.max(minGraceMs, gossip.failureTimeoutMs);
     for (const [id, sinceMs] of this.#missingSinceMs)
       if (nowMs - sinceMs >= graceMs) liveness.set(id, { state: 'dead', sinceMs });
     return liveness;
@@ -497,6 +539,7 @@ export class Controller {
 
   stop(): void {
     this.#timer.cancel();
+    this.#reconcileTimer?.cancel();
     this.metadata.stop();
   }
 }

@@ -45,8 +45,8 @@ export interface ControllerSetupDeps
   readonly onEmptyState: () => void;
   /** Called when the reason why the node has no cluster changes. */
   readonly onWaitReason?: ((reason: string) => void) | undefined;
-  /** Whether a demoted member has caught up with the in-sync owners. */
-  readonly hasCaughtUp: (id: string) => boolean;
+  /** See `ReconcilePolicy`. */
+  readonly hasLostState?: (id: string) => boolean;
   /** Whether a member's disk keeps it from taking writes. */
   readonly isReadOnly?: (id: string) => boolean;
 }
@@ -175,7 +175,7 @@ export function setUpController(deps: ControllerSetupDeps): Controller {
         clientAddress: advertisedClientAddress(config.cluster, gossip.self),
         bootstrap: configuredBootstrap(deps),
         store: deps.hardStateStore ?? storeFor(config),
-        policy: { replaceAfterMs, hasCaughtUp: deps.hasCaughtUp, isReadOnly: deps.isReadOnly },
+        policy: { replaceAfterMs, hasLostState: deps.hasLostState, isReadOnly: deps.isReadOnly },
         onTopology: (topology) => {
           logTopology(topology, gossip.self.id, log);
           warnIgnored(topology);

@@ -1,20 +1,19 @@
 /**
  * Derives topology changes from member liveness, as a pure function. To avoid duelling proposers
- * only the *controller*, the live member with the lowest id, proposes them. Two nodes with
+ * only the *controller*, the live in-sync member with the lowest id, proposes them. Two nodes with
  * different views may both act as controller; consensus then orders their changes, and the loser
  * reconciles again. A node that sees no majority proposes nothing, since it may be the one that is
  * partitioned.
  *
  * A member that is down (stopped, dead or never seen) keeps its partitions for `replaceAfterMs`, so
  * a restart moves no data. After that a standby takes over its weight or, without one, the other
- * members share its partitions. Under strategies with primaries, a member that is down is also
- * demoted immediately. `resignation.ts` and `successors.ts` remove some stopped members earlier.
+ * members share its partitions. A member that is down is also demoted at once, and proposes its
+ * own restoration. `resignation.ts` and `successors.ts` remove some stopped members earlier.
  *
  * A read-only member, whose disk is full or has failed, is demoted too. It cannot save a proposal,
  * so it is the controller only if all live members are read-only.
  */
 import type { Change } from '../../topology/change.js';
-import { hasPrimaries } from '../../topology/roles.js';
 import { isDraining, type Member, membersOf, type Topology } from '../../topology/topology.js';
 
 /** A member's state according to gossip. */
@@ -29,8 +28,8 @@ export interface Liveness {
 export interface ReconcilePolicy {
   /** How long a member may be down before it is replaced. */
   readonly replaceAfterMs: number;
-  /** Whether a demoted member has caught up with the in-sync owners. */
-  readonly hasCaughtUp: (id: string) => boolean;
+  /** Whether a live member has restarted without its state, and has not been readmitted. */
+  readonly hasLostState?: ((id: string) => boolean) | undefined;
   /** The source of `Liveness.isReadOnly`. */
   readonly isReadOnly?: ((id: string) => boolean) | undefined;
 }
@@ -49,7 +48,13 @@ const isReadOnly = (liveness: LivenessMap, { id }: Member): boolean =>
 /** The id of the controller according to this view of liveness. */
 export function controllerOf(topology: Topology, liveness: LivenessMap): string | undefined {
   const alive = topology.target.members.filter((member) => isAlive(liveness, member));
-  return (alive.find((member) => !isReadOnly(liveness, member)) ?? alive[0])?.id;
+  const writable = alive.filter((member) => !isReadOnly(liveness, member));
+  // A demoted member has been away, and may still take others for dead.
+  return (writable.find(({ demoted }) => !demoted) ?? writable[0] ?? alive[0])?.id;
+}
+
+export function seesMajority({ target: { members } }: Topology, liveness: LivenessMap): boolean {
+  return 2 * members.filter((member) => isAlive(liveness, member)).length > members.length;
 }
 
 const isDown = (liveness: LivenessMap, { id }: Member): boolean => {
@@ -77,7 +82,7 @@ function replacements(
 }
 
 /** A read-only member still serves reads, so it keeps its roles if it may be a key's last owner. */
-function failoverChanges(
+function demotions(
   members: readonly Member[],
   replicas: number,
   liveness: LivenessMap,
@@ -90,11 +95,9 @@ function failoverChanges(
   const hasSuccessors = impaired.length < Math.min(replicas, owners.length);
   return members.flatMap((member): Change[] => {
     const { id, demoted } = member;
-    const state = liveness.get(id)?.state;
-    const hasFailed = isDown(liveness, member) || (hasSuccessors && isReadOnly(liveness, member));
-    if (hasFailed && !demoted) return [{ kind: 'setDemoted', id, demoted: true }];
-    const canPromote = demoted && state === 'alive' && policy.hasCaughtUp(id);
-    return canPromote ? [{ kind: 'setDemoted', id, demoted: false }] : [];
+    const isGone = isDown(liveness, member) || policy.hasLostState?.(id) === true;
+    const hasFailed = isGone || (hasSuccessors && isReadOnly(liveness, member));
+    return hasFailed && !demoted ? [{ kind: 'setDemoted', id, demoted: true }] : [];
   });
 }
 
@@ -109,19 +112,17 @@ export function reconcile(
   nowMs: number,
   policy: ReconcilePolicy,
 ): Change[] {
-  if (controllerOf(topology, liveness) !== self) return [];
+  if (controllerOf(topology, liveness) !== self || !seesMajority(topology, liveness)) return [];
   const { members, replicas } = topology.target;
   const alive = members.filter((member) => isAlive(liveness, member));
-  if (2 * alive.length <= members.length) return [];
   const stateAgeMs = ({ id }: Member): number => nowMs - (liveness.get(id)?.sinceMs ?? nowMs);
   const down = members.filter((member) => isDown(liveness, member));
   const lost = down.filter((member) => stateAgeMs(member) >= policy.replaceAfterMs);
   // A member that is handing over its partitions may be about to leave.
   const standbys = alive.filter(({ id, weight }) => weight === 0 && !isDraining(topology, id));
   const ownerCount = members.filter((member) => member.weight > 0 && !lost.includes(member)).length;
-  const primaries = hasPrimaries(topology.strategy) ? membersOf(topology) : [];
   return [
-    ...failoverChanges(primaries, replicas, liveness, policy),
+    ...demotions(membersOf(topology), replicas, liveness, policy),
     ...replacements(lost, standbys, replicas, ownerCount),
   ];
 }

@@ -269,7 +269,7 @@ export class Cleanup {
       // An owner passes no merge on, and the others would otherwise wait for the next repair.
       const owners = view.route(key).filter(({ id }) => id !== view.self && view.isAlive(id));
       if (view.hasPrimaries) {
-        if (!view.isDemoted) for (const member of owners) replicate(member, change);
+        if (!view.mayHaveDiverged) for (const member of owners) replicate(member, change);
         finish(false);
         return;
       }

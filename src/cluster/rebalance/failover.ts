@@ -1,16 +1,12 @@
 /**
- * Failover for strategies with primaries: how a node takes up the primary role, and how a demoted
- * node gets back in sync.
+ * How a node gives up its roles, and how it gets back in sync. It proposes both changes itself; the
+ * controller demotes only the members that cannot (`reconcile.ts`).
  *
- *   version 8: a is primary        version 9: b is primary, a is demoted
- *   b: all in-sync members know 9 and have delivered their earlier writes ─▶ b takes over
- *   a: stream from the in-sync owners ─▶ roll back writes that they lack ─▶ caught up
- *   controller: a has caught up ─▶ version 10: a is in sync ─▶ a confirms its role as b did
+ *   stopping, or unfit ─▶ run no more writes as a master ─▶ deliver the others ─▶ demoted
+ *   demoted ─▶ catch up ─▶ restored, unless the topology has changed ─▶ confirm (`masterHandover.ts`)
  *
- * A majority decides a topology change, so the old primary may not know of it yet and may still
- * accept writes. Waiting for every member would let one dead node block the cluster. A new primary
- * therefore waits only for the in-sync members. A dead member is demoted by a further change, after
- * which epoch fencing rejects its writes everywhere.
+ * Under multi-master, catching up is a repair from the other owners, and the last write wins. With
+ * primaries, a node streams from the in-sync owners, and rolls back the writes that they lack.
  *
  * Nodes that rejoin concurrently do not restart each other's catch-up: a member that is back in
  * sync also replicates to those that are still demoted, so their progress stays valid.
@@ -18,34 +14,42 @@
  * No state here needs to survive a crash: a restarted node polls, streams and rolls back again.
  */
 
-import { ConditionalTimer } from '../../base/conditionalTimer.js';
-import { ownershipKey } from '../../topology/change.js';
-import { inSyncOwners } from '../../topology/roles.js';
+import type { Timer } from '../../base/timers.js';
+import { type Change, ownershipKey } from '../../topology/change.js';
+import { inSyncOwners, lastInSync } from '../../topology/roles.js';
 import { type Member, memberOf, membersOf, type Topology } from '../../topology/topology.js';
 import type { RollbackRequest, StreamRequest } from '../repair/operations.js';
 import type { NodeContext } from '../replication/nodeContext.js';
-import { type MasterHandover, NO_HANDOVER_MESSAGE } from './masterHandover.js';
+import type { MasterHandover } from './masterHandover.js';
+import type { MasterLease } from './masterLease.js';
 
-export interface FailoverDeps extends Pick<NodeContext, 'timers' | 'log' | 'view'> {
+export interface FailoverDeps
+  extends Pick<NodeContext, 'clock' | 'timers' | 'log' | 'view' | 'progress'> {
   /** Polls the other members. */
-  readonly handover: Pick<MasterHandover, 'hasWritesOf'>;
+  readonly handover: Pick<MasterHandover, 'hasDeliveredTo' | 'canSucceed' | 'setOwnState'>;
+  readonly lease: Pick<MasterLease, 'mayActAlone' | 'actsAlone'>;
+  readonly durable?: { readonly mustBeDemoted: boolean; readonly hasCaughtUp: boolean };
+  readonly propose: (change: Change) => void;
   /** The lowest topology version in use by any thread of this node. */
   readonly minThreadVersion: () => number;
   /** Whether this node may have lost acknowledged writes that node `id` still has. */
   readonly mayBeMissingWritesFrom: (id: string) => boolean;
-  /** Whether this node is a member with its hard state intact. */
-  readonly isMember: () => boolean;
-  /** Whether this node must not get its roles back: it is stopping, or its disk takes no writes. */
-  readonly mustStayDemoted: () => boolean;
+  /** See `CatchUpGate.hasRepairedFrom`. */
+  readonly hasRepairedFrom: (id: string) => boolean;
   /** Scans another node's keys and pulls those that are missing or older here. */
   readonly stream: (request: StreamRequest) => void;
   /** Scans the local keys and rolls back the writes that no in-sync owner has. */
   readonly rollBack: (request: RollbackRequest) => void;
 }
 
-const TICK_MS = 50;
-/** Ticks between catch-up attempts. */
-const RETRY_DELAY_TICKS = 20;
+const TICK_MS = { steppingDown: 10, rejoining: 50, idle: 500 };
+/** The pause between catch-up attempts. */
+const RETRY_DELAY_MS = 1_000;
+/** A node that steps down waits no longer for its writes to arrive, since its keys wait too. */
+const DELIVERY_TIMEOUT_MS = 10_000;
+
+export const NO_HANDOVER_MESSAGE =
+  'keys changed their master without a hand-over; recent writes at level one may be lost';
 
 /** Whether catch-up progress stays valid: the change at most put other members back in sync. */
 function preservesCatchUp(before: Topology | undefined, after: Topology | undefined): boolean {
@@ -64,22 +68,26 @@ function preservesCatchUp(before: Topology | undefined, after: Topology | undefi
 /** Runs one node's part of failover and catch-up. */
 export class Failover {
   readonly #deps: FailoverDeps;
-  /** Whether this node has exactly the writes of the in-sync owners. */
+  /** With primaries: whether this node has exactly the writes of the in-sync owners. */
   #caughtUp = false;
   /** Whether it has caught up at least once since it started. */
   #hasEverCaughtUp = false;
   #catchingUp = false;
   /** Incremented when the catch-up in progress becomes invalid. */
   #generation = 0;
-  #retryAtTick = 0;
-  #ticks = 0;
-  readonly #timer: ConditionalTimer;
+  #retryAtMs = 0;
+  #steppingDownSinceMs: number | undefined;
+  /** The topology in which this node has last proposed a change. */
+  #proposedIn: Topology | undefined;
+  #groups: readonly (readonly Member[])[] | undefined;
+  #isStopping = false;
+  /** Called when a stopping node has handed its keys over, or cannot. */
+  #onSteppedDown: (() => void) | undefined;
+  #timer: Timer | undefined;
   #stopped = false;
 
   constructor(deps: FailoverDeps) {
     this.#deps = deps;
-    const hasWork = (): boolean => this.#hasWork();
-    this.#timer = new ConditionalTimer(deps.timers, TICK_MS, hasWork, () => this.#tick());
     let before = deps.view.topology;
     deps.view.onTopology(() => {
       const { topology } = deps.view;
@@ -91,7 +99,8 @@ export class Failover {
       const previous = failed.map(({ id }) => id);
       if (previous.length > 0) deps.log.warn({ previous }, NO_HANDOVER_MESSAGE);
       before = topology;
-      this.#timer.resume();
+      this.#groups = undefined;
+      this.#schedule(TICK_MS.steppingDown);
     });
   }
 
@@ -101,53 +110,144 @@ export class Failover {
   }
 
   start(): void {
-    this.#timer.start();
+    this.#schedule(TICK_MS.rejoining);
   }
 
   stop(): void {
     this.#stopped = true;
-    this.#timer.stop();
+    this.#timer?.cancel();
   }
 
-  /** Whether this node is demoted, and has exactly the writes of the in-sync owners. */
-  get hasCaughtUp(): boolean {
-    return this.#caughtUp;
+  /**
+   * Hands this node's keys over before it stops. Calls `done` once the other members serve them,
+   * if they can, or after `timeoutMs`.
+   */
+  stepDown(timeoutMs: number, done: () => void): void {
+    const timeout = this.#deps.timers.after(timeoutMs, () => this.#onSteppedDown?.());
+    this.#isStopping = true;
+    this.#onSteppedDown = () => {
+      timeout.cancel();
+      this.#onSteppedDown = undefined;
+      done();
+    };
+    if (this.#deps.view.livePeerIds.length === 0) this.#onSteppedDown();
+    else this.#tick();
   }
 
-  /** Only a topology change makes this true. */
-  #hasWork(): boolean {
+  /** Whether this node's own data allows it to take up its roles. */
+  get mayConfirm(): boolean {
     const { view } = this.#deps;
-    return view.hasPrimaries && (!view.isConfirmed || view.isDemoted);
+    return view.isMember && (view.isDemoted || !this.#lacksWrites);
+  }
+
+  /** A node that restarts before it is declared dead is still in sync, whatever it has lost. */
+  get #lacksWrites(): boolean {
+    const { view, lease, progress, mayBeMissingWritesFrom, hasRepairedFrom } = this.#deps;
+    if (view.hasRejoined || this.#hasEverCaughtUp) return false;
+    const mayBeBypassed =
+      lease.mayActAlone && !view.hasPrimaries && progress.replicaState.isRejoining;
+    return view.inSyncPeerIds.some(
+      (id) => mayBeMissingWritesFrom(id) || (mayBeBypassed && !hasRepairedFrom(id)),
+    );
+  }
+
+  #schedule(delayMs: number): void {
+    this.#timer?.cancel();
+    if (!this.#stopped) this.#timer = this.#deps.timers.after(delayMs, () => this.#tick()).unref();
   }
 
   #tick(): void {
-    const { view, mustStayDemoted } = this.#deps;
-    const { topology } = view;
-    this.#ticks++;
-    if (topology === undefined) return;
-    if (!view.isConfirmed) this.#confirm(topology);
-    if (mustStayDemoted()) this.#invalidateCatchUp();
-    else if (view.isDemoted) this.#startCatchUp(topology);
+    const { view, handover, lease, clock } = this.#deps;
+    const { topology, isDemoted, bypassed } = view;
+    const stepsDown = view.isMember && !isDemoted && this.#shouldStepDown();
+    const nowMs = clock.monotonicMs();
+    this.#steppingDownSinceMs = stepsDown ? (this.#steppingDownSinceMs ?? nowMs) : undefined;
+    handover.setOwnState(this.#isStopping, stepsDown);
+    if (stepsDown || this.#onSteppedDown) this.#schedule(TICK_MS.steppingDown);
+    else if (view.hasPeers || isDemoted)
+      this.#schedule(isDemoted || !view.hasRejoined ? TICK_MS.rejoining : TICK_MS.idle);
+    if (bypassed[0] !== undefined && !lease.actsAlone) this.#setDemoted(bypassed[0], true);
+    else if (stepsDown && this.#hasDelivered(nowMs)) this.#setDemoted(view.self, true);
+    else if (isDemoted && view.isMember && topology) this.#rejoin(topology);
+    if (!stepsDown && view.isSettled) this.#onSteppedDown?.();
   }
 
-  #confirm({ version }: Topology): void {
-    const { view, minThreadVersion, isMember, mayBeMissingWritesFrom, log } = this.#deps;
-    if (!isMember() || minThreadVersion() < version) return;
-    const others = view.inSyncMembers.filter(({ id }) => id !== view.self);
-    if (!others.every(({ id }) => this.#deps.handover.hasWritesOf(id))) return;
-    // A node that restarts before it is declared dead is never demoted, so nothing else makes it
-    // wait for its lost writes.
-    const isUnverified = !view.isDemoted && !this.#hasEverCaughtUp;
-    if (isUnverified && others.some(({ id }) => mayBeMissingWritesFrom(id))) return;
-    view.confirm(version);
-    if (!view.isDemoted) log.info({ version, rolledBack: 0 }, 'became primary');
+  #setDemoted(id: string, demoted: boolean): void {
+    const { view, propose } = this.#deps;
+    const { topology } = view;
+    // A proposal is retried for as long as it takes, and its reason may have passed by then.
+    if (topology === undefined || topology === this.#proposedIn || view.isIsolated) return;
+    if (view.isInSync(id) !== demoted) return;
+    this.#proposedIn = topology;
+    propose({ kind: 'setDemoted', id, demoted, version: topology.version });
+  }
+
+  #shouldStepDown(): boolean {
+    const { view, progress, handover, durable } = this.#deps;
+    const isUnfit = this.#isStopping || progress.isSkewExceeded || this.#lacksWrites;
+    if (!isUnfit && !durable?.mustBeDemoted) return false;
+    const canVote = (id: string): boolean =>
+      view.isAlive(id) && !progress.isReadOnly(id, view.self);
+    if (view.isIsolated || !canVote(view.self) || !view.isMajority(canVote)) return false;
+    if (durable?.mustBeDemoted) return true;
+    // The successors would lose their majority at once, and this node is best left in sync.
+    const isGone = (id: string): boolean =>
+      id === view.self || !view.isAlive(id) || view.isStopping(id);
+    if (this.#isStopping && view.isMajority(isGone)) return false;
+    return this.#ownGroups().every((owners) => owners.some(({ id }) => handover.canSucceed(id)));
+  }
+
+  /** The distinct lists of owners that include this node. */
+  #ownGroups(): readonly (readonly Member[])[] {
+    const { view } = this.#deps;
+    this.#groups ??= view.distinctHolders().filter((it) => it.some(({ id }) => id === view.self));
+    return this.#groups;
+  }
+
+  /** The successors do not wait for the writes of a demoted member, and may reject them. */
+  #hasDelivered(nowMs: number): boolean {
+    const { view, handover } = this.#deps;
+    if (nowMs - (this.#steppingDownSinceMs ?? nowMs) >= DELIVERY_TIMEOUT_MS) return true;
+    const lagging = view.inSyncPeerIds.filter(
+      (id) => view.isAlive(id) && !handover.hasDeliveredTo(id),
+    );
+    return lagging.length === 0;
+  }
+
+  #rejoin(topology: Topology): void {
+    const { view, progress, durable } = this.#deps;
+    if (this.#isStopping || progress.cannotWrite) {
+      this.#invalidateCatchUp();
+      return;
+    }
+    if (view.hasPrimaries) this.#startCatchUp(topology);
+    const hasCaughtUp = view.hasPrimaries ? this.#caughtUp : this.#hasRepaired();
+    this.#hasEverCaughtUp ||= hasCaughtUp;
+    if (hasCaughtUp && durable?.hasCaughtUp !== false) this.#setDemoted(view.self, false);
+  }
+
+  /** Keys without an in-sync owner wait for their last master, unless that has been removed. */
+  #hasRepaired(): boolean {
+    const { view, progress, hasRepairedFrom } = this.#deps;
+    const { target } = view.topology as Topology;
+    const isAwaited = ({ id }: Member): boolean =>
+      id !== view.self &&
+      !hasRepairedFrom(id) &&
+      (view.isAlive(id) || memberOf(target, id) !== undefined);
+    if (progress.replicaState.isGraceExceeded) return false;
+    return !this.#ownGroups().some(
+      (owners) =>
+        lastInSync(owners, 1).some(isAwaited) ||
+        owners.some((owner) => view.isAlive(owner.id) && isAwaited(owner)),
+    );
   }
 
   /** Starts a catch-up attempt if possible. */
   #startCatchUp({ version }: Topology): void {
-    if (this.#catchingUp || this.#caughtUp || this.#ticks < this.#retryAtTick) return;
+    if (this.#catchingUp || this.#caughtUp || this.#deps.clock.monotonicMs() < this.#retryAtMs)
+      return;
     // A thread on an older topology could still accept writes behind the rollback scan.
-    if (!this.#deps.isMember() || this.#deps.minThreadVersion() < version) return;
+    if (this.#deps.minThreadVersion() < version) return;
     const sources = this.#sources();
     if (sources === undefined) return;
     this.#catchingUp = true;
@@ -160,8 +260,8 @@ export class Failover {
     const { view } = this.#deps;
     const isSelf = ({ id }: Member): boolean => id === view.self;
     const sources = new Map(view.inSyncMembers.map((member) => [member.id, member]));
-    for (const owners of view.distinctHolders()) {
-      if (owners.some((member) => !member.demoted) || !owners.some(isSelf)) continue;
+    for (const owners of this.#ownGroups()) {
+      if (owners.some((member) => !member.demoted)) continue;
       // These keys have no in-sync owner, so the newest version among all owners wins.
       for (const owner of owners) if (!isSelf(owner)) sources.set(owner.id, owner);
     }
@@ -175,7 +275,7 @@ export class Failover {
 
   #endAttempt(): void {
     this.#catchingUp = false;
-    this.#retryAtTick = this.#ticks + RETRY_DELAY_TICKS;
+    this.#retryAtMs = this.#deps.clock.monotonicMs() + RETRY_DELAY_MS;
   }
 
   #streamFrom(sources: readonly Member[], generation: number): void {
@@ -207,7 +307,6 @@ export class Failover {
       done: ({ complete, rolledBack }) => {
         if (complete && this.#isCurrent(generation)) {
           this.#caughtUp = true;
-          this.#hasEverCaughtUp = true;
           log.info({ version: view.topology?.version ?? 0, rolledBack }, 'caught up');
         }
         this.#endAttempt();

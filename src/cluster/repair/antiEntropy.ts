@@ -113,7 +113,7 @@ export class RepairScheduler {
       deletionHorizonMs: () =>
         deps.isEmpty && replicaState.mayHaveLostWrites ? 0 : this.staleCheck.deletionHorizonMs,
       // The writes of a demoted node, its clears included, must not spread.
-      clearVersions: () => (view.isDemoted ? NO_CLEARS : deps.clearVersions()),
+      clearVersions: () => (view.mayHaveDiverged ? NO_CLEARS : deps.clearVersions()),
       isRecovering: () => this.isRecovering,
     });
     this.catchUpGate = new CatchUpGate(deps);

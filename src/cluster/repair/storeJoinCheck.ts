@@ -104,7 +104,7 @@ export class StoreJoinCheck implements JoinCheck {
     }
     progress.replicaState.setJoining(true);
     const generation = view.generation + 1;
-    view.setRanks(view.ranks, generation);
+    view.setMasterState(view.masterState, generation);
     const poll = (polls: number): void => {
       if (minThreadGeneration() >= generation) then();
       else if (polls === MAX_POLLS) this.#finish(FAILED);

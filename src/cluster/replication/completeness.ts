@@ -53,7 +53,7 @@ export function incompleteReason(
   const reason = missingWritesReason(states, view);
   if (reason !== undefined) return reason;
   if (view.memberOf(view.self) === undefined) return 'this node is not a member of its cluster';
-  if (view.isDemoted) return 'this node is demoted until it has caught up';
+  if (view.mayHaveDiverged) return 'this node is demoted until it has caught up';
   if (isReceiving(view)) return RECEIVING_REASON;
   return holdsPartitions(view) ? undefined : 'this node is a standby and owns no keys';
 }

@@ -152,7 +152,7 @@ export class FanOut {
   #dispatch(feed: FeedReader): void {
     const nowMs = this.#nowMs;
     // A demoted primary must not replicate writes that its successors do not have.
-    if (this.#deps.view.isDemoted) {
+    if (this.#deps.view.mayHaveDiverged) {
       this.#hasWithheld = true;
       return;
     }

@@ -1,21 +1,18 @@
 /**
  * Flags that say why this replica's data cannot be fully trusted, shared by all its threads.
  *
- *   0 flags i32 | 4 heartbeat i32, ms
+ *   0 flags i32 | 4 end of the master's lease i32, Unix ms modulo 2^32
  *
  *    1 LOST_WRITES     may have lost acknowledged writes (`RecoveryGate`)
  *    2 GRACE_EXCEEDED  may hold keys deleted while it was offline (`StaleReplicaCheck`)
- *    4 CATCHING_UP     may have missed read-modify-writes run elsewhere (`CatchUpGate`)
+ *    4 CATCHING_UP     may have missed writes (`CatchUpGate`)
  *    8 REJOINING       has not completed its first repair since it started
  *   16 STARTING        may not know yet which members are alive; not reported to peers
  *   32 READ_ONLY       its disk is full or has failed, so it misses writes (`CatchUpGate`)
  *   64 OLD_TOPOLOGY    the disk had no space for the latest topology; implies READ_ONLY
  *  128 UNCONFIRMED     may belong to another cluster than its own (`Controller`); not reported
  *  256 JOINING         must stay empty until another cluster admits it (`JoinCheck`); not reported
- *
- * The main thread stores a heartbeat so that any thread can detect a process pause.
  */
-import { FAILURE_TIMEOUT_MS } from '../../config/config.js';
 
 const LOST_WRITES = 1;
 const GRACE_EXCEEDED = 2;
@@ -28,10 +25,12 @@ const UNCONFIRMED = 128;
 const JOINING = 256;
 
 const FLAGS = 0;
-const HEARTBEAT = 1;
-
-/** A pause up to this long cannot get a node declared dead. */
-export const MAX_PAUSE_MS = FAILURE_TIMEOUT_MS;
+const LEASE_END = 1;
+/** The end of a lease is stored as an odd number, which leaves these for the special cases. */
+const UNLIMITED_LEASE = 0;
+const NO_LEASE = 2;
+/** Routing gives a lease up this much earlier than the core, so that routed writes still run. */
+const LEASE_MARGIN_MS = 100;
 
 /** Whether a replica with these flags is excluded from quorum reads. */
 export const hasRecoveringFlags = (flags: number): boolean =>
@@ -40,7 +39,11 @@ export const hasRecoveringFlags = (flags: number): boolean =>
 /** Whether requests should avoid a replica with these flags because of its disk. */
 export const hasReadOnlyFlag = (flags: number): boolean => (flags & READ_ONLY) !== 0;
 
+export const hasOldTopologyFlag = (flags: number): boolean => (flags & OLD_TOPOLOGY) !== 0;
+
 export class ReplicaState {
+  /** The result of this thread's last `checkLease`, by which it routes. */
+  isLeaseValid = true;
   readonly #words: Int32Array<SharedArrayBuffer>;
 
   /** `words` must have two elements. */
@@ -60,7 +63,7 @@ export class ReplicaState {
     return hasRecoveringFlags(this.flags);
   }
 
-  /** Whether another owner should run read-modify-writes, because local values may be stale. */
+  /** Whether local values may be stale, for any reason. */
   get isCatchingUp(): boolean {
     return this.flags !== 0;
   }
@@ -144,20 +147,20 @@ export class ReplicaState {
     this.#set(STARTING, false);
   }
 
-  /** Records that the main thread is running. `nowMs` is Unix time. */
-  heartbeat(nowMs: number): void {
-    Atomics.store(this.#words, HEARTBEAT, nowMs | 0);
+  /** `endMs` is Unix time: 0 without a lease, and infinite for a sole member. */
+  setLeaseEnd(endMs: number): void {
+    const word = endMs === 0 ? NO_LEASE : Number.isFinite(endMs) ? endMs | 1 : UNLIMITED_LEASE;
+    Atomics.store(this.#words, LEASE_END, word);
   }
 
-  /**
-   * Returns true, and sets CATCHING_UP, if the heartbeat is overdue, which means that the whole
-   * process was paused. Callable from any thread.
-   */
-  detectPause(nowMs: number): boolean {
-    const heartbeat = Atomics.load(this.#words, HEARTBEAT);
-    const wasPaused = heartbeat !== 0 && ((nowMs - heartbeat) | 0) > MAX_PAUSE_MS;
-    if (wasPaused) this.setCatchingUp(true);
-    return wasPaused;
+  /** Whether this node may act as a master at the Unix time `nowMs` (`MasterLease`). */
+  hasLease(nowMs: number): boolean {
+    const word = Atomics.load(this.#words, LEASE_END);
+    return word & 1 ? ((word - nowMs) | 0) > LEASE_MARGIN_MS : word === UNLIMITED_LEASE;
+  }
+
+  checkLease(nowMs: number): void {
+    this.isLeaseValid = this.hasLease(nowMs);
   }
 
   #has(flag: number): boolean {

@@ -56,7 +56,7 @@ export class ReplicationFailover {
   /** Discards all undelivered writes if the new topology demotes this node. */
   onTopologyChange(): void {
     const { view, peers, hints, progress } = this.#deps;
-    if (!view.isDemoted) return;
+    if (!view.mayHaveDiverged) return;
     for (const [id, { sender, hintDispatcher, row }] of peers) {
       sender.discard();
       hintDispatcher.abandonBatch();

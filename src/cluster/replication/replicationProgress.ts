@@ -31,7 +31,6 @@
 import type { Clock } from '../../base/clock.js';
 import { Futex } from '../../base/futex.js';
 import { SleepFlag } from '../../base/sleepFlag.js';
-import { RANK } from '../../topology/masters.js';
 import { hasReadOnlyFlag, hasRecoveringFlags, ReplicaState } from './replicaState.js';
 
 const CHANGE_COUNT = 0;
@@ -225,12 +224,6 @@ export class ReplicationProgress {
   /** Whether this node's clock or disk keeps it from executing writes. */
   get cannotWrite(): boolean {
     return this.isSkewExceeded || this.replicaState.isReadOnly;
-  }
-
-  /** The `RANK` that this node's data, clock and disk give it. */
-  get rank(): number {
-    if (this.cannotWrite) return RANK.unwritable;
-    return this.replicaState.isCatchingUp ? RANK.catchingUp : RANK.eligible;
   }
 
   /** Counts a replicated write rejected for its future timestamp, and wakes the clock monitor. */
@@ -432,10 +425,13 @@ export class ReplicationProgress {
       Atomics.add(this.#words, PEER_STATE_CHANGES, 1);
   }
 
-  /** A number that changes with the state flags of any replica, and with `isSkewExceeded`. */
+  /** A number that changes with the state flags of any replica, the lease and `isSkewExceeded`. */
   get routingState(): number {
     const peerChanges = Atomics.load(this.#words, PEER_STATE_CHANGES) & 0xfffff;
-    return (peerChanges << 9) | (this.replicaState.flags << 1) | (this.isSkewExceeded ? 1 : 0);
+    const { flags, isLeaseValid } = this.replicaState;
+    return (
+      (peerChanges << 10) | (flags << 2) | (isLeaseValid ? 2 : 0) | (this.isSkewExceeded ? 1 : 0)
+    );
   }
 
   /**

@@ -13,6 +13,7 @@ export const RPC_TOPICS = {
   admin: 5,
   handover: 6,
   bootstrap: 7,
+  lease: 8,
 } as const;
 
 /** Maximum request or response body, in bytes. */

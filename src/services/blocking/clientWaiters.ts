@@ -59,7 +59,7 @@ export class ClientWaiters {
   peerFor(key: Uint8Array): Member | undefined {
     const { view } = this.deps;
     if (!view.hasPeers) return undefined;
-    const master = view.hasPrimaries ? view.candidatesFor('write', key)[0] : view.masterOf(key);
+    const master = view.masterOf(key);
     return master?.id === view.self ? undefined : master;
   }
 }

@@ -1,15 +1,13 @@
 /**
- * Keeps a node from running read-modify-writes (counters and conditional writes) on stale values.
- * Another owner may have run them in its place, and continuing from the old local value would
- * overwrite those results.
- *
- * The node is catching up after startup, after a process pause, after being cut off from most of
- * the cluster or declared dead, and after its disk has made it read-only, until it has repaired
- * from every live member. Meanwhile the next owner is the master, unless all are catching up.
+ * Tracks whether a node may have missed writes. It is catching up after startup, a process pause,
+ * a time in a minority, a demotion, and while its disk makes it read-only, until it has repaired
+ * from every live member. Under multi-master, a demoted member is restored after that.
  */
+
+import { FAILURE_TIMEOUT_MS } from '../../../config/config.js';
 import { membersOf } from '../../../topology/topology.js';
 import type { NodeContext } from '../../replication/nodeContext.js';
-import { MAX_PAUSE_MS, type ReplicaState } from '../../replication/replicaState.js';
+import type { ReplicaState } from '../../replication/replicaState.js';
 import { DISCOVERY_MS } from './recoveryGate.js';
 
 export interface CatchUpGateDeps extends Pick<NodeContext, 'clock' | 'view' | 'progress'> {
@@ -23,8 +21,6 @@ export interface CatchUpGateDeps extends Pick<NodeContext, 'clock' | 'view' | 'p
 const STARTUP_MS = 3_000;
 
 export class CatchUpGate {
-  /** Whether it is catching up for another reason than that most of the others were down. */
-  isReturning = true;
   readonly #deps: CatchUpGateDeps;
   readonly #state: ReplicaState;
   /** Peers repaired from since this node fell behind. */
@@ -39,7 +35,13 @@ export class CatchUpGate {
     this.#startMs = deps.clock.monotonicMs();
     this.#sinceMs = this.#startMs;
     this.#state.markStarting();
-    deps.view.onTopology(() => this.#checkSingleNode());
+    let wasDemoted = false;
+    deps.view.onTopology(() => {
+      const { isDemoted, hasPrimaries } = deps.view;
+      if (isDemoted && !wasDemoted && !hasPrimaries) this.#restart(deps.clock.monotonicMs());
+      wasDemoted = isDemoted;
+      this.#checkSingleNode();
+    });
     this.#checkSingleNode();
   }
 
@@ -56,27 +58,27 @@ export class CatchUpGate {
     return this.#state.isCatchingUp && !view.isInMinority && !this.#repairedFrom.has(id);
   }
 
+  /** Whether this node has repaired from a peer since it last fell behind. */
+  hasRepairedFrom(id: string): boolean {
+    return this.#repairedFrom.has(id);
+  }
+
   /** Records a completed repair that started at the monotonic time `beganMs`. */
   onRepaired(id: string, beganMs: number): void {
     if (beganMs >= this.#sinceMs) this.#repairedFrom.add(id);
   }
 
-  /** Must be called continually, as it drives the heartbeat. `nowMs` is monotonic. */
+  /** Must be called continually, because a gap counts as a pause. `nowMs` is monotonic. */
   tick(nowMs: number): void {
-    const { view, clock } = this.#deps;
-    // A suspended machine shows only on the wall clock, so check both clocks.
-    const wasPaused = this.#state.detectPause(clock.nowMs()) || nowMs - this.#tickMs > MAX_PAUSE_MS;
+    const wasPaused = nowMs - this.#tickMs > FAILURE_TIMEOUT_MS;
     this.#tickMs = nowMs;
-    const wasAway = wasPaused || this.#state.isReadOnly;
-    if (wasAway || view.isInMinority) this.restart(nowMs, wasAway);
+    if (wasPaused || this.#state.isReadOnly || this.#deps.view.isInMinority) this.#restart(nowMs);
     this.#checkDisk();
-    this.#state.heartbeat(clock.nowMs());
     if (this.#state.isCatchingUp || this.#state.isStarting) this.#evaluate(nowMs);
   }
 
   /** Starts catching up, whatever was repaired before the monotonic time `nowMs`. */
-  restart(nowMs: number, isReturning = true): void {
-    this.isReturning = isReturning || (this.isReturning && this.#state.isCatchingUp);
+  #restart(nowMs: number): void {
     this.#sinceMs = nowMs;
     this.#repairedFrom.clear();
     this.#state.setCatchingUp(true);
@@ -95,7 +97,8 @@ export class CatchUpGate {
     if (view.livePeerIds.length > 0 || nowMs - this.#startMs > STARTUP_MS)
       this.#state.markStarted();
     const isDiscovering = nowMs - this.#sinceMs < DISCOVERY_MS;
-    const isRequired = (id: string): boolean => isDiscovering || view.isAlive(id);
+    const isRequired = (id: string): boolean =>
+      (isDiscovering && view.isInSync(id)) || view.isAlive(id);
     if (view.peerIds.every((id) => this.#repairedFrom.has(id) || !isRequired(id)))
       this.#state.setCatchingUp(false);
   }

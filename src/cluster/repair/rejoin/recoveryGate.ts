@@ -158,8 +158,7 @@ export class RecoveryGate {
     const { topology } = view;
     if (topology === undefined) return;
     if (this.#mayMissMigrated) this.#trackMigration(topology);
-    const isMember = view.memberOf(view.self)?.instanceId === view.instanceId;
-    if (!progress.replicaState.mayHaveLostWrites || !isMember) return;
+    if (!progress.replicaState.mayHaveLostWrites || !view.isMember) return;
     const hasBootstrapped = topology.version === INITIAL_VERSION && !this.#wasUnclean;
     if (!hasBootstrapped && !this.#hasRecovered(topology)) return;
     progress.replicaState.setLostWrites(false);

@@ -87,7 +87,7 @@ export function buildSlotMap(view: ClusterView): SlotMap | undefined {
   let failedSlots = 0;
   for (const holders of view.holders()) {
     const owners = ownersFor('write', strategy, holders).filter(isListed);
-    const leader = masterAmong(owners, (id) => view.rankOf(id));
+    const leader = masterAmong(owners, view.bypassed) ?? owners[0];
     bySlot.push(masters.get(leader?.id ?? '') ?? substitute);
     if (!holders.some(({ id }) => view.isAlive(id))) failedSlots++;
   }

@@ -113,6 +113,7 @@ function withoutStore(timers: ManualTimers) {
     calls: {
       keysOf: () => expect.fail('unexpected call'),
       isRepeatable: (request: Uint8Array) => request[REQUEST_OPCODE_AT] === OP.GET,
+      isPlain: () => false,
       whenLoaded: () => {},
     },
     store: {

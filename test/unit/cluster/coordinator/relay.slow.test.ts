@@ -14,7 +14,7 @@ import {
   OP_INDIRECT,
   OP_READ_CALL,
 } from '../../../../src/protocol/wire.js';
-import { RANK } from '../../../../src/topology/masters.js';
+import { NORMAL_STATE } from '../../../../src/topology/masters.js';
 import type { Strategy } from '../../../../src/topology/topology.js';
 import { outcomeOf } from '../../../support/calls.js';
 import { concat, encodeRequest, OP, type Request, STATUS } from '../../../support/wire.js';
@@ -58,7 +58,7 @@ function rig({ strategy = 'multi-master', routesToMaster = false, ...options }: 
   /** Makes all nodes pass a member over as master. */
   const passOver = (id: string): void => {
     for (const { view } of cluster.nodes.values())
-      view.setRanks(new Map([[id, RANK.catchingUp]]), view.generation + 1);
+      view.setMasterState({ ...NORMAL_STATE, bypassed: [id] }, view.generation + 1);
   };
   /** The opcodes of the requests in each frame that a node has received. */
   const framesAt = (id: string): number[][] =>

@@ -9,7 +9,7 @@ import type { Topology } from '../../../../src/topology/topology.js';
 import { firstTopology, member } from '../support/clusters.js';
 
 const AFTER_MS = 600_000;
-const policy = { replaceAfterMs: AFTER_MS, hasCaughtUp: () => true };
+const policy = { replaceAfterMs: AFTER_MS };
 const four = firstTopology(['a', 'b', 'c', 'd'].map((id) => member(id)));
 
 /** All members are alive except those in `others`. */
@@ -24,13 +24,17 @@ function livenessOf(
   return new Map(topology.target.members.map(({ id }) => entry(id)));
 }
 
+function removals(...args: Parameters<typeof reconcile>) {
+  return reconcile(...args).filter(({ kind }) => kind !== 'setDemoted');
+}
+
 describe('the controller', () => {
   test('is the live member with the lowest id; only it proposes changes', () => {
     const five = firstTopology(['a', 'b', 'c', 'd', 'e'].map((id) => member(id)));
     const liveness = livenessOf(five, { a: 'dead', c: 'left' });
     liveness.set('a', { state: 'dead', sinceMs: AFTER_MS });
     expect(controllerOf(five, liveness)).toBe('b');
-    expect(reconcile('b', five, liveness, AFTER_MS, policy)).toEqual([{ kind: 'remove', id: 'c' }]);
+    expect(removals('b', five, liveness, AFTER_MS, policy)).toEqual([{ kind: 'remove', id: 'c' }]);
     for (const id of ['a', 'c', 'd']) {
       expect(reconcile(id, five, liveness, AFTER_MS, policy)).toEqual([]);
     }
@@ -40,8 +44,8 @@ describe('the controller', () => {
     'keeps a %s member until the replacement timeout',
     (state) => {
       const liveness = livenessOf(four, { d: state, c: 'suspect' });
-      expect(reconcile('a', four, liveness, AFTER_MS - 1, policy)).toEqual([]);
-      expect(reconcile('a', four, liveness, AFTER_MS, policy)).toEqual([
+      expect(removals('a', four, liveness, AFTER_MS - 1, policy)).toEqual([]);
+      expect(removals('a', four, liveness, AFTER_MS, policy)).toEqual([
         { kind: 'remove', id: 'd' },
       ]);
     },
@@ -50,14 +54,14 @@ describe('the controller', () => {
   test('removes no member if too few owners would remain', () => {
     const three = firstTopology(['a', 'b', 'c'].map((id) => member(id)));
     for (const state of ['dead', 'left'] as const) {
-      expect(reconcile('a', three, livenessOf(three, { c: state }), AFTER_MS, policy)).toEqual([]);
+      expect(removals('a', three, livenessOf(three, { c: state }), AFTER_MS, policy)).toEqual([]);
     }
   });
 
   test('does not remove members that it has never seen', () => {
     const liveness = livenessOf(four, {});
     liveness.delete('d');
-    expect(reconcile('a', four, liveness, 10 * AFTER_MS, policy)).toEqual([]);
+    expect(removals('a', four, liveness, 10 * AFTER_MS, policy)).toEqual([]);
   });
 
   test('replaces a lost member with a standby of the same weight', () => {
@@ -65,7 +69,7 @@ describe('the controller', () => {
     const members = Object.entries(weights).map(([id, weight]) => member(id, { weight }));
     const five = firstTopology(members, 1);
     const liveness = livenessOf(five, { b: 'dead', y: 'dead' });
-    const actions = reconcile('a', five, liveness, AFTER_MS, policy);
+    const actions = removals('a', five, liveness, AFTER_MS, policy);
     expect(actions).toEqual([
       { kind: 'replace', id: 'b', member: member('z', { weight: 3 }) },
       { kind: 'remove', id: 'y' },
@@ -82,7 +86,7 @@ describe('the controller', () => {
     const liveness = livenessOf(four, { b: 'dead' });
     const leaves = applyChange(four, { kind: 'setWeight', id: 'd', weight: 0 });
     const replaces = (topology: Topology): boolean =>
-      reconcile('a', topology, liveness, AFTER_MS, policy).some(
+      removals('a', topology, liveness, AFTER_MS, policy).some(
         (action) => action.kind === 'replace',
       );
     expect(replaces(leaves)).toBe(false);
@@ -97,21 +101,23 @@ describe('the controller', () => {
     }
   });
 
-  test('demotes down members at once and promotes them when caught up', () => {
+  test('demotes down members at once, under every strategy', () => {
     const chain: Topology = { ...four, strategy: 'chain' };
     const demote = { kind: 'setDemoted', id: 'b', demoted: true } as const;
     expect(reconcile('a', chain, livenessOf(chain, { b: 'dead' }), 0, policy)).toEqual([demote]);
     expect(reconcile('a', chain, livenessOf(chain, { b: 'left' }), 0, policy)).toEqual([demote]);
-    expect(reconcile('a', four, livenessOf(four, { b: 'dead' }), 0, policy)).toEqual([]);
+    expect(reconcile('a', four, livenessOf(four, { b: 'dead' }), 0, policy)).toEqual([demote]);
     const afterDemotion = applyChange(chain, demote);
     expect(
       reconcile('a', afterDemotion, livenessOf(afterDemotion, { b: 'dead' }), 0, policy),
     ).toEqual([]);
-    const behind = { ...policy, hasCaughtUp: () => false };
-    expect(reconcile('a', afterDemotion, livenessOf(afterDemotion, {}), 0, behind)).toEqual([]);
-    expect(reconcile('a', afterDemotion, livenessOf(afterDemotion, {}), 0, policy)).toEqual([
-      { kind: 'setDemoted', id: 'b', demoted: false },
-    ]);
+    const wiped = { ...policy, hasLostState: (id: string) => id === 'b' };
+    expect(reconcile('a', four, livenessOf(four, {}), 0, wiped)).toEqual([demote]);
+  });
+
+  test('is not a demoted member, which may still take others for dead', () => {
+    const returned = applyChange(four, { kind: 'setDemoted', id: 'a', demoted: true });
+    expect(controllerOf(returned, livenessOf(returned, { d: 'dead' }))).toBe('b');
   });
 
   test('demotes a lost member that cannot be removed', () => {

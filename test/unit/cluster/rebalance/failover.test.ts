@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import { Failover, type FailoverDeps } from '../../../../src/cluster/rebalance/failover.js';
 import type { RollbackRequest } from '../../../../src/cluster/repair/operations.js';
+import { ReplicationProgress } from '../../../../src/cluster/replication/replicationProgress.js';
 import { applyChange, type Change } from '../../../../src/topology/change.js';
 import type { Topology } from '../../../../src/topology/topology.js';
 import { ClusterView } from '../../../../src/topology/view.js';
@@ -18,18 +19,22 @@ function start(
   const two = firstTopology([member('a'), member('b')], 2);
   const first: Topology = { ...two, strategy: 'primary-replica' };
   const view = new ClusterView();
-  view.identify('a');
+  view.identify('a', member('a').instanceId);
   view.setTopology(changes.reduce(applyChange, first));
   const timers = new ManualTimers();
   const rollbacks: RollbackRequest[] = [];
+  const proposals: Change[] = [];
   const streamed: string[] = [];
   const failover = new Failover({
     view,
     timers,
-    handover: { hasWritesOf: () => false },
+    clock: timers,
+    progress: ReplicationProgress.create(1),
+    handover: { hasDeliveredTo: () => true, canSucceed: () => false, setOwnState() {} },
+    lease: { mayActAlone: false, actsAlone: false },
+    propose: (change) => void proposals.push(change),
     minThreadVersion: () => known(view.topology?.version ?? 0),
-    isMember: () => true,
-    mustStayDemoted: () => false,
+    hasRepairedFrom: () => false,
     stream: ({ source, done }) => {
       streamed.push(source);
       done({ complete: true, cursor: 0n });
@@ -40,7 +45,7 @@ function start(
     ...more,
   });
   failover.start();
-  return { timers, rollbacks, failover, view, streamed };
+  return { timers, rollbacks, failover, view, streamed, proposals };
 }
 
 /** The owner lists, primary first, that `a` rolls back against after `changes`. */
@@ -74,16 +79,18 @@ test('rollback waits until all threads know of the demotion', () => {
 
 test('catch-up survives a promotion of another node, but not a demotion', () => {
   const steps = [admit('c'), { kind: 'commit', version: 2 }, demote('a'), demote('b')] as const;
-  const { timers, rollbacks, failover, view } = start(steps, (version) => version);
+  const { timers, rollbacks, failover, view, proposals } = start(steps, (version) => version);
   const learn = (change: Change): void =>
     view.setTopology(applyChange(view.topology as Topology, change));
   timers.advance(100);
   learn(demote('b', false));
   expect(rollbacks[0]?.shouldContinue()).toBe(true);
   rollbacks[0]?.done({ complete: true, rolledBack: 0 });
-  expect(failover.hasCaughtUp).toBe(true);
+  timers.advance(100);
+  expect(proposals).toEqual([{ ...demote('a', false), version: 6 }]);
   learn(demote('c'));
-  expect(failover.hasCaughtUp).toBe(false);
+  timers.advance(100);
+  expect(proposals).toHaveLength(1);
   failover.stop();
 });
 
@@ -101,25 +108,10 @@ test('without an in-sync owner, catch-up waits for co-owners only', () => {
 
 test('a node that may have lost writes confirms no role until repaired', () => {
   let mayMissWrites = true;
-  const { timers, view } = start([], (version) => version, {
-    handover: { hasWritesOf: () => true },
+  const { failover } = start([], (version) => version, {
     mayBeMissingWritesFrom: () => mayMissWrites,
   });
-  const isConfirmedSoon = (): boolean => {
-    for (let tick = 0; tick < 5; tick++) timers.advance(100);
-    return view.isConfirmed;
-  };
-  expect(isConfirmedSoon()).toBe(false);
+  expect(failover.mayConfirm).toBe(false);
   mayMissWrites = false;
-  expect(isConfirmedSoon()).toBe(true);
-});
-
-test('no timer runs while there is no role to take up, until the topology changes', () => {
-  const { timers, rollbacks, view } = start([], (version) => version);
-  view.confirm(1);
-  timers.advance(10_000);
-  expect(timers.fired).toBe(1);
-  view.setTopology(applyChange(view.topology as Topology, demote('a')));
-  timers.advance(100);
-  expect(rollbacks).toHaveLength(1);
+  expect(failover.mayConfirm).toBe(true);
 });

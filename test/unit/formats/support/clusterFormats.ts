@@ -1,5 +1,6 @@
 /** The topology, and the binary bodies of the RPC between nodes. */
 
+import { type Codec, decode, encode } from '../../../../src/base/fieldCodec.js';
 import { slotOf } from '../../../../src/base/slot.js';
 import { decodeStatus, encodeStatus } from '../../../../src/cluster/metadata/bootstrapStatus.js';
 import {
@@ -11,6 +12,10 @@ import {
   decodeHandoverStatus,
   encodeHandoverStatus,
 } from '../../../../src/cluster/rebalance/masterHandover.js';
+import {
+  leaseRequestCodec,
+  leaseResponseCodec,
+} from '../../../../src/cluster/rebalance/masterLease.js';
 import { decodeReport, encodeReport } from '../../../../src/cluster/rebalance/rebalancer.js';
 import { HashTree } from '../../../../src/cluster/repair/hashTree.js';
 import * as repair from '../../../../src/cluster/repair/repairMessage.js';
@@ -63,6 +68,14 @@ function digestsOfSlot(): Uint32Array {
 const NO_BODY = bytesOf('');
 const writeResponse = ({ kind, body }: repair.RepairResponse) =>
   repair.encodeRepairResponse(kind, body);
+
+function codecSample<T>(codec: Codec<T>, value: T) {
+  return sample(
+    (it: T) => encode(codec, it),
+    (bytes) => decode(codec, bytes),
+    value,
+  );
+}
 
 export const CLUSTER_FORMATS: readonly Format[] = [
   {
@@ -152,12 +165,17 @@ export const CLUSTER_FORMATS: readonly Format[] = [
       'hand-over status': sample(encodeHandoverStatus, decodeHandoverStatus, {
         cluster: CLUSTER,
         version: 7,
-        down: BOOT_A,
-        rank: 1,
-        peerRank: 2,
+        instanceId: BOOT_A,
+        timeMs: 1_800_000_000_000,
         flags: 6,
         state: 4,
       }),
+      'lease request': codecSample(leaseRequestCodec, {
+        cluster: CLUSTER,
+        version: 7,
+        timeMs: 1_800_000_000_000,
+      }),
+      'lease response': codecSample(leaseResponseCodec, 'bypassed'),
     },
   },
   {

@@ -4,7 +4,7 @@ import { RequestReader } from '../../../../src/protocol/requestReader.js';
 import { KeyspaceNotifier } from '../../../../src/services/pubsub/keyspaceNotifier.js';
 import { RING_BYTES } from '../../../../src/store/eventQueue.js';
 import { Sweeper } from '../../../../src/store/sweeper.js';
-import { RANK } from '../../../../src/topology/masters.js';
+import { NORMAL_STATE } from '../../../../src/topology/masters.js';
 import type { Strategy } from '../../../../src/topology/topology.js';
 import { ClusterView } from '../../../../src/topology/view.js';
 import { ManualTimers } from '../../../support/manualTimers.js';
@@ -83,7 +83,7 @@ test('a key is reported once if its master changes between the sweeps of two own
   // Only `a` has swept by the time it hands its keys over.
   nodes[0]?.rig.lane.sweep(timers.nowMs() - 1, nodes[0].rig.lane.sweepLines());
   await nodes[0]?.publishAll();
-  for (const { view } of nodes) view.setRanks(new Map([['a', RANK.stopping]]), 1);
+  for (const { view } of nodes) view.setMasterState({ ...NORMAL_STATE, bypassed: ['a'] }, 1);
   timers.advance(1000);
   for (const { publishAll } of nodes) await publishAll();
   expect(nodes.flatMap(({ messages }) => messages).sort()).toEqual(EXPIRED);

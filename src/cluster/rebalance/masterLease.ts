@@ -1,0 +1,307 @@
+/**
+ * The lease under which a node acts as a master (Gray and Cheriton, "Leases", SOSP 1989). It covers
+ * all keys of the node, and a majority of the members renews it:
+ *
+ *   holder    asks at time t ─▶ a majority grants ─▶ may stamp writes until t + LEASE_MS
+ *   grantor   grants while the holder is in sync, and remembers that for LEASE_MS
+ *
+ * A successor starts once a majority knows of the holder's demotion and has no running grant to it
+ * (`masterHandover.ts`). The two majorities intersect, so the lease has ended by then.
+ *
+ * One of two members cannot have a majority. So there, and with `--on-lost-majority continue`, a
+ * node *acts alone*: it grants itself the lease, and *bypasses* the members that are missing. It
+ * refuses them a lease until they have been demoted, because they lack its writes.
+ */
+import * as field from '../../base/fieldCodec.js';
+import { tryDecode } from '../../base/fields.js';
+import type { Timer } from '../../base/timers.js';
+import { type ClusterConfig, FAILURE_TIMEOUT_MS } from '../../config/config.js';
+import type { MasterState } from '../../topology/masters.js';
+import type { NodeContext } from '../replication/nodeContext.js';
+import { RPC_TOPICS, type Rpc } from '../transport/rpc.js';
+
+export interface MasterLeaseDeps
+  extends Pick<NodeContext, 'clock' | 'timers' | 'log' | 'view' | 'progress'> {
+  readonly rpc: Rpc;
+  readonly config: Pick<ClusterConfig, 'failureTimeoutMs' | 'onLostMajority'>;
+  /** Whether a live member has restarted without its state, and so cannot vote. */
+  readonly hasLostState: (id: string) => boolean;
+  /** Gives the store the Unix time in ms at which the lease ends; 0 if there is none. */
+  readonly setEnd: (endMs: number) => void;
+  /** `state` may have changed. */
+  readonly onChange: () => void;
+}
+
+/** No node is declared dead sooner, whatever its peers' settings, so this delays no failover. */
+export const LEASE_MS = FAILURE_TIMEOUT_MS;
+const RENEW_MS = 500;
+/** Renewal periods after which a node counts as stalled. Less than a request's default timeout. */
+const STALLED_TICKS = 6;
+
+export const leaseRequestCodec = field.struct({
+  cluster: field.hex64,
+  version: field.count,
+  /** The holder's Unix time in ms; 0 if it only wants to know whether it reaches a majority. */
+  timeMs: field.count,
+});
+export const leaseResponseCodec = field.oneOf([
+  'granted',
+  'refused',
+  'bypassed',
+  'noVote',
+] as const);
+type LeaseResponse = field.ValueOf<typeof leaseResponseCodec>;
+
+/** One instant on both clocks. Durations need the first, and versions come from the second. */
+interface Instant {
+  readonly monotonicMs: number;
+  readonly unixMs: number;
+}
+
+interface Grant {
+  /** The topology in which the holder was in sync. */
+  readonly version: number;
+  /** On this node's monotonic clock and on the holder's wall clock. */
+  readonly start: Instant;
+}
+
+interface Round {
+  readonly start: Instant;
+  readonly term: number;
+  readonly responders: Set<string>;
+  readonly grantors: Set<string>;
+}
+
+export class MasterLease {
+  readonly #deps: MasterLeaseDeps;
+  readonly #grants = new Map<string, Grant>();
+  /** When the lease was last renewed. */
+  #start: Instant | undefined;
+  /** Increases when this node gives its lease up, which voids the rounds under way. */
+  #term = 0;
+  /** The peers that made the majority of the latest round. Only they are asked in the next. */
+  #quorum: readonly string[] | undefined;
+  #unansweredTicks = 0;
+  #stalledTicks = 0;
+  #bypassed: readonly string[] = [];
+  #cluster: string | undefined;
+  #wasSoleMember = false;
+  #wasIsolated = false;
+  #timer: Timer | undefined;
+  #isStopped = false;
+
+  constructor(deps: MasterLeaseDeps) {
+    this.#deps = deps;
+    const { view, rpc } = deps;
+    rpc.serve(RPC_TOPICS.lease, (from, body, reply) => {
+      const request = tryDecode(() => field.decode(leaseRequestCodec, body));
+      if (request) reply(field.encode(leaseResponseCodec, this.#grant(from, request)));
+    });
+    view.onTopology(() => this.renew());
+    let down = view.down.length;
+    view.onLiveness(() => {
+      if (down === view.down.length) return;
+      down = view.down.length;
+      this.renew();
+    });
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#timer?.cancel();
+  }
+
+  get state(): Pick<MasterState, 'bypassed' | 'isIsolated' | 'isStalled'> {
+    const { view, progress, config } = this.#deps;
+    // Ticks are counted instead of time, because a pause of this process says nothing of its peers.
+    const isUnanswered = this.#unansweredTicks * RENEW_MS >= config.failureTimeoutMs;
+    const isIsolated = !progress.replicaState.isStarting && (isUnanswered || !view.hasMajority);
+    return { bypassed: this.#bypassed, isIsolated, isStalled: this.#stalledTicks >= STALLED_TICKS };
+  }
+
+  /** Whether this node goes on as a master without a majority. */
+  get mayActAlone(): boolean {
+    const { view, config } = this.#deps;
+    if (config.onLostMajority === 'continue' && !view.hasPrimaries) return true;
+    // A demoted node knows that the other one has newer data.
+    return this.#voters.length === 2 && !view.isDemoted;
+  }
+
+  get actsAlone(): boolean {
+    const { view, progress } = this.#deps;
+    // At first, gossip may not have found the members that are alive.
+    if (!this.mayActAlone || progress.replicaState.isStarting) return false;
+    return view.isMember && !view.isMajority((id) => !this.#isMissing(id));
+  }
+
+  readonly #isMissing = (id: string): boolean => {
+    const { view, progress, hasLostState } = this.#deps;
+    if (id === view.self) return false;
+    const cannotSave = progress.isReadOnly(id, view.self) && !progress.replicaState.isReadOnly;
+    return !view.isAlive(id) || hasLostState(id) || cannotSave;
+  };
+
+  get #voters(): string[] {
+    return this.#deps.view.topology?.target.members.map(({ id }) => id) ?? [];
+  }
+
+  get #isEligible(): boolean {
+    const { view, progress } = this.#deps;
+    if (!view.isMember || progress.replicaState.isUnconfirmed) return false;
+    return !view.isDemoted || this.actsAlone;
+  }
+
+  #now(): Instant {
+    const { clock } = this.#deps;
+    return { monotonicMs: clock.monotonicMs(), unixMs: Math.floor(clock.nowMs()) };
+  }
+
+  // The holder.
+
+  /** Call at the start, and when the node's cluster becomes or ceases to be unconfirmed. */
+  renew(): void {
+    const { view, timers, onChange } = this.#deps;
+    if (this.#isStopped) return;
+    if (view.topology?.cluster !== this.#cluster) this.#enterCluster();
+    this.#updateBypassed();
+    if (!this.#isEligible) this.#giveUp();
+    // A sole member was a majority until now, and the node that joins it cannot grant yet.
+    else if (this.actsAlone || this.#wasSoleMember) this.#start = this.#now();
+    this.#wasSoleMember = !view.hasPeers;
+    this.#startRound();
+    this.#publish();
+    if (view.hasPeers) this.#timer ??= timers.every(RENEW_MS, () => this.#tick()).unref();
+    onChange();
+  }
+
+  #enterCluster(): void {
+    const { topology, peerIds } = this.#deps.view;
+    this.#cluster = topology?.cluster;
+    this.#wasSoleMember = false;
+    this.#giveUp();
+    // An earlier process of this node may have granted leases just before it ended.
+    for (const id of peerIds) this.#grants.set(id, { version: 0, start: this.#now() });
+  }
+
+  #giveUp(): void {
+    this.#start = undefined;
+    this.#term++;
+  }
+
+  #tick(): void {
+    const { view, progress, clock, log } = this.#deps;
+    const { replicaState } = progress;
+    const canAct =
+      view.isConfirmed && replicaState.hasLease(clock.nowMs()) && !replicaState.isReadOnly;
+    this.#stalledTicks = canAct || view.isDemoted ? 0 : this.#stalledTicks + 1;
+    this.#unansweredTicks++;
+    this.renew();
+    const { isIsolated, bypassed } = this.state;
+    if (isIsolated && !this.#wasIsolated) log.warn({ bypassed }, 'no majority confirms this node');
+    if (!isIsolated && this.#wasIsolated) log.info({}, 'a majority confirms this node again');
+    this.#wasIsolated = isIsolated;
+  }
+
+  #updateBypassed(): void {
+    const { view } = this.#deps;
+    if (this.actsAlone && !view.hasPrimaries) {
+      const missing = view.peerIds.filter(this.#isMissing);
+      this.#bypassed = [...new Set([...this.#bypassed, ...missing])];
+      return;
+    }
+    const behind = this.#bypassed.filter((id) => id !== view.self && view.isInSync(id));
+    // If the others are a majority, it may have been this node that was away.
+    const mayBeBehind = view.isDemoted || view.isMajority((id) => behind.includes(id));
+    this.#bypassed = mayBeBehind ? [] : behind;
+  }
+
+  #startRound(): void {
+    const { view, rpc } = this.#deps;
+    if (view.topology === undefined) return;
+    const { cluster, version } = view.topology;
+    const start = this.#now();
+    const round: Round = { start, term: this.#term, responders: new Set(), grantors: new Set() };
+    const timeMs = this.#isEligible ? start.unixMs : 0;
+    const request = field.encode(leaseRequestCodec, { cluster, version, timeMs });
+    const quorum = this.#quorum?.filter((id) => view.isAlive(id)) ?? [];
+    const asked = view.isMajority((id) => quorum.includes(id)) ? quorum : this.#voters;
+    this.#quorum = undefined;
+    this.#onResponse(round, view.self, timeMs === 0 ? 'refused' : 'granted');
+    for (const id of asked.filter((it) => it !== view.self && view.isAlive(it))) {
+      rpc.request(id, RPC_TOPICS.lease, request, LEASE_MS, (body) => {
+        const response = body && tryDecode(() => field.decode(leaseResponseCodec, body));
+        if (response && response !== 'noVote') this.#onResponse(round, id, response);
+      });
+    }
+  }
+
+  #onResponse(round: Round, from: string, response: LeaseResponse): void {
+    const { view, onChange } = this.#deps;
+    const { responders, grantors, start } = round;
+    responders.add(from);
+    if (response === 'granted') grantors.add(from);
+    // That node has acted alone for longer than this one, and keeps this one's keys.
+    if (response === 'bypassed' && this.actsAlone && !this.#bypassed.includes(from))
+      this.#bypassed = [...new Set([...this.#bypassed, view.self])];
+    if (!view.isMajority((id) => responders.has(id))) return;
+    this.#unansweredTicks = 0;
+    if (round.term === this.#term && view.isMajority((id) => grantors.has(id))) {
+      this.#quorum ??= [...grantors];
+      if (start.monotonicMs >= (this.#start?.monotonicMs ?? 0)) this.#start = start;
+      this.#publish();
+    }
+    if (view.isIsolated) onChange();
+  }
+
+  #publish(): void {
+    const { view, progress, clock, setEnd } = this.#deps;
+    let endMs = 0;
+    if (this.#start !== undefined) {
+      const { monotonicMs, unixMs } = this.#start;
+      // A wall clock that has been set back must not extend the lease.
+      const startMs = Math.min(unixMs, clock.nowMs() - (clock.monotonicMs() - monotonicMs));
+      endMs = view.hasPeers ? Math.floor(startMs) + LEASE_MS : Number.POSITIVE_INFINITY;
+    }
+    setEnd(endMs);
+    progress.replicaState.setLeaseEnd(endMs);
+  }
+
+  // The grantor.
+
+  #grant(id: string, request: field.ValueOf<typeof leaseRequestCodec>): LeaseResponse {
+    const { view, clock } = this.#deps;
+    const { topology } = view;
+    if (topology?.cluster !== request.cluster || !view.isMember) return 'noVote';
+    if (this.#bypassed.includes(id)) return 'bypassed';
+    const isInSync = request.version > topology.version || view.isInSync(id);
+    if (request.timeMs === 0 || !isInSync) return 'refused';
+    // Requests can overtake each other.
+    const version = Math.max(request.version, this.#grants.get(id)?.version ?? 0);
+    const start = { monotonicMs: clock.monotonicMs(), unixMs: request.timeMs };
+    this.#grants.set(id, { version, start });
+    return 'granted';
+  }
+
+  /** Ends a grant early, because all threads of its holder use topology `version`. */
+  release(id: string, version: number): void {
+    const { view } = this.#deps;
+    if (version !== view.topology?.version || view.isInSync(id)) return;
+    if (version > (this.#grants.get(id)?.version ?? 0)) this.#grants.delete(id);
+  }
+
+  /**
+   * Whether this node's grants to deposed masters have ended for a successor whose clock shows the
+   * Unix time `timeMs`. If that clock is behind, its writes would lose against their last ones.
+   */
+  haveGrantsEnded(timeMs: number): boolean {
+    const { view, clock, progress } = this.#deps;
+    for (const [id, { start }] of this.#grants) {
+      if (view.isInSync(id) && !this.#bypassed.includes(id)) continue;
+      const endedForMs = clock.monotonicMs() - start.monotonicMs - LEASE_MS;
+      // Two accepted clocks differ by at most twice the limit.
+      if (endedForMs > 2 * progress.maxSkewMs) this.#grants.delete(id);
+      else if (endedForMs < 0 || timeMs < start.unixMs + LEASE_MS) return false;
+    }
+    return true;
+  }
+}
