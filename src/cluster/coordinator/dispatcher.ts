@@ -389,8 +389,7 @@ export class Dispatcher {
     if (route.kind === 'handover') return this.#awaitHandover(request);
     const targets = route.kind === 'forward' ? this.#usable(request, route.targets) : [];
     if (targets.length === 0) {
-      const { view, calls } = this.#deps;
-      const mayWait = awaitsDemotion(view, request.key) && calls.isRepeatable(request.bytes);
+      const mayWait = awaitsDemotion(this.#deps.view, request.key);
       return mayWait ? this.#awaitHandover(request) : this.#reject(request, STATUS.UNAVAILABLE);
     }
     const mayOvertake = !request.followsLocalRequests && this.#deps.view.holds(request.key);

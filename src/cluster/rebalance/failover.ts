@@ -26,7 +26,10 @@ import type { MasterLease } from './masterLease.js';
 export interface FailoverDeps
   extends Pick<NodeContext, 'clock' | 'timers' | 'log' | 'view' | 'progress'> {
   /** Polls the other members. */
-  readonly handover: Pick<MasterHandover, 'hasDeliveredTo' | 'canSucceed' | 'setOwnState'>;
+  readonly handover: Pick<
+    MasterHandover,
+    'hasDeliveredTo' | 'canSucceed' | 'isReachedByAll' | 'setOwnState'
+  >;
   readonly lease: Pick<MasterLease, 'mayActAlone' | 'actsAlone'>;
   readonly durable?: { readonly mustBeDemoted: boolean; readonly hasCaughtUp: boolean };
   readonly propose: (change: Change) => void;
@@ -215,7 +218,7 @@ export class Failover {
   }
 
   #rejoin(topology: Topology): void {
-    const { view, progress, durable } = this.#deps;
+    const { view, progress, handover, durable } = this.#deps;
     if (this.#isStopping || progress.cannotWrite) {
       this.#invalidateCatchUp();
       return;
@@ -223,6 +226,8 @@ export class Failover {
     if (view.hasPrimaries) this.#startCatchUp(topology);
     const hasCaughtUp = view.hasPrimaries ? this.#caughtUp : this.#hasRepaired();
     this.#hasEverCaughtUp ||= hasCaughtUp;
+    // Otherwise its keys would have no master: it could not confirm its view.
+    if (!handover.isReachedByAll) return;
     if (hasCaughtUp && durable?.hasCaughtUp !== false) this.#setDemoted(view.self, false);
   }
 

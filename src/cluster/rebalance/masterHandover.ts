@@ -62,6 +62,8 @@ const FLAG = {
   serving: 8,
   /** The sender has been confirmed in sync since it started. */
   rejoined: 16,
+  /** The sender takes the receiver for alive, and replicates to it. */
+  connected: 32,
 } as const;
 
 const RPC_TIMEOUT_MS = 500;
@@ -158,6 +160,16 @@ export class MasterHandover {
     return isInSync && !isLeaving && this.#hasReported(id, FLAG.rejoined);
   }
 
+  /** Whether all in-sync members have this node's topology, and are connected to it. */
+  get isReachedByAll(): boolean {
+    const { view } = this.#deps;
+    const hasTopology = (id: string): boolean =>
+      this.#reports.get(id)?.version === view.topology?.version;
+    return view.inSyncPeerIds.every(
+      (id) => hasTopology(id) && this.#hasReported(id, FLAG.connected),
+    );
+  }
+
   #hasReported(id: string, flag: number): boolean {
     return ((this.#reports.get(id)?.flags ?? 0) & flag) !== 0;
   }
@@ -192,6 +204,7 @@ export class MasterHandover {
     if (view.isDemoted || (view.isConfirmed && replicaState.hasLease(timeMs)))
       flags |= FLAG.serving;
     if (view.hasRejoined) flags |= FLAG.rejoined;
+    if (view.isAlive(id) && progress.canAcknowledge(id)) flags |= FLAG.connected;
     const { instanceId } = view;
     const state = replicaState.flags;
     return encodeHandoverStatus({ cluster, version, instanceId, timeMs, flags, state });

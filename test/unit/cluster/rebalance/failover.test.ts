@@ -30,7 +30,12 @@ function start(
     timers,
     clock: timers,
     progress: ReplicationProgress.create(1),
-    handover: { hasDeliveredTo: () => true, canSucceed: () => false, setOwnState() {} },
+    handover: {
+      hasDeliveredTo: () => true,
+      canSucceed: () => false,
+      isReachedByAll: true,
+      setOwnState() {},
+    },
     lease: { mayActAlone: false, actsAlone: false },
     propose: (change) => void proposals.push(change),
     minThreadVersion: () => known(view.topology?.version ?? 0),
