@@ -265,7 +265,7 @@ export class ClusterView {
   /** Whether this node waits for its roles. Under multi-master it can serve without any. */
   get isRejoining(): boolean {
     if (this.hasPrimaries) return this.isDemoted || !this.#roles.wasConfirmed;
-    return !this.#hasRejoined && this.hasPeers && this.hasMajority;
+    return !this.#hasRejoined && this.isDemoted && this.isMember && this.hasMajority;
   }
 
   /** Finds a member in either layout. */

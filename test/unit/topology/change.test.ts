@@ -74,10 +74,7 @@ describe('a topology change', () => {
   test("keeps a returning member's weight, and demotes it if it lost its data", () => {
     const heavy = applyChange(before, { kind: 'setWeight', id: 'b', weight: 5 });
     const wiped = member('b', { instanceId: 'f'.repeat(16), host: 'b2' });
-    const again = applyChange(heavy, { kind: 'admit', member: wiped });
-    expect(again.target.members[1]).toEqual({ ...wiped, weight: 5 });
-    const chain: Topology = { ...heavy, strategy: 'chain' };
-    const demoted = applyChange(chain, { kind: 'admit', member: wiped });
+    const demoted = applyChange(heavy, { kind: 'admit', member: wiped });
     expect(demoted.target.members[1]).toEqual({ ...wiped, weight: 5, demoted: true, demotedAt: 3 });
     const moved = applyChange(demoted, { kind: 'admit', member: { ...wiped, host: 'b3' } });
     expect(moved.target.members[1]).toMatchObject({ host: 'b3', demoted: true });

@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { decodeFence, encodeFence } from '../../../src/cluster/replication/epochFence.js';
 import { applyChange } from '../../../src/topology/change.js';
+import { NORMAL_STATE } from '../../../src/topology/masters.js';
 import { ownersFor } from '../../../src/topology/roles.js';
 import type { Strategy, Topology } from '../../../src/topology/topology.js';
 import { ClusterView } from '../../../src/topology/view.js';
@@ -71,13 +72,11 @@ describe('replica roles', () => {
     expect(view.canServe('write', KEY)).toBe(true);
   });
 
-  test('exclude writes on a primary in a minority partition', () => {
+  test('exclude writes on a primary that is stepping down', () => {
     const { view } = primaryView('primary-replica');
     view.confirm(1);
-    const others = ['a', 'b', 'c'].filter((id) => id !== view.self);
-    view.setDown(others.slice(0, 1));
     expect(view.canServe('write', KEY)).toBe(true);
-    view.setDown(others);
+    view.setMasterState({ ...NORMAL_STATE, isSteppingDown: true }, 1);
     expect([view.canServe('write', KEY), view.canServe('read', KEY)]).toEqual([false, true]);
   });
 

@@ -26,7 +26,8 @@ import {
   RESPONSE_VERSION,
 } from '../../../../src/protocol/wire.js';
 import { CLIENT } from '../../../../src/security/principal.js';
-import type { Strategy } from '../../../../src/topology/topology.js';
+import { applyChange } from '../../../../src/topology/change.js';
+import type { Strategy, Topology } from '../../../../src/topology/topology.js';
 import { ClusterView } from '../../../../src/topology/view.js';
 import { ManualTimers } from '../../../support/manualTimers.js';
 import { RecordingSession } from '../../../support/pipelineHarness.js';
@@ -284,9 +285,14 @@ describe('a node that cannot reach the master', () => {
     expect(executed).toEqual([OP.SET]);
   });
 
-  test('takes over once the leader is declared down', () => {
+  test('takes over once the master is demoted, and not when it is only declared down', () => {
     const { view, client, executed, send } = partitioned();
     view.setDown(['a']);
+    send({ op: OP.INCR, deadlineMs: 1 });
+    expect([client.responses.pop()?.status, executed]).toEqual([STATUS.NO_MASTER, []]);
+    view.setTopology(
+      applyChange(view.topology as Topology, { kind: 'setDemoted', id: 'a', demoted: true }),
+    );
     send({ op: OP.INCR });
     expect([client.responses, executed]).toEqual([[], [OP.INCR]]);
   });

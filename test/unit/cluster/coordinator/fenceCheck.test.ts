@@ -65,9 +65,9 @@ function outcomeOf(
 }
 
 describe('checkFence', () => {
-  test('multi-master: reports a newer topology but accepts the writes', () => {
-    for (const version of [5, 6]) expect(outcomeOf(version, 'multi-master')).toEqual([[], 3]);
-    expect(outcomeOf(4, 'multi-master')).toEqual([[STATUS.VERSION_MISMATCH], 3]);
+  test('multi-master: reports a later epoch but accepts the writes', () => {
+    for (const version of [3, 5, 6]) expect(outcomeOf(version, 'multi-master')).toEqual([[], 3]);
+    expect(outcomeOf(2, 'multi-master')).toEqual([[STATUS.VERSION_MISMATCH], 3]);
   });
 
   test('multi-master: flags writes from before an ownership change as late', () => {

@@ -215,10 +215,10 @@ describe('a request waits for relayed ones of its key, and for no others,', () =
 test('a request is not relayed ahead of a local one from before the table changed', () => {
   const { cluster, node, client, keyOf, send, framesAt } = rig({ routesToMaster: true });
   const key = keyOf('ad');
-  node.view.setDown(['a']);
+  node.view.setMasterState({ ...NORMAL_STATE, bypassed: ['a'] }, 1);
   client.pause();
   send({ ...INCR, key });
-  node.view.setDown([]);
+  node.view.setMasterState(NORMAL_STATE, 2);
   send({ ...GET, key });
   expect(framesAt('a')).toEqual([]);
   node.pipeline.resume(client);
@@ -245,11 +245,11 @@ test('a scan waits for all relayed requests', () => {
 });
 
 describe('when the peer refuses counters', () => {
-  /** Node a has noticed that it must catch up, and the others learn of that 50 ms later. */
+  /** Node a has lost its lease, and its keys get other masters 50 ms later. */
   function refusing(options?: RigOptions) {
     const made = rig(options);
     const { cluster, passOver } = made;
-    cluster.node('a').progress.replicaState.setCatchingUp(true);
+    cluster.node('a').progress.replicaState.setLeaseEnd(0);
     const send = (...requests: Request[]): void => {
       made.send(...requests);
       cluster.run(50);
@@ -290,17 +290,33 @@ describe('when the peer refuses counters', () => {
 
   test('they fail before their deadline if no other node takes over', () => {
     const { cluster, send, results } = rig();
-    cluster.node('a').progress.replicaState.setCatchingUp(true);
+    cluster.node('a').progress.replicaState.setLeaseEnd(0);
     send({ ...INCR, deadlineMs: 300 });
     cluster.run(200);
     expect(results()).toEqual([]);
     cluster.run(100);
-    expect(results()).toEqual([UNAVAILABLE]);
+    expect(results()).toEqual([STATUS.NO_MASTER]);
   });
 });
 
+test.each(['da', 'ad'])(
+  'an isolated node serves only plain requests for a key of %s',
+  async (owners) => {
+    const { cluster, node, keyOf, send, results } = rig({ routesToMaster: true });
+    await new Promise<void>((done) => node.pipeline.calls.whenLoaded(done));
+    node.progress.replicaState.setLeaseEnd(0);
+    node.view.setDown(node.view.peerIds);
+    node.view.setMasterState({ ...NORMAL_STATE, isIsolated: true }, 1);
+    const key = keyOf(owners);
+    const requests = [call('SET', key, '5'), call('INCR', key), INCR, call('GET', key), GET];
+    send(...requests.map((request) => ({ ...request, key })));
+    cluster.run(1_000);
+    expect(results()).toEqual(['+OK\r\n', STATUS.NO_MASTER, STATUS.NO_MASTER, '$1\r\n5\r\n', '5']);
+  },
+);
+
 test('once the master is declared dead, its reads are repeated and its writes fail', async () => {
-  const { cluster, node, keyOf, send, results } = rig({ routesToMaster: true });
+  const { cluster, node, keyOf, send, results, passOver } = rig({ routesToMaster: true });
   await Promise.all(
     [...cluster.nodes.values()].map(
       ({ pipeline }) => new Promise<void>((done) => pipeline.calls.whenLoaded(done)),
@@ -312,7 +328,8 @@ test('once the master is declared dead, its reads are repeated and its writes fa
   send({ ...call('HLEN', hash), key: hash }, { ...call('RPUSH', list, 'x'), key: list });
   expect(results()).toEqual([]);
   for (const { view } of cluster.nodes.values()) view.setDown(['a']);
-  cluster.run();
+  passOver('a');
+  cluster.run(100);
   expect(results()).toEqual([NOT_FOUND, ':0\r\n', OUTCOME_UNKNOWN]);
   expect(node.pipeline.done).toBe(true);
 });
