@@ -3,7 +3,13 @@
  * store in parallel. Order does not matter, because every record is merged by version. Edits are
  * the exception, and have a pass of their own with one loader.
  */
-import { type ClearVersions, clearVersionOf, DATABASES, databaseOf } from '../../base/databases.js';
+import {
+  type ClearVersions,
+  clearVersionOf,
+  DATABASES,
+  databaseOf,
+  isInMask,
+} from '../../base/databases.js';
 import { Store, type StoreHandle } from '../../store/store.js';
 import type { Device } from '../disk/device.js';
 import type { DamageLocation } from '../format/damage.js';
@@ -12,7 +18,7 @@ import { TIER_MIN_VALUE_BYTES } from '../format/location.js';
 import type { ManifestFile } from '../format/manifest.js';
 import type { RecordCursor } from '../format/record.js';
 import { scanFinishedFile } from '../format/verify.js';
-import { KeyFilter } from './keyFilter.js';
+import { hashKey, KeyFilter } from './keyFilter.js';
 import { LoadProgress } from './loadProgress.js';
 import { type LogPosition, PurgeIndex } from './purgeIndex.js';
 import { Replayer } from './replayer.js';
@@ -26,8 +32,16 @@ import { ResidentSet, type Residents } from './residentSet.js';
  * - `keys`: load nothing; add the keys of puts and edits to the key filter.
  * - `purges`: load nothing; build the purge index.
  * - `newest`: load nothing; find the newest record of each key of the resident set.
+ * - `forget`: load nothing; drop tombstones, but those of replicated deletes only in the range.
  */
-export type LoadMode = 'values' | 'located' | 'stubs' | 'keys' | 'purges' | 'newest';
+export type LoadMode = 'values' | 'located' | 'stubs' | 'keys' | 'purges' | 'newest' | 'forget';
+
+/** The keys that a pass looks at: those of a mask of databases, in one of some slices by hash. */
+export interface Scope {
+  readonly databases: number;
+  readonly slice: number;
+  readonly slices: number;
+}
 
 /**
  * How a pass treats the keys that are loaded together with their edits:
@@ -72,6 +86,8 @@ export interface LoadTask {
   readonly tombstones?: boolean;
   /** A mask of databases whose records are loaded regardless of age. */
   readonly databases?: number;
+  /** Default: all keys. */
+  readonly scope?: Scope | undefined;
   /** Whether the mode `keys` skips the records that have an expiry. */
   readonly skipsExpiring?: boolean;
   readonly clearVersions: ClearVersions;
@@ -194,6 +210,8 @@ class Loader {
     } else if (mode === 'keys') {
       const isSkipped = kind === 'remove' || (this.#task.skipsExpiring && expiryMs !== 0);
       if (!isSkipped) this.#keys?.add(bytes, cursor.keyAt, cursor.valueAt);
+    } else if (mode === 'forget') {
+      if (kind !== 'put' || isExpired) this.#replayer.forget(cursor);
     } else if (kind === 'remove') {
       this.#replayer.remove(cursor);
     } else if (!this.#loadsEdited && (isExpired || kind === 'edit')) {
@@ -238,9 +256,19 @@ class Loader {
    * Clears do not apply to edited keys yet: an edit may be newer than a clear that its put is not.
    */
   #belongsToPass(bytes: Uint8Array, cursor: RecordCursor): boolean {
+    if (!this.#isInScope(bytes, cursor)) return false;
     const isEdited = this.#editedKeys?.has(bytes, cursor.keyAt, cursor.valueAt) ?? false;
     if (!this.#loadsEdited) return !isEdited && this.#isSelected(bytes, cursor);
     return isEdited && (cursor.kind === 'edit') === (this.#step === 'edits');
+  }
+
+  #isInScope(bytes: Uint8Array, { keyAt, valueAt }: RecordCursor): boolean {
+    const { scope } = this.#task;
+    if (scope === undefined) return true;
+    if (!isInMask(scope.databases, databaseOf(bytes, keyAt, valueAt))) return false;
+    if (scope.slices === 1) return true;
+    // The key filters use the low bits.
+    return (hashKey(bytes, keyAt, valueAt) >>> 16) % scope.slices === scope.slice;
   }
 
   /** Applies the clears, the databases, the time range, the resident set and the key filter. */
@@ -253,6 +281,7 @@ class Loader {
     if (((this.#task.databases ?? 0) >> database) & 1) return true;
     const timeMs = high * 2 ** 10 + (low >>> 22);
     if (timeMs >= this.#task.sinceMs && timeMs < this.#task.beforeMs) return true;
+    if (this.#task.mode === 'forget') return !this.#isLiveTombstone(cursor);
     if (this.#task.tombstones && this.#isLiveTombstone(cursor)) return true;
     if (this.#task.byRank && this.#residents?.isSelected(bytes, cursor)) return true;
     return this.#keys?.has(bytes, cursor.keyAt, cursor.valueAt) ?? false;

@@ -20,6 +20,9 @@
  * its quota until the deletes in the log are replayed. Then come the keys that the node held in
  * memory, highest rank first (`residentSet.ts`), and a share of the writes since it saved them.
  *
+ * Durable databases precede all that. A queue's log can have more deleted keys than memory has room
+ * for tombstones, so they may be loaded in slices by hash, dropping the tombstones after each.
+ *
  * An edited collection needs its last put, however old, and all edits since. Such keys are loaded
  * before the others, in three passes: one collects them, one loads their puts and removes, and one
  * applies their edits on a single thread. If they take too much memory, the next attempt instead
@@ -51,12 +54,12 @@ import type { ArenaStats } from '../../store/stats.js';
 import type { Store } from '../../store/store.js';
 import { type DamageLocation, LogDamageError } from '../format/damage.js';
 import { KeyFilter } from './keyFilter.js';
-import type { EditedStep, LoadMode, LoadTask } from './load.js';
+import type { EditedStep, LoadMode, LoadTask, Scope } from './load.js';
 import { LoadProgress } from './loadProgress.js';
 import type { OpenedFile, OpenedLog } from './open.js';
 import { PurgeIndex } from './purgeIndex.js';
 import { ResidentSet, type Residents } from './residentSet.js';
-import { findCutoffMs, sumFooters, type Totals } from './totals.js';
+import { findCutoffMs, findRemovesCutoffMs, sumFooters, type Totals } from './totals.js';
 
 /** Share of the estimated free memory that the first attempt fills. */
 const INITIAL_FILL = 0.95;
@@ -94,6 +97,9 @@ const RETRY_FILL_FACTOR = 0.7;
 const EDITED_SHARE = 0.5;
 /** After so many attempts in which edited keys did not fit, each further one halves them. */
 const OVERFLOWS_BEFORE_SAMPLING = 3;
+/** The slices of durable databases multiply by this, until one's records take 1/n of memory. */
+const SLICE_FACTOR = 4;
+const MAX_SLICES = 64;
 const MAX_ATTEMPTS = 12;
 const PROGRESS_MS = 1000;
 
@@ -144,9 +150,16 @@ export async function recover(deps: RecoveryDeps): Promise<RecoveryResult> {
   let fill = INITIAL_FILL;
   let overflows = 0;
   let excluded = 0;
+  let slices = 1;
+  let hasIndex = false;
   while (tries < MAX_ATTEMPTS) {
     const attempt = new Attempt(deps, totals, { fill, overflows }, purges);
-    if (purges !== undefined && tries === 0 && excluded === 0) await attempt.indexPurges();
+    if (purges !== undefined && !hasIndex) await attempt.indexPurges();
+    hasIndex = true;
+    if (slices > 0 && !(await attempt.loadDurable(slices))) {
+      slices = attempt.slicesAfter(slices);
+      continue;
+    }
     const tooLarge = await attempt.loadReserved(excluded);
     excluded |= tooLarge;
     if (tooLarge !== 0) continue;
@@ -208,7 +221,7 @@ class Attempt {
   readonly #fill: number;
   readonly #overflows: number;
   /** The keys that have been loaded together with their edits, if the log has any. */
-  readonly #editedKeys: KeyFilter | undefined;
+  #editedKeys: KeyFilter | undefined;
   #hasAllEditedKeys = false;
   /** Built by the first attempt and reused by later ones. */
   readonly #purges: PurgeIndex | undefined;
@@ -224,6 +237,7 @@ class Attempt {
   readonly #valueMode: LoadMode;
   /** The databases that have been loaded completely. */
   #wholeDatabases = 0;
+  #scope: Scope | undefined;
   #sinceMs = 0;
   /** The state of every key written since this time is known. */
   #knownMs = 0;
@@ -255,10 +269,39 @@ class Attempt {
     return this.#load({ ...FULL_RANGE, mode: 'purges' });
   }
 
+  /** Later passes skip these databases. Returns false if the store must be discarded. */
+  async loadDurable(slices: number): Promise<boolean> {
+    const { durableDatabases: databases } = this.store;
+    if (databases === 0) return true;
+    const { files } = this.#deps.opened;
+    const footers = files.map(({ footer }) => footer);
+    const keptTombstones = (TOMBSTONES_SHARE * this.#capacityBytes) / STUB_BYTES / slices;
+    const beforeMs = findRemovesCutoffMs(footers, keptTombstones);
+    const sampledKeys = this.#editedKeys;
+    this.#editedKeys &&= KeyFilter.create(this.#totals.edits, 1);
+    for (let slice = 0; slice < slices; slice++) {
+      this.#scope = { databases, slice, slices };
+      await this.#load({ ...FULL_RANGE, mode: this.#valueMode });
+      if (this.#hasEvicted()) return false;
+      if (this.store.stats().tombstones > keptTombstones)
+        await this.#load({ sinceMs: 0, beforeMs, mode: 'forget' });
+    }
+    this.#editedKeys = sampledKeys;
+    this.#scope = { databases: ~databases, slice: 0, slices: 1 };
+    this.#wholeDatabases = databases;
+    return true;
+  }
+
+  /** The slices to try after a failure, or 0 if not even the live keys fit. */
+  slicesAfter(slices: number): number {
+    const isSmall = (SLICE_FACTOR * this.#totals.bytes) / slices < this.#capacityBytes;
+    return isSmall || slices >= MAX_SLICES ? 0 : SLICE_FACTOR * slices;
+  }
+
   /**
-   * Loads the databases with a quota, except the `excluded` ones and those that were evicting. Of
-   * these it loads only the keys that are never evicted. Returns 0, or what to exclude next time if
-   * the store must be discarded.
+   * Loads the other databases with a quota, except the `excluded` ones and those that were
+   * evicting. Of these it loads only the keys that are never evicted. Returns 0, or what to exclude
+   * next time if the store must be discarded.
    */
   async loadReserved(excluded: number): Promise<number> {
     const { quotas } = this.store;
@@ -268,17 +311,17 @@ class Attempt {
       maskOf(quotas.filter(test).map(({ database }) => database)) & evictable;
     const held = this.#deps.residents?.databases ?? [];
     const within = maskWhere((it) => (held[it.database]?.bytes ?? 0) < FULL_QUOTA_SHARE * it.bytes);
-    const databases = maskOfModes(quotas, 'noeviction') | (within & ~excluded);
+    const databases = within & ~excluded;
     const volatile = maskOfModes(quotas, 'volatile') & ~databases;
     const keys = volatile === 0 ? undefined : KeyFilter.create(this.#totals.writes, 1);
     const filter = { mode: 'keys', databases: volatile, skipsExpiring: true } as const;
     if (keys !== undefined) await this.#load({ ...EMPTY_RANGE, ...filter }, keys);
     await this.#load({ ...EMPTY_RANGE, mode: this.#valueMode, databases }, keys);
-    this.#wholeDatabases = databases;
+    this.#wholeDatabases |= databases;
     const used = this.store.stats().databases;
     const above = maskWhere((it) => (used[it.database]?.bytes ?? 0) > QUOTA_MARGIN * it.bytes);
     if (!this.#hasEvicted()) return above & databases;
-    return above & databases || evictable & databases || NOTHING_RESERVED;
+    return above & databases || databases || NOTHING_RESERVED;
   }
 
   /** Returns false if the store must be discarded. */
@@ -501,7 +544,7 @@ class Attempt {
     const filter = { ...range, edited, keys: keys?.buffer, purges: this.#purges?.buffer };
     try {
       const tasks = lanes.map((lane, thread) =>
-        load({ ...shared, ...filter, nowMs, lane, thread }),
+        load({ ...shared, ...filter, scope: this.#scope, nowMs, lane, thread }),
       );
       for (const damage of await Promise.all(tasks)) if (damage) throw new LogDamageError(damage);
     } finally {
@@ -526,5 +569,6 @@ function mayContain({ footer }: OpenedFile, range: PassFilter): boolean {
   if (mode === 'purges') return footer.purges > 0;
   if (tombstones && footer.removes > 0) return true;
   if (footer.writes === 0) return false;
+  if (mode === 'forget') return true;
   return versionTimeMs(footer.maxVersion) >= sinceMs && versionTimeMs(footer.minVersion) < beforeMs;
 }

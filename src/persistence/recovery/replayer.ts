@@ -12,7 +12,7 @@ import { FrameWriter } from '../../protocol/frameWriter.js';
 import { encodeRequest, requestFrame } from '../../protocol/request.js';
 import { firstRequest } from '../../protocol/requestReader.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
-import { STATUS, statusName } from '../../protocol/status.js';
+import { FIRST_ERROR, STATUS, statusName } from '../../protocol/status.js';
 import {
   FLAG_EDIT_RECORD,
   FLAG_EXPIRY,
@@ -27,6 +27,7 @@ import {
   MAX_TTL_MS,
   OP_GET,
   OP_MERGE,
+  OP_PURGE,
   REQUEST_ENCODING_AT,
   REQUEST_HEADER_BYTES,
   writeRequestHeader,
@@ -154,6 +155,14 @@ export class Replayer {
     this.#flushIfFull();
   }
 
+  /** Undoes `remove` or `shadow`, once all records of the key have been replayed. */
+  forget(cursor: RecordCursor): void {
+    const version = cursor.version() - (cursor.kind === 'remove' ? 0n : 1n);
+    const key = cursor.key();
+    encodeRequest(this.#frame, { id: 0, opcode: OP_PURGE, flags: FLAG_VERSION, key, version });
+    this.#flushIfFull();
+  }
+
   #addTombstone(cursor: RecordCursor, expiryMs: number): void {
     this.#beginRequest(cursor, TOMBSTONE_FLAGS, expiryMs, cursor.keyLength);
     this.#frame.data(cursor.key());
@@ -191,7 +200,8 @@ export class Replayer {
     const frame = this.#frame.frame();
     this.#frame.clear();
     const rejected: Uint8Array[] = [];
-    this.#execute(frame, ({ id, status }) => {
+    this.#execute(frame, ({ id, opcode, status }) => {
+      if (opcode === OP_PURGE && status < FIRST_ERROR) return;
       if (status === STATUS.OK) this.applied++;
       else if (status === STATUS.BEHIND) this.#early.push(earlyEditOf(frame.subarray(id)));
       else if (REJECTION_STATUSES.includes(status)) rejected.push(frame.subarray(id));

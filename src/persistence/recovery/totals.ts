@@ -26,6 +26,18 @@ export function findCutoffMs(ages: Bucket[], budgetBytes: number, beforeMs: numb
   return 0;
 }
 
+/** Estimates the time since which the files have `count` removes, or 0 if they have fewer. */
+export function findRemovesCutoffMs(footers: readonly Footer[], count: number): number {
+  let left = count;
+  const newestFirst = footers.toSorted((a, b) => Number(b.maxVersion - a.maxVersion));
+  for (const { removes, minVersion, maxVersion } of newestFirst) {
+    const endMs = versionTimeMs(maxVersion) + 1;
+    if (removes > left) return endMs - ((endMs - versionTimeMs(minVersion)) * left) / removes;
+    left -= removes;
+  }
+  return 0;
+}
+
 function bucketsOf({ ages, minVersion }: Footer): Bucket[] {
   const buckets: Bucket[] = [];
   for (let bucket = 0; bucket < AGE_BUCKETS; bucket++) {

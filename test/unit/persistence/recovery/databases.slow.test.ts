@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import { clearTarget, type Quota, storedKey } from '../../../../src/base/databases.js';
 import { MIB, type Rig } from '../../../support/rig.js';
+import { upTo } from '../../../support/stores.js';
 import { OP, STATUS } from '../../../support/wire.js';
 import { openCompacted, recoverCopy } from '../support/compactionRig.js';
 import { LogRig } from '../support/logRig.js';
@@ -55,5 +56,34 @@ test.each([0, 3])(
     expect(copy.meta(keyOf(flooded, '599')).status).toBe(STATUS.OK);
     expect(recovered.rejected).toBe(0);
     expect(copy.set(keyOf(2, 'large'), new Uint8Array(100_000)).status).toBe(STATUS.NO_SPACE);
+  },
+);
+
+test.each(['deleted', 'expired', 'deleted with peers'])(
+  'a durable database is recovered whole after more jobs were %s than memory holds',
+  async (end) => {
+    const quotas: Quota[] = [{ database: 0, bytes: 256 * 1024, mode: 'noeviction' }];
+    const log = new LogRig({ fsync: 'never', fileBytes: 4 * MIB });
+    const { rig } = log;
+    const peers = rig.store.openAllFeeds('peers');
+    rig.store.publish(end === 'deleted with peers', 'peers');
+    const jobs = (round: number) => upTo(500).map((n) => `${round}:${n}`.padEnd(200));
+    for (const round of upTo(80)) {
+      rig.set(`delayed ${round}`, 'v');
+      const ttlMs = end === 'expired' ? 50 : 3_600_000;
+      rig.run(jobs(round).map((key) => ({ op: OP.SET, key, value: 'v', ttlMs })));
+      if (end !== 'expired') rig.run(jobs(round).map((key) => ({ op: OP.DELETE, key })));
+      rig.set(keyOf(1, 'cached'), `${round}`);
+      rig.nowMs += 100;
+      log.writer.commit();
+      for (const feed of peers) feed.skip();
+    }
+    const options = { folder: log.folder, memoryBytes: 8 * MIB, nowMs: rig.nowMs, quotas };
+    const { rig: copy } = await recoverRig(options);
+    expect(new Set(copy.scan())).toEqual(new Set(upTo(80).map((n) => `delayed ${n}`)));
+    expect(copy.get(keyOf(1, 'cached'))).toBe('79');
+    if (end !== 'deleted with peers') return;
+    const stale = copy.run(jobs(79).map((key) => ({ op: OP.MERGE, key, value: 'v', version: 1n })));
+    expect(new Set(stale.map(({ status }) => status))).toEqual(new Set([STATUS.EXISTS]));
   },
 );
