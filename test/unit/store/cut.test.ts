@@ -100,3 +100,18 @@ test.each(['s3fifo', 'lru'])('only recent durable deletes outlive a flood under 
   expect(revived(29)).toBe(0);
   expect(revived(0)).toBeGreaterThan(900);
 });
+
+test('a large commit beside a flooded cache makes room for all its writes', async () => {
+  const node = await CallFixture.start(undefined, [
+    { database: 0, bytes: 16 * MIB, mode: 'noeviction' },
+  ]);
+  const value = new Uint8Array(100_000);
+  for (const n of upTo(1500)) node.other.set(cached(`${n}`), value);
+  node.store.publish(true);
+  const { evicted } = node.store.stats();
+  const script = "for n = 1, 50 do redis.call('setrange', n, 99999, 'x') end return 1";
+  node.run(call(['eval', script, '0']));
+  await expect.poll(() => node.runFor(1)).toEqual([':1']);
+  expect(node.store.stats().evicted).not.toEqual(evicted);
+  expect([node.other.scan().length, markCut(node.store.openAllFeeds())]).toEqual([50, true]);
+});
