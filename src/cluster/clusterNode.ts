@@ -250,7 +250,7 @@ function createFailover(
     rollBack: (request) => repairs.rollBack(request),
     handover,
     mayBeMissingWritesFrom: (id) => repairs.recoveryGate.needsRepairFrom(id),
-    hasRepairedFrom: (id) => repairs.catchUpGate.hasRepairedFrom(id),
+    catchUpGate: repairs.catchUpGate,
     ...options.runtime,
     lease,
     propose: (change) => controller.metadata.propose(change),

@@ -45,7 +45,10 @@ import type { Forwarder } from './transport/forwarder.js';
 export interface ReplicatorDeps
   extends Omit<PeerStateDeps, 'hintStore' | 'clocks' | 'failover' | 'repairs'>,
     Pick<ClusterClearDeps, 'dataLog' | 'clearBaseline'>,
-    Pick<RepairSchedulerDeps, 'lastContact' | 'shutdownMarker' | 'hasUnsavedTopology'>,
+    Pick<
+      RepairSchedulerDeps,
+      'lastContact' | 'shutdownMarker' | 'hasUnsavedTopology' | 'failureTimeoutMs'
+    >,
     Pick<MasterHandoverDeps, 'minThreadGeneration'> {
   readonly store: Store;
   readonly lane: StoreLane;

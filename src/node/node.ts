@@ -516,6 +516,7 @@ class RunningNode implements Node {
       callLocalFrame: (frame, callback) => this.#thread.pipeline.callLocalFrame(frame, callback),
       limits: sharedOutboxLimits(this.#config.budget.replicationBytes, this.#view),
       beforeRelease: this.#changeRecorder.record,
+      failureTimeoutMs: this.#config.cluster.failureTimeoutMs,
       hintMemoryBytes: this.#config.budget.hintBytes,
       ...replicationFilesOf(this.#config),
       hasUnsavedTopology: () => this.#cluster?.metadata.hasUnsavedTopology ?? false,

@@ -1,129 +1,136 @@
 /** Counters and conditional writes while the master is down and after it returns. */
-import { expect, it } from 'vitest';
+import { afterEach, describe, expect, it } from 'vitest';
+import type { Flags } from '../../src/config/layers.js';
 import { STATUS } from '../../src/protocol/status.js';
-import { FLAG_IF_ABSENT, LEVEL_ONE, OP_INCR, OP_SET } from '../../src/protocol/wire.js';
-import type { DataNode } from './dataNode.js';
-import { ScriptedCluster, SECOND_MS } from './scriptedCluster.js';
+import { FLAG_IF_ABSENT, OP_INCR, OP_SET } from '../../src/protocol/wire.js';
+import { Fleet } from './fleet.js';
+import { addressOf } from './memberNode.js';
+import { freeWorlds } from './world.js';
 
-const IDS = ['a', 'b', 'c'];
-const STEP_MS = 20;
+const STEP_MS = 100;
+const OUTAGE_MS = 8_000;
 
-/** Three owners of a counter and a lock, with `a` as the master of both. */
+afterEach(freeWorlds);
+
+/** A counter and a lock, whose owners are the nodes in the order of their names. */
 class CounterFixture {
-  readonly cluster = new ScriptedCluster(...IDS);
-  readonly counter = this.#keyOf('counter');
-  readonly lock = this.#keyOf('lock');
+  readonly fleet: Fleet;
+  readonly #ids: string;
+  readonly #counter: string;
+  readonly #lock: string;
   acknowledged = 0;
 
-  #keyOf(name: string): string {
-    const { view } = this.node('a');
-    const keys = Array.from({ length: 100 }, (_, n) => `${name} ${n}`);
-    return keys.find((key) => view.route(Buffer.from(key))[0]?.id === 'a') ?? '';
+  constructor(ids = 'abc', settings: Flags = {}) {
+    this.#ids = ids;
+    this.fleet = new Fleet(ids, { hasDataDir: true, settings });
+    const { view } = this.fleet.node('a');
+    const keys = Array.from({ length: 200 }, (_, n) => `counter ${n}`).filter((key) =>
+      view.route(Buffer.from(key)).every(({ id }, at) => id === ids[at]),
+    );
+    [this.#counter = '', this.#lock = ''] = keys;
+    this.increment(ids, 1_000);
   }
 
-  node(id: string): DataNode {
-    return this.cluster.nodes.get(id) as DataNode;
-  }
-
-  /** Increments the counter on these nodes, round robin, for `forMs`. */
-  increment(ids: readonly string[], forMs: number): void {
+  /** Increments the counter on these nodes, round robin. Returns how many succeeded meanwhile. */
+  increment(ids: string, forMs: number): number {
+    const before = this.acknowledged;
     for (let n = 0; n < forMs / STEP_MS; n++) {
-      const request = { opcode: OP_INCR, key: this.counter, level: LEVEL_ONE };
-      this.node(ids[n % ids.length] ?? '').send(
-        { ...request, deadlineMs: SECOND_MS },
-        (response) => {
-          if (response.status === STATUS.OK) this.acknowledged++;
-        },
-      );
-      this.cluster.world.run(STEP_MS);
-    }
-  }
-
-  /** Tries to take the lock on a node, retrying while UNAVAILABLE. Returns the last status. */
-  takeLock(id: string): number | undefined {
-    let lastStatus: number | undefined;
-    const request = { opcode: OP_SET, flags: FLAG_IF_ABSENT, key: this.lock, value: id };
-    for (let tries = 0; lastStatus === undefined || lastStatus === STATUS.UNAVAILABLE; tries++) {
-      if (tries > 20) break;
-      this.node(id).send({ ...request, deadlineMs: SECOND_MS }, ({ status }) => {
-        lastStatus = status;
+      const request = { opcode: OP_INCR, key: this.#counter, deadlineMs: 1_000 };
+      this.fleet.node(ids[n % ids.length] ?? '').send(request, ({ status }) => {
+        if (status === STATUS.OK) this.acknowledged++;
       });
-      this.cluster.world.run(SECOND_MS / 4);
+      this.fleet.world.run(STEP_MS);
     }
-    return lastStatus;
+    return this.acknowledged - before;
   }
 
-  /** Marks `a` as down, or up, on the other nodes. */
-  setMasterDown(isDown: boolean): void {
-    for (const id of ['b', 'c']) this.node(id).view.setDown(isDown ? ['a'] : []);
+  /** Tries to take the lock on a node, until that is granted or denied. */
+  takeLock(id: string): number | undefined {
+    const request = { opcode: OP_SET, flags: FLAG_IF_ABSENT, key: this.#lock, value: id };
+    for (let tries = 0; tries < 100; tries++) {
+      const status = this.fleet.send(id, request);
+      if (status === STATUS.OK || status === STATUS.EXISTS) return status;
+      this.fleet.world.run(STEP_MS);
+    }
+    return undefined;
+  }
+
+  cutMasterFrom(ids: string): void {
+    const { world } = this.fleet;
+    for (const id of ids) {
+      world.network.cut(addressOf(world.host('a')), addressOf(world.host(id)));
+      world.network.cut(addressOf(world.host(id)), addressOf(world.host('a')));
+    }
   }
 
   /** Makes `a` fail in the given way. Returns a function that brings it back. */
   failMaster(how: string): () => void {
-    const { cluster } = this;
-    const host = cluster.world.host('a');
+    const { fleet } = this;
     if (how === 'was partitioned') {
-      cluster.cut('a', ['b', 'c']);
-      this.node('a').view.setDown(['b', 'c']);
-      return () => {
-        cluster.world.network.heal();
-        this.node('a').view.setDown([]);
-      };
+      this.cutMasterFrom(this.#ids.slice(1));
+      return () => fleet.world.network.heal();
     }
     if (how === 'was paused') {
+      const endMs = fleet.world.nowMs + OUTAGE_MS + STEP_MS;
+      fleet.world.host('a').pause(OUTAGE_MS + STEP_MS);
       // It handles requests queued at the end of the pause before any message from a peer.
-      host.pause(6 * SECOND_MS + 1);
-      return () => {};
+      return () => fleet.world.run(endMs - fleet.world.nowMs - 1);
     }
-    host.crash(false);
-    return () => cluster.start('a');
+    fleet.kill('a');
+    return () => fleet.start('a', this.#ids);
   }
 
-  /** The value of the counter on each node. */
-  get values(): number[] {
-    return IDS.map((id) => Number(this.node(id).peek(this.counter).value));
+  expectNoLoss(): void {
+    this.fleet.expectHealthy(this.#ids);
+    expect(this.increment(this.#ids, 1_000)).toBeGreaterThan(0);
+    this.fleet.world.run(2_000);
+    const values = [...this.#ids].map((id) =>
+      Number(this.fleet.node(id).peek(this.#counter).value),
+    );
+    expect(new Set(values).size).toBe(1);
+    expect(values[0]).toBeGreaterThanOrEqual(this.acknowledged);
   }
 }
 
-it.each(['was stopped', 'was paused', 'was partitioned'])(
-  "a master that %s continues from its successor's state",
-  (how) => {
-    const fixture = new CounterFixture();
-    const { cluster } = fixture;
-    cluster.world.run(5 * SECOND_MS);
-    fixture.increment(IDS, SECOND_MS);
-    const recover = fixture.failMaster(how);
-    fixture.setMasterDown(true);
-    fixture.increment(['b', 'c'], 5 * SECOND_MS);
-    expect(fixture.takeLock('b')).toBe(STATUS.OK);
-    cluster.world.run(0.75 * SECOND_MS);
-    recover();
-    fixture.setMasterDown(false);
-    expect(fixture.takeLock('a')).toBe(STATUS.EXISTS);
-    fixture.increment(IDS, 5 * SECOND_MS);
-    cluster.world.run(5 * SECOND_MS);
-    const [value = 0] = fixture.values;
-    expect(fixture.values).toEqual([value, value, value]);
-    expect(value).toBeGreaterThanOrEqual(fixture.acknowledged);
-  },
-);
-
-it('a node that returns does not take over from one that was left alone', () => {
-  const fixture = new CounterFixture();
-  const { cluster } = fixture;
-  cluster.world.run(5 * SECOND_MS);
-  const recover = fixture.failMaster('was stopped');
-  fixture.setMasterDown(true);
-  fixture.increment(['b'], 2 * SECOND_MS);
-  cluster.world.run(SECOND_MS);
-  // Its hints for a stop with it.
-  cluster.world.host('b').crash(false);
-  fixture.node('c').view.setDown(['a', 'b']);
-  cluster.world.run(5 * SECOND_MS);
+it.each([
+  ['abc', 'was killed'],
+  ['abc', 'was paused'],
+  ['abc', 'was partitioned'],
+  ['ab', 'was killed'],
+  ['ab', 'was paused'],
+])("among %s, a master that %s continues from its successor's state", (ids, how) => {
+  const fixture = new CounterFixture(ids);
+  const recover = fixture.failMaster(how);
+  expect(fixture.increment(ids.slice(1), OUTAGE_MS)).toBeGreaterThan(0);
+  expect(fixture.takeLock('b')).toBe(STATUS.OK);
   recover();
-  for (const id of ['a', 'c']) fixture.node(id).view.setDown(['b']);
-  fixture.increment(['a'], 15 * SECOND_MS);
-  cluster.world.run(5 * SECOND_MS);
-  expect(fixture.acknowledged).toBeGreaterThan(500);
-  expect(fixture.values[2]).toBeGreaterThanOrEqual(fixture.acknowledged);
+  expect(fixture.takeLock('a')).toBe(STATUS.EXISTS);
+  fixture.increment(ids, 5_000);
+  fixture.expectNoLoss();
+});
+
+it('a successor whose link to the master was broken does not continue from its old copy', () => {
+  const fixture = new CounterFixture();
+  fixture.cutMasterFrom('b');
+  fixture.increment('a', 15_000);
+  const recover = fixture.failMaster('was killed');
+  expect(fixture.increment('bc', OUTAGE_MS)).toBeGreaterThan(0);
+  fixture.fleet.world.network.heal();
+  recover();
+  fixture.expectNoLoss();
+});
+
+describe.each(['refuse', 'continue'])('with on-lost-majority %s', (policy) => {
+  it('a node that returns does not take over from one that was left alone', () => {
+    const fixture = new CounterFixture('abc', { 'on-lost-majority': policy });
+    const recover = fixture.failMaster('was killed');
+    fixture.increment('b', OUTAGE_MS);
+    // Its hints for a stop with it.
+    fixture.fleet.kill('b');
+    expect(fixture.increment('c', OUTAGE_MS) > 0).toBe(policy === 'continue');
+    recover();
+    expect(fixture.increment('a', OUTAGE_MS)).toBeGreaterThan(0);
+    fixture.fleet.start('b', 'abc');
+    fixture.expectNoLoss();
+  });
 });

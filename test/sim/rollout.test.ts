@@ -1,11 +1,7 @@
 /** Replacing, restarting and losing members, with all cluster modules and default settings. */
 import { afterEach, describe, expect, it } from 'vitest';
-import { type AdminDeps, ClusterAdmin } from '../../src/admin/admin.js';
 import { clearTarget } from '../../src/base/databases.js';
-import { recoveredTopology } from '../../src/cluster/metadata/forcedRecovery.js';
 import type { Flags } from '../../src/config/layers.js';
-import { type Request, requestFrame } from '../../src/protocol/request.js';
-import { ResponseReader } from '../../src/protocol/responseReader.js';
 import { STATUS } from '../../src/protocol/status.js';
 import {
   LEVEL_QUORUM,
@@ -17,199 +13,14 @@ import {
   OP_SET,
 } from '../../src/protocol/wire.js';
 import type { Strategy, Topology } from '../../src/topology/topology.js';
-import { topologyDigest } from '../../src/topology/topologyCodec.js';
 import { byTier, variants } from '../support/tier.js';
-import { simulatedConfig } from './config.js';
-import { FullNode, Volume } from './fullNode.js';
+import { Fleet, type FleetOptions, KEYS_PER_WRITE, STEP_MS } from './fleet.js';
 import { addressOf } from './memberNode.js';
-import { RaftDisk } from './raftDisk.js';
-import { TcpNetwork } from './tcpLinks.js';
-import { freeWorlds, World } from './world.js';
+import { freeWorlds } from './world.js';
 
-const STEP_MS = 50;
-/** Far below `replace-after`, which must not be what repairs the cluster. */
-const WAIT_MS = 90_000;
-const KEYS_PER_WRITE = 10;
 const SEEDS = Array.from({ length: byTier({ ci: 1, nightly: 4 }) }, (_, n) => n + 1);
 
 afterEach(freeWorlds);
-
-interface FleetOptions {
-  readonly hasDataDir?: boolean;
-  readonly strategy?: Strategy;
-  readonly seed?: number;
-  /** Whether every key is also written to the strong keyspace, and must be found there. */
-  readonly hasStrongKeys?: boolean;
-}
-
-/** Nodes named by one letter each. Fails the test if two topologies have the same version. */
-class Fleet {
-  readonly world: World;
-  readonly nodes = new Map<string, FullNode>();
-  readonly #options: FleetOptions;
-  readonly #network: TcpNetwork;
-  readonly #volumes = new Map<string, Volume>();
-  readonly #digests = new Map<string, string>();
-  readonly #raftDisks = new Map<string, RaftDisk>();
-  #keys: string[] = [];
-
-  constructor(ids: string, options: FleetOptions = {}) {
-    this.#options = options;
-    this.world = new World(options.seed ?? 1);
-    this.#network = new TcpNetwork(this.world);
-    for (const id of ids) this.world.addHost(id);
-    for (const id of ids) this.start(id, ids);
-    this.expectHealthy(ids);
-    this.write();
-  }
-
-  node(id: string): FullNode {
-    return this.nodes.get(id) as FullNode;
-  }
-
-  start(id: string, seeds = [...this.nodes.keys()].join(''), settings: Flags = {}): void {
-    const { world } = this;
-    const { hasDataDir, strategy = 'multi-master' } = this.#options;
-    const host = world.hosts.get(id) ?? world.addHost(id);
-    const join = [...seeds].map((seed) => addressOf(world.host(seed))).join();
-    const flags = simulatedConfig({ cluster: 'sim', join, strategy, ...settings });
-    const config = hasDataDir ? { ...flags, dataDir: id } : flags;
-    const volume = this.#volumes.get(id) ?? new Volume(host);
-    if (hasDataDir) this.#volumes.set(id, volume);
-    const raft = hasDataDir ? (this.#raftDisks.get(id) ?? new RaftDisk(host)) : 'memory';
-    if (raft !== 'memory') this.#raftDisks.set(id, raft);
-    host.start(() => {
-      const node = new FullNode({ host, config, volume, raft, network: this.#network });
-      node.view.onTopology(() => this.#record(node.view.topology as Topology));
-      this.nodes.set(id, node);
-      return node;
-    });
-  }
-
-  #record(topology: Topology): void {
-    const digest = topologyDigest(topology);
-    const name = `${topology.cluster}/${topology.version}`;
-    expect(this.#digests.get(name) ?? digest).toBe(digest);
-    this.#digests.set(name, digest);
-  }
-
-  kill(id: string): void {
-    this.world.host(id).crash(!this.#options.hasDataDir);
-    this.nodes.delete(id);
-  }
-
-  /** Kills a node, and keeps of its data directory only what belongs to the cache. */
-  loseClusterState(id: string): void {
-    this.world.host(id).crash(true);
-    this.#raftDisks.delete(id);
-    this.nodes.delete(id);
-  }
-
-  /** Stops nodes in order, all at once. */
-  stop(ids: string): void {
-    for (const id of ids) this.node(id).leave(() => this.kill(id));
-    this.until(`${ids} stopped`, () => [...ids].every((id) => !this.nodes.has(id)));
-  }
-
-  until(what: string, isDone: () => boolean): void {
-    const endMs = this.world.nowMs + WAIT_MS;
-    while (!isDone() && this.world.nowMs < endMs) this.world.run(STEP_MS);
-    if (isDone()) return;
-    const issues = [...this.nodes].map(([id, node]) => `${id}: ${node.healthIssues()}`);
-    expect.fail(`timed out before ${what}; ${issues.join('; ')}`);
-  }
-
-  untilReady(id: string): void {
-    this.until(`${id} is ready`, () => this.node(id).isReady);
-  }
-
-  /** Returns the status of the response. */
-  send(id: string, request: Omit<Request, 'id'>): number | undefined {
-    const reader = new ResponseReader();
-    let status: number | undefined;
-    const connection = this.node(id).connect((responses) => {
-      reader.reset(responses);
-      if (reader.next()) ({ status } = reader);
-    });
-    connection.receive(requestFrame({ ...request, id: 1 }));
-    for (let ms = 0; status === undefined && ms < WAIT_MS; ms++) this.world.run(1);
-    connection.close();
-    return status;
-  }
-
-  /** Writes new keys at `quorum`, by default through the oldest node. */
-  write(id = [...this.nodes.keys()][0] ?? ''): void {
-    for (let n = 0; n < KEYS_PER_WRITE; n++) {
-      const key = `key ${this.#keys.length}`;
-      const request = { opcode: OP_SET, key, value: key, level: LEVEL_QUORUM };
-      let isWritten = false;
-      this.until(`${key} is written`, () => (isWritten ||= this.send(id, request) === STATUS.OK));
-      this.#keys.push(key);
-      if (this.#options.hasStrongKeys) {
-        const strong = { ...request, namespace: NAMESPACE_STRONG };
-        this.until(`${key} is committed`, () => this.send(id, strong) === STATUS.OK);
-      }
-    }
-  }
-
-  membersOn(id: string): string | undefined {
-    const { target } = this.node(id).view.topology ?? {};
-    return target?.members.map((member) => member.id).join('');
-  }
-
-  /** Waits until exactly these nodes are members, are ready and have all their keys. */
-  expectHealthy(ids: string): void {
-    const isHealthy = (id: string): boolean => {
-      const node = this.node(id);
-      return this.membersOn(id) === ids && node.isReady && node.healthIssues().length === 0;
-    };
-    this.until(`${ids} are healthy`, () => [...ids].every(isHealthy));
-    this.until('no key is missing', () => [...ids].every((id) => this.missingOn(id).length === 0));
-    if (!this.#options.hasStrongKeys) return;
-    const read = (key: string): number | undefined =>
-      this.send(ids[0] ?? '', { opcode: OP_GET, namespace: NAMESPACE_STRONG, key });
-    expect(this.#keys.filter((key) => read(key) !== STATUS.OK)).toEqual([]);
-  }
-
-  missingOn(id: string): string[] {
-    const node = this.node(id);
-    return this.#keys.filter(
-      (key) => node.view.owns(Buffer.from(key)) && node.peek(key).value !== key,
-    );
-  }
-
-  storedOn(id: string): string[] {
-    return this.#keys.filter((key) => this.node(id).peek(key).value === key);
-  }
-
-  /** For keys that are lost because all their owners stopped at once. */
-  forgetKeysExcept(kept: ReadonlySet<string>): void {
-    this.#keys = this.#keys.filter((key) => kept.has(key));
-  }
-
-  /** The admin API of a node, for changes of the members. They need none of its reports. */
-  adminOn(id: string): ClusterAdmin {
-    const { clock, timers } = this.world.host(id);
-    return new ClusterAdmin({ node: this.node(id).cluster, clock, timers } as AdminDeps);
-  }
-
-  /** Runs the cluster for `ms` while an admin request is under way. */
-  async during<T>(ms: number, send: () => Promise<T>): Promise<T> {
-    const result = send();
-    this.world.run(ms);
-    return result;
-  }
-
-  /** Continues with `id` alone. */
-  recover(id: string, lost: string): void {
-    const { view, cluster } = this.node(id);
-    const topology = view.topology as Topology;
-    const isAlive = (other: string): boolean => view.isAlive(other);
-    this.until(`${lost} are dead`, () => ![...lost].some(isAlive));
-    const inputs = { self: id, topology, isAlive, reports: new Map(), confirmed: [...lost] };
-    cluster.metadata.force(recoveredTopology(inputs));
-  }
-}
 
 describe.each(SEEDS)('with seed %i', (seed) => {
   it.each<FleetOptions>(
@@ -562,7 +373,7 @@ it('a node that cannot finish leaving says what it waits for', async () => {
   fleet.until('b has left', () => fleet.membersOn('a') === 'acde');
 });
 
-it('a restart with a data directory does not change the topology', () => {
+it('a restart with a data directory moves no data', () => {
   const fleet = new Fleet('abcd', { hasDataDir: true, hasStrongKeys: true });
   const { topology } = fleet.node('b').view;
   fleet.stop('a');
@@ -570,7 +381,10 @@ it('a restart with a data directory does not change the topology', () => {
   fleet.write();
   fleet.start('a', 'abcd');
   fleet.expectHealthy('abcd');
-  expect(fleet.node('b').view.topology).toBe(topology);
+  expect(fleet.node('b').view.topology).toMatchObject({
+    epoch: topology?.epoch,
+    target: topology?.target,
+  });
 });
 
 it('a node that is its only seed stays a member, and so rejoins after a restart', () => {

@@ -19,6 +19,7 @@ import { type Change, ownershipKey } from '../../topology/change.js';
 import { inSyncOwners, lastInSync } from '../../topology/roles.js';
 import { type Member, memberOf, membersOf, type Topology } from '../../topology/topology.js';
 import type { RollbackRequest, StreamRequest } from '../repair/operations.js';
+import type { CatchUpGate } from '../repair/rejoin/catchUpGate.js';
 import type { NodeContext } from '../replication/nodeContext.js';
 import type { MasterHandover } from './masterHandover.js';
 import type { MasterLease } from './masterLease.js';
@@ -37,8 +38,7 @@ export interface FailoverDeps
   readonly minThreadVersion: () => number;
   /** Whether this node may have lost acknowledged writes that node `id` still has. */
   readonly mayBeMissingWritesFrom: (id: string) => boolean;
-  /** See `CatchUpGate.hasRepairedFrom`. */
-  readonly hasRepairedFrom: (id: string) => boolean;
+  readonly catchUpGate: Pick<CatchUpGate, 'hasRepairedFrom' | 'hasMissedFailedMember'>;
   /** Scans another node's keys and pulls those that are missing or older here. */
   readonly stream: (request: StreamRequest) => void;
   /** Scans the local keys and rolls back the writes that no in-sync owner has. */
@@ -143,14 +143,16 @@ export class Failover {
     return view.isMember && (view.isDemoted || !this.#lacksWrites);
   }
 
-  /** A node that restarts before it is declared dead is still in sync, whatever it has lost. */
   get #lacksWrites(): boolean {
-    const { view, lease, progress, mayBeMissingWritesFrom, hasRepairedFrom } = this.#deps;
+    const { view, lease, progress, mayBeMissingWritesFrom, catchUpGate } = this.#deps;
+    if (catchUpGate.hasMissedFailedMember)
+      return view.inSyncPeerIds.some((id) => view.isAlive(id) && !catchUpGate.hasRepairedFrom(id));
+    // A node that restarts before it is declared dead is still in sync, whatever it has lost.
     if (view.hasRejoined || this.#hasEverCaughtUp) return false;
     const mayBeBypassed =
       lease.mayActAlone && !view.hasPrimaries && progress.replicaState.isRejoining;
     return view.inSyncPeerIds.some(
-      (id) => mayBeMissingWritesFrom(id) || (mayBeBypassed && !hasRepairedFrom(id)),
+      (id) => mayBeMissingWritesFrom(id) || (mayBeBypassed && !catchUpGate.hasRepairedFrom(id)),
     );
   }
 
@@ -226,6 +228,7 @@ export class Failover {
     if (view.hasPrimaries) this.#startCatchUp(topology);
     const hasCaughtUp = view.hasPrimaries ? this.#caughtUp : this.#hasRepaired();
     this.#hasEverCaughtUp ||= hasCaughtUp;
+    if (hasCaughtUp) this.#deps.catchUpGate.hasMissedFailedMember = false;
     // Otherwise its keys would have no master: it could not confirm its view.
     if (!handover.isReachedByAll) return;
     if (hasCaughtUp && durable?.hasCaughtUp !== false) this.#setDemoted(view.self, false);
@@ -233,11 +236,11 @@ export class Failover {
 
   /** Keys without an in-sync owner wait for their last master, unless that has been removed. */
   #hasRepaired(): boolean {
-    const { view, progress, hasRepairedFrom } = this.#deps;
+    const { view, progress, catchUpGate } = this.#deps;
     const { target } = view.topology as Topology;
     const isAwaited = ({ id }: Member): boolean =>
       id !== view.self &&
-      !hasRepairedFrom(id) &&
+      !catchUpGate.hasRepairedFrom(id) &&
       (view.isAlive(id) || memberOf(target, id) !== undefined);
     if (progress.replicaState.isGraceExceeded) return false;
     return !this.#ownGroups().some(

@@ -2,6 +2,9 @@
  * Tracks whether a node may have missed writes. It is catching up after startup, a process pause,
  * a time in a minority, a demotion, and while its disk makes it read-only, until it has repaired
  * from every live member. Under multi-master, a demoted member is restored after that.
+ *
+ * It also catches up when a member fails to which its link had been broken for long. The writes
+ * that it has missed were hints there, and now only the other owners have them.
  */
 
 import { FAILURE_TIMEOUT_MS } from '../../../config/config.js';
@@ -13,14 +16,21 @@ import { DISCOVERY_MS } from './recoveryGate.js';
 export interface CatchUpGateDeps extends Pick<NodeContext, 'clock' | 'view' | 'progress'> {
   /** Whether the store currently rejects writes, in which case repair could apply nothing. */
   readonly isReadOnly: () => boolean;
+  readonly failureTimeoutMs?: number | undefined;
   /** Whether the disk had no space for the latest topology. */
   readonly hasUnsavedTopology?: (() => boolean) | undefined;
 }
 
 /** For this long after startup, gossip may not have found any live member yet. */
 const STARTUP_MS = 3_000;
+/** After a crash, the link is down for less than this many failure timeouts until gossip agrees. */
+const BROKEN_LINK_TIMEOUTS = 3;
 
 export class CatchUpGate {
+  /** Whether it is catching up because it may lack more than the last writes of a failed member. */
+  hasMissedFailedMember = false;
+  /** When the link to each live member without one was first found down. */
+  #unlinkedSinceMs = new Map<string, number>();
   readonly #deps: CatchUpGateDeps;
   readonly #state: ReplicaState;
   /** Peers repaired from since this node fell behind. */
@@ -40,8 +50,10 @@ export class CatchUpGate {
       const { isDemoted, hasPrimaries } = deps.view;
       if (isDemoted && !wasDemoted && !hasPrimaries) this.#restart(deps.clock.monotonicMs());
       wasDemoted = isDemoted;
+      this.#checkLinks(deps.clock.monotonicMs());
       this.#checkSingleNode();
     });
+    deps.view.onLiveness(() => this.#checkLinks(deps.clock.monotonicMs()));
     this.#checkSingleNode();
   }
 
@@ -73,6 +85,7 @@ export class CatchUpGate {
     const wasPaused = nowMs - this.#tickMs > FAILURE_TIMEOUT_MS;
     this.#tickMs = nowMs;
     if (wasPaused || this.#state.isReadOnly || this.#deps.view.isInMinority) this.#restart(nowMs);
+    this.#checkLinks(nowMs);
     this.#checkDisk();
     if (this.#state.isCatchingUp || this.#state.isStarting) this.#evaluate(nowMs);
   }
@@ -82,6 +95,19 @@ export class CatchUpGate {
     this.#sinceMs = nowMs;
     this.#repairedFrom.clear();
     this.#state.setCatchingUp(true);
+  }
+
+  #checkLinks(nowMs: number): void {
+    const { view, progress, failureTimeoutMs = FAILURE_TIMEOUT_MS } = this.#deps;
+    const before = this.#unlinkedSinceMs;
+    const isMaster = (id: string): boolean => view.isAlive(id) && view.isInSync(id);
+    for (const [id, sinceMs] of before) {
+      if (isMaster(id) || nowMs - sinceMs < BROKEN_LINK_TIMEOUTS * failureTimeoutMs) continue;
+      this.hasMissedFailedMember = true;
+      this.#restart(nowMs);
+    }
+    const unlinked = view.peerIds.filter((id) => !progress.canAcknowledge(id) && isMaster(id));
+    this.#unlinkedSinceMs = new Map(unlinked.map((id) => [id, before.get(id) ?? nowMs]));
   }
 
   /** Runs after CATCHING_UP is set, so that no thread finds both flags clear in between. */
@@ -99,7 +125,9 @@ export class CatchUpGate {
     const isDiscovering = nowMs - this.#sinceMs < DISCOVERY_MS;
     const isRequired = (id: string): boolean =>
       (isDiscovering && view.isInSync(id)) || view.isAlive(id);
-    if (view.peerIds.every((id) => this.#repairedFrom.has(id) || !isRequired(id)))
+    if (view.peerIds.every((id) => this.#repairedFrom.has(id) || !isRequired(id))) {
       this.#state.setCatchingUp(false);
+      this.hasMissedFailedMember = false;
+    }
   }
 }

@@ -304,10 +304,10 @@ test.each(['da', 'ad'])(
   async (owners) => {
     const { cluster, node, keyOf, send, results } = rig({ routesToMaster: true });
     await new Promise<void>((done) => node.pipeline.calls.whenLoaded(done));
+    const key = keyOf(owners);
     node.progress.replicaState.setLeaseEnd(0);
     node.view.setDown(node.view.peerIds);
     node.view.setMasterState({ ...NORMAL_STATE, isIsolated: true }, 1);
-    const key = keyOf(owners);
     const requests = [call('SET', key, '5'), call('INCR', key), INCR, call('GET', key), GET];
     send(...requests.map((request) => ({ ...request, key })));
     cluster.run(1_000);

@@ -39,7 +39,7 @@ function start(
     lease: { mayActAlone: false, actsAlone: false },
     propose: (change) => void proposals.push(change),
     minThreadVersion: () => known(view.topology?.version ?? 0),
-    hasRepairedFrom: () => false,
+    catchUpGate: { hasRepairedFrom: () => false, hasMissedFailedMember: false },
     stream: ({ source, done }) => {
       streamed.push(source);
       done({ complete: true, cursor: 0n });

@@ -68,7 +68,10 @@ class Node {
       propose: (change) => void timers.after(1, () => cluster.decide(id, change)),
       minThreadVersion: () => view.topology?.version ?? 0,
       mayBeMissingWritesFrom: (peer) => this.hasLostWrites && !this.repairedFrom.includes(peer),
-      hasRepairedFrom: (peer) => this.repairedFrom.includes(peer),
+      catchUpGate: {
+        hasRepairedFrom: (peer) => this.repairedFrom.includes(peer),
+        hasMissedFailedMember: false,
+      },
       stream: () => expect.fail(),
       rollBack: () => expect.fail(),
     });
