@@ -12,6 +12,7 @@ const WITHIN = 300;
 /** One of the first few seeds finds each of these. */
 const FOUND_EARLY = [
   'no-rejoin',
+  'lease-too-long',
   'bootstrap-beside-cluster',
   'unconfirmed-cluster-serves',
   'migration-committed-early',

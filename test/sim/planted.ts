@@ -23,6 +23,13 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
     description: 'owners do not learn which keys are read at another',
     scenario: 'full',
   },
+  'lease-too-long': {
+    file: 'src/cluster/rebalance/masterLease.js',
+    find: 'Math.floor(startMs) + LEASE_MS',
+    replace: 'Math.floor(startMs) + 2 * LEASE_MS',
+    description: 'a master uses its lease for twice as long as the grantors wait',
+    scenario: 'queue',
+  },
   'no-refutation': {
     file: 'src/cluster/membership/memberList.js',
     find: 'this.#setIncarnation(record.incarnation + 1);',
