@@ -46,7 +46,7 @@ export class LoggedVolume extends Volume {
       makeStore: () => Store.create({ ...storeOptions(config, threads), build: 'release', random }),
       lanes: [1],
       tier: false,
-      load: async (task) => loadFiles(task, { device, clock, pause: ignore }),
+      load: async (task) => loadFiles(task, { device, pause: ignore }),
       onProgress: ignore,
     });
     const volume = new LoggedVolume(host, store, device, opened);

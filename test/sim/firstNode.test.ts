@@ -1,0 +1,48 @@
+/** A cluster that has grown from a node without seeds. No node has a data directory. */
+import { expect, it } from 'vitest';
+import { callRequest, outcomeOf } from '../support/calls.js';
+import { simulatedConfig } from './config.js';
+import { FullNode, Volume } from './fullNode.js';
+import type { Host } from './host.js';
+import { addressOf } from './memberNode.js';
+import { TcpNetwork } from './tcpLinks.js';
+import { World } from './world.js';
+
+const SETTLE_MS = 15_000;
+
+it.each(['stopped', 'killed'])('a first node that was %s resets no collection', (how) => {
+  const world = new World(1);
+  const network = new TcpNetwork(world);
+  const firstHost = world.addHost();
+  const start = (host: Host): FullNode => {
+    const seeds = host !== firstHost && { join: addressOf(firstHost) };
+    const config = simulatedConfig({ cluster: 'sim', ...seeds });
+    const node = new FullNode({ host, config, network, volume: new Volume(host) });
+    host.start(() => node);
+    return node;
+  };
+  const replies: string[] = [];
+  const call = (node: FullNode, ...commands: string[]): void =>
+    node.send(callRequest(0, commands), (response) => {
+      replies.push(outcomeOf({ status: response.status, body: response.body() }));
+    });
+  const [first, second] = [start(firstHost), start(world.addHost()), start(world.addHost())];
+  world.run(SETTLE_MS);
+  call(second, 'sadd {a}set old', 'incrby {a}counter 1000');
+  world.run(1_000);
+  if (how === 'killed') firstHost.crash(true);
+  else first.leave(() => firstHost.crash(true));
+  while (firstHost.running) world.run(100);
+  world.run(500);
+
+  const restarted = start(firstHost);
+  for (let ms = 0; ms < SETTLE_MS; ms += 100) {
+    call(restarted, 'sadd {a}set new', 'incr {a}counter');
+    world.run(100);
+  }
+  world.run(1_000);
+  const increments = replies.slice(1).filter((reply) => reply.startsWith(':')).length;
+  call(second, 'scard {a}set', 'incrby {a}counter 0');
+  world.run(1_000);
+  expect(replies.at(-1)).toBe(`:2 :${1000 + increments}`);
+});
