@@ -19,6 +19,7 @@ const NIGHTLY = [
   'handover-diskless',
   'handover-primary',
   'handover-chain',
+  'queue-5',
 ];
 /** These have a kind of fault that another scenario has too. */
 const VARIANTS = [

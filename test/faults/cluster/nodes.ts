@@ -288,6 +288,22 @@ export class Nodes {
     });
   }
 
+  /** Undefined if all running nodes are ready, and see all members alive and in sync. */
+  async findInstability(): Promise<string | undefined> {
+    const versions = new Set<number | undefined>();
+    for (const n of this.running) {
+      const { status, bytes } = await this.#send(n, '/readyz');
+      if (status !== 200) return `${nameOf(n)} is not ready: ${bytes}`;
+      const { nodes, topology } = await this.viewOf(n);
+      const replication = await (await this.request(n, '/cache/replication')).json();
+      const { demoted } = replication as { readonly demoted: readonly string[] };
+      const behind = nodes.find(({ state }) => state !== 'alive')?.id ?? demoted[0];
+      if (behind !== undefined) return `${nameOf(n)} sees ${behind} as down or demoted`;
+      versions.add(topology?.version);
+    }
+    return versions.size > 1 ? 'the nodes have different topologies' : undefined;
+  }
+
   /** Writes through node `n`. Returns the version, or undefined if not acknowledged. */
   async put(n: number, key: string, body: string, level: string): Promise<bigint | undefined> {
     const headers = { 'orlop-level': level, 'content-type': 'text/plain' };

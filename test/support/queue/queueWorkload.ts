@@ -40,6 +40,10 @@ export function pick<T>(random: Random, values: readonly T[]): T {
   return values[random.below(values.length)] as T;
 }
 
+export function isRefusal(reply: RespValue): boolean {
+  return reply instanceof Error && reply.message.includes('nothing was written');
+}
+
 /** Describes what has not happened yet. */
 type Obstacle = () => string | undefined | Promise<string | undefined>;
 
@@ -89,7 +93,7 @@ export class QueueWorkload {
       write.endedMs = this.#target.nowMs;
       write.reply = reply;
       if (!(reply instanceof Error)) write.outcome = 'acknowledged';
-      else write.outcome = reply.message.includes('nothing was written') ? 'refused' : 'unknown';
+      else write.outcome = isRefusal(reply) ? 'refused' : 'unknown';
       if (kind === 'take' && Array.isArray(reply) && reply[1] !== null) taken.push(`${reply[1]}`);
     });
   }

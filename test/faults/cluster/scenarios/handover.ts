@@ -11,11 +11,10 @@ import { plainValue, RespClient, type RespValue } from '../../../support/respCli
 import type { ScenarioContext } from '../faultUnderLoad.js';
 import { addressOf } from '../network.js';
 import { type Nodes, nameOf, TOKEN, until } from '../nodes.js';
+import { CLUSTER_PORT, RESP_FLAGS, RESP_PORT } from '../pipelinedClient.js';
 
-const RESP_PORT = 6379;
-const CLUSTER_PORT = 6380;
 export const LAGGING = {
-  flags: ['--resp-port', `${RESP_PORT}`, '--resp-cluster-port', `${CLUSTER_PORT}`],
+  flags: RESP_FLAGS,
   replicationDelayMs: 100,
 } as const;
 

@@ -20,13 +20,14 @@ import { breakLink, changeMasters, cutOff, LAGGING } from './handover.js';
 import { DURABLE_FLAGS, killAll, killOne, killRepeatedly } from './kill.js';
 import { contendForLock } from './lock.js';
 import { clockJump, partition, pauseOne } from './partialFailure.js';
+import { failUnderQueues, WITH_QUEUES } from './queue.js';
 import { failNodes } from './strongFailure.js';
 import { replaceNode, restartEmpty } from './strongTopologyChange.js';
 import { joinAndLeave, joinOne, rollingRestart, TWO_REPLICAS } from './topologyChange.js';
 
 export interface RunOptions extends Pick<ScenarioContext, 'onHistory' | 'pauseFactor'> {
   readonly seed: number;
-  /** Duration of the load. For `deaths`, `handover` and `short-cut`, the number of rounds. */
+  /** Duration of the load. For `deaths`, `handover`, `short-cut` and `queue`, the rounds. */
   readonly seconds: number;
   /** True if the machine is otherwise idle. */
   readonly idleMachine: boolean;
@@ -131,6 +132,14 @@ export const SCENARIOS: readonly Scenario[] = [
   handover('handover-chain', 3, withDataDir('--strategy', 'chain')),
   { name: 'short-cut', small: 1, large: 20, problem, run: onCluster(LAGGING, cutOff) },
   { name: 'broken-link', small: 2, large: 20, problem, run: onCluster(LAGGING, breakLink) },
+  { name: 'queue', small: 5, large: 30, problem, run: onCluster(WITH_QUEUES, failUnderQueues) },
+  {
+    name: 'queue-5',
+    small: 5,
+    large: 30,
+    problem,
+    run: onCluster(WITH_QUEUES, failUnderQueues, 5),
+  },
   // These repeat a round of faults until the time has passed, so `small` is one round.
   { name: 'strong', small: 1, large: 120, problem, run: onCluster(withDataDir(), failNodes) },
   { name: 'lock', small: 1, large: 90, problem, run: onCluster({}, contendForLock) },
