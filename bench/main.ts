@@ -47,6 +47,7 @@ const BENCHES: Readonly<Record<string, Bench>> = {
   'redis-cluster': {
     run: async (s) => (await import('./cluster/redisCluster.js')).benchRedisCluster(s),
   },
+  jobs: { run: async (s) => (await import('./cluster/jobs.js')).benchJobs(s) },
   client: { run: async (s) => (await import('./server/client.js')).benchClient(s) },
   compression: { run: async (s) => (await import('./server/clientCosts.js')).benchCompression(s) },
   tracing: { run: async (s) => (await import('./server/clientCosts.js')).benchTracing(s) },
@@ -116,7 +117,7 @@ function commandLine(): Command {
     .option('--seconds <number>', 'measured time per round and scenario', positiveNumber, 3)
     .option(
       '--only <regex>',
-      'forwarding, redis-cluster, collections, import: run only the workloads with such names',
+      'forwarding, redis-cluster, jobs, collections, import: run only workloads with such names',
       (text) => new RegExp(text),
     )
     .option(
