@@ -157,10 +157,11 @@ export class Durability implements Stage {
   }
 
   response(session: Session, responses: Uint8Array, closeCode: number): boolean {
+    const isLocal = responses !== session.relayedResponses;
     // With many connections, delivering one tick's responses takes longer than an fsync.
     if (!this.idle && this.#deps.walState.progress !== this.#seenProgress) this.release();
-    const syncSequence = this.#requiredSequence();
-    const changeSequence = session.writesDurably ? this.#unwrittenChanges() : undefined;
+    const syncSequence = isLocal ? this.#requiredSequence() : undefined;
+    const changeSequence = isLocal && session.writesDurably ? this.#unwrittenChanges() : undefined;
     const mayWait = syncSequence !== undefined || changeSequence !== undefined;
     if (!this.#held.holds(session) && !(mayWait && acknowledgesWrite(responses)))
       return this.#deps.deliver(session, responses, closeCode);

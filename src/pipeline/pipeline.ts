@@ -376,6 +376,16 @@ export class Pipeline {
     this.#executor.respond(session, responses);
   }
 
+  /**
+   * Like `respond`, without a wait for this node's data log: for the results of requests that a
+   * peer or `callLocal` has run, which have had that wait.
+   */
+  relay(session: Session, responses: Uint8Array): void {
+    session.relayedResponses = responses;
+    this.respond(session, responses);
+    session.relayedResponses = undefined;
+  }
+
   /** Executes the queued requests now instead of at the end of the event loop iteration. */
   flush(): void {
     this.#executor.run();

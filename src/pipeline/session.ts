@@ -83,6 +83,8 @@ export abstract class Session {
   routesToMaster = false;
   /** It has written to a durable database, so its acknowledgements wait for the data log. */
   writesDurably = false;
+  /** The message that `Pipeline.relay` is passing through the stages. */
+  relayedResponses: Uint8Array | undefined;
   /** Bytes of responses that wait for replica acknowledgements or for an fsync. */
   heldBytes = 0;
   /** Bytes reserved for requests that wait for other nodes. */

@@ -128,7 +128,7 @@ export function buildPipeline(deps: StagesDeps): Pipeline {
         whenExecuted: pipeline.whenExecuted.bind(pipeline),
         clearVersion: () =>
           lane.arenaLanes.map((arena) => arena.clearVersion()).reduce((a, b) => (a > b ? a : b)),
-        deliver: (session, responses) => pipeline.respond(session, responses),
+        deliver: (session, responses) => pipeline.relay(session, responses),
         mayHaveEvicted: (key) => lane.mayHaveEvicted(key),
         callLocal: (request, callback) => pipeline.callLocal(request, callback),
         callLocalFrame: pipeline.callLocalFrame.bind(pipeline),

@@ -3,8 +3,9 @@ import { clearTarget, storedKey } from '../../../src/base/databases.js';
 import type { FsyncPolicy } from '../../../src/config/config.js';
 import { ABANDONED, FULL, WalState } from '../../../src/persistence/wal/walState.js';
 import type { Confirm } from '../../../src/pipeline/stage.js';
+import { responseMessage } from '../../../src/protocol/response.js';
 import { STATUS } from '../../../src/protocol/status.js';
-import { OP_CLEAR } from '../../../src/protocol/wire.js';
+import { OP_CLEAR, OP_SET } from '../../../src/protocol/wire.js';
 import type { RespConnection } from '../../../src/redis/port/respConnection.js';
 import { changeSequence } from '../../../src/store/cut.js';
 import { frameOf, get, set } from '../../e2e/support/rawSocket.js';
@@ -74,6 +75,17 @@ test.each([
   const logged = new Promise((resolve) => node.pipeline.whenLogged(resolve));
   walState.status = logStatus;
   expect([await logged, node.client.responses]).toMatchObject([status, [{ status }]]);
+});
+
+test.each(['always', 'everysec'] as const)('%s: a relayed reply needs no log', async (fsync) => {
+  const { node, walState } = await open(fsync);
+  const relayed = responseMessage({ id: 1, opcode: OP_SET, status: STATUS.OK });
+  node.run(set(0, 'k', 'v'));
+  node.pipeline.relay(node.client, relayed);
+  walState.status = FULL;
+  node.pipeline.relay(node.client, relayed);
+  const statuses = node.client.responses.map(({ status }) => status);
+  expect(statuses).toEqual([STATUS.DISK_FULL, STATUS.OK, STATUS.OK]);
 });
 
 test('with fsync always, whenLogged waits for the sync', async () => {
