@@ -9,11 +9,12 @@
  * commute and a coordinator orders the requests that it forwards. Calls run in the turns of a
  * `FairQueue`, also the forwarded ones, which are queued by their user.
  */
+import { asBuffer } from '../base/asBuffer.js';
 import { clearVersionOf, databaseOf } from '../base/databases.js';
 import { ignore } from '../base/ignore.js';
 import { copyBytes, u32At } from '../protocol/bytes.js';
 import { isCall, isReadModifyWrite, isWrite, requiredPermissions } from '../protocol/commands.js';
-import { firstRequest, isWellFramed, type RequestReader } from '../protocol/requestReader.js';
+import { firstRequest, isWellFramed, RequestReader } from '../protocol/requestReader.js';
 import { responseMessage } from '../protocol/response.js';
 import { STATUS } from '../protocol/status.js';
 import {
@@ -22,6 +23,7 @@ import {
   OP_JOIN_SIBLINGS,
   OP_MERGE,
   OP_READ_CALL,
+  REQUEST_DEADLINE_AT,
   REQUEST_ENCODING_AT,
   REQUEST_HEADER_BYTES,
   REQUEST_OPCODE_AT,
@@ -44,6 +46,12 @@ export interface ComputedWritesDeps extends CallRunnerDeps {
   /** A node loads it at the first call. A simulation cannot wait for that, and passes the class. */
   readonly callRunner: CallRunnerClass | { load(): Promise<CallRunnerClass> };
   readonly turns: FairQueue;
+  /** See `Stage.routeGeneration` and `Pipeline.reroute`. */
+  readonly routes: {
+    generation(): number | undefined;
+    refresh(): void;
+    reroute(session: Session): void;
+  };
   readonly nextDot: () => Dot;
   readonly maxPipelinedBytes: number;
   readonly deliver: Deliver;
@@ -66,8 +74,11 @@ class Backlog {
   running = 0;
   readonly responses: Uint8Array[] = [];
   readonly waiters: { untilBytes: number; readonly callback: () => void }[] = [];
+  /** The generation of the routes that have sent its oldest request here. */
+  routeGeneration: number | undefined;
 
-  constructor(session: Session) {
+  constructor(session: Session, routeGeneration: number | undefined) {
+    this.routeGeneration = routeGeneration;
     this.session = session;
   }
 
@@ -82,6 +93,16 @@ class Backlog {
 /** The replies of calls can be large, so those of a paused session wait. */
 function canRun({ session, calls, isWaiting }: CallQueue): boolean {
   return calls.length > 0 && session.isOpen && !session.isPaused && !isWaiting;
+}
+
+/** A frame that is routed again counts as new, so its deadlines must lose the time it has waited. */
+function shortenDeadlines(frame: Uint8Array, waitedMs: number): void {
+  if (waitedMs <= 0) return;
+  const bytes = asBuffer(frame);
+  for (const request = new RequestReader(frame); request.next(); ) {
+    const leftMs = Math.max(1, Math.ceil(request.deadlineMs - waitedMs));
+    if (request.deadlineMs !== 0) bytes.writeUInt16LE(leftMs, request.at + REQUEST_DEADLINE_AT);
+  }
 }
 
 /** These limit the work for one client in one tick. */
@@ -212,7 +233,8 @@ export class ComputedWrites implements Stage {
     const frames = [...queues, backlog.frames].flatMap((queue) => queue.takeAll());
     if (session.principal.kind === 'client')
       for (const { bytes } of frames) backlog.receivedBytes -= bytes.length;
-    for (const { bytes } of frames) {
+    for (const { bytes, arrivalMs } of frames) {
+      shortenDeadlines(bytes, this.#deps.clock.nowMs() - arrivalMs);
       const local = route(bytes);
       if (local !== undefined && session.isOpen) this.#divert(session, local);
     }
@@ -245,7 +267,8 @@ export class ComputedWrites implements Stage {
   }
 
   #divert(session: Session, frame: Uint8Array): void {
-    const backlog = this.#backlogs.get(session) ?? new Backlog(session);
+    const backlog =
+      this.#backlogs.get(session) ?? new Backlog(session, this.#deps.routes.generation());
     this.#backlogs.set(session, backlog);
     this.#markReady(backlog);
     backlog.frames.push(frame, this.#deps.clock.nowMs());
@@ -334,7 +357,21 @@ export class ComputedWrites implements Stage {
     else if (canRun(queue)) this.#deps.turns.add(queue);
   }
 
-  #runCalls({ session, frames, calls }: Backlog, queue: UserCalls): void {
+  /**
+   * While calls wait for their turn, the lease may end, as after a freeze of the process. The core
+   * would refuse them, whereas the router lets them wait for a master.
+   */
+  #followRoutes(backlog: Backlog): void {
+    const { routes } = this.#deps;
+    routes.refresh();
+    if (backlog.routeGeneration === routes.generation()) return;
+    backlog.routeGeneration = routes.generation();
+    routes.reroute(backlog.session);
+  }
+
+  #runCalls(backlog: Backlog, queue: UserCalls): void {
+    const { session, frames, calls } = backlog;
+    if (canRun(queue)) this.#followRoutes(backlog);
     if (this.#calls === undefined || !canRun(queue)) return;
     const responses = this.#calls.run(queue);
     if (responses.length > 0) this.#deps.executor.respond(session, responses);

@@ -116,8 +116,13 @@ export class Pipeline {
     const onCalled: ComputedWritesDeps['onCalled'] = (session, id, changes) => {
       for (const stage of this.#stages) stage.called?.(session, id, changes);
     };
+    const routes: ComputedWritesDeps['routes'] = {
+      generation: () => this.routeGeneration,
+      refresh: () => this.#router?.refreshRoutes?.(),
+      reroute: (session) => this.#reroute(session),
+    };
     const shared = { ...deps, executor, onCalled, turns: this.turns, work: this.#work };
-    this.#computed = this.use((deliver) => new ComputedWrites({ ...shared, deliver }));
+    this.#computed = this.use((deliver) => new ComputedWrites({ ...shared, routes, deliver }));
     this.#batches = this.use(() => new BatchApplier(shared));
   }
 
@@ -406,17 +411,20 @@ export class Pipeline {
    * change of the cluster: they may have waited for long, and belong on other nodes now.
    */
   reroute(): void {
-    for (const session of [...this.sessions]) {
-      if (session === undefined || session.principal.kind === 'node') continue;
-      const isEarlier = session.forwardedBytes > 0;
-      const route = (frame: Uint8Array) => this.#runRequestStages(session, frame, isEarlier);
-      const { paused, queue } = session.execution;
-      for (const { bytes, arrivalMs } of paused ? queue.takeAll() : []) {
-        const local = route(bytes);
-        if (local !== undefined && session.isOpen) queue.push(local, arrivalMs);
-      }
-      this.#computed.reroute(session, route);
+    for (const session of [...this.sessions]) if (session !== undefined) this.#reroute(session);
+  }
+
+  #reroute(session: Session): void {
+    if (session.principal.kind === 'node') return;
+    session.reroutes++;
+    const isEarlier = session.forwardedBytes > 0;
+    const route = (frame: Uint8Array) => this.#runRequestStages(session, frame, isEarlier);
+    const { paused, queue } = session.execution;
+    for (const { bytes, arrivalMs } of paused ? queue.takeAll() : []) {
+      const local = route(bytes);
+      if (local !== undefined && session.isOpen) queue.push(local, arrivalMs);
     }
+    this.#computed.reroute(session, route);
   }
 
   stop(): void {

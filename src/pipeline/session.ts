@@ -89,6 +89,8 @@ export abstract class Session {
   heldBytes = 0;
   /** Bytes reserved for requests that wait for other nodes. */
   forwardedBytes = 0;
+  /** How often its queued requests have been routed again. */
+  reroutes = 0;
   /** Bytes of frames that the coordinator holds until those requests have finished. */
   blockedBytes = 0;
   /** Bytes of computed writes that have not finished, and of the requests behind them. */

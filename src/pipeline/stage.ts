@@ -22,6 +22,8 @@ export interface Stage {
   directAccessTo?(session: Session, key: Uint8Array): number;
   /** Changes whenever a result of `directAccessTo` may have. */
   readonly routeGeneration?: number;
+  /** Brings `routeGeneration` up to date with the view and the lease. */
+  refreshRoutes?(): void;
   /**
    * Returns the requests of the frame that go on to the next stage, if any. With `isEarlier`, the
    * frame is routed again (`Pipeline.reroute`), and later requests already wait for other nodes.

@@ -227,6 +227,12 @@ export class Coordinator implements Stage {
     );
   }
 
+  refreshRoutes(): void {
+    if (!this.#hasPeers) return;
+    detectTimeJumps(this.#deps);
+    this.#relay.routes.refresh();
+  }
+
   get routeGeneration(): number {
     return this.#relay.routes.generation;
   }
@@ -360,9 +366,10 @@ export class Coordinator implements Stage {
     const { unsharded } = this.#deps.view;
     const request = new KeyRequest(session, copier, reader, level, nowMs, unsharded);
     request.routesToMaster = routesToMaster;
-    // A request that is routed again (`earlier`) and still belongs here skips the dispatcher,
-    // which would queue it behind the session's later requests for its key.
-    if (kind === 'earlier' && this.#dispatcher.isRoutedHere(request)) return true;
+    if (kind === 'earlier') {
+      request.precedence = session.reroutes;
+      if (this.#dispatcher.mayStayHere(request)) return true;
+    }
     request.followsLocalRequests = !hasLocalBefore && !session.hasUnexecutedFrames;
     return this.#dispatcher.accept(request) === 'run';
   }

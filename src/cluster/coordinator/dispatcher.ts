@@ -97,9 +97,10 @@ const MINORITY_WAIT_MS = 500;
 /**
  * Invariants:
  *
- * - `state` only moves forward: `new`, `queued`, `waiting`, `finished`, and may skip the middle
+ * - `state` moves forward: `new`, `queued`, `waiting`, `finished`, and may skip the middle
  *   two. A `queued` or `waiting` request has a memory reservation and counts in `#unfinished`. A
- *   request that can be executed at once stays `new`, and leaves nothing here.
+ *   request that can be executed at once stays `new`, and leaves nothing here. It goes back to
+ *   `queued` only to let earlier requests pass that were routed again.
  * - A request waits for one step at a time, so it is resumed once. The exception is a version check
  *   that starts while the request is queued: whichever of the two ends last resumes it.
  * - A read of several owners starts after the session's earlier local requests have run. Forwarding
@@ -218,8 +219,9 @@ export class Dispatcher {
     this.#removeIfIdle(session, order);
   }
 
-  /** Whether this node would execute the request itself. */
-  isRoutedHere(request: KeyRequest): boolean {
+  /** Whether a request that is routed again can keep its place among the local ones. */
+  mayStayHere(request: KeyRequest): boolean {
+    if (this.#orders.get(request.session)?.hasPredecessor(request)) return false;
     const { kind } = this.#routeOf(request);
     return kind !== 'forward' && kind !== 'unavailable' && kind !== 'handover';
   }
@@ -269,6 +271,13 @@ export class Dispatcher {
     invariant(request.state === 'waiting', 'only a waiting request is resumed');
     if (!request.session.isOpen) {
       this.#finish(request);
+      return 'taken';
+    }
+    const order = this.#orders.get(request.session);
+    if (order?.mustYield(request)) {
+      request.state = 'queued';
+      request.followsLocalRequests = false;
+      order.yield(request);
       return 'taken';
     }
     // A check made in the queue cannot have seen that write, and fetching its result may fail.

@@ -11,6 +11,11 @@ import { invariant } from '../../base/invariant.js';
 export interface KeyClaim {
   readonly keyHash: number;
   readonly isRead: boolean;
+  /**
+   * Requests that were to run here and are routed again are older than all that wait. So they get
+   * `Session.reroutes`, and precede those with a lower number. The default is 0.
+   */
+  readonly precedence?: number;
 }
 
 export interface OrderedRequest<T> extends KeyClaim {
@@ -27,6 +32,9 @@ interface KeyLock<T> {
   last: T | undefined;
   /** The last request that was queued when another node executed a write of this key. */
   lastBehindRemote: T | undefined;
+  /** The highest precedence so far, and the last queued request that has it if it is above 0. */
+  precedence: number;
+  lastPreceding: T | undefined;
   /** Set while waiting requests are being started, which can release the lock again at once. */
   isStarting: boolean;
 }
@@ -43,6 +51,20 @@ export function hashKey(bytes: Uint8Array, at: number, end: number): number {
 
 function isCompatible(lock: KeyLock<unknown>, isRead: boolean): boolean {
   return !lock.hasWriter && (isRead || lock.readers === 0);
+}
+
+const precedenceOf = (claim: KeyClaim | undefined): number => claim?.precedence ?? 0;
+
+/** Without `previous`, the request becomes the first. */
+function insertAfter<T extends OrderedRequest<T>>(
+  lock: KeyLock<T>,
+  previous: T | undefined,
+  request: T,
+): void {
+  request.next = previous === undefined ? lock.first : previous.next;
+  if (previous === undefined) lock.first = request;
+  else previous.next = request;
+  if (request.next === undefined) lock.last = request;
 }
 
 export class KeyOrder<T extends OrderedRequest<T>> {
@@ -70,6 +92,7 @@ export class KeyOrder<T extends OrderedRequest<T>> {
   /** Takes the key for a request that does not have to wait. */
   acquire(request: KeyClaim): void {
     const lock = this.#lockOf(request);
+    lock.precedence = Math.max(lock.precedence, precedenceOf(request));
     if (request.isRead) lock.readers++;
     else lock.hasWriter = true;
   }
@@ -77,18 +100,40 @@ export class KeyOrder<T extends OrderedRequest<T>> {
   /** Queues a request for which `mustWait` returned true. */
   enqueue(request: T): void {
     const lock = this.#lockOf(request);
-    if (lock.last === undefined) lock.first = request;
-    else lock.last.next = request;
-    lock.last = request;
+    const precedence = precedenceOf(request);
+    if (precedence === 0) insertAfter(lock, lock.last, request);
+    else {
+      insertAfter(lock, precedence === lock.precedence ? lock.lastPreceding : undefined, request);
+      lock.precedence = precedence;
+      lock.lastPreceding = request;
+    }
+  }
+
+  /** Whether a request that was routed again together with this one has had to wait for its key. */
+  hasPredecessor(request: T): boolean {
+    const precedence = precedenceOf(request);
+    return precedence > 0 && this.#locks.get(request.keyHash)?.precedence === precedence;
+  }
+
+  /** Whether a request holds a key for which an older one is queued. */
+  mustYield(request: T): boolean {
+    return precedenceOf(this.#locks.get(request.keyHash)?.first) > precedenceOf(request);
+  }
+
+  /** Releases the key of such a request, and queues it right behind the older ones. */
+  yield(request: T): void {
+    const lock = this.#lockOf(request);
+    let previous = lock.first;
+    while (precedenceOf(previous?.next) > precedenceOf(request)) previous = previous?.next;
+    insertAfter(lock, previous, request);
+    this.release(request);
   }
 
   /** Queues a request ahead of all others. The caller holds its key, and releases it next. */
   enqueueFirst(request: T): void {
     const lock = this.#lockOf(request);
     invariant(lock.hasWriter || lock.readers > 0, 'a retry is queued while its key is held');
-    request.next = lock.first;
-    lock.first = request;
-    lock.last ??= request;
+    insertAfter(lock, undefined, request);
   }
 
   /** Records that another node has executed a request that still holds its key. */
@@ -111,6 +156,7 @@ export class KeyOrder<T extends OrderedRequest<T>> {
       next.next = undefined;
       next.followsRemoteWrite = lock.lastBehindRemote !== undefined;
       if (next === lock.lastBehindRemote) lock.lastBehindRemote = undefined;
+      if (next === lock.lastPreceding) lock.lastPreceding = undefined;
       this.acquire(next);
       this.#start(next);
     }
@@ -127,6 +173,8 @@ export class KeyOrder<T extends OrderedRequest<T>> {
         first: undefined,
         last: undefined,
         lastBehindRemote: undefined,
+        precedence: 0,
+        lastPreceding: undefined,
         isStarting: false,
       };
       this.#locks.set(keyHash, lock);

@@ -82,6 +82,7 @@ export class KeyRequest implements OrderedRequest<KeyRequest> {
   state: 'new' | 'queued' | 'waiting' | 'finished' = 'new';
   next: KeyRequest | undefined;
   followsRemoteWrite = false;
+  precedence = 0;
   /** The request's share of the memory budget. Set once it is `queued` or `waiting`. */
   reservation: MemoryReservation | undefined;
   /** The cached result of `OwnerSets.ofRequest`, valid until the topology changes. */

@@ -40,6 +40,7 @@ export class LinkedNode {
   readonly progress = ReplicationProgress.create(1);
   readonly forwarder: Forwarder;
   readonly pipeline: Pipeline;
+  readonly #store: Store;
   /** The frames that peers have sent to this node. */
   readonly received: Uint8Array[] = [];
   /** While it is set, the handling of those frames is queued here. */
@@ -54,6 +55,7 @@ export class LinkedNode {
     const tier = reader && { minValueBytes: 256, stubs: 1000 };
     const sizes = { memoryBytes: arenas * 8 * MIB, maxValueBytes: 64 * 1024 };
     const store = Store.create({ ...sizes, arenas, lanes: 1, tier, feedBytes, hashKey: HASH_KEY });
+    this.#store = store;
     if (feedBytes > 0) store.publish(true, 'peers');
     const lane = store.openLane(0);
     const counters = SharedState.create(1).counters(0);
@@ -118,6 +120,11 @@ export class LinkedNode {
     const { stalled = [] } = this;
     this.stalled = undefined;
     for (const handle of stalled) handle();
+  }
+
+  setLease(untilMs: number): void {
+    this.#store.setLease(untilMs, 0);
+    this.progress.replicaState.setLeaseEnd(untilMs);
   }
 
   openClient(): RecordingSession {
