@@ -1,10 +1,11 @@
 /** A multi-key call: many requests that settle one promise. */
+
+import { Fifo } from '../base/fifo.js';
 import type { Key } from '../protocol/apiTypes.js';
 import { type OrlopError, withUnknownOutcome } from '../protocol/errors.js';
 import type { Request } from '../protocol/request.js';
 import type { ResponseReader } from '../protocol/responseReader.js';
 import type { Call, CallPolicy, RequestSink } from './call.js';
-import { Fifo } from './fifo.js';
 
 /** The requests of a multi-key call, and the accumulator of its result. */
 export interface Batch<T> {

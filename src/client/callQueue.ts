@@ -1,6 +1,6 @@
+import { Fifo } from '../base/fifo.js';
 import { DisconnectedError, type OrlopError, QueueFullError } from '../protocol/errors.js';
 import type { Call } from './call.js';
-import { Fifo } from './fifo.js';
 import type { Settings } from './options.js';
 
 export type QueueLimits = Pick<Settings, 'maxQueuedCalls' | 'maxQueuedBytes'>;

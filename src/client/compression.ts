@@ -2,6 +2,8 @@
  * Compresses requests on their way to the router, and decompresses responses as they arrive. All
  * that lies above, such as serializers, tags and the near cache, sees only uncompressed values.
  */
+
+import { Fifo } from '../base/fifo.js';
 import {
   dataOf,
   isCompressed,
@@ -15,7 +17,6 @@ import type { ResponseReader } from '../protocol/responseReader.js';
 import { maxTextBytes, textBytes } from '../protocol/text.js';
 import { ENCODING_GZIP, NAMESPACE_STRONG, OP_FILL, OP_SET, TYPE_TAGGED } from '../protocol/wire.js';
 import type { Call } from './call.js';
-import { Fifo } from './fifo.js';
 import type { Gzip, MaybePromise } from './runtime.js';
 
 /** Like `then`, but without a delay for a result that is no promise. */

@@ -5,11 +5,11 @@
 import { connect, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import { messageOf } from '../../base/errors.js';
+import { Fifo } from '../../base/fifo.js';
 import { isIp } from '../../base/hosts.js';
 import { withResolvers } from '../../base/promises.js';
 import { KIB, MIB } from '../../base/sizes.js';
 import { systemTimers, type Timer } from '../../base/timers.js';
-import { Fifo } from '../../client/fifo.js';
 import { DisconnectedError, OrlopError } from '../../protocol/errors.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import { ARRAY, BULK, writeCommand } from '../../protocol/resp/command.js';

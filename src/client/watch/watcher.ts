@@ -4,6 +4,7 @@
  * so none is lost with one node, and the copies are recognized by key and version.
  */
 
+import { Fifo } from '../../base/fifo.js';
 import { ignore } from '../../base/ignore.js';
 import { withResolvers } from '../../base/promises.js';
 import type { Timer, Timers } from '../../base/timers.js';
@@ -18,7 +19,6 @@ import {
 } from '../../protocol/errors.js';
 import { checkKey } from '../../protocol/requestBuilders.js';
 import { textBytes, toLatin1 } from '../../protocol/text.js';
-import { Fifo } from '../fifo.js';
 import { isFatal } from '../handshake.js';
 import { checkPositive, type Settings } from '../options.js';
 import type { ChangeStreams } from './changeStreams.js';
