@@ -237,7 +237,15 @@ class RunningNode implements Node {
     const thread = this.#thread;
     const lane = this.#lane;
     this.#sweeper = new Sweeper(lane, systemClock, systemTimers, (error) => thread.fail(error));
-    this.#events = new KeyspaceNotifier({ ...systemRuntime, thread, lane, view: this.#view });
+    const hasLease = (nowMs: number): boolean =>
+      this.#clusterState?.progress.replicaState.hasLease(nowMs) ?? true;
+    this.#events = new KeyspaceNotifier({
+      ...systemRuntime,
+      thread,
+      lane,
+      view: this.#view,
+      hasLease,
+    });
     this.#settings = this.#createSettings();
     if (config.hasHitRatioCurve)
       this.#estimator = new HitRatioEstimator(store, config, { ...systemRuntime, log: this.#log });
@@ -446,6 +454,7 @@ class RunningNode implements Node {
     const cluster = await this.#startCluster(clusterState, replicator);
     this.#cluster = cluster;
     replicator.repairs.serve(cluster.gossip.rpc);
+    this.#events.serve(cluster.gossip.rpc);
     this.#adminService.attachCluster(cluster, replicator);
     void cluster.decommission.done.then(() => this.#onDecommissioned());
   }

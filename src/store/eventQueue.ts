@@ -65,8 +65,8 @@ export class EventQueue {
     return { queued: load(TICKET), dropped: load(DROPPED) };
   }
 
-  countDrop(): void {
-    Atomics.add(this.#words, DROPPED, 1);
+  countDrop(count = 1): void {
+    Atomics.add(this.#words, DROPPED, count);
   }
 
   #offsetOf(lane: number, word: number): number {
@@ -169,7 +169,7 @@ export class EventWriter {
 
   commit(): void {
     for (const event of this.#staged) this.#queue.append(this.#lane, event);
-    for (let n = 0; n < this.#excess; n++) this.#queue.countDrop();
+    if (this.#excess > 0) this.#queue.countDrop(this.#excess);
     this.discard();
   }
 

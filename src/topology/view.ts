@@ -339,13 +339,16 @@ export class ClusterView {
   }
 
   /**
-   * Returns a test for the keys of which this node is the master now, whatever changes
-   * later. Without a topology, those are all keys.
+   * Returns a lookup of the ids of the present masters, whatever changes later. The first owner
+   * stands in for a master that is missing, and this node if there is no topology.
    */
-  masteredKeys(): (key: Uint8Array) => boolean {
-    const assignment = this.#assignment;
-    const self = this.#self;
-    return (key) => assignment === undefined || masterIn(assignment, key)?.id === self;
+  currentMasters(): (key: Uint8Array) => string {
+    if (this.#assignment === undefined) return () => this.#self;
+    const { holders, bypassed } = this.#assignment;
+    return (key) => {
+      const owners = holders.of(holders.partitionOf(key));
+      return (masterAmong(owners, bypassed) ?? owners[0])?.id ?? this.#self;
+    };
   }
 
   get masterState(): MasterState {

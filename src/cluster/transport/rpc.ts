@@ -14,6 +14,7 @@ export const RPC_TOPICS = {
   handover: 6,
   bootstrap: 7,
   lease: 8,
+  expiries: 9,
 } as const;
 
 /** Maximum request or response body, in bytes. */

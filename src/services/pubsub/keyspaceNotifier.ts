@@ -3,13 +3,13 @@
  * in which a key has expired. See docs/internals/concurrency.md#keyspace-events.
  *
  * A write has an event only on the node that ran it. Every copy of a key expires, so that event and
- * an eviction count only on the node that was the key's master at that time. The time of the sweep
- * would not do: owners sweep at different times, and the master may change in between.
+ * an eviction count only on the key's master (`expiryOwnership.ts`).
  */
-import { storedKey } from '../../base/databases.js';
+import { databaseOf, nameOf, storedKey } from '../../base/databases.js';
 import type { Runtime } from '../../base/runtime.js';
 import { KIB, MIB } from '../../base/sizes.js';
 import { sleep, type Timer } from '../../base/timers.js';
+import type { Rpc } from '../../cluster/transport/rpc.js';
 import { eventClassesOf } from '../../config/keyspaceEvents.js';
 import { KEYEVENT_PREFIXES, KEYSPACE_PREFIXES } from '../../protocol/eventChannels.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
@@ -20,6 +20,7 @@ import { EXPIRY_RANGES } from '../../store/geometry.js';
 import type { StoreLane } from '../../store/lane.js';
 import type { Store } from '../../store/store.js';
 import type { ClusterView } from '../../topology/view.js';
+import { ExpiryOwnership, REPORT_MS } from './expiryOwnership.js';
 import type { PubSub } from './pubSub.js';
 
 export interface KeyspaceNotifierDeps extends Pick<Runtime, 'clock' | 'timers'> {
@@ -33,6 +34,8 @@ export interface KeyspaceNotifierDeps extends Pick<Runtime, 'clock' | 'timers'> 
   /** The lane of the sweeper. */
   readonly lane: StoreLane;
   readonly view: ClusterView;
+  /** See `ReplicaState.hasLease`. */
+  readonly hasLease: (nowMs: number) => boolean;
 }
 
 /** Each range is checked about twice a second, which also bounds the work of sweeping. */
@@ -45,29 +48,37 @@ const FRAME_BYTES = 64 * KIB;
 const MESSAGE_OVERHEAD_BYTES = 48;
 /** Beyond this, events wait in their rings until the subscribers' nodes have responded. */
 const MAX_UNCONFIRMED_BYTES = MIB;
-const MAX_TERMS = 64;
+const EXPIRED = Buffer.from('expired');
 
 export class KeyspaceNotifier {
   readonly #deps: KeyspaceNotifierDeps;
   readonly #queue: EventQueue;
   readonly #names = new Map<number, Uint8Array>();
   readonly #frame = new FrameWriter(0);
-  /** For each of the latest views of the cluster, the keys that this node was the master of. */
-  readonly #terms: { readonly sinceMs: number; isMaster(key: Uint8Array): boolean }[] = [];
+  readonly #ownership: ExpiryOwnership;
   #letters = '';
   #unconfirmedBytes = 0;
   #sweptRanges = 0;
   #sweepTimer: Timer | undefined;
-  #wasConfirmed = false;
+  /** Unix times: the start of the running pass over the table, and of the last complete one. */
+  #passMs = 0;
+  #sweptMs = 0;
+  /** The events of all expiries up to this Unix time have left the queue and been confirmed. */
+  #publishedMs = 0;
+  /** On the monotonic clock. */
+  #nextReportMs = 0;
   #isStopped = false;
 
   /** The store must have an event queue. */
   constructor(deps: KeyspaceNotifierDeps) {
     this.#deps = deps;
     this.#queue = deps.thread.store.events as EventQueue;
-    deps.view.onTopology(this.#beginTerm);
-    deps.view.onLiveness(this.#beginTerm);
-    this.#beginTerm();
+    this.#ownership = new ExpiryOwnership({
+      ...deps,
+      canPublish: () => deps.thread.pubSub.canPublish,
+      maxBytes: this.#queue.ringBytes,
+      onLost: (count) => this.#queue.countDrop(count),
+    });
     this.#queue.awaitEvent(this.#poll);
   }
 
@@ -78,20 +89,17 @@ export class KeyspaceNotifier {
     const classes = eventClassesOf(letters);
     this.#letters = letters;
     store.setEventClasses(classes);
+    const wasSweeping = this.#sweepTimer !== undefined;
     this.#sweepTimer?.cancel();
     this.#sweepTimer = undefined;
     if (classes & store.constant('EVENTS_EXPIRED')) this.#sweepAfter(SLICE_MS);
+    else if (wasSweeping && !this.#isStopped) this.#ownership.disable();
   }
 
-  readonly #beginTerm = (): void => {
-    const { view, thread, clock } = this.#deps;
-    // A node that waits to join may have copies of keys, but is the master of none. One that has
-    // restarted takes the others for down until it finds them, while they report its keys.
-    this.#wasConfirmed ||= view.isConfirmed;
-    const hasRoles = thread.pubSub.canPublish && (this.#wasConfirmed || !view.hasPeers);
-    const isMaster = hasRoles ? view.masteredKeys() : () => false;
-    if (this.#terms.push({ sinceMs: clock.nowMs(), isMaster }) > MAX_TERMS) this.#terms.shift();
-  };
+  /** Exchanges reports of published expiries with the peers. */
+  serve(rpc: Rpc): void {
+    this.#ownership.serve(rpc);
+  }
 
   #sweepAfter(delayMs: number): void {
     const { timers, thread } = this.#deps;
@@ -100,20 +108,38 @@ export class KeyspaceNotifier {
 
   readonly #sweep = (): void => {
     const { lane, clock } = this.#deps;
+    this.#followOwnership();
     const endMs = clock.monotonicMs() + SLICE_MS;
     for (let mayContinue = true; mayContinue && !lane.arenaLanes[0]?.core.events?.isBacklogged; ) {
       const from = this.#sweptRanges % EXPIRY_RANGES;
+      if (from === 0) this.#passMs = clock.nowMs();
       for (const part of lane.arenaLanes) part.sweepDue(clock.nowMs(), from, RANGES_PER_STEP);
       this.#sweptRanges += RANGES_PER_STEP;
+      if (this.#sweptRanges % EXPIRY_RANGES === 0) this.#sweptMs = this.#passMs;
       mayContinue = this.#sweptRanges % RANGES_PER_PERIOD !== 0 && clock.monotonicMs() < endMs;
     }
     this.#sweepAfter(this.#sweptRanges % RANGES_PER_PERIOD === 0 ? PERIOD_MS : SLICE_MS);
   };
 
+  #followOwnership(): void {
+    const nowMs = this.#deps.clock.monotonicMs();
+    this.#ownership.failOver();
+    this.#ownership.checkLease();
+    if (this.#ownership.hasDue) this.#queue.wake();
+    if (this.#isIdle) this.#publishedMs = this.#sweptMs;
+    if (nowMs < this.#nextReportMs) return;
+    this.#nextReportMs = nowMs + REPORT_MS;
+    this.#ownership.report(this.#publishedMs);
+  }
+
+  get #isIdle(): boolean {
+    return this.#queue.isEmpty && !this.#ownership.hasDue && this.#unconfirmedBytes === 0;
+  }
+
   readonly #poll = (): void => {
     if (this.#isStopped) return;
     const { timers, thread } = this.#deps;
-    if (this.#queue.isEmpty) {
+    if (this.#queue.isEmpty && !this.#ownership.hasDue) {
       this.#queue.awaitEvent(this.#poll);
       return;
     }
@@ -130,28 +156,48 @@ export class KeyspaceNotifier {
     const frame = this.#frame;
     frame.clear(4 * FRAME_BYTES);
     let room = FRAME_BYTES;
-    this.#queue.take((event) => {
-      if (this.#isOwn(event)) this.#encode(event);
-      room -= MESSAGE_OVERHEAD_BYTES + event.key.length;
+    const hasRoomAfter = (key: Uint8Array): boolean => {
+      room -= MESSAGE_OVERHEAD_BYTES + key.length;
       return room > 0;
+    };
+    this.#ownership.takeDue((key) => {
+      this.#encode(EXPIRED, databaseOf(key), nameOf(key));
+      return hasRoomAfter(key);
+    });
+    this.#queue.take((event) => {
+      const name = this.#nameAt(event.nameAt);
+      if (this.#isOwn(name, event)) this.#encode(name, event.database, event.key);
+      return hasRoomAfter(event.key);
     });
     const bytes = frame.at;
+    const completeMs = room > 0 ? this.#sweptMs : this.#publishedMs;
     this.#unconfirmedBytes += bytes;
     this.#deps.thread.pubSub.publish(frame.frame(), () => {
       this.#unconfirmedBytes -= bytes;
+      // An empty frame is confirmed ahead of earlier ones.
+      if (bytes > 0 || this.#unconfirmedBytes === 0) this.#publishedMs = completeMs;
     });
     return room <= 0;
   }
 
-  #isOwn({ removedMs, database, key }: KeyspaceEvent): boolean {
+  #isOwn(name: Uint8Array, { removedMs, database, key }: KeyspaceEvent): boolean {
     if (removedMs === 0) return true;
-    const term = this.#terms.findLast(({ sinceMs }) => sinceMs <= removedMs);
-    return term?.isMaster(storedKey(database, key)) === true;
+    const stored = storedKey(database, key);
+    if (name === EXPIRED) return this.#ownership.claim(stored, removedMs);
+    return this.#ownership.wasMaster(stored, removedMs);
   }
 
-  #encode({ nameAt, database, key }: KeyspaceEvent): void {
-    const name = this.#names.get(nameAt) ?? Buffer.from(this.#deps.thread.store.stringAt(nameAt));
-    this.#names.set(nameAt, name);
+  #nameAt(at: number): Uint8Array {
+    let name = this.#names.get(at);
+    if (name === undefined) {
+      const text = this.#deps.thread.store.stringAt(at);
+      name = text === 'expired' ? EXPIRED : Buffer.from(text);
+      this.#names.set(at, name);
+    }
+    return name;
+  }
+
+  #encode(name: Uint8Array, database: number, key: Uint8Array): void {
     if (this.#letters.includes('K')) this.#encodeMessage(KEYSPACE_PREFIXES[database], key, name);
     if (this.#letters.includes('E')) this.#encodeMessage(KEYEVENT_PREFIXES[database], name, key);
   }
@@ -166,10 +212,14 @@ export class KeyspaceNotifier {
   async drain(drainMs: number): Promise<void> {
     const { clock, timers } = this.#deps;
     const endMs = clock.monotonicMs() + drainMs;
+    const startMs = clock.nowMs();
     const endRange = this.#sweptRanges + (this.#sweepTimer === undefined ? 0 : EXPIRY_RANGES);
-    const isDone = (): boolean =>
-      this.#sweptRanges >= endRange && this.#queue.isEmpty && this.#unconfirmedBytes === 0;
+    const isDone = (): boolean => this.#sweptRanges >= endRange && this.#isIdle;
     while (!isDone() && clock.monotonicMs() < endMs) await sleep(timers, SLICE_MS);
+    if (this.#sweepTimer === undefined || !isDone()) return;
+    this.#sweptMs = this.#publishedMs = startMs;
+    this.#passMs = Math.max(this.#passMs, startMs);
+    this.#ownership.report(startMs);
   }
 
   stop(): void {

@@ -20,6 +20,7 @@ import { decodeReport, encodeReport } from '../../../../src/cluster/rebalance/re
 import { HashTree } from '../../../../src/cluster/repair/hashTree.js';
 import * as repair from '../../../../src/cluster/repair/repairMessage.js';
 import { decodeU64, encodeU64 } from '../../../../src/cluster/replication/replicaRequests.js';
+import { expiryReportCodec } from '../../../../src/services/pubsub/expiryOwnership.js';
 import {
   decodeTopology,
   encodeTopology,
@@ -169,6 +170,10 @@ export const CLUSTER_FORMATS: readonly Format[] = [
         timeMs: 1_800_000_000_000,
         flags: 6,
         state: 4,
+      }),
+      'expiry report': codecSample(expiryReportCodec, {
+        sinceMs: 1_800_000_000_000,
+        untilMs: Number.MAX_SAFE_INTEGER,
       }),
       'lease request': codecSample(leaseRequestCodec, {
         cluster: CLUSTER,

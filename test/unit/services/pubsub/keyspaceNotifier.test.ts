@@ -1,11 +1,14 @@
 /** Which node publishes an event and when, and what happens while subscribers are slow. */
-import { expect, onTestFinished, test } from 'vitest';
+import { describe, expect, onTestFinished, test } from 'vitest';
+import { ignore } from '../../../../src/base/ignore.js';
+import type { RpcHandler } from '../../../../src/cluster/transport/rpc.js';
 import { RequestReader } from '../../../../src/protocol/requestReader.js';
 import { KeyspaceNotifier } from '../../../../src/services/pubsub/keyspaceNotifier.js';
 import { RING_BYTES } from '../../../../src/store/eventQueue.js';
 import { Sweeper } from '../../../../src/store/sweeper.js';
+import { applyChange } from '../../../../src/topology/change.js';
 import { NORMAL_STATE } from '../../../../src/topology/masters.js';
-import type { Strategy } from '../../../../src/topology/topology.js';
+import type { Strategy, Topology } from '../../../../src/topology/topology.js';
 import { ClusterView } from '../../../../src/topology/view.js';
 import { ManualTimers } from '../../../support/manualTimers.js';
 import { MIB, Rig } from '../../../support/rig.js';
@@ -25,7 +28,16 @@ function startNode(timers: ManualTimers, letters: string, view = new ClusterView
   };
   const pubSub = { canPublish: true, publish };
   const thread = { store: rig.store, pubSub, guard: (task: () => void) => task() };
-  const notifier = new KeyspaceNotifier({ thread, lane: rig.lane, view, clock: timers, timers });
+  const state = { isCutOff: false };
+  const hasLease = (): boolean => !state.isCutOff && !view.isDemoted;
+  const notifier = new KeyspaceNotifier({
+    thread,
+    hasLease,
+    lane: rig.lane,
+    view,
+    clock: timers,
+    timers,
+  });
   notifier.configure(letters);
   onTestFinished(() => notifier.stop());
   /** Lets the notifier wake up and publish. It takes a few milliseconds of virtual time. */
@@ -42,7 +54,7 @@ function startNode(timers: ManualTimers, letters: string, view = new ClusterView
       )
       .toBe(true);
   };
-  return { rig, view, notifier, messages, unconfirmed, publishAll };
+  return { rig, view, state, notifier, messages, unconfirmed, publishAll };
 }
 
 /**
@@ -102,6 +114,111 @@ test('a restarted node reports no expiry from the time before it found the other
   for (const { publishAll } of nodes) await publishAll();
   expect(nodes.flatMap(({ messages }) => messages).sort()).toEqual(EXPIRED);
   expect(nodes[0]?.messages).not.toEqual([]);
+});
+
+describe('with reports between the owners', () => {
+  type Node = ReturnType<typeof startNode>;
+
+  async function startCluster(strategy: Strategy = 'multi-master') {
+    const timers = new ManualTimers();
+    const nodes = startCopies(timers, strategy) as [Node, Node, Node];
+    const handlers = new Map<string, RpcHandler>();
+    const link = ({ notifier, view, state }: Node): void =>
+      notifier.serve({
+        serve: (_, handle) =>
+          handlers.set(view.self, (...args) => state.isCutOff || handle(...args)),
+        request: (to, _, body) => state.isCutOff || handlers.get(to)?.(view.self, body, ignore),
+      });
+    const run = async (ms: number): Promise<void> => {
+      for (let leftMs = ms; leftMs > 0; leftMs -= 250) {
+        timers.advance(Math.min(leftMs, 250));
+        // A notifier wakes in a later turn of the event loop.
+        await new Promise((resolve) => setTimeout(resolve));
+        for (const { publishAll } of nodes) await publishAll();
+      }
+    };
+    const setDemoted = (id: string, demoted: boolean, informed: readonly Node[] = nodes): void => {
+      for (const { view } of informed)
+        view.setTopology(
+          applyChange(view.topology as Topology, { kind: 'setDemoted', id, demoted }),
+        );
+    };
+    const published = (): string[] => nodes.flatMap(({ messages }) => messages).sort();
+    nodes.forEach(link);
+    await run(10);
+    return { timers, nodes, link, run, setDemoted, published };
+  }
+
+  test.each(['multi-master', 'primary-replica', 'chain'] as const)(
+    'only the successors of a cut-off master publish its events under %s',
+    async (strategy) => {
+      const { nodes, run, setDemoted, published } = await startCluster(strategy);
+      const [a, ...others] = nodes;
+      a.state.isCutOff = true;
+      await run(3000);
+      expect(published().length).toBeLessThan(KEYS.length);
+      setDemoted('a', true, others);
+      await run(1000);
+      expect(published()).toEqual(EXPIRED);
+      setDemoted('a', true, [a]);
+      a.state.isCutOff = false;
+      setDemoted('a', false);
+      await run(1000);
+      expect([a.messages, published()]).toEqual([[], EXPIRED]);
+    },
+  );
+
+  test('a master that gets its lease back publishes them late', async () => {
+    const { nodes, run, published } = await startCluster();
+    nodes[0].state.isCutOff = true;
+    await run(3000);
+    expect(nodes[0].messages).toEqual([]);
+    nodes[0].state.isCutOff = false;
+    await run(1000);
+    expect(published()).toEqual(EXPIRED);
+  });
+
+  test('they pass on again if the successor has failed too', async () => {
+    const { nodes, run, setDemoted } = await startCluster();
+    for (const { state } of nodes.slice(0, 2)) state.isCutOff = true;
+    for (const id of 'ab') {
+      await run(3000);
+      setDemoted(id, true, [nodes[2]]);
+    }
+    await run(1000);
+    expect(nodes[2].messages.sort()).toEqual(EXPIRED);
+  });
+
+  test('none is lost if a master restarts without being demoted', async () => {
+    const { timers, nodes, link, run, published } = await startCluster();
+    nodes[0].notifier.stop();
+    await run(1000);
+    link(startNode(timers, 'Ex', nodes[0].view));
+    await run(1000);
+    expect(published()).toEqual(EXPIRED);
+  });
+
+  test('none is repeated after a planned stop', async () => {
+    const { nodes, run, setDemoted, published } = await startCluster();
+    await run(200);
+    setDemoted('a', true);
+    const { notifier } = nodes[0];
+    await Promise.all([notifier.drain(5000).then(() => notifier.stop()), run(4000)]);
+    expect(published()).toEqual(EXPIRED);
+  });
+
+  test('those that exceed the memory for a failover count as dropped', async () => {
+    const { nodes, run, setDemoted } = await startCluster();
+    const { rig, messages } = nodes[2];
+    for (const { state } of nodes.slice(0, 2)) state.isCutOff = true;
+    const count = Math.ceil((2 * RING_BYTES) / 10_000);
+    for (let n = 0; n < count; n++) rig.set(`${n}`.padEnd(10_000), '', { ttlMs: 500 });
+    await run(3000);
+    for (const id of 'ab') setDemoted(id, true, [nodes[2]]);
+    await run(2000);
+    const dropped = rig.store.events?.stats.dropped ?? 0;
+    expect([dropped > 0, messages.length + dropped]).toEqual([true, KEYS.length + count]);
+  });
 });
 
 test('events wait while too many are unconfirmed, and a drain waits for them', async () => {
