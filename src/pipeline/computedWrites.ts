@@ -95,7 +95,7 @@ function canRun({ session, calls, isWaiting }: CallQueue): boolean {
   return calls.length > 0 && session.isOpen && !session.isPaused && !isWaiting;
 }
 
-/** A frame that is routed again counts as new, so its deadlines must lose the time it has waited. */
+/** A frame that is routed again counts as new, so its deadlines lose the time it has waited. */
 function shortenDeadlines(frame: Uint8Array, waitedMs: number): void {
   if (waitedMs <= 0) return;
   const bytes = asBuffer(frame);

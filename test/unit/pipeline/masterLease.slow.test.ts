@@ -8,6 +8,7 @@ import { KEYSPACE_COMMANDS } from '../../../src/redis/engine/commandTable.js';
 import { PEER } from '../../../src/security/principal.js';
 import { CallFixture, call, useAttempts } from '../../support/callFixture.js';
 import { callRequest } from '../../support/calls.js';
+import { connect, newNode } from '../redis/port/support/localNode.js';
 
 const NO_MASTER = 'NO_MASTER';
 const OPTIONS = ['ex 9', 'PXAT 9', 'NX', 'XX', 'GET', 'KEEPTTL', 'EX 9 NX', 'NX EX 9', 'IFEQ EX'];
@@ -80,6 +81,18 @@ describe.each([1, 3])('without a lease, on %i arenas', (arenas) => {
       expect([isPlain(request), ...node.run(request)]).toEqual([false, NO_MASTER]);
     const plain = call('exists a b c', 'set a 1', 'del b');
     expect([isPlain(plain), ...node.run(plain)]).toEqual([true, ':0 +OK :0']);
+  });
+
+  it('the Redis port runs only plain commands and transactions', async () => {
+    const { node } = await start(arenas);
+    const send = await connect(newNode(node), { hasPeers: false });
+    const refusal = expect.stringMatching(/^-CLUSTERDOWN .*majority.*nothing was written$/);
+    for (const key of 'abc') {
+      expect(await send(`SET ${key} 1`, `INCR ${key}`)).toEqual(['+OK', refusal]);
+      expect((await send('MULTI', 'DEL a', `INCR ${key}`, 'EXEC')).at(-1)).toEqual(refusal);
+    }
+    expect((await send('WATCH b', 'MULTI', 'DEL a', 'EXEC')).at(-1)).toEqual(refusal);
+    expect((await send('MULTI', 'DEL a b c', 'EXEC')).at(-1)).toBe('*1 :3');
   });
 
   it('the last version is from before the end of the lease', async () => {

@@ -1,4 +1,4 @@
-/** Calls that were routed to this node, and have not run when its lease ends or its view changes. */
+/** Calls that were routed to a node, and have not run when its lease ends or its view changes. */
 import { expect, test } from 'vitest';
 import { applyChange } from '../../../../src/topology/change.js';
 import { NORMAL_STATE } from '../../../../src/topology/masters.js';

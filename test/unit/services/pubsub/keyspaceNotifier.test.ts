@@ -104,10 +104,11 @@ test('a key is reported once if its master changes between the sweeps of two own
 test('a restarted node reports no expiry from the time before it found the others', async () => {
   const timers = new ManualTimers();
   const nodes = startCopies(timers, 'multi-master', 'a');
-  for (const { view } of nodes) view.setDown(view.self === 'a' ? ['b', 'c'] : ['a']);
+  for (const { view } of nodes)
+    view.setMasterState({ ...NORMAL_STATE, bypassed: view.self === 'a' ? ['b', 'c'] : ['a'] }, 1);
   timers.advance(200);
   for (const { view } of nodes) {
-    view.setDown([]);
+    view.setMasterState(NORMAL_STATE, 2);
     view.confirm();
   }
   timers.advance(1000);
