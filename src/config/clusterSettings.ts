@@ -124,7 +124,7 @@ export const clusterSettings = {
   }),
   'on-lost-majority': setting(choiceField(LOST_MAJORITY_POLICIES), 'action', {
     defaultValue: 'refuse',
-    help: 'in a minority: refuse edits of counters and collections, or continue and risk newer data',
+    help: 'in a minority: refuse edits of counters and collections, or continue at a risk',
   }),
   'replace-after': durationSetting(1_000, 30 * DAY_MS, {
     defaultValue: 600_000,

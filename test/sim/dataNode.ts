@@ -4,6 +4,7 @@
  */
 
 import type { Timer } from '../../src/base/timers.js';
+import type { HandoverServices } from '../../src/cluster/rebalance/masterHandover.js';
 import { Rebalancer, type RebalancerDeps } from '../../src/cluster/rebalance/rebalancer.js';
 import type { ClearBaseline } from '../../src/cluster/repair/clusterClear.js';
 import { encodeRepairRequest } from '../../src/cluster/repair/repairMessage.js';
@@ -12,6 +13,7 @@ import { ReplicationProgress } from '../../src/cluster/replication/replicationPr
 import { Replicator } from '../../src/cluster/replicator.js';
 import { Forwarder } from '../../src/cluster/transport/forwarder.js';
 import { NO_CREDENTIALS } from '../../src/cluster/transport/peerCredentials.js';
+import type { Rpc } from '../../src/cluster/transport/rpc.js';
 import type { Pipeline } from '../../src/pipeline/pipeline.js';
 import { Session } from '../../src/pipeline/session.js';
 import { SharedState } from '../../src/pipeline/sharedState.js';
@@ -49,13 +51,11 @@ export const SILENT_LOG = { trace() {}, debug() {}, info() {}, warn() {}, error(
 /** The saved baseline survives a restart exactly when the store does. */
 const CLEAR_BASELINES = new WeakMap<Store, ClearBaseline | undefined>();
 
-/** A lease needs consensus, which only `FullNode` has. */
-const UNLIMITED_LEASE = {
-  state: NORMAL_STATE,
-  actsAlone: true,
-  release() {},
-  haveGrantsEnded: () => true,
-};
+/** Only a `FullNode` has consensus, and so a lease. With primaries, the test confirms the roles. */
+function handoverServices(rpc: Rpc, view: ClusterView): HandoverServices {
+  const lease = { state: NORMAL_STATE, actsAlone: true, release() {}, haveGrantsEnded: () => true };
+  return { rpc, lease, mayConfirm: () => !view.hasPrimaries };
+}
 
 /** A session that passes its responses to a callback. */
 export class CallbackSession extends Session {
@@ -194,12 +194,7 @@ export class DataNode implements Process {
     });
     const addressOf = (id: string): string => view.memberOf(id)?.host ?? '';
     if (hasRepair) this.#replicator.repairs.serve(this.#transport.createRpc(addressOf));
-    this.#replicator.handover.start({
-      rpc: this.#transport.createRpc(addressOf),
-      lease: UNLIMITED_LEASE,
-      // With primaries, the test confirms the roles.
-      mayConfirm: () => !view.hasPrimaries,
-    });
+    this.#replicator.handover.start(handoverServices(this.#transport.createRpc(addressOf), view));
     const sweep = (): void => void lane.sweep(clock.nowMs(), lane.sweepLines());
     this.#sweepTimer = timers.every(SWEEP_EVERY_MS, sweep);
     this.#client = new CallbackSession(CLIENT, (all) => this.#dispatchResponses(all));

@@ -133,7 +133,7 @@ class Run {
 
   #setDown(down: string[]): void {
     this.#live = IDS.filter((id) => !down.includes(id));
-    for (const id of this.#live) this.#cluster.node(id).view.setDown(down);
+    this.#cluster.setFailed(down);
     this.#cluster.world.run(8 * SECOND_MS);
   }
 
@@ -167,7 +167,7 @@ it('two tenants see the same after their databases are swapped', async () => {
   await second.run();
   expect(second.history, replayLine('test/sim/databases.test.ts')).toEqual(first.history);
   const failed = first.history.filter((line) =>
-    /UNAVAILABLE|TIMEOUT|UNKNOWN|BAD_REQUEST/.test(line),
+    /UNAVAILABLE|NO_MASTER|TIMEOUT|UNKNOWN|BAD_REQUEST/.test(line),
   );
   expect(failed).toEqual([]);
 });

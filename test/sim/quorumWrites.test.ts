@@ -93,7 +93,7 @@ describe('a new master that missed writes at quorum', () => {
     const full = { ...request, key: cluster.keyWithOwners('a', 'b', 'c'), level };
     expect(cluster.call('a', full).status).toBe(STATUS.OK);
     cluster.world.host('a').crash(false);
-    for (const id of ['b', 'c']) cluster.node(id).view.setDown(['a']);
+    cluster.setFailed(['a']);
     expect(cluster.node('b').peek(full.key).status).toBe(STATUS.NOT_FOUND);
     return { cluster, full };
   }

@@ -104,6 +104,21 @@ export class ScriptedCluster {
     for (const { view } of this.nodes.values()) view.setTopology(this.#topology);
   }
 
+  /** Makes these members, and no others, down and demoted on all other nodes. */
+  setFailed(ids: readonly string[]): void {
+    for (const { id } of this.#topology.target.members)
+      this.#topology = applyChange(this.#topology, {
+        kind: 'setDemoted',
+        id,
+        demoted: ids.includes(id),
+      });
+    for (const [id, { view }] of this.nodes) {
+      if (ids.includes(id)) continue;
+      view.setDown(ids);
+      if (view.topology !== this.#topology) view.setTopology(this.#topology);
+    }
+  }
+
   commit(): void {
     this.changeTopology({ kind: 'commit', version: this.#topology.version });
   }

@@ -47,11 +47,11 @@ function start() {
   const split = (): void => {
     cluster.world.run(50);
     cluster.cut('a', ['b', 'c']);
-    for (const id of ['b', 'c']) cluster.node(id).view.setDown(['a']);
+    cluster.setFailed(['a']);
   };
   const heal = (): void => {
     cluster.world.network.heal();
-    for (const id of IDS) cluster.node(id).view.setDown([]);
+    cluster.setFailed([]);
     cluster.world.run(CONVERGE_MS);
   };
   const values = (): string[] => IDS.map((id) => cluster.node(id).peek(key).value);

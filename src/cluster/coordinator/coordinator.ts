@@ -59,7 +59,6 @@ import { isCurrentPeekFrame } from './peekFrame.js';
 import { FOR_MASTER, handleIndirect } from './peerRequests.js';
 import { ReadYourWrites, type ReadYourWritesDeps } from './readYourWrites.js';
 import { Relay } from './relay.js';
-import { isPlain } from './routing.js';
 
 export interface CoordinatorDeps
   extends Omit<DispatcherDeps, 'readYourWrites' | 'onSessionIdle'>,
@@ -251,10 +250,8 @@ export class Coordinator implements Stage {
    */
   #awaitConfirmation(session: Session, frame: Uint8Array): Uint8Array | undefined {
     const { clock, timers, view, progress, calls, deliver, submit } = this.#deps;
-    const needsLease = ({ opcode, flags, at, end }: RequestReader): boolean =>
-      view.hasPrimaries
-        ? isRoutedWrite(opcode)
-        : !isPlain(calls, { opcode, flags, bytes: frame.subarray(at, end) });
+    const needsLease = ({ opcode, at, end }: RequestReader): boolean =>
+      view.hasPrimaries ? isRoutedWrite(opcode) : !calls.isPlain(frame.subarray(at, end));
     if (this.#isConfirmationOverdue) {
       const rest = rejectUnavailable(session, frame, deliver, needsLease, STATUS.NO_MASTER);
       return rest && rejectBeforeJoin(session, rest, deliver, LEVEL_QUORUM);

@@ -18,7 +18,6 @@
 import type { Pipeline } from '../../pipeline/pipeline.js';
 import type { Session } from '../../pipeline/session.js';
 import { isRead, isReadModifyWrite, isRoutedWrite } from '../../protocol/commands.js';
-import { OP_CALL } from '../../protocol/wire.js';
 import type { Member } from '../../topology/topology.js';
 import type { ClusterView } from '../../topology/view.js';
 import type { OwnerGroups } from '../replication/consistencyLevel.js';
@@ -53,19 +52,6 @@ export const LOCAL_WITH_LEVEL: Route = { kind: 'localWithLevel' };
 const UNAVAILABLE: Route = { kind: 'unavailable' };
 const HANDOVER: Route = { kind: 'handover' };
 
-interface Command {
-  readonly opcode: number;
-  readonly flags: number;
-  /** The whole request, which is needed only for a CALL. */
-  readonly bytes?: Uint8Array;
-}
-
-/** Whether a request writes nothing that depends on an old value. */
-export function isPlain(calls: MultiMasterDeps['calls'], command: Command): boolean {
-  if (command.opcode !== OP_CALL) return !isReadModifyWrite(command.opcode, command.flags);
-  return command.bytes !== undefined && calls?.isPlain(command.bytes) === true;
-}
-
 /** Whether this node reaches no majority, and does not go on without one. */
 export function isCutOff(view: ClusterView): boolean {
   return view.isIsolated && view.bypassed.length === 0;
@@ -84,13 +70,19 @@ export function lacksMaster(
   return isCutOff(view) || (view.masterState.isStalled && !isReadOnly);
 }
 
-export function routeMultiMaster(deps: MultiMasterDeps, request: RoutedRequest & Command): Route {
+export function routeMultiMaster(
+  deps: MultiMasterDeps,
+  request: RoutedRequest & { readonly flags: number; readonly bytes?: Uint8Array },
+): Route {
   const { view, progress } = deps;
   const { session, opcode, flags, key } = request;
   // Peers reject the versions of a node whose clock skew exceeds the limit.
   const isSkewedWrite = isRoutedWrite(opcode) && progress.isSkewExceeded;
   if (request.routesToMaster || isReadModifyWrite(opcode, flags)) {
-    const mayRunAnywhere = lacksMaster(view, progress, key) && isPlain(deps.calls, request);
+    // The route table has no bytes, and asks only about native commands.
+    const mayRunAnywhere =
+      lacksMaster(view, progress, key) &&
+      (request.bytes ? deps.calls?.isPlain(request.bytes) : !isReadModifyWrite(opcode, flags));
     if (!mayRunAnywhere) return routeToMaster(deps, request);
   }
   const isReadOnly = (id: string): boolean => progress.isReadOnly(id, view.self);

@@ -3,7 +3,7 @@
  * controller demotes only the members that cannot (`reconcile.ts`).
  *
  *   stopping, or unfit ─▶ run no more writes as a master ─▶ deliver the others ─▶ demoted
- *   demoted ─▶ catch up ─▶ restored, unless the topology has changed ─▶ confirm (`masterHandover.ts`)
+ *   demoted ─▶ catch up ─▶ restored, unless the topology has changed ─▶ hand-over
  *
  * Under multi-master, catching up is a repair from the other owners, and the last write wins. With
  * primaries, a node streams from the in-sync owners, and rolls back the writes that they lack.

@@ -123,7 +123,7 @@ export class MasterHandover {
     this.refresh();
   }
 
-  /** Starts a new generation if an input of routing has changed. Must also be called periodically. */
+  /** Starts a new generation if an input of routing has changed. Call it periodically too. */
   refresh(): void {
     const { view, clock } = this.#deps;
     const { topology, livePeerIds: peers } = view;

@@ -245,7 +245,7 @@ describe('a backup', () => {
       return all.every((status) => status === 503);
     };
     await expect.poll(refused).toBe(true);
-    expect(await restore(cluster.at(2), backup)).toMatch(/^503 .*"UNAVAILABLE"/);
+    expect(await restore(cluster.at(2), backup)).toMatch(/^503 .*"NO_MASTER"/);
   });
 
   it('is not restored by a node that has not joined its cluster', async () => {
