@@ -50,6 +50,8 @@ const NODE_STATS = z.object({
   lags: lenient(listOf(z.object({ id: z.string(), ageMs: count }))),
   /** How a wrong clock currently impairs the node, if it does. */
   clockIssue: lenient(z.string()),
+  /** What the durable databases of which it is the master wait for. */
+  durableIssue: lenient(z.string()),
   /** How a full or failed disk currently impairs the node, if it does. */
   diskIssue: lenient(z.string()),
   /** Set while an I/O thread is stuck. Peers never get it, because the node is then silent. */

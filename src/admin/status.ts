@@ -5,6 +5,7 @@
 
 import { databasesIn } from '../base/databases.js';
 import { slotOfDatabase } from '../base/slot.js';
+import { durableIssues } from '../cluster/durable/durableStatus.js';
 import type { GossipMember } from '../cluster/membership/member.js';
 import { SAFETY_SETTINGS } from '../config/runningSettings.js';
 import type { ConsistencyLevel } from '../protocol/consistencyLevel.js';
@@ -283,14 +284,17 @@ function issuesOf(sources: StatusSources, availability: Availability | undefined
     ...down.map((id) => downIssue(id, members)),
     ...unresponsive.map((id) => `${id} did not report its state`),
     ...foreignNodeIssues(sources),
-    ...[...sources.stats].flatMap(([id, { clockIssue, diskIssue, threadIssue }]) =>
-      [clockIssue, diskIssue, threadIssue].flatMap((issue) => (issue ? [`${id} ${issue}`] : [])),
+    ...[...sources.stats].flatMap(([id, { clockIssue, diskIssue, threadIssue, durableIssue }]) =>
+      [clockIssue, diskIssue, threadIssue, durableIssue].flatMap((issue) =>
+        issue ? [`${id} ${issue}`] : [],
+      ),
     ),
     ...recovering.map((id) => `${id} is recovering`),
     ...catchingUp.map(({ id }) => `${id} is demoted until it has caught up`),
     ...(unavailable > 0 ? [`${unavailable} partitions have no reachable owner`] : []),
     ...(underReplicated > 0 ? [`${underReplicated} partitions are under-replicated`] : []),
     ...lostCopiesIssues(sources),
+    ...durableIssues(topology, down),
     ...(hasMajority
       ? []
       : ['a majority of the members is unreachable: the topology cannot be changed']),

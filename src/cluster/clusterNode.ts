@@ -180,10 +180,10 @@ export interface ClusterOptions
   readonly view: ClusterView;
   /** Tells whether this node or a peer may have lost acknowledged writes, or is read-only. */
   readonly progress: ReplicationProgress;
-  readonly store: Pick<Store, 'setLease'>;
+  readonly store: Pick<Store, 'setLease' | 'durableDatabases'>;
   readonly replicator: Pick<
     Replicator,
-    'repairs' | 'cleanup' | 'handover' | 'clusterClear' | 'joinCheck'
+    'repairs' | 'cleanup' | 'handover' | 'clusterClear' | 'joinCheck' | 'durable' | 'connect'
   >;
   /** The lowest topology version in use by any thread of this node. */
   readonly minThreadVersion: () => number;
@@ -216,6 +216,7 @@ function createRebalancer(
     // The migration must wait, because this node rejects older keys until its clears have ended.
     isRecovering: () =>
       progress.replicaState.isRecovering || replicator.clusterClear.hasLocalClears,
+    durable: () => replicator.durable,
     onComplete: () => replicator.repairs.recoveryGate.onMigrationStreamed(),
     isController: () => controller.isActive,
     commit: (version) => controller.metadata.propose({ kind: 'commit', version }),
@@ -233,7 +234,7 @@ function createLease(gossip: Gossip, options: ClusterOptions): MasterLease {
     rpc: gossip.rpc,
     config: options.config.cluster,
     hasLostState: (id) => replicator.handover.hasLostState(id),
-    setEnd: (endMs) => store.setLease(endMs, view.hasPrimaries ? ALL_DATABASES : 0),
+    setEnd: (endMs) => store.setLease(endMs, view.hasPrimaries ? ALL_DATABASES : view.durable),
     onChange: () => replicator.handover.refresh(),
   });
 }
@@ -251,6 +252,7 @@ function createFailover(
     handover,
     mayBeMissingWritesFrom: (id) => repairs.recoveryGate.needsRepairFrom(id),
     catchUpGate: repairs.catchUpGate,
+    hasDurableWrites: () => options.replicator.durable?.hasCaughtUp() ?? true,
     ...options.runtime,
     lease,
     propose: (change) => controller.metadata.propose(change),
@@ -407,6 +409,7 @@ function createController(gossip: Gossip, lease: MasterLease, options: ClusterOp
     gossip,
     onFailure: options.failed,
     hasLostState: (id) => replicator.handover.hasLostState(id),
+    durableDatabases: () => options.store.durableDatabases,
     joinCheck: replicator.joinCheck,
     isReadOnly: (id) => options.progress.isReadOnly(id, view.self),
     onEmptyState: () => replicator.repairs.recoveryGate.beginRecovery(),
@@ -436,6 +439,7 @@ export function startServices(network: Network, options: ClusterOptions): Cluste
   const config = options.config.cluster;
   const { gossip, channel, discovery } = network;
   const { handover } = options.replicator;
+  options.replicator.connect({ rpc: gossip.rpc, propose: (change) => metadata.propose(change) });
   const lease = createLease(gossip, options);
   const controller = createController(gossip, lease, options);
   const { metadata } = controller;

@@ -11,16 +11,20 @@
  */
 
 import { coalesce } from '../base/coalesce.js';
+import { invariant } from '../base/invariant.js';
 import { sleep, type Timer } from '../base/timers.js';
 import type { Config } from '../config/config.js';
 import { encryptedDevice, systemDevice } from '../persistence/disk/device.js';
 import { DataKeys } from '../persistence/disk/encryption.js';
 import { failFastDevice, writeBehindDevice } from '../persistence/disk/writeBehind.js';
+import type { Pipeline } from '../pipeline/pipeline.js';
 import type { FeedReader } from '../store/feedReader.js';
 import type { StoreLane } from '../store/lane.js';
 import type { Store } from '../store/store.js';
 import { INITIAL_VERSION } from '../topology/bootstrap.js';
 import type { Member } from '../topology/topology.js';
+import { DurableReplication, type DurableReplicationDeps } from './durable/durableReplication.js';
+import { withRoutedMerges } from './durable/routedMerges.js';
 import { Cleanup } from './rebalance/cleanup.js';
 import { MasterHandover, type MasterHandoverDeps } from './rebalance/masterHandover.js';
 import type { RemoteClusters, ReplicationParts } from './remote/remoteClusters.js';
@@ -38,7 +42,7 @@ import type { HintBuffer } from './replication/hints/hintBuffer.js';
 import { HINT_LIMITS, HintStore } from './replication/hints/hintedHandoff.js';
 import type { HintLocation } from './replication/hints/hintFile.js';
 import { lagsOf, type PeerLag } from './replication/peerLag.js';
-import { PeerState, type PeerStateDeps } from './replication/peerState.js';
+import { OUTBOX_LIMITS, PeerState, type PeerStateDeps } from './replication/peerState.js';
 import { ReplicationFailover } from './replication/replicationFailover.js';
 import type { Forwarder } from './transport/forwarder.js';
 
@@ -55,6 +59,8 @@ export interface ReplicatorDeps
   /** The main thread's forwarder. */
   readonly forwarder: () => Forwarder | undefined;
   readonly callLocalFrame: CallLocalFrame;
+  /** The main thread's. */
+  readonly pipeline: () => Pipeline;
   /** Called before the records of a feed are freed, for the change stream. */
   readonly beforeRelease?: (feedIndex: number) => void;
   /** The hints' share of the process budget. */
@@ -92,11 +98,7 @@ export function replicationFilesOf({ dataDir, dataKeys = [], fsync }: Config) {
   };
 }
 
-function openFeeds({ store, beforeRelease }: ReplicatorDeps): FeedReader[] {
-  const feeds = store.openAllFeeds('peers');
-  for (const [index, feed] of feeds.entries()) feed.beforeRelease = () => beforeRelease?.(index);
-  return feeds;
-}
+type ClusterServices = Pick<DurableReplicationDeps, 'rpc' | 'propose'>;
 
 export class Replicator {
   readonly #deps: ReplicatorDeps;
@@ -124,17 +126,20 @@ export class Replicator {
   readonly notifier: ReadNotifier;
   readonly #notices: Parameters<ReadNotifier['tick']>[1];
   readonly remotes: RemoteClusters | undefined;
+  /** Undefined until the cluster has a durable database. */
+  durable: DurableReplication | undefined;
+  #services: ClusterServices | undefined;
   #stopped = false;
 
   constructor(deps: ReplicatorDeps) {
     this.#deps = deps;
     const { store, view, progress, clock, timers } = deps;
     this.#pumpSoon = coalesce(timers, () => this.#pump());
-    this.#feeds = openFeeds(deps);
+    this.#feeds = this.#openFeeds();
     this.#notices = store.arenas.flatMap((arena) => arena.openNoticeBuffers());
     const sendLocalBatch = localBatchSender(deps.callLocalFrame);
     this.#clockMonitor = new ClockMonitor({ ...deps, repairAll: () => this.repairs.scheduleAll() });
-    this.remotes = deps.createRemotes?.({ ...deps, sendLocalBatch, clocks: this.#clockMonitor });
+    this.remotes = this.#createRemotes();
     this.#fanOut = new FanOut({
       remotes: this.remotes,
       feeds: this.#feeds,
@@ -188,6 +193,45 @@ export class Replicator {
     this.#listenForWakeups();
   }
 
+  #openFeeds(): FeedReader[] {
+    const feeds = this.#deps.store.openAllFeeds('peers');
+    for (const [index, feed] of feeds.entries()) {
+      feed.beforeRelease = () => {
+        this.#deps.beforeRelease?.(index);
+        this.durable?.beforeRelease(index);
+      };
+    }
+    return feeds;
+  }
+
+  #createRemotes(): RemoteClusters | undefined {
+    const { view, pipeline, callLocalFrame, createRemotes } = this.#deps;
+    const sendLocalBatch = localBatchSender(withRoutedMerges(view, pipeline, callLocalFrame));
+    return createRemotes?.({ ...this.#deps, sendLocalBatch, clocks: this.#clockMonitor });
+  }
+
+  /** Must precede the first topology with a durable database. */
+  connect(services: ClusterServices): void {
+    this.#services = services;
+  }
+
+  #updateDurable(): void {
+    const deps = this.#deps;
+    this.durable?.onTopology();
+    if (this.durable !== undefined || deps.view.durable === 0) return;
+    invariant(this.#services !== undefined, 'durable databases need the cluster services');
+    this.durable = new DurableReplication({
+      ...deps,
+      ...(this.#services as ClusterServices),
+      pipeline: deps.pipeline(),
+      client: this.repairs.client,
+      clusterClear: this.clusterClear,
+      sendLocalBatch: localBatchSender(deps.callLocalFrame),
+      limits: deps.limits ?? OUTBOX_LIMITS,
+    });
+    this.#fanOut.durable = this.durable;
+  }
+
   *#connectedPeers(): Iterable<Member> {
     for (const { member, up } of this.#peers.values()) if (up) yield member;
   }
@@ -227,6 +271,7 @@ export class Replicator {
     if (view.topology) this.clusterClear.onTopology(view.topology.cluster, this.#publishing);
     for (const member of members.values()) if (!this.#peers.has(member.id)) this.#open(member);
     this.#fanOut.invalidateRoutes();
+    this.#updateDurable();
     this.repairs.setPeers(new Set(members.keys()));
     this.#endSleep();
   }
@@ -323,7 +368,7 @@ export class Replicator {
 
   /** Whether retries, hints, notices or a rejoin are in progress, which advance with the ticks. */
   #isWaiting(): boolean {
-    if (this.notifier.isBusy) return true;
+    if (this.notifier.isBusy || this.durable?.isSending) return true;
     if (this.#deps.progress.replicaState.isCatchingUp || this.remotes?.isSending) return true;
     for (const [id, { sender }] of this.#peers) {
       if (sender.connected && (!sender.idle || this.#hints.countFor(id) > 0)) return true;
@@ -335,6 +380,7 @@ export class Replicator {
   #pump(): void {
     if (this.#stopped || !this.#publishing) return;
     this.#deps.progress.batchAcks(() => {
+      this.durable?.pump();
       if (this.#fanOut.pump()) this.#pumpSoon();
     });
   }
@@ -374,6 +420,7 @@ export class Replicator {
     const endMs = clock.monotonicMs() + drainMs;
     const busy = (): boolean =>
       this.#fanOut.isBlocked ||
+      this.durable?.isSending === true ||
       this.remotes?.isSending === true ||
       [...this.#peers.values()].some(({ sender }) => sender.connected && !sender.idle);
     while (clock.monotonicMs() < endMs) {
@@ -388,6 +435,7 @@ export class Replicator {
     this.#unsubscribe();
     this.#timer?.cancel();
     this.handover.stop();
+    this.durable?.stop();
     this.repairs.stop();
     this.cleanup.stop();
     this.clusterClear.stop();

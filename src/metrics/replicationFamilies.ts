@@ -49,8 +49,21 @@ export function replicationFamilies(peers: Replicator): Family[] {
   const { runs, equal, slots, keys, items, itemBytes, digestBytes } = peers.repairs.stats;
   const { dropped, handedOver, kept } = peers.cleanup.stats;
   const { sent, copied } = peers.notifier.stats;
+  const { waitingPartitions = 0, laggingOwners = 0 } = peers.durable?.status() ?? {};
   return [
     ...peerFamilies(peers.lags()),
+    ...prefixed('orlop_replication_durable_', [
+      scalar(
+        'waiting_partitions',
+        'Durable partitions of this master that take no writes',
+        waitingPartitions,
+      ),
+      scalar(
+        'lagging_owners',
+        'Owners of its durable partitions that are down or catching up',
+        laggingOwners,
+      ),
+    ]),
     ...prefixed('orlop_repair_', [
       scalar('runs_total', 'Anti-entropy repair sessions completed', runs),
       scalar('equal_total', 'Repair sessions that found no differences', equal),

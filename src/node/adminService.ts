@@ -253,6 +253,7 @@ export class AdminService {
       cpuPercent: latest?.cpu_percent,
       lags: peers?.lags().map(({ id, ageMs }) => ({ id, ageMs })),
       recovering: clocks && cluster && isBehind(clocks.replicaState, cluster.view),
+      durableIssue: peers?.durable?.status().issue,
       clockIssue: peers?.clockIssue,
       diskIssue: log?.issue,
       threadIssue: isStuck ? 'has a stuck I/O thread, and ignores its peers' : undefined,

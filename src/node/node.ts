@@ -522,6 +522,7 @@ class RunningNode implements Node {
       minThreadGeneration: () => this.#sharedState.minViewGeneration,
       forwarder: () => this.#thread.forwarder,
       sendLocal: (request, callback) => this.#thread.pipeline.callLocal(request, callback),
+      pipeline: () => this.#thread.pipeline,
       callLocalFrame: (frame, callback) => this.#thread.pipeline.callLocalFrame(frame, callback),
       limits: sharedOutboxLimits(this.#config.budget.replicationBytes, this.#view),
       beforeRelease: this.#changeRecorder.record,

@@ -229,6 +229,10 @@ export class Pipeline {
     return this.#router?.directAccessTo?.(session, key) ?? DIRECT.all;
   }
 
+  get indirectDatabases(): number {
+    return this.#router?.indirectDatabases ?? 0;
+  }
+
   get routeGeneration(): number | undefined {
     return this.#router?.routeGeneration;
   }

@@ -36,6 +36,8 @@ export interface ScanOptions {
   /** The cursor at which an earlier scan stopped. */
   readonly cursor?: bigint;
   readonly pageKeys: number;
+  /** Lists only the stored keys that start with it. */
+  readonly prefix?: Uint8Array;
   /** Lists only the keys in use, each with its usage in place of the fingerprint. */
   readonly isInUseOnly?: boolean;
   /** Handles a page, then calls `next` with the delay before the following request. */
@@ -50,9 +52,10 @@ const ENTRY_TRAILER_BYTES = 12;
 /** Attempts per page. */
 const MAX_ATTEMPTS = 3;
 
-function pageRequest(cursor: bigint, limit: number, isInUseOnly = false): Uint8Array {
+function pageRequest(cursor: bigint, options: ScanOptions): Uint8Array {
+  const { pageKeys: limit, prefix: key = '', isInUseOnly } = options;
   const flags = FLAG_CURSOR | FLAG_LIMIT | FLAG_PEEK | (isInUseOnly ? FLAG_IN_USE : 0);
-  return requestFrame({ id: 0, opcode: OP_SCAN, flags, cursor, limit });
+  return requestFrame({ id: 0, opcode: OP_SCAN, flags, cursor, limit, key });
 }
 
 export function readPage(response: ResponseReader | undefined): Page | undefined {
@@ -63,13 +66,13 @@ export function readPage(response: ResponseReader | undefined): Page | undefined
 
 /** Never throws; failures end the scan as incomplete. */
 export function scanPages(options: ScanOptions): void {
-  const { timers, send, pageKeys, onPage, shouldContinue, done } = options;
+  const { timers, send, onPage, shouldContinue, done } = options;
   const step = (cursor: bigint, attempts: number): void => {
     if (!shouldContinue() || attempts === MAX_ATTEMPTS) {
       done(false, cursor);
       return;
     }
-    send(pageRequest(cursor, pageKeys, options.isInUseOnly), (response) => {
+    send(pageRequest(cursor, options), (response) => {
       const page = readPage(response);
       if (page === undefined) {
         timers.soon(() => step(cursor, attempts + 1));

@@ -20,6 +20,8 @@ export interface Stage {
   directAccess?(session: Session, nowMs: number): number;
   /** Like `directAccess`, for a stored key's slot. `relayed` if one peer runs all its requests. */
   directAccessTo?(session: Session, key: Uint8Array): number;
+  /** The mask of the databases in which no command may run directly now. */
+  readonly indirectDatabases?: number;
   /** Changes whenever a result of `directAccessTo` may have. */
   readonly routeGeneration?: number;
   /** Brings `routeGeneration` up to date with the view and the lease. */

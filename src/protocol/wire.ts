@@ -128,6 +128,8 @@ export const OP_FOR_MASTER = 0x38;
 export const OP_INDIRECT = 0x39;
 /** Node to node: keeps the place of a blocked command among the waiters for a key. */
 export const OP_AWAIT_TURN = 0x3a;
+/** Peers only: a part of a message from the master of durable partitions. */
+export const OP_DURABLE = 0x3b;
 /** Between clusters: asks the receiver to resync from the sender, which has dropped writes. */
 export const OP_RESYNC = 0x48;
 /** Between clusters: asks whether the resync that the sender has requested is complete. */

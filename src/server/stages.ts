@@ -1,9 +1,11 @@
 /** Assembles a thread's request pipeline from the stages that the node's configuration needs. */
 import { Coordinator, type CoordinatorDeps } from '../cluster/coordinator/coordinator.js';
+import { DurableAcks } from '../cluster/coordinator/durableAcks.js';
 import { rejectIncompleteScans } from '../cluster/coordinator/scanCheck.js';
 import { tokenService } from '../cluster/coordinator/tokenService.js';
 import { TopologyService } from '../cluster/coordinator/topologyService.js';
 import { WriteAcks } from '../cluster/coordinator/writeAcks.js';
+import { ReplicaService } from '../cluster/durable/replicaService.js';
 import { resyncService } from '../cluster/remote/resyncRequest.js';
 import type { ConnectStrong } from '../cluster/strong/keyspace.js';
 import { StrongStage, type StrongStageDeps } from '../cluster/strong/stage.js';
@@ -64,6 +66,7 @@ function addServices(pipeline: Pipeline, deps: StagesDeps): void {
     topology,
     cluster && tokenService,
     cluster && resyncService(cluster.progress),
+    cluster && new ReplicaService({ ...deps, ...cluster, pipeline }),
     deps.pubSub,
     waitQueues && new PeerWaiters(waitQueues),
     addWatching(pipeline, deps),
@@ -107,7 +110,18 @@ export function buildPipeline(deps: StagesDeps): Pipeline {
       (deliver) => new Durability({ ...deps, walState: log.walState, maxHeldBytes, deliver }),
     );
   }
-  if (cluster === undefined || acks === undefined) return pipeline;
+  if (cluster !== undefined && acks !== undefined) addRouting(pipeline, deps, cluster, acks);
+  return pipeline;
+}
+
+function addRouting(
+  pipeline: Pipeline,
+  deps: StagesDeps,
+  cluster: NonNullable<StagesDeps['cluster']>,
+  acks: WriteAcks,
+): void {
+  const { view, lane, clock, timers, maxPipelinedBytes: maxHeldBytes } = deps;
+  const durableAcks = pipeline.use(() => new DurableAcks({ ...deps, ...cluster, pipeline }));
   const scanDeps = { view, progress: cluster.progress, deliver: pipeline.respond.bind(pipeline) };
   pipeline.use(() => ({
     request: (session, frame) => rejectIncompleteScans(scanDeps, session, frame),
@@ -121,6 +135,7 @@ export function buildPipeline(deps: StagesDeps): Pipeline {
         timers,
         store: deps.store,
         acks,
+        durableAcks,
         calls: pipeline.calls,
         defaultLevel: deps.defaultLevel ?? levelOne,
         maxWaitingBytes: maxHeldBytes,
@@ -141,5 +156,4 @@ export function buildPipeline(deps: StagesDeps): Pipeline {
       return next(session, withToken, closeCode);
     },
   }));
-  return pipeline;
 }

@@ -49,6 +49,8 @@ export type Change =
   | ({ readonly kind: 'resetShard'; readonly shard: number } & Shard)
   /** Invalid unless all members support the version, whether they are up or not. */
   | { readonly kind: 'raiseVersion'; readonly clusterVersion: number }
+  /** Ends topology `version`, and so voids the changes that are conditional on it. */
+  | { readonly kind: 'advance'; readonly version: number }
   /** Commits the migration of topology `version`. Ignored if the topology has changed since. */
   | { readonly kind: 'commit'; readonly version: number };
 
@@ -124,7 +126,7 @@ function admitMember({ target: layout, previous, version }: Topology, member: Me
 /** Returns the layout after a change, or the same object if the change is a no-op. */
 function changeLayout(
   before: Topology,
-  change: Exclude<Change, { kind: 'commit' | 'resetShard' | 'raiseVersion' }>,
+  change: Exclude<Change, { kind: 'advance' | 'commit' | 'resetShard' | 'raiseVersion' }>,
 ): Layout {
   const { target } = before;
   switch (change.kind) {
@@ -251,6 +253,8 @@ function demoteInPrevious(before: Topology, id: string, demoted: boolean): Topol
  */
 export function applyChange(before: Topology, change: Change): Topology {
   if (change.kind === 'commit') return commitMigration(before, change.version);
+  if (change.kind === 'advance')
+    return change.version === before.version ? successorOf(before) : before;
   if (change.kind === 'resetShard') return resetShard(before, change);
   if (change.kind === 'raiseVersion') return raiseVersion(before, change.clusterVersion);
   if ('member' in change) requireSupport([change.member], clusterVersionOf(before));

@@ -46,6 +46,8 @@ export interface Member {
   readonly demoted: boolean;
   /** The topology version that demoted it. */
   readonly demotedAt?: number;
+  /** The mask of the databases with the quota policy `noeviction` on this node; absent if none. */
+  readonly durable?: number;
   /** The cluster versions that its release supports. Read it with `versionsOf`. */
   readonly versions?: VersionRange;
 }
@@ -140,6 +142,11 @@ export function membersOf(topology: Topology | undefined): Member[] {
   return [...members.values()];
 }
 
+/** The mask of the durable databases. One member's quota makes a database durable on all. */
+export function durableDatabasesOf(topology: Topology | undefined): number {
+  return membersOf(topology).reduce((mask, { durable = 0 }) => mask | durable, 0);
+}
+
 /** `HOST:PORT` at which clients reach a member. */
 export function clientAddressOf({ host, port, clientAddress }: Member): string {
   return clientAddress ?? endpointOf(host, port);
@@ -171,6 +178,8 @@ function validateMember(member: Member): string | undefined {
     return `client address of ${id} must be HOST:PORT`;
   }
   if (!isName(zone)) return `zone of ${id} must be at most ${MAX_NAME_CHARS} ASCII characters`;
+  if (!isIntegerIn(member.durable ?? 1, 1, ALL_DATABASES))
+    return `invalid durable databases of ${id}`;
   if (member.versions !== undefined && !isVersionRange(member.versions))
     return `invalid cluster versions of ${id}`;
   return isIntegerIn(weight, 0, MAX_WEIGHT)

@@ -29,9 +29,9 @@
  *   +------+--------+--------+------+-------------+- - +- - - +- - - +   +----+- - - -+
  *
  * Bit 0 of a member's flags is set if it is demoted, and bit 1 if a string with its client address
- * follows the zone. With bit 3, the version of its demotion comes next, as a u64. With bit 2, it
- * ends with the lowest and the highest cluster version that it supports, both u16. The boot field
- * is its instance id.
+ * follows the zone. With bit 3, the version of its demotion comes next, as a u64, and with bit 4,
+ * the mask of its `noeviction` databases, a u16. With bit 2, it ends with the lowest and the
+ * highest cluster version that it supports, both u16. The boot field is its instance id.
  *
  * A cluster version above the first follows the shards, as a u16. Later versions may add fields
  * only after it, because clients and remote clusters of earlier releases read topologies too.
@@ -65,16 +65,18 @@ const DEMOTED = 1 << 0;
 const HAS_CLIENT_ADDRESS = 1 << 1;
 const HAS_VERSIONS = 1 << 2;
 const HAS_DEMOTED_AT = 1 << 3;
+const HAS_DURABLE = 1 << 4;
 
 /** Writes a member in the encoding shared by topologies and metadata messages. */
 export function writeMember(writer: FieldWriter, member: Member): void {
   writer.hex64(member.instanceId);
   writer.u16(member.weight);
-  const { clientAddress, demotedAt, versions } = member;
+  const { clientAddress, demotedAt, durable, versions } = member;
   writer.u16(
     (member.demoted ? DEMOTED : 0) |
       (clientAddress === undefined ? 0 : HAS_CLIENT_ADDRESS) |
       (demotedAt === undefined ? 0 : HAS_DEMOTED_AT) |
+      (durable === undefined ? 0 : HAS_DURABLE) |
       (versions === undefined ? 0 : HAS_VERSIONS),
   );
   writer.u16(member.port);
@@ -84,6 +86,7 @@ export function writeMember(writer: FieldWriter, member: Member): void {
   writer.text(member.zone);
   if (clientAddress !== undefined) writer.text(clientAddress);
   if (demotedAt !== undefined) writer.count(demotedAt);
+  if (durable !== undefined) writer.u16(durable);
   if (versions === undefined) return;
   writer.u16(versions.lowest);
   writer.u16(versions.highest);
@@ -94,7 +97,7 @@ export function readMember(reader: FieldReader): Member {
   const instanceId = reader.hex64();
   const weight = reader.u16();
   const flags = reader.u16();
-  if ((flags & ~(DEMOTED | HAS_CLIENT_ADDRESS | HAS_VERSIONS | HAS_DEMOTED_AT)) !== 0)
+  if ((flags & ~(DEMOTED | HAS_CLIENT_ADDRESS | HAS_VERSIONS | HAS_DEMOTED_AT | HAS_DURABLE)) !== 0)
     throw new FormatError('member has unknown flags');
   const port = reader.u16();
   const gossipPort = reader.u16();
@@ -107,6 +110,7 @@ export function readMember(reader: FieldReader): Member {
     ...member,
     ...((flags & HAS_CLIENT_ADDRESS) !== 0 && { clientAddress: reader.text() }),
     ...((flags & HAS_DEMOTED_AT) !== 0 && { demotedAt: reader.count() }),
+    ...((flags & HAS_DURABLE) !== 0 && { durable: reader.u16() }),
     ...((flags & HAS_VERSIONS) !== 0 && {
       versions: { lowest: reader.u16(), highest: reader.u16() },
     }),

@@ -6,11 +6,13 @@
  * role only after confirmation (`masters.ts`).
  */
 
+import { databaseOf, isInMask } from '../base/databases.js';
 import { type MasterState, masterAmong, NORMAL_STATE, RoleHistory } from './masters.js';
 import { partitionOf } from './partition.js';
 import { byOwners, type Placement, placementOf, representativesOf } from './placement.js';
 import { hasPrimaries, inSyncOwners, ownersFor, type Role } from './roles.js';
 import {
+  durableDatabasesOf,
   type Layout,
   type Member,
   memberOf,
@@ -113,6 +115,7 @@ export class ClusterView {
   #assignment: Assignment | undefined;
   #hasRejoined = false;
   #generation = 0;
+  #durable = 0;
   readonly #roles = new RoleHistory<Assignment>();
   #isSettled = false;
   readonly #onTopology = new Set<() => void>();
@@ -181,6 +184,16 @@ export class ClusterView {
   /** The mask of the unsharded databases. */
   get unsharded(): number {
     return this.#topology?.target.unsharded ?? 0;
+  }
+
+  /** The mask of the databases that are replicated as durable ones; 0 without peers. */
+  get durable(): number {
+    return this.#durable;
+  }
+
+  /** Whether the key in `bytes[at, end)` is in one of them. */
+  isDurable(bytes: Uint8Array, at = 0, end = bytes.length): boolean {
+    return this.#durable !== 0 && isInMask(this.#durable, databaseOf(bytes, at, end));
   }
 
   /** This node's index in `placement.members`, or -1. */
@@ -477,6 +490,7 @@ export class ClusterView {
     this.#topology = topology;
     this.#target = new Owners(target, topology, this.self);
     this.#previous = previous && new Owners(previous, topology, this.self);
+    this.#durable = this.hasPeers ? durableDatabasesOf(topology) : 0;
     this.#updateMinority();
     this.#reassign();
     for (const listener of [...this.#onTopology]) listener();

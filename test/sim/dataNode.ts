@@ -190,6 +190,7 @@ export class DataNode implements Process {
       minThreadGeneration: () => view.generation,
       forwarder: () => forwarder,
       sendLocal: (request, callback) => this.#pipeline.callLocal(request, callback),
+      pipeline: () => this.#pipeline,
       callLocalFrame: (frame, callback) => this.#pipeline.callLocalFrame(frame, callback),
     });
     const addressOf = (id: string): string => view.memberOf(id)?.host ?? '';

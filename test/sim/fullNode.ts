@@ -156,6 +156,7 @@ export class FullNode implements Process {
       minThreadGeneration: () => this.#sharedState.minViewGeneration,
       forwarder: () => this.#thread.forwarder,
       sendLocal: (request, callback) => this.#thread.pipeline.callLocal(request, callback),
+      pipeline: () => this.#thread.pipeline,
       callLocalFrame: (frame, callback) => this.#thread.pipeline.callLocalFrame(frame, callback),
       shutdownMarker: volume,
       clearBaseline: volume.clearBaseline,
@@ -314,9 +315,13 @@ export class FullNode implements Process {
   }
 
   /** Sends one request as a client of this node. */
-  send(request: Omit<Request, 'id'>, callback: (response: ResponseReader) => void): void {
+  send(
+    request: Omit<Request, 'id'>,
+    callback: (response: ResponseReader) => void,
+    principal = CLIENT,
+  ): void {
     if (!this.#isRunning) return;
-    this.#thread.pipeline.call(CLIENT, requestFrame({ ...request, id: 0 }), (response) => {
+    this.#thread.pipeline.call(principal, requestFrame({ ...request, id: 0 }), (response) => {
       if (this.#isRunning) callback(response);
     });
   }
@@ -352,6 +357,10 @@ export class FullNode implements Process {
   peek(key: string, database = 0): KeyState {
     const { volume, host } = this.#deps;
     return peekKey(volume.store, this.#observer, host.clock.nowMs(), key, database);
+  }
+
+  get durableIssue(): string | undefined {
+    return this.#replicator.durable?.status().issue;
   }
 
   /** The issues in this node's cluster status; none if it is healthy. */

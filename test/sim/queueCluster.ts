@@ -1,7 +1,6 @@
 /** Complete nodes with data logs and I/O threads, for the queue workload. */
 import { storedKey } from '../../src/base/databases.js';
 import type { Logger } from '../../src/base/logger.js';
-import type { Config } from '../../src/config/config.js';
 import type { Flags } from '../../src/config/layers.js';
 import { requestFrame } from '../../src/protocol/request.js';
 import { ResponseReader } from '../../src/protocol/responseReader.js';
@@ -47,9 +46,11 @@ export class SimulatedQueueCluster implements QueueCluster {
   readonly lagMs = 3 * REPLICATION_DELAY_MAX_MS;
   /** The faults and the topologies. */
   readonly events: string[] = [];
+  /** The nodes to which clients do not connect. */
+  readonly avoided = new Set<string>();
   readonly #world: World;
   readonly #network: TcpNetwork;
-  readonly #config: Config;
+  readonly #flags: Flags;
   readonly #threads: number;
   readonly #running = new Map<string, Running>();
   readonly #volumes = new Map<string, LoggedVolume>();
@@ -61,7 +62,7 @@ export class SimulatedQueueCluster implements QueueCluster {
     this.#network = new TcpNetwork(world);
     this.#threads = threads;
     const join = [...world.hosts.values()].map(addressOf).join(',');
-    this.#config = simulatedConfig({ cluster: 'sim', join, 'data-dir': DATA_DIR, ...flags });
+    this.#flags = { cluster: 'sim', join, 'data-dir': DATA_DIR, ...flags };
   }
 
   get nowMs(): number {
@@ -73,7 +74,13 @@ export class SimulatedQueueCluster implements QueueCluster {
   }
 
   get listening(): string[] {
-    return this.members.filter((id) => this.#running.get(id)?.isStopping === false);
+    return this.members.filter(
+      (id) => this.#running.get(id)?.isStopping === false && !this.avoided.has(id),
+    );
+  }
+
+  node(id: string): FullNode {
+    return (this.#running.get(id) as Running).node;
   }
 
   note(event: string): void {
@@ -93,8 +100,9 @@ export class SimulatedQueueCluster implements QueueCluster {
     return IS_LOGGING ? { ...SILENT_LOG, info: print, warn: print, error: print } : SILENT_LOG;
   }
 
-  async start(id: string): Promise<void> {
-    const [host, config, threads] = [this.#world.host(id), this.#config, this.#threads];
+  async start(id: string, flags?: Flags): Promise<void> {
+    const [host, threads] = [this.#world.host(id), this.#threads];
+    const config = simulatedConfig({ ...this.#flags, ...flags });
     const volume = await LoggedVolume.open(host, config, threads, this.#volumes.get(id));
     this.#volumes.set(id, volume);
     const delaysMs = new Map<string, number>();
@@ -185,7 +193,7 @@ export class SimulatedQueueCluster implements QueueCluster {
       if (inSyncMembers.length < this.members.length) return 'a member is not in sync';
       if (!isConfirmed) return `${id} is not confirmed`;
       if (!node.isReady) return `${id} is not ready`;
-      const [issue] = node.healthIssues();
+      const [issue = node.durableIssue] = node.healthIssues();
       if (issue !== undefined) return `${id} reports: ${issue}`;
     }
     return undefined;

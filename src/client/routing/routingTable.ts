@@ -6,15 +6,22 @@
  * Multi-master writes go to the first owner, so that concurrent writes to a key are ordered on one
  * node instead of conflicting later.
  */
-import { storedKey } from '../../base/databases.js';
+import { isInMask, storedKey } from '../../base/databases.js';
 import { routingSlotOfName, slotOf } from '../../base/slot.js';
 import type { Key } from '../../protocol/apiTypes.js';
 import { maxTextBytes, textBytes, writeText } from '../../protocol/text.js';
 import { partitionOf } from '../../topology/partition.js';
 import { ownersOf, type Placement, placementOf } from '../../topology/placement.js';
-import { hasPrimaries, inSyncOwners, ownersFor, type Role } from '../../topology/roles.js';
+import {
+  hasPrimaries,
+  inSyncOwners,
+  lastInSync,
+  ownersFor,
+  type Role,
+} from '../../topology/roles.js';
 import { wantedVoters } from '../../topology/shards.js';
 import {
+  durableDatabasesOf,
   type Layout,
   type Member,
   membersOf,
@@ -73,6 +80,7 @@ export class RoutingTable {
   readonly #zone: string;
   readonly #database: number;
   #topology: Topology | undefined;
+  #isDurable = false;
   #target: OwnerMap | undefined;
   #previous: OwnerMap | undefined;
   #routes: Readonly<Record<OwnerIntent, Routes>> = { read: [], write: [], list: [] };
@@ -104,6 +112,7 @@ export class RoutingTable {
     if (sameCluster && known.version >= topology.version) return false;
     const { target, previous, partitioner } = topology;
     this.#topology = topology;
+    this.#isDurable = isInMask(durableDatabasesOf(topology), this.#database);
     this.#target = new OwnerMap(target, partitioner, this.#database);
     this.#previous = previous && new OwnerMap(previous, partitioner, this.#database);
     this.#routes = { read: [], write: [], list: [] };
@@ -166,6 +175,8 @@ export class RoutingTable {
 
   #owners(all: readonly Member[], intent: OwnerIntent): readonly Member[] {
     const { strategy = 'multi-master' } = this.#topology ?? {};
+    // Only the master is sure to have all writes to a durable database, and the others forward.
+    if (this.#isDurable) return intent === 'list' ? lastInSync(all, 1) : all;
     if (intent === 'list') return hasPrimaries(strategy) ? inSyncOwners(all) : all;
     const owners = ownersFor(intent, strategy, all);
     if (intent === 'write') return owners;

@@ -23,9 +23,12 @@ interface StreamSample {
   readonly all: Map<OwnerSet, SharedCondition>;
 }
 
+const NO_STREAMS: ReadonlyMap<string, number> = new Map();
+
 export class AckConditions {
   readonly #deps: ReplicaAccess;
   #sample: StreamSample | undefined;
+  #durable: AckCondition | undefined;
 
   constructor(deps: ReplicaAccess) {
     this.#deps = deps;
@@ -41,6 +44,16 @@ export class AckConditions {
     return this.#deps.view.hasPrimaries
       ? this.#atPrimary(request, owners)
       : this.#shared(owners, request.level);
+  }
+
+  /** The condition of a write to a durable database, with its `owners` if the level is `all`. */
+  ofDurable(owners?: OwnerSet): AckCondition {
+    const firstRound = this.#deps.progress.round;
+    if (this.#durable?.firstRound !== firstRound)
+      this.#durable = { owners: () => [], level: 'quorum', generations: NO_STREAMS, firstRound };
+    // The target owners of a migration have no write before they have all.
+    const holders = owners?.groups.slice(0, 1);
+    return holders ? { ...this.#durable, owners: () => holders, level: 'all' } : this.#durable;
   }
 
   /** A condition without a direct retry, whose `owners` are evaluated again at each check. */

@@ -9,6 +9,7 @@
  *    give a later write a lower version, and the clear would remove that write on arrival.
  *
  * If a live member fails either step, the others still clear, and the response is OUTCOME_UNKNOWN.
+ * A clear of a durable database ends after step 1 unless its masters and quorums have responded.
  */
 import { versionTimeMs } from '../../base/versionTime.js';
 import type { FrameCallback } from '../../pipeline/localClient.js';
@@ -24,6 +25,7 @@ import type { Store } from '../../store/store.js';
 import type { Member } from '../../topology/topology.js';
 import { CLOCK_REQUEST } from '../replication/clockMonitor.js';
 import { decodeU64, isMerged, replicatedClearRequest } from '../replication/replicaRequests.js';
+import { mayClear } from './durableRouting.js';
 import { DEFAULT_TIMEOUT_MS } from './keyRequest.js';
 import type { ReplicaAccess } from './quorumRead.js';
 
@@ -116,7 +118,11 @@ export class CoordinatedClear {
 
   /** Steps 2 and 3. The core validates the request, and checks the client's permissions. */
   #execute(clear: Clear): void {
-    const { callLocalFrame, store } = this.#deps;
+    const { callLocalFrame, store, view } = this.#deps;
+    if (!mayClear(view, clear.target, (id) => view.isAlive(id) && !clear.failed.has(id))) {
+      this.#finish(clear, STATUS.NO_MASTER);
+      return;
+    }
     const onResponse: FrameCallback = (response) => {
       const status = response[RESPONSE_STATUS_AT] as number;
       endCall();

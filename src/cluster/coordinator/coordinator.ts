@@ -26,7 +26,7 @@ import { FrameQueue } from '../../pipeline/frameQueue.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
 import type { Session } from '../../pipeline/session.js';
 import { DIRECT, type Stage } from '../../pipeline/stage.js';
-import { isRouted, isRoutedWrite } from '../../protocol/commands.js';
+import { isRouted, isRoutedWrite, requiredPermissions } from '../../protocol/commands.js';
 import { type ConsistencyLevel, decodeLevel, isLevelOne } from '../../protocol/consistencyLevel.js';
 import { RequestReader } from '../../protocol/requestReader.js';
 import { responseMessage } from '../../protocol/response.js';
@@ -41,6 +41,7 @@ import {
   OP_CLEAR,
   OP_FOR_MASTER,
   OP_INDIRECT,
+  OP_MERGE,
   OP_READ_CALL,
   OP_SCAN,
   REQUEST_OPCODE_AT,
@@ -51,6 +52,8 @@ import { applyClockChecks, type ClockChecksDeps } from './clockChecks.js';
 import { CoordinatedClear, type CoordinatedClearDeps } from './coordinatedClear.js';
 import { applyDefaultLevel } from './defaultLevel.js';
 import { Dispatcher, type DispatcherDeps } from './dispatcher.js';
+import type { DurableAcks } from './durableAcks.js';
+import { hasCommonRoutes, hasDurableKey } from './durableRouting.js';
 import { hasEvictedRead, isEvictedRead } from './evictedRead.js';
 import { detectTimeJumps, isLocalFrame } from './fastPath.js';
 import { allowUnfenced, checkFence, isFenced } from './fenceCheck.js';
@@ -65,7 +68,8 @@ export interface CoordinatorDeps
     Pick<ReadYourWritesDeps, 'clearVersion'> {
   readonly store: ClockChecksDeps['store'] &
     CoordinatedClearDeps['store'] &
-    Pick<Store, 'isRejectingWrites'>;
+    Pick<Store, 'isRejectingWrites' | 'durableDatabases'>;
+  readonly durableAcks: Pick<DurableAcks, 'merge'>;
   readonly callLocalFrame: Pipeline['callLocalFrame'];
   /** The level of the requests that name none, which can change at any time. */
   readonly defaultLevel: () => ConsistencyLevel;
@@ -232,6 +236,13 @@ export class Coordinator implements Stage {
     this.#relay.routes.refresh();
   }
 
+  /** The core knows one route per slot, and confirms only the databases of this node's quotas. */
+  get indirectDatabases(): number {
+    const { view, store } = this.#deps;
+    if (view.durable === 0) return 0;
+    return hasCommonRoutes(this.#deps) ? view.durable & ~store.durableDatabases : view.durable;
+  }
+
   get routeGeneration(): number {
     return this.#relay.routes.generation;
   }
@@ -284,7 +295,11 @@ export class Coordinator implements Stage {
     if (isBlocked && kind !== 'earlier') return this.#block(session, frame);
     // A key may have become local while a relayed request for it is still in flight.
     const isWaiting = holdsKeys || (session.forwardedBytes > 0 && !session.isPeer);
-    if (isWaiting || hasEvictedRead(this.#deps, session, frame))
+    if (
+      isWaiting ||
+      hasDurableKey(this.#deps.view, frame) ||
+      hasEvictedRead(this.#deps, session, frame)
+    )
       return this.#routeEach(session, frame, kind);
     const isLocal = isLocalFrame(this.#deps, session, frame, this.#ownsAll);
     if (isLocal || (session.isPeer && isCurrentPeekFrame(this.#deps, frame))) return frame;
@@ -346,6 +361,13 @@ export class Coordinator implements Stage {
     // A CLEAR that is routed again (`earlier`) was accepted without peers, so it stays local.
     if (reader.opcode === OP_CLEAR && !session.isPeer && kind !== 'earlier') {
       this.#clears.start(session, reader, frame);
+      return false;
+    }
+    const { opcode, flags, at, keyAt, valueAt, end } = reader;
+    if (opcode === OP_MERGE && this.#deps.view.isDurable(frame, keyAt, valueAt)) {
+      // The core refuses it. A forwarded request would run with the permissions of a peer.
+      if ((requiredPermissions(opcode, flags) & ~session.principal.permissions) !== 0) return true;
+      this.#deps.durableAcks.merge(session, frame.subarray(at, end), kind !== 'forMaster');
       return false;
     }
     return kind === 'fenced' || allowUnfenced(this.#deps, session, reader);

@@ -32,6 +32,7 @@ import {
 import type { Member } from '../../topology/topology.js';
 import { isLevelMet } from '../replication/consistencyLevel.js';
 import { AckConditions } from './ackConditions.js';
+import { routeDurable } from './durableRouting.js';
 import { ownerForEvictedRead, type ReadDeps } from './evictedRead.js';
 import { detectTimeJumps } from './fastPath.js';
 import { Forwarding, HEDGE_MS } from './forwarding.js';
@@ -121,6 +122,8 @@ export class Dispatcher {
   /** The locks of each session that holds a key. A peer orders its own requests, and has none. */
   readonly #orders = new Map<Session, KeyOrder<KeyRequest>>();
   readonly #conditions: AckConditions;
+  /** Peers' requests for durable keys that wait for a takeover, or behind one that does. */
+  readonly #parked: KeyRequest[] = [];
   #unfinished = 0;
   readonly #reachable = (members: readonly Member[]): Member[] =>
     members.filter((member) => canReach(this.#deps, member));
@@ -223,7 +226,7 @@ export class Dispatcher {
   mayStayHere(request: KeyRequest): boolean {
     if (this.#orders.get(request.session)?.hasPredecessor(request)) return false;
     const { kind } = this.#routeOf(request);
-    return kind !== 'forward' && kind !== 'unavailable' && kind !== 'handover';
+    return !['forward', 'unavailable', 'handover', 'takeover'].includes(kind);
   }
 
   /** Reserves memory for a request that has to wait, or responds BUSY. */
@@ -372,7 +375,12 @@ export class Dispatcher {
     this.#deps.onSessionIdle(session);
   }
 
+  #isDurable({ buffer, keyAt, keyEnd }: KeyRequest): boolean {
+    return this.#deps.view.isDurable(buffer, keyAt, keyEnd);
+  }
+
   #routeOf(request: KeyRequest): Route {
+    if (this.#isDurable(request)) return routeDurable(this.#deps, request);
     const { view, progress, calls } = this.#deps;
     if (view.hasPrimaries) return routePrimary(view, progress, request);
     // The common case of `routeMultiMaster`, without hashing the key again after each wait.
@@ -389,13 +397,22 @@ export class Dispatcher {
     const usesSiblings =
       request.type === TYPE_SIBLINGS || commandOf(request.opcode)?.handler === 'siblings';
     if (usesSiblings && this.#deps.view.hasPrimaries) return 'run';
-    if (request.isPlainRead && this.#readWithToken(request) === 'taken') return 'taken';
+    const isDurable = this.#isDurable(request);
+    if (request.isPlainRead && !isDurable && this.#readWithToken(request) === 'taken')
+      return 'taken';
     const route = this.#routeOf(request);
+    if (
+      isDurable &&
+      request.session.isPeer &&
+      (route.kind === 'takeover' || this.#parked.length > 0)
+    )
+      return this.#park(request);
+    if (route.kind === 'durable') return this.#writeDurable(request);
     if (route.kind === 'local') return 'run';
     if (route.kind === 'localWithLevel') return this.#applyLevel(request);
     if (route.kind === 'chain')
       return this.#awaitAcks(request, this.#conditions.following(route.owners, 'all'));
-    if (route.kind === 'handover') return this.#awaitHandover(request);
+    if (route.kind === 'handover' || route.kind === 'takeover') return this.#awaitHandover(request);
     const targets = route.kind === 'forward' ? this.#usable(request, route.targets) : [];
     if (targets.length === 0) {
       const mayWait = awaitsDemotion(this.#deps.view, request.key);
@@ -407,6 +424,24 @@ export class Dispatcher {
     if (this.#awaitEarlierWrites(request) === 'taken') return 'taken';
     this.#forwarding.start(request, targets);
     return 'taken';
+  }
+
+  /** A refusal would not do, because the peer may have relayed later requests, which could run. */
+  #park(request: KeyRequest): 'taken' {
+    if (this.#beginWait(request) && this.#parked.push(request) === 1) {
+      this.#deps.timers.after(RETRY.minMs, () => {
+        for (const parked of this.#parked.splice(0)) this.#resume(parked);
+      });
+    }
+    return 'taken';
+  }
+
+  /** The master has every acknowledged write, so no level needs a version check. */
+  #writeDurable(request: KeyRequest): Decision {
+    const owners = request.level === 'all' ? this.#ownerSets.ofRequest(request) : undefined;
+    if (owners !== undefined && !this.#conditions.isWritable(owners, 'all'))
+      return this.#reject(request, STATUS.UNAVAILABLE);
+    return this.#awaitAcks(request, this.#conditions.ofDurable(owners));
   }
 
   /** The reachable targets or, without any, the first that can be reached through another node. */

@@ -154,7 +154,7 @@ export class Forwarding {
   #ownerToSync({ key, session }: KeyRequest): Member | undefined {
     const { view, progress } = this.#deps;
     // A session that runs everything on the master neither writes nor reads this node's copy.
-    if (session.routesToMaster) return undefined;
+    if (session.routesToMaster || view.isDurable(key)) return undefined;
     // Peers reject the versions of a node with a wrong clock, and it rejects theirs.
     return view.holds(key) && !progress.isSkewExceeded ? view.memberOf(view.self) : undefined;
   }

@@ -12,6 +12,7 @@ import type { RequestReader } from '../../protocol/requestReader.js';
 import { OP_GET, OP_INCR, OP_SET } from '../../protocol/wire.js';
 import type { Member } from '../../topology/topology.js';
 import type { Unsubscribe } from '../../topology/view.js';
+import { routeDurable } from './durableRouting.js';
 import type { ReplicaAccess } from './quorumRead.js';
 import { type Route, type RoutedRequest, routeMultiMaster, routePrimary } from './routing.js';
 
@@ -33,6 +34,8 @@ const DISPATCHED: Paths = {
 };
 /** Each partition has four entries: for a peer or a client, with or without `routesToMaster`. */
 const SESSION_KINDS = 4;
+/** Durable databases have as many again. */
+const DURABLE_KINDS = 2 * SESSION_KINDS;
 const OUTDATED = -1;
 
 export class RouteTable {
@@ -69,7 +72,9 @@ export class RouteTable {
     // The two layouts of a migration may have different ranges.
     const isAmbiguous = view.topology?.partitioner === 'range' && view.previousPlacement;
     this.#partitions = isAmbiguous ? 0 : (view.placement?.partitions ?? 0);
-    this.#indexes = new Uint16Array(SESSION_KINDS * this.#partitions);
+    this.#indexes = new Uint16Array(
+      (view.durable === 0 ? SESSION_KINDS : DURABLE_KINDS) * this.#partitions,
+    );
     this.#paths = [undefined];
   }
 
@@ -81,7 +86,8 @@ export class RouteTable {
     routesToMaster: boolean,
   ): Path {
     const { opcode, flags, keyAt, valueAt } = request;
-    const paths = this.pathsOf(session, frame, keyAt, valueAt, routesToMaster);
+    const isDurable = this.#deps.view.isDurable(frame, keyAt, valueAt);
+    const paths = this.pathsOf(session, frame, keyAt, valueAt, routesToMaster, isDurable);
     if (isRead(opcode)) return paths.read;
     return isReadModifyWrite(opcode, flags) ? paths.readModifyWrite : paths.write;
   }
@@ -93,13 +99,15 @@ export class RouteTable {
     at: number,
     end: number,
     routesToMaster: boolean,
+    isDurable = false,
   ): Paths {
     if (this.#partitions === 0) return DISPATCHED;
-    const kind = (session.isPeer ? 2 : 0) + (routesToMaster ? 1 : 0);
+    const kind =
+      (isDurable ? SESSION_KINDS : 0) + (session.isPeer ? 2 : 0) + (routesToMaster ? 1 : 0);
     const entry = kind * this.#partitions + this.#deps.view.partitionOf(bytes, at, end);
     return (
       this.#paths[this.#indexes[entry] as number] ??
-      this.#fill(entry, { session, routesToMaster, key: bytes.subarray(at, end) })
+      this.#fill(entry, { session, routesToMaster, key: bytes.subarray(at, end) }, isDurable)
     );
   }
 
@@ -111,8 +119,8 @@ export class RouteTable {
     return this.#isChain && isRead(opcode) ? 'tail' : commandOf(opcode)?.handler;
   }
 
-  #fill(at: number, request: Omit<RoutedRequest, 'opcode'>): Paths {
-    const paths = pathsOf(this.#deps, request);
+  #fill(at: number, request: Omit<RoutedRequest, 'opcode'>, isDurable: boolean): Paths {
+    const paths = (isDurable ? durablePathsOf : pathsOf)(this.#deps, request);
     // Another thread has changed the state. If it changed back, `refresh` would keep this entry.
     if (this.#deps.progress.routingState !== this.#state) {
       this.#state = OUTDATED;
@@ -131,6 +139,14 @@ export class RouteTable {
   stop(): void {
     for (const unsubscribe of this.#unsubscribes) unsubscribe();
   }
+}
+
+/** The dispatcher makes a local write wait for its quorum, and orders the requests of a peer. */
+function durablePathsOf(deps: RouteTableDeps, request: Omit<RoutedRequest, 'opcode'>): Paths {
+  const route = routeDurable(deps, { ...request, opcode: OP_SET, level: 'one' });
+  if (route.kind === 'durable' && !request.session.isPeer) return { ...DISPATCHED, read: 'local' };
+  const [master] = route.kind === 'forward' && deps.view.isSettled ? route.targets : [];
+  return master ? { read: master, write: master, readModifyWrite: master } : DISPATCHED;
 }
 
 function pathsOf(

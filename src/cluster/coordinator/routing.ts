@@ -36,6 +36,10 @@ export type Route =
   | { readonly kind: 'local' | 'unavailable' }
   /** The key has no master now. A client's request waits, and a peer's gets NOT_MASTER. */
   | { readonly kind: 'handover' }
+  /** This node is about to serve a durable key. A peer's request waits too. */
+  | { readonly kind: 'takeover' }
+  /** Execute locally and hold the response until a quorum has the durable write. */
+  | { readonly kind: 'durable' }
   /** Execute locally and apply the request's consistency level. */
   | { readonly kind: 'localWithLevel' }
   /** Execute locally and hold the response until all these owners have the write. */
@@ -50,7 +54,7 @@ export interface MultiMasterDeps extends Pick<NodeContext, 'view' | 'progress'> 
 
 export const LOCAL_WITH_LEVEL: Route = { kind: 'localWithLevel' };
 const UNAVAILABLE: Route = { kind: 'unavailable' };
-const HANDOVER: Route = { kind: 'handover' };
+export const HANDOVER: Route = { kind: 'handover' };
 
 /** Whether this node reaches no majority, and does not go on without one. */
 export function isCutOff(view: ClusterView): boolean {
@@ -133,7 +137,7 @@ function routeToMaster({ view, progress }: MultiMasterDeps, request: RoutedReque
  * does not know its successor, so it tries each owner; those without the role refuse. If its lease
  * is still renewed after some seconds, it keeps its roles.
  */
-function routeAroundDisk(
+export function routeAroundDisk(
   view: ClusterView,
   progress: ReplicationProgress,
   { session, key }: RoutedRequest,
@@ -147,7 +151,7 @@ function routeAroundDisk(
 }
 
 /** A master whose clock is wrong steps down, if another owner can take over. */
-function routeSkewedWrite(view: ClusterView, key: Uint8Array): Route {
+export function routeSkewedWrite(view: ClusterView, key: Uint8Array): Route {
   return view.chainOf(key).length > 1 ? HANDOVER : UNAVAILABLE;
 }
 

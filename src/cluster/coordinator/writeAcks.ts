@@ -46,6 +46,8 @@ export interface AckCondition {
   readonly level: ConsistencyLevel;
   /** Each peer's stream generation before the write was executed. */
   readonly generations: ReadonlyMap<string, number>;
+  /** For a durable database: the round before the write. It always waits for a quorum. */
+  readonly firstRound?: number;
   /** Multi-master only. */
   readonly retry?: DirectRetry | undefined;
 }
@@ -80,6 +82,8 @@ interface HeldForAcks extends Held {
   /** The writes among the responses. */
   readonly writes: readonly Expectation[];
   readonly heads: readonly number[];
+  /** The first round that began after the writes. */
+  readonly endRound: number;
   readonly deadlineMs: number;
   /** All `writes` had the same condition when they were executed, so one stands for all. */
   readonly isUniform: boolean;
@@ -169,6 +173,7 @@ export class WriteAcks implements Stage {
       writes,
       isUniform: writes.every((write) => hasSameCondition(write, writes[0] ?? write)),
       heads: this.#deps.heads(),
+      endRound: this.#deps.progress.round + 1,
       deadlineMs: writes.reduce((latest, { write }) => Math.max(latest, write.deadlineMs), 0),
     });
     if (!this.#hasWokenReplicator) this.#deps.progress.wakeReplicator();
@@ -184,10 +189,10 @@ export class WriteAcks implements Stage {
       const [first] = entry.writes;
       const isEarly =
         first !== undefined && first.retryState === undefined && nowMs < entry.deadlineMs;
-      if (isEarly && entry.isUniform && this.#verdictOf(first, entry.heads) === 'pending')
+      if (isEarly && entry.isUniform && this.#verdictOf(first, entry) === 'pending')
         return undefined;
       const unmet = this.#unmetOf(entry);
-      if (unmet.length > 0 && nowMs < entry.deadlineMs) return undefined;
+      if (unmet.length > 0 && nowMs < entry.deadlineMs && !this.#isLost(entry)) return undefined;
       if (entry.waiters) for (const waiter of entry.waiters) this.#deps.timers.soon(waiter);
       return unmet.length === 0
         ? entry.responses
@@ -195,27 +200,45 @@ export class WriteAcks implements Stage {
     });
   }
 
+  /** Durable writes have no direct retry, so there is no point in waiting for the deadline. */
+  #isLost(entry: HeldForAcks): boolean {
+    return entry.writes.every(
+      (it) => it.condition.firstRound !== undefined && this.#verdictOf(it, entry) === 'lost',
+    );
+  }
+
   /** The request ids of the writes that too few owners have. */
-  #unmetOf({ writes, heads }: HeldForAcks): number[] {
+  #unmetOf(entry: HeldForAcks): number[] {
     const unmet: number[] = [];
     let previous: Expectation | undefined;
     let verdict: StreamVerdict = 'pending';
-    for (const expectation of writes) {
+    for (const expectation of entry.writes) {
       if (previous === undefined || !hasSameCondition(expectation, previous))
-        verdict = this.#verdictOf(expectation, heads);
+        verdict = this.#verdictOf(expectation, entry);
       previous = expectation;
       if (!isConfirmed(expectation, verdict)) unmet.push(expectation.write.id);
     }
     return unmet;
   }
 
-  #verdictOf({ condition }: Expectation, heads: readonly number[]): StreamVerdict {
-    const { owners, level, generations, retry } = condition;
+  #verdictOf({ condition }: Expectation, { heads, endRound }: HeldForAcks): StreamVerdict {
+    const { owners, level, generations, firstRound, retry } = condition;
+    if (firstRound !== undefined) {
+      const verdict = this.#deps.progress.durable.verdictOn(firstRound, endRound);
+      if (verdict !== 'met' || level !== 'all') return verdict;
+      return isLevelMet(owners(), level, (id) => this.#hasRound(id, endRound)) ? 'met' : 'pending';
+    }
     if (retry !== undefined && this.#deps.view.topology?.version !== retry.topologyVersion)
       return 'lost';
     const groups = owners();
     if (isLevelMet(groups, level, (id) => this.#has(id, heads, generations))) return 'met';
     return isLevelMet(groups, level, (id) => this.#mayHave(id, generations)) ? 'pending' : 'lost';
+  }
+
+  #hasRound(id: string, round: number): boolean {
+    const { progress, view } = this.#deps;
+    const row = progress.rowOf(id);
+    return id === view.self || (row !== undefined && progress.ackedRound(row) >= round);
   }
 
   #has(id: string, heads: readonly number[], generations: ReadonlyMap<string, number>): boolean {
@@ -246,6 +269,7 @@ export class WriteAcks implements Stage {
 /** True for most writes of one message: they share their owners and their sample of generations. */
 function hasSameCondition({ condition: a }: Expectation, { condition: b }: Expectation): boolean {
   if (a === b) return true;
+  if (a.firstRound !== b.firstRound) return false;
   return a.generations === b.generations && a.level === b.level && a.owners() === b.owners();
 }
 

@@ -59,6 +59,8 @@ export interface ControllerDeps
   readonly gossip: Gossip;
   /** `HOST:PORT` for clients, if it differs from the address in gossip. */
   readonly clientAddress?: string | undefined;
+  /** The mask of this node's `noeviction` databases, which can change at any time. */
+  readonly durableDatabases?: () => number;
   /** The cluster versions that this node supports. Default: those of this release. */
   readonly versions?: VersionRange | undefined;
   readonly bootstrap: Bootstrap;
@@ -103,6 +105,11 @@ function selfOf({ gossip, clientAddress, versions = SUPPORTED_VERSIONS }: Contro
   const { id, bootId, host, port, gossipPort, zone, weight } = gossip.self;
   const member = { id, instanceId: bootId, host, port, gossipPort, zone, weight, demoted: false };
   return { ...member, versions, ...(clientAddress !== undefined && { clientAddress }) };
+}
+
+function withDurable({ durable: _, ...member }: Member, deps: ControllerDeps): Member {
+  const durable = deps.durableDatabases?.() ?? 0;
+  return durable === 0 ? member : { ...member, durable };
 }
 
 /** Ids of live peers, followed by the seed addresses. */
@@ -174,7 +181,7 @@ export class Controller {
     const peers = (): string[] => this.#joinPeers();
     const mayAdmit = (): boolean => !this.#isUnconfirmed && !deps.joinCheck?.isRunning;
     const serviceDeps = { ...deps, rpc: gossip.rpc, peers, mayAdmit, onTopology };
-    this.metadata = new MetadataService(serviceDeps, selfOf(deps), bootstrap);
+    this.metadata = new MetadataService(serviceDeps, withDurable(selfOf(deps), deps), bootstrap);
     this.#exchange = new StatusExchange({
       gossip,
       random,
@@ -465,13 +472,15 @@ export class Controller {
     if (peer !== undefined) this.metadata.fetchTopology(peer);
   }
 
-  /** Proposes an update if this node restarted with another address, zone or release. */
+  /** Proposes an update if this node has another address, zone, release or durable databases. */
   #updateOwnEntry({ target }: Topology): void {
-    const { self } = this.metadata;
+    const self = withDurable(this.metadata.self, this.#deps);
     const known = memberOf(target, self.id);
     const keys = ['host', 'port', 'gossipPort', 'clientAddress', 'zone'] as const;
     if (known === undefined) return;
-    if (keys.every((key) => known[key] === self[key]) && haveSameVersions(known, self)) return;
+    const isSame = keys.every((key) => known[key] === self[key]) && haveSameVersions(known, self);
+    // A single node has no use for the mask, and writes tombstones after any topology change.
+    if (isSame && (known.durable === self.durable || target.members.length === 1)) return;
     this.metadata.propose({ kind: 'admit', member: self });
   }
 

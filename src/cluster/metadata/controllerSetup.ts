@@ -30,7 +30,10 @@ import { readStateFile, StateFileCorruptError, stateFile, volatileStore } from '
 import { unshardedConflict } from './unshardedCheck.js';
 
 export interface ControllerSetupDeps
-  extends Pick<ControllerDeps, 'gossip' | 'holdsStrongKeys' | 'joinCheck' | 'onUnconfirmed'> {
+  extends Pick<
+    ControllerDeps,
+    'gossip' | 'durableDatabases' | 'holdsStrongKeys' | 'joinCheck' | 'onUnconfirmed'
+  > {
   readonly config: Config;
   readonly runtime: Runtime;
   /** Replaces the state file in the data directory. */

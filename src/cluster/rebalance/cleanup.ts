@@ -209,9 +209,13 @@ export class Cleanup {
   /** Asks the owners about the `unowned` entries, with one batch for each owner. */
   #cleanPage(page: Page, unowned: readonly number[], done: () => void): void {
     const byOwner = new Map<Member, number[]>();
+    // Their masters have consented to the end of the migration, so the owners have these.
+    const durable: number[] = [];
     for (const entry of this.#mayRun() ? unowned : []) {
-      const owner = this.#liveOwnerOf(keyOfEntry(page, entry));
-      if (owner === undefined) this.#keepUnanswered(1);
+      const key = keyOfEntry(page, entry);
+      const owner = this.#liveOwnerOf(key);
+      if (this.#deps.view.isDurable(key)) durable.push(entry);
+      else if (owner === undefined) this.#keepUnanswered(1);
       else if (byOwner.has(owner)) byOwner.get(owner)?.push(entry);
       else byOwner.set(owner, [entry]);
     }
@@ -222,7 +226,7 @@ export class Cleanup {
         this.#drop(page, known, () => this.#handOver(owner, page, missing, () => callback(null)));
       });
     };
-    mapConcurrently([...byOwner], clean, done);
+    this.#drop(page, durable, () => mapConcurrently([...byOwner], clean, done));
   }
 
   #liveOwnerOf(key: Uint8Array): Member | undefined {

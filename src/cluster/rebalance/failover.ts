@@ -32,7 +32,8 @@ export interface FailoverDeps
     'hasDeliveredTo' | 'canSucceed' | 'isReachedByAll' | 'setOwnState'
   >;
   readonly lease: Pick<MasterLease, 'mayActAlone' | 'actsAlone'>;
-  readonly durable?: { readonly mustBeDemoted: boolean; readonly hasCaughtUp: boolean };
+  /** See `DurableReplication.hasCaughtUp`. */
+  readonly hasDurableWrites?: () => boolean;
   readonly propose: (change: Change) => void;
   /** The lowest topology version in use by any thread of this node. */
   readonly minThreadVersion: () => number;
@@ -188,13 +189,12 @@ export class Failover {
   }
 
   #shouldStepDown(): boolean {
-    const { view, progress, handover, durable } = this.#deps;
+    const { view, progress, handover } = this.#deps;
     const isUnfit = this.#isStopping || progress.isSkewExceeded || this.#lacksWrites;
-    if (!isUnfit && !durable?.mustBeDemoted) return false;
+    if (!isUnfit) return false;
     const canVote = (id: string): boolean =>
       view.isAlive(id) && !progress.isReadOnly(id, view.self);
     if (view.isIsolated || !canVote(view.self) || !view.isMajority(canVote)) return false;
-    if (durable?.mustBeDemoted) return true;
     // The successors would lose their majority at once, and this node is best left in sync.
     const isGone = (id: string): boolean =>
       id === view.self || !view.isAlive(id) || view.isStopping(id);
@@ -220,7 +220,7 @@ export class Failover {
   }
 
   #rejoin(topology: Topology): void {
-    const { view, progress, handover, durable } = this.#deps;
+    const { view, progress, handover, hasDurableWrites } = this.#deps;
     if (this.#isStopping || progress.cannotWrite) {
       this.#invalidateCatchUp();
       return;
@@ -231,7 +231,7 @@ export class Failover {
     if (hasCaughtUp) this.#deps.catchUpGate.hasMissedFailedMember = false;
     // Otherwise its keys would have no master: it could not confirm its view.
     if (!handover.isReachedByAll) return;
-    if (hasCaughtUp && durable?.hasCaughtUp !== false) this.#setDemoted(view.self, false);
+    if (hasCaughtUp && hasDurableWrites?.() !== false) this.#setDemoted(view.self, false);
   }
 
   /** Keys without an in-sync owner wait for their last master, unless that has been removed. */

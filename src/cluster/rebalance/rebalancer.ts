@@ -22,6 +22,7 @@ import { TokenBucket } from '../../base/tokenBucket.js';
 import { ownershipKey } from '../../topology/change.js';
 import { hasFullyDemotedPartition } from '../../topology/placement.js';
 import { memberOf, NO_DIGEST, type Topology } from '../../topology/topology.js';
+import type { DurableReplication } from '../durable/durableReplication.js';
 import type { StreamRequest, StreamResult } from '../repair/operations.js';
 import type { NodeContext } from '../replication/nodeContext.js';
 import { RPC_TOPICS, type Rpc } from '../transport/rpc.js';
@@ -44,6 +45,8 @@ export interface RebalancerDeps extends Pick<NodeContext, 'clock' | 'timers' | '
   readonly stream: (request: StreamRequest) => void;
   /** Whether this node may have lost writes that it acknowledged. */
   readonly isRecovering: () => boolean;
+  /** Copies the durable databases, if there are any. */
+  readonly durable?: () => Pick<DurableReplication, 'masters' | 'mayCommitMigration'> | undefined;
   /** Whether this node is the active controller. */
   readonly isController: () => boolean;
   /** Proposes to commit the migration of topology `version`. */
@@ -125,7 +128,7 @@ export class Rebalancer {
   #previousOwnership = '';
   /** The topology version of the current plan. */
   #version = 0;
-  /** Ids of the nodes that receive partitions. */
+  /** Ids of the nodes that receive partitions, and of the masters that send durable ones. */
   #targets: readonly string[] = [];
   #current: StreamTask | undefined;
   /** Scan cursors by source id and boot id. Valid for the current plan only. */
@@ -177,10 +180,11 @@ export class Rebalancer {
 
   report(): MigrationReport {
     const { cluster = NO_DIGEST, version: own = 0 } = this.#deps.view.topology ?? {};
-    const { bootId, isRecovering, minThreadVersion } = this.#deps;
+    const { bootId, isRecovering, minThreadVersion, durable } = this.#deps;
     const version = Math.min(own, minThreadVersion?.() ?? own);
     const progress = this.#plan.progress((source) => this.#stateOf(source));
-    const complete = progress.done === progress.total;
+    const complete =
+      progress.done === progress.total && durable?.()?.mayCommitMigration() !== false;
     return { bootId, cluster, version, complete, recovering: isRecovering(), ...progress };
   }
 
@@ -218,7 +222,8 @@ export class Rebalancer {
       isConsecutive && leaving === this.#previousOwnership ? this.#plan : undefined;
     this.#previousOwnership = leaving;
     if (previousPlan === undefined) this.#started.clear();
-    this.#targets = [...new Set(migrations.map(({ target }) => target))];
+    const masters = this.#deps.durable?.()?.masters ?? [];
+    this.#targets = [...new Set([...migrations.map(({ target }) => target), ...masters])];
     this.#plan = new StreamPlan(
       migrations.filter(({ target }) => target === self),
       previousPlan,

@@ -9,7 +9,7 @@
  * - writes deferred for their future timestamps become acceptable.
  *
  * The scheduler also owns the checks for a rejoining replica (`rejoin/`), and provides streaming
- * and rollback to the rebalancer.
+ * and rollback to the rebalancer. All of these leave durable databases to their masters.
  */
 import { databaseOf, NO_CLEARS } from '../../base/databases.js';
 import type { Runtime } from '../../base/runtime.js';
@@ -324,8 +324,10 @@ export class RepairScheduler {
       isMine(partition) && isTheirs(partition) ? 1 : 0,
     );
     if (!shared.includes(1)) return NOTHING_SHARED;
-    if (partitioner === 'hash' && view.unsharded === 0) return (slot) => shared[slot] === 1;
+    if (partitioner === 'hash' && (view.unsharded | view.durable) === 0)
+      return (slot) => shared[slot] === 1;
     return (_, bytes, start, end) =>
+      !view.isDurable(bytes, start, end) &&
       shared[partitionOf(previous, partitioner, bytes, start, end)] === 1;
   }
 
@@ -350,7 +352,8 @@ export class RepairScheduler {
    * not connected.
    */
   stream(request: StreamRequest): void {
-    const { source } = request;
+    const { source, isWanted, isLeftover } = request;
+    const { view } = this.#deps;
     const shouldContinue = (): boolean =>
       !this.#stopped && this.client.isConnected(source) && request.shouldContinue();
     let fullDatabase: number | undefined;
@@ -367,6 +370,7 @@ export class RepairScheduler {
     };
     const options = {
       ...request,
+      isWanted: (key: Uint8Array) => !view.isDurable(key) && isWanted(key),
       shouldContinue,
       done,
       ignoreWatermark: true,
@@ -374,14 +378,25 @@ export class RepairScheduler {
     };
     const deps = { ...this.#streamDeps(source), waitsForRoom };
     const start = (): void => streamFrom(deps, options);
-    if (request.isLeftover === undefined) start();
-    else dropEvictedLeftovers(deps, request.isLeftover, shouldContinue, start);
+    if (isLeftover === undefined) start();
+    else
+      dropEvictedLeftovers(
+        deps,
+        (key) => !view.isDurable(key) && isLeftover(key),
+        shouldContinue,
+        start,
+      );
   }
 
   /** Rolls back local writes that no in-sync owner has. Never throws. */
   rollBack(request: RollbackRequest): void {
     const shouldContinue = (): boolean => !this.#stopped && request.shouldContinue();
-    rollBackDivergentWrites({ ...this.#deps, client: this.client }, { ...request, shouldContinue });
+    const successorsOf = (key: Uint8Array): readonly string[] =>
+      this.#deps.view.isDurable(key) ? [] : request.successorsOf(key);
+    rollBackDivergentWrites(
+      { ...this.#deps, client: this.client },
+      { ...request, shouldContinue, successorsOf },
+    );
   }
 
   stop(): void {

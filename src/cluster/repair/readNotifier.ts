@@ -74,7 +74,7 @@ export class ReadNotifier {
   #entriesByOwner(page: Page): Map<string, number[]> {
     const { view } = this.#deps;
     const byOwner = new Map<string, number[]>();
-    for (const entry of selectEntries(page, () => true)) {
+    for (const entry of selectEntries(page, (bytes, at, end) => !view.isDurable(bytes, at, end))) {
       for (const owners of view.groupsOf(keyOfEntry(page, entry))) {
         for (const { id } of owners) {
           const entries = byOwner.get(id);

@@ -38,6 +38,8 @@ export interface RecordFetcherDeps extends Pick<Runtime, 'clock' | 'timers'> {
   readonly sendRemoteBatch: SendBatch;
   /** Sends a batch to the local store. */
   readonly sendLocalBatch: SendBatch;
+  /** Takes the frames of merges in place of the local store. Each is valid during the call. */
+  readonly collect?: (frame: Uint8Array, next: () => void) => void;
 }
 
 /** The number and size of the items and tombstones applied locally. */
@@ -220,6 +222,11 @@ class RecordBatch implements Applied {
   }
 
   #merge({ writer, indexes, sizes }: MergeFrame, done: () => void): void {
+    if (this.#deps.collect !== undefined) {
+      for (const index of indexes) this.#isFinished[index] = 1;
+      this.#deps.collect(writer.frame(), done);
+      return;
+    }
     this.#deps.sendLocalBatch({
       frame: writer.frame(),
       onResponse: (id, { status }) => {

@@ -12,6 +12,7 @@
  * awaited at a time.
  */
 
+import { databaseOf, isInMask } from '../../base/databases.js';
 import { routingSlotOf, SLOTS } from '../../base/slot.js';
 import type { FeedReader } from '../../store/feedReader.js';
 import type { NodeContext } from './nodeContext.js';
@@ -34,6 +35,8 @@ const LAG_MAX_BYTES = 2 ** 30;
 export class FanOut {
   /** The connected peers for which the last pump had writes. */
   busyPeers = 0;
+  /** Replicates the durable databases within this cluster, once there are any. */
+  durable: { readonly databases: number; deliveredRound(id: string): number } | undefined;
   readonly #deps: FanOutDeps;
   /** The senders for each slot, computed lazily. */
   readonly #routes = new Array<readonly Sender[] | undefined>(SLOTS);
@@ -98,8 +101,8 @@ export class FanOut {
     }
     const nowMs = this.#deps.clock.monotonicMs();
     this.busyPeers = 0;
-    for (const { row, sender } of this.#deps.peers.values()) {
-      this.#awaitRound(row, sender);
+    for (const [id, { row, sender }] of this.#deps.peers) {
+      this.#awaitRound(id, row, sender);
       if (sender.idle) this.#advanceIdlePeer(row);
       else if (sender.connected) this.busyPeers++;
       sender.flush();
@@ -119,9 +122,12 @@ export class FanOut {
   }
 
   /** Records the last completed round as acknowledged once the peer has applied its queue. */
-  #awaitRound(row: number, sender: Sender): void {
+  #awaitRound(id: string, row: number, sender: Sender): void {
     const { progress } = this.#deps;
-    const round = this.#completedRound;
+    const round = Math.min(
+      this.#completedRound,
+      this.durable?.deliveredRound(id) ?? Number.POSITIVE_INFINITY,
+    );
     if (progress.ackedRound(row) >= round) return;
     const generation = progress.generation(row);
     if (this.#awaited.get(sender) === generation) return;
@@ -160,7 +166,9 @@ export class FanOut {
       for (const { sender } of this.#deps.peers.values()) sender.put(feed, nowMs);
       return;
     }
-    for (const sender of this.#routeOf(feed)) sender.put(feed, nowMs);
+    const durable = this.durable?.databases ?? 0;
+    if (durable === 0 || !isInMask(durable, databaseOf(feed.memory, feed.keyAt, feed.valueAt)))
+      for (const sender of this.#routeOf(feed)) sender.put(feed, nowMs);
     this.#deps.remotes?.put(feed, nowMs);
   }
 

@@ -31,7 +31,7 @@ export interface PeerStateDeps
 }
 
 /** Maximum bytes in flight and queued per peer. */
-const LIMITS = { window: 4 * 1024 * 1024, capacity: 32 * 1024 * 1024 };
+export const OUTBOX_LIMITS = { window: 4 * 1024 * 1024, capacity: 32 * 1024 * 1024 };
 /** Leaves room for a batch of hints and a few frames, however many peers there are. */
 const MIN_CAPACITY_BYTES = 512 * 1024;
 
@@ -45,10 +45,10 @@ export function dividedOutboxLimits(totalBytes: number, countSenders: () => numb
   return {
     get capacity() {
       const senders = Math.max(1, countSenders());
-      return Math.min(LIMITS.capacity, Math.max(MIN_CAPACITY_BYTES, totalBytes / senders));
+      return Math.min(OUTBOX_LIMITS.capacity, Math.max(MIN_CAPACITY_BYTES, totalBytes / senders));
     },
     get window() {
-      return Math.min(LIMITS.window, this.capacity / 2);
+      return Math.min(OUTBOX_LIMITS.window, this.capacity / 2);
     },
   };
 }
@@ -65,11 +65,11 @@ export class PeerState extends MemberStream {
   #lastUpMs: number;
 
   constructor(deps: PeerStateDeps, member: Member, row: number) {
-    const { view, progress, log, failover, topologyVersion, limits = LIMITS } = deps;
+    const { view, progress, log, failover, topologyVersion, limits = OUTBOX_LIMITS } = deps;
     const { id } = member;
     super(deps, member, {
       ackTimeoutMs: ACK_TIMEOUT_MS,
-      hintWindowBytes: LIMITS.window,
+      hintWindowBytes: OUTBOX_LIMITS.window,
       makeLink: deps.makeLink ?? createWebSocketLink,
       link: {
         name: `peer ${view.self}`,

@@ -13,6 +13,8 @@
  *           96 repair requested i32 | 100 peer's state flags i32 | 104 reached round u64
  *           128 position u32 per feed
  *
+ * The `DurableState` follows the rows.
+ *
  * There is one feed per lane and arena. A position means that the peer has applied every write up
  * to there for the keys it owns. The stream generation increases when writes for a peer are
  * dropped, or when it lags so far that positions could wrap (`fanOut.ts`). Positions reached
@@ -31,6 +33,7 @@
 import type { Clock } from '../../base/clock.js';
 import { Futex } from '../../base/futex.js';
 import { SleepFlag } from '../../base/sleepFlag.js';
+import { DURABLE_STATE_BYTES, DurableState } from './durableState.js';
 import { hasReadOnlyFlag, hasRecoveringFlags, ReplicaState } from './replicaState.js';
 
 const CHANGE_COUNT = 0;
@@ -77,6 +80,7 @@ const ROWS_MAX = 256;
 export class ReplicationProgress {
   readonly buffer: SharedArrayBuffer;
   readonly replicaState: ReplicaState;
+  readonly durable: DurableState;
   /** Set while the replicator does not poll the feeds. */
   readonly sleepFlag: SleepFlag;
   /** Notified when the progress changes. Read its value before checking progress. */
@@ -100,7 +104,9 @@ export class ReplicationProgress {
     this.changed = new Futex(this.#words, CHANGE_COUNT);
     this.#wake = new Futex(this.#words, WAKE_COUNT);
     this.sleepFlag = new SleepFlag(this.#words, SLEEP_FLAG);
-    this.#rowWords = (this.#words.length - HEADER_BYTES / 4) / ROWS_MAX;
+    const rowsEnd = buffer.byteLength - DURABLE_STATE_BYTES;
+    this.durable = new DurableState(buffer, rowsEnd);
+    this.#rowWords = (rowsEnd - HEADER_BYTES) / 4 / ROWS_MAX;
   }
 
   /** Allocates the shared buffer. `runId` is 16 hex digits. */
@@ -111,7 +117,7 @@ export class ReplicationProgress {
   ): ReplicationProgress {
     const rowBytes = ROW_HEADER_BYTES + Math.ceil(feeds / 16) * 64;
     const progress = new ReplicationProgress(
-      new SharedArrayBuffer(HEADER_BYTES + ROWS_MAX * rowBytes),
+      new SharedArrayBuffer(HEADER_BYTES + ROWS_MAX * rowBytes + DURABLE_STATE_BYTES),
     );
     progress.#longs[RUN_ID_AT / 8] = BigInt(`0x${runId}`);
     progress.#words[MAX_SKEW] = Math.min(maxSkewMs, UNLIMITED_SKEW_MS);
@@ -369,6 +375,11 @@ export class ReplicationProgress {
     this.#notifyAck();
   }
 
+  /** See `DurableState.setCommittedRound`. Also wakes the threads that wait for it. */
+  setCommittedRound(round: number): void {
+    if (this.durable.setCommittedRound(round)) this.#notifyAck();
+  }
+
   /** The last round that a peer has fully applied, apart from dropped writes. */
   ackedRound(row: number): number {
     return Number(Atomics.load(this.#longs, this.#longAt(row, ACKED_ROUND_AT)));
@@ -422,7 +433,12 @@ export class ReplicationProgress {
     const row = this.rowOf(id);
     if (row === undefined) return;
     if (Atomics.exchange(this.#words, this.#at(row) + PEER_STATE, flags) !== flags)
-      Atomics.add(this.#words, PEER_STATE_CHANGES, 1);
+      this.invalidateRoutes();
+  }
+
+  /** Changes the `routingState`. */
+  invalidateRoutes(): void {
+    Atomics.add(this.#words, PEER_STATE_CHANGES, 1);
   }
 
   /** A number that changes with the state flags of any replica, the lease and `isSkewExceeded`. */

@@ -15,6 +15,7 @@ export const RPC_TOPICS = {
   bootstrap: 7,
   lease: 8,
   expiries: 9,
+  durable: 10,
 } as const;
 
 /** Maximum request or response body, in bytes. */

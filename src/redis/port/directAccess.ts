@@ -2,7 +2,7 @@
  * Decides which commands of a connection the core may run straight from its input. All others are
  * only parsed, and become CALLs, which pass every stage of the pipeline.
  */
-import { storedKey } from '../../base/databases.js';
+import { isInMask, storedKey } from '../../base/databases.js';
 import { DIRECT } from '../../pipeline/stage.js';
 import { STATUS } from '../../protocol/status.js';
 import type { CallLimits } from '../../security/callLimits.js';
@@ -107,6 +107,7 @@ export class DirectAccess implements ServeOptions {
     const client = this.#client;
     const { session, transaction } = client;
     const { principal } = session;
+    if (isInMask(client.host.thread.pipeline.indirectDatabases, client.database)) this.suspend();
     const isQueuing = transaction.queued !== undefined;
     const isNew = transaction.watched === undefined && !transaction.hasErrors;
     const hasRole = principal instanceof ClientPrincipal;

@@ -42,6 +42,7 @@ const LAYERS: readonly (readonly string[])[] = [
   ['src/cluster/metadata'],
   ['src/cluster/strong', 'src/cluster/replication'],
   ['src/cluster/repair'],
+  ['src/cluster/durable'],
   ['src/cluster/rebalance'],
   ['src/cluster/coordinator', 'src/cluster/remote'],
   ['src/services/blocking', 'src/services/pubsub', 'src/services/watch'],

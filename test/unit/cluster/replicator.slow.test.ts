@@ -111,6 +111,7 @@ function open(
     minThreadGeneration: () => view.generation,
     forwarder: () => forwarder,
     sendLocal: () => {},
+    pipeline: () => expect.fail('unexpected use of the pipeline'),
     callLocalFrame: () => () => {},
     createRemotes: remotes && (() => remotes),
     makeLink,

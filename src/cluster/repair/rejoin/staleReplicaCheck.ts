@@ -217,7 +217,10 @@ export class StaleReplicaCheck {
       pageKeys: PAGE_KEYS,
       shouldContinue: () => !this.#stopped && this.#isInContact(),
       onPage: (page, next) => {
-        const old = entriesOf(page).filter(({ version }) => versionTimeMs(version) < beforeMs);
+        const old = entriesOf(page).filter(
+          ({ key, version }) =>
+            versionTimeMs(version) < beforeMs && !this.#deps.view.isDurable(key),
+        );
         const verify = (entry: ScanEntry, callback: (outcome: KeyOutcome) => void): void =>
           this.#verifyKey(entry, others, callback);
         mapConcurrently(old, verify, (outcomes) => {

@@ -106,6 +106,7 @@ class ExpectedWrites {
 function withoutStore(timers: ManualTimers) {
   return {
     callLocal: () => expect.fail('unexpected local read'),
+    durableAcks: { merge: () => expect.fail('unexpected durable merge') },
     callLocalFrame: () => expect.fail('unexpected local read'),
     whenExecuted: (_: Session, _deadlineMs: number, callback: () => void) => timers.soon(callback),
     clearVersion: () => 0n,
@@ -121,6 +122,7 @@ function withoutStore(timers: ManualTimers) {
       highestVersion: 0n,
       clearVersions: NO_CLEARS,
       isRejectingWrites: false,
+      durableDatabases: 0,
       observeVersion: () => {},
     },
   };

@@ -1,0 +1,90 @@
+/**
+ * Routes the requests for durable databases, alike under all strategies. They run on the agreed
+ * master, which no node bypasses. Without one, only reads at level `one` go on, on any owner.
+ */
+import { CLEAR_ALL } from '../../base/databases.js';
+import { isRead } from '../../protocol/commands.js';
+import type { ConsistencyLevel } from '../../protocol/consistencyLevel.js';
+import { RequestReader } from '../../protocol/requestReader.js';
+import type { Topology } from '../../topology/topology.js';
+import type { ClusterView } from '../../topology/view.js';
+import { durablePartitionOf, hasQuorum, replicaSetsOf } from '../durable/replicaSets.js';
+import { PHASE, SERVES } from '../replication/durableState.js';
+import type { NodeContext } from '../replication/nodeContext.js';
+import {
+  HANDOVER,
+  lacksMaster,
+  type Route,
+  type RoutedRequest,
+  routeAroundDisk,
+  routeSkewedWrite,
+} from './routing.js';
+
+type Deps = Pick<NodeContext, 'view' | 'progress'>;
+
+const LOCAL: Route = { kind: 'local' };
+const DURABLE: Route = { kind: 'durable' };
+const TAKEOVER: Route = { kind: 'takeover' };
+
+/** One of two members goes on if the other has been demoted. */
+function isInMinority(view: ClusterView): boolean {
+  return view.isIsolated && view.topology?.target.members.length !== 2;
+}
+
+export function routeDurable(
+  deps: Deps,
+  request: RoutedRequest & { readonly level: ConsistencyLevel },
+): Route {
+  const { view, progress } = deps;
+  const { session, opcode, key, level } = request;
+  const master = isInMinority(view) ? undefined : view.chainOf(key)[0];
+  const mayBeStale = isRead(opcode) && level === 'one' && !session.tokenState?.unmet.length;
+  if (master?.id === view.self) {
+    const route = routeAtMaster(deps, request);
+    if (route !== HANDOVER || !mayBeStale) return route;
+    const isStalled = progress.durable.phase === PHASE.stalled || lacksMaster(view, progress, key);
+    return isStalled ? LOCAL : HANDOVER;
+  }
+  if (master !== undefined && view.isAlive(master.id))
+    return session.isPeer ? HANDOVER : { kind: 'forward', targets: [master] };
+  if (!mayBeStale || (master !== undefined && !view.isIsolated)) return HANDOVER;
+  if (view.holds(key)) return LOCAL;
+  return session.isPeer ? HANDOVER : { kind: 'forward', targets: view.groupsOf(key)[0] ?? [] };
+}
+
+function routeAtMaster({ view, progress }: Deps, request: RoutedRequest): Route {
+  const { opcode, key } = request;
+  const { durable, replicaState } = progress;
+  const detour = replicaState.isReadOnly ? routeAroundDisk(view, progress, request) : undefined;
+  if (detour !== undefined) return detour;
+  const isWrite = !isRead(opcode);
+  if (isWrite && progress.isSkewExceeded) return routeSkewedWrite(view, key);
+  if (!replicaState.isLeaseValid || !view.hasTakenOver(key)) return HANDOVER;
+  const serves = durable.serves(durablePartitionOf(view.topology as Topology, key));
+  if (serves >= (isWrite ? SERVES.writes : SERVES.reads)) return isWrite ? DURABLE : LOCAL;
+  return durable.phase === PHASE.stalled ? HANDOVER : TAKEOVER;
+}
+
+/** Whether this node runs the same slots of a Redis client in durable and in other databases. */
+export function hasCommonRoutes({ view, progress }: Deps): boolean {
+  const { durable, replicaState } = progress;
+  if (view.isIsolated || view.bypassed.length > 0 || replicaState.isReadOnly) return false;
+  return durable.phase === PHASE.steady && view.topology?.strategy !== 'chain';
+}
+
+export function hasDurableKey(view: ClusterView, frame: Uint8Array): boolean {
+  if (view.durable === 0) return false;
+  for (const reader = new RequestReader(frame); reader.next(); )
+    if (view.isDurable(frame, reader.keyAt, reader.valueAt)) return true;
+  return false;
+}
+
+/** Whether the members that `respond` include a master and a quorum for all that a clear covers. */
+export function mayClear(view: ClusterView, target: number, responds: (id: string) => boolean) {
+  const databases = target === CLEAR_ALL ? view.durable : view.durable & (1 << (target - 1));
+  if (databases === 0) return true;
+  const sets = new Set(replicaSetsOf(view.topology as Topology, databases).values());
+  return (
+    !isInMinority(view) && [...sets].every((it) => responds(it.master) && hasQuorum(it, responds))
+  );
+}

@@ -1,0 +1,64 @@
+/** Tells operators when durable databases wait, and for whom. */
+
+import { databasesIn } from '../../base/databases.js';
+import { STATUS, statusName } from '../../protocol/status.js';
+import { durableDatabasesOf, type Topology } from '../../topology/topology.js';
+import { PHASE, SERVES } from '../replication/durableState.js';
+import type { NodeContext } from '../replication/nodeContext.js';
+import type { Master } from './master.js';
+import { type ReplicaSet, replicaSetsOf } from './replicaSets.js';
+
+export interface DurableStatus {
+  /** The partitions of which this node is the master, and that take no writes. */
+  readonly waitingPartitions: number;
+  /** The other owners that lack writes of this node's partitions, and are not being sent them. */
+  readonly laggingOwners: number;
+  /** Follows the node's name in the cluster status. */
+  readonly issue: string | undefined;
+}
+
+export function durableStatusOf(
+  { view, progress }: Pick<NodeContext, 'view' | 'progress'>,
+  master: Master,
+  own: ReadonlyMap<number, ReplicaSet>,
+): DurableStatus {
+  const waiting = [...own].filter(([partition]) => master.serves(partition) !== SERVES.writes);
+  const lagging = [...master.lagging().keys()];
+  const awaited = waiting.flatMap(([partition, { owners, sources }]) => {
+    if (master.sets.has(partition))
+      return owners.filter((id) => !view.isInSync(id) || !master.has(id, partition));
+    const down = sources.filter((id) => !view.isAlive(id));
+    return down.length > 0 ? down : sources.filter((id) => id !== view.self);
+  });
+  const issues = lagging
+    .filter(({ id }) => view.isAlive(id))
+    .map(({ id, refusal }) =>
+      refusal === STATUS.OK
+        ? `is copying durable databases to ${id}`
+        : `cannot copy durable databases to ${id}: ${statusName(refusal)}`,
+    );
+  if (waiting.length > 0) {
+    const verb = progress.durable.phase === PHASE.stalled ? 'refuses' : 'delays';
+    const ids = [...new Set(awaited)].sort().join(', ') || 'its threads';
+    issues.unshift(`${verb} writes to durable databases while it waits for ${ids}`);
+  }
+  const issue = issues.join('; ') || undefined;
+  return { waitingPartitions: waiting.length, laggingOwners: lagging.length, issue };
+}
+
+/** The issues that no master reports: members that disagree, and masters that are down. */
+export function durableIssues(topology: Topology | undefined, down: readonly string[]): string[] {
+  if (topology === undefined) return [];
+  const databases = durableDatabasesOf(topology);
+  const issues = topology.target.members.flatMap(({ id, durable = 0 }) =>
+    databasesIn(databases & ~durable).map(
+      (database) =>
+        `${id} may evict keys of durable database ${database}: give it a noeviction quota`,
+    ),
+  );
+  const sets = down.length === 0 ? [] : [...new Set(replicaSetsOf(topology, databases).values())];
+  const masters = down.filter((id) => sets.some(({ master }) => master === id));
+  return masters.length === 0
+    ? issues
+    : [...issues, `durable databases wait for ${masters.join(', ')}`];
+}

@@ -1,0 +1,246 @@
+/**
+ * A master's stream of entries to one other node. One message is in flight at a time, and the next
+ * has all cuts that were taken meanwhile.
+ *
+ *   a partition:   unlinked ─▶ catching up (`catchUp.ts`) ─▶ streamed ─▶ linked
+ *
+ * Nothing is sent twice. Any failure unlinks all partitions, and the master claims them again.
+ */
+import { backoffMs } from '../../base/backoff.js';
+import * as field from '../../base/fieldCodec.js';
+import { STATUS } from '../../protocol/status.js';
+import type { Topology } from '../../topology/topology.js';
+import { type DurableContext, randomId } from './context.js';
+import {
+  type Batch,
+  claimCodec,
+  decodeBatch,
+  encodeBatch,
+  KIND,
+  type Message,
+  NO_BYTES,
+  PART_BYTES,
+  partRequest,
+} from './messages.js';
+import { type Entry, sizeOf } from './partitionLogs.js';
+
+export interface FollowerEvents {
+  readonly onAck: () => void;
+  /** The partitions that are linked or throttled have changed. */
+  readonly onChange: () => void;
+}
+
+/** The entries that were made while a follower's keys were compared. */
+export interface Backlog {
+  readonly entries: Entry[];
+  bytes: number;
+}
+
+/** `batch` is undefined unless the status is OK and the response has one. */
+type Callback = (batch: Batch | undefined, status: number) => void;
+
+/** Entries that must be applied together. */
+interface Unit {
+  readonly round: number;
+  readonly entries: readonly Entry[];
+  /** What counts towards the capacity. */
+  readonly bytes: number;
+  readonly onAck?: () => void;
+}
+
+const TIMEOUT_MS = 5_000;
+const RETRY_MS = { min: 10, max: 1_000 };
+
+export class Follower {
+  readonly id: string;
+  /** The partitions of which it has every entry that is not in the queue. */
+  readonly linked = new Set<number>();
+  readonly catchingUp = new Map<number, Backlog>();
+  /** The status with which it last refused a batch; OK once it has caught up. */
+  refusal: number = STATUS.OK;
+  /** The first round with an entry that it was not sent, until all its partitions are linked. */
+  missedRound = Number.POSITIVE_INFINITY;
+  /** On the monotonic clock: no catch-up starts before. */
+  retryAtMs = 0;
+  readonly #context: DurableContext;
+  readonly #events: FollowerEvents;
+  /** Those that are linked, or will be when the end of their catch-up is acknowledged. */
+  readonly #streamed = new Set<number>();
+  readonly #calls: { readonly message: Message; readonly callback: Callback }[] = [];
+  #claim: number;
+  #queue: Unit[] = [];
+  #queuedBytes = 0;
+  #isAppending = false;
+  #sentClears = NO_BYTES;
+  #failures = 0;
+  #lastRound = 0;
+
+  constructor(context: DurableContext, id: string, events: FollowerEvents) {
+    this.id = id;
+    this.#context = context;
+    this.#events = events;
+    this.#claim = randomId(context.random);
+  }
+
+  /** The round of the oldest entry that it has not acknowledged. */
+  get awaitedRound(): number {
+    return this.#queue[0]?.round ?? Number.POSITIVE_INFINITY;
+  }
+
+  isUnlinked(partition: number): boolean {
+    return !this.#streamed.has(partition) && !this.catchingUp.has(partition);
+  }
+
+  /** Whether a partition's writes must wait, because its catch-up would otherwise never end. */
+  throttles(partition: number): boolean {
+    return (this.catchingUp.get(partition)?.bytes ?? 0) > this.#context.limits.capacity;
+  }
+
+  /** Keeps earlier masters from appending, and asks for the positions. */
+  claim(partitions: readonly number[], callback: Callback): void {
+    const { cluster, version } = this.#context.view.topology as Topology;
+    this.#call(KIND.claim, field.encode(claimCodec, { cluster, version, partitions }), callback);
+  }
+
+  /** Asks for the entries after these positions. Fails if the claim is no longer the latest. */
+  fetch(entries: readonly Entry[], callback: Callback): void {
+    this.#call(KIND.fetch, encodeBatch({ clears: NO_BYTES, entries }), callback);
+  }
+
+  /** Takes the entries of one cut for the partitions that it owns. */
+  put(round: number, all: readonly Entry[]): void {
+    const entries: Entry[] = [];
+    this.#lastRound = round;
+    for (const entry of all) {
+      if (this.#streamed.has(entry.partition)) entries.push(entry);
+      else this.#keep(round, entry);
+    }
+    if (entries.length === 0) return;
+    const isFull = this.#queuedBytes > this.#context.limits.capacity;
+    this.#enqueue({ round, entries, bytes: sizeOf(entries) });
+    if (isFull) this.unlinkAll();
+  }
+
+  #keep(round: number, entry: Entry): void {
+    this.missedRound = Math.min(this.missedRound, round);
+    const backlog = this.catchingUp.get(entry.partition);
+    if (backlog === undefined) return;
+    backlog.entries.push(entry);
+    backlog.bytes += entry.bytes.length;
+    if (this.throttles(entry.partition)) this.#events.onChange();
+  }
+
+  /** Sends a part of a catch-up. After a failure, `onAck` is never called. */
+  send(entries: readonly Entry[], onAck: () => void): void {
+    this.#enqueue({ round: this.#lastRound + 1, entries, bytes: 0, onAck });
+  }
+
+  /** Ends a catch-up with the entries that lead to this node's positions. */
+  link(partitions: readonly number[], entries: readonly Entry[]): void {
+    for (const partition of partitions) {
+      this.catchingUp.delete(partition);
+      this.#streamed.add(partition);
+    }
+    this.send(entries, () => {
+      for (const it of partitions) if (this.#streamed.has(it)) this.linked.add(it);
+      this.#failures = 0;
+      this.refusal = STATUS.OK;
+      this.#events.onChange();
+    });
+  }
+
+  /** Also ends the catch-up that the partition is part of. */
+  unlink(partition: number): void {
+    this.linked.delete(partition);
+    this.#streamed.delete(partition);
+    const backlog = this.catchingUp.get(partition);
+    if (backlog === undefined) return;
+    for (const [other, it] of this.catchingUp) if (it === backlog) this.catchingUp.delete(other);
+  }
+
+  unlinkAll(): void {
+    this.missedRound = Math.min(this.missedRound, this.awaitedRound);
+    this.linked.clear();
+    this.#streamed.clear();
+    this.catchingUp.clear();
+    // A batch that is still in transit must not be applied after the next claim.
+    this.#claim = randomId(this.#context.random);
+    this.#queue = [];
+    this.#queuedBytes = 0;
+    this.#isAppending = false;
+    this.#sentClears = NO_BYTES;
+    this.backOff();
+  }
+
+  backOff(): void {
+    const delayMs = backoffMs(this.#failures++, RETRY_MS.min, RETRY_MS.max);
+    this.retryAtMs = this.#context.clock.monotonicMs() + delayMs;
+    this.#events.onChange();
+  }
+
+  retryNow(): void {
+    this.#failures = 0;
+    this.retryAtMs = 0;
+  }
+
+  #enqueue(unit: Unit): void {
+    this.#queue.push(unit);
+    this.#queuedBytes += unit.bytes;
+    this.#append();
+  }
+
+  #append(): void {
+    const queue = this.#queue;
+    if (this.#isAppending || queue.length === 0) return;
+    let count = 0;
+    let bytes = 0;
+    while (count < queue.length && bytes < PART_BYTES / 2) bytes += (queue[count++] as Unit).bytes;
+    const entries = queue.slice(0, count).flatMap((unit) => unit.entries);
+    const clears = this.#context.clears();
+    const body = encodeBatch({ clears: clears === this.#sentClears ? NO_BYTES : clears, entries });
+    this.#sentClears = clears;
+    this.#isAppending = true;
+    this.#call(KIND.append, body, (_, status) => {
+      if (queue !== this.#queue) return;
+      if (status !== STATUS.OK) {
+        if (status !== STATUS.UNAVAILABLE && status !== STATUS.NOT_MASTER) this.refusal = status;
+        this.unlinkAll();
+        return;
+      }
+      this.#isAppending = false;
+      this.#queuedBytes -= bytes;
+      for (const { onAck } of queue.splice(0, count)) onAck?.();
+      this.#events.onAck();
+      this.#append();
+    });
+  }
+
+  #call(kind: number, body: Uint8Array, callback: Callback): void {
+    const message = { kind, claim: this.#claim, body };
+    if (this.#calls.push({ message, callback }) === 1) this.#sendPart(message, 0);
+  }
+
+  #sendPart(message: Message, offset: number): void {
+    const { view, forwarder, clock, timers } = this.#context;
+    const member = view.isAlive(this.id) ? view.memberOf(this.id) : undefined;
+    if (member === undefined || message.claim !== this.#claim || !forwarder.canReach(member)) {
+      timers.soon(() => this.#endCall(undefined, STATUS.UNAVAILABLE));
+      return;
+    }
+    const deadlineMs = clock.monotonicMs() + TIMEOUT_MS;
+    forwarder.request(member, partRequest(message, offset), deadlineMs, (response) => {
+      const next = offset + PART_BYTES;
+      if (response?.status !== STATUS.OK)
+        this.#endCall(undefined, response?.status ?? STATUS.UNAVAILABLE);
+      else if (next < message.body.length) this.#sendPart(message, next);
+      else if (message.kind === KIND.append) this.#endCall(undefined, STATUS.OK);
+      else this.#endCall(decodeBatch(Buffer.from(response.body())), STATUS.OK);
+    });
+  }
+
+  #endCall(batch: Batch | undefined, status: number): void {
+    const call = this.#calls.shift();
+    if (this.#calls[0] !== undefined) this.#sendPart(this.#calls[0].message, 0);
+    call?.callback(batch, status);
+  }
+}

@@ -1,0 +1,233 @@
+/**
+ * The durable partitions that this node has taken over: their entries, followers and quorums.
+ *
+ *   a cut ─▶ one entry per partition ─▶ followers ─▶ a quorum has them ─▶ the round is committed
+ *
+ * All partitions share the committed round, so a request need not say which of them it has written.
+ */
+import { SERVES } from '../replication/durableState.js';
+import { CatchUp } from './catchUp.js';
+import { type DurableContext, randomId } from './context.js';
+import type { CutReader } from './cutReader.js';
+import { Follower } from './follower.js';
+import { createEntry, type Entry } from './partitionLogs.js';
+import { hasQuorum, type Quorum, type ReplicaSet } from './replicaSets.js';
+
+interface Uncommitted {
+  readonly round: number;
+  readonly partition: number;
+  /** On the monotonic clock. */
+  readonly sinceMs: number;
+}
+
+/** A partition without a quorum holds up the others for this long, which allows for a demotion. */
+const QUORUM_WAIT_MS = 4_000;
+
+export class Master {
+  readonly sets = new Map<number, ReplicaSet>();
+  /** Those of `sets` that take no more writes, and deliver the last ones under their old quorums. */
+  readonly draining = new Set<number>();
+  readonly followers = new Map<string, Follower>();
+  /** The round of the latest cut. */
+  cutRound = 0;
+  readonly #context: DurableContext;
+  readonly #onChange: () => void;
+  #author: number;
+  #uncommitted: Uncommitted[] = [];
+  /** By follower, the round from which writes meet the quorums of its promise. */
+  readonly #promises = new Map<string, number>();
+
+  constructor(context: DurableContext, onChange: () => void) {
+    this.#context = context;
+    this.#onChange = onChange;
+    this.#author = randomId(context.random);
+  }
+
+  readonly followerOf = (id: string): Follower => {
+    let follower = this.followers.get(id);
+    if (follower === undefined) {
+      const events = { onAck: () => this.commit(), onChange: this.#onChange };
+      follower = new Follower(this.#context, id, events);
+      this.followers.set(id, follower);
+    }
+    return follower;
+  };
+
+  /** Follows a topology change. The partitions that are not in `kept` begin to drain. */
+  retain(kept: ReadonlyMap<number, ReplicaSet>): void {
+    this.#promises.clear();
+    // A partition may return to this node after its last entries were rolled back.
+    this.#author = randomId(this.#context.random);
+    for (const [partition, { owners }] of this.sets) {
+      const set = this.draining.has(partition) ? undefined : kept.get(partition);
+      if (set === undefined) this.draining.add(partition);
+      else this.sets.set(partition, set);
+      for (const id of owners) {
+        const follower = this.followers.get(id);
+        const stays = set ? set.owners.includes(id) : !follower?.catchingUp.has(partition);
+        if (!stays) follower?.unlink(partition);
+      }
+    }
+    for (const follower of this.followers.values()) follower.retryNow();
+  }
+
+  /** Gives up the draining partitions. */
+  release(): void {
+    this.commit();
+    this.#abandon((partition) => this.draining.has(partition));
+    for (const partition of this.draining) {
+      for (const id of this.sets.get(partition)?.owners ?? [])
+        this.followers.get(id)?.unlink(partition);
+      this.sets.delete(partition);
+    }
+    this.draining.clear();
+  }
+
+  /** Sends the writes up to a new cut. Returns false if none can be taken now. */
+  replicate(reader: CutReader): boolean {
+    const { progress, logs, clock } = this.#context;
+    const round = progress.beginRound();
+    const entries: Entry[] = [];
+    const isCut = reader.takeCut((partition, records) => {
+      if (!this.sets.has(partition)) return this.discard(partition);
+      const previous = logs.positionOf(partition);
+      const position = { index: previous.index + 1, author: this.#author };
+      entries.push(createEntry(partition, previous, position, records));
+    });
+    if (!isCut) return false;
+    // The fan-out begins rounds too, so these writes may be of any round since the previous cut.
+    if (entries.length > 0) this.#send(this.cutRound + 1, entries, clock.monotonicMs());
+    this.cutRound = round;
+    this.commit();
+    return true;
+  }
+
+  #send(round: number, entries: readonly Entry[], sinceMs: number): void {
+    for (const entry of entries) {
+      this.#context.logs.append(entry);
+      this.#uncommitted.push({ round, partition: entry.partition, sinceMs });
+    }
+    for (const [id, follower] of this.followers) {
+      const owned = entries.filter(({ partition }) =>
+        this.sets.get(partition)?.owners.includes(id),
+      );
+      follower.put(round, owned);
+    }
+  }
+
+  /** This node has written to a partition without being its master. */
+  discard(partition: number): void {
+    const { logs, progress } = this.#context;
+    // The master's next batch fails, and the catch-up after it rolls the write back.
+    logs.claim([partition], this.#author);
+    logs.reset(partition);
+    progress.durable.markLost(progress.beginRound());
+  }
+
+  /** Whether an owner has a partition's entries up to a round. With 0, whether it is linked. */
+  has(id: string, partition: number, round = 0): boolean {
+    const follower = this.followers.get(id);
+    if (follower === undefined) return id === this.#context.view.self;
+    return follower.linked.has(partition) && follower.awaitedRound > round;
+  }
+
+  #hasQuorum(partition: number, round = 0): boolean {
+    const set = this.sets.get(partition) as ReplicaSet;
+    return hasQuorum(set, (id) => this.has(id, partition, round));
+  }
+
+  commit(): void {
+    const { progress } = this.#context;
+    const waiting = this.#uncommitted;
+    const count = waiting.findIndex(({ partition, round }) => !this.#hasQuorum(partition, round));
+    waiting.splice(0, count < 0 ? waiting.length : count);
+    progress.setCommittedRound(waiting[0] ? waiting[0].round - 1 : this.cutRound);
+  }
+
+  /** Fails the requests that wait for a partition without a quorum. Their writes stay. */
+  abandonOverdue(nowMs: number): void {
+    if (nowMs - (this.#uncommitted[0]?.sinceMs ?? nowMs) >= QUORUM_WAIT_MS)
+      this.#abandon((partition) => !this.#hasQuorum(partition));
+  }
+
+  #abandon(isLost: (partition: number) => boolean): void {
+    const { progress } = this.#context;
+    const rest = this.#uncommitted.filter(({ partition }) => !isLost(partition));
+    if (rest.length === this.#uncommitted.length) return;
+    progress.durable.markLost(progress.beginRound());
+    this.#uncommitted = rest;
+    this.commit();
+  }
+
+  /** Whether a follower has yet to acknowledge entries up to this round that it was sent. */
+  isSending(round = Number.MAX_SAFE_INTEGER): boolean {
+    for (const { awaitedRound } of this.followers.values()) if (awaitedRound <= round) return true;
+    return false;
+  }
+
+  /** One of `SERVES`. */
+  serves(partition: number): number {
+    const set = this.sets.get(partition);
+    if (set === undefined || this.draining.has(partition)) return SERVES.nothing;
+    const isThrottled = set.owners.some((id) => this.followers.get(id)?.throttles(partition));
+    return !isThrottled && this.#hasQuorum(partition) ? SERVES.writes : SERVES.reads;
+  }
+
+  /** The partitions in which each follower is not linked. */
+  lagging(): Map<Follower, number[]> {
+    const lagging = new Map<Follower, number[]>();
+    for (const [partition, { owners }] of this.sets) {
+      for (const id of owners) {
+        if (this.draining.has(partition) || this.has(id, partition)) continue;
+        const follower = this.followerOf(id);
+        if (lagging.get(follower)?.push(partition) === undefined)
+          lagging.set(follower, [partition]);
+      }
+    }
+    return lagging;
+  }
+
+  /** Starts the catch-ups that are due. Returns the time of the next. */
+  catchUp(nowMs: number): number {
+    const { view, propose } = this.#context;
+    const lagging = this.lagging();
+    let dueMs = Number.POSITIVE_INFINITY;
+    for (const [id, follower] of this.followers) {
+      if (!lagging.has(follower)) follower.missedRound = Number.POSITIVE_INFINITY;
+      const unlinked = lagging.get(follower)?.filter((it) => follower.isUnlinked(it)) ?? [];
+      if (unlinked.length === 0) continue;
+      // A promise holds for as long as its topology, and writes may be waiting for this follower.
+      if (this.#promises.delete(id))
+        propose({ kind: 'advance', version: view.topology?.version ?? 0 });
+      if (!view.isAlive(id)) continue;
+      if (nowMs < follower.retryAtMs) dueMs = Math.min(dueMs, follower.retryAtMs);
+      else new CatchUp(this.#context, follower, (it) => this.sets.get(it)).start(unlinked);
+    }
+    return dueMs;
+  }
+
+  /**
+   * Whether the next topology change may make these owners sources of their partitions. This node
+   * may learn of that change late, so its writes meet the quorums after it from now on.
+   */
+  promise(future: (set: ReplicaSet) => { sources: readonly string[]; quorum: Quorum }): boolean {
+    const futures = new Map([...new Set(this.sets.values())].map((set) => [set, future(set)]));
+    for (const [partition, set] of this.sets)
+      if (!futures.get(set)?.sources.every((id) => this.has(id, partition))) return false;
+    const ids = new Set<string>();
+    for (const [set, { sources, quorum }] of futures) {
+      const isKnown = ({ voters, size }: Quorum): boolean =>
+        size === quorum.size && voters.join() === quorum.voters.join();
+      const isNew = !set.quorums.some(isKnown);
+      if (isNew) set.quorums.push(quorum);
+      for (const id of sources) {
+        if (isNew || !this.#promises.has(id)) this.#promises.set(id, this.cutRound);
+        set.promised.add(id);
+        ids.add(id);
+      }
+    }
+    ids.delete(this.#context.view.self);
+    this.#onChange();
+    return [...ids].every((id) => this.followerOf(id).awaitedRound > (this.#promises.get(id) ?? 0));
+  }
+}

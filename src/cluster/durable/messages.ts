@@ -1,0 +1,99 @@
+/**
+ * What the master of durable partitions sends to their other owners. A message can exceed a frame,
+ * so it travels in DURABLE requests that each hold a part.
+ *
+ *   key    0 kind u8 | 1 claim u32 | 5 offset of the part u32 | 9 size of the message u32
+ *
+ *   kind     message                                  response
+ *   claim    `claimCodec`                             a batch: empty entries with the positions
+ *   fetch    a batch: empty entries with positions    a batch: the entries after them, if kept
+ *   append   a batch                                  nothing, once it is applied and logged
+ *
+ *   batch   0 size of the clears u32 | 4 CLEAR requests | entries (`partitionLogs.ts`)
+ */
+import { asBuffer } from '../../base/asBuffer.js';
+import {
+  type ClearVersions,
+  clearTarget,
+  clearVersionOf,
+  databasesIn,
+} from '../../base/databases.js';
+import * as field from '../../base/fieldCodec.js';
+import { SLOTS } from '../../base/slot.js';
+import { u32At } from '../../protocol/bytes.js';
+import { requestFrame } from '../../protocol/request.js';
+import { OP_DURABLE } from '../../protocol/wire.js';
+import { replicatedClearRequest } from '../replication/replicaRequests.js';
+import { decodeEntries, type Entry } from './partitionLogs.js';
+
+export const KIND = { claim: 0, fetch: 1, append: 2 } as const;
+export const PART_BYTES = 128 * 1024;
+export const NO_BYTES: Uint8Array = new Uint8Array(0);
+const KEY_BYTES = 13;
+
+export interface Message {
+  readonly kind: number;
+  /** A positive 31-bit number that the master has chosen for this owner. */
+  readonly claim: number;
+  readonly body: Uint8Array;
+}
+
+export function partRequest({ kind, claim, body }: Message, offset: number): Uint8Array {
+  const key = Buffer.allocUnsafe(KEY_BYTES);
+  key[0] = kind;
+  key.writeUInt32LE(claim, 1);
+  key.writeUInt32LE(offset, 5);
+  key.writeUInt32LE(body.length, 9);
+  const value = body.subarray(offset, offset + PART_BYTES);
+  return requestFrame({ id: 0, opcode: OP_DURABLE, key, value });
+}
+
+export function decodePartKey(key: Uint8Array) {
+  const claim = u32At(key, 1) | 0;
+  if (key.length !== KEY_BYTES || claim <= 0) return undefined;
+  return { kind: key[0] as number, claim, offset: u32At(key, 5), size: u32At(key, 9) };
+}
+
+export const claimCodec = field.struct({
+  cluster: field.hex64,
+  version: field.count,
+  partitions: field.list(
+    field.u16,
+    field.checked(field.u16, (partition) => partition < SLOTS),
+  ),
+});
+
+/** Asks a master, over the gossip RPC, whether the sender may be restored in this topology. */
+export const restorationCodec = field.struct({
+  cluster: field.hex64,
+  version: field.count,
+  runId: field.hex64,
+});
+
+/** An owner applies all of it or nothing. */
+export interface Batch {
+  readonly clears: Uint8Array;
+  readonly entries: readonly Entry[];
+}
+
+export function encodeBatch({ clears, entries }: Batch): Uint8Array {
+  const header = Buffer.allocUnsafe(4);
+  header.writeUInt32LE(clears.length);
+  return Buffer.concat([header, clears, ...entries.map(({ bytes }) => bytes)]);
+}
+
+/** Returns views, or undefined if the bytes are malformed. */
+export function decodeBatch(bytes: Uint8Array): Batch | undefined {
+  const end = 4 + u32At(bytes, 0);
+  const entries = end <= bytes.length ? decodeEntries(asBuffer(bytes.subarray(end))) : undefined;
+  return entries && { clears: bytes.subarray(4, end), entries };
+}
+
+/** The latest clears of the `databases`. None can be rolled back, so owners adopt each other's. */
+export function clearRequests(versions: ClearVersions, databases: number): Uint8Array {
+  const requests = databasesIn(databases).flatMap((database) => {
+    const version = clearVersionOf(versions, database);
+    return version === 0n ? [] : [replicatedClearRequest(clearTarget(database), version)];
+  });
+  return Buffer.concat(requests);
+}

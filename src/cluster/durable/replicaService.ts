@@ -1,0 +1,153 @@
+/** Serves the messages of the masters of durable partitions (`messages.ts`), on any thread. */
+import * as field from '../../base/fieldCodec.js';
+import { tryDecode } from '../../base/fields.js';
+import type { Pipeline } from '../../pipeline/pipeline.js';
+import type { Service } from '../../pipeline/services.js';
+import type { Session } from '../../pipeline/session.js';
+import { u32At } from '../../protocol/bytes.js';
+import type { RequestReader } from '../../protocol/requestReader.js';
+import { responseMessage } from '../../protocol/response.js';
+import { STATUS } from '../../protocol/status.js';
+import { OP_DURABLE, RESPONSE_HAS_VALUE, RESPONSE_STATUS_AT } from '../../protocol/wire.js';
+import type { Store } from '../../store/store.js';
+import type { NodeContext } from '../replication/nodeContext.js';
+import {
+  type Batch,
+  claimCodec,
+  clearRequests,
+  decodeBatch,
+  decodePartKey,
+  encodeBatch,
+  KIND,
+  type Message,
+  NO_BYTES,
+} from './messages.js';
+import { createEntry, PartitionLogs, recordsOf, UNKNOWN } from './partitionLogs.js';
+
+export interface ReplicaServiceDeps extends Pick<NodeContext, 'view' | 'progress'> {
+  readonly pipeline: Pick<Pipeline, 'applyBatch' | 'whenLogged'>;
+  readonly store: Pick<Store, 'clearVersions'>;
+}
+
+type Respond = (status: number, batch?: Batch) => void;
+
+function firstRefusal(responses: Uint8Array): number | undefined {
+  for (let at = 0; at < responses.length; at += u32At(responses, at)) {
+    const status = responses[at + RESPONSE_STATUS_AT];
+    if (status !== STATUS.OK && status !== STATUS.EXISTS) return status;
+  }
+  return undefined;
+}
+
+/** Applies a batch unless another master has claimed one of its partitions since `claim`. */
+export function applyEntries(
+  pipeline: Pick<Pipeline, 'applyBatch'>,
+  logs: PartitionLogs,
+  claim: number,
+  { clears, entries }: Batch,
+  done: (status: number) => void,
+): void {
+  const partitions = [...new Set(entries.map(({ partition }) => partition))];
+  if (!logs.lock(partitions, claim)) {
+    done(STATUS.NOT_MASTER);
+    return;
+  }
+  const finish = (status: number, responses: Uint8Array): void => {
+    const refusal = firstRefusal(responses);
+    if (refusal !== undefined) for (const partition of partitions) logs.reset(partition);
+    else if (status === STATUS.OK) for (const entry of entries) logs.append(entry);
+    logs.unlock(partitions, claim);
+    done(refusal ?? status);
+  };
+  const frame = Buffer.concat([clears, ...entries.map(recordsOf)]);
+  if (frame.length === 0) finish(STATUS.OK, NO_BYTES);
+  else pipeline.applyBatch(frame, finish);
+}
+
+export class ReplicaService implements Service {
+  readonly opcodes = [OP_DURABLE];
+  readonly #deps: ReplicaServiceDeps;
+  readonly #logs: PartitionLogs;
+  /** The parts of each session's unfinished message. */
+  readonly #received = new WeakMap<Session, { readonly parts: Buffer[]; bytes: number }>();
+
+  constructor(deps: ReplicaServiceDeps) {
+    this.#deps = deps;
+    this.#logs = new PartitionLogs(deps.progress.durable.logMemory);
+  }
+
+  handle(session: Session, request: RequestReader): void {
+    const { id, opcode } = request;
+    const respond: Respond = (status, batch) => {
+      const value = batch && { flags: RESPONSE_HAS_VALUE, body: encodeBatch(batch) };
+      if (session.isOpen) session.send(responseMessage({ id, opcode, status, ...value }));
+    };
+    const part = decodePartKey(request.key());
+    const earlier = part?.offset === 0 ? undefined : this.#received.get(session);
+    const received = earlier ?? { parts: [], bytes: 0 };
+    this.#received.delete(session);
+    if (!session.isPeer || part?.offset !== received.bytes) {
+      respond(session.isPeer ? STATUS.BAD_REQUEST : STATUS.FORBIDDEN);
+      return;
+    }
+    const value = Buffer.from(request.value());
+    received.parts.push(value);
+    received.bytes += value.length;
+    if (received.bytes < part.size) {
+      this.#received.set(session, received);
+      respond(STATUS.OK);
+    } else {
+      const body = earlier ? Buffer.concat(received.parts) : value;
+      this.#serve({ kind: part.kind, claim: part.claim, body }, respond);
+    }
+  }
+
+  #serve({ kind, claim, body }: Message, respond: Respond): void {
+    const batch = kind === KIND.claim ? undefined : decodeBatch(body);
+    if (kind === KIND.claim) this.#claim(claim, body, respond);
+    else if (kind === KIND.fetch && batch) this.#fetch(claim, batch, respond);
+    else if (kind === KIND.append && batch) this.#append(claim, batch, respond);
+    else respond(STATUS.BAD_REQUEST);
+  }
+
+  /** Only a master of this node's latest topology may claim, so a deposed one cannot return. */
+  #claim(claim: number, body: Uint8Array, respond: Respond): void {
+    const { view, progress, store } = this.#deps;
+    const request = tryDecode(() => field.decode(claimCodec, body));
+    if (request === undefined) {
+      respond(STATUS.BAD_REQUEST);
+      return;
+    }
+    const { cluster, version, partitions } = request;
+    const isCurrent = (): boolean =>
+      cluster === view.topology?.cluster && version === progress.durable.settledVersion;
+    const isClaimed = isCurrent() && this.#logs.claim(partitions, claim);
+    const entries = (isClaimed ? partitions : []).map((partition) =>
+      createEntry(partition, UNKNOWN, this.#logs.positionOf(partition)),
+    );
+    // The main thread may have installed another topology in between.
+    if (!isClaimed || !isCurrent()) respond(STATUS.UNAVAILABLE);
+    else respond(STATUS.OK, { clears: clearRequests(store.clearVersions, view.durable), entries });
+  }
+
+  #fetch(claim: number, { entries: wanted }: Batch, respond: Respond): void {
+    const partitions = wanted.map(({ partition }) => partition);
+    if (!this.#logs.lock(partitions, claim)) {
+      respond(STATUS.NOT_MASTER);
+      return;
+    }
+    const entries = wanted.flatMap(
+      (it) => this.#logs.entriesAfter(it.partition, it.position) ?? [],
+    );
+    this.#logs.unlock(partitions, claim);
+    respond(STATUS.OK, { clears: NO_BYTES, entries });
+  }
+
+  #append(claim: number, batch: Batch, respond: Respond): void {
+    const { pipeline } = this.#deps;
+    applyEntries(pipeline, this.#logs, claim, batch, (status) => {
+      if (status === STATUS.OK) pipeline.whenLogged(respond);
+      else respond(status);
+    });
+  }
+}

@@ -1,0 +1,24 @@
+/** Keeps a resync from a remote cluster from writing to durable databases past their masters. */
+
+import { FrameCall } from '../../pipeline/localClient.js';
+import type { Pipeline } from '../../pipeline/pipeline.js';
+import { OP_MERGE, REQUEST_OPCODE_AT } from '../../protocol/wire.js';
+import { PEER } from '../../security/principal.js';
+import type { ClusterView } from '../../topology/view.js';
+import type { CallLocalFrame } from '../repair/batches.js';
+
+/** Like `callLocalFrame`, but passes merges through the coordinator, as if a peer had sent them. */
+export function withRoutedMerges(
+  view: ClusterView,
+  pipeline: () => Pick<Pipeline, 'open' | 'submit' | 'close'>,
+  callLocalFrame: CallLocalFrame,
+): CallLocalFrame {
+  return (frame, callback) => {
+    if (view.durable === 0 || frame[REQUEST_OPCODE_AT] !== OP_MERGE)
+      return callLocalFrame(frame, callback);
+    const session = new FrameCall(PEER, callback);
+    pipeline().open(session);
+    pipeline().submit(session, frame);
+    return () => pipeline().close(session);
+  };
+}

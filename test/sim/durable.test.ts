@@ -1,0 +1,258 @@
+/** Durable databases in planned changes and chosen faults. `queueScenario.ts` has random ones. */
+import { afterEach, beforeAll, describe, expect, it } from 'vitest';
+import { clearTarget } from '../../src/base/databases.js';
+import { seededRandom } from '../../src/base/random.js';
+import type { Flags } from '../../src/config/layers.js';
+import type { Request } from '../../src/protocol/request.js';
+import { statusName } from '../../src/protocol/status.js';
+import * as wire from '../../src/protocol/wire.js';
+import { loadScriptEngine } from '../../src/redis/scripting/evalCommands.js';
+import { CLIENT, PEER } from '../../src/security/principal.js';
+import { describeWrite } from '../support/queue/queueHistory.js';
+import { QueueWorkload } from '../support/queue/queueWorkload.js';
+import { QUEUE_SETTINGS, type Queue } from '../support/queue/transactions.js';
+import { variants } from '../support/tier.js';
+import { SimulatedQueueCluster } from './queueCluster.js';
+import { freeWorlds, World } from './world.js';
+
+const SIZES = { memory: '16mb', 'max-value': '512kb' };
+/** Only the unsharded database, whose single partition is cheap to simulate. */
+const ONE_QUEUE = { quota: '2=4mb:noeviction' };
+const QUEUE: Queue = { database: 2, prefix: '', isDurable: true };
+const FLUSH = { opcode: wire.OP_CLEAR, encoding: clearTarget(QUEUE.database) };
+const DEMOTION_MS = 8_000;
+
+class Fixture {
+  readonly world = new World(1);
+  readonly cluster: SimulatedQueueCluster;
+  readonly workload: QueueWorkload;
+
+  static async start(size: number, flags: Flags, threads = 0): Promise<Fixture> {
+    const fixture = new Fixture(size, flags, threads);
+    for (const id of fixture.cluster.members) await fixture.cluster.start(id);
+    await fixture.stabilize();
+    return fixture;
+  }
+
+  private constructor(size: number, flags: Flags, threads: number) {
+    for (let n = 0; n < size; n++) this.world.addHost();
+    Object.assign(this.world.network.conditions, { delayMs: 1, jitterMs: 2 });
+    const all = { ...QUEUE_SETTINGS, ...SIZES, ...flags };
+    this.cluster = new SimulatedQueueCluster(this.world, all, threads);
+    this.workload = new QueueWorkload(this.cluster, seededRandom(1), 'q');
+  }
+
+  stabilize(): Promise<void> {
+    return this.workload.waitWhile(() => this.cluster.findInstability());
+  }
+
+  /** The master of `QUEUE`, and then the other members. */
+  async roles(): Promise<[string, string, string]> {
+    const { members } = this.cluster;
+    const master = await this.cluster.masterOf(QUEUE, members[0] ?? '');
+    return [master, ...members.filter((id) => id !== master)] as [string, string, string];
+  }
+
+  /** Resolves to the status and the body of the response. */
+  async send(via: string, request: Omit<Request, 'id'>, principal = CLIENT): Promise<string> {
+    let result: string | undefined;
+    this.cluster.node(via).send(
+      { database: QUEUE.database, ...request },
+      (response) => {
+        result = `${statusName(response.status)} ${Buffer.from(response.body())}`.trim();
+      },
+      principal,
+    );
+    await this.workload.waitWhile(() => (result ? undefined : 'there is no response'));
+    return result ?? '';
+  }
+
+  set(via: string, key: string, value = 'v', level = wire.LEVEL_ONE): Promise<string> {
+    return this.send(via, { opcode: wire.OP_SET, key, value, level });
+  }
+
+  copiesOf(key: string): string[] {
+    return this.cluster.listening.map(
+      (id) => this.cluster.node(id).peek(key, QUEUE.database).value,
+    );
+  }
+
+  /** Like a load balancer, it sends requests to a node only once that is ready. */
+  async startUnderLoad(id: string, flags?: Flags): Promise<void> {
+    const { cluster, workload } = this;
+    cluster.avoided.add(id);
+    await cluster.start(id, flags);
+    await workload.workWhile(() => (cluster.node(id).isReady ? undefined : `${id} is not ready`));
+    cluster.avoided.delete(id);
+  }
+
+  async restartUnderLoad(id: string, flags?: Flags): Promise<void> {
+    let obstacle: string | undefined = `${id} is stopping`;
+    await this.workload.work(30, 1);
+    void this.cluster.stop(id, 'SIGTERM').then(() => {
+      obstacle = undefined;
+    });
+    await this.workload.workWhile(() => obstacle);
+    await this.workload.work(500);
+    await this.startUnderLoad(id, flags);
+  }
+
+  async expectNoFailure(): Promise<void> {
+    await this.workload.workWhile(() => this.cluster.findInstability());
+    await this.workload.check();
+    const writes = this.workload.histories.flatMap((history) => history.writes);
+    const failed = writes.filter(({ outcome }) => outcome !== 'acknowledged');
+    expect(failed.map(describeWrite), this.cluster.events.join('\n')).toEqual([]);
+  }
+}
+
+beforeAll(loadScriptEngine);
+afterEach(() => freeWorlds());
+
+describe('no request fails', () => {
+  const setups = [
+    { strategy: 'multi-master', size: 3 },
+    { strategy: 'multi-master', size: 2 },
+    { strategy: 'primary-replica', size: 3 },
+    { strategy: 'chain', size: 3 },
+  ];
+  it.each(variants(setups))(
+    'in a rolling restart of $size, $strategy',
+    async ({ strategy, size }) => {
+      const fixture = await Fixture.start(size, { strategy }, 2);
+      for (const id of fixture.cluster.members) await fixture.restartUnderLoad(id);
+      await fixture.expectNoFailure();
+    },
+  );
+
+  const strategies = variants(['multi-master', 'primary-replica', 'chain']);
+  it.each(strategies)('while one node grows to four and then leaves, %s', async (strategy) => {
+    const fixture = await Fixture.start(1, { strategy });
+    const { cluster, workload, world } = fixture;
+    const [first = ''] = cluster.members;
+    await workload.work(3_000);
+    for (let n = 0; n < 3; n++) await fixture.startUnderLoad(world.addHost().id);
+    await fixture.expectNoFailure();
+    cluster.node(first).cluster.metadata.propose({ kind: 'setWeight', id: first, weight: 0 });
+    await workload.work(500);
+    await fixture.expectNoFailure();
+    await cluster.stop(first, 'SIGKILL');
+    await workload.check();
+  });
+
+  it('while a rolling restart adds the quota, and the status names who lacks it', async () => {
+    const fixture = await Fixture.start(3, { quota: '2=4mb' });
+    const [a, b, c] = await fixture.roles();
+    for (const id of [a, b]) await fixture.restartUnderLoad(id, ONE_QUEUE);
+    await fixture.workload.work(2_000);
+    expect(fixture.cluster.node(a).healthIssues()).toEqual([
+      `${c} may evict keys of durable database 2: give it a noeviction quota`,
+    ]);
+    await fixture.restartUnderLoad(c, ONE_QUEUE);
+    await fixture.expectNoFailure();
+  });
+
+  it('while ranges split', async () => {
+    const flags = { ...ONE_QUEUE, partitioner: 'range', 'unsharded-databases': undefined };
+    const fixture = await Fixture.start(4, flags);
+    const [via] = await fixture.roles();
+    let count = 0;
+    for (const from of [[0xff], [0xff, 2], [0xff, 2, 0x6d]]) {
+      fixture.cluster
+        .node(via)
+        .cluster.metadata.propose({ kind: 'split', from: Uint8Array.from(from) });
+      await fixture.workload.waitWhile(async () => {
+        expect(await fixture.send(via, { opcode: wire.OP_INCR, key: 'n' })).toMatch(/^OK/);
+        count++;
+        return fixture.cluster.node(via).view.previousPlacement && 'a range is migrating';
+      });
+    }
+    expect(await fixture.send(via, { opcode: wire.OP_GET, key: 'n' })).toBe(`OK ${count}`);
+  });
+});
+
+it('rolls back what a master wrote when it was cut off, which then serves only reads', async () => {
+  const fixture = await Fixture.start(3, ONE_QUEUE);
+  const [master, other] = await fixture.roles();
+  const keys = ['changed', 'deleted', 'kept'];
+  for (const key of keys) expect(await fixture.set(other, key, 'old')).toBe('OK');
+  fixture.cluster.cutOff([master]);
+  const results = await Promise.all([
+    fixture.set(master, 'changed'),
+    fixture.set(master, 'added'),
+    fixture.send(master, { opcode: wire.OP_DELETE, key: 'deleted' }),
+  ]);
+  expect(new Set(results)).toEqual(new Set(['OUTCOME_UNKNOWN']));
+  expect(await fixture.set(master, 'kept')).toBe('NO_MASTER');
+  expect(await fixture.send(master, FLUSH)).toBe('NO_MASTER');
+  expect(await fixture.send(master, { opcode: wire.OP_GET, key: 'kept' })).toBe('OK old');
+  fixture.cluster.heal();
+  await fixture.stabilize();
+  expect(new Set(keys.flatMap((key) => fixture.copiesOf(key)))).toEqual(new Set(['old']));
+  expect(fixture.copiesOf('added')).toEqual(['', '', '']);
+  expect(await fixture.cluster.findDisagreement(QUEUE, keys)).toBeUndefined();
+});
+
+it('does not wait for a frozen replica, except at level all', async () => {
+  const fixture = await Fixture.start(3, ONE_QUEUE);
+  const [master, other, frozen] = await fixture.roles();
+  expect(await fixture.set(other, 'a', 'v', wire.LEVEL_ALL)).toBe('OK');
+  expect(fixture.copiesOf('a')).toEqual(['v', 'v', 'v']);
+  await fixture.cluster.freeze(frozen);
+  expect(await fixture.set(other, 'b')).toBe('OK');
+  expect(fixture.cluster.node(master).view.down).toEqual([]);
+  expect(await fixture.set(master, 'c', 'v', wire.LEVEL_ALL)).toBe('OUTCOME_UNKNOWN');
+});
+
+it('gives a returning owner a clear and more keys than a batch holds', async () => {
+  const fixture = await Fixture.start(3, ONE_QUEUE);
+  const [master, other] = await fixture.roles();
+  await fixture.set(other, 'cleared');
+  await fixture.cluster.stop(master, 'SIGKILL');
+  await fixture.cluster.sleep(DEMOTION_MS);
+  expect(await fixture.send(other, FLUSH)).toBe('OK');
+  const keys = Array.from({ length: 8 }, (_, n) => `large ${n}`);
+  for (const key of keys) expect(await fixture.set(other, key, key.repeat(40_000))).toBe('OK');
+  await fixture.cluster.start(master);
+  await fixture.stabilize();
+  expect(fixture.copiesOf('cleared')).toEqual(['', '', '']);
+  expect(await fixture.cluster.findDisagreement(QUEUE, keys)).toBeUndefined();
+});
+
+it('passes the merge of a restore or a remote cluster through the master', async () => {
+  const fixture = await Fixture.start(3, ONE_QUEUE);
+  const [, replica] = await fixture.roles();
+  const merge = {
+    opcode: wire.OP_MERGE,
+    flags: wire.FLAG_VERSION,
+    version: 7n,
+    key: 'k',
+    value: 'v',
+  };
+  expect(await fixture.send(replica, merge)).toBe('FORBIDDEN');
+  expect(await fixture.send(replica, merge, PEER)).toBe('OK');
+  await fixture.cluster.sleep(fixture.cluster.lagMs);
+  expect(fixture.copiesOf('k')).toEqual(['v', 'v', 'v']);
+});
+
+it('waits for the owner that may have the last writes, and says so', async () => {
+  const fixture = await Fixture.start(5, ONE_QUEUE);
+  const { cluster } = fixture;
+  const [master] = await fixture.roles();
+  const owners = cluster.node(master).view.chainOf(Uint8Array.of(0xff, QUEUE.database, 0));
+  const [, second = '', third = ''] = owners.map(({ id }) => id);
+  for (const id of [third, master]) {
+    expect(await fixture.set(second, id)).toBe('OK');
+    await cluster.stop(id, 'SIGKILL');
+    await cluster.sleep(DEMOTION_MS);
+  }
+  expect(await fixture.set(second, 'k')).toBe('NO_MASTER');
+  expect(cluster.node(second).durableIssue).toBe(
+    `refuses writes to durable databases while it waits for ${master}`,
+  );
+  cluster.node(second).cluster.metadata.propose({ kind: 'remove', id: master });
+  await cluster.start(third);
+  await cluster.sleep(DEMOTION_MS);
+  expect(await fixture.set(second, 'k')).toBe('OK');
+  expect(await fixture.send(third, { opcode: wire.OP_GET, key: master })).toBe('OK v');
+});
