@@ -155,8 +155,9 @@ export class Forwarding {
     const { view, progress } = this.#deps;
     // A session that runs everything on the master neither writes nor reads this node's copy.
     if (session.routesToMaster || view.isDurable(key)) return undefined;
-    // Peers reject the versions of a node with a wrong clock, and it rejects theirs.
-    return view.holds(key) && !progress.isSkewExceeded ? view.memberOf(view.self) : undefined;
+    // Peers reject the versions of a node with a wrong clock, and it rejects theirs. One that is
+    // read-only serves no reads, and may have an old topology.
+    return view.holds(key) && !progress.cannotWrite ? view.memberOf(view.self) : undefined;
   }
 
   #relay(request: KeyRequest, target: Member, response: ResponseReader): void {

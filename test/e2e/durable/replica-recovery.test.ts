@@ -151,7 +151,7 @@ describe('a node that restarts empty after a crash', () => {
       await expect.poll(() => cluster.isRecovered(down)).toBe(true);
     });
 
-    it('leaves read-modify-writes to other owners while recovering', async () => {
+    it('runs read-modify-writes only from the values of the remaining owner', async () => {
       const [first, down, survivor] = (await ownersOf(cluster, 'counter')) as [
         number,
         number,
@@ -170,7 +170,6 @@ describe('a node that restarts empty after a crash', () => {
       // It stays recovering while another owner is down, whatever it has repaired so far.
       expect(await cluster.isRecovered(first)).toBe(false);
       for (let n = 2; n < 12; n++) expect(await count(n % 2 === 0 ? first : survivor)).toBe(n);
-      expect(await localIncrements(cluster, first)).toBe(0);
       await cluster.launch(down);
       await expect.poll(() => cluster.isRecovered(first)).toBe(true);
       await expect
