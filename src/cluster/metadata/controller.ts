@@ -213,16 +213,20 @@ export class Controller {
 
   #start(onTopology: (topology: Topology) => void): void {
     const { metadata, hasSeeds } = this;
-    const { gossip, bootstrap, onEmptyState, holdsStrongKeys } = this.#deps;
+    const { gossip, bootstrap, onEmptyState, holdsStrongKeys, joinCheck } = this.#deps;
     const known = metadata.topology;
     // A node that has strong keys from running without gossip is a cluster already.
     const isEstablishedAlone = (known === undefined || metadata.isAlone) && holdsStrongKeys?.();
     const isOwnSeed = !hasSeeds && bootstrap.expect === undefined;
     const formsAlone = known === undefined && (isOwnSeed || isEstablishedAlone);
     const canBeFound = hasSeeds || !bootstrap.hasRandomPort;
-    if ((formsAlone || metadata.isAlone) && !isEstablishedAlone && canBeFound) this.#listen();
+    // A single node that restarts with keys of its own can enter no other cluster.
+    const isOwnData =
+      known !== undefined && (joinCheck?.savedCluster ?? known.cluster) === known.cluster;
+    const staysAlone = isEstablishedAlone || (isOwnData && this.#hasKeys && !hasSeeds);
+    if ((formsAlone || metadata.isAlone) && !staysAlone && canBeFound) this.#listen();
     this.#updateConfirmation();
-    this.#deps.joinCheck?.setJoining(metadata.isDissolved);
+    joinCheck?.setJoining(metadata.isDissolved);
     if (metadata.startedEmpty) onEmptyState?.();
     if (known !== undefined) onTopology(known);
     metadata.start();

@@ -66,8 +66,8 @@ function basicSections(client: RespClient): Sections {
     },
     // Symfony's tag-aware adapter stores nothing unless it sees a policy that keeps its tags.
     Memory: { maxmemory_policy: maxmemoryPolicyOf(client) },
-    // The port opens after the data log has been loaded.
-    Persistence: { loading: 0 },
+    // The port opens after the data log has been loaded. Clients wait for a cluster likewise.
+    Persistence: { loading: Number(awaitsCluster(client)) },
     Replication: { role: 'master', connected_slaves: 0, master_repl_offset: 0 },
     Cluster: { cluster_enabled: Number(mode === 'cluster') },
   };
@@ -179,4 +179,8 @@ export async function info(client: RespClient, args: Arguments): Promise<Reply> 
       return `# ${name}\r\n${fields.map(([field, value]) => `${field}:${value}\r\n`).join('')}`;
     });
   return verbatim(texts.join('\r\n'));
+}
+
+function awaitsCluster({ host: { thread } }: RespClient): boolean {
+  return thread.progress !== undefined && thread.view.topology === undefined;
 }
