@@ -86,7 +86,7 @@ function updateMember(layout: Layout, id: string, values: Partial<Member>): Layo
 function setDemoted(layout: Layout, id: string, demoted: boolean, version: number): Layout {
   const updated = updateMember(layout, id, { demoted });
   if (updated === layout) return layout;
-  const { demotedAt: _, ...member } = memberOf(updated, id) as Member;
+  const { demotedAt: _, hasLostData: __, ...member } = memberOf(updated, id) as Member;
   return withMember(layout, demoted ? { ...member, demotedAt: version } : member);
 }
 
@@ -117,7 +117,13 @@ function admitMember({ target: layout, previous, version }: Topology, member: Me
   const { weight } = current ?? member;
   const demotedAt = existing.demotedAt ?? (lostData ? version + 1 : undefined);
   const demoted = existing.demoted || lostData;
-  const updated = { ...member, weight, demoted, ...(demotedAt !== undefined && { demotedAt }) };
+  const updated = {
+    ...member,
+    weight,
+    demoted,
+    ...(demotedAt !== undefined && { demotedAt }),
+    ...((lostData || existing.hasLostData) && { hasLostData: true }),
+  };
   return current && sameMember(current, updated)
     ? layout
     : withMember(layout, requireValidHost(updated));

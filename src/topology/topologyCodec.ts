@@ -31,7 +31,8 @@
  * Bit 0 of a member's flags is set if it is demoted, and bit 1 if a string with its client address
  * follows the zone. With bit 3, the version of its demotion comes next, as a u64, and with bit 4,
  * the mask of its `noeviction` databases, a u16. With bit 2, it ends with the lowest and the
- * highest cluster version that it supports, both u16. The boot field is its instance id.
+ * highest cluster version that it supports, both u16. Bit 5 is set if it has lost its data.
+ * The boot field is its instance id.
  *
  * A cluster version above the first follows the shards, as a u16. Later versions may add fields
  * only after it, because clients and remote clusters of earlier releases read topologies too.
@@ -66,6 +67,7 @@ const HAS_CLIENT_ADDRESS = 1 << 1;
 const HAS_VERSIONS = 1 << 2;
 const HAS_DEMOTED_AT = 1 << 3;
 const HAS_DURABLE = 1 << 4;
+const HAS_LOST_DATA = 1 << 5;
 
 /** Writes a member in the encoding shared by topologies and metadata messages. */
 export function writeMember(writer: FieldWriter, member: Member): void {
@@ -74,6 +76,7 @@ export function writeMember(writer: FieldWriter, member: Member): void {
   const { clientAddress, demotedAt, durable, versions } = member;
   writer.u16(
     (member.demoted ? DEMOTED : 0) |
+      (member.hasLostData ? HAS_LOST_DATA : 0) |
       (clientAddress === undefined ? 0 : HAS_CLIENT_ADDRESS) |
       (demotedAt === undefined ? 0 : HAS_DEMOTED_AT) |
       (durable === undefined ? 0 : HAS_DURABLE) |
@@ -97,8 +100,7 @@ export function readMember(reader: FieldReader): Member {
   const instanceId = reader.hex64();
   const weight = reader.u16();
   const flags = reader.u16();
-  if ((flags & ~(DEMOTED | HAS_CLIENT_ADDRESS | HAS_VERSIONS | HAS_DEMOTED_AT | HAS_DURABLE)) !== 0)
-    throw new FormatError('member has unknown flags');
+  if (flags >= 2 * HAS_LOST_DATA) throw new FormatError('member has unknown flags');
   const port = reader.u16();
   const gossipPort = reader.u16();
   const id = reader.text();
@@ -108,6 +110,7 @@ export function readMember(reader: FieldReader): Member {
   const member = { id, instanceId, host, port, gossipPort, zone, weight, demoted };
   return {
     ...member,
+    ...((flags & HAS_LOST_DATA) !== 0 && { hasLostData: true }),
     ...((flags & HAS_CLIENT_ADDRESS) !== 0 && { clientAddress: reader.text() }),
     ...((flags & HAS_DEMOTED_AT) !== 0 && { demotedAt: reader.count() }),
     ...((flags & HAS_DURABLE) !== 0 && { durable: reader.u16() }),

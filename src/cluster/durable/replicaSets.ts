@@ -41,6 +41,7 @@ export interface ReplicaSet extends Group {
 }
 
 const idsOf = (members: readonly Member[]): string[] => members.map(({ id }) => id);
+const hasData = ({ hasLostData }: Member): boolean => hasLostData !== true;
 
 function groupOf(all: readonly Member[], { target }: Topology): Group {
   const remains = ({ id, demoted }: Member): boolean =>
@@ -48,11 +49,15 @@ function groupOf(all: readonly Member[], { target }: Topology): Group {
   const owners = all.filter(remains);
   const needsAll = all.length <= 2;
   const count = needsAll ? 1 : Math.floor(all.length / 2) + 1;
-  const sources = lastInSync(all, count).filter(remains);
+  const last = lastInSync(all, count).filter(remains);
+  // If all of these are gone or empty, an outdated copy is better than none.
+  const sources = [last.filter(hasData), lastInSync(owners.filter(hasData), 1)].find(
+    ({ length }) => length > 0,
+  );
   const voters = idsOf(inSyncOwners(all));
   return {
     owners: idsOf(owners),
-    sources: idsOf(sources.length > 0 ? sources : lastInSync(owners, 1)),
+    sources: idsOf(sources ?? lastInSync(owners, 1)),
     quorum: {
       voters,
       size: Math.max(1, needsAll ? voters.length : Math.min(count, owners.length)),

@@ -75,7 +75,13 @@ describe('a topology change', () => {
     const heavy = applyChange(before, { kind: 'setWeight', id: 'b', weight: 5 });
     const wiped = member('b', { instanceId: 'f'.repeat(16), host: 'b2' });
     const demoted = applyChange(heavy, { kind: 'admit', member: wiped });
-    expect(demoted.target.members[1]).toEqual({ ...wiped, weight: 5, demoted: true, demotedAt: 3 });
+    expect(demoted.target.members[1]).toEqual({
+      ...wiped,
+      weight: 5,
+      demoted: true,
+      demotedAt: 3,
+      hasLostData: true,
+    });
     const moved = applyChange(demoted, { kind: 'admit', member: { ...wiped, host: 'b3' } });
     expect(moved.target.members[1]).toMatchObject({ host: 'b3', demoted: true });
   });
@@ -163,5 +169,10 @@ test('a removed primary that returns without its state during the migration is d
   const moving = applyChange({ ...three, strategy: 'chain' }, { kind: 'remove', id: 'a' });
   const restarted = member('a', { instanceId: '00000000000000b1' });
   const { target } = applyChange(moving, { kind: 'admit', member: restarted });
-  expect(target.members[0]).toEqual({ ...restarted, demoted: true, demotedAt: 3 });
+  expect(target.members[0]).toEqual({
+    ...restarted,
+    demoted: true,
+    demotedAt: 3,
+    hasLostData: true,
+  });
 });
