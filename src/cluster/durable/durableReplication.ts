@@ -29,6 +29,7 @@ import { Takeover } from './takeover.js';
 export interface DurableReplicationDeps
   extends Omit<DurableContext, 'logs' | 'forwarder' | 'clears' | 'afterCut'>,
     Pick<ForwarderDeps, 'credentials' | 'makeLink'> {
+  readonly lane: { readonly index: number };
   readonly store: Pick<Store, 'openAllFeeds'>;
   readonly clusterClear: Pick<ClusterClear, 'versions' | 'hasLocalClears'>;
   readonly rpc: Rpc;
@@ -97,7 +98,7 @@ export class DurableReplication {
     this.#forwarder = new Forwarder({ ...deps, self: () => view.self });
     this.#context = {
       ...deps,
-      logs: new PartitionLogs(progress.durable.logMemory),
+      logs: new PartitionLogs(progress.durable.logMemory, deps.lane.index),
       forwarder: this.#forwarder,
       clears: () => (this.#clears ??= clearRequests(clusterClear.versions, view.durable)),
       afterCut: (callback) => {

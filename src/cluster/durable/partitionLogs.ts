@@ -9,8 +9,8 @@
  *   entry    0 size u32 | 4 partition u32 | 8 previous position | 20 position | 32 records
  *   position 0 index f64 | 8 author u32
  *
- * Only the master that made a partition's latest *claim* may append to it. The claim is negated
- * while a batch is applied, which makes it the lock of the row.
+ * Only the master that made a partition's latest *claim* may append to it. While a thread applies
+ * a batch, the complement of its lane takes the place of the claim, and locks the row.
  */
 import { SLOTS } from '../../base/slot.js';
 import { u32At } from '../../protocol/bytes.js';
@@ -110,8 +110,10 @@ export class PartitionLogs {
   readonly #words: Int32Array;
   readonly #end: BigUint64Array;
   readonly #ringBytes: number;
+  readonly #lock: number;
 
-  constructor({ buffer, byteOffset, length }: Uint8Array) {
+  constructor({ buffer, byteOffset, length }: Uint8Array, lane: number) {
+    this.#lock = ~lane;
     this.#bytes = Buffer.from(buffer, byteOffset, length);
     this.#words = new Int32Array(buffer, byteOffset, RING_AT / 4);
     this.#end = new BigUint64Array(buffer, byteOffset, 1);
@@ -122,24 +124,33 @@ export class PartitionLogs {
     return Atomics.compareExchange(this.#words, rowOf(partition) / 4, from, to) === from;
   }
 
-  claimOf(partition: number): number {
+  #claimOf(partition: number): number {
     return Atomics.load(this.#words, rowOf(partition) / 4);
   }
 
   /** Voids the earlier claims. Fails while a batch is being applied to one of the partitions. */
   claim(partitions: readonly number[], claim: number): boolean {
-    return partitions.every((it) => this.#replaceClaim(it, Math.abs(this.claimOf(it)), claim));
+    return partitions.every((it) => this.#replaceClaim(it, Math.max(0, this.#claimOf(it)), claim));
   }
 
   /** Locks all of these distinct partitions if `claim` is their latest, and otherwise none. */
   lock(partitions: readonly number[], claim: number): boolean {
-    const refused = partitions.findIndex((it) => !this.#replaceClaim(it, claim, -claim));
+    const refused = partitions.findIndex((it) => !this.#replaceClaim(it, claim, this.#lock));
     if (refused >= 0) this.unlock(partitions.slice(0, refused), claim);
     return refused < 0;
   }
 
   unlock(partitions: readonly number[], claim: number): void {
-    for (const partition of partitions) this.#replaceClaim(partition, -claim, claim);
+    for (const partition of partitions) this.#replaceClaim(partition, this.#lock, claim);
+  }
+
+  /** Frees the rows that a failed thread on this lane had locked. Its batch may have been applied. */
+  recover(): void {
+    for (let partition = 0; partition < SLOTS; partition++) {
+      if (this.#claimOf(partition) !== this.#lock) continue;
+      this.reset(partition);
+      this.unlock([partition], 0);
+    }
   }
 
   positionOf(partition: number): Position {

@@ -26,6 +26,7 @@ import { createEntry, PartitionLogs, recordsOf, UNKNOWN } from './partitionLogs.
 
 export interface ReplicaServiceDeps extends Pick<NodeContext, 'view' | 'progress'> {
   readonly pipeline: Pick<Pipeline, 'applyBatch' | 'whenLogged'>;
+  readonly lane: { readonly index: number };
   readonly store: Pick<Store, 'clearVersions'>;
 }
 
@@ -73,7 +74,8 @@ export class ReplicaService implements Service {
 
   constructor(deps: ReplicaServiceDeps) {
     this.#deps = deps;
-    this.#logs = new PartitionLogs(deps.progress.durable.logMemory);
+    this.#logs = new PartitionLogs(deps.progress.durable.logMemory, deps.lane.index);
+    this.#logs.recover();
   }
 
   handle(session: Session, request: RequestReader): void {
