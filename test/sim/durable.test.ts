@@ -11,7 +11,7 @@ import { CLIENT, PEER } from '../../src/security/principal.js';
 import { describeWrite } from '../support/queue/queueHistory.js';
 import { QueueWorkload } from '../support/queue/queueWorkload.js';
 import { QUEUE_SETTINGS, type Queue } from '../support/queue/transactions.js';
-import { variants } from '../support/tier.js';
+import { VARIANT, variants } from '../support/tier.js';
 import { SimulatedQueueCluster } from './queueCluster.js';
 import { freeWorlds, World } from './world.js';
 
@@ -39,6 +39,8 @@ class Fixture {
     Object.assign(this.world.network.conditions, { delayMs: 1, jitterMs: 2 });
     const all = { ...QUEUE_SETTINGS, ...SIZES, ...flags };
     this.cluster = new SimulatedQueueCluster(this.world, all, threads);
+    // So small that the backlog of a catch-up is sent before its end.
+    this.cluster.limits = { window: 64 * 1024, capacity: 512 * 1024 };
     this.workload = new QueueWorkload(this.cluster, seededRandom(1), 'q');
   }
 
@@ -119,7 +121,7 @@ describe('no request fails', () => {
   it.each(variants(setups))(
     'in a rolling restart of $size, $strategy',
     async ({ strategy, size }) => {
-      const fixture = await Fixture.start(size, { strategy }, 2);
+      const fixture = await Fixture.start(size, { ...ONE_QUEUE, strategy }, 2);
       for (const id of fixture.cluster.members) await fixture.restartUnderLoad(id);
       await fixture.expectNoFailure();
     },
@@ -140,19 +142,23 @@ describe('no request fails', () => {
     await workload.check();
   });
 
-  it('while a rolling restart adds the quota, and the status names who lacks it', async () => {
-    const fixture = await Fixture.start(3, { quota: '2=4mb' });
-    const [a, b, c] = await fixture.roles();
-    for (const id of [a, b]) await fixture.restartUnderLoad(id, ONE_QUEUE);
-    await fixture.workload.work(2_000);
-    expect(fixture.cluster.node(a).healthIssues()).toEqual([
-      `${c} may evict keys of durable database 2: give it a noeviction quota`,
-    ]);
-    await fixture.restartUnderLoad(c, ONE_QUEUE);
-    await fixture.expectNoFailure();
-  });
+  it(
+    'while a rolling restart adds the quota, and the status names who lacks it',
+    VARIANT,
+    async () => {
+      const fixture = await Fixture.start(3, { quota: '2=4mb' });
+      const [a, b, c] = await fixture.roles();
+      for (const id of [a, b]) await fixture.restartUnderLoad(id, ONE_QUEUE);
+      await fixture.workload.work(2_000);
+      expect(fixture.cluster.node(a).healthIssues()).toEqual([
+        `${c} may evict keys of durable database 2: give it a noeviction quota`,
+      ]);
+      await fixture.restartUnderLoad(c, ONE_QUEUE);
+      await fixture.expectNoFailure();
+    },
+  );
 
-  it('while ranges split', async () => {
+  it('while ranges split', VARIANT, async () => {
     const flags = { ...ONE_QUEUE, partitioner: 'range', 'unsharded-databases': undefined };
     const fixture = await Fixture.start(4, flags);
     const [via] = await fixture.roles();
@@ -217,6 +223,31 @@ it('gives a returning owner a clear and more keys than a batch holds', async () 
   await fixture.stabilize();
   expect(fixture.copiesOf('cleared')).toEqual(['', '', '']);
   expect(await fixture.cluster.findDisagreement(QUEUE, keys)).toBeUndefined();
+});
+
+it('catches an owner up while a large list is edited', async () => {
+  const fixture = await Fixture.start(3, ONE_QUEUE);
+  const { cluster, workload } = fixture;
+  const [master, replica] = await fixture.roles();
+  await cluster.stop(replica, 'SIGKILL');
+  await cluster.sleep(DEMOTION_MS);
+  for (let n = 0; n < 6; n++) await fixture.set(master, `large ${n}`, 'v'.repeat(300_000));
+  await cluster.start(replica);
+  const problems = new Set<unknown>();
+  let count = 0;
+  await workload.waitWhile(() => {
+    const commands = [
+      ['RPUSH', 'list', `${count++}`.padEnd(4_000)],
+      ['LTRIM', 'list', '-20', '-1'],
+      ['SET', 'value', `${count}`.padEnd(70_000)],
+    ];
+    cluster.call(master, QUEUE, commands, (reply) => reply instanceof Error && problems.add(reply));
+    problems.add(cluster.node(master).durableIssue);
+    return cluster.findInstability();
+  });
+  await cluster.sleep(2_000);
+  expect([...problems].filter(Boolean)).toEqual([`is copying durable databases to ${replica}`]);
+  expect(await cluster.findDisagreement(QUEUE, ['list', 'value', 'large 0'])).toBeUndefined();
 });
 
 it('passes the merge of a restore or a remote cluster through the master', async () => {

@@ -9,6 +9,7 @@ import type { Logger } from '../../src/base/logger.js';
 import { type ClusterNode, startServices } from '../../src/cluster/clusterNode.js';
 import type { ClearBaseline, ClearBaselineStore } from '../../src/cluster/repair/clusterClear.js';
 import type { ShutdownMarker } from '../../src/cluster/repair/rejoin/recoveryGate.js';
+import type { OutboxLimits } from '../../src/cluster/replication/outbox.js';
 import { Replicator } from '../../src/cluster/replicator.js';
 import {
   createClusterState,
@@ -87,6 +88,8 @@ export interface FullNodeDeps {
   readonly log?: Logger;
   /** Where the node keeps its Raft groups. Without this, it has no strong keyspace. */
   readonly raft?: RaftDisk | 'memory' | undefined;
+  /** Of the writes that it keeps for each peer. */
+  readonly limits?: OutboxLimits | undefined;
   /** Slows down its replication to an address, but not the requests that it forwards. */
   readonly replicationDelayMs?: (address: string) => number;
   /** Sees each frame that the pipeline gives to the core, and the calls that it has run. */
@@ -156,6 +159,7 @@ export class FullNode implements Process {
       minThreadGeneration: () => this.#sharedState.minViewGeneration,
       forwarder: () => this.#thread.forwarder,
       sendLocal: (request, callback) => this.#thread.pipeline.callLocal(request, callback),
+      ...(deps.limits && { limits: deps.limits }),
       pipeline: () => this.#thread.pipeline,
       callLocalFrame: (frame, callback) => this.#thread.pipeline.callLocalFrame(frame, callback),
       shutdownMarker: volume,

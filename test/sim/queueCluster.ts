@@ -1,6 +1,7 @@
 /** Complete nodes with data logs and I/O threads, for the queue workload. */
 import { storedKey } from '../../src/base/databases.js';
 import type { Logger } from '../../src/base/logger.js';
+import type { OutboxLimits } from '../../src/cluster/replication/outbox.js';
 import type { Flags } from '../../src/config/layers.js';
 import { requestFrame } from '../../src/protocol/request.js';
 import { ResponseReader } from '../../src/protocol/responseReader.js';
@@ -48,6 +49,8 @@ export class SimulatedQueueCluster implements QueueCluster {
   readonly events: string[] = [];
   /** The nodes to which clients do not connect. */
   readonly avoided = new Set<string>();
+  /** For the nodes that start from now on. */
+  limits: OutboxLimits | undefined;
   readonly #world: World;
   readonly #network: TcpNetwork;
   readonly #flags: Flags;
@@ -114,6 +117,7 @@ export class SimulatedQueueCluster implements QueueCluster {
       config,
       threads,
       volume,
+      limits: this.limits,
       network: this.#network,
       log: this.#loggerOf(id),
       replicationDelayMs: (address) => delaysMs.get(address) ?? 0,

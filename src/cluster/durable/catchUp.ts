@@ -10,10 +10,14 @@
  * master lacks is rolled back by the master, which stores its own state of the key again, above
  * that write. All owners get that like any write, and end with the same version.
  */
+
+import { asBuffer } from '../../base/asBuffer.js';
 import { requestFrame } from '../../protocol/request.js';
+import { RequestReader } from '../../protocol/requestReader.js';
 import { STATUS } from '../../protocol/status.js';
 import {
   FLAG_CURSOR,
+  FLAG_EDIT_RECORD,
   FLAG_EXPIRY,
   FLAG_TOMBSTONE,
   FLAG_VERSION,
@@ -30,7 +34,7 @@ import type { DurableContext } from './context.js';
 import { Difference, type Surplus } from './difference.js';
 import type { Backlog, Follower } from './follower.js';
 import type { Batch } from './messages.js';
-import type { Entry, Position } from './partitionLogs.js';
+import { createEntry, type Entry, type Position, recordsOf, UNKNOWN } from './partitionLogs.js';
 import { applyEntries } from './replicaService.js';
 import type { ReplicaSet } from './replicaSets.js';
 
@@ -57,6 +61,8 @@ export class CatchUp {
   readonly #setOf: (partition: number) => ReplicaSet | undefined;
   readonly #backlog: Backlog = { entries: [], bytes: 0 };
   #partitions: readonly number[] = [];
+  /** The keys whose edits were dropped from the backlog, by their bytes as Latin-1 strings. */
+  readonly #edited = new Set<string>();
   #rolledBack = 0;
 
   /** `setOf` returns undefined for a partition of which this node is no longer the master. */
@@ -102,28 +108,58 @@ export class CatchUp {
       else tails.set(partition, tail);
     }
     this.#partitions = [...others.keys()];
-    this.#backlog.entries.length = 0;
-    this.#backlog.bytes = 0;
+    this.#follower.takeEntries(this.#backlog);
     if (tails.size > 0) this.#follower.link([...tails.keys()], [...tails.values()].flat());
     if (others.size > 0) this.#compare(others);
   }
 
-  #compare(positions: ReadonlyMap<number, Position>): void {
-    const { view, limits, afterCut } = this.#context;
+  #compare(positions: Map<number, Position>): void {
+    const { view, limits } = this.#context;
     const { id } = this.#follower;
     new Difference(this.#context, {
       source: view.self,
       target: id,
       positions,
       shouldContinue: this.#isRunning,
-      onSurplus: (keys, next) => this.#rollBack(keys, [], next),
+      onSurplus: (keys, next) => this.#overwrite(keys, [], next),
       partBytes: this.#sets().some((set) => set.sources.includes(id))
         ? limits.capacity
         : PART_BYTES,
       onPart: (entries, next) => this.#sendPart(entries, next),
-      // The comparison may have read a part of a transaction that is not an entry yet.
-      done: (entries) => (entries ? afterCut(() => this.#finish(entries)) : this.#fail()),
+      takeRecords: () => this.#shortenBacklog(positions),
+      done: (entries) => (entries ? this.#addEdited(entries) : this.#fail()),
     }).start();
+  }
+
+  /**
+   * Keeps a long comparison from throttling writes. Whole values can be sent in any order, but an
+   * edit needs the value before it, which the follower may not have yet.
+   */
+  #shortenBacklog(positions: Map<number, Position>): Uint8Array[] {
+    const records: Uint8Array[] = [];
+    if (this.#backlog.bytes < this.#context.limits.capacity / 8) return records;
+    for (const entry of this.#follower.takeEntries(this.#backlog)) {
+      const frame = recordsOf(entry);
+      positions.set(entry.partition, entry.position);
+      for (const record = new RequestReader(frame); record.next(); ) {
+        if (record.flags & FLAG_EDIT_RECORD)
+          this.#edited.add(asBuffer(record.key()).toString('latin1'));
+        else records.push(frame.subarray(record.at, record.end));
+      }
+    }
+    return records;
+  }
+
+  #addEdited(entries: readonly Entry[]): void {
+    const keys = [...this.#edited].map((name) => ({
+      key: Buffer.from(name, 'latin1'),
+      version: 0n,
+    }));
+    this.#overwrite(keys, [], (records) => {
+      const values = createEntry(this.#partitions[0] as number, UNKNOWN, UNKNOWN, records);
+      // What was read may include a part of a transaction that is not an entry yet.
+      this.#context.afterCut(() => this.#finish([values, ...entries]));
+    });
   }
 
   #sets(): ReplicaSet[] {
@@ -143,7 +179,8 @@ export class CatchUp {
     else this.#follower.send(entries, next);
   }
 
-  #rollBack(keys: Surplus[], records: Uint8Array[], done: (records: Uint8Array[]) => void): void {
+  /** Has this node's state of each key replace the given version, by `records` or by entries. */
+  #overwrite(keys: Surplus[], records: Uint8Array[], done: (records: Uint8Array[]) => void): void {
     const { sendLocal, clock } = this.#context;
     const surplus = keys.pop();
     if (surplus === undefined) {
@@ -151,7 +188,7 @@ export class CatchUp {
       return;
     }
     const { key, version } = surplus;
-    const next = (): void => this.#rollBack(keys, records, done);
+    const next = (): void => this.#overwrite(keys, records, done);
     sendLocal(peekRequest(key, true), (response) => {
       const own = response && decodeReplicaResponse('', response);
       if (own === undefined || !this.#isRunning()) return this.#fail();

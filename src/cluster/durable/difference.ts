@@ -41,6 +41,8 @@ export interface DifferenceOptions {
   readonly onSurplus?:
     | ((keys: Surplus[], next: (records: Uint8Array[]) => void) => void)
     | undefined;
+  /** Asked between the steps for records that are to be sent with those of the comparison. */
+  readonly takeRecords?: () => Uint8Array[];
   /** Records beyond this size are given to `onPart`, and leave the target at no position. */
   readonly partBytes: number;
   readonly onPart: (entries: Entry[], next: () => void) => void;
@@ -132,8 +134,9 @@ export class Difference {
       shouldContinue,
       onPage: (page, next) => {
         const listed = selectEntries(page, isCompared);
-        if (pass.store === this.#source) this.#compare(page, listed, () => next(0));
-        else this.#compareNewer(page, listed, () => next(0));
+        const resume = (): void => this.#add([], () => next(0));
+        if (pass.store === this.#source) this.#compare(page, listed, resume);
+        else this.#compareNewer(page, listed, resume);
       },
       done: (isComplete) => (isComplete ? this.#scan(rest) : done(undefined)),
     });
@@ -186,7 +189,7 @@ export class Difference {
   }
 
   #add(records: readonly Uint8Array[], next: () => void): void {
-    for (const record of records) {
+    for (const record of records.concat(this.#options.takeRecords?.() ?? [])) {
       this.#records.push(record);
       this.#bytes += record.length;
     }

@@ -91,7 +91,7 @@ export class Follower {
     return !this.#streamed.has(partition) && !this.catchingUp.has(partition);
   }
 
-  /** Whether a partition's writes must wait, because its catch-up would otherwise never end. */
+  /** Whether a partition's writes must wait, because its backlog takes too much memory. */
   throttles(partition: number): boolean {
     return (this.catchingUp.get(partition)?.bytes ?? 0) > this.#context.limits.capacity;
   }
@@ -128,6 +128,12 @@ export class Follower {
     backlog.entries.push(entry);
     backlog.bytes += entry.bytes.length;
     if (this.throttles(entry.partition)) this.#events.onChange();
+  }
+
+  takeEntries(backlog: Backlog): Entry[] {
+    if (backlog.bytes > this.#context.limits.capacity) this.#events.onChange();
+    backlog.bytes = 0;
+    return backlog.entries.splice(0);
   }
 
   /** Sends a part of a catch-up. After a failure, `onAck` is never called. */

@@ -81,6 +81,8 @@ export class Master {
       this.sets.delete(partition);
     }
     this.draining.clear();
+    for (const id of this.followers.keys())
+      if (this.#context.view.memberOf(id) === undefined) this.followers.delete(id);
   }
 
   /** Sends the writes up to a new cut. Returns false if none can be taken now. */
