@@ -30,6 +30,20 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
     description: 'a master uses its lease for twice as long as the grantors wait',
     scenario: 'queue',
   },
+  'durable-without-quorum': {
+    file: 'src/cluster/durable/master.js',
+    find: 'follower.linked.has(partition) && follower.awaitedRound > round',
+    replace: 'follower.linked.has(partition)',
+    description: 'a durable write is acknowledged once it has been sent',
+    scenario: 'queue',
+  },
+  'successor-ignores-sources': {
+    file: 'src/cluster/durable/takeover.js',
+    find: 'const all = [own, ...others.map(positionAt)];',
+    replace: 'const all = [own];',
+    description: 'a successor keeps its own durable writes, although another owner has more',
+    scenario: 'queue',
+  },
   'no-refutation': {
     file: 'src/cluster/membership/memberList.js',
     find: 'this.#setIncarnation(record.incarnation + 1);',

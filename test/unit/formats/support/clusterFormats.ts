@@ -2,6 +2,13 @@
 
 import { type Codec, decode, encode } from '../../../../src/base/fieldCodec.js';
 import { slotOf } from '../../../../src/base/slot.js';
+import {
+  claimCodec,
+  decodeBatch,
+  encodeBatch,
+  restorationCodec,
+} from '../../../../src/cluster/durable/messages.js';
+import { createEntry } from '../../../../src/cluster/durable/partitionLogs.js';
 import { decodeStatus, encodeStatus } from '../../../../src/cluster/metadata/bootstrapStatus.js';
 import {
   decodeAnnouncement,
@@ -181,6 +188,19 @@ export const CLUSTER_FORMATS: readonly Format[] = [
         timeMs: 1_800_000_000_000,
       }),
       'lease response': codecSample(leaseResponseCodec, 'bypassed'),
+    },
+  },
+  {
+    name: 'durable-messages',
+    samples: {
+      claim: codecSample(claimCodec, { cluster: CLUSTER, version: 7, partitions: [0, 16_383] }),
+      restoration: codecSample(restorationCodec, { cluster: CLUSTER, version: 7, runId: BOOT_A }),
+      batch: sample(encodeBatch, decodeBatch, {
+        clears: Uint8Array.of(1, 2),
+        entries: [
+          createEntry(5, { index: 8, author: 3 }, { index: 9, author: 4 }, [Uint8Array.of(6)]),
+        ],
+      }),
     },
   },
   {

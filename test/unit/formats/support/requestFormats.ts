@@ -4,6 +4,7 @@
  */
 
 import { FOR_MASTER, indirectRequest } from '../../../../src/cluster/coordinator/peerRequests.js';
+import { partRequest } from '../../../../src/cluster/durable/messages.js';
 import { resyncRequest } from '../../../../src/cluster/remote/resyncRequest.js';
 import { CLOCK_REQUEST } from '../../../../src/cluster/replication/clockMonitor.js';
 import { decodeFence, encodeFence } from '../../../../src/cluster/replication/epochFence.js';
@@ -177,6 +178,11 @@ const PEER_REQUESTS: Samples = {
     write: () => turnRequest(7, { key, type: wire.TYPE_LIST, ticket: 2 ** 50 }, false),
     read: keyOf,
     meaning: [wire.OP_AWAIT_TURN, key],
+  },
+  OP_DURABLE: {
+    write: () => partRequest({ kind: 2, claim: 7, body: bytesOf('batch') }, 1),
+    read: keyOf,
+    meaning: [wire.OP_DURABLE, Uint8Array.of(2, 7, 0, 0, 0, 1, 0, 0, 0, 5, 0, 0, 0)],
   },
   OP_RESYNC: {
     write: () => resyncRequest('west', 'a'),
