@@ -217,7 +217,8 @@ export class Rebalancer {
       return;
     }
     const migrations = migrationsOf(topology);
-    const leaving = `${topology.cluster} ${ownershipKey(topology.previous)}`;
+    // The streams so far have skipped a database that may have ceased to be durable.
+    const leaving = `${topology.cluster} ${this.#deps.view.durable} ${ownershipKey(topology.previous)}`;
     const previousPlan =
       isConsecutive && leaving === this.#previousOwnership ? this.#plan : undefined;
     this.#previousOwnership = leaving;

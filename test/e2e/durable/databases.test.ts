@@ -52,6 +52,9 @@ it('a new node adopts quotas from run time, and the status names a difference', 
     .toBe(0);
   await expect.poll(health).toMatchObject({
     overall: 'degraded',
-    issues: ['the setting quota differs: 1=4mb:noeviction on a; none on b'],
+    issues: [
+      'b may evict keys of durable database 1: give it a noeviction quota',
+      'the setting quota differs: 1=4mb:noeviction on a; none on b',
+    ],
   });
 });
