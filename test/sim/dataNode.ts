@@ -154,10 +154,10 @@ export class DataNode implements Process {
     view.identify(host.id, INSTANCE_ID);
     this.#transport = new SimTransport(host, progress.runId, this.#serve.bind(this));
     const makeLink = this.#transport.link.bind(this.#transport);
-    const shared = { clock, timers, random, credentials: NO_CREDENTIALS, makeLink };
+    const shared = { clock, timers, random, credentials: NO_CREDENTIALS, makeLink, view, lane };
     const forwarder = new Forwarder({ ...shared, self: () => host.id });
     this.#forwarder = forwarder;
-    this.#waits = new ClientWaiters({ ...shared, lane, view, forwarder, guard: (work) => work() });
+    this.#waits = new ClientWaiters({ ...shared, forwarder, guard: (work) => work() });
     this.#pipeline = buildPipeline({
       waitQueues: this.#waits.queues,
       lane,
@@ -177,10 +177,8 @@ export class DataNode implements Process {
     this.#replicator = new Replicator({
       ...shared,
       store: this.store,
-      view,
       progress,
       log: SILENT_LOG,
-      lane,
       limits: LIMITS,
       clearBaseline: {
         load: () => CLEAR_BASELINES.get(store),

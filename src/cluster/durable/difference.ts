@@ -157,7 +157,8 @@ export class Difference {
         const missing: number[] = [];
         const surplus: Surplus[] = [];
         for (const [n, entry] of listed.entries()) {
-          const [source, target] = [sources[n] as KeyState, targets[n] as KeyState];
+          const source = sources[n] as KeyState;
+          const target = targets[n] as KeyState;
           if (agree(source, target)) continue;
           if (source.version > target.version) missing.push(entry);
           else surplus.push({ key: keyOfEntry(page, entry), version: target.version });

@@ -8,6 +8,7 @@
  */
 import { backoffMs } from '../../base/backoff.js';
 import * as field from '../../base/fieldCodec.js';
+import { ignore } from '../../base/ignore.js';
 import { STATUS } from '../../protocol/status.js';
 import type { Topology } from '../../topology/topology.js';
 import { type DurableContext, randomId } from './context.js';
@@ -48,6 +49,8 @@ interface Unit {
   readonly onAck?: () => void;
 }
 
+/** The most that is sent in one round trip. */
+const WINDOW_BYTES = 32 * PART_BYTES;
 const TIMEOUT_MS = 5_000;
 const RETRY_MS = { min: 10, max: 1_000 };
 
@@ -200,7 +203,8 @@ export class Follower {
     if (this.#isAppending || queue.length === 0) return;
     let count = 0;
     let bytes = 0;
-    while (count < queue.length && bytes < PART_BYTES / 2) bytes += (queue[count++] as Unit).bytes;
+    while (count < queue.length && bytes < WINDOW_BYTES / 4)
+      bytes += (queue[count++] as Unit).bytes;
     const entries = queue.slice(0, count).flatMap((unit) => unit.entries);
     const clears = this.#context.clears();
     const body = encodeBatch({ clears: clears === this.#sentClears ? NO_BYTES : clears, entries });
@@ -223,10 +227,10 @@ export class Follower {
 
   #call(kind: number, body: Uint8Array, callback: Callback): void {
     const message = { kind, claim: this.#claim, body };
-    if (this.#calls.push({ message, callback }) === 1) this.#sendPart(message, 0);
+    if (this.#calls.push({ message, callback }) === 1) this.#sendParts(message, 0);
   }
 
-  #sendPart(message: Message, offset: number): void {
+  #sendParts(message: Message, offset: number): void {
     const { view, forwarder, clock, timers } = this.#context;
     const member = view.isAlive(this.id) ? view.memberOf(this.id) : undefined;
     if (member === undefined || message.claim !== this.#claim || !forwarder.canReach(member)) {
@@ -234,11 +238,15 @@ export class Follower {
       return;
     }
     const deadlineMs = clock.monotonicMs() + TIMEOUT_MS;
-    forwarder.request(member, partRequest(message, offset), deadlineMs, (response) => {
-      const next = offset + PART_BYTES;
+    const next = Math.min(offset + WINDOW_BYTES, message.body.length);
+    let at = offset;
+    // If one of these is lost, the follower refuses the last part too.
+    for (; at + PART_BYTES < next; at += PART_BYTES)
+      forwarder.request(member, partRequest(message, at), deadlineMs, ignore);
+    forwarder.request(member, partRequest(message, at), deadlineMs, (response) => {
       if (response?.status !== STATUS.OK)
         this.#endCall(undefined, response?.status ?? STATUS.UNAVAILABLE);
-      else if (next < message.body.length) this.#sendPart(message, next);
+      else if (next < message.body.length) this.#sendParts(message, next);
       else if (message.kind === KIND.append) this.#endCall(undefined, STATUS.OK);
       else this.#endCall(decodeBatch(Buffer.from(response.body())), STATUS.OK);
     });
@@ -246,7 +254,7 @@ export class Follower {
 
   #endCall(batch: Batch | undefined, status: number): void {
     const call = this.#calls.shift();
-    if (this.#calls[0] !== undefined) this.#sendPart(this.#calls[0].message, 0);
+    if (this.#calls[0] !== undefined) this.#sendParts(this.#calls[0].message, 0);
     call?.callback(batch, status);
   }
 }

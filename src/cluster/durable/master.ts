@@ -25,7 +25,7 @@ const QUORUM_WAIT_MS = 4_000;
 
 export class Master {
   readonly sets = new Map<number, ReplicaSet>();
-  /** Those of `sets` that take no more writes, and deliver the last ones under their old quorums. */
+  /** Those of `sets` that take no more writes, and deliver the last under their old quorums. */
   readonly draining = new Set<number>();
   readonly followers = new Map<string, Follower>();
   /** The round of the latest cut. */

@@ -144,7 +144,7 @@ export class PartitionLogs {
     for (const partition of partitions) this.#replaceClaim(partition, this.#lock, claim);
   }
 
-  /** Frees the rows that a failed thread on this lane had locked. Its batch may have been applied. */
+  /** Frees the rows that a failed thread on this lane had locked. Its batch may have run. */
   recover(): void {
     for (let partition = 0; partition < SLOTS; partition++) {
       if (this.#claimOf(partition) !== this.#lock) continue;

@@ -204,7 +204,7 @@ export class Rebalancer {
   }
 
   #replan(): void {
-    const { topology, self } = this.#deps.view;
+    const { topology, self, durable } = this.#deps.view;
     const { version = 0 } = topology ?? {};
     // During a skipped version, partitions may have been owned and written elsewhere.
     const isConsecutive = version === this.#version + 1;
@@ -218,7 +218,7 @@ export class Rebalancer {
     }
     const migrations = migrationsOf(topology);
     // The streams so far have skipped a database that may have ceased to be durable.
-    const leaving = `${topology.cluster} ${this.#deps.view.durable} ${ownershipKey(topology.previous)}`;
+    const leaving = [topology.cluster, durable, ownershipKey(topology.previous)].join();
     const previousPlan =
       isConsecutive && leaving === this.#previousOwnership ? this.#plan : undefined;
     this.#previousOwnership = leaving;
