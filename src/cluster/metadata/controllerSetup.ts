@@ -88,7 +88,9 @@ function logTopology(topology: Topology, self: string, log: Logger): void {
   const { cluster, version, target, previous } = topology;
   const members = target.members.map(({ id }) => id);
   const versions = { version, clusterVersion: clusterVersionOf(topology) };
-  const fields = { clusterId: cluster, ...versions, members, migrating: previous !== undefined };
+  const demoted = target.members.filter((member) => member.demoted).map(({ id }) => id);
+  const migrating = previous !== undefined;
+  const fields = { clusterId: cluster, ...versions, members, demoted, migrating };
   const isMember = members.includes(self);
   log.info(fields, isMember ? 'topology updated' : 'topology updated; this node is not a member');
 }
