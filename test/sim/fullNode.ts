@@ -25,7 +25,9 @@ import type { LogLink } from '../../src/pipeline/executor.js';
 import { limitsOf } from '../../src/pipeline/limits.js';
 import { SharedState } from '../../src/pipeline/sharedState.js';
 import { type Request, requestFrame } from '../../src/protocol/request.js';
-import type { ResponseReader } from '../../src/protocol/responseReader.js';
+import { RequestReader } from '../../src/protocol/requestReader.js';
+import { ResponseReader } from '../../src/protocol/responseReader.js';
+import { STATUS } from '../../src/protocol/status.js';
 import { RedisCallRunner, type RunnerQueue } from '../../src/redis/calls/callRunner.js';
 import { CLIENT, PEER, type Principal } from '../../src/security/principal.js';
 import { ServerThread } from '../../src/server/serverThread.js';
@@ -92,12 +94,39 @@ export interface FullNodeDeps {
   readonly limits?: OutboxLimits | undefined;
   /** Slows down its replication to an address, but not the requests that it forwards. */
   readonly replicationDelayMs?: (address: string) => number;
-  /** Sees each frame that the pipeline gives to the core, and the calls that it has run. */
+  /** Sees the requests and calls that the core has run. */
   readonly onExecute?: (frame: Uint8Array) => void;
 }
 
 function fail(error: unknown): never {
   throw error;
+}
+
+/** Reports each request when the core responds, unless that has refused it for lack of a lease. */
+function observeLane(lane: StoreLane, onExecute: (request: Uint8Array) => void): void {
+  const pending = new Map<string, Uint8Array>();
+  const push = lane.push.bind(lane);
+  const next = lane.next.bind(lane);
+  lane.push = (connection, permissions, arrivalMs, frame) => {
+    if (!push(connection, permissions, arrivalMs, frame)) return false;
+    for (const request = new RequestReader(frame); request.next(); )
+      pending.set(
+        `${connection} ${request.id}`,
+        Buffer.from(frame.subarray(request.at, request.end)),
+      );
+    return true;
+  };
+  lane.next = () => {
+    if (!next()) return false;
+    const response = new ResponseReader();
+    for (response.reset(lane.memory, lane.messageAt, lane.messageLength); response.next(); ) {
+      const name = `${lane.messageConnection} ${response.id}`;
+      const request = pending.get(name);
+      pending.delete(name);
+      if (request !== undefined && response.status !== STATUS.NO_MASTER) onExecute(request);
+    }
+    return true;
+  };
 }
 
 function observedRunner({ onExecute }: FullNodeDeps): typeof RedisCallRunner {
@@ -213,12 +242,7 @@ export class FullNode implements Process {
   #openLane(): StoreLane {
     const { volume, onExecute } = this.#deps;
     const lane = volume.store.openLane(0);
-    const push = lane.push.bind(lane);
-    lane.push = (connection, permissions, arrivalMs, frame) => {
-      const isPushed = push(connection, permissions, arrivalMs, frame);
-      if (isPushed) onExecute?.(frame);
-      return isPushed;
-    };
+    if (onExecute !== undefined) observeLane(lane, onExecute);
     return lane;
   }
 

@@ -143,7 +143,7 @@ export class OrderWorkload {
       if (executions > 1) this.#report('a write was repeated', id);
       if (opcode !== OP_GET && status === STATUS.OK && executions === 0)
         this.#report('an acknowledged write was not executed', id);
-      if (status === STATUS.UNAVAILABLE && executions > 0)
+      if ((status === STATUS.UNAVAILABLE || status === STATUS.NO_MASTER) && executions > 0)
         this.#report('a refused write was executed', id);
     }
     const latest = new Map<string, number>();

@@ -30,6 +30,7 @@ const NOTHING_READ: Siblings<string> = { values: [], context: '' };
 /** The failures that faults may cause. */
 const EXPECTED: readonly number[] = [
   STATUS.UNAVAILABLE,
+  STATUS.NO_MASTER,
   STATUS.TIMEOUT,
   STATUS.OUTCOME_UNKNOWN,
   STATUS.DISK_FULL,
