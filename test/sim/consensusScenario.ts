@@ -15,7 +15,7 @@ import { EchoWorkload } from './echoWorkload.js';
 import { FaultInjector } from './faults.js';
 import type { Host } from './host.js';
 import { addressOf, createMemberNode } from './memberNode.js';
-import { hardStateStoreOf } from './metadataNode.js';
+import { hardStateStoreOf, restoreWhenDemoted } from './metadataNode.js';
 import type { Report } from './report.js';
 import { World } from './world.js';
 
@@ -120,6 +120,7 @@ class ConsensusScenario {
         onRejected: () => undefined,
         onFailure: (error) => this.#history.violations.push(`${host.id}: ${error.message}`),
       });
+      restoreWhenDemoted(host, controller);
       this.#services.set(host, controller.metadata);
       this.#instanceIds.set(host, controller.metadata.self.instanceId);
       gossip.start();

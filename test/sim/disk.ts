@@ -13,6 +13,8 @@ interface Write {
 
 /** The disk of a simulated host. It holds small files that are replaced atomically. */
 export class Disk {
+  /** Added to the time of each write. */
+  latencyMs = 0;
   /** While set, the cluster state cannot be saved. */
   isFull = false;
   readonly #scheduler: Scheduler;
@@ -35,7 +37,7 @@ export class Disk {
     const write = { name, bytes: Uint8Array.from(bytes) };
     this.#inFlight.add(write);
     const delayMs = SYNC_MS.min + this.#random.fraction() * (SYNC_MS.max - SYNC_MS.min);
-    this.#scheduler.at(this.#scheduler.nowMs + delayMs, () => {
+    this.#scheduler.at(this.#scheduler.nowMs + this.latencyMs + delayMs, () => {
       if (!this.#inFlight.delete(write)) return;
       this.#files.set(name, write.bytes);
       done();

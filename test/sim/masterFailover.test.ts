@@ -120,6 +120,20 @@ it('a successor whose link to the master was broken does not continue from its o
   fixture.expectNoLoss();
 });
 
+it('slow disks delay a failover, but do not prevent it', () => {
+  const fixture = new CounterFixture();
+  const { fleet } = fixture;
+  for (const host of fleet.world.hosts.values()) host.disk.latencyMs = 1_200;
+  fixture.failMaster('was killed');
+  // A second proposer, which repeats its request as the controller does.
+  fleet.world
+    .host('c')
+    .timers.every(1_000, () =>
+      fleet.node('c').cluster.metadata.propose({ kind: 'setWeight', id: 'c', weight: 2 }),
+    );
+  fleet.until('a is demoted', () => !fleet.node('c').view.isInSync('a'));
+});
+
 describe.each(['refuse', 'continue'])('with on-lost-majority %s', (policy) => {
   it('a node that returns does not take over from one that was left alone', () => {
     const fixture = new CounterFixture('abc', { 'on-lost-majority': policy });

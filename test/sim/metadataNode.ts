@@ -18,6 +18,7 @@ import type { RaftGroups } from '../../src/cluster/strong/raftGroups.js';
 import { AdminRpc } from '../../src/cluster/transport/adminRpc.js';
 import type { DynamicBootstrap } from '../../src/topology/bootstrap.js';
 import type { Strategy } from '../../src/topology/topology.js';
+import { memberOf } from '../../src/topology/topology.js';
 import { ClusterView } from '../../src/topology/view.js';
 import type { Host, Process } from './host.js';
 import { addressOf, createMemberNode, type MemberOptions } from './memberNode.js';
@@ -65,6 +66,15 @@ export function hardStateStoreOf({ disk }: Host): HardStateStore {
       else disk.write(FILE, bytes, () => done());
     },
   };
+}
+
+/** Stands in for `Failover` on a node without data, which has nothing to catch up on. */
+export function restoreWhenDemoted({ id, timers }: Host, { metadata }: Controller): void {
+  timers.every(1_000, () => {
+    const { target, version = 0 } = metadata.topology ?? {};
+    if (metadata.isMember && target && memberOf(target, id)?.demoted)
+      metadata.propose({ kind: 'setDemoted', id, demoted: false, version });
+  });
 }
 
 function watchLiveness(gossip: Gossip, view: ClusterView): void {
@@ -142,6 +152,7 @@ export function createMetadataNode(host: Host, options: MetadataNodeOptions): Me
       options.onFailure(error);
     },
   });
+  restoreWhenDemoted(host, controller);
   const { metadata } = controller;
   view.identify(host.id, metadata.self.instanceId);
   const joinService = new JoinService({

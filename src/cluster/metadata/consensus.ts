@@ -156,10 +156,14 @@ class MetadataConsensus {
     for (const to of voters) this.#send(to, { kind: 'prepare', instance, ballot });
   }
 
-  /** Starts a round for the first pending reconcile action or, failing that, proposal. */
-  proposeNext(): void {
-    const { hardState, attempt } = this.state;
+  /**
+   * Starts a round for the first pending reconcile action or, failing that, proposal. A proposer
+   * that was preempted leaves the other one time to finish, until its next retry.
+   */
+  proposeNext(isRetry = false): void {
+    const { hardState, attempt, preemptedBy } = this.state;
     const { current } = hardState;
+    if (preemptedBy !== undefined && !isRetry) return;
     if (attempt !== undefined || current === undefined || !isVoter(this.state, current)) return;
     const reconcileActions = this.#pendingOf(current, this.state.reconcileActions);
     const proposals = this.#pendingOf(current, this.state.proposals);
@@ -370,7 +374,7 @@ class MetadataConsensus {
     const { hardState } = this.state;
     const { current } = hardState;
     this.update({ attempt: undefined });
-    this.proposeNext();
+    this.proposeNext(true);
     if (current !== undefined && !isDissolved(hardState) && isVoter(this.state, current)) return;
     this.#proposeBootstrap();
     for (const to of new Set([...hardState.joinTargets, ...peers])) this.#sendJoin(to);

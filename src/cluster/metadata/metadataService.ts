@@ -44,7 +44,7 @@ export interface HardStateStore {
   save(bytes: Uint8Array, done: (error?: Error) => void, clusterVersion?: number): void;
 }
 
-export interface MetadataServiceDeps extends Pick<Runtime, 'timers' | 'random'> {
+export interface MetadataServiceDeps extends Pick<Runtime, 'clock' | 'timers' | 'random'> {
   readonly rpc: Rpc;
   readonly store: HardStateStore;
   /** Ids or addresses of the nodes to send join requests to. */
@@ -60,9 +60,12 @@ export interface MetadataServiceDeps extends Pick<Runtime, 'timers' | 'random'> 
   readonly onFailure: (error: Error) => void;
 }
 
-const RPC_TIMEOUT_MS = 1000;
+/** A vote includes a save, which may take seconds on a busy disk. */
+const RPC_TIMEOUT_MS = 4000;
 /** Mean retry interval; the actual delay is jittered. */
 const RETRY_MS = 1000;
+/** A retry ends the round before it, so the interval is also at least this many steps of a round. */
+const RETRY_STEPS = 4;
 /** Events that are not replayed after a rollback: they recur, or their reason may have passed. */
 const RECURRING_EVENTS: readonly Event['kind'][] = ['message', 'retry', 'reconcile', 'dissolve'];
 
@@ -83,6 +86,8 @@ export class MetadataService {
   readonly startedEmpty: boolean;
   readonly #idleWaiters: (() => void)[] = [];
   #saving = false;
+  /** The longest that a save or a vote has taken for the pending change. */
+  #stepMs = 0;
   #hasUnsavedTopology = false;
   #stopped = false;
   #timer: Timer | undefined;
@@ -247,12 +252,22 @@ export class MetadataService {
 
   #schedule(): void {
     if (this.#stopped) return;
-    const delayMs = RETRY_MS / 2 + this.#deps.random.below(RETRY_MS);
+    const meanMs = Math.max(RETRY_MS, RETRY_STEPS * this.#stepMs);
+    const delayMs = meanMs / 2 + this.#deps.random.below(meanMs);
+    this.#timer?.cancel();
     this.#timer = this.#deps.timers.after(delayMs, () => {
       for (const pending of this.#deferred.splice(0)) this.#enqueue(pending);
-      if (this.#hasPendingWork()) this.#retry();
+      if (!this.#hasPendingWork()) this.#stepMs = 0;
+      else if (!this.#saving) this.#retry();
       this.#schedule();
     });
+  }
+
+  /** A round has advanced, whether this node's or another's, so the next retry is put off. */
+  #onStep(startMs: number): void {
+    const tookMs = Math.ceil(this.#deps.clock.monotonicMs() - startMs);
+    this.#stepMs = Math.min(RPC_TIMEOUT_MS, Math.max(this.#stepMs, tookMs));
+    this.#schedule();
   }
 
   #retry(): void {
@@ -286,10 +301,13 @@ export class MetadataService {
 
   #save(effects: Effects, pending: QueuedEvent, before: ConsensusState): void {
     this.#saving = true;
+    const startMs = this.#deps.clock.monotonicMs();
     const onSaved = (error?: Error): void => {
       this.#saving = false;
       if (this.#stopped) return;
       if (effects.learned !== undefined) this.#hasUnsavedTopology = error !== undefined;
+      if (effects.learned !== undefined) this.#stepMs = 0;
+      if (error === undefined) this.#onStep(startMs);
       if (error instanceof StateStoreFullError) this.#rollBack(pending, before);
       else if (error !== undefined) this.#fail(error);
       else this.#runEffects(effects, pending);
@@ -331,9 +349,11 @@ export class MetadataService {
   }
 
   #send(to: string, message: Message): void {
-    const { rpc } = this.#deps;
+    const { rpc, clock } = this.#deps;
+    const startMs = clock.monotonicMs();
     rpc.request(to, RPC_TOPICS.metadata, encodeMessage(message), RPC_TIMEOUT_MS, (response) => {
       const decoded = response === undefined ? undefined : tryDecodeMessage(response);
+      if (decoded?.kind === 'promised' && this.#state.attempt) this.#onStep(startMs);
       if (decoded !== undefined)
         this.#enqueue({ event: { kind: 'message', from: to, message: decoded } });
     });

@@ -131,6 +131,7 @@ class TestNode {
       rpc: network.rpcOf(id),
       store,
       timers: network.timers,
+      clock: { nowMs: () => 0, monotonicMs: () => 0 },
       random: seededRandom(boot + id.charCodeAt(0)),
       peers: () => list,
       onTopology: (item: Topology) => void this.learned.push(item),
