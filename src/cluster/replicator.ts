@@ -409,7 +409,8 @@ export class Replicator {
     progress.whenWoken(wakeCount, () => {
       if (this.#stopped) return;
       this.#listenForWakeups();
-      this.#pump();
+      if (progress.takeFanOutRequest()) this.#pump();
+      else this.durable?.pump();
       this.#endSleep();
     });
   }

@@ -9,8 +9,8 @@ import type { ReplicationProgress } from '../../src/cluster/replication/replicat
 export function simulateWakeups(progress: ReplicationProgress, timers: Timers): void {
   const waiters: (() => void)[] = [];
   const notify = progress.wakeReplicator.bind(progress);
-  progress.wakeReplicator = () => {
-    notify();
+  progress.wakeReplicator = (isOnlyDurable) => {
+    notify(isOnlyDurable);
     for (const waiter of waiters.splice(0)) timers.soon(waiter);
   };
   progress.whenWoken = (wakeCount, callback) => {

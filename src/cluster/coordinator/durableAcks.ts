@@ -47,7 +47,7 @@ export class DurableAcks implements Stage {
     this.#deps = deps;
     this.#poller = new ProgressPoller({ ...deps, poll: () => this.#release() });
     this.#wakeSoon = coalesce(deps.timers, () => {
-      deps.progress.wakeReplicator();
+      deps.progress.wakeReplicator(true);
       this.#poller.start();
     });
   }

@@ -176,8 +176,12 @@ export class WriteAcks implements Stage {
       endRound: this.#deps.progress.round + 1,
       deadlineMs: writes.reduce((latest, { write }) => Math.max(latest, write.deadlineMs), 0),
     });
-    if (!this.#hasWokenReplicator) this.#deps.progress.wakeReplicator();
-    this.#hasWokenReplicator = true;
+    // A durable write needs a cut after its response, however recently the replicator was woken.
+    const isDurable = ({ condition }: Expectation): boolean => condition.firstRound !== undefined;
+    const isOnlyDurable = writes.length > 0 && writes.every(isDurable);
+    if (!this.#hasWokenReplicator || writes.some(isDurable))
+      this.#deps.progress.wakeReplicator(isOnlyDurable);
+    this.#hasWokenReplicator ||= !isOnlyDurable;
     this.#poller.start();
     const isBackpressured = immediate !== undefined && this.#deps.deliver(session, immediate, 0);
     return isBackpressured || this.#held.isOverLimit(session);

@@ -7,7 +7,8 @@
  *           40 future writes rejected i32 | 44 `ReplicaState` | 52 row sequence i32
  *           56 cluster time minus monotonic time i32, ms | 60 late writes i32
  *           64 time of the peers' highest version u64, ms | 72 resync requests i32
- *           76 completed resyncs i32 | 124 changes of the peers' state flags i32 | 128 rows
+ *           76 completed resyncs i32 | 80 fan-out requested i32
+ *           124 changes of the peers' state flags i32 | 128 rows
  *   row     0 id length u32 | 4 generation i32 | 8 connected i32 | 12 repaired generation i32
  *           16 id, 64 bytes | 80 peer's run id u64 | 88 acked round u64
  *           96 repair requested i32 | 100 peer's state flags i32 | 104 reached round u64
@@ -52,6 +53,7 @@ const CLUSTER_TIME_OFFSET = 14;
 const LATE_WRITES = 15;
 const RESYNC_REQUESTS = 18;
 const RESYNCED = 19;
+const FAN_OUT_REQUESTED = 20;
 const PEER_STATE_CHANGES = 31;
 /** Disables the skew limit. */
 const UNLIMITED_SKEW_MS = 2 ** 31 - 1;
@@ -310,9 +312,18 @@ export class ReplicationProgress {
     return row;
   }
 
-  /** Wakes the replicator because a request is waiting for acknowledgements. */
-  wakeReplicator(): void {
+  /**
+   * Wakes the replicator because a request is waiting for acknowledgements. If that is only for
+   * durable writes, the writes of the cache go on collecting.
+   */
+  wakeReplicator(isOnlyDurable = false): void {
+    if (!isOnlyDurable) Atomics.store(this.#words, FAN_OUT_REQUESTED, 1);
     this.#wake.notify();
+  }
+
+  /** Whether any wake-up since the last call was for more than durable writes. */
+  takeFanOutRequest(): boolean {
+    return Atomics.exchange(this.#words, FAN_OUT_REQUESTED, 0) !== 0;
   }
 
   /** Called after publishing work for the replicator that no request waits for. */
