@@ -9,6 +9,7 @@
 import { backoffMs } from '../../base/backoff.js';
 import * as field from '../../base/fieldCodec.js';
 import { ignore } from '../../base/ignore.js';
+import type { Timer } from '../../base/timers.js';
 import { STATUS } from '../../protocol/status.js';
 import type { Topology } from '../../topology/topology.js';
 import { type DurableContext, randomId } from './context.js';
@@ -26,7 +27,8 @@ import {
 import { type Entry, sizeOf } from './partitionLogs.js';
 
 export interface FollowerEvents {
-  readonly onAck: () => void;
+  /** It has acknowledged the entries up to this round. */
+  readonly onAck: (follower: Follower, round: number) => void;
   /** The partitions that are linked or throttled have changed. */
   readonly onChange: () => void;
 }
@@ -51,6 +53,8 @@ interface Unit {
 
 /** The most that is sent in one round trip. */
 const WINDOW_BYTES = 32 * PART_BYTES;
+/** A batch costs both sides more than dozens of entries, so those that nobody awaits collect. */
+const DEFERRAL_MS = 10;
 const TIMEOUT_MS = 5_000;
 const RETRY_MS = { min: 10, max: 1_000 };
 
@@ -74,6 +78,7 @@ export class Follower {
   #queue: Unit[] = [];
   #queuedBytes = 0;
   #isAppending = false;
+  #deferral: Timer | undefined;
   #sentClears = NO_BYTES;
   #failures = 0;
   #lastRound = 0;
@@ -192,15 +197,32 @@ export class Follower {
     this.retryAtMs = 0;
   }
 
+  get isDeferred(): boolean {
+    return this.#deferral !== undefined;
+  }
+
+  /** Delays the next batch, unless that is large already. */
+  defer(): void {
+    if (this.#queuedBytes < PART_BYTES)
+      this.#deferral ??= this.#context.timers.after(DEFERRAL_MS, () => this.resume());
+  }
+
+  resume(): void {
+    this.#deferral?.cancel();
+    this.#deferral = undefined;
+    this.#append();
+  }
+
   #enqueue(unit: Unit): void {
     this.#queue.push(unit);
     this.#queuedBytes += unit.bytes;
-    this.#append();
+    if (unit.onAck !== undefined || this.#queuedBytes >= PART_BYTES) this.resume();
+    else this.#append();
   }
 
   #append(): void {
     const queue = this.#queue;
-    if (this.#isAppending || queue.length === 0) return;
+    if (this.#isAppending || this.isDeferred || queue.length === 0) return;
     let count = 0;
     let bytes = 0;
     while (count < queue.length && bytes < WINDOW_BYTES / 4)
@@ -219,8 +241,9 @@ export class Follower {
       }
       this.#isAppending = false;
       this.#queuedBytes -= bytes;
+      const { round } = queue[count - 1] as Unit;
       for (const { onAck } of queue.splice(0, count)) onAck?.();
-      this.#events.onAck();
+      this.#events.onAck(this, round);
       this.#append();
     });
   }

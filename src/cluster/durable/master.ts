@@ -46,7 +46,7 @@ export class Master {
   readonly followerOf = (id: string): Follower => {
     let follower = this.followers.get(id);
     if (follower === undefined) {
-      const events = { onAck: () => this.commit(), onChange: this.#onChange };
+      const events = { onAck: this.#onAck, onChange: this.#onChange };
       follower = new Follower(this.#context, id, events);
       this.followers.set(id, follower);
     }
@@ -114,6 +114,25 @@ export class Master {
         this.sets.get(partition)?.owners.includes(id),
       );
       follower.put(round, owned);
+    }
+    this.#resumeNeeded(entries);
+  }
+
+  /** A follower that the quorum did not wait for is the slower one, and gets fewer batches. */
+  readonly #onAck = (follower: Follower, round: number): void => {
+    if (round < (this.#uncommitted[0]?.round ?? Number.POSITIVE_INFINITY)) {
+      follower.defer();
+      this.#resumeNeeded(this.#uncommitted);
+    }
+    this.commit();
+  };
+
+  #resumeNeeded(waiting: readonly { readonly partition: number }[]): void {
+    for (const { partition } of waiting) {
+      const set = this.sets.get(partition) as ReplicaSet;
+      if (hasQuorum(set, (id) => this.has(id, partition) && !this.followers.get(id)?.isDeferred))
+        continue;
+      for (const id of set.owners) this.followers.get(id)?.resume();
     }
   }
 
