@@ -1,4 +1,4 @@
-/** A Redis client that sends without waiting, and connects again after its connection has closed. */
+/** A Redis client that sends without waiting, and reconnects after its connection has closed. */
 import { connect } from 'node:net';
 import {
   encodeCommand,
