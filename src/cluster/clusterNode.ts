@@ -259,6 +259,24 @@ function createFailover(
   });
 }
 
+const RESTORATION_POLL_MS = 50;
+
+/** Gives half of the time to an owner without which a durable database would lose its quorum. */
+function stepDown(
+  failover: Failover,
+  { replicator, runtime }: ClusterOptions,
+  timeoutMs: number,
+  done: () => void,
+): void {
+  const endMs = runtime.clock.monotonicMs() + timeoutMs;
+  const attempt = (leftMs = Math.max(0, endMs - runtime.clock.monotonicMs())): void => {
+    if (leftMs > timeoutMs / 2 && replicator.durable?.awaitsRestoration)
+      runtime.timers.after(RESTORATION_POLL_MS, attempt);
+    else failover.stepDown(leftMs, done);
+  };
+  attempt(timeoutMs);
+}
+
 /** Starts the reporter and the splitter, which acts only while this node is the controller. */
 function startRangeServices(options: ClusterOptions, controller: Controller, rpc: AdminRpc) {
   const { config, runtime, sampleBuffer } = options;
@@ -489,7 +507,7 @@ export function startServices(network: Network, options: ClusterOptions): Cluste
     controller,
     needsBootstrap: () =>
       config.expectsPeers && controller.mayForgetCluster && !controller.hasHadPeers,
-    stepDown: (timeoutMs, done) => failover.stepDown(timeoutMs, done),
+    stepDown: (timeoutMs, done) => stepDown(failover, options, timeoutMs, done),
     leave: (done) => {
       if (options.config.dataDir !== undefined) gossip.leave(done);
       else resign({ view, controller, timers }, () => gossip.leave(done));

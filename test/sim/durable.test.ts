@@ -19,6 +19,7 @@ const SIZES = { memory: '16mb', 'max-value': '512kb' };
 /** Only the unsharded database, whose single partition is cheap to simulate. */
 const ONE_QUEUE = { quota: '2=4mb:noeviction' };
 const QUEUE: Queue = { database: 2, prefix: '', isDurable: true };
+const QUEUE_KEY = Uint8Array.of(0xff, QUEUE.database, 0);
 const FLUSH = { opcode: wire.OP_CLEAR, encoding: clearTarget(QUEUE.database) };
 const DEMOTION_MS = 8_000;
 
@@ -250,6 +251,42 @@ it('catches an owner up while a large list is edited', async () => {
   expect(await cluster.findDisagreement(QUEUE, ['list', 'value', 'large 0'])).toBeUndefined();
 });
 
+it('lets an owner that is catching up return before another one stops', async () => {
+  const fixture = await Fixture.start(3, ONE_QUEUE);
+  const { cluster, workload } = fixture;
+  const [master, second, third] = await fixture.roles();
+  const { view } = cluster.node(second);
+  await cluster.stop(third, 'SIGKILL');
+  await cluster.sleep(DEMOTION_MS);
+  await cluster.start(third);
+  await workload.waitWhile(() => (view.isAlive(third) ? undefined : `${third} is down`));
+  expect(view.isInSync(third)).toBe(false);
+  void cluster.stop(second, 'SIGTERM');
+  await workload.waitWhile(() => (view.isDemoted ? undefined : `${second} is in sync`));
+  expect(view.isInSync(third)).toBe(true);
+  expect(await fixture.set(master, 'k')).toBe('OK');
+});
+
+it('acknowledges the writes in flight when a demotion leaves too few owners in sync', async () => {
+  const fixture = await Fixture.start(5, ONE_QUEUE);
+  const { cluster } = fixture;
+  const [master] = await fixture.roles();
+  const { view } = cluster.node(master);
+  const [, second = '', third = ''] = view.chainOf(QUEUE_KEY).map(({ id }) => id);
+  await cluster.stop(third, 'SIGKILL');
+  await cluster.sleep(DEMOTION_MS);
+  void cluster.stop(second, 'SIGTERM');
+  const errors = new Set<string>();
+  for (let ms = 0; ms < DEMOTION_MS && view.isInSync(second); ms += 2) {
+    cluster.call(master, QUEUE, [['INCR', 'n']], (reply) => {
+      if (reply instanceof Error) errors.add(reply.message.split(' ')[0] ?? '');
+    });
+    await cluster.sleep(2);
+  }
+  await cluster.sleep(DEMOTION_MS);
+  expect([...errors]).not.toContain('OUTCOME_UNKNOWN');
+});
+
 it('passes the merge of a restore or a remote cluster through the master', async () => {
   const fixture = await Fixture.start(3, ONE_QUEUE);
   const [, replica] = await fixture.roles();
@@ -270,7 +307,7 @@ it('waits for the owner that may have the last writes, and says so', async () =>
   const fixture = await Fixture.start(5, ONE_QUEUE);
   const { cluster } = fixture;
   const [master] = await fixture.roles();
-  const owners = cluster.node(master).view.chainOf(Uint8Array.of(0xff, QUEUE.database, 0));
+  const owners = cluster.node(master).view.chainOf(QUEUE_KEY);
   const [, second = '', third = ''] = owners.map(({ id }) => id);
   for (const id of [third, master]) {
     expect(await fixture.set(second, id)).toBe('OK');

@@ -376,6 +376,17 @@ export class DurableReplication {
     });
   }
 
+  /** Whether writes would stop if this node were demoted before another that is catching up. */
+  get awaitsRestoration(): boolean {
+    const { view } = this.#deps;
+    const isReturning = (id: string): boolean =>
+      !view.isInSync(id) && view.isAlive(id) && !view.isStopping(id);
+    return this.#term.distinctSets.some(
+      ({ owners, quorum, hasSpare }) =>
+        !hasSpare && quorum.voters.includes(view.self) && owners.some(isReturning),
+    );
+  }
+
   /** The nodes that must agree to the end of a migration. */
   get masters(): string[] {
     return [...new Set(this.#term.distinctSets.map(({ master }) => master))];

@@ -16,6 +16,8 @@ import { hasQuorum, type Quorum, type ReplicaSet } from './replicaSets.js';
 interface Uncommitted {
   readonly round: number;
   readonly partition: number;
+  /** Under which it may have been routed. Those quorums suffice, as do the current ones. */
+  readonly set: ReplicaSet;
   /** On the monotonic clock. */
   readonly sinceMs: number;
 }
@@ -33,6 +35,8 @@ export class Master {
   readonly #context: DurableContext;
   readonly #onChange: () => void;
   #author: number;
+  /** The sets from before the topology changes that not all threads may have yet. */
+  #earlierSets: ReadonlyMap<number, ReplicaSet> | undefined;
   #uncommitted: Uncommitted[] = [];
   /** By follower, the round from which writes meet the quorums of its promise. */
   readonly #promises = new Map<string, number>();
@@ -56,6 +60,7 @@ export class Master {
   /** Follows a topology change. The partitions that are not in `kept` begin to drain. */
   retain(kept: ReadonlyMap<number, ReplicaSet>): void {
     this.#promises.clear();
+    this.#earlierSets ??= new Map(this.sets);
     // A partition may return to this node after its last entries were rolled back.
     this.#author = randomId(this.#context.random);
     for (const [partition, { owners }] of this.sets) {
@@ -81,6 +86,7 @@ export class Master {
       this.sets.delete(partition);
     }
     this.draining.clear();
+    this.#earlierSets = undefined;
     for (const id of this.followers.keys())
       if (this.#context.view.memberOf(id) === undefined) this.followers.delete(id);
   }
@@ -107,7 +113,8 @@ export class Master {
   #send(round: number, entries: readonly Entry[], sinceMs: number): void {
     for (const entry of entries) {
       this.#context.logs.append(entry);
-      this.#uncommitted.push({ round, partition: entry.partition, sinceMs });
+      const set = (this.#earlierSets ?? this.sets).get(entry.partition) as ReplicaSet;
+      this.#uncommitted.push({ round, partition: entry.partition, set, sinceMs });
     }
     for (const [id, follower] of this.followers) {
       const owned = entries.filter(({ partition }) =>
@@ -152,15 +159,17 @@ export class Master {
     return follower.linked.has(partition) && follower.awaitedRound > round;
   }
 
-  #hasQuorum(partition: number, round = 0): boolean {
-    const set = this.sets.get(partition) as ReplicaSet;
+  #hasQuorum(partition: number, round = 0, set = this.sets.get(partition) as ReplicaSet): boolean {
     return hasQuorum(set, (id) => this.has(id, partition, round));
   }
 
   commit(): void {
     const { progress } = this.#context;
     const waiting = this.#uncommitted;
-    const count = waiting.findIndex(({ partition, round }) => !this.#hasQuorum(partition, round));
+    const count = waiting.findIndex(
+      ({ partition, round, set }) =>
+        !this.#hasQuorum(partition, round) && !this.#hasQuorum(partition, round, set),
+    );
     waiting.splice(0, count < 0 ? waiting.length : count);
     progress.setCommittedRound(waiting[0] ? waiting[0].round - 1 : this.cutRound);
   }
