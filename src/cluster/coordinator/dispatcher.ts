@@ -385,7 +385,9 @@ export class Dispatcher {
     if (view.hasPrimaries) return routePrimary(view, progress, request);
     // The common case of `routeMultiMaster`, without hashing the key again after each wait.
     const { level, isRead, opcode, flags } = request;
-    const isPlain = isRead ? !progress.replicaState.isReadOnly : !(isReadModifyWrite(opcode, flags) || progress.cannotWrite);
+    const isPlain = isRead
+      ? !progress.replicaState.isReadOnly
+      : !(isReadModifyWrite(opcode, flags) || progress.cannotWrite);
     const mayRunOnAnyOwner = isPlain && !request.routesToMaster;
     if (level !== 'one' && mayRunOnAnyOwner && this.#ownerSets.ofRequest(request).isHeld)
       return LOCAL_WITH_LEVEL;

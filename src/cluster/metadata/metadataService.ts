@@ -64,7 +64,7 @@ export interface MetadataServiceDeps extends Pick<Runtime, 'clock' | 'timers' | 
 const RPC_TIMEOUT_MS = 4000;
 /** Mean retry interval; the actual delay is jittered. */
 const RETRY_MS = 1000;
-/** A retry ends the round before it, so the interval is also at least this many steps of a round. */
+/** A retry ends the round before it, so the interval is at least this many steps of a round. */
 const RETRY_STEPS = 4;
 /** Events that are not replayed after a rollback: they recur, or their reason may have passed. */
 const RECURRING_EVENTS: readonly Event['kind'][] = ['message', 'retry', 'reconcile', 'dissolve'];
