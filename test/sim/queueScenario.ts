@@ -28,6 +28,8 @@ export async function runQueue(seed: number): Promise<Report> {
     strategy: random.below(5) > 0 ? 'multi-master' : pick(random, ['primary-replica', 'chain']),
     replicas: pick(random, [2, 3, 3, 3]),
     arenas: pick(random, [1, 1, 2]),
+    // A durable database with 16384 partitions doubles the cost of a seed.
+    ...(seed % 9 !== 1 && { 'unsharded-databases': '2,3' }),
   };
   for (let n = 0; n < size; n++) world.addHost();
   Object.assign(world.network.conditions, NETWORK);

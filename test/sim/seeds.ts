@@ -19,7 +19,7 @@ const SEEDS: Readonly<Record<string, number>> = {
   combined: byTier({ ci: 2, nightly: 60 }),
   relay: byTier({ ci: 2, nightly: 100 }),
   handover: byTier({ ci: 3, nightly: 100 }),
-  queue: byTier({ ci: 4, nightly: 500 }),
+  queue: byTier({ ci: 2, nightly: 500 }),
   full: byTier({ ci: 1, nightly: 15 }),
   siblings: byTier({ ci: 2, nightly: 30 }),
 };

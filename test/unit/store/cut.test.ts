@@ -110,8 +110,9 @@ test('a large commit beside a flooded cache makes room for all its writes', asyn
   node.store.publish(true);
   const { evicted } = node.store.stats();
   const script = "for n = 1, 50 do redis.call('setrange', n, 99999, 'x') end return 1";
-  node.run(call(['eval', script, '0']));
-  await expect.poll(() => node.runFor(1)).toEqual([':1']);
+  // The reply comes at once if an earlier test has loaded the script engine.
+  const replies = node.run(call(['eval', script, '0']));
+  await expect.poll(() => [...replies, ...node.runFor(1)]).toEqual([':1']);
   expect(node.store.stats().evicted).not.toEqual(evicted);
   expect([node.other.scan().length, markCut(node.store.openAllFeeds())]).toEqual([50, true]);
 });
