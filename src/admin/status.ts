@@ -297,7 +297,10 @@ function issuesOf(sources: StatusSources, availability: Availability | undefined
     ...durableIssues(topology, down),
     ...(hasMajority
       ? []
-      : ['a majority of the members is unreachable: the topology cannot be changed']),
+      : [
+          'a majority of the members is unreachable: the topology cannot be changed, and ' +
+            'edits of counters and collections may be refused',
+        ]),
     // A node that did not report may lead a shard or vote in it.
     ...(unresponsive.length > 0 ? [] : shardIssues(sources.shards ?? [])),
     ...(migrated === undefined
