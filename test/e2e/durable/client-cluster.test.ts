@@ -7,13 +7,18 @@ import {
   connect,
 } from '../../../src/client/index.js';
 import { orlop } from '../support/cli.js';
+import { NO_FAULTS } from '../support/cluster.js';
 import { freePort, freePorts } from '../support/ports.js';
 import { startTemporaryServer } from '../support/temporaryServer.js';
 import { TestCluster } from '../support/testCluster.js';
 
 /** The client port of node c, which a stranger takes over. */
 const port = String(await freePort());
-const cluster = TestCluster.shared((name) => (name === 'c' ? ['--port', port] : []));
+// Node c stays a master while it is away, so that clients have a reason to connect to it.
+const cluster = TestCluster.shared((name) => [
+  ...NO_FAULTS,
+  ...(name === 'c' ? ['--port', port] : []),
+]);
 
 interface Opened {
   readonly client: Client;
