@@ -20,7 +20,10 @@ const mutants = byTier({
 
 /** For a mutant, the number of first seeds that are known not to detect it. */
 const SKIPPED_SEEDS = byTier<Record<string, number>>({
-  ci: { 'a node keeps its instance id after losing its disk': 1000 },
+  ci: {
+    'a node keeps its instance id after losing its disk': 1000,
+    'an acceptor accepts below its promise': 1000,
+  },
   nightly: {},
 });
 

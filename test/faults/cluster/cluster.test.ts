@@ -27,6 +27,7 @@ const VARIANTS = [
   'rolling',
   'kill-all',
   'short-cut',
+  'stop',
   'lock',
   'strong-rolling',
   'strong-replace',
