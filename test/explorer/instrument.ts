@@ -37,6 +37,7 @@ const TYPE_BYTES: Readonly<Record<string, number>> = { i32: 4, i64: 8, f32: 4, f
 /** Matches a memory instruction in WAT, such as ` i64.atomic.store offset=8`. */
 const ACCESS = /^\s*((i32|i64|f32|f64|v128)\.((?:atomic\.)?(load|store|rmw)\S*))((?: \w+=\d+)*)$/;
 const COPY = /^\s*memory\.(copy|fill)$/;
+const WAIT = /^\s*memory\.atomic\.wait32$/;
 /** Matches any other memory access, so that none goes uninstrumented. A notify is not one. */
 const UNKNOWN = /^\s*(memory\.(?!atomic\.notify)|data\.|\w+\.(\w+\.)*(load|store|rmw|wait))/;
 const GLOBAL = /^\s*\(global \$(\S+) \(mut /;
@@ -95,6 +96,12 @@ const FILL_HELPER = `(func $explorer.fill (param $to i32) (param $byte i32) (par
   (call $explorer.point (local.get $to) (local.get $n) (i32.const ${WRITES}))
   (memory.fill (local.get $to) (local.get $byte) (local.get $n)))`;
 
+/** All waits of the core have a timeout, so a wait is a read: 1 is "not equal", 2 "timed out". */
+const WAIT_HELPER = `(func $explorer.wait (param $p i32) (param $value i32) (param i64) (result i32)
+  (call $explorer.point (local.get $p) (i32.const 4) (i32.const ${READS}))
+  (select (i32.const 2) (i32.const 1)
+    (i32.eq (i32.atomic.load (local.get $p)) (local.get $value))))`;
+
 const IMPORT = '(import "env" "point" (func $explorer.point (param i32 i32 i32)))';
 
 /** Rewrites one line of WAT and adds the helper it needs to `helpers`. */
@@ -109,6 +116,10 @@ function rewriteLine(line: string, helpers: Map<string, string>): string[] {
   if (block !== undefined) {
     helpers.set(block, block === 'copy' ? COPY_HELPER : FILL_HELPER);
     return [`call $explorer.${block}`];
+  }
+  if (WAIT.test(line)) {
+    helpers.set('wait', WAIT_HELPER);
+    return ['call $explorer.wait'];
   }
   if (UNKNOWN.test(line)) {
     throw new Error(`cannot instrument the instruction "${line.trim()}"`);
