@@ -45,8 +45,8 @@ import {
   type Liveness,
   type LivenessMap,
   type ReconcilePolicy,
+  reachesMajority,
   reconcile,
-  seesMajority,
 } from './reconcile.js';
 import { STATE_FILE_NAME } from './stateFile.js';
 import { LISTEN_TICKS, StatusExchange } from './statusExchange.js';
@@ -136,7 +136,7 @@ export class Controller {
   readonly #successors: Successors;
   readonly #timer;
   #reconcileTimer: Timer | undefined;
-  /** When this node last saw no majority. */
+  /** When this node last reached no majority. */
   #inMinorityMs = Number.NEGATIVE_INFINITY;
   #joiningSuspended = false;
   #ticks = 0;
@@ -449,7 +449,7 @@ export class Controller {
     const nowMs = clock.monotonicMs();
     const liveness = this.#liveness(topology, nowMs);
     const early = this.#liveness(topology, nowMs, FIRST_CONTACT_DEMOTION_MS);
-    if (!seesMajority(topology, liveness)) this.#inMinorityMs = nowMs;
+    if (!reachesMajority(topology, liveness)) this.#inMinorityMs = nowMs;
     // After a cut, the members come back to life one by one.
     const mayDemote = nowMs - this.#inMinorityMs >= FAILURE_TIMEOUT_MS;
     const isDemotion = ({ kind }: Change): boolean => kind === 'setDemoted';

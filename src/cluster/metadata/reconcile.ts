@@ -53,8 +53,14 @@ export function controllerOf(topology: Topology, liveness: LivenessMap): string 
   return (writable.find(({ demoted }) => !demoted) ?? writable[0] ?? alive[0])?.id;
 }
 
-export function seesMajority({ target: { members } }: Topology, liveness: LivenessMap): boolean {
+function seesMajority({ target: { members } }: Topology, liveness: LivenessMap): boolean {
   return 2 * members.filter((member) => isAlive(liveness, member)).length > members.length;
+}
+
+/** Suspects do not count: an isolated node suspects the others for long before they are dead. */
+export function reachesMajority({ target: { members } }: Topology, liveness: LivenessMap): boolean {
+  const reached = members.filter(({ id }) => liveness.get(id)?.state === 'alive');
+  return 2 * reached.length > members.length;
 }
 
 const isDown = (liveness: LivenessMap, { id }: Member): boolean => {

@@ -2,6 +2,7 @@ import { describe, expect, test } from 'vitest';
 import {
   controllerOf,
   type Liveness,
+  reachesMajority,
   reconcile,
 } from '../../../../src/cluster/metadata/reconcile.js';
 import { applyChange } from '../../../../src/topology/change.js';
@@ -50,6 +51,11 @@ describe('the controller', () => {
       ]);
     },
   );
+
+  test('reaches no majority while it suspects half of the members', () => {
+    expect(reachesMajority(four, livenessOf(four, { d: 'suspect' }))).toBe(true);
+    expect(reachesMajority(four, livenessOf(four, { c: 'dead', d: 'suspect' }))).toBe(false);
+  });
 
   test('removes no member if too few owners would remain', () => {
     const three = firstTopology(['a', 'b', 'c'].map((id) => member(id)));
