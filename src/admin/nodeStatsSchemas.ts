@@ -50,7 +50,7 @@ const NODE_STATS = z.object({
   lags: lenient(listOf(z.object({ id: z.string(), ageMs: count }))),
   /** How a wrong clock currently impairs the node, if it does. */
   clockIssue: lenient(z.string()),
-  /** What the durable databases of which it is the master wait for. */
+  /** The reasons why durable databases wait on this master. */
   durableIssue: lenient(z.string()),
   /** How a full or failed disk currently impairs the node, if it does. */
   diskIssue: lenient(z.string()),

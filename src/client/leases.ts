@@ -101,7 +101,7 @@ export async function replaceByLease(
 }
 
 /** Decides how long a waiter tolerates failures after it has found the lease held. */
-class Patience {
+class WaitDeadline {
   readonly #deps: LeaseDeps;
   /** Both are on the monotonic clock. */
   #endMs: number;
@@ -144,7 +144,7 @@ export async function awaitLease<T>(
   const holders = new Set<bigint>();
   let unwatch: (() => void) | undefined;
   let wake = (): void => {};
-  let patience: Patience | undefined;
+  let deadline: WaitDeadline | undefined;
   try {
     while (true) {
       // Created first, so that a change during the request is not missed.
@@ -155,14 +155,14 @@ export async function awaitLease<T>(
         const result = await tryLease(deps, lease);
         if (result.kind !== 'held' || holders.add(result.version).size > MAX_HOLDERS) return result;
         held = result;
-        patience = new Patience(deps, result.remainingMs);
+        deadline = new WaitDeadline(deps, result.remainingMs);
       } catch (error) {
-        if (!patience?.onFailure(error, lease)) throw error;
+        if (!deadline?.onFailure(error, lease)) throw error;
       }
       const allowedMs = deadlineMs - deps.clock.monotonicMs();
       if (held !== undefined && allowedMs <= 0) return held;
       unwatch ??= deps.watchKey(lease.key, () => wake());
-      const delayMs = Math.ceil(Math.min(patience.remainingMs, allowedMs, POLL_MS));
+      const delayMs = Math.ceil(Math.min(deadline.remainingMs, allowedMs, POLL_MS));
       const timer = deps.timers.after(delayMs, wake);
       await woken;
       timer.cancel();

@@ -62,7 +62,7 @@ export interface DurabilityDeps {
   readonly deliver: Deliver;
 }
 
-/** What the log must reach. With neither, an entry waits only for those before it. */
+/** The required log progress. With neither, an entry waits only for those before it. */
 interface Wait {
   readonly syncSequence: number | undefined;
   readonly changeSequence: number | undefined;

@@ -8,7 +8,7 @@
  */
 import type { Member } from './topology.js';
 
-/** What routing needs besides the topology and the live members. The main thread decides it. */
+/** Routing state besides the topology and the live members. The main thread decides it. */
 export interface MasterState {
   /** The members that are shutting down, which may include this node. */
   readonly stopping: readonly string[];

@@ -90,12 +90,12 @@ class Fixture {
   }
 
   async restartUnderLoad(id: string, flags?: Flags): Promise<void> {
-    let obstacle: string | undefined = `${id} is stopping`;
+    let waitReason: string | undefined = `${id} is stopping`;
     await this.workload.work(30, 1);
     void this.cluster.stop(id, 'SIGTERM').then(() => {
-      obstacle = undefined;
+      waitReason = undefined;
     });
-    await this.workload.workWhile(() => obstacle);
+    await this.workload.workWhile(() => waitReason);
     await this.workload.work(500);
     await this.startUnderLoad(id, flags);
   }

@@ -461,14 +461,14 @@ export class Dispatcher {
     const ageMs = request.timeoutMs - leftMs;
     const shareMs = Math.ceil(RETRY.share * ageMs);
     const delayMs = Math.min(RETRY.maxMs, Math.max(RETRY.minMs, shareMs));
-    if (delayMs >= leftMs || ageMs >= this.#patienceMs(request))
+    if (delayMs >= leftMs || ageMs >= this.#maxWaitMs(request))
       return this.#reject(request, request.isPlainRead ? STATUS.UNAVAILABLE : STATUS.NO_MASTER);
     if (this.#beginWait(request)) this.#resumeAfter(request, delayMs);
     return 'taken';
   }
 
   /** How long a request waits for a master, if its deadline allows. */
-  #patienceMs({ opcode, key }: KeyRequest): number {
+  #maxWaitMs({ opcode, key }: KeyRequest): number {
     const { view, progress } = this.#deps;
     // `getOrSet` can call its loader without these.
     if ((opcode === OP_LEASE || opcode === OP_FILL) && lacksMaster(view, progress, key)) return 0;

@@ -55,8 +55,8 @@ export function routeDurable(
 function routeAtMaster({ view, progress }: Deps, request: RoutedRequest): Route {
   const { opcode, key } = request;
   const { durable, replicaState } = progress;
-  const detour = replicaState.isReadOnly ? routeAroundDisk(view, progress, request) : undefined;
-  if (detour !== undefined) return detour;
+  const rerouted = replicaState.isReadOnly ? routeAroundDisk(view, progress, request) : undefined;
+  if (rerouted !== undefined) return rerouted;
   const isWrite = !isRead(opcode);
   if (isWrite && progress.isSkewExceeded) return routeSkewedWrite(view, key);
   if (!replicaState.isLeaseValid || !view.hasTakenOver(key)) return HANDOVER;

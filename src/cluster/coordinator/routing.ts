@@ -164,8 +164,8 @@ export function routePrimary(
   const role = isRead(opcode) ? 'read' : 'write';
   const { isReadOnly, hasOldTopology, isLeaseValid } = progress.replicaState;
   const avoidsDisk = role === 'write' ? isReadOnly : hasOldTopology;
-  const detour = avoidsDisk ? routeAroundDisk(view, progress, request) : undefined;
-  if (detour !== undefined) return detour;
+  const rerouted = avoidsDisk ? routeAroundDisk(view, progress, request) : undefined;
+  if (rerouted !== undefined) return rerouted;
   const isChain = view.topology?.strategy === 'chain';
   const { token, unmet = [] } = session.tokenState ?? {};
   const mayReadAnyCopy = role === 'read' && !isChain && unmet.length === 0;

@@ -1,4 +1,4 @@
-/** What the parts of a master share. They all run on the main thread. */
+/** The shared dependencies of a master's parts. They all run on the main thread. */
 import type { Random } from '../../base/random.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
 import type { Change } from '../../topology/change.js';

@@ -46,14 +46,14 @@ type Callback = (batch: Batch | undefined, status: number) => void;
 interface Unit {
   readonly round: number;
   readonly entries: readonly Entry[];
-  /** What counts towards the capacity. */
+  /** The amount that counts towards the capacity. */
   readonly bytes: number;
   readonly onAck?: () => void;
 }
 
 /** The most that is sent in one round trip. */
 const WINDOW_BYTES = 32 * PART_BYTES;
-/** A batch costs both sides more than dozens of entries, so those that nobody awaits collect. */
+/** A batch costs both sides more than dozens of entries, so those that no reply awaits collect. */
 const DEFERRAL_MS = 10;
 const TIMEOUT_MS = 5_000;
 const RETRY_MS = { min: 10, max: 1_000 };

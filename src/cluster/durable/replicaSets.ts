@@ -36,7 +36,7 @@ export interface ReplicaSet extends Group {
   readonly target: Group;
   /** The owners that the master has allowed to become sources by the next topology change. */
   readonly promised: Set<string>;
-  /** What a write needs: `quorum`, and those that the promises may bring into force. */
+  /** The quorums of a write: `quorum`, and those that the promises may bring into force. */
   readonly quorums: Quorum[];
 }
 

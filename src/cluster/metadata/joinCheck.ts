@@ -1,4 +1,4 @@
-/** What the controller needs of the store, so that only an empty node enters another cluster. */
+/** The controller's interface to the store, so that only an empty node enters another cluster. */
 
 export interface JoinCheckRequest {
   /** Whether keys are dropped, with a warning, instead of keeping the node out. */

@@ -4,7 +4,7 @@
  */
 import { SLOTS } from '../../base/slot.js';
 
-/** What the master of a partition can serve. Each level includes those before it. */
+/** The requests that a partition's master can serve. Each level includes those before it. */
 export const SERVES = { nothing: 0, reads: 1, writes: 2 } as const;
 
 /**

@@ -1,4 +1,4 @@
-/** What a fault costs the clients of one key. */
+/** Measures the lost writes and the pause that a fault causes for one key. */
 import { setTimeout as wait } from 'node:timers/promises';
 import type { RespCommand } from '../../support/respClient.js';
 import { until } from '../cluster/nodes.js';

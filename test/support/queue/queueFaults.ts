@@ -167,11 +167,11 @@ export class QueueFaults {
   }
 
   async #workDuring(change: Promise<void>): Promise<void> {
-    let obstacle: string | undefined = 'a node is still starting or stopping';
+    let waitReason: string | undefined = 'a node is still starting or stopping';
     const done = change.finally(() => {
-      obstacle = undefined;
+      waitReason = undefined;
     });
-    await Promise.all([done, this.workload.workWhile(() => obstacle)]);
+    await Promise.all([done, this.workload.workWhile(() => waitReason)]);
   }
 
   /** In any order. */

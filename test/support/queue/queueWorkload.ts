@@ -45,7 +45,7 @@ export function isRefusal(reply: RespValue): boolean {
 }
 
 /** Describes what has not happened yet. */
-type Obstacle = () => string | undefined | Promise<string | undefined>;
+type FindWaitReason = () => string | undefined | Promise<string | undefined>;
 
 export class QueueWorkload {
   readonly histories: readonly QueueHistory[];
@@ -107,21 +107,21 @@ export class QueueWorkload {
     }
   }
 
-  /** Sends writes while there is an obstacle. */
-  workWhile(findObstacle: Obstacle): Promise<void> {
-    return this.#repeatWhile(findObstacle, () => this.work(POLL_MS));
+  /** Sends writes until `findReason` finds no reason to wait. */
+  workWhile(findReason: FindWaitReason): Promise<void> {
+    return this.#repeatWhile(findReason, () => this.work(POLL_MS));
   }
 
-  waitWhile(findObstacle: Obstacle): Promise<void> {
-    return this.#repeatWhile(findObstacle, () => this.#target.sleep(POLL_MS / 5));
+  waitWhile(findReason: FindWaitReason): Promise<void> {
+    return this.#repeatWhile(findReason, () => this.#target.sleep(POLL_MS / 5));
   }
 
-  async #repeatWhile(findObstacle: Obstacle, step: () => Promise<void>): Promise<void> {
+  async #repeatWhile(findReason: FindWaitReason, step: () => Promise<void>): Promise<void> {
     for (const endMs = this.#target.nowMs + TIMEOUT_MS; ; await step()) {
-      const obstacle = await findObstacle();
-      if (obstacle === undefined) return;
+      const waitReason = await findReason();
+      if (waitReason === undefined) return;
       if (this.#target.nowMs > endMs)
-        throw new QueueViolation(`after ${TIMEOUT_MS / 1000} s, ${obstacle}`);
+        throw new QueueViolation(`after ${TIMEOUT_MS / 1000} s, ${waitReason}`);
     }
   }
 
@@ -137,17 +137,17 @@ export class QueueWorkload {
         .slice(starts.get(history))
         .filter(({ outcome, via }) => outcome === 'acknowledged' && nodes.includes(via));
     await this.workWhile(() => {
-      let obstacle: string | undefined;
+      let waitReason: string | undefined;
       for (const history of this.histories) {
         const served = new Set(acknowledged(history).map(({ via }) => via));
         for (const node of nodes.filter((it) => !served.has(it))) {
           const last = history.writes.filter((it) => it.via === node && it.reply).at(-1);
           const latest = last === undefined ? `${node} has never replied` : describeWrite(last);
-          obstacle = `the ${labelOf(history.queue)} takes no writes: ${latest}`;
+          waitReason = `the ${labelOf(history.queue)} takes no writes: ${latest}`;
           this.#send(node, history);
         }
       }
-      return obstacle;
+      return waitReason;
     });
     return this.histories.map(
       (history) => Math.min(...acknowledged(history).map(({ endedMs }) => endedMs)) - startMs,
