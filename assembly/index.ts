@@ -64,7 +64,7 @@ export {
   HEAD_NODE_BYTES, NODE_ENTRIES, NODE_LEVEL, NODE_FLAGS, NODE_HEADER_BYTES, NODE_DEAD,
 } from "./memory/treeNode";
 export { highestVersion, versionOfClear } from "./memory/version";
-export { beginDurableBatch, endDurableBatch, setApplyingBatch } from "./table/cut";
+export { beginDurableBatch, endDurableBatch, setApplyingBatch } from "./table/consistentCut";
 export { EVENTS_EXPIRED, EXPIRY_RANGES } from "./table/events";
 export { WATERMARK_SLOTS } from "./table/evictionWatermark";
 export {

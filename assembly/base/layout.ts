@@ -227,7 +227,7 @@ export const L_FEED_PREPARED: u32 = 68;
 /** The last clear version that the lane has read, and its L_VERSION_MAX then: see `version.ts`. */
 export const L_CLEAR_SEEN: u32 = 72;
 export const L_VERSION_BEFORE_CLEAR: u32 = 80;
-/** The changes of durable databases that the lane has begun and not ended: see `cut.ts`. */
+/** The lane's unfinished changes of durable databases: see `consistentCut.ts`. */
 export const L_CUT_WORD: u32 = 88;
 /** The tails of the two feed consumers: the data log and replication. */
 export const L_FEED_TAIL: u32 = 128;

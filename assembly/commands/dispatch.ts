@@ -24,7 +24,7 @@ import { isSampled, sampleWrite } from "../memory/keySample";
 import { hasMasterLease, isMasterOnly } from "../memory/masterLease";
 import { isCollection } from "../memory/packed";
 import { CLEAR_VERSION_MAX, VERSION_MAX, nowMs } from "../memory/version";
-import { isApplyingBatch } from "../table/cut";
+import { isApplyingBatch } from "../table/consistentCut";
 import { EDIT_HEADER_BYTES, setOrigin } from "../table/feed";
 import { clear } from "./clear";
 import { remove } from "./delete";

@@ -23,7 +23,7 @@ import { digestOf, isLargeCollection } from "../memory/packed";
 import { isStub, setLocation, stubLength } from "../memory/stub";
 import { isTree } from "../memory/treeNode";
 import { clearVersionOf, nowMs, recordIssued } from "../memory/version";
-import { isApplyingBatch } from "../table/cut";
+import { isApplyingBatch } from "../table/consistentCut";
 import { mergeEdit } from "./edit";
 import { awaitValue } from "./pendingReads";
 import { expiryMs, field, has, keyAt, keyLength, kind, valueAt, valueLength } from "./request";

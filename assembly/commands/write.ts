@@ -22,7 +22,7 @@ import { countDelete } from "../memory/recentDeletes";
 import { isStub } from "../memory/stub";
 import { isTree } from "../memory/treeNode";
 import { readFloor, versionAfter, versionOfInsert } from "../memory/version";
-import { isApplyingBatch } from "../table/cut";
+import { isApplyingBatch } from "../table/consistentCut";
 import { replaceEntry } from "../table/entry";
 import { indexExpiry } from "../table/events";
 import { dropRecord, fitsFeed, prepareEdit, prepareItem, publishRecord } from "../table/feed";

@@ -23,7 +23,7 @@ import {
   segmentWord, wordLane, wordOf, wordPool, wordStamp, wordState,
 } from "../memory/segment";
 import { readClearVersion, setClock } from "../memory/version";
-import { recoverCutWord } from "../table/cut";
+import { recoverCutWord } from "../table/consistentCut";
 import { recoverRemoval } from "../table/entry";
 import { recoverFeed } from "../table/feed";
 import {

@@ -4,7 +4,7 @@
  */
 import { lane } from "../base/layout";
 import { openGate } from "../memory/exclusiveSection";
-import { endDurableBatch } from "../table/cut";
+import { endDurableBatch } from "../table/consistentCut";
 import { TAKE_STEP, linked, takeFrom } from "./arenas";
 import { beginCommit, commit, finish, prepareCommit, seal, validate } from "./commit";
 import { hasMode, word, workspace } from "./context";

@@ -30,7 +30,7 @@ import { isInStagingArea } from "../memory/stagingArea";
 import { isStub } from "../memory/stub";
 import { isTree } from "../memory/treeNode";
 import { readClearVersion, versionOfTouch } from "../memory/version";
-import { areCutsKept, beginDurableBatch, endDurableBatch } from "../table/cut";
+import { areCutsKept, beginDurableBatch, endDurableBatch } from "../table/consistentCut";
 import { EDIT_HEADER_BYTES, feedFreeBytes, recordedLength } from "../table/feed";
 import { openCollection, packedLength } from "../collection/collection";
 import { operationCount, readOperations } from "../collection/operations";

@@ -46,7 +46,7 @@ import { compareValue, copyValue, valueLength } from "../memory/itemStatus";
 import { durableDatabases, isDurable, isDurableItem } from "../memory/quota";
 import { headBaseVersion, headDigest, isTree, wasSeen } from "../memory/treeNode";
 import { floorVersion, raiseClearVersion, setReplicated, targetVersion } from "../memory/version";
-import { beginDurableWrite, endDurableWrite } from "./cut";
+import { beginDurableWrite, endDurableWrite } from "./consistentCut";
 import { entryItem, find, findItem, foundEntry } from "./table";
 
 export const RECORD_FILLER: u32 = 0;

@@ -1,6 +1,6 @@
 /**
- * Applies a peer's records of durable databases as atomic batches: no cut (`store/cut.ts`) falls
- * inside one, so the data log restores all of its records or none.
+ * Applies a peer's records of durable databases as atomic batches: no cut
+ * (`store/consistentCut.ts`) falls inside one, so the data log restores all of its records or none.
  *
  * Nothing can be undone, so a batch is refused only before its first record. It runs in the
  * exclusive section, and readers see it whole. If it has to wait for memory or for the feed, it

@@ -43,7 +43,7 @@ import {
   REQUEST_KEY_LENGTH_AT,
   REQUEST_OPCODE_AT,
 } from '../protocol/wire.js';
-import { changeSequence } from '../store/cut.js';
+import { changeSequence } from '../store/consistentCut.js';
 import type { FeedReader } from '../store/feedReader.js';
 import type { StoreLane } from '../store/lane.js';
 import type { Store } from '../store/store.js';

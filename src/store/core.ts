@@ -68,7 +68,7 @@ export interface CoreFunctions {
   sweepLines(): number;
   sweptExpiry(): number;
   changeCount(): number;
-  /** For these three, see `assembly/table/cut.ts`. */
+  /** For these three, see `assembly/table/consistentCut.ts`. */
   beginDurableBatch(): void;
   endDurableBatch(): void;
   setApplyingBatch(isApplying: boolean): void;

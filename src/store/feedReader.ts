@@ -175,7 +175,7 @@ export class FeedReader {
     return this.#marked;
   }
 
-  /** See `cut.ts`. */
+  /** See `consistentCut.ts`. */
   get cutWord(): number {
     return Atomics.load(this.#words, this.#cutWord);
   }

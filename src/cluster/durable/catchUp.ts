@@ -31,8 +31,8 @@ import {
 } from '../replication/replicaRequests.js';
 import { TOMBSTONE_GRACE_MS } from '../replication/replicatedWrite.js';
 import type { DurableContext } from './context.js';
-import { Difference, type Surplus } from './difference.js';
 import type { Backlog, Follower } from './follower.js';
+import { KeyComparison, type Surplus } from './keyComparison.js';
 import type { Batch } from './messages.js';
 import { createEntry, type Entry, type Position, recordsOf, UNKNOWN } from './partitionLogs.js';
 import { applyEntries } from './replicaService.js';
@@ -116,7 +116,7 @@ export class CatchUp {
   #compare(positions: Map<number, Position>): void {
     const { view, limits } = this.#context;
     const { id } = this.#follower;
-    new Difference(this.#context, {
+    new KeyComparison(this.#context, {
       source: view.self,
       target: id,
       positions,

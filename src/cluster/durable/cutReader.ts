@@ -1,12 +1,12 @@
 /**
- * Reads the records of durable databases from the feeds, cut by cut (`store/cut.ts`). It shares the
- * tails of the fan-out, and copies the records before those are released.
+ * Reads the records of durable databases from the feeds, cut by cut (`store/consistentCut.ts`). It
+ * shares the tails of the fan-out, and copies the records before those are released.
  */
 import { databaseOf, isInMask } from '../../base/databases.js';
 import { u32At } from '../../protocol/bytes.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import { REQUEST_HEADER_BYTES } from '../../protocol/wire.js';
-import { markCut } from '../../store/cut.js';
+import { markCut } from '../../store/consistentCut.js';
 import type { FeedReader } from '../../store/feedReader.js';
 import type { Topology } from '../../topology/topology.js';
 import type { NodeContext } from '../replication/nodeContext.js';

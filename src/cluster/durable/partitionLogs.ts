@@ -1,7 +1,7 @@
 /**
  * Each durable partition's position in its history, and its latest entries, shared by all threads.
  * As in Raft, two owners at the same position have the same keys. Nothing here survives a restart,
- * after which the owners compare their keys instead (`difference.ts`).
+ * after which the owners compare their keys instead (`keyComparison.ts`).
  *
  *   memory   0 bytes ever written to the ring u64 | 8 one row per partition | ring
  *   row      0 claim i32 | 4 position | 16 address of the latest entry f64

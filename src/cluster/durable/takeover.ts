@@ -11,8 +11,8 @@ import { STATUS } from '../../protocol/status.js';
 import { mapConcurrently } from '../repair/streaming.js';
 import { tombstoneRequest } from '../replication/replicaRequests.js';
 import { type DurableContext, randomId } from './context.js';
-import { Difference, type DifferenceOptions } from './difference.js';
 import type { Follower } from './follower.js';
+import { KeyComparison, type KeyComparisonOptions } from './keyComparison.js';
 import { type Batch, NO_BYTES } from './messages.js';
 import { createEntry, isSamePosition, type Position, UNKNOWN } from './partitionLogs.js';
 import { applyEntries } from './replicaService.js';
@@ -117,7 +117,7 @@ export class Takeover {
       return;
     }
     const { clock } = this.#context;
-    const remove: DifferenceOptions['onSurplus'] = (keys, next) =>
+    const remove: KeyComparisonOptions['onSurplus'] = (keys, next) =>
       next(keys.map(({ key, version }) => tombstoneRequest(key, version, clock.nowMs())));
     const merge = (): void =>
       this.#copy(source, source.unordered, undefined, () => this.#pull(rest));
@@ -138,11 +138,11 @@ export class Takeover {
   #copy(
     source: Source,
     positions: ReadonlyMap<number, Position>,
-    onSurplus: DifferenceOptions['onSurplus'],
+    onSurplus: KeyComparisonOptions['onSurplus'],
     next: () => void,
   ): void {
     const { view, limits } = this.#context;
-    new Difference(this.#context, {
+    new KeyComparison(this.#context, {
       source: source.follower.id,
       target: view.self,
       positions,

@@ -10,7 +10,8 @@
  * thread has made or observed is included in commit `started + 1` at the latest. That number is the
  * write's *sync sequence*: it is durable once `durable` reaches it. The numbers wrap around.
  *
- * `written cut` is the `changeSequence` (`store/cut.ts`) of the last cut that the kernel has.
+ * `written cut` is the `changeSequence` (`store/consistentCut.ts`) of the last cut that the kernel
+ * has.
  *
  * `work` and `progress` are futexes. `work` wakes the log thread. `progress` changes whenever
  * `durable`, the written cut, `status` or the policy does: a waiter reads it, checks those, and

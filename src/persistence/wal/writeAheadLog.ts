@@ -18,8 +18,9 @@
  * - A thread may be preempted after making a write visible but before publishing its record. A
  *   request that observed the write must wait for it, so such a commit is written but does not
  *   advance the durable sequence; a later commit does.
- * - The same holds for a commit that finds no cut (`store/cut.ts`). The blocks from one cut to the
- *   next are a batch, which recovery keeps whole or not at all, and which never spans two files.
+ * - The same holds for a commit that finds no cut (`store/consistentCut.ts`). The blocks from one
+ *   cut to the next are a batch, which recovery keeps whole or not at all, and which never spans
+ *   two files.
  */
 
 import { messageOf } from '../../base/errors.js';
@@ -28,7 +29,7 @@ import { invariant } from '../../base/invariant.js';
 import type { Runtime } from '../../base/runtime.js';
 import { formatSize } from '../../base/sizes.js';
 import type { DiskFullPolicy } from '../../config/config.js';
-import { takeCut } from '../../store/cut.js';
+import { takeCut } from '../../store/consistentCut.js';
 import type { FeedReader } from '../../store/feedReader.js';
 import { type Device, isOutOfSpace, isResourceExhausted } from '../disk/device.js';
 import { SALT_BYTES } from '../format/fileHeader.js';

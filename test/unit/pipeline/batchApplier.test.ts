@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { firstVersionAt } from '../../../src/base/versionTime.js';
 import { STATUS } from '../../../src/protocol/status.js';
-import { markCut } from '../../../src/store/cut.js';
+import { markCut } from '../../../src/store/consistentCut.js';
 import { CallFixture, call } from '../../support/callFixture.js';
 import { MIB } from '../../support/rig.js';
 import { upTo } from '../../support/stores.js';

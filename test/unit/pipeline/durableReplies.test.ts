@@ -7,7 +7,7 @@ import { responseMessage } from '../../../src/protocol/response.js';
 import { STATUS } from '../../../src/protocol/status.js';
 import { OP_CLEAR, OP_SET } from '../../../src/protocol/wire.js';
 import type { RespConnection } from '../../../src/redis/port/respConnection.js';
-import { changeSequence } from '../../../src/store/cut.js';
+import { changeSequence } from '../../../src/store/consistentCut.js';
 import { frameOf, get, set } from '../../e2e/support/rawSocket.js';
 import { CallFixture, call } from '../../support/callFixture.js';
 import { MIB } from '../../support/rig.js';

@@ -6,7 +6,7 @@ import { DataKeys, NO_KEYS } from '../../../../src/persistence/disk/encryption.j
 import { logPath } from '../../../../src/persistence/disk/fileNames.js';
 import { FILE_HEADER_BYTES } from '../../../../src/persistence/format/fileHeader.js';
 import { openLockedFolder } from '../../../../src/persistence/recovery/open.js';
-import { changeSequence } from '../../../../src/store/cut.js';
+import { changeSequence } from '../../../../src/store/consistentCut.js';
 import { InlineLog } from '../../../faults/crash/inlineLog.js';
 import { MemoryDevice } from '../../../faults/crash/memoryDevice.js';
 import { MIB, Rig, START_MS } from '../../../support/rig.js';

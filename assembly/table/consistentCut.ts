@@ -1,6 +1,6 @@
 /**
- * Lets a consumer of the feeds find a cut (`src/store/cut.ts`). Each lane has a word that works
- * like a sequence lock, and that only changes of durable databases touch:
+ * Lets a consumer of the feeds find a cut (`src/store/consistentCut.ts`). Each lane has a word that
+ * works like a sequence lock, and that only changes of durable databases touch:
  *
  *   bits   0 a write is in progress | 1 number of open batches | 8 number of those ever begun
  *

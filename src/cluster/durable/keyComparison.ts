@@ -30,7 +30,7 @@ export interface Surplus {
   readonly version: bigint;
 }
 
-export interface DifferenceOptions {
+export interface KeyComparisonOptions {
   /** Node ids. */
   readonly source: string;
   readonly target: string;
@@ -81,16 +81,16 @@ function agree(a: KeyState, b: KeyState): boolean {
   return newer.version <= (older.version || older.evictionWatermark);
 }
 
-export class Difference {
+export class KeyComparison {
   readonly #context: DurableContext;
-  readonly #options: DifferenceOptions;
+  readonly #options: KeyComparisonOptions;
   readonly #source: Store;
   readonly #target: Store;
   readonly #fetcher: RecordFetcher;
   #records: Uint8Array[] = [];
   #bytes = 0;
 
-  constructor(context: DurableContext, options: DifferenceOptions) {
+  constructor(context: DurableContext, options: KeyComparisonOptions) {
     this.#context = context;
     this.#options = options;
     this.#source = storeOf(context, options.source);

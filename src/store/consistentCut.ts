@@ -1,11 +1,12 @@
 /**
- * A cut is a position in every feed, at an instant when no thread was changing a durable database.
- * The records of those databases before it are therefore whole transactions, and include every
- * write that any of them depends on.
+ * A consistent cut is a position in every feed, at an instant when no thread was changing a durable
+ * database. The records of those databases before it are therefore whole transactions, and include
+ * every write that any of them depends on.
  *
- * A consumer reads each lane's word (`assembly/table/cut.ts`), then the heads, and then the words
- * again. Writers never wait for it. They cannot keep it from a cut for long, because their replies
- * wait for one. Without a cut it must still drain the feeds, since a batch may need their space.
+ * A consumer reads each lane's word (`assembly/table/consistentCut.ts`), then the heads, and then
+ * the words again. Writers never wait for it. They cannot keep it from a cut for long, because
+ * their replies wait for one. Without a cut it must still drain the feeds, since a batch may need
+ * their space.
  */
 import type { FeedReader } from './feedReader.js';
 

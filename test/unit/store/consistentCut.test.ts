@@ -1,7 +1,7 @@
 import { expect, test, vi } from 'vitest';
 import { clearTarget, type Quota, storedKey } from '../../../src/base/databases.js';
 import { firstVersionAt } from '../../../src/base/versionTime.js';
-import { changeSequence, markCut } from '../../../src/store/cut.js';
+import { changeSequence, markCut } from '../../../src/store/consistentCut.js';
 import type { FeedReader } from '../../../src/store/feedReader.js';
 import { CallFixture, call } from '../../support/callFixture.js';
 import { MIB, Rig } from '../../support/rig.js';
