@@ -1,4 +1,5 @@
 /** The interface of a cluster benchmark, and the conversion of its rounds to a row. */
+import { type Binary, baselineAt, findPeers, ORLOP } from '../lib/binaries.js';
 import { mergeHistograms, percentilesOf } from '../lib/latencies.js';
 import { median, type Row } from '../lib/report.js';
 import type { ClusterResult } from './localCluster.js';
@@ -22,18 +23,28 @@ export const EVENT_NAMES = Object.keys(EVENTS) as Event[];
 export const PHASES = ['before', 'after'] as const;
 export type Phase = (typeof PHASES)[number];
 
+/** The parts of `large`, by their names on the command line. */
+export const LARGE_ROWS = ['load', 'restart', 'crash', 'empty', 'join', 'backup'] as const;
+export type LargeRow = (typeof LARGE_ROWS)[number];
+
 /** The command-line options, shared by all cluster benchmarks. */
 export interface Flags {
-  /** Another built checkout, which `idle` and `full` compare with. */
+  /** Another built checkout, which `idle`, `full` and `large` compare with. */
   readonly baseline?: string;
   /** The etcd binary, which `strong` compares with. */
   readonly etcd?: string;
-  /** The Redis binary that `full` compares with, or false for none. */
+  /** The Redis binary that `full` and `large` compare with, or false for none. */
   readonly redis?: string | false;
   /** The parts of `full` to run. */
   readonly policy?: readonly string[];
   readonly phase?: readonly Phase[];
   readonly event?: readonly Event[];
+  /** The parts of `large` to run, and its data. */
+  readonly row?: readonly LargeRow[];
+  readonly memoryFull?: boolean;
+  readonly hashes?: boolean;
+  /** Makes `large` measure periodic repair instead, for this many minutes. */
+  readonly repair?: number;
   readonly json: boolean;
   readonly keys: number;
   readonly rounds: number;
@@ -45,6 +56,13 @@ export type Print = (text: string) => void;
 
 /** Starts and stops its own nodes, prints its table and ratios, and resolves with its rows. */
 export type Benchmark = (flags: Flags, print: Print) => Promise<readonly Row[]>;
+
+/** This build, and then the baseline and Redis if the flags ask for them. */
+export async function binariesOf({ baseline, redis }: Flags, print: Print): Promise<Binary[]> {
+  const builds = baseline === undefined ? [ORLOP] : [ORLOP, baselineAt(baseline)];
+  if (redis === false) return builds;
+  return [...builds, ...(await findPeers(redis === undefined ? {} : { redis }, print, ['redis']))];
+}
 
 /** CPU time of all nodes per operation, in microseconds. */
 export function cpuUsOf({ operations, cpuSeconds }: ClusterResult): number {

@@ -8,9 +8,10 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { type Binary, baselineAt, findPeers, ORLOP } from '../lib/binaries.js';
+import type { Binary } from '../lib/binaries.js';
 import { type Row, table, writeResult } from '../lib/report.js';
 import {
+  binariesOf,
   EVENT_NAMES,
   EVENTS,
   type Event,
@@ -159,14 +160,7 @@ function tableOf(policy: string, all: readonly Series[]): string {
 
 /** Hit ratios do not fit a `Row`, so they have a file of their own. */
 export async function benchFull(flags: Flags, print: Print): Promise<Row[]> {
-  const { redis } = flags;
-  const binaries = [
-    ORLOP,
-    ...(flags.baseline === undefined ? [] : [baselineAt(flags.baseline)]),
-    ...(redis === false
-      ? []
-      : await findPeers(redis === undefined ? {} : { redis }, print, ['redis'])),
-  ];
+  const binaries = await binariesOf(flags, print);
   const results = [];
   for (const policy of flags.policy ?? ['s3fifo', 'lru']) {
     const all = binaries.flatMap((binary) =>

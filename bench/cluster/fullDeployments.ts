@@ -8,7 +8,7 @@ import { withPipeline } from './fullLoad.js';
 import { gossipPorts } from './localCluster.js';
 
 const MEMORY_MB = 32;
-const TIMEOUT_MS = 180_000;
+export const TIMEOUT_MS = 600_000;
 const POLL_INTERVAL_MS = 250;
 
 export interface DeploymentOptions {
@@ -19,7 +19,7 @@ export interface DeploymentOptions {
   readonly directory: string | undefined;
 }
 
-async function waitFor(what: string, isDone: () => Promise<boolean>): Promise<void> {
+export async function waitFor(what: string, isDone: () => Promise<boolean>): Promise<void> {
   const deadlineMs = performance.now() + TIMEOUT_MS;
   while (!(await isDone())) {
     if (performance.now() > deadlineMs) throw new Error(`timed out waiting for ${what}`);
@@ -88,7 +88,7 @@ interface Nodes {
   readonly topology?: { readonly members: readonly unknown[]; readonly migrating: boolean };
 }
 
-async function getJson<T>({ port }: Server, path: string): Promise<T> {
+export async function getJson<T>({ port }: Server, path: string): Promise<T> {
   return (await (await fetch(`http://127.0.0.1:${port}${path}`)).json()) as T;
 }
 
@@ -166,7 +166,7 @@ export class OrlopDeployment extends Deployment {
   }
 }
 
-async function call({ port }: Server, ...command: string[]): Promise<string> {
+export async function call({ port }: Pick<Server, 'port'>, ...command: string[]): Promise<string> {
   return (await withPipeline(port, (pipeline) => pipeline([command])))[0] ?? '';
 }
 

@@ -16,18 +16,24 @@ const LOAD_SEED = 2;
 
 type Command = readonly string[];
 /** Null for an absent value. */
-type Reply = string | null;
+export type Reply = string | null;
 export type Pipeline = (commands: readonly Command[]) => Promise<Reply[]>;
 
 const encode = (command: Command): string =>
   `*${command.length}\r\n${command.map((part) => `$${part.length}\r\n${part}\r\n`).join('')}`;
 
-/** Moves the complete replies at the start of `text` to `replies`, and returns the rest. */
-function parseReplies(text: string, replies: Reply[]): string {
+/**
+ * Moves the complete replies at the start of `text` to `replies`, and returns the rest. An error
+ * reply is also added to `errors`, and throws if that is not given.
+ */
+export function parseReplies(text: string, replies: Reply[], errors?: string[]): string {
   let at = 0;
   for (let end = text.indexOf('\r\n'); end >= 0; end = text.indexOf('\r\n', at)) {
     const line = text.slice(at + 1, end);
-    if (text[at] === '-') throw new Error(`the server responded: ${line}`);
+    if (text[at] === '-') {
+      if (errors === undefined) throw new Error(`the server responded: ${line}`);
+      errors.push(line);
+    }
     const isBulk = text[at] === '$' && line !== '-1';
     const next = end + 2 + (isBulk ? Number(line) + 2 : 0);
     if (next > text.length) break;
