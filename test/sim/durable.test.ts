@@ -1,6 +1,7 @@
 /** Durable databases in planned changes and chosen faults. `queueScenario.ts` has random ones. */
 import { afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { clearTarget } from '../../src/base/databases.js';
+import { ignore } from '../../src/base/ignore.js';
 import { seededRandom } from '../../src/base/random.js';
 import type { Flags } from '../../src/config/layers.js';
 import type { Request } from '../../src/protocol/request.js';
@@ -224,6 +225,30 @@ it('gives a returning owner a clear and more keys than a batch holds', async () 
   await fixture.stabilize();
   expect(fixture.copiesOf('cleared')).toEqual(['', '', '']);
   expect(await fixture.cluster.findDisagreement(QUEUE, keys)).toBeUndefined();
+});
+
+it.each(['successor', 'follower'])('a %s that lacks much never holds a part', async (role) => {
+  const fixture = await Fixture.start(3, ONE_QUEUE);
+  const { cluster, workload } = fixture;
+  const [master] = await fixture.roles();
+  const [, ...others] = cluster
+    .node(master)
+    .view.chainOf(QUEUE_KEY)
+    .map(({ id }) => id);
+  const [behind = '', ahead = ''] = role === 'successor' ? others : others.reverse();
+  const keys = Array.from({ length: 26 }, (_, n) => `large ${n}`);
+  const countAt = (id: string): number =>
+    keys.filter((key) => cluster.node(id).peek(key, QUEUE.database).value !== '').length;
+  cluster.cutOff([master], [behind]);
+  const transaction = keys.map((key) => ['SETRANGE', key, '120000', 'v']);
+  cluster.call(master, QUEUE, transaction, ignore);
+  await workload.waitWhile(() => (countAt(ahead) < keys.length ? 'a key is missing' : undefined));
+  await cluster.stop(master, 'SIGKILL');
+  expect(countAt(behind)).toBe(0);
+  for (let ms = 0; ms < DEMOTION_MS && countAt(behind) === 0; ms += 2) await cluster.sleep(2);
+  await cluster.stop(ahead, 'SIGKILL');
+  await cluster.sleep(1_000);
+  expect(countAt(behind)).toBe(keys.length);
 });
 
 it('catches an owner up while a large list is edited', async () => {

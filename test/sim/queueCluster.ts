@@ -155,9 +155,9 @@ export class SimulatedQueueCluster implements QueueCluster {
     this.#world.host(id).resume();
   }
 
-  cutOff(ids: readonly string[]): void {
+  cutOff(ids: readonly string[], from = this.members): void {
     const world = this.#world;
-    const others = this.members.filter((id) => !ids.includes(id));
+    const others = from.filter((id) => !ids.includes(id));
     for (const inside of ids.map((id) => addressOf(world.host(id))))
       for (const outside of others.map((id) => addressOf(world.host(id)))) {
         world.network.cut(inside, outside);

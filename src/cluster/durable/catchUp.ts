@@ -36,7 +36,7 @@ import { KeyComparison, type Surplus } from './keyComparison.js';
 import type { Batch } from './messages.js';
 import { createEntry, type Entry, type Position, recordsOf, UNKNOWN } from './partitionLogs.js';
 import { applyEntries } from './replicaService.js';
-import type { ReplicaSet } from './replicaSets.js';
+import { mayBeSource, type ReplicaSet } from './replicaSets.js';
 
 /** The size of the batches for a follower that is no source. */
 const PART_BYTES = 1024 * 1024;
@@ -114,7 +114,7 @@ export class CatchUp {
   }
 
   #compare(positions: Map<number, Position>): void {
-    const { view, limits } = this.#context;
+    const { view } = this.#context;
     const { id } = this.#follower;
     new KeyComparison(this.#context, {
       source: view.self,
@@ -122,10 +122,8 @@ export class CatchUp {
       positions,
       shouldContinue: this.#isRunning,
       onSurplus: (keys, next) => this.#overwrite(keys, [], next),
-      partBytes: this.#sets().some((set) => set.sources.includes(id))
-        ? limits.capacity
-        : PART_BYTES,
-      onPart: (entries, next) => this.#sendPart(entries, next),
+      onProgress: (bytes, take, next) =>
+        bytes < PART_BYTES ? next() : this.#sendPart(bytes, take, next),
       takeRecords: () => this.#shortenBacklog(positions),
       done: (entries) => (entries ? this.#addEdited(entries) : this.#fail()),
     }).start();
@@ -166,17 +164,17 @@ export class CatchUp {
     return [...new Set(this.#partitions.flatMap((partition) => this.#setOf(partition) ?? []))];
   }
 
-  /** A follower may hold a part only if no successor would take over without this master. */
-  #sendPart(entries: readonly Entry[], next: () => void): void {
-    const { view, propose } = this.#context;
+  /** A source gets no part. To save memory, one that lacks much is demoted if it can be spared. */
+  #sendPart(bytes: number, take: () => Entry[], next: () => void): void {
+    const { view, propose, limits } = this.#context;
     const { id } = this.#follower;
-    const sets = this.#sets();
-    const isSpare = sets.some(({ sources, hasSpare }) => hasSpare && sources.includes(id));
     if (!this.#isRunning()) return;
-    if (isSpare)
+    const sets = this.#sets().filter((set) => mayBeSource(set, id));
+    if (bytes > limits.capacity && sets.some((it) => it.hasSpare && it.sources.includes(id))) {
       propose({ kind: 'setDemoted', id, demoted: true, version: view.topology?.version ?? 0 });
-    if (isSpare || sets.some((set) => set.promised.has(id))) this.#fail();
-    else this.#follower.send(entries, next);
+      this.#fail();
+    } else if (sets.length > 0) next();
+    else this.#follower.send(take(), next);
   }
 
   /** Has this node's state of each key replace the given version, by `records` or by entries. */

@@ -43,9 +43,8 @@ export interface KeyComparisonOptions {
     | undefined;
   /** Asked between the steps for records that are to be sent with those of the comparison. */
   readonly takeRecords?: () => Uint8Array[];
-  /** Records beyond this size are given to `onPart`, and leave the target at no position. */
-  readonly partBytes: number;
-  readonly onPart: (entries: Entry[], next: () => void) => void;
+  /** Gets the size of the records so far. It may `take` them, which gives the target no position. */
+  readonly onProgress?: (bytes: number, take: () => Entry[], next: () => void) => void;
   /** Gets the remaining entries, or undefined after a failure. */
   readonly done: (entries: Entry[] | undefined) => void;
 }
@@ -194,8 +193,8 @@ export class KeyComparison {
       this.#records.push(record);
       this.#bytes += record.length;
     }
-    if (this.#bytes <= this.#options.partBytes) next();
-    else this.#options.onPart(this.#takeEntries(false), next);
+    if (this.#options.onProgress === undefined) next();
+    else this.#options.onProgress(this.#bytes, () => this.#takeEntries(false), next);
   }
 
   /** The first entry has the records of all partitions. */

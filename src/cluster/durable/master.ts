@@ -11,7 +11,7 @@ import { type DurableContext, randomId } from './context.js';
 import type { CutReader } from './cutReader.js';
 import { Follower } from './follower.js';
 import { createEntry, type Entry } from './partitionLogs.js';
-import { hasQuorum, type Quorum, type ReplicaSet } from './replicaSets.js';
+import { hasQuorum, mayBeSource, type Quorum, type ReplicaSet } from './replicaSets.js';
 
 interface Uncommitted {
   readonly round: number;
@@ -231,9 +231,17 @@ export class Master {
         propose({ kind: 'advance', version: view.topology?.version ?? 0 });
       if (!view.isAlive(id)) continue;
       if (nowMs < follower.retryAtMs) dueMs = Math.min(dueMs, follower.retryAtMs);
-      else new CatchUp(this.#context, follower, (it) => this.sets.get(it)).start(unlinked);
+      else this.#startCatchUps(follower, unlinked);
     }
     return dueMs;
+  }
+
+  /** The partitions that migrate to a follower must not enlarge the batch it gets as a source. */
+  #startCatchUps(follower: Follower, partitions: readonly number[]): void {
+    const setOf = (partition: number) => this.sets.get(partition);
+    const isSource = (it: number): boolean => mayBeSource(setOf(it) as ReplicaSet, follower.id);
+    for (const group of [partitions.filter(isSource), partitions.filter((it) => !isSource(it))])
+      if (group.length > 0) new CatchUp(this.#context, follower, setOf).start(group);
   }
 
   /**

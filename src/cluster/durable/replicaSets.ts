@@ -123,6 +123,11 @@ function slotsOf(topology: Topology, databases: number): Iterable<number> {
   );
 }
 
+/** Whether an owner is a source, or may have become one in a topology that is not known yet. */
+export function mayBeSource({ sources, promised }: ReplicaSet, id: string): boolean {
+  return sources.includes(id) || promised.has(id);
+}
+
 /** Whether the owners for which `has` is true make all quorums of a set. */
 export function hasQuorum({ quorums }: ReplicaSet, has: (id: string) => boolean): boolean {
   return quorums.every(({ voters, size }) => voters.filter(has).length >= size);

@@ -5,7 +5,8 @@
  *   all positions are known ─▶ fetch the entries up to the highest, or else copy that source's keys
  *   a source has restarted  ─▶ take the newest version of each key from all sources
  *
- * The sources hold prefixes of one history, so both ways give the same keys.
+ * The sources hold prefixes of one history, so both ways give the same keys. Each source's
+ * records are applied as one batch, so that this node holds a prefix too if the takeover fails.
  */
 import { STATUS } from '../../protocol/status.js';
 import { mapConcurrently } from '../repair/streaming.js';
@@ -141,15 +142,13 @@ export class Takeover {
     onSurplus: KeyComparisonOptions['onSurplus'],
     next: () => void,
   ): void {
-    const { view, limits } = this.#context;
+    const { view } = this.#context;
     new KeyComparison(this.#context, {
       source: source.follower.id,
       target: view.self,
       positions,
       shouldContinue: this.#options.shouldContinue,
       onSurplus,
-      partBytes: limits.capacity,
-      onPart: (entries, resume) => this.#apply({ clears: NO_BYTES, entries }, resume),
       done: (entries) => {
         if (entries === undefined) return this.#options.done([]);
         // The claim shows that the source has neither restarted nor changed during the scan.
