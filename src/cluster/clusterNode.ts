@@ -433,8 +433,8 @@ function createController(gossip: Gossip, lease: MasterLease, options: ClusterOp
     onEmptyState: () => replicator.repairs.recoveryGate.beginRecovery(),
     savedShards: strong?.savedShards,
     holdsStrongKeys: () => strong?.holdsKeys === true,
-    onUnconfirmed: (isUnconfirmed) => {
-      progress.replicaState.setUnconfirmed(isUnconfirmed);
+    onUnconfirmed: (isUnconfirmed, mayRejoin) => {
+      progress.replicaState.setUnconfirmed(isUnconfirmed, mayRejoin);
       lease.renew();
     },
   });

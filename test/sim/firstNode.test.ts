@@ -1,4 +1,4 @@
-/** A cluster that has grown from a node without seeds. No node has a data directory. */
+/** A cluster that has grown from a node without seeds. */
 import { expect, it } from 'vitest';
 import { callRequest, outcomeOf } from '../support/calls.js';
 import { simulatedConfig } from './config.js';
@@ -9,6 +9,22 @@ import { TcpNetwork } from './tcpLinks.js';
 import { World } from './world.js';
 
 const SETTLE_MS = 15_000;
+
+it('a single node with a new data directory edits at once', () => {
+  const world = new World(1);
+  const host = world.addHost();
+  const config = simulatedConfig({ cluster: 'sim', 'data-dir': '/data' });
+  const network = new TcpNetwork(world);
+  const node = new FullNode({ host, config, network, volume: new Volume(host) });
+  host.start(() => node);
+  world.run(100);
+  let reply = '';
+  node.send(callRequest(0, ['incr counter']), (response) => {
+    reply = outcomeOf({ status: response.status, body: response.body() });
+  });
+  world.run(100);
+  expect(reply).toBe(':1');
+});
 
 it.each(['stopped', 'killed'])('a first node that was %s resets no collection', (how) => {
   const world = new World(1);

@@ -79,9 +79,9 @@ export interface CoordinatorDeps
 
 /**
  * A node that forms a one-node cluster may have lost its state and belong to another. So its
- * cluster is *unconfirmed*, and has neither quorums nor a lease, until the node's `Controller` has
- * waited long enough to hear from that other cluster. This limit is above that wait, and below the
- * default deadline.
+ * cluster is *unconfirmed*, and has no quorums and perhaps no lease, until the node's `Controller`
+ * has waited long enough to hear from that other cluster. This limit is above that wait, and below
+ * the default deadline.
  */
 const CONFIRMATION_WAIT_MS = 4_000;
 const CONFIRMATION_POLL_MS = 20;
@@ -262,7 +262,8 @@ export class Coordinator implements Stage {
   #awaitConfirmation(session: Session, frame: Uint8Array): Uint8Array | undefined {
     const { clock, timers, view, progress, calls, deliver, submit } = this.#deps;
     const needsLease = ({ opcode, at, end }: RequestReader): boolean =>
-      view.hasPrimaries ? isRoutedWrite(opcode) : !calls.isPlain(frame.subarray(at, end));
+      progress.replicaState.mayRejoin &&
+      (view.hasPrimaries ? isRoutedWrite(opcode) : !calls.isPlain(frame.subarray(at, end)));
     if (this.#isConfirmationOverdue) {
       const rest = rejectUnavailable(session, frame, deliver, needsLease, STATUS.NO_MASTER);
       return rest && rejectBeforeJoin(session, rest, deliver, LEVEL_QUORUM);

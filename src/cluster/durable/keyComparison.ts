@@ -43,7 +43,7 @@ export interface KeyComparisonOptions {
     | undefined;
   /** Asked between the steps for records that are to be sent with those of the comparison. */
   readonly takeRecords?: () => Uint8Array[];
-  /** Gets the size of the records so far. It may `take` them, which gives the target no position. */
+  /** Gets the size of the records so far. If taken, they leave the target at no position. */
   readonly onProgress?: (bytes: number, take: () => Entry[], next: () => void) => void;
   /** Gets the remaining entries, or undefined after a failure. */
   readonly done: (entries: Entry[] | undefined) => void;

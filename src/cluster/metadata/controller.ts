@@ -70,8 +70,8 @@ export interface ControllerDeps
   /** Absent if the node has no store. */
   readonly joinCheck?: JoinCheck | undefined;
   readonly log?: Logger;
-  /** Called when the node's cluster becomes unconfirmed, and when that ends. */
-  readonly onUnconfirmed?: ((isUnconfirmed: boolean) => void) | undefined;
+  /** Called when either changes. `mayRejoin`: the node's keys may yet enter another cluster. */
+  readonly onUnconfirmed?: ((isUnconfirmed: boolean, mayRejoin: boolean) => void) | undefined;
   /** Called when this node has no state for the cluster that it learns of next. */
   readonly onEmptyState?: () => void;
   /** Called periodically, with the reason, while this node has no cluster. */
@@ -146,6 +146,7 @@ export class Controller {
   /** The tick before which this node's cluster is unconfirmed. */
   #confirmedAtTick = 0;
   #isUnconfirmed = false;
+  #mayRejoin = false;
   #seesSecondCluster = false;
   readonly #startedMs: number;
   /** When this process was first in a cluster with others, in monotonic milliseconds. */
@@ -224,7 +225,12 @@ export class Controller {
     const isOwnData =
       known !== undefined && (joinCheck?.savedCluster ?? known.cluster) === known.cluster;
     const staysAlone = isEstablishedAlone || (isOwnData && this.#hasKeys && !hasSeeds);
-    if ((formsAlone || metadata.isAlone) && !staysAlone && canBeFound) this.#listen();
+    // Any other node stays out of all clusters once it has a key, so its edits replace nothing.
+    const mayRejoin =
+      hasSeeds ||
+      this.mayForgetCluster ||
+      this.#earlierClusters.some((it) => it !== known?.cluster);
+    if ((formsAlone || metadata.isAlone) && !staysAlone && canBeFound) this.#listen(mayRejoin);
     this.#updateConfirmation();
     joinCheck?.setJoining(metadata.isDissolved);
     if (metadata.startedEmpty) onEmptyState?.();
@@ -329,8 +335,13 @@ export class Controller {
    */
   #returnsWithKeys({ cluster }: BootstrapStatus): boolean {
     if (this.#wasConfirmed) return false;
-    const known = [this.#deps.joinCheck?.savedCluster, this.metadata.acceptedCluster];
-    return this.mayForgetCluster || known.includes(cluster);
+    return this.mayForgetCluster || this.#earlierClusters.some((it) => it === cluster);
+  }
+
+  /** The clusters that this node's data or its last vote name. */
+  get #earlierClusters(): string[] {
+    const clusters = [this.#deps.joinCheck?.savedCluster, this.metadata.acceptedCluster];
+    return clusters.filter((it) => it !== undefined);
   }
 
   /**
@@ -372,18 +383,20 @@ export class Controller {
     this.metadata.dissolve(targets);
   }
 
-  #listen(): void {
+  #listen(mayRejoin = true): void {
     this.#confirmedAtTick = this.#ticks + LISTEN_TICKS;
-    this.#updateConfirmation();
+    this.#updateConfirmation(mayRejoin);
   }
 
-  #updateConfirmation(): void {
+  #updateConfirmation(expectsCluster = this.#mayRejoin): void {
     const isUnconfirmed = this.#ticks < this.#confirmedAtTick || this.metadata.isDissolved;
     if (!isUnconfirmed) this.#deps.joinCheck?.setJoining(false);
     this.#wasConfirmed ||= !isUnconfirmed && this.metadata.topology !== undefined;
-    if (isUnconfirmed === this.#isUnconfirmed) return;
+    const mayRejoin = (isUnconfirmed && expectsCluster) || this.metadata.isDissolved;
+    if (isUnconfirmed === this.#isUnconfirmed && mayRejoin === this.#mayRejoin) return;
     this.#isUnconfirmed = isUnconfirmed;
-    this.#deps.onUnconfirmed?.(isUnconfirmed);
+    this.#mayRejoin = mayRejoin;
+    this.#deps.onUnconfirmed?.(isUnconfirmed, mayRejoin);
   }
 
   /** The nodes to ask for admission. They are of one cluster, because two could both agree. */

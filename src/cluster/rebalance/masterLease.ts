@@ -147,7 +147,7 @@ export class MasterLease {
 
   get #isEligible(): boolean {
     const { view, progress } = this.#deps;
-    if (!view.isMember || progress.replicaState.isUnconfirmed) return false;
+    if (!view.isMember || progress.replicaState.mayRejoin) return false;
     return !view.isDemoted || this.actsAlone;
   }
 

@@ -12,6 +12,7 @@
  *   64 OLD_TOPOLOGY    the disk had no space for the latest topology; implies READ_ONLY
  *  128 UNCONFIRMED     may belong to another cluster than its own (`Controller`); not reported
  *  256 JOINING         must stay empty until another cluster admits it (`JoinCheck`); not reported
+ *  512 MAY_REJOIN      is unconfirmed, and its keys may enter that other cluster; not reported
  */
 
 const LOST_WRITES = 1;
@@ -23,6 +24,7 @@ const READ_ONLY = 32;
 const OLD_TOPOLOGY = 64;
 const UNCONFIRMED = 128;
 const JOINING = 256;
+const MAY_REJOIN = 512;
 
 const FLAGS = 0;
 const LEASE_END = 1;
@@ -53,7 +55,7 @@ export class ReplicaState {
 
   /** The flags reported to peers; 0 for a healthy replica. */
   get flags(): number {
-    return Atomics.load(this.#words, FLAGS) & ~(STARTING | UNCONFIRMED | JOINING);
+    return Atomics.load(this.#words, FLAGS) & ~(STARTING | UNCONFIRMED | JOINING | MAY_REJOIN);
   }
 
   /**
@@ -82,7 +84,13 @@ export class ReplicaState {
     return this.#has(UNCONFIRMED);
   }
 
-  setUnconfirmed(isUnconfirmed: boolean): void {
+  /** Whether this node must not have a lease either. */
+  get mayRejoin(): boolean {
+    return this.#has(MAY_REJOIN);
+  }
+
+  setUnconfirmed(isUnconfirmed: boolean, mayRejoin: boolean): void {
+    this.#set(MAY_REJOIN, mayRejoin);
     this.#set(UNCONFIRMED, isUnconfirmed);
   }
 

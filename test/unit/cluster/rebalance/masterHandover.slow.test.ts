@@ -341,12 +341,12 @@ test('once all agree, each node asks only a majority, twice a second', () => {
   expect(cluster.requests).toBe(5 * 2 * 2);
 });
 
-test('a sole member runs no timer, and has no lease only while it is unconfirmed', () => {
+test('a sole member runs no timer, and has no lease only while it may rejoin a cluster', () => {
   const cluster = new Cluster('a');
   const { fired } = cluster.timers;
   expect([cluster.run(5_000), cluster.timers.fired]).toEqual([['a'], fired]);
   const { progress, lease } = cluster.node('a');
-  progress.replicaState.setUnconfirmed(true);
+  progress.replicaState.setUnconfirmed(true, true);
   lease.renew();
   expect(cluster.masters()).toBe('');
 });
