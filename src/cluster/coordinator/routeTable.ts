@@ -1,7 +1,8 @@
 /**
  * One thread's table from partition to node, for the requests that may be relayed. The table
  * caches the decisions of `routing.ts`: a partition is looked up there at its first request, and
- * the table is emptied whenever an input of those decisions changes.
+ * the table is emptied whenever an input of those decisions changes. Partitions with the same
+ * owners share an entry, because thousands of lookups after each change would stall the thread.
  *
  * Within one generation of the table, a session's requests for one partition and in one order group
  * go either to this node's executor or to one link, unless they go to the dispatcher.
@@ -10,6 +11,7 @@ import type { Session } from '../../pipeline/session.js';
 import { commandOf, isRead, isReadModifyWrite } from '../../protocol/commands.js';
 import type { RequestReader } from '../../protocol/requestReader.js';
 import { OP_GET, OP_INCR, OP_SET } from '../../protocol/wire.js';
+import { representativesOf } from '../../topology/placement.js';
 import type { Member } from '../../topology/topology.js';
 import type { Unsubscribe } from '../../topology/view.js';
 import { routeDurable } from './durableRouting.js';
@@ -49,6 +51,8 @@ export class RouteTable {
   #partitions = 0;
   /** By kind of session and partition, an index into `#paths`. Small, to stay in the CPU cache. */
   #indexes = new Uint16Array(0);
+  /** By partition, the first with the same owners. Absent unless the owners decide the paths. */
+  #representatives: ArrayLike<number> | undefined;
   #isChain = false;
   /** The distinct entries. Index 0 stands for one that is not known yet. */
   #paths: (Paths | undefined)[] = [];
@@ -72,6 +76,10 @@ export class RouteTable {
     // The two layouts of a migration may have different ranges.
     const isAmbiguous = view.topology?.partitioner === 'range' && view.previousPlacement;
     this.#partitions = isAmbiguous ? 0 : (view.placement?.partitions ?? 0);
+    // A migration adds a second list of owners, and unconfirmed roles depend on the earlier ones.
+    const isStable = view.previousPlacement === undefined && view.isConfirmed;
+    this.#representatives =
+      isStable && view.placement ? representativesOf(view.placement) : undefined;
     this.#indexes = new Uint16Array(
       (view.durable === 0 ? SESSION_KINDS : DURABLE_KINDS) * this.#partitions,
     );
@@ -104,7 +112,10 @@ export class RouteTable {
     if (this.#partitions === 0) return DISPATCHED;
     const kind =
       (isDurable ? SESSION_KINDS : 0) + (session.isPeer ? 2 : 0) + (routesToMaster ? 1 : 0);
-    const entry = kind * this.#partitions + this.#deps.view.partitionOf(bytes, at, end);
+    const partition = this.#deps.view.partitionOf(bytes, at, end);
+    // Each durable partition has a state of its own.
+    const shared = isDurable ? undefined : this.#representatives?.[partition];
+    const entry = kind * this.#partitions + (shared ?? partition);
     return (
       this.#paths[this.#indexes[entry] as number] ??
       this.#fill(entry, { session, routesToMaster, key: bytes.subarray(at, end) }, isDurable)
@@ -155,10 +166,14 @@ function pathsOf(
 ): Paths {
   const reachable = (members: readonly Member[]): Member[] =>
     members.filter(({ id }) => id === view.self || view.isAlive(id));
-  const routeOf = (opcode: number): Route =>
-    view.hasPrimaries
-      ? routePrimary(view, progress, { ...request, opcode })
-      : routeMultiMaster({ view, progress, reachable }, { ...request, opcode, flags: 0 });
+  const { session, key, routesToMaster } = request;
+  const routeOf = (opcode: number): Route => {
+    // A spread with further properties would take longer than the routing.
+    const routed = { session, key, routesToMaster, opcode, flags: 0 };
+    return view.hasPrimaries
+      ? routePrimary(view, progress, routed)
+      : routeMultiMaster({ view, progress, reachable }, routed);
+  };
   const targetOf = (route: Route): Member | undefined =>
     route.kind === 'forward' ? reachable(route.targets)[0] : undefined;
   const read = routeOf(OP_GET);
@@ -177,7 +192,7 @@ function pathsOf(
     return isChain || target === targetOf(read) ? target : 'dispatcher';
   };
   // A native client may read this node's copy, which only `forwarding.ts` updates after a write.
-  const mayRelayWrites = isChain || request.routesToMaster || !view.holds(request.key);
+  const mayRelayWrites = isChain || routesToMaster || !view.holds(key);
   return {
     read: pathOf(read, true),
     write: pathOf(write, mayRelayWrites),
