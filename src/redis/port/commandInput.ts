@@ -1,6 +1,6 @@
 /**
- * The input of one connection. The core's `serve` runs it where the socket has put it, or else gets
- * it in slices. Only what is left over of a chunk is kept. An incomplete command is checked from
+ * The input of one connection. The core's `serve` runs it in slices, if possible where the socket
+ * has put it. Only what is left over of a chunk is kept. An incomplete command is checked from
  * its last whole argument on, so the time is linear however the input is split.
  */
 import { FrameWriter } from '../../protocol/frameWriter.js';
@@ -173,7 +173,13 @@ export class CommandInput {
     if (options.limits !== undefined) engine.loadLimits(options.limits);
     if (this.#bytes[this.#start] !== ARRAY) return this.#serveInline(options);
     if (this.#bytes !== workspace.input) return this.#serveSlice(workspace, options);
-    return this.#run(this.#bytes, this.#start, this.#end, workspace.inputAt, options);
+    return this.#run(this.#bytes, this.#start, this.#nextSliceEnd(), workspace.inputAt, options);
+  }
+
+  /** A command that a slice cuts is parsed again, so large ones get larger slices. */
+  #nextSliceEnd(): number {
+    const sliceBytes = Math.min(SLICE_BYTES + 8 * this.#knownBytes, INPUT_BYTES);
+    return Math.min(this.#end, this.#start + sliceBytes);
   }
 
   #serveSlice(workspace: Workspace, options: ServeOptions): number {
@@ -190,9 +196,7 @@ export class CommandInput {
     if (this.#sliceId === 0 || this.#sliceEnd < Math.max(knownEnd, start + 1)) {
       this.#sliceId = ++lastSliceId;
       this.#sliceAt = start;
-      // A command that a slice cuts is copied again, so large ones get larger slices.
-      const sliceBytes = Math.min(SLICE_BYTES + 8 * this.#knownBytes, INPUT_BYTES);
-      this.#sliceEnd = Math.min(this.#end, start + sliceBytes);
+      this.#sliceEnd = this.#nextSliceEnd();
     }
     if (workspace.inputId !== this.#sliceId)
       copyShared(workspace.input, 0, bytes, this.#sliceAt, this.#sliceEnd);

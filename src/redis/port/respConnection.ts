@@ -63,8 +63,9 @@ const MAX_UNANSWERED_WHEN_FORWARDING = 128;
 const MAX_QUEUED_BYTES = 256 * 1024;
 /** The input that is read ahead while no command can start. */
 const READ_AHEAD_BYTES = 64 * 1024;
-/** After so much input, other connections get their turn. */
+/** After so much input, or so many commands, other connections get their turn. */
 const BYTES_PER_TICK = 640 * 1024;
+const COMMANDS_PER_TICK = 512;
 /** How many conflicts one read may retry in the core. Further conflicts become CALLs. */
 const MAX_RETRIES = 16;
 const MAX_TIMER_MS = 2 ** 31 - 1;
@@ -396,9 +397,10 @@ export class RespConnection
       ? MAX_UNANSWERED_WHEN_FORWARDING
       : MAX_UNANSWERED_COMMANDS;
     const restBytes = Math.max(input.unreadBytes - BYTES_PER_TICK, 0);
+    const lastCommand = this.#recorder.commands + COMMANDS_PER_TICK;
     this.#retries = 0;
     try {
-      while (input.unreadBytes > restBytes) {
+      while (input.unreadBytes > restBytes && this.#recorder.commands < lastCommand) {
         if (!this.#canStartCommand(maxUnanswered)) return false;
         if (!this.#serve(holdsReplies, replyBuffer)) return true;
       }

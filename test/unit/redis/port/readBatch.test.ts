@@ -104,3 +104,16 @@ it.each([1, 4087, 4088, 20_000])(
     expect(writes.map(({ mock }) => mock.calls.join(''))).toEqual(replies);
   },
 );
+
+it('serves another connection in the middle of a long pipeline', async () => {
+  const { node, clients } = await connectAll(2);
+  const increments = Array(20_000).fill(Buffer.from(encodeCommand(['INCR', 'n'])));
+  clients[0]?.connection.socket.emit('data', Buffer.concat(increments));
+  clients[1]?.connection.socket.emit('data', Buffer.from('rename n early\r\n'));
+  node.timers.runUntilIdle();
+  const send = await connect(node, { hasPeers: false });
+  const counts = await send('incrby early 0', 'incrby n 0');
+  const [early = 0, late = 0] = counts.map((reply) => Number(reply.slice(1)));
+  expect(early + late).toBe(20_000);
+  expect(late).toBeGreaterThan(5_000);
+});
