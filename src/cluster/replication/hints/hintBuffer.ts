@@ -31,6 +31,8 @@ export interface HintJournal {
 
 /** The hints for one node by key, oldest first. */
 class HintQueue extends Map<string, StoredHint> {
+  /** The size of their records. */
+  bytes = 0;
   #iterator = this.values();
   #oldest: StoredHint | undefined;
   #sets = 0;
@@ -114,9 +116,7 @@ export class HintBuffer {
   }
 
   bytesFor(id: string): number {
-    let bytes = 0;
-    for (const { record } of this.#queues.get(id)?.values() ?? []) bytes += record.length;
-    return bytes;
+    return this.#queues.get(id)?.bytes ?? 0;
   }
 
   /** Age of a node's oldest hint in milliseconds; 0 if it has none. */
@@ -137,7 +137,9 @@ export class HintBuffer {
 
   /** Stores a hint unless the same or a newer version of its key is already stored. */
   add(id: string, hint: Hint, nowMs: number): void {
-    if (!this.#put(id, { ...hint, sinceMs: nowMs }, nowMs)) return;
+    // A spread would give each hint a hidden class of its own.
+    const { key, version, record } = hint;
+    if (!this.#put(id, { key, version, record, sinceMs: nowMs }, nowMs)) return;
     this.#journal?.add(id, hint, nowMs);
   }
 
@@ -148,6 +150,7 @@ export class HintBuffer {
     if (existing !== undefined && existing.version >= hint.version) return false;
     if (existing !== undefined) this.#remove(id, existing);
     queue.set(hint.key, hint);
+    queue.bytes += hint.record.length;
     this.#count++;
     this.#bytes += hint.record.length;
     this.#entryBytes += entryBytesOf(id, hint);
@@ -162,7 +165,9 @@ export class HintBuffer {
   }
 
   #remove(id: string, existing: StoredHint): void {
-    this.#queues.get(id)?.delete(existing.key);
+    const queue = this.#queues.get(id) as HintQueue;
+    queue.delete(existing.key);
+    queue.bytes -= existing.record.length;
     this.#count--;
     this.#bytes -= existing.record.length;
     this.#entryBytes -= entryBytesOf(id, existing);

@@ -37,20 +37,17 @@ export function entryBytesOf(id: string, { key, record }: Hint): number {
 }
 
 export function encodeEntry({ kind, id, sinceMs, hint }: HintEntry): Uint8Array<ArrayBuffer> {
-  const name = Buffer.from(id, 'latin1');
-  const key = Buffer.from(hint.key, 'latin1');
-  const keyAt = HEADER_BYTES + name.length;
-  const bytes = new Uint8Array(entryBytesOf(id, hint));
-  const view = new DataView(bytes.buffer);
-  view.setUint32(0, bytes.length, true);
-  view.setUint8(4, kind);
-  view.setUint8(5, name.length);
-  view.setUint16(6, key.length, true);
-  view.setBigUint64(8, BigInt(Math.max(0, Math.floor(sinceMs))), true);
-  view.setBigUint64(16, hint.version, true);
-  bytes.set(name, HEADER_BYTES);
-  bytes.set(key, keyAt);
-  bytes.set(hint.record, keyAt + key.length);
+  const keyAt = HEADER_BYTES + id.length;
+  // From Node's pool: a buffer of its own would cost more than all the rest.
+  const bytes = Buffer.allocUnsafe(entryBytesOf(id, hint));
+  bytes.writeUInt32LE(bytes.length, 0);
+  bytes.writeUInt8(kind, 4);
+  bytes.writeUInt8(id.length, 5);
+  bytes.writeUInt16LE(hint.key.length, 6);
+  bytes.writeBigUInt64LE(BigInt(Math.max(0, Math.floor(sinceMs))), 8);
+  bytes.writeBigUInt64LE(hint.version, 16);
+  bytes.write(id + hint.key, HEADER_BYTES, 'latin1');
+  bytes.set(hint.record, keyAt + hint.key.length);
   return bytes;
 }
 

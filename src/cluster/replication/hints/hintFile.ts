@@ -3,6 +3,9 @@
  * additions and removals, rewritten when most of it is obsolete. It is never fsynced: a killed
  * process loses only its last tick, and repair covers hints lost to a power failure.
  *
+ * A rewrite takes many flushes, because a full buffer would stop the main thread, and so gossip,
+ * for seconds. New entries go to both files meanwhile.
+ *
  * Each flush appends blocks (`blockFile.ts`) of entries (`hintEntry.ts`). Reading stops at the
  * first corrupt block; the rest is discarded and counted. A file in another format is discarded
  * entirely. After an I/O error nothing more is written until the next start.
@@ -24,7 +27,14 @@ import {
   readBlocks,
 } from '../../../persistence/format/blockFile.js';
 import type { HintJournal, StoredHint } from './hintBuffer.js';
-import { decodeEntries, ENTRY_ADD, ENTRY_REMOVE, encodeEntry, type Hint } from './hintEntry.js';
+import {
+  decodeEntries,
+  ENTRY_ADD,
+  ENTRY_REMOVE,
+  encodeEntry,
+  entryBytesOf,
+  type Hint,
+} from './hintEntry.js';
 
 export const HINT_FILE = 'cluster.hints';
 
@@ -34,9 +44,14 @@ const HINT_MAGIC = 0x484c524f;
 const BLOCK_BYTES = 64 * 1024;
 /** The file is rewritten when it exceeds twice the live entries plus this slack. */
 const SLACK_BYTES = 4 * 1024 * 1024;
+/** A step of a rewrite copies this much, and a multiple of the new entries so that it ends. */
+const COPY_BYTES = 64 * 1024;
+const COPY_FACTOR = 3;
+
+type AddressedHint = readonly [id: string, kept: StoredHint];
 
 export interface LoadedHints {
-  readonly hints: readonly (readonly [id: string, kept: StoredHint])[];
+  readonly hints: readonly AddressedHint[];
   /** Corrupt bytes that were discarded. */
   readonly corruptBytes: number;
 }
@@ -52,7 +67,7 @@ export function readHints(device: Device, folder: string, clock: Clock): LoadedH
   const path = join(folder, HINT_FILE);
   const file = readWholeFile(device, path);
   // The journal is replayed into the live hints, keyed by node and key.
-  const live = new Map<string, readonly [id: string, kept: StoredHint]>();
+  const live = new Map<string, AddressedHint>();
   let offset = firstBlockOffset(HINT_MAGIC, file);
   for (const [bytes, end] of readBlocks(HINT_MAGIC, file, device.keys ?? NO_KEYS, path)) {
     const entries = decodeEntries(bytes);
@@ -80,12 +95,43 @@ export interface HintFileDeps extends HintLocation, Pick<Runtime, 'clock' | 'ran
   readonly onError: (error: unknown) => void;
 }
 
+/** An open file of entries, which is created under the temporary name. */
+class Journal {
+  readonly file: DeviceFile;
+  readonly #blocks: BlockWriter;
+
+  constructor({ device, folder, random }: HintFileDeps) {
+    device.makeFolder(folder);
+    this.#blocks = new BlockWriter(HINT_MAGIC, device.keys ?? NO_KEYS, random);
+    this.file = device.create(join(folder, HINT_FILE + TEMP_SUFFIX));
+  }
+
+  get bytes(): number {
+    return this.#blocks.bytes;
+  }
+
+  writeHeader(): void {
+    writeFully(this.file, this.#blocks.header, 0);
+  }
+
+  write(entries: readonly Uint8Array[]): void {
+    let [first, bytes] = [0, 0];
+    for (const [at, entry] of entries.entries()) {
+      bytes += entry.length;
+      if (bytes < BLOCK_BYTES && at < entries.length - 1) continue;
+      const offset = this.#blocks.bytes;
+      writeFully(this.file, this.#blocks.next(entries.slice(first, at + 1)), offset);
+      [first, bytes] = [at + 1, 0];
+    }
+  }
+}
+
 export class HintFile implements HintJournal {
   readonly #deps: HintFileDeps;
-  #file: DeviceFile | undefined;
-  #blocks: BlockWriter | undefined;
+  #journal: Journal | undefined;
+  /** The file that will replace `#journal`, and the hints that it still lacks. */
+  #copy: { readonly journal: Journal; readonly hints: Iterator<AddressedHint> } | undefined;
   #pending: Uint8Array[] = [];
-  #pendingBytes = 0;
   /** Stays set while a rewrite waits for the disk, which bounds the memory of queued writes. */
   #needsRewrite = false;
 
@@ -93,78 +139,90 @@ export class HintFile implements HintJournal {
     this.#deps = deps;
   }
 
-  #append(kind: number, id: string, hint: Hint, sinceMs: number): void {
+  #encode(kind: number, id: string, hint: Hint, sinceMs: number): Uint8Array {
     const { clock } = this.#deps;
     const ageMs = clock.monotonicMs() - sinceMs;
-    const bytes = encodeEntry({ kind, id, hint, sinceMs: clock.nowMs() - ageMs });
-    this.#pending.push(bytes);
-    this.#pendingBytes += bytes.length;
+    return encodeEntry({ kind, id, hint, sinceMs: clock.nowMs() - ageMs });
   }
 
   add(id: string, hint: Hint, sinceMs: number): void {
-    if (this.#file !== undefined) this.#append(ENTRY_ADD, id, hint, sinceMs);
+    if (this.#journal !== undefined) this.#pending.push(this.#encode(ENTRY_ADD, id, hint, sinceMs));
   }
 
-  remove(id: string, hint: Hint): void {
-    if (this.#file === undefined) return;
-    this.#append(ENTRY_REMOVE, id, { ...hint, record: EMPTY }, this.#deps.clock.monotonicMs());
+  remove(id: string, { key, version }: Hint): void {
+    if (this.#journal === undefined) return;
+    const nowMs = this.#deps.clock.monotonicMs();
+    this.#pending.push(this.#encode(ENTRY_REMOVE, id, { key, version, record: EMPTY }, nowMs));
   }
 
-  /** Creates or atomically replaces the file with exactly these hints. */
-  rewrite(hints: Iterable<readonly [id: string, kept: StoredHint]>): void {
+  /** Creates or atomically replaces the file with exactly these hints, all at once. */
+  rewrite(hints: Iterable<AddressedHint>): void {
+    this.#pending = [];
     this.#attempt(() => {
-      const { device, folder, random } = this.#deps;
-      this.close();
-      this.#clearPending();
-      this.#needsRewrite = false;
-      const path = join(folder, HINT_FILE);
-      device.makeFolder(folder);
-      this.#file = device.create(`${path}${TEMP_SUFFIX}`);
-      this.#blocks = new BlockWriter(HINT_MAGIC, device.keys ?? NO_KEYS, random);
-      writeFully(this.#file, this.#blocks.header, 0);
-      for (const [id, kept] of hints) {
-        this.#append(ENTRY_ADD, id, kept, kept.sinceMs);
-        if (this.#pendingBytes >= BLOCK_BYTES) this.#write();
-      }
-      this.#write();
-      device.rename(`${path}${TEMP_SUFFIX}`, path);
+      this.#beginCopy(hints);
+      this.#finishCopy();
     });
   }
 
-  /** Appends pending entries, or compacts. `liveBytes` is the encoded size of all `hints`. */
-  flush(liveBytes: number, hints: () => Iterable<readonly [id: string, kept: StoredHint]>): void {
-    if (this.#file === undefined || (this.#pending.length === 0 && !this.#needsRewrite)) return;
-    const fileBytes = (this.#blocks?.bytes ?? 0) + this.#pendingBytes;
+  /**
+   * Appends pending entries, and takes a step of compaction if that is due. `liveBytes` is the
+   * encoded size of all `hints`, whose iterator must follow later changes, like that of a map.
+   */
+  flush(liveBytes: number, hints: () => Iterable<AddressedHint>): void {
+    const journal = this.#journal;
+    const isCompacting = this.#needsRewrite || this.#copy !== undefined;
+    if (journal === undefined || (this.#pending.length === 0 && !isCompacting)) return;
+    const pending = this.#pending.splice(0);
+    const pendingBytes = pending.reduce((sum, entry) => sum + entry.length, 0);
+    const fileBytes = (this.#copy?.journal ?? journal).bytes + pendingBytes;
+    const isBehind = this.#deps.device.isBehind?.() === true;
     this.#needsRewrite ||= fileBytes > 2 * liveBytes + SLACK_BYTES;
-    if (!this.#needsRewrite) this.#attempt(() => this.#write());
-    else if (this.#deps.device.isBehind?.()) this.#clearPending();
-    else this.rewrite(hints());
+    this.#attempt(() => {
+      if (this.#needsRewrite) this.#discardCopy();
+      if (this.#needsRewrite && isBehind) return;
+      journal.write(pending);
+      this.#copy?.journal.write(pending);
+      if (this.#needsRewrite) this.#beginCopy(hints());
+      if (!isBehind) this.#continueCopy(COPY_BYTES + COPY_FACTOR * pendingBytes);
+    });
   }
 
-  /** Writes all pending entries as blocks. */
-  #write(): void {
-    let block: Uint8Array[] = [];
+  #beginCopy(hints: Iterable<AddressedHint>): void {
+    this.#needsRewrite = false;
+    this.#copy = { journal: new Journal(this.#deps), hints: hints[Symbol.iterator]() };
+    this.#copy.journal.writeHeader();
+  }
+
+  /** Copies about `maxBytes` of hints, and replaces the file after the last one. */
+  #continueCopy(maxBytes: number): void {
+    if (this.#copy === undefined) return;
+    const { journal, hints } = this.#copy;
+    const entries: Uint8Array[] = [];
     let bytes = 0;
-    for (const entry of this.#pending) {
-      block.push(entry);
-      bytes += entry.length;
-      if (bytes < BLOCK_BYTES) continue;
-      this.#writeBlock(block);
-      [block, bytes] = [[], 0];
+    while (bytes < maxBytes) {
+      const next = hints.next();
+      if (next.done) break;
+      const [id, kept] = next.value;
+      entries.push(this.#encode(ENTRY_ADD, id, kept, kept.sinceMs));
+      bytes += entryBytesOf(id, kept);
     }
-    if (block.length > 0) this.#writeBlock(block);
-    this.#clearPending();
+    journal.write(entries);
+    if (bytes >= maxBytes) return;
+    const replaced = this.#journal;
+    [this.#journal, this.#copy] = [journal, undefined];
+    replaced?.file.close();
+    const path = join(this.#deps.folder, HINT_FILE);
+    this.#deps.device.rename(path + TEMP_SUFFIX, path);
   }
 
-  #writeBlock(entries: readonly Uint8Array[]): void {
-    if (this.#file === undefined || this.#blocks === undefined) return;
-    const offset = this.#blocks.bytes;
-    writeFully(this.#file, this.#blocks.next(entries), offset);
+  #finishCopy(): void {
+    while (this.#copy !== undefined) this.#continueCopy(COPY_BYTES);
   }
 
-  #clearPending(): void {
-    this.#pending = [];
-    this.#pendingBytes = 0;
+  #discardCopy(): void {
+    const copy = this.#copy;
+    this.#copy = undefined;
+    copy?.journal.file.close();
   }
 
   #attempt(work: () => void): void {
@@ -172,23 +230,27 @@ export class HintFile implements HintJournal {
       work();
     } catch (error) {
       this.#deps.onError(error);
-      this.#clearPending();
       this.#abandon();
     }
   }
 
-  /** Closes the file after an I/O error, when closing may fail too. */
+  /** Closes the files after an I/O error, when closing may fail too. */
   #abandon(): void {
-    try {
-      this.close();
-    } catch {
-      // The original error has already been reported.
+    for (const journal of [this.#journal, this.#copy?.journal]) {
+      try {
+        journal?.file.close();
+      } catch {
+        // The original error has already been reported.
+      }
     }
+    [this.#journal, this.#copy] = [undefined, undefined];
   }
 
+  /** Finishes a compaction first: the old file lacks what was added while that had to wait. */
   close(): void {
-    const file = this.#file;
-    this.#file = undefined;
-    file?.close();
+    this.#attempt(() => this.#finishCopy());
+    const journal = this.#journal;
+    this.#journal = undefined;
+    journal?.file.close();
   }
 }

@@ -43,12 +43,12 @@ class Run {
   nowMs: number;
   readonly startedMs: number;
 
-  constructor(nowMs: number, device: Device = systemDevice) {
+  constructor(nowMs: number, device: Device = systemDevice, limits = LIMITS) {
     this.nowMs = nowMs;
     this.startedMs = nowMs - 77;
     const failed = (error: unknown): void => void this.failures.push(error);
     this.file = new HintFile({ device, folder, clock: this.clock, random, onError: failed });
-    this.hints = new HintBuffer(LIMITS, this.file);
+    this.hints = new HintBuffer(limits, this.file);
     const found = readHints(device, folder, this.clock);
     this.corruptBytes = found.corruptBytes;
     for (const [id, kept] of found.hints) {
@@ -269,4 +269,26 @@ test('does not compact on every flush when keys are larger than records', () => 
   run.keep('b', 'one more', 1);
   run.flush();
   expect(statSync(path()).ino).toBe(ino);
+});
+
+test('compacts in steps, between which hints change and the file has them all', () => {
+  const run = new Run(1_000_000, systemDevice, { ...LIMITS, bytes: 1e9 });
+  const saved = (): string[] =>
+    readHints(systemDevice, folder, run.clock).hints.map(
+      ([id, { key, version }]) => `${id} ${key} ${version}`,
+    );
+  const { ino } = statSync(path());
+  for (let n = 0; n < 100; n++) run.keep('b', `${n}`, 1, 5000);
+  run.keep('c', 'obsolete', 1, 5_000_000);
+  run.flush();
+  run.hints.discardFor('c');
+  let steps = 0;
+  for (; statSync(path()).ino === ino && steps < 20; steps++) {
+    run.keep('b', `${2 * steps + 1}`, 2);
+    run.hints.markDelivered('b', run.hints.nextBatch('b', 1, 0, 9n));
+    run.flush();
+    expect(saved()).toEqual(run.kept);
+  }
+  expect(steps).toBeGreaterThan(5);
+  expect(statSync(path()).size).toBeLessThan(600_000);
 });
