@@ -32,11 +32,11 @@ options:
     elements: str
     default: []
   timeout:
-    description: Seconds to wait, not counting the time during which data migrates.
+    description: Seconds to wait, not counting the time of O(migration_timeout).
     type: int
     required: true
   migration_timeout:
-    description: Seconds to wait while data migrates.
+    description: Seconds to wait while data migrates, or a node loads it or catches up.
     type: int
     required: true
 """
@@ -63,7 +63,7 @@ class NotYet(Exception):
 
 
 class Migrating(NotYet):
-    """Data is moving between nodes."""
+    """Data is being loaded or is moving between nodes, which takes longer the more they hold."""
 
 
 class Unauthorized(NotYet):
@@ -92,8 +92,14 @@ def get(endpoint, path, token=None):
         connection.close()
     if response.status != 200:
         kind = Unauthorized if response.status == 401 else NotYet
+        if '"LOADING"' in body or '"RECOVERING"' in body:
+            kind = Migrating
         raise kind(f"{endpoint}{path} returns {response.status}: {body.strip()}")
     return body
+
+
+def is_catching_up(issues):
+    return " is recovering" in issues or " until it has caught up" in issues
 
 
 def members_of(status):
@@ -110,7 +116,7 @@ def check_view(endpoint, token, params):
     if down:
         raise NotYet(f"{endpoint} reports {', '.join(down)} as down ({issues})")
     if sync != "in_sync":
-        kind = Migrating if sync == "migrating" else NotYet
+        kind = Migrating if sync == "migrating" or is_catching_up(issues) else NotYet
         raise kind(f"{endpoint} reports replication as {sync} ({issues})")
     for name in params["members"]:
         if name not in members:
