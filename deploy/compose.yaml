@@ -24,8 +24,8 @@ x-node: &node
   <<: [*service, *image]
   # The node derives its item memory and buffers from this limit.
   mem_limit: 512m
-  # Longer than drain-timeout and the 6 s that a node allows itself for closing.
-  stop_grace_period: 20s
+  # A node allows itself drain-timeout, 6 s, and 20 s for each GiB of item memory.
+  stop_grace_period: 2m
 
 x-settings: &settings
   ORLOP_JOIN: orlop-1:7701,orlop-2:7711,orlop-3:7721

@@ -40,8 +40,6 @@ export function detachClosedTerminals(context: Context): void {
 const FORCE_SIGNALS = ['SIGTERM', 'SIGINT'] as const;
 /** Signals that can start a graceful shutdown. */
 const SHUTDOWN_SIGNALS = [...FORCE_SIGNALS, 'SIGHUP'] as const;
-/** Time allowed for closing, on top of draining, before shutdown counts as stuck. */
-const CLOSE_TIMEOUT_MS = 6_000;
 
 export type Signal = (typeof SHUTDOWN_SIGNALS)[number];
 
@@ -50,7 +48,8 @@ export interface Service {
   readonly start: () => Promise<RunningNode>;
   /** Reads the configuration again, for a reload. */
   readonly load: () => Config;
-  readonly drainMs: number;
+  /** The process is killed if closing the node takes longer. */
+  readonly timeoutMs: number;
   /** Tells the user about the shutdown at once, even if the node's log is off or stuck. */
   readonly notify: (node: RunningNode, level: 'info' | 'error', message: string) => void;
 }
@@ -90,7 +89,7 @@ export function onShutdownSignal(listener: (signal: Signal) => void): () => void
 
 /** Closes the node, and kills the process if that takes too long. */
 async function close(node: RunningNode, service: Service, context: Context): Promise<void> {
-  const watchdog = systemTimers.after(service.drainMs + CLOSE_TIMEOUT_MS, () => {
+  const watchdog = systemTimers.after(service.timeoutMs, () => {
     service.notify(node, 'error', 'shutdown timed out: exiting immediately');
     exitBySignal('SIGKILL', context);
   });

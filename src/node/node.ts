@@ -29,6 +29,7 @@ import { bindHost, checkProtectedMode } from '../config/bindAddress.js';
 import type { Config, ProtocolPorts } from '../config/config.js';
 import { openFilesMax } from '../config/machine.js';
 import { eventRingBytes } from '../config/processBudget.js';
+import { shutdownTimeoutMs } from '../config/shutdownTimes.js';
 import { checkPlaintext } from '../config/tlsSettings.js';
 import { limitsOf } from '../pipeline/limits.js';
 import { DRAINING, SERVING, SharedState } from '../pipeline/sharedState.js';
@@ -607,7 +608,7 @@ class RunningNode implements Node {
   async #close(): Promise<void> {
     const { drainMs } = this.#config;
     this.#log.info({ connections: this.#sharedState.connections }, 'stopping');
-    this.#parts.notifier?.stopping();
+    this.#parts.notifier?.stopping(shutdownTimeoutMs(this.#config));
     this.#sharedState.state = DRAINING;
     this.#listener?.stop();
     this.#ports?.stop();

@@ -96,9 +96,10 @@ export class ServiceNotifier {
     this.#phaseTimer = this.#deps.timers.every(STATUS_POLL_MS, poll).unref();
   }
 
-  stopping(): void {
+  /** The node ends itself after `timeoutMs`, and systemd is asked to wait as long. */
+  stopping(timeoutMs: number): void {
     this.#phaseTimer.cancel();
-    this.#notify({ STOPPING: '1', STATUS: 'draining' });
+    this.#notify({ STOPPING: '1', STATUS: 'draining', EXTEND_TIMEOUT_USEC: `${1000 * timeoutMs}` });
   }
 
   /** Stops the timers, and resolves once nothing is left to send. Never rejects. */

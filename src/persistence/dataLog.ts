@@ -22,6 +22,7 @@ import { encodeManifest } from './format/manifest.js';
 import { type Jobs, LOG_THREAD_LIMITS } from './jobs.js';
 import { type OpenedLog, openFolder, toFolderError } from './recovery/open.js';
 import { type RecoveryResult, recover } from './recovery/recovery.js';
+import { isWorthRestoring } from './recovery/residentFile.js';
 import { logFilesIn } from './wal/abandonedLog.js';
 import { reserveBytes } from './wal/diskReserve.js';
 import type { WalThreadCommand, WalThreadMessage, WalThreadOptions } from './wal/groupCommit.js';
@@ -113,6 +114,10 @@ export class DataLog {
     return space && { ...space, reservedBytes };
   }
 
+  get #existingBytes(): number {
+    return this.#opened.files.reduce((sum, { bytes }) => sum + bytes, 0);
+  }
+
   /** Recovery progress, from 0 to 1. */
   get loadedShare(): number {
     return this.#loadedShare;
@@ -128,14 +133,18 @@ export class DataLog {
     lanes: readonly number[],
   ): Promise<RecoveryResult> {
     const { folder, clock, timers, logger } = this.#deps;
-    const reading = this.#opened.files.length > 0 ? jobs.readResidents(folder) : undefined;
+    // The first attempt takes this store, and must be able to discard it.
+    const unused = [makeStore()];
+    const logBytes = this.#existingBytes;
+    const needsResidents = logBytes > 0 && isWorthRestoring(unused[0] as Store, logBytes);
+    const reading = needsResidents ? jobs.readResidents(folder) : undefined;
     const residents = await reading?.catch((error): undefined => {
       logger.warn({ folder, reason: messageOf(error) }, 'ignored an unreadable resident set');
     });
     const recovered = await recover({
       opened: this.#opened,
       residents,
-      makeStore,
+      makeStore: () => unused.pop() ?? makeStore(),
       lanes,
       tier: this.#deps.tierBytes !== undefined,
       load: (task) => jobs.load(task),
@@ -173,7 +182,7 @@ export class DataLog {
       onDiskFull,
       fileBytes,
       secrets: this.secrets,
-      existingBytes: this.#opened.files.reduce((sum, { bytes }) => sum + bytes, 0),
+      existingBytes: this.#existingBytes,
       tierLane,
       commands: port2,
     };

@@ -145,6 +145,11 @@ export class Store {
     return this.arenas.map((arena) => arena.clearVersions).reduce(mergeClears);
   }
 
+  /** The memory for items and their tables, in all arenas. */
+  get storeBytes(): number {
+    return this.geometry.storeBytes * this.arenas.length;
+  }
+
   /** The quotas of all arenas together. */
   get quotas(): Quota[] {
     const { length } = this.arenas;

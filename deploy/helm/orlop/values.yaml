@@ -95,7 +95,8 @@ service:
   loadBalancerSourceRanges: []
   annotations: {}
 
-# The time for a node to hand over its data in a scale-down. A restart takes only seconds of it.
+# The time for a node to hand over its data in a scale-down. A restart takes a few seconds of it,
+# and about one more for each million keys.
 terminationGracePeriodSeconds: 600
 # The time for Services to stop sending new connections before a node stops; 0 disables.
 preStopSleepSeconds: 5

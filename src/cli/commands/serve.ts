@@ -5,6 +5,7 @@ import { formatSizeExactly } from '../../base/sizes.js';
 import { VERSION } from '../../base/version.js';
 import { type Config, PORT_PROTOCOLS } from '../../config/config.js';
 import type { SettingName } from '../../config/settings.js';
+import { shutdownTimeoutMs } from '../../config/shutdownTimes.js';
 import { type CliCommand, print, type RunningNode, type Shell, warn } from '../context.js';
 import { EXIT } from '../exitCodes.js';
 import { jsonText } from '../formatValue.js';
@@ -134,7 +135,7 @@ async function serve(shell: Shell<SettingFlags>): Promise<void> {
   // Container runtimes and journald mix standard error into the log, so it gets the same format.
   const notify: Service['notify'] = (node, level, msg) =>
     warn(shell, isTextLog(config, shell) ? msg : jsonLogLine(config, node, level, { msg }));
-  await serveUntilSignal({ start, load, drainMs: config.drainMs, notify }, shell);
+  await serveUntilSignal({ start, load, timeoutMs: shutdownTimeoutMs(config), notify }, shell);
 }
 
 export function define(command: CliCommand): void {

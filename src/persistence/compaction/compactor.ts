@@ -24,6 +24,7 @@ import { messageOf } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
 import type { Runtime } from '../../base/runtime.js';
 import type { Timer } from '../../base/timers.js';
+import { shutdownSaveMs } from '../../config/shutdownTimes.js';
 import type { Store } from '../../store/store.js';
 import { closing, type Device, isResourceExhausted } from '../disk/device.js';
 import { logPath } from '../disk/fileNames.js';
@@ -36,7 +37,7 @@ import {
   type ManifestFile,
   readManifest,
 } from '../format/manifest.js';
-import type { SaveTask } from '../recovery/residentFile.js';
+import { isWorthRestoring, type SaveTask } from '../recovery/residentFile.js';
 import { SLOT_BYTES } from '../recovery/residentSet.js';
 import { batchBytes, reserveBytes } from '../wal/diskReserve.js';
 import type { ManifestEdit, Rotation } from '../wal/manifestEdit.js';
@@ -78,8 +79,6 @@ const RECORD_OVERHEAD_BYTES = 14;
 const SAVE_PERIOD_MS = 300_000;
 /** It is saved sooner after writes of this share of memory, and of this many times its own size. */
 const SAVE_AFTER = { memoryShare: 0.25, sizes: 10 };
-/** A shutdown has only a few seconds before the process is killed. */
-const SHUTDOWN_SAVE_MS = 3000;
 
 /** The part of the job pool that compaction uses. */
 export interface CompactionJobs {
@@ -216,17 +215,20 @@ export class Compactor {
     const { store, walState, clock } = this.#deps;
     const { items, hits } = store.stats();
     const written = walState.counter('bytes') - this.#saved.bytes;
-    const memoryBytes = store.geometry.storeBytes * store.arenas.length;
     const { memoryShare, sizes } = SAVE_AFTER;
-    if (written > Math.max(memoryShare * memoryBytes, sizes * items * SLOT_BYTES)) return true;
+    if (written > Math.max(memoryShare * store.storeBytes, sizes * items * SLOT_BYTES)) return true;
     const isOld = clock.monotonicMs() - this.#saved.atMs >= SAVE_PERIOD_MS;
     return isOld && (written > 0 || hits > this.#saved.hits);
   }
 
   /** Call it after `stop`. */
   async saveResidentsAtShutdown(): Promise<void> {
+    const { store, walState } = this.#deps;
+    if (!isWorthRestoring(store, walState.counter('logBytes'))) return;
     const stop = new Int32Array(new SharedArrayBuffer(4));
-    const timer = this.#deps.timers.after(SHUTDOWN_SAVE_MS, () => Atomics.store(stop, 0, 1));
+    const timer = this.#deps.timers.after(shutdownSaveMs(store.storeBytes), () =>
+      Atomics.store(stop, 0, 1),
+    );
     await this.#saveResidents(stop.buffer);
     timer.cancel();
   }

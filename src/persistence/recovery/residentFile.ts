@@ -3,7 +3,6 @@
  * same checksums and encryption. The first record describes the store, and the others hold entries.
  */
 import { join } from 'node:path';
-import { viewOf } from '../../protocol/bytes.js';
 import { requestFrame } from '../../protocol/request.js';
 import { ResponseReader } from '../../protocol/responseReader.js';
 import * as wire from '../../protocol/wire.js';
@@ -17,7 +16,7 @@ import { LogFile, type NewFileHeader } from '../format/logFile.js';
 import { encodeRecord } from '../format/record.js';
 import { scanBlocks } from '../format/verify.js';
 import type { LoadDeps } from './load.js';
-import { entryOf, ResidentSet, type Residents, SLOT_BYTES } from './residentSet.js';
+import { entriesOf, ResidentSet, type Residents, SLOT_BYTES } from './residentSet.js';
 
 /** The file is synced in steps of this size, so that a sync of the log never waits for long. */
 const SYNC_BYTES = 1 << 20;
@@ -27,8 +26,21 @@ const MAX_SLOTS = 2 ** 28;
 const FIELDS = { kind: 'put', encoding: 0, expiryMs: 0, key: new Uint8Array(0) } as const;
 const LISTING = wire.FLAG_PEEK | wire.FLAG_WITH_META | wire.FLAG_WITH_RANK;
 const SCAN = { id: 0, opcode: wire.OP_SCAN, flags: LISTING | wire.FLAG_CURSOR | wire.FLAG_LIMIT };
-/** The bytes after each key of a page. */
-const FIELD_BYTES = 12;
+
+/** Below this size of the log, the set delays a restart by less than a second or two. */
+const LARGE_LOG_BYTES = 128 << 20;
+
+/**
+ * Whether a restart should take the time to save and read the set, which is as long as loading the
+ * log takes. A store with half of its memory to spare loads every key, and can learn the ranks anew
+ * before it has to evict. A database with a quota may have to evict at once.
+ */
+export function isWorthRestoring(
+  { quotas, storeBytes }: Pick<Store, 'quotas' | 'storeBytes'>,
+  logBytes: number,
+): boolean {
+  return logBytes < LARGE_LOG_BYTES || logBytes > storeBytes / 2 || quotas.length > 0;
+}
 
 /** A job that writes a file from the contents of the store. */
 export interface SaveTask {
@@ -60,7 +72,7 @@ export function saveResidents(task: SaveTask, { device, pause }: LoadDeps): void
     file.add(encodeRecord({ ...FIELDS, version: store.highestVersion, value: Buffer.from(state) }));
     for (const entries of listEntries(store, task, pause)) {
       if (isCancelled(task)) throw new Error('no time is left');
-      file.add(encodeRecord({ ...FIELDS, version: 0n, value: new Uint8Array(entries.buffer) }));
+      file.add(encodeRecord({ ...FIELDS, version: 0n, value: entries }));
       if (file.pendingBytes < SYNC_BYTES) continue;
       file.flush();
       file.sync();
@@ -85,15 +97,8 @@ function* listEntries(store: Store, task: SaveTask, pause: LoadDeps['pause']) {
     for (lane.execute(nowMs); !lane.next(); lane.execute(nowMs)) pause(1);
     page.reset(lane.memory, lane.messageAt, lane.messageLength);
     page.next();
-    const body = page.body();
-    const entries = [] as number[];
-    for (let at = 0, view = viewOf(body); at < body.length; at += FIELD_BYTES) {
-      const keyAt = at + 2;
-      at = keyAt + view.getUint16(at, true);
-      entries.push(...entryOf(body, keyAt, at, view.getUint8(at), view.getUint32(at + 8, true)));
-    }
     cursor = page.cursor() || undefined;
-    yield Int32Array.from(entries);
+    yield entriesOf(page.body());
   }
 }
 
@@ -102,7 +107,9 @@ export function readResidents(folder: string, device: Device): Residents | undef
   if (!device.list(folder).includes(RESIDENT_SET)) return undefined;
   return closing(new FileScan(device, join(folder, RESIDENT_SET)), (scan) => {
     let residents: Residents | undefined;
-    const count = Math.min(MAX_SLOTS, Math.ceil((scan.fileBytes / SLOT_BYTES) * SLOTS_PER_KEY));
+    const count = Math.ceil((scan.fileBytes / SLOT_BYTES) * SLOTS_PER_KEY);
+    // The keys that found no slot would count as evicted.
+    if (count > MAX_SLOTS) throw new Error('it has too many keys');
     const slots = new SharedArrayBuffer(count * SLOT_BYTES);
     scanBlocks(scan, (cursor) => {
       while (cursor.next() && cursor.kind === 'put') {

@@ -9,6 +9,7 @@
  *          12 newest version in the log f32; in the file, a second hash that chooses the slot
  */
 import { ALL_DATABASES, databaseOf, type Quota } from '../../base/databases.js';
+import { u16At, u32At } from '../../protocol/bytes.js';
 import type { DatabaseStats } from '../../store/stats.js';
 import type { RecordCursor } from '../format/record.js';
 import { hashKey } from './keyFilter.js';
@@ -24,6 +25,8 @@ const SELECTED = 1 << 16;
 const MAX_PROBES = 512;
 const VERSIONS_PER_MS = 2 ** 22;
 const SECOND_MULTIPLIER = 0x9e3779b1;
+/** After each key of a scan's page: its rank u64, and its bytes u32. */
+const PAGE_FIELD_BYTES = 12;
 
 /** Can be posted to another thread. All but `slots` is the store's state when it was saved. */
 export interface Residents {
@@ -35,11 +38,19 @@ export interface Residents {
   readonly databases: readonly DatabaseStats[];
 }
 
-/** The words of the file's entry for the key in `page[at, end)`. */
-export function entryOf(page: Uint8Array, at: number, end: number, rank: number, bytes: number) {
-  const hash = hashKey(page, at, end) || 1;
-  const second = hashKey(page, at, end, SECOND_MULTIPLIER);
-  return [hash, bytes, rank | (databaseOf(page, at, end) << 8), second];
+/** Converts a page of a scan with ranks to entries of the file. */
+export function entriesOf(page: Uint8Array): Uint8Array {
+  const words = new Int32Array(WORDS * Math.floor(page.length / (2 + PAGE_FIELD_BYTES)));
+  let to = 0;
+  for (let at = 0; at < page.length; at += PAGE_FIELD_BYTES, to += WORDS) {
+    const keyAt = at + 2;
+    at = keyAt + u16At(page, at);
+    words[to] = hashKey(page, keyAt, at) || 1;
+    words[to + BYTES] = u32At(page, at + 8);
+    words[to + RANK] = (page[at] as number) | (databaseOf(page, keyAt, at) << 8);
+    words[to + NEWEST] = hashKey(page, keyAt, at, SECOND_MULTIPLIER);
+  }
+  return new Uint8Array(words.buffer, 0, 4 * to);
 }
 
 /** Each thread constructs its own view. */

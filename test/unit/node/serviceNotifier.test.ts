@@ -39,8 +39,8 @@ it('extends the start timeout only while loading, and then reports only changes'
 
 it('feeds the watchdog at half its timeout, also while draining, until closed', async () => {
   const { notifier, advance } = setUp(2_000);
-  notifier.stopping();
-  expect(await advance(999)).toContain('STOPPING=1 STATUS=draining');
+  notifier.stopping(9);
+  expect(await advance(999)).toContain('STOPPING=1 STATUS=draining EXTEND_TIMEOUT_USEC=9000');
   expect(await advance(1)).toEqual(['WATCHDOG=1']);
   await notifier.close();
   expect(await advance(60_000)).toEqual([]);
@@ -63,9 +63,11 @@ it('merges the notifications that arrive while a send is in progress', async () 
   const { notifier, advance } = setUp(2_000, () => blocked);
   notifier.ready(() => 'serving');
   expect(await advance(60_000)).toHaveLength(1);
-  notifier.stopping();
+  notifier.stopping(9);
   release();
-  expect(await advance(0)).toEqual(['READY=1 STATUS=draining WATCHDOG=1 STOPPING=1']);
+  expect(await advance(0)).toEqual([
+    'READY=1 STATUS=draining WATCHDOG=1 STOPPING=1 EXTEND_TIMEOUT_USEC=9000',
+  ]);
 });
 
 it('logs only the first failure and keeps sending', async () => {

@@ -7,7 +7,10 @@ import { seededRandom } from '../../../../src/base/random.js';
 import type { Policy } from '../../../../src/config/config.js';
 import { encryptedDevice, systemDevice } from '../../../../src/persistence/disk/device.js';
 import { RESIDENT_SET } from '../../../../src/persistence/disk/fileNames.js';
-import { readResidents } from '../../../../src/persistence/recovery/residentFile.js';
+import {
+  isWorthRestoring,
+  readResidents,
+} from '../../../../src/persistence/recovery/residentFile.js';
 import { FLAG_WITH_RANK, TYPE_SET } from '../../../../src/protocol/wire.js';
 import { pack } from '../../../support/collections.js';
 import { edit } from '../../../support/edits.js';
@@ -307,4 +310,12 @@ describe('the file', () => {
     await node.save();
     expect(existsSync(path)).toBe(false);
   });
+});
+
+test('a restart does without the set only if the log is large and eviction is far off', () => {
+  const store = { storeBytes: 4096 * MIB, quotas: [] };
+  const uses = [10, 1000, 3000, 9000].map((mib) => isWorthRestoring(store, mib * MIB));
+  expect(uses).toEqual([true, false, true, true]);
+  const quotas: Quota[] = [{ database: 1, bytes: MIB, mode: 'evict' }];
+  expect(isWorthRestoring({ ...store, quotas }, 1000 * MIB)).toBe(true);
 });
