@@ -1,3 +1,4 @@
+import type { Clock } from './clock.js';
 import type { Timers } from './timers.js';
 
 type Scheduler = Pick<Timers, 'soon'>;
@@ -24,5 +25,34 @@ export function coalesce(scheduler: Scheduler, task: () => void): () => void {
     if (isScheduled) return;
     isScheduled = true;
     scheduler.soon(run);
+  };
+}
+
+const MAX_BURST_MS = 2;
+
+/**
+ * Like `coalesce`, but goes on waiting, for a short time, while each turn of the event loop brings
+ * another call. The thread never sleeps for it, so a single call is hardly delayed.
+ */
+export function coalesceBurst(
+  { clock, timers }: { readonly clock: Clock; readonly timers: Scheduler },
+  task: () => void,
+): () => void {
+  let deadlineMs: number | undefined;
+  let wasCalled = false;
+  const check = (): void => {
+    if (wasCalled && clock.monotonicMs() < (deadlineMs as number)) {
+      wasCalled = false;
+      timers.soon(check);
+      return;
+    }
+    deadlineMs = undefined;
+    task();
+  };
+  return () => {
+    wasCalled = true;
+    if (deadlineMs !== undefined) return;
+    deadlineMs = clock.monotonicMs() + MAX_BURST_MS;
+    timers.soon(check);
   };
 }

@@ -24,7 +24,8 @@
  * low they keep waiting, because accepted writes are still flushed.
  */
 
-import { coalesce } from '../base/coalesce.js';
+import type { Clock } from '../base/clock.js';
+import { coalesceBurst } from '../base/coalesce.js';
 import { CLEAR_ALL, databaseOf, isInMask } from '../base/databases.js';
 import type { Timers } from '../base/timers.js';
 import {
@@ -56,6 +57,7 @@ export interface DurabilityDeps {
   readonly walState: WalState;
   readonly store: Pick<Store, 'durableDatabases' | 'openAllFeeds' | 'openFeeds'>;
   readonly lane: Pick<StoreLane, 'index'>;
+  readonly clock: Clock;
   readonly timers: Timers;
   /** A session with more bytes of held responses is paused. */
   readonly maxHeldBytes: number;
@@ -91,7 +93,7 @@ export class Durability implements Stage {
   /** Only for their `changeSequence`: those of all lanes, and those of this thread. */
   readonly #feeds: readonly FeedReader[];
   readonly #ownFeeds: readonly FeedReader[];
-  /** All writes of a tick share one wake-up of the log thread, and so one system call there. */
+  /** All writes of a burst share one wake-up of the log thread, and so one system call there. */
   readonly #wakeSoon: () => void;
   #ownChanges = 0;
   #syncSequence = 0;
@@ -108,7 +110,7 @@ export class Durability implements Stage {
     this.#held = new HoldQueue(deps.maxHeldBytes, deps.deliver);
     this.#feeds = deps.store.openAllFeeds();
     this.#ownFeeds = deps.store.openFeeds(deps.lane.index);
-    this.#wakeSoon = coalesce(deps.timers, () => {
+    this.#wakeSoon = coalesceBurst(deps, () => {
       if (this.#unwrittenChanges() !== undefined) deps.walState.wake();
     });
   }

@@ -3,7 +3,7 @@
  * ids: Redis commands that run directly in the core, and merges from a restore or a remote cluster.
  */
 
-import { coalesce } from '../../base/coalesce.js';
+import { coalesceBurst } from '../../base/coalesce.js';
 import { isInMask } from '../../base/databases.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
 import { responseWithId } from '../../pipeline/responses.js';
@@ -40,13 +40,13 @@ export class DurableAcks implements Stage {
   readonly #waiters: Waiter[] = [];
   /** The round in which the latest run of direct commands began. */
   #directRound = 0;
-  /** The writes of one tick share a cut. */
+  /** The writes of one burst share a cut. */
   readonly #wakeSoon: () => void;
 
   constructor(deps: DurableAcksDeps) {
     this.#deps = deps;
     this.#poller = new ProgressPoller({ ...deps, poll: () => this.#release() });
-    this.#wakeSoon = coalesce(deps.timers, () => {
+    this.#wakeSoon = coalesceBurst(deps, () => {
       deps.progress.wakeReplicator(true);
       this.#poller.start();
     });

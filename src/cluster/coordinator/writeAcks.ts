@@ -20,6 +20,7 @@
  * write is sent to the owners directly (`directWrite.ts`).
  */
 
+import { coalesceBurst } from '../../base/coalesce.js';
 import { invariant } from '../../base/invariant.js';
 import { type Held, HoldQueue } from '../../pipeline/holdQueue.js';
 import { partitionResponses, withStatus } from '../../pipeline/responses.js';
@@ -100,6 +101,7 @@ export class WriteAcks implements Stage {
   /** Writes that have not been executed yet, by session and request id. */
   readonly #expected = new WeakMap<Session, Map<number, Expectation>>();
   readonly #poller: ProgressPoller;
+  readonly #requestCut: () => void;
   #hasWokenReplicator = false;
 
   constructor(deps: WriteAcksDeps) {
@@ -110,6 +112,7 @@ export class WriteAcks implements Stage {
       return !this.idle;
     };
     this.#poller = new ProgressPoller({ ...deps, poll });
+    this.#requestCut = coalesceBurst(deps, () => deps.progress.wakeReplicator(true));
   }
 
   get idle(): boolean {
@@ -179,8 +182,8 @@ export class WriteAcks implements Stage {
     // A durable write needs a cut after its response, however recently the replicator was woken.
     const isDurable = ({ condition }: Expectation): boolean => condition.firstRound !== undefined;
     const isOnlyDurable = writes.length > 0 && writes.every(isDurable);
-    if (!this.#hasWokenReplicator || writes.some(isDurable))
-      this.#deps.progress.wakeReplicator(isOnlyDurable);
+    if (!this.#hasWokenReplicator && !isOnlyDurable) this.#deps.progress.wakeReplicator();
+    else if (writes.some(isDurable)) this.#requestCut();
     this.#hasWokenReplicator ||= !isOnlyDurable;
     this.#poller.start();
     const isBackpressured = immediate !== undefined && this.#deps.deliver(session, immediate, 0);

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { coalesce, microtasks } from '../../../src/base/coalesce.js';
+import { coalesce, coalesceBurst, microtasks } from '../../../src/base/coalesce.js';
 import { ManualTimers } from '../../support/manualTimers.js';
 
 describe('coalesce', () => {
@@ -35,4 +35,22 @@ describe('coalesce', () => {
     await Promise.resolve();
     expect(runs).toBe(1);
   });
+});
+
+test.each([
+  ['waits for a tick without a call', 0, 0],
+  ['does not wait without end', 1, 5],
+])('coalesceBurst %s', (_, tickMs, runsInBurst) => {
+  const timers = new ManualTimers();
+  let [runs, nowMs] = [0, 0];
+  const clock = { nowMs: () => nowMs, monotonicMs: () => nowMs };
+  const runSoon = coalesceBurst({ clock, timers }, () => runs++);
+  for (let n = 0; n < 11; n++) {
+    runSoon();
+    nowMs += tickMs;
+    timers.tick();
+  }
+  expect(runs).toBe(runsInBurst);
+  timers.tick();
+  expect(runs).toBe(runsInBurst + 1);
 });
