@@ -19,7 +19,8 @@ export interface Publisher {
   mayHaveOnNode(channel: Uint8Array, isSharded: boolean): boolean;
   /** Answered after the earlier messages have reached the threads, which slows their publishers. */
   countOnNode(channel: Uint8Array, isSharded: boolean): Promise<number>;
-  publish(request: Uint8Array, callback: () => void): void;
+  /** Sends the PUBLISH requests of a script in that database. The frame is copied. */
+  post(frame: Uint8Array, database: number): void;
 }
 
 export interface EngineOptions {

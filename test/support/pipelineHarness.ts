@@ -123,11 +123,11 @@ export class PipelineHarness {
         canPublish: true,
         mayHaveOnNode: (channel) => !Buffer.from(channel).includes('unheard'),
         countOnNode: async () => 7,
-        publish: (frame) => {
-          const request = new RequestReader(frame);
-          request.next();
-          const parts = [request.key(), frame.subarray(request.valueAt)];
-          this.messages.push(parts.map((bytes) => Buffer.from(bytes)).join(' '));
+        post: (frame) => {
+          for (const request = new RequestReader(frame); request.next(); )
+            this.messages.push(
+              [request.key(), request.value()].map((it) => Buffer.from(it)).join(' '),
+            );
         },
       },
       onFailure: (error) => this.failures.push(error),

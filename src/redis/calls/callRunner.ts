@@ -255,7 +255,7 @@ export class RedisCallRunner implements CallRunner {
     // Only an attempt with a publisher has messages.
     const publisher = this.#deps.publisher as Publisher;
     const messages = this.#attempt?.messages ?? [];
-    if (result === STATUS.OK) sendMessages(publisher, messages);
+    if (result === STATUS.OK) sendMessages(publisher, messages, prepared.database);
     if (result === 'count') {
       prepared.subscribers = new Map();
       return waitFor(queue, prepared, countSubscribers(publisher, messages, prepared.subscribers));

@@ -4,10 +4,10 @@
  * subscribers on the node, the attempt is discarded, and repeated once they have been counted.
  */
 
-import { ignore } from '../../base/ignore.js';
 import { mapKeyOf } from '../../base/mapKey.js';
 import type { Publisher } from '../../pipeline/callRunner.js';
-import { requestFrame } from '../../protocol/request.js';
+import { FrameWriter } from '../../protocol/frameWriter.js';
+import { encodeRequest } from '../../protocol/request.js';
 import { FLAG_SHARDED, OP_PUBLISH } from '../../protocol/wire.js';
 
 export interface ScriptMessage {
@@ -35,9 +35,18 @@ export async function countSubscribers(
   await Promise.all(counted);
 }
 
-export function sendMessages(publisher: Publisher, messages: readonly ScriptMessage[]): void {
+const KEEP_BYTES = 16 * 1024;
+const writer = new FrameWriter(0);
+
+export function sendMessages(
+  publisher: Publisher,
+  messages: readonly ScriptMessage[],
+  database: number,
+): void {
   for (const { channel: key, payload: value, isSharded } of messages) {
     const flags = isSharded ? FLAG_SHARDED : 0;
-    publisher.publish(requestFrame({ id: 0, opcode: OP_PUBLISH, flags, key, value }), ignore);
+    encodeRequest(writer, { id: 0, opcode: OP_PUBLISH, flags, key, value });
+    publisher.post(writer.frame(), database);
+    writer.clear(KEEP_BYTES);
   }
 }

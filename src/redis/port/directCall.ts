@@ -98,7 +98,7 @@ export class DirectCall extends Call {
     const { host, session } = this.#client;
     const { principal } = session;
     // Only an attempt with a publisher has messages.
-    sendMessages(host.attemptDeps.publisher as Publisher, messages.splice(0));
+    sendMessages(host.attemptDeps.publisher as Publisher, messages.splice(0), this.database);
     for (const { rule, name } of refusals.splice(0)) {
       if (rule === 'work') host.thread.pipeline.recordOverBudget(principal, name);
       else if (principal instanceof ClientPrincipal) principal.recordRefusal(rule, name);

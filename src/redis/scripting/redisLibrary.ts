@@ -1,10 +1,9 @@
 /** The `redis` table of scripts. */
-import { asBuffer } from '../../base/asBuffer.js';
+import { pooledCopy } from '../../base/byteRanges.js';
 import { COST, chargeWork, withTemporaryObjects } from '../../base/workBudget.js';
-import { viewOf } from '../../protocol/bytes.js';
 import { decodeCommand } from '../../protocol/resp/command.js';
-import { error, ReplyError, type RespVersion } from '../../protocol/resp/reply.js';
-import { encodeReply, formatDouble, ReplyWriter } from '../../protocol/resp/replyWriter.js';
+import { error, type Reply, ReplyError, type RespVersion } from '../../protocol/resp/reply.js';
+import { formatDouble, ReplyWriter } from '../../protocol/resp/replyWriter.js';
 import { pushReply, pushTagged } from './conversions.js';
 import { runKeyless } from './keylessCommands.js';
 import { checkMemory, type LuaVm, NUMBER, STRING } from './luaVm.js';
@@ -49,11 +48,19 @@ function encodeArguments(vm: LuaVm): void {
   }
 }
 
+/** The reply takes the place of the command. */
+function encodeOwnReply(reply: Reply, version: RespVersion): DataView {
+  command.clear(KEEP_BYTES);
+  command.version = version;
+  command.write(reply);
+  return command.view;
+}
+
 function callKeyless({ host, version, isReadOnly }: Run): DataView {
   return withTemporaryObjects(() => {
     chargeWork(COST.command);
-    const args = decodeCommand(asBuffer(command.frame().slice())) ?? [];
-    return viewOf(encodeReply(runKeyless(host, args, isReadOnly), version));
+    const args = decodeCommand(pooledCopy(command.bytes, 0, command.at)) ?? [];
+    return encodeOwnReply(runKeyless(host, args, isReadOnly), version);
   });
 }
 
@@ -65,7 +72,7 @@ function callCommand(vm: LuaVm, run: Run): DataView {
   } catch (thrown) {
     if (!(thrown instanceof ReplyError)) throw thrown;
     chargeWork(4 * COST.command);
-    return viewOf(encodeReply(error(thrown.message), run.version));
+    return encodeOwnReply(error(thrown.message), run.version);
   }
 }
 

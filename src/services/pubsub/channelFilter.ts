@@ -39,8 +39,11 @@ function hasBit(filter: Uint8Array, bit: number): boolean {
   return ((filter[bit >> 3] as number) & (1 << (bit & 7))) !== 0;
 }
 
+/** A request whose key is a channel. */
+export type ChannelRequest = Pick<RequestReader, 'opcode' | 'flags' | 'keyAt' | 'valueAt'>;
+
 /** Whether the reader's PUBLISH may have a subscriber. */
-export function mayMatch(filter: Uint8Array, frame: Uint8Array, request: RequestReader): boolean {
+export function mayMatch(filter: Uint8Array, frame: Uint8Array, request: ChannelRequest): boolean {
   const { flags, keyAt, valueAt } = request;
   const hash = crc16(frame, keyAt, valueAt);
   if (flags & FLAG_SHARDED) return hasBit(filter, hash ^ SHARDED_SALT);

@@ -10,9 +10,8 @@
  *
  * A subscription sets its bit and then its count, and a reader loads the count before the bit.
  */
-import type { RequestReader } from '../../protocol/requestReader.js';
 import { OP_PUBLISH } from '../../protocol/wire.js';
-import { FILTER_BYTES, mayMatch, setBit } from './channelFilter.js';
+import { type ChannelRequest, FILTER_BYTES, mayMatch, setBit } from './channelFilter.js';
 
 const FILTER_AT = 4;
 const ROW_BYTES = FILTER_AT + FILTER_BYTES;
@@ -38,7 +37,7 @@ export class ThreadInterest {
   }
 
   /** Whether the thread must get the reader's PUBLISH or CHANNELS request. */
-  accepts(frame: Uint8Array, request: RequestReader): boolean {
+  accepts(frame: Uint8Array, request: ChannelRequest): boolean {
     if (Atomics.load(this.#subscriptions, 0) === 0) return false;
     return request.opcode !== OP_PUBLISH || mayMatch(this.#filter, frame, request);
   }
@@ -69,7 +68,7 @@ export class InterestTable {
   }
 
   /** Whether any thread but `except` must get the reader's request. */
-  accepts(frame: Uint8Array, request: RequestReader, except?: ThreadInterest): boolean {
+  accepts(frame: Uint8Array, request: ChannelRequest, except?: ThreadInterest): boolean {
     for (const row of this.#rows) if (row !== except && row.accepts(frame, request)) return true;
     return false;
   }

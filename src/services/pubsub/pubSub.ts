@@ -9,7 +9,8 @@
  * The results come back the same way. Queries about subscriptions take the same paths.
  */
 
-import { coalesce } from '../../base/coalesce.js';
+import { coalesce, coalesceBurst } from '../../base/coalesce.js';
+import { isInMask } from '../../base/databases.js';
 import { ignore } from '../../base/ignore.js';
 import { tryParseJson } from '../../base/json.js';
 import { DEFAULT_WORK_LIMITS, OverBudgetError, WorkBudget } from '../../base/workBudget.js';
@@ -91,6 +92,9 @@ export class PubSub {
   readonly #batch = new FrameWriter(0);
   #parts: Part[] = [];
   readonly #flushSoon: () => void;
+  /** The messages of `post` that the peers have not been sent. */
+  readonly #posted = new FrameWriter(0);
+  readonly #sendPostedSoon: () => void;
   /** The batches that the broker has not answered. */
   readonly #sent = new Map<number, (results: Results) => void>();
   #nextId = 0;
@@ -104,6 +108,7 @@ export class PubSub {
     this.subscriptions = new Subscriptions({ ...deps, interest: this.#ownInterest });
     this.#deliveries = new DeliveryQueue(this.subscriptions, deps);
     this.#flushSoon = coalesce(deps.timers, () => this.#flush());
+    this.#sendPostedSoon = coalesceBurst(deps, () => this.#sendPosted());
     deps.view.onTopology(() => this.#updatePeers());
     this.#updatePeers();
   }
@@ -131,6 +136,7 @@ export class PubSub {
    * is late adds nothing.
    */
   publish(frame: Uint8Array, callback: (counts: number[]) => void, isFromPeer = false): void {
+    if (!isFromPeer) this.#sendPosted();
     const counts: number[] = [];
     for (let at = 0; at < frame.length; at += u32At(frame, at + SIZE_AT)) {
       counts.push(0);
@@ -156,6 +162,28 @@ export class PubSub {
     done();
   }
 
+  /**
+   * Like `publish` without the counts, for a script in a `database`. If that is durable, the reply
+   * waits for the end of a burst of writes, and the messages for the peers do so too.
+   */
+  post(frame: Uint8Array, database: number): void {
+    this.#publishOnNode(frame, [], ignore);
+    if (this.#peers.length === 0) return;
+    if (this.#posted.at + frame.length > KEEP_BYTES) this.#sendPosted();
+    this.#posted.data(frame);
+    if (isInMask(this.#deps.view.durable, database)) this.#sendPostedSoon();
+    else this.#sendPosted();
+  }
+
+  #sendPosted(): void {
+    if (this.#posted.at === 0) return;
+    const { forwarder, clock } = this.#deps;
+    const deadlineMs = clock.monotonicMs() + PUBLISH_WAIT_MS;
+    const batch = { frame: this.#posted.frame(), deadlineMs, onResponse: ignore, done: ignore };
+    for (const member of this.#peers) forwarder?.requestBatch(member, batch);
+    this.#posted.clear(KEEP_BYTES);
+  }
+
   /** Adds to `counts` and calls `done` later, or returns false if no thread needs a message. */
   #publishOnNode(frame: Uint8Array, counts: number[], done: () => void): boolean {
     const { interest } = this.#broker;
@@ -164,7 +192,7 @@ export class PubSub {
     const { requests, positions } = selection;
     this.#addToBatch(requests, positions.length, (results) => {
       positions.forEach((position, n) => {
-        counts[position] = (counts[position] as number) + Number(results[n] ?? 0);
+        counts[position] = (counts[position] ?? 0) + Number(results[n] ?? 0);
       });
       done();
     });
@@ -188,8 +216,8 @@ export class PubSub {
   /** False only if a channel has no subscriber on this node. */
   mayHaveOnNode(key: Uint8Array, isSharded: boolean): boolean {
     const flags = isSharded ? FLAG_SHARDED : 0;
-    const frame = requestFrame({ id: 0, opcode: OP_PUBLISH, flags, key });
-    return this.#broker.interest.accepts(frame, firstRequest(frame));
+    const channel = { opcode: OP_PUBLISH, flags, keyAt: 0, valueAt: key.length };
+    return this.#broker.interest.accepts(key, channel);
   }
 
   /** The number of subscribers of a channel on this node. */
