@@ -229,6 +229,8 @@ export const L_CLEAR_SEEN: u32 = 72;
 export const L_VERSION_BEFORE_CLEAR: u32 = 80;
 /** The lane's unfinished changes of durable databases: see `consistentCut.ts`. */
 export const L_CUT_WORD: u32 = 88;
+/** Counts the lane's feed records of other databases, and wraps. */
+export const L_CACHE_RECORDS: u32 = 92;
 /** The tails of the two feed consumers: the data log and replication. */
 export const L_FEED_TAIL: u32 = 128;
 export const L_FEED_PEERS_TAIL: u32 = 160;

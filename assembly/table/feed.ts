@@ -33,9 +33,9 @@ import { copyBytes, copyVectors } from "../base/bytes";
 import { COUNTER_FEED_DEFERRED, count } from "../base/counters";
 import { CLEAR_ALL, databaseOf } from "../base/database";
 import {
-  FEED_KEYS_ONLY, FEED_LOG, FEED_PEERS, FEED_WATCH, H_FEED_CONSUMERS, H_TICKET, L_EDITED,
-  L_FEED_HEAD, L_FEED_PEERS_TAIL, L_FEED_PREPARED, L_FEED_TAIL, RECORD_HEADER_BYTES, feedAt_,
-  feedBytes_, feedRing, laneAt, laneBlock,
+  FEED_KEYS_ONLY, FEED_LOG, FEED_PEERS, FEED_WATCH, H_FEED_CONSUMERS, H_TICKET, L_CACHE_RECORDS,
+  L_EDITED, L_FEED_HEAD, L_FEED_PEERS_TAIL, L_FEED_PREPARED, L_FEED_TAIL, RECORD_HEADER_BYTES,
+  feedAt_, feedBytes_, feedRing, laneAt, laneBlock,
 } from "../base/layout";
 import { holdsGate } from "../memory/exclusiveSection";
 import { hashKey, hashOfItem } from "../memory/hash";
@@ -176,6 +176,7 @@ function reserveRecord(bytes: u32, isOfDurable: bool): u32 {
   store<u32>(record, 0);
   store<u32>(laneAt, head + bytes, L_FEED_PREPARED);
   if (isOfDurable) beginDurableWrite();
+  else store<u32>(laneAt, load<u32>(laneAt, L_CACHE_RECORDS) + 1, L_CACHE_RECORDS);
   return record;
 }
 

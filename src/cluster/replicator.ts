@@ -8,6 +8,7 @@
  * It runs on the main thread, next to the listener and gossip, so each tick does little work. A
  * tick pumps the feeds and does the housekeeping; a wake-up only pumps. When idle, the replicator
  * sets its `SleepFlag`, so that the next write wakes it, and ticks only for the housekeeping.
+ * Durable writes ask for their own cuts, so they alone do not keep the ticks frequent.
  */
 
 import { coalesce } from '../base/coalesce.js';
@@ -18,7 +19,7 @@ import { encryptedDevice, systemDevice } from '../persistence/disk/device.js';
 import { DataKeys } from '../persistence/disk/encryption.js';
 import { failFastDevice, writeBehindDevice } from '../persistence/disk/writeBehind.js';
 import type { Pipeline } from '../pipeline/pipeline.js';
-import type { FeedReader } from '../store/feedReader.js';
+import { cacheRecordsOf, type FeedReader } from '../store/feedReader.js';
 import type { StoreLane } from '../store/lane.js';
 import type { Store } from '../store/store.js';
 import { INITIAL_VERSION } from '../topology/bootstrap.js';
@@ -117,9 +118,12 @@ export class Replicator {
   #timer: Timer | undefined;
   #publishing = false;
   #isAsleep = false;
+  /** Whether it is asleep for the cache, while durable databases are written to. */
+  #isOnlyDurable = false;
   #housekeepingDueMs = 0;
   /** The sum of the feed positions at the last tick. */
   #tickPosition = 0;
+  #tickCacheRecords = 0;
   readonly repairs: RepairScheduler;
   /** Drops keys that this node no longer owns. */
   readonly cleanup: Cleanup;
@@ -321,7 +325,7 @@ export class Replicator {
   #tick(): void {
     if (this.#stopped || !this.#publishing) return;
     const hasWrites = this.#hasUnread();
-    if (!this.#isAsleep || hasWrites) this.#pump();
+    if (!this.#isAsleep || this.#isOnlyDurable || hasWrites) this.#pump();
     const nowMs = this.#deps.clock.monotonicMs();
     this.notifier.tick(nowMs, this.#notices, this.remotes?.clusters);
     if (!hasWrites || nowMs >= this.#housekeepingDueMs || this.#hasBacklog())
@@ -351,14 +355,22 @@ export class Replicator {
   }
 
   #scheduleNextTick(): void {
-    const { sleepFlag } = this.#deps.progress;
+    const { sleepFlag, cacheSleepFlag } = this.#deps.progress;
     const position = this.#feeds.reduce((sum, feed) => sum + feed.position, 0);
-    const hasRead = position !== this.#tickPosition;
+    const isActive = position !== this.#tickPosition || this.durable?.isSending === true;
+    const hasCacheWrites = (): boolean => cacheRecordsOf(this.#feeds) !== this.#tickCacheRecords;
+    const isOnlyDurable = isActive && this.durable?.isUrgent === false && !this.#hasBacklog();
+    const maySleep = (isOnlyDurable || !isActive) && !this.#isWaiting();
+    sleepFlag.clear();
+    cacheSleepFlag.clear();
+    this.#isAsleep =
+      maySleep &&
+      (isActive ? cacheSleepFlag.trySleep(hasCacheWrites) : sleepFlag.trySleep(this.#hasUnread));
     this.#tickPosition = position;
-    this.#isAsleep = !hasRead && !this.#isWaiting() && sleepFlag.trySleep(this.#hasUnread);
-    if (this.#isAsleep) this.#schedule(ASLEEP_MS);
+    this.#tickCacheRecords = cacheRecordsOf(this.#feeds);
+    this.#isOnlyDurable = this.#isAsleep && isActive;
+    if (this.#isAsleep) this.#schedule(isActive ? MAX_TICK_MS : ASLEEP_MS);
     else {
-      sleepFlag.clear();
       const frames = this.#hasBacklog() || this.notifier.isBusy ? 0 : this.#fanOut.busyPeers;
       this.#schedule(Math.min(Math.max(frames * FRAME_MS, MIN_TICK_MS), MAX_TICK_MS));
     }
@@ -368,7 +380,7 @@ export class Replicator {
 
   /** Whether retries, hints, notices or a rejoin are in progress, which advance with the ticks. */
   #isWaiting(): boolean {
-    if (this.notifier.isBusy || this.durable?.isSending) return true;
+    if (this.notifier.isBusy) return true;
     if (this.#deps.progress.replicaState.isCatchingUp || this.remotes?.isSending) return true;
     for (const [id, { sender }] of this.#peers) {
       if (sender.connected && (!sender.idle || this.#hints.countFor(id) > 0)) return true;
@@ -409,9 +421,12 @@ export class Replicator {
     progress.whenWoken(wakeCount, () => {
       if (this.#stopped) return;
       this.#listenForWakeups();
-      if (progress.takeFanOutRequest()) this.#pump();
-      else this.durable?.pump();
-      this.#endSleep();
+      const isForAll = progress.takeFanOutRequest();
+      if (isForAll) {
+        this.durable?.hurry();
+        this.#pump();
+      } else this.durable?.pump();
+      if (isForAll || !this.#isOnlyDurable) this.#endSleep();
     });
   }
 

@@ -1,4 +1,5 @@
 /** Assembles a thread's request pipeline from the stages that the node's configuration needs. */
+
 import { Coordinator, type CoordinatorDeps } from '../cluster/coordinator/coordinator.js';
 import { DurableAcks } from '../cluster/coordinator/durableAcks.js';
 import { rejectIncompleteScans } from '../cluster/coordinator/scanCheck.js';
@@ -7,6 +8,7 @@ import { TopologyService } from '../cluster/coordinator/topologyService.js';
 import { WriteAcks } from '../cluster/coordinator/writeAcks.js';
 import { ReplicaService } from '../cluster/durable/replicaService.js';
 import { resyncService } from '../cluster/remote/resyncRequest.js';
+import type { ReplicationProgress } from '../cluster/replication/replicationProgress.js';
 import type { ConnectStrong } from '../cluster/strong/keyspace.js';
 import { StrongStage, type StrongStageDeps } from '../cluster/strong/stage.js';
 import { Durability, type DurabilityDeps } from '../pipeline/durability.js';
@@ -18,6 +20,7 @@ import { PeerWaiters } from '../services/blocking/peerWaiters.js';
 import type { WaitQueues } from '../services/blocking/waitQueues.js';
 import { ChangeRing } from '../services/watch/changeRing.js';
 import { WatchService } from '../services/watch/watchService.js';
+import { cacheRecordsOf } from '../store/feedReader.js';
 import type { ClusterView } from '../topology/view.js';
 
 export interface StagesDeps extends PipelineDeps {
@@ -74,15 +77,27 @@ function addServices(pipeline: Pipeline, deps: StagesDeps): void {
   pipeline.use(() => new Services(services.filter((service) => service !== undefined)));
 }
 
+function addReplicatorWakers(pipeline: Pipeline, deps: StagesDeps, progress: ReplicationProgress) {
+  const { lane, store, view } = deps;
+  const feeds = store.openFeeds(lane.index);
+  let cacheRecords = 0;
+  const onWrites = (): void => {
+    progress.wakeIfAsleep();
+    if (view.durable === 0 || cacheRecordsOf(feeds) === cacheRecords) return;
+    cacheRecords = cacheRecordsOf(feeds);
+    if (progress.cacheSleepFlag.take()) progress.wakeReplicator();
+  };
+  pipeline.use(() => new FeedWaker(lane, onWrites));
+  pipeline.use(() => new FeedWaker(lane, () => progress.wakeReplicator(), BURST_BYTES));
+}
+
 export function buildPipeline(deps: StagesDeps): Pipeline {
   const { view, cluster, lane, log, clock, timers, maxPipelinedBytes: maxHeldBytes } = deps;
   const pipeline = new Pipeline(deps);
   if (log && deps.tier)
     pipeline.use(() => new FeedWaker(lane, () => log.walState.wake(), TIER_WAKE_BYTES));
   if (log) pipeline.use(() => new FeedWaker(lane, () => log.walState.wakeIfAsleep()));
-  if (cluster) pipeline.use(() => new FeedWaker(lane, () => cluster.progress.wakeIfAsleep()));
-  if (cluster)
-    pipeline.use(() => new FeedWaker(lane, () => cluster.progress.wakeReplicator(), BURST_BYTES));
+  if (cluster) addReplicatorWakers(pipeline, deps, cluster.progress);
   addServices(pipeline, deps);
   const { connectStrong: connect } = deps;
   const onCostlyScan: StrongStageDeps['onCostlyScan'] = ({ principal }) =>

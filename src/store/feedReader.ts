@@ -50,6 +50,13 @@ const MARK_SPINS = 1000;
 /** Whether a record is padding up to the end of the ring. */
 const isPadding = (kindWord: number): boolean => (kindWord & 0xff) === PADDING;
 
+/** Changes with each write to a database that is not durable. */
+export function cacheRecordsOf(feeds: readonly FeedReader[]): number {
+  let sum = 0;
+  for (const { cacheRecords } of feeds) sum = (sum + cacheRecords) | 0;
+  return sum;
+}
+
 /** A cursor over one lane's feed. Each consumer may have one reader per lane. */
 export class FeedReader {
   /** The whole arena. Keys and values are views into it, valid until `release`. */
@@ -82,6 +89,7 @@ export class FeedReader {
   readonly #tailWord: number;
   readonly #preparedWord: number;
   readonly #cutWord: number;
+  readonly #cacheRecordsWord: number;
   readonly #ticketWord: number;
   #at = 0;
   #position: number;
@@ -100,10 +108,11 @@ export class FeedReader {
     this.#headWord = (functions.feedHeadAt(lane) >>> 0) / 4;
     const tailAt = consumer === 'log' ? functions.feedTailAt : functions.feedPeersTailAt;
     this.#tailWord = (tailAt(lane) >>> 0) / 4;
-    const preparedBytes = core.constant('L_FEED_PREPARED') - core.constant('L_FEED_HEAD');
-    this.#preparedWord = this.#headWord + preparedBytes / 4;
-    const cutBytes = core.constant('L_CUT_WORD') - core.constant('L_FEED_HEAD');
-    this.#cutWord = this.#headWord + cutBytes / 4;
+    const wordOf = (name: string): number =>
+      this.#headWord + (core.constant(name) - core.constant('L_FEED_HEAD')) / 4;
+    this.#preparedWord = wordOf('L_FEED_PREPARED');
+    this.#cutWord = wordOf('L_CUT_WORD');
+    this.#cacheRecordsWord = wordOf('L_CACHE_RECORDS');
     this.#ticketWord = core.constant('H_TICKET') / 8;
     this.#position = Atomics.load(this.#words, this.#tailWord);
     this.#marked = this.#position;
@@ -178,6 +187,11 @@ export class FeedReader {
   /** See `consistentCut.ts`. */
   get cutWord(): number {
     return Atomics.load(this.#words, this.#cutWord);
+  }
+
+  /** The number of records ever begun outside the durable databases, modulo 2^32. */
+  get cacheRecords(): number {
+    return Atomics.load(this.#words, this.#cacheRecordsWord);
   }
 
   /** Like `mark`, without regard to unpublished records. */

@@ -212,6 +212,27 @@ it('does not wait for a frozen replica, except at level all', async () => {
   expect(await fixture.set(master, 'c', 'v', wire.LEVEL_ALL)).toBe('OUTCOME_UNKNOWN');
 });
 
+it('replicates a write of the cache as soon beside a busy durable database', async () => {
+  const fixture = await Fixture.start(3, ONE_QUEUE);
+  const { cluster } = fixture;
+  const [master, replica] = await fixture.roles();
+  const delayOf = async (key: string): Promise<number> => {
+    const startMs = cluster.nowMs;
+    cluster.node(master).send({ opcode: wire.OP_SET, key, value: 'v' }, ignore);
+    while (cluster.node(replica).peek(key).value === '') await cluster.sleep(1);
+    return cluster.nowMs - startMs;
+  };
+  await cluster.sleep(2_000);
+  const idleMs = await delayOf('idle');
+  for (let writes = 30; writes < 35; writes++) {
+    for (let n = 0; n < writes; n++) {
+      cluster.call(master, QUEUE, [['INCR', 'n']], ignore);
+      await cluster.sleep(10);
+    }
+    expect(await delayOf(`busy ${writes}`)).toBeLessThan(idleMs + 10);
+  }
+});
+
 it('gives a returning owner a clear and more keys than a batch holds', async () => {
   const fixture = await Fixture.start(3, ONE_QUEUE);
   const [master, other] = await fixture.roles();

@@ -21,6 +21,8 @@ export interface DurableContext extends NodeContext {
   readonly clears: () => Uint8Array;
   /** Calls back once all writes so far have become entries. */
   readonly afterCut: (callback: () => void) => void;
+  /** Whether a request or a hand-over may be waiting for all followers. */
+  readonly isUrgent: () => boolean;
   readonly propose: (change: Change) => void;
 }
 

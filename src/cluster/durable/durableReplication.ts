@@ -27,7 +27,7 @@ import { type ReplicaSet, replicaSetsOf } from './replicaSets.js';
 import { Takeover } from './takeover.js';
 
 export interface DurableReplicationDeps
-  extends Omit<DurableContext, 'logs' | 'forwarder' | 'clears' | 'afterCut'>,
+  extends Omit<DurableContext, 'logs' | 'forwarder' | 'clears' | 'afterCut' | 'isUrgent'>,
     Pick<ForwarderDeps, 'credentials' | 'makeLink'> {
   readonly lane: { readonly index: number };
   readonly store: Pick<Store, 'openAllFeeds'>;
@@ -62,6 +62,7 @@ const MAX_RETRY_MS = 250;
 /** The longest wait for a previous master to deliver, unless it is a source. */
 const HANDOVER_MS = 1_000;
 const STALLED_MS = 2_000;
+const URGENT_MS = 100;
 const RPC_TIMEOUT_MS = 500;
 
 /** Two terms with the same scheme put each key into the same partition. */
@@ -87,6 +88,7 @@ export class DurableReplication {
   #unsteadySinceMs: number | undefined;
   /** Looking at all partitions takes milliseconds, so it is done only after a change. */
   #reviewAtMs = 0;
+  #urgentUntilMs = 0;
   #timer: Timer | undefined;
   #cutRetry: Timer | undefined;
   #isStopped = false;
@@ -101,6 +103,7 @@ export class DurableReplication {
       logs: new PartitionLogs(progress.durable.logMemory, deps.lane.index),
       forwarder: this.#forwarder,
       clears: () => (this.#clears ??= clearRequests(clusterClear.versions, view.durable)),
+      isUrgent: () => this.isUrgent,
       afterCut: (callback) => {
         this.#cutWaiters.push(callback);
         this.#stepSoon();
@@ -155,6 +158,16 @@ export class DurableReplication {
 
   beforeRelease(feedIndex: number): void {
     this.#reader.readAll(feedIndex);
+  }
+
+  /** A request may be waiting for all owners, and not only for a quorum. */
+  hurry(): void {
+    this.#urgentUntilMs = this.#deps.clock.monotonicMs() + URGENT_MS;
+  }
+
+  get isUrgent(): boolean {
+    const untilMs = Math.max(this.#urgentUntilMs, this.#term.startMs + HANDOVER_MS);
+    return this.#deps.clock.monotonicMs() < untilMs;
   }
 
   get isSending(): boolean {
@@ -261,7 +274,7 @@ export class DurableReplication {
     const isOpen = term.isSettled && !clusterClear.hasLocalClears;
     if (isOpen) progress.durable.settledVersion = version;
     if (term.isSettled && nowMs >= term.takeoverAtMs) this.#takeOver(term, nowMs);
-    this.#master.abandonOverdue(nowMs);
+    this.#master.abandonOverdue();
     if (nowMs >= this.#reviewAtMs) {
       this.#reviewAtMs = this.#master.catchUp(nowMs);
       this.#publish(nowMs);

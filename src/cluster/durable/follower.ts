@@ -29,6 +29,8 @@ import { type Entry, sizeOf } from './partitionLogs.js';
 export interface FollowerEvents {
   /** It has acknowledged the entries up to this round. */
   readonly onAck: (follower: Follower, round: number) => void;
+  /** How long the oldest entry without a quorum has waited. */
+  readonly quorumWaitMs: () => number;
   /** The partitions that are linked or throttled have changed. */
   readonly onChange: () => void;
 }
@@ -55,6 +57,7 @@ interface Unit {
 const WINDOW_BYTES = 32 * PART_BYTES;
 /** A batch costs both sides more than dozens of entries, so those that no reply awaits collect. */
 const DEFERRAL_MS = 10;
+const MAX_DEFERRALS = 5;
 const TIMEOUT_MS = 5_000;
 const RETRY_MS = { min: 10, max: 1_000 };
 
@@ -202,9 +205,14 @@ export class Follower {
   }
 
   /** Delays the next batch, unless that is large already. */
-  defer(): void {
-    if (this.#queuedBytes < PART_BYTES)
-      this.#deferral ??= this.#context.timers.after(DEFERRAL_MS, () => this.resume());
+  defer(times = MAX_DEFERRALS): void {
+    if (this.#queuedBytes >= PART_BYTES) return;
+    this.#deferral ??= this.#context.timers.after(DEFERRAL_MS, () => {
+      this.#deferral = undefined;
+      const isNeeded = this.#context.isUrgent() || this.#events.quorumWaitMs() >= DEFERRAL_MS / 2;
+      if (times > 1 && !isNeeded) this.defer(times - 1);
+      this.#append();
+    });
   }
 
   resume(): void {

@@ -50,7 +50,7 @@ export class Master {
   readonly followerOf = (id: string): Follower => {
     let follower = this.followers.get(id);
     if (follower === undefined) {
-      const events = { onAck: this.#onAck, onChange: this.#onChange };
+      const events = { onAck: this.#onAck, onChange: this.#onChange, quorumWaitMs: this.#waitMs };
       follower = new Follower(this.#context, id, events);
       this.followers.set(id, follower);
     }
@@ -174,10 +174,14 @@ export class Master {
     progress.setCommittedRound(waiting[0] ? waiting[0].round - 1 : this.cutRound);
   }
 
+  readonly #waitMs = (): number => {
+    const [oldest] = this.#uncommitted;
+    return oldest === undefined ? 0 : this.#context.clock.monotonicMs() - oldest.sinceMs;
+  };
+
   /** Fails the requests that wait for a partition without a quorum. Their writes stay. */
-  abandonOverdue(nowMs: number): void {
-    if (nowMs - (this.#uncommitted[0]?.sinceMs ?? nowMs) >= QUORUM_WAIT_MS)
-      this.#abandon((partition) => !this.#hasQuorum(partition));
+  abandonOverdue(): void {
+    if (this.#waitMs() >= QUORUM_WAIT_MS) this.#abandon((partition) => !this.#hasQuorum(partition));
   }
 
   #abandon(isLost: (partition: number) => boolean): void {

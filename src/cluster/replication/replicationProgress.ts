@@ -7,7 +7,7 @@
  *           40 future writes rejected i32 | 44 `ReplicaState` | 52 row sequence i32
  *           56 cluster time minus monotonic time i32, ms | 60 late writes i32
  *           64 time of the peers' highest version u64, ms | 72 resync requests i32
- *           76 completed resyncs i32 | 80 fan-out requested i32
+ *           76 completed resyncs i32 | 80 fan-out requested i32 | 84 cache sleep flag i32
  *           124 changes of the peers' state flags i32 | 128 rows
  *   row     0 id length u32 | 4 generation i32 | 8 connected i32 | 12 repaired generation i32
  *           16 id, 64 bytes | 80 peer's run id u64 | 88 acked round u64
@@ -54,6 +54,7 @@ const LATE_WRITES = 15;
 const RESYNC_REQUESTS = 18;
 const RESYNCED = 19;
 const FAN_OUT_REQUESTED = 20;
+const CACHE_SLEEP_FLAG = 21;
 const PEER_STATE_CHANGES = 31;
 /** Disables the skew limit. */
 const UNLIMITED_SKEW_MS = 2 ** 31 - 1;
@@ -85,6 +86,8 @@ export class ReplicationProgress {
   readonly durable: DurableState;
   /** Set while the replicator does not poll the feeds. */
   readonly sleepFlag: SleepFlag;
+  /** Set while it polls them rarely, because only durable databases are written to. */
+  readonly cacheSleepFlag: SleepFlag;
   /** Notified when the progress changes. Read its value before checking progress. */
   readonly changed: Futex;
   readonly #words: Int32Array<SharedArrayBuffer>;
@@ -106,6 +109,7 @@ export class ReplicationProgress {
     this.changed = new Futex(this.#words, CHANGE_COUNT);
     this.#wake = new Futex(this.#words, WAKE_COUNT);
     this.sleepFlag = new SleepFlag(this.#words, SLEEP_FLAG);
+    this.cacheSleepFlag = new SleepFlag(this.#words, CACHE_SLEEP_FLAG);
     const rowsEnd = buffer.byteLength - DURABLE_STATE_BYTES;
     this.durable = new DurableState(buffer, rowsEnd);
     this.#rowWords = (rowsEnd - HEADER_BYTES) / 4 / ROWS_MAX;
