@@ -65,6 +65,7 @@ export {
 } from "./memory/treeNode";
 export { highestVersion, versionOfClear } from "./memory/version";
 export { beginDurableBatch, endDurableBatch, setApplyingBatch } from "./table/consistentCut";
+export { takeCheckpoint } from "./table/changeStamp";
 export { EVENTS_EXPIRED, EXPIRY_RANGES } from "./table/events";
 export { WATERMARK_SLOTS } from "./table/evictionWatermark";
 export {
@@ -91,6 +92,7 @@ export {
   PENDING_READ_KIND, PENDING_READ_BLOCKING,
 } from "./commands/pendingReads";
 export { BODY_BYTES_MAX, LIST_HEADER_BYTES, listKeys } from "./commands/scan";
+export { digestsAt } from "./commands/walk";
 export * from "./redis/outcome";
 export * from "./redis/workspace";
 export {

@@ -14,6 +14,7 @@
  *   storeAt    segments          segmentBytes each
  *   buffersAt  inbox, outbox and feed ring of each lane
  *   watermarks 8 per key slot, if there are feeds: see `evictionWatermark.ts`
+ *   digests    DIGEST_BYTES per leaf, if there are feeds: see `walk.ts`
  *   notices    a buffer per lane, if there are feeds: see `readNotices.ts`
  *   slot keys  4 per database and key slot, if they are counted: see `keyCounts.ts`
  *   due times  8 per range of the table, if there can be events: see `events.ts`
@@ -36,6 +37,8 @@ export const FLOORS: u32 = 4096;
 export const SEGMENT_HEADER_BYTES: u32 = 64;
 export const PAGES_PER_SEGMENT: u32 = 16;
 export const PAGES_PER_SEGMENT_SHIFT: u32 = 4;
+export const DIGEST_LEAVES: u32 = 1 << 16;
+export const DIGEST_BYTES: u32 = 16;
 export const BUFFER_ALIGN: u32 = 64;
 /** See `redis/workspace.ts`. A workspace ends with the table of `waiters.ts`. */
 export const WORKSPACE_BYTES: u32 = 8 << 20;
@@ -149,6 +152,8 @@ export const H_GATE: u32 = 776;
 export const H_SAMPLE_LIMIT: u32 = 780;
 /** The classes of keyspace events that are on: see `events.ts`. Written by the host. */
 export const H_EVENT_CLASSES: u32 = 784;
+/** See `changeStamp.ts`. Read by every write. */
+export const H_CHANGE_TIME: u32 = 788;
 /** A u64: see `masterLease.ts`. */
 export const H_MASTER_LEASE: u32 = 816;
 /** A bit for each lane that has waiters, in a u64, and their next ticket: see `waiters.ts`. */

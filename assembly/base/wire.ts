@@ -38,6 +38,9 @@ export const FLAG_DELTA: u32 = 1 << 2;
 export const FLAG_INITIAL: u32 = 1 << 3;
 /** The same bit in a MERGE, internal to a node: the item's rank from before a restart. */
 export const FLAG_RANK: u32 = FLAG_INITIAL;
+/** In a GET, which they make an offer: the version and the fingerprint of a peer's item. */
+export const FLAG_OFFER: u32 = FLAG_DELTA;
+export const FLAG_FINGERPRINT: u32 = FLAG_INITIAL;
 export const FLAG_CURSOR: u32 = 1 << 4;
 export const FLAG_LIMIT: u32 = 1 << 5;
 /** The same bit in a GET, which it makes a read notice. */
@@ -47,8 +50,6 @@ export const FLAG_EXPIRY: u32 = 1 << 6;
 export const FLAG_LOCATION: u32 = 1 << 7;
 export const FLAG_IF_ABSENT: u32 = 1 << 8;
 export const FLAG_IF_PRESENT: u32 = 1 << 9;
-/** The same bit in a SCAN. */
-export const FLAG_IN_USE: u32 = FLAG_IF_PRESENT;
 export const FLAG_KEEP_TTL: u32 = 1 << 10;
 /** The same bit in a GET. */
 export const FLAG_WITH_EXPIRY: u32 = FLAG_KEEP_TTL;
@@ -90,6 +91,11 @@ export const TYPE_SET: u32 = 0x40;
 export const TYPE_SORTED_SET: u32 = 0x50;
 /** A value with tags, which clients check. A read of this type also accepts a plain value. */
 export const TYPE_TAGGED: u32 = 0x60;
+
+/** The outputs of a walk. */
+export const WALK_OFFERS: u32 = 0;
+export const WALK_RECORDS: u32 = 1;
+export const WALK_DIGESTS: u32 = 2;
 
 /** The first byte of each operation of an edit. */
 export const EDIT_PUT: u32 = 1;

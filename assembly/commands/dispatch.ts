@@ -11,12 +11,12 @@ import {
 } from "../base/permissions";
 import { readOnlyStatus } from "../base/readOnly";
 import {
-  ENCODING_GZIP, FLAG_CURSOR, FLAG_DELTA, FLAG_EDIT_RECORD, FLAG_EXPIRY, FLAG_IF_ABSENT,
-  FLAG_IF_PRESENT, FLAG_INITIAL, FLAG_INSPECT, FLAG_IN_USE, FLAG_KEEP_TTL, FLAG_LIMIT,
-  FLAG_LOCATION, FLAG_NO_VALUE, FLAG_PEEK, FLAG_RANK, FLAG_RETURN_OLD, FLAG_TOMBSTONE, FLAG_TTL,
-  FLAG_USAGE, FLAG_VERSION, FLAG_WITH_EXPIRY, FLAG_WITH_META, FLAG_WITH_RANK, OP_CLEAR, OP_DELETE,
-  OP_DROP_STUB, OP_FILL, OP_GET, OP_HELLO, OP_INCR, OP_LEASE, OP_LOCATE, OP_MERGE, OP_PING,
-  OP_PROMOTE, OP_PURGE, OP_SCAN, OP_SET, OP_TOUCH, SCAN_LIMIT_MAX, STATUS_BAD_NAMESPACE,
+  ENCODING_GZIP, FLAG_CURSOR, FLAG_DELTA, FLAG_EDIT_RECORD, FLAG_EXPIRY, FLAG_FINGERPRINT,
+  FLAG_IF_ABSENT, FLAG_IF_PRESENT, FLAG_INITIAL, FLAG_INSPECT, FLAG_KEEP_TTL, FLAG_LIMIT,
+  FLAG_LOCATION, FLAG_NO_VALUE, FLAG_OFFER, FLAG_PEEK, FLAG_RANK, FLAG_RETURN_OLD, FLAG_TOMBSTONE,
+  FLAG_TTL, FLAG_USAGE, FLAG_VERSION, FLAG_WITH_EXPIRY, FLAG_WITH_META, FLAG_WITH_RANK, OP_CLEAR,
+  OP_DELETE, OP_DROP_STUB, OP_FILL, OP_GET, OP_HELLO, OP_INCR, OP_LEASE, OP_LOCATE, OP_MERGE,
+  OP_PING, OP_PROMOTE, OP_PURGE, OP_SCAN, OP_SET, OP_TOUCH, SCAN_LIMIT_MAX, STATUS_BAD_NAMESPACE,
   STATUS_BAD_REQUEST, STATUS_FORBIDDEN, STATUS_NO_MASTER, STATUS_OK, STATUS_TIMEOUT,
   STATUS_UNSUPPORTED, TYPE_MASK, TYPE_SIBLINGS, TYPE_SORTED_SET, TYPE_TAGGED,
 } from "../base/wire";
@@ -28,7 +28,7 @@ import { isApplyingBatch } from "../table/consistentCut";
 import { EDIT_HEADER_BYTES, setOrigin } from "../table/feed";
 import { clear } from "./clear";
 import { remove } from "./delete";
-import { get, readNotice } from "./get";
+import { get, offer, readNotice } from "./get";
 import { incr } from "./incr";
 import { fill, lease } from "./lease";
 import { merge } from "./merge";
@@ -46,7 +46,9 @@ import { touch } from "./touch";
 import { current, lookUp } from "./write";
 
 const GET_FLAGS: u32 = FLAG_WITH_META | FLAG_WITH_EXPIRY | FLAG_NO_VALUE | FLAG_PEEK | FLAG_VERSION
-  | FLAG_CURSOR | FLAG_INSPECT | FLAG_USAGE;
+  | FLAG_CURSOR | FLAG_INSPECT | FLAG_USAGE | FLAG_OFFER | FLAG_FINGERPRINT;
+const OFFER_FLAGS: u32 = FLAG_PEEK | FLAG_OFFER | FLAG_FINGERPRINT;
+const WALK_FLAGS: u32 = FLAG_PEEK | FLAG_CURSOR | FLAG_LIMIT;
 const SET_FLAGS: u32 = FLAG_TTL | FLAG_EXPIRY | FLAG_VERSION | FLAG_IF_ABSENT | FLAG_IF_PRESENT
   | FLAG_KEEP_TTL | FLAG_RETURN_OLD | FLAG_WITH_META;
 const DELETE_FLAGS: u32 = FLAG_VERSION | FLAG_RETURN_OLD | FLAG_WITH_META | FLAG_IF_PRESENT;
@@ -60,7 +62,7 @@ const TIER_FLAGS: u32 = FLAG_VERSION | FLAG_LOCATION;
 const LEASE_FLAGS: u32 = FLAG_TTL | FLAG_VERSION | FLAG_IF_PRESENT;
 const FILL_FLAGS: u32 = FLAG_TTL | FLAG_EXPIRY | FLAG_VERSION | FLAG_NO_VALUE;
 const SCAN_FLAGS: u32 = FLAG_CURSOR | FLAG_LIMIT | FLAG_PEEK | FLAG_WITH_META | FLAG_WITH_EXPIRY
-  | FLAG_WITH_RANK | FLAG_IN_USE;
+  | FLAG_WITH_RANK;
 const CONDITION_FLAGS: u32 = FLAG_VERSION | FLAG_IF_ABSENT | FLAG_IF_PRESENT | FLAG_KEEP_TTL;
 /** The highest consistency level. The coordinator enforces levels; the core only validates them. */
 export const LEVEL_MAX: u32 = 3;
@@ -142,7 +144,8 @@ function sampleResult(op: u32, hash: u64): void {
 @inline
 function run(op: u32, hash: u64, permissions: u32): u32 {
   switch (op) {
-    case OP_GET: return has(FLAG_USAGE) ? readNotice(hash) : get(hash);
+    case OP_GET:
+      return has(FLAG_USAGE) ? readNotice(hash) : has(FLAG_OFFER) ? offer(hash) : get(hash);
     case OP_SET: return set(hash);
     case OP_DELETE: return remove(hash);
     case OP_TOUCH: return touch(hash);
@@ -258,18 +261,18 @@ function isInternal(op: u32): bool {
   return isReplayedClear(op) || has(FLAG_PEEK);
 }
 
-/** PING has a body and no key, SCAN a prefix and no body, CLEAR nothing but a version. */
+/** PING has a body and no key, SCAN a prefix or a body, CLEAR nothing but a version. */
 @inline
 function isKeylessValid(op: u32): bool {
   if (op == OP_PING) return keyLength == 0;
   if (isReplayedClear(op) && field(FLAG_VERSION) > CLEAR_VERSION_MAX) return false;
   if (op == OP_SCAN && has(FLAG_WITH_META) && !has(FLAG_PEEK)) return false;
   if (op == OP_SCAN && has(FLAG_WITH_EXPIRY | FLAG_WITH_RANK) && !has(FLAG_WITH_META)) return false;
-  if (op == OP_SCAN && has(FLAG_IN_USE) && (!has(FLAG_PEEK) || has(FLAG_WITH_META))) return false;
   if (op == OP_SCAN && has(FLAG_LIMIT)) {
     const limit = field(FLAG_LIMIT);
     if (limit == 0 || limit > u64(SCAN_LIMIT_MAX)) return false;
   }
+  if (op == OP_SCAN && valueLength != 0) return flags == WALK_FLAGS && keyLength == 0;
   return valueLength == 0 && (op == OP_SCAN || keyLength == 0);
 }
 
@@ -279,6 +282,7 @@ function isKeyedValid(op: u32): bool {
   // The version in a PEEK is used only for routing.
   if (op == OP_GET) {
     if (has(FLAG_USAGE) && flags != (FLAG_USAGE | FLAG_PEEK)) return false;
+    if (has(FLAG_OFFER | FLAG_FINGERPRINT) && flags != OFFER_FLAGS) return false;
     return valueLength == 0 && (has(FLAG_PEEK) || !has(FLAG_VERSION | FLAG_CURSOR));
   }
   if (isTierOperation(op)) {

@@ -19,7 +19,7 @@ const PREFIX_BYTES: u32 = 128;
 const FACTOR: u64 = 0x9e3779b97f4a7c15;
 
 @inline
-function mix(sum: u64, word: u64): u64 {
+export function mix(sum: u64, word: u64): u64 {
   const product = (sum ^ word) * FACTOR;
   return product ^ (product >> 32);
 }

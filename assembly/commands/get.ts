@@ -3,9 +3,10 @@ import { COUNTER_GET_ERROR, COUNTER_GET_MISS, COUNTER_GET_OK, count } from "../b
 import { databaseOf } from "../base/database";
 import { H_LOCAL_CLEAR_VERSION } from "../base/layout";
 import {
-  FIELD_BYTES, FLAG_CURSOR, FLAG_INSPECT, FLAG_NO_VALUE, FLAG_PEEK, FLAG_USAGE, FLAG_VERSION,
-  FLAG_WITH_META, RESPONSE_CURSOR, RESPONSE_VERSION, STATUS_NOT_FOUND, STATUS_OK, STATUS_WRONG_TYPE,
-  TYPE_MASK, TYPE_TAGGED,
+  FIELD_BYTES, FLAG_CURSOR, FLAG_FINGERPRINT, FLAG_INSPECT, FLAG_NO_VALUE, FLAG_OFFER, FLAG_PEEK,
+  FLAG_USAGE, FLAG_VERSION, FLAG_WITH_META, RESPONSE_CURSOR, RESPONSE_VERSION, STATUS_BEHIND,
+  STATUS_EXISTS, STATUS_NOT_FOUND, STATUS_OK, STATUS_VERSION_MISMATCH, STATUS_WRONG_TYPE, TYPE_MASK,
+  TYPE_SIBLINGS, TYPE_TAGGED,
 } from "../base/wire";
 import { itemType, itemVersion } from "../memory/item";
 import { isAlive, replicatedVersion } from "../memory/itemStatus";
@@ -17,6 +18,7 @@ import { evictionWatermark } from "../table/evictionWatermark";
 import { entryItem, find, findAtHint, foundAt, foundEntry } from "../table/table";
 import { onHit } from "../policy/policy";
 import { applyUsage } from "../policy/usage";
+import { valueFingerprint } from "./fingerprint";
 import { queueRead } from "./pendingReads";
 import { field, has, keyAt, keyLength, kind } from "./request";
 import { DONE, finishWith, respond, respondMeta, respondStatus, respondValue } from "./response";
@@ -54,6 +56,29 @@ export function readNotice(hash: u64): u32 {
     applyUsage(hash, foundAt, foundEntry, u32(field(FLAG_USAGE)));
   }
   return respondStatus(isFound ? STATUS_OK : STATUS_NOT_FOUND);
+}
+
+/** Tells a peer how its version of a key compares (`docs/internals/protocol.md#walks`). */
+export function offer(hash: u64): u32 {
+  const isFound = findAtHint(keyAt, keyLength) || find(hash, keyAt, keyLength);
+  return respondStatus(compareOffer(hash, isFound ? entryItem(foundEntry) : 0, field(FLAG_OFFER)));
+}
+
+function compareOffer(hash: u64, item: u32, offered: u64): u32 {
+  if (offered <= clearVersionOf(databaseOf(keyAt, keyLength))) return STATUS_EXISTS;
+  const isLive = item != 0 && isAlive(item);
+  // Any other version may add to siblings.
+  if (isLive && itemType(item) == TYPE_SIBLINGS) return STATUS_BEHIND;
+  const version = item == 0 ? 0 : replicatedVersion(item);
+  if (version > offered) return STATUS_EXISTS;
+  if (version == offered) {
+    const isEqual = valueFingerprint(item) == u32(field(FLAG_FINGERPRINT));
+    return isEqual ? STATUS_OK : STATUS_VERSION_MISMATCH;
+  }
+  // The watermark also applies behind an older tombstone: a restart with too little memory can
+  // load that, but not the later write.
+  const isEvicted = !isLive && offered <= evictionWatermark(hash, keyAt, keyLength);
+  return isEvicted ? STATUS_NOT_FOUND : STATUS_BEHIND;
 }
 
 /**

@@ -25,6 +25,7 @@ import {
 import { isCleared } from "../memory/itemStatus";
 import { addDead } from "../memory/segment";
 import { floorVersion, readClearVersion } from "../memory/version";
+import { ENTRY_STAMP, newStamp } from "../table/changeStamp";
 import { accountInsert } from "../table/entry";
 import { countInSlot } from "../table/keyCounts";
 import { growChain } from "../table/overflow";
@@ -51,7 +52,7 @@ const SCAN_LOST: u32 = 2;
  */
 export function insertItem(hash: u64, item: u32): bool {
   if (!ASC_NO_ASSERT) assert(isLanePinned() && itemState(item) == STATE_PENDING);
-  const word = entryOf(hash, item) | ENTRY_TENTATIVE;
+  const word = entryOf(hash, item) | newStamp(item) | ENTRY_TENTATIVE;
   const policyState = itemPolicyState(item);
   const at = freeAt != 0 && swapEntry(freeAt, 0, word) ? freeAt : installEntry(hash, word);
   wasChainFull = at == 0;
@@ -113,7 +114,7 @@ function resolve(hash: u64): void {
     }
     decideItem(current, STATE_LIVE);
   }
-  const word = entryOf(hash, current);
+  const word = entryOf(hash, current) | (load<u64>(currentAt) & ENTRY_STAMP);
   if (itemState(current) == STATE_LIVE) swapEntry(currentAt, word | ENTRY_TENTATIVE, word);
 }
 

@@ -95,6 +95,19 @@ export function deadlineAt(at: u32): u32 {
   return u32(load<u16>(at, REQUEST_DEADLINE));
 }
 
+/** Writes the header of a request for another store. Returns the offset of its key. */
+@inline
+export function writeRequestHeader(
+  at: u32, size: u32, id: u32, op: u32, bits: u32, keyBytes: u32, valueKind: u32,
+): u32 {
+  store<u32>(at, size);
+  store<u32>(at, id, REQUEST_ID);
+  store<u32>(at, op, REQUEST_OPCODE);
+  store<u32>(at, bits | (keyBytes << 16), REQUEST_FLAGS);
+  store<u32>(at, valueKind << 16, REQUEST_DEADLINE);
+  return at + REQUEST_HEADER_BYTES + fieldBytes(bits);
+}
+
 /** Parses the request at `at` and makes it the current request. */
 @inline
 export function readRequest(at: u32): void {

@@ -17,16 +17,15 @@
  * With WITH_RANK instead, it omits stubs, and has the item's rank (`usage.ts`) in place of the
  * version, and the memory that loading it takes in place of the length.
  *
- * With PEEK and IN_USE, it lists the keys in use, with their usage (`usage.ts`) as the fingerprint.
+ * With PEEK and a value, it is a walk (`walk.ts`), whose limit counts the items that it loads.
  */
 import { copyVectors, sameBytes } from "../base/bytes";
 import { COUNTER_SCAN_ERROR, COUNTER_SCAN_OK, count } from "../base/counters";
 import { databaseOf } from "../base/database";
 import { BUCKET_BYTES, LINE_BYTES, segmentBytes, tableAt, tableBuckets } from "../base/layout";
 import {
-  FIELD_BYTES, FLAG_CURSOR, FLAG_IN_USE, FLAG_LIMIT, FLAG_PEEK, FLAG_WITH_EXPIRY, FLAG_WITH_META,
-  FLAG_WITH_RANK, RESPONSE_CURSOR, SCAN_LIMIT_DEFAULT, SCAN_LIMIT_MAX, STATUS_BAD_REQUEST,
-  STATUS_OK, TYPE_MASK,
+  FIELD_BYTES, FLAG_CURSOR, FLAG_LIMIT, FLAG_PEEK, FLAG_WITH_EXPIRY, FLAG_WITH_META, FLAG_WITH_RANK,
+  RESPONSE_CURSOR, SCAN_LIMIT_DEFAULT, SCAN_LIMIT_MAX, STATUS_BAD_REQUEST, STATUS_OK, TYPE_MASK,
 } from "../base/wire";
 import { chargeBudget } from "../base/workBudget";
 import { pin, unpin } from "../memory/epoch";
@@ -45,10 +44,13 @@ import { readClearVersion, setClock } from "../memory/version";
 import {
   BUCKET_LINK, ENTRY_BYTES, entryItem, isTentative, loadEntry, overflowOf, peekItem,
 } from "../table/table";
-import { isInUse, rankOf, usageOf } from "../policy/usage";
+import { rankOf } from "../policy/usage";
 import { valueFingerprint } from "./fingerprint";
-import { field, flags, has, keyAt, keyLength } from "./request";
+import {
+  field, flags, has, keyAt, keyLength, valueAt, valueLength as selectionBytes,
+} from "./request";
 import { DONE, finishWith, respond, scratchAt } from "./response";
+import { appendWalked, beginWalk, examined, isWalked, mayWalk, walkedBytes } from "./walk";
 
 const FINGERPRINT_BYTES: u32 = 4;
 const DESCRIPTION_BYTES: u32 = 18;
@@ -67,9 +69,13 @@ const LIST_CHAINS_MAX: u32 = 1024;
 const LIST_BUCKETS_MAX: u32 = 1 << 18;
 /** The part of the result of `listKeys` that precedes the keys. */
 export const LIST_HEADER_BYTES: u32 = 8;
+/** A page of a walk begins with the number of items that it has loaded. */
+const WALK_HEADER_BYTES: u32 = 4;
 
 /** The state of the current scan. */
 let scanFlags: u32 = 0;
+let isWalk: bool = false;
+let listedKeys: u32 = 0;
 let prefixAt: u32 = 0;
 let prefixBytes: u32 = 0;
 let types: u32 = 0;
@@ -77,7 +83,7 @@ let bucket: u32 = 0;
 let position: u64 = 0;
 let bodyAt: u32 = 0;
 let bodyBytes: u32 = 0;
-let keysLeft: u32 = 0;
+let keysMax: u32 = 0;
 /** Receives prefetched words, so that the compiler keeps the loads. */
 let sink: u64 = 0;
 
@@ -89,7 +95,13 @@ export function scan(): u32 {
     return finishWith(COUNTER_SCAN_ERROR, STATUS_BAD_REQUEST);
   }
   begin(flags, keyAt, keyLength, u32.MAX_VALUE, cursor);
-  keysLeft = u32(limit);
+  isWalk = selectionBytes != 0;
+  if (isWalk && !beginWalk(valueAt, selectionBytes)) {
+    return finishWith(COUNTER_SCAN_ERROR, STATUS_BAD_REQUEST);
+  }
+  // A digest cannot be taken back, so only a full body ends a walk's page within a chain.
+  keysMax = isWalk ? u32.MAX_VALUE : u32(limit);
+  if (isWalk) bodyBytes = WALK_HEADER_BYTES;
   // Keys are collected in scratch space and moved behind the header once their size is known.
   bodyAt = scratchAt();
   const first = bucket;
@@ -97,9 +109,10 @@ export function scan(): u32 {
   let start = firstPositionOf(bucket);
   for (; bucket < bucketEnd; bucket++) {
     if ((bucket - first) % PREFETCH_BUCKETS == 0) prefetchItems(bucketEnd);
-    if (!scanChain(start)) break;
+    if (!scanChain(start) || (isWalk && examined >= u32(limit))) break;
     start = position;
   }
+  if (isWalk) store<u32>(bodyAt, examined);
   chargeBudget((bucket - first) * BUCKET_COST);
   const fieldsAt = respond(STATUS_OK, RESPONSE_CURSOR, 0, bodyBytes);
   assert(fieldsAt + FIELD_BYTES <= bodyAt);
@@ -119,7 +132,7 @@ export function listKeys(
 ): bool {
   setClock(u64(now));
   begin(0, at, length, typeMask, cursor);
-  keysLeft = SCAN_LIMIT_MAX;
+  keysMax = SCAN_LIMIT_MAX;
   bodyAt = at + length + LIST_HEADER_BYTES;
   pin();
   const isOpen = !isGateClosed();
@@ -136,7 +149,7 @@ function listChains(wanted: u32): void {
   const bucketEnd = min<u32>(bucket + LIST_BUCKETS_MAX, tableBuckets);
   for (let chains: u32 = 0, prefetched = bucket; bucket < bucketEnd; bucket++) {
     if (isEmpty(tableAt + bucket * BUCKET_BYTES)) continue;
-    if (SCAN_LIMIT_MAX - keysLeft >= wanted || chains++ == LIST_CHAINS_MAX) return;
+    if (listedKeys >= wanted || chains++ == LIST_CHAINS_MAX) return;
     if (bucket >= prefetched) {
       prefetchItems(bucketEnd);
       prefetched = bucket + PREFETCH_BUCKETS;
@@ -162,6 +175,8 @@ function begin(requestFlags: u32, at: u32, length: u32, typeMask: u32, cursor: u
   position = cursor;
   bucket = u32((cursor * tableBuckets) >> POSITION_BITS);
   bodyBytes = 0;
+  listedKeys = 0;
+  isWalk = false;
 }
 
 @inline
@@ -180,6 +195,7 @@ function prefetchItems(bucketEnd: u32): void {
   for (let home = tableAt + bucket * BUCKET_BYTES; home < end; home += BUCKET_BYTES) {
     for (let at = home; at < home + BUCKET_LINK; at += ENTRY_BYTES) {
       const item = peekItem(at);
+      if (isWalk && !mayWalk(load<u64>(at))) continue;
       loaded += load<u64>(item) + load<u64>(item + stride) + load<u64>(item + 2 * stride);
     }
   }
@@ -202,18 +218,18 @@ function firstPositionOf(n: u32): u64 {
 function scanChain(start: u64): bool {
   const end = firstPositionOf(bucket + 1);
   let limit = end;
-  for (let to = end; position < limit && keysLeft != 0; to = (position + limit + 1) >> 1) {
-    const keysBefore = keysLeft;
+  for (let to = end; position < limit && listedKeys < keysMax; to = (position + limit + 1) >> 1) {
+    const keysBefore = listedKeys;
     const bytesBefore = bodyBytes;
     if (appendRange(to, position == start && to == end)) {
       position = to;
       continue;
     }
-    keysLeft = keysBefore;
+    listedKeys = keysBefore;
     bodyBytes = bytesBefore;
     chargeBudget(BUCKET_COST);
     if (to == position + 1) {
-      if (bodyBytes == 0) appendTie();
+      if (listedKeys == 0) appendTie();
       return false;
     }
     limit = to;
@@ -226,7 +242,7 @@ function scanChain(start: u64): bool {
  * body is too small only for four of the longest keys, whose keyed hashes do not collide.
  */
 function appendTie(): void {
-  keysLeft = SCAN_LIMIT_MAX;
+  keysMax = SCAN_LIMIT_MAX;
   appendRange(position + 1, false);
   position++;
 }
@@ -244,8 +260,12 @@ function appendRange(to: u64, isWholeChain: bool): bool {
       if (entry == 0 || !isListed(entry)) continue;
       const item = entryItem(entry);
       if (checksPosition && !isInRange(hashOfItem(item) >> POSITION_BITS, to)) continue;
-      if (keysLeft == 0 || bodyBytes + listedBytes(item) > BODY_BYTES_MAX) return false;
-      append(item);
+      const bytes = isWalk ? walkedBytes(item) : listedBytes(item);
+      if (listedKeys == keysMax || bodyBytes + bytes > BODY_BYTES_MAX) return false;
+      if (isWalk) appendWalked(bodyAt + bodyBytes, item, listedKeys);
+      else append(item);
+      bodyBytes += bytes;
+      listedKeys++;
     }
     from = overflowOf(from);
     checksPosition = true;
@@ -263,12 +283,12 @@ function isInRange(keyPosition: u64, to: u64): bool {
 function isListed(entry: u64): bool {
   const item = entryItem(entry);
   if (isTentative(entry) && itemState(item) != STATE_LIVE) return false;
+  if (isWalk) return mayWalk(entry) && isWalked(item);
   if (itemKeyLength(item) < prefixBytes || (lists(FLAG_WITH_RANK) && isStub(item))) return false;
   if (!sameBytes(itemKeyAt(item), prefixAt, prefixBytes)) return false;
   if (((types >> ((itemKind(item) & TYPE_MASK) >> 4)) & 1) == 0) return false;
   const isOneDatabase = !lists(FLAG_PEEK) || lists(FLAG_WITH_EXPIRY);
   if (isOneDatabase && itemDatabase(item) != databaseOf(prefixAt, prefixBytes)) return false;
-  if (lists(FLAG_IN_USE)) return isAlive(item) && isInUse(item);
   return lists(FLAG_PEEK) && !lists(FLAG_WITH_META) ? isVisibleToPeers(item) : isAlive(item);
 }
 
@@ -283,14 +303,11 @@ function append(item: u32): void {
   const to = bodyAt + bodyBytes;
   store<u16>(to, u16(length));
   copyVectors(to + 2, itemKeyAt(item), length);
-  bodyBytes += listedBytes(item);
-  keysLeft--;
   if (lists(FLAG_WITH_EXPIRY)) describeItem(to + 2 + length, item);
   else if (lists(FLAG_WITH_RANK)) describeRank(to + 2 + length, item);
   else if (lists(FLAG_PEEK)) {
     store<u64>(to + 2 + length, replicatedVersion(item));
-    const last = lists(FLAG_IN_USE) ? usageOf(hashOfItem(item), item)
-      : lists(FLAG_WITH_META) ? storedLength(item) : valueFingerprint(item);
+    const last = lists(FLAG_WITH_META) ? storedLength(item) : valueFingerprint(item);
     store<u32>(to + 2 + length + FIELD_BYTES, last);
   }
 }

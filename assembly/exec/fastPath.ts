@@ -30,6 +30,7 @@ import { isLargeCollection } from "../memory/packed";
 import { buildSimpleItem, simpleLengthMax } from "../memory/pendingItem";
 import { mayExceedQuota } from "../memory/quota";
 import { nowMs, readFloor, versionAfter, versionOfInsert } from "../memory/version";
+import { newStamp } from "../table/changeStamp";
 import { accountSimpleReplace } from "../table/entry";
 import { EVENTS_ALL, hasEvents } from "../table/events";
 import { publishRecord } from "../table/feed";
@@ -177,7 +178,7 @@ export function overwrite(
   );
   if (item == 0) return 0;
   if (!prepare(item)) return 0;
-  if (!swapEntry(hint, entry, entryOf(hash, item))) {
+  if (!swapEntry(hint, entry, entryOf(hash, item) | newStamp(item))) {
     abortWrite(item);
     return 0;
   }

@@ -172,6 +172,12 @@ export function versionOfTouch(item: u32, isDurable: bool): u64 {
   return step == 1 || isDurable ? versionAfter(item) : recordIssued(itemVersion(item) + 1);
 }
 
+/** Whether a replicated version may be that of a touch or a fill, and so older than its write. */
+@inline
+export function mayBeTouched(version: u64): bool {
+  return version % REPLICATED_STEP != 0;
+}
+
 /**
  * The version for replacing `lease`. It ignores the clock, so that it loses to a write which
  * another node made during the lease, even if that write arrives later.

@@ -8,7 +8,9 @@
  */
 import { copyBytes } from "../base/bytes";
 import { COUNTER_EVICTED_POLICY, countTotal } from "../base/counters";
-import { FEED_PEERS, H_FEED_CONSUMERS, H_WATERMARKS_AT, lane, policy } from "../base/layout";
+import {
+  DIGEST_BYTES, DIGEST_LEAVES, FEED_PEERS, H_FEED_CONSUMERS, H_WATERMARKS_AT, lane, policy,
+} from "../base/layout";
 import { POLICY_FIFO } from "../base/policyKind";
 import { itemKeyAt, itemKeyLength, itemVersion } from "../memory/item";
 import { countResident } from "../memory/stub";
@@ -33,7 +35,8 @@ let credit: u64 = 0;
 let creditedKeys: u64 = 0;
 
 export function noticeBufferAt(n: u32): u32 {
-  return load<u32>(H_WATERMARKS_AT) + (WATERMARK_SLOTS << 3) + n * NOTICE_BUFFER_BYTES;
+  return load<u32>(H_WATERMARKS_AT) + (WATERMARK_SLOTS << 3) + DIGEST_LEAVES * DIGEST_BYTES
+    + n * NOTICE_BUFFER_BYTES;
 }
 
 /** Called before each batch. */

@@ -13,8 +13,8 @@ import { isLanePinned } from "../memory/epoch";
 import { hashOfItem } from "../memory/hash";
 import {
   ITEM_ALIGN, ITEM_HEADER_BYTES, ITEM_POLICY_STATE, ITEM_SPECIAL_FLAGS, STATE_LIVE, itemBytes,
-  itemFlags, itemInlineAt, itemInlineLength, itemKeyAt, itemKeyLength, itemLength, itemState,
-  itemVersion, markUnlinked, segmentOfItem, shortKeyLength, shortValueLength,
+  itemExpiryMs, itemFlags, itemInlineAt, itemInlineLength, itemKeyAt, itemKeyLength, itemLength,
+  itemState, itemVersion, markUnlinked, segmentOfItem, shortKeyLength, shortValueLength,
 } from "../memory/item";
 import {
   indirectBytes, isCleared, isExpired, isExpiryTombstone, isIndirect, isPaged, isTombstone,
@@ -25,6 +25,7 @@ import { POOL_MAIN, addDead, segmentWord, wordPool } from "../memory/segment";
 import { accountStubInsert, accountStubRemove, isStub } from "../memory/stub";
 import { headNodeBytes, isTree, markSeen, retireTree } from "../memory/treeNode";
 import { raiseFloor } from "../memory/version";
+import { ENTRY_STAMP, newStamp } from "./changeStamp";
 import { EVENTS_EXPIRED, hasEvents, notifyRemoval } from "./events";
 import { raiseWatermark } from "./evictionWatermark";
 import { countInSlot } from "./keyCounts";
@@ -138,6 +139,14 @@ function isSimple(item: u32): bool {
   return shortValueLength(item) <= packedBytesMax;
 }
 
+/** Whether `item` is only `old` after its expiry, or after a move to or from the disk. */
+@inline
+function isOtherForm(old: u32, item: u32): bool {
+  if (itemVersion(item) != itemVersion(old)) return false;
+  if (isStub(item) || isExpiryTombstone(item)) return true;
+  return isStub(old) && !isTombstone(item) && itemExpiryMs(item) == itemExpiryMs(old);
+}
+
 /** Replaces `entry` with `item`. Pass `samePages` if the items share their pages or nodes. */
 export function replaceEntry(at: u32, entry: u64, hash: u64, item: u32, samePages: bool): bool {
   if (!ASC_NO_ASSERT) assert(isLanePinned() && itemState(item) == STATE_LIVE);
@@ -146,7 +155,8 @@ export function replaceEntry(at: u32, entry: u64, hash: u64, item: u32, samePage
   const retires = !samePages && isIndirect(old);
   if (isTree(old)) markSeen(old);
   if (retires) setRemoving(old);
-  if (!swapEntry(at, entry, entryOf(hash, item))) {
+  const stamp = isOtherForm(old, item) ? entry & ENTRY_STAMP : newStamp(item);
+  if (!swapEntry(at, entry, entryOf(hash, item) | stamp)) {
     if (retires) setRemoving(0);
     return false;
   }
@@ -210,7 +220,7 @@ export function moveEntry(at: u32, entry: u64, hash: u64, copy: u32): bool {
   const policyState = u32(load<u8>(copy, ITEM_POLICY_STATE));
   const old = entryItem(entry);
   if (isTree(old)) markSeen(old);
-  if (!swapEntry(at, entry, entryOf(hash, copy))) return false;
+  if (!swapEntry(at, entry, entryOf(hash, copy) | (entry & ENTRY_STAMP))) return false;
   if (hasRegions()) {
     joinRegion(policyState);
     leaveRegion(old);

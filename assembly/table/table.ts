@@ -10,12 +10,13 @@
  *   entry, 64 bits
  *   63      48 47      33  32  31 30            0
  *   +---------+----------+----+---+---------------+
- *   |   tag   |  unused  |tent| 0 |   item >> 1   |
+ *   |   tag   |  stamp   |tent| 0 |   item >> 1   |
  *   +---------+----------+----+---+---------------+
  *
  * An entry of 0 is empty. The tag is 16 bits of the hash, so a bucket can be searched without
  * loading unrelated items. `tent` marks a tentative entry, whose item may still be pending
- * (`insert.ts`); readers accept it only if the item is live.
+ * (`insert.ts`); readers accept it only if the item is live. The stamp tells when the key last
+ * changed (`changeStamp.ts`).
  *
  * Two adjacent cache lines cost little more to fetch than one and are searched together. Fifteen
  * entries also balance load better than seven: at 80% occupancy most buckets do not overflow.
@@ -34,6 +35,7 @@
 import { LINE_BYTES, tableAt, tableBuckets } from "../base/layout";
 import { hashOfItem } from "../memory/hash";
 import { ITEM_ALIGN, STATE_DEAD, STATE_LIVE, itemHasKey, itemState } from "../memory/item";
+import { ENTRY_STAMP } from "./changeStamp";
 import { evenTags, matches, oddTags } from "./tagMatch";
 
 export const ENTRIES_PER_BUCKET: u32 = 15;
@@ -67,6 +69,11 @@ export function tagOf(hash: u64): u64 {
 export function entryOf(hash: u64, item: u32): u64 {
   assert(item % ITEM_ALIGN == 0);
   return (hash << ENTRY_TAG_SHIFT) | u64(item >> 1);
+}
+
+@inline
+function pointsAt(entry: u64, hash: u64, item: u32): bool {
+  return (entry & ~(ENTRY_TENTATIVE | ENTRY_STAMP)) == entryOf(hash, item);
 }
 
 @inline
@@ -245,14 +252,13 @@ function freeAmong(bucket: u32, matched: u32): u32 {
 
 /** Looks up the entry that points at `item`. On success, sets `foundAt` and `foundEntry`. */
 export function findItem(hash: u64, item: u32): bool {
-  const wanted = entryOf(hash, item);
   const tag = tagOf(hash);
   let bucket = bucketOf(hash);
   do {
     for (let bits = matchesIn(bucket, tag); bits != 0; bits &= bits - 1) {
       const at = bucket + ctz(bits) * ENTRY_BYTES;
       const entry = loadEntry(at);
-      if ((entry & ~ENTRY_TENTATIVE) != wanted) continue;
+      if (!pointsAt(entry, hash, item)) continue;
       foundAt = at;
       foundEntry = entry;
       return true;
@@ -267,7 +273,7 @@ export function findItem(hash: u64, item: u32): bool {
 export function findItemWithHint(hint: u32, hash: u64, item: u32): bool {
   if (hint == 0) return findItem(hash, item);
   const entry = loadEntry(hint);
-  if ((entry & ~ENTRY_TENTATIVE) != entryOf(hash, item)) return findItem(hash, item);
+  if (!pointsAt(entry, hash, item)) return findItem(hash, item);
   foundAt = hint;
   foundEntry = entry;
   return true;

@@ -210,7 +210,7 @@ function createRebalancer(
   return new Rebalancer({
     ...options,
     ...options.runtime,
-    stream: (request) => replicator.repairs.stream(request),
+    stream: (request) => replicator.repairs.operations.stream(request),
     rpc: gossip.rpc,
     bootId: gossip.self.bootId,
     // The migration must wait, because this node rejects older keys until its clears have ended.
@@ -247,8 +247,7 @@ function createFailover(
   const { repairs, handover } = options.replicator;
   return new Failover({
     ...options,
-    stream: (request) => repairs.stream(request),
-    rollBack: (request) => repairs.rollBack(request),
+    operations: repairs.operations,
     handover,
     mayBeMissingWritesFrom: (id) => repairs.recoveryGate.needsRepairFrom(id),
     catchUpGate: repairs.catchUpGate,

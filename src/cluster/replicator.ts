@@ -15,6 +15,7 @@ import { coalesce } from '../base/coalesce.js';
 import { invariant } from '../base/invariant.js';
 import { sleep, type Timer } from '../base/timers.js';
 import type { Config } from '../config/config.js';
+import type { DataLog } from '../persistence/dataLog.js';
 import { encryptedDevice, systemDevice } from '../persistence/disk/device.js';
 import { DataKeys } from '../persistence/disk/encryption.js';
 import { failFastDevice, writeBehindDevice } from '../persistence/disk/writeBehind.js';
@@ -31,6 +32,7 @@ import { MasterHandover, type MasterHandoverDeps } from './rebalance/masterHando
 import type { RemoteClusters, ReplicationParts } from './remote/remoteClusters.js';
 import { RepairScheduler, type RepairSchedulerDeps } from './repair/antiEntropy.js';
 import { type CallLocalFrame, localBatchSender } from './repair/batches.js';
+import { checkpointFile } from './repair/checkpointFile.js';
 import { clearBaselineFile } from './repair/clearBaselineFile.js';
 import { ClusterClear, type ClusterClearDeps } from './repair/clusterClear.js';
 import { ReadNotifier } from './repair/readNotifier.js';
@@ -49,14 +51,21 @@ import type { Forwarder } from './transport/forwarder.js';
 
 export interface ReplicatorDeps
   extends Omit<PeerStateDeps, 'hintStore' | 'clocks' | 'failover' | 'repairs'>,
-    Pick<ClusterClearDeps, 'dataLog' | 'clearBaseline'>,
+    Pick<ClusterClearDeps, 'clearBaseline'>,
     Pick<
       RepairSchedulerDeps,
-      'lastContact' | 'shutdownMarker' | 'hasUnsavedTopology' | 'failureTimeoutMs'
+      | 'checkpointStore'
+      | 'lastContact'
+      | 'shutdownMarker'
+      | 'hasUnsavedTopology'
+      | 'failureTimeoutMs'
     >,
     Pick<MasterHandoverDeps, 'minThreadGeneration'> {
   readonly store: Store;
   readonly lane: StoreLane;
+  readonly dataLog?:
+    | Pick<DataLog, 'hasDroppedClears' | 'walState' | 'hasSkippedRecords'>
+    | undefined;
   /** The main thread's forwarder. */
   readonly forwarder: () => Forwarder | undefined;
   readonly callLocalFrame: CallLocalFrame;
@@ -94,6 +103,7 @@ export function replicationFilesOf({ dataDir, dataKeys = [], fsync }: Config) {
   return {
     hints: { device: writeBehindDevice(encryptedDevice(new DataKeys(dataKeys))), folder: dataDir },
     clearBaseline: clearBaselineFile(systemDevice, dataDir),
+    checkpointStore: checkpointFile(writeBehindDevice(systemDevice), dataDir),
     lastContact: lastContactFile(writeBehindDevice(systemDevice), dataDir),
     shutdownMarker: shutdownMarkerFile(failFastDevice(systemDevice), dataDir, fsync !== 'always'),
   };
@@ -159,20 +169,7 @@ export class Replicator {
     this.clusterClear = new ClusterClear(deps);
     const hasRemotes = this.remotes !== undefined;
     this.joinCheck = new StoreJoinCheck({ ...deps, clusterClear: this.clusterClear, hasRemotes });
-    this.repairs = new RepairScheduler({
-      ...deps,
-      sendLocalBatch,
-      connected: (id) => {
-        const peer = this.#peers.get(id);
-        return peer?.up ? peer.member : undefined;
-      },
-      clearVersions: () => this.clusterClear.versions,
-      hasLocalClears: () => this.clusterClear.hasLocalClears,
-      isReadOnly: () => store.isRejectingWrites,
-      canQuotaRefuse: (database) => store.canQuotaRefuse(database),
-      changeCount: () => deps.lane.changeCount() + store.stats().itemsRemoved,
-      isEmpty: store.stats().items === 0,
-    });
+    this.repairs = this.#createRepairs();
     this.failover = new ReplicationFailover({
       ...deps,
       clocks: this.#clockMonitor,
@@ -195,6 +192,27 @@ export class Replicator {
     this.handover = new MasterHandover({ ...deps, hasDelivered });
     view.onLiveness(() => this.#endSleep());
     this.#listenForWakeups();
+  }
+
+  #createRepairs(): RepairScheduler {
+    const deps = this.#deps;
+    const { store } = deps;
+    const isEmpty = store.stats().items === 0;
+    return new RepairScheduler({
+      ...deps,
+      sendLocalBatch: localBatchSender(deps.callLocalFrame),
+      connected: (id) => {
+        const peer = this.#peers.get(id);
+        return peer?.up ? peer.member : undefined;
+      },
+      clearVersions: () => this.clusterClear.versions,
+      hasLocalClears: () => this.clusterClear.hasLocalClears,
+      isReadOnly: () => store.isRejectingWrites,
+      changeCount: () => deps.lane.changeCount() + store.stats().itemsRemoved,
+      isEmpty,
+      walState: deps.dataLog?.walState,
+      hasKeptKeys: !isEmpty && (!deps.dataLog?.hasSkippedRecords || store.hasEvicted),
+    });
   }
 
   #openFeeds(): FeedReader[] {

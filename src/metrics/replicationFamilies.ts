@@ -47,6 +47,7 @@ function peerFamilies(lags: readonly PeerLag[]): Family[] {
 
 export function replicationFamilies(peers: Replicator): Family[] {
   const { runs, equal, slots, keys, items, itemBytes, digestBytes } = peers.repairs.stats;
+  const { trees, examinedKeys, busyMs } = peers.repairs.stats;
   const { dropped, handedOver, kept } = peers.cleanup.stats;
   const { sent, copied } = peers.notifier.stats;
   const { waitingPartitions = 0, laggingOwners = 0 } = peers.durable?.status() ?? {};
@@ -77,7 +78,14 @@ export function replicationFamilies(peers: Replicator): Family[] {
         'Items in use that were sent to an owner that lacked them',
         copied,
       ),
-      scalar('digest_bytes_total', 'Bytes of digests and key lists sent and received', digestBytes),
+      scalar('digest_bytes_total', 'Bytes of digests requested and received', digestBytes),
+      scalar('trees_total', 'Hash trees built, each by a walk over all keys', trees),
+      scalar(
+        'examined_keys_total',
+        'Items that repair has looked at, here or at a peer',
+        examinedKeys,
+      ),
+      scalar('seconds_total', 'Time that repair has spent on walks, without pauses', busyMs / 1000),
     ]),
     ...prefixed('orlop_cleanup_', [
       scalar('dropped_total', 'Unowned items dropped by cleanup', dropped),

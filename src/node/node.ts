@@ -645,7 +645,7 @@ class RunningNode implements Node {
     this.#listener?.close();
     this.#thread.stop();
     await this.#parts.dataLog?.close(() => {
-      if (haveThreadsStopped) this.#replicator?.repairs.recoveryGate.onCleanShutdown();
+      if (haveThreadsStopped) this.#replicator?.repairs.onCleanShutdown();
     });
   }
 }

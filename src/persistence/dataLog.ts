@@ -50,6 +50,8 @@ export interface LogDiskSpace extends DiskSpace {
 
 export class DataLog {
   readonly walState: WalState;
+  /** Whether recovery has left out records that did not fit. */
+  hasSkippedRecords = false;
   readonly #deps: DataLogDeps;
   readonly #opened: OpenedLog;
   /** Set while the log thread runs. */
@@ -156,6 +158,7 @@ export class DataLog {
       },
     });
     this.#loadedShare = 1;
+    this.hasSkippedRecords = recovered.rejected > 0 || recovered.sinceMs > 0;
     const { store: _, ...stats } = recovered;
     logger.info({ folder, ...stats, tookMs: Math.round(stats.tookMs) }, 'data log loaded');
     if (recovered.rejected > 0) {

@@ -1,13 +1,13 @@
 /**
  * A paged scan of a local or remote store with FLAG_PEEK, which lists keys with their versions and
- * includes tombstones. Used by repair, streaming and cleanup.
+ * includes tombstones. It suits samples; work on all keys belongs in a walk (`walk.ts`).
  */
 import type { Timers } from '../base/timers.js';
 import { u64Of } from '../protocol/bytes.js';
 import { requestFrame } from '../protocol/request.js';
 import type { ResponseReader } from '../protocol/responseReader.js';
 import { STATUS } from '../protocol/status.js';
-import { FLAG_CURSOR, FLAG_IN_USE, FLAG_LIMIT, FLAG_PEEK, OP_SCAN } from '../protocol/wire.js';
+import { FLAG_CURSOR, FLAG_LIMIT, FLAG_PEEK, OP_SCAN } from '../protocol/wire.js';
 import type { ResponseCallback } from './localClient.js';
 
 /** Sends a request to a store. The callback is called once, asynchronously. */
@@ -38,8 +38,6 @@ export interface ScanOptions {
   readonly pageKeys: number;
   /** Lists only the stored keys that start with it. */
   readonly prefix?: Uint8Array;
-  /** Lists only the keys in use, each with its usage in place of the fingerprint. */
-  readonly isInUseOnly?: boolean;
   /** Handles a page, then calls `next` with the delay before the following request. */
   readonly onPage: (page: Page, next: (pauseMs: number) => void) => void;
   readonly shouldContinue: () => boolean;
@@ -53,8 +51,8 @@ const ENTRY_TRAILER_BYTES = 12;
 const MAX_ATTEMPTS = 3;
 
 function pageRequest(cursor: bigint, options: ScanOptions): Uint8Array {
-  const { pageKeys: limit, prefix: key = '', isInUseOnly } = options;
-  const flags = FLAG_CURSOR | FLAG_LIMIT | FLAG_PEEK | (isInUseOnly ? FLAG_IN_USE : 0);
+  const { pageKeys: limit, prefix: key = '' } = options;
+  const flags = FLAG_CURSOR | FLAG_LIMIT | FLAG_PEEK;
   return requestFrame({ id: 0, opcode: OP_SCAN, flags, cursor, limit, key });
 }
 

@@ -42,6 +42,7 @@ import {
   MAX_KEY_BYTES,
   MAX_SCAN_LIMIT,
   MAX_TTL_MS,
+  MAX_U64,
   OP_CLEAR,
   OP_DELETE,
   OP_GET,
@@ -81,7 +82,6 @@ export function parseTtl(ttl: Ttl): number | undefined {
   return ttlMs;
 }
 
-const MAX_U64 = 2n ** 64n - 1n;
 const MAX_I64 = 2n ** 63n - 1n;
 
 /** Options accepted by every client call. The embedded cache ignores them. */

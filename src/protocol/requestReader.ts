@@ -17,12 +17,13 @@ import {
   FLAG_CURSOR,
   FLAG_EDIT_RECORD,
   FLAG_EXPIRY,
+  FLAG_FINGERPRINT,
   FLAG_IF_ABSENT,
   FLAG_IF_PRESENT,
-  FLAG_IN_USE,
   FLAG_KEEP_TTL,
   FLAG_LIMIT,
   FLAG_NO_VALUE,
+  FLAG_OFFER,
   FLAG_PEEK,
   FLAG_TOMBSTONE,
   FLAG_TTL,
@@ -37,6 +38,7 @@ import {
   MAX_MERGE_VERSION,
   MAX_SCAN_LIMIT,
   MAX_TTL_MS,
+  MAX_U64,
   OP_AWAIT_TURN,
   OP_CLEAR,
   OP_FILL,
@@ -70,8 +72,6 @@ type RequestSyntax = Pick<Command, 'flags' | 'key' | 'value'>;
 const EDIT_RECORD_FLAGS = FLAG_VERSION | FLAG_EXPIRY | FLAG_EDIT_RECORD;
 /** The ticket, the previous version and two digests. */
 const EDIT_RECORD_HEADER_BYTES = 24;
-
-const MAX_U64 = 2n ** 64n - 1n;
 
 /** Whether more than one bit of `mask` is set in `flags`. */
 function hasMultipleBits(flags: number, mask: number): boolean {
@@ -267,8 +267,10 @@ export class RequestReader {
     const { opcode, flags } = this;
     const isPeek = (flags & FLAG_PEEK) !== 0;
     if (opcode === OP_GET && flags & FLAG_USAGE) return flags === (FLAG_USAGE | FLAG_PEEK);
-    if (opcode === OP_SCAN && flags & FLAG_IN_USE && (!isPeek || flags & FLAG_WITH_META))
-      return false;
+    if (opcode === OP_GET && flags & (FLAG_OFFER | FLAG_FINGERPRINT))
+      return flags === (FLAG_OFFER | FLAG_FINGERPRINT | FLAG_PEEK);
+    if (opcode === OP_SCAN && this.end !== this.valueAt)
+      return flags === (FLAG_PEEK | FLAG_CURSOR | FLAG_LIMIT) && this.valueAt === this.keyAt;
     if (opcode === OP_GET && flags & (FLAG_VERSION | FLAG_CURSOR) && !isPeek) return false;
     if (opcode === OP_SCAN && flags & FLAG_WITH_META && !isPeek) return false;
     if (opcode === OP_SCAN && flags & FLAG_WITH_EXPIRY && !(flags & FLAG_WITH_META)) return false;

@@ -216,10 +216,19 @@ export const FLAG_EXACT = FLAG_IF_ABSENT;
 export const FLAG_LOCKS = FLAG_IF_ABSENT;
 /** The bit of `FLAG_IF_ABSENT` in SESSION: reads do without the writes of a dead node. */
 export const FLAG_BEST_EFFORT = FLAG_IF_ABSENT;
-/** The bit of `FLAG_IF_PRESENT` in a peer's SCAN: list the keys in use, with their usage. */
-export const FLAG_IN_USE = FLAG_IF_PRESENT;
+/** In a peer's GET, which they make an offer: the version and the fingerprint of its item. */
+export const FLAG_OFFER = FLAG_DELTA;
+export const FLAG_FINGERPRINT = FLAG_INITIAL;
 /** The field of `FLAG_LIMIT` in a peer's GET, which it makes a read notice: the key's usage. */
 export const FLAG_USAGE = FLAG_LIMIT;
+
+export const MAX_U64 = 2n ** 64n - 1n;
+
+/** The outputs of a walk. */
+export const WALK_OFFERS = 0;
+export const WALK_RECORDS = 1;
+export const WALK_DIGESTS = 2;
+
 /** Modifier: keep the current expiry. */
 export const FLAG_KEEP_TTL = 1 << 10;
 /** The same bit in a GET: return the absolute expiry along with the remaining TTL. */

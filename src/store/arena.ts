@@ -6,6 +6,7 @@ import { type ClearVersions, DATABASES, NO_CLEARS, type Quota } from '../base/da
 import { InputError } from '../base/errors.js';
 import { type Random, systemRandom } from '../base/random.js';
 import { formatSize, MIB } from '../base/sizes.js';
+import { SLOTS } from '../base/slot.js';
 import { ITEM_BYTES, type Policy } from '../config/config.js';
 import { ArenaQuotas } from './arenaQuotas.js';
 import { type Core, instantiateCore } from './core.js';
@@ -13,6 +14,8 @@ import { type FeedConsumer, FeedReader } from './feedReader.js';
 import {
   type ArenaGeometry,
   computeGeometry,
+  DIGEST_LEAVES,
+  DIGEST_WORDS,
   EXPIRY_RANGES,
   type GeometryOptions,
   workspacesAt,
@@ -236,6 +239,27 @@ export class Arena {
   /** The highest version written, merged, cleared, restored or observed. */
   get highestVersion(): bigint {
     return BigInt.asUintN(64, this.#core.functions.highestVersion());
+  }
+
+  /** See `Store.takeCheckpoint`. */
+  takeCheckpoint(time: number): number {
+    return this.#core.functions.takeCheckpoint(time) >>> 0;
+  }
+
+  /** The table to which a walk adds its digests. */
+  get digests(): Int32Array {
+    this.#checkFeeds();
+    const at = this.#core.functions.digestsAt() >>> 0;
+    return new Int32Array(this.handle.memory.buffer, at, DIGEST_WORDS * DIGEST_LEAVES);
+  }
+
+  /** See `Store.hasEvicted`. */
+  get hasEvicted(): boolean {
+    this.#checkFeeds();
+    const at = this.headerWord('H_WATERMARKS_AT')[0];
+    const words = new Int32Array(this.handle.memory.buffer, at, 2 * SLOTS);
+    for (let n = 0; n < words.length; n++) if (words[n] !== 0) return true;
+    return false;
   }
 
   /** Makes later clears cover `version`, which exists elsewhere. */

@@ -68,6 +68,8 @@ export interface CoreFunctions {
   sweepLines(): number;
   sweptExpiry(): number;
   changeCount(): number;
+  takeCheckpoint(time: number): number;
+  digestsAt(): number;
   /** For these three, see `assembly/table/consistentCut.ts`. */
   beginDurableBatch(): void;
   endDurableBatch(): void;

@@ -45,6 +45,11 @@ const CONTROL_BYTES = 64 * KIB;
 /** One eviction watermark per slot; allocated only if feeds are enabled. */
 const EVICTION_WATERMARK_BYTES = 8 * SLOTS;
 
+/** See `assembly/commands/walk.ts`; allocated only if feeds are enabled. */
+export const DIGEST_LEAVES = 2 ** 16;
+export const DIGEST_WORDS = 4;
+const DIGESTS_BYTES = 4 * DIGEST_WORDS * DIGEST_LEAVES;
+
 /** See `assembly/table/keyCounts.ts`. */
 const SLOT_KEYS_BYTES = 4 * DATABASES * SLOTS;
 
@@ -134,7 +139,8 @@ function computeBufferSizes({ lanes, ...options }: GeometryOptions): BufferSizes
   const inboxBytes = alignUp(BATCH_BYTES + maxFrameBytes + INBOX_SLACK_BYTES);
   const outboxBytes = alignUp(BATCH_BYTES + maxValueBytes + OUTBOX_SLACK_BYTES);
   const bufferBytes = lanes * (inboxBytes + outboxBytes + feedBytes);
-  const peerBytes = feedBytes > 0 ? EVICTION_WATERMARK_BYTES + lanes * NOTICE_BUFFER_BYTES : 0;
+  const peerBytes =
+    feedBytes > 0 ? EVICTION_WATERMARK_BYTES + DIGESTS_BYTES + lanes * NOTICE_BUFFER_BYTES : 0;
   const largeStagingBytes = largeStagingBytesFor(maxValueBytes);
   const engineBytes = STATIC_BYTES + lanes * WORKSPACE_BYTES + largeStagingBytes;
   const slotBytes = options.countsSlots ? SLOT_KEYS_BYTES : 0;

@@ -19,6 +19,8 @@ import type { StoreLane } from './lane.js';
 import { sizeArenas } from './sizing.js';
 import { type ArenaStats, sumStats } from './stats.js';
 
+export const CHECKPOINT_UNIT_MS = 1024;
+
 const RUN_ID_BYTES = 8;
 
 /** Memory, item and stub limits and quotas are totals over all arenas. */
@@ -202,6 +204,20 @@ export class Store {
 
   isPublishing(consumer: FeedConsumer): boolean {
     return this.#first.isPublishing(consumer);
+  }
+
+  /**
+   * Returns a time, in units of `CHECKPOINT_UNIT_MS`, since which all later writes count as changed
+   * (`assembly/table/changeStamp.ts`). It never goes back. Only one thread may call this.
+   */
+  takeCheckpoint(nowMs: number): number {
+    const time = Math.floor(nowMs / CHECKPOINT_UNIT_MS);
+    return Math.min(...this.arenas.map((arena) => arena.takeCheckpoint(time)));
+  }
+
+  /** Whether any slot has an eviction watermark. */
+  get hasEvicted(): boolean {
+    return this.arenas.some((arena) => arena.hasEvicted);
   }
 
   /** See `Arena.isInBatch`. */

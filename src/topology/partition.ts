@@ -17,6 +17,12 @@ export function rangeOf(ranges: readonly KeyRange[], key: Uint8Array): number {
   return low;
 }
 
+/** The first keys of the ranges of both layouts, in order and without repetitions. */
+export function splitPointsOf(a: Layout, b: Layout): Uint8Array[] {
+  const starts = [...a.ranges, ...b.ranges].map(({ from }) => from).sort(compareKeys);
+  return starts.filter((from, at) => at === 0 || compareKeys(starts[at - 1] ?? from, from) < 0);
+}
+
 /** The zero-based partition of the key in `bytes[at, end)`. */
 export function partitionOf(
   layout: Layout,

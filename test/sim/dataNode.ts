@@ -7,7 +7,7 @@ import type { Timer } from '../../src/base/timers.js';
 import type { HandoverServices } from '../../src/cluster/rebalance/masterHandover.js';
 import { Rebalancer, type RebalancerDeps } from '../../src/cluster/rebalance/rebalancer.js';
 import type { ClearBaseline } from '../../src/cluster/repair/clusterClear.js';
-import { encodeRepairRequest } from '../../src/cluster/repair/repairMessage.js';
+import { decodeRepairRequest } from '../../src/cluster/repair/repairMessage.js';
 import type { PeerLag } from '../../src/cluster/replication/peerLag.js';
 import { ReplicationProgress } from '../../src/cluster/replication/replicationProgress.js';
 import { Replicator } from '../../src/cluster/replicator.js';
@@ -282,12 +282,11 @@ export class DataNode implements Process {
   ): Rebalancer {
     const { clock, timers } = this.#host;
     const rpc = this.#transport.createRpc(addressOf);
-    const clearVersionRequest = encodeRepairRequest({ kind: 'clearVersion' });
-    // Streaming first fetches the clear version. All other repair requests fail.
+    // A repair begins with a status request, which a stream does not need.
     this.#replicator.repairs.serve({
       serve: (topic, handler) => rpc.serve(topic, handler),
       request: (to, topic, body, timeoutMs, callback) => {
-        if (Buffer.compare(body, clearVersionRequest) === 0)
+        if (decodeRepairRequest(body)?.kind !== 'status')
           rpc.request(to, topic, body, timeoutMs, callback);
         else timers.soon(() => callback(undefined));
       },
@@ -299,7 +298,7 @@ export class DataNode implements Process {
       timers,
       rpc,
       bootId: '0'.repeat(16),
-      stream: (order) => this.#replicator.repairs.stream(order),
+      stream: (order) => this.#replicator.repairs.operations.stream(order),
       isRecovering: () => this.isRecovering,
       onStreamEvent: () => undefined,
       bytesPerSecond: 32 * MIB,

@@ -7,6 +7,7 @@ import { recoveryReason } from '../../src/admin/readiness.js';
 import { statusDocument } from '../../src/admin/status.js';
 import type { Logger } from '../../src/base/logger.js';
 import { type ClusterNode, startServices } from '../../src/cluster/clusterNode.js';
+import type { CheckpointStore, SavedCheckpoints } from '../../src/cluster/repair/checkpoints.js';
 import type { ClearBaseline, ClearBaselineStore } from '../../src/cluster/repair/clusterClear.js';
 import type { ShutdownMarker } from '../../src/cluster/repair/rejoin/recoveryGate.js';
 import type { OutboxLimits } from '../../src/cluster/replication/outbox.js';
@@ -59,6 +60,13 @@ export class Volume implements ShutdownMarker {
     load: () => this.#baseline,
     save: (baseline) => {
       this.#baseline = baseline;
+    },
+  };
+  #checkpoints: SavedCheckpoints | undefined;
+  readonly checkpointStore: CheckpointStore = {
+    load: () => this.#checkpoints,
+    save: (checkpoints) => {
+      this.#checkpoints = checkpoints;
     },
   };
 
@@ -192,6 +200,12 @@ export class FullNode implements Process {
       pipeline: () => this.#thread.pipeline,
       callLocalFrame: (frame, callback) => this.#thread.pipeline.callLocalFrame(frame, callback),
       shutdownMarker: volume,
+      dataLog: volume.log && {
+        ...volume.log,
+        hasDroppedClears: () => true,
+        hasSkippedRecords: false,
+      },
+      checkpointStore: volume.checkpointStore,
       clearBaseline: volume.clearBaseline,
       hasUnsavedTopology: () => this.#cluster.metadata.hasUnsavedTopology,
     });
@@ -284,7 +298,7 @@ export class FullNode implements Process {
     const [replicator, cluster] = [this.#replicator, this.#cluster];
     const threads = [this.#thread, ...this.#ioThreads];
     await drainNode({ clock: host.clock, threads, replicator, cluster }, config.drainMs);
-    if (volume.close()) replicator.repairs.recoveryGate.onCleanShutdown();
+    if (volume.close()) replicator.repairs.onCleanShutdown();
   }
 
   #startCluster(): ClusterNode {

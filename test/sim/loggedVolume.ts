@@ -51,6 +51,8 @@ export class LoggedVolume extends Volume {
     });
     const volume = new LoggedVolume(host, store, device, opened);
     volume.save(previous?.load() ?? false);
+    const checkpoints = previous?.checkpointStore.load();
+    if (checkpoints) volume.checkpointStore.save(checkpoints);
     return volume;
   }
 

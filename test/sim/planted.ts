@@ -17,9 +17,9 @@ export interface Bug {
 
 export const PLANTED: Readonly<Record<string, Bug>> = {
   'no-read-notices': {
-    file: 'src/cluster/repair/keysInUse.js',
-    find: 'if (entries.length === 0)',
-    replace: 'if (true)',
+    file: 'src/cluster/repair/readNotifier.js',
+    find: 'peer.unansweredBytes > MAX_UNANSWERED_BYTES',
+    replace: 'true',
     description: 'owners do not learn which keys are read at another',
     scenario: 'full',
   },

@@ -13,6 +13,7 @@
 
 import { seededRandom } from '../../src/base/random.js';
 import { slotOf } from '../../src/base/slot.js';
+import { interrupt, pause, suspend, type Task } from '../../src/base/task.js';
 import type { Gossip } from '../../src/cluster/membership/gossip.js';
 import { isPresent } from '../../src/cluster/membership/member.js';
 import { Controller } from '../../src/cluster/metadata/controller.js';
@@ -207,26 +208,22 @@ class RebalanceScenario {
     });
   }
 
-  #stream(host: Host, { rpc }: Gossip, data: Versions, request: StreamRequest): void {
-    const { source, shouldContinue, isWanted, onPage, done } = request;
-    const next = (cursor: bigint): void => {
-      const body = encodeJson(['', 0, Number(cursor)]);
-      rpc.request(source, RPC_TOPICS.replication, body, RESPONSE_MS, (response) => {
-        if (!shouldContinue() || response === undefined) {
-          done({ complete: false, cursor });
-          return;
-        }
-        const page = decodeJson<[string, number][]>(response);
-        const wanted = page.filter(([key]) => isWanted(keyBytes(key)));
-        const repaired = wanted.filter(([key, version]) => merge(data, key, version)).length;
-        const after = cursor + BigInt(page.length);
-        const pauseMs = onPage({ cursor: after, repaired, bytes: 100 * repaired });
-        if (page.length < PAGE_KEYS) done({ complete: true, cursor: 0n });
-        else host.timers.after(pauseMs, () => next(after));
-      });
-    };
-    // New keys shift the pages, so an interrupted stream restarts from the beginning.
-    next(0n);
+  /** New keys shift the pages, so an interrupted stream restarts from the beginning. */
+  *#stream(host: Host, { rpc }: Gossip, data: Versions, request: StreamRequest): Task {
+    const { source, shouldContinue, isWanted, onStep } = request;
+    for (let cursor = 0; ; cursor += PAGE_KEYS) {
+      const body = encodeJson(['', 0, cursor]);
+      const response = yield* suspend<Uint8Array | undefined>((resume) =>
+        rpc.request(source, RPC_TOPICS.replication, body, RESPONSE_MS, resume),
+      );
+      if (!shouldContinue() || response === undefined) interrupt();
+      const page = decodeJson<[string, number][]>(response);
+      const wanted = page.filter(([key]) => [slotOf(keyBytes(key)), keyBytes(key)].some(isWanted));
+      const repaired = wanted.filter(([key, version]) => merge(data, key, version)).length;
+      const pauseMs = onStep({ cursor: BigInt(cursor), repaired, bytes: 100 * repaired });
+      if (page.length < PAGE_KEYS) return;
+      yield* pause(host.timers, pauseMs);
+    }
   }
 
   /** Writes a random key at quorum through a random node, if that node owns it. */

@@ -2,17 +2,35 @@
 
 import { expect } from 'vitest';
 import { systemClock } from '../../src/base/clock.js';
-import { type ClearVersions, NO_CLEARS } from '../../src/base/databases.js';
-import { seededRandom } from '../../src/base/random.js';
+import { NO_CLEARS } from '../../src/base/databases.js';
+import { ignore } from '../../src/base/ignore.js';
+import { runTask, type Task } from '../../src/base/task.js';
 import { systemTimers } from '../../src/base/timers.js';
-import { localBatchSender, type SendBatch } from '../../src/cluster/repair/batches.js';
-import { RepairHandler } from '../../src/cluster/repair/repairHandler.js';
-import { type RepairReport, RepairSession } from '../../src/cluster/repair/repairSession.js';
-import type { Rpc, RpcHandler } from '../../src/cluster/transport/rpc.js';
+import {
+  localBatchSender,
+  type SendBatch,
+  type StoreLink,
+} from '../../src/cluster/repair/batches.js';
+import { HashTreeCache } from '../../src/cluster/repair/hashTreeCache.js';
+import { RepairClient } from '../../src/cluster/repair/repairClient.js';
+import { handleRepairRequest } from '../../src/cluster/repair/repairHandler.js';
+import {
+  decodeRepairRequest,
+  encodeRepairResponse,
+} from '../../src/cluster/repair/repairMessage.js';
+import {
+  type RepairReport,
+  RepairSession,
+  type RepairSessionOptions,
+} from '../../src/cluster/repair/repairSession.js';
+import { RepairStats } from '../../src/cluster/repair/repairStats.js';
+import { ReplicationProgress } from '../../src/cluster/replication/replicationProgress.js';
+import type { RpcHandler } from '../../src/cluster/transport/rpc.js';
 import type { SendRequest } from '../../src/pipeline/scan.js';
 import { ResponseReader } from '../../src/protocol/responseReader.js';
+import { ClusterView } from '../../src/topology/view.js';
+import { firstTopology, member } from '../unit/cluster/support/clusters.js';
 import { MIB, Rig, START_MS } from './rig.js';
-import { seed } from './seed.js';
 import { FLAG, OP, STATUS } from './wire.js';
 
 /** The lowest version at the test's start time. */
@@ -20,11 +38,13 @@ export const FIRST_VERSION = BigInt(START_MS) << 22n;
 export const CLUSTER = '1'.repeat(16);
 
 /** Overrides for one repair session. */
-export interface RepairOptions {
-  readonly topologyVersion?: number;
+export interface RepairOptions extends Partial<RepairSessionOptions> {
   readonly loss?: number;
-  readonly isShared?: (slot: number) => boolean;
-  readonly maxSkewMs?: number;
+  readonly sendBatch?: SendBatch;
+}
+
+export function resultOf<T>(task: Task<T>): Promise<T> {
+  return new Promise((resolve) => runTask(task, resolve));
 }
 
 /** Sends batches to a rig. */
@@ -40,38 +60,47 @@ export function batchSenderFor(rig: Rig): SendBatch {
 
 /** A store on the release core, with the handler that serves repair requests from peers. */
 export class TestReplica {
-  readonly rig = new Rig({ build: 'release', memoryBytes: 24 * MIB, feedBytes: 16 * MIB });
+  readonly rig: Rig;
   readonly clock = { nowMs: () => this.rig.nowMs, monotonicMs: () => systemClock.monotonicMs() };
-  handler: RpcHandler | undefined;
-  readonly repairHandler: RepairHandler;
-  isRecovering = false;
+  readonly view = new ClusterView();
+  readonly progress = ReplicationProgress.create(1);
+  readonly stats = new RepairStats();
+  readonly trees: HashTreeCache;
   /** The cluster's latest clear version. */
   #clearVersions = NO_CLEARS;
   /** Selects the requests from a peer that get no response. */
   shouldDrop: (request: Uint8Array) => boolean = () => false;
 
-  constructor(isShared: (slot: number) => boolean = () => true) {
+  constructor(options: ConstructorParameters<typeof Rig>[0] = {}) {
+    this.rig = new Rig({
+      build: 'release',
+      memoryBytes: 24 * MIB,
+      feedBytes: 16 * MIB,
+      ...options,
+    });
     this.rig.store.publish(true, 'peers');
-    this.repairHandler = new RepairHandler({
-      timers: systemTimers,
-      clock: systemClock,
-      sendLocal: this.send,
+    this.view.setTopology({ ...firstTopology([member('a'), member('b')], 2), cluster: CLUSTER });
+    this.trees = new HashTreeCache({ ...this.#deps, sendLocal: this.send });
+  }
+
+  get #deps() {
+    const { clock, view, progress, stats, trees, rig } = this;
+    return { clock, view, progress, stats, trees, timers: systemTimers, store: rig.store };
+  }
+
+  readonly handler: RpcHandler = (from, body, reply) => {
+    const request = decodeRepairRequest(body) ?? expect.fail();
+    const deps = {
+      ...this.#deps,
+      checkpoints: { of: () => undefined },
       changeCount: () => this.rig.lane.changeCount(),
-      onRepairRequested: () => {},
+      onRepairRequested: ignore,
+      onPeriodicRepair: ignore,
       deletionHorizonMs: () => this.rig.nowMs,
       clearVersions: () => this.#clearVersions,
-      isRecovering: () => this.isRecovering,
-      sharedWith: (_, cluster, number) =>
-        cluster === CLUSTER && number === 1 ? isShared : undefined,
-    });
-    const rpc: Rpc = {
-      request: () => {},
-      serve: (_, handler) => {
-        this.handler = handler;
-      },
     };
-    this.repairHandler.serve(rpc);
-  }
+    reply(encodeRepairResponse(request.kind, handleRepairRequest(deps, from, request)));
+  };
 
   readonly send: SendRequest = (request, callback) => {
     systemTimers.soon(() => {
@@ -89,7 +118,7 @@ export class TestReplica {
     else this.send(request, callback);
   };
 
-  readonly sendBatch = batchSenderFor(this.rig);
+  readonly sendBatch: SendBatch = (batch) => batchSenderFor(this.rig)(batch);
 
   /** Like `sendBatch`, but subject to `shouldDrop`. */
   readonly sendBatchFromPeer: SendBatch = (batch) => {
@@ -97,43 +126,50 @@ export class TestReplica {
     else this.sendBatch(batch);
   };
 
-  readonly requestClearVersions = (callback: (versions: ClearVersions) => void): void => {
-    systemTimers.soon(() => callback(this.#clearVersions));
-  };
+  /** The store as its peers see it. */
+  readonly link: StoreLink = { send: this.sendFromPeer, sendBatch: this.sendBatchFromPeer };
 
-  /** Runs a repair session against `other`. Every `loss`th handler response is lost. */
-  repairWith(
+  /** Runs a session against `other`, with new trees. Every `loss`th handler response is lost. */
+  repairWith(other: TestReplica, options: RepairOptions = {}): Promise<RepairReport> {
+    for (const { trees } of [this, other]) trees.clear();
+    return this.repairAgainWith(other, options);
+  }
+
+  /** Like `repairWith`, with the trees that both have. */
+  repairAgainWith(
     other: TestReplica,
-    { topologyVersion = 1, loss = 0, isShared = () => true, maxSkewMs = 500 }: RepairOptions = {},
+    { loss = 0, sendBatch = this.sendBatch, ...options }: RepairOptions = {},
   ): Promise<RepairReport> {
     let responses = 0;
-    return new Promise<RepairReport>((resolve) => {
-      new RepairSession(
-        {
-          timers: systemTimers,
-          clock: this.clock,
-          random: seededRandom(seed),
-          maxSkewMs,
-          requestClearVersions: other.requestClearVersions,
-          sendLocal: this.send,
-          sendRemote: other.sendFromPeer,
-          sendLocalBatch: this.sendBatch,
-          sendRemoteBatch: other.sendBatchFromPeer,
-          cluster: CLUSTER,
-          topologyVersion,
-          isShared,
-          sendToHandler: (request, callback) => {
-            systemTimers.soon(() => {
-              other.handler?.('a', request, (response) => {
-                callback(loss > 0 && ++responses % loss === 0 ? undefined : response);
-              });
-            });
-          },
-          shouldContinue: () => true,
-        },
-        resolve,
-      ).start();
+    const client = new RepairClient({
+      ...this.#deps,
+      forwarder: () => undefined,
+      connected: () => undefined,
     });
+    client.links = {
+      serve: ignore,
+      request: (_, __, body, ___, callback) =>
+        systemTimers.soon(() =>
+          other.handler('a', body, (response) =>
+            callback(loss > 0 && ++responses % loss === 0 ? undefined : response),
+          ),
+        ),
+    };
+    const deps = {
+      ...this.#deps,
+      client,
+      maxSkewMs: 500,
+      source: other.link,
+      target: { send: this.send, sendBatch },
+    };
+    return resultOf(
+      new RepairSession(deps, {
+        peer: 'b',
+        selection: {},
+        shouldContinue: () => true,
+        ...options,
+      }).run(),
+    );
   }
 
   /** Merges an item or a tombstone. */

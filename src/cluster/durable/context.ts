@@ -13,7 +13,7 @@ export interface DurableContext extends NodeContext {
   readonly logs: PartitionLogs;
   /** Has links of its own, on which no batch waits behind the traffic of the cache. */
   readonly forwarder: Pick<Forwarder, 'request' | 'canReach'>;
-  readonly client: Pick<RepairClient, 'sendToPeer' | 'sendBatchToPeer'>;
+  readonly client: Pick<RepairClient, 'storeOf'>;
   readonly sendLocalBatch: SendBatch;
   /** The most bytes that are kept for one follower. */
   readonly limits: { readonly capacity: number };

@@ -4,23 +4,24 @@
  *   a page of the source's keys ─▶ versions in both stores ─┬ the target's is older ─▶ a record
  *   then those of the target, for the keys that only it has └ it is newer ─▶ surplus
  */
-import { databaseOf, databasesIn, storedKey } from '../../base/databases.js';
-import {
-  keyOfEntry,
-  type Page,
-  type SendRequest,
-  scanPages,
-  selectEntries,
-} from '../../pipeline/scan.js';
+
+import { attempt, interrupt, runTask, suspend, type Task } from '../../base/task.js';
+import { OFFERS, walk } from '../../pipeline/walk.js';
 import { STATUS } from '../../protocol/status.js';
 import { OP_GET } from '../../protocol/wire.js';
 import type { Topology } from '../../topology/topology.js';
-import { frameFor, type SendBatch } from '../repair/batches.js';
+import {
+  execute,
+  frameFor,
+  hasOffered,
+  keyOf,
+  OFFER,
+  type StoreLink,
+  selectByStatus,
+} from '../repair/batches.js';
 import { RecordFetcher } from '../repair/recordFetcher.js';
-import { compareVersions } from '../repair/versionComparison.js';
 import { peekFlags } from '../replication/replicaRequests.js';
 import type { DurableContext } from './context.js';
-import { NO_BYTES } from './messages.js';
 import { createEntry, type Entry, type Position, UNKNOWN } from './partitionLogs.js';
 import { durablePartitionOf } from './replicaSets.js';
 
@@ -49,11 +50,6 @@ export interface KeyComparisonOptions {
   readonly done: (entries: Entry[] | undefined) => void;
 }
 
-interface Store {
-  readonly send: SendRequest;
-  readonly sendBatch: SendBatch;
-}
-
 interface KeyState {
   /** 0 if the store has neither a value nor a tombstone. */
   readonly version: bigint;
@@ -62,14 +58,12 @@ interface KeyState {
   readonly evictionWatermark: bigint;
 }
 
-const PAGE_KEYS = 2048;
-
-function storeOf({ view, client, sendLocal, sendLocalBatch }: DurableContext, id: string): Store {
+function storeOf(
+  { view, client, sendLocal, sendLocalBatch }: DurableContext,
+  id: string,
+): StoreLink {
   if (id === view.self) return { send: sendLocal, sendBatch: sendLocalBatch };
-  return {
-    send: (request, callback) => client.sendToPeer(id, request, callback),
-    sendBatch: (batch) => client.sendBatchToPeer(id, batch),
-  };
+  return client.storeOf(id);
 }
 
 /** A tombstone that one store has evicted is not brought back. */
@@ -83,8 +77,8 @@ function agree(a: KeyState, b: KeyState): boolean {
 export class KeyComparison {
   readonly #context: DurableContext;
   readonly #options: KeyComparisonOptions;
-  readonly #source: Store;
-  readonly #target: Store;
+  readonly #source: StoreLink;
+  readonly #target: StoreLink;
   readonly #fetcher: RecordFetcher;
   #records: Uint8Array[] = [];
   #bytes = 0;
@@ -94,13 +88,13 @@ export class KeyComparison {
     this.#options = options;
     this.#source = storeOf(context, options.source);
     this.#target = storeOf(context, options.target);
-    const collect = (frame: Uint8Array, next: () => void): void => this.#add([frame.slice()], next);
+    const collect = (frame: Uint8Array): Task => this.#add([frame.slice()]);
     this.#fetcher = new RecordFetcher(
       {
         clock: context.clock,
         timers: context.timers,
-        sendRemoteBatch: this.#source.sendBatch,
-        sendLocalBatch: this.#target.sendBatch,
+        source: this.#source,
+        target: this.#target,
         collect,
       },
       { shouldContinue: options.shouldContinue, onBatch: () => 0 },
@@ -108,93 +102,73 @@ export class KeyComparison {
   }
 
   start(): void {
-    const { positions, onSurplus } = this.#options;
-    const stores = onSurplus ? [this.#source, this.#target] : [this.#source];
-    const databases = positions.size === 0 ? [] : databasesIn(this.#context.view.durable);
-    this.#scan(stores.flatMap((store) => databases.map((database) => ({ store, database }))));
-  }
-
-  #scan([pass, ...rest]: readonly { store: Store; database: number }[]): void {
-    const { positions, shouldContinue, done } = this.#options;
-    if (pass === undefined) {
-      done(this.#takeEntries(true));
-      return;
-    }
-    const { timers, view } = this.#context;
-    const topology = view.topology as Topology;
-    const isCompared = (bytes: Uint8Array, at: number, end: number): boolean =>
-      databaseOf(bytes, at, end) === pass.database &&
-      positions.has(durablePartitionOf(topology, bytes, at, end));
-    scanPages({
-      timers,
-      send: pass.store.send,
-      prefix: storedKey(pass.database, NO_BYTES),
-      pageKeys: PAGE_KEYS,
-      shouldContinue,
-      onPage: (page, next) => {
-        const listed = selectEntries(page, isCompared);
-        const resume = (): void => this.#add([], () => next(0));
-        if (pass.store === this.#source) this.#compare(page, listed, resume);
-        else this.#compareNewer(page, listed, resume);
-      },
-      done: (isComplete) => (isComplete ? this.#scan(rest) : done(undefined)),
-    });
-  }
-
-  /** The first pass has covered the target's other keys. */
-  #compareNewer(page: Page, listed: readonly number[], next: () => void): void {
-    compareVersions(this.#source.sendBatch, page, listed, true, ({ missing, known }) => {
-      if (missing.length + known.length < listed.length) this.#options.done(undefined);
-      else this.#compare(page, missing, next);
-    });
-  }
-
-  #compare(page: Page, listed: readonly number[], next: () => void): void {
-    const { onSurplus, shouldContinue, done } = this.#options;
-    this.#peek(this.#target, page, listed, (targets) =>
-      this.#peek(this.#source, page, listed, (sources) => {
-        const missing: number[] = [];
-        const surplus: Surplus[] = [];
-        for (const [n, entry] of listed.entries()) {
-          const source = sources[n] as KeyState;
-          const target = targets[n] as KeyState;
-          if (agree(source, target)) continue;
-          if (source.version > target.version) missing.push(entry);
-          else surplus.push({ key: keyOfEntry(page, entry), version: target.version });
-        }
-        this.#fetcher.fetch(page, missing, (isComplete) => {
-          if (!isComplete || !shouldContinue()) done(undefined);
-          else if (onSurplus === undefined || surplus.length === 0) next();
-          else onSurplus(surplus, (records) => this.#add(records, next));
-        });
-      }),
+    runTask(attempt(this.#run()), (isComplete) =>
+      this.#options.done(isComplete ? this.#takeEntries(true) : undefined),
     );
   }
 
-  #peek(store: Store, page: Page, listed: readonly number[], next: (all: KeyState[]) => void) {
-    const states = new Array<KeyState>(listed.length);
-    let left = listed.length;
-    if (left === 0) return next(states);
-    store.sendBatch({
-      frame: frameFor(page, listed, OP_GET, peekFlags(false)),
-      onResponse: (index, response) => {
-        const isLive = response.status === STATUS.OK;
-        if (isLive || response.status === STATUS.NOT_FOUND) left--;
-        const version = response.version() ?? 0n;
-        const evictionWatermark = response.cursor() ?? 0n;
-        states[index] = { version, isLive, expiryMs: response.expiryMs(), evictionWatermark };
-      },
-      done: () => (left === 0 ? next(states) : this.#options.done(undefined)),
-    });
+  *#run(): Task {
+    if (this.#options.positions.size === 0) return;
+    yield* this.#offerAll(this.#source, this.#target, (status) => status !== OFFER.equal);
+    // The first walk has covered the target's other keys.
+    if (this.#options.onSurplus)
+      yield* this.#offerAll(this.#target, this.#source, (status) => !hasOffered(status));
   }
 
-  #add(records: readonly Uint8Array[], next: () => void): void {
-    for (const record of records.concat(this.#options.takeRecords?.() ?? [])) {
+  #offerAll(from: StoreLink, to: StoreLink, mayDiffer: (status: number) => boolean): Task {
+    const selection = { databases: this.#context.view.durable };
+    return walk(from.send, selection, OFFERS, ({ frame }) => this.#compare(frame, to, mayDiffer));
+  }
+
+  *#compare(frame: Uint8Array, to: StoreLink, mayDiffer: (status: number) => boolean): Task {
+    const { positions, onSurplus, shouldContinue } = this.#options;
+    const topology = this.#context.view.topology as Topology;
+    const isCompared = (key: Uint8Array): boolean =>
+      positions.has(durablePartitionOf(topology, key, 0, key.length));
+    const offers = (yield* selectByStatus(to.sendBatch, frame, mayDiffer)).filter((offer) =>
+      isCompared(keyOf(offer)),
+    );
+    const targets = yield* this.#peek(this.#target, offers);
+    const sources = yield* this.#peek(this.#source, offers);
+    const missing: Uint8Array[] = [];
+    const surplus: Surplus[] = [];
+    for (const [n, offer] of offers.entries()) {
+      const source = sources[n] as KeyState;
+      const target = targets[n] as KeyState;
+      if (agree(source, target)) continue;
+      if (source.version > target.version) missing.push(offer);
+      else surplus.push({ key: keyOf(offer), version: target.version });
+    }
+    yield* this.#fetcher.fetch(missing);
+    if (!shouldContinue()) interrupt();
+    const hasSurplus = onSurplus !== undefined && surplus.length > 0;
+    yield* this.#add(
+      hasSurplus ? yield* suspend<Uint8Array[]>((next) => onSurplus(surplus, next)) : [],
+    );
+  }
+
+  *#peek(store: StoreLink, offers: readonly Uint8Array[]): Task<KeyState[]> {
+    const states = new Array<KeyState>(offers.length);
+    const peeks = frameFor(offers, OP_GET, peekFlags(false));
+    const statuses = yield* execute(store.sendBatch, peeks, (index, response) => {
+      const isLive = response.status === STATUS.OK;
+      const version = response.version() ?? 0n;
+      const evictionWatermark = response.cursor() ?? 0n;
+      states[index] = { version, isLive, expiryMs: response.expiryMs(), evictionWatermark };
+    });
+    return statuses.every((it) => it === STATUS.OK || it === STATUS.NOT_FOUND)
+      ? states
+      : interrupt();
+  }
+
+  *#add(records: readonly Uint8Array[]): Task {
+    const { takeRecords, onProgress } = this.#options;
+    for (const record of records.concat(takeRecords?.() ?? [])) {
       this.#records.push(record);
       this.#bytes += record.length;
     }
-    if (this.#options.onProgress === undefined) next();
-    else this.#options.onProgress(this.#bytes, () => this.#takeEntries(false), next);
+    if (onProgress)
+      yield* suspend((next) => onProgress(this.#bytes, () => this.#takeEntries(false), next));
   }
 
   /** The first entry has the records of all partitions. */

@@ -2,7 +2,6 @@
 
 import { FrameCall } from '../../pipeline/localClient.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
-import { OP_MERGE, REQUEST_OPCODE_AT } from '../../protocol/wire.js';
 import { PEER } from '../../security/principal.js';
 import type { ClusterView } from '../../topology/view.js';
 import type { CallLocalFrame } from '../repair/batches.js';
@@ -14,8 +13,7 @@ export function withRoutedMerges(
   callLocalFrame: CallLocalFrame,
 ): CallLocalFrame {
   return (frame, callback) => {
-    if (view.durable === 0 || frame[REQUEST_OPCODE_AT] !== OP_MERGE)
-      return callLocalFrame(frame, callback);
+    if (view.durable === 0) return callLocalFrame(frame, callback);
     const session = new FrameCall(PEER, callback);
     pipeline().open(session);
     pipeline().submit(session, frame);

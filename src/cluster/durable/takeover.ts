@@ -8,8 +8,9 @@
  * The sources hold prefixes of one history, so both ways give the same keys. Each source's
  * records are applied as one batch, so that this node holds a prefix too if the takeover fails.
  */
+
+import { all, runTask, suspend } from '../../base/task.js';
 import { STATUS } from '../../protocol/status.js';
-import { mapConcurrently } from '../repair/streaming.js';
 import { tombstoneRequest } from '../replication/replicaRequests.js';
 import { type DurableContext, randomId } from './context.js';
 import type { Follower } from './follower.js';
@@ -63,8 +64,8 @@ export class Takeover {
     }
     const ids = new Set([...new Set(sets.values())].flatMap(({ sources }) => sources));
     ids.delete(view.self);
-    const claim = (id: string, next: (_: null) => void) => this.#claimAt(id, () => next(null));
-    mapConcurrently([...ids], claim, () => {
+    const claim = (id: string) => suspend((next) => this.#claimAt(id, next));
+    runTask(all([...ids].map(claim)), () => {
       for (const [partition, set] of sets) this.#plan(partition, set);
       this.#pull([...this.#sources.values()]);
     });

@@ -3,8 +3,8 @@
  * `nodetool cleanup`. They waste memory, and would reappear with stale values if the node became
  * their owner again.
  *
- *   scan local keys ─▶ not owned ─▶ owner has this version or newer? ─▶ drop it
- *                                     └ no, and did not evict it ─▶ hand it over first
+ *   walk the keys that are not owned ─▶ owner has this version or newer? ─▶ drop it
+ *                                         └ no, and did not evict it ─▶ hand it over first
  *
  * A previous owner that was down during the migration may hold the only copy of a write, so a key
  * is dropped only after an owner has it. If no owner is reachable, the key is kept for the next
@@ -15,23 +15,25 @@
  * pass* drops nothing, and so starts at once. It runs before the node leaves.
  */
 
+import { ALL_DATABASES } from '../../base/databases.js';
+import { ignore } from '../../base/ignore.js';
 import { invariant } from '../../base/invariant.js';
-import { routingSlotOf, slotMask } from '../../base/slot.js';
-import {
-  type KeyFilter,
-  keyOfEntry,
-  type Page,
-  scanPages,
-  selectEntries,
-} from '../../pipeline/scan.js';
+import { all, attempt, interrupt, pause, runTask, type Task } from '../../base/task.js';
+import { ask, OFFERS, walk } from '../../pipeline/walk.js';
 import { STATUS } from '../../protocol/status.js';
-import { FLAG_VERSION, OP_PURGE } from '../../protocol/wire.js';
-import { ownedBy } from '../../topology/placement.js';
 import type { Member } from '../../topology/topology.js';
-import { frameFor, type SendBatch } from '../repair/batches.js';
+import {
+  execute,
+  hasOffered,
+  keyOf,
+  OFFER,
+  offerFrame,
+  purgeFrame,
+  requestsOf,
+  type SendBatch,
+} from '../repair/batches.js';
+import { isAmong, selectByOwners } from '../repair/keySelection.js';
 import type { RepairClient } from '../repair/repairClient.js';
-import { mapConcurrently } from '../repair/streaming.js';
-import { compareVersions } from '../repair/versionComparison.js';
 import type { NodeContext } from '../replication/nodeContext.js';
 import {
   decodeReplicaResponse,
@@ -43,7 +45,7 @@ import {
 export interface CleanupDeps
   extends Pick<NodeContext, 'clock' | 'timers' | 'log' | 'view' | 'sendLocal'> {
   readonly sendLocalBatch: SendBatch;
-  readonly client: Pick<RepairClient, 'sendToPeer' | 'sendBatchToPeer'>;
+  readonly client: Pick<RepairClient, 'storeOf'>;
   /** Appends a write to the replication stream of a member. */
   readonly replicate: (member: Member, change: Uint8Array) => void;
   readonly lane: { changeCount(): number };
@@ -53,9 +55,8 @@ export interface CleanupDeps
 
 const DEFAULT_DELAY_MS = 60_000;
 const REPEAT_MS = 600_000;
-const PAGE_KEYS = 4096;
-/** The pause after a page limits a pass to about 400,000 keys a second. */
-const PAGE_PAUSE_MS = 10;
+/** Nothing waits for a cleanup pass, so it pauses after each page. */
+const PAGE_PAUSE_MS = 4;
 /** Keys are handed over one by one, which is rare: at most this many at once, then a pause. */
 const HAND_OVER_KEYS = 64;
 const HAND_OVER_PAUSE_MS = 10;
@@ -119,42 +120,40 @@ export class Cleanup {
       this.#handOverState = { passes: 0, dueMs: nowMs, isDone: false };
     }
     if (!this.#mayRun()) return;
-    if (this.#needsHandOver && nowMs >= this.#handOverState.dueMs) this.#runHandOver();
-    else if (nowMs >= this.#dueMs) this.#runCleanup();
+    if (this.#needsHandOver && nowMs >= this.#handOverState.dueMs) runTask(this.#runHandOver());
+    else if (nowMs >= this.#dueMs) runTask(this.#runCleanup());
   }
 
-  #runCleanup(): void {
+  *#runCleanup(): Task {
     const { clock, log } = this.#deps;
     const before = this.stats.dropped;
     const changeCount = this.#deps.lane.changeCount();
     this.#dueMs = clock.monotonicMs() + REPEAT_MS;
     if (changeCount === this.#cleanCount) return;
-    this.#runPass('cleanup', (complete) => {
-      if (complete) this.#cleanCount = changeCount;
-      // Repeat: a node with an older topology may have sent more keys in the meantime.
-      this.#dueMs = clock.monotonicMs() + (complete ? REPEAT_MS : this.#delayMs);
-      const items = this.stats.dropped - before;
-      if (items > 0) log.info({ items, complete }, 'cleanup finished');
-    });
+    const complete = yield* this.#runPass('cleanup');
+    if (complete) this.#cleanCount = changeCount;
+    // Repeat: a node with an older topology may have sent more keys in the meantime.
+    this.#dueMs = clock.monotonicMs() + (complete ? REPEAT_MS : this.#delayMs);
+    const items = this.stats.dropped - before;
+    if (items > 0) log.info({ items, complete }, 'cleanup finished');
   }
 
-  #runHandOver(): void {
+  *#runHandOver(): Task {
     const { clock, log } = this.#deps;
     const before = this.stats.kept;
-    this.#runPass('hand-over', (complete) => {
-      if (!this.#mayRun()) return;
-      // Such a pass does not count: this node may have the only copy, and the owner may return.
-      if (!complete && this.#hasUnansweredKey) {
-        this.#handOverState.dueMs = clock.monotonicMs() + UNANSWERED_RETRY_MS;
-        return;
-      }
-      const passes = this.#handOverState.passes + 1;
-      const isDone = complete || passes >= HAND_OVER_PASSES;
-      this.#handOverState = { passes, dueMs: clock.monotonicMs() + HAND_OVER_RETRY_MS, isDone };
-      this.#needsHandOver = !isDone;
-      if (isDone && !complete)
-        log.warn({ items: this.stats.kept - before }, 'no owner has confirmed some of the keys');
-    });
+    const complete = yield* this.#runPass('hand-over');
+    if (!this.#mayRun()) return;
+    // Such a pass does not count: this node may have the only copy, and the owner may return.
+    if (!complete && this.#hasUnansweredKey) {
+      this.#handOverState.dueMs = clock.monotonicMs() + UNANSWERED_RETRY_MS;
+      return;
+    }
+    const passes = this.#handOverState.passes + 1;
+    const isDone = complete || passes >= HAND_OVER_PASSES;
+    this.#handOverState = { passes, dueMs: clock.monotonicMs() + HAND_OVER_RETRY_MS, isDone };
+    this.#needsHandOver = !isDone;
+    if (isDone && !complete)
+      log.warn({ items: this.stats.kept - before }, 'no owner has confirmed some of the keys');
   }
 
   /** Whether the topology is unchanged, has no migration, and includes this node. */
@@ -164,41 +163,21 @@ export class Cleanup {
     return isStable && selfIndex >= 0 && !this.#stopped;
   }
 
-  /** `complete`: every key was scanned, and an owner has each of those that are not owned. */
-  #runPass(kind: 'cleanup' | 'hand-over', done: (complete: boolean) => void): void {
-    const { timers, sendLocal } = this.#deps;
+  /** Returns whether an owner has each of the keys that this node does not own. */
+  *#runPass(kind: 'cleanup' | 'hand-over'): Task<boolean> {
+    const { view, sendLocal } = this.#deps;
     const before = this.stats.kept;
-    const isUnowned = this.#unownedFilter();
-    if (isUnowned === undefined) {
-      done(true);
-      return;
-    }
+    const unowned = selectByOwners(view, ([owners]) => !isAmong(owners, view.self));
+    const selection = { ...unowned, databases: ALL_DATABASES };
     this.#owners.clear();
     this.#hasUnansweredKey = false;
     invariant(this.#running === undefined, 'one cleanup pass runs at a time');
     this.#running = kind;
-    scanPages({
-      timers,
-      send: sendLocal,
-      pageKeys: PAGE_KEYS,
-      shouldContinue: () => this.#mayRun(),
-      onPage: (page, next) =>
-        this.#cleanPage(page, selectEntries(page, isUnowned), () => next(PAGE_PAUSE_MS)),
-      done: (complete) => {
-        this.#running = undefined;
-        done(complete && this.stats.kept === before);
-      },
-    });
-  }
-
-  /** Selects the keys that this node does not own; undefined if it owns every slot. */
-  #unownedFilter(): KeyFilter | undefined {
-    const { view } = this.#deps;
-    if (view.topology?.partitioner === 'range')
-      return (bytes, start, end) => !view.owns(bytes.subarray(start, end));
-    const owned = view.placement && slotMask(ownedBy(view.placement, view.self));
-    if (!owned?.includes(0)) return undefined;
-    return (bytes, start, end) => owned[routingSlotOf(view.unsharded, bytes, start, end)] === 0;
+    const complete = yield* attempt(
+      walk(sendLocal, selection, OFFERS, ({ frame }) => this.#cleanPage(frame)),
+    );
+    this.#running = undefined;
+    return complete && this.stats.kept === before;
   }
 
   #keepUnanswered(keys: number): void {
@@ -206,27 +185,23 @@ export class Cleanup {
     if (keys > 0) this.#hasUnansweredKey = true;
   }
 
-  /** Asks the owners about the `unowned` entries, with one batch for each owner. */
-  #cleanPage(page: Page, unowned: readonly number[], done: () => void): void {
-    const byOwner = new Map<Member, number[]>();
+  /** Passes the offers on, with one batch for each owner. */
+  *#cleanPage(frame: Uint8Array): Task {
+    if (!this.#mayRun()) interrupt();
+    const byOwner = new Map<Member, Uint8Array[]>();
     // Their masters have consented to the end of the migration, so the owners have these.
-    const durable: number[] = [];
-    for (const entry of this.#mayRun() ? unowned : []) {
-      const key = keyOfEntry(page, entry);
+    const durable: Uint8Array[] = [];
+    for (const offer of requestsOf(frame)) {
+      const key = keyOf(offer);
       const owner = this.#liveOwnerOf(key);
-      if (this.#deps.view.isDurable(key)) durable.push(entry);
+      if (this.#deps.view.isDurable(key)) durable.push(offer);
       else if (owner === undefined) this.#keepUnanswered(1);
-      else if (byOwner.has(owner)) byOwner.get(owner)?.push(entry);
-      else byOwner.set(owner, [entry]);
+      else if (byOwner.has(owner)) byOwner.get(owner)?.push(offer);
+      else byOwner.set(owner, [offer]);
     }
-    const clean = ([owner, entries]: [Member, number[]], callback: (_: null) => void): void => {
-      const send: SendBatch = (batch) => this.#deps.client.sendBatchToPeer(owner.id, batch);
-      compareVersions(send, page, entries, false, ({ missing, known }) => {
-        this.#keepUnanswered(entries.length - missing.length - known.length);
-        this.#drop(page, known, () => this.#handOver(owner, page, missing, () => callback(null)));
-      });
-    };
-    this.#drop(page, durable, () => mapConcurrently([...byOwner], clean, done));
+    yield* this.#drop(durable);
+    yield* all([...byOwner].map(([owner, offers]) => this.#offer(owner, offers)));
+    if (this.#running === 'cleanup') yield* pause(this.#deps.timers, PAGE_PAUSE_MS);
   }
 
   #liveOwnerOf(key: Uint8Array): Member | undefined {
@@ -240,63 +215,49 @@ export class Cleanup {
     return owner;
   }
 
-  /** Sends the entries' items to their owner, and drops those that it has accepted. */
-  #handOver(owner: Member, page: Page, entries: readonly number[], done: () => void): void {
-    if (entries.length === 0 || !this.#mayRun()) {
-      done();
-      return;
-    }
-    const group = entries.slice(0, HAND_OVER_KEYS);
-    const send = (entry: number, callback: (isAccepted: boolean) => void): void =>
-      this.#sendItem(owner, keyOfEntry(page, entry), callback);
-    const next = (): void => this.#handOver(owner, page, entries.slice(group.length), done);
-    mapConcurrently(group, send, (isAccepted) => {
+  /** Sends an owner the items that it lacks, and drops those that it has, or has evicted. */
+  *#offer(owner: Member, offers: readonly Uint8Array[]): Task {
+    const { client, timers } = this.#deps;
+    const statuses = yield* execute(client.storeOf(owner.id).sendBatch, offerFrame(offers));
+    const known = offers.filter(
+      (_, n) => hasOffered(statuses[n] as number) || statuses[n] === OFFER.evicted,
+    );
+    const missing = offers.filter((_, n) => statuses[n] === OFFER.missing);
+    this.#keepUnanswered(offers.length - missing.length - known.length);
+    yield* this.#drop(known);
+    while (missing.length > 0 && this.#mayRun()) {
+      const group = missing.splice(0, HAND_OVER_KEYS);
+      const isAccepted = yield* all(group.map((offer) => this.#sendItem(owner, keyOf(offer))));
       const accepted = group.filter((_, n) => isAccepted[n]);
       this.stats.handedOver += accepted.length;
-      this.#drop(page, accepted, () => this.#deps.timers.after(HAND_OVER_PAUSE_MS, next));
-    });
-  }
-
-  #sendItem(owner: Member, key: Uint8Array, callback: (isAccepted: boolean) => void): void {
-    const { view, client, replicate, sendLocal, clock } = this.#deps;
-    const finish = (isAccepted: boolean): void => {
-      if (!isAccepted) this.stats.kept += 1;
-      callback(isAccepted);
-    };
-    sendLocal(peekRequest(key, true), (response) => {
-      const replica = response && decodeReplicaResponse('', response);
-      if (replica?.version === undefined) {
-        callback(false);
-        return;
-      }
-      const change = mergeRequest(key, replica, clock.nowMs());
-      // An owner passes no merge on, and the others would otherwise wait for the next repair.
-      const owners = view.route(key).filter(({ id }) => id !== view.self && view.isAlive(id));
-      if (view.hasPrimaries) {
-        if (!view.mayHaveDiverged) for (const member of owners) replicate(member, change);
-        finish(false);
-        return;
-      }
-      for (const { id } of owners) if (id !== owner.id) client.sendToPeer(id, change, () => {});
-      client.sendToPeer(owner.id, change, (merged) => finish(isMerged(merged)));
-    });
-  }
-
-  /** Drops the listed versions. A key that has been written since the scan stays. */
-  #drop(page: Page, entries: readonly number[], done: () => void): void {
-    // This node may have become an owner again while it waited for the response.
-    if (entries.length === 0 || !this.#mayRun() || this.#running === 'hand-over') {
-      done();
-      return;
+      yield* this.#drop(accepted);
+      yield* pause(timers, HAND_OVER_PAUSE_MS);
     }
+  }
+
+  /** Returns whether the owner has accepted the item. */
+  *#sendItem(owner: Member, key: Uint8Array): Task<boolean> {
+    const { view, client, replicate, sendLocal, clock } = this.#deps;
+    const response = yield* ask(sendLocal, peekRequest(key, true));
+    const replica = response && decodeReplicaResponse('', response);
+    if (replica?.version === undefined) return false;
+    const change = mergeRequest(key, replica, clock.nowMs());
+    // An owner passes no merge on, and the others would otherwise wait for the next repair.
+    const owners = view.route(key).filter(({ id }) => id !== view.self && view.isAlive(id));
+    if (!view.hasPrimaries) {
+      for (const { id } of owners) if (id !== owner.id) client.storeOf(id).send(change, ignore);
+      if (isMerged(yield* ask(client.storeOf(owner.id).send, change))) return true;
+    } else if (!view.mayHaveDiverged) for (const member of owners) replicate(member, change);
+    this.stats.kept++;
+    return false;
+  }
+
+  *#drop(offers: readonly Uint8Array[]): Task {
+    // This node may have become an owner again while it waited for the response.
+    if (!this.#mayRun() || this.#running === 'hand-over') return;
     invariant(this.#running === 'cleanup', 'keys are dropped only during a cleanup pass');
-    this.#deps.sendLocalBatch({
-      frame: frameFor(page, entries, OP_PURGE, FLAG_VERSION),
-      onResponse: (_, { status }) => {
-        if (status === STATUS.OK) this.stats.dropped++;
-      },
-      done,
-    });
+    const statuses = yield* execute(this.#deps.sendLocalBatch, purgeFrame(offers));
+    this.stats.dropped += statuses.filter((status) => status === STATUS.OK).length;
   }
 
   stop(): void {

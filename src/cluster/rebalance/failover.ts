@@ -14,11 +14,12 @@
  * No state here needs to survive a crash: a restarted node polls, streams and rolls back again.
  */
 
+import { attempt, interrupt, runTask, type Task } from '../../base/task.js';
 import type { Timer } from '../../base/timers.js';
 import { type Change, ownershipKey } from '../../topology/change.js';
-import { inSyncOwners, lastInSync } from '../../topology/roles.js';
+import { lastInSync } from '../../topology/roles.js';
 import { type Member, memberOf, membersOf, type Topology } from '../../topology/topology.js';
-import type { RollbackRequest, StreamRequest } from '../repair/operations.js';
+import type { RepairOperations } from '../repair/operations.js';
 import type { CatchUpGate } from '../repair/rejoin/catchUpGate.js';
 import type { NodeContext } from '../replication/nodeContext.js';
 import type { MasterHandover } from './masterHandover.js';
@@ -40,10 +41,7 @@ export interface FailoverDeps
   /** Whether this node may have lost acknowledged writes that node `id` still has. */
   readonly mayBeMissingWritesFrom: (id: string) => boolean;
   readonly catchUpGate: Pick<CatchUpGate, 'hasRepairedFrom' | 'hasMissedFailedMember'>;
-  /** Scans another node's keys and pulls those that are missing or older here. */
-  readonly stream: (request: StreamRequest) => void;
-  /** Scans the local keys and rolls back the writes that no in-sync owner has. */
-  readonly rollBack: (request: RollbackRequest) => void;
+  readonly operations: Pick<RepairOperations, 'catchUp' | 'rollBack'>;
 }
 
 const TICK_MS = { steppingDown: 10, rejoining: 50, idle: 500 };
@@ -260,7 +258,10 @@ export class Failover {
     if (sources === undefined) return;
     this.#catchingUp = true;
     this.#deps.log.info({ version, rolledBack: 0 }, 'catching up');
-    this.#streamFrom(sources, this.#generation);
+    runTask(attempt(this.#catchUp(sources)), () => {
+      this.#catchingUp = false;
+      this.#retryAtMs = this.#deps.clock.monotonicMs() + RETRY_DELAY_MS;
+    });
   }
 
   /** The members to stream from, or undefined while any of them is down. */
@@ -277,48 +278,14 @@ export class Failover {
     return all.every(({ id }) => view.isAlive(id)) ? all : undefined;
   }
 
-  #isCurrent(generation: number): boolean {
-    return !this.#stopped && this.#generation === generation;
-  }
-
-  #endAttempt(): void {
-    this.#catchingUp = false;
-    this.#retryAtMs = this.#deps.clock.monotonicMs() + RETRY_DELAY_MS;
-  }
-
-  #streamFrom(sources: readonly Member[], generation: number): void {
-    const [source, ...rest] = sources;
-    if (source === undefined) {
-      this.#rollBack(generation);
-      return;
-    }
-    const { view, stream } = this.#deps;
-    stream({
-      source: source.id,
-      cursor: 0n,
-      isWanted: (key) => view.owns(key),
-      onPage: () => 0,
-      shouldContinue: () => this.#isCurrent(generation),
-      done: ({ complete }) => {
-        if (complete && this.#isCurrent(generation)) this.#streamFrom(rest, generation);
-        else this.#endAttempt();
-      },
-    });
-  }
-
-  #rollBack(generation: number): void {
-    const { view, rollBack, log } = this.#deps;
-    rollBack({
-      // Owners that are still receiving the key by migration are not authoritative.
-      successorsOf: (key) => inSyncOwners(view.groupsOf(key)[0] ?? []).map(({ id }) => id),
-      shouldContinue: () => this.#isCurrent(generation),
-      done: ({ complete, rolledBack }) => {
-        if (complete && this.#isCurrent(generation)) {
-          this.#caughtUp = true;
-          log.info({ version: view.topology?.version ?? 0, rolledBack }, 'caught up');
-        }
-        this.#endAttempt();
-      },
-    });
+  *#catchUp(sources: readonly Member[]): Task {
+    const { view, operations, log } = this.#deps;
+    const generation = this.#generation;
+    const isCurrent = (): boolean => !this.#stopped && this.#generation === generation;
+    for (const { id } of sources) yield* operations.catchUp(id, isCurrent);
+    const rolledBack = yield* operations.rollBack(isCurrent);
+    if (!isCurrent()) interrupt();
+    this.#caughtUp = true;
+    log.info({ version: view.topology?.version ?? 0, rolledBack }, 'caught up');
   }
 }

@@ -6,7 +6,7 @@
  * migration spans a split.
  */
 import { SLOTS } from '../../base/slot.js';
-import { rangeOf } from '../../topology/partition.js';
+import { rangeOf, splitPointsOf } from '../../topology/partition.js';
 import { byOwners, ownedBy, placementOf } from '../../topology/placement.js';
 import {
   compareKeys,
@@ -49,10 +49,7 @@ function* piecesOf(before: Layout, after: Layout, partitioner: Partitioner): Gen
     for (let slot = 0; slot < SLOTS; slot++) yield [{ kind: 'slot', slot }, slot, slot];
     return;
   }
-  const starts = [...before.ranges, ...after.ranges].map(({ from }) => from).sort(compareKeys);
-  const cuts = starts.filter(
-    (from, at) => at === 0 || compareKeys(starts[at - 1] ?? from, from) < 0,
-  );
+  const cuts = splitPointsOf(before, after);
   for (const [at, from] of cuts.entries()) {
     const partition: Partition = { kind: 'range', from, to: cuts[at + 1] };
     yield [partition, rangeOf(before.ranges, from), rangeOf(after.ranges, from)];

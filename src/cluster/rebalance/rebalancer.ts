@@ -17,13 +17,14 @@
 import { ConditionalTimer } from '../../base/conditionalTimer.js';
 import { FieldReader, FieldWriter, tryDecode } from '../../base/fields.js';
 import { invariant } from '../../base/invariant.js';
-import { slotMask } from '../../base/slot.js';
+import { attempt, runTask, type Task } from '../../base/task.js';
 import { TokenBucket } from '../../base/tokenBucket.js';
 import { ownershipKey } from '../../topology/change.js';
 import { hasFullyDemotedPartition } from '../../topology/placement.js';
 import { memberOf, NO_DIGEST, type Topology } from '../../topology/topology.js';
 import type { DurableReplication } from '../durable/durableReplication.js';
-import type { StreamRequest, StreamResult } from '../repair/operations.js';
+import type { PartitionFilter } from '../repair/keySelection.js';
+import type { StreamRequest } from '../repair/operations.js';
 import type { NodeContext } from '../replication/nodeContext.js';
 import { RPC_TOPICS, type Rpc } from '../transport/rpc.js';
 import { isInRange, type Migration, migrationsBetween, type Partition } from './migrations.js';
@@ -41,8 +42,8 @@ export interface RebalancerDeps extends Pick<NodeContext, 'clock' | 'timers' | '
   /** The boot id of this process: 16 hex digits. */
   readonly bootId: string;
   readonly rpc: Rpc;
-  /** Scans another node's keys and pulls those that are missing or older here. */
-  readonly stream: (request: StreamRequest) => void;
+  /** See `RepairOperations.stream`. */
+  readonly stream: (request: StreamRequest) => Task;
   /** Whether this node may have lost writes that it acknowledged. */
   readonly isRecovering: () => boolean;
   /** Copies the durable databases, if there are any. */
@@ -294,31 +295,29 @@ export class Rebalancer {
     const cursorKey = `${task.source} ${boot}`;
     const isSourceUp = (): boolean =>
       view.isAlive(task.source) && this.#reports.get(task.source)?.bootId === boot;
-    const partitionOf = (key: Uint8Array): number => view.partitionOf(key);
     const fresh = task.partitions.filter((partition) => !this.#started.has(keyOf(partition)));
     for (const partition of fresh) this.#started.add(keyOf(partition));
     invariant(task.source !== view.self, 'a node does not stream from itself');
     this.#current = task;
     onStreamEvent('started', task);
-    this.#deps.stream({
+    const stream = this.#deps.stream({
       source: task.source,
       cursor: this.#cursors.get(cursorKey) ?? 0n,
-      isWanted: keyFilter(task.partitions, partitionOf),
-      isLeftover: fresh.length > 0 ? keyFilter(fresh, partitionOf) : undefined,
-      isMigration: true,
+      isWanted: filterOf(task.partitions),
+      isLeftover: filterOf(fresh),
       shouldContinue: () => !this.#stopped && this.#plan === plan && isSourceUp(),
-      onPage: ({ cursor, repaired, bytes }) => {
-        this.#cursors.set(cursorKey, cursor);
+      onStep: ({ cursor, repaired, bytes }) => {
+        if (this.#plan === plan) this.#cursors.set(cursorKey, cursor);
         plan.recordTransfer(repaired, bytes);
         this.received.items += repaired;
         this.received.bytes += bytes;
         return Math.ceil(this.#bandwidth.take(bytes));
       },
-      done: (end) => this.#onStreamEnd(task, end, plan),
     });
+    runTask(attempt(stream), (complete) => this.#onStreamEnd(task, complete, plan));
   }
 
-  #onStreamEnd(task: StreamTask, { complete }: StreamResult, plan: StreamPlan): void {
+  #onStreamEnd(task: StreamTask, complete: boolean, plan: StreamPlan): void {
     invariant(this.#current === task, 'one stream runs at a time, and ends once');
     this.#current = undefined;
     if (this.#stopped || this.#plan !== plan) return;
@@ -340,14 +339,9 @@ export class Rebalancer {
   }
 }
 
-/** Returns a predicate for the keys in `partitions`. */
-function keyFilter(
-  partitions: readonly Partition[],
-  partitionOf: (key: Uint8Array) => number,
-): (key: Uint8Array) => boolean {
+function filterOf(partitions: readonly Partition[]): PartitionFilter {
   const slots = new Set(partitions.map(keyOf));
   const ranges = partitions.filter((partition) => partition.kind === 'range');
-  const mask = slotMask((slot) => slots.has(slot));
-  if (ranges.length === 0) return (key) => mask[partitionOf(key)] === 1;
-  return (key) => ranges.some((range) => isInRange(range, key));
+  return (it) =>
+    typeof it === 'number' ? slots.has(it) : ranges.some((range) => isInRange(range, it));
 }

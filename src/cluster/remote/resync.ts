@@ -10,7 +10,8 @@
  * It copies no key that this node has evicted or cleared, and nothing while the clusters are
  * separated (`remoteContacts.ts`).
  */
-import { CLEAR_ALL, DATABASES, NO_CLEARS, storedKey } from '../../base/databases.js';
+import { ALL_DATABASES, CLEAR_ALL, DATABASES, storedKey } from '../../base/databases.js';
+import { attempt, runTask } from '../../base/task.js';
 import type { TokenBucket } from '../../base/tokenBucket.js';
 import { versionTimeMs } from '../../base/versionTime.js';
 import type { SendRequest } from '../../pipeline/scan.js';
@@ -18,8 +19,8 @@ import { LEVEL_QUORUM } from '../../protocol/wire.js';
 import type { Store } from '../../store/store.js';
 import type { Member, Topology } from '../../topology/topology.js';
 import type { SendBatch } from '../repair/batches.js';
-import type { StreamResult } from '../repair/operations.js';
-import { type StreamDeps, streamFrom } from '../repair/streaming.js';
+import { isAmong, selectByOwners } from '../repair/keySelection.js';
+import { type TransferDeps, transfer } from '../repair/transfer.js';
 import type { NodeContext } from '../replication/nodeContext.js';
 import { decodeReplicaResponse, quorumPeekRequest } from '../replication/replicaRequests.js';
 import type { ReplicationProgress } from '../replication/replicationProgress.js';
@@ -30,7 +31,7 @@ export interface ResyncDeps extends Omit<NodeContext, 'progress'> {
   /** The name of the remote cluster. */
   readonly name: string;
   readonly progress: Pick<ReplicationProgress, 'maxVersionLeadMs'>;
-  readonly store: Pick<Store, 'clearVersions' | 'isRejectingWrites'>;
+  readonly store: Pick<Store, 'clearVersions' | 'isRejectingWrites' | 'hasEvicted'>;
   readonly maxValueBytes: number;
   readonly sendLocalBatch: SendBatch;
   /** Has links of its own, so that a scan does not delay replicated writes. */
@@ -268,45 +269,45 @@ export class Resync {
     );
   }
 
-  #senderTo(member: Member): SendRequest {
+  #senderTo(member: Member, timeoutMs = REQUEST_TIMEOUT_MS): SendRequest {
     const { forwarder } = this.#deps;
     return (request, callback) =>
-      forwarder.request(member, request, this.#nowMs + REQUEST_TIMEOUT_MS, callback);
+      forwarder.request(member, request, this.#nowMs + timeoutMs, callback);
   }
 
   /** Continues a pass, and resolves to whether it is complete. */
   async #stream(member: Member, source: Source, pass: Pass): Promise<boolean> {
-    const { name: remote, log, clock, view, store, progress } = this.#deps;
+    const { name: remote, log, clock, view, progress } = this.#deps;
     const { forwarder, bandwidth, connected } = this.#deps;
     const itemsBefore = this.stats.items;
-    const deps: StreamDeps = {
+    const deps: TransferDeps = {
       ...this.#deps,
       maxSkewMs: progress.maxVersionLeadMs(clock.nowMs()),
       onUnreadable: () => pass.unreadableKeys++,
-      sendRemote: this.#senderTo(member),
-      sendRemoteBatch: (batch) =>
-        forwarder.requestBatch(member, { ...batch, deadlineMs: this.#nowMs + FETCH_TIMEOUT_MS }),
-      // A clear stays in its cluster.
-      requestClearVersions: (callback) => callback(NO_CLEARS),
+      source: {
+        send: this.#senderTo(member, FETCH_TIMEOUT_MS),
+        sendBatch: (batch) =>
+          forwarder.requestBatch(member, { ...batch, deadlineMs: this.#nowMs + FETCH_TIMEOUT_MS }),
+      },
+      target: { sendBatch: this.#deps.sendLocalBatch },
     };
-    const { complete, cursor } = await new Promise<StreamResult>((done) =>
-      streamFrom(deps, {
-        cursor: pass.cursor,
-        cleared: store.clearVersions,
-        isWanted: (key) => view.holds(key),
-        // The link may reconnect between two requests, to a member that has restarted.
-        shouldContinue: () =>
-          !this.#isStopped && connected(member.id) !== undefined && source.run === pass.run,
-        onPage: (page) => {
-          this.stats.items += page.repaired;
-          pass.deferredUntilMs = Math.min(pass.deferredUntilMs, page.deferredUntilMs);
-          const pauseMs = Math.ceil(bandwidth.take(page.bytes + page.keys * LISTED_KEY_BYTES));
-          return Math.max(PAGE_PAUSE_MS, pauseMs);
-        },
-        done,
-      }),
-    );
-    pass.cursor = cursor;
+    const held = selectByOwners(view, ([holders]) => isAmong(holders, view.self));
+    const task = transfer(deps, {
+      selection: { ...held, databases: ALL_DATABASES },
+      cursor: pass.cursor,
+      ignoresTies: true,
+      // The link may reconnect between two requests, to a member that has restarted.
+      shouldContinue: () =>
+        !this.#isStopped && connected(member.id) !== undefined && source.run === pass.run,
+      onStep: (step) => {
+        this.stats.items += step.repaired;
+        pass.cursor = step.cursor;
+        pass.deferredUntilMs = Math.min(pass.deferredUntilMs, step.deferredUntilMs);
+        const pauseMs = Math.ceil(bandwidth.take(step.bytes + step.keys * LISTED_KEY_BYTES));
+        return step.cursor === 0n ? pauseMs : Math.max(PAGE_PAUSE_MS, pauseMs);
+      },
+    });
+    const complete = await new Promise<boolean>((done) => runTask(attempt(task), done));
     const items = this.stats.items - itemsBefore;
     if (items > 0)
       log.info({ remote, peer: member.id, items }, 'copied missing keys from a remote cluster');

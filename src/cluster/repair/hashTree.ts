@@ -1,140 +1,109 @@
 /**
- * A Merkle-style hash tree that lets two replicas find their differences with little traffic.
+ * A Merkle-style hash tree, with which two replicas find their differences with little traffic.
  *
- * Each key is hashed to 64 bits together with its version and its value fingerprint. The digest of
- * a tree node is the count and the sum of the hashes below it, so insertion order does not matter.
- * Equal digests mean equal contents, except with probability 2^-64. There are three levels:
+ *   root ── 128 groups ── 512 leaves each ── keys
  *
- *   root ── 128 groups ── 128 slots each ── 16 leaves each, by key hash ── keys
- *
- * The tree is not maintained incrementally, which would cost every write two key hashes and a
- * shared counter. It is built by a scan for each repair session. Each session uses a new random
- * seed, so an attacker cannot choose keys whose differences cancel out.
+ * A leaf holds keys of one partition, so a tree of all keys serves every peer: each looks at the
+ * partitions that it shares. A leaf's digest sums a hash of each key with its version and its value
+ * fingerprint (`assembly/commands/walk.ts`). Keys from the tree's *cutoff* on are summed apart, so
+ * that live writes can be told from lasting differences. Only trees with one cutoff are comparable.
  */
-
-import { SLOTS } from '../../base/slot.js';
-import { mix32 } from '../../topology/murmur.js';
+import { hasBit, type Selection } from '../../pipeline/walk.js';
+import { DIGEST_LEAVES, DIGEST_WORDS } from '../../store/geometry.js';
+import { partitionCount } from './keySelection.js';
 
 export const GROUPS = 128;
-export const GROUP_SLOTS = SLOTS / GROUPS;
-export const SLOT_LEAVES = 16;
-export const LEAVES = SLOTS * SLOT_LEAVES;
-/** A digest is the key count and the two halves of the hash sum. */
-export const DIGEST_WORDS = 3;
+const GROUP_LEAVES = DIGEST_LEAVES / GROUPS;
+export const GROUP_WORDS = GROUP_LEAVES * DIGEST_WORDS;
 
-const PENDING_KEYS = 1024;
-const LEAF_SHIFT = 32 - Math.log2(SLOT_LEAVES);
+/** The words of a digest. A group has only the sums. */
+const OLD_SUM = 0;
+const RECENT_SUM = 1;
+const KEYS = 2;
+const RECENT_KEYS = 3;
+const SUMS = 2;
 
-/** A tree level: all groups, the slots of a group, or the leaves of a slot. */
-export type Depth = 'groups' | 'slots' | 'leaves';
+/** The leaves in which a peer may have something that this node lacks. */
+export class TreeDifference {
+  readonly leaves = new Set<number>();
+  /** How many of them no write between the two walks explains. */
+  lasting = 0;
+  /** The keys that each side has in them. */
+  ownKeys = 0;
+  peerKeys = 0;
+}
 
-/** The number of children per parent at a level. */
-export const FANOUT = { groups: GROUPS, slots: GROUP_SLOTS, leaves: SLOT_LEAVES } as const;
-
-/** Sets each digest of `parents` to the sum of its consecutive `children`. */
-function sumInto(parents: Uint32Array, children: Uint32Array): void {
-  const width = (DIGEST_WORDS * children.length) / parents.length;
-  for (let word = 0; word < parents.length; word++) {
-    const offset = word % DIGEST_WORDS;
-    const start = ((word - offset) / DIGEST_WORDS) * width;
-    let sum = 0;
-    for (let at = start + offset; at < start + width; at += DIGEST_WORDS)
-      sum = (sum + (children[at] as number)) | 0;
-    parents[word] = sum;
-  }
+export function leafBitsFor(selection: Selection): number {
+  return Math.floor(Math.log2(DIGEST_LEAVES / partitionCount(selection)));
 }
 
 export class HashTree {
-  readonly #seed: number;
-  readonly #leaves = new Uint32Array(DIGEST_WORDS * LEAVES);
-  readonly #slots = new Uint32Array(DIGEST_WORDS * SLOTS);
-  readonly #groups = new Uint32Array(DIGEST_WORDS * GROUPS);
-  /** The upper levels are computed on demand, so that a key touches only one cache line. */
-  #isSummed = true;
-  /** The leaf index and the two halves of the hash of each key that is not in its leaf yet. */
-  readonly #pending = new Int32Array(3 * PENDING_KEYS);
-  #pendingWords = 0;
+  readonly leafBits: number;
+  /** The store's checkpoint from before the walk. The tree may lack the changes since. */
+  readonly checkpoint: number;
+  readonly #words: Int32Array;
 
-  /** `seed` is 32 bits. Only trees with the same seed are comparable. */
-  constructor(seed: number) {
-    this.#seed = seed | 0;
+  /** Takes the digests of each arena. */
+  constructor(
+    [first = [], ...others]: readonly ArrayLike<number>[],
+    leafBits: number,
+    checkpoint: number,
+  ) {
+    const words = new Int32Array(first);
+    for (const other of others)
+      for (let n = 0; n < words.length; n++) words[n] = (words[n] as number) + (other[n] as number);
+    this.#words = words;
+    this.leafBits = leafBits;
+    this.checkpoint = checkpoint;
   }
 
-  /** The leaf index of the key `bytes[start, end)`, which belongs to `slot`. */
-  leafOf(slot: number, bytes: Uint8Array, start: number, end: number): number {
-    let a = this.#seed;
-    for (let at = start; at < end; at++) a = Math.imul(a ^ (bytes[at] as number), 0x01000193);
-    return slot * SLOT_LEAVES + (mix32(a) >>> LEAF_SHIFT);
+  /** The sums of each group, over the partitions of `mask`. */
+  groupSums(mask: Uint8Array | undefined): Int32Array {
+    const words = this.#words;
+    const sums = new Int32Array(SUMS * GROUPS);
+    for (let leaf = 0, at = 0; leaf < DIGEST_LEAVES; leaf++, at += DIGEST_WORDS) {
+      if (words[at + KEYS] === 0 || !hasBit(mask, leaf >> this.leafBits)) continue;
+      const to = SUMS * Math.floor(leaf / GROUP_LEAVES);
+      for (let n = 0; n < SUMS; n++)
+        sums[to + n] = (sums[to + n] as number) + (words[at + n] as number);
+    }
+    return sums;
   }
 
-  /** Adds the key `bytes[start, end)`. `low` and `high` are the halves of its version. */
-  add(
-    slot: number,
-    bytes: Uint8Array,
-    start: number,
-    end: number,
-    low: number,
-    high: number,
-    fingerprint = 0,
+  leavesOf(group: number): Int32Array {
+    return this.#words.subarray(group * GROUP_WORDS, (group + 1) * GROUP_WORDS);
+  }
+
+  /** Compares with a peer's `groupSums`. */
+  differingGroups(theirs: Int32Array, mask: Uint8Array | undefined, isOldOnly: boolean): number[] {
+    const own = this.groupSums(mask);
+    const groups = Array.from({ length: GROUPS }, (_, group) => group);
+    return groups.filter((group) => differs(own, theirs, SUMS * group, isOldOnly));
+  }
+
+  /** Compares with a peer's `leavesOf`, and adds the result to `difference`. */
+  compareLeaves(
+    group: number,
+    theirs: Int32Array,
+    mask: Uint8Array | undefined,
+    isOldOnly: boolean,
+    difference: TreeDifference,
   ): void {
-    let a = this.#seed;
-    let b = ~this.#seed;
-    for (let at = start; at < end; at++) {
-      const byte = bytes[at] as number;
-      a = Math.imul(a ^ byte, 0x01000193);
-      b = Math.imul(b ^ (b >>> 15) ^ byte, 0x2c1b3c6d);
+    const own = this.leavesOf(group);
+    for (let leaf = group * GROUP_LEAVES, at = 0; at < GROUP_WORDS; leaf++, at += DIGEST_WORDS) {
+      if (theirs[at + KEYS] === 0 || !hasBit(mask, leaf >> this.leafBits)) continue;
+      if (!differs(own, theirs, at, isOldOnly)) continue;
+      difference.leaves.add(leaf);
+      // An overwrite between the walks makes an old key recent in only one tree.
+      if (own[at + RECENT_KEYS] === theirs[at + RECENT_KEYS]) difference.lasting++;
+      difference.ownKeys += own[at + KEYS] as number;
+      difference.peerKeys += theirs[at + KEYS] as number;
     }
-    const first = mix32(mix32(a ^ low) ^ high ^ fingerprint);
-    const second = mix32((mix32(b ^ high) + low + Math.imul(fingerprint, 0x2545f491)) | 0);
-    const pending = this.#pending;
-    pending[this.#pendingWords++] = slot * SLOT_LEAVES + (mix32(a) >>> LEAF_SHIFT);
-    pending[this.#pendingWords++] = first;
-    pending[this.#pendingWords++] = second;
-    this.#isSummed = false;
-    if (this.#pendingWords === pending.length) this.#flush();
-  }
-
-  /** Adds the pending hashes to their leaves. In a loop of its own, the cache misses overlap. */
-  #flush(): void {
-    const pending = this.#pending;
-    const leaves = this.#leaves;
-    for (let from = 0; from < this.#pendingWords; from += 3) {
-      const at = DIGEST_WORDS * (pending[from] as number);
-      leaves[at] = (leaves[at] as number) + 1;
-      leaves[at + 1] = (leaves[at + 1] as number) + (pending[from + 1] as number);
-      leaves[at + 2] = (leaves[at + 2] as number) + (pending[from + 2] as number);
-    }
-    this.#pendingWords = 0;
-  }
-
-  /** The digests of all groups, of a group's slots, or of a slot's leaves. */
-  children(depth: Depth, parent: number): Uint32Array {
-    if (!this.#isSummed) {
-      this.#flush();
-      sumInto(this.#slots, this.#leaves);
-      sumInto(this.#groups, this.#slots);
-      this.#isSummed = true;
-    }
-    if (depth === 'groups') return this.#groups;
-    const words = depth === 'slots' ? this.#slots : this.#leaves;
-    const width = DIGEST_WORDS * FANOUT[depth];
-    return words.subarray(parent * width, (parent + 1) * width);
   }
 }
 
-/** The indexes at which two digest lists differ and `theirs` is not empty. */
-export function diffDigests(mine: Uint32Array, theirs: Uint32Array): number[] {
-  const found: number[] = [];
-  for (let at = 0; at < theirs.length; at += DIGEST_WORDS) {
-    if (theirs[at] === 0) continue;
-    let same = true;
-    for (let n = at; n < at + DIGEST_WORDS; n++) same = same && mine[n] === theirs[n];
-    if (!same) found.push(at / DIGEST_WORDS);
-  }
-  return found;
-}
-
-/** The total key count of the digests at `indexes`. */
-export function countKeys(words: Uint32Array, indexes: readonly number[]): number {
-  return indexes.reduce((sum, index) => sum + (words[DIGEST_WORDS * index] ?? 0), 0);
+function differs(a: Int32Array, b: Int32Array, at: number, isOldOnly: boolean): boolean {
+  return (
+    a[at + OLD_SUM] !== b[at + OLD_SUM] || (!isOldOnly && a[at + RECENT_SUM] !== b[at + RECENT_SUM])
+  );
 }

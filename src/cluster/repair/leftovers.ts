@@ -3,34 +3,19 @@
  * It has missed the writes in between, and a stream cannot bring those that the source has evicted
  * since. So the copies of such keys are dropped first.
  */
-import { scanPages, selectEntries } from '../../pipeline/scan.js';
-import { FLAG_VERSION, OP_PURGE } from '../../protocol/wire.js';
-import { frameFor } from './batches.js';
-import type { StreamDeps } from './streaming.js';
-import { compareVersions } from './versionComparison.js';
+import { interrupt, type Task } from '../../base/task.js';
+import { OFFERS, type Selection, walk } from '../../pipeline/walk.js';
+import { execute, OFFER, purgeFrame, type StoreLink, selectByStatus } from './batches.js';
 
-const PAGE_KEYS = 4096;
-
-/** Drops the local keys of `isLeftover` that the source may have evicted. Never throws. */
+/** Drops the selected keys of `target` that `source` may have evicted. */
 export function dropEvictedLeftovers(
-  { timers, sendLocal, sendLocalBatch, sendRemoteBatch }: StreamDeps,
-  isLeftover: (key: Uint8Array) => boolean,
+  { source, target }: Record<'source' | 'target', StoreLink>,
+  selection: Selection,
   shouldContinue: () => boolean,
-  done: () => void,
-): void {
-  scanPages({
-    timers,
-    send: sendLocal,
-    pageKeys: PAGE_KEYS,
-    shouldContinue,
-    onPage: (page, next) => {
-      const entries = selectEntries(page, (bytes, at, end) => isLeftover(bytes.subarray(at, end)));
-      compareVersions(sendRemoteBatch, page, entries, false, ({ evicted }) => {
-        const frame = frameFor(page, evicted, OP_PURGE, FLAG_VERSION);
-        if (evicted.length === 0) next(0);
-        else sendLocalBatch({ frame, onResponse: () => {}, done: () => next(0) });
-      });
-    },
-    done,
+): Task {
+  return walk(target.send, selection, OFFERS, function* ({ frame }) {
+    if (!shouldContinue()) interrupt();
+    const evicted = yield* selectByStatus(source.sendBatch, frame, (it) => it === OFFER.evicted);
+    yield* execute(target.sendBatch, purgeFrame(evicted));
   });
 }

@@ -1,50 +1,220 @@
 /**
- * The operations that rebalancing and failover request from repair: streaming a peer's keys, and
- * rolling back a demoted primary's divergent writes.
+ * The uses of a repair session: the repair of shared keys, the stream of a migration, and the
+ * catch-up of a demoted primary, which ends with a rollback.
  */
+import { databaseOf } from '../../base/databases.js';
+import { attempt, interrupt, type Task } from '../../base/task.js';
+import { type Selection, selectsNothing } from '../../pipeline/walk.js';
+import { CHECKPOINT_UNIT_MS, type Store } from '../../store/store.js';
+import { inSyncOwners } from '../../topology/roles.js';
+import type { NodeContext } from '../replication/nodeContext.js';
+import type { SendBatch } from './batches.js';
+import type { Checkpoints } from './checkpoints.js';
+import type { HashTreeCache } from './hashTreeCache.js';
+import {
+  isAmong,
+  type OwnerGroups,
+  type PartitionFilter,
+  selectByOwners,
+  selectPartitions,
+} from './keySelection.js';
+import { dropEvictedLeftovers } from './leftovers.js';
+import { rollBackDivergentWrites } from './rejoin/rollback.js';
+import type { RepairClient } from './repairClient.js';
+import type { RepairResult } from './repairMessage.js';
+import {
+  type RepairReport,
+  RepairSession,
+  type RepairSessionDeps,
+  type RepairSessionOptions,
+} from './repairSession.js';
+import type { RepairStats } from './repairStats.js';
+import type { TransferStep } from './transfer.js';
 
-/** The result of streaming a page, or a part of it. */
-export interface StreamPage {
-  /** The cursor of the first page that is not complete yet. */
-  readonly cursor: bigint;
-  /** Items and tombstones that were applied locally, and their size. */
-  readonly repaired: number;
-  readonly bytes: number;
-}
-
-export interface StreamResult {
-  /** Whether all of the source's keys were scanned. */
-  readonly complete: boolean;
-  /** The cursor to resume from if not. */
-  readonly cursor: bigint;
+export interface RepairOperationsDeps extends Omit<NodeContext, 'random'> {
+  readonly store: Pick<Store, 'arenas' | 'takeCheckpoint' | 'hasEvicted' | 'canQuotaRefuse'>;
+  readonly sendLocalBatch: SendBatch;
+  /** While this is true, the store would reject a peer's older keys, so none are fetched. */
+  readonly hasLocalClears?: () => boolean;
+  readonly client: RepairClient;
+  readonly trees: HashTreeCache;
+  readonly checkpoints: Checkpoints;
+  readonly stats: RepairStats;
 }
 
 export interface StreamRequest {
   readonly source: string;
   /** 0n to start, or the cursor at which an interrupted stream stopped. */
   readonly cursor: bigint;
-  /** Selects the keys to fetch. */
-  readonly isWanted: (key: Uint8Array) => boolean;
-  /** The source may drop its copies afterwards, so a key that a quota refuses ends the stream. */
-  readonly isMigration?: boolean;
-  /** The wanted keys that no stream has brought yet, so that local copies are old ones. */
-  readonly isLeftover?: ((key: Uint8Array) => boolean) | undefined;
-  /** Called after each page or part of it. Returns the pause before the next, in milliseconds. */
-  readonly onPage: (page: StreamPage) => number;
+  readonly isWanted: PartitionFilter;
+  /** The wanted partitions that no stream has brought yet, so that local copies are old ones. */
+  readonly isLeftover: PartitionFilter;
+  /** Returns the pause before the next step, in milliseconds. */
+  readonly onStep: (step: Pick<TransferStep, 'cursor' | 'repaired' | 'bytes'>) => number;
   readonly shouldContinue: () => boolean;
-  readonly done: (end: StreamResult) => void;
 }
 
-export interface RollbackResult {
-  /** Whether all local keys were checked. */
-  readonly complete: boolean;
-  /** Number of keys rolled back. */
-  readonly rolledBack: number;
+/** The start of a repair of the keys that this node shares with a peer. */
+export interface RepairPlan
+  extends Pick<RepairSessionOptions, 'peer' | 'selection' | 'checkpoint' | 'keysInUse'> {
+  readonly status: RepairResult<'status'>;
+  /** Records the peer's new checkpoint. */
+  readonly onRepaired: () => void;
 }
 
-export interface RollbackRequest {
-  /** A key's in-sync owners, primary first. An empty list leaves the key untouched. */
-  readonly successorsOf: (key: Uint8Array) => readonly string[];
-  readonly shouldContinue: () => boolean;
-  readonly done: (end: RollbackResult) => void;
+type SessionOptions = RepairSessionOptions & Pick<RepairSessionDeps, 'maxSkewMs' | 'waitsForRoom'>;
+
+const WAITS_FOR_ROOM =
+  'a migration waits for room in a database: delete keys, or raise --quota and --memory';
+/** Change stamps recur, so beyond this age many unchanged keys would be offered. */
+const CHECKPOINT_MAX_AGE_MS = 3 * 3_600_000;
+/** After a longer absence, a node's eviction policy no longer knows which keys are in use. */
+const USAGE_MAX_AGE_MS = 300_000;
+
+/** A key's in-sync owners, primary first. Those that are still receiving it are no authority. */
+export function successorsAmong([holders = []]: OwnerGroups): string[] {
+  return inSyncOwners(holders).map(({ id }) => id);
+}
+
+export class RepairOperations {
+  readonly #deps: RepairOperationsDeps;
+  /** By peer, for the current topology. */
+  readonly #shared = new Map<string, Selection>();
+  #isStopped = false;
+
+  constructor(deps: RepairOperationsDeps) {
+    this.#deps = deps;
+    deps.view.onTopology(() => this.#shared.clear());
+  }
+
+  /** During a migration only the previous owners have the data. Targets get it by streaming. */
+  #sharedWith(peer: string): Selection {
+    const { view } = this.#deps;
+    const shared =
+      this.#shared.get(peer) ??
+      selectByOwners(view, ([holders]) => isAmong(holders, view.self) && isAmong(holders, peer));
+    this.#shared.set(peer, shared);
+    return shared;
+  }
+
+  /** The caller must begin the repair without waiting for anything else. */
+  *plan(peer: string): Task<RepairPlan> {
+    const { view, clock, client, checkpoints, progress } = this.#deps;
+    const { epoch } = checkpoints;
+    const beganMs = clock.nowMs();
+    const status = yield* client.requestStatus(peer);
+    const known = checkpoints.of(peer, status.run);
+    const ageMs = (status.checkpoint - (known ?? Number.NaN)) * CHECKPOINT_UNIT_MS;
+    const checkpoint = ageMs >= 0 && ageMs < CHECKPOINT_MAX_AGE_MS ? known : undefined;
+    const { isCatchingUp, isRecovering } = progress.replicaState;
+    // If any repair pulled keys in use, peers would keep each other's in use forever.
+    const hasMissedNotices = (isCatchingUp || view.mayHaveDiverged) && !status.isRecovering;
+    const missed =
+      checkpoint !== undefined && ageMs < USAGE_MAX_AGE_MS && !isRecovering ? 'changed' : 'all';
+    return {
+      peer,
+      status,
+      checkpoint,
+      selection: this.#sharedWith(peer),
+      keysInUse: hasMissedNotices ? missed : undefined,
+      onRepaired: () => checkpoints.set(peer, status, epoch, beganMs),
+    };
+  }
+
+  *repair(plan: RepairPlan, options: Omit<SessionOptions, keyof RepairPlan>): Task<RepairReport> {
+    const { stats } = this.#deps;
+    const report = yield* this.#runSession({ ...plan, ...options });
+    if (report.complete && report.deferredUntilMs === Number.POSITIVE_INFINITY) plan.onRepaired();
+    if (report.complete) stats.runs++;
+    if (report.complete && report.slots + report.repaired === 0) stats.equal++;
+    for (const name of ['slots', 'keys', 'examinedKeys', 'busyMs'] as const)
+      stats[name] += report[name];
+    stats.items += report.repaired;
+    stats.itemBytes += report.bytes;
+    return report;
+  }
+
+  #storesFor(peer: string): Pick<RepairSessionDeps, 'source' | 'target'> {
+    const { client, sendLocal: send, sendLocalBatch: sendBatch } = this.#deps;
+    return { source: client.storeOf(peer), target: { send, sendBatch } };
+  }
+
+  #runSession({ maxSkewMs, waitsForRoom, ...options }: SessionOptions): Task<RepairReport> {
+    const { client, progress, hasLocalClears } = this.#deps;
+    const { peer } = options;
+    const row = progress.rowOf(peer) ?? interrupt();
+    const run = progress.runIdOf(row);
+    // Cursors and checkpoints hold for one run of the peer.
+    const shouldContinue = (): boolean =>
+      !this.#isStopped &&
+      client.isConnected(peer) &&
+      progress.runIdOf(row) === run &&
+      !hasLocalClears?.() &&
+      options.shouldContinue();
+    const deps = { ...this.#deps, ...this.#storesFor(peer), maxSkewMs, waitsForRoom };
+    return new RepairSession(deps, { ...options, shouldContinue }).run();
+  }
+
+  /**
+   * Copies incoming partitions from a previous owner. That may drop its copies afterwards, so a key
+   * that a quota refuses interrupts the stream.
+   */
+  *stream({ source: peer, isWanted, isLeftover, ...options }: StreamRequest): Task {
+    const { view, store, log } = this.#deps;
+    const leftovers = selectPartitions(view, isLeftover);
+    yield* attempt(dropEvictedLeftovers(this.#storesFor(peer), leftovers, options.shouldContinue));
+    let fullDatabase: number | undefined;
+    const { complete } = yield* this.#runSession({
+      ...options,
+      peer,
+      selection: selectPartitions(view, isWanted),
+      ignoresWatermark: true,
+      keysInUse: 'all',
+      waitsForRoom: (key) => {
+        if (!store.canQuotaRefuse(databaseOf(key))) return false;
+        fullDatabase = databaseOf(key);
+        return true;
+      },
+    });
+    if (complete) return;
+    if (fullDatabase !== undefined) log.warn({ database: fullDatabase }, WAITS_FOR_ROOM);
+    interrupt();
+  }
+
+  /** Copies what a demoted node lacks of a peer's keys, in the partitions of both layouts. */
+  *catchUp(peer: string, shouldContinue: () => boolean): Task {
+    const { view } = this.#deps;
+    let plan = yield* this.plan(peer);
+    if (view.previousPlacement !== undefined) {
+      const selection = selectByOwners(view, (groups) => isAmong(groups.flat(), view.self));
+      plan = { ...plan, selection, checkpoint: undefined };
+    }
+    if (!(yield* this.repair(plan, { shouldContinue, ignoresWatermark: true })).complete)
+      interrupt();
+  }
+
+  /** Rolls back the local writes that no in-sync owner has, and returns their number. */
+  *rollBack(shouldContinue: () => boolean): Task<number> {
+    const { view, client } = this.#deps;
+    let rolledBack = 0;
+    // A restoration may change the primaries meanwhile, and no partition must be left out.
+    const ledBy = (id: string) =>
+      selectByOwners(view, (groups) => successorsAmong(groups)[0] === id);
+    for (const [primary, led] of view.inSyncMembers.map(({ id }) => [id, ledBy(id)] as const)) {
+      if (selectsNothing(led)) continue;
+      // The primary has whatever this node had before that checkpoint.
+      const { knownCheckpoint } = yield* client.requestStatus(primary);
+      rolledBack += yield* rollBackDivergentWrites(this.#deps, {
+        primary,
+        selection: { ...led, changedSince: knownCheckpoint },
+        successorsOf: (key) => successorsAmong(view.groupsOf(key)),
+        shouldContinue: () => !this.#isStopped && shouldContinue(),
+      });
+    }
+    return rolledBack;
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+  }
 }

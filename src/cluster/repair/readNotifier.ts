@@ -1,17 +1,26 @@
 /**
  * Sends this node's read notices to the other owners of their keys, and then copies of the keys
- * that those lack (`keysInUse.ts`). Notices are dropped if a peer is down or slow.
+ * that those lack (ADR 72). Notices are dropped if a peer is down or slow.
  */
 import type { Runtime } from '../../base/runtime.js';
 import { KIB, MIB } from '../../base/sizes.js';
+import { attempt, runTask, type Task } from '../../base/task.js';
 import { TokenBucket } from '../../base/tokenBucket.js';
-import { keyOfEntry, type Page, selectEntries } from '../../pipeline/scan.js';
+import { keyEndOf, keyOfEntry, type Page, selectEntries } from '../../pipeline/scan.js';
+import { STATUS } from '../../protocol/status.js';
+import {
+  FIELD_BYTES,
+  FLAG_PEEK,
+  FLAG_USAGE,
+  OP_GET,
+  REQUEST_HEADER_BYTES,
+  writeRequestHeader,
+} from '../../protocol/wire.js';
 import type { NoticeBuffer } from '../../store/readNotices.js';
 import type { ClusterView } from '../../topology/view.js';
 import { fenceOf } from '../replication/epochFence.js';
 import type { ReplicationProgress } from '../replication/replicationProgress.js';
-import type { SendBatch } from './batches.js';
-import { sendNotices } from './keysInUse.js';
+import { execute, noticeFrame, type SendBatch, selectByStatus } from './batches.js';
 import { RecordFetcher } from './recordFetcher.js';
 
 export interface ReadNotifierDeps extends Pick<Runtime, 'clock' | 'timers'> {
@@ -26,8 +35,8 @@ export interface ReadNotifierDeps extends Pick<Runtime, 'clock' | 'timers'> {
 interface Peer {
   /** The size of the pages whose notices have no response yet. */
   unansweredBytes: number;
-  /** The keys that the peer lacks. The first of them are being copied. */
-  readonly copies: { readonly page: Page; readonly absent: readonly number[] }[];
+  /** The notices of the keys that the peer lacks, by page. The first are being copied. */
+  readonly copies: Uint8Array[][];
 }
 
 /** Lets frames fill, since a frame costs both sides as much as a hundred notices. */
@@ -39,6 +48,37 @@ const MAX_UNANSWERED_BYTES = 2 * MIB;
 const MAX_QUEUED_PAGES = 32;
 /** For all peers together. One with far less memory would otherwise be sent every value read. */
 const COPY_BYTES_PER_SECOND = 32 * MIB;
+
+/** In a page of notices, the usage follows the key and a version. */
+const USAGE_BYTES = 4;
+
+function encodeNotices({ body }: Page, entries: readonly number[]): Uint8Array {
+  const keyOffset = REQUEST_HEADER_BYTES + FIELD_BYTES;
+  let length = 0;
+  for (const keyAt of entries) length += keyOffset + keyEndOf(body, keyAt) - keyAt;
+  const frame = new Uint8Array(length);
+  const view = new DataView(frame.buffer);
+  for (let id = 0, at = 0; id < entries.length; id++) {
+    const keyAt = entries[id] as number;
+    const keyEnd = keyEndOf(body, keyAt);
+    const keyBytes = keyEnd - keyAt;
+    writeRequestHeader(
+      view,
+      at,
+      keyOffset + keyBytes,
+      id,
+      OP_GET,
+      FLAG_PEEK | FLAG_USAGE,
+      keyBytes,
+    );
+    at += REQUEST_HEADER_BYTES;
+    // Keys are short, and `set` would need a new view for each.
+    for (let n = 0; n < USAGE_BYTES; n++) frame[at + n] = body[keyEnd + FIELD_BYTES + n] as number;
+    at += FIELD_BYTES;
+    for (let from = keyAt; from < keyEnd; from++) frame[at++] = body[from] as number;
+  }
+  return frame;
+}
 
 export class ReadNotifier {
   /** Since the start: the notices sent to each peer, and the copies that peers have accepted. */
@@ -67,7 +107,8 @@ export class ReadNotifier {
       this.isBusy ||= body.length >= BUSY_BYTES;
       const page = { cursor: 0n, body };
       for (const it of [this, ...remotes.map(({ notifier }) => notifier)])
-        for (const [id, entries] of it.#entriesByOwner(page)) it.#notify(id, page, entries);
+        for (const [id, entries] of it.#entriesByOwner(page))
+          runTask(it.#notify(id, page, entries));
     }
   }
 
@@ -87,44 +128,39 @@ export class ReadNotifier {
     return byOwner;
   }
 
-  #notify(id: string, page: Page, entries: readonly number[]): void {
+  *#notify(id: string, page: Page, entries: readonly number[]): Task {
     const peer = this.#peers.get(id) ?? { unansweredBytes: 0, copies: [] };
     if (peer.unansweredBytes > MAX_UNANSWERED_BYTES || !this.#deps.isConnected(id)) return;
     this.#peers.set(id, peer);
     peer.unansweredBytes += page.body.length;
     this.stats.sent += entries.length;
-    sendNotices(this.#deps.senderTo(id), page, entries, (absent) => {
-      peer.unansweredBytes -= page.body.length;
-      const isCopying = peer.copies.length > 0;
-      if (absent.length > 0 && peer.copies.length < MAX_QUEUED_PAGES)
-        peer.copies.push({ page, absent });
-      if (!isCopying) this.#copyNext(id, peer);
-    });
-  }
-
-  #copyNext(id: string, peer: Peer): void {
-    const [next] = peer.copies;
-    if (next === undefined) {
-      if (peer.unansweredBytes === 0) this.#peers.delete(id);
-      return;
+    const send = this.#deps.senderTo(id);
+    const isAbsent = (status: number): boolean => status === STATUS.NOT_FOUND;
+    const absent = yield* selectByStatus(send, encodeNotices(page, entries), isAbsent);
+    peer.unansweredBytes -= page.body.length;
+    const isCopying = peer.copies.length > 0;
+    if (absent.length > 0 && peer.copies.length < MAX_QUEUED_PAGES) peer.copies.push(absent);
+    if (isCopying) return;
+    for (; peer.copies[0] !== undefined; peer.copies.shift()) {
+      yield* attempt(this.#fetcherFor(id).fetch(peer.copies[0]));
+      yield* execute(send, noticeFrame(peer.copies[0]));
     }
-    this.#fetcherFor(id).fetch(next.page, next.absent, () =>
-      sendNotices(this.#deps.senderTo(id), next.page, next.absent, () => {
-        peer.copies.shift();
-        this.#copyNext(id, peer);
-      }),
-    );
+    if (peer.unansweredBytes === 0) this.#peers.delete(id);
   }
 
-  /** A fetcher with its two sides swapped: it reads this node's store and merges at the peer. */
   #fetcherFor(id: string): RecordFetcher {
     const { view, progress, clock, timers, isConnected, senderTo } = this.#deps;
-    const sendLocalBatch: SendBatch = (batch) => {
+    const sendBatch: SendBatch = (batch) => {
       // Charged whether or not the peer has room for them.
       this.#bandwidth.take(batch.frame.length);
       senderTo(id)({ ...batch, fence: view.hasPrimaries ? fenceOf(view, 0, 0) : undefined });
     };
-    const deps = { clock, timers, sendRemoteBatch: this.#deps.sendLocalBatch, sendLocalBatch };
+    const deps = {
+      clock,
+      timers,
+      source: { sendBatch: this.#deps.sendLocalBatch },
+      target: { sendBatch },
+    };
     return new RecordFetcher(deps, {
       // A node that may have missed writes must not spread values whose successors were evicted.
       shouldContinue: () =>

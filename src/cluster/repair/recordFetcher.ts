@@ -1,15 +1,16 @@
 /**
- * Copies records from a peer in batches: one frame of peeks to the peer, whose responses become
- * frames of merges for the local store.
+ * Copies given keys from one store to another in batches: a frame of peeks to the source, whose
+ * responses become frames of merges for the target. Every value that is too large for the page of a
+ * walk, or is on disk, travels this way.
  *
- * A scan page does not give the sizes of its values, so the number of keys in a batch follows the
- * average size in the previous one. A batch that is far larger than expected is cut short, and the
- * rest is fetched again.
+ * The sizes of the values are unknown, so the number of keys in a batch follows the average size in
+ * the previous one. A batch that is far larger than expected is cut short, and the rest is fetched
+ * again.
  */
 
 import type { Runtime } from '../../base/runtime.js';
+import { interrupt, pause, type Task } from '../../base/task.js';
 import { versionTimeMs } from '../../base/versionTime.js';
-import { keyOfEntry, type Page } from '../../pipeline/scan.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import { encodeRequest } from '../../protocol/request.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
@@ -23,23 +24,21 @@ import {
 } from '../../protocol/wire.js';
 import { peekFlags } from '../replication/replicaRequests.js';
 import { TOMBSTONE_GRACE_MS } from '../replication/replicatedWrite.js';
-import { frameFor, type SendBatch } from './batches.js';
+import { execute, frameFor, keyOf, type StoreLink } from './batches.js';
 
 export interface RecordFetcherDeps extends Pick<Runtime, 'clock' | 'timers'> {
   /** Writes further than this in the future are deferred. Unlimited by default. */
-  readonly maxSkewMs?: number;
+  readonly maxSkewMs?: number | undefined;
   /** Larger values are skipped: a merge that exceeds the inbox would stay queued forever. */
   readonly maxValueBytes?: number;
   /** If given, a key that either store fails to read from disk is reported here and skipped. */
   readonly onUnreadable?: () => void;
   /** Asked about a key for which there is no room. If it returns true, the key is not skipped. */
   readonly waitsForRoom?: ((key: Uint8Array) => boolean) | undefined;
-  /** Sends a batch to the peer's store. */
-  readonly sendRemoteBatch: SendBatch;
-  /** Sends a batch to the local store. */
-  readonly sendLocalBatch: SendBatch;
-  /** Takes the frames of merges in place of the local store. Each is valid during the call. */
-  readonly collect?: (frame: Uint8Array, next: () => void) => void;
+  readonly source: Pick<StoreLink, 'sendBatch'>;
+  readonly target: Pick<StoreLink, 'sendBatch'>;
+  /** Takes the frames of merges in place of the target. Each is valid until the task ends. */
+  readonly collect?: (frame: Uint8Array) => Task;
 }
 
 /** The number and size of the items and tombstones applied locally. */
@@ -76,7 +75,7 @@ interface MergeFrame {
   readonly sizes: number[];
 }
 
-/** Fetches the keys of one stream or repair session. */
+/** Fetches the keys of one transfer. */
 export class RecordFetcher {
   readonly #deps: RecordFetcherDeps;
   readonly #options: FetchOptions;
@@ -90,30 +89,26 @@ export class RecordFetcher {
   }
 
   /**
-   * Fetches and merges a page's `entries`. After a failure it retries with a single key, and gives
-   * up if that fails too. One call at a time.
+   * Fetches and merges the keys of `requests`. After a failure it retries with a single key, and is
+   * interrupted if that fails too. One call at a time.
    */
-  fetch(page: Page, entries: readonly number[], done: (isComplete: boolean) => void): void {
+  *fetch(requests: readonly Uint8Array[]): Task {
     const { shouldContinue, onBatch } = this.#options;
-    if (entries.length === 0 || !shouldContinue()) {
-      done(entries.length === 0);
-      return;
-    }
-    const selected = entries.slice(0, this.#batchKeys);
-    this.#writer.clear(BATCH_BYTES);
-    const batch = new RecordBatch(this.#deps, page, selected, this.#writer);
-    batch.run(shouldContinue, () => {
+    for (let left = requests; left.length > 0; ) {
+      if (!shouldContinue()) interrupt();
+      const selected = left.slice(0, this.#batchKeys);
+      this.#writer.clear(BATCH_BYTES);
+      const batch = new RecordBatch(this.#deps, selected, this.#writer);
+      yield* batch.run(shouldContinue);
       const pauseMs = onBatch(batch);
       const retries = batch.unfinished();
+      if (selected.length === 1 && retries.length > 0) interrupt();
       const fitting = Math.floor((selected.length * BATCH_BYTES) / (batch.receivedBytes + 1));
       const wanted = Math.min(fitting, 2 * this.#batchKeys, MAX_BATCH_KEYS);
       this.#batchKeys = retries.length > 0 ? 1 : Math.max(1, wanted);
-      const next = (): void =>
-        this.fetch(page, retries.concat(entries.slice(selected.length)), done);
-      if (selected.length === 1 && retries.length > 0) done(false);
-      else if (pauseMs > 0) this.#deps.timers.after(pauseMs, next);
-      else next();
-    });
+      left = retries.concat(left.slice(selected.length));
+      yield* pause(this.#deps.timers, pauseMs);
+    }
   }
 }
 
@@ -123,42 +118,31 @@ class RecordBatch implements Applied {
   deferredUntilMs = Number.POSITIVE_INFINITY;
   receivedBytes = 0;
   readonly #deps: RecordFetcherDeps;
-  readonly #page: Page;
-  readonly #entries: readonly number[];
+  readonly #requests: readonly Uint8Array[];
   readonly #isFinished: Uint8Array;
   readonly #frames: MergeFrame[];
   readonly #nowMs: number;
 
-  constructor(
-    deps: RecordFetcherDeps,
-    page: Page,
-    entries: readonly number[],
-    writer: FrameWriter,
-  ) {
+  constructor(deps: RecordFetcherDeps, requests: readonly Uint8Array[], writer: FrameWriter) {
     this.#deps = deps;
-    this.#page = page;
-    this.#entries = entries;
-    this.#isFinished = new Uint8Array(entries.length);
+    this.#requests = requests;
+    this.#isFinished = new Uint8Array(requests.length);
     this.#frames = [{ writer, indexes: [], sizes: [] }];
     this.#nowMs = deps.clock.nowMs();
   }
 
-  /** The entries that have to be fetched again. */
-  unfinished(): number[] {
-    return this.#entries.filter((_, index) => this.#isFinished[index] === 0);
+  /** The requests that have to be fetched again. */
+  unfinished(): Uint8Array[] {
+    return this.#requests.filter((_, index) => this.#isFinished[index] === 0);
   }
 
-  run(shouldContinue: () => boolean, done: () => void): void {
-    const mergeNext = (): void => {
-      const frame = this.#frames.shift();
-      if (frame === undefined || frame.indexes.length === 0 || !shouldContinue()) done();
-      else this.#merge(frame, mergeNext);
-    };
-    this.#deps.sendRemoteBatch({
-      frame: frameFor(this.#page, this.#entries, OP_GET, peekFlags(true)),
-      onResponse: (index, response) => this.#onRecord(index, response),
-      done: mergeNext,
-    });
+  *run(shouldContinue: () => boolean): Task {
+    const peeks = frameFor(this.#requests, OP_GET, peekFlags(true));
+    yield* execute(this.#deps.source.sendBatch, peeks, (index, response) =>
+      this.#onRecord(index, response),
+    );
+    for (const frame of this.#frames)
+      if (frame.indexes.length > 0 && shouldContinue()) yield* this.#merge(frame);
   }
 
   #onRecord(index: number, response: ResponseReader): void {
@@ -192,7 +176,7 @@ class RecordBatch implements Applied {
   }
 
   #keyOf(index: number): Uint8Array {
-    return keyOfEntry(this.#page, this.#entries[index] as number);
+    return keyOf(this.#requests[index] as Uint8Array);
   }
 
   /** Encodes the same request as `mergeRequest`, without copying the value twice. */
@@ -221,24 +205,20 @@ class RecordBatch implements Applied {
     return frame;
   }
 
-  #merge({ writer, indexes, sizes }: MergeFrame, done: () => void): void {
-    if (this.#deps.collect !== undefined) {
+  *#merge({ writer, indexes, sizes }: MergeFrame): Task {
+    const { collect, target, waitsForRoom } = this.#deps;
+    if (collect !== undefined) {
       for (const index of indexes) this.#isFinished[index] = 1;
-      this.#deps.collect(writer.frame(), done);
-      return;
+      return yield* collect(writer.frame());
     }
-    this.#deps.sendLocalBatch({
-      frame: writer.frame(),
-      onResponse: (id, { status }) => {
-        const index = indexes[id] as number;
-        if (status === STATUS.NO_SPACE && this.#deps.waitsForRoom?.(this.#keyOf(index))) return;
-        if (status === STATUS.OK) {
-          this.repaired++;
-          this.bytes += sizes[id] as number;
-        } else if (!FINAL_STATUSES.includes(status) && !this.#skipUnreadable(status)) return;
-        this.#isFinished[index] = 1;
-      },
-      done,
-    });
+    for (const [id, status] of (yield* execute(target.sendBatch, writer.frame())).entries()) {
+      const index = indexes[id] as number;
+      if (status === STATUS.NO_SPACE && waitsForRoom?.(this.#keyOf(index))) continue;
+      if (status === STATUS.OK) {
+        this.repaired++;
+        this.bytes += sizes[id] as number;
+      } else if (!FINAL_STATUSES.includes(status) && !this.#skipUnreadable(status)) continue;
+      this.#isFinished[index] = 1;
+    }
   }
 }

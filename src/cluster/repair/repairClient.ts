@@ -1,16 +1,32 @@
 /** The client side of the repair protocol (`repairMessage.ts`), and requests to peers' stores. */
 
-import type { ClearVersions } from '../../base/databases.js';
-import type { Runtime } from '../../base/runtime.js';
+import { interrupt, suspend, type Task } from '../../base/task.js';
 import type { ResponseCallback } from '../../pipeline/localClient.js';
-import type { Member } from '../../topology/topology.js';
-import { decodeU64 } from '../replication/replicaRequests.js';
+import { ask } from '../../pipeline/walk.js';
+import type { Watermark } from '../../protocol/sessionToken.js';
+import { type Member, NO_DIGEST } from '../../topology/topology.js';
+import type { NodeContext } from '../replication/nodeContext.js';
+import {
+  decodeWatermarkResponse,
+  type WatermarkStatus,
+  watermarkRequest,
+} from '../replication/watermarkCheck.js';
 import type { Forwarder } from '../transport/forwarder.js';
-import { RPC_TOPICS, type Rpc, type RpcCallback } from '../transport/rpc.js';
-import type { Batch } from './batches.js';
-import { decodeClearVersions, decodeRepairResponse, encodeRepairRequest } from './repairMessage.js';
+import { RPC_TOPICS, type Rpc } from '../transport/rpc.js';
+import type { Batch, StoreLink } from './batches.js';
+import {
+  decodeRepairResponse,
+  encodeRepairRequest,
+  type RepairKind,
+  type RepairRequest,
+  type RepairResponse,
+  type RepairResult,
+} from './repairMessage.js';
+import type { RepairStats } from './repairStats.js';
 
-export interface RepairClientDeps extends Pick<Runtime, 'clock' | 'timers'> {
+export interface RepairClientDeps
+  extends Pick<NodeContext, 'clock' | 'timers' | 'view' | 'progress'> {
+  readonly stats: RepairStats;
   /** The main thread's forwarder. */
   readonly forwarder: () => Pick<Forwarder, 'request' | 'requestBatch'> | undefined;
   /** Returns the member if its replication link is up. */
@@ -19,7 +35,7 @@ export interface RepairClientDeps extends Pick<Runtime, 'clock' | 'timers'> {
 
 const TIMEOUT_MS = 2_000;
 /** Timeout for requests to a peer's store. */
-export const REQUEST_TIMEOUT_MS = 5_000;
+const REQUEST_TIMEOUT_MS = 5_000;
 
 /** Sends requests to peers. Each calls back exactly once, asynchronously. */
 export class RepairClient {
@@ -54,49 +70,58 @@ export class RepairClient {
     else transport.requestBatch(member, { ...batch, deadlineMs });
   }
 
-  /** Asks a peer's `RepairHandler`. Calls back with undefined if the peer does not respond. */
-  request(id: string, request: Uint8Array, callback: RpcCallback): void {
-    const { links } = this;
-    if (links === undefined) this.#deps.timers.soon(() => callback(undefined));
-    else links.request(id, RPC_TOPICS.replication, request, TIMEOUT_MS, callback);
+  storeOf(id: string): StoreLink {
+    return {
+      send: (request, callback) => this.sendToPeer(id, request, callback),
+      sendBatch: (batch) => this.sendBatchToPeer(id, batch),
+    };
   }
 
-  /** Asks a peer to repair from this node. The callback reports whether it responded. */
-  requestRepair(id: string, callback: (acked: boolean) => void): void {
-    this.request(id, encodeRepairRequest({ kind: 'repair' }), (response) =>
-      callback(response !== undefined),
-    );
+  /** Names the current topology in a request. */
+  get topology(): { readonly cluster: string; readonly topologyVersion: number } {
+    const { cluster = NO_DIGEST, version = 0 } = this.#deps.view.topology ?? {};
+    return { cluster, topologyVersion: version };
   }
 
-  /** Fetches the Unix time in milliseconds up to which a peer knows of all deletions. */
-  requestDeletionHorizon(id: string, callback: (horizonMs: number | undefined) => void): void {
-    this.#fetch(id, 'deletionHorizon', decodeU64, (ms) =>
-      callback(ms === undefined ? undefined : Number(ms)),
-    );
-  }
-
-  /** Fetches the latest clears that a peer knows. */
-  requestClearVersions(id: string, callback: (versions: ClearVersions | undefined) => void): void {
-    this.#fetch(id, 'clearVersion', decodeClearVersions, callback);
-  }
-
-  requestChangeCount(id: string, callback: (count: bigint | undefined) => void): void {
-    this.#fetch(id, 'changeCount', decodeU64, callback);
-  }
-
-  #fetch<T>(
+  /** Returns undefined if the peer does not respond. */
+  *request<Kind extends RepairKind>(
     id: string,
-    kind: 'deletionHorizon' | 'clearVersion' | 'changeCount',
-    decode: (body: Uint8Array) => T | undefined,
-    callback: (value: T | undefined) => void,
-  ): void {
-    if (!this.isConnected(id)) {
-      this.#deps.timers.soon(() => callback(undefined));
-      return;
-    }
-    this.request(id, encodeRepairRequest({ kind }), (response) => {
-      const decoded = decodeRepairResponse(response);
-      callback(decoded?.kind === 'ok' ? decode(decoded.body) : undefined);
+    request: RepairRequest & { kind: Kind },
+  ): Task<RepairResponse<Kind> | undefined> {
+    const { links } = this;
+    const { timers, stats } = this.#deps;
+    const body = encodeRepairRequest(request);
+    const response = yield* suspend<Uint8Array | undefined>((resume) => {
+      if (links === undefined) timers.soon(() => resume(undefined));
+      else links.request(id, RPC_TOPICS.replication, body, TIMEOUT_MS, resume);
     });
+    if ('cutoffMs' in request) stats.digestBytes += body.length + (response?.length ?? 0);
+    return response && decodeRepairResponse<Kind>(request.kind, response);
+  }
+
+  /** Is interrupted unless the peer responds, and both nodes have the same topology throughout. */
+  *requestStatus(id: string): Task<RepairResult<'status'>> {
+    const { view, progress } = this.#deps;
+    const { topology } = view;
+    const status = yield* this.request(id, {
+      kind: 'status',
+      ...this.topology,
+      run: progress.runId,
+    });
+    return typeof status === 'object' && view.topology === topology ? status : interrupt();
+  }
+
+  /** Returns the Unix time in milliseconds up to which a peer knows of all deletions. */
+  *requestDeletionHorizon(id: string): Task<number | undefined> {
+    const timeMs = this.isConnected(id) && (yield* this.request(id, { kind: 'deletionHorizon' }));
+    return typeof timeMs === 'number' ? timeMs : undefined;
+  }
+
+  /** See `watermarkCheck.ts`. */
+  *checkWatermark(id: string, watermark: Watermark | undefined): Task<WatermarkStatus | undefined> {
+    const { view, progress } = this.#deps;
+    const check = { ...this.topology, id: view.self, runId: progress.runId, watermark };
+    const response = yield* ask(this.storeOf(id).send, watermarkRequest(check, REQUEST_TIMEOUT_MS));
+    return response && decodeWatermarkResponse(response);
   }
 }

@@ -1,285 +1,249 @@
 /**
- * One anti-entropy repair session: pulls every key for which a peer has a newer version. Both nodes
- * build a hash tree (`hashTree.ts`) over the keys they share. If the top levels match, the session
- * ends after about 1.5 KB of traffic. Otherwise it descends into the differing branches:
+ * One repair session: afterwards this node has every selected key that a peer had at its start, in
+ * that version or a newer one, unless it has evicted the key. Repair only pulls; the peer runs its
+ * own session for the other direction.
  *
- *   groups ─▶ slots ─▶ leaves ─▶ keys ─▶ records
+ *   missed clears ─┬ with a checkpoint ─▶ the peer's changes since then
+ *                  └ without ─▶ compare hash trees ─▶ the changes since the peer's tree
+ *                                                  ─▶ the keys of the leaves that differ
  *
- * Any missed CLEAR is applied first. If too many keys differ to list them, the session scans all
- * the peer's keys and filters by leaf. A concurrent write looks like a difference and costs one
- * extra key lookup.
- *
- * Repair only pulls; the peer runs its own session for the other direction. If both nodes have the
- * same version with different contents, each fetches the other's and the merge picks the winner.
+ * A *periodic* session has a checkpoint and compares trees as well, to find what no event has
+ * announced. Nothing relies on that part, so it leaves out live writes, and its work is limited.
  */
-import type { Random } from '../../base/random.js';
-import { slotOf } from '../../base/slot.js';
-import { entriesOf, type KeyFilter, type ScanEntry, selectEntries } from '../../pipeline/scan.js';
-import type { RpcCallback } from '../transport/rpc.js';
-import { countKeys, type Depth, DIGEST_WORDS, diffDigests, FANOUT, HashTree } from './hashTree.js';
+import { attempt, interrupt, pause, type Task } from '../../base/task.js';
+import { versionTimeMs } from '../../base/versionTime.js';
+import { ask, bitMask, hasBit, type Selection, selectsNothing } from '../../pipeline/walk.js';
+import { DIGEST_LEAVES } from '../../store/geometry.js';
+import { isMerged, replicatedClearRequest } from '../replication/replicaRequests.js';
+import type { StoreLink } from './batches.js';
+import { type HashTree, leafBitsFor, TreeDifference } from './hashTree.js';
+import { type HashTreeCache, PERIODIC_PAUSE_MS } from './hashTreeCache.js';
+import type { RepairClient } from './repairClient.js';
 import {
-  buildHashTree,
-  LIST_KEYS_MAX,
-  listLeafKeys,
-  type SharedKeyFilter,
-} from './hashTreeBuilder.js';
-import { pullKeysInUse } from './keysInUse.js';
-import { type Applied, RecordFetcher } from './recordFetcher.js';
-import {
-  decodeRepairResponse,
-  decodeWords,
-  encodeRepairRequest,
-  LIST_LEAVES_MAX,
+  GROUPS_PER_REQUEST,
+  type RepairKind,
   type RepairRequest,
-  type RepairResponse,
+  type RepairResult,
 } from './repairMessage.js';
-import { applyMissedClear, type StreamDeps, streamFrom } from './streaming.js';
-import { compareVersions } from './versionComparison.js';
+import {
+  type TransferDeps,
+  type TransferOptions,
+  type TransferStep,
+  transfer,
+} from './transfer.js';
 
-export interface RepairSessionDeps extends StreamDeps {
-  readonly random: Random;
-  /** Sends a request to the peer's `RepairHandler`. Calls back exactly once, asynchronously. */
-  readonly sendToHandler: (request: Uint8Array, callback: RpcCallback) => void;
-  /** Identifies the topology that determines which keys are shared. */
-  readonly cluster: string;
-  readonly topologyVersion: number;
-  readonly isShared: SharedKeyFilter;
-  /** Also takes over the keys that a healthy peer has in use; see `pullKeysInUse`. */
-  readonly pullsKeysInUse?: boolean;
-  /** Returning false aborts the session. */
-  readonly shouldContinue: () => boolean;
+export interface RepairSessionDeps extends TransferDeps {
+  readonly target: StoreLink;
+  readonly client: Pick<RepairClient, 'request' | 'topology'>;
+  readonly trees: HashTreeCache;
 }
 
-export interface RepairReport extends Applied {
+export interface RepairSessionOptions
+  extends Pick<TransferOptions, 'ignoresWatermark' | 'shouldContinue'> {
+  readonly peer: string;
+  /** Whole partitions of the current topology. */
+  readonly selection: Selection;
+  /** This node has the peer's selected keys from before this checkpoint. */
+  readonly checkpoint?: number | undefined;
+  /** Makes the session periodic, and limits the keys that it compares in vain. */
+  readonly maxEqualKeys?: number | undefined;
+  /** Where an earlier session has stopped in the leaves that differ. */
+  readonly cursor?: bigint | undefined;
+  /** The peer's keys in use whose read notices this node lacks (ADR 72). */
+  readonly keysInUse?: 'changed' | 'all' | undefined;
+  /** Returns the pause before the next step, in milliseconds. */
+  readonly onStep?: (step: TransferStep) => number;
+}
+
+export class RepairReport {
   /** Whether all keys were compared and fetched, apart from those with future timestamps. */
-  readonly complete: boolean;
-  /** Whether some keys remain unchecked because a request failed. */
-  readonly failed: boolean;
-  /** Whether the peer was not recovering when the session began. */
-  readonly peerHealthy: boolean;
-  /** Slots that differed, and keys examined. */
-  readonly slots: number;
-  readonly keys: number;
-  /** Bytes of digests and key lists, in both directions. */
-  readonly digestBytes: number;
+  complete = false;
+  /** See `RepairSessionOptions`. */
+  cursor = 0n;
+  /** See `TransferStep` and `RepairStats`. */
+  deferredUntilMs = Number.POSITIVE_INFINITY;
+  repaired = 0;
+  bytes = 0;
+  keys = 0;
+  examinedKeys = 0;
+  slots = 0;
+  busyMs = 0;
 }
 
 /** Attempts per request before the session fails. */
 const MAX_ATTEMPTS = 4;
-/** Polling interval while the peer is scanning. */
-const POLL_INTERVAL_MS = 100;
-/** Digests per request, about 25 KB. */
-const DIGESTS_PER_REQUEST = 2048;
-/** Pause between streamed pages, to limit the impact on client traffic. */
-const STREAM_PAUSE_MS = 4;
+/** While a tree is being built, the interval of the polls doubles between these. */
+const POLL_MS = { min: 4, max: 100 };
+/** A periodic session leaves this many leaves to the next, if live writes explain them all. */
+const MAX_SKIPPED_LEAVES = DIGEST_LEAVES / 16;
 
-const keyString = ({ key }: ScanEntry): string => Buffer.from(key).toString('latin1');
-
-/** Runs a repair session against one peer. Never throws. */
 export class RepairSession {
+  /** It is up to date while the session runs. */
+  readonly report = new RepairReport();
   readonly #deps: RepairSessionDeps;
-  readonly #done: (report: RepairReport) => void;
-  readonly #tree: HashTree;
-  readonly #seed: number;
-  readonly #fetcher: RecordFetcher;
-  readonly #localKeys = new Map<string, ScanEntry>();
-  readonly #totals = {
-    deferredUntilMs: Number.POSITIVE_INFINITY,
-    peerHealthy: false,
-    slots: 0,
-    keys: 0,
-    digestBytes: 0,
-    repaired: 0,
-    bytes: 0,
-  };
-  #treeId = 0;
-  #hasUncheckedKeys = false;
+  readonly #options: RepairSessionOptions;
+  readonly #topology: RepairClient['topology'];
+  readonly #isPeriodic: boolean;
 
-  constructor(deps: RepairSessionDeps, done: (report: RepairReport) => void) {
+  constructor(deps: RepairSessionDeps, options: RepairSessionOptions) {
     this.#deps = deps;
-    this.#done = done;
-    this.#seed = deps.random.below(2 ** 32);
-    this.#tree = new HashTree(this.#seed);
-    const onBatch = (applied: Applied): number => {
-      this.#addApplied(applied);
-      return 0;
-    };
-    this.#fetcher = new RecordFetcher(deps, { shouldContinue: deps.shouldContinue, onBatch });
+    this.#options = options;
+    this.#topology = deps.client.topology;
+    this.#isPeriodic = options.checkpoint !== undefined && options.maxEqualKeys !== undefined;
+    this.report.cursor = options.cursor ?? 0n;
   }
 
-  start(): void {
-    const { cluster, topologyVersion } = this.#deps;
-    this.#request({ kind: 'begin', cluster, topologyVersion, seed: this.#seed }, ({ body }) => {
-      const [treeId = 0, recovering = 1] = decodeWords(body);
-      this.#treeId = treeId;
-      this.#totals.peerHealthy = recovering === 0;
-      applyMissedClear(this.#deps, ({ failed, deferredUntilMs }) => {
-        this.#totals.deferredUntilMs = deferredUntilMs;
-        if (failed) this.#finish(false);
-        else this.#pullKeysInUse(() => this.#buildLocalTree());
-      });
-    });
+  /** Is never interrupted. */
+  *run(): Task<RepairReport> {
+    const { report } = this;
+    report.complete = (yield* attempt(this.#repair())) && this.#options.shouldContinue();
+    return report;
   }
 
-  #pullKeysInUse(done: () => void): void {
-    const { pullsKeysInUse, isShared, shouldContinue } = this.#deps;
-    const isWanted: KeyFilter = (bytes, start, end) =>
-      isShared(slotOf(bytes, start, end), bytes, start, end);
-    if (!pullsKeysInUse || !this.#totals.peerHealthy) done();
-    else pullKeysInUse(this.#deps, this.#fetcher, isWanted, shouldContinue, done);
+  *#repair(): Task {
+    const { selection, checkpoint, keysInUse } = this.#options;
+    yield* this.#applyMissedClears();
+    if (selectsNothing(selection)) return;
+    if (checkpoint !== undefined)
+      yield* this.#pull({ selection: { ...selection, changedSince: checkpoint } });
+    if (checkpoint === undefined || this.#isPeriodic) yield* this.#repairByTrees();
+    // The copies may have displaced keys in use. A store that evicts nothing has lost none.
+    if (keysInUse === 'all' && this.#deps.store.hasEvicted) yield* this.#pullKeysInUse(selection);
+    else if (checkpoint !== undefined)
+      yield* this.#pullKeysInUse({ ...selection, changedSince: checkpoint });
   }
 
-  #buildLocalTree(): void {
-    buildHashTree(this.#deps, this.#tree, (complete) => {
-      if (complete) this.#compareTrees();
-      else this.#finish(false);
-    });
-  }
-
-  #finish(complete: boolean): void {
-    if (complete && this.#totals.repaired > 0) this.#pullKeysInUse(() => this.#report(true));
-    else this.#report(complete);
-  }
-
-  #report(complete: boolean): void {
-    const failed = this.#hasUncheckedKeys;
-    this.#done({ ...this.#totals, failed, complete: complete && !failed });
-  }
-
-  /** Sends a request, retrying and polling as needed. Ends the session on failure. */
-  #request(request: RepairRequest, next: (response: RepairResponse) => void): void {
-    const bytes = encodeRepairRequest(request);
-    const { sendToHandler, timers, shouldContinue } = this.#deps;
-    const step = (attempts: number): void => {
-      if (attempts === MAX_ATTEMPTS || !shouldContinue()) {
-        this.#finish(false);
-        return;
-      }
-      this.#totals.digestBytes += bytes.length;
-      sendToHandler(bytes, (received) => {
-        this.#totals.digestBytes += received?.length ?? 0;
-        const response = decodeRepairResponse(received);
-        if (response === undefined) step(attempts + 1);
-        else if (response.kind === 'pending') timers.after(POLL_INTERVAL_MS, () => step(0));
-        else if (response.kind === 'rejected') this.#finish(false);
-        else next(response);
-      });
-    };
-    step(0);
-  }
-
-  #compareTrees(): void {
-    this.#diffLevel('groups', [0], (groups) => {
-      this.#diffLevel('slots', groups, (slots) => {
-        this.#totals.slots = slots.length;
-        this.#diffLevel('leaves', slots, (leaves, keys) => this.#repairLeaves(leaves, keys));
-      });
-    });
-  }
-
-  /** Finds the children of `parents` that differ, and the number of keys the peer has in them. */
-  #diffLevel(
-    depth: Depth,
-    parents: readonly number[],
-    next: (indexes: number[], keys: number) => void,
-  ): void {
-    const width = FANOUT[depth];
-    const batchSize = Math.max(1, Math.floor(DIGESTS_PER_REQUEST / width));
-    const found: number[] = [];
-    let keys = 0;
-    const step = (at: number): void => {
-      if (at >= parents.length) {
-        next(found, keys);
-        return;
-      }
-      const batch = parents.slice(at, at + batchSize);
-      this.#request(
-        { kind: 'digests', treeId: this.#treeId, depth, parents: batch },
-        ({ body }) => {
-          const words = decodeWords(body);
-          for (const [n, parent] of batch.entries()) {
-            const theirs = words.subarray(n * DIGEST_WORDS * width, (n + 1) * DIGEST_WORDS * width);
-            const indexes = diffDigests(this.#tree.children(depth, parent), theirs);
-            keys += countKeys(theirs, indexes);
-            for (const index of indexes) found.push(parent * width + index);
-          }
-          step(at + batch.length);
-        },
-      );
-    };
-    step(0);
-  }
-
-  #repairLeaves(leaves: readonly number[], keys: number): void {
-    if (leaves.length === 0) this.#finish(true);
-    else if (leaves.length > LIST_LEAVES_MAX || keys > LIST_KEYS_MAX) this.#streamLeaves(leaves);
-    else {
-      this.#request({ kind: 'list', treeId: this.#treeId, leaves }, ({ kind }) => {
-        if (kind === 'tooMany') this.#streamLeaves(leaves);
-        else this.#listLocalKeys(leaves);
-      });
+  /** CLEAR leaves no tombstones, so no comparison of keys would find a missed one. */
+  *#applyMissedClears(): Task {
+    const { target, clock, maxSkewMs = Number.POSITIVE_INFINITY } = this.#deps;
+    const { report } = this;
+    for (const [clearTarget, version] of (yield* this.#request({
+      kind: 'clearVersion',
+    })).entries()) {
+      if (version === 0n) continue;
+      const dueMs = versionTimeMs(version) - maxSkewMs;
+      if (dueMs > clock.nowMs()) report.deferredUntilMs = Math.min(report.deferredUntilMs, dueMs);
+      else if (!isMerged(yield* ask(target.send, replicatedClearRequest(clearTarget, version))))
+        interrupt();
     }
   }
 
-  /** Lists the local keys in `leaves` to detect ties: the same version with different contents. */
-  #listLocalKeys(leaves: readonly number[]): void {
-    listLeafKeys(this.#deps, this.#tree, new Set(leaves), (keys) => {
-      for (const entry of keys ?? []) this.#localKeys.set(keyString(entry), entry);
-      this.#repairPage(0);
-    });
+  *#repairByTrees(): Task {
+    const { selection: shared } = this.#options;
+    const { report } = this;
+    const { checkpoint, leaves, lasting, ownKeys, peerKeys } = yield* this.#compareTrees();
+    if (this.#isPeriodic && lasting === 0 && leaves.size <= MAX_SKIPPED_LEAVES) return;
+    const leafBits = leafBitsFor(shared);
+    const selection = {
+      ...shared,
+      leafBits,
+      mask: bitMask(DIGEST_LEAVES, (leaf) => leaves.has(leaf)),
+    };
+    const expectsMissing = 2 * ownKeys < peerKeys;
+    report.slots = new Set([...leaves].map((leaf) => leaf >> leafBits)).size;
+    if (expectsMissing && report.cursor === 0n) yield* this.#pullKeysInUse(selection, true);
+    if (!this.#isPeriodic) {
+      // These come first, so that a cursor stands for all keys before it.
+      const mask = bitMask(
+        DIGEST_LEAVES,
+        (leaf) => hasBit(shared.mask, leaf >> leafBits) && !hasBit(selection.mask, leaf),
+      );
+      yield* this.#pull({ selection: { ...selection, mask, changedSince: checkpoint } });
+    }
+    const maxEqualKeys = this.#isPeriodic ? this.#options.maxEqualKeys : undefined;
+    // Few keys need no limit, and so no cursor from the last period.
+    if (maxEqualKeys !== undefined && peerKeys <= maxEqualKeys) report.cursor = 0n;
+    yield* this.#pull({ selection, expectsMissing, maxEqualKeys, cursor: report.cursor });
   }
 
-  #repairPage(from: number): void {
-    this.#request({ kind: 'page', treeId: this.#treeId, from }, ({ body }) => {
-      const page = { cursor: 0n, body };
-      const entries = selectEntries(page, () => true);
-      if (entries.length === 0) {
-        this.#finish(true);
-        return;
-      }
-      const listed = entriesOf(page);
-      const ties = new Set(entries.filter((_, n) => this.#isTie(listed[n] as ScanEntry)));
-      compareVersions(this.#deps.sendLocalBatch, page, entries, false, ({ missing, known }) => {
-        const wanted = missing.concat(known.filter((entry) => ties.has(entry)));
-        this.#fetcher.fetch(page, wanted, (isComplete) => {
-          this.#hasUncheckedKeys ||= !isComplete || missing.length + known.length < entries.length;
-          this.#totals.keys += entries.length;
-          this.#repairPage(from + entries.length);
-        });
+  *#compareTrees(): Task<TreeDifference & { readonly checkpoint: number }> {
+    const { trees } = this.#deps;
+    const { selection } = this.#options;
+    const mask = selection.mask?.every((bits) => bits === 0xff) ? undefined : selection.mask;
+    const isPeriodic = this.#isPeriodic;
+    const name = { ...this.#topology, cutoffMs: trees.chooseCutoffMs(), isPeriodic };
+    // Both nodes walk at the same time, so that few writes come between.
+    trees.get(name.cutoffMs, isPeriodic);
+    const { sums, checkpoint } = yield* this.#request({ kind: 'groups', ...name, mask });
+    const tree = yield* this.#ownTree(name.cutoffMs);
+    const difference = new TreeDifference();
+    for (const left = tree.differingGroups(sums, mask, isPeriodic); left.length > 0; ) {
+      const groups = left.splice(0, GROUPS_PER_REQUEST);
+      const leaves = yield* this.#request({ kind: 'leaves', ...name, groups });
+      for (const [n, group] of groups.entries())
+        tree.compareLeaves(group, leaves[n] ?? interrupt(), mask, isPeriodic, difference);
+    }
+    return { ...difference, checkpoint };
+  }
+
+  *#ownTree(cutoffMs: number): Task<HashTree> {
+    const { trees, timers, client } = this.#deps;
+    for (let polls = 0; this.#options.shouldContinue(); polls++) {
+      // Another topology may have other partitions.
+      if (client.topology.topologyVersion !== this.#topology.topologyVersion) break;
+      const tree = trees.get(cutoffMs, this.#isPeriodic);
+      if (tree !== undefined) return tree;
+      yield* pause(timers, pollDelayMs(polls));
+    }
+    return interrupt();
+  }
+
+  /** The store has evicted such keys by mistake. A copy still passes no tombstone and no clear. */
+  *#pullKeysInUse(from: Selection, expectsMissing = false): Task {
+    const selection = { ...from, isInUseOnly: true };
+    if (this.#options.keysInUse)
+      yield* this.#pull({ selection, expectsMissing, ignoresWatermark: true });
+  }
+
+  *#pull(options: Omit<TransferOptions, 'shouldContinue' | 'onStep'>): Task {
+    const { ignoresWatermark, shouldContinue } = this.#options;
+    const { clock, trees } = this.#deps;
+    const { report } = this;
+    let beganMs = clock.monotonicMs();
+    const onStep = (step: TransferStep): number => {
+      if (options.cursor !== undefined) report.cursor = step.cursor;
+      for (const name of ['repaired', 'bytes', 'keys', 'examinedKeys'] as const)
+        report[name] += step[name];
+      report.deferredUntilMs = Math.min(report.deferredUntilMs, step.deferredUntilMs);
+      report.busyMs += Math.max(0, clock.monotonicMs() - beganMs);
+      const pauseMs =
+        this.#options.onStep?.({ ...step, cursor: report.cursor }) ??
+        (this.#isPeriodic ? PERIODIC_PAUSE_MS : 0);
+      beganMs = clock.monotonicMs() + pauseMs;
+      return pauseMs;
+    };
+    const before = report.repaired;
+    try {
+      const cursor = yield* transfer(this.#deps, {
+        ignoresWatermark,
+        ...options,
+        shouldContinue,
+        onStep,
       });
-    });
+      if (options.cursor !== undefined) report.cursor = cursor;
+    } finally {
+      // The next peer would otherwise be asked for the same leaves.
+      if (options.cursor !== undefined && report.repaired > before) trees.expire();
+    }
   }
 
-  #isTie(entry: ScanEntry): boolean {
-    const local = this.#localKeys.get(keyString(entry));
-    return local?.version === entry.version && local.fingerprint !== entry.fingerprint;
+  /** Sends a request, retrying and polling as needed. */
+  *#request<Kind extends RepairKind>(
+    request: RepairRequest & { kind: Kind },
+  ): Task<RepairResult<Kind>> {
+    const { client, timers } = this.#deps;
+    const { peer, shouldContinue } = this.#options;
+    for (let failures = 0, polls = 0; failures < MAX_ATTEMPTS && shouldContinue(); ) {
+      const response = yield* client.request<Kind>(peer, request);
+      if (response === 'rejected' || !shouldContinue()) break;
+      failures = response === undefined ? failures + 1 : 0;
+      if (response === 'pending') yield* pause(timers, pollDelayMs(polls++));
+      else if (response !== undefined) return response;
+    }
+    return interrupt();
   }
+}
 
-  #addApplied({ repaired, bytes, deferredUntilMs }: Applied): void {
-    this.#totals.deferredUntilMs = Math.min(this.#totals.deferredUntilMs, deferredUntilMs);
-    this.#totals.repaired += repaired;
-    this.#totals.bytes += bytes;
-  }
-
-  #streamLeaves(leaves: readonly number[]): void {
-    const { isShared, shouldContinue } = this.#deps;
-    const leafSet = new Set(leaves);
-    const isWanted = (key: Uint8Array): boolean => {
-      const slot = slotOf(key);
-      if (!isShared(slot, key, 0, key.length)) return false;
-      return leafSet.has(this.#tree.leafOf(slot, key, 0, key.length));
-    };
-    const onPage = (page: Applied & { readonly keys: number }): number => {
-      this.#totals.keys += page.keys;
-      this.#addApplied(page);
-      return STREAM_PAUSE_MS;
-    };
-    streamFrom(this.#deps, {
-      cursor: 0n,
-      isWanted,
-      onPage,
-      shouldContinue,
-      done: ({ complete }) => this.#finish(complete),
-    });
-  }
+function pollDelayMs(polls: number): number {
+  return Math.min(POLL_MS.min * 2 ** polls, POLL_MS.max);
 }

@@ -8,11 +8,13 @@ import { MemberStream, type MemberStreamDeps } from './memberStream.js';
 import type { NodeContext } from './nodeContext.js';
 import type { OutboxLimits } from './outbox.js';
 import type { ReplicationFailover } from './replicationFailover.js';
+import { NO_RUN_ID } from './replicationProgress.js';
 
 /** Starts anti-entropy repair in either direction. */
 export interface RepairTrigger {
   /** Schedules a repair of this node from a peer. */
   schedule(id: string): void;
+  scheduleAll(): void;
   /** Asks a peer to repair from this node. The callback reports whether it responded. */
   requestRepair(id: string, callback: (acked: boolean) => void): void;
 }
@@ -102,6 +104,8 @@ export class PeerState extends MemberStream {
     if (run !== undefined && run !== progress.runIdOf(this.row)) {
       // The peer restarted and may have lost the hints it had applied.
       this.hintDispatcher.abandonBatch();
+      // Its last writes may have reached only other owners, without gossip noticing the failure.
+      if (progress.runIdOf(this.row) !== NO_RUN_ID) repairs.scheduleAll();
       progress.setPeerRunId(this.row, run);
     }
     this.sender.connect(send, maxFrameBytes);

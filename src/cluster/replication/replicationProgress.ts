@@ -73,7 +73,7 @@ const ROUND_BITS = 44;
 const REPAIR_REQUESTED = 24;
 const PEER_STATE = 25;
 /** Placeholder for an unknown run id. */
-const NO_RUN_ID = '0'.repeat(16);
+export const NO_RUN_ID = '0'.repeat(16);
 /** The repaired generation until the first repair from the peer's current run. */
 const NO_GENERATION = -1;
 const ID_BYTES_MAX = 64;

@@ -16,6 +16,8 @@ export const RESIDENT_SET = 'RESIDENT';
 export const LOCK = 'LOCK';
 /** A file that exists while the folder may be missing acknowledged writes. */
 export const UNCLEAN_SHUTDOWN_MARKER = 'cluster.gap';
+/** How far the log has the keys of each peer. It is void once the log has lost older records. */
+export const REPAIR_CHECKPOINTS = 'cluster.checkpoints';
 
 /** Not `.log`, so that log rotation and cleanup tools leave these files alone. */
 const SUFFIX = '.orlop';

@@ -15,6 +15,7 @@ import {
   DAMAGED_SUFFIX,
   logFileName,
   logPath,
+  REPAIR_CHECKPOINTS,
   UNCLEAN_SHUTDOWN_MARKER,
 } from '../disk/fileNames.js';
 import { BLOCK_HEADER_BYTES, FLAG_LAST } from '../format/block.js';
@@ -66,6 +67,8 @@ export function salvageFolder(deps: SalvageDeps, folder: string): SalvageReport 
   for (const { belongsToLog, number } of damaged)
     if (belongsToLog) requireKey(device, logPath(folder, number));
   const isIntact = found.problem === undefined && damaged.length === 0;
+  if (!isIntact && device.list(folder).includes(REPAIR_CHECKPOINTS))
+    device.remove(join(folder, REPAIR_CHECKPOINTS));
   if (!isIntact) replaceFile(device, folder, UNCLEAN_SHUTDOWN_MARKER, new Uint8Array(0));
   if (found.problem !== undefined) replaceManifest(device, folder, manifest);
   const salvaged: SalvagedFile[] = [];

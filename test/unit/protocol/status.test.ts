@@ -79,8 +79,9 @@ describe('docs/internals/protocol.md matches the wire constants', () => {
         command.category === 'read' ? 'TOMBSTONE' : 'INSPECT',
         command.name === 'merge' ? 'RETURN_OLD' : 'EDIT_RECORD',
         ...['RANK', 'WITH_RANK'],
-        ...(command.name === 'get' ? ['LIMIT'] : ['USAGE']),
-        command.name === 'scan' ? 'IF_PRESENT' : 'IN_USE',
+        ...(command.name === 'get'
+          ? ['LIMIT', 'DELTA', 'INITIAL']
+          : ['USAGE', 'OFFER', 'FINGERPRINT']),
       ];
       const known = flags
         .filter(([name, mask]) => command.flags & mask && !otherNames.includes(name))

@@ -8,7 +8,8 @@
  * the tie. Replaying the data log then gives the same result, and the primary's later writes are
  * newer still.
  */
-import { entriesOf, scanPages, type VersionedKey } from '../../../pipeline/scan.js';
+import { all, interrupt, type Task } from '../../../base/task.js';
+import { ask, OFFERS, type Selection, walk } from '../../../pipeline/walk.js';
 import type { NodeContext } from '../../replication/nodeContext.js';
 import {
   decodeReplicaResponse,
@@ -17,94 +18,70 @@ import {
   peekRequest,
   type ReplicaResponse,
 } from '../../replication/replicaRequests.js';
-import type { RollbackRequest } from '../operations.js';
+import { hasOffered, keyOf, selectByStatus, versionOf } from '../batches.js';
 import type { RepairClient } from '../repairClient.js';
-import { mapConcurrently } from '../streaming.js';
+import type { RepairStats } from '../repairStats.js';
 
-export interface RollbackDeps extends Pick<NodeContext, 'clock' | 'timers' | 'sendLocal'> {
-  readonly client: Pick<RepairClient, 'sendToPeer'>;
+export interface RollbackDeps extends Pick<NodeContext, 'clock' | 'sendLocal'> {
+  readonly client: Pick<RepairClient, 'storeOf'>;
   readonly progress: Pick<NodeContext['progress'], 'isPeerRecovering'>;
+  readonly stats: RepairStats;
 }
 
-/** The result for one key; undefined if a request failed. */
-type Outcome = 'kept' | 'rolledBack' | undefined;
+export interface RollbackOptions {
+  /** The local keys that `primary` leads, and may lack. */
+  readonly selection: Selection;
+  readonly primary: string;
+  /** A key's in-sync owners, primary first. */
+  readonly successorsOf: (key: Uint8Array) => readonly string[];
+  readonly shouldContinue: () => boolean;
+}
 
-const PAGE_KEYS = 64;
-const PAUSE_MS = 1;
+/** The keys that the primary lacks are checked one by one, this many at once. */
+const CONCURRENT_KEYS = 64;
 
-/** Scans all local keys and rolls back the divergent ones. Never throws. */
-export function rollBackDivergentWrites(deps: RollbackDeps, request: RollbackRequest): void {
-  const { successorsOf, shouldContinue, done } = request;
+/** Returns the number of keys that it has rolled back. */
+export function* rollBackDivergentWrites(
+  deps: RollbackDeps,
+  options: RollbackOptions,
+): Task<number> {
+  const { selection, primary, successorsOf, shouldContinue } = options;
+  const { sendBatch } = deps.client.storeOf(primary);
+  const rollBack = (offer: Uint8Array): Task<boolean> =>
+    rollBackKey(deps, successorsOf(keyOf(offer)), keyOf(offer), versionOf(offer));
   let rolledBack = 0;
-  scanPages({
-    timers: deps.timers,
-    send: deps.sendLocal,
-    pageKeys: PAGE_KEYS,
-    shouldContinue,
-    onPage: (page, next) => {
-      const rollBack = (entry: VersionedKey, callback: (outcome: Outcome) => void): void =>
-        rollBackKey(deps, successorsOf(entry.key), entry, callback);
-      mapConcurrently(entriesOf(page), rollBack, (outcomes) => {
-        rolledBack += outcomes.filter((outcome) => outcome === 'rolledBack').length;
-        if (outcomes.includes(undefined)) done({ complete: false, rolledBack });
-        else next(PAUSE_MS);
-      });
-    },
-    done: (complete) => done({ complete, rolledBack }),
+  yield* walk(deps.sendLocal, selection, OFFERS, function* ({ frame, examinedKeys }) {
+    deps.stats.examinedKeys += examinedKeys;
+    const offers = yield* selectByStatus(sendBatch, frame, (status) => !hasOffered(status));
+    do {
+      if (!shouldContinue()) interrupt();
+      rolledBack += (yield* all(offers.splice(0, CONCURRENT_KEYS).map(rollBack))).filter(
+        Boolean,
+      ).length;
+    } while (offers.length > 0);
   });
+  return rolledBack;
 }
 
-function rollBackKey(
-  deps: RollbackDeps,
+/** Returns false if the key stays as it is. */
+function* rollBackKey(
+  { client, progress, sendLocal, clock }: RollbackDeps,
   successors: readonly string[],
-  entry: VersionedKey,
-  callback: (outcome: Outcome) => void,
-): void {
+  key: Uint8Array,
+  version: bigint,
+): Task<boolean> {
+  function* peek(id: string, withValue: boolean): Task<ReplicaResponse> {
+    const response = yield* ask(client.storeOf(id).send, peekRequest(key, withValue));
+    return (response && decodeReplicaResponse(id, response)) ?? interrupt();
+  }
   const [primary] = successors;
-  if (primary === undefined) {
-    callback('kept');
-    return;
-  }
   // The local version was read first, so if all successors are older it did not come from them.
-  anyReplicaHas(deps, successors, entry, (exists) => {
-    if (exists !== false) callback(exists && 'kept');
-    // This node and a successor that has since lost its data may have formed the write quorum.
-    else if (successors.some((id) => deps.progress.isPeerRecovering(id))) callback('kept');
-    else overwrite(deps, primary, entry, callback);
-  });
-}
-
-/** Asks the nodes in order whether any has this version or newer; undefined if one fails. */
-function anyReplicaHas(
-  deps: RollbackDeps,
-  [id, ...others]: readonly string[],
-  entry: VersionedKey,
-  callback: (exists: boolean | undefined) => void,
-): void {
-  if (id === undefined) {
-    callback(false);
-    return;
-  }
-  deps.client.sendToPeer(id, peekRequest(entry.key, false), (response) => {
-    const replica = response && decodeReplicaResponse(id, response);
-    if (replica === undefined) callback(undefined);
-    else if ((replica.version ?? 0n) >= entry.version) callback(true);
-    else anyReplicaHas(deps, others, entry, callback);
-  });
-}
-
-function overwrite(
-  { client, sendLocal, clock }: RollbackDeps,
-  primary: string,
-  { key, version }: VersionedKey,
-  callback: (outcome: Outcome) => void,
-): void {
-  client.sendToPeer(primary, peekRequest(key, true), (response) => {
-    const replica = response && decodeReplicaResponse(primary, response);
-    const request = replica && mergeRequest(key, superseding(replica, version), clock.nowMs());
-    if (request === undefined) callback(undefined);
-    else sendLocal(request, (merged) => callback(isMerged(merged) ? 'rolledBack' : undefined));
-  });
+  for (const id of successors)
+    if (((yield* peek(id, false)).version ?? 0n) >= version) return false;
+  // This node and a successor that has since lost its data may have formed the write quorum.
+  if (primary === undefined || successors.some((id) => progress.isPeerRecovering(id))) return false;
+  const state = superseding(yield* peek(primary, true), version);
+  return isMerged(yield* ask(sendLocal, mergeRequest(key, state, clock.nowMs()))) || interrupt();
 }
 
 /** Returns `replica`'s state with a version that supersedes `version`. */

@@ -16,8 +16,9 @@
  * A single-node cluster cannot miss deletions.
  */
 import { messageOf } from '../../../base/errors.js';
+import { all, attempt, interrupt, runTask, type Task } from '../../../base/task.js';
 import { versionTimeMs } from '../../../base/versionTime.js';
-import { entriesOf, type ScanEntry, scanPages } from '../../../pipeline/scan.js';
+import { ask, OFFERS, walk } from '../../../pipeline/walk.js';
 import { STATUS } from '../../../protocol/status.js';
 import { LEVEL_ALL } from '../../../protocol/wire.js';
 import type { NodeContext } from '../../replication/nodeContext.js';
@@ -28,8 +29,9 @@ import {
 } from '../../replication/replicaRequests.js';
 import type { ReplicaState } from '../../replication/replicaState.js';
 import { TOMBSTONE_GRACE_MS } from '../../replication/replicatedWrite.js';
+import { hasOffered, keyOf, selectByStatus, versionOf } from '../batches.js';
+import { type OwnerGroups, selectByOwners } from '../keySelection.js';
 import type { RepairClient } from '../repairClient.js';
-import { mapConcurrently } from '../streaming.js';
 
 /** When a node was last in contact with its cluster, in Unix milliseconds. */
 export interface LastContact {
@@ -48,24 +50,21 @@ export interface LastContactStore {
 }
 
 export interface StaleReplicaCheckDeps
-  extends Pick<NodeContext, 'clock' | 'timers' | 'log' | 'view' | 'sendLocal'> {
+  extends Pick<NodeContext, 'clock' | 'log' | 'view' | 'sendLocal'> {
   readonly replicaState: ReplicaState;
   /** Whether the node started empty, in which case it holds no deleted keys. */
   readonly isEmpty: boolean;
   /** Absent without a data directory, where a restarted node has no old keys anyway. */
   readonly lastContact?: LastContactStore | undefined;
-  readonly client: Pick<RepairClient, 'isConnected' | 'requestDeletionHorizon' | 'sendToPeer'>;
+  readonly client: Pick<RepairClient, 'isConnected' | 'requestDeletionHorizon' | 'storeOf'>;
 }
 
 const SAVE_INTERVAL_MS = 600_000;
 const CHECK_INTERVAL_MS = 1_000;
 /** Delay after an incomplete attempt. */
 const RETRY_MS = 5_000;
-const PAGE_KEYS = 256;
-const PAUSE_MS = 2;
-
-/** The result for one key; `unknown` if a request failed. */
-type KeyOutcome = 'kept' | 'dropped' | 'unknown';
+/** The keys that an owner lacks are verified one by one, this many at once. */
+const CONCURRENT_KEYS = 256;
 
 export class StaleReplicaCheck {
   readonly #deps: StaleReplicaCheckDeps;
@@ -118,7 +117,7 @@ export class StaleReplicaCheck {
     // Set the flag before any peer connects, so that none trusts this node's data.
     if (isOverdue) this.#deps.replicaState.setGraceExceeded(true);
     if (!this.#isInContact()) return;
-    if (isOverdue) this.#queryPeers();
+    if (isOverdue) runTask(attempt(this.#check()), (complete) => this.#finish(complete));
     else this.#recordContact();
   }
 
@@ -174,17 +173,15 @@ export class StaleReplicaCheck {
   }
 
   /** Finds the peers that know of deletions made while this node was out of contact. */
-  #queryPeers(): void {
+  *#check(): Task {
     this.#busy = true;
     const { view, client } = this.#deps;
     const others = view.peerIds;
-    mapConcurrently(others, client.requestDeletionHorizon.bind(client), (times) => {
-      const responded = times.filter((time) => time !== undefined).length;
-      const later = others.filter((_, n) => (times[n] ?? 0) - this.#contactMs > TOMBSTONE_GRACE_MS);
-      if (this.#stopped || !this.#isMajority(responded)) this.#finish(false);
-      else if (later.length === 0) this.#finish(true);
-      else this.#dropStaleKeys(new Set(later));
-    });
+    const times = yield* all(others.map((id) => client.requestDeletionHorizon(id)));
+    const responded = times.filter((time) => time !== undefined).length;
+    const later = others.filter((_, n) => (times[n] ?? 0) - this.#contactMs > TOMBSTONE_GRACE_MS);
+    if (this.#stopped || !this.#isMajority(responded)) interrupt();
+    if (later.length > 0) yield* this.#dropStaleKeys(later);
   }
 
   #finish(complete: boolean): void {
@@ -200,76 +197,54 @@ export class StaleReplicaCheck {
   }
 
   /** Drops old keys that none of the owners in `others`, which stayed in contact, still has. */
-  #dropStaleKeys(others: ReadonlySet<string>): void {
-    const { timers, sendLocal, clock, log } = this.#deps;
+  *#dropStaleKeys(others: readonly string[]): Task {
+    const { view, client, sendLocal, clock, log } = this.#deps;
     const beforeMs = clock.nowMs() - TOMBSTONE_GRACE_MS;
-    let unknown = 0;
-    let dropped = 0;
-    const sinceMs = this.#contactMs;
     log.info(
-      { sinceMs },
+      { sinceMs: this.#contactMs },
       'node was offline longer than the tombstone grace period (24h); verifying older keys ' +
         'against other replicas',
     );
-    scanPages({
-      timers,
-      send: sendLocal,
-      pageKeys: PAGE_KEYS,
-      shouldContinue: () => !this.#stopped && this.#isInContact(),
-      onPage: (page, next) => {
-        const old = entriesOf(page).filter(
-          ({ key, version }) =>
-            versionTimeMs(version) < beforeMs && !this.#deps.view.isDurable(key),
-        );
-        const verify = (entry: ScanEntry, callback: (outcome: KeyOutcome) => void): void =>
-          this.#verifyKey(entry, others, callback);
-        mapConcurrently(old, verify, (outcomes) => {
-          unknown += outcomes.filter((outcome) => outcome === 'unknown').length;
-          dropped += outcomes.filter((outcome) => outcome === 'dropped').length;
-          next(PAUSE_MS);
-        });
-      },
-      done: (scannedAll) => {
-        const complete = scannedAll && unknown === 0;
-        log.info({ dropped, complete }, 'dropped stale keys that no other replica has');
-        this.#finish(complete);
-      },
-    });
-  }
-
-  #verifyKey(
-    { key, version }: ScanEntry,
-    others: ReadonlySet<string>,
-    callback: (outcome: KeyOutcome) => void,
-  ): void {
-    const { view, client } = this.#deps;
     // Ask only established owners: a migration target may not have the key yet.
-    const [owners = []] = view.groupsOf(key);
-    const targets = owners.map(({ id }) => id).filter((id) => others.has(id));
-    if (targets.length === 0) {
-      callback('kept');
-      return;
-    }
-    const { version: topologyVersion = 0 } = view.topology ?? {};
-    const request = quorumPeekRequest(key, LEVEL_ALL, topologyVersion, false);
-    const checkOwner = (id: string, responded: (has: boolean | undefined) => void): void =>
-      client.sendToPeer(id, request, (response) => {
-        const replica = response && decodeReplicaResponse(id, response);
-        responded(replica && replica.version !== undefined);
+    const askedAmong = ([holders = []]: OwnerGroups): string[] =>
+      holders.map(({ id }) => id).filter((id) => others.includes(id));
+    const verify = (offer: Uint8Array) =>
+      this.#dropIfStale(offer, askedAmong(view.groupsOf(keyOf(offer))));
+    const mayContinue = (): boolean => !this.#stopped && this.#isInContact();
+    const askedFirst = (id: string) =>
+      selectByOwners(view, (groups) => askedAmong(groups)[0] === id);
+    let dropped = 0;
+    for (const [id, selection] of others.map((id) => [id, askedFirst(id)] as const)) {
+      const { sendBatch } = client.storeOf(id);
+      yield* walk(sendLocal, selection, OFFERS, function* ({ frame }) {
+        const lacking = yield* selectByStatus(sendBatch, frame, (status) => !hasOffered(status));
+        const old = lacking.filter((offer) => versionTimeMs(versionOf(offer)) < beforeMs);
+        do {
+          if (!mayContinue()) interrupt();
+          dropped += (yield* all(old.splice(0, CONCURRENT_KEYS).map(verify))).filter(
+            Boolean,
+          ).length;
+        } while (old.length > 0);
       });
-    mapConcurrently(targets, checkOwner, (have) => {
-      if (have.includes(true)) callback('kept');
-      else if (have.includes(undefined)) callback('unknown');
-      else this.#drop(key, version, callback);
-    });
+    }
+    log.info({ dropped }, 'dropped stale keys that no other replica has');
   }
 
   /** Leaves no tombstone, because it is not certain that the key was deleted. */
-  #drop(key: Uint8Array, version: bigint, callback: (outcome: KeyOutcome) => void): void {
-    this.#deps.sendLocal(purgeRequest(key, version), (dropped) => {
-      if (dropped?.status === STATUS.OK) callback('dropped');
-      // NOT_FOUND means that the key was overwritten or removed meanwhile.
-      else callback(dropped?.status === STATUS.NOT_FOUND ? 'kept' : 'unknown');
-    });
+  *#dropIfStale(offer: Uint8Array, owners: readonly string[]): Task<boolean> {
+    const { view, client, sendLocal } = this.#deps;
+    const request = quorumPeekRequest(keyOf(offer), LEVEL_ALL, view.topology?.version ?? 0, false);
+    function* isOn(id: string): Task<boolean | undefined> {
+      const response = yield* ask(client.storeOf(id).send, request);
+      const replica = response && decodeReplicaResponse(id, response);
+      return replica && replica.version !== undefined;
+    }
+    const answers = yield* all(owners.map(isOn));
+    if (owners.length === 0 || answers.includes(true)) return false;
+    if (answers.includes(undefined)) interrupt();
+    const { status } = (yield* ask(sendLocal, purgeRequest(keyOf(offer), versionOf(offer)))) ?? {};
+    // NOT_FOUND means that the key was overwritten or removed meanwhile.
+    if (status !== STATUS.OK && status !== STATUS.NOT_FOUND) interrupt();
+    return status === STATUS.OK;
   }
 }

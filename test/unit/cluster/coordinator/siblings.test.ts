@@ -1,7 +1,7 @@
 /** Siblings on owners that differ: the version of a copy does not tell which siblings it has. */
 import { expect, test } from 'vitest';
-import { localBatchSender } from '../../../../src/cluster/repair/batches.js';
-import { compareVersions } from '../../../../src/cluster/repair/versionComparison.js';
+import { runTask } from '../../../../src/base/task.js';
+import { execute, localBatchSender, OFFER } from '../../../../src/cluster/repair/batches.js';
 import { encodeRegister, newSibling } from '../../../../src/pipeline/siblings/register.js';
 import { type Request, requestFrame } from '../../../../src/protocol/request.js';
 import { getSiblingsRequest, putSiblingRequest } from '../../../../src/protocol/requestBuilders.js';
@@ -80,12 +80,18 @@ test.each([-1n, 0n])('repair and streaming fetch a copy whose version differs by
   const cluster = new Cluster();
   cluster.store('a', VERSION);
   const { pipeline } = cluster.node('a');
-  // One entry of a scan page: key length, key, version, fingerprint.
-  const body = Buffer.concat([Buffer.of(1, 0), KEY, Buffer.alloc(12)]);
-  body.writeBigUInt64LE(VERSION + step, 3);
+  const flags = wire.FLAG_PEEK | wire.FLAG_OFFER | wire.FLAG_FINGERPRINT;
+  const offer = requestFrame({
+    id: 0,
+    opcode: wire.OP_GET,
+    flags,
+    key: KEY,
+    delta: VERSION + step,
+    initial: 0n,
+  });
   const results: unknown[] = [];
   const send = localBatchSender((frame, callback) => pipeline.callLocalFrame(frame, callback));
-  compareVersions(send, { cursor: 0n, body }, [2], false, (result) => results.push(result));
+  runTask(execute(send, offer), (statuses) => results.push(...statuses));
   cluster.run();
-  expect(results).toEqual([{ missing: [2], known: [], evicted: [] }]);
+  expect(results).toEqual([OFFER.missing]);
 });

@@ -71,19 +71,21 @@ class Pair {
       sendLocal: requesterFor(this.a),
       sendLocalBatch: batchSenderFor(this.a),
       client: {
-        sendToPeer: (_, request, callback) => {
-          this.onRequest();
-          // With primaries, owners accept only epoch-fenced writes.
-          const isMerge = request[REQUEST_OPCODE_AT] === OP.MERGE;
-          const isRefused = isMerge && (this.view.hasPrimaries || this.refusesMerges);
-          if (this.reachable && !isRefused) requestOwner(request, callback);
-          else systemTimers.soon(() => callback(undefined));
-        },
-        sendBatchToPeer: (_, batch) => {
-          this.onRequest();
-          if (this.reachable) batchSenderFor(this.b)(batch);
-          else systemTimers.soon(() => batch.done(false));
-        },
+        storeOf: () => ({
+          send: (request, callback) => {
+            this.onRequest();
+            // With primaries, owners accept only epoch-fenced writes.
+            const isMerge = request[REQUEST_OPCODE_AT] === OP.MERGE;
+            const isRefused = isMerge && (this.view.hasPrimaries || this.refusesMerges);
+            if (this.reachable && !isRefused) requestOwner(request, callback);
+            else systemTimers.soon(() => callback(undefined));
+          },
+          sendBatch: (batch) => {
+            this.onRequest();
+            if (this.reachable) batchSenderFor(this.b)(batch);
+            else systemTimers.soon(() => batch.done(false));
+          },
+        }),
       },
       replicate: (_, change) => expect(this.b.send(change)).toHaveLength(1),
     });

@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
+import { pause, suspend } from '../../../../src/base/task.js';
 import { Failover, type FailoverDeps } from '../../../../src/cluster/rebalance/failover.js';
-import type { RollbackRequest } from '../../../../src/cluster/repair/operations.js';
+import { successorsAmong } from '../../../../src/cluster/repair/operations.js';
 import { ReplicationProgress } from '../../../../src/cluster/replication/replicationProgress.js';
 import { applyChange, type Change } from '../../../../src/topology/change.js';
 import type { Topology } from '../../../../src/topology/topology.js';
@@ -22,7 +23,7 @@ function start(
   view.identify('a', member('a').instanceId);
   view.setTopology(changes.reduce(applyChange, first));
   const timers = new ManualTimers();
-  const rollbacks: RollbackRequest[] = [];
+  const rollbacks: { shouldContinue: () => boolean; done: (keys: number) => void }[] = [];
   const proposals: Change[] = [];
   const streamed: string[] = [];
   const failover = new Failover({
@@ -40,11 +41,13 @@ function start(
     propose: (change) => void proposals.push(change),
     minThreadVersion: () => known(view.topology?.version ?? 0),
     catchUpGate: { hasRepairedFrom: () => false, hasMissedFailedMember: false },
-    stream: ({ source, done }) => {
-      streamed.push(source);
-      done({ complete: true, cursor: 0n });
+    operations: {
+      catchUp: (source) => {
+        streamed.push(source);
+        return pause(timers, 0);
+      },
+      rollBack: (shouldContinue) => suspend((done) => rollbacks.push({ shouldContinue, done })),
     },
-    rollBack: (order) => void rollbacks.push(order),
     log: { debug() {}, info() {}, warn() {}, error() {} },
     mayBeMissingWritesFrom: () => false,
     ...more,
@@ -55,10 +58,8 @@ function start(
 
 /** The owner lists, primary first, that `a` rolls back against after `changes`. */
 function successorsAfter(...changes: readonly Change[]): Set<string> {
-  const { timers, rollbacks, failover } = start(changes, (version) => version);
-  timers.advance(100);
-  failover.stop();
-  return new Set(KEYS.map((key) => (rollbacks[0] as RollbackRequest).successorsOf(key).join()));
+  const { view } = start(changes, (version) => version);
+  return new Set(KEYS.map((key) => successorsAmong(view.groupsOf(key)).join()));
 }
 
 const demote = (id: string, demoted = true) => ({ kind: 'setDemoted', id, demoted }) as const;
@@ -90,7 +91,7 @@ test('catch-up survives a promotion of another node, but not a demotion', () => 
   timers.advance(100);
   learn(demote('b', false));
   expect(rollbacks[0]?.shouldContinue()).toBe(true);
-  rollbacks[0]?.done({ complete: true, rolledBack: 0 });
+  rollbacks[0]?.done(0);
   timers.advance(100);
   expect(proposals).toEqual([{ ...demote('a', false), version: 6 }]);
   learn(demote('c'));

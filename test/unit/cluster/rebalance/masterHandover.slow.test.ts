@@ -72,8 +72,7 @@ class Node {
         hasRepairedFrom: (peer) => this.repairedFrom.includes(peer),
         hasMissedFailedMember: false,
       },
-      stream: () => expect.fail(),
-      rollBack: () => expect.fail(),
+      operations: { catchUp: () => expect.fail(), rollBack: () => expect.fail() },
     });
     this.handover = handover;
     this.lease = lease;

@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { interrupt as interruptTask, suspend } from '../../../../src/base/task.js';
 import { Rebalancer } from '../../../../src/cluster/rebalance/rebalancer.js';
 import type { StreamRequest } from '../../../../src/cluster/repair/operations.js';
 import type { Rpc, RpcHandler } from '../../../../src/cluster/transport/rpc.js';
@@ -8,7 +9,9 @@ import { ClusterView } from '../../../../src/topology/view.js';
 import { ManualTimers } from '../../../support/manualTimers.js';
 import { firstTopology, member } from '../support/clusters.js';
 
-const completeImmediately = ({ done }: StreamRequest): void => done({ complete: true, cursor: 0n });
+type Stream = StreamRequest & { done: (isComplete: boolean) => void };
+
+const completeImmediately = ({ done }: Stream): void => done(true);
 
 /** Rebalancers for `a`, `b` and the new member `c`. */
 function rig(strategy: Strategy, replicas = 2, stream = completeImmediately) {
@@ -32,9 +35,9 @@ function rig(strategy: Strategy, replicas = 2, stream = completeImmediately) {
       timers,
       clock: timers,
       bootId: boot.repeat(16),
-      stream: (options) => {
+      *stream(options) {
         streamed.push(options.source);
-        stream(options);
+        if (!(yield* suspend<boolean>((done) => stream({ ...options, done })))) interruptTask();
       },
       isRecovering: () => false,
       isController: () => id === 'a',
@@ -76,11 +79,11 @@ describe('Rebalancer', () => {
   });
 
   test('resumes from its cursor only if the source has not restarted', () => {
-    const streams: StreamRequest[] = [];
+    const streams: Stream[] = [];
     const { start, pass, views } = rig('multi-master', 2, (options) => void streams.push(options));
     const interrupt = (boot: string): bigint | undefined => {
-      streams.at(-1)?.onPage({ cursor: 7n, repaired: 0, bytes: 0 });
-      streams.at(-1)?.done({ complete: false, cursor: 7n });
+      streams.at(-1)?.onStep({ cursor: 7n, repaired: 0, bytes: 0 });
+      streams.at(-1)?.done(false);
       views.get('c')?.setDown(['a', 'b']);
       pass(5);
       for (const id of ['a', 'b']) start(id, boot);

@@ -42,7 +42,7 @@ it('pauses for an hour between periodic resyncs that take more than an hour', as
     log: { debug: ignore, info: ignore, warn: ignore, error: ignore },
     view: new ClusterView(),
     progress: { maxVersionLeadMs: () => 500 },
-    store: { clearVersions: NO_CLEARS, isRejectingWrites: false },
+    store: { clearVersions: NO_CLEARS, isRejectingWrites: false, hasEvicted: false },
     maxValueBytes: 1024,
     sendLocal: ignore,
     sendLocalBatch: ignore,

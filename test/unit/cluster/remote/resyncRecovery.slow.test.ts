@@ -126,7 +126,7 @@ function setUp() {
   remote.fill('key');
   const local = new PipelineHarness(1, 64 * MIB, MIB);
   const { timers, view, pipeline } = local;
-  const store = { clearVersions: NO_CLEARS, isRejectingWrites: false };
+  const store = { clearVersions: NO_CLEARS, isRejectingWrites: false, hasEvicted: false };
   const warnings: object[] = [];
   view.identify('a');
   view.setTopology(firstTopology([member('a')]));
@@ -253,6 +253,8 @@ describe('a resync is not stopped by', () => {
 
   it('a value that the member cannot read, which counts as lag', async () => {
     const { remote, cluster, run, settle, copied } = setUp();
+    // Like a value on disk, a large one is not part of a page.
+    remote.set('key 7', MIB / 2, 1);
     remote.refuse = (request) =>
       Buffer.from(request.key()).toString() === 'key 7' ? STATUS.INTERNAL : undefined;
     await run(60_000);

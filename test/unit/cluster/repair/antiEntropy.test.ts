@@ -5,12 +5,13 @@ import { NO_CLEARS } from '../../../../src/base/databases.js';
 import { seededRandom } from '../../../../src/base/random.js';
 import { systemTimers } from '../../../../src/base/timers.js';
 import { RepairScheduler } from '../../../../src/cluster/repair/antiEntropy.js';
+import { decodeRepairRequest } from '../../../../src/cluster/repair/repairMessage.js';
 import { ReplicationProgress } from '../../../../src/cluster/replication/replicationProgress.js';
 import { watermarkResponse } from '../../../../src/cluster/replication/watermarkCheck.js';
 import type { Rpc } from '../../../../src/cluster/transport/rpc.js';
 import { responseMessage } from '../../../../src/protocol/response.js';
 import { ResponseReader } from '../../../../src/protocol/responseReader.js';
-import { OP_CHECK_WATERMARK, REQUEST_OPCODE_AT } from '../../../../src/protocol/wire.js';
+import { OP_CHECK_WATERMARK, OP_SCAN, REQUEST_OPCODE_AT } from '../../../../src/protocol/wire.js';
 import { NO_DIGEST, type Topology } from '../../../../src/topology/topology.js';
 import { ClusterView } from '../../../../src/topology/view.js';
 import { seed } from '../../../support/seed.js';
@@ -56,13 +57,14 @@ class Fixture {
   /** Whether `a` rejects writes. */
   isReadOnly = false;
   /** Runs before each repair request reaches the peer. */
-  beforeRequest = (): void => {};
+  beforeRequest = (_kind?: string): void => {};
   #monotonicMs = 0;
 
   constructor(first = configuration) {
     const { view } = this;
     view.identify('a');
     view.setTopology(first);
+    this.progress.setPeerRunId(this.row, this.b.progress.runId);
     const clock = { nowMs: () => this.a.rig.nowMs, monotonicMs: () => this.#monotonicMs };
     const [, peer] = configuration.target.members;
     this.repairs = new RepairScheduler({
@@ -82,7 +84,8 @@ class Fixture {
       isReadOnly: () => this.isReadOnly,
       changeCount: () => this.a.rig.lane.changeCount(),
       isEmpty: false,
-      canQuotaRefuse: () => false,
+      hasKeptKeys: true,
+      store: this.a.rig.store,
       connected: (id) => (id === 'b' ? peer : undefined),
     });
     this.repairs.serve(this.#links());
@@ -93,8 +96,8 @@ class Fixture {
     return {
       serve: () => {},
       request: (_, __, body, ___, callback) => {
-        this.beforeRequest();
-        systemTimers.soon(() => this.b.handler?.('a', body, callback));
+        this.beforeRequest(decodeRepairRequest(body)?.kind);
+        systemTimers.soon(() => this.b.handler('a', body, callback));
       },
     };
   }
@@ -104,7 +107,7 @@ class Fixture {
       this.b.sendFromPeer(request, callback);
       return;
     }
-    const current = { id: 'b', run: '0'.repeat(16), round: 0, timeMs: 0 };
+    const current = { id: 'b', run: this.b.progress.runId, round: 0, timeMs: 0 };
     const status = { generation: GENERATION, ackedRound: 0, current };
     const reader = new ResponseReader();
     reader.reset(responseMessage(watermarkResponse(0, status)));
@@ -119,6 +122,7 @@ class Fixture {
       this.#monotonicMs += spanMs;
       this.a.rig.nowMs += spanMs;
       this.b.rig.nowMs += spanMs;
+      this.b.trees.expire();
       this.repairs.tick(this.#monotonicMs);
     }
   }
@@ -152,20 +156,16 @@ describe('RepairScheduler', () => {
     fixture.advance(2_000);
     await fixture.completed(1);
     const causes = [
-      () => {},
       () => fixture.a.merge('k', version),
       () => fixture.b.merge('k', version),
       () => fixture.repairs.schedule('b'),
     ];
     for (const cause of causes) {
       const { runs } = fixture.repairs.stats;
-      if (runs > 1) {
-        let requests = 0;
-        fixture.beforeRequest = () => void requests++;
-        fixture.advance(600_000);
-        for (let turn = 0; turn < 5; turn++) await new Promise<void>(systemTimers.soon);
-        expect(requests).toBe(1);
-      }
+      const { examinedKeys, trees } = fixture.repairs.stats;
+      fixture.advance(600_000);
+      for (let turn = 0; turn < 20; turn++) await new Promise<void>(systemTimers.soon);
+      expect(fixture.repairs.stats).toMatchObject({ runs, examinedKeys, trees });
       cause();
       fixture.advance(600_000);
       await fixture.completed(runs + 1);
@@ -199,7 +199,7 @@ describe('RepairScheduler', () => {
   test('retries promptly after an incomplete session', async () => {
     const fixture = new Fixture();
     fixture.b.merge('key', FIRST_VERSION);
-    fixture.b.shouldDrop = (request) => Buffer.from(request).includes('key');
+    fixture.b.shouldDrop = (request) => request[REQUEST_OPCODE_AT] === OP_SCAN;
     fixture.advance(2_000);
     await waitFor(() => expect(fixture.repairs.lastRepairOf('b')?.complete).toBe(false));
     expect(isRepaired(fixture)).toBe(false);
@@ -220,6 +220,19 @@ describe('RepairScheduler', () => {
     await fixture.completed(2);
     expect(recoveryGate.needsRepairFrom('b')).toBe(false);
   });
+
+  test.each([false, true])(
+    'knows whether the peer was recovering at the start: %s',
+    async (was) => {
+      const fixture = new Fixture();
+      const onRepaired = vi.spyOn(fixture.repairs.recoveryGate, 'onRepaired');
+      fixture.beforeRequest = (kind) =>
+        fixture.b.progress.replicaState.setLostWrites(was && kind === 'status');
+      fixture.advance(2_000);
+      await fixture.completed(1);
+      expect(onRepaired.mock.calls).toEqual([['b', !was]]);
+    },
+  );
 
   test('waits while the store rejects writes', async () => {
     const fixture = new Fixture();
@@ -261,9 +274,14 @@ describe('RepairScheduler', () => {
     async (last) => {
       const fixture = new Fixture(withPrimary);
       fixture.b.merge('late', FIRST_VERSION);
-      if (last === 'digests') fixture.beforeRequest = () => fixture.view.setTopology(afterDemotion);
+      // The first walk asks for the changes since the tree.
+      let walks = 0;
+      fixture.beforeRequest = (kind) => {
+        if (last === 'digests' && kind === 'leaves') fixture.view.setTopology(afterDemotion);
+      };
       fixture.b.shouldDrop = (request) => {
-        if (Buffer.from(request).includes('late')) fixture.view.setTopology(afterDemotion);
+        if (request[REQUEST_OPCODE_AT] === OP_SCAN && ++walks === 2)
+          fixture.view.setTopology(afterDemotion);
         return false;
       };
       fixture.advance(2_000);

@@ -3,15 +3,15 @@
 import { describe, expect, test } from 'vitest';
 import { NO_CLEARS } from '../../../../src/base/databases.js';
 import { seededRandom } from '../../../../src/base/random.js';
-import { slotOf } from '../../../../src/base/slot.js';
-import { systemTimers } from '../../../../src/base/timers.js';
-import type { StreamPage, StreamResult } from '../../../../src/cluster/repair/operations.js';
-import { streamFrom } from '../../../../src/cluster/repair/streaming.js';
+import { SLOTS, slotOf } from '../../../../src/base/slot.js';
+import type { TransferStep } from '../../../../src/cluster/repair/transfer.js';
+import { bitMask } from '../../../../src/pipeline/walk.js';
 import { REQUEST_OPCODE_AT } from '../../../../src/protocol/wire.js';
+import type { Topology } from '../../../../src/topology/topology.js';
 import { MIB } from '../../../support/rig.js';
 import { seed } from '../../../support/seed.js';
 import { FIRST_VERSION, TestReplica } from '../../../support/testReplica.js';
-import { FLAG, OP } from '../../../support/wire.js';
+import { FLAG, OP, STATUS } from '../../../support/wire.js';
 
 function fill(sides: readonly TestReplica[], count: number): void {
   for (const side of sides) {
@@ -26,19 +26,10 @@ describe('repair session', () => {
   test('confirms identical replicas with less than 2 KB of traffic', async () => {
     const [a, b] = [new TestReplica(), new TestReplica()];
     fill([a, b], 4000);
+    for (const { rig } of [a, b]) rig.nowMs += 2_000;
     const report = await a.repairWith(b);
     expect(report).toMatchObject({ complete: true, slots: 0, keys: 0, repaired: 0 });
-    expect(report.digestBytes).toBeLessThan(2048);
-    expect(report.peerHealthy).toBe(true);
-  });
-
-  test('reports whether the peer was recovering at the start', async () => {
-    const [a, b] = [new TestReplica(), new TestReplica()];
-    b.isRecovering = true;
-    const running = a.repairWith(b);
-    systemTimers.soon(() => systemTimers.soon(() => (b.isRecovering = false)));
-    expect(await running).toMatchObject({ complete: true, peerHealthy: false });
-    expect(await a.repairWith(b)).toMatchObject({ complete: true, peerHealthy: true });
+    expect(a.stats.digestBytes).toBeLessThan(2048);
   });
 
   test.each([0, 3])('converges on random differences (1 in %i responses lost)', async (loss) => {
@@ -52,6 +43,7 @@ describe('repair session', () => {
       side.merge(key, FIRST_VERSION + 10_000n + BigInt(n), random.below(3) === 0);
       keys.add(key);
     }
+    for (const { rig } of [a, b]) rig.nowMs += 2_000;
     const first = await a.repairWith(b, { loss });
     const second = await b.repairWith(a, { loss });
     expect([first.complete, second.complete], `SEED=${seed}`).toEqual([true, true]);
@@ -66,9 +58,9 @@ describe('repair session', () => {
 
   test('ignores keys that are not shared', async () => {
     const even = (slot: number): boolean => slot % 2 === 0;
-    const [a, b] = [new TestReplica(), new TestReplica(even)];
+    const [a, b] = [new TestReplica(), new TestReplica()];
     fill([b], 300);
-    const report = await a.repairWith(b, { isShared: even });
+    const report = await a.repairWith(b, { selection: { mask: bitMask(SLOTS, even) } });
     const slots = Array.from({ length: 300 }, (_, n) => slotOf(Buffer.from(`key ${n}`)));
     expect(report.repaired).toBe(slots.filter(even).length);
   });
@@ -180,7 +172,7 @@ describe('repair session', () => {
     }
   });
 
-  test('falls back to streaming when almost all keys are missing', {
+  test('copies records when almost all keys are missing', {
     timeout: 60_000,
   }, async () => {
     const [a, b] = [new TestReplica(), new TestReplica()];
@@ -216,15 +208,17 @@ describe('repair session', () => {
 
   test('retries a failed fetch and is incomplete if it keeps failing', async () => {
     const [a, b] = [new TestReplica(), new TestReplica()];
-    fill([b], 100);
+    fill([a, b], 100);
+    for (const key of ['key 76', 'key 77']) b.merge(key, FIRST_VERSION + 500n);
     const isFor = (request: Uint8Array, key: string): boolean =>
       Buffer.from(request).includes(Buffer.from(key));
     let asked = 0;
     b.shouldDrop = (request) => isFor(request, 'key 77') && ++asked === 1;
-    expect(await a.repairWith(b)).toMatchObject({ complete: true, repaired: 100 });
+    expect(await a.repairWith(b)).toMatchObject({ complete: true, repaired: 2 });
+    expect(asked).toBe(2);
     b.merge('key 77', FIRST_VERSION + 1000n);
     b.shouldDrop = (request) => isFor(request, 'key 77');
-    expect(await a.repairWith(b)).toMatchObject({ complete: false, failed: true, repaired: 0 });
+    expect(await a.repairWith(b)).toMatchObject({ complete: false, repaired: 0 });
     b.shouldDrop = () => false;
     expect(await a.repairWith(b)).toMatchObject({ complete: true, repaired: 1 });
   });
@@ -254,69 +248,120 @@ describe('repair session', () => {
   test('fails if the topology versions differ', async () => {
     const [a, b] = [new TestReplica(), new TestReplica()];
     fill([b], 10);
-    expect(await a.repairWith(b, { topologyVersion: 2 })).toMatchObject({
+    a.view.setTopology({ ...(a.view.topology as Topology), version: 2 });
+    expect(await a.repairWith(b)).toMatchObject({
       complete: false,
       repaired: 0,
     });
   });
 });
 
-describe('streaming', () => {
-  /** Streams from `b` to `a`, and reports the progress to `onPage`. */
-  function stream(
-    [a, b]: readonly [TestReplica, TestReplica],
-    onPage: (page: StreamPage) => number,
-    cursor = 0n,
-    sendLocalBatch = a.sendBatch,
-  ): Promise<StreamResult> {
-    const deps = {
-      timers: systemTimers,
-      clock: a.clock,
-      requestClearVersions: b.requestClearVersions,
-      sendRemote: b.sendFromPeer,
-      sendRemoteBatch: b.sendBatchFromPeer,
-      sendLocal: a.send,
-      sendLocalBatch,
-    };
-    const all = { isWanted: () => true, shouldContinue: () => true, ignoreWatermark: true };
-    return new Promise((done) => streamFrom(deps, { ...all, cursor, onPage, done }));
-  }
+/** Lets enough time pass for the writes so far to be old, and returns the first's checkpoint. */
+function age(...sides: TestReplica[]): number {
+  for (const { rig } of sides) rig.nowMs += 20_000;
+  return sides.map(({ rig }) => rig.store.takeCheckpoint(rig.nowMs))[0] as number;
+}
 
-  test('stops before a failed page and resumes from it', async () => {
+describe('with a checkpoint', () => {
+  test('examines only what has arrived since, whatever its version', async () => {
     const [a, b] = [new TestReplica(), new TestReplica()];
-    fill([b], 6000);
-    const pages: StreamPage[] = [];
-    const record = (page: StreamPage): number => {
-      pages.push(page);
-      return 0;
-    };
-    a.merge('cleared at the other one', 1n);
-    b.clear(FIRST_VERSION - 1n);
-    // The second page is listed, but none of its records arrives.
-    b.shouldDrop = (frame) => frame[REQUEST_OPCODE_AT] === OP.GET && pages.some((p) => p.cursor);
-    const first = await stream([a, b], record);
-    expect(first).toEqual({ complete: false, cursor: pages.find(({ cursor }) => cursor)?.cursor });
-    expect(pages.reduce((sum, { repaired }) => sum + repaired, 0)).toBeGreaterThan(500);
-    expect(a.rig.get('cleared at the other one')).toBeUndefined();
-    b.shouldDrop = () => false;
-    expect(await stream([a, b], record, first.cursor)).toMatchObject({ complete: true });
+    fill([a, b], 4000);
+    const checkpoint = age(b, a);
+    b.merge('restored', 1024n);
+    b.rig.call({ op: OP.TOUCH, key: 'key 1', flags: FLAG.TTL, ttlMs: 60_000n });
+    b.rig.set('key 2', 'new');
+    b.rig.delete('key 3');
+    expect(await a.repairWith(b, { checkpoint })).toMatchObject({
+      complete: true,
+      examinedKeys: 4,
+      repaired: 4,
+    });
+    expect(a.stats.trees + b.stats.trees).toBe(0);
     expect(await a.repairWith(b)).toMatchObject({ complete: true, slots: 0 });
   });
 
-  test('needs few frames for many keys, and fetches none a second time', async () => {
+  test('one tree serves several peers, which also get the writes since it was built', async () => {
+    const [a, b, c] = [new TestReplica(), new TestReplica(), new TestReplica()];
+    fill([a, b, c], 1000);
+    age(a, b, c);
+    await a.repairWith(b);
+    b.merge('late', 1024n);
+    expect(await c.repairAgainWith(b)).toMatchObject({ complete: true, keys: 1, repaired: 1 });
+    await b.repairAgainWith(a);
+    expect([a, b, c].map(({ stats }) => stats.trees)).toEqual([1, 1, 1]);
+  });
+
+  test('periodic repair ignores live writes, and finds one old difference among them', async () => {
     const [a, b] = [new TestReplica(), new TestReplica()];
-    fill([b], 3000);
-    let fetches = 0;
-    b.shouldDrop = (frame) => {
-      if (frame[REQUEST_OPCODE_AT] === OP.GET) fetches++;
-      return false;
-    };
-    await stream([a, b], () => 0);
-    expect(a.rig.store.stats().items).toBe(3000);
-    expect(fetches).toBeLessThan(16);
-    fetches = 0;
-    await stream([a, b], () => 0);
-    expect(fetches).toBe(0);
+    fill([a, b], 4000);
+    const options = { checkpoint: age(b, a), maxEqualKeys: 1000 };
+    for (let n = 0; n < 500; n++) a.rig.set(`key ${n}`, 'not replicated yet');
+    expect(await a.repairWith(b, options)).toMatchObject({ complete: true, examinedKeys: 0 });
+    a.rig.call({
+      op: OP.PURGE,
+      key: 'key 3000',
+      flags: FLAG.VERSION,
+      version: FIRST_VERSION + 3000n,
+    });
+    expect(await a.repairWith(b, options)).toMatchObject({ complete: true, repaired: 1 });
+  });
+
+  test('periodic repair of a full node copies nothing, and compares a part each time', async () => {
+    const [a, b] = [new TestReplica(), new TestReplica()];
+    fill([b], 12_000);
+    a.rig.store.restoreVersions(0n, NO_CLEARS, FIRST_VERSION + 12_000n);
+    const options = { checkpoint: age(b, a), maxEqualKeys: 1000, cursor: 0n };
+    let compared = 0;
+    do {
+      const { keys, repaired, cursor } = await a.repairWith(b, options);
+      expect([keys < 5000, repaired]).toEqual([true, 0]);
+      compared += keys;
+      options.cursor = cursor;
+    } while (options.cursor !== 0n);
+    expect(compared).toBe(12_000);
+  });
+});
+
+describe('bulk transfer', () => {
+  test('stops before a failed page and resumes from it', async () => {
+    const [a, b] = [new TestReplica(), new TestReplica()];
+    fill([b], 6000);
+    a.merge('cleared at the other one', 1n);
+    b.clear(FIRST_VERSION - 1n);
+    age(a, b);
+    b.shouldDrop = () => a.rig.store.stats().items > 500;
+    const { complete, cursor, repaired } = await a.repairWith(b);
+    expect([complete, repaired > 500]).toEqual([false, true]);
+    expect(a.rig.get('cleared at the other one')).toBeUndefined();
+    b.shouldDrop = () => false;
+    expect(await a.repairWith(b, { cursor })).toMatchObject({
+      complete: true,
+      keys: 6000 - repaired,
+    });
+    expect(await a.repairWith(b)).toMatchObject({ complete: true, slots: 0 });
+  });
+
+  test.each([1, 3])('asks for no key by name, and for none twice (%i arenas)', async (arenas) => {
+    const [a, b] = [new TestReplica(), new TestReplica({ arenas })];
+    fill([b], 6000);
+    b.rig.delete('key 1');
+    b.rig.set('key 2', 'v', { ttlMs: 10 });
+    b.rig.set('key 3', 'v', { ttlMs: 60_000 });
+    age(a, b);
+    b.shouldDrop = (frame) => frame[REQUEST_OPCODE_AT] === OP.GET;
+    expect(await a.repairWith(b)).toMatchObject({ complete: true, repaired: 6000 });
+    expect(await a.repairWith(b)).toMatchObject({ complete: true, keys: 0 });
+  });
+
+  test('brings the keys in use first', async () => {
+    const [a, b] = [new TestReplica(), new TestReplica({ policy: 'sieve' })];
+    fill([b], 6000);
+    b.rig.get('key 7');
+    const shouldContinue = (): boolean => a.rig.store.stats().items === 0;
+    expect(await a.repairWith(b, { keysInUse: 'all', shouldContinue })).toMatchObject({
+      repaired: 1,
+    });
+    expect(a.rig.get('key 7')).toBeDefined();
   });
 
   test('bounds the bytes that it holds and merges between two pauses', async () => {
@@ -324,13 +369,16 @@ describe('streaming', () => {
     const value = 'v'.repeat(MIB / 4);
     for (let n = 0; n < 24; n++) b.rig.set(`key ${n}`, value);
     const [sizes, frameSizes]: [number[], number[]] = [[], []];
-    const onPage = ({ bytes }: StreamPage): number => {
+    const onStep = ({ bytes }: TransferStep): number => {
       sizes.push(bytes);
       return 1;
     };
-    const result = await stream([a, b], onPage, 0n, (batch) => {
-      frameSizes.push(batch.frame.length);
-      a.sendBatch(batch);
+    const result = await a.repairWith(b, {
+      onStep,
+      sendBatch: (batch) => {
+        frameSizes.push(batch.frame.length);
+        a.sendBatch(batch);
+      },
     });
     expect(result.complete).toBe(true);
     expect(Math.max(...sizes)).toBeLessThan(2.5 * MIB);
@@ -341,15 +389,7 @@ describe('streaming', () => {
   test('is incomplete while the local store rejects the merges', async () => {
     const [a, b] = [new TestReplica(), new TestReplica()];
     fill([b], 100);
-    const result = await stream(
-      [a, b],
-      () => 0,
-      0n,
-      (batch) => {
-        if (batch.frame[REQUEST_OPCODE_AT] === OP.MERGE) systemTimers.soon(() => batch.done(false));
-        else a.sendBatch(batch);
-      },
-    );
-    expect(result).toEqual({ complete: false, cursor: 0n });
+    a.rig.store.rejectWrites(STATUS.DISK_FULL);
+    expect(await a.repairWith(b)).toMatchObject({ complete: false, cursor: 0n });
   });
 });

@@ -1,7 +1,6 @@
 /** The topology, and the binary bodies of the RPC between nodes. */
 
 import { type Codec, decode, encode } from '../../../../src/base/fieldCodec.js';
-import { slotOf } from '../../../../src/base/slot.js';
 import {
   claimCodec,
   decodeBatch,
@@ -24,7 +23,7 @@ import {
   leaseResponseCodec,
 } from '../../../../src/cluster/rebalance/masterLease.js';
 import { decodeReport, encodeReport } from '../../../../src/cluster/rebalance/rebalancer.js';
-import { HashTree } from '../../../../src/cluster/repair/hashTree.js';
+import { GROUPS } from '../../../../src/cluster/repair/hashTree.js';
 import * as repair from '../../../../src/cluster/repair/repairMessage.js';
 import { decodeU64, encodeU64 } from '../../../../src/cluster/replication/replicaRequests.js';
 import { expiryReportCodec } from '../../../../src/services/pubsub/expiryOwnership.js';
@@ -66,16 +65,23 @@ const PROGRESS = {
   items: 1234,
 };
 
-/** Replicas compare digests, so the hash function is a part of the format. */
-function digestsOfSlot(): Uint32Array {
-  const [tree, slot] = [new HashTree(0x1234_5678), slotOf(KEY)];
-  tree.add(slot, KEY, 0, KEY.length, 5, 6, 7);
-  return tree.children('leaves', slot);
-}
+const TREE = {
+  cluster: CLUSTER,
+  topologyVersion: 7,
+  cutoffMs: 1_700_000_000_000,
+  isPeriodic: true,
+};
 
-const NO_BODY = bytesOf('');
-const writeResponse = ({ kind, body }: repair.RepairResponse) =>
-  repair.encodeRepairResponse(kind, body);
+function repairResponse<Kind extends repair.RepairKind>(
+  kind: Kind,
+  value: repair.RepairResponse<Kind>,
+) {
+  return sample(
+    (it: typeof value) => repair.encodeRepairResponse(kind, it),
+    (bytes) => repair.decodeRepairResponse(kind, bytes),
+    value,
+  );
+}
 
 function codecSample<T>(codec: Codec<T>, value: T) {
   return sample(
@@ -207,38 +213,35 @@ export const CLUSTER_FORMATS: readonly Format[] = [
     name: 'repair-requests',
     kinds: repair.KINDS,
     samples: samples(repair.encodeRepairRequest, repair.decodeRepairRequest, {
-      begin: { kind: 'begin', cluster: CLUSTER, topologyVersion: 7, seed: 0x1234_5678 },
-      'digests: groups': { kind: 'digests', treeId: 3, depth: 'groups', parents: [0] },
-      'digests: slots': { kind: 'digests', treeId: 3, depth: 'slots', parents: [1, 127] },
-      'digests: leaves': { kind: 'digests', treeId: 3, depth: 'leaves', parents: [16_383] },
-      list: { kind: 'list', treeId: 3, leaves: [2, 200_000] },
-      page: { kind: 'page', treeId: 3, from: 500 },
+      status: { kind: 'status', cluster: CLUSTER, topologyVersion: 7, run: CLUSTER },
+      groups: { kind: 'groups', ...TREE, mask: Uint8Array.of(5) },
+      leaves: { kind: 'leaves', ...TREE, groups: [1, 127] },
       repair: { kind: 'repair' },
       deletionHorizon: { kind: 'deletionHorizon' },
       clearVersion: { kind: 'clearVersion' },
-      changeCount: { kind: 'changeCount' },
     }),
   },
   {
     name: 'repair-responses',
-    kinds: repair.RESPONSES,
+    kinds: repair.OUTCOMES,
     samples: {
-      ...samples(writeResponse, repair.decodeRepairResponse, {
-        rejected: { kind: 'rejected', body: NO_BODY },
-        pending: { kind: 'pending', body: NO_BODY },
-        ok: { kind: 'ok', body: bytesOf('body') },
-        tooMany: { kind: 'tooMany', body: NO_BODY },
+      rejected: repairResponse('status', 'rejected'),
+      pending: repairResponse('groups', 'pending'),
+      ok: repairResponse('repair', {}),
+      'ok: status': repairResponse('status', {
+        run: CLUSTER,
+        checkpoint: 5,
+        knownCheckpoint: 4,
+        changeCount: 3,
+        isRecovering: true,
       }),
+      'ok: groups': repairResponse('groups', {
+        checkpoint: 5,
+        sums: new Int32Array(2 * GROUPS).fill(-2, 0, 1),
+      }),
+      'ok: deletionHorizon': repairResponse('deletionHorizon', TREE.cutoffMs),
+      'ok: clearVersion': repairResponse('clearVersion', [0n, VERSION]),
       'a body of one number': sample(encodeU64, decodeU64, VERSION),
-      'a body of digests': {
-        write: () => repair.encodeWords([digestsOfSlot()]),
-        read: (bytes) =>
-          repair
-            .decodeWords(bytes)
-            .filter((_, at) => at % 3 === 0)
-            .reduce((sum, keys) => sum + keys),
-        meaning: 1,
-      },
     },
   },
 ];

@@ -1,26 +1,33 @@
 /** Rollback of a demoted primary's divergent writes, on the release core. */
 import { expect, test } from 'vitest';
-import { systemTimers } from '../../../../../src/base/timers.js';
-import type { RollbackResult } from '../../../../../src/cluster/repair/operations.js';
+import { attempt } from '../../../../../src/base/task.js';
 import {
   type RollbackDeps,
   rollBackDivergentWrites,
 } from '../../../../../src/cluster/repair/rejoin/rollback.js';
-import { FIRST_VERSION, TestReplica } from '../../../../support/testReplica.js';
+import { FIRST_VERSION, resultOf, TestReplica } from '../../../../support/testReplica.js';
 
 /** The former primary `a`, the new primary `b`, and the replica `c`. */
 function threeNodes(recovering = '') {
   const [a, b, c] = [new TestReplica(), new TestReplica(), new TestReplica()];
-  const rollBack = (): Promise<RollbackResult> => {
+  const rollBack = async () => {
     const deps: RollbackDeps = {
-      timers: systemTimers,
+      stats: a.stats,
       clock: a.clock,
       sendLocal: a.send,
       progress: { isPeerRecovering: (id) => id === recovering },
-      client: { sendToPeer: (id, ...call) => (id === 'b' ? b : c).sendFromPeer(...call) },
+      client: { storeOf: (id) => (id === 'b' ? b : c).link },
     };
     const request = { successorsOf: () => ['b', 'c'], shouldContinue: () => true };
-    return new Promise((done) => rollBackDivergentWrites(deps, { ...request, done }));
+    let rolledBack = 0;
+    function* run() {
+      rolledBack = yield* rollBackDivergentWrites(deps, {
+        ...request,
+        primary: 'b',
+        selection: {},
+      });
+    }
+    return { complete: await resultOf(attempt(run())), rolledBack };
   };
   return { a, b, c, rollBack };
 }

@@ -2,6 +2,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeEach, describe, expect, test } from 'vitest';
+import { suspend } from '../../../../../src/base/task.js';
 import { systemTimers } from '../../../../../src/base/timers.js';
 import { lastContactFile } from '../../../../../src/cluster/repair/rejoin/lastContactFile.js';
 import {
@@ -17,6 +18,7 @@ import { NO_DIGEST, type Topology } from '../../../../../src/topology/topology.j
 import { ClusterView } from '../../../../../src/topology/view.js';
 import { MIB, Rig, START_MS } from '../../../../support/rig.js';
 import { tempDir } from '../../../../support/tempDir.js';
+import { batchSenderFor } from '../../../../support/testReplica.js';
 import { FLAG, OP, STATUS } from '../../../../support/wire.js';
 
 const HOUR_MS = 3_600_000;
@@ -89,7 +91,6 @@ class Fixture {
     };
     this.check = new StaleReplicaCheck({
       view: this.view,
-      timers: systemTimers,
       sendLocal: senderFor(this.rigs.a),
       replicaState: ReplicationProgress.create(1).replicaState,
       isEmpty,
@@ -98,10 +99,12 @@ class Fixture {
       lastContact: storage === 'kept' ? store : undefined,
       client: {
         isConnected: (id) => this.connected.has(id),
-        requestDeletionHorizon: (id, callback) =>
-          systemTimers.soon(() => callback(this.horizons.get(id))),
-        sendToPeer: (id, request, callback) =>
-          senderFor(this.rigs[id as 'b' | 'c'])(request, callback),
+        requestDeletionHorizon: (id) =>
+          suspend((resume) => systemTimers.soon(() => resume(this.horizons.get(id)))),
+        storeOf: (id) => {
+          const rig = this.rigs[id as 'b' | 'c'];
+          return { send: senderFor(rig), sendBatch: batchSenderFor(rig) };
+        },
       },
     });
   }

@@ -1,0 +1,50 @@
+/**
+ * Selects keys for a walk by their partitions. During a migration, ranges are cut at the split
+ * points of both layouts. Durable databases are left to their masters.
+ */
+import { ALL_DATABASES } from '../../base/databases.js';
+import { SLOTS } from '../../base/slot.js';
+import { bitMask, type Partitioning, type Selection } from '../../pipeline/walk.js';
+import { splitPointsOf } from '../../topology/partition.js';
+import type { Member } from '../../topology/topology.js';
+import type { ClusterView } from '../../topology/view.js';
+
+/** A result of `ClusterView.groupsOf`: the owners that hold the data come first. */
+export type OwnerGroups = readonly (readonly Member[])[];
+
+/** A routing slot, or the first key of a range. */
+export type PartitionFilter = (partition: number | Uint8Array) => boolean;
+
+export function partitionCount({ ranges = [] }: Selection): number {
+  return ranges.length || SLOTS;
+}
+
+export function selectAll({ topology, unsharded, durable }: ClusterView): Selection & Partitioning {
+  const { target, previous = target, partitioner } = topology ?? {};
+  const ranges =
+    partitioner === 'range' && target && previous ? splitPointsOf(previous, target) : [];
+  return { unsharded, ranges, databases: ALL_DATABASES & ~durable };
+}
+
+export function selectPartitions(view: ClusterView, isSelected: PartitionFilter): Selection {
+  const all = selectAll(view);
+  const { ranges } = all;
+  const isSet =
+    ranges.length === 0 ? isSelected : (n: number) => isSelected(ranges[n] as Uint8Array);
+  return { ...all, mask: bitMask(partitionCount(all), isSet) };
+}
+
+export function selectByOwners(
+  view: ClusterView,
+  isSelected: (groups: OwnerGroups) => boolean,
+): Selection {
+  return selectPartitions(view, (partition) =>
+    isSelected(
+      typeof partition === 'number' ? view.groupsOfSlot(partition) : view.groupsOf(partition),
+    ),
+  );
+}
+
+export function isAmong(owners: readonly Member[] | undefined, id: string): boolean {
+  return owners?.some((owner) => owner.id === id) === true;
+}

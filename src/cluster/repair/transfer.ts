@@ -1,0 +1,146 @@
+/**
+ * The one way in which keys move in bulk, for repair, refills, migrations and remote clusters. The
+ * source walks a selection of its keys, and the target executes each page as it is:
+ *
+ *   the target lacks many ─▶ records ─▶ merged
+ *   it lacks few          ─▶ offers ─▶ compared ─▶ the missing ones are fetched and merged
+ *
+ * Pages follow the order of a random hash, so each is a sample that decides the kind of the next.
+ * The cursor stays valid while the source is running, so an interrupted transfer can resume.
+ */
+import { interrupt, pause, type Task } from '../../base/task.js';
+import { firstVersionAt } from '../../base/versionTime.js';
+import {
+  OFFERS,
+  readWalkPage,
+  type Selection,
+  selectsNothing,
+  type WalkOutput,
+  type WalkPage,
+} from '../../pipeline/walk.js';
+import { STATUS } from '../../protocol/status.js';
+import { FIELD_BYTES, OP_MERGE, REQUEST_HEADER_BYTES } from '../../protocol/wire.js';
+import type { Store } from '../../store/store.js';
+import { execute, noticeFrame, OFFER, requestsOf, type StoreLink } from './batches.js';
+import { type Applied, RecordFetcher, type RecordFetcherDeps } from './recordFetcher.js';
+
+export interface TransferDeps extends RecordFetcherDeps {
+  readonly source: StoreLink;
+  /** The target's. */
+  readonly store: Pick<Store, 'hasEvicted'>;
+}
+
+/** The result of a page, or of a part of it. */
+export interface TransferStep extends Applied {
+  /** Of the first page that is not complete yet. */
+  readonly cursor: bigint;
+  /** The keys that the source has sent or offered, and the items that it has loaded for that. */
+  readonly keys: number;
+  readonly examinedKeys: number;
+}
+
+export interface TransferOptions {
+  readonly selection: Selection;
+  readonly cursor?: bigint | undefined;
+  /** Begins with records. */
+  readonly expectsMissing?: boolean;
+  /** Also copies keys that the target may have evicted: those of new partitions, or in use. */
+  readonly ignoresWatermark?: boolean | undefined;
+  /** For stores whose fingerprints may differ by configuration. */
+  readonly ignoresTies?: boolean;
+  /** Ends the transfer early once this many keys were offered and none was copied. */
+  readonly maxEqualKeys?: number | undefined;
+  /** Nothing is merged once this returns false. */
+  readonly shouldContinue: () => boolean;
+  /** Returns the pause before the next step, in milliseconds. */
+  readonly onStep: (step: TransferStep) => number;
+}
+
+/** From this share of missing keys on, sending all small values costs less than asking for them. */
+const RECORDS_SHARE = 0.25;
+/** A page with fewer keys is no sample. */
+const SAMPLE_KEYS = 16;
+const RECORD_OVERHEAD_BYTES = REQUEST_HEADER_BYTES + FIELD_BYTES;
+
+/** Copies the selected keys that the target lacks. Returns 0, or the cursor of an early end. */
+export function* transfer(deps: TransferDeps, options: TransferOptions): Task<bigint> {
+  const { selection, shouldContinue, onStep, maxEqualKeys = Number.POSITIVE_INFINITY } = options;
+  let { cursor = 0n, expectsMissing = false } = options;
+  let totalKeys = 0;
+  let totalCopied = 0;
+  const fetcher = new RecordFetcher(deps, {
+    shouldContinue,
+    onBatch: ({ repaired, bytes, deferredUntilMs }) => {
+      totalCopied += repaired;
+      return onStep({ cursor, keys: 0, examinedKeys: 0, repaired, bytes, deferredUntilMs });
+    },
+  });
+  if (selectsNothing(selection)) return 0n;
+  do {
+    if (!shouldContinue()) interrupt();
+    // A merge does not look at the eviction watermark.
+    const sendsRecords = expectsMissing && (options.ignoresWatermark || !deps.store.hasEvicted);
+    const output = sendsRecords ? acceptableRecords(deps) : OFFERS;
+    const page = yield* readWalkPage(deps.source.send, selection, output, cursor);
+    if (!shouldContinue()) interrupt();
+    const { wanted, notices, ...step } = yield* applyPage(deps, options, page);
+    const copiedBefore = totalCopied;
+    totalKeys += step.keys;
+    totalCopied += step.repaired;
+    yield* pause(
+      deps.timers,
+      onStep({ ...step, cursor: wanted.length > 0 ? cursor : page.cursor }),
+    );
+    yield* fetcher.fetch(wanted);
+    yield* execute(deps.target.sendBatch, noticeFrame(notices));
+    if (step.keys >= SAMPLE_KEYS)
+      expectsMissing = totalCopied - copiedBefore >= RECORDS_SHARE * step.keys;
+    cursor = page.cursor;
+  } while (cursor !== 0n && (totalCopied > 0 || totalKeys < maxEqualKeys));
+  return cursor;
+}
+
+/** Records with future timestamps are only offered, and the fetcher defers them. */
+function acceptableRecords({
+  clock,
+  maxSkewMs = Number.POSITIVE_INFINITY,
+}: TransferDeps): WalkOutput {
+  const limitMs = Math.floor(clock.nowMs() + maxSkewMs);
+  return {
+    kind: 'records',
+    version: Number.isFinite(limitMs) ? firstVersionAt(limitMs) : undefined,
+  };
+}
+
+interface AppliedPage extends Omit<TransferStep, 'cursor'> {
+  /** The requests whose keys must be fetched, and their notices, which came too early. */
+  readonly wanted: readonly Uint8Array[];
+  readonly notices: readonly Uint8Array[];
+}
+
+function* applyPage(
+  { target, waitsForRoom }: TransferDeps,
+  { selection, ignoresWatermark = false, ignoresTies }: TransferOptions,
+  { frame, examinedKeys }: WalkPage,
+): Task<AppliedPage> {
+  let repaired = 0;
+  const statuses = yield* execute(target.sendBatch, frame, (_, { opcode, status }) => {
+    if (opcode === OP_MERGE && status === STATUS.OK) repaired++;
+  });
+  // A record gets the first two statuses too. The fetcher retries one that has failed.
+  const needsFetch = (status: number | undefined): boolean => {
+    if (status === OFFER.equal || status === OFFER.newer) return false;
+    if (status === STATUS.NO_SPACE) return waitsForRoom !== undefined;
+    return status === OFFER.evicted ? ignoresWatermark : status !== OFFER.tied || !ignoresTies;
+  };
+  const requestsPerKey = selection.isInUseOnly ? 2 : 1;
+  const isWanted = (index: number): boolean =>
+    index % requestsPerKey === 0 && needsFetch(statuses[index]);
+  const wanted = requestsOf(frame, isWanted);
+  const notices = selection.isInUseOnly ? requestsOf(frame, (index) => isWanted(index - 1)) : [];
+  const keys = statuses.length / requestsPerKey;
+  const payloadBytes = frame.length - statuses.length * RECORD_OVERHEAD_BYTES;
+  const bytes = repaired > 0 ? Math.round((payloadBytes * repaired) / keys) : 0;
+  const deferredUntilMs = Number.POSITIVE_INFINITY;
+  return { wanted, notices, keys, examinedKeys, repaired, bytes, deferredUntilMs };
+}

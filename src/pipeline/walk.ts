@@ -1,0 +1,139 @@
+/**
+ * Walks over the keys of a local or remote store (`assembly/commands/walk.ts`). The core selects
+ * the keys, and turns each page into a frame of requests for another store.
+ */
+import { ALL_DATABASES } from '../base/databases.js';
+import { FieldWriter } from '../base/fields.js';
+import { interrupt, suspend, type Task } from '../base/task.js';
+import { u32At } from '../protocol/bytes.js';
+import { requestFrame } from '../protocol/request.js';
+import type { ResponseReader } from '../protocol/responseReader.js';
+import * as wire from '../protocol/wire.js';
+import { readPage, type SendRequest } from './scan.js';
+
+/** How keys map to partitions. */
+export interface Partitioning {
+  /** The mask of the unsharded databases. */
+  readonly unsharded: number;
+  /** The first key of each range; empty for routing slots. */
+  readonly ranges: readonly Uint8Array[];
+}
+
+/** Selects the items and tombstones that meet all conditions. */
+export interface Selection extends Partial<Partitioning> {
+  /** A mask of databases. */
+  readonly databases?: number;
+  /** Divides each partition into 2^n leaves, by a hash of the key. */
+  readonly leafBits?: number;
+  /** A bit for each leaf; see `bitMask`. */
+  readonly mask?: Uint8Array;
+  /** A result of the walked store's `takeCheckpoint`. */
+  readonly changedSince?: number | undefined;
+  /** Selects the keys in use, and adds a read notice behind the request for each. */
+  readonly isInUseOnly?: boolean;
+}
+
+export interface WalkOutput {
+  /** Large values and those on disk are offered even in a page of records. */
+  readonly kind: 'offers' | 'records' | 'digests';
+  /** Records from this version on are offered instead. In digests, they count as recent. */
+  readonly version?: bigint | undefined;
+}
+
+export interface WalkPage {
+  /** Of the next page; 0 on the last one. */
+  readonly cursor: bigint;
+  /** The items that the store has loaded, selected or not. */
+  readonly examinedKeys: number;
+  /** Requests whose ids are their positions. It may be empty. */
+  readonly frame: Uint8Array;
+}
+
+export const OFFERS: WalkOutput = { kind: 'offers' };
+const OUTPUTS = {
+  offers: wire.WALK_OFFERS,
+  records: wire.WALK_RECORDS,
+  digests: wire.WALK_DIGESTS,
+};
+/** Less than a millisecond of work. */
+const PAGE_KEYS = 4096;
+const PAGE_HEADER_BYTES = 4;
+const MAX_ATTEMPTS = 3;
+
+export function bitMask(bits: number, isSet: (bit: number) => boolean): Uint8Array {
+  const mask = new Uint8Array(Math.ceil(bits / 8));
+  for (let bit = 0; bit < bits; bit++)
+    if (isSet(bit)) mask[bit >> 3] = (mask[bit >> 3] as number) | (1 << (bit & 7));
+  return mask;
+}
+
+/** A selection without a mask has all bits. */
+export function hasBit(mask: Uint8Array | undefined, bit: number): boolean {
+  return mask === undefined || ((mask[bit >> 3] ?? 0) & (1 << (bit & 7))) !== 0;
+}
+
+export function selectsNothing({ mask, databases }: Selection): boolean {
+  return databases === 0 || mask?.every((bits) => bits === 0) === true;
+}
+
+export function walkRequest(selection: Selection, output: WalkOutput, cursor: bigint): Uint8Array {
+  const { ranges = [], mask = new Uint8Array(0) } = selection;
+  const writer = new FieldWriter();
+  writer.u8(OUTPUTS[output.kind]);
+  writer.u8(selection.isInUseOnly ? 1 : 0);
+  writer.u16(selection.databases ?? ALL_DATABASES);
+  writer.u16(selection.unsharded ?? 0);
+  writer.u16(ranges.length);
+  writer.u32(selection.changedSince ?? 0);
+  writer.u16(mask.length);
+  writer.u16(selection.leafBits ?? 0);
+  writer.u64(output.version ?? wire.MAX_U64);
+  writer.raw(mask);
+  let end = 0;
+  for (const from of ranges) {
+    end += from.length;
+    writer.u32(end);
+  }
+  for (const from of ranges) writer.raw(from);
+  const flags = wire.FLAG_PEEK | wire.FLAG_CURSOR | wire.FLAG_LIMIT;
+  const value = writer.view();
+  return requestFrame({ id: 0, opcode: wire.OP_SCAN, flags, cursor, limit: PAGE_KEYS, value });
+}
+
+/** Returns undefined after a failure. The response is valid until the task waits again. */
+export function ask(send: SendRequest, request: Uint8Array): Task<ResponseReader | undefined> {
+  return suspend((resume) => send(request, resume));
+}
+
+/** Reads the page at `cursor`, which is 0 at first. Is interrupted if that keeps failing. */
+export function* readWalkPage(
+  send: SendRequest,
+  selection: Selection,
+  output: WalkOutput,
+  cursor: bigint,
+): Task<WalkPage> {
+  const request = walkRequest(selection, output, cursor);
+  for (let attempts = 0; attempts < MAX_ATTEMPTS; attempts++) {
+    const page = readPage(yield* ask(send, request));
+    if (page === undefined) continue;
+    const frame = page.body.subarray(PAGE_HEADER_BYTES);
+    return { cursor: page.cursor, examinedKeys: u32At(page.body, 0), frame };
+  }
+  return interrupt();
+}
+
+/** Passes each page of a whole walk to `onPage`, which may interrupt it. */
+export function* walk(
+  send: SendRequest,
+  selection: Selection,
+  output: WalkOutput,
+  onPage: (page: WalkPage) => Task,
+): Task {
+  if (selectsNothing(selection)) return;
+  let cursor = 0n;
+  do {
+    const page = yield* readWalkPage(send, selection, output, cursor);
+    yield* onPage(page);
+    cursor = page.cursor;
+  } while (cursor !== 0n);
+}
