@@ -24,6 +24,14 @@ export function mix(sum: u64, word: u64): u64 {
   return product ^ (product >> 32);
 }
 
+/** It loads up to eight bytes beyond the end, and ignores them. */
+@inline
+export function mixBytes(sum: u64, at: u32, length: u32): u64 {
+  const end = at + length;
+  for (; at + 8 <= end; at += 8) sum = mix(sum, load<u64>(at));
+  return mix(sum, load<u64>(at) & ((u64(1) << (8 * (end - at))) - 1));
+}
+
 /** The fingerprint of an item: 0 if and only if it is not visible to reads. */
 export function valueFingerprint(item: u32): u32 {
   if (!isAlive(item)) return 0;
@@ -32,10 +40,7 @@ export function valueFingerprint(item: u32): u32 {
   if ((tierMinBytes == 0 || length < tierMinBytes) && !isLargeCollection(itemKind(item), length)) {
     const inlineAt = itemInlineAt(item);
     const at = isPaged(item) ? load<u32>(inlineAt + PAGE_LIST_HEADER) : inlineAt;
-    const end = at + min<u32>(length, PREFIX_BYTES);
-    let from = at;
-    for (; from + 8 <= end; from += 8) sum = mix(sum, load<u64>(from));
-    for (; from < end; from++) sum = mix(sum, u64(load<u8>(from)));
+    sum = mixBytes(sum, at, min<u32>(length, PREFIX_BYTES));
   }
   return u32(sum ^ (sum >> 32)) | 1;
 }

@@ -41,8 +41,9 @@ import { NODE_CHARGE_FACTOR } from "../memory/quota";
 import { isStub, stubLength } from "../memory/stub";
 import { isTree } from "../memory/treeNode";
 import { readClearVersion, setClock } from "../memory/version";
+import { changeTime, changedIn } from "../table/changeStamp";
 import {
-  BUCKET_LINK, ENTRY_BYTES, entryItem, isTentative, loadEntry, overflowOf, peekItem,
+  ENTRY_BYTES, entryItem, isTentative, loadEntry, overflowOf, peekItem,
 } from "../table/table";
 import { rankOf } from "../policy/usage";
 import { valueFingerprint } from "./fingerprint";
@@ -50,7 +51,9 @@ import {
   field, flags, has, keyAt, keyLength, valueAt, valueLength as selectionBytes,
 } from "./request";
 import { DONE, finishWith, respond, scratchAt } from "./response";
-import { appendWalked, beginWalk, examined, isWalked, mayWalk, walkedBytes } from "./walk";
+import {
+  appendWalked, beginWalk, changedSince, examined, isWalked, readsValues, walkedBytes,
+} from "./walk";
 
 const FINGERPRINT_BYTES: u32 = 4;
 const DESCRIPTION_BYTES: u32 = 18;
@@ -75,6 +78,9 @@ const WALK_HEADER_BYTES: u32 = 4;
 /** The state of the current scan. */
 let scanFlags: u32 = 0;
 let isWalk: bool = false;
+/** Only the entries that are at most `maxAge` older than this change time are looked at. */
+let scanTime: u32 = 0;
+let maxAge: u32 = 0;
 let listedKeys: u32 = 0;
 let prefixAt: u32 = 0;
 let prefixBytes: u32 = 0;
@@ -102,6 +108,8 @@ export function scan(): u32 {
   // A digest cannot be taken back, so only a full body ends a walk's page within a chain.
   keysMax = isWalk ? u32.MAX_VALUE : u32(limit);
   if (isWalk) bodyBytes = WALK_HEADER_BYTES;
+  const isByStamp = isWalk && changedSince() != 0;
+  if (isByStamp) maxAge = scanTime - changedSince();
   // Keys are collected in scratch space and moved behind the header once their size is known.
   bodyAt = scratchAt();
   const first = bucket;
@@ -112,6 +120,8 @@ export function scan(): u32 {
     if (!scanChain(start) || (isWalk && examined >= u32(limit))) break;
     start = position;
   }
+  // A stamp from after `scanTime` has looked very old. That time advances at most once a second.
+  if (isByStamp && changeTime() != scanTime) return scan();
   if (isWalk) store<u32>(bodyAt, examined);
   chargeBudget((bucket - first) * BUCKET_COST);
   const fieldsAt = respond(STATUS_OK, RESPONSE_CURSOR, 0, bodyBytes);
@@ -177,6 +187,8 @@ function begin(requestFlags: u32, at: u32, length: u32, typeMask: u32, cursor: u
   bodyBytes = 0;
   listedKeys = 0;
   isWalk = false;
+  scanTime = changeTime();
+  maxAge = u32.MAX_VALUE;
 }
 
 @inline
@@ -186,16 +198,15 @@ function lists(flag: u32): bool {
 
 /**
  * Loads the items of the next buckets, so that their cache misses overlap. With PEEK, that includes
- * the start of the value, for its fingerprint. An empty entry loads the arena's header.
+ * the start of the value, for its fingerprint.
  */
 function prefetchItems(bucketEnd: u32): void {
-  const stride: u32 = lists(FLAG_PEEK) ? LINE_BYTES : 16;
+  const stride: u32 = (isWalk ? readsValues() : lists(FLAG_PEEK)) ? LINE_BYTES : 16;
   const end = tableAt + min<u32>(bucket + PREFETCH_BUCKETS, bucketEnd) * BUCKET_BYTES;
   let loaded: u64 = 0;
   for (let home = tableAt + bucket * BUCKET_BYTES; home < end; home += BUCKET_BYTES) {
-    for (let at = home; at < home + BUCKET_LINK; at += ENTRY_BYTES) {
-      const item = peekItem(at);
-      if (isWalk && !mayWalk(load<u64>(at))) continue;
+    for (let bits = changedIn(home, scanTime, maxAge); bits != 0; bits &= bits - 1) {
+      const item = peekItem(home + ctz(bits) * ENTRY_BYTES);
       loaded += load<u64>(item) + load<u64>(item + stride) + load<u64>(item + 2 * stride);
     }
   }
@@ -255,8 +266,8 @@ function appendRange(to: u64, isWholeChain: bool): bool {
   let from = tableAt + bucket * BUCKET_BYTES;
   let checksPosition = !isWholeChain;
   do {
-    for (let at = from; at < from + BUCKET_LINK; at += ENTRY_BYTES) {
-      const entry = loadEntry(at);
+    for (let bits = changedIn(from, scanTime, maxAge); bits != 0; bits &= bits - 1) {
+      const entry = loadEntry(from + ctz(bits) * ENTRY_BYTES);
       if (entry == 0 || !isListed(entry)) continue;
       const item = entryItem(entry);
       if (checksPosition && !isInRange(hashOfItem(item) >> POSITION_BITS, to)) continue;
@@ -283,7 +294,7 @@ function isInRange(keyPosition: u64, to: u64): bool {
 function isListed(entry: u64): bool {
   const item = entryItem(entry);
   if (isTentative(entry) && itemState(item) != STATE_LIVE) return false;
-  if (isWalk) return mayWalk(entry) && isWalked(item);
+  if (isWalk) return isWalked(item);
   if (itemKeyLength(item) < prefixBytes || (lists(FLAG_WITH_RANK) && isStub(item))) return false;
   if (!sameBytes(itemKeyAt(item), prefixAt, prefixBytes)) return false;
   if (((types >> ((itemKind(item) & TYPE_MASK) >> 4)) & 1) == 0) return false;

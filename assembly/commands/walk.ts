@@ -14,11 +14,10 @@
  */
 import { copyVectors } from "../base/bytes";
 import { DIGEST_BYTES, DIGEST_LEAVES, H_WATERMARKS_AT } from "../base/layout";
-import { sipHash13 } from "../base/siphash";
 import { slotOf, slotOfDatabase } from "../base/slot";
 import {
   FIELD_BYTES, FLAG_EXPIRY, FLAG_FINGERPRINT, FLAG_OFFER, FLAG_PEEK, FLAG_TOMBSTONE, FLAG_USAGE,
-  FLAG_VERSION, OP_GET, OP_MERGE, REQUEST_HEADER_BYTES, WALK_DIGESTS, WALK_RECORDS,
+  FLAG_VERSION, OP_GET, OP_MERGE, REQUEST_HEADER_BYTES, WALK_DIGESTS, WALK_OFFERS, WALK_RECORDS,
 } from "../base/wire";
 import { hashOfItem } from "../memory/hash";
 import {
@@ -30,10 +29,9 @@ import {
 } from "../memory/itemStatus";
 import { isStub } from "../memory/stub";
 import { nowMs } from "../memory/version";
-import { hasChangedSince } from "../table/changeStamp";
 import { WATERMARK_SLOTS } from "../table/evictionWatermark";
 import { isInUse, usageOf } from "../policy/usage";
-import { mix, valueFingerprint } from "./fingerprint";
+import { mix, mixBytes, valueFingerprint } from "./fingerprint";
 import { writeRequestHeader } from "./request";
 
 @unmanaged
@@ -92,10 +90,14 @@ function isDigesting(): bool {
   return u32(selection.output) == WALK_DIGESTS;
 }
 
-/** Whether the walk has to load an entry's item. */
-@inline
-export function mayWalk(entry: u64): bool {
-  return hasChangedSince(entry, selection.changedSince) || selection.changedSince == 0;
+export function changedSince(): u32 {
+  return selection.changedSince;
+}
+
+/** Whether the walk will probably read the values of the items that it loads. */
+export function readsValues(): bool {
+  if (selection.isInUseOnly) return false;
+  return u32(selection.output) != WALK_OFFERS || selection.leafBits == 0;
 }
 
 export function isWalked(item: u32): bool {
@@ -112,8 +114,8 @@ export function isWalked(item: u32): bool {
 
 function leafOf(item: u32): u32 {
   const bits = u32(selection.leafBits);
-  if (bits != 0) keyHash = sipHash13(itemKeyAt(item), itemKeyLength(item), 0, 0);
-  return (partitionOf(item) << bits) | (u32(keyHash) & ((1 << bits) - 1));
+  if (bits != 0) keyHash = mixBytes(itemKeyLength(item), itemKeyAt(item), itemKeyLength(item));
+  return (partitionOf(item) << bits) | u32((keyHash >> 32) >> (32 - bits));
 }
 
 /** Agrees with `src/topology/partition.ts`. */

@@ -13,6 +13,7 @@ import { H_CHANGE_TIME, VERSION_COUNTER_BITS } from "../base/layout";
 import { advanceEpoch, safeEpoch } from "../memory/epoch";
 import { itemVersion } from "../memory/item";
 import { clockVersion, mayBeTouched } from "../memory/version";
+import { ENTRIES_MASK } from "./tagMatch";
 
 const STAMP_SHIFT: u64 = 33;
 const STAMP_MAX: u32 = 0x7fff;
@@ -26,7 +27,7 @@ let advancedEpoch: u64 = 0;
 /** The bits to set in the entry of a new item. */
 @inline
 export function newStamp(item: u32): u64 {
-  let time = u64(atomic.load<u32>(H_CHANGE_TIME));
+  let time = u64(changeTime());
   if (time == 0) {
     const version = itemVersion(item);
     time = (mayBeTouched(version) ? clockVersion : min<u64>(version, clockVersion)) >> TIME_SHIFT;
@@ -34,12 +35,29 @@ export function newStamp(item: u32): u64 {
   return (time << STAMP_SHIFT) & ENTRY_STAMP;
 }
 
-/** Whether an entry may have been written at or after the change time `since`. */
 @inline
-export function hasChangedSince(entry: u64, since: u32): bool {
-  // This is loaded after the entry, and so is not below its stamp.
-  const now = atomic.load<u32>(H_CHANGE_TIME);
-  return ((now - u32(entry >> STAMP_SHIFT)) & STAMP_MAX) <= now - since;
+export function changeTime(): u32 {
+  return atomic.load<u32>(H_CHANGE_TIME);
+}
+
+/**
+ * A bit for each entry of a bucket that is in use, and at most `age` older than the change time
+ * `now`. These are plain loads, as in `tagMatch.ts`.
+ */
+@inline
+export function changedIn(bucket: u32, now: u32, age: u32): u32 {
+  const nows = i32x4.splat(now);
+  const maxAges = i32x4.splat(min<u32>(age, STAMP_MAX));
+  let skipped: u32 = 0;
+  for (let entry: u32 = 0; entry < 16; entry += 4) {
+    const a = v128.load(bucket + 8 * entry);
+    const b = v128.load(bucket + 8 * entry, 16);
+    const stamps = i32x4.shr_u(i32x4.shuffle(a, b, 1, 3, 5, 7), i32(STAMP_SHIFT) - 32);
+    const isOld = i32x4.gt_s(v128.and(i32x4.sub(nows, stamps), i32x4.splat(STAMP_MAX)), maxAges);
+    const isEmpty = i32x4.eq(i32x4.shuffle(a, b, 0, 2, 4, 6), i32x4.splat(0));
+    skipped |= i32x4.bitmask(v128.or(isOld, isEmpty)) << entry;
+  }
+  return ~skipped & ENTRIES_MASK;
 }
 
 /**
@@ -58,6 +76,6 @@ export function takeCheckpoint(time: u32): u32 {
 /** A lane that was in a batch during the last advance may have read the time before it. */
 function settle(): bool {
   if (safeEpoch() <= advancedEpoch) return false;
-  settledTime = atomic.load<u32>(H_CHANGE_TIME);
+  settledTime = changeTime();
   return true;
 }

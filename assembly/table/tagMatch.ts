@@ -12,7 +12,7 @@
  */
 
 /** The last word of a bucket is its link. */
-const ENTRIES_MASK: u32 = 0x7fff;
+export const ENTRIES_MASK: u32 = 0x7fff;
 
 /** The upper halves of the 32-bit words of two vectors. This shuffle takes three instructions. */
 @inline

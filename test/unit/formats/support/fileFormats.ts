@@ -7,6 +7,7 @@ import {
 } from '../../../../src/cluster/metadata/hardState.js';
 import { stateFile } from '../../../../src/cluster/metadata/stateFile.js';
 import { RemoteContacts } from '../../../../src/cluster/remote/remoteContacts.js';
+import { checkpointFile } from '../../../../src/cluster/repair/checkpointFile.js';
 import { clearBaselineFile } from '../../../../src/cluster/repair/clearBaselineFile.js';
 import { lastContactFile } from '../../../../src/cluster/repair/rejoin/lastContactFile.js';
 import { shutdownMarkerFile } from '../../../../src/cluster/repair/rejoin/shutdownMarker.js';
@@ -316,6 +317,10 @@ export const FILE_FORMATS: readonly Format[] = [
       'last contact': storeSample('cluster.touched', lastContactFile, {
         contactMs: START_MS,
         deletionHorizonMs: START_MS - 7,
+      }),
+      'repair checkpoints': storeSample('cluster.checkpoints', checkpointFile, {
+        scope: CLUSTER,
+        peers: [{ id: '10.0.0.1:7700', run: CLUSTER, checkpoint: 1_700_000_000 }],
       }),
       'remote contact': storeSample('cluster.remote.west', remoteContactFile, {
         clusterId: CLUSTER,

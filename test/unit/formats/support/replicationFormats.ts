@@ -1,4 +1,6 @@
 /** The writes and reads between replicas, which a real core produces and consumes. */
+
+import { requestsOf } from '../../../../src/cluster/repair/batches.js';
 import {
   decodeReplicaResponse,
   mergeRequest,
@@ -6,6 +8,7 @@ import {
   type ReplicaResponse,
 } from '../../../../src/cluster/replication/replicaRequests.js';
 import { encodeReplicatedWrite } from '../../../../src/cluster/replication/replicatedWrite.js';
+import { walkRequest } from '../../../../src/pipeline/walk.js';
 import { FrameWriter } from '../../../../src/protocol/frameWriter.js';
 import { type Request, requestFrame } from '../../../../src/protocol/request.js';
 import * as wire from '../../../../src/protocol/wire.js';
@@ -90,6 +93,30 @@ function fingerprintSample(key: string): Sample {
   };
 }
 
+const WALKS: Samples = {
+  walk: {
+    write: () =>
+      walkRequest(
+        { ranges: [bytesOf(''), bytesOf('l')], mask: Uint8Array.of(1) },
+        { kind: 'offers' },
+        0n,
+      ),
+    read: (bytes) => requestsOf(responseIn(respond(replica(), bytes)).body().subarray(4)).length,
+    meaning: 1,
+  },
+  // Replicas compare digests, so the hash function and the choice of leaves are part of the format.
+  'walk: digests': {
+    write: () => {
+      const rig = replica();
+      rig.send(walkRequest({ leafBits: 2 }, { kind: 'digests', version: VERSION + 1n }, 0n));
+      const words = [...rig.arena.digests.entries()].filter(([, word]) => word !== 0);
+      return new Uint8Array(Int32Array.from(words.flat()).buffer);
+    },
+    read: ({ length }) => length / 16,
+    meaning: 3,
+  },
+};
+
 const member = bytesOf('new');
 
 function editSample(operation: Operation, meaning: unknown): Sample {
@@ -132,6 +159,7 @@ export const REPLICATION_FORMATS: readonly Format[] = [
       remove: writeSample(frameOf(wire.OP_DELETE, { key: KEY }), [undefined, 20]),
       clear: writeSample(frameOf(wire.OP_CLEAR), [undefined, 0]),
       ...EDITS,
+      ...WALKS,
       'read repair': {
         write: () =>
           mergeRequest(KEY, { ...ITEM, version: VERSION + 1n, value: bytesOf('new') }, START_MS),
