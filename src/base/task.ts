@@ -59,19 +59,34 @@ export function* attempt(task: Task<unknown>): Task<boolean> {
   }
 }
 
+/** Starts a task now, and returns one that waits for its result. That need not be run. */
+export function fork<T>(task: Task<T>): Task<T> {
+  let result: T;
+  let isComplete: boolean | undefined;
+  let onEnd: (() => void) | undefined;
+  function* run(): Task {
+    result = yield* task;
+  }
+  function* join(): Task<T> {
+    if (isComplete === undefined)
+      yield* suspend((resume) => {
+        onEnd = resume;
+      });
+    return isComplete ? result : interrupt();
+  }
+  runTask(attempt(run()), (outcome) => {
+    isComplete = outcome;
+    onEnd?.();
+  });
+  return join();
+}
+
 /** Runs tasks concurrently, and returns their results in order. An interruption waits for all. */
 export function* all<T>(tasks: readonly Task<T>[]): Task<T[]> {
-  const results = new Array<T>(tasks.length);
-  const outcomes: boolean[] = [];
-  function* collect(task: Task<T>, index: number): Task {
-    results[index] = yield* task;
+  const results: T[] = [];
+  function* collect(task: Task<T>): Task {
+    results.push(yield* task);
   }
-  yield* suspend((resume) => {
-    const onEnd = (isComplete: boolean): void => {
-      if (outcomes.push(isComplete) === tasks.length) resume();
-    };
-    if (tasks.length === 0) resume();
-    for (const [index, task] of tasks.entries()) runTask(attempt(collect(task, index)), onEnd);
-  });
-  return outcomes.includes(false) ? interrupt() : results;
+  for (const task of tasks.map(fork)) yield* attempt(collect(task));
+  return results.length === tasks.length ? results : interrupt();
 }

@@ -327,6 +327,7 @@ export class Rebalancer {
       this.#reports.delete(task.source);
     }
     this.#deps.onStreamEvent(complete ? 'complete' : 'interrupted', task);
+    this.#startNextStream();
   }
 
   #commitIfComplete(topology: Topology): void {

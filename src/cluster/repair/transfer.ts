@@ -5,10 +5,10 @@
  *   the target lacks many ─▶ records ─▶ merged
  *   it lacks few          ─▶ offers ─▶ compared ─▶ the missing ones are fetched and merged
  *
- * Pages follow the order of a random hash, so each is a sample that decides the kind of the next.
+ * Pages follow the order of a random hash, so each is a sample that decides the kind of later ones.
  * The cursor stays valid while the source is running, so an interrupted transfer can resume.
  */
-import { interrupt, pause, type Task } from '../../base/task.js';
+import { fork, interrupt, pause, type Task } from '../../base/task.js';
 import { firstVersionAt } from '../../base/versionTime.js';
 import {
   OFFERS,
@@ -76,13 +76,22 @@ export function* transfer(deps: TransferDeps, options: TransferOptions): Task<bi
     },
   });
   if (selectsNothing(selection)) return 0n;
-  do {
-    if (!shouldContinue()) interrupt();
+  const read = (at: bigint): Task<WalkPage> => {
     // A merge does not look at the eviction watermark.
     const sendsRecords = expectsMissing && (options.ignoresWatermark || !deps.store.hasEvicted);
-    const output = sendsRecords ? acceptableRecords(deps) : OFFERS;
-    const page = yield* readWalkPage(deps.source.send, selection, output, cursor);
+    return readWalkPage(
+      deps.source.send,
+      selection,
+      sendsRecords ? acceptableRecords(deps) : OFFERS,
+      at,
+    );
+  };
+  let next = read(cursor);
+  do {
+    const page = yield* next;
     if (!shouldContinue()) interrupt();
+    // The source builds the next page while the target works on this one.
+    if (page.cursor !== 0n) next = fork(read(page.cursor));
     const { wanted, notices, ...step } = yield* applyPage(deps, options, page);
     const copiedBefore = totalCopied;
     totalKeys += step.keys;

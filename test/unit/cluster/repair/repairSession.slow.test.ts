@@ -325,7 +325,7 @@ describe('with a checkpoint', () => {
 describe('bulk transfer', () => {
   test('stops before a failed page and resumes from it', async () => {
     const [a, b] = [new TestReplica(), new TestReplica()];
-    fill([b], 6000);
+    fill([b], 12_000);
     a.merge('cleared at the other one', 1n);
     b.clear(FIRST_VERSION - 1n);
     age(a, b);
@@ -336,7 +336,7 @@ describe('bulk transfer', () => {
     b.shouldDrop = () => false;
     expect(await a.repairWith(b, { cursor })).toMatchObject({
       complete: true,
-      keys: 6000 - repaired,
+      keys: 12_000 - repaired,
     });
     expect(await a.repairWith(b)).toMatchObject({ complete: true, slots: 0 });
   });
