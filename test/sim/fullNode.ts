@@ -10,6 +10,7 @@ import { type ClusterNode, startServices } from '../../src/cluster/clusterNode.j
 import type { CheckpointStore, SavedCheckpoints } from '../../src/cluster/repair/checkpoints.js';
 import type { ClearBaseline, ClearBaselineStore } from '../../src/cluster/repair/clusterClear.js';
 import type { ShutdownMarker } from '../../src/cluster/repair/rejoin/recoveryGate.js';
+import type { RepairStats } from '../../src/cluster/repair/repairStats.js';
 import type { OutboxLimits } from '../../src/cluster/replication/outbox.js';
 import { Replicator } from '../../src/cluster/replicator.js';
 import {
@@ -332,6 +333,10 @@ export class FullNode implements Process {
 
   get isRunning(): boolean {
     return this.#isRunning;
+  }
+
+  get repairStats(): RepairStats {
+    return this.#replicator.repairs.stats;
   }
 
   /** Whether the node lost its data and does not count toward quorums yet. */

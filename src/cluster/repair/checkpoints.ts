@@ -74,8 +74,8 @@ export class Checkpoints {
   #isAdvancing = false;
   #dueMs = 0;
   #advancedMs = 0;
-  /** The change counts before the last two advances. One alone may fall into a write's second. */
-  #changeCounts: readonly number[] = [];
+  /** The latest change count, and when it was first seen. */
+  #lastChange = { count: -1, seenMs: 0 };
   /** The stream generation of each peer in the last attempt to advance. */
   readonly #generations = new Map<string, number>();
   #hasChanged = false;
@@ -88,6 +88,11 @@ export class Checkpoints {
     this.#scope = saved?.scope ?? '';
     for (const { id, ...entry } of saved?.peers ?? []) this.#entries.set(id, entry);
     if (!deps.hasKeptKeys) this.drop();
+  }
+
+  /** By how much the version of a write may lie before its arrival. */
+  get #marginMs(): number {
+    return VERSION_MARGIN_MS + 2 * this.#deps.progress.maxSkewMs;
   }
 
   get epoch(): number {
@@ -106,8 +111,7 @@ export class Checkpoints {
   /** `epoch` and the Unix time `beganMs` are from before the peer took the checkpoint. */
   set(id: string, { run, checkpoint }: Checkpoint, epoch: number, beganMs: number): void {
     if (epoch !== this.#epoch) return;
-    const marginMs = VERSION_MARGIN_MS + 2 * this.#deps.progress.maxSkewMs;
-    const timeMs = Math.min(checkpoint * CHECKPOINT_UNIT_MS, beganMs) - marginMs;
+    const timeMs = Math.min(checkpoint * CHECKPOINT_UNIT_MS, beganMs) - this.#marginMs;
     const afterRestart = Math.max(0, Math.floor(timeMs / CHECKPOINT_UNIT_MS));
     this.#entries.set(id, { run, checkpoint, afterRestart });
     this.#hasChanged = true;
@@ -137,14 +141,16 @@ export class Checkpoints {
     const { view, changeCount } = this.#deps;
     this.#dueMs = nowMs + Math.max(INTERVAL_MS, INTERVAL_PER_PEER_MS * view.peerIds.length);
     const count = changeCount();
-    const isIdle = this.#changeCounts[1] === count && nowMs - this.#advancedMs < IDLE_INTERVAL_MS;
+    if (count !== this.#lastChange.count) this.#lastChange = { count, seenMs: nowMs };
+    // Even a peer that restarts should not offer the last writes again.
+    const isPastWrites =
+      this.#advancedMs > this.#lastChange.seenMs + this.#marginMs + 2 * CHECKPOINT_UNIT_MS;
+    const isIdle = isPastWrites && nowMs - this.#advancedMs < IDLE_INTERVAL_MS;
     if (isIdle || !this.#mayAdvance()) return;
     this.#isAdvancing = true;
     runTask(attempt(this.#advance()), (hasAdvanced) => {
       this.#isAdvancing = false;
-      if (!hasAdvanced) return;
-      this.#advancedMs = nowMs;
-      this.#changeCounts = [count, ...this.#changeCounts.slice(0, 1)];
+      if (hasAdvanced) this.#advancedMs = nowMs;
     });
   }
 
