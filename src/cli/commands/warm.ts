@@ -18,7 +18,7 @@ import { createProgressBar } from '../import/progressBar.js';
 import { printSummary } from '../import/summary.js';
 import { parseCount } from '../numbers.js';
 import { RawClient } from '../rawClient.js';
-import { backupSource, clusterSource, type Source } from '../warm/sources.js';
+import { backupSource, bulkSource, clusterSource, type Source } from '../warm/sources.js';
 import { Warmer } from '../warm/warmer.js';
 import { loadDataKeys } from './backup.js';
 
@@ -58,8 +58,11 @@ async function openSource(shell: Shell<WarmFlags>): Promise<Source> {
       ...(fromTokenFile !== undefined && { authTokenFile: fromTokenFile }),
     };
     // The environment has the credentials of the target, which the source must not get.
-    const options = resolveConnection({ ...shell, flags: sourceFlags, environment: {} });
-    return clusterSource(options, prefix, databases);
+    const sourceShell = { ...shell, flags: sourceFlags, environment: {} };
+    const byKey = clusterSource(resolveConnection(sourceShell), prefix, databases);
+    // A backup has all keys, and one that is read slowly keeps other backups from starting.
+    const isBulk = prefix === '' && flags.database === undefined && flags.rate === undefined;
+    return isBulk ? bulkSource(sourceShell, byKey) : byKey;
   }
   if (!(await isFile(from).catch(() => false)))
     throw new InputError('--from must be a backup file, or a URL such as orlop://HOST:7700');

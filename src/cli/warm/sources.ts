@@ -2,6 +2,7 @@
 
 import { databaseOf, nameOf, storedKey } from '../../base/databases.js';
 import { rethrowTagError } from '../../client/tags.js';
+import { BackupReader } from '../../persistence/backup/backupReader.js';
 import type { RecordCursor } from '../../persistence/format/record.js';
 import { copyBytes } from '../../protocol/bytes.js';
 import { OrlopError } from '../../protocol/errors.js';
@@ -9,8 +10,10 @@ import { decodeTaggedEntry, TAG_KEY_PREFIX } from '../../protocol/taggedEntry.js
 import { textBytes, toLatin1 } from '../../protocol/text.js';
 import { TYPE_TAGGED } from '../../protocol/wire.js';
 import { type BackupFile, readBackup } from '../backup/readBackup.js';
-import type { ConnectionOptions } from '../connectionFlags.js';
+import { requestBackup } from '../backup/requestBackup.js';
+import type { ClientShell, ConnectionOptions } from '../connectionFlags.js';
 import { type Item, ItemReader, storedKeyPages } from '../itemReader.js';
+import type { Chunks } from '../nodeHttp.js';
 
 /** The number of concurrent reads, and so of values in memory. */
 const PAGE_KEYS = 128;
@@ -88,6 +91,37 @@ function itemOf(record: RecordCursor): Item {
   const { encoding, expiryMs } = record;
   const fields = { kind: 'put', encoding, expiryMs, version: record.version() } as const;
   return { key: copyBytes(record.key()), value: copyBytes(record.value()), fields };
+}
+
+async function* itemsOf(backup: Chunks): AsyncGenerator<Item[]> {
+  const items: Item[] = [];
+  const reader = new BackupReader(Number.POSITIVE_INFINITY, (record) => {
+    if (record.kind === 'put') items.push(itemOf(record));
+  });
+  try {
+    for await (const chunk of backup) {
+      reader.push(chunk);
+      yield items.splice(0);
+    }
+    reader.finish();
+  } catch (error) {
+    rethrowSourceError(error);
+  }
+}
+
+/**
+ * Reads a whole cluster in bulk, as a backup. That takes an administrator and a majority of the
+ * owners, so `byKey` takes over if the source refuses.
+ */
+export function bulkSource(shell: ClientShell, byKey: Source): Source {
+  return {
+    ...byKey,
+    async read(onItems) {
+      const backup = await requestBackup('cluster', ['plain'], shell).catch(() => undefined);
+      if (backup === undefined) return byKey.read(onItems);
+      for await (const items of itemsOf(backup)) await onItems(items);
+    },
+  };
 }
 
 /** Verifies the whole backup first, and throws `InputError` if it is damaged. */
