@@ -27,7 +27,7 @@ import {
   TOMBSTONE_GRACE_MS, copyValue, isAlive, isExpired, isTombstone, isVisibleToPeers,
   replicatedVersion, valueLength,
 } from "../memory/itemStatus";
-import { isStub } from "../memory/stub";
+import { isStub, stubLength } from "../memory/stub";
 import { nowMs } from "../memory/version";
 import { WATERMARK_SLOTS } from "../table/evictionWatermark";
 import { isInUse, usageOf } from "../policy/usage";
@@ -194,7 +194,8 @@ function writeOffer(at: u32, item: u32, id: u32): void {
   const flags = FLAG_PEEK | FLAG_OFFER | FLAG_FINGERPRINT;
   const keyAt = writeRequestHeader(at, OFFER_BYTES + length, id, OP_GET, flags, length, 0);
   store<u64>(at, replicatedVersion(item), REQUEST_HEADER_BYTES);
-  store<u64>(keyAt - FIELD_BYTES, valueFingerprint(item));
+  store<u32>(keyAt - FIELD_BYTES, valueFingerprint(item));
+  store<u32>(keyAt - FIELD_BYTES, isStub(item) ? stubLength(item) : valueLength(item), 4);
   copyVectors(keyAt, itemKeyAt(item), length);
 }
 

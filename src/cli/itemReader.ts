@@ -1,18 +1,22 @@
 import { storedKey } from '../base/databases.js';
 import { connect } from '../client/index.js';
+import type { RecordFields } from '../persistence/format/record.js';
 import { copyBytes } from '../protocol/bytes.js';
 import { errorOfStatus } from '../protocol/errors.js';
 import type { ResponseReader } from '../protocol/responseReader.js';
 import { STATUS } from '../protocol/status.js';
 import { AnyTypeRead } from '../protocol/storedItems.js';
 import { FLAG_WITH_EXPIRY, FLAG_WITH_META } from '../protocol/wire.js';
-import type { BackupItem } from '../server/backup/clusterItems.js';
 import type { ConnectionOptions } from './connectionFlags.js';
 import { withScheme } from './nodeAddress.js';
 import { RawClient } from './rawClient.js';
 
-/** Its `key` is the stored key. */
-export type Item = BackupItem;
+export interface Item {
+  /** The stored key. */
+  readonly key: Uint8Array;
+  readonly value: Uint8Array;
+  readonly fields: RecordFields;
+}
 
 function readItem(key: Uint8Array, response: ResponseReader): Item | undefined {
   if (response.status === STATUS.NOT_FOUND) return undefined;

@@ -50,6 +50,7 @@ export interface WalkPage {
 }
 
 export const OFFERS: WalkOutput = { kind: 'offers' };
+export const RECORDS: WalkOutput = { kind: 'records' };
 const OUTPUTS = {
   offers: wire.WALK_OFFERS,
   records: wire.WALK_RECORDS,
@@ -105,6 +106,14 @@ export function ask(send: SendRequest, request: Uint8Array): Task<ResponseReader
   return suspend((resume) => send(request, resume));
 }
 
+/** Returns a copy of the page, or undefined if the response is a failure. */
+export function decodeWalkPage(response: ResponseReader | undefined): WalkPage | undefined {
+  const page = readPage(response);
+  if (page === undefined) return undefined;
+  const frame = page.body.subarray(PAGE_HEADER_BYTES);
+  return { cursor: page.cursor, examinedKeys: u32At(page.body, 0), frame };
+}
+
 /** Reads the page at `cursor`, which is 0 at first. Is interrupted if that keeps failing. */
 export function* readWalkPage(
   send: SendRequest,
@@ -114,10 +123,8 @@ export function* readWalkPage(
 ): Task<WalkPage> {
   const request = walkRequest(selection, output, cursor);
   for (let attempts = 0; attempts < MAX_ATTEMPTS; attempts++) {
-    const page = readPage(yield* ask(send, request));
-    if (page === undefined) continue;
-    const frame = page.body.subarray(PAGE_HEADER_BYTES);
-    return { cursor: page.cursor, examinedKeys: u32At(page.body, 0), frame };
+    const page = decodeWalkPage(yield* ask(send, request));
+    if (page !== undefined) return page;
   }
   return interrupt();
 }

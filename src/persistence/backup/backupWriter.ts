@@ -3,13 +3,16 @@
  * checksummed blocks, only `put` and `strongPut` records, and a footer that marks it complete.
  */
 
+import { u16At, u32At } from '../../protocol/bytes.js';
 import type { RequestReader } from '../../protocol/requestReader.js';
-import { FLAG_AUTHOR, FLAG_TTL } from '../../protocol/wire.js';
+import * as wire from '../../protocol/wire.js';
 import type { FileSink } from '../disk/device.js';
 import { type DataKeys, NO_KEYS } from '../disk/encryption.js';
 import { NODE_ID_BYTES } from '../format/fileHeader.js';
 import { LogFile } from '../format/logFile.js';
 import {
+  RECORD_HEADER_BYTES,
+  RECORD_VERSION_AT,
   type RecordCursor,
   type RecordFields,
   recordBytes,
@@ -38,7 +41,8 @@ function callbackFile(send: (bytes: Uint8Array) => void): FileSink {
 
 export class BackupWriter {
   readonly #file: LogFile;
-  #view = new DataView(new ArrayBuffer(0));
+  #viewed = new Uint8Array(0);
+  #view = new DataView(this.#viewed.buffer);
 
   /**
    * `send` receives the output in order, as views that are valid only during the call. The backup
@@ -63,23 +67,54 @@ export class BackupWriter {
   put(fields: RecordFields, key: Uint8Array, value: Uint8Array): void {
     const file = this.#file;
     const size = recordBytes(key.length, value.length);
-    const at = file.reserve(size);
-    const { buffer } = file.bytes;
-    if (this.#view.buffer !== buffer) this.#view = new DataView(buffer);
+    const at = this.#reserve(size);
     const keyAt = writeRecordHeader(this.#view, at, fields, key.length, value.length);
     file.bytes.set(key, keyAt);
     file.bytes.set(value, keyAt + key.length);
-    file.appendReserved(size);
-    if (file.pendingBytes >= SEND_BYTES) file.flush();
+    this.#append(size);
+  }
+
+  /** Copies the item of a MERGE request, whose only fields are its version and maybe its expiry. */
+  putMerge(merge: Uint8Array): void {
+    const fieldBytes = wire.FIELD_BYTES * wire.fieldsIn(u16At(merge, wire.REQUEST_FLAGS_AT));
+    const keyAt = wire.REQUEST_HEADER_BYTES + fieldBytes;
+    const keyLength = u16At(merge, wire.REQUEST_KEY_LENGTH_AT);
+    const valueLength = merge.length - keyAt - keyLength;
+    const size = recordBytes(keyLength, valueLength);
+    const at = this.#reserve(size);
+    this.#file.bytes.set(merge.subarray(keyAt), at + RECORD_HEADER_BYTES);
+    const encoding = merge[wire.REQUEST_ENCODING_AT] as number;
+    const fields = { kind: 'put', encoding, version: 0n, expiryMs: 0 } as const;
+    writeRecordHeader(this.#view, at, fields, keyLength, valueLength);
+    // Both formats have the expiry behind the version, so neither needs decoding.
+    for (let n = 0; n < fieldBytes; n += 4) {
+      const word = u32At(merge, wire.REQUEST_HEADER_BYTES + n);
+      this.#view.setUint32(at + RECORD_VERSION_AT + n, word, true);
+    }
+    this.#append(size);
+  }
+
+  #reserve(size: number): number {
+    const at = this.#file.reserve(size);
+    if (this.#viewed !== this.#file.bytes) {
+      this.#viewed = this.#file.bytes;
+      this.#view = new DataView(this.#viewed.buffer);
+    }
+    return at;
+  }
+
+  #append(size: number): void {
+    this.#file.appendReserved(size);
+    if (this.#file.pendingBytes >= SEND_BYTES) this.#file.flush();
   }
 
   /** Copies a strong key from the SET request at `set` in `frame`. Its TTL starts at `nowMs`. */
   putStrong(frame: Uint8Array, set: RequestReader, nowMs: number): void {
     const { encoding, keyAt, valueAt, end } = set;
-    const ttlMs = set.field(FLAG_TTL);
+    const ttlMs = set.field(wire.FLAG_TTL);
     const expiryMs = ttlMs === undefined ? 0 : nowMs + Number(ttlMs);
     // A restore issues new versions, so the field holds the key's author.
-    const version = set.field(FLAG_AUTHOR) ?? 0n;
+    const version = set.field(wire.FLAG_AUTHOR) ?? 0n;
     const fields = { kind: 'strongPut', encoding, version, expiryMs } as const;
     this.put(fields, frame.subarray(keyAt, valueAt), frame.subarray(valueAt, end));
   }

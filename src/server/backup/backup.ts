@@ -1,16 +1,15 @@
 /**
  * `POST /cache/backup`: streams every item while the thread keeps serving.
  *
- * A backup is an ordinary pipeline session. It scans a page of keys, reads their items and sends
- * them before requesting the next page, one page per event loop iteration. A scan returns every key
- * that exists for its whole duration, and each read is atomic. So the backup contains every write
+ * A backup is an ordinary pipeline session. It walks the store, and sends each page of records
+ * before requesting the next, one page per event loop iteration. A walk returns every key that
+ * exists for its whole duration, and each record is atomic. So the backup contains every write
  * acknowledged before the request; a key modified meanwhile appears as it was at some instant
  * during the backup. A backup of the cluster gets its items from `clusterItems.ts` instead. The
  * strong keys follow the cache, one shard at a time.
  *
- *   scan ─▶ page of keys ─▶ gets ─▶ records ─▶ blocks ─▶ client      paused under backpressure
- *     ▲                                   │
- *     └──────────── next page ◀───────────┘
+ *   walk ─▶ page ─┬ records ────────────────────────────┬▶ blocks ─▶ client
+ *                 └ offers (large or on disk) ─▶ gets ──┘            paused under backpressure
  */
 
 import { messageOf } from '../../base/errors.js';
@@ -18,22 +17,20 @@ import { ignore } from '../../base/ignore.js';
 import { withResolvers } from '../../base/promises.js';
 import type { Runtime } from '../../base/runtime.js';
 import type { Timer } from '../../base/timers.js';
+import { frameFor, keyOf, requestsOf } from '../../cluster/repair/batches.js';
 import { BackupWriter } from '../../persistence/backup/backupWriter.js';
 import type { DataKeys } from '../../persistence/disk/encryption.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
-import { entriesOf } from '../../pipeline/scan.js';
 import { Session } from '../../pipeline/session.js';
-import { FrameWriter } from '../../protocol/frameWriter.js';
-import { encodeRequest } from '../../protocol/request.js';
+import { decodeWalkPage, RECORDS, walkRequest } from '../../pipeline/walk.js';
 import { RequestReader } from '../../protocol/requestReader.js';
 import { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
 import { FLAG_PEEK, FLAG_WITH_EXPIRY, FLAG_WITH_META, OP_GET } from '../../protocol/wire.js';
 import { BACKUP } from '../../security/principal.js';
-import type { BackupItem } from './clusterItems.js';
-import { liveKeysRequest } from './sourceNodes.js';
 import type { ReplyStream } from './streams.js';
 import { firstSelected, readShard, type ShardSelection } from './strongShards.js';
+import { FETCH_KEYS, hasValue, isRecord } from './walkPages.js';
 
 /** How long a client may stop reading. It may be blocked on a disk or a downstream consumer. */
 const MAX_PAUSE_MS = 600_000;
@@ -44,8 +41,8 @@ const SHARD_PAGE_BYTES = 64 * 1024;
 type Path = 'local' | 'routed';
 
 export interface BackupContents {
-  /** The items of the whole cluster. Without them, the backup has those of this node. */
-  readonly clusterItems: AsyncIterable<BackupItem[]> | undefined;
+  /** The whole cluster's items as merges. Without them, the backup has those of this node. */
+  readonly clusterItems: AsyncIterable<Uint8Array[]> | undefined;
   readonly shards: ShardSelection;
 }
 
@@ -62,7 +59,6 @@ export interface BackupDeps extends BackupContents, Pick<Runtime, 'clock' | 'tim
 export class Backup extends Session {
   readonly #deps: BackupDeps;
   readonly #writer: BackupWriter;
-  readonly #frame = new FrameWriter();
   readonly #reader = new ResponseReader();
   /** Takes the responses to the frame in flight. */
   #onResponse: (response: ResponseReader) => void = ignore;
@@ -103,40 +99,49 @@ export class Backup extends Session {
   async #copyStore(): Promise<void> {
     let cursor = 0n;
     do {
-      const page = await this.#request(liveKeysRequest(cursor), 'local');
-      if (page.status !== STATUS.OK) throw new Error(`SCAN failed with status ${page.status}`);
-      cursor = page.cursor() ?? 0n;
-      const keys = entriesOf({ cursor, body: page.body() }).map(({ key }) => key);
-      if (keys.length > 0) await this.#copyKeys(keys);
+      const response = await this.#request(walkRequest({}, RECORDS, cursor), 'local');
+      const page = decodeWalkPage(response);
+      if (page === undefined) throw new Error(`SCAN failed with status ${response.status}`);
+      const offers = this.#copyRecords(page.frame);
+      while (offers.length > 0) await this.#copyOffered(offers.splice(0, FETCH_KEYS));
+      cursor = page.cursor;
     } while (cursor !== 0n);
   }
 
-  /** A GET's request id is the index of its key. */
-  #copyKeys(keys: readonly Uint8Array[]): Promise<void> {
+  /** Returns the offers of the page's other values. */
+  #copyRecords(frame: Uint8Array): Uint8Array[] {
+    const offers: Uint8Array[] = [];
+    for (const request of requestsOf(frame)) {
+      if (!hasValue(request)) continue;
+      if (isRecord(request)) this.#writer.putMerge(request);
+      else offers.push(request);
+    }
+    return offers;
+  }
+
+  /** A GET's request id is the index of its offer. */
+  #copyOffered(offers: readonly Uint8Array[]): Promise<void> {
     const flags = FLAG_PEEK | FLAG_WITH_META | FLAG_WITH_EXPIRY;
-    this.#frame.clear();
-    for (const [id, key] of keys.entries())
-      encodeRequest(this.#frame, { id, opcode: OP_GET, flags, key });
     this.#onResponse = (response) => {
-      const key = keys[response.id];
-      // The key was removed after the scan.
-      if (key === undefined || response.status === STATUS.NOT_FOUND) return;
+      const offer = offers[response.id];
+      // The key was removed after the walk.
+      if (offer === undefined || response.status === STATUS.NOT_FOUND) return;
       if (response.status !== STATUS.OK)
         throw new Error(`GET failed with status ${response.status}`);
       const expiryMs = response.expiryMs();
       const version = response.version() ?? 0n;
       const fields = { kind: 'put', encoding: response.encoding, version, expiryMs } as const;
       const value = response.bytes.subarray(response.bodyAt, response.bodyEnd);
-      this.#writer.put(fields, key, value);
+      this.#writer.put(fields, keyOf(offer), value);
     };
-    return this.#submit(this.#frame.frame(), keys.length, 'local');
+    return this.#submit(frameFor(offers, OP_GET, flags), offers.length, 'local');
   }
 
-  async #copyCluster(batches: AsyncIterable<BackupItem[]>): Promise<void> {
+  async #copyCluster(batches: AsyncIterable<Uint8Array[]>): Promise<void> {
     await this.#nextTurn();
     for await (const batch of batches) {
       if (!this.#ended) {
-        for (const { fields, key, value } of batch) this.#writer.put(fields, key, value);
+        for (const merge of batch) this.#writer.putMerge(merge);
         // The next batch may take long.
         this.#writer.flush();
       }

@@ -1,8 +1,11 @@
 /**
  * Reads every item of a cluster for a backup, in memory that does not depend on their number.
  *
- *   for each source, page by page:  list its keys ─▶ drop those that a later source has
- *                                   ─▶ compare the owners' versions ─▶ read the newest value
+ *   each source walks its partitions    and a page is compared with   a key in sync is
+ *   with a later owner, as offers       their last owners             left to that owner
+ *   without one, as records             their other owners            taken as it is
+ *
+ *   any other key ─▶ dropped if a later source has it ─▶ versions compared ─▶ newest value read
  *
  * A key is thus taken from the last source that has it. The check comes before that source's scan,
  * which returns every key that exists throughout. Leaving a key to an earlier source instead would
@@ -12,13 +15,17 @@
  * if a source does, or if the owners change.
  */
 import { asBuffer } from '../../base/asBuffer.js';
+import { ALL_DATABASES } from '../../base/databases.js';
+import { slotOf } from '../../base/slot.js';
+import { keyOf, OFFER, requestsOf, versionOf } from '../../cluster/repair/batches.js';
+import { isAmong, type OwnerGroups, selectByOwners } from '../../cluster/repair/keySelection.js';
 import { resolveVersions } from '../../cluster/replication/readRepair.js';
-import type { ReplicaResponse } from '../../cluster/replication/replicaRequests.js';
+import { mergeRequest, type ReplicaResponse } from '../../cluster/replication/replicaRequests.js';
 import { joinReplicas } from '../../cluster/replication/siblingReplicas.js';
-import type { RecordFields } from '../../persistence/format/record.js';
-import { entriesOf, type Page } from '../../pipeline/scan.js';
-import { TYPE_SIBLINGS } from '../../protocol/wire.js';
+import { OFFERS, RECORDS, selectsNothing } from '../../pipeline/walk.js';
+import { REQUEST_ENCODING_AT, TYPE_SIBLINGS } from '../../protocol/wire.js';
 import type { Selection, Source, SourceDeps } from './sourceNodes.js';
+import { FETCH_KEYS, hasValue, isRecord, itemBytesOf } from './walkPages.js';
 
 /** Values are read in batches of this size, plus at most one value. */
 const BATCH_BYTES = 512 * 1024;
@@ -34,16 +41,13 @@ const ENTRY_BYTES = 64;
  */
 const MAX_SILENCE_MS = 1_000;
 
-export interface BackupItem {
-  readonly key: Uint8Array;
-  readonly value: Uint8Array;
-  readonly fields: RecordFields;
-}
+/** An owner that responds to a record's offer with one of these has nothing newer. */
+const CONFIRMING: readonly number[] = [OFFER.tied, OFFER.evicted];
 
 interface ListedKey {
   readonly key: Uint8Array;
-  readonly version: bigint;
-  readonly valueBytes: number;
+  /** Its record or offer. */
+  readonly request: Uint8Array;
   /** The sources that own it. */
   readonly owners: readonly Source[];
 }
@@ -70,8 +74,8 @@ function* batchesOf(versions: Replicas): Generator<ListedKey[]> {
     if (!isLive(newest)) continue;
     batch.push(listed);
     bytes += Math.max(
-      listed.valueBytes,
-      newest.version === listed.version ? 0 : UNKNOWN_VALUE_BYTES,
+      itemBytesOf(listed.request),
+      newest.version === versionOf(listed.request) ? 0 : UNKNOWN_VALUE_BYTES,
     );
     if (bytes < BATCH_BYTES) continue;
     yield batch.splice(0);
@@ -93,6 +97,8 @@ export class ClusterItems {
   readonly #selection: Selection;
   /** The keys that were taken although a later source owns them, and so may yet receive them. */
   readonly #takenEarly = new Set<string>();
+  /** Their slots, which spare most keys the conversion to a string. */
+  readonly #takenSlots = new Set<number>();
   #takenBytes = 0;
   #lastTakenMs: number;
 
@@ -102,20 +108,74 @@ export class ClusterItems {
     this.#lastTakenMs = deps.clock.monotonicMs();
   }
 
-  /** Yields the items in batches, and reads nothing ahead. Throws if some may be missing. */
-  async *batches(): AsyncGenerator<BackupItem[]> {
-    const { sources } = this.#selection;
-    for (const [at, source] of sources.entries()) {
-      let cursor = 0n;
-      do {
-        const page = await source.page(cursor);
-        this.#checkOwners();
-        yield* this.#read(await this.#take(this.#keysOf(page, source), sources.slice(at + 1)));
-        cursor = page.cursor;
-      } while (cursor !== 0n);
+  /** Yields the items as merges, and reads nothing ahead. Throws if some may be missing. */
+  async *batches(): AsyncGenerator<Uint8Array[]> {
+    for (const source of this.#selection.sources) {
+      yield* this.#walk(source, false);
+      yield* this.#walk(source, true);
       await source.check();
       this.#checkOwners();
     }
+  }
+
+  /** Walks the source's partitions of which it is the last owner, or else its other ones. */
+  async *#walk(source: Source, isLast: boolean): AsyncGenerator<Uint8Array[]> {
+    const { sources } = this.#selection;
+    const later = sources.slice(sources.indexOf(source) + 1);
+    const partitions = selectByOwners(this.#deps.view, (groups) => {
+      const owners = this.#ownersAmong(groups);
+      return owners.includes(source) && isLast === (owners.at(-1) === source);
+    });
+    const keys = { ...partitions, databases: ALL_DATABASES };
+    if (selectsNothing(keys)) return;
+    let cursor = 0n;
+    do {
+      const page = await source.page(keys, isLast ? RECORDS : OFFERS, cursor);
+      this.#checkOwners();
+      const listed = this.#keysOf(page.frame);
+      if (!isLast) yield* this.#read(this.#takeIfSilent(listed));
+      const unsettled = await (isLast
+        ? this.#unconfirmed(listed, source)
+        : this.#differing(listed));
+      if (isLast) yield listed.filter((it) => !unsettled.has(it)).map(({ request }) => request);
+      for (const rest = [...unsettled]; rest.length > 0; )
+        yield* this.#read(await this.#take(rest.splice(0, FETCH_KEYS), later));
+      cursor = page.cursor;
+    } while (cursor !== 0n);
+  }
+
+  /** The offered keys of which the last owner has no equal copy. */
+  async #differing(listed: readonly ListedKey[]): Promise<Set<ListedKey>> {
+    const isAsked = (source: Source, { owners }: ListedKey): boolean => owners.at(-1) === source;
+    return new Set(await this.#compare(listed, isAsked, [OFFER.equal]));
+  }
+
+  /** The keys of the `last` owner whose values are not in the page, or may not be the newest. */
+  async #unconfirmed(listed: readonly ListedKey[], last: Source): Promise<Set<ListedKey>> {
+    const isWhole = ({ request }: ListedKey): boolean =>
+      isRecord(request) && request[REQUEST_ENCODING_AT] !== TYPE_SIBLINGS;
+    const isAsked = (source: Source, key: ListedKey): boolean =>
+      source !== last && key.owners.includes(source) && isWhole(key);
+    const disputed = await this.#compare(listed, isAsked, CONFIRMING);
+    return new Set([...disputed, ...listed.filter((key) => !isWhole(key))]);
+  }
+
+  /** Offers each source its keys, and returns those that get a status other than the `expected`. */
+  async #compare(
+    keys: readonly ListedKey[],
+    isAsked: (source: Source, key: ListedKey) => boolean,
+    expected: readonly number[],
+  ): Promise<ListedKey[]> {
+    const calls = this.#selection.sources.map(async (source) => {
+      const asked = keys.filter((key) => isAsked(source, key));
+      const statuses = await source.compare(asked.map(({ request }) => request));
+      return asked.filter((_, at) => !expected.includes(statuses[at] as number));
+    });
+    return (await Promise.all(calls)).flat();
+  }
+
+  #ownersAmong(groups: OwnerGroups): Source[] {
+    return this.#selection.sources.filter(({ id }) => groups.some((group) => isAmong(group, id)));
   }
 
   #checkOwners(): void {
@@ -126,23 +186,30 @@ export class ClusterItems {
     throw new Error('the owners of the keys have changed');
   }
 
-  /** Omits the keys that have been taken, and those that a former owner has yet to clean up. */
-  #keysOf(page: Page, source: Source): ListedKey[] {
-    return entriesOf(page).flatMap(({ key, version, fingerprint: valueBytes }) => {
-      if (this.#takenEarly.has(textOf(key))) return [];
-      const groups = this.#deps.view.groupsOf(key);
-      const owners = this.#selection.sources.filter(({ id }) =>
-        groups.some((group) => group.some((member) => member.id === id)),
-      );
-      return owners.includes(source) ? [{ key, version, valueBytes, owners }] : [];
-    });
+  /** Omits tombstones, and the keys that have been taken. */
+  #keysOf(frame: Uint8Array): ListedKey[] {
+    const listed: ListedKey[] = [];
+    for (const request of requestsOf(frame)) {
+      const key = keyOf(request);
+      const isTaken = this.#takenSlots.has(slotOf(key)) && this.#takenEarly.has(textOf(key));
+      if (isTaken || !hasValue(request)) continue;
+      listed.push({ key, request, owners: this.#ownersAmong(this.#deps.view.groupsOf(key)) });
+    }
+    return listed;
+  }
+
+  /** Removes a key from `listed` and returns it, once in every `MAX_SILENCE_MS`. */
+  #takeIfSilent(listed: ListedKey[]): ListedKey[] {
+    const nowMs = this.#deps.clock.monotonicMs();
+    const first = nowMs - this.#lastTakenMs >= MAX_SILENCE_MS ? listed.shift() : undefined;
+    if (first === undefined) return [];
+    this.#lastTakenMs = nowMs;
+    this.#remember(first.key);
+    return [first];
   }
 
   /** Returns the keys that are not left to one of the `later` sources. */
   async #take(listed: ListedKey[], later: readonly Source[]): Promise<ListedKey[]> {
-    const nowMs = this.#deps.clock.monotonicMs();
-    const taken = nowMs - this.#lastTakenMs >= MAX_SILENCE_MS ? listed.splice(0, 1) : [];
-    for (const { key } of taken) this.#takenEarly.add(textOf(key));
     const rest = new Set(listed);
     for (const source of later.toReversed()) {
       const owned = [...rest].filter(({ owners }) => owners.includes(source));
@@ -150,20 +217,20 @@ export class ClusterItems {
       for (const [at, key] of owned.entries()) if (isLive(replicas[at])) rest.delete(key);
     }
     for (const { key, owners } of rest) {
-      if (owners.some((owner) => later.includes(owner))) this.#remember(key);
+      const hasRoom = this.#takenBytes < MAX_TAKEN_BYTES;
+      if (hasRoom && owners.some((owner) => later.includes(owner))) this.#remember(key);
     }
-    if (taken.push(...rest) > 0) this.#lastTakenMs = nowMs;
-    return taken;
+    return [...rest];
   }
 
   #remember(key: Uint8Array): void {
-    if (this.#takenBytes >= MAX_TAKEN_BYTES) return;
+    this.#takenSlots.add(slotOf(key));
     this.#takenEarly.add(textOf(key));
     this.#takenBytes += key.length + ENTRY_BYTES;
   }
 
   /** Resolves each key as a quorum read does, but transfers its value only once. */
-  async *#read(keys: readonly ListedKey[]): AsyncGenerator<BackupItem[]> {
+  async *#read(keys: readonly ListedKey[]): AsyncGenerator<Uint8Array[]> {
     const versions = await this.#ask('versions', keys, (source, key) =>
       key.owners.includes(source),
     );
@@ -175,9 +242,7 @@ export class ClusterItems {
         // Only the first responses name the last clear, which drops older siblings.
         const absent = versions.get(listed)?.filter((replica) => !isLive(replica)) ?? [];
         const item = joinReplicas(listed.key, newestOf(replicas), [...replicas, ...absent]);
-        if (!isLive(item)) return [];
-        const { encoding, version = 0n, expiryMs, value } = item;
-        return [{ key: listed.key, value, fields: { kind: 'put', encoding, version, expiryMs } }];
+        return isLive(item) ? [mergeRequest(listed.key, item, this.#deps.clock.nowMs())] : [];
       });
     }
   }

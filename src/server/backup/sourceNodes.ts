@@ -6,8 +6,10 @@
  * and works while the cluster is being upgraded.
  */
 import { messageOf } from '../../base/errors.js';
+import { runTask } from '../../base/task.js';
 import { sleep } from '../../base/timers.js';
 import type { ReplicaAccess } from '../../cluster/coordinator/quorumRead.js';
+import { execute, type SendBatch } from '../../cluster/repair/batches.js';
 import { isLevelMet } from '../../cluster/replication/consistencyLevel.js';
 import {
   decodeReplicaResponse,
@@ -17,23 +19,20 @@ import {
 } from '../../cluster/replication/replicaRequests.js';
 import type { Forwarder } from '../../cluster/transport/forwarder.js';
 import type { ResponseCallback } from '../../pipeline/localClient.js';
-import { type Page, readPage } from '../../pipeline/scan.js';
-import { requestFrame } from '../../protocol/request.js';
+import {
+  decodeWalkPage,
+  type Selection as KeySelection,
+  type WalkOutput,
+  type WalkPage,
+  walkRequest,
+} from '../../pipeline/walk.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS, statusName } from '../../protocol/status.js';
-import {
-  FLAG_CURSOR,
-  FLAG_LIMIT,
-  FLAG_PEEK,
-  FLAG_WITH_META,
-  LEVEL_QUORUM,
-  OP_SCAN,
-} from '../../protocol/wire.js';
+import { LEVEL_QUORUM } from '../../protocol/wire.js';
 import { ownersOf, placementOf } from '../../topology/placement.js';
 import type { Layout, Member, Topology } from '../../topology/topology.js';
+import { offersOf } from './walkPages.js';
 
-/** Keys per page: small enough not to delay other sessions on the thread. */
-const PAGE_KEYS = 256;
 /** Ends before the default timeout of the CLI, which can then show the reason. */
 const SELECTION_TIMEOUT_MS = 3_000;
 /** Outlasts a reconnect, or a pause of the node, because a failure now ends the backup. */
@@ -48,13 +47,8 @@ const REFUSALS: Readonly<Record<number, string>> = {
 };
 
 export interface SourceDeps extends Omit<ReplicaAccess, 'forwarder'> {
-  readonly forwarder: Pick<Forwarder, 'canReach' | 'request' | 'runOf'>;
-}
-
-/** Lists the live keys of all databases. An entry has its value's length as its fingerprint. */
-export function liveKeysRequest(cursor: bigint): Uint8Array {
-  const flags = FLAG_CURSOR | FLAG_LIMIT | FLAG_PEEK | FLAG_WITH_META;
-  return requestFrame({ id: 0, opcode: OP_SCAN, flags, cursor, limit: PAGE_KEYS });
+  readonly forwarder: Pick<Forwarder, 'canReach' | 'request' | 'requestBatch' | 'runOf'>;
+  readonly sendLocalBatch: SendBatch;
 }
 
 /** Returns undefined if the response is a failure. */
@@ -79,9 +73,23 @@ export class Source {
     await this.versions([PROBE_KEY], timeoutMs);
   }
 
-  async page(cursor: bigint): Promise<Page> {
-    const [page] = await this.#call([cursor], liveKeysRequest, readPage, REQUEST_TIMEOUT_MS);
-    return page as Page;
+  async page(keys: KeySelection, output: WalkOutput, cursor: bigint): Promise<WalkPage> {
+    const build = (at: bigint): Uint8Array => walkRequest(keys, output, at);
+    const [page] = await this.#call([cursor], build, decodeWalkPage, REQUEST_TIMEOUT_MS);
+    return page as WalkPage;
+  }
+
+  /** Offers the requests of a walk, and resolves to the statuses, which may be failures. */
+  async compare(requests: readonly Uint8Array[]): Promise<Uint8Array> {
+    const { view, clock, forwarder, sendLocalBatch } = this.#deps;
+    const deadlineMs = clock.monotonicMs() + REQUEST_TIMEOUT_MS;
+    const sendToPeer: SendBatch = (it) =>
+      forwarder.requestBatch(this.#member, { ...it, deadlineMs });
+    const task = execute(this.id === view.self ? sendLocalBatch : sendToPeer, offersOf(requests));
+    const statuses = new Promise<Uint8Array>((resolve) => runTask(task, resolve));
+    // A node responds to offers even while it does not count for a quorum.
+    if (requests.length > 0) await this.check();
+    return statuses;
   }
 
   /** The node's copies of the keys without their values, in order. */

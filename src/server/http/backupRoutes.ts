@@ -5,6 +5,7 @@
 
 import { mergeRejectionReason } from '../../admin/readiness.js';
 import { messageOf } from '../../base/errors.js';
+import { localBatchSender } from '../../cluster/repair/batches.js';
 import { incompleteReason } from '../../cluster/replication/completeness.js';
 import type { ReplicationProgress } from '../../cluster/replication/replicationProgress.js';
 import { DataKeys, NO_KEYS } from '../../persistence/disk/encryption.js';
@@ -133,7 +134,8 @@ export class BackupRoutes {
     const isAlone = view.topology !== undefined && view.peerIds.length === 0;
     if (!progress || !forwarder || isAlone) return undefined;
     const callLocal = pipeline.callLocal.bind(pipeline);
-    return { view, progress, forwarder, clock, timers, callLocal };
+    const sendLocalBatch = localBatchSender(pipeline.callLocalFrame.bind(pipeline));
+    return { view, progress, forwarder, clock, timers, callLocal, sendLocalBatch };
   }
 
   #backup(exchange: HttpExchange, transfer: Transfer, options: Options): void {

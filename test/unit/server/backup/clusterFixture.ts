@@ -1,6 +1,7 @@
 /** Real stores that reach each other without sockets, and replicate nothing by themselves. */
 import { setImmediate } from 'node:timers/promises';
 import { firstVersionAt } from '../../../../src/base/versionTime.js';
+import { localBatchSender } from '../../../../src/cluster/repair/batches.js';
 import { tombstoneRequest } from '../../../../src/cluster/replication/replicaRequests.js';
 import { ReplicationProgress } from '../../../../src/cluster/replication/replicationProgress.js';
 import { requestFrame } from '../../../../src/protocol/request.js';
@@ -52,10 +53,16 @@ export class ClusterFixture {
         if (this.silent.has(id)) timers.soon(() => callback(undefined));
         else this.node(id).deps.callLocal(request, callback);
       },
+      requestBatch: ({ id }, batch) => {
+        if (this.silent.has(id)) timers.soon(() => batch.done(false));
+        else this.node(id).deps.sendLocalBatch(batch);
+      },
     };
     const progress = ReplicationProgress.create(1);
     const callLocal = pipeline.callLocal.bind(pipeline);
-    return { harness, deps: { view, progress, forwarder, clock: timers, timers, callLocal } };
+    const sendLocalBatch = localBatchSender(pipeline.callLocalFrame.bind(pipeline));
+    const deps = { view, progress, forwarder, clock: timers, timers, callLocal, sendLocalBatch };
+    return { harness, deps };
   }
 
   node(id: string): FixtureNode {

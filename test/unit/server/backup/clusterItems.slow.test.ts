@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest';
 import { storedKey } from '../../../../src/base/databases.js';
+import { firstRequest } from '../../../../src/protocol/requestReader.js';
 import { OP_SCAN } from '../../../../src/protocol/wire.js';
 import { ClusterItems } from '../../../../src/server/backup/clusterItems.js';
 import { selectSources } from '../../../../src/server/backup/sourceNodes.js';
@@ -9,15 +10,18 @@ import { ClusterFixture } from './clusterFixture.js';
 const text = (bytes: Uint8Array): string => Buffer.from(bytes).toString('latin1');
 
 /** Backs up through node `a`, which is scanned last. Returns `key=value` for each item. */
-function backUp(cluster: ClusterFixture, onBatch = (): void => {}): Promise<string[]> {
+function backUp(
+  cluster: ClusterFixture,
+  onBatch = (_: Uint8Array[]): void => {},
+): Promise<string[]> {
   const read = async (): Promise<string[]> => {
     const { deps } = cluster.node('a');
     const selection = await selectSources(deps);
     if (typeof selection === 'string') throw new Error(selection);
     const items: string[] = [];
     for await (const batch of new ClusterItems(deps, selection).batches()) {
-      items.push(...batch.map(({ key, value }) => `${text(key)}=${text(value)}`));
-      onBatch();
+      items.push(...batch.map(firstRequest).map((it) => `${text(it.key())}=${text(it.value())}`));
+      onBatch(batch);
     }
     return items.sort();
   };
@@ -76,7 +80,7 @@ it('neither loses nor repeats a key that is repaired between two scans', async (
 
 it('is not silent while it leaves all keys to later sources', async () => {
   const cluster = new ClusterFixture('abc', 3);
-  for (let n = 0; n < 1_000; n++) cluster.put('abc', `${n}`, '');
+  for (let n = 0; n < 1_000; n++) cluster.put('abc', `${n}`.padEnd(800), '');
   cluster.tickMs = 200;
   let batches = 0;
   let batchesOfFirstSource = 0;
@@ -85,6 +89,23 @@ it('is not silent while it leaves all keys to later sources', async () => {
   });
   expect(await backUp(cluster, () => batches++)).toHaveLength(1_000);
   expect(batchesOfFirstSource).toBeGreaterThan(0);
+});
+
+it.each(['abc', 'abcde'])('sends no request of its own for a key in sync: %s', async (ids) => {
+  const cluster = new ClusterFixture(ids, 3);
+  for (let n = 0; n < 1_000; n++) cluster.put(ids, `${n}`, 'value');
+  let requests = 0;
+  cluster.onRequest = () => requests++;
+  expect(await backUp(cluster)).toHaveLength(1_000);
+  expect(requests).toBeLessThan(250);
+});
+
+it('reads the values that are too large for a page in small batches', async () => {
+  const cluster = new ClusterFixture('ab', 2);
+  for (let n = 0; n < 40; n++) cluster.put(n % 2 ? 'ab' : 'b', `${n}`, 'v'.repeat(200_000));
+  const sizes: number[] = [];
+  expect(await backUp(cluster, (batch) => sizes.push(batch.length))).toHaveLength(40);
+  expect(Math.max(...sizes)).toBe(3);
 });
 
 type Fault = (cluster: ClusterFixture) => unknown;
