@@ -75,14 +75,15 @@ describeBuilds('a request', (open) => {
   });
 
   test.each([
-    ['a read notice', { op: OP.GET, key: 'k', limit: 1 }, 0],
-    ['a scan of the keys in use', { op: OP.SCAN }, FLAG.IF_PRESENT],
-  ])('that is %s needs PEEK, and so is forbidden to clients', (_, request, flag) => {
+    ['a read notice', { op: OP.GET, key: 'k', limit: 1 }, STATUS.OK],
+    ['an offer', { op: OP.GET, key: 'k', delta: 1n, initial: 0n }, STATUS.EXISTS],
+    ['a walk', { op: OP.SCAN, cursor: 0n, limit: 1, value: new Uint8Array(24) }, STATUS.OK],
+  ])('that is %s needs PEEK, and so is forbidden to clients', (_, request, expected) => {
     const rig = open();
     rig.set('k', 'v');
-    const flags = flag | FLAG.PEEK;
-    expect(status(rig, { ...request, flags })).toBe(STATUS.OK);
-    expect(status(rig, { ...request, flags: flag })).toBe(STATUS.BAD_REQUEST);
+    const flags = FLAG.PEEK;
+    expect(status(rig, { ...request, flags })).toBe(expected);
+    expect(status(rig, request)).toBe(STATUS.BAD_REQUEST);
     expect(status(rig, { ...request, flags: flags | FLAG.WITH_META })).toBe(STATUS.BAD_REQUEST);
     rig.permissions = rig.store.constant('PERMISSIONS_CLIENT');
     expect(status(rig, { ...request, flags })).toBe(STATUS.FORBIDDEN);
