@@ -63,9 +63,12 @@ const MAX_ATTEMPTS = 3;
 
 export function bitMask(bits: number, isSet: (bit: number) => boolean): Uint8Array {
   const mask = new Uint8Array(Math.ceil(bits / 8));
-  for (let bit = 0; bit < bits; bit++)
-    if (isSet(bit)) mask[bit >> 3] = (mask[bit >> 3] as number) | (1 << (bit & 7));
+  for (let bit = 0; bit < bits; bit++) if (isSet(bit)) setBit(mask, bit);
   return mask;
+}
+
+export function setBit(mask: Uint8Array, bit: number): void {
+  mask[bit >> 3] = (mask[bit >> 3] as number) | (1 << (bit & 7));
 }
 
 /** A selection without a mask has all bits. */

@@ -111,7 +111,7 @@ describe.each(['multi-master', 'primary-replica'])('%s', (strategy) => {
   );
 });
 
-it('a returning node gets the writes whose hints are lost, without a walk over all keys', async () => {
+it('a returning node gets the writes whose hints are lost, without a hash tree', async () => {
   const fixture = await Fixture.start(2_000);
   await fixture.stop('n3', 'SIGKILL');
   const trees = fixture.total('trees');

@@ -8,7 +8,7 @@
  * fingerprint (`assembly/commands/walk.ts`). Keys from the tree's *cutoff* on are summed apart, so
  * that live writes can be told from lasting differences. Only trees with one cutoff are comparable.
  */
-import { hasBit, type Selection } from '../../pipeline/walk.js';
+import { hasBit, type Selection, setBit } from '../../pipeline/walk.js';
 import { DIGEST_LEAVES, DIGEST_WORDS } from '../../store/geometry.js';
 import { partitionCount } from './keySelection.js';
 
@@ -25,8 +25,11 @@ const SUMS = 2;
 
 /** The leaves in which a peer may have something that this node lacks. */
 export class TreeDifference {
-  readonly leaves = new Set<number>();
-  /** How many of them no write between the two walks explains. */
+  readonly mask = new Uint8Array(DIGEST_LEAVES / 8);
+  partitions = 0;
+  lastPartition = -1;
+  leaves = 0;
+  /** How many leaves no write between the two walks explains. */
   lasting = 0;
   /** The keys that each side has in them. */
   ownKeys = 0;
@@ -35,6 +38,14 @@ export class TreeDifference {
 
 export function leafBitsFor(selection: Selection): number {
   return Math.floor(Math.log2(DIGEST_LEAVES / partitionCount(selection)));
+}
+
+/** The mask of the selected partitions' leaves that are not among the `differing` ones. */
+export function equalLeaves(selection: Selection, differing: Uint8Array): Uint8Array {
+  const leafBits = leafBitsFor(selection);
+  // A partition has at least four leaves, so each half of a byte belongs to one.
+  const half = (leaf: number): number => (hasBit(selection.mask, leaf >> leafBits) ? 0x0f : 0);
+  return differing.map((bits, n) => ~bits & (half(8 * n) | (half(8 * n + 4) << 4)));
 }
 
 export class HashTree {
@@ -93,7 +104,10 @@ export class HashTree {
     for (let leaf = group * GROUP_LEAVES, at = 0; at < GROUP_WORDS; leaf++, at += DIGEST_WORDS) {
       if (theirs[at + KEYS] === 0 || !hasBit(mask, leaf >> this.leafBits)) continue;
       if (!differs(own, theirs, at, isOldOnly)) continue;
-      difference.leaves.add(leaf);
+      setBit(difference.mask, leaf);
+      difference.leaves++;
+      if (leaf >> this.leafBits !== difference.lastPartition) difference.partitions++;
+      difference.lastPartition = leaf >> this.leafBits;
       // An overwrite between the walks makes an old key recent in only one tree.
       if (own[at + RECENT_KEYS] === theirs[at + RECENT_KEYS]) difference.lasting++;
       difference.ownKeys += own[at + KEYS] as number;

@@ -6,6 +6,7 @@ import { ALL_DATABASES } from '../../base/databases.js';
 import { SLOTS } from '../../base/slot.js';
 import { bitMask, type Partitioning, type Selection } from '../../pipeline/walk.js';
 import { splitPointsOf } from '../../topology/partition.js';
+import { representativesOf } from '../../topology/placement.js';
 import type { Member } from '../../topology/topology.js';
 import type { ClusterView } from '../../topology/view.js';
 
@@ -38,11 +39,17 @@ export function selectByOwners(
   view: ClusterView,
   isSelected: (groups: OwnerGroups) => boolean,
 ): Selection {
-  return selectPartitions(view, (partition) =>
-    isSelected(
-      typeof partition === 'number' ? view.groupsOfSlot(partition) : view.groupsOf(partition),
-    ),
-  );
+  const { placement, previousPlacement = placement } = view;
+  const target = placement && representativesOf(placement);
+  const previous = previousPlacement && representativesOf(previousPlacement);
+  // There are thousands of slots, but few distinct lists of owners.
+  const results = new Map<number, boolean>();
+  return selectPartitions(view, (partition) => {
+    if (typeof partition !== 'number') return isSelected(view.groupsOf(partition));
+    const owners = (previous?.[partition] ?? 0) * SLOTS + (target?.[partition] ?? 0);
+    if (!results.has(owners)) results.set(owners, isSelected(view.groupsOfSlot(partition)));
+    return results.get(owners) === true;
+  });
 }
 
 export function isAmong(owners: readonly Member[] | undefined, id: string): boolean {

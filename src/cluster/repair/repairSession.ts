@@ -12,11 +12,11 @@
  */
 import { attempt, interrupt, pause, type Task } from '../../base/task.js';
 import { versionTimeMs } from '../../base/versionTime.js';
-import { ask, bitMask, hasBit, type Selection, selectsNothing } from '../../pipeline/walk.js';
+import { ask, type Selection, selectsNothing } from '../../pipeline/walk.js';
 import { DIGEST_LEAVES } from '../../store/geometry.js';
 import { isMerged, replicatedClearRequest } from '../replication/replicaRequests.js';
 import type { StoreLink } from './batches.js';
-import { type HashTree, leafBitsFor, TreeDifference } from './hashTree.js';
+import { equalLeaves, type HashTree, leafBitsFor, TreeDifference } from './hashTree.js';
 import { type HashTreeCache, PERIODIC_PAUSE_MS } from './hashTreeCache.js';
 import type { RepairClient } from './repairClient.js';
 import {
@@ -131,24 +131,17 @@ export class RepairSession {
   *#repairByTrees(): Task {
     const { selection: shared } = this.#options;
     const { report } = this;
-    const { checkpoint, leaves, lasting, ownKeys, peerKeys } = yield* this.#compareTrees();
-    if (this.#isPeriodic && lasting === 0 && leaves.size <= MAX_SKIPPED_LEAVES) return;
-    const leafBits = leafBitsFor(shared);
-    const selection = {
-      ...shared,
-      leafBits,
-      mask: bitMask(DIGEST_LEAVES, (leaf) => leaves.has(leaf)),
-    };
+    const { checkpoint, mask, partitions, leaves, lasting, ownKeys, peerKeys } =
+      yield* this.#compareTrees();
+    if (this.#isPeriodic && lasting === 0 && leaves <= MAX_SKIPPED_LEAVES) return;
+    const selection = { ...shared, leafBits: leafBitsFor(shared), mask };
     const expectsMissing = 2 * ownKeys < peerKeys;
-    report.slots = new Set([...leaves].map((leaf) => leaf >> leafBits)).size;
+    report.slots = partitions;
     if (expectsMissing && report.cursor === 0n) yield* this.#pullKeysInUse(selection, true);
     if (!this.#isPeriodic) {
       // These come first, so that a cursor stands for all keys before it.
-      const mask = bitMask(
-        DIGEST_LEAVES,
-        (leaf) => hasBit(shared.mask, leaf >> leafBits) && !hasBit(selection.mask, leaf),
-      );
-      yield* this.#pull({ selection: { ...selection, mask, changedSince: checkpoint } });
+      const changes = { ...selection, mask: equalLeaves(shared, mask), changedSince: checkpoint };
+      yield* this.#pull({ selection: changes });
     }
     const maxEqualKeys = this.#isPeriodic ? this.#options.maxEqualKeys : undefined;
     // Few keys need no limit, and so no cursor from the last period.
