@@ -140,22 +140,37 @@ function spreadUnsharded(owners: Uint16Array, copies: number, unsharded: number)
   }
 }
 
-/** Moves demoted owners to the end of each owner list, otherwise preserving order. */
-function moveDemotedLast(owners: Uint16Array, copies: number, members: readonly Member[]): void {
-  const demoted = new Uint16Array(copies);
-  for (let start = 0; start < owners.length; start += copies) {
-    let count = 0;
-    for (let at = start; at < start + copies; at++) {
-      const owner = owners[at] as number;
-      if (members[owner]?.demoted) demoted[count++] = owner;
-      else owners[at - count] = owner;
+/**
+ * Returns the table with the demoted owners at the end of each list. Requests for their keys wait
+ * while each thread runs this, so it sorts only the distinct lists, and notes the representatives.
+ */
+function withDemotedLast(placement: Placement): Uint16Array {
+  const { members, copies, partitions } = placement;
+  const owners = placement.owners.slice();
+  const representatives = representativesOf(placement).slice();
+  const firsts = new Map<string, number>();
+  const rank = (owner: number): number => Number(members[owner]?.demoted);
+  for (let partition = 0; partition < partitions; partition++) {
+    const first = representatives[partition] as number;
+    const at = partition * copies;
+    if (first === partition) {
+      const list = owners
+        .subarray(at, at + copies)
+        .sort((a, b) => rank(a) - rank(b))
+        .join();
+      if (!firsts.has(list)) firsts.set(list, partition);
+      representatives[partition] = firsts.get(list) as number;
+    } else {
+      for (let n = 0; n < copies; n++) owners[at + n] = owners[first * copies + n] as number;
+      representatives[partition] = representatives[first] as number;
     }
-    for (let n = 0; n < count; n++) owners[start + copies - count + n] = demoted[n] as number;
   }
+  representativesByOwners.set(owners, representatives);
+  return owners;
 }
 
 /** Capacity of `ownersCache`. */
-const CACHE_SIZE = 4;
+const CACHE_SIZE = 8;
 /** LRU cache of owner tables, keyed by all placement inputs. */
 const ownersCache = new Map<string, Uint16Array>();
 const placementsByLayout = {
@@ -166,7 +181,7 @@ const placementsByLayout = {
 /**
  * The placement of a valid layout. Computing it blocks a thread for several milliseconds, so
  * results are cached by layout object and by content. The latter covers a target layout that
- * becomes the previous one, and the commit of a migration.
+ * becomes the previous one, a demotion, and the commit of a migration.
  */
 export function placementOf(layout: Layout, partitioner: Partitioner): Placement {
   const placements = placementsByLayout[partitioner];
@@ -177,18 +192,27 @@ export function placementOf(layout: Layout, partitioner: Partitioner): Placement
 function computePlacement(layout: Layout, partitioner: Partitioner): Placement {
   const { members, ranges, unsharded } = layout;
   const copies = copiesOf(layout);
-  const inputs = members.map(({ id, weight, zone, demoted }) => [id, weight, zone, demoted]);
+  const inputs = members.map(({ id, weight, zone }) => [id, weight, zone]);
   const ids = ranges.map(({ id }) => id);
   const cacheKey = JSON.stringify([partitioner, copies, inputs, ids, unsharded]);
-  const owners = ownersCache.get(cacheKey) ?? assignOwners(layout, partitioner, copies);
+  const owners = cachedOwners(cacheKey, () => assignOwners(layout, partitioner, copies));
+  const partitions = partitioner === 'hash' ? SLOTS : ranges.length;
+  const placement = { members, partitions, copies, owners };
+  const demotions = members.map(({ demoted }) => demoted);
+  if (!demotions.includes(true)) return placement;
+  const reordered = cachedOwners(cacheKey + demotions.join(), () => withDemotedLast(placement));
+  return { members, partitions, copies, owners: reordered };
+}
+
+function cachedOwners(cacheKey: string, compute: () => Uint16Array): Uint16Array {
+  const owners = ownersCache.get(cacheKey) ?? compute();
   ownersCache.delete(cacheKey);
   ownersCache.set(cacheKey, owners);
   for (const old of ownersCache.keys()) if (ownersCache.size > CACHE_SIZE) ownersCache.delete(old);
-  const partitions = partitioner === 'hash' ? SLOTS : ranges.length;
-  return { members, partitions, copies, owners };
+  return owners;
 }
 
-/** Computes `Placement.owners`. */
+/** Computes `Placement.owners` as if no member were demoted. */
 function assignOwners(layout: Layout, partitioner: Partitioner, copies: number): Uint16Array {
   const { members } = layout;
   const ring = buildRing(members);
@@ -208,7 +232,6 @@ function assignOwners(layout: Layout, partitioner: Partitioner, copies: number):
     }
   }
   spreadUnsharded(owners, copies, layout.unsharded ?? 0);
-  if (members.some(({ demoted }) => demoted)) moveDemotedLast(owners, copies, members);
   return owners;
 }
 

@@ -112,7 +112,7 @@ class Round {
     }
   }
 
-  /** The time runs from the signal. Hits are read through the node that is affected. */
+  /** The time runs from the signal. */
   async #runEvent(event: Event, nodes: Nodes, data: DataSet): Promise<void> {
     const n = event === 'join' ? COPIES : COPIES - 1;
     await nodes.settle();

@@ -43,11 +43,13 @@ function sizes(random: Random): number[] {
 }
 
 test.each([
-  [1, 1],
-  [4, 3],
-  [30, 5],
-])('the first slot with the same owners represents each: %i nodes, %i replicas', (n, r) => {
-  const placement = slotsOf(equalNodes(seededRandom(SEED), n), r);
+  [1, 1, 0],
+  [4, 3, 0],
+  [4, 3, 2],
+  [30, 5, 0],
+])('equal owners have one representative: %i nodes, %i replicas, %i demoted', (n, r, d) => {
+  const members = equalNodes(seededRandom(SEED), n).map((it, at) => ({ ...it, demoted: at < d }));
+  const placement = slotsOf(members, r);
   const firsts = new Map<string, number>();
   const expected = Array.from({ length: SLOTS }, (_, slot) => {
     const owners = placement.owners.subarray(slot * r, (slot + 1) * r).join();
