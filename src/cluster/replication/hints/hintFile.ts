@@ -115,7 +115,8 @@ class Journal {
   }
 
   write(entries: readonly Uint8Array[]): void {
-    let [first, bytes] = [0, 0];
+    let first = 0;
+    let bytes = 0;
     for (const [at, entry] of entries.entries()) {
       bytes += entry.length;
       if (bytes < BLOCK_BYTES && at < entries.length - 1) continue;
