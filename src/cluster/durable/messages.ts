@@ -1,5 +1,5 @@
 /**
- * What the master of durable partitions sends to their other owners. A message can exceed a frame,
+ * The messages from the master of durable partitions to their other owners. One can exceed a frame,
  * so it travels in DURABLE requests that each hold a part.
  *
  *   key    0 kind u8 | 1 claim u32 | 5 offset of the part u32 | 9 size of the message u32

@@ -1,6 +1,6 @@
 /**
- * What the threads of a node share about its durable databases (`../durable/`). The pages of a node
- * without such a database are never written.
+ * The state of the durable databases that the threads of a node share (`../durable/`). The pages of
+ * a node without such a database are never written.
  */
 import { SLOTS } from '../../base/slot.js';
 

@@ -7,7 +7,7 @@
  *
  * No command starts while too many are unanswered or the client does not read its replies. Input
  * then collects up to a limit, beyond which the socket is no longer read. A blocked connection
- * is closed instead: unread input would hide that its client has gone, and it would pop for nobody.
+ * is closed instead: unread input would hide that its client has gone, and its pop would be lost.
  */
 
 import type { Socket } from 'node:net';
