@@ -456,7 +456,11 @@ export function startServices(network: Network, options: ClusterOptions): Cluste
   const config = options.config.cluster;
   const { gossip, channel, discovery } = network;
   const { handover } = options.replicator;
-  options.replicator.connect({ rpc: gossip.rpc, propose: (change) => metadata.propose(change) });
+  options.replicator.connect({
+    rpc: gossip.rpc,
+    propose: (change) => metadata.propose(change),
+    migrationRate: () => rebalancer.bytesPerSecond,
+  });
   const lease = createLease(gossip, options);
   const controller = createController(gossip, lease, options);
   const { metadata } = controller;

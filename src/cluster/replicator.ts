@@ -109,7 +109,7 @@ export function replicationFilesOf({ dataDir, dataKeys = [], fsync }: Config) {
   };
 }
 
-type ClusterServices = Pick<DurableReplicationDeps, 'rpc' | 'propose'>;
+type ClusterServices = Pick<DurableReplicationDeps, 'rpc' | 'propose' | 'migrationRate'>;
 
 export class Replicator {
   readonly #deps: ReplicatorDeps;

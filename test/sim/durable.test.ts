@@ -297,6 +297,25 @@ it('catches an owner up while a large list is edited', async () => {
   expect(await cluster.findDisagreement(QUEUE, ['list', 'value', 'large 0'])).toBeUndefined();
 });
 
+it('copies to a new owner at the rate limit, which holds up no write', async () => {
+  const fixture = await Fixture.start(1, { ...ONE_QUEUE, 'rebalance-rate': '64kb' });
+  const { cluster, world } = fixture;
+  const [first] = await fixture.roles();
+  const keys = Array.from({ length: 3_000 }, (_, n) => `key ${n}`);
+  const sizeOf = (n: number): number => (n % 300 === 0 ? 30_000 : 200);
+  for (const [n, key] of keys.entries())
+    cluster.call(first, QUEUE, [['SET', key, key.padEnd(sizeOf(n))]], ignore);
+  await cluster.sleep(1_000);
+  await cluster.start(world.addHost().id);
+  for (let n = 0; n < 20; n++) {
+    await cluster.sleep(400);
+    expect(await fixture.set(first, 'busy', 'v'.repeat(100_000))).toBe('OK');
+  }
+  expect(cluster.node(first).durableIssue).toMatch(/^is copying/);
+  await fixture.stabilize();
+  expect(await cluster.findDisagreement(QUEUE, [...keys, 'busy'])).toBeUndefined();
+});
+
 it('lets an owner that is catching up return before another one stops', async () => {
   const fixture = await Fixture.start(3, ONE_QUEUE);
   const { cluster, workload } = fixture;

@@ -39,8 +39,8 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
   },
   'successor-ignores-sources': {
     file: 'src/cluster/durable/takeover.js',
-    find: 'const all = [own, ...others.map(positionAt)];',
-    replace: 'const all = [own];',
+    find: 'const positions = [own, ...others.map(positionAt)];',
+    replace: 'const positions = [own];',
     description: 'a successor keeps its own durable writes, although another owner has more',
     scenario: 'queue',
   },

@@ -12,6 +12,9 @@
  */
 
 import { asBuffer } from '../../base/asBuffer.js';
+import { attempt, interrupt, pause, runTask, suspend, type Task } from '../../base/task.js';
+import { TokenBucket } from '../../base/tokenBucket.js';
+import { ask } from '../../pipeline/walk.js';
 import { requestFrame } from '../../protocol/request.js';
 import { RequestReader } from '../../protocol/requestReader.js';
 import { STATUS } from '../../protocol/status.js';
@@ -32,14 +35,15 @@ import {
 import { TOMBSTONE_GRACE_MS } from '../replication/replicatedWrite.js';
 import type { DurableContext } from './context.js';
 import type { Backlog, Follower } from './follower.js';
-import { KeyComparison, type Surplus } from './keyComparison.js';
-import type { Batch } from './messages.js';
-import { createEntry, type Entry, type Position, recordsOf, UNKNOWN } from './partitionLogs.js';
-import { applyEntries } from './replicaService.js';
+import { KeyComparison, RecordBuffer, type Surplus } from './keyComparison.js';
+import { type Entry, type Position, recordsOf, UNKNOWN } from './partitionLogs.js';
+import { applyLocally } from './replicaService.js';
 import { mayBeSource, type ReplicaSet } from './replicaSets.js';
 
 /** The size of the batches for a follower that is no source. */
 const PART_BYTES = 1024 * 1024;
+/** The backlog is sent at this interval while the rate limit holds up a copy. */
+const MAX_PAUSE_MS = 20;
 
 /** The MERGE that gives a key's state a version above `floor`, unless the key has changed. */
 function restampRequest(key: Uint8Array, own: ReplicaResponse, floor: bigint, nowMs: number) {
@@ -60,7 +64,11 @@ export class CatchUp {
   readonly #follower: Follower;
   readonly #setOf: (partition: number) => ReplicaSet | undefined;
   readonly #backlog: Backlog = { entries: [], bytes: 0 };
-  #partitions: readonly number[] = [];
+  #partitions: readonly number[];
+  readonly #records = new RecordBuffer();
+  /** For the partitions whose keys are compared, the positions before the backlog. */
+  readonly #positions = new Map<number, Position>();
+  readonly #bandwidth: TokenBucket;
   /** The keys whose edits were dropped from the backlog, by their bytes as Latin-1 strings. */
   readonly #edited = new Set<string>();
   #rolledBack = 0;
@@ -70,144 +78,145 @@ export class CatchUp {
     context: DurableContext,
     follower: Follower,
     setOf: (partition: number) => ReplicaSet | undefined,
+    partitions: readonly number[],
   ) {
     this.#context = context;
     this.#follower = follower;
     this.#setOf = setOf;
+    this.#partitions = partitions;
+    const perSecond = context.migrationRate();
+    this.#bandwidth = new TokenBucket(context.clock, { perSecond, burstSeconds: 1 });
   }
 
-  start(partitions: readonly number[]): void {
-    const { pipeline, logs } = this.#context;
-    this.#partitions = partitions;
-    for (const partition of partitions) this.#follower.catchingUp.set(partition, this.#backlog);
-    this.#follower.claim(partitions, (reply) => {
-      if (reply?.entries.length !== partitions.length) return this.#fail();
-      applyEntries(pipeline, logs, 0, { clears: reply.clears, entries: [] }, (status) => {
-        if (status !== STATUS.OK) this.#fail();
-        else if (this.#isRunning()) this.#replay(reply);
-      });
+  start(): void {
+    const follower = this.#follower;
+    for (const partition of this.#partitions) follower.catchingUp.set(partition, this.#backlog);
+    runTask(attempt(this.#run()), (isComplete) => {
+      if (isComplete || !this.#isRunning()) return;
+      follower.unlink(this.#partitions[0] as number);
+      follower.backOff();
     });
   }
 
   readonly #isRunning = (): boolean =>
     this.#follower.catchingUp.get(this.#partitions[0] as number) === this.#backlog;
 
-  #fail(): void {
-    if (!this.#isRunning()) return;
-    this.#follower.unlink(this.#partitions[0] as number);
-    this.#follower.backOff();
+  *#run(): Task {
+    const { clears, entries } = (yield* this.#follower.claim(this.#partitions)) ?? interrupt();
+    if (entries.length !== this.#partitions.length) interrupt();
+    yield* applyLocally(this.#context, 0, { clears, entries: [] });
+    if (!this.#isRunning()) interrupt();
+    this.#replay(entries);
+    if (this.#partitions.length > 0) yield* this.#copy();
   }
 
-  #replay({ entries: theirs }: Batch): void {
+  /** Links the partitions whose entries the log still has, and keeps the others. */
+  #replay(theirs: readonly Entry[]): void {
     const { logs } = this.#context;
     const tails = new Map<number, Entry[]>();
-    const others = new Map<number, Position>();
     for (const { partition, position } of theirs) {
       const tail = logs.entriesAfter(partition, position);
-      if (tail === undefined) others.set(partition, logs.positionOf(partition));
+      if (tail === undefined) this.#positions.set(partition, logs.positionOf(partition));
       else tails.set(partition, tail);
     }
-    this.#partitions = [...others.keys()];
+    this.#partitions = [...this.#positions.keys()];
     this.#follower.takeEntries(this.#backlog);
     if (tails.size > 0) this.#follower.link([...tails.keys()], [...tails.values()].flat());
-    if (others.size > 0) this.#compare(others);
   }
 
-  #compare(positions: Map<number, Position>): void {
+  *#copy(): Task {
+    const { view, log, afterCut } = this.#context;
+    const peer = this.#follower.id;
+    yield* new KeyComparison(this.#context, {
+      source: view.self,
+      target: peer,
+      partitions: this.#positions,
+      records: this.#records,
+      onSurplus: (surplus) => this.#overwrite(surplus),
+      onStep: (bytes) => this.#pace(bytes),
+      shouldContinue: this.#isRunning,
+    }).run();
+    for (const name of this.#edited)
+      yield* this.#overwrite({ key: Buffer.from(name, 'latin1'), version: 0n });
+    // The records may include a part of a transaction that is not an entry yet.
+    yield* suspend(afterCut);
+    if (!this.#isRunning()) interrupt();
+    log.info({ peer, rolledBack: this.#rolledBack }, 'compared the durable databases with a peer');
+    const entries = this.#records.takeEntries(this.#positions).concat(this.#backlog.entries);
+    this.#follower.link(this.#partitions, entries);
+  }
+
+  /** Sends the records that are due, and waits for the rate limit after `bytes` were copied. */
+  *#pace(bytes: number): Task {
+    const { timers, migrationRate } = this.#context;
+    if (this.#isMigration()) this.#bandwidth.take(bytes);
+    for (;;) {
+      if (!this.#isRunning()) interrupt();
+      this.#shortenBacklog();
+      if (this.#records.bytes >= PART_BYTES) yield* this.#sendPart();
+      this.#bandwidth.setRate(migrationRate());
+      const delayMs = Math.ceil(this.#bandwidth.take(0));
+      if (delayMs === 0) return;
+      yield* pause(timers, Math.min(delayMs, MAX_PAUSE_MS));
+    }
+  }
+
+  /** Only a new owner is in sync without being a source. Writes may be waiting for any other. */
+  #isMigration(): boolean {
     const { view } = this.#context;
     const { id } = this.#follower;
-    new KeyComparison(this.#context, {
-      source: view.self,
-      target: id,
-      positions,
-      shouldContinue: this.#isRunning,
-      onSurplus: (keys, next) => this.#overwrite(keys, [], next),
-      onProgress: (bytes, take, next) =>
-        bytes < PART_BYTES ? next() : this.#sendPart(bytes, take, next),
-      takeRecords: () => this.#shortenBacklog(positions),
-      done: (entries) => (entries ? this.#addEdited(entries) : this.#fail()),
-    }).start();
+    const set = this.#setOf(this.#partitions[0] as number);
+    if (view.previousPlacement === undefined || set === undefined) return false;
+    return view.isInSync(id) && !mayBeSource(set, id);
   }
 
   /**
    * Keeps a long comparison from throttling writes. Whole values can be sent in any order, but an
    * edit needs the value before it, which the follower may not have yet.
    */
-  #shortenBacklog(positions: Map<number, Position>): Uint8Array[] {
-    const records: Uint8Array[] = [];
-    if (this.#backlog.bytes < this.#context.limits.capacity / 8) return records;
+  #shortenBacklog(): void {
+    if (this.#backlog.bytes < this.#context.limits.capacity / 8) return;
     for (const entry of this.#follower.takeEntries(this.#backlog)) {
       const frame = recordsOf(entry);
-      positions.set(entry.partition, entry.position);
+      this.#positions.set(entry.partition, entry.position);
       for (const record = new RequestReader(frame); record.next(); ) {
         if (record.flags & FLAG_EDIT_RECORD)
           this.#edited.add(asBuffer(record.key()).toString('latin1'));
-        else records.push(frame.subarray(record.at, record.end));
+        else this.#records.add(frame.subarray(record.at, record.end));
       }
     }
-    return records;
-  }
-
-  #addEdited(entries: readonly Entry[]): void {
-    const keys = [...this.#edited].map((name) => ({
-      key: Buffer.from(name, 'latin1'),
-      version: 0n,
-    }));
-    this.#overwrite(keys, [], (records) => {
-      const values = createEntry(this.#partitions[0] as number, UNKNOWN, UNKNOWN, records);
-      // What was read may include a part of a transaction that is not an entry yet.
-      this.#context.afterCut(() => this.#finish([values, ...entries]));
-    });
-  }
-
-  #sets(): ReplicaSet[] {
-    return [...new Set(this.#partitions.flatMap((partition) => this.#setOf(partition) ?? []))];
   }
 
   /** A source gets no part. To save memory, one that lacks much is demoted if it can be spared. */
-  #sendPart(bytes: number, take: () => Entry[], next: () => void): void {
+  *#sendPart(): Task {
     const { view, propose, limits } = this.#context;
     const { id } = this.#follower;
-    if (!this.#isRunning()) return;
-    const sets = this.#sets().filter((set) => mayBeSource(set, id));
-    if (bytes > limits.capacity && sets.some((it) => it.hasSpare && it.sources.includes(id))) {
+    const sets = [...new Set(this.#partitions.flatMap((it) => this.#setOf(it) ?? []))];
+    const isSpare = sets.some(({ hasSpare, sources }) => hasSpare && sources.includes(id));
+    if (isSpare && this.#records.bytes > limits.capacity) {
       propose({ kind: 'setDemoted', id, demoted: true, version: view.topology?.version ?? 0 });
-      this.#fail();
-    } else if (sets.length > 0) next();
-    else this.#follower.send(take(), next);
-  }
-
-  /** Has this node's state of each key replace the given version, by `records` or by entries. */
-  #overwrite(keys: Surplus[], records: Uint8Array[], done: (records: Uint8Array[]) => void): void {
-    const { sendLocal, clock } = this.#context;
-    const surplus = keys.pop();
-    if (surplus === undefined) {
-      done(records);
-      return;
+      interrupt();
     }
-    const { key, version } = surplus;
-    const next = (): void => this.#overwrite(keys, records, done);
-    sendLocal(peekRequest(key, true), (response) => {
-      const own = response && decodeReplicaResponse('', response);
-      if (own === undefined || !this.#isRunning()) return this.#fail();
-      if ((own.version ?? 0n) > version) {
-        // The key has been written since, perhaps by an edit, which the follower could not apply.
-        records.push(mergeRequest(key, own, clock.nowMs()));
-        return next();
-      }
-      sendLocal(restampRequest(key, own, version, clock.nowMs()), (merged) => {
-        if (merged?.status === STATUS.VERSION_MISMATCH) keys.push(surplus);
-        else if (merged?.status === STATUS.OK) this.#rolledBack++;
-        else if (merged?.status !== STATUS.EXISTS) return this.#fail();
-        next();
-      });
-    });
+    if (sets.some((set) => mayBeSource(set, id))) return;
+    const entries = this.#records.takeEntries(this.#partitions.map((it) => [it, UNKNOWN]));
+    // A failure ends the catch-up, and this task is never resumed.
+    yield* suspend((resume) => this.#follower.send(entries, resume));
   }
 
-  #finish(entries: readonly Entry[]): void {
-    if (!this.#isRunning()) return;
-    const fields = { peer: this.#follower.id, rolledBack: this.#rolledBack };
-    this.#context.log.info(fields, 'compared the durable databases with a peer');
-    this.#follower.link(this.#partitions, entries.concat(this.#backlog.entries));
+  /** Has this node's state of a key replace the given version, by a record or by an entry. */
+  *#overwrite({ key, version }: Surplus): Task {
+    const { sendLocal, clock } = this.#context;
+    let status: number | undefined;
+    do {
+      const response = yield* ask(sendLocal, peekRequest(key, true));
+      const own = response && decodeReplicaResponse('', response);
+      if (own === undefined || !this.#isRunning()) interrupt();
+      // The key has been written since, perhaps by an edit, which the follower could not apply.
+      if ((own.version ?? 0n) > version)
+        return this.#records.add(mergeRequest(key, own, clock.nowMs()));
+      status = (yield* ask(sendLocal, restampRequest(key, own, version, clock.nowMs())))?.status;
+    } while (status === STATUS.VERSION_MISMATCH);
+    if (status === STATUS.OK) this.#rolledBack++;
+    else if (status !== STATUS.EXISTS) interrupt();
   }
 }

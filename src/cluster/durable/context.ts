@@ -23,6 +23,8 @@ export interface DurableContext extends NodeContext {
   readonly afterCut: (callback: () => void) => void;
   /** Whether a request or a hand-over may be waiting for all followers. */
   readonly isUrgent: () => boolean;
+  /** The bytes per second for a new owner. Each master gets a share of `--rebalance-rate`. */
+  readonly migrationRate: () => number;
   readonly propose: (change: Change) => void;
 }
 

@@ -9,6 +9,7 @@ import { backoffMs } from '../../base/backoff.js';
 import { coalesce } from '../../base/coalesce.js';
 import * as field from '../../base/fieldCodec.js';
 import { tryDecode } from '../../base/fields.js';
+import { attempt, runTask } from '../../base/task.js';
 import type { Timer } from '../../base/timers.js';
 import type { FeedReader } from '../../store/feedReader.js';
 import type { Store } from '../../store/store.js';
@@ -103,6 +104,7 @@ export class DurableReplication {
       logs: new PartitionLogs(progress.durable.logMemory, deps.lane.index),
       forwarder: this.#forwarder,
       clears: () => (this.#clears ??= clearRequests(clusterClear.versions, view.durable)),
+      migrationRate: () => deps.migrationRate() / this.masters.length,
       isUrgent: () => this.isUrgent,
       afterCut: (callback) => {
         this.#cutWaiters.push(callback);
@@ -314,23 +316,23 @@ export class DurableReplication {
     const sets = new Map([...term.own].filter(isDue));
     if (sets.size === 0) return;
     term.takeoverAtMs = Number.POSITIVE_INFINITY;
-    new Takeover(this.#context, {
+    const takeover = new Takeover(this.#context, {
       sets,
       followerOf: master.followerOf,
       shouldContinue: () => this.#term === term && !this.#isStopped,
-      done: (partitions) => {
-        for (const it of partitions) master.sets.set(it, sets.get(it) as ReplicaSet);
-        const delayMs = backoffMs(term.takeovers++, POLL_MS, MAX_RETRY_MS);
-        term.takeoverAtMs = clock.monotonicMs() + delayMs;
-        this.#reviewSoon();
-      },
-    }).start();
+      onTakenOver: (partition) => master.sets.set(partition, sets.get(partition) as ReplicaSet),
+    });
+    runTask(attempt(takeover.run()), () => {
+      const delayMs = backoffMs(term.takeovers++, POLL_MS, MAX_RETRY_MS);
+      term.takeoverAtMs = clock.monotonicMs() + delayMs;
+      this.#reviewSoon();
+    });
   }
 
   /** An earlier claim would be safe, but would fail the last requests of a planned hand-over. */
   #havePeersSettled({ settledPeers }: Term): boolean {
     return askAll(settledPeers, this.#deps.view.livePeerIds, (id, answer) =>
-      this.#master.followerOf(id).claim([], (reply) => {
+      runTask(this.#master.followerOf(id).claim([]), (reply) => {
         answer(reply !== undefined);
         if (reply !== undefined) this.#stepSoon();
       }),

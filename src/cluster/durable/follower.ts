@@ -9,6 +9,7 @@
 import { backoffMs } from '../../base/backoff.js';
 import * as field from '../../base/fieldCodec.js';
 import { ignore } from '../../base/ignore.js';
+import { suspend, type Task } from '../../base/task.js';
 import type { Timer } from '../../base/timers.js';
 import { STATUS } from '../../protocol/status.js';
 import type { Topology } from '../../topology/topology.js';
@@ -108,14 +109,16 @@ export class Follower {
   }
 
   /** Keeps earlier masters from appending, and asks for the positions. */
-  claim(partitions: readonly number[], callback: Callback): void {
+  claim(partitions: readonly number[]): Task<Batch | undefined> {
     const { cluster, version } = this.#context.view.topology as Topology;
-    this.#call(KIND.claim, field.encode(claimCodec, { cluster, version, partitions }), callback);
+    const body = field.encode(claimCodec, { cluster, version, partitions });
+    return suspend((resume) => this.#call(KIND.claim, body, resume));
   }
 
   /** Asks for the entries after these positions. Fails if the claim is no longer the latest. */
-  fetch(entries: readonly Entry[], callback: Callback): void {
-    this.#call(KIND.fetch, encodeBatch({ clears: NO_BYTES, entries }), callback);
+  fetch(entries: readonly Entry[]): Task<Batch | undefined> {
+    const body = encodeBatch({ clears: NO_BYTES, entries });
+    return suspend((resume) => this.#call(KIND.fetch, body, resume));
   }
 
   /** Takes the entries of one cut for the partitions that it owns. */

@@ -1,24 +1,29 @@
 /**
- * Compares the durable keys of two stores, for owners whose logs do not connect.
+ * Compares the durable keys of two stores, for owners whose logs do not connect. Each store offers
+ * its keys to the other, whose core compares them. Only the keys that differ are looked at here.
  *
- *   a page of the source's keys ─▶ versions in both stores ─┬ the target's is older ─▶ a record
- *   then those of the target, for the keys that only it has └ it is newer ─▶ surplus
+ *   a key that differs ─▶ its state in both stores ─┬ the target's is older ─▶ a record
+ *                                                   └ otherwise ─▶ surplus
+ *
+ * A page is a random sample. If the target lacks a whole one, the source sends all further records
+ * without offering them.
  */
-
-import { attempt, interrupt, runTask, suspend, type Task } from '../../base/task.js';
-import { OFFERS, walk } from '../../pipeline/walk.js';
+import { interrupt, type Task } from '../../base/task.js';
+import { OFFERS, readWalkPage, type Selection, type WalkPage, walk } from '../../pipeline/walk.js';
+import { RequestReader } from '../../protocol/requestReader.js';
 import { STATUS } from '../../protocol/status.js';
-import { OP_GET } from '../../protocol/wire.js';
+import { OP_GET, OP_MERGE } from '../../protocol/wire.js';
 import type { Topology } from '../../topology/topology.js';
 import {
   execute,
   frameFor,
-  hasOffered,
   keyOf,
   OFFER,
+  requestsOf,
   type StoreLink,
   selectByStatus,
 } from '../repair/batches.js';
+import { selectPartitions } from '../repair/keySelection.js';
 import { RecordFetcher } from '../repair/recordFetcher.js';
 import { peekFlags } from '../replication/replicaRequests.js';
 import type { DurableContext } from './context.js';
@@ -35,20 +40,20 @@ export interface KeyComparisonOptions {
   /** Node ids. */
   readonly source: string;
   readonly target: string;
-  /** The partitions to compare, and the position at which the result leaves each. */
-  readonly positions: ReadonlyMap<number, Position>;
+  readonly partitions: Pick<ReadonlySet<number>, 'has'>;
+  /** Receives the records for the target. */
+  readonly records: RecordBuffer;
+  /** Without it, the target keeps its surplus. */
+  readonly onSurplus: ((surplus: Surplus) => Task | undefined) | undefined;
+  /** Runs between the steps, and gets the size of the records that the last one has added. */
+  readonly onStep?: (bytes: number) => Task;
   readonly shouldContinue: () => boolean;
-  /** Passes further records for the target to `next`. Without it, the target keeps its surplus. */
-  readonly onSurplus?:
-    | ((keys: Surplus[], next: (records: Uint8Array[]) => void) => void)
-    | undefined;
-  /** Asked between the steps for records that are to be sent with those of the comparison. */
-  readonly takeRecords?: () => Uint8Array[];
-  /** Gets the size of the records so far. If taken, they leave the target at no position. */
-  readonly onProgress?: (bytes: number, take: () => Entry[], next: () => void) => void;
-  /** Gets the remaining entries, or undefined after a failure. */
-  readonly done: (entries: Entry[] | undefined) => void;
 }
+
+/** A page with fewer keys is no sample. */
+const SAMPLE_KEYS = 64;
+/** The sizes in a batch have 32 bits. */
+const MAX_BATCH_BYTES = 2 ** 31;
 
 interface KeyState {
   /** 0 if the store has neither a value nor a tombstone. */
@@ -74,108 +79,139 @@ function agree(a: KeyState, b: KeyState): boolean {
   return newer.version <= (older.version || older.evictionWatermark);
 }
 
+function* peek(store: StoreLink, offers: readonly Uint8Array[]): Task<KeyState[]> {
+  const states = new Array<KeyState>(offers.length);
+  const peeks = frameFor(offers, OP_GET, peekFlags(false));
+  const statuses = yield* execute(store.sendBatch, peeks, (index, response) => {
+    const isLive = response.status === STATUS.OK;
+    const version = response.version() ?? 0n;
+    const evictionWatermark = response.cursor() ?? 0n;
+    states[index] = { version, isLive, expiryMs: response.expiryMs(), evictionWatermark };
+  });
+  return statuses.every((it) => it === STATUS.OK || it === STATUS.NOT_FOUND) ? states : interrupt();
+}
+
+/** Collects the MERGE requests of one batch. */
+export class RecordBuffer {
+  bytes = 0;
+  readonly #frames: Uint8Array[] = [];
+
+  add(frame: Uint8Array): void {
+    if (frame.length > 0) this.#frames.push(frame);
+    this.bytes += frame.length;
+  }
+
+  /** Returns the entries that lead to these positions. The first has all records. */
+  takeEntries(positions: Iterable<readonly [number, Position]>): Entry[] {
+    this.bytes = 0;
+    return [...positions].map(([partition, position]) =>
+      createEntry(partition, UNKNOWN, position, this.#frames.splice(0)),
+    );
+  }
+}
+
 export class KeyComparison {
   readonly #context: DurableContext;
   readonly #options: KeyComparisonOptions;
   readonly #source: StoreLink;
   readonly #target: StoreLink;
+  readonly #selection: Selection;
   readonly #fetcher: RecordFetcher;
-  #records: Uint8Array[] = [];
-  #bytes = 0;
 
   constructor(context: DurableContext, options: KeyComparisonOptions) {
+    const { view, clock, timers } = context;
+    const { partitions, shouldContinue } = options;
     this.#context = context;
     this.#options = options;
     this.#source = storeOf(context, options.source);
     this.#target = storeOf(context, options.target);
-    const collect = (frame: Uint8Array): Task => this.#add([frame.slice()]);
+    const isCompared = (it: number | Uint8Array): boolean =>
+      partitions.has(
+        typeof it === 'number' ? it : durablePartitionOf(view.topology as Topology, it),
+      );
+    this.#selection = { ...selectPartitions(view, isCompared), databases: view.durable };
+    const collect = (frame: Uint8Array): Task => this.#endStep([frame.slice()]);
     this.#fetcher = new RecordFetcher(
-      {
-        clock: context.clock,
-        timers: context.timers,
-        source: this.#source,
-        target: this.#target,
-        collect,
-      },
-      { shouldContinue: options.shouldContinue, onBatch: () => 0 },
+      { clock, timers, source: this.#source, target: this.#target, collect },
+      { shouldContinue, onBatch: () => 0 },
     );
   }
 
-  start(): void {
-    runTask(attempt(this.#run()), (isComplete) =>
-      this.#options.done(isComplete ? this.#takeEntries(true) : undefined),
-    );
+  /** Is interrupted if a store does not respond. */
+  *run(): Task {
+    let cursor = 0n;
+    let lacksAll = false;
+    do {
+      const output = lacksAll ? ({ kind: 'records' } as const) : OFFERS;
+      const page: WalkPage = yield* readWalkPage(
+        this.#source.send,
+        this.#selection,
+        output,
+        cursor,
+      );
+      if (lacksAll) yield* this.#addRecords(page.frame);
+      else lacksAll = yield* this.#offerToTarget(page.frame);
+      cursor = page.cursor;
+    } while (cursor !== 0n);
+    if (this.#options.onSurplus === undefined) return;
+    yield* walk(this.#target.send, this.#selection, OFFERS, (it) => this.#offerToSource(it.frame));
   }
 
-  *#run(): Task {
-    if (this.#options.positions.size === 0) return;
-    yield* this.#offerAll(this.#source, this.#target, (status) => status !== OFFER.equal);
-    // The first walk has covered the target's other keys.
-    if (this.#options.onSurplus)
-      yield* this.#offerAll(this.#target, this.#source, (status) => !hasOffered(status));
+  /** Returns whether the target seems to lack all keys. */
+  *#offerToTarget(frame: Uint8Array): Task<boolean> {
+    const statuses = yield* execute(this.#target.sendBatch, frame);
+    const copied = yield* this.#compare(requestsOf(frame, (n) => statuses[n] !== OFFER.equal));
+    return copied >= SAMPLE_KEYS && copied === statuses.length;
   }
 
-  #offerAll(from: StoreLink, to: StoreLink, mayDiffer: (status: number) => boolean): Task {
-    const selection = { databases: this.#context.view.durable };
-    return walk(from.send, selection, OFFERS, ({ frame }) => this.#compare(frame, to, mayDiffer));
+  *#offerToSource(frame: Uint8Array): Task {
+    const mayBeSurplus = (status: number) => status !== OFFER.equal && status !== OFFER.newer;
+    yield* this.#compare(yield* selectByStatus(this.#source.sendBatch, frame, mayBeSurplus));
   }
 
-  *#compare(frame: Uint8Array, to: StoreLink, mayDiffer: (status: number) => boolean): Task {
-    const { positions, onSurplus, shouldContinue } = this.#options;
-    const topology = this.#context.view.topology as Topology;
-    const isCompared = (key: Uint8Array): boolean =>
-      positions.has(durablePartitionOf(topology, key, 0, key.length));
-    const offers = (yield* selectByStatus(to.sendBatch, frame, mayDiffer)).filter((offer) =>
-      isCompared(keyOf(offer)),
-    );
-    const targets = yield* this.#peek(this.#target, offers);
-    const sources = yield* this.#peek(this.#source, offers);
+  /** A page of records has offers in place of large values. */
+  *#addRecords(frame: Uint8Array): Task {
+    const runs: Uint8Array[] = [];
+    const offers: Uint8Array[] = [];
+    let start = 0;
+    for (const request = new RequestReader(frame); request.next(); ) {
+      if (request.opcode === OP_MERGE) continue;
+      runs.push(frame.subarray(start, request.at));
+      offers.push(frame.subarray(request.at, request.end));
+      start = request.end;
+    }
+    yield* this.#endStep([...runs, frame.subarray(start)]);
+    yield* this.#compare(offers);
+  }
+
+  /** Returns the number of keys that the target lacks. */
+  *#compare(offers: readonly Uint8Array[]): Task<number> {
+    const { onSurplus } = this.#options;
+    const targets = yield* peek(this.#target, offers);
+    const sources = yield* peek(this.#source, offers);
     const missing: Uint8Array[] = [];
-    const surplus: Surplus[] = [];
     for (const [n, offer] of offers.entries()) {
       const source = sources[n] as KeyState;
       const target = targets[n] as KeyState;
       if (agree(source, target)) continue;
       if (source.version > target.version) missing.push(offer);
-      else surplus.push({ key: keyOf(offer), version: target.version });
+      else yield* onSurplus?.({ key: keyOf(offer), version: target.version }) ?? [];
     }
     yield* this.#fetcher.fetch(missing);
+    yield* this.#endStep([]);
+    return missing.length;
+  }
+
+  *#endStep(frames: readonly Uint8Array[]): Task {
+    const { records, onStep, shouldContinue, target } = this.#options;
+    const { bytes } = records;
     if (!shouldContinue()) interrupt();
-    const hasSurplus = onSurplus !== undefined && surplus.length > 0;
-    yield* this.#add(
-      hasSurplus ? yield* suspend<Uint8Array[]>((next) => onSurplus(surplus, next)) : [],
-    );
-  }
-
-  *#peek(store: StoreLink, offers: readonly Uint8Array[]): Task<KeyState[]> {
-    const states = new Array<KeyState>(offers.length);
-    const peeks = frameFor(offers, OP_GET, peekFlags(false));
-    const statuses = yield* execute(store.sendBatch, peeks, (index, response) => {
-      const isLive = response.status === STATUS.OK;
-      const version = response.version() ?? 0n;
-      const evictionWatermark = response.cursor() ?? 0n;
-      states[index] = { version, isLive, expiryMs: response.expiryMs(), evictionWatermark };
-    });
-    return statuses.every((it) => it === STATUS.OK || it === STATUS.NOT_FOUND)
-      ? states
-      : interrupt();
-  }
-
-  *#add(records: readonly Uint8Array[]): Task {
-    const { takeRecords, onProgress } = this.#options;
-    for (const record of records.concat(takeRecords?.() ?? [])) {
-      this.#records.push(record);
-      this.#bytes += record.length;
+    if (bytes > MAX_BATCH_BYTES) {
+      const message = 'a node lacks too much of the durable databases; restart it without its data';
+      this.#context.log.error({ peer: target }, message);
+      interrupt();
     }
-    if (onProgress)
-      yield* suspend((next) => onProgress(this.#bytes, () => this.#takeEntries(false), next));
-  }
-
-  /** The first entry has the records of all partitions. */
-  #takeEntries(isLast: boolean): Entry[] {
-    this.#bytes = 0;
-    return [...this.#options.positions].map(([partition, position]) =>
-      createEntry(partition, UNKNOWN, isLast ? position : UNKNOWN, this.#records.splice(0)),
-    );
+    for (const frame of frames) records.add(frame);
+    if (onStep !== undefined) yield* onStep(records.bytes - bytes);
   }
 }

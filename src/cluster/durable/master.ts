@@ -245,7 +245,7 @@ export class Master {
     const setOf = (partition: number) => this.sets.get(partition);
     const isSource = (it: number): boolean => mayBeSource(setOf(it) as ReplicaSet, follower.id);
     for (const group of [partitions.filter(isSource), partitions.filter((it) => !isSource(it))])
-      if (group.length > 0) new CatchUp(this.#context, follower, setOf).start(group);
+      if (group.length > 0) new CatchUp(this.#context, follower, setOf, group).start();
   }
 
   /**

@@ -1,6 +1,7 @@
 /** Serves the messages of the masters of durable partitions (`messages.ts`), on any thread. */
 import * as field from '../../base/fieldCodec.js';
 import { tryDecode } from '../../base/fields.js';
+import { interrupt, suspend, type Task } from '../../base/task.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
 import type { Service } from '../../pipeline/services.js';
 import type { Session } from '../../pipeline/session.js';
@@ -11,6 +12,7 @@ import { STATUS } from '../../protocol/status.js';
 import { OP_DURABLE, RESPONSE_HAS_VALUE, RESPONSE_STATUS_AT } from '../../protocol/wire.js';
 import type { Store } from '../../store/store.js';
 import type { NodeContext } from '../replication/nodeContext.js';
+import type { DurableContext } from './context.js';
 import {
   type Batch,
   claimCodec,
@@ -63,6 +65,16 @@ export function applyEntries(
   const frame = Buffer.concat([clears, ...entries.map(recordsOf)]);
   if (frame.length === 0) finish(STATUS.OK, NO_BYTES);
   else pipeline.applyBatch(frame, finish);
+}
+
+/** Like `applyEntries`, but is interrupted if that fails. */
+export function* applyLocally(
+  { pipeline, logs }: DurableContext,
+  claim: number,
+  batch: Batch,
+): Task {
+  const status = yield* suspend<number>((done) => applyEntries(pipeline, logs, claim, batch, done));
+  if (status !== STATUS.OK) interrupt();
 }
 
 export class ReplicaService implements Service {

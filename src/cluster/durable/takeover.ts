@@ -9,23 +9,28 @@
  * records are applied as one batch, so that this node holds a prefix too if the takeover fails.
  */
 
-import { all, runTask, suspend } from '../../base/task.js';
-import { STATUS } from '../../protocol/status.js';
+import { all, interrupt, suspend, type Task } from '../../base/task.js';
 import { tombstoneRequest } from '../replication/replicaRequests.js';
 import { type DurableContext, randomId } from './context.js';
 import type { Follower } from './follower.js';
-import { KeyComparison, type KeyComparisonOptions } from './keyComparison.js';
+import { KeyComparison, RecordBuffer, type Surplus } from './keyComparison.js';
 import { type Batch, NO_BYTES } from './messages.js';
-import { createEntry, isSamePosition, type Position, UNKNOWN } from './partitionLogs.js';
-import { applyEntries } from './replicaService.js';
+import {
+  createEntry,
+  type Entry,
+  isSamePosition,
+  type Position,
+  UNKNOWN,
+} from './partitionLogs.js';
+import { applyLocally } from './replicaService.js';
 import type { ReplicaSet } from './replicaSets.js';
 
 export interface TakeoverOptions {
   readonly sets: ReadonlyMap<number, ReplicaSet>;
   readonly followerOf: (id: string) => Follower;
   readonly shouldContinue: () => boolean;
-  /** Gets the partitions that this node has taken over, which may be none. */
-  readonly done: (partitions: readonly number[]) => void;
+  /** Called for each partition whose sources have all responded, at the end of the task. */
+  readonly onTakenOver: (partition: number) => void;
 }
 
 interface Source {
@@ -55,51 +60,44 @@ export class Takeover {
     this.#claim = randomId(context.random);
   }
 
-  start(): void {
-    const { logs, view } = this.#context;
-    const { sets, done } = this.#options;
-    if (!logs.claim([...sets.keys()], this.#claim)) {
-      done([]);
-      return;
-    }
+  *run(): Task {
+    const { logs, view, afterCut } = this.#context;
+    const { sets, shouldContinue, onTakenOver } = this.#options;
+    if (!logs.claim([...sets.keys()], this.#claim)) interrupt();
     const ids = new Set([...new Set(sets.values())].flatMap(({ sources }) => sources));
     ids.delete(view.self);
-    const claim = (id: string) => suspend((next) => this.#claimAt(id, next));
-    runTask(all([...ids].map(claim)), () => {
-      for (const [partition, set] of sets) this.#plan(partition, set);
-      this.#pull([...this.#sources.values()]);
-    });
+    yield* all([...ids].map((id) => this.#claimAt(id)));
+    for (const [partition, set] of sets) this.#plan(partition, set);
+    for (const source of this.#sources.values()) yield* this.#pull(source);
+    // The records that this node has applied must not become entries of its own.
+    yield* suspend(afterCut);
+    if (!shouldContinue()) interrupt();
+    for (const [partition, position] of this.#results) {
+      if (!isSamePosition(position, logs.positionOf(partition))) logs.reset(partition, position);
+      onTakenOver(partition);
+    }
   }
 
-  #claimAt(id: string, next: () => void): void {
+  *#claimAt(id: string): Task {
     const { sets, followerOf } = this.#options;
     const follower = followerOf(id);
     const partitions = [...sets.keys()].filter((it) => sets.get(it)?.sources.includes(id));
-    follower.claim(partitions, (reply) => {
-      if (reply !== undefined) {
-        const positions = new Map(reply.entries.map((it) => [it.partition, it.position]));
-        const { clears } = reply;
-        this.#sources.set(id, {
-          follower,
-          clears,
-          positions,
-          ahead: new Map(),
-          unordered: new Map(),
-        });
-      }
-      next();
-    });
+    const reply = yield* follower.claim(partitions);
+    if (reply === undefined) return;
+    const { clears, entries } = reply;
+    const positions = new Map(entries.map((it) => [it.partition, it.position]));
+    this.#sources.set(id, { follower, clears, positions, ahead: new Map(), unordered: new Map() });
   }
 
   #plan(partition: number, set: ReplicaSet): void {
     const { logs, clock } = this.#context;
     const others = set.sources.flatMap((id) => this.#sources.get(id) ?? []);
     if (others.length < set.sources.length - 1) return;
-    const positionAt = ({ positions }: Source): Position => positions.get(partition) ?? UNKNOWN;
+    const positionAt = (source: Source): Position => source.positions.get(partition) ?? UNKNOWN;
     const own = logs.positionOf(partition);
-    const all = [own, ...others.map(positionAt)];
-    const highest = all.reduce((a, b) => (b.index > a.index ? b : a));
-    if (all.every(({ index }) => index !== 0)) {
+    const positions = [own, ...others.map(positionAt)];
+    const highest = positions.reduce((a, b) => (b.index > a.index ? b : a));
+    if (positions.every(({ index }) => index !== 0)) {
       others.find((source) => positionAt(source) === highest)?.ahead.set(partition, highest);
       this.#results.set(partition, highest);
       return;
@@ -112,66 +110,42 @@ export class Takeover {
     this.#results.set(partition, { index, author: this.#claim });
   }
 
-  #pull([source, ...rest]: readonly Source[]): void {
-    if (source === undefined) {
-      // The records that this node has applied must not become entries of its own.
-      this.#context.afterCut(() => this.#finish());
-      return;
-    }
-    const { clock } = this.#context;
-    const remove: KeyComparisonOptions['onSurplus'] = (keys, next) =>
-      next(keys.map(({ key, version }) => tombstoneRequest(key, version, clock.nowMs())));
-    const merge = (): void =>
-      this.#copy(source, source.unordered, undefined, () => this.#pull(rest));
-    this.#fetch(source, [...source.ahead.keys()], ({ entries }) => {
-      for (const { partition } of entries) source.ahead.delete(partition);
-      const batch = { clears: source.clears, entries };
-      this.#apply(batch, () => this.#copy(source, source.ahead, remove, merge));
-    });
+  *#pull({ follower, clears, ahead, unordered }: Source): Task {
+    const entries = yield* this.#fetch(follower, [...ahead.keys()]);
+    for (const { partition } of entries) ahead.delete(partition);
+    yield* this.#apply({ clears, entries });
+    yield* this.#copy(follower, ahead, 'replace');
+    yield* this.#copy(follower, unordered, 'merge');
   }
 
-  #fetch({ follower }: Source, partitions: readonly number[], next: (batch: Batch) => void): void {
+  *#fetch(follower: Follower, partitions: readonly number[]): Task<readonly Entry[]> {
     const { logs } = this.#context;
     const own = partitions.map((it) => createEntry(it, UNKNOWN, logs.positionOf(it)));
-    if (own.length === 0) next({ clears: NO_BYTES, entries: [] });
-    else follower.fetch(own, (batch) => (batch ? next(batch) : this.#options.done([])));
+    return own.length === 0 ? [] : ((yield* follower.fetch(own)) ?? interrupt()).entries;
   }
 
-  #copy(
-    source: Source,
-    positions: ReadonlyMap<number, Position>,
-    onSurplus: KeyComparisonOptions['onSurplus'],
-    next: () => void,
-  ): void {
-    const { view } = this.#context;
-    new KeyComparison(this.#context, {
-      source: source.follower.id,
+  *#copy(from: Follower, positions: Map<number, Position>, mode: 'replace' | 'merge'): Task {
+    if (positions.size === 0) return;
+    const { view, clock } = this.#context;
+    const records = new RecordBuffer();
+    const remove = ({ key, version }: Surplus): undefined => {
+      records.add(tombstoneRequest(key, version, clock.nowMs()));
+    };
+    yield* new KeyComparison(this.#context, {
+      source: from.id,
       target: view.self,
-      positions,
+      partitions: positions,
+      records,
+      onSurplus: mode === 'replace' ? remove : undefined,
       shouldContinue: this.#options.shouldContinue,
-      onSurplus,
-      done: (entries) => {
-        if (entries === undefined) return this.#options.done([]);
-        // The claim shows that the source has neither restarted nor changed during the scan.
-        const apply = (): void => this.#apply({ clears: NO_BYTES, entries }, next);
-        this.#fetch(source, [...positions.keys()], apply);
-      },
-    }).start();
+    }).run();
+    // The claim shows that the source has neither restarted nor changed during the walk.
+    yield* this.#fetch(from, [...positions.keys()]);
+    yield* this.#apply({ clears: NO_BYTES, entries: records.takeEntries(positions) });
   }
 
-  #apply(batch: Batch, next: () => void): void {
-    const { pipeline, logs } = this.#context;
-    const { shouldContinue, done } = this.#options;
-    const onApplied = (status: number): void => (status === STATUS.OK ? next() : done([]));
-    if (shouldContinue()) applyEntries(pipeline, logs, this.#claim, batch, onApplied);
-    else done([]);
-  }
-
-  #finish(): void {
-    const { logs } = this.#context;
-    if (!this.#options.shouldContinue()) this.#results.clear();
-    for (const [partition, position] of this.#results)
-      if (!isSamePosition(position, logs.positionOf(partition))) logs.reset(partition, position);
-    this.#options.done([...this.#results.keys()]);
+  *#apply(batch: Batch): Task {
+    if (!this.#options.shouldContinue()) interrupt();
+    yield* applyLocally(this.#context, this.#claim, batch);
   }
 }
