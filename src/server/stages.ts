@@ -20,7 +20,7 @@ import { PeerWaiters } from '../services/blocking/peerWaiters.js';
 import type { WaitQueues } from '../services/blocking/waitQueues.js';
 import { ChangeRing } from '../services/watch/changeRing.js';
 import { WatchService } from '../services/watch/watchService.js';
-import { cacheRecordsOf } from '../store/feedReader.js';
+import { cacheRecordsOf, type FeedReader } from '../store/feedReader.js';
 import type { ClusterView } from '../topology/view.js';
 
 export interface StagesDeps extends PipelineDeps {
@@ -79,11 +79,13 @@ function addServices(pipeline: Pipeline, deps: StagesDeps): void {
 
 function addReplicatorWakers(pipeline: Pipeline, deps: StagesDeps, progress: ReplicationProgress) {
   const { lane, store, view } = deps;
-  const feeds = store.openFeeds(lane.index);
+  let feeds: readonly FeedReader[] | undefined;
   let cacheRecords = 0;
   const onWrites = (): void => {
     progress.wakeIfAsleep();
-    if (view.durable === 0 || cacheRecordsOf(feeds) === cacheRecords) return;
+    if (view.durable === 0) return;
+    feeds ??= store.openFeeds(lane.index);
+    if (cacheRecordsOf(feeds) === cacheRecords) return;
     cacheRecords = cacheRecordsOf(feeds);
     if (progress.cacheSleepFlag.take()) progress.wakeReplicator();
   };
