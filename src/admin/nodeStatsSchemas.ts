@@ -38,6 +38,8 @@ export function shardReportOf({ role, isMember, voters, ...report }: ShardStatus
   return { ...report, isLeader: role === 'leader' };
 }
 
+const WORK_PROGRESS = z.object({ share: count, remainingMs: count.optional() });
+
 const NODE_STATS = z.object({
   keys: count,
   memoryBytes: count,
@@ -62,6 +64,9 @@ const NODE_STATS = z.object({
   topologyVersion: lenient(count),
   /** Whether the node may lack writes that other owners have. */
   recovering: lenient(z.boolean()),
+  /** See `TransferProgress`. */
+  catchUp: lenient(WORK_PROGRESS),
+  migration: lenient(WORK_PROGRESS),
   /** Whether the node has neither seeds nor a data directory. */
   mayForgetCluster: lenient(z.boolean()),
   /** The condition that the node waits for, while it is being decommissioned. */

@@ -4,6 +4,7 @@
  */
 
 import { databasesIn } from '../base/databases.js';
+import { percentOf, timeLeftSuffix, type WorkProgress } from '../base/progressMeter.js';
 import { slotOfDatabase } from '../base/slot.js';
 import { durableIssues } from '../cluster/durable/durableStatus.js';
 import type { GossipMember } from '../cluster/membership/member.js';
@@ -58,7 +59,7 @@ export interface StatusSources {
   /** By node id; only nodes that responded. */
   readonly stats: ReadonlyMap<string, NodeStats>;
   readonly shards?: readonly ShardView[];
-  /** Migration progress from 0 to 1; undefined without a migration. */
+  /** The share of the migrating partitions that are complete; undefined without a migration. */
   readonly migrated: number | undefined;
   /** Present under range partitioning. */
   readonly ranges?: SplittingDocument | undefined;
@@ -103,6 +104,31 @@ function figuresOf(own: NodeStats | undefined, lagMs: number | undefined) {
   };
 }
 
+/** A node that both catches up and receives partitions reports what it has done less of. */
+function progressFieldsOf(own: NodeStats | undefined) {
+  const progress = slowestOf([own?.catchUp, own?.migration]);
+  if (progress === undefined) return undefined;
+  const { remainingMs } = progress;
+  return {
+    progress_percent: percentOf(progress),
+    ...(remainingMs !== undefined && { remaining_seconds: Math.ceil(remainingMs / 1000) }),
+  };
+}
+
+function slowestOf(all: readonly (WorkProgress | undefined)[]): WorkProgress | undefined {
+  return all.filter((it) => it !== undefined).sort((a, b) => a.share - b.share)[0];
+}
+
+function withProgress(issue: string, progress: WorkProgress | undefined): string {
+  return progress ? `${issue}: ${percentOf(progress)} % done${timeLeftSuffix(progress)}` : issue;
+}
+
+function migrationIssues({ migrated, stats }: StatusSources): string[] {
+  if (migrated === undefined) return [];
+  const slowest = slowestOf([...stats.values()].map(({ migration }) => migration));
+  return [withProgress('migration in progress', slowest ?? { share: migrated })];
+}
+
 function nodesOf(sources: StatusSources, availability: Availability | undefined): StatusNode[] {
   const { members, topology, stats, placement } = sources;
   const removal = placement && availability && { ...sources, ...availability, placement };
@@ -127,6 +153,7 @@ function nodesOf(sources: StatusSources, availability: Availability | undefined)
       version,
       max_cluster_version: entry === undefined ? null : versionsOf(entry).highest,
       ...figuresOf(stats.get(id), lagsMs.get(id)),
+      ...progressFieldsOf(stats.get(id)),
       ...(warning !== undefined && { removal_warning: warning }),
     };
   });
@@ -271,7 +298,7 @@ function lostCopiesIssues({ topology, placement }: StatusSources): string[] {
 }
 
 function issuesOf(sources: StatusSources, availability: Availability | undefined): string[] {
-  const { migrated, members, topology, waitReason, unresponsive = [] } = sources;
+  const { stats, members, topology, waitReason, unresponsive = [] } = sources;
   if (availability === undefined) {
     const suffix = waitReason === undefined ? '' : `: ${waitReason}`;
     return [`this node has not joined a cluster yet${suffix}`];
@@ -289,8 +316,10 @@ function issuesOf(sources: StatusSources, availability: Availability | undefined
         issue ? [`${id} ${issue}`] : [],
       ),
     ),
-    ...recovering.map((id) => `${id} is recovering`),
-    ...catchingUp.map(({ id }) => `${id} is demoted until it has caught up`),
+    ...recovering.map((id) => withProgress(`${id} is recovering`, stats.get(id)?.catchUp)),
+    ...catchingUp.map(({ id }) =>
+      withProgress(`${id} is demoted until it has caught up`, stats.get(id)?.catchUp),
+    ),
     ...(unavailable > 0 ? [`${unavailable} partitions have no reachable owner`] : []),
     ...(underReplicated > 0 ? [`${underReplicated} partitions are under-replicated`] : []),
     ...lostCopiesIssues(sources),
@@ -303,9 +332,7 @@ function issuesOf(sources: StatusSources, availability: Availability | undefined
         ]),
     // A node that did not report may lead a shard or vote in it.
     ...(unresponsive.length > 0 ? [] : shardIssues(sources.shards ?? [])),
-    ...(migrated === undefined
-      ? []
-      : [`migration in progress: ${Math.floor(100 * migrated)} % done`]),
+    ...migrationIssues(sources),
     ...imbalanceIssues(sources),
   ];
 }

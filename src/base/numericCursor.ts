@@ -13,3 +13,9 @@ export function toStoreCursor(cursor: number): bigint {
 export function fromStoreCursor(cursor: bigint): number {
   return Number(cursor >> ARENA_SHIFT) * ARENA_CURSORS + Number(BigInt.asUintN(32, cursor));
 }
+
+/** The share of the keys that lie before a store's cursor, if it has at least `arenas` arenas. */
+export function shareBefore(cursor: bigint, arenas: number): number {
+  const position = fromStoreCursor(cursor) / ARENA_CURSORS;
+  return position / Math.max(arenas, Math.floor(position) + 1);
+}

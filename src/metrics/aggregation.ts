@@ -22,6 +22,8 @@ const AGGREGATED_BY_MAX: ReadonlySet<string> = new Set([
   'orlop_gossip_health_score',
   'orlop_log_sync_seconds_max',
   'orlop_remote_lag_seconds',
+  'orlop_repair_remaining_ratio',
+  'orlop_repair_remaining_seconds',
   'orlop_replication_lag_seconds',
   'orlop_uptime_seconds',
   'process_start_time_seconds',

@@ -45,6 +45,27 @@ function peerFamilies(lags: readonly PeerLag[]): Family[] {
   ]);
 }
 
+function progressFamilies({ repairs }: Replicator): Family[] {
+  const { progress } = repairs.operations;
+  const activities = [
+    { name: 'catch_up', ...progress.of('catchUp') },
+    { name: 'migration', ...progress.of('migration') },
+  ];
+  const byActivity = perItem('activity', activities, ({ name }) => name);
+  return prefixed('orlop_repair_', [
+    byActivity(
+      'remaining_ratio',
+      'Share of the transfer to this node that is left; 0 if there is none',
+      ({ share = 1 }) => 1 - share,
+    ),
+    byActivity(
+      'remaining_seconds',
+      'Estimated time left for the transfer to this node; 0 if unknown',
+      ({ remainingMs = 0 }) => remainingMs / MS_PER_S,
+    ),
+  ]);
+}
+
 export function replicationFamilies(peers: Replicator): Family[] {
   const { runs, equal, slots, keys, items, itemBytes, digestBytes } = peers.repairs.stats;
   const { trees, examinedKeys, busyMs } = peers.repairs.stats;
@@ -53,6 +74,7 @@ export function replicationFamilies(peers: Replicator): Family[] {
   const { waitingPartitions = 0, laggingOwners = 0 } = peers.durable?.status() ?? {};
   return [
     ...peerFamilies(peers.lags()),
+    ...progressFamilies(peers),
     ...prefixed('orlop_replication_durable_', [
       scalar(
         'waiting_partitions',

@@ -253,6 +253,8 @@ export class AdminService {
       cpuPercent: latest?.cpu_percent,
       lags: peers?.lags().map(({ id, ageMs }) => ({ id, ageMs })),
       recovering: clocks && cluster && isBehind(clocks.replicaState, cluster.view),
+      catchUp: peers?.repairs.operations.progress.of('catchUp'),
+      migration: peers?.repairs.operations.progress.of('migration'),
       durableIssue: peers?.durable?.status().issue,
       clockIssue: peers?.clockIssue,
       diskIssue: log?.issue,

@@ -247,6 +247,7 @@ export class RepairScheduler {
     this.staleCheck.tick(nowMs);
     this.recoveryGate.tick(nowMs);
     this.catchUpGate.tick(nowMs);
+    this.operations.progress.forgetEnded();
     this.#trees.expire(nowMs);
     if (this.client.links === undefined || this.#stopped || this.#deps.isReadOnly()) return;
     if (!this.#running) this.#startNext(nowMs);

@@ -30,6 +30,7 @@ import {
 } from './repairSession.js';
 import type { RepairStats } from './repairStats.js';
 import type { TransferStep } from './transfer.js';
+import { TransferProgress } from './transferProgress.js';
 
 export interface RepairOperationsDeps extends Omit<NodeContext, 'random'> {
   readonly store: Pick<Store, 'arenas' | 'takeCheckpoint' | 'hasEvicted' | 'canQuotaRefuse'>;
@@ -77,6 +78,7 @@ export function successorsAmong([holders = []]: OwnerGroups): string[] {
 }
 
 export class RepairOperations {
+  readonly progress: TransferProgress;
   readonly #deps: RepairOperationsDeps;
   /** By peer, for the current topology. */
   readonly #shared = new Map<string, Selection>();
@@ -84,6 +86,7 @@ export class RepairOperations {
 
   constructor(deps: RepairOperationsDeps) {
     this.#deps = deps;
+    this.progress = new TransferProgress(deps);
     deps.view.onTopology(() => this.#shared.clear());
   }
 
@@ -123,7 +126,11 @@ export class RepairOperations {
 
   *repair(plan: RepairPlan, options: Omit<SessionOptions, keyof RepairPlan>): Task<RepairReport> {
     const { stats } = this.#deps;
-    const report = yield* this.#runSession({ ...plan, ...options });
+    // A peer that is recovering too may leave all the work to the next one.
+    const onShare = plan.status.isRecovering
+      ? undefined
+      : this.progress.track('catchUp', plan.selection);
+    const report = yield* this.#runSession({ ...plan, ...options, onShare });
     if (report.complete && report.deferredUntilMs === Number.POSITIVE_INFINITY) plan.onRepaired();
     if (report.complete) stats.runs++;
     if (report.complete && report.slots + report.repaired === 0) stats.equal++;
@@ -152,7 +159,8 @@ export class RepairOperations {
       !hasLocalClears?.() &&
       options.shouldContinue();
     const deps = { ...this.#deps, ...this.#storesFor(peer), maxSkewMs, waitsForRoom };
-    return new RepairSession(deps, { ...options, shouldContinue }).run();
+    const arenas = deps.store.arenas.length;
+    return new RepairSession(deps, { ...options, shouldContinue, arenas }).run();
   }
 
   /**
@@ -163,11 +171,13 @@ export class RepairOperations {
     const { view, store, log } = this.#deps;
     const leftovers = selectPartitions(view, isLeftover);
     yield* attempt(dropEvictedLeftovers(this.#storesFor(peer), leftovers, options.shouldContinue));
+    const selection = selectPartitions(view, isWanted);
     let fullDatabase: number | undefined;
     const { complete } = yield* this.#runSession({
       ...options,
       peer,
-      selection: selectPartitions(view, isWanted),
+      selection,
+      onShare: this.progress.track('migration', selection),
       ignoresWatermark: true,
       keysInUse: 'all',
       waitsForRoom: (key) => {

@@ -10,6 +10,8 @@
  * A *periodic* session has a checkpoint and compares trees as well, to find what no event has
  * announced. Nothing relies on that part, so it leaves out live writes, and its work is limited.
  */
+
+import { shareBefore } from '../../base/numericCursor.js';
 import { attempt, interrupt, pause, type Task } from '../../base/task.js';
 import { versionTimeMs } from '../../base/versionTime.js';
 import { ask, type Selection, selectsNothing } from '../../pipeline/walk.js';
@@ -31,6 +33,7 @@ import {
   type TransferStep,
   transfer,
 } from './transfer.js';
+import type { OnShare } from './transferProgress.js';
 
 export interface RepairSessionDeps extends TransferDeps {
   readonly target: StoreLink;
@@ -53,6 +56,9 @@ export interface RepairSessionOptions
   readonly keysInUse?: 'changed' | 'all' | undefined;
   /** Returns the pause before the next step, in milliseconds. */
   readonly onStep?: (step: TransferStep) => number;
+  readonly onShare?: OnShare | undefined;
+  /** A guess at the number of the peer's arenas, for `onShare`. */
+  readonly arenas?: number;
 }
 
 export class RepairReport {
@@ -76,6 +82,8 @@ const MAX_ATTEMPTS = 4;
 const POLL_MS = { min: 4, max: 100 };
 /** A periodic session leaves this many leaves to the next, if live writes explain them all. */
 const MAX_SKIPPED_LEAVES = DIGEST_LEAVES / 16;
+/** The highest share of a session that is not complete. */
+const MAX_SHARE = 0.999;
 
 export class RepairSession {
   /** It is up to date while the session runs. */
@@ -84,6 +92,8 @@ export class RepairSession {
   readonly #options: RepairSessionOptions;
   readonly #topology: RepairClient['topology'];
   readonly #isPeriodic: boolean;
+  /** Set if this node lacks most keys, in which case copying them is the work. */
+  #refill: Pick<TreeDifference, 'ownKeys' | 'peerKeys'> | undefined;
 
   constructor(deps: RepairSessionDeps, options: RepairSessionOptions) {
     this.#deps = deps;
@@ -97,6 +107,7 @@ export class RepairSession {
   *run(): Task<RepairReport> {
     const { report } = this;
     report.complete = (yield* attempt(this.#repair())) && this.#options.shouldContinue();
+    if (report.complete) this.#options.onShare?.(1);
     return report;
   }
 
@@ -137,6 +148,7 @@ export class RepairSession {
     const selection = { ...shared, leafBits: leafBitsFor(shared), mask };
     const expectsMissing = 2 * ownKeys < peerKeys;
     report.slots = partitions;
+    if (expectsMissing) this.#refill = { ownKeys, peerKeys };
     if (expectsMissing && report.cursor === 0n) yield* this.#pullKeysInUse(selection, true);
     if (!this.#isPeriodic) {
       // These come first, so that a cursor stands for all keys before it.
@@ -198,6 +210,7 @@ export class RepairSession {
       for (const name of ['repaired', 'bytes', 'keys', 'examinedKeys'] as const)
         report[name] += step[name];
       report.deferredUntilMs = Math.min(report.deferredUntilMs, step.deferredUntilMs);
+      this.#reportShare(options, step);
       report.busyMs += Math.max(0, clock.monotonicMs() - beganMs);
       const pauseMs =
         this.#options.onStep?.({ ...step, cursor: report.cursor }) ??
@@ -218,6 +231,15 @@ export class RepairSession {
       // The next peer would otherwise be asked for the same leaves.
       if (options.cursor !== undefined && report.repaired > before) trees.expire();
     }
+  }
+
+  #reportShare(pull: Pick<TransferOptions, 'selection' | 'cursor'>, step: TransferStep): void {
+    const { onShare, checkpoint, arenas = 1 } = this.#options;
+    const isMain = (pull.cursor ?? checkpoint) !== undefined && !pull.selection.isInUseOnly;
+    if (this.#refill !== undefined) {
+      const { ownKeys, peerKeys } = this.#refill;
+      onShare?.(Math.min((ownKeys + this.report.repaired) / peerKeys, MAX_SHARE));
+    } else if (isMain && step.cursor !== 0n) onShare?.(shareBefore(step.cursor, arenas));
   }
 
   /** Sends a request, retrying and polling as needed. */

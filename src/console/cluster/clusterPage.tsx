@@ -117,7 +117,7 @@ function ClusterView({ status }: { status: StatusDocument }) {
   return (
     <>
       {status.health.overall !== 'healthy' && <Health health={status.health} />}
-      {data?.migrating && <MigrationCard partitioning={data} />}
+      {data?.migrating && <MigrationCard partitioning={data} nodes={nodes} />}
       <Card
         title="Nodes"
         subtitle={version === 0 ? placement : `${placement}, cluster version ${version}`}

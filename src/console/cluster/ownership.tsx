@@ -4,6 +4,7 @@ import type {
   MembersDocument,
   PartitioningDocument,
   RangeDocument,
+  StatusNode,
 } from '../../protocol/http/clusterDocuments.js';
 import { NODES_PATH } from '../api/clusterPaths.js';
 import { type Resource, useJson } from '../api/resource.js';
@@ -29,8 +30,15 @@ export function usePartitioning(): Resource<PartitioningDocument> {
   return partitioning;
 }
 
-export function MigrationCard({ partitioning }: { partitioning: PartitioningDocument }) {
+interface MigrationCardProps {
+  readonly partitioning: PartitioningDocument;
+  readonly nodes: readonly StatusNode[];
+}
+
+export function MigrationCard({ partitioning, nodes }: MigrationCardProps) {
   const { done = 0, total = 0, stuck = 0, bytes = 0, items = 0 } = partitioning.migration ?? {};
+  const shares = nodes.flatMap((node) => node.progress_percent ?? []).map((it) => it / 100);
+  const share = shares.length > 0 ? Math.min(...shares) : done / (total || 1);
   const facts = {
     Partitions: `${formatCount(done)} of ${formatCount(total)}`,
     Items: formatCount(items),
@@ -39,7 +47,7 @@ export function MigrationCard({ partitioning }: { partitioning: PartitioningDocu
   };
   return (
     <Card title="Migration" subtitle="Partitions are being copied to their new owners.">
-      <progress aria-label="Migrated partitions" value={done} max={total || 1} />
+      <progress aria-label="Migrated partitions" value={share} />
       <Facts facts={facts} />
       {stuck > 0 && (
         <Notice tone="warn">No source is ready for {plural(stuck, 'partition')}.</Notice>

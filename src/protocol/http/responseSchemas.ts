@@ -447,6 +447,8 @@ export const ClusterStatus = z.object({
     requests_per_second: number.nullable(),
     cpu_percent: number.nullable().describe('100 is one core.'),
     lag_seconds: number.nullable().describe('The age of the oldest write that the node lacks.'),
+    progress_percent: int.optional().describe('While it catches up or receives partitions.'),
+    remaining_seconds: int.optional().describe('An estimate of the time that this still needs.'),
     removal_warning: string.optional().describe('The copies that a removal would lose.'),
   }),
   distinct_keys: int.nullable().describe('Each key counts once. An estimate unless in sync.'),

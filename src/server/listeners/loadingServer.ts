@@ -4,6 +4,8 @@
  */
 import { createServer as createTcpServer, type Server, type Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
+import { systemClock } from '../../base/clock.js';
+import { ProgressMeter, timeLeftSuffix, type WorkProgress } from '../../base/progressMeter.js';
 import { systemTimers } from '../../base/timers.js';
 import type { TlsCredentials } from '../../security/tlsFiles.js';
 import type { Reply } from '../http/exchange.js';
@@ -29,14 +31,20 @@ export async function openLoadingServer(
   progress: () => number,
   tls?: TlsCredentials,
 ): Promise<LoadingServer> {
+  const meter = new ProgressMeter(systemClock);
+  meter.record(progress());
+  const reply = (): Reply => {
+    meter.record(progress());
+    return loadingReply(meter.read());
+  };
   const server = createServer(({ url = '/', method }, response) => {
     const isLiveness = url.split('?')[0] === '/livez';
-    const { status, headers, body } = isLiveness ? HEALTHY : loadingReply(progress());
+    const { status, headers, body } = isLiveness ? HEALTHY : reply();
     response.writeHead(status, { ...Object.fromEntries(headers), connection: 'close' });
     response.end(method === 'HEAD' ? undefined : body);
   });
   server.setTimeout(IDLE_TIMEOUT_MS);
-  server.on('upgrade', (_, stream: Duplex) => rejectUpgrade(stream, loadingReply(progress())));
+  server.on('upgrade', (_, stream: Duplex) => rejectUpgrade(stream, reply()));
   const listener = tls === undefined ? server : withTls(server, tls);
   const actual = await listenOn(listener, host, port);
   const close = async (): Promise<void> => {
@@ -53,8 +61,8 @@ function withTls(server: Server, tls: TlsCredentials): Server {
   return createTcpServer((socket) => acceptor.accept(socket));
 }
 
-function loadingReply(progress: number): Reply {
-  const percent = Math.floor(progress * 100);
-  const detail = `the node is loading its data log: ${percent} %`;
+function loadingReply(progress: WorkProgress): Reply {
+  const percent = Math.floor(progress.share * 100);
+  const detail = `the node is loading its data log: ${percent} %${timeLeftSuffix(progress)}`;
   return errorReply(503, 'LOADING', detail, [['retry-after', '1']], { percent });
 }

@@ -336,6 +336,20 @@ describe('cluster status', () => {
     expect(healthWith('b').issues).toContain('16384 partitions have no reachable owner');
   });
 
+  test('says how far a node is with catching up, and the slowest one with a migration', () => {
+    const base = { keys: 0, memoryBytes: 0, uptimeMs: 0 };
+    const stats = new Map([
+      ['a', { ...base, migration: { share: 1 } }],
+      ['b', { ...base, recovering: true, catchUp: { share: 0.4, remainingMs: 24_100 } }],
+      ['c', { ...base, migration: { share: 0.1, remainingMs: 600_000 } }],
+    ]);
+    const { health, nodes } = statusDocument(sourcesOf(three, all, { stats, migrated: 0 }));
+    expect(health.issues).toContain('b is recovering: 40 % done, about 25 s left');
+    expect(health.issues).toContain('migration in progress: 10 % done, about 10 min left');
+    expect(nodes.map((it) => it.progress_percent)).toEqual([99, 40, 10]);
+    expect(nodes.map((it) => it.remaining_seconds)).toEqual([undefined, 25, 600]);
+  });
+
   test('reports node roles and migration progress', () => {
     const twoCopies = firstTopology(three.target.members, 2);
     const four = applyChange(twoCopies, { kind: 'remove', id: 'c' });
