@@ -96,6 +96,7 @@ export const TYPE_TAGGED: u32 = 0x60;
 export const WALK_OFFERS: u32 = 0;
 export const WALK_RECORDS: u32 = 1;
 export const WALK_DIGESTS: u32 = 2;
+export const WALK_PUTS: u32 = 3;
 
 /** The first byte of each operation of an edit. */
 export const EDIT_PUT: u32 = 1;

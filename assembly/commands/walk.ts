@@ -1,7 +1,7 @@
 /**
  * A *walk* is a peer's SCAN whose value selects keys and says what to make of them. `scan.ts`
- * visits the table. The result is a frame of requests that another store can execute as it is, or
- * digests. See `docs/internals/protocol.md#walks`.
+ * visits the table. The result is a frame of requests that another store can execute as it is,
+ * digests, or the puts of a backup. See `docs/internals/protocol.md#walks`.
  *
  *   0 output u8 | 1 in use only u8 | 2 databases u16 | 4 unsharded u16 | 6 ranges u16
  *   8 changed since u32 | 12 bytes of the mask u16 | 14 leaf bits u16 | 16 version u64
@@ -13,11 +13,12 @@
  *   leaf   0 sum of the old keys' hashes u32 | 4 the recent ones' | 8 keys | 12 recent keys
  */
 import { copyVectors } from "../base/bytes";
-import { DIGEST_BYTES, DIGEST_LEAVES, H_WATERMARKS_AT } from "../base/layout";
+import { DIGEST_BYTES, DIGEST_LEAVES, H_WATERMARKS_AT, RECORD_HEADER_BYTES } from "../base/layout";
 import { slotOf, slotOfDatabase } from "../base/slot";
 import {
   FIELD_BYTES, FLAG_EXPIRY, FLAG_FINGERPRINT, FLAG_OFFER, FLAG_PEEK, FLAG_TOMBSTONE, FLAG_USAGE,
-  FLAG_VERSION, OP_GET, OP_MERGE, REQUEST_HEADER_BYTES, WALK_DIGESTS, WALK_OFFERS, WALK_RECORDS,
+  FLAG_VERSION, OP_GET, OP_MERGE, REQUEST_HEADER_BYTES, WALK_DIGESTS, WALK_OFFERS, WALK_PUTS,
+  WALK_RECORDS,
 } from "../base/wire";
 import { hashOfItem } from "../memory/hash";
 import {
@@ -30,6 +31,7 @@ import {
 import { isStub, stubLength } from "../memory/stub";
 import { nowMs } from "../memory/version";
 import { WATERMARK_SLOTS } from "../table/evictionWatermark";
+import { RECORD_FILLER, RECORD_PUT, recordBytes as putBytes } from "../table/feed";
 import { isInUse, usageOf } from "../policy/usage";
 import { mix, mixBytes, valueFingerprint } from "./fingerprint";
 import { writeRequestHeader } from "./request";
@@ -73,7 +75,7 @@ export function beginWalk(at: u32, length: u32): bool {
   maskAt = at + SELECTION_BYTES;
   rangesAt = maskAt + selection.maskBytes;
   examined = 0;
-  if (u32(selection.output) > WALK_DIGESTS || selection.leafBits > LEAF_BITS_MAX) return false;
+  if (u32(selection.output) > WALK_PUTS || selection.leafBits > LEAF_BITS_MAX) return false;
   if (isDigesting() && load<u32>(H_WATERMARKS_AT) == 0) return false;
   const keysOffset = rangesAt - at + 4 * u32(selection.ranges);
   if (keysOffset > length) return false;
@@ -88,6 +90,11 @@ export function beginWalk(at: u32, length: u32): bool {
 @inline
 function isDigesting(): bool {
   return u32(selection.output) == WALK_DIGESTS;
+}
+
+@inline
+function writesPuts(): bool {
+  return u32(selection.output) == WALK_PUTS;
 }
 
 export function changedSince(): u32 {
@@ -106,6 +113,7 @@ export function isWalked(item: u32): bool {
   if (selection.isInUseOnly ? !isAlive(item) || !isInUse(item) : !isVisibleToPeers(item)) {
     return false;
   }
+  if (writesPuts() && !hasValue(item)) return false;
   if (selection.maskBytes == 0) return true;
   const leaf = leafOf(item);
   if (leaf >> 3 >= u32(selection.maskBytes)) return false;
@@ -155,9 +163,15 @@ function recordBytes(item: u32): u32 {
   return bytes + valueLength(item) + (itemExpiryMs(item) == 0 ? 0 : FIELD_BYTES);
 }
 
+@inline
+function fitsPut(item: u32): bool {
+  return !isStub(item) && u64(valueLength(item)) + itemKeyLength(item) <= u64(RECORD_BYTES_MAX);
+}
+
 /** The bytes that `appendWalked` writes. */
 export function walkedBytes(item: u32): u32 {
   if (isDigesting()) return 0;
+  if (writesPuts()) return putBytes(itemKeyLength(item), fitsPut(item) ? valueLength(item) : 0);
   const bytes = recordBytes(item);
   return (bytes != 0 ? bytes : OFFER_BYTES + itemKeyLength(item))
     + (selection.isInUseOnly ? NOTICE_BYTES + itemKeyLength(item) : 0);
@@ -165,10 +179,12 @@ export function walkedBytes(item: u32): u32 {
 
 /** Writes the requests for the page's key number `index`. Their ids are their positions. */
 export function appendWalked(at: u32, item: u32, index: u32): void {
-  if (isDigesting()) {
-    addDigest(item);
-    return;
-  }
+  if (isDigesting()) addDigest(item);
+  else if (writesPuts()) writePut(at, item);
+  else writeRequests(at, item, index);
+}
+
+function writeRequests(at: u32, item: u32, index: u32): void {
   const id = selection.isInUseOnly ? 2 * index : index;
   const bytes = recordBytes(item);
   if (bytes != 0) writeRecord(at, item, id, bytes);
@@ -187,6 +203,22 @@ function writeRecord(at: u32, item: u32, id: u32, bytes: u32): void {
   if (expiryMs != 0) store<u64>(keyAt - FIELD_BYTES, expiryMs);
   copyVectors(keyAt, itemKeyAt(item), keyLength);
   if (isValue) copyValue(keyAt + keyLength, item, valueLength(item));
+}
+
+/** A record as in `feed.ts`. An item that does not fit gets a filler with its key. */
+function writePut(at: u32, item: u32): void {
+  const isWhole = fitsPut(item);
+  const keyLength = itemKeyLength(item);
+  const length = isWhole ? valueLength(item) : 0;
+  store<u32>(at, putBytes(keyLength, length));
+  store<u8>(at, isWhole ? RECORD_PUT : RECORD_FILLER, 4);
+  store<u8>(at, itemKind(item), 5);
+  store<u16>(at, keyLength, 6);
+  store<u64>(at, itemVersion(item), 8);
+  store<u64>(at, itemExpiryMs(item), 16);
+  store<u64>(at, u64(length), 24);
+  copyVectors(at + RECORD_HEADER_BYTES, itemKeyAt(item), keyLength);
+  if (isWhole) copyValue(at + RECORD_HEADER_BYTES + keyLength, item, length);
 }
 
 function writeOffer(at: u32, item: u32, id: u32): void {

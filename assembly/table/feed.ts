@@ -123,7 +123,7 @@ function slowerTail(head: u32): u32 {
 }
 
 @inline
-function recordBytes(keyLength: u32, length: u32): u32 {
+export function recordBytes(keyLength: u32, length: u32): u32 {
   return (RECORD_HEADER_BYTES + keyLength + length + 7) & ~7;
 }
 

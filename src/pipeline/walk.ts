@@ -35,7 +35,7 @@ export interface Selection extends Partial<Partitioning> {
 
 export interface WalkOutput {
   /** Large values and those on disk are offered even in a page of records. */
-  readonly kind: 'offers' | 'records' | 'digests';
+  readonly kind: 'offers' | 'records' | 'digests' | 'puts';
   /** Records from this version on are offered instead. In digests, they count as recent. */
   readonly version?: bigint | undefined;
 }
@@ -55,10 +55,11 @@ const OUTPUTS = {
   offers: wire.WALK_OFFERS,
   records: wire.WALK_RECORDS,
   digests: wire.WALK_DIGESTS,
+  puts: wire.WALK_PUTS,
 };
 /** Less than a millisecond of work. */
 const PAGE_KEYS = 4096;
-const PAGE_HEADER_BYTES = 4;
+export const PAGE_HEADER_BYTES = 4;
 const MAX_ATTEMPTS = 3;
 
 export function bitMask(bits: number, isSet: (bit: number) => boolean): Uint8Array {

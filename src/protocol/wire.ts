@@ -228,6 +228,7 @@ export const MAX_U64 = 2n ** 64n - 1n;
 export const WALK_OFFERS = 0;
 export const WALK_RECORDS = 1;
 export const WALK_DIGESTS = 2;
+export const WALK_PUTS = 3;
 
 /** Modifier: keep the current expiry. */
 export const FLAG_KEEP_TTL = 1 << 10;

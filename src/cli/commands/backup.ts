@@ -52,6 +52,9 @@ The node must reach a majority of the owners of every key, or the backup fails.
 Every backup includes a snapshot of each shard of the strong keyspace. It fails if a shard has no
 leader; --incomplete leaves out such shards, with a warning.`;
 
+/** With the default, the download would pause for each write. */
+const WRITE_BUFFER_BYTES = 1024 * 1024;
+
 type Totals = Record<'items' | 'bytes', number>;
 
 /** Verifies a backup as it streams through, without decrypting it. */
@@ -98,7 +101,11 @@ export async function writeOutput(
   if (existing !== undefined && !existing.isFile()) return write(createWriteStream(resolved));
   // The name is random because another backup to the same file may be in progress.
   const tempPath = `${resolved}.${Buffer.from(systemRandom.bytes(6)).toString('hex')}.part`;
-  const target = createWriteStream(tempPath, { mode: 0o600, flush: true });
+  const target = createWriteStream(tempPath, {
+    mode: 0o600,
+    flush: true,
+    highWaterMark: WRITE_BUFFER_BYTES,
+  });
   try {
     // Otherwise a write that fails at once could be cleaned up before the file is created.
     await once(target, 'open');

@@ -3,16 +3,16 @@
  * checksummed blocks, only `put` and `strongPut` records, and a footer that marks it complete.
  */
 
-import { u16At, u32At } from '../../protocol/bytes.js';
-import type { RequestReader } from '../../protocol/requestReader.js';
-import * as wire from '../../protocol/wire.js';
+import { copyBytes, u16At, u32At } from '../../protocol/bytes.js';
+import { RequestReader } from '../../protocol/requestReader.js';
+import { FLAG_AUTHOR, FLAG_EXPIRY, FLAG_TTL, FLAG_VERSION } from '../../protocol/wire.js';
 import type { FileSink } from '../disk/device.js';
 import { type DataKeys, NO_KEYS } from '../disk/encryption.js';
 import { NODE_ID_BYTES } from '../format/fileHeader.js';
 import { LogFile } from '../format/logFile.js';
 import {
+  KIND,
   RECORD_HEADER_BYTES,
-  RECORD_VERSION_AT,
   type RecordCursor,
   type RecordFields,
   recordBytes,
@@ -21,6 +21,10 @@ import {
 
 /** Output is buffered up to this size. */
 const SEND_BYTES = 64 * 1024;
+
+/** Offsets in a record. */
+const KIND_AT = 4;
+const KEY_LENGTH_AT = 6;
 
 /** Adapts a callback to the interface of a file. */
 function callbackFile(send: (bytes: Uint8Array) => void): FileSink {
@@ -41,8 +45,7 @@ function callbackFile(send: (bytes: Uint8Array) => void): FileSink {
 
 export class BackupWriter {
   readonly #file: LogFile;
-  #viewed = new Uint8Array(0);
-  #view = new DataView(this.#viewed.buffer);
+  #view = new DataView(new ArrayBuffer(0));
 
   /**
    * `send` receives the output in order, as views that are valid only during the call. The backup
@@ -67,54 +70,54 @@ export class BackupWriter {
   put(fields: RecordFields, key: Uint8Array, value: Uint8Array): void {
     const file = this.#file;
     const size = recordBytes(key.length, value.length);
-    const at = this.#reserve(size);
+    const at = file.reserve(size);
+    const { buffer } = file.bytes;
+    if (this.#view.buffer !== buffer) this.#view = new DataView(buffer);
     const keyAt = writeRecordHeader(this.#view, at, fields, key.length, value.length);
     file.bytes.set(key, keyAt);
     file.bytes.set(value, keyAt + key.length);
-    this.#append(size);
+    file.appendReserved(size);
+    if (file.pendingBytes >= SEND_BYTES) file.flush();
   }
 
-  /** Copies the item of a MERGE request, whose only fields are its version and maybe its expiry. */
-  putMerge(merge: Uint8Array): void {
-    const fieldBytes = wire.FIELD_BYTES * wire.fieldsIn(u16At(merge, wire.REQUEST_FLAGS_AT));
-    const keyAt = wire.REQUEST_HEADER_BYTES + fieldBytes;
-    const keyLength = u16At(merge, wire.REQUEST_KEY_LENGTH_AT);
-    const valueLength = merge.length - keyAt - keyLength;
-    const size = recordBytes(keyLength, valueLength);
-    const at = this.#reserve(size);
-    this.#file.bytes.set(merge.subarray(keyAt), at + RECORD_HEADER_BYTES);
-    const encoding = merge[wire.REQUEST_ENCODING_AT] as number;
-    const fields = { kind: 'put', encoding, version: 0n, expiryMs: 0 } as const;
-    writeRecordHeader(this.#view, at, fields, keyLength, valueLength);
-    // Both formats have the expiry behind the version, so neither needs decoding.
-    for (let n = 0; n < fieldBytes; n += 4) {
-      const word = u32At(merge, wire.REQUEST_HEADER_BYTES + n);
-      this.#view.setUint32(at + RECORD_VERSION_AT + n, word, true);
+  /** Copies a walk's page of puts, a block at a time. Returns copies of the keys without values. */
+  putPage(page: Uint8Array): Uint8Array[] {
+    const file = this.#file;
+    const keys: Uint8Array[] = [];
+    for (let at = 0, end = 0; at < page.length; at = end) {
+      end = at + u32At(page, at);
+      if (page[at + KIND_AT] !== KIND.put) {
+        const keyAt = at + RECORD_HEADER_BYTES;
+        keys.push(copyBytes(page, keyAt, keyAt + u16At(page, at + KEY_LENGTH_AT)));
+        continue;
+      }
+      const limit = Math.min(page.length, at + file.blockFreeBytes);
+      while (end < limit && page[end + KIND_AT] === KIND.put && end + u32At(page, end) <= limit)
+        end += u32At(page, end);
+      file.add(page.subarray(at, end));
     }
-    this.#append(size);
+    if (file.pendingBytes >= SEND_BYTES) file.flush();
+    return keys;
   }
 
-  #reserve(size: number): number {
-    const at = this.#file.reserve(size);
-    if (this.#viewed !== this.#file.bytes) {
-      this.#viewed = this.#file.bytes;
-      this.#view = new DataView(this.#viewed.buffer);
+  /** Copies the items of a frame of MERGE requests. */
+  putMerges(frame: Uint8Array): void {
+    for (const merge = new RequestReader(frame); merge.next(); ) {
+      const { encoding, keyAt, valueAt, end } = merge;
+      const version = merge.field(FLAG_VERSION) ?? 0n;
+      const expiryMs = Number(merge.field(FLAG_EXPIRY) ?? 0);
+      const fields = { kind: 'put', encoding, version, expiryMs } as const;
+      this.put(fields, frame.subarray(keyAt, valueAt), frame.subarray(valueAt, end));
     }
-    return at;
-  }
-
-  #append(size: number): void {
-    this.#file.appendReserved(size);
-    if (this.#file.pendingBytes >= SEND_BYTES) this.#file.flush();
   }
 
   /** Copies a strong key from the SET request at `set` in `frame`. Its TTL starts at `nowMs`. */
   putStrong(frame: Uint8Array, set: RequestReader, nowMs: number): void {
     const { encoding, keyAt, valueAt, end } = set;
-    const ttlMs = set.field(wire.FLAG_TTL);
+    const ttlMs = set.field(FLAG_TTL);
     const expiryMs = ttlMs === undefined ? 0 : nowMs + Number(ttlMs);
     // A restore issues new versions, so the field holds the key's author.
-    const version = set.field(wire.FLAG_AUTHOR) ?? 0n;
+    const version = set.field(FLAG_AUTHOR) ?? 0n;
     const fields = { kind: 'strongPut', encoding, version, expiryMs } as const;
     this.put(fields, frame.subarray(keyAt, valueAt), frame.subarray(valueAt, end));
   }

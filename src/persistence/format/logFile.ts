@@ -155,7 +155,7 @@ export class LogFile {
     if (this.blockFreeBytes === 0) this.closeBlock();
   }
 
-  /** Appends one encoded record. */
+  /** Appends one encoded record, or several for one block. */
   add(record: Uint8Array): void {
     const at = this.reserve(record.length);
     this.bytes.set(record, at);

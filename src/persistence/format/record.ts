@@ -14,7 +14,6 @@
 
 export const RECORD_HEADER_BYTES = 32;
 export const RECORD_ALIGN_BYTES = 8;
-export const RECORD_VERSION_AT = 8;
 export const EDIT_PREVIOUS_VERSION_AT = 8;
 
 /**
@@ -79,7 +78,7 @@ export function writeRecordHeader(
   view.setUint8(at + 4, KIND[kind]);
   view.setUint8(at + 5, encoding);
   view.setUint16(at + 6, keyLength, true);
-  view.setBigUint64(at + RECORD_VERSION_AT, version, true);
+  view.setBigUint64(at + 8, version, true);
   view.setUint32(at + 16, expiryMs % TWO_32, true);
   view.setUint32(at + 20, Math.floor(expiryMs / TWO_32), true);
   view.setUint32(at + 24, valueLength, true);
@@ -112,8 +111,9 @@ export class RecordCursor {
 
   /** Restarts on the records in `bytes[from, end)`. */
   reset(bytes: Uint8Array, from: number, end: number): void {
-    if (bytes !== this.#bytes)
+    if (bytes.buffer !== this.#bytes.buffer || bytes.byteOffset !== this.#bytes.byteOffset) {
       this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+    }
     this.#bytes = bytes;
     this.#next = from;
     this.#end = end;

@@ -9,7 +9,7 @@
  * strong keys follow the cache, one shard at a time.
  *
  *   walk ─▶ page ─┬ records ────────────────────────────┬▶ blocks ─▶ client
- *                 └ offers (large or on disk) ─▶ gets ──┘            paused under backpressure
+ *                 └ keys (large or on disk) ─▶ gets ────┘            paused under backpressure
  */
 
 import { messageOf } from '../../base/errors.js';
@@ -17,20 +17,21 @@ import { ignore } from '../../base/ignore.js';
 import { withResolvers } from '../../base/promises.js';
 import type { Runtime } from '../../base/runtime.js';
 import type { Timer } from '../../base/timers.js';
-import { frameFor, keyOf, requestsOf } from '../../cluster/repair/batches.js';
 import { BackupWriter } from '../../persistence/backup/backupWriter.js';
 import type { DataKeys } from '../../persistence/disk/encryption.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
 import { Session } from '../../pipeline/session.js';
-import { decodeWalkPage, RECORDS, walkRequest } from '../../pipeline/walk.js';
+import { PAGE_HEADER_BYTES, walkRequest } from '../../pipeline/walk.js';
+import { FrameWriter } from '../../protocol/frameWriter.js';
+import { encodeRequest } from '../../protocol/request.js';
 import { RequestReader } from '../../protocol/requestReader.js';
 import { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
 import { FLAG_PEEK, FLAG_WITH_EXPIRY, FLAG_WITH_META, OP_GET } from '../../protocol/wire.js';
 import { BACKUP } from '../../security/principal.js';
+import { FETCH_KEYS } from './listedKey.js';
 import type { ReplyStream } from './streams.js';
 import { firstSelected, readShard, type ShardSelection } from './strongShards.js';
-import { FETCH_KEYS, hasValue, isRecord } from './walkPages.js';
 
 /** How long a client may stop reading. It may be blocked on a disk or a downstream consumer. */
 const MAX_PAUSE_MS = 600_000;
@@ -59,6 +60,7 @@ export interface BackupDeps extends BackupContents, Pick<Runtime, 'clock' | 'tim
 export class Backup extends Session {
   readonly #deps: BackupDeps;
   readonly #writer: BackupWriter;
+  readonly #frame = new FrameWriter();
   readonly #reader = new ResponseReader();
   /** Takes the responses to the frame in flight. */
   #onResponse: (response: ResponseReader) => void = ignore;
@@ -98,50 +100,48 @@ export class Backup extends Session {
 
   async #copyStore(): Promise<void> {
     let cursor = 0n;
+    let keys: Uint8Array[] = [];
+    const onPage = (response: ResponseReader): void => {
+      if (response.status !== STATUS.OK)
+        throw new Error(`SCAN failed with status ${response.status}`);
+      cursor = response.cursor() ?? 0n;
+      keys = this.#writer.putPage(
+        response.bytes.subarray(response.bodyAt + PAGE_HEADER_BYTES, response.bodyEnd),
+      );
+    };
     do {
-      const response = await this.#request(walkRequest({}, RECORDS, cursor), 'local');
-      const page = decodeWalkPage(response);
-      if (page === undefined) throw new Error(`SCAN failed with status ${response.status}`);
-      const offers = this.#copyRecords(page.frame);
-      while (offers.length > 0) await this.#copyOffered(offers.splice(0, FETCH_KEYS));
-      cursor = page.cursor;
+      this.#onResponse = onPage;
+      await this.#submit(walkRequest({}, { kind: 'puts' }, cursor), 1, 'local');
+      while (keys.length > 0) await this.#copyKeys(keys.splice(0, FETCH_KEYS));
     } while (cursor !== 0n);
   }
 
-  /** Returns the offers of the page's other values. */
-  #copyRecords(frame: Uint8Array): Uint8Array[] {
-    const offers: Uint8Array[] = [];
-    for (const request of requestsOf(frame)) {
-      if (!hasValue(request)) continue;
-      if (isRecord(request)) this.#writer.putMerge(request);
-      else offers.push(request);
-    }
-    return offers;
-  }
-
-  /** A GET's request id is the index of its offer. */
-  #copyOffered(offers: readonly Uint8Array[]): Promise<void> {
+  /** A GET's request id is the index of its key. */
+  #copyKeys(keys: readonly Uint8Array[]): Promise<void> {
     const flags = FLAG_PEEK | FLAG_WITH_META | FLAG_WITH_EXPIRY;
+    this.#frame.clear();
+    for (const [id, key] of keys.entries())
+      encodeRequest(this.#frame, { id, opcode: OP_GET, flags, key });
     this.#onResponse = (response) => {
-      const offer = offers[response.id];
+      const key = keys[response.id];
       // The key was removed after the walk.
-      if (offer === undefined || response.status === STATUS.NOT_FOUND) return;
+      if (key === undefined || response.status === STATUS.NOT_FOUND) return;
       if (response.status !== STATUS.OK)
         throw new Error(`GET failed with status ${response.status}`);
       const expiryMs = response.expiryMs();
       const version = response.version() ?? 0n;
       const fields = { kind: 'put', encoding: response.encoding, version, expiryMs } as const;
       const value = response.bytes.subarray(response.bodyAt, response.bodyEnd);
-      this.#writer.put(fields, keyOf(offer), value);
+      this.#writer.put(fields, key, value);
     };
-    return this.#submit(frameFor(offers, OP_GET, flags), offers.length, 'local');
+    return this.#submit(this.#frame.frame(), keys.length, 'local');
   }
 
   async #copyCluster(batches: AsyncIterable<Uint8Array[]>): Promise<void> {
     await this.#nextTurn();
     for await (const batch of batches) {
       if (!this.#ended) {
-        for (const merge of batch) this.#writer.putMerge(merge);
+        for (const frame of batch) this.#writer.putMerges(frame);
         // The next batch may take long.
         this.#writer.flush();
       }
@@ -152,7 +152,7 @@ export class Backup extends Session {
 
   /** Holds the shard in memory meanwhile. Resolves to the next shard, or to 0 after the last. */
   async #copyShard(shard: number): Promise<number> {
-    const snapshot = await readShard(shard, (request) => this.#request(request, 'routed'));
+    const snapshot = await readShard(shard, (request) => this.#request(request));
     // Counting the TTLs from after the snapshot never shortens them.
     const nowMs = this.#deps.clock.nowMs();
     const bytes = snapshot.bytes.subarray(snapshot.bodyAt, snapshot.bodyEnd);
@@ -197,10 +197,10 @@ export class Backup extends Session {
   }
 
   /** Resolves to a copy of the response. */
-  async #request(request: Uint8Array, path: Path): Promise<ResponseReader> {
+  async #request(request: Uint8Array): Promise<ResponseReader> {
     const { promise, resolve } = withResolvers<ResponseReader>();
     this.#onResponse = (response) => resolve(response.copy());
-    await this.#submit(request, 1, path);
+    await this.#submit(request, 1, 'routed');
     return promise;
   }
 

@@ -16,16 +16,28 @@
  */
 import { asBuffer } from '../../base/asBuffer.js';
 import { ALL_DATABASES } from '../../base/databases.js';
-import { slotOf } from '../../base/slot.js';
-import { keyOf, OFFER, requestsOf, versionOf } from '../../cluster/repair/batches.js';
+import { cached } from '../../base/memoize.js';
+import { routingSlotOf, SLOTS } from '../../base/slot.js';
+import { OFFER } from '../../cluster/repair/batches.js';
 import { isAmong, type OwnerGroups, selectByOwners } from '../../cluster/repair/keySelection.js';
 import { resolveVersions } from '../../cluster/replication/readRepair.js';
 import { mergeRequest, type ReplicaResponse } from '../../cluster/replication/replicaRequests.js';
 import { joinReplicas } from '../../cluster/replication/siblingReplicas.js';
 import { OFFERS, RECORDS, selectsNothing } from '../../pipeline/walk.js';
-import { REQUEST_ENCODING_AT, TYPE_SIBLINGS } from '../../protocol/wire.js';
+import { RequestReader } from '../../protocol/requestReader.js';
+import { TYPE_SIBLINGS } from '../../protocol/wire.js';
+import {
+  FETCH_KEYS,
+  framesOf,
+  hasValue,
+  keyOf,
+  type ListedKey,
+  listedKey,
+  offersOf,
+  valueBytesOf,
+  versionOf,
+} from './listedKey.js';
 import type { Selection, Source, SourceDeps } from './sourceNodes.js';
-import { FETCH_KEYS, hasValue, isRecord, itemBytesOf } from './walkPages.js';
 
 /** Values are read in batches of this size, plus at most one value. */
 const BATCH_BYTES = 512 * 1024;
@@ -43,14 +55,6 @@ const MAX_SILENCE_MS = 1_000;
 
 /** An owner that responds to a record's offer with one of these has nothing newer. */
 const CONFIRMING: readonly number[] = [OFFER.tied, OFFER.evicted];
-
-interface ListedKey {
-  readonly key: Uint8Array;
-  /** Its record or offer. */
-  readonly request: Uint8Array;
-  /** The sources that own it. */
-  readonly owners: readonly Source[];
-}
 
 /** Each key has the responses of the sources that were asked. */
 type Replicas = Map<ListedKey, ReplicaResponse[]>;
@@ -74,8 +78,8 @@ function* batchesOf(versions: Replicas): Generator<ListedKey[]> {
     if (!isLive(newest)) continue;
     batch.push(listed);
     bytes += Math.max(
-      itemBytesOf(listed.request),
-      newest.version === versionOf(listed.request) ? 0 : UNKNOWN_VALUE_BYTES,
+      valueBytesOf(listed),
+      newest.version === versionOf(listed) ? 0 : UNKNOWN_VALUE_BYTES,
     );
     if (bytes < BATCH_BYTES) continue;
     yield batch.splice(0);
@@ -95,6 +99,9 @@ function isReadFrom({ id }: Source, versions: readonly ReplicaResponse[]): boole
 export class ClusterItems {
   readonly #deps: SourceDeps;
   readonly #selection: Selection;
+  readonly #unsharded: number;
+  /** Undefined if partitions are ranges. */
+  readonly #ownersBySlot: readonly (readonly Source[])[] | undefined;
   /** The keys that were taken although a later source owns them, and so may yet receive them. */
   readonly #takenEarly = new Set<string>();
   /** Their slots, which spare most keys the conversion to a string. */
@@ -105,10 +112,19 @@ export class ClusterItems {
   constructor(deps: SourceDeps, selection: Selection) {
     this.#deps = deps;
     this.#selection = selection;
+    this.#unsharded = deps.view.unsharded;
+    // Slots with the same owners share one list.
+    const lists = new Map<string, Source[]>();
+    const ownersOf = (_: unknown, slot: number): Source[] => {
+      const owners = this.#ownersAmong(deps.view.groupsOfSlot(slot));
+      return cached(lists, owners.map(({ id }) => id).join(), () => owners);
+    };
+    if (selection.topology.partitioner === 'hash')
+      this.#ownersBySlot = Array.from({ length: SLOTS }, ownersOf);
     this.#lastTakenMs = deps.clock.monotonicMs();
   }
 
-  /** Yields the items as merges, and reads nothing ahead. Throws if some may be missing. */
+  /** Yields frames of merges, and reads nothing ahead. Throws if items may be missing. */
   async *batches(): AsyncGenerator<Uint8Array[]> {
     for (const source of this.#selection.sources) {
       yield* this.#walk(source, false);
@@ -137,7 +153,7 @@ export class ClusterItems {
       const unsettled = await (isLast
         ? this.#unconfirmed(listed, source)
         : this.#differing(listed));
-      if (isLast) yield listed.filter((it) => !unsettled.has(it)).map(({ request }) => request);
+      if (isLast) yield framesOf(listed.filter((it) => !unsettled.has(it)));
       for (const rest = [...unsettled]; rest.length > 0; )
         yield* this.#read(await this.#take(rest.splice(0, FETCH_KEYS), later));
       cursor = page.cursor;
@@ -152,8 +168,7 @@ export class ClusterItems {
 
   /** The keys of the `last` owner whose values are not in the page, or may not be the newest. */
   async #unconfirmed(listed: readonly ListedKey[], last: Source): Promise<Set<ListedKey>> {
-    const isWhole = ({ request }: ListedKey): boolean =>
-      isRecord(request) && request[REQUEST_ENCODING_AT] !== TYPE_SIBLINGS;
+    const isWhole = (key: ListedKey): boolean => key.isRecord && key.encoding !== TYPE_SIBLINGS;
     const isAsked = (source: Source, key: ListedKey): boolean =>
       source !== last && key.owners.includes(source) && isWhole(key);
     const disputed = await this.#compare(listed, isAsked, CONFIRMING);
@@ -168,7 +183,7 @@ export class ClusterItems {
   ): Promise<ListedKey[]> {
     const calls = this.#selection.sources.map(async (source) => {
       const asked = keys.filter((key) => isAsked(source, key));
-      const statuses = await source.compare(asked.map(({ request }) => request));
+      const statuses = await source.compare(offersOf(asked));
       return asked.filter((_, at) => !expected.includes(statuses[at] as number));
     });
     return (await Promise.all(calls)).flat();
@@ -189,11 +204,13 @@ export class ClusterItems {
   /** Omits tombstones, and the keys that have been taken. */
   #keysOf(frame: Uint8Array): ListedKey[] {
     const listed: ListedKey[] = [];
-    for (const request of requestsOf(frame)) {
-      const key = keyOf(request);
-      const isTaken = this.#takenSlots.has(slotOf(key)) && this.#takenEarly.has(textOf(key));
+    for (const request = new RequestReader(frame); request.next(); ) {
+      const slot = routingSlotOf(this.#unsharded, frame, request.keyAt, request.valueAt);
+      const isTaken = this.#takenSlots.has(slot) && this.#takenEarly.has(textOf(request.key()));
       if (isTaken || !hasValue(request)) continue;
-      listed.push({ key, request, owners: this.#ownersAmong(this.#deps.view.groupsOf(key)) });
+      const owners =
+        this.#ownersBySlot?.[slot] ?? this.#ownersAmong(this.#deps.view.groupsOf(request.key()));
+      listed.push(listedKey(frame, request, owners));
     }
     return listed;
   }
@@ -204,7 +221,7 @@ export class ClusterItems {
     const first = nowMs - this.#lastTakenMs >= MAX_SILENCE_MS ? listed.shift() : undefined;
     if (first === undefined) return [];
     this.#lastTakenMs = nowMs;
-    this.#remember(first.key);
+    this.#remember(keyOf(first));
     return [first];
   }
 
@@ -213,18 +230,18 @@ export class ClusterItems {
     const rest = new Set(listed);
     for (const source of later.toReversed()) {
       const owned = [...rest].filter(({ owners }) => owners.includes(source));
-      const replicas = await source.versions(owned.map(({ key }) => key));
+      const replicas = await source.versions(owned.map(keyOf));
       for (const [at, key] of owned.entries()) if (isLive(replicas[at])) rest.delete(key);
     }
-    for (const { key, owners } of rest) {
+    for (const key of rest) {
       const hasRoom = this.#takenBytes < MAX_TAKEN_BYTES;
-      if (hasRoom && owners.some((owner) => later.includes(owner))) this.#remember(key);
+      if (hasRoom && key.owners.some((owner) => later.includes(owner))) this.#remember(keyOf(key));
     }
     return [...rest];
   }
 
   #remember(key: Uint8Array): void {
-    this.#takenSlots.add(slotOf(key));
+    this.#takenSlots.add(routingSlotOf(this.#unsharded, key));
     this.#takenEarly.add(textOf(key));
     this.#takenBytes += key.length + ENTRY_BYTES;
   }
@@ -241,8 +258,8 @@ export class ClusterItems {
       yield [...values].flatMap(([listed, replicas]) => {
         // Only the first responses name the last clear, which drops older siblings.
         const absent = versions.get(listed)?.filter((replica) => !isLive(replica)) ?? [];
-        const item = joinReplicas(listed.key, newestOf(replicas), [...replicas, ...absent]);
-        return isLive(item) ? [mergeRequest(listed.key, item, this.#deps.clock.nowMs())] : [];
+        const item = joinReplicas(keyOf(listed), newestOf(replicas), [...replicas, ...absent]);
+        return isLive(item) ? [mergeRequest(keyOf(listed), item, this.#deps.clock.nowMs())] : [];
       });
     }
   }
@@ -255,7 +272,7 @@ export class ClusterItems {
   ): Promise<Replicas> {
     const calls = this.#selection.sources.map(async (source) => {
       const asked = keys.filter((key) => isAsked(source, key));
-      return { asked, responses: await source[method](asked.map(({ key }) => key)) };
+      return { asked, responses: await source[method](asked.map(keyOf)) };
     });
     const replicas: Replicas = new Map(keys.map((key) => [key, []]));
     for (const { asked, responses } of await Promise.all(calls)) {

@@ -31,7 +31,6 @@ import { STATUS, statusName } from '../../protocol/status.js';
 import { LEVEL_QUORUM } from '../../protocol/wire.js';
 import { ownersOf, placementOf } from '../../topology/placement.js';
 import type { Layout, Member, Topology } from '../../topology/topology.js';
-import { offersOf } from './walkPages.js';
 
 /** Ends before the default timeout of the CLI, which can then show the reason. */
 const SELECTION_TIMEOUT_MS = 3_000;
@@ -79,16 +78,16 @@ export class Source {
     return page as WalkPage;
   }
 
-  /** Offers the requests of a walk, and resolves to the statuses, which may be failures. */
-  async compare(requests: readonly Uint8Array[]): Promise<Uint8Array> {
+  /** Sends a frame of offers, and resolves to the statuses, which may be failures. */
+  async compare(offers: Uint8Array): Promise<Uint8Array> {
     const { view, clock, forwarder, sendLocalBatch } = this.#deps;
     const deadlineMs = clock.monotonicMs() + REQUEST_TIMEOUT_MS;
     const sendToPeer: SendBatch = (it) =>
       forwarder.requestBatch(this.#member, { ...it, deadlineMs });
-    const task = execute(this.id === view.self ? sendLocalBatch : sendToPeer, offersOf(requests));
+    const task = execute(this.id === view.self ? sendLocalBatch : sendToPeer, offers);
     const statuses = new Promise<Uint8Array>((resolve) => runTask(task, resolve));
     // A node responds to offers even while it does not count for a quorum.
-    if (requests.length > 0) await this.check();
+    if (offers.length > 0) await this.check();
     return statuses;
   }
 

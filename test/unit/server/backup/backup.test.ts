@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest';
 import { systemRuntime } from '../../../../src/base/runtime.js';
+import { firstVersionAt } from '../../../../src/base/versionTime.js';
 import { BackupReader } from '../../../../src/persistence/backup/backupReader.js';
 import { NO_KEYS } from '../../../../src/persistence/disk/encryption.js';
 import type { Pipeline } from '../../../../src/pipeline/pipeline.js';
@@ -7,14 +8,19 @@ import { requestFrame } from '../../../../src/protocol/request.js';
 import { RequestReader } from '../../../../src/protocol/requestReader.js';
 import { responseMessage } from '../../../../src/protocol/response.js';
 import { STATUS } from '../../../../src/protocol/status.js';
+import { toLatin1 } from '../../../../src/protocol/text.js';
 import {
   FLAG_CURSOR,
+  FLAG_EXPIRY,
+  FLAG_VERSION,
   OP_DUMP_SHARD,
+  OP_MERGE,
   OP_SET,
   RESPONSE_CURSOR,
   RESPONSE_HAS_VALUE,
 } from '../../../../src/protocol/wire.js';
 import { Backup } from '../../../../src/server/backup/backup.js';
+import { ClusterFixture } from './clusterFixture.js';
 
 /** Ten keys, which take several pages. */
 const SHARD = Buffer.concat(
@@ -73,4 +79,45 @@ it('copies the selected strong shards, and asks again for a busy one', async () 
 it('fails after three attempts to read a shard', async () => {
   const { failures } = await backUp([STATUS.BUSY, STATUS.BUSY, STATUS.UNAVAILABLE]);
   expect(failures).toEqual(['failed to read strong shard 0: UNAVAILABLE']);
+});
+
+it("copies a node's live items of any size, with their versions and expiry times", async () => {
+  const cluster = new ClusterFixture('a', 1);
+  const { pipeline, timers } = cluster.node('a').harness;
+  const items = Array.from({ length: 600 }, (_, n) => ({
+    key: `key ${n}`,
+    value: 'v'.repeat(n % 50 === 0 ? 100 * n : n),
+    version: firstVersionAt(timers.nowMs() - n),
+    expiryMs: n % 2 === 0 ? 0 : timers.nowMs() + 60_000 + n,
+    encoding: n % 3,
+  }));
+  for (const item of items) {
+    const flags = FLAG_VERSION | (item.expiryMs === 0 ? 0 : FLAG_EXPIRY);
+    pipeline.callLocal(requestFrame({ id: 0, opcode: OP_MERGE, flags, ...item }), () => {});
+    cluster.put('a', `deleted ${item.key}`);
+  }
+  const copies: typeof items = [];
+  const reader = new BackupReader(Infinity, (record) => {
+    const { expiryMs, encoding } = record;
+    const [key, value] = [toLatin1(record.key()), toLatin1(record.value())];
+    copies.push({ key, value, version: record.version(), expiryMs, encoding });
+  });
+  const write = (bytes: Uint8Array): boolean => {
+    reader.push(bytes);
+    return true;
+  };
+  const backup = new Backup({
+    clock: timers,
+    timers,
+    pipeline,
+    clusterItems: undefined,
+    shards: { count: 1, skipped: [0] },
+    salt: new Uint8Array(32),
+    keys: NO_KEYS,
+    stream: { write, end() {}, abort() {} },
+    done() {},
+  });
+  await cluster.run(backup.run());
+  reader.finish();
+  expect(copies.sort((a, b) => Number(b.version - a.version))).toEqual(items);
 });

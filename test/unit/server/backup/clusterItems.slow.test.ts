@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest';
 import { storedKey } from '../../../../src/base/databases.js';
+import { requestsOf } from '../../../../src/cluster/repair/batches.js';
 import { firstRequest } from '../../../../src/protocol/requestReader.js';
 import { OP_SCAN } from '../../../../src/protocol/wire.js';
 import { ClusterItems } from '../../../../src/server/backup/clusterItems.js';
@@ -20,7 +21,11 @@ function backUp(
     if (typeof selection === 'string') throw new Error(selection);
     const items: string[] = [];
     for await (const batch of new ClusterItems(deps, selection).batches()) {
-      items.push(...batch.map(firstRequest).map((it) => `${text(it.key())}=${text(it.value())}`));
+      items.push(
+        ...requestsOf(Buffer.concat(batch))
+          .map(firstRequest)
+          .map((it) => `${text(it.key())}=${text(it.value())}`),
+      );
       onBatch(batch);
     }
     return items.sort();
