@@ -45,6 +45,8 @@ export interface Flags {
   readonly hashes?: boolean;
   /** Makes `large` measure periodic repair instead, for this many minutes. */
   readonly repair?: number;
+  /** Makes it measure one full node with this many GiB instead. */
+  readonly single?: number;
   readonly json: boolean;
   readonly keys: number;
   readonly rounds: number;

@@ -73,6 +73,7 @@ async function main(): Promise<void> {
     .option('--event <names...>', `full: ${EVENT_NAMES.join(', ')}`, oneOf('events', EVENT_NAMES))
     .option('--row <names...>', `large: ${LARGE_ROWS.join(', ')}`, oneOf('rows', LARGE_ROWS))
     .option('--memory-full', 'large: too little memory for the keys; prints hit ratios')
+    .option('--single <gib>', 'large: measure only one full node of this size', positiveNumber)
     .option('--hashes', 'large: hashes of five fields instead of strings')
     .addOption(
       new Option('--repair [minutes]', 'large: measure only periodic repair')

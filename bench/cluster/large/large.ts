@@ -12,6 +12,7 @@ import { binariesOf, type Flags, LARGE_ROWS, type LargeRow, type Print } from '.
 import { type ClientResult, DataSet, withClient } from './load.js';
 import { COPIES, type Nodes, OrlopNodes, RedisNodes } from './nodes.js';
 import { measureRepair } from './repair.js';
+import { measureSingleNode } from './single.js';
 
 /** The lines of the table. `must` and `target` bound the ratio to Redis. */
 const LINES = {
@@ -172,6 +173,11 @@ function tableOf(all: readonly Series[]): string {
 
 /** The times do not fit a `Row`, so they have a file of their own. */
 export async function benchLarge(flags: Flags, print: Print): Promise<Row[]> {
+  if (flags.single !== undefined) {
+    for (const binary of await binariesOf(flags, print))
+      await measureSingleNode(binary, flags.single, print);
+    return [];
+  }
   if (flags.repair !== undefined) {
     for (const binary of await binariesOf({ ...flags, redis: false }, print))
       await new Round(binary, flags, print).runRepair(flags.repair);

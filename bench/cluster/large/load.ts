@@ -19,24 +19,24 @@ const SKEW = 0.99;
 const SILENCE_TIMEOUT_MS = 60_000;
 const FIELDS = ['a', 'b', 'c', 'd', 'e'];
 /** Random, because Redis compresses the values in a snapshot. */
-const VALUE = Buffer.from(crypto.getRandomValues(new Uint8Array(VALUE_BYTES)))
-  .toString('base64')
-  .slice(0, VALUE_BYTES);
+const randomText = (bytes: number): string =>
+  Buffer.from(crypto.getRandomValues(new Uint8Array(bytes)))
+    .toString('base64')
+    .slice(0, bytes);
 const FIELD_BYTES = VALUE_BYTES / FIELDS.length;
-const ENTRIES = FIELDS.flatMap((it, n) => [
-  it,
-  VALUE.slice(n * FIELD_BYTES, (n + 1) * FIELD_BYTES),
-]);
+const ENTRIES = FIELDS.flatMap((it) => [it, randomText(FIELD_BYTES)]);
 
 /** Numbered keys with 100 bytes each, as strings or as hashes of five fields. */
 export class DataSet {
   readonly count: number;
+  readonly #value: string;
   readonly #hasHashes: boolean;
   readonly #random = seededRandom(1);
   readonly #nextRank: (() => number) | undefined;
   #loaded = 0;
 
-  constructor(count: number, hasHashes: boolean, isSkewed: boolean) {
+  constructor(count: number, hasHashes: boolean, isSkewed: boolean, stringBytes = VALUE_BYTES) {
+    this.#value = randomText(stringBytes);
     this.count = count;
     this.#hasHashes = hasHashes;
     this.#nextRank = isSkewed ? zipfRanks(count, SKEW, this.#random) : undefined;
@@ -46,7 +46,7 @@ export class DataSet {
     this.#hasHashes ? ['HGET', keyText(key), 'a'] : ['GET', keyText(key)];
 
   readonly write = (key: number): string[] =>
-    this.#hasHashes ? ['HSET', keyText(key), ...ENTRIES] : ['SET', keyText(key), VALUE];
+    this.#hasHashes ? ['HSET', keyText(key), ...ENTRIES] : ['SET', keyText(key), this.#value];
 
   readonly nextKey = (): number =>
     this.#nextRank?.() ?? this.#random.below(Math.max(1, this.#loaded));
