@@ -53,7 +53,8 @@ describe.each(['multi-master', 'primary-replica', 'chain'] as const)('under %s',
       for (const node of cluster.nodes.values()) node.defaultLevel = level;
       const sockets = await cluster.block('d', 'b', 'a', 'c', 'd');
       await cluster.run(15 * SECOND_MS);
-      expect(await cluster.command('c', 'rpush', ...'123456')).toBe(':6');
+      // A simulated link with a waiter on it is reset every second, so the push needs none.
+      expect(await cluster.command('a', 'rpush', ...'123456')).toBe(':6');
       expect(await elementsOf(sockets)).toBe('12345');
       expect(await cluster.command('b', 'lrange', '0', '-1')).toBe('*1 $1 6');
     },
