@@ -205,6 +205,11 @@ export class Server {
     clearTimeout(killTimer);
   }
 
+  /** The end of what the process has printed. */
+  get output(): string {
+    return this.#output;
+  }
+
   readonly #kill = (): void => {
     this.#child.kill('SIGKILL');
   };

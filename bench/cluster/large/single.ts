@@ -33,6 +33,8 @@ export async function measureSingleNode(binary: Binary, gib: number, print: Prin
   };
   const restart = async (signal: 'SIGTERM' | 'SIGKILL'): Promise<void> => {
     await node.server(0).stop(signal);
+    for (const line of node.server(0).output.split('\n'))
+      if (/"(warn|error)"|"level":[45]0/.test(line)) print(line);
     await node.start(0);
   };
   try {
