@@ -16,11 +16,6 @@ import { DATABASES, databaseOf, isInMask, prefixLength } from './databases.js';
 
 export const SLOTS = 16_384;
 
-/** One byte per slot: 1 where `predicate` holds, otherwise 0. */
-export function slotMask(predicate: (slot: number) => boolean): Uint8Array {
-  return new Uint8Array(SLOTS).map((_, slot) => (predicate(slot) ? 1 : 0));
-}
-
 const POLYNOMIAL = 0x1021;
 const OPEN_BRACE = 0x7b;
 const CLOSE_BRACE = 0x7d;

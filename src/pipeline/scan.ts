@@ -13,12 +13,9 @@ import type { ResponseCallback } from './localClient.js';
 /** Sends a request to a store. The callback is called once, asynchronously. */
 export type SendRequest = (request: Uint8Array, callback: ResponseCallback) => void;
 
-export interface VersionedKey {
+export interface ScanEntry {
   readonly key: Uint8Array;
   readonly version: bigint;
-}
-
-export interface ScanEntry extends VersionedKey {
   /** Distinguishes values with the same version; 0 for a tombstone or an expired item. */
   readonly fingerprint: number;
 }
@@ -36,8 +33,6 @@ export interface ScanOptions {
   /** The cursor at which an earlier scan stopped. */
   readonly cursor?: bigint;
   readonly pageKeys: number;
-  /** Lists only the stored keys that start with it. */
-  readonly prefix?: Uint8Array;
   /** Handles a page, then calls `next` with the delay before the following request. */
   readonly onPage: (page: Page, next: (pauseMs: number) => void) => void;
   readonly shouldContinue: () => boolean;
@@ -50,10 +45,9 @@ const ENTRY_TRAILER_BYTES = 12;
 /** Attempts per page. */
 const MAX_ATTEMPTS = 3;
 
-function pageRequest(cursor: bigint, options: ScanOptions): Uint8Array {
-  const { pageKeys: limit, prefix: key = '' } = options;
+function pageRequest(cursor: bigint, limit: number): Uint8Array {
   const flags = FLAG_CURSOR | FLAG_LIMIT | FLAG_PEEK;
-  return requestFrame({ id: 0, opcode: OP_SCAN, flags, cursor, limit, key });
+  return requestFrame({ id: 0, opcode: OP_SCAN, flags, cursor, limit });
 }
 
 export function readPage(response: ResponseReader | undefined): Page | undefined {
@@ -70,7 +64,7 @@ export function scanPages(options: ScanOptions): void {
       done(false, cursor);
       return;
     }
-    send(pageRequest(cursor, options), (response) => {
+    send(pageRequest(cursor, options.pageKeys), (response) => {
       const page = readPage(response);
       if (page === undefined) {
         timers.soon(() => step(cursor, attempts + 1));
@@ -135,17 +129,8 @@ export function keyOfEntry({ body }: Page, entry: number): Uint8Array {
 export function entriesOf(page: Page): ScanEntry[] {
   const entries: ScanEntry[] = [];
   visitEntries(page, (bytes, start, end, low, high, fingerprint) => {
-    entries.push(entryOf(bytes.subarray(start, end), low, high, fingerprint));
+    const version = u64Of(low >>> 0, high >>> 0);
+    entries.push({ key: bytes.subarray(start, end), version, fingerprint: fingerprint >>> 0 });
   });
   return entries;
-}
-
-/** Builds an entry from the words that a `Visitor` receives. */
-export function entryOf(
-  key: Uint8Array,
-  low: number,
-  high: number,
-  fingerprint: number,
-): ScanEntry {
-  return { key, version: u64Of(low >>> 0, high >>> 0), fingerprint: fingerprint >>> 0 };
 }

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { seededRandom } from '../../../src/base/random.js';
-import { slotMask, slotOfName } from '../../../src/base/slot.js';
+import { SLOTS, slotOfName } from '../../../src/base/slot.js';
 import { requestFrame } from '../../../src/protocol/request.js';
 import { ResponseReader } from '../../../src/protocol/responseReader.js';
 import { STATUS } from '../../../src/protocol/status.js';
@@ -47,6 +47,11 @@ test('the counts of keys follow writes, deletes, tombstones, expiry and eviction
     );
     expect(lane.countKeys(database)).toBe(found.length);
     const chosen = found.filter((name) => isChosen(slotOfName(name)));
-    expect(lane.countKeys(database, slotMask(isChosen))).toBe(chosen.length);
+    expect(
+      lane.countKeys(
+        database,
+        new Uint8Array(SLOTS).map((_, slot) => +isChosen(slot)),
+      ),
+    ).toBe(chosen.length);
   }
 });
