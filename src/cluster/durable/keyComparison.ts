@@ -9,7 +9,14 @@
  * without offering them.
  */
 import { interrupt, type Task } from '../../base/task.js';
-import { OFFERS, readWalkPage, type Selection, type WalkPage, walk } from '../../pipeline/walk.js';
+import {
+  OFFERS,
+  RECORDS,
+  readWalkPage,
+  type Selection,
+  type WalkPage,
+  walk,
+} from '../../pipeline/walk.js';
 import { RequestReader } from '../../protocol/requestReader.js';
 import { STATUS } from '../../protocol/status.js';
 import { OP_GET, OP_MERGE } from '../../protocol/wire.js';
@@ -142,7 +149,7 @@ export class KeyComparison {
     let cursor = 0n;
     let lacksAll = false;
     do {
-      const output = lacksAll ? ({ kind: 'records' } as const) : OFFERS;
+      const output = lacksAll ? RECORDS : OFFERS;
       const page: WalkPage = yield* readWalkPage(
         this.#source.send,
         this.#selection,
