@@ -2,6 +2,7 @@
  * Wires up a node's cluster services on a real UDP socket (gossip, metadata consensus, rebalancing,
  * failover and range splitting) and shuts them down.
  */
+
 import { hostname } from 'node:os';
 import { systemClock } from '../base/clock.js';
 import { ALL_DATABASES } from '../base/databases.js';
@@ -15,6 +16,7 @@ import { VERSION } from '../base/version.js';
 import { bindHost, isLoopback } from '../config/bindAddress.js';
 import type { Config } from '../config/config.js';
 import type { Store } from '../store/store.js';
+import type { Change } from '../topology/change.js';
 import type { ClusterView } from '../topology/view.js';
 import { advertisedAddress, type NodeAddress } from './discovery/advertisedAddress.js';
 import {
@@ -456,11 +458,9 @@ export function startServices(network: Network, options: ClusterOptions): Cluste
   const config = options.config.cluster;
   const { gossip, channel, discovery } = network;
   const { handover } = options.replicator;
-  options.replicator.connect({
-    rpc: gossip.rpc,
-    propose: (change) => metadata.propose(change),
-    migrationRate: () => rebalancer.bytesPerSecond,
-  });
+  const migrationRate = (): number => rebalancer.bytesPerSecond;
+  const propose = (change: Change): void => metadata.propose(change);
+  options.replicator.connect({ rpc: gossip.rpc, propose, migrationRate });
   const lease = createLease(gossip, options);
   const controller = createController(gossip, lease, options);
   const { metadata } = controller;
