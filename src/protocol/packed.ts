@@ -1,5 +1,5 @@
 /**
- * Reads the packed value of a hash, list, set or sorted set: the number of elements as a
+ * The packed value of a hash, list, set or sorted set is the number of elements as a
  * little-endian u32, then each element as its length (an unsigned LEB128 varint) and its bytes. A
  * hash has two elements for each field. An element of a sorted set is a score, as a little-endian
  * float64, followed by the member; they are ordered by score, and then by member.
@@ -9,6 +9,7 @@ import { asBuffer } from '../base/asBuffer.js';
 import type { Random } from '../base/random.js';
 import { type CollectionType, collectionTypeOf } from './collections.js';
 import { errorOfStatus } from './errors.js';
+import type { FrameWriter } from './frameWriter.js';
 import type { JsonElement } from './http/diagnostics.js';
 import { formatDouble } from './resp/replyWriter.js';
 import { STATUS } from './status.js';
@@ -16,6 +17,18 @@ import { STATUS } from './status.js';
 const HEADER_BYTES = 4;
 const SCORE_BYTES = 8;
 const MAX_LENGTH_BYTES = 5;
+
+/** Appends an element of the packed form. */
+export function writeString(writer: FrameWriter, bytes: Uint8Array, score?: number): void {
+  let length = bytes.length + (score === undefined ? 0 : SCORE_BYTES);
+  for (; length >= 0x80; length >>>= 7) writer.u8((length & 0x7f) | 0x80);
+  writer.u8(length);
+  if (score !== undefined) {
+    const at = writer.extend(SCORE_BYTES);
+    writer.view.setFloat64(at, score, true);
+  }
+  writer.data(bytes);
+}
 
 /** The position of an element, or of a hash's field and its value. It allocates nothing. */
 class Cursor {

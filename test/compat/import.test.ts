@@ -10,8 +10,11 @@ import { RespConnection, SourceError } from '../../src/cli/import/respConnection
 import { SourceScan } from '../../src/cli/import/sourceScan.js';
 import { RawClient } from '../../src/cli/rawClient.js';
 import type { ReadResult } from '../../src/client/singleCall.js';
+import { RESTORE_COLLECTION } from '../../src/protocol/collections.js';
+import { errorOfStatus } from '../../src/protocol/errors.js';
 import type { Request } from '../../src/protocol/request.js';
 import { encodeCall } from '../../src/protocol/resp/call.js';
+import { STATUS } from '../../src/protocol/status.js';
 import { readText } from '../../src/protocol/text.js';
 import { OP_CALL } from '../../src/protocol/wire.js';
 import { makeAuthority, makeCertificate } from '../e2e/support/certificates.js';
@@ -155,8 +158,28 @@ describe('orlop import', () => {
     expect(result.code).toBe(1);
   });
 
-  it('sends large collections in parts, and leaves no fragment of one that fails', async () => {
-    const flags = ['--resp-port', '0', '--max-value', '512kb', '--max-work', '30000'];
+  it('writes a large collection once, with its TTL, and keeps one that exists', async () => {
+    const names = Array.from({ length: 5000 }, (_, at) => `m${at}`);
+    await source.pipeline([
+      ['ZADD', 'zset', '-inf', BINARY, ...names.flatMap((name, at) => [(at % 50) / 8, name])],
+      ['HSET', 'hash', ...names.flatMap((name, at) => [name, at])],
+      ['SADD', 'set', ...names],
+      ['RPUSH', 'list', ...names, 'x'.repeat(20_000)],
+      ['EXPIRE', 'list', 1000],
+    ]);
+    const writes = async (): Promise<number> => {
+      const text = await (await fetch(`${node.httpUrl}/metrics`)).text();
+      return Number(/^orlop_store_operations_total.*"set".* (\d+)$/m.exec(text)?.[1]);
+    };
+    const before = await writes();
+    for (const imported of [4, 0])
+      expect(JSON.parse((await importFrom(redis.url)).stdout)).toMatchObject({ imported });
+    expect((await writes()) - before).toBe(4);
+    expect(await contentsOf([node.respPort])).toEqual(await contentsOf([redis.port]));
+  });
+
+  it('sends what exceeds the budget in parts, and leaves no fragment if one fails', async () => {
+    const flags = ['--resp-port', '0', '--max-value', '512kb', '--max-work', '5000'];
     const strict = await startServer({ flags });
     onTestFinished(async () => void (await strict.stop()));
     const names = Array.from({ length: 20_001 }, (_, at) => `m${at}`);
@@ -167,11 +190,12 @@ describe('orlop import', () => {
       ['RPUSH', 'list', ...names],
       ['HSET', 'wide', ...names.slice(0, 9).flatMap((name) => [name.padEnd(45_000), name])],
       ['RPUSH', 'too-long', ...names.map((name) => name.padEnd(40))],
+      ['RPUSH', 'beyond-a-frame', ...names.map((name) => name.padEnd(100))],
       ['EXPIRE', 'list', 1000],
     ]);
     const result = await orlop(['import', redis.url, '--url', strict.url, '--timeout', '30s']);
-    expect([result.code, result.stdout]).toEqual([1, 'imported 5 keys\nskipped 1 too large\n']);
-    await source.call('DEL', 'too-long');
+    expect([result.code, result.stdout]).toEqual([1, 'imported 5 keys\nskipped 2 too large\n']);
+    await source.call('DEL', 'too-long', 'beyond-a-frame');
     expect(await contentsOf([strict.respPort])).toEqual(await contentsOf([redis.port]));
   });
 
@@ -179,6 +203,8 @@ describe('orlop import', () => {
     let disturb: 'repeat' | 'evict' | undefined = 'repeat';
     class Disturbed extends RawClient {
       override async send<T>(request: Request, read: ReadResult<T>): Promise<T> {
+        if (Buffer.from((request.value ?? '') as Uint8Array).includes(RESTORE_COLLECTION))
+          throw errorOfStatus(STATUS.TOO_LARGE);
         const result = await super.send(request, read);
         if (disturb === 'repeat') return super.send(request, read);
         if (disturb === 'evict') await target.call('DEL', 'list');

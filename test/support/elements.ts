@@ -1,5 +1,6 @@
 /** The elements of collections, and the operations of an edit record on them. */
 import type { FrameWriter } from '../../src/protocol/frameWriter.js';
+import { writeString } from '../../src/protocol/packed.js';
 
 /** An element of a collection. That of a list has only `member`. */
 export interface Element {
@@ -18,17 +19,6 @@ export type Operation =
   | { readonly kind: 'dropLeft' | 'dropRight'; readonly count: number }
   /** A negative `index` counts from the end. */
   | { readonly kind: 'set'; readonly index: number; readonly member: Uint8Array };
-
-const SCORE_BYTES = 8;
-
-/** Appends a string of the packed form. */
-export function writeString(writer: FrameWriter, bytes: Uint8Array, score?: number): void {
-  let length = bytes.length + (score === undefined ? 0 : SCORE_BYTES);
-  for (; length >= 0x80; length >>>= 7) writer.u8((length & 0x7f) | 0x80);
-  writer.u8(length);
-  if (score !== undefined) writer.data(new Uint8Array(Float64Array.of(score).buffer));
-  writer.data(bytes);
-}
 
 /** Appends an element in packed form. */
 export function writeElement(writer: FrameWriter, { member, value, score }: Element): void {

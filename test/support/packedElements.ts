@@ -3,8 +3,9 @@
 import { u32At, viewOf } from '../../src/protocol/bytes.js';
 import { ProtocolError } from '../../src/protocol/errors.js';
 import { FrameWriter } from '../../src/protocol/frameWriter.js';
+import { writeString } from '../../src/protocol/packed.js';
 import * as wire from '../../src/protocol/wire.js';
-import { type Element, writeString } from './elements.js';
+import type { Element } from './elements.js';
 
 const SCORE_BYTES = 8;
 const COUNT_BYTES = 4;

@@ -17,6 +17,7 @@ import { storedKeyPages } from '../itemReader.js';
 import { Backlog } from './backlog.js';
 import { DIFFERENT } from './keyCopier.js';
 import { ForeignWriteError, type KeySynchronizer } from './keySynchronizer.js';
+import { LargeCopies } from './largeCopies.js';
 import type { RedisSource } from './redisSource.js';
 import type { Page, SourceScan } from './sourceScan.js';
 
@@ -42,6 +43,34 @@ export interface FollowOptions {
 export interface Comparison {
   compared: number;
   different: number;
+}
+
+/** One copy of the backlog. */
+interface Round {
+  readonly keys: number;
+  readonly tookMs: number;
+  readonly large: LargeCopies;
+}
+
+/** Large keys take the same time in each round, however often they change. */
+const isCatchingUp = ({ tookMs, large }: Round): boolean => tookMs - large.totalMs > SAFE_MS;
+
+const noteOn = ({ slowest }: LargeCopies): string =>
+  slowest === undefined ? '' : `; ${slowest} is large, and is copied whole for each change`;
+
+/** The state and the text after a round that has caught up. `skipped` counts keys by reason. */
+export function statusAfter(
+  { keys, tookMs, large }: Round,
+  skipped: ReadonlyMap<string, number>,
+): [string, string] {
+  const backlog = `backlog ${keys} keys, ${Math.round(tookMs)} ms${noteOn(large)}`;
+  const lost = [...skipped].map(([reason, count]) => `${count} ${reason}`);
+  if (lost.length > 0) return ['caught up', `${backlog}; skipped ${lost.join(', ')}`];
+  const steps = 'stop the writers, then press Ctrl-C';
+  if (tookMs <= SAFE_MS) return ['safe to switch', `${backlog}; ${steps}`];
+  // The writers wait for the round that is running, and for one more.
+  const seconds = Math.ceil((2 * tookMs + PAUSE_MS) / 1000);
+  return ['safe with a short stop', `${backlog}; ${steps}; they wait about ${seconds} s`];
 }
 
 const startOver = (reason: string): Error => new OrlopError('CHANGES_MISSED', reason);
@@ -116,8 +145,8 @@ export class Follower {
       isLast = this.#options.stop.aborted;
       if ((await fingerprintOf(await scan.servers())) !== fingerprint)
         throw startOver('Redis has other masters, or has swapped databases');
-      const backlogText = await this.#copyBacklog();
-      if (backlogText !== undefined) this.#reportCaughtUp(backlogText);
+      const round = await this.#copyBacklog();
+      if (!isCatchingUp(round)) this.#report(...statusAfter(round, synchronizer.skipped));
       this.#failures = 0;
     }
     return this.#compareSample();
@@ -140,26 +169,27 @@ export class Follower {
     if (this.#backlog.whyIncomplete !== undefined) throw startOver(this.#backlog.whyIncomplete);
   }
 
-  /** Resolves to its description, unless it took too long for a switch. */
-  async #copyBacklog(): Promise<string | undefined> {
+  async #copyBacklog(): Promise<Round> {
     await this.#receiveChanges();
     const startMs = systemClock.monotonicMs();
     const names = this.#backlog.takeAll();
     // Only now, so that it covers the databases of all these names.
     if (names.length > 0) await this.#claimDatabases();
-    let tookMs = 0;
+    const round = { keys: names.length, tookMs: 0, large: new LargeCopies() };
+    this.#synchronizer.copier.largeCopies = round.large;
     let left = names.length;
     for (const [database, target] of this.#databases) {
       for await (const page of this.#scan.pagesOfNames(names, database, target)) {
         await this.#synchronizer.checkOwn(page);
         await this.#synchronizer.update(page);
-        tookMs = systemClock.monotonicMs() - startMs;
+        round.tookMs = systemClock.monotonicMs() - startMs;
         left -= page.keys.length / this.#databases.size;
-        if (tookMs > SAFE_MS)
-          this.#report('catching up', `backlog ${Math.round(left + this.#backlog.size)} keys`);
+        if (!isCatchingUp(round)) continue;
+        const keys = Math.round(left + this.#backlog.size);
+        this.#report('catching up', `backlog ${keys} keys${noteOn(round.large)}`);
       }
     }
-    return tookMs > SAFE_MS ? undefined : `backlog ${names.length} keys, ${Math.round(tookMs)} ms`;
+    return round;
   }
 
   /** Adds the databases that now have keys in Redis. Resolves to the number of all keys. */
@@ -225,12 +255,6 @@ export class Follower {
     for (const [database, target] of this.#databases)
       await compare(late, database, target, 'has changed: Redis still has writers');
     return result;
-  }
-
-  #reportCaughtUp(backlog: string): void {
-    const lost = [...this.#synchronizer.skipped].map(([reason, count]) => `${count} ${reason}`);
-    if (lost.length > 0) this.#report('caught up', `${backlog}; skipped ${lost.join(', ')}`);
-    else this.#report('safe to switch', `${backlog}; stop the writers, then press Ctrl-C`);
   }
 
   #report(state: string, text: string): void {

@@ -1,10 +1,21 @@
-/** Writes an imported value with its TTL. All but a large collection take one atomic request. */
+/**
+ * Writes an imported value with its TTL, in one atomic request. Only a collection that exceeds the
+ * limits of a request is written in parts.
+ */
 import { systemClock } from '../../base/clock.js';
 import { databaseOf, higherVersion, nameOf } from '../../base/databases.js';
 import { KIB } from '../../base/sizes.js';
 import { takeUsedKeys } from '../../protocol/changes.js';
-import { collectionTypeOf } from '../../protocol/collections.js';
-import { CommandError, errorOfStatus } from '../../protocol/errors.js';
+import {
+  COLLECTION_KINDS,
+  COLLECTION_TYPES,
+  type CollectionType,
+  collectionTypeOf,
+  RESTORE_COLLECTION,
+} from '../../protocol/collections.js';
+import { CommandError, errorOfStatus, TooLargeError } from '../../protocol/errors.js';
+import { FrameWriter } from '../../protocol/frameWriter.js';
+import { writeString } from '../../protocol/packed.js';
 import { delRequest, metaRequest, setRequest } from '../../protocol/requestBuilders.js';
 import { encodeCall } from '../../protocol/resp/call.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
@@ -16,7 +27,7 @@ import { PackedValue } from '../../protocol/value.js';
 import { FLAG_WITH_META, OP_CALL } from '../../protocol/wire.js';
 import type { Item } from '../itemReader.js';
 import type { RawClient } from '../rawClient.js';
-import type { SourceItem } from './redisSource.js';
+import { parseScore, type SourceItem } from './redisSource.js';
 
 /** A part stays far below a node's budget of work. The first takes most collections at once. */
 const FIRST_PART_ELEMENTS = 1000;
@@ -69,7 +80,8 @@ export function writeItem(
   item: SourceItem,
   options: WriteOptions,
 ): Promise<bigint | undefined> {
-  if (!Buffer.isBuffer(item.value)) return writeCollection(client, database, key, item, options);
+  if (!Buffer.isBuffer(item.value))
+    return new CollectionWriter(client, database, key, options).write(item);
   const request = setRequest(key, item.value, options, true);
   request.database = database;
   return client.send(request, (response) =>
@@ -77,53 +89,101 @@ export function writeItem(
   );
 }
 
-/** Every part can be sent twice. If one fails, the key is deleted, so that no fragment stays. */
-async function writeCollection(
-  client: RawClient,
-  database: number,
-  key: Buffer,
-  { type, value }: SourceItem,
-  { ttl, ifAbsent }: WriteOptions,
-): Promise<bigint | undefined> {
-  const words = value as readonly Buffer[];
-  const [add, count, elementWords] = COMMANDS[type as keyof typeof COMMANDS];
-  const expiryMs = systemClock.monotonicMs() + ttl;
-  const command = (name: string, ...numbers: number[]): Buffer[] => [
-    Buffer.from(name),
-    key,
-    ...numbers.map((number) => Buffer.from(String(number))),
-  ];
-  let version = 0n;
-  const read = (response: ResponseReader): string | undefined => {
-    const used = response.status === STATUS.OK ? takeUsedKeys(response) : undefined;
-    while (used?.next()) version = higherVersion(version, used.version());
-    return readLastReply(response);
-  };
-  for (let start = 0, end = 0; start < words.length; start = end) {
-    end = partEnd(words, start, elementWords);
-    const commands = [command(add).concat(words.slice(start, end))];
-    if (start === 0 && !ifAbsent) commands.unshift(command('DEL'));
-    else if (start > 0 && type === 'list') commands.unshift(command('LTRIM', 0, start - 1));
-    // The count reveals a key that was evicted, or changed by another client, between two parts.
-    const isCounted = start > 0;
-    const leftMs = Math.ceil(expiryMs - systemClock.monotonicMs());
-    if (Number.isFinite(ttl)) commands.push(command('PEXPIRE', leftMs));
-    if (isCounted) commands.push(command(count));
-    const watched = ifAbsent && start === 0 ? [{ key, version: 0n }] : [];
-    const call = encodeCall({ version: 2, commands, watched });
-    try {
-      const request = { id: 0, opcode: OP_CALL, flags: FLAG_WITH_META, database, key, value: call };
-      const reply = await client.send(request, read);
-      if (reply === undefined) return undefined;
-      const hasExpired = systemClock.monotonicMs() >= expiryMs;
-      if (isCounted && reply !== `:${end / elementWords}` && !hasExpired)
-        throw new CommandError('the key was evicted or changed between its parts');
-    } catch (error) {
-      if (start > 0) await deleteItem(client, database, key);
-      throw error;
-    }
+function pack(type: CollectionType, words: readonly Buffer[]): Uint8Array {
+  const writer = new FrameWriter();
+  writer.u32(type === 'zset' ? words.length / 2 : words.length);
+  if (type === 'zset') {
+    for (let at = words.length - 2; at >= 0; at -= 2)
+      writeString(writer, words[at + 1] as Buffer, parseScore(String(words[at])));
+  } else for (const word of words) writeString(writer, word);
+  return writer.frame();
+}
+
+/** Writes one collection. Each of its requests can be sent twice. */
+class CollectionWriter {
+  readonly #client: RawClient;
+  readonly #database: number;
+  readonly #key: Buffer;
+  readonly #ifAbsent: boolean;
+  readonly #expiryMs: number;
+  #version = 0n;
+
+  constructor(client: RawClient, database: number, key: Buffer, { ttl, ifAbsent }: WriteOptions) {
+    this.#client = client;
+    this.#database = database;
+    this.#key = key;
+    this.#ifAbsent = ifAbsent;
+    this.#expiryMs = systemClock.monotonicMs() + ttl;
   }
-  return version;
+
+  /** Resolves like `writeItem`. */
+  async write(item: SourceItem): Promise<bigint | undefined> {
+    const type = item.type as CollectionType;
+    const words = item.value as readonly Buffer[];
+    const [, , elementWords] = COMMANDS[type];
+    try {
+      if (partEnd(words, 0, elementWords) < words.length) return await this.#restore(type, words);
+    } catch (error) {
+      if (!(error instanceof TooLargeError)) throw error;
+    }
+    return this.#writeParts(type, words);
+  }
+
+  async #restore(type: CollectionType, words: readonly Buffer[]): Promise<bigint | undefined> {
+    const kind = COLLECTION_KINDS[COLLECTION_TYPES.indexOf(type)] as number;
+    const restore = [...this.#command(RESTORE_COLLECTION, kind, 0), pack(type, words)];
+    const reply = await this.#call([restore, ...this.#expiryCommands()], this.#ifAbsent);
+    return reply === undefined ? undefined : this.#version;
+  }
+
+  /** If a part fails, the key is deleted, so that no fragment stays. */
+  async #writeParts(type: CollectionType, words: readonly Buffer[]): Promise<bigint | undefined> {
+    const [add, count, elementWords] = COMMANDS[type];
+    for (let start = 0, end = 0; start < words.length; start = end) {
+      end = partEnd(words, start, elementWords);
+      const isFirst = start === 0;
+      const adding = this.#command(add).concat(words.slice(start, end));
+      const commands = [adding, ...this.#expiryCommands()];
+      if (isFirst && !this.#ifAbsent) commands.unshift(this.#command('DEL'));
+      if (!isFirst && type === 'list') commands.unshift(this.#command('LTRIM', 0, start - 1));
+      // The count reveals a key that was evicted, or changed by another client, between two parts.
+      if (!isFirst) commands.push(this.#command(count));
+      try {
+        const reply = await this.#call(commands, isFirst && this.#ifAbsent);
+        if (reply === undefined) return undefined;
+        const hasExpired = systemClock.monotonicMs() >= this.#expiryMs;
+        if (!isFirst && reply !== `:${end / elementWords}` && !hasExpired)
+          throw new CommandError('the key was evicted or changed between its parts');
+      } catch (error) {
+        if (!isFirst) await deleteItem(this.#client, this.#database, this.#key);
+        throw error;
+      }
+    }
+    return this.#version;
+  }
+
+  #command(name: string, ...numbers: number[]): Uint8Array[] {
+    return [Buffer.from(name), this.#key, ...numbers.map((number) => Buffer.from(String(number)))];
+  }
+
+  #expiryCommands(): Uint8Array[][] {
+    const leftMs = Math.ceil(this.#expiryMs - systemClock.monotonicMs());
+    return Number.isFinite(leftMs) ? [this.#command('PEXPIRE', leftMs)] : [];
+  }
+
+  /** Resolves like `readLastReply`. */
+  #call(commands: Uint8Array[][], ifAbsent: boolean): Promise<string | undefined> {
+    const database = this.#database;
+    const key = this.#key;
+    const watched = ifAbsent ? [{ key, version: 0n }] : [];
+    const value = encodeCall({ version: 2, commands, watched });
+    const request = { id: 0, opcode: OP_CALL, flags: FLAG_WITH_META, database, key, value };
+    return this.#client.send(request, (response) => {
+      const used = response.status === STATUS.OK ? takeUsedKeys(response) : undefined;
+      while (used?.next()) this.#version = higherVersion(this.#version, used.version());
+      return readLastReply(response);
+    });
+  }
 }
 
 export function deleteItem(client: RawClient, database: number, key: Buffer): Promise<boolean> {

@@ -15,7 +15,8 @@ import { packedElements } from '../../protocol/packed.js';
 import { maxNameBytes } from '../../protocol/request.js';
 import type { Item, ItemReader } from '../itemReader.js';
 import { readMeta, writeItem } from './itemWriter.js';
-import { isSupportedType, type KeyInfo, type SourceItem } from './redisSource.js';
+import { LargeCopies } from './largeCopies.js';
+import { isSupportedType, type KeyInfo, parseScore, type SourceItem } from './redisSource.js';
 import { SourceError } from './respConnection.js';
 import type { Page } from './sourceScan.js';
 
@@ -134,7 +135,7 @@ function isSameValue({ type, value }: SourceItem, stored: Item): boolean {
   const members = new Map(elements);
   return elements.every((_, index) => {
     const [first = '', second = ''] = words.slice(index * step, (index + 1) * step);
-    if (type === 'zset') return members.get(second) === Number(first.replace('inf', 'Infinity'));
+    if (type === 'zset') return members.get(second) === parseScore(first);
     return members.get(first) === second;
   });
 }
@@ -147,6 +148,8 @@ export class KeyCopier {
   imported = 0;
   /** The highest version that it has written; 0n if that is unknown. */
   version = 0n;
+  /** Replace it to start a new measurement. */
+  largeCopies = new LargeCopies();
   #hasFailedWrite = false;
   readonly #target: ItemReader;
   readonly #options: CopyOptions;
@@ -199,6 +202,8 @@ export class KeyCopier {
       // It may have been applied, with a version that this process never learns.
       this.#hasFailedWrite ||= reasonOf(error) === undefined;
       throw error;
+    } finally {
+      this.largeCopies.add(info.key, page.database, item, startMs, systemClock.monotonicMs());
     }
     // One INCR or HSET in Orlop creates a key that lacks all the rest of its value.
     if (version === undefined)

@@ -22,7 +22,10 @@ export type ConnectTo = (url: URL) => Promise<RedisSource>;
 export interface SourceItem {
   /** The reply to TYPE. */
   readonly type: string;
-  /** A string, or the elements. A field precedes its value, and a score its member. */
+  /**
+   * A string, or the elements. A field precedes its value, and a score its member. A sorted set
+   * starts with its highest member.
+   */
   readonly value: Buffer | readonly Buffer[];
   /** Infinity if the key does not expire. */
   readonly ttlMs: number;
@@ -39,6 +42,9 @@ const READS: ReadonlyMap<string, readonly string[]> = new Map([
 ]);
 
 export const isSupportedType = (type: string): boolean => READS.has(type);
+
+/** Like Orlop's commands, it turns -0 into 0. */
+export const parseScore = (text: string): number => Number(text.replace('inf', 'Infinity')) + 0;
 
 const SCAN_COUNT = '1000';
 const MAX_REDIRECTS = 5;
