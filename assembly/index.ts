@@ -61,7 +61,8 @@ export {
 } from "./memory/stub";
 export {
   HEAD_LENGTH, HEAD_COUNT, HEAD_ROOT, HEAD_SCORE_ROOT, HEAD_DIGEST, HEAD_BASE_VERSION,
-  HEAD_NODE_BYTES, NODE_ENTRIES, NODE_LEVEL, NODE_FLAGS, NODE_HEADER_BYTES, NODE_DEAD,
+  HEAD_NODE_BYTES, HEAD_CHUNK_ROOT, NODE_ENTRIES, NODE_LEVEL, NODE_FLAGS, NODE_HEADER_BYTES,
+  NODE_DEAD, NODE_OF_LIST,
 } from "./memory/treeNode";
 export { highestVersion, versionOfClear } from "./memory/version";
 export { beginDurableBatch, endDurableBatch, setApplyingBatch } from "./table/consistentCut";
@@ -107,6 +108,7 @@ export {
   ARGUMENTS_CAPACITY, begin, join, expectKey, prefetchExpected, run, listUsedKeys,
 } from "./redis/runner";
 export { serveForeignKey } from "./redis/keyspace";
+export { serveForeignTree } from "./redis/elements";
 export { receive, send } from "./redis/arenas";
 export { finishAll, pauseAll, takeStep, validateAll } from "./redis/arenaCommit";
 export * from "./exec/attach";

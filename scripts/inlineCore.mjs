@@ -35,6 +35,14 @@ const COLD = [
   'writeLongNumber',
   'fetchValue',
   '*Multi',
+  '*Foreign',
+  'askTree',
+  'buildStored',
+  '*Chunks',
+  'copyMember',
+  'copyToScratch',
+  'referenceTo',
+  'movePartOfList',
 ];
 
 const words = (text) => text.trim().split(/\s+/);

@@ -100,6 +100,19 @@ function differenceOfWords(a: u32, b: u32, length: u32): u64 {
   return diff | difference8(a, b, length - 8);
 }
 
+/** The number of bytes with which both ranges start. It may load 15 bytes beyond them. */
+@inline
+export function commonPrefix(a: u32, b: u32, length: u32): u32 {
+  let at: u32 = 0;
+  for (; at < length; at += 16) {
+    const different = i8x16.bitmask(i8x16.ne(v128.load(a + at), v128.load(b + at)));
+    if (different == 0) continue;
+    at += ctz(different);
+    break;
+  }
+  return min<u32>(at, length);
+}
+
 /** The offset of the first occurrence of `byte`, or `end`. It may load 15 bytes beyond that. */
 export function indexOf(at: u32, end: u32, byte: u32): u32 {
   for (; at < end; at += 16) {

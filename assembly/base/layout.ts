@@ -43,6 +43,9 @@ export const BUFFER_ALIGN: u32 = 64;
 /** See `redis/workspace.ts`. A workspace ends with the table of `waiters.ts`. */
 export const WORKSPACE_BYTES: u32 = 8 << 20;
 export const WAITERS_BYTES: u32 = 1 << 20;
+/** The staging area within a workspace. */
+export const STAGING_AREA_AT: u32 = 3 << 20;
+export const STAGING_AREA_BYTES: u32 = 4092 << 10;
 
 /** The low bits of a version: see `version.ts`. */
 export const VERSION_COUNTER_BITS: u64 = 22;
@@ -257,6 +260,8 @@ export const L_BATCH: u32 = 1024;
 export const L_DATABASES: u32 = 3584;
 /** Scratch space for `cleanerBatch.ts`, `sample.ts` and `path.ts`. */
 export const L_SCRATCH: u32 = 4096;
+/** Within it, behind the path: the reference that `chunks.ts` has made last. */
+export const L_REFERENCE: u32 = 5120;
 /** Hashes of evicted keys not yet written to the ghost: see `ghost.ts`. */
 export const L_EVICTED: u32 = 5632;
 /** Scratch for decimal text. */

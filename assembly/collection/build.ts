@@ -2,39 +2,43 @@
  * Builds the nodes of a tree from a packed value, bottom-up, in the update.
  *
  * A value near the maximum size leaves too little scratch space to sort all of it at once. Each
- * pass therefore selects the lowest remaining elements with a heap, and emits them as leaves.
- * Heapsort needs no further memory and has no bad input, which matters as the hash key is public.
+ * pass therefore selects a range of hashes whose elements fit, and emits them as leaves. Radix
+ * exchange sort needs no further memory and has no bad input, which matters as the hash key is
+ * public.
  *
  *   scratch   pending: per level, the nodes that wait for a parent | entries
  *   entry     0 sort key u64 | 8 element u32 | 12 bytes u32
  */
-import { copyVectors } from "../base/bytes";
 import {
   CHILDREN_MAX, alignUp, childrenMax, lanes, leafBytesMax, segmentBytes, segmentShift, segments,
 } from "../base/layout";
 import { TYPE_LIST, TYPE_SORTED_SET } from "../base/wire";
 import { chargeBudget } from "../base/workBudget";
 import { itemBytesFor } from "../memory/item";
+import { chunkBytes, isLargeElement, setChunkRoot } from "../memory/largeElement";
 import {
   PACKED_HEADER_BYTES, compareMember, digestOfElements, fixedHash, memberAt, memberLength,
   parsedScore, readElement, scoreKey,
 } from "../memory/packed";
 import { LOCATION_BYTES } from "../memory/stub";
 import {
-  HEAD_BYTES, LEAF_ENTRY_BYTES, NODE_BY_SCORE, NODE_HEADER_BYTES, estimateTreeBytes, leafElementsAt,
-  leafKeyAt, setLeafOffset,
+  HEAD_BYTES, LEAF_ENTRY_BYTES, NODE_BY_SCORE, NODE_HEADER_BYTES, NODE_OF_CHUNKS, NODE_OF_LIST,
+  estimateTreeBytes,
 } from "../memory/treeNode";
+import { entryBytesFor, referenceTo } from "./chunks";
 import { packedAt, packedCount, packedEnd } from "./packedCollection";
-import { newBranch, newLeaf, setChild } from "./splice";
-import { LIST_FIRST_KEY, openBuiltTree } from "./tree";
+import { FIRST_LABEL, newBranch, newLeaf, newLeafOfOne, setChild, setLeafEntry } from "./splice";
+import { openBuiltTree } from "./tree";
+import { UPDATE_OK, updateResult } from "./treeUpdate";
 
-export const ELEMENT_BYTES_MAX: u32 = 16 << 10;
 /** One tree may take this fraction of all segments: with its dead space, it must not fill them. */
 const ARENA_SHARE: u32 = 4;
 /** `segmentsNeeded` of `initArena.ts`, with two more active segments per lane. */
 const SEGMENTS_PER_LANE: u32 = 10;
 const SEGMENTS_BESIDES: u32 = 16;
-const PASSES_MAX: u32 = 16;
+/** The entries may be so many times as large as the scratch space. */
+const PASSES_MAX: u32 = 20;
+const INSERTION_SORT_MAX: u32 = 16;
 
 const LEVELS: u32 = 32;
 /** The number of nodes, then the nodes. */
@@ -44,8 +48,11 @@ const ENTRY_SIZE: u32 = 12;
 const ENTRY_BYTES: u32 = 16;
 
 let type: u32 = 0;
-/** NODE_BY_SCORE or 0. */
+/** The order of the nodes, and the label of the next leaf. */
 let order: u32 = 0;
+let label: u64 = 0;
+/** The highest hash that the current pass selects. */
+let highestHash: u64 = 0;
 let pendingAt: u32 = 0;
 /** The entry that was emitted last, and one for the element at hand. The others follow them. */
 let lastEntry: u32 = 0;
@@ -53,10 +60,10 @@ let nextEntry: u32 = 0;
 let entriesAt: u32 = 0;
 let capacity: u32 = 0;
 
-/** A leaf holds up to three such elements before it is split, and must fit in a segment. */
+/** About the work that `buildTree` charges, if one pass is enough. */
 @inline
-export function elementBytesMax(): u32 {
-  return min<u32>(ELEMENT_BYTES_MAX, segmentBytes >> 2);
+export function buildCost(length: u32, count: u32): u32 {
+  return count + (length >> 8);
 }
 
 /** Whether this arena can hold such a collection as a tree. Otherwise it stays packed. */
@@ -82,7 +89,8 @@ export function prepareBuild(kind: u32, scratchAt: u32, scratchEnd: u32): bool {
  * false if the update has failed, or else if members are repeated or out of order.
  */
 export function buildTree(version: u64): bool {
-  const byMember = type == TYPE_LIST ? buildInOrder(0) : buildByHash();
+  if (!buildChunks()) return false;
+  const byMember = type == TYPE_LIST ? buildInOrder(NODE_OF_LIST) : buildByHash();
   if (byMember == 0) return false;
   const byScore = type == TYPE_SORTED_SET ? buildInOrder(NODE_BY_SCORE) : 0;
   if (type == TYPE_SORTED_SET && byScore == 0) return false;
@@ -123,6 +131,7 @@ function isMemberBefore(a: u32, b: u32): bool {
 
 function beginLevels(treeOrder: u32): void {
   order = treeOrder;
+  label = FIRST_LABEL;
   for (let level: u32 = 0; level < LEVELS; level++) store<u32>(pendingOf(level), 0);
   store<u32>(lastEntry, 0, ENTRY_ELEMENT);
 }
@@ -132,14 +141,36 @@ function followsLast(entry: u32): bool {
   return load<u32>(lastEntry, ENTRY_ELEMENT) == 0 || isBefore(lastEntry, entry);
 }
 
+/** Any pass can derive a reference, because the element's offset gives its chunks their keys. */
+@inline
+function chunkKeyOf(element: u32): u64 {
+  return element - packedAt;
+}
+
+/** Builds the tree of chunks, if there are any. Returns false if the update has failed. */
+function buildChunks(): bool {
+  beginLevels(NODE_OF_CHUNKS);
+  for (let at = packedAt + PACKED_HEADER_BYTES; at != packedEnd;) {
+    const end = at + readElement(type, at);
+    if (!isLargeElement(end - at)) at = end;
+    for (let key = chunkKeyOf(at); at != end; key++) {
+      const bytes = min<u32>(chunkBytes(), end - at);
+      if (!addNode(0, newLeafOfOne(order, key, at, bytes, 0))) return false;
+      at += bytes;
+    }
+  }
+  setChunkRoot(load<u32>(pendingOf(0)) == 0 ? 0 : finishLevels());
+  return updateResult == UPDATE_OK;
+}
+
 /** Builds a list, or the tree by score; returns the root, or 0. */
 function buildInOrder(treeOrder: u32): u32 {
   beginLevels(treeOrder);
   let size: u32 = 0;
-  let listKey = LIST_FIRST_KEY;
+  chargeBudget(packedCount >> 2);
   for (let element = packedAt + PACKED_HEADER_BYTES; element != packedEnd;) {
     const bytes = readElement(type, element);
-    const key = type == TYPE_LIST ? listKey++ : scoreKey(parsedScore());
+    const key = type == TYPE_LIST ? fixedHash(element, bytes) : scoreKey(parsedScore());
     setEntry(entryAt(size++), key, element, bytes);
     element += bytes;
     if (size != capacity && element != packedEnd) continue;
@@ -152,68 +183,82 @@ function buildInOrder(treeOrder: u32): u32 {
 /** Builds the tree by member; returns the root, or 0. */
 function buildByHash(): u32 {
   beginLevels(0);
-  for (let emitted: u32 = 0; emitted < packedCount;) {
-    const size = selectLowest();
-    for (let end = size; end > 1; end--) {
-      copyEntry(nextEntry, entryAt(end - 1));
-      copyEntry(entryAt(end - 1), entryAt(0));
-      siftDown(0, end - 1);
-    }
-    // A pass finds nothing if the remaining elements repeat members that were emitted.
-    if (size == 0 || !emitLeaves(size)) return 0;
+  let lowestHash: u64 = 0;
+  for (let emitted: u32 = 0; emitted < packedCount; lowestHash = highestHash + 1) {
+    const size = selectFrom(lowestHash);
+    // So many elements with one hash repeat a member.
+    if (size == capacity) return 0;
+    sortEntries(entriesAt, entryAt(size), lowestHash, highestHash);
+    if (!emitLeaves(size)) return 0;
     emitted += size;
-    chargeBudget(packedCount);
+    chargeBudget((packedCount >> 3) + size - (size >> 2));
   }
   return finishLevels();
 }
 
-/** Makes a max-heap of the lowest entries after the last emitted one; returns its size. */
-function selectLowest(): u32 {
+/** Makes entries for the hashes from `lowest` on, halving their range until they fit. */
+function selectFrom(lowest: u64): u32 {
   let size: u32 = 0;
-  for (let element = packedAt + PACKED_HEADER_BYTES; element != packedEnd;) {
+  highestHash = u64.MAX_VALUE;
+  for (let element = packedAt + PACKED_HEADER_BYTES; element != packedEnd && size != capacity;) {
     const bytes = readElement(type, element);
-    setEntry(nextEntry, fixedHash(memberAt, memberLength), element, bytes);
+    const hash = fixedHash(memberAt, memberLength);
+    setEntry(entryAt(size), hash, element, bytes);
+    size += u32(hash - lowest <= highestHash - lowest);
     element += bytes;
-    if (!followsLast(nextEntry)) continue;
-    if (size < capacity) {
-      copyEntry(entryAt(size++), nextEntry);
-      if (size == capacity) heapify(size);
-    } else if (isBefore(nextEntry, entryAt(0))) {
-      siftDown(0, size);
+    while (size == capacity && highestHash != lowest) {
+      highestHash = lowest + ((highestHash - lowest) >> 1);
+      size = (partition(entriesAt, entryAt(size), highestHash) - entriesAt) / ENTRY_BYTES;
     }
   }
-  if (size < capacity) heapify(size);
   return size;
 }
 
-function heapify(size: u32): void {
-  for (let index = size >> 1; index != 0; index--) {
-    copyEntry(nextEntry, entryAt(index - 1));
-    siftDown(index - 1, size);
+/** Moves the entries with keys up to `pivot` to the front, without a branch. Returns their end. */
+function partition(from: u32, end: u32, pivot: u64): u32 {
+  for (let at = from; at != end; at += ENTRY_BYTES) {
+    const entry = v128.load(at);
+    copyEntry(at, from);
+    v128.store(from, entry);
+    from += u32(u64(i64x2.extract_lane(entry, 0)) <= pivot) * ENTRY_BYTES;
+  }
+  return from;
+}
+
+/** Sorts entries with keys from `low` to `high`. Many with one key repeat a member, and stay. */
+function sortEntries(from: u32, end: u32, low: u64, high: u64): void {
+  if (end - from <= INSERTION_SORT_MAX * ENTRY_BYTES) {
+    sortByInsertion(from, end);
+  } else if (low != high) {
+    const pivot = low + ((high - low) >> 1);
+    const middle = partition(from, end, pivot);
+    sortEntries(from, middle, low, pivot);
+    sortEntries(middle, end, pivot + 1, high);
   }
 }
 
-/** Places `nextEntry` in the heap, at `index` or below it. */
-function siftDown(index: u32, size: u32): void {
-  for (let child: u32 = 2 * index + 1; child < size; child = 2 * index + 1) {
-    if (child + 1 < size) child += u32(isBefore(entryAt(child), entryAt(child + 1)));
-    if (!isBefore(nextEntry, entryAt(child))) break;
-    copyEntry(entryAt(index), entryAt(child));
-    index = child;
+function sortByInsertion(from: u32, end: u32): void {
+  for (let next = from + ENTRY_BYTES; next < end; next += ENTRY_BYTES) {
+    copyEntry(nextEntry, next);
+    let at = next;
+    for (; at != from && isBefore(nextEntry, at - ENTRY_BYTES); at -= ENTRY_BYTES) {
+      copyEntry(at, at - ENTRY_BYTES);
+    }
+    copyEntry(at, nextEntry);
   }
-  copyEntry(entryAt(index), nextEntry);
 }
 
-/** Emits the first `size` entries as leaves that are three quarters full. */
+/** Emits the first `size` entries as leaves with room for inserts, which are rare in a list. */
 function emitLeaves(size: u32): bool {
+  const fullBytes = leafBytesMax - leafBytesMax / (type == TYPE_LIST ? 8 : 4);
   let first: u32 = 0;
   let bytes: u32 = 0;
   for (let index: u32 = 0; index < size; index++) {
-    if (!followsLast(entryAt(index))) return false;
+    if (type != TYPE_LIST && !followsLast(entryAt(index))) return false;
     copyEntry(lastEntry, entryAt(index));
-    bytes += load<u32>(lastEntry, ENTRY_SIZE);
+    bytes += entryBytesFor(load<u32>(lastEntry, ENTRY_SIZE));
     const entries = index + 1 - first;
-    const isFull = NODE_HEADER_BYTES + entries * LEAF_ENTRY_BYTES + bytes >= leafBytesMax / 4 * 3;
+    const isFull = NODE_HEADER_BYTES + entries * LEAF_ENTRY_BYTES + bytes >= fullBytes;
     if (!isFull && index + 1 < size) continue;
     if (!addNode(0, emitLeaf(first, entries, bytes))) return false;
     first = index + 1;
@@ -223,17 +268,16 @@ function emitLeaves(size: u32): bool {
 }
 
 function emitLeaf(first: u32, entries: u32, bytes: u32): u32 {
-  const leaf = newLeaf(order, entries, bytes);
+  const leaf = newLeaf(order, entries, bytes, label++);
   if (leaf == 0) return 0;
-  let offset: u32 = 0;
   for (let index: u32 = 0; index < entries; index++) {
     const entry = entryAt(first + index);
     const size = load<u32>(entry, ENTRY_SIZE);
-    copyVectors(leafElementsAt(leaf) + offset, load<u32>(entry, ENTRY_ELEMENT), size);
-    offset += size;
-    store<u64>(leafKeyAt(leaf, index), load<u64>(entry));
-    setLeafOffset(leaf, index + 1, offset);
+    const element = load<u32>(entry, ENTRY_ELEMENT);
+    const stored = isLargeElement(size) ? referenceTo(type, element, chunkKeyOf(element)) : element;
+    setLeafEntry(leaf, index, load<u64>(entry), stored, entryBytesFor(size));
   }
+  chargeBudget(2);
   return leaf;
 }
 

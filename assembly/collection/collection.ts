@@ -1,15 +1,17 @@
 /** The open collection: one interface to the open tree and the open packed collection. */
+import { flattenRoot } from "../memory/flatten";
 import { itemInlineAt, itemKind } from "../memory/item";
 import { copyValue, isPaged, valueLength } from "../memory/itemStatus";
+import { chunkRoot } from "../memory/largeElement";
 import { PACKED_HEADER_BYTES, digestOf } from "../memory/packed";
-import { flattenRoot, isTree } from "../memory/treeNode";
+import { isTree } from "../memory/treeNode";
 import {
   findInPacked, movePacked, openPacked, packedAt, packedCount, packedElement, packedEnd, packedRank,
   replaceInPacked, seekPacked, splicePacked,
 } from "./packedCollection";
 import {
-  countBefore, findInTree, openTree, rankInTree, rankRoot, replaceInTree, spliceTree, treeCount,
-  treeDigest, treeLength,
+  countBefore, findInTree, openBuiltTree, openTree, putInTree, rankInTree, rankRoot, removeFromTree,
+  replaceInTree, treeCount, treeDigest, treeLength,
 } from "./tree";
 
 export let isTreeOpen: bool = false;
@@ -45,6 +47,12 @@ export function useBuiltTree(): void {
   isTreeOpen = true;
 }
 
+/** Opens a tree whose nodes are elsewhere, so that only its size may be used. */
+export function openSizeOfTree(kind: u32, length: u32, count: u32): void {
+  isTreeOpen = true;
+  openBuiltTree(kind, 0, length, count, 0, 0, 0);
+}
+
 /** Continues with a packed copy at `scratchAt`, which can be changed. */
 export function packInScratch(scratchAt: u32): void {
   if (!isTreeOpen) {
@@ -52,7 +60,7 @@ export function packInScratch(scratchAt: u32): void {
     return;
   }
   isTreeOpen = false;
-  flattenRoot(type, rankRoot(), treeCount, scratchAt);
+  flattenRoot(type, rankRoot(), chunkRoot, treeCount, scratchAt);
   openPacked(type, scratchAt, treeLength);
 }
 
@@ -70,7 +78,7 @@ export function collectionDigest(): u64 {
   return isTreeOpen ? treeDigest : digestOf(type, packedAt, packedEnd - packedAt);
 }
 
-/** Returns the element of a member, or 0. */
+/** Returns the element of a member or a reference to it, or 0. */
 @inline
 export function findMember(at: u32, length: u32): u32 {
   return isTreeOpen ? findInTree(at, length) : findInPacked(at, length);
@@ -94,8 +102,14 @@ export function replaceFound(old: u32, element: u32, bytes: u32): void {
   else replaceInPacked(old, element, bytes);
 }
 
-/** See `spliceTree`. */
-export function spliceList(rank: u32, removed: u32, element: u32, bytes: u32): void {
-  if (isTreeOpen) spliceTree(rank, removed, element, bytes);
+/** See `putInTree`. */
+export function putAtRank(rank: u32, removed: u32, element: u32, bytes: u32): void {
+  if (isTreeOpen) putInTree(rank, removed, element, bytes);
   else splicePacked(packedElement(rank), removed, element, bytes);
+}
+
+/** See `removeFromTree`. */
+export function removeAtRank(rank: u32, count: u32): void {
+  if (isTreeOpen) removeFromTree(rank, count);
+  else splicePacked(packedElement(rank), count, 0, 0);
 }

@@ -3,15 +3,17 @@
  * of `wire.ts` and its operands, with elements and members in packed form.
  */
 import {
-  EDIT_DROP_LEFT, EDIT_DROP_RIGHT, EDIT_PUSH_LEFT, EDIT_PUSH_RIGHT, EDIT_PUT, EDIT_REMOVE, EDIT_SET,
-  STATUS_BEHIND, STATUS_OK, STATUS_TOO_LARGE, TYPE_LIST, TYPE_SET, TYPE_SORTED_SET,
+  EDIT_DROP_LEFT, EDIT_DROP_RIGHT, EDIT_INSERT, EDIT_PUSH_LEFT, EDIT_PUSH_RIGHT, EDIT_PUT,
+  EDIT_REMOVE, EDIT_REMOVE_RANGE, EDIT_SET, STATUS_BEHIND, STATUS_OK, STATUS_TOO_LARGE, TYPE_LIST,
+  TYPE_SET, TYPE_SORTED_SET,
 } from "../base/wire";
+import { elementBytesOf, isLargeElement, scoreOf } from "../memory/largeElement";
 import {
   SCORE_BYTES, memberAt, memberLength, parseElement, parseString, parsedScore, readElement,
   stringAt,
 } from "../memory/packed";
 import {
-  elementCount, findMember, isTreeOpen, packedLength, replaceFound, spliceList,
+  elementCount, findMember, isTreeOpen, packedLength, putAtRank, removeAtRank, replaceFound,
 } from "./collection";
 import { packedElement } from "./packedCollection";
 import { UPDATE_OK, updateResult } from "./treeUpdate";
@@ -23,8 +25,11 @@ const NUMBER_BYTES: u32 = 4;
 export let operationsAt: u32 = 0;
 export let operationsEnd: u32 = 0;
 export let operationCount: u32 = 0;
-/** The size of the largest element that they store. */
-export let largestOperand: u32 = 0;
+/** The total size of the large elements that they store. */
+export let largeOperandBytes: u32 = 0;
+/** The elements in the ranges that they remove from a sorted set, except in the longest. */
+export let furtherRangeElements: u32 = 0;
+let longestRange: u32 = 0;
 /** The packed length beyond which they may not make the collection grow. */
 export let lengthLimit: u32 = 0;
 let type: u32 = 0;
@@ -41,7 +46,7 @@ export function readOperations(kind: u32, at: u32, end: u32): bool {
   lengthLimit = u32.MAX_VALUE;
   operationsAt = at;
   operationsEnd = end;
-  operationCount = largestOperand = 0;
+  operationCount = largeOperandBytes = furtherRangeElements = longestRange = 0;
   while (at != end) {
     at = readOperands(u32(load<u8>(at)), at + 1, end);
     if (at == 0) return false;
@@ -56,20 +61,35 @@ export function limitLength(bytes: u32): void {
 
 /** Returns the end of the operands, or 0. */
 function readOperands(code: u32, at: u32, end: u32): u32 {
+  if (code == EDIT_REMOVE_RANGE) return readRange(at, end);
   if (type == TYPE_LIST) {
     if (code == EDIT_PUSH_LEFT || code == EDIT_PUSH_RIGHT) return readOperand(at, end);
     if (end - at < NUMBER_BYTES) return 0;
-    if (code == EDIT_SET) return readOperand(at + NUMBER_BYTES, end);
+    if (hasIndex(code)) return readOperand(at + NUMBER_BYTES, end);
     return code == EDIT_DROP_LEFT || code == EDIT_DROP_RIGHT ? at + NUMBER_BYTES : 0;
   }
   if (code == EDIT_REMOVE) return parseString(at, end);
   return code == EDIT_PUT ? readOperand(at, end) : 0;
 }
 
+@inline
+function hasIndex(code: u32): bool {
+  return code == EDIT_SET || code == EDIT_INSERT;
+}
+
+/** A range is a rank and a count. Hashes and sets have no order on which all nodes agree. */
+function readRange(at: u32, end: u32): u32 {
+  if (end - at < 2 * NUMBER_BYTES || (type != TYPE_LIST && type != TYPE_SORTED_SET)) return 0;
+  const count: u32 = type == TYPE_LIST ? 0 : load<u32>(at, NUMBER_BYTES);
+  furtherRangeElements += min<u32>(count, longestRange);
+  longestRange = max<u32>(count, longestRange);
+  return at + 2 * NUMBER_BYTES;
+}
+
 function readOperand(at: u32, end: u32): u32 {
   const next = parseElement(type, at, end);
   if (next == 0) return 0;
-  largestOperand = max<u32>(largestOperand, next - at);
+  if (isLargeElement(next - at)) largeOperandBytes += next - at;
   // Like Redis, store a score of -0 as 0.
   if (type == TYPE_SORTED_SET && parsedScore() == 0) store<u64>(memberAt - SCORE_BYTES, 0);
   return next;
@@ -104,10 +124,14 @@ export function applyOperation(capacity: u32): u32 {
   if (code == EDIT_REMOVE) {
     nextOperation = removeMember(at);
   } else if (code == EDIT_DROP_LEFT || code == EDIT_DROP_RIGHT) {
-    drop(code == EDIT_DROP_LEFT, min<u32>(load<u32>(at), elementCount()));
+    const count = min<u32>(load<u32>(at), elementCount());
     nextOperation = at + NUMBER_BYTES;
+    return removeRange(code == EDIT_DROP_LEFT ? 0 : elementCount() - count, count);
+  } else if (code == EDIT_REMOVE_RANGE) {
+    nextOperation = at + 2 * NUMBER_BYTES;
+    return removeRange(load<u32>(at), load<u32>(at, NUMBER_BYTES));
   } else {
-    const element = code == EDIT_SET ? at + NUMBER_BYTES : at;
+    const element = hasIndex(code) ? at + NUMBER_BYTES : at;
     const bytes = readElement(type, element);
     nextOperation = element + bytes;
     if (code == EDIT_PUT) return put(element, bytes, capacity);
@@ -120,9 +144,9 @@ export function applyOperation(capacity: u32): u32 {
 function put(element: u32, bytes: u32, capacity: u32): u32 {
   const score: f64 = type == TYPE_SORTED_SET ? parsedScore() : 0;
   const old = findMember(memberAt, memberLength);
-  const oldBytes: u32 = old == 0 ? 0 : readElement(type, old);
+  const oldBytes: u32 = old == 0 ? 0 : elementBytesOf(type, old);
   if (old == 0) added++;
-  else if (type == TYPE_SET || (type == TYPE_SORTED_SET && parsedScore() == score)) {
+  else if (type == TYPE_SET || (type == TYPE_SORTED_SET && scoreOf(old) == score)) {
     return STATUS_OK;
   }
   if (packedLength() - oldBytes + bytes > capacity) return STATUS_TOO_LARGE;
@@ -143,23 +167,28 @@ function removeMember(at: u32): u32 {
 
 function putInList(code: u32, operandsAt: u32, element: u32, bytes: u32, capacity: u32): u32 {
   let rank: u32 = code == EDIT_PUSH_LEFT ? 0 : elementCount();
-  let oldBytes: u32 = 0;
-  if (code == EDIT_SET) {
-    rank = load<u32>(operandsAt);
-    // LSET has checked its index, so this is a record for another value.
-    if (rank >= elementCount()) return STATUS_BEHIND;
-    if (!isTreeOpen) oldBytes = readElement(type, packedElement(rank));
-  }
+  const replaced = u32(code == EDIT_SET);
+  if (hasIndex(code)) rank = load<u32>(operandsAt);
+  if (!hasRange(rank, replaced)) return STATUS_BEHIND;
+  const oldBytes: u32 = replaced == 0 || isTreeOpen ? 0 : readElement(type, packedElement(rank));
   if (packedLength() - oldBytes + bytes > capacity) return STATUS_TOO_LARGE;
-  added += u32(code != EDIT_SET);
+  added += 1 - replaced;
   isChanged = true;
-  spliceList(rank, u32(code == EDIT_SET), element, bytes);
+  putAtRank(rank, replaced, element, bytes);
   return STATUS_OK;
 }
 
-function drop(isLeft: bool, count: u32): void {
-  if (count == 0) return;
+/** A command checks its ranks, so only a record for another value can lack them. */
+@inline
+function hasRange(rank: u32, count: u32): bool {
+  return u64(rank) + count <= elementCount();
+}
+
+function removeRange(rank: u32, count: u32): u32 {
+  if (!hasRange(rank, count)) return STATUS_BEHIND;
+  if (count == 0) return STATUS_OK;
   removed += count;
   isChanged = true;
-  spliceList(isLeft ? 0 : elementCount() - count, count, 0, 0);
+  removeAtRank(rank, count);
+  return STATUS_OK;
 }

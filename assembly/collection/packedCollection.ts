@@ -13,8 +13,6 @@ import {
 export let packedAt: u32 = 0;
 export let packedEnd: u32 = 0;
 export let packedCount: u32 = 0;
-/** The size of its largest element when it was opened. */
-export let largestElement: u32 = 0;
 /** The rank of the element that was found last. */
 export let packedRank: u32 = 0;
 let type: u32 = 0;
@@ -46,7 +44,6 @@ export function openPacked(kind: u32, at: u32, length: u32): bool {
   if (length < PACKED_HEADER_BYTES) return false;
   const end = at + length;
   let count: u32 = 0;
-  let largest: u32 = 0;
   let element = at + PACKED_HEADER_BYTES;
   for (; element != end; count++) {
     let next = skipString(element, end);
@@ -59,14 +56,12 @@ export function openPacked(kind: u32, at: u32, length: u32): bool {
       if (next - contentOf(element) < SCORE_BYTES) break;
       if (isNaN<f64>(load<f64>(contentOf(element)))) break;
     }
-    largest = max<u32>(largest, next - element);
     element = next;
   }
   type = kind;
   packedAt = at;
   packedEnd = end;
   packedCount = count;
-  largestElement = largest;
   chargeBudget(passCost());
   return element == end && load<u32>(at) == stringsOf(kind, count);
 }

@@ -5,19 +5,32 @@
  *   path, in the lane's scratch space   per level: 0 node u32 | 4 index u32
  */
 import { L_SCRATCH, laneAt } from "../base/layout";
-import { compareMember, readElement } from "../memory/packed";
+import { TYPE_SORTED_SET } from "../base/wire";
+import { chargeBudget } from "../base/workBudget";
+import { compareEntry } from "../memory/largeElement";
+import { memberAt, memberLength, parseElement } from "../memory/packed";
 import {
-  childCount, childKey, childNode, firstKey, leafElement, leafKeyAt, nodeEntries, nodeLevel,
-  nodeOrder,
+  NODE_BY_SCORE, childCount, childKey, childNode, firstKey, leafElement, leafElementsAt, leafKey,
+  nodeBytes, nodeEntries, nodeLevel, nodeOrder,
 } from "../memory/treeNode";
-import { isNewBranch, replaceNode } from "./treeUpdate";
+import { isNewBranch, replaceNode, replaceSubtree } from "./treeUpdate";
 import {
-  isOverfull, middleOf, newBranch, setChild, spliceBranch, spliceLeaf, withoutEntries,
+  FIRST_LABEL, isOverfull, middleOf, newBranch, newLeaf, newLeafOfOne, setChild, spliceBranch,
+  spliceLeaf, withoutEntries,
 } from "./splice";
 
 /** The number of elements before the position that `seek` found. */
 export let pathRank: u32 = 0;
 let rootLevel: u32 = 0;
+/** Receives prefetched words, so that the compiler keeps the loads. */
+let sink: u32 = 0;
+
+/** Loads five cache lines, so that their misses overlap. They may lie beyond the node. */
+@inline
+function prefetchLines(at: u32): void {
+  sink += load<u32>(at) + load<u32>(at, 64) + load<u32>(at, 128) + load<u32>(at, 192)
+    + load<u32>(at, 256);
+}
 
 @inline
 function setPath(level: u32, node: u32, index: u32): void {
@@ -39,21 +52,18 @@ export function pathElement(): u32 {
   return leafElement(pathNode(0), pathIndex(0));
 }
 
-function compareEntry(type: u32, leaf: u32, index: u32, at: u32, length: u32): i32 {
-  readElement(type, leafElement(leaf, index));
-  return compareMember(at, length);
-}
-
 /** The last child from `low` on that does not start after the member with this sort key. */
 function bisectEqualKeys(type: u32, branch: u32, low: u32, key: u64, at: u32, length: u32): u32 {
   let high = nodeEntries(branch) - 1;
+  chargeBudget(1);
   while (low < high) {
     const middle = (low + high + 1) >> 1;
     let isAfter = childKey(branch, middle) != key;
     if (!isAfter) {
       let leaf = childNode(branch, middle);
-      while (nodeLevel(leaf) != 0) leaf = childNode(leaf, 0);
-      isAfter = compareEntry(type, leaf, 0, at, length) > 0;
+      for (let level = nodeLevel(branch); level > 1; level--) leaf = childNode(leaf, 0);
+      prefetchLines(leaf);
+      isAfter = compareEntry(type, leafElementsAt(leaf), at, length) > 0;
     }
     if (isAfter) high = middle - 1;
     else low = middle;
@@ -79,14 +89,20 @@ export function seek(type: u32, root: u32, key: u64, at: u32, length: u32): bool
     }
     setPath(level, node, index);
     node = childNode(node, index);
+    prefetchLines(node);
   }
+  prefetchLines(node + 320);
   const entries = nodeEntries(node);
   let index: u32 = 0;
-  while (index < entries && load<u64>(leafKeyAt(node, index)) < key) index++;
+  while (index < entries && leafKey(node, index) < key) index++;
+  let end = index;
+  while (end < entries && leafKey(node, end) == key) end++;
   let order = -1;
-  for (; index < entries && load<u64>(leafKeyAt(node, index)) == key; index++) {
-    order = compareEntry(type, node, index, at, length);
-    if (order >= 0) break;
+  while (index < end && order != 0) {
+    const middle = (index + end) >> 1;
+    order = compareEntry(type, leafElement(node, middle), at, length);
+    if (order > 0) end = middle;
+    else index = middle + u32(order < 0);
   }
   setPath(0, node, index);
   pathRank = rank + index;
@@ -103,30 +119,43 @@ export function seekRank(root: u32, rank: u32): void {
     while (index < last && rank >= childCount(node, index)) rank -= childCount(node, index++);
     setPath(level, node, index);
     node = childNode(node, index);
+    prefetchLines(node);
   }
   setPath(0, node, rank);
 }
 
 /**
  * Finds the path to `target`, or returns false if the root does not reach it. The children of such
- * a node may have been freed, so only its first sort key guides the search.
+ * a node may have been freed, and so may its chunks, so only its own bytes guide the search.
  */
 export function seekNode(root: u32, target: u32): bool {
+  // Any number of leaves can have one score. A reference does not parse as an element.
+  const end = target + nodeBytes(target);
+  if (isLeafOfOneScore(target) && parseElement(TYPE_SORTED_SET, leafElementsAt(target), end) != 0) {
+    seek(TYPE_SORTED_SET, root, firstKey(target), memberAt, memberLength);
+    return pathNode(0) == target;
+  }
   rootLevel = nodeLevel(root);
   return root == target || (rootLevel > nodeLevel(target) && seekBelow(root, target));
 }
 
+function isLeafOfOneScore(node: u32): bool {
+  if (nodeOrder(node) != NODE_BY_SCORE || nodeLevel(node) != 0) return false;
+  return firstKey(node) == leafKey(node, nodeEntries(node) - 1);
+}
+
+/** Goes from right to left: a node with several sort keys is the last to start with its first. */
 function seekBelow(branch: u32, target: u32): bool {
   const key = firstKey(target);
   const level = nodeLevel(branch);
   const isParent = level == nodeLevel(target) + 1;
-  const last = nodeEntries(branch) - 1;
-  for (let index: u32 = 0; index <= last && childKey(branch, index) <= key; index++) {
-    if (index < last && childKey(branch, index + 1) < key) continue;
+  prefetchLines(branch + 64);
+  for (let index = nodeEntries(branch); index-- != 0;) {
+    if (childKey(branch, index) > key) continue;
     const child = childNode(branch, index);
-    if (isParent ? child != target : !seekBelow(child, target)) continue;
     setPath(level, branch, index);
-    return true;
+    if (isParent ? child == target : seekBelow(child, target)) return true;
+    if (childKey(branch, index) < key) break;
   }
   return false;
 }
@@ -137,12 +166,50 @@ export function splicePath(removed: u32, key: u64, element: u32, bytes: u32): u3
   return rewritePath(leaf, spliceLeaf(leaf, pathIndex(0), removed, key, element, bytes), true);
 }
 
-/** Puts `node` in the place of `old`, the end of the path. Returns the new root, or 0. */
-export function rewritePath(old: u32, node: u32, maySplit: bool): u32 {
-  for (let level = nodeLevel(old); node != 0; level++) {
-    if (node != old) replaceNode(old);
-    let right: u32 = 0;
-    if (maySplit && isOverfull(node)) {
+/** Adds a leaf of one entry at the path's position, which is an end of the tree. */
+export function extendPath(key: u64, element: u32, bytes: u32): u32 {
+  const old = pathNode(0);
+  const isLeft = pathIndex(0) == 0;
+  const label = isLeft ? firstKey(old) - 1 : firstKey(old) + 1;
+  const leaf = newLeafOfOne(nodeOrder(old), key, element, bytes, label);
+  if (leaf == 0) return 0;
+  return isLeft ? rewritePath(old, leaf, true, old) : rewritePath(old, old, true, leaf);
+}
+
+/**
+ * Removes `count` entries from `rank` on. Whole subtrees are unlinked, so only the paths to the
+ * two ends of the range are copied. Returns the new root, or 0.
+ */
+export function removeEntries(root: u32, rank: u32, count: u32): u32 {
+  while (count != 0 && root != 0) {
+    seekRank(root, rank);
+    let level: u32 = 0;
+    while (level < rootLevel && pathIndex(level) == 0) {
+      if (childCount(pathNode(level + 1), pathIndex(level + 1)) > count) break;
+      level++;
+    }
+    const node = pathNode(level);
+    const first = pathIndex(level);
+    let end = first;
+    for (; end < nodeEntries(node); end++) {
+      const below: u32 = level == 0 ? 1 : childCount(node, end);
+      if (below > count) break;
+      if (level != 0) replaceSubtree(childNode(node, end));
+      count -= below;
+    }
+    root = rewritePath(node, withoutEntries(node, first, end - first), false);
+  }
+  return root;
+}
+
+/**
+ * Puts `node`, and `right` unless it is 0, in the place of `old`, which is on the path. Returns the
+ * new root, or 0.
+ */
+export function rewritePath(old: u32, node: u32, maySplit: bool, right: u32 = 0): u32 {
+  for (let level = nodeLevel(old); node != 0; level++, right = 0) {
+    if (node != old && right != old) replaceNode(old);
+    if (maySplit && right == 0 && isOverfull(node)) {
       const middle = middleOf(node);
       replaceNode(node);
       right = withoutEntries(node, 0, middle);
@@ -180,6 +247,10 @@ function growRoot(left: u32, right: u32): u32 {
 
 /** A root is a leaf or has two children, so only a tree without elements has an empty node. */
 function shrinkRoot(root: u32): u32 {
+  if (nodeLevel(root) != 0 && nodeEntries(root) == 0) {
+    replaceNode(root);
+    return newLeaf(nodeOrder(root), 0, 0, FIRST_LABEL);
+  }
   while (nodeLevel(root) != 0 && nodeEntries(root) == 1) {
     replaceNode(root);
     root = childNode(root, 0);

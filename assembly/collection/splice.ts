@@ -3,18 +3,39 @@ import { copyVectors } from "../base/bytes";
 import { childrenMax, leafBytesMax } from "../base/layout";
 import { chargeBudget } from "../base/workBudget";
 import {
-  CHILD_BYTES, CHILD_COUNT, CHILD_NODE, LEAF_ENTRY_BYTES, NARROW_BYTES_MAX, NODE_HEADER_BYTES,
-  childCount, childSlot, firstKey, isWide, leafElementsAt, leafEndsAt, leafKeyAt, leafOffset,
-  nodeBytes, nodeEntries, nodeLevel, nodeOrder, setLeafOffset,
+  CHILD_BYTES, CHILD_COUNT, CHILD_NODE, LABEL_BYTES, LEAF_ENTRY_BYTES, NODE_HEADER_BYTES,
+  NODE_OF_LIST, childCount, childSlot, firstKey, labelAt, leafElement, leafElementsAt, leafEndsAt,
+  leafKey, leafKeyAt, leafOffset, nodeBytes, nodeEntries, nodeLevel, nodeOrder, setLeafOffset,
 } from "../memory/treeNode";
 import { newNode } from "./treeUpdate";
 
+/** The label of a new list's first leaf, which leaves room at both ends. */
+export const FIRST_LABEL: u64 = 1 << 63;
+
+/** Only the leaf of a list stores the label. */
 @inline
-export function newLeaf(order: u32, entries: u32, elementBytes: u32): u32 {
-  const bytes = NODE_HEADER_BYTES + entries * LEAF_ENTRY_BYTES + elementBytes;
-  if (bytes <= NARROW_BYTES_MAX) return newNode(0, order, entries, bytes);
-  chargeBudget(bytes >> 9);
-  return newNode(0, order, entries, bytes + (entries << 1));
+export function newLeaf(order: u32, entries: u32, elementBytes: u32, label: u64): u32 {
+  const labelBytes: u32 = order == NODE_OF_LIST ? LABEL_BYTES : 0;
+  const bytes = NODE_HEADER_BYTES + entries * LEAF_ENTRY_BYTES + elementBytes + labelBytes;
+  const leaf = newNode(0, order, entries, bytes);
+  if (leaf != 0 && labelBytes != 0) store<u64>(labelAt(leaf), label);
+  chargeBudget(bytes >> 10);
+  return leaf;
+}
+
+/** Sets the entries of a new leaf, which must be done from left to right. */
+@inline
+export function setLeafEntry(leaf: u32, index: u32, key: u64, entry: u32, bytes: u32): void {
+  const offset = leafOffset(leaf, index);
+  copyVectors(leafElementsAt(leaf) + offset, entry, bytes);
+  store<u64>(leafKeyAt(leaf, index), key);
+  setLeafOffset(leaf, index + 1, offset + bytes);
+}
+
+export function newLeafOfOne(order: u32, key: u64, entry: u32, bytes: u32, label: u64): u32 {
+  const leaf = newLeaf(order, 1, bytes, label);
+  if (leaf != 0) setLeafEntry(leaf, 0, key, entry, bytes);
+  return leaf;
 }
 
 @inline
@@ -32,7 +53,8 @@ export function spliceLeaf(
   const from = leafOffset(leaf, index);
   const to = leafOffset(leaf, index + removed);
   const restBytes = leafOffset(leaf, entries) - to;
-  const copy = newLeaf(nodeOrder(leaf), index + added + rest, from + bytes + restBytes);
+  const label = load<u64>(labelAt(leaf));
+  const copy = newLeaf(nodeOrder(leaf), index + added + rest, from + bytes + restBytes, label);
   if (copy == 0) return 0;
   copyVectors(leafKeyAt(copy, 0), leafKeyAt(leaf, 0), index << 3);
   copyVectors(leafKeyAt(copy, index + added), leafKeyAt(leaf, index + removed), rest << 3);
@@ -40,11 +62,6 @@ export function spliceLeaf(
   copyVectors(ends, leafEndsAt(leaf), index << 1);
   const restEnds = leafEndsAt(leaf) + ((index + removed) << 1);
   shiftEnds(ends + ((index + added) << 1), restEnds, rest, from + bytes - to);
-  for (let n: u32 = 1; isWide(copy) && n <= index + added + rest; n++) {
-    const isMoved = n > index;
-    const offset = leafOffset(leaf, isMoved ? n - added + removed : n);
-    setLeafOffset(copy, n, isMoved ? offset + from + bytes - to : offset);
-  }
   const elements = leafElementsAt(copy);
   copyVectors(elements, leafElementsAt(leaf), from);
   copyVectors(elements + from + bytes, leafElementsAt(leaf) + to, restBytes);
@@ -52,6 +69,25 @@ export function spliceLeaf(
   store<u64>(leafKeyAt(copy, index), key);
   store<u16>(ends + (index << 1), u16(from + bytes));
   copyVectors(elements + from, element, bytes);
+  return copy;
+}
+
+/** A copy of a leaf, which is not a list's, without the entries that a predicate selects. */
+export function filterLeaf(leaf: u32, isRemoved: (entry: u32) => bool): u32 {
+  let kept: u32 = 0;
+  let bytes: u32 = 0;
+  for (let index: u32 = 0; index < nodeEntries(leaf); index++) {
+    if (isRemoved(leafElement(leaf, index))) continue;
+    kept++;
+    bytes += leafOffset(leaf, index + 1) - leafOffset(leaf, index);
+  }
+  const copy = newLeaf(nodeOrder(leaf), kept, bytes, 0);
+  for (let index: u32 = 0, to: u32 = 0; to < kept && copy != 0; index++) {
+    const entry = leafElement(leaf, index);
+    if (isRemoved(entry)) continue;
+    setLeafEntry(copy, to++, leafKey(leaf, index), entry, leafElement(leaf, index + 1) - entry);
+  }
+  chargeBudget(nodeEntries(leaf) >> 2);
   return copy;
 }
 

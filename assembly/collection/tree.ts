@@ -3,6 +3,7 @@
  * copy, from which `buildHead` makes the next head. It is valid only while the lane stays pinned.
  */
 import { copyBytes } from "../base/bytes";
+import { leafBytesMax } from "../base/layout";
 import { TYPE_LIST, TYPE_SORTED_SET } from "../base/wire";
 import { chargeBudget } from "../base/workBudget";
 import { allocate, commitItem, undoAllocation } from "../memory/allocator";
@@ -12,28 +13,29 @@ import {
   lifetimeFor, locationBytes, writeItemHeader,
 } from "../memory/item";
 import {
-  DIGEST_BASE, DIGEST_INVERSE, digestOfElements, fixedHash, memberAt, memberLength, parsedScore,
-  power, readElement, scoreKey,
-} from "../memory/packed";
+  chunkRoot, elementBytesOf, elementHashOf, isReference, scoreOf, setChunkRoot,
+} from "../memory/largeElement";
+import { fixedHash, scoreKey } from "../memory/packed";
 import { LOCATION_NONE, itemLocation, setLocation } from "../memory/stub";
 import {
-  HEAD_BASE_VERSION, HEAD_BYTES, HEAD_COUNT, HEAD_DIGEST, HEAD_LENGTH, HEAD_NODE_BYTES, HEAD_ROOT,
-  HEAD_SCORE_ROOT, HEAD_SEEN, NODE_BY_SCORE, firstKey, isTree, leafElement, leafKeyAt, nodeEntries,
-  nodeOrder,
+  HEAD_BASE_VERSION, HEAD_BYTES, HEAD_CHUNK_ROOT, HEAD_COUNT, HEAD_DIGEST, HEAD_LENGTH,
+  HEAD_NODE_BYTES, HEAD_ROOT, HEAD_SCORE_ROOT, HEAD_SEEN, LEAF_ENTRY_BYTES, NODE_BY_SCORE,
+  NODE_OF_CHUNKS, isTree, leafElement, leafKey, nodeBytes, nodeEntries, nodeOrder,
 } from "../memory/treeNode";
 import { replaceEntry, setRemoving } from "../table/entry";
 import { entryItem } from "../table/table";
 import { poolAfter } from "../policy/policy";
+import { addChunks, entryBytesFor, entryFor, removeChunks } from "./chunks";
+import { digestAfterSplice, forgetKnownSum } from "./listDigest";
+import { beginScoreRange, removeByMember } from "./scoreRange";
 import {
   UPDATE_OK, commitUpdate, addedBytes, updateReserve, updateResult, finishUpdate,
 } from "./treeUpdate";
 import {
-  pathElement, pathIndex, pathNode, pathRank, rewritePath, seek, seekNode, seekRank, splicePath,
+  extendPath, pathElement, pathIndex, pathNode, pathRank, removeEntries, rewritePath, seek,
+  seekNode, seekRank, splicePath,
 } from "./path";
 import { withoutEntries } from "./splice";
-
-/** The sort key of a new list's first element, which leaves room at both ends. */
-export const LIST_FIRST_KEY: u64 = 1 << 63;
 
 export let treeLength: u32 = 0;
 export let treeCount: u32 = 0;
@@ -43,7 +45,9 @@ let root: u32 = 0;
 let scoreRoot: u32 = 0;
 let baseVersion: u64 = 0;
 let publishedBytes: u32 = 0;
-/** The sort key that was sought last. */
+/** The member that was sought last, and its hash. */
+let soughtAt: u32 = 0;
+let soughtLength: u32 = 0;
 let soughtKey: u64 = 0;
 /** The cursor of the head that was built last. */
 export let cursorOfHead: u32 = 0;
@@ -58,6 +62,8 @@ export function openTree(head: u32): void {
   treeDigest = load<u64>(at, HEAD_DIGEST);
   baseVersion = load<u64>(at, HEAD_BASE_VERSION);
   publishedBytes = load<u32>(at, HEAD_NODE_BYTES);
+  setChunkRoot(load<u32>(at, HEAD_CHUNK_ROOT));
+  forgetKnownSum();
 }
 
 /** Opens the tree that the update has built from a packed value of this version. */
@@ -72,6 +78,7 @@ export function openBuiltTree(
   treeDigest = digest;
   baseVersion = version;
   publishedBytes = 0;
+  forgetKnownSum();
 }
 
 /** Call when a whole record of the tree is published with its next head. */
@@ -96,21 +103,24 @@ export function rankRoot(): u32 {
   return scoreRoot != 0 ? scoreRoot : root;
 }
 
-/** Returns the element of a member, or 0. */
+/** Returns the entry of a member, or 0. */
 export function findInTree(at: u32, length: u32): u32 {
+  soughtAt = at;
+  soughtLength = length;
   soughtKey = fixedHash(at, length);
   return seek(type, root, soughtKey, at, length) ? pathElement() : 0;
 }
 
-function seekByScore(element: u32): void {
-  readElement(type, element);
-  soughtKey = scoreKey(parsedScore());
-  seek(type, scoreRoot, soughtKey, memberAt, memberLength);
+/** For an entry of the member that was sought last. Returns its sort key. */
+function seekByScore(entry: u32): u64 {
+  const key = scoreKey(scoreOf(entry));
+  seek(type, scoreRoot, key, soughtAt, soughtLength);
+  return key;
 }
 
-/** The rank of the element that `findInTree` has just returned. */
-export function rankInTree(element: u32): u32 {
-  if (type == TYPE_SORTED_SET) seekByScore(element);
+/** The rank of the element that `findInTree` has just found. */
+export function rankInTree(entry: u32): u32 {
+  if (type == TYPE_SORTED_SET) seekByScore(entry);
   return pathRank;
 }
 
@@ -123,7 +133,7 @@ export function countBefore(from: u32, key: u64, at: u32, length: u32): u32 {
 /** The sort key at a rank of the tree by member. */
 export function sortKeyAt(rank: u32): u64 {
   seekRank(root, rank);
-  return load<u64>(leafKeyAt(pathNode(0), pathIndex(0)));
+  return leafKey(pathNode(0), pathIndex(0));
 }
 
 /**
@@ -131,70 +141,86 @@ export function sortKeyAt(rank: u32): u64 {
  * member. With 0 `bytes` it only removes.
  */
 export function replaceInTree(old: u32, element: u32, bytes: u32): void {
-  root = splicePath(u32(old != 0), soughtKey, element, bytes);
-  if (old != 0) {
-    const oldBytes = readElement(type, old);
-    treeLength -= oldBytes;
-    treeCount--;
-    treeDigest -= fixedHash(old, oldBytes);
-    if (type == TYPE_SORTED_SET) spliceByScore(old, 0);
+  const entry = entryFor(type, element, bytes);
+  root = splicePath(u32(old != 0), soughtKey, entry, entryBytesFor(bytes));
+  if (old != 0 && type == TYPE_SORTED_SET) spliceByScore(old, 0);
+  if (bytes != 0) {
+    treeLength += bytes;
+    treeCount++;
+    treeDigest += elementHashOf(entry, bytes);
+    if (type == TYPE_SORTED_SET) spliceByScore(entry, entryBytesFor(bytes));
+    if (entry != element) addChunks(entry, element);
   }
-  if (bytes == 0) return;
+  if (old != 0) release(old);
+}
+
+/** Inserts an entry into the tree by score or, with 0 `bytes`, removes it. */
+function spliceByScore(entry: u32, bytes: u32): void {
+  if (updateResult != UPDATE_OK) return;
+  scoreRoot = splicePath(u32(bytes == 0), seekByScore(entry), entry, bytes);
+  chargeBudget(2);
+}
+
+/** Accounts for a removed entry, except in the digest of a list. May overwrite the path. */
+function release(entry: u32): void {
+  const bytes = elementBytesOf(type, entry);
+  treeLength -= bytes;
+  treeCount--;
+  if (type != TYPE_LIST) treeDigest -= elementHashOf(entry, bytes);
+  if (isReference(entry)) removeChunks(entry);
+}
+
+/** In a list, inserts an element at `rank` or, if `removed` is 1, replaces the one there. */
+export function putInTree(rank: u32, removed: u32, element: u32, bytes: u32): void {
+  const entry = entryFor(type, element, bytes);
+  const size = entryBytesFor(bytes);
+  const hash = elementHashOf(entry, bytes);
+  treeDigest = digestAfterSplice(root, treeCount, treeDigest, rank, removed, 1, hash);
+  seekRank(root, rank);
+  const old = pathElement();
+  // Splitting the leaf at an end would leave all leaves of a queue half empty.
+  const isPush = removed == 0 && treeCount != 0 && (rank == 0 || rank == treeCount);
+  const isFull = nodeBytes(pathNode(0)) + LEAF_ENTRY_BYTES + size > leafBytesMax;
+  root = isPush && isFull ? extendPath(hash, entry, size) : splicePath(removed, hash, entry, size);
   treeLength += bytes;
   treeCount++;
-  treeDigest += fixedHash(element, bytes);
-  if (type == TYPE_SORTED_SET) spliceByScore(element, bytes);
+  if (entry != element) addChunks(entry, element);
+  if (removed != 0) release(old);
 }
 
-/** Inserts an element into the tree by score or, with 0 `bytes`, removes it. */
-function spliceByScore(element: u32, bytes: u32): void {
-  if (updateResult != UPDATE_OK) return;
-  seekByScore(element);
-  scoreRoot = splicePath(u32(bytes == 0), soughtKey, element, bytes);
-}
-
-/**
- * In a list, replaces `removed` elements from `rank` on with one of `bytes`, unless that is 0. The
- * count may change only at the ends, so that the other elements keep their sort keys.
- */
-export function spliceTree(rank: u32, removed: u32, element: u32, bytes: u32): void {
-  do {
-    // At the right end, take the leaves from the last one back.
-    const isRight = rank != 0 && removed > 1;
-    seekRank(root, isRight ? rank + removed - 1 : rank);
-    const inLeaf = min<u32>(removed, nodeEntries(pathNode(0)));
-    if (isRight) seekRank(root, rank + removed - inLeaf);
-    spliceLeafOfList(isRight ? rank + removed - inLeaf : rank, inLeaf, element, bytes);
-    removed -= inLeaf;
-    chargeBudget(1);
-  } while (removed != 0 && updateResult == UPDATE_OK);
-}
-
-function spliceLeafOfList(rank: u32, removed: u32, element: u32, bytes: u32): void {
-  const from = pathElement();
-  const to = leafElement(pathNode(0), pathIndex(0) + removed);
-  const added = u32(bytes != 0);
-  const factor = power(DIGEST_BASE, rank);
-  let key = treeCount == 0 ? LIST_FIRST_KEY : firstKey(root) + u64(rank);
-  treeDigest -= digestOfElements(TYPE_LIST, from, to) * factor;
-  if (rank == 0 && added != removed) {
-    treeDigest *= added != 0 ? DIGEST_BASE : power(DIGEST_INVERSE, removed);
-    key--;
+/** In a list or a sorted set, removes `count` elements from `rank` on. */
+export function removeFromTree(rank: u32, count: u32): void {
+  const isList = type == TYPE_LIST;
+  if (isList) treeDigest = digestAfterSplice(root, treeCount, treeDigest, rank, count, 0, 0);
+  else beginScoreRange(scoreRoot, rank, rank + count);
+  for (let done: u32 = 0; done < count;) {
+    seekRank(rankRoot(), rank + done);
+    const leaf = pathNode(0);
+    for (let index = pathIndex(0); index < nodeEntries(leaf) && done < count; index++, done++) {
+      if (!isList) root = removeByMember(root, leafElement(leaf, index));
+      release(leafElement(leaf, index));
+      if (updateResult != UPDATE_OK) return;
+    }
   }
-  if (added != 0) treeDigest += fixedHash(element, bytes) * factor;
-  treeLength += bytes - (to - from);
-  treeCount += added - removed;
-  root = splicePath(removed, key, element, bytes);
+  chargeBudget(count >> 5);
+  if (isList) root = removeEntries(root, rank, count);
+  else scoreRoot = removeEntries(scoreRoot, rank, count);
+}
+
+/** Whether the open tree has a node. If so, the path leads to it. */
+export function findNode(node: u32): bool {
+  const order = nodeOrder(node);
+  const from = order == NODE_BY_SCORE ? scoreRoot : order == NODE_OF_CHUNKS ? chunkRoot : root;
+  return from != 0 && seekNode(from, node);
 }
 
 /** Replaces a node with a copy in the update. Returns false if the tree does not have it. */
 export function moveNode(node: u32): bool {
-  const isByScore = nodeOrder(node) == NODE_BY_SCORE;
-  const from = isByScore ? scoreRoot : root;
-  if (from == 0 || !seekNode(from, node)) return false;
+  if (!findNode(node)) return false;
   // Splitting an overfull leaf would use more of a quota, although nothing was written.
   const moved = rewritePath(node, withoutEntries(node, 0, 0), false);
-  if (isByScore) scoreRoot = moved;
+  if (nodeOrder(node) == NODE_BY_SCORE) scoreRoot = moved;
+  else if (nodeOrder(node) == NODE_OF_CHUNKS) setChunkRoot(moved);
   else root = moved;
   return true;
 }
@@ -228,6 +254,7 @@ export function writeHead(at: u32): void {
   store<u64>(at, baseVersion, HEAD_BASE_VERSION);
   store<u32>(at, treeNodeBytes(), HEAD_NODE_BYTES);
   store<u32>(at, 0, HEAD_SEEN);
+  store<u32>(at, chunkRoot, HEAD_CHUNK_ROOT);
 }
 
 /** Like `buildHead`, for the same value, version and disk location. `flags` are added. */

@@ -7,12 +7,13 @@
  * nodes unreachable, and free them just before they are published.
  *
  * The list of replaced nodes grows down from the end of the outbox, which responses never reach
- * while a request runs.
+ * while a request runs. When that space is full, parts of the list move to nodes without entries.
  *
  * A staged update takes its nodes from the staging area instead, and leaves the store as it is.
  * There, the hash of a node holds the number of its update and the link of a list.
  */
 import { alignUp, outboxAt_, outboxBytes_, segments } from "../base/layout";
+import { chargeBudget } from "../base/workBudget";
 import {
   CURSOR_BRANCH, CURSOR_LEAF, CURSOR_NEXT, CURSOR_UPDATE, bump, commitItem, cursorAt, cursorSegment,
   hasSpace, openSegment, resetCursor, undoAllocation,
@@ -21,10 +22,19 @@ import {
   SEGMENT_NEXT_HELD, SEGMENT_PUBLISHED, SEGMENT_USED, retireSegment, sealSegment, segmentBase,
 } from "../memory/segment";
 import { allocateBlock, freeBlock, isInStagingArea } from "../memory/stagingArea";
-import { NODE_ALIGN, NODE_ENTRIES, NODE_HASH, markDead, nodeBytes } from "../memory/treeNode";
+import {
+  NODE_ALIGN, NODE_ENTRIES, NODE_HASH, NODE_HEADER_BYTES, childNode, markDead, nodeBytes,
+  nodeEntries, nodeLevel, retireNodes,
+} from "../memory/treeNode";
 
 /** The part of the outbox that the list of replaced nodes may take. */
 export const REPLACED_BYTES_MAX: u32 = 128 << 10;
+
+/** In that list: all nodes below this one are replaced too. */
+const WITH_SUBTREE: u32 = 1;
+/** A node with a part of the list has the previous such node, and then the part. */
+const PART_AT: u32 = NODE_HEADER_BYTES + 8;
+const PART_BYTES: u32 = 1024;
 
 export const UPDATE_OK: u32 = 0;
 export const UPDATE_NO_MEMORY: u32 = 1;
@@ -44,6 +54,7 @@ export let hasOpenedSegment: bool = false;
 
 let keyHash: u64 = 0;
 let replacedAt: u32 = 0;
+let lastPart: u32 = 0;
 /** The header of the segment that was held last, or 0. */
 let held: u32 = 0;
 let isStaged: bool = false;
@@ -78,7 +89,7 @@ export function beginUpdate(hash: u64, reserve: u32): void {
   keyHash = hash;
   updateReserve = reserve;
   updateResult = UPDATE_OK;
-  addedBytes = openedSegments = held = 0;
+  addedBytes = openedSegments = held = lastPart = 0;
   replacedAt = replacedEnd();
   markUpdateStart(CURSOR_LEAF);
   markUpdateStart(CURSOR_BRANCH);
@@ -120,6 +131,7 @@ export function newNode(level: u32, order: u32, entries: u32, length: u32): u32 
 }
 
 function openNodeSegment(cursor: u32): bool {
+  if (updateResult != UPDATE_OK) return false;
   if (cursorSegment(cursor) != 0) holdSegment(cursor);
   if (++openedSegments > segments / 2) updateResult = UPDATE_TOO_LARGE;
   else if (!openSegment(cursor, updateReserve, 0)) updateResult = UPDATE_NO_MEMORY;
@@ -148,14 +160,41 @@ export function isNewBranch(branch: u32): bool {
 /** Notes that the changed tree no longer has `node`, which may itself be part of the update. */
 export function replaceNode(node: u32): void {
   addedBytes -= nodeBytes(node);
-  if (isStaged) {
-    if (isInStagingArea(node)) replaceStagedNode(node);
-  } else if (replacedEnd() - replacedAt == REPLACED_BYTES_MAX) {
-    updateResult = UPDATE_TOO_LARGE;
-  } else {
-    replacedAt -= 4;
-    store<u32>(replacedAt, node);
+  if (!isStaged) listReplaced(node);
+  else if (isInStagingArea(node)) replaceStagedNode(node);
+}
+
+/** Like `replaceNode`, for the nodes below it too. */
+export function replaceSubtree(node: u32): void {
+  subtractSubtree(node);
+  if (!isStaged) listReplaced(node | WITH_SUBTREE);
+}
+
+function subtractSubtree(node: u32): void {
+  const children: u32 = nodeLevel(node) == 0 ? 0 : nodeEntries(node);
+  for (let index: u32 = 0; index < children; index++) subtractSubtree(childNode(node, index));
+  chargeBudget(children >> 1);
+  if (isStaged) replaceNode(node);
+  else addedBytes -= nodeBytes(node);
+}
+
+@inline
+function listReplaced(word: u32): void {
+  if (replacedEnd() - replacedAt == REPLACED_BYTES_MAX) movePartOfList();
+  replacedAt -= 4;
+  store<u32>(replacedAt, word);
+}
+
+/** If there is no memory, the update has failed and does not need the part. */
+function movePartOfList(): void {
+  const part = newNode(0, 0, 0, PART_AT + PART_BYTES);
+  if (part != 0) {
+    addedBytes -= nodeBytes(part);
+    store<u32>(part, lastPart, NODE_HEADER_BYTES);
+    memory.copy(part + PART_AT, replacedAt, PART_BYTES);
+    lastPart = part;
   }
+  replacedAt += PART_BYTES;
 }
 
 function replaceStagedNode(node: u32): void {
@@ -173,8 +212,20 @@ export function commitUpdate(): void {
 
 /** Call after winning the compare-and-swap. */
 export function finishUpdate(): void {
-  for (let at = replacedAt; at != replacedEnd(); at += 4) markDead(load<u32>(at));
+  markListed(replacedAt, replacedEnd());
+  for (; lastPart != 0; lastPart = load<u32>(lastPart, NODE_HEADER_BYTES)) {
+    markListed(lastPart + PART_AT, lastPart + PART_AT + PART_BYTES);
+    markDead(lastPart);
+  }
   while (held != 0) sealSegment(takeHeld());
+}
+
+function markListed(at: u32, end: u32): void {
+  for (; at != end; at += 4) {
+    const word = load<u32>(at);
+    if (word & WITH_SUBTREE) retireNodes(word - WITH_SUBTREE);
+    else markDead(word);
+  }
 }
 
 @inline

@@ -14,18 +14,17 @@ import { valueLength } from "../memory/itemStatus";
 import { needSegments, pagesNeeded } from "../memory/pendingItem";
 import { recordIssued } from "../memory/version";
 import { EDIT_HEADER_BYTES, isFeedEnabled } from "../table/feed";
-import { elementBytesMax, fitsAsTree } from "../collection/build";
+import { fitsAsTree } from "../collection/build";
 import {
   elementCount, isTreeOpen, openCollection, packInScratch, packedLength,
 } from "../collection/collection";
 import {
-  applyOperations, isChanged, largestOperand, lengthLimit, operationCount, operationsAt,
+  applyOperations, isChanged, largeOperandBytes, lengthLimit, operationCount, operationsAt,
   operationsEnd,
 } from "../collection/operations";
 import { packedAt, passCost } from "../collection/packedCollection";
 import {
-  UPDATE_NO_MEMORY, UPDATE_TOO_LARGE, abortUpdate, addedBytes, beginUpdate, openedSegments,
-  updateResult,
+  UPDATE_NO_MEMORY, UPDATE_TOO_LARGE, abortUpdate, beginUpdate, openedSegments, updateResult,
 } from "../collection/treeUpdate";
 import { REFUSED, deferUpdate, scratchEnd } from "./collectionAccess";
 import { removeKey } from "./delete";
@@ -61,7 +60,7 @@ export function change(hash: u64, at: u32, length: u32, kind: u32, expiry: u64, 
   if (!isTreeOpen || !mayChangeTree(kind, length)) return changePacked(hash);
   beginUpdate(hash, survivorReserve());
   const status = applyOperations(u32.MAX_VALUE);
-  chargeBudget(operationCount * 4 + (u32(max<i32>(addedBytes, 0)) >> 10));
+  chargeBudget(operationCount * 4);
   if (updateResult == UPDATE_TOO_LARGE) {
     abortUpdate();
     openCollection(current, scratchAt());
@@ -91,11 +90,10 @@ function abortWith(result: u32): u32 {
   return result;
 }
 
-/** Whether the elements fit in leaves, the record in the feed, and the tree in the arena. */
+/** Whether the record fits in the feed, and the tree in the arena. */
 export function mayChangeTree(kind: u32, keyBytes: u32): bool {
-  return largestOperand <= elementBytesMax()
-    && checkFits(keyBytes, EDIT_HEADER_BYTES + operationsEnd - operationsAt) == STATUS_OK
-    && fitsAsTree(kind, keyBytes, packedLength(), elementCount());
+  return checkFits(keyBytes, EDIT_HEADER_BYTES + operationsEnd - operationsAt) == STATUS_OK
+    && fitsAsTree(kind, keyBytes, packedLength() + largeOperandBytes, elementCount());
 }
 
 @inline

@@ -9,10 +9,11 @@ import { chargeCursor, hasTrees, survivorReserve } from "../memory/allocator";
 import { itemKeyLength, itemKind, itemVersion } from "../memory/item";
 import { needSegments } from "../memory/pendingItem";
 import { freeHint } from "../memory/segment";
+import { blocksEnd, temporaryAt } from "../memory/stagingArea";
 import { estimateTreeBytes } from "../memory/treeNode";
-import { buildTree, elementBytesMax, fitsAsTree, prepareBuild } from "../collection/build";
+import { buildTree, fitsAsTree, prepareBuild } from "../collection/build";
 import { isTreeOpen, openCollection, packedLength } from "../collection/collection";
-import { largestElement, packedAt, packedCount, packedEnd } from "../collection/packedCollection";
+import { packedAt, packedCount, packedEnd } from "../collection/packedCollection";
 import { buildSameHead, cursorOfHead, swapHead, treeNodeBytes } from "../collection/tree";
 import {
   REPLACED_BYTES_MAX, UPDATE_OK, UPDATE_TOO_LARGE, abortUpdate, beginUpdate, openedSegments,
@@ -38,7 +39,8 @@ export function scratchEnd(): u32 {
 
 /**
  * Opens `current`, which must be resident. Returns OPENED, or CONFLICT if the key has to be looked
- * up again, as after building its tree. A quota has charged for that already.
+ * up again, as after building its tree. A quota has charged for that already. The caller must own
+ * the open staging area.
  */
 export function openCurrent(hash: u64): u32 {
   if (!openCollection(current, scratchAt())) return REFUSED | STATUS_CORRUPT;
@@ -60,9 +62,12 @@ export function openCurrent(hash: u64): u32 {
 /** A collection that cannot be a tree stays packed, and each request then reads all of it. */
 function mayBuild(): bool {
   const type = itemKind(current);
-  if (largestElement > elementBytesMax()) return false;
   if (!fitsAsTree(type, itemKeyLength(current), packedLength(), packedCount)) return false;
-  return prepareBuild(type, packedAt == scratchAt() ? packedEnd : scratchAt(), scratchEnd());
+  const unusedAt = packedAt == scratchAt() ? packedEnd : scratchAt();
+  // A value near the maximum size fills the scratch space.
+  const usesStagingArea = temporaryAt - blocksEnd > scratchEnd() - unusedAt;
+  return usesStagingArea ? prepareBuild(type, blocksEnd, temporaryAt)
+    : prepareBuild(type, unusedAt, scratchEnd());
 }
 
 function build(hash: u64): u32 {

@@ -6,6 +6,7 @@ import {
   STATUS_BEHIND, STATUS_CORRUPT, STATUS_EXISTS, STATUS_OK,
 } from "../base/wire";
 import { expiryFrom, itemExpiryMs, itemKind, itemVersion, lifetimeFor } from "../memory/item";
+import { openOwnStagingArea } from "../memory/stagingArea";
 import { isStub } from "../memory/stub";
 import { clearVersionOf } from "../memory/version";
 import {
@@ -26,6 +27,7 @@ export function mergeEdit(hash: u64): u32 {
   }
   const version = field(FLAG_VERSION);
   beginWrite();
+  openOwnStagingArea();
   let result = CONFLICT;
   while (result == CONFLICT) {
     lookUp(hash, keyAt, keyLength);

@@ -17,16 +17,15 @@ import {
   segmentHeader, segmentUsed, segmentWord, wordPool, wordState,
 } from "../memory/segment";
 import {
-  NODE_BY_SCORE, childNode, headRoot, isNodeDead, isTree, markDead, nodeBytes, nodeEntries,
-  nodeHash, nodeLevel, nodeOrder,
+  NODE_BY_SCORE, NODE_OF_CHUNKS, childNode, headRoot, isNodeDead, isTree, markDead, nodeBytes,
+  nodeEntries, nodeHash, nodeLevel,
 } from "../memory/treeNode";
 import { removeDead } from "../table/entry";
 import {
   ENTRY_BYTES, bucketOf, entryItem, isCommitted, loadEntry, matchesIn, overflowOf, tagOf,
 } from "../table/table";
 import { UPDATE_OK, abortUpdate, beginUpdate, updateResult } from "../collection/treeUpdate";
-import { seekNode } from "../collection/path";
-import { buildSameHead, moveNode, openTree, swapHead } from "../collection/tree";
+import { buildSameHead, findNode, moveNode, openTree, swapHead } from "../collection/tree";
 import { evictOrStub } from "./evictOrStub";
 
 /** The share of a segment that must be free of live nodes before it is compacted. */
@@ -87,8 +86,9 @@ function findHead(hash: u64): u32 {
 /** Returns the head in the table that reaches `node`, or 0. Then no head ever will again. */
 function ownerOf(node: u32): u32 {
   const head = findHead(nodeHash(node));
-  const root = head == 0 ? 0 : headRoot(head, nodeOrder(node));
-  return root != 0 && seekNode(root, node) ? head : 0;
+  if (head == 0) return 0;
+  openTree(head);
+  return findNode(node) ? head : 0;
 }
 
 /**
@@ -148,8 +148,9 @@ function reapBelow(node: u32): void {
 export function recoverNodes(n: u32): void {
   const item = load<u32>(laneBlock(n), L_REMOVING);
   if (item != 0 && isTree(item)) {
-    reapBelow(headRoot(item, 0));
-    if (headRoot(item, NODE_BY_SCORE) != 0) reapBelow(headRoot(item, NODE_BY_SCORE));
+    for (let order: u32 = 0; order <= NODE_OF_CHUNKS; order += NODE_BY_SCORE) {
+      if (headRoot(item, order) != 0) reapBelow(headRoot(item, order));
+    }
   }
   for (let segment: u32 = 0; segment < segments; segment++) {
     const header = segmentHeader(segment);

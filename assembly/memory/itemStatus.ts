@@ -17,13 +17,14 @@
  */
 import { copyBytes } from "../base/bytes";
 import { FEED_PEERS, H_FEED_CONSUMERS, pageBytes, pageShift } from "../base/layout";
+import { flatten } from "./flatten";
 import {
   ITEM_PAGED, ITEM_TOMBSTONE, ITEM_TREE, itemBytes, itemDatabase, itemExpiryMs, itemFlags,
   itemInlineAt, itemInlineLength, itemKind, itemVersion,
 } from "./item";
 import { PACKED_HEADER_BYTES, digestOf, isCollection, statedCountAt } from "./packed";
 import { PAGE_LIST_HEADER, pagedLength, pagesFor, readPages } from "./pages";
-import { HEAD_COUNT, flatten, headDigest, headNodeBytes, isTree } from "./treeNode";
+import { HEAD_COUNT, headDigest, headNodeBytes, isTree } from "./treeNode";
 import { clearVersion, clearVersionOf, nowMs } from "./version";
 
 /** The tombstone grace period in milliseconds, longer than any wait for an absent peer. */

@@ -13,6 +13,7 @@
  * is the sum of the elements' hashes. In a list, where order matters, the hash of element n is
  * multiplied by DIGEST_BASE to the power of n.
  */
+import { commonPrefix } from "../base/bytes";
 import { packedBytesMax } from "../base/layout";
 import { sipHash13 } from "../base/siphash";
 import { TYPE_HASH, TYPE_LIST, TYPE_MASK, TYPE_SORTED_SET } from "../base/wire";
@@ -113,21 +114,29 @@ export function scoreKey(score: f64): u64 {
   return u64(bits ^ ((bits >> 63) | i64.MIN_VALUE));
 }
 
+/** Like memcmp. */
+export function compareBytes(a: u32, b: u32, length: u32): i32 {
+  const same = commonPrefix(a, b, length);
+  chargeBudget(same >> 10);
+  return same == length ? 0 : i32(load<u8>(a + same)) - i32(load<u8>(b + same));
+}
+
 /** Compares the member that was parsed last with the one at `at`, like memcmp. */
 export function compareMember(at: u32, length: u32): i32 {
-  const order = memory.compare(memberAt, at, min<u32>(memberLength, length));
+  const order = compareBytes(memberAt, at, min<u32>(memberLength, length));
   return order != 0 ? order : i32(memberLength - length);
 }
 
 /** Its key is fixed, so that all nodes agree on digests and on scan cursors. */
 export function fixedHash(at: u32, length: u32): u64 {
+  chargeBudget(length >> 9);
   return sipHash13(at, length, 0, 0);
 }
 
 export function power(base: u64, exponent: u32): u64 {
   let product: u64 = 1;
   for (; exponent != 0; exponent >>= 1) {
-    if (exponent & 1) product *= base;
+    product *= select<u64>(base, 1, exponent & 1);
     base *= base;
   }
   return product;

@@ -5,15 +5,18 @@
  *
  *   | heads of the free lists | blocks ─▶          ◀─ temporary data |
  */
-import { alignUp } from "../base/layout";
+import {
+  H_WORKSPACES_AT, STAGING_AREA_AT, STAGING_AREA_BYTES, WORKSPACE_BYTES, alignUp, lane,
+} from "../base/layout";
 
 /** There are four sizes of blocks for each power of two. */
 const FREE_LISTS_BYTES: u32 = 4 * 128;
 
 let stagingAt: u32 = 0;
 let stagingEnd: u32 = 0;
-let blocksEnd: u32 = 0;
-let temporaryAt: u32 = 0;
+/** The memory between these two is unused. */
+export let blocksEnd: u32 = 0;
+export let temporaryAt: u32 = 0;
 /** Most transactions free nothing, and need not clear the lists. */
 let hasFreeLists: bool = false;
 
@@ -25,6 +28,13 @@ export function openStagingArea(at: u32, bytes: u32): void {
   stagingEnd = temporaryAt = at + bytes;
   blocksEnd = at + FREE_LISTS_BYTES;
   hasFreeLists = false;
+}
+
+/** Starts with the one in this lane's workspace. */
+@inline
+export function openOwnStagingArea(): void {
+  const workspace = load<u32>(H_WORKSPACES_AT) + lane * WORKSPACE_BYTES;
+  openStagingArea(workspace + STAGING_AREA_AT, STAGING_AREA_BYTES);
 }
 
 @inline

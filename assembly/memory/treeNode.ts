@@ -4,27 +4,27 @@
  *
  *   head     the inline value of an item with ITEM_TREE
  *            0 packed length u32 | 4 count u32 | 8 root u32 | 12 score root u32 | 16 digest u64
- *            24 base version u64 | 32 node bytes u32 | 36 seen u32
+ *            24 base version u64 | 32 node bytes u32 | 36 seen u32 | 40 chunk root u32
  *   node     0 bytes u32, padded to 8 | 4 entries u16 | 6 level u8 | 7 flags u8
  *            8 hash of the collection's key u64
  *   leaf     node | a sort key u64 per entry | an end offset u16 per entry | packed elements
  *   branch   node | per child: first sort key u64, child u32, elements below it u32
  *
- * Entries are ordered by sort key and then by member. The sort key is the member's hash or, in a
- * list, one of consecutive integers. A sorted set has a second tree, whose sort keys are scores.
+ * Entries are ordered by sort key and then by member. The sort key is the member's hash. A sorted
+ * set has a second tree, whose sort keys are scores. A further tree has the chunks of large
+ * elements (`largeElement.ts`).
  *
- * Only a leaf in the staging area can reach 64 KiB. The high halves of its offsets then run back
- * from its end.
+ * A list is ordered by position alone, and has each element's hash in place of a sort key. Its
+ * leaves end with a label u64, which serves as their first sort key, so that a cleaner can find
+ * them. Labels never decrease from left to right; the halves of a split leaf share theirs.
  *
  * The base version is that of the key's last whole record in the feed.
  *
  * `docs/internals/concurrency.md` lists the invariants that make reclaiming nodes safe.
  */
-import { copyVectors } from "../base/bytes";
 import { TYPE_SORTED_SET } from "../base/wire";
 import { chargeBudget } from "../base/workBudget";
-import { ITEM_TREE, itemFlags, itemInlineAt, itemKind, segmentOfItem } from "./item";
-import { PACKED_HEADER_BYTES, stringsOf } from "./packed";
+import { ITEM_TREE, itemFlags, itemInlineAt, segmentOfItem } from "./item";
 import { addDead } from "./segment";
 
 export const HEAD_LENGTH: u32 = 0;
@@ -35,7 +35,8 @@ export const HEAD_DIGEST: u32 = 16;
 export const HEAD_BASE_VERSION: u32 = 24;
 export const HEAD_NODE_BYTES: u32 = 32;
 export const HEAD_SEEN: u32 = 36;
-export const HEAD_BYTES: u32 = 40;
+export const HEAD_CHUNK_ROOT: u32 = 40;
+export const HEAD_BYTES: u32 = 44;
 
 export const NODE_ENTRIES: u32 = 4;
 export const NODE_LEVEL: u32 = 6;
@@ -44,11 +45,14 @@ export const NODE_HASH: u32 = 8;
 export const NODE_HEADER_BYTES: u32 = 16;
 export const NODE_ALIGN: u32 = 8;
 export const NODE_DEAD: u32 = 1;
+/** The order of a node tells which tree it is part of. That of the tree by member is 0. */
 export const NODE_BY_SCORE: u32 = 2;
+export const NODE_OF_CHUNKS: u32 = 4;
+export const NODE_OF_LIST: u32 = 8;
 
 /** A sort key and an end offset. */
 export const LEAF_ENTRY_BYTES: u32 = 10;
-export const NARROW_BYTES_MAX: u32 = (64 << 10) - NODE_ALIGN;
+export const LABEL_BYTES: u32 = 8;
 export const CHILD_BYTES: u32 = 16;
 export const CHILD_NODE: u32 = 8;
 export const CHILD_COUNT: u32 = 12;
@@ -82,10 +86,12 @@ export function headNodeBytes(head: u32): u32 {
   return load<u32>(itemInlineAt(head), HEAD_NODE_BYTES);
 }
 
-/** The root of the tree by member or, with NODE_BY_SCORE in `order`, by score; 0 if it has none. */
+/** The root of the tree with this order, or 0 if the head has none. */
 @inline
 export function headRoot(head: u32, order: u32): u32 {
-  return load<u32>(itemInlineAt(head) + (order == NODE_BY_SCORE ? HEAD_SCORE_ROOT : HEAD_ROOT));
+  const offset = order == NODE_BY_SCORE ? HEAD_SCORE_ROOT
+    : order == NODE_OF_CHUNKS ? HEAD_CHUNK_ROOT : HEAD_ROOT;
+  return load<u32>(itemInlineAt(head) + offset);
 }
 
 /**
@@ -118,10 +124,9 @@ export function nodeLevel(node: u32): u32 {
   return u32(load<u8>(node, NODE_LEVEL));
 }
 
-/** NODE_BY_SCORE or 0. */
 @inline
 export function nodeOrder(node: u32): u32 {
-  return u32(load<u8>(node, NODE_FLAGS)) & NODE_BY_SCORE;
+  return u32(load<u8>(node, NODE_FLAGS)) & ~NODE_DEAD;
 }
 
 @inline
@@ -134,15 +139,25 @@ export function nodeHash(node: u32): u64 {
   return load<u64>(node, NODE_HASH);
 }
 
-/** Leaves and branches both start with it. */
+@inline
+export function labelAt(leaf: u32): u32 {
+  return leaf + nodeBytes(leaf) - LABEL_BYTES;
+}
+
 @inline
 export function firstKey(node: u32): u64 {
-  return load<u64>(node, NODE_HEADER_BYTES);
+  const hasLabel = nodeLevel(node) == 0 && nodeOrder(node) == NODE_OF_LIST;
+  return load<u64>(hasLabel ? labelAt(node) : node + NODE_HEADER_BYTES);
 }
 
 @inline
 export function leafKeyAt(leaf: u32, index: u32): u32 {
   return leaf + NODE_HEADER_BYTES + (index << 3);
+}
+
+@inline
+export function leafKey(leaf: u32, index: u32): u64 {
+  return load<u64>(leafKeyAt(leaf, index));
 }
 
 @inline
@@ -155,24 +170,16 @@ export function leafElementsAt(leaf: u32): u32 {
   return leaf + NODE_HEADER_BYTES + nodeEntries(leaf) * LEAF_ENTRY_BYTES;
 }
 
-@inline
-export function isWide(leaf: u32): bool {
-  return nodeBytes(leaf) > NARROW_BYTES_MAX;
-}
-
 /** The bytes of the elements before `index`, which may be the number of entries. */
 @inline
 export function leafOffset(leaf: u32, index: u32): u32 {
-  if (index == 0) return 0;
-  const low = u32(load<u16>(leafEndsAt(leaf) + ((index - 1) << 1)));
-  return isWide(leaf) ? low | (u32(load<u16>(leaf + nodeBytes(leaf) - (index << 1))) << 16) : low;
+  return index == 0 ? 0 : u32(load<u16>(leafEndsAt(leaf) + ((index - 1) << 1)));
 }
 
 /** `index` must not be 0. */
 @inline
 export function setLeafOffset(leaf: u32, index: u32, offset: u32): void {
   store<u16>(leafEndsAt(leaf) + ((index - 1) << 1), u16(offset));
-  if (isWide(leaf)) store<u16>(leaf + nodeBytes(leaf) - (index << 1), u16(offset >> 16));
 }
 
 @inline
@@ -200,31 +207,6 @@ export function childCount(branch: u32, index: u32): u32 {
   return load<u32>(childSlot(branch, index), CHILD_COUNT);
 }
 
-/** Copies the elements below `node` to `target`, and returns their end there. */
-function copyElements(node: u32, target: u32): u32 {
-  const entries = nodeEntries(node);
-  if (nodeLevel(node) == 0) {
-    copyVectors(target, leafElementsAt(node), leafOffset(node, entries));
-    return target + leafOffset(node, entries);
-  }
-  for (let index: u32 = 0; index < entries; index++) {
-    target = copyElements(childNode(node, index), target);
-  }
-  return target;
-}
-
-/** Writes the packed value of a tree of `count` elements to `target`. */
-export function flattenRoot(type: u32, root: u32, count: u32, target: u32): void {
-  store<u32>(target, stringsOf(type, count));
-  copyElements(root, target + PACKED_HEADER_BYTES);
-}
-
-export function flatten(head: u32, target: u32): void {
-  const byScore = headRoot(head, NODE_BY_SCORE);
-  const count = load<u32>(itemInlineAt(head), HEAD_COUNT);
-  flattenRoot(itemKind(head), byScore != 0 ? byScore : headRoot(head, 0), count, target);
-}
-
 /**
  * Counts a node that no head in the table reaches as dead. Lane recovery may do the same
  * concurrently; the flag is set first, so that the bytes are counted at most once.
@@ -234,15 +216,23 @@ export function markDead(node: u32): void {
   if ((flags & NODE_DEAD) == 0) addDead(segmentOfItem(node), nodeBytes(node));
 }
 
-function retireNodes(node: u32): void {
+/** Marks a node and all below it. */
+export function retireNodes(node: u32): void {
   const children: u32 = nodeLevel(node) == 0 ? 0 : nodeEntries(node);
   for (let index: u32 = 0; index < children; index++) retireNodes(childNode(node, index));
   markDead(node);
 }
 
+/** The work of `retireTree`, which misses the CPU's cache at each node. */
+@inline
+export function retireCost(head: u32): u32 {
+  return headNodeBytes(head) >> 11;
+}
+
 /** Marks all nodes of a head that has left the table without a successor. */
 export function retireTree(head: u32): void {
-  retireNodes(headRoot(head, 0));
-  if (headRoot(head, NODE_BY_SCORE) != 0) retireNodes(headRoot(head, NODE_BY_SCORE));
-  chargeBudget(headNodeBytes(head) >> 12);
+  for (let order: u32 = 0; order <= NODE_OF_CHUNKS; order += NODE_BY_SCORE) {
+    if (headRoot(head, order) != 0) retireNodes(headRoot(head, order));
+  }
+  chargeBudget(retireCost(head));
 }

@@ -18,7 +18,8 @@ export const PREFETCH_EXPECTED: u32 = 4;
 export const RUN_FORWARDED: u32 = 5;
 export const SERVE_FOREIGN_KEY: u32 = 6;
 export const TAKE_STEP: u32 = 7;
-const LINKED: u32 = 8;
+export const SERVE_FOREIGN_TREE: u32 = 8;
+const LINKED: u32 = 9;
 
 const CHUNK_BYTES: u32 = 64;
 

@@ -26,14 +26,14 @@ import {
   ITEM_CHARGE, canQuotaRefuse, followQuotas, isDurable, isPersistent, valueCharge,
 } from "../memory/quota";
 import { growFreeReserve } from "../memory/segment";
-import { isInStagingArea } from "../memory/stagingArea";
+import { isInStagingArea, releaseTemporary } from "../memory/stagingArea";
 import { isStub } from "../memory/stub";
 import { isTree } from "../memory/treeNode";
 import { readClearVersion, versionOfTouch } from "../memory/version";
 import { areCutsKept, beginDurableBatch, endDurableBatch } from "../table/consistentCut";
 import { EDIT_HEADER_BYTES, feedFreeBytes, recordedLength } from "../table/feed";
 import { openCollection, packedLength } from "../collection/collection";
-import { operationCount, readOperations } from "../collection/operations";
+import { furtherRangeElements, operationCount, readOperations } from "../collection/operations";
 import { cleanOnDemand } from "../eviction/cleaner";
 import { isQuotaSweepPaused } from "../eviction/sweep";
 import { change, edited, mayChangeTree } from "../commands/change";
@@ -122,7 +122,8 @@ function counted(result: u32, counter: u32, hash: u64, keyAt: u32, keyLength: u3
 export function isWorthEditing(type: u32, keyLength: u32): bool {
   if (!mayChangeTree(type, keyLength)) return false;
   const affordable = max<u32>(FEW_OPERATIONS, packedLength() / OPERATION_COST_BYTES);
-  return operationCount <= min<u32>(affordable, EDIT_OPERATIONS_MAX);
+  // One range copies each leaf at most once, however long it is.
+  return operationCount + furtherRangeElements <= min<u32>(affordable, EDIT_OPERATIONS_MAX);
 }
 
 /** Cleans after a write that found no memory. Returns false if it has to wait instead. */
@@ -162,6 +163,7 @@ export function seal(): u32 {
       resume();
       readEntry(entry);
     } else if ((entry.state & IS_WHOLE) == 0 || entry.item == 0 || !isTree(entry.item)) continue;
+    releaseTemporary();
     const packed = newStagedItem(itemKind(entry.item), valueLength(entry.item));
     copyValue(itemInlineAt(packed), entry.item, valueLength(entry.item));
     setItem(entry, packed, IS_WHOLE);

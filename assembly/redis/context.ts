@@ -9,14 +9,12 @@ import {
   H_LARGE_STAGING_BYTES, H_WORKSPACES_AT, WORKSPACE_BYTES, lane, lanes,
 } from "../base/layout";
 import { chargeBudget, resetBudget, spent } from "../base/workBudget";
-import { allocateTemporary, openStagingArea } from "../memory/stagingArea";
+import { allocateTemporary, openOwnStagingArea, openStagingArea } from "../memory/stagingArea";
 import { hasPreparedRecord } from "../table/feed";
 import {
   OUTCOME_FAILED, OUTCOME_OVER_BUDGET, OUTCOME_REFUSED, OUTCOME_STAGING_FULL, OUTCOME_STATUS,
 } from "./outcome";
-import {
-  MODE_EXCLUSIVE, STAGING_BYTES, W_STAGING_AREA, W_STAGING_BYTES_MAX, W_STATUS,
-} from "./workspace";
+import { MODE_EXCLUSIVE, W_STAGING_BYTES_MAX, W_STATUS } from "./workspace";
 
 /** Never returns. */
 @external("env", "unwind")
@@ -63,7 +61,7 @@ export function database(): u32 {
 
 export function clearStagingArea(): void {
   if (!hasMode(MODE_EXCLUSIVE)) {
-    openStagingArea(workspace + W_STAGING_AREA, STAGING_BYTES);
+    openOwnStagingArea();
     return;
   }
   const bytes = min<u32>(load<u32>(H_LARGE_STAGING_BYTES), word(W_STAGING_BYTES_MAX));
@@ -117,6 +115,11 @@ export function liftBudget(): void {
 export function charge(units: u32): void {
   chargeBudget(units);
   if (spent > workLimit) interrupt(OUTCOME_OVER_BUDGET);
+}
+
+/** For work that charges for itself, but cannot be interrupted: checks that `units` are left. */
+export function requireBudget(units: u32): void {
+  if (spent + units > workLimit) interrupt(OUTCOME_OVER_BUDGET);
 }
 
 /** Charges for copying or comparing bytes. */

@@ -1,25 +1,38 @@
 /** Reads the elements of the open collection, and builds operations and packed values. */
 import { copyVectors } from "../base/bytes";
-import { EDIT_PUT, EDIT_REMOVE, TYPE_HASH, TYPE_SORTED_SET } from "../base/wire";
+import { EDIT_PUT, EDIT_REMOVE, EDIT_REMOVE_RANGE, TYPE_HASH, TYPE_SORTED_SET } from "../base/wire";
 import { hashKey } from "../memory/hash";
 import {
-  PACKED_HEADER_BYTES, SCORE_BYTES, memberAt, memberLength, readElement, stringAt, stringsOf,
+  chunkRoot, copyChunks, isReference, referredBytes, referredMemberEnd,
+} from "../memory/largeElement";
+import {
+  PACKED_HEADER_BYTES, SCORE_BYTES, fixedHash, memberAt, memberLength, readElement, stringAt,
+  stringsOf,
 } from "../memory/packed";
-import { leafElement, nodeEntries } from "../memory/treeNode";
-import { elementCount, findMember, isTreeOpen } from "../collection/collection";
+import { leafElement, leafKey, nodeEntries } from "../memory/treeNode";
+import { elementCount, findMember, isTreeOpen, rankOfScore } from "../collection/collection";
 import { packedAt, packedElement, passCost, skipElements } from "../collection/packedCollection";
 import { pathIndex, pathNode, seekRank } from "../collection/path";
 import { rankRoot } from "../collection/tree";
+import { scratchAt } from "../commands/response";
+import { SERVE_FOREIGN_TREE, linked, send, takeFrom } from "./arenas";
 import { charge, chargeBytes, temporary } from "./context";
 import { findOrAdd } from "./dictionary";
 import {
-  READ, WRITE, WRONG_TYPE, edit, kind, open, openContents, put, remove, removeIfEvicted,
-  removedCount, selectKey, statedSize,
+  READ, WRITE, WRONG_TYPE, edit, foreignArena, kind, open, openContents, put, remove,
+  removeIfEvicted, removedCount, selectKey, statedSize,
 } from "./keyspace";
 import { argumentAt, argumentCount, argumentLength } from "./parser";
 import { fail, replyBulk, replyInteger, replyStrings } from "./reply";
 
+/** The requests of `serveForeignTree`. */
+const READ_RANK: u32 = 0;
+const FIND_MEMBER: u32 = 1;
+const COUNT_BELOW_SCORE: u32 = 2;
+
 let type: u32 = 0;
+/** The reference to the element that was read last, if its field's value has yet to be copied. */
+let partlyRead: u32 = 0;
 /** The end of the element that was read last. `memberAt` and `memberLength` describe it too. */
 export let elementEnd: u32 = 0;
 /** In a tree: the root that defines the ranks, and the leaf that was read last. */
@@ -56,7 +69,7 @@ export function openElements(n: u32, collectionType: u32, access: u32, isWhole: 
 export function beginReading(collectionType: u32): void {
   type = collectionType;
   setOrder(rankRoot());
-  nextRank = offsets = 0;
+  nextRank = offsets = partlyRead = 0;
   nextAt = packedAt + PACKED_HEADER_BYTES;
 }
 
@@ -72,13 +85,13 @@ export function chargeElements(count: u32): void {
   charge(count >> 2);
 }
 
-/** Reads an element, and returns its offset. Neighbours take constant time. */
+/**
+ * Reads an element, and returns its offset. That of a tree is valid only until the next read,
+ * because it may be a copy in scratch space. Neighbours take constant time.
+ */
 export function readRank(rank: u32): u32 {
   if (rank >= elementCount()) unreachable();
-  if (isTreeOpen) {
-    if (rank - leafRank >= leafEntries) findLeaf(rank);
-    return read(leafElement(leaf, rank - leafRank));
-  }
+  if (isTreeOpen) return readRankOfTree(rank);
   if (offsets == 0 && rank < nextRank) findOffsets();
   if (offsets != 0) return read(load<u32>(offsets + (rank << 2)));
   const element = read(rank == nextRank ? nextAt : skipElements(nextAt, rank - nextRank));
@@ -91,6 +104,88 @@ export function readRank(rank: u32): u32 {
 export function read(element: u32): u32 {
   elementEnd = element + readElement(type, element);
   return element;
+}
+
+function readRankOfTree(rank: u32): u32 {
+  if (foreignArena >= 0) return readForeign(askTree(READ_RANK, rank));
+  if (rank - leafRank >= leafEntries) findLeaf(rank);
+  return readTreeEntry(leafElement(leaf, rank - leafRank));
+}
+
+@inline
+function readTreeEntry(entry: u32): u32 {
+  partlyRead = 0;
+  return read(isReference(entry) ? copyMember(entry) : entry);
+}
+
+/** Copies as much of a large element as parsing needs, which in a hash excludes the value. */
+function copyMember(reference: u32): u32 {
+  const bytes = referredBytes(reference);
+  const needed = min<u32>(bytes, referredMemberEnd(reference) + VARINT_BYTES_MAX);
+  if (needed < bytes) partlyRead = reference;
+  copyToScratch(reference, needed);
+  return scratchAt();
+}
+
+function copyToScratch(reference: u32, bytes: u32): void {
+  chargeBytes(bytes);
+  copyChunks(chunkRoot, reference, scratchAt(), bytes);
+}
+
+@inline
+function finishReading(): void {
+  if (partlyRead != 0) copyToScratch(partlyRead, referredBytes(partlyRead));
+}
+
+/** The hash of an element of the open list, which is a tree of this arena. */
+@inline
+export function hashAtRank(rank: u32): u64 {
+  if (rank - leafRank >= leafEntries) findLeaf(rank);
+  return leafKey(leaf, rank - leafRank);
+}
+
+/** The hash that an argument has as an element of a list. Overwrites the operations. */
+export function hashAsElement(n: u32): u64 {
+  beginOperations();
+  addArgument(n);
+  return fixedHash(bufferAt, bufferLength);
+}
+
+/** Asks the arena of the open key about its open tree. */
+function askTree(request: u32, operand: u64): u64 {
+  charge(1);
+  return call_indirect<u64>(linked(foreignArena, SERVE_FOREIGN_TREE), request, operand);
+}
+
+/**
+ * The operand is a rank, the length of a member in scratch space, or a sort key. Returns a count,
+ * or an element's size in the high half and its offset in the low one, or 0 if there is none.
+ */
+export function serveForeignTree(request: u32, operand: u64): u64 {
+  if (request == COUNT_BELOW_SCORE) return rankOfScore(operand, 0, 0);
+  beginReading(kind);
+  const element = request == READ_RANK ? readRank(u32(operand)) : find(scratchAt(), u32(operand));
+  finishReading();
+  return element == 0 ? 0 : (u64(elementEnd - element) << 32) | element;
+}
+
+function findForeign(at: u32, length: u32): u32 {
+  chargeBytes(2 * length);
+  send(foreignArena, scratchAt(), at, length);
+  return readForeign(askTree(FIND_MEMBER, length));
+}
+
+function readForeign(response: u64): u32 {
+  if (response == 0) return 0;
+  chargeBytes(2 * u32(response >> 32));
+  takeFrom(foreignArena, scratchAt(), u32(response), u32(response >> 32));
+  return read(scratchAt());
+}
+
+/** The number of elements of the open sorted set whose sort keys are below `key`. */
+export function countBelowScore(key: u64): u32 {
+  const isForeign = isTreeOpen && foreignArena >= 0;
+  return isForeign ? u32(askTree(COUNT_BELOW_SCORE, key)) : rankOfScore(key, 0, 0);
 }
 
 function findLeaf(rank: u32): void {
@@ -112,8 +207,9 @@ function findOffsets(): void {
 /** Reads the element of a member. Returns its offset, or 0 if there is none. */
 export function find(at: u32, length: u32): u32 {
   charge(isTreeOpen ? 2 : passCost());
-  const element = findMember(at, length);
-  return element == 0 ? 0 : read(element);
+  if (isTreeOpen && foreignArena >= 0) return findForeign(at, length);
+  const entry = findMember(at, length);
+  return entry == 0 ? 0 : readTreeEntry(entry);
 }
 
 export function findArgument(n: u32): u32 {
@@ -123,6 +219,7 @@ export function findArgument(n: u32): u32 {
 /** The value of the field that was read last. */
 @inline
 export function fieldValueAt(): u32 {
+  finishReading();
   return stringAt;
 }
 
@@ -138,7 +235,7 @@ export function replyMember(): void {
 
 @inline
 export function replyFieldValue(): void {
-  replyBulk(stringAt, elementEnd - stringAt);
+  replyBulk(fieldValueAt(), fieldValueLength());
 }
 
 /** Replies with `count` elements from `from` on, without scores. Reversed, the last comes first. */
@@ -226,6 +323,7 @@ export function addScored(score: f64, at: u32, length: u32): void {
 
 /** Appends the element that was read last, which is at `element`. */
 export function addElement(element: u32): void {
+  finishReading();
   copyVectors(reserve(elementEnd - element), element, elementEnd - element);
   bufferLength += elementEnd - element;
 }
@@ -234,6 +332,12 @@ export function addElement(element: u32): void {
 export function addRemoval(): void {
   addCode(EDIT_REMOVE);
   addString(memberAt, memberLength);
+}
+
+export function addRangeRemoval(rank: u32, count: u32): void {
+  addCode(EDIT_REMOVE_RANGE);
+  addNumber(rank);
+  addNumber(count);
 }
 
 export function addPut(n: u32): void {

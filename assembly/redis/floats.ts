@@ -3,6 +3,7 @@
  * A double would give other results: 0.1 + 0.2 is `0.3` here, and integers are exact up to 2^64.
  */
 import { parseNumber, parsed, writeNumber } from "../base/decimal";
+import { chargeBudget } from "../base/workBudget";
 import {
   addSigned, assign, bitLength, divide, low64, multiplyAndAdd, scaleByFives, shiftLeft, shiftRight,
 } from "./bigInteger";
@@ -244,6 +245,7 @@ export function writeDouble(at: u32, value: f64): u32 {
   if (magnitude <= f64(u64(1) << 62) && magnitude == floor(magnitude)) {
     return sign + writeNumber(at + sign, i64(magnitude));
   }
+  chargeBudget(1);
   return sign + writeDigits(at + sign, shortestDigits(magnitude));
 }
 

@@ -12,6 +12,8 @@ const BACKSLASH: u32 = 0x5c;
 const CLOSE_BRACKET: u32 = 0x5d;
 const CARET: u32 = 0x5e;
 const NO_MATCH: u32 = 0;
+/** The bytes of a pattern that a unit of work compares. */
+const STEPS_PER_UNIT: u32 = 32;
 
 @inline
 function byteAt(at: u32): u32 {
@@ -22,22 +24,27 @@ function byteAt(at: u32): u32 {
 export function matchesGlob(pattern: u32, patternEnd: u32, text: u32, textEnd: u32): bool {
   // In Redis, `**` does not match the empty string.
   if (text == textEnd && patternEnd - pattern > 1) return false;
-  const passCost = 1 + ((patternEnd - pattern) >> 6);
-  if (passCost > 1) charge(passCost);
+  const isLong = patternEnd - pattern >= STEPS_PER_UNIT;
+  if (isLong) charge((patternEnd - pattern) / STEPS_PER_UNIT);
   let afterStar = NO_MATCH;
   let starText: u32 = 0;
-  for (let retries: u32 = 0; text < textEnd;) {
+  for (let steps: u32 = 0; text < textEnd;) {
     if (pattern < patternEnd && byteAt(pattern) == STAR) {
       afterStar = ++pattern;
       if (afterStar == patternEnd) return true;
       starText = text;
       continue;
     }
+    const token = pattern;
     pattern = pattern < patternEnd ? matchByte(pattern, patternEnd, byteAt(text++)) : NO_MATCH;
     if (pattern != NO_MATCH) continue;
     // Only the latest star needs to take more bytes: it can take whatever an earlier one could.
     if (afterStar == NO_MATCH) return false;
-    if (passCost > 1 || (++retries & 7) == 0) charge(passCost);
+    steps += 1 + token - afterStar + (byteAt(token) == OPEN_BRACKET ? patternEnd - token : 1);
+    if (steps >= STEPS_PER_UNIT) {
+      charge(steps / STEPS_PER_UNIT);
+      steps %= STEPS_PER_UNIT;
+    }
     pattern = afterStar;
     text = ++starText;
   }

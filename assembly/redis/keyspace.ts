@@ -16,6 +16,7 @@ import {
 } from "../base/layout";
 import { readOnlyStatus } from "../base/readOnly";
 import { STATUS_OK, TYPE_SIBLINGS } from "../base/wire";
+import { spent } from "../base/workBudget";
 import { hashKey } from "../memory/hash";
 import {
   ITEM_SPECIAL_FLAGS, itemBytesFor, itemExpiryMs, itemFlags, itemInlineAt, itemInlineLength,
@@ -25,6 +26,7 @@ import {
   copyValue, isIndirect, isPaged, itemFootprint, statedCount, valueLength,
 } from "../memory/itemStatus";
 import { sampleRead } from "../memory/keySample";
+import { isCollection } from "../memory/packed";
 import { PAGE_LIST_HEADER } from "../memory/pages";
 import { isInStagingArea, releaseTemporary } from "../memory/stagingArea";
 import { isStub, stubLength } from "../memory/stub";
@@ -34,8 +36,9 @@ import { EVENTS_ALL, EVENTS_GENERIC } from "../table/events";
 import { evictionWatermark } from "../table/evictionWatermark";
 import { countWaiters } from "../table/waiters";
 import { onHit } from "../policy/policy";
+import { buildCost } from "../collection/build";
 import {
-  elementCount, isTreeOpen, openCollection, openEmpty, openValue, packedLength,
+  elementCount, isTreeOpen, openCollection, openEmpty, openSizeOfTree, openValue, packedLength,
 } from "../collection/collection";
 import {
   added, isChanged, limitLength, operationCount, readOperations, removed,
@@ -53,21 +56,24 @@ import {
 } from "./context";
 import { notify, notifyChange, raisesEvents, resetEventName } from "./events";
 import { isInScope, valueBytesLimit } from "./limits";
-import { OUTCOME_CONFLICT, OUTCOME_ON_DISK, OUTCOME_REFUSED, REFUSAL_KEY } from "./outcome";
+import {
+  OUTCOME_CONFLICT, OUTCOME_ON_DISK, OUTCOME_OVER_BUDGET, OUTCOME_REFUSED, REFUSAL_KEY,
+} from "./outcome";
 import { argumentAt, argumentCount, argumentHash, argumentLength, setArgumentHash } from "./parser";
 import { addToReadSet, closeReadSet, hasRoomInReadSet } from "./readSet";
 import { fail, failWithNumber, replyBulk, reserveBulk } from "./reply";
 import { IS_INTERNAL, LOOKS_UP, OPENS_ONCE, WRITES, firstKey, rowFlags } from "./table";
 import {
   CORRUPT, Entry, IS_REVEALED, IS_WHOLE, IS_WRITTEN, PACKED_OPERATIONS_MAX, PASSES_MAX,
-  adoptCurrent, checkResult, countPasses, currentWitness, editEntry, entryOf, failTooLarge,
-  isCurrent, lookUpKey, markChanged, newStagedItem, openStored, readEntry, resume, setItem,
-  stageValue,
+  adoptCurrent, chargeRemoval, checkResult, countPasses, currentWitness, editEntry, entryOf,
+  failTooLarge, isCurrent, lookUpKey, markChanged, newStagedItem, openStored, readEntry, resume,
+  setItem, stageValue,
 } from "./transaction";
 import {
   FOREIGN_ADDED, FOREIGN_COUNT, FOREIGN_DATA_AT, FOREIGN_DATA_LENGTH, FOREIGN_EXPIRY, FOREIGN_KEY,
-  FOREIGN_KIND, FOREIGN_LENGTH, FOREIGN_REMOVED, FOREIGN_STATE, FOREIGN_WAITERS, KEY_ABSENT,
-  KEY_IN_MEMORY, KEY_ON_DISK, MODE_LIMITS, W_ARENA, W_ARENAS, W_FOREIGN, W_REFUSAL,
+  FOREIGN_KIND, FOREIGN_LENGTH, FOREIGN_REMOVED, FOREIGN_STATE, FOREIGN_WAITERS, FOREIGN_WORK,
+  KEY_ABSENT, KEY_IN_MEMORY, KEY_ON_DISK, KEY_TREE_OPEN, MODE_IN_TURN, MODE_LIMITS, WORK_SLICE,
+  W_ARENA, W_ARENAS, W_FOREIGN, W_REFUSAL,
 } from "./workspace";
 
 /** Copies the value of this version to `to`, if the host has read it from the disk tier. */
@@ -91,10 +97,11 @@ const REVEALS: u32 = 16;
 /** The operations of `serveForeignKey`. */
 const OPEN: u32 = 0;
 const GET_VALUE: u32 = 1;
-const PUT: u32 = 2;
-const EDIT: u32 = 3;
-const EXPIRE: u32 = 4;
-const REMOVE: u32 = 5;
+const OPEN_TREE: u32 = 2;
+const PUT: u32 = 3;
+const EDIT: u32 = 4;
+const EXPIRE: u32 = 5;
+const REMOVE: u32 = 6;
 
 /** The state of the open key. The expiry is in Unix ms; it is 0 if there is none. */
 export let exists: bool = false;
@@ -116,7 +123,7 @@ let keyAt: u32 = 0;
 let keyLength: u32 = 0;
 let hash: u64 = 0;
 /** The selected key's arena, or -1 if it is this one. */
-let foreignArena: i32 = -1;
+export let foreignArena: i32 = -1;
 let item: u32 = 0;
 let entry: Entry = changetype<Entry>(0);
 /** Without the staging area, a command looks its key up once, and its write depends on that. */
@@ -345,16 +352,13 @@ export function openContents(type: u32, isWhole: bool): void {
   assert(!exists || kind == type);
   let isValid = true;
   if (!exists) openEmpty(type, scratchAt());
-  else if (foreignArena >= 0) isValid = openValue(type, value(), length());
+  else if (foreignArena >= 0) isValid = openForeign(type, isWhole);
   else if (
     isInStagingArea(residentItem()) || isTree(item) || isWhole || length() <= packedBytesMax
   ) {
     isValid = openCollection(item, scratchAt());
   } else {
-    if (isStaging && !isCurrent(entry)) interrupt(OUTCOME_CONFLICT);
-    checkResult(openStored(hash, keyAt, keyLength));
-    item = current;
-    if (isStaging) entry.item = item;
+    buildStored();
   }
   if (!isValid) fail(CORRUPT);
   charge(0);
@@ -363,6 +367,25 @@ export function openContents(type: u32, isWhole: bool): void {
   if (!isStaging && argumentCount < PASSES_MAX) return;
   countPasses(stagedEntry(), type, argumentCount);
   item = entry.item;
+}
+
+/** Opens the stored collection, which is large and packed, and makes it a tree if it can be one. */
+function buildStored(): void {
+  if (!hasMode(MODE_IN_TURN) && buildCost(length(), statedCount(item)) > WORK_SLICE) {
+    interrupt(OUTCOME_OVER_BUDGET);
+  }
+  if (isStaging && !isCurrent(entry)) interrupt(OUTCOME_CONFLICT);
+  checkResult(openStored(hash, keyAt, keyLength));
+  item = current;
+  if (isStaging) entry.item = item;
+}
+
+/** A tree stays in its arena, where `elements.ts` asks for single elements. */
+function openForeign(type: u32, isWhole: bool): bool {
+  if (!isWhole && length() > packedBytesMax) ask(OPEN_TREE, type, 0, 0, 0);
+  if (word(W_FOREIGN + FOREIGN_STATE) != KEY_TREE_OPEN) return openValue(type, value(), length());
+  openSizeOfTree(type, length(), statedSize());
+  return true;
 }
 
 function beginWriting(): void {
@@ -428,6 +451,9 @@ function setExpiry(expiry: u64): void {
     return;
   }
   residentItem();
+  // Only a tree can record a new expiry without its elements.
+  const isPacked = isCollection(kind) && !isTree(item);
+  if (isPacked && length() > packedBytesMax && !isInStagingArea(item)) buildStored();
   if (isStaging) {
     markChanged(entry);
     entry.expiryMs = expiry;
@@ -458,7 +484,8 @@ function removeValue(): void {
   if (foreignArena >= 0) {
     ask(REMOVE, 0, 0, 0, 0);
   } else if (isStaging) {
-    setItem(stagedEntry(), 0, IS_WRITTEN | IS_WHOLE);
+    chargeRemoval(stagedEntry());
+    setItem(entry, 0, IS_WRITTEN | IS_WHOLE);
   } else {
     if (!isLookedUp) lookUpKey(hash, keyAt, keyLength);
     checkResult(storeRemoval(hash, keyAt, keyLength));
@@ -522,7 +549,7 @@ function editValue(type: u32, at: u32, bytes: u32): void {
 function ask(operation: u32, option: u32, at: u32, bytes: u32, expiry: u64): void {
   const response = workspace + W_FOREIGN;
   const arena = u32(foreignArena);
-  charge(4 + (bytes >> 9));
+  chargeBytes(bytes);
   if (bytes > scratchEnd() - scratchAt()) unreachable();
   send(arena, response + FOREIGN_KEY, keyAt, keyLength);
   send(arena, scratchAt(), at, bytes);
@@ -534,7 +561,8 @@ function ask(operation: u32, option: u32, at: u32, bytes: u32, expiry: u64): voi
   );
   if (hadStaged) noteWrite(true);
   takeFrom(arena, response, response, FOREIGN_KEY);
-  if (operation > GET_VALUE) return;
+  charge(load<u32>(response, FOREIGN_WORK));
+  if (operation > OPEN_TREE) return;
   const dataBytes = load<u32>(response, FOREIGN_DATA_LENGTH);
   chargeBytes(dataBytes);
   takeFrom(arena, scratchAt(), load<u32>(response, FOREIGN_DATA_AT), dataBytes);
@@ -566,13 +594,16 @@ export function serveForeignKey(
   if (operation != PUT && operation != REMOVE) find(operation == OPEN ? option : AGAIN);
   if (operation == PUT) putValue(option, scratchAt(), bytes, expiry);
   else if (operation == EDIT) editValue(option, operations, bytes);
+  else if (operation == OPEN_TREE) openContents(option, false);
   else if (operation == EXPIRE) setExpiry(expiry);
   else if (operation == REMOVE) removeValue();
   store<u32>(response, 0, FOREIGN_DATA_LENGTH);
   store<u32>(response, addedCount, FOREIGN_ADDED);
   store<u32>(response, removedCount, FOREIGN_REMOVED);
   store<u32>(response, editedCount, FOREIGN_COUNT);
-  if (operation <= GET_VALUE) describe(response, operation == GET_VALUE);
+  if (operation <= OPEN_TREE) describe(response, operation == GET_VALUE);
+  if (operation == OPEN_TREE && isTreeOpen) store<u32>(response, KEY_TREE_OPEN, FOREIGN_STATE);
+  store<u32>(response, spent, FOREIGN_WORK);
 }
 
 /** A small value comes along, which costs less than another request. */

@@ -11,7 +11,7 @@ import { MESSAGE_BYTES_MAX } from "../base/wire";
 import { chargeBudget } from "../base/workBudget";
 import { parseLongString, stringAt } from "../memory/packed";
 import { takeFrom } from "./arenas";
-import { charge, hasMode, interrupt, setWord, word, workspace } from "./context";
+import { chargeBytes, hasMode, interrupt, setWord, word, workspace } from "./context";
 import { writeDouble } from "./floats";
 import { OUTCOME_FAILED, OUTCOME_NOT_NOW } from "./outcome";
 import { MODE_RESP3, W_ARENA, W_ERROR_AT, W_REPLY_BYTES, W_TEXT } from "./workspace";
@@ -73,7 +73,8 @@ function hasRoom(bytes: u32): bool {
 
 function makeRoom(): void {
   if (!maySpill) interrupt(OUTCOME_NOT_NOW);
-  charge(0);
+  // The host copies the bytes into a buffer that grows.
+  chargeBytes(2 * (next - start));
   if (!spill(next - start)) fail("ERR the reply would be too large; ask for fewer values");
   next = start;
 }

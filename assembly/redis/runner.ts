@@ -65,9 +65,10 @@ import {
   nextEntry, resume, tryResume,
 } from "./transaction";
 import {
-  ARGUMENTS_BYTES, MODE_ALONE, MODE_CLUSTER, MODE_CONDITIONAL, MODE_LIMITS, MODE_READS, MODE_WRITES,
-  NO_KEY, RUN_ARGUMENTS_BYTES, SEVERAL_SLOTS, W_ARENA, W_ARENAS, W_HITS, W_KEY_ARENA, W_MISSES,
-  W_REFUSAL, W_ROW, W_RUN_ARGUMENTS, W_TEXT, W_UNSHARDED, W_WORK,
+  ARGUMENTS_BYTES, MODE_ALONE, MODE_CLUSTER, MODE_CONDITIONAL, MODE_IN_TURN, MODE_LIMITS,
+  MODE_READS, MODE_WRITES, NO_KEY, RUN_ARGUMENTS_BYTES, SEVERAL_SLOTS, W_ARENA, W_ARENAS,
+  W_HAS_BUILT, W_HITS, W_KEY_ARENA, W_MISSES, W_REFUSAL, W_ROW, W_RUN_ARGUMENTS, W_TEXT,
+  W_UNSHARDED, W_WORK,
 } from "./workspace";
 
 /** Whether the transaction may use the key with this name on this node. */
@@ -116,6 +117,7 @@ export function join(mode: u32, now: f64): void {
   // For the error of a key whose command runs in another arena.
   openReplies(REPLY_BYTES_ENOUGH);
   beginTransaction();
+  setWord(W_HAS_BUILT, 0);
   isServing = false;
   largeTable = 0;
 }
@@ -276,7 +278,7 @@ export function runStaged(work: u32): u32 {
 }
 
 export function begin(mode: u32, now: f64): void {
-  prepare(mode, now, false);
+  prepare(mode | MODE_IN_TURN, now, false);
 }
 
 /**
@@ -284,7 +286,7 @@ export function begin(mode: u32, now: f64): void {
  * that of `begin` in its RESP version, MODE_WRITES and MODE_CONDITIONAL.
  */
 export function run(at: u32, end: u32, mode: u32, work: u32): u32 {
-  setMode(mode);
+  setMode(mode | MODE_IN_TURN);
   openOutbox(REPLY_BYTES);
   openReplies(REPLY_BYTES_ENOUGH, true);
   startBudget(work);

@@ -9,7 +9,7 @@ import { copyVectors } from "../base/bytes";
 import { packedBytesMax } from "../base/layout";
 import { refreshReadOnlyStatus } from "../base/readOnly";
 import { STATUS_CORRUPT, STATUS_OK, STATUS_TOO_LARGE } from "../base/wire";
-import { resetBudget, spent } from "../base/workBudget";
+import { spent } from "../base/workBudget";
 import { sealFull } from "../memory/allocator";
 import { pin, unpin } from "../memory/epoch";
 import { isGateClosed } from "../memory/exclusiveSection";
@@ -21,20 +21,20 @@ import { clearBlockedEpoch } from "../memory/pendingItem";
 import { followQuotas } from "../memory/quota";
 import { allocateBlock, blockBytes, freeBlock, isInStagingArea } from "../memory/stagingArea";
 import { isStub } from "../memory/stub";
-import { HEAD_BYTES } from "../memory/treeNode";
+import { HEAD_BYTES, isTree, retireCost } from "../memory/treeNode";
 import { floorVersion, readClearVersion } from "../memory/version";
 import { readFeedConsumers } from "../table/feed";
 import { setLookupHint } from "../table/table";
 import { beginBatch, endBatch } from "../policy/policy";
-import { buildTree, prepareBuild } from "../collection/build";
+import { buildCost, buildTree, prepareBuild } from "../collection/build";
 import {
   elementCount, isTreeOpen, packInScratch, packedLength, useBuiltTree,
 } from "../collection/collection";
 import {
-  applyOperation, hasOperation, isChanged, largestOperand, operationCount, operationsAt,
-  operationsEnd, readOperations, rewindOperations,
+  applyOperation, hasOperation, isChanged, operationCount, operationsAt, operationsEnd,
+  readOperations, rewindOperations,
 } from "../collection/operations";
-import { largestElement, packedAt, packedEnd, passCost } from "../collection/packedCollection";
+import { packedAt, packedEnd, passCost } from "../collection/packedCollection";
 import { writeHead } from "../collection/tree";
 import {
   UPDATE_OK, beginStagedUpdate, freeReplacedNodes, updateResult,
@@ -47,7 +47,8 @@ import { keyAt, keyLength } from "../commands/request";
 import { scratchAt } from "../commands/response";
 import { CONFLICT, NO_MEMORY, WRITTEN, current, entryAt, lookUp, present } from "../commands/write";
 import {
-  allocated, charge, chargeBytes, clearStagingArea, interrupt, refuseWithStatus, word,
+  allocated, charge, chargeBytes, clearStagingArea, interrupt, refuseWithStatus, requireBudget,
+  setWord,
 } from "./context";
 import {
   findOrAdd, firstRecord, newDictionary, nextRecord, recordHash, recordKeyAt, recordKeyLength,
@@ -55,7 +56,7 @@ import {
 import { valueBytesLimit } from "./limits";
 import { OUTCOME_CLEANED, OUTCOME_CONFLICT, OUTCOME_STAGING_FULL, OUTCOME_WAIT } from "./outcome";
 import { fail, failWithNumber } from "./reply";
-import { W_STAGING_BYTES_MAX } from "./workspace";
+import { W_HAS_BUILT } from "./workspace";
 
 export const CORRUPT = "ERR the stored collection is corrupt";
 
@@ -124,13 +125,15 @@ export let isPinned: bool = false;
 let pins: u32 = 0;
 /** Since the lane was pinned. */
 let lookups: u32 = 0;
-/** The operations that would be repeated after a `pause`. */
-let stagedOperations: u32 = 0;
+/** The work of the edits that would be repeated after a `pause`. */
+let stagedWork: u32 = 0;
+let hasRemovedTree: bool = false;
 
 @inline
 export function beginTransaction(): void {
   clearStagingArea();
-  entries = stagedOperations = 0;
+  entries = stagedWork = 0;
+  hasRemovedTree = false;
 }
 
 /** Pins the lane. Returns false if another lane stays in the exclusive section. */
@@ -160,9 +163,9 @@ export function resume(): void {
   if (!isPinned && !tryResume()) interrupt(OUTCOME_WAIT);
 }
 
-/** Unpins the lane, so that others need not wait. Returns the operations that this may repeat. */
+/** Unpins the lane, so that others need not wait. Returns the work that this may repeat. */
 export function pause(): u32 {
-  if (!isPinned) return stagedOperations;
+  if (!isPinned) return stagedWork;
   isPinned = false;
   endBatch(lookups);
   lookups = 0;
@@ -170,7 +173,7 @@ export function pause(): u32 {
   cleanIncrementally();
   sealFull();
   unpin();
-  return stagedOperations;
+  return stagedWork;
 }
 
 /** `lookUp` for a command, which the policies count as a request. */
@@ -273,16 +276,16 @@ function refresh(entry: Entry): void {
 }
 
 /**
- * Opens the collection that `lookUp` has found, and makes it a tree if it is large. That is not
- * charged, or a user with a small budget could never read it. Returns a result like `change`.
+ * Opens the collection that `lookUp` has found, and makes it a tree if it is large. Returns a
+ * result like `change`. The host repeats a transaction that has built a tree and then exceeds its
+ * budget, or a user with a small budget could never read the collection.
  */
 export function openStored(hash: u64, keyAt: u32, keyLength: u32): u32 {
   const version = currentVersion();
-  const spentBefore = spent;
   while (current != 0 && itemVersion(current) == version && !isStub(current)) {
     const result = openCurrent(hash);
     if (result != CONFLICT) return result;
-    resetBudget(spentBefore);
+    setWord(W_HAS_BUILT, 1);
     lookUp(hash, keyAt, keyLength);
   }
   return CONFLICT;
@@ -342,9 +345,12 @@ function stageCollection(type: u32): u32 {
   return head;
 }
 
-/** A staged leaf need not fit in a segment, but an edit makes several copies of it. */
-function fitsStagedLeaf(elementBytes: u32): bool {
-  return elementBytes <= word(W_STAGING_BYTES_MAX) >> 4;
+/** Charges for the tree that the commit will free. One is exempt, so any key can be removed. */
+export function chargeRemoval(entry: Entry): void {
+  const isUsable = entry.item != 0 && (entry.state & IS_WHOLE) == 0 && entry.pins == pins;
+  if (!isUsable || !isTree(entry.item)) return;
+  if (hasRemovedTree) charge(retireCost(entry.item));
+  hasRemovedTree = true;
 }
 
 /**
@@ -354,7 +360,7 @@ function fitsStagedLeaf(elementBytes: u32): bool {
 export function countPasses(entry: Entry, type: u32, passes: u32): void {
   const total = min<u32>((entry.state >> PASSES_SHIFT) + PASSES_PER_COMMAND + passes, PASSES_MAX);
   entry.state = (entry.state & ((1 << PASSES_SHIFT) - 1)) | (total << PASSES_SHIFT);
-  if (total < PASSES_MAX || !fitsStagedLeaf(largestElement)) return;
+  if (total < PASSES_MAX) return;
   chargeBytes(packedLength());
   packInScratch(scratchAt());
   beginStagedUpdate();
@@ -363,12 +369,10 @@ export function countPasses(entry: Entry, type: u32, passes: u32): void {
 
 /** Applies the operations to the open collection. With `mayBuild`, a large one becomes a tree. */
 function applyStaged(type: u32, mayBuild: bool): void {
-  const fitsLeaves = fitsStagedLeaf(largestOperand);
-  if (!isTreeOpen || !fitsLeaves) {
+  if (!isTreeOpen) {
     chargeBytes(packedLength());
     packInScratch(scratchAt());
   }
-  mayBuild = mayBuild && fitsLeaves && fitsStagedLeaf(largestElement);
   beginStagedUpdate();
   for (rewindOperations(); hasOperation(); freeReplacedNodes(false)) {
     if (mayBuild && !isTreeOpen && packedLength() > packedBytesMax) mayBuild = buildStaged(type);
@@ -385,7 +389,7 @@ function applyStaged(type: u32, mayBuild: bool): void {
  */
 function buildStaged(type: u32): bool {
   if (!prepareBuild(type, packedEnd, scratchEnd())) return false;
-  charge(elementCount());
+  requireBudget(buildCost(packedLength(), elementCount()));
   if (buildTree(0)) useBuiltTree();
   else if (updateResult != UPDATE_OK) interrupt(OUTCOME_STAGING_FULL);
   return isTreeOpen;
@@ -395,12 +399,16 @@ function buildStaged(type: u32): bool {
 export function editEntry(entry: Entry, type: u32): void {
   const lengthBefore = packedLength();
   const wasTree = isTreeOpen;
+  const spentBefore = spent;
   applyStaged(type, operationCount > PACKED_OPERATIONS_MAX);
   if (!isChanged) return;
   if (packedLength() > max<u32>(valueBytesLimit(), lengthBefore)) failTooLarge();
   const item = stageCollection(type);
   const isEdit = wasTree && isTreeOpen && item != 0 && (entry.state & IS_WHOLE) == 0;
-  if (isEdit) keepOperations(entry);
+  if (isEdit) {
+    keepOperations(entry);
+    stagedWork += spent - spentBefore;
+  }
   setItem(entry, item, IS_WRITTEN | (isEdit ? 0 : IS_WHOLE));
   freeReplacedNodes(true);
 }
@@ -418,5 +426,4 @@ function keepOperations(entry: Entry): void {
   copyVectors(entry.operationsAt + kept, operationsAt, bytes - kept);
   entry.operationBytes = bytes;
   entry.operationCount += operationCount;
-  stagedOperations += operationCount;
 }

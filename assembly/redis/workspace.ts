@@ -4,6 +4,7 @@
  * see an overrun. The large staging area, for the lane in the exclusive section, follows the last
  * workspace.
  */
+import { STAGING_AREA_AT, STAGING_AREA_BYTES } from "../base/layout";
 
 /** The words that the host sets when it attaches. */
 export const W_ARENA: u32 = 0;
@@ -48,6 +49,8 @@ export const W_COSTLIEST_KEY_LENGTH: u32 = 88;
 export const W_KEY_ARENA: u32 = 92;
 /** With OUTCOME_UNCHANGED: the id of the CALL. */
 export const W_REQUEST_ID: u32 = 96;
+/** Whether the transaction has built the tree of a stored collection. */
+export const W_HAS_BUILT: u32 = 100;
 export const W_ROW_COUNT: u32 = 104;
 /** The position of the scratch space, which takes the data of W_FOREIGN. */
 export const W_SCRATCH_AT: u32 = 108;
@@ -89,7 +92,7 @@ export const SLOT_RELAYED: u32 = 2;
  *
  *   0 data u32 | 4 its length u32 | 8 kind u32 | 12 state of the key u32 | 16 expiry u64
  *   24 length u32 | 28 count u32 | 32 added u32 | 36 removed u32 | 40 waiters u32
- *   64 the request's stored key
+ *   44 work u32 | 64 the request's stored key
  */
 export const W_FOREIGN: u32 = 64 << 10;
 export const FOREIGN_DATA_AT: u32 = 0;
@@ -102,10 +105,13 @@ export const FOREIGN_COUNT: u32 = 28;
 export const FOREIGN_ADDED: u32 = 32;
 export const FOREIGN_REMOVED: u32 = 36;
 export const FOREIGN_WAITERS: u32 = 40;
+export const FOREIGN_WORK: u32 = 44;
 export const FOREIGN_KEY: u32 = 64;
 export const KEY_ABSENT: u32 = 0;
 export const KEY_IN_MEMORY: u32 = 1;
 export const KEY_ON_DISK: u32 = 2;
+/** Its tree is the open collection of its arena. */
+export const KEY_TREE_OPEN: u32 = 3;
 
 /** See `limits.ts`. */
 export const W_LIMITS: u32 = 132 << 10;
@@ -118,8 +124,8 @@ export const RUN_ARGUMENTS_BYTES: u32 = 64 << 10;
 /** The input of `serve`, which the host divides further. */
 export const W_INPUT: u32 = 1 << 20;
 export const INPUT_AREA_BYTES: u32 = 2044 << 10;
-export const W_STAGING_AREA: u32 = 3 << 20;
-export const STAGING_BYTES: u32 = 4092 << 10;
+export const W_STAGING_AREA: u32 = STAGING_AREA_AT;
+export const STAGING_BYTES: u32 = STAGING_AREA_BYTES;
 /** The last WAITERS_BYTES of WORKSPACE_BYTES; see `table/waiters.ts`. */
 export const W_WAITERS: u32 = 7 << 20;
 
@@ -152,3 +158,5 @@ export const MODE_BLOCKS: u32 = 1 << 14;
 export const MODE_RANGES: u32 = 1 << 15;
 /** Even a blind write depends on what was read: it is part of a script, or keys are watched. */
 export const MODE_CONDITIONAL: u32 = 1 << 16;
+/** The transaction has a turn in the fair queue, so it may build a tree of any size. */
+export const MODE_IN_TURN: u32 = 1 << 17;

@@ -172,7 +172,7 @@ export interface Core {
 // biome-ignore format: a table
 const LINKED = [
   'receive', 'send', 'join', 'expectKey', 'prefetchExpected', 'runForwarded', 'serveForeignKey',
-  'takeStep',
+  'takeStep', 'serveForeignTree',
 ];
 
 type EventArguments = [number, number, number, number, number, number];

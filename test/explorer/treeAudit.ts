@@ -18,6 +18,13 @@ function hashOf(element: Uint8Array): bigint {
   return hash;
 }
 
+/** The entries of a tree from left to right. In a list, `order` has the labels of their leaves. */
+interface Entries {
+  readonly keys: bigint[];
+  readonly order: bigint[];
+  readonly contents: Uint8Array[];
+}
+
 class TreeAudit {
   readonly problems: string[] = [];
   readonly #map: ArenaMap;
@@ -56,18 +63,19 @@ class TreeAudit {
     const word = (name: string): number => this.#view.getUint32(field(name), true);
     const isList = this.#bytes[at + this.#map.constant('ITEM_KIND')] === TYPE_LIST;
     this.#nodeBytes = 0;
+    const chunks = this.#entriesOf(word('CHUNK_ROOT'));
     for (const root of [word('ROOT'), word('SCORE_ROOT')].filter((node) => node !== 0)) {
-      const [keys, elements]: [bigint[], Uint8Array[]] = [[], []];
-      this.#walk(root, keys, elements);
-      const isInOrder = keys.slice(1).every((next, n) => {
-        return isList ? next === (keys[n] ?? 0n) + 1n : next >= (keys[n] ?? 0n);
-      });
+      const { keys, contents } = this.#entriesOf(root);
+      const unused = new Map(chunks.keys.map((it, n) => [it, chunks.contents[n] as Uint8Array]));
+      const elements = contents.map((entry) => this.#elementOf(entry, unused));
+      const hasHashes = !isList || elements.every((element, n) => hashOf(element) === keys[n]);
       const length = elements.reduce((sum, element) => sum + element.length, 4);
       const digest = elements.reduceRight(
         (sum, element) => BigInt.asUintN(64, sum * (isList ? DIGEST_BASE : 1n) + hashOf(element)),
         0n,
       );
-      this.#expect(`order of "${key}"`, isInOrder, true);
+      this.#expect(`hashes of "${key}"`, hasHashes, true);
+      this.#expect(`unused chunks of "${key}"`, unused.size, 0);
       this.#expect(`count of "${key}"`, word('COUNT'), elements.length);
       this.#expect(`length of "${key}"`, word('LENGTH'), length);
       this.#expect(`digest of "${key}"`, this.#view.getBigUint64(field('DIGEST'), true), digest);
@@ -75,7 +83,32 @@ class TreeAudit {
     this.#expect(`node bytes of "${key}"`, nodeBytes, this.#nodeBytes);
   }
 
-  #walk(node: number, keys: bigint[], elements: Uint8Array[]): void {
+  #entriesOf(root: number): Entries {
+    const found: Entries = { keys: [], order: [], contents: [] };
+    if (root !== 0) this.#walk(root, found);
+    const isInOrder = found.order.every((next, n) => next >= (found.order[n - 1] ?? 0n));
+    this.#expect(`order below ${root}`, isInOrder, true);
+    return found;
+  }
+
+  /** Takes the chunks of a reference out of `unused`, and joins them. */
+  #elementOf(entry: Uint8Array, unused: Map<bigint, Uint8Array>): Uint8Array {
+    const at = entry.byteOffset;
+    if (this.#view.getBigInt64(at, true) !== -1n) return entry;
+    const parts: Uint8Array[] = [];
+    let left = this.#view.getUint32(at + 40, true);
+    for (let key = this.#view.getBigUint64(at + 8, true); left > 0 && unused.has(key); key++) {
+      const part = unused.get(key) as Uint8Array;
+      unused.delete(key);
+      parts.push(part);
+      left -= part.length;
+    }
+    this.#expect(`missing bytes of the element at ${at}`, left, 0);
+    return Buffer.concat(parts);
+  }
+
+  #walk(node: number, found: Entries): void {
+    const { keys, order, contents } = found;
     if (this.#isDead.get(node) !== false || this.#reached.has(node)) {
       this.problems.push(`node ${node} is reachable, but dead, freed or shared`);
       return;
@@ -85,18 +118,21 @@ class TreeAudit {
     const entries = this.#view.getUint16(node + this.#map.constant('NODE_ENTRIES'), true);
     const first = node + this.#map.constant('NODE_HEADER_BYTES');
     const isLeaf = this.#bytes[node + this.#map.constant('NODE_LEVEL')] === 0;
+    const flags = this.#bytes[node + this.#map.constant('NODE_FLAGS')];
+    const hasLabel = flags === this.#map.constant('NODE_OF_LIST');
     for (let index = 0, start = first + 10 * entries; index < entries; index++) {
       if (isLeaf) {
         const end =
           first + 10 * entries + this.#view.getUint16(first + 8 * entries + 2 * index, true);
         keys.push(this.#map.long(first + 8 * index));
-        elements.push(this.#bytes.subarray(start, end));
+        order.push(this.#map.long(hasLabel ? node + this.#map.word(node) - 8 : first + 8 * index));
+        contents.push(this.#bytes.subarray(start, end));
         start = end;
         continue;
       }
       const [slot, before] = [first + 16 * index, keys.length];
-      this.#walk(this.#map.word(slot + 8), keys, elements);
-      this.#expect(`first key below ${node}`, this.#map.long(slot), keys[before]);
+      this.#walk(this.#map.word(slot + 8), found);
+      this.#expect(`first key below ${node}`, this.#map.long(slot), order[before]);
       this.#expect(`count below ${node}`, this.#map.word(slot + 12), keys.length - before);
     }
   }

@@ -1,26 +1,28 @@
 /** The commands on lists. A list is packed from left to right. */
 import {
-  EDIT_DROP_LEFT, EDIT_DROP_RIGHT, EDIT_PUSH_LEFT, EDIT_PUSH_RIGHT, EDIT_SET, TYPE_LIST,
+  EDIT_DROP_LEFT, EDIT_DROP_RIGHT, EDIT_INSERT, EDIT_PUSH_LEFT, EDIT_PUSH_RIGHT, EDIT_SET,
+  TYPE_LIST,
 } from "../../base/wire";
 import { memberAt, memberLength } from "../../memory/packed";
 import { EVENTS_LIST } from "../../table/events";
-import { elementCount } from "../../collection/collection";
+import { elementCount, isTreeOpen } from "../../collection/collection";
+import { passCost } from "../../collection/packedCollection";
 import {
   SYNTAX_ERROR, areSameArguments, atMost, choice, equalsArgument, integerArgument, integerAtLeast,
   negatableInteger, parseMultiPop, popCount, popKeysEnd, popSide, rangeFrom, rangeTo, setIndexRange,
 } from "../arguments";
 import { blockIfAllowed, checkTimeout, openFirstForPop, openForPop } from "../blocking";
-import { temporary } from "../context";
+import { charge, temporary } from "../context";
 import {
-  addArgument, addCode, addElement, addNumber, applyEdit, beginOperations, beginPacked,
-  beginReading, chargeElements, openElements, openTyped, putPacked, readRank, replyCount,
-  replyMember, replyElements,
+  addArgument, addCode, addElement, addNumber, addRangeRemoval, applyEdit, beginOperations,
+  beginPacked, beginReading, chargeElements, hashAsElement, hashAtRank, openElements, openTyped,
+  putPacked, readRank, replyCount, replyElements, replyMember,
 } from "../elements";
 import { nameEvent, notify } from "../events";
 import {
   AGAIN, READ, WRITE, editedCount, exists, expiryMs, removeElements, removeIfEvicted, selectKey,
 } from "../keyspace";
-import { argumentCount } from "../parser";
+import { argumentCount, argumentLength } from "../parser";
 import {
   beginError, fail, replyArray, replyInteger, replyNull, replyNullArray, replyOk, throwError,
 } from "../reply";
@@ -33,6 +35,11 @@ import { NO_SUCH_KEY } from "./keys";
 const ENDS = "LEFT RIGHT";
 const LEFT: u32 = 0;
 const RIGHT: u32 = 1;
+
+/** The argument that a search looks for, its hash if the list is a tree, and the direction. */
+let sought: u32 = 0;
+let soughtHash: u64 = 0;
+let isFromRight: bool = false;
 
 function addPush(end: u32): void {
   addCode(end == LEFT ? EDIT_PUSH_LEFT : EDIT_PUSH_RIGHT);
@@ -167,22 +174,48 @@ function lset(): void {
   replyOk();
 }
 
+/** Prepares to look for argument `n` in the open list. Overwrites the operations. */
+function beginSearch(n: u32, startsAtRight: bool): void {
+  sought = n;
+  isFromRight = startsAtRight;
+  if (isTreeOpen) soughtHash = hashAsElement(n);
+  else charge(4 * passCost());
+}
+
+/** The rank of the element that the search reaches after `step` others. */
+@inline
+function rankAtStep(step: u32): u32 {
+  return isFromRight ? elementCount() - 1 - step : step;
+}
+
+/** The first step from `step` on at which the search finds its element, or else `end`. */
+function nextMatch(step: u32, end: u32): u32 {
+  for (; step < end; step++) {
+    const rank = rankAtStep(step);
+    if (isTreeOpen) {
+      if (hashAtRank(rank) != soughtHash) continue;
+      charge(u32((step & 3) == 0) + (argumentLength(sought) >> 9));
+    }
+    if (isMatch(rank, sought)) break;
+  }
+  return step;
+}
+
 function linsert(): void {
   const isAfter = choice(2, "BEFORE AFTER") == 1;
-  const size = openElements(1, TYPE_LIST, READ, true);
-  let isInserted = false;
-  chargeElements(size);
-  beginPacked();
-  for (let rank: u32 = 0; rank < size; rank++) {
-    const element = readRank(rank);
-    const isPivot = !isInserted && equalsArgument(3, memberAt, memberLength);
-    if (isPivot && !isAfter) addArgument(4);
-    addElement(element);
-    if (isPivot && isAfter) addArgument(4);
-    if (isPivot) isInserted = true;
+  const size = openElements(1, TYPE_LIST, READ);
+  beginSearch(3, false);
+  const pivot = nextMatch(0, size);
+  if (pivot == size) {
+    replyInteger(-i64(size != 0));
+    return;
   }
-  if (isInserted) putPacked(1, TYPE_LIST, size + 1, expiryMs);
-  replyInteger(isInserted ? i64(size) + 1 : -i64(size != 0));
+  beginOperations();
+  addCode(EDIT_INSERT);
+  addNumber(pivot + u32(isAfter));
+  addArgument(4);
+  applyEdit();
+  replyInteger(editedCount);
 }
 
 function openRange(access: u32): u32 {
@@ -217,7 +250,30 @@ function isMatch(rank: u32, n: u32): bool {
 
 function lrem(): void {
   const count = negatableInteger(2);
-  const size = openElements(1, TYPE_LIST, READ, true);
+  const size = openElements(1, TYPE_LIST, READ);
+  if (!exists) removeIfEvicted();
+  replyInteger(isTreeOpen ? removeMatches(count, size) : rewriteWithoutMatches(count, size));
+}
+
+/** Removes each run of matches as a range, and returns the number of matches. */
+function removeMatches(count: i64, size: u32): u32 {
+  const wanted = count == 0 ? size : atMost(abs(count), size);
+  let removed: u32 = 0;
+  beginSearch(3, count < 0);
+  beginOperations();
+  for (let step: u32 = 0; removed < wanted && (step = nextMatch(step, size)) < size;) {
+    const first = step++;
+    const limit = min<u32>(size, first + wanted - removed);
+    while (step < limit && nextMatch(step, step + 1) == step) step++;
+    addRangeRemoval(isFromRight ? size - step : first - removed, step - first);
+    removed += step - first;
+  }
+  applyEdit();
+  return removed;
+}
+
+/** The same for a packed list, where each removal would be a pass of its own. */
+function rewriteWithoutMatches(count: i64, size: u32): u32 {
   chargeElements(2 * size);
   // From the right, the matches before the last `count` stay.
   let kept: i64 = min<i64>(count, 0);
@@ -234,8 +290,7 @@ function lrem(): void {
   }
   if (removed != 0 && removed == size) removeElements();
   else if (removed != 0) putPacked(1, TYPE_LIST, size - removed, expiryMs);
-  else if (!exists) removeIfEvicted();
-  replyInteger(removed);
+  return removed;
 }
 
 /** A COUNT or a MAXLEN of 0 means no limit. */
@@ -258,10 +313,10 @@ function lpos(): void {
   const wanted = count == 0 ? compared : atMost(abs(count), compared);
   const positions = temporary(wanted, 4);
   let found: u32 = 0;
-  for (let n: u32 = 0, skipped = abs(rank) - 1; n < compared && found < wanted; n++) {
-    if ((n & 63) == 63) chargeElements(64);
-    const position = rank < 0 ? size - 1 - n : n;
-    if (isMatch(position, 2) && skipped-- <= 0) store<u32>(positions + (found++ << 2), position);
+  beginSearch(2, rank < 0);
+  for (let step: u32 = 0, skipped = abs(rank) - 1; found < wanted; step++) {
+    if ((step = nextMatch(step, compared)) == compared) break;
+    if (skipped-- <= 0) store<u32>(positions + (found++ << 2), rankAtStep(step));
   }
   if (count >= 0) replyArray(found);
   else if (found == 0) replyNull();

@@ -8,7 +8,7 @@ import {
   SYNTAX_ERROR, atMost, choice, integerArgument, isWord, negatableInteger, rangeFrom, rangeTo,
   setRange, skipSpaces,
 } from "../arguments";
-import { chargeBytes, temporary } from "../context";
+import { temporary } from "../context";
 import {
   chargeElements, elementEnd, openElements, read, readRank, replyFieldValue, replyMember, setOrder,
 } from "../elements";
@@ -28,9 +28,11 @@ const FRAMING_BYTES: u32 = 6;
 /** A cursor is the top of a sort key, and small enough for a double. */
 const CURSOR_SHIFT: u64 = 12;
 const CURSOR_END: u64 = 1 << 52;
+const NO_RANK: u32 = u32.MAX_VALUE;
 
-/** A bit for each rank that `readSample` has drawn; 0 if it need not remember them. */
+/** A hash table of the ranks that `readSample` has drawn; 0 if it need not remember them. */
 let drawn: u32 = 0;
+let drawnSlots: u32 = 0;
 let sampleSize: u32 = 0;
 
 /** Prepares to draw up to `count` distinct elements of the open collection; returns how many. */
@@ -39,21 +41,28 @@ export function beginSample(count: i64): u32 {
   chargeElements(sampleSize);
   drawn = 0;
   if (sampleSize > 1 && sampleSize < elementCount()) {
-    const bytes = (elementCount() >> 3) + 1;
-    chargeBytes(bytes);
-    memory.fill(drawn = temporary(bytes), 0, bytes);
+    drawnSlots = 2 * sampleSize;
+    memory.fill(drawn = temporary(drawnSlots, 4), 0xff, drawnSlots << 2);
   }
   return sampleSize;
+}
+
+/** Adds a rank by Fibonacci hashing and linear probing. Returns false if it is there already. */
+function addDrawn(rank: u32): bool {
+  const hash: u32 = rank * 0x9e3779b9;
+  let slot = u32((u64(hash) * drawnSlots) >> 32);
+  for (; load<u32>(drawn + (slot << 2)) != NO_RANK; slot = (slot + 1) % drawnSlots) {
+    if (load<u32>(drawn + (slot << 2)) == rank) return false;
+  }
+  store<u32>(drawn + (slot << 2), rank);
+  return true;
 }
 
 /** Reads element `n` of the sample, by Floyd's algorithm (Bentley, "A sample of brilliance"). */
 export function readSample(n: u32): void {
   const highest = elementCount() - sampleSize + n;
   let rank = sampleSize == elementCount() ? n : randomBelow(highest + 1);
-  if (drawn != 0) {
-    if ((u32(load<u8>(drawn + (rank >> 3))) >> (rank & 7)) & 1) rank = highest;
-    store<u8>(drawn + (rank >> 3), load<u8>(drawn + (rank >> 3)) | u8(u32(1) << (rank & 7)));
-  }
+  if (drawn != 0 && !addDrawn(rank)) addDrawn(rank = highest);
   readRank(rank);
 }
 
@@ -168,11 +177,13 @@ function replyMatches(type: u32, pattern: u32, hasValues: bool): void {
     if (pattern != 0 && !matchesGlob(patternAt, patternEnd, memberAt, memberAt + memberLength)) {
       continue;
     }
-    store<u32>(matches + (count++ << 2), element);
+    store<u32>(matches + (count++ << 2), isTreeOpen ? rank : element);
   }
   replyArray(hasValues ? 2 * count : count);
   for (let n: u32 = 0; n < count; n++) {
-    read(load<u32>(matches + (n << 2)));
+    const match = load<u32>(matches + (n << 2));
+    if (isTreeOpen) readRank(match);
+    else read(match);
     replyMember();
     if (hasValues && type == TYPE_HASH) replyFieldValue();
     else if (hasValues) replyDoubleAsBulk(parsedScore());

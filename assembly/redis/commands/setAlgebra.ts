@@ -4,12 +4,12 @@
  */
 import { TYPE_SET, TYPE_SORTED_SET } from "../../base/wire";
 import { hashKey } from "../../memory/hash";
-import { memberAt, memberLength, parsedScore } from "../../memory/packed";
+import { compareBytes, memberAt, memberLength, parsedScore } from "../../memory/packed";
 import { isTreeOpen, packedLength } from "../../collection/collection";
 import {
   SYNTAX_ERROR, atMost, choice, doubleArgument, integerArgument, integerAtLeast, isWord,
 } from "../arguments";
-import { charge, chargeBytes, temporary } from "../context";
+import { charge, temporary } from "../context";
 import {
   findOrAdd, findRecord, firstRecord, newDictionary, nextRecord, recordKeyAt, recordKeyLength,
   sizeOf,
@@ -107,8 +107,7 @@ function isSmaller(a: u32, b: u32): bool {
 function isEntryBefore(a: u32, b: u32): bool {
   if (resultOf(a).score != resultOf(b).score) return resultOf(a).score < resultOf(b).score;
   const common = min<u32>(recordKeyLength(a), recordKeyLength(b));
-  chargeBytes(common);
-  const order = memory.compare(recordKeyAt(a), recordKeyAt(b), common);
+  const order = compareBytes(recordKeyAt(a), recordKeyAt(b), common);
   return order != 0 ? order < 0 : recordKeyLength(a) < recordKeyLength(b);
 }
 

@@ -2,15 +2,15 @@
 import { indexOf } from "../../base/bytes";
 import { TYPE_SORTED_SET } from "../../base/wire";
 import { compareMember, scoreKey } from "../../memory/packed";
-import { elementCount, isTreeOpen, rankOfScore } from "../../collection/collection";
+import { elementCount, isTreeOpen } from "../../collection/collection";
 import {
   SYNTAX_ERROR, atMost, choice, integerArgument, rangeFrom, rangeTo, setIndexRange, setRange,
   skipSpaces,
 } from "../arguments";
 import { hasMode } from "../context";
 import {
-  addElement, beginPacked, beginReading, chargeElements, openElements, putPacked, readRank,
-  replyElements,
+  addElement, beginPacked, beginReading, chargeElements, countBelowScore, openElements, putPacked,
+  readRank, replyElements,
 } from "../elements";
 import { NOT_A_NUMBER, parseDouble, parseResult } from "../floats";
 import { READ, exists } from "../keyspace";
@@ -93,7 +93,7 @@ function openRange(n: u32, query: u32): void {
     const fromKey = parseScoreBound(least, false);
     const toKey = parseScoreBound(most, true);
     openElements(n, TYPE_SORTED_SET, READ);
-    setRange(rankOfScore(fromKey, 0, 0), rankOfScore(toKey, 0, 0));
+    setRange(countBelowScore(fromKey), countBelowScore(toKey));
   } else if (query & BY_LEX) {
     checkLexBound(least);
     checkLexBound(most);

@@ -1,18 +1,18 @@
 /** The commands on single members of a sorted set, and those that pop, sample and scan. */
 import { EDIT_PUT, TYPE_SORTED_SET } from "../../base/wire";
 import { parsedScore } from "../../memory/packed";
-import { elementCount, rankOfFound } from "../../collection/collection";
+import { elementCount, isTreeOpen, rankOfFound } from "../../collection/collection";
+import { RANGE_REMOVAL_COST } from "../../collection/scoreRange";
 import {
   SYNTAX_ERROR, atMost, choice, doubleArgument, integerAtLeast, optionBit, parseMultiPop, popCount,
   popKeysEnd, popSide,
 } from "../arguments";
 import { checkTimeout, openFirstForPop } from "../blocking";
-import { hasMode, temporary } from "../context";
+import { hasMode, requireBudget, temporary } from "../context";
 import { isAdded, newDictionary } from "../dictionary";
 import {
-  addCode, addRemoval, addScored, applyEdit, beginOperations, beginReading, chargeElements,
-  findArgument, openElements, openTyped, readRank, recordOfArgument, removeArguments, replyCount,
-  replyMember,
+  addCode, addRangeRemoval, addScored, applyEdit, beginOperations, chargeElements, findArgument,
+  openElements, openTyped, readRank, recordOfArgument, removeArguments, replyCount, replyMember,
 } from "../elements";
 import { nameEvent } from "../events";
 import { READ, WRITE, addedCount, removeElements } from "../keyspace";
@@ -147,23 +147,20 @@ export function replyEntries(from: u32, count: u32, isReversed: bool, nests: boo
 
 /** Removes `count` members of the open sorted set, from the rank `from` on. */
 export function removeRanks(from: u32, count: u32): void {
-  if (count != 0 && count == elementCount()) {
+  if (count == 0) return;
+  if (count == elementCount()) {
     removeElements();
     return;
   }
-  chargeElements(count);
+  if (isTreeOpen) requireBudget(count * RANGE_REMOVAL_COST);
   beginOperations();
-  for (let rank = from; rank < from + count; rank++) {
-    readRank(rank);
-    addRemoval();
-  }
+  addRangeRemoval(from, count);
   applyEdit();
 }
 
 function popEntries(count: u32, isMax: bool, nests: bool): void {
   const from = isMax ? elementCount() - count : 0;
   replyEntries(from, count, isMax, nests);
-  beginReading(TYPE_SORTED_SET);
   nameEvent(isMax ? "zpopmax" : "zpopmin");
   removeRanks(from, count);
 }

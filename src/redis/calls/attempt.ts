@@ -192,6 +192,8 @@ export class Attempt implements ScriptHost, TransactionHost {
     // A script that has read keys at different times may have been misled.
     if (this.#deps.engine.validate() === OUTCOME.CONFLICT) return this.#resultOf(OUTCOME.CONFLICT);
     const isOverBudget = thrown instanceof OverBudgetError;
+    // The next attempt finds the tree, and so has more of its budget left.
+    if (isOverBudget && this.#deps.engine.hasBuiltTree) return 'stalled';
     if (isOverBudget) this.refusals.push({ rule: 'work', name: this.#name });
     const prefix = thrown instanceof CallAborted ? '' : 'ERR internal error: ';
     const text = isOverBudget

@@ -14,7 +14,7 @@ import type { StoreLane } from '../../store/lane.js';
 import { copyShared } from '../../store/sharedMemoryCopy.js';
 import { ROWS } from './commandTable.js';
 import type { KeyspaceCommand } from './redisCommand.js';
-import { INTERRUPTED, MODE, OUTCOME, RUN_REPLY_AT, W, Workspace } from './workspace.js';
+import { CORE_UNITS, INTERRUPTED, MODE, OUTCOME, RUN_REPLY_AT, W, Workspace } from './workspace.js';
 
 type Geometry = Pick<ArenaGeometry, 'maxValueBytes' | 'maxFrameBytes' | 'largeStagingBytes'>;
 
@@ -238,11 +238,14 @@ export class Engine {
     return this.current.word(W.REPLY_BYTES) - RUN_REPLY_AT;
   }
 
-  /**
-   * Lets other lanes free memory. Returns the operations that the next `run` may have to repeat.
-   */
+  /** Lets other lanes free memory. Returns the work that the next `run` may have to repeat. */
   pause(): number {
-    return this.current.core.pauseAll();
+    return this.current.core.pauseAll() / CORE_UNITS;
+  }
+
+  /** Whether the transaction has built the tree of a stored collection, which outlasts it. */
+  get hasBuiltTree(): boolean {
+    return this.workspaces.some((workspace) => workspace.word(W.HAS_BUILT) !== 0);
   }
 
   /** Returns DONE if all that the transaction has read was current at one instant. */

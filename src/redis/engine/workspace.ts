@@ -32,7 +32,7 @@ export const W = constants('W_', [
   'ERROR_AT', 'WORK', 'HITS', 'MISSES', 'AT', 'END', 'ROW', 'COUNT', 'KEY_AT', 'KEY_LENGTH', 'SLOT',
   'COUNTED_ROWS', 'COSTLIEST_WORK', 'COSTLIEST_ROW', 'COSTLIEST_KEY_AT', 'COSTLIEST_KEY_LENGTH',
   'LINKS', 'COUNTED', 'COUNTS', 'TABLE', 'UNSHARDED', 'SLOTS', 'LIMITS', 'INPUT', 'REFUSAL',
-  'KEY_ARENA', 'REQUEST_ID',
+  'KEY_ARENA', 'REQUEST_ID', 'HAS_BUILT',
 ]);
 
 /** The reasons for the outcome REFUSED, by `W.REFUSAL`. */

@@ -21,6 +21,8 @@ const ELEMENTS: readonly RespArgument[] = [
 ];
 /** Half of them make a collection a tree. With all, Redis still uses its compact encodings. */
 const LONG_ELEMENTS = Array.from({ length: 80 }, (_, n) => `${n}`.padEnd(100, 'x'));
+/** Too large for a leaf. Two differ only in their last chunk. */
+const LARGE_ELEMENTS = ['a'.padStart(9000, 'x'), 'b'.padStart(9000, 'x'), '4'.padEnd(4100, 'x')];
 const BAD_INTEGERS = ['', 'x', '1.5', '+1', '01', '-0', ' 1', '9223372036854775808'];
 const LARGE_INTEGERS = ['9223372036854775807', '-9223372036854775808', '4294967296', '-2147483649'];
 const PATTERNS = ['*', 'a*', '?', '[a-c]', '[^a]*', '*b', '\\a', '', '[', 'x*x', '??'];
@@ -140,6 +142,7 @@ export class Draw {
 /** Draws for collections on both sides of the size at which they become trees. */
 export class LargeDraw extends Draw {
   override element(): RespArgument {
+    if (this.chance(0.03)) return this.pick(LARGE_ELEMENTS);
     return this.chance(0.5) ? this.pick(LONG_ELEMENTS) : super.element();
   }
 

@@ -20,10 +20,13 @@ import {
 import { type CoverageGoal, type Scenario, sends } from '../scenario.js';
 import { deaths, survives } from './laneRecovery.js';
 
+/** A list's leaf with two of `ELEMENTS`. */
+const LEAF_BYTES = 112;
+
 export const TREE_ARENA = {
   memoryBytes: 310_000,
   feedBytes: 4096,
-  treeShape: { packedBytes: 64, leafBytes: 128, children: 4 },
+  treeShape: { packedBytes: 64, leafBytes: LEAF_BYTES, children: 4 },
 };
 
 const memberOf = (name: string, bytes = 30): Buffer => Buffer.from(taggedValue(name, bytes));
@@ -62,7 +65,7 @@ function nearlyFill(fixture: Fixture): void {
       n === 0
         ? { op: OP.SET, key: 'f', encoding: TYPE_LIST, value: list }
         : edit(TYPE_LIST, 'f', [REPLACE_FIRST]),
-    () => field('CURSOR_END') - field('CURSOR_NEXT') < 128,
+    () => field('CURSOR_END') - field('CURSOR_NEXT') < 2 * LEAF_BYTES,
   );
   for (const request of [setList('c'), read('c')]) fixture.run(1, request);
 }

@@ -55,6 +55,12 @@ interface Collection {
   elements: readonly Element[];
 }
 
+/** Three are too large for a leaf, and differ only in their second chunk. */
+function memberText(n: number): string {
+  if (n >= 40 && n <= 42) return `${n}`.padStart(1100, 'm');
+  return n === 0 ? '' : `m${n}`.padEnd(n % 37 === 0 ? 140 : n % 23, '.');
+}
+
 const hex = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex');
 
 const textOf = (bytes: Uint8Array): string => Buffer.from(bytes).toString('latin1');
@@ -140,7 +146,9 @@ export class CollectionRun {
   #step(collection: Collection): void {
     const { type, key, elements } = collection;
     const roll = this.#random.below(200);
-    if (roll < 110) this.#checkEdit(collection);
+    if (roll < 12 && (type === TYPE_LIST || type === TYPE_SORTED_SET))
+      this.#checkSplice(collection);
+    else if (roll < 110) this.#checkEdit(collection);
     else if (roll < 188) this.#checkQuery(collection);
     else if (roll < 191) this.#checkScan(collection);
     else if (roll < 195) this.#checkWhole(collection);
@@ -167,11 +175,10 @@ export class CollectionRun {
 
   #element({ type, hasEqualScores }: Collection): Element {
     const n = this.#random.below(this.#options.members);
-    const member = Buffer.from(n === 0 ? '' : `m${n}`.padEnd(n % 37 === 0 ? 140 : n % 23, '.'));
+    const member = Buffer.from(memberText(n));
     if (type === TYPE_SORTED_SET) return { member, score: hasEqualScores ? 0 : this.#pick(SCORES) };
     if (type !== TYPE_HASH) return { member };
-    // Rarely too large for a leaf, which makes the hash packed for a while.
-    const isLarge = n === 1 && this.#random.below(4) === 0;
+    const isLarge = n % 40 === 1 && this.#random.below(4) === 0;
     return { member, value: this.#random.bytes(isLarge ? 1500 : this.#random.below(20)) };
   }
 
@@ -216,6 +223,46 @@ export class CollectionRun {
       return texts;
     });
     assert.deepEqual(replies.map(textsOf), expected);
+  }
+
+  /** A command without its key that edits inside the elements, its reply, and their next state. */
+  #splice(collection: Collection, elements: readonly Element[]): [RespCommand, number, Element[]] {
+    const rank = this.#random.below(elements.length);
+    if (collection.type === TYPE_SORTED_SET) {
+      const count = this.#pick([1, 2, 3, 5, 20]);
+      const left = elements.toSpliced(rank, count);
+      return [['ZREMRANGEBYRANK', rank, rank + count - 1], elements.length - left.length, left];
+    }
+    const { member } = elements[rank] as Element;
+    const matches = elements.flatMap((it, n) => (Buffer.compare(it.member, member) ? [] : [n]));
+    if (this.#random.below(2) === 0) {
+      const count = this.#random.below(5) - 2;
+      const removed = count > 0 ? matches.slice(0, count) : matches.slice(count);
+      const left = elements.filter((_, n) => !removed.includes(n));
+      return [['LREM', count, member], removed.length, left];
+    }
+    const added = this.#pick([{ member }, this.#element(collection)]);
+    const side = this.#pick(['BEFORE', 'AFTER']);
+    const all = elements.toSpliced((matches[0] ?? 0) + Number(side === 'AFTER'), 0, added);
+    return [['LINSERT', side, member, added.member], all.length, all];
+  }
+
+  #checkSplice(collection: Collection): void {
+    let { elements } = collection;
+    const checks: RankCheck[] = [];
+    const most = collection.type === TYPE_LIST ? 8 : 2;
+    for (let left = this.#random.below(most); left >= 0 && elements.length > 0; left--) {
+      const [command, reply, next] = this.#splice(collection, elements);
+      checks.push([command, reply]);
+      elements = next;
+    }
+    const got = this.#query(collection, [0, 0], ...checks.map(([command]) => command));
+    if (got === undefined) return;
+    assert.deepEqual(
+      got.replies.map(plainValue),
+      checks.map(([, reply]) => reply),
+    );
+    collection.elements = elements;
   }
 
   /** Selects elements, and runs more commands. Returns undefined if the key is absent. */

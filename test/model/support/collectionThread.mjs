@@ -40,7 +40,9 @@ const bulk = (score) => (score === undefined ? NULL : `$${`${score}`.length}\r\n
 const scores = new Map();
 let listed = 0;
 for (let step = 0; step < steps; step++) {
-  const member = `${index}:${random.below(members)}`;
+  const n = random.below(members);
+  // One member of each thread is too large for a leaf.
+  const member = `${index}:${n}`.padEnd(n === 0 ? 1100 : 0);
   const roll = random.below(10);
   assert.equal(run('ZSCORE', 'z', member), bulk(scores.get(member)));
   if (roll < 4) {
@@ -51,7 +53,10 @@ for (let step = 0; step < steps; step++) {
   } else if (roll === 9) {
     set(`${index} ${step}`, new Uint8Array(random.below(3000)));
   } else if (random.below(2 * members) < listed) {
-    if (run('LPOP', 'l') !== NULL) listed--;
+    if (roll === 6) listed -= Number(run('LREM', 'l', '-1', member).slice(1));
+    else if (run('LPOP', 'l') !== NULL) listed--;
+  } else if (roll === 6) {
+    if (Number(run('LINSERT', 'l', 'AFTER', member, `${index}:1`).slice(1)) > 0) listed++;
   } else {
     run('RPUSH', 'l', member);
     listed++;

@@ -139,7 +139,31 @@ describeBuilds('a collection', (open) => {
     expect([found?.text, isTree(rig), describeKey(rig, 'k')?.count]).toEqual(['1', true, 100_000]);
   });
 
-  test('with a huge element stays packed', () => {
+  test('of the maximum size with tiny members becomes a tree', () => {
+    const rig = open({ memoryBytes: 64 * MIB, maxValueBytes: 4 + 7 * 300_000 });
+    store(rig, members(300_000, 6));
+    const names = members(300, 6, 299_800).map(({ member }) => member);
+    const [found] = transact(rig, 'k', (key) => [['SREM', key, ...names.slice(100)]]);
+    expect([found?.text, isTree(rig)]).toEqual(['100', true]);
+  });
+
+  test('takes and returns elements of many segments, in a full arena', () => {
+    const rig = open();
+    for (let n = 0; n < 200; n++) rig.set(`other ${n}`, new Uint8Array(100_000));
+    store(rig, members(300), 'k', TYPE_LIST);
+    const bytes = Buffer.from(seededRandom(seed).bytes(900_000));
+    // A chunk has 4070 bytes, of which two are the length.
+    for (const length of [4068, 4069, 8138, 8139, ...Array(20).fill(bytes.length)]) {
+      const member = bytes.subarray(0, length);
+      edit(rig, TYPE_LIST, 'k', [{ kind: 'pushLeft', member }]);
+      expect(isTree(rig)).toBe(true);
+      const [popped] = transact(rig, 'k', (key) => [['LPOP', key]]);
+      expect(popped?.text === member.toString('latin1'), replayLine('collections')).toBe(true);
+    }
+    expect(problemsOf(rig)).toEqual([]);
+  });
+
+  test('with a huge element becomes a tree', () => {
     const rig = open();
     const value = Buffer.concat([pack(TYPE_LIST, members(1, 17_000)), Buffer.alloc(200_000)]);
     value.writeUInt32LE(200_001);
@@ -147,7 +171,7 @@ describeBuilds('a collection', (open) => {
     const drops = (length: number): Operation[] =>
       Array(length).fill({ kind: 'dropRight', count: 1 });
     edit(rig, TYPE_LIST, 'k', drops(2));
-    expect([describeKey(rig, 'k')?.count, isTree(rig)]).toEqual([199_999, false]);
+    expect([describeKey(rig, 'k')?.count, isTree(rig)]).toEqual([199_999, true]);
   });
 
   test('is charged twice for its nodes, and can shrink in a full database', () => {
@@ -265,6 +289,8 @@ describeBuilds('an edit record', (open) => {
     ['a member beyond the end', TYPE_SET, [1, 2, 65]],
     ['a score that is NaN', TYPE_SORTED_SET, [1, 8, ...Array(8).fill(255)]],
     ['an unknown operation', TYPE_SORTED_SET, [3, 8, ...Array(8).fill(0)]],
+    ['a range of a set', TYPE_SET, [10, 0, 0, 0, 0, 1, 0, 0, 0]],
+    ['a range without a count', TYPE_LIST, [10, 0, 0, 0, 0]],
     ['a plain type', 0, []],
   ])('is refused with %s', (_, encoding, operations) => {
     const record = { op: OP.MERGE, key: 'k', flags: FLAG.EDIT_RECORD, version: VERSION, encoding };
@@ -273,8 +299,10 @@ describeBuilds('an edit record', (open) => {
   });
 
   test.each([
-    ['4096 operations', Array(4096).fill([7, 0, 0, 0, 0]).flat(), STATUS.OK],
-    ['4097 operations', Array(4097).fill([7, 0, 0, 0, 0]).flat(), STATUS.BAD_REQUEST],
+    ['65,536 operations', Array(65_536).fill([7, 0, 0, 0, 0]).flat(), STATUS.OK],
+    ['65,537 operations', Array(65_537).fill([7, 0, 0, 0, 0]).flat(), STATUS.BAD_REQUEST],
+    ['an insert beyond the end', [9, 45, 1, 0, 0, 1, 65], STATUS.BEHIND],
+    ['a range beyond the end', [10, 2, 0, 0, 0, 255, 255, 255, 255], STATUS.BEHIND],
     ['an index beyond the end', [8, 44, 1, 0, 0, 1, 65], STATUS.BEHIND],
   ])('for the right state with %s gets its status', (_, operations, status) => {
     const [rig, replica] = [open({ feedBytes: MIB }), open()];
@@ -285,6 +313,20 @@ describeBuilds('an edit record', (open) => {
     const header = (record.value as Uint8Array).subarray(0, 24);
     const value = Buffer.concat([header, Uint8Array.from(operations)]);
     expect(replica.run([whole, { ...record, value }])[1]?.status).toBe(status);
+  });
+
+  test('removes a range of any length, even if that replaces over 32,768 nodes', () => {
+    const options = { memoryBytes: 64 * MIB, treeShape: TINY_TREES };
+    const [rig, replica] = [open({ ...options, feedBytes: 4 * MIB }), open(options)];
+    const feed = openFeed(rig);
+    const elements = members(30_000, 5).map((element, n) => ({ ...element, score: n >> 8 }));
+    store(rig, elements, 'k', TYPE_SORTED_SET);
+    transact(rig, 'k', (key) => [['ZREMRANGEBYRANK', key, 100, -101]]);
+    replica.run([nextMerge(feed), nextMerge(feed)]);
+    expect([feed.kind, feed.valueLength]).toEqual(['edit', 24 + 9]);
+    const left = Uint8Array.from(pack(TYPE_SORTED_SET, elements.toSpliced(100, 29_800)));
+    for (const each of [rig, replica])
+      expect([describeKey(each, 'k', 999)?.packed, problemsOf(each)]).toEqual([left, []]);
   });
 
   test('has no operations in a feed that omits values', () => {

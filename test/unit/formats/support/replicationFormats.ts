@@ -13,7 +13,7 @@ import { FrameWriter } from '../../../../src/protocol/frameWriter.js';
 import { type Request, requestFrame } from '../../../../src/protocol/request.js';
 import * as wire from '../../../../src/protocol/wire.js';
 import { pack, TINY_TREES } from '../../../support/collections.js';
-import { describeKey, edit } from '../../../support/edits.js';
+import { describeKey, edit, transact } from '../../../support/edits.js';
 import type { Operation } from '../../../support/elements.js';
 import { decodeElements } from '../../../support/packedElements.js';
 import { MIB, Rig, START_MS } from '../../../support/rig.js';
@@ -124,7 +124,7 @@ function editSample(operation: Operation, meaning: unknown): Sample {
 }
 
 /** The meaning is the length of the list, and its first and last element. */
-function listSample(operation: Operation, meaning: unknown): Sample {
+function listSample(operation: Operation | string[], meaning: unknown): Sample {
   const read = (bytes: Uint8Array): unknown => {
     const rig = replica();
     rig.send(bytes);
@@ -132,10 +132,12 @@ function listSample(operation: Operation, meaning: unknown): Sample {
     const names = decodeElements(wire.TYPE_LIST, packed).map((it) => `${Buffer.from(it.member)}`);
     return [names.length, names[0], names.at(-1)];
   };
-  return {
-    ...writeSample((rig) => edit(rig, wire.TYPE_LIST, LIST.key, [operation]), meaning),
-    read,
-  };
+  const [name = '', ...rest] = Array.isArray(operation) ? operation : [];
+  const sample = writeSample((rig) => {
+    if (Array.isArray(operation)) transact(rig, LIST.key, (key) => [[name, key, ...rest]]);
+    else edit(rig, wire.TYPE_LIST, LIST.key, [operation]);
+  }, meaning);
+  return { ...sample, read };
 }
 
 const EDITS: Samples = {
@@ -146,6 +148,8 @@ const EDITS: Samples = {
   'edit: drop left': listSample({ kind: 'dropLeft', count: 2 }, [18, 'member 2', 'member 19']),
   'edit: drop right': listSample({ kind: 'dropRight', count: 2 }, [18, 'member 0', 'member 17']),
   'edit: set': listSample({ kind: 'set', index: -1, member }, [20, 'member 0', 'new']),
+  'edit: insert': listSample(['LINSERT', 'AFTER', 'member 19', 'new'], [21, 'member 0', 'new']),
+  'edit: remove range': listSample(['LREM', '1', 'member 19'], [19, 'member 0', 'member 18']),
 };
 
 export const REPLICATION_FORMATS: readonly Format[] = [

@@ -23,7 +23,7 @@ import {
 import type { StoreOptions } from '../../../../src/store/store.js';
 import { pendingReadsOf } from '../../../model/support/disk.js';
 import { canonical, pack, TINY_TREES } from '../../../support/collections.js';
-import { edit } from '../../../support/edits.js';
+import { edit, transact } from '../../../support/edits.js';
 import type { Operation } from '../../../support/elements.js';
 import { decodeElements } from '../../../support/packedElements.js';
 import { ALL_PERMISSIONS, MIB, Rig } from '../../../support/rig.js';
@@ -104,13 +104,22 @@ test.each(TYPES)('one element of the type %d costs at most 128 more bytes', (typ
 
 function writeAtRandom(rig: Rig, random: Random, type: number, key: Uint8Array): void {
   const draw = random.below(200);
-  const name = `member ${random.below(40)}`;
+  const n = random.below(40);
+  // One is too large for a leaf.
+  const name = `member ${n}`.padEnd(n === 0 ? 4200 : 0);
   const member = Buffer.from(name);
   const removal: Operation =
     type === TYPE_LIST ? { kind: 'dropLeft', count: 1 } : { kind: 'remove', member };
   const operation = draw < 60 ? removal : adding(type, name, random.below(9));
   if (draw === 0) rig.delete(key);
   else if (draw < 6) rig.call({ op: OP.TOUCH, key, ttlMs: 1 + random.below(3000) });
+  else if (draw < 30 && type === TYPE_LIST)
+    transact(rig, key, (it) => [
+      ['LINSERT', it, 'AFTER', `member ${draw}`, name],
+      ['LREM', it, -2, `member ${draw + 1}`],
+    ]);
+  else if (draw < 15 && type === TYPE_SORTED_SET)
+    transact(rig, key, (it) => [['ZREMRANGEBYRANK', it, 5, draw]]);
   else edit(rig, type, key, [operation], random.below(10) === 0 ? 5000 : undefined);
 }
 

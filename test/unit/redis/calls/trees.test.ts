@@ -73,14 +73,19 @@ test('members with one score are ranked with little work', async () => {
   expect(membersIn(reply)).toEqual(added.toSorted());
 });
 
-test('a collection with a long element stays packed and correct', async () => {
+test('a collection with a long element stays a tree', async () => {
   const { f, drain } = await start('list');
   const long = 'x'.repeat(20_000);
   expect(f.run(call('lpop k', ['rpush', 'k', long]), call('lpop k', 'lindex k -1'))).toEqual([
     '$9 element:0 :1000',
     `$9 element:1 $20000 ${long}`,
   ]);
-  expect(drain()).toEqual(['put k', 'put k']);
+  expect(drain()).toEqual(['edit k', 'edit k']);
+});
+
+test('a new expiry of a large collection that was written whole records no elements', async () => {
+  const { f, drain } = await start('hash');
+  expect([f.run(call('expire k 100')), drain()]).toEqual([[':1'], ['edit k']]);
 });
 
 test('an edit can replace the only element of a tree', async () => {

@@ -22,7 +22,7 @@ const BUDGETS = [40, 2 ** 30];
 const ELEMENTS = 5000;
 /** An iteration takes a few nanoseconds. One pass takes far more than the smaller budget pays. */
 const STEPS_PER_UNIT = 100;
-/** An element that is too long for a tree, so that its collection stays packed. */
+/** An element that is too large for a leaf. */
 const LONG = 'x'.repeat(20_000);
 
 const addSteps = (count: string): string => `${count} global.get $steps i32.add global.set $steps`;
@@ -51,28 +51,36 @@ function countingCore(): WasmModule {
   }
 }
 
-describe('on a core that counts its steps', () => {
+let counting: WasmModule;
+
+beforeAll(() => {
+  counting = countingCore();
+});
+
+describe.each([
+  ['trees', { memoryBytes: 64 * MIB }],
+  ['too few segments for trees', { memoryBytes: 160 * MIB, segmentBytes: MIB, lanes: 16 }],
+])('on a core that counts its steps, with %s', (_, options) => {
   let keyspace: TestKeyspace;
   let globals: Record<'steps' | 'charges', WebAssembly.Global>;
 
   beforeAll(() => {
-    const { handle } = new Rig({ memoryBytes: 64 * MIB }).arena;
-    const store = Store.attach({ runId: '', arenas: [{ ...handle, module: countingCore() }] });
+    const { handle } = new Rig(options).arena;
+    const store = Store.attach({ runId: '', arenas: [{ ...handle, module: counting }] });
     keyspace = new TestKeyspace(new Rig({}, 0, store));
     globals = keyspace.engine.current.core as unknown as typeof globals;
     // In place of a collection, the commands on strings get a long string and a number.
     for (const group of new Set(KEYSPACE_COMMANDS.map(({ group }) => group))) {
-      const long = fillCommand(group, `packed ${group}`, 1).map((w) => w.replace('element:', LONG));
-      keyspace.reply(fillCommand(group, `tree ${group}`, ELEMENTS));
-      if (long[0] === 'set') keyspace.reply(['set', `packed ${group}`, 1]);
-      else keyspace.reply(fillCommand(group, `packed ${group}`, ELEMENTS), long);
+      const long = fillCommand(group, `long ${group}`, 1).map((w) => w.replace('element:', LONG));
+      keyspace.reply(fillCommand(group, `short ${group}`, ELEMENTS));
+      if (long[0] === 'set') keyspace.reply(['set', `long ${group}`, 1]);
+      else keyspace.reply(fillCommand(group, `long ${group}`, ELEMENTS), long);
     }
   });
 
-  /** Makes `k` a copy of a key. Building its tree is free, so that any budget can read it. */
+  /** Makes `k` a copy of a key. The first command that needs its tree has to pay for that. */
   function copy(source: string): void {
     keyspace.reply(['copy', source, 'k', 'replace'], 'del other');
-    keyspace.reply('hget k a', 'lindex k 0', 'sismember k a', 'zscore k a');
   }
 
   function outcomeOf(words: string[], budget: number): string {
@@ -94,7 +102,7 @@ describe('on a core that counts its steps', () => {
   /** The outcomes for arguments that reach the end of the value, or elements that it lacks. */
   function outcomesOf(command: KeyspaceCommand): string[] {
     const lists = argumentListsOf(command.name, 'k').filter((w) => fitsArity(command, w.length));
-    return ['tree', 'packed'].flatMap((form) => {
+    return ['short', 'long'].flatMap((form) => {
       copy(`${form} ${command.group}`);
       return lists.flatMap((words) =>
         BUDGETS.map((budget) => `${outcomeOf(words, budget)} (${form})`),
