@@ -59,6 +59,7 @@ const BENCHES: Readonly<Record<string, Bench>> = {
   startup: { run: async (s) => (await import('./server/startup.js')).benchStartup(s) },
   import: { run: async (s) => (await import('./server/import.js')).benchImport(s) },
   collections: { run: async (s) => (await import('./server/collections.js')).benchCollections(s) },
+  charges: { run: async (s) => (await import('./core/charges.js')).benchCharges(s) },
   neighbour: { run: async (s) => (await import('./server/neighbour.js')).benchNeighbour(s) },
   'near-cache': { run: async (s) => (await import('./server/nearCache.js')).benchNearCache(s) },
   commands: { program: () => import('./commands/main.js') },
@@ -117,7 +118,7 @@ function commandLine(): Command {
     .option('--seconds <number>', 'measured time per round and scenario', positiveNumber, 3)
     .option(
       '--only <regex>',
-      'forwarding, redis-cluster, jobs, collections, import: run only workloads with such names',
+      'forwarding, redis-cluster, jobs, collections, charges, import: run only such workloads',
       (text) => new RegExp(text),
     )
     .option(

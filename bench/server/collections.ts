@@ -35,9 +35,9 @@ interface CollectionType {
   readonly name: string;
   readonly add: string;
   readonly element: (at: number) => Words;
-  /** A read and a write. The write changes the collection, but keeps its size. */
+  /** A read and some writes. A write changes the collection, but keeps its size. */
   readonly operations: readonly Operation[];
-  /** The commands that replace an element, if the write does not. */
+  /** The commands that replace an element, if the first write does not. */
   readonly rewrite?: (at: number) => Words[];
 }
 
@@ -52,6 +52,17 @@ function operation(
 ): Operation {
   return { name, command: (at, turn) => [name, ...args(at, turn)], isExpected };
 }
+
+/** Two commands in turn, of which the second restores the size. */
+function pair(name: string, first: Words, second: Words): Operation {
+  return {
+    name,
+    command: (_, turn) => (turn % 2 === 0 ? first : second),
+    isExpected: (reply) => reply !== null && reply !== 0 && reply !== -1,
+  };
+}
+
+const NEW = 'x'.repeat(ELEMENT_BYTES);
 
 const TYPES: readonly CollectionType[] = [
   {
@@ -74,6 +85,9 @@ const TYPES: readonly CollectionType[] = [
     operations: [
       operation('LINDEX', (at) => [at]),
       operation('LSET', (at, turn) => [at, text(turn)]),
+      pair('LPUSH, RPOP', ['LPUSH', NEW], ['RPOP']),
+      pair('LPUSH, LTRIM', ['LPUSH', NEW], ['LTRIM', 0, -2]),
+      pair('LINSERT, LREM', ['LINSERT', 'AFTER', text(5), NEW], ['LREM', 1, NEW]),
     ],
   },
   {
@@ -83,11 +97,7 @@ const TYPES: readonly CollectionType[] = [
     element: (at) => [text(at)],
     operations: [
       operation('SISMEMBER', (at) => [text(at)], isOne),
-      {
-        name: 'SADD, SREM',
-        command: (_, turn) => [turn % 2 === 0 ? 'SADD' : 'SREM', 'x'.repeat(ELEMENT_BYTES)],
-        isExpected: isOne,
-      },
+      pair('SADD, SREM', ['SADD', NEW], ['SREM', NEW]),
     ],
   },
   {
@@ -97,6 +107,16 @@ const TYPES: readonly CollectionType[] = [
     operations: [
       operation('ZSCORE', (at) => [text(at)]),
       operation('ZINCRBY', (at, turn) => [1 + (turn % 7), text(at)]),
+      pair('ZADD, ZPOPMIN', ['ZADD', -1, NEW], ['ZPOPMIN']),
+    ],
+  },
+  {
+    name: 'sorted set with equal scores',
+    add: 'ZADD',
+    element: (at) => [0, text(at)],
+    operations: [
+      { ...operation('ZRANK', (at) => [text(at)], Number.isInteger), name: 'tied ZRANK' },
+      { ...operation('ZINCRBY', (at) => [1, text(at)]), name: 'tied ZINCRBY' },
     ],
   },
 ];
@@ -150,7 +170,7 @@ async function compare(
   await measure(targets[0] as Target, op, size, MIN_WARM_UP_MS);
   for (let round = 0; round <= rounds; round++) {
     for (const { target, samples } of results) {
-      // There are 40 scenarios, so each gets a tenth of the time.
+      // There are 70 scenarios, so each gets a tenth of the time.
       samples.push(await measure(target, op, size, measuredMs / 10));
     }
   }
@@ -244,8 +264,8 @@ export async function benchCollections(settings: Settings): Promise<Row[]> {
     for (const type of TYPES) {
       for (const size of SIZES) {
         const operations = type.operations.filter((op) => isSelected(settings, nameOf(op, size)));
-        if (operations.length > 0) for (const target of targets) await fill(target, type, size);
         for (const op of operations) {
+          for (const target of targets) await fill(target, type, size);
           const micros = await compare(targets, op, size, settings);
           const [ours = 0, theirs = Number.NaN] = micros;
           lines.push([nameOf(op, size), ...micros.map(usText), (ours / theirs).toFixed(2)]);
