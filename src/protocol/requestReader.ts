@@ -39,6 +39,7 @@ import {
   MAX_SCAN_LIMIT,
   MAX_TTL_MS,
   MAX_U64,
+  NAMESPACE_STRONG,
   OP_AWAIT_TURN,
   OP_CLEAR,
   OP_FILL,
@@ -269,7 +270,8 @@ export class RequestReader {
     if (opcode === OP_GET && flags & FLAG_USAGE) return flags === (FLAG_USAGE | FLAG_PEEK);
     if (opcode === OP_GET && flags & (FLAG_OFFER | FLAG_FINGERPRINT))
       return flags === (FLAG_OFFER | FLAG_FINGERPRINT | FLAG_PEEK);
-    if (opcode === OP_SCAN && this.end !== this.valueAt)
+    // In the strong namespace, the value is a pattern. Otherwise it makes the scan a walk.
+    if (opcode === OP_SCAN && this.end !== this.valueAt && this.namespace !== NAMESPACE_STRONG)
       return flags === (FLAG_PEEK | FLAG_CURSOR | FLAG_LIMIT) && this.valueAt === this.keyAt;
     if (opcode === OP_GET && flags & (FLAG_VERSION | FLAG_CURSOR) && !isPeek) return false;
     if (opcode === OP_SCAN && flags & FLAG_WITH_META && !isPeek) return false;
