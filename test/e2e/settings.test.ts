@@ -71,7 +71,7 @@ beforeAll(async () => {
   await cluster.waitUntilReady();
   a = cluster.at(0);
   clients.push(...(await openClients(4)));
-  // An element of this size keeps the hash packed, so each edit is a pass over all of it.
+  // Reading an element of this size exceeds the lowest budget of work.
   await waitFor(async () =>
     expect(await call('HSET', 'hash', 'long', 'x'.repeat(1_500_000))).toBe(1),
   );
@@ -154,10 +154,7 @@ const EFFECTS: Partial<Record<SettingName, readonly [string, () => Promise<boole
   ],
   'max-work': [
     '1000',
-    async () => [
-      ...(await failOnEach('EVAL', LOOP, 0)),
-      ...(await failOnEach('HSET', 'hash', 'n', nextKey++)),
-    ],
+    async () => [...(await failOnEach('EVAL', LOOP, 0)), ...(await failOnEach('HVALS', 'hash'))],
   ],
   'slowlog-threshold': [
     '0',
