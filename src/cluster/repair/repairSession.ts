@@ -48,7 +48,7 @@ export interface RepairSessionOptions
   readonly selection: Selection;
   /** This node has the peer's selected keys from before this checkpoint. */
   readonly checkpoint?: number | undefined;
-  /** Makes the session periodic, and limits the keys that it compares in vain. */
+  /** Makes the session periodic, and limits the keys that it compares without copying any. */
   readonly maxEqualKeys?: number | undefined;
   /** Where an earlier session has stopped in the leaves that differ. */
   readonly cursor?: bigint | undefined;

@@ -289,7 +289,7 @@ test('a restored master waits for all threads and writes of the previous one', (
 describe('without a majority', () => {
   test('the survivor of two takes over, and the other must catch up when it returns', () => {
     const cluster = new Cluster('ab');
-    // As if it were frozen, `a` declares nobody dead.
+    // As if it were frozen, `a` declares no member dead.
     cluster.cut('a', false);
     cluster.node('b').view.setDown(['a']);
     expect(cluster.run(3_000)).toEqual(['a', '', 'b']);
@@ -357,7 +357,7 @@ describe('a node that stops', () => {
     return ends;
   }
 
-  test('is demoted after it has delivered, and nobody waits for its lease', () => {
+  test('is demoted after it has delivered, and no member waits for its lease', () => {
     const cluster = new Cluster();
     cluster.node('a').delivers = false;
     const ends = stop(cluster, 5_000);

@@ -187,7 +187,7 @@ class Meter {
     this.#takeRecordBytes();
   }
 
-  /** What the command costs in each of `WAYS`. */
+  /** The cost of the command in each of `WAYS`. */
   #costsOf(group: string, size: number, line: string) {
     return Object.values(WAYS).map((commandsOf) => {
       for (;;) {
