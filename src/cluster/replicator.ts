@@ -184,7 +184,7 @@ export class Replicator {
       ...deps,
       sendLocalBatch,
       isConnected: (id) => !this.#stopped && client.isConnected(id),
-      senderTo: (id) => (batch) => client.sendBatchToPeer(id, batch),
+      senderTo: (id) => client.storeOf(id).sendBatch,
     });
     this.#unsubscribe = view.onTopology(() => this.#syncWithTopology());
     this.#syncWithTopology();

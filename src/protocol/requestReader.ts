@@ -40,6 +40,7 @@ import {
   MAX_TTL_MS,
   MAX_U64,
   NAMESPACE_STRONG,
+  OFFER_FLAGS,
   OP_AWAIT_TURN,
   OP_CLEAR,
   OP_FILL,
@@ -268,8 +269,7 @@ export class RequestReader {
     const { opcode, flags } = this;
     const isPeek = (flags & FLAG_PEEK) !== 0;
     if (opcode === OP_GET && flags & FLAG_USAGE) return flags === (FLAG_USAGE | FLAG_PEEK);
-    if (opcode === OP_GET && flags & (FLAG_OFFER | FLAG_FINGERPRINT))
-      return flags === (FLAG_OFFER | FLAG_FINGERPRINT | FLAG_PEEK);
+    if (opcode === OP_GET && flags & (FLAG_OFFER | FLAG_FINGERPRINT)) return flags === OFFER_FLAGS;
     // In the strong namespace, the value is a pattern. Otherwise it makes the scan a walk.
     if (opcode === OP_SCAN && this.end !== this.valueAt && this.namespace !== NAMESPACE_STRONG)
       return flags === (FLAG_PEEK | FLAG_CURSOR | FLAG_LIMIT) && this.valueAt === this.keyAt;

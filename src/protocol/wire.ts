@@ -250,6 +250,8 @@ export const FLAG_NO_VALUE = 1 << 14;
 export const FLAG_WITH_RANK = FLAG_NO_VALUE;
 /** Modifier: do not count as an access for eviction. For the data log and peers only. */
 export const FLAG_PEEK = 1 << 15;
+/** An offer has exactly these. */
+export const OFFER_FLAGS = FLAG_PEEK | FLAG_OFFER | FLAG_FINGERPRINT;
 
 /** Optional response field: the item's version, u64. */
 export const RESPONSE_VERSION = 1 << 0;

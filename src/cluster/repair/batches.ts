@@ -140,7 +140,7 @@ export function frameFor(
 }
 
 export function offerFrame(offers: readonly Uint8Array[]): Uint8Array {
-  return frameFor(offers, wire.OP_GET, wire.FLAG_PEEK | wire.FLAG_OFFER | wire.FLAG_FINGERPRINT);
+  return frameFor(offers, wire.OP_GET, wire.OFFER_FLAGS);
 }
 
 export function noticeFrame(notices: readonly Uint8Array[]): Uint8Array {

@@ -11,7 +11,7 @@ import type { Member } from '../../topology/topology.js';
 import type { ClusterView } from '../../topology/view.js';
 
 /** A result of `ClusterView.groupsOf`: the owners that hold the data come first. */
-export type OwnerGroups = readonly (readonly Member[])[];
+export type MemberGroups = readonly (readonly Member[])[];
 
 /** A routing slot, or the first key of a range. */
 export type PartitionFilter = (partition: number | Uint8Array) => boolean;
@@ -37,7 +37,7 @@ export function selectPartitions(view: ClusterView, isSelected: PartitionFilter)
 
 export function selectByOwners(
   view: ClusterView,
-  isSelected: (groups: OwnerGroups) => boolean,
+  isSelected: (groups: MemberGroups) => boolean,
 ): Selection {
   const { placement, previousPlacement = placement } = view;
   const target = placement && representativesOf(placement);

@@ -13,7 +13,7 @@ import type { Checkpoints } from './checkpoints.js';
 import type { HashTreeCache } from './hashTreeCache.js';
 import {
   isAmong,
-  type OwnerGroups,
+  type MemberGroups,
   type PartitionFilter,
   selectByOwners,
   selectPartitions,
@@ -73,7 +73,7 @@ const CHECKPOINT_MAX_AGE_MS = 3 * 3_600_000;
 const USAGE_MAX_AGE_MS = 300_000;
 
 /** A key's in-sync owners, primary first. Those that are still receiving it are no authority. */
-export function successorsAmong([holders = []]: OwnerGroups): string[] {
+export function successorsAmong([holders = []]: MemberGroups): string[] {
   return inSyncOwners(holders).map(({ id }) => id);
 }
 

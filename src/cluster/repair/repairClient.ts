@@ -52,7 +52,7 @@ export class RepairClient {
   }
 
   /** Sends a request to a peer's store. Calls back with undefined if there is no connection. */
-  sendToPeer(id: string, request: Uint8Array, callback: ResponseCallback): void {
+  #sendToPeer(id: string, request: Uint8Array, callback: ResponseCallback): void {
     const { timers, clock, forwarder, connected } = this.#deps;
     const transport = forwarder();
     const member = connected(id);
@@ -60,8 +60,8 @@ export class RepairClient {
     else transport.request(member, request, clock.monotonicMs() + REQUEST_TIMEOUT_MS, callback);
   }
 
-  /** Like `sendToPeer`, for a batch. */
-  sendBatchToPeer(id: string, batch: Batch): void {
+  /** Like `#sendToPeer`, for a batch. */
+  #sendBatchToPeer(id: string, batch: Batch): void {
     const { timers, clock, forwarder, connected } = this.#deps;
     const transport = forwarder();
     const member = connected(id);
@@ -72,8 +72,8 @@ export class RepairClient {
 
   storeOf(id: string): StoreLink {
     return {
-      send: (request, callback) => this.sendToPeer(id, request, callback),
-      sendBatch: (batch) => this.sendBatchToPeer(id, batch),
+      send: (request, callback) => this.#sendToPeer(id, request, callback),
+      sendBatch: (batch) => this.#sendBatchToPeer(id, batch),
     };
   }
 

@@ -6,7 +6,7 @@
 import { ProgressMeter, type WorkProgress } from '../../base/progressMeter.js';
 import { hasBit, type Selection } from '../../pipeline/walk.js';
 import type { NodeContext } from '../replication/nodeContext.js';
-import { isAmong, type OwnerGroups, partitionCount, selectByOwners } from './keySelection.js';
+import { isAmong, type MemberGroups, partitionCount, selectByOwners } from './keySelection.js';
 
 export type Activity = 'catchUp' | 'migration';
 
@@ -72,11 +72,10 @@ export class TransferProgress {
   #isActive(activity: Activity): boolean {
     const { view, progress } = this.#deps;
     if (activity === 'migration') return view.topology?.previous !== undefined;
-    const { isCatchingUp, isRecovering } = progress.replicaState;
-    return isCatchingUp || isRecovering || view.isDemoted;
+    return progress.replicaState.isCatchingUp || view.isDemoted;
   }
 
-  #needs(activity: Activity, [holders, targets]: OwnerGroups): boolean {
+  #needs(activity: Activity, [holders, targets]: MemberGroups): boolean {
     const { self } = this.#deps.view;
     const isHolder = isAmong(holders, self);
     return activity === 'catchUp' ? isHolder : !isHolder && isAmong(targets, self);

@@ -19,7 +19,7 @@ import { ALL_DATABASES } from '../../base/databases.js';
 import { cached } from '../../base/memoize.js';
 import { routingSlotOf, SLOTS } from '../../base/slot.js';
 import { OFFER } from '../../cluster/repair/batches.js';
-import { isAmong, type OwnerGroups, selectByOwners } from '../../cluster/repair/keySelection.js';
+import { isAmong, type MemberGroups, selectByOwners } from '../../cluster/repair/keySelection.js';
 import { resolveVersions } from '../../cluster/replication/readRepair.js';
 import { mergeRequest, type ReplicaResponse } from '../../cluster/replication/replicaRequests.js';
 import { joinReplicas } from '../../cluster/replication/siblingReplicas.js';
@@ -189,7 +189,7 @@ export class ClusterItems {
     return (await Promise.all(calls)).flat();
   }
 
-  #ownersAmong(groups: OwnerGroups): Source[] {
+  #ownersAmong(groups: MemberGroups): Source[] {
     return this.#selection.sources.filter(({ id }) => groups.some((group) => isAmong(group, id)));
   }
 

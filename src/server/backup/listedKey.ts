@@ -12,7 +12,6 @@ const VERSION_AT = wire.REQUEST_HEADER_BYTES;
 const FINGERPRINT_AT = VERSION_AT + wire.FIELD_BYTES;
 const VALUE_BYTES_AT = FINGERPRINT_AT + 4;
 const KEY_AT = FINGERPRINT_AT + wire.FIELD_BYTES;
-const OFFER_FLAGS = wire.FLAG_PEEK | wire.FLAG_OFFER | wire.FLAG_FINGERPRINT;
 
 /** Whether the current record or offer stands for a value, and not for a tombstone. */
 export function hasValue({ opcode, flags, view, at }: RequestReader): boolean {
@@ -57,7 +56,15 @@ export function offersOf(keys: readonly ListedKey[]): Uint8Array {
   for (let id = 0, to = 0; id < keys.length; id++) {
     const { frame, at, keyAt, valueAt, isRecord } = keys[id] as ListedKey;
     const keyBytes = valueAt - keyAt;
-    wire.writeRequestHeader(view, to, KEY_AT + keyBytes, id, wire.OP_GET, OFFER_FLAGS, keyBytes);
+    wire.writeRequestHeader(
+      view,
+      to,
+      KEY_AT + keyBytes,
+      id,
+      wire.OP_GET,
+      wire.OFFER_FLAGS,
+      keyBytes,
+    );
     const fieldsEnd = isRecord ? FINGERPRINT_AT : VALUE_BYTES_AT;
     for (let n = VERSION_AT; n < fieldsEnd; n++) offers[to + n] = frame[at + n] as number;
     to += KEY_AT;

@@ -30,7 +30,7 @@ import {
 import type { ReplicaState } from '../../replication/replicaState.js';
 import { TOMBSTONE_GRACE_MS } from '../../replication/replicatedWrite.js';
 import { hasOffered, keyOf, selectByStatus, versionOf } from '../batches.js';
-import { type OwnerGroups, selectByOwners } from '../keySelection.js';
+import { type MemberGroups, selectByOwners } from '../keySelection.js';
 import type { RepairClient } from '../repairClient.js';
 
 /** When a node was last in contact with its cluster, in Unix milliseconds. */
@@ -206,7 +206,7 @@ export class StaleReplicaCheck {
         'against other replicas',
     );
     // Ask only established owners: a migration target may not have the key yet.
-    const askedAmong = ([holders = []]: OwnerGroups): string[] =>
+    const askedAmong = ([holders = []]: MemberGroups): string[] =>
       holders.map(({ id }) => id).filter((id) => others.includes(id));
     const verify = (offer: Uint8Array) =>
       this.#dropIfStale(offer, askedAmong(view.groupsOf(keyOf(offer))));
