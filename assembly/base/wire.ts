@@ -108,7 +108,6 @@ export const EDIT_DROP_RIGHT: u32 = 7;
 export const EDIT_SET: u32 = 8;
 export const EDIT_INSERT: u32 = 9;
 export const EDIT_REMOVE_RANGE: u32 = 10;
-export const EDIT_OPERATIONS_MAX: u32 = 65536;
 
 export const STATUS_OK: u32 = 0;
 export const STATUS_NOT_FOUND: u32 = 1;

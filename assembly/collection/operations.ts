@@ -16,10 +16,12 @@ import {
   elementCount, findMember, isTreeOpen, packedLength, putAtRank, removeAtRank, replaceFound,
 } from "./collection";
 import { packedElement } from "./packedCollection";
-import { UPDATE_OK, updateResult } from "./treeUpdate";
+import { UPDATE_OK, freeReplacedNodes, updateResult, useFreeLists } from "./treeUpdate";
 
 /** The size of a count or an index. */
 const NUMBER_BYTES: u32 = 4;
+/** So few operations leave too little garbage for the free lists of an update to pay off. */
+const FEW_OPERATIONS: u32 = 32;
 
 /** The operations that `readOperations` has checked. */
 export let operationsAt: u32 = 0;
@@ -27,9 +29,6 @@ export let operationsEnd: u32 = 0;
 export let operationCount: u32 = 0;
 /** The total size of the large elements that they store. */
 export let largeOperandBytes: u32 = 0;
-/** The elements in the ranges that they remove from a sorted set, except in the longest. */
-export let furtherRangeElements: u32 = 0;
-let longestRange: u32 = 0;
 /** The packed length beyond which they may not make the collection grow. */
 export let lengthLimit: u32 = 0;
 let type: u32 = 0;
@@ -46,7 +45,7 @@ export function readOperations(kind: u32, at: u32, end: u32): bool {
   lengthLimit = u32.MAX_VALUE;
   operationsAt = at;
   operationsEnd = end;
-  operationCount = largeOperandBytes = furtherRangeElements = longestRange = 0;
+  operationCount = largeOperandBytes = 0;
   while (at != end) {
     at = readOperands(u32(load<u8>(at)), at + 1, end);
     if (at == 0) return false;
@@ -80,9 +79,6 @@ function hasIndex(code: u32): bool {
 /** A range is a rank and a count. Hashes and sets have no order on which all nodes agree. */
 function readRange(at: u32, end: u32): u32 {
   if (end - at < 2 * NUMBER_BYTES || (type != TYPE_LIST && type != TYPE_SORTED_SET)) return 0;
-  const count: u32 = type == TYPE_LIST ? 0 : load<u32>(at, NUMBER_BYTES);
-  furtherRangeElements += min<u32>(count, longestRange);
-  longestRange = max<u32>(count, longestRange);
   return at + 2 * NUMBER_BYTES;
 }
 
@@ -102,7 +98,12 @@ function readOperand(at: u32, end: u32): u32 {
 export function applyOperations(capacity: u32): u32 {
   let status = STATUS_OK;
   rewindOperations();
-  while (status == STATUS_OK && hasOperation()) status = applyOperation(capacity);
+  const reusesNodes = isTreeOpen && operationCount > FEW_OPERATIONS;
+  if (reusesNodes) useFreeLists();
+  while (status == STATUS_OK && hasOperation()) {
+    status = applyOperation(capacity);
+    if (reusesNodes) freeReplacedNodes(false);
+  }
   return status;
 }
 

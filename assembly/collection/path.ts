@@ -13,7 +13,7 @@ import {
   NODE_BY_SCORE, childCount, childKey, childNode, firstKey, leafElement, leafElementsAt, leafKey,
   nodeBytes, nodeEntries, nodeLevel, nodeOrder,
 } from "../memory/treeNode";
-import { isNewBranch, replaceNode, replaceSubtree } from "./treeUpdate";
+import { isNewNode, replaceNode, replaceSubtree } from "./treeUpdate";
 import {
   FIRST_LABEL, isOverfull, middleOf, newBranch, newLeaf, newLeafOfOne, setChild, spliceBranch,
   spliceLeaf, withoutEntries,
@@ -229,7 +229,7 @@ function withChildren(branch: u32, index: u32, left: u32, right: u32): u32 {
     replaceNode(left);
     return spliceBranch(branch, index, 1, 0);
   }
-  const isInPlace = right == 0 && isNewBranch(branch);
+  const isInPlace = right == 0 && isNewNode(branch);
   const copy = isInPlace ? branch : spliceBranch(branch, index, 1, 1 + u32(right != 0));
   if (copy == 0) return 0;
   setChild(copy, index, left);

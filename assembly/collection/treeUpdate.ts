@@ -9,17 +9,22 @@
  * The list of replaced nodes grows down from the end of the outbox, which responses never reach
  * while a request runs. When that space is full, parts of the list move to nodes without entries.
  *
+ * An update of many operations would fill memory with copies of its own nodes. It therefore keeps
+ * those that it has replaced in a free list for each size, and uses them again.
+ *
  * A staged update takes its nodes from the staging area instead, and leaves the store as it is.
  * There, the hash of a node holds the number of its update and the link of a list.
  */
-import { alignUp, outboxAt_, outboxBytes_, segments } from "../base/layout";
+import { alignUp, lane, outboxAt_, outboxBytes_, segments } from "../base/layout";
 import { chargeBudget } from "../base/workBudget";
 import {
   CURSOR_BRANCH, CURSOR_LEAF, CURSOR_NEXT, CURSOR_UPDATE, bump, commitItem, cursorAt, cursorSegment,
   hasSpace, openSegment, resetCursor, undoAllocation,
 } from "../memory/allocator";
+import { segmentOfItem } from "../memory/item";
 import {
-  SEGMENT_NEXT_HELD, SEGMENT_PUBLISHED, SEGMENT_USED, retireSegment, sealSegment, segmentBase,
+  SEGMENT_NEXT_HELD, SEGMENT_PUBLISHED, SEGMENT_USED, isFilledBy, retireSegment, sealSegment,
+  segmentBase, segmentWord,
 } from "../memory/segment";
 import { allocateBlock, freeBlock, isInStagingArea } from "../memory/stagingArea";
 import {
@@ -27,8 +32,10 @@ import {
   nodeEntries, nodeLevel, retireNodes,
 } from "../memory/treeNode";
 
-/** The part of the outbox that the list of replaced nodes may take. */
+/** The part of the outbox for the heads of the free lists, and the list of replaced nodes. */
 export const REPLACED_BYTES_MAX: u32 = 128 << 10;
+/** A word each for the leaves and the branches of every size, and so more than the largest node. */
+const FREE_LISTS_BYTES: u32 = 16 << 10;
 
 /** In that list: all nodes below this one are replaced too. */
 const WITH_SUBTREE: u32 = 1;
@@ -58,8 +65,9 @@ let lastPart: u32 = 0;
 /** The header of the segment that was held last, or 0. */
 let held: u32 = 0;
 let isStaged: bool = false;
+let hasFreeLists: bool = false;
 let stagedUpdates: u32 = 0;
-/** The replaced nodes of the staging area: those of this update, and those of earlier ones. */
+/** The replaced nodes that can be freed: those of this update, and of earlier staged ones. */
 let replacedNew: u32 = 0;
 let replacedOld: u32 = 0;
 const NODE_LINK: u32 = NODE_HASH + 4;
@@ -67,6 +75,12 @@ const NODE_LINK: u32 = NODE_HASH + 4;
 @inline
 function replacedEnd(): u32 {
   return outboxAt_ + outboxBytes_;
+}
+
+@inline
+function freeListOf(level: u32, bytes: u32): u32 {
+  assert(bytes < FREE_LISTS_BYTES);
+  return replacedEnd() - REPLACED_BYTES_MAX + bytes + (level == 0 ? 0 : 4);
 }
 
 @inline
@@ -85,14 +99,20 @@ export function resetOpenedSegment(): void {
 
 /** Begins a change of the collection whose key has `hash`. */
 export function beginUpdate(hash: u64, reserve: u32): void {
-  isStaged = false;
+  isStaged = hasFreeLists = false;
   keyHash = hash;
   updateReserve = reserve;
   updateResult = UPDATE_OK;
-  addedBytes = openedSegments = held = lastPart = 0;
+  addedBytes = openedSegments = held = lastPart = replacedNew = 0;
   replacedAt = replacedEnd();
   markUpdateStart(CURSOR_LEAF);
   markUpdateStart(CURSOR_BRANCH);
+}
+
+/** Makes the update that has just begun reuse its nodes after each `freeReplacedNodes`. */
+export function useFreeLists(): void {
+  hasFreeLists = true;
+  memory.fill(freeListOf(0, 0), 0, FREE_LISTS_BYTES);
 }
 
 export function beginStagedUpdate(): void {
@@ -102,25 +122,44 @@ export function beginStagedUpdate(): void {
   addedBytes = replacedNew = replacedOld = 0;
 }
 
-/** Frees the replaced nodes of a staged update. Its result must be kept if `isFinal`. */
+/** Call after an operation. With `isFinal`, the update is staged, and its result must be kept. */
 export function freeReplacedNodes(isFinal: bool): void {
   replacedNew = freeNodes(replacedNew);
   if (isFinal) replacedOld = freeNodes(replacedOld);
 }
 
 function freeNodes(node: u32): u32 {
-  for (; node != 0; node = load<u32>(node, NODE_LINK)) freeBlock(node, nodeBytes(node));
+  while (node != 0) {
+    const next = load<u32>(node, NODE_LINK);
+    if (isStaged) freeBlock(node, nodeBytes(node));
+    else addToFreeList(node);
+    node = next;
+  }
   return 0;
+}
+
+function addToFreeList(node: u32): void {
+  const list = freeListOf(nodeLevel(node), nodeBytes(node));
+  store<u32>(node, load<u32>(list), NODE_LINK);
+  store<u32>(list, node);
+}
+
+function allocateInStore(level: u32, bytes: u32): u32 {
+  const cursor = level == 0 ? CURSOR_LEAF : CURSOR_BRANCH;
+  const free: u32 = hasFreeLists ? load<u32>(freeListOf(level, bytes)) : 0;
+  if (free != 0) {
+    store<u32>(freeListOf(level, bytes), load<u32>(free, NODE_LINK));
+    return free;
+  }
+  return hasSpace(cursor, bytes) || openNodeSegment(cursor) ? bump(cursor, bytes) : 0;
 }
 
 /** Allocates a node and writes its header; returns 0 on failure. */
 export function newNode(level: u32, order: u32, entries: u32, length: u32): u32 {
-  const cursor = level == 0 ? CURSOR_LEAF : CURSOR_BRANCH;
   const bytes = alignUp(length, NODE_ALIGN);
-  if (!isStaged && !hasSpace(cursor, bytes) && !openNodeSegment(cursor)) return 0;
-  const node = isStaged ? allocateBlock(bytes) : bump(cursor, bytes);
+  const node = isStaged ? allocateBlock(bytes) : allocateInStore(level, bytes);
   if (node == 0) {
-    updateResult = UPDATE_TOO_LARGE;
+    if (isStaged) updateResult = UPDATE_TOO_LARGE;
     return 0;
   }
   store<u32>(node, bytes);
@@ -150,18 +189,21 @@ function holdSegment(cursor: u32): void {
   resetCursor(cursorAt(cursor));
 }
 
-/** Whether a branch is known to be part of the update, and so may be changed in place. */
-export function isNewBranch(branch: u32): bool {
-  if (isStaged) return isInStagingArea(branch) && load<u32>(branch, NODE_HASH) == stagedUpdates;
-  const start = updateStart(CURSOR_BRANCH);
-  return branch - start < load<u32>(cursorAt(CURSOR_BRANCH), CURSOR_NEXT) - start;
+/** Whether a node is part of the update, and so may be changed in place. */
+export function isNewNode(node: u32): bool {
+  if (isStaged) return isInStagingArea(node) && load<u32>(node, NODE_HASH) == stagedUpdates;
+  const cursor = nodeLevel(node) == 0 ? CURSOR_LEAF : CURSOR_BRANCH;
+  const header = segmentOfItem(node);
+  if (header == cursorSegment(cursor)) return node >= updateStart(cursor);
+  return held != 0 && isFilledBy(segmentWord(header), lane)
+    && node >= segmentBase(header) + load<u32>(header, SEGMENT_PUBLISHED);
 }
 
 /** Notes that the changed tree no longer has `node`, which may itself be part of the update. */
 export function replaceNode(node: u32): void {
   addedBytes -= nodeBytes(node);
-  if (!isStaged) listReplaced(node);
-  else if (isInStagingArea(node)) replaceStagedNode(node);
+  if (isStaged ? isInStagingArea(node) : hasFreeLists && isNewNode(node)) linkReplaced(node);
+  else if (!isStaged) listReplaced(node);
 }
 
 /** Like `replaceNode`, for the nodes below it too. */
@@ -180,7 +222,7 @@ function subtractSubtree(node: u32): void {
 
 @inline
 function listReplaced(word: u32): void {
-  if (replacedEnd() - replacedAt == REPLACED_BYTES_MAX) movePartOfList();
+  if (replacedEnd() - replacedAt == REPLACED_BYTES_MAX - FREE_LISTS_BYTES) movePartOfList();
   replacedAt -= 4;
   store<u32>(replacedAt, word);
 }
@@ -197,8 +239,8 @@ function movePartOfList(): void {
   replacedAt += PART_BYTES;
 }
 
-function replaceStagedNode(node: u32): void {
-  const isNew = load<u32>(node, NODE_HASH) == stagedUpdates;
+function linkReplaced(node: u32): void {
+  const isNew = isNewNode(node);
   store<u32>(node, isNew ? replacedNew : replacedOld, NODE_LINK);
   if (isNew) replacedNew = node;
   else replacedOld = node;
@@ -217,7 +259,15 @@ export function finishUpdate(): void {
     markListed(lastPart + PART_AT, lastPart + PART_AT + PART_BYTES);
     markDead(lastPart);
   }
+  if (hasFreeLists) markFreeNodes();
   while (held != 0) sealSegment(takeHeld());
+}
+
+function markFreeNodes(): void {
+  assert(replacedNew == 0);
+  for (let list = freeListOf(0, 0), end = list + FREE_LISTS_BYTES; list != end; list += 4) {
+    for (let node = load<u32>(list); node != 0; node = load<u32>(node, NODE_LINK)) markDead(node);
+  }
 }
 
 function markListed(at: u32, end: u32): void {

@@ -2,8 +2,8 @@
 import { COUNTER_MERGE_ERROR, COUNTER_MERGE_MISS, COUNTER_MERGE_OK, count } from "../base/counters";
 import { databaseOf } from "../base/database";
 import {
-  EDIT_OPERATIONS_MAX, FIELD_BYTES, FLAG_VERSION, RESPONSE_VERSION, STATUS_BAD_REQUEST,
-  STATUS_BEHIND, STATUS_CORRUPT, STATUS_EXISTS, STATUS_OK,
+  FIELD_BYTES, FLAG_VERSION, RESPONSE_VERSION, STATUS_BAD_REQUEST, STATUS_BEHIND, STATUS_CORRUPT,
+  STATUS_EXISTS, STATUS_OK,
 } from "../base/wire";
 import { expiryFrom, itemExpiryMs, itemKind, itemVersion, lifetimeFor } from "../memory/item";
 import { openOwnStagingArea } from "../memory/stagingArea";
@@ -13,7 +13,7 @@ import {
   EDIT_HEADER_BYTES, EDIT_NEW_DIGEST, EDIT_PREVIOUS_DIGEST, EDIT_PREVIOUS_VERSION, recordedDigest,
 } from "../table/feed";
 import { collectionDigest, openCollection } from "../collection/collection";
-import { operationCount, readOperations } from "../collection/operations";
+import { readOperations } from "../collection/operations";
 import { change } from "./change";
 import { OPENED, REFUSED, openCurrent, statusOfResult } from "./collectionAccess";
 import { expiryMs, field, keyAt, keyLength, kind, valueAt, valueLength } from "./request";
@@ -53,7 +53,6 @@ export function mergeEdit(hash: u64): u32 {
 
 function applyRecord(hash: u64, version: u64): u32 {
   if (!hasPreviousDigest()) return REFUSED | STATUS_BEHIND;
-  if (operationCount > EDIT_OPERATIONS_MAX) return REFUSED | STATUS_BAD_REQUEST;
   return change(hash, keyAt, keyLength, kind(), expiryMs(), version);
 }
 

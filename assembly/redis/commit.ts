@@ -13,9 +13,7 @@ import {
 } from "../base/counters";
 import { H_GATE, RECORD_HEADER_BYTES, feedBytes_, lane, packedBytesMax } from "../base/layout";
 import { readOnlyStatus } from "../base/readOnly";
-import {
-  EDIT_OPERATIONS_MAX, STATUS_NO_SPACE, STATUS_OK, STATUS_OUTCOME_UNKNOWN,
-} from "../base/wire";
+import { STATUS_NO_SPACE, STATUS_OK, STATUS_OUTCOME_UNKNOWN } from "../base/wire";
 import { pin, safeEpoch } from "../memory/epoch";
 import { closeGate, haveLanesLeft, holdsGate, openGate } from "../memory/exclusiveSection";
 import { ITEM_LOCATED, itemHasKey, itemInlineAt, itemKind, itemVersion } from "../memory/item";
@@ -33,7 +31,9 @@ import { readClearVersion, versionOfTouch } from "../memory/version";
 import { areCutsKept, beginDurableBatch, endDurableBatch } from "../table/consistentCut";
 import { EDIT_HEADER_BYTES, feedFreeBytes, recordedLength } from "../table/feed";
 import { openCollection, packedLength } from "../collection/collection";
-import { furtherRangeElements, operationCount, readOperations } from "../collection/operations";
+import {
+  operationCount, operationsAt, operationsEnd, readOperations,
+} from "../collection/operations";
 import { cleanOnDemand } from "../eviction/cleaner";
 import { isQuotaSweepPaused } from "../eviction/sweep";
 import { change, edited, mayChangeTree } from "../commands/change";
@@ -58,8 +58,8 @@ import { MODE_EXCLUSIVE, W_STATUS } from "./workspace";
 
 /** So many operations make an edit record in any case. */
 const FEW_OPERATIONS: u32 = 256;
-/** An operation on a tree costs about as much as writing this many bytes of a whole value. */
-const OPERATION_COST_BYTES: u32 = 2048;
+/** More of them write the whole value, if that is at most so many times their size. */
+const WHOLE_VALUE_RATIO: u32 = 4;
 /** Other lanes are outside the section, so only a sweep can hold memory back from a commit. */
 const COMMIT_ATTEMPTS: u32 = 100_000;
 /** In a durable database it then waits so many times, in case that thread has been preempted. */
@@ -118,12 +118,12 @@ function counted(result: u32, counter: u32, hash: u64, keyAt: u32, keyLength: u3
   return WRITTEN;
 }
 
-/** Whether the operations cost less as an edit of the open tree than its whole value would. */
+/** Whether to edit the open tree. Operations on most of it take less memory as a whole value. */
 export function isWorthEditing(type: u32, keyLength: u32): bool {
   if (!mayChangeTree(type, keyLength)) return false;
-  const affordable = max<u32>(FEW_OPERATIONS, packedLength() / OPERATION_COST_BYTES);
-  // One range copies each leaf at most once, however long it is.
-  return operationCount + furtherRangeElements <= min<u32>(affordable, EDIT_OPERATIONS_MAX);
+  const bytes = operationsEnd - operationsAt;
+  return operationCount <= FEW_OPERATIONS || packedLength() / WHOLE_VALUE_RATIO > bytes
+    || checkFits(keyLength, packedLength() + bytes) != STATUS_OK;
 }
 
 /** Cleans after a write that found no memory. Returns false if it has to wait instead. */

@@ -15,7 +15,7 @@ import {
   FEED_LOG, FEED_PEERS, H_FEED_CONSUMERS, packedBytesMax, pageBytes, pageShift,
 } from "../base/layout";
 import { readOnlyStatus } from "../base/readOnly";
-import { STATUS_OK, TYPE_SIBLINGS } from "../base/wire";
+import { STATUS_OK, TYPE_SIBLINGS, TYPE_SORTED_SET } from "../base/wire";
 import { spent } from "../base/workBudget";
 import { hashKey } from "../memory/hash";
 import {
@@ -52,7 +52,7 @@ import { SERVE_FOREIGN_KEY, arenaOfName, linked, send, takeFrom } from "./arenas
 import { isWorthEditing, storeEdit, storeExpiry, storeRemoval, storeValue } from "./commit";
 import {
   charge, chargeBytes, database, hasMode, hasStaged, interrupt, noteCommandEnd, noteWrite,
-  refuseWithStatus, setWord, startBudget, temporary, word, workspace,
+  refuseWithStatus, requireBudget, setWord, startBudget, temporary, word, workspace,
 } from "./context";
 import { notify, notifyChange, raisesEvents, resetEventName } from "./events";
 import { isInScope, valueBytesLimit } from "./limits";
@@ -526,6 +526,11 @@ export function edit(type: u32, at: u32, bytes: u32): void {
   if (hasChanged) notifyChange(argument, type, editedCount == 0);
 }
 
+/** About the work that `storeEdit` charges for the operations, if the collection is a tree. */
+function editCost(type: u32, bytes: u32): u32 {
+  return (4 * operationCount + (bytes >> 7)) << u32(type == TYPE_SORTED_SET);
+}
+
 function editValue(type: u32, at: u32, bytes: u32): void {
   if (!ASC_NO_ASSERT) assert(at + bytes <= scratchAt() || at >= scratchEnd());
   if (!isCollectionOpen) openContents(type, false);
@@ -537,6 +542,7 @@ function editValue(type: u32, at: u32, bytes: u32): void {
     editEntry(stagedEntry(), type);
   } else {
     charge(isTreeOpen ? operationCount : operationCount * passCost() + (packedLength() >> 9));
+    if (operationCount > PACKED_OPERATIONS_MAX) requireBudget(editCost(type, bytes));
     limitLength(valueBytesLimit());
     checkResult(storeEdit(hash, keyAt, keyLength, type, expiryMs));
   }

@@ -299,8 +299,7 @@ describeBuilds('an edit record', (open) => {
   });
 
   test.each([
-    ['65,536 operations', Array(65_536).fill([7, 0, 0, 0, 0]).flat(), STATUS.OK],
-    ['65,537 operations', Array(65_537).fill([7, 0, 0, 0, 0]).flat(), STATUS.BAD_REQUEST],
+    ['70,000 operations', Array(70_000).fill([7, 0, 0, 0, 0]).flat(), STATUS.OK],
     ['an insert beyond the end', [9, 45, 1, 0, 0, 1, 65], STATUS.BEHIND],
     ['a range beyond the end', [10, 2, 0, 0, 0, 255, 255, 255, 255], STATUS.BEHIND],
     ['an index beyond the end', [8, 44, 1, 0, 0, 1, 65], STATUS.BEHIND],
@@ -327,6 +326,29 @@ describeBuilds('an edit record', (open) => {
     const left = Uint8Array.from(pack(TYPE_SORTED_SET, elements.toSpliced(100, 29_800)));
     for (const each of [rig, replica])
       expect([describeKey(each, 'k', 999)?.packed, problemsOf(each)]).toEqual([left, []]);
+  });
+
+  test.each([
+    ['RPUSH', TYPE_LIST],
+    ['SADD', TYPE_SET],
+    ['ZADD', TYPE_SORTED_SET],
+  ])('of a long %s has only the changes, and needs memory only for each leaf', (name, type) => {
+    const options = { memoryBytes: 32 * MIB };
+    const [rig, replica] = [open({ ...options, feedBytes: 4 * MIB }), open(options)];
+    const feed = openFeed(rig);
+    const score = type === TYPE_SORTED_SET ? { score: 0 } : {};
+    const elements = members(20_000, 30).map((element) => ({ ...element, ...score }));
+    store(rig, elements, 'k', type);
+    const added = members(10_000, 4).flatMap(({ member }) => [...Object.values(score), member]);
+    transact(rig, 'k', (key) => [[name, key, ...added]]);
+    replica.run([nextMerge(feed), nextMerge(feed)]);
+    expect([feed.kind, feed.valueLength < 150_000]).toEqual(['edit', true]);
+    for (const each of [rig, replica]) {
+      const { segments, segmentsReclaimed, itemBytes } = each.arena.stats();
+      const used = (segments.nodes + segmentsReclaimed) * segments.bytes;
+      expect(used).toBeLessThan(5 * itemBytes);
+      expect([describeKey(each, 'k')?.count, problemsOf(each)]).toEqual([30_000, []]);
+    }
   });
 
   test('has no operations in a feed that omits values', () => {

@@ -53,8 +53,8 @@ test('a rate limiter commits one edit, and counts as one write and no read', asy
 });
 
 test.each([
-  [256, 'edit k'],
-  [257, 'put k'],
+  [500, 'edit k'],
+  [1000, 'put k'],
 ])('a call with %i changes records: %s', async (count, record) => {
   const { f, drain } = await start('set');
   f.run(call(...Array.from({ length: count }, (_, n) => `sadd k ${n}`)));
