@@ -21,9 +21,9 @@ export {
   L_PENDING_READS, H_WATERMARKS_AT, VERSION_COUNTER_BITS, H_LOCAL_CLEAR_VERSION, H_OBSERVED_VERSION,
   H_CLEAR_VERSIONS, H_QUOTA_BYTES, H_QUOTAS, H_QUOTA_SLACK, H_DATABASE_WATERMARKS, L_DATABASES,
   H_CLEAR_COUNT, H_SHRINK_CHAINS, H_PACKED_BYTES_MAX, H_LEAF_BYTES_MAX, H_CHILDREN_MAX, H_TICKET,
-  H_SAMPLES_AT, H_SAMPLE_LIMIT, L_SAMPLE_HITS, L_SAMPLE_MISSES, H_RECENCY_QUANTUM, H_WORKSPACES_AT,
-  H_LARGE_STAGING_BYTES, STATIC_END, H_SLOT_KEYS_AT, H_EVENT_CLASSES, WORKSPACE_BYTES,
-  L_CUT_WORD, L_CACHE_RECORDS, H_DELETES_HORIZON, feedRing as feedAt,
+  H_REMOVED_TREES, H_SAMPLES_AT, H_SAMPLE_LIMIT, L_SAMPLE_HITS, L_SAMPLE_MISSES, H_RECENCY_QUANTUM,
+  H_WORKSPACES_AT, H_LARGE_STAGING_BYTES, STATIC_END, H_SLOT_KEYS_AT, H_EVENT_CLASSES,
+  WORKSPACE_BYTES, L_CUT_WORD, L_CACHE_RECORDS, H_DELETES_HORIZON, feedRing as feedAt,
 } from "./base/layout";
 export { copyVectors } from "./base/bytes";
 export * from "./base/permissions";
@@ -61,8 +61,8 @@ export {
 } from "./memory/stub";
 export {
   HEAD_LENGTH, HEAD_COUNT, HEAD_ROOT, HEAD_SCORE_ROOT, HEAD_DIGEST, HEAD_BASE_VERSION,
-  HEAD_NODE_BYTES, HEAD_CHUNK_ROOT, NODE_ENTRIES, NODE_LEVEL, NODE_FLAGS, NODE_HEADER_BYTES,
-  NODE_DEAD, NODE_OF_LIST,
+  HEAD_NODE_BYTES, HEAD_CHUNK_ROOT, HEAD_NEXT_REMOVED, NODE_ENTRIES, NODE_LEVEL, NODE_FLAGS,
+  NODE_HEADER_BYTES, NODE_DEAD, NODE_OF_LIST,
 } from "./memory/treeNode";
 export { highestVersion, versionOfClear } from "./memory/version";
 export { beginDurableBatch, endDurableBatch, setApplyingBatch } from "./table/consistentCut";
@@ -83,6 +83,7 @@ export { CLIMB_SHARE } from "./policy/hillClimber";
 export { noticeBufferAt } from "./policy/readNotices";
 export { REGIONS } from "./policy/regions";
 export { CHECKPOINT_IDLE_MS } from "./eviction/checkpoint";
+export { freeRemovedTrees } from "./memory/removedTrees";
 export { CLEANER_BATCH_SIZE, CLEANER_SLOT_BYTES } from "./eviction/cleanerBatch";
 export {
   changeCount, hasUnsweptClear, sweep, sweepDue, sweepLines, sweptExpiry,

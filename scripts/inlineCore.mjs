@@ -43,6 +43,8 @@ const COLD = [
   'copyToScratch',
   'referenceTo',
   'movePartOfList',
+  'takeFreeingStep',
+  'retireTree',
 ];
 
 const words = (text) => text.trim().split(/\s+/);

@@ -22,6 +22,7 @@ import {
   hasSpace, openSegment, resetCursor, undoAllocation,
 } from "../memory/allocator";
 import { segmentOfItem } from "../memory/item";
+import { retireNodes } from "../memory/removedTrees";
 import {
   SEGMENT_NEXT_HELD, SEGMENT_PUBLISHED, SEGMENT_USED, isFilledBy, retireSegment, sealSegment,
   segmentBase, segmentWord,
@@ -29,7 +30,7 @@ import {
 import { allocateBlock, freeBlock, isInStagingArea } from "../memory/stagingArea";
 import {
   NODE_ALIGN, NODE_ENTRIES, NODE_HASH, NODE_HEADER_BYTES, childNode, markDead, nodeBytes,
-  nodeEntries, nodeLevel, retireNodes,
+  nodeEntries, nodeLevel,
 } from "../memory/treeNode";
 
 /** The part of the outbox for the heads of the free lists, and the list of replaced nodes. */

@@ -43,6 +43,7 @@ import { isCleared, isExpired, isExpiryTombstone, itemFootprint } from "../memor
 import { closeIdlePageSegments, freePages } from "../memory/pages";
 import { nodeSegmentsNeeded, pagesNeeded } from "../memory/pendingItem";
 import { isProtectedByQuota, refreshQuotas } from "../memory/quota";
+import { freeRemovedTrees, hasRemovedTrees } from "../memory/removedTrees";
 import {
   POOL_MAIN, POOL_SMALL, POOL_STUB, SEGMENT_CLEANING, SEGMENT_SEALED, freeHint, isNodePool,
   retireSegment, sealSegment, segmentBase, segmentDead, segmentHeader, segmentUsed, segmentWord,
@@ -124,8 +125,9 @@ function targetFreeSegments(): u32 {
 
 /** Runs after each batch. If free segments are low, cleans in proportion to the allocations. */
 export function cleanIncrementally(): void {
+  freeRemovedTrees();
   const allocated = takeAllocated();
-  if (allocated == 0) return;
+  if (allocated == 0 || hasRemovedTrees()) return;
   if (hasOpenedSegment) compactNodes(allocated * COMPACTED_PER_FREED);
   if (takeWouldGrow()) retireDeadSegments();
   const free = freeHint();
@@ -196,11 +198,13 @@ function evictForCompaction(bytes: u32): bool {
 }
 
 /**
- * Cleans until a deferred write can be allocated. Returns false if there is nothing left to clean,
- * or if other threads still pin the cleaned segments.
+ * Cleans until a deferred write can be allocated, or frees a part of a removed tree. Returns false
+ * if there is nothing left to clean, or if other threads still pin the cleaned segments.
  */
 export function cleanOnDemand(): bool {
   for (let n: u32 = 0; n < segments * 2; n++) {
+    const hasFreed = freeRemovedTrees();
+    if (hasRemovedTrees()) return hasFreed;
     if (canAllocateDeferred()) return true;
     if (!clean(STEP_BYTES_MIN, true) && !makeVictims()) return false;
     pin();
@@ -254,6 +258,8 @@ function clean(budget: u32, always: bool): bool {
     const compacts = load<u32>(cleanerState(), CLEANER_MODE) == MODE_COMPACT;
     const bytes = cleanBatch(CLEANER_BATCH_SIZE);
     if (isStuck) return false;
+    freeRemovedTrees();
+    if (hasRemovedTrees()) break;
     walked += compacts ? bytes / COMPACTED_PER_FREED : bytes;
   }
   return true;

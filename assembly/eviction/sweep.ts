@@ -25,6 +25,7 @@ import {
 } from "../memory/itemStatus";
 import { buildTombstone } from "../memory/pendingItem";
 import { canExpiryMakeRoom } from "../memory/quota";
+import { freeRemovedTrees } from "../memory/removedTrees";
 import { isStub } from "../memory/stub";
 import { isTree } from "../memory/treeNode";
 import { clearVersion, clearVersionOf, nowMs, readClearVersion, setClock } from "../memory/version";
@@ -119,6 +120,7 @@ export function sweep(now: f64, lines: u32): u32 {
   }
   if (checkpoints) sealFull();
   checkpoints = false;
+  freeRemovedTrees();
   unpin();
   return removed;
 }

@@ -28,6 +28,7 @@ import { pin, safeEpoch, unpin } from "../memory/epoch";
 import { isGateClosed } from "../memory/exclusiveSection";
 import { blockedEpoch, clearBlockedEpoch } from "../memory/pendingItem";
 import { followQuotas } from "../memory/quota";
+import { freeRemovedTrees, hasRemovedTrees } from "../memory/removedTrees";
 import { growFreeReserve } from "../memory/segment";
 import { nowMs, readClearVersion, setClock } from "../memory/version";
 import { readFeedConsumers } from "../table/feed";
@@ -102,7 +103,7 @@ export function execute(inboxEnd: u32, now: f64): u32 {
  */
 @inline
 function isStillBlocked(): bool {
-  return waitEpoch != 0 && nowMs == waitMs && safeEpoch() == waitEpoch;
+  return waitEpoch != 0 && nowMs == waitMs && safeEpoch() == waitEpoch && !hasRemovedTrees();
 }
 
 /** Ends the call because other threads pin the needed memory. */
@@ -152,6 +153,7 @@ function runBatches(inboxEnd: u32): u32 {
     if (onDisk) return WAIT;
     // Cleaning would not help. After MORE the host lets other connections overtake this write.
     if (isQuotaSweepPaused) return ran + 1 < n ? MORE : WAIT;
+    if (freeRemovedTrees()) return MORE;
     if (blockedEpoch != 0 && safeEpoch() == blockedEpoch) return waitForEpoch();
     if (ran > 0) tries = 0;
     if (++tries > 4 || !cleanOnDemand()) return WAIT;

@@ -18,6 +18,7 @@ import {
   PAGE_LIST_HEADER, PAGE_OWNED, PAGE_RETIRED, PAGE_STATE_SHIFT, PAGE_TAKEN, pagedLength, pagesFor,
   wordsOf,
 } from "../memory/pages";
+import { endFreeingStep } from "../memory/removedTrees";
 import {
   SEGMENT_CLEANING, SEGMENT_PAGES, SEGMENT_SEALED, isFilledBy, segmentBase, segmentHeader,
   segmentWord, wordLane, wordOf, wordPool, wordStamp, wordState,
@@ -45,6 +46,7 @@ export function recoverLane(n: u32, now: f64): bool {
   recoverMove(n);
   recoverPages(n);
   recoverNodes(n);
+  endFreeingStep(n);
   recoverRemoval(n);
   recoverFeed(n);
   sealLane(n);

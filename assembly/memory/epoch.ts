@@ -10,7 +10,7 @@
  * Pinning is one sequentially consistent store per batch. A thread that dies while pinned blocks
  * reclamation until `recoverLane` unpins it.
  */
-import { H_EPOCH, L_EPOCH, laneAt, laneBlock, lanes } from "../base/layout";
+import { H_EPOCH, H_REMOVED_TREES, L_EPOCH, laneAt, laneBlock, lanes } from "../base/layout";
 
 export const UNPINNED: u64 = 0;
 
@@ -47,5 +47,11 @@ export function safeEpoch(): u64 {
     const pinned = atomic.load<u64>(laneBlock(n), L_EPOCH);
     if (pinned != UNPINNED && pinned < oldest) oldest = pinned;
   }
-  return oldest;
+  // This comes last, because a lane pushes onto the stack before it unpins.
+  return earlierOfRemoved(oldest, atomic.load<u64>(H_REMOVED_TREES));
+}
+
+/** The earlier of an epoch and the one that the stack of `removedTrees.ts` pins. */
+export function earlierOfRemoved(epoch: u64, stack: u64): u64 {
+  return u32(stack) == 0 ? epoch : epoch - u64(max<i32>(i32(epoch - (stack >> 32)), 0));
 }

@@ -5,6 +5,7 @@
  *   head     the inline value of an item with ITEM_TREE
  *            0 packed length u32 | 4 count u32 | 8 root u32 | 12 score root u32 | 16 digest u64
  *            24 base version u64 | 32 node bytes u32 | 36 seen u32 | 40 chunk root u32
+ *            44 next head on the stack of `removedTrees.ts` u32
  *   node     0 bytes u32, padded to 8 | 4 entries u16 | 6 level u8 | 7 flags u8
  *            8 hash of the collection's key u64
  *   leaf     node | a sort key u64 per entry | an end offset u16 per entry | packed elements
@@ -23,7 +24,6 @@
  * `docs/internals/concurrency.md` lists the invariants that make reclaiming nodes safe.
  */
 import { TYPE_SORTED_SET } from "../base/wire";
-import { chargeBudget } from "../base/workBudget";
 import { ITEM_TREE, itemFlags, itemInlineAt, segmentOfItem } from "./item";
 import { addDead } from "./segment";
 
@@ -36,7 +36,8 @@ export const HEAD_BASE_VERSION: u32 = 24;
 export const HEAD_NODE_BYTES: u32 = 32;
 export const HEAD_SEEN: u32 = 36;
 export const HEAD_CHUNK_ROOT: u32 = 40;
-export const HEAD_BYTES: u32 = 44;
+export const HEAD_NEXT_REMOVED: u32 = 44;
+export const HEAD_BYTES: u32 = 48;
 
 export const NODE_ENTRIES: u32 = 4;
 export const NODE_LEVEL: u32 = 6;
@@ -45,6 +46,8 @@ export const NODE_HASH: u32 = 8;
 export const NODE_HEADER_BYTES: u32 = 16;
 export const NODE_ALIGN: u32 = 8;
 export const NODE_DEAD: u32 = 1;
+/** All nodes below it have been marked too. */
+export const NODE_DEAD_BELOW: u32 = 128;
 /** The order of a node tells which tree it is part of. That of the tree by member is 0. */
 export const NODE_BY_SCORE: u32 = 2;
 export const NODE_OF_CHUNKS: u32 = 4;
@@ -126,7 +129,7 @@ export function nodeLevel(node: u32): u32 {
 
 @inline
 export function nodeOrder(node: u32): u32 {
-  return u32(load<u8>(node, NODE_FLAGS)) & ~NODE_DEAD;
+  return u32(load<u8>(node, NODE_FLAGS)) & ~(NODE_DEAD | NODE_DEAD_BELOW);
 }
 
 @inline
@@ -211,28 +214,7 @@ export function childCount(branch: u32, index: u32): u32 {
  * Counts a node that no head in the table reaches as dead. Lane recovery may do the same
  * concurrently; the flag is set first, so that the bytes are counted at most once.
  */
-export function markDead(node: u32): void {
-  const flags = u32(atomic.or<u8>(node, u8(NODE_DEAD), NODE_FLAGS));
+export function markDead(node: u32, moreFlags: u32 = 0): void {
+  const flags = u32(atomic.or<u8>(node, u8(NODE_DEAD | moreFlags), NODE_FLAGS));
   if ((flags & NODE_DEAD) == 0) addDead(segmentOfItem(node), nodeBytes(node));
-}
-
-/** Marks a node and all below it. */
-export function retireNodes(node: u32): void {
-  const children: u32 = nodeLevel(node) == 0 ? 0 : nodeEntries(node);
-  for (let index: u32 = 0; index < children; index++) retireNodes(childNode(node, index));
-  markDead(node);
-}
-
-/** The work of `retireTree`, which misses the CPU's cache at each node. */
-@inline
-export function retireCost(head: u32): u32 {
-  return headNodeBytes(head) >> 11;
-}
-
-/** Marks all nodes of a head that has left the table without a successor. */
-export function retireTree(head: u32): void {
-  for (let order: u32 = 0; order <= NODE_OF_CHUNKS; order += NODE_BY_SCORE) {
-    if (headRoot(head, order) != 0) retireNodes(headRoot(head, order));
-  }
-  chargeBudget(retireCost(head));
 }

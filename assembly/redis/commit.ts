@@ -23,6 +23,7 @@ import { blockedEpoch, clearBlockedEpoch } from "../memory/pendingItem";
 import {
   ITEM_CHARGE, canQuotaRefuse, followQuotas, isDurable, isPersistent, valueCharge,
 } from "../memory/quota";
+import { hasRemovedTrees } from "../memory/removedTrees";
 import { growFreeReserve } from "../memory/segment";
 import { isInStagingArea, releaseTemporary } from "../memory/stagingArea";
 import { isStub } from "../memory/stub";
@@ -129,7 +130,7 @@ export function isWorthEditing(type: u32, keyLength: u32): bool {
 /** Cleans after a write that found no memory. Returns false if it has to wait instead. */
 export function makeRoom(): bool {
   pin();
-  const isBlocked = blockedEpoch != 0 && safeEpoch() == blockedEpoch;
+  const isBlocked = blockedEpoch != 0 && safeEpoch() == blockedEpoch && !hasRemovedTrees();
   if (isBlocked && blockedEpoch != lastBlockedEpoch) growFreeReserve();
   if (isBlocked) lastBlockedEpoch = blockedEpoch;
   const isCleaned = !isBlocked && !isQuotaSweepPaused && cleanOnDemand();

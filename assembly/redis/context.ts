@@ -14,7 +14,9 @@ import { hasPreparedRecord } from "../table/feed";
 import {
   OUTCOME_FAILED, OUTCOME_OVER_BUDGET, OUTCOME_REFUSED, OUTCOME_STAGING_FULL, OUTCOME_STATUS,
 } from "./outcome";
-import { MODE_EXCLUSIVE, W_STAGING_BYTES_MAX, W_STATUS } from "./workspace";
+import {
+  MODE_EXCLUSIVE, MODE_IN_TURN, WORK_SLICE, W_STAGING_BYTES_MAX, W_STATUS,
+} from "./workspace";
 
 /** Never returns. */
 @external("env", "unwind")
@@ -120,6 +122,11 @@ export function charge(units: u32): void {
 /** For work that charges for itself, but cannot be interrupted: checks that `units` are left. */
 export function requireBudget(units: u32): void {
   if (spent + units > workLimit) interrupt(OUTCOME_OVER_BUDGET);
+}
+
+/** For such work that no budget may refuse: checks that it is short, or that it has a turn. */
+export function requireTurn(units: u32): void {
+  if (units > WORK_SLICE && !hasMode(MODE_IN_TURN)) interrupt(OUTCOME_OVER_BUDGET);
 }
 
 /** Charges for copying or comparing bytes. */

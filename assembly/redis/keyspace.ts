@@ -52,28 +52,26 @@ import { SERVE_FOREIGN_KEY, arenaOfName, linked, send, takeFrom } from "./arenas
 import { isWorthEditing, storeEdit, storeExpiry, storeRemoval, storeValue } from "./commit";
 import {
   charge, chargeBytes, database, hasMode, hasStaged, interrupt, noteCommandEnd, noteWrite,
-  refuseWithStatus, requireBudget, setWord, startBudget, temporary, word, workspace,
+  refuseWithStatus, requireBudget, requireTurn, setWord, startBudget, temporary, word, workspace,
 } from "./context";
 import { notify, notifyChange, raisesEvents, resetEventName } from "./events";
 import { isInScope, valueBytesLimit } from "./limits";
-import {
-  OUTCOME_CONFLICT, OUTCOME_ON_DISK, OUTCOME_OVER_BUDGET, OUTCOME_REFUSED, REFUSAL_KEY,
-} from "./outcome";
+import { OUTCOME_CONFLICT, OUTCOME_ON_DISK, OUTCOME_REFUSED, REFUSAL_KEY } from "./outcome";
 import { argumentAt, argumentCount, argumentHash, argumentLength, setArgumentHash } from "./parser";
 import { addToReadSet, closeReadSet, hasRoomInReadSet } from "./readSet";
 import { fail, failWithNumber, replyBulk, reserveBulk } from "./reply";
 import { IS_INTERNAL, LOOKS_UP, OPENS_ONCE, WRITES, firstKey, rowFlags } from "./table";
 import {
   CORRUPT, Entry, IS_REVEALED, IS_WHOLE, IS_WRITTEN, PACKED_OPERATIONS_MAX, PASSES_MAX,
-  adoptCurrent, chargeRemoval, checkResult, countPasses, currentWitness, editEntry, entryOf,
-  failTooLarge, isCurrent, lookUpKey, markChanged, newStagedItem, openStored, readEntry, resume,
-  setItem, stageValue,
+  adoptCurrent, checkResult, countPasses, currentWitness, editEntry, entryOf, failTooLarge,
+  isCurrent, lookUpKey, markChanged, newStagedItem, openStored, readEntry, resume, setItem,
+  stageValue,
 } from "./transaction";
 import {
   FOREIGN_ADDED, FOREIGN_COUNT, FOREIGN_DATA_AT, FOREIGN_DATA_LENGTH, FOREIGN_EXPIRY, FOREIGN_KEY,
   FOREIGN_KIND, FOREIGN_LENGTH, FOREIGN_REMOVED, FOREIGN_STATE, FOREIGN_WAITERS, FOREIGN_WORK,
-  KEY_ABSENT, KEY_IN_MEMORY, KEY_ON_DISK, KEY_TREE_OPEN, MODE_IN_TURN, MODE_LIMITS, WORK_SLICE,
-  W_ARENA, W_ARENAS, W_FOREIGN, W_REFUSAL,
+  KEY_ABSENT, KEY_IN_MEMORY, KEY_ON_DISK, KEY_TREE_OPEN, MODE_LIMITS, W_ARENA, W_ARENAS, W_FOREIGN,
+  W_REFUSAL,
 } from "./workspace";
 
 /** Copies the value of this version to `to`, if the host has read it from the disk tier. */
@@ -371,9 +369,7 @@ export function openContents(type: u32, isWhole: bool): void {
 
 /** Opens the stored collection, which is large and packed, and makes it a tree if it can be one. */
 function buildStored(): void {
-  if (!hasMode(MODE_IN_TURN) && buildCost(length(), statedCount(item)) > WORK_SLICE) {
-    interrupt(OUTCOME_OVER_BUDGET);
-  }
+  requireTurn(buildCost(length(), statedCount(item)));
   if (isStaging && !isCurrent(entry)) interrupt(OUTCOME_CONFLICT);
   checkResult(openStored(hash, keyAt, keyLength));
   item = current;
@@ -484,8 +480,7 @@ function removeValue(): void {
   if (foreignArena >= 0) {
     ask(REMOVE, 0, 0, 0, 0);
   } else if (isStaging) {
-    chargeRemoval(stagedEntry());
-    setItem(entry, 0, IS_WRITTEN | IS_WHOLE);
+    setItem(stagedEntry(), 0, IS_WRITTEN | IS_WHOLE);
   } else {
     if (!isLookedUp) lookUpKey(hash, keyAt, keyLength);
     checkResult(storeRemoval(hash, keyAt, keyLength));

@@ -21,7 +21,7 @@ import { clearBlockedEpoch } from "../memory/pendingItem";
 import { followQuotas } from "../memory/quota";
 import { allocateBlock, blockBytes, freeBlock, isInStagingArea } from "../memory/stagingArea";
 import { isStub } from "../memory/stub";
-import { HEAD_BYTES, isTree, retireCost } from "../memory/treeNode";
+import { HEAD_BYTES } from "../memory/treeNode";
 import { floorVersion, readClearVersion } from "../memory/version";
 import { readFeedConsumers } from "../table/feed";
 import { setLookupHint } from "../table/table";
@@ -127,13 +127,11 @@ let pins: u32 = 0;
 let lookups: u32 = 0;
 /** The work of the edits that would be repeated after a `pause`. */
 let stagedWork: u32 = 0;
-let hasRemovedTree: bool = false;
 
 @inline
 export function beginTransaction(): void {
   clearStagingArea();
   entries = stagedWork = 0;
-  hasRemovedTree = false;
 }
 
 /** Pins the lane. Returns false if another lane stays in the exclusive section. */
@@ -343,14 +341,6 @@ function stageCollection(type: u32): u32 {
   const head = newStagedItem(type, HEAD_BYTES, ITEM_TREE);
   writeHead(itemInlineAt(head));
   return head;
-}
-
-/** Charges for the tree that the commit will free. One is exempt, so any key can be removed. */
-export function chargeRemoval(entry: Entry): void {
-  const isUsable = entry.item != 0 && (entry.state & IS_WHOLE) == 0 && entry.pins == pins;
-  if (!isUsable || !isTree(entry.item)) return;
-  if (hasRemovedTree) charge(retireCost(entry.item));
-  hasRemovedTree = true;
 }
 
 /**

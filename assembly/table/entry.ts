@@ -21,9 +21,10 @@ import {
 } from "../memory/itemStatus";
 import { chargePool, listSamePages, ownPages, pagedLength, retirePages } from "../memory/pages";
 import { chargeDatabase, chargeOverwrite, chargeSpecial } from "../memory/quota";
+import { retireTree } from "../memory/removedTrees";
 import { POOL_MAIN, addDead, segmentWord, wordPool } from "../memory/segment";
 import { accountStubInsert, accountStubRemove, isStub } from "../memory/stub";
-import { headNodeBytes, isTree, markSeen, retireTree } from "../memory/treeNode";
+import { headNodeBytes, isTree, markSeen } from "../memory/treeNode";
 import { raiseFloor } from "../memory/version";
 import { ENTRY_STAMP, newStamp } from "./changeStamp";
 import { EVENTS_EXPIRED, hasEvents, notifyRemoval } from "./events";

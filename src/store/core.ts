@@ -55,6 +55,8 @@ export interface CoreFunctions {
   databaseKeys(database: number): number;
   /** Returns 0 or 1. */
   hasUnsweptClear(): number;
+  /** Returns 0 or 1. */
+  freeRemovedTrees(): number;
   noticeBufferAt(lane: number): number;
   /** Offset of the list of disk reads requested by the last `execute`. */
   pendingReadsAt(): number;

@@ -360,6 +360,11 @@ export class Lane implements StoreLane {
     return this.#core.hasUnsweptClear() !== 0;
   }
 
+  /** Frees a part of the large collections that have been removed. Returns false if it has not. */
+  freeRemovedTrees(): boolean {
+    return this.#guard(() => this.#core.freeRemovedTrees()) !== 0;
+  }
+
   /** Makes the lane unusable after its core has trapped. */
   fail(cause: unknown): LaneTrap {
     this.#trap = new LaneTrap(`the core trapped on lane ${this.index}`, {

@@ -120,6 +120,8 @@ export class Sweeper {
     if (this.#lane.arenaLanes[0]?.core.events?.isBacklogged) return PERIOD_MS;
     const delayMs = this.#sweepSlice();
     this.#isAfterClear = this.#lane.arenaLanes.some((lane) => lane.hasUnsweptClear());
+    const freeing = this.#lane.arenaLanes.filter((lane) => lane.freeRemovedTrees());
+    if (freeing.length > 0) return HURRIED_PERIOD_MS;
     // Shrinking now would move the entries of cleared items.
     if (this.#isAfterClear) return HURRIED_PERIOD_MS;
     const oversized = this.#lane.arenaLanes.filter((lane) => lane.needsShrink());

@@ -137,7 +137,21 @@ class TreeAudit {
     }
   }
 
+  #addRemoved(node: number): void {
+    this.#reached.add(node);
+    if (node === 0 || this.#bytes[node + this.#map.constant('NODE_LEVEL')] === 0) return;
+    const end = node + this.#map.word(node);
+    for (let slot = node + this.#map.constant('NODE_HEADER_BYTES'); slot < end; slot += 16)
+      this.#addRemoved(this.#map.word(slot + 8));
+  }
+
+  /** The trees on the stack of removed ones will still be marked. */
   checkLeaks(): void {
+    const word = (head: number, name: string): number =>
+      this.#view.getUint32(this.#map.item(head).headAt + this.#map.constant(`HEAD_${name}`), true);
+    for (let at = this.#map.header('H_REMOVED_TREES'); at !== 0; at = word(at, 'NEXT_REMOVED')) {
+      for (const root of ['ROOT', 'SCORE_ROOT', 'CHUNK_ROOT']) this.#addRemoved(word(at, root));
+    }
     for (const [node, isDead] of this.#isDead) {
       if (!isDead && !this.#reached.has(node)) this.problems.push(`node ${node} has leaked`);
     }

@@ -12,7 +12,7 @@ import {
   negatableInteger, parseMultiPop, popCount, popKeysEnd, popSide, rangeFrom, rangeTo, setIndexRange,
 } from "../arguments";
 import { blockIfAllowed, checkTimeout, openFirstForPop, openForPop } from "../blocking";
-import { charge, temporary } from "../context";
+import { charge, requireTurn, temporary } from "../context";
 import {
   addArgument, addCode, addElement, addNumber, addRangeRemoval, applyEdit, beginOperations,
   beginPacked, beginReading, chargeElements, hashAsElement, hashAtRank, openElements, openTyped,
@@ -232,15 +232,21 @@ function lrange(): void {
 }
 
 function ltrim(): void {
-  openRange(WRITE);
+  const kept = openRange(WRITE);
+  if (!exists) removeIfEvicted();
+  else if (kept == 0) removeElements();
+  // Redis reports an LTRIM even if it removes nothing.
+  else if (kept == elementCount()) notify(1, EVENTS_LIST, "ltrim");
+  else dropOutsideRange();
+  replyOk();
+}
+
+function dropOutsideRange(): void {
+  requireTurn((elementCount() - rangeTo + rangeFrom) >> 2);
   beginOperations();
   addDrop(RIGHT, elementCount() - rangeTo);
   addDrop(LEFT, rangeFrom);
-  // Redis reports an LTRIM even if it removes nothing.
-  if (exists && rangeTo - rangeFrom == elementCount()) notify(1, EVENTS_LIST, "ltrim");
-  if (exists) applyEdit();
-  else removeIfEvicted();
-  replyOk();
+  applyEdit();
 }
 
 function isMatch(rank: u32, n: u32): bool {

@@ -70,6 +70,14 @@ function nearlyFill(fixture: Fixture): void {
   for (const request of [setList('c'), read('c')]) fixture.run(1, request);
 }
 
+/** Each tree is larger than a segment, so it is freed from the stack of removed trees. */
+function buildLarge(fixture: Fixture): void {
+  const value = pack(TYPE_LIST, Array(5).fill({ member: memberOf('large', 850) }));
+  for (const key of ['k', 'c'])
+    for (const request of [set(key, '', { encoding: TYPE_LIST, value }), read(key)])
+      fixture.run(0, request);
+}
+
 const checkRecords = (key: string) => (fixture: Fixture) =>
   checkEditRecords(fixture.world, key, fixture.get(1, START_MS, key)?.version);
 
@@ -129,6 +137,13 @@ export const TREE_SCENARIOS: readonly Scenario[] = [
     actors: [sends(put('b', 1)), sends(read('z'), remove('z'))],
     coverage: { 'a tree was built': (fixture) => fixture.countedSince('TREES_BUILT') > 0 },
   },
+  {
+    name: 'freeing a large tree against the removal of another',
+    arena: TREE_ARENA,
+    bound: 1,
+    setup: buildLarge,
+    actors: [sends(remove('k')), sends(remove('c'), read('k'))],
+  },
   ...deaths([
     {
       name: 'death in an edit of a tree',
@@ -144,6 +159,13 @@ export const TREE_SCENARIOS: readonly Scenario[] = [
       bound: 1,
       setup: (fixture) => void fixture.run(0, setList('k')),
       actors: [sends(read('k'), remove('k')), survives([push('k', 23)], [])],
+    },
+    {
+      name: 'death while freeing a large tree',
+      arena: TREE_ARENA,
+      bound: 0,
+      setup: buildLarge,
+      actors: [sends(remove('k')), survives([remove('c')], [read('c')])],
     },
     {
       name: 'death in an update of two segments, and in the node cleaner',

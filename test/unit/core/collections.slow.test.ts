@@ -1,10 +1,12 @@
 /** Limits, damage and edit records of collections. `test/model` has their ordinary behavior. */
 import { expect, test } from 'vitest';
 import { storedKey } from '../../../src/base/databases.js';
+import { ignore } from '../../../src/base/ignore.js';
 import { seededRandom } from '../../../src/base/random.js';
 import { POLICIES } from '../../../src/config/config.js';
 import * as wire from '../../../src/protocol/wire.js';
 import type { FeedReader } from '../../../src/store/feedReader.js';
+import { Sweeper } from '../../../src/store/sweeper.js';
 import { ArenaMap, memoryOf } from '../../explorer/arenaMap.js';
 import { auditArena } from '../../explorer/audit.js';
 import { Disk } from '../../model/support/disk.js';
@@ -12,6 +14,7 @@ import { describeBuilds } from '../../support/builds.js';
 import { canonical, mergeOf, pack, TINY_TREES } from '../../support/collections.js';
 import { describeKey, edit, type Key, transact } from '../../support/edits.js';
 import { type Element, editRecord, type Operation } from '../../support/elements.js';
+import { ManualTimers } from '../../support/manualTimers.js';
 import { decodeElements } from '../../support/packedElements.js';
 import { MIB, type Rig, START_MS } from '../../support/rig.js';
 import { replayLine, seed } from '../../support/seed.js';
@@ -253,6 +256,49 @@ describeBuilds('a collection', (open) => {
     const left = keys.filter((key) => describeKey(rig, key)?.count === 301);
     expect(left.length).toBeGreaterThan(8);
     expect(left.length).toBeLessThan(keys.length);
+    expect(problemsOf(rig)).toEqual([]);
+  });
+});
+
+describeBuilds('a removed tree', (open) => {
+  const nodeBytesOf = (rig: Rig): number => rig.arena.stats().memory.parts.trees;
+  const sweep = (rig: Rig): number => rig.lane.sweep(rig.nowMs, rig.lane.sweepLines());
+
+  /** The trees have about 22,000 nodes together. */
+  function withTrees(keys: readonly string[]): Rig {
+    const rig = open({ treeShape: TINY_TREES, policy: 'fifo' });
+    for (const key of keys) {
+      store(rig, members(30_000 / keys.length, 30), key);
+      edit(rig, TYPE_SET, key, [], 50);
+    }
+    return rig;
+  }
+
+  test.each<[string, number, (rig: Rig, keys: string[]) => unknown]>([
+    ['a delete', 1, (rig) => rig.delete('0')],
+    ['an overwrite', 1, (rig) => rig.set('0', 'small')],
+    ['an expiry', 1, (rig) => sweep(Object.assign(rig, { nowMs: rig.nowMs + 50 }))],
+    ['a clear', 30, (rig) => [rig.call({ op: OP.CLEAR }), sweep(rig)]],
+    ['a transaction', 30, (rig, keys) => transact(rig, '0', () => keys.map((k) => ['SET', k, 1]))],
+  ])('is freed in steps after %s of %i', (_, length, remove) => {
+    const keys = Array.from({ length }, (_, n) => `${n}`);
+    const rig = withTrees(keys);
+    const before = nodeBytesOf(rig);
+    remove(rig, keys);
+    expect(nodeBytesOf(rig)).toBeGreaterThan(before / 2);
+    const timers = new ManualTimers();
+    const sweeper = new Sweeper(rig.lane, timers, timers, ignore);
+    while (sweeper.slice() === 1);
+    expect([nodeBytesOf(rig), problemsOf(rig)]).toEqual([0, []]);
+  });
+
+  test('that was evicted makes room before other keys are', () => {
+    const rig = withTrees(['k']);
+    let count = 0;
+    const write = () => rig.set(`other ${count++}`, new Uint8Array(20_000)).status;
+    while (nodeBytesOf(rig) > 0) expect(write()).toBe(STATUS.OK);
+    // The head shares its segment with a few of them.
+    expect(count - rig.arena.stats().items).toBeLessThan(15);
     expect(problemsOf(rig)).toEqual([]);
   });
 });

@@ -109,7 +109,7 @@ const OTHER_ROWS = KEYSPACE_COMMANDS.filter(({ name }) => !ROWS.some((row) => ro
 const withCollection = (example: string): string =>
   example.replace(/;.*/, '').replace(/\b(string|number|visitors|other)\d?\b/g, 'k');
 
-const LINEAR_IN_REDIS = 'hgetall hkeys hvals smembers sunion zunion del unlink'.split(' ');
+const LINEAR_IN_REDIS = 'hgetall hkeys hvals smembers sunion zunion'.split(' ');
 const STORED_UNIONS = ['sunionstore', 'zunionstore'];
 
 /** Redis takes time for each element that these visit, but logs only the command. */
@@ -238,8 +238,7 @@ describe.each([1, 3])('with %i arenas', (arenas) => {
       const line = withCollection(example);
       expect(line).toMatch(/ k\b/);
       const { work, bytes } = meter.growthOf('list', line, /^([+:$*]|-.*type)/i);
-      // Replacing a collection frees its elements, as in Redis.
-      expect([work && !/^[PM]?SET/.test(line), bytes], line).toEqual([false, false]);
+      expect([work, bytes], line).toEqual([false, false]);
     }
   });
 
