@@ -7,6 +7,7 @@
 import { L_SCRATCH, laneAt } from "../base/layout";
 import { TYPE_SORTED_SET } from "../base/wire";
 import { chargeBudget } from "../base/workBudget";
+import { segmentOfItem } from "../memory/item";
 import { compareEntry } from "../memory/largeElement";
 import { memberAt, memberLength, parseElement } from "../memory/packed";
 import {
@@ -21,6 +22,8 @@ import {
 
 /** The number of elements before the position that `seek` found. */
 export let pathRank: u32 = 0;
+/** The branches that the last `seekNode` has searched. */
+export let searchedBranches: u32 = 0;
 let rootLevel: u32 = 0;
 /** Receives prefetched words, so that the compiler keeps the loads. */
 let sink: u32 = 0;
@@ -129,6 +132,7 @@ export function seekRank(root: u32, rank: u32): void {
  * a node may have been freed, and so may its chunks, so only its own bytes guide the search.
  */
 export function seekNode(root: u32, target: u32): bool {
+  searchedBranches = 0;
   // Any number of leaves can have one score. A reference does not parse as an element.
   const end = target + nodeBytes(target);
   if (isLeafOfOneScore(target) && parseElement(TYPE_SORTED_SET, leafElementsAt(target), end) != 0) {
@@ -149,6 +153,7 @@ function seekBelow(branch: u32, target: u32): bool {
   const key = firstKey(target);
   const level = nodeLevel(branch);
   const isParent = level == nodeLevel(target) + 1;
+  searchedBranches++;
   prefetchLines(branch + 64);
   for (let index = nodeEntries(branch); index-- != 0;) {
     if (childKey(branch, index) > key) continue;
@@ -158,6 +163,36 @@ function seekBelow(branch: u32, target: u32): bool {
     if (childKey(branch, index) < key) break;
   }
   return false;
+}
+
+/**
+ * Finds the path to the first node that ends after `rank`, and has the segment, the level and the
+ * first sort key of `like`. Returns it, with the rank of its end in `pathRank`, or 0.
+ */
+export function seekSimilarNode(root: u32, like: u32, rank: u32): u32 {
+  rootLevel = nodeLevel(root);
+  return rootLevel > nodeLevel(like) ? seekSimilarBelow(root, 0, like, rank) : 0;
+}
+
+function seekSimilarBelow(branch: u32, start: u32, like: u32, rank: u32): u32 {
+  const key = firstKey(like);
+  const level = nodeLevel(branch);
+  const last = nodeEntries(branch) - 1;
+  for (let index: u32 = 0, end = start; index <= last && childKey(branch, index) <= key; index++) {
+    const child = childNode(branch, index);
+    start = end;
+    end += childCount(branch, index);
+    if (end <= rank || (index < last && childKey(branch, index + 1) < key)) continue;
+    setPath(level, branch, index);
+    if (level > nodeLevel(like) + 1) {
+      const found = seekSimilarBelow(child, start, like, rank);
+      if (found != 0) return found;
+    } else if (childKey(branch, index) == key && segmentOfItem(child) == segmentOfItem(like)) {
+      pathRank = end;
+      return child;
+    }
+  }
+  return 0;
 }
 
 /** Like `spliceLeaf` at the path's position. Returns the new root, or 0 on failure. */

@@ -207,22 +207,24 @@ export function removeFromTree(rank: u32, count: u32): void {
   else scoreRoot = removeEntries(scoreRoot, rank, count);
 }
 
-/** Whether the open tree has a node. If so, the path leads to it. */
-export function findNode(node: u32): bool {
+/** The root with the order of a node, or 0. */
+export function rootFor(node: u32): u32 {
   const order = nodeOrder(node);
-  const from = order == NODE_BY_SCORE ? scoreRoot : order == NODE_OF_CHUNKS ? chunkRoot : root;
-  return from != 0 && seekNode(from, node);
+  return order == NODE_BY_SCORE ? scoreRoot : order == NODE_OF_CHUNKS ? chunkRoot : root;
 }
 
-/** Replaces a node with a copy in the update. Returns false if the tree does not have it. */
-export function moveNode(node: u32): bool {
-  if (!findNode(node)) return false;
+/** Whether the open tree has a node. If so, the path leads to it. */
+export function findNode(node: u32): bool {
+  return rootFor(node) != 0 && seekNode(rootFor(node), node);
+}
+
+/** Replaces the node to which the path leads with a copy in the update. */
+export function moveNode(node: u32): void {
   // Splitting an overfull leaf would use more of a quota, although nothing was written.
   const moved = rewritePath(node, withoutEntries(node, 0, 0), false);
   if (nodeOrder(node) == NODE_BY_SCORE) scoreRoot = moved;
   else if (nodeOrder(node) == NODE_OF_CHUNKS) setChunkRoot(moved);
   else root = moved;
-  return true;
 }
 
 /** Builds the head of the open tree, to replace `old`. Returns 0 if no memory is available now. */

@@ -6,6 +6,9 @@
  * A move makes garbage of the path, so cleaning could feed itself. Segments are therefore compacted
  * only when much of them is dead, and branches, which are replaced far more often, later still. The
  * same holds whether or not memory is low, so that edits do not fill free memory with garbage.
+ *
+ * Any number of nodes can have one first sort key, as after inserts at one place of a list. Finding
+ * one takes a pass over that run, so one more pass then moves all that the segment has of it.
  */
 import { COUNTER_EVICTED_FORCED, COUNTER_NODES_MOVED, count, countBy } from "../base/counters";
 import { L_REMOVING, laneBlock, segmentBytes, segments } from "../base/layout";
@@ -24,8 +27,9 @@ import { removeDead } from "../table/entry";
 import {
   ENTRY_BYTES, bucketOf, entryItem, isCommitted, loadEntry, matchesIn, overflowOf, tagOf,
 } from "../table/table";
+import { pathRank, searchedBranches, seekSimilarNode } from "../collection/path";
 import { UPDATE_OK, abortUpdate, beginUpdate, updateResult } from "../collection/treeUpdate";
-import { buildSameHead, findNode, moveNode, openTree, swapHead } from "../collection/tree";
+import { buildSameHead, findNode, moveNode, openTree, rootFor, swapHead } from "../collection/tree";
 import { evictOrStub } from "./evictOrStub";
 
 /** The share of a segment that must be free of live nodes before it is compacted. */
@@ -42,6 +46,17 @@ export const NODES_ANY: u32 = 2;
 /** Nodes that are moved with one swap of the head. More would often lose against its writers. */
 const MOVES_PER_SWAP: u32 = 8;
 
+/** The results of `publishMoves`. */
+const MOVED: u32 = 0;
+const LOST: u32 = 1;
+const NO_MEMORY: u32 = 2;
+
+/** A search of more branches has passed over a long run. */
+const SHORT_SEARCH_MAX: u32 = 16;
+
+/** A node of the run that is being moved, or 0, and the rank to go on from. Both are only hints. */
+let runNode: u32 = 0;
+let runRank: u32 = 0;
 /** The entry that `findHead` found. */
 let headAt: u32 = 0;
 let headEntry: u64 = 0;
@@ -96,6 +111,7 @@ function ownerOf(node: u32): u32 {
  * by evicting their collection. Returns the first node that is left, or 0 if memory ran out.
  */
 export function cleanNodes(node: u32, stop: u32, evicts: bool): u32 {
+  if (node == runNode && node < stop) return moveRun(node);
   while (node < stop && (isNodeDead(node) || ownerOf(node) == 0)) node += nodeBytes(node);
   if (node >= stop) return node;
   const head = entryItem(headEntry);
@@ -111,6 +127,11 @@ export function cleanNodes(node: u32, stop: u32, evicts: bool): u32 {
 
 /** Moves `first`, and the next nodes of the same collection. Returns like `cleanNodes`. */
 function moveNodes(head: u32, first: u32, stop: u32): u32 {
+  if (searchedBranches > SHORT_SEARCH_MAX) {
+    runNode = first;
+    runRank = 0;
+    return first;
+  }
   const hash = nodeHash(first);
   beginUpdate(hash, 0);
   openTree(head);
@@ -119,15 +140,43 @@ function moveNodes(head: u32, first: u32, stop: u32): u32 {
   for (; node < stop && moved < MOVES_PER_SWAP; node += nodeBytes(node)) {
     if (isNodeDead(node)) continue;
     if (nodeHash(node) != hash || updateResult != UPDATE_OK) break;
-    moved += u32(moveNode(node));
+    if (!findNode(node)) continue;
+    if (searchedBranches > SHORT_SEARCH_MAX) break;
+    moveNode(node);
+    moved++;
   }
+  const result = publishMoves(head, hash, moved);
+  return result == MOVED ? node : result == LOST ? first : 0;
+}
+
+/** Moves the next nodes of the run of `node` out of its segment. Returns like `cleanNodes`. */
+function moveRun(node: u32): u32 {
+  const head = findHead(nodeHash(node));
+  if (head != 0) openTree(head);
+  let next = head == 0 || rootFor(node) == 0 ? 0 : seekSimilarNode(rootFor(node), node, runRank);
+  if (next == 0) {
+    runNode = 0;
+    return node;
+  }
+  // After a lost swap, the search need not be repeated.
+  runRank = pathRank - 1;
+  beginUpdate(nodeHash(node), 0);
+  let moved: u32 = 0;
+  for (; next != 0; next = seekSimilarNode(rootFor(node), node, pathRank)) {
+    moveNode(next);
+    if (++moved == MOVES_PER_SWAP || updateResult != UPDATE_OK) break;
+  }
+  return publishMoves(head, nodeHash(node), moved) == NO_MEMORY ? 0 : node;
+}
+
+function publishMoves(head: u32, hash: u64, moved: u32): u32 {
   const copy = updateResult == UPDATE_OK ? buildSameHead(head, 0) : 0;
   if (copy != 0 && swapHead(headAt, headEntry, hash, copy)) {
     countBy(COUNTER_NODES_MOVED, moved);
-    return node;
+    return MOVED;
   }
   abortUpdate();
-  return copy == 0 ? 0 : first;
+  return copy == 0 ? NO_MEMORY : LOST;
 }
 
 function reap(node: u32): void {

@@ -233,6 +233,18 @@ describeBuilds('a collection', (open) => {
     expect(databases[0]?.bytes).toBe(before);
   });
 
+  test('keeps its order when the cleaner moves a long run of leaves with one label', () => {
+    const rig = open({ memoryBytes: 4 * MIB, segmentBytes: 16_384, treeShape: TINY_TREES });
+    const [stored, inserted] = [members(10), members(2000, 20, 10)];
+    store(rig, stored, 'k', TYPE_LIST);
+    for (const { member } of inserted)
+      transact(rig, 'k', (key) => [['LINSERT', key, 'AFTER', memberOf(4), member]]);
+    const expected = pack(TYPE_LIST, stored.toSpliced(5, 0, ...inserted.reverse()));
+    expect(rig.arena.stats().trees.nodesMoved).toBeGreaterThan(500);
+    expect(describeKey(rig, 'k', 9999)?.packed).toEqual(Uint8Array.from(expected));
+    expect(problemsOf(rig)).toEqual([]);
+  });
+
   test('that a quota has admitted becomes a tree when it is full, and stays within it', () => {
     const rig = open({ quotas: [{ database: 0, bytes: 200_000, mode: 'noeviction' }] });
     const value = pack(TYPE_SET, members(900, 4));
