@@ -45,6 +45,12 @@ const COLD = [
   'movePartOfList',
   'takeFreeingStep',
   'retireTree',
+  'withHalves',
+  'growRoot',
+  'linkReplaced',
+  'openNodeSegment',
+  'markFreeNodes',
+  'readRankOfTree',
 ];
 
 const words = (text) => text.trim().split(/\s+/);

@@ -11,17 +11,15 @@ import { segmentOfItem } from "../memory/item";
 import { compareEntry } from "../memory/largeElement";
 import { memberAt, memberLength, parseElement } from "../memory/packed";
 import {
-  NODE_BY_SCORE, childCount, childKey, childNode, firstKey, leafElement, leafElementsAt, leafKey,
-  nodeBytes, nodeEntries, nodeLevel, nodeOrder,
+  NODE_BY_SCORE, childCount, childKey, childNode, childSlot, firstKey, leafElement, leafElementsAt,
+  leafKey, leafKeyAt, nodeBytes, nodeEntries, nodeLevel, nodeOrder,
 } from "../memory/treeNode";
 import { isNewNode, replaceNode, replaceSubtree } from "./treeUpdate";
 import {
-  FIRST_LABEL, isOverfull, middleOf, newBranch, newLeaf, newLeafOfOne, setChild, spliceBranch,
-  spliceLeaf, withoutEntries,
+  FIRST_LABEL, copyNode, countBelow, isOverfull, middleOf, newBranch, newLeaf, newLeafOfOne,
+  setChild, setCountedChild, spliceBranch, spliceLeaf, withoutEntries,
 } from "./splice";
 
-/** The number of elements before the position that `seek` found. */
-export let pathRank: u32 = 0;
 /** The branches that the last `seekNode` has searched. */
 export let searchedBranches: u32 = 0;
 let rootLevel: u32 = 0;
@@ -55,6 +53,27 @@ export function pathElement(): u32 {
   return leafElement(pathNode(0), pathIndex(0));
 }
 
+/** The number of elements before the path's position or, from level 1 on, before its node below. */
+export function pathRank(level: u32 = 0): u32 {
+  let rank: u32 = level == 0 ? pathIndex(level++) : 0;
+  for (; level <= rootLevel; level++) {
+    const branch = pathNode(level);
+    for (let index = pathIndex(level); index != 0;) rank += childCount(branch, --index);
+  }
+  return rank;
+}
+
+/** Of `count` sort keys, `1 << shift` bytes apart, those below `key`: a search without branches. */
+@inline
+function countKeysBelow(at: u32, count: u32, shift: u32, key: u64): u32 {
+  let low: u32 = 0;
+  for (; count > 1; count -= count >> 1) {
+    const half = count >> 1;
+    low += half & -u32(load<u64>(at + ((low + half - 1) << shift)) < key);
+  }
+  return low + (count & u32(load<u64>(at + (low << shift)) < key));
+}
+
 /** The last child from `low` on that does not start after the member with this sort key. */
 function bisectEqualKeys(type: u32, branch: u32, low: u32, key: u64, at: u32, length: u32): u32 {
   let high = nodeEntries(branch) - 1;
@@ -80,15 +99,12 @@ function bisectEqualKeys(type: u32, branch: u32, low: u32, key: u64, at: u32, le
  */
 export function seek(type: u32, root: u32, key: u64, at: u32, length: u32): bool {
   let node = root;
-  let rank: u32 = 0;
   rootLevel = nodeLevel(root);
   for (let level = rootLevel; level != 0; level--) {
     const last = nodeEntries(node) - 1;
-    let index: u32 = 0;
-    while (index < last && childKey(node, index + 1) < key) rank += childCount(node, index++);
+    let index = countKeysBelow(childSlot(node, 1), last, 4, key);
     if (index < last && childKey(node, index + 1) == key) {
-      const chosen = bisectEqualKeys(type, node, index, key, at, length);
-      while (index < chosen) rank += childCount(node, index++);
+      index = bisectEqualKeys(type, node, index, key, at, length);
     }
     setPath(level, node, index);
     node = childNode(node, index);
@@ -96,8 +112,7 @@ export function seek(type: u32, root: u32, key: u64, at: u32, length: u32): bool
   }
   prefetchLines(node + 320);
   const entries = nodeEntries(node);
-  let index: u32 = 0;
-  while (index < entries && leafKey(node, index) < key) index++;
+  let index = countKeysBelow(leafKeyAt(node, 0), entries, 3, key);
   let end = index;
   while (end < entries && leafKey(node, end) == key) end++;
   let order = -1;
@@ -108,7 +123,6 @@ export function seek(type: u32, root: u32, key: u64, at: u32, length: u32): bool
     else index = middle + u32(order < 0);
   }
   setPath(0, node, index);
-  pathRank = rank + index;
   return order == 0;
 }
 
@@ -155,8 +169,9 @@ function seekBelow(branch: u32, target: u32): bool {
   const isParent = level == nodeLevel(target) + 1;
   searchedBranches++;
   prefetchLines(branch + 64);
-  for (let index = nodeEntries(branch); index-- != 0;) {
-    if (childKey(branch, index) > key) continue;
+  let index = nodeEntries(branch);
+  if (key != u64.MAX_VALUE) index = countKeysBelow(childSlot(branch, 0), index, 4, key + 1);
+  while (index-- != 0) {
     const child = childNode(branch, index);
     setPath(level, branch, index);
     if (isParent ? child == target : seekBelow(child, target)) return true;
@@ -167,7 +182,7 @@ function seekBelow(branch: u32, target: u32): bool {
 
 /**
  * Finds the path to the first node that ends after `rank`, and has the segment, the level and the
- * first sort key of `like`. Returns it, with the rank of its end in `pathRank`, or 0.
+ * first sort key of `like`. Returns it, or 0.
  */
 export function seekSimilarNode(root: u32, like: u32, rank: u32): u32 {
   rootLevel = nodeLevel(root);
@@ -188,7 +203,6 @@ function seekSimilarBelow(branch: u32, start: u32, like: u32, rank: u32): u32 {
       const found = seekSimilarBelow(child, start, like, rank);
       if (found != 0) return found;
     } else if (childKey(branch, index) == key && segmentOfItem(child) == segmentOfItem(like)) {
-      pathRank = end;
       return child;
     }
   }
@@ -242,6 +256,8 @@ export function removeEntries(root: u32, rank: u32, count: u32): u32 {
  * new root, or 0.
  */
 export function rewritePath(old: u32, node: u32, maySplit: bool, right: u32 = 0): u32 {
+  if (node == 0) return 0;
+  const growth = countBelow(node) + (right == 0 ? 0 : countBelow(right)) - countBelow(old);
   for (let level = nodeLevel(old); node != 0; level++, right = 0) {
     if (node != old && right != old) replaceNode(old);
     if (maySplit && right == 0 && isOverfull(node)) {
@@ -253,22 +269,31 @@ export function rewritePath(old: u32, node: u32, maySplit: bool, right: u32 = 0)
     }
     if (level == rootLevel) return right == 0 ? shrinkRoot(node) : growRoot(node, right);
     old = pathNode(level + 1);
-    node = withChildren(old, pathIndex(level + 1), node, right);
+    node = withChildren(old, pathIndex(level + 1), node, right, growth);
   }
   return 0;
 }
 
-/** The branch with `left`, unless it is empty, and `right`, unless it is 0, in place of a child. */
-function withChildren(branch: u32, index: u32, left: u32, right: u32): u32 {
+/**
+ * The branch with `left`, unless it is empty, and `right`, unless it is 0, in place of a child.
+ * They have `growth` elements more than it.
+ */
+function withChildren(branch: u32, index: u32, left: u32, right: u32, growth: i32): u32 {
   if (nodeEntries(left) == 0) {
     replaceNode(left);
     return spliceBranch(branch, index, 1, 0);
   }
-  const isInPlace = right == 0 && isNewNode(branch);
-  const copy = isInPlace ? branch : spliceBranch(branch, index, 1, 1 + u32(right != 0));
+  if (right != 0) return withHalves(branch, index, left, right);
+  const copy = isNewNode(branch) ? branch : copyNode(branch);
+  if (copy != 0) setCountedChild(copy, index, left, childCount(branch, index) + growth);
+  return copy;
+}
+
+function withHalves(branch: u32, index: u32, left: u32, right: u32): u32 {
+  const copy = spliceBranch(branch, index, 1, 2);
   if (copy == 0) return 0;
   setChild(copy, index, left);
-  if (right != 0) setChild(copy, index + 1, right);
+  setChild(copy, index + 1, right);
   return copy;
 }
 

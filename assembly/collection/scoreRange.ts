@@ -64,6 +64,6 @@ export function removeByMember(root: u32, entry: u32): u32 {
 
 function seekReference(root: u32, reference: u32): void {
   seek(TYPE_SORTED_SET, root, referredMemberHash(reference), 0, 0);
-  let rank = pathRank;
+  let rank = pathRank();
   while (!sameBytes(entryAtRank(root, rank), reference, REFERENCE_BYTES)) rank++;
 }

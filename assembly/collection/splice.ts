@@ -43,6 +43,15 @@ export function newBranch(level: u32, order: u32, children: u32): u32 {
   return newNode(level, order, children, NODE_HEADER_BYTES + children * CHILD_BYTES);
 }
 
+export function copyNode(node: u32): u32 {
+  const bytes = nodeBytes(node);
+  const copy = newNode(nodeLevel(node), nodeOrder(node), nodeEntries(node), bytes);
+  if (copy == 0) return 0;
+  copyVectors(copy + NODE_HEADER_BYTES, node + NODE_HEADER_BYTES, bytes - NODE_HEADER_BYTES);
+  chargeBudget(bytes >> 10);
+  return copy;
+}
+
 /** A copy in which the element of `bytes`, unless that is 0, replaces `removed` entries. */
 export function spliceLeaf(
   leaf: u32, index: u32, removed: u32, key: u64, element: u32, bytes: u32,
@@ -53,6 +62,7 @@ export function spliceLeaf(
   const from = leafOffset(leaf, index);
   const to = leafOffset(leaf, index + removed);
   const restBytes = leafOffset(leaf, entries) - to;
+  if (removed == 1 && bytes == to - from) return withSameSize(leaf, index, key, element, bytes);
   const label = load<u64>(labelAt(leaf));
   const copy = newLeaf(nodeOrder(leaf), index + added + rest, from + bytes + restBytes, label);
   if (copy == 0) return 0;
@@ -69,6 +79,12 @@ export function spliceLeaf(
   store<u64>(leafKeyAt(copy, index), key);
   store<u16>(ends + (index << 1), u16(from + bytes));
   copyVectors(elements + from, element, bytes);
+  return copy;
+}
+
+function withSameSize(leaf: u32, index: u32, key: u64, element: u32, bytes: u32): u32 {
+  const copy = copyNode(leaf);
+  if (copy != 0) setLeafEntry(copy, index, key, element, bytes);
   return copy;
 }
 
@@ -98,7 +114,7 @@ function shiftEnds(to: u32, from: u32, count: u32, by: u32): void {
   }
 }
 
-function countBelow(node: u32): u32 {
+export function countBelow(node: u32): u32 {
   const entries = nodeEntries(node);
   if (nodeLevel(node) == 0) return entries;
   let count: u32 = 0;
@@ -108,10 +124,15 @@ function countBelow(node: u32): u32 {
 
 /** The branch must be part of the update. */
 export function setChild(branch: u32, index: u32, child: u32): void {
+  setCountedChild(branch, index, child, countBelow(child));
+}
+
+@inline
+export function setCountedChild(branch: u32, index: u32, child: u32, count: u32): void {
   const slot = childSlot(branch, index);
   store<u64>(slot, firstKey(child));
   store<u32>(slot, child, CHILD_NODE);
-  store<u32>(slot, countBelow(child), CHILD_COUNT);
+  store<u32>(slot, count, CHILD_COUNT);
 }
 
 /** A copy in which `added` slots, which the caller sets, replace `removed` children. */

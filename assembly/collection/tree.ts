@@ -35,7 +35,7 @@ import {
   extendPath, pathElement, pathIndex, pathNode, pathRank, removeEntries, rewritePath, seek,
   seekNode, seekRank, splicePath,
 } from "./path";
-import { withoutEntries } from "./splice";
+import { copyNode } from "./splice";
 
 export let treeLength: u32 = 0;
 export let treeCount: u32 = 0;
@@ -121,13 +121,13 @@ function seekByScore(entry: u32): u64 {
 /** The rank of the element that `findInTree` has just found. */
 export function rankInTree(entry: u32): u32 {
   if (type == TYPE_SORTED_SET) seekByScore(entry);
-  return pathRank;
+  return pathRank();
 }
 
 /** The number of elements below `from` that sort before this sort key and member. */
 export function countBefore(from: u32, key: u64, at: u32, length: u32): u32 {
   seek(type, from, key, at, length);
-  return pathRank;
+  return pathRank();
 }
 
 /** The sort key at a rank of the tree by member. */
@@ -221,7 +221,7 @@ export function findNode(node: u32): bool {
 /** Replaces the node to which the path leads with a copy in the update. */
 export function moveNode(node: u32): void {
   // Splitting an overfull leaf would use more of a quota, although nothing was written.
-  const moved = rewritePath(node, withoutEntries(node, 0, 0), false);
+  const moved = rewritePath(node, copyNode(node), false);
   if (nodeOrder(node) == NODE_BY_SCORE) scoreRoot = moved;
   else if (nodeOrder(node) == NODE_OF_CHUNKS) setChunkRoot(moved);
   else root = moved;

@@ -159,12 +159,14 @@ function moveRun(node: u32): u32 {
     return node;
   }
   // After a lost swap, the search need not be repeated.
-  runRank = pathRank - 1;
+  runRank = pathRank(nodeLevel(node) + 1);
   beginUpdate(nodeHash(node), 0);
   let moved: u32 = 0;
-  for (; next != 0; next = seekSimilarNode(rootFor(node), node, pathRank)) {
+  while (next != 0) {
+    const rank = pathRank(nodeLevel(node) + 1);
     moveNode(next);
     if (++moved == MOVES_PER_SWAP || updateResult != UPDATE_OK) break;
+    next = seekSimilarNode(rootFor(node), node, rank);
   }
   return publishMoves(head, nodeHash(node), moved) == NO_MEMORY ? 0 : node;
 }
