@@ -63,7 +63,7 @@ let capacity: u32 = 0;
 /** About the work that `buildTree` charges, if one pass is enough. */
 @inline
 export function buildCost(length: u32, count: u32): u32 {
-  return count + (length >> 8);
+  return count + (length >> 7);
 }
 
 /** Whether this arena can hold such a collection as a tree. Otherwise it stays packed. */

@@ -10,11 +10,13 @@ import {
 } from "../memory/largeElement";
 import { fixedHash, memberAt, memberLength, parsedScore, readElement } from "../memory/packed";
 import { pathElement, pathNode, pathRank, rewritePath, seek, seekRank, splicePath } from "./path";
-import { filterLeaf } from "./splice";
+import { countBelow, filterLeaf } from "./splice";
 
 /** The work for each element of a range. */
 export const RANGE_REMOVAL_COST: u32 = 3;
 const SHORT_RANGE_MAX: u32 = 16;
+/** A range is also short below this fraction of all elements, because few share a leaf. */
+const SHORT_RANGE_SHARE: u32 = 32;
 
 /** The entries at the ends of the range, or 0 if it is short. Neither is a reference. */
 let lowest: u32 = 0;
@@ -27,7 +29,7 @@ function entryAtRank(root: u32, rank: u32): u32 {
 
 export function beginScoreRange(scoreRoot: u32, from: u32, to: u32): void {
   lowest = highest = 0;
-  if (to - from <= SHORT_RANGE_MAX) return;
+  if (to - from <= SHORT_RANGE_MAX || to - from < countBelow(scoreRoot) / SHORT_RANGE_SHARE) return;
   while (from < to && isReference(entryAtRank(scoreRoot, from))) from++;
   while (from < to && isReference(entryAtRank(scoreRoot, to - 1))) to--;
   if (from == to) return;
@@ -58,6 +60,7 @@ export function removeByMember(root: u32, entry: u32): u32 {
   readElement(TYPE_SORTED_SET, entry);
   const hash = fixedHash(memberAt, memberLength);
   if (!seek(TYPE_SORTED_SET, root, hash, memberAt, memberLength)) return root;
+  chargeBudget(4);
   if (lowest == 0) return splicePath(1, 0, 0, 0);
   return rewritePath(pathNode(0), filterLeaf(pathNode(0), isElementOfRange), false);
 }

@@ -194,6 +194,7 @@ export function removeFromTree(rank: u32, count: u32): void {
   if (isList) treeDigest = digestAfterSplice(root, treeCount, treeDigest, rank, count, 0, 0);
   else beginScoreRange(scoreRoot, rank, rank + count);
   for (let done: u32 = 0; done < count;) {
+    chargeBudget(2);
     seekRank(rankRoot(), rank + done);
     const leaf = pathNode(0);
     for (let index = pathIndex(0); index < nodeEntries(leaf) && done < count; index++, done++) {
@@ -202,7 +203,7 @@ export function removeFromTree(rank: u32, count: u32): void {
       if (updateResult != UPDATE_OK) return;
     }
   }
-  chargeBudget(count >> 5);
+  chargeBudget(count >> 4);
   if (isList) root = removeEntries(root, rank, count);
   else scoreRoot = removeEntries(scoreRoot, rank, count);
 }

@@ -129,7 +129,7 @@ export function compareMember(at: u32, length: u32): i32 {
 
 /** Its key is fixed, so that all nodes agree on digests and on scan cursors. */
 export function fixedHash(at: u32, length: u32): u64 {
-  chargeBudget(length >> 9);
+  chargeBudget(length >> 8);
   return sipHash13(at, length, 0, 0);
 }
 

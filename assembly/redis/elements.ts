@@ -140,7 +140,10 @@ function finishReading(): void {
 /** The hash of an element of the open list, which is a tree of this arena. */
 @inline
 export function hashAtRank(rank: u32): u64 {
-  if (rank - leafRank >= leafEntries) findLeaf(rank);
+  if (rank - leafRank >= leafEntries) {
+    findLeaf(rank);
+    charge(leafEntries >> 5);
+  }
   return leafKey(leaf, rank - leafRank);
 }
 
@@ -189,7 +192,7 @@ export function countBelowScore(key: u64): u32 {
 }
 
 function findLeaf(rank: u32): void {
-  charge(1);
+  charge(2);
   seekRank(root, rank);
   leaf = pathNode(0);
   leafRank = rank - pathIndex(0);

@@ -9,7 +9,7 @@ import { copyVectors } from "../base/bytes";
 import { packedBytesMax } from "../base/layout";
 import { refreshReadOnlyStatus } from "../base/readOnly";
 import { STATUS_CORRUPT, STATUS_OK, STATUS_TOO_LARGE } from "../base/wire";
-import { spent } from "../base/workBudget";
+import { chargeBudget, spent } from "../base/workBudget";
 import { sealFull } from "../memory/allocator";
 import { pin, unpin } from "../memory/epoch";
 import { isGateClosed } from "../memory/exclusiveSection";
@@ -398,6 +398,8 @@ export function editEntry(entry: Entry, type: u32): void {
   if (isEdit) {
     keepOperations(entry);
     stagedWork += spent - spentBefore;
+    // The commit applies the operations again, and cannot be interrupted.
+    chargeBudget(spent - spentBefore);
   }
   setItem(entry, item, IS_WRITTEN | (isEdit ? 0 : IS_WHOLE));
   freeReplacedNodes(true);

@@ -1,6 +1,7 @@
 /**
  * Calibrates the work that Redis commands are charged. Every row's example, and costlier arguments,
- * run in the core on large values of several shapes: as they were written, and then as trees.
+ * run in the core on large values of several shapes: as they were written, as trees, and as trees
+ * in a transaction, whose commit repeats the edits.
  */
 import { MIB } from '../../src/base/sizes.js';
 import { DEFAULT_WORK_LIMITS } from '../../src/base/workBudget.js';
@@ -20,6 +21,8 @@ const SHAPES = [
   [2000, 1000],
   [20, 100_000],
 ] as const;
+const FORMS = ['packed', 'tree', 'transaction'] as const;
+type Form = (typeof FORMS)[number];
 const REPEATS = 3;
 /** The time of a shorter command is mostly that of cache misses after its data was replaced. */
 const MIN_MICROS = 100;
@@ -39,6 +42,7 @@ const COSTLY = [
   ...['ZMSCORE zset MANY', 'ZPOPMIN zset 9000', 'ZRANK names E', 'ZRANGEBYLEX names - +'],
   ...['ZREMRANGEBYRANK names 1 -2', 'ZREMRANGEBYRANK zset 1 -2', 'ZUNION 1 names WITHSCORES'],
   ...['ZRANGESTORE other zset 0 -1', 'ZSCAN zset 0 COUNT 99999', 'DEL zset', 'EXPIRE zset 99'],
+  ...['LTRIM list 0 999', 'LPOS list none RANK -1', 'SRANDMEMBER set -100', 'SET zset 1'],
   ...['RENAME zset other', 'PFADD other MANY', 'MGET MANY', 'MSET SCORED', 'DEL MANY'],
   ...['*y', `*${'x'.repeat(60)}y`, '*[a-c][x-z]y'].map((it) => `SSCAN set 0 COUNT 999 MATCH ${it}`),
 ];
@@ -51,16 +55,17 @@ interface Cost {
   readonly units: number;
 }
 
-function run(engine: Engine, words: readonly string[]): Cost {
+function run(engine: Engine, words: readonly string[], isAlone = true): Cost {
   const command = new FrameWriter();
   writeCommand(
     command,
     words.map((word) => Buffer.from(word)),
   );
+  const mode = MODE.WRITES | (isAlone ? MODE.ALONE : 0);
   for (;;) {
     const startMs = performance.now();
     engine.begin(HOST, MODE.EXCLUSIVE, Date.now());
-    let outcome = engine.run(command.bytes, 0, command.at, MODE.WRITES | MODE.ALONE, 2 ** 30);
+    let outcome = engine.run(command.bytes, 0, command.at, mode, 2 ** 30);
     const units = engine.current.word(W.WORK) / CORE_UNITS;
     if (outcome === OUTCOME.DONE) outcome = engine.commit(false);
     const micros = 1000 * (performance.now() - startMs);
@@ -84,14 +89,14 @@ function fixturesOf(elements: readonly string[]): Record<string, string[]> {
 }
 
 /** The fastest of several runs, each on new copies of `keys`. */
-function measure(engine: Engine, words: string[], keys: string[], isTree: boolean): Cost {
+function measure(engine: Engine, words: string[], keys: string[], form: Form): Cost {
   const costs = Array.from({ length: REPEATS }, () => {
     run(engine, ['DEL', 'other']);
     for (const key of keys) {
       run(engine, ['COPY', `original ${key.replace('2', '')}`, key, 'REPLACE']);
-      if (isTree) for (const read of READS) run(engine, [read, key, '0']);
+      if (form !== 'packed') for (const read of READS) run(engine, [read, key, '0']);
     }
-    return run(engine, words);
+    return run(engine, words, form !== 'transaction');
   });
   return costs.reduce((best, cost) => (cost.micros < best.micros ? cost : best));
 }
@@ -117,8 +122,8 @@ export function benchCharges(settings: Settings): Row[] {
     for (const line of [...examples, ...COSTLY].filter((it) => isSelected(settings, it))) {
       const words = line.split(' ').flatMap((word) => operands[word] ?? word);
       const keys = line.split(' ').filter((word) => word.replace('2', '') in fixtures);
-      for (const form of ['packed', 'tree']) {
-        const cost = measure(engine, words, keys, form === 'tree');
+      for (const form of FORMS) {
+        const cost = measure(engine, words, keys, form);
         if (cost.micros >= MIN_MICROS && ratioOf(cost) > ratioOf(worst.get(line)))
           worst.set(line, { ...cost, data: `${length} of ${bytes} B, ${form}` });
       }

@@ -242,7 +242,7 @@ function ltrim(): void {
 }
 
 function dropOutsideRange(): void {
-  requireTurn((elementCount() - rangeTo + rangeFrom) >> 2);
+  requireTurn(elementCount() - rangeTo + rangeFrom);
   beginOperations();
   addDrop(RIGHT, elementCount() - rangeTo);
   addDrop(LEFT, rangeFrom);

@@ -101,7 +101,7 @@ function givenExpiry(): u64 {
 
 /** Writes the XXH3 hash of the open string in hexadecimal digits, and returns their offset. */
 function digestOfValue(): u32 {
-  chargeBytes(length());
+  chargeBytes(3 * length());
   let hash = xxh3(value(), length());
   for (let n = DIGEST_DIGITS; n != 0; n--, hash >>= 4) {
     const digit = u32(hash) & 15;

@@ -69,7 +69,8 @@ test('members with one score are ranked with little work', async () => {
   const work = f.workOf(() => {
     [reply] = f.run(call(adding, 'zrangebyscore k -1 -1'));
   });
-  expect(work).toBeLessThan(200 * 5);
+  // The commit repeats each edit.
+  expect(work).toBeLessThan(2 * 200 * 5);
   expect(membersIn(reply)).toEqual(added.toSorted());
 });
 
