@@ -9,7 +9,7 @@ export interface DegradedPartitions {
 }
 
 export function countDegradedPartitions(
-  { owners, copies, partitions, members }: Placement,
+  { runs, members }: Placement,
   isPresent: (id: string) => boolean,
   recovering: readonly string[],
 ): DegradedPartitions {
@@ -17,15 +17,9 @@ export function countDegradedPartitions(
   const complete = members.map(({ id }) => isPresent(id) && !recovering.includes(id));
   let unavailable = 0;
   let underReplicated = 0;
-  for (let at = 0; at < partitions * copies; at += copies) {
-    let alive = 0;
-    let intact = 0;
-    for (let copy = at; copy < at + copies; copy++) {
-      if (present[owners[copy] ?? 0]) alive++;
-      if (complete[owners[copy] ?? 0]) intact++;
-    }
-    if (alive === 0) unavailable++;
-    else if (intact < copies) underReplicated++;
+  for (const { from, to, owners } of runs) {
+    if (!owners.some((owner) => present[owner])) unavailable += to - from;
+    else if (!owners.every((owner) => complete[owner])) underReplicated += to - from;
   }
   return { unavailable, underReplicated };
 }

@@ -30,7 +30,28 @@ export interface Placement {
   readonly copies: number;
   /** Indexes into `members`. The owners of partition p start at p * copies, in preference order. */
   readonly owners: Uint16Array;
+  /**
+   * The same as runs, in order. A small cluster has a few hundred, and requests wait while a thread
+   * applies a topology, so work for all partitions should use these.
+   */
+  readonly runs: readonly Run[];
+  /** For each partition, the first one that has the same owners in the same order. */
+  readonly representatives: Uint32Array;
 }
+
+/** The partitions `[from, to)`, which have the same owners. */
+export interface Run {
+  readonly from: number;
+  readonly to: number;
+  readonly owners: readonly number[];
+}
+
+/** A run whose partitions all begin their walk at the virtual node `start`. */
+interface RingRun extends Run {
+  readonly start: number;
+}
+
+type OwnerTable = Pick<Placement, 'owners' | 'runs' | 'representatives'>;
 
 /** Distance between adjacent slots on the ring. */
 const SLOT_SPACING = RING_SIZE / SLOTS;
@@ -40,20 +61,22 @@ function rangePosition(id: number): number {
   return murmur3(Uint8Array.of(id & 0xff, (id >> 8) & 0xff, (id >> 16) & 0xff, id >>> 24), 0);
 }
 
-/** For each partition, the first virtual node at or after its position. */
-function startNodes(ring: Ring, { ranges }: Layout, partitioner: Partitioner): Uint32Array {
+/** Groups the partitions by the first virtual node at or after their position. */
+function startRuns(ring: Ring, { ranges }: Layout, partitioner: Partitioner): RingRun[] {
   if (partitioner === 'range') {
-    return Uint32Array.from(ranges, ({ id }) => vnodeAt(ring, rangePosition(id)));
+    const starts = ranges.map(({ id }) => vnodeAt(ring, rangePosition(id)));
+    return starts.map((start, from) => ({ from, to: from + 1, owners: [], start }));
   }
-  // Slots past the last virtual node wrap around to index 0.
-  const starts = new Uint32Array(SLOTS);
+  const runs: RingRun[] = [];
   let from = 0;
-  for (let vnode = 0; vnode < ring.positions.length; vnode++) {
-    const to = Math.floor((ring.positions[vnode] as number) / SLOT_SPACING) + 1;
-    starts.fill(vnode, from, to);
+  for (let start = 0; start < ring.positions.length; start++) {
+    const to = Math.floor((ring.positions[start] as number) / SLOT_SPACING) + 1;
+    if (to > from) runs.push({ from, to, owners: [], start });
     from = to;
   }
-  return starts;
+  // Slots past the last virtual node wrap around.
+  if (from < SLOTS) runs.push({ from, to: SLOTS, owners: [], start: 0 });
+  return runs;
 }
 
 /** Maps each member's zone to an index, in order of first appearance. */
@@ -66,23 +89,17 @@ function zoneNumbers(members: readonly Member[]): Uint16Array {
   });
 }
 
-/**
- * Walks the ring to assign owners. Every thread runs this on a topology change while its clients
- * wait, so the walk does not allocate.
- */
+/** Walks the ring to assign owners. */
 class RingWalker {
   readonly #ring: Ring;
   readonly #zones: Uint16Array;
   readonly #loads: Uint32Array;
   readonly #weighted: number;
-  readonly #owners: Uint16Array;
   /** For each member, the last walk that visited it. */
   readonly #lastVisit: Uint32Array;
   #walks = 0;
 
-  /** `owners` is the table being filled in by the caller. */
-  constructor(ring: Ring, members: readonly Member[], zones: Uint16Array, owners: Uint16Array) {
-    this.#owners = owners;
+  constructor(ring: Ring, members: readonly Member[], zones: Uint16Array) {
     this.#ring = ring;
     this.#zones = zones;
     this.#loads = new Uint32Array(members.length);
@@ -91,10 +108,25 @@ class RingWalker {
   }
 
   /**
-   * Picks the next owner of a partition whose current owners are `owners[from, to)`. With
-   * `newZone`, it must be in a zone without a replica.
+   * Gives each partition one more owner, with `newZone` in a zone without a replica. The walks of a
+   * run are alike until the chosen member reaches its bound, so the run is split there.
    */
-  next(start: number, from: number, to: number, newZone: boolean, bounds: Uint32Array): number {
+  round(runs: readonly RingRun[], newZone: boolean, bounds: Uint32Array): RingRun[] {
+    const result: RingRun[] = [];
+    for (const run of runs) {
+      for (let from = run.from, to = from; from < run.to; from = to) {
+        const member = this.#walk(run, newZone, bounds);
+        const load = this.#loads[member] as number;
+        const room = (bounds[member] as number) - load;
+        to = room > 0 ? Math.min(run.to, from + room) : run.to;
+        this.#loads[member] = load + to - from;
+        result.push({ from, to, owners: [...run.owners, member], start: run.start });
+      }
+    }
+    return result;
+  }
+
+  #walk({ start, owners }: RingRun, newZone: boolean, bounds: Uint32Array): number {
     const { members } = this.#ring;
     this.#walks += 1;
     let first = -1;
@@ -104,25 +136,15 @@ class RingWalker {
       if (this.#lastVisit[member] === this.#walks) continue;
       this.#lastVisit[member] = this.#walks;
       remaining -= 1;
-      if (!this.#fits(member, from, to, newZone)) continue;
-      if ((this.#loads[member] as number) < (bounds[member] as number)) return this.#take(member);
+      if (newZone ? this.#sharesZone(member, owners) : owners.includes(member)) continue;
+      if ((this.#loads[member] as number) < (bounds[member] as number)) return member;
       if (first < 0) first = member;
     }
-    return this.#take(first);
+    return first;
   }
 
-  #take(member: number): number {
-    this.#loads[member] = (this.#loads[member] as number) + 1;
-    return member;
-  }
-
-  #fits(member: number, from: number, to: number, newZone: boolean): boolean {
-    const zone = this.#zones[member];
-    for (let at = from; at < to; at++) {
-      const other = this.#owners[at] as number;
-      if (other === member || (newZone && this.#zones[other] === zone)) return false;
-    }
-    return true;
+  #sharesZone(member: number, owners: readonly number[]): boolean {
+    return owners.some((other) => this.#zones[other] === this.#zones[member]);
   }
 }
 
@@ -130,49 +152,54 @@ class RingWalker {
  * The first owner of an unsharded database runs all its commands. So each in turn gets the owner
  * that is first for the fewest of them.
  */
-function spreadUnsharded(owners: Uint16Array, copies: number, unsharded: number): void {
+function spreadUnsharded(runs: Run[], unsharded: number): void {
   const firsts: number[] = [];
   const load = (owner: number): number => firsts.filter((first) => first === owner).length;
   for (const slot of databasesIn(unsharded).map(slotOfDatabase)) {
-    const list = owners.subarray(slot * copies, (slot + 1) * copies);
-    list.set([...list].sort((a, b) => load(a) - load(b)));
-    firsts.push(list[0] as number);
+    const at = runs.findIndex(({ to }) => to > slot);
+    const run = runs[at];
+    if (run === undefined) continue;
+    const owners = run.owners.toSorted((a, b) => load(a) - load(b));
+    const own = { from: slot, to: slot + 1, owners };
+    const parts = [{ ...run, to: own.from }, own, { ...run, from: own.to }];
+    runs.splice(at, 1, ...parts.filter(({ from, to }) => from < to));
+    firsts.push(owners[0] as number);
   }
 }
 
-/**
- * Returns the table with the demoted owners at the end of each list. Requests for their keys wait
- * while each thread runs this, so it sorts only the distinct lists, and notes the representatives.
- */
-function withDemotedLast(placement: Placement): Uint16Array {
-  const { members, copies, partitions } = placement;
-  const owners = placement.owners.slice();
-  const representatives = representativesOf(placement).slice();
+function withDemotedLast({ runs, representatives }: OwnerTable, demoted: boolean[]): Run[] {
+  const compare = (a: number, b: number): number => Number(demoted[a]) - Number(demoted[b]);
+  const sorted = new Map<number | undefined, number[]>();
+  return runs.map(({ from, to, owners }) => {
+    if (representatives[from] === from) sorted.set(from, owners.toSorted(compare));
+    return { from, to, owners: sorted.get(representatives[from]) as number[] };
+  });
+}
+
+function tableOf(runs: readonly Run[]): OwnerTable {
+  const { to: partitions, owners: last } = runs.at(-1) as Run;
+  const copies = last.length;
+  const table = new Uint16Array(partitions * copies);
+  const representatives = new Uint32Array(partitions);
   const firsts = new Map<string, number>();
-  const rank = (owner: number): number => Number(members[owner]?.demoted);
-  for (let partition = 0; partition < partitions; partition++) {
-    const first = representatives[partition] as number;
-    const at = partition * copies;
-    if (first === partition) {
-      const list = owners
-        .subarray(at, at + copies)
-        .sort((a, b) => rank(a) - rank(b))
-        .join();
-      if (!firsts.has(list)) firsts.set(list, partition);
-      representatives[partition] = firsts.get(list) as number;
-    } else {
-      for (let n = 0; n < copies; n++) owners[at + n] = owners[first * copies + n] as number;
-      representatives[partition] = representatives[first] as number;
-    }
+  for (const { from, to, owners } of runs) {
+    const list = String.fromCharCode(...owners);
+    if (!firsts.has(list)) firsts.set(list, from);
+    representatives.fill(firsts.get(list) as number, from, to);
+    const at = from * copies;
+    const length = (to - from) * copies;
+    table.set(owners, at);
+    // Each copy doubles the part that is filled.
+    for (let filled = copies; filled < length; filled *= 2)
+      table.copyWithin(at + filled, at, at + Math.min(filled, length - filled));
   }
-  representativesByOwners.set(owners, representatives);
-  return owners;
+  return { owners: table, runs, representatives };
 }
 
 /** Capacity of `ownersCache`. */
 const CACHE_SIZE = 8;
 /** LRU cache of owner tables, keyed by all placement inputs. */
-const ownersCache = new Map<string, Uint16Array>();
+const ownersCache = new Map<string, OwnerTable>();
 const placementsByLayout = {
   hash: new WeakMap<Layout, Placement>(),
   range: new WeakMap<Layout, Placement>(),
@@ -195,44 +222,37 @@ function computePlacement(layout: Layout, partitioner: Partitioner): Placement {
   const inputs = members.map(({ id, weight, zone }) => [id, weight, zone]);
   const ids = ranges.map(({ id }) => id);
   const cacheKey = JSON.stringify([partitioner, copies, inputs, ids, unsharded]);
-  const owners = cachedOwners(cacheKey, () => assignOwners(layout, partitioner, copies));
-  const partitions = partitioner === 'hash' ? SLOTS : ranges.length;
-  const placement = { members, partitions, copies, owners };
+  const inSync = cachedOwners(cacheKey, () => assignOwners(layout, partitioner, copies));
   const demotions = members.map(({ demoted }) => demoted);
-  if (!demotions.includes(true)) return placement;
-  const reordered = cachedOwners(cacheKey + demotions.join(), () => withDemotedLast(placement));
-  return { members, partitions, copies, owners: reordered };
+  const table = demotions.includes(true)
+    ? cachedOwners(cacheKey + demotions.join(), () => withDemotedLast(inSync, demotions))
+    : inSync;
+  const { owners, runs, representatives } = table;
+  return { members, partitions: representatives.length, copies, owners, runs, representatives };
 }
 
-function cachedOwners(cacheKey: string, compute: () => Uint16Array): Uint16Array {
-  const owners = ownersCache.get(cacheKey) ?? compute();
+function cachedOwners(cacheKey: string, compute: () => Run[]): OwnerTable {
+  const owners = ownersCache.get(cacheKey) ?? tableOf(compute());
   ownersCache.delete(cacheKey);
   ownersCache.set(cacheKey, owners);
   for (const old of ownersCache.keys()) if (ownersCache.size > CACHE_SIZE) ownersCache.delete(old);
   return owners;
 }
 
-/** Computes `Placement.owners` as if no member were demoted. */
-function assignOwners(layout: Layout, partitioner: Partitioner, copies: number): Uint16Array {
+/** Computes `Placement.runs` as if no member were demoted. */
+function assignOwners(layout: Layout, partitioner: Partitioner, copies: number): Run[] {
   const { members } = layout;
   const ring = buildRing(members);
-  const starts = startNodes(ring, layout, partitioner);
+  const partitions = partitioner === 'hash' ? SLOTS : layout.ranges.length;
   const zones = zoneNumbers(members);
   const weighted = members.map(({ weight }, at) => ({ weight, zone: zones[at] as number }));
   const zoneCount = countZones(weighted);
-  const owners = new Uint16Array(starts.length * copies);
-  const walker = new RingWalker(ring, members, zones, owners);
-  for (let copy = 0; copy < copies; copy++) {
-    const bounds = loadBounds(weighted, starts.length, copy + 1);
-    for (let partition = 0; partition < starts.length; partition++) {
-      const from = partition * copies;
-      const to = from + copy;
-      const start = starts[partition] as number;
-      owners[to] = walker.next(start, from, to, copy < zoneCount, bounds);
-    }
-  }
-  spreadUnsharded(owners, copies, layout.unsharded ?? 0);
-  return owners;
+  const walker = new RingWalker(ring, members, zones);
+  let runs = startRuns(ring, layout, partitioner);
+  for (let copy = 0; copy < copies; copy++)
+    runs = walker.round(runs, copy < zoneCount, loadBounds(weighted, partitions, copy + 1));
+  spreadUnsharded(runs, layout.unsharded ?? 0);
+  return runs;
 }
 
 /** The owners of a partition, in preference order. */
@@ -245,29 +265,26 @@ export function ownersOf(placement: Placement, partition: number): Member[] {
   return list;
 }
 
-const representativesByOwners = new WeakMap<Uint16Array, Uint32Array>();
+/** One run for each distinct list of owners. */
+export function distinctRuns({ runs, representatives }: Placement): Run[] {
+  return runs.filter(({ from }) => representatives[from] === from);
+}
 
-/**
- * For each partition, the first one that has the same owners in the same order. A small cluster has
- * only a few such lists, so a question about the owners need not be asked for each of 16,384 slots.
- */
-export function representativesOf({ members, partitions, copies, owners }: Placement): Uint32Array {
-  const known = representativesByOwners.get(owners);
-  if (known !== undefined) return known;
-  const representatives = new Uint32Array(partitions);
-  // Each round splits the partitions that agree so far by their next owner.
-  for (let copy = 0; copy < copies; copy++) {
-    const firsts = new Map<number, number>();
-    for (let partition = 0; partition < partitions; partition++) {
-      const owner = owners[partition * copies + copy] as number;
-      const key = (representatives[partition] as number) * members.length + owner;
-      const first = firsts.get(key);
-      if (first === undefined) firsts.set(key, partition);
-      representatives[partition] = first ?? partition;
-    }
+/** Visits the runs `[from, to)` of slots that have the same owners in each of two placements. */
+export function forEachCommonRun(
+  first: Placement,
+  second: Placement,
+  visit: (from: number, to: number) => void,
+): void {
+  for (let a = 0, b = 0, from = 0; from < SLOTS; ) {
+    const endOfA = (first.runs[a] as Run).to;
+    const endOfB = (second.runs[b] as Run).to;
+    const to = Math.min(endOfA, endOfB);
+    visit(from, to);
+    if (endOfA === to) a++;
+    if (endOfB === to) b++;
+    from = to;
   }
-  representativesByOwners.set(owners, representatives);
-  return representatives;
 }
 
 /** Returns `compute` for a partition's owners, which runs once for each distinct list of them. */
@@ -275,7 +292,7 @@ export function byOwners<T extends NonNullable<unknown>>(
   placement: Placement,
   compute: (owners: Member[]) => T,
 ): (partition: number) => T {
-  const representatives = representativesOf(placement);
+  const { representatives } = placement;
   const results = new Map<number, T>();
   return (partition) => {
     const first = representatives[partition] as number;
@@ -291,7 +308,8 @@ export function byOwners<T extends NonNullable<unknown>>(
 /** The number of partitions each member owns, in member order. */
 export function loadsOf(placement: Placement): Uint32Array {
   const loads = new Uint32Array(placement.members.length);
-  for (const owner of placement.owners) loads[owner] = (loads[owner] as number) + 1;
+  for (const { from, to, owners } of placement.runs)
+ for (const owner of owners) loads[owner] = (loads[owner] as number) + to - from;
   return loads;
 }
 
@@ -306,18 +324,6 @@ export function keyspaceShareOf(placement: Placement, id: string): number {
 }
 
 /** Whether some partition has only demoted owners. Checking its first owner is sufficient. */
-export function hasFullyDemotedPartition({ members, owners, copies }: Placement): boolean {
-  return owners.some((owner, at) => at % copies === 0 && members[owner]?.demoted === true);
-}
-
-/** Returns an allocation-free test of whether member `id` owns a partition. */
-export function ownedBy(placement: Placement, id: string): (partition: number) => boolean {
-  const { owners, copies, members } = placement;
-  const index = members.findIndex((member) => member.id === id);
-  return (partition) => {
-    for (let at = partition * copies; at < (partition + 1) * copies; at++) {
-      if (owners[at] === index) return true;
-    }
-    return false;
-  };
+export function hasFullyDemotedPartition({ members, runs }: Placement): boolean {
+  return runs.some(({ owners }) => members[owners[0] as number]?.demoted === true);
 }

@@ -9,7 +9,7 @@
 import { databaseOf, isInMask } from '../base/databases.js';
 import { type MasterState, masterAmong, NORMAL_STATE, RoleHistory } from './masters.js';
 import { partitionOf } from './partition.js';
-import { byOwners, type Placement, placementOf, representativesOf } from './placement.js';
+import { byOwners, type Placement, placementOf, distinctRuns } from './placement.js';
 import { hasPrimaries, inSyncOwners, ownersFor, type Role } from './roles.js';
 import {
   durableDatabasesOf,
@@ -230,8 +230,7 @@ export class ClusterView {
   distinctHolders(): (readonly Member[])[] {
     const holders = this.#holders();
     if (holders === undefined) return [];
-    const firsts = representativesOf(holders.placement).filter((first, at) => first === at);
-    return Array.from(firsts, (partition) => holders.of(partition));
+    return distinctRuns(holders.placement).map(({ from }) => holders.of(from));
   }
 
   /** Whether this node holds a key's data. A target owner may still be receiving it. */

@@ -11,7 +11,6 @@ import type { Session } from '../../pipeline/session.js';
 import { commandOf, isRead, isReadModifyWrite } from '../../protocol/commands.js';
 import type { RequestReader } from '../../protocol/requestReader.js';
 import { OP_GET, OP_INCR, OP_SET } from '../../protocol/wire.js';
-import { representativesOf } from '../../topology/placement.js';
 import type { Member } from '../../topology/topology.js';
 import type { Unsubscribe } from '../../topology/view.js';
 import { routeDurable } from './durableRouting.js';
@@ -79,7 +78,7 @@ export class RouteTable {
     // A migration adds a second list of owners, and unconfirmed roles depend on the earlier ones.
     const isStable = view.previousPlacement === undefined && view.isConfirmed;
     this.#representatives =
-      isStable && view.placement ? representativesOf(view.placement) : undefined;
+      isStable ? view.placement?.representatives : undefined;
     this.#indexes = new Uint16Array(
       (view.durable === 0 ? SESSION_KINDS : DURABLE_KINDS) * this.#partitions,
     );

@@ -27,7 +27,7 @@ import type { PartitionFilter } from '../repair/keySelection.js';
 import type { StreamRequest } from '../repair/operations.js';
 import type { NodeContext } from '../replication/nodeContext.js';
 import { RPC_TOPICS, type Rpc } from '../transport/rpc.js';
-import { isInRange, type Migration, migrationsBetween, type Partition } from './migrations.js';
+import { isInRange, migrationsOf, type Partition } from '../../topology/migrations.js';
 import {
   keyOf,
   type MigrationProgress,
@@ -106,20 +106,6 @@ export function decodeReport(body: Uint8Array): MigrationReport | undefined {
   });
 }
 
-const migrationCache = new WeakMap<Topology, readonly Migration[]>();
-
-/** The migrations that a topology requires, memoized. */
-export function migrationsOf(topology: Topology): readonly Migration[] {
-  const { previous, target, partitioner } = topology;
-  if (previous === undefined) return [];
-  let migrations = migrationCache.get(topology);
-  if (migrations === undefined) {
-    migrations = migrationsBetween(previous, target, partitioner);
-    migrationCache.set(topology, migrations);
-  }
-  return migrations;
-}
-
 /** Runs one node's part of a migration. */
 export class Rebalancer {
   readonly #deps: RebalancerDeps;
@@ -196,7 +182,7 @@ export class Rebalancer {
     const all = this.#targets.map((id) => (id === self ? this.report() : this.#reportOf(id)));
     const sum = (name: keyof MigrationProgress): number =>
       all.reduce((total, report) => total + (report?.[name] ?? 0), 0);
-    const total = migrationsOf(topology).length;
+    const total = migrationsOf(topology).reduce((all, { count }) => all + count, 0);
     const done = sum('done');
     const stuck = sum('stuck');
     const bytes = sum('bytes');

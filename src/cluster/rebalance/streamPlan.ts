@@ -19,7 +19,7 @@
  */
 
 import { invariant } from '../../base/invariant.js';
-import type { Migration, Partition } from './migrations.js';
+import { type Migration, type Partition, partitionsOf } from '../../topology/migrations.js';
 
 /**
  * `ready`: can be streamed from. `behind`: not yet, but must be waited for. `down`: unreachable.
@@ -91,20 +91,24 @@ export class StreamPlan {
    */
   constructor(migrations: readonly Migration[], previous?: StreamPlan) {
     const groups = new Map<string, PartitionGroup>();
-    for (const { partition, sources, owners } of migrations) {
-      const before = previous === undefined ? undefined : previous.#groupOf.get(keyOf(partition));
+    const groupFor = ({ sources, owners }: Migration, before?: PartitionGroup): PartitionGroup => {
       const streamed =
         before?.owners === owners ? sources.filter((id) => before.streamed.has(id)) : [];
-      const groupKey = `${sources} ${owners} ${streamed}`;
-      const group = groups.get(groupKey) ?? {
-        sources,
-        owners,
-        streamed: new Set(streamed),
-        partitions: [],
-      };
-      groups.set(groupKey, group);
-      group.partitions.push(partition);
-      this.#groupOf.set(keyOf(partition), group);
+      const key = `${sources} ${owners} ${streamed}`;
+      if (!groups.has(key))
+        groups.set(key, { sources, owners, streamed: new Set(streamed), partitions: [] });
+      return groups.get(key) as PartitionGroup;
+    };
+    for (const migration of migrations) {
+      let group: PartitionGroup | undefined;
+      let lastBefore: PartitionGroup | undefined;
+      for (const partition of partitionsOf(migration)) {
+        const before = previous && previous.#groupOf.get(keyOf(partition));
+        if (group === undefined || before !== lastBefore) group = groupFor(migration, before);
+        lastBefore = before;
+        group.partitions.push(partition);
+        this.#groupOf.set(keyOf(partition), group);
+      }
     }
     this.#groups = [...groups.values()];
     if (previous !== undefined) this.recordTransfer(previous.#items, previous.#bytes);

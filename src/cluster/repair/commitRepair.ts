@@ -6,7 +6,8 @@
  * to each other as usual. They are spared the two scans, unless something else has happened: a
  * member was removed, this node missed a topology version, or it ran a repair in the meantime.
  */
-import { ownedBy, placementOf } from '../../topology/placement.js';
+import { placementOf } from '../../topology/placement.js';
+import { migrationsOf } from '../../topology/migrations.js';
 import { memberOf, type Topology } from '../../topology/topology.js';
 
 export class CommitRepair {
@@ -38,14 +39,10 @@ export class CommitRepair {
 }
 
 /** Whether a member may own a partition in the target layout that it did not own before. */
-function hasGained({ target, previous = target, partitioner }: Topology, id: string): boolean {
+function hasGained(topology: Topology, id: string): boolean {
+  const { target, previous = target, partitioner } = topology;
   const from = placementOf(previous, partitioner);
   const to = placementOf(target, partitioner);
   if (from.partitions !== to.partitions || from.copies !== to.copies) return true;
-  const owned = ownedBy(from, id);
-  const owns = ownedBy(to, id);
-  for (let partition = 0; partition < to.partitions; partition++) {
-    if (owns(partition) && !owned(partition)) return true;
-  }
-  return false;
+  return migrationsOf(topology).some((migration) => migration.target === id);
 }

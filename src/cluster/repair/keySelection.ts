@@ -4,9 +4,9 @@
  */
 import { ALL_DATABASES } from '../../base/databases.js';
 import { SLOTS } from '../../base/slot.js';
-import { bitMask, type Partitioning, type Selection } from '../../pipeline/walk.js';
+import { setBit, bitMask, type Partitioning, type Selection } from '../../pipeline/walk.js';
 import { splitPointsOf } from '../../topology/partition.js';
-import { representativesOf } from '../../topology/placement.js';
+import { forEachCommonRun } from '../../topology/placement.js';
 import type { Member } from '../../topology/topology.js';
 import type { ClusterView } from '../../topology/view.js';
 
@@ -40,16 +40,19 @@ export function selectByOwners(
   isSelected: (groups: MemberGroups) => boolean,
 ): Selection {
   const { placement, previousPlacement = placement } = view;
-  const target = placement && representativesOf(placement);
-  const previous = previousPlacement && representativesOf(previousPlacement);
+  if (!placement || !previousPlacement || view.topology?.partitioner === 'range')
+    return selectPartitions(view, (it) => isSelected(typeof it === 'number' ? [] : view.groupsOf(it)));
+  const mask = new Uint8Array(SLOTS / 8);
   // There are thousands of slots, but few distinct lists of owners.
   const results = new Map<number, boolean>();
-  return selectPartitions(view, (partition) => {
-    if (typeof partition !== 'number') return isSelected(view.groupsOf(partition));
-    const owners = (previous?.[partition] ?? 0) * SLOTS + (target?.[partition] ?? 0);
-    if (!results.has(owners)) results.set(owners, isSelected(view.groupsOfSlot(partition)));
-    return results.get(owners) === true;
+  forEachCommonRun(previousPlacement, placement, (from, to) => {
+    const before = previousPlacement.representatives[from] as number;
+    const owners = before * SLOTS + (placement.representatives[from] as number);
+    if (!results.has(owners)) results.set(owners, isSelected(view.groupsOfSlot(from)));
+    if (results.get(owners))
+      for (let slot = from; slot < to; slot++) setBit(mask, slot);
   });
+  return { ...selectAll(view), mask };
 }
 
 export function isAmong(owners: readonly Member[] | undefined, id: string): boolean {

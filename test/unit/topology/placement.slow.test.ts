@@ -7,7 +7,6 @@ import {
   ownersOf,
   type Placement,
   placementOf,
-  representativesOf,
 } from '../../../src/topology/placement.js';
 import type { Member } from '../../../src/topology/topology.js';
 import { equalNodes, layout, member, mixedNodes } from '../cluster/support/clusters.js';
@@ -56,7 +55,7 @@ test.each([
     if (!firsts.has(owners)) firsts.set(owners, slot);
     return firsts.get(owners);
   });
-  expect(representativesOf(placement).join()).toBe(expected.join());
+  expect(placement.representatives.join()).toBe(expected.join());
 });
 
 describe('slot placement', () => {

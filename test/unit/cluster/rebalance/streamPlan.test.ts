@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import type { Migration } from '../../../../src/cluster/rebalance/migrations.js';
+import type { Migration } from '../../../../src/topology/migrations.js';
 import { type SourceState, StreamPlan } from '../../../../src/cluster/rebalance/streamPlan.js';
 
 function migration(slot: number, sources: readonly string[], owners = 'd'): Migration {

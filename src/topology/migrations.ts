@@ -5,24 +5,26 @@
  * acknowledged by a previous majority. Ranges are cut at the split points of both layouts, so no
  * migration spans a split.
  */
-import { SLOTS } from '../../base/slot.js';
-import { rangeOf, splitPointsOf } from '../../topology/partition.js';
-import { byOwners, ownedBy, placementOf } from '../../topology/placement.js';
+import { rangeOf, splitPointsOf } from './partition.js';
+import { byOwners, forEachCommonRun, placementOf } from './placement.js';
 import {
   compareKeys,
   type Layout,
   type Member,
   type Partitioner,
-} from '../../topology/topology.js';
+ type Topology,
+} from './topology.js';
 
 /** A hash slot, or the key range [`from`, `to`). */
 export type Partition =
   | { readonly kind: 'slot'; readonly slot: number }
   | { readonly kind: 'range'; readonly from: Uint8Array; readonly to: Uint8Array | undefined };
 
-/** The transfer of one partition to one owner. */
+/** The transfer of a range, or of `count` consecutive slots, to one owner. */
 export interface Migration {
+  /** The first. */
   readonly partition: Partition;
+  readonly count: number;
   /** Ids of the previous owners, in order of preference. */
   readonly sources: readonly string[];
   /** Id of the receiving owner. */
@@ -41,19 +43,28 @@ function idsOf(owners: readonly Member[]): string[] {
   return owners.map(({ id }) => id);
 }
 
-/** A partition, and the indexes of the partitions in which it lies before and after. */
-type Piece = readonly [partition: Partition, fromIndex: number, toIndex: number];
+/** Consecutive partitions with the same owners, and the index of the first before and after. */
+interface Piece {
+  readonly first: Partition;
+  readonly count: number;
+  readonly fromIndex: number;
+  readonly toIndex: number;
+}
 
-function* piecesOf(before: Layout, after: Layout, partitioner: Partitioner): Generator<Piece> {
-  if (partitioner === 'hash') {
-    for (let slot = 0; slot < SLOTS; slot++) yield [{ kind: 'slot', slot }, slot, slot];
-    return;
+function piecesOf(before: Layout, after: Layout, partitioner: Partitioner): Piece[] {
+  if (partitioner === 'range') {
+    return splitPointsOf(before, after).map((from, at, cuts) => ({
+      first: { kind: 'range', from, to: cuts[at + 1] },
+      count: 1,
+      fromIndex: rangeOf(before.ranges, from),
+      toIndex: rangeOf(after.ranges, from),
+    }));
   }
-  const cuts = splitPointsOf(before, after);
-  for (const [at, from] of cuts.entries()) {
-    const partition: Partition = { kind: 'range', from, to: cuts[at + 1] };
-    yield [partition, rangeOf(before.ranges, from), rangeOf(after.ranges, from)];
-  }
+  const pieces: Piece[] = [];
+  forEachCommonRun(placementOf(before, 'hash'), placementOf(after, 'hash'), (slot, to) => {
+    pieces.push({ first: { kind: 'slot', slot }, count: to - slot, fromIndex: slot, toIndex: slot });
+  });
+  return pieces;
 }
 
 /** The migrations from one layout to another, in partition order. */
@@ -65,24 +76,40 @@ export function migrationsBetween(
   const from = placementOf(before, partitioner);
   const to = placementOf(after, partitioner);
   const sourcesOf = byOwners(from, idsOf);
+  const targetsOf = byOwners(to, idsOf);
   const ownersOf = byOwners(to, (owners) => idsOf(owners).sort().join());
-  // For each member of `to`, by index: whether it owns a given partition of `from`.
-  const ownedBefore = to.members.map(({ id }) => ownedBy(from, id));
   // Whether owners that stay must stream too.
   const includesStayingOwners = mayMiss(from.copies, to.copies);
   const migrations: Migration[] = [];
-  for (const [partition, fromIndex, toIndex] of piecesOf(before, after, partitioner)) {
-    for (let at = toIndex * to.copies; at < (toIndex + 1) * to.copies; at++) {
-      const owner = to.owners[at] as number;
-      const stays = ownedBefore[owner]?.(fromIndex) === true;
+  for (const { first, count, fromIndex, toIndex } of piecesOf(before, after, partitioner)) {
+    const sources = sourcesOf(fromIndex);
+    for (const target of targetsOf(toIndex)) {
+      const stays = sources.includes(target);
       if (stays && !includesStayingOwners) continue;
-      const target = (to.members[owner] as Member).id;
-      const sources = sourcesOf(fromIndex);
       const others = stays ? sources.filter((id) => id !== target) : sources;
-      migrations.push({ partition, sources: others, target, owners: ownersOf(toIndex) });
+      migrations.push({ partition: first, count, sources: others, target, owners: ownersOf(toIndex) });
     }
   }
   return migrations;
+}
+
+const migrationCache = new WeakMap<Topology, readonly Migration[]>();
+
+/** The migrations that a topology requires, memoized. */
+export function migrationsOf(topology: Topology): readonly Migration[] {
+  const { previous, target, partitioner } = topology;
+  if (previous === undefined) return [];
+  let migrations = migrationCache.get(topology);
+  if (migrations === undefined) {
+    migrations = migrationsBetween(previous, target, partitioner);
+    migrationCache.set(topology, migrations);
+  }
+  return migrations;
+}
+
+export function partitionsOf({ partition, count }: Migration): Partition[] {
+  if (partition.kind === 'range') return [partition];
+  return Array.from({ length: count }, (_, n) => ({ kind: 'slot', slot: partition.slot + n }));
 }
 
 export function isInRange({ from, to }: Partition & { kind: 'range' }, key: Uint8Array): boolean {

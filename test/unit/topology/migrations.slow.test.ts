@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { SLOTS } from '../../../../src/base/slot.js';
-import { migrationsBetween } from '../../../../src/cluster/rebalance/migrations.js';
+import { migrationsBetween } from '../../../../src/topology/migrations.js';
 import { loadsOf, ownersOf, placementOf } from '../../../../src/topology/placement.js';
 import { layout, member } from '../support/clusters.js';
 
