@@ -421,12 +421,18 @@ async function openNetwork(options: ClusterOptions): Promise<Network> {
   return { gossip, channel, discovery, gossipPort: socket.port, close };
 }
 
-function createController(gossip: Gossip, lease: MasterLease, options: ClusterOptions): Controller {
-  const { view, replicator, strong, progress } = options;
+function createController(
+  gossip: Gossip,
+  adminRpc: AdminRpc,
+  lease: MasterLease,
+  options: ClusterOptions,
+): Controller {
+  const { view, replicator, strong, progress, runtime, log, failed } = options;
   return setUpController({
     ...options,
     gossip,
-    onFailure: options.failed,
+    onFailure: failed,
+    isNameDisputed: watchNameConflicts({ ...runtime, log, gossip, adminRpc, onFatal: failed }),
     hasLostState: (id) => replicator.handover.hasLostState(id),
     durableDatabases: () => options.store.durableDatabases,
     joinCheck: replicator.joinCheck,
@@ -462,12 +468,11 @@ export function startServices(network: Network, options: ClusterOptions): Cluste
   const propose = (change: Change): void => metadata.propose(change);
   options.replicator.connect({ rpc: gossip.rpc, propose, migrationRate });
   const lease = createLease(gossip, options);
-  const controller = createController(gossip, lease, options);
+  const rpc = new AdminRpc(gossip.rpc);
+  const controller = createController(gossip, rpc, lease, options);
   const { metadata } = controller;
   view.identify(gossip.self.id, metadata.self.instanceId);
-  const rpc = new AdminRpc(gossip.rpc);
-  const { clock, timers } = options.runtime;
-  watchNameConflicts({ ...options, onFatal: options.failed, gossip, adminRpc: rpc, clock });
+  const { timers } = options.runtime;
   const joinService = new JoinService({
     ...options,
     rpc,

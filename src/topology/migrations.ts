@@ -12,7 +12,7 @@ import {
   type Layout,
   type Member,
   type Partitioner,
- type Topology,
+  type Topology,
 } from './topology.js';
 
 /** A hash slot, or the key range [`from`, `to`). */
@@ -62,7 +62,12 @@ function piecesOf(before: Layout, after: Layout, partitioner: Partitioner): Piec
   }
   const pieces: Piece[] = [];
   forEachCommonRun(placementOf(before, 'hash'), placementOf(after, 'hash'), (slot, to) => {
-    pieces.push({ first: { kind: 'slot', slot }, count: to - slot, fromIndex: slot, toIndex: slot });
+    pieces.push({
+      first: { kind: 'slot', slot },
+      count: to - slot,
+      fromIndex: slot,
+      toIndex: slot,
+    });
   });
   return pieces;
 }
@@ -87,7 +92,13 @@ export function migrationsBetween(
       const stays = sources.includes(target);
       if (stays && !includesStayingOwners) continue;
       const others = stays ? sources.filter((id) => id !== target) : sources;
-      migrations.push({ partition: first, count, sources: others, target, owners: ownersOf(toIndex) });
+      migrations.push({
+        partition: first,
+        count,
+        sources: others,
+        target,
+        owners: ownersOf(toIndex),
+      });
     }
   }
   return migrations;

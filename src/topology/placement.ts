@@ -309,7 +309,7 @@ export function byOwners<T extends NonNullable<unknown>>(
 export function loadsOf(placement: Placement): Uint32Array {
   const loads = new Uint32Array(placement.members.length);
   for (const { from, to, owners } of placement.runs)
- for (const owner of owners) loads[owner] = (loads[owner] as number) + to - from;
+    for (const owner of owners) loads[owner] = (loads[owner] as number) + to - from;
   return loads;
 }
 

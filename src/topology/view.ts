@@ -9,7 +9,7 @@
 import { databaseOf, isInMask } from '../base/databases.js';
 import { type MasterState, masterAmong, NORMAL_STATE, RoleHistory } from './masters.js';
 import { partitionOf } from './partition.js';
-import { byOwners, type Placement, placementOf, distinctRuns } from './placement.js';
+import { byOwners, distinctRuns, type Placement, placementOf } from './placement.js';
 import { hasPrimaries, inSyncOwners, ownersFor, type Role } from './roles.js';
 import {
   durableDatabasesOf,

@@ -77,8 +77,7 @@ export class RouteTable {
     this.#partitions = isAmbiguous ? 0 : (view.placement?.partitions ?? 0);
     // A migration adds a second list of owners, and unconfirmed roles depend on the earlier ones.
     const isStable = view.previousPlacement === undefined && view.isConfirmed;
-    this.#representatives =
-      isStable ? view.placement?.representatives : undefined;
+    this.#representatives = isStable ? view.placement?.representatives : undefined;
     this.#indexes = new Uint16Array(
       (view.durable === 0 ? SESSION_KINDS : DURABLE_KINDS) * this.#partitions,
     );

@@ -4,6 +4,7 @@
  */
 import type { Clock } from '../../base/clock.js';
 import {
+  endpointOfMember,
   type GossipMember,
   isPresent,
   type MemberRecord,
@@ -76,7 +77,7 @@ export class MemberList {
     return this.#others;
   }
 
-  /** The latest other process that persistently claimed this node's name. */
+  /** The latest other process that claimed this node's name persistently, or from elsewhere. */
   get conflictingNode(): MemberRecord | undefined {
     return this.#conflictingNode;
   }
@@ -138,7 +139,8 @@ export class MemberList {
       this.#conflictCounts.set(record.bootId, count);
       const [oldest = ''] = this.#conflictCounts.keys();
       if (this.#conflictCounts.size > CONFLICTS_MAX) this.#conflictCounts.delete(oldest);
-      if (count >= CONFLICT_THRESHOLD) this.#conflictingNode = record;
+      const isElsewhere = endpointOfMember(record) !== endpointOfMember(own);
+      if (isElsewhere || count >= CONFLICT_THRESHOLD) this.#conflictingNode = record;
     }
     this.#setIncarnation(record.incarnation + 1);
     return 'refuted';

@@ -1,7 +1,7 @@
 /**
  * Resolves name conflicts. Two processes with the same name would displace each other forever, each
  * serving keys that only the other holds. Gossip cannot decide, because each looks like a restart
- * of the other. So a node that must repeatedly refute another boot asks it for its uptime, and the
+ * of the other. So a node that must refute a boot elsewhere asks it for its uptime, and the
  * younger process exits. Uptimes need no synchronized clocks. Each side measures its own after the
  * response arrives, so they never both exit.
  */
@@ -21,21 +21,27 @@ export interface NameConflictDeps {
   readonly onFatal: (error: InputError) => void;
 }
 
-/** Starts detecting and resolving conflicts over this node's name. */
+/**
+ * Starts detecting and resolving conflicts over this node's name. Returns a test of whether an
+ * older process may have the name, whose place an admission of this one would take.
+ */
 export function watchNameConflicts({
   gossip,
   adminRpc,
   clock,
   log,
   onFatal,
-}: NameConflictDeps): void {
+}: NameConflictDeps): () => boolean {
   const startMs = clock.monotonicMs();
   const uptimeMs = (): number => clock.monotonicMs() - startMs;
   /** The boot id of the process that is being queried or has responded. */
   let queried: string | undefined;
+  /** The comparisons that are running or were lost. */
+  let disputes = 0;
   const compare = async (conflictingNode: MemberRecord): Promise<void> => {
     queried = conflictingNode.bootId;
     const address = endpointOfMember(conflictingNode);
+    disputes++;
     const otherUptimeMs = await adminRpc.call(`@${address}`, 'uptime', conflictingNode.bootId);
     if (typeof otherUptimeMs !== 'number') queried = undefined;
     else if (otherUptimeMs > uptimeMs()) {
@@ -44,7 +50,9 @@ export function watchNameConflicts({
           `the node at ${address} is already named ${conflictingNode.id}: use another --name`,
         ),
       );
+      return;
     } else log.error({ address }, "another process is using this node's name");
+    disputes--;
   };
   adminRpc.serve('uptime', (bootId) => (bootId === gossip.self.bootId ? uptimeMs() : undefined));
   gossip.onChange(({ id }) => {
@@ -52,4 +60,5 @@ export function watchNameConflicts({
     if (conflictingNode?.id === id && conflictingNode.bootId !== queried)
       void compare(conflictingNode);
   });
+  return () => disputes > 0;
 }

@@ -67,6 +67,8 @@ export interface ControllerDeps
   readonly policy: ReconcilePolicy;
   /** Whether this node has strong keys that it would lose in another cluster. Default: never. */
   readonly holdsStrongKeys?: (() => boolean) | undefined;
+  /** See `watchNameConflicts`. */
+  readonly isNameDisputed?: () => boolean;
   /** Absent if the node has no store. */
   readonly joinCheck?: JoinCheck | undefined;
   readonly log?: Logger;
@@ -402,7 +404,7 @@ export class Controller {
   /** The nodes to ask for admission. They are of one cluster, because two could both agree. */
   #joinPeers(): string[] {
     const { topology, isDissolved, joinTargets } = this.metadata;
-    if (this.#joiningSuspended) return [];
+    if (this.#joiningSuspended || this.#deps.isNameDisputed?.()) return [];
     if (topology !== undefined && !isDissolved) return peersOf(this.#deps.gossip);
     const statuses = this.#exchange.current;
     const targets = statuses.filter(({ id }) => joinTargets.includes(id));

@@ -32,7 +32,12 @@ import { unshardedConflict } from './unshardedCheck.js';
 export interface ControllerSetupDeps
   extends Pick<
     ControllerDeps,
-    'gossip' | 'durableDatabases' | 'holdsStrongKeys' | 'joinCheck' | 'onUnconfirmed'
+    | 'gossip'
+    | 'durableDatabases'
+    | 'holdsStrongKeys'
+    | 'isNameDisputed'
+    | 'joinCheck'
+    | 'onUnconfirmed'
   > {
   readonly config: Config;
   readonly runtime: Runtime;

@@ -20,6 +20,7 @@ import { invariant } from '../../base/invariant.js';
 import { attempt, runTask, type Task } from '../../base/task.js';
 import { TokenBucket } from '../../base/tokenBucket.js';
 import { ownershipKey } from '../../topology/change.js';
+import { isInRange, migrationsOf, type Partition } from '../../topology/migrations.js';
 import { hasFullyDemotedPartition } from '../../topology/placement.js';
 import { memberOf, NO_DIGEST, type Topology } from '../../topology/topology.js';
 import type { DurableReplication } from '../durable/durableReplication.js';
@@ -27,7 +28,6 @@ import type { PartitionFilter } from '../repair/keySelection.js';
 import type { StreamRequest } from '../repair/operations.js';
 import type { NodeContext } from '../replication/nodeContext.js';
 import { RPC_TOPICS, type Rpc } from '../transport/rpc.js';
-import { isInRange, migrationsOf, type Partition } from '../../topology/migrations.js';
 import {
   keyOf,
   type MigrationProgress,

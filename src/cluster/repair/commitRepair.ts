@@ -6,8 +6,9 @@
  * to each other as usual. They are spared the two scans, unless something else has happened: a
  * member was removed, this node missed a topology version, or it ran a repair in the meantime.
  */
-import { placementOf } from '../../topology/placement.js';
+
 import { migrationsOf } from '../../topology/migrations.js';
+import { placementOf } from '../../topology/placement.js';
 import { memberOf, type Topology } from '../../topology/topology.js';
 
 export class CommitRepair {

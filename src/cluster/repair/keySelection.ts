@@ -4,7 +4,7 @@
  */
 import { ALL_DATABASES } from '../../base/databases.js';
 import { SLOTS } from '../../base/slot.js';
-import { setBit, bitMask, type Partitioning, type Selection } from '../../pipeline/walk.js';
+import { bitMask, type Partitioning, type Selection, setBit } from '../../pipeline/walk.js';
 import { splitPointsOf } from '../../topology/partition.js';
 import { forEachCommonRun } from '../../topology/placement.js';
 import type { Member } from '../../topology/topology.js';
@@ -41,7 +41,9 @@ export function selectByOwners(
 ): Selection {
   const { placement, previousPlacement = placement } = view;
   if (!placement || !previousPlacement || view.topology?.partitioner === 'range')
-    return selectPartitions(view, (it) => isSelected(typeof it === 'number' ? [] : view.groupsOf(it)));
+    return selectPartitions(view, (it) =>
+      isSelected(typeof it === 'number' ? [] : view.groupsOf(it)),
+    );
   const mask = new Uint8Array(SLOTS / 8);
   // There are thousands of slots, but few distinct lists of owners.
   const results = new Map<number, boolean>();
@@ -49,8 +51,7 @@ export function selectByOwners(
     const before = previousPlacement.representatives[from] as number;
     const owners = before * SLOTS + (placement.representatives[from] as number);
     if (!results.has(owners)) results.set(owners, isSelected(view.groupsOfSlot(from)));
-    if (results.get(owners))
-      for (let slot = from; slot < to; slot++) setBit(mask, slot);
+    if (results.get(owners)) for (let slot = from; slot < to; slot++) setBit(mask, slot);
   });
   return { ...selectAll(view), mask };
 }

@@ -123,6 +123,8 @@ describe('one cluster, whose nodes die in the last tests', () => {
     const second = await cluster.launch(3, cluster.ports, ['--name', 'b']);
     await expect.poll(second.output).toContain('is already named b: use another --name');
     expect((await second.exited).code).not.toBe(0);
+    // Once admitted, it would have taken the first node's place, and resigned it.
+    expect(second.output()).not.toContain('topology updated');
     await expect.poll(() => cluster.put(0, 'k', 'x', 'all')).toBe(204);
     expect(await cluster.get(1, 'k')).toBe('x');
   });

@@ -2,12 +2,7 @@ import { beforeAll, describe, expect, test } from 'vitest';
 import { maskOf } from '../../../src/base/databases.js';
 import { type Random, seededRandom } from '../../../src/base/random.js';
 import { SLOTS, slotOfDatabase } from '../../../src/base/slot.js';
-import {
-  loadsOf,
-  ownersOf,
-  type Placement,
-  placementOf,
-} from '../../../src/topology/placement.js';
+import { loadsOf, ownersOf, type Placement, placementOf } from '../../../src/topology/placement.js';
 import type { Member } from '../../../src/topology/topology.js';
 import { equalNodes, layout, member, mixedNodes } from '../cluster/support/clusters.js';
 

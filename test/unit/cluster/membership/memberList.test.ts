@@ -114,6 +114,12 @@ describe('an update about this node', () => {
     expect(list.conflictingNode?.id).toBe(list.self.id);
   });
 
+  it('from another address signals a name conflict at once', () => {
+    const list = new MemberList(nodeInfo('a', '00000000000000ff'), clock);
+    list.merge({ ...record('alive', 1, 'a'), gossipPort: 9 });
+    expect(list.conflictingNode?.gossipPort).toBe(9);
+  });
+
   it('is counted only for the most recent other processes', () => {
     const list = new MemberList(nodeInfo('a', 'f'.repeat(16)), clock);
     const claim = (boot: number): void => {

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import type { Migration } from '../../../../src/topology/migrations.js';
 import { type SourceState, StreamPlan } from '../../../../src/cluster/rebalance/streamPlan.js';
+import type { Migration } from '../../../../src/topology/migrations.js';
 
 function migration(slot: number, sources: readonly string[], owners = 'd'): Migration {
   return { partition: { kind: 'slot', slot }, sources, target: 'd', owners };
