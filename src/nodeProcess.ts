@@ -1,5 +1,6 @@
 /** Starts a node that has the process to itself, and so may change the process's settings. */
 import { Module } from 'node:module';
+import { lowerCompilerPriority } from './base/threadPriority.js';
 import { setV8Flags } from './cli/v8Flags.js';
 import type { Config } from './config/config.js';
 import { isMemoryShort } from './config/processBudget.js';
@@ -21,6 +22,7 @@ export async function startNodeProcess(config: Config): Promise<Node> {
   enableGarbagePacing();
   const node = await startNode(config, { notifySystemd: true, logCrashes: true });
   setV8Flags(isShort);
+  lowerCompilerPriority();
   releaseFreeMemory();
   return node;
 }

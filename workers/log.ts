@@ -1,8 +1,9 @@
 /** Entry point of the write-ahead log thread; see `src/persistence/wal/groupCommit.ts`. */
-import { getPriority, setPriority } from 'node:os';
+import { getPriority } from 'node:os';
 import { parentPort, receiveMessageOnPort, workerData } from 'node:worker_threads';
 import { systemClock } from '../src/base/clock.js';
 import { systemRandom } from '../src/base/random.js';
+import { trySetPriority } from '../src/base/threadPriority.js';
 import { encryptedDevice } from '../src/persistence/disk/device.js';
 import { watchedDevice } from '../src/persistence/disk/diskWatchdog.js';
 import { DataKeys } from '../src/persistence/disk/encryption.js';
@@ -16,17 +17,6 @@ import { WalState } from '../src/persistence/wal/walState.js';
 /** Nice value of this thread. The default is 0, and lower values are scheduled first. */
 const HIGH_PRIORITY = -10;
 const NORMAL_PRIORITY = getPriority();
-
-/** Best effort: needs root or CAP_SYS_NICE. */
-function trySetPriority(priority: number): void {
-  // Only Linux has per-thread nice values. Elsewhere the call affects the whole process.
-  if (process.platform !== 'linux') return;
-  try {
-    setPriority(priority);
-  } catch {
-    // Not permitted: keep the default priority.
-  }
-}
 
 if (parentPort === null) throw new Error('this module must run in a worker thread');
 const port = parentPort;

@@ -1,6 +1,7 @@
 /** One thread's server of the Redis protocol. */
 
 import type { ScriptRequest } from '../../admin/redis/scriptCache.js';
+import { ignore } from '../../base/ignore.js';
 import { keepHiddenClasses } from '../../base/v8.js';
 import type { ClientConnection } from '../../server/ports/clientConnection.js';
 import { ConnectionSet } from '../../server/ports/connectionSet.js';
@@ -52,6 +53,8 @@ export class RespServer extends ConnectionSet implements ProtocolServer, Connect
     const ask = (request: ScriptRequest) => thread.handleAdmin('scripts', request);
     const { tableBytes } = thread.limits;
     this.scripts = new ThreadScripts({ ask, tableBytes, flushes: thread.sharedState });
+    // Otherwise the first commands that peers forward to a new master would wait for the import.
+    thread.pipeline.calls.whenLoaded(ignore);
   }
 
   get hasPeers(): boolean {
