@@ -4,6 +4,7 @@
 
 import { describe, expect, it } from 'vitest';
 import { byTier, VARIANT } from '../support/tier.js';
+import { addressOf } from './memberNode.js';
 import {
   GossipCluster,
   measureDetection,
@@ -35,6 +36,25 @@ describe('a healthy node', () => {
     expect(suspected).toBeGreaterThan(0);
     expect(died).toBe(0);
   });
+
+  it.each([5_500, 6_000, 7_000, 9_000])(
+    'is not taken for dead when another returns from a cut of %i ms',
+    (cutMs) => {
+      const { world, nodes } = new GossipCluster(1, 3, 10_000);
+      const away = addressOf(world.host('n1'));
+      const dead = new Set<string>();
+      for (const { gossip } of [...nodes.values()].slice(1)) {
+        gossip.onChange(({ id, state }) => state === 'dead' && dead.add(id));
+        const address = addressOf(world.host(gossip.self.id));
+        world.network.cut(away, address);
+        world.network.cut(address, away);
+      }
+      world.run(cutMs);
+      world.network.heal();
+      world.run(10_000);
+      expect([...dead]).toEqual(['n1']);
+    },
+  );
 });
 
 describe.each([2_000, 10_000, 300_000])('with a failure timeout of %i ms', (timeoutMs) => {

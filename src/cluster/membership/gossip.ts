@@ -60,6 +60,8 @@ const GOSSIP_TO_DEAD_MS = 30_000;
 const KEEP_LEFT_MS = 600_000;
 /** How long a dead member is retained and pinged. */
 export const KEEP_DEAD_MS = 86_400_000;
+/** Another node's report of a death counts once the member has been suspect here for this long. */
+const MIN_SUSPECT_MS = 500;
 /** How often expired members are removed. */
 const REAP_INTERVAL_MS = 60_000;
 /** How long a leaving node keeps gossiping its departure. */
@@ -303,7 +305,20 @@ export class Gossip {
 
   #onUpdate(endpoint: string, record: MemberRecord): void {
     if (record.state !== 'alive') this.#correctStale(endpoint, record.id, record.incarnation);
-    this.#applyUpdate(record);
+    const isDoubtful = record.state === 'dead' && this.#mayStillRefute(record.id);
+    this.#applyUpdate(isDoubtful ? { ...record, state: 'suspect' } : record);
+    if (isDoubtful) this.#suspects.remind(record.id, record.bootId);
+  }
+
+  /**
+   * A node that was cut off returns with healthy members declared dead. They have not heard of the
+   * suspicion, and a demotion would lose their last writes.
+   */
+  #mayStillRefute(id: string): boolean {
+    const member = this.#memberList.get(id);
+    if (member === undefined || member === this.self || !isPresent(member)) return false;
+    const forMs = this.#deps.clock.monotonicMs() - member.sinceMs;
+    return member.state === 'alive' || forMs < MIN_SUSPECT_MS;
   }
 
   /** Merges an update and acts on the outcome. */
