@@ -165,6 +165,7 @@ export class Coordinator implements Stage {
    */
   #applyLiveness(): void {
     const { view, forwarder } = this.#deps;
+    if (view.isConfirmed) this.#dispatcher.onRolesConfirmed();
     const before = this.#down;
     this.#down = view.down;
     for (const id of this.#down)

@@ -14,6 +14,7 @@
  */
 
 import { invariant } from '../../base/invariant.js';
+import type { Timer } from '../../base/timers.js';
 import { MemoryReservation } from '../../pipeline/memoryBudget.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
 import { responseWithId } from '../../pipeline/responses.js';
@@ -124,6 +125,7 @@ export class Dispatcher {
   readonly #conditions: AckConditions;
   /** Peers' requests for durable keys that wait for a takeover, or behind one that does. */
   readonly #parked: KeyRequest[] = [];
+  readonly #awaitingMaster = new Map<KeyRequest, Timer>();
   #unfinished = 0;
   readonly #reachable = (members: readonly Member[]): Member[] =>
     members.filter((member) => canReach(this.#deps, member));
@@ -463,8 +465,23 @@ export class Dispatcher {
     const delayMs = Math.min(RETRY.maxMs, Math.max(RETRY.minMs, shareMs));
     if (delayMs >= leftMs || ageMs >= this.#maxWaitMs(request))
       return this.#reject(request, request.isPlainRead ? STATUS.UNAVAILABLE : STATUS.NO_MASTER);
-    if (this.#beginWait(request)) this.#resumeAfter(request, delayMs);
+    if (!this.#beginWait(request)) return 'taken';
+    const timer = this.#deps.timers.after(delayMs, () => this.#retry(request));
+    this.#awaitingMaster.set(request, timer);
     return 'taken';
+  }
+
+  #retry(request: KeyRequest): void {
+    this.#awaitingMaster.get(request)?.cancel();
+    if (this.#awaitingMaster.delete(request)) this.#resume(request);
+  }
+
+  /** Routes the requests that wait for a master again, without waiting for their timers. */
+  onRolesConfirmed(): void {
+    if (this.#awaitingMaster.size === 0) return;
+    this.#deps.timers.soon(() => {
+      for (const request of [...this.#awaitingMaster.keys()]) this.#retry(request);
+    });
   }
 
   /** How long a request waits for a master, if its deadline allows. */

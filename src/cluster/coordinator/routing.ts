@@ -3,8 +3,8 @@
  *
  * Multi-master: any owner may execute it, except that read-modify-writes, calls and the requests of
  * Redis clients run on one owner, the master (`topology/masters.ts`). No other owner stands in for
- * it, because two nodes would update the key concurrently. Only if there is no master with a lease
- * do the reads and plain writes of Redis clients run on any owner too.
+ * it, because two nodes would update the key concurrently. Only if there is no live master with a
+ * lease do the reads and plain writes of Redis clients run on any owner too.
  *
  * Primary-replica and chain: the request runs on a node with the required role. A write at the head
  * of a chain is acknowledged once every node down to the tail has it, whatever its consistency
@@ -85,7 +85,7 @@ export function routeMultiMaster(
   if (request.routesToMaster || isReadModifyWrite(opcode, flags)) {
     // The route table has no bytes, and asks only about native commands.
     const mayRunAnywhere =
-      lacksMaster(view, progress, key) &&
+      (lacksMaster(view, progress, key) || !view.isAlive(view.masterOf(key)?.id ?? '')) &&
       (request.bytes ? deps.calls?.isPlain(request.bytes) : !isReadModifyWrite(opcode, flags));
     if (!mayRunAnywhere) return routeToMaster(deps, request);
   }

@@ -294,9 +294,23 @@ export class MetadataService {
       const before = this.#state;
       const effects = consensusStep(before, pending.event);
       this.#state = effects.state;
-      if (effects.persist) this.#save(effects, pending, before);
+      if (effects.persist) this.#save(this.#announceChoice(effects, pending), pending, before);
       else this.#runEffects(effects, pending);
     }
+  }
+
+  /**
+   * A topology that a peer's vote has chosen is on a majority's disks already. So the others may
+   * learn it while this node saves it, which shortens the time in which their masters differ.
+   */
+  #announceChoice(effects: Effects, { event }: QueuedEvent): Effects {
+    if (event.kind !== 'message' || event.message.kind !== 'accepted') return effects;
+    const { version } = event.message.instance;
+    const early = effects.sends.filter(
+      ({ message }) => message.kind === 'learned' && message.topology.version === version,
+    );
+    for (const { to, message } of early) this.#send(to, message);
+    return { ...effects, sends: effects.sends.filter((it) => !early.includes(it)) };
   }
 
   #save(effects: Effects, pending: QueuedEvent, before: ConsensusState): void {

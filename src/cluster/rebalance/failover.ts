@@ -3,6 +3,7 @@
  * controller demotes only the members that cannot (`reconcile.ts`).
  *
  *   stopping, or unfit ─▶ run no more writes as a master ─▶ deliver the others ─▶ demoted
+ *   stopping, under multi-master ─▶ tell the others ─▶ demoted ─▶ deliver its writes
  *   demoted ─▶ catch up ─▶ restored, unless the topology has changed ─▶ hand-over
  *
  * Under multi-master, catching up is a repair from the other owners, and the last write wins. With
@@ -30,7 +31,7 @@ export interface FailoverDeps
   /** Polls the other members. */
   readonly handover: Pick<
     MasterHandover,
-    'hasDeliveredTo' | 'canSucceed' | 'isReachedByAll' | 'setOwnState'
+    'hasDeliveredTo' | 'knowsState' | 'canSucceed' | 'isReachedByAll' | 'setOwnState'
   >;
   readonly lease: Pick<MasterLease, 'mayActAlone' | 'actsAlone'>;
   /** See `DurableReplication.hasCaughtUp`. */
@@ -166,7 +167,7 @@ export class Failover {
     const stepsDown = view.isMember && !isDemoted && this.#shouldStepDown();
     const nowMs = clock.monotonicMs();
     this.#steppingDownSinceMs = stepsDown ? (this.#steppingDownSinceMs ?? nowMs) : undefined;
-    handover.setOwnState(this.#isStopping, stepsDown);
+    handover.setOwnState(this.#isStopping, stepsDown && !this.#servesUntilDemoted);
     if (stepsDown || this.#onSteppedDown) this.#schedule(TICK_MS.steppingDown);
     else if (view.hasPeers || isDemoted)
       this.#schedule(isDemoted || !view.hasRejoined ? TICK_MS.rejoining : TICK_MS.idle);
@@ -184,6 +185,20 @@ export class Failover {
     if (view.isInSync(id) !== demoted) return;
     this.#proposedIn = topology;
     propose({ kind: 'setDemoted', id, demoted, version: topology.version });
+  }
+
+  /**
+   * Successors wait for the writes of a stopping member, so its keys need not wait for consensus.
+   * But with primaries and in durable databases, they reject those of a demoted one.
+   */
+  get #servesUntilDemoted(): boolean {
+    const { view, progress } = this.#deps;
+    return !(
+      view.hasPrimaries ||
+      view.durable !== 0 ||
+      progress.isSkewExceeded ||
+      this.#lacksWrites
+    );
   }
 
   #shouldStepDown(): boolean {
@@ -207,12 +222,12 @@ export class Failover {
     return this.#groups;
   }
 
-  /** The successors do not wait for the writes of a demoted member, and may reject them. */
+  /** Whether the successors have this node's writes so far, and know whether it is stopping. */
   #hasDelivered(nowMs: number): boolean {
     const { view, handover } = this.#deps;
     if (nowMs - (this.#steppingDownSinceMs ?? nowMs) >= DELIVERY_TIMEOUT_MS) return true;
     const lagging = view.inSyncPeerIds.filter(
-      (id) => view.isAlive(id) && !handover.hasDeliveredTo(id),
+      (id) => view.isAlive(id) && !(handover.hasDeliveredTo(id) && handover.knowsState(id)),
     );
     return lagging.length === 0;
   }

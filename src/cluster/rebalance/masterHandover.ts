@@ -3,6 +3,7 @@
  * an old value (`topology/masters.ts`). After each change, a node polls the live members:
  *
  *   each in-sync member   "all my threads use that topology, and you have my earlier writes"
+ *   each stopping one     the same
  *   a majority            "the leases that I granted to demoted members have ended"
  *
  * The node then serves the keys that it has gained. A member that does not respond is demoted by a
@@ -68,7 +69,7 @@ const FLAG = {
 
 const RPC_TIMEOUT_MS = 500;
 /** Polls slow down as a hand-over ages, and start slower with more members, who all poll all. */
-const POLL_MS = { min: 10, perMember: 2, perAgeMs: 0.25, max: 500 };
+const POLL_MS = { min: 4, perMember: 2, perAgeMs: 0.25, max: 500 };
 /** The view settles without a member that does not agree, or agrees but does not serve its keys. */
 const SETTLE_TIMEOUT_MS = { silent: 2_000, agreeing: 10_000 };
 
@@ -188,6 +189,11 @@ export class MasterHandover {
     return this.#has(id, FLAG.delivered);
   }
 
+  /** Whether a member has been told of this node's current state. */
+  knowsState(id: string): boolean {
+    return this.#agreed.has(id);
+  }
+
   #has(id: string, flag: number): boolean {
     return ((this.#agreed.get(id) ?? 0) & flag) !== 0;
   }
@@ -216,11 +222,19 @@ export class MasterHandover {
     const status = body && decodeHandoverStatus(body);
     if (status === undefined) return undefined;
     progress.setPeerState(id, status.state);
-    if (view.memberOf(id) !== undefined) this.#reports.set(id, status);
+    if (view.memberOf(id) !== undefined && !this.#precedesStop(id, status))
+      this.#reports.set(id, status);
     this.refresh();
     if (status.cluster !== this.#topology?.cluster) return undefined;
     if (status.flags & FLAG.delivered) this.#services?.lease.release(id, status.version);
     return status;
+  }
+
+  /** Messages can overtake each other, and a member's stop must not be forgotten. */
+  #precedesStop(id: string, { version, timeMs, flags }: HandoverStatus): boolean {
+    const known = this.#reports.get(id);
+    if (known === undefined || (known.flags & ~flags & FLAG.stopping) === 0) return false;
+    return version <= known.version && timeMs <= known.timeMs;
   }
 
   #poll(id: string): void {
@@ -289,6 +303,8 @@ export class MasterHandover {
     const { view, clock } = this.#deps;
     if (!this.#isApplied || !mayConfirm() || !lease.haveGrantsEnded(clock.nowMs())) return false;
     if (!view.inSyncPeerIds.every((id) => this.hasWritesOf(id))) return false;
+    const isDelivering = (id: string): boolean => view.isStopping(id) && !this.hasWritesOf(id);
+    if (this.#ageMs < SETTLE_TIMEOUT_MS.agreeing && this.#peers.some(isDelivering)) return false;
     const hasNoGrants = (id: string): boolean =>
       id === view.self || this.#has(id, FLAG.grantsEnded);
     return lease.actsAlone || view.isMajority(hasNoGrants);

@@ -164,7 +164,10 @@ export class MasterLease {
     if (this.#isStopped) return;
     if (view.topology?.cluster !== this.#cluster) this.#enterCluster();
     this.#updateBypassed();
-    if (!this.#isEligible) this.#giveUp();
+    if (!this.#isEligible) {
+      // The threads of a stopping node serve until they learn of its demotion, which is final.
+      if (!view.isStopping(view.self)) this.#giveUp();
+    }
     // A sole member was a majority until now, and the node that joins it cannot grant yet.
     else if (this.actsAlone || this.#wasSoleMember) this.#start = this.#now();
     this.#wasSoleMember = !view.hasPeers;

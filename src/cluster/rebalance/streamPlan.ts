@@ -103,7 +103,7 @@ export class StreamPlan {
       let group: PartitionGroup | undefined;
       let lastBefore: PartitionGroup | undefined;
       for (const partition of partitionsOf(migration)) {
-        const before = previous && previous.#groupOf.get(keyOf(partition));
+        const before = previous === undefined ? undefined : previous.#groupOf.get(keyOf(partition));
         if (group === undefined || before !== lastBefore) group = groupFor(migration, before);
         lastBefore = before;
         group.partitions.push(partition);

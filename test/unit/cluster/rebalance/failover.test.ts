@@ -33,6 +33,7 @@ function start(
     progress: ReplicationProgress.create(1),
     handover: {
       hasDeliveredTo: () => true,
+      knowsState: () => true,
       canSucceed: () => false,
       isReachedByAll: true,
       setOwnState() {},

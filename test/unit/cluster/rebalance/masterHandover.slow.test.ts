@@ -361,9 +361,21 @@ describe('a node that stops', () => {
     const cluster = new Cluster();
     cluster.node('a').delivers = false;
     const ends = stop(cluster, 5_000);
-    expect([cluster.run(1_000), cluster.topology.version]).toEqual([[''], 1]);
+    expect([cluster.run(1_000), cluster.topology.version]).toEqual([['a'], 1]);
     cluster.node('a').delivers = true;
-    expect([cluster.run(200), ends]).toEqual([['', 'b'], ['b']]);
+    expect([cluster.run(200), ends]).toEqual([['a', '', 'b'], ['b']]);
+  });
+
+  test('is waited for until it has delivered the writes from just before its demotion', () => {
+    const cluster = new Cluster();
+    const a = cluster.node('a');
+    a.view.onTopology(() => {
+      a.delivers = false;
+    });
+    stop(cluster, 10_000);
+    expect(cluster.run(2 * LEASE_MS)).toEqual(['a', '']);
+    a.delivers = true;
+    expect(cluster.run(1_000)).toEqual(['', 'b']);
   });
 
   test('gives up at its timeout', () => {
@@ -371,7 +383,7 @@ describe('a node that stops', () => {
     cluster.node('a').delivers = false;
     const ends = stop(cluster, 1_000);
     cluster.run(1_000);
-    expect(ends).toEqual(['']);
+    expect([ends, cluster.topology.version]).toEqual([['a'], 1]);
   });
 
   test('keeps its roles if most members would be gone', () => {

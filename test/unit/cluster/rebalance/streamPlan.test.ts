@@ -3,7 +3,7 @@ import { type SourceState, StreamPlan } from '../../../../src/cluster/rebalance/
 import type { Migration } from '../../../../src/topology/migrations.js';
 
 function migration(slot: number, sources: readonly string[], owners = 'd'): Migration {
-  return { partition: { kind: 'slot', slot }, sources, target: 'd', owners };
+  return { partition: { kind: 'slot', slot }, count: 1, sources, target: 'd', owners };
 }
 
 const moves = [migration(1, ['a', 'b', 'c']), migration(2, ['a', 'b', 'c']), migration(3, ['b'])];
@@ -101,6 +101,7 @@ describe('StreamPlan', () => {
         from: new TextEncoder().encode(from),
         to: to === undefined ? undefined : new TextEncoder().encode(to),
       },
+      count: 1,
       sources: ['a'],
       target: 'd',
       owners: 'd',
