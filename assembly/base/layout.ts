@@ -200,6 +200,10 @@ export const H_QUOTAS: u32 = 2816;
 export const H_QUOTA_SLACK: u32 = 2828;
 /** One u64 per database: see `evictionWatermark.ts`. */
 export const H_DATABASE_WATERMARKS: u32 = 2880;
+/** Sixteen u64s that identify the latest complete series: see `writePart.ts`. */
+export const H_RECEIPTS: u32 = 3136;
+/** The slots of `snapshot.ts`, 512 bytes in all. */
+export const H_SNAPSHOTS: u32 = 3264;
 /**
  * `recentDeletes.ts`, a u64 each: the bytes counted, and the expiries at which the current
  * generation and the one before began. The host resets the last when a database becomes durable.
@@ -242,6 +246,8 @@ export const L_VERSION_BEFORE_CLEAR: u32 = 80;
 export const L_CUT_WORD: u32 = 88;
 /** Counts the lane's feed records of other databases, and wraps. */
 export const L_CACHE_RECORDS: u32 = 92;
+/** The draft whose nodes this lane is passing to its key, 0 = none: see `commands/draft.ts`. */
+export const L_COMMITTED_DRAFT: u32 = 120;
 /** The tails of the two feed consumers: the data log and replication. */
 export const L_FEED_TAIL: u32 = 128;
 export const L_FEED_PEERS_TAIL: u32 = 160;

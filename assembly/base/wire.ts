@@ -92,6 +92,10 @@ export const TYPE_SORTED_SET: u32 = 0x50;
 /** A value with tags, which clients check. A read of this type also accepts a plain value. */
 export const TYPE_TAGGED: u32 = 0x60;
 
+/** Beside the type of a collection: the value is a part of one (`commands/draft.ts`). */
+export const ENCODING_PART: u32 = 1;
+export const PART_HEADER_BYTES: u32 = 12;
+
 /** The outputs of a walk. */
 export const WALK_OFFERS: u32 = 0;
 export const WALK_RECORDS: u32 = 1;

@@ -22,7 +22,7 @@ import {
 } from "../memory/packed";
 import { LOCATION_BYTES } from "../memory/stub";
 import {
-  HEAD_BYTES, LEAF_ENTRY_BYTES, NODE_BY_SCORE, NODE_HEADER_BYTES, NODE_OF_CHUNKS, NODE_OF_LIST,
+  DRAFT_BYTES, LEAF_ENTRY_BYTES, NODE_BY_SCORE, NODE_HEADER_BYTES, NODE_OF_CHUNKS, NODE_OF_LIST,
   estimateTreeBytes,
 } from "../memory/treeNode";
 import { entryBytesFor, referenceTo } from "./chunks";
@@ -69,7 +69,7 @@ export function buildCost(length: u32, count: u32): u32 {
 /** Whether this arena can hold such a collection as a tree. Otherwise it stays packed. */
 export function fitsAsTree(kind: u32, keyLength: u32, length: u32, count: u32): bool {
   if (segments < lanes * SEGMENTS_PER_LANE + SEGMENTS_BESIDES) return false;
-  if (itemBytesFor(keyLength, HEAD_BYTES) + LOCATION_BYTES > segmentBytes) return false;
+  if (itemBytesFor(keyLength, DRAFT_BYTES) + LOCATION_BYTES > segmentBytes) return false;
   return estimateTreeBytes(kind, length, count) <= u64(segments / ARENA_SHARE) << u64(segmentShift);
 }
 

@@ -29,6 +29,8 @@ export let operationsEnd: u32 = 0;
 export let operationCount: u32 = 0;
 /** The total size of the large elements that they store. */
 export let largeOperandBytes: u32 = 0;
+/** The size of the largest element that they store. */
+export let largestOperand: u32 = 0;
 /** The packed length beyond which they may not make the collection grow. */
 export let lengthLimit: u32 = 0;
 let type: u32 = 0;
@@ -45,7 +47,7 @@ export function readOperations(kind: u32, at: u32, end: u32): bool {
   lengthLimit = u32.MAX_VALUE;
   operationsAt = at;
   operationsEnd = end;
-  operationCount = largeOperandBytes = 0;
+  operationCount = largeOperandBytes = largestOperand = 0;
   while (at != end) {
     at = readOperands(u32(load<u8>(at)), at + 1, end);
     if (at == 0) return false;
@@ -86,6 +88,7 @@ function readOperand(at: u32, end: u32): u32 {
   const next = parseElement(type, at, end);
   if (next == 0) return 0;
   if (isLargeElement(next - at)) largeOperandBytes += next - at;
+  largestOperand = max<u32>(largestOperand, next - at);
   // Like Redis, store a score of -0 as 0.
   if (type == TYPE_SORTED_SET && parsedScore() == 0) store<u64>(memberAt - SCORE_BYTES, 0);
   return next;

@@ -15,12 +15,13 @@ import {
 import {
   chunkRoot, elementBytesOf, elementHashOf, isReference, scoreOf, setChunkRoot,
 } from "../memory/largeElement";
-import { fixedHash, scoreKey } from "../memory/packed";
+import { fixedHash, memberAt, memberLength, scoreKey } from "../memory/packed";
 import { LOCATION_NONE, itemLocation, setLocation } from "../memory/stub";
 import {
-  HEAD_BASE_VERSION, HEAD_BYTES, HEAD_CHUNK_ROOT, HEAD_COUNT, HEAD_DIGEST, HEAD_LENGTH,
+  DRAFT_BYTES, HEAD_BASE_VERSION, HEAD_BYTES, HEAD_CHUNK_ROOT, HEAD_COUNT, HEAD_DIGEST, HEAD_LENGTH,
   HEAD_NODE_BYTES, HEAD_ROOT, HEAD_SCORE_ROOT, HEAD_SEEN, LEAF_ENTRY_BYTES, NODE_BY_SCORE,
-  NODE_OF_CHUNKS, isTree, leafElement, leafKey, nodeBytes, nodeEntries, nodeOrder,
+  NODE_OF_CHUNKS, NODE_OF_LIST, isDraft, isTree, leafElement, leafKey, nodeBytes, nodeEntries,
+  nodeOrder,
 } from "../memory/treeNode";
 import { replaceEntry, setRemoving } from "../table/entry";
 import { entryItem } from "../table/table";
@@ -35,7 +36,7 @@ import {
   extendPath, pathElement, pathIndex, pathNode, pathRank, removeEntries, rewritePath, seek,
   seekNode, seekRank, splicePath,
 } from "./path";
-import { copyNode } from "./splice";
+import { FIRST_LABEL, copyNode, newLeaf } from "./splice";
 
 export let treeLength: u32 = 0;
 export let treeCount: u32 = 0;
@@ -79,6 +80,20 @@ export function openBuiltTree(
   baseVersion = version;
   publishedBytes = 0;
   forgetKnownSum();
+}
+
+/** Gives the open tree, which has no nodes, empty roots in the update. */
+export function addRoots(): void {
+  root = newLeaf(type == TYPE_LIST ? NODE_OF_LIST : 0, 0, 0, FIRST_LABEL);
+  if (type == TYPE_SORTED_SET) scoreRoot = newLeaf(NODE_BY_SCORE, 0, 0, FIRST_LABEL);
+}
+
+/** Adds the next element of a packed value, which was parsed last. False if it repeats a member. */
+export function appendToTree(element: u32, bytes: u32): bool {
+  if (type == TYPE_LIST) putInTree(treeCount, 0, element, bytes);
+  else if (findInTree(memberAt, memberLength) != 0) return false;
+  else replaceInTree(0, element, bytes);
+  return true;
 }
 
 /** Call when a whole record of the tree is published with its next head. */
@@ -233,14 +248,16 @@ export function buildHead(
   old: u32, cursor: u32, version: u64, expiryMs: u64, flags: u32, policyState: u32,
 ): u32 {
   const keyLength = itemKeyLength(old);
-  const bytes = itemBytesFor(keyLength, HEAD_BYTES) + locationBytes(flags);
+  const length = isDraft(old) ? DRAFT_BYTES : HEAD_BYTES;
+  const bytes = itemBytesFor(keyLength, length) + locationBytes(flags);
   const head = allocate(cursor, bytes, updateReserve, 0);
   if (head == 0) return 0;
   cursorOfHead = cursor;
   const lifetime = lifetimeFor(version, expiryMs);
   const state = STATE_LIVE | ITEM_TREE | flags;
-  writeItemHeader(head, version, lifetime, state, keyLength, HEAD_BYTES, type, policyState);
+  writeItemHeader(head, version, lifetime, state, keyLength, length, type, policyState);
   copyBytes(itemKeyAt(head), itemKeyAt(old), keyLength);
+  if (isDraft(old)) copyBytes(itemInlineAt(head), itemInlineAt(old), DRAFT_BYTES);
   writeHead(itemInlineAt(head));
   if (flags & ITEM_LOCATED) setLocation(head, LOCATION_NONE);
   commitItem(cursor, expiryFrom(version, lifetime));

@@ -5,15 +5,15 @@
  * record, which names the exact state that it applies to. Peers and recovery apply such a record
  * with the same code.
  */
-import { PAGES_PER_SEGMENT, packedBytesMax } from "../base/layout";
-import { STATUS_BEHIND, STATUS_OK, STATUS_TOO_LARGE } from "../base/wire";
+import { PAGES_PER_SEGMENT, packedBytesMax, valueBytesMax } from "../base/layout";
+import { STATUS_BEHIND, STATUS_NO_SPACE, STATUS_OK, STATUS_TOO_LARGE } from "../base/wire";
 import { WORK_BUDGET, chargeBudget } from "../base/workBudget";
 import { survivorReserve } from "../memory/allocator";
 import { ITEM_LOCATED, ITEM_MERGED, itemExpiryMs } from "../memory/item";
 import { valueLength } from "../memory/itemStatus";
 import { needSegments, pagesNeeded } from "../memory/pendingItem";
 import { recordIssued } from "../memory/version";
-import { EDIT_HEADER_BYTES, isFeedEnabled } from "../table/feed";
+import { EDIT_HEADER_BYTES, fitsFeed, isFeedEnabled } from "../table/feed";
 import { fitsAsTree } from "../collection/build";
 import {
   elementCount, isTreeOpen, openCollection, packInScratch, packedLength,
@@ -35,6 +35,8 @@ import {
 
 /** Each operation on a packed value is a pass over it. A record's may cost at most this. */
 const PACKED_COST_MAX: u64 = 64 * WORK_BUDGET;
+/** So many bytes of operations fit in a frame, however small the largest value is. */
+const OPERATION_BYTES_MIN: u32 = 512 << 10;
 
 /** The key's item after the edit, or 0. */
 export let edited: u32 = 0;
@@ -90,10 +92,29 @@ function abortWith(result: u32): u32 {
   return result;
 }
 
-/** Whether the record fits in the feed, and the tree in the arena. */
+/** Whether so many bytes of operations fit in one record, in the feed and in a peer's frame. */
+export function fitsEditRecord(keyBytes: u32, bytes: u32): bool {
+  return bytes <= operationBytesMax() && fitsFeed(keyBytes, EDIT_HEADER_BYTES + bytes);
+}
+
+/** Has room for the largest element with its code and its index. */
+export function operationBytesMax(): u32 {
+  return max<u32>(valueBytesMax + 1, OPERATION_BYTES_MIN);
+}
+
+/** Whether the record fits, and the tree either fits in the arena or may have no packed form. */
 export function mayChangeTree(kind: u32, keyBytes: u32): bool {
-  return checkFits(keyBytes, EDIT_HEADER_BYTES + operationsEnd - operationsAt) == STATUS_OK
-    && fitsAsTree(kind, keyBytes, packedLength() + largeOperandBytes, elementCount());
+  const bytes = operationsEnd - operationsAt;
+  if (!fitsEditRecord(keyBytes, bytes)) return false;
+  return packedLength() + bytes > valueBytesMax
+    || fitsAsTree(kind, keyBytes, packedLength() + largeOperandBytes, elementCount());
+}
+
+/** Whether the open tree, which had `lengthBefore`, has grown beyond its share of the arena. */
+export function exceedsShare(kind: u32, keyBytes: u32, lengthBefore: u32): bool {
+  const length = packedLength();
+  if (length <= lengthBefore || checkFits(keyBytes, length) == STATUS_OK) return false;
+  return !fitsAsTree(kind, keyBytes, length, elementCount());
 }
 
 @inline
@@ -102,6 +123,7 @@ function isRecord(): bool {
 }
 
 function changePacked(hash: u64): u32 {
+  if (packedLength() > valueBytesMax) return REFUSED | STATUS_TOO_LARGE;
   packInScratch(scratchAt());
   const cost = u64(operationCount) * passCost();
   if (isRecord() && operationCount > 1 && cost > PACKED_COST_MAX) return REFUSED | STATUS_BEHIND;
@@ -117,8 +139,10 @@ function needsWrite(): bool {
 /** The status with which a value of the open collection's length is refused, or STATUS_OK. */
 function checkLength(): u32 {
   const length = packedLength();
-  const isLonger = current == 0 || length > valueLength(current);
-  return length > lengthLimit && isLonger ? STATUS_TOO_LARGE : checkFits(keyLength, length);
+  const lengthBefore: u32 = current == 0 ? 0 : valueLength(current);
+  if (length > max<u32>(lengthLimit, lengthBefore)) return STATUS_TOO_LARGE;
+  if (!isTreeOpen) return checkFits(keyLength, length);
+  return exceedsShare(type, keyLength, lengthBefore) ? STATUS_NO_SPACE : STATUS_OK;
 }
 
 function newVersion(hash: u64): u64 {

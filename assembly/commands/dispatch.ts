@@ -16,13 +16,13 @@ import {
   FLAG_LOCATION, FLAG_NO_VALUE, FLAG_OFFER, FLAG_PEEK, FLAG_RANK, FLAG_RETURN_OLD, FLAG_TOMBSTONE,
   FLAG_TTL, FLAG_USAGE, FLAG_VERSION, FLAG_WITH_EXPIRY, FLAG_WITH_META, FLAG_WITH_RANK, OP_CLEAR,
   OP_DELETE, OP_DROP_STUB, OP_FILL, OP_GET, OP_HELLO, OP_INCR, OP_LEASE, OP_LOCATE, OP_MERGE,
-  OP_PING, OP_PROMOTE, OP_PURGE, OP_SCAN, OP_SET, OP_TOUCH, SCAN_LIMIT_MAX, STATUS_BAD_NAMESPACE,
-  STATUS_BAD_REQUEST, STATUS_FORBIDDEN, STATUS_NO_MASTER, STATUS_OK, STATUS_TIMEOUT,
-  STATUS_UNSUPPORTED, TYPE_MASK, TYPE_SIBLINGS, TYPE_SORTED_SET, TYPE_TAGGED,
+  OP_PING, OP_PROMOTE, OP_PURGE, OP_SCAN, OP_SET, OP_TOUCH, PART_HEADER_BYTES, SCAN_LIMIT_MAX,
+  STATUS_BAD_NAMESPACE, STATUS_BAD_REQUEST, STATUS_FORBIDDEN, STATUS_NO_MASTER, STATUS_OK,
+  STATUS_TIMEOUT, STATUS_UNSUPPORTED, TYPE_MASK, TYPE_SIBLINGS, TYPE_SORTED_SET, TYPE_TAGGED,
 } from "../base/wire";
 import { isSampled, sampleWrite } from "../memory/keySample";
 import { hasMasterLease, isMasterOnly } from "../memory/masterLease";
-import { isCollection } from "../memory/packed";
+import { isCollection, isPart } from "../memory/packed";
 import { CLEAR_VERSION_MAX, VERSION_MAX, nowMs } from "../memory/version";
 import { isApplyingBatch } from "../table/consistentCut";
 import { EDIT_HEADER_BYTES, setOrigin } from "../table/feed";
@@ -34,6 +34,7 @@ import { fill, lease } from "./lease";
 import { merge } from "./merge";
 import { ping } from "./ping";
 import { purge } from "./purge";
+import { readPart } from "./readPart";
 import {
   deadlineMs, field, flags, has, isExpiryValid, keyAt, keyLength, kind, level, namespace_,
   reservedByte, valueLength,
@@ -44,6 +45,7 @@ import { set } from "./set";
 import { dropStub, locate, promote } from "./tier";
 import { touch } from "./touch";
 import { current, lookUp } from "./write";
+import { writePart } from "./writePart";
 
 const GET_FLAGS: u32 = FLAG_WITH_META | FLAG_WITH_EXPIRY | FLAG_NO_VALUE | FLAG_PEEK | FLAG_VERSION
   | FLAG_CURSOR | FLAG_INSPECT | FLAG_USAGE | FLAG_OFFER | FLAG_FINGERPRINT;
@@ -58,6 +60,7 @@ const INCR_FLAGS: u32 = FLAG_DELTA | FLAG_INITIAL | FLAG_TTL | FLAG_EXPIRY | FLA
 const MERGE_FLAGS: u32 = FLAG_VERSION | FLAG_EXPIRY | FLAG_TOMBSTONE | FLAG_LOCATION
   | FLAG_NO_VALUE | FLAG_CURSOR | FLAG_EDIT_RECORD | FLAG_RANK;
 const EDIT_RECORD_FLAGS: u32 = FLAG_VERSION | FLAG_EXPIRY | FLAG_EDIT_RECORD;
+const SET_PART_FLAGS: u32 = FLAG_TTL | FLAG_EXPIRY | FLAG_IF_ABSENT | FLAG_WITH_META;
 const TIER_FLAGS: u32 = FLAG_VERSION | FLAG_LOCATION;
 const LEASE_FLAGS: u32 = FLAG_TTL | FLAG_VERSION | FLAG_IF_PRESENT;
 const FILL_FLAGS: u32 = FLAG_TTL | FLAG_EXPIRY | FLAG_VERSION | FLAG_NO_VALUE;
@@ -143,6 +146,7 @@ function sampleResult(op: u32, hash: u64): void {
 
 @inline
 function run(op: u32, hash: u64, permissions: u32): u32 {
+  if (isPart(kind()) && op != OP_MERGE) return op == OP_GET ? readPart(hash) : writePart(hash);
   switch (op) {
     case OP_GET:
       return has(FLAG_USAGE) ? readNotice(hash) : has(FLAG_OFFER) ? offer(hash) : get(hash);
@@ -225,8 +229,16 @@ function isKindValid(op: u32, permissions: u32): bool {
   if (op == OP_CLEAR) return kind() < CLEAR_TARGETS;
   if ((kind() ^ ENCODING_GZIP) <= KIND_MAX) return op == OP_SET || op == OP_FILL || op == OP_MERGE;
   if (kind() == TYPE_TAGGED) return op == OP_GET || op == OP_MERGE || commandFor(op) == COMMAND_SET;
+  if (isPart(kind())) return isPartValid(op);
   if ((kind() & ~TYPE_MASK) != 0 || kind() > TYPE_SORTED_SET) return false;
   return op == OP_GET || op == OP_MERGE || (op == OP_SET && isOwn(permissions));
+}
+
+/** Anyone may SET a part, because its elements are checked. */
+function isPartValid(op: u32): bool {
+  if (op == OP_GET) return flags == (FLAG_PEEK | FLAG_CURSOR | FLAG_WITH_META | FLAG_WITH_EXPIRY);
+  if ((op != OP_SET && op != OP_MERGE) || valueLength < PART_HEADER_BYTES) return false;
+  return (flags & ~(op == OP_SET ? SET_PART_FLAGS : FLAG_VERSION | FLAG_EXPIRY)) == 0;
 }
 
 /** Whether a request has waited past its deadline (0 = none). */

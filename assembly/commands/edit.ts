@@ -1,11 +1,13 @@
 /** The MERGE of an edit record of `change.ts`, from a peer or in recovery. */
 import { COUNTER_MERGE_ERROR, COUNTER_MERGE_MISS, COUNTER_MERGE_OK, count } from "../base/counters";
 import { databaseOf } from "../base/database";
+import { valueBytesMax } from "../base/layout";
 import {
   FIELD_BYTES, FLAG_VERSION, RESPONSE_VERSION, STATUS_BAD_REQUEST, STATUS_BEHIND, STATUS_CORRUPT,
-  STATUS_EXISTS, STATUS_OK,
+  STATUS_EXISTS, STATUS_OK, STATUS_TOO_LARGE,
 } from "../base/wire";
 import { expiryFrom, itemExpiryMs, itemKind, itemVersion, lifetimeFor } from "../memory/item";
+import { PACKED_HEADER_BYTES } from "../memory/packed";
 import { openOwnStagingArea } from "../memory/stagingArea";
 import { isStub } from "../memory/stub";
 import { clearVersionOf } from "../memory/version";
@@ -13,7 +15,7 @@ import {
   EDIT_HEADER_BYTES, EDIT_NEW_DIGEST, EDIT_PREVIOUS_DIGEST, EDIT_PREVIOUS_VERSION, recordedDigest,
 } from "../table/feed";
 import { collectionDigest, openCollection } from "../collection/collection";
-import { readOperations } from "../collection/operations";
+import { largestOperand, readOperations } from "../collection/operations";
 import { change } from "./change";
 import { OPENED, REFUSED, openCurrent, statusOfResult } from "./collectionAccess";
 import { expiryMs, field, keyAt, keyLength, kind, valueAt, valueLength } from "./request";
@@ -24,6 +26,9 @@ import { CONFLICT, NO_MEMORY, WRITTEN, beginWrite, current, lookUp, present } fr
 export function mergeEdit(hash: u64): u32 {
   if (!readOperations(kind(), valueAt + EDIT_HEADER_BYTES, valueAt + valueLength)) {
     return finishWith(COUNTER_MERGE_ERROR, STATUS_BAD_REQUEST);
+  }
+  if (PACKED_HEADER_BYTES + largestOperand > valueBytesMax) {
+    return finishWith(COUNTER_MERGE_ERROR, STATUS_TOO_LARGE);
   }
   const version = field(FLAG_VERSION);
   beginWrite();
@@ -70,7 +75,7 @@ function isRecordResult(version: u64): bool {
 }
 
 /** Names the record, because all requests of a replication frame have the same id. */
-function respondBehind(version: u64): u32 {
+export function respondBehind(version: u64): u32 {
   count(COUNTER_MERGE_MISS);
   const at = respond(STATUS_BEHIND, RESPONSE_VERSION, 0, keyLength);
   store<u64>(at, version);

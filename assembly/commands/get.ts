@@ -5,8 +5,8 @@ import { H_LOCAL_CLEAR_VERSION } from "../base/layout";
 import {
   FIELD_BYTES, FLAG_CURSOR, FLAG_FINGERPRINT, FLAG_INSPECT, FLAG_NO_VALUE, FLAG_OFFER, FLAG_PEEK,
   FLAG_USAGE, FLAG_VERSION, FLAG_WITH_META, RESPONSE_CURSOR, RESPONSE_VERSION, STATUS_BEHIND,
-  STATUS_EXISTS, STATUS_NOT_FOUND, STATUS_OK, STATUS_VERSION_MISMATCH, STATUS_WRONG_TYPE, TYPE_MASK,
-  TYPE_SIBLINGS, TYPE_TAGGED,
+  STATUS_BUSY, STATUS_EXISTS, STATUS_NOT_FOUND, STATUS_OK, STATUS_VERSION_MISMATCH,
+  STATUS_WRONG_TYPE, TYPE_MASK, TYPE_SIBLINGS, TYPE_TAGGED,
 } from "../base/wire";
 import { itemType, itemVersion } from "../memory/item";
 import { isAlive, replicatedVersion } from "../memory/itemStatus";
@@ -14,10 +14,12 @@ import { sampleRead } from "../memory/keySample";
 import { isStub } from "../memory/stub";
 import { headBaseVersion, isTree } from "../memory/treeNode";
 import { clearVersionOf } from "../memory/version";
+import { isCommittingDraft } from "../table/entry";
 import { evictionWatermark } from "../table/evictionWatermark";
 import { entryItem, find, findAtHint, foundAt, foundEntry } from "../table/table";
 import { onHit } from "../policy/policy";
 import { applyUsage } from "../policy/usage";
+import { draft, dropDraft, findDraft, hasLiveDraft } from "./draft";
 import { valueFingerprint } from "./fingerprint";
 import { queueRead } from "./pendingReads";
 import { field, has, keyAt, keyLength, kind } from "./request";
@@ -29,6 +31,7 @@ import { DONE, finishWith, respond, respondMeta, respondStatus, respondValue } f
  * neither.
  */
 export function get(hash: u64): u32 {
+  if (has(FLAG_CURSOR) && isForParts() && isArriving(hash)) return respondStatus(STATUS_BUSY);
   if (!findAtHint(keyAt, keyLength) && !find(hash, keyAt, keyLength)) return miss(hash, 0);
   const item = entryItem(foundEntry);
   if (!isAlive(item)) return miss(hash, item);
@@ -87,7 +90,24 @@ function compareOffer(hash: u64, item: u32, offered: u64): u32 {
  */
 function dependsOnRecord(item: u32): bool {
   const version = field(FLAG_CURSOR);
-  return isTree(item) && headBaseVersion(item) <= version && version < itemVersion(item);
+  if (!isTree(item)) return false;
+  return isForParts() || (headBaseVersion(item) <= version && version < itemVersion(item));
+}
+
+/** Whether compaction is about to drop the first part of a series, on which any tree may depend. */
+@inline
+function isForParts(): bool {
+  return field(FLAG_CURSOR) == u64.MAX_VALUE;
+}
+
+/** Whether a series may yet become the key's value. */
+function isArriving(hash: u64): bool {
+  for (findDraft(hash, keyAt, keyLength); draft != 0; findDraft(hash, keyAt, keyLength)) {
+    if (hasLiveDraft()) return true;
+    // By the clock of another lane, it may not have expired.
+    dropDraft();
+  }
+  return isCommittingDraft(hash);
 }
 
 /** Whether the request accepts an item of `type`, which is not the one that it names. */

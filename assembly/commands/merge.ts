@@ -19,7 +19,7 @@ import {
 import {
   compareValue, copyValue, isExpiredForPeers, isLease, valueLength as lengthOf,
 } from "../memory/itemStatus";
-import { digestOf, isLargeCollection } from "../memory/packed";
+import { digestOf, isLargeCollection, isPart } from "../memory/packed";
 import { isStub, setLocation, stubLength } from "../memory/stub";
 import { isTree } from "../memory/treeNode";
 import { clearVersionOf, nowMs, recordIssued } from "../memory/version";
@@ -32,10 +32,12 @@ import { writeStub } from "./tier";
 import {
   NO_MEMORY, OVER_QUOTA, WRITTEN, beginWrite, checkFits, current, lookUp, present, write, written,
 } from "./write";
+import { writePart } from "./writePart";
 
 /** Applies the request's record unless the stored item is at least as new. */
 export function merge(hash: u64): u32 {
   if (has(FLAG_EDIT_RECORD)) return mergeEdit(hash);
+  if (isPart(kind())) return writePart(hash);
   const fit = checkFits(keyLength, valueLength);
   if (fit != STATUS_OK) return finishWith(COUNTER_MERGE_ERROR, fit);
   const version = field(FLAG_VERSION);

@@ -8,12 +8,15 @@
 import { count } from "../base/counters";
 import { outboxAt_, outboxBytes_ } from "../base/layout";
 import {
-  FIELD_BYTES, FLAG_WITH_EXPIRY, MESSAGE_BYTES_MAX, OP_GET, RESPONSE_CURSOR, RESPONSE_EXPIRY,
-  RESPONSE_HAS_VALUE, RESPONSE_HEADER_BYTES, RESPONSE_TTL, RESPONSE_VERSION, TYPE_TAGGED,
+  FIELD_BYTES, FLAG_PEEK, FLAG_WITH_EXPIRY, MESSAGE_BYTES_MAX, OP_GET, RESPONSE_CURSOR,
+  RESPONSE_EXPIRY, RESPONSE_HAS_VALUE, RESPONSE_HEADER_BYTES, RESPONSE_TTL, RESPONSE_VERSION,
+  STATUS_TOO_LARGE, TYPE_TAGGED,
 } from "../base/wire";
 import { itemExpiryMs, itemKind, itemVersion } from "../memory/item";
 import { copyValue, valueLength } from "../memory/itemStatus";
+import { headDigest, isOversized } from "../memory/treeNode";
 import { nowMs } from "../memory/version";
+import { recordedDigest } from "../table/feed";
 import { clearSummary } from "./messageSummary";
 import { has, opcode, requestId } from "./request";
 
@@ -182,7 +185,16 @@ function writeMeta(at: u32, item: u32, flags: u32): u32 {
 
 /** Responds with the value of `item`, plus its version and TTL if `meta`. */
 export function respondValue(status: u32, item: u32, meta: bool): u32 {
-  return respondWrite(status, item, meta, item);
+  return isOversized(item) ? respondOversized(item) : respondWrite(status, item, meta, item);
+}
+
+/** A peer gets the item's metadata, and the digest that an edit record must name. */
+function respondOversized(head: u32): u32 {
+  if (!has(FLAG_PEEK)) return respondStatus(STATUS_TOO_LARGE);
+  const flags = metaFlags(head);
+  const at = respond(STATUS_TOO_LARGE, flags, itemKind(head), 4);
+  store<u32>(writeMeta(at, head, flags), recordedDigest(headDigest(head)));
+  return DONE;
 }
 
 /** Responds with the version and TTL of `item`, without its value. */

@@ -39,7 +39,7 @@ import {
 } from "../memory/itemStatus";
 import { NODE_CHARGE_FACTOR } from "../memory/quota";
 import { isStub, stubLength } from "../memory/stub";
-import { isTree } from "../memory/treeNode";
+import { isDraft, isTree } from "../memory/treeNode";
 import { readClearVersion, setClock } from "../memory/version";
 import { changeTime, changedIn } from "../table/changeStamp";
 import {
@@ -294,6 +294,7 @@ function isInRange(keyPosition: u64, to: u64): bool {
 function isListed(entry: u64): bool {
   const item = entryItem(entry);
   if (isTentative(entry) && itemState(item) != STATE_LIVE) return false;
+  if (isDraft(item)) return false;
   if (isWalk) return isWalked(item);
   if (itemKeyLength(item) < prefixBytes || (lists(FLAG_WITH_RANK) && isStub(item))) return false;
   if (!sameBytes(itemKeyAt(item), prefixAt, prefixBytes)) return false;

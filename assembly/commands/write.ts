@@ -61,7 +61,7 @@ export let current: u32 = 0;
 export let written: u32 = 0;
 /** The pool chosen for a new key. Cached across retries, since a ghost lookup is destructive. */
 let chosenPool: i32 = -1;
-let isQuotaChecked: bool = false;
+export let isQuotaChecked: bool = false;
 
 @inline
 export function beginWrite(): void {
@@ -119,15 +119,17 @@ function poolFor(hash: u64, policyState: u32): u32 {
  * Returns WRITTEN if the quota has room for a change by `bytes`, of which `persistentBytes` have no
  * TTL. Expired and cleared items use the quota until they are swept, so it sweeps before refusing.
  */
-export function checkQuota(database: u32, bytes: i64, persistentBytes: i64, hasSlack: bool): u32 {
-  if (!exceedsQuota(database, bytes, persistentBytes, hasSlack)) return WRITTEN;
+export function checkQuota(
+  database: u32, bytes: i64, persistentBytes: i64, hasSlack: bool, credit: i64 = 0,
+): u32 {
+  if (!exceedsQuota(database, bytes, persistentBytes, hasSlack, credit)) return WRITTEN;
   if (!beginQuotaSweep(database)) {
     countRefusal(database);
     return OVER_QUOTA;
   }
   while (sweepForQuota()) {
     // The sweep may have removed the key's own item.
-    if (!exceedsQuota(database, bytes, persistentBytes, hasSlack)) return CONFLICT;
+    if (!exceedsQuota(database, bytes, persistentBytes, hasSlack, credit)) return CONFLICT;
   }
   return isQuotaSweepPaused ? NO_MEMORY : CONFLICT;
 }
@@ -172,13 +174,19 @@ export function write(
   if (item == 0) return NO_MEMORY;
   const outcome = publish(hash, item, pending ? 0 : entryAt, entryWord);
   if (outcome != WRITTEN) return outcome;
-  if (pending && itemsMax != 0) onAdded();
   if ((flags & ITEM_TOMBSTONE) != 0 && isDurableItem(item)) countDelete(item);
+  finishWrite(hash, item, kind);
+  return WRITTEN;
+}
+
+/** Follows the publication of a new value for the key passed to `lookUp`. */
+@inline
+export function finishWrite(hash: u64, item: u32, kind: u32): void {
+  if (present == 0 && itemsMax != 0) onAdded();
   written = item;
   indexExpiry(hash, item);
   onWritten(hash, current == 0);
   if (isCollection(kind) && !hadType(kind)) signalWaiters(hash, kind);
-  return WRITTEN;
 }
 
 /** Whether all threads have found the key with this type. Their clocks may differ on an expiry. */
@@ -190,7 +198,12 @@ function hadType(kind: u32): bool {
 /** Publishes a pending item and its record: replaces `entry` at `at`, or inserts if `at` is 0. */
 @inline
 export function publish(hash: u64, item: u32, at: u32, entry: u64): u32 {
-  if (!prepare(item)) return NO_MEMORY;
+  return prepare(item) ? install(hash, item, at, entry) : NO_MEMORY;
+}
+
+/** Like `publish`, for an item whose record has been prepared. */
+@inline
+export function install(hash: u64, item: u32, at: u32, entry: u64): u32 {
   if (at == 0) {
     if (!insertItem(hash, item)) {
       releasePendingPages(item);

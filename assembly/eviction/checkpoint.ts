@@ -10,7 +10,7 @@ import { chargeCursor, survivorReserve } from "../memory/allocator";
 import { hashOfItem } from "../memory/hash";
 import { ITEM_LOCATED, itemKeyLength, itemVersion } from "../memory/item";
 import { valueLength } from "../memory/itemStatus";
-import { headBaseVersion, headNodeBytes } from "../memory/treeNode";
+import { headBaseVersion, headNodeBytes, isDraft, isOversized } from "../memory/treeNode";
 import { nowMs } from "../memory/version";
 import {
   ORIGIN_CHECKPOINT, dropRecord, fitsFeed, prepareItem, publishRecord, setOrigin,
@@ -31,7 +31,7 @@ export function canCheckpoint(): bool {
 export function checkpoint(at: u32, entry: u64, head: u32): u64 {
   const length = valueLength(head);
   if (headBaseVersion(head) == itemVersion(head) || length < tierMinBytes) return 0;
-  if (!fitsFeed(itemKeyLength(head), length)) return 0;
+  if (isDraft(head) || isOversized(head) || !fitsFeed(itemKeyLength(head), length)) return 0;
   const dueMs = (itemVersion(head) >> VERSION_COUNTER_BITS) + CHECKPOINT_IDLE_MS;
   if (dueMs > nowMs) return dueMs;
   return readOnlyStatus == STATUS_OK && republish(at, entry, head) ? 0 : nowMs + 1000;

@@ -32,7 +32,7 @@ import {
 import { usesSampling } from "../base/policyKind";
 import {
   CURSOR_COMPACT_MAIN, CURSOR_COMPACT_SMALL, CURSOR_COMPACT_STUB, CURSOR_LEAF, CURSOR_MAIN,
-  minFreeSegments, pagedBytesMax, sealCursor, sealLane, survivorReserve, takeAllocated,
+  hasTrees, minFreeSegments, pagedBytesMax, sealCursor, sealLane, survivorReserve, takeAllocated,
 } from "../memory/allocator";
 import { pin } from "../memory/epoch";
 import {
@@ -46,8 +46,8 @@ import { isProtectedByQuota, refreshQuotas } from "../memory/quota";
 import { freeRemovedTrees, hasRemovedTrees } from "../memory/removedTrees";
 import {
   POOL_MAIN, POOL_SMALL, POOL_STUB, SEGMENT_CLEANING, SEGMENT_SEALED, freeHint, isNodePool,
-  retireSegment, sealSegment, segmentBase, segmentDead, segmentHeader, segmentUsed, segmentWord,
-  swapWord, takeWouldGrow, wordOf, wordPool, wordStamp, wordState,
+  retireSegment, revokeSnapshots, sealSegment, segmentBase, segmentDead, segmentHeader, segmentUsed,
+  segmentWord, swapWord, takeWouldGrow, wordOf, wordPool, wordStamp, wordState,
 } from "../memory/segment";
 import { countResident, tierIsFull, tierTrimBytes } from "../memory/stub";
 import { isTree } from "../memory/treeNode";
@@ -206,9 +206,10 @@ export function cleanOnDemand(): bool {
     const hasFreed = freeRemovedTrees();
     if (hasRemovedTrees()) return hasFreed;
     if (canAllocateDeferred()) return true;
-    if (!clean(STEP_BYTES_MIN, true) && !makeVictims()) return false;
+    if (!clean(STEP_BYTES_MIN, true) && !makeVictims()) break;
     pin();
   }
+  if (hasTrees() && !canAllocateDeferred()) revokeSnapshots();
   return false;
 }
 

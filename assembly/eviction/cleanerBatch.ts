@@ -5,8 +5,7 @@
  *   slot, 24 bytes   0 item u32 | 4 bucket u32 | 8 hash u64 | 16 candidate entry u32
  *                    20 ghost bucket u32
  */
-import { hashKey } from "../memory/hash";
-import { itemKeyAt, itemKeyLength } from "../memory/item";
+import { hashOfItem } from "../memory/hash";
 import { floorOf } from "../memory/version";
 import {
   OVERFLOW_PREFETCH_MAX, bucketOf, candidateIn, overflowOf, prefetchBucket,
@@ -26,7 +25,7 @@ let sink: u64 = 0;
 /** Fills a slot. `usesGhost` says whether evicting the item would write to the ghost. */
 @inline
 export function writeSlot(slot: u32, item: u32, usesGhost: bool): void {
-  const hash = hashKey(itemKeyAt(item), itemKeyLength(item));
+  const hash = inline.always(hashOfItem(item));
   store<u32>(slot, item);
   store<u32>(slot, bucketOf(hash), CLEANER_SLOT_BUCKET);
   store<u64>(slot, hash, CLEANER_SLOT_HASH);

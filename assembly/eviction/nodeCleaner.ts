@@ -11,8 +11,9 @@
  * one takes a pass over that run, so one more pass then moves all that the segment has of it.
  */
 import { COUNTER_EVICTED_FORCED, COUNTER_NODES_MOVED, count, countBy } from "../base/counters";
-import { L_REMOVING, laneBlock, segmentBytes, segments } from "../base/layout";
+import { L_COMMITTED_DRAFT, L_REMOVING, laneBlock, segmentBytes, segments } from "../base/layout";
 import { MOVE_SEGMENTS, filledBytes } from "../memory/allocator";
+import { draftHash } from "../memory/hash";
 import { isCleared, isExpired } from "../memory/itemStatus";
 import { isProtectedByQuota, refreshQuotas } from "../memory/quota";
 import {
@@ -23,7 +24,7 @@ import {
   NODE_BY_SCORE, NODE_OF_CHUNKS, childNode, headRoot, isNodeDead, isTree, markDead, nodeBytes,
   nodeEntries, nodeHash, nodeLevel,
 } from "../memory/treeNode";
-import { removeDead } from "../table/entry";
+import { isCommittingDraft, removeDead } from "../table/entry";
 import {
   ENTRY_BYTES, bucketOf, entryItem, isCommitted, loadEntry, matchesIn, overflowOf, tagOf,
 } from "../table/table";
@@ -57,9 +58,14 @@ const SHORT_SEARCH_MAX: u32 = 16;
 /** A node of the run that is being moved, or 0, and the rank to go on from. Both are only hints. */
 let runNode: u32 = 0;
 let runRank: u32 = 0;
+let runHash: u64 = 0;
 /** The entry that `findHead` found. */
 let headAt: u32 = 0;
 let headEntry: u64 = 0;
+let headHash: u64 = 0;
+
+/** In place of a head: the node may be passing from a draft to its key. */
+const IN_TRANSIT: u32 = 1;
 
 /** The sealed segment of nodes with the fewest live bytes among those of `scope`, or 0. */
 export function findNodeVictim(scope: u32): u32 {
@@ -82,8 +88,9 @@ export function findNodeVictim(scope: u32): u32 {
   return victim;
 }
 
-/** Returns the head whose key has `hash`, or 0. A head is never tentative. */
-function findHead(hash: u64): u32 {
+/** Returns the head under `hash` whose key has `keyHash`, or 0. A tentative head owns no nodes. */
+function findHead(hash: u64, keyHash: u64): u32 {
+  headHash = hash;
   let bucket = bucketOf(hash);
   do {
     for (let bits = matchesIn(bucket, tagOf(hash)); bits != 0; bits &= bits - 1) {
@@ -91,7 +98,7 @@ function findHead(hash: u64): u32 {
       headEntry = loadEntry(headAt);
       const item = entryItem(headEntry);
       if (!isCommitted(headEntry) || !isTree(item)) continue;
-      if (nodeHash(headRoot(item, 0)) == hash) return item;
+      if (headRoot(item, 0) != 0 && nodeHash(headRoot(item, 0)) == keyHash) return item;
     }
     bucket = overflowOf(bucket);
   } while (bucket);
@@ -100,7 +107,16 @@ function findHead(hash: u64): u32 {
 
 /** Returns the head in the table that reaches `node`, or 0. Then no head ever will again. */
 function ownerOf(node: u32): u32 {
-  const head = findHead(nodeHash(node));
+  const hash = nodeHash(node);
+  let head = ownerUnder(hash, node);
+  // From here on in the order in which a node changes its owner, so that it cannot be missed.
+  if (head == 0) head = ownerUnder(draftHash(hash), node);
+  if (head != 0) return head;
+  return isCommittingDraft(hash) ? IN_TRANSIT : ownerUnder(hash, node);
+}
+
+function ownerUnder(hash: u64, node: u32): u32 {
+  const head = findHead(hash, nodeHash(node));
   if (head == 0) return 0;
   openTree(head);
   return findNode(node) ? head : 0;
@@ -112,16 +128,17 @@ function ownerOf(node: u32): u32 {
  */
 export function cleanNodes(node: u32, stop: u32, evicts: bool): u32 {
   if (node == runNode && node < stop) return moveRun(node);
-  while (node < stop && (isNodeDead(node) || ownerOf(node) == 0)) node += nodeBytes(node);
+  let head: u32 = 0;
+  while (node < stop && (isNodeDead(node) || (head = ownerOf(node)) == 0)) node += nodeBytes(node);
   if (node >= stop) return node;
-  const head = entryItem(headEntry);
+  if (head == IN_TRANSIT) return 0;
   if (isExpired(head) || isCleared(head)) {
-    removeDead(headAt, headEntry, nodeHash(node));
+    removeDead(headAt, headEntry, headHash);
     return node;
   }
   if (evicts) refreshQuotas();
   if (!evicts || isProtectedByQuota(head)) return moveNodes(head, node, stop);
-  if (evictOrStub(headAt, headEntry, nodeHash(node), head)) count(COUNTER_EVICTED_FORCED);
+  if (evictOrStub(headAt, headEntry, headHash, head)) count(COUNTER_EVICTED_FORCED);
   return node;
 }
 
@@ -129,6 +146,7 @@ export function cleanNodes(node: u32, stop: u32, evicts: bool): u32 {
 function moveNodes(head: u32, first: u32, stop: u32): u32 {
   if (searchedBranches > SHORT_SEARCH_MAX) {
     runNode = first;
+    runHash = headHash;
     runRank = 0;
     return first;
   }
@@ -140,18 +158,18 @@ function moveNodes(head: u32, first: u32, stop: u32): u32 {
   for (; node < stop && moved < MOVES_PER_SWAP; node += nodeBytes(node)) {
     if (isNodeDead(node)) continue;
     if (nodeHash(node) != hash || updateResult != UPDATE_OK) break;
-    if (!findNode(node)) continue;
-    if (searchedBranches > SHORT_SEARCH_MAX) break;
+    // The nodes of a key and of its draft have the same hash.
+    if (!findNode(node) || searchedBranches > SHORT_SEARCH_MAX) break;
     moveNode(node);
     moved++;
   }
-  const result = publishMoves(head, hash, moved);
+  const result = publishMoves(head, moved);
   return result == MOVED ? node : result == LOST ? first : 0;
 }
 
 /** Moves the next nodes of the run of `node` out of its segment. Returns like `cleanNodes`. */
 function moveRun(node: u32): u32 {
-  const head = findHead(nodeHash(node));
+  const head = findHead(runHash, nodeHash(node));
   if (head != 0) openTree(head);
   let next = head == 0 || rootFor(node) == 0 ? 0 : seekSimilarNode(rootFor(node), node, runRank);
   if (next == 0) {
@@ -168,12 +186,12 @@ function moveRun(node: u32): u32 {
     if (++moved == MOVES_PER_SWAP || updateResult != UPDATE_OK) break;
     next = seekSimilarNode(rootFor(node), node, rank);
   }
-  return publishMoves(head, nodeHash(node), moved) == NO_MEMORY ? 0 : node;
+  return publishMoves(head, moved) == NO_MEMORY ? 0 : node;
 }
 
-function publishMoves(head: u32, hash: u64, moved: u32): u32 {
+function publishMoves(head: u32, moved: u32): u32 {
   const copy = updateResult == UPDATE_OK ? buildSameHead(head, 0) : 0;
-  if (copy != 0 && swapHead(headAt, headEntry, hash, copy)) {
+  if (copy != 0 && swapHead(headAt, headEntry, headHash, copy)) {
     countBy(COUNTER_NODES_MOVED, moved);
     return MOVED;
   }
@@ -183,6 +201,13 @@ function publishMoves(head: u32, hash: u64, moved: u32): u32 {
 
 function reap(node: u32): void {
   if (!isNodeDead(node) && ownerOf(node) == 0) markDead(node);
+}
+
+function reapTree(item: u32): void {
+  if (item == 0 || !isTree(item)) return;
+  for (let order: u32 = 0; order <= NODE_OF_CHUNKS; order += NODE_BY_SCORE) {
+    if (headRoot(item, order) != 0) reapBelow(headRoot(item, order));
+  }
 }
 
 function reapBelow(node: u32): void {
@@ -197,12 +222,8 @@ function reapBelow(node: u32): void {
  * otherwise never be freed. The lane must still be pinned, which keeps the old tree readable.
  */
 export function recoverNodes(n: u32): void {
-  const item = load<u32>(laneBlock(n), L_REMOVING);
-  if (item != 0 && isTree(item)) {
-    for (let order: u32 = 0; order <= NODE_OF_CHUNKS; order += NODE_BY_SCORE) {
-      if (headRoot(item, order) != 0) reapBelow(headRoot(item, order));
-    }
-  }
+  reapTree(atomic.xchg<u32>(laneBlock(n), 0, L_COMMITTED_DRAFT));
+  reapTree(load<u32>(laneBlock(n), L_REMOVING));
   for (let segment: u32 = 0; segment < segments; segment++) {
     const header = segmentHeader(segment);
     const word = segmentWord(header);

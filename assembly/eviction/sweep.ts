@@ -26,6 +26,8 @@ import {
 import { buildTombstone } from "../memory/pendingItem";
 import { canExpiryMakeRoom } from "../memory/quota";
 import { freeRemovedTrees } from "../memory/removedTrees";
+import { releaseKeptSegments } from "../memory/segment";
+import { SNAPSHOT_IDLE_MS, closeIdleSnapshots } from "../memory/snapshot";
 import { isStub } from "../memory/stub";
 import { isTree } from "../memory/treeNode";
 import { clearVersion, clearVersionOf, nowMs, readClearVersion, setClock } from "../memory/version";
@@ -104,6 +106,7 @@ export function sweep(now: f64, lines: u32): u32 {
   const blocks = tableBlocks();
   let removed: u32 = 0;
   checkpoints = canCheckpoint();
+  if (closeIdleSnapshots(SNAPSHOT_IDLE_MS)) releaseKeptSegments();
   for (let done: u32 = 0; done < lines; done += BLOCK_BUCKETS * LINES_PER_BUCKET) {
     if (clears() != passClears) {
       passClears = clears();

@@ -26,6 +26,7 @@ import { ITEM_LOCATED, ITEM_SHORT_KEY_MAX, itemExpiryMs, itemKind } from "../mem
 import { copyValue, isAlive, valueLength } from "../memory/itemStatus";
 import { isLargeCollection } from "../memory/packed";
 import { isStub } from "../memory/stub";
+import { isTree } from "../memory/treeNode";
 import { nowMs, readClearVersion, setClock } from "../memory/version";
 import { evictionWatermark } from "../table/evictionWatermark";
 import { readFeedConsumers } from "../table/feed";
@@ -77,7 +78,7 @@ function readValue(hash: u64, keyLength: u32, hasClock: bool): i32 {
   const item = entryItem(foundEntry);
   if (!hasClock && itemExpiryMs(item) != 0) return DIRECT_NEEDS_CLOCK;
   if (!isAlive(item)) return miss();
-  if (isStub(item)) return DIRECT_FALLBACK;
+  if (isStub(item) || isTree(item)) return DIRECT_FALLBACK;
   onHit(hash, item);
   count(COUNTER_GET_OK);
   const length = valueLength(item);

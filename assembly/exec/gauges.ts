@@ -9,8 +9,9 @@ import {
 import { filledBytes } from "../memory/allocator";
 import { freePagesIn } from "../memory/pages";
 import {
-  POOL_SMALL, POOL_STUB, SEGMENT_ACTIVE, SEGMENT_FREE, SEGMENT_OVERFLOW, SEGMENT_PAGES,
-  SEGMENT_RETIRED, isNodePool, segmentDead, segmentHeader, segmentWord, wordPool, wordState,
+  POOL_SMALL, POOL_STUB, SEGMENT_ACTIVE, SEGMENT_FREE, SEGMENT_KEPT, SEGMENT_OVERFLOW,
+  SEGMENT_PAGES, SEGMENT_RETIRED, isNodePool, segmentDead, segmentHeader, segmentWord, wordPool,
+  wordState,
 } from "../memory/segment";
 import { overflowCount } from "../table/overflow";
 import { ghostBytes } from "../policy/ghost";
@@ -98,6 +99,9 @@ function countSegment(n: u32): void {
     case SEGMENT_RETIRED:
       free++;
       freeBytes += segmentBytes;
+      break;
+    case SEGMENT_KEPT:
+      deadBytes += segmentBytes;
       break;
     case SEGMENT_OVERFLOW:
       overflow++;

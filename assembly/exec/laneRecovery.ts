@@ -4,7 +4,8 @@
  * it was cleaning is put back, the gate is opened if it held it, and its waiters are forgotten.
  */
 import {
-  H_LANES_ATTACHED, L_ATTACHED, PAGES_PER_SEGMENT, laneBlock, pageShift, segments,
+  H_LANES_ATTACHED, L_ATTACHED, L_COMMITTED_DRAFT, L_EDITED, PAGES_PER_SEGMENT, laneBlock,
+  pageShift, segments,
 } from "../base/layout";
 import { sealLane } from "../memory/allocator";
 import { advanceEpoch, pin, unpin, unpinLane } from "../memory/epoch";
@@ -23,6 +24,7 @@ import {
   SEGMENT_CLEANING, SEGMENT_PAGES, SEGMENT_SEALED, isFilledBy, segmentBase, segmentHeader,
   segmentWord, wordLane, wordOf, wordPool, wordStamp, wordState,
 } from "../memory/segment";
+import { abandonSnapshot } from "../memory/snapshot";
 import { readClearVersion, setClock } from "../memory/version";
 import { recoverCutWord } from "../table/consistentCut";
 import { recoverRemoval } from "../table/entry";
@@ -45,6 +47,8 @@ export function recoverLane(n: u32, now: f64): bool {
   readClearVersion();
   recoverMove(n);
   recoverPages(n);
+  if (load<u32>(laneBlock(n), L_COMMITTED_DRAFT)) decideInsert(load<u32>(laneBlock(n), L_EDITED));
+  abandonSnapshot(n);
   recoverNodes(n);
   endFreeingStep(n);
   recoverRemoval(n);
@@ -74,17 +78,20 @@ function releaseSegment(header: u32, n: u32): void {
   atomic.store<u64>(header, wordOf(state, 0, wordPool(word), age));
 }
 
+/** Aborts a dead lane's insert if it is still pending, and otherwise finishes it. */
+function decideInsert(item: u32): void {
+  if (!findItem(hashOfItem(item), item) || !isTentative(foundEntry)) return;
+  if (itemState(item) == STATE_PENDING) decideItem(item, STATE_DEAD);
+  resolveTentative(foundAt, foundEntry);
+}
+
 /**
  * Whether the table references a page that a dead lane took for `item`, through that item or a
  * later copy. Aborts the item if it is still pending.
  */
 function isPageReferenced(page: u32, item: u32): bool {
-  const hash = hashOfItem(item);
-  if (findItem(hash, item) && isTentative(foundEntry)) {
-    if (itemState(item) == STATE_PENDING) decideItem(item, STATE_DEAD);
-    resolveTentative(foundAt, foundEntry);
-  }
-  if (!find(hash, itemKeyAt(item), itemKeyLength(item))) return false;
+  decideInsert(item);
+  if (!find(hashOfItem(item), itemKeyAt(item), itemKeyLength(item))) return false;
   const stored = entryItem(foundEntry);
   if ((itemFlags(stored) & ITEM_PAGED) == 0) return false;
   const first = itemInlineAt(stored) + PAGE_LIST_HEADER;

@@ -24,7 +24,7 @@ function copyElements(node: u32, chunks: u32, target: u32): u32 {
 }
 
 /** Returns the size of the element. */
-function copyElement(leaf: u32, index: u32, chunks: u32, target: u32): u32 {
+export function copyElement(leaf: u32, index: u32, chunks: u32, target: u32): u32 {
   const entry = leafElement(leaf, index);
   const bytes = isReference(entry) ? referredBytes(entry) : leafElement(leaf, index + 1) - entry;
   if (isReference(entry)) copyChunks(chunks, entry, target, bytes);

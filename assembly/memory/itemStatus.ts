@@ -24,7 +24,7 @@ import {
 } from "./item";
 import { PACKED_HEADER_BYTES, digestOf, isCollection, statedCountAt } from "./packed";
 import { PAGE_LIST_HEADER, pagedLength, pagesFor, readPages } from "./pages";
-import { HEAD_COUNT, headDigest, headNodeBytes, isTree } from "./treeNode";
+import { HEAD_COUNT, headDigest, headNodeBytes, isDraft, isTree } from "./treeNode";
 import { clearVersion, clearVersionOf, nowMs } from "./version";
 
 /** The tombstone grace period in milliseconds, longer than any wait for an absent peer. */
@@ -146,7 +146,7 @@ export function isLease(item: u32): bool {
  * tombstone, and the grace period has not passed.
  */
 export function needsExpiryTombstone(item: u32): bool {
-  if ((atomic.load<u32>(H_FEED_CONSUMERS) & FEED_PEERS) == 0) return false;
+  if ((atomic.load<u32>(H_FEED_CONSUMERS) & FEED_PEERS) == 0 || isDraft(item)) return false;
   return (itemFlags(item) & ITEM_TOMBSTONE) == 0 && itemExpiryMs(item) + TOMBSTONE_GRACE_MS > nowMs;
 }
 

@@ -16,7 +16,7 @@
 import { commonPrefix } from "../base/bytes";
 import { packedBytesMax } from "../base/layout";
 import { sipHash13 } from "../base/siphash";
-import { TYPE_HASH, TYPE_LIST, TYPE_MASK, TYPE_SORTED_SET } from "../base/wire";
+import { ENCODING_PART, TYPE_HASH, TYPE_LIST, TYPE_MASK, TYPE_SORTED_SET } from "../base/wire";
 import { chargeBudget } from "../base/workBudget";
 
 export const PACKED_HEADER_BYTES: u32 = 4;
@@ -36,6 +36,11 @@ export let memberLength: u32 = 0;
 @inline
 export function isCollection(kind: u32): bool {
   return (kind & ~TYPE_MASK) == 0 && kind - TYPE_HASH <= TYPE_SORTED_SET - TYPE_HASH;
+}
+
+@inline
+export function isPart(kind: u32): bool {
+  return isCollection(kind ^ ENCODING_PART);
 }
 
 /** Whether some nodes may hold such a value as a tree, and so in another order. */

@@ -32,7 +32,7 @@ import { isTombstone, itemFootprint, statedCount, valueLength } from "./itemStat
 import { isLargeCollection, statedCountAt } from "./packed";
 import { isRecentDelete } from "./recentDeletes";
 import { isStub } from "./stub";
-import { HEAD_BYTES, estimateTreeBytes, headNodeBytes, isTree } from "./treeNode";
+import { HEAD_BYTES, estimateTreeBytes, headNodeBytes, isDraft, isTree } from "./treeNode";
 
 export const DATABASE_COUNTERS_BYTES: u32 = 32;
 export const DATABASE_BYTES: u32 = 0;
@@ -140,6 +140,7 @@ export function chargeOverwrite(old: u32, oldBytes: u32, item: u32, bytes: u32):
 export function chargeSpecial(item: u32, sign: i32): void {
   if (usesQuota(item)) chargeDatabase(item, itemFootprint(item), sign);
   else if (isStub(item)) add<i32>(countersOf(itemDatabase(item)) + DATABASE_KEYS, sign);
+  if (isDraft(item)) add<i32>(countersOf(itemDatabase(item)) + DATABASE_KEYS, -sign);
 }
 
 @inline
@@ -258,14 +259,14 @@ export function mayExceedQuota(keyAt: u32, keyLength: u32, charge: i64): bool {
 
 /**
  * Whether the database's mode refuses a change by `bytes`, of which `persistentBytes` have no TTL.
- * With `hasSlack`, the quota is multiplied by H_QUOTA_SLACK.
+ * With `hasSlack`, the quota is multiplied by H_QUOTA_SLACK. `credit` bytes will soon be freed.
  */
 export function exceedsQuota(
-  database: u32, bytes: i64, persistentBytes: i64, hasSlack: bool,
+  database: u32, bytes: i64, persistentBytes: i64, hasSlack: bool, credit: i64 = 0,
 ): bool {
   if (!canQuotaRefuse(database)) return false;
   const added = includes(volatileQuotas, database) ? persistentBytes : bytes;
   const quota = quotaOf(database);
   const limit = hasSlack ? i64(f64(quota) * f64(load<f32>(H_QUOTA_SLACK))) : quota;
-  return added > 0 && limitedBytes(database) + added > limit;
+  return added > 0 && limitedBytes(database) + added - credit > limit;
 }

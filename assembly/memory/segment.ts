@@ -9,6 +9,7 @@
  *   12 deadBase  u32  the lanes' total dead-byte count when the segment was claimed
  *   16 expiresBy u64  the latest expiry of its items in Unix ms, or NEVER_EXPIRES; 0 while ACTIVE
  *   24 walked    u32  bytes that `window.ts` has walked
+ *   32 emptied   u64  while KEPT: the epoch at which it lost its last live node
  *   56 published u32  while an update holds it (`treeUpdate.ts`): the bytes from before the update
  *   60 nextHeld  u32  and the header of the segment that the update held before it
  *
@@ -16,7 +17,8 @@
  *   FREE         0                     any lane: to ACTIVE, OVERFLOW, PAGES
  *   ACTIVE       age                   its lane, or `recoverLane`: to SEALED
  *   SEALED       age                   any lane: to CLEANING
- *   CLEANING     age                   its lane: to RETIRED, or back to SEALED
+ *   CLEANING     age                   its lane: to RETIRED or KEPT, or back to SEALED
+ *   KEPT         age                   any lane, once no snapshot needs its nodes: to RETIRED
  *   RETIRED      epoch at retirement   any lane, once the epoch is safe: as FREE
  *   OVERFLOW     0, or 1 if obsolete   `shrink.ts`: to RETIRED; holds overflow or ghost buckets
  *   PAGES        0                     any lane: to CLEANING, when all its pages are free
@@ -33,12 +35,14 @@ import {
   lanes, segmentBytes, segmentShift, segments, segmentsAt, storeAt,
 } from "../base/layout";
 import { advanceEpoch, safeEpoch } from "./epoch";
+import { SNAPSHOT_IDLE_MS, closeIdleSnapshots, isInSnapshot } from "./snapshot";
 
 export const SEGMENT_WORD: u32 = 0;
 export const SEGMENT_USED: u32 = 8;
 export const SEGMENT_DEAD_BASE: u32 = 12;
 export const SEGMENT_EXPIRES_BY: u32 = 16;
 export const SEGMENT_WALKED: u32 = 24;
+const SEGMENT_EMPTIED: u32 = 32;
 export const SEGMENT_PUBLISHED: u32 = 56;
 export const SEGMENT_NEXT_HELD: u32 = 60;
 
@@ -49,6 +53,7 @@ export const SEGMENT_CLEANING: u32 = 3;
 export const SEGMENT_RETIRED: u32 = 4;
 export const SEGMENT_OVERFLOW: u32 = 5;
 export const SEGMENT_PAGES: u32 = 6;
+export const SEGMENT_KEPT: u32 = 7;
 
 export const POOL_SMALL: u32 = 0;
 export const POOL_MAIN: u32 = 1;
@@ -65,6 +70,9 @@ const EXTRA_FREE_SHARE: u32 = 32;
 const CLAIMS_PER_SHRINK: u32 = 64;
 /** Less untouched memory than this is not worth saving. */
 const UNTOUCHED_BYTES_MIN: u64 = 4 << 20;
+/** Once less than 1/n of the segments is free, snapshots may keep only 1/m of them. */
+const LOW_FREE_SHARE: u32 = 16;
+const KEPT_SHARE: u32 = 4;
 const POISON: u8 = 0xfe;
 
 @inline
@@ -329,11 +337,48 @@ export function sealSegment(header: u32): void {
  * last items may still be doing their accounting.
  */
 export function retireSegment(header: u32): void {
-  const pool = wordPool(segmentWord(header));
+  const word = segmentWord(header);
+  const pool = wordPool(word);
   // If the next lane to claim it dies at once, its stale nodes or items must not be walked.
   store<u32>(header, 0, SEGMENT_USED);
   const stamp = advanceEpoch();
-  atomic.store<u64>(header, wordOf(SEGMENT_RETIRED, 0, pool, stamp), SEGMENT_WORD);
   count(COUNTER_SEGMENTS_RECLAIMED);
+  if (isNodePool(pool) && isInSnapshot(wordStamp(word), stamp)) {
+    keepSegment(header, word, stamp);
+    return;
+  }
+  // The reader of a snapshot that has just been closed may have pinned a later epoch.
+  const epoch = isNodePool(pool) ? advanceEpoch() : stamp;
+  atomic.store<u64>(header, wordOf(SEGMENT_RETIRED, 0, pool, epoch), SEGMENT_WORD);
   setFreeHint(freeHint() + 1);
+}
+
+function keepSegment(header: u32, word: u64, epoch: u64): void {
+  store<u64>(header, epoch, SEGMENT_EMPTIED);
+  atomic.store<u64>(header, wordOf(SEGMENT_KEPT, 0, wordPool(word), wordStamp(word)));
+  closeIdleSnapshots(SNAPSHOT_IDLE_MS);
+  // Otherwise a cache of trees would evict them all without getting any memory.
+  const isTooMuch = releaseKeptSegments() > segments / KEPT_SHARE;
+  if (isTooMuch && freeHint() < segments / LOW_FREE_SHARE) revokeSnapshots();
+}
+
+/** Retires the segments that no snapshot needs any more. Returns the number of the others. */
+export function releaseKeptSegments(): u32 {
+  let kept: u32 = 0;
+  for (let n: u32 = 0; n < segments; n++) {
+    const header = segmentHeader(n);
+    const word = segmentWord(header);
+    if (wordState(word) != SEGMENT_KEPT) continue;
+    if (isInSnapshot(wordStamp(word), load<u64>(header, SEGMENT_EMPTIED))) {
+      kept++;
+    } else if (swapWord(header, word, wordOf(SEGMENT_RETIRED, 0, wordPool(word), advanceEpoch()))) {
+      setFreeHint(freeHint() + 1);
+    }
+  }
+  return kept;
+}
+
+/** Closes all snapshots if they keep any memory. Their readers have to start again. */
+export function revokeSnapshots(): void {
+  if (releaseKeptSegments() != 0 && closeIdleSnapshots(0)) releaseKeptSegments();
 }

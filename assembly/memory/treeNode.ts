@@ -23,8 +23,9 @@
  *
  * `docs/internals/concurrency.md` lists the invariants that make reclaiming nodes safe.
  */
+import { valueBytesMax } from "../base/layout";
 import { TYPE_SORTED_SET } from "../base/wire";
-import { ITEM_TREE, itemFlags, itemInlineAt, segmentOfItem } from "./item";
+import { ITEM_TREE, itemFlags, itemInlineAt, itemInlineLength, segmentOfItem } from "./item";
 import { addDead } from "./segment";
 
 export const HEAD_LENGTH: u32 = 0;
@@ -38,6 +39,9 @@ export const HEAD_SEEN: u32 = 36;
 export const HEAD_CHUNK_ROOT: u32 = 40;
 export const HEAD_NEXT_REMOVED: u32 = 44;
 export const HEAD_BYTES: u32 = 48;
+/** The head of a draft (`commands/draft.ts`) also has its series u64. */
+export const DRAFT_SERIES: u32 = HEAD_BYTES;
+export const DRAFT_BYTES: u32 = HEAD_BYTES + 8;
 
 export const NODE_ENTRIES: u32 = 4;
 export const NODE_LEVEL: u32 = 6;
@@ -72,6 +76,17 @@ export function estimateTreeBytes(kind: u32, length: u32, count: u32): u64 {
 @inline
 export function isTree(item: u32): bool {
   return (itemFlags(item) & ITEM_TREE) != 0;
+}
+
+@inline
+export function isDraft(item: u32): bool {
+  return isTree(item) && itemInlineLength(item) == DRAFT_BYTES;
+}
+
+/** Whether an item is a tree whose packed value fits in no buffer, and so is copied in parts. */
+@inline
+export function isOversized(item: u32): bool {
+  return isTree(item) && load<u32>(itemInlineAt(item), HEAD_LENGTH) > valueBytesMax;
 }
 
 @inline

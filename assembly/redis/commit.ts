@@ -27,7 +27,7 @@ import { hasRemovedTrees } from "../memory/removedTrees";
 import { growFreeReserve } from "../memory/segment";
 import { isInStagingArea, releaseTemporary } from "../memory/stagingArea";
 import { isStub } from "../memory/stub";
-import { isTree } from "../memory/treeNode";
+import { isOversized, isTree } from "../memory/treeNode";
 import { readClearVersion, versionOfTouch } from "../memory/version";
 import { areCutsKept, beginDurableBatch, endDurableBatch } from "../table/consistentCut";
 import { EDIT_HEADER_BYTES, feedFreeBytes, recordedLength } from "../table/feed";
@@ -160,6 +160,7 @@ export function seal(): u32 {
     if (isEdit(entry)) {
       readEdits(entry);
       openCollection(entry.item, 0);
+      if (isOversized(entry.item)) continue;
       if (isWorthEditing(itemKind(entry.item), entry.keyLength)) continue;
       resume();
       readEntry(entry);
@@ -220,7 +221,8 @@ export function prepareCommit(hasSlack: bool, mayWait: bool): u32 {
     if ((entry.state & IS_WRITTEN) == 0) continue;
     const item = (entry.state & IS_WHOLE) != 0 || isEdit(entry) ? entry.item : current;
     const length: u32 = item == 0 ? 0 : valueLength(item);
-    const fit = readOnlyStatus != STATUS_OK ? readOnlyStatus : checkFits(entry.keyLength, length);
+    if (readOnlyStatus != STATUS_OK) return endWith(readOnlyStatus);
+    const fit = item != 0 && isOversized(item) ? STATUS_OK : checkFits(entry.keyLength, length);
     if (fit != STATUS_OK) return endWith(fit);
     // A tree that has become small is recorded whole.
     const hasEditRecord = (entry.state & IS_WHOLE) == 0 && isTree(item) && length > packedBytesMax;

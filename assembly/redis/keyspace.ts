@@ -12,7 +12,7 @@ import {
 } from "../base/counters";
 import { PREFIX_BYTES, PREFIX_MARK, prefixLength } from "../base/database";
 import {
-  FEED_LOG, FEED_PEERS, H_FEED_CONSUMERS, packedBytesMax, pageBytes, pageShift,
+  FEED_LOG, FEED_PEERS, H_FEED_CONSUMERS, packedBytesMax, pageBytes, pageShift, valueBytesMax,
 } from "../base/layout";
 import { readOnlyStatus } from "../base/readOnly";
 import { STATUS_OK, TYPE_SIBLINGS, TYPE_SORTED_SET } from "../base/wire";
@@ -26,7 +26,7 @@ import {
   copyValue, isIndirect, isPaged, itemFootprint, statedCount, valueLength,
 } from "../memory/itemStatus";
 import { sampleRead } from "../memory/keySample";
-import { isCollection } from "../memory/packed";
+import { PACKED_HEADER_BYTES, isCollection } from "../memory/packed";
 import { PAGE_LIST_HEADER } from "../memory/pages";
 import { isInStagingArea, releaseTemporary } from "../memory/stagingArea";
 import { isStub, stubLength } from "../memory/stub";
@@ -41,7 +41,7 @@ import {
   elementCount, isTreeOpen, openCollection, openEmpty, openSizeOfTree, openValue, packedLength,
 } from "../collection/collection";
 import {
-  added, isChanged, limitLength, operationCount, readOperations, removed,
+  added, isChanged, largestOperand, limitLength, operationCount, readOperations, removed,
 } from "../collection/operations";
 import { passCost } from "../collection/packedCollection";
 import { scratchEnd } from "../commands/collectionAccess";
@@ -55,7 +55,7 @@ import {
   refuseWithStatus, requireBudget, requireTurn, setWord, startBudget, temporary, word, workspace,
 } from "./context";
 import { notify, notifyChange, raisesEvents, resetEventName } from "./events";
-import { isInScope, valueBytesLimit } from "./limits";
+import { collectionBytesLimit, isInScope, valueBytesLimit } from "./limits";
 import { OUTCOME_CONFLICT, OUTCOME_ON_DISK, OUTCOME_REFUSED, REFUSAL_KEY } from "./outcome";
 import { argumentAt, argumentCount, argumentHash, argumentLength, setArgumentHash } from "./parser";
 import { addToReadSet, closeReadSet, hasRoomInReadSet } from "./readSet";
@@ -79,6 +79,7 @@ import {
 declare function fetch(keyAt: u32, keyLength: u32, version: u64, to: u32, length: u32): bool;
 
 export const WRONG_TYPE = "WRONGTYPE Operation against a key holding the wrong kind of value";
+const TOO_LARGE_TO_COPY = "ERR the collection exceeds the size limit for a copy of ";
 const KEY_BYTES_MAX: u32 = 0xffff;
 
 /** The permission with which a key is used. A read is a lookup if the command's row says so. */
@@ -310,6 +311,7 @@ function fetchValue(): void {
 /** The offset of the open key's value. It may be in scratch space, until another key is opened. */
 export function value(): u32 {
   if (!exists) return scratchAt();
+  if (length() > valueBytesMax) failWithNumber(TOO_LARGE_TO_COPY, valueBytesMax, " bytes");
   if (foreignArena >= 0) {
     if (word(W_FOREIGN + FOREIGN_DATA_LENGTH) != length()) ask(GET_VALUE, 0, 0, 0, 0);
     return scratchAt();
@@ -378,7 +380,7 @@ function buildStored(): void {
 
 /** A tree stays in its arena, where `elements.ts` asks for single elements. */
 function openForeign(type: u32, isWhole: bool): bool {
-  if (!isWhole && length() > packedBytesMax) ask(OPEN_TREE, type, 0, 0, 0);
+  if (length() > (isWhole ? valueBytesMax : packedBytesMax)) ask(OPEN_TREE, type, 0, 0, 0);
   if (word(W_FOREIGN + FOREIGN_STATE) != KEY_TREE_OPEN) return openValue(type, value(), length());
   openSizeOfTree(type, length(), statedSize());
   return true;
@@ -531,6 +533,7 @@ function editValue(type: u32, at: u32, bytes: u32): void {
   if (!isCollectionOpen) openContents(type, false);
   isCollectionOpen = false;
   if (!readOperations(type, at, at + bytes)) unreachable();
+  if (PACKED_HEADER_BYTES + largestOperand > valueBytesMax) failTooLarge();
   const isFew = operationCount <= PACKED_OPERATIONS_MAX
     || (isTreeOpen && isWorthEditing(type, keyLength));
   if (isStaging || !isFew) {
@@ -538,7 +541,7 @@ function editValue(type: u32, at: u32, bytes: u32): void {
   } else {
     charge(isTreeOpen ? operationCount : operationCount * passCost() + (packedLength() >> 9));
     if (operationCount > PACKED_OPERATIONS_MAX) requireBudget(editCost(type, bytes));
-    limitLength(valueBytesLimit());
+    limitLength(collectionBytesLimit());
     checkResult(storeEdit(hash, keyAt, keyLength, type, expiryMs));
   }
   addedCount = added;

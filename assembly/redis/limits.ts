@@ -28,6 +28,12 @@ export function valueBytesLimit(): u32 {
   return hasMode(MODE_LIMITS) ? min<u32>(word(VALUE_BYTES), valueBytesMax) : valueBytesMax;
 }
 
+/** Unlike the node's limit, that of a role applies to a whole collection. */
+@inline
+export function collectionBytesLimit(): u32 {
+  return hasMode(MODE_LIMITS) ? word(VALUE_BYTES) : u32.MAX_VALUE;
+}
+
 @inline
 function scopeAt(isWrite: bool): u32 {
   return workspace + W_LIMITS + (isWrite ? word(READABLE_END) : PREFIXES_AT);

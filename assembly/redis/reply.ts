@@ -23,6 +23,8 @@ declare function spill(bytes: u32): bool;
 export const REPLY_BYTES: u32 = MESSAGE_BYTES_MAX;
 /** Replies of this size are sent before more commands run. */
 export const REPLY_BYTES_ENOUGH: u32 = 256 << 10;
+const TOO_LARGE =
+  "ERR the reply would be too large; ask for fewer values, or use HSCAN, SSCAN or ZSCAN";
 const CRLF: u16 = 0x0a0d;
 const BULK: u32 = 0x24;
 /** A type, a 64-bit number and CRLF. */
@@ -75,7 +77,7 @@ function makeRoom(): void {
   if (!maySpill) interrupt(OUTCOME_NOT_NOW);
   // The host copies the bytes into a buffer that grows.
   chargeBytes(2 * (next - start));
-  if (!spill(next - start)) fail("ERR the reply would be too large; ask for fewer values");
+  if (!spill(next - start)) fail(TOO_LARGE);
   next = start;
 }
 

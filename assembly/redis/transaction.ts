@@ -6,9 +6,9 @@
  * The lane may be unpinned between commands. Items of the store are then looked up again.
  */
 import { copyVectors } from "../base/bytes";
-import { packedBytesMax } from "../base/layout";
+import { packedBytesMax, valueBytesMax } from "../base/layout";
 import { refreshReadOnlyStatus } from "../base/readOnly";
-import { STATUS_CORRUPT, STATUS_OK, STATUS_TOO_LARGE } from "../base/wire";
+import { STATUS_CORRUPT, STATUS_NO_SPACE, STATUS_OK, STATUS_TOO_LARGE } from "../base/wire";
 import { chargeBudget, spent } from "../base/workBudget";
 import { sealFull } from "../memory/allocator";
 import { pin, unpin } from "../memory/epoch";
@@ -41,6 +41,7 @@ import {
 } from "../collection/treeUpdate";
 import { cleanIncrementally } from "../eviction/cleaner";
 import { clearQuotaSweepPause } from "../eviction/sweep";
+import { exceedsShare, fitsEditRecord } from "../commands/change";
 import { REFUSED, openCurrent, scratchEnd, statusOfResult } from "../commands/collectionAccess";
 import { get } from "../commands/get";
 import { keyAt, keyLength } from "../commands/request";
@@ -53,7 +54,7 @@ import {
 import {
   findOrAdd, firstRecord, newDictionary, nextRecord, recordHash, recordKeyAt, recordKeyLength,
 } from "./dictionary";
-import { valueBytesLimit } from "./limits";
+import { collectionBytesLimit, valueBytesLimit } from "./limits";
 import { OUTCOME_CLEANED, OUTCOME_CONFLICT, OUTCOME_STAGING_FULL, OUTCOME_WAIT } from "./outcome";
 import { fail, failWithNumber } from "./reply";
 import { W_HAS_BUILT } from "./workspace";
@@ -392,9 +393,15 @@ export function editEntry(entry: Entry, type: u32): void {
   const spentBefore = spent;
   applyStaged(type, operationCount > PACKED_OPERATIONS_MAX);
   if (!isChanged) return;
-  if (packedLength() > max<u32>(valueBytesLimit(), lengthBefore)) failTooLarge();
+  if (packedLength() > max<u32>(collectionBytesLimit(), lengthBefore)) failTooLarge();
+  const isEdit = wasTree && isTreeOpen && elementCount() != 0 && (entry.state & IS_WHOLE) == 0;
+  // Only an edit record can describe a longer value.
+  if (packedLength() > valueBytesMax) {
+    const bytes = entry.operationBytes + operationsEnd - operationsAt;
+    if (!isEdit || !fitsEditRecord(entry.keyLength, bytes)) failTooLarge();
+    if (exceedsShare(type, entry.keyLength, lengthBefore)) refuseWithStatus(STATUS_NO_SPACE);
+  }
   const item = stageCollection(type);
-  const isEdit = wasTree && isTreeOpen && item != 0 && (entry.state & IS_WHOLE) == 0;
   if (isEdit) {
     keepOperations(entry);
     stagedWork += spent - spentBefore;

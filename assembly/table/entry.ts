@@ -7,10 +7,12 @@ import {
   COUNTER_EXPIRED, COUNTER_ITEMS_ADDED, COUNTER_ITEMS_REMOVED, COUNTER_TOMBSTONES_ADDED,
   COUNTER_TOMBSTONES_REMOVED, count, countBy,
 } from "../base/counters";
-import { L_REMOVING, alignUp, laneAt, laneBlock, packedBytesMax } from "../base/layout";
+import {
+  L_COMMITTED_DRAFT, L_REMOVING, alignUp, laneAt, laneBlock, lanes, packedBytesMax,
+} from "../base/layout";
 import { hasRegions } from "../base/policyKind";
 import { isLanePinned } from "../memory/epoch";
-import { hashOfItem } from "../memory/hash";
+import { draftHash, hashOfItem } from "../memory/hash";
 import {
   ITEM_ALIGN, ITEM_HEADER_BYTES, ITEM_POLICY_STATE, ITEM_SPECIAL_FLAGS, STATE_LIVE, itemBytes,
   itemExpiryMs, itemFlags, itemInlineAt, itemInlineLength, itemKeyAt, itemKeyLength, itemLength,
@@ -206,6 +208,25 @@ export function dropEntry(at: u32, entry: u64, hash: u64, version: u64): bool {
   }
   if (retires) setRemoving(0);
   return removed;
+}
+
+/** Removes the entry of a draft, whose nodes stay for another head. */
+export function detachDraft(at: u32, entry: u64): bool {
+  const draft = entryItem(entry);
+  markSeen(draft);
+  if (!swapEntry(at, entry, 0)) return false;
+  accountRemove(draft, true);
+  markUnlinked(draft);
+  return true;
+}
+
+/** Whether a lane may have detached the draft of the key with `hash`, and not yet published it. */
+export function isCommittingDraft(hash: u64): bool {
+  for (let n: u32 = 0; n < lanes; n++) {
+    const draft = atomic.load<u32>(laneBlock(n), L_COMMITTED_DRAFT);
+    if (draft != 0 && hashOfItem(draft) == draftHash(hash)) return true;
+  }
+  return false;
 }
 
 /** Removes the entry of an expired or cleared item. */

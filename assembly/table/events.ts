@@ -11,6 +11,7 @@ import { databaseOf, prefixLength } from "../base/database";
 import { H_EVENT_CLASSES, H_WORKSPACES_AT, tableBuckets } from "../base/layout";
 import { itemExpiryMs, itemKeyAt, itemKeyLength } from "../memory/item";
 import { isCleared, isExpired, isTombstone } from "../memory/itemStatus";
+import { isDraft } from "../memory/treeNode";
 import { nowMs } from "../memory/version";
 
 /** A staged event waits for `commitEvents`. `removedMs` is 0 for the event of a write. */
@@ -57,7 +58,7 @@ export function notifyRemoval(item: u32): void {
 }
 
 function raiseRemoval(item: u32): void {
-  if (isTombstone(item) || isCleared(item)) return;
+  if (isTombstone(item) || isCleared(item) || isDraft(item)) return;
   if (!isExpired(item)) {
     if (hasEvents(EVENTS_EVICTED)) raise("evicted", itemKeyAt(item), itemKeyLength(item), nowMs);
   } else if (hasEvents(EVENTS_EXPIRED)) {

@@ -22,6 +22,7 @@ import {
 import { SLOTS, slotOf } from "../base/slot";
 import { itemDatabase, itemKeyAt, itemKeyLength, itemVersion } from "../memory/item";
 import { isCleared } from "../memory/itemStatus";
+import { isDraft } from "../memory/treeNode";
 import { floorVersion, raise } from "../memory/version";
 
 export const WATERMARK_SLOTS: u32 = SLOTS;
@@ -35,7 +36,7 @@ export function raiseWatermark(item: u32): void {
 function raiseSlotWatermark(item: u32): void {
   const table = load<u32>(H_WATERMARKS_AT);
   // The clear version covers a cleared item, and unlike the slot's watermark only in its database.
-  if (table == 0 || isCleared(item)) return;
+  if (table == 0 || isCleared(item) || isDraft(item)) return;
   const slot = slotOf(itemKeyAt(item), itemKeyLength(item));
   raise(table + (slot << 3), itemVersion(item));
   const database = itemDatabase(item);

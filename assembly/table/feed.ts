@@ -37,14 +37,16 @@ import {
   L_EDITED, L_FEED_HEAD, L_FEED_PEERS_TAIL, L_FEED_PREPARED, L_FEED_TAIL, RECORD_HEADER_BYTES,
   feedAt_, feedBytes_, feedRing, laneAt, laneBlock,
 } from "../base/layout";
+import { ENCODING_PART } from "../base/wire";
 import { holdsGate } from "../memory/exclusiveSection";
 import { hashKey, hashOfItem } from "../memory/hash";
 import {
   ITEM_TOMBSTONE, itemExpiryMs, itemFlags, itemKeyAt, itemKeyLength, itemKind, itemVersion,
 } from "../memory/item";
 import { compareValue, copyValue, valueLength } from "../memory/itemStatus";
+import { isPart } from "../memory/packed";
 import { durableDatabases, isDurable, isDurableItem } from "../memory/quota";
-import { headBaseVersion, headDigest, isTree, wasSeen } from "../memory/treeNode";
+import { headBaseVersion, headDigest, isDraft, isTree, wasSeen } from "../memory/treeNode";
 import { floorVersion, raiseClearVersion, setReplicated, targetVersion } from "../memory/version";
 import { beginDurableWrite, endDurableWrite } from "./consistentCut";
 import { entryItem, find, findItem, foundEntry } from "./table";
@@ -56,6 +58,8 @@ export const RECORD_CLEAR: u32 = 3;
 /** Cleanup dropped a key that this node no longer owns. Kind 4 occurs only in files. */
 export const RECORD_PURGE: u32 = 5;
 export const RECORD_EDIT: u32 = 7;
+/** A part of a collection. The last one, which changes the key, is a put. */
+export const RECORD_PART: u32 = 8;
 
 export const EDIT_PREVIOUS_VERSION: u32 = 8;
 export const EDIT_PREVIOUS_DIGEST: u32 = 16;
@@ -242,6 +246,25 @@ export function prepareEdit(old: u32, head: u32, operationsAt: u32, operationByt
   return true;
 }
 
+/** Writes the record of the part that leads to `head`; false if the ring is full. */
+export function preparePart(head: u32, partAt: u32, partBytes: u32): bool {
+  store<u32>(laneAt, head, L_EDITED);
+  if (!isFeedEnabled) return true;
+  const keyLength = itemKeyLength(head);
+  const length = recordedLength(partBytes);
+  const bytes = recordBytes(keyLength, length);
+  const at = reserveRecord(bytes, isDurableItem(head));
+  if (at == 0) return false;
+  const kind = isDraft(head) ? RECORD_PART : RECORD_PUT;
+  const expiry = isDraft(head) ? 0 : itemExpiryMs(head);
+  const encoding = itemKind(head) | ENCODING_PART;
+  writeRecordHeader(at, kind, encoding, keyLength, itemVersion(head), expiry, length);
+  copyVectors(at + RECORD_HEADER_BYTES, itemKeyAt(head), keyLength);
+  copyVectors(at + RECORD_HEADER_BYTES + keyLength, partAt, length);
+  store<u32>(at, bytes);
+  return true;
+}
+
 /** Writes the record of an upcoming removal or purge; false if the ring is full. */
 export function prepareRemoval(
   keyAt: u32, keyLength: u32, version: u64, kind: u32 = RECORD_REMOVE,
@@ -311,7 +334,7 @@ export function recoverFeed(n: u32): void {
 function wasApplied(n: u32, at: u32): bool {
   const kind = u32(load<u8>(at, RECORD_KIND));
   if (kind == RECORD_FILLER) return true;
-  if (kind == RECORD_EDIT) {
+  if (kind == RECORD_EDIT || isPart(load<u8>(at, RECORD_ENCODING))) {
     const head = load<u32>(laneBlock(n), L_EDITED);
     return findItem(hashOfItem(head), head) || wasSeen(head);
   }

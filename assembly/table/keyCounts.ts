@@ -9,6 +9,7 @@ import { H_SLOT_KEYS_AT } from "../base/layout";
 import { SLOTS, slotOf } from "../base/slot";
 import { itemDatabase, itemKeyAt, itemKeyLength } from "../memory/item";
 import { isTombstone } from "../memory/itemStatus";
+import { isDraft } from "../memory/treeNode";
 
 /** Counts the change of an entry from `old` to `item`, either of which may be 0. */
 @inline
@@ -17,7 +18,7 @@ export function countInSlot(old: u32, item: u32): void {
 }
 
 function keysIn(item: u32): i32 {
-  return i32(item != 0 && !isTombstone(item));
+  return i32(item != 0 && !isTombstone(item) && !isDraft(item));
 }
 
 function addToSlot(item: u32, keys: i32): void {

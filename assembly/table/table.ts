@@ -35,6 +35,7 @@
 import { LINE_BYTES, tableAt, tableBuckets } from "../base/layout";
 import { hashOfItem } from "../memory/hash";
 import { ITEM_ALIGN, STATE_DEAD, STATE_LIVE, itemHasKey, itemState } from "../memory/item";
+import { isDraft } from "../memory/treeNode";
 import { ENTRY_STAMP } from "./changeStamp";
 import { evenTags, matches, oddTags } from "./tagMatch";
 
@@ -181,7 +182,7 @@ export function findAtHint(keyAt: u32, keyLength: u32): bool {
   const at = hintAt;
   if (at == 0) return false;
   const entry = loadEntry(at);
-  if (!isCommitted(entry)) return false;
+  if (!isCommitted(entry) || isDraft(entryItem(entry))) return false;
   if (!itemHasKey(entryItem(entry), keyAt, keyLength)) return false;
   foundAt = at;
   foundEntry = entry;

@@ -1,11 +1,14 @@
+import { systemClock } from '../base/clock.js';
 import { storedKey } from '../base/databases.js';
 import { connect } from '../client/index.js';
 import type { RecordFields } from '../persistence/format/record.js';
 import { copyBytes } from '../protocol/bytes.js';
-import { errorOfStatus } from '../protocol/errors.js';
+import { COLLECTION_KINDS, COLLECTION_TYPES } from '../protocol/collections.js';
+import { errorOfStatus, TooLargeError } from '../protocol/errors.js';
+import { joinPacked } from '../protocol/packed.js';
 import type { ResponseReader } from '../protocol/responseReader.js';
 import { STATUS } from '../protocol/status.js';
-import { AnyTypeRead } from '../protocol/storedItems.js';
+import { AnyTypeRead, elementsRequest, readElements } from '../protocol/storedItems.js';
 import { FLAG_WITH_EXPIRY, FLAG_WITH_META } from '../protocol/wire.js';
 import type { ConnectionOptions } from './connectionFlags.js';
 import { withScheme } from './nodeAddress.js';
@@ -16,7 +19,12 @@ export interface Item {
   readonly key: Uint8Array;
   readonly value: Uint8Array;
   readonly fields: RecordFields;
+  /** The value is empty, because a collection has changed between its pages. */
+  readonly isChanging?: boolean;
 }
+
+/** The intended size of a page of a collection that is too large for one response. */
+const PAGE_BYTES = 256 * 1024;
 
 function readItem(key: Uint8Array, response: ResponseReader): Item | undefined {
   if (response.status === STATUS.NOT_FOUND) return undefined;
@@ -56,10 +64,38 @@ export class ItemReader extends RawClient {
     for (const [at, key] of keys.entries()) {
       const result = results[at];
       // Many large values at once can exceed a node's memory budget, so retry them one by one.
-      const item = result?.status === 'fulfilled' ? result.value : await this.#get(key);
+      const item = result?.status === 'fulfilled' ? result.value : await this.#getAnySize(key);
       if (item !== undefined) items.push(item);
     }
     return items;
+  }
+
+  #getAnySize(key: Uint8Array): Promise<Item | undefined> {
+    return this.#get(key).catch((error) =>
+      error instanceof TooLargeError ? this.#getInPages(key, error) : Promise.reject(error),
+    );
+  }
+
+  async #getInPages(key: Uint8Array, tooLarge: Error): Promise<Item> {
+    const readPage = (start: number, limit: number) =>
+      this.send(elementsRequest(key, 0, [start, limit]), (response) =>
+        readElements(response.copy()),
+      );
+    const first = await readPage(0, 0);
+    if (first === undefined) throw tooLarge;
+    const { type, version, ttlMs, count, bytes } = first;
+    const encoding = COLLECTION_KINDS[COLLECTION_TYPES.indexOf(type)] as number;
+    const expiryMs = ttlMs === undefined ? 0 : systemClock.nowMs() + ttlMs;
+    const fields = { kind: 'put', encoding, version, expiryMs } as const;
+    const limit = Math.ceil((PAGE_BYTES * count) / bytes);
+    const pages: Uint8Array[] = [];
+    for (let start = 0; start < count; start += limit) {
+      const page = await readPage(start, limit);
+      if (page?.version !== version)
+        return { key, fields, value: new Uint8Array(0), isChanging: true };
+      pages.push(page.packed);
+    }
+    return { key, fields, value: joinPacked(pages) };
   }
 
   async #get(key: Uint8Array): Promise<Item | undefined> {

@@ -121,7 +121,7 @@ const store = {
   }),
   'max-value': sizeSetting(1024, 512 * MIB, {
     defaultValue: (plan) => plan.maxValueBytes,
-    help: 'maximum value size',
+    help: 'maximum size of a value, or of an element of a collection',
   }),
 };
 

@@ -7,12 +7,16 @@
 import { isUtf8 } from 'node:buffer';
 import { asBuffer } from '../base/asBuffer.js';
 import type { Random } from '../base/random.js';
+import { sumOf } from '../base/sum.js';
+import { u32At } from './bytes.js';
 import { type CollectionType, collectionTypeOf } from './collections.js';
 import { errorOfStatus } from './errors.js';
-import type { FrameWriter } from './frameWriter.js';
+import { FrameWriter } from './frameWriter.js';
 import type { JsonElement } from './http/diagnostics.js';
+import { MAX_PART_ELEMENTS } from './parts.js';
 import { formatDouble } from './resp/replyWriter.js';
 import { STATUS } from './status.js';
+import { PART_HEADER_BYTES } from './wire.js';
 
 const HEADER_BYTES = 4;
 const SCORE_BYTES = 8;
@@ -111,6 +115,38 @@ export function packedElements(type: CollectionType, value: Uint8Array) {
     elements.push([member, type === 'zset' ? cursor.score : text]);
   }
   return elements;
+}
+
+/** Cuts a packed value into parts (`parts.ts`) of at most `maxBytes`, or of one element. */
+export function* splitIntoParts(
+  type: CollectionType,
+  value: Uint8Array,
+  series: Uint8Array,
+  maxBytes: number,
+): Generator<Uint8Array> {
+  const cursor = new Cursor(type, asBuffer(value));
+  const roomBytes = maxBytes - PART_HEADER_BYTES - HEADER_BYTES;
+  for (let start = 0, end = HEADER_BYTES, count = -1; count !== 0; start += count) {
+    const at = end;
+    for (count = 0; count < MAX_PART_ELEMENTS && cursor.read(end); count++) {
+      if (count > 0 && cursor.next - at > roomBytes) break;
+      end = cursor.next;
+    }
+    const part = new FrameWriter();
+    part.data(series);
+    part.u32(start);
+    if (count > 0) part.u32(type === 'hash' ? 2 * count : count);
+    else if (end !== value.length) throw errorOfStatus(STATUS.CORRUPT);
+    part.data(value.subarray(at, end));
+    yield part.frame();
+  }
+}
+
+/** Concatenates the elements of packed values. */
+export function joinPacked(values: readonly Uint8Array[]): Uint8Array {
+  const header = Buffer.alloc(HEADER_BYTES);
+  header.writeUInt32LE(sumOf(values, (value) => u32At(value, 0)));
+  return Buffer.concat([header, ...values.map((value) => value.subarray(HEADER_BYTES))]);
 }
 
 function isSorted(packed: Buffer): boolean {

@@ -8,6 +8,7 @@ import { CLEAR_TARGETS } from '../base/databases.js';
 import { copyBytes, u32At } from './bytes.js';
 import { collectionTypeOf } from './collections.js';
 import { type Command, commandOf } from './commands.js';
+import { isPart, isPartRequestValid } from './parts.js';
 import { STATUS } from './status.js';
 import {
   ENCODING_CUSTOM,
@@ -220,6 +221,7 @@ export class RequestReader {
     const { opcode, encoding } = this;
     const isType = (encoding & ~TYPE_MASK) === 0 && encoding <= TYPE_SORTED_SET;
     const isTyped =
+      (isPart(encoding) && isPartRequestValid(opcode, this.flags, this.end - this.valueAt)) ||
       (isType && (opcode === OP_GET || opcode === OP_MERGE || opcode === OP_AWAIT_TURN)) ||
       ((encoding ^ ENCODING_GZIP) <= ENCODING_CUSTOM && COMPRESSED_OPCODES.includes(opcode)) ||
       (encoding === TYPE_TAGGED && TAGGED_OPCODES.includes(opcode));

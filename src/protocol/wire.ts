@@ -272,6 +272,9 @@ export const RESPONSE_READ_ONLY = 1 << 5;
 export const ENCODING_MASK = 0x0f;
 /** The high four bits of the encoding byte: the item type, 0 for a plain value. */
 export const TYPE_MASK = 0xf0;
+/** Beside the type of a collection: the value is a part of one (`parts.ts`). */
+export const ENCODING_PART = 1;
+export const PART_HEADER_BYTES = 12;
 /** The whole encoding byte of a register of siblings, and of a GET that asks for one. */
 export const TYPE_SIBLINGS = 0x10;
 /** The whole encoding byte of a hash. Collections are described in `packed.ts`. */

@@ -11,6 +11,7 @@ import {
   PERMISSION,
   requiredPermissions,
 } from '../protocol/commands.js';
+import { isPart } from '../protocol/parts.js';
 import { RequestReader } from '../protocol/requestReader.js';
 import { hasLimits } from '../protocol/resp/call.js';
 import {
@@ -32,6 +33,7 @@ import {
   OP_SUBSCRIBE,
   OP_TXN,
   OP_WATCH,
+  REQUEST_ENCODING_AT,
   REQUEST_FLAGS_AT,
   REQUEST_HEADER_BYTES,
   REQUEST_KEY_LENGTH_AT,
@@ -201,7 +203,9 @@ export class Privileges {
     if (!isInScope) return 'role';
     const isTooLarge =
       valueAt - nameAt > this.#maxKeyBytes ||
-      (command.value && end - valueAt > this.#maxValueBytes);
+      (command.value && end - valueAt > this.#maxValueBytes) ||
+      // Parts could add up to any size.
+      (this.#maxValueBytes < NO_LIMIT && isPart(request.encoding));
     return isTooLarge ? 'size' : undefined;
   }
 
@@ -256,6 +260,8 @@ export class Privileges {
       at += size;
       if (keyEnd > at || at > length) return -1;
       if (keyBytes > maxKeyBytes || at - keyEnd > maxValueBytes) return -1;
+      if (maxValueBytes < NO_LIMIT && isPart(view.getUint8(at - size + REQUEST_ENCODING_AT)))
+        return -1;
       // A strong key has no database prefix.
       const isIncluded =
         view.getUint16(at - size + REQUEST_NAMESPACE_AT, true) === 0

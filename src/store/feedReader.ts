@@ -24,9 +24,10 @@ export type FeedConsumer = 'log' | 'peers' | 'watch';
 /**
  * `put` and `remove` write one key, `purge` drops a key this node no longer owns, and `clear`
  * removes all keys. An `edit` changes elements of a large collection; a MERGE with
- * `FLAG_EDIT_RECORD` and the record's value applies it.
+ * `FLAG_EDIT_RECORD` and the record's value applies it. A `part` of a collection changes no key:
+ * the last part, which does, is a `put`.
  */
-export type RecordKind = 'put' | 'remove' | 'clear' | 'purge' | 'edit';
+export type RecordKind = 'put' | 'remove' | 'clear' | 'purge' | 'edit' | 'part';
 
 /** Size of a record's header; the key follows it. */
 export const RECORD_HEADER_BYTES = 32;
@@ -41,6 +42,7 @@ const KINDS: readonly (RecordKind | undefined)[] = [
   'purge',
   undefined,
   'edit',
+  'part',
 ];
 const ORIGIN_CHECKPOINT = 1;
 const TWO_32 = 2 ** 32;

@@ -189,13 +189,14 @@ describe('orlop import', () => {
       ['SADD', 'set', ...names],
       ['RPUSH', 'list', ...names],
       ['HSET', 'wide', ...names.slice(0, 9).flatMap((name) => [name.padEnd(45_000), name])],
-      ['RPUSH', 'too-long', ...names.map((name) => name.padEnd(40))],
+      ['RPUSH', 'long', ...names.map((name) => name.padEnd(40))],
+      ['RPUSH', 'too-large', ...names, 'x'.repeat(600_000)],
       ['RPUSH', 'beyond-a-frame', ...names.map((name) => name.padEnd(100))],
       ['EXPIRE', 'list', 1000],
     ]);
     const result = await orlop(['import', redis.url, '--url', strict.url, '--timeout', '30s']);
-    expect([result.code, result.stdout]).toEqual([1, 'imported 5 keys\nskipped 2 too large\n']);
-    await source.call('DEL', 'too-long', 'beyond-a-frame');
+    expect([result.code, result.stdout]).toEqual([1, 'imported 7 keys\nskipped 1 too large\n']);
+    await source.call('DEL', 'too-large');
     expect(await contentsOf([strict.respPort])).toEqual(await contentsOf([redis.port]));
   });
 
@@ -207,7 +208,7 @@ describe('orlop import', () => {
           throw errorOfStatus(STATUS.TOO_LARGE);
         const result = await super.send(request, read);
         if (disturb === 'repeat') return super.send(request, read);
-        if (disturb === 'evict') await target.call('DEL', 'list');
+        if (disturb === 'evict') await target.call('FLUSHDB');
         disturb = undefined;
         return result;
       }
@@ -235,7 +236,7 @@ describe('orlop import', () => {
       ['HEXPIRE', 'hash', 1000, 'FIELDS', 1, 'b'],
       ['SET', '', 1],
       ['SET', 'over-max-value', 'x'.repeat(300_000)],
-      ['RPUSH', 'long-list', 'x'.repeat(150_000), 'y'.repeat(150_000)],
+      ['RPUSH', 'long-list', 'x'.repeat(150_000), 'y'.repeat(300_000)],
       ['SET', 'over-max-size', 'x'.repeat(2_000_000)],
       ['CONFIG', 'RESETSTAT'],
     ]);

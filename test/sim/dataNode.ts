@@ -3,6 +3,7 @@
  * coordinator and replicator, connected by simulated links. The test sets its topology directly.
  */
 
+import { storedKey } from '../../src/base/databases.js';
 import type { Timer } from '../../src/base/timers.js';
 import type { HandoverServices } from '../../src/cluster/rebalance/masterHandover.js';
 import { Rebalancer, type RebalancerDeps } from '../../src/cluster/rebalance/rebalancer.js';
@@ -20,10 +21,13 @@ import { SharedState } from '../../src/pipeline/sharedState.js';
 import { dotSource } from '../../src/pipeline/siblings/register.js';
 import { TokenState } from '../../src/pipeline/tokenState.js';
 import type { ConsistencyLevel } from '../../src/protocol/consistencyLevel.js';
+import { joinPacked } from '../../src/protocol/packed.js';
+import { nextPartCursor, readPartRequest } from '../../src/protocol/parts.js';
 import { type Request, requestFrame } from '../../src/protocol/request.js';
 import { ResponseReader } from '../../src/protocol/responseReader.js';
 import type { SessionToken } from '../../src/protocol/sessionToken.js';
-import { FLAG_PEEK, FLAG_WITH_META, OP_GET } from '../../src/protocol/wire.js';
+import { STATUS } from '../../src/protocol/status.js';
+import { FLAG_PEEK, FLAG_WITH_META, OP_GET, PART_HEADER_BYTES } from '../../src/protocol/wire.js';
 import { RedisCallRunner } from '../../src/redis/calls/callRunner.js';
 import { CLIENT, PEER, type Principal } from '../../src/security/principal.js';
 import { buildPipeline } from '../../src/server/stages.js';
@@ -93,16 +97,26 @@ export function peekKey(
   database = 0,
 ): KeyState {
   const flags = FLAG_PEEK | FLAG_WITH_META;
-  const frame = requestFrame({ id: 0, opcode: OP_GET, flags, key, database });
   const permissions = store.constant('PERMISSIONS_ALL');
-  if (!lane.push(1, permissions, nowMs, frame)) throw new Error('the inbox is full');
-  lane.execute(nowMs);
-  if (!lane.next()) throw new Error('the core returned no response');
   const reader = new ResponseReader();
-  reader.reset(lane.memory, lane.messageAt, lane.messageLength);
-  reader.next();
-  const value = Buffer.from(reader.body()).toString('latin1');
-  return { status: reader.status, version: reader.version() ?? 0n, value };
+  const read = (frame: Uint8Array): Uint8Array => {
+    if (!lane.push(1, permissions, nowMs, frame)) throw new Error('the inbox is full');
+    lane.execute(nowMs);
+    if (!lane.next()) throw new Error('the core returned no response');
+    reader.reset(lane.memory, lane.messageAt, lane.messageLength);
+    reader.next();
+    return Buffer.from(reader.body());
+  };
+  let value = read(requestFrame({ id: 0, opcode: OP_GET, flags, key, database }));
+  const version = reader.version() ?? 0n;
+  if (reader.status === STATUS.TOO_LARGE) {
+    const parts: Uint8Array[] = [];
+    const stored = storedKey(database, Buffer.from(key));
+    do parts.push(read(readPartRequest(stored, nextPartCursor(reader))));
+    while (nextPartCursor(reader) !== 0n);
+    value = joinPacked(parts.slice(0, -1).map((part) => part.subarray(PART_HEADER_BYTES)));
+  }
+  return { status: reader.status, version, value: Buffer.from(value).toString('latin1') };
 }
 
 function fail(error: unknown): never {

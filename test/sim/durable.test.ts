@@ -9,6 +9,7 @@ import { statusName } from '../../src/protocol/status.js';
 import * as wire from '../../src/protocol/wire.js';
 import { loadScriptEngine } from '../../src/redis/scripting/evalCommands.js';
 import { CLIENT, PEER } from '../../src/security/principal.js';
+import { editCall } from '../support/collections.js';
 import { describeWrite } from '../support/queue/queueHistory.js';
 import { QueueWorkload } from '../support/queue/queueWorkload.js';
 import { QUEUE_SETTINGS, type Queue } from '../support/queue/transactions.js';
@@ -199,6 +200,24 @@ it('rolls back what a master wrote when it was cut off, which then serves only r
   expect(new Set(keys.flatMap((key) => fixture.copiesOf(key)))).toEqual(new Set(['old']));
   expect(fixture.copiesOf('added')).toEqual(['', '', '']);
   expect(await fixture.cluster.findDisagreement(QUEUE, keys)).toBeUndefined();
+});
+
+it('rolls back an edit of a list above the largest value', async () => {
+  const fixture = await Fixture.start(3, { ...ONE_QUEUE, 'max-value': '16kb' });
+  const [master, other] = await fixture.roles();
+  const push = editCall(wire.TYPE_LIST, 'list', [
+    { kind: 'pushRight', member: Buffer.alloc(5000) },
+  ]);
+  for (let n = 1; n <= 10; n++)
+    expect(await fixture.send(other, { ...push, level: wire.LEVEL_ALL })).toContain(`OK :${n}`);
+  const before = fixture.copiesOf('list');
+  fixture.cluster.cutOff([master]);
+  expect(await fixture.send(master, push)).toBe('OUTCOME_UNKNOWN');
+  await fixture.cluster.sleep(DEMOTION_MS);
+  fixture.cluster.heal();
+  await fixture.stabilize();
+  expect(fixture.copiesOf('list')).toEqual(before);
+  expect(await fixture.cluster.findDisagreement(QUEUE, ['list'])).toBeUndefined();
 });
 
 it('does not wait for a frozen replica, except at level all', async () => {

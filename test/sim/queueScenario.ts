@@ -28,6 +28,8 @@ export async function runQueue(seed: number): Promise<Report> {
     strategy: random.below(5) > 0 ? 'multi-master' : pick(random, ['primary-replica', 'chain']),
     replicas: pick(random, [2, 3, 3, 3]),
     arenas: pick(random, [1, 1, 2]),
+    // The journals then outgrow it, and are copied in parts.
+    ...(seed % 4 === 0 && { 'max-value': '6kb' }),
     // A durable database with 16384 partitions doubles the cost of a seed.
     ...(seed % 9 !== 1 && { 'unsharded-databases': '2,3' }),
   };

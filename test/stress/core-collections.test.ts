@@ -19,8 +19,8 @@ test.each([
   ['debug', 's3fifo'],
   ['release', 'tinylfu'],
 ] as const)('three threads on one sorted set and one list (%s, %s)', async (build, policy) => {
-  const quotas = [{ database: 1, bytes: 400_000, mode: 'noeviction' as const }];
-  const sizes = { memoryBytes: MIB, segmentBytes: 4096, maxValueBytes: 65_536, lanes: 4 };
+  const quotas = [{ database: 1, bytes: 1_200_000, mode: 'noeviction' as const }];
+  const sizes = { memoryBytes: 2.5 * MIB, segmentBytes: 4096, maxValueBytes: 4096, lanes: 4 };
   const rig = new Rig({ ...sizes, build, policy, quotas, treeShape: TINY_TREES });
   const reports = await Promise.all(
     THREADS.map(async (index) => {

@@ -50,7 +50,7 @@ tls:
 # to resources.requests.cpu, rounded up.
 config:
   # Set here because Orlop's own default follows the memory limit, and a node does not load values
-  # above its maximum.
+  # above its maximum. It limits a string or an element of a collection, such as one job of a queue.
   max-value: 1mb
 
 # Memory that each node reserves for databases, together at most 60 % of `memory`. The mode is

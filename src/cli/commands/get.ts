@@ -6,8 +6,9 @@ import { storedKey } from '../../base/databases.js';
 import { formatDuration } from '../../base/durations.js';
 import type { Meta } from '../../protocol/apiTypes.js';
 import { collectionTypeOf } from '../../protocol/collections.js';
-import { WrongTypeError } from '../../protocol/errors.js';
+import { errorOfStatus, WrongTypeError } from '../../protocol/errors.js';
 import { jsonElements } from '../../protocol/packed.js';
+import { STATUS } from '../../protocol/status.js';
 import { readText } from '../../protocol/text.js';
 import { formatOf, type TypedValue } from '../../protocol/typedValue.js';
 import { type ConnectionFlags, resolveConnection } from '../connectionFlags.js';
@@ -63,6 +64,7 @@ async function showCollection(key: string, shell: Shell<GetFlags>): Promise<bool
   const [item] = await reader
     .read([storedKey(flags.database ?? 0, Buffer.from(key))])
     .finally(() => reader.close());
+  if (item?.isChanging) throw errorOfStatus(STATUS.TOO_LARGE);
   const type = item && collectionTypeOf(item.fields.encoding);
   if (item === undefined || type === undefined) return false;
   const { version, expiryMs } = item.fields;

@@ -50,10 +50,9 @@ const NEEDS_ONE_SLOT = new Set(
 async function examine(page: Page, info: KeyInfo, { maxBytes, maxValueBytes }: CheckOptions) {
   const reason = reasonToSkip(info, page.target, maxBytes);
   if (reason !== undefined) return reason;
-  if (info.type === 'string')
-    return (await page.source.stringLength(info)) > maxValueBytes ? TOO_LARGE : undefined;
-  // The size of a collection in Orlop is known only from its elements.
-  return info.bytes > maxValueBytes ? `probably ${TOO_LARGE}` : undefined;
+  // The limit applies to each element of a collection, and those are not read.
+  if (info.type !== 'string') return undefined;
+  return (await page.source.stringLength(info)) > maxValueBytes ? TOO_LARGE : undefined;
 }
 
 function addToGroup(groups: Map<string, KeyGroup>, page: Page, { type, bytes }: KeyInfo): void {

@@ -1,10 +1,12 @@
 /**
  * Writes an imported value with its TTL, in one atomic request. Only a collection that exceeds the
- * limits of a request is written in parts.
+ * limits of a request is written in parts, which the last one makes visible.
  */
 import { systemClock } from '../../base/clock.js';
 import { databaseOf, higherVersion, nameOf } from '../../base/databases.js';
+import { systemRandom } from '../../base/random.js';
 import { KIB } from '../../base/sizes.js';
+import { sumOf } from '../../base/sum.js';
 import { takeUsedKeys } from '../../protocol/changes.js';
 import {
   COLLECTION_KINDS,
@@ -15,7 +17,9 @@ import {
 } from '../../protocol/collections.js';
 import { CommandError, errorOfStatus, TooLargeError } from '../../protocol/errors.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
-import { writeString } from '../../protocol/packed.js';
+import { splitIntoParts, writeString } from '../../protocol/packed.js';
+import { isPart, PART_START_AT } from '../../protocol/parts.js';
+import type { Request } from '../../protocol/request.js';
 import { delRequest, metaRequest, setRequest } from '../../protocol/requestBuilders.js';
 import { encodeCall } from '../../protocol/resp/call.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
@@ -24,24 +28,27 @@ import { STATUS } from '../../protocol/status.js';
 import { restoreCollectionRequest } from '../../protocol/storedItems.js';
 import { readText } from '../../protocol/text.js';
 import { PackedValue } from '../../protocol/value.js';
-import { FLAG_WITH_META, OP_CALL } from '../../protocol/wire.js';
+import {
+  ENCODING_PART,
+  FLAG_EXPIRY,
+  FLAG_IF_ABSENT,
+  FLAG_TTL,
+  FLAG_WITH_META,
+  OP_CALL,
+  OP_SET,
+} from '../../protocol/wire.js';
 import type { Item } from '../itemReader.js';
 import type { RawClient } from '../rawClient.js';
 import { parseScore, type SourceItem } from './redisSource.js';
 
-/** A part stays far below a node's budget of work. The first takes most collections at once. */
-const FIRST_PART_ELEMENTS = 1000;
-/** Beyond `FEW_OPERATIONS` of `assembly/redis/commit.ts`, each part would rewrite all others. */
-const PART_ELEMENTS = 250;
-const PART_BYTES = 128 * KIB;
-
-/** By type: the commands that add and count elements, and the number of words in an element. */
-const COMMANDS = {
-  hash: ['HSET', 'HLEN', 2],
-  list: ['RPUSH', 'LLEN', 1],
-  set: ['SADD', 'SCARD', 1],
-  zset: ['ZADD', 'ZCARD', 2],
-} as const;
+/** Within these limits, a collection is written by the command that adds its elements. */
+const COMMAND_WORDS = 1000;
+const COMMAND_BYTES = 128 * KIB;
+const COMMANDS = { hash: 'HSET', list: 'RPUSH', set: 'SADD', zset: 'ZADD' } as const;
+/** The second is for a node with a small `max-value`. */
+const PART_BYTES = [128 * KIB, KIB];
+/** A node takes no smaller collection in parts. */
+const MAX_PACKED_BYTES = 4 * KIB;
 
 /**
  * Returns the last reply, or undefined if a watched key has changed. All commands of the call reply
@@ -56,14 +63,50 @@ function readLastReply(response: ResponseReader): string | undefined {
   throw / exceeds? /.test(error) ? errorOfStatus(STATUS.TOO_LARGE) : new CommandError(error);
 }
 
-/** The end of the part that begins at `start`. */
-function partEnd(words: readonly Buffer[], start: number, elementWords: number): number {
-  const elements = start === 0 ? FIRST_PART_ELEMENTS : PART_ELEMENTS;
-  const limit = Math.min(words.length, start + elements * elementWords);
-  let end = start;
-  for (let bytes = 0; end < limit && (bytes < PART_BYTES || end % elementWords !== 0); end++)
-    bytes += words[end]?.length ?? 0;
-  return end;
+type Sender = Pick<RawClient, 'send'>;
+/** The fields of a SET that all parts of a collection share. */
+type PartFields = Pick<Request, 'database' | 'key' | 'ttlMs' | 'expiryMs'> & {
+  flags: number;
+  encoding: number;
+};
+
+/** Resolves like `writeItem`. */
+function writePart(
+  client: Sender,
+  fields: PartFields,
+  value: Uint8Array,
+): Promise<bigint | undefined> {
+  const flags = fields.flags | FLAG_WITH_META;
+  const encoding = fields.encoding | ENCODING_PART;
+  return client.send({ ...fields, id: 0, opcode: OP_SET, flags, encoding, value }, (response) => {
+    if (response.status === STATUS.NOT_FOUND)
+      throw new CommandError('the key was evicted or moved between its parts');
+    if (response.status === STATUS.BAD_REQUEST) throw new CommandError('a part is malformed');
+    return readApplied(response) ? (response.version() ?? 0n) : undefined;
+  });
+}
+
+/** Writes a collection whose single request has failed with `error`. Resolves like `writeItem`. */
+async function retryInParts(
+  client: Sender,
+  fieldsNow: () => PartFields,
+  packed: Uint8Array,
+  error: unknown,
+  [partBytes, ...smaller] = PART_BYTES,
+): Promise<bigint | undefined> {
+  if (!(error instanceof TooLargeError) || !partBytes || packed.length <= MAX_PACKED_BYTES)
+    throw error;
+  const type = collectionTypeOf(fieldsNow().encoding) as CollectionType;
+  let version: bigint | undefined;
+  try {
+    for (const part of splitIntoParts(type, packed, systemRandom.bytes(PART_START_AT), partBytes)) {
+      version = await writePart(client, fieldsNow(), part);
+      if (version === undefined) break;
+    }
+  } catch (next) {
+    return retryInParts(client, fieldsNow, packed, next, smaller);
+  }
+  return version;
 }
 
 interface WriteOptions {
@@ -99,7 +142,7 @@ function pack(type: CollectionType, words: readonly Buffer[]): Uint8Array {
   return writer.frame();
 }
 
-/** Writes one collection. Each of its requests can be sent twice. */
+/** Writes one collection. */
 class CollectionWriter {
   readonly #client: RawClient;
   readonly #database: number;
@@ -120,46 +163,33 @@ class CollectionWriter {
   async write(item: SourceItem): Promise<bigint | undefined> {
     const type = item.type as CollectionType;
     const words = item.value as readonly Buffer[];
-    const [, , elementWords] = COMMANDS[type];
-    try {
-      if (partEnd(words, 0, elementWords) < words.length) return await this.#restore(type, words);
-    } catch (error) {
-      if (!(error instanceof TooLargeError)) throw error;
-    }
-    return this.#writeParts(type, words);
-  }
-
-  async #restore(type: CollectionType, words: readonly Buffer[]): Promise<bigint | undefined> {
+    const isSmall =
+      words.length <= COMMAND_WORDS && sumOf(words, ({ length }) => length) < COMMAND_BYTES;
     const kind = COLLECTION_KINDS[COLLECTION_TYPES.indexOf(type)] as number;
-    const restore = [...this.#command(RESTORE_COLLECTION, kind, 0), pack(type, words)];
-    const reply = await this.#call([restore, ...this.#expiryCommands()], this.#ifAbsent);
-    return reply === undefined ? undefined : this.#version;
+    const packed = isSmall ? undefined : pack(type, words);
+    const commands = packed
+      ? [[...this.#command(RESTORE_COLLECTION, kind, 0), packed]]
+      : [
+          ...(this.#ifAbsent ? [] : [this.#command('DEL')]),
+          this.#command(COMMANDS[type]).concat(words),
+        ];
+    try {
+      const reply = await this.#call([...commands, ...this.#expiryCommands()], this.#ifAbsent);
+      return reply === undefined ? undefined : this.#version;
+    } catch (error) {
+      return retryInParts(
+        this.#client,
+        () => this.#partFields(kind),
+        packed ?? pack(type, words),
+        error,
+      );
+    }
   }
 
-  /** If a part fails, the key is deleted, so that no fragment stays. */
-  async #writeParts(type: CollectionType, words: readonly Buffer[]): Promise<bigint | undefined> {
-    const [add, count, elementWords] = COMMANDS[type];
-    for (let start = 0, end = 0; start < words.length; start = end) {
-      end = partEnd(words, start, elementWords);
-      const isFirst = start === 0;
-      const adding = this.#command(add).concat(words.slice(start, end));
-      const commands = [adding, ...this.#expiryCommands()];
-      if (isFirst && !this.#ifAbsent) commands.unshift(this.#command('DEL'));
-      if (!isFirst && type === 'list') commands.unshift(this.#command('LTRIM', 0, start - 1));
-      // The count reveals a key that was evicted, or changed by another client, between two parts.
-      if (!isFirst) commands.push(this.#command(count));
-      try {
-        const reply = await this.#call(commands, isFirst && this.#ifAbsent);
-        if (reply === undefined) return undefined;
-        const hasExpired = systemClock.monotonicMs() >= this.#expiryMs;
-        if (!isFirst && reply !== `:${end / elementWords}` && !hasExpired)
-          throw new CommandError('the key was evicted or changed between its parts');
-      } catch (error) {
-        if (!isFirst) await deleteItem(this.#client, this.#database, this.#key);
-        throw error;
-      }
-    }
-    return this.#version;
+  #partFields(encoding: number): PartFields {
+    const ttlMs = Math.max(1, Math.ceil(this.#expiryMs - systemClock.monotonicMs()));
+    const flags = (Number.isFinite(ttlMs) ? FLAG_TTL : 0) | (this.#ifAbsent ? FLAG_IF_ABSENT : 0);
+    return { database: this.#database, key: this.#key, flags, encoding, ttlMs };
   }
 
   #command(name: string, ...numbers: number[]): Uint8Array[] {
@@ -201,16 +231,23 @@ export function readMeta(client: RawClient, database: number, key: Buffer) {
 /**
  * Writes a value or a collection as another node stored it. Resolves to false if the key exists.
  */
-export function writeStoredItemIfAbsent(
+export async function writeStoredItemIfAbsent(
   client: Pick<RawClient, 'send'>,
   { key, value, fields }: Item,
 ): Promise<boolean> {
   const { encoding, expiryMs } = fields;
+  const flags = FLAG_IF_ABSENT | (expiryMs === 0 ? 0 : FLAG_EXPIRY);
+  const partFields = { database: databaseOf(key), key: nameOf(key), flags, encoding, expiryMs };
+  if (isPart(encoding)) return (await writePart(client, partFields, value)) !== undefined;
   if (collectionTypeOf(encoding) === undefined) {
     const options = { ifAbsent: true, expiresAt: expiryMs || undefined };
     const request = setRequest(nameOf(key), new PackedValue(value, encoding), options, false);
     return client.send({ ...request, database: databaseOf(key) }, readApplied);
   }
   const request = restoreCollectionRequest({ key, value, encoding, expiryMs }, true);
-  return client.send(request, (response) => readLastReply(response) !== undefined);
+  return client
+    .send(request, (response) => readLastReply(response) !== undefined)
+    .catch(
+      async (error) => (await retryInParts(client, () => partFields, value, error)) !== undefined,
+    );
 }

@@ -88,15 +88,15 @@ export function clusterSource(
 }
 
 function itemOf(record: RecordCursor): Item {
-  const { encoding, expiryMs } = record;
-  const fields = { kind: 'put', encoding, expiryMs, version: record.version() } as const;
+  const { kind, encoding, expiryMs } = record;
+  const fields = { kind, encoding, expiryMs, version: record.version() } as const;
   return { key: copyBytes(record.key()), value: copyBytes(record.value()), fields };
 }
 
 async function* itemsOf(backup: Chunks): AsyncGenerator<Item[]> {
   const items: Item[] = [];
   const reader = new BackupReader(Number.POSITIVE_INFINITY, (record) => {
-    if (record.kind === 'put') items.push(itemOf(record));
+    if (record.kind !== 'strongPut') items.push(itemOf(record));
   });
   try {
     for await (const chunk of backup) {
@@ -149,7 +149,7 @@ export async function backupSource(
     async read(onItems) {
       const items: Item[] = [];
       const add = (record: RecordCursor): void => {
-        if (record.kind === 'put' && isWanted(record)) items.push(itemOf(record));
+        if (record.kind !== 'strongPut' && isWanted(record)) items.push(itemOf(record));
       };
       await readBackup(backup, add, () => onItems(items.splice(0)));
     },

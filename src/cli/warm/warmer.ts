@@ -8,6 +8,7 @@ import {
   NoSpaceError,
   TooLargeError,
 } from '../../protocol/errors.js';
+import { isPart } from '../../protocol/parts.js';
 import { TYPE_SIBLINGS } from '../../protocol/wire.js';
 import { writeStoredItemIfAbsent } from '../import/itemWriter.js';
 import { inBatches, NO_SPACE, tally } from '../import/keyCopier.js';
@@ -41,6 +42,7 @@ export class Warmer {
   readonly #deps: WarmerDeps;
   readonly #batchKeys: number;
   readonly #bucket: TokenBucket;
+  #partSkipReason: string | undefined;
 
   /** `keysPerSecond` may be Infinity. */
   constructor(deps: WarmerDeps, keysPerSecond: number) {
@@ -57,6 +59,26 @@ export class Warmer {
 
   /** Throws if the target fails for a reason other than one key. */
   async copy(items: readonly Item[]): Promise<void> {
+    for (const item of items.filter(({ fields }) => isPart(fields.encoding)))
+      await this.#copyPart(item);
+    await this.#copyWhole(items.filter(({ fields }) => !isPart(fields.encoding)));
+  }
+
+  /** The parts of a collection are consecutive, and count as one item. */
+  async #copyPart(item: Item): Promise<void> {
+    this.#partSkipReason ??= await this.#copyItem(item).catch(skipReasonOf);
+    if (item.fields.kind === 'part') return;
+    this.#count(this.#partSkipReason);
+    this.#partSkipReason = undefined;
+    this.#deps.onProgress(1);
+  }
+
+  #count(reason: string | undefined): void {
+    if (reason === undefined) this.copied++;
+    else tally(this.skipped, reason);
+  }
+
+  async #copyWhole(items: readonly Item[]): Promise<void> {
     const { timers, onProgress } = this.#deps;
     const sized = items.map((item) => ({ item, bytes: item.key.length + item.value.length }));
     for (const batch of inBatches(sized, this.#batchKeys)) {
@@ -68,10 +90,7 @@ export class Warmer {
       const reasons = await Promise.all(
         batch.map(({ item }) => this.#copyItem(item).catch(skipReasonOf)),
       );
-      for (const reason of reasons) {
-        if (reason === undefined) this.copied++;
-        else tally(this.skipped, reason);
-      }
+      for (const reason of reasons) this.#count(reason);
       onProgress(batch.length);
     }
   }
@@ -80,6 +99,7 @@ export class Warmer {
   async #copyItem(item: Item): Promise<string | undefined> {
     const { encoding, expiryMs } = item.fields;
     if (expiryMs !== 0 && expiryMs <= this.#deps.clock.nowMs()) return EXPIRED;
+    if (item.isChanging) return 'too large to be read while they change';
     if (encoding === TYPE_SIBLINGS) return 'with siblings, which only orlop restore copies';
     return (await writeStoredItemIfAbsent(this.#deps.target, item)) ? undefined : EXISTS;
   }

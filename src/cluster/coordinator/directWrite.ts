@@ -21,6 +21,7 @@ import {
   type ReplicaResponse,
 } from '../replication/replicaRequests.js';
 import type { KeyRequest } from './keyRequest.js';
+import { copyOversized } from './keySync.js';
 import type { ReplicaAccess } from './quorumRead.js';
 import { TopologyRetry } from './topologyRetry.js';
 
@@ -65,7 +66,11 @@ function sendToOwners(
   const owners = new Set(groups.flat());
   for (const member of membersOf(view.topology)) {
     if (member.id === view.self) record(member, true);
-    else if (owners.has(member.id)) {
+    else if (owners.has(member.id) && local.isOversized) {
+      copyOversized(deps, { key, item: local, target: member.id, deadlineMs }, (isDone) =>
+        isDone ? readBack(member) : record(member, false),
+      );
+    } else if (owners.has(member.id)) {
       forwarder.request(member, mergeRequest(key, local, clock.nowMs()), deadlineMs, (merged) =>
         isMerged(merged) ? readBack(member) : record(member, false),
       );

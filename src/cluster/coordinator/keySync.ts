@@ -3,13 +3,17 @@
  * version into the target, and waits for that. Unlike read repair, it ignores the target's eviction
  * watermark, because a client is about to use the key there.
  */
+
+import { runTask } from '../../base/task.js';
 import { versionTimeMs } from '../../base/versionTime.js';
 import type { ResponseCallback } from '../../pipeline/localClient.js';
 import type { MemoryReservation } from '../../pipeline/memoryBudget.js';
+import type { SendRequest } from '../../pipeline/scan.js';
 import { isCall } from '../../protocol/commands.js';
 import type { ConsistencyLevel } from '../../protocol/consistencyLevel.js';
 import { FLAG_NO_VALUE } from '../../protocol/wire.js';
 import type { Member } from '../../topology/topology.js';
+import { copyItem } from '../replication/partCopy.js';
 import { resolveVersions } from '../replication/readRepair.js';
 import {
   decodeReplicaResponse,
@@ -101,10 +105,44 @@ function merge(
   if (source?.version === undefined || versionTimeMs(source.version) > maxTimeMs) done(false);
   // The source may have been demoted during the read.
   else if (!view.canRepairFrom(source.id)) done(false);
+  else if (source.isOversized)
+    copyOversized(deps, { key: request.key, item: source, target, deadlineMs }, done);
   else {
     const frame = mergeRequest(request.key, source, nowMs);
     sendTo(deps, target, frame, deadlineMs, (response) => done(isMerged(response)));
   }
+}
+
+const PART_TIMEOUT_MS = 5000;
+
+interface OversizedCopy extends Pick<KeySync, 'target' | 'deadlineMs'> {
+  readonly key: Uint8Array;
+  readonly item: ReplicaResponse;
+}
+
+/** Calls back by the deadline. The copy goes on after it, so that a later request succeeds. */
+export function copyOversized(
+  deps: ReplicaAccess,
+  { key, item, target, deadlineMs }: OversizedCopy,
+  done: (isDone: boolean) => void,
+): void {
+  const { view, clock, timers } = deps;
+  const storeOf =
+    (id: string): SendRequest =>
+    (request, callback) => {
+      if (!view.canRepairFrom(item.id)) callback(undefined);
+      else sendTo(deps, id, request, clock.monotonicMs() + PART_TIMEOUT_MS, callback);
+    };
+  let isLate = false;
+  const timer = timers.after(Math.max(0, deadlineMs - clock.monotonicMs()), () => {
+    isLate = true;
+    done(false);
+  });
+  const stores = { source: storeOf(item.id), target: storeOf(target) };
+  runTask(copyItem({ key, item, ...stores, nowMs: clock.nowMs() }), (isDone) => {
+    timer.cancel();
+    if (!isLate) done(isDone);
+  });
 }
 
 function sendTo(

@@ -222,6 +222,8 @@ class QuorumRead {
       (it) => (stale.includes(it.id) || hasOtherSiblings(it, newest)) && owners.includes(it.id),
     );
     if (targets.length === 0) return;
+    // A client cannot read it whole, and replication or repair brings it.
+    if (newest.isOversized) return;
     const request = mergeRequest(this.#read.key, newest, nowMs);
     for (const { id } of targets) this.#send(id, request, () => {});
   }
@@ -239,6 +241,7 @@ function responseOf(
   const isAccepted = stored === type || (stored === 0 && type === TYPE_TAGGED);
   if (!isAccepted && !omitsValue)
     return statusResponse(STATUS.WRONG_TYPE, stored === TYPE_TAGGED ? TYPE_TAGGED : 0);
+  if (replica.isOversized && !omitsValue) return statusResponse(STATUS.TOO_LARGE);
   const meta = metaFlagsFor(flags, expiryMs);
   return responseMessage({
     id: 0,

@@ -15,6 +15,7 @@ import { asBuffer } from '../../base/asBuffer.js';
 import { attempt, interrupt, pause, runTask, suspend, type Task } from '../../base/task.js';
 import { TokenBucket } from '../../base/tokenBucket.js';
 import { ask } from '../../pipeline/walk.js';
+import { isEarlyPart, isPart } from '../../protocol/parts.js';
 import { requestFrame } from '../../protocol/request.js';
 import { RequestReader } from '../../protocol/requestReader.js';
 import { STATUS } from '../../protocol/status.js';
@@ -28,6 +29,7 @@ import {
 } from '../../protocol/wire.js';
 import {
   decodeReplicaResponse,
+  encodeU64,
   mergeRequest,
   peekRequest,
   type ReplicaResponse,
@@ -35,7 +37,7 @@ import {
 import { TOMBSTONE_GRACE_MS } from '../replication/replicatedWrite.js';
 import type { DurableContext } from './context.js';
 import type { Backlog, Follower } from './follower.js';
-import { KeyComparison, RecordBuffer, type Surplus } from './keyComparison.js';
+import { copyAhead, KeyComparison, RecordBuffer, type Surplus } from './keyComparison.js';
 import { type Entry, type Position, recordsOf, UNKNOWN } from './partitionLogs.js';
 import { applyLocally } from './replicaService.js';
 import { mayBeSource, type ReplicaSet } from './replicaSets.js';
@@ -55,8 +57,12 @@ function restampRequest(key: Uint8Array, own: ReplicaResponse, floor: bigint, no
     return requestFrame({ ...fields, ...tombstone, expiryMs: nowMs + TOMBSTONE_GRACE_MS });
   }
   const { version: cursor, expiryMs, encoding, value } = own;
-  const item = { cursor, expiryMs, encoding, value };
-  return requestFrame({ ...fields, ...item, flags: expiryMs === 0 ? flags : flags | FLAG_EXPIRY });
+  const item = { ...fields, expiryMs, encoding };
+  const expiry = expiryMs === 0 ? 0 : FLAG_EXPIRY;
+  if (!own.isOversized) return requestFrame({ ...item, cursor, value, flags: flags | expiry });
+  // An edit without operations: its ticket, the previous version, and the digest before and after.
+  const edit = Buffer.concat([encodeU64(0n), encodeU64(cursor), value, value]);
+  return requestFrame({ ...item, value: edit, flags: FLAG_VERSION | FLAG_EDIT_RECORD | expiry });
 }
 
 export class CatchUp {
@@ -69,7 +75,10 @@ export class CatchUp {
   /** For the partitions whose keys are compared, the positions before the backlog. */
   readonly #positions = new Map<number, Position>();
   readonly #bandwidth: TokenBucket;
-  /** The keys whose edits were dropped from the backlog, by their bytes as Latin-1 strings. */
+  /**
+   * The keys that are copied last, while the backlog keeps all edits: oversized collections, and
+   * those whose edits were dropped from it. By their bytes as Latin-1 strings.
+   */
   readonly #edited = new Set<string>();
   #rolledBack = 0;
 
@@ -133,17 +142,35 @@ export class CatchUp {
       partitions: this.#positions,
       records: this.#records,
       onSurplus: (surplus) => this.#overwrite(surplus),
+      onOversized: (key) => this.#copyLater(key),
       onStep: (bytes) => this.#pace(bytes),
       shouldContinue: this.#isRunning,
     }).run();
-    for (const name of this.#edited)
-      yield* this.#overwrite({ key: Buffer.from(name, 'latin1'), version: 0n });
+    for (const name of this.#edited) yield* this.#copyLast(Buffer.from(name, 'latin1'));
     // The records may include a part of a transaction that is not an entry yet.
     yield* suspend(afterCut);
     if (!this.#isRunning()) interrupt();
     log.info({ peer, rolledBack: this.#rolledBack }, 'compared the durable databases with a peer');
     const entries = this.#records.takeEntries(this.#positions).concat(this.#backlog.entries);
     this.#follower.link(this.#partitions, entries);
+  }
+
+  #copyLater(key: Uint8Array): void {
+    this.#edited.add(asBuffer(key).toString('latin1'));
+  }
+
+  *#copyLast(key: Uint8Array): Task {
+    const { view, sendLocal, clock } = this.#context;
+    const response = yield* ask(sendLocal, peekRequest(key, true));
+    const own = response && decodeReplicaResponse('', response);
+    if (own === undefined || !this.#isRunning()) interrupt();
+    if (own.version === undefined) return yield* this.#overwrite({ key, version: 0n });
+    if (!own.isOversized) return this.#records.add(mergeRequest(key, own, clock.nowMs()));
+    yield* copyAhead(this.#context, { source: view.self, records: this.#records }, key, (part) =>
+      this.#isRunning() ? this.#follower.sendEarlyPart(part) : interrupt(),
+    );
+    // The early parts expire unless the last one follows.
+    yield* this.#sendPart();
   }
 
   /** Sends the records that are due, and waits for the rate limit after `bytes` were copied. */
@@ -180,8 +207,9 @@ export class CatchUp {
       const frame = recordsOf(entry);
       this.#positions.set(entry.partition, entry.position);
       for (const record = new RequestReader(frame); record.next(); ) {
-        if (record.flags & FLAG_EDIT_RECORD)
-          this.#edited.add(asBuffer(record.key()).toString('latin1'));
+        if (isEarlyPart(record.encoding, record.end - record.valueAt)) continue;
+        if (record.flags & FLAG_EDIT_RECORD || isPart(record.encoding))
+          this.#copyLater(record.key());
         else this.#records.add(frame.subarray(record.at, record.end));
       }
     }
@@ -211,11 +239,14 @@ export class CatchUp {
       const response = yield* ask(sendLocal, peekRequest(key, true));
       const own = response && decodeReplicaResponse('', response);
       if (own === undefined || !this.#isRunning()) interrupt();
+      if (own.isOversized) this.#copyLater(key);
       // The key has been written since, perhaps by an edit, which the follower could not apply.
-      if ((own.version ?? 0n) > version)
-        return this.#records.add(mergeRequest(key, own, clock.nowMs()));
+      if ((own.version ?? 0n) > version) {
+        if (!own.isOversized) this.#records.add(mergeRequest(key, own, clock.nowMs()));
+        return;
+      }
       status = (yield* ask(sendLocal, restampRequest(key, own, version, clock.nowMs())))?.status;
-    } while (status === STATUS.VERSION_MISMATCH);
+    } while (status === STATUS.VERSION_MISMATCH || status === STATUS.BEHIND);
     if (status === STATUS.OK) this.#rolledBack++;
     else if (status !== STATUS.EXISTS) interrupt();
   }

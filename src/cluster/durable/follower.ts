@@ -16,6 +16,7 @@ import type { Topology } from '../../topology/topology.js';
 import { type DurableContext, randomId } from './context.js';
 import {
   type Batch,
+  batchOfEarlyPart,
   claimCodec,
   decodeBatch,
   encodeBatch,
@@ -119,6 +120,22 @@ export class Follower {
   fetch(entries: readonly Entry[]): Task<Batch | undefined> {
     const body = encodeBatch({ clears: NO_BYTES, entries });
     return suspend((resume) => this.#call(KIND.fetch, body, resume));
+  }
+
+  /** Has it apply an early part of a collection, and returns the status. */
+  sendEarlyPart(request: Uint8Array): Task<number> {
+    const body = encodeBatch(batchOfEarlyPart(request));
+    return suspend((resume) =>
+      this.#call(KIND.append, body, (_, status) => {
+        this.#noteRefusal(status);
+        resume(status);
+      }),
+    );
+  }
+
+  #noteRefusal(status: number): void {
+    if (status === STATUS.OK) return;
+    if (status !== STATUS.UNAVAILABLE && status !== STATUS.NOT_MASTER) this.refusal = status;
   }
 
   /** Takes the entries of one cut for the partitions that it owns. */
@@ -246,7 +263,7 @@ export class Follower {
     this.#call(KIND.append, body, (_, status) => {
       if (queue !== this.#queue) return;
       if (status !== STATUS.OK) {
-        if (status !== STATUS.UNAVAILABLE && status !== STATUS.NOT_MASTER) this.refusal = status;
+        this.#noteRefusal(status);
         this.unlinkAll();
         return;
       }

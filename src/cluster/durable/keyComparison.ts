@@ -32,7 +32,8 @@ import {
 } from '../repair/batches.js';
 import { selectPartitions } from '../repair/keySelection.js';
 import { RecordFetcher } from '../repair/recordFetcher.js';
-import { peekFlags } from '../replication/replicaRequests.js';
+import { copyInParts } from '../replication/partCopy.js';
+import { mergeRequest, peekFlags } from '../replication/replicaRequests.js';
 import type { DurableContext } from './context.js';
 import { createEntry, type Entry, type Position, UNKNOWN } from './partitionLogs.js';
 import { durablePartitionOf } from './replicaSets.js';
@@ -50,6 +51,8 @@ export interface KeyComparisonOptions {
   readonly partitions: Pick<ReadonlySet<number>, 'has'>;
   /** Receives the records for the target. */
   readonly records: RecordBuffer;
+  /** Receives the keys for `copyAhead`. */
+  readonly onOversized: (key: Uint8Array) => void;
   /** Without it, the target keeps its surplus. */
   readonly onSurplus: ((surplus: Surplus) => Task | undefined) | undefined;
   /** Runs between the steps, and gets the size of the records that the last one has added. */
@@ -117,6 +120,25 @@ export class RecordBuffer {
   }
 }
 
+/**
+ * Copies an oversized collection. Its early parts are invisible, so they go ahead of the batch
+ * through `send`, which returns a status. Only the last one is added to the records.
+ */
+export function* copyAhead(
+  context: DurableContext,
+  { source, records }: Pick<KeyComparisonOptions, 'source' | 'records'>,
+  key: Uint8Array,
+  send: (request: Uint8Array) => Task<number>,
+): Task {
+  const status = yield* copyInParts(storeOf(context, source).send, key, function* (part, isLast) {
+    const request = mergeRequest(key, part, context.clock.nowMs());
+    if (!isLast) return yield* send(request);
+    records.add(request);
+    return STATUS.OK;
+  });
+  if (status !== STATUS.OK) interrupt();
+}
+
 export class KeyComparison {
   readonly #context: DurableContext;
   readonly #options: KeyComparisonOptions;
@@ -127,7 +149,7 @@ export class KeyComparison {
 
   constructor(context: DurableContext, options: KeyComparisonOptions) {
     const { view, clock, timers } = context;
-    const { partitions, shouldContinue } = options;
+    const { partitions, shouldContinue, onOversized } = options;
     this.#context = context;
     this.#options = options;
     this.#source = storeOf(context, options.source);
@@ -139,7 +161,7 @@ export class KeyComparison {
     this.#selection = { ...selectPartitions(view, isCompared), databases: view.durable };
     const collect = (frame: Uint8Array): Task => this.#endStep([frame.slice()]);
     this.#fetcher = new RecordFetcher(
-      { clock, timers, source: this.#source, target: this.#target, collect },
+      { clock, timers, source: this.#source, target: this.#target, collect, onOversized },
       { shouldContinue, onBatch: () => 0 },
     );
   }

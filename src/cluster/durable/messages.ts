@@ -97,3 +97,8 @@ export function clearRequests(versions: ClearVersions, databases: number): Uint8
   });
   return Buffer.concat(requests);
 }
+
+/** Such a part changes no key, so like a clear it belongs to no position. */
+export function batchOfEarlyPart(request: Uint8Array): Batch {
+  return { clears: request, entries: [] };
+}

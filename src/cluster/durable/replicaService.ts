@@ -34,9 +34,11 @@ export interface ReplicaServiceDeps extends Pick<NodeContext, 'view' | 'progress
 
 type Respond = (status: number, batch?: Batch) => void;
 
-function firstRefusal(responses: Uint8Array): number | undefined {
+/** A follower may join the stream in the middle of a series of parts, and refuses only the last. */
+function firstRefusal(responses: Uint8Array, isStream: boolean): number | undefined {
   for (let at = 0; at < responses.length; at += u32At(responses, at)) {
     const status = responses[at + RESPONSE_STATUS_AT];
+    if (status === STATUS.NOT_FOUND && isStream) continue;
     if (status !== STATUS.OK && status !== STATUS.EXISTS) return status;
   }
   return undefined;
@@ -56,7 +58,7 @@ export function applyEntries(
     return;
   }
   const finish = (status: number, responses: Uint8Array): void => {
-    const refusal = firstRefusal(responses);
+    const refusal = firstRefusal(responses, entries.length > 0);
     if (refusal !== undefined) for (const partition of partitions) logs.reset(partition);
     else if (status === STATUS.OK) for (const entry of entries) logs.append(entry);
     logs.unlock(partitions, claim);

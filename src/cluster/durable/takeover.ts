@@ -10,11 +10,13 @@
  */
 
 import { all, interrupt, suspend, type Task } from '../../base/task.js';
+import { copyBytes } from '../../protocol/bytes.js';
+import { STATUS } from '../../protocol/status.js';
 import { tombstoneRequest } from '../replication/replicaRequests.js';
 import { type DurableContext, randomId } from './context.js';
 import type { Follower } from './follower.js';
-import { KeyComparison, RecordBuffer, type Surplus } from './keyComparison.js';
-import { type Batch, NO_BYTES } from './messages.js';
+import { copyAhead, KeyComparison, RecordBuffer, type Surplus } from './keyComparison.js';
+import { type Batch, batchOfEarlyPart, NO_BYTES } from './messages.js';
 import {
   createEntry,
   type Entry,
@@ -128,6 +130,7 @@ export class Takeover {
     if (positions.size === 0) return;
     const { view, clock } = this.#context;
     const records = new RecordBuffer();
+    const oversized: Uint8Array[] = [];
     const remove = ({ key, version }: Surplus): undefined => {
       records.add(tombstoneRequest(key, version, clock.nowMs()));
     };
@@ -136,12 +139,22 @@ export class Takeover {
       target: view.self,
       partitions: positions,
       records,
+      onOversized: (key) => oversized.push(copyBytes(key)),
       onSurplus: mode === 'replace' ? remove : undefined,
       shouldContinue: this.#options.shouldContinue,
     }).run();
+    for (const key of oversized)
+      yield* copyAhead(this.#context, { source: from.id, records }, key, (part) =>
+        this.#applyEarlyPart(part),
+      );
     // The claim shows that the source has neither restarted nor changed during the walk.
     yield* this.#fetch(from, [...positions.keys()]);
     yield* this.#apply({ clears: NO_BYTES, entries: records.takeEntries(positions) });
+  }
+
+  *#applyEarlyPart(request: Uint8Array): Task<number> {
+    yield* this.#apply(batchOfEarlyPart(request));
+    return STATUS.OK;
   }
 
   *#apply(batch: Batch): Task {

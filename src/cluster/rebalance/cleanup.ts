@@ -16,7 +16,6 @@
  */
 
 import { ALL_DATABASES } from '../../base/databases.js';
-import { ignore } from '../../base/ignore.js';
 import { invariant } from '../../base/invariant.js';
 import { all, attempt, interrupt, pause, runTask, type Task } from '../../base/task.js';
 import { ask, OFFERS, walk } from '../../pipeline/walk.js';
@@ -35,9 +34,9 @@ import {
 import { isAmong, selectByOwners } from '../repair/keySelection.js';
 import type { RepairClient } from '../repair/repairClient.js';
 import type { NodeContext } from '../replication/nodeContext.js';
+import { copyItem } from '../replication/partCopy.js';
 import {
   decodeReplicaResponse,
-  isMerged,
   mergeRequest,
   peekRequest,
 } from '../replication/replicaRequests.js';
@@ -245,8 +244,10 @@ export class Cleanup {
     // An owner passes no merge on, and the others would otherwise wait for the next repair.
     const owners = view.route(key).filter(({ id }) => id !== view.self && view.isAlive(id));
     if (!view.hasPrimaries) {
-      for (const { id } of owners) if (id !== owner.id) client.storeOf(id).send(change, ignore);
-      if (isMerged(yield* ask(client.storeOf(owner.id).send, change))) return true;
+      const copy = { key, item: replica, source: sendLocal, nowMs: clock.nowMs() };
+      const copyTo = (id: string) => copyItem({ ...copy, target: client.storeOf(id).send });
+      for (const { id } of owners) if (id !== owner.id) runTask(copyTo(id));
+      if (yield* copyTo(owner.id)) return true;
     } else if (!view.mayHaveDiverged) for (const member of owners) replicate(member, change);
     this.stats.kept++;
     return false;

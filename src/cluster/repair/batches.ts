@@ -59,6 +59,17 @@ export function localBatchSender(callLocalFrame: CallLocalFrame): SendBatch {
   };
 }
 
+/** Sends single requests, whose ids must be 0, as batches. */
+export function requestSenderOf(sendBatch: SendBatch): SendRequest {
+  return (frame, callback) => {
+    let copy: ResponseReader | undefined;
+    const onResponse: Batch['onResponse'] = (_, response) => {
+      copy = response.copy();
+    };
+    sendBatch({ frame, onResponse, done: () => callback(copy) });
+  };
+}
+
 function countRequests(frame: Uint8Array): number {
   let count = 0;
   for (let at = 0; at < frame.length; at += u32At(frame, at + wire.SIZE_AT)) count++;

@@ -1,13 +1,14 @@
 /**
  * Copies given keys from one store to another in batches: a frame of peeks to the source, whose
  * responses become frames of merges for the target. Every value that is too large for the page of a
- * walk, or is on disk, travels this way.
+ * walk, or is on disk, travels this way. An oversized collection follows its batch in parts.
  *
  * The sizes of the values are unknown, so the number of keys in a batch follows the average size in
  * the previous one. A batch that is far larger than expected is cut short, and the rest is fetched
  * again.
  */
 
+import { maxFrameBytes } from '../../base/frameLimit.js';
 import type { Runtime } from '../../base/runtime.js';
 import { interrupt, pause, type Task } from '../../base/task.js';
 import { versionTimeMs } from '../../base/versionTime.js';
@@ -22,9 +23,10 @@ import {
   OP_GET,
   OP_MERGE,
 } from '../../protocol/wire.js';
-import { peekFlags } from '../replication/replicaRequests.js';
+import { copyInParts, type WritePart } from '../replication/partCopy.js';
+import { mergeRequest, peekFlags, type ReplicaResponse } from '../replication/replicaRequests.js';
 import { TOMBSTONE_GRACE_MS } from '../replication/replicatedWrite.js';
-import { execute, frameFor, keyOf, type StoreLink } from './batches.js';
+import { execute, frameFor, keyOf, requestSenderOf, type StoreLink } from './batches.js';
 
 export interface RecordFetcherDeps extends Pick<Runtime, 'clock' | 'timers'> {
   /** Writes further than this in the future are deferred. Unlimited by default. */
@@ -39,6 +41,8 @@ export interface RecordFetcherDeps extends Pick<Runtime, 'clock' | 'timers'> {
   readonly target: Pick<StoreLink, 'sendBatch'>;
   /** Takes the frames of merges in place of the target. Each is valid until the task ends. */
   readonly collect?: (frame: Uint8Array) => Task;
+  /** Takes the keys of oversized collections in place of the target. */
+  readonly onOversized?: (key: Uint8Array) => void;
 }
 
 /** The number and size of the items and tombstones applied locally. */
@@ -67,6 +71,9 @@ const BATCH_BYTES = 512 * 1024;
 const MAX_BATCH_BYTES = 4 * BATCH_BYTES;
 /** Merge statuses that a retry would not change. */
 const FINAL_STATUSES: readonly number[] = [STATUS.EXISTS, STATUS.TOO_LARGE, STATUS.NO_SPACE];
+
+/** The delay while the source has no free snapshot, or the target gets the key from another. */
+const BUSY_RETRY_MS = 250;
 
 interface MergeFrame {
   readonly writer: FrameWriter;
@@ -108,7 +115,35 @@ export class RecordFetcher {
       this.#batchKeys = retries.length > 0 ? 1 : Math.max(1, wanted);
       left = retries.concat(left.slice(selected.length));
       yield* pause(this.#deps.timers, pauseMs);
+      for (const key of batch.oversized) yield* this.#fetchParts(key);
     }
+  }
+
+  *#fetchParts(key: Uint8Array): Task {
+    const { source, timers, waitsForRoom, onOversized } = this.#deps;
+    if (onOversized !== undefined) return onOversized(key);
+    const send = requestSenderOf(source.sendBatch);
+    const write: WritePart = (part, isLast) => this.#mergePart(key, part, isLast);
+    let status = yield* copyInParts(send, key, write);
+    while (status === STATUS.BUSY && this.#options.shouldContinue()) {
+      yield* pause(timers, BUSY_RETRY_MS);
+      status = yield* copyInParts(send, key, write);
+    }
+    const isFinal = [STATUS.OK, STATUS.NOT_FOUND, ...FINAL_STATUSES].includes(status);
+    if (!isFinal || (status === STATUS.NO_SPACE && waitsForRoom?.(key))) interrupt();
+  }
+
+  *#mergePart(key: Uint8Array, part: ReplicaResponse, isLast: boolean): Task<number> {
+    const { target, clock, timers, maxValueBytes = Number.POSITIVE_INFINITY } = this.#deps;
+    const { shouldContinue, onBatch } = this.#options;
+    if (!shouldContinue()) interrupt();
+    const request = mergeRequest(key, part, clock.nowMs());
+    if (request.length > maxFrameBytes(maxValueBytes)) return STATUS.TOO_LARGE;
+    const [status = STATUS.UNAVAILABLE] = yield* execute(target.sendBatch, request);
+    if (status !== STATUS.OK) return status;
+    const applied = { repaired: Number(isLast), bytes: part.value.length };
+    yield* pause(timers, onBatch({ ...applied, deferredUntilMs: Number.POSITIVE_INFINITY }));
+    return status;
   }
 }
 
@@ -117,6 +152,8 @@ class RecordBatch implements Applied {
   bytes = 0;
   deferredUntilMs = Number.POSITIVE_INFINITY;
   receivedBytes = 0;
+  /** The keys that have to be copied in parts. */
+  readonly oversized: Uint8Array[] = [];
   readonly #deps: RecordFetcherDeps;
   readonly #requests: readonly Uint8Array[];
   readonly #isFinished: Uint8Array;
@@ -150,6 +187,10 @@ class RecordBatch implements Applied {
     this.receivedBytes += response.size;
     const { status, bodyAt, bodyEnd } = response;
     if (this.#skipUnreadable(status)) this.#isFinished[index] = 1;
+    if (status === STATUS.TOO_LARGE) {
+      if (!this.#defer(response.version() ?? 0n)) this.oversized.push(this.#keyOf(index));
+      this.#isFinished[index] = 1;
+    }
     if (isFull || (status !== STATUS.OK && status !== STATUS.NOT_FOUND)) return;
     const version = response.version();
     const isTooLarge = bodyEnd - bodyAt > (this.#deps.maxValueBytes ?? Number.POSITIVE_INFINITY);

@@ -7,6 +7,7 @@ import { requestFrame } from '../../protocol/request.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
 import {
+  ENCODING_PART,
   FIELD_BYTES,
   FLAG_EXPIRY,
   FLAG_NO_VALUE,
@@ -19,6 +20,7 @@ import {
   OP_GET,
   OP_MERGE,
   OP_PURGE,
+  PART_HEADER_BYTES,
 } from '../../protocol/wire.js';
 import type { ReplicaVersion } from './readRepair.js';
 import { TOMBSTONE_GRACE_MS } from './replicatedWrite.js';
@@ -31,6 +33,8 @@ export interface ReplicaResponse extends ReplicaVersion {
   /** Unix milliseconds; 0 means no expiry. */
   readonly expiryMs: number;
   readonly value: Uint8Array;
+  /** The value has to be copied in parts (`partCopy.ts`). In its place is its digest. */
+  readonly isOversized?: boolean;
 }
 
 /** The flags of a GET that returns everything needed to copy an item, or only its version. */
@@ -72,7 +76,8 @@ export function decodeReplicaResponse(
   id: string,
   response: ResponseReader,
 ): ReplicaResponse | undefined {
-  const found = response.status === STATUS.OK;
+  const isOversized = response.status === STATUS.TOO_LARGE && response.version() !== undefined;
+  const found = response.status === STATUS.OK || isOversized;
   if (!found && response.status !== STATUS.NOT_FOUND) return undefined;
   const version = response.version();
   const body = response.bytes.slice(response.bodyAt, response.bodyEnd);
@@ -86,6 +91,7 @@ export function decodeReplicaResponse(
     ttlMs: response.ttlMs(),
     expiryMs: response.expiryMs(),
     value: body,
+    ...(isOversized && { isOversized }),
   };
 }
 
@@ -104,12 +110,15 @@ export function encodeU64(value: bigint): Uint8Array {
 
 /**
  * Builds the MERGE that writes `replica`'s item or tombstone to another node. An item keeps its
- * absolute expiry. A tombstone's grace period starts again at `nowMs`.
+ * absolute expiry. A tombstone's grace period starts again at `nowMs`. An oversized collection
+ * gets a last part of no series, to which a node that lacks its version responds BEHIND.
  */
 export function mergeRequest(key: Uint8Array, replica: ReplicaResponse, nowMs: number): Uint8Array {
   const version = replica.version ?? 0n;
   if (replica.tombstone) return tombstoneRequest(key, version, nowMs);
-  const { expiryMs, encoding, value } = replica;
+  const { expiryMs, isOversized } = replica;
+  const encoding = replica.encoding | (isOversized ? ENCODING_PART : 0);
+  const value = isOversized ? new Uint8Array(PART_HEADER_BYTES) : replica.value;
   const flags = FLAG_VERSION | (expiryMs === 0 ? 0 : FLAG_EXPIRY);
   return requestFrame({ id: 0, opcode: OP_MERGE, key, version, flags, expiryMs, encoding, value });
 }

@@ -18,9 +18,10 @@
 
 import { invariant } from '../../base/invariant.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
+import { RequestReader } from '../../protocol/requestReader.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { FIRST_ERROR, STATUS } from '../../protocol/status.js';
-import { ID_AT } from '../../protocol/wire.js';
+import { FLAG_EDIT_RECORD, ID_AT } from '../../protocol/wire.js';
 import { Outbox, type OutboxLimits } from './outbox.js';
 import { encodeReplicatedWrite, type FeedRecord } from './replicatedWrite.js';
 import { type LocalStore, WholeValues } from './wholeValues.js';
@@ -92,6 +93,8 @@ interface FrameState {
   retryDelayMs: number;
   /** The lowest version that the peer rejected as a future timestamp. */
   minFutureVersion: bigint;
+  /** The highest status in its last transmission. */
+  status: number;
   /** Whether this frame is complete. Earlier frames may not be. */
   isDone: boolean;
 }
@@ -207,6 +210,7 @@ export class Sender {
       pendingResponses: 0,
       retryDelayMs: 0,
       minFutureVersion: ABOVE_ALL_VERSIONS,
+      status: STATUS.OK,
       isDone: false,
     });
     this.#openCount = 0;
@@ -302,11 +306,13 @@ export class Sender {
     if (bytes.length + (fence?.bytes.length ?? 0) > this.#maxFrameBytes) {
       // The peer would close the connection on every attempt.
       state.isDone = true;
+      state.status = STATUS.TOO_LARGE;
       this.#deps.onRejected(STATUS.TOO_LARGE);
       return;
     }
     state.pendingResponses = state.count + (fence?.expectsResponse === true ? 1 : 0);
     state.retryDelayMs = 0;
+    state.status = STATUS.OK;
     state.minFutureVersion = ABOVE_ALL_VERSIONS;
     const fenced = new Uint8Array(bytes.buffer, FENCE_BYTES - (fence?.bytes.length ?? 0));
     if (fence !== undefined) fenced.set(fence.bytes);
@@ -374,12 +380,31 @@ export class Sender {
       ...deps,
       hasRoom: () => sender.bytes < deps.limits.window,
       send: (request, done) => {
-        sender.putRequest(request);
-        sender.whenApplied(done);
+        const first = sender.#outbox.end;
+        for (const reader = new RequestReader(request); reader.next(); )
+          sender.putRequest(request.subarray(reader.at, reader.end));
+        sender.#closeFrame();
+        const states = [...sender.#frames].flatMap(([frame, state]) =>
+          frame < first ? [] : state,
+        );
+        sender.whenApplied(() => done(Math.max(...states.map(({ status }) => status))));
         sender.flush();
       },
+      editsInFlight: (key) => this.#editsInFlight(key),
     });
     return { sender, values };
+  }
+
+  #editsInFlight(key: Uint8Array): Uint8Array[] {
+    const edits: Uint8Array[] = [];
+    for (const [frame, { pendingResponses }] of this.#frames) {
+      if (pendingResponses === 0) continue;
+      const bytes = this.#outbox.at(frame);
+      for (const request = new RequestReader(bytes); request.next(); )
+        if (request.flags & FLAG_EDIT_RECORD && Buffer.compare(request.key(), key) === 0)
+          edits.push(bytes.subarray(request.at, request.end));
+    }
+    return edits;
   }
 
   #discardWholeValues(): void {
@@ -397,6 +422,7 @@ export class Sender {
       this.#deps.onOutdatedTopology?.();
       return;
     }
+    if (status > state.status) state.status = status;
     const retryDelayMs = status === STATUS.OK ? undefined : RETRY_DELAYS.get(status);
     if (status === STATUS.FUTURE_TIMESTAMP)
       state.minFutureVersion = version < state.minFutureVersion ? version : state.minFutureVersion;

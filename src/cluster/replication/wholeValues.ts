@@ -6,13 +6,20 @@
  * A key has one value on its way at a time, which stands for all edits up to its version. If this
  * node no longer has an edit, the edit counts as rejected. If it has evicted the key, it sends a
  * tombstone just below the edit, so that the peer does not serve the older collection.
+ *
+ * An oversized collection takes long to copy, and would be out of date each time. So the edits that
+ * the peer has refused meanwhile are sent again after it, before any new one.
  */
 import type { Clock } from '../../base/clock.js';
 import { higherVersion } from '../../base/databases.js';
 import { invariant } from '../../base/invariant.js';
+import { runTask, suspend, type Task } from '../../base/task.js';
 import type { ResponseCallback } from '../../pipeline/localClient.js';
+import { firstRequest } from '../../protocol/requestReader.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
-import { STATUS } from '../../protocol/status.js';
+import { FIRST_ERROR, STATUS } from '../../protocol/status.js';
+import { FLAG_VERSION } from '../../protocol/wire.js';
+import { copyInParts } from './partCopy.js';
 import {
   decodeReplicaResponse,
   mergeRequest,
@@ -29,8 +36,10 @@ export interface LocalStore {
 export interface WholeValuesDeps extends LocalStore {
   /** Whether another value may be read. It bounds the memory that the values take. */
   readonly hasRoom: () => boolean;
-  /** Sends a MERGE, and calls back once the peer has applied or permanently rejected it. */
-  readonly send: (request: Uint8Array, done: () => void) => void;
+  /** Sends MERGEs, and calls back with their highest final status once the peer has them. */
+  readonly send: (request: Uint8Array, done: (status: number) => void) => void;
+  /** The edits of a key that have been sent and not acknowledged, in order. */
+  readonly editsInFlight: (key: Uint8Array) => Uint8Array[];
   readonly onRejected: (status: number) => void;
 }
 
@@ -38,7 +47,16 @@ interface BehindKey {
   readonly name: string;
   readonly key: Uint8Array;
   edits: { readonly version: bigint; readonly done: () => void }[];
+  /** Ends the copy in parts that is waiting for the peer, which frees its snapshot. */
+  abort?: (() => void) | undefined;
 }
+
+const RETRIED_STATUSES: readonly number[] = [
+  STATUS.NOT_FOUND,
+  STATUS.BEHIND,
+  STATUS.BUSY,
+  STATUS.UNAVAILABLE,
+];
 
 export class WholeValues {
   sentCount = 0;
@@ -68,8 +86,10 @@ export class WholeValues {
 
   /** Forgets all edits without calling back. */
   clear(): void {
+    const keys = [...this.#keys.values()];
     this.#keys.clear();
     this.#unread.clear();
+    for (const { abort } of keys) abort?.();
   }
 
   /** Must also be called periodically, to retry a read that has failed. */
@@ -96,12 +116,50 @@ export class WholeValues {
     const local = decodeReplicaResponse('', response);
     const version = local?.version ?? 0n;
     if (version < editVersion) onRejected(STATUS.BEHIND);
+    if (local?.isOversized) {
+      runTask(this.#sendParts(behind), (sent) => {
+        if (this.#keys.get(behind.name) !== behind) return;
+        if (sent === undefined) this.#unread.add(behind);
+        else this.#finish(behind, higherVersion(sent, editVersion));
+      });
+      return;
+    }
     const request =
       local?.version === undefined
         ? tombstoneRequest(behind.key, editVersion - 1n, clock.nowMs())
         : mergeRequest(behind.key, local, clock.nowMs());
     this.sentCount++;
     send(request, () => this.#finish(behind, higherVersion(version, editVersion)));
+  }
+
+  /** Returns the version up to which edits are finished, or undefined to try again. */
+  *#sendParts(behind: BehindKey): Task<bigint | undefined> {
+    const { clock, sendLocal, editsInFlight } = this.#deps;
+    const { key } = behind;
+    let version = 0n;
+    const status = yield* copyInParts(sendLocal, key, (part) => {
+      version = part.version ?? 0n;
+      return this.#merge(behind, mergeRequest(key, part, clock.nowMs()));
+    });
+    if (RETRIED_STATUSES.includes(status)) return undefined;
+    this.sentCount++;
+    if (status >= FIRST_ERROR) return version;
+    const versionOf = (edit: Uint8Array): bigint => firstRequest(edit).field(FLAG_VERSION) ?? 0n;
+    const edits = editsInFlight(key).filter((edit) => versionOf(edit) > version);
+    if (edits.length === 0) return version;
+    const isApplied = !RETRIED_STATUSES.includes(yield* this.#merge(behind, Buffer.concat(edits)));
+    return isApplied ? edits.map(versionOf).reduce(higherVersion) : version;
+  }
+
+  *#merge(behind: BehindKey, requests: Uint8Array): Task<number> {
+    if (this.#keys.get(behind.name) !== behind) return STATUS.UNAVAILABLE;
+    return yield* suspend<number>((resume) => {
+      behind.abort = () => resume(STATUS.UNAVAILABLE);
+      this.#deps.send(requests, (status) => {
+        behind.abort = undefined;
+        resume(status);
+      });
+    });
   }
 
   #finish(behind: BehindKey, upToVersion: bigint): void {

@@ -186,7 +186,7 @@ export class BackupReader {
     else this.#fail(at, 'block authentication failed');
     while (cursor.next()) {
       if (cursor.kind === 'footer') this.#checkFooter(at, Footer.decode(cursor.value()));
-      else if (cursor.kind !== 'put' && cursor.kind !== 'strongPut')
+      else if (cursor.kind !== 'put' && cursor.kind !== 'strongPut' && cursor.kind !== 'part')
         this.#fail(at, `unexpected ${cursor.kind} record`);
       else {
         this.#totals.add(cursor);
@@ -197,7 +197,7 @@ export class BackupReader {
   }
 
   #checkFooter(at: number, footer: Footer | undefined): void {
-    if (footer?.puts === this.#totals.puts + this.skipped) return;
+    if (footer?.writes === this.#totals.writes + this.skipped) return;
     this.#fail(at, 'the item count does not match the footer');
   }
 

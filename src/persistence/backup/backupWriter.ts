@@ -1,9 +1,11 @@
 /**
  * Writes a backup as a byte stream. A backup is a standalone log file: the same header and
- * checksummed blocks, only `put` and `strongPut` records, and a footer that marks it complete.
+ * checksummed blocks, only `put`, `part` and `strongPut` records, and a footer that marks it
+ * complete.
  */
 
 import { copyBytes, u16At, u32At } from '../../protocol/bytes.js';
+import { isEarlyPart } from '../../protocol/parts.js';
 import { RequestReader } from '../../protocol/requestReader.js';
 import { FLAG_AUTHOR, FLAG_EXPIRY, FLAG_TTL, FLAG_VERSION } from '../../protocol/wire.js';
 import type { FileSink } from '../disk/device.js';
@@ -106,7 +108,8 @@ export class BackupWriter {
       const { encoding, keyAt, valueAt, end } = merge;
       const version = merge.field(FLAG_VERSION) ?? 0n;
       const expiryMs = Number(merge.field(FLAG_EXPIRY) ?? 0);
-      const fields = { kind: 'put', encoding, version, expiryMs } as const;
+      const kind = isEarlyPart(encoding, end - valueAt) ? 'part' : 'put';
+      const fields = { kind, encoding, version, expiryMs } as const;
       this.put(fields, frame.subarray(keyAt, valueAt), frame.subarray(valueAt, end));
     }
   }

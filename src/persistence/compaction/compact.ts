@@ -13,26 +13,38 @@
  *
  * Edits are never copied. A put that only edits have followed is replaced by the key's current
  * value and version. A copy of the put would be placed after newer files, and so outlive their
- * edits.
+ * edits. The first part of a collection is replaced in the same way, and the others are dropped.
  *
  * Clears are the exception. A slower thread may log a write after the clear that removed it, so the
  * highest clear of each target is copied, until it has ended (`Compactor.hasDroppedClears`).
  */
 
+import { asBuffer } from '../../base/asBuffer.js';
 import type { Clock } from '../../base/clock.js';
 import type { ClearVersions } from '../../base/databases.js';
+import { ignore } from '../../base/ignore.js';
+import { interrupt, TaskInterrupted } from '../../base/task.js';
 import { TokenBucket } from '../../base/tokenBucket.js';
+import { u32At } from '../../protocol/bytes.js';
 import { collectionTypeOf } from '../../protocol/collections.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
-import { encodeRequest } from '../../protocol/request.js';
+import {
+  closeSnapshotRequest,
+  isPart,
+  nextPartCursor,
+  PART_START_AT,
+  readPartRequest,
+} from '../../protocol/parts.js';
+import { encodeRequest, requestFrame } from '../../protocol/request.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
-import { STATUS } from '../../protocol/status.js';
+import { FIRST_ERROR, STATUS } from '../../protocol/status.js';
 import {
   FLAG_CURSOR,
   FLAG_NO_VALUE,
   FLAG_PEEK,
   FLAG_WITH_EXPIRY,
   FLAG_WITH_META,
+  MAX_U64,
   OP_GET,
 } from '../../protocol/wire.js';
 import { DONE, readOutbox, type StoreLane } from '../../store/lane.js';
@@ -41,7 +53,7 @@ import { closing, isResourceExhausted } from '../disk/device.js';
 import type { DamageLocation } from '../format/damage.js';
 import type { FileScan } from '../format/fileScan.js';
 import { LogFile } from '../format/logFile.js';
-import { encodeRecord, type RecordCursor } from '../format/record.js';
+import { encodeRecord, type RecordCursor, recordOfResponse } from '../format/record.js';
 import { scanFinishedFile } from '../format/verify.js';
 import type { LoadDeps, LoadFile } from '../recovery/load.js';
 import { isCancelled, type SaveTask } from '../recovery/residentFile.js';
@@ -53,6 +65,9 @@ const LOOKUP_FLAGS = FLAG_PEEK | FLAG_NO_VALUE | FLAG_WITH_META;
 /** The response then has the current value, if it is the result of edits to this version. */
 const COLLECTION_FLAGS = LOOKUP_FLAGS | FLAG_CURSOR | FLAG_WITH_EXPIRY;
 const EMPTY = new Uint8Array(0);
+/** How long to wait for a collection that is arriving in parts, or for a free snapshot. */
+const BUSY_WAIT_MS = 60_000;
+const BUSY_RETRY_MS = 100;
 
 export interface CompactTask extends SaveTask {
   /** The oldest files of the log, in manifest order. */
@@ -66,7 +81,7 @@ export interface CompactTask extends SaveTask {
 export interface CompactResult {
   /** Set if an input file is damaged, in which case the output must be discarded. */
   readonly damage: DamageLocation | undefined;
-  /** The job was cancelled, or ran out of disk space or file descriptors. */
+  /** The job was cancelled, ran out of disk space or descriptors, or could not read a key. */
   readonly stopped: boolean;
   readonly records: number;
   /** Size of the output file. */
@@ -91,7 +106,7 @@ export function compactFiles(task: CompactTask, deps: CompactDeps): CompactResul
     });
   } catch (error) {
     // Classify the error here, because its code is lost when it crosses threads.
-    if (!isResourceExhausted(error)) throw error;
+    if (!isResourceExhausted(error) && !(error instanceof TaskInterrupted)) throw error;
     return { damage: undefined, stopped: true, records: 0, bytes: 0 };
   }
 }
@@ -120,18 +135,18 @@ export function throttledScan(
 
 /** Finishes `output`, unless the job is cancelled or finds damage, which it returns. */
 function copyLiveRecords(task: CompactTask, deps: CompactDeps, output: LogFile) {
-  const liveness = new LivenessFilter(Store.attach(task.store), task.lane, deps.clock);
+  const liveness = new LivenessFilter(task, deps);
   let unsyncedBytes = 0;
   const copy = throttledScan(task, deps, (scan, cursor) => {
     for (const record of liveness.findLive(scan.bytes, cursor)) {
       output.add(record);
       unsyncedBytes += record.length;
+      if (output.pendingBytes >= WRITE_BYTES) output.flush();
+      if (unsyncedBytes < SYNC_BYTES) continue;
+      unsyncedBytes = 0;
+      output.flush();
+      output.sync();
     }
-    if (output.pendingBytes >= WRITE_BYTES) output.flush();
-    if (unsyncedBytes < SYNC_BYTES) return;
-    unsyncedBytes = 0;
-    output.flush();
-    output.sync();
   });
   for (const [encoding, version] of task.clearVersions.entries()) {
     const fields = { kind: 'clear', encoding, version, expiryMs: 0 } as const;
@@ -158,24 +173,31 @@ interface Candidate {
 class LivenessFilter {
   readonly #lane: StoreLane;
   readonly #permissions: number;
-  readonly #clock: Clock;
+  readonly #task: CompactTask;
+  readonly #deps: CompactDeps;
+  /** The keys whose parts have been replaced, by their bytes as Latin-1 strings. */
+  readonly #replaced = new Set<string>();
   readonly #frame = new FrameWriter(1 << 16);
 
-  constructor(store: Store, lane: number, clock: Clock) {
-    this.#lane = store.openLane(lane);
+  constructor(task: CompactTask, deps: CompactDeps) {
+    const store = Store.attach(task.store);
+    this.#lane = store.openLane(task.lane);
     this.#permissions = store.constant('PERMISSIONS_ALL');
-    this.#clock = clock;
+    this.#task = task;
+    this.#deps = deps;
   }
 
   /** Returns the records to write in place of the cursor's remaining ones. */
-  findLive(bytes: Uint8Array, cursor: RecordCursor): readonly Uint8Array[] {
+  *findLive(bytes: Uint8Array, cursor: RecordCursor): Generator<Uint8Array> {
     const candidates: Candidate[] = [];
     this.#frame.clear();
-    const nowMs = this.#clock.nowMs();
+    const nowMs = this.#deps.clock.nowMs();
     while (cursor.next()) {
       const { kind, expiryMs, at, size, encoding } = cursor;
       const isTombstone = kind === 'remove' && expiryMs > nowMs;
-      if (kind !== 'put' && !isTombstone) continue;
+      if (kind === 'part' && u32At(cursor.value(), PART_START_AT) === 0)
+        yield* this.#replaceParts(cursor.key());
+      if ((kind !== 'put' && !isTombstone) || isPart(encoding)) continue;
       const id = candidates.length;
       const key = cursor.key();
       const version = cursor.version();
@@ -184,30 +206,67 @@ class LivenessFilter {
       const status = isTombstone ? STATUS.NOT_FOUND : STATUS.OK;
       candidates.push({ record: bytes.subarray(at, at + size), key, version, status });
     }
-    return candidates.length > 0 ? this.#lookUp(candidates) : [];
+    if (candidates.length > 0) yield* this.#lookUp(candidates);
   }
 
-  #lookUp(candidates: readonly Candidate[]): Uint8Array[] {
-    if (!this.#lane.push(0, this.#permissions, this.#clock.nowMs(), this.#frame.frame())) {
+  *#lookUp(candidates: readonly Candidate[]): Generator<Uint8Array> {
+    const live: Uint8Array[] = [];
+    const oversized: Uint8Array[] = [];
+    this.#execute(this.#frame.frame(), (response) => {
+      const { key, status, version, record } = candidates[response.id] as Candidate;
+      if (response.status === STATUS.TOO_LARGE) oversized.push(key);
+      if (response.status !== status) return;
+      if (response.hasValue) live.push(encodeRecord(recordOfResponse(key, response)));
+      else if (response.version() === version) live.push(record);
+    });
+    yield* live;
+    for (const key of oversized) yield* this.#partsOf(key);
+  }
+
+  /** Waits for a series that is still arriving, because its first parts are about to be dropped. */
+  *#replaceParts(key: Uint8Array): Generator<Uint8Array> {
+    const name = asBuffer(key).toString('latin1');
+    if (this.#replaced.has(name)) return;
+    this.#replaced.add(name);
+    const lookup = { id: 0, opcode: OP_GET, flags: COLLECTION_FLAGS, cursor: MAX_U64, key };
+    const response = this.#request(requestFrame(lookup));
+    if (response.status === STATUS.TOO_LARGE) yield* this.#partsOf(key);
+    else if (response.hasValue) yield encodeRecord(recordOfResponse(key, response));
+  }
+
+  /** A key that is no longer a tree has a later record, or has been evicted. */
+  *#partsOf(key: Uint8Array): Generator<Uint8Array> {
+    let cursor = 0n;
+    try {
+      do {
+        const response = this.#request(readPartRequest(key, cursor));
+        if (response.status >= FIRST_ERROR) interrupt();
+        cursor = nextPartCursor(response);
+        if (isPart(response.encoding)) yield encodeRecord(recordOfResponse(key, response));
+      } while (cursor !== 0n);
+    } finally {
+      if (cursor !== 0n) this.#execute(closeSnapshotRequest(key, cursor), ignore);
+    }
+  }
+
+  #request(request: Uint8Array): ResponseReader {
+    for (let ms = 0; ms < BUSY_WAIT_MS && !isCancelled(this.#task); ms += BUSY_RETRY_MS) {
+      const responses: ResponseReader[] = [];
+      this.#execute(request, (response) => responses.push(response.copy()));
+      if (responses[0]?.status !== STATUS.BUSY) return responses[0] ?? interrupt();
+      this.#deps.pause(BUSY_RETRY_MS);
+    }
+    return interrupt();
+  }
+
+  #execute(frame: Uint8Array, onResponse: (response: ResponseReader) => void): void {
+    const { clock } = this.#deps;
+    if (!this.#lane.push(0, this.#permissions, clock.nowMs(), frame)) {
       throw new Error('a log block has more keys than fit in one request frame');
     }
-    const live: Uint8Array[] = [];
     for (let result = -1; result !== DONE; ) {
-      result = this.#lane.execute(this.#clock.nowMs());
-      readOutbox(this.#lane, (response) => {
-        const candidate = candidates[response.id];
-        if (candidate?.status !== response.status) return;
-        if (response.hasValue) live.push(putOf(candidate.key, response));
-        else if (response.version() === candidate.version) live.push(candidate.record);
-      });
+      result = this.#lane.execute(clock.nowMs());
+      readOutbox(this.#lane, onResponse);
     }
-    return live;
   }
-}
-
-/** Encodes the item in a GET response as a record. */
-function putOf(key: Uint8Array, response: ResponseReader): Uint8Array {
-  const { encoding, bytes, bodyAt, bodyEnd } = response;
-  const fields = { encoding, version: response.version() ?? 0n, expiryMs: response.expiryMs() };
-  return encodeRecord({ kind: 'put', ...fields, key, value: bytes.subarray(bodyAt, bodyEnd) });
 }

@@ -8,19 +8,22 @@
  *   40 age histogram: base u64, Unix ms     48 bucket width u64, ms
  *   56 bytes per bucket, 64 × u32
  *  312 highest version of a clear, for each target, 17 × u64, 0 = none
- *  448 edits u32       452 zeros
+ *  448 edits u32       452 parts u32
  *
- * The writes are the puts, removes and edits.
+ * The writes are the puts, removes and edits. The parts of collections are also among those: the
+ * last one is a put, and the others count as edits.
  */
 import { CLEAR_TARGETS, higherVersion, NO_CLEARS } from '../../base/databases.js';
 import { u64Of } from '../../protocol/bytes.js';
+import { isPart } from '../../protocol/parts.js';
 import { AGE_BUCKETS, AgeHistogram } from './ageHistogram.js';
 import type { RecordCursor } from './record.js';
 
 const BUCKETS_AT = 56;
 const CLEARS_AT = BUCKETS_AT + AGE_BUCKETS * 4;
 const EDITS_AT = CLEARS_AT + CLEAR_TARGETS * 8;
-export const FOOTER_BYTES = EDITS_AT + 8;
+const PARTS_AT = EDITS_AT + 4;
+export const FOOTER_BYTES = PARTS_AT + 4;
 const U32_MAX = 2 ** 32 - 1;
 
 export class Footer {
@@ -28,6 +31,7 @@ export class Footer {
   puts = 0;
   removes = 0;
   edits = 0;
+  parts = 0;
   clears = 0;
   /** Total size of the writes, including headers. */
   bytes = 0;
@@ -75,8 +79,9 @@ export class Footer {
       return;
     }
     if (kind === 'put' || kind === 'strongPut') this.puts++;
-    else if (kind === 'edit') this.edits++;
+    else if (kind === 'edit' || kind === 'part') this.edits++;
     else this.removes++;
+    if (isPart(cursor.encoding)) this.parts++;
     this.#updateMin(high, low);
     this.bytes += cursor.size;
     this.ages.add(versionTimeMs(high, low), cursor.size);
@@ -113,6 +118,7 @@ export class Footer {
       view.setBigUint64(CLEARS_AT + target * 8, version, true);
     });
     view.setUint32(EDITS_AT, this.edits, true);
+    view.setUint32(PARTS_AT, this.parts, true);
     return bytes;
   }
 
@@ -128,6 +134,7 @@ export class Footer {
     footer.removes = word(8);
     footer.clears = word(12);
     footer.edits = word(EDITS_AT);
+    footer.parts = word(PARTS_AT);
     footer.bytes = long(16);
     if (footer.writes > 0) footer.#updateMin(word(28), word(24));
     footer.#updateMax(word(36), word(32));

@@ -11,6 +11,8 @@
  *   value of an edit   0 ticket u64 | 8 previous version u64 | 16 previous digest u32
  *                      20 new digest u32 | 24 operations
  */
+import { isEarlyPart } from '../../protocol/parts.js';
+import type { ResponseReader } from '../../protocol/responseReader.js';
 
 export const RECORD_HEADER_BYTES = 32;
 export const RECORD_ALIGN_BYTES = 8;
@@ -18,7 +20,7 @@ export const EDIT_PREVIOUS_VERSION_AT = 8;
 
 /**
  * Record kinds as stored on disk. 0 is the feed's filler and never appears in a log. Only a backup
- * has `strongPut`, a key of the strong keyspace.
+ * has `strongPut`, a key of the strong keyspace. The last `part` of a collection is a `put`.
  */
 export const KIND = {
   put: 1,
@@ -28,6 +30,7 @@ export const KIND = {
   purge: 5,
   strongPut: 6,
   edit: 7,
+  part: 8,
 } as const;
 export type RecordKind = keyof typeof KIND;
 
@@ -44,6 +47,14 @@ export interface LogRecord {
   readonly expiryMs: number;
   readonly key: Uint8Array;
   readonly value: Uint8Array;
+}
+
+/** The record of the item or the part in a response to a peek. The value is a view. */
+export function recordOfResponse(key: Uint8Array, response: ResponseReader): LogRecord {
+  const { encoding, bytes, bodyAt, bodyEnd } = response;
+  const kind = isEarlyPart(encoding, bodyEnd - bodyAt) ? 'part' : 'put';
+  const fields = { encoding, version: response.version() ?? 0n, expiryMs: response.expiryMs() };
+  return { kind, ...fields, key, value: bytes.subarray(bodyAt, bodyEnd) };
 }
 
 /** Encoded size of a record, including header and padding. */

@@ -10,6 +10,10 @@ import {
   databaseOf,
   isInMask,
 } from '../../base/databases.js';
+import { maxFrameBytes } from '../../base/frameLimit.js';
+import { ignore } from '../../base/ignore.js';
+import { isPart } from '../../protocol/parts.js';
+import { FIELD_BYTES, REQUEST_HEADER_BYTES } from '../../protocol/wire.js';
 import { Store, type StoreHandle } from '../../store/store.js';
 import type { Device } from '../disk/device.js';
 import type { DamageLocation } from '../format/damage.js';
@@ -20,6 +24,7 @@ import type { RecordCursor } from '../format/record.js';
 import { scanFinishedFile } from '../format/verify.js';
 import { hashKey, KeyFilter } from './keyFilter.js';
 import { LoadProgress } from './loadProgress.js';
+import { PartSeries } from './partSeries.js';
 import { type LogPosition, PurgeIndex } from './purgeIndex.js';
 import { Replayer } from './replayer.js';
 import { ResidentSet, type Residents } from './residentSet.js';
@@ -47,10 +52,11 @@ export interface Scope {
  * How a pass treats the keys that are loaded together with their edits:
  * - `collect`: load nothing; add the keys of the selected edits to them.
  * - `whole`: load all their puts and removes, and nothing else.
+ * - `parts`: load their values that were logged in parts, and nothing else.
  * - `edits`: apply all their edits, and nothing else.
  * - `skip`: load only other keys.
  */
-export type EditedStep = 'collect' | 'whole' | 'edits' | 'skip';
+export type EditedStep = 'collect' | 'whole' | 'parts' | 'edits' | 'skip';
 
 /** A log file, and its length if the manifest records one. */
 export type LoadFile = Pick<ManifestFile, 'number' | 'end'>;
@@ -106,6 +112,7 @@ export interface LoadDeps {
 export function loadFiles(task: LoadTask, deps: LoadDeps): DamageLocation | undefined {
   const progress = new LoadProgress(task.progress);
   const loader = new Loader(task, deps, progress);
+  if (task.edited?.step === 'parts') return loader.loadParts();
   while (!progress.stopped) {
     const file = task.files[progress.claimFile()];
     if (file === undefined) break;
@@ -133,6 +140,7 @@ class Loader {
   readonly #residents: ResidentSet | undefined;
   readonly #hasRanks: boolean;
   readonly #maxValueBytes: number;
+  #onPart: (cursor: RecordCursor) => void = ignore;
   #file: OrderedFile = { number: 0, order: 0, end: 0 };
 
   constructor(task: LoadTask, deps: LoadDeps, progress: LoadProgress) {
@@ -141,7 +149,7 @@ class Loader {
     this.#progress = progress;
     this.#editedKeys = task.edited && new KeyFilter(task.edited.keys);
     this.#step = task.edited?.step;
-    this.#loadsEdited = this.#step === 'whole' || this.#step === 'edits';
+    this.#loadsEdited = this.#step === 'whole' || this.#step === 'parts' || this.#step === 'edits';
     const store = Store.attach(task.store);
     this.#replayer = new Replayer({
       lane: store.openLane(task.lane),
@@ -159,6 +167,30 @@ class Loader {
     this.#residents = task.residents && new ResidentSet(task.residents);
     this.#hasRanks = task.residents?.policy === store.arenas[0]?.headerWord('H_POLICY')[0];
     this.#maxValueBytes = store.geometry.maxValueBytes;
+  }
+
+  /** Reads all files twice. Returns the location of any damage. */
+  loadParts(): DamageLocation | undefined {
+    const series = new PartSeries();
+    const damage = this.#readParts((cursor) => series.note(cursor));
+    if (damage !== undefined) return damage;
+    for (const last of series.select()) this.#replayer.shadowRecord(last);
+    return this.#readParts((cursor) => {
+      for (const part of series.take(cursor))
+        if (this.#fitsFrame(part.key.length + part.value.length)) this.#replayer.part(part);
+    });
+  }
+
+  #readParts(onPart: (cursor: RecordCursor) => void): DamageLocation | undefined {
+    this.#onPart = onPart;
+    let damage: DamageLocation | undefined;
+    for (const file of this.#task.files) damage ??= this.load(file);
+    return damage;
+  }
+
+  /** For edits and parts, whose elements the store checks. */
+  #fitsFrame(bytes: number): boolean {
+    return REQUEST_HEADER_BYTES + 2 * FIELD_BYTES + bytes <= maxFrameBytes(this.#maxValueBytes);
   }
 
   /** Returns the location of any damage in the file. */
@@ -202,8 +234,11 @@ class Loader {
     const { mode, nowMs } = this.#task;
     const { kind, expiryMs } = cursor;
     const isExpired = expiryMs !== 0 && expiryMs <= nowMs;
-    if (this.#step === 'collect') {
-      if (kind === 'edit' && !isExpired) this.#collectEdited(bytes, cursor);
+    const isDependent = kind === 'edit' || isPart(cursor.encoding);
+    if (this.#step === 'parts') {
+      this.#onPart(cursor);
+    } else if (this.#step === 'collect') {
+      if (isDependent && !isExpired) this.#collectEdited(bytes, cursor);
     } else if (mode === 'newest') {
       if (this.#residents?.note(bytes, cursor))
         this.#progress.add(this.#task.thread, 'collected', cursor.size);
@@ -214,7 +249,7 @@ class Loader {
       if (kind !== 'put' || isExpired) this.#replayer.forget(cursor);
     } else if (kind === 'remove') {
       this.#replayer.remove(cursor);
-    } else if (!this.#loadsEdited && (isExpired || kind === 'edit')) {
+    } else if (!this.#loadsEdited && (isExpired || isDependent)) {
       // An expired value must still shadow older versions of its key, and so must an unused edit.
       this.#replayer.shadow(cursor);
     } else this.#loadValue(bytes, cursor, offset);
@@ -233,7 +268,10 @@ class Loader {
     const isTiered = mode !== 'values' && valueLength >= TIER_MIN_VALUE_BYTES;
     const location = isTiered ? { file: this.#file.number, offset } : undefined;
     const rank = this.#hasRanks ? this.#residents?.rankOf(bytes, cursor) : undefined;
-    const fits = valueLength <= this.#maxValueBytes;
+    const fits =
+      cursor.kind === 'edit'
+        ? this.#fitsFrame(cursor.keyLength + valueLength)
+        : valueLength <= this.#maxValueBytes;
     if (!fits) this.#replayer.rejected++;
     if (fits && cursor.kind === 'edit') this.#replayer.edit(bytes, cursor);
     else if (fits && mode !== 'stubs') this.#replayer.put(bytes, cursor, location, rank);
@@ -246,6 +284,8 @@ class Loader {
     const { kind } = cursor;
     if (kind === 'clear' || kind === 'purge' || !this.#belongsToPass(scan.bytes, cursor))
       return false;
+    // Only the last part is a write of its key.
+    if (kind === 'part') return this.#step === 'parts';
     const purges = this.#purges;
     return (
       purges === undefined || !purges.isPurged(scan.bytes, cursor, this.#positionOf(scan, cursor))
@@ -259,7 +299,8 @@ class Loader {
     if (!this.#isInScope(bytes, cursor)) return false;
     const isEdited = this.#editedKeys?.has(bytes, cursor.keyAt, cursor.valueAt) ?? false;
     if (!this.#loadsEdited) return !isEdited && this.#isSelected(bytes, cursor);
-    return isEdited && (cursor.kind === 'edit') === (this.#step === 'edits');
+    const step = isPart(cursor.encoding) ? 'parts' : cursor.kind === 'edit' ? 'edits' : 'whole';
+    return isEdited && step === this.#step;
   }
 
   #isInScope(bytes: Uint8Array, { keyAt, valueAt }: RecordCursor): boolean {

@@ -27,7 +27,8 @@
  * before the others, in three passes: one collects them, one loads their puts and removes, and one
  * applies their edits on a single thread. If they take too much memory, the next attempt instead
  * loads each just before the pass that selects one of its edits, so that its age is that of its
- * last edit. Any other edit only shadows the older versions of its key.
+ * last edit. Any other edit only shadows the older versions of its key. A collection that was
+ * logged in parts counts as edited, and has one more pass before that of the edits.
  *
  * Version times may not separate records: after the clock was ahead, all versions share one
  * millisecond until it catches up. Recovery then selects the keys of the newest files instead.
@@ -508,11 +509,13 @@ class Attempt {
   async #loadEdited(range: PassFilter, keys?: KeyFilter): Promise<void> {
     if (this.#hasAllEditedKeys) return;
     const { files } = this.#deps.opened;
-    const withEdits = files.filter(({ footer }) => footer.edits > 0);
+    const withEdits = files.filter(({ footer }) => footer.edits + footer.parts > 0);
     withEdits.sort((a, b) => a.order - b.order);
     if ((await this.#runPass(range, withEdits, 'collect', keys)) === 0) return;
     const all = { ...FULL_RANGE, mode: range.mode };
     await this.#runPass(all, files, 'whole');
+    const withParts = withEdits.filter(({ footer }) => footer.parts > 0);
+    if (!this.#hasEvicted()) await this.#runPass(all, withParts, 'parts');
     if (!this.#hasEvicted()) await this.#runPass(all, withEdits, 'edits');
     this.hasOverflowed = this.#hasEvicted();
   }
@@ -525,7 +528,8 @@ class Attempt {
     keys?: KeyFilter,
   ): Promise<number> {
     const { opened, residents, load, timers, onProgress } = this.#deps;
-    const lanes = step === 'edits' ? this.#deps.lanes.slice(0, 1) : this.#deps.lanes;
+    const lanes =
+      step === 'edits' || step === 'parts' ? this.#deps.lanes.slice(0, 1) : this.#deps.lanes;
     const wanted = keys || range.databases || range.byRank ? { ...range, ...FULL_RANGE } : range;
     const files = candidates.filter((file) => mayContain(file, wanted));
     if (files.length === 0) return 0;

@@ -9,6 +9,7 @@
 
 import { viewOf } from '../../protocol/bytes.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
+import { isEarlyPart } from '../../protocol/parts.js';
 import { encodeRequest, requestFrame } from '../../protocol/request.js';
 import { firstRequest } from '../../protocol/requestReader.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
@@ -34,7 +35,7 @@ import {
 } from '../../protocol/wire.js';
 import { DONE, readOutbox, type StoreLane, WAIT } from '../../store/lane.js';
 import type { BlockLocation } from '../format/location.js';
-import { EDIT_PREVIOUS_VERSION_AT, type RecordCursor } from '../format/record.js';
+import { EDIT_PREVIOUS_VERSION_AT, type LogRecord, type RecordCursor } from '../format/record.js';
 import { writeLocation } from '../tier/locationFrame.js';
 
 /** A frame is executed when it reaches this size. */
@@ -108,6 +109,26 @@ export class Replayer {
     if (this.#early.length >= this.#retryAt) this.#retryEdits();
   }
 
+  /** Replays a part of a collection. Its series must be complete, and in order. */
+  part(record: LogRecord): void {
+    this.#execute(this.#mergeRequest(record), ({ status }) => {
+      if (isEarlyPart(record.encoding, record.value.length)) return;
+      if (status === STATUS.OK) this.applied++;
+      else if (status !== STATUS.EXISTS) this.rejected++;
+    });
+  }
+
+  /** Like `shadow`. */
+  shadowRecord(record: LogRecord): void {
+    this.#execute(this.#shadowRequest(this.#mergeRequest(record)), () => undefined);
+  }
+
+  #mergeRequest(record: LogRecord): Uint8Array {
+    const expiryMs = this.#expiryOf(record);
+    const flags = FLAG_VERSION | (expiryMs === 0 ? 0 : FLAG_EXPIRY);
+    return requestFrame({ ...record, id: 0, opcode: OP_MERGE, flags, expiryMs });
+  }
+
   #addValue(
     bytes: Uint8Array,
     cursor: RecordCursor,
@@ -120,7 +141,7 @@ export class Replayer {
     this.#frame.data(body);
   }
 
-  #expiryOf({ expiryMs }: RecordCursor): number {
+  #expiryOf({ expiryMs }: Pick<LogRecord, 'expiryMs'>): number {
     const { keepsExpired, nowMs } = this.#deps;
     if (expiryMs === 0 || !keepsExpired) return expiryMs;
     return Math.min(Math.max(expiryMs, nowMs - EXPIRY_ROUNDING_MS), this.#clockMs + MAX_TTL_MS);

@@ -58,7 +58,7 @@ export function sumFooters(footers: readonly Footer[]) {
     bytes: sumOf(footers, ({ bytes }) => bytes),
     writes: sumOf(footers, ({ writes }) => writes),
     removes: sumOf(footers, ({ removes }) => removes),
-    edits: sumOf(footers, ({ edits }) => edits),
+    edits: sumOf(footers, ({ edits, parts }) => Math.max(edits, parts)),
     purges: sumOf(footers, ({ purges }) => purges),
     maxVersion: footers.map(({ maxVersion }) => maxVersion).reduce(higherVersion, 0n),
     clearVersions: footers.map(({ clearVersions }) => clearVersions).reduce(mergeClears, NO_CLEARS),

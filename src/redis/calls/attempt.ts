@@ -93,6 +93,19 @@ const NO_CLUSTER_SCAN =
   "ERR KEYS and SCAN are not allowed from script in a cluster, where it sees only one node's " +
   'keys, unless the database is in --unsharded-databases';
 
+/** The commands that may read a whole collection, and how to read it in steps instead. */
+const SCANS: readonly (readonly [RegExp, string])[] = [
+  [/^h(getall|keys|vals)$/, 'HSCAN'],
+  [/^smembers$/, 'SSCAN'],
+  [/^z(rev)?range(byscore|bylex)?$/, 'ZSCAN'],
+  [/^lrange$/, 'LRANGE with shorter ranges'],
+];
+
+function scanAdvice(command: string): string {
+  const scan = SCANS.find(([names]) => names.test(command));
+  return scan === undefined ? '' : `; use ${scan[1]}`;
+}
+
 export class Attempt implements ScriptHost, TransactionHost {
   readonly user: string;
   readonly limits: CallLimits | undefined;
@@ -197,7 +210,7 @@ export class Attempt implements ScriptHost, TransactionHost {
     if (isOverBudget) this.refusals.push({ rule: 'work', name: this.#name });
     const prefix = thrown instanceof CallAborted ? '' : 'ERR internal error: ';
     const text = isOverBudget
-      ? `ERR ${thrown.message}${NOTHING_STORED}`
+      ? `ERR ${thrown.message}${NOTHING_STORED}${scanAdvice(this.#name)}`
       : prefix + messageOf(thrown);
     call.hits = call.misses = this.messages.length = 0;
     if (isServed) output.write(error(text));

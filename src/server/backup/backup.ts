@@ -16,13 +16,15 @@ import { messageOf } from '../../base/errors.js';
 import { ignore } from '../../base/ignore.js';
 import { withResolvers } from '../../base/promises.js';
 import type { Runtime } from '../../base/runtime.js';
-import type { Timer } from '../../base/timers.js';
+import { sleep, type Timer } from '../../base/timers.js';
 import { BackupWriter } from '../../persistence/backup/backupWriter.js';
 import type { DataKeys } from '../../persistence/disk/encryption.js';
+import { recordOfResponse } from '../../persistence/format/record.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
 import { Session } from '../../pipeline/session.js';
 import { PAGE_HEADER_BYTES, walkRequest } from '../../pipeline/walk.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
+import { nextPartCursor, readPartRequest } from '../../protocol/parts.js';
 import { encodeRequest } from '../../protocol/request.js';
 import { RequestReader } from '../../protocol/requestReader.js';
 import { ResponseReader } from '../../protocol/responseReader.js';
@@ -35,6 +37,8 @@ import { firstSelected, readShard, type ShardSelection } from './strongShards.js
 
 /** How long a client may stop reading. It may be blocked on a disk or a downstream consumer. */
 const MAX_PAUSE_MS = 600_000;
+/** The delay while the store has no free snapshot. */
+const BUSY_RETRY_MS = 100;
 /** Written per event loop iteration, so that other sessions on the thread are not delayed. */
 const SHARD_PAGE_BYTES = 64 * 1024;
 
@@ -117,24 +121,43 @@ export class Backup extends Session {
   }
 
   /** A GET's request id is the index of its key. */
-  #copyKeys(keys: readonly Uint8Array[]): Promise<void> {
+  async #copyKeys(keys: readonly Uint8Array[]): Promise<void> {
     const flags = FLAG_PEEK | FLAG_WITH_META | FLAG_WITH_EXPIRY;
     this.#frame.clear();
     for (const [id, key] of keys.entries())
       encodeRequest(this.#frame, { id, opcode: OP_GET, flags, key });
+    const oversized: Uint8Array[] = [];
     this.#onResponse = (response) => {
-      const key = keys[response.id];
-      // The key was removed after the walk.
-      if (key === undefined || response.status === STATUS.NOT_FOUND) return;
-      if (response.status !== STATUS.OK)
-        throw new Error(`GET failed with status ${response.status}`);
-      const expiryMs = response.expiryMs();
-      const version = response.version() ?? 0n;
-      const fields = { kind: 'put', encoding: response.encoding, version, expiryMs } as const;
-      const value = response.bytes.subarray(response.bodyAt, response.bodyEnd);
-      this.#writer.put(fields, key, value);
+      const key = keys[response.id] as Uint8Array;
+      if (response.status === STATUS.TOO_LARGE) oversized.push(key);
+      else this.#put(key, response);
     };
-    return this.#submit(this.#frame.frame(), keys.length, 'local');
+    await this.#submit(this.#frame.frame(), keys.length, 'local');
+    for (const key of oversized) await this.#copyParts(key);
+  }
+
+  async #copyParts(key: Uint8Array): Promise<void> {
+    let cursor = 0n;
+    let isBusy = false;
+    this.#onResponse = (response) => {
+      isBusy = response.status === STATUS.BUSY;
+      if (isBusy) return;
+      this.#put(key, response);
+      cursor = nextPartCursor(response);
+    };
+    do {
+      if (isBusy) await sleep(this.#deps.timers, BUSY_RETRY_MS);
+      if (this.#ended) throw new Error('the backup has been stopped');
+      await this.#submit(readPartRequest(key, cursor), 1, 'local');
+    } while (isBusy || cursor !== 0n);
+  }
+
+  #put(key: Uint8Array, response: ResponseReader): void {
+    // The key was removed after the walk.
+    if (response.status === STATUS.NOT_FOUND) return;
+    if (response.status !== STATUS.OK) throw new Error(`GET failed with status ${response.status}`);
+    const record = recordOfResponse(key, response);
+    this.#writer.put(record, key, record.value);
   }
 
   async #copyCluster(batches: AsyncIterable<Uint8Array[]>): Promise<void> {

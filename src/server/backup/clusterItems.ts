@@ -255,13 +255,23 @@ export class ClusterItems {
       const values = await this.#ask('values', batch, (source, key) =>
         isReadFrom(source, versions.get(key) ?? []),
       );
+      const oversized = new Map<ListedKey, string>();
       yield [...values].flatMap(([listed, replicas]) => {
         // Only the first responses name the last clear, which drops older siblings.
         const absent = versions.get(listed)?.filter((replica) => !isLive(replica)) ?? [];
         const item = joinReplicas(keyOf(listed), newestOf(replicas), [...replicas, ...absent]);
-        return isLive(item) ? [mergeRequest(keyOf(listed), item, this.#deps.clock.nowMs())] : [];
+        if (item?.isOversized) oversized.set(listed, item.id);
+        return item?.isOversized ? [] : this.#mergesOf(listed, item);
       });
+      for (const [listed, id] of oversized) {
+        const source = listed.owners.find((owner) => owner.id === id) as Source;
+        for await (const part of source.parts(keyOf(listed))) yield this.#mergesOf(listed, part);
+      }
     }
+  }
+
+  #mergesOf(listed: ListedKey, item: ReplicaResponse | undefined): Uint8Array[] {
+    return isLive(item) ? [mergeRequest(keyOf(listed), item, this.#deps.clock.nowMs())] : [];
   }
 
   /** Asks all sources at once, each for its keys. A key's responses are in the sources' order. */

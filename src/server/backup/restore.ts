@@ -32,6 +32,7 @@ import { partialRestoreMessage } from '../../protocol/http/partialRestore.js';
 import type * as schemas from '../../protocol/http/responseSchemas.js';
 import type { DocumentOf } from '../../protocol/http/responseSchemas.js';
 import { isDamagedCollection } from '../../protocol/packed.js';
+import { isPart } from '../../protocol/parts.js';
 import { encodeRequest, type Request } from '../../protocol/request.js';
 import { RequestReader } from '../../protocol/requestReader.js';
 import { ResponseReader } from '../../protocol/responseReader.js';
@@ -88,6 +89,8 @@ interface Batch {
   readonly writer: FrameWriter;
   requests: number;
   isStrong: boolean;
+  /** Its only request is an early part of a collection, which is counted with its last. */
+  isEarlyPart?: boolean;
 }
 
 export interface RestoreFailure {
@@ -199,21 +202,24 @@ export class Restore extends Session {
 
   #add(record: RecordCursor): void {
     const { merge, clock, isSelected } = this.#deps;
+    const items = record.kind === 'part' ? 0 : 1;
     if (isSelected?.(record) === false) {
-      this.#skipped++;
+      this.#skipped += items;
       return;
     }
     const nowMs = clock.nowMs();
     if (record.expiryMs !== 0 && record.expiryMs <= nowMs) {
-      this.#counts.expired++;
+      this.#counts.expired += items;
       return;
     }
     const isStrong = record.kind === 'strongPut';
     if (merge && !isStrong && !this.#mayMerge(record)) {
-      this.#counts.refused++;
+      this.#counts.refused += items;
       return;
     }
-    if (isStrong !== this.#next.isStrong) this.#finishFrame();
+    // A part must wait for the one before it, and the last must not be repeated for another key.
+    const isAlone = isPart(record.encoding);
+    if (isAlone || isStrong !== this.#next.isStrong) this.#finishFrame();
     this.#next.isStrong = isStrong;
     const { writer, requests: id } = this.#next;
     const at = writer.at;
@@ -225,11 +231,12 @@ export class Restore extends Session {
     encodeRequest(writer, request);
     if (writer.at - at > this.#deps.maxFrameBytes) {
       writer.truncate(at);
-      this.#counts.refused++;
+      this.#counts.refused += items;
       return;
     }
     this.#next.requests++;
-    if (writer.at >= FRAME_BYTES) this.#finishFrame();
+    this.#next.isEarlyPart = items === 0;
+    if (isAlone || writer.at >= FRAME_BYTES) this.#finishFrame();
   }
 
   /** A MERGE stores any version and any bytes. */
@@ -358,6 +365,7 @@ export class Restore extends Session {
   }
 
   #count(status: number): void {
+    if (this.#frame?.isEarlyPart) return;
     if (status === STATUS.OK) this.#counts.restored++;
     else if (status === STATUS.EXISTS) this.#counts.older++;
     else this.#counts.refused++;
@@ -410,6 +418,9 @@ const OUTCOMES: readonly number[] = [
   STATUS.NO_SPACE,
   STATUS.WRONG_STRATEGY,
   STATUS.FUTURE_TIMESTAMP,
+  // A part that follows a refused one.
+  STATUS.NOT_FOUND,
+  STATUS.BEHIND,
   // A record that is invalid on this node, such as one with a version far in the future.
   STATUS.BAD_REQUEST,
 ];

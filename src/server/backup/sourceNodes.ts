@@ -26,8 +26,9 @@ import {
   type WalkPage,
   walkRequest,
 } from '../../pipeline/walk.js';
+import { nextPartCursor, readPartRequest } from '../../protocol/parts.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
-import { STATUS, statusName } from '../../protocol/status.js';
+import { FIRST_ERROR, STATUS, statusName } from '../../protocol/status.js';
 import { LEVEL_QUORUM } from '../../protocol/wire.js';
 import { ownersOf, placementOf } from '../../topology/placement.js';
 import type { Layout, Member, Topology } from '../../topology/topology.js';
@@ -104,6 +105,24 @@ export class Source {
   /** Like `versions`, with the values. Neither counts as an access for eviction. */
   values(keys: readonly Uint8Array[]): Promise<ReplicaResponse[]> {
     return this.#call(keys, (key) => peekRequest(key, true), this.#decode, REQUEST_TIMEOUT_MS);
+  }
+
+  /** The parts of an oversized collection or, if the key has changed, its new state. */
+  async *parts(key: Uint8Array): AsyncGenerator<ReplicaResponse> {
+    let cursor = 0n;
+    const decode: Decode<ReplicaResponse> = (response) => {
+      if (response.status >= FIRST_ERROR) return undefined;
+      cursor = nextPartCursor(response);
+      return this.#decode(response);
+    };
+    do {
+      yield* await this.#call(
+        [cursor],
+        (at) => readPartRequest(key, at),
+        decode,
+        REQUEST_TIMEOUT_MS,
+      );
+    } while (cursor !== 0n);
   }
 
   readonly #decode: Decode<ReplicaResponse> = (response) =>

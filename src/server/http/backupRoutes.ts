@@ -227,7 +227,7 @@ export class BackupRoutes {
 
   /** Whether an item is part of this node's share. Strong keys belong to the whole cluster. */
   readonly #isOwnItem = (record: RecordCursor): boolean =>
-    record.kind === 'put' && this.#deps.cluster.owns(record.key());
+    record.kind !== 'strongPut' && this.#deps.cluster.owns(record.key());
 
   #restore(exchange: HttpExchange, transfer: Transfer, { scope, flags }: Options): void {
     const { limits, clock, reply, progress, cluster } = this.#deps;

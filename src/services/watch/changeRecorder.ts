@@ -25,6 +25,7 @@ const KINDS = {
   remove: CHANGE_DELETE,
   clear: CHANGE_CLEAR,
   purge: undefined,
+  part: undefined,
 };
 /** The delay after a tick that found work. It lets changes accumulate into one message. */
 const BUSY_MS = 5;

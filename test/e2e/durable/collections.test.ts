@@ -8,6 +8,7 @@ import { STATUS } from '../../../src/protocol/status.js';
 import { FLAG_WITH_META } from '../../../src/protocol/wire.js';
 import { RespClient, type RespValue } from '../../support/respClient.js';
 import { useTempDir } from '../../support/tempDir.js';
+import { VARIANT } from '../../support/tier.js';
 import { orlop } from '../support/cli.js';
 import { get, RawSocket } from '../support/rawSocket.js';
 import { startServer, type TestServer } from '../support/server.js';
@@ -248,4 +249,29 @@ it('replicates, restores, streams and repairs them in a cluster', async () => {
   await expectFilled(await connect(cluster.at(2)));
   await cluster.at(2).stop('SIGKILL');
   await expectOwnCopies(cluster.at(0));
+});
+
+it('restores, warms and prints a list above --max-value', VARIANT, async () => {
+  const [source, from] = await start('--max-value', '16kb');
+  const [target, to] = await start('--max-value', '16kb', '--threads', '2');
+  const elements = Array.from({ length: 1500 }, (_, n) => `${n}`.padEnd(1000));
+  await from.pipeline(elements.map((element) => ['RPUSH', 'list', element]));
+  await from.call('PEXPIREAT', 'list', EXPIRY_MS);
+  const file = join(temp.root, 'list.orlop');
+  expect(await orlop(['backup', file, '--node', '--url', source.url])).toMatchObject({ code: 0 });
+  const copies = [
+    [['restore', file, '--merge'], { items: 1, restored: 1 }],
+    [['restore', file], { items: 1, restored: 1 }],
+    [['warm', '--from', file], { copied: 1 }],
+    [['warm', '--from', source.url, '--prefix', 'l'], { copied: 1 }],
+  ] as const;
+  for (const [words, summary] of copies) {
+    const { stdout, stderr } = await orlop([...words, '--json', '--url', target.url]);
+    expect(JSON.parse(stdout), stderr).toMatchObject(summary);
+    expect(await read(to, 'list', 'list')).toEqual(elements);
+    expect(await to.call('PTTL', 'list')).toBeGreaterThan(0);
+    await to.call('DEL', 'list');
+  }
+  const { stdout } = await orlop(['get', 'list', '--json', '--url', source.url]);
+  expect(JSON.parse(stdout).value).toHaveLength(elements.length);
 });

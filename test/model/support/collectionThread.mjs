@@ -4,7 +4,9 @@
  */
 import assert from 'node:assert/strict';
 import { parentPort, workerData } from 'node:worker_threads';
+import { storedKey } from '../../../dist/src/base/databases.js';
 import { seededRandom } from '../../../dist/src/base/random.js';
+import { nextPartCursor, readPartRequest } from '../../../dist/src/protocol/parts.js';
 import { requestFrame } from '../../../dist/src/protocol/request.js';
 import { ResponseReader } from '../../../dist/src/protocol/responseReader.js';
 import { STATUS } from '../../../dist/src/protocol/status.js';
@@ -20,9 +22,9 @@ const random = seededRandom(seed + index);
 const reader = new ResponseReader();
 const pause = new Int32Array(new SharedArrayBuffer(4));
 
-function set(key, value) {
+function send(request) {
   do {
-    lane.push(1, 0x1ff, Date.now(), requestFrame({ id: 0, opcode: wire.OP_SET, key, value }));
+    lane.push(1, 0x1ff, Date.now(), request);
     for (let result = -1; result !== 0; ) {
       result = lane.execute(Date.now());
       if (result === 2) Atomics.wait(pause, 0, 0, 1);
@@ -31,7 +33,23 @@ function set(key, value) {
       reader.next();
     }
   } while (reader.status === STATUS.BUSY);
-  assert.equal(reader.status, STATUS.OK);
+  return reader.status;
+}
+
+const setRequest = (fields) => requestFrame({ id: 0, opcode: wire.OP_SET, ...fields });
+const set = (key, value) => assert.equal(send(setRequest({ key, value })), STATUS.OK);
+
+/** Copies the sorted set in parts. Returns false if writes have taken the snapshot's memory. */
+function copyTo(name) {
+  const [source, key] = ['z', name].map((it) => storedKey(1, Buffer.from(it)));
+  let cursor = 0n;
+  do {
+    if (send(readPartRequest(source, cursor)) !== STATUS.OK) return false;
+    cursor = nextPartCursor(reader);
+    const part = { key, encoding: reader.encoding, value: reader.body().slice() };
+    assert.equal(send(setRequest(part)), STATUS.OK);
+  } while (cursor !== 0n);
+  return true;
 }
 
 const NULL = '$-1\r\n';
@@ -45,6 +63,10 @@ for (let step = 0; step < steps; step++) {
   const member = `${index}:${n}`.padEnd(n === 0 ? 1100 : 0);
   const roll = random.below(10);
   assert.equal(run('ZSCORE', 'z', member), bulk(scores.get(member)));
+  if (step % 100 === 99 && copyTo(`copy ${index}`)) {
+    for (const [name, score] of scores)
+      assert.equal(run('ZSCORE', `copy ${index}`, name), bulk(score));
+  }
   if (roll < 4) {
     scores.set(member, (scores.get(member) ?? 0) + 1);
     assert.equal(run('ZINCRBY', 'z', '1', member), bulk(scores.get(member)));

@@ -80,7 +80,8 @@ describeBuilds('a collection', (open) => {
     const rig = open({ maxValueBytes: 4 + 21 * (count + 2) });
     store(rig, members(count));
     const version = versionOf(rig);
-    expect(() => edit(rig, TYPE_SET, 'k', [put(-1), put(-2), put(-3)])).toThrow('size limit');
+    const tooLarge = { kind: 'put', member: Buffer.alloc(21 * (count + 2)) } as const;
+    expect(() => edit(rig, TYPE_SET, 'k', [tooLarge])).toThrow('size limit');
     edit(rig, TYPE_SET, 'k', [put(0), { kind: 'remove', member: memberOf(-1) }]);
     expect(describeKey(rig, 'k')).toMatchObject({ count, version });
     edit(rig, TYPE_SET, 'k', [], 50);

@@ -35,7 +35,7 @@ describe.each(['debug', 'release'] as const)('layout (%s)', (build) => {
     expect(startingWith(all, 'STATUS_')).toEqual(STATUS);
     expect(startingWith(all, 'FLAG_')).toEqual(FLAG);
     expect(startingWith(all, 'RESPONSE_')).toMatchObject(RESPONSE);
-    expect({ ...encodings, TEXT: UTF8 }).toEqual({ ...ENCODING, GZIP: 8 });
+    expect({ ...encodings, TEXT: UTF8 }).toEqual({ ...ENCODING, GZIP: 8, PART: 1 });
     expect(all.get('REQUEST_HEADER_BYTES')).toBe(20);
     expect(all.get('RESPONSE_HEADER_BYTES')).toBe(12);
     expect(all.get('FIELD_BYTES')).toBe(8);

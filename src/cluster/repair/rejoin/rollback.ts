@@ -11,10 +11,9 @@
 import { all, interrupt, type Task } from '../../../base/task.js';
 import { ask, OFFERS, type Selection, walk } from '../../../pipeline/walk.js';
 import type { NodeContext } from '../../replication/nodeContext.js';
+import { copyItem } from '../../replication/partCopy.js';
 import {
   decodeReplicaResponse,
-  isMerged,
-  mergeRequest,
   peekRequest,
   type ReplicaResponse,
 } from '../../replication/replicaRequests.js';
@@ -81,7 +80,9 @@ function* rollBackKey(
   // This node and a successor that has since lost its data may have formed the write quorum.
   if (primary === undefined || successors.some((id) => progress.isPeerRecovering(id))) return false;
   const state = superseding(yield* peek(primary, true), version);
-  return isMerged(yield* ask(sendLocal, mergeRequest(key, state, clock.nowMs()))) || interrupt();
+  const stores = { source: client.storeOf(primary).send, target: sendLocal };
+  const copy = { key, item: state, minVersion: state.version, ...stores, nowMs: clock.nowMs() };
+  return (yield* copyItem(copy)) || interrupt();
 }
 
 /** Returns `replica`'s state with a version that supersedes `version`. */

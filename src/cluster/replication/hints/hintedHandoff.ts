@@ -11,6 +11,7 @@ import type { Clock } from '../../../base/clock.js';
 import { keyOfClear } from '../../../base/databases.js';
 import { messageOf } from '../../../base/errors.js';
 import type { Logger } from '../../../base/logger.js';
+import { isEarlyPart } from '../../../protocol/parts.js';
 import { RequestReader } from '../../../protocol/requestReader.js';
 import { FLAG_VERSION, OP_CLEAR } from '../../../protocol/wire.js';
 import type { NodeContext } from '../nodeContext.js';
@@ -82,7 +83,9 @@ export class HintStore {
         const bytes = reader.opcode === OP_CLEAR ? keyOfClear(reader.encoding) : reader.key();
         const key = Buffer.from(bytes).toString('latin1');
         const version = reader.field(FLAG_VERSION) ?? 0n;
-        if (version < minVersion) continue;
+        // The hint for a last part makes the sender copy the whole collection.
+        if (version < minVersion || isEarlyPart(reader.encoding, reader.end - reader.valueAt))
+          continue;
         const record = frame.slice(reader.at, reader.end);
         this.hints.add(id, { key, version, record }, nowMs);
       }

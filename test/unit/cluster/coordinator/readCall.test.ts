@@ -1,12 +1,15 @@
 /** A READ_CALL has the guarantees of a read. Nothing is replicated here unless a read does it. */
 import { describe, expect, test } from 'vitest';
 import {
+  ENCODING_PART,
   LEVEL_ALL,
   LEVEL_ONE,
   LEVEL_QUORUM,
   OP_CALL,
   OP_READ_CALL,
+  PART_HEADER_BYTES,
   TYPE_LIST,
+  TYPE_SET,
 } from '../../../../src/protocol/wire.js';
 import type { ClientPrincipal } from '../../../../src/security/clientPrincipal.js';
 import type { Strategy } from '../../../../src/topology/topology.js';
@@ -154,4 +157,30 @@ test("a role's max-value limits the whole collection, also in a forwarded call",
   const counts = IDS.flatMap((id) => cluster.sendAs(writer, id, write(`rpush k ${id}`)));
   expect(counts).toEqual([':1', ':2', ':3', expect.stringContaining('exceeds the size limit')]);
   expect(cluster.sendAs(writer, 'a', read('llen k'))).toEqual(['FORBIDDEN']);
+});
+
+test('a role with a max-value cannot write parts', async () => {
+  const writer = await principalWith([{ allow: ['write'] }], {
+    roles: { own: { 'max-value': '1kb' } },
+  });
+  const part = {
+    id: 0,
+    op: OP.SET,
+    key: 'k',
+    encoding: TYPE_SET | ENCODING_PART,
+  };
+  const request = { ...part, value: new Uint8Array(PART_HEADER_BYTES) };
+  expect(new Cluster('multi-master', 1).sendAs(writer, 'a', request)).toEqual(['TOO_LARGE']);
+});
+
+test('a read that exceeds its budget names the scanning command', async () => {
+  const cluster = new Cluster('multi-master', 1);
+  for (let first = 0; first < 20_000; first += 1000) {
+    const members = Array.from({ length: 1000 }, (_, n) => first + n).join(' ');
+    expect(cluster.send('a', [write(`sadd k ${members}`)])).toEqual([':1000']);
+  }
+  const reader = await principalWith([{ allow: ['read'] }], {
+    roles: { own: { 'max-work': 1000 } },
+  });
+  expect(cluster.sendAs(reader, 'a', read('smembers k'))[0]).toMatch(/max-work.*; use SSCAN$/);
 });

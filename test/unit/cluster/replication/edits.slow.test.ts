@@ -7,6 +7,7 @@ import { purgeRequest } from '../../../../src/cluster/replication/replicaRequest
 import { TYPE_LIST } from '../../../../src/protocol/wire.js';
 import { edit } from '../../../support/edits.js';
 import type { Operation } from '../../../support/elements.js';
+import { fingerprintOf, grow } from '../../../support/parts.js';
 import { MIB, type Rig } from '../../../support/rig.js';
 import { FLAG, OP, STATUS } from '../../../support/wire.js';
 import { LIMITS, Pair } from '../support/pair.js';
@@ -223,5 +224,48 @@ describe('a replica that is behind', () => {
     pair.peer.send(pair.sent[0] as Uint8Array);
     pair.settle();
     expect(pair.sender.sentWholeValues).toBe(0);
+  });
+});
+
+describe('a list above the largest value', () => {
+  function startWithoutCopy(): Replicas {
+    const pair = new Replicas().start();
+    for (let n = 0; n < 1500; n += 100) {
+      grow(pair.node, TYPE_LIST, KEY, [n, n + 100], 1000);
+      pair.settle();
+    }
+    expect(pair.sender.sentWholeValues).toBe(0);
+    drop(pair.peer);
+    return pair;
+  }
+
+  function editFor(pair: Replicas, roundTrips: number): void {
+    for (let n = 0; n < roundTrips; n++) {
+      append(pair.node);
+      pair.step();
+      pair.finishReads();
+    }
+  }
+
+  test('is sent once, although it is edited between all its parts', () => {
+    const pair = startWithoutCopy();
+    editFor(pair, 5);
+    expect([pair.allAcked, peek(pair.peer).status]).toEqual([false, STATUS.NOT_FOUND]);
+    editFor(pair, 30);
+    expect([pair.allAcked, pair.sender.sentWholeValues, pair.rejected]).toEqual([true, 1, []]);
+    expect(fingerprintOf(pair.peer, KEY)).toBe(fingerprintOf(pair.node, KEY));
+  });
+
+  test('arrives after more lost connections than there are snapshots', () => {
+    const pair = startWithoutCopy();
+    for (let n = 0; n < 10; n++) {
+      editFor(pair, 3);
+      pair.connect();
+    }
+    pair.settle();
+    expect([pair.allAcked, fingerprintOf(pair.peer, KEY)]).toEqual([
+      true,
+      fingerprintOf(pair.node, KEY),
+    ]);
   });
 });

@@ -37,6 +37,7 @@ import {
 import { scanBlocks } from '../../../../src/persistence/format/verify.js';
 import { requestFrame } from '../../../../src/protocol/request.js';
 import {
+  ENCODING_PART,
   FLAG_AUTHOR,
   FLAG_TTL,
   NAMESPACE_STRONG,
@@ -257,6 +258,12 @@ export const FILE_FORMATS: readonly Format[] = [
       clear: { ...WITHOUT_VALUE, kind: 'clear', encoding: 4, expiryMs: 0, key: NO_BYTES },
       purge: { ...WITHOUT_VALUE, kind: 'purge', expiryMs: 0 },
       strongPut: { ...PUT, kind: 'strongPut' },
+      part: {
+        ...PUT,
+        kind: 'part',
+        encoding: TYPE_SET | ENCODING_PART,
+        value: Buffer.from('0900000000000000' + '02000000' + '01000000016d', 'hex'),
+      },
       edit: {
         ...PUT,
         kind: 'edit',

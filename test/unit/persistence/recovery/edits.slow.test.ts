@@ -26,6 +26,7 @@ import { canonical, pack, TINY_TREES } from '../../../support/collections.js';
 import { edit, transact } from '../../../support/edits.js';
 import type { Operation } from '../../../support/elements.js';
 import { decodeElements } from '../../../support/packedElements.js';
+import { fingerprintOf, grow, mergeAll, partsOf } from '../../../support/parts.js';
 import { ALL_PERMISSIONS, MIB, Rig } from '../../../support/rig.js';
 import { replayLine, seed } from '../../../support/seed.js';
 import { byTier } from '../../../support/tier.js';
@@ -202,10 +203,12 @@ describe('compaction', () => {
 
   test('loses acknowledged edits with the planted bug of copying that put', async () => {
     const file = pathToFileURL(packageFile('dist/src/persistence/compaction/compact.js'));
-    const parts = readFileSync(file, 'utf8').split('push(putOf(candidate.key, response))');
+    const parts = readFileSync(file, 'utf8').split(
+      'push(encodeRecord(recordOfResponse(key, response)))',
+    );
     expect(parts).toHaveLength(2);
     const source = parts
-      .join('push(candidate.record)')
+      .join('push(record)')
       .replace(/from ['"](\..*)['"]/g, (_, path) => `from '${new URL(path, file)}'`);
     const planted = await import(`data:text/javascript;base64,${btoa(source)}`);
     expect(await compactEdited(planted.compactFiles)).toEqual([300, 300, 300]);
@@ -320,10 +323,11 @@ describe('recovery', () => {
     ]);
   });
 
-  test('shadows a collection that has outgrown the maximum value size', async () => {
+  test('shadows a collection with an element above the maximum value size', async () => {
     const log = openLog();
     create(log.rig, 'key');
     for (let n = 0; n < 20; n++) add(log.rig, 'key', `${n}`.padEnd(1000));
+    add(log.rig, 'key', 'large'.padEnd(20_000));
     const { rig, recovered } = await restart(log, { maxValueBytes: 16_384 });
     expect([countOf(rig, 'key'), recovered.rejected > 0]).toEqual([undefined, true]);
   });
@@ -483,5 +487,67 @@ describe('the disk tier', () => {
     const after = await restart(log, options);
     expect(await countOnDisk(after.rig, log.folder, 'idle')).toBe(301);
     expect(countOf(after.rig, 'busy')).toBeUndefined();
+  });
+});
+
+describe('a collection above the largest value', () => {
+  const small = { maxValueBytes: 16 * 1024 };
+  const expectRestored = async (log: LogRig): Promise<void> => {
+    const { rig, recovered } = await restart(log, small);
+    expect([fingerprintOf(rig, 'key'), recovered.rejected]).toEqual([
+      fingerprintOf(log.rig, 'key'),
+      0,
+    ]);
+  };
+
+  /** A log whose key is about to be replaced by the parts. */
+  function prepare() {
+    const [log, source] = [openLog({ ...small, lanes: 3 }), new Rig(small)];
+    grow(log.rig, TYPE_SET, 'key', [0, 300]);
+    source.nowMs += 1000;
+    grow(source, TYPE_SET, 'key', [1000, 1600]);
+    return { log, parts: [...partsOf(source, 'key')] };
+  }
+
+  test.each(TYPES)('of the type %d survives compactions between its edits', async (type) => {
+    const log = openLog(small, { fileBytes: 30_000 });
+    const compactor = inlineCompactor(log, { fileBytes: 30_000 });
+    for (let round = 0; round < 6; round++) {
+      grow(log.rig, type, 'key', [200 * round, 200 * round + 200]);
+      await expectRestored(log);
+      expect(await compactor.compact()).toBe(true);
+    }
+    await expectRestored(log);
+  });
+
+  test('has its old value after a crash between two parts', async () => {
+    const { log, parts } = prepare();
+    const old = fingerprintOf(log.rig, 'key');
+    for (const part of parts) {
+      expect(fingerprintOf((await restart(log, small)).rig, 'key')).toBe(old);
+      mergeAll(log.rig, [part]);
+    }
+    expect(fingerprintOf(log.rig, 'key')).not.toBe(old);
+    await expectRestored(log);
+  });
+
+  test('is restored from parts that two threads have logged out of order', async () => {
+    const { log, parts } = prepare();
+    for (const [n, part] of parts.entries()) mergeAll(log.rigs[(n + 1) % 2] as Rig, [part]);
+    add(log.rig, 'key', 'later');
+    await expectRestored(log);
+  });
+
+  test('keeps compaction from dropping its first parts while it arrives', async () => {
+    const { log, parts } = prepare();
+    const compactor = inlineCompactor(log, {});
+    mergeAll(log.rig, parts.slice(0, 2));
+    log.writer.commit();
+    expect(await compactor.compact()).toBe(false);
+    mergeAll(log.rig, parts.slice(2));
+    for (let round = 0; round < 3; round++) {
+      await expectRestored(log);
+      expect(await compactor.compact()).toBe(true);
+    }
   });
 });

@@ -77,8 +77,8 @@ test('native requests touch, replace and delete a collection, but nothing else',
 
 test('a failed command changes nothing, and the others of its call still run', async () => {
   const f = await Fixture.start();
-  const large = 'x'.repeat(0.6 * MIB);
-  f.run(call(['rpush', 'from', large]), call(['rpush', 'to', large]));
+  const large = 'x'.repeat(MIB - 10);
+  f.run(call(['rpush', 'from', large]), call('rpush to element'));
   expect(f.run(call('incr n', 'lmove from to left left', 'incr n', 'llen from'))).toEqual([
     `:1 -ERR the value exceeds the size limit of ${MIB} bytes :2 :1`,
   ]);
@@ -89,28 +89,24 @@ test.each([
   ['rpush', [], 'llen'],
   ['sadd', [], 'scard'],
   ['zadd', ['1'], 'zcard'],
-])('%s grows a collection to the size limit and no further', async (name, prefix, length) => {
+])('%s grows a collection beyond the size limit, but no element', async (name, prefix, length) => {
   const f = await Fixture.start();
   const add = (id: string, bytes: number): string[] => {
     const args = prefix.map((word) => (word === 'f' ? id : word));
     return f.run(call([name, 'k', ...args, id.padEnd(bytes, 'x')]));
   };
-  let added = 0;
-  for (let bytes = MIB / 4; bytes >= 4; bytes /= 2) {
-    while (/^:/.test(add(String(added), bytes).join())) added++;
-    expect(add(String(added), bytes)).toEqual([
-      `-ERR the value exceeds the size limit of ${MIB} bytes`,
-    ]);
-    expect(f.run(call(`${length} k`))).toEqual([`:${added}`]);
-  }
+  for (let n = 0; n < 5; n++) add(String(n), MIB / 4);
+  expect(add('5', MIB)).toEqual([`-ERR the value exceeds the size limit of ${MIB} bytes`]);
   const encoding = { hset: wire.TYPE_HASH, rpush: wire.TYPE_LIST, sadd: wire.TYPE_SET }[name];
   f.pipeline.submit(
     f.client,
     frameOf({ ...get(0, 'k'), encoding: encoding ?? wire.TYPE_SORTED_SET }),
   );
   f.timers.runUntilIdle();
-  expect(f.client.responses.pop()?.body.length).toBeGreaterThan(MIB - 16);
-  expect(f.run(call('rename k other', `${length} other`))).toEqual([`+OK :${added}`]);
+  expect(f.client.responses.pop()?.status).toBe(STATUS.TOO_LARGE);
+  expect(f.run(call('rename k other', `${length} k`))).toEqual([
+    `-ERR the collection exceeds the size limit for a copy of ${MIB} bytes :5`,
+  ]);
 });
 
 test('a call runs only if its watched keys are unchanged', async () => {

@@ -127,14 +127,15 @@ test('SPOP removes exactly the members that it returns', async () => {
 
 test('a failed command leaves the earlier changes of its call', async () => {
   const { f } = await start('list');
-  f.run(call(['rpush', 'full', 'x'.repeat(MIB - 10)]));
-  expect(f.run(call('lpush k new', 'lmove k full left left', 'rpop k'), call('llen k'))).toEqual([
+  f.run(call('rpush packed element'));
+  const push = ['lpush', 'k', 'x'.repeat(MIB - 10)];
+  expect(f.run(call(push, 'lmove k packed left left', 'rpop k'), call('llen k'))).toEqual([
     `:1001 -ERR the value exceeds the size limit of ${MIB} bytes $11 element:999`,
     ':1000',
   ]);
 });
 
-test('a tree grows to the size limit and no further', async () => {
+test('a tree grows to its share of the arena and no further', async () => {
   const { f, drain } = await start('list');
   const push = (): string => {
     drain();
@@ -142,8 +143,9 @@ test('a tree grows to the size limit and no further', async () => {
   };
   let pushed = 0;
   while (push().startsWith(':')) pushed++;
-  expect(push()).toMatch(/^-ERR the value exceeds/);
-  expect([pushed, f.run(call('llen k'))]).toEqual([103, [':1103']]);
+  expect(push()).toBe('NO_SPACE');
+  expect(pushed * 10_000).toBeGreaterThan(1.5 * MIB);
+  expect(f.run(call('llen k'))).toEqual([`:${ELEMENTS + pushed}`]);
 });
 
 test('an edit and an expiry are changes for WATCH, and are listed for tracking', async () => {

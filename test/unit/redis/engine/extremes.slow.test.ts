@@ -98,7 +98,7 @@ describe.each([1, 3])('the engine on %i arenas', (arenas) => {
       expect(call(['RPUSH', 'from', element], AMPLE_WORK, MODE.EXCLUSIVE)).toBe(':1\r\n');
       const move = ['RPOPLPUSH', 'from', `list ${key}`];
       expect(call(move, AMPLE_WORK, MODE.EXCLUSIVE)).toContain(element);
-      expect(call(['RPUSH', `list ${key}`, element])).toMatch(/^-ERR the value exceeds/);
+      expect(call(['RPUSH', `list ${key}`, `${element}x`])).toMatch(/^-ERR the value exceeds/);
     }
     const bitOp = ['BITOP', 'ONE', 'e', 'a', 'b', 'c'];
     expect(call(bitOp.with(1, 'AND'), AMPLE_WORK, MODE.EXCLUSIVE)).toBe(`:${VALUE_BYTES}\r\n`);

@@ -273,8 +273,9 @@ it("an error of a script's second key leaves the earlier replies of its batch in
   const script = "EVAL return(redis.pcall('rpoplpush',KEYS[1],KEYS[2])) 2";
   await send(`${script} a b`);
   for (let n = 0; n < 12; n++) {
-    await send(`RPUSH from${n} ${LONG}`, `RPUSH full${n} ${'x'.repeat(MAX_VALUE_BYTES - 100)}`);
-    const replies = await send('ECHO before', `${script} from${n} full${n}`, `LLEN from${n}`);
+    // A small list is stored whole, so it cannot exceed the limit in one step.
+    await send(`RPUSH to${n} ${LONG}`, `RPUSH from${n} ${'x'.repeat(MAX_VALUE_BYTES - 100)}`);
+    const replies = await send('ECHO before', `${script} from${n} to${n}`, `LLEN from${n}`);
     expect(replies).toEqual(['$6 before', expect.stringMatching(/^-ERR .*size limit/), ':1']);
   }
 });

@@ -5,6 +5,9 @@ import {
   type RollbackDeps,
   rollBackDivergentWrites,
 } from '../../../../../src/cluster/repair/rejoin/rollback.js';
+import { TYPE_LIST } from '../../../../../src/protocol/wire.js';
+import { describeKey } from '../../../../support/edits.js';
+import { grow } from '../../../../support/parts.js';
 import { FIRST_VERSION, resultOf, TestReplica } from '../../../../support/testReplica.js';
 
 /** The former primary `a`, the new primary `b`, and the replica `c`. */
@@ -81,4 +84,13 @@ test("copies the primary's absolute expiry, whatever the clocks", async () => {
   a.rig.set('key', 'own');
   expect(await rollBack()).toEqual({ complete: true, rolledBack: 1 });
   expect(a.expiryOf('key')).toBe(b.expiryOf('key'));
+});
+
+test("copies the primary's list in parts if it exceeds the largest value", async () => {
+  const { a, b, rollBack } = threeNodes();
+  grow(b.rig, TYPE_LIST, 'key', [0, 1200], 1000);
+  a.rig.nowMs += 300;
+  a.rig.set('key', 'own');
+  expect(await rollBack()).toEqual({ complete: true, rolledBack: 1 });
+  expect(describeKey(a.rig, 'key')?.count).toBe(1200);
 });
