@@ -257,9 +257,9 @@ export class Arena {
   get hasEvicted(): boolean {
     this.#checkFeeds();
     const at = this.headerWord('H_WATERMARKS_AT')[0];
-    const words = new Int32Array(this.handle.memory.buffer, at, 2 * SLOTS);
-    for (let n = 0; n < words.length; n++) if (words[n] !== 0) return true;
-    return false;
+    const bytes = new Uint8Array(this.handle.memory.buffer, at, 8 * SLOTS);
+    // A transfer asks for each page. All bytes are equal if each equals the next.
+    return bytes[0] !== 0 || Buffer.compare(bytes.subarray(1), bytes.subarray(0, -1)) !== 0;
   }
 
   /** Makes later clears cover `version`, which exists elsewhere. */

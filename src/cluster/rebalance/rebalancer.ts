@@ -59,7 +59,7 @@ export interface RebalancerDeps extends Pick<NodeContext, 'clock' | 'timers' | '
   readonly bytesPerSecond: number;
 }
 
-const TICK_MS = 500;
+const TICK_MS = 200;
 const RETRY_DELAY_MS = 2_000;
 const RPC_TIMEOUT_MS = 2_000;
 const COMPLETE = 1 << 0;

@@ -33,7 +33,10 @@ import type { TransferStep } from './transfer.js';
 import { TransferProgress } from './transferProgress.js';
 
 export interface RepairOperationsDeps extends Omit<NodeContext, 'random'> {
-  readonly store: Pick<Store, 'arenas' | 'takeCheckpoint' | 'hasEvicted' | 'canQuotaRefuse'>;
+  readonly store: Pick<
+    Store,
+    'arenas' | 'stats' | 'takeCheckpoint' | 'hasEvicted' | 'canQuotaRefuse'
+  >;
   readonly sendLocalBatch: SendBatch;
   /** While this is true, the store would reject a peer's older keys, so none are fetched. */
   readonly hasLocalClears?: () => boolean;

@@ -7,7 +7,7 @@ import type { HashTreeCache } from './hashTreeCache.js';
 import type { RepairKind, RepairRequest, RepairResponse } from './repairMessage.js';
 
 export interface RepairHandlerDeps extends Pick<NodeContext, 'clock' | 'view' | 'progress'> {
-  readonly store: Pick<Store, 'takeCheckpoint'>;
+  readonly store: Pick<Store, 'stats' | 'takeCheckpoint'>;
   readonly trees: HashTreeCache;
   readonly checkpoints: Pick<Checkpoints, 'of'>;
   /** Called when a peer asks this node to repair from it. */
@@ -29,6 +29,7 @@ export function handleRepairRequest(
 ): RepairResponse<RepairKind> {
   if (request.kind === 'deletionHorizon') return Math.floor(deps.deletionHorizonMs());
   if (request.kind === 'clearVersion') return deps.clearVersions();
+  if (request.kind === 'keyCount') return Math.max(0, deps.store.stats().items);
   if (request.kind === 'repair') {
     deps.onRepairRequested(from);
     return {};

@@ -48,6 +48,7 @@ const REQUESTS = {
   repair: field.struct({}),
   deletionHorizon: field.struct({}),
   clearVersion: field.struct({}),
+  keyCount: field.struct({}),
 };
 
 const RESULTS = {
@@ -68,6 +69,8 @@ const RESULTS = {
   deletionHorizon: field.count,
   /** The latest CLEAR of each target; 0 if none. */
   clearVersion: field.list(field.u8, version),
+  /** Of the whole store. */
+  keyCount: field.count,
 };
 
 export const KINDS = Object.keys(REQUESTS);

@@ -4,6 +4,7 @@
  * own session for the other direction.
  *
  *   missed clears ─┬ with a checkpoint ─▶ the peer's changes since then
+ *                  ├ nearly empty ─▶ all keys
  *                  └ without ─▶ compare hash trees ─▶ the changes since the peer's tree
  *                                                  ─▶ the keys of the leaves that differ
  *
@@ -16,6 +17,7 @@ import { attempt, interrupt, pause, type Task } from '../../base/task.js';
 import { versionTimeMs } from '../../base/versionTime.js';
 import { ask, type Selection, selectsNothing } from '../../pipeline/walk.js';
 import { DIGEST_LEAVES } from '../../store/geometry.js';
+import type { Store } from '../../store/store.js';
 import { isMerged, replicatedClearRequest } from '../replication/replicaRequests.js';
 import type { StoreLink } from './batches.js';
 import { equalLeaves, type HashTree, leafBitsFor, TreeDifference } from './hashTree.js';
@@ -39,6 +41,7 @@ export interface RepairSessionDeps extends TransferDeps {
   readonly target: StoreLink;
   readonly client: Pick<RepairClient, 'request' | 'topology'>;
   readonly trees: HashTreeCache;
+  readonly store: Pick<Store, 'hasEvicted' | 'stats'>;
 }
 
 export interface RepairSessionOptions
@@ -82,6 +85,8 @@ const MAX_ATTEMPTS = 4;
 const POLL_MS = { min: 4, max: 100 };
 /** A periodic session leaves this many leaves to the next, if live writes explain them all. */
 const MAX_SKIPPED_LEAVES = DIGEST_LEAVES / 16;
+/** With fewer of a peer's keys, its tree would cost a walk only to show that all leaves differ. */
+const NEARLY_EMPTY_SHARE = 1 / 16;
 /** The highest share of a session that is not complete. */
 const MAX_SHARE = 0.999;
 
@@ -117,7 +122,8 @@ export class RepairSession {
     if (selectsNothing(selection)) return;
     if (checkpoint !== undefined)
       yield* this.#pull({ selection: { ...selection, changedSince: checkpoint } });
-    if (checkpoint === undefined || this.#isPeriodic) yield* this.#repairByTrees();
+    if (checkpoint === undefined && (yield* this.#isNearlyEmpty())) yield* this.#pullAll();
+    else if (checkpoint === undefined || this.#isPeriodic) yield* this.#repairByTrees();
     // The copies may have displaced keys in use. A store that evicts nothing has lost none.
     if (keysInUse === 'all' && this.#deps.store.hasEvicted) yield* this.#pullKeysInUse(selection);
     else if (checkpoint !== undefined)
@@ -137,6 +143,18 @@ export class RepairSession {
       else if (!isMerged(yield* ask(target.send, replicatedClearRequest(clearTarget, version))))
         interrupt();
     }
+  }
+
+  *#isNearlyEmpty(): Task<boolean> {
+    const peerKeys = yield* this.#request({ kind: 'keyCount' });
+    return this.#deps.store.stats().items < NEARLY_EMPTY_SHARE * peerKeys;
+  }
+
+  *#pullAll(): Task {
+    const { selection } = this.#options;
+    const { cursor } = this.report;
+    if (cursor === 0n) yield* this.#pullKeysInUse(selection, true);
+    yield* this.#pull({ selection, expectsMissing: true, cursor });
   }
 
   *#repairByTrees(): Task {
