@@ -89,6 +89,11 @@ export abstract class Session {
   heldBytes = 0;
   /** Bytes reserved for requests that wait for other nodes. */
   forwardedBytes = 0;
+  /**
+   * Set by `directAccess`: earlier requests hold their keys after a change of the routes. Later ones
+   * for such a key would take a round trip each, and a full pipeline would never get out of that.
+   */
+  shouldDrain = false;
   /** How often its queued requests have been routed again. */
   reroutes = 0;
   /** Bytes of frames that the coordinator holds until those requests have finished. */

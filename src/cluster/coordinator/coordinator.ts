@@ -209,6 +209,7 @@ export class Coordinator implements Stage {
   /** Makes the same decisions as `request`, for a session with `routesToMaster`. */
   directAccess(session: Session, nowMs: number): number {
     const { view, progress, store, defaultLevel } = this.#deps;
+    session.shouldDrain = false;
     if (this.#isBeforeJoin || this.#blocked.has(session)) return DIRECT.none;
     const isAlone = !this.#hasPeers && this.#hasNoWaitingRequests();
     if (isAlone && !progress.replicaState.isUnconfirmed) return DIRECT.all;
@@ -220,7 +221,9 @@ export class Coordinator implements Stage {
     // After a change of the routes, `beginFrame` locks the keys of the session's relayed requests.
     if (session.forwardedBytes > 0) this.#relay.beginFrame(session);
     else this.#relay.routes.refresh();
-    return this.#dispatcher.holdsKeys(session) ? DIRECT.none : DIRECT.all;
+    if (!this.#dispatcher.holdsKeys(session)) return DIRECT.all;
+    session.shouldDrain = view.isSettled;
+    return DIRECT.none;
   }
 
   directAccessTo(session: Session, key: Uint8Array): number {

@@ -53,7 +53,9 @@ export class DirectAccess implements ServeOptions {
 
   /** Whether commands could all run directly once the session's earlier requests have run. */
   get awaitsRequests(): boolean {
-    return this.#access === DIRECT.all && this.#client.session.hasUnexecutedFrames;
+    const { session, replies } = this.#client;
+    if (session.shouldDrain && replies.length > 0) return true;
+    return this.#access === DIRECT.all && session.hasUnexecutedFrames;
   }
 
   /** Starts a run of commands. The session has no requests that are not submitted. */
