@@ -38,7 +38,7 @@ export async function openStore(
 ): Promise<DurableStore> {
   const folder = config.dataDir;
   if (folder === undefined) {
-    const store = Store.create(storeOptions(config, threads));
+    const store = createStore(config, storeOptions(config, threads));
     return { store, dataLog: undefined, loadingServer: undefined };
   }
   // Imported lazily, so that a node without a data directory pays nothing for it.
@@ -66,7 +66,7 @@ export async function openStore(
     jobs = await openJobs(loaders, { secrets: keys.secrets });
     const loaderLanes = Array.from({ length: loaders }, (_, n) => n + 1);
     // Recovers the store from the data log, then starts logging its writes.
-    const { store } = await dataLog.recover(() => Store.create(options), jobs, loaderLanes);
+    const { store } = await dataLog.recover(() => createStore(config, options), jobs, loaderLanes);
     await dataLog.start(store, { jobs, lane: lanes - 1, tierLane: options.tier && lanes });
     return { store, dataLog, raftStorage, loadingServer };
   } catch (error) {
@@ -75,4 +75,12 @@ export async function openStore(
     await dataLog.close();
     throw error;
   }
+}
+
+function createStore({ cluster }: Config, options: Parameters<typeof Store.create>[0]): Store {
+  const store = Store.create(options);
+  // A member gets its share of the load at once. A single node stays small while it is empty.
+  if (cluster.join.length > 0 || cluster.joinFile || cluster.discovery || cluster.expectsPeers)
+    for (const arena of store.arenas) arena.prefaultTable();
+  return store;
 }

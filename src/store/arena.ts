@@ -20,7 +20,7 @@ import {
   type GeometryOptions,
   workspacesAt,
 } from './geometry.js';
-import { adviseHugePages } from './hugePages.js';
+import { adviseHugePages, prefault } from './hugePages.js';
 import { Lane } from './lane.js';
 import { NoticeBuffer } from './readNotices.js';
 import { type ArenaStats, readStats } from './stats.js';
@@ -251,6 +251,13 @@ export class Arena {
     this.#checkFeeds();
     const at = this.#core.functions.digestsAt() >>> 0;
     return new Int32Array(this.handle.memory.buffer, at, DIGEST_WORDS * DIGEST_LEAVES);
+  }
+
+  /** The first few hundred keys touch all huge pages of the table, and a fault can take 5 ms. */
+  prefaultTable(): void {
+    const [at = 0] = this.headerWord('H_TABLE_AT');
+    const [buckets = 0] = this.headerWord('H_TABLE_BUCKETS');
+    prefault(this.handle.memory, at, buckets * this.constant('BUCKET_BYTES'));
   }
 
   /** See `Store.hasEvicted`. */

@@ -10,6 +10,7 @@ import { loadNativeFunction } from '../base/ffi.js';
 import type { WasmMemory } from './wasm.js';
 
 const MADV_HUGEPAGE = 14;
+const HUGE_PAGE_BYTES = 2 * 1024 * 1024;
 
 /** Smaller memories mostly fit in the TLB anyway. */
 const MIN_BYTES = 64 * 1024 * 1024;
@@ -22,4 +23,10 @@ export function adviseHugePages({ buffer }: WasmMemory, bytes = buffer.byteLengt
   if (process.platform !== 'linux' || bytes < MIN_BYTES) return false;
   const madvise = loadNativeFunction('int madvise(void *at, size_t bytes, int advice)');
   return madvise?.(new Uint8Array(buffer), bytes, MADV_HUGEPAGE) === 0;
+}
+
+/** Makes each huge page of `[at, at + bytes)` resident, without changing it. */
+export function prefault({ buffer }: WasmMemory, at: number, bytes: number): void {
+  const memory = new Uint8Array(buffer, at, bytes);
+  for (let n = 0; n < bytes; n += HUGE_PAGE_BYTES) Atomics.or(memory, n, 0);
 }
