@@ -1,12 +1,12 @@
 /** Starts a node that has the process to itself, and so may change the process's settings. */
 import { Module } from 'node:module';
-import { lowerCompilerPriority } from './base/threadPriority.js';
 import { setV8Flags } from './cli/v8Flags.js';
 import type { Config } from './config/config.js';
 import { isMemoryShort } from './config/processBudget.js';
 import { enableGarbagePacing } from './node/garbagePacer.js';
 import { releaseFreeMemory, releaseLargeBuffers } from './node/mallocOptions.js';
 import { type Node, startNode } from './node/node.js';
+import { lowerCompilerPriority } from './node/threadPriority.js';
 
 /** Worker threads use the compile cache that `main.ts` enabled only if the environment names it. */
 function shareCompileCache(): void {

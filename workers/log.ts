@@ -3,7 +3,7 @@ import { getPriority } from 'node:os';
 import { parentPort, receiveMessageOnPort, workerData } from 'node:worker_threads';
 import { systemClock } from '../src/base/clock.js';
 import { systemRandom } from '../src/base/random.js';
-import { trySetPriority } from '../src/base/threadPriority.js';
+import { trySetPriority } from '../src/node/threadPriority.js';
 import { encryptedDevice } from '../src/persistence/disk/device.js';
 import { watchedDevice } from '../src/persistence/disk/diskWatchdog.js';
 import { DataKeys } from '../src/persistence/disk/encryption.js';
