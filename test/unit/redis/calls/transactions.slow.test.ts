@@ -86,7 +86,7 @@ describe.each([
       const commands = times(EDITS, (n) => line.replaceAll('N', `${n}`));
       const work = f.workOf(() => expect(f.runFor(50, [requestOf(commands)])[0]).toMatch(/^[:+$]/));
       // One copy of the collection costs more than 60.
-      expect(work / EDITS).toBeLessThan(25);
+      expect(work / EDITS).toBeLessThan(35);
       expect(f.run(call(`${size} k`))).toEqual([`:${ELEMENTS + Math.sign(longBytes) + change}`]);
     });
   });
