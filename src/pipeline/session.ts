@@ -90,8 +90,8 @@ export abstract class Session {
   /** Bytes reserved for requests that wait for other nodes. */
   forwardedBytes = 0;
   /**
-   * Set by `directAccess`: earlier requests hold their keys after a change of the routes. Later ones
-   * for such a key would take a round trip each, and a full pipeline would never get out of that.
+   * Set by `directAccess`: earlier requests hold their keys after a change of the routes. Later
+   * ones for such a key would take a round trip each, for as long as the pipeline stays full.
    */
   shouldDrain = false;
   /** How often its queued requests have been routed again. */
