@@ -15,6 +15,7 @@ const FS_ALLOWED = new RegExp(
   `^src/(${[
     'base/(invariant|packageRoot)',
     'config/readFile',
+    'node/threadPriority',
     'node/logging/(file|stdout)Sink',
     'persistence/disk/(device|asyncDevice|appendFile|writeBehind|\\w*[lL]ock)',
     'server/http/consoleFiles',
