@@ -29,7 +29,6 @@ export function handleRepairRequest(
 ): RepairResponse<RepairKind> {
   if (request.kind === 'deletionHorizon') return Math.floor(deps.deletionHorizonMs());
   if (request.kind === 'clearVersion') return deps.clearVersions();
-  if (request.kind === 'keyCount') return Math.max(0, deps.store.stats().items);
   if (request.kind === 'repair') {
     deps.onRepairRequested(from);
     return {};
@@ -38,6 +37,7 @@ export function handleRepairRequest(
   const { replicaState, runId } = deps.progress;
   if (request.cluster !== cluster || request.topologyVersion !== version) return 'rejected';
   if (replicaState.isGraceExceeded) return 'rejected';
+  if (request.kind === 'keyCount') return Math.max(0, deps.store.stats().items);
   if (request.kind === 'status') {
     return {
       run: runId,

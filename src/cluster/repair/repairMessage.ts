@@ -48,7 +48,7 @@ const REQUESTS = {
   repair: field.struct({}),
   deletionHorizon: field.struct({}),
   clearVersion: field.struct({}),
-  keyCount: field.struct({}),
+  keyCount: field.struct(topology),
 };
 
 const RESULTS = {

@@ -146,7 +146,7 @@ export class RepairSession {
   }
 
   *#isNearlyEmpty(): Task<boolean> {
-    const peerKeys = yield* this.#request({ kind: 'keyCount' });
+    const peerKeys = yield* this.#request({ kind: 'keyCount', ...this.#topology });
     return this.#deps.store.stats().items < NEARLY_EMPTY_SHARE * peerKeys;
   }
 

@@ -219,6 +219,7 @@ export const CLUSTER_FORMATS: readonly Format[] = [
       repair: { kind: 'repair' },
       deletionHorizon: { kind: 'deletionHorizon' },
       clearVersion: { kind: 'clearVersion' },
+      keyCount: { kind: 'keyCount', cluster: CLUSTER, topologyVersion: 7 },
     }),
   },
   {
