@@ -50,9 +50,13 @@ const TICK_MS = { steppingDown: 10, rejoining: 50, idle: 500 };
 const RETRY_DELAY_MS = 1_000;
 /** A node that steps down waits no longer for its writes to arrive, since its keys wait too. */
 const DELIVERY_TIMEOUT_MS = 10_000;
+/** A slower hand-over may not end before the shutdown, which would lose the writes taken since. */
+const SERVING_MS = 300;
 
 export const NO_HANDOVER_MESSAGE =
   'keys changed their master without a hand-over; recent writes at level one may be lost';
+const HANDOVER_TIMEOUT_MESSAGE =
+  'the hand-over exceeded --drain-timeout; recent writes at level one may be lost';
 
 /** Whether catch-up progress stays valid: the change at most put other members back in sync. */
 function preservesCatchUp(before: Topology | undefined, after: Topology | undefined): boolean {
@@ -126,7 +130,10 @@ export class Failover {
    * if they can, or after `timeoutMs`.
    */
   stepDown(timeoutMs: number, done: () => void): void {
-    const timeout = this.#deps.timers.after(timeoutMs, () => this.#onSteppedDown?.());
+    const timeout = this.#deps.timers.after(timeoutMs, () => {
+      this.#deps.log.warn({ timeoutMs }, HANDOVER_TIMEOUT_MESSAGE);
+      this.#onSteppedDown?.();
+    });
     this.#isStopping = true;
     this.#onSteppedDown = () => {
       timeout.cancel();
@@ -167,7 +174,8 @@ export class Failover {
     const stepsDown = view.isMember && !isDemoted && this.#shouldStepDown();
     const nowMs = clock.monotonicMs();
     this.#steppingDownSinceMs = stepsDown ? (this.#steppingDownSinceMs ?? nowMs) : undefined;
-    handover.setOwnState(this.#isStopping, stepsDown && !this.#servesUntilDemoted);
+    const isSlow = nowMs - (this.#steppingDownSinceMs ?? nowMs) >= SERVING_MS;
+    handover.setOwnState(this.#isStopping, stepsDown && (isSlow || !this.#servesUntilDemoted));
     if (stepsDown || this.#onSteppedDown) this.#schedule(TICK_MS.steppingDown);
     else if (view.hasPeers || isDemoted)
       this.#schedule(isDemoted || !view.hasRejoined ? TICK_MS.rejoining : TICK_MS.idle);

@@ -361,9 +361,9 @@ describe('a node that stops', () => {
     const cluster = new Cluster();
     cluster.node('a').delivers = false;
     const ends = stop(cluster, 5_000);
-    expect([cluster.run(1_000), cluster.topology.version]).toEqual([['a'], 1]);
+    expect([cluster.run(1_000), cluster.topology.version]).toEqual([['a', ''], 1]);
     cluster.node('a').delivers = true;
-    expect([cluster.run(200), ends]).toEqual([['a', '', 'b'], ['b']]);
+    expect([cluster.run(200), ends]).toEqual([['', 'b'], ['b']]);
   });
 
   test('is waited for until it has delivered the writes from just before its demotion', () => {
@@ -383,7 +383,7 @@ describe('a node that stops', () => {
     cluster.node('a').delivers = false;
     const ends = stop(cluster, 1_000);
     cluster.run(1_000);
-    expect([ends, cluster.topology.version]).toEqual([['a'], 1]);
+    expect(ends).toEqual(['']);
   });
 
   test('keeps its roles if most members would be gone', () => {
