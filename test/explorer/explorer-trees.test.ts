@@ -36,7 +36,7 @@ const BUGS: readonly Bug[] = [
   {
     name: 'a published branch is changed in place',
     file: 'collection/path.ts',
-    patch: ['isNewNode(branch);', '(PLANTED || isNewNode(branch));'],
+    patch: ['isNewNode(branch)', '(PLANTED || $&)'],
     scenario: WRITERS,
   },
   {
