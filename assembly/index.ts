@@ -62,7 +62,7 @@ export {
 export {
   HEAD_LENGTH, HEAD_COUNT, HEAD_ROOT, HEAD_SCORE_ROOT, HEAD_DIGEST, HEAD_BASE_VERSION,
   HEAD_NODE_BYTES, HEAD_CHUNK_ROOT, HEAD_NEXT_REMOVED, NODE_ENTRIES, NODE_LEVEL, NODE_FLAGS,
-  NODE_HEADER_BYTES, NODE_DEAD, NODE_OF_LIST,
+  NODE_HEADER_BYTES, NODE_DEAD, NODE_OF_LIST, DRAFT_BYTES,
 } from "./memory/treeNode";
 export { highestVersion, versionOfClear } from "./memory/version";
 export { beginDurableBatch, endDurableBatch, setApplyingBatch } from "./table/consistentCut";

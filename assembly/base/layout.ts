@@ -160,6 +160,8 @@ export const H_CHANGE_TIME: u32 = 788;
 /** `removedTrees.ts`: the lane that frees plus 1, and the stack, a u64. Read once per batch. */
 export const H_FREEING_LANE: u32 = 3984;
 export const H_REMOVED_TREES: u32 = 3992;
+/** A u64: see `lostBuilds.ts`. */
+export const H_LOST_BUILDS: u32 = 4000;
 /** A u64: see `masterLease.ts`. */
 export const H_MASTER_LEASE: u32 = 816;
 /** A bit for each lane that has waiters, in a u64, and their next ticket: see `waiters.ts`. */

@@ -5,7 +5,8 @@
  *
  *   part   0 series u64 | 8 number of elements in the earlier parts u32 | 12 a packed value
  *
- * A key has one draft, which takes the parts of one series in their order.
+ * A key has one draft, which takes the parts of one series in their order. While no parts are
+ * arriving, `stepwiseBuild.ts` may use it.
  */
 import {
   H_HAS_TREES, L_COMMITTED_DRAFT, L_TEXT, laneAt, packedBytesMax, valueBytesMax,
@@ -25,7 +26,8 @@ import { buildItem, discardPending } from "../memory/pendingItem";
 import { isPersistent, storedValueCharge, usesQuota, valueCharge } from "../memory/quota";
 import { retireTree } from "../memory/removedTrees";
 import {
-  DRAFT_BYTES, DRAFT_SERIES, HEAD_BASE_VERSION, HEAD_BYTES, HEAD_LENGTH, HEAD_SEEN, headNodeBytes,
+  DRAFT_BYTES, DRAFT_OFFSET, DRAFT_SERIES, HEAD_BASE_VERSION, HEAD_BYTES, HEAD_LENGTH, HEAD_SEEN,
+  headNodeBytes, isBuildDraft,
 } from "../memory/treeNode";
 import { nowMs, versionAfter } from "../memory/version";
 import { isApplyingBatch } from "../table/consistentCut";
@@ -81,12 +83,16 @@ export function hasLiveDraft(): bool {
   return draft != 0 && isAlive(draft);
 }
 
+export function hasDraftOfParts(): bool {
+  return hasLiveDraft() && !isBuildDraft(draft);
+}
+
 export function isDraftInUse(): bool {
-  return hasLiveDraft() && itemExpiryMs(draft) + DRAFT_IDLE_MS > nowMs + DRAFT_TTL_MS;
+  return hasDraftOfParts() && itemExpiryMs(draft) + DRAFT_IDLE_MS > nowMs + DRAFT_TTL_MS;
 }
 
 export function isDraftOf(series: u64, type: u32): bool {
-  if (!hasLiveDraft() || itemKind(draft) != type) return false;
+  if (!hasDraftOfParts() || itemKind(draft) != type) return false;
   return load<u64>(itemInlineAt(draft), DRAFT_SERIES) == series;
 }
 
@@ -103,13 +109,19 @@ export function beginDraft(series: u64, type: u32, version: u64): u32 {
     return CONFLICT;
   }
   if (!fitsAsTree(type, keyLength, 0, 0)) return REFUSED | STATUS_NO_SPACE;
+  return insertDraft(series, type, version, nowMs + DRAFT_TTL_MS, 0);
+}
+
+/** Like `beginDraft`, if the last lookup was a `findDraft` that found none. */
+export function insertDraft(series: u64, type: u32, version: u64, expiryMs: u64, offset: u32): u32 {
   atomic.store<u32>(H_HAS_TREES, 1);
   const at = laneAt + L_TEXT;
   memory.fill(at, 0, DRAFT_BYTES);
   store<u32>(at, PACKED_HEADER_BYTES, HEAD_LENGTH);
   store<u64>(at, series, DRAFT_SERIES);
+  store<u32>(at, offset, DRAFT_OFFSET);
   const head = buildItem(
-    poolForNew(draftHash(hash)), version, nowMs + DRAFT_TTL_MS, ITEM_TREE | ITEM_MERGED, true,
+    poolForNew(draftHash(hash)), version, expiryMs, ITEM_TREE | ITEM_MERGED, true,
     keyAt, keyLength, at, DRAFT_BYTES, type, initialPolicyState(),
   );
   if (head == 0) return NO_MEMORY;
@@ -162,21 +174,31 @@ function checkGrowth(isMerge: bool): u32 {
   return checkQuota(itemDatabase(draft), bytes, 0, isMerge, chargeOfCurrent());
 }
 
-function publishDraft(partAt: u32, partBytes: u32, version: u64): u32 {
+/** `buildHead` for the draft. */
+export function buildDraftHead(version: u64, expiryMs: u64): u32 {
   const policyState = policyStateAfter(draft);
-  const pool = poolAfterEdit(policyState);
-  const head = buildHead(draft, pool, version, nowMs + DRAFT_TTL_MS, ITEM_MERGED, policyState);
+  return buildHead(draft, poolAfterEdit(policyState), version, expiryMs, ITEM_MERGED, policyState);
+}
+
+/** `swapHead` for the draft. */
+export function swapDraft(head: u32): bool {
+  if (!swapHead(draftAt, draftEntry, draftHash(hash), head)) return false;
+  chargeCursor(cursorOfHead, u32(max<i32>(addedBytes, 0)));
+  return true;
+}
+
+function publishDraft(partAt: u32, partBytes: u32, version: u64): u32 {
+  const head = buildDraftHead(version, nowMs + DRAFT_TTL_MS);
   if (head == 0) return deferUpdate();
   if (!preparePart(head, partAt, partBytes)) {
     discardHead(head);
     return NO_MEMORY;
   }
-  if (!swapHead(draftAt, draftEntry, draftHash(hash), head)) {
+  if (!swapDraft(head)) {
     dropRecord();
     return CONFLICT;
   }
   publishRecord();
-  chargeCursor(cursorOfHead, u32(max<i32>(addedBytes, 0)));
   return WRITTEN;
 }
 
@@ -211,7 +233,7 @@ export function commitDraft(version: u64, expiryMs: u64, flags: u32): u32 {
   store<u32>(itemInlineAt(head), 0, HEAD_SEEN);
   const result = publishHead(head);
   if (result != WRITTEN) return result;
-  atomic.store<u32>(laneAt, 0, L_COMMITTED_DRAFT);
+  finishCommit();
   chargeCursor(pool, headNodeBytes(head));
   finishWrite(hash, head, itemKind(head));
   return WRITTEN;
@@ -232,20 +254,29 @@ function publishHead(head: u32): u32 {
     discardPending(head, true);
     return NO_MEMORY;
   }
-  if (!isDraftDetached()) {
-    atomic.store<u32>(laneAt, draft, L_COMMITTED_DRAFT);
-    if (!detachDraft(draftAt, draftEntry)) {
-      atomic.store<u32>(laneAt, 0, L_COMMITTED_DRAFT);
-      abortWrite(head);
-      return CONFLICT;
-    }
+  if (!isDraftDetached() && !takeDraft()) {
+    abortWrite(head);
+    return CONFLICT;
   }
   return install(hash, head, present == 0 ? 0 : entryAt, entryWord);
+}
+
+/** Takes the draft out of the table for a commit. Returns false if its entry has changed. */
+export function takeDraft(): bool {
+  atomic.store<u32>(laneAt, draft, L_COMMITTED_DRAFT);
+  if (detachDraft(draftAt, draftEntry)) return true;
+  finishCommit();
+  return false;
+}
+
+/** Lets cleaners decide about the draft's nodes again. */
+export function finishCommit(): void {
+  atomic.store<u32>(laneAt, 0, L_COMMITTED_DRAFT);
 }
 
 /** Frees a draft that has left the table and has not become the key's value. */
 export function endCommit(): void {
   if (!isDraftDetached()) return;
   retireTree(draft);
-  atomic.store<u32>(laneAt, 0, L_COMMITTED_DRAFT);
+  finishCommit();
 }

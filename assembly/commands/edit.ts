@@ -11,15 +11,18 @@ import { PACKED_HEADER_BYTES } from "../memory/packed";
 import { openOwnStagingArea } from "../memory/stagingArea";
 import { isStub } from "../memory/stub";
 import { clearVersionOf } from "../memory/version";
+import { isApplyingBatch } from "../table/consistentCut";
 import {
-  EDIT_HEADER_BYTES, EDIT_NEW_DIGEST, EDIT_PREVIOUS_DIGEST, EDIT_PREVIOUS_VERSION, recordedDigest,
+  EDIT_HEADER_BYTES, EDIT_NEW_DIGEST, EDIT_PREVIOUS_DIGEST, EDIT_PREVIOUS_VERSION, isFeedEnabled,
+  recordedDigest,
 } from "../table/feed";
 import { collectionDigest, openCollection } from "../collection/collection";
 import { largestOperand, readOperations } from "../collection/operations";
 import { change } from "./change";
 import { OPENED, REFUSED, openCurrent, statusOfResult } from "./collectionAccess";
 import { expiryMs, field, keyAt, keyLength, kind, valueAt, valueLength } from "./request";
-import { DEFERRED, DONE, finishWith, respond, scratchAt } from "./response";
+import { DEFERRED, DONE, UNFINISHED, finishWith, respond, scratchAt } from "./response";
+import { BUILDING, openInSteps } from "./stepwiseBuild";
 import { CONFLICT, NO_MEMORY, WRITTEN, beginWrite, current, lookUp, present } from "./write";
 
 /** Applies an edit record, if the key is in the state that it names. */
@@ -45,15 +48,21 @@ export function mergeEdit(hash: u64): u32 {
     }
     const isPrevious = current != 0 && stored == load<u64>(valueAt, EDIT_PREVIOUS_VERSION)
       && itemKind(current) == kind() && !isStub(current);
-    result = isPrevious ? openCurrent(hash) : REFUSED | STATUS_BEHIND;
+    result = isPrevious ? openPrevious(hash) : REFUSED | STATUS_BEHIND;
     if (result == OPENED) result = applyRecord(hash, version);
   }
   if (result == WRITTEN) return finishWith(COUNTER_MERGE_OK, STATUS_OK);
   if (result == NO_MEMORY) return DEFERRED;
+  if (result == BUILDING) return UNFINISHED;
   const status = statusOfResult(result);
   // The whole value repairs both.
   if (status == STATUS_BEHIND || status == STATUS_CORRUPT) return respondBehind(version);
   return finishWith(COUNTER_MERGE_ERROR, status);
+}
+
+/** Steps take longer, and nobody is served during recovery, which has no feed, or a batch. */
+function openPrevious(hash: u64): u32 {
+  return isFeedEnabled && !isApplyingBatch ? openInSteps(hash) : openCurrent(hash);
 }
 
 function applyRecord(hash: u64, version: u64): u32 {

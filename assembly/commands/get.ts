@@ -19,7 +19,7 @@ import { evictionWatermark } from "../table/evictionWatermark";
 import { entryItem, find, findAtHint, foundAt, foundEntry } from "../table/table";
 import { onHit } from "../policy/policy";
 import { applyUsage } from "../policy/usage";
-import { draft, dropDraft, findDraft, hasLiveDraft } from "./draft";
+import { draft, dropDraft, findDraft, hasDraftOfParts, hasLiveDraft } from "./draft";
 import { valueFingerprint } from "./fingerprint";
 import { queueRead } from "./pendingReads";
 import { field, has, keyAt, keyLength, kind } from "./request";
@@ -103,7 +103,8 @@ function isForParts(): bool {
 /** Whether a series may yet become the key's value. */
 function isArriving(hash: u64): bool {
   for (findDraft(hash, keyAt, keyLength); draft != 0; findDraft(hash, keyAt, keyLength)) {
-    if (hasLiveDraft()) return true;
+    if (hasDraftOfParts()) return true;
+    if (hasLiveDraft()) break;
     // By the clock of another lane, it may not have expired.
     dropDraft();
   }

@@ -28,6 +28,7 @@ import { mergeEdit } from "./edit";
 import { awaitValue } from "./pendingReads";
 import { expiryMs, field, has, keyAt, keyLength, kind, valueAt, valueLength } from "./request";
 import { DEFERRED, finishWith, scratchAt } from "./response";
+import { dropBuild } from "./stepwiseBuild";
 import { writeStub } from "./tier";
 import {
   NO_MEMORY, OVER_QUOTA, WRITTEN, beginWrite, checkFits, current, lookUp, present, write, written,
@@ -42,6 +43,7 @@ export function merge(hash: u64): u32 {
   if (fit != STATUS_OK) return finishWith(COUNTER_MERGE_ERROR, fit);
   const version = field(FLAG_VERSION);
   const tombstone: u32 = has(FLAG_TOMBSTONE) ? ITEM_TOMBSTONE : 0;
+  let mayHaveBuild = isLargeCollection(kind(), valueLength);
   beginWrite();
   while (true) {
     lookUp(hash, keyAt, keyLength);
@@ -55,6 +57,11 @@ export function merge(hash: u64): u32 {
       return has(FLAG_LOCATION) || isApplyingBatch ? respondSuperseded() : awaitValue(present);
     }
     if (present != 0 && !isNewer(version, tombstone, present)) return respondSuperseded();
+    if (mayHaveBuild) {
+      dropBuild(hash, keyAt, keyLength);
+      mayHaveBuild = false;
+      continue;
+    }
     recordIssued(version);
     const result = writeMerged(hash, version, tombstone);
     if (result == NO_MEMORY) return DEFERRED;

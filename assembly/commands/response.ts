@@ -27,6 +27,8 @@ export const DONE: u32 = 0;
 export const DEFERRED: u32 = 1;
 /** Needs a stub's value and queued a read (`pendingReads.ts`). Nothing was changed; retry later. */
 export const ON_DISK: u32 = 2;
+/** Has taken a step of a long task, and changed no value. Retry after other connections. */
+export const UNFINISHED: u32 = 3;
 
 export const MESSAGE_HEADER_BYTES: u32 = 48;
 const MESSAGE_LENGTH: u32 = 4;

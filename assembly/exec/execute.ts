@@ -43,8 +43,8 @@ import {
   flags, keyAt, keyLength, kind, opcodeAt, readRequest, requestSize,
 } from "../commands/request";
 import {
-  DONE as COMMAND_DONE, ON_DISK, closeMessage, currentMessage, openOutbox, outboxFull, requestClose,
-  respondTo, setConnection, takeStatus,
+  DONE as COMMAND_DONE, ON_DISK, UNFINISHED, closeMessage, currentMessage, openOutbox, outboxFull,
+  requestClose, respondTo, setConnection, takeStatus,
 } from "../commands/response";
 import {
   BATCH_SIZE, decodeInto, hashBatch, isMalformed, prefetchBatch, slotAt, slotIndex,
@@ -65,6 +65,8 @@ let cursor: u32 = 0;
 let deferred: bool = false;
 /** Whether that request is waiting for a disk read. */
 let onDisk: bool = false;
+/** Whether it stopped at a request that has taken a step, and so has used memory. */
+let isUnfinished: bool = false;
 /** The epoch that blocked the last `execute` (0 = none), and the time of that call. */
 let waitEpoch: u64 = 0;
 let waitMs: u64 = 0;
@@ -149,6 +151,7 @@ function runBatches(inboxEnd: u32): u32 {
       sealFull();
       continue;
     }
+    if (isUnfinished) cleanIncrementally();
     if (!deferred) return MORE;
     if (onDisk) return WAIT;
     // Cleaning would not help. After MORE the host lets other connections overtake this write.
@@ -185,7 +188,7 @@ function decodeBatch(inboxEnd: u32): u32 {
 function runBatch(n: u32): u32 {
   const end = slotAt(n);
   let slot = slotAt(0);
-  deferred = onDisk = false;
+  deferred = onDisk = isUnfinished = false;
   while (slot != end) {
     if (outboxFull() || pendingReadsFull() || isBudgetSpent()) break;
     const next = runFastPath(slot, end);
@@ -210,7 +213,7 @@ function runFastPath(slot: u32, end: u32): u32 {
   return next;
 }
 
-/** Runs one request; false when it was deferred. */
+/** Runs one request; false when it was deferred or is unfinished. */
 function runSlot(slot: u32): bool {
   const at = load<u32>(slot);
   const frame = load<u32>(slot, SLOT_FRAME);
@@ -231,6 +234,11 @@ function runSlot(slot: u32): bool {
     if (op != OP_GET) stalledSinceMs = 0;
     if (isSummarized(op)) summarizeSlot(op, requestSize(at));
     return true;
+  }
+  if (outcome == UNFINISHED) {
+    stalledSinceMs = 0;
+    isUnfinished = true;
+    return false;
   }
   if (!isStalledTooLong(arrivalMs)) {
     deferred = true;

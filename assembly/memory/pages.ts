@@ -203,11 +203,18 @@ export function fillPages(listAt: u32, from: u32, length: u32): void {
 
 /** Copies the value of the list at `listAt` to `to`. */
 export function readPages(listAt: u32, to: u32): void {
-  const length = load<u32>(listAt);
-  let page = listAt + PAGE_LIST_HEADER;
-  for (let done: u32 = 0; done < length; done += pageBytes) {
-    memory.copy(to + done, load<u32>(page), min<u32>(pageBytes, length - done));
-    page += 4;
+  readPageRange(listAt, 0, load<u32>(listAt), to);
+}
+
+/** Like `readPages`, for `bytes` from `offset` on. */
+export function readPageRange(listAt: u32, offset: u32, bytes: u32, to: u32): void {
+  for (const end = offset + bytes; offset < end;) {
+    const page = load<u32>(listAt + ((offset >> pageShift) << 2), PAGE_LIST_HEADER);
+    const inPage = offset & (pageBytes - 1);
+    const part = min<u32>(pageBytes - inPage, end - offset);
+    memory.copy(to, page + inPage, part);
+    to += part;
+    offset += part;
   }
 }
 

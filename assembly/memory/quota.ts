@@ -32,7 +32,9 @@ import { isTombstone, itemFootprint, statedCount, valueLength } from "./itemStat
 import { isLargeCollection, statedCountAt } from "./packed";
 import { isRecentDelete } from "./recentDeletes";
 import { isStub } from "./stub";
-import { HEAD_BYTES, estimateTreeBytes, headNodeBytes, isDraft, isTree } from "./treeNode";
+import {
+  HEAD_BYTES, estimateTreeBytes, headNodeBytes, isBuildDraft, isDraft, isTree,
+} from "./treeNode";
 
 export const DATABASE_COUNTERS_BYTES: u32 = 32;
 export const DATABASE_BYTES: u32 = 0;
@@ -84,7 +86,7 @@ export function isPersistent(item: u32): bool {
 /**
  * The charge for a value of `length` bytes with `count` elements, whose tree has `nodeBytes` or
  * does not exist. A large collection is charged for its tree in either case, because any read may
- * build that. Only edits can make the nodes exceed their estimate.
+ * build that. Only edits and a build in steps can make the nodes exceed their estimate.
  */
 export function valueCharge(kind: u32, length: u32, count: u32, nodeBytes: u32): i64 {
   if (!isLargeCollection(kind, length)) return length;
@@ -138,14 +140,16 @@ export function chargeOverwrite(old: u32, oldBytes: u32, item: u32, bytes: u32):
 
 /** Like `chargeDatabase`, for an item with any of ITEM_SPECIAL_FLAGS. */
 export function chargeSpecial(item: u32, sign: i32): void {
+  if (isBuildDraft(item)) return;
   if (usesQuota(item)) chargeDatabase(item, itemFootprint(item), sign);
   else if (isStub(item)) add<i32>(countersOf(itemDatabase(item)) + DATABASE_KEYS, sign);
   if (isDraft(item)) add<i32>(countersOf(itemDatabase(item)) + DATABASE_KEYS, -sign);
 }
 
+/** A packed value has been charged for the tree that is built from it. */
 @inline
 export function usesQuota(item: u32): bool {
-  return !isTombstone(item) && !isStub(item);
+  return !isTombstone(item) && !isStub(item) && !isBuildDraft(item);
 }
 
 /** Counts the eviction of an item from memory. */

@@ -41,7 +41,10 @@ export const HEAD_NEXT_REMOVED: u32 = 44;
 export const HEAD_BYTES: u32 = 48;
 /** The head of a draft (`commands/draft.ts`) also has its series u64. */
 export const DRAFT_SERIES: u32 = HEAD_BYTES;
-export const DRAFT_BYTES: u32 = HEAD_BYTES + 8;
+/** The position of `commands/stepwiseBuild.ts`. The offset is 0 in a draft of parts. */
+export const DRAFT_OFFSET: u32 = HEAD_BYTES + 8;
+export const DRAFT_PASS: u32 = HEAD_BYTES + 12;
+export const DRAFT_BYTES: u32 = HEAD_BYTES + 16;
 
 export const NODE_ENTRIES: u32 = 4;
 export const NODE_LEVEL: u32 = 6;
@@ -81,6 +84,12 @@ export function isTree(item: u32): bool {
 @inline
 export function isDraft(item: u32): bool {
   return isTree(item) && itemInlineLength(item) == DRAFT_BYTES;
+}
+
+/** Whether an item is a draft that is being built from its key's packed value. */
+@inline
+export function isBuildDraft(item: u32): bool {
+  return isDraft(item) && load<u32>(itemInlineAt(item), DRAFT_OFFSET) != 0;
 }
 
 /** Whether an item is a tree whose packed value fits in no buffer, and so is copied in parts. */

@@ -373,7 +373,7 @@ export function openContents(type: u32, isWhole: bool): void {
 function buildStored(): void {
   requireTurn(buildCost(length(), statedCount(item)));
   if (isStaging && !isCurrent(entry)) interrupt(OUTCOME_CONFLICT);
-  checkResult(openStored(hash, keyAt, keyLength));
+  checkResult(openStored(hash, keyAt, keyLength, true));
   item = current;
   if (isStaging) entry.item = item;
 }

@@ -47,6 +47,8 @@ export const OUTCOME_STATUS: u32 = 21;
 export const OUTCOME_UNCHANGED: u32 = 22;
 /** A blocking command has found nothing to take, and has had no effect. */
 export const OUTCOME_BLOCKED: u32 = 23;
+/** The command has taken a step in building a tree that it needs, and has had no other effect. */
+export const OUTCOME_BUILDING: u32 = 24;
 
 /** The role grants the category of the command for no key. */
 export const REFUSAL_CATEGORY: u32 = 1;

@@ -21,7 +21,7 @@ import { clearBlockedEpoch } from "../memory/pendingItem";
 import { followQuotas } from "../memory/quota";
 import { allocateBlock, blockBytes, freeBlock, isInStagingArea } from "../memory/stagingArea";
 import { isStub } from "../memory/stub";
-import { HEAD_BYTES } from "../memory/treeNode";
+import { HEAD_BYTES, isTree } from "../memory/treeNode";
 import { floorVersion, readClearVersion } from "../memory/version";
 import { readFeedConsumers } from "../table/feed";
 import { setLookupHint } from "../table/table";
@@ -46,6 +46,7 @@ import { REFUSED, openCurrent, scratchEnd, statusOfResult } from "../commands/co
 import { get } from "../commands/get";
 import { keyAt, keyLength } from "../commands/request";
 import { scratchAt } from "../commands/response";
+import { BUILDING, openInSteps } from "../commands/stepwiseBuild";
 import { CONFLICT, NO_MEMORY, WRITTEN, current, entryAt, lookUp, present } from "../commands/write";
 import {
   allocated, charge, chargeBytes, clearStagingArea, interrupt, refuseWithStatus, requireBudget,
@@ -55,7 +56,9 @@ import {
   findOrAdd, firstRecord, newDictionary, nextRecord, recordHash, recordKeyAt, recordKeyLength,
 } from "./dictionary";
 import { collectionBytesLimit, valueBytesLimit } from "./limits";
-import { OUTCOME_CLEANED, OUTCOME_CONFLICT, OUTCOME_STAGING_FULL, OUTCOME_WAIT } from "./outcome";
+import {
+  OUTCOME_BUILDING, OUTCOME_CLEANED, OUTCOME_CONFLICT, OUTCOME_STAGING_FULL, OUTCOME_WAIT,
+} from "./outcome";
 import { fail, failWithNumber } from "./reply";
 import { W_HAS_BUILT } from "./workspace";
 
@@ -279,13 +282,13 @@ function refresh(entry: Entry): void {
  * result like `change`. The host repeats a transaction that has built a tree and then exceeds its
  * budget, or a user with a small budget could never read the collection.
  */
-export function openStored(hash: u64, keyAt: u32, keyLength: u32): u32 {
+export function openStored(hash: u64, keyAt: u32, keyLength: u32, inSteps: bool = false): u32 {
   const version = currentVersion();
   while (current != 0 && itemVersion(current) == version && !isStub(current)) {
-    const result = openCurrent(hash);
+    const result = inSteps ? openInSteps(hash) : openCurrent(hash);
     if (result != CONFLICT) return result;
-    setWord(W_HAS_BUILT, 1);
     lookUp(hash, keyAt, keyLength);
+    if (current != 0 && isTree(current)) setWord(W_HAS_BUILT, 1);
   }
   return CONFLICT;
 }
@@ -299,6 +302,7 @@ export function checkResult(result: u32): void {
   if (result == WRITTEN) return;
   if (result == CONFLICT) interrupt(OUTCOME_CONFLICT);
   if (result == NO_MEMORY) interrupt(OUTCOME_CLEANED);
+  if (result == BUILDING) interrupt(OUTCOME_BUILDING);
   if (result == (REFUSED | STATUS_CORRUPT)) fail(CORRUPT);
   if (result == (REFUSED | STATUS_TOO_LARGE)) failTooLarge();
   refuseWithStatus(statusOfResult(result));

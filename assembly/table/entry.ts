@@ -19,19 +19,20 @@ import {
   itemState, itemVersion, markUnlinked, segmentOfItem, shortKeyLength, shortValueLength,
 } from "../memory/item";
 import {
-  indirectBytes, isCleared, isExpired, isExpiryTombstone, isIndirect, isPaged, isTombstone,
+  indirectBytes, isAlive, isCleared, isExpired, isExpiryTombstone, isIndirect, isPaged, isTombstone,
 } from "../memory/itemStatus";
 import { chargePool, listSamePages, ownPages, pagedLength, retirePages } from "../memory/pages";
 import { chargeDatabase, chargeOverwrite, chargeSpecial } from "../memory/quota";
 import { retireTree } from "../memory/removedTrees";
 import { POOL_MAIN, addDead, segmentWord, wordPool } from "../memory/segment";
 import { accountStubInsert, accountStubRemove, isStub } from "../memory/stub";
-import { headNodeBytes, isTree, markSeen } from "../memory/treeNode";
+import { headNodeBytes, isBuildDraft, isTree, markSeen } from "../memory/treeNode";
 import { raiseFloor } from "../memory/version";
 import { ENTRY_STAMP, newStamp } from "./changeStamp";
 import { EVENTS_EXPIRED, hasEvents, notifyRemoval } from "./events";
 import { raiseWatermark } from "./evictionWatermark";
 import { countInSlot } from "./keyCounts";
+import { noteLostBuild } from "./lostBuilds";
 import { joinRegion, leaveRegion } from "./regionCounts";
 import { entryItem, entryOf, find, foundEntry, swapEntry } from "./table";
 
@@ -205,6 +206,7 @@ export function dropEntry(at: u32, entry: u64, hash: u64, version: u64): bool {
   if (removed) {
     accountRemove(item, false);
     countInSlot(item, 0);
+    if (retires && isBuildDraft(item) && isAlive(item)) noteLostBuild(draftHash(hash));
   }
   if (retires) setRemoving(0);
   return removed;

@@ -71,7 +71,8 @@ function run(engine: Engine, words: readonly string[], isAlone = true): Cost {
     const micros = 1000 * (performance.now() - startMs);
     engine.end();
     if (outcome === OUTCOME.DONE || outcome === OUTCOME.FAILED) return { micros, units };
-    if (outcome !== OUTCOME.CLEANED) throw new Error(`${words[0]} has the outcome ${outcome}`);
+    if (outcome !== OUTCOME.CLEANED && outcome !== OUTCOME.BUILDING)
+      throw new Error(`${words[0]} has the outcome ${outcome}`);
   }
 }
 

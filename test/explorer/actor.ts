@@ -34,7 +34,7 @@ export type Script<T = void> = Generator<Step, T, void>;
 const padded = (bytes: number): number => (bytes + 7) & -8;
 
 const WORK = 2 ** 30;
-const REPEATED = [OUTCOME.CONFLICT, OUTCOME.CLEANED, OUTCOME.WAIT];
+const REPEATED = [OUTCOME.CONFLICT, OUTCOME.CLEANED, OUTCOME.WAIT, OUTCOME.BUILDING];
 
 /** The response to a read, or to an edit that has written `version`. The cursor is the count. */
 function responseOf(request: CallRequest, replies: RespFrame[], version: bigint): Response {

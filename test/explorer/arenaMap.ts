@@ -36,6 +36,7 @@ export interface Item {
   /** Offset of the head's fields if it is a tree, otherwise 0. */
   readonly headAt: number;
   readonly nodeBytes: number;
+  readonly isDraft: boolean;
 }
 
 /** A non-empty table entry. */
@@ -126,6 +127,7 @@ export class ArenaMap {
       at,
       headAt,
       nodeBytes,
+      isDraft: headAt !== 0 && inlineLength === this.constant('DRAFT_BYTES'),
       key: Buffer.from(this.#bytes.slice(keyAt, listAt)).toString('latin1'),
       state: stateByte & this.constant('STATE_MASK'),
       flags,

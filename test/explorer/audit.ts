@@ -54,8 +54,9 @@ class Audit {
       if (this.#deaths.length === 0 && (tentative || !live)) {
         this.#problems.push(`entry of "${item.key}" is uncommitted (item state ${item.state})`);
       }
-      if (live && keys.has(item.key)) this.#problems.push(`"${item.key}" has two live entries`);
-      if (live) keys.add(item.key);
+      const name = `${item.isDraft ? 'the draft of ' : ''}"${item.key}"`;
+      if (live && keys.has(name)) this.#problems.push(`${name} has two live entries`);
+      if (live) keys.add(name);
       const { state = -1 } = segments[item.segment] ?? {};
       if (!this.#is(state, 'ACTIVE', 'SEALED', 'CLEANING')) {
         this.#problems.push(`"${item.key}" is in a segment with state ${state}`);

@@ -28,7 +28,8 @@ import { Rig } from './rig.js';
 import { OP } from './wire.js';
 
 const SERVE_WORK = 4000;
-const MAX_ATTEMPTS = 1000;
+const MAX_ATTEMPTS = 5000;
+const REPEATED: readonly Result[] = ['again', 'building', 'stalled'];
 
 const parsed = new WeakMap<object, CallLimits | undefined>();
 
@@ -131,7 +132,7 @@ export class TestKeyspace {
   call(...commands: (string | RespCommand)[]): string {
     const call = this.prepare(commands);
     let result: Result = 'again';
-    for (let n = 0; n < MAX_ATTEMPTS && (result === 'again' || result === 'stalled'); n++) {
+    for (let n = 0; n < MAX_ATTEMPTS && REPEATED.includes(result); n++) {
       const output = new ReplyWriter(2);
       result = this.newAttempt(call).run(output, new FrameWriter(1));
       if (result === STATUS.OK) return Buffer.from(output.frame()).toString('latin1');

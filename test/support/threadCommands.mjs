@@ -4,6 +4,7 @@ import { DEFAULT_WORK_LIMITS } from '../../dist/src/base/workBudget.js';
 import { Engine } from '../../dist/src/redis/engine/engine.js';
 import { MODE, OUTCOME } from '../../dist/src/redis/engine/workspace.js';
 
+const REPEATED = [OUTCOME.CONFLICT, OUTCOME.CLEANED, OUTCOME.BUILDING];
 const pause = new Int32Array(new SharedArrayBuffer(4));
 
 /** Returns a function that runs a command of ASCII words until it is done, for its reply. */
@@ -20,7 +21,7 @@ export function commandRunner(store, lane, database, clock) {
       engine.end();
       if (outcome === OUTCOME.DONE) return reply;
       if (outcome === OUTCOME.WAIT) Atomics.wait(pause, 0, 0, 1);
-      else assert.ok([OUTCOME.CONFLICT, OUTCOME.CLEANED].includes(outcome), `outcome ${outcome}`);
+      else assert.ok(REPEATED.includes(outcome), `outcome ${outcome}`);
     }
   };
 }

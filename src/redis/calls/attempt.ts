@@ -54,10 +54,10 @@ import { type ScriptMessage, topicOf } from './scriptMessages.js';
 import { scanInTransaction } from './scriptScan.js';
 
 /**
- * A status, or when to repeat the call: at once (`again`), later (`stalled`), or after a fetch, a
- * count of subscribers, or the loading of Lua.
+ * A status, or when to repeat the call: at once (`again`), in its next turn (`building`), later
+ * (`stalled`), or after a fetch, a count of subscribers, or the loading of Lua.
  */
-export type Result = number | 'again' | 'stalled' | 'disk' | 'count' | 'lua';
+export type Result = number | 'again' | 'building' | 'stalled' | 'disk' | 'count' | 'lua';
 
 /** Values from the disk tier, by the `mapKeyOf` of their stored keys. */
 export type FetchedValues = Map<string, { readonly version: bigint; readonly value: Uint8Array }>;
@@ -80,6 +80,8 @@ const MAX_CONFLICTS = 4;
 const MAX_CLEANINGS = 4;
 /** About a millisecond of work, after which other lanes may free memory or enter the section. */
 const PINNED_WORK = 1000;
+/** About the work of a step of `assembly/commands/stepwiseBuild.ts`. */
+const BUILD_STEP_WORK = 4000;
 /** The work of counting a channel's subscribers, and of passing a message to threads and peers. */
 const MESSAGE_COST = 50;
 const MESSAGE_OVERHEAD_BYTES = 256;
@@ -257,6 +259,9 @@ export class Attempt implements ScriptHost, TransactionHost {
     const work = Math.min(this.#budget.left * CORE_UNITS, 2 ** 30) | 0;
     const outcome = engine.run(bytes, at, end, mode, work, view);
     if (outcome === OUTCOME.FOR_HOST || outcome === OUTCOME.MALFORMED) return outcome;
+    if (outcome === OUTCOME.BUILDING) return this.#continueBuild(bytes, at, end, mode, work);
+    // A step that has run out of memory must not exhaust a small budget.
+    if (outcome === OUTCOME.CLEANED || outcome === OUTCOME.WAIT) return outcome;
     const { row, current } = engine;
     this.#name = row.name;
     this.#grows ||= row.grows;
@@ -265,6 +270,19 @@ export class Attempt implements ScriptHost, TransactionHost {
     this.#call.misses += current.word(W.MISSES);
     if ((mode & MODE.ALONE) === 0) chargeWork(current.word(W.WORK) / CORE_UNITS);
     return outcome;
+  }
+
+  /**
+   * Takes further steps for as much work as the attempt has done before, so that repeating that
+   * work at most doubles the cost of a build. Whatever the command stages is discarded.
+   */
+  #continueBuild(bytes: Uint8Array, at: number, end: number, mode: number, work: number): number {
+    const { engine } = this.#deps;
+    for (let left = this.#budget.used; left > BUILD_STEP_WORK; left -= BUILD_STEP_WORK) {
+      engine.pause();
+      if (engine.run(bytes, at, end, mode & ~MODE.ALONE, work) !== OUTCOME.BUILDING) break;
+    }
+    return OUTCOME.BUILDING;
   }
 
   #runCommand(reader: CallReader<Uint8Array>, output: ReplyWriter, isAlone: boolean): Result {
@@ -334,6 +352,8 @@ export class Attempt implements ScriptHost, TransactionHost {
         return 'again';
       case OUTCOME.CLEANED:
         return ++call.cleanings % MAX_CLEANINGS === 0 ? 'stalled' : 'again';
+      case OUTCOME.BUILDING:
+        return 'building';
       case OUTCOME.WAIT:
         return 'stalled';
       case OUTCOME.ON_DISK:

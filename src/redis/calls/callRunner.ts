@@ -252,6 +252,11 @@ export class RedisCallRunner implements CallRunner {
       // A costly call is repeated in its next turn.
       if (result === 'again' && this.#deps.clock.monotonicMs() >= this.#endMs) return undefined;
     }
+    if (result === 'building') {
+      prepared.stalledSinceMs = undefined;
+      this.#deps.timers.soon(beginWait(queue));
+      return undefined;
+    }
     // Only an attempt with a publisher has messages.
     const publisher = this.#deps.publisher as Publisher;
     const messages = this.#attempt?.messages ?? [];

@@ -78,6 +78,14 @@ function buildLarge(fixture: Fixture): void {
       fixture.run(0, request);
 }
 
+/** In this arena, the tree of nine elements is built in steps. */
+const STEPS_ARENA = { ...TREE_ARENA, treeShape: { ...TREE_ARENA.treeShape, packedBytes: 1 } };
+
+function setLongList(fixture: Fixture): void {
+  const value = pack(TYPE_LIST, Array(9).fill({ member: Buffer.from('e') }));
+  fixture.run(0, set('k', '', { encoding: TYPE_LIST, value }));
+}
+
 const checkRecords = (key: string) => (fixture: Fixture) =>
   checkEditRecords(fixture.world, key, fixture.get(1, START_MS, key)?.version);
 
@@ -144,7 +152,21 @@ export const TREE_SCENARIOS: readonly Scenario[] = [
     setup: buildLarge,
     actors: [sends(remove('k')), sends(remove('c'), read('k'))],
   },
+  {
+    name: 'building a tree in steps against building and delete',
+    arena: STEPS_ARENA,
+    bound: 0,
+    setup: setLongList,
+    actors: [sends(push('k', 21)), sends(read('k'), remove('k'))],
+  },
   ...deaths([
+    {
+      name: 'death while building a tree in steps',
+      arena: STEPS_ARENA,
+      bound: 0,
+      setup: setLongList,
+      actors: [sends(read('k')), survives([], [push('k', 23)])],
+    },
     {
       name: 'death in an edit of a tree',
       arena: TREE_ARENA,

@@ -55,6 +55,21 @@ function copyTo(name) {
 const NULL = '$-1\r\n';
 const bulk = (score) => (score === undefined ? NULL : `$${`${score}`.length}\r\n${score}\r\n`);
 
+/** With so many members, the tree of a set is built in steps. */
+const NUMBERS = Array.from({ length: 900 }, (_, n) => `${n}`);
+
+/** Overwrites a set now and then, while all threads build its tree. */
+function usePackedSet(step) {
+  if (step % 1000 === 0) {
+    const text = NUMBERS.map((it) => String.fromCharCode(it.length) + it).join('');
+    const value = Buffer.from(`....${text}`);
+    value.writeUInt32LE(NUMBERS.length);
+    const key = storedKey(1, Buffer.from('s'));
+    assert.equal(send(setRequest({ key, value, encoding: wire.TYPE_SET })), STATUS.OK);
+  }
+  assert.equal(run('SISMEMBER', 's', NUMBERS[random.below(NUMBERS.length)]), ':1\r\n');
+}
+
 const scores = new Map();
 let listed = 0;
 for (let step = 0; step < steps; step++) {
@@ -67,6 +82,7 @@ for (let step = 0; step < steps; step++) {
     for (const [name, score] of scores)
       assert.equal(run('ZSCORE', `copy ${index}`, name), bulk(score));
   }
+  if (step % 10 === 0) usePackedSet(step);
   if (roll < 4) {
     scores.set(member, (scores.get(member) ?? 0) + 1);
     assert.equal(run('ZINCRBY', 'z', '1', member), bulk(scores.get(member)));

@@ -309,9 +309,17 @@ describeBuilds('a removed tree', (open) => {
     const rig = withTrees(['k']);
     let count = 0;
     const write = () => rig.set(`other ${count++}`, new Uint8Array(20_000)).status;
-    while (nodeBytesOf(rig) > 0) expect(write()).toBe(STATUS.OK);
+    const evicted = () => count - rig.arena.stats().items;
+    const inspect = { op: OP.GET, key: 'k', flags: FLAG.INSPECT | FLAG.NO_VALUE };
+    // Moving nodes renews the head, so older keys may go first.
+    let earlier = 0;
+    while (nodeBytesOf(rig) > 0) {
+      if (rig.call({ ...inspect, encoding: TYPE_SET }).status === STATUS.OK)
+        earlier = evicted() + 1;
+      expect(write()).toBe(STATUS.OK);
+    }
     // The head shares its segment with a few of them.
-    expect(count - rig.arena.stats().items).toBeLessThan(15);
+    expect(evicted() - earlier).toBeLessThan(15);
     expect(problemsOf(rig)).toEqual([]);
   });
 });
