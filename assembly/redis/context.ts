@@ -119,9 +119,14 @@ export function charge(units: u32): void {
   if (spent > workLimit) interrupt(OUTCOME_OVER_BUDGET);
 }
 
+@inline
+export function hasBudgetFor(units: u32): bool {
+  return spent + units <= workLimit;
+}
+
 /** For work that charges for itself, but cannot be interrupted: checks that `units` are left. */
 export function requireBudget(units: u32): void {
-  if (spent + units > workLimit) interrupt(OUTCOME_OVER_BUDGET);
+  if (!hasBudgetFor(units)) interrupt(OUTCOME_OVER_BUDGET);
 }
 
 /** For such work that no budget may refuse: checks that it is short, or that it has a turn. */

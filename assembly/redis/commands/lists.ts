@@ -23,6 +23,7 @@ import {
   AGAIN, READ, WRITE, editedCount, exists, expiryMs, removeElements, removeIfEvicted, selectKey,
 } from "../keyspace";
 import { argumentCount, argumentLength } from "../parser";
+import { storeRemainder } from "../remainder";
 import {
   beginError, fail, replyArray, replyInteger, replyNull, replyNullArray, replyOk, throwError,
 } from "../reply";
@@ -237,7 +238,7 @@ function ltrim(): void {
   else if (kept == 0) removeElements();
   // Redis reports an LTRIM even if it removes nothing.
   else if (kept == elementCount()) notify(1, EVENTS_LIST, "ltrim");
-  else dropOutsideRange();
+  else if (!storeRemainder(kept, rangeFrom)) dropOutsideRange();
   replyOk();
 }
 

@@ -15,6 +15,7 @@ import {
 import { NOT_A_NUMBER, parseDouble, parseResult } from "../floats";
 import { READ, exists } from "../keyspace";
 import { argumentAt, argumentCount, argumentLength } from "../parser";
+import { storeRemainder } from "../remainder";
 import { fail, replyArray, replyInteger, replyPairs } from "../reply";
 import { ADDS, LOOKS_UP, ONE_KEY, READS, REMOVES, TWO_KEYS, command } from "../table";
 import { MODE_RESP3 } from "../workspace";
@@ -175,7 +176,9 @@ function countRange(query: u32): void {
 
 function removeRange(query: u32): void {
   countRange(query);
-  if (exists) removeRanks(rangeFrom, rangeTo - rangeFrom);
+  if (!exists) return;
+  const count = rangeTo - rangeFrom;
+  if (!storeRemainder(elementCount() - count, 0, rangeFrom, count)) removeRanks(rangeFrom, count);
 }
 
 export function addSortedSetRangeCommands(): void {

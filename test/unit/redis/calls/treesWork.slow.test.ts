@@ -222,6 +222,19 @@ it('has an example of each command that accepts a collection', () => {
   expect(OTHER_ROWS.filter(({ group }) => group in READS || group === 'generic')).toEqual([]);
 });
 
+it.each([
+  ['list', 'ltrim k 5 7', 'lrange', ['5 7']],
+  ['sorted-set', 'zremrangebyrank k 2 -2', 'zrange', ['0 1', '-1 -1']],
+])('a transaction removes most of a large %s with little work', (group, line, read, ranges) => {
+  const keyspace = new TestKeyspace(new Rig({ memoryBytes: 64 * MIB }));
+  keyspace.reply(fillCommand(group, 'k', 34_000), 'expire k 100');
+  const kept = ranges.flatMap((range) => keyspace.run(`${read} k ${range}`));
+  const attempt = keyspace.newAttempt(keyspace.prepare([line, 'exists k']));
+  expect(attempt.run(new ReplyWriter(2))).toBe(STATUS.OK);
+  expect(attempt.usedWork).toBeLessThan(100);
+  expect([keyspace.run(`${read} k 0 -1`), keyspace.run('ttl k')]).toEqual([kept, 100]);
+});
+
 describe.each([1, 3])('with %i arenas', (arenas) => {
   it.each(['without', 'with'])('costs grow only as in Redis, %s a large element', async (word) => {
     await loadScriptEngine();
