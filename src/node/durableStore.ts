@@ -60,7 +60,7 @@ export async function openStore(
     const raftStorage = openRaftStorage(config, systemRuntime, log);
     const lanes = laneCount(threads, true);
     const options = storeOptions(config, threads);
-    const progress = (): number => dataLog.loadedShare;
+    const progress = () => dataLog.loadProgress;
     loadingServer = await openLoadingServer(bindHost(config), config.port, progress, tls);
     const loaders = Math.min(lanes - 1, detectMachine().cores);
     jobs = await openJobs(loaders, { secrets: keys.secrets });

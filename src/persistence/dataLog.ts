@@ -63,7 +63,7 @@ export class DataLog {
   #diskTimer: Timer | undefined;
   /** Measured in the background, because even that call blocks on a hung network file system. */
   #space: DiskSpace | undefined;
-  #loadedShare = 0;
+  #loadProgress = { pass: 1, share: 0 };
   #issue: string | undefined;
   /** The removal of an abandoned log's files. */
   #removal: Promise<void> | undefined;
@@ -120,9 +120,9 @@ export class DataLog {
     return this.#opened.files.reduce((sum, { bytes }) => sum + bytes, 0);
   }
 
-  /** Recovery progress, from 0 to 1. */
-  get loadedShare(): number {
-    return this.#loadedShare;
+  /** See `RecoveryProgress`. */
+  get loadProgress(): { readonly pass: number; readonly share: number } {
+    return this.#loadProgress;
   }
 
   /**
@@ -152,12 +152,12 @@ export class DataLog {
       load: (task) => jobs.load(task),
       clock,
       timers,
-      onProgress: ({ share, records }) => {
-        this.#loadedShare = share;
-        logger.info({ folder, percent: Math.round(share * 100), records }, 'loading');
+      onProgress: ({ pass, share, records }) => {
+        this.#loadProgress = { pass, share };
+        logger.info({ folder, pass, percent: Math.round(share * 100), records }, 'loading');
       },
     });
-    this.#loadedShare = 1;
+    this.#loadProgress.share = 1;
     this.hasSkippedRecords = recovered.rejected > 0 || recovered.sinceMs > 0;
     const { store: _, ...stats } = recovered;
     logger.info({ folder, ...stats, tookMs: Math.round(stats.tookMs) }, 'data log loaded');

@@ -315,10 +315,10 @@ describe('connecting to a node', () => {
   });
 
   it('says why a starting node refuses the connection', async () => {
-    const loading = await openLoadingServer('127.0.0.1', 0, () => 0.4);
+    const loading = await openLoadingServer('127.0.0.1', 0, () => ({ pass: 2, share: 0.4 }));
     onTestFinished(() => loading.close());
     const args = ['get', 'x', '--url', `127.0.0.1:${loading.port}`, '--timeout', '60s'];
-    const stderr = expect.stringMatching(/: the node is loading its data log: 40 %\n$/);
+    const stderr = expect.stringMatching(/: the node is loading its data log: 40 % of pass 2\n$/);
     expect(await run(args)).toMatchObject({ code: 3, stderr });
   });
 });

@@ -349,7 +349,7 @@ it('an error is problem details, whose status is that of the response', async ()
 });
 
 it('a refused WebSocket upgrade gets problem details, also while the node loads', async () => {
-  const loading = await openLoadingServer('127.0.0.1', 0, () => 0.5);
+  const loading = await openLoadingServer('127.0.0.1', 0, () => ({ pass: 1, share: 0.5 }));
   onTestFinished(() => loading.close());
   const refusal = async (url: string): Promise<unknown> => {
     const headers = {

@@ -88,7 +88,7 @@ describe.each(LISTENER_NAMES)('the remote endpoint (%s)', (listener) => {
 });
 
 it('the loading server speaks TLS', async () => {
-  const server = await openLoadingServer(HOST, 0, () => 0.5, { cert, key });
+  const server = await openLoadingServer(HOST, 0, () => ({ pass: 1, share: 0.5 }), { cert, key });
   onTestFinished(() => server.close());
   const url = `https://${HOST}:${server.port}`;
   expect((await fetchTls(`${url}/livez`, { ca })).status).toBe(200);

@@ -105,6 +105,8 @@ const MAX_ATTEMPTS = 12;
 const PROGRESS_MS = 1000;
 
 export interface RecoveryProgress {
+  /** From 1. Their number is not known in advance, since it depends on what fits. */
+  readonly pass: number;
   /** Share of the current pass's bytes that has been read, from 0 to 1. */
   readonly share: number;
   readonly records: number;
@@ -239,6 +241,7 @@ class Attempt {
   /** The databases that have been loaded completely. */
   #wholeDatabases = 0;
   #scope: Scope | undefined;
+  #passes = 0;
   #sinceMs = 0;
   /** The state of every key written since this time is known. */
   #knownMs = 0;
@@ -535,9 +538,10 @@ class Attempt {
     if (files.length === 0) return 0;
     const bytes = files.reduce((sum, file) => sum + file.bytes, 0);
     const progress = LoadProgress.create(lanes.length);
+    const pass = ++this.#passes;
     const ticker = timers.every(PROGRESS_MS, () => {
       const share = Math.min(1, progress.sum('bytes') / Math.max(1, bytes));
-      onProgress({ share, records: progress.sum('records') });
+      onProgress({ pass, share, records: progress.sum('records') });
     });
     const { folder } = opened;
     const { clearVersions } = this.#totals;

@@ -24,18 +24,18 @@ export interface LoadingServer {
   close(): Promise<void>;
 }
 
-/** `progress` returns the fraction loaded, from 0 to 1. Throws `InputError`. */
+/** `progress` returns the current pass over the log, and its share. Throws `InputError`. */
 export async function openLoadingServer(
   host: string,
   port: number,
-  progress: () => number,
+  progress: () => { readonly pass: number; readonly share: number },
   tls?: TlsCredentials,
 ): Promise<LoadingServer> {
   const meter = new ProgressMeter(systemClock);
-  meter.record(progress());
+  meter.record(progress().share);
   const reply = (): Reply => {
-    meter.record(progress());
-    return loadingReply(meter.read());
+    meter.record(progress().share);
+    return loadingReply(meter.read(), progress().pass);
   };
   const server = createServer(({ url = '/', method }, response) => {
     const isLiveness = url.split('?')[0] === '/livez';
@@ -61,8 +61,9 @@ function withTls(server: Server, tls: TlsCredentials): Server {
   return createTcpServer((socket) => acceptor.accept(socket));
 }
 
-function loadingReply(progress: WorkProgress): Reply {
+function loadingReply(progress: WorkProgress, pass: number): Reply {
   const percent = Math.floor(progress.share * 100);
-  const detail = `the node is loading its data log: ${percent} %${timeLeftSuffix(progress)}`;
+  const done = pass > 1 ? `${percent} % of pass ${pass}` : `${percent} %`;
+  const detail = `the node is loading its data log: ${done}${timeLeftSuffix(progress)}`;
   return errorReply(503, 'LOADING', detail, [['retry-after', '1']], { percent });
 }

@@ -191,7 +191,7 @@ describe('the initiator', () => {
   it.each([[undefined], [certificate]])(
     'does not blame its key for a loading node',
     async (tls) => {
-      const server = await openLoadingServer(HOST, 0, () => 0.5, tls);
+      const server = await openLoadingServer(HOST, 0, () => ({ pass: 1, share: 0.5 }), tls);
       onTestFinished(() => server.close());
       expect(await tryLink(server.port, OLD, { once: true })).toBe('down');
     },
