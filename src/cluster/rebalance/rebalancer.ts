@@ -17,6 +17,7 @@
 import { ConditionalTimer } from '../../base/conditionalTimer.js';
 import { FieldReader, FieldWriter, tryDecode } from '../../base/fields.js';
 import { invariant } from '../../base/invariant.js';
+import { sumOf } from '../../base/sum.js';
 import { attempt, runTask, type Task } from '../../base/task.js';
 import { TokenBucket } from '../../base/tokenBucket.js';
 import { ownershipKey } from '../../topology/change.js';
@@ -182,7 +183,7 @@ export class Rebalancer {
     const all = this.#targets.map((id) => (id === self ? this.report() : this.#reportOf(id)));
     const sum = (name: keyof MigrationProgress): number =>
       all.reduce((total, report) => total + (report?.[name] ?? 0), 0);
-    const total = migrationsOf(topology).reduce((all, { count }) => all + count, 0);
+    const total = sumOf(migrationsOf(topology), ({ count }) => count);
     const done = sum('done');
     const stuck = sum('stuck');
     const bytes = sum('bytes');
