@@ -60,7 +60,7 @@ export function mergeEdit(hash: u64): u32 {
   return finishWith(COUNTER_MERGE_ERROR, status);
 }
 
-/** Steps take longer, and nobody is served during recovery, which has no feed, or a batch. */
+/** Steps take longer, and no client is served during recovery, which has no feed, or a batch. */
 function openPrevious(hash: u64): u32 {
   return isFeedEnabled && !isApplyingBatch ? openInSteps(hash) : openCurrent(hash);
 }

@@ -52,7 +52,7 @@ const MOVED: u32 = 0;
 const LOST: u32 = 1;
 const NO_MEMORY: u32 = 2;
 
-/** A search of more branches has passed over a long run. */
+/** A search of more branches has traversed a long run. */
 const SHORT_SEARCH_MAX: u32 = 16;
 
 /** A node of the run that is being moved, or 0, and the rank to go on from. Both are only hints. */

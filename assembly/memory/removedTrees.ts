@@ -72,7 +72,7 @@ function pushRemoved(head: u32): void {
   }
 }
 
-/** While there are any, no memory can be reused, and evicting more items would be in vain. */
+/** While there are any, no memory can be reused, and evicting more items would not help. */
 @inline
 export function hasRemovedTrees(): bool {
   return u32(atomic.load<u64>(H_REMOVED_TREES)) != 0;

@@ -27,7 +27,7 @@ const { jobs, members, maxValue, memory, quota } = byTier({
 });
 const [LIST, BOARD] = ['{huge}jobs', '{huge}board'];
 const JOB_BYTES = 1000;
-const PATIENCE = { timeout: 400_000, interval: 100 };
+const POLLING = { timeout: 400_000, interval: 100 };
 
 const jobOf = (n: number): string => `job ${n}`.padEnd(JOB_BYTES, '.');
 const scored = (n: number, salt = 0) => [(n * 7919 + salt) % 1_000_003, `player:${n}`];
@@ -70,7 +70,7 @@ class Twins {
       const reply = await this.#client.raw(...command);
       if (reply.startsWith('-')) throw new Error(reply);
       return reply;
-    }, PATIENCE);
+    }, POLLING);
   }
 
   async #expectSame(...command: RespCommand): Promise<void> {
@@ -159,13 +159,13 @@ test.each(variants(DATABASES))('huge collections in %s', async (_, databaseFlags
   // The new key makes the node compact its whole log.
   await twins.through('restart and compaction', async () => {
     await restart('SIGTERM');
-    await expect.poll(cluster.at(0).output, PATIENCE).toContain('key rotation complete');
+    await expect.poll(cluster.at(0).output, POLLING).toContain('key rotation complete');
   });
   await twins.through('kill -9', () => restart('SIGKILL'));
   await twins.through('join', async () => {
     cluster.ports.push(...(await freePorts(2)));
     await Promise.all([cluster.launch(1), cluster.launch(2)]);
-    await vi.waitFor(() => cluster.waitUntilStable(), PATIENCE);
+    await vi.waitFor(() => cluster.waitUntilStable(), POLLING);
   });
   const master = await masterOf(cluster);
   twins.node = master === 1 ? 2 : 1;
