@@ -24,7 +24,7 @@ x-node: &node
   <<: [*service, *image]
   # The node derives its item memory and buffers from this limit.
   mem_limit: 512m
-  # A node allows itself drain-timeout, 6 s, and 20 s for each GiB of item memory.
+  # A node allows itself drain-timeout, 26 s, and 20 s for each GiB of item memory.
   stop_grace_period: 2m
 
 x-settings: &settings

@@ -96,6 +96,8 @@ const MAX_TICK_MS = 50;
 const ASLEEP_MS = 500;
 /** The interval of the housekeeping while every tick finds writes. It costs more than a pump. */
 const HOUSEKEEPING_MS = 50;
+const UNDELIVERED_MESSAGE =
+  'stopping although members lack writes of this node; those at level one may be lost';
 
 /** The files of the data directory that keep the replicator's state, if the node has one. */
 export function replicationFilesOf({ dataDir, dataKeys = [], fsync }: Config) {
@@ -462,6 +464,28 @@ export class Replicator {
       if (!busy()) return;
       await sleep(timers, MIN_TICK_MS);
     }
+  }
+
+  /**
+   * Waits until the live members that are in sync have this node's writes so far, since they
+   * continue from them. Logs a warning if that takes longer than `timeoutMs`.
+   */
+  async awaitDelivery(timeoutMs: number): Promise<void> {
+    const { clock, timers, view, progress, log } = this.#deps;
+    const endMs = clock.monotonicMs() + timeoutMs;
+    const applied = new Set<string>();
+    this.#tick();
+    for (const [id, { sender }] of this.#peers) sender.whenApplied(() => applied.add(id));
+    const lacksWrites = (id: string): boolean =>
+      (!applied.has(id) && this.#peers.get(id)?.sender.idle === false) ||
+      (!progress.isSkewExceeded && this.#hints.hasBelow(id, this.#clockMonitor.minFutureVersion));
+    const lagging = (): string[] =>
+      view.inSyncPeerIds.filter(
+        (id) => view.isAlive(id) && progress.canAcknowledge(id) && lacksWrites(id),
+      );
+    while (lagging().length > 0 && clock.monotonicMs() < endMs) await sleep(timers, MAX_TICK_MS);
+    const peers = lagging();
+    if (peers.length > 0) log.warn({ peers, timeoutMs }, UNDELIVERED_MESSAGE);
   }
 
   stop(): void {

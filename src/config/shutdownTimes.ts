@@ -4,6 +4,8 @@ import type { Config } from './config.js';
 
 /** For closing connections, threads and files. */
 const CLOSE_MS = 3_000;
+/** For members that still lack writes after the drain. Successors wait about as long for them. */
+export const SHUTDOWN_DELIVERY_MS = 20_000;
 const MIN_SAVE_MS = 3_000;
 /** A GiB holds up to about twenty million keys, and a slow core saves a million a second. */
 const SAVE_MS_PER_GIB = 20_000;
@@ -18,5 +20,5 @@ export function shutdownTimeoutMs(
   config: Pick<Config, 'drainMs' | 'dataDir' | 'memoryBytes'>,
 ): number {
   const savedBytes = config.dataDir === undefined ? 0 : config.memoryBytes;
-  return config.drainMs + CLOSE_MS + shutdownSaveMs(savedBytes);
+  return config.drainMs + SHUTDOWN_DELIVERY_MS + CLOSE_MS + shutdownSaveMs(savedBytes);
 }

@@ -5,6 +5,8 @@
  */
 import type { Clock } from '../base/clock.js';
 import type { ClusterNode } from '../cluster/clusterNode.js';
+import type { Replicator } from '../cluster/replicator.js';
+import { SHUTDOWN_DELIVERY_MS } from '../config/shutdownTimes.js';
 import type { DrainScope } from '../server/serverThread.js';
 
 /** One server thread, or the supervisor on behalf of all I/O threads. */
@@ -19,7 +21,7 @@ export interface DrainDeps {
   /** Publishes the keyspace events that only this node can. */
   readonly notifier?: { drain(drainMs: number): Promise<void> };
   /** Flushes pending replication to other nodes. */
-  readonly replicator: { drain(drainMs: number): Promise<void> } | undefined;
+  readonly replicator: Pick<Replicator, 'drain' | 'awaitDelivery'> | undefined;
   readonly cluster: Pick<ClusterNode, 'stepDown' | 'leave'> | undefined;
 }
 
@@ -28,7 +30,10 @@ const MIN_DRAIN_MS = 200;
 /** Minimum time to flush replication. Both minimums are capped at `drainMs`. */
 const MIN_REPLICATION_DRAIN_MS = 1_000;
 
-/** Hands the keys over and drains clients within `drainMs`, leaves, and then drains peers. */
+/**
+ * Hands the keys over and drains clients within `drainMs`, delivers the acknowledged writes even if
+ * that takes longer, leaves, and then drains peers.
+ */
 export async function drainNode(
   { clock, threads, notifier, replicator, cluster }: DrainDeps,
   drainMs: number,
@@ -43,6 +48,7 @@ export async function drainNode(
   await notifier?.drain(remainingMs(MIN_DRAIN_MS));
   // The peers may reject this node's writes once it has left.
   await replicator?.drain(remainingMs(MIN_REPLICATION_DRAIN_MS));
+  await replicator?.awaitDelivery(SHUTDOWN_DELIVERY_MS);
   if (cluster !== undefined) await new Promise<void>((done) => cluster.leave(done));
   await drain('all');
   await replicator?.drain(remainingMs(MIN_REPLICATION_DRAIN_MS));

@@ -42,9 +42,9 @@ class Fixture {
     this.#stats.push(this.cluster.node(id).repairStats);
   }
 
-  async stop(id: string, signal: 'SIGKILL' | 'SIGTERM'): Promise<void> {
+  async stop(id: string, signal: 'SIGKILL' | 'SIGTERM', forMs = 8_000): Promise<void> {
     const stopped = this.cluster.stop(id, signal);
-    for (let step = 0; step < 160; step++) await this.cluster.sleep(50);
+    for (let ms = 0; ms < forMs; ms += 50) await this.cluster.sleep(50);
     await stopped;
   }
 
@@ -82,6 +82,19 @@ class Fixture {
 afterEach(() => freeWorlds());
 
 describe.each(['multi-master', 'primary-replica'])('%s', (strategy) => {
+  it('an orderly stop delivers its writes even after the drain timeout', async () => {
+    const fixture = await Fixture.start(0, strategy);
+    const { cluster } = fixture;
+    cluster.extraDelayMs = 8_000;
+    await fixture.write('n3', 'late', MISSED_KEYS);
+    const keys = Array.from({ length: MISSED_KEYS }, (_, n) => `late ${n}`);
+    const undelivered = keys.filter((key) => fixture.nodesWith(key).join() === 'n3');
+    expect(undelivered).not.toEqual([]);
+    cluster.extraDelayMs = 0;
+    await fixture.stop('n3', 'SIGTERM', 12_000);
+    for (const key of undelivered) expect(fixture.nodesWith(key)).toEqual(['n1', 'n2']);
+  });
+
   it.each([100, 5_000])(
     'a short absence examines only the missed ones of %i keys',
     async (keys) => {

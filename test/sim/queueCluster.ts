@@ -51,6 +51,8 @@ export class SimulatedQueueCluster implements QueueCluster {
   readonly avoided = new Set<string>();
   /** For the nodes that start from now on. */
   limits: OutboxLimits | undefined;
+  /** Added to the delay of all replication links. */
+  extraDelayMs = 0;
   readonly #world: World;
   readonly #network: TcpNetwork;
   readonly #flags: Flags;
@@ -120,7 +122,7 @@ export class SimulatedQueueCluster implements QueueCluster {
       limits: this.limits,
       network: this.#network,
       log: this.#loggerOf(id),
-      replicationDelayMs: (address) => delaysMs.get(address) ?? 0,
+      replicationDelayMs: (address) => this.extraDelayMs + (delaysMs.get(address) ?? 0),
     });
     host.start(() => node);
     node.view.onTopology(() => this.#noteTopology(node));

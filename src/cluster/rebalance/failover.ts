@@ -50,13 +50,13 @@ const TICK_MS = { steppingDown: 10, rejoining: 50, idle: 500 };
 const RETRY_DELAY_MS = 1_000;
 /** A node that steps down waits no longer for its writes to arrive, since its keys wait too. */
 const DELIVERY_TIMEOUT_MS = 10_000;
-/** A slower hand-over may not end before the shutdown, which would lose the writes taken since. */
+/** In a slower hand-over the successors are behind, and further writes would keep them so. */
 const SERVING_MS = 300;
 
 export const NO_HANDOVER_MESSAGE =
   'keys changed their master without a hand-over; recent writes at level one may be lost';
 const HANDOVER_TIMEOUT_MESSAGE =
-  'the hand-over exceeded --drain-timeout; recent writes at level one may be lost';
+  'the hand-over exceeded --drain-timeout; requests may fail until the failover';
 
 /** Whether catch-up progress stays valid: the change at most put other members back in sync. */
 function preservesCatchUp(before: Topology | undefined, after: Topology | undefined): boolean {

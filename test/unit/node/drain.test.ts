@@ -30,7 +30,10 @@ test('peer connections stay open until the clients are drained and the node has 
     finish = resolve;
   });
   const threads = [fakeThread('quiet', Promise.resolve()), undefined, fakeThread('busy', busy)];
-  const peers = { drain: async () => void events.push('changes') };
+  const peers = {
+    drain: async () => void events.push('changes'),
+    awaitDelivery: async () => void events.push('delivered'),
+  };
   const step = (name: string, done: () => void): void => {
     events.push(name);
     done();
@@ -45,8 +48,8 @@ test('peer connections stay open until the clients are drained and the node has 
   expect(events).toEqual(['stepped down', 'quiet: clients']);
   finish();
   await end;
-  expect(events.slice(2, 5)).toEqual(['busy: clients', 'changes', 'left']);
-  expect(events.slice(5)).toEqual(['quiet: all', 'busy: all', 'changes']);
+  expect(events.slice(2, 6)).toEqual(['busy: clients', 'changes', 'delivered', 'left']);
+  expect(events.slice(6)).toEqual(['quiet: all', 'busy: all', 'changes']);
 });
 
 function createThread(clusterState?: SharedClusterState) {
