@@ -120,11 +120,16 @@ describe('one cluster, whose nodes die in the last tests', () => {
   });
 
   it('stops the second node on a name conflict and keeps the first', async () => {
-    const second = await cluster.launch(3, cluster.ports, ['--name', 'b']);
-    await expect.poll(second.output).toContain('is already named b: use another --name');
-    expect((await second.exited).code).not.toBe(0);
+    // It may stop before it has answered a probe, so the test waits only for its exit.
+    const second = await orlop([
+      ...['serve', '--name', 'b', '--port', '0', '--gossip-port', '0', '--memory', '16mb'],
+      ...[...NO_IO_THREADS, '--join', cluster.ports.map((port) => `127.0.0.1:${port}`).join()],
+    ]);
+    expect(second.stderr).toContain('is already named b: use another --name');
+    expect(second.code).toBe(2);
     // Once admitted, it would have taken the first node's place, and resigned it.
-    expect(second.output()).not.toContain('topology updated');
+    expect(second.stdout + second.stderr).toContain('gossiping');
+    expect(second.stdout + second.stderr).not.toContain('topology updated');
     await expect.poll(() => cluster.put(0, 'k', 'x', 'all')).toBe(204);
     expect(await cluster.get(1, 'k')).toBe('x');
   });
