@@ -52,6 +52,9 @@ export class RouteTable {
   #indexes = new Uint16Array(0);
   /** By partition, the first with the same owners. Absent unless the owners decide the paths. */
   #representatives: ArrayLike<number> | undefined;
+  #previousRepresentatives: ArrayLike<number> | undefined;
+  /** During a migration, a partition for each pair of these. */
+  readonly #commonRepresentatives = new Map<number, number>();
   #isChain = false;
   /** The distinct entries. Index 0 stands for one that is not known yet. */
   #paths: (Paths | undefined)[] = [];
@@ -75,9 +78,10 @@ export class RouteTable {
     // The two layouts of a migration may have different ranges.
     const isAmbiguous = view.topology?.partitioner === 'range' && view.previousPlacement;
     this.#partitions = isAmbiguous ? 0 : (view.placement?.partitions ?? 0);
-    // A migration adds a second list of owners, and unconfirmed roles depend on the earlier ones.
-    const isStable = view.previousPlacement === undefined && view.isConfirmed;
-    this.#representatives = isStable ? view.placement?.representatives : undefined;
+    // Unconfirmed roles depend on the earlier ones.
+    this.#representatives = view.isConfirmed ? view.placement?.representatives : undefined;
+    this.#previousRepresentatives = view.previousPlacement?.representatives;
+    this.#commonRepresentatives.clear();
     this.#indexes = new Uint16Array(
       (view.durable === 0 ? SESSION_KINDS : DURABLE_KINDS) * this.#partitions,
     );
@@ -112,12 +116,21 @@ export class RouteTable {
       (isDurable ? SESSION_KINDS : 0) + (session.isPeer ? 2 : 0) + (routesToMaster ? 1 : 0);
     const partition = this.#deps.view.partitionOf(bytes, at, end);
     // Each durable partition has a state of its own.
-    const shared = isDurable ? undefined : this.#representatives?.[partition];
-    const entry = kind * this.#partitions + (shared ?? partition);
+    const shared = isDurable ? partition : this.#representativeOf(partition);
+    const entry = kind * this.#partitions + shared;
     return (
       this.#paths[this.#indexes[entry] as number] ??
       this.#fill(entry, { session, routesToMaster, key: bytes.subarray(at, end) }, isDurable)
     );
+  }
+
+  #representativeOf(partition: number): number {
+    const target = this.#representatives?.[partition];
+    const previous = this.#previousRepresentatives?.[partition];
+    if (target === undefined || previous === undefined) return target ?? partition;
+    const pair = previous * this.#partitions + target;
+    if (!this.#commonRepresentatives.has(pair)) this.#commonRepresentatives.set(pair, partition);
+    return this.#commonRepresentatives.get(pair) as number;
   }
 
   /**
