@@ -50,7 +50,7 @@ function pageRequest(cursor: bigint, limit: number): Uint8Array {
   return requestFrame({ id: 0, opcode: OP_SCAN, flags, cursor, limit });
 }
 
-export function readPage(response: ResponseReader | undefined): Page | undefined {
+function readPage(response: ResponseReader | undefined): Page | undefined {
   const cursor = response?.cursor();
   if (response?.status !== STATUS.OK || cursor === undefined) return undefined;
   return { cursor, body: response.bytes.slice(response.bodyAt, response.bodyEnd) };

@@ -6,10 +6,12 @@ import { ALL_DATABASES } from '../base/databases.js';
 import { FieldWriter } from '../base/fields.js';
 import { interrupt, suspend, type Task } from '../base/task.js';
 import { u32At } from '../protocol/bytes.js';
+import { FrameWriter } from '../protocol/frameWriter.js';
 import { requestFrame } from '../protocol/request.js';
 import type { ResponseReader } from '../protocol/responseReader.js';
+import { STATUS } from '../protocol/status.js';
 import * as wire from '../protocol/wire.js';
-import { readPage, type SendRequest } from './scan.js';
+import type { SendRequest } from './scan.js';
 
 /** How keys map to partitions. */
 export interface Partitioning {
@@ -110,12 +112,17 @@ export function ask(send: SendRequest, request: Uint8Array): Task<ResponseReader
   return suspend((resume) => send(request, resume));
 }
 
-/** Returns a copy of the page, or undefined if the response is a failure. */
-export function decodeWalkPage(response: ResponseReader | undefined): WalkPage | undefined {
-  const page = readPage(response);
-  if (page === undefined) return undefined;
-  const frame = page.body.subarray(PAGE_HEADER_BYTES);
-  return { cursor: page.cursor, examinedKeys: u32At(page.body, 0), frame };
+/** Returns a copy of the page in `buffer`, or undefined if the response is a failure. */
+export function decodeWalkPage(
+  response: ResponseReader | undefined,
+  buffer = new FrameWriter(0),
+): WalkPage | undefined {
+  const cursor = response?.cursor();
+  if (response?.status !== STATUS.OK || cursor === undefined) return undefined;
+  const { bytes, bodyAt, bodyEnd } = response;
+  buffer.clear();
+  buffer.data(bytes.subarray(bodyAt + PAGE_HEADER_BYTES, bodyEnd));
+  return { cursor, examinedKeys: u32At(bytes, bodyAt), frame: buffer.frame() };
 }
 
 /** Reads the page at `cursor`, which is 0 at first. Is interrupted if that keeps failing. */
@@ -124,10 +131,11 @@ export function* readWalkPage(
   selection: Selection,
   output: WalkOutput,
   cursor: bigint,
+  buffer?: FrameWriter,
 ): Task<WalkPage> {
   const request = walkRequest(selection, output, cursor);
   for (let attempts = 0; attempts < MAX_ATTEMPTS; attempts++) {
-    const page = decodeWalkPage(yield* ask(send, request));
+    const page = decodeWalkPage(yield* ask(send, request), buffer);
     if (page !== undefined) return page;
   }
   return interrupt();

@@ -18,6 +18,7 @@ import {
   type WalkOutput,
   type WalkPage,
 } from '../../pipeline/walk.js';
+import { FrameWriter } from '../../protocol/frameWriter.js';
 import { STATUS } from '../../protocol/status.js';
 import { FIELD_BYTES, OP_MERGE, REQUEST_HEADER_BYTES } from '../../protocol/wire.js';
 import type { Store } from '../../store/store.js';
@@ -76,6 +77,8 @@ export function* transfer(deps: TransferDeps, options: TransferOptions): Task<bi
     },
   });
   if (selectsNothing(selection)) return 0n;
+  // Two pages are in use at a time. A new buffer for each would keep the garbage collector busy.
+  const buffers = [new FrameWriter(0), new FrameWriter(0)];
   const read = (at: bigint): Task<WalkPage> => {
     // A merge does not look at the eviction watermark.
     const sendsRecords = expectsMissing && (options.ignoresWatermark || !deps.store.hasEvicted);
@@ -84,6 +87,7 @@ export function* transfer(deps: TransferDeps, options: TransferOptions): Task<bi
       selection,
       sendsRecords ? acceptableRecords(deps) : OFFERS,
       at,
+      buffers.reverse()[0],
     );
   };
   let next = read(cursor);
