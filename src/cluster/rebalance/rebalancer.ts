@@ -2,7 +2,7 @@
  * Migrates partitions from the previous layout to the target layout. A node may have any of three
  * roles:
  *
- *   new owner        streams from the previous owners, one at a time (`streamPlan.ts`)
+ *   new owner        streams from the previous owners (`streamPlan.ts`)
  *   previous owner   reports its topology version; from then on it replicates to both layouts
  *   controller       polls the new owners, and proposes the commit once all are done
  *
@@ -63,6 +63,8 @@ export interface RebalancerDeps extends Pick<NodeContext, 'clock' | 'timers' | '
 const TICK_MS = 200;
 const RETRY_DELAY_MS = 2_000;
 const RPC_TIMEOUT_MS = 2_000;
+/** A check is mostly work for its source, and trees that are built together differ least. */
+const MAX_STREAMS = 2;
 const COMPLETE = 1 << 0;
 const RECOVERING = 1 << 1;
 
@@ -118,7 +120,8 @@ export class Rebalancer {
   #version = 0;
   /** Ids of the nodes that receive partitions, and of the masters that send durable ones. */
   #targets: readonly string[] = [];
-  #current: StreamTask | undefined;
+  /** The sources of the streams in progress. */
+  readonly #streaming = new Set<string>();
   /** Scan cursors by source id and boot id. Valid for the current plan only. */
   readonly #cursors = new Map<string, bigint>();
   /** The partitions of this migration for which a stream has started. */
@@ -233,7 +236,7 @@ export class Rebalancer {
       // The peer may restart and come back with less data.
       else this.#reports.delete(id);
     }
-    this.#startNextStream();
+    this.#startStreams();
     if (this.report().complete) this.#deps.onComplete?.();
     if (isController()) this.#commitIfComplete(topology);
   }
@@ -271,11 +274,19 @@ export class Rebalancer {
     return isMember ? 'down' : 'gone';
   }
 
-  #startNextStream(): void {
-    if (this.#current !== undefined) return;
-    if (this.#deps.clock.monotonicMs() < this.#pausedUntilMs) return;
-    const task = this.#plan.next((source) => this.#stateOf(source));
-    if (task === undefined) return;
+  /** A stream that brings partitions starts alone, so that no partition is sent twice. */
+  #startStreams(): void {
+    const streaming = this.#streaming;
+    const mayStart = (source: string): boolean =>
+      streaming.size === 0 || (!streaming.has(source) && this.#plan.isCheck(source));
+    while (streaming.size < MAX_STREAMS && this.#deps.clock.monotonicMs() >= this.#pausedUntilMs) {
+      const task = this.#plan.next((id) => (mayStart(id) ? this.#stateOf(id) : 'behind'));
+      if (task === undefined) return;
+      this.#startStream(task);
+    }
+  }
+
+  #startStream(task: StreamTask): void {
     const { view, onStreamEvent } = this.#deps;
     const plan = this.#plan;
     const boot = this.#reportOf(task.source)?.bootId;
@@ -285,7 +296,7 @@ export class Rebalancer {
     const fresh = task.partitions.filter((partition) => !this.#started.has(keyOf(partition)));
     for (const partition of fresh) this.#started.add(keyOf(partition));
     invariant(task.source !== view.self, 'a node does not stream from itself');
-    this.#current = task;
+    this.#streaming.add(task.source);
     onStreamEvent('started', task);
     const stream = this.#deps.stream({
       source: task.source,
@@ -305,8 +316,8 @@ export class Rebalancer {
   }
 
   #onStreamEnd(task: StreamTask, complete: boolean, plan: StreamPlan): void {
-    invariant(this.#current === task, 'one stream runs at a time, and ends once');
-    this.#current = undefined;
+    const wasRunning = this.#streaming.delete(task.source);
+    invariant(wasRunning, 'a stream ends once');
     if (this.#stopped || this.#plan !== plan) return;
     if (complete) plan.markComplete(task);
     else {
@@ -314,7 +325,7 @@ export class Rebalancer {
       this.#reports.delete(task.source);
     }
     this.#deps.onStreamEvent(complete ? 'complete' : 'interrupted', task);
-    this.#startNextStream();
+    this.#startStreams();
   }
 
   #commitIfComplete(topology: Topology): void {

@@ -131,6 +131,11 @@ export class StreamPlan {
     );
   }
 
+  /** Whether other sources have brought all partitions of this one, which is only checked. */
+  isCheck(source: string): boolean {
+    return this.#missingFrom(source).every(({ streamed }) => streamed.size > 0);
+  }
+
   /** Adds to the transfer counters. */
   recordTransfer(items: number, bytes: number): void {
     this.#items += items;

@@ -13,14 +13,20 @@ type Stream = StreamRequest & { done: (isComplete: boolean) => void };
 
 const completeImmediately = ({ done }: Stream): void => done(true);
 
-/** Rebalancers for `a`, `b` and the new member `c`. */
-function rig(strategy: Strategy, replicas = 2, stream = completeImmediately) {
+/** Rebalancers for the `owners` and the new member `c`. */
+function rig(strategy: Strategy, replicas = 2, stream = completeImmediately, owners = ['a', 'b']) {
   const timers = new ManualTimers();
   const handlers = new Map<string, RpcHandler>();
   const committed: number[] = [];
   const streamed: string[] = [];
-  let newest: Topology = { ...firstTopology([member('a'), member('b')], replicas), strategy };
-  const views = new Map(['a', 'b', 'c'].map((id) => [id, new ClusterView()]));
+  let newest: Topology = {
+    ...firstTopology(
+      owners.map((id) => member(id)),
+      replicas,
+    ),
+    strategy,
+  };
+  const views = new Map([...owners, 'c'].map((id) => [id, new ClusterView()]));
   const start = (id: string, boot = '0'): Rebalancer => {
     const view = views.get(id) as ClusterView;
     view.identify(id);
@@ -61,7 +67,15 @@ function rig(strategy: Strategy, replicas = 2, stream = completeImmediately) {
     }
   };
   step({ kind: 'admit', member: member('c') });
-  return { start, step, pass, views, committed, streamed, newcomer: rebalancers[2] as Rebalancer };
+  return {
+    start,
+    step,
+    pass,
+    views,
+    committed,
+    streamed,
+    newcomer: rebalancers.at(-1) as Rebalancer,
+  };
 }
 
 describe('Rebalancer', () => {
@@ -76,6 +90,19 @@ describe('Rebalancer', () => {
     expect(newcomer.report().complete).toBe(false);
     pass(5);
     expect([newcomer.report().complete, streamed.length]).toEqual([true, 4]);
+  });
+
+  test('copies from one source alone, and then checks the others together', () => {
+    const streams: Stream[] = [];
+    const { pass, streamed } = rig('multi-master', 3, (it) => void streams.push(it), [
+      'a',
+      'b',
+      'd',
+    ]);
+    pass(5);
+    expect(streamed).toHaveLength(1);
+    streams[0]?.done(true);
+    expect(streamed.toSorted()).toEqual(['a', 'b', 'd']);
   });
 
   test('resumes from its cursor only if the source has not restarted', () => {
