@@ -52,7 +52,7 @@ import {
 } from "./request";
 import { DONE, finishWith, respond, scratchAt } from "./response";
 import {
-  appendWalked, beginWalk, changedSince, examined, isWalked, readsValues, walkedBytes,
+  appendWalked, beginWalk, changedSince, endWalkPage, examined, isWalked, readsValues, walkedBytes,
 } from "./walk";
 
 const FINGERPRINT_BYTES: u32 = 4;
@@ -105,7 +105,7 @@ export function scan(): u32 {
   if (isWalk && !beginWalk(valueAt, selectionBytes)) {
     return finishWith(COUNTER_SCAN_ERROR, STATUS_BAD_REQUEST);
   }
-  // A digest cannot be taken back, so only a full body ends a walk's page within a chain.
+  // Only a full body ends a walk's page within a chain.
   keysMax = isWalk ? u32.MAX_VALUE : u32(limit);
   if (isWalk) bodyBytes = WALK_HEADER_BYTES;
   const isByStamp = isWalk && changedSince() != 0;
@@ -122,7 +122,11 @@ export function scan(): u32 {
   }
   // A stamp from after `scanTime` has looked very old. That time advances at most once a second.
   if (isByStamp && changeTime() != scanTime) return scan();
-  if (isWalk) store<u32>(bodyAt, examined);
+  if (isWalk) {
+    store<u32>(bodyAt, examined);
+    const walked = bodyBytes - WALK_HEADER_BYTES;
+    bodyBytes = WALK_HEADER_BYTES + endWalkPage(bodyAt + WALK_HEADER_BYTES, walked);
+  }
   chargeBudget((bucket - first) * BUCKET_COST);
   const fieldsAt = respond(STATUS_OK, RESPONSE_CURSOR, 0, bodyBytes);
   assert(fieldsAt + FIELD_BYTES <= bodyAt);

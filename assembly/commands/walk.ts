@@ -55,6 +55,8 @@ const LEAF_BITS_MAX: u16 = 16;
 const RECORD_BYTES_MAX: u32 = 24 << 10;
 const OFFER_BYTES: u32 = REQUEST_HEADER_BYTES + 2 * FIELD_BYTES;
 const NOTICE_BYTES: u32 = REQUEST_HEADER_BYTES + FIELD_BYTES;
+/** Until its page ends, a key of a digest is `| leaf << 1, is recent u32 | hash u32 |`. */
+const SUMMAND_BYTES: u32 = 8;
 
 let selection: Selection = changetype<Selection>(0);
 let maskAt: u32 = 0;
@@ -170,7 +172,7 @@ function fitsPut(item: u32): bool {
 
 /** The bytes that `appendWalked` writes. */
 export function walkedBytes(item: u32): u32 {
-  if (isDigesting()) return 0;
+  if (isDigesting()) return SUMMAND_BYTES;
   if (writesPuts()) return putBytes(itemKeyLength(item), fitsPut(item) ? valueLength(item) : 0);
   const bytes = recordBytes(item);
   return (bytes != 0 ? bytes : OFFER_BYTES + itemKeyLength(item))
@@ -179,7 +181,7 @@ export function walkedBytes(item: u32): u32 {
 
 /** Writes the requests for the page's key number `index`. Their ids are their positions. */
 export function appendWalked(at: u32, item: u32, index: u32): void {
-  if (isDigesting()) addDigest(item);
+  if (isDigesting()) writeSummand(at, item);
   else if (writesPuts()) writePut(at, item);
   else writeRequests(at, item, index);
 }
@@ -240,12 +242,27 @@ function writeNotice(at: u32, item: u32, id: u32): void {
 }
 
 /** The walk's version seeds the hash, so differences that cancel out once do not do so again. */
-function addDigest(item: u32): void {
-  const at = digestsAt() + (leafOf(item) & (DIGEST_LEAVES - 1)) * DIGEST_BYTES;
+function writeSummand(at: u32, item: u32): void {
+  const leaf = leafOf(item) & (DIGEST_LEAVES - 1);
   const version = replicatedVersion(item);
   const hash = mix(mix(mix(keyHash, selection.version), version), valueFingerprint(item));
-  const isRecent = u32(version >= selection.version);
-  store<u32>(at + 4 * isRecent, load<u32>(at + 4 * isRecent) + u32(hash));
-  store<u32>(at, load<u32>(at, 8) + 1, 8);
-  store<u32>(at, load<u32>(at, 12) + isRecent, 12);
+  store<u32>(at, (leaf << 1) | u32(version >= selection.version));
+  store<u32>(at, u32(hash), 4);
+}
+
+/**
+ * Takes what `appendWalked` has written, and returns how much of it is sent. Digests are added in a
+ * loop of their own, so that their cache misses overlap.
+ */
+export function endWalkPage(from: u32, length: u32): u32 {
+  if (!isDigesting()) return length;
+  const tableAt = digestsAt();
+  for (const end = from + length; from < end; from += SUMMAND_BYTES) {
+    const at = tableAt + (load<u32>(from) >> 1) * DIGEST_BYTES;
+    const isRecent = load<u32>(from) & 1;
+    store<u32>(at + 4 * isRecent, load<u32>(at + 4 * isRecent) + load<u32>(from, 4));
+    store<u32>(at, load<u32>(at, 8) + 1, 8);
+    store<u32>(at, load<u32>(at, 12) + isRecent, 12);
+  }
+  return 0;
 }

@@ -4,7 +4,7 @@
  */
 import { L_BATCH, laneAt, policy } from "../base/layout";
 import { POLICY_S3FIFO, POLICY_TINYLFU } from "../base/policyKind";
-import { OP_GET, OP_SET, REQUEST_HEADER_BYTES } from "../base/wire";
+import { OP_GET, OP_MERGE, OP_SET, REQUEST_HEADER_BYTES } from "../base/wire";
 import { hashKey } from "../memory/hash";
 import { floorOf } from "../memory/version";
 import {
@@ -188,8 +188,9 @@ function prefetchForAbsentKey(slot: u32): u64 {
   let target = slot;
   if (policy == POLICY_TINYLFU) {
     target = sketchBlock(hash);
-  } else if (policy == POLICY_S3FIFO && opcodeAt(load<u32>(slot)) == OP_SET) {
-    target = ghostBucketOf(hash);
+  } else if (policy == POLICY_S3FIFO) {
+    const op = opcodeAt(load<u32>(slot));
+    if (op == OP_SET || op == OP_MERGE) target = ghostBucketOf(hash);
   }
   store<u32>(slot, target, SLOT_ITEM);
   store<u8>(slot, 0, SLOT_STRIDE);
