@@ -126,6 +126,12 @@ export function versionOf(request: Uint8Array): bigint {
   return viewOf(request).getBigUint64(wire.REQUEST_HEADER_BYTES, true);
 }
 
+/** About the size of the item in an offer or a record of a walk. */
+export function itemBytesOf(request: Uint8Array): number {
+  if (request[wire.REQUEST_OPCODE_AT] !== wire.OP_GET) return request.length;
+  return request.length + u32At(request, wire.REQUEST_HEADER_BYTES + wire.FIELD_BYTES + 4);
+}
+
 /** Builds a frame of requests with the keys of `sources`, and with their leading fields. */
 export function frameFor(
   sources: readonly Uint8Array[],

@@ -257,7 +257,13 @@ export class RepairSession {
     if (this.#refill !== undefined) {
       const { ownKeys, peerKeys } = this.#refill;
       onShare?.(Math.min((ownKeys + this.report.repaired) / peerKeys, MAX_SHARE));
-    } else if (isMain && step.cursor !== 0n) onShare?.(shareBefore(step.cursor, arenas));
+    } else if (isMain && (step.page !== undefined || step.cursor !== 0n)) {
+      // A page of large collections can be most of the work.
+      const { end, share } = step.page ?? { end: 0n, share: 0 };
+      const from = shareBefore(step.cursor, arenas);
+      const to = end === 0n ? MAX_SHARE : shareBefore(end, arenas);
+      onShare?.(from + share * Math.max(0, to - from));
+    }
   }
 
   /** Sends a request, retrying and polling as needed. */

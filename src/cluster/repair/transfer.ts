@@ -8,6 +8,8 @@
  * Pages follow the order of a random hash, so each is a sample that decides the kind of later ones.
  * The cursor stays valid while the source is running, so an interrupted transfer can resume.
  */
+
+import { sumOf } from '../../base/sum.js';
 import { fork, interrupt, pause, type Task } from '../../base/task.js';
 import { firstVersionAt } from '../../base/versionTime.js';
 import {
@@ -22,7 +24,7 @@ import { FrameWriter } from '../../protocol/frameWriter.js';
 import { STATUS } from '../../protocol/status.js';
 import { FIELD_BYTES, OP_MERGE, REQUEST_HEADER_BYTES } from '../../protocol/wire.js';
 import type { Store } from '../../store/store.js';
-import { execute, noticeFrame, OFFER, requestsOf, type StoreLink } from './batches.js';
+import { execute, itemBytesOf, noticeFrame, OFFER, requestsOf, type StoreLink } from './batches.js';
 import { type Applied, RecordFetcher, type RecordFetcherDeps } from './recordFetcher.js';
 
 export interface TransferDeps extends RecordFetcherDeps {
@@ -35,6 +37,8 @@ export interface TransferDeps extends RecordFetcherDeps {
 export interface TransferStep extends Applied {
   /** Of the first page that is not complete yet. */
   readonly cursor: bigint;
+  /** While its values are fetched: the next page's cursor, and the share of them that is here. */
+  readonly page?: { readonly end: bigint; readonly share: number };
   /** The keys that the source has sent or offered, and the items that it has loaded for that. */
   readonly keys: number;
   readonly examinedKeys: number;
@@ -69,11 +73,14 @@ export function* transfer(deps: TransferDeps, options: TransferOptions): Task<bi
   let { cursor = 0n, expectsMissing = false } = options;
   let totalKeys = 0;
   let totalCopied = 0;
+  let fetching = { end: 0n, bytes: 0, totalBytes: 0 };
   const fetcher = new RecordFetcher(deps, {
     shouldContinue,
     onBatch: ({ repaired, bytes, deferredUntilMs }) => {
       totalCopied += repaired;
-      return onStep({ cursor, keys: 0, examinedKeys: 0, repaired, bytes, deferredUntilMs });
+      fetching.bytes += bytes;
+      const page = { end: fetching.end, share: Math.min(1, fetching.bytes / fetching.totalBytes) };
+      return onStep({ cursor, page, keys: 0, examinedKeys: 0, repaired, bytes, deferredUntilMs });
     },
   });
   if (selectsNothing(selection)) return 0n;
@@ -104,6 +111,7 @@ export function* transfer(deps: TransferDeps, options: TransferOptions): Task<bi
       deps.timers,
       onStep({ ...step, cursor: wanted.length > 0 ? cursor : page.cursor }),
     );
+    fetching = { end: page.cursor, bytes: 0, totalBytes: sumOf(wanted, itemBytesOf) };
     yield* fetcher.fetch(wanted);
     yield* execute(deps.target.sendBatch, noticeFrame(notices));
     if (step.keys >= SAMPLE_KEYS)

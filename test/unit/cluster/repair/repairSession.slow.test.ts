@@ -32,6 +32,15 @@ describe('repair session', () => {
     expect(a.stats.digestBytes).toBeLessThan(2048);
   });
 
+  test('reports its share by bytes within a page of large values', async () => {
+    const [a, b] = [new TestReplica(), new TestReplica({ memoryBytes: 12 * MIB })];
+    for (let n = 0; n < 80; n++) b.rig.set(`key ${n}`, 'v'.repeat(25_000));
+    const shares: number[] = [];
+    await a.repairWith(b, { onShare: (share) => void shares.push(share) });
+    // One page covers this table, and the first batch has 64 keys.
+    expect(shares).toEqual([expect.closeTo(0.8, 1), expect.closeTo(1, 1), 1]);
+  });
+
   test.each([0, 3])('converges on random differences (1 in %i responses lost)', async (loss) => {
     const random = seededRandom(seed);
     const [a, b] = [new TestReplica(), new TestReplica()];
