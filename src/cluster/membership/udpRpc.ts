@@ -14,7 +14,13 @@
 import type { Runtime } from '../../base/runtime.js';
 import type { Timer } from '../../base/timers.js';
 import type { Channel } from '../transport/channel.js';
-import { RPC_BODY_MAX, type Rpc, type RpcCallback, type RpcHandler } from '../transport/rpc.js';
+import {
+  RPC_BODY_MAX,
+  RPC_TOPICS,
+  type Rpc,
+  type RpcCallback,
+  type RpcHandler,
+} from '../transport/rpc.js';
 import { Fragmenter, Reassembler, SEND_TIMEOUT_MS } from './fragmentation.js';
 import { FRAGMENT_BYTES, FRAGMENTS_MAX, type Message, type MessageOf } from './message.js';
 import { encodeMessage } from './packetWriter.js';
@@ -25,6 +31,8 @@ export const RETENTION_MS = 15_000;
 const INBOUND_MAX = 4_096;
 /** Maximum total size of retained inbound requests, in bytes. */
 const INBOUND_BYTES_MAX = 16 * 1024 * 1024;
+/** Clients can cause admin requests at any rate, and those must leave room for leases and votes. */
+const ADMIN_SHARE = 7 / 8;
 /** Call numbers start at a random base, so responses to an earlier boot do not match. */
 const CALL_BASES = 2 ** 32;
 const CALLS_PER_BASE = 2 ** 16;
@@ -144,12 +152,13 @@ export class UdpRpc implements Rpc {
   #beginRequest(
     key: string,
     bootId: string,
-    { call, parts }: MessageOf<'request'>,
+    { call, parts, topic }: MessageOf<'request'>,
   ): InboundRequest | undefined {
     if (call <= (this.#floors.get(bootId) ?? -1)) return undefined;
     const bytes = parts * FRAGMENT_BYTES;
-    if (this.#inbound.size >= INBOUND_MAX || this.#inboundBytes + bytes > INBOUND_BYTES_MAX)
-      return undefined;
+    const share = topic === RPC_TOPICS.admin ? ADMIN_SHARE : 1;
+    if (this.#inbound.size >= share * INBOUND_MAX) return undefined;
+    if (this.#inboundBytes + bytes > share * INBOUND_BYTES_MAX) return undefined;
     this.#inboundBytes += bytes;
     const reassembler = new Reassembler(parts);
     const timer = this.#deps.timers.after(RETENTION_MS, () => {
