@@ -7,7 +7,7 @@ import type { Origin } from '../security/audit.js';
 import type { NodeReports, Topic } from './diagnostics/nodeReports.js';
 import type { NodePage, NodePageRequest } from './diagnostics/nodeScan.js';
 import type { NodeStats } from './nodeStatsSchemas.js';
-import type { CatchUpReport, ScanSource } from './redis/messages.js';
+import type { CatchUpReport, ScanSource, ScriptList } from './redis/messages.js';
 
 export interface PeerMethods {
   stats: { args: null; result: NodeStats };
@@ -27,6 +27,14 @@ export interface PeerMethods {
   scanSource: { args: null; result: ScanSource };
   /** Its argument names the members whose writes so far the node must have. */
   catchUp: { args: readonly string[]; result: CatchUpReport };
+  /** The node fetches the sources that it lacks from `from`, and says whether it has them all. */
+  scriptsChanged: { args: ScriptList & { readonly from: string }; result: boolean };
+  /** With `isMutual`, the node also fetches the list of `from`. */
+  scriptList: {
+    args: { readonly from: string; readonly at: number; readonly isMutual: boolean };
+    result: ScriptList;
+  };
+  scriptPart: { args: { readonly sha: string; readonly at: number }; result: string };
 }
 
 export type PeerRpc = AdminRpc<PeerMethods>;

@@ -16,6 +16,7 @@ import {
 } from '../admin/operations.js';
 import { peerRpcOf } from '../admin/peerMethods.js';
 import { collectClusterCurves, collectClusterMetrics } from '../admin/peerStats.js';
+import { ClusterScripts } from '../admin/redis/clusterScripts.js';
 import type { RespService } from '../admin/redis/respService.js';
 import { NodeScripts } from '../admin/redis/scriptCache.js';
 import type { SettingsAdmin } from '../admin/settingsAdmin.js';
@@ -64,6 +65,7 @@ export class AdminService {
   readonly #history: History;
   readonly #startedMs = systemClock.monotonicMs();
   #sources: MetricSources;
+  #clusterScripts: ClusterScripts | undefined;
   #admin: ClusterAdmin | undefined;
   #loading: Promise<{ diagnostics: NodeDiagnostics; redis: RespService }> | undefined;
   #standalone: StandaloneVersion | undefined;
@@ -75,7 +77,8 @@ export class AdminService {
   /** The node is treated as standalone until `attachCluster` is called. */
   constructor(sources: MetricSources, deps: AdminServiceDeps) {
     this.#deps = deps;
-    this.#scripts = new NodeScripts(deps.thread.limits.tableBytes, sources.info.threads);
+    const onFlush = (): void => deps.thread.sharedState.countScriptFlush();
+    this.#scripts = new NodeScripts(onFlush, deps.thread.limits.tableBytes, sources.info.threads);
     this.#sources = sources;
     const lagMs = (): number => maxLagMs(this.#sources.peers?.lags() ?? []);
     this.#history = new History({ ...systemRuntime, lagMs });
@@ -106,6 +109,8 @@ export class AdminService {
     // Also on a node without a Redis port.
     rpc.serve('scanSource', async () => (await this.#load()).redis.scanSource());
     rpc.serve('catchUp', async (ids) => (await this.#load()).redis.catchUp(ids));
+    const scripts = this.#scripts;
+    this.#clusterScripts = new ClusterScripts({ ...systemRuntime, scripts, rpc, view: node.view });
   }
 
   stop(): void {
@@ -153,7 +158,8 @@ export class AdminService {
     countKeys: async (request) => (await this.#keyList()).prefixes(request),
     diagnostics: async (request) => (await this.#load()).diagnostics.collect(request),
     getLiveRequests: async (it) => (await this.#load()).diagnostics.collectLiveRequests(it),
-    scripts: (request) => this.#scripts.handle(request),
+    scripts: (request) =>
+      this.#clusterScripts?.handle(request) ?? this.#scripts.handle(request, systemClock.nowMs()),
     respScanPlan: async () => (await this.#load()).redis.scanPlan(),
     respKeyPage: async (request) => (await this.#keyList()).fetch(request),
     actOnThreads: async (action) => sumOf(await this.#deps.askThreads('act', action), Number),

@@ -1,5 +1,6 @@
 /** EVAL and SCRIPT through the Redis port of node processes. */
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
+import { ROWS } from '../../src/redis/engine/commandTable.js';
 import { RespClient } from '../support/respClient.js';
 import { NO_FAULTS } from './support/cluster.js';
 import { keyOf, SecretFolder, usersFile } from './support/security.js';
@@ -54,6 +55,15 @@ it('keeps the writes before an error, but none of a transaction over its budget'
   expect(await client.call('EVAL', INCREMENT, 1, 'a')).toBe(2);
 });
 
+it('hides the internal commands from scripts', async () => {
+  const client = await clientOf(server);
+  for (const { name, arity } of ROWS.filter(({ isInternal }) => isInternal)) {
+    const words = [name.toUpperCase(), ...new Array<number>(Math.abs(arity) - 1).fill(0)];
+    const reply = await client.raw('EVAL', 'return redis.pcall(unpack(ARGV))', 0, ...words);
+    expect(reply).toBe('-ERR Unknown Redis command called from script\r\n');
+  }
+});
+
 it("forwards scripts in a cluster, also in transactions, with the user's permissions", async () => {
   const folder = new SecretFolder();
   const roles = { some: [{ allow: ['read', 'write'], prefixes: ['ann:'] }] };
@@ -84,7 +94,11 @@ it("forwards scripts in a cluster, also in transactions, with the user's permiss
   expect(await client.raw('SCRIPT', 'FLUSH')).toMatch(/^-NOPERM/);
   const elsewhere = await clientOf(cluster.at(1));
   await elsewhere.call('AUTH', 'ann', keyOf('ann'));
-  expect(await elsewhere.raw('EVALSHA', sha, 1, 'ann:{0}')).toMatch(/^-NOSCRIPT/);
-  expect(await elsewhere.call('EVAL', INCREMENT, 1, 'ann:{0}')).toBe(4);
-  expect(await elsewhere.call('EVALSHA', sha, 1, 'ann:{0}')).toBe(5);
+  expect(await elsewhere.call('EVALSHA', sha, 1, 'ann:{0}')).toBe(4);
+  await elsewhere.call('AUTH', 'root', keyOf('root'));
+  expect(await elsewhere.call('SCRIPT', 'FLUSH')).toBe('OK');
+  await expect.poll(() => client.call('SCRIPT', 'EXISTS', sha)).toEqual([0]);
+  expect(await client.raw('EVALSHA', sha, 1, 'ann:{0}')).toMatch(/^-NOSCRIPT/);
+  expect(await client.call('EVAL', INCREMENT, 1, 'ann:{0}')).toBe(5);
+  expect(await client.call('EVALSHA', sha, 1, 'ann:{0}')).toBe(6);
 });

@@ -30,3 +30,16 @@ export interface CatchUpReport {
   readonly isCaughtUp: boolean;
   readonly uptimeMs: number;
 }
+
+/** A SCRIPT LOAD, without the source. */
+export interface ListedScript {
+  readonly user: string;
+  readonly sha: string;
+  readonly time: number;
+}
+
+/** Some of a node's scripts, and the time of the latest SCRIPT FLUSH that it knows of. */
+export interface ScriptList {
+  readonly flushTime: number;
+  readonly loaded: readonly ListedScript[];
+}

@@ -82,6 +82,15 @@ export function commandNamed(bytes: Uint8Array, at: number, end: number) {
   return BY_BYTES.find(bytes, at, end);
 }
 
+const MIN_INTERNAL_LENGTH = Math.min(
+  ...ROWS.filter(({ isInternal }) => isInternal).map(({ name }) => name.length),
+);
+
+/** Whether `bytes[at, end)` names an internal command. Most names are too short for a lookup. */
+export function isInternalName(bytes: Uint8Array, at: number, end: number): boolean {
+  return end - at >= MIN_INTERNAL_LENGTH && commandNamed(bytes, at, end)?.isInternal === true;
+}
+
 /** The command or subcommand that `args` name. */
 export function keyspaceCommandOf(args: Arguments): KeyspaceCommand | undefined {
   const name = args[0];

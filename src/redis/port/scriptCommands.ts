@@ -89,9 +89,9 @@ const row = rowsOf('scripting', { countsAs: [] });
 const ADMIN = { category: 'admin' } as const;
 
 export const SCRIPT_COMMANDS: readonly ServerCommand[] = [
-  row('script|load', 3, "Adds a script to the node's cache.", load),
+  row('script|load', 3, 'Adds a script to the cache of every node.', load),
   row('script|exists', -3, "Tells which scripts are in the node's cache.", exists),
-  row('script|flush', -2, "Empties the node's script cache.", flush, ADMIN),
+  row('script|flush', -2, 'Empties the script cache of every node.', flush, ADMIN),
   row('script|kill', 2, 'Always NOTBUSY: the budget of work ends a script first.', kill, ADMIN),
   row('script|help', 2, 'Lists the subcommands.', () => HELP),
 ];

@@ -9,7 +9,13 @@ import { argument, parseDatabase } from '../engine/arguments.js';
 import { commandNameOf } from '../engine/commandTable.js';
 import { MAX_SCAN_COUNT, parseScan, type ScanFilter, typeName } from '../engine/keyScan.js';
 import { type Arguments, fitsArity } from '../engine/redisCommand.js';
-import { type KeyPage, READ_ONLY_SCRIPT, type ScriptHost, WRONG_ARITY } from './scriptHost.js';
+import {
+  type KeyPage,
+  READ_ONLY_SCRIPT,
+  type ScriptHost,
+  UNKNOWN_COMMAND,
+  WRONG_ARITY,
+} from './scriptHost.js';
 
 interface KeylessCommand {
   readonly arity: number;
@@ -95,7 +101,7 @@ export function runKeyless(host: ScriptHost, args: Arguments, isReadOnly: boolea
     throw new ReplyError(WRONG_ARITY);
   if (NOT_ALLOWED.has(name))
     throw new ReplyError('ERR This Redis command is not allowed from script');
-  if (command === undefined) throw new ReplyError('ERR Unknown Redis command called from script');
+  if (command === undefined) throw new ReplyError(UNKNOWN_COMMAND);
   const { native } = command;
   if (isReadOnly && native === 'publish') throw new ReplyError(READ_ONLY_SCRIPT);
   if (native !== undefined) host.authorize(name, native === 'scan' ? 'read' : 'write', native);

@@ -4,10 +4,11 @@ import { COST, chargeWork, withTemporaryObjects } from '../../base/workBudget.js
 import { decodeCommand } from '../../protocol/resp/command.js';
 import { error, type Reply, ReplyError, type RespVersion } from '../../protocol/resp/reply.js';
 import { formatDouble, ReplyWriter } from '../../protocol/resp/replyWriter.js';
+import { isInternalName } from '../engine/commandTable.js';
 import { pushReply, pushTagged } from './conversions.js';
 import { runKeyless } from './keylessCommands.js';
 import { checkMemory, type LuaVm, NUMBER, STRING } from './luaVm.js';
-import type { ScriptHost } from './scriptHost.js';
+import { type ScriptHost, UNKNOWN_COMMAND } from './scriptHost.js';
 import { sha1Of } from './scriptSource.js';
 
 /** The state of one run of a script. */
@@ -37,6 +38,8 @@ function encodeArguments(vm: LuaVm): void {
     if (type === STRING) {
       const at = vm.stringOf(slot);
       const length = vm.chargeString(at);
+      if (index === 1 && isInternalName(vm.heap, at, at + length))
+        throw new ReplyError(UNKNOWN_COMMAND);
       // The arguments can all be the same large string.
       checkMemory(command.at + length);
       command.bulkRange(vm.view, at, at + length);

@@ -38,5 +38,6 @@ export interface ScriptHost {
   publish(channel: Buffer, payload: Buffer, isSharded: boolean): number;
 }
 
+export const UNKNOWN_COMMAND = 'ERR Unknown Redis command called from script';
 export const WRONG_ARITY = 'ERR Wrong number of args calling Redis command from script';
 export const READ_ONLY_SCRIPT = 'ERR Write commands are not allowed from read-only scripts.';

@@ -16,7 +16,7 @@ export interface ThreadScriptsDeps {
   /** Reaches `NodeScripts.handle`. */
   readonly ask: (request: ScriptRequest) => Promise<string | undefined>;
   /** In memory that the node's threads share. A thread drops its copies when the count changes. */
-  readonly flushes: { readonly scriptFlushes: number; countScriptFlush(): void };
+  readonly flushes: { readonly scriptFlushes: number };
 }
 
 export class ScriptCopies extends BoundedScripts<Buffer> {
@@ -79,7 +79,6 @@ export class ThreadScripts {
 
   async flush(): Promise<void> {
     await this.#deps.ask({ action: 'flush' });
-    this.#deps.flushes.countScriptFlush();
   }
 
   /** A response that a flush has overtaken is not kept. */

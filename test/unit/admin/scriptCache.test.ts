@@ -3,13 +3,10 @@ import { NodeScripts, type ScriptRequest } from '../../../src/admin/redis/script
 import { ThreadScripts } from '../../../src/redis/scripting/threadScripts.js';
 
 function twoThreads(beforeResponse = async (_request: ScriptRequest): Promise<void> => {}) {
-  const node = new NodeScripts();
-  const flushes = {
-    scriptFlushes: 0,
-    countScriptFlush: () => void flushes.scriptFlushes++,
-  };
+  const flushes = { scriptFlushes: 0 };
+  const node = new NodeScripts(() => flushes.scriptFlushes++);
   const ask = async (request: ScriptRequest): Promise<string | undefined> => {
-    const response = node.handle(request);
+    const response = node.handle(request, 0);
     await beforeResponse(request);
     return response;
   };

@@ -30,6 +30,8 @@ const LOADS: NodeLoads = {
   ],
 };
 
+const SCRIPTS = { flushTime: START_MS, loaded: [{ user: 'ann', sha: 'ab', time: START_MS + 0.5 }] };
+
 const CALLS: { readonly [Name in keyof Methods]: Required<Some<Methods[Name]>> } = {
   join: {
     args: {
@@ -130,6 +132,9 @@ const CALLS: { readonly [Name in keyof Methods]: Required<Some<Methods[Name]>> }
   },
   scanSource: { args: null, result: { id: 'a', run: BOOT_A, arenas: 2 } },
   catchUp: { args: ['b'], result: { isCaughtUp: true, uptimeMs: 5000 } },
+  scriptsChanged: { args: { from: 'a', ...SCRIPTS }, result: true },
+  scriptList: { args: { from: 'a', at: 100, isMutual: true }, result: SCRIPTS },
+  scriptPart: { args: { sha: 'ab', at: 0 }, result: 'return 1' },
 };
 
 /** The bytes are the request, a line feed and the response. */
