@@ -178,6 +178,7 @@ export interface ClusterOptions
   readonly port: number;
   /** The port for Redis Cluster clients. */
   readonly respPort?: number | undefined;
+  readonly plainRespPort?: number | undefined;
   /** Kept up to date by the cluster services. */
   readonly view: ClusterView;
   /** Tells whether this node or a peer may have lost acknowledged writes, or is read-only. */
@@ -386,6 +387,7 @@ async function openNetwork(options: ClusterOptions): Promise<Network> {
     bootId,
     ...advertisedAddress(config, { host, port, gossipPort: socket.port }),
     ...(options.respPort !== undefined && { respPort: options.respPort }),
+    ...(options.plainRespPort !== undefined && { plainRespPort: options.plainRespPort }),
     zone: config.zone,
     weight: config.weight,
     version: VERSION,

@@ -470,6 +470,7 @@ class RunningNode implements Node {
       runtime: systemRuntime,
       port: this.port,
       respPort: this.protocolPorts['resp-cluster'],
+      plainRespPort: this.protocolPorts.resp,
       log: this.#log,
       view,
       replicator,

@@ -45,6 +45,8 @@ export interface Limits {
   readonly respCrossSlot?: Config['respCrossSlot'];
   /** The level of the requests that name none. Without it, `one`. */
   readonly consistency?: ConsistencyLevel;
+  /** The mask of the unsharded databases, which a standalone node has in no topology. */
+  readonly unsharded?: number | undefined;
   /** For reports; the store enforces them. */
   readonly quotas?: readonly Quota[] | undefined;
   /** Without it, only the limits per connection and per peer apply. */
@@ -124,6 +126,7 @@ export function limitsOf(config: Config, threads: number, openFiles: number): Li
     corsOrigins: config.corsOrigins,
     respCrossSlot: config.respCrossSlot,
     consistency: config.cluster.consistency,
+    unsharded: config.cluster.unsharded,
     quotas: config.quotas,
     budget: threadBudget(config, threads),
     tableBytes: tableBytes(config.budget, threads),

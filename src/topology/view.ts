@@ -28,6 +28,12 @@ const ROLE_BITS = { read: 2, write: 4, hold: 8 } as const;
 /** Removes a listener. */
 export type Unsubscribe = () => void;
 
+/** A node's ports for plain Redis clients and for Redis Cluster clients. */
+interface RespPorts {
+  readonly plain?: number | undefined;
+  readonly cluster?: number | undefined;
+}
+
 function distinctMembers(members: readonly Member[]): Member[] {
   return [...new Map(members.map((member) => [member.id, member])).values()];
 }
@@ -109,7 +115,7 @@ export class ClusterView {
   #target: Owners | undefined;
   #previous: Owners | undefined;
   #down: ReadonlySet<string> = new Set();
-  #respPorts: ReadonlyMap<string, number> = new Map();
+  #respPorts: ReadonlyMap<string, RespPorts> = new Map();
   #isInMinority = false;
   #masterState = NORMAL_STATE;
   #assignment: Assignment | undefined;
@@ -504,16 +510,17 @@ export class ClusterView {
     this.#notifyLiveness();
   }
 
-  /** By node id, the ports for Redis Cluster clients. A change replaces the map. */
-  get respPorts(): ReadonlyMap<string, number> {
+  /** By node id, the Redis ports. A change replaces the map. */
+  get respPorts(): ReadonlyMap<string, RespPorts> {
     return this.#respPorts;
   }
 
   /** Notifies liveness listeners of a change. */
-  setRespPorts(ports: ReadonlyMap<string, number>): void {
+  setRespPorts(ports: ReadonlyMap<string, RespPorts>): void {
     const known = this.#respPorts;
-    if (ports.size === known.size && [...ports].every(([id, port]) => known.get(id) === port))
-      return;
+    const isKnown = ([id, { plain, cluster }]: [string, RespPorts]): boolean =>
+      known.get(id)?.plain === plain && known.get(id)?.cluster === cluster;
+    if (ports.size === known.size && [...ports].every(isKnown)) return;
     this.#respPorts = ports;
     this.#notifyLiveness();
   }

@@ -21,8 +21,8 @@ beforeAll(async () => {
 
 afterAll(() => Promise.all([orlop?.stop('SIGKILL'), redis?.stop()]));
 
-/** DELIFEQ is Valkey's. */
-const isInRedis = (name: string): boolean => name !== 'delifeq';
+/** DELIFEQ is Valkey's, and only a sentinel has SENTINEL. */
+const isInRedis = (name: string): boolean => name !== 'delifeq' && !name.startsWith('sentinel');
 
 it('describes each of its commands with the arity, flags and key positions of Redis', async () => {
   const [ours, theirs] = [

@@ -39,7 +39,9 @@ const BOUNDED: Readonly<Record<string, string>> = {
   'nothing else varies': `auth hello ping echo quit reset select readonly readwrite time acl|whoami
     client|getname client|setname client|setinfo client|id client|info client|help multi discard
     watch unwatch script|exists script|flush script|help script|kill pubsub|help cluster|keyslot
-    cluster|myid role client|reply flushall flushdb wait`,
+    cluster|myid role client|reply flushall flushdb wait sentinel|get-master-addr-by-name
+    sentinel|master sentinel|masters sentinel|sentinels sentinel|replicas sentinel|slaves
+    sentinel|help`,
   'the size of a table, a log or the cluster': `command command|count command|docs command|getkeys
     command|info command|list config|get info slowlog|get slowlog|len client|list cluster|info
     client|kill client|unblock slowlog|reset config|set config|resetstat

@@ -13,7 +13,7 @@ it('a pipeline on one key does not fall behind for good after a change of the ro
   await socket.send(['set', key, '0']);
   for (let ms = 0; ms < 200; ms++) {
     // Any change of the view empties the route table.
-    if (ms === 50) cluster.node('d').view.setRespPorts(new Map([['a', 1]]));
+    if (ms === 50) cluster.node('d').view.setRespPorts(new Map([['a', { cluster: 1 }]]));
     for (let n = 0; n < 4; n++) socket.write(['incr', key]);
     world.run(1);
     await setImmediate();

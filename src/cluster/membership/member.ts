@@ -33,6 +33,8 @@ export interface NodeInfo {
   readonly gossipPort: number;
   /** The port for Redis Cluster clients, if the node has one. */
   readonly respPort?: number;
+  /** The port for plain Redis clients, if the node has one. */
+  readonly plainRespPort?: number;
   /** Failure domain; may be empty. */
   readonly zone: string;
   /** Relative share of the data: 0 to 1000. */

@@ -7,8 +7,9 @@
  *   +------+------------+-----+-----+------------+-------+-----------------------------------+
  *    u8     u32          8     u16   u16          u16      strings: u8 length, then ASCII
  *
- * A node with a port for Redis Cluster clients appends it as a u16. A record always ends where its
- * container does, so a later release may append more, after a port of 0 if it has none.
+ * The ports for Redis Cluster clients and for plain Redis clients follow, each as a u16. One that a
+ * node lacks is 0, or is left out at the end. A record always ends where its container does, so a
+ * later release may append more after both ports.
  */
 import * as field from '../../base/fieldCodec.js';
 import type { FieldReader, FieldWriter } from '../../base/fields.js';
@@ -23,7 +24,7 @@ export const INCARNATION_MAX = 2 ** 32 - 2;
 
 export const memberState = field.oneOf(MEMBER_STATES);
 export const nodeId = field.text(ID_PATTERN);
-const required = field.struct<Omit<MemberRecord, 'respPort'>>({
+const required = field.struct<Omit<MemberRecord, 'respPort' | 'plainRespPort'>>({
   state: memberState,
   incarnation: field.checked(field.u32, (incarnation) => incarnation <= INCARNATION_MAX),
   bootId: { write: (to, id) => to.hexBytes(id), read: (from) => from.hexBytes() },
@@ -40,12 +41,19 @@ const required = field.struct<Omit<MemberRecord, 'respPort'>>({
 /** Writes a member record. */
 export function writeRecord(to: FieldWriter, record: MemberRecord): void {
   required.write(to, record);
-  if (record.respPort !== undefined) to.u16(record.respPort);
+  const { respPort = 0, plainRespPort = 0 } = record;
+  if (respPort > 0 || plainRespPort > 0) to.u16(respPort);
+  if (plainRespPort > 0) to.u16(plainRespPort);
 }
 
 /** Reads a member record. Throws `FormatError`. */
 export function readRecord(from: FieldReader): MemberRecord {
   const record = required.read(from);
   const respPort = from.remaining >= 2 ? from.u16() : 0;
-  return respPort > 0 ? { ...record, respPort } : record;
+  const plainRespPort = from.remaining >= 2 ? from.u16() : 0;
+  return {
+    ...record,
+    ...(respPort > 0 && { respPort }),
+    ...(plainRespPort > 0 && { plainRespPort }),
+  };
 }

@@ -117,8 +117,10 @@ function watchLiveness(gossip: Gossip, view: ClusterView): void {
   const update = (): void => {
     const present = new Set(gossip.members().flatMap((it) => (isPresent(it) ? it.id : [])));
     const ids = membersOf(view.topology).map(({ id }) => id);
-    const ports = gossip.members().map(({ id, respPort = 0 }) => [id, respPort] as const);
-    view.setRespPorts(new Map(ports.filter(([, port]) => port > 0)));
+    const ports = gossip
+      .members()
+      .map((it) => [it.id, { plain: it.plainRespPort, cluster: it.respPort }] as const);
+    view.setRespPorts(new Map(ports.filter(([, { plain, cluster }]) => plain ?? cluster)));
     view.setDown(ids.filter((id) => !present.has(id)));
   };
   gossip.onChange(update);

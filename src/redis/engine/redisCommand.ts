@@ -18,6 +18,7 @@ export type CommandGroup =
   | 'pubsub'
   | 'connection'
   | 'server'
+  | 'sentinel'
   | 'cluster';
 
 /** The description of a command, for validation, authorization, `COMMAND` and the docs. */

@@ -23,6 +23,7 @@ import {
   type RespClient,
   type ServerCommand,
   SeveralReplies,
+  SWITCH_CHANNEL,
 } from './serverCommand.js';
 
 const PREFIXES = { channel: '', pattern: 'p', sharded: 's' } as const;
@@ -138,10 +139,10 @@ function checkLengths(names: Arguments, maxBytes: number): void {
     throw new ReplyError(`ERR channel name or pattern is longer than ${maxBytes} bytes`);
 }
 
-/** Invalidations have their own checks, and what is published there still needs the permission. */
+/** The node's own channels are open, but what clients publish there still needs the permission. */
 function maySubscribe(principal: ClientPrincipal, kind: Kind, name: Buffer): boolean {
   if (kind === 'pattern' || mayRead(principal, name)) return true;
-  return kind === 'channel' && nameOf(name) === INVALIDATION_CHANNEL;
+  return kind === 'channel' && [INVALIDATION_CHANNEL, SWITCH_CHANNEL].includes(nameOf(name));
 }
 
 function checkReadable({ principal }: RespClient, channels: Arguments): void {

@@ -14,6 +14,7 @@ import type {
 import { type AttemptDeps, attemptDepsOf } from '../calls/attempt.js';
 import { BATCH_AT, READ_AT } from '../engine/workspace.js';
 import { ThreadScripts } from '../scripting/threadScripts.js';
+import { announceSwitches } from './admin/sentinel.js';
 import { SlotRouting } from './admin/slotRouting.js';
 import type { ConnectionHost } from './connectionState.js';
 import { PORT_COMMANDS } from './portCommands.js';
@@ -55,6 +56,7 @@ export class RespServer extends ConnectionSet implements ProtocolServer, Connect
     this.scripts = new ThreadScripts({ ask, tableBytes, flushes: thread.sharedState });
     // Otherwise the first commands that peers forward to a new master would wait for the import.
     thread.pipeline.calls.whenLoaded(ignore);
+    if (kind === 'port') announceSwitches(thread);
   }
 
   get hasPeers(): boolean {

@@ -21,6 +21,8 @@ export const ID_STEP = 1000;
 
 /** The channel of the invalidations that are redirected to a RESP2 connection. */
 export const INVALIDATION_CHANNEL = '__redis__:invalidate';
+/** The channel on which Sentinel clients learn of a new master. */
+export const SWITCH_CHANNEL = '+switch-master';
 
 export interface Redirect {
   /** The error that redirects a command on the key `bytes[at, end)`, such as `MOVED …`. */

@@ -3,6 +3,7 @@ import { CLUSTER_COMMANDS } from './admin/clusterCommands.js';
 import { DATABASE_COMMANDS } from './admin/databaseCommands.js';
 import { introspectionCommands } from './admin/introspectionCommands.js';
 import { MONITORING_COMMANDS } from './admin/monitoringCommands.js';
+import { SENTINEL_COMMANDS } from './admin/sentinelCommands.js';
 import { CLIENT_COMMANDS } from './clientCommands.js';
 import { CONNECTION_COMMANDS } from './connectionCommands.js';
 import { MONITOR_COMMAND } from './monitorCommand.js';
@@ -18,6 +19,7 @@ export const SERVER_COMMANDS: readonly ServerCommand[] = [
   ...PUBSUB_COMMANDS,
   ...SCRIPT_COMMANDS,
   ...CLUSTER_COMMANDS,
+  ...SENTINEL_COMMANDS,
   ...DATABASE_COMMANDS,
   ...MONITORING_COMMANDS,
   MONITOR_COMMAND,

@@ -81,6 +81,10 @@ export class Subscriptions {
     this.#updateGauges();
   }
 
+  get subscribers(): Iterable<Subscriber> {
+    return this.#owned.keys();
+  }
+
   of(subscriber: Subscriber, kind: Kind): ReadonlySet<string> {
     return this.#owned.get(subscriber)?.[kind] ?? NONE;
   }

@@ -63,8 +63,13 @@ export async function runBull(test: TestContext, urls: Urls): Promise<void> {
   expect(problems).toEqual([]);
 }
 
-function launch(test: TestContext, url: string, program: string, args: readonly string[]) {
-  const env = { ...process.env, REDIS_URL: url, PYTHONDONTWRITEBYTECODE: '1' };
+export function launch(
+  test: TestContext,
+  variables: Readonly<Record<string, string>>,
+  program: string,
+  args: readonly string[],
+) {
+  const env = { ...process.env, ...variables, PYTHONDONTWRITEBYTECODE: '1' };
   const child = spawn(program, args, { cwd: FOLDER, env });
   let output = '';
   for (const stream of [child.stdout, child.stderr]) stream.on('data', (text) => (output += text));
@@ -80,8 +85,8 @@ async function runPrograms(
   interpreter: string,
   args: { producer: readonly string[]; worker: readonly string[] },
 ): Promise<string> {
-  const producer = launch(test, urls[0], interpreter, args.producer);
-  const worker = launch(test, urls[1], interpreter, args.worker);
+  const producer = launch(test, { REDIS_URL: urls[0] }, interpreter, args.producer);
+  const worker = launch(test, { REDIS_URL: urls[1] }, interpreter, args.worker);
   const workerEnded = worker.exited.then(() => 'the worker has ended');
   test.expect(await Promise.race([producer.exited, workerEnded])).toBe(0);
   worker.child.kill('SIGTERM');

@@ -13,7 +13,8 @@ import { decodeTopology, encodeTopology } from '../../../src/topology/topologyCo
 import { firstTopology, member } from './support/clusters.js';
 
 const ID = '0123456789abcdef';
-const extended = (bytes: Uint8Array): Buffer => Buffer.concat([bytes, Buffer.of(0, 0, 7, 7, 7)]);
+const extended = (bytes: Uint8Array): Buffer =>
+  Buffer.concat([bytes, Buffer.of(0, 0, 0, 0, 7, 7, 7)]);
 
 test('clients and remote clusters read the topology of a later cluster version', () => {
   const versions = { lowest: 1, highest: SUPPORTED_VERSIONS.highest + 1 };
@@ -42,6 +43,7 @@ test.each<Message>([
   { kind: 'ack', seq: 1 },
   { kind: 'update', record: RECORD },
   { kind: 'update', record: { ...RECORD, respPort: 6379 } },
+  { kind: 'update', record: { ...RECORD, plainRespPort: 6379 } },
 ])('gossip skips the unknown fields of $kind', (message) => {
   const bytes = extended(encodeMessage(message));
   bytes.writeUInt16LE(bytes.length - 3, 1);

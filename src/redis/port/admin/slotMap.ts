@@ -3,6 +3,7 @@
  * requests for its keys run. Every node is a master, so none is listed as a replica.
  */
 import { createHash } from 'node:crypto';
+import type { Socket } from 'node:net';
 import { parseHostPort } from '../../../base/hosts.js';
 import { SLOTS } from '../../../base/slot.js';
 import { masterAmong } from '../../../topology/masters.js';
@@ -43,6 +44,15 @@ export function nodeIdOf(name: string): string {
   return createHash('sha1').update(name).digest('hex');
 }
 
+export function clientHostOf({ host, clientAddress }: Member): string {
+  return parseHostPort(clientAddress ?? '')?.host ?? host;
+}
+
+/** The address of a standalone node, which advertises none. */
+export function localAddressOf({ localAddress = '', localPort = 0 }: Socket) {
+  return { host: localAddress.replace(/^::ffff:(?=\d+\.)/, ''), port: localPort };
+}
+
 function rangesOf(bySlot: readonly Master[]): SlotRange[] {
   const ranges: SlotRange[] = [];
   let first = 0;
@@ -62,12 +72,13 @@ export function standaloneSlotMap(name: string, host: string, port: number): Slo
 
 function mastersOf(view: ClusterView): Map<string, Master> {
   const masters = new Map<string, Master>();
-  for (const { id: name, host, clientAddress, gossipPort } of membersOf(view.topology)) {
-    const port = view.respPorts.get(name);
+  for (const member of membersOf(view.topology)) {
+    const { id: name, gossipPort } = member;
+    const port = view.respPorts.get(name)?.cluster;
     if (port === undefined) continue;
-    const clientHost = parseHostPort(clientAddress ?? '')?.host ?? host;
+    const host = clientHostOf(member);
     const isAlive = view.isAlive(name);
-    masters.set(name, { name, id: nodeIdOf(name), host: clientHost, port, gossipPort, isAlive });
+    masters.set(name, { name, id: nodeIdOf(name), host, port, gossipPort, isAlive });
   }
   return masters;
 }

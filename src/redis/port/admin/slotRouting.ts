@@ -5,7 +5,13 @@ import { ReplyError } from '../../../protocol/resp/reply.js';
 import type { ProtocolHost } from '../../../server/ports/protocolServer.js';
 import type { ConnectionState } from '../connectionState.js';
 import type { Redirect, RespClient } from '../serverCommand.js';
-import { buildSlotMap, type Master, type SlotMap, standaloneSlotMap } from './slotMap.js';
+import {
+  buildSlotMap,
+  localAddressOf,
+  type Master,
+  type SlotMap,
+  standaloneSlotMap,
+} from './slotMap.js';
 
 const REFRESH_MS = 250;
 /**
@@ -71,8 +77,8 @@ export class SlotRouting {
   /** Throws `ReplyError` if there is none. */
   mapFor({ socket }: RespClient): SlotMap {
     if (this.#thread.progress === undefined) {
-      const host = (socket.localAddress ?? '').replace(/^::ffff:(?=\d+\.)/, '');
-      return standaloneSlotMap(this.#thread.view.name, host, socket.localPort ?? 0);
+      const { host, port } = localAddressOf(socket);
+      return standaloneSlotMap(this.#thread.view.name, host, port);
     }
     const map = this.#current();
     if (map !== undefined) return map;

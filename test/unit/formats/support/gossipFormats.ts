@@ -127,6 +127,10 @@ export const GOSSIP_FORMATS: readonly Format[] = [
         ]),
       ),
       'update: with a Redis port': { kind: 'update', record: WITH_RESP_PORT },
+      'update: with both Redis ports': {
+        kind: 'update',
+        record: { ...WITH_RESP_PORT, plainRespPort: 6380 },
+      },
       appState: APP_STATE,
       request: { kind: 'request', ...FRAGMENT, topic: 5, from: 'a' },
       response: { kind: 'response', ...FRAGMENT },

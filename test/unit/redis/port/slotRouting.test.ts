@@ -16,7 +16,7 @@ function start() {
   const view = new ClusterView();
   view.identify('a');
   view.setTopology(firstTopology(['a', 'b', 'c'].map((id) => member(id))));
-  view.setRespPorts(new Map(Object.entries({ a: 1, b: 2, c: 3 })));
+  view.setRespPorts(new Map(['a', 'b', 'c'].map((id, n) => [id, { cluster: n + 1 }])));
   const progress = { replicaState: { isCatchingUp: false }, isPeerCatchingUp: () => false };
   const thread = { view, timers, progress, guard: (task: () => void) => task() };
   const settle = (): void => timers.advance(2000);
