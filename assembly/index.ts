@@ -108,6 +108,7 @@ export { skipArguments, serve, recover, recoverFrom } from "./redis/serve";
 export {
   ARGUMENTS_CAPACITY, begin, join, expectKey, prefetchExpected, run, listUsedKeys,
 } from "./redis/runner";
+export { setEditLocks } from "./redis/editLocks";
 export { serveForeignKey } from "./redis/keyspace";
 export { serveForeignTree } from "./redis/elements";
 export { receive, send } from "./redis/arenas";

@@ -202,6 +202,8 @@ export const H_QUOTAS: u32 = 2816;
 export const H_QUOTA_SLACK: u32 = 2828;
 /** One u64 per database: see `evictionWatermark.ts`. */
 export const H_DATABASE_WATERMARKS: u32 = 2880;
+/** 128 bytes: see `editLocks.ts`. */
+export const H_EDIT_LOCKS: u32 = 3008;
 /** Sixteen u64s that identify the latest complete series: see `writePart.ts`. */
 export const H_RECEIPTS: u32 = 3136;
 /** The slots of `snapshot.ts`, 512 bytes in all. */

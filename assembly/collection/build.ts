@@ -75,6 +75,7 @@ export function fitsAsTree(kind: u32, keyLength: u32, length: u32, count: u32): 
 
 /** Gives the next build its scratch space. Returns false if it would need too many passes. */
 export function prepareBuild(kind: u32, scratchAt: u32, scratchEnd: u32): bool {
+  assert(scratchAt <= scratchEnd);
   type = kind;
   pendingAt = alignUp(scratchAt, ENTRY_BYTES);
   lastEntry = pendingAt + LEVELS * PENDING_BYTES;

@@ -160,7 +160,7 @@ function appendElements(packed: u32, end: u32): u32 {
   return at == end ? WRITTEN : REFUSED | STATUS_BAD_REQUEST;
 }
 
-function chargeOfCurrent(): i64 {
+export function chargeOfCurrent(): i64 {
   return current != 0 && usesQuota(current) ? storedValueCharge(current) : 0;
 }
 

@@ -70,17 +70,27 @@ function openSnapshot(hash: u64): u32 {
     releaseKeptSegments();
     return get(hash);
   }
+  describeTree(snapshotAt(slot), head, seriesOf(head));
+  publishSnapshot(slot, id);
+  return respondPart(hash, cursorOf(slot, id, hash));
+}
+
+function describeTree(snapshot: Snapshot, head: u32, series: u64): void {
   openTree(head);
-  const snapshot = snapshotAt(slot);
-  snapshot.series = seriesOf(head);
+  snapshot.series = series;
   snapshot.version = itemVersion(head);
   snapshot.expiryMs = itemExpiryMs(head);
   snapshot.root = rankRoot();
   snapshot.chunkRoot = chunkRoot;
   snapshot.count = treeCount;
   snapshot.kind = itemKind(head);
-  publishSnapshot(slot, id);
-  return respondPart(hash, cursorOf(slot, id, hash));
+}
+
+/** Like `buildPart`, without a snapshot. */
+export function buildPartOfTree(head: u32, series: u64, start: u32, partAt: u32): u32 {
+  const tree = changetype<Snapshot>(laneAt + L_TEXT);
+  describeTree(tree, head, series);
+  return buildPart(tree, start, partAt);
 }
 
 function respondPart(hash: u64, cursor: u64): u32 {

@@ -13,7 +13,9 @@ import {
 } from "../base/counters";
 import { H_GATE, RECORD_HEADER_BYTES, feedBytes_, lane, packedBytesMax } from "../base/layout";
 import { readOnlyStatus } from "../base/readOnly";
-import { STATUS_NO_SPACE, STATUS_OK, STATUS_OUTCOME_UNKNOWN } from "../base/wire";
+import {
+  PART_HEADER_BYTES, STATUS_NO_SPACE, STATUS_OK, STATUS_OUTCOME_UNKNOWN,
+} from "../base/wire";
 import { pin, safeEpoch } from "../memory/epoch";
 import { closeGate, haveLanesLeft, holdsGate, openGate } from "../memory/exclusiveSection";
 import { ITEM_LOCATED, itemHasKey, itemInlineAt, itemKind, itemVersion } from "../memory/item";
@@ -40,20 +42,22 @@ import { isQuotaSweepPaused } from "../eviction/sweep";
 import { change, edited, mayChangeTree } from "../commands/change";
 import { REFUSED, statusOfResult } from "../commands/collectionAccess";
 import { removalVersion, removeKey } from "../commands/delete";
+import { draft } from "../commands/draft";
 import {
   CONFLICT, NO_MEMORY, WRITTEN, beginWrite, checkFits, checkQuota, current, nextVersion, present,
   rewrite, setQuotaChecked, write, written,
 } from "../commands/write";
 import { database, hasMode, liftBudget, setWord } from "./context";
 import { sizeOf } from "./dictionary";
+import { draftStagedTree, storeDraft } from "./drafts";
 import {
   HAS_KEYS, HAS_REMOVALS, HAS_SEVERAL_KEYS, HAS_WRITES, OUTCOME_CLEANED, OUTCOME_CONFLICT,
   OUTCOME_DONE, OUTCOME_STATUS, OUTCOME_WAIT,
 } from "./outcome";
 import {
-  Entry, GATE_SPINS, IS_READ, IS_WHOLE, IS_WRITTEN, currentWitness, entries, firstEntry, isCurrent,
-  isEntry, isPinned, newStagedItem, nextEntry, openStored, pause, readEntry, resume, setItem,
-  tryResume,
+  Entry, GATE_SPINS, IS_READ, IS_WHOLE, IS_WRITTEN, currentWitness, entries, findOwnDraft,
+  firstEntry, isCurrent, isEntry, isPinned, newStagedItem, nextEntry, openStored, pause, readEntry,
+  resume, setItem, tryResume,
 } from "./transaction";
 import { MODE_EXCLUSIVE, W_STATUS } from "./workspace";
 
@@ -66,6 +70,8 @@ const COMMIT_ATTEMPTS: u32 = 100_000;
 /** In a durable database it then waits so many times, in case that thread has been preempted. */
 const COMMIT_PAUSES: u32 = 5000;
 const PAUSE_NS: i64 = 1_000_000;
+/** The record that commits a draft, without its key. */
+const LAST_PART_BYTES: u32 = RECORD_HEADER_BYTES + 7 + PART_HEADER_BYTES;
 
 /** The epoch that last kept this lane from getting memory. */
 let lastBlockedEpoch: u64 = 0;
@@ -150,13 +156,17 @@ function readEdits(entry: Entry): void {
 
 /**
  * The last step that may be interrupted: packs the staged trees that are to be written whole.
- * Returns the `HAS_…` bits.
+ * An oversized one becomes a draft. Returns the `HAS_…` bits.
  */
 export function seal(): u32 {
   let bits: u32 = entries == 0 ? 0 : sizeOf(entries) > 1 ? HAS_KEYS | HAS_SEVERAL_KEYS : HAS_KEYS;
   for (let entry = firstEntry(); isEntry(entry); entry = nextEntry(entry)) {
     if ((entry.state & IS_WRITTEN) == 0) continue;
     bits |= entry.item == 0 ? HAS_WRITES | HAS_REMOVALS : HAS_WRITES;
+    const hasNewValue = (entry.state & IS_WHOLE) != 0 && entry.item != 0;
+    if (hasNewValue && isOversized(entry.item)) draftStagedTree(entry);
+    // A draft and the later changes of its key are two writes.
+    if (entry.hasDraft) bits |= HAS_SEVERAL_KEYS;
     if (isEdit(entry)) {
       readEdits(entry);
       openCollection(entry.item, 0);
@@ -191,6 +201,7 @@ function endWith(status: u32): u32 {
 /** A write that refers to the stored value cannot be made once that has moved to disk. */
 function canWrite(entry: Entry): bool {
   if (!isCurrent(entry)) return false;
+  if (entry.hasDraft) return findOwnDraft(entry);
   return (entry.state & (IS_WRITTEN | IS_WHOLE)) != IS_WRITTEN || !isStub(current);
 }
 
@@ -217,9 +228,11 @@ export function prepareCommit(hasSlack: bool, mayWait: bool): u32 {
   let persistentBytes: i64 = 0;
   const hasQuota = canQuotaRefuse(database());
   for (let entry = firstEntry(); isEntry(entry); entry = nextEntry(entry)) {
-    if ((hasQuota || (entry.state & IS_READ) != 0) && !canWrite(entry)) return OUTCOME_CONFLICT;
+    const isChecked = hasQuota || (entry.state & IS_READ) != 0 || entry.hasDraft;
+    if (isChecked && !canWrite(entry)) return OUTCOME_CONFLICT;
     if ((entry.state & IS_WRITTEN) == 0) continue;
-    const item = (entry.state & IS_WHOLE) != 0 || isEdit(entry) ? entry.item : current;
+    const base = entry.hasDraft ? draft : current;
+    const item = (entry.state & IS_WHOLE) != 0 || isEdit(entry) ? entry.item : base;
     const length: u32 = item == 0 ? 0 : valueLength(item);
     if (readOnlyStatus != STATUS_OK) return endWith(readOnlyStatus);
     const fit = item != 0 && isOversized(item) ? STATUS_OK : checkFits(entry.keyLength, length);
@@ -229,15 +242,18 @@ export function prepareCommit(hasSlack: bool, mayWait: bool): u32 {
     const record = RECORD_HEADER_BYTES + 7 + entry.keyLength + EDIT_HEADER_BYTES
       + recordedLength(hasEditRecord ? entry.operationBytes : length);
     recordBytes += record;
+    if (entry.hasDraft) recordBytes += LAST_PART_BYTES + entry.keyLength;
     largestRecord = max<u32>(largestRecord, record);
     if (!hasQuota) continue;
     const added = chargeOf(item, entry.keyLength);
     const removed = chargeOf(current, entry.keyLength);
-    bytes += added - removed;
+    bytes += added - removed - (entry.hasDraft ? chargeOf(draft, entry.keyLength) : 0);
     if (entry.expiryMs == 0) persistentBytes += added;
     if (removed != 0 && isPersistent(current)) persistentBytes -= removed;
     // No quota has refused the key while it had a TTL, so PERSIST is the write that adds it.
-    else if (entry.expiryMs == 0 && (entry.state & IS_WHOLE) == 0) hasSlack = false;
+    else if (entry.expiryMs == 0 && (entry.state & IS_WHOLE) == 0 && !entry.hasDraft) {
+      hasSlack = false;
+    }
   }
   // Records do not wrap, so the end of the ring can waste almost one.
   recordBytes += largestRecord;
@@ -250,7 +266,7 @@ export function prepareCommit(hasSlack: bool, mayWait: bool): u32 {
   return result == NO_MEMORY ? OUTCOME_WAIT : endWith(STATUS_NO_SPACE);
 }
 
-/** Writes an entry whose key has just been looked up. */
+/** Writes an entry whose key has just been looked up, or only its draft if it has one. */
 function storeEntry(entry: Entry): u32 {
   if (!ASC_NO_ASSERT) assert(entry.state & IS_WRITTEN);
   const hash = entry.hash;
@@ -259,6 +275,10 @@ function storeEntry(entry: Entry): u32 {
   const item = entry.item;
   const isWhole = (entry.state & IS_WHOLE) != 0;
   let result = WRITTEN;
+  if (entry.hasDraft) {
+    result = storeDraft(entry);
+    return counted(result, COUNTER_SET_OK, hash, keyAt, keyLength, written);
+  }
   // If an earlier write has evicted the value, the log and the replicas must not keep it unchanged.
   if (isWhole ? item == 0 : current == 0 || isStub(current)) {
     result = storeRemoval(hash, keyAt, keyLength);
@@ -310,6 +330,12 @@ export function commit(isFirst: bool): u32 {
   for (let turn: u32 = 0; turn < 3; turn++) {
     for (let entry = firstEntry(); isEntry(entry) && result == WRITTEN; entry = nextEntry(entry)) {
       const own: u32 = (entry.state & IS_WHOLE) == 0 ? 0 : entry.item != 0 ? 1 : 2;
+      if (entry.hasDraft) {
+        result = isFirst ? storeInSection(entry, 1) : storeFurther(entry);
+        if (result != WRITTEN) break;
+        isFirst = false;
+        if (own == 0 && !isEdit(entry)) continue;
+      }
       if ((entry.state & IS_WRITTEN) == 0 || own != turn) continue;
       result = isFirst ? storeInSection(entry, 1) : storeFurther(entry);
       if (result == WRITTEN) isFirst = false;

@@ -9,6 +9,7 @@ import {
   PACKED_HEADER_BYTES, SCORE_BYTES, fixedHash, memberAt, memberLength, readElement, stringAt,
   stringsOf,
 } from "../memory/packed";
+import { temporaryAt } from "../memory/stagingArea";
 import { leafElement, leafKey, nodeEntries } from "../memory/treeNode";
 import { elementCount, findMember, isTreeOpen, rankOfScore } from "../collection/collection";
 import { packedAt, packedElement, passCost, skipElements } from "../collection/packedCollection";
@@ -267,6 +268,7 @@ export function recordOfArgument(dictionary: u32, n: u32): u32 {
 let bufferAt: u32 = 0;
 let bufferLength: u32 = 0;
 let bufferCapacity: u32 = 0;
+const GROWTH_MAX: u32 = 4 << 20;
 const VARINT_BYTES_MAX: u32 = 5;
 
 @inline
@@ -283,9 +285,11 @@ function reserve(bytes: u32): u32 {
 
 function grow(bytes: u32): void {
   chargeBytes(bufferLength + bytes);
-  bufferCapacity = 2 * bufferLength + bytes + 512;
-  const at = temporary(bufferCapacity);
-  copyVectors(at, bufferAt, bufferLength);
+  // Temporary memory grows downwards, so the latest allocation can be extended.
+  const reused = bufferAt == temporaryAt ? bufferCapacity : 0;
+  bufferCapacity = bufferLength + min<u32>(bufferLength, GROWTH_MAX) + bytes + 512;
+  const at = temporary(bufferCapacity - reused);
+  if (bufferLength != 0) memory.copy(at, bufferAt, bufferLength);
   bufferAt = at;
 }
 

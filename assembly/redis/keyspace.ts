@@ -30,7 +30,7 @@ import { PACKED_HEADER_BYTES, isCollection } from "../memory/packed";
 import { PAGE_LIST_HEADER } from "../memory/pages";
 import { isInStagingArea, releaseTemporary } from "../memory/stagingArea";
 import { isStub, stubLength } from "../memory/stub";
-import { isTree } from "../memory/treeNode";
+import { HEAD_BYTES, isTree } from "../memory/treeNode";
 import { nowMs } from "../memory/version";
 import { EVENTS_ALL, EVENTS_GENERIC } from "../table/events";
 import { evictionWatermark } from "../table/evictionWatermark";
@@ -51,27 +51,32 @@ import { CONFLICT, beginWrite, current, lookUp, present } from "../commands/writ
 import { SERVE_FOREIGN_KEY, arenaOfName, linked, send, takeFrom } from "./arenas";
 import { isWorthEditing, storeEdit, storeExpiry, storeRemoval, storeValue } from "./commit";
 import {
-  charge, chargeBytes, database, hasMode, hasStaged, interrupt, noteCommandEnd, noteWrite,
-  refuseWithStatus, requireBudget, requireTurn, setWord, startBudget, temporary, word, workspace,
+  charge, chargeBytes, database, hasMode, hasStaged, interrupt, liftBudget, noteCommandEnd,
+  noteWrite, refuseWithStatus, requireBudget, requireTurn, setWord, startBudget, temporary, word,
+  workspace,
 } from "./context";
+import { addPart, buildPart, openDraft } from "./drafts";
+import { waitIfLocked } from "./editLocks";
 import { notify, notifyChange, raisesEvents, resetEventName } from "./events";
 import { collectionBytesLimit, isInScope, valueBytesLimit } from "./limits";
-import { OUTCOME_CONFLICT, OUTCOME_ON_DISK, OUTCOME_REFUSED, REFUSAL_KEY } from "./outcome";
+import {
+  OUTCOME_BUILDING, OUTCOME_CONFLICT, OUTCOME_ON_DISK, OUTCOME_REFUSED, REFUSAL_KEY,
+} from "./outcome";
 import { argumentAt, argumentCount, argumentHash, argumentLength, setArgumentHash } from "./parser";
 import { addToReadSet, closeReadSet, hasRoomInReadSet } from "./readSet";
 import { fail, failWithNumber, replyBulk, reserveBulk } from "./reply";
 import { IS_INTERNAL, LOOKS_UP, OPENS_ONCE, WRITES, firstKey, rowFlags } from "./table";
 import {
   CORRUPT, Entry, IS_REVEALED, IS_WHOLE, IS_WRITTEN, PACKED_OPERATIONS_MAX, PASSES_MAX,
-  adoptCurrent, checkResult, countPasses, currentWitness, editEntry, entryOf, failTooLarge,
-  isCurrent, lookUpKey, markChanged, newStagedItem, openStored, readEntry, resume, setItem,
-  stageValue,
+  adoptCurrent, checkDraftUnused, checkResult, countPasses, currentWitness, editEntry, entryOf,
+  failTooLarge, isCurrent, lookUpKey, markChanged, newStagedItem, openStored, readEntry, resume,
+  setItem, stageOversized, stageValue,
 } from "./transaction";
 import {
   FOREIGN_ADDED, FOREIGN_COUNT, FOREIGN_DATA_AT, FOREIGN_DATA_LENGTH, FOREIGN_EXPIRY, FOREIGN_KEY,
   FOREIGN_KIND, FOREIGN_LENGTH, FOREIGN_REMOVED, FOREIGN_STATE, FOREIGN_WAITERS, FOREIGN_WORK,
-  KEY_ABSENT, KEY_IN_MEMORY, KEY_ON_DISK, KEY_TREE_OPEN, MODE_LIMITS, W_ARENA, W_ARENAS, W_FOREIGN,
-  W_REFUSAL,
+  KEY_ABSENT, KEY_IN_MEMORY, KEY_ON_DISK, KEY_TREE_OPEN, MODE_LIMITS, WORK_SLICE, W_ARENA, W_ARENAS,
+  W_FOREIGN, W_REFUSAL,
 } from "./workspace";
 
 /** Copies the value of this version to `to`, if the host has read it from the disk tier. */
@@ -79,8 +84,9 @@ import {
 declare function fetch(keyAt: u32, keyLength: u32, version: u64, to: u32, length: u32): bool;
 
 export const WRONG_TYPE = "WRONGTYPE Operation against a key holding the wrong kind of value";
-const TOO_LARGE_TO_COPY = "ERR the collection exceeds the size limit for a copy of ";
 const KEY_BYTES_MAX: u32 = 0xffff;
+/** The work of one attempt at `copyOversized`, which covers at most about 1 MiB. */
+const COPY_STEP_WORK: u32 = 4 * WORK_SLICE;
 
 /** The permission with which a key is used. A read is a lookup if the command's row says so. */
 export const READ: u32 = 1;
@@ -101,6 +107,9 @@ const PUT: u32 = 3;
 const EDIT: u32 = 4;
 const EXPIRE: u32 = 5;
 const REMOVE: u32 = 6;
+const OPEN_DRAFT: u32 = 7;
+const ADD_FIRST_PART: u32 = 8;
+const ADD_PART: u32 = 9;
 
 /** The state of the open key. The expiry is in Unix ms; it is 0 if there is none. */
 export let exists: bool = false;
@@ -311,7 +320,7 @@ function fetchValue(): void {
 /** The offset of the open key's value. It may be in scratch space, until another key is opened. */
 export function value(): u32 {
   if (!exists) return scratchAt();
-  if (length() > valueBytesMax) failWithNumber(TOO_LARGE_TO_COPY, valueBytesMax, " bytes");
+  if (length() > valueBytesMax) failTooLarge();
   if (foreignArena >= 0) {
     if (word(W_FOREIGN + FOREIGN_DATA_LENGTH) != length()) ask(GET_VALUE, 0, 0, 0, 0);
     return scratchAt();
@@ -395,7 +404,7 @@ function beginWriting(): void {
 /** Replaces the selected key by a value. An expiry that has passed removes the key. */
 export function put(valueKind: u32, at: u32, bytes: u32, expiry: u64): void {
   beginWriting();
-  if (bytes > valueBytesLimit()) failTooLarge();
+  if (bytes > valueBytesLimit() && !mayBeOversized(valueKind, bytes)) failTooLarge();
   // Their contexts are valid for one key only.
   if (valueKind == TYPE_SIBLINGS) fail(WRONG_TYPE);
   if (expiry - 1 < nowMs) {
@@ -405,6 +414,55 @@ export function put(valueKind: u32, at: u32, bytes: u32, expiry: u64): void {
   putValue(valueKind, at, bytes, min<u64>(expiry, nowMs + TTL_MS_MAX));
   noteWrite(isStaging);
   if (raisesEvents(EVENTS_ALL)) notifyChange(argument, valueKind, false);
+}
+
+function mayBeOversized(valueKind: u32, bytes: u32): bool {
+  return isCollection(valueKind) && isStaging && (rowFlags & IS_INTERNAL) == 0
+    && bytes <= collectionBytesLimit();
+}
+
+/**
+ * Replaces key `n` by the first key, which is open and above the largest value. Until the draft is
+ * complete, this takes a step and ends the attempt. The steps are outside the call's budget.
+ */
+export function copyOversized(n: u32): void {
+  assert(argument == firstKey);
+  const type = kind;
+  const expiry = expiryMs;
+  const head = item;
+  const total = statedCount(head);
+  waitIfLocked(hash);
+  open(n, WRITE);
+  beginWriting();
+  if (valueLength(head) > collectionBytesLimit()) failTooLarge();
+  memory.copy(scratchAt(), itemInlineAt(head), HEAD_BYTES);
+  const first = changeDraft(OPEN_DRAFT, type, HEAD_BYTES, expiry);
+  if (first == total) {
+    noteWrite(true);
+    return;
+  }
+  liftBudget();
+  for (let rank = first, end = spent + COPY_STEP_WORK; rank < total && spent < end;) {
+    open(firstKey, AGAIN);
+    // The memory for the copy should come from other keys.
+    if (!isInStagingArea(item)) onHit(hash, item);
+    const bytes = buildPart(item, rank);
+    selectKey(n, AGAIN);
+    rank = changeDraft(rank == first ? ADD_FIRST_PART : ADD_PART, type, bytes, 0);
+  }
+  interrupt(OUTCOME_BUILDING);
+}
+
+/** Passes the `bytes` in scratch space to the selected key's draft, and returns its count. */
+function changeDraft(operation: u32, type: u32, bytes: u32, expiry: u64): u32 {
+  if (foreignArena >= 0) {
+    ask(operation, type, scratchAt(), bytes, expiry);
+    return word(W_FOREIGN + FOREIGN_COUNT);
+  }
+  checkDraftUnused(stagedEntry());
+  if (operation != OPEN_DRAFT) return addPart(entry, type, bytes, operation == ADD_FIRST_PART);
+  entry.expiryMs = expiry;
+  return openDraft(entry, type, scratchAt());
 }
 
 /** Raises the event for an expiry that the command has given the selected key, or 0 for none. */
@@ -418,7 +476,9 @@ function putValue(valueKind: u32, at: u32, bytes: u32, expiry: u64): void {
   if (foreignArena >= 0) {
     ask(PUT, valueKind, at, bytes, expiry);
   } else if (isStaging) {
-    setItem(stagedEntry(), stageValue(valueKind, at, bytes), IS_WRITTEN | IS_WHOLE);
+    const staged = bytes <= valueBytesMax ? stageValue(valueKind, at, bytes)
+      : stageOversized(stagedEntry(), valueKind, at, bytes);
+    setItem(stagedEntry(), staged, IS_WRITTEN | IS_WHOLE);
     entry.expiryMs = expiry;
   } else {
     chargeBytes(bytes);
@@ -530,6 +590,7 @@ function editCost(type: u32, bytes: u32): u32 {
 
 function editValue(type: u32, at: u32, bytes: u32): void {
   if (!ASC_NO_ASSERT) assert(at + bytes <= scratchAt() || at >= scratchEnd());
+  waitIfLocked(hash);
   if (!isCollectionOpen) openContents(type, false);
   isCollectionOpen = false;
   if (!readOperations(type, at, at + bytes)) unreachable();
@@ -595,12 +656,13 @@ export function serveForeignKey(
   isCollectionOpen = false;
   let operations: u32 = 0;
   if (operation == EDIT) memory.copy(operations = temporary(bytes), scratchAt(), bytes);
-  if (operation != PUT && operation != REMOVE) find(operation == OPEN ? option : AGAIN);
+  if (operation != PUT && operation < REMOVE) find(operation == OPEN ? option : AGAIN);
   if (operation == PUT) putValue(option, scratchAt(), bytes, expiry);
   else if (operation == EDIT) editValue(option, operations, bytes);
   else if (operation == OPEN_TREE) openContents(option, false);
   else if (operation == EXPIRE) setExpiry(expiry);
   else if (operation == REMOVE) removeValue();
+  else if (operation >= OPEN_DRAFT) editedCount = changeDraft(operation, option, bytes, expiry);
   store<u32>(response, 0, FOREIGN_DATA_LENGTH);
   store<u32>(response, addedCount, FOREIGN_ADDED);
   store<u32>(response, removedCount, FOREIGN_REMOVED);

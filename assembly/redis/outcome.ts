@@ -49,6 +49,8 @@ export const OUTCOME_UNCHANGED: u32 = 22;
 export const OUTCOME_BLOCKED: u32 = 23;
 /** The command has taken a step in building a tree that it needs, and has had no other effect. */
 export const OUTCOME_BUILDING: u32 = 24;
+/** The transaction has begun a draft, and must be repeated with MODE_DRAFTS. */
+export const OUTCOME_NEW_DRAFT: u32 = 25;
 
 /** The role grants the category of the command for no key. */
 export const REFUSAL_CATEGORY: u32 = 1;

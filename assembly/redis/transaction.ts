@@ -17,6 +17,7 @@ import {
   ITEM_TREE, STATE_LIVE, itemBytes, itemBytesFor, itemExpiryMs, itemInlineAt, itemKind, itemVersion,
   writeItemHeader,
 } from "../memory/item";
+import { statedCount } from "../memory/itemStatus";
 import { clearBlockedEpoch } from "../memory/pendingItem";
 import { followQuotas } from "../memory/quota";
 import { allocateBlock, blockBytes, freeBlock, isInStagingArea } from "../memory/stagingArea";
@@ -28,7 +29,7 @@ import { setLookupHint } from "../table/table";
 import { beginBatch, endBatch } from "../policy/policy";
 import { buildCost, buildTree, prepareBuild } from "../collection/build";
 import {
-  elementCount, isTreeOpen, packInScratch, packedLength, useBuiltTree,
+  elementCount, isTreeOpen, openCollection, openValue, packInScratch, packedLength, useBuiltTree,
 } from "../collection/collection";
 import {
   applyOperation, hasOperation, isChanged, operationCount, operationsAt, operationsEnd,
@@ -43,6 +44,7 @@ import { cleanIncrementally } from "../eviction/cleaner";
 import { clearQuotaSweepPause } from "../eviction/sweep";
 import { exceedsShare, fitsEditRecord } from "../commands/change";
 import { REFUSED, openCurrent, scratchEnd, statusOfResult } from "../commands/collectionAccess";
+import { draft, findDraft, isDraftOf } from "../commands/draft";
 import { get } from "../commands/get";
 import { keyAt, keyLength } from "../commands/request";
 import { scratchAt } from "../commands/response";
@@ -63,6 +65,7 @@ import { fail, failWithNumber } from "./reply";
 import { W_HAS_BUILT } from "./workspace";
 
 export const CORRUPT = "ERR the stored collection is corrupt";
+const SECOND_DRAFT = "ERR a call can replace a key only once by a collection of more than ";
 
 /** The transaction depends on the entry's version. */
 export const IS_READ: u32 = 1;
@@ -87,6 +90,9 @@ export class Entry {
    */
   witness: u64;
   expiryMs: u64;
+  /** The complete draft that the commit stores before the key's other changes: `drafts.ts`. */
+  draftSeries: u64;
+  draftCount: u32;
   item: u32;
   state: u32;
   /** The `pins` when `item` was found. */
@@ -97,6 +103,10 @@ export class Entry {
   operationCount: u32;
   /** The offset of the key's entry in the table when `item` was found, or 0. */
   tableAt: u32;
+
+  @inline get hasDraft(): bool {
+    return this.draftCount != 0;
+  }
 
   @inline get record(): u32 {
     return changetype<u32>(this) + ENTRY_FIELD_BYTES;
@@ -239,7 +249,7 @@ export function entryOf(hash: u64, keyAt: u32, keyLength: u32): Entry {
 /** Makes the entry's item usable. With `isLookedUp`, the last `lookUp` was for its key. */
 export function readEntry(entry: Entry, isLookedUp: bool = false): void {
   if (entry.state & IS_WHOLE) return;
-  if (entry.state & IS_READ) {
+  if ((entry.state & IS_READ) != 0 || entry.hasDraft) {
     if (entry.pins != pins) refresh(entry);
     return;
   }
@@ -262,15 +272,34 @@ export function adoptCurrent(entry: Entry): void {
   entry.tableAt = present == 0 ? 0 : entryAt;
 }
 
+/** Makes the draft that `findDraft` has found the entry's value. */
+export function useDraft(entry: Entry, series: u64): void {
+  markChanged(entry);
+  entry.state &= ~IS_WHOLE;
+  entry.draftSeries = series;
+  entry.draftCount = statedCount(draft);
+  entry.item = draft;
+  entry.pins = pins;
+  entry.tableAt = entry.operationBytes = entry.operationCount = 0;
+}
+
+/** `findDraft` for an entry that has one. Returns whether that is still there. */
+export function findOwnDraft(entry: Entry): bool {
+  findDraft(entry.hash, entry.keyAt, entry.keyLength);
+  return draft != 0 && isDraftOf(entry.draftSeries, itemKind(draft))
+    && statedCount(draft) == entry.draftCount;
+}
+
 /** The cleaner may have moved the item, or the nodes that a staged tree shares with it. */
 function refresh(entry: Entry): void {
-  if (!isCurrent(entry)) interrupt(OUTCOME_CONFLICT);
+  if (!isCurrent(entry) || (entry.hasDraft && !findOwnDraft(entry))) interrupt(OUTCOME_CONFLICT);
   entry.pins = pins;
   entry.tableAt = 0;
-  entry.item = current;
+  entry.item = entry.hasDraft ? draft : current;
   if (entry.operationCount == 0) return;
-  checkResult(openStored(entry.hash, entry.keyAt, entry.keyLength));
-  const type = itemKind(current);
+  const type = itemKind(entry.item);
+  if (entry.hasDraft) openCollection(draft, 0);
+  else checkResult(openStored(entry.hash, entry.keyAt, entry.keyLength));
   readOperations(type, entry.operationsAt, entry.operationsAt + entry.operationBytes);
   if (!isTreeOpen) entry.state |= IS_WHOLE;
   applyStaged(type, true);
@@ -383,11 +412,25 @@ function applyStaged(type: u32, mayBuild: bool): void {
  * The value then stays packed: an error could come after the command has written another key.
  */
 function buildStaged(type: u32): bool {
-  if (!prepareBuild(type, packedEnd, scratchEnd())) return false;
+  const freeAt = isInStagingArea(packedAt) ? scratchAt() : packedEnd;
+  if (!prepareBuild(type, freeAt, scratchEnd())) return false;
   requireBudget(buildCost(packedLength(), elementCount()));
   if (buildTree(0)) useBuiltTree();
   else if (updateResult != UPDATE_OK) interrupt(OUTCOME_STAGING_FULL);
   return isTreeOpen;
+}
+
+/** A key has only one draft. */
+export function checkDraftUnused(entry: Entry): void {
+  if (entry.hasDraft) failWithNumber(SECOND_DRAFT, valueBytesMax, " bytes");
+}
+
+/** Like `stageValue`, for a collection above the largest value, which must be a tree. */
+export function stageOversized(entry: Entry, type: u32, at: u32, length: u32): u32 {
+  checkDraftUnused(entry);
+  beginStagedUpdate();
+  if (!openValue(type, at, length) || !buildStaged(type)) failTooLarge();
+  return stageCollection(type);
 }
 
 /** Applies the operations to the entry's collection, which is open. */
@@ -399,10 +442,11 @@ export function editEntry(entry: Entry, type: u32): void {
   if (!isChanged) return;
   if (packedLength() > max<u32>(collectionBytesLimit(), lengthBefore)) failTooLarge();
   const isEdit = wasTree && isTreeOpen && elementCount() != 0 && (entry.state & IS_WHOLE) == 0;
-  // Only an edit record can describe a longer value.
+  // Only an edit record or a draft can describe a longer value.
   if (packedLength() > valueBytesMax) {
     const bytes = entry.operationBytes + operationsEnd - operationsAt;
-    if (!isEdit || !fitsEditRecord(entry.keyLength, bytes)) failTooLarge();
+    if (isEdit ? !fitsEditRecord(entry.keyLength, bytes) : !isTreeOpen) failTooLarge();
+    if (!isEdit) checkDraftUnused(entry);
     if (exceedsShare(type, entry.keyLength, lengthBefore)) refuseWithStatus(STATUS_NO_SPACE);
   }
   const item = stageCollection(type);
@@ -417,7 +461,8 @@ export function editEntry(entry: Entry, type: u32): void {
 }
 
 function keepOperations(entry: Entry): void {
-  if (!ASC_NO_ASSERT) assert((entry.state & IS_READ) != 0 && entry.pins == pins);
+  if (!ASC_NO_ASSERT) assert((entry.state & IS_READ) != 0 || entry.hasDraft);
+  if (!ASC_NO_ASSERT) assert(entry.pins == pins);
   const kept = entry.operationBytes;
   const bytes = kept + operationsEnd - operationsAt;
   if (kept == 0 || bytes > blockBytes(kept)) {

@@ -160,3 +160,5 @@ export const MODE_RANGES: u32 = 1 << 15;
 export const MODE_CONDITIONAL: u32 = 1 << 16;
 /** The transaction has a turn in the fair queue, so it may build a tree of any size. */
 export const MODE_IN_TURN: u32 = 1 << 17;
+/** The transaction may fill drafts, and the host locks its keys between attempts. */
+export const MODE_DRAFTS: u32 = 1 << 18;

@@ -47,6 +47,7 @@ export interface CallRunnerDeps extends EngineOptions {
   readonly log: LogLink | undefined;
   readonly counters: ThreadCounters;
   readonly onCalled: NonNullable<Stage['called']>;
+  readonly onPartsWritten: NonNullable<Stage['partsWritten']>;
   /** Absent on a node without access control. */
   readonly recordRefusal?: RecordRefusal | undefined;
 }

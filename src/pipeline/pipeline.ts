@@ -116,13 +116,18 @@ export class Pipeline {
     const onCalled: ComputedWritesDeps['onCalled'] = (session, id, changes) => {
       for (const stage of this.#stages) stage.called?.(session, id, changes);
     };
+    const onPartsWritten: ComputedWritesDeps['onPartsWritten'] = (session, id, proceed) => {
+      const pacer = this.#stages.find((stage) => stage.partsWritten !== undefined);
+      if (pacer === undefined) deps.timers.soon(proceed);
+      else pacer.partsWritten?.(session, id, proceed);
+    };
     const routes: ComputedWritesDeps['routes'] = {
       generation: () => this.routeGeneration,
       refresh: () => this.#router?.refreshRoutes?.(),
       reroute: (session) => this.#reroute(session),
     };
     const shared = { ...deps, executor, onCalled, turns: this.turns, work: this.#work };
-    this.#computed = this.use((deliver) => new ComputedWrites({ ...shared, routes, deliver }));
+    this.#computed = this.use((deliver) => new ComputedWrites({ ...shared, onPartsWritten, routes, deliver }));
     this.#batches = this.use(() => new BatchApplier(shared));
   }
 

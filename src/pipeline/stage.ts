@@ -49,6 +49,11 @@ export interface Stage {
    * may be left out for one that has written just the key of its request.
    */
   called?(session: Session, id: number, changes: Uint8Array): void;
+  /**
+   * A CALL has written some parts of a collection, and goes on when `proceed` is called in a later
+   * tick. At most one stage has it.
+   */
+  partsWritten?(session: Session, id: number, proceed: () => void): void;
   /** Tells a request stage that the session is closed. May be called more than once. */
   close?(session: Session): void;
   /** False while the stage still owes a response; a draining node waits for it. */

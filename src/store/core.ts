@@ -131,6 +131,7 @@ export interface CoreFunctions {
   pauseAll(): number;
   validateAll(): number;
   finishAll(hasSlack: boolean): number;
+  setEditLocks(isLocked: boolean): void;
   listUsedKeys(withReads: boolean): void;
   /** See `assembly/exec/calls.ts`. */
   runCalls(

@@ -1,14 +1,15 @@
 /** The commands on keys of any type. */
 import { DATABASES } from "../../base/database";
 import { parseNumber } from "../../base/decimal";
-import { packedBytesMax } from "../../base/layout";
+import { packedBytesMax, valueBytesMax } from "../../base/layout";
 import { TYPE_HASH, TYPE_LIST, TYPE_MASK, TYPE_SET, TYPE_SORTED_SET } from "../../base/wire";
 import { EVENTS_GENERIC } from "../../table/events";
 import { SYNTAX_ERROR, areSameArguments, integerArgument, isWord } from "../arguments";
 import { database } from "../context";
 import { notify, silenceWrites } from "../events";
 import {
-  AGAIN, READ, WRITE, expiryMs, footprint, kind, length, open, put, remove, selectKey, value,
+  AGAIN, READ, WRITE, copyOversized, expiryMs, footprint, kind, length, open, put, remove,
+  selectKey, value,
 } from "../keyspace";
 import { argumentCount } from "../parser";
 import { appendText, fail, replyInteger, replyNull, replyOk } from "../reply";
@@ -78,10 +79,14 @@ function objectEncoding(): void {
 function copyKey(replaces: bool): bool {
   if (!replaces && open(2, WRITE)) return false;
   open(1, AGAIN);
+  silenceWrites();
+  if (length() > valueBytesMax) {
+    copyOversized(2);
+    return true;
+  }
   const at = value();
   const bytes = length();
   selectKey(2, WRITE);
-  silenceWrites();
   put(kind, at, bytes, expiryMs);
   return true;
 }

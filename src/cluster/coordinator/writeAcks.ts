@@ -34,7 +34,8 @@ import { ID_AT, RESPONSE_STATUS_AT, SIZE_AT } from '../../protocol/wire.js';
 import type { ClusterView } from '../../topology/view.js';
 import { isLevelMet, type OwnerGroups } from '../replication/consistencyLevel.js';
 import type { NodeContext } from '../replication/nodeContext.js';
-import type { KeyRequest } from './keyRequest.js';
+import { CopyPacer } from './copyPacer.js';
+import { DEFAULT_TIMEOUT_MS, type KeyRequest } from './keyRequest.js';
 import { ProgressPoller } from './progressPoller.js';
 
 /** A write whose response is to be held. */
@@ -71,7 +72,7 @@ export interface WriteAcksDeps extends Pick<NodeContext, 'clock' | 'timers' | 'p
 }
 
 interface Expectation {
-  readonly write: PendingWrite;
+  write: PendingWrite;
   readonly condition: AckCondition;
   /** Set when the write falls back to its direct retry. */
   retryState: 'begun' | 'done' | undefined;
@@ -101,6 +102,7 @@ export class WriteAcks implements Stage {
   /** Writes that have not been executed yet, by session and request id. */
   readonly #expected = new WeakMap<Session, Map<number, Expectation>>();
   readonly #poller: ProgressPoller;
+  readonly #pacer: CopyPacer;
   readonly #requestCut: () => void;
   #hasWokenReplicator = false;
 
@@ -112,6 +114,7 @@ export class WriteAcks implements Stage {
       return !this.idle;
     };
     this.#poller = new ProgressPoller({ ...deps, poll });
+    this.#pacer = new CopyPacer(deps);
     this.#requestCut = coalesceBurst(deps, () => deps.progress.wakeReplicator(true));
   }
 
@@ -130,6 +133,17 @@ export class WriteAcks implements Stage {
   called(session: Session, id: number, changes: Uint8Array): void {
     const expectation = this.#expected.get(session)?.get(id);
     if (expectation !== undefined) expectation.changes = changes;
+  }
+
+  /** The time for the owners to acknowledge a long copy starts at its end. */
+  partsWritten(session: Session, id: number, proceed: () => void): void {
+    const expectation = this.#expected.get(session)?.get(id);
+    if (expectation !== undefined) {
+      const { key, keyHash } = expectation.write;
+      const deadlineMs = this.#deps.clock.monotonicMs() + DEFAULT_TIMEOUT_MS;
+      expectation.write = { id, key, keyHash, deadlineMs };
+    }
+    this.#pacer.afterStep(proceed);
   }
 
   cancel(session: Session, id: number): void {

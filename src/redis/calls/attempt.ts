@@ -78,6 +78,8 @@ export function attemptDepsOf({ lane, store, work, publisher }: EngineOptions): 
 const MAX_CONFLICTS = 4;
 /** After this many in a row the call waits, because cleaning does not help against a full feed. */
 const MAX_CLEANINGS = 4;
+/** A call that begins more keeps losing them, or has another result at each attempt. */
+const MAX_DRAFTS = 16;
 /** About a millisecond of work, after which other lanes may free memory or enter the section. */
 const PINNED_WORK = 1000;
 /** About the work of a step of `assembly/commands/stepwiseBuild.ts`. */
@@ -153,7 +155,9 @@ export class Attempt implements ScriptHost, TransactionHost {
 
   /** Appends the replies to `output`, and lists the keys that the call asks for or has to await. */
   run(output: ReplyWriter, used?: FrameWriter, written?: FrameWriter): Result {
-    return this.#transact(undefined, output, used, written);
+    const result = this.#transact(undefined, output, used, written);
+    if (this.#call.drafts) this.#deps.engine.setEditLocks(typeof result !== 'number');
+    return result;
   }
 
   /** Runs a script of `serve` in place of the call's commands. After a success, another may run. */
@@ -175,7 +179,7 @@ export class Attempt implements ScriptHost, TransactionHost {
     const start = output.at;
     const modes = (call.isSharded ? MODE.CLUSTER : 0) | (call.isExclusive ? MODE.EXCLUSIVE : 0);
     call.hits = call.misses = 0;
-    engine.begin(this, call.database | modes, this.nowMs);
+    engine.begin(this, call.database | modes | (call.drafts ? MODE.DRAFTS : 0), this.nowMs);
     this.#budget.every(PINNED_WORK, this.#pause);
     let isStored = false;
     try {
@@ -352,6 +356,8 @@ export class Attempt implements ScriptHost, TransactionHost {
         return 'again';
       case OUTCOME.CLEANED:
         return ++call.cleanings % MAX_CLEANINGS === 0 ? 'stalled' : 'again';
+      case OUTCOME.NEW_DRAFT:
+        return call.drafts !== undefined && ++call.drafts > MAX_DRAFTS ? STATUS.BUSY : 'building';
       case OUTCOME.BUILDING:
         return 'building';
       case OUTCOME.WAIT:

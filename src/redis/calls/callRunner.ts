@@ -240,7 +240,9 @@ export class RedisCallRunner implements CallRunner {
     const { deadlineMs, failure } = prepared;
     if (failure !== undefined) return failure;
     const { arrivalMs } = queue.calls.peek() as QueuedFrame;
-    if (deadlineMs !== 0 && this.#deps.clock.nowMs() - arrivalMs > deadlineMs)
+    // A copy that ended at its deadline might never succeed.
+    const hasDeadline = deadlineMs !== 0 && prepared.drafts === 0;
+    if (hasDeadline && this.#deps.clock.nowMs() - arrivalMs > deadlineMs)
       return STATUS.TIMEOUT;
     const start = this.#output.at;
     let result: Result = 'again';
@@ -254,7 +256,8 @@ export class RedisCallRunner implements CallRunner {
     }
     if (result === 'building') {
       prepared.stalledSinceMs = undefined;
-      this.#deps.timers.soon(beginWait(queue));
+      if (prepared.drafts === 0) this.#deps.timers.soon(beginWait(queue));
+      else this.#deps.onPartsWritten(queue.session, prepared.id, beginWait(queue));
       return undefined;
     }
     // Only an attempt with a publisher has messages.

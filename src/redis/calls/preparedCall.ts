@@ -80,6 +80,8 @@ export abstract class Call implements Lookups {
   /** Whether `max-work` applies to it. */
   hasBudget = true;
   conflicts = 0;
+  /** The drafts that it has begun (`assembly/redis/drafts.ts`). Undefined if it may fill none. */
+  drafts: number | undefined;
   /** The attempts in a row that have found no memory, and cleaned. */
   cleanings = 0;
   /** The lookups of the latest attempt, so that a repeated call does not count them twice. */
@@ -100,6 +102,7 @@ export class PreparedCall extends Call {
   readonly opcode: number;
   readonly deadlineMs: number;
   readonly frame: CallFrame;
+  override drafts = 0;
   /** On the monotonic clock: since when it has waited, and for another thread's section. */
   stalledSinceMs: number | undefined;
   takenSinceMs: number | undefined;

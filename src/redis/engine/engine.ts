@@ -281,6 +281,11 @@ export class Engine {
     }
   }
 
+  /** For the keys that the last transaction has read: see `assembly/redis/editLocks.ts`. */
+  setEditLocks(isLocked: boolean): void {
+    for (const { core } of this.workspaces) core.setEditLocks(isLocked);
+  }
+
   end(): void {
     // `serve` pauses after each batch.
     if (this.#scripts === undefined) this.pause();

@@ -17,13 +17,13 @@ export const OUTCOME = constants('OUTCOME_', [
   'DONE', 'MORE', 'FAILED', 'INCOMPLETE', 'INLINE', 'MALFORMED', 'NEEDS_LOGIN', 'FOR_HOST',
   'WRONG_ARITY', 'REFUSED', 'SCRIPT', 'UNKNOWN_SLOT', 'OTHER_NODE', 'OTHER_ARENA', 'NOT_NOW',
   'CONFLICT', 'CLEANED', 'WAIT', 'ON_DISK', 'STAGING_FULL', 'OVER_BUDGET', 'STATUS', 'UNCHANGED',
-  'BLOCKED', 'BUILDING',
+  'BLOCKED', 'BUILDING', 'NEW_DRAFT',
 ]);
 
 // biome-ignore format: a table
 export const MODE = constants('MODE_', [
   'RESP3', 'READS', 'WRITES', 'CLUSTER', 'LIMITS', 'ANONYMOUS', 'ALONE', 'EXCLUSIVE',
-  'RANGES', 'BLOCKS', 'SCRIPTS', 'MULTI', 'CONDITIONAL',
+  'RANGES', 'BLOCKS', 'SCRIPTS', 'MULTI', 'CONDITIONAL', 'DRAFTS',
 ]);
 
 // biome-ignore format: a table

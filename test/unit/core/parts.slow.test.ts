@@ -57,9 +57,10 @@ describe('limits', () => {
     run(rig, ['SADD', other, 'x', 'y']);
     expect(run(rig, ['SMOVE', other, 'k', 'x'])).toEqual(['1']);
     expect(run(rig, ['SUNION', other, 'k'])).toEqual([1002]);
-    expect(run(rig, ['RENAME', 'k', other])[0]).toContain('size limit for a copy');
-    expect(run(rig, ['SUNIONSTORE', other, 'k'])[0]).toContain('size limit');
-    expect(run(rig, ['SCARD', 'k'], ['SCARD', other])).toEqual(['1001', '1']);
+    expect(run(rig, ['SUNIONSTORE', other, 'k', other])).toEqual(['1002']);
+    expect(run(rig, ['SCARD', 'k'], ['SCARD', other])).toEqual(['1001', '1002']);
+    expect(run(rig, ['RENAME', 'k', other])).toEqual(['OK']);
+    expect(run(rig, ['SCARD', 'k'], ['SCARD', other])).toEqual(['0', '1001']);
   });
 });
 

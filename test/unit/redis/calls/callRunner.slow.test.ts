@@ -104,9 +104,7 @@ test.each([
   );
   f.timers.runUntilIdle();
   expect(f.client.responses.pop()?.status).toBe(STATUS.TOO_LARGE);
-  expect(f.run(call('rename k other', `${length} k`))).toEqual([
-    `-ERR the collection exceeds the size limit for a copy of ${MIB} bytes :5`,
-  ]);
+  expect(f.run(call('rename k other', `${length} other`))).toEqual(['+OK :5']);
 });
 
 test('a call runs only if its watched keys are unchanged', async () => {

@@ -1,0 +1,145 @@
+/**
+ * Gives a key a new collection that exceeds the largest value, and so fits in no record. Attempts
+ * of the transaction copy its tree to the key's draft (`commands/draft.ts`), each continuing where
+ * the last has stopped. The one that finds the draft complete commits it with its other writes.
+ *
+ * The series is a hash of the elements, so a draft is used only if they are still the same.
+ */
+import { packedBytesMax, valueBytesMax } from "../base/layout";
+import { STATUS_BUSY, STATUS_NO_SPACE } from "../base/wire";
+import { spent } from "../base/workBudget";
+import { itemInlineAt, itemKind, itemVersion } from "../memory/item";
+import { statedCount } from "../memory/itemStatus";
+import { valueCharge } from "../memory/quota";
+import { releaseTemporary } from "../memory/stagingArea";
+import { HEAD_COUNT, HEAD_DIGEST, HEAD_LENGTH } from "../memory/treeNode";
+import { fitsFeed } from "../table/feed";
+import { fitsAsTree } from "../collection/build";
+import { treeCount } from "../collection/tree";
+import { REFUSED } from "../commands/collectionAccess";
+import {
+  PART_START, beginDraft, chargeOfCurrent, commitDraft, draft, dropDraft, endCommit, extendDraft,
+  findDraft, isDraftDetached, isDraftOf, versionOfPart,
+} from "../commands/draft";
+import { mix } from "../commands/fingerprint";
+import { buildPartOfTree } from "../commands/readPart";
+import { scratchAt } from "../commands/response";
+import { CONFLICT, NO_MEMORY, WRITTEN, checkQuota, lookUp, written } from "../commands/write";
+import {
+  charge, database, hasMode, interrupt, liftBudget, refuseWithStatus, temporary,
+} from "./context";
+import { waitIfLocked } from "./editLocks";
+import { OUTCOME_BUILDING, OUTCOME_NEW_DRAFT } from "./outcome";
+import { Entry, checkResult, findOwnDraft, pause, resume, useDraft } from "./transaction";
+import { MODE_DRAFTS, WORK_SLICE } from "./workspace";
+
+/** Far longer than a step of RENAME, because each attempt has to build the tree again. */
+const STAGED_STEP_WORK: u32 = 64 * WORK_SLICE;
+
+/** `fields` is the value of a head, which may be from another arena. */
+function seriesOf(type: u32, fields: u32): u64 {
+  const contents = mix(load<u64>(fields, HEAD_DIGEST), load<u32>(fields, HEAD_LENGTH));
+  return mix(mix(contents, type), valueBytesMax);
+}
+
+/** Looks up the entry's key and its draft, and returns the version of the next part. */
+function lookUpWithDraft(entry: Entry): u64 {
+  findDraft(entry.hash, entry.keyAt, entry.keyLength);
+  lookUp(entry.hash, entry.keyAt, entry.keyLength);
+  return versionOfPart();
+}
+
+/**
+ * Returns how many elements of the tree with these `fields` are in the key's draft. With all of
+ * them, it has become the entry's value.
+ */
+export function openDraft(entry: Entry, type: u32, fields: u32): u32 {
+  const series = seriesOf(type, fields);
+  waitIfLocked(entry.hash);
+  resume();
+  let version = lookUpWithDraft(entry);
+  const isNew = !isDraftOf(series, type);
+  for (; !isDraftOf(series, type); version = lookUpWithDraft(entry)) {
+    if (draft != 0) dropDraft();
+    let result = checkRoom(entry, type, fields);
+    if (result == WRITTEN) result = beginDraft(series, type, version);
+    if (result != CONFLICT) checkResult(result);
+  }
+  if (isNew || !hasMode(MODE_DRAFTS)) interrupt(OUTCOME_NEW_DRAFT);
+  if (statedCount(draft) == load<u32>(fields, HEAD_COUNT)) useDraft(entry, series);
+  else if (statedCount(draft) > load<u32>(fields, HEAD_COUNT)) refuseWithStatus(STATUS_BUSY);
+  return statedCount(draft);
+}
+
+/** A draft that is refused halfway would stay on the replicas until it expires. */
+function checkRoom(entry: Entry, type: u32, fields: u32): u32 {
+  const length = load<u32>(fields, HEAD_LENGTH);
+  const count = load<u32>(fields, HEAD_COUNT);
+  if (length <= packedBytesMax || !fitsAsTree(type, entry.keyLength, length, count)) {
+    return REFUSED | STATUS_NO_SPACE;
+  }
+  return checkQuota(database(), valueCharge(type, length, count, 0), 0, false, chargeOfCurrent());
+}
+
+/** Writes the part of a tree that starts at a rank to scratch space, and returns its size. */
+export function buildPart(head: u32, start: u32): u32 {
+  return buildPartOfTree(head, seriesOf(itemKind(head), itemInlineAt(head)), start, scratchAt());
+}
+
+/**
+ * Adds the part in scratch space to the key's draft, and returns the draft's count. It unpins the
+ * lane, so that replaced nodes can be reused. Only the attempt's first part may count as a wait.
+ */
+export function addPart(entry: Entry, type: u32, bytes: u32, isFirst: bool): u32 {
+  releaseTemporary();
+  const at = temporary(bytes);
+  memory.copy(at, scratchAt(), bytes);
+  charge(bytes >> 6);
+  let result = CONFLICT;
+  while (result == CONFLICT) {
+    const version = lookUpWithDraft(entry);
+    if (!isDraftOf(load<u64>(at), type) || statedCount(draft) != load<u32>(at, PART_START)) {
+      interrupt(OUTCOME_BUILDING);
+    }
+    result = fitsFeed(entry.keyLength, bytes) ? extendDraft(at, bytes, version, true)
+      : REFUSED | STATUS_NO_SPACE;
+  }
+  if (result == NO_MEMORY && !isFirst) interrupt(OUTCOME_BUILDING);
+  if (result != WRITTEN && result != NO_MEMORY) dropDraft();
+  checkResult(result);
+  const count = treeCount;
+  pause();
+  resume();
+  return count;
+}
+
+/** Replaces the entry's staged tree by a draft. Ends the attempt if that takes long. */
+export function draftStagedTree(entry: Entry): void {
+  const head = entry.item;
+  const type = itemKind(head);
+  const end = spent + STAGED_STEP_WORK;
+  liftBudget();
+  while (!entry.hasDraft) {
+    const first = openDraft(entry, type, itemInlineAt(head));
+    for (let rank = first; !entry.hasDraft && rank < statedCount(head);) {
+      if (spent > end) interrupt(OUTCOME_BUILDING);
+      rank = addPart(entry, type, buildPart(head, rank), rank == first);
+    }
+  }
+}
+
+/** Makes the entry's draft the value of its key, and returns a result like `change`. */
+export function storeDraft(entry: Entry): u32 {
+  let result = CONFLICT;
+  while (result == CONFLICT) {
+    // An earlier write of the transaction may have evicted the draft.
+    if (!isDraftDetached() && !findOwnDraft(entry)) return REFUSED | STATUS_BUSY;
+    lookUp(entry.hash, entry.keyAt, entry.keyLength);
+    result = commitDraft(versionOfPart(), entry.expiryMs, 0);
+  }
+  endCommit();
+  if (result != WRITTEN) return result;
+  entry.version = entry.witness = itemVersion(written);
+  entry.draftCount = 0;
+  return WRITTEN;
+}
