@@ -111,9 +111,9 @@ export class CatchUp {
     this.#follower.catchingUp.get(this.#partitions[0] as number) === this.#backlog;
 
   *#run(): Task {
-    const { clears, entries } = (yield* this.#follower.claim(this.#partitions)) ?? interrupt();
+    const { preamble, entries } = (yield* this.#follower.claim(this.#partitions)) ?? interrupt();
     if (entries.length !== this.#partitions.length) interrupt();
-    yield* applyLocally(this.#context, 0, { clears, entries: [] });
+    yield* applyLocally(this.#context, 0, { preamble, entries: [] });
     if (!this.#isRunning()) interrupt();
     this.#replay(entries);
     if (this.#partitions.length > 0) yield* this.#copy();

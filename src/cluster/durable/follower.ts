@@ -118,7 +118,7 @@ export class Follower {
 
   /** Asks for the entries after these positions. Fails if the claim is no longer the latest. */
   fetch(entries: readonly Entry[]): Task<Batch | undefined> {
-    const body = encodeBatch({ clears: NO_BYTES, entries });
+    const body = encodeBatch({ preamble: NO_BYTES, entries });
     return suspend((resume) => this.#call(KIND.fetch, body, resume));
   }
 
@@ -257,7 +257,10 @@ export class Follower {
       bytes += (queue[count++] as Unit).bytes;
     const entries = queue.slice(0, count).flatMap((unit) => unit.entries);
     const clears = this.#context.clears();
-    const body = encodeBatch({ clears: clears === this.#sentClears ? NO_BYTES : clears, entries });
+    const body = encodeBatch({
+      preamble: clears === this.#sentClears ? NO_BYTES : clears,
+      entries,
+    });
     this.#sentClears = clears;
     this.#isAppending = true;
     this.#call(KIND.append, body, (_, status) => {

@@ -9,7 +9,7 @@
  *   fetch    a batch: empty entries with positions    a batch: the entries after them, if kept
  *   append   a batch                                  nothing, once it is applied and logged
  *
- *   batch   0 size of the clears u32 | 4 CLEAR requests | entries (`partitionLogs.ts`)
+ *   batch   0 size of the preamble u32 | 4 the preamble | entries (`partitionLogs.ts`)
  */
 import { asBuffer } from '../../base/asBuffer.js';
 import {
@@ -72,21 +72,22 @@ export const restorationCodec = field.struct({
 
 /** An owner applies all of it or nothing. */
 export interface Batch {
-  readonly clears: Uint8Array;
+  /** Requests that belong to no position: clears, or an early part of a collection. */
+  readonly preamble: Uint8Array;
   readonly entries: readonly Entry[];
 }
 
-export function encodeBatch({ clears, entries }: Batch): Uint8Array {
+export function encodeBatch({ preamble, entries }: Batch): Uint8Array {
   const header = Buffer.allocUnsafe(4);
-  header.writeUInt32LE(clears.length);
-  return Buffer.concat([header, clears, ...entries.map(({ bytes }) => bytes)]);
+  header.writeUInt32LE(preamble.length);
+  return Buffer.concat([header, preamble, ...entries.map(({ bytes }) => bytes)]);
 }
 
 /** Returns views, or undefined if the bytes are malformed. */
 export function decodeBatch(bytes: Uint8Array): Batch | undefined {
   const end = 4 + u32At(bytes, 0);
   const entries = end <= bytes.length ? decodeEntries(asBuffer(bytes.subarray(end))) : undefined;
-  return entries && { clears: bytes.subarray(4, end), entries };
+  return entries && { preamble: bytes.subarray(4, end), entries };
 }
 
 /** The latest clears of the `databases`. None can be rolled back, so owners adopt each other's. */
@@ -98,7 +99,6 @@ export function clearRequests(versions: ClearVersions, databases: number): Uint8
   return Buffer.concat(requests);
 }
 
-/** Such a part changes no key, so like a clear it belongs to no position. */
 export function batchOfEarlyPart(request: Uint8Array): Batch {
-  return { clears: request, entries: [] };
+  return { preamble: request, entries: [] };
 }

@@ -49,7 +49,7 @@ export function applyEntries(
   pipeline: Pick<Pipeline, 'applyBatch'>,
   logs: PartitionLogs,
   claim: number,
-  { clears, entries }: Batch,
+  { preamble, entries }: Batch,
   done: (status: number) => void,
 ): void {
   const partitions = [...new Set(entries.map(({ partition }) => partition))];
@@ -64,7 +64,7 @@ export function applyEntries(
     logs.unlock(partitions, claim);
     done(refusal ?? status);
   };
-  const frame = Buffer.concat([clears, ...entries.map(recordsOf)]);
+  const frame = Buffer.concat([preamble, ...entries.map(recordsOf)]);
   if (frame.length === 0) finish(STATUS.OK, NO_BYTES);
   else pipeline.applyBatch(frame, finish);
 }
@@ -143,7 +143,8 @@ export class ReplicaService implements Service {
     );
     // The main thread may have installed another topology in between.
     if (!isClaimed || !isCurrent()) respond(STATUS.UNAVAILABLE);
-    else respond(STATUS.OK, { clears: clearRequests(store.clearVersions, view.durable), entries });
+    else
+      respond(STATUS.OK, { preamble: clearRequests(store.clearVersions, view.durable), entries });
   }
 
   #fetch(claim: number, { entries: wanted }: Batch, respond: Respond): void {
@@ -156,7 +157,7 @@ export class ReplicaService implements Service {
       (it) => this.#logs.entriesAfter(it.partition, it.position) ?? [],
     );
     this.#logs.unlock(partitions, claim);
-    respond(STATUS.OK, { clears: NO_BYTES, entries });
+    respond(STATUS.OK, { preamble: NO_BYTES, entries });
   }
 
   #append(claim: number, batch: Batch, respond: Respond): void {

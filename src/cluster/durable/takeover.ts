@@ -37,7 +37,7 @@ export interface TakeoverOptions {
 
 interface Source {
   readonly follower: Follower;
-  readonly clears: Uint8Array;
+  readonly preamble: Uint8Array;
   readonly positions: ReadonlyMap<number, Position>;
   /** The partitions in which it has the highest position, and that position. */
   readonly ahead: Map<number, Position>;
@@ -86,9 +86,15 @@ export class Takeover {
     const partitions = [...sets.keys()].filter((it) => sets.get(it)?.sources.includes(id));
     const reply = yield* follower.claim(partitions);
     if (reply === undefined) return;
-    const { clears, entries } = reply;
+    const { preamble, entries } = reply;
     const positions = new Map(entries.map((it) => [it.partition, it.position]));
-    this.#sources.set(id, { follower, clears, positions, ahead: new Map(), unordered: new Map() });
+    this.#sources.set(id, {
+      follower,
+      preamble,
+      positions,
+      ahead: new Map(),
+      unordered: new Map(),
+    });
   }
 
   #plan(partition: number, set: ReplicaSet): void {
@@ -112,10 +118,10 @@ export class Takeover {
     this.#results.set(partition, { index, author: this.#claim });
   }
 
-  *#pull({ follower, clears, ahead, unordered }: Source): Task {
+  *#pull({ follower, preamble, ahead, unordered }: Source): Task {
     const entries = yield* this.#fetch(follower, [...ahead.keys()]);
     for (const { partition } of entries) ahead.delete(partition);
-    yield* this.#apply({ clears, entries });
+    yield* this.#apply({ preamble, entries });
     yield* this.#copy(follower, ahead, 'replace');
     yield* this.#copy(follower, unordered, 'merge');
   }
@@ -149,7 +155,7 @@ export class Takeover {
       );
     // The claim shows that the source has neither restarted nor changed during the walk.
     yield* this.#fetch(from, [...positions.keys()]);
-    yield* this.#apply({ clears: NO_BYTES, entries: records.takeEntries(positions) });
+    yield* this.#apply({ preamble: NO_BYTES, entries: records.takeEntries(positions) });
   }
 
   *#applyEarlyPart(request: Uint8Array): Task<number> {

@@ -25,7 +25,7 @@ function setUp() {
   const running: BatchCallback[] = [];
   const statuses: number[] = [];
   const pipeline = { applyBatch: (_: Uint8Array, done: BatchCallback) => running.push(done) };
-  const batch = { clears: NO_BYTES, entries: [entryTo(0, 2), entryTo(1, 2)] };
+  const batch = { preamble: NO_BYTES, entries: [entryTo(0, 2), entryTo(1, 2)] };
   const apply = () => applyEntries(pipeline, logs, 7, batch, (status) => statuses.push(status));
   return { logs, other, running, statuses, apply };
 }
@@ -85,10 +85,10 @@ test("only a failed thread's successor frees its locks", () => {
 });
 
 test('rejects a batch that ends within an entry, or names no partition', () => {
-  const bytes = encodeBatch({ clears: NO_BYTES, entries: [entryTo(0, 2)] });
+  const bytes = encodeBatch({ preamble: NO_BYTES, entries: [entryTo(0, 2)] });
   for (let end = 0; end < bytes.length; end++)
     expect(decodeBatch(bytes.subarray(0, end))?.entries ?? []).toEqual([]);
   expect(
-    decodeBatch(encodeBatch({ clears: NO_BYTES, entries: [entryTo(16_384, 2)] })),
+    decodeBatch(encodeBatch({ preamble: NO_BYTES, entries: [entryTo(16_384, 2)] })),
   ).toBeUndefined();
 });

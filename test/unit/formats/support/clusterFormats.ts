@@ -202,7 +202,7 @@ export const CLUSTER_FORMATS: readonly Format[] = [
       claim: codecSample(claimCodec, { cluster: CLUSTER, version: 7, partitions: [0, 16_383] }),
       restoration: codecSample(restorationCodec, { cluster: CLUSTER, version: 7, runId: BOOT_A }),
       batch: sample(encodeBatch, decodeBatch, {
-        clears: Uint8Array.of(1, 2),
+        preamble: Uint8Array.of(1, 2),
         entries: [
           createEntry(5, { index: 8, author: 3 }, { index: 9, author: 4 }, [Uint8Array.of(6)]),
         ],
