@@ -11,7 +11,6 @@ import { PACKED_HEADER_BYTES } from "../memory/packed";
 import { openOwnStagingArea } from "../memory/stagingArea";
 import { isStub } from "../memory/stub";
 import { clearVersionOf } from "../memory/version";
-import { isApplyingBatch } from "../table/consistentCut";
 import {
   EDIT_HEADER_BYTES, EDIT_NEW_DIGEST, EDIT_PREVIOUS_DIGEST, EDIT_PREVIOUS_VERSION, isFeedEnabled,
   recordedDigest,
@@ -60,9 +59,9 @@ export function mergeEdit(hash: u64): u32 {
   return finishWith(COUNTER_MERGE_ERROR, status);
 }
 
-/** Steps take longer, and no client is served during recovery, which has no feed, or a batch. */
+/** Steps take longer, and no client is served during recovery, which has no feed. */
 function openPrevious(hash: u64): u32 {
-  return isFeedEnabled && !isApplyingBatch ? openInSteps(hash) : openCurrent(hash);
+  return isFeedEnabled ? openInSteps(hash) : openCurrent(hash);
 }
 
 function applyRecord(hash: u64, version: u64): u32 {

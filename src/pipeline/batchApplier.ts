@@ -4,12 +4,25 @@
  *
  * Nothing can be undone, so a batch is refused only before its first record. It runs in the
  * exclusive section, and readers see it whole. If it has to wait for memory or for the feed, it
- * leaves the section and continues in a later tick, because the cache must not wait with it.
+ * leaves the section and continues in a later tick, because the cache must not wait with it. It
+ * does the same between the steps of building a tree.
  */
+
+import { asBuffer } from '../base/asBuffer.js';
 import { invariant } from '../base/invariant.js';
+import { cached } from '../base/memoize.js';
+import { u32At } from '../protocol/bytes.js';
+import { isPart, PART_START_AT, probeDraftRequest } from '../protocol/parts.js';
 import { RequestReader } from '../protocol/requestReader.js';
 import { STATUS } from '../protocol/status.js';
-import { FLAG_TOMBSTONE, OP_MERGE } from '../protocol/wire.js';
+import { toLatin1 } from '../protocol/text.js';
+import {
+  FLAG_TOMBSTONE,
+  FLAG_VERSION,
+  OP_MERGE,
+  PART_HEADER_BYTES,
+  RESPONSE_STATUS_AT,
+} from '../protocol/wire.js';
 import { LOCAL_REPLICA } from '../security/principal.js';
 import { ExclusiveSection } from '../store/exclusiveSection.js';
 import { type ExecuteResult, type Lane, MORE, WAIT } from '../store/lane.js';
@@ -29,6 +42,8 @@ export interface BatchApplierDeps
 interface Batch {
   /** The requests that have not run, in frames that fit the inbox. */
   readonly parts: Uint8Array[];
+  /** The requests of `probesOf` that have not run. */
+  readonly probes: Uint8Array[];
   readonly hasValues: boolean;
   readonly responses: Uint8Array[];
   readonly callback: BatchCallback;
@@ -44,22 +59,51 @@ const SECTION_ATTEMPTS = 100;
 /** After so many the node stops, because an open batch keeps all later writes from the log. */
 const MAX_ATTEMPTS = 30_000;
 
+/**
+ * Asks for the drafts that a batch commits but does not begin. Without one, the rest of its
+ * transaction must not be applied either: a RENAME would only remove its source.
+ */
+function probesOf(frame: Uint8Array): Uint8Array[] {
+  const probes: Uint8Array[] = [];
+  const firstParts = new Map<string, Buffer>();
+  for (const request = new RequestReader(frame); request.next(); ) {
+    const { encoding } = request;
+    if (!isPart(encoding)) continue;
+    const [key, value] = [request.key(), asBuffer(request.value())];
+    const first = cached(firstParts, toLatin1(key), () => value);
+    const start = u32At(first, PART_START_AT);
+    if (value.length !== PART_HEADER_BYTES || start === 0) continue;
+    const version = request.field(FLAG_VERSION) ?? 0n;
+    if (first.readBigUInt64LE() === value.readBigUInt64LE())
+      probes.push(probeDraftRequest({ key, encoding, version, value }, start));
+  }
+  return probes;
+}
+
+function isAccepted(response: Uint8Array): boolean {
+  const status = response[RESPONSE_STATUS_AT];
+  return status === STATUS.OK || status === STATUS.EXISTS;
+}
+
 function batchOf(frame: Uint8Array, maxRequestBytes: number, callback: BatchCallback): Batch {
   const parts: Uint8Array[] = [];
   const request = new RequestReader(frame);
   let status: number = STATUS.OK;
   let hasValues = false;
+  let hasParts = false;
   let start = 0;
   while (request.next()) {
     if (request.end - request.at > maxRequestBytes) status = STATUS.TOO_LARGE;
     hasValues ||= request.opcode === OP_MERGE && (request.flags & FLAG_TOMBSTONE) === 0;
+    hasParts ||= isPart(request.encoding);
     if (request.end - start <= PART_BYTES || request.at === start) continue;
     parts.push(frame.subarray(start, request.at));
     start = request.at;
   }
   if (request.malformed) status = STATUS.BAD_REQUEST;
   if (start < frame.length) parts.push(frame.subarray(start));
-  return { parts, hasValues, responses: [], callback, status, hasBegun: false };
+  const probes = hasParts && status === STATUS.OK ? probesOf(frame) : [];
+  return { parts, probes, hasValues, responses: [], callback, status, hasBegun: false };
 }
 
 export class BatchApplier implements Stage {
@@ -135,31 +179,40 @@ export class BatchApplier implements Stage {
   #advance(batch: Batch): boolean {
     const { lane, store } = this.#deps;
     const { functions } = (lane.arenaLanes[0] as Lane).core;
+    const { parts, probes, responses } = batch;
     if (!batch.hasBegun) {
+      while (probes.length > 0) if (!this.#runPart(probes, responses)) return false;
       batch.status ||= store.readOnlyStatus;
+      if (!responses.splice(0).every(isAccepted)) batch.status ||= STATUS.BEHIND;
       if (batch.hasValues && store.isOvercommitted) batch.status ||= STATUS.NO_SPACE;
       if (batch.status !== STATUS.OK) return true;
       batch.hasBegun = true;
       functions.beginDurableBatch();
     }
-    while (batch.parts.length > 0) if (!this.#runPart(batch)) return false;
+    while (parts.length > 0) if (!this.#runPart(parts, responses)) return false;
     functions.endDurableBatch();
     return true;
   }
 
   /** A part arrives anew at each attempt, so the core never answers BUSY. */
-  #runPart({ parts, responses }: Batch): boolean {
+  #runPart(parts: Uint8Array[], responses: Uint8Array[]): boolean {
     const { lane, clock } = this.#deps;
     const nowMs = clock.nowMs();
     const isPushed = lane.push(0, LOCAL_REPLICA.permissions, nowMs, parts.shift() as Uint8Array);
     invariant(isPushed, 'a part of a batch fits in the empty inbox');
     let result: ExecuteResult = MORE;
     while (result === MORE) {
+      const count = responses.length;
       result = lane.execute(nowMs);
       while (lane.next()) {
         const { memory, messageAt, messageLength } = lane;
         responses.push(Buffer.from(memory.subarray(messageAt, messageAt + messageLength)));
         this.#attempts = 0;
+      }
+      // The core has taken a step in building a tree. Other threads get time before the next.
+      if (result === MORE && responses.length === count) {
+        this.#attempts = EAGER_ATTEMPTS;
+        result = WAIT;
       }
     }
     if (result === WAIT) parts.unshift(...lane.takeUnexecuted(nowMs).map(({ bytes }) => bytes));

@@ -72,6 +72,20 @@ export function nextPartCursor(response: ResponseReader): bigint {
   return isPart(response.encoding) ? (response.cursor() ?? 0n) : 0n;
 }
 
+/**
+ * A MERGE that repeats a part before `start`, without its elements. It adds nothing, and gets OK
+ * only if the key's draft has reached `start`. `last` is the last part of the series.
+ */
+export function probeDraftRequest(
+  last: { key: Uint8Array; encoding: number; version: bigint; value: Uint8Array },
+  start: number,
+): Uint8Array {
+  const value = Buffer.alloc(PART_HEADER_BYTES + 1);
+  value.set(last.value);
+  value.writeUInt32LE(start - 1, PART_START_AT);
+  return requestFrame({ ...last, id: 0, opcode: OP_MERGE, flags: FLAG_VERSION, value });
+}
+
 /** Frees a snapshot whose remaining parts are not needed. */
 export function closeSnapshotRequest(key: Uint8Array, cursor: bigint): Uint8Array {
   return readPartRequest(key, cursor | RANK_MASK);

@@ -58,7 +58,8 @@ export function applyEntries(
     return;
   }
   const finish = (status: number, responses: Uint8Array): void => {
-    const refusal = firstRefusal(responses, entries.length > 0);
+    // After BEHIND, the same entries would fail again, so the keys must be compared.
+    const refusal = status === STATUS.BEHIND ? status : firstRefusal(responses, entries.length > 0);
     if (refusal !== undefined) for (const partition of partitions) logs.reset(partition);
     else if (status === STATUS.OK) for (const entry of entries) logs.append(entry);
     logs.unlock(partitions, claim);

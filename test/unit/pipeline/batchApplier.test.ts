@@ -1,9 +1,13 @@
 import { expect, test } from 'vitest';
 import { firstVersionAt } from '../../../src/base/versionTime.js';
 import { STATUS } from '../../../src/protocol/status.js';
+import { TYPE_LIST } from '../../../src/protocol/wire.js';
 import { markCut } from '../../../src/store/consistentCut.js';
 import { CallFixture, call } from '../../support/callFixture.js';
-import { MIB } from '../../support/rig.js';
+import { pack } from '../../support/collections.js';
+import { editRecord } from '../../support/elements.js';
+import { grow, partsOf } from '../../support/parts.js';
+import { MIB, Rig } from '../../support/rig.js';
 import { upTo } from '../../support/stores.js';
 import { decodeResponses, encodeFrame, FLAG, OP, type Request } from '../../support/wire.js';
 
@@ -79,4 +83,41 @@ test('a batch is refused whole if it is invalid, or memory is nearly all protect
   apply([{ key: '0:0', flags: FLAG.TOMBSTONE }]);
   drain();
   expect(results.pop()).toEqual([0, 0]);
+});
+
+test('a batch is refused whole unless the draft that it commits has arrived', async () => {
+  const { node, drain } = await open();
+  const source = new Rig({ maxValueBytes: 16 * 1024 });
+  source.nowMs = node.timers.nowMs();
+  grow(source, TYPE_LIST, 'new', [0, 600]);
+  const parts = [...partsOf(source, 'new')];
+  const version = firstVersionAt(source.nowMs + 1);
+  const removal = encodeFrame([{ op: OP.MERGE, key: 'old', version, flags: FLAG.TOMBSTONE }]);
+  const apply = (...requests: Uint8Array[]) => {
+    let result: number | undefined;
+    node.pipeline.applyBatch(Buffer.concat(requests), (status) => {
+      result = status;
+    });
+    drain();
+    return [result, ...node.other.scan()];
+  };
+  node.other.set('old', 'v');
+  expect(apply(removal, ...parts.slice(-1))).toEqual([STATUS.BEHIND, 'old']);
+  apply(...parts.slice(0, 1));
+  expect(apply(removal, ...parts.slice(2))).toEqual([STATUS.BEHIND, 'old']);
+  apply(...parts.slice(0, 2));
+  expect(apply(removal, ...parts.slice(2))).toEqual([STATUS.OK, 'new']);
+});
+
+test('other requests are served while a batch builds a very large tree', async () => {
+  const { node, results, apply, drain } = await open();
+  const list = { key: 'list', encoding: TYPE_LIST };
+  apply([{ ...list, value: pack(TYPE_LIST, Array(40_000).fill({ member: Buffer.from('e') })) }]);
+  drain();
+  // The record's digest is wrong, which shows only once there is a tree.
+  const value = editRecord(node.versionOf('list'), [4, 0]);
+  apply([{ ...list, flags: FLAG.EDIT_RECORD, value }, ...values(4, 1)]);
+  expect([node.run(call('llen list')), results.length]).toEqual([[':40000'], 1]);
+  drain();
+  expect(results[1]?.sort()).toEqual([0, 0, 0, 0, 0, STATUS.BEHIND]);
 });
