@@ -169,7 +169,7 @@ export class BackupReader {
     this.#complete = (block.flags & FLAG_LAST) !== 0;
     // The last block holds only the footer.
     if (this.#cipher !== 'verify-only') this.#readRecords(at, block, this.#cipher);
-    else if (!this.#complete) this.#encryptedItems += block.records;
+    else if (!this.#complete) this.#encryptedItems += block.records - block.earlyParts;
   }
 
   #readRecords(

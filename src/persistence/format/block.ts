@@ -11,6 +11,7 @@
  *   24 flags u16        bit 0: last block of the file; its only record is the footer
  *                       bit 1: the block does not end at a cut, and counts only if a later one does
  *   26 zeros
+ *   28 early parts u32  those of the records that are no items yet (`protocol/parts.ts`)
  *   32 records; if encrypted, the AES-256-GCM ciphertext and its 16-byte tag
  *
  * Because the seed includes the offset, a misdirected write or a stale block from another file
@@ -39,7 +40,7 @@ const NUMBER = 3;
 const SYNCED = 4;
 const RECORDS = 5;
 const FLAGS = 6;
-const ZEROS = 7;
+const EARLY_PARTS = 7;
 const WORD_BYTES = 4;
 
 export interface BlockHeader {
@@ -48,6 +49,7 @@ export interface BlockHeader {
   readonly number: number;
   readonly synced: number;
   readonly records: number;
+  readonly earlyParts: number;
   readonly flags: number;
 }
 
@@ -75,7 +77,7 @@ export function finalizeBlock(
   words[SYNCED] = header.synced;
   words[RECORDS] = header.records;
   words[FLAGS] = header.flags;
-  words[ZEROS] = 0;
+  words[EARLY_PARTS] = header.earlyParts;
   const from = at + BLOCK_HEADER_BYTES;
   const end = from + header.bytes;
   cipher?.encrypt(bytes, at, from, end - TAG_BYTES, header.number);
@@ -119,6 +121,7 @@ export function verifyBlock(
     number: words[NUMBER] ?? 0,
     synced: words[SYNCED] ?? 0,
     records: words[RECORDS] ?? 0,
+    earlyParts: words[EARLY_PARTS] ?? 0,
     flags,
   };
 }

@@ -56,10 +56,11 @@ export class LogFile {
   #blocks = 0;
   /** Bytes of the buffer already written by a partial flush. */
   #flushed = 0;
-  /** The open block: its start and end in the buffer, and its record count. */
+  /** The open block: its start and end in the buffer, and its record counts. */
   #open = 0;
   #end = BLOCK_HEADER_BYTES;
   #records = 0;
+  #earlyParts = 0;
   #hasFooter = false;
   #isInBatch = false;
   /** File length at which preallocation stops. */
@@ -143,6 +144,7 @@ export class LogFile {
     cursor.reset(this.bytes, this.#end, this.#end + length);
     while (cursor.next()) {
       this.#records++;
+      if (cursor.kind === 'part') this.#earlyParts++;
       this.footer.add(cursor);
       this.onRecord?.(cursor, this.#written + this.#open);
       const from = cursor.valueAt + cursor.valueLength;
@@ -190,12 +192,13 @@ export class LogFile {
       number: this.#blocks,
       synced: this.#synced,
       records: this.#records,
+      earlyParts: this.#earlyParts,
       flags,
     };
     const offset = this.#written + this.#open;
     finalizeBlock(this.bytes, this.#open, header, this.#seed, offset, this.#cipher);
     this.#blocks++;
-    this.#records = 0;
+    this.#records = this.#earlyParts = 0;
     this.#open = end;
     this.#end = end + BLOCK_HEADER_BYTES;
     if (this.#end > this.bytes.length) this.#grow(this.#end);

@@ -7,6 +7,7 @@ import {
 import { BackupWriter } from '../../../../src/persistence/backup/backupWriter.js';
 import { readWholeFile, systemDevice } from '../../../../src/persistence/disk/device.js';
 import { logPath } from '../../../../src/persistence/disk/fileNames.js';
+import { ENCODING_PART, TYPE_LIST } from '../../../../src/protocol/wire.js';
 import { replayLine, seed } from '../../../support/seed.js';
 import { BufferGrowth } from '../support/bufferGrowth.js';
 import { fileOf, newFolder, putRecord } from '../support/files.js';
@@ -104,6 +105,16 @@ test('detects a flipped bit and emits no record from its block', () => {
     expect(readAll, replayLine(FILE)).toThrow(BackupDamageError);
     expect(found.length).toBeLessThan(items.length);
   }
+});
+
+test('a collection in parts counts as one item, also without the key', () => {
+  const reader = new BackupReader(1 << 30, () => {}, 'verify-only');
+  const writer = new BackupWriter(new Uint8Array(32), 0, (it) => reader.push(it), GOLDEN_KEYS);
+  const fields = { encoding: TYPE_LIST | ENCODING_PART, version: 1n, expiryMs: 0 };
+  for (const kind of ['part', 'part', 'part', 'put'] as const)
+    writer.put({ ...fields, kind }, Buffer.from('k'), new Uint8Array(kind === 'put' ? 12 : 7000));
+  writer.finish();
+  expect(reader.items).toBe(1);
 });
 
 test('an encrypted backup can be verified but not read without its key', () => {

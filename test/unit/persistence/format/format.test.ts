@@ -150,7 +150,14 @@ test('a block has the documented layout', () => {
   const record = encodeRecord(putRecord(1));
   const bytes = new Uint8Array(BLOCK_HEADER_BYTES + record.length);
   bytes.set(record, BLOCK_HEADER_BYTES);
-  const header = { bytes: record.length, number: 5, synced: 4096, records: 1, flags: 1 };
+  const header = {
+    bytes: record.length,
+    number: 5,
+    synced: 4096,
+    records: 1,
+    earlyParts: 0,
+    flags: 1,
+  };
   finalizeBlock(bytes, 0, header, 0xcafe, 8192);
   const view = new DataView(bytes.buffer);
   expect(view.getUint32(0, true)).toBe(checksum(bytes.subarray(4), 0xcafe ^ 8192));
