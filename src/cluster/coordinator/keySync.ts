@@ -11,6 +11,7 @@ import type { MemoryReservation } from '../../pipeline/memoryBudget.js';
 import type { SendRequest } from '../../pipeline/scan.js';
 import { isCall } from '../../protocol/commands.js';
 import type { ConsistencyLevel } from '../../protocol/consistencyLevel.js';
+import { toLatin1 } from '../../protocol/text.js';
 import { FLAG_NO_VALUE } from '../../protocol/wire.js';
 import type { Member } from '../../topology/topology.js';
 import { copyItem } from '../replication/partCopy.js';
@@ -22,6 +23,7 @@ import {
   peekRequest,
   type ReplicaResponse,
 } from '../replication/replicaRequests.js';
+import type { Forwarder } from '../transport/forwarder.js';
 import type { KeyRequest } from './keyRequest.js';
 import { type ReplicaAccess, readFromOwners } from './quorumRead.js';
 
@@ -120,7 +122,13 @@ interface OversizedCopy extends Pick<KeySync, 'target' | 'deadlineMs'> {
   readonly item: ReplicaResponse;
 }
 
-/** Calls back by the deadline. The copy goes on after it, so that a later request succeeds. */
+/** The running copies of each thread by target and key, with the requests that wait for them. */
+const runningCopies = new WeakMap<Forwarder, Map<string, Set<() => void>>>();
+
+/**
+ * Calls back by the deadline. The copy goes on after it, so that a later request succeeds. That one
+ * waits for it, and its own copy then ends with the first part unless the key has changed.
+ */
 export function copyOversized(
   deps: ReplicaAccess,
   { key, item, target, deadlineMs }: OversizedCopy,
@@ -133,16 +141,28 @@ export function copyOversized(
       if (!view.canRepairFrom(item.id)) callback(undefined);
       else sendTo(deps, id, request, clock.monotonicMs() + PART_TIMEOUT_MS, callback);
     };
+  const copies = runningCopies.get(deps.forwarder) ?? new Map<string, Set<() => void>>();
+  runningCopies.set(deps.forwarder, copies);
+  const name = `${target} ${toLatin1(key)}`;
   let isLate = false;
   const timer = timers.after(Math.max(0, deadlineMs - clock.monotonicMs()), () => {
     isLate = true;
+    copies.get(name)?.delete(start);
     done(false);
   });
   const stores = { source: storeOf(item.id), target: storeOf(target) };
-  runTask(copyItem({ key, item, ...stores, nowMs: clock.nowMs() }), (isDone) => {
-    timer.cancel();
-    if (!isLate) done(isDone);
-  });
+  function start(): void {
+    if (copies.get(name)?.add(start) !== undefined) return;
+    const waiting = new Set<() => void>();
+    copies.set(name, waiting);
+    runTask(copyItem({ key, item, ...stores, nowMs: clock.nowMs() }), (isDone) => {
+      timer.cancel();
+      copies.delete(name);
+      for (const startNext of waiting) startNext();
+      if (!isLate) done(isDone);
+    });
+  }
+  start();
 }
 
 function sendTo(

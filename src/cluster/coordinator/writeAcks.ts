@@ -17,7 +17,8 @@
  * a peer that is down.
  *
  * If too few owners can still acknowledge through the stream, or the topology has changed, the
- * write is sent to the owners directly (`directWrite.ts`).
+ * write is sent to the owners directly (`directWrite.ts`). So is one that would have to wait for
+ * the copy of an oversized collection.
  */
 
 import { coalesceBurst } from '../../base/coalesce.js';
@@ -253,7 +254,9 @@ export class WriteAcks implements Stage {
       return 'lost';
     const groups = owners();
     if (isLevelMet(groups, level, (id) => this.#has(id, heads, generations))) return 'met';
-    return isLevelMet(groups, level, (id) => this.#mayHave(id, generations)) ? 'pending' : 'lost';
+    const mayAcknowledge = (id: string): boolean =>
+      this.#mayHave(id, generations) && !(retry && this.#deps.progress.isCopyingTo(id));
+    return isLevelMet(groups, level, mayAcknowledge) ? 'pending' : 'lost';
   }
 
   #hasRound(id: string, round: number): boolean {
@@ -296,9 +299,9 @@ function hasSameCondition({ condition: a }: Expectation, { condition: b }: Expec
 
 /** Whether enough owners have a write. Starts its direct retry if the stream cannot show that. */
 function isConfirmed(expectation: Expectation, verdict: StreamVerdict): boolean {
-  if (expectation.retryState !== undefined) return expectation.retryState === 'done';
-  if (verdict === 'lost') startRetry(expectation);
-  return verdict === 'met';
+  if (verdict === 'met' || expectation.retryState === 'done') return true;
+  if (verdict === 'lost' && expectation.retryState === undefined) startRetry(expectation);
+  return false;
 }
 
 function startRetry(expectation: Expectation): void {

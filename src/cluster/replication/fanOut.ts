@@ -107,6 +107,7 @@ export class FanOut {
       else if (sender.connected) this.busyPeers++;
       sender.flush();
       sender.tick(nowMs);
+      this.#deps.progress.setCopying(row, sender.isCopying);
     }
     return more;
   }

@@ -12,7 +12,7 @@
  *   row     0 id length u32 | 4 generation i32 | 8 connected i32 | 12 repaired generation i32
  *           16 id, 64 bytes | 80 peer's run id u64 | 88 acked round u64
  *           96 repair requested i32 | 100 peer's state flags i32 | 104 reached round u64
- *           128 position u32 per feed
+ *           112 copying i32 | 128 position u32 per feed
  *
  * The `DurableState` follows the rows.
  *
@@ -72,6 +72,7 @@ const REACHED_ROUND_AT = 104;
 const ROUND_BITS = 44;
 const REPAIR_REQUESTED = 24;
 const PEER_STATE = 25;
+const COPYING = 28;
 /** Placeholder for an unknown run id. */
 export const NO_RUN_ID = '0'.repeat(16);
 /** The repaired generation until the first repair from the peer's current run. */
@@ -523,6 +524,16 @@ export class ReplicationProgress {
 
   isConnected(row: number): boolean {
     return Atomics.load(this.#words, this.#at(row) + CONNECTED) !== 0;
+  }
+
+  /** See `Sender.isCopying`. */
+  isCopyingTo(id: string): boolean {
+    const row = this.rowOf(id);
+    return row !== undefined && Atomics.load(this.#words, this.#at(row) + COPYING) !== 0;
+  }
+
+  setCopying(row: number, isCopying: boolean): void {
+    Atomics.store(this.#words, this.#at(row) + COPYING, Number(isCopying));
   }
 
   setConnected(row: number, connected: boolean): void {

@@ -131,6 +131,11 @@ export class Sender {
     return this.#fallback?.values.sentCount ?? 0;
   }
 
+  /** Whether acknowledgements wait for the copy of an oversized collection, which may take long. */
+  get isCopying(): boolean {
+    return (this.#fallback?.values.copies ?? 0) > 0;
+  }
+
   #idOf(frame: number): number {
     return this.#firstId + (frame & POSITION_MASK);
   }

@@ -60,6 +60,8 @@ const RETRIED_STATUSES: readonly number[] = [
 
 export class WholeValues {
   sentCount = 0;
+  /** The copies in parts that are running. */
+  copies = 0;
   readonly #deps: WholeValuesDeps;
   /** By the key's bytes as a Latin-1 string. */
   readonly #keys = new Map<string, BehindKey>();
@@ -117,7 +119,9 @@ export class WholeValues {
     const version = local?.version ?? 0n;
     if (version < editVersion) onRejected(STATUS.BEHIND);
     if (local?.isOversized) {
+      this.copies++;
       runTask(this.#sendParts(behind), (sent) => {
+        this.copies--;
         if (this.#keys.get(behind.name) !== behind) return;
         if (sent === undefined) this.#unread.add(behind);
         else this.#finish(behind, higherVersion(sent, editVersion));

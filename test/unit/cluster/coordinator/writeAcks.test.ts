@@ -104,6 +104,45 @@ test.each([[['x', 'y']], [[]]])(
   },
 );
 
+test.each(['directly', 'by the stream'])('a write behind a long copy is confirmed %s', (way) => {
+  const { progress, timers, view, write, received, b } = open();
+  const retries: (() => void)[] = [];
+  write([['a', 'b']], undefined, {
+    topologyVersion: view.topology.version,
+    start: (_, done) => retries.push(done),
+  });
+  expect(retries).toEqual([]);
+  progress.setCopying(b, true);
+  timers.advance(100);
+  expect([retries.length, received()]).toEqual([1, []]);
+  if (way === 'directly') retries[0]?.();
+  else progress.advance(b, 0, 100);
+  timers.advance(100);
+  expect(received()).toEqual([STATUS.OK]);
+});
+
+test('a call that writes parts keeps pace with its peers, except one that has stalled', () => {
+  const { progress, timers, acks, session, b, c } = open();
+  for (const row of [b, c]) progress.setConnected(row, true);
+  let steps = 0;
+  const step = (): void => {
+    steps++;
+    acks.partsWritten(session, 7, step);
+    progress.beginRound();
+  };
+  const stepsAfter = (ms: number): number => {
+    for (let n = 0; n < ms; n++) {
+      timers.tick();
+      timers.advance(1);
+    }
+    return steps;
+  };
+  step();
+  expect(stepsAfter(100)).toBe(5);
+  progress.setAckedRound(b, progress.round);
+  expect([stepsAfter(100), stepsAfter(1000)]).toEqual([5, 10]);
+});
+
 test('responses that need no acknowledgement overtake held writes', () => {
   const { progress, timers, session, acks, write, b } = open();
   const received = (): number[] => session.responses.map(({ id }) => id);

@@ -251,7 +251,9 @@ describe('a list above the largest value', () => {
     const pair = startWithoutCopy();
     editFor(pair, 5);
     expect([pair.allAcked, peek(pair.peer).status]).toEqual([false, STATUS.NOT_FOUND]);
+    expect(pair.progress.isCopyingTo('b')).toBe(true);
     editFor(pair, 30);
+    expect(pair.progress.isCopyingTo('b')).toBe(false);
     expect([pair.allAcked, pair.sender.sentWholeValues, pair.rejected]).toEqual([true, 1, []]);
     expect(fingerprintOf(pair.peer, KEY)).toBe(fingerprintOf(pair.node, KEY));
   });
