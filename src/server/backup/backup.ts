@@ -32,6 +32,7 @@ import { STATUS } from '../../protocol/status.js';
 import { FLAG_PEEK, FLAG_WITH_EXPIRY, FLAG_WITH_META, OP_GET } from '../../protocol/wire.js';
 import { BACKUP } from '../../security/principal.js';
 import { FETCH_KEYS } from './listedKey.js';
+import { MAX_RESTARTS } from './sourceNodes.js';
 import type { ReplyStream } from './streams.js';
 import { firstSelected, readShard, type ShardSelection } from './strongShards.js';
 
@@ -138,18 +139,19 @@ export class Backup extends Session {
 
   async #copyParts(key: Uint8Array): Promise<void> {
     let cursor = 0n;
-    let isBusy = false;
+    let restarts = 0;
+    let mustOpen = false;
     this.#onResponse = (response) => {
-      isBusy = response.status === STATUS.BUSY;
-      if (isBusy) return;
-      this.#put(key, response);
+      const { status } = response;
+      mustOpen = status === STATUS.BUSY || (status === STATUS.TIMEOUT && restarts++ < MAX_RESTARTS);
+      if (!mustOpen) this.#put(key, response);
       cursor = nextPartCursor(response);
     };
     do {
-      if (isBusy) await sleep(this.#deps.timers, BUSY_RETRY_MS);
+      if (mustOpen) await sleep(this.#deps.timers, BUSY_RETRY_MS);
       if (this.#ended) throw new Error('the backup has been stopped');
       await this.#submit(readPartRequest(key, cursor), 1, 'local');
-    } while (isBusy || cursor !== 0n);
+    } while (mustOpen || cursor !== 0n);
   }
 
   #put(key: Uint8Array, response: ResponseReader): void {

@@ -58,7 +58,8 @@ import type { FlowControl } from './streams.js';
 import { STRONG_DEADLINE_MS } from './strongShards.js';
 
 const RETRY_DELAY_MS = 10;
-const MAX_RETRIES = 300;
+/** Together longer than an unfinished series of parts keeps out the next. */
+const MAX_RETRIES = 600;
 /** A client that vanishes without closing its connection must not block the next restore. */
 const IDLE_TIMEOUT_MS = 15_000;
 const SEND_AGAIN = 'remove the cause and send the whole backup again';

@@ -38,6 +38,11 @@ const SELECTION_TIMEOUT_MS = 3_000;
 /** Outlasts a reconnect, or a pause of the node, because a failure now ends the backup. */
 const REQUEST_TIMEOUT_MS = 20_000;
 const RETRY_DELAY_MS = 200;
+/**
+ * How often the copy of an oversized collection starts again. Its snapshot ends if the reader
+ * pauses for a minute, or memory is short. In a restore, the new series replaces the unfinished one.
+ */
+export const MAX_RESTARTS = 5;
 /** A node checks its state for a peek of any key. */
 const PROBE_KEY = Uint8Array.of(1);
 
@@ -110,15 +115,17 @@ export class Source {
   /** The parts of an oversized collection or, if the key has changed, its new state. */
   async *parts(key: Uint8Array): AsyncGenerator<ReplicaResponse> {
     let cursor = 0n;
+    let restarts = 0;
     const decode: Decode<ReplicaResponse> = (response) => {
+      if (response.status === STATUS.TIMEOUT && restarts++ < MAX_RESTARTS) cursor = 0n;
       if (response.status >= FIRST_ERROR) return undefined;
       cursor = nextPartCursor(response);
       return this.#decode(response);
     };
     do {
       yield* await this.#call(
-        [cursor],
-        (at) => readPartRequest(key, at),
+        [key],
+        () => readPartRequest(key, cursor),
         decode,
         REQUEST_TIMEOUT_MS,
       );

@@ -18,8 +18,13 @@ import {
   OP_SET,
   RESPONSE_CURSOR,
   RESPONSE_HAS_VALUE,
+  TYPE_LIST,
 } from '../../../../src/protocol/wire.js';
 import { Backup } from '../../../../src/server/backup/backup.js';
+import { ClusterItems } from '../../../../src/server/backup/clusterItems.js';
+import { type Selection, selectSources } from '../../../../src/server/backup/sourceNodes.js';
+import { fingerprintOf, grow, mergeAll } from '../../../support/parts.js';
+import { Rig } from '../../../support/rig.js';
 import { ClusterFixture } from './clusterFixture.js';
 
 /** Ten keys, which take several pages. */
@@ -120,4 +125,43 @@ it("copies a node's live items of any size, with their versions and expiry times
   await cluster.run(backup.run());
   reader.finish();
   expect(copies.sort((a, b) => Number(b.version - a.version))).toEqual(items);
+});
+
+it.each(['node', 'cluster'])('of a %s outlasts the snapshot of a collection', async (scope) => {
+  const cluster = new ClusterFixture('a', 1);
+  const { harness, deps } = cluster.node('a');
+  const { pipeline, timers, store } = harness;
+  const [source, target] = [new Rig({}, 1, store), new Rig()];
+  source.nowMs = timers.nowMs();
+  grow(source, TYPE_LIST, 'k', [0, 1200], 1000);
+  let parts = 0;
+  const reader = new BackupReader(Infinity, (record) => {
+    const fields = { key: record.key(), value: record.value(), version: record.version() };
+    const merge = { id: 0, opcode: OP_MERGE, flags: FLAG_VERSION, encoding: record.encoding };
+    mergeAll(target, [requestFrame({ ...merge, ...fields })]);
+    if (++parts !== 3) return;
+    source.nowMs += 70_000;
+    source.lane.sweep(source.nowMs, 1);
+    grow(source, TYPE_LIST, 'k', [0, 1]);
+  });
+  const write = (bytes: Uint8Array): boolean => {
+    reader.push(bytes);
+    return true;
+  };
+  const selection = (await cluster.run(selectSources(deps))) as Selection;
+  const backup = new Backup({
+    clock: timers,
+    timers,
+    pipeline,
+    clusterItems: scope === 'node' ? undefined : new ClusterItems(deps, selection).batches(),
+    shards: { count: 1, skipped: [0] },
+    salt: new Uint8Array(32),
+    keys: NO_KEYS,
+    stream: { write, end() {}, abort() {} },
+    done() {},
+  });
+  cluster.tickMs = 10;
+  await cluster.run(backup.run());
+  reader.finish();
+  expect([reader.items, fingerprintOf(target, 'k')]).toEqual([1, fingerprintOf(source, 'k')]);
 });

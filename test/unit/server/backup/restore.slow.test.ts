@@ -114,7 +114,7 @@ describe('a merge into a standby, which owns no key,', () => {
     const peers = { view, forwarder, clock: timers, timers };
     const { restore, results } = setUp(true, loop, peers);
     restore.push(backupOf([timers.nowMs()]), true);
-    for (let n = 0; n < 400 && results.length === 0; n++) {
+    for (let n = 0; n < 700 && results.length === 0; n++) {
       timers.runUntilIdle();
       timers.advance(10);
     }
