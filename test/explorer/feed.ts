@@ -2,7 +2,7 @@
 import type { Operation } from './history.js';
 import type { World } from './world.js';
 
-const KINDS = { 0: 'filler', 1: 'put', 2: 'remove', 3: 'clear', 7: 'edit' } as const;
+const KINDS = { 0: 'filler', 1: 'put', 2: 'remove', 3: 'clear', 7: 'edit', 8: 'part' } as const;
 
 interface FeedRecord {
   readonly kind: (typeof KINDS)[keyof typeof KINDS];
@@ -51,6 +51,16 @@ export function checkEditRecords(world: World, key: string, version: bigint | un
   const versions = edits.map((record) => record.version);
   if (versions.join() !== expected.join())
     throw new Error(`the edits of "${key}" have the versions ${versions}, not ${expected}`);
+}
+
+/** Throws unless the newest record that changes a key has this version. */
+export function checkNewestRecord(world: World, key: string, version: bigint | undefined): void {
+  const [newest] = world.fibers
+    .flatMap((_, lane) => recordsOf(world, lane))
+    .filter((record) => record.key === key && record.kind !== 'part')
+    .sort((a, b) => Number(b.version - a.version));
+  if (newest?.version !== version)
+    throw new Error(`the feeds have "${key}" at ${newest?.version}, the table at ${version}`);
 }
 
 /**

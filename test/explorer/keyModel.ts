@@ -1,12 +1,13 @@
 /** Sequential specification of a single key, for the linearizability check. */
 
 import { collectionTypeOf } from '../../src/protocol/collections.js';
+import { isEarlyPart } from '../../src/protocol/parts.js';
 import { OP_CALL } from '../../src/protocol/wire.js';
 import { applyEdit, canonical, pack } from '../support/collections.js';
 import { decodeElements } from '../support/packedElements.js';
 import { bytesOf, FLAG, OP, type Request, type Response, STATUS, textOf } from '../support/wire.js';
 import type { Operation } from './history.js';
-import type { CallRequest } from './requests.js';
+import type { CallRequest, PartRequest } from './requests.js';
 
 const VERSION_COUNTER_BITS = 22n;
 
@@ -137,6 +138,8 @@ class Transition {
   }
 
   set(): KeyState[] {
+    const { encoding = 0, value, whole } = this.#request as PartRequest;
+    if (isEarlyPart(encoding, bytesOf(value).length)) return [this.#state];
     const failure = this.#conditionFailure();
     if (failure !== undefined) return this.#unchanged(this.#hasStatus(failure));
     const old = this.#alive;
@@ -144,7 +147,7 @@ class Transition {
       const shown = this.#response.value;
       if (old === undefined ? shown !== undefined : !same(old.value, shown)) return [];
     }
-    return this.#written(bytesOf(this.#request.value), this.#expiry());
+    return this.#written(whole ?? bytesOf(value), this.#expiry());
   }
 
   delete(): KeyState[] {

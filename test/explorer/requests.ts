@@ -102,3 +102,8 @@ export const filler = (n: number, bytes = FILLER_BYTES): Request =>
 /** SET of the same size as a filler, for a race that continues where filling stopped. */
 export const racingFiller = (n: number, bytes = FILLER_BYTES): Request =>
   set(`racer. ${String(n).padStart(4, '0')}`, taggedValue(`r${n}`, bytes));
+
+export interface PartRequest extends Request {
+  /** The value that the series of parts stores. */
+  readonly whole?: Uint8Array;
+}

@@ -1,15 +1,17 @@
 /** Races on large collections, between writers, readers, the node cleaner and a dying thread. */
 
-import { TYPE_LIST, TYPE_SORTED_SET } from '../../../src/protocol/wire.js';
+import { splitIntoParts } from '../../../src/protocol/packed.js';
+import { ENCODING_PART, TYPE_LIST, TYPE_SORTED_SET } from '../../../src/protocol/wire.js';
 import { pack } from '../../support/collections.js';
 import type { Operation } from '../../support/elements.js';
 import { START_MS } from '../../support/rig.js';
 import { OP, type Request } from '../../support/wire.js';
 import { ArenaMap } from '../arenaMap.js';
-import { checkEditRecords } from '../feed.js';
+import { checkEditRecords, checkNewestRecord } from '../feed.js';
 import type { Fixture } from '../fixture.js';
 import {
   edit,
+  type PartRequest,
   racingFiller,
   readElements as read,
   remove,
@@ -89,6 +91,29 @@ function setLongList(fixture: Fixture): void {
 const checkRecords = (key: string) => (fixture: Fixture) =>
   checkEditRecords(fixture.world, key, fixture.get(1, START_MS, key)?.version);
 
+const WHOLE = pack(TYPE_LIST, ELEMENTS.slice(1));
+const PARTS = [...splitIntoParts('list', WHOLE, new Uint8Array(8), 1000)].map(
+  (value): PartRequest => ({
+    ...set('k', '', { encoding: TYPE_LIST | ENCODING_PART, value }),
+    whole: WHOLE,
+  }),
+);
+
+function deathInCommit(target: string, before: readonly Request[]): Scenario {
+  return {
+    name: `death in the commit of a draft to ${target}`,
+    arena: TREE_ARENA,
+    bound: 1,
+    setup: (fixture) => {
+      fixture.world.first.exports.setFeedConsumers(1);
+      for (const request of [...before, ...PARTS.slice(0, -1)]) fixture.run(0, request);
+    },
+    actors: [sends(...PARTS.slice(-1)), survives([read('k')], [read('k')])],
+    check: (fixture) =>
+      checkNewestRecord(fixture.world, 'k', fixture.get(1, START_MS, 'k')?.version),
+  };
+}
+
 const moved: CoverageGoal = (fixture) => fixture.countedSince('NODES_MOVED') > 0;
 
 export const WRITERS: Scenario = {
@@ -160,6 +185,8 @@ export const TREE_SCENARIOS: readonly Scenario[] = [
     actors: [sends(push('k', 21)), sends(read('k'), remove('k'))],
   },
   ...deaths([
+    deathInCommit('a new key', []),
+    deathInCommit('a tree', [setList('k'), read('k')]),
     {
       name: 'death while building a tree in steps',
       arena: STEPS_ARENA,
