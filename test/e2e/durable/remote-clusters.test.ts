@@ -50,6 +50,7 @@ class Region {
   async start(remote: Region, flags: readonly string[]): Promise<void> {
     const flagsOf = (node: string): string[] => [
       ...['--cluster', this.name, '--cluster-key', keyOf(this.name), '--threads', '1'],
+      ...['--max-value', '64kb', '--quota', '2=8mb:noeviction'],
       ...['--advertise-client', `${HOST}:${this.#ports['abc'.indexOf(node)]}`],
       ...['--remote', `${remote.name}=ws://${HOST}:${remote.#ports[0]}`, ...flags],
     ];
@@ -113,6 +114,35 @@ class Region {
 }
 
 const SETTLED = { state: 'replicating', lag_records: 0, lag_seconds: 0 } as const;
+
+const LIST_LENGTH = 300;
+
+async function withClients(
+  regions: readonly [Region, Region],
+  database: number,
+  task: (first: Client, second: Client) => Promise<void>,
+): Promise<void> {
+  const options = { database, level: 'all', timeoutMs: 30_000 } as const;
+  const clients = regions.map(({ cluster }) => connect(cluster.at(0).url, options));
+  try {
+    await task(...(clients as [Client, Client]));
+  } finally {
+    await Promise.all(clients.map((client) => client.close()));
+  }
+}
+
+/** Makes a list of several times `--max-value`. */
+async function fillList(client: Client, key: string): Promise<void> {
+  const elements = Array.from({ length: LIST_LENGTH }, (_, n) => `${n}`.padEnd(1000, '.'));
+  while (elements.length > 0) await client.call('RPUSH', key, ...elements.splice(0, 50));
+}
+
+async function waitForSameList(first: Client, second: Client, key: string): Promise<void> {
+  await waitFor(async () => {
+    expect(await second.call('LLEN', key)).toBeGreaterThanOrEqual(LIST_LENGTH);
+    expect(await second.call('LRANGE', key, 0, -1)).toEqual(await first.call('LRANGE', key, 0, -1));
+  });
+}
 
 describe('two clusters of three nodes', VARIANT, () => {
   const link = new PortForwarder();
@@ -214,6 +244,22 @@ describe('two clusters of three nodes', VARIANT, () => {
     await settle();
   });
 
+  it.each([0, 2])('sends a list above max-value in database %d, and renames it', (database) =>
+    withClients([east, west], database, async (inEast, inWest) => {
+      await fillList(inEast, '{l}new');
+      await inEast.call('RENAME', '{l}new', '{l}list');
+      await waitForSameList(inEast, inWest, '{l}list');
+      await expect.poll(() => inWest.call('EXISTS', '{l}new')).toBe(0);
+      // Neither side can apply the other's edit.
+      link.cut();
+      await inEast.call('RPUSH', '{l}list', 'east');
+      await inWest.call('RPUSH', '{l}list', 'west');
+      link.heal();
+      await waitForSameList(inEast, inWest, '{l}list');
+      await settle();
+    }),
+  );
+
   it('converges after writes on both sides of a cut link, and no deleted key returns', async () => {
     const [deletedInEast, deletedInWest] = [keysOf('gone east'), keysOf('gone west')];
     const [conflicts, rewritten, unseen] = [keysOf('both'), keysOf('again'), keysOf('unseen')];
@@ -294,6 +340,8 @@ describe('two single nodes', () => {
     await east.waitForValue(keysOf('deleted'), 'west');
     await east.write(keysOf('early'), 'east');
     await east.write(keysOf('deleted'), undefined);
+    for (const database of [0, 2])
+      await withClients([east, west], database, (inEast) => fillList(inEast, 'list'));
     expect(await west.values(keysOf('early'))).toEqual([undefined]);
     const node = east.cluster.at(0);
     expect(node.output()).toContain('a remote cluster rejected the key');
@@ -308,6 +356,8 @@ describe('two single nodes', () => {
 
     await writeKeyFile(keyOf('west'));
     await west.waitForValue(keysOf('early'), 'east');
+    for (const database of [0, 2])
+      await withClients([east, west], database, (...sides) => waitForSameList(...sides, 'list'));
     await west.waitForValue(keysOf('deleted'), undefined);
     await Promise.all([east.waitFor(SETTLED), west.waitFor(SETTLED)]);
     expect(await east.values(keysOf('deleted'))).toEqual([undefined]);
