@@ -78,7 +78,10 @@ function checkRoom(entry: Entry, type: u32, fields: u32): u32 {
   if (length <= packedBytesMax || !fitsAsTree(type, entry.keyLength, length, count)) {
     return REFUSED | STATUS_NO_SPACE;
   }
-  return checkQuota(database(), valueCharge(type, length, count, 0), 0, false, chargeOfCurrent());
+  const bytes = valueCharge(type, length, count, 0);
+  // Until the commit the old value counts too, and beyond the slack a follower may refuse batches.
+  const room = checkQuota(database(), bytes, 0, true);
+  return room == WRITTEN ? checkQuota(database(), bytes, 0, false, chargeOfCurrent()) : room;
 }
 
 /** Writes the part of a tree that starts at a rank to scratch space, and returns its size. */

@@ -127,7 +127,9 @@ export class Pipeline {
       reroute: (session) => this.#reroute(session),
     };
     const shared = { ...deps, executor, onCalled, turns: this.turns, work: this.#work };
-    this.#computed = this.use((deliver) => new ComputedWrites({ ...shared, onPartsWritten, routes, deliver }));
+    this.#computed = this.use(
+      (deliver) => new ComputedWrites({ ...shared, onPartsWritten, routes, deliver }),
+    );
     this.#batches = this.use(() => new BatchApplier(shared));
   }
 

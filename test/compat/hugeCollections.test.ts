@@ -91,6 +91,16 @@ class Twins {
       await this.#expectSame('ZRANGE', BOARD, n, n + 999, 'WITHSCORES');
   }
 
+  /** The script can be repeated if it outlasts the wait of a node that has forwarded it. */
+  async rename(from: string, to: string): Promise<void> {
+    const startMs = Date.now();
+    const script = `if redis.call('EXISTS', KEYS[1]) == 1 then
+      return redis.call('RENAME', KEYS[1], KEYS[2]) end`;
+    await this.send(['EVAL', script, 2, from, to]);
+    console.info(`RENAME ${from}: ${Date.now() - startMs} ms`);
+    expect(await this.send(['EXISTS', from])).toBe(':0\r\n');
+  }
+
   /** Edits both collections before, during and after an event, and then compares them. */
   async through(name: string, event: () => Promise<unknown>): Promise<void> {
     const startMs = Date.now();
@@ -168,13 +178,22 @@ test.each(variants(DATABASES))('huge collections in %s', async (_, databaseFlags
     await vi.waitFor(() => cluster.waitUntilStable(), POLLING);
   });
   const master = await masterOf(cluster);
+  // At full size, the quota has no room for a second copy.
+  const hasRoom = databaseFlags.length === 0 || jobs < 100_000;
+  const renamed = hasRoom ? [LIST, BOARD] : [];
+  twins.node = master;
+  for (const key of renamed) await twins.rename(key, `${key}:moved`);
   twins.node = master === 1 ? 2 : 1;
+  for (const key of renamed) await twins.rename(`${key}:moved`, key);
   await twins.through('failover', () => cluster.at(master).stop('SIGKILL'));
 
   const file = join(folder, 'backup.orlop');
   const stepsBefore = twins.steps;
   await twins.through('backup', () => run('backup', file));
-  await twins.send(['DEL', LIST, BOARD]);
+  await twins.send(['DEL', LIST]);
+  await twins.rename(BOARD, LIST);
+  expect(await twins.send(['TYPE', LIST])).toBe('+zset\r\n');
+  await twins.send(['DEL', LIST]);
   await run('restore', file);
   for (let n = stepsBefore; n < twins.steps; n++) await twins.send(stepOf(n));
   await twins.compare();

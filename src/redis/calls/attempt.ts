@@ -284,7 +284,9 @@ export class Attempt implements ScriptHost, TransactionHost {
     const { engine } = this.#deps;
     for (let left = this.#budget.used; left > BUILD_STEP_WORK; left -= BUILD_STEP_WORK) {
       engine.pause();
-      if (engine.run(bytes, at, end, mode & ~MODE.ALONE, work) !== OUTCOME.BUILDING) break;
+      const outcome = engine.run(bytes, at, end, mode & ~MODE.ALONE, work);
+      if (outcome === OUTCOME.NEW_DRAFT) return outcome;
+      if (outcome !== OUTCOME.BUILDING) break;
     }
     return OUTCOME.BUILDING;
   }

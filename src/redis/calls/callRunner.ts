@@ -242,8 +242,7 @@ export class RedisCallRunner implements CallRunner {
     const { arrivalMs } = queue.calls.peek() as QueuedFrame;
     // A copy that ended at its deadline might never succeed.
     const hasDeadline = deadlineMs !== 0 && prepared.drafts === 0;
-    if (hasDeadline && this.#deps.clock.nowMs() - arrivalMs > deadlineMs)
-      return STATUS.TIMEOUT;
+    if (hasDeadline && this.#deps.clock.nowMs() - arrivalMs > deadlineMs) return STATUS.TIMEOUT;
     const start = this.#output.at;
     let result: Result = 'again';
     while (result === 'again') {

@@ -13,6 +13,7 @@ import { replaceManifest } from '../../../../src/persistence/format/manifest.js'
 import type { LogRecord } from '../../../../src/persistence/format/record.js';
 import { Locator } from '../../../../src/persistence/tier/locator.js';
 import { RecordReader } from '../../../../src/persistence/tier/recordReader.js';
+import { ReplyWriter } from '../../../../src/protocol/resp/replyWriter.js';
 import {
   MAX_TTL_MS,
   TYPE_HASH,
@@ -29,6 +30,7 @@ import { decodeElements } from '../../../support/packedElements.js';
 import { fingerprintOf, grow, mergeAll, partsOf } from '../../../support/parts.js';
 import { ALL_PERMISSIONS, MIB, Rig } from '../../../support/rig.js';
 import { replayLine, seed } from '../../../support/seed.js';
+import { TestKeyspace } from '../../../support/testKeyspace.js';
 import { byTier } from '../../../support/tier.js';
 import { encodeFrame, FLAG, OP, type Request, STATUS } from '../../../support/wire.js';
 import { fileOf, headerOf, newFolder } from '../support/files.js';
@@ -517,6 +519,22 @@ describe('a collection above the largest value', () => {
       await expectRestored(log);
       expect(await compactor.compact()).toBe(true);
     }
+    await expectRestored(log);
+  });
+
+  test('is under one of its names after a crash at any step of a RENAME', async () => {
+    const log = openLog(small, { fileBytes: 30_000 });
+    grow(log.rig, TYPE_SET, 'old', [0, 6000], 10);
+    const old = fingerprintOf(log.rig, 'old');
+    const keyspace = new TestKeyspace(log.rig);
+    const call = keyspace.prepare(['RENAME old key', 'SADD key more', 'EXPIRE key 100']);
+    while (keyspace.newAttempt(call).run(new ReplyWriter(2)) !== STATUS.OK) {
+      const { rig } = await restart(log, small);
+      expect([rig.scan(), fingerprintOf(rig, 'old')]).toEqual([['old'], old]);
+    }
+    expect((await restart(log, small)).rig.scan()).toEqual(['key']);
+    await expectRestored(log);
+    expect(await inlineCompactor(log, { fileBytes: 30_000 }).compact()).toBe(true);
     await expectRestored(log);
   });
 
