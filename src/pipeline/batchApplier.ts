@@ -69,7 +69,8 @@ function probesOf(frame: Uint8Array): Uint8Array[] {
   for (const request = new RequestReader(frame); request.next(); ) {
     const { encoding } = request;
     if (!isPart(encoding)) continue;
-    const [key, value] = [request.key(), asBuffer(request.value())];
+    const key = request.key();
+    const value = asBuffer(request.value());
     const first = cached(firstParts, toLatin1(key), () => value);
     const start = u32At(first, PART_START_AT);
     if (value.length !== PART_HEADER_BYTES || start === 0) continue;

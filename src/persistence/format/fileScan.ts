@@ -31,7 +31,14 @@ export type ScanEnd = 'last' | 'end' | 'broken';
 /** Read size, unless a block is larger. */
 const CHUNK_BYTES = 1 << 20;
 
-const NO_BLOCK: BlockHeader = { bytes: 0, number: 0, synced: 0, records: 0, earlyParts: 0, flags: 0 };
+const NO_BLOCK: BlockHeader = {
+  bytes: 0,
+  number: 0,
+  synced: 0,
+  records: 0,
+  earlyParts: 0,
+  flags: 0,
+};
 
 /** One pass over a log file. */
 export class FileScan {

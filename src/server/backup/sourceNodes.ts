@@ -40,7 +40,7 @@ const REQUEST_TIMEOUT_MS = 20_000;
 const RETRY_DELAY_MS = 200;
 /**
  * How often the copy of an oversized collection starts again. Its snapshot ends if the reader
- * pauses for a minute, or memory is short. In a restore, the new series replaces the unfinished one.
+ * pauses for a minute, or memory is short. In a restore, the new series replaces the old.
  */
 export const MAX_RESTARTS = 5;
 /** A node checks its state for a peek of any key. */
