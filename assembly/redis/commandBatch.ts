@@ -24,10 +24,10 @@ import {
   IS_INTERNAL, IS_SCRIPT, WRITES, firstKey, row, rowFlags, rowIndex, selectRow,
 } from "./table";
 import {
-  MODE_CLUSTER, MODE_READS, MODE_SCRIPTS, MODE_WRITES, NO_KEY, ROW_COUNTS_BYTES, SLOT_RELAYED,
-  WORK_SLICE, W_ARENA, W_ARGUMENTS, W_AT, W_BATCH, W_COSTLIEST_KEY_AT, W_COSTLIEST_KEY_LENGTH,
-  W_COSTLIEST_ROW, W_COSTLIEST_WORK, W_COUNTED, W_COUNTED_ROWS, W_COUNTS, W_HITS, W_MISSES,
-  W_REPLY_BYTES, W_ROW, W_SLOTS, W_STATUS, W_WORK,
+  MODE_CLUSTER, MODE_LOCAL_READS, MODE_READS, MODE_SCRIPTS, MODE_WRITES, NO_KEY, ROW_COUNTS_BYTES,
+  SLOT_RELAYED, WORK_SLICE, W_ARENA, W_ARGUMENTS, W_AT, W_BATCH, W_COSTLIEST_KEY_AT,
+  W_COSTLIEST_KEY_LENGTH, W_COSTLIEST_ROW, W_COSTLIEST_WORK, W_COUNTED, W_COUNTED_ROWS, W_COUNTS,
+  W_HITS, W_MISSES, W_REPLY_BYTES, W_ROW, W_SLOTS, W_STATUS, W_WORK,
 } from "./workspace";
 
 /**
@@ -36,6 +36,9 @@ import {
  */
 @external("env", "evaluate")
 declare function evaluate(slot: i32, arena: u32, replied: u32): u32;
+
+@external("env", "mayReadCopy")
+declare function mayReadCopy(slot: i32): bool;
 
 const QUEUED_BYTES: u32 = offsetof<Queued>();
 const BATCH_COMMANDS: u32 = 64;
@@ -111,7 +114,10 @@ export function admitForServe(at: u32, used: u32, isInMulti: bool = false): u32 
     if (slot < 0) return OUTCOME_NOT_NOW;
     const allowed = u32(load<u8>(workspace + W_SLOTS + slot));
     if (allowed == 0) return OUTCOME_UNKNOWN_SLOT;
-    if (allowed == SLOT_RELAYED) return OUTCOME_OTHER_NODE;
+    if (allowed == SLOT_RELAYED) {
+      const isLocal = needed == MODE_READS && hasMode(MODE_LOCAL_READS) && mayReadCopy(slot);
+      return isLocal ? OUTCOME_DONE : OUTCOME_OTHER_NODE;
+    }
     if ((allowed & needed) != needed) return OUTCOME_NOT_NOW;
   }
   return OUTCOME_DONE;

@@ -162,3 +162,5 @@ export const MODE_CONDITIONAL: u32 = 1 << 16;
 export const MODE_IN_TURN: u32 = 1 << 17;
 /** The transaction may fill drafts, and the host locks its keys between attempts. */
 export const MODE_DRAFTS: u32 = 1 << 18;
+/** `serve` asks the host whether a read may use this node's copy of a SLOT_RELAYED. */
+export const MODE_LOCAL_READS: u32 = 1 << 19;

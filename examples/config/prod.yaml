@@ -27,6 +27,9 @@ port: 7700
 # CROSSSLOT (refuse).
 resp-cross-slot: split
 
+# Reads on that port use the master's copy, or one on this node or in its zone (local).
+resp-reads: master
+
 # I/O threads. Default: the number of CPUs minus one, at least one.
 # threads: 3
 

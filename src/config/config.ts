@@ -40,6 +40,9 @@ export const FAILURE_TIMEOUT_MS = 2_000;
 /** Whether a node that reaches no majority runs writes that depend on the old value. */
 export const LOST_MAJORITY_POLICIES = ['refuse', 'continue'] as const;
 
+/** Which copy the reads of plain Redis clients use. */
+export const READ_POLICIES = ['master', 'local'] as const;
+
 export const RPC_PROTOCOLS = ['grpc', 'thrift', 'resp'] as const;
 /** The protocols that have a port of their own, the setting `NAME-port`. */
 export const PORT_PROTOCOLS = [...RPC_PROTOCOLS, 'resp-cluster'] as const;
@@ -290,6 +293,7 @@ export interface Config {
   /** Further ports on the same address, with the same TLS; 0 picks a free one. */
   readonly protocolPorts?: ProtocolPorts;
   readonly respCrossSlot: (typeof CROSS_SLOT_POLICIES)[number];
+  readonly respReads: (typeof READ_POLICIES)[number];
   /** Without it, the port serves plain text. */
   readonly tls?: TlsConfig;
   /** Whether the node may listen beyond loopback without `tls`. Default: false. */

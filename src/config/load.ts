@@ -194,6 +194,7 @@ function toConfig(values: Values, budget: ProcessBudget): Omit<Config, 'settings
     port: values.port,
     ...optional('protocolPorts', toProtocolPorts(values)),
     respCrossSlot: values['resp-cross-slot'],
+    respReads: values['resp-reads'],
     ...optional('tls', toTlsConfig(values)),
     allowPlaintext: values['allow-plaintext'],
     threads: values.threads,

@@ -19,6 +19,7 @@ import {
   LOG_LEVELS,
   MAX_CONNECTIONS,
   POLICIES,
+  READ_POLICIES,
 } from './config.js';
 import { discoverySettings } from './discoverySettings.js';
 import {
@@ -77,6 +78,10 @@ const network = {
     defaultValue: 'split',
     help: 'for an MSET or a transaction on several slots of a cluster: split, or refuse',
     isDynamic: true,
+  }),
+  'resp-reads': setting(choiceField(READ_POLICIES), 'copy', {
+    defaultValue: 'master',
+    help: "the copy that --resp-port reads: the master's, or a local one, as after READONLY",
   }),
   threads: integerSetting(0, 63, {
     defaultValue: (plan) => plan.threads,

@@ -43,6 +43,10 @@ export interface Limits {
   readonly corsOrigins?: readonly string[] | undefined;
   /** Without it, `split`. */
   readonly respCrossSlot?: Config['respCrossSlot'];
+  /** Without it, `master`. */
+  readonly respReads?: Config['respReads'];
+  /** For reports. Empty or absent if the node has none. */
+  readonly zone?: string;
   /** The level of the requests that name none. Without it, `one`. */
   readonly consistency?: ConsistencyLevel;
   /** The mask of the unsharded databases, which a standalone node has in no topology. */
@@ -125,6 +129,8 @@ export function limitsOf(config: Config, threads: number, openFiles: number): Li
     slowlogThresholdMs: config.slowlogThresholdMs,
     corsOrigins: config.corsOrigins,
     respCrossSlot: config.respCrossSlot,
+    respReads: config.respReads,
+    zone: config.cluster.zone,
     consistency: config.cluster.consistency,
     unsharded: config.cluster.unsharded,
     quotas: config.quotas,

@@ -231,9 +231,13 @@ export class Pipeline {
     return access;
   }
 
-  /** See `Stage`, like the next one. */
+  /** See `Stage`, like the next ones. */
   directAccessTo(session: Session, key: Uint8Array): number {
     return this.#router?.directAccessTo?.(session, key) ?? DIRECT.all;
+  }
+
+  hasCurrentCopy(slot: number): boolean {
+    return this.#router?.hasCurrentCopy?.(slot) ?? false;
   }
 
   get indirectDatabases(): number {

@@ -81,6 +81,8 @@ export abstract class Session {
   tokenState: TokenState | undefined;
   /** All its requests for keys run where CALLs do, so that a GET sees every earlier INCR. */
   routesToMaster = false;
+  /** Its READ_CALLs may use another copy all the same (`cluster/coordinator/localReads.ts`). */
+  mayReadLocally = false;
   /** It has written to a durable database, so its acknowledgements wait for the data log. */
   writesDurably = false;
   /** The message that `Pipeline.relay` is passing through the stages. */

@@ -20,6 +20,11 @@ export interface Stage {
   directAccess?(session: Session, nowMs: number): number;
   /** Like `directAccess`, for a stored key's slot. `relayed` if one peer runs all its requests. */
   directAccessTo?(session: Session, key: Uint8Array): number;
+  /**
+   * For a session with `mayReadLocally`, after `directAccess`: whether it may read this node's copy
+   * of a routing slot that is `relayed`, unless it is writing to that slot.
+   */
+  hasCurrentCopy?(slot: number): boolean;
   /** The mask of the databases in which no command may run directly now. */
   readonly indirectDatabases?: number;
   /** Changes whenever a result of `directAccessTo` may have. */

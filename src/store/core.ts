@@ -152,6 +152,7 @@ export interface CoreHost {
   spill(bytes: number): boolean;
   fetch(keyAt: number, keyLength: number, version: bigint, to: number, length: number): boolean;
   isLocal(at: number, length: number): boolean;
+  mayReadCopy(slot: number): boolean;
   digest(at: number, length: number): bigint;
   evaluate(slot: number, arena: number, replied: number): number;
 }
@@ -204,6 +205,7 @@ export function instantiateCore(module: WasmModule, memory: WasmMemory): Core {
     fetch: (keyAt, keyLength, version, to, length) =>
       host().fetch(keyAt, keyLength, version, to, length),
     isLocal: (at, length) => host().isLocal(at, length),
+    mayReadCopy: (slot) => host().mayReadCopy(slot),
     digest: (at, length) => host().digest(at, length),
     evaluate: (slot, arena, replied) => host().evaluate(slot, arena, replied),
   };

@@ -232,6 +232,11 @@ export class ClusterView {
     for (let at = 0; at < partitions; at++) yield first?.of(at) ?? [];
   }
 
+  /** The list of `holders` for one partition. Partitions with the same owners share it. */
+  holdersOf(partition: number): readonly Member[] {
+    return this.#holders()?.of(partition) ?? [];
+  }
+
   /** The lists of `holders` without repetitions. */
   distinctHolders(): (readonly Member[])[] {
     const holders = this.#holders();

@@ -76,9 +76,10 @@ export class RespSocket {
     return this.read();
   }
 
-  write(words: readonly string[]): void {
+  /** Writes the commands as one read of the node. */
+  write(...commands: (readonly string[])[]): void {
     this.#reply = '';
-    this.#socket.emit('data', Buffer.from(encodeCommand(words)));
+    this.#socket.emit('data', Buffer.concat(commands.map((words) => encodeCommand(words))));
   }
 
   get hasReply(): boolean {

@@ -79,6 +79,14 @@ export class ScriptedCluster {
     }
   }
 
+  /** Restarts all nodes in zones, given by node id. */
+  useZones(zones: Readonly<Record<string, string>>): void {
+    const { target } = this.#topology;
+    const members = target.members.map((member) => ({ ...member, zone: zones[member.id] ?? '' }));
+    this.#topology = { ...this.#topology, target: { ...target, members } };
+    this.useStrategy(this.#topology.strategy);
+  }
+
   /** Partitions a node from `others`. */
   cut(id: string, others: readonly string[]): void {
     const endpointOf = (hostId: string): string => `${this.#host(hostId).address}:${GOSSIP_PORT}`;

@@ -58,6 +58,7 @@ import { hasEvictedRead, isEvictedRead } from './evictedRead.js';
 import { detectTimeJumps, isLocalFrame } from './fastPath.js';
 import { allowUnfenced, checkFence, isFenced } from './fenceCheck.js';
 import { FrameCopier, KeyRequest } from './keyRequest.js';
+import { LocalReads } from './localReads.js';
 import { isCurrentPeekFrame } from './peekFrame.js';
 import { FOR_MASTER, handleIndirect } from './peerRequests.js';
 import { ReadYourWrites, type ReadYourWritesDeps } from './readYourWrites.js';
@@ -108,6 +109,7 @@ export class Coordinator implements Stage {
   readonly readYourWrites: ReadYourWrites;
   readonly #dispatcher: Dispatcher;
   readonly #relay: Relay;
+  readonly #localReads: LocalReads;
   readonly #clears: CoordinatedClear;
   /** The frames that are held until the earlier requests of their session have finished. */
   readonly #blocked = new Map<Session, FrameQueue>();
@@ -132,7 +134,12 @@ export class Coordinator implements Stage {
       readYourWrites: this.readYourWrites,
       onSessionIdle: (session) => this.#unblock(session),
     });
-    this.#relay = new Relay({ ...deps, dispatcher: this.#dispatcher });
+    this.#localReads = new LocalReads({ ...deps, readYourWrites: this.readYourWrites });
+    this.#relay = new Relay({
+      ...deps,
+      dispatcher: this.#dispatcher,
+      localReads: this.#localReads,
+    });
     this.#clears = new CoordinatedClear({
       ...deps,
       holdsKeys: (session) => this.#dispatcher.holdsKeys(session),
@@ -208,7 +215,7 @@ export class Coordinator implements Stage {
 
   /** Makes the same decisions as `request`, for a session with `routesToMaster`. */
   directAccess(session: Session, nowMs: number): number {
-    const { view, progress, store, defaultLevel } = this.#deps;
+    const { view, progress, store, clock, defaultLevel } = this.#deps;
     session.shouldDrain = false;
     if (this.#isBeforeJoin || this.#blocked.has(session)) return DIRECT.none;
     const isAlone = !this.#hasPeers && this.#hasNoWaitingRequests();
@@ -221,6 +228,7 @@ export class Coordinator implements Stage {
     // After a change of the routes, `beginFrame` locks the keys of the session's relayed requests.
     if (session.forwardedBytes > 0) this.#relay.beginFrame(session);
     else this.#relay.routes.refresh();
+    if (session.mayReadLocally) this.#localReads.refresh(this.routeGeneration, clock.monotonicMs());
     if (!this.#dispatcher.holdsKeys(session)) return DIRECT.all;
     session.shouldDrain = view.isSettled;
     return DIRECT.none;
@@ -232,6 +240,10 @@ export class Coordinator implements Stage {
     return (
       (read === 'local' ? DIRECT.reads : 0) | (readModifyWrite === 'local' ? DIRECT.writes : 0)
     );
+  }
+
+  hasCurrentCopy(slot: number): boolean {
+    return this.#localReads.holderFor(slot, slot)?.id === this.#deps.view.self;
   }
 
   refreshRoutes(): void {
@@ -319,6 +331,7 @@ export class Coordinator implements Stage {
     const nowMs = this.#deps.clock.monotonicMs();
     detectTimeJumps(this.#deps);
     const relay = this.#relay.beginFrame(session);
+    if (session.mayReadLocally) this.#localReads.refresh(this.routeGeneration, nowMs);
     const routed = { session, kind, reader, copier, nowMs };
     const isForMaster = session.routesToMaster || kind === 'forMaster';
     while (reader.next()) {
@@ -330,7 +343,8 @@ export class Coordinator implements Stage {
         break;
       }
       let isLocal: boolean;
-      if (isRouted(opcode) && kind !== 'fenced') {
+      if (session.isPeer && kind === 'plain' && this.#isReadOfCopy(reader)) isLocal = true;
+      else if (isRouted(opcode) && kind !== 'fenced') {
         // A READ_CALL must see the writes of earlier CALLs, which only the master is sure to have.
         const toMaster = isForMaster || opcode === OP_READ_CALL;
         const path =
@@ -350,6 +364,12 @@ export class Coordinator implements Stage {
     // The core reports a malformed remainder.
     if (reader.malformed) addRange(local, reader.at, frame.length);
     return local.length === 0 ? undefined : joinRanges(frame, local);
+  }
+
+  /** Without FOR_MASTER, a peer's READ_CALL is for the copy in its zone. */
+  #isReadOfCopy(reader: RequestReader): boolean {
+    const isRead = reader.opcode === OP_READ_CALL && isLevelOne(reader.level);
+    return isRead && this.#localReads.mayServe(reader.key());
   }
 
   /** Returns true to execute the request locally. */

@@ -15,6 +15,7 @@
  */
 
 import { invariant } from '../../base/invariant.js';
+import { routingSlotOf } from '../../base/slot.js';
 import type { ResponseCallback } from '../../pipeline/localClient.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
 import { responseWithId } from '../../pipeline/responses.js';
@@ -66,7 +67,7 @@ export class Forwarding {
   /** Forwards to the first target that can respond; reads are hedged. */
   start(request: KeyRequest, targets: readonly Member[]): void {
     invariant(targets.length > 0, 'a forwarded request has a target');
-    const { clock, timers, retry } = this.#deps;
+    const { view, progress, clock, timers, retry } = this.#deps;
     const { isRead, deadlineMs } = request;
     const mayReadAnyOwner = isRead && !request.routesToMaster;
     sendWithFailover({
@@ -80,6 +81,7 @@ export class Forwarding {
         return (response ? isRefusal(response) : mayReadAnyOwner) && isAwaited;
       },
       done: (response, target) => {
+        if (!isRead) progress.forwardedWrites.record(routingSlotOf(view.unsharded, request.key));
         if (response === undefined) this.#onUnanswered(request);
         else if (isNotServing(response.status)) retry(request);
         else this.#relay(request, target, response);

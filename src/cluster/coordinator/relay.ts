@@ -11,6 +11,7 @@
  */
 import { ignore } from '../../base/ignore.js';
 import { invariant } from '../../base/invariant.js';
+import { routingSlotOf } from '../../base/slot.js';
 import { releaseWaiting, reserveWaiting } from '../../pipeline/memoryBudget.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
 import type { Session } from '../../pipeline/session.js';
@@ -28,6 +29,7 @@ import type { Dispatcher } from './dispatcher.js';
 import { HEDGE_MS, isRefusal } from './forwarding.js';
 import type { KeyClaim } from './keyOrder.js';
 import { DEFAULT_TIMEOUT_MS, FrameCopier, KeyRequest, orderHashOf } from './keyRequest.js';
+import type { LocalReads } from './localReads.js';
 import { prefixFor } from './peerRequests.js';
 import { RouteTable } from './routeTable.js';
 import type { WriteAcks } from './writeAcks.js';
@@ -40,6 +42,7 @@ export interface RelayDeps extends Pick<NodeContext, 'view' | 'progress' | 'cloc
   readonly maxWaitingBytes: number;
   readonly deliver: (session: Session, responses: Uint8Array) => void;
   readonly dispatcher: Pick<Dispatcher, 'holdsKeys' | 'mustWait' | 'lock' | 'unlock'>;
+  readonly localReads: Pick<LocalReads, 'holderFor'>;
 }
 
 /** The lock on a key: for one relayed read, or all relayed requests of that key if any writes. */
@@ -70,6 +73,8 @@ class RelayedRequest implements PendingRequest {
   readonly timeoutMs: number;
   readonly deadlineMs: number;
   slowAtMs: number | undefined = undefined;
+  /** The routing slot of a write, and -1 for a read. */
+  writtenSlot = -1;
   /** `failed`: the request has had no effect, and the client has had no response. */
   state: 'sent' | 'failed' | 'responded' = 'sent';
   /** The neighbors in the session's doubly linked list of relayed requests that have no lock. */
@@ -200,6 +205,8 @@ export class SessionRelay {
   #isCurrent = false;
   #orderGroup: string | undefined;
   #lastUnlocked: RelayedRequest | undefined;
+  /** The slots of the local reads that may not have run yet. */
+  readonly #readsOfCopies = new Set<number>();
   /** By peer id, the `position` of the last unlocked write that the peer has responded to. */
   #lastWrites: Map<string, number> | undefined;
 
@@ -215,7 +222,10 @@ export class SessionRelay {
       this.#isCurrent = false;
       this.lockKeys();
     }
-    this.#isCurrent ||= !this.#session.hasUnexecutedFrames;
+    const { hasUnexecutedFrames } = this.#session;
+    this.#isCurrent ||= !hasUnexecutedFrames;
+    if (this.#readsOfCopies.size > 0 && !hasUnexecutedFrames && this.#lastUnlocked === undefined)
+      this.#readsOfCopies.clear();
   }
 
   /** Routes the reader's current request, which has a routed opcode. `nowMs` is monotonic. */
@@ -240,16 +250,51 @@ export class SessionRelay {
     // A native client's READ_CALL runs on the master, which may lack the client's writes on this
     // node. The dispatcher first sends the master this node's copy of the key (`forwarding.ts`).
     if (routesToMaster && !session.routesToMaster) return 'dispatcher';
+    const holder = session.mayReadLocally && !hasLevel ? this.#holderFor(frame, reader) : undefined;
+    const { view, forwarder, maxWaitingBytes } = this.#deps;
+    if (holder?.id === view.self) {
+      if (this.#isLocked(frame, reader)) return 'dispatcher';
+      this.#readsOfCopies.add(this.#slotOf(frame, reader.keyAt, reader.valueAt));
+      return 'local';
+    }
     const orderGroup = hasLevel ? 'unordered' : this.#relay.routes.orderGroupOf(reader.opcode);
     if (orderGroup !== this.#orderGroup) this.lockKeys();
     this.#orderGroup = orderGroup;
-    const { forwarder, maxWaitingBytes } = this.#deps;
     if (!this.#isCurrent || this.#isLocked(frame, reader) || this.#awaitsAcks(frame, reader))
       return 'dispatcher';
-    if (!forwarder.canReach(path)) return 'dispatcher';
+    if (this.#mayOvertakeRead(frame, reader)) return 'dispatcher';
+    if (!forwarder.canReach(holder ?? path)) return 'dispatcher';
     if (!reserveWaiting(session, reader.end - reader.at, maxWaitingBytes)) return 'dispatcher';
-    this.#send(path, reader, copier, nowMs);
+    if (holder !== undefined)
+      this.#readsOfCopies.add(this.#slotOf(frame, reader.keyAt, reader.valueAt));
+    this.#send(holder ?? path, reader, copier, nowMs, holder !== undefined);
     return 'relayed';
+  }
+
+  #slotOf(bytes: Uint8Array, keyAt: number, keyEnd: number): number {
+    return routingSlotOf(this.#deps.view.unsharded, bytes, keyAt, keyEnd);
+  }
+
+  /** The member other than the master that is to serve a request, if there is one. */
+  #holderFor(frame: Uint8Array, { opcode, keyAt, valueAt }: RequestReader): Member | undefined {
+    const { view, localReads } = this.#deps;
+    if (opcode !== OP_READ_CALL || view.isDurable(frame, keyAt, valueAt)) return undefined;
+    const slot = this.#slotOf(frame, keyAt, valueAt);
+    const holder = localReads.holderFor(view.partitionOf(frame, keyAt, valueAt), slot);
+    return holder && !this.#isWriting(slot) ? holder : undefined;
+  }
+
+  /** Whether a write to the slot is in flight without a lock. */
+  #isWriting(slot: number): boolean {
+    for (let it = this.#lastUnlocked; it !== undefined; it = it.previous)
+      if (it.writtenSlot === slot) return true;
+    return false;
+  }
+
+  /** A write could be replicated to a copy before an earlier read of that copy has run. */
+  #mayOvertakeRead(frame: Uint8Array, { opcode, keyAt, valueAt }: RequestReader): boolean {
+    if (this.#readsOfCopies.size === 0 || isRead(opcode)) return false;
+    return this.#readsOfCopies.has(this.#slotOf(frame, keyAt, valueAt));
   }
 
   #isLocked(frame: Uint8Array, { opcode, keyAt, valueAt }: RequestReader): boolean {
@@ -268,10 +313,19 @@ export class SessionRelay {
     return this.#deps.acks.whenAcknowledged(session, keyHash, ignore);
   }
 
-  #send(target: Member, reader: RequestReader, copier: FrameCopier, nowMs: number): void {
+  #send(
+    target: Member,
+    reader: RequestReader,
+    copier: FrameCopier,
+    nowMs: number,
+    isForCopy: boolean,
+  ): void {
     const { forwarder, acks } = this.#deps;
     const request = new RelayedRequest(this, target, forwarder.relayed, copier, reader, nowMs);
-    if (request.isRead && !this.#session.routesToMaster) request.slowAtMs = nowMs + HEDGE_MS;
+    const isForMaster = this.#session.routesToMaster && !isForCopy;
+    if (request.isRead && !isForMaster) request.slowAtMs = nowMs + HEDGE_MS;
+    if (!request.isRead)
+      request.writtenSlot = this.#slotOf(request.buffer, request.keyAt, request.keyEnd);
     // If this write was to run here until the cluster changed (`Pipeline.reroute`), `WriteAcks`
     // may still expect to hold its response until replicas acknowledge it.
     if (!request.isRead) acks.cancel(this.#session, reader.id);
@@ -280,7 +334,7 @@ export class SessionRelay {
     request.previous = last;
     this.#lastUnlocked = request;
     this.#relay.unfinished++;
-    forwarder.relay(target, reader, request, prefixFor(this.#session.routesToMaster));
+    forwarder.relay(target, reader, request, prefixFor(isForMaster));
   }
 
   #unlink(request: RelayedRequest): void {
@@ -339,6 +393,7 @@ export class SessionRelay {
   /** `response` is undefined if the link has failed or the deadline has passed. */
   onResponse(request: RelayedRequest, response: ResponseReader | undefined): void {
     const { lock, isRead, position } = request;
+    if (!isRead) this.#deps.progress.forwardedWrites.record(request.writtenSlot);
     if (response === undefined && !this.#deps.calls.isRepeatable(request.bytes))
       this.#reject(request, STATUS.OUTCOME_UNKNOWN);
     else if (response === undefined || isRefusal(response)) this.#fail(request);

@@ -14,7 +14,7 @@
  *           96 repair requested i32 | 100 peer's state flags i32 | 104 reached round u64
  *           112 copying i32 | 128 position u32 per feed
  *
- * The `DurableState` follows the rows.
+ * The `DurableState` and the `ForwardedWrites` follow the rows.
  *
  * There is one feed per lane and arena. A position means that the peer has applied every write up
  * to there for the keys it owns. The stream generation increases when writes for a peer are
@@ -35,6 +35,7 @@ import type { Clock } from '../../base/clock.js';
 import { Futex } from '../../base/futex.js';
 import { SleepFlag } from '../../base/sleepFlag.js';
 import { DURABLE_STATE_BYTES, DurableState } from './durableState.js';
+import { FORWARDED_WRITES_BYTES, ForwardedWrites } from './forwardedWrites.js';
 import { hasReadOnlyFlag, hasRecoveringFlags, ReplicaState } from './replicaState.js';
 
 const CHANGE_COUNT = 0;
@@ -79,12 +80,14 @@ export const NO_RUN_ID = '0'.repeat(16);
 const NO_GENERATION = -1;
 const ID_BYTES_MAX = 64;
 const ROWS_MAX = 256;
+const TRAILER_BYTES = DURABLE_STATE_BYTES + FORWARDED_WRITES_BYTES;
 
 /** A view of the shared buffer. Each thread constructs its own. */
 export class ReplicationProgress {
   readonly buffer: SharedArrayBuffer;
   readonly replicaState: ReplicaState;
   readonly durable: DurableState;
+  readonly forwardedWrites: ForwardedWrites;
   /** Set while the replicator does not poll the feeds. */
   readonly sleepFlag: SleepFlag;
   /** Set while it polls them rarely, because only durable databases are written to. */
@@ -111,8 +114,9 @@ export class ReplicationProgress {
     this.#wake = new Futex(this.#words, WAKE_COUNT);
     this.sleepFlag = new SleepFlag(this.#words, SLEEP_FLAG);
     this.cacheSleepFlag = new SleepFlag(this.#words, CACHE_SLEEP_FLAG);
-    const rowsEnd = buffer.byteLength - DURABLE_STATE_BYTES;
+    const rowsEnd = buffer.byteLength - TRAILER_BYTES;
     this.durable = new DurableState(buffer, rowsEnd);
+    this.forwardedWrites = new ForwardedWrites(buffer, rowsEnd + DURABLE_STATE_BYTES);
     this.#rowWords = (rowsEnd - HEADER_BYTES) / 4 / ROWS_MAX;
   }
 
@@ -124,7 +128,7 @@ export class ReplicationProgress {
   ): ReplicationProgress {
     const rowBytes = ROW_HEADER_BYTES + Math.ceil(feeds / 16) * 64;
     const progress = new ReplicationProgress(
-      new SharedArrayBuffer(HEADER_BYTES + ROWS_MAX * rowBytes + DURABLE_STATE_BYTES),
+      new SharedArrayBuffer(HEADER_BYTES + ROWS_MAX * rowBytes + TRAILER_BYTES),
     );
     progress.#longs[RUN_ID_AT / 8] = BigInt(`0x${runId}`);
     progress.#words[MAX_SKEW] = Math.min(maxSkewMs, UNLIMITED_SKEW_MS);

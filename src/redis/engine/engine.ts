@@ -27,7 +27,10 @@ export interface TransactionHost {
   valueOnDisk(key: Uint8Array, version: bigint): Uint8Array | undefined;
 }
 
-export interface ScriptServer {
+/** The callbacks of `serve`. */
+export interface ServeHost {
+  /** In `MODE.LOCAL_READS`: whether a read may use this node's copy of a routing slot now. */
+  mayReadCopy(slot: number): boolean;
   /**
    * Runs the script that `serve` has reached in a workspace, whose keys have a routing `slot` in
    * `MODE.CLUSTER`. Returns DONE or FAILED after `setResult`, and otherwise NOT_NOW or STATUS.
@@ -62,7 +65,7 @@ export class Engine {
   /** The start of a reply that exceeds the outbox. */
   readonly #spilled = new FrameWriter(KEEP_BYTES);
   #host: TransactionHost | undefined;
-  #scripts: ScriptServer | undefined;
+  #serving: ServeHost | undefined;
   #mode = 0;
   #routeGeneration: number | undefined;
 
@@ -110,11 +113,12 @@ export class Engine {
         const start = (at - inboxAt) | 0;
         return this.#host?.isLocal(inbox, start, start + length) === true;
       },
+      mayReadCopy: (slot) => (this.#serving as ServeHost).mayReadCopy(slot),
       digest: (at, length) => digestOf(workspace.bytesAt(at, length)),
       evaluate: (slot, arena, replied) => {
         // A script's first command most likely uses the script's first key.
         this.current = this.workspaces[arena] as Workspace;
-        const outcome = (this.#scripts as ScriptServer).serveScript(workspace, slot, replied);
+        const outcome = (this.#serving as ServeHost).serveScript(workspace, slot, replied);
         this.current = workspace;
         return outcome;
       },
@@ -147,7 +151,7 @@ export class Engine {
 
   /**
    * See `assembly/redis/serve.ts`. The input and the results are in the `current` arena. It
-   * overwrites the input of the others. `MODE.SCRIPTS` needs `scripts`. Throws `LaneTrap`.
+   * overwrites the input of the others. The `MODE`s that call back need `host`. Throws `LaneTrap`.
    */
   serve(
     at: number,
@@ -155,10 +159,10 @@ export class Engine {
     mode: number,
     work: number,
     nowMs: number,
-    scripts?: ScriptServer,
+    host?: ServeHost,
   ): number {
     const serving = this.current;
-    this.#scripts = scripts;
+    this.#serving = host;
     serving.lane.core.events?.discard();
     try {
       return serving.core.serve(at, end, mode, work, nowMs);
@@ -169,7 +173,7 @@ export class Engine {
       this.current = serving;
       return serving.core.recoverFrom(interrupted.word(W.ARENA), outcome);
     } finally {
-      this.#scripts = undefined;
+      this.#serving = undefined;
     }
   }
 
@@ -288,7 +292,7 @@ export class Engine {
 
   end(): void {
     // `serve` pauses after each batch.
-    if (this.#scripts === undefined) this.pause();
+    if (this.#serving === undefined) this.pause();
     this.#host = undefined;
     this.#spilled.clear(KEEP_BYTES);
   }

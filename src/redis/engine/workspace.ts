@@ -23,7 +23,7 @@ export const OUTCOME = constants('OUTCOME_', [
 // biome-ignore format: a table
 export const MODE = constants('MODE_', [
   'RESP3', 'READS', 'WRITES', 'CLUSTER', 'LIMITS', 'ANONYMOUS', 'ALONE', 'EXCLUSIVE',
-  'RANGES', 'BLOCKS', 'SCRIPTS', 'MULTI', 'CONDITIONAL', 'DRAFTS',
+  'RANGES', 'BLOCKS', 'SCRIPTS', 'MULTI', 'CONDITIONAL', 'DRAFTS', 'LOCAL_READS',
 ]);
 
 // biome-ignore format: a table

@@ -9,7 +9,7 @@ import { splitInlineCommand } from '../../protocol/resp/inlineCommand.js';
 import type { CallLimits } from '../../security/callLimits.js';
 import { copyShared } from '../../store/sharedMemoryCopy.js';
 import { ROWS } from '../engine/commandTable.js';
-import type { Engine, ScriptServer } from '../engine/engine.js';
+import type { Engine, ServeHost } from '../engine/engine.js';
 import {
   BATCH_AT,
   INPUT_BYTES,
@@ -30,7 +30,7 @@ export class RespProtocolError extends Error {
 }
 
 /** How the next commands are to run. */
-export interface ServeOptions extends ScriptServer {
+export interface ServeOptions extends ServeHost {
   /** The database and `MODE` bits. */
   readonly mode: number;
   readonly limits: CallLimits | undefined;

@@ -76,7 +76,9 @@ async function hello(client: ConnectionState, args: Arguments): Promise<Reply> {
   client.version = version;
   const mode = serverModeOf(client);
   const server = { server: 'redis', version: HELLO_VERSION, proto: version, id: client.id };
-  return map(Object.entries({ ...server, mode, role: 'master', modules: [] }).flat(1));
+  const { zone } = client.host.thread.limits;
+  const place = zone ? { availability_zone: zone } : {};
+  return map(Object.entries({ ...server, mode, role: 'master', modules: [], ...place }).flat(1));
 }
 
 function ping(client: ConnectionState, args: Arguments): Reply {
@@ -92,6 +94,13 @@ function select(client: ConnectionState, args: Arguments): Reply {
     throw new ReplyError('ERR SELECT is not allowed while keys are watched');
   client.database = database;
   return OK;
+}
+
+function setLocalReads(isOn: boolean): ConnectionCommand['run'] {
+  return ({ session }) => {
+    session.prefersLocalReads = isOn;
+    return OK;
+  };
 }
 
 const row = rowsOf('connection');
@@ -115,6 +124,8 @@ export const CONNECTION_COMMANDS: readonly ConnectionCommand[] = [
   }),
   row('echo', 2, 'Replies with its argument.', (_, args) => argument(args, 1)),
   row('select', 2, 'Selects one of 16 databases.', select, { inTransaction: 'refused' }),
+  row('readonly', 1, 'Lets reads use a local copy, and ends redirects.', setLocalReads(true)),
+  row('readwrite', 1, "Makes reads use the master's copy again.", setLocalReads(false)),
   always('quit', -1, 'Closes the connection.', (client) => {
     client.close();
     return OK;

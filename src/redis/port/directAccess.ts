@@ -62,6 +62,7 @@ export class DirectAccess implements ServeOptions {
   begin(): void {
     const { pipeline, clock, view } = this.#client.host.thread;
     this.nowMs = this.#client.host.reads.nowMs ?? clock.nowMs();
+    this.#updateLocalReads();
     this.#access = pipeline.directAccess(this.#client.session, this.nowMs);
     this.#engine.setUnsharded(view.unsharded);
     this.#engine.setRoutes(pipeline.routeGeneration);
@@ -109,7 +110,8 @@ export class DirectAccess implements ServeOptions {
     const client = this.#client;
     const { session, transaction } = client;
     const { principal } = session;
-    if (isInMask(client.host.thread.pipeline.indirectDatabases, client.database)) this.suspend();
+    const { pipeline, view } = client.host.thread;
+    if (isInMask(pipeline.indirectDatabases, client.database)) this.suspend();
     const isQueuing = transaction.queued !== undefined;
     const isNew = transaction.watched === undefined && !transaction.hasErrors;
     const hasRole = principal instanceof ClientPrincipal;
@@ -123,16 +125,32 @@ export class DirectAccess implements ServeOptions {
     this.#isDirect = isPermitted && isPlain && !session.hasUnexecutedFrames;
     const isServed = this.#isDirect && !isQueuing && !client.replies.skipsNext;
     this.#scripts = undefined;
+    // Only `begin` has the pipeline prepare local reads, so they do not start here.
+    if (session.mayReadLocally) this.#updateLocalReads();
+    const readsCopies = session.mayReadLocally && !isInMask(view.durable, client.database);
     this.limits = hasRole ? principal.callLimits : undefined;
     this.mode =
       client.database |
       (isServed ? modeOf(this.#access) : 0) |
       (isServed && this.#access === DIRECT.all ? MODE.SCRIPTS | (isNew ? MODE.MULTI : 0) : 0) |
+      (readsCopies ? MODE.LOCAL_READS : 0) |
       (client.version === 3 ? MODE.RESP3 : 0) |
       (isQueuing || client.host.hasPeers ? MODE.CLUSTER : 0) |
       (hasRole ? MODE.LIMITS : 0) |
       (mayBlock(client) ? MODE.BLOCKS : 0) |
       (principal === UNAUTHENTICATED ? MODE.ANONYMOUS : 0);
+  }
+
+  /** WATCH and invalidations compare with the master's versions, so they need its values too. */
+  #updateLocalReads(): void {
+    const { session, transaction, tracking } = this.#client;
+    session.mayReadLocally =
+      session.prefersLocalReads && transaction.watched === undefined && tracking === undefined;
+  }
+
+  mayReadCopy(slot: number): boolean {
+    const { session, host } = this.#client;
+    return host.thread.pipeline.hasCurrentCopy(slot) && !session.isWriting(slot);
   }
 
   /** A transaction needs the inboxes for its commands. */

@@ -68,7 +68,7 @@ export class DirectCall extends Call {
     return result === STATUS.OK ? call : undefined;
   }
 
-  /** See `ScriptServer`. It may be called again as long as it returns DONE. */
+  /** See `ServeHost`. It may be called again as long as it returns DONE. */
   serve(workspace: Workspace, slot: number, replyAt: number): number {
     const { host, access, version } = this.#client;
     const attempt = this.#attempt;

@@ -141,6 +141,7 @@ export class RespConnection
     this.#input = new CommandInput(host.attemptDeps.engine, sampler);
     this.replies = new ReplyQueue(socket, thread.counters, this.#recorder, onBuffered);
     this.session = new RespSession(thread, this.replies, this);
+    this.#resetReads();
     this.login = new RespLogin(connection, this.session, () => {
       // Clients log in again after a close.
       thread.count('closedUnauthenticated');
@@ -626,7 +627,13 @@ export class RespConnection
     this.replies.setMode('ON');
     this.name = '';
     this.database = 0;
+    this.#resetReads();
     this.login.logOut();
+  }
+
+  #resetReads(): void {
+    const isLocal = this.#thread.limits.respReads === 'local';
+    this.session.prefersLocalReads = isLocal && this.host.kind === 'port';
   }
 
   #callResetListeners(): void {

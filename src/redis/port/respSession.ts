@@ -3,6 +3,7 @@
 import { copyInto } from '../../base/byteRanges.js';
 import { needsPrefix, PREFIX_BYTES, PREFIX_MARK } from '../../base/databases.js';
 import { invariant } from '../../base/invariant.js';
+import { routingSlotOfName } from '../../base/slot.js';
 import type { ResponseCallback } from '../../pipeline/localClient.js';
 import { type KillFilter, Session, type Unblocking } from '../../pipeline/session.js';
 import { isShared } from '../../protocol/bytes.js';
@@ -82,6 +83,10 @@ export class RespSession extends Session {
   database = 0;
   callObserver: CallObserver | undefined;
   addedRequests = 0;
+  /** After READONLY, or with `--resp-reads local`. It changes only while no call is unanswered. */
+  prefersLocalReads = false;
+  /** With `prefersLocalReads`: the routing slots of the unanswered calls that may write, by id. */
+  readonly #writes = new Map<number, number>();
   readonly #thread: ProtocolHost;
   readonly #replies: ReplyQueue;
   readonly #owner: SessionOwner;
@@ -159,6 +164,11 @@ export class RespSession extends Session {
     this.#makeRoom(size, head.isRateCounted);
     const id = callback ? this.#register(callback) : this.#replies.reserve() << 1;
     callObserver?.onCall(id, isReadOnly);
+    if (this.prefersLocalReads && !isReadOnly)
+      this.#writes.set(
+        id,
+        routingSlotOfName(this.#thread.view.unsharded, database, bytes, at, end),
+      );
     const flags = callObserver === undefined ? 0 : FLAG_WITH_META;
     frame.reserve(size);
     const start = frame.extend(REQUEST_HEADER_BYTES + keyBytes);
@@ -170,6 +180,13 @@ export class RespSession extends Session {
     copyInto(frame.bytes, keyAt + prefixBytes, bytes, at, end);
     writeCallHead(frame, head);
     return frame;
+  }
+
+  /** Whether a read of the routing slot has to follow a write that has no response yet. */
+  isWriting(slot: number): boolean {
+    if (this.#writes.size === 0) return false;
+    for (const written of this.#writes.values()) if (written === slot) return true;
+    return false;
   }
 
   /** Returns the size of its request. Throws `ReplyError` if that is too large. */
@@ -223,6 +240,7 @@ export class RespSession extends Session {
     reader.reset(responses);
     while (reader.next()) {
       if (this.callObserver !== undefined && !this.#observe(reader)) return false;
+      if (this.#writes.size > 0) this.#writes.delete(reader.id);
       const sequence = reader.id >>> 1;
       if (reader.id & CALLBACK) {
         const callback = this.#callbacks.get(sequence)?.callback;

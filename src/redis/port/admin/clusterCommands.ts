@@ -1,11 +1,11 @@
 import { SLOTS } from '../../../base/slot.js';
-import { map, OK, type Reply, ReplyError, verbatim } from '../../../protocol/resp/reply.js';
+import { map, type Reply, ReplyError, verbatim } from '../../../protocol/resp/reply.js';
 import { encodeReply } from '../../../protocol/resp/replyWriter.js';
 import { argument } from '../../engine/arguments.js';
 import { routedKey } from '../keyedCommands.js';
 import { EncodedReplies, type RespClient, type ServerCommand } from '../serverCommand.js';
 import { type Master, nodeIdOf, type SlotMap, type SlotRange } from './slotMap.js';
-import { READ_ONLY, SlotRouting } from './slotRouting.js';
+import { SlotRouting } from './slotRouting.js';
 
 type Run = ServerCommand['run'];
 
@@ -84,17 +84,6 @@ function cached(build: (slotMap: SlotMap) => Reply): Run {
   };
 }
 
-function setReadOnly(client: RespClient): Reply {
-  if (!READ_ONLY.has(client)) client.onReset(() => READ_ONLY.delete(client));
-  READ_ONLY.set(client, true);
-  return OK;
-}
-
-function clearReadOnly(client: RespClient): Reply {
-  if (READ_ONLY.has(client)) READ_ONLY.set(client, false);
-  return OK;
-}
-
 const keySlot: Run = (client, args) => routedKey(client, argument(args, 2)).slot;
 const myId: Run = ({ host }) => nodeIdOf(host.thread.view.name);
 
@@ -118,6 +107,4 @@ export const CLUSTER_COMMANDS = [
   row('cluster|info', 2, 'Reports the state and size of the cluster.', cached(infoReply)),
   row('cluster|keyslot', 3, 'Returns the slot of a key in the selected database.', keySlot),
   row('cluster|myid', 2, 'Returns the id of this node: the SHA-1 of its name.', myId),
-  row('readonly', 1, 'Forwards commands in place of redirecting them.', setReadOnly),
-  row('readwrite', 1, 'Undoes `READONLY`.', clearReadOnly),
 ];

@@ -63,6 +63,7 @@ function basicSections(client: RespClient): Sections {
       orlop_version: VERSION,
       redis_mode: mode,
       tcp_port: client.socket.localPort ?? 0,
+      availability_zone: client.host.thread.limits.zone ?? '',
     },
     // Symfony's tag-aware adapter stores nothing unless it sees a policy that keeps its tags.
     Memory: { maxmemory_policy: maxmemoryPolicyOf(client) },

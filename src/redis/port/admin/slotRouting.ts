@@ -110,7 +110,8 @@ export class SlotRouting {
       if (!isAnnouncing && isInMask(this.#thread.view.unsharded, client.database)) return undefined;
       const slot = slotOfName(bytes, at, end);
       const master = map.bySlot[slot] ?? map.self;
-      if ((master === map.self && !isAnnouncing) || READ_ONLY.get(client)) return undefined;
+      if ((master === map.self && !isAnnouncing) || client.session.prefersLocalReads)
+        return undefined;
       const { host, port } = master === map.self ? (this.#redirectTarget ?? master) : master;
       return `MOVED ${slot} ${host}:${port}`;
     };
@@ -132,6 +133,3 @@ export class SlotRouting {
     }
   }
 }
-
-/** True after READONLY and false after READWRITE; absent if the client has not sent READONLY. */
-export const READ_ONLY = new WeakMap<RespClient, boolean>();
