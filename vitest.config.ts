@@ -47,7 +47,11 @@ const TIMEOUT_FACTOR = tier === 'nightly' ? 4 : 1;
 function project(name: string, baseTimeoutMs: number, include: string[], exclude: string[] = []) {
   const timeoutMs = baseTimeoutMs * TIMEOUT_FACTOR;
   const isolate = !SHARING.includes(name);
-  const setupFiles = ['test/support/failOnViolations.ts', 'test/support/seed.ts'];
+  const setupFiles = [
+    'test/support/removeTempDirs.ts',
+    'test/support/failOnViolations.ts',
+    'test/support/seed.ts',
+  ];
   if (process.env.RESULTS !== undefined) setupFiles.push('test/support/cpuTime.ts');
   // A poll gives up before its test does, so that the failure shows the last value.
   // Most polls are requests to a node, which cost both processes milliseconds.

@@ -2,18 +2,25 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeEach, onTestFinished, type RunnerTestCase, TestRunner } from 'vitest';
+import { beforeEach, onTestFinished, type RunnerTestCase, TestRunner } from 'vitest';
+
+const fileRemovals: (() => void)[] = [];
+
+/** For `removeTempDirs.ts`. */
+export function removeDirsOfFile(): void {
+  for (const remove of fileRemovals.splice(0)) remove();
+}
 
 /**
- * Creates an empty directory. Called in a test or in `beforeEach`, it lasts for that test; called
- * in the body of a file or a `describe`, for all of its tests. `beforeAll` cannot register hooks.
+ * Creates an empty directory. Called in a test or in `beforeEach`, it lasts for that test, and
+ * otherwise for the whole file.
  */
 export function tempDir(parent = tmpdir()): string {
   const path = mkdtempSync(join(parent, 'orlop-test-'));
   const remove = (): void => rmSync(path, { recursive: true, force: true });
   const test: (RunnerTestCase & { onFinished?: unknown[] }) | undefined =
     TestRunner.getCurrentTest();
-  if (test === undefined) afterAll(remove);
+  if (test === undefined) fileRemovals.push(remove);
   else onTestFinished(remove);
   // Hooks run in reverse, and an earlier one may stop the nodes that still write to the directory.
   test?.onFinished?.unshift(test.onFinished.pop());
