@@ -6,6 +6,7 @@ import { DataKeys, NO_KEYS } from '../../../src/persistence/disk/encryption.js';
 import { useTempDir } from '../../support/tempDir.js';
 import { VARIANT } from '../../support/tier.js';
 import { type CliResult, orlop } from '../support/cli.js';
+import { NO_FAULTS } from '../support/cluster.js';
 import { keyFlags } from '../support/keyFile.js';
 import type { TestServer } from '../support/server.js';
 import { TestCluster } from '../support/testCluster.js';
@@ -68,7 +69,10 @@ function fill(server: TestServer): Promise<number> {
 
 it('writes the newest value of every key once, and restores into an empty cluster', async () => {
   // Node a rejects larger replicated values, so it lags for good: it lacks keys or has old values.
-  const cluster = await startCluster((name) => (name === 'a' ? ['--max-value', '1kb'] : []), 4);
+  const cluster = await startCluster(
+    (name) => [...NO_FAULTS, ...(name === 'a' ? ['--max-value', '1kb'] : [])],
+    4,
+  );
   const expected = new Map<string, string>(ITEMS);
   await fill(cluster.at(1));
   const large = 'x'.repeat(2_000);
@@ -100,7 +104,7 @@ it('writes the newest value of every key once, and restores into an empty cluste
   expect(expiriesInBackup()).toEqual([expiresAt]);
 
   await cluster.stop();
-  const empty = await startCluster(['--replicas', '2']);
+  const empty = await startCluster([...NO_FAULTS, '--replicas', '2']);
   const restore = async (...flags: string[]) =>
     JSON.parse((await orlop(['restore', backupFile(), '--json', ...flags])).stdout);
   const share = await restore('--url', empty.at(2).url, '--node');
