@@ -21,7 +21,8 @@ function start() {
   const thread = { view, timers, progress, guard: (task: () => void) => task() };
   const settle = (): void => timers.advance(2000);
   const connect = (libraryName = '') => {
-    const client = { host: { thread }, batch: 0, libraryName, transaction: new Transaction() };
+    const transaction = new Transaction();
+    const client = { host: { thread }, session: {}, batch: 0, libraryName, transaction };
     const state = client as unknown as ConnectionState;
     const redirect = SlotRouting.of(state).redirectFor(state);
     /** Sends one batch, and returns the port that each command is redirected to. */
