@@ -23,7 +23,8 @@ export {
   H_CLEAR_COUNT, H_SHRINK_CHAINS, H_PACKED_BYTES_MAX, H_LEAF_BYTES_MAX, H_CHILDREN_MAX, H_TICKET,
   H_REMOVED_TREES, H_SAMPLES_AT, H_SAMPLE_LIMIT, L_SAMPLE_HITS, L_SAMPLE_MISSES, H_RECENCY_QUANTUM,
   H_WORKSPACES_AT, H_LARGE_STAGING_BYTES, STATIC_END, H_SLOT_KEYS_AT, H_EVENT_CLASSES,
-  WORKSPACE_BYTES, L_CUT_WORD, L_CACHE_RECORDS, H_DELETES_HORIZON, feedRing as feedAt,
+  WORKSPACE_BYTES, L_CUT_WORD, L_CACHE_RECORDS, H_DELETES_HORIZON, H_LOCK_SPINS, KEY_LOCKS,
+  KEY_LOCKS_AT, L_WRITING, L_COMMIT, feedRing as feedAt,
 } from "./base/layout";
 export { copyVectors } from "./base/bytes";
 export * from "./base/permissions";
@@ -112,7 +113,10 @@ export { setEditLocks } from "./redis/editLocks";
 export { serveForeignKey } from "./redis/keyspace";
 export { serveForeignTree } from "./redis/elements";
 export { receive, send } from "./redis/arenas";
-export { finishAll, pauseAll, takeStep, validateAll } from "./redis/arenaCommit";
+export { endStoring } from "./redis/commit";
+export {
+  finishAll, pauseAll, redoCommit, releaseAll, takeStep, validateAll,
+} from "./redis/arenaCommit";
 export * from "./exec/attach";
 export { BATCH_SIZE } from "./exec/batch";
 export { runCalls, endCalls } from "./exec/calls";
@@ -123,7 +127,7 @@ export {
 } from "./exec/execute";
 export { format } from "./exec/initArena";
 export * from "./exec/gauges";
-export { recoverLane } from "./exec/laneRecovery";
+export { decidedDatabase, recoverLane } from "./exec/laneRecovery";
 export { needsShrink, shrink } from "./exec/shrink";
 export { BATCH_SLOT_BYTES } from "./exec/slot";
 export * from "./exec/split";

@@ -3,7 +3,8 @@
  *
  *   0          header            HEADER_BYTES: geometry, then the shared words, one cache line each
  *   4096       CRC tables        see `slot.ts`
- *   8192       static data       the texts of `redis/`, up to STATIC_END
+ *   8192       static data       the texts of `redis/`
+ *   114688     key locks         a byte each, up to STATIC_END: see `keyLocks.ts`
  *   lanesAt    lanes             LANE_BYTES each: one per thread
  *   floorsAt   version floors    FLOORS x 8
  *   ghostAt    ghost buckets     8 each
@@ -28,6 +29,8 @@
 export const HEADER_BYTES: u32 = 4096;
 /** `memoryBase` and `initialMemory` of `asconfig.json` enclose the static data. */
 export const STATIC_END: u32 = 128 << 10;
+export const KEY_LOCKS: u32 = 16 << 10;
+export const KEY_LOCKS_AT: u32 = STATIC_END - KEY_LOCKS;
 export const LANE_BYTES: u32 = 8192;
 export const LANES_MAX: u32 = 64;
 export const LINE_BYTES: u32 = 64;
@@ -118,6 +121,8 @@ export const H_WORKSPACES_AT: u32 = 192;
 export const H_LARGE_STAGING_BYTES: u32 = 196;
 /** The offset of the table of `keyCounts.ts`, 0 = none. Written by the host. */
 export const H_SLOT_KEYS_AT: u32 = 200;
+/** Written by the host: fewer spins at a key lock, for tests; 0 = the default. */
+export const H_LOCK_SPINS: u32 = 204;
 
 /** Shared words, grouped by cache line. `docs/internals/concurrency.md` lists their writers. */
 export const H_EPOCH: u32 = 256;
@@ -241,6 +246,9 @@ export const L_CLEANING: u32 = 32;
 export const L_REMOVING: u32 = 48;
 /** The head of the edit record that this lane prepared last: see `feed.ts`. */
 export const L_EDITED: u32 = 52;
+/** The lock of the key that the lane is writing, and the entries of its commit: `keyLocks.ts`. */
+export const L_WRITING: u32 = 56;
+export const L_COMMIT: u32 = 60;
 export const L_FEED_HEAD: u32 = 64;
 export const L_FEED_PREPARED: u32 = 68;
 /** The last clear version that the lane has read, and its L_VERSION_MAX then: see `version.ts`. */
@@ -250,6 +258,8 @@ export const L_VERSION_BEFORE_CLEAR: u32 = 80;
 export const L_CUT_WORD: u32 = 88;
 /** Counts the lane's feed records of other databases, and wraps. */
 export const L_CACHE_RECORDS: u32 = 92;
+/** The database plus 1 of a commit that has begun to write, in one of its arenas; else 0. */
+export const L_DECIDED: u32 = 96;
 /** The draft whose nodes this lane is passing to its key, 0 = none: see `commands/draft.ts`. */
 export const L_COMMITTED_DRAFT: u32 = 120;
 /** The tails of the two feed consumers: the data log and replication. */

@@ -26,6 +26,7 @@ import { isCollection, isPart } from "../memory/packed";
 import { CLEAR_VERSION_MAX, VERSION_MAX, nowMs } from "../memory/version";
 import { isApplyingBatch } from "../table/consistentCut";
 import { EDIT_HEADER_BYTES, setOrigin } from "../table/feed";
+import { awaitUnlocked, beginClear, beginKeyWrite, endKeyWrite, lockOf } from "../table/keyLocks";
 import { clear } from "./clear";
 import { remove } from "./delete";
 import { get, offer, readNotice } from "./get";
@@ -39,7 +40,7 @@ import {
   deadlineMs, field, flags, has, isExpiryValid, keyAt, keyLength, kind, level, namespace_,
   reservedByte, valueLength,
 } from "./request";
-import { DONE, respondStatus } from "./response";
+import { DONE, LOCKED, respondStatus } from "./response";
 import { scan } from "./scan";
 import { set } from "./set";
 import { dropStub, locate, promote } from "./tier";
@@ -128,9 +129,18 @@ function isTierOperation(op: u32): bool {
 export function dispatch(op: u32, hash: u64, permissions: u32, arrivalMs: u32): u32 {
   const status = validate(op, permissions, arrivalMs);
   if (status != STATUS_OK) return reject(op, status);
+  if (!awaitCommits(op, hash)) return LOCKED;
   const outcome = run(op, hash, permissions);
+  endKeyWrite();
   if (isSampled(hash) && outcome == DONE) sampleResult(op, hash);
   return outcome;
+}
+
+/** Returns false if another lane's commit keeps the request from running. */
+@inline
+function awaitCommits(op: u32, hash: u64): bool {
+  if (op == OP_GET) return awaitUnlocked(lockOf(hash));
+  return hasKey(op) ? beginKeyWrite(lockOf(hash)) : op != OP_CLEAR || beginClear();
 }
 
 /**

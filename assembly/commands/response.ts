@@ -29,6 +29,8 @@ export const DEFERRED: u32 = 1;
 export const ON_DISK: u32 = 2;
 /** Has taken a step of a long task, and changed no value. Retry after other connections. */
 export const UNFINISHED: u32 = 3;
+/** Another lane is committing the key (`keyLocks.ts`). Nothing was changed; retry later. */
+export const LOCKED: u32 = 4;
 
 export const MESSAGE_HEADER_BYTES: u32 = 48;
 const MESSAGE_LENGTH: u32 = 4;

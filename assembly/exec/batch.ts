@@ -7,6 +7,7 @@ import { POLICY_S3FIFO, POLICY_TINYLFU } from "../base/policyKind";
 import { OP_GET, OP_MERGE, OP_SET, REQUEST_HEADER_BYTES } from "../base/wire";
 import { hashKey } from "../memory/hash";
 import { floorOf } from "../memory/version";
+import { prefetchLock } from "../table/keyLocks";
 import {
   ENTRY_BYTES, OVERFLOW_PREFETCH_MAX, bucketOf, overflowOf, peekItem, prefetchBucket, tagOf,
 } from "../table/table";
@@ -96,6 +97,7 @@ export function prefetchBatch(n: u32): void {
   let loaded: u64 = 0;
   for (let slot = first; slot < end; slot += BATCH_SLOT_BYTES) {
     loaded += prefetchBucket(load<u32>(slot, SLOT_BUCKET));
+    loaded += prefetchLock(load<u64>(slot, SLOT_HASH));
   }
   let missed: u64 = 0;
   let bit: u64 = 1;

@@ -30,6 +30,7 @@ import { isTree } from "../memory/treeNode";
 import { nowMs, readClearVersion, setClock } from "../memory/version";
 import { evictionWatermark } from "../table/evictionWatermark";
 import { readFeedConsumers } from "../table/feed";
+import { awaitUnlocked, beginKeyWrite, endKeyWrite, lockOf } from "../table/keyLocks";
 import { entryItem, find, foundAt, foundEntry, setLookupHint } from "../table/table";
 import { beginBatch, endBatch, onHit } from "../policy/policy";
 import { cleanIncrementally } from "../eviction/cleaner";
@@ -74,6 +75,7 @@ export function getDirect(keyLength: u32, now: f64): i32 {
 
 @inline
 function readValue(hash: u64, keyLength: u32, hasClock: bool): i32 {
+  if (!awaitUnlocked(lockOf(hash))) return DIRECT_FALLBACK;
   if (!find(hash, inboxAt_, keyLength)) return miss();
   const item = entryItem(foundEntry);
   if (!hasClock && itemExpiryMs(item) != 0) return DIRECT_NEEDS_CLOCK;
@@ -109,6 +111,10 @@ export function setDirect(keyLength: u32, length: u32, kind: u32, ttlMs: f64, no
   const expiryMs: u64 = ttlMs == 0 ? 0 : nowMs + u64(ttlMs);
   resetBudget();
   if (!enter()) return DIRECT_FALLBACK;
+  if (!beginKeyWrite(lockOf(hash))) {
+    unpin();
+    return DIRECT_FALLBACK;
+  }
   readClearVersion();
   readFeedConsumers();
   beginBatch();
@@ -120,6 +126,7 @@ export function setDirect(keyLength: u32, length: u32, kind: u32, ttlMs: f64, no
     }
   }
   if (result == DIRECT_FALLBACK) result = writeAny(hash, keyLength, length, kind, expiryMs);
+  endKeyWrite();
   if (result == DIRECT_STORED) finishWrite(hasClock);
   unpin();
   return result;

@@ -32,6 +32,7 @@ import { freeRemovedTrees, hasRemovedTrees } from "../memory/removedTrees";
 import { growFreeReserve } from "../memory/segment";
 import { nowMs, readClearVersion, setClock } from "../memory/version";
 import { readFeedConsumers } from "../table/feed";
+import { isLocking } from "../table/keyLocks";
 import { setLookupHint } from "../table/table";
 import { beginBatch, endBatch } from "../policy/policy";
 import { cleanIncrementally, cleanOnDemand } from "../eviction/cleaner";
@@ -43,8 +44,8 @@ import {
   flags, keyAt, keyLength, kind, opcodeAt, readRequest, requestSize,
 } from "../commands/request";
 import {
-  DONE as COMMAND_DONE, ON_DISK, UNFINISHED, closeMessage, currentMessage, openOutbox, outboxFull,
-  requestClose, respondTo, setConnection, takeStatus,
+  DONE as COMMAND_DONE, LOCKED, ON_DISK, UNFINISHED, closeMessage, currentMessage, openOutbox,
+  outboxFull, requestClose, respondTo, setConnection, takeStatus,
 } from "../commands/response";
 import {
   BATCH_SIZE, decodeInto, hashBatch, isMalformed, prefetchBatch, slotAt, slotIndex,
@@ -63,8 +64,8 @@ let frameAt: u32 = 0;
 let cursor: u32 = 0;
 /** Whether the last batch stopped at a deferred request rather than at a limit. */
 let deferred: bool = false;
-/** Whether that request is waiting for a disk read. */
-let onDisk: bool = false;
+/** Whether that request is waiting for a disk read or a lock, rather than for memory. */
+let mustWait: bool = false;
 /** Whether it stopped at a request that has taken a step, and so has used memory. */
 let isUnfinished: bool = false;
 /** The epoch that blocked the last `execute` (0 = none), and the time of that call. */
@@ -79,11 +80,13 @@ let responsesEnd: u32 = 0;
  * - DONE when all have run;
  * - MORE when the outbox is full or the work budget is spent: drain the outbox and call again;
  * - WAIT when other threads pin the needed memory, a feed consumer is behind, a value must be
- *   read from disk, or another lane is in its exclusive section: call again in a later tick.
+ *   read from disk, or another lane has locked a key or closed the gate: call again later.
  *
  * The disk reads needed are listed at `pendingReadsAt`.
  */
 export function execute(inboxEnd: u32, now: f64): u32 {
+  // After a trap in a commit, this lane would pass its own locks.
+  if (isLocking) unreachable();
   setClock(u64(now));
   openOutbox();
   resetPendingReads();
@@ -153,7 +156,7 @@ function runBatches(inboxEnd: u32): u32 {
     }
     if (isUnfinished) cleanIncrementally();
     if (!deferred) return MORE;
-    if (onDisk) return WAIT;
+    if (mustWait) return WAIT;
     // Cleaning would not help. After MORE the host lets other connections overtake this write.
     if (isQuotaSweepPaused) return ran + 1 < n ? MORE : WAIT;
     if (freeRemovedTrees()) return MORE;
@@ -188,7 +191,7 @@ function decodeBatch(inboxEnd: u32): u32 {
 function runBatch(n: u32): u32 {
   const end = slotAt(n);
   let slot = slotAt(0);
-  deferred = onDisk = isUnfinished = false;
+  deferred = mustWait = isUnfinished = false;
   while (slot != end) {
     if (outboxFull() || pendingReadsFull() || isBudgetSpent()) break;
     const next = runFastPath(slot, end);
@@ -240,9 +243,10 @@ function runSlot(slot: u32): bool {
     isUnfinished = true;
     return false;
   }
-  if (!isStalledTooLong(arrivalMs)) {
+  // Like the gate, a lock never makes a request fail: the node's own reads do not expect that.
+  if (outcome == LOCKED || !isStalledTooLong(arrivalMs)) {
     deferred = true;
-    onDisk = outcome == ON_DISK;
+    mustWait = outcome == ON_DISK || outcome == LOCKED;
     return false;
   }
   count(COUNTER_BUSY);

@@ -34,6 +34,7 @@ import { newStamp } from "../table/changeStamp";
 import { accountSimpleReplace } from "../table/entry";
 import { EVENTS_ALL, hasEvents } from "../table/events";
 import { publishRecord } from "../table/feed";
+import { isLocked, lockOf, tryAnnounce, withdraw } from "../table/keyLocks";
 import {
   entryItem, entryOf, find, isCommitted, loadEntry, setLookupHint, swapEntry, wasAbsent,
 } from "../table/table";
@@ -81,6 +82,7 @@ export function runFastGets(slot: u32, end: u32): u32 {
     const keyAt = at + REQUEST_HEADER_BYTES;
     const keyLength = u32(load<u16>(slot, SLOT_KEY_LENGTH));
     if (requestSize(at) != REQUEST_HEADER_BYTES + keyLength) break;
+    if (isLocked(lockOf(load<u64>(slot, SLOT_HASH)))) break;
     setConnection(load<u32>(load<u32>(slot, SLOT_FRAME)));
     const hint = load<u32>(slot, SLOT_ENTRY);
     if (hint != 0) {
@@ -139,6 +141,7 @@ export function runFastSets(slot: u32, end: u32): u32 {
       if (!isValidTtl(ttlMs)) break;
       expiryMs = nowMs + ttlMs;
     }
+    if (!tryAnnounce(lockOf(load<u64>(slot, SLOT_HASH)))) break;
     const hint = load<u32>(slot, SLOT_ENTRY);
     const item = hint != 0
       ? overwrite(load<u64>(slot, SLOT_HASH), hint, keyAt, keyLength, length, kindAt(at), expiryMs)
@@ -154,6 +157,7 @@ export function runFastSets(slot: u32, end: u32): u32 {
     slot += BATCH_SLOT_BYTES;
     if (outboxFull()) break;
   } while (slot != end);
+  withdraw();
   return slot;
 }
 

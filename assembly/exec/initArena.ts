@@ -6,7 +6,7 @@ import {
   H_MIN_STORE_BYTES, H_OUTBOX_BYTES, H_PAGES_AT, H_POLICY, H_PROMOTION, H_RECENCY_QUANTUM,
   H_SEGMENTS, H_SEGMENTS_AT, H_SEGMENT_SEQUENCE, H_SEGMENT_SHIFT, H_STORE_AT, H_STORE_BYTES,
   H_TABLE_AT, H_TABLE_BUCKETS, H_TIER_MIB, H_TIER_MIN_BYTES, H_VALUE_BYTES_MAX,
-  ITEMS_PER_BUCKET_TARGET, LANES_MAX, LANE_BYTES, MAGIC, PAGES_PER_SEGMENT,
+  ITEMS_PER_BUCKET_TARGET, KEY_LOCKS_AT, LANES_MAX, LANE_BYTES, MAGIC, PAGES_PER_SEGMENT,
   SEGMENTS_MIN, SEGMENTS_TARGET, SEGMENT_BYTES_AUTO_MAX, SEGMENT_BYTES_AUTO_MIN, SEGMENT_BYTES_MIN,
   SEGMENT_HEADER_BYTES, STATIC_END, alignUp,
 } from "../base/layout";
@@ -73,6 +73,7 @@ export function format(
   itemsMax: u32, itemBytes: u32, tierMinBytes: u32, tierMib: u32, stubs: u32,
   key0: u32, key1: u32, key2: u32, key3: u32,
 ): u32 {
+  assert(u32(__heap_base) <= KEY_LOCKS_AT);
   assert(lanes > 0 && lanes <= LANES_MAX);
   assert((inboxBytes | outboxBytes | feedBytes) % BUFFER_ALIGN == 0);
   assert((feedBytes & (feedBytes - 1)) == 0);

@@ -1,11 +1,11 @@
 /**
  * Recovers the lane of a thread that has exited. The lane is unpinned, its taken pages, nodes and
  * prepared feed record are resolved against the table, its active segments are sealed, the segment
- * it was cleaning is put back, the gate is opened if it held it, and its waiters are forgotten.
+ * it was cleaning is put back, its locks and the gate are released, and its waiters are forgotten.
  */
 import {
-  H_LANES_ATTACHED, L_ATTACHED, L_COMMITTED_DRAFT, L_EDITED, PAGES_PER_SEGMENT, laneBlock,
-  pageShift, segments,
+  H_LANES_ATTACHED, L_ATTACHED, L_COMMITTED_DRAFT, L_DECIDED, L_EDITED, PAGES_PER_SEGMENT,
+  laneBlock, pageShift, segments,
 } from "../base/layout";
 import { sealLane } from "../memory/allocator";
 import { advanceEpoch, pin, unpin, unpinLane } from "../memory/epoch";
@@ -29,6 +29,7 @@ import { readClearVersion, setClock } from "../memory/version";
 import { recoverCutWord } from "../table/consistentCut";
 import { recoverRemoval } from "../table/entry";
 import { recoverFeed } from "../table/feed";
+import { recoverLocks } from "../table/keyLocks";
 import {
   entryItem, find, findItem, foundAt, foundEntry, isTentative, resolveTentative,
 } from "../table/table";
@@ -37,11 +38,17 @@ import { abandonCleaning } from "../eviction/cleaner";
 import { recoverNodes } from "../eviction/nodeCleaner";
 import { recoverMove } from "./shrink";
 
+/** The database of the commit that lane `n` has begun to write, or -1. One arena has that. */
+export function decidedDatabase(n: u32): i32 {
+  return load<i32>(laneBlock(n), L_DECIDED) - 1;
+}
+
 /**
  * Recovers lane `n`, whose thread must have exited. The lane can then be attached again, unless
- * the result is false: see `recoverCutWord`.
+ * the result is false: see `recoverCutWord`. With `keepsCommit`, the lane keeps its locks and the
+ * gate for `redoCommit`, and must be recovered again after that.
  */
-export function recoverLane(n: u32, now: f64): bool {
+export function recoverLane(n: u32, now: f64, keepsCommit: bool): bool {
   setClock(u64(now));
   pin();
   readClearVersion();
@@ -57,11 +64,15 @@ export function recoverLane(n: u32, now: f64): bool {
   abandonCleaning(n);
   for (let s: u32 = 0; s < segments; s++) releaseSegment(segmentHeader(s), n);
   unpinLane(n);
-  openGate(n);
   recoverWaiters(n);
   if (atomic.xchg<u32>(laneBlock(n), 0, L_ATTACHED) != 0) atomic.sub<u32>(H_LANES_ATTACHED, 1);
   unpin();
-  return recoverCutWord(n);
+  const isWhole = recoverCutWord(n);
+  if (keepsCommit) return isWhole;
+  if (isWhole) store<u32>(laneBlock(n), 0, L_DECIDED);
+  recoverLocks(n);
+  openGate(n);
+  return isWhole;
 }
 
 /**

@@ -1,13 +1,13 @@
 /**
- * The gate of the exclusive section, in which one lane executes requests and the others wait. It is
- * the only lock in the core, and only calls on several keys (`src/redis/calls/`) and the steps
- * of `shrink.ts` take it.
+ * The gate of the exclusive section, in which one lane executes requests and the others wait. The
+ * steps of `shrink.ts` and a replica's batches take it, and calls as their last resort
+ * (`redis/commit.ts`, `src/redis/calls/`).
  *
  * A lane pins the epoch and then reads the gate; the holder closes the gate and then reads each
  * lane's epoch. All four accesses are sequentially consistent, so a lane that was seen unpinned
  * after the gate closed starts no further batch.
  */
-import { H_GATE, L_EPOCH, lane, laneBlock, lanes } from "../base/layout";
+import { H_GATE, L_COMMIT, L_EPOCH, lane, laneBlock, lanes } from "../base/layout";
 import { UNPINNED } from "./epoch";
 
 /** Otherwise the word is the holder's lane plus 1. */
@@ -44,6 +44,8 @@ export function haveLanesLeft(): bool {
   for (; awaitedLane < lanes; awaitedLane++) {
     if (awaitedLane == lane) continue;
     if (atomic.load<u64>(laneBlock(awaitedLane), L_EPOCH) != UNPINNED) return false;
+    // The commit of a dead lane is finished after the lane has been unpinned.
+    if (atomic.load<u32>(laneBlock(awaitedLane), L_COMMIT) != 0) return false;
   }
   return true;
 }

@@ -31,8 +31,8 @@
 import { COUNTER_SEGMENTS_RECLAIMED, count } from "../base/counters";
 import { shouldInjectFault } from "../base/faultInjection";
 import {
-  H_FREE_EXTRA, H_FREE_HINT, H_PRESSURE, H_SEGMENT_SEQUENCE, SEGMENT_HEADER_BYTES, deadAt, lane,
-  lanes, segmentBytes, segmentShift, segments, segmentsAt, storeAt,
+  H_EPOCH, H_FREE_EXTRA, H_FREE_HINT, H_PRESSURE, H_SEGMENT_SEQUENCE, SEGMENT_HEADER_BYTES, deadAt,
+  lane, lanes, segmentBytes, segmentShift, segments, segmentsAt, storeAt,
 } from "../base/layout";
 import { advanceEpoch, safeEpoch } from "./epoch";
 import { SNAPSHOT_IDLE_MS, closeIdleSnapshots, isInSnapshot } from "./snapshot";
@@ -282,6 +282,30 @@ function claim(header: u32, word: u64, state: u32, pool: u32, stamp: u64): bool 
   atomic.store<u64>(header, wordOf(state, lane, pool, stamp), SEGMENT_WORD);
   setFreeHint(freeHint() - 1);
   return true;
+}
+
+/** What `hasFreeSegments` has counted last, and the epoch and the hint at the time. */
+let foundFree: u32 = 0;
+let foundFreeAt: u64 = 0;
+
+/**
+ * Whether so many segments can be claimed now. It looks again after any is claimed or retired. If
+ * there are fewer, it refreshes `freeHint`.
+ */
+export function hasFreeSegments(count: u32): bool {
+  const state = (atomic.load<u64>(H_EPOCH) << 32) | freeHint();
+  if (state == foundFreeAt && count <= foundFree) return true;
+  const safe = safeEpoch();
+  foundFreeAt = state;
+  foundFree = 0;
+  let retired: u32 = 0;
+  for (let n: u32 = 0; n < segments && foundFree < count; n++) {
+    const word = segmentWord(segmentHeader(n));
+    if (isFree(word, safe)) foundFree++;
+    else if (wordState(word) == SEGMENT_RETIRED) retired++;
+  }
+  if (foundFree < count) setFreeHint(foundFree + retired);
+  return foundFree == count;
 }
 
 /** The approximate number of segments that are free, or will be once the epoch advances. */

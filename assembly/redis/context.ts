@@ -62,10 +62,11 @@ export function database(): u32 {
 }
 
 export function clearStagingArea(): void {
-  if (!hasMode(MODE_EXCLUSIVE)) {
-    openOwnStagingArea();
-    return;
-  }
+  if (hasMode(MODE_EXCLUSIVE)) openLargeStagingArea();
+  else openOwnStagingArea();
+}
+
+export function openLargeStagingArea(): void {
   const bytes = min<u32>(load<u32>(H_LARGE_STAGING_BYTES), word(W_STAGING_BYTES_MAX));
   openStagingArea(load<u32>(H_WORKSPACES_AT) + lanes * WORKSPACE_BYTES, bytes & ~7);
 }

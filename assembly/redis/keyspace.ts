@@ -238,7 +238,7 @@ export function open(n: u32, access: u32): bool {
 function find(access: u32): void {
   const hasReadSet = hasRoomInReadSet();
   if (hasReadSet || !(isStaging || isLookedUp)) lookUpKey(hash, keyAt, keyLength);
-  if (isStaging && !(hasReadSet && addToReadSet())) {
+  if (isStaging && !(hasReadSet && addToReadSet(hash))) {
     readEntry(stagedEntry(), hasReadSet);
     if (access & REVEALS) entry.state |= IS_REVEALED;
     item = entry.item;

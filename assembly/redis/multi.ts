@@ -6,7 +6,7 @@
 import { STATUS_OUTCOME_UNKNOWN } from "../base/wire";
 import { resetBudget, spent } from "../base/workBudget";
 import { EVENTS_ALL, hasEvents } from "../table/events";
-import { finishAll, forgetAll } from "./arenaCommit";
+import { finishAll, forgetAll, releaseAll } from "./arenaCommit";
 import { isWord } from "./arguments";
 import {
   Queued, admitForServe, commandArena, countCommand, endCommand, extendBatch, forward, grantWork,
@@ -143,9 +143,10 @@ function runTogether(multi: QueuedMulti, work: u32): u32 {
     missing += misses;
     flags |= rowFlags;
   }
-  const outcome = finishAll((flags & GROWS) == 0);
-  forgetAll();
+  const outcome = finishAll((flags & GROWS) == 0, false);
   if (outcome == OUTCOME_DONE && hasEvents(EVENTS_ALL)) commitEvents();
+  releaseAll();
+  forgetAll();
   resetBudget(used);
   setLookups(found, missing);
   return outcome;

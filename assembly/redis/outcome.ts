@@ -35,7 +35,7 @@ export const OUTCOME_NOT_NOW: u32 = 14;
 export const OUTCOME_CONFLICT: u32 = 15;
 /** Memory was short, and has been cleaned. */
 export const OUTCOME_CLEANED: u32 = 16;
-/** Other threads hold the memory, the feed or the gate. */
+/** Other threads hold the memory, the feed, a key's lock or the gate. */
 export const OUTCOME_WAIT: u32 = 17;
 /** The command needs a value from the disk tier. */
 export const OUTCOME_ON_DISK: u32 = 18;

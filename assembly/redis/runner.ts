@@ -33,9 +33,10 @@ import { isGateClosed } from "../memory/exclusiveSection";
 import { hasMasterLease, isMasterOnly } from "../memory/masterLease";
 import { allocateBlock, freeBlock } from "../memory/stagingArea";
 import { nowMs, setClock } from "../memory/version";
+import { endKeyWrite, isLocking, prefetchLock } from "../table/keyLocks";
 import { bucketOf, candidateIn, overflowOf, peekItem, prefetchBucket, tagOf } from "../table/table";
 import { openOutbox, scratchAt } from "../commands/response";
-import { finishAll, forgetAll, pauseAll, validateAll } from "./arenaCommit";
+import { finishAll, forgetAll, pauseAll, releaseAll, validateAll } from "./arenaCommit";
 import { EXPECT_KEY, JOIN, PREFETCH_EXPECTED, arenaOfName, linked } from "./arenas";
 import { wordIndex } from "./arguments";
 import {
@@ -110,6 +111,8 @@ export function prepare(mode: u32, now: f64, serves: bool): void {
 
 /** The part of `prepare` in each arena. */
 export function join(mode: u32, now: f64): void {
+  // After a trap in a commit, lane recovery needs the staging area as it is.
+  if (isLocking) unreachable();
   setMode(mode);
   // Publishing the time takes an atomic store, which each script of a batch would repeat.
   if (u64(now) != load<u64>(laneAt, L_NOW) || u64(now) != nowMs) setClock(u64(now));
@@ -207,7 +210,9 @@ export function prefetchExpected(): void {
   // A prefetch must not wait at a closed gate, because the lane may be pinned in other arenas.
   if (end - start <= 8 || (!isPinned && (isGateClosed() || !tryResume()))) return;
   let loaded: u64 = 0;
-  for (let it = start; it != end; it += 8) loaded += prefetchBucket(load<u32>(it));
+  for (let it = start; it != end; it += 8) {
+    loaded += prefetchBucket(load<u32>(it)) + prefetchLock(load<u32>(it, 4));
+  }
   for (let it = start; it != end; it += 8) {
     const at = candidateIn(load<u32>(it), load<u32>(it, 4));
     store<u32>(it, at == 0 ? overflowOf(load<u32>(it)) : peekItem(at));
@@ -258,14 +263,24 @@ export function runAlone(work: u32): u32 {
     forgetAll();
     return OUTCOME_BLOCKED;
   }
-  if (isStaging) {
-    const outcome = !hasReadSet ? finishAll((rowFlags & GROWS) == 0)
-      : isReadSetCurrent() ? validateAll() : OUTCOME_CONFLICT;
-    forgetAll();
-    if (outcome != OUTCOME_DONE) return outcome;
-  }
+  if (isStaging) return hasReadSet ? endReadingAlone() : commitAlone();
   publishEvents();
+  endKeyWrite();
   return OUTCOME_DONE;
+}
+
+function endReadingAlone(): u32 {
+  const outcome = isReadSetCurrent() ? validateAll() : OUTCOME_CONFLICT;
+  forgetAll();
+  return outcome;
+}
+
+function commitAlone(): u32 {
+  const outcome = finishAll((rowFlags & GROWS) == 0, false);
+  if (outcome == OUTCOME_DONE) publishEvents();
+  releaseAll();
+  forgetAll();
+  return outcome;
 }
 
 /** Like `runAlone`, as a part of the running transaction. */

@@ -25,6 +25,7 @@ import { isStub } from "../memory/stub";
 import { HEAD_BYTES, isTree } from "../memory/treeNode";
 import { floorVersion, readClearVersion } from "../memory/version";
 import { readFeedConsumers } from "../table/feed";
+import { awaitUnlocked, endKeyWrite, isLocking, lockOf } from "../table/keyLocks";
 import { setLookupHint } from "../table/table";
 import { beginBatch, endBatch } from "../policy/policy";
 import { buildCost, buildTree, prepareBuild } from "../collection/build";
@@ -75,6 +76,10 @@ export const IS_WHOLE: u32 = 4;
 /** A command that only reads has used it since its last change, or before that change. */
 export const IS_REVEALED: u32 = 8;
 export const WAS_REVEALED: u32 = 16;
+/** The commit has stored its change. */
+export const IS_STORED: u32 = 32;
+/** A result like those of `write.ts`: another lane keeps the key's lock. */
+export const KEY_LOCKED: u32 = 5;
 /** The higher bits count the passes that commands may have made over its packed value. */
 const PASSES_SHIFT: u32 = 8;
 const ENTRY_FIELD_BYTES: u32 = (offsetof<Entry>() + 15) & ~15;
@@ -125,7 +130,7 @@ export class Entry {
   }
 }
 
-/** A few microseconds, which is how long another lane takes to commit. */
+/** A few microseconds, which is how long another lane takes for a short call. */
 export const GATE_SPINS: u32 = 4000;
 /** With more operations on a large packed value, building a tree costs less than their passes. */
 export const PACKED_OPERATIONS_MAX: u32 = 32;
@@ -157,6 +162,19 @@ export function tryResume(): bool {
     unpin();
     return false;
   }
+  beginPinned();
+  return true;
+}
+
+/** Continues the transaction of the lane's dead thread, whose locks keep the gate's holder out. */
+export function adoptTransaction(dictionary: u32): void {
+  entries = dictionary;
+  for (let entry = firstEntry(); isEntry(entry); entry = nextEntry(entry)) entry.tableAt = 0;
+  pin();
+  beginPinned();
+}
+
+function beginPinned(): void {
   isPinned = true;
   pins++;
   readClearVersion();
@@ -167,7 +185,6 @@ export function tryResume(): bool {
   clearQuotaSweepPause();
   setLookupHint(0, 0);
   beginBatch();
-  return true;
 }
 
 @inline
@@ -177,7 +194,9 @@ export function resume(): void {
 
 /** Unpins the lane, so that others need not wait. Returns the work that this may repeat. */
 export function pause(): u32 {
-  if (!isPinned) return stagedWork;
+  // The lane holds locks here only after a trap in its commit, which lane recovery continues.
+  if (!isPinned || isLocking) return stagedWork;
+  endKeyWrite();
   isPinned = false;
   endBatch(lookups);
   lookups = 0;
@@ -192,6 +211,7 @@ export function pause(): u32 {
 @inline
 export function lookUpKey(hash: u64, keyAt: u32, keyLength: u32): void {
   assert(isPinned);
+  if (!awaitUnlocked(lockOf(hash))) interrupt(OUTCOME_WAIT);
   lookups++;
   inline.always(lookUp(hash, keyAt, keyLength));
 }
@@ -331,6 +351,7 @@ export function checkResult(result: u32): void {
   if (result == WRITTEN) return;
   if (result == CONFLICT) interrupt(OUTCOME_CONFLICT);
   if (result == NO_MEMORY) interrupt(OUTCOME_CLEANED);
+  if (result == KEY_LOCKED) interrupt(OUTCOME_WAIT);
   if (result == BUILDING) interrupt(OUTCOME_BUILDING);
   if (result == (REFUSED | STATUS_CORRUPT)) fail(CORRUPT);
   if (result == (REFUSED | STATUS_TOO_LARGE)) failTooLarge();

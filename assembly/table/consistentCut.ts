@@ -2,19 +2,21 @@
  * Lets a consumer of the feeds find a cut (`src/store/consistentCut.ts`). Each lane has a word that
  * works like a sequence lock, and that only changes of durable databases touch:
  *
- *   bits   0 a write is in progress | 1 number of open batches | 8 number of those ever begun
+ *   bits   0 a write is in progress | 1 number of open batches | 7 a commit is in progress
+ *          8 number of all those ever begun
  *
- * A write lasts from before it is visible until its record is published. A batch is a group of
- * writes, in any arenas, that no cut may divide: the commit of a transaction, or a peer's records.
+ * A write lasts from before it is visible until its record is published. A batch of a peer's
+ * records and the commit of a transaction are groups of writes, in any arenas, that no cut divides.
  */
 import {
-  FEED_LOG, FEED_PEERS, H_FEED_CONSUMERS, L_CUT_WORD, laneAt, laneBlock,
+  FEED_LOG, FEED_PEERS, H_FEED_CONSUMERS, L_CUT_WORD, L_DECIDED, laneAt, laneBlock,
 } from "../base/layout";
 
 const WRITE: u32 = 1;
 const BATCH: u32 = 2;
+const COMMIT: u32 = 1 << 7;
 const BEGUN: u32 = 1 << 8;
-const OPEN_BATCHES: u32 = BEGUN - BATCH;
+const OPEN_BATCHES: u32 = COMMIT - BATCH;
 
 /** Whether the requests are records of a peer's batch, of which none may be refused. */
 export let isApplyingBatch: bool = false;
@@ -30,7 +32,7 @@ function cutWord(): u32 {
 
 @inline
 export function beginDurableWrite(): void {
-  if ((cutWord() & OPEN_BATCHES) != 0) return;
+  if ((cutWord() & (OPEN_BATCHES | COMMIT)) != 0) return;
   atomic.store<u32>(laneAt, cutWord() + BEGUN + WRITE, L_CUT_WORD);
 }
 
@@ -49,18 +51,29 @@ export function endDurableBatch(): void {
   atomic.store<u32>(laneAt, cutWord() - BATCH, L_CUT_WORD);
 }
 
+export function beginDurableCommit(): void {
+  atomic.store<u32>(laneAt, cutWord() + BEGUN + COMMIT, L_CUT_WORD);
+}
+
+/** May follow any commit. */
+@inline
+export function endDurableCommit(): void {
+  if (cutWord() & COMMIT) atomic.store<u32>(laneAt, cutWord() - COMMIT, L_CUT_WORD);
+}
+
 /** Whether a data log or a replica has the state of an earlier cut, to which a node can return. */
 export function areCutsKept(): bool {
   return (atomic.load<u32>(H_FEED_CONSUMERS) & (FEED_LOG | FEED_PEERS)) != 0;
 }
 
 /**
- * Follows `recoverFeed`. Returns false if dead lane `n` may have stored a part of a batch. That
- * batch then stays open, so that no cut ever includes it.
+ * Follows `recoverFeed`. Returns false if dead lane `n` may have stored a part of a batch or of
+ * a commit. That then stays open, so that no cut ever includes it.
  */
 export function recoverCutWord(n: u32): bool {
   const word = load<u32>(laneBlock(n), L_CUT_WORD);
-  if ((word & OPEN_BATCHES) != 0 && areCutsKept()) return false;
-  atomic.store<u32>(laneBlock(n), word & ~(OPEN_BATCHES | WRITE), L_CUT_WORD);
+  const groups = load<u32>(laneBlock(n), L_DECIDED) == 0 ? OPEN_BATCHES : OPEN_BATCHES | COMMIT;
+  if ((word & groups) != 0 && areCutsKept()) return false;
+  atomic.store<u32>(laneBlock(n), word & ~(OPEN_BATCHES | COMMIT | WRITE), L_CUT_WORD);
   return true;
 }

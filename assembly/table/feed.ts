@@ -38,7 +38,6 @@ import {
   feedAt_, feedBytes_, feedRing, laneAt, laneBlock,
 } from "../base/layout";
 import { ENCODING_PART } from "../base/wire";
-import { holdsGate } from "../memory/exclusiveSection";
 import { hashKey, hashOfItem } from "../memory/hash";
 import {
   ITEM_TOMBSTONE, itemExpiryMs, itemFlags, itemKeyAt, itemKeyLength, itemKind, itemVersion,
@@ -49,6 +48,7 @@ import { durableDatabases, isDurable, isDurableItem } from "../memory/quota";
 import { headBaseVersion, headDigest, isDraft, isTree, wasSeen } from "../memory/treeNode";
 import { floorVersion, raiseClearVersion, setReplicated, targetVersion } from "../memory/version";
 import { beginDurableWrite, endDurableWrite } from "./consistentCut";
+import { isLocking } from "./keyLocks";
 import { entryItem, find, findItem, foundEntry } from "./table";
 
 export const RECORD_FILLER: u32 = 0;
@@ -159,14 +159,14 @@ export function hasPreparedRecord(): bool {
  * Reserves `bytes` for a record; returns its offset, or 0 if a consumer is too far behind.
  *
  * An empty ring restarts at its front, so while consumers keep up only the front is used and it
- * stays in the CPU cache. It does not in an exclusive section, which relies on `feedFreeBytes`.
+ * stays in the CPU cache. It does not during a commit, which relies on `feedFreeBytes`.
  */
 function reserveRecord(bytes: u32, isOfDurable: bool): u32 {
   if (!ASC_NO_ASSERT) assert(!hasPreparedRecord());
   let head = load<u32>(laneAt, L_FEED_HEAD);
   const tail = slowerTail(head);
   const at = head & (feedBytes_ - 1);
-  const restarts = head == tail && at >= FEED_FRONT_BYTES && bytes <= at && !holdsGate();
+  const restarts = head == tail && at >= FEED_FRONT_BYTES && bytes <= at && !isLocking;
   const filler = restarts || at + bytes > feedBytes_ ? feedBytes_ - at : 0;
   if (head - tail + filler + bytes > feedBytes_) {
     count(COUNTER_FEED_DEFERRED);

@@ -176,7 +176,7 @@ export class Arena {
   openLane(index: number): Lane {
     this.#checkLane(index);
     const { module, memory } = this.handle;
-    return new Lane(instantiateCore(module, memory), memory, index);
+    return new Lane(() => instantiateCore(module, memory), memory, index);
   }
 
   /** The value of a constant exported by the core, such as `OP_GET`. */

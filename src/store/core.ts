@@ -76,8 +76,12 @@ export interface CoreFunctions {
   beginDurableBatch(): void;
   endDurableBatch(): void;
   setApplyingBatch(isApplying: boolean): void;
-  /** These five return 0 or 1. */
-  recoverLane(lane: number, nowMs: number): number;
+  /** For these, see `recoverInArenas` in `lane.ts`. */
+  decidedDatabase(lane: number): number;
+  endStoring(): void;
+  /** These six return 0 or 1. */
+  redoCommit(database: number): number;
+  recoverLane(lane: number, nowMs: number, keepsCommit?: boolean): number;
   needsShrink(): number;
   shrink(work: number): number;
   closeGate(): number;
@@ -130,7 +134,8 @@ export interface CoreFunctions {
   run(at: number, end: number, mode: number, work: number): number;
   pauseAll(): number;
   validateAll(): number;
-  finishAll(hasSlack: boolean): number;
+  finishAll(hasSlack: boolean, locksAll: boolean): number;
+  releaseAll(): void;
   setEditLocks(isLocked: boolean): void;
   listUsedKeys(withReads: boolean): void;
   /** See `assembly/exec/calls.ts`. */

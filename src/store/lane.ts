@@ -20,7 +20,7 @@ import { u32At } from '../protocol/bytes.js';
 import { ResponseReader } from '../protocol/responseReader.js';
 import type { Core, CoreFunctions } from './core.js';
 import { copyShared } from './sharedMemoryCopy.js';
-import type { WasmMemory } from './wasm.js';
+import { type WasmMemory, webAssembly } from './wasm.js';
 
 /** The requests behind a message, as far as the core has counted them (`messageSummary.ts`). */
 export class MessageSummary {
@@ -114,8 +114,8 @@ export interface StoreLane {
   changeCount(): number;
 
   /**
-   * Releases the resources of a lane whose thread died, so that it can be opened again. Throws if
-   * it has left a part of a durable transaction: the node must then stop.
+   * Releases the resources of a lane whose thread died, so that it can be opened again, and
+   * finishes its commit. Throws if a part of a durable transaction is left: the node must stop.
    */
   recoverLane(lane: number, nowMs: number): void;
 }
@@ -126,7 +126,7 @@ export type ExecuteResult = typeof DONE | typeof MORE | typeof WAIT;
 export const DONE = 0;
 /** The outbox is full or the work budget is spent: drain the outbox and execute again. */
 export const MORE = 1;
-/** Other threads hold the memory or the gate: drain the outbox and execute on the next tick. */
+/** Other threads hold the memory, a lock or the gate: drain the outbox and execute later. */
 export const WAIT = 2;
 
 /** Size of an inbox descriptor. */
@@ -163,6 +163,7 @@ export class Lane implements StoreLane {
 
   readonly core: Core;
   readonly #core: CoreFunctions;
+  readonly #instantiate: () => Core;
   readonly #words: Uint32Array<SharedArrayBuffer>;
   readonly #inboxAt: number;
   readonly #feedHeadWord: number;
@@ -183,7 +184,9 @@ export class Lane implements StoreLane {
   readonly clears: Futex;
 
   /** Attaches to lane `index`. The caller must ensure no other thread holds it. */
-  constructor(core: Core, memory: WasmMemory, index: number) {
+  constructor(instantiate: () => Core, memory: WasmMemory, index: number) {
+    const core = instantiate();
+    this.#instantiate = instantiate;
     this.index = index;
     this.buffer = memory.buffer;
     this.memory = new Uint8Array(memory.buffer);
@@ -464,9 +467,21 @@ export class Lane implements StoreLane {
     return this.#core.changeCount();
   }
 
-  /** Releases the resources of a lane whose thread died, so that it can be opened again. */
   recoverLane(lane: number, nowMs: number): void {
-    if (this.#guard(() => this.#core.recoverLane(lane, nowMs)) === 0)
+    Lane.recoverInArenas([this], lane, nowMs);
+  }
+
+  /** `recoverLane` by a thread that has these lanes, one in each arena. */
+  static recoverInArenas(own: readonly Lane[], lane: number, nowMs: number): void {
+    const recover = (keepsCommit: boolean): number[] =>
+      own.map((it) => it.#guard(() => it.#core.recoverLane(lane, nowMs, keepsCommit)));
+    const database = Math.max(...own.map((it) => it.#core.decidedDatabase(lane)));
+    if (database >= 0) {
+      recover(true);
+      const cores = own.map((it) => it.#instantiate().functions);
+      redoCommit(cores, lane, database);
+    }
+    if (recover(false).includes(0))
       throw new Error('a thread has failed within a transaction of a noeviction database');
   }
 
@@ -500,6 +515,18 @@ export class Lane implements StoreLane {
     } catch (cause) {
       throw this.fail(cause);
     }
+  }
+}
+
+/** Stores the rest of the commit of a dead thread, with new instances on its lane. */
+function redoCommit(cores: readonly CoreFunctions[], lane: number, database: number): void {
+  for (const core of cores) core.attach(lane);
+  try {
+    if (cores.every((core) => core.redoCommit(database) !== 0))
+      for (const core of cores) core.endStoring();
+  } catch (thrown) {
+    // The trap that has ended the thread may recur, and must not end this one too.
+    if (!(thrown instanceof webAssembly.RuntimeError)) throw thrown;
   }
 }
 

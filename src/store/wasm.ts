@@ -20,6 +20,8 @@ export interface WasmModule {
 export type WasmImports = Record<string, Record<string, unknown>>;
 
 interface WasmApi {
+  /** What a trap throws. */
+  readonly RuntimeError: ErrorConstructor;
   readonly Memory: new (limits: { initial: number; maximum: number; shared: true }) => WasmMemory;
   readonly Module: {
     new (bytes: Uint8Array): WasmModule;

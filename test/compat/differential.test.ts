@@ -171,12 +171,13 @@ it.each([
 });
 
 it.each([1, 3])(
-  'replies like Redis on two threads at once, with %i arenas',
+  'replies like Redis on four threads at once, with %i arenas',
   VARIANT,
   async (arenas) => {
-    const { respPort } = await startNode('--threads', '2', '--arenas', `${arenas}`);
+    const { respPort } = await startNode('--threads', '4', '--arenas', `${arenas}`);
     const runs: Run[] = [
       { version: 2, hasTrees: false, count: COMMANDS / 6 },
+      { version: 2, hasTrees: true, count: COMMANDS / 15 },
       { version: 3, hasTrees: false, count: COMMANDS / 6, events: arenas > 1 && 'KEA' },
       { version: 3, hasTrees: true, count: COMMANDS / 15, events: arenas > 1 && 'KEA' },
     ];

@@ -20,7 +20,7 @@ import {
 } from '../support/wire.js';
 import type { Fiber } from './fiber.js';
 import type { History, Operation, Span } from './history.js';
-import type { CallRequest } from './requests.js';
+import { type CallRequest, isTransaction } from './requests.js';
 import type { World } from './world.js';
 
 /** A script step: call the core, yield to other lanes, or wait for a condition. */
@@ -30,6 +30,12 @@ export type Step =
   | { readonly kind: 'until'; readonly ready: () => boolean };
 
 export type Script<T = void> = Generator<Step, T, void>;
+
+/** The replies of a transaction, and the version of its first write, or 0. */
+interface Transacted {
+  readonly replies: RespFrame[];
+  readonly version: bigint;
+}
 
 const padded = (bytes: number): number => (bytes + 7) & -8;
 
@@ -50,6 +56,10 @@ function responseOf(request: CallRequest, replies: RespFrame[], version: bigint)
   if (found === undefined) return { ...ok, status: STATUS.NOT_FOUND };
   const { type, ttlMs, packed } = found;
   return { ...ok, encoding: type, version: found.version, ttlMs, body: packed };
+}
+
+function textOfReply({ text, items }: RespFrame): string {
+  return items?.map(textOfReply).join() ?? text ?? 'nil';
 }
 
 export class Actor {
@@ -83,10 +93,12 @@ export class Actor {
     });
     this.#history.operations.push(...operations);
     const [first] = requests;
-    const responses =
-      first !== undefined && 'commands' in first
-        ? [yield* this.#transact(first as CallRequest, span)]
-        : yield* this.#execute(requests, span);
+    const responses: Response[] = [];
+    if (first !== undefined && 'commands' in first) {
+      const { replies, version } = yield* this.#transact(first as CallRequest, span);
+      if (isTransaction(first)) (operations[0] as Operation).replies = replies.map(textOfReply);
+      else responses.push(responseOf(first as CallRequest, replies, version));
+    } else responses.push(...(yield* this.#execute(requests, span)));
     for (const response of responses) {
       const operation = operations[response.id];
       if (operation !== undefined) operation.response = response;
@@ -133,14 +145,24 @@ export class Actor {
     });
   }
 
-  /** Waits until `lane` has died or finished, then recovers it. */
+  /** Waits until `lane` has died or finished, then takes the steps of `Lane.recoverInArenas`. */
   *recoverLane(lane: number, hasEnded: (lane: number) => boolean): Script {
     yield { kind: 'until', ready: () => hasEnded(lane) };
     const { nowMs } = this;
-    yield* this.#call(() => {
-      this.fiber.exports.recoverLane(lane, nowMs);
-      return DONE;
-    });
+    const core = this.fiber.exports;
+    const database = yield* this.#step(() => core.decidedDatabase(lane));
+    if (database >= 0) {
+      yield* this.#call(() => core.recoverLane(lane, nowMs, true));
+      const successor = this.#world.fibers[lane] as Fiber;
+      successor.reset();
+      this.#world.withoutSwitches(() => {
+        successor.exports.attach(lane);
+        if (!successor.exports.redoCommit(database)) throw new Error('a commit stays unfinished');
+        successor.exports.endStoring();
+      });
+      this.#history.redoneCommits++;
+    }
+    yield* this.#call(() => core.recoverLane(lane, nowMs));
   }
 
   *#call(call: () => number): Script {
@@ -166,9 +188,9 @@ export class Actor {
   }
 
   /** Takes the steps of `src/redis/engine/engine.ts` until the transaction is done. */
-  *#transact(request: CallRequest, span: Span): Script<Response> {
+  *#transact(request: CallRequest, span: Span): Script<Transacted> {
     const core = this.fiber.exports;
-    const mode = MODE.WRITES | (request.operations === undefined ? MODE.ALONE : 0);
+    const mode = MODE.WRITES | (request.commands.length === 1 ? MODE.ALONE : 0);
     const at = core.inboxAt() >>> 0;
     while (true) {
       this.span = span;
@@ -180,14 +202,17 @@ export class Actor {
         if (outcome !== OUTCOME.DONE) break;
         replies.push(parseFrame(this.#reply().toString('latin1')) as RespFrame);
       }
-      if (outcome === OUTCOME.DONE) outcome = yield* this.#step(() => core.finishAll(false));
+      if (outcome === OUTCOME.DONE) {
+        outcome = yield* this.#step(() => core.finishAll(false, false));
+        yield* this.#step(() => core.releaseAll());
+      }
       yield* this.#step(() => core.listUsedKeys(false));
       const written = this.#reply();
       yield* this.#step(() => core.pauseAll());
       this.span = undefined;
       if (outcome === OUTCOME.DONE) {
         const version = written.length === 0 ? 0n : written.readBigUInt64LE(CHANGE_VERSION_AT);
-        return responseOf(request, replies, version);
+        return { replies, version };
       }
       if (!REPEATED.includes(outcome)) throw new Error(`a command has the outcome ${outcome}`);
       if (outcome === OUTCOME.WAIT) yield { kind: 'wait' };

@@ -177,7 +177,14 @@ class Audit {
     for (let lane = 0; lane < this.#memory.lanes; lane++) {
       const epoch = this.#map.long(this.#map.laneBlock(lane) + this.#map.constant('L_EPOCH'));
       this.#expect(`announced epoch of lane ${lane}`, Number(epoch), 0);
+      for (const name of ['L_WRITING', 'L_COMMIT']) {
+        const word = this.#map.word(this.#map.laneBlock(lane) + this.#map.constant(name));
+        this.#expect(`${name} of lane ${lane}`, word, 0);
+      }
     }
+    const at = this.#map.constant('KEY_LOCKS_AT') / 4;
+    const locks = this.#memory.words.subarray(at, at + this.#map.constant('KEY_LOCKS') / 4);
+    if (locks.some((word) => word !== 0)) this.#problems.push('a key is still locked');
   }
 }
 

@@ -1,12 +1,14 @@
 /** Checks a completed run: its history must be linearizable and the arena must pass the audit. */
-import { bytesOf, OP, textOf } from '../support/wire.js';
+import { bytesOf, OP, type Request, textOf } from '../support/wire.js';
 import { auditArena } from './audit.js';
 import type { Fixture } from './fixture.js';
-import type { Operation, ScanOperation } from './history.js';
+import { History, type Operation, type ScanOperation } from './history.js';
 import { ABSENT, type KeyState, type RunContext, stateId, statesAfter } from './keyModel.js';
 import { isLinearizable, type Step } from './linearizable.js';
+import { isTransaction } from './requests.js';
 import type { Scenario } from './scenario.js';
 import type { Run } from './scheduler.js';
+import { isStoreLinearizable } from './storeModel.js';
 
 /** A failed check of a completed run. */
 export class CheckError extends Error {
@@ -55,7 +57,9 @@ function stepsOf(operations: readonly Operation[], context: RunContext): Step<Ke
 }
 
 function describe(operation: Operation): string {
-  const { lane, request, response, span } = operation;
+  const { lane, request, response, span, replies = ['nothing'] } = operation;
+  const head = `lane ${lane} [${span.first}, ${span.last}]`;
+  if (isTransaction(request)) return `${head} ${request.commands.join('; ')} -> ${replies}`;
   const op = Object.entries(OP).find(([, code]) => code === request.op)?.[0] ?? request.op;
   const value = textOf(bytesOf(request.value)) ?? '';
   const got =
@@ -63,7 +67,7 @@ function describe(operation: Operation): string {
       ? 'nothing'
       : `status ${response.status} version ${response.version} ttl ${response.ttlMs}` +
         ` value ${(textOf(response.value) ?? 'none').slice(0, 24)}`;
-  return `lane ${lane} [${span.first}, ${span.last}] ${op} ${value.slice(0, 24)} -> ${got}`;
+  return `${head} ${op} ${value.slice(0, 24)} -> ${got}`;
 }
 
 /** Throws if the operations on a key are not linearizable. */
@@ -100,11 +104,22 @@ function fullHistory(fixture: Fixture, run: Run, finals: readonly Operation[]): 
   return [...at(fixture.setupOperations, before), ...run.history.operations, ...at(finals, 1e9)];
 }
 
+/** Throws if the operations on all keys together, and then `finalRead`, are not linearizable. */
+function checkStore(fixture: Fixture, run: Run, reader: number, finalRead: Request): void {
+  const finals = new History();
+  const actor = fixture.actor(reader, finals);
+  fixture.play(actor, actor.run(finalRead));
+  const history = fullHistory(fixture, run, finals.operations);
+  if (isStoreLinearizable(history)) return;
+  throw new CheckError(`history is not linearizable:\n  ${history.map(describe).join('\n  ')}`);
+}
+
 /** Throws if a completed run fails any check. */
 export function checkRun(fixture: Fixture, run: Run, scenario: Scenario): void {
   const { operations, scans } = run.history;
   const all = [...fixture.setupOperations, ...operations];
-  const keys = [...new Set(all.map(keyOf).filter((key) => key !== ''))];
+  const { finalRead } = scenario;
+  const keys = finalRead ? [] : [...new Set(all.map(keyOf).filter((key) => key !== ''))];
   const latestMs = Math.max(...all.map(({ nowMs }) => nowMs), 0);
   const deaths = [...run.deaths, ...(scenario.dead ?? [])];
   const reader = fixture.world.fibers.findIndex((_, lane) => !deaths.includes(lane));
@@ -118,6 +133,7 @@ export function checkRun(fixture: Fixture, run: Run, scenario: Scenario): void {
     const evictable = evicts && !(scenario.retainedKeys ?? []).includes(key);
     checkKey(key, history, scans, { evicts: evictable, latestMs, clearVersion }, clearRepeats);
   }
+  if (finalRead) checkStore(fixture, run, reader, finalRead);
   if (problems.length > 0) throw new CheckError(problems.join('\n'));
   scenario.check?.(fixture, run);
 }

@@ -26,6 +26,8 @@ export interface Operation {
   readonly nowMs: number;
   readonly span: Span;
   response: Response | undefined;
+  /** What a `transaction` has instead. Commas separate an array's elements, and null is `nil`. */
+  replies?: readonly string[];
 }
 
 /** The result of a full scan, checked as one existence test per key. */
@@ -41,6 +43,8 @@ export class History {
   readonly scans: ScanOperation[] = [];
   /** Logical time: the number of conflicting accesses so far. */
   time = 0;
+  /** The commits that lane recovery has finished. */
+  redoneCommits = 0;
 
   /** Completed calls per lane. */
   readonly #ended = new Uint8Array(LANES_MAX);

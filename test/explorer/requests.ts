@@ -90,6 +90,15 @@ export const readElements = (key: string): CallRequest => ({
   commands: [['orlop.elements', key, 0, 100]],
 });
 
+/** Commands on any keys, whose words are separated by spaces. */
+export const transaction = (...commands: readonly string[]): CallRequest => ({
+  op: OP_CALL,
+  commands: commands.map((command) => command.split(' ')),
+});
+
+export const isTransaction = (request: Request): request is CallRequest =>
+  request.op === OP_CALL && request.key === undefined;
+
 export const clear = (): Request => ({ op: OP.CLEAR });
 
 /** Value size at which a segment holds four items. */

@@ -37,6 +37,11 @@ export interface Scenario {
    * lane's clock passes it. Defaults to 0.
    */
   readonly clearRepeats?: number;
+  /**
+   * Reads the keys of the scenario's transactions at the end. With it, the history is checked over
+   * all keys together (`storeModel.ts`).
+   */
+  readonly finalRead?: Request;
   /** Additional scenario-specific check that throws on failure. */
   readonly check?: (fixture: Fixture, run: Run) => void;
   /** Events that must each occur in at least one run, so that the scenario is not vacuous. */

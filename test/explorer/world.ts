@@ -72,6 +72,8 @@ export class World {
     this.bytes.set(new Uint8Array(arena.handle.memory.buffer, 0, this.sharedEnd));
     this.#dirty = new Uint8Array((this.sharedEnd >> DIRTY_SHIFT) + 1);
     this.words[arena.constant('H_WORKSPACES_AT') >> 2] = this.bytes.length;
+    // Each spin is a scheduling point.
+    this.words[arena.constant('H_LOCK_SPINS') >> 2] = 2;
     this.fibers.forEach((fiber, lane) => {
       fiber.exports.attach(lane);
       const workspace = fiber.exports.attachWorkspace();
@@ -109,6 +111,17 @@ export class World {
       for (let block = from >> DIRTY_SHIFT; block <= last; block++) this.#dirty[block] = 1;
     }
     this.onPoint(lane, from, bytes, writes);
+  }
+
+  /** Runs a task in which no access is a scheduling point. */
+  withoutSwitches(task: () => void): void {
+    const { onPoint } = this;
+    this.onPoint = () => undefined;
+    try {
+      task();
+    } finally {
+      this.onPoint = onPoint;
+    }
   }
 
   /** Saves the current state for `restore`. */

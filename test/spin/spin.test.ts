@@ -49,6 +49,20 @@ const MODELS: readonly Model[] = [
     fails: ['-DLATE', '-DEQUAL', '-DEARLY'],
   },
   {
+    name: 'commit',
+    holds: ['-DOPS=1 -DDEATH -DCLEAR', '-DOPS=1 -DDEATH -DSTRIPE', ''],
+    holdsSlowly: ['-DDEATH -DCLEAR', '-DLANES=3 -DOPS=1 -DDEATH'],
+    fails: [
+      '-DNOWAIT',
+      '-DLATE',
+      '-DBLINDGET',
+      '-DBLINDMGET',
+      '-DDEATH -DNOREDO',
+      '-DDEATH -DTWICE',
+      '-DCLEAR -DRUSH',
+    ],
+  },
+  {
     name: 'segment',
     holds: ['', '-DOPS=4'],
     holdsSlowly: ['-DLANES=3 -DOPS=2'],

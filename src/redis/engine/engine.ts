@@ -259,16 +259,26 @@ export class Engine {
 
   /**
    * Stores the transaction's writes, and returns an `OUTCOME`. With `hasSlack`, they may exceed a
-   * quota by its slack, because Redis allows these commands when it is full. Throws `LaneTrap`.
+   * quota by its slack, because Redis allows these commands when it is full. After a success it
+   * calls `whileLocked`, before any other thread can use one of the keys. Throws `LaneTrap`.
    */
-  commit(hasSlack: boolean): number {
+  commit(hasSlack: boolean, whileLocked?: () => void): number {
+    const { core, lane } = this.current;
+    let outcome: number;
     try {
-      const outcome = this.current.core.finishAll(hasSlack);
-      if (outcome === OUTCOME.DONE) this.current.lane.core.events?.commit();
-      return outcome;
+      outcome = core.finishAll(hasSlack, whileLocked !== undefined);
     } catch (thrown) {
       return this.current.recover(thrown);
     }
+    try {
+      if (outcome === OUTCOME.DONE) {
+        lane.core.events?.commit();
+        whileLocked?.();
+      }
+    } finally {
+      core.releaseAll();
+    }
+    return outcome;
   }
 
   /**

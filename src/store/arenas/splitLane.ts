@@ -21,7 +21,7 @@ import { u32At } from '../../protocol/bytes.js';
 import { OP_CLEAR, OP_SCAN, SIZE_AT } from '../../protocol/wire.js';
 import type { Arena } from '../arena.js';
 import type { StoreLane } from '../lane.js';
-import { DONE, type ExecuteResult, type Lane, MORE, type PendingFrame, WAIT } from '../lane.js';
+import { DONE, type ExecuteResult, Lane, MORE, type PendingFrame, WAIT } from '../lane.js';
 import { ArenaSplitter } from './arenaSplitter.js';
 import { executeOne, type LaneRequest, type LaneResponse } from './barrierRequest.js';
 import { MultiArenaClear } from './clear.js';
@@ -194,6 +194,6 @@ export class SplitLane extends ResponseJoiner implements StoreLane {
   }
 
   recoverLane(lane: number, nowMs: number): void {
-    for (const part of this.arenaLanes) part.recoverLane(lane, nowMs);
+    Lane.recoverInArenas(this.arenaLanes, lane, nowMs);
   }
 }

@@ -1,6 +1,7 @@
 import type { Scenario } from '../scenario.js';
 import { CHAIN_SCENARIOS } from './chains.js';
 import { CLEANING_SCENARIOS } from './cleaning.js';
+import { COMMIT_SCENARIOS } from './commits.js';
 import { EXPIRY_SCENARIOS } from './expiry.js';
 import { FEED_SCENARIOS } from './feeds.js';
 import { KEY_SCENARIOS } from './keys.js';
@@ -20,4 +21,5 @@ export const SCENARIOS: readonly Scenario[] = [
   ...DEATH_SCENARIOS,
   ...RECOVERY_SCENARIOS,
   ...SHRINK_SCENARIOS,
+  ...COMMIT_SCENARIOS,
 ];

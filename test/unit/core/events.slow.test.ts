@@ -1,15 +1,16 @@
 /** The keyspace events that the core raises. The differential test covers each command. */
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { storedKey } from '../../../src/base/databases.js';
 import { POLICIES } from '../../../src/config/config.js';
 import { eventClassesOf } from '../../../src/config/keyspaceEvents.js';
-import { type EventQueue, RING_BYTES } from '../../../src/store/eventQueue.js';
+import { EventQueue, RING_BYTES } from '../../../src/store/eventQueue.js';
 import { EXPIRY_RANGES } from '../../../src/store/geometry.js';
+import { DONE, WAIT } from '../../../src/store/lane.js';
 import { Disk } from '../../model/support/disk.js';
 import { describeBuilds, describeStores, type Open } from '../../support/builds.js';
-import { MIB, type Rig } from '../../support/rig.js';
+import { ALL_PERMISSIONS, MIB, type Rig } from '../../support/rig.js';
 import { TestKeyspace } from '../../support/testKeyspace.js';
-import { FLAG, OP, STATUS } from '../../support/wire.js';
+import { encodeFrame, FLAG, OP, STATUS } from '../../support/wire.js';
 
 function openWithEvents(open: Open, letters = 'EA', options: Parameters<Open>[0] = {}): Rig {
   const rig = open({ hasEvents: true, ...options });
@@ -73,6 +74,27 @@ describeStores('keyspace events', (open) => {
     rig.nowMs++;
     rig.lane.sweep(rig.nowMs, rig.lane.sweepLines());
     expect(takeEvents(rig).join()).toBe(expected);
+  });
+
+  test.each([
+    ['a native write', (rig: Rig) => rig.set('a', '1')],
+    ['a lone command', (rig: Rig) => new TestKeyspace(rig).reply('SET a 1')],
+    ['a transaction on one key', (rig: Rig) => new TestKeyspace(rig).call('INCR a', 'INCR a')],
+    ['an MSET', (rig: Rig) => new TestKeyspace(rig).reply('MSET a 1 b 1')],
+  ])('of %s are queued before another lane can write the key', (_, write) => {
+    const rig = openWithEvents(open, 'EA', { lanes: 2 });
+    const other = rig.onLane(1).lane;
+    const results = new Set<number>();
+    other.push(1, ALL_PERMISSIONS, rig.nowMs, encodeFrame([{ op: OP.DELETE, key: 'a' }]));
+    const queue = rig.store.events as EventQueue;
+    const append = vi.spyOn(queue, 'append').mockImplementation((lane, event) => {
+      if (lane === 0) results.add(other.execute(rig.nowMs));
+      EventQueue.prototype.append.call(queue, lane, event);
+    });
+    write(rig);
+    append.mockRestore();
+    expect([...results, other.execute(rig.nowMs)]).toEqual([WAIT, DONE]);
+    expect(takeEvents(rig).at(-1)).toBe('del a');
   });
 
   test('come only from the attempt that commits', () => {

@@ -190,17 +190,11 @@ test.each([1, 2])('a call fetches a tree that moves to disk after command %i', a
 test('a tree that is evicted while a transaction is stored gets a delete record', async () => {
   const { f, drain } = await start('set', ['{k}1', '{k}2']);
   const arena = f.store.arenaOf(Buffer.from('{k}1'));
-  const lane = f.lane.arenaLanes[arena] as Lane;
-  const execute = (opcode: number): void => {
-    lane.push(0, LOCAL_WRITER.permissions, 0, frameOf({ id: 0, opcode, key: '{k}2' }));
-    lane.execute(f.timers.nowMs());
-  };
+  const { memory } = f.lane.arenaLanes[arena] as Lane;
   f.before(arena, 'commit', () => {
-    // Like an eviction, this leaves no record. The lane looks for consumers before each batch.
-    f.store.publish(false);
-    execute(wire.OP_DELETE);
-    f.store.publish(true);
-    execute(wire.OP_GET);
+    // Like an eviction, this ignores the locks, and leaves no record in the feed that is drained.
+    memory.fill(0, f.store.constant('KEY_LOCKS_AT'), f.store.constant('STATIC_END'));
+    f.other.delete('{k}2');
   });
   // With a key of another arena, the steps of the commit are taken one by one.
   const transaction = call('sadd {k}1 new', 'sadd {k}2 new', `exists ${f.keyIn(1 - arena)}`);
