@@ -19,8 +19,8 @@ export interface Publisher {
   mayHaveOnNode(channel: Uint8Array, isSharded: boolean): boolean;
   /** Answered after the earlier messages have reached the threads, which slows their publishers. */
   countOnNode(channel: Uint8Array, isSharded: boolean): Promise<number>;
-  /** Sends the PUBLISH requests of a script in that database. The frame is copied. */
-  post(frame: Uint8Array, database: number): void;
+  /** Takes the PUBLISH requests of a script in that database, while its keys are locked. */
+  post(requests: readonly Uint8Array[], database: number): void;
 }
 
 export interface EngineOptions {

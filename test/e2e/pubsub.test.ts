@@ -19,7 +19,7 @@ const cleanups: (() => unknown)[] = [];
 const folder = new SecretFolder();
 /** All tests share these. The last test on each kills a thread or a node. */
 let server: TestServer;
-/** Each key has two copies. The third node has no Redis port. */
+/** Each key has two copies. The first node has two threads, and the third no Redis port. */
 let cluster: TestCluster;
 
 /** The user `ann` may read only `prefix` and `end`. */
@@ -34,9 +34,10 @@ beforeAll(async () => {
   const flags = [...RESP_PORT, ...limits, '--threads', '2', '--users-file', writeUsers('a:')];
   const common = ['--cluster-key', 'ab'.repeat(32), '--replicas', '2'];
   const ports = [...RESP_PORT, '--resp-cluster-port', '0'];
+  const threadsOf = (name: string): string[] => (name === 'a' ? ['--threads', '2'] : []);
   [server, cluster] = await Promise.all([
     startServer({ flags, environment: { ORLOP_FAULT_INJECTION: '1' } }),
-    TestCluster.start((name) => [...common, ...(name === 'c' ? [] : ports)]),
+    TestCluster.start((name) => [...common, ...(name === 'c' ? [] : ports), ...threadsOf(name)]),
   ]);
 });
 
@@ -106,6 +107,47 @@ async function collect(client: RespClient, pattern: string): Promise<string[]> {
   readAll().catch(() => {});
   return messages;
 }
+
+/** Runs a task on several connections at once, which the node spreads over its threads. */
+async function onConnections(
+  node: TestServer,
+  first: string[],
+  task: (client: RespClient, n: number) => Promise<unknown>,
+): Promise<void> {
+  const clients = await Promise.all([0, 1, 2, 3, 4, 5].map(() => respClientOf(node, ...first)));
+  await Promise.all(
+    clients.map(async (client) => {
+      for (let n = 0; n < ROUNDS; n++) await task(client, n);
+    }),
+  );
+}
+
+const ROUNDS = 60;
+const NUMBER_AND_PUBLISH = "redis.call('publish', KEYS[1], redis.call('incr', KEYS[1]))";
+const upTo = (count: number, channel: string): string[] =>
+  Array.from({ length: count }, (_, n) => `${channel} ${n + 1}`);
+
+it('sends the messages of scripts in the order of their commits', async () => {
+  const heard = await collect(await respClientOf(server, 'AUTH', BOB.token), 'serial');
+  await onConnections(server, ['AUTH', BOB.token], (client) =>
+    client.call('EVAL', NUMBER_AND_PUBLISH, 1, 'serial'),
+  );
+  await expect.poll(() => heard.length).toBe(6 * ROUNDS);
+  expect(heard).toEqual(upTo(6 * ROUNDS, 'serial'));
+});
+
+it('keeps that order on the way to other nodes', async () => {
+  const [a, b] = [cluster.at(0), cluster.at(1)];
+  const heard = await collect(await respClientOf(b, 'PING'), 'serial:*');
+  // The node with threads is the master of some of them.
+  const keys = Array.from({ length: 10 }, (_, n) => `serial:${n}`);
+  await onConnections(a, ['PING'], (client, n) =>
+    client.call('EVAL', NUMBER_AND_PUBLISH, 1, keys[Math.floor((n * 10) / ROUNDS)] as string),
+  );
+  await expect.poll(() => heard.length).toBe(6 * ROUNDS);
+  for (const key of keys)
+    expect(heard.filter((it) => it.startsWith(key))).toEqual(upTo((6 * ROUNDS) / 10, key));
+});
 
 it('reports the events of a key only to those who may read it', async () => {
   const root = await respClientOf(server, 'AUTH', keyOf('root'));

@@ -123,8 +123,8 @@ export class PipelineHarness {
         canPublish: true,
         mayHaveOnNode: (channel) => !Buffer.from(channel).includes('unheard'),
         countOnNode: async () => 7,
-        post: (frame) => {
-          for (const request = new RequestReader(frame); request.next(); )
+        post: (requests) => {
+          for (const request = new RequestReader(Buffer.concat(requests)); request.next(); )
             this.messages.push(
               [request.key(), request.value()].map((it) => Buffer.from(it)).join(' '),
             );

@@ -122,7 +122,7 @@ export class TestKeyspace {
   newAttempt(call: PreparedCall): Attempt {
     const { engine, rig } = this;
     const { maxValueBytes } = rig.store.geometry;
-    const publisher = { canPublish: true } as Publisher;
+    const publisher = { canPublish: true, post: () => undefined } as unknown as Publisher;
     const deps = { engine, work: this.#work, publisher, maxValueBytes, maxBytes: engine.maxBytes };
     call.subscribers = new Map();
     return new Attempt(deps, call, rig.nowMs);

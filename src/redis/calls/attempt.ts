@@ -50,7 +50,7 @@ import {
   WRONG_ARITY,
 } from '../scripting/scriptHost.js';
 import type { Call } from './preparedCall.js';
-import { type ScriptMessage, topicOf } from './scriptMessages.js';
+import { requestOf, type ScriptMessage, topicOf } from './scriptMessages.js';
 import { scanInTransaction } from './scriptScan.js';
 
 /**
@@ -164,7 +164,7 @@ export class Attempt implements ScriptHost, TransactionHost {
   runServed(script: Script, nowMs: number, output: ReplyWriter): Result {
     this.nowMs = nowMs;
     this.#grows = false;
-    this.#messageBytes = this.#budget.used = 0;
+    this.#messageBytes = this.#budget.used = this.messages.length = 0;
     return this.#transact(script, output);
   }
 
@@ -189,7 +189,7 @@ export class Attempt implements ScriptHost, TransactionHost {
       if (result !== STATUS.OK) return result;
       if (this.#needsCount) return 'count';
       if (script && output.at > SCRIPT_REPLY_BYTES) return STATUS.TOO_LARGE;
-      const outcome = engine.commit(!this.#grows);
+      const outcome = engine.commit(!this.#grows, this.#prepareMessages());
       if (outcome !== OUTCOME.DONE) return this.#resultOf(outcome);
       isStored = true;
       if (used && call.listsKeys) engine.listKeys(used, true);
@@ -205,11 +205,19 @@ export class Attempt implements ScriptHost, TransactionHost {
     }
   }
 
+  /** Returns the function that sends the messages, if there are any. */
+  #prepareMessages(): (() => void) | undefined {
+    if (this.messages.length === 0) return undefined;
+    const requests = this.messages.map(requestOf);
+    return () => this.#deps.publisher?.post(requests, this.database);
+  }
+
   /** Gives each command the error. Any other exception than the known ones is a bug. */
   #abort(output: ReplyWriter, thrown: unknown, isServed: boolean): Result {
     const call = this.#call;
     // A script that has read keys at different times may have been misled.
-    if (this.#deps.engine.validate() === OUTCOME.CONFLICT) return this.#resultOf(OUTCOME.CONFLICT);
+    const validity = this.#deps.engine.validate();
+    if (validity !== OUTCOME.DONE) return this.#resultOf(validity);
     const isOverBudget = thrown instanceof OverBudgetError;
     // The next attempt finds the tree, and so has more of its budget left.
     if (isOverBudget && this.#deps.engine.hasBuiltTree) return 'stalled';

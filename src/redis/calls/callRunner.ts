@@ -43,7 +43,7 @@ import {
 } from './attempt.js';
 import { BatchedCalls } from './batchedCalls.js';
 import { CallFrame, hasOnlyKey, onlyCommandOf, PreparedCall } from './preparedCall.js';
-import { countSubscribers, sendMessages } from './scriptMessages.js';
+import { countSubscribers } from './scriptMessages.js';
 import { TierFetcher } from './tierFetcher.js';
 
 export interface RunnerQueue extends CallQueue {
@@ -259,11 +259,10 @@ export class RedisCallRunner implements CallRunner {
       else this.#deps.onPartsWritten(queue.session, prepared.id, beginWait(queue));
       return undefined;
     }
-    // Only an attempt with a publisher has messages.
-    const publisher = this.#deps.publisher as Publisher;
-    const messages = this.#attempt?.messages ?? [];
-    if (result === STATUS.OK) sendMessages(publisher, messages, prepared.database);
     if (result === 'count') {
+      // Only an attempt with a publisher has messages.
+      const publisher = this.#deps.publisher as Publisher;
+      const messages = this.#attempt?.messages ?? [];
       prepared.subscribers = new Map();
       return waitFor(queue, prepared, countSubscribers(publisher, messages, prepared.subscribers));
     }

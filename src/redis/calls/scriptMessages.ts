@@ -1,13 +1,13 @@
 /**
- * The messages that a script publishes. They are buffered like its writes, and sent once those are
- * stored. PUBLISH returns a count that only other threads know. So if a message may have
- * subscribers on the node, the attempt is discarded, and repeated once they have been counted.
+ * The messages that a script publishes. They are buffered like its writes, and handed over
+ * between the commit and the release of its locks. PUBLISH returns a count that only other threads
+ * know. So if a message may have subscribers on the node, the attempt is discarded, and repeated
+ * once they have been counted.
  */
 
 import { mapKeyOf } from '../../base/mapKey.js';
 import type { Publisher } from '../../pipeline/callRunner.js';
-import { FrameWriter } from '../../protocol/frameWriter.js';
-import { encodeRequest } from '../../protocol/request.js';
+import { requestFrame } from '../../protocol/request.js';
 import { FLAG_SHARDED, OP_PUBLISH } from '../../protocol/wire.js';
 
 export interface ScriptMessage {
@@ -35,18 +35,7 @@ export async function countSubscribers(
   await Promise.all(counted);
 }
 
-const KEEP_BYTES = 16 * 1024;
-const writer = new FrameWriter(0);
-
-export function sendMessages(
-  publisher: Publisher,
-  messages: readonly ScriptMessage[],
-  database: number,
-): void {
-  for (const { channel: key, payload: value, isSharded } of messages) {
-    const flags = isSharded ? FLAG_SHARDED : 0;
-    encodeRequest(writer, { id: 0, opcode: OP_PUBLISH, flags, key, value });
-    publisher.post(writer.frame(), database);
-    writer.clear(KEEP_BYTES);
-  }
+export function requestOf({ channel: key, payload: value, isSharded }: ScriptMessage): Uint8Array {
+  const flags = isSharded ? FLAG_SHARDED : 0;
+  return requestFrame({ id: 0, opcode: OP_PUBLISH, flags, key, value });
 }

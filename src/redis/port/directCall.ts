@@ -5,7 +5,6 @@
  */
 import { isInMask } from '../../base/databases.js';
 import { slotOfName } from '../../base/slot.js';
-import type { Publisher } from '../../pipeline/callRunner.js';
 import { StatusError } from '../../protocol/errors.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import { CallReader, writeCallHead } from '../../protocol/resp/call.js';
@@ -14,7 +13,6 @@ import { STATUS } from '../../protocol/status.js';
 import { ClientPrincipal } from '../../security/clientPrincipal.js';
 import { Attempt, type Result } from '../calls/attempt.js';
 import { Call } from '../calls/preparedCall.js';
-import { sendMessages } from '../calls/scriptMessages.js';
 import { OUTCOME, W, type Workspace } from '../engine/workspace.js';
 import type { ScriptCopies } from '../scripting/threadScripts.js';
 import type { ConnectionState } from './connectionState.js';
@@ -92,13 +90,11 @@ export class DirectCall extends Call {
   }
 
   #finish(result: Result): Result {
-    const { usedWork, messages, refusals } = this.#attempt;
+    const { usedWork, refusals } = this.#attempt;
     this.#client.access.onCalled(usedWork);
-    if (result !== STATUS.OK || messages.length + refusals.length === 0) return result;
+    if (result !== STATUS.OK || refusals.length === 0) return result;
     const { host, session } = this.#client;
     const { principal } = session;
-    // Only an attempt with a publisher has messages.
-    sendMessages(host.attemptDeps.publisher as Publisher, messages.splice(0), this.database);
     for (const { rule, name } of refusals.splice(0)) {
       if (rule === 'work') host.thread.pipeline.recordOverBudget(principal, name);
       else if (principal instanceof ClientPrincipal) principal.recordRefusal(rule, name);

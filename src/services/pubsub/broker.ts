@@ -7,11 +7,13 @@
  * until every thread has processed it.
  */
 import { InterestTable, type ThreadInterest } from './interestTable.js';
+import type { ScriptPost } from './messageSequencer.js';
 import { mergeResults, type Result, type Results, selectRequests } from './requests.js';
 
-/** A frame of PUBLISH and CHANNELS requests, or their results. */
+/** A frame of PUBLISH and CHANNELS requests, messages for the main thread to send, or results. */
 export type BrokerMessage =
   | { readonly id: number; readonly requests: Uint8Array }
+  | { readonly id: number; readonly posts: readonly ScriptPost[] }
   | { readonly id: number; readonly results: Results };
 
 export interface BrokerLink {
@@ -40,6 +42,7 @@ export class Broker {
   readonly #interest: InterestTable;
   readonly #threads = new Set<Thread>();
   readonly #batches = new Map<number, Batch>();
+  #main: Thread | undefined;
   #nextId = 0;
 
   constructor(lanes = 1) {
@@ -50,11 +53,13 @@ export class Broker {
   readonly connect = (deliver: Thread['deliver'], lane = 0): BrokerLink & { close(): void } => {
     const thread = { interest: this.#interest.of(lane), deliver };
     this.#threads.add(thread);
+    if (lane === 0) this.#main = thread;
     return {
       interest: this.#interest,
       lane,
       send: (message) => {
         if ('requests' in message) this.#scatter(thread, message.id, message.requests);
+        else if ('posts' in message) this.#passToMain(thread, message.id, message.posts);
         else this.#gather(thread, message.id, message.results);
       },
       close: () => {
@@ -78,6 +83,14 @@ export class Broker {
     const waitingFor = new Map(parts.map(({ thread, selection }) => [thread, selection.positions]));
     this.#batches.set(id, { sender, senderId, waitingFor, results: [] });
     for (const { thread, selection } of parts) thread.deliver({ id, requests: selection.requests });
+  }
+
+  #passToMain(sender: Thread, senderId: number, posts: readonly ScriptPost[]): void {
+    // The main thread connects before it starts any other.
+    const main = this.#main as Thread;
+    const id = this.#nextId++;
+    this.#batches.set(id, { sender, senderId, waitingFor: new Map([[main, []]]), results: [] });
+    main.deliver({ id, posts });
   }
 
   #gather(thread: Thread, id: number, results: Results): void {

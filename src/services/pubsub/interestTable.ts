@@ -9,10 +9,13 @@
  *   +---------------+----------------+
  *
  * A subscription sets its bit and then its count, and a reader loads the count before the bit.
+ *
+ * The rows follow the counter of the tickets of `messageSequencer.ts`, which all threads add to.
  */
 import { OP_PUBLISH } from '../../protocol/wire.js';
 import { type ChannelRequest, FILTER_BYTES, mayMatch, setBit } from './channelFilter.js';
 
+const ROWS_AT = 64;
 const FILTER_AT = 4;
 const ROW_BYTES = FILTER_AT + FILTER_BYTES;
 
@@ -51,16 +54,27 @@ export class ThreadInterest {
 
 export class InterestTable {
   readonly buffer: SharedArrayBuffer;
+  readonly lanes: number;
   readonly #rows: readonly ThreadInterest[];
+  readonly #tickets: Int32Array;
 
   constructor(buffer: SharedArrayBuffer) {
     this.buffer = buffer;
-    const length = buffer.byteLength / ROW_BYTES;
-    this.#rows = Array.from({ length }, (_, lane) => new ThreadInterest(buffer, lane * ROW_BYTES));
+    this.lanes = (buffer.byteLength - ROWS_AT) / ROW_BYTES;
+    this.#rows = Array.from(
+      { length: this.lanes },
+      (_, lane) => new ThreadInterest(buffer, ROWS_AT + lane * ROW_BYTES),
+    );
+    this.#tickets = new Int32Array(buffer, 0, 1);
   }
 
   static create(lanes: number): InterestTable {
-    return new InterestTable(new SharedArrayBuffer(lanes * ROW_BYTES));
+    return new InterestTable(new SharedArrayBuffer(ROWS_AT + lanes * ROW_BYTES));
+  }
+
+  /** Returns the first of `count` consecutive tickets. */
+  takeTickets(count: number): number {
+    return Atomics.add(this.#tickets, 0, count);
   }
 
   of(lane: number): ThreadInterest {

@@ -7,6 +7,9 @@
  *                       └─▶ all peers ─▶ their brokers ─▶ threads with subscribers
  *
  * The results come back the same way. Queries about subscriptions take the same paths.
+ *
+ * On a node with several threads, the main thread is the publisher of all scripts' messages, so
+ * that they keep the order of their commits (`messageSequencer.ts`).
  */
 
 import { coalesce, coalesceBurst } from '../../base/coalesce.js';
@@ -40,6 +43,7 @@ import type { ClusterView } from '../../topology/view.js';
 import type { BrokerLink, BrokerMessage, ConnectBroker } from './broker.js';
 import { DeliveryQueue, type DeliveryQueueDeps } from './deliveryQueue.js';
 import type { ThreadInterest } from './interestTable.js';
+import { MessageSequencer, type ScriptPost } from './messageSequencer.js';
 import {
   decodeCount,
   decodeListing,
@@ -77,6 +81,19 @@ interface Part {
   readonly callback: (results: Results) => void;
 }
 
+/** The messages of the scripts of one tick, on their way through the main thread. */
+interface PostBatch {
+  readonly posts: ScriptPost[];
+  /** The later calls of `publish`, which must not overtake them. */
+  readonly followers: (() => void)[];
+  isConfirmed: boolean;
+}
+
+interface ReceivedPost extends ScriptPost {
+  /** Set for the last of its batch. */
+  readonly confirm: (() => void) | undefined;
+}
+
 /** After this time a publisher gets its response without the count of a silent node. */
 const PUBLISH_WAIT_MS = 250;
 const QUERY_WAIT_MS = 2000;
@@ -95,6 +112,10 @@ export class PubSub {
   /** The messages of `post` that the peers have not been sent. */
   readonly #posted = new FrameWriter(0);
   readonly #sendPostedSoon: () => void;
+  /** Oldest first. The last may be `#openPosts`, which has not been sent. */
+  readonly #postBatches: PostBatch[] = [];
+  #openPosts: PostBatch | undefined;
+  readonly #sequencer: MessageSequencer<ReceivedPost>;
   /** The batches that the broker has not answered. */
   readonly #sent = new Map<number, (results: Results) => void>();
   #nextId = 0;
@@ -109,6 +130,7 @@ export class PubSub {
     this.#deliveries = new DeliveryQueue(this.subscriptions, deps);
     this.#flushSoon = coalesce(deps.timers, () => this.#flush());
     this.#sendPostedSoon = coalesceBurst(deps, () => this.#sendPosted());
+    this.#sequencer = new MessageSequencer(deps.timers, (posts) => this.#publishPosts(posts));
     deps.view.onTopology(() => this.#updatePeers());
     this.#updatePeers();
   }
@@ -136,6 +158,15 @@ export class PubSub {
    * is late adds nothing.
    */
   publish(frame: Uint8Array, callback: (counts: number[]) => void, isFromPeer = false): void {
+    const earlier = isFromPeer ? undefined : this.#postBatches.at(-1);
+    if (earlier === undefined) this.#publishNow(frame, callback, isFromPeer);
+    else {
+      const copy = Uint8Array.from(frame);
+      earlier.followers.push(() => this.#publishNow(copy, callback, false));
+    }
+  }
+
+  #publishNow(frame: Uint8Array, callback: (counts: number[]) => void, isFromPeer: boolean): void {
     if (!isFromPeer) this.#sendPosted();
     const counts: number[] = [];
     for (let at = 0; at < frame.length; at += u32At(frame, at + SIZE_AT)) {
@@ -163,10 +194,62 @@ export class PubSub {
   }
 
   /**
-   * Like `publish` without the counts, for a script in a `database`. If that is durable, the reply
-   * waits for the end of a burst of writes, and the messages for the peers do so too.
+   * Like `publish` without the counts, for the PUBLISH requests of a script in a `database`, which
+   * it keeps. They leave the node in the order of these calls on all of its threads.
    */
-  post(frame: Uint8Array, database: number): void {
+  post(requests: readonly Uint8Array[], database: number): void {
+    const { interest } = this.#broker;
+    if (interest.lanes === 1) {
+      for (const request of requests) this.#postDirectly(request, database);
+      return;
+    }
+    const wanted = requests.filter((it) => this.mayHaveSubscribers(it, firstRequest(it), false));
+    if (wanted.length === 0) return;
+    const { posts } = this.#openPosts ?? this.#openPostBatch();
+    const first = interest.takeTickets(wanted.length);
+    for (const [n, request] of wanted.entries()) posts.push({ ticket: (first + n) | 0, request });
+  }
+
+  #openPostBatch(): PostBatch {
+    const batch: PostBatch = { posts: [], followers: [], isConfirmed: false };
+    this.#openPosts = batch;
+    this.#postBatches.push(batch);
+    this.#deps.timers.soon(() => {
+      this.#openPosts = undefined;
+      const id = this.#expectResults(() => this.#confirmPosts(batch));
+      this.#broker.send({ id, posts: batch.posts });
+    });
+    return batch;
+  }
+
+  #confirmPosts(batch: PostBatch): void {
+    batch.isConfirmed = true;
+    while (this.#postBatches[0]?.isConfirmed)
+      for (const follow of this.#postBatches.shift()?.followers ?? []) follow();
+  }
+
+  /** On the main thread. */
+  #publishPosts(posts: readonly ReceivedPost[]): void {
+    const writer = new FrameWriter(0);
+    let start = 0;
+    for (const [n, { request }] of posts.entries()) {
+      writer.data(request);
+      if (writer.at + (posts[n + 1]?.request.length ?? Infinity) <= KEEP_BYTES) continue;
+      const sent = posts.slice(start, n + 1);
+      const confirmAll = (): void => {
+        for (const { confirm } of sent) confirm?.();
+      };
+      this.#publishNow(writer.frame(), confirmAll, false);
+      writer.clear();
+      start = n + 1;
+    }
+  }
+
+  /**
+   * If the database is durable, the reply waits for the end of a burst of writes, and the messages
+   * for the peers do so too.
+   */
+  #postDirectly(frame: Uint8Array, database: number): void {
     this.#publishOnNode(frame, [], ignore);
     if (this.#peers.length === 0) return;
     if (this.#posted.at + frame.length > KEEP_BYTES) this.#sendPosted();
@@ -303,9 +386,13 @@ export class PubSub {
   }
 
   #send(requests: Uint8Array, callback: (results: Results) => void): void {
-    const id = this.#nextId++;
-    this.#sent.set(id, callback);
-    this.#broker.send({ id, requests });
+    this.#broker.send({ id: this.#expectResults(callback), requests });
+  }
+
+  /** Returns the id for a message to the broker. */
+  #expectResults(callback: (results: Results) => void): number {
+    this.#sent.set(this.#nextId, callback);
+    return this.#nextId++;
   }
 
   #receive(message: BrokerMessage): void {
@@ -317,7 +404,11 @@ export class PubSub {
       return;
     }
     const respond = (results: Results): void => this.#broker.send({ id, results });
-    if (isListing(message.requests))
+    if ('posts' in message) {
+      const last = message.posts.at(-1);
+      const confirmOf = (post: ScriptPost) => (post === last ? () => respond([]) : undefined);
+      this.#sequencer.add(message.posts.map((post) => ({ ...post, confirm: confirmOf(post) })));
+    } else if (isListing(message.requests))
       this.#list(message.requests).then((names) => respond([names]), this.#deps.onFailure);
     else this.#deliveries.add(message.requests, respond);
   }
