@@ -43,6 +43,7 @@ const BENCHES: Readonly<Record<string, Bench>> = {
   portable: { run: benchPortable },
   values: { run: benchValues },
   resp: { run: benchResp },
+  threads: { run: async (s) => (await import('./server/threads.js')).benchThreads(s) },
   forwarding: { run: async (s) => (await import('./cluster/forwarding.js')).benchForwarding(s) },
   'redis-cluster': {
     run: async (s) => (await import('./cluster/redisCluster.js')).benchRedisCluster(s),

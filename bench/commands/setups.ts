@@ -25,6 +25,8 @@ export interface Setup {
   /** For Orlop. */
   readonly flags?: readonly string[];
   readonly hasLog?: boolean;
+  /** The I/O threads of a single node; 1 by default. */
+  readonly threads?: number;
   /** Three nodes with three copies of each key. All load goes to the plain Redis port of one. */
   readonly isCluster?: boolean;
 }
@@ -59,7 +61,7 @@ function temporaryLog(defer: Defer): DataOptions {
 }
 
 async function start(binary: Binary, setup: Setup, defer: Defer): Promise<Deployment> {
-  const { flags = [], hasLog, isCluster = false } = setup;
+  const { flags = [], hasLog, threads = 1, isCluster = false } = setup;
   if (isCluster) {
     const port = await freePort();
     const servers = await startServers(3, (n) => ({
@@ -70,7 +72,7 @@ async function start(binary: Binary, setup: Setup, defer: Defer): Promise<Deploy
     return { binary, port, isCluster, pids: servers.map(({ pid }) => pid) };
   }
   const data = hasLog ? temporaryLog(defer) : undefined;
-  const options = { threads: 1, memoryMb: MEMORY_MB, flags, data };
+  const options = { threads, memoryMb: MEMORY_MB, flags, data };
   const { server, port } = await startRespServer(binary, options);
   defer(() => server.stop('SIGKILL'));
   return { binary, port, isCluster, pids: [server.pid] };
