@@ -45,6 +45,9 @@ const BENCHES: Readonly<Record<string, Bench>> = {
   resp: { run: benchResp },
   threads: { run: async (s) => (await import('./server/threads.js')).benchThreads(s) },
   forwarding: { run: async (s) => (await import('./cluster/forwarding.js')).benchForwarding(s) },
+  'plain-client': {
+    run: async (s) => (await import('./cluster/plainClient.js')).benchPlainClient(s),
+  },
   'redis-cluster': {
     run: async (s) => (await import('./cluster/redisCluster.js')).benchRedisCluster(s),
   },
@@ -119,7 +122,7 @@ function commandLine(): Command {
     .option('--seconds <number>', 'measured time per round and scenario', positiveNumber, 3)
     .option(
       '--only <regex>',
-      'forwarding, redis-cluster, jobs, collections, charges, import: run only such workloads',
+      'run only the workloads with such names, in the benchmarks that have several',
       (text) => new RegExp(text),
     )
     .option(
@@ -145,6 +148,7 @@ Examples:
   npm run bench -- resp                 the Redis port, against Redis
   npm run bench -- commands             every Redis data command, against Redis
   npm run bench -- forwarding           one address of three nodes, against twemproxy
+  npm run bench -- plain-client         the same, against a Redis primary with two replicas
   npm run bench -- tls --rounds 5       the CPU cost of TLS, against its cost in Redis
   npm run bench -- load --json >rows.json`,
     );

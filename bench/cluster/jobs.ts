@@ -2,18 +2,15 @@
  * The CPU time of all servers for a job of Bull: three Orlop nodes with data directories and a
  * durable database, against a Redis primary with two replicas. Both sync their logs once a second.
  */
-import { mkdtempSync, rmSync } from 'node:fs';
 import { createRequire } from 'node:module';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { packageFile } from '../../src/base/packageRoot.js';
-import { openClient } from '../commands/libraries.js';
 import { closedLoop, type Defer, type Load, withCleanup } from '../commands/load.js';
+import { startReplicatedRedis, temporaryLog } from '../commands/setups.js';
 import { type Binary, baselineAt, findPeers, ORLOP } from '../lib/binaries.js';
 import { CpuComparison, type Side } from '../lib/cpuComparison.js';
 import type { Row } from '../lib/report.js';
-import { type DataOptions, freePort, Server } from '../lib/servers.js';
+import { freePort } from '../lib/servers.js';
 import { isSelected, type Settings } from '../lib/settings.js';
 import { startServers } from './localCluster.js';
 
@@ -25,7 +22,6 @@ const PAYLOAD = 'x'.repeat(100);
 const WARM_UP_MS = 10_000;
 /** Replication that continues after the last reply is part of the cost. */
 const DRAIN_MS = 50;
-const SYNC_TIMEOUT_MS = 30_000;
 
 interface JobData {
   readonly caller: number;
@@ -56,18 +52,12 @@ function loadBull(): Bull {
   }
 }
 
-function newData(defer: Defer): DataOptions {
-  const directory = mkdtempSync(join(tmpdir(), 'orlop-bench-'));
-  defer(() => rmSync(directory, { recursive: true, force: true }));
-  return { directory, fsync: 'everysec' };
-}
-
 async function startOrlop({ id, name, path }: Binary, defer: Defer): Promise<Deployment> {
   const ports = await Promise.all(Array.from({ length: NODES }, freePort));
   const flags = ['--unsharded-databases', `${DATABASE}`, '--quota', `${DATABASE}=64mb:noeviction`];
   const servers = await startServers(NODES, (n) => ({
     path,
-    data: newData(defer),
+    data: temporaryLog(defer),
     flags: [...flags, '--resp-port', `${ports[n]}`],
   }));
   defer(() => Promise.all(servers.map((server) => server.stop('SIGKILL'))));
@@ -79,25 +69,9 @@ async function startOrlop({ id, name, path }: Binary, defer: Defer): Promise<Dep
   return { id, name, ports: { master, replica }, pids: servers.map(({ pid }) => pid) };
 }
 
-async function startRedis({ id, name, path }: Binary, defer: Defer): Promise<Deployment> {
-  const start = async (...redisFlags: string[]): Promise<Server> => {
-    const server = await Server.start('redis', {
-      path,
-      threads: 1,
-      data: newData(defer),
-      redisFlags,
-    });
-    defer(() => server.stop('SIGKILL'));
-    return server;
-  };
-  const { port, pid } = await start('--repl-diskless-sync-delay', '0');
-  const pids = [pid];
-  while (pids.length < NODES) pids.push((await start('--replicaof', '127.0.0.1', `${port}`)).pid);
-  const client = await openClient({ port, isCluster: false }, defer);
-  await client.set('probe', '1');
-  if ((await client.wait(NODES - 1, SYNC_TIMEOUT_MS)) < NODES - 1)
-    throw new Error('the replicas of Redis have not connected');
-  return { id, name, ports: { master: port, replica: port }, pids };
+async function startRedis(redis: Binary, defer: Defer): Promise<Deployment> {
+  const { port, pids } = await startReplicatedRedis(redis, true, defer);
+  return { ...redis, ports: { master: port, replica: port }, pids };
 }
 
 /** Each caller adds its next job when the worker has completed its last. */

@@ -12,7 +12,8 @@ export type Cycle = readonly Words[];
 export const VALUE = 'x'.repeat(100);
 /** Enough for a tree of several levels. */
 const LARGE_ELEMENTS = 10_000;
-export const TEN_STRINGS = range(0, 10, (n) => [`key${n}`]);
+export const HUNDRED_STRINGS = range(0, 100, (n) => [`key${n}`]);
+export const TEN_STRINGS = HUNDRED_STRINGS.slice(0, 10);
 
 function range(from: number, count: number, wordsOf: (n: number) => Words): string[] {
   return Array.from({ length: count }, (_, n) => wordsOf(from + n)).flat();
@@ -37,7 +38,7 @@ const FIXTURES = new Map<string, Words | undefined>([
   ['visitors2', ['PFADD', ...range(5, 10, member)]],
   ['other', undefined],
   ['json', ['SET', JSON.stringify({ id: 7, name: 'Ada', roles: ['read', 'write'], visits: 0 })]],
-  ...TEN_STRINGS.map((name): [string, Words] => [name, ['SET', VALUE]]),
+  ...HUNDRED_STRINGS.map((name): [string, Words] => [name, ['SET', VALUE]]),
   ['mediumSet', ['SADD', ...range(0, 100, member)]],
   ['largeList', ['RPUSH', ...range(0, LARGE_ELEMENTS, () => [VALUE])]],
   ['largeZset', ['ZADD', ...range(0, LARGE_ELEMENTS, scoredMember)]],

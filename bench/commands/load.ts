@@ -50,7 +50,7 @@ export async function withCleanup<T>(use: (defer: Defer) => Promise<T>): Promise
 const idOf = ({ isCluster }: Target, n: number): string => (isCluster ? `{${n}}` : `${n}`);
 
 /** Runs the commands of each of `keys` ids. One connection would be slow at level `quorum`. */
-async function forEachId(target: Target, keys: number, commandsOf: (id: string) => Words[]) {
+export async function forEachId(target: Target, keys: number, commandsOf: (id: string) => Words[]) {
   let next = 0;
   const work = async (): Promise<void> => {
     const connection = await Connection.open(target.port);

@@ -6,8 +6,9 @@ import { startServers } from '../cluster/localCluster.js';
 import type { Binary } from '../lib/binaries.js';
 import { MIN_WARM_UP_MS } from '../lib/cpuComparison.js';
 import { startRespServer } from '../lib/respServer.js';
-import { type DataOptions, freePort } from '../lib/servers.js';
+import { type DataOptions, freePort, Server } from '../lib/servers.js';
 import { parseExample } from './examples.js';
+import { openClient } from './libraries.js';
 import { cycleWorkload, type Defer, type Target, withCleanup } from './load.js';
 import { largeValues } from './workloads.js';
 
@@ -17,6 +18,8 @@ const MEMORY_MB = 256;
 const FILL_KIB = 60;
 const FILL_WRITES = (1.25 * MEMORY_MB * 1024) / FILL_KIB;
 
+const NODES = 3;
+const SYNC_TIMEOUT_MS = 30_000;
 const CLUSTER_KEY = ['--cluster-key', Buffer.alloc(32, 'bench').toString('base64')];
 
 export interface Setup {
@@ -27,7 +30,10 @@ export interface Setup {
   readonly hasLog?: boolean;
   /** The I/O threads of a single node; 1 by default. */
   readonly threads?: number;
-  /** Three nodes with three copies of each key. All load goes to the plain Redis port of one. */
+  /**
+   * Three nodes with three copies of each key, with all load on the plain Redis port of one; or a
+   * Redis primary with two replicas.
+   */
   readonly isCluster?: boolean;
 }
 
@@ -54,18 +60,42 @@ export interface Deployment extends Target {
   readonly pids: readonly number[];
 }
 
-function temporaryLog(defer: Defer): DataOptions {
+export function temporaryLog(defer: Defer): DataOptions {
   const directory = mkdtempSync(join(tmpdir(), 'orlop-bench-'));
   defer(() => rmSync(directory, { recursive: true, force: true }));
   return { directory, fsync: 'everysec' };
 }
 
+/** Resolves to the primary's port, and the process ids of all three. */
+export async function startReplicatedRedis({ path }: Binary, hasLog: boolean, defer: Defer) {
+  const start = async (...redisFlags: string[]): Promise<Server> => {
+    // A replica saves the primary's snapshot even without a log.
+    const data = { ...temporaryLog(defer), kind: hasLog ? 'log' : 'snapshot' } as const;
+    const server = await Server.start('redis', { path, threads: 1, data, redisFlags });
+    defer(() => server.stop('SIGKILL'));
+    return server;
+  };
+  const { port, pid } = await start('--repl-diskless-sync-delay', '0');
+  const pids = [pid];
+  while (pids.length < NODES) pids.push((await start('--replicaof', '127.0.0.1', `${port}`)).pid);
+  await withCleanup(async (deferClose) => {
+    const client = await openClient({ port, isCluster: false }, deferClose);
+    await client.set('probe', '1');
+    if ((await client.wait(NODES - 1, SYNC_TIMEOUT_MS)) < NODES - 1)
+      throw new Error('the replicas of Redis have not connected');
+  });
+  return { port, pids };
+}
+
 async function start(binary: Binary, setup: Setup, defer: Defer): Promise<Deployment> {
-  const { flags = [], hasLog, threads = 1, isCluster = false } = setup;
+  const { flags = [], hasLog = false, threads = 1, isCluster = false } = setup;
+  if (isCluster && binary.system === 'redis')
+    return { binary, isCluster, ...(await startReplicatedRedis(binary, hasLog, defer)) };
   if (isCluster) {
     const port = await freePort();
-    const servers = await startServers(3, (n) => ({
+    const servers = await startServers(NODES, (n) => ({
       path: binary.path,
+      data: hasLog ? temporaryLog(defer) : undefined,
       flags: n === 0 ? [...flags, '--resp-port', `${port}`] : flags,
     }));
     defer(() => Promise.all(servers.map((server) => server.stop('SIGKILL'))));

@@ -25,7 +25,7 @@ export interface NamedWorkload {
 
 const KIB = 1024;
 const WORKERS_PER_LIST = 4;
-const COMMON_COMMANDS = ['get', 'set', 'incr', 'mget', 'mset', 'hset', 'hgetall', 'zadd'];
+export const COMMON_COMMANDS = ['get', 'set', 'incr', 'mget', 'mset', 'hset', 'hgetall', 'zadd'];
 const COMMANDS_AT_OTHER_DEPTHS = ['get', 'set', 'hset', 'hgetall'];
 const COMMON_OTHERS = ['GET, depth 1', 'SET, depth 1', 'EVALSHA of a rate limiter', 'MULTI, EXEC'];
 
@@ -40,20 +40,29 @@ return user.visits`;
 const TWO_KEYS = `redis.call('HINCRBY', KEYS[1], 'n', -ARGV[1])
 return redis.call('INCRBY', KEYS[2], ARGV[1])`;
 
-function example(text: string, shape?: Partial<Shape>): Workload {
+/** The source of each script, and the arguments that follow it. */
+export const SCRIPTS = {
+  'EVALSHA of one GET': [ONE_GET, '1 string'],
+  'EVALSHA of a rate limiter': [RATE_LIMITER, '1 other 60000'],
+  'EVALSHA with cjson': [JSON_UPDATE, '1 json'],
+  'EVALSHA on two keys': [TWO_KEYS, '2 hash number 5'],
+} as const;
+
+export function example(text: string, shape?: Partial<Shape>): Workload {
   return cycleWorkload(parseExample(text), shape);
 }
 
 /** DELIFEQ is Valkey's, so Redis gets its own command for the same task. */
-function rowExample(text: string): Workload {
+export function rowExample(text: string, shape?: Partial<Shape>): Workload {
   const forRedis = text.replace(/DELIFEQ (\w+)/, 'DELEX $1 IFEQ');
-  return (target, defer) => example(target.binary?.id === 'redis' ? forRedis : text)(target, defer);
+  return (target, defer) =>
+    example(target.binary?.id === 'redis' ? forRedis : text, shape)(target, defer);
 }
 
-function script(source: string, args: string): Workload {
+export function script(source: string, args: string, shape?: Partial<Shape>): Workload {
   return async (target, defer) => {
     const sha = await (await openClient(target, defer)).scriptLoad(source);
-    return example(`EVALSHA ${sha} ${args}`)(target, defer);
+    return example(`EVALSHA ${sha} ${args}`, shape)(target, defer);
   };
 }
 
@@ -129,7 +138,7 @@ async function scanAll(client: Client): Promise<number> {
   return found;
 }
 
-const titleOf = (name: string): string => name.toUpperCase().replace('|', ' ');
+export const titleOf = (name: string): string => name.toUpperCase().replace('|', ' ');
 
 function otherWorkloads(scannedKeys: number): Record<string, Workload> {
   const atOtherDepths = [1, 64].flatMap((depth) =>
@@ -162,10 +171,9 @@ function otherWorkloads(scannedKeys: number): Record<string, Workload> {
       'PFADD largeVisitors member; PFCOUNT largeVisitors',
       onePerConnection,
     ),
-    'EVALSHA of one GET': script(ONE_GET, '1 string'),
-    'EVALSHA of a rate limiter': script(RATE_LIMITER, '1 other 60000'),
-    'EVALSHA with cjson': script(JSON_UPDATE, '1 json'),
-    'EVALSHA on two keys': script(TWO_KEYS, '2 hash number 5'),
+    ...Object.fromEntries(
+      Object.entries(SCRIPTS).map(([name, [source, args]]) => [name, script(source, args)]),
+    ),
     'MULTI, EXEC': example('MULTI; INCR number; EXPIRE number 3600; EXEC'),
     PING: example('PING'),
     'PUBLISH without subscribers': example('PUBLISH channel value'),

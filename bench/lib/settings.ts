@@ -23,7 +23,7 @@ export interface Settings extends PeerFlags {
   readonly rounds: number;
   /** Measured time per round and scenario. */
   readonly measuredMs: number;
-  /** Selects the workloads of `forwarding`, `redis-cluster`, `jobs`, `collections` and `import`. */
+  /** Selects workloads by name, in the benchmarks that have several. */
   readonly only?: RegExp;
   /** Prints human-readable output. */
   readonly print: (text: string) => void;

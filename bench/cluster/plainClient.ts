@@ -1,0 +1,193 @@
+/**
+ * What a Redis client that knows one address costs. It sends to the plain port of one Orlop node of
+ * three, which have three copies of each key, or to a Redis primary with two replicas. The CPU time
+ * of all those processes is compared.
+ */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { seededRandom } from '../../src/base/random.js';
+import { KEYSPACE_COMMANDS } from '../../src/redis/engine/commandTable.js';
+import { Connection, encodeCommands } from '../commands/connection.js';
+import {
+  createFixtures,
+  fixturesOf,
+  HUNDRED_STRINGS,
+  parseExample,
+  TEN_STRINGS,
+  VALUE,
+} from '../commands/examples.js';
+import {
+  DEFAULT_SHAPE,
+  type Defer,
+  forEachId,
+  loadFixtures,
+  type Shape,
+  type Target,
+  type Workload,
+  withCleanup,
+} from '../commands/load.js';
+import { type Deployment, deploy, SETUPS, type Setup } from '../commands/setups.js';
+import {
+  COMMON_COMMANDS,
+  example,
+  rowExample,
+  SCRIPTS,
+  script,
+  titleOf,
+} from '../commands/workloads.js';
+import { type Binary, baselineAt, findPeers, ORLOP } from '../lib/binaries.js';
+import { type Compared, CpuComparison, type Side } from '../lib/cpuComparison.js';
+import type { Row } from '../lib/report.js';
+import { isSelected, type Settings } from '../lib/settings.js';
+
+const KEYS = 100_000;
+const REQUESTS_PER_SECOND = 2000;
+const SET_SHARE = 0.1;
+/** Replication that continues after the last reply is part of the cost. */
+const DRAIN_MS = 50;
+/** At 2,000 requests a second, V8 needs this long to optimize. */
+const PACED_WARM_UP_MS = 10_000;
+/** The data commands that are not common are many, and get this share of the time. */
+const OTHERS_SHARE = 0.1;
+const SEED = 1;
+/** Their keys may be in different slots. */
+const SPLIT_COMMANDS = ['mget', 'mset'];
+
+interface Case {
+  readonly name: string;
+  /** Creates its data and connections. */
+  open(target: Target, defer: Defer): Promise<Pick<Side, 'prepare' | 'run'>>;
+  readonly timeShare?: number;
+  readonly warmUpMs?: number;
+  /** The names of the means that it counts in. */
+  readonly means?: readonly string[];
+}
+
+const COMMON = 'common commands, geometric mean';
+const ALL = `all ${KEYSPACE_COMMANDS.length} data commands, geometric mean`;
+
+/** `KEYS` keys in all. Those of one pass get a hash tag only if they need one slot. */
+function spread(text: string, isSplit: boolean, create: (shape: Partial<Shape>) => Workload) {
+  const fixtures = Math.max(1, fixturesOf(parseExample(text)).length);
+  const keys = Math.ceil(KEYS / fixtures);
+  const workload = create({ keys, passes: keys });
+  return async (target: Target, defer: Defer) => ({
+    run: await workload({ ...target, isCluster: fixtures > 1 && !isSplit }, defer),
+  });
+}
+
+function dataCommands(): Case[] {
+  return KEYSPACE_COMMANDS.map(({ name, example: text }) => {
+    const isCommon = COMMON_COMMANDS.includes(name);
+    return {
+      name: `${isCommon ? 'common' : 'other'}: ${titleOf(name)}`,
+      open: spread(text, SPLIT_COMMANDS.includes(name), (shape) => rowExample(text, shape)),
+      timeShare: isCommon ? 1 : OTHERS_SHARE,
+      means: isCommon ? [COMMON, ALL] : [ALL],
+    };
+  });
+}
+
+/** A round deletes all keys once, however long that takes, so that every DEL finds its keys. */
+const deleting: Case['open'] = async (deployment, defer) => {
+  const target = { ...deployment, isCluster: false };
+  const { connections, depth } = DEFAULT_SHAPE;
+  const writes = Math.ceil(KEYS / TEN_STRINGS.length / connections / depth);
+  let ids = 0;
+  const del = (id: number): string[] => ['DEL', ...TEN_STRINGS.map((name) => `${name}:${id}`)];
+  const batch = (): Buffer => encodeCommands(Array.from({ length: depth }, () => del(ids++)));
+  const callers: (() => Promise<void>)[] = [];
+  while (callers.length < connections) {
+    const connection = await Connection.open(target.port);
+    defer(() => connection.close());
+    const batches = Array.from({ length: writes }, batch);
+    callers.push(async () => {
+      for (const requests of batches) await connection.send(requests, depth);
+    });
+  }
+  return {
+    prepare: async () => {
+      await forEachId(target, ids, (id) => createFixtures(TEN_STRINGS, id));
+      await sleep(DRAIN_MS);
+    },
+    run: () => Promise.all(callers.map((call) => call())).then(() => ids),
+  };
+};
+
+/** One request at a time, at even intervals. */
+const paced: Case['open'] = async (target, defer) => {
+  await loadFixtures({ ...target, isCluster: false }, defer, ['string'], { keys: KEYS });
+  const connection = await Connection.open(target.port);
+  defer(() => connection.close());
+  const random = seededRandom(SEED);
+  // Timers cannot wait for less than a millisecond.
+  const neverNotified = new Int32Array(new SharedArrayBuffer(4));
+  const run = async (ms: number): Promise<number> => {
+    const startMs = performance.now();
+    const requests = Math.ceil((ms * REQUESTS_PER_SECOND) / 1000);
+    for (let n = 0; n < requests; n++) {
+      const key = `string:${random.below(KEYS)}`;
+      const command = random.fraction() < SET_SHARE ? ['SET', key, VALUE] : ['GET', key];
+      Atomics.wait(neverNotified, 0, 0, startMs + (n * ms) / requests - performance.now());
+      await connection.send(encodeCommands([command]), 1);
+    }
+    return requests;
+  };
+  return { run };
+};
+
+function plan(): [Setup, Case[]][] {
+  const mget = `MGET ${HUNDRED_STRINGS.join(' ')}`;
+  const scripts = Object.entries(SCRIPTS).map(([name, [source, args]]) => ({
+    name,
+    open: spread(args, false, (shape) => script(source, args, shape)),
+  }));
+  const cases = [
+    { name: 'MGET of 100 keys', open: spread(mget, true, (shape) => example(mget, shape)) },
+    { name: 'DEL of 10 keys', open: deleting },
+    ...scripts,
+    ...dataCommands(),
+  ];
+  const name = `${REQUESTS_PER_SECOND} single requests a second, with data logs`;
+  return [
+    [SETUPS.forwarding, cases],
+    [{ ...SETUPS.forwarding, hasLog: true }, [{ name, open: paced, warmUpMs: PACED_WARM_UP_MS }]],
+  ];
+}
+
+async function sideOf({ open }: Case, deployment: Deployment, defer: Defer): Promise<Side> {
+  const load = await open(deployment, defer);
+  const run = async (ms: number): Promise<number> => sleep(DRAIN_MS, await load.run(ms));
+  return { ...deployment.binary, pids: deployment.pids, ...load, run };
+}
+
+export async function benchPlainClient(settings: Settings): Promise<Row[]> {
+  const [redis] = await findPeers(settings, settings.print, ['redis']);
+  if (redis === undefined) return [];
+  const binaries: Binary[] = [ORLOP, ...settings.baseline.map(baselineAt), redis];
+  const comparison = new CpuComparison('plain-client', settings);
+  const results = new Map<Case, Compared>();
+  const setups = plan();
+  for (const [setup, cases] of setups) {
+    const selected = cases.filter(({ name }) => isSelected(settings, name));
+    if (selected.length === 0) continue;
+    await withCleanup(async (deferStop) => {
+      const deployments: Deployment[] = [];
+      for (const binary of binaries) deployments.push(await deploy(binary, setup, deferStop));
+      for (const it of selected) {
+        const ms = settings.measuredMs * (it.timeShare ?? 1);
+        await withCleanup(async (defer) => {
+          const sides: Side[] = [];
+          for (const deployment of deployments) sides.push(await sideOf(it, deployment, defer));
+          results.set(it, await comparison.add(it.name, sides, it.warmUpMs ?? 2 * ms, ms));
+        });
+      }
+    });
+  }
+  const all = setups.flatMap(([, cases]) => cases);
+  for (const mean of new Set(all.flatMap(({ means = [] }) => means))) {
+    const parts = all.filter(({ means }) => means?.includes(mean)).map((it) => results.get(it));
+    if (parts.every((part) => part !== undefined)) comparison.addMean(mean, binaries, parts);
+  }
+  settings.print(comparison.toString());
+  return comparison.rows;
+}
