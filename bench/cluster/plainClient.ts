@@ -63,6 +63,7 @@ interface Case {
 }
 
 const COMMON = 'common commands, geometric mean';
+const LOCAL_READS = 'common commands with local reads, geometric mean';
 const ALL = `all ${KEYSPACE_COMMANDS.length} data commands, geometric mean`;
 
 /** `KEYS` keys in all. Those of one pass get a hash tag only if they need one slot. */
@@ -147,9 +148,13 @@ function plan(): [Setup, Case[]][] {
     ...scripts,
     ...dataCommands(),
   ];
+  const withLocalReads = dataCommands()
+    .filter(({ means }) => means?.includes(COMMON))
+    .map((it) => ({ ...it, name: it.name.replace('common', 'local reads'), means: [LOCAL_READS] }));
   const name = `${REQUESTS_PER_SECOND} single requests a second, with data logs`;
   return [
     [SETUPS.forwarding, cases],
+    [{ ...SETUPS.forwarding, flags: ['--resp-reads', 'local'] }, withLocalReads],
     [{ ...SETUPS.forwarding, hasLog: true }, [{ name, open: paced, warmUpMs: PACED_WARM_UP_MS }]],
   ];
 }

@@ -17,17 +17,18 @@ import { isSelected, type Settings } from '../lib/settings.js';
 import { startServers } from './localCluster.js';
 
 const MASTERS = 3;
-/** `redis-benchmark` draws a hash tag for each batch, which gives one key in each slot. */
 const LOAD = ['--cluster', '-c', '30', '-d', '100', '-q'];
+/** `redis-benchmark` draws a hash tag for each batch, so eight names give 131,072 keys. */
+const KEYS = '-r 8';
 /**
  * `redis-benchmark` takes a count and not a time, so a round has `perMs` requests for each of its
  * milliseconds. The first warm-up also writes all of Orlop's memory once.
  */
 const WORKLOADS = [
-  { name: 'SET, depth 16', flags: '-t set -P 16', perMs: 200, warmUpMs: 15_000 },
-  { name: 'GET, depth 16', flags: '-t get -P 16', perMs: 300, warmUpMs: 5000 },
-  { name: 'SET, depth 1', flags: '-t set', perMs: 25, warmUpMs: 5000 },
-  { name: 'GET, depth 1', flags: '-t get', perMs: 25, warmUpMs: 5000 },
+  { name: 'SET, depth 16', flags: `-t set -P 16 ${KEYS}`, perMs: 200, warmUpMs: 15_000 },
+  { name: 'GET, depth 16', flags: `-t get -P 16 ${KEYS}`, perMs: 300, warmUpMs: 5000 },
+  { name: 'SET, depth 1', flags: `-t set ${KEYS}`, perMs: 25, warmUpMs: 5000 },
+  { name: 'GET, depth 1', flags: `-t get ${KEYS}`, perMs: 25, warmUpMs: 5000 },
   { name: 'SET of new keys, depth 16', flags: '-t set -P 16 -r 1000000', perMs: 100 },
 ];
 /** Replication that continues after the last reply is part of the cost. */
