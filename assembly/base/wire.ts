@@ -49,6 +49,8 @@ export const FLAG_EXPIRY: u32 = 1 << 6;
 /** Internal to a node: the location of a value in the data log. */
 export const FLAG_LOCATION: u32 = 1 << 7;
 export const FLAG_IF_ABSENT: u32 = 1 << 8;
+/** The same bit in a peer's CALL: it is the part of a split command. */
+export const FLAG_SLOTS: u32 = FLAG_IF_ABSENT;
 export const FLAG_IF_PRESENT: u32 = 1 << 9;
 export const FLAG_KEEP_TTL: u32 = 1 << 10;
 /** The same bit in a GET. */

@@ -7,8 +7,8 @@ import { sameBytes } from "../base/bytes";
 import { databaseOf, prefixLength } from "../base/database";
 import { inboxAt_, outboxAt_ } from "../base/layout";
 import {
-  FIELD_BYTES, OP_CALL, OP_READ_CALL, RESPONSE_CURSOR, RESPONSE_HEADER_BYTES, RESPONSE_READ_ONLY,
-  STATUS_OK,
+  FIELD_BYTES, FLAG_SLOTS, OP_CALL, OP_READ_CALL, RESPONSE_CURSOR, RESPONSE_HEADER_BYTES,
+  RESPONSE_READ_ONLY, STATUS_OK,
 } from "../base/wire";
 import { spent } from "../base/workBudget";
 import { LEVEL_MAX } from "../commands/dispatch";
@@ -35,8 +35,8 @@ import {
 import { IS_INTERNAL, IS_SCRIPT, WRITES, hasSeveralKeys, rowFlags } from "../redis/table";
 import { pause, resume } from "../redis/transaction";
 import {
-  MODE_BLOCKS, MODE_CLUSTER, MODE_RANGES, MODE_RESP3, SEVERAL_SLOTS, W_ARENA, W_ARENAS, W_ARGUMENTS,
-  W_AT, W_KEY_ARENA, W_REPLY_BYTES, W_REQUEST_ID, W_STATUS, W_WORK,
+  MODE_BLOCKS, MODE_CLUSTER, MODE_PARTS, MODE_RANGES, MODE_RESP3, SEVERAL_SLOTS, W_ARENA, W_ARENAS,
+  W_ARGUMENTS, W_AT, W_KEY_ARENA, W_REPLY_BYTES, W_REQUEST_ID, W_STATUS, W_WORK,
 } from "../redis/workspace";
 import { BATCH_SIZE, STRIDE_ITEM, hashBatch, prefetchBatch, slotAt } from "./batch";
 import { SLOT_KEY, SLOT_KEY_LENGTH, SLOT_STRIDE } from "./slot";
@@ -77,7 +77,7 @@ export function runCalls(
     const options = (load<u8>(head) & 1 ? MODE_RESP3 : 0)
       | (load<u8>(head) & MAY_BLOCK ? MODE_BLOCKS : 0);
     setMode(mode | databaseOf(keyAt, keyLength) | options);
-    let outcome = admitForCalls(head + HEAD_BYTES, valueAt + valueLength);
+    let outcome = admitForCalls(head + HEAD_BYTES, head + HEAD_BYTES + load<u32>(head, 5));
     if (outcome == OUTCOME_DONE) outcome = runCommand(work);
     if (outcome == OUTCOME_DONE) outcome = respond(STATUS_OK);
     if (outcome != OUTCOME_MORE) return outcome;
@@ -105,7 +105,8 @@ function prefetch(end: u32): u32 {
 /** Skips the limits and the origin. Returns 0 unless it is a plain request with one command. */
 function findHead(limitsBytes: u32): u32 {
   if (opcode() != OP_CALL && opcode() != OP_READ_CALL) return 0;
-  if ((flags | namespace_() | kindAt(requestAt)) != 0 || level() > LEVEL_MAX) return 0;
+  const otherFlags = hasMode(MODE_PARTS) ? flags & ~FLAG_SLOTS : flags;
+  if ((otherFlags | namespace_() | kindAt(requestAt)) != 0 || level() > LEVEL_MAX) return 0;
   if (keyLength == 0 || valueLength <= limitsBytes + HEAD_BYTES) return 0;
   let skipped = limitsBytes;
   if (limitsBytes != 0) {
@@ -116,7 +117,8 @@ function findHead(limitsBytes: u32): u32 {
   }
   const head = valueAt + skipped;
   if ((u32(load<u8>(head)) & ~MAY_BLOCK) - 2 > 1 || load<u32>(head, 1) != 0) return 0;
-  return load<u32>(head, 5) == valueLength - skipped - HEAD_BYTES ? head : 0;
+  const slotsBytes = flags == 0 ? 0 : 2 + 2 * u32(load<u16>(valueAt + valueLength - 2));
+  return u64(load<u32>(head, 5)) + slotsBytes == valueLength - skipped - HEAD_BYTES ? head : 0;
 }
 
 /** Parses the command. Returns DONE if it may run here; see the table in `runner.ts`. */
@@ -128,7 +130,8 @@ function admitForCalls(at: u32, end: u32): u32 {
   if ((rowFlags & excluded) != 0 || routingKey == 0) return OUTCOME_NOT_NOW;
   // Replicas must confirm each written key, and only an attempt lists others than the request's.
   if (level() > 1 && (rowFlags & WRITES) != 0 && hasSeveralKeys()) return OUTCOME_NOT_NOW;
-  if (hasMode(MODE_CLUSTER) && !hasOwnersOfRequest()) return OUTCOME_NOT_NOW;
+  // The coordinator has checked the slots of a part.
+  if (hasMode(MODE_CLUSTER) && flags == 0 && !hasOwnersOfRequest()) return OUTCOME_NOT_NOW;
   setWord(W_KEY_ARENA, keyArena);
   return keyArena == word(W_ARENA) ? OUTCOME_DONE : OUTCOME_OTHER_ARENA;
 }

@@ -24,7 +24,7 @@ import {
   IS_INTERNAL, IS_SCRIPT, WRITES, firstKey, row, rowFlags, rowIndex, selectRow,
 } from "./table";
 import {
-  MODE_CLUSTER, MODE_LOCAL_READS, MODE_READS, MODE_SCRIPTS, MODE_WRITES, NO_KEY, ROW_COUNTS_BYTES,
+  MODE_CLUSTER, MODE_READS, MODE_SCRIPTS, MODE_WRITES, NO_KEY, ROW_COUNTS_BYTES,
   SLOT_RELAYED, WORK_SLICE, W_ARENA, W_ARGUMENTS, W_AT, W_BATCH, W_COSTLIEST_KEY_AT,
   W_COSTLIEST_KEY_LENGTH, W_COSTLIEST_ROW, W_COSTLIEST_WORK, W_COUNTED, W_COUNTED_ROWS, W_COUNTS,
   W_HITS, W_MISSES, W_REPLY_BYTES, W_ROW, W_SLOTS, W_STATUS, W_WORK,
@@ -37,15 +37,12 @@ import {
 @external("env", "evaluate")
 declare function evaluate(slot: i32, arena: u32, replied: u32): u32;
 
-@external("env", "mayReadCopy")
-declare function mayReadCopy(slot: i32): bool;
-
 const QUEUED_BYTES: u32 = offsetof<Queued>();
 const BATCH_COMMANDS: u32 = 64;
 /** Each command adds this share to the work that is left. None may do more than WORK_SLICE. */
 const WORK_PER_COMMAND: u32 = 16;
 
-/** An element of the array at W_BATCH: a parsed command, or a `QueuedMulti` of `multi.ts`. */
+/** An element of the array at W_BATCH: a parsed command, a `QueuedMulti` or a `QueuedForward`. */
 @unmanaged
 export class Queued {
   row: u32;
@@ -54,6 +51,10 @@ export class Queued {
   argumentsAt: u32;
   argumentCount: u16;
   arena: u16;
+
+  @inline get isCommand(): bool {
+    return this.row > 1;
+  }
 
   @inline get isMulti(): bool {
     return this.row == 0;
@@ -86,10 +87,10 @@ export function openInput(at: u32, end: u32, mode: u32, work: u32): void {
   workLeft = work;
 }
 
-/** Consumes the command that was just parsed, without a reply. */
+/** Consumes a command, without a reply. */
 @inline
-export function skipCommand(): void {
-  position = parsedEnd;
+export function skipTo(end: u32): void {
+  position = end;
 }
 
 /**
@@ -114,10 +115,7 @@ export function admitForServe(at: u32, used: u32, isInMulti: bool = false): u32 
     if (slot < 0) return OUTCOME_NOT_NOW;
     const allowed = u32(load<u8>(workspace + W_SLOTS + slot));
     if (allowed == 0) return OUTCOME_UNKNOWN_SLOT;
-    if (allowed == SLOT_RELAYED) {
-      const isLocal = needed == MODE_READS && hasMode(MODE_LOCAL_READS) && mayReadCopy(slot);
-      return isLocal ? OUTCOME_DONE : OUTCOME_OTHER_NODE;
-    }
+    if (allowed == SLOT_RELAYED) return OUTCOME_OTHER_NODE;
     if ((allowed & needed) != needed) return OUTCOME_NOT_NOW;
   }
   return OUTCOME_DONE;
@@ -137,6 +135,11 @@ export function clearBatch(): void {
 @inline
 export function mayAdmitMore(): bool {
   return parsedEnd != inputEnd && batchEnd != batchStart().plus(BATCH_COMMANDS);
+}
+
+@inline
+export function hasRoomInBatch(elements: i32): bool {
+  return changetype<u32>(batchEnd) <= changetype<u32>(batchStart().plus(BATCH_COMMANDS - elements));
 }
 
 /** Appends an element, which the caller fills. */
@@ -175,11 +178,16 @@ export function grantWork(commands: u32): u32 {
 }
 
 @inline
-export function runCommand(queued: Queued): u32 {
+export function runQueued(queued: Queued): u32 {
   selectQueued(queued);
   const work = grantWork(1);
-  const outcome = rowFlags & IS_SCRIPT ? runScript(queued)
+  return rowFlags & IS_SCRIPT ? runScript(queued)
     : commandArena == word(W_ARENA) ? runAlone(work) : forward(queued, position, work, true);
+}
+
+@inline
+export function runCommand(queued: Queued): u32 {
+  const outcome = runQueued(queued);
   if (outcome != OUTCOME_DONE) return outcome;
   countCommand(rowIndex(), hits, misses, (rowFlags & IS_SCRIPT) == 0);
   endCommand(rowIndex(), commandEnd);

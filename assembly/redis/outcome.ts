@@ -52,6 +52,12 @@ export const OUTCOME_BUILDING: u32 = 24;
 /** The transaction has begun a draft, and must be repeated with MODE_DRAFTS. */
 export const OUTCOME_NEW_DRAFT: u32 = 25;
 
+/* The command of `serve` has not started, and is for other nodes; see `forwardList.ts`. */
+/** It has to wait for the replies to all earlier commands. */
+export const OUTCOME_AFTER_REPLIES: u32 = 30;
+/** It may be listed. The host never gets this outcome. */
+export const OUTCOME_FORWARD: u32 = 31;
+
 /** The role grants the category of the command for no key. */
 export const REFUSAL_CATEGORY: u32 = 1;
 export const REFUSAL_DENIED_COMMAND: u32 = 2;

@@ -34,6 +34,8 @@ export let argumentCount: u32 = 0;
 /** The number of arguments in the table, which may have been too small. */
 export let storedCount: u32 = 0;
 let table: u32 = 0;
+/** The start of the latest command. */
+export let parsedAt: u32 = 0;
 /** The end of what has been parsed. It may lie beyond the input. */
 export let parsedEnd: u32 = 0;
 /** How many arguments an incomplete command has after `parsedEnd`; 0 if its first line is cut. */
@@ -80,6 +82,17 @@ export function setArgumentHash(n: u32, hash: u64): void {
   store<u64>(entryOf(n), hash, 8);
 }
 
+@inline
+export function moveArgument(from: u32, to: u32): void {
+  v128.store(entryOf(to), v128.load(entryOf(from)));
+}
+
+/** Drops all but the first arguments. */
+@inline
+export function keepArguments(count: u32): void {
+  argumentCount = storedCount = count;
+}
+
 /**
  * Reads the line at `at`, which is before `end`: a type byte, a number and CRLF. It may load four
  * bytes beyond the input.
@@ -115,7 +128,7 @@ function refuse(text: string, outcome: u32 = OUTCOME_MALFORMED): u32 {
 
 /** Parses the command at `at`, which is before `end`, into a table for `capacity` arguments. */
 export function parseCommand(at: u32, end: u32, tableAt: u32, capacity: u32): u32 {
-  parsedEnd = at;
+  parsedAt = parsedEnd = at;
   argumentsLeft = 0;
   if (u32(load<u8>(at)) != ARRAY) return OUTCOME_INLINE;
   const count = readLength(at, end);

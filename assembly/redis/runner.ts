@@ -156,6 +156,7 @@ function locateKeys(): void {
       if (!hasMode(MODE_CLUSTER)) return;
     } else if (i32(slot) != keySlot) {
       keySlot = SEVERAL_SLOTS;
+      return;
     }
   }
   if (storedCount < argumentCount && hasSeveralKeys()) keySlot = SEVERAL_SLOTS;

@@ -1,24 +1,27 @@
 /**
  * Runs the commands that a socket has received, each as a transaction of its own, until one needs
  * the host. It parses a batch (`commandBatch.ts`), prefetches all its keys, and only then runs it.
- * For the commands from MULTI to EXEC, see `multi.ts`.
+ * For the commands from MULTI to EXEC, see `multi.ts`; for those of other nodes, `forwardList.ts`.
  */
 import { resetBudget, spent } from "../base/workBudget";
 import { pauseAll } from "./arenaCommit";
 import {
   Queued, admitForServe, batchEnd, batchStart, clearBatch, commandArena, commandEnd, endCommand,
-  mayAdmitMore, openInput, position, queueCommand, runCommand, skipCommand, takeResult,
+  mayAdmitMore, openInput, position, queueCommand, runCommand, skipTo, takeResult,
   usedArguments, workLeft,
 } from "./commandBatch";
 import { makeRoom } from "./commit";
-import { interruption, setMode, setWord } from "./context";
+import { hasMode, interruption, setMode, setWord } from "./context";
+import {
+  QueuedForward, admitForForward, openForwardList, queueForward, runForward,
+} from "./forwardList";
 import {
   QueuedMulti, abandonMulti, execRow, isExec, isMulti, isMultiRunning, queueMulti, runMulti,
 } from "./multi";
 import {
-  OUTCOME_CLEANED, OUTCOME_DONE, OUTCOME_FAILED, OUTCOME_FOR_HOST, OUTCOME_INCOMPLETE,
-  OUTCOME_INLINE, OUTCOME_MALFORMED, OUTCOME_MORE, OUTCOME_NEEDS_LOGIN, OUTCOME_NOT_NOW,
-  OUTCOME_WAIT,
+  OUTCOME_CLEANED, OUTCOME_DONE, OUTCOME_FAILED, OUTCOME_FORWARD, OUTCOME_FOR_HOST,
+  OUTCOME_INCOMPLETE, OUTCOME_INLINE, OUTCOME_MALFORMED, OUTCOME_MORE, OUTCOME_NEEDS_LOGIN,
+  OUTCOME_NOT_NOW, OUTCOME_WAIT,
 } from "./outcome";
 import {
   argumentAt, argumentCount, argumentLength, argumentsLeft, parseArguments, parsedEnd,
@@ -28,7 +31,8 @@ import { REPLY_BYTES_ENOUGH, dropReply, openReplies, replyBytes } from "./reply"
 import { isServing, prefetchKeys, prepare, report, routingKey, routingSlot } from "./runner";
 import { rowIndex } from "./table";
 import {
-  WORK_SLICE, W_AT, W_COUNT, W_END, W_KEY_AT, W_KEY_LENGTH, W_ROW, W_SLOT, W_WORK,
+  MODE_FORWARDS, MODE_LOCAL_READS, WORK_SLICE, W_AT, W_COUNT, W_END, W_KEY_AT, W_KEY_LENGTH, W_ROW,
+  W_SLOT, W_WORK,
 } from "./workspace";
 
 /**
@@ -40,15 +44,24 @@ export function serve(at: u32, end: u32, mode: u32, work: u32, now: f64): u32 {
   openReplies(0);
   resetBudget();
   openInput(at, end, mode, work);
+  if (hasMode(MODE_FORWARDS | MODE_LOCAL_READS)) openForwardList();
   while (position != end) {
     if (hasDoneEnough()) return stop(OUTCOME_MORE);
-    let outcome = admitForServe(position, 0);
-    if (outcome != OUTCOME_DONE && !isMulti(outcome)) return stopBefore(outcome);
+    let outcome = admit(position, 0);
+    const isQueued = outcome == OUTCOME_DONE || outcome == OUTCOME_FORWARD || isMulti(outcome);
+    if (!isQueued) return stopBefore(outcome);
     // An empty array gets no reply.
-    if (argumentCount == 0) skipCommand();
+    if (argumentCount == 0) skipTo(parsedEnd);
     else if ((outcome = runBatch(fillBatch(outcome))) != OUTCOME_DONE) return stopAfter(outcome);
   }
   return stop(OUTCOME_DONE);
+}
+
+@inline
+function admit(at: u32, used: u32): u32 {
+  const outcome = admitForServe(at, used);
+  if (outcome == OUTCOME_DONE || !hasMode(MODE_FORWARDS | MODE_LOCAL_READS)) return outcome;
+  return admitForForward(outcome);
 }
 
 /** After a long script, the host has to read the clock again. */
@@ -63,9 +76,11 @@ function fillBatch(outcome: u32): Queued {
   while (true) {
     const end = batchEnd;
     if (outcome == OUTCOME_DONE && argumentCount != 0) queueCommand();
-    else if (!isMulti(outcome) || !queueMulti()) return end;
+    else if (outcome == OUTCOME_FORWARD) {
+      if (!queueForward()) return end;
+    } else if (!isMulti(outcome) || !queueMulti()) return end;
     if (!mayAdmitMore()) return batchEnd;
-    outcome = admitForServe(parsedEnd, usedArguments);
+    outcome = admit(parsedEnd, usedArguments);
   }
 }
 
@@ -75,8 +90,12 @@ function runBatch(end: Queued): u32 {
   if (end == batchStart()) return OUTCOME_FOR_HOST;
   for (let queued = batchStart(); queued != end; queued = queued.plus(1)) {
     let outcome: u32;
-    if (!queued.isMulti) outcome = runCommand(queued);
-    else {
+    if (queued.isCommand) outcome = runCommand(queued);
+    else if (!queued.isMulti) {
+      const listed = changetype<QueuedForward>(queued);
+      outcome = runForward(listed);
+      queued = queued.plus(listed.hasLocalPart);
+    } else {
       const multi = changetype<QueuedMulti>(queued);
       outcome = runMulti(multi);
       queued = multi.last;

@@ -33,6 +33,8 @@ export const AS_SET: u32 = 1 << 9;
 export const AS_DELETE: u32 = 1 << 10;
 export const AS_TOUCH: u32 = 1 << 11;
 export const AS_INCR: u32 = 1 << 12;
+/** The command treats each of its keys by itself, so each node can run its own. */
+export const SPLITS: u32 = 1 << 13;
 
 /** The flags of most commands. */
 export const READS: u32 = LOOKS_UP | AS_GET;

@@ -60,6 +60,14 @@ export const W_TABLE: u32 = 112;
 export const W_UNSHARDED: u32 = 120;
 /** Set by the host: where the functions of `arenas.ts` start in the instance's table. */
 export const W_LINKS: u32 = 124;
+/** The number of commands in W_FORWARD_LIST that the host is to send. It then clears the word. */
+export const W_FORWARDED: u32 = 160;
+/** Set by the host: how many more commands or keys the connection may have in flight. */
+export const W_FORWARD_ROOM: u32 = 164;
+/** Set by the host: the `USE_…` bits of all that the connection has in flight. */
+export const W_IN_FLIGHT: u32 = 168;
+/** Set by the host: the highest number in W_SLOT_PEERS. */
+export const W_PEER_COUNT: u32 = 172;
 /** The last chunk of a copy from another arena. */
 export const W_RECEIVED: u32 = 192;
 
@@ -115,7 +123,22 @@ export const KEY_TREE_OPEN: u32 = 3;
 
 /** See `limits.ts`. */
 export const W_LIMITS: u32 = 132 << 10;
-export const LIMITS_BYTES: u32 = 376 << 10;
+export const LIMITS_BYTES: u32 = 248 << 10;
+/** From the host: for each SLOT_RELAYED a number of its peer, or 0 if there are too many peers. */
+export const W_SLOT_PEERS: u32 = 384 << 10;
+/** See `forwardList.ts`, like the next areas. A byte per slot: how the listed commands use it. */
+export const W_SLOT_USES: u32 = 400 << 10;
+export const USE_READ: u32 = 1;
+export const USE_WRITE: u32 = 2;
+/** The bits of a use by the part of a split command are further left by this much. */
+export const USE_PART_SHIFT: u32 = 2;
+export const W_FORWARD_LIST: u32 = 416 << 10;
+export const FORWARDED_MAX: u32 = 128;
+export const LISTED_BYTES: u32 = 40;
+export const W_KEY_PEERS: u32 = 424 << 10;
+export const KEY_PEERS_BYTES: u32 = 16 << 10;
+export const W_REQUESTS: u32 = 444 << 10;
+export const REQUESTS_BYTES: u32 = 63 << 10;
 /** See `parser.ts`. The second table is for `run`, which a script calls within a batch. */
 export const W_ARGUMENTS: u32 = 512 << 10;
 export const ARGUMENTS_BYTES: u32 = 440 << 10;
@@ -164,3 +187,12 @@ export const MODE_IN_TURN: u32 = 1 << 17;
 export const MODE_DRAFTS: u32 = 1 << 18;
 /** `serve` asks the host whether a read may use this node's copy of a SLOT_RELAYED. */
 export const MODE_LOCAL_READS: u32 = 1 << 19;
+/** `serve` lists the commands for other nodes, and continues. */
+export const MODE_FORWARDS: u32 = 1 << 24;
+/** It also splits commands by node. MSET loses its atomicity that way, so it has its own bit. */
+export const MODE_SPLITS: u32 = 1 << 25;
+export const MODE_SPLITS_MSET: u32 = 1 << 26;
+/** The calls come from a peer, and may be parts of split commands. */
+export const MODE_PARTS: u32 = 1 << 27;
+/** Reads may go to other copies than the master's, which the host finds slot by slot. */
+export const MODE_ZONE_READS: u32 = 1 << 28;

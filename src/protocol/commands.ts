@@ -23,6 +23,7 @@ import {
   FLAG_PEEK,
   FLAG_RETURN_OLD,
   FLAG_SHARDED,
+  FLAG_SLOTS,
   FLAG_TOMBSTONE,
   FLAG_TTL,
   FLAG_USAGE,
@@ -318,6 +319,11 @@ export function isKeyed(opcode: number): boolean {
 /** Whether its value has Redis commands: see `resp/call.ts`. */
 export function isCall(opcode: number): boolean {
   return opcode === OP_CALL || opcode === OP_READ_CALL;
+}
+
+/** Whether it is one node's share of a Redis command on several slots: see `resp/call.ts`. */
+export function isCallPart(opcode: number, flags: number): boolean {
+  return (flags & FLAG_SLOTS) !== 0 && isCall(opcode);
 }
 
 /** Whether it is a pub/sub request, which no request of another kind may precede in its frame. */

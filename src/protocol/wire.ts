@@ -216,6 +216,8 @@ export const FLAG_EXACT = FLAG_IF_ABSENT;
 export const FLAG_LOCKS = FLAG_IF_ABSENT;
 /** The bit of `FLAG_IF_ABSENT` in SESSION: reads do without the writes of a dead node. */
 export const FLAG_BEST_EFFORT = FLAG_IF_ABSENT;
+/** The bit of `FLAG_IF_ABSENT` in a peer's CALL: it has keys in several slots (`resp/call.ts`). */
+export const FLAG_SLOTS = FLAG_IF_ABSENT;
 /** In a peer's GET, which they make an offer: the version and the fingerprint of its item. */
 export const FLAG_OFFER = FLAG_DELTA;
 export const FLAG_FINGERPRINT = FLAG_INITIAL;

@@ -354,6 +354,14 @@ export class ClusterView {
     return this.#assignment && masterIn(this.#assignment, key);
   }
 
+  /** Whether this node is the master of a slot of the `hash` partitioner, and has taken it over. */
+  isMasterOfSlot(slot: number): boolean {
+    const assignment = this.#assignment;
+    if (assignment === undefined || this.#topology?.partitioner !== 'hash') return false;
+    const master = masterAmong(assignment.holders.of(slot), assignment.bypassed);
+    return master?.id === this.#self && this.isConfirmed && !this.#masterState.isSteppingDown;
+  }
+
   /** Whether this node, which is the master of a key, neither awaits nor makes a hand-over. */
   hasTakenOver(key: Uint8Array): boolean {
     if (this.#masterState.isSteppingDown) return false;

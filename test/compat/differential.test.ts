@@ -3,6 +3,7 @@ import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { seededRandom } from '../../src/base/random.js';
 import { CONSISTENCY_LEVELS } from '../../src/protocol/consistencyLevel.js';
 import { KEYSPACE_COMMANDS } from '../../src/redis/engine/commandTable.js';
+import { JOINS } from '../../src/redis/port/splitBatch.js';
 import { NO_FAULTS } from '../e2e/support/cluster.js';
 import { startServer, type TestServer } from '../e2e/support/server.js';
 import { TestCluster } from '../e2e/support/testCluster.js';
@@ -30,7 +31,7 @@ import {
 } from './differential/draw.js';
 import { hasSameEvents, subscribeToEvents } from './differential/events.js';
 import { compareWaiters } from './differential/waiters.js';
-import { drawCommands } from './differential/workload.js';
+import { drawCommands, keysIn } from './differential/workload.js';
 
 const FILE = 'test/compat/differential.test.ts';
 const COMMANDS = effort * byTier({ quick: 60_000, nightly: 400_000 });
@@ -76,8 +77,10 @@ interface Run {
   readonly events?: string | false;
   /** In a cluster, the hash tags start with this number, which is unique to the run. */
   readonly tag?: string;
-  /** On a single node, the keys start with this number, which is unique to the connection. */
+  /** Without a tag, the keys start with this number, which is unique to the connection. */
   readonly prefix?: string;
+  /** Leaves out the commands that need their keys in one slot. */
+  readonly isSpread?: boolean;
 }
 
 /** One connection to Orlop, and one to a Redis of its own. */
@@ -134,6 +137,12 @@ async function connectBoth(port: number, run: Omit<Run, 'count'>) {
   return { expectSameReplies, expectSameEffects, succeeded, orlop, reference };
 }
 
+function maySpread(command: RespCommand): boolean {
+  const name = String(command[0]).toLowerCase();
+  if (['multi', 'exec', 'discard', 'watch'].includes(name)) return false;
+  return keysIn(command).length <= 1 || JOINS.has(name);
+}
+
 /** Returns the names of the commands that have succeeded. */
 async function compare(port: number, run: Run): Promise<Set<string>> {
   const { version, count, hasTrees, tag, prefix } = run;
@@ -147,7 +156,7 @@ async function compare(port: number, run: Run): Promise<Set<string>> {
     // Another tag also means another master, which may be the node of the connection.
     if (renews) draw.renewKeys(tag ? `{${tag}.${sent}}` : prefix && `${prefix}.`);
     const commands = drawCommands(draw, draw.between(1, tag ? MAX_CLUSTER_PIPELINE : MAX_PIPELINE));
-    await expectSameEffects(commands, draw.tag);
+    await expectSameEffects(run.isSpread ? commands.filter(maySpread) : commands, draw.tag);
     sent += commands.length;
   }
   return succeeded;
@@ -322,6 +331,9 @@ describe('a cluster', () => {
     const common = { version: 3, isTracking, events } as const;
     await compare(respPort, { ...common, count: COMMANDS / 60, hasTrees: false, tag: `${n}0` });
     await compare(respPort, { ...common, count: COMMANDS / 300, hasTrees: true, tag: `${n}1` });
+    // The events of different nodes have no order.
+    const spread = { ...common, events: false, isSpread: true, prefix: `${n}3` } as const;
+    await compare(respPort, { ...spread, count: COMMANDS / 30, hasTrees: false });
     const ports = cluster.servers.map((server) => server.respPort);
     if (!isTracking) await compareWaiters(ports, WAITER_STEPS / 3, replayLine(FILE), `${n}2`);
   });

@@ -52,6 +52,7 @@ test('hostile Redis commands and stored values do no harm', {
   }
   expect(unsuccessful(), replayLine(FILE)).toEqual([]);
   expect(totals.servedTransactions).toBeGreaterThan(5);
+  expect(totals.forwardedCalls).toBeGreaterThan(5);
   expect(totals.cuts).toBeGreaterThan(1000);
   expect(totals.malformedValues).toBeGreaterThan(50);
 });

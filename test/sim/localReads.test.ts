@@ -80,6 +80,21 @@ describe.each([
     await run(200);
     expect(await reader.read()).toBe('$1 0 :1 $1 1 :2 $1 2');
   });
+
+  it('a read sees an MSET that was split by node, on its connection and on others', async () => {
+    const { cluster, key, reader, run, get } = await start(strategy, id);
+    const mset = (value: string) => ['mset', cluster.keyWithOwners('a', 'c', 'b'), '0', key, value];
+    await get();
+    await run(200);
+    await new RespSocket(cluster, id).send(mset('1'));
+    expect(await get()).toBe(1);
+    await run(200);
+    await get();
+    await run(200);
+    reader.write(['get', key], mset('2'), ['get', key], ['mget', key, 'none']);
+    await run(200);
+    expect(await reader.read()).toBe('$1 1 +OK $1 2 *2 $1 2 $-1');
+  });
 });
 
 it('a read sees the write of a native client that its node has forwarded', async () => {

@@ -29,6 +29,8 @@ const LIMITS = {
 export class RespSocket {
   /** Called at the moment at which a reply is sent. */
   onReply = (): void => {};
+  /** All that the node has sent. */
+  transcript = '';
   readonly #cluster: ScriptedCluster;
   readonly #socket: Duplex;
   #reply = '';
@@ -39,6 +41,7 @@ export class RespSocket {
       read: () => {},
       write: (chunk: Buffer, _, done) => {
         this.#reply += chunk.toString('latin1');
+        this.transcript += chunk.toString('latin1');
         this.onReply();
         done();
       },

@@ -15,7 +15,7 @@ import { argumentCount } from "../parser";
 import { appendText, fail, replyInteger, replyNull, replyOk } from "../reply";
 import {
   ADDS, ALL_KEYS, AS_DELETE, AS_GET, AS_SET, IS_BLIND, LOOKS_UP, ONE_KEY, OPENS_ONCE, READS,
-  SECOND_IS_KEY, TWO_KEYS, WRITES, beginGroup, command,
+  SECOND_IS_KEY, SPLITS, TWO_KEYS, WRITES, beginGroup, command,
 } from "../table";
 
 export const NO_SUCH_KEY = "ERR no such key";
@@ -145,13 +145,13 @@ function memoryUsage(): void {
 
 export function addKeyCommands(): void {
   beginGroup("generic");
-  command("del", -2, WRITES | IS_BLIND | AS_DELETE, ALL_KEYS, del, "Deletes keys.",
+  command("del", -2, WRITES | IS_BLIND | AS_DELETE | SPLITS, ALL_KEYS, del, "Deletes keys.",
     "DEL string; SET string value");
-  command("unlink", -2, WRITES | IS_BLIND | AS_DELETE, ALL_KEYS, del, "The same as DEL.",
+  command("unlink", -2, WRITES | IS_BLIND | AS_DELETE | SPLITS, ALL_KEYS, del, "The same as DEL.",
     "UNLINK string; SET string value");
-  command("exists", -2, READS | OPENS_ONCE, ALL_KEYS, countExisting,
+  command("exists", -2, READS | OPENS_ONCE | SPLITS, ALL_KEYS, countExisting,
     "Counts the keys that exist.", "EXISTS string");
-  command("touch", -2, READS | OPENS_ONCE, ALL_KEYS, countExisting,
+  command("touch", -2, READS | OPENS_ONCE | SPLITS, ALL_KEYS, countExisting,
     "Counts the keys that exist, and marks them as used.", "TOUCH string");
   command("type", 2, READS, ONE_KEY, replyType, "Returns a key's type.", "TYPE string");
   command("object|encoding", 3, READS, SECOND_IS_KEY, objectEncoding,

@@ -18,7 +18,7 @@ import { argumentAt, argumentCount, argumentLength } from "../parser";
 import { fail, replyArray, replyBulk, replyInteger, replyNull, replyOk } from "../reply";
 import {
   ADDS, ALL_KEYS, AS_DELETE, AS_TOUCH, COUNTED_KEYS_WITH_VALUES, IS_BLIND, KEYS_WITH_VALUES,
-  LOOKS_UP, ONE_KEY, OPENS_ONCE, READS, WRITES, beginGroup, command, failArity,
+  LOOKS_UP, ONE_KEY, OPENS_ONCE, READS, SPLITS, WRITES, beginGroup, command, failArity,
 } from "../table";
 import { W_TEXT } from "../workspace";
 import { EX, PX, TIME_OPTIONS, parseExpiry } from "./expiry";
@@ -320,9 +320,9 @@ export function addStringCommands(): void {
     "Deletes a key if it has a given value.", "DELIFEQ string value; SET string value");
   command("digest", 2, READS, ONE_KEY, digest, "Returns the XXH3 hash of a string.",
     "DIGEST string");
-  command("mget", -2, READS | OPENS_ONCE, ALL_KEYS, mget, "Returns several strings.",
+  command("mget", -2, READS | OPENS_ONCE | SPLITS, ALL_KEYS, mget, "Returns several strings.",
     "MGET string string2 number");
-  command("mset", -3, ADDS | IS_BLIND, KEYS_WITH_VALUES, mset, "Sets several strings.",
+  command("mset", -3, ADDS | IS_BLIND | SPLITS, KEYS_WITH_VALUES, mset, "Sets several strings.",
     "MSET string value string2 value");
   command("msetnx", -3, ADDS, KEYS_WITH_VALUES, msetNx,
     "Sets several strings if none of them exists.",

@@ -26,9 +26,15 @@ import { FrameQueue } from '../../pipeline/frameQueue.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
 import type { Session } from '../../pipeline/session.js';
 import { DIRECT, type Stage } from '../../pipeline/stage.js';
-import { isRouted, isRoutedWrite, requiredPermissions } from '../../protocol/commands.js';
+import {
+  isCallPart,
+  isRouted,
+  isRoutedWrite,
+  requiredPermissions,
+} from '../../protocol/commands.js';
 import { type ConsistencyLevel, decodeLevel, isLevelOne } from '../../protocol/consistencyLevel.js';
 import { RequestReader } from '../../protocol/requestReader.js';
+import { slotsOf } from '../../protocol/resp/call.js';
 import { responseMessage } from '../../protocol/response.js';
 import { STATUS } from '../../protocol/status.js';
 import {
@@ -350,7 +356,9 @@ export class Coordinator implements Stage {
         const path =
           kind === 'earlier' ? 'dispatcher' : relay.route(frame, reader, copier, nowMs, toMaster);
         isLocal = path === 'local' && !isEvictedRead(this.#deps, session, reader);
-        if (!isLocal && path !== 'relayed') {
+        if (path !== 'relayed' && isCallPart(opcode, reader.flags))
+          isLocal = this.#checkPart(session, frame, reader, isLocal);
+        else if (!isLocal && path !== 'relayed') {
           if (path !== 'localWithLevel') relay.lockKeys();
           isLocal = this.#routeKeyed(routed, local.length > 0, toMaster);
         }
@@ -370,6 +378,22 @@ export class Coordinator implements Stage {
   #isReadOfCopy(reader: RequestReader): boolean {
     const isRead = reader.opcode === OP_READ_CALL && isLevelOne(reader.level);
     return isRead && this.#localReads.mayServe(reader.key());
+  }
+
+  /**
+   * The part of a split command never waits: it is relayed, and runs at once on the master of all
+   * its slots. Otherwise it is refused, and the Redis port repeats it slot by slot. Returns true to
+   * pass it to the runner of calls, which rejects that of a client as invalid.
+   */
+  #checkPart(session: Session, frame: Uint8Array, reader: RequestReader, isLocal: boolean) {
+    const { id, opcode, keyAt, valueAt, end } = reader;
+    const { view, deliver } = this.#deps;
+    if (!session.isPeer && !session.routesToMaster) return true;
+    const mayRun = isLocal && session.isPeer && !view.isDurable(frame, keyAt, valueAt);
+    if (mayRun && slotsOf(frame, valueAt, end).every((slot) => view.isMasterOfSlot(slot)))
+      return true;
+    deliver(session, responseMessage({ id, opcode, status: STATUS.UNAVAILABLE }));
+    return false;
   }
 
   /** Returns true to execute the request locally. */

@@ -15,9 +15,10 @@ import { routingSlotOf } from '../../base/slot.js';
 import { releaseWaiting, reserveWaiting } from '../../pipeline/memoryBudget.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
 import type { Session } from '../../pipeline/session.js';
-import { isRead } from '../../protocol/commands.js';
+import { isCallPart, isRead } from '../../protocol/commands.js';
 import { decodeLevel, isLevelOne } from '../../protocol/consistencyLevel.js';
 import { firstRequest, type RequestReader } from '../../protocol/requestReader.js';
+import { slotsOf } from '../../protocol/resp/call.js';
 import { responseMessage } from '../../protocol/response.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
@@ -64,6 +65,8 @@ class RelayedRequest implements PendingRequest {
   readonly clientId: number;
   readonly opcode: number;
   readonly isRead: boolean;
+  /** The dispatcher cannot retry the part of a split command; see `Coordinator.#checkPart`. */
+  readonly isPart: boolean;
   /** A copy of part of the frame, kept for a retry. The request starts at `at`. */
   readonly buffer: Uint8Array;
   readonly at: number;
@@ -98,6 +101,7 @@ class RelayedRequest implements PendingRequest {
     this.clientId = reader.id;
     this.opcode = reader.opcode;
     this.isRead = isRead(reader.opcode);
+    this.isPart = isCallPart(reader.opcode, reader.flags);
     this.buffer = copier.copy(reader.at, reader.end);
     this.at = reader.at - copier.offset;
     this.length = reader.end - reader.at;
@@ -276,8 +280,10 @@ export class SessionRelay {
   }
 
   /** The member other than the master that is to serve a request, if there is one. */
-  #holderFor(frame: Uint8Array, { opcode, keyAt, valueAt }: RequestReader): Member | undefined {
+  #holderFor(frame: Uint8Array, reader: RequestReader): Member | undefined {
+    const { opcode, flags, keyAt, valueAt } = reader;
     const { view, localReads } = this.#deps;
+    if (isCallPart(opcode, flags)) return undefined;
     if (opcode !== OP_READ_CALL || view.isDurable(frame, keyAt, valueAt)) return undefined;
     const slot = this.#slotOf(frame, keyAt, valueAt);
     const holder = localReads.holderFor(view.partitionOf(frame, keyAt, valueAt), slot);
@@ -393,7 +399,7 @@ export class SessionRelay {
   /** `response` is undefined if the link has failed or the deadline has passed. */
   onResponse(request: RelayedRequest, response: ResponseReader | undefined): void {
     const { lock, isRead, position } = request;
-    if (!isRead) this.#deps.progress.forwardedWrites.record(request.writtenSlot);
+    if (!isRead) this.#recordWrite(request);
     if (response === undefined && !this.#deps.calls.isRepeatable(request.bytes))
       this.#reject(request, STATUS.OUTCOME_UNKNOWN);
     else if (response === undefined || isRefusal(response)) this.#fail(request);
@@ -411,6 +417,12 @@ export class SessionRelay {
         this.#release(request);
       }
     }
+  }
+
+  #recordWrite({ isPart, writtenSlot, buffer, keyEnd, at, length }: RelayedRequest): void {
+    const { forwardedWrites } = this.#deps.progress;
+    if (!isPart) forwardedWrites.record(writtenSlot);
+    else for (const slot of slotsOf(buffer, keyEnd, at + length)) forwardedWrites.record(slot);
   }
 
   /** Hands a slow read to the dispatcher for hedging, unless a write of its key is in flight. */
@@ -435,7 +447,7 @@ export class SessionRelay {
 
   #fail(request: RelayedRequest): void {
     this.lockKeys();
-    if (!request.isOvertaken) this.#settle(request, 'failed');
+    if (!request.isOvertaken && !request.isPart) this.#settle(request, 'failed');
     else this.#reject(request, this.#failureOf(request));
   }
 

@@ -3,14 +3,20 @@
  * request's key is the first key of the commands; it decides which node runs them.
  *
  *   value     [limits] | RESP version u8 | number of watched keys u32 | watched keys | commands
+ *             | [slots]
  *   version   2 or 3, plus 128 if a blocking command is to leave elements to those that wait
  *   limits    0 u8 | length u32 | JSON | origin, added by the receiving node
  *   origin    length u32 | JSON: the user and the address, for the audit log
  *   watched   version u64 | length u32 | key
  *   command   length u32 | the command in RESP, as an array of bulk strings
+ *   slots     the slot of each key u16 | their number u16
+ *
+ * Only a *part* has slots, and FLAG_SLOTS. It is one node's share of a command on several slots
+ * (`assembly/redis/forwardList.ts`), and only a peer may send it.
  */
+import { SLOTS } from '../../base/slot.js';
 import { chargeObjects } from '../../base/workBudget.js';
-import { u32At, u64Of } from '../bytes.js';
+import { u16At, u32At, u64Of } from '../bytes.js';
 import { FrameWriter } from '../frameWriter.js';
 import type { ResponseReader } from '../responseReader.js';
 import { RESPONSE_CURSOR } from '../wire.js';
@@ -74,6 +80,7 @@ export const NOTHING_STORED = '; nothing was stored';
 const LIMITS_TAG = 0;
 const MAY_BLOCK = 0x80;
 const LENGTH_BYTES = 4;
+const SLOT_BYTES = 2;
 const VERSION_BYTES = 8;
 const HITS_BEFORE_BODY = 8;
 const MISSES_BEFORE_BODY = 4;
@@ -156,6 +163,19 @@ export function decodeLimits(bytes: Uint8Array, at: number, end: number): CallPr
   if (originEnd > end) return { limitsAt: end, limitsEnd: end, originAt: end, end };
   const limitsAt = at + 1 + LENGTH_BYTES;
   return { limitsAt, limitsEnd, originAt: limitsEnd + LENGTH_BYTES, end: originEnd };
+}
+
+/** Where the slots of the part with the value `bytes[at, end)` start; `at` if it is too short. */
+export function slotsOffsetOf(bytes: Uint8Array, at: number, end: number): number {
+  return Math.max(at, end - SLOT_BYTES * (1 + u16At(bytes, end - SLOT_BYTES)));
+}
+
+/** The slots of the part with the value `bytes[at, end)`. */
+export function slotsOf(bytes: Uint8Array, at: number, end: number): number[] {
+  const slots: number[] = [];
+  for (let it = slotsOffsetOf(bytes, at, end); it < end - SLOT_BYTES; it += SLOT_BYTES)
+    slots.push(u16At(bytes, it) % SLOTS);
+  return slots;
 }
 
 /** Whether the value `bytes[at, end)` watches keys. A `CallReader` would decode them all. */

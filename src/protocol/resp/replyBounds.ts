@@ -27,3 +27,11 @@ export function replyEnd(bytes: Uint8Array, start: number): number {
   }
   return at;
 }
+
+/** The integer reply at `start`, which is not negative. */
+export function integerAt(bytes: Uint8Array, start: number): number {
+  let value = 0;
+  for (let at = start + 1; at < bytes.length && bytes[at] !== CR; at++)
+    value = 10 * value + (bytes[at] as number) - ZERO;
+  return value;
+}

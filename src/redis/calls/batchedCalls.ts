@@ -64,6 +64,7 @@ export class BatchedCalls {
     const mode =
       (view.hasPeers || workspaces.length > 1 ? MODE.CLUSTER : 0) |
       (view.topology?.partitioner === 'range' ? MODE.RANGES : 0) |
+      (session.isPeer ? MODE.PARTS : 0) |
       (limits === undefined ? 0 : MODE.LIMITS);
     const loaded: Workspace[] = [];
     const output = this.#output;

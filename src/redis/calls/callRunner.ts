@@ -177,7 +177,7 @@ export class RedisCallRunner implements CallRunner {
         frame ??= new CallFrame(bytes);
         frame.request.reset(at, bytes.length);
         frame.request.next();
-        const prepared = resumed ?? new PreparedCall(frame, view);
+        const prepared = resumed ?? new PreparedCall(frame, view, queue.session.isPeer);
         if (!this.#runCall(queue, prepared)) {
           queue.calls.skip(at);
           queue.first = { frame: queue.calls.peek() as QueuedFrame, prepared };

@@ -7,10 +7,16 @@ import type { CallView } from '../../pipeline/callRunner.js';
 import { u32At } from '../../protocol/bytes.js';
 import { isLevelOne } from '../../protocol/consistencyLevel.js';
 import { RequestReader, valueOffsetOf } from '../../protocol/requestReader.js';
-import { CallReader, decodeLimits, hasWatches, type Lookups } from '../../protocol/resp/call.js';
+import {
+  CallReader,
+  decodeLimits,
+  hasWatches,
+  type Lookups,
+  slotsOffsetOf,
+} from '../../protocol/resp/call.js';
 import { ArgumentReader, decodeCommand } from '../../protocol/resp/command.js';
 import { STATUS } from '../../protocol/status.js';
-import { FLAG_WITH_META, OP_READ_CALL } from '../../protocol/wire.js';
+import { FLAG_SLOTS, FLAG_WITH_META, OP_READ_CALL, REQUEST_FLAGS_AT } from '../../protocol/wire.js';
 import { type CallLimits, parseLimits } from '../../security/callLimits.js';
 import { commandNamed, keyspaceCommandOf } from '../engine/commandTable.js';
 import { hasValidArity, isBlind, type KeyspaceCommand, keysOf } from '../engine/redisCommand.js';
@@ -48,7 +54,9 @@ const onlyArgs = new ArgumentReader();
 /** The command of the well-framed call at `at`, if it has only one and watches no key. */
 export function onlyCommandOf(frame: Uint8Array, at: number): KeyspaceCommand | undefined {
   const valueAt = valueOffsetOf(frame, at);
-  const end = at + u32At(frame, at);
+  const requestEnd = at + u32At(frame, at);
+  const isPart = (u32At(frame, at + REQUEST_FLAGS_AT) & FLAG_SLOTS) !== 0;
+  const end = isPart ? slotsOffsetOf(frame, valueAt, requestEnd) : requestEnd;
   if (hasWatches(frame, valueAt, end)) return undefined;
   const reader = new CallReader(frame, valueAt, end);
   if (!reader.next() || !reader.isAtEnd) return undefined;
@@ -113,22 +121,25 @@ export class PreparedCall extends Call {
   readonly #end: number;
   readonly #view: CallView;
 
-  /** For the current request of `frame`. */
-  constructor(frame: CallFrame, view: CallView) {
+  /** For the current request of `frame`. A part is invalid unless it `isFromPeer`. */
+  constructor(frame: CallFrame, view: CallView, isFromPeer = false) {
     super();
     const { bytes, request } = frame;
     const { keyAt, valueAt } = request;
+    const isPart = isFromPeer && (request.flags & FLAG_SLOTS) !== 0;
+    if (isPart) request.flags ^= FLAG_SLOTS;
     this.id = request.id;
     this.opcode = request.opcode;
     this.mayWrite = request.opcode !== OP_READ_CALL;
     this.deadlineMs = request.deadlineMs;
     this.listsKeys = (request.flags & FLAG_WITH_META) !== 0;
     this.database = databaseOf(bytes, keyAt, valueAt);
-    this.isSharded = view.hasPeers && !isInMask(view.unsharded, this.database);
+    // The coordinator has checked the slots of a part.
+    this.isSharded = view.hasPeers && !isPart && !isInMask(view.unsharded, this.database);
     this.frame = frame;
     this.#nameAt = keyAt + prefixLength(bytes, keyAt, valueAt);
     this.#valueAt = valueAt;
-    this.#end = request.end;
+    this.#end = isPart ? slotsOffsetOf(bytes, valueAt, request.end) : request.end;
     this.#view = view;
     this.awaitsReplicas = this.mayWrite && view.hasPeers && !isLevelOne(request.level);
     const status = request.validate();

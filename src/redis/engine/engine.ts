@@ -43,6 +43,7 @@ interface Xxh3 {
 }
 
 const KEEP_BYTES = 4096;
+const MAX_PEER_NUMBER = 255;
 
 const engines = new WeakMap<StoreLane, Engine>();
 
@@ -68,6 +69,8 @@ export class Engine {
   #serving: ServeHost | undefined;
   #mode = 0;
   #routeGeneration: number | undefined;
+  /** The numbers of the peers in the core's table, by node id. */
+  readonly #peerNumbers = new Map<string, number>();
 
   /** A lane has one engine, which its first caller creates. */
   static of(lane: StoreLane, geometry: Geometry, work: WorkLimits): Engine {
@@ -142,6 +145,15 @@ export class Engine {
     if (generation === this.#routeGeneration) return;
     this.#routeGeneration = generation;
     for (const { bytes } of this.workspaces) bytes.fill(0, W.SLOTS, W.SLOTS + SLOTS);
+    this.#peerNumbers.clear();
+  }
+
+  /** Tells the core in which part of a split command a relayed slot belongs. */
+  setPeerOfSlot(slot: number, id: string): void {
+    const numbers = this.#peerNumbers;
+    if (!numbers.has(id) && numbers.size < MAX_PEER_NUMBER) numbers.set(id, numbers.size + 1);
+    this.current.bytes[W.SLOT_PEERS + slot] = numbers.get(id) ?? 0;
+    this.current.setWord(W.PEER_COUNT, numbers.size);
   }
 
   /** Puts the limits where `serve` reads them in `MODE.LIMITS`. */

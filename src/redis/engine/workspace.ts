@@ -17,13 +17,14 @@ export const OUTCOME = constants('OUTCOME_', [
   'DONE', 'MORE', 'FAILED', 'INCOMPLETE', 'INLINE', 'MALFORMED', 'NEEDS_LOGIN', 'FOR_HOST',
   'WRONG_ARITY', 'REFUSED', 'SCRIPT', 'UNKNOWN_SLOT', 'OTHER_NODE', 'OTHER_ARENA', 'NOT_NOW',
   'CONFLICT', 'CLEANED', 'WAIT', 'ON_DISK', 'STAGING_FULL', 'OVER_BUDGET', 'STATUS', 'UNCHANGED',
-  'BLOCKED', 'BUILDING', 'NEW_DRAFT',
+  'BLOCKED', 'BUILDING', 'NEW_DRAFT', 'AFTER_REPLIES',
 ]);
 
 // biome-ignore format: a table
 export const MODE = constants('MODE_', [
   'RESP3', 'READS', 'WRITES', 'CLUSTER', 'LIMITS', 'ANONYMOUS', 'ALONE', 'EXCLUSIVE',
   'RANGES', 'BLOCKS', 'SCRIPTS', 'MULTI', 'CONDITIONAL', 'DRAFTS', 'LOCAL_READS',
+  'FORWARDS', 'SPLITS', 'SPLITS_MSET', 'PARTS', 'ZONE_READS',
 ]);
 
 // biome-ignore format: a table
@@ -33,6 +34,7 @@ export const W = constants('W_', [
   'COUNTED_ROWS', 'COSTLIEST_WORK', 'COSTLIEST_ROW', 'COSTLIEST_KEY_AT', 'COSTLIEST_KEY_LENGTH',
   'LINKS', 'COUNTED', 'COUNTS', 'TABLE', 'UNSHARDED', 'SLOTS', 'LIMITS', 'INPUT', 'REFUSAL',
   'KEY_ARENA', 'REQUEST_ID', 'HAS_BUILT',
+  'FORWARDED', 'FORWARD_ROOM', 'IN_FLIGHT', 'PEER_COUNT', 'SLOT_PEERS', 'FORWARD_LIST', 'KEY_PEERS',
 ]);
 
 /** The reasons for the outcome REFUSED, by `W.REFUSAL`. */
@@ -59,7 +61,6 @@ export const WORK_SLICE = constant('WORK_SLICE');
 const LIMITS_BYTES = constant('LIMITS_BYTES');
 const PREFIXES_AT = 20;
 const MAX_PREFIX_BYTES = 0xffff;
-const SHORT_REPLY_BYTES = 128;
 
 /** The error that `unwind` throws through the core. Reused, because a stack trace is costly. */
 export const INTERRUPTED = new Error('the command was interrupted');
@@ -91,17 +92,18 @@ function compile(limits: CallLimits): Uint8Array {
   return bytes;
 }
 
-/** Appends the first bytes of an outbox, or of other memory that `view` is on. */
+/** Appends the bytes from `at` to `end` of an outbox, or of other memory that `view` is on. */
 export function appendReply(
   target: FrameWriter,
   bytes: Uint8Array,
   view: DataView,
-  length: number,
+  end: number,
+  at = 0,
 ) {
-  if (length <= SHORT_REPLY_BYTES) copyRange(view, 0, length, target);
+  if (end - at <= LOOP_BYTES) copyRange(view, at, end, target);
   else {
-    const to = target.extend(length);
-    copyShared(target.bytes, to, bytes, 0, length);
+    const to = target.extend(end - at);
+    copyShared(target.bytes, to, bytes, at, end);
   }
 }
 
@@ -110,6 +112,10 @@ export class Workspace {
   readonly core: CoreFunctions;
   /** The start of the workspace, up to its input. */
   readonly bytes: Uint8Array;
+  readonly view: DataView;
+  /** The CALLs that `serve` has encoded for other nodes. */
+  readonly requests: Uint8Array;
+  readonly requestsView: DataView;
   /** The input of `serve`. */
   readonly input: Uint8Array;
   readonly inputView: DataView;
@@ -139,6 +145,9 @@ export class Workspace {
     this.core = lane.core.functions;
     this.#words = new Int32Array(lane.buffer, at, W.INPUT / 4);
     this.bytes = new Uint8Array(lane.buffer, at, W.INPUT);
+    this.view = viewOf(this.bytes);
+    this.requests = this.bytes.subarray(constant('W_REQUESTS'));
+    this.requestsView = viewOf(this.requests);
     this.input = new Uint8Array(lane.buffer, at + W.INPUT, constant('INPUT_AREA_BYTES'));
     this.inputView = viewOf(this.input);
     this.inbox = lane.inbox();

@@ -108,10 +108,20 @@ export class CommandRecorder {
   }
 
   /** Lets the slow log see the key of the command that has just begun. */
-  offerKey({ isCheap }: RecordedCommand, parsed: ParsedCommand, selected: number): void {
+  offerKey(command: RecordedCommand, parsed: ParsedCommand, selected: number): void {
     const { bytes, keyAt, keyEnd, slot } = parsed;
-    const candidate = this.#candidates.offer(isCheap, parsed.end - parsed.at);
+    const candidate = this.offer(command, parsed.end - parsed.at);
     candidate?.keepKey(selected, bytes, keyAt, slot === NO_SLOT ? keyAt : keyEnd);
+  }
+
+  /** Like `offerKey`, for a command of this size. The caller passes the key to the result. */
+  offer({ isCheap }: RecordedCommand, bytes: number): ReturnType<SlowCandidates['offer']> {
+    return this.#candidates.offer(isCheap, bytes);
+  }
+
+  /** Whether `takeServed` has found commands, and no reply has been reserved since. */
+  get hasUnplacedServed(): boolean {
+    return (this.#tag & TAG.IS_SERVED) !== 0;
   }
 
   /**
@@ -198,7 +208,7 @@ export class CommandRecorder {
   /** The latest command has reserved its reply. */
   onReserved(sequence: number): void {
     this.#append(sequence, this.#tag);
-    this.#tag &= ~(TAG.TO_COUNT | TAG.TO_TIME);
+    this.#tag &= ~(TAG.TO_COUNT | TAG.TO_TIME | TAG.IS_SERVED);
     this.#sequence = sequence;
     if (this.#queued.length === 0) this.#candidates.placeAt(this.#first + this.#length - 1);
   }

@@ -116,6 +116,8 @@ export interface ConnectionState extends RespClient {
   resumeBy(deadlineMs: number): void;
   /** Sends a reserved reply. */
   complete(sequence: number, outcome: Outcome): void;
+  /** Replies were added outside a pass over the input, and without `complete`. */
+  onProgress(): void;
   reset(): void;
   /** Starts no more commands, and closes after the replies to those that have started. */
   close(): void;

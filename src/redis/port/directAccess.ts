@@ -3,18 +3,20 @@
  * only parsed, and become CALLs, which pass every stage of the pipeline.
  */
 import { isInMask, storedKey } from '../../base/databases.js';
+import { slotOfName } from '../../base/slot.js';
 import { DIRECT } from '../../pipeline/stage.js';
 import { STATUS } from '../../protocol/status.js';
 import type { CallLimits } from '../../security/callLimits.js';
 import { ClientPrincipal, userOf } from '../../security/clientPrincipal.js';
 import { CLIENT, UNAUTHENTICATED } from '../../security/principal.js';
+import type { ClusterView } from '../../topology/view.js';
 import type { Engine } from '../engine/engine.js';
 import { constants } from '../engine/tableCore.js';
 import { CORE_UNITS, MODE, OUTCOME, W, WORK_SLICE, type Workspace } from '../engine/workspace.js';
 import type { ServeOptions } from './commandInput.js';
 import { type ConnectionState, mayBlock } from './connectionState.js';
 import { DirectCall } from './directCall.js';
-import type { Routed } from './parsedCommand.js';
+import { type ParsedCommand, type Routed, SEVERAL_SLOTS } from './parsedCommand.js';
 import type { Withheld } from './replyQueue.js';
 import type { SessionOwner } from './respSession.js';
 
@@ -26,6 +28,11 @@ type Client = ConnectionState & Pick<SessionOwner, 'onProgress' | 'destroy'>;
 
 const modeOf = (access: number): number =>
   (access & DIRECT.reads ? MODE.READS : 0) | (access & DIRECT.writes ? MODE.WRITES : 0);
+
+function mayLackCopiesOfZone({ placement, selfIndex }: ClusterView): boolean {
+  const { members = [], copies = 0 } = placement ?? {};
+  return copies < members.length && Boolean(members[selfIndex]?.zone);
+}
 
 export class DirectAccess implements ServeOptions {
   mode = 0;
@@ -41,6 +48,9 @@ export class DirectAccess implements ServeOptions {
   #isDirect = false;
   /** Runs the scripts until the client's state may have changed. */
   #scripts: DirectCall | undefined;
+  /** The routes under which commands were split, and whether their parts have outlasted them. */
+  #generation: number | undefined;
+  #hasOldParts = false;
   /** The core may have written since `begin`. */
   #hasWritten = false;
   /** The durable databases that it may have written to, and the output that waits for each. */
@@ -54,6 +64,7 @@ export class DirectAccess implements ServeOptions {
   /** Whether commands could all run directly once the session's earlier requests have run. */
   get awaitsRequests(): boolean {
     const { session, replies } = this.#client;
+    if (this.#hasOldParts) return true;
     if (session.shouldDrain && replies.length > 0) return true;
     return this.#access === DIRECT.all && session.hasUnexecutedFrames;
   }
@@ -66,6 +77,10 @@ export class DirectAccess implements ServeOptions {
     this.#access = pipeline.directAccess(this.#client.session, this.nowMs);
     this.#engine.setUnsharded(view.unsharded);
     this.#engine.setRoutes(pipeline.routeGeneration);
+    const { session, host } = this.#client;
+    if (session.keysInParts === 0) this.#generation = pipeline.routeGeneration;
+    const isCurrent = this.#generation === pipeline.routeGeneration && host.hasPeers;
+    this.#hasOldParts = session.keysInParts > 0 && !(isCurrent && this.#access === DIRECT.all);
     this.work = WORK_SLICE;
     this.#uncharged = 0;
   }
@@ -134,6 +149,7 @@ export class DirectAccess implements ServeOptions {
       (isServed ? modeOf(this.#access) : 0) |
       (isServed && this.#access === DIRECT.all ? MODE.SCRIPTS | (isNew ? MODE.MULTI : 0) : 0) |
       (readsCopies ? MODE.LOCAL_READS : 0) |
+      (isServed && client.host.hasPeers ? this.#forwardingMode() : 0) |
       (client.version === 3 ? MODE.RESP3 : 0) |
       (isQueuing || client.host.hasPeers ? MODE.CLUSTER : 0) |
       (hasRole ? MODE.LIMITS : 0) |
@@ -153,6 +169,21 @@ export class DirectAccess implements ServeOptions {
     return host.thread.pipeline.hasCurrentCopy(slot) && !session.isWriting(slot);
   }
 
+  /** A cluster client sends each command to its node, and a durable write is confirmed by slot. */
+  #forwardingMode(): number {
+    const { redirect, database, host, session } = this.#client;
+    const { view, limits, pipeline } = host.thread;
+    if (redirect !== undefined || this.#access !== DIRECT.all) return 0;
+    if (isInMask(view.durable, database) || pipeline.needsConfirmation(database))
+      return MODE.FORWARDS;
+    return (
+      MODE.FORWARDS |
+      MODE.SPLITS |
+      (limits.respCrossSlot === 'refuse' ? 0 : MODE.SPLITS_MSET) |
+      (session.mayReadLocally && mayLackCopiesOfZone(view) ? MODE.ZONE_READS : 0)
+    );
+  }
+
   /** A transaction needs the inboxes for its commands. */
   #isFree(): boolean {
     const { pipeline, lane } = this.#client.host.thread;
@@ -170,7 +201,7 @@ export class DirectAccess implements ServeOptions {
     if (!this.#client.host.hasPeers) return true;
     if (key === undefined || key.slot < 0) return false;
     const { bytes } = this.#engine.current;
-    if (bytes[W.SLOTS + key.slot] === 0) this.learnSlot(key);
+    if (bytes[W.SLOTS + key.slot] === 0) this.#learnSlot(key);
     return bytes[W.SLOTS + key.slot] === (SLOT.KNOWN | modeOf(DIRECT.all));
   }
 
@@ -187,12 +218,29 @@ export class DirectAccess implements ServeOptions {
     this.nowMs = clock.nowMs();
   }
 
-  /** Tells the core what may run here in the slot of a command. */
-  learnSlot({ bytes, keyAt, keyEnd, slot }: Routed): void {
+  /** Tells the core what may run here in the slots of a command. */
+  learnSlots(command: ParsedCommand): void {
+    if (command.slot !== SEVERAL_SLOTS) {
+      this.#learnSlot(command);
+      return;
+    }
+    const { bytes } = command;
+    const hasValues = command.command?.grows === true;
+    for (const reader = command.read(); reader.next(); hasValues && reader.next()) {
+      const { at: keyAt, end: keyEnd } = reader;
+      const slot = slotOfName(bytes, keyAt, keyEnd);
+      if (keyEnd > keyAt && this.#engine.current.bytes[W.SLOTS + slot] === 0)
+        this.#learnSlot({ bytes, keyAt, keyEnd, slot });
+    }
+  }
+
+  #learnSlot({ bytes, keyAt, keyEnd, slot }: Omit<Routed, 'count'>): void {
     const { session, host, database } = this.#client;
     const key = storedKey(database, bytes.subarray(keyAt, keyEnd));
     const access = host.thread.pipeline.directAccessTo(session, key);
     const byte = access === DIRECT.relayed ? SLOT.RELAYED : SLOT.KNOWN | modeOf(access);
     this.#engine.current.bytes[W.SLOTS + slot] = byte;
+    if (access === DIRECT.relayed)
+      this.#engine.setPeerOfSlot(slot, host.thread.view.masterOf(key)?.id ?? '');
   }
 }

@@ -74,10 +74,15 @@ export function isRefusal(text: string): boolean {
  * Throws a `LaneTrap` again: the lane may hold locks, which only its recovery releases.
  */
 export function errorReplyOf(thrown: unknown): Reply {
+  return error(errorTextOf(thrown));
+}
+
+/** The text of `errorReplyOf`. */
+export function errorTextOf(thrown: unknown): string {
   if (thrown instanceof LaneTrap) throw thrown;
-  if (thrown instanceof ReplyError) return error(thrown.message);
-  if (thrown instanceof StatusError) return error(statusErrorText(thrown.status, thrown.message));
-  return error(`ERR internal error: ${messageOf(thrown)}`);
+  if (thrown instanceof ReplyError) return thrown.message;
+  if (thrown instanceof StatusError) return statusErrorText(thrown.status, thrown.message);
+  return `ERR internal error: ${messageOf(thrown)}`;
 }
 
 /** For a subcommand with too many arguments. */

@@ -268,6 +268,14 @@ export class ReplyQueue {
     }
   }
 
+  /** Like `putServed`, for the replies between those of forwarded commands. */
+  putServedRange({ outbox, outboxView }: Workspace, at: number, end: number): void {
+    const sequence = this.reserve();
+    const writer = this.begin(sequence);
+    appendReply(writer, outbox, outboxView, end, at);
+    this.#advance(sequence, writer);
+  }
+
   put(sequence: number, outcome: Outcome): void {
     // As in Redis, the confirmations of subscriptions count as pushes.
     if (outcome instanceof SeveralReplies) this.#muted?.delete(sequence);

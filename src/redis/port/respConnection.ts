@@ -2,6 +2,7 @@
  * One RESP connection: its input loop and flow control.
  *
  *   socket ─▶ the core's `serve` ─┬─ has run them ───────────────────┬▶ reply queue ─▶ socket
+ *                                 ├▶ CALLs for other nodes ─▶ relay ─┤
  *                                 └▶ dispatch ─┬▶ CALL ─▶ pipeline ──┤
  *                                              └▶ server command ────┘
  *
@@ -46,6 +47,7 @@ import { DirectAccess } from './directAccess.js';
 import { hasRoomForPublish, isDirectPublish } from './directPublish.js';
 import { dispatch, dispatchLong, isKeyed, isLong } from './dispatch.js';
 import { statusErrorText } from './errorReplies.js';
+import { sendListed } from './forwardList.js';
 import type { ParsedCommand } from './parsedCommand.js';
 import { portCommandOf } from './portCommands.js';
 import { type DropReason, ProgressCheck } from './progressCheck.js';
@@ -404,6 +406,7 @@ export class RespConnection
       while (input.unreadBytes > restBytes && this.#recorder.commands < lastCommand) {
         if (!this.#canStartCommand(maxUnanswered)) return false;
         if (!this.#serve(holdsReplies, replyBuffer)) return true;
+        this.session.submitIfFull();
       }
     } catch (thrown) {
       if (!(thrown instanceof RespProtocolError)) throw thrown;
@@ -421,6 +424,7 @@ export class RespConnection
     const access = this.access;
     // See `#keepsOrderOfMessages`.
     if (this.#isPublishing) access.mode &= ~(MODE.READS | MODE.WRITES);
+    if ((access.mode & MODE.FORWARDS) !== 0) this.#reportInFlight();
     const outcome = input.serve(access);
     const workspace = this.host.attemptDeps.engine.current;
     const hasError =
@@ -432,10 +436,13 @@ export class RespConnection
     if (input.replyBytes > 0) access.work = workspace.word(W.WORK);
     const isLast = !hasError && !holdsReplies && input.unreadBytes === 0;
     const buffer = !hasError && input.unreadBytes === 0 ? replyBuffer : undefined;
-    if (servedBytes > 0) this.replies.putServed(workspace, servedBytes, isLast, buffer);
+    if (workspace.word(W.FORWARDED) > 0) {
+      if (sendListed(this, workspace, servedBytes)) access.onWritten();
+    } else if (servedBytes > 0) this.replies.putServed(workspace, servedBytes, isLast, buffer);
     if (outcome === OUTCOME.MORE || outcome === OUTCOME.INCOMPLETE) return outcome === OUTCOME.MORE;
     if (hasError) this.#takeError(outcome, workspace, servedBytes);
-    else if (outcome === OUTCOME.UNKNOWN_SLOT) access.learnSlot(input.current);
+    else if (outcome === OUTCOME.UNKNOWN_SLOT) access.learnSlots(input.current);
+    else if (outcome === OUTCOME.AFTER_REPLIES) this.afterEarlierCommands(ignore);
     else if (
       (outcome === OUTCOME.CONFLICT || outcome === OUTCOME.CLEANED) &&
       ++this.#retries < MAX_RETRIES
@@ -446,6 +453,18 @@ export class RespConnection
     else this.#start(input.current, outcome);
     access.update();
     return true;
+  }
+
+  #reportInFlight(): void {
+    const workspace = this.host.attemptDeps.engine.workspaces[0] as Workspace;
+    workspace.setWord(W.IN_FLIGHT, this.session.usesInFlight);
+    workspace.setWord(W.FORWARD_ROOM, MAX_UNANSWERED_WHEN_FORWARDING - this.#unanswered);
+  }
+
+  /** Each key of a split command counts, because it may bring a large value. */
+  get #unanswered(): number {
+    const { replies, session } = this;
+    return replies.length + Math.max(session.callbackCount, session.keysInParts);
   }
 
   #takeError(outcome: number, workspace: Workspace, at: number): void {
@@ -477,6 +496,11 @@ export class RespConnection
   }
 
   #start(parsed: ParsedCommand, outcome: number): void {
+    // Only the core knows whether a command could overtake a part.
+    if (this.session.keysInParts > 0) {
+      this.afterEarlierCommands(ignore);
+      return;
+    }
     // The core has to check the command again, with the limits of that login.
     if (!this.login.isLoggedIn && isKeyed(parsed) && this.login.ensure()) return;
     const own = parsed.command ? undefined : portCommandOf(parsed);
@@ -526,7 +550,7 @@ export class RespConnection
   #canStartCommand(maxUnanswered: number): boolean {
     const { replies, session } = this;
     if (this.#isClosing || this.#holds > 0 || this.#waiting !== undefined) return false;
-    if (this.blocking || replies.length + session.callbackCount >= maxUnanswered) return false;
+    if (this.blocking || this.#unanswered >= maxUnanswered) return false;
     if (session.queuedBytes >= MAX_QUEUED_BYTES) return false;
     const { maxBackpressureBytes } = this.#thread.limits;
     const maxBytes = this.login.isLoggedIn ? maxBackpressureBytes : MAX_HANDSHAKE_UNREAD_BYTES;

@@ -24,14 +24,18 @@ import { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
 import {
   FLAG_WITH_META,
+  ID_AT,
   OP_CALL,
   OP_PUBLISH,
   OP_READ_CALL,
   REQUEST_HEADER_BYTES,
+  REQUEST_OPCODE_AT,
   writeRequestHeader,
 } from '../../protocol/wire.js';
 import { UNAUTHENTICATED } from '../../security/principal.js';
 import type { ProtocolHost } from '../../server/ports/protocolServer.js';
+import { constants } from '../engine/tableCore.js';
+import { appendReply, type Workspace } from '../engine/workspace.js';
 import { encodePublish, writePublishReply } from './directPublish.js';
 import { statusErrorText } from './errorReplies.js';
 import type { ParsedCommand, Routed } from './parsedCommand.js';
@@ -78,6 +82,10 @@ let frameOwner: RespSession | undefined;
 /** `isRateCounted` of all requests in `frame`. */
 let isFrameCounted = false;
 
+const USE = constants('USE_', ['READ', 'WRITE', 'PART_SHIFT']);
+const slotUseOf = (at: number): number =>
+  frame.bytes[at + REQUEST_OPCODE_AT] === OP_CALL ? USE.WRITE : USE.READ;
+
 export class RespSession extends Session {
   /** The database of the requests that are added. */
   database = 0;
@@ -87,6 +95,10 @@ export class RespSession extends Session {
   prefersLocalReads = false;
   /** With `prefersLocalReads`: the routing slots of the unanswered calls that may write, by id. */
   readonly #writes = new Map<number, number>();
+  /** The keys of the unanswered parts of split commands. */
+  keysInParts = 0;
+  /** `USE` bits: at least the ways in which the unanswered commands use their slots. */
+  #uses = 0;
   readonly #thread: ProtocolHost;
   readonly #replies: ReplyQueue;
   readonly #owner: SessionOwner;
@@ -169,6 +181,7 @@ export class RespSession extends Session {
         id,
         routingSlotOfName(this.#thread.view.unsharded, database, bytes, at, end),
       );
+    this.#uses |= isReadOnly ? USE.READ : USE.WRITE;
     const flags = callObserver === undefined ? 0 : FLAG_WITH_META;
     frame.reserve(size);
     const start = frame.extend(REQUEST_HEADER_BYTES + keyBytes);
@@ -184,9 +197,52 @@ export class RespSession extends Session {
 
   /** Whether a read of the routing slot has to follow a write that has no response yet. */
   isWriting(slot: number): boolean {
+    if ((this.#uses & (USE.WRITE << USE.PART_SHIFT)) !== 0) return true;
     if (this.#writes.size === 0) return false;
     for (const written of this.#writes.values()) if (written === slot) return true;
     return false;
+  }
+
+  /**
+   * Like `addPublish`, for the CALLs that `serve` has encoded. Returns the frame that they end.
+   * `expectReply` or `expectPart` must follow for each, and then `submitIfFull`.
+   */
+  addCalls({ requests, requestsView }: Workspace, bytes: number): FrameWriter {
+    // A submission could run the core, and overwrite its results.
+    this.#claimFrame(false);
+    appendReply(frame, requests, requestsView, bytes);
+    return frame;
+  }
+
+  /** Makes the result of the call at `at` in the frame the next reply. */
+  expectReply(at: number, slot: number): void {
+    const id = this.#replies.reserve() << 1;
+    const use = slotUseOf(at);
+    frame.view.setInt32(at + ID_AT, id, true);
+    this.#uses |= use;
+    if (this.prefersLocalReads && use === USE.WRITE) this.#writes.set(id, slot);
+  }
+
+  /** For the part at `at` in the frame. `onPartSettled` must follow its callback, or its retry. */
+  expectPart(at: number, keys: number, callback: ResponseCallback): void {
+    this.keysInParts += keys;
+    this.#uses |= slotUseOf(at) << USE.PART_SHIFT;
+    frame.view.setInt32(at + ID_AT, this.#register(callback), true);
+  }
+
+  onPartSettled(keys: number): void {
+    this.keysInParts -= keys;
+    if (this.keysInParts === 0) this.#uses &= USE.READ | USE.WRITE;
+  }
+
+  /** For `W.IN_FLIGHT`. */
+  get usesInFlight(): number {
+    if (this.#replies.length === 0) this.#uses = 0;
+    return this.#uses;
+  }
+
+  submitIfFull(): void {
+    if (frame.at >= FRAME_BYTES) this.submit();
   }
 
   /** Returns the size of its request. Throws `ReplyError` if that is too large. */
@@ -214,8 +270,12 @@ export class RespSession extends Session {
   }
 
   #makeRoom(bytes: number, isRateCounted = false): void {
-    this.addedRequests = (this.addedRequests + 1) & SEQUENCE_MASK;
     if (frame.at + bytes > FRAME_BYTES || isRateCounted !== isFrameCounted) this.submit();
+    this.#claimFrame(isRateCounted);
+  }
+
+  #claimFrame(isRateCounted: boolean): void {
+    this.addedRequests = (this.addedRequests + 1) & SEQUENCE_MASK;
     invariant(frame.at === 0 || frameOwner === this, 'a frame has the requests of one session');
     frameOwner = this;
     isFrameCounted = isRateCounted;

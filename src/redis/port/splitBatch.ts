@@ -1,7 +1,7 @@
 /**
  * Runs a batch whose keys are in several slots: an MGET, MSET, DEL or EXISTS, or a transaction
  * without WATCH. Libraries send these to save round trips, and a plain client cannot know that it
- * has a cluster.
+ * has a cluster. The core splits most single commands by node instead (`splitCommand.ts`).
  *
  *   commands ─▶ pieces, each in one slot ─▶ one CALL for each slot ─▶ the replies, in order
  *
@@ -19,7 +19,7 @@ import type { FrameWriter } from '../../protocol/frameWriter.js';
 import { hitsOf, missesOf, NOT_WATCHING } from '../../protocol/resp/call.js';
 import { ARRAY, digitsOf, writeHeader } from '../../protocol/resp/command.js';
 import { error, OK, ReplyError } from '../../protocol/resp/reply.js';
-import { replyEnd } from '../../protocol/resp/replyBounds.js';
+import { integerAt, replyEnd } from '../../protocol/resp/replyBounds.js';
 import { copyRange, ReplyWriter } from '../../protocol/resp/replyWriter.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
@@ -55,16 +55,25 @@ interface SlotCall {
 const WINDOW_CALLS = 128;
 const ERROR_MARK = '-'.charCodeAt(0);
 const LF = 0x0a;
-const ZERO = 0x30;
 const LENGTH_BYTES = 4;
+export const REPLY_TOO_LARGE = 'ERR the reply exceeds the size limit';
 const TOO_LONG = 'ERR string exceeds maximum allowed size (proto-max-bulk-len)';
 
 /** The commands that treat each of their keys by itself, and how their replies are joined. */
-const JOINS = new Map<string, 'ok' | 'values' | 'sum'>([
+export const JOINS = new Map<string, 'ok' | 'values' | 'sum'>([
   ['mset', 'ok'],
   ['mget', 'values'],
   ...['del', 'unlink', 'exists', 'touch'].map((name) => [name, 'sum'] as const),
 ]);
+
+/** The errors that clients retry promise that nothing was done, but other slots may have run. */
+export function partialErrorText(name: string, failure: string): string {
+  const start =
+    name === 'del' || name === 'unlink'
+      ? 'ERR not all keys were deleted: '
+      : 'ERR the batch may have run in part; a slot failed with: ';
+  return failure.startsWith(start) ? failure : start + failure;
+}
 
 function sizeOf({ source, ranges, count }: Piece): number {
   let size = ranges.length === 0 ? source.size : LENGTH_BYTES + digitsOf(count) + 3;
@@ -217,7 +226,7 @@ class SplitBatch {
     const maxBytes = maxUnreadBytes(this.#client.host.thread.limits);
     if (response === undefined || status !== STATUS.OK || replies.at + response.size > maxBytes) {
       const isRun = status === STATUS.OK;
-      const failure = isRun ? 'ERR the reply exceeds the size limit' : statusErrorText(status);
+      const failure = isRun ? REPLY_TOO_LARGE : statusErrorText(status);
       this.#failure ??= isRun ? new ReplyError(failure) : new StatusError(status);
       if (!isRun && status !== STATUS.OUTCOME_UNKNOWN) this.#refusals++;
       for (const piece of pieces) piece.failure = failure;
@@ -254,16 +263,14 @@ class SplitBatch {
     const first = pieces[0] as Piece;
     const join = JOINS.get(first.source.command.name);
     const failure = pieces.find((piece) => piece.failure !== undefined)?.failure;
-    if (failure !== undefined) writer.write(error(this.#errorText(failure)));
+    if (failure !== undefined)
+      writer.write(error(this.#isReadOnly ? failure : partialErrorText(this.#name, failure)));
     else if (join === undefined) copyRange(view, first.replyAt, first.replyEnd, writer);
     else if (join === 'ok') writer.write(OK);
     else if (join === 'sum') {
       let sum = 0;
       for (const piece of pieces) {
-        let count = 0;
-        for (let at = piece.replyAt + 1; at < piece.replyEnd - 2; at++)
-          count = 10 * count + (bytes[at] as number) - ZERO;
-        sum += count;
+        if (piece.replyAt < piece.replyEnd) sum += integerAt(bytes, piece.replyAt);
         piece.replyAt = piece.replyEnd;
       }
       writer.integer(sum);
@@ -276,14 +283,6 @@ class SplitBatch {
         copyRange(view, at, piece.replyAt, writer);
       }
     }
-  }
-
-  /** The errors that clients retry promise that nothing was done, but other slots may have run. */
-  #errorText(failure: string): string {
-    if (this.#isReadOnly) return failure;
-    const isDelete = this.#name === 'del' || this.#name === 'unlink';
-    if (isDelete) return `ERR not all keys were deleted: ${failure}`;
-    return `ERR the batch may have run in part; a slot failed with: ${failure}`;
   }
 
   #hold(bytes: number): void {

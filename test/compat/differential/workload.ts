@@ -34,7 +34,7 @@ function corrupt(draw: Draw, command: RespCommand): RespCommand {
   return at === 1 ? [...command, junkOf(draw)] : command.toSpliced(at, 1, junkOf(draw));
 }
 
-function keysIn(command: RespCommand): readonly Uint8Array[] {
+export function keysIn(command: RespCommand): readonly Uint8Array[] {
   const args = command.map((it) => Buffer.from(it instanceof Uint8Array ? it : String(it)));
   const row = keyspaceCommandOf(args);
   return row !== undefined && hasValidArity(row, args) ? keysOf(row.keys, args) : [];

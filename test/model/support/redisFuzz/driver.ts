@@ -40,6 +40,8 @@ export interface Served extends Result {
   readonly count: number;
 }
 
+const PEERS = 3;
+
 export class Driver {
   /** On another lane, for native requests. */
   readonly rig: Rig;
@@ -72,8 +74,13 @@ export class Driver {
       // Most slots are served here; the others are unknown, relayed, closed or read-only.
       const known = constant('SLOT_KNOWN');
       const states = [0, constant('SLOT_RELAYED'), known, known | MODE.READS];
-      for (let slot = 0; slot < constant('SLOTS'); slot++)
-        workspace.bytes[W.SLOTS + slot] = states[slot % 16] ?? known | MODE.READS | MODE.WRITES;
+      for (let slot = 0; slot < constant('SLOTS'); slot++) {
+        const state = slot % 16 > 11 ? states[1] : states[slot % 16];
+        workspace.bytes[W.SLOTS + slot] = state ?? known | MODE.READS | MODE.WRITES;
+        workspace.bytes[W.SLOT_PEERS + slot] = 1 + (slot % PEERS);
+      }
+      workspace.setWord(W.PEER_COUNT, PEERS);
+      workspace.setWord(W.FORWARD_ROOM, constant('FORWARDED_MAX'));
     }
   }
 
@@ -132,6 +139,14 @@ export class Driver {
     const served = this.#served(outcome, start, mode);
     assert.ok(served.at >= 0 && served.at <= input.length, 'serve has stopped outside its input');
     return served;
+  }
+
+  /** The requests that the latest `serve` has listed for other nodes. */
+  takeForwarded(): Uint8Array {
+    const workspace = this.engine.current;
+    const count = workspace.takeWord(W.FORWARDED);
+    const last = W.FORWARD_LIST + (count - 1) * constant('LISTED_BYTES');
+    return workspace.requests.slice(0, count === 0 ? 0 : workspace.word(last + 4));
   }
 
   /** `input` starts with a command that is incomplete, and has `count` arguments from `at` on. */

@@ -2,7 +2,12 @@
 import assert from 'node:assert/strict';
 import { QUOTA_MODES, storedKey } from '../../../../src/base/databases.js';
 import { type Random, seededRandom } from '../../../../src/base/random.js';
+import { slotOfName } from '../../../../src/base/slot.js';
+import { isCallPart } from '../../../../src/protocol/commands.js';
+import { RequestReader } from '../../../../src/protocol/requestReader.js';
+import { decodeCall, slotsOf, slotsOffsetOf } from '../../../../src/protocol/resp/call.js';
 import { keyspaceCommandOf, ROWS } from '../../../../src/redis/engine/commandTable.js';
+import { hasValidArity, keysOf } from '../../../../src/redis/engine/redisCommand.js';
 import { INPUT_BYTES, MODE, OUTCOME, W } from '../../../../src/redis/engine/workspace.js';
 import { CallLimits } from '../../../../src/security/callLimits.js';
 import type { FeedReader } from '../../../../src/store/feedReader.js';
@@ -44,6 +49,7 @@ export class Totals {
   inputsCut = 0;
   cuts = 0;
   servedTransactions = 0;
+  forwardedCalls = 0;
   malformedValues = 0;
   readonly outcomes = new Map<number, number>();
   readonly rows = ROWS.map(({ name }) => ({ name, successes: 0, errors: 0 }));
@@ -55,6 +61,7 @@ export class Totals {
       `${this.rounds} rounds, ${this.commands} commands, ${this.malformedValues} malformed values`,
       `${this.inputsCut} inputs cut in ${this.cuts} ways`,
       `${this.servedTransactions} transactions run by serve`,
+      `${this.forwardedCalls} calls forwarded`,
       `outcomes: ${outcomes.sort().join(', ')}`,
       `successes/errors: ${rows.join(', ')}`,
     ].join('\n');
@@ -138,6 +145,7 @@ export class Round {
     else if (roll < 45) this.#pipeline(commands([1]));
     else if (roll < 55) this.#multi(commands([0, 1, 1, 1, 2, 2, 3, 70]));
     else if (roll < 65) this.#pipeline(commands([2, 5, 5, 10, 80]));
+    else if (roll < 68) this.#forward(commands([1, 5, 200]));
     else if (roll < 80) this.#call(commands([1]), MODE.ALONE);
     else if (roll < 96) this.#call(commands([1, 3, 10, 40]), 0);
     else if (roll < 98) this.#cut(commands([1, 2, 4]));
@@ -234,6 +242,35 @@ export class Round {
       at += (encoded[next] as Buffer).length;
       assert.equal(at - from, served.end, 'the end of the command that was passed on');
       this.#call([commands[next++] as Command], MODE.ALONE);
+    }
+  }
+
+  /** Whatever `serve` lists for other nodes must be well-formed calls of valid commands. */
+  #forward(commands: Command[]): void {
+    const driver = this.#driver;
+    const forwards = MODE.CLUSTER | MODE.FORWARDS | MODE.SPLITS | MODE.SPLITS_MSET;
+    const mode = this.#mode() | MODE.READS | MODE.WRITES | forwards;
+    const input = Buffer.concat(commands.map(encode));
+    if (input.length > INPUT_BYTES) return;
+    for (const command of commands) this.#note(`forward in mode ${mode}`, command);
+    for (let at = 0; at < input.length; ) {
+      const served = driver.serve(input.subarray(at), mode, 4000);
+      const isTaken = [DONE, MORE, FAILED].includes(this.#saw(served.outcome));
+      at += isTaken ? served.at : served.end;
+      for (const request = new RequestReader(driver.takeForwarded()); request.next(); ) {
+        const value = Buffer.from(request.value());
+        const isPart = isCallPart(request.opcode, request.flags);
+        const end = isPart ? slotsOffsetOf(value, 0, value.length) : value.length;
+        const [args = []] = decodeCall(value.subarray(0, end))?.commands ?? [];
+        const row = keyspaceCommandOf(args);
+        assert.ok(row !== undefined && hasValidArity(row, args), 'an invalid command was listed');
+        const keys = keysOf(row.keys, args).filter(({ length }) => length > 0);
+        assert.ok(Buffer.from(storedKey(this.#database, keys[0] as Buffer)).equals(request.key()));
+        const slots = keys.map((key) => slotOfName(key));
+        if (isPart) assert.deepEqual(slotsOf(value, 0, value.length), slots);
+        this.#totals.forwardedCalls++;
+      }
+      this.#readFeeds();
     }
   }
 

@@ -1,0 +1,153 @@
+/** Commands on the keys of several nodes, through the Redis port of one. */
+import { setImmediate } from 'node:timers/promises';
+import { afterEach, expect, it } from 'vitest';
+import { seededRandom } from '../../src/base/random.js';
+import { slotOfName } from '../../src/base/slot.js';
+import { encodeCall } from '../../src/protocol/resp/call.js';
+import { STATUS } from '../../src/protocol/status.js';
+import { FLAG_SLOTS, OP_CALL } from '../../src/protocol/wire.js';
+import { applyChange } from '../../src/topology/change.js';
+import type { Topology } from '../../src/topology/topology.js';
+import { replayLine, seed } from '../support/seed.js';
+import { RespSocket } from './respSocket.js';
+import { ScriptedCluster, SECOND_MS } from './scriptedCluster.js';
+import { freeWorlds } from './world.js';
+
+const KEYS = Array.from({ length: 100 }, (_, n) => `k${n}`);
+
+afterEach(freeWorlds);
+
+function settledCluster(...ids: string[]): ScriptedCluster {
+  const cluster = new ScriptedCluster(...ids);
+  // Real links keep the order of their frames.
+  cluster.world.network.conditions.jitterMs = 0;
+  cluster.world.run(8 * SECOND_MS);
+  return cluster;
+}
+
+async function run({ world }: ScriptedCluster, ms: number): Promise<void> {
+  for (let n = 0; n < ms; n++) {
+    world.run(1);
+    await setImmediate();
+  }
+}
+
+function withDemoted(cluster: ScriptedCluster, id: string, demoted: boolean): Topology {
+  return applyChange(cluster.node(id).view.topology as Topology, {
+    kind: 'setDemoted',
+    id,
+    demoted,
+  });
+}
+
+it('sends one request to each peer, and joins the replies in the order of the keys', async () => {
+  const cluster = settledCluster('a', 'b', 'c');
+  const socket = new RespSocket(cluster, 'a');
+  expect(await socket.send(['mset', ...KEYS.flatMap((key) => [key, key])])).toBe('+OK');
+  const values = KEYS.map((key) => `$${key.length} ${key}`).join(' ');
+  expect(await socket.send(['mget', 'none', ...KEYS])).toBe(`*101 $-1 ${values}`);
+  expect(await socket.send(['exists', ...KEYS, ...KEYS])).toBe(':200');
+  expect(await socket.send(['del', ...KEYS, ...KEYS])).toBe(':100');
+  expect(cluster.node('a').relayed).toBe(4 * 2);
+});
+
+it('stores nothing of an MSET that one node would refuse', async () => {
+  const cluster = settledCluster('a', 'b', 'c');
+  const socket = new RespSocket(cluster, 'a');
+  const pairs = KEYS.flatMap((key) => [key, '1']);
+  expect(await socket.send(['mset', ...pairs, '', '1'])).toMatch(/^-ERR a key must have/);
+  expect(await socket.send(['mset', ...pairs, 'odd'])).toMatch(/^-ERR wrong number/);
+  expect(await socket.send(['exists', ...KEYS])).toBe(':0');
+});
+
+it('does not repeat the writes of a part whose response is lost', async () => {
+  const cluster = settledCluster('a', 'b', 'c');
+  const socket = new RespSocket(cluster, 'a');
+  await socket.send(['exists', ...KEYS]);
+  socket.write(['del', ...KEYS]);
+  cluster.cut('a', ['b']);
+  expect(await socket.read()).toMatch(/^-ERR not all keys were deleted: .*may/);
+});
+
+it("rejects a client's part, which could otherwise write on any node", () => {
+  const cluster = settledCluster('a', 'b', 'c');
+  const [own, other] = [cluster.keyWithOwners('b', 'a', 'c'), cluster.keyWithOwners('c', 'a', 'b')];
+  const commands = [['mset', own, '1', other, '1'].map((word) => Buffer.from(word))];
+  const slots = Uint16Array.of(slotOfName(Buffer.from(own)), 1);
+  const call = encodeCall({ version: 2, commands, watched: [] });
+  const value = Buffer.concat([call, new Uint8Array(slots.buffer)]);
+  for (const id of 'abc') {
+    const { status } = cluster.call(id, { opcode: OP_CALL, flags: FLAG_SLOTS, key: own, value });
+    expect([status, cluster.nodesWith(other)]).toEqual([STATUS.BAD_REQUEST, []]);
+  }
+});
+
+it.each([
+  { next: 'a command in the same read', isSameRead: true, isTransaction: false },
+  { next: 'a command in the next read', isSameRead: false, isTransaction: false },
+  { next: 'a transaction', isSameRead: true, isTransaction: true },
+])('repeats a part whose node has lost one of its slots, ahead of $next', async (form) => {
+  const cluster = settledCluster('a', 'b', 'c');
+  const kept = cluster.keyWithOwners('c', 'a', 'b');
+  const moved = cluster.keyWithOwners('b', 'c', 'a');
+  const socket = new RespSocket(cluster, 'a');
+  cluster.changeTopology({ kind: 'setDemoted', id: 'b', demoted: true });
+  await run(cluster, 3 * SECOND_MS);
+  await socket.send(['mset', kept, '0', moved, '0']);
+  // The origin is the last to learn that `b` is a master again.
+  const topology = withDemoted(cluster, 'b', false);
+  for (const id of 'bc') cluster.node(id).view.setTopology(topology);
+  const mset = ['mset', kept, '1', moved, '1'];
+  const next = form.isTransaction ? [['multi'], ['incr', kept], ['exec']] : [['incr', kept]];
+  if (!form.isSameRead) socket.write(mset);
+  cluster.world.run(0.1);
+  socket.write(...(form.isSameRead ? [mset] : []), ...next, ['incr', moved]);
+  await run(cluster, 50);
+  expect(cluster.node('c').peek(moved).value).not.toBe('1');
+  cluster.node('a').view.setTopology(topology);
+  await run(cluster, 2 * SECOND_MS);
+  expect(await socket.read()).toBe(`+OK ${form.isTransaction ? '+OK +QUEUED *1 ' : ''}:2 :2`);
+});
+
+it('gives the replies of a single node to a stream of commands while masters change', async () => {
+  const random = seededRandom(seed);
+  const key = (): string => KEYS[random.below(12)] as string;
+  const some = (make: () => string[]): string[] =>
+    Array.from({ length: 1 + random.below(5) }, make).flat();
+  const forms = [
+    () => ['mset', ...some(() => [key(), `${random.below(99)}`])],
+    () => ['mget', ...some(() => [key()])],
+    () => ['del', ...some(() => [key()])],
+    () => ['exists', ...some(() => [key()])],
+    () => ['incr', key()],
+    () => ['get', key()],
+  ];
+  const cluster = settledCluster('a', 'b', 'c', 'd');
+  const single = settledCluster('a');
+  const [socket, reference] = [new RespSocket(cluster, 'a'), new RespSocket(single, 'a')];
+  const stream = async (ms: number): Promise<void> => {
+    for (let n = 0; n < ms; n += 4) {
+      const commands = some(() => ['']).map(() => forms[random.below(forms.length)]?.() ?? []);
+      socket.write(...commands);
+      reference.write(...commands);
+      await run(single, 1);
+      await run(cluster, 4);
+    }
+  };
+  for (const id of 'bac') {
+    // A demotion stands for a failure, which may lose writes. The return is a hand-over.
+    cluster.changeTopology({ kind: 'setDemoted', id, demoted: true });
+    cluster.world.run(3 * SECOND_MS);
+    await stream(40);
+    const topology = withDemoted(cluster, id, false);
+    const lateId = random.below(2) === 0 ? 'a' : ('bcd'[random.below(3)] as string);
+    for (const [other, { view }] of cluster.nodes) if (other !== lateId) view.setTopology(topology);
+    await stream(20);
+    cluster.changeTopology({ kind: 'setDemoted', id, demoted: false });
+    await stream(40);
+    await run(cluster, 2 * SECOND_MS);
+  }
+  expect(socket.transcript, replayLine('test/sim/splitCommands.test.ts')).toBe(
+    reference.transcript,
+  );
+});
