@@ -308,12 +308,33 @@ it('catches an owner up while a large list is edited', async () => {
       ['SET', 'value', `${count}`.padEnd(70_000)],
     ];
     cluster.call(master, QUEUE, commands, (reply) => reply instanceof Error && problems.add(reply));
-    problems.add(cluster.node(master).durableIssue);
+    problems.add(cluster.node(master).durableIssue?.split(':')[0]);
     return cluster.findInstability();
   });
   await cluster.sleep(2_000);
   expect([...problems].filter(Boolean)).toEqual([`is copying durable databases to ${replica}`]);
   expect(await cluster.findDisagreement(QUEUE, ['list', 'value', 'large 0'])).toBeUndefined();
+});
+
+it('reports how far a catch-up is with a list above the largest value', async () => {
+  const fixture = await Fixture.start(3, { ...ONE_QUEUE, 'max-value': '64kb' });
+  const { cluster, workload } = fixture;
+  const [master, replica] = await fixture.roles();
+  await cluster.stop(replica, 'SIGKILL');
+  await cluster.sleep(DEMOTION_MS);
+  for (let n = 0; n < 10; n++) {
+    cluster.call(master, QUEUE, [['RPUSH', 'list', `${n}`.padEnd(50_000)]], ignore);
+    await cluster.sleep(200);
+  }
+  await cluster.start(replica);
+  const issues = new Set<string | undefined>();
+  await workload.waitWhile(() => {
+    issues.add(cluster.node(master).durableIssue);
+    return cluster.findInstability();
+  });
+  const halfway = `to ${replica}: [3-7]\\d % of the large collections, about \\d+ s left`;
+  expect([...issues].join()).toMatch(new RegExp(halfway));
+  expect(await cluster.findDisagreement(QUEUE, ['list'])).toBeUndefined();
 });
 
 it('copies to a new owner at the rate limit, which holds up no write', async () => {

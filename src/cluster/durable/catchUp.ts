@@ -12,6 +12,9 @@
  */
 
 import { asBuffer } from '../../base/asBuffer.js';
+import { shareBefore } from '../../base/numericCursor.js';
+import { ProgressMeter } from '../../base/progressMeter.js';
+import { sumOf } from '../../base/sum.js';
 import { attempt, interrupt, pause, runTask, suspend, type Task } from '../../base/task.js';
 import { TokenBucket } from '../../base/tokenBucket.js';
 import { ask } from '../../pipeline/walk.js';
@@ -77,9 +80,10 @@ export class CatchUp {
   readonly #bandwidth: TokenBucket;
   /**
    * The keys that are copied last, while the backlog keeps all edits: oversized collections, and
-   * those whose edits were dropped from it. By their bytes as Latin-1 strings.
+   * those whose edits were dropped from it. By their bytes as Latin-1 strings, with the sizes of
+   * the oversized ones.
    */
-  readonly #edited = new Set<string>();
+  readonly #edited = new Map<string, number>();
   #rolledBack = 0;
 
   /** `setOf` returns undefined for a partition of which this node is no longer the master. */
@@ -134,19 +138,23 @@ export class CatchUp {
   }
 
   *#copy(): Task {
-    const { view, log, afterCut } = this.#context;
+    const { view, log, clock, arenas, afterCut } = this.#context;
     const peer = this.#follower.id;
+    const meter = new ProgressMeter(clock);
+    this.#backlog.stage = { subject: 'keys', meter };
     yield* new KeyComparison(this.#context, {
       source: view.self,
       target: peer,
       partitions: this.#positions,
       records: this.#records,
       onSurplus: (surplus) => this.#overwrite(surplus),
-      onOversized: (key) => this.#copyLater(key),
+      onOversized: (key, bytes) => this.#copyLater(key, bytes),
+      onCursor: (cursor) => meter.record(shareBefore(cursor, arenas)),
       onStep: (bytes) => this.#pace(bytes),
       shouldContinue: this.#isRunning,
     }).run();
-    for (const name of this.#edited) yield* this.#copyLast(Buffer.from(name, 'latin1'));
+    meter.record(1);
+    yield* this.#copyEdited();
     // The records may include a part of a transaction that is not an entry yet.
     yield* suspend(afterCut);
     if (!this.#isRunning()) interrupt();
@@ -155,20 +163,35 @@ export class CatchUp {
     this.#follower.link(this.#partitions, entries);
   }
 
-  #copyLater(key: Uint8Array): void {
-    this.#edited.add(asBuffer(key).toString('latin1'));
+  #copyLater(key: Uint8Array, bytes = 0): void {
+    const name = asBuffer(key).toString('latin1');
+    this.#edited.set(name, Math.max(bytes, this.#edited.get(name) ?? 0));
   }
 
-  *#copyLast(key: Uint8Array): Task {
+  *#copyEdited(): Task {
+    const totalBytes = sumOf([...this.#edited.values()], (bytes) => bytes);
+    const meter = new ProgressMeter(this.#context.clock);
+    if (totalBytes > 0) this.#backlog.stage = { subject: 'large collections', meter };
+    let sentBytes = 0;
+    const onPart = (bytes: number): void => {
+      meter.record(Math.min(sentBytes / (totalBytes || 1), 1));
+      sentBytes += bytes;
+    };
+    for (const name of this.#edited.keys())
+      yield* this.#copyLast(Buffer.from(name, 'latin1'), onPart);
+  }
+
+  *#copyLast(key: Uint8Array, onPart: (bytes: number) => void): Task {
     const { view, sendLocal, clock } = this.#context;
     const response = yield* ask(sendLocal, peekRequest(key, true));
     const own = response && decodeReplicaResponse('', response);
     if (own === undefined || !this.#isRunning()) interrupt();
     if (own.version === undefined) return yield* this.#overwrite({ key, version: 0n });
     if (!own.isOversized) return this.#records.add(mergeRequest(key, own, clock.nowMs()));
-    yield* copyAhead(this.#context, { source: view.self, records: this.#records }, key, (part) =>
-      this.#isRunning() ? this.#follower.sendEarlyPart(part) : interrupt(),
-    );
+    yield* copyAhead(this.#context, { source: view.self, records: this.#records }, key, (part) => {
+      onPart(part.length);
+      return this.#isRunning() ? this.#follower.sendEarlyPart(part) : interrupt();
+    });
     // The early parts expire unless the last one follows.
     yield* this.#sendPart();
   }

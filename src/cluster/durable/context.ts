@@ -11,6 +11,8 @@ import type { PartitionLogs } from './partitionLogs.js';
 export interface DurableContext extends NodeContext {
   readonly pipeline: Pick<Pipeline, 'applyBatch'>;
   readonly logs: PartitionLogs;
+  /** The number of this node's arenas. */
+  readonly arenas: number;
   /** Has links of its own, on which no batch waits behind the traffic of the cache. */
   readonly forwarder: Pick<Forwarder, 'request' | 'canReach'>;
   readonly client: Pick<RepairClient, 'storeOf'>;

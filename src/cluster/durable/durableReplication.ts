@@ -31,7 +31,7 @@ export interface DurableReplicationDeps
   extends Omit<DurableContext, 'logs' | 'forwarder' | 'clears' | 'afterCut' | 'isUrgent'>,
     Pick<ForwarderDeps, 'credentials' | 'makeLink'> {
   readonly lane: { readonly index: number };
-  readonly store: Pick<Store, 'openAllFeeds'>;
+  readonly store: Pick<Store, 'openAllFeeds' | 'arenas'>;
   readonly clusterClear: Pick<ClusterClear, 'versions' | 'hasLocalClears'>;
   readonly rpc: Rpc;
   /** The lowest topology version in use by any thread of this node. */
@@ -102,6 +102,7 @@ export class DurableReplication {
     this.#context = {
       ...deps,
       logs: new PartitionLogs(progress.durable.logMemory, deps.lane.index),
+      arenas: deps.store.arenas.length,
       forwarder: this.#forwarder,
       clears: () => (this.#clears ??= clearRequests(clusterClear.versions, view.durable)),
       migrationRate: () => deps.migrationRate() / this.masters.length,

@@ -1,10 +1,12 @@
 /** Tells operators when durable databases wait, and for whom. */
 
 import { databasesIn } from '../../base/databases.js';
+import { percentOf, timeLeftSuffix } from '../../base/progressMeter.js';
 import { STATUS, statusName } from '../../protocol/status.js';
 import { durableDatabasesOf, type Topology } from '../../topology/topology.js';
 import { PHASE, SERVES } from '../replication/durableState.js';
 import type { NodeContext } from '../replication/nodeContext.js';
+import type { Follower } from './follower.js';
 import type { Master } from './master.js';
 import { type ReplicaSet, replicaSetsOf } from './replicaSets.js';
 
@@ -15,6 +17,16 @@ export interface DurableStatus {
   readonly laggingOwners: number;
   /** Follows the node's name in the cluster status. */
   readonly issue: string | undefined;
+}
+
+function describeCatchUp({ id, refusal, catchingUp }: Follower): string {
+  if (refusal !== STATUS.OK)
+    return `cannot copy durable databases to ${id}: ${statusName(refusal)}`;
+  const issue = `is copying durable databases to ${id}`;
+  const stage = [...catchingUp.values()].find((it) => it.stage !== undefined)?.stage;
+  if (stage === undefined) return issue;
+  const progress = stage.meter.read();
+  return `${issue}: ${percentOf(progress)} % of the ${stage.subject}${timeLeftSuffix(progress)}`;
 }
 
 export function durableStatusOf(
@@ -30,13 +42,7 @@ export function durableStatusOf(
     const down = sources.filter((id) => !view.isAlive(id));
     return down.length > 0 ? down : sources.filter((id) => id !== view.self);
   });
-  const issues = lagging
-    .filter(({ id }) => view.isAlive(id))
-    .map(({ id, refusal }) =>
-      refusal === STATUS.OK
-        ? `is copying durable databases to ${id}`
-        : `cannot copy durable databases to ${id}: ${statusName(refusal)}`,
-    );
+  const issues = lagging.filter(({ id }) => view.isAlive(id)).map(describeCatchUp);
   if (waiting.length > 0) {
     const verb = progress.durable.phase === PHASE.stalled ? 'refuses' : 'delays';
     const ids = [...new Set(awaited)].sort().join(', ') || 'its threads';

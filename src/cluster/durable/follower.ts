@@ -9,6 +9,7 @@
 import { backoffMs } from '../../base/backoff.js';
 import * as field from '../../base/fieldCodec.js';
 import { ignore } from '../../base/ignore.js';
+import type { ProgressMeter } from '../../base/progressMeter.js';
 import { suspend, type Task } from '../../base/task.js';
 import type { Timer } from '../../base/timers.js';
 import { STATUS } from '../../protocol/status.js';
@@ -41,6 +42,8 @@ export interface FollowerEvents {
 export interface Backlog {
   readonly entries: Entry[];
   bytes: number;
+  /** For the status: what its catch-up is copying, once that has begun. */
+  stage?: { readonly subject: 'keys' | 'large collections'; readonly meter: ProgressMeter };
 }
 
 /** `batch` is undefined unless the status is OK and the response has one. */
@@ -134,7 +137,8 @@ export class Follower {
   }
 
   #noteRefusal(status: number): void {
-    if (status === STATUS.OK) return;
+    // After BEHIND, the keys are compared, which is no failure.
+    if (status === STATUS.OK || status === STATUS.BEHIND) return;
     if (status !== STATUS.UNAVAILABLE && status !== STATUS.NOT_MASTER) this.refusal = status;
   }
 

@@ -24,6 +24,7 @@ import type { Topology } from '../../topology/topology.js';
 import {
   execute,
   frameFor,
+  itemBytesOf,
   keyOf,
   OFFER,
   requestsOf,
@@ -51,8 +52,10 @@ export interface KeyComparisonOptions {
   readonly partitions: Pick<ReadonlySet<number>, 'has'>;
   /** Receives the records for the target. */
   readonly records: RecordBuffer;
-  /** Receives the keys for `copyAhead`. */
-  readonly onOversized: (key: Uint8Array) => void;
+  /** Receives the keys for `copyAhead`, with the sizes of their items. */
+  readonly onOversized: (key: Uint8Array, bytes: number) => void;
+  /** The source's keys before this cursor have been compared. */
+  readonly onCursor?: (cursor: bigint) => void;
   /** Without it, the target keeps its surplus. */
   readonly onSurplus: ((surplus: Surplus) => Task | undefined) | undefined;
   /** Runs between the steps, and gets the size of the records that the last one has added. */
@@ -149,7 +152,9 @@ export class KeyComparison {
 
   constructor(context: DurableContext, options: KeyComparisonOptions) {
     const { view, clock, timers } = context;
-    const { partitions, shouldContinue, onOversized } = options;
+    const { partitions, shouldContinue } = options;
+    const onOversized = (offer: Uint8Array) =>
+      options.onOversized(keyOf(offer), itemBytesOf(offer));
     this.#context = context;
     this.#options = options;
     this.#source = storeOf(context, options.source);
@@ -171,6 +176,7 @@ export class KeyComparison {
     let cursor = 0n;
     let lacksAll = false;
     do {
+      this.#options.onCursor?.(cursor);
       const output = lacksAll ? RECORDS : OFFERS;
       const page: WalkPage = yield* readWalkPage(
         this.#source.send,

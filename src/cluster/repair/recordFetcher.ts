@@ -41,8 +41,8 @@ export interface RecordFetcherDeps extends Pick<Runtime, 'clock' | 'timers'> {
   readonly target: Pick<StoreLink, 'sendBatch'>;
   /** Takes the frames of merges in place of the target. Each is valid until the task ends. */
   readonly collect?: (frame: Uint8Array) => Task;
-  /** Takes the keys of oversized collections in place of the target. */
-  readonly onOversized?: (key: Uint8Array) => void;
+  /** Takes the requests for oversized collections in place of the target. */
+  readonly onOversized?: (request: Uint8Array) => void;
 }
 
 /** The number and size of the items and tombstones applied locally. */
@@ -115,13 +115,14 @@ export class RecordFetcher {
       this.#batchKeys = retries.length > 0 ? 1 : Math.max(1, wanted);
       left = retries.concat(left.slice(selected.length));
       yield* pause(this.#deps.timers, pauseMs);
-      for (const key of batch.oversized) yield* this.#fetchParts(key);
+      for (const request of batch.oversized) yield* this.#fetchParts(request);
     }
   }
 
-  *#fetchParts(key: Uint8Array): Task {
+  *#fetchParts(request: Uint8Array): Task {
     const { source, timers, waitsForRoom, onOversized } = this.#deps;
-    if (onOversized !== undefined) return onOversized(key);
+    if (onOversized !== undefined) return onOversized(request);
+    const key = keyOf(request);
     const send = requestSenderOf(source.sendBatch);
     const write: WritePart = (part, isLast) => this.#mergePart(key, part, isLast);
     let status = yield* copyInParts(send, key, write);
@@ -152,7 +153,7 @@ class RecordBatch implements Applied {
   bytes = 0;
   deferredUntilMs = Number.POSITIVE_INFINITY;
   receivedBytes = 0;
-  /** The keys that have to be copied in parts. */
+  /** The requests whose keys have to be copied in parts. */
   readonly oversized: Uint8Array[] = [];
   readonly #deps: RecordFetcherDeps;
   readonly #requests: readonly Uint8Array[];
@@ -188,7 +189,8 @@ class RecordBatch implements Applied {
     const { status, bodyAt, bodyEnd } = response;
     if (this.#skipUnreadable(status)) this.#isFinished[index] = 1;
     if (status === STATUS.TOO_LARGE) {
-      if (!this.#defer(response.version() ?? 0n)) this.oversized.push(this.#keyOf(index));
+      if (!this.#defer(response.version() ?? 0n))
+        this.oversized.push(this.#requests[index] as Uint8Array);
       this.#isFinished[index] = 1;
     }
     if (isFull || (status !== STATUS.OK && status !== STATUS.NOT_FOUND)) return;
