@@ -71,6 +71,7 @@ export const FLAG = {
   EXPIRY: 1 << 6,
   LOCATION: 1 << 7,
   IF_ABSENT: 1 << 8,
+  SLOTS: 1 << 8,
   IF_PRESENT: 1 << 9,
   OFFER: 1 << 2,
   FINGERPRINT: 1 << 3,

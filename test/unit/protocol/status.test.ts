@@ -64,9 +64,8 @@ describe('docs/internals/protocol.md matches the wire constants', () => {
 
   test('opcodes and their allowed flags', () => {
     // Pub/sub, watch and the strong keyspace give two bits another meaning.
-    const flags = named('FLAG_').filter(
-      ([name]) => !['PATTERN', 'SHARDED', 'EXACT', 'BEST_EFFORT', 'LOCKS'].includes(name),
-    );
+    const aliases = ['PATTERN', 'SHARDED', 'EXACT', 'BEST_EFFORT', 'LOCKS', 'SLOTS'];
+    const flags = named('FLAG_').filter(([name]) => !aliases.includes(name));
     for (const command of COMMANDS.filter(({ handler }) => handler !== 'service')) {
       const code = `0x${command.opcode.toString(16).padStart(2, '0')}`;
       const row = new RegExp(`^\\| \`${code}\` \\| \\[${command.name}\\].*\\|(.*)\\|$`, 'm').exec(
