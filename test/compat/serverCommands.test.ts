@@ -171,7 +171,10 @@ function expectSameFields(ours: Fields, theirs: Fields, leftOut: readonly string
   const kinds = (fields: Fields, kept: readonly string[]): Fields =>
     Object.fromEntries(kept.map((name) => [name, kindOf(fields[name])]));
   const expected = names.filter((name) => !patterns.some((pattern) => pattern.test(name)));
-  const actual = Object.keys(ours).filter((name) => !/^(orlop_|server_name$)/.test(name));
+  // Valkey has the last two.
+  const actual = Object.keys(ours).filter(
+    (name) => !/^(orlop_|server_name$|availability_zone$)/.test(name),
+  );
   expect(kinds(ours, actual)).toEqual(kinds(theirs, expected));
 }
 
