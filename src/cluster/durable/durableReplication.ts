@@ -28,7 +28,10 @@ import { type ReplicaSet, replicaSetsOf } from './replicaSets.js';
 import { Takeover } from './takeover.js';
 
 export interface DurableReplicationDeps
-  extends Omit<DurableContext, 'logs' | 'forwarder' | 'clears' | 'afterCut' | 'isUrgent'>,
+  extends Omit<
+      DurableContext,
+      'logs' | 'arenas' | 'forwarder' | 'clears' | 'afterCut' | 'isUrgent'
+    >,
     Pick<ForwarderDeps, 'credentials' | 'makeLink'> {
   readonly lane: { readonly index: number };
   readonly store: Pick<Store, 'openAllFeeds' | 'arenas'>;
