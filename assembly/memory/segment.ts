@@ -284,7 +284,7 @@ function claim(header: u32, word: u64, state: u32, pool: u32, stamp: u64): bool 
   return true;
 }
 
-/** What `hasFreeSegments` has counted last, and the epoch and the hint at the time. */
+/** The last count of `hasFreeSegments`, and the epoch and the hint at the time. */
 let foundFree: u32 = 0;
 let foundFreeAt: u64 = 0;
 

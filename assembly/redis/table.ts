@@ -23,7 +23,7 @@ export const IS_SCRIPT: u32 = 8;
 export const IS_INTERNAL: u32 = 16;
 /** The command only looks its keys up, each once and in order, so it may use `readSet.ts`. */
 export const OPENS_ONCE: u32 = 32;
-/** What the command writes does not depend on stored data, if its only option is an expiry. */
+/** The command's writes do not depend on stored data, if its only option is an expiry. */
 export const IS_BLIND: u32 = 64;
 /** The command waits for an element if it finds none. */
 export const BLOCKS: u32 = 128;

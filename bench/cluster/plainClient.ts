@@ -1,5 +1,5 @@
 /**
- * What a Redis client that knows one address costs. It sends to the plain port of one Orlop node of
+ * The cost of a Redis client with one address. It sends to the plain port of one Orlop node of
  * three, which have three copies of each key, or to a Redis primary with two replicas. The CPU time
  * of all those processes is compared.
  */

@@ -20,7 +20,7 @@ export interface WasmModule {
 export type WasmImports = Record<string, Record<string, unknown>>;
 
 interface WasmApi {
-  /** What a trap throws. */
+  /** The class of the error that a trap throws. */
   readonly RuntimeError: ErrorConstructor;
   readonly Memory: new (limits: { initial: number; maximum: number; shared: true }) => WasmMemory;
   readonly Module: {

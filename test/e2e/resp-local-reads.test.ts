@@ -21,7 +21,7 @@ async function connect(n: number): Promise<RespClient> {
   return client;
 }
 
-/** What the two nodes that the clients are not connected to have sent. */
+/** The bytes sent by the two nodes that the clients are not connected to. */
 async function bytesFromPeers(): Promise<number> {
   let bytes = 0;
   for (const n of [1, 2]) {

@@ -26,7 +26,7 @@ export interface Operation {
   readonly nowMs: number;
   readonly span: Span;
   response: Response | undefined;
-  /** What a `transaction` has instead. Commas separate an array's elements, and null is `nil`. */
+  /** The reply of a `transaction`. Commas separate an array's elements, and null is `nil`. */
   replies?: readonly string[];
 }
 

@@ -25,7 +25,7 @@ const MAX_STALENESS_MS = 2_000;
 const RECHECK_MS = 500;
 const MIN_RECHECK_MS = 50;
 
-/** What this thread knows about the copies that `holder` has of the keys of `master`. */
+/** This thread's checks of the copies that `holder` has of the keys of `master`. */
 class Copy {
   readonly master: Member;
   readonly holder: Member;

@@ -1,4 +1,4 @@
-/** What a second lane can do in the middle of a commit, and what it finds after a trap there. */
+/** A second lane's requests in the middle of a commit, and after a trap there. */
 
 import { describe, expect, test } from 'vitest';
 import type { Quota } from '../../../../src/base/databases.js';
