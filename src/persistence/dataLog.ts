@@ -234,6 +234,8 @@ export class DataLog {
     if (isHung)
       logger.error({ folder }, 'log disk does not respond; rejecting writes until it does');
     else logger.info({ folder }, 'log disk responds again');
+    // Before any client learns of it, so that a write that follows an error is not applied.
+    if (isHung) this.#store?.rejectWrites(readOnlyStatusFor(HUNG));
     this.walState.setHung(isHung);
     this.#applyStatus();
     diskQueue.setHung(isHung);
