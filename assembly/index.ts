@@ -105,6 +105,7 @@ export {
 export { REPLY_BYTES, REPLY_BYTES_ENOUGH } from "./redis/reply";
 export { attachWorkspace } from "./redis/commandList";
 export { runForwarded } from "./redis/commandBatch";
+export { packForwarded } from "./redis/forwardList";
 export { skipArguments, serve, recover, recoverFrom } from "./redis/serve";
 export {
   ARGUMENTS_CAPACITY, begin, join, expectKey, prefetchExpected, run, listUsedKeys,

@@ -1,6 +1,7 @@
 /**
  * The commands that `serve` leaves to other nodes, without stopping. It encodes their CALLs
- * (`src/protocol/resp/call.ts`), and lists where their replies belong among its own.
+ * (`src/protocol/resp/call.ts`), and lists where their replies belong among its own. `packForwarded`
+ * then sorts the calls by peer, so that the host sends each peer's with one copy.
  *
  * A command that treats each of its keys by itself is split into a *part* for each node, of which
  * `serve` runs the local one. A part has keys of several slots, so the pipeline can neither order
@@ -34,7 +35,7 @@ import {
   MODE_READS, MODE_RESP3, MODE_SPLITS, MODE_SPLITS_MSET, MODE_WRITES, MODE_ZONE_READS,
   REQUESTS_BYTES, SEVERAL_SLOTS, SLOT_RELAYED, USE_PART_SHIFT, USE_READ, USE_WRITE,
   W_COMMAND_BYTES_MAX, W_FORWARDED, W_FORWARD_LIST, W_FORWARD_ROOM, W_IN_FLIGHT, W_KEY_PEERS,
-  W_PEER_COUNT, W_REQUESTS, W_SLOTS, W_SLOT_PEERS, W_SLOT_USES,
+  W_PACKED, W_PEER_COUNT, W_REQUESTS, W_SLOTS, W_SLOT_PEERS, W_SLOT_USES,
 } from "./workspace";
 
 @external("env", "mayReadCopy")
@@ -48,11 +49,11 @@ const OVERHEAD_BYTES: u32 = 64;
 const MARGIN_BYTES: u32 = 1024;
 const LOCAL: u32 = 0;
 
-/** An element of W_FORWARD_LIST. `src/redis/port/forwardList.ts` reads it. */
+/** An element of W_FORWARD_LIST. `src/redis/port/forwardedCommands.ts` reads it when packed. */
 @unmanaged
 class Listed {
   row: u32;
-  /** The end of its requests in W_REQUESTS. The id of a part is the number of its peer. */
+  /** The end of its requests in W_REQUESTS. Until they are packed, their ids are peer numbers. */
   requestsEnd: u32;
   /** The number of keys of a split command, which have a byte each in W_KEY_PEERS; or else 0. */
   keys: u32;
@@ -66,6 +67,35 @@ class Listed {
   /** Its first key in the input. */
   keyAt: u32;
   keyLength: u32;
+  /** Once it is packed: the offset of its first `PackedCall`, and their number. */
+  firstCall: u32;
+  calls: u32;
+}
+
+/**
+ * The start of the result of `packForwarded`, to which all its offsets refer. Then follow:
+ *
+ *   the `Listed` commands | their `PackedCall`s | for each peer number, the end of its requests u32
+ *   | W_KEY_PEERS | the requests, sorted by peer
+ */
+@unmanaged
+class Packed {
+  callsAt: u32;
+  peerEndsAt: u32;
+  keyPeersAt: u32;
+  requestsAt: u32;
+  /** The `USE_…` bits of all calls, and the keys of those that are parts. */
+  uses: u32;
+  keysInParts: u32;
+}
+
+@unmanaged
+class PackedCall {
+  listedAt: u32;
+  peer: u32;
+  /** Its request. */
+  at: u32;
+  end: u32;
 }
 
 /** A listed command in the batch. Its first two fields are those of `Queued`. */
@@ -224,7 +254,7 @@ export function queueForward(): bool {
   listed.keyLength = argumentLength(routingKey);
   const slot = routingSlot();
   if (slot != SEVERAL_SLOTS) {
-    const commandAt = beginRequest(routingKey, 0, 0);
+    const commandAt = beginRequest(routingKey, load<u8>(workspace + W_SLOT_PEERS + slot), 0);
     const end = append(commandAt, parsedAt, parsedEnd);
     endRequest(commandAt, end, end);
     listed.slot = slot;
@@ -239,11 +269,11 @@ export function queueForward(): bool {
 }
 
 /** Writes a request up to its command, and returns where that goes. Argument `n` is its key. */
-function beginRequest(n: u32, id: u32, flags: u32): u32 {
+function beginRequest(n: u32, peer: u32, flags: u32): u32 {
   const at = workspace + W_REQUESTS + requestsEnd;
   const length = argumentLength(n);
   const prefix = database() != 0 ? PREFIX_BYTES : prefixLength(argumentAt(n), length);
-  store<u32>(at, id, 4);
+  store<u32>(at, peer, 4);
   store<u32>(at, rowFlags & WRITES ? OP_CALL : OP_READ_CALL, 8);
   store<u64>(at, flags | ((prefix + length) << 16), 12);
   store<u16>(at + REQUEST_HEADER_BYTES, PREFIX_MARK | (database() << 8));
@@ -350,4 +380,70 @@ export function runForward(queued: QueuedForward): u32 {
   listed.replyEnd = replyBytes();
   setWord(W_FORWARDED, word(W_FORWARDED) + 1);
   return OUTCOME_DONE;
+}
+
+/**
+ * Copies the W_FORWARDED commands to W_PACKED, clears that word, and returns the size of the copy.
+ * The ids of the calls rise from `id` in steps of `step`, in the order of the commands.
+ */
+export function packForwarded(id: u32, step: u32): u32 {
+  const start = workspace + W_PACKED;
+  const packed = changetype<Packed>(start);
+  const count = word(W_FORWARDED);
+  const peers = word(W_PEER_COUNT) + 1;
+  const requests = workspace + W_REQUESTS;
+  const end = requests + listedAt(count - 1).requestsEnd;
+  setWord(W_FORWARDED, 0);
+  copyVectors(start + offsetof<Packed>(), workspace + W_FORWARD_LIST, count * LISTED_BYTES);
+  let to = u32(offsetof<Packed>()) + count * LISTED_BYTES;
+  packed.callsAt = to;
+  for (let at = requests; at != end; at += load<u32>(at)) to += offsetof<PackedCall>();
+  packed.peerEndsAt = to;
+  packed.keyPeersAt = to + 4 * peers;
+  copyVectors(start + packed.keyPeersAt, workspace + W_KEY_PEERS, keyPeersEnd);
+  packed.requestsAt = packed.keyPeersAt + keyPeersEnd;
+
+  // A counting sort: each peer's word has its size, then its start, and at last its end.
+  const ends = start + packed.peerEndsAt;
+  for (let peer: u32 = 0; peer < peers; peer++) store<u32>(ends + 4 * peer, 0);
+  for (let at = requests; at != end; at += load<u32>(at)) {
+    const size = ends + 4 * load<u32>(at, 4);
+    store<u32>(size, load<u32>(size) + load<u32>(at));
+  }
+  to = packed.requestsAt;
+  for (let peer: u32 = 0; peer < peers; peer++) {
+    const size = load<u32>(ends + 4 * peer);
+    store<u32>(ends + 4 * peer, to);
+    to += size;
+  }
+  packCalls(packed, id, step);
+  return to;
+}
+
+function packCalls(packed: Packed, id: u32, step: u32): void {
+  const start = changetype<u32>(packed);
+  let callAt = packed.callsAt;
+  let at = workspace + W_REQUESTS;
+  packed.uses = packed.keysInParts = 0;
+  for (let offset = u32(offsetof<Packed>()); offset < packed.callsAt; offset += LISTED_BYTES) {
+    const listed = changetype<Listed>(start + offset);
+    listed.firstCall = callAt;
+    listed.calls = 0;
+    for (; at != workspace + W_REQUESTS + listed.requestsEnd; at += load<u32>(at), id += step) {
+      const call = changetype<PackedCall>(start + callAt);
+      const use = u32(load<u8>(at, 8)) == OP_CALL ? USE_WRITE : USE_READ;
+      call.listedAt = offset;
+      call.peer = load<u32>(at, 4);
+      const peerEnd = start + packed.peerEndsAt + 4 * call.peer;
+      call.at = load<u32>(peerEnd);
+      call.end = call.at + load<u32>(at);
+      store<u32>(peerEnd, call.end);
+      copyVectors(start + call.at, at, load<u32>(at));
+      store<u32>(start + call.at, id, 4);
+      packed.uses |= listed.keys == 0 ? use : use << USE_PART_SHIFT;
+      if (listed.keys != 0) packed.keysInParts += load<u16>(start + call.end - 2);
+      listed.calls++;
+      callAt += offsetof<PackedCall>();
+    }
+  }
 }

@@ -60,7 +60,7 @@ export const W_TABLE: u32 = 112;
 export const W_UNSHARDED: u32 = 120;
 /** Set by the host: where the functions of `arenas.ts` start in the instance's table. */
 export const W_LINKS: u32 = 124;
-/** The number of commands in W_FORWARD_LIST that the host is to send. It then clears the word. */
+/** The number of commands in W_FORWARD_LIST that the host is to send. */
 export const W_FORWARDED: u32 = 160;
 /** Set by the host: how many more commands or keys the connection may have in flight. */
 export const W_FORWARD_ROOM: u32 = 164;
@@ -134,7 +134,7 @@ export const USE_WRITE: u32 = 2;
 export const USE_PART_SHIFT: u32 = 2;
 export const W_FORWARD_LIST: u32 = 416 << 10;
 export const FORWARDED_MAX: u32 = 128;
-export const LISTED_BYTES: u32 = 40;
+export const LISTED_BYTES: u32 = 48;
 export const W_KEY_PEERS: u32 = 424 << 10;
 export const KEY_PEERS_BYTES: u32 = 16 << 10;
 export const W_REQUESTS: u32 = 444 << 10;
@@ -142,6 +142,8 @@ export const REQUESTS_BYTES: u32 = 63 << 10;
 /** See `parser.ts`. The second table is for `run`, which a script calls within a batch. */
 export const W_ARGUMENTS: u32 = 512 << 10;
 export const ARGUMENTS_BYTES: u32 = 440 << 10;
+/** The result of `packForwarded`. It follows `serve`, which has no more use for its arguments. */
+export const W_PACKED: u32 = W_ARGUMENTS;
 export const W_RUN_ARGUMENTS: u32 = 956 << 10;
 export const RUN_ARGUMENTS_BYTES: u32 = 64 << 10;
 /** The input of `serve`, which the host divides further. */

@@ -23,14 +23,14 @@ function refund(session: Session, bytes: number): void {
   session.memory?.release(bytes);
 }
 
-/** Like `MemoryReservation.open`, for a request of `length` bytes that never needs more. */
-export function reserveWaiting(session: Session, length: number, maxWaitingBytes: number): boolean {
-  return tryCharge(session, REQUEST_OVERHEAD_BYTES + length, maxWaitingBytes);
+/** Like `MemoryReservation.open`, for requests of `length` bytes in all that never need more. */
+export function reserveWaiting(session: Session, length: number, maxBytes: number, requests = 1) {
+  return tryCharge(session, requests * REQUEST_OVERHEAD_BYTES + length, maxBytes);
 }
 
-/** Undoes `reserveWaiting`. */
-export function releaseWaiting(session: Session, length: number): void {
-  refund(session, REQUEST_OVERHEAD_BYTES + length);
+/** Undoes `reserveWaiting`, for all of its requests or for some. */
+export function releaseWaiting(session: Session, length: number, requests = 1): void {
+  refund(session, requests * REQUEST_OVERHEAD_BYTES + length);
 }
 
 /** One request's share of its session's budget. */

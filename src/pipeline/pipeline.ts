@@ -21,6 +21,7 @@ import { STATUS } from '../protocol/status.js';
 import { ClientPrincipal, userOf } from '../security/clientPrincipal.js';
 import { LOCAL_REPLICA, type Principal, UNAUTHENTICATED } from '../security/principal.js';
 import type { Store } from '../store/store.js';
+import type { Member } from '../topology/topology.js';
 import { authorize, filterScans } from './authorization.js';
 import { BatchApplier, type BatchApplierDeps, type BatchCallback } from './batchApplier.js';
 import type { EngineOptions } from './callRunner.js';
@@ -213,6 +214,18 @@ export class Pipeline {
     inbox?.copyArriving();
   }
 
+  /**
+   * Like `submit`, for CALLs without a level or a deadline, in a session without a `protocol`. Under
+   * this `routeGeneration`, `directAccessTo` has named `peer` for all of them. The frame must
+   * not change until each has its response.
+   */
+  submitForPeer(session: Session, frame: Uint8Array, peer: Member, generation: number): void {
+    const allowed = authorize(session, frame);
+    if (!allowed || this.#router?.relayCalls?.(session, allowed, peer, generation)) return;
+    const local = this.#runRequestStages(session, allowed);
+    if (local !== undefined) this.submitLocal(session, local);
+  }
+
   /** `submit` does this for a session with a `protocol`. */
   showToMonitor(client: Pick<Session, 'protocol' | 'label' | 'principal'>, frame: Uint8Array) {
     const monitor = this.#tracking?.recorder.monitor;
@@ -232,7 +245,7 @@ export class Pipeline {
   }
 
   /** See `Stage`, like the next ones. */
-  directAccessTo(session: Session, key: Uint8Array): number {
+  directAccessTo(session: Session, key: Uint8Array): number | Member {
     return this.#router?.directAccessTo?.(session, key) ?? DIRECT.all;
   }
 

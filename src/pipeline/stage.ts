@@ -1,4 +1,5 @@
 /** The interface between the request pipeline and the features that plug into it. */
+import type { Member } from '../topology/topology.js';
 import type { Session } from './session.js';
 
 /**
@@ -11,18 +12,20 @@ export type Deliver = (session: Session, responses: Uint8Array, closeCode: numbe
 export type Confirm = (status: number) => void;
 
 /** The commands that a session may run in the core without passing a stage. */
-export const DIRECT = { none: 0, reads: 1, writes: 2, all: 3, relayed: 4 } as const;
+export const DIRECT = { none: 0, reads: 1, writes: 2, all: 3 } as const;
 
 export interface Stage {
   /**
    * `DIRECT` bits: those that it would now pass on unchanged, with their responses. Default: all.
    */
   directAccess?(session: Session, nowMs: number): number;
-  /** Like `directAccess`, for a stored key's slot. `relayed` if one peer runs all its requests. */
-  directAccessTo?(session: Session, key: Uint8Array): number;
+  /** Like `directAccess`, for a stored key's slot; or the peer that runs all its requests. */
+  directAccessTo?(session: Session, key: Uint8Array): number | Member;
+  /** See `Pipeline.submitForPeer`. Returns false if the calls have to be routed one by one. */
+  relayCalls?(session: Session, frame: Uint8Array, peer: Member, generation: number): boolean;
   /**
    * For a session with `mayReadLocally`, after `directAccess`: whether it may read this node's copy
-   * of a routing slot that is `relayed`, unless it is writing to that slot.
+   * of a routing slot that a peer runs, unless it is writing to that slot.
    */
   hasCurrentCopy?(slot: number): boolean;
   /** The mask of the databases in which no command may run directly now. */

@@ -127,6 +127,7 @@ export interface CoreFunctions {
   /** From here on, see `assembly/redis/`. */
   attachWorkspace(): number;
   serve(at: number, end: number, mode: number, work: number, nowMs: number): number;
+  packForwarded(firstId: number, idStep: number): number;
   skipArguments(at: number, end: number, count: number, bytesBefore: number, mode: number): number;
   recover(): number;
   recoverFrom(arena: number, outcome: number): number;

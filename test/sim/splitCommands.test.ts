@@ -1,8 +1,9 @@
 /** Commands on the keys of several nodes, through the Redis port of one. */
 import { setImmediate } from 'node:timers/promises';
-import { afterEach, expect, it } from 'vitest';
+import { afterEach, expect, it, vi } from 'vitest';
 import { seededRandom } from '../../src/base/random.js';
 import { slotOfName } from '../../src/base/slot.js';
+import { SessionRelay } from '../../src/cluster/coordinator/relay.js';
 import { encodeCall } from '../../src/protocol/resp/call.js';
 import { STATUS } from '../../src/protocol/status.js';
 import { FLAG_SLOTS, OP_CALL } from '../../src/protocol/wire.js';
@@ -16,6 +17,7 @@ import { freeWorlds } from './world.js';
 const KEYS = Array.from({ length: 100 }, (_, n) => `k${n}`);
 
 afterEach(freeWorlds);
+afterEach(() => vi.restoreAllMocks());
 
 function settledCluster(...ids: string[]): ScriptedCluster {
   const cluster = new ScriptedCluster(...ids);
@@ -49,6 +51,23 @@ it('sends one request to each peer, and joins the replies in the order of the ke
   expect(await socket.send(['exists', ...KEYS, ...KEYS])).toBe(':200');
   expect(await socket.send(['del', ...KEYS, ...KEYS])).toBe(':100');
   expect(cluster.node('a').relayed).toBe(4 * 2);
+});
+
+it("sends a read's commands as one batch for each peer, and replies in their order", async () => {
+  const cluster = settledCluster('a', 'b', 'c');
+  const socket = new RespSocket(cluster, 'a');
+  const large = 'x'.repeat(1020);
+  const values = KEYS.map((key, n) => (n % 7 === 0 ? large : key));
+  await socket.send(['exists', ...KEYS]);
+  const sendBatch = vi.spyOn(SessionRelay.prototype, 'sendBatch');
+  const route = vi.spyOn(SessionRelay.prototype, 'route');
+  socket.write(...KEYS.map((key, n) => ['set', key, values[n] as string]));
+  await run(cluster, 50);
+  socket.write(...KEYS.map((key) => ['get', key]));
+  await run(cluster, 50);
+  expect(await socket.read()).toBe(values.map((value) => `$${value.length} ${value}`).join(' '));
+  expect(sendBatch.mock.results.map(({ value }) => value)).toEqual([true, true, true, true]);
+  expect(route).not.toHaveBeenCalled();
 });
 
 it('stores nothing of an MSET that one node would refuse', async () => {

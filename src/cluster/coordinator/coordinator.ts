@@ -34,7 +34,6 @@ import {
 } from '../../protocol/commands.js';
 import { type ConsistencyLevel, decodeLevel, isLevelOne } from '../../protocol/consistencyLevel.js';
 import { RequestReader } from '../../protocol/requestReader.js';
-import { slotsOf } from '../../protocol/resp/call.js';
 import { responseMessage } from '../../protocol/response.js';
 import { STATUS } from '../../protocol/status.js';
 import {
@@ -53,6 +52,7 @@ import {
   REQUEST_OPCODE_AT,
 } from '../../protocol/wire.js';
 import type { Store } from '../../store/store.js';
+import type { Member } from '../../topology/topology.js';
 import type { RequestSampler } from '../rebalance/requestSampler.js';
 import { applyClockChecks, type ClockChecksDeps } from './clockChecks.js';
 import { CoordinatedClear, type CoordinatedClearDeps } from './coordinatedClear.js';
@@ -202,8 +202,8 @@ export class Coordinator implements Stage {
     // Route around a full or failed disk now: the main thread may take half a second to notice it.
     if (this.#hasPeers && store.isRejectingWrites) progress.replicaState.setReadOnly(true);
     if (session.isPeer && frame[REQUEST_OPCODE_AT] === OP_FOR_MASTER)
-      return this.#routeEach(session, frame.subarray(FOR_MASTER.length), 'forMaster');
-    if (this.#isBeforeJoin && !session.isPeer) return rejectBeforeJoin(session, frame, deliver);
+      return this.#routeForMaster(session, frame.subarray(FOR_MASTER.length));
+    if (this.#isBeforeJoin() && !session.isPeer) return rejectBeforeJoin(session, frame, deliver);
     // A peer may reach a recovering node before this thread has a topology that lists any peers.
     const isAlone = !this.#hasPeers && !(session.isPeer && progress.replicaState.isRecovering);
     if (this.#confirmationPoll !== undefined && this.#blocked.has(session))
@@ -223,7 +223,7 @@ export class Coordinator implements Stage {
   directAccess(session: Session, nowMs: number): number {
     const { view, progress, store, clock, defaultLevel } = this.#deps;
     session.shouldDrain = false;
-    if (this.#isBeforeJoin || this.#blocked.has(session)) return DIRECT.none;
+    if (this.#isBeforeJoin() || this.#blocked.has(session)) return DIRECT.none;
     const isAlone = !this.#hasPeers && this.#hasNoWaitingRequests();
     if (isAlone && !progress.replicaState.isUnconfirmed) return DIRECT.all;
     if (defaultLevel() !== 'one' || this.#clears.isRunning(session)) return DIRECT.none;
@@ -240,12 +240,19 @@ export class Coordinator implements Stage {
     return DIRECT.none;
   }
 
-  directAccessTo(session: Session, key: Uint8Array): number {
+  directAccessTo(session: Session, key: Uint8Array): number | Member {
     const { read, readModifyWrite } = this.#relay.routes.pathsOf(session, key, 0, key.length, true);
-    if (typeof read === 'object' && read === readModifyWrite) return DIRECT.relayed;
+    if (typeof read === 'object' && read === readModifyWrite) return read;
     return (
       (read === 'local' ? DIRECT.reads : 0) | (readModifyWrite === 'local' ? DIRECT.writes : 0)
     );
+  }
+
+  /** A request that the session has submitted since `directAccess` may have to go first. */
+  relayCalls(session: Session, frame: Uint8Array, peer: Member, generation: number): boolean {
+    if (this.#blocked.has(session) || this.#clears.isRunning(session)) return false;
+    const relay = this.#relay.beginFrame(session);
+    return generation === this.routeGeneration && relay.sendBatch(peer, frame);
   }
 
   hasCurrentCopy(slot: number): boolean {
@@ -269,7 +276,7 @@ export class Coordinator implements Stage {
     return this.#relay.routes.generation;
   }
 
-  get #isBeforeJoin(): boolean {
+  #isBeforeJoin(): boolean {
     return !this.#hasTopology || (!this.#hasPeers && this.#deps.progress.replicaState.isJoining);
   }
 
@@ -310,6 +317,14 @@ export class Coordinator implements Stage {
   #resume(session: Session, frame: Uint8Array): void {
     const rest = this.#routeFrame(session, frame);
     if (rest !== undefined) this.#deps.submit(session, rest);
+  }
+
+  #routeForMaster(session: Session, frame: Uint8Array): Uint8Array | undefined {
+    const { routes } = this.#relay;
+    detectTimeJumps(this.#deps);
+    routes.refresh();
+    if (!this.#dispatcher.holdsKeys(session) && routes.areLocalCalls(session, frame)) return frame;
+    return this.#routeEach(session, frame, 'forMaster');
   }
 
   #routeFrame(session: Session, frame: Uint8Array, kind: FrameKind = 'plain') {
@@ -390,8 +405,7 @@ export class Coordinator implements Stage {
     const { view, deliver } = this.#deps;
     if (!session.isPeer && !session.routesToMaster) return true;
     const mayRun = isLocal && session.isPeer && !view.isDurable(frame, keyAt, valueAt);
-    if (mayRun && slotsOf(frame, valueAt, end).every((slot) => view.isMasterOfSlot(slot)))
-      return true;
+    if (mayRun && this.#relay.routes.isMasterOfPart(frame, valueAt, end)) return true;
     deliver(session, responseMessage({ id, opcode, status: STATUS.UNAVAILABLE }));
     return false;
   }

@@ -7,6 +7,9 @@
  * table has changed, a request of the session takes another path, or a relayed one has failed.
  * Later requests for those keys then wait in the dispatcher, which also takes over the retries.
  *
+ * The calls that the Redis port has sorted by peer are relayed as batches, without an object for
+ * each. They get their objects in the same cases, and if their responses are out of order.
+ *
  * See docs/adr/0033-how-the-coordinator-writes-reads-and-forwards.md.
  */
 import { ignore } from '../../base/ignore.js';
@@ -15,23 +18,25 @@ import { routingSlotOf } from '../../base/slot.js';
 import { releaseWaiting, reserveWaiting } from '../../pipeline/memoryBudget.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
 import type { Session } from '../../pipeline/session.js';
+import { u32At } from '../../protocol/bytes.js';
 import { isCallPart, isRead } from '../../protocol/commands.js';
 import { decodeLevel, isLevelOne } from '../../protocol/consistencyLevel.js';
-import { firstRequest, type RequestReader } from '../../protocol/requestReader.js';
+import { firstRequest, RequestReader } from '../../protocol/requestReader.js';
 import { slotsOf } from '../../protocol/resp/call.js';
 import { responseMessage } from '../../protocol/response.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
-import { FLAG_PEEK, ID_AT, OP_READ_CALL } from '../../protocol/wire.js';
+import { FLAG_PEEK, ID_AT, OP_CALL, OP_READ_CALL, REQUEST_OPCODE_AT } from '../../protocol/wire.js';
 import type { Member } from '../../topology/topology.js';
 import type { NodeContext } from '../replication/nodeContext.js';
 import type { Forwarder, PendingRequest } from '../transport/forwarder.js';
+import type { RequestBatch } from '../transport/pendingBatch.js';
 import type { Dispatcher } from './dispatcher.js';
 import { HEDGE_MS, isRefusal } from './forwarding.js';
 import type { KeyClaim } from './keyOrder.js';
 import { DEFAULT_TIMEOUT_MS, FrameCopier, KeyRequest, orderHashOf } from './keyRequest.js';
 import type { LocalReads } from './localReads.js';
-import { prefixFor } from './peerRequests.js';
+import { FOR_MASTER, prefixFor } from './peerRequests.js';
 import { RouteTable } from './routeTable.js';
 import type { WriteAcks } from './writeAcks.js';
 
@@ -136,6 +141,61 @@ class RelayedRequest implements PendingRequest {
   }
 }
 
+/** CALLs of one session for one master. */
+class RelayedBatch implements RequestBatch {
+  readonly fence = FOR_MASTER;
+  readonly owner: SessionRelay;
+  readonly target: Member;
+  readonly frame: Uint8Array;
+  readonly count: number;
+  /** That of its first call; see `RelayedRequest`. */
+  readonly position: number;
+  readonly deadlineMs: number;
+  /** The index and the offset of the first call without a response. */
+  next = 0;
+  at = 0;
+  /** The index of the last write that has a response, or -1. */
+  lastWrite = -1;
+  /** Once it has been divided: by index, the calls without a response. */
+  requests: (RelayedRequest | undefined)[] | undefined = undefined;
+
+  constructor(
+    owner: SessionRelay,
+    target: Member,
+    position: number,
+    frame: Uint8Array,
+    nowMs: number,
+  ) {
+    this.owner = owner;
+    this.target = target;
+    this.position = position;
+    this.frame = frame;
+    this.deadlineMs = nowMs + DEFAULT_TIMEOUT_MS;
+    let count = 0;
+    for (let at = 0; at < frame.length; at += u32At(frame, at)) count++;
+    this.count = count;
+  }
+
+  onResponse(index: number, response: ResponseReader | undefined): void {
+    if (this.requests === undefined) {
+      if (index === this.next && response !== undefined && !isRefusal(response)) {
+        this.owner.onBatchResponse(this, response);
+        return;
+      }
+      this.owner.divideBatches();
+    }
+    const requests = this.requests as (RelayedRequest | undefined)[];
+    const request = requests[index];
+    requests[index] = undefined;
+    request?.callback(response);
+  }
+
+  done(isComplete: boolean): void {
+    if (isComplete) return;
+    for (let index = this.next; index < this.count; index++) this.onResponse(index, undefined);
+  }
+}
+
 /** The relay's state that all sessions of a thread share. */
 export class Relay {
   readonly deps: RelayDeps;
@@ -168,7 +228,7 @@ export class Relay {
   }
 
   /** Gives a response its client's id, in place, and adds it to those that `flush` delivers. */
-  respond(session: Session, request: RelayedRequest, response: ResponseReader): void {
+  respond(session: Session, clientId: number, response: ResponseReader): void {
     const { bytes, at } = response;
     if (session !== this.#runSession || at !== this.#runEnd) {
       this.flush();
@@ -178,7 +238,7 @@ export class Relay {
     }
     invariant(bytes === this.#runBytes, 'joined responses come from one message');
     this.#runEnd = response.bodyEnd;
-    response.view.setUint32(at + ID_AT, request.clientId, true);
+    response.view.setUint32(at + ID_AT, clientId, true);
   }
 
   flush(): void {
@@ -209,6 +269,8 @@ export class SessionRelay {
   #isCurrent = false;
   #orderGroup: string | undefined;
   #lastUnlocked: RelayedRequest | undefined;
+  /** Oldest first. They count as requests without a lock, and were sent after all others. */
+  readonly #batches: RelayedBatch[] = [];
   /** The slots of the local reads that may not have run yet. */
   readonly #readsOfCopies = new Set<number>();
   /** By peer id, the `position` of the last unlocked write that the peer has responded to. */
@@ -241,6 +303,7 @@ export class SessionRelay {
     routesToMaster: boolean,
   ): 'local' | 'localWithLevel' | 'relayed' | 'dispatcher' {
     const session = this.#session;
+    this.divideBatches();
     // The master does not order requests that wait for other owners, but reads need no order.
     const hasLevel = !isLevelOne(reader.level);
     if (hasLevel && !(reader.opcode === OP_READ_CALL && session.routesToMaster))
@@ -273,6 +336,81 @@ export class SessionRelay {
       this.#readsOfCopies.add(this.#slotOf(frame, reader.keyAt, reader.valueAt));
     this.#send(holder ?? path, reader, copier, nowMs, holder !== undefined);
     return 'relayed';
+  }
+
+  /** See `Pipeline.submitForPeer`. Returns false unless `route` would relay each to its master. */
+  sendBatch(target: Member, frame: Uint8Array): boolean {
+    const session = this.#session;
+    const { dispatcher, forwarder, clock, maxWaitingBytes } = this.#deps;
+    const orderGroup = this.#relay.routes.orderGroupOf(OP_CALL);
+    if (this.#lastUnlocked !== undefined && orderGroup !== this.#orderGroup) return false;
+    if (!this.#isCurrent || dispatcher.holdsKeys(session) || session.heldBytes > 0) return false;
+    if (session.tokenState !== undefined || this.#readsOfCopies.size > 0) return false;
+    if (session.memory?.shouldDelay(session.forwardedBytes, frame.length)) return false;
+    if (!forwarder.canReach(target)) return false;
+    const batch = new RelayedBatch(this, target, forwarder.relayed, frame, clock.monotonicMs());
+    if (!reserveWaiting(session, frame.length, maxWaitingBytes, batch.count)) return false;
+    if (!forwarder.relayBatch(target, batch, batch.count)) {
+      releaseWaiting(session, frame.length, batch.count);
+      return false;
+    }
+    this.#orderGroup = orderGroup;
+    this.#batches.push(batch);
+    this.#relay.unfinished += batch.count;
+    return true;
+  }
+
+  /** For the response to the batch's next call, which is no refusal. */
+  onBatchResponse(batch: RelayedBatch, response: ResponseReader): void {
+    const { frame, at } = batch;
+    batch.at += u32At(frame, at);
+    if (frame[at + REQUEST_OPCODE_AT] === OP_CALL) {
+      batch.lastWrite = batch.next;
+      if (this.#deps.progress.forwardedWrites.isInUse) this.#recordBatchWrite(frame, at, batch.at);
+    }
+    if (++batch.next === batch.count) {
+      if (this.#batches[0] === batch) this.#batches.shift();
+      else this.#batches.splice(this.#batches.indexOf(batch), 1);
+      this.#releaseAnswered(batch);
+    }
+    this.#relay.respond(this.#session, u32At(frame, at + ID_AT), response);
+  }
+
+  #recordBatchWrite(frame: Uint8Array, at: number, end: number): void {
+    const reader = new RequestReader(frame);
+    reader.reset(at, end);
+    reader.next();
+    const { opcode, flags, keyAt, valueAt } = reader;
+    const slots = isCallPart(opcode, flags)
+      ? slotsOf(frame, valueAt, end)
+      : [this.#slotOf(frame, keyAt, valueAt)];
+    for (const slot of slots) this.#deps.progress.forwardedWrites.record(slot);
+  }
+
+  #releaseAnswered({ target, position, lastWrite, at, next }: RelayedBatch): void {
+    if (lastWrite >= 0) this.#noteWrite(target, position + lastWrite);
+    releaseWaiting(this.#session, at, next);
+    this.#relay.unfinished -= next;
+  }
+
+  /** Makes each call of a batch that has no response a request of its own. */
+  divideBatches(): void {
+    if (this.#batches.length === 0) return;
+    for (const batch of this.#batches.splice(0)) {
+      const { target, frame, position } = batch;
+      const sentMs = batch.deadlineMs - DEFAULT_TIMEOUT_MS;
+      const copier = new FrameCopier(frame);
+      const reader = new RequestReader(frame);
+      const requests = new Array<RelayedRequest | undefined>(batch.count).fill(undefined);
+      reader.reset(batch.at, frame.length);
+      for (let index = batch.next; reader.next(); index++) {
+        const request = new RelayedRequest(this, target, position + index, copier, reader, sentMs);
+        requests[index] = request;
+        this.#link(request);
+      }
+      batch.requests = requests;
+      this.#releaseAnswered(batch);
+    }
   }
 
   #slotOf(bytes: Uint8Array, keyAt: number, keyEnd: number): number {
@@ -330,17 +468,21 @@ export class SessionRelay {
     const request = new RelayedRequest(this, target, forwarder.relayed, copier, reader, nowMs);
     const isForMaster = this.#session.routesToMaster && !isForCopy;
     if (request.isRead && !isForMaster) request.slowAtMs = nowMs + HEDGE_MS;
-    if (!request.isRead)
-      request.writtenSlot = this.#slotOf(request.buffer, request.keyAt, request.keyEnd);
     // If this write was to run here until the cluster changed (`Pipeline.reroute`), `WriteAcks`
     // may still expect to hold its response until replicas acknowledge it.
     if (!request.isRead) acks.cancel(this.#session, reader.id);
+    this.#link(request);
+    this.#relay.unfinished++;
+    forwarder.relay(target, reader, request, prefixFor(isForMaster));
+  }
+
+  #link(request: RelayedRequest): void {
+    if (!request.isRead)
+      request.writtenSlot = this.#slotOf(request.buffer, request.keyAt, request.keyEnd);
     const last = this.#lastUnlocked;
     if (last !== undefined) last.next = request;
     request.previous = last;
     this.#lastUnlocked = request;
-    this.#relay.unfinished++;
-    forwarder.relay(target, reader, request, prefixFor(isForMaster));
   }
 
   #unlink(request: RelayedRequest): void {
@@ -364,6 +506,7 @@ export class SessionRelay {
 
   /** Makes the requests in flight lock their keys, so that later ones wait for them. */
   lockKeys(): void {
+    this.divideBatches();
     if (this.#lastUnlocked === undefined) return;
     const byKey = new Map<number, RelayedRequest[]>();
     while (this.#lastUnlocked !== undefined) {
@@ -396,6 +539,11 @@ export class SessionRelay {
     return (this.#lastWrites?.get(target.id) ?? -1) > position;
   }
 
+  #noteWrite({ id }: Member, position: number): void {
+    this.#lastWrites ??= new Map();
+    if ((this.#lastWrites.get(id) ?? -1) < position) this.#lastWrites.set(id, position);
+  }
+
   /** `response` is undefined if the link has failed or the deadline has passed. */
   onResponse(request: RelayedRequest, response: ResponseReader | undefined): void {
     const { lock, isRead, position } = request;
@@ -406,13 +554,11 @@ export class SessionRelay {
     // This read ran without an earlier write of its key, which has failed. Both are retried.
     else if (isRead && lock !== undefined && lock.retryFrom < position) this.#fail(request);
     else {
-      this.#relay.respond(this.#session, request, response);
+      this.#relay.respond(this.#session, request.clientId, response);
       // `respond` may deliver earlier responses, upon which the session may have locked its keys.
       if (request.lock !== undefined) this.#settle(request, 'responded');
       else {
-        this.#lastWrites ??= new Map();
-        if (!isRead && !this.#isOvertaken(request))
-          this.#lastWrites.set(request.target.id, position);
+        if (!isRead) this.#noteWrite(request.target, position);
         this.#unlink(request);
         this.#release(request);
       }

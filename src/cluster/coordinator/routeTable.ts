@@ -7,10 +7,24 @@
  * Within one generation of the table, a session's requests for one partition and in one order group
  * go either to this node's executor or to one link, unless they go to the dispatcher.
  */
+import { routingSlotOf, SLOTS } from '../../base/slot.js';
 import type { Session } from '../../pipeline/session.js';
-import { commandOf, isRead, isReadModifyWrite } from '../../protocol/commands.js';
-import type { RequestReader } from '../../protocol/requestReader.js';
-import { OP_GET, OP_INCR, OP_SET } from '../../protocol/wire.js';
+import { u16At, u32At } from '../../protocol/bytes.js';
+import { commandOf, isCall, isRead, isReadModifyWrite } from '../../protocol/commands.js';
+import { isLevelOne } from '../../protocol/consistencyLevel.js';
+import { isWellFramed, type RequestReader } from '../../protocol/requestReader.js';
+import { SLOT_BYTES, slotsOffsetOf } from '../../protocol/resp/call.js';
+import {
+  FLAG_SLOTS,
+  OP_GET,
+  OP_INCR,
+  OP_SET,
+  REQUEST_FLAGS_AT,
+  REQUEST_HEADER_BYTES,
+  REQUEST_KEY_LENGTH_AT,
+  REQUEST_LEVEL_AT,
+  REQUEST_OPCODE_AT,
+} from '../../protocol/wire.js';
 import type { Member } from '../../topology/topology.js';
 import type { Unsubscribe } from '../../topology/view.js';
 import { routeDurable } from './durableRouting.js';
@@ -38,6 +52,9 @@ const SESSION_KINDS = 4;
 /** Durable databases have as many again. */
 const DURABLE_KINDS = 2 * SESSION_KINDS;
 const OUTDATED = -1;
+/** A peer's calls for the slot run here, and this node is its master. */
+const RUNS_CALLS = 1;
+const IS_MASTER = 2;
 
 export class RouteTable {
   /** Increases whenever a path may have changed. */
@@ -58,6 +75,8 @@ export class RouteTable {
   #isChain = false;
   /** The distinct entries. Index 0 stands for one that is not known yet. */
   #paths: (Paths | undefined)[] = [];
+  /** By routing slot, the bits that have been found to hold. */
+  readonly #slots = new Uint8Array(SLOTS);
 
   constructor(deps: RouteTableDeps) {
     this.#deps = deps;
@@ -86,6 +105,7 @@ export class RouteTable {
       (view.durable === 0 ? SESSION_KINDS : DURABLE_KINDS) * this.#partitions,
     );
     this.#paths = [undefined];
+    this.#slots.fill(0);
   }
 
   /** The path of the reader's current request. The caller checks that a peer's link is up. */
@@ -100,6 +120,45 @@ export class RouteTable {
     const paths = this.pathsOf(session, frame, keyAt, valueAt, routesToMaster, isDurable);
     if (isRead(opcode)) return paths.read;
     return isReadModifyWrite(opcode, flags) ? paths.readModifyWrite : paths.write;
+  }
+
+  /**
+   * Whether a frame that a peer has sent for the master has only plain CALLs, which all run here.
+   * That is nearly every such frame, so this takes one small lookup for each slot.
+   */
+  areLocalCalls(peer: Session, frame: Uint8Array): boolean {
+    const { view } = this.#deps;
+    if (view.topology?.partitioner !== 'hash') return false;
+    for (let at = 0; at < frame.length; ) {
+      if (!isWellFramed(frame, at) || !isCall(frame[at + REQUEST_OPCODE_AT] as number))
+        return false;
+      const flags = u16At(frame, at + REQUEST_FLAGS_AT);
+      const keyAt = at + REQUEST_HEADER_BYTES;
+      const keyEnd = keyAt + u16At(frame, at + REQUEST_KEY_LENGTH_AT);
+      if ((flags & ~FLAG_SLOTS) !== 0 || !isLevelOne(frame[at + REQUEST_LEVEL_AT] as number))
+        return false;
+      if (keyEnd === keyAt || view.isDurable(frame, keyAt, keyEnd)) return false;
+      const slot = routingSlotOf(view.unsharded, frame, keyAt, keyEnd);
+      if (((this.#slots[slot] as number) & RUNS_CALLS) === 0) {
+        const { read, readModifyWrite } = this.pathsOf(peer, frame, keyAt, keyEnd, true);
+        if (read !== 'local' || readModifyWrite !== 'local') return false;
+        (this.#slots[slot] as number) |= RUNS_CALLS;
+      }
+      at += u32At(frame, at);
+      if (flags !== 0 && !this.isMasterOfPart(frame, keyEnd, at)) return false;
+    }
+    return frame.length > 0;
+  }
+
+  /** Whether this node is the master of all slots of the part with the value `bytes[at, end)`. */
+  isMasterOfPart(bytes: Uint8Array, at: number, end: number): boolean {
+    for (let it = slotsOffsetOf(bytes, at, end); it < end - SLOT_BYTES; it += SLOT_BYTES) {
+      const slot = u16At(bytes, it) % SLOTS;
+      if (((this.#slots[slot] as number) & IS_MASTER) !== 0) continue;
+      if (!this.#deps.view.isMasterOfSlot(slot)) return false;
+      (this.#slots[slot] as number) |= IS_MASTER;
+    }
+    return true;
   }
 
   /** The paths of all requests for the key `bytes[at, end)`. */

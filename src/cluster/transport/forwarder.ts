@@ -10,7 +10,6 @@ import { ignore } from '../../base/ignore.js';
 import type { Runtime } from '../../base/runtime.js';
 import type { Timer } from '../../base/timers.js';
 import type { ResponseCallback } from '../../pipeline/localClient.js';
-import { u32At } from '../../protocol/bytes.js';
 import { isPubSub } from '../../protocol/commands.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import type { RequestReader } from '../../protocol/requestReader.js';
@@ -44,6 +43,8 @@ export interface PendingRequest {
   callback(response: ResponseReader | undefined): void;
   onSlow?(): void;
 }
+
+type Sender = Pick<PendingRequest, 'callback'>;
 
 interface PeerConnection {
   /** The member's entry in the latest topology. */
@@ -83,7 +84,7 @@ export class Forwarder {
   onRun: (id: string, run: string) => void = () => {};
   /** Called after the callbacks for one message, while its bytes are still valid. */
   afterResponses: () => void = ignore;
-  /** The number of calls of `relay`. */
+  /** The number of requests that `relay` and `relayBatch` have taken. */
   relayed = 0;
   readonly #deps: ForwarderDeps;
   readonly #peers = new Map<string, PeerConnection>();
@@ -150,17 +151,28 @@ export class Forwarder {
 
   /** Sends many requests to a member, without allocating for each. The frame is copied. */
   requestBatch(member: Member, batch: RequestBatch): void {
+    this.#addBatch(member, batch, { callback: () => batch.done(false) });
+  }
+
+  /** Like `requestBatch`, for `count` requests. Without room it returns false, and does nothing. */
+  relayBatch(member: Member, batch: RequestBatch, count: number): boolean {
+    if (!this.#addBatch(member, batch, undefined)) return false;
+    this.relayed += count;
+    return true;
+  }
+
+  #addBatch(member: Member, batch: RequestBatch, sender: Sender | undefined): boolean {
     const peer = this.#peerFor(member);
     const opcode = batch.frame[REQUEST_OPCODE_AT] ?? 0;
-    const sender = { callback: () => batch.done(false) };
-    if (!this.#makeRoom(peer, opcode, batch.frame.length, sender, batch.fence)) return;
+    if (!this.#makeRoom(peer, opcode, batch.frame.length, sender, batch.fence)) return false;
     const { frame, nextId: firstId } = peer;
     frame.data(batch.frame);
     for (let at = frame.at - batch.frame.length; at < frame.at; ) {
       assignId(peer, at);
-      at += u32At(frame.bytes, at + SIZE_AT);
+      at += frame.view.getUint32(at + SIZE_AT, true);
     }
     peer.batches.push(new PendingBatch(batch, firstId, (peer.nextId - firstId) >>> 0));
+    return true;
   }
 
   /** Sends a frame that has no response at once, or drops it if the link is down or backed up. */
@@ -174,7 +186,7 @@ export class Forwarder {
     peer: PeerConnection,
     opcode: number,
     bytes: number,
-    sender: Pick<PendingRequest, 'callback'>,
+    sender: Sender | undefined,
     prefix?: Uint8Array,
   ): boolean {
     const { frame } = peer;
@@ -190,7 +202,7 @@ export class Forwarder {
     const rejection = rejectionFor(peer, opcode, length, maxBytes);
     const isFull = heldBytes > 0 && heldBytes + length > Math.min(WAITING_MAX, maxBytes);
     if (rejection !== undefined || isFull) {
-      this.#rejectSoon(sender, rejection);
+      if (sender !== undefined) this.#rejectSoon(sender, rejection);
       return false;
     }
     if (prefix !== undefined && frame.at === 0) {
@@ -204,7 +216,7 @@ export class Forwarder {
     return true;
   }
 
-  #rejectSoon(sender: Pick<PendingRequest, 'callback'>, response?: ResponseReader): void {
+  #rejectSoon(sender: Sender, response?: ResponseReader): void {
     this.#deps.timers.soon(() => {
       sender.callback(response);
       this.afterResponses();
@@ -382,7 +394,8 @@ function acceptInBatch(peer: PeerConnection, response: ResponseReader): void {
   for (const pending of peer.batches) {
     if (!pending.accept(response)) continue;
     if (!pending.isComplete) return;
-    peer.batches = peer.batches.filter(({ isComplete }) => !isComplete);
+    if (peer.batches[0] === pending) peer.batches.shift();
+    else peer.batches = peer.batches.filter((other) => other !== pending);
     pending.batch.done(true);
     return;
   }

@@ -4,7 +4,7 @@ import type { ResponseReader } from '../../protocol/responseReader.js';
 export interface RequestBatch {
   /** Whole requests, at least one, that fit a frame. Their ids are replaced. */
   readonly frame: Uint8Array;
-  /** An epoch fence, which merges need under a strategy with primaries. */
+  /** The prefix of its frame, such as the epoch fence that merges need if there are primaries. */
   readonly fence?: Uint8Array | undefined;
   /** On the monotonic clock. */
   readonly deadlineMs: number;
@@ -17,27 +17,32 @@ export interface RequestBatch {
 export class PendingBatch {
   readonly batch: RequestBatch;
   readonly #firstId: number;
-  readonly #hasResponse: Uint8Array;
-  #remaining: number;
+  readonly #count: number;
+  #answered = 0;
+  /** Absent while the responses have arrived in order. */
+  #hasResponse: Uint8Array | undefined;
 
   constructor(batch: RequestBatch, firstId: number, count: number) {
     this.batch = batch;
     this.#firstId = firstId;
-    this.#hasResponse = new Uint8Array(count);
-    this.#remaining = count;
+    this.#count = count;
   }
 
   get isComplete(): boolean {
-    return this.#remaining === 0;
+    return this.#answered === this.#count;
   }
 
   /** Passes the response on and returns true, if it is one that this batch waits for. */
   accept(response: ResponseReader): boolean {
     // Ids wrap around at 2^32.
     const index = (response.id - this.#firstId) >>> 0;
-    if (index >= this.#hasResponse.length || this.#hasResponse[index] === 1) return false;
-    this.#hasResponse[index] = 1;
-    this.#remaining--;
+    if (index >= this.#count) return false;
+    if (index !== this.#answered || this.#hasResponse !== undefined) {
+      this.#hasResponse ??= new Uint8Array(this.#count).fill(1, 0, this.#answered);
+      if (this.#hasResponse[index] === 1) return false;
+      this.#hasResponse[index] = 1;
+    }
+    this.#answered++;
     this.batch.onResponse(index, response);
     return true;
   }

@@ -12,6 +12,7 @@ import type { CallLimits } from '../../security/callLimits.js';
 import type { ArenaGeometry } from '../../store/geometry.js';
 import type { StoreLane } from '../../store/lane.js';
 import { copyShared } from '../../store/sharedMemoryCopy.js';
+import type { Member } from '../../topology/topology.js';
 import { ROWS } from './commandTable.js';
 import type { KeyspaceCommand } from './redisCommand.js';
 import { CORE_UNITS, INTERRUPTED, MODE, OUTCOME, RUN_REPLY_AT, W, Workspace } from './workspace.js';
@@ -38,6 +39,12 @@ export interface ServeHost {
   serveScript(workspace: Workspace, slot: number, replyAt: number): number;
 }
 
+export interface Routes {
+  readonly generation: number;
+  /** In the core's table, the first has the number 1. */
+  readonly peers: Member[];
+}
+
 interface Xxh3 {
   xxh64(input: Uint8Array): bigint;
 }
@@ -61,6 +68,8 @@ export class Engine {
   readonly maxBytes: number;
   /** The one whose words describe the latest result. */
   current: Workspace;
+  /** Those from which the core's bytes for the slots were filled. */
+  routes: Routes | undefined;
   /** The number of the row that `run` has found. */
   #row = 0;
   /** The start of a reply that exceeds the outbox. */
@@ -68,9 +77,6 @@ export class Engine {
   #host: TransactionHost | undefined;
   #serving: ServeHost | undefined;
   #mode = 0;
-  #routeGeneration: number | undefined;
-  /** The numbers of the peers in the core's table, by node id. */
-  readonly #peerNumbers = new Map<string, number>();
 
   /** A lane has one engine, which its first caller creates. */
   static of(lane: StoreLane, geometry: Geometry, work: WorkLimits): Engine {
@@ -142,18 +148,18 @@ export class Engine {
 
   /** Empties the core's bytes for the slots, if they were filled from other routes. */
   setRoutes(generation: number | undefined): void {
-    if (generation === this.#routeGeneration) return;
-    this.#routeGeneration = generation;
+    if (generation === this.routes?.generation) return;
+    this.routes = generation === undefined ? undefined : { generation, peers: [] };
     for (const { bytes } of this.workspaces) bytes.fill(0, W.SLOTS, W.SLOTS + SLOTS);
-    this.#peerNumbers.clear();
   }
 
-  /** Tells the core in which part of a split command a relayed slot belongs. */
-  setPeerOfSlot(slot: number, id: string): void {
-    const numbers = this.#peerNumbers;
-    if (!numbers.has(id) && numbers.size < MAX_PEER_NUMBER) numbers.set(id, numbers.size + 1);
-    this.current.bytes[W.SLOT_PEERS + slot] = numbers.get(id) ?? 0;
-    this.current.setWord(W.PEER_COUNT, numbers.size);
+  /** Tells the core which peer runs the commands of a relayed slot. */
+  setPeerOfSlot(slot: number, peer: Member): void {
+    const peers = this.routes?.peers ?? [];
+    let number = 1 + peers.findIndex(({ id }) => id === peer.id);
+    if (number === 0 && peers.length < MAX_PEER_NUMBER) number = peers.push(peer);
+    this.current.bytes[W.SLOT_PEERS + slot] = number;
+    this.current.setWord(W.PEER_COUNT, peers.length);
   }
 
   /** Puts the limits where `serve` reads them in `MODE.LIMITS`. */

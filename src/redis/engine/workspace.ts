@@ -34,7 +34,7 @@ export const W = constants('W_', [
   'COUNTED_ROWS', 'COSTLIEST_WORK', 'COSTLIEST_ROW', 'COSTLIEST_KEY_AT', 'COSTLIEST_KEY_LENGTH',
   'LINKS', 'COUNTED', 'COUNTS', 'TABLE', 'UNSHARDED', 'SLOTS', 'LIMITS', 'INPUT', 'REFUSAL',
   'KEY_ARENA', 'REQUEST_ID', 'HAS_BUILT',
-  'FORWARDED', 'FORWARD_ROOM', 'IN_FLIGHT', 'PEER_COUNT', 'SLOT_PEERS', 'FORWARD_LIST', 'KEY_PEERS',
+  'FORWARDED', 'FORWARD_ROOM', 'IN_FLIGHT', 'PEER_COUNT', 'SLOT_PEERS', 'PACKED',
 ]);
 
 /** The reasons for the outcome REFUSED, by `W.REFUSAL`. */
@@ -113,9 +113,9 @@ export class Workspace {
   /** The start of the workspace, up to its input. */
   readonly bytes: Uint8Array;
   readonly view: DataView;
-  /** The CALLs that `serve` has encoded for other nodes. */
-  readonly requests: Uint8Array;
-  readonly requestsView: DataView;
+  /** The commands that `serve` has listed for other nodes, after `packForwarded`. */
+  readonly packed: Uint8Array;
+  readonly packedView: DataView;
   /** The input of `serve`. */
   readonly input: Uint8Array;
   readonly inputView: DataView;
@@ -146,8 +146,8 @@ export class Workspace {
     this.#words = new Int32Array(lane.buffer, at, W.INPUT / 4);
     this.bytes = new Uint8Array(lane.buffer, at, W.INPUT);
     this.view = viewOf(this.bytes);
-    this.requests = this.bytes.subarray(constant('W_REQUESTS'));
-    this.requestsView = viewOf(this.requests);
+    this.packed = this.bytes.subarray(W.PACKED);
+    this.packedView = viewOf(this.packed);
     this.input = new Uint8Array(lane.buffer, at + W.INPUT, constant('INPUT_AREA_BYTES'));
     this.inputView = viewOf(this.input);
     this.inbox = lane.inbox();

@@ -10,7 +10,7 @@ import type { CallLimits } from '../../security/callLimits.js';
 import { ClientPrincipal, userOf } from '../../security/clientPrincipal.js';
 import { CLIENT, UNAUTHENTICATED } from '../../security/principal.js';
 import type { ClusterView } from '../../topology/view.js';
-import type { Engine } from '../engine/engine.js';
+import type { Engine, Routes } from '../engine/engine.js';
 import { constants } from '../engine/tableCore.js';
 import { CORE_UNITS, MODE, OUTCOME, W, WORK_SLICE, type Workspace } from '../engine/workspace.js';
 import type { ServeOptions } from './commandInput.js';
@@ -67,6 +67,11 @@ export class DirectAccess implements ServeOptions {
     if (this.#hasOldParts) return true;
     if (session.shouldDrain && replies.length > 0) return true;
     return this.#access === DIRECT.all && session.hasUnexecutedFrames;
+  }
+
+  /** The routes by which the core sorts commands by peer, unless reads go to other peers. */
+  get routes(): Routes | undefined {
+    return (this.mode & MODE.ZONE_READS) === 0 ? this.#engine.routes : undefined;
   }
 
   /** Starts a run of commands. The session has no requests that are not submitted. */
@@ -238,9 +243,9 @@ export class DirectAccess implements ServeOptions {
     const { session, host, database } = this.#client;
     const key = storedKey(database, bytes.subarray(keyAt, keyEnd));
     const access = host.thread.pipeline.directAccessTo(session, key);
-    const byte = access === DIRECT.relayed ? SLOT.RELAYED : SLOT.KNOWN | modeOf(access);
+    const isRelayed = typeof access === 'object';
+    const byte = isRelayed ? SLOT.RELAYED : SLOT.KNOWN | modeOf(access);
     this.#engine.current.bytes[W.SLOTS + slot] = byte;
-    if (access === DIRECT.relayed)
-      this.#engine.setPeerOfSlot(slot, host.thread.view.masterOf(key)?.id ?? '');
+    if (isRelayed) this.#engine.setPeerOfSlot(slot, access);
   }
 }

@@ -96,6 +96,8 @@ export class ReplyQueue {
   version: RespVersion = 2;
   /** The memory of the replies that wait for earlier ones. */
   earlyBytes = 0;
+  /** The memory of the commands that wait for other nodes, and of the replies among them. */
+  forwardedBytes = 0;
   /** All bytes that the socket has been given. */
   sentBytes = 0;
   readonly recorder: CommandRecorder;
@@ -140,7 +142,8 @@ export class ReplyQueue {
 
   /** The bytes of replies that the kernel has not taken. */
   get unsentBytes(): number {
-    const waitingBytes = this.earlyBytes + this.#heldBytes + this.#withheldBytes;
+    const waitingBytes =
+      this.earlyBytes + this.forwardedBytes + this.#heldBytes + this.#withheldBytes;
     return waitingBytes + (this.#output?.at ?? 0) + this.#socket.writableLength;
   }
 
@@ -268,11 +271,11 @@ export class ReplyQueue {
     }
   }
 
-  /** Like `putServed`, for the replies between those of forwarded commands. */
-  putServedRange({ outbox, outboxView }: Workspace, at: number, end: number): void {
+  /** Like `putServed`, for the replies before that of a forwarded command. */
+  putServedStart({ outbox, outboxView }: Workspace, length: number): void {
     const sequence = this.reserve();
     const writer = this.begin(sequence);
-    appendReply(writer, outbox, outboxView, end, at);
+    appendReply(writer, outbox, outboxView, length);
     this.#advance(sequence, writer);
   }
 

@@ -47,7 +47,7 @@ import { DirectAccess } from './directAccess.js';
 import { hasRoomForPublish, isDirectPublish } from './directPublish.js';
 import { dispatch, dispatchLong, isKeyed, isLong } from './dispatch.js';
 import { statusErrorText } from './errorReplies.js';
-import { sendListed } from './forwardList.js';
+import { ForwardedCommands } from './forwardedCommands.js';
 import type { ParsedCommand } from './parsedCommand.js';
 import { portCommandOf } from './portCommands.js';
 import { type DropReason, ProgressCheck } from './progressCheck.js';
@@ -406,7 +406,7 @@ export class RespConnection
       while (input.unreadBytes > restBytes && this.#recorder.commands < lastCommand) {
         if (!this.#canStartCommand(maxUnanswered)) return false;
         if (!this.#serve(holdsReplies, replyBuffer)) return true;
-        this.session.submitIfFull();
+        this.session.submitIfDue();
       }
     } catch (thrown) {
       if (!(thrown instanceof RespProtocolError)) throw thrown;
@@ -437,7 +437,8 @@ export class RespConnection
     const isLast = !hasError && !holdsReplies && input.unreadBytes === 0;
     const buffer = !hasError && input.unreadBytes === 0 ? replyBuffer : undefined;
     if (workspace.word(W.FORWARDED) > 0) {
-      if (sendListed(this, workspace, servedBytes)) access.onWritten();
+      const forwarded = new ForwardedCommands(this, access.routes);
+      if (forwarded.take(workspace, servedBytes)) access.onWritten();
     } else if (servedBytes > 0) this.replies.putServed(workspace, servedBytes, isLast, buffer);
     if (outcome === OUTCOME.MORE || outcome === OUTCOME.INCOMPLETE) return outcome === OUTCOME.MORE;
     if (hasError) this.#takeError(outcome, workspace, servedBytes);
@@ -458,11 +459,11 @@ export class RespConnection
   #reportInFlight(): void {
     const workspace = this.host.attemptDeps.engine.workspaces[0] as Workspace;
     workspace.setWord(W.IN_FLIGHT, this.session.usesInFlight);
-    workspace.setWord(W.FORWARD_ROOM, MAX_UNANSWERED_WHEN_FORWARDING - this.#unanswered);
+    workspace.setWord(W.FORWARD_ROOM, MAX_UNANSWERED_WHEN_FORWARDING - this.#unanswered());
   }
 
   /** Each key of a split command counts, because it may bring a large value. */
-  get #unanswered(): number {
+  #unanswered(): number {
     const { replies, session } = this;
     return replies.length + Math.max(session.callbackCount, session.keysInParts);
   }
@@ -550,7 +551,7 @@ export class RespConnection
   #canStartCommand(maxUnanswered: number): boolean {
     const { replies, session } = this;
     if (this.#isClosing || this.#holds > 0 || this.#waiting !== undefined) return false;
-    if (this.blocking || this.#unanswered >= maxUnanswered) return false;
+    if (this.blocking || this.#unanswered() >= maxUnanswered) return false;
     if (session.queuedBytes >= MAX_QUEUED_BYTES) return false;
     const { maxBackpressureBytes } = this.#thread.limits;
     const maxBytes = this.login.isLoggedIn ? maxBackpressureBytes : MAX_HANDSHAKE_UNREAD_BYTES;

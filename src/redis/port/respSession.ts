@@ -24,18 +24,16 @@ import { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
 import {
   FLAG_WITH_META,
-  ID_AT,
   OP_CALL,
   OP_PUBLISH,
   OP_READ_CALL,
   REQUEST_HEADER_BYTES,
-  REQUEST_OPCODE_AT,
   writeRequestHeader,
 } from '../../protocol/wire.js';
 import { UNAUTHENTICATED } from '../../security/principal.js';
 import type { ProtocolHost } from '../../server/ports/protocolServer.js';
 import { constants } from '../engine/tableCore.js';
-import { appendReply, type Workspace } from '../engine/workspace.js';
+import type { Workspace } from '../engine/workspace.js';
 import { encodePublish, writePublishReply } from './directPublish.js';
 import { statusErrorText } from './errorReplies.js';
 import type { ParsedCommand, Routed } from './parsedCommand.js';
@@ -61,6 +59,17 @@ export interface CallObserver {
   onResponse(response: ResponseReader): void;
 }
 
+/** The commands that one `serve` has left to other nodes (`forwardedCommands.ts`). */
+export interface Forwarded {
+  submit(): void;
+  /** Whether one of its calls has this id. */
+  has(id: number): boolean;
+  commandNameOf(id: number): string;
+  /** Whether one that is not split writes to the routing slot, and has no response yet. */
+  isWriting(slot: number): boolean;
+  onResponse(response: ResponseReader): void;
+}
+
 export interface CallOptions extends CallHead {
   /** See `Pipeline.submit`. */
   readonly isRateCounted?: boolean;
@@ -74,6 +83,10 @@ const FRAME_BYTES = 64 * 1024;
 const CALL_MARGIN_BYTES = 1024;
 /** The lowest bit of a request id says whether its response is a reply, or goes to a callback. */
 const CALLBACK = 1;
+/** The distance between the ids of consecutive calls. */
+export const ID_STEP = 2;
+/** More than one `serve` lists, whose last command may have a part for each peer. */
+const MAX_FORWARDED_CALLS = 1024;
 
 /** Shared by a thread's sessions. Each submits its requests before another one adds any. */
 const frame = new FrameWriter(2 * FRAME_BYTES);
@@ -83,8 +96,6 @@ let frameOwner: RespSession | undefined;
 let isFrameCounted = false;
 
 const USE = constants('USE_', ['READ', 'WRITE', 'PART_SHIFT']);
-const slotUseOf = (at: number): number =>
-  frame.bytes[at + REQUEST_OPCODE_AT] === OP_CALL ? USE.WRITE : USE.READ;
 
 export class RespSession extends Session {
   /** The database of the requests that are added. */
@@ -93,7 +104,7 @@ export class RespSession extends Session {
   addedRequests = 0;
   /** After READONLY, or with `--resp-reads local`. It changes only while no call is unanswered. */
   prefersLocalReads = false;
-  /** With `prefersLocalReads`: the routing slots of the unanswered calls that may write, by id. */
+  /** With `prefersLocalReads`: by id, the slots of the unanswered writes of `beginCall`. */
   readonly #writes = new Map<number, number>();
   /** The keys of the unanswered parts of split commands. */
   keysInParts = 0;
@@ -105,6 +116,10 @@ export class RespSession extends Session {
   readonly #reader = new ResponseReader();
   readonly #callbacks = new Map<number, { callback: ResponseCallback; commandName: string }>();
   #nextCallback = 0;
+  /** Oldest first. Their ids are taken from those of the callbacks. */
+  #forwarded: Forwarded[] = [];
+  /** They come after the requests in `frame`. */
+  #unsent: Forwarded | undefined;
 
   constructor(thread: ProtocolHost, replies: ReplyQueue, owner: SessionOwner) {
     super(UNAUTHENTICATED);
@@ -132,8 +147,8 @@ export class RespSession extends Session {
   }
 
   override commandNameOf(id: number): string | undefined {
-    if (id & CALLBACK) return this.#callbacks.get(id >>> 1)?.commandName;
-    return this.#replies.recorder.nameAt(id >>> 1);
+    if ((id & CALLBACK) === 0) return this.#replies.recorder.nameAt(id >>> 1);
+    return this.#forwardedWith(id)?.commandNameOf(id) ?? this.#callbacks.get(id >>> 1)?.commandName;
   }
 
   override get isIdle(): boolean {
@@ -198,41 +213,45 @@ export class RespSession extends Session {
   /** Whether a read of the routing slot has to follow a write that has no response yet. */
   isWriting(slot: number): boolean {
     if ((this.#uses & (USE.WRITE << USE.PART_SHIFT)) !== 0) return true;
-    if (this.#writes.size === 0) return false;
+    if ((this.#uses & USE.WRITE) === 0) return false;
     for (const written of this.#writes.values()) if (written === slot) return true;
-    return false;
+    return this.#forwarded.some((commands) => commands.isWriting(slot));
+  }
+
+  /** Has the core pack the commands that `serve` has listed. Returns the size of the result. */
+  packForwarded({ core }: Workspace): number {
+    if (this.#nextCallback + MAX_FORWARDED_CALLS > SEQUENCE_MASK) this.#nextCallback = 0;
+    return core.packForwarded(((this.#nextCallback + 1) << 1) | CALLBACK, ID_STEP);
   }
 
   /**
-   * Like `addPublish`, for the CALLs that `serve` has encoded. Returns the frame that they end.
-   * `expectReply` or `expectPart` must follow for each, and then `submitIfFull`.
+   * Follows `packForwarded`, and returns the id of the first call. `submitIfDue` or `submit` must
+   * follow, once the caller has the core's other results: a submission could overwrite them.
    */
-  addCalls({ requests, requestsView }: Workspace, bytes: number): FrameWriter {
-    // A submission could run the core, and overwrite its results.
-    this.#claimFrame(false);
-    appendReply(frame, requests, requestsView, bytes);
-    return frame;
+  addForwarded(commands: Forwarded, calls: number, uses: number, keysInParts: number): number {
+    invariant(this.#unsent === undefined, 'forwarded commands are submitted before further ones');
+    const firstId = ((this.#nextCallback + 1) << 1) | CALLBACK;
+    this.#nextCallback += calls;
+    this.addedRequests = (this.addedRequests + 1) & SEQUENCE_MASK;
+    this.#uses |= uses;
+    this.keysInParts += keysInParts;
+    this.#forwarded.push(commands);
+    this.#unsent = commands;
+    return firstId;
   }
 
-  /** Makes the result of the call at `at` in the frame the next reply. */
-  expectReply(at: number, slot: number): void {
-    const id = this.#replies.reserve() << 1;
-    const use = slotUseOf(at);
-    frame.view.setInt32(at + ID_AT, id, true);
-    this.#uses |= use;
-    if (this.prefersLocalReads && use === USE.WRITE) this.#writes.set(id, slot);
-  }
-
-  /** For the part at `at` in the frame. `onPartSettled` must follow its callback, or its retry. */
-  expectPart(at: number, keys: number, callback: ResponseCallback): void {
-    this.keysInParts += keys;
-    this.#uses |= slotUseOf(at) << USE.PART_SHIFT;
-    frame.view.setInt32(at + ID_AT, this.#register(callback), true);
-  }
-
-  onPartSettled(keys: number): void {
-    this.keysInParts -= keys;
+  /** All of the commands have their replies. */
+  removeForwarded(commands: Forwarded, keysInParts: number): void {
+    const forwarded = this.#forwarded;
+    if (forwarded[0] === commands) forwarded.shift();
+    else this.#forwarded = forwarded.filter((other) => other !== commands);
+    this.keysInParts -= keysInParts;
     if (this.keysInParts === 0) this.#uses &= USE.READ | USE.WRITE;
+  }
+
+  #forwardedWith(id: number): Forwarded | undefined {
+    for (const commands of this.#forwarded) if (commands.has(id)) return commands;
+    return undefined;
   }
 
   /** For `W.IN_FLIGHT`. */
@@ -241,8 +260,8 @@ export class RespSession extends Session {
     return this.#uses;
   }
 
-  submitIfFull(): void {
-    if (frame.at >= FRAME_BYTES) this.submit();
+  submitIfDue(): void {
+    if (frame.at >= FRAME_BYTES || this.#unsent !== undefined) this.submit();
   }
 
   /** Returns the size of its request. Throws `ReplyError` if that is too large. */
@@ -270,11 +289,8 @@ export class RespSession extends Session {
   }
 
   #makeRoom(bytes: number, isRateCounted = false): void {
-    if (frame.at + bytes > FRAME_BYTES || isRateCounted !== isFrameCounted) this.submit();
-    this.#claimFrame(isRateCounted);
-  }
-
-  #claimFrame(isRateCounted: boolean): void {
+    const isFull = frame.at + bytes > FRAME_BYTES;
+    if (isFull || isRateCounted !== isFrameCounted || this.#unsent !== undefined) this.submit();
     this.addedRequests = (this.addedRequests + 1) & SEQUENCE_MASK;
     invariant(frame.at === 0 || frameOwner === this, 'a frame has the requests of one session');
     frameOwner = this;
@@ -282,8 +298,14 @@ export class RespSession extends Session {
   }
 
   submit(): void {
+    const unsent = this.#unsent;
+    this.#unsent = undefined;
+    if (frame.at > 0) this.#submitFrame();
+    if (this.isOpen) unsent?.submit();
+  }
+
+  #submitFrame(): void {
     const { at } = frame;
-    if (at === 0) return;
     invariant(frameOwner === this, 'a session submits only its own requests, and only once');
     frameOwner = undefined;
     try {
@@ -303,9 +325,9 @@ export class RespSession extends Session {
       if (this.#writes.size > 0) this.#writes.delete(reader.id);
       const sequence = reader.id >>> 1;
       if (reader.id & CALLBACK) {
-        const callback = this.#callbacks.get(sequence)?.callback;
-        this.#callbacks.delete(sequence);
-        callback?.(reader);
+        const forwarded = this.#forwardedWith(reader.id);
+        if (forwarded === undefined) this.#callBack(sequence, reader);
+        else forwarded.onResponse(reader);
         continue;
       }
       const writer = replies.begin(sequence);
@@ -318,6 +340,12 @@ export class RespSession extends Session {
     this.#owner.onProgress();
     if (closeCode !== 0) this.overflow();
     return this.isBackpressured;
+  }
+
+  #callBack(sequence: number, response: ResponseReader): void {
+    const callback = this.#callbacks.get(sequence)?.callback;
+    this.#callbacks.delete(sequence);
+    callback?.(response);
   }
 
   /** Closes the connection and returns false if a peer has sent a malformed list of keys. */

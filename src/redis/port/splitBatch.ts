@@ -1,7 +1,7 @@
 /**
  * Runs a batch whose keys are in several slots: an MGET, MSET, DEL or EXISTS, or a transaction
  * without WATCH. Libraries send these to save round trips, and a plain client cannot know that it
- * has a cluster. The core splits most single commands by node instead (`splitCommand.ts`).
+ * has a cluster. The core splits most single commands by node instead (`forwardedCommands.ts`).
  *
  *   commands ─▶ pieces, each in one slot ─▶ one CALL for each slot ─▶ the replies, in order
  *

@@ -1,11 +1,14 @@
 /** The fast path for forwarded requests, and their order when they have to leave it. */
 import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
+import { seededRandom } from '../../../../src/base/random.js';
 import { Dispatcher } from '../../../../src/cluster/coordinator/dispatcher.js';
 import { SessionRelay } from '../../../../src/cluster/coordinator/relay.js';
+import type { Session } from '../../../../src/pipeline/session.js';
 import { TokenState } from '../../../../src/pipeline/tokenState.js';
 import { COMMANDS } from '../../../../src/protocol/commands.js';
 import { RequestReader } from '../../../../src/protocol/requestReader.js';
 import { encodeCall } from '../../../../src/protocol/resp/call.js';
+import { responseMessage } from '../../../../src/protocol/response.js';
 import { SessionToken } from '../../../../src/protocol/sessionToken.js';
 import {
   LEVEL_QUORUM,
@@ -17,6 +20,7 @@ import {
 import { NORMAL_STATE } from '../../../../src/topology/masters.js';
 import type { Strategy } from '../../../../src/topology/topology.js';
 import { outcomeOf } from '../../../support/calls.js';
+import { replayLine, seed } from '../../../support/seed.js';
 import { concat, encodeRequest, OP, type Request, STATUS } from '../../../support/wire.js';
 import { firstTopology, member } from '../support/clusters.js';
 import { LinkedPipelines, type NodeOptions } from '../support/linkedPipelines.js';
@@ -416,4 +420,77 @@ test('releases a key that its session locks while an earlier response is deliver
   cluster.run();
   send(set('a'));
   expect(results()).toEqual([NOT_FOUND, NOT_FOUND, NOT_FOUND, OK]);
+});
+
+describe('calls that are relayed in batches', () => {
+  interface Arrival {
+    readonly session: Session;
+    readonly id: number;
+    readonly opcode: number;
+    /** The id that the client has given it. */
+    readonly number: number;
+  }
+
+  /** Runs a random script, in which the master answers, refuses, reorders or ignores the calls. */
+  function runScript(scriptSeed: number, isBatched: boolean) {
+    const { cluster, node, client, keyOf, results } = rig({ routesToMaster: true });
+    const random = seededRandom(scriptSeed);
+    const keys = [keyOf('ab'), keyOf('ac')];
+    const arrivals: Arrival[] = [];
+    const arrivedByKey = keys.map((): number[] => []);
+    const master = cluster.node('a').pipeline;
+    vi.spyOn(master, 'submit').mockImplementation((session, frame) => {
+      for (const reader = new RequestReader(frame); reader.next(); ) {
+        const { id, opcode } = reader;
+        if (opcode === OP_FOR_MASTER) continue;
+        const number = Number(/#(\d+)/.exec(`${Buffer.from(reader.value())}`)?.[1]);
+        arrivals.push({ session, id, opcode, number });
+        arrivedByKey[keys.indexOf(`${Buffer.from(reader.key())}`)]?.push(number);
+      }
+    });
+    let sent = 0;
+    const nextCall = (): Uint8Array => {
+      const key = keys[random.below(keys.length)] as string;
+      const [name, op] = random.below(2) === 0 ? ['HGET', OP_READ_CALL] : ['HDEL', OP_CALL];
+      return encodeRequest({ ...call(name, key, `#${sent}`), op, key, id: sent++ });
+    };
+    const sendRead = (): void => {
+      const frame = concat(Array.from({ length: 1 + random.below(6) }, nextCall));
+      node.pipeline.directAccess(client, 0);
+      const peer = node.pipeline.directAccessTo(client, Buffer.from(keys[0] as string));
+      const generation = node.pipeline.routeGeneration as number;
+      if (isBatched && typeof peer === 'object')
+        node.pipeline.submitForPeer(client, frame, peer, generation);
+      else node.pipeline.submit(client, frame);
+    };
+    const answer = (status: number, index = 0): void => {
+      const [arrival] = arrivals.sort((a, b) => a.number - b.number).splice(index, 1);
+      arrival?.session.send(responseMessage({ ...arrival, status }));
+    };
+    const steps = [
+      ...Array.from({ length: 3 }, () => sendRead),
+      ...Array.from({ length: 12 }, () => () => answer(OK)),
+      () => answer(OK, random.below(4)),
+      () => answer(STATUS.NOT_MASTER),
+      () => node.pipeline.submit(client, nextCall()),
+      () => node.view.setMasterState(NORMAL_STATE, node.view.generation + 1),
+      () => cluster.run(random.below(10) === 0 ? 3000 : 30),
+    ];
+    for (let n = 0; n < 40; n++) {
+      steps[random.below(steps.length)]?.();
+      cluster.run();
+    }
+    if (random.below(2) === 0) for (const disconnect of cluster.node('a').disconnects) disconnect();
+    cluster.run(12_000);
+    expect([results().length, client.forwardedBytes, node.pipeline.done]).toEqual([sent, 0, true]);
+    return { results: results(), arrivedByKey };
+  }
+
+  test('are retried, ordered and answered like single ones', () => {
+    const sendBatch = vi.spyOn(SessionRelay.prototype, 'sendBatch');
+    const replay = replayLine('test/unit/cluster/coordinator/relay.slow.test.ts');
+    for (let n = 0; n < 20; n++)
+      expect(runScript(seed + n, true), replay).toEqual(runScript(seed + n, false));
+    expect(sendBatch.mock.results.map(({ value }) => value)).toContain(true);
+  });
 });
