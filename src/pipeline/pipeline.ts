@@ -215,7 +215,7 @@ export class Pipeline {
   }
 
   /**
-   * Like `submit`, for CALLs without a level or a deadline, in a session without a `protocol`. Under
+   * Like `submit`, for CALLs without a level, a deadline or fields, in a session without a `protocol`. Under
    * this `routeGeneration`, `directAccessTo` has named `peer` for all of them. The frame must
    * not change until each has its response.
    */
@@ -247,6 +247,10 @@ export class Pipeline {
   /** See `Stage`, like the next ones. */
   directAccessTo(session: Session, key: Uint8Array): number | Member {
     return this.#router?.directAccessTo?.(session, key) ?? DIRECT.all;
+  }
+
+  slotsAround(slot: number): readonly [from: number, to: number] {
+    return this.#router?.slotsAround?.(slot) ?? [slot, slot + 1];
   }
 
   hasCurrentCopy(slot: number): boolean {

@@ -21,6 +21,8 @@ export interface Stage {
   directAccess?(session: Session, nowMs: number): number;
   /** Like `directAccess`, for a stored key's slot; or the peer that runs all its requests. */
   directAccessTo?(session: Session, key: Uint8Array): number | Member;
+  /** The routing slots `[from, to)` around one, for which `directAccessTo` has the same result. */
+  slotsAround?(slot: number): readonly [from: number, to: number];
   /** See `Pipeline.submitForPeer`. Returns false if the calls have to be routed one by one. */
   relayCalls?(session: Session, frame: Uint8Array, peer: Member, generation: number): boolean;
   /**

@@ -248,6 +248,10 @@ export class Coordinator implements Stage {
     );
   }
 
+  slotsAround(slot: number): readonly [from: number, to: number] {
+    return this.#relay.routes.slotsAround(slot);
+  }
+
   /** A request that the session has submitted since `directAccess` may have to go first. */
   relayCalls(session: Session, frame: Uint8Array, peer: Member, generation: number): boolean {
     if (this.#blocked.has(session) || this.#clears.isRunning(session)) return false;

@@ -18,15 +18,23 @@ import { routingSlotOf } from '../../base/slot.js';
 import { releaseWaiting, reserveWaiting } from '../../pipeline/memoryBudget.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
 import type { Session } from '../../pipeline/session.js';
-import { u32At } from '../../protocol/bytes.js';
+import { u16At, u32At } from '../../protocol/bytes.js';
 import { isCallPart, isRead } from '../../protocol/commands.js';
 import { decodeLevel, isLevelOne } from '../../protocol/consistencyLevel.js';
-import { firstRequest, RequestReader } from '../../protocol/requestReader.js';
+import { firstRequest, RequestReader, valueOffsetOf } from '../../protocol/requestReader.js';
 import { slotsOf } from '../../protocol/resp/call.js';
 import { responseMessage } from '../../protocol/response.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
-import { FLAG_PEEK, ID_AT, OP_CALL, OP_READ_CALL, REQUEST_OPCODE_AT } from '../../protocol/wire.js';
+import {
+  FLAG_PEEK,
+  ID_AT,
+  OP_CALL,
+  OP_READ_CALL,
+  REQUEST_FLAGS_AT,
+  REQUEST_HEADER_BYTES,
+  REQUEST_OPCODE_AT,
+} from '../../protocol/wire.js';
 import type { Member } from '../../topology/topology.js';
 import type { NodeContext } from '../replication/nodeContext.js';
 import type { Forwarder, PendingRequest } from '../transport/forwarder.js';
@@ -366,7 +374,7 @@ export class SessionRelay {
     batch.at += u32At(frame, at);
     if (frame[at + REQUEST_OPCODE_AT] === OP_CALL) {
       batch.lastWrite = batch.next;
-      if (this.#deps.progress.forwardedWrites.isInUse) this.#recordBatchWrite(frame, at, batch.at);
+      this.#recordBatchWrite(frame, at, batch.at);
     }
     if (++batch.next === batch.count) {
       if (this.#batches[0] === batch) this.#batches.shift();
@@ -377,14 +385,12 @@ export class SessionRelay {
   }
 
   #recordBatchWrite(frame: Uint8Array, at: number, end: number): void {
-    const reader = new RequestReader(frame);
-    reader.reset(at, end);
-    reader.next();
-    const { opcode, flags, keyAt, valueAt } = reader;
-    const slots = isCallPart(opcode, flags)
-      ? slotsOf(frame, valueAt, end)
-      : [this.#slotOf(frame, keyAt, valueAt)];
-    for (const slot of slots) this.#deps.progress.forwardedWrites.record(slot);
+    const { forwardedWrites } = this.#deps.progress;
+    if (!forwardedWrites.isInUse) return;
+    const valueAt = valueOffsetOf(frame, at);
+    if (isCallPart(OP_CALL, u16At(frame, at + REQUEST_FLAGS_AT)))
+      for (const slot of slotsOf(frame, valueAt, end)) forwardedWrites.record(slot);
+    else forwardedWrites.record(this.#slotOf(frame, at + REQUEST_HEADER_BYTES, valueAt));
   }
 
   #releaseAnswered({ target, position, lastWrite, at, next }: RelayedBatch): void {

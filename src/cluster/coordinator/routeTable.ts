@@ -183,6 +183,16 @@ export class RouteTable {
     );
   }
 
+  /** The slots `[from, to)` around one that share its entry. */
+  slotsAround(slot: number): readonly [from: number, to: number] {
+    let [from, to] = [slot, slot + 1];
+    if (this.#deps.view.topology?.partitioner !== 'hash') return [from, to];
+    const shared = this.#representativeOf(slot);
+    while (from > 0 && this.#representativeOf(from - 1) === shared) from--;
+    while (to < this.#partitions && this.#representativeOf(to) === shared) to++;
+    return [from, to];
+  }
+
   #representativeOf(partition: number): number {
     const target = this.#representatives?.[partition];
     const previous = this.#previousRepresentatives?.[partition];

@@ -153,12 +153,12 @@ export class Engine {
     for (const { bytes } of this.workspaces) bytes.fill(0, W.SLOTS, W.SLOTS + SLOTS);
   }
 
-  /** Tells the core which peer runs the commands of a relayed slot. */
-  setPeerOfSlot(slot: number, peer: Member): void {
+  /** Tells the core which peer runs the commands of the relayed slots `[from, to)`. */
+  setPeerOfSlots(from: number, to: number, peer: Member): void {
     const peers = this.routes?.peers ?? [];
     let number = 1 + peers.findIndex(({ id }) => id === peer.id);
     if (number === 0 && peers.length < MAX_PEER_NUMBER) number = peers.push(peer);
-    this.current.bytes[W.SLOT_PEERS + slot] = number;
+    this.current.bytes.fill(number, W.SLOT_PEERS + from, W.SLOT_PEERS + to);
     this.current.setWord(W.PEER_COUNT, peers.length);
   }
 

@@ -242,10 +242,13 @@ export class DirectAccess implements ServeOptions {
   #learnSlot({ bytes, keyAt, keyEnd, slot }: Omit<Routed, 'count'>): void {
     const { session, host, database } = this.#client;
     const key = storedKey(database, bytes.subarray(keyAt, keyEnd));
-    const access = host.thread.pipeline.directAccessTo(session, key);
+    const { pipeline } = host.thread;
+    const access = pipeline.directAccessTo(session, key);
+    // Each unknown slot stops `serve`, and every change of the routes makes all of them unknown.
+    const [from, to] = pipeline.slotsAround(slot);
     const isRelayed = typeof access === 'object';
     const byte = isRelayed ? SLOT.RELAYED : SLOT.KNOWN | modeOf(access);
-    this.#engine.current.bytes[W.SLOTS + slot] = byte;
-    if (isRelayed) this.#engine.setPeerOfSlot(slot, access);
+    this.#engine.current.bytes.fill(byte, W.SLOTS + from, W.SLOTS + to);
+    if (isRelayed) this.#engine.setPeerOfSlots(from, to, access);
   }
 }
