@@ -183,7 +183,11 @@ export class FanOut {
     const isHash = view.topology?.partitioner === 'hash';
     if (!isHash || view.previousPlacement !== undefined)
       return this.#sendersFor(view.groupsOf(feed.key()));
-    const slot = routingSlotOf(view.unsharded, feed.memory, feed.keyAt, feed.valueAt);
+    // With a copy on every member, all slots have the same route.
+    const isUniform = view.placement?.copies === view.placement?.members.length;
+    const slot = isUniform
+      ? 0
+      : routingSlotOf(view.unsharded, feed.memory, feed.keyAt, feed.valueAt);
     let route = this.#routes[slot];
     if (route === undefined) {
       route = this.#sendersFor(view.groupsOfSlot(slot));
