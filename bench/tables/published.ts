@@ -37,6 +37,7 @@ const FILES = [
   'compression',
   'forwarding',
   'http',
+  'plain-client',
   'redis-cluster',
   'scale',
   'tracing',

@@ -318,6 +318,7 @@ const VIEWS: Readonly<Record<string, View>> = {
   commands,
   collections: cpuView('collections'),
   forwarding: cpuView('forwarding'),
+  'plain-client': cpuView('plain-client'),
   'redis-cluster': cpuView('redis-cluster'),
   scale,
   http: latencyView('http'),
