@@ -31,6 +31,7 @@ export class RespSocket {
   onReply = (): void => {};
   /** All that the node has sent. */
   transcript = '';
+  readonly connection: RespConnection;
   readonly #cluster: ScriptedCluster;
   readonly #socket: Duplex;
   #reply = '';
@@ -70,7 +71,7 @@ export class RespSocket {
     const hasPeers = cluster.nodes.size > 1;
     const host = { thread, hasPeers, attemptDeps, commandSeries, reads, scripts: localScripts() };
     const mailbox = { lanes: 0, listen() {}, send() {} };
-    new RespConnection({ ...host, mailbox, kind: 'port' }, connection, 1);
+    this.connection = new RespConnection({ ...host, mailbox, kind: 'port' }, connection, 1);
   }
 
   /** Runs the cluster until the reply arrives, and returns it with spaces for line breaks. */

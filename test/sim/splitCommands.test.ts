@@ -70,6 +70,20 @@ it("sends a read's commands as one batch for each peer, and replies in their ord
   expect(route).not.toHaveBeenCalled();
 });
 
+it('frees the large replies to the parts of a command while later ones still wait', async () => {
+  const cluster = settledCluster('a', 'b', 'c');
+  const socket = new RespSocket(cluster, 'a');
+  const [own, near, far] = ['abc', 'bca', 'cab'].map((ids) => cluster.keyWithOwners(...ids));
+  const large = 'x'.repeat(3000);
+  await socket.send(['mset', `${own}`, 'v', `${near}`, large, `${far}`, 'w']);
+  const mget = ['mget', `${own}`, ...new Array<string>(100).fill(`${near}`)];
+  cluster.cut('a', ['c']);
+  socket.write(mget, ['get', `${far}`]);
+  await run(cluster, 50);
+  expect(socket.transcript).toContain(`*101\r\n$1\r\nv\r\n${`$3000\r\n${large}\r\n`.repeat(100)}`);
+  expect(socket.connection.replies.forwardedBytes).toBeLessThan(20_000);
+});
+
 it('stores nothing of an MSET that one node would refuse', async () => {
   const cluster = settledCluster('a', 'b', 'c');
   const socket = new RespSocket(cluster, 'a');

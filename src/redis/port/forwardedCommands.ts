@@ -73,13 +73,16 @@ const ERROR_MARK = '-'.charCodeAt(0);
 const LF = 0x0a;
 /** A larger reply waits in the reply queue, which limits the memory of early replies. */
 const MAX_KEPT_BYTES = 1024;
+/** Beyond this size of the buffer, the reply to a part gets its own, which its join frees. */
+const MAX_SHARED_BYTES = 128 * 1024;
 const KEEP_BYTES = 32 * 1024;
 const MAX_SPARE_BYTES = 1024 * 1024;
 
 /** Shared by a thread's connections. */
 const spare: FrameWriter[] = [];
 let spareBytes = 0;
-/** During a join, by the number of a peer: the next value of its reply. */
+/** During a join, by the number of a peer: the buffer of its reply, and the next value there. */
+const sources = new Array<FrameWriter | undefined>(256).fill(undefined);
 const cursors = new Int32Array(256);
 
 /** The first error of a split command's parts, and the number that have certainly not run. */
@@ -105,6 +108,8 @@ export class ForwardedCommands implements Forwarded {
   #servedBytes = 0;
   /** Its share of the reply queue's `forwardedBytes`. */
   #heldBytes = 0;
+  /** By the offset of the `PackedCall`; see `MAX_SHARED_BYTES`. */
+  #ownBuffers: Map<number, FrameWriter> | undefined;
   /** By the offset of the `Listed`. */
   #failures: Map<number, Failure> | undefined;
 
@@ -154,7 +159,7 @@ export class ForwardedCommands implements Forwarded {
       this.#begin(workspace, listed);
       hasWritten ||= this.#hasLocalPart(listed) && this.#isWrite(listed);
     }
-    this.#hold();
+    this.#hold(data.at);
     return hasWritten;
   }
 
@@ -193,8 +198,7 @@ export class ForwardedCommands implements Forwarded {
     return this.#word(listed + LOCAL_END) > this.#word(listed + LOCAL_AT);
   }
 
-  #hold(): void {
-    const bytes = this.#data.at - this.#heldBytes;
+  #hold(bytes: number): void {
     this.#heldBytes += bytes;
     this.#client.replies.forwardedBytes += bytes;
     this.#client.session.memory?.onBuffered(bytes);
@@ -245,7 +249,7 @@ export class ForwardedCommands implements Forwarded {
     const isOk = response.status === STATUS.OK;
     if (this.#word(listed + KEYS) > 0) this.#onPartResponse(listed, call, response);
     else if (isOk && listed !== this.#next && response.size <= MAX_KEPT_BYTES) {
-      this.#keepResponse(listed, call, response);
+      this.#keepResponse(listed, call, response, this.#data);
       this.#setWord(listed + UNANSWERED, 0);
     } else {
       const writer = this.#client.replies.begin(this.#sequenceOf(listed));
@@ -256,19 +260,26 @@ export class ForwardedCommands implements Forwarded {
     }
   }
 
-  #keepResponse(listed: number, call: number, response: ResponseReader): void {
-    const { at } = this.#data;
-    copyRange(response.view, response.bodyAt, response.bodyEnd, this.#data);
-    this.#keepReply(listed, call, at, hitsOf(response), missesOf(response));
+  #keepResponse(listed: number, call: number, response: ResponseReader, to: FrameWriter): void {
+    const { view, bodyAt, bodyEnd } = response;
+    copyRange(view, bodyAt, bodyEnd, to);
+    this.#keepReply(listed, call, to.at, bodyEnd - bodyAt, hitsOf(response), missesOf(response));
   }
 
-  /** The reply is in the buffer from `at` on. */
-  #keepReply(listed: number, call: number, at: number, hits: number, misses: number): void {
-    this.#setWord(call + AT, at);
-    this.#setWord(call + END, this.#data.at);
+  /** The reply has `bytes`, and ends at `end` in its buffer. */
+  #keepReply(
+    listed: number,
+    call: number,
+    end: number,
+    bytes: number,
+    hits: number,
+    misses: number,
+  ) {
+    this.#setWord(call + AT, end - bytes);
+    this.#setWord(call + END, end);
     this.#add(listed + HITS, hits);
     this.#add(listed + MISSES, misses);
-    this.#hold();
+    this.#hold(bytes);
   }
 
   /** Follows the command's reply with those of the commands that `serve` has run after it. */
@@ -314,7 +325,7 @@ export class ForwardedCommands implements Forwarded {
     if (status !== STATUS.OK)
       this.#fail(listed, statusErrorText(status), status !== STATUS.OUTCOME_UNKNOWN);
     else if (this.#hasRoom(listed, response.size)) {
-      this.#keepResponse(listed, call, response);
+      this.#keepResponse(listed, call, response, this.#bufferFor(call, response.size));
       this.#checkReply(listed, call);
     }
     this.#settlePart(listed);
@@ -336,8 +347,27 @@ export class ForwardedCommands implements Forwarded {
     return hasRoom;
   }
 
+  #bufferFor(call: number, bytes: number): FrameWriter {
+    if (this.#data.at + bytes <= MAX_SHARED_BYTES) return this.#data;
+    const buffer = new FrameWriter(bytes);
+    this.#ownBuffers ??= new Map();
+    this.#ownBuffers.set(call, buffer);
+    return buffer;
+  }
+
+  #bufferOf(call: number): FrameWriter {
+    return this.#ownBuffers?.get(call) ?? this.#data;
+  }
+
+  #freeOwnBuffer(call: number): void {
+    const bytes = this.#ownBuffers?.get(call)?.at ?? 0;
+    this.#ownBuffers?.delete(call);
+    this.#heldBytes -= bytes;
+    this.#client.replies.forwardedBytes -= bytes;
+  }
+
   #checkReply(listed: number, call: number): void {
-    const { bytes } = this.#data;
+    const { bytes } = this.#bufferOf(call);
     const at = this.#word(call + AT);
     if (bytes[at] !== ERROR_MARK) return;
     const text = Buffer.from(bytes.subarray(at + 1, this.#word(call + END) - 2)).toString();
@@ -365,9 +395,16 @@ export class ForwardedCommands implements Forwarded {
     try {
       const { bytes, lookups } = await runSplit(client, command.name, [parsed as KeyedCommand]);
       if (this.#hasRoom(listed, bytes.length)) {
-        const { at } = data;
-        data.data(bytes);
-        this.#keepReply(listed, call, at, lookups?.hits ?? 0, lookups?.misses ?? 0);
+        const buffer = this.#bufferFor(call, bytes.length);
+        buffer.data(bytes);
+        this.#keepReply(
+          listed,
+          call,
+          buffer.at,
+          bytes.length,
+          lookups?.hits ?? 0,
+          lookups?.misses ?? 0,
+        );
         this.#checkReply(listed, call);
       }
     } catch (thrown) {
@@ -380,7 +417,6 @@ export class ForwardedCommands implements Forwarded {
   /** Writes the reply of a split command from those of its parts. */
   #join(listed: number, writer: ReplyWriter): void {
     const { name, category } = this.#commandOf(listed);
-    const { bytes, view } = this.#data;
     const next = listed + LISTED_BYTES;
     const firstCall = this.#word(listed + FIRST_CALL);
     const callsEnd = this.#word(next < this.#listEnd ? next + FIRST_CALL : PEER_ENDS_AT);
@@ -397,29 +433,42 @@ export class ForwardedCommands implements Forwarded {
       writer.write(error(hasChangedNothing ? failure.text : partialErrorText(name, failure.text)));
     } else if (join === 'ok') writer.write(OK);
     else if (join === 'sum') {
-      let sum = hasLocalPart ? integerAt(bytes, localAt) : 0;
+      let sum = hasLocalPart ? integerAt(this.#data.bytes, localAt) : 0;
       for (let call = firstCall; call < callsEnd; call += CALL_BYTES)
-        sum += integerAt(bytes, this.#word(call + AT));
+        sum += integerAt(this.#bufferOf(call).bytes, this.#word(call + AT));
       writer.integer(sum);
     } else {
-      if (hasLocalPart) cursors[NO_PEER] = afterHeader(bytes, localAt);
+      if (hasLocalPart) openValues(NO_PEER, this.#data, localAt);
       for (let call = firstCall; call < callsEnd; call += CALL_BYTES)
-        cursors[this.#word(call + PEER)] = afterHeader(bytes, this.#word(call + AT));
-      writer.arrayHeader(keys);
-      for (let key = keyPeersAt; key < keyPeersAt + keys; key++) {
-        const peer = bytes[key] as number;
-        const at = cursors[peer] as number;
-        const end = replyEnd(bytes, at);
-        cursors[peer] = end;
-        copyRange(view, at, end, writer);
-      }
+        openValues(this.#word(call + PEER), this.#bufferOf(call), this.#word(call + AT));
+      joinValues(this.#data.bytes, keyPeersAt, keys, writer);
+    }
+    sources[NO_PEER] = undefined;
+    for (let call = firstCall; call < callsEnd; call += CALL_BYTES) {
+      sources[this.#word(call + PEER)] = undefined;
+      if (this.#ownBuffers !== undefined) this.#freeOwnBuffer(call);
     }
   }
 }
 
-/** The offset of the first element of the array reply at `start`. */
-function afterHeader(bytes: Uint8Array, start: number): number {
+/** Points a peer's cursor at the first element of the array reply at `start`. */
+function openValues(peer: number, source: FrameWriter, start: number): void {
+  const { bytes } = source;
   let at = start;
   while (bytes[at++] !== LF && at < bytes.length);
-  return at;
+  sources[peer] = source;
+  cursors[peer] = at;
+}
+
+/** `peers` has the number of each key's peer, from `from` on. */
+function joinValues(peers: Uint8Array, from: number, keys: number, writer: ReplyWriter): void {
+  writer.arrayHeader(keys);
+  for (let key = from; key < from + keys; key++) {
+    const peer = peers[key] as number;
+    const { bytes, view } = sources[peer] as FrameWriter;
+    const at = cursors[peer] as number;
+    const end = replyEnd(bytes, at);
+    cursors[peer] = end;
+    copyRange(view, at, end, writer);
+  }
 }
