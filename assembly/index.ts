@@ -101,6 +101,7 @@ export * from "./redis/workspace";
 export {
   WRITES, LOOKS_UP, GROWS, IS_INTERNAL, IS_BLIND, AS_GET, AS_SET, AS_DELETE, AS_TOUCH, AS_INCR,
   ROW_FLAGS, ROW_ARITY, ROW_KEYS, ROW_NAME, ROW_GROUP, ROW_SUMMARY, ROW_EXAMPLE, BLOCKS, OPENS_ONCE,
+  KEY_AND_STORE,
 } from "./redis/table";
 export { REPLY_BYTES, REPLY_BYTES_ENOUGH } from "./redis/reply";
 export { attachWorkspace } from "./redis/commandList";

@@ -18,6 +18,7 @@ import { addKeyCommands } from "./commands/keys";
 import { addListCommands } from "./commands/lists";
 import { addAlgebraCommands } from "./commands/setAlgebra";
 import { addSetCommands } from "./commands/sets";
+import { addSortCommands } from "./commands/sort";
 import { addSortedSetRangeCommands } from "./commands/sortedSetRanges";
 import { addSortedSetCommands } from "./commands/sortedSets";
 import { addStringCommands } from "./commands/strings";
@@ -51,6 +52,7 @@ export function attachWorkspace(): u32 {
   addSortedSetCommands();
   addSortedSetRangeCommands();
   addAlgebraCommands();
+  addSortCommands();
   addInternalCommands();
   beginGroup("scripting");
   addScript("eval", WRITES, "Runs a Lua script atomically.");

@@ -62,7 +62,9 @@ import { collectionBytesLimit, isInScope, valueBytesLimit } from "./limits";
 import {
   OUTCOME_BUILDING, OUTCOME_CONFLICT, OUTCOME_ON_DISK, OUTCOME_REFUSED, REFUSAL_KEY,
 } from "./outcome";
-import { argumentAt, argumentCount, argumentHash, argumentLength, setArgumentHash } from "./parser";
+import {
+  argumentAt, argumentCount, argumentHash, argumentLength, replaceArgument, setArgumentHash,
+} from "./parser";
 import { addToReadSet, closeReadSet, hasRoomInReadSet } from "./readSet";
 import { fail, failWithNumber, replyBulk, reserveBulk } from "./reply";
 import { IS_INTERNAL, LOOKS_UP, OPENS_ONCE, WRITES, firstKey, rowFlags } from "./table";
@@ -233,6 +235,21 @@ export function open(n: u32, access: u32): bool {
   if (exists) hits++;
   else if ((access & NO_MISS) == 0) misses++;
   return exists;
+}
+
+/**
+ * Like `open` with READ, for a key that is no argument, after `useStagingArea`. Its name takes the
+ * place of the command's, as argument 0. A name that no key can have is absent.
+ */
+export function openUndeclared(at: u32, length: u32): bool {
+  replaceArgument(0, at, length);
+  lastLookup = u32.MAX_VALUE;
+  return hashArgument(0) != 0 && open(0, READ);
+}
+
+/** Lets a command that has just opened its only key continue like one with several. */
+export function useStagingArea(): void {
+  stagedEntry();
 }
 
 function find(access: u32): void {

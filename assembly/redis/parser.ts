@@ -82,6 +82,11 @@ export function setArgumentHash(n: u32, hash: u64): void {
   store<u64>(entryOf(n), hash, 8);
 }
 
+/** Makes an argument stand for other bytes, which have no hash yet. */
+export function replaceArgument(n: u32, at: u32, length: u32): void {
+  v128.store(entryOf(n), i32x4(at, length, 0, 0));
+}
+
 @inline
 export function moveArgument(from: u32, to: u32): void {
   v128.store(entryOf(to), v128.load(entryOf(from)));

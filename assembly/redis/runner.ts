@@ -74,7 +74,7 @@ import {
 
 /** Whether the transaction may use the key with this name on this node. */
 @external("env", "isLocal")
-declare function isLocal(at: u32, length: u32): bool;
+export declare function isLocal(at: u32, length: u32): bool;
 
 export const ARGUMENTS_CAPACITY: u32 = ARGUMENTS_BYTES / ARGUMENT_BYTES;
 const RUN_CAPACITY: u32 = RUN_ARGUMENTS_BYTES / ARGUMENT_BYTES;

@@ -6,6 +6,7 @@
  *   keys  first u8 | last i8, from the end if negative | step u8 | position of `numkeys` u8
  */
 import { parseNumber, parsed } from "../base/decimal";
+import { wordIndex } from "./arguments";
 import { noteCommandEnd, setWord, word, workspace } from "./context";
 import { argumentAt, argumentCount, argumentLength, storedCount } from "./parser";
 import { appendText, beginError, throwError } from "./reply";
@@ -54,6 +55,8 @@ export const COUNTED_KEYS_WITH_VALUES: u32 = 0x01020000;
 export const SCRIPT_KEYS: u32 = 0x02010000;
 export const TIMEOUT_AND_COUNTED_KEYS: u32 = SCRIPT_KEYS;
 export const DESTINATION_AND_COUNTED_KEYS: u32 = 0x02010001;
+/** The first argument, and the one after the option STORE of SORT. */
+export const KEY_AND_STORE: u32 = 0xfe010101;
 
 const NAME_BYTES: u32 = 24;
 export const ROW_FLAGS: u32 = 24;
@@ -207,9 +210,19 @@ function loadRow(at: u32): bool {
   firstKey = keysFrom = keys & 0xff;
   keysTo = min<u32>(last < 0 ? argumentCount + last : last, storedCount - 1);
   keyStep = (keys >> 16) & 0xff;
-  if (keys >> 24) findCountedKeys(keys >> 24);
+  if (keys == KEY_AND_STORE) findStoreKey();
+  else if (keys >> 24) findCountedKeys(keys >> 24);
   else if (storedCount == argumentCount) selectedCount = argumentCount;
   return true;
+}
+
+/** The last STORE counts. The operands of other options may look like one. */
+function findStoreKey(): void {
+  for (let n: u32 = 2; n + 1 < storedCount; n++) {
+    const option = wordIndex(n, "STORE BY GET LIMIT");
+    if (option == 0) keysFrom = keysTo = n + 1;
+    if (option >= 0) n += option == 3 ? 2 : 1;
+  }
 }
 
 /** An invalid `numkeys` names no keys; the command reports it when it runs. */

@@ -140,6 +140,7 @@ async function connectBoth(port: number, run: Omit<Run, 'count'>) {
 function maySpread(command: RespCommand): boolean {
   const name = String(command[0]).toLowerCase();
   if (['multi', 'exec', 'discard', 'watch'].includes(name)) return false;
+  if (nameOf(command).startsWith('sort')) return false;
   return keysIn(command).length <= 1 || JOINS.has(name);
 }
 

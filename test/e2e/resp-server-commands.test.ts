@@ -141,8 +141,12 @@ it('selects the sections of INFO in any case, with the fields that clients check
   expect(await root.call('INFO')).not.toMatch(/[^\r]\n/);
 });
 
+it('accepts MEMORY PURGE', async () => {
+  expect(await root.call('MEMORY', 'PURGE')).toBe('OK');
+});
+
 it('does not pretend to have the features that the docs call unsupported', async () => {
-  const names = `XADD, XREAD, SORT, OBJECT FREQ, GEOADD, HEXPIRE, HGETEX,
+  const names = `XADD, XREAD, OBJECT FREQ, GEOADD, HEXPIRE, HGETEX,
     HSETEX, FUNCTION, FCALL, MOVE, SWAPDB, CONFIG REWRITE, ACL SETUSER, SAVE, REPLICAOF`;
   for (const name of names.split(/,\s+/))
     expect(await root.raw(...name.split(' '), 'a', 'b'), name).toMatch(/^-ERR unknown /);

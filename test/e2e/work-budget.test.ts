@@ -23,7 +23,8 @@ const WHOLE_BITMAP: Readonly<Record<string, (string | number)[]>> = {
 /** Commands that can read a whole collection. The unit tests check the charges of every command. */
 const WHOLE_COLLECTION = `hgetall hkeys hvals lrange lpos lrem linsert smembers sunion sinter sdiff
   sunionstore sinterstore sdiffstore zrange zrevrange zrangebyscore zrevrangebyscore zrangebylex
-  zrevrangebylex zrangestore zunion zinter zdiff zunionstore zinterstore zdiffstore`.split(/\s+/);
+  zrevrangebylex zrangestore zunion zinter zdiff zunionstore zinterstore zdiffstore sort
+  sort_ro`.split(/\s+/);
 const LOOP = 'for i = 1, 1e6 do end';
 
 /** The server commands whose work depends on stored data, with arguments that exceed the budget. */
@@ -41,7 +42,7 @@ const BOUNDED: Readonly<Record<string, string>> = {
     watch unwatch script|exists script|flush script|help script|kill pubsub|help cluster|keyslot
     cluster|myid role client|reply flushall flushdb wait sentinel|get-master-addr-by-name
     sentinel|master sentinel|masters sentinel|sentinels sentinel|replicas sentinel|slaves
-    sentinel|help`,
+    sentinel|help memory|purge`,
   'the size of a table, a log or the cluster': `command command|count command|docs command|getkeys
     command|info command|list config|get info slowlog|get slowlog|len client|list cluster|info
     client|kill client|unblock slowlog|reset config|set config|resetstat
@@ -99,7 +100,7 @@ it('refuses the commands that read all the data, and changes nothing', async () 
     if ([...unread.split(/\s+/), ...METADATA_ONLY].includes(name)) continue;
     // A HyperLogLog has at most 12 KiB.
     if (group === 'hyperloglog') continue;
-    const key = GROUPS.includes(group) ? group : 'string';
+    const key = name.startsWith('sort') ? 'list' : GROUPS.includes(group) ? group : 'string';
     if (key !== 'string' && !WHOLE_COLLECTION.includes(name)) continue;
     let reply = '';
     const lists = name in WHOLE_BITMAP ? [WHOLE_BITMAP[name] ?? []] : argumentListsOf(name, key);

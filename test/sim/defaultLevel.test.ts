@@ -41,6 +41,7 @@ const ARGUMENTS: Readonly<Record<string, string>> = {
   bitop: 'XOR K K K',
   bitfield: 'K INCRBY u8 0 1',
   pfadd: 'K 9',
+  sort: 'K STORE K',
   hgetdel: 'K FIELDS 1 1',
   zrangebylex: 'K - +',
   zrevrangebylex: 'K + -',
@@ -145,7 +146,8 @@ class Cluster extends ScriptedCluster {
     const keys: string[] = [];
     const nextKey = (): string => keys[keys.push(`${prefix}${keys.length}`) - 1] as string;
     const args = argumentsOf(command).map((word) => (word === 'K' ? nextKey() : word));
-    for (const [n, key] of keys.entries()) this.plant(command.group, n, key, holders);
+    const group = command.name.startsWith('sort') ? 'list' : command.group;
+    for (const [n, key] of keys.entries()) this.plant(group, n, key, holders);
     const socket = this.socket(id);
     const valuesOf = (key: string) => OWNERS.map((owner) => this.node(owner).peek(key).value);
     const states = keys.map((key) => ({

@@ -19,6 +19,7 @@ const OPERANDS = [
   ...['K other RIGHT LEFT', '1 K RIGHT', '1 K MAX', 'K BEFORE absent 1', 'K FIELDS 1 absent'],
   ...['K 1 1', 'K GET u8 0', 'K INCRBY u8 0 1', 'NOT other K', 'ONE K other K'],
   ...['K other 1', 'K other RIGHT LEFT 1', '1 1 K RIGHT', '1 1 K MAX'],
+  'other ALPHA',
 ].map((text) => text.split(' '));
 
 /** Command lines for a row's name, of which some have the wrong arity or syntax. */

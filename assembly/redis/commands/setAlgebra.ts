@@ -18,6 +18,7 @@ import {
   addScored, addString, beginPacked, find, openElements, putPacked, readRank,
 } from "../elements";
 import { AGAIN, READ, WRONG_TYPE, kind, open, statedSize } from "../keyspace";
+import { elementOf, sort } from "../mergeSort";
 import { argumentCount } from "../parser";
 import {
   beginPair, fail, replyArray, replyBulk, replyDouble, replyInteger, replyPairs, replySet,
@@ -65,11 +66,6 @@ let results: u32 = 0;
 let resultCount: u32 = 0;
 
 @inline
-function elementOf(array: u32, index: u32): u32 {
-  return load<u32>(array + (index << 2));
-}
-
-@inline
 function inputAt(index: u32): Input {
   return changetype<Input>(elementOf(inputs, index));
 }
@@ -77,27 +73,6 @@ function inputAt(index: u32): Input {
 @inline
 function resultOf(record: u32): Result {
   return changetype<Result>(record - offsetof<Result>());
-}
-
-/** A stable merge sort of an array of u32. Returns the sorted array, which may be another. */
-function sort(array: u32, count: u32, isBefore: (a: u32, b: u32) => bool): u32 {
-  let other = temporary(count, 4);
-  for (let width: u32 = 1; width < count; width <<= 1) {
-    charge(count >> 3);
-    for (let from: u32 = 0; from < count; from += 2 * width) {
-      const middle = min<u32>(from + width, count);
-      const end = min<u32>(middle + width, count);
-      for (let left = from, right = middle, to = from; to < end; to++) {
-        const takesRight = left == middle
-          || (right < end && isBefore(elementOf(array, right), elementOf(array, left)));
-        store<u32>(other + (to << 2), elementOf(array, takesRight ? right++ : left++));
-      }
-    }
-    const sorted = other;
-    other = array;
-    array = sorted;
-  }
-  return array;
 }
 
 function isSmaller(a: u32, b: u32): bool {

@@ -67,7 +67,8 @@ export function onlyCommandOf(frame: Uint8Array, at: number): KeyspaceCommand | 
 /** Whether a call is one command on its stored `key` alone, which costs less than `describe`. */
 export function hasOnlyKey(call: Uint8Array, key: Uint8Array): boolean {
   const keys = onlyCommandOf(call, 0)?.keys;
-  if (keys === undefined || !('last' in keys) || keys.last !== 1 || !onlyArgs.next()) return false;
+  if (keys === undefined || !('last' in keys) || keys.last !== 1 || keys.hasStore) return false;
+  if (!onlyArgs.next()) return false;
   return isSame(call, onlyArgs.at, onlyArgs.end, key, prefixLength(key, 0, key.length), key.length);
 }
 

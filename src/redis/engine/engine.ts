@@ -120,6 +120,9 @@ export class Engine {
       },
       isLocal: (at, length) => {
         const start = (at - inboxAt) | 0;
+        // SORT builds names outside the inbox.
+        if (start < 0 || start >= inbox.length)
+          return this.#host?.isLocal(workspace.bytesAt(at, length), 0, length) === true;
         return this.#host?.isLocal(inbox, start, start + length) === true;
       },
       mayReadCopy: (slot) => (this.#serving as ServeHost).mayReadCopy(slot),

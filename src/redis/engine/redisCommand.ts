@@ -42,10 +42,15 @@ export interface CommandInfo {
 /**
  * The positions of a command's keys. A negative `last` counts from the end. Alternatively,
  * `countAt` is the position of `numkeys`, which the keys follow; `hasDestination` adds the key at
- * position 1.
+ * position 1. `hasStore` adds the key after the option STORE of SORT.
  */
 export type KeySpec =
-  | { readonly first: number; readonly last: number; readonly step: number }
+  | {
+      readonly first: number;
+      readonly last: number;
+      readonly step: number;
+      readonly hasStore?: true;
+    }
   | { readonly countAt: number; readonly hasDestination?: boolean; readonly step?: number };
 
 /** More than the number of arguments can have. */
@@ -53,6 +58,7 @@ const MAX_COUNT_DIGITS = 9;
 const EXPIRY_OPTION = /^[EP]X(AT)?$/i;
 /** More than any of these options has. */
 const MAX_OPTION_BYTES = 5;
+const SORT_OPERANDS = new Map(Object.entries({ STORE: 1, BY: 1, GET: 1, LIMIT: 2 }));
 
 /** A row of the core's table. It travels in a CALL, and may be part of a transaction or script. */
 export interface KeyspaceCommand extends CommandInfo {
@@ -117,9 +123,21 @@ export function isBlind({ mayBeBlind, arity, keys }: KeyspaceCommand, args: Argu
   );
 }
 
+/** The last STORE counts. The operands of other options may look like one. */
+function storeKeyOf(args: Arguments): Buffer[] {
+  let keys: Buffer[] = [];
+  for (let at = 2; at + 1 < args.length; at++) {
+    const option = args[at]?.toString('latin1', 0, MAX_OPTION_BYTES + 1).toUpperCase() ?? '';
+    if (option === 'STORE') keys = [args[at + 1] as Buffer];
+    at += SORT_OPERANDS.get(option) ?? 0;
+  }
+  return keys;
+}
+
 /** An invalid `numkeys` names no keys; the command reports it when it runs. */
 export function keysOf(spec: KeySpec, args: Arguments): Buffer[] {
   const last = endOfKeys(spec, args);
+  if ('hasStore' in spec) return [args[1] as Buffer, ...storeKeyOf(args)];
   if (!('countAt' in spec)) return select(args, spec.first, last, spec.step);
   const { countAt, hasDestination, step = 1 } = spec;
   const keys = last < args.length ? select(args, countAt + 1, last, step) : [];

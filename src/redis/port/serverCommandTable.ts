@@ -2,6 +2,7 @@
 import { CLUSTER_COMMANDS } from './admin/clusterCommands.js';
 import { DATABASE_COMMANDS } from './admin/databaseCommands.js';
 import { introspectionCommands } from './admin/introspectionCommands.js';
+import { MEMORY_PURGE } from './admin/memoryCommands.js';
 import { MONITORING_COMMANDS } from './admin/monitoringCommands.js';
 import { SENTINEL_COMMANDS } from './admin/sentinelCommands.js';
 import { CLIENT_COMMANDS } from './clientCommands.js';
@@ -23,5 +24,6 @@ export const SERVER_COMMANDS: readonly ServerCommand[] = [
   ...DATABASE_COMMANDS,
   ...MONITORING_COMMANDS,
   MONITOR_COMMAND,
+  MEMORY_PURGE,
   ...introspectionCommands(() => SERVER_COMMANDS),
 ];

@@ -6,6 +6,7 @@ import { BIT_GENERATORS, setHyperLogLog } from './bitGenerators.js';
 import { type Draw, flatten, type Generator, type Generators, LargeDraw } from './draw.js';
 import { HASH_GENERATORS, LIST_GENERATORS } from './hashAndListGenerators.js';
 import { SET_GENERATORS } from './setGenerators.js';
+import { SORT_GENERATORS } from './sortGenerators.js';
 import { afterRelativeExpiry, STRING_GENERATORS } from './stringGenerators.js';
 
 const GENERATORS: Generators = {
@@ -14,6 +15,7 @@ const GENERATORS: Generators = {
   ...HASH_GENERATORS,
   ...LIST_GENERATORS,
   ...SET_GENERATORS,
+  ...SORT_GENERATORS,
 };
 
 /** These are drawn more often, so that collections are seldom empty. */
@@ -56,12 +58,17 @@ export function drawCommand(draw: Draw): [RespCommand, ...RespCommand[]] {
   const mayCorrupt = name !== 'set' || !valid.some((it) => /^get$/i.test(String(it)));
   // Without its COUNT, the scan of a tree would have several pages.
   const needsCount = draw instanceof LargeDraw && name.endsWith('scan');
-  const command = mayCorrupt && !needsCount && draw.chance(0.06) ? corrupt(draw, valid) : valid;
+  // A pattern of SORT that has been replaced would leave a set in Redis' own order.
+  const isFragile = needsCount || name.startsWith('sort');
+  const command = mayCorrupt && !isFragile && draw.chance(0.06) ? corrupt(draw, valid) : valid;
   // A cluster would refuse a command in which another argument has become a key.
   if (!keysIn(command).every((it) => Buffer.from(it).includes(draw.tag))) return drawCommand(draw);
   const [, key = junkOf(draw)] = command;
   if (name === 'spop') return [command, ['scard', key], ['del', key]];
   if (name === 'expire' || name === 'pexpire') return [command, ...afterRelativeExpiry(key)];
+  // Sorting takes a sorted set out of Redis' compact encoding, which changes its scans.
+  const result = command[2] === 'STORE' ? [['lrange', command[3] as string, 0, -1]] : [];
+  if (name.startsWith('sort')) return [command, ...result, ['del', key]];
   if (name === 'pfmerge') return [command, ['pfcount', key], ['ttl', key]];
   // Redis stores keys whose time has passed, and MEMORY USAGE finds them until they are read.
   const reads = name === 'msetex' ? keysIn(command).map((it) => ['exists', it]) : [];

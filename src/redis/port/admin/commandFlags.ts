@@ -30,6 +30,8 @@ const SERVER_FLAGS: Readonly<Record<string, string>> = {
   readonly: 'keys scan randomkey',
   'readonly fast': 'dbsize',
   write: 'flushall flushdb',
+  'write denyoom movablekeys': 'sort',
+  'readonly movablekeys': 'sort_ro',
   blocking: 'wait',
   fast: 'ping',
 };

@@ -198,6 +198,7 @@ function compareWithOneArena(count: number): void {
     '2 K 1 O 2',
     '2 O K LEFT',
     '2 O K MIN',
+    'K ALPHA STORE O',
   ];
   let compared = 0;
   for (const row of KEYSPACE_COMMANDS) {

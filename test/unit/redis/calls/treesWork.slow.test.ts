@@ -66,6 +66,7 @@ const EXAMPLES: Readonly<Record<string, Readonly<Record<string, string>>>> = {
     linsert: 'k BEFORE E new',
     lrange: 'k 250 255',
     ltrim: 'k 1 -2',
+    'sort sort_ro': 'k BY nosort LIMIT 250 5',
   },
   set: {
     'sadd srem sismember smismember': 'k E',
