@@ -24,7 +24,7 @@ export {
   H_REMOVED_TREES, H_SAMPLES_AT, H_SAMPLE_LIMIT, L_SAMPLE_HITS, L_SAMPLE_MISSES, H_RECENCY_QUANTUM,
   H_WORKSPACES_AT, H_LARGE_STAGING_BYTES, STATIC_END, H_SLOT_KEYS_AT, H_EVENT_CLASSES,
   WORKSPACE_BYTES, L_CUT_WORD, L_CACHE_RECORDS, H_DELETES_HORIZON, H_LOCK_SPINS, KEY_LOCKS,
-  KEY_LOCKS_AT, L_WRITING, L_COMMIT, feedRing as feedAt,
+  KEY_LOCKS_AT, L_WRITING, L_COMMIT, H_DUE_FIELDS_AT, feedRing as feedAt,
 } from "./base/layout";
 export { copyVectors } from "./base/bytes";
 export * from "./base/permissions";
@@ -85,6 +85,7 @@ export { noticeBufferAt } from "./policy/readNotices";
 export { REGIONS } from "./policy/regions";
 export { CHECKPOINT_IDLE_MS } from "./eviction/checkpoint";
 export { freeRemovedTrees } from "./memory/removedTrees";
+export { listDueHashes } from "./eviction/dueHashes";
 export { CLEANER_BATCH_SIZE, CLEANER_SLOT_BYTES } from "./eviction/cleanerBatch";
 export {
   changeCount, hasUnsweptClear, sweep, sweepDue, sweepLines, sweptExpiry,

@@ -123,6 +123,8 @@ export const H_LARGE_STAGING_BYTES: u32 = 196;
 export const H_SLOT_KEYS_AT: u32 = 200;
 /** Written by the host: fewer spins at a key lock, for tests; 0 = the default. */
 export const H_LOCK_SPINS: u32 = 204;
+/** The due times of `table/dueFields.ts`, or 0. */
+export const H_DUE_FIELDS_AT: u32 = 208;
 
 /** Shared words, grouped by cache line. `docs/internals/concurrency.md` lists their writers. */
 export const H_EPOCH: u32 = 256;

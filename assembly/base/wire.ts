@@ -93,6 +93,8 @@ export const TYPE_SET: u32 = 0x40;
 export const TYPE_SORTED_SET: u32 = 0x50;
 /** A value with tags, which clients check. A read of this type also accepts a plain value. */
 export const TYPE_TAGGED: u32 = 0x60;
+/** A hash in which a field has had a deadline (`memory/deadlines.ts`). */
+export const TYPE_EXPIRING_HASH: u32 = 0x80;
 
 /** Beside the type of a collection: the value is a part of one (`commands/draft.ts`). */
 export const ENCODING_PART: u32 = 1;

@@ -12,13 +12,13 @@
 import {
   CHILDREN_MAX, alignUp, childrenMax, lanes, leafBytesMax, segmentBytes, segmentShift, segments,
 } from "../base/layout";
-import { TYPE_LIST, TYPE_SORTED_SET } from "../base/wire";
+import { TYPE_LIST } from "../base/wire";
 import { chargeBudget } from "../base/workBudget";
 import { itemBytesFor } from "../memory/item";
 import { chunkBytes, isLargeElement, setChunkRoot } from "../memory/largeElement";
 import {
-  PACKED_HEADER_BYTES, compareMember, digestOfElements, fixedHash, memberAt, memberLength,
-  parsedScore, readElement, scoreKey,
+  PACKED_HEADER_BYTES, compareMember, digestOfElements, fixedHash, hasScores, memberAt,
+  memberLength, parsedScore, readElement, scoreKey,
 } from "../memory/packed";
 import { LOCATION_BYTES } from "../memory/stub";
 import {
@@ -93,8 +93,8 @@ export function buildTree(version: u64): bool {
   if (!buildChunks()) return false;
   const byMember = type == TYPE_LIST ? buildInOrder(NODE_OF_LIST) : buildByHash();
   if (byMember == 0) return false;
-  const byScore = type == TYPE_SORTED_SET ? buildInOrder(NODE_BY_SCORE) : 0;
-  if (type == TYPE_SORTED_SET && byScore == 0) return false;
+  const byScore = hasScores(type) ? buildInOrder(NODE_BY_SCORE) : 0;
+  if (hasScores(type) && byScore == 0) return false;
   const digest = digestOfElements(type, packedAt + PACKED_HEADER_BYTES, packedEnd);
   openBuiltTree(type, version, packedEnd - packedAt, packedCount, digest, byMember, byScore);
   return true;

@@ -9,8 +9,8 @@ import {
 } from "../base/wire";
 import { elementBytesOf, isLargeElement, scoreOf } from "../memory/largeElement";
 import {
-  SCORE_BYTES, memberAt, memberLength, parseElement, parseString, parsedScore, readElement,
-  stringAt,
+  SCORE_BYTES, hasScores, memberAt, memberLength, parseElement, parseString, parsedScore,
+  readElement, stringAt,
 } from "../memory/packed";
 import {
   elementCount, findMember, isTreeOpen, packedLength, putAtRank, removeAtRank, replaceFound,
@@ -80,7 +80,7 @@ function hasIndex(code: u32): bool {
 
 /** A range is a rank and a count. Hashes and sets have no order on which all nodes agree. */
 function readRange(at: u32, end: u32): u32 {
-  if (end - at < 2 * NUMBER_BYTES || (type != TYPE_LIST && type != TYPE_SORTED_SET)) return 0;
+  if (end - at < 2 * NUMBER_BYTES || (type != TYPE_LIST && !hasScores(type))) return 0;
   return at + 2 * NUMBER_BYTES;
 }
 

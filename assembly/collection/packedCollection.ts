@@ -3,11 +3,11 @@
  * its start. It can be changed once it is in scratch space.
  */
 import { copyVectors, sameBytes } from "../base/bytes";
-import { TYPE_HASH, TYPE_SORTED_SET } from "../base/wire";
+import { TYPE_EXPIRING_HASH, TYPE_HASH } from "../base/wire";
 import { chargeBudget } from "../base/workBudget";
 import {
-  PACKED_HEADER_BYTES, SCORE_BYTES, compareMember, memberAt, memberLength, parseLongString,
-  parsedScore, readElement, scoreKey, stringAt, stringsOf,
+  PACKED_HEADER_BYTES, SCORE_BYTES, compareMember, hasScores, isHash, memberAt, memberLength,
+  parseLongString, parseString, parsedScore, readElement, scoreKey, stringAt, stringsOf,
 } from "../memory/packed";
 
 export let packedAt: u32 = 0;
@@ -43,6 +43,7 @@ function contentOf(at: u32): u32 {
 export function openPacked(kind: u32, at: u32, length: u32): bool {
   if (length < PACKED_HEADER_BYTES) return false;
   const end = at + length;
+  const isScored = hasScores(kind);
   let count: u32 = 0;
   let element = at + PACKED_HEADER_BYTES;
   for (; element != end; count++) {
@@ -50,12 +51,12 @@ export function openPacked(kind: u32, at: u32, length: u32): bool {
     if (kind == TYPE_HASH) {
       if (next - 1 >= end - 1) break;
       next = skipString(next, end);
+    } else if (isScored) {
+      if (next - 1 >= end || next - contentOf(element) < SCORE_BYTES) break;
+      if (isNaN<f64>(load<f64>(contentOf(element)))) break;
+      if (kind == TYPE_EXPIRING_HASH) next = parseString(next, end);
     }
     if (next - 1 >= end) break;
-    if (kind == TYPE_SORTED_SET) {
-      if (next - contentOf(element) < SCORE_BYTES) break;
-      if (isNaN<f64>(load<f64>(contentOf(element)))) break;
-    }
     element = next;
   }
   type = kind;
@@ -76,8 +77,8 @@ export function movePacked(to: u32): void {
 
 /** Returns the element of a member, or 0. */
 export function findInPacked(at: u32, length: u32): u32 {
-  const wanted = length + (type == TYPE_SORTED_SET ? SCORE_BYTES : 0);
-  const hasValues = u32(type == TYPE_HASH);
+  const wanted = length + (hasScores(type) ? SCORE_BYTES : 0);
+  const hasValues = u32(isHash(type));
   const end = packedEnd;
   // Members often share a prefix, so their last bytes tell most of them apart.
   const mask: u32 = length == 0 ? 0 : 0xff;
@@ -136,7 +137,7 @@ export function splicePacked(at: u32, removed: u32, element: u32, bytes: u32): v
 
 /** Like `replaceInTree`. A new member of a hash or set goes to the end. */
 export function replaceInPacked(old: u32, element: u32, bytes: u32): void {
-  if (type != TYPE_SORTED_SET || bytes == 0) {
+  if (!hasScores(type) || bytes == 0) {
     splicePacked(old != 0 ? old : packedEnd, u32(old != 0), element, bytes);
     return;
   }

@@ -4,7 +4,7 @@
  */
 import { copyBytes } from "../base/bytes";
 import { leafBytesMax } from "../base/layout";
-import { TYPE_LIST, TYPE_SORTED_SET } from "../base/wire";
+import { TYPE_LIST } from "../base/wire";
 import { chargeBudget } from "../base/workBudget";
 import { allocate, commitItem, undoAllocation } from "../memory/allocator";
 import {
@@ -15,7 +15,7 @@ import {
 import {
   chunkRoot, elementBytesOf, elementHashOf, isReference, scoreOf, setChunkRoot,
 } from "../memory/largeElement";
-import { fixedHash, memberAt, memberLength, scoreKey } from "../memory/packed";
+import { fixedHash, hasScores, memberAt, memberLength, scoreKey } from "../memory/packed";
 import { LOCATION_NONE, itemLocation, setLocation } from "../memory/stub";
 import {
   DRAFT_BYTES, HEAD_BASE_VERSION, HEAD_BYTES, HEAD_CHUNK_ROOT, HEAD_COUNT, HEAD_DIGEST, HEAD_LENGTH,
@@ -85,7 +85,7 @@ export function openBuiltTree(
 /** Gives the open tree, which has no nodes, empty roots in the update. */
 export function addRoots(): void {
   root = newLeaf(type == TYPE_LIST ? NODE_OF_LIST : 0, 0, 0, FIRST_LABEL);
-  if (type == TYPE_SORTED_SET) scoreRoot = newLeaf(NODE_BY_SCORE, 0, 0, FIRST_LABEL);
+  if (hasScores(type)) scoreRoot = newLeaf(NODE_BY_SCORE, 0, 0, FIRST_LABEL);
 }
 
 /** Adds the next element of a packed value, which was parsed last. False if it repeats a member. */
@@ -135,7 +135,7 @@ function seekByScore(entry: u32): u64 {
 
 /** The rank of the element that `findInTree` has just found. */
 export function rankInTree(entry: u32): u32 {
-  if (type == TYPE_SORTED_SET) seekByScore(entry);
+  if (hasScores(type)) seekByScore(entry);
   return pathRank();
 }
 
@@ -158,12 +158,12 @@ export function sortKeyAt(rank: u32): u64 {
 export function replaceInTree(old: u32, element: u32, bytes: u32): void {
   const entry = entryFor(type, element, bytes);
   root = splicePath(u32(old != 0), soughtKey, entry, entryBytesFor(bytes));
-  if (old != 0 && type == TYPE_SORTED_SET) spliceByScore(old, 0);
+  if (old != 0 && hasScores(type)) spliceByScore(old, 0);
   if (bytes != 0) {
     treeLength += bytes;
     treeCount++;
     treeDigest += elementHashOf(entry, bytes);
-    if (type == TYPE_SORTED_SET) spliceByScore(entry, entryBytesFor(bytes));
+    if (hasScores(type)) spliceByScore(entry, entryBytesFor(bytes));
     if (entry != element) addChunks(entry, element);
   }
   if (old != 0) release(old);

@@ -18,11 +18,12 @@ import {
   OP_DELETE, OP_DROP_STUB, OP_FILL, OP_GET, OP_HELLO, OP_INCR, OP_LEASE, OP_LOCATE, OP_MERGE,
   OP_PING, OP_PROMOTE, OP_PURGE, OP_SCAN, OP_SET, OP_TOUCH, PART_HEADER_BYTES, SCAN_LIMIT_MAX,
   STATUS_BAD_NAMESPACE, STATUS_BAD_REQUEST, STATUS_FORBIDDEN, STATUS_NO_MASTER, STATUS_OK,
-  STATUS_TIMEOUT, STATUS_UNSUPPORTED, TYPE_MASK, TYPE_SIBLINGS, TYPE_SORTED_SET, TYPE_TAGGED,
+  STATUS_TIMEOUT, STATUS_UNSUPPORTED, TYPE_SIBLINGS, TYPE_TAGGED,
 } from "../base/wire";
 import { isSampled, sampleWrite } from "../memory/keySample";
 import { hasMasterLease, isMasterOnly } from "../memory/masterLease";
 import { isCollection, isPart } from "../memory/packed";
+import { stubInlineBytes } from "../memory/stub";
 import { CLEAR_VERSION_MAX, VERSION_MAX, nowMs } from "../memory/version";
 import { isApplyingBatch } from "../table/consistentCut";
 import { EDIT_HEADER_BYTES, setOrigin } from "../table/feed";
@@ -240,7 +241,7 @@ function isKindValid(op: u32, permissions: u32): bool {
   if ((kind() ^ ENCODING_GZIP) <= KIND_MAX) return op == OP_SET || op == OP_FILL || op == OP_MERGE;
   if (kind() == TYPE_TAGGED) return op == OP_GET || op == OP_MERGE || commandFor(op) == COMMAND_SET;
   if (isPart(kind())) return isPartValid(op);
-  if ((kind() & ~TYPE_MASK) != 0 || kind() > TYPE_SORTED_SET) return false;
+  if (kind() != TYPE_SIBLINGS && !isCollection(kind())) return false;
   return op == OP_GET || op == OP_MERGE || (op == OP_SET && isOwn(permissions));
 }
 
@@ -339,7 +340,7 @@ function isEditRecordValid(): bool {
 function isLocationValid(): bool {
   if (!has(FLAG_LOCATION)) return !has(FLAG_NO_VALUE);
   if (tierMinBytes == 0 || (has(FLAG_NO_VALUE) && has(FLAG_TOMBSTONE))) return false;
-  return !has(FLAG_NO_VALUE) || valueLength == 4;
+  return !has(FLAG_NO_VALUE) || valueLength == stubInlineBytes(kind());
 }
 
 /** Responds with an error status and counts it. */

@@ -28,6 +28,7 @@ import {
   RESPONSE_CURSOR, SCAN_LIMIT_DEFAULT, SCAN_LIMIT_MAX, STATUS_BAD_REQUEST, STATUS_OK, TYPE_MASK,
 } from "../base/wire";
 import { chargeBudget } from "../base/workBudget";
+import { hasOnlyExpiredFields } from "../memory/deadlines";
 import { pin, unpin } from "../memory/epoch";
 import { isGateClosed } from "../memory/exclusiveSection";
 import { hashOfItem } from "../memory/hash";
@@ -305,7 +306,8 @@ function isListed(entry: u64): bool {
   if (((types >> ((itemKind(item) & TYPE_MASK) >> 4)) & 1) == 0) return false;
   const isOneDatabase = !lists(FLAG_PEEK) || lists(FLAG_WITH_EXPIRY);
   if (isOneDatabase && itemDatabase(item) != databaseOf(prefixAt, prefixBytes)) return false;
-  return lists(FLAG_PEEK) && !lists(FLAG_WITH_META) ? isVisibleToPeers(item) : isAlive(item);
+  if (lists(FLAG_PEEK) && !lists(FLAG_WITH_META)) return isVisibleToPeers(item);
+  return isAlive(item) && !hasOnlyExpiredFields(item);
 }
 
 @inline

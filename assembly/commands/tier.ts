@@ -8,19 +8,23 @@
  *   DROP_STUB    removes a stub whose record is no longer readable
  *
  * Recovery creates a stub by a MERGE with NO_VALUE, whose value is the length of the real one.
+ * For an expiring hash, its first deadline follows as an f64.
  */
 import {
   COUNTER_MERGE_MISS, COUNTER_MERGE_OK, COUNTER_TIER_DROPPED, COUNTER_TIER_PROMOTED, count,
 } from "../base/counters";
 import { FLAG_LOCATION, FLAG_VERSION, STATUS_NOT_FOUND, STATUS_OK } from "../base/wire";
 import { CURSOR_STUB, undoAllocation } from "../memory/allocator";
+import { deadlineOfScore } from "../memory/deadlines";
 import {
   ITEM_LOCATED, ITEM_MERGED, ITEM_TOMBSTONE, itemDatabase, itemExpiryMs, itemFlags, itemKind,
   itemVersion, lifetimeFor,
 } from "../memory/item";
 import { buildItem, discardPending } from "../memory/pendingItem";
 import { ITEM_CHARGE, exceedsQuota, isPersistent, newValueCharge } from "../memory/quota";
-import { buildStub, isStub, itemLocation, setLocation, stubLength } from "../memory/stub";
+import {
+  STUB_INLINE_BYTES, buildStub, isStub, itemLocation, setLocation, stubLength,
+} from "../memory/stub";
 import { removeEntry, replaceEntry } from "../table/entry";
 import { loadEntry } from "../table/table";
 import { initialPolicyState, onWritten, poolForNew } from "../policy/policy";
@@ -103,7 +107,7 @@ export function writeStub(hash: u64, version: u64): u32 {
   const lifetime = lifetimeFor(version, expiryMs());
   const stub = buildStub(
     version, lifetime, ITEM_MERGED, pending, keyAt, keyLength, kind(), load<u32>(valueAt),
-    field(FLAG_LOCATION),
+    deadlineOfScore(load<f64>(valueAt, STUB_INLINE_BYTES)), field(FLAG_LOCATION),
   );
   if (stub == 0) return NO_MEMORY;
   if (pending) return insertItem(hash, stub) ? WRITTEN : CONFLICT;

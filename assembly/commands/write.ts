@@ -21,8 +21,9 @@ import {
 import { countDelete } from "../memory/recentDeletes";
 import { isStub } from "../memory/stub";
 import { isTree } from "../memory/treeNode";
-import { readFloor, versionAfter, versionOfInsert } from "../memory/version";
+import { readFloor, versionAfter, versionOfInsert, versionOfTouch } from "../memory/version";
 import { isApplyingBatch } from "../table/consistentCut";
+import { indexDeadline } from "../table/dueFields";
 import { replaceEntry } from "../table/entry";
 import { indexExpiry } from "../table/events";
 import { dropRecord, fitsFeed, prepareEdit, prepareItem, publishRecord } from "../table/feed";
@@ -62,6 +63,7 @@ export let written: u32 = 0;
 /** The pool chosen for a new key. Cached across retries, since a ghost lookup is destructive. */
 let chosenPool: i32 = -1;
 export let isQuotaChecked: bool = false;
+let isTouching: bool = false;
 
 @inline
 export function beginWrite(): void {
@@ -105,7 +107,13 @@ export function checkFits(keyLength: u32, length: u32): u32 {
 /** The version for the next write of the current key. */
 @inline
 export function nextVersion(hash: u64): u64 {
+  if (isTouching && current != 0) return versionOfTouch(current, isDurableItem(current));
   return present != 0 ? versionAfter(present) : versionOfInsert(hash);
+}
+
+/** Gives the following writes the version of a touch, so that they lose to concurrent ones. */
+export function setTouching(touches: bool): void {
+  isTouching = touches;
 }
 
 @inline
@@ -186,7 +194,9 @@ export function finishWrite(hash: u64, item: u32, kind: u32): void {
   written = item;
   indexExpiry(hash, item);
   onWritten(hash, current == 0);
-  if (isCollection(kind) && !hadType(kind)) signalWaiters(hash, kind);
+  if (!isCollection(kind)) return;
+  indexDeadline(hash, item);
+  if (!hadType(kind)) signalWaiters(hash, kind);
 }
 
 /** Whether all threads have found the key with this type. Their clocks may differ on an expiry. */
@@ -316,6 +326,7 @@ function publishHead(hash: u64, head: u32, operationsAt: u32, operationBytes: u3
   chargeCursor(cursorOfHead, u32(max<i32>(addedBytes, 0)));
   written = head;
   indexExpiry(hash, head);
+  indexDeadline(hash, head);
   onWritten(hash, false);
   return WRITTEN;
 }

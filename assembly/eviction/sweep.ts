@@ -15,11 +15,14 @@ import {
 } from "../base/layout";
 import { POLICY_SIEVE } from "../base/policyKind";
 import { refreshReadOnlyStatus } from "../base/readOnly";
+import { TYPE_EXPIRING_HASH } from "../base/wire";
 import { chargeBudget } from "../base/workBudget";
 import { sealFull, undoAllocation } from "../memory/allocator";
 import { pin, unpin } from "../memory/epoch";
 import { hashOfItem } from "../memory/hash";
-import { ITEM_MERGED, ITEM_TOMBSTONE, itemExpiryMs, itemFlags, itemVersion } from "../memory/item";
+import {
+  ITEM_MERGED, ITEM_TOMBSTONE, itemExpiryMs, itemFlags, itemKind, itemVersion,
+} from "../memory/item";
 import {
   KIND_EXPIRED, TOMBSTONE_GRACE_MS, isCleared, isExpired, isExpiryTombstone, needsExpiryTombstone,
 } from "../memory/itemStatus";
@@ -31,6 +34,7 @@ import { SNAPSHOT_IDLE_MS, closeIdleSnapshots } from "../memory/snapshot";
 import { isStub } from "../memory/stub";
 import { isTree } from "../memory/treeNode";
 import { clearVersion, clearVersionOf, nowMs, readClearVersion, setClock } from "../memory/version";
+import { indexDeadline } from "../table/dueFields";
 import { removeDead, removeEntry, replaceEntry } from "../table/entry";
 import { bucketsPerRange, dueTimeAt, lowerDueTime } from "../table/events";
 import { readFeedConsumers } from "../table/feed";
@@ -226,7 +230,7 @@ function tableBlocks(): u32 {
   return (tableBuckets + BLOCK_BUCKETS - 1) / BLOCK_BUCKETS;
 }
 
-function prefetchItems(from: u32, to: u32): void {
+export function prefetchItems(from: u32, to: u32): void {
   const end = tableAt + to * BUCKET_BYTES;
   let loaded: u64 = 0;
   for (let at = tableAt + from * BUCKET_BYTES; at < end; at += ENTRY_BYTES) {
@@ -248,6 +252,8 @@ function sweepChain(home: u32, leaveTombstones: bool): u32 {
       if (leaveTombstones) earliestExpiry = min<u64>(earliestExpiry, itemExpiryMs(item) - 1);
       if (!isExpired(item) && !isCleared(item)) {
         if (!leaveTombstones && evictExpiryTombstone(at, entry, item)) removed++;
+        // Recovery does not index its stubs, and a writer may die before it has indexed its hash.
+        if (itemKind(item) == TYPE_EXPIRING_HASH) indexDeadline(hashOfItem(item), item);
         if (checkpoints && isTree(item)) {
           earliestExpiry = min<u64>(earliestExpiry, checkpoint(at, entry, item) - 1);
         }

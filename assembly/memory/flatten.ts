@@ -1,9 +1,8 @@
 /** Writes the packed value of a tree. */
 import { copyVectors } from "../base/bytes";
-import { TYPE_SORTED_SET } from "../base/wire";
 import { itemInlineAt, itemKind } from "./item";
 import { copyChunks, isReference, referredBytes } from "./largeElement";
-import { PACKED_HEADER_BYTES, stringsOf } from "./packed";
+import { PACKED_HEADER_BYTES, hasScores, stringsOf } from "./packed";
 import {
   HEAD_COUNT, NODE_BY_SCORE, NODE_OF_CHUNKS, childNode, headRoot, leafElement, leafElementsAt,
   leafOffset, nodeEntries, nodeLevel,
@@ -40,7 +39,7 @@ export function flattenRoot(type: u32, root: u32, chunks: u32, count: u32, targe
 
 export function flatten(head: u32, target: u32): void {
   const type = itemKind(head);
-  const root = headRoot(head, type == TYPE_SORTED_SET ? NODE_BY_SCORE : 0);
+  const root = headRoot(head, hasScores(type) ? NODE_BY_SCORE : 0);
   const count = load<u32>(itemInlineAt(head), HEAD_COUNT);
   flattenRoot(type, root, headRoot(head, NODE_OF_CHUNKS), count, target);
 }

@@ -8,15 +8,14 @@
  *               16 hash of the element u64 | 24 hash of the member u64 | 32 score f64
  *               40 size of the element u32 | 44 offset of the member u32 | 48 its length u32
  *
- * The member's hash and the score are set only in a sorted set. An entry is an element or a
+ * The member's hash and the score are set only if the type has scores. An entry is an element or a
  * reference.
  */
 import { copyVectors } from "../base/bytes";
 import { segmentBytes } from "../base/layout";
-import { TYPE_SORTED_SET } from "../base/wire";
 import {
-  compareBytes, compareMember, fixedHash, memberAt, memberLength, parseString, parsedScore,
-  readElement, stringAt,
+  compareBytes, compareMember, fixedHash, hasScores, memberAt, memberLength, parseString,
+  parsedScore, readElement, stringAt,
 } from "./packed";
 import {
   LEAF_ENTRY_BYTES, NODE_HEADER_BYTES, childKey, childNode, leafElementsAt, nodeEntries, nodeLevel,
@@ -65,7 +64,7 @@ export function writeReference(at: u32, type: u32, element: u32, key: u64): void
   store<u32>(at, bytes, REFERENCE_SIZE);
   store<u32>(at, memberAt - element, REFERENCE_MEMBER_OFFSET);
   store<u32>(at, memberLength, REFERENCE_MEMBER_LENGTH);
-  if (type != TYPE_SORTED_SET) return;
+  if (!hasScores(type)) return;
   store<u64>(at, fixedHash(memberAt, memberLength), REFERENCE_MEMBER_HASH);
   store<f64>(at, parsedScore(), REFERENCE_SCORE);
 }

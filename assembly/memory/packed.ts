@@ -6,6 +6,7 @@
  *   element   hash: two strings, the member (a field) and its value
  *             list, set: one string
  *             sorted set: one string of a score f64 and a member, in that order of sorting
+ *             expiring hash: a sorted set's string, with the deadline as its score, and the value
  *
  * A backup or a peer can supply any bytes, so parsing checks each length against the end.
  *
@@ -16,7 +17,9 @@
 import { commonPrefix } from "../base/bytes";
 import { packedBytesMax } from "../base/layout";
 import { sipHash13 } from "../base/siphash";
-import { ENCODING_PART, TYPE_HASH, TYPE_LIST, TYPE_MASK, TYPE_SORTED_SET } from "../base/wire";
+import {
+  ENCODING_PART, TYPE_EXPIRING_HASH, TYPE_HASH, TYPE_LIST, TYPE_MASK, TYPE_SORTED_SET,
+} from "../base/wire";
 import { chargeBudget } from "../base/workBudget";
 
 export const PACKED_HEADER_BYTES: u32 = 4;
@@ -35,7 +38,19 @@ export let memberLength: u32 = 0;
 
 @inline
 export function isCollection(kind: u32): bool {
-  return (kind & ~TYPE_MASK) == 0 && kind - TYPE_HASH <= TYPE_SORTED_SET - TYPE_HASH;
+  return ((kind & ~TYPE_MASK) == 0 && kind - TYPE_HASH <= TYPE_SORTED_SET - TYPE_HASH)
+    || kind == TYPE_EXPIRING_HASH;
+}
+
+@inline
+export function isHash(type: u32): bool {
+  return type == TYPE_HASH || type == TYPE_EXPIRING_HASH;
+}
+
+/** Whether the elements are ordered by a score, and a tree has a second root for that order. */
+@inline
+export function hasScores(type: u32): bool {
+  return type == TYPE_SORTED_SET || type == TYPE_EXPIRING_HASH;
 }
 
 @inline
@@ -52,13 +67,13 @@ export function isLargeCollection(kind: u32, length: u32): bool {
 /** The number in the header of a value of `count` elements. */
 @inline
 export function stringsOf(type: u32, count: u32): u32 {
-  return count << u32(type == TYPE_HASH);
+  return count << u32(isHash(type));
 }
 
 /** The number of elements that the header of the value at `at` states. */
 @inline
 export function statedCountAt(type: u32, at: u32): u32 {
-  return load<u32>(at) >> u32(type == TYPE_HASH);
+  return load<u32>(at) >> u32(isHash(type));
 }
 
 /** Returns the end of the string at `at`, or 0 unless all of it lies before `end`. */
@@ -89,11 +104,11 @@ export function parseElement(type: u32, at: u32, end: u32): u32 {
   const next = parseString(at, end);
   if (next == 0) return 0;
   const first = stringAt;
-  if (type == TYPE_SORTED_SET) {
+  if (hasScores(type)) {
     if (next - first < SCORE_BYTES || isNaN<f64>(load<f64>(first))) return 0;
     memberAt = first + SCORE_BYTES;
     memberLength = next - first - SCORE_BYTES;
-    return next;
+    return type == TYPE_SORTED_SET ? next : parseString(next, end);
   }
   memberAt = first;
   memberLength = next - first;

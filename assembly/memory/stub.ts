@@ -8,6 +8,8 @@
  *   item   | header, LOCATED | key | value                | location u64 |
  *   stub   | header, LOCATED | key | length of value u32  | location u64 |
  *
+ * The stub of an expiring hash has its first deadline, a u64, after the length.
+ *
  * A stub is an ordinary item with the original's key, version, expiry and kind, installed by the
  * same compare-and-swap. Existence, version and expiry are therefore known without disk access, and
  * writes, deletes, expiry and clears treat stubs like any item. Only requests that need the value
@@ -31,10 +33,11 @@ import {
   count, countBy, countItems, countNet,
 } from "../base/counters";
 import { RECORD_HEADER_BYTES, tierMib, tierMinBytes } from "../base/layout";
+import { TYPE_EXPIRING_HASH } from "../base/wire";
 import { CURSOR_STUB, allocate, commitItem, sealCursor } from "./allocator";
 import {
   ITEM_LOCATED, ITEM_PAGED, STATE_LIVE, STATE_PENDING, expiryFrom, itemBytesFor, itemFlags,
-  itemInlineAt, itemInlineLength, itemKeyAt, itemKeyLength, writeItemHeader,
+  itemInlineAt, itemInlineLength, itemKeyAt, itemKeyLength, itemKind, writeItemHeader,
 } from "./item";
 
 export const LOCATION_BYTES: u32 = 8;
@@ -52,9 +55,14 @@ const TRIM_SHARE: u64 = 16;
 let builtBytes: u64 = 0;
 
 @inline
+export function stubInlineBytes(kind: u32): u32 {
+  return STUB_INLINE_BYTES + (kind == TYPE_EXPIRING_HASH ? 8 : 0);
+}
+
+@inline
 export function isStub(item: u32): bool {
   return tierMinBytes != 0 && (itemFlags(item) & (ITEM_LOCATED | ITEM_PAGED)) == ITEM_LOCATED
-    && itemInlineLength(item) == STUB_INLINE_BYTES;
+    && itemInlineLength(item) == stubInlineBytes(itemKind(item));
 }
 
 /** The offset of the location field of an item with ITEM_LOCATED. */
@@ -85,6 +93,11 @@ export function setLocation(item: u32, location: u64): void {
 @inline
 export function stubLength(stub: u32): u32 {
   return load<u32>(itemInlineAt(stub));
+}
+
+@inline
+export function stubDeadline(stub: u32): u64 {
+  return load<u64>(itemInlineAt(stub), STUB_INLINE_BYTES);
 }
 
 /** The bytes of the record on disk. */
@@ -140,15 +153,16 @@ export function sealStubsEarly(): void {
 /** Builds a stub; returns 0 if no memory is available now. Pass `pending` for `insertItem`. */
 export function buildStub(
   version: u64, lifetime: u32, merged: u32, pending: bool, keyAt: u32, keyLength: u32, kind: u32,
-  length: u32, location: u64,
+  length: u32, deadlineMs: u64, location: u64,
 ): u32 {
-  const bytes = itemBytesFor(keyLength, STUB_INLINE_BYTES) + LOCATION_BYTES;
+  const bytes = itemBytesFor(keyLength, stubInlineBytes(kind)) + LOCATION_BYTES;
   const stub = allocate(CURSOR_STUB, bytes, 0, 0);
   if (stub == 0) return 0;
   const state = (pending ? STATE_PENDING : STATE_LIVE) | ITEM_LOCATED | merged;
-  writeItemHeader(stub, version, lifetime, state, keyLength, STUB_INLINE_BYTES, kind, 0);
+  writeItemHeader(stub, version, lifetime, state, keyLength, stubInlineBytes(kind), kind, 0);
   memory.copy(itemKeyAt(stub), keyAt, keyLength);
   store<u32>(itemInlineAt(stub), length);
+  if (kind == TYPE_EXPIRING_HASH) store<u64>(itemInlineAt(stub), deadlineMs, STUB_INLINE_BYTES);
   setLocation(stub, location);
   commitItem(CURSOR_STUB, expiryFrom(version, lifetime));
   builtBytes += stubRecordBytes(stub);

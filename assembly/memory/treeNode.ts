@@ -12,8 +12,8 @@
  *   branch   node | per child: first sort key u64, child u32, elements below it u32
  *
  * Entries are ordered by sort key and then by member. The sort key is the member's hash. A sorted
- * set has a second tree, whose sort keys are scores. A further tree has the chunks of large
- * elements (`largeElement.ts`).
+ * set has a second tree, whose sort keys are scores, and so has an expiring hash. A further tree
+ * has the chunks of large elements (`largeElement.ts`).
  *
  * A list is ordered by position alone, and has each element's hash in place of a sort key. Its
  * leaves end with a label u64, which serves as their first sort key, so that a cleaner can find
@@ -24,8 +24,8 @@
  * `docs/internals/concurrency.md` lists the invariants that make reclaiming nodes safe.
  */
 import { valueBytesMax } from "../base/layout";
-import { TYPE_SORTED_SET } from "../base/wire";
 import { ITEM_TREE, itemFlags, itemInlineAt, itemInlineLength, segmentOfItem } from "./item";
+import { hasScores } from "./packed";
 import { addDead } from "./segment";
 
 export const HEAD_LENGTH: u32 = 0;
@@ -73,7 +73,7 @@ const TREE_EXTRA_BYTES: u64 = 64;
 /** The most node bytes that a newly built tree of such a collection has. */
 export function estimateTreeBytes(kind: u32, length: u32, count: u32): u64 {
   const leaves = u64(length) + u64(count) * LEAF_ENTRY_BYTES;
-  return (leaves + (leaves >> 4) + TREE_EXTRA_BYTES) << u64(kind == TYPE_SORTED_SET);
+  return (leaves + (leaves >> 4) + TREE_EXTRA_BYTES) << u64(hasScores(kind));
 }
 
 @inline

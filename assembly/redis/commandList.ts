@@ -11,6 +11,7 @@ import { addBitFieldCommands } from "./commands/bitFields";
 import { addBitmapCommands } from "./commands/bitmaps";
 import { addCounterCommands } from "./commands/counters";
 import { addExpiryCommands } from "./commands/expiry";
+import { addFieldExpiryCommands } from "./commands/fieldExpiry";
 import { addHashCommands } from "./commands/hashes";
 import { addHyperLogLogCommands } from "./commands/hyperLogLogs";
 import { addInternalCommands } from "./commands/internal";
@@ -47,6 +48,7 @@ export function attachWorkspace(): u32 {
   addKeyCommands();
   addExpiryCommands();
   addHashCommands();
+  addFieldExpiryCommands();
   addListCommands();
   addSetCommands();
   addSortedSetCommands();

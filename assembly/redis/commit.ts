@@ -52,7 +52,7 @@ import { draft } from "../commands/draft";
 import { abortInserts } from "../commands/insert";
 import {
   CONFLICT, NO_MEMORY, WRITTEN, beginWrite, checkFits, checkQuota, current, nextVersion, present,
-  rewrite, setQuotaChecked, write, written,
+  rewrite, setQuotaChecked, setTouching, write, written,
 } from "../commands/write";
 import { database, hasMode, liftBudget, setWord } from "./context";
 import { sizeOf } from "./dictionary";
@@ -62,9 +62,9 @@ import {
   OUTCOME_DONE, OUTCOME_STATUS, OUTCOME_WAIT,
 } from "./outcome";
 import {
-  Entry, GATE_SPINS, IS_READ, IS_STORED, IS_WHOLE, IS_WRITTEN, KEY_LOCKED, adoptTransaction,
-  currentWitness, entries, findOwnDraft, firstEntry, isCurrent, isEntry, isPinned, newStagedItem,
-  nextEntry, openStored, readEntry, resume, setItem, tryResume,
+  Entry, GATE_SPINS, IS_READ, IS_STORED, IS_TOUCH, IS_WHOLE, IS_WRITTEN, KEY_LOCKED, USES_SLACK,
+  adoptTransaction, currentWitness, entries, findOwnDraft, firstEntry, isCurrent, isEntry, isPinned,
+  newStagedItem, nextEntry, openStored, readEntry, resume, setItem, tryResume,
 } from "./transaction";
 import { MODE_EXCLUSIVE, W_STATUS } from "./workspace";
 
@@ -202,6 +202,8 @@ export function seal(): u32 {
     if (hasNewValue && isOversized(entry.item)) draftStagedTree(entry);
     // A draft and the later changes of its key are two writes.
     if (entry.hasDraft) bits |= HAS_SEVERAL_KEYS;
+    // Only `prepareCommit` grants the slack.
+    if (entry.state & USES_SLACK) bits |= HAS_SEVERAL_KEYS;
     if (isEdit(entry)) {
       readEdits(entry);
       openCollection(entry.item, 0);
@@ -385,6 +387,7 @@ function storeEntry(entry: Entry): u32 {
     result = storeDraft(entry);
     return counted(result, COUNTER_SET_OK, hash, keyAt, keyLength, written);
   }
+  setTouching((entry.state & IS_TOUCH) != 0);
   // If an earlier write has evicted the value, the log and the replicas must not keep it unchanged.
   if (isWhole ? item == 0 : current == 0 || isStub(current)) {
     result = storeRemoval(hash, keyAt, keyLength);
@@ -400,6 +403,7 @@ function storeEntry(entry: Entry): u32 {
     readEdits(entry);
     result = storeEdit(hash, keyAt, keyLength, itemKind(item), entry.expiryMs);
   }
+  setTouching(false);
   if (result != WRITTEN) return result;
   entry.state |= IS_STORED;
   entry.version = stored == 0 ? 0 : itemVersion(stored);

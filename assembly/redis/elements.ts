@@ -1,16 +1,19 @@
 /** Reads the elements of the open collection, and builds operations and packed values. */
 import { copyVectors } from "../base/bytes";
-import { EDIT_PUT, EDIT_REMOVE, EDIT_REMOVE_RANGE, TYPE_HASH, TYPE_SORTED_SET } from "../base/wire";
+import {
+  EDIT_PUT, EDIT_REMOVE, EDIT_REMOVE_RANGE, TYPE_EXPIRING_HASH, TYPE_HASH, TYPE_SORTED_SET,
+} from "../base/wire";
 import { hashKey } from "../memory/hash";
 import {
   chunkRoot, copyChunks, isReference, referredBytes, referredMemberEnd,
 } from "../memory/largeElement";
 import {
-  PACKED_HEADER_BYTES, SCORE_BYTES, fixedHash, memberAt, memberLength, readElement, stringAt,
-  stringsOf,
+  PACKED_HEADER_BYTES, SCORE_BYTES, fixedHash, isHash, memberAt, memberLength, parsedScore,
+  readElement, scoreKey, stringAt, stringsOf,
 } from "../memory/packed";
 import { temporaryAt } from "../memory/stagingArea";
 import { leafElement, leafKey, nodeEntries } from "../memory/treeNode";
+import { nowMs } from "../memory/version";
 import { elementCount, findMember, isTreeOpen, rankOfScore } from "../collection/collection";
 import { packedAt, packedElement, passCost, skipElements } from "../collection/packedCollection";
 import { pathIndex, pathNode, seekRank } from "../collection/path";
@@ -20,7 +23,7 @@ import { SERVE_FOREIGN_TREE, linked, send, takeFrom } from "./arenas";
 import { charge, chargeBytes, temporary } from "./context";
 import { findOrAdd } from "./dictionary";
 import {
-  READ, WRITE, WRONG_TYPE, edit, foreignArena, kind, open, openContents, put, remove,
+  AGAIN, READ, WRITE, WRONG_TYPE, edit, foreignArena, kind, open, openContents, put, remove,
   removeIfEvicted, removedCount, selectKey, statedSize,
 } from "./keyspace";
 import { argumentAt, argumentCount, argumentLength } from "./parser";
@@ -36,6 +39,8 @@ let type: u32 = 0;
 let partlyRead: u32 = 0;
 /** The end of the element that was read last. `memberAt` and `memberLength` describe it too. */
 export let elementEnd: u32 = 0;
+/** The number of expired fields, which have the lowest ranks; 0 in other collections. */
+export let expiredCount: u32 = 0;
 /** In a tree: the root that defines the ranks, and the leaf that was read last. */
 let root: u32 = 0;
 let leaf: u32 = 0;
@@ -50,27 +55,31 @@ let offsets: u32 = 0;
 export function openTyped(n: u32, collectionType: u32, access: u32): bool {
   type = collectionType;
   if (!open(n, access)) return false;
-  if (kind != type) fail(WRONG_TYPE);
+  if (kind == type) return true;
+  if (type != TYPE_HASH || kind != TYPE_EXPIRING_HASH) fail(WRONG_TYPE);
+  type = kind;
   return true;
 }
 
-/** HLEN and its like, in constant time. */
+/** HLEN and its like. Only an expiring hash has to be opened. */
 export function replyCount(collectionType: u32): void {
-  replyInteger(openTyped(1, collectionType, READ) ? statedSize() : 0);
+  if (!openTyped(1, collectionType, READ)) replyInteger(0);
+  else replyInteger(type == TYPE_EXPIRING_HASH ? openElements(1, type, AGAIN) : statedSize());
 }
 
-/** Opens a key's collection and returns its count. An absent key has no elements. */
+/** Opens a key's collection and returns its count without `expiredCount`, or 0 if it is absent. */
 export function openElements(n: u32, collectionType: u32, access: u32, isWhole: bool = false): u32 {
   openTyped(n, collectionType, access);
   openContents(type, isWhole);
   beginReading(type);
-  return elementCount();
+  if (type == TYPE_EXPIRING_HASH) expiredCount = countBelowScore(scoreKey(f64(nowMs + 1)));
+  return elementCount() - expiredCount;
 }
 
 export function beginReading(collectionType: u32): void {
   type = collectionType;
   setOrder(rankRoot());
-  nextRank = offsets = partlyRead = 0;
+  nextRank = offsets = partlyRead = expiredCount = 0;
   nextAt = packedAt + PACKED_HEADER_BYTES;
 }
 
@@ -208,12 +217,20 @@ function findOffsets(): void {
   }
 }
 
-/** Reads the element of a member. Returns its offset, or 0 if there is none. */
+/** Reads the element of a member. Returns its offset, or 0 if it is absent or has expired. */
 export function find(at: u32, length: u32): u32 {
   charge(isTreeOpen ? 2 : passCost());
   if (isTreeOpen && foreignArena >= 0) return findForeign(at, length);
   const entry = findMember(at, length);
-  return entry == 0 ? 0 : readTreeEntry(entry);
+  if (entry == 0) return 0;
+  const element = readTreeEntry(entry);
+  return isExpiredField() ? 0 : element;
+}
+
+/** For the element that was read last. */
+@inline
+export function isExpiredField(): bool {
+  return type == TYPE_EXPIRING_HASH && parsedScore() < f64(nowMs + 1);
 }
 
 export function findArgument(n: u32): u32 {
@@ -245,7 +262,7 @@ export function replyFieldValue(): void {
 /** Replies with `count` elements from `from` on, without scores. Reversed, the last comes first. */
 export function replyElements(from: u32, count: u32, isReversed: bool): void {
   chargeElements(stringsOf(type, count));
-  if (!isTreeOpen && !isReversed) {
+  if (!isTreeOpen && !isReversed && type != TYPE_EXPIRING_HASH) {
     const skipped = type == TYPE_SORTED_SET ? SCORE_BYTES : 0;
     if (from + count > elementCount()) unreachable();
     replyStrings(packedElement(from), stringsOf(type, count), skipped);
@@ -254,7 +271,7 @@ export function replyElements(from: u32, count: u32, isReversed: bool): void {
   for (let n: u32 = 0; n < count; n++) {
     readRank(isReversed ? from + count - 1 - n : from + n);
     replyMember();
-    if (type == TYPE_HASH) replyFieldValue();
+    if (isHash(type)) replyFieldValue();
   }
 }
 
@@ -265,8 +282,8 @@ export function recordOfArgument(dictionary: u32, n: u32): u32 {
 }
 
 /** A growing buffer in temporary memory, for the operations of an edit or for a packed value. */
-let bufferAt: u32 = 0;
-let bufferLength: u32 = 0;
+export let bufferAt: u32 = 0;
+export let bufferLength: u32 = 0;
 let bufferCapacity: u32 = 0;
 const GROWTH_MAX: u32 = 4 << 20;
 const VARINT_BYTES_MAX: u32 = 5;
@@ -382,11 +399,14 @@ export function removeArguments(collectionType: u32): void {
     replyInteger(0);
     return;
   }
+  const mayBeExpired = type == TYPE_EXPIRING_HASH;
+  if (mayBeExpired) openElements(1, type, AGAIN);
   beginOperations();
   for (let n: u32 = 2; n < argumentCount; n++) {
+    if (mayBeExpired && expiredCount != 0 && findArgument(n) == 0) continue;
     addCode(EDIT_REMOVE);
     addArgument(n);
   }
   applyEdit();
-  replyInteger(removedCount);
+  replyInteger(bufferLength == 0 ? 0 : removedCount);
 }

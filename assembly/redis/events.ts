@@ -2,7 +2,9 @@
  * The keyspace events of Redis commands. The writes of `keyspace.ts` raise them, by default under
  * the name of the command. They stay staged in the host until their transaction has committed.
  */
-import { TYPE_HASH, TYPE_LIST, TYPE_MASK, TYPE_SET, TYPE_SORTED_SET } from "../base/wire";
+import {
+  TYPE_EXPIRING_HASH, TYPE_HASH, TYPE_LIST, TYPE_MASK, TYPE_SET, TYPE_SORTED_SET,
+} from "../base/wire";
 import {
   EVENTS_GENERIC, EVENTS_HASH, EVENTS_LIST, EVENTS_SET, EVENTS_SORTED_SET, EVENTS_STRING, addEvent,
   hasEvents,
@@ -58,6 +60,7 @@ function stageEvent(n: u32, name: string): void {
 
 function classOf(kind: u32): u32 {
   switch (kind & TYPE_MASK) {
+    case TYPE_EXPIRING_HASH:
     case TYPE_HASH: return EVENTS_HASH;
     case TYPE_LIST: return EVENTS_LIST;
     case TYPE_SET: return EVENTS_SET;

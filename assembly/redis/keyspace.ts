@@ -15,8 +15,9 @@ import {
   FEED_LOG, FEED_PEERS, H_FEED_CONSUMERS, packedBytesMax, pageBytes, pageShift, valueBytesMax,
 } from "../base/layout";
 import { readOnlyStatus } from "../base/readOnly";
-import { STATUS_OK, TYPE_SIBLINGS, TYPE_SORTED_SET } from "../base/wire";
+import { STATUS_OK, TYPE_EXPIRING_HASH, TYPE_SIBLINGS } from "../base/wire";
 import { spent } from "../base/workBudget";
+import { firstDeadline, hasOnlyExpiredFields } from "../memory/deadlines";
 import { hashKey } from "../memory/hash";
 import {
   ITEM_SPECIAL_FLAGS, itemBytesFor, itemExpiryMs, itemFlags, itemInlineAt, itemInlineLength,
@@ -26,7 +27,7 @@ import {
   copyValue, isIndirect, isPaged, itemFootprint, statedCount, valueLength,
 } from "../memory/itemStatus";
 import { sampleRead } from "../memory/keySample";
-import { PACKED_HEADER_BYTES, isCollection } from "../memory/packed";
+import { PACKED_HEADER_BYTES, hasScores, isCollection } from "../memory/packed";
 import { PAGE_LIST_HEADER } from "../memory/pages";
 import { isInStagingArea, releaseTemporary } from "../memory/stagingArea";
 import { isStub, stubLength } from "../memory/stub";
@@ -69,10 +70,10 @@ import { addToReadSet, closeReadSet, hasRoomInReadSet } from "./readSet";
 import { fail, failWithNumber, replyBulk, reserveBulk } from "./reply";
 import { IS_INTERNAL, LOOKS_UP, OPENS_ONCE, WRITES, firstKey, rowFlags } from "./table";
 import {
-  CORRUPT, Entry, IS_REVEALED, IS_WHOLE, IS_WRITTEN, PACKED_OPERATIONS_MAX, PASSES_MAX,
-  adoptCurrent, checkDraftUnused, checkResult, countPasses, currentWitness, editEntry, entryOf,
-  failTooLarge, isCurrent, lookUpKey, markChanged, newStagedItem, openStored, readEntry, resume,
-  setItem, stageOversized, stageValue,
+  CORRUPT, Entry, IS_REVEALED, IS_TOUCH, IS_WHOLE, IS_WRITTEN, PACKED_OPERATIONS_MAX, PASSES_MAX,
+  USES_SLACK, adoptCurrent, checkDraftUnused, checkResult, countPasses, currentWitness, editEntry,
+  entryOf, failTooLarge, isCurrent, lookUpKey, markChanged, newStagedItem, openStored, readEntry,
+  resume, setItem, stageOversized, stageValue,
 } from "./transaction";
 import {
   FOREIGN_ADDED, FOREIGN_COUNT, FOREIGN_DATA_AT, FOREIGN_DATA_LENGTH, FOREIGN_EXPIRY, FOREIGN_KEY,
@@ -100,6 +101,8 @@ export const NO_MISS: u32 = 4;
 const IS_LOOKUP: u32 = 8;
 /** A client may cache what it learns. As in Redis, that is not so for a command that writes. */
 const REVEALS: u32 = 16;
+/** A hash whose fields have all expired exists too. */
+export const AS_STORED: u32 = 32;
 
 /** The operations of `serveForeignKey`. */
 const OPEN: u32 = 0;
@@ -267,11 +270,20 @@ function find(access: u32): void {
   }
   exists = item != 0;
   kind = exists ? itemKind(item) : 0;
+  if (kind == TYPE_EXPIRING_HASH && (access & AS_STORED) == 0) hideIfExpired();
   if ((access & IS_LOOKUP) == 0 || isInStagingArea(item)) return;
   count(exists ? COUNTER_GET_OK : COUNTER_GET_MISS);
   // A value read from disk is new to the policy once it is promoted.
   if (exists && !isStub(item)) onHit(hash, item);
   sampleRead(hash, keyAt, keyLength, item);
+}
+
+/** A hash without a live field is absent. It stays in the store until its master removes it. */
+function hideIfExpired(): void {
+  if (firstDeadline(item) > nowMs || !hasOnlyExpiredFields(residentItem())) return;
+  exists = false;
+  item = kind = 0;
+  expiryMs = 0;
 }
 
 /** The entry of the selected key. From now on, the command uses the staging area. */
@@ -416,6 +428,18 @@ function beginWriting(): void {
   assert(rowFlags & WRITES);
   checkAccess(WRITE);
   if (readOnlyStatus != STATUS_OK) refuseWithStatus(readOnlyStatus);
+}
+
+/** Lets the next write of the open key exceed a full quota a little. */
+export function allowSlack(): void {
+  stagedEntry().state |= USES_SLACK;
+}
+
+/** Runs a write of the open key that no client has asked for, and that must not undo another. */
+export function writeAsTouch(write: () => void): void {
+  const isFirst = (stagedEntry().state & IS_WRITTEN) == 0;
+  write();
+  if (isFirst) stagedEntry().state |= IS_TOUCH;
 }
 
 /** Replaces the selected key by a value. An expiry that has passed removes the key. */
@@ -602,7 +626,7 @@ export function edit(type: u32, at: u32, bytes: u32): void {
 
 /** About the work that `storeEdit` charges for the operations, if the collection is a tree. */
 function editCost(type: u32, bytes: u32): u32 {
-  return (4 * operationCount + (bytes >> 7)) << u32(type == TYPE_SORTED_SET);
+  return (4 * operationCount + (bytes >> 7)) << u32(hasScores(type));
 }
 
 function editValue(type: u32, at: u32, bytes: u32): void {
@@ -616,6 +640,8 @@ function editValue(type: u32, at: u32, bytes: u32): void {
     || (isTreeOpen && isWorthEditing(type, keyLength));
   if (isStaging || !isFew) {
     editEntry(stagedEntry(), type);
+    // The entry may have had the expiry of a hidden hash.
+    if (!exists) entry.expiryMs = 0;
   } else {
     charge(isTreeOpen ? operationCount : operationCount * passCost() + (packedLength() >> 9));
     if (operationCount > PACKED_OPERATIONS_MAX) requireBudget(editCost(type, bytes));

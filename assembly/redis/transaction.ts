@@ -78,6 +78,10 @@ export const IS_REVEALED: u32 = 8;
 export const WAS_REVEALED: u32 = 16;
 /** The commit has stored its change. */
 export const IS_STORED: u32 = 32;
+/** Its only change removes expired fields, and gets the version of a touch. */
+export const IS_TOUCH: u32 = 64;
+/** Even as the only key, it gets the slack of the quota unless a command grows. */
+export const USES_SLACK: u32 = 128;
 /** A result like those of `write.ts`: another lane keeps the key's lock. */
 export const KEY_LOCKED: u32 = 5;
 /** The higher bits count the passes that commands may have made over its packed value. */
@@ -377,7 +381,7 @@ export function stageValue(kind: u32, at: u32, length: u32): u32 {
 @inline
 export function markChanged(entry: Entry): void {
   if (entry.state & IS_REVEALED) entry.state = (entry.state & ~IS_REVEALED) | WAS_REVEALED;
-  entry.state |= IS_WRITTEN;
+  entry.state = (entry.state & ~IS_TOUCH) | IS_WRITTEN;
 }
 
 /** Replaces an entry's item, and adds `state` to its state. An item of 0 removes the key. */

@@ -3,7 +3,6 @@ import { storedKey } from '../base/databases.js';
 import { connect } from '../client/index.js';
 import type { RecordFields } from '../persistence/format/record.js';
 import { copyBytes } from '../protocol/bytes.js';
-import { COLLECTION_KINDS, COLLECTION_TYPES } from '../protocol/collections.js';
 import { errorOfStatus, TooLargeError } from '../protocol/errors.js';
 import { joinPacked } from '../protocol/packed.js';
 import type { ResponseReader } from '../protocol/responseReader.js';
@@ -83,15 +82,15 @@ export class ItemReader extends RawClient {
       );
     const first = await readPage(0, 0);
     if (first === undefined) throw tooLarge;
-    const { type, version, ttlMs, count, bytes } = first;
-    const encoding = COLLECTION_KINDS[COLLECTION_TYPES.indexOf(type)] as number;
+    const { encoding, version, ttlMs, count, bytes } = first;
     const expiryMs = ttlMs === undefined ? 0 : systemClock.nowMs() + ttlMs;
     const fields = { kind: 'put', encoding, version, expiryMs } as const;
     const limit = Math.ceil((PAGE_BYTES * count) / bytes);
     const pages: Uint8Array[] = [];
     for (let start = 0; start < count; start += limit) {
       const page = await readPage(start, limit);
-      if (page?.version !== version)
+      // A field that expires shifts the later ones, without a new version.
+      if (page?.version !== version || page.count !== count)
         return { key, fields, value: new Uint8Array(0), isChanging: true };
       pages.push(page.packed);
     }

@@ -51,6 +51,7 @@ import { LAZY_CALL_RUNNER, loadCommandRunner } from './commandRunner.js';
 import { drainNode } from './drain.js';
 import { type DurableStore, openStore } from './durableStore.js';
 import { publishEventLoopDelay } from './eventLoopDelay.js';
+import { FieldSweeper } from './fieldSweeper.js';
 import { paceGarbage } from './garbagePacer.js';
 import { NodeLogging } from './logging/nodeLogging.js';
 import { NodeSecurity } from './nodeSecurity.js';
@@ -195,6 +196,7 @@ class RunningNode implements Node {
   #replicator: Replicator | undefined;
   readonly #strong: StrongService;
   readonly #sweeper: Sweeper;
+  readonly #fieldSweeper: FieldSweeper;
   readonly #events: KeyspaceNotifier;
   readonly #estimator: HitRatioEstimator | undefined;
   readonly #adminService: AdminService;
@@ -238,6 +240,7 @@ class RunningNode implements Node {
     const thread = this.#thread;
     const lane = this.#lane;
     this.#sweeper = new Sweeper(lane, systemClock, systemTimers, (error) => thread.fail(error));
+    this.#fieldSweeper = new FieldSweeper({ ...systemRuntime, thread, lane, view: this.#view });
     const hasLease = (nowMs: number): boolean =>
       this.#clusterState?.progress.replicaState.hasLease(nowMs) ?? true;
     this.#events = new KeyspaceNotifier({
@@ -397,6 +400,7 @@ class RunningNode implements Node {
     this.#parts.logging.node = expectedNodeName(this.#config, this.port);
     this.#events.configure(this.#config.keyspaceEvents);
     this.#sweeper.start();
+    this.#fieldSweeper.start();
     this.#estimator?.start();
     await this.#join();
     this.#settings.start(this.#cluster && peerRpcOf(this.#cluster));
@@ -631,6 +635,7 @@ class RunningNode implements Node {
     process.off('SIGUSR2', this.#injectFailure);
     this.#parts.tls?.stop();
     this.#sweeper.stop();
+    this.#fieldSweeper.stop();
     this.#events.stop();
     this.#estimator?.stop();
     this.#changeRecorder.stop();

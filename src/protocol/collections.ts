@@ -1,5 +1,5 @@
 /** The types of collections, under the names that Redis' TYPE gives them. */
-import { TYPE_HASH, TYPE_LIST, TYPE_SET, TYPE_SORTED_SET } from './wire.js';
+import { TYPE_EXPIRING_HASH, TYPE_HASH, TYPE_LIST, TYPE_SET, TYPE_SORTED_SET } from './wire.js';
 
 export const COLLECTION_TYPES = ['hash', 'list', 'set', 'zset'] as const;
 export type CollectionType = (typeof COLLECTION_TYPES)[number];
@@ -9,7 +9,15 @@ export const COLLECTION_KINDS = [TYPE_HASH, TYPE_LIST, TYPE_SET, TYPE_SORTED_SET
 
 /** Undefined if the encoding byte is not that of a collection. */
 export function collectionTypeOf(kind: number): CollectionType | undefined {
-  return COLLECTION_TYPES[COLLECTION_KINDS.indexOf(kind)];
+  return kind === TYPE_EXPIRING_HASH ? 'hash' : COLLECTION_TYPES[COLLECTION_KINDS.indexOf(kind)];
+}
+
+/** The layout of a packed value. A hash has another once a field has had a deadline. */
+export type PackedForm = CollectionType | 'expiring hash';
+
+/** Undefined if the encoding byte is not that of a collection. */
+export function packedFormOf(kind: number): PackedForm | undefined {
+  return kind === TYPE_EXPIRING_HASH ? 'expiring hash' : collectionTypeOf(kind);
 }
 
 /** Text, or `base64` if the bytes are not UTF-8. */

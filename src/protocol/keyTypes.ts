@@ -1,5 +1,5 @@
 /** The types of items, as the list of keys names them. Every plain value is a string. */
-import { COLLECTION_KINDS, COLLECTION_TYPES } from './collections.js';
+import { COLLECTION_KINDS, COLLECTION_TYPES, collectionTypeOf } from './collections.js';
 import { TYPE_MASK, TYPE_SIBLINGS, TYPE_TAGGED } from './wire.js';
 
 export const KEY_TYPES = ['string', ...COLLECTION_TYPES, 'siblings', 'tagged'] as const;
@@ -12,5 +12,6 @@ export const kindOfKeyType = (type: KeyType): number => KINDS[KEY_TYPES.indexOf(
 
 /** `kind` is the encoding byte of an item. */
 export function keyTypeOf(kind: number): KeyType {
-  return KEY_TYPES[KINDS.indexOf(kind & TYPE_MASK)] ?? 'string';
+  const type = kind & TYPE_MASK;
+  return collectionTypeOf(type) ?? KEY_TYPES[KINDS.indexOf(type)] ?? 'string';
 }

@@ -2,14 +2,15 @@
  * The packed value of a hash, list, set or sorted set is the number of elements as a
  * little-endian u32, then each element as its length (an unsigned LEB128 varint) and its bytes. A
  * hash has two elements for each field. An element of a sorted set is a score, as a little-endian
- * float64, followed by the member; they are ordered by score, and then by member.
+ * float64, followed by the member; they are ordered by score, and then by member. An expiring hash
+ * has its fields in that form and order, with the deadline in Unix ms, or infinity, as the score.
  */
 import { isUtf8 } from 'node:buffer';
 import { asBuffer } from '../base/asBuffer.js';
 import type { Random } from '../base/random.js';
 import { sumOf } from '../base/sum.js';
 import { u32At } from './bytes.js';
-import { type CollectionType, collectionTypeOf } from './collections.js';
+import { type PackedForm, packedFormOf } from './collections.js';
 import { errorOfStatus } from './errors.js';
 import { FrameWriter } from './frameWriter.js';
 import type { JsonElement } from './http/diagnostics.js';
@@ -21,6 +22,9 @@ import { PART_HEADER_BYTES } from './wire.js';
 const HEADER_BYTES = 4;
 const SCORE_BYTES = 8;
 const MAX_LENGTH_BYTES = 5;
+
+const isHash = (type: PackedForm): boolean => type === 'hash' || type === 'expiring hash';
+const hasScores = (type: PackedForm): boolean => type === 'zset' || type === 'expiring hash';
 
 /** Appends an element of the packed form. */
 export function writeString(writer: FrameWriter, bytes: Uint8Array, score?: number): void {
@@ -42,10 +46,10 @@ class Cursor {
   /** Of a field's value. It ends at `next`. */
   valueStart = 0;
   next = HEADER_BYTES;
-  readonly #type: CollectionType;
+  readonly #type: PackedForm;
   readonly #packed: Buffer;
 
-  constructor(type: CollectionType, packed: Buffer) {
+  constructor(type: PackedForm, packed: Buffer) {
     this.#type = type;
     this.#packed = packed;
   }
@@ -54,13 +58,18 @@ class Cursor {
     return this.#packed.readDoubleLE(this.start - SCORE_BYTES);
   }
 
+  /** Of a field, in Unix ms; infinity if it has none. */
+  get deadlineMs(): number {
+    return this.#type === 'expiring hash' ? this.score : Number.POSITIVE_INFINITY;
+  }
+
   /** Moves to the element at the offset `at`. Returns false if no whole element is there. */
   read(at = this.next): boolean {
     this.next = at;
     if (!this.#readBytes()) return false;
-    this.start = this.valueStart + (this.#type === 'zset' ? SCORE_BYTES : 0);
+    this.start = this.valueStart + (hasScores(this.#type) ? SCORE_BYTES : 0);
     this.end = this.next;
-    return this.start <= this.end && (this.#type !== 'hash' || this.#readBytes());
+    return this.start <= this.end && (!isHash(this.#type) || this.#readBytes());
   }
 
   #readBytes(): boolean {
@@ -78,17 +87,17 @@ class Cursor {
 }
 
 /** The number of elements or fields. Undefined unless the value consists of exactly those. */
-function countOf(type: CollectionType, packed: Buffer): number | undefined {
+function countOf(type: PackedForm, packed: Buffer): number | undefined {
   if (packed.length < HEADER_BYTES) return undefined;
   let count = 0;
   for (const cursor = new Cursor(type, packed); cursor.next < packed.length; count++) {
     if (!cursor.read()) return undefined;
   }
-  return packed.readUInt32LE(0) === (type === 'hash' ? 2 * count : count) ? count : undefined;
+  return packed.readUInt32LE(0) === (isHash(type) ? 2 * count : count) ? count : undefined;
 }
 
 /** All elements of a packed value, as the HTTP API shows them. Throws `CorruptError`. */
-export function jsonElements(type: CollectionType, value: Uint8Array): JsonElement[] {
+export function jsonElements(type: PackedForm, value: Uint8Array): JsonElement[] {
   const packed = asBuffer(value);
   const length = countOf(type, packed);
   if (length === undefined) throw errorOfStatus(STATUS.CORRUPT);
@@ -100,26 +109,34 @@ export function jsonElements(type: CollectionType, value: Uint8Array): JsonEleme
   return Array.from({ length }, () => {
     cursor.read();
     const name = json(cursor.start, cursor.end);
-    if (type === 'hash') return { field: name, value: json(cursor.valueStart, cursor.next) };
+    const expiry = Number.isFinite(cursor.deadlineMs) && { expiry_ms: cursor.deadlineMs };
+    if (isHash(type))
+      return { field: name, value: json(cursor.valueStart, cursor.next), ...expiry };
     return type === 'zset' ? { value: name, score: formatDouble(cursor.score) } : { value: name };
   });
 }
 
-/** Each member as Latin-1, with its value, its score, or an empty string. */
-export function packedElements(type: CollectionType, value: Uint8Array) {
+/** Each member as Latin-1, with its value, its score, or an empty string, and its deadline. */
+export function packedElements(type: PackedForm, value: Uint8Array) {
   const packed = asBuffer(value);
-  const elements: [member: string, value: string | number][] = [];
+  const elements: [member: string, value: string | number, deadlineMs: number][] = [];
   for (const cursor = new Cursor(type, packed); cursor.read(); ) {
-    const text = type === 'hash' ? packed.toString('latin1', cursor.valueStart, cursor.next) : '';
+    const text = isHash(type) ? packed.toString('latin1', cursor.valueStart, cursor.next) : '';
     const member = packed.toString('latin1', cursor.start, cursor.end);
-    elements.push([member, type === 'zset' ? cursor.score : text]);
+    elements.push([member, type === 'zset' ? cursor.score : text, cursor.deadlineMs]);
   }
   return elements;
 }
 
+/** Of an expiring hash, in Unix ms; infinity if no field has a deadline. */
+export function firstDeadlineOf(value: Uint8Array): number {
+  const cursor = new Cursor('expiring hash', asBuffer(value));
+  return cursor.read() ? cursor.deadlineMs : Number.POSITIVE_INFINITY;
+}
+
 /** Cuts a packed value into parts (`parts.ts`) of at most `maxBytes`, or of one element. */
 export function* splitIntoParts(
-  type: CollectionType,
+  type: PackedForm,
   value: Uint8Array,
   series: Uint8Array,
   maxBytes: number,
@@ -135,7 +152,7 @@ export function* splitIntoParts(
     const part = new FrameWriter();
     part.data(series);
     part.u32(start);
-    if (count > 0) part.u32(type === 'hash' ? 2 * count : count);
+    if (count > 0) part.u32(isHash(type) ? 2 * count : count);
     else if (end !== value.length) throw errorOfStatus(STATUS.CORRUPT);
     part.data(value.subarray(at, end));
     yield part.frame();
@@ -149,11 +166,11 @@ export function joinPacked(values: readonly Uint8Array[]): Uint8Array {
   return Buffer.concat([header, ...values.map((value) => value.subarray(HEADER_BYTES))]);
 }
 
-function isSorted(packed: Buffer): boolean {
+function isSorted(type: PackedForm, packed: Buffer): boolean {
   let previous = Number.NEGATIVE_INFINITY;
   let start = 0;
   let end = 0;
-  for (const cursor = new Cursor('zset', packed); cursor.read(); { start, end } = cursor) {
+  for (const cursor = new Cursor(type, packed); cursor.read(); { start, end } = cursor) {
     const { score } = cursor;
     if (Number.isNaN(score) || score < previous) return false;
     if (score === previous && packed.compare(packed, start, end, cursor.start, cursor.end) < 0)
@@ -171,7 +188,7 @@ function hashOf(packed: Buffer, { start, end }: Cursor, seed: number): number {
 }
 
 /** Uses linear probing in a table of offsets: a string for each name would take far more memory. */
-function hasDistinctNames(type: CollectionType, packed: Buffer, count: number, seed: number) {
+function hasDistinctNames(type: PackedForm, packed: Buffer, count: number, seed: number) {
   const offsets = new Uint32Array(2 * count);
   const cursor = new Cursor(type, packed);
   const other = new Cursor(type, packed);
@@ -192,11 +209,11 @@ function hasDistinctNames(type: CollectionType, packed: Buffer, count: number, s
  * have built. It takes eight bytes of memory for each element.
  */
 export function isDamagedCollection(random: Random, kind: number, value: Uint8Array): boolean {
-  const type = collectionTypeOf(kind);
+  const type = packedFormOf(kind);
   if (type === undefined) return false;
   const packed = asBuffer(value);
   const count = countOf(type, packed);
   if (!count) return true;
   if (type !== 'list' && !hasDistinctNames(type, packed, count, random.below(2 ** 31))) return true;
-  return type === 'zset' && !isSorted(packed);
+  return hasScores(type) && !isSorted(type, packed);
 }

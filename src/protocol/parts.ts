@@ -53,9 +53,8 @@ export function isPartRequestValid(opcode: number, flags: number, valueBytes: nu
 /** The start of the part that follows an early one. */
 export function partEnd(encoding: number, part: Uint8Array): number {
   const strings = u32At(part, PART_HEADER_BYTES);
-  return (
-    u32At(part, PART_START_AT) + ((encoding & TYPE_MASK) === TYPE_HASH ? strings >>> 1 : strings)
-  );
+  const isHash = collectionTypeOf(encoding & TYPE_MASK) === 'hash';
+  return u32At(part, PART_START_AT) + (isHash ? strings >>> 1 : strings);
 }
 
 /**

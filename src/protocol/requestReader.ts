@@ -61,8 +61,7 @@ import {
   REQUEST_NAMESPACE_AT,
   REQUEST_OPCODE_AT,
   REQUEST_RESERVED_AT,
-  TYPE_MASK,
-  TYPE_SORTED_SET,
+  TYPE_SIBLINGS,
   TYPE_TAGGED,
 } from './wire.js';
 
@@ -219,7 +218,7 @@ export class RequestReader {
 
   #isHeaderValid(syntax: RequestSyntax): boolean {
     const { opcode, encoding } = this;
-    const isType = (encoding & ~TYPE_MASK) === 0 && encoding <= TYPE_SORTED_SET;
+    const isType = (encoding & ~TYPE_SIBLINGS) === 0 || collectionTypeOf(encoding) !== undefined;
     const isTyped =
       (isPart(encoding) && isPartRequestValid(opcode, this.flags, this.end - this.valueAt)) ||
       (isType && (opcode === OP_GET || opcode === OP_MERGE || opcode === OP_AWAIT_TURN)) ||

@@ -18,6 +18,8 @@ export type Query = readonly [member: string] | readonly [start: number, limit: 
 
 export interface ElementsResult {
   readonly type: CollectionType;
+  /** The encoding byte, which tells the form of `packed`. */
+  readonly encoding: number;
   readonly version: bigint;
   readonly ttlMs: number | undefined;
   /** The elements of the whole collection; a field and its value are one. */
@@ -49,6 +51,7 @@ export function readElements(response: ResponseReader): ElementsResult | undefin
   const sizes = { count: Number(count), bytes: Number(length) };
   return {
     type,
+    encoding: Number(kind),
     version: BigInt.asUintN(64, BigInt(version)),
     ttlMs: Number(ttlMs) || undefined,
     ...sizes,

@@ -287,6 +287,8 @@ export const TYPE_LIST = 0x30;
 export const TYPE_SET = 0x40;
 /** The whole encoding byte of a sorted set. */
 export const TYPE_SORTED_SET = 0x50;
+/** A hash in which a field has had a deadline. Clients see it as a hash. */
+export const TYPE_EXPIRING_HASH = 0x80;
 /** The whole encoding byte of a tagged entry, and of a read that accepts one or a plain value. */
 export const TYPE_TAGGED = 0x60;
 /** The value is opaque bytes. */

@@ -129,6 +129,8 @@ export class Arena {
     if (geometry.feedBytes > 0) placeEvictionWatermarks(arena);
     if (geometry.feedBytes > 0 && options.countsSlots)
       arena.headerWord('H_SLOT_KEYS_AT')[0] = core.functions.noticeBufferAt(geometry.lanes);
+    if (options.hasEvents)
+      arena.headerWord('H_DUE_FIELDS_AT')[0] = workspacesAt(geometry) - 2 * 8 * EXPIRY_RANGES;
     if (options.treeShape) writeTreeShape(arena, options.treeShape);
     arena.quotas.check(options.quotas ?? []);
     arena.setQuotas(options.quotas ?? []);

@@ -67,6 +67,8 @@ export interface CoreFunctions {
   skipPending(): void;
   sweep(nowMs: number, lines: number): number;
   sweepDue(nowMs: number, first: number, count: number): void;
+  /** Returns 0 or 1. */
+  listDueHashes(at: number, end: number, nowMs: number): number;
   sweepLines(): number;
   sweptExpiry(): number;
   changeCount(): number;

@@ -53,7 +53,7 @@ const DIGESTS_BYTES = 4 * DIGEST_WORDS * DIGEST_LEAVES;
 /** See `assembly/table/keyCounts.ts`. */
 const SLOT_KEYS_BYTES = 4 * DATABASES * SLOTS;
 
-/** See `assembly/table/events.ts`. Each range has a u64. */
+/** See `assembly/table/events.ts`. Each range has a u64 for keys, and one for hash fields. */
 export const EXPIRY_RANGES = 2 ** 15;
 
 /** The read notices of one lane; allocated only if feeds are enabled. */
@@ -144,7 +144,7 @@ function computeBufferSizes({ lanes, ...options }: GeometryOptions): BufferSizes
   const largeStagingBytes = largeStagingBytesFor(maxValueBytes);
   const engineBytes = STATIC_BYTES + lanes * WORKSPACE_BYTES + largeStagingBytes;
   const slotBytes = options.countsSlots ? SLOT_KEYS_BYTES : 0;
-  const dueBytes = options.hasEvents ? 8 * EXPIRY_RANGES : 0;
+  const dueBytes = options.hasEvents ? 2 * 8 * EXPIRY_RANGES : 0;
   const overheadBytes =
     bufferBytes + peerBytes + slotBytes + dueBytes + engineBytes + CONTROL_BYTES;
   const buffers = { inboxBytes, outboxBytes, feedBytes, largeStagingBytes };

@@ -16,10 +16,10 @@
 
 import { Futex } from '../base/futex.js';
 import { SLOTS } from '../base/slot.js';
-import { u32At } from '../protocol/bytes.js';
+import { u16At, u32At } from '../protocol/bytes.js';
 import { ResponseReader } from '../protocol/responseReader.js';
 import type { Core, CoreFunctions } from './core.js';
-import { copyShared } from './sharedMemoryCopy.js';
+import { copyOfShared, copyShared } from './sharedMemoryCopy.js';
 import { type WasmMemory, webAssembly } from './wasm.js';
 
 /** The requests behind a message, as far as the core has counted them (`messageSummary.ts`). */
@@ -452,6 +452,22 @@ export class Lane implements StoreLane {
   /** Like `sweep`, for those of `count` ranges that are due: see `assembly/table/events.ts`. */
   sweepDue(nowMs: number, first: number, count: number): void {
     this.#guard(() => this.#core.sweepDue(nowMs, first, count));
+  }
+
+  /**
+   * The stored keys of some hashes with expired fields, of which one may be repeated: see
+   * `assembly/eviction/dueHashes.ts`. The store must have events. It uses the free part of the
+   * inbox. Throws `LaneTrap`.
+   */
+  listDueHashes(nowMs: number): { keys: Buffer[]; endsPass: boolean } {
+    const { memory } = this;
+    const start = this.#inboxEnd;
+    const keys: Buffer[] = [];
+    if (this.freeBytes === 0) return { keys, endsPass: false };
+    const endsPass = this.#guard(() => this.#core.listDueHashes(start, this.#inboxLimit, nowMs));
+    for (let at = start + 4, end = at + u32At(memory, start); at < end; at += 2 + u16At(memory, at))
+      keys.push(copyOfShared(memory, at + 2, at + 2 + u16At(memory, at)));
+    return { keys, endsPass: endsPass !== 0 };
   }
 
   /** Number of table lines in one full sweep. */

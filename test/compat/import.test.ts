@@ -218,7 +218,7 @@ describe('orlop import', () => {
     onTestFinished(() => client.close());
     const words = Array.from({ length: 5000 }, (_, at) => String(at));
     const value = words.map((word) => Buffer.from(word));
-    const item = { type: 'list', value, ttlMs: Infinity, hasExpiringFields: false };
+    const item = { type: 'list', value, ttlMs: Infinity };
     const write = () =>
       writeItem(client, 0, Buffer.from('list'), item, { ttl: Infinity, ifAbsent: false });
     await write();
@@ -228,12 +228,33 @@ describe('orlop import', () => {
     expect(await target.call('EXISTS', 'list')).toBe(0);
   });
 
+  it('keeps the deadlines of hash fields, also in parts, and compares them', async () => {
+    const pairs = Array.from({ length: 3000 }, (_, n) => [`f${n}`, 'x'.repeat(100)]).flat();
+    await source.pipeline([
+      ['HSET', 'small', 'f1', 1, 'f2', 2, 'f3', 3],
+      ['HSET', 'large', ...pairs],
+      ...['small', 'large'].map((key) => ['HPEXPIREAT', key, 4e12, 'FIELDS', 2, 'f3', 'f2']),
+      ['EXPIRE', 'small', 1000],
+    ]);
+    const run = async () => JSON.parse((await importFrom(redis.url, [])).stdout);
+    expect(await run()).toEqual({ imported: 2, skipped: {} });
+    for (const key of ['small', 'large']) {
+      const deadlines = await target.call('HPEXPIRETIME', key, 'FIELDS', 3, 'f1', 'f2', 'f3');
+      expect(deadlines).toEqual([-1, 4e12, 4e12]);
+      expect(await target.call('HLEN', key)).toBe(await source.call('HLEN', key));
+    }
+    expect(await target.call('TTL', 'small')).toBeGreaterThan(0);
+    await source.call('HPERSIST', 'small', 'FIELDS', 1, 'f2');
+    expect((await run()).skipped).toEqual({
+      'already in Orlop': 1,
+      'already in Orlop with another value': 1,
+    });
+  });
+
   it('counts and names what it skips, and exits with 1', async () => {
     await source.pipeline([
       ['SET', 'fine', 1],
       ['XADD', 'events', '*', 'a', 1],
-      ['HSET', 'hash', 'a', 1, 'b', 2],
-      ['HEXPIRE', 'hash', 1000, 'FIELDS', 1, 'b'],
       ['SET', '', 1],
       ['SET', 'over-max-value', 'x'.repeat(300_000)],
       ['RPUSH', 'long-list', 'x'.repeat(150_000), 'y'.repeat(300_000)],
@@ -245,7 +266,6 @@ describe('orlop import', () => {
       imported: 1,
       skipped: {
         'of the unsupported type stream': 1,
-        'with hash fields that expire': 1,
         'with an empty or too long name': 1,
         'too large': 3,
       },
@@ -333,11 +353,9 @@ describe('orlop import', () => {
     const { problems, warnings } = JSON.parse(result.stdout);
     expect(problems).toEqual([
       'the command XADD is not supported (2 calls)',
-      'the command HEXPIRE is not supported (1 call)',
       expect.stringContaining("the source's database 20 has keys"),
       'an import would skip 1 key of the unsupported type stream',
       'an import would skip 1 key too large',
-      'an import would skip 1 key with hash fields that expire',
     ]);
     expect(warnings).toEqual([
       'the administrative command CONFIG REWRITE is not supported (1 call)',

@@ -146,8 +146,8 @@ it('accepts MEMORY PURGE', async () => {
 });
 
 it('does not pretend to have the features that the docs call unsupported', async () => {
-  const names = `XADD, XREAD, OBJECT FREQ, GEOADD, HEXPIRE, HGETEX,
-    HSETEX, FUNCTION, FCALL, MOVE, SWAPDB, CONFIG REWRITE, ACL SETUSER, SAVE, REPLICAOF`;
+  const names = `XADD, XREAD, OBJECT FREQ, GEOADD,
+    FUNCTION, FCALL, MOVE, SWAPDB, CONFIG REWRITE, ACL SETUSER, SAVE, REPLICAOF`;
   for (const name of names.split(/,\s+/))
     expect(await root.raw(...name.split(' '), 'a', 'b'), name).toMatch(/^-ERR unknown /);
   for (const letter of 'mnocSTIV')

@@ -25,7 +25,7 @@ const FAR_SECONDS = '4000000000';
 /** By group, the command that creates a key, with `N` for its number. The default is a string. */
 const FIXTURES: Readonly<Record<string, string>> = {
   string: `set K N exat ${FAR_SECONDS}`,
-  hash: 'hset K 1 N',
+  hash: `hsetex K exat ${FAR_SECONDS}0 fields 1 1 N`,
   list: 'rpush K 1 N 3',
   set: 'sadd K 1',
   'sorted-set': 'zadd K N 1',
@@ -43,6 +43,17 @@ const ARGUMENTS: Readonly<Record<string, string>> = {
   pfadd: 'K 9',
   sort: 'K STORE K',
   hgetdel: 'K FIELDS 1 1',
+  hexpire: 'K 0 FIELDS 1 1',
+  hpexpire: 'K 0 FIELDS 1 1',
+  hexpireat: `K ${FAR_SECONDS} FIELDS 1 1`,
+  hpexpireat: `K ${FAR_SECONDS}000 FIELDS 1 1`,
+  httl: 'K FIELDS 1 1',
+  hpttl: 'K FIELDS 1 1',
+  hexpiretime: 'K FIELDS 1 1',
+  hpexpiretime: 'K FIELDS 1 1',
+  hpersist: 'K FIELDS 1 1',
+  hgetex: `K EXAT ${FAR_SECONDS} FIELDS 1 1`,
+  hsetex: 'K FIELDS 1 1 9',
   zrangebylex: 'K - +',
   zrevrangebylex: 'K + -',
   zlexcount: 'K - +',
@@ -162,7 +173,7 @@ class Cluster extends ScriptedCluster {
     for (const words of form([...command.name.split('|'), ...args], keys))
       reply = await socket.send(words);
     // The clocks of two clusters differ.
-    if (/^p?ttl$/.test(command.name)) reply = reply.replace(/:\d{8,}/, ':long');
+    if (/^h?p?ttl$/.test(command.name)) reply = reply.replace(/:\d{8,}/, ':long');
     return { reply: reply.replaceAll(prefix, ''), keys: states };
   }
 }

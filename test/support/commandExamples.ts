@@ -6,6 +6,16 @@ export function fillCommand(group: string, key: string, elements: number): strin
   if (group === 'list') return ['rpush', key, ...names];
   if (group === 'set') return ['sadd', key, ...names];
   if (group === 'hash') return ['hset', key, ...names.flatMap((name) => [name, '1'])];
+  if (group === 'expiring hash')
+    return [
+      'hsetex',
+      key,
+      'EX',
+      '9000',
+      'FIELDS',
+      `${elements}`,
+      ...names.flatMap((n) => [n, '1']),
+    ];
   if (group === 'sorted-set') return ['zadd', key, ...names.flatMap((name) => ['1', name])];
   if (group === 'hyperloglog') return ['pfadd', key, ...names];
   return ['set', key, names.join()];
@@ -19,7 +29,8 @@ const OPERANDS = [
   ...['K other RIGHT LEFT', '1 K RIGHT', '1 K MAX', 'K BEFORE absent 1', 'K FIELDS 1 absent'],
   ...['K 1 1', 'K GET u8 0', 'K INCRBY u8 0 1', 'NOT other K', 'ONE K other K'],
   ...['K other 1', 'K other RIGHT LEFT 1', '1 1 K RIGHT', '1 1 K MAX'],
-  'other ALPHA',
+  ...['other ALPHA', 'K 4000000000000 FIELDS 1 element:1', 'K 9 FIELDS 1 element:1'],
+  ...['K EX 9 FIELDS 1 element:1', 'K EX 9 FIELDS 1 element:1 1'],
 ].map((text) => text.split(' '));
 
 /** Command lines for a row's name, of which some have the wrong arity or syntax. */

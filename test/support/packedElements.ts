@@ -30,17 +30,22 @@ export function decodeElements(type: number, packed: Uint8Array): Element[] {
     return packed.subarray(at - length, at);
   };
   const elements: Element[] = [];
+  const isExpiring = type === wire.TYPE_EXPIRING_HASH;
   while (at < packed.length) {
     const member = readString();
     if (type === wire.TYPE_HASH) elements.push({ member, value: readString() });
-    else if (type !== wire.TYPE_SORTED_SET) elements.push({ member });
+    else if (type !== wire.TYPE_SORTED_SET && !isExpiring) elements.push({ member });
     else if (member.length < SCORE_BYTES) throwMalformed();
     else {
       const score = viewOf(member).getFloat64(0, true);
-      elements.push({ member: member.subarray(SCORE_BYTES), score });
+      elements.push({
+        member: member.subarray(SCORE_BYTES),
+        score,
+        ...(isExpiring && { value: readString() }),
+      });
     }
   }
-  const strings = elements.length * (type === wire.TYPE_HASH ? 2 : 1);
+  const strings = elements.length * (type === wire.TYPE_HASH || isExpiring ? 2 : 1);
   if (packed.length < COUNT_BYTES || u32At(packed, 0) !== strings) throwMalformed();
   return elements;
 }

@@ -10,19 +10,19 @@ import { AS_TOUCH, ONE_KEY, READS, WRITES, beginGroup, command, failNaming } fro
 /** Seconds or milliseconds, from now or from the Unix epoch. */
 export const EX: u32 = 1;
 export const PX: u32 = 2;
-const EXAT: u32 = 4;
-const PXAT: u32 = 8;
+export const EXAT: u32 = 4;
+export const PXAT: u32 = 8;
 export const TIME_OPTIONS: u32 = 15;
 
-const NX: u32 = 1;
-const XX: u32 = 2;
-const GT: u32 = 4;
-const LT: u32 = 8;
-const INVALID_TIME = "ERR invalid expire time in";
+export const NX: u32 = 1;
+export const XX: u32 = 2;
+export const GT: u32 = 4;
+export const LT: u32 = 8;
+export const INVALID_TIME = "ERR invalid expire time in";
 /** Redis quotes no more of an argument in most of its errors. */
-const QUOTED_BYTES: u32 = 1024;
+export const QUOTED_BYTES: u32 = 1024;
 
-function toUnixMs(time: i64, unit: u32): i64 {
+export function toUnixMs(time: i64, unit: u32): i64 {
   if (unit & (EX | EXAT)) {
     if (time > i64.MAX_VALUE / 1000 || time < i64.MIN_VALUE / 1000) failNaming(INVALID_TIME);
     time *= 1000;

@@ -1,17 +1,19 @@
 /** The commands on hashes. */
 import { writeNumber } from "../../base/decimal";
-import { TYPE_HASH } from "../../base/wire";
+import { EDIT_PUT, EDIT_REMOVE, TYPE_EXPIRING_HASH, TYPE_HASH } from "../../base/wire";
+import { parsedScore } from "../../memory/packed";
 import { integerArgument, integerAtLeast, integerIn, isWord } from "../arguments";
 import { workspace } from "../context";
 import { isAdded, newDictionary } from "../dictionary";
 import {
-  addArgument, addPut, addRemoval, addString, applyEdit, beginOperations, chargeElements,
-  fieldValueAt, fieldValueLength, findArgument, openElements, openTyped, readRank, recordOfArgument,
-  removeArguments, replyCount, replyElements, replyFieldValue, replyMember,
+  addArgument, addCode, addPut, addRemoval, addScored, addString, applyEdit, beginOperations,
+  chargeElements, expiredCount, fieldValueAt, fieldValueLength, findArgument, openElements,
+  openTyped, readRank, recordOfArgument, removeArguments, replyCount, replyElements,
+  replyFieldValue, replyMember,
 } from "../elements";
 import { nameEvent } from "../events";
 import { isInfinite, zero } from "../floats";
-import { READ, WRITE, addedCount, exists, removeIfEvicted } from "../keyspace";
+import { AGAIN, READ, WRITE, addedCount, exists, kind, removeIfEvicted } from "../keyspace";
 import { argumentAt, argumentCount, argumentLength } from "../parser";
 import { fail, replyArray, replyBulk, replyInteger, replyMap, replyNull, replyOk } from "../reply";
 import { ADDS, ONE_KEY, READS, REMOVES, beginGroup, command, failArity } from "../table";
@@ -19,10 +21,17 @@ import { W_TEXT } from "../workspace";
 import { addFloats, addIntegers, floatArgument, floatIn } from "./counters";
 import { replyRandom, scanElements } from "./sampling";
 
-/** Sets the field that is argument 2 of the open hash. */
+/** Begins the operation that gives field `n` of an expiring hash a deadline and a value. */
+function addPutWithDeadline(n: u32, deadline: f64): void {
+  addCode(EDIT_PUT);
+  addScored(deadline, argumentAt(n), argumentLength(n));
+}
+
+/** Sets the field that is argument 2 of the open hash, and keeps its deadline. */
 function setField(at: u32, bytes: u32): void {
   beginOperations();
-  addPut(2);
+  if (kind != TYPE_EXPIRING_HASH) addPut(2);
+  else addPutWithDeadline(2, findArgument(2) != 0 ? parsedScore() : Infinity);
   addString(at, bytes);
   applyEdit();
 }
@@ -33,15 +42,32 @@ function findField(access: u32): bool {
   return findArgument(2) != 0;
 }
 
+/** Removes those that have expired first, so that they count as new. */
+function addExpiringFields(): void {
+  openElements(1, TYPE_HASH, AGAIN);
+  for (let n: u32 = 2; n < argumentCount && expiredCount != 0; n += 2) {
+    if (findArgument(n) != 0) continue;
+    addCode(EDIT_REMOVE);
+    addArgument(n);
+  }
+  for (let n: u32 = 2; n < argumentCount; n += 2) {
+    addPutWithDeadline(n, Infinity);
+    addArgument(n + 1);
+  }
+}
+
 /** Returns the number of new fields. */
 function setFields(): u32 {
   if (argumentCount & 1) failArity();
   openTyped(1, TYPE_HASH, WRITE);
   nameEvent("hset");
   beginOperations();
-  for (let n: u32 = 2; n < argumentCount; n += 2) {
-    addPut(n);
-    addArgument(n + 1);
+  if (kind == TYPE_EXPIRING_HASH) addExpiringFields();
+  else {
+    for (let n: u32 = 2; n < argumentCount; n += 2) {
+      addPut(n);
+      addArgument(n + 1);
+    }
   }
   applyEdit();
   return addedCount;
@@ -79,8 +105,8 @@ function hincrByFloat(): void {
   setField(workspace + W_TEXT, bytes);
 }
 
-function hgetDel(): void {
-  openElements(1, TYPE_HASH, READ);
+/** Checks `FIELDS numfields field…` after the key. */
+export function checkFieldList(): void {
   if (!isWord(2, "FIELDS")) {
     fail("ERR Mandatory argument FIELDS is missing or not at the right position");
   }
@@ -88,6 +114,11 @@ function hgetDel(): void {
   if (fields != argumentCount - 4) {
     fail("ERR The `numfields` parameter must match the number of arguments");
   }
+}
+
+function hgetDel(): void {
+  openElements(1, TYPE_HASH, READ);
+  checkFieldList();
   const named = newDictionary(0, true);
   replyArray(argumentCount - 4);
   beginOperations();
@@ -127,7 +158,7 @@ function hstrlen(): void {
 function hgetAll(): void {
   const size = openElements(1, TYPE_HASH, READ, true);
   replyMap(size);
-  replyElements(0, size, false);
+  replyElements(expiredCount, size, false);
 }
 
 function list(isFields: bool): void {
@@ -135,7 +166,7 @@ function list(isFields: bool): void {
   chargeElements(2 * size);
   replyArray(size);
   for (let rank: u32 = 0; rank < size; rank++) {
-    readRank(rank);
+    readRank(expiredCount + rank);
     if (isFields) replyMember();
     else replyFieldValue();
   }

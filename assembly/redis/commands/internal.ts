@@ -1,22 +1,22 @@
 /** The commands that only Orlop's own tools send, in a CALL. */
 import { sameBytes } from "../../base/bytes";
-import { TYPE_LIST, TYPE_SORTED_SET } from "../../base/wire";
+import { TYPE_LIST } from "../../base/wire";
 import { hashKey } from "../../memory/hash";
 import {
-  compareMember, isCollection, memberAt, memberLength, parsedScore,
+  compareMember, hasScores, isCollection, memberAt, memberLength, parsedScore,
 } from "../../memory/packed";
 import { nowMs } from "../../memory/version";
 import { elementCount, openValue } from "../../collection/collection";
 import { SYNTAX_ERROR, atMost, integerAtLeast } from "../arguments";
 import { charge, temporary } from "../context";
 import {
-  addElement, beginPacked, beginReading, chargeElements, findArgument, openElements, read, readRank,
-  replyPacked,
+  addElement, beginPacked, beginReading, chargeElements, expiredCount, findArgument, openElements,
+  read, readRank, replyPacked,
 } from "../elements";
 import { silenceWrites } from "../events";
 import {
-  AGAIN, READ, WRITE, WRONG_TYPE, expiryMs, hasValueOnDisk, kind, length, open, put, selectKey,
-  version,
+  AGAIN, AS_STORED, READ, WRITE, WRONG_TYPE, expiryMs, hasValueOnDisk, kind, length, open, put,
+  selectKey, version,
 } from "../keyspace";
 import { argumentAt, argumentCount, argumentLength } from "../parser";
 import { fail, replyArray, replyInteger, replyNull, replyNumberAsBulk, replyOk } from "../reply";
@@ -70,7 +70,7 @@ function restore(): void {
   beginReading(type);
   if (type != TYPE_LIST && !hasDistinctMembers()) fail(CORRUPT);
   beginReading(type);
-  if (type == TYPE_SORTED_SET && !isSorted()) fail(CORRUPT);
+  if (hasScores(type) && !isSorted()) fail(CORRUPT);
   selectKey(1, WRITE);
   // A restore has no events for strings either, which it merges.
   silenceWrites();
@@ -80,7 +80,7 @@ function restore(): void {
 
 /** Replies with 1 if the key has the version that is its second argument, as eight bytes. */
 function hasVersion(): void {
-  const found: u64 = open(1, READ) ? version() : 0;
+  const found: u64 = open(1, READ | AS_STORED) ? version() : 0;
   replyInteger(i64(argumentLength(2) == 8 && load<u64>(argumentAt(2)) == found));
 }
 
@@ -104,7 +104,9 @@ function describeElements(): void {
   const selected = isRange ? atMost(integerAtLeast(3, 0), count - from) : u32(member != 0);
   chargeElements(selected);
   beginPacked();
-  for (let n: u32 = 0; n < selected; n++) addElement(isRange ? readRank(from + n) : member);
+  for (let n: u32 = 0; n < selected; n++) {
+    addElement(isRange ? readRank(expiredCount + from + n) : member);
+  }
   replyArray(6);
   replyNumberAsBulk(kind);
   replyNumberAsBulk(version());
@@ -115,7 +117,7 @@ function describeElements(): void {
 }
 
 function isOnDisk(): void {
-  replyInteger(i64(open(1, AGAIN) && hasValueOnDisk()));
+  replyInteger(i64(open(1, AS_STORED) && hasValueOnDisk()));
 }
 
 export function addInternalCommands(): void {

@@ -2,7 +2,9 @@
 import { DATABASES } from "../../base/database";
 import { parseNumber } from "../../base/decimal";
 import { packedBytesMax, valueBytesMax } from "../../base/layout";
-import { TYPE_HASH, TYPE_LIST, TYPE_MASK, TYPE_SET, TYPE_SORTED_SET } from "../../base/wire";
+import {
+  TYPE_EXPIRING_HASH, TYPE_HASH, TYPE_LIST, TYPE_MASK, TYPE_SET, TYPE_SORTED_SET,
+} from "../../base/wire";
 import { EVENTS_GENERIC } from "../../table/events";
 import { SYNTAX_ERROR, areSameArguments, integerArgument, isWord } from "../arguments";
 import { database } from "../context";
@@ -44,6 +46,7 @@ function countExisting(): void {
 function typeName(): string {
   switch (kind & TYPE_MASK) {
     case 0: return "+string\r\n";
+    case TYPE_EXPIRING_HASH:
     case TYPE_HASH: return "+hash\r\n";
     case TYPE_LIST: return "+list\r\n";
     case TYPE_SET: return "+set\r\n";
@@ -60,6 +63,7 @@ function replyType(): void {
 function encodingName(): string {
   const isPacked = length() <= packedBytesMax;
   switch (kind & TYPE_MASK) {
+    case TYPE_EXPIRING_HASH: return isPacked ? "$10\r\nlistpackex\r\n" : "$9\r\nhashtable\r\n";
     case TYPE_HASH:
     case TYPE_SET: return isPacked ? "$8\r\nlistpack\r\n" : "$9\r\nhashtable\r\n";
     case TYPE_LIST: return isPacked ? "$8\r\nlistpack\r\n" : "$9\r\nquicklist\r\n";

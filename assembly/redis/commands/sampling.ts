@@ -10,7 +10,8 @@ import {
 } from "../arguments";
 import { temporary } from "../context";
 import {
-  chargeElements, elementEnd, openElements, read, readRank, replyFieldValue, replyMember, setOrder,
+  chargeElements, elementEnd, expiredCount, isExpiredField, openElements, read, readRank,
+  replyFieldValue, replyMember, setOrder,
 } from "../elements";
 import { PATTERN_BYTES_MAX, matchesGlob } from "../glob";
 import { READ } from "../keyspace";
@@ -35,12 +36,17 @@ let drawn: u32 = 0;
 let drawnSlots: u32 = 0;
 let sampleSize: u32 = 0;
 
+@inline
+function liveCount(): u32 {
+  return elementCount() - expiredCount;
+}
+
 /** Prepares to draw up to `count` distinct elements of the open collection; returns how many. */
 export function beginSample(count: i64): u32 {
-  sampleSize = atMost(count, elementCount());
+  sampleSize = atMost(count, liveCount());
   chargeElements(sampleSize);
   drawn = 0;
-  if (sampleSize > 1 && sampleSize < elementCount()) {
+  if (sampleSize > 1 && sampleSize < liveCount()) {
     drawnSlots = 2 * sampleSize;
     memory.fill(drawn = temporary(drawnSlots, 4), 0xff, drawnSlots << 2);
   }
@@ -60,10 +66,10 @@ function addDrawn(rank: u32): bool {
 
 /** Reads element `n` of the sample, by Floyd's algorithm (Bentley, "A sample of brilliance"). */
 export function readSample(n: u32): void {
-  const highest = elementCount() - sampleSize + n;
-  let rank = sampleSize == elementCount() ? n : randomBelow(highest + 1);
+  const highest = liveCount() - sampleSize + n;
+  let rank = sampleSize == liveCount() ? n : randomBelow(highest + 1);
   if (drawn != 0 && !addDrawn(rank)) addDrawn(rank = highest);
-  readRank(rank);
+  readRank(expiredCount + rank);
 }
 
 /**
@@ -73,7 +79,7 @@ export function readSample(n: u32): void {
 export function replyRandom(type: u32, option: string): void {
   if (argumentCount == 2) {
     const size = openElements(1, type, READ);
-    if (size != 0) readRank(randomBelow(size));
+    if (size != 0) readRank(expiredCount + randomBelow(size));
     if (size != 0) replyMember();
     else replyNull();
     return;
@@ -90,7 +96,7 @@ export function replyRandom(type: u32, option: string): void {
   if (hasPairs) replyPairs(picks);
   else replyArray(picks);
   for (let n: u32 = 0, bytes: u32 = 0; n < picks; n++) {
-    if (repeats) readRank(randomBelow(elementCount()));
+    if (repeats) readRank(expiredCount + randomBelow(liveCount()));
     else readSample(n);
     bytes += FRAMING_BYTES + (hasPairs ? elementEnd - memberAt : memberLength);
     if (repeats && bytes > valueBytesLimit()) fail(REPLY_TOO_LARGE);
@@ -160,7 +166,7 @@ export function scanElements(type: u32): void {
   if (pattern != 0 && argumentLength(pattern) > PATTERN_BYTES_MAX) {
     failWithNumber("ERR the pattern is longer than ", PATTERN_BYTES_MAX, " bytes");
   }
-  setRange(0, size);
+  setRange(expiredCount, elementCount());
   replyArray(2);
   replyNumberAsBulk(isTreeOpen ? findPage(cursor, limit) : 0);
   replyMatches(type, pattern, hasValues);
@@ -174,6 +180,7 @@ function replyMatches(type: u32, pattern: u32, hasValues: bool): void {
   let count: u32 = 0;
   for (let rank = rangeFrom; rank < rangeTo; rank++) {
     const element = readRank(rank);
+    if (isExpiredField()) continue;
     if (pattern != 0 && !matchesGlob(patternAt, patternEnd, memberAt, memberAt + memberLength)) {
       continue;
     }

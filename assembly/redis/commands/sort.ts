@@ -4,7 +4,7 @@
  */
 import { copyVectors, indexOf } from "../../base/bytes";
 import { TYPE_HASH, TYPE_LIST, TYPE_MASK, TYPE_SET, TYPE_SORTED_SET } from "../../base/wire";
-import { compareBytes, memberAt, memberLength } from "../../memory/packed";
+import { compareBytes, isHash, memberAt, memberLength } from "../../memory/packed";
 import { SYNTAX_ERROR, atMost, choice, integerArgument } from "../arguments";
 import { charge, chargeBytes, hasMode, interrupt, temporary } from "../context";
 import {
@@ -136,7 +136,7 @@ function lookUpPattern(n: u32, row: Row): u32 {
     foundLength = length();
     return kind & TYPE_MASK ? 0 : value();
   }
-  if (kind != TYPE_HASH) return 0;
+  if (!isHash(kind)) return 0;
   openElements(0, TYPE_HASH, AGAIN);
   if (find(arrow + 2, end - arrow - 2) == 0) return 0;
   foundLength = fieldValueLength();

@@ -5,7 +5,7 @@ import { systemClock } from '../../base/clock.js';
 import { storedKey } from '../../base/databases.js';
 import { formatDuration } from '../../base/durations.js';
 import type { Meta } from '../../protocol/apiTypes.js';
-import { collectionTypeOf } from '../../protocol/collections.js';
+import { collectionTypeOf, packedFormOf } from '../../protocol/collections.js';
 import { errorOfStatus, WrongTypeError } from '../../protocol/errors.js';
 import { jsonElements } from '../../protocol/packed.js';
 import { STATUS } from '../../protocol/status.js';
@@ -69,7 +69,9 @@ async function showCollection(key: string, shell: Shell<GetFlags>): Promise<bool
   if (item === undefined || type === undefined) return false;
   const { version, expiryMs } = item.fields;
   const ttlMs = expiryMs ? Math.max(1, expiryMs - systemClock.nowMs()) : undefined;
-  const value = jsonElements(type, item.value);
+  const value = jsonElements(packedFormOf(item.fields.encoding) ?? type, item.value).filter(
+    (element) => (element.expiry_ms ?? Infinity) > systemClock.nowMs(),
+  );
   if (flags.json) {
     print(shell, jsonText({ key, found: true, type, value, version, ttl_ms: ttlMs ?? null }));
     return true;

@@ -6,7 +6,6 @@ import { counted, escapeControls } from '../formatValue.js';
 import { formatTable } from '../table.js';
 import {
   type CopyOptions,
-  EXPIRING_FIELDS,
   isLoss,
   reasonToSkip,
   skipReasonOf,
@@ -36,8 +35,8 @@ export interface CheckReport {
   readonly warnings: readonly string[];
 }
 
-/** Sent by an import or by resharding. An application that needs HPTTL also sets an expiry. */
-const NOT_FROM_APPLICATIONS = new Set(['hpttl', 'asking', 'restore-asking']);
+/** Sent by an import or by resharding. */
+const NOT_FROM_APPLICATIONS = new Set(['asking', 'restore-asking']);
 
 /** In a cluster, these fail with keys of several slots. The source counts only the calls. */
 const NEEDS_ONE_SLOT = new Set(
@@ -113,9 +112,8 @@ export async function checkSource(
     tally(skipped, reason);
     options.onSkip(key, reason);
   };
-  for (const { database, target, hashesWithExpiringFields: hashes } of await scan.databases()) {
+  for (const { database, target } of await scan.databases()) {
     if (target === undefined) problems.push(scan.map.whyUnplaced(database));
-    if (target !== 'none' && hashes > 0) tally(skipped, EXPIRING_FIELDS, hashes);
   }
   for await (const page of pages) await Promise.all(page.keys.map((key) => count(page, key)));
   for (const [reason, keys] of [...skipped].sort())

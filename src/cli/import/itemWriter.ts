@@ -13,6 +13,8 @@ import {
   COLLECTION_TYPES,
   type CollectionType,
   collectionTypeOf,
+  type PackedForm,
+  packedFormOf,
   RESTORE_COLLECTION,
 } from '../../protocol/collections.js';
 import { CommandError, errorOfStatus, TooLargeError } from '../../protocol/errors.js';
@@ -36,6 +38,7 @@ import {
   FLAG_WITH_META,
   OP_CALL,
   OP_SET,
+  TYPE_EXPIRING_HASH,
 } from '../../protocol/wire.js';
 import type { Item } from '../itemReader.js';
 import type { RawClient } from '../rawClient.js';
@@ -96,7 +99,7 @@ async function retryInParts(
 ): Promise<bigint | undefined> {
   if (!(error instanceof TooLargeError) || !partBytes || packed.length <= MAX_PACKED_BYTES)
     throw error;
-  const type = collectionTypeOf(fieldsNow().encoding) as CollectionType;
+  const type = packedFormOf(fieldsNow().encoding) as PackedForm;
   let version: bigint | undefined;
   try {
     for (const part of splitIntoParts(type, packed, systemRandom.bytes(PART_START_AT), partBytes)) {
@@ -142,6 +145,19 @@ function pack(type: CollectionType, words: readonly Buffer[]): Uint8Array {
   return writer.frame();
 }
 
+function packExpiring(pairs: readonly Buffer[], deadlines: readonly number[]): Uint8Array {
+  const fields = deadlines.map((deadline, n) => ({ deadline, n, name: pairs[2 * n] as Buffer }));
+  // The difference of two infinities is NaN, which leaves the order to the names too.
+  fields.sort((a, b) => a.deadline - b.deadline || a.name.compare(b.name));
+  const writer = new FrameWriter();
+  writer.u32(pairs.length);
+  for (const { deadline, n, name } of fields) {
+    writeString(writer, name, deadline);
+    writeString(writer, pairs[2 * n + 1] as Buffer);
+  }
+  return writer.frame();
+}
+
 /** Writes one collection. */
 class CollectionWriter {
   readonly #client: RawClient;
@@ -165,8 +181,10 @@ class CollectionWriter {
     const words = item.value as readonly Buffer[];
     const isSmall =
       words.length <= COMMAND_WORDS && sumOf(words, ({ length }) => length) < COMMAND_BYTES;
-    const kind = COLLECTION_KINDS[COLLECTION_TYPES.indexOf(type)] as number;
-    const packed = isSmall ? undefined : pack(type, words);
+    const expiring = item.deadlines && packExpiring(words, item.deadlines);
+    const plainKind = COLLECTION_KINDS[COLLECTION_TYPES.indexOf(type)] as number;
+    const kind = expiring ? TYPE_EXPIRING_HASH : plainKind;
+    const packed = expiring ?? (isSmall ? undefined : pack(type, words));
     const commands = packed
       ? [[...this.#command(RESTORE_COLLECTION, kind, 0), packed]]
       : [

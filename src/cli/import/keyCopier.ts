@@ -2,7 +2,7 @@
 import { systemClock } from '../../base/clock.js';
 import { higherVersion, storedKey } from '../../base/databases.js';
 import { MIB } from '../../base/sizes.js';
-import { collectionTypeOf } from '../../protocol/collections.js';
+import { collectionTypeOf, packedFormOf } from '../../protocol/collections.js';
 import {
   CommandError,
   CorruptError,
@@ -26,7 +26,6 @@ const EXPIRED = 'expired or deleted during the import';
 export const DIFFERENT = 'already in Orlop with another value';
 export const TOO_LARGE = 'too large';
 export const NO_SPACE = 'for which a quota or the memory has no room';
-export const EXPIRING_FIELDS = 'with hash fields that expire';
 
 /** Error replies that concern one key, by their first word. Any other ends the import. */
 const KEY_ERRORS: Readonly<Record<string, string>> = {
@@ -123,20 +122,23 @@ export function skipReasonOf(error: unknown): string {
 }
 
 /** Ignores the order of all elements but those of a list. */
-function isSameValue({ type, value }: SourceItem, stored: Item): boolean {
+function isSameValue({ type, value, deadlines }: SourceItem, stored: Item): boolean {
   const storedType = collectionTypeOf(stored.fields.encoding);
   if (type !== (storedType ?? 'string')) return false;
   if (storedType === undefined) return (value as Buffer).equals(stored.value);
   const words = (value as readonly Buffer[]).map((word) => word.toString('latin1'));
   const step = type === 'hash' || type === 'zset' ? 2 : 1;
-  const elements = packedElements(storedType, stored.value);
+  const form = packedFormOf(stored.fields.encoding) ?? storedType;
+  const nowMs = systemClock.nowMs();
+  const elements = packedElements(form, stored.value).filter(([, , deadline]) => deadline > nowMs);
   if (elements.length * step !== words.length) return false;
   if (type === 'list') return elements.every(([element], at) => element === words[at]);
-  const members = new Map(elements);
+  const members = new Map(elements.map(([member, ...rest]) => [member, rest]));
   return elements.every((_, index) => {
     const [first = '', second = ''] = words.slice(index * step, (index + 1) * step);
-    if (type === 'zset') return members.get(second) === parseScore(first);
-    return members.get(first) === second;
+    if (type === 'zset') return members.get(second)?.[0] === parseScore(first);
+    const [storedValue, deadline] = members.get(first) ?? [];
+    return storedValue === second && deadline === (deadlines?.[index] ?? Infinity);
   });
 }
 
@@ -177,7 +179,6 @@ export class KeyCopier {
     const maxBytes = Math.min(this.#options.maxBytes, MAX_COMPARED_BYTES);
     return forEachKey(page, maxBytes, async (info) => {
       const item = await page.source.read(info);
-      if (item?.hasExpiringFields) return EXPIRING_FIELDS;
       const { ttlMs = 0 } = await readMeta(this.#target, page.target, info.key);
       const expectedMs = item?.ttlMs ?? 0;
       if (ttlMs !== expectedMs && Math.abs(ttlMs - expectedMs) > this.#options.timeoutMs)
@@ -190,7 +191,6 @@ export class KeyCopier {
     const startMs = systemClock.monotonicMs();
     const item = await page.source.read(info);
     if (item === undefined) return EXPIRED;
-    if (item.hasExpiringFields) return EXPIRING_FIELDS;
     // A relative TTL does not depend on the clocks of Redis and Orlop agreeing.
     const ttl = Math.floor(item.ttlMs - (systemClock.monotonicMs() - startMs));
     if (ttl < 1) return EXPIRED;

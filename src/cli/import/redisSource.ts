@@ -13,7 +13,6 @@ export interface KeyInfo {
 export interface DatabaseInfo {
   readonly database: number;
   readonly keys: number;
-  readonly hashesWithExpiringFields: number;
 }
 
 /** Returns the connection to another server of the cluster, for the same database. */
@@ -29,7 +28,8 @@ export interface SourceItem {
   readonly value: Buffer | readonly Buffer[];
   /** Infinity if the key does not expire. */
   readonly ttlMs: number;
-  readonly hasExpiringFields: boolean;
+  /** Only if a field of a hash expires: for each field a Unix time in ms, or Infinity. */
+  readonly deadlines?: readonly number[];
 }
 
 /** By type, the command that reads a whole value, with its arguments after the key. */
@@ -50,7 +50,7 @@ const SCAN_COUNT = '1000';
 const MAX_REDIRECTS = 5;
 const REDIRECT = /^(MOVED|ASK) \d+ (.*):(\d+)$/;
 const UNKNOWN_COMMAND = /unknown command/i;
-/** The replies to PTTL for a key without expiry, and for a missing key. */
+/** The replies to PTTL and HPEXPIRETIME without an expiry, and for a missing key or field. */
 const NO_EXPIRY = -1;
 const NO_KEY = -2;
 
@@ -95,6 +95,14 @@ async function optional<T>(reply: Promise<T>): Promise<T | undefined> {
 function checked<T>(reply: unknown): T {
   if (reply instanceof SourceError) throw reply;
   return reply as T;
+}
+
+/** Leaves out the fields that have gone since they were read. Undefined if none is left. */
+function withDeadlines(pairs: Buffer[], ttlMs: number, times: number[]): SourceItem | undefined {
+  const value = pairs.filter((_, at) => times[at >> 1] !== NO_KEY);
+  const kept = times.filter((time) => time !== NO_KEY);
+  const deadlines = kept.map((time) => (time === NO_EXPIRY ? Number.POSITIVE_INFINITY : time));
+  return value.length === 0 ? undefined : { type: 'hash', value, ttlMs, deadlines };
 }
 
 const isRedirect = (reply: unknown): reply is SourceError =>
@@ -153,12 +161,10 @@ export class RedisSource {
 
   /** The databases that hold keys. */
   async databases(): Promise<DatabaseInfo[]> {
-    const lines = (await this.#info('keyspace')).matchAll(/^db(\d+):keys=(\d+)(.*)/gm);
-    return [...lines].map(([, database, keys, rest = '']) => ({
+    const lines = (await this.#info('keyspace')).matchAll(/^db(\d+):keys=(\d+)/gm);
+    return [...lines].map(([, database, keys]) => ({
       database: Number(database),
       keys: Number(keys),
-      // The names of Redis and of Valkey.
-      hashesWithExpiringFields: Number(/(?:subexpiry|volatile_items)=(\d+)/.exec(rest)?.[1] ?? 0),
     }));
   }
 
@@ -250,14 +256,15 @@ export class RedisSource {
     const pttl = checked<number>(replies[1]);
     if (value === null || pttl === NO_KEY) return undefined;
     const ttlMs = pttl === NO_EXPIRY ? Number.POSITIVE_INFINITY : pttl;
-    if (Buffer.isBuffer(value)) return { type, value, ttlMs, hasExpiringFields: false };
+    if (Buffer.isBuffer(value)) return { type, value, ttlMs };
     if (value.length === 0) return undefined;
-    // A hash leaves this encoding when a field gets a TTL, so most need no HPTTL.
+    // A hash leaves this encoding when a field gets a TTL, so most need no HPEXPIRETIME.
     const mayExpire = type === 'hash' && String(replies[2]) !== 'listpack';
-    const hasExpiringFields = mayExpire && (await this.#hasExpiringFields(key, value));
+    const times = mayExpire ? await this.#expiryTimesOf(key, value) : [];
+    if (times.some((time) => time !== NO_EXPIRY)) return withDeadlines(value, ttlMs, times);
     // ZRANGE puts each member before its score, and ZADD takes the score first.
     if (type === 'zset') value.reverse();
-    return { type, value, ttlMs, hasExpiringFields };
+    return { type, value, ttlMs };
   }
 
   close(): void {
@@ -265,15 +272,15 @@ export class RedisSource {
   }
 
   /** Fields can expire since Redis 7.4 and Valkey 9. */
-  async #hasExpiringFields(key: Buffer, pairs: readonly Buffer[]): Promise<boolean> {
-    if (!this.#supportsFieldExpiry) return false;
+  async #expiryTimesOf(key: Buffer, pairs: readonly Buffer[]): Promise<number[]> {
+    if (!this.#supportsFieldExpiry) return [];
     const fields = pairs.filter((_, at) => at % 2 === 0);
-    const command: Command = ['HPTTL', key, 'FIELDS', String(fields.length), ...fields];
+    const command: Command = ['HPEXPIRETIME', key, 'FIELDS', String(fields.length), ...fields];
     const [reply] = await this.#sendForKey([command]);
     if (!(reply instanceof SourceError && UNKNOWN_COMMAND.test(reply.message)))
-      return checked<number[]>(reply).some((pttl) => pttl >= 0);
+      return checked<number[]>(reply);
     this.#supportsFieldExpiry = false;
-    return false;
+    return [];
   }
 
   async #info(section: string): Promise<string> {

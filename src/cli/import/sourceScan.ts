@@ -53,12 +53,8 @@ export class SourceScan {
     const totals = new Map<number, MappedDatabase>();
     for (const server of await this.servers()) {
       for (const info of await this.#databasesOf(server)) {
-        const { keys = 0, hashesWithExpiringFields = 0 } = totals.get(info.database) ?? {};
-        totals.set(info.database, {
-          ...info,
-          keys: keys + info.keys,
-          hashesWithExpiringFields: hashesWithExpiringFields + info.hashesWithExpiringFields,
-        });
+        const keys = (totals.get(info.database)?.keys ?? 0) + info.keys;
+        totals.set(info.database, { ...info, keys });
       }
     }
     return [...totals.values()].sort((a, b) => a.database - b.database);

@@ -2,7 +2,7 @@
 import { useCallback, useRef, useState } from 'react';
 import type { CollectionType } from '../../protocol/collections.js';
 import { useResource } from '../api/resource.js';
-import { formatCount } from '../format.js';
+import { formatCount, formatDateTime } from '../format.js';
 import { SearchForm } from '../ui/form.tsx';
 import { Loaded, Placeholder } from '../ui/states.tsx';
 import { type Column, Pager, Table } from '../ui/table.tsx';
@@ -31,6 +31,11 @@ const COLUMNS: Readonly<Record<CollectionType, readonly Column<ElementRow>[]>> =
   zset: [valueColumn('Member'), { title: 'Score', kind: 'number', cell: ({ score }) => score }],
 };
 
+const EXPIRY_COLUMN: Column<ElementRow> = {
+  title: 'Expires',
+  cell: ({ expiry_ms }) => (expiry_ms === undefined ? 'Never' : formatDateTime(expiry_ms)),
+};
+
 const FIND_LABELS: Readonly<Record<CollectionType, string>> = {
   hash: 'Find a field',
   list: 'Go to an index',
@@ -54,7 +59,10 @@ function Rows({ page, onEmptied, ...collection }: ElementsProps & { page: Elemen
     kind: 'actions',
     cell: (row) => <ElementActions {...collection} row={row} onRemoved={onRemoved} />,
   };
-  return <Table label="elements" columns={[...COLUMNS[page.type], actions]} rows={rows} />;
+  const expiry = elements.some((it) => it.expiry_ms !== undefined) ? [EXPIRY_COLUMN] : [];
+  return (
+    <Table label="elements" columns={[...COLUMNS[page.type], ...expiry, actions]} rows={rows} />
+  );
 }
 
 function ElementPager({ page, onMove }: { page: ElementPage; onMove: (at: Position) => void }) {

@@ -9,6 +9,7 @@
 
 import { viewOf } from '../../protocol/bytes.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
+import { firstDeadlineOf } from '../../protocol/packed.js';
 import { isEarlyPart } from '../../protocol/parts.js';
 import { encodeRequest, requestFrame } from '../../protocol/request.js';
 import { firstRequest } from '../../protocol/requestReader.js';
@@ -31,6 +32,7 @@ import {
   OP_PURGE,
   REQUEST_ENCODING_AT,
   REQUEST_HEADER_BYTES,
+  TYPE_EXPIRING_HASH,
   writeRequestHeader,
 } from '../../protocol/wire.js';
 import { DONE, readOutbox, type StoreLane, WAIT } from '../../store/lane.js';
@@ -149,9 +151,15 @@ export class Replayer {
 
   /** Replays the cursor's current put as a stub, leaving the value on disk. */
   putStub(cursor: RecordCursor, location: BlockLocation): void {
-    this.#beginRequest(cursor, FLAG_NO_VALUE, cursor.expiryMs, cursor.keyLength + 4, location);
+    const hasDeadline = cursor.encoding === TYPE_EXPIRING_HASH;
+    const bodyBytes = cursor.keyLength + 4 + (hasDeadline ? 8 : 0);
+    this.#beginRequest(cursor, FLAG_NO_VALUE, cursor.expiryMs, bodyBytes, location);
     this.#frame.data(cursor.key());
     this.#frame.u32(cursor.valueLength);
+    if (hasDeadline) {
+      const at = this.#frame.extend(8);
+      this.#frame.view.setFloat64(at, firstDeadlineOf(cursor.value()), true);
+    }
     this.#flushIfFull();
   }
 

@@ -158,6 +158,7 @@ export const CollectionPage = z.object({
     field: textOrBase64.optional().describe('In a hash.'),
     value: textOrBase64.describe('The value of a field, an element of a list, or a member.'),
     score: string.optional().describe('In a sorted set: a number, `inf` or `-inf`.'),
+    expiry_ms: int.optional().describe('Of a field that expires: the Unix time in ms.'),
   }),
 });
 

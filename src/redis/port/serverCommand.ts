@@ -11,7 +11,7 @@ import type { Mailbox, ProtocolHost } from '../../server/ports/protocolServer.js
 import type { Arguments, CommandInfo } from '../engine/redisCommand.js';
 import type { ThreadScripts } from '../scripting/threadScripts.js';
 
-/** Reported by INFO, as Valkey does. From 7.4 on, a library could assume HEXPIRE. */
+/** Reported by INFO, as Valkey does. */
 export const REDIS_VERSION = '7.2.4';
 /** Reported by HELLO, because redis-py refuses client-side caching below it. */
 export const HELLO_VERSION = '7.4.0';

@@ -25,7 +25,7 @@ const REMOVALS = { hash: 'HDEL', set: 'SREM', zset: 'ZREM' } as const;
 function putCommand({ type, put }: CollectionEdit): Command | undefined {
   if (put === undefined) return undefined;
   const { field = '', value, score = '', index } = put;
-  if (type === 'hash') return ['HSET', field, value];
+  if (type === 'hash') return ['HSETEX', 'KEEPTTL', 'FIELDS', 1, field, value];
   if (type === 'set') return ['SADD', value];
   if (type === 'zset') return ['ZADD', checkScore(score), value];
   if (typeof index === 'number') return ['LSET', index, value];

@@ -2,6 +2,7 @@
 
 import { COST, chargeWork } from '../../base/workBudget.js';
 import { badRequest } from '../../protocol/badRequest.js';
+import { packedFormOf } from '../../protocol/collections.js';
 import { jsonElements } from '../../protocol/packed.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS, type StatusName } from '../../protocol/status.js';
@@ -50,10 +51,11 @@ export function callFailure(response: ResponseReader): Reply | undefined {
 function collectionReply(response: ResponseReader): Reply {
   const result = readElements(response);
   if (result === undefined) return callFailure(response) ?? codeReply(STATUS.NOT_FOUND);
-  const { type, count, packed, version } = result;
+  const { type, encoding, count, packed, version } = result;
   const maxElements = Math.min(packed.length, MAX_PAGE_ELEMENTS);
   chargeWork(packed.length * COST.textByte + maxElements * COST.object);
-  const page = { type, length: count, elements: jsonElements(type, packed) };
+  const elements = jsonElements(packedFormOf(encoding) ?? type, packed);
+  const page = { type, length: count, elements };
   return jsonReply(200, page, [['etag', etagOf(version)]]);
 }
 

@@ -13,6 +13,7 @@ import { badRequest } from '../../protocol/badRequest.js';
 import type { WhoAmI } from '../../protocol/http/diagnostics.js';
 import { HTTP_ROUTES } from '../../protocol/http/httpRoutes.js';
 import { KEY_TYPES, kindOfKeyType } from '../../protocol/keyTypes.js';
+import { TYPE_EXPIRING_HASH } from '../../protocol/wire.js';
 import { ClientPrincipal, readableKeys, userOf } from '../../security/clientPrincipal.js';
 import type { Principal } from '../../security/principal.js';
 import type { ClusterView } from '../../topology/view.js';
@@ -49,7 +50,7 @@ function parseTypes(name: string | null): number[] | undefined {
   if (name === null) return undefined;
   const type = KEY_TYPES.find((candidate) => candidate === name);
   if (type === undefined) throw badRequest(`type must be one of: ${KEY_TYPES.join(', ')}`);
-  return [kindOfKeyType(type)];
+  return [kindOfKeyType(type), ...(type === 'hash' ? [TYPE_EXPIRING_HASH] : [])];
 }
 
 function parseScan(query: URLSearchParams, principal: Principal): KeyListRequest {

@@ -2,7 +2,7 @@
  * Compares the replies of Orlop and Redis. They must be equal byte for byte, except that:
  *
  * - the elements of sets and hashes may come in any order;
- * - so may those of a scan, if collections can be trees;
+ * - so may those of a scan, if collections can be trees, or if a hash may have had deadlines;
  * - of random elements, only the number and the types are compared;
  * - a score may have fewer digits, because Redis does not always find the shortest form;
  * - MEMORY USAGE measures each server's own layout, and OBJECT ENCODING names it;
@@ -10,6 +10,7 @@
  * - times may differ by as much as the two servers ran the command apart.
  */
 import type { RespCommand, RespFrame } from '../../support/respClient.js';
+import { SETS_DEADLINES } from './fieldGenerators.js';
 import { RELAY_SCRIPTS } from './workload.js';
 
 /** The number of consecutive elements that belong together. */
@@ -27,7 +28,7 @@ const UNORDERED: Readonly<Record<string, number>> = {
 const ENCODINGS = [
   ['int', 'embstr', 'raw'],
   ['listpack', 'quicklist'],
-  ['listpack', 'intset', 'hashtable'],
+  ['listpack', 'listpackex', 'intset', 'hashtable'],
   ['listpack', 'skiplist'],
 ];
 const RANDOM = ['spop', 'srandmember', 'zrandmember', 'hrandfield'];
@@ -37,6 +38,10 @@ const TIMES: Readonly<Record<string, number>> = {
   expiretime: 1000,
   pttl: 1,
   pexpiretime: 1,
+  httl: 1000,
+  hexpiretime: 1000,
+  hpttl: 1,
+  hpexpiretime: 1,
 };
 
 const headerOf = ({ raw }: RespFrame): string => raw.slice(0, raw.indexOf('\n'));
@@ -116,6 +121,8 @@ export class Comparison {
   skewMs = 0;
   #queued: RespCommand[] = [];
   readonly #hasTrees: boolean;
+  /** The keys whose fields may be ordered by their deadlines. */
+  readonly #reordered = new Set<string>();
 
   constructor(hasTrees = false) {
     this.#hasTrees = hasTrees;
@@ -125,6 +132,9 @@ export class Comparison {
     const name = nameOf(command);
     if (name === 'multi') this.#queued = [];
     if (expected.raw === '+QUEUED\r\n') this.#queued.push(command);
+    const [key = '', target = ''] = command.slice(nameAt(command) + 1).map(String);
+    if (SETS_DEADLINES.test(name)) this.#reordered.add(key);
+    if (/^(rename|copy)/.test(name) && this.#reordered.has(key)) this.#reordered.add(target);
     if (actual.raw === expected.raw) return true;
     if (name === 'exec') return this.#isTransactionEqual(actual, expected);
     if (RANDOM.includes(name)) return shapeOf(actual) === shapeOf(expected);
@@ -134,15 +144,23 @@ export class Comparison {
       return ENCODINGS.some((names) =>
         [actual, expected].every((it) => names.includes(`${it.text}`)),
       );
-    if (this.#hasTrees && (name === 'hscan' || name === 'zscan')) {
+    if ((this.#hasTrees || this.#reordered.has(key)) && (name === 'hscan' || name === 'zscan')) {
       const stride = command.includes('NOVALUES') ? 1 : 2;
       return hasSameScores(sortedPage(actual, stride), sortedPage(expected, stride));
     }
     if (/^b?z/.test(name)) return hasSameScores(actual, expected);
     const [stride, unitMs] = [UNORDERED[name], TIMES[name]];
     if (stride !== undefined) return sorted(actual, stride) === sorted(expected, stride);
-    if (unitMs === undefined || ![actual, expected].every(({ raw }) => /^:\d/.test(raw)))
-      return false;
+    return unitMs !== undefined && this.#hasSameTimes(actual, expected, unitMs);
+  }
+
+  #hasSameTimes(actual: RespFrame, expected: RespFrame, unitMs: number): boolean {
+    if (actual.raw === expected.raw) return true;
+    if (expected.items !== undefined && headerOf(actual) === headerOf(expected))
+      return expected.items.every((item, at) =>
+        this.#hasSameTimes(actual.items?.[at] as RespFrame, item, unitMs),
+      );
+    if (![actual, expected].every(({ raw }) => /^:\d/.test(raw))) return false;
     // Both the command that set the expiry and the one that reads it ran apart.
     const toleranceMs = 2 * this.skewMs + unitMs;
     return Math.abs(Number(actual.text) - Number(expected.text)) * unitMs <= toleranceMs;

@@ -4,6 +4,7 @@ import { hasValidArity, keysOf } from '../../../src/redis/engine/redisCommand.js
 import type { RespCommand } from '../../support/respClient.js';
 import { BIT_GENERATORS, setHyperLogLog } from './bitGenerators.js';
 import { type Draw, flatten, type Generator, type Generators, LargeDraw } from './draw.js';
+import { afterDeadlines, FIELD_GENERATORS, SETS_DEADLINES } from './fieldGenerators.js';
 import { HASH_GENERATORS, LIST_GENERATORS } from './hashAndListGenerators.js';
 import { SET_GENERATORS } from './setGenerators.js';
 import { SORT_GENERATORS } from './sortGenerators.js';
@@ -13,6 +14,7 @@ const GENERATORS: Generators = {
   ...STRING_GENERATORS,
   ...BIT_GENERATORS,
   ...HASH_GENERATORS,
+  ...FIELD_GENERATORS,
   ...LIST_GENERATORS,
   ...SET_GENERATORS,
   ...SORT_GENERATORS,
@@ -69,6 +71,7 @@ export function drawCommand(draw: Draw): [RespCommand, ...RespCommand[]] {
   // Sorting takes a sorted set out of Redis' compact encoding, which changes its scans.
   const result = command[2] === 'STORE' ? [['lrange', command[3] as string, 0, -1]] : [];
   if (name.startsWith('sort')) return [command, ...result, ['del', key]];
+  if (SETS_DEADLINES.test(name) && command.length > 1) return [command, ...afterDeadlines(command)];
   if (name === 'pfmerge') return [command, ['pfcount', key], ['ttl', key]];
   // Redis stores keys whose time has passed, and MEMORY USAGE finds them until they are read.
   const reads = name === 'msetex' ? keysIn(command).map((it) => ['exists', it]) : [];

@@ -13,8 +13,8 @@ import { randomHyperLogLog } from '../../../support/hyperLogLogs.js';
 /** Each character stands for one byte. */
 export type Command = string[];
 
-const { TYPE_HASH, TYPE_LIST, TYPE_SET, TYPE_SORTED_SET } = wire;
-const TYPES = [TYPE_HASH, TYPE_LIST, TYPE_SET, TYPE_SORTED_SET];
+const { TYPE_EXPIRING_HASH, TYPE_HASH, TYPE_LIST, TYPE_SET, TYPE_SORTED_SET } = wire;
+const TYPES = [TYPE_HASH, TYPE_LIST, TYPE_SET, TYPE_SORTED_SET, TYPE_EXPIRING_HASH];
 
 /** The keys of the examples, with the encodings that those expect. */
 // biome-ignore format: a table
@@ -202,7 +202,8 @@ export class Inputs {
 
   /** A value for one of `KEYS`, and its encoding. */
   storedValue(key: string): { encoding: number; value: Uint8Array } {
-    const encoding = this.oneIn(12) ? this.pick([0, ...TYPES]) : (KEYS.get(key) ?? 0);
+    const usual = key === 'hash' && this.oneIn(2) ? TYPE_EXPIRING_HASH : (KEYS.get(key) ?? 0);
+    const encoding = this.oneIn(12) ? this.pick([0, ...TYPES]) : usual;
     if (encoding !== 0)
       return { encoding, value: this.#collection(encoding, this.#damages && this.oneIn(2)) };
     if (key.startsWith('visitors')) return { encoding, value: this.#hyperLogLog() };
@@ -219,7 +220,8 @@ export class Inputs {
   }
 
   #collection(type: number, isMalformed: boolean): Buffer {
-    const letter = type === TYPE_HASH ? 'f' : type === TYPE_LIST ? 'e' : 'm';
+    const isExpiring = type === TYPE_EXPIRING_HASH;
+    const letter = type === TYPE_HASH || isExpiring ? 'f' : type === TYPE_LIST ? 'e' : 'm';
     const length = this.pick([1, 10, 10, 10, 60, 60, 300, 1200]);
     const scoreOf = this.pick([() => 0, (n: number) => n, () => this.#double()]);
     const large = this.oneIn(6) ? this.#random.below(length) : -1;
@@ -227,9 +229,12 @@ export class Inputs {
       const padded = n === large ? this.pick([200, 1100, 17_000, this.#maxValueBytes - 200]) : 0;
       const member = bytesOf(`${letter}${n}`.padEnd(padded, '.'));
       if (type === TYPE_HASH) return { member, value: bytesOf(`${n}`) };
+      // Small scores are deadlines that have passed.
+      const score = isExpiring && this.pick([scoreOf(n), scoreOf(n), 4e12, Infinity]);
+      if (score !== false) return { member, score, value: bytesOf(`${n}`) };
       return type === TYPE_SORTED_SET ? { member, score: scoreOf(n) } : { member };
     });
-    if (type === TYPE_SORTED_SET) elements.sort(compareElements);
+    if (type === TYPE_SORTED_SET || isExpiring) elements.sort(compareElements);
     if (!isMalformed) return Buffer.from(pack(type, elements));
     this.malformedValues++;
     // Repeated or misplaced members pass the check of the lengths.

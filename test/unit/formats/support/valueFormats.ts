@@ -78,6 +78,10 @@ export const VALUE_FORMATS: readonly Format[] = [
         { member: b, score: -1.5 },
         { member: a, score: 2 },
       ]),
+      TYPE_EXPIRING_HASH: collectionSample(wire.TYPE_EXPIRING_HASH, [
+        { member: b, score: START_MS, value: a },
+        { member: a, score: Number.POSITIVE_INFINITY, value: b },
+      ]),
       TYPE_SIBLINGS: {
         write: () => encodeRegister(KEY, REGISTER),
         read: decodeRegister,

@@ -25,6 +25,7 @@ const LARGE_ELEMENT = 'x'.repeat(17_000);
 /** By group, a read that makes a collection a tree. */
 const READS: Readonly<Record<string, string>> = {
   hash: 'hget',
+  'expiring hash': 'hget',
   list: 'lindex',
   set: 'sismember',
   'sorted-set': 'zscore',
@@ -39,7 +40,7 @@ const EXAMPLES: Readonly<Record<string, Readonly<Record<string, string>>>> = {
     'hset hmset hsetnx hincrby hincrbyfloat': 'k new 1',
     'hdel hget hexists hstrlen': 'k E',
     hmget: 'k E new',
-    hgetdel: 'k FIELDS 1 E',
+    'hgetdel httl hpttl hexpiretime hpexpiretime hpersist': 'k FIELDS 1 E',
     'hlen hgetall hkeys hvals': 'k',
     hrandfield: 'k 2',
     hscan: 'k 2 MATCH e*',
@@ -48,6 +49,18 @@ const EXAMPLES: Readonly<Record<string, Readonly<Record<string, string>>>> = {
     'expire pexpire': 'k 5000',
     'expireat pexpireat': 'k 4000000000000',
     'rename renamenx copy': 'k other',
+  },
+  'expiring hash': {
+    'hexpire hpexpire': 'k 5000 FIELDS 1 E',
+    'hexpireat hpexpireat': 'k 4000000000 FIELDS 1 E',
+    'hgetdel httl hpersist': 'k FIELDS 1 E',
+    hgetex: 'k EX 9 FIELDS 1 E',
+    hsetex: 'k EX 9 FIELDS 1 new 1',
+    'hset hincrby': 'k new 1',
+    'hdel hget': 'k E',
+    'hlen exists': 'k',
+    hrandfield: 'k 2',
+    hscan: 'k 2 MATCH e*',
   },
   list: {
     'lpush rpush lpushx rpushx': 'k new',
@@ -127,6 +140,8 @@ const WAYS: Readonly<Record<string, (words: string[]) => string[][]>> = {
   'in a script': (words) => [['eval', 'return redis.pcall(unpack(ARGV))', '0', ...words]],
 };
 
+const sourceOf = (group: string, size: number): string => `${group.replace(' ', '-')}${size}`;
+
 class Meter {
   readonly #keyspace: TestKeyspace;
   readonly #feeds: FeedReader[];
@@ -147,7 +162,7 @@ class Meter {
       this.#names[name] = key;
     }
     for (const group in READS) {
-      for (const key of SIZES.map((size) => ({ size, name: `${group}${size}` }))) {
+      for (const key of SIZES.map((size) => ({ size, name: sourceOf(group, size) }))) {
         keyspace.reply(fillCommand(group, key.name, key.size));
         const one = fillCommand(group, key.name, 1);
         if (hasLargeElement) keyspace.reply(one.map((it) => it.replace('element:', LARGE_ELEMENT)));
@@ -180,8 +195,8 @@ class Meter {
   }
 
   #reset(group: string, size: number): void {
-    if (this.#source === `${group}${size}`) return;
-    this.#source = `${group}${size}`;
+    if (this.#source === sourceOf(group, size)) return;
+    this.#source = sourceOf(group, size);
     const few = fillCommand(group, 'few', 3).join(' ');
     const lines = ['del k few other', `copy ${this.#source} k`, few, `${READS[group]} k 0`];
     this.#keyspace.reply(...[...lines, 'expire k 100'].map((line) => this.#wordsOf(line)));
