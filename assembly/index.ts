@@ -76,7 +76,9 @@ export {
 } from "./table/feed";
 export {
   WAITED_KEYS_MAX, WAITERS_KEY, waitersAt, openWaiters, updateWaiters, takeSignal, takeTicket,
+  publishWaiters,
 } from "./table/waiters";
+export { isStreamReady, updateConsumers } from "./exec/streamWaiters";
 export { REGION_SHIFT } from "./table/regionCounts";
 export { ENTRIES_PER_BUCKET, BUCKET_LINK, ENTRY_POINTER_MASK } from "./table/table";
 export { EVICTED_MAX } from "./policy/ghost";
@@ -102,7 +104,7 @@ export * from "./redis/workspace";
 export {
   WRITES, LOOKS_UP, GROWS, IS_INTERNAL, IS_BLIND, AS_GET, AS_SET, AS_DELETE, AS_TOUCH, AS_INCR,
   ROW_FLAGS, ROW_ARITY, ROW_KEYS, ROW_NAME, ROW_GROUP, ROW_SUMMARY, ROW_EXAMPLE, BLOCKS, OPENS_ONCE,
-  KEY_AND_STORE,
+  KEY_AND_STORE, KEYS_AFTER_STREAMS,
 } from "./redis/table";
 export { REPLY_BYTES, REPLY_BYTES_ENOUGH } from "./redis/reply";
 export { attachWorkspace } from "./redis/commandList";

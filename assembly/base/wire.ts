@@ -93,6 +93,7 @@ export const TYPE_SET: u32 = 0x40;
 export const TYPE_SORTED_SET: u32 = 0x50;
 /** A value with tags, which clients check. A read of this type also accepts a plain value. */
 export const TYPE_TAGGED: u32 = 0x60;
+export const TYPE_STREAM: u32 = 0x70;
 /** A hash in which a field has had a deadline (`memory/deadlines.ts`). */
 export const TYPE_EXPIRING_HASH: u32 = 0x80;
 

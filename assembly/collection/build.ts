@@ -12,7 +12,7 @@
 import {
   CHILDREN_MAX, alignUp, childrenMax, lanes, leafBytesMax, segmentBytes, segmentShift, segments,
 } from "../base/layout";
-import { TYPE_LIST } from "../base/wire";
+import { TYPE_LIST, TYPE_STREAM } from "../base/wire";
 import { chargeBudget } from "../base/workBudget";
 import { itemBytesFor } from "../memory/item";
 import { chunkBytes, isLargeElement, setChunkRoot } from "../memory/largeElement";
@@ -28,6 +28,7 @@ import {
 import { entryBytesFor, referenceTo } from "./chunks";
 import { packedAt, packedCount, packedEnd } from "./packedCollection";
 import { FIRST_LABEL, newBranch, newLeaf, newLeafOfOne, setChild, setLeafEntry } from "./splice";
+import { streamSortKey } from "./streamLayout";
 import { openBuiltTree } from "./tree";
 import { UPDATE_OK, updateResult } from "./treeUpdate";
 
@@ -73,6 +74,12 @@ export function fitsAsTree(kind: u32, keyLength: u32, length: u32, count: u32): 
   return estimateTreeBytes(kind, length, count) <= u64(segments / ARENA_SHARE) << u64(segmentShift);
 }
 
+/** Whether the packed value has the order of the type's only tree, which mostly grows at an end. */
+@inline
+export function isSequential(kind: u32): bool {
+  return kind == TYPE_LIST || kind == TYPE_STREAM;
+}
+
 /** Gives the next build its scratch space. Returns false if it would need too many passes. */
 export function prepareBuild(kind: u32, scratchAt: u32, scratchEnd: u32): bool {
   assert(scratchAt <= scratchEnd);
@@ -82,7 +89,7 @@ export function prepareBuild(kind: u32, scratchAt: u32, scratchEnd: u32): bool {
   nextEntry = lastEntry + ENTRY_BYTES;
   entriesAt = nextEntry + ENTRY_BYTES;
   capacity = (scratchEnd - entriesAt) / ENTRY_BYTES;
-  return kind == TYPE_LIST || packedCount / PASSES_MAX < capacity;
+  return isSequential(kind) || packedCount / PASSES_MAX < capacity;
 }
 
 /**
@@ -91,7 +98,8 @@ export function prepareBuild(kind: u32, scratchAt: u32, scratchEnd: u32): bool {
  */
 export function buildTree(version: u64): bool {
   if (!buildChunks()) return false;
-  const byMember = type == TYPE_LIST ? buildInOrder(NODE_OF_LIST) : buildByHash();
+  const byMember = !isSequential(type) ? buildByHash()
+    : buildInOrder(type == TYPE_LIST ? NODE_OF_LIST : 0);
   if (byMember == 0) return false;
   const byScore = hasScores(type) ? buildInOrder(NODE_BY_SCORE) : 0;
   if (hasScores(type) && byScore == 0) return false;
@@ -164,14 +172,15 @@ function buildChunks(): bool {
   return updateResult == UPDATE_OK;
 }
 
-/** Builds a list, or the tree by score; returns the root, or 0. */
+/** Builds a list, a stream or the tree by score; returns the root, or 0. */
 function buildInOrder(treeOrder: u32): u32 {
   beginLevels(treeOrder);
   let size: u32 = 0;
   chargeBudget(packedCount >> 2);
   for (let element = packedAt + PACKED_HEADER_BYTES; element != packedEnd;) {
     const bytes = readElement(type, element);
-    const key = type == TYPE_LIST ? fixedHash(element, bytes) : scoreKey(parsedScore());
+    const key = type == TYPE_LIST ? fixedHash(element, bytes)
+      : type == TYPE_STREAM ? streamSortKey(memberAt, memberLength) : scoreKey(parsedScore());
     setEntry(entryAt(size++), key, element, bytes);
     element += bytes;
     if (size != capacity && element != packedEnd) continue;
@@ -251,7 +260,7 @@ function sortByInsertion(from: u32, end: u32): void {
 
 /** Emits the first `size` entries as leaves with room for inserts, which are rare in a list. */
 function emitLeaves(size: u32): bool {
-  const fullBytes = leafBytesMax - leafBytesMax / (type == TYPE_LIST ? 8 : 4);
+  const fullBytes = leafBytesMax - leafBytesMax / (isSequential(type) ? 8 : 4);
   let first: u32 = 0;
   let bytes: u32 = 0;
   for (let index: u32 = 0; index < size; index++) {

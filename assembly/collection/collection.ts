@@ -7,8 +7,9 @@ import { PACKED_HEADER_BYTES, digestOf } from "../memory/packed";
 import { isTree } from "../memory/treeNode";
 import {
   findInPacked, movePacked, openPacked, packedAt, packedCount, packedElement, packedEnd, packedRank,
-  replaceInPacked, seekPacked, splicePacked,
+  replaceInPacked, seekPacked, seekPackedMember, splicePacked,
 } from "./packedCollection";
+import { streamSortKey } from "./streamLayout";
 import {
   countBefore, findInTree, openBuiltTree, openTree, putInTree, rankInTree, rankRoot, removeFromTree,
   replaceInTree, treeCount, treeDigest, treeLength,
@@ -93,6 +94,13 @@ export function rankOfFound(element: u32): u32 {
 export function rankOfScore(key: u64, at: u32, length: u32): u32 {
   if (isTreeOpen) return countBefore(rankRoot(), key, at, length);
   seekPacked(key, at, length);
+  return packedRank;
+}
+
+/** In a stream: the number of elements before this member. */
+export function rankOfMember(at: u32, length: u32): u32 {
+  if (isTreeOpen) return countBefore(rankRoot(), streamSortKey(at, length), at, length);
+  seekPackedMember(at, length);
   return packedRank;
 }
 

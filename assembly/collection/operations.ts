@@ -5,7 +5,7 @@
 import {
   EDIT_DROP_LEFT, EDIT_DROP_RIGHT, EDIT_INSERT, EDIT_PUSH_LEFT, EDIT_PUSH_RIGHT, EDIT_PUT,
   EDIT_REMOVE, EDIT_REMOVE_RANGE, EDIT_SET, STATUS_BEHIND, STATUS_OK, STATUS_TOO_LARGE, TYPE_LIST,
-  TYPE_SET, TYPE_SORTED_SET,
+  TYPE_SET, TYPE_SORTED_SET, TYPE_STREAM,
 } from "../base/wire";
 import { elementBytesOf, isLargeElement, scoreOf } from "../memory/largeElement";
 import {
@@ -80,8 +80,8 @@ function hasIndex(code: u32): bool {
 
 /** A range is a rank and a count. Hashes and sets have no order on which all nodes agree. */
 function readRange(at: u32, end: u32): u32 {
-  if (end - at < 2 * NUMBER_BYTES || (type != TYPE_LIST && !hasScores(type))) return 0;
-  return at + 2 * NUMBER_BYTES;
+  const hasOrder = type == TYPE_LIST || hasScores(type) || type == TYPE_STREAM;
+  return hasOrder && end - at >= 2 * NUMBER_BYTES ? at + 2 * NUMBER_BYTES : 0;
 }
 
 function readOperand(at: u32, end: u32): u32 {

@@ -3,10 +3,10 @@
  * its start. It can be changed once it is in scratch space.
  */
 import { copyVectors, sameBytes } from "../base/bytes";
-import { TYPE_EXPIRING_HASH, TYPE_HASH } from "../base/wire";
+import { TYPE_EXPIRING_HASH, TYPE_HASH, TYPE_STREAM } from "../base/wire";
 import { chargeBudget } from "../base/workBudget";
 import {
-  PACKED_HEADER_BYTES, SCORE_BYTES, compareMember, hasScores, isHash, memberAt, memberLength,
+  PACKED_HEADER_BYTES, SCORE_BYTES, compareMember, hasScores, hasValues, memberAt, memberLength,
   parseLongString, parseString, parsedScore, readElement, scoreKey, stringAt, stringsOf,
 } from "../memory/packed";
 
@@ -48,7 +48,7 @@ export function openPacked(kind: u32, at: u32, length: u32): bool {
   let element = at + PACKED_HEADER_BYTES;
   for (; element != end; count++) {
     let next = skipString(element, end);
-    if (kind == TYPE_HASH) {
+    if (hasValues(kind)) {
       if (next - 1 >= end - 1) break;
       next = skipString(next, end);
     } else if (isScored) {
@@ -78,7 +78,7 @@ export function movePacked(to: u32): void {
 /** Returns the element of a member, or 0. */
 export function findInPacked(at: u32, length: u32): u32 {
   const wanted = length + (hasScores(type) ? SCORE_BYTES : 0);
-  const hasValues = u32(isHash(type));
+  const pairs = u32(hasValues(type));
   const end = packedEnd;
   // Members often share a prefix, so their last bytes tell most of them apart.
   const mask: u32 = length == 0 ? 0 : 0xff;
@@ -86,8 +86,8 @@ export function findInPacked(at: u32, length: u32): u32 {
   for (let from = packedAt + PACKED_HEADER_BYTES, strings: u32 = 0; from != end; strings++) {
     const next = skipString(from, end);
     if ((u32(load<u8>(next - 1)) & mask) == last) {
-      if ((strings & hasValues) == 0 && isMember(from, next, wanted, at, length)) {
-        packedRank = strings >> hasValues;
+      if ((strings & pairs) == 0 && isMember(from, next, wanted, at, length)) {
+        packedRank = strings >> pairs;
         return from;
       }
     }
@@ -107,6 +107,17 @@ export function seekPacked(key: u64, at: u32, length: u32): u32 {
     const bytes = readElement(type, element);
     const own = scoreKey(parsedScore());
     if (own > key || (own == key && compareMember(at, length) >= 0)) break;
+    element += bytes;
+  }
+  return element;
+}
+
+/** In a stream: the first element that is not before this member, or the end. */
+export function seekPackedMember(at: u32, length: u32): u32 {
+  let element = packedAt + PACKED_HEADER_BYTES;
+  for (packedRank = 0; element != packedEnd; packedRank++) {
+    const bytes = readElement(type, element);
+    if (compareMember(at, length) >= 0) break;
     element += bytes;
   }
   return element;
@@ -137,6 +148,11 @@ export function splicePacked(at: u32, removed: u32, element: u32, bytes: u32): v
 
 /** Like `replaceInTree`. A new member of a hash or set goes to the end. */
 export function replaceInPacked(old: u32, element: u32, bytes: u32): void {
+  if (type == TYPE_STREAM && old == 0) {
+    readElement(type, element);
+    splicePacked(seekPackedMember(memberAt, memberLength), 0, element, bytes);
+    return;
+  }
   if (!hasScores(type) || bytes == 0) {
     splicePacked(old != 0 ? old : packedEnd, u32(old != 0), element, bytes);
     return;

@@ -4,7 +4,7 @@
  */
 import { copyBytes } from "../base/bytes";
 import { leafBytesMax } from "../base/layout";
-import { TYPE_LIST } from "../base/wire";
+import { TYPE_LIST, TYPE_STREAM } from "../base/wire";
 import { chargeBudget } from "../base/workBudget";
 import { allocate, commitItem, undoAllocation } from "../memory/allocator";
 import {
@@ -37,6 +37,7 @@ import {
   seekNode, seekRank, splicePath,
 } from "./path";
 import { FIRST_LABEL, copyNode, newLeaf } from "./splice";
+import { streamSortKey } from "./streamLayout";
 
 export let treeLength: u32 = 0;
 export let treeCount: u32 = 0;
@@ -46,7 +47,7 @@ let root: u32 = 0;
 let scoreRoot: u32 = 0;
 let baseVersion: u64 = 0;
 let publishedBytes: u32 = 0;
-/** The member that was sought last, and its hash. */
+/** The member that was sought last, and its sort key. */
 let soughtAt: u32 = 0;
 let soughtLength: u32 = 0;
 let soughtKey: u64 = 0;
@@ -122,7 +123,7 @@ export function rankRoot(): u32 {
 export function findInTree(at: u32, length: u32): u32 {
   soughtAt = at;
   soughtLength = length;
-  soughtKey = fixedHash(at, length);
+  soughtKey = type == TYPE_STREAM ? streamSortKey(at, length) : fixedHash(at, length);
   return seek(type, root, soughtKey, at, length) ? pathElement() : 0;
 }
 
@@ -157,16 +158,26 @@ export function sortKeyAt(rank: u32): u64 {
  */
 export function replaceInTree(old: u32, element: u32, bytes: u32): void {
   const entry = entryFor(type, element, bytes);
-  root = splicePath(u32(old != 0), soughtKey, entry, entryBytesFor(bytes));
+  const size = entryBytesFor(bytes);
+  // A stream grows at the ends of its sections, like a queue in `putInTree`.
+  const isPush = type == TYPE_STREAM && treeCount != 0 && pathIndex(0) == nodeEntries(pathNode(0));
+  root = isPush && isPathFull(size) ? extendPath(soughtKey, entry, size)
+    : splicePath(u32(old != 0), soughtKey, entry, size);
   if (old != 0 && hasScores(type)) spliceByScore(old, 0);
   if (bytes != 0) {
     treeLength += bytes;
     treeCount++;
     treeDigest += elementHashOf(entry, bytes);
-    if (hasScores(type)) spliceByScore(entry, entryBytesFor(bytes));
+    if (hasScores(type)) spliceByScore(entry, size);
     if (entry != element) addChunks(entry, element);
   }
   if (old != 0) release(old);
+}
+
+/** Whether the leaf of the path has no room for an entry of this size. */
+@inline
+function isPathFull(size: u32): bool {
+  return nodeBytes(pathNode(0)) + LEAF_ENTRY_BYTES + size > leafBytesMax;
 }
 
 /** Inserts an entry into the tree by score or, with 0 `bytes`, removes it. */
@@ -195,7 +206,7 @@ export function putInTree(rank: u32, removed: u32, element: u32, bytes: u32): vo
   const old = pathElement();
   // Splitting the leaf at an end would leave all leaves of a queue half empty.
   const isPush = removed == 0 && treeCount != 0 && (rank == 0 || rank == treeCount);
-  const isFull = nodeBytes(pathNode(0)) + LEAF_ENTRY_BYTES + size > leafBytesMax;
+  const isFull = isPathFull(size);
   root = isPush && isFull ? extendPath(hash, entry, size) : splicePath(removed, hash, entry, size);
   treeLength += bytes;
   treeCount++;
@@ -203,24 +214,25 @@ export function putInTree(rank: u32, removed: u32, element: u32, bytes: u32): vo
   if (removed != 0) release(old);
 }
 
-/** In a list or a sorted set, removes `count` elements from `rank` on. */
+/** In a list, a sorted set or a stream, removes `count` elements from `rank` on. */
 export function removeFromTree(rank: u32, count: u32): void {
-  const isList = type == TYPE_LIST;
-  if (isList) treeDigest = digestAfterSplice(root, treeCount, treeDigest, rank, count, 0, 0);
-  else beginScoreRange(scoreRoot, rank, rank + count);
+  if (hasScores(type)) beginScoreRange(scoreRoot, rank, rank + count);
+  else if (type == TYPE_LIST) {
+    treeDigest = digestAfterSplice(root, treeCount, treeDigest, rank, count, 0, 0);
+  }
   for (let done: u32 = 0; done < count;) {
     chargeBudget(2);
     seekRank(rankRoot(), rank + done);
     const leaf = pathNode(0);
     for (let index = pathIndex(0); index < nodeEntries(leaf) && done < count; index++, done++) {
-      if (!isList) root = removeByMember(root, leafElement(leaf, index));
+      if (hasScores(type)) root = removeByMember(root, leafElement(leaf, index));
       release(leafElement(leaf, index));
       if (updateResult != UPDATE_OK) return;
     }
   }
   chargeBudget(count >> 4);
-  if (isList) root = removeEntries(root, rank, count);
-  else scoreRoot = removeEntries(scoreRoot, rank, count);
+  if (hasScores(type)) scoreRoot = removeEntries(scoreRoot, rank, count);
+  else root = removeEntries(root, rank, count);
 }
 
 /** The root with the order of a node, or 0. */

@@ -14,6 +14,7 @@ import { EVENTS_GENERIC, notifyWrite } from "../table/events";
 import {
   dropRecord, isFeedEnabled, isReplicating, prepareRemoval, publishRecord,
 } from "../table/feed";
+import { signalStreamWaiters } from "../table/waiters";
 import { checkConditions, returnsWrongType } from "./condition";
 import { abortInserts } from "./insert";
 import { awaitValue } from "./pendingReads";
@@ -21,7 +22,7 @@ import { has, keyAt, keyLength } from "./request";
 import { DEFERRED, finishWith, respondWrite } from "./response";
 import {
   CONFLICT, NO_MEMORY, WRITTEN, beginWrite, current, entryAt, entryWord, lookUp, nextVersion,
-  present, write,
+  present, wasStream, write,
 } from "./write";
 
 /** Of the delete that `removeKey` has last published. */
@@ -80,6 +81,7 @@ function removePresent(hash: u64): u32 {
   }
   markUnlinked(old);
   publishRecord();
+  if (wasStream()) signalStreamWaiters(hash);
   removalVersion = version;
   return WRITTEN;
 }

@@ -11,7 +11,6 @@
  */
 import { COUNTER_TREES_BUILT, count } from "../base/counters";
 import { L_EDITED, laneAt, packedBytesMax } from "../base/layout";
-import { TYPE_LIST } from "../base/wire";
 import { chargeBudget, spent } from "../base/workBudget";
 import { chargeCursor, survivorReserve } from "../memory/allocator";
 import { draftHash } from "../memory/hash";
@@ -27,7 +26,7 @@ import { DRAFT_OFFSET, DRAFT_PASS, DRAFT_SERIES, isBuildDraft, isTree } from "..
 import { nowMs } from "../memory/version";
 import { forgetLostBuild, hasLostBuild, noteLostBuild } from "../table/lostBuilds";
 import { onHit, onWritten } from "../policy/policy";
-import { buildCost, fitsAsTree } from "../collection/build";
+import { buildCost, fitsAsTree, isSequential } from "../collection/build";
 import {
   addRoots, appendToTree, buildSameHead, cursorOfHead, discardHead, openTree, setBaseVersion,
   swapHead, treeCount, treeNodeBytes,
@@ -96,7 +95,7 @@ function needsSteps(): bool {
 }
 
 function passCount(): u32 {
-  if (itemKind(current) == TYPE_LIST) return 1;
+  if (isSequential(itemKind(current))) return 1;
   return min<u32>(statedCount(current) / shortBuildMax() + 1, PASSES_MAX);
 }
 

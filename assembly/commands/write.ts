@@ -4,7 +4,7 @@
  */
 import { databaseOf } from "../base/database";
 import { itemsMax, valueBytesMax } from "../base/layout";
-import { STATUS_NO_SPACE, STATUS_OK, STATUS_TOO_LARGE } from "../base/wire";
+import { STATUS_NO_SPACE, STATUS_OK, STATUS_TOO_LARGE, TYPE_STREAM } from "../base/wire";
 import { chargeCursor, survivorReserve } from "../memory/allocator";
 import {
   ITEM_MERGED, ITEM_TOMBSTONE, itemExpiryMs, itemFlags, itemKeyAt, itemKeyLength, itemKind,
@@ -30,7 +30,7 @@ import { dropRecord, fitsFeed, prepareEdit, prepareItem, publishRecord } from ".
 import {
   entryItem, findAtHint, findForWrite, foundAt, foundEntry, wasAbsent,
 } from "../table/table";
-import { signalWaiters } from "../table/waiters";
+import { signalStreamWaiters, signalWaiters } from "../table/waiters";
 import {
   initialPolicyState, onAdded, onWritten, policyStateAfter, poolAfter, poolAfterEdit, poolForNew,
 } from "../policy/policy";
@@ -64,6 +64,7 @@ export let written: u32 = 0;
 let chosenPool: i32 = -1;
 export let isQuotaChecked: bool = false;
 let isTouching: bool = false;
+let isSlackGranted: bool = false;
 
 @inline
 export function beginWrite(): void {
@@ -147,6 +148,12 @@ export function setQuotaChecked(isChecked: bool): void {
   isQuotaChecked = isChecked;
 }
 
+/** Gives the following writes the slack of their quota. */
+@inline
+export function grantSlack(isGranted: bool): void {
+  isSlackGranted = isGranted;
+}
+
 /** `checkQuota` for replacing `present`. A merge has slack: replicas are not equally full. */
 function checkWrite(keyAt: u32, keyLength: u32, charge: i64, expiryMs: u64, isMerge: bool): u32 {
   if (isQuotaChecked || isApplyingBatch) return WRITTEN;
@@ -157,7 +164,7 @@ function checkWrite(keyAt: u32, keyLength: u32, charge: i64, expiryMs: u64, isMe
   if (current == 0) removed = min<i64>(removed, added - 1);
   const persistent = (expiryMs == 0 ? added : 0) - (removed && isPersistent(present) ? removed : 0);
   const database = databaseOf(keyAt, keyLength);
-  return checkQuota(database, added - removed, persistent, isMerge);
+  return checkQuota(database, added - removed, persistent, isMerge || isSlackGranted);
 }
 
 /** Publishes a value for the key passed to `lookUp`. A `rank` (`usage.ts`) of -1 is none. */
@@ -194,9 +201,15 @@ export function finishWrite(hash: u64, item: u32, kind: u32): void {
   written = item;
   indexExpiry(hash, item);
   onWritten(hash, current == 0);
-  if (!isCollection(kind)) return;
+  if (kind == TYPE_STREAM || wasStream()) signalStreamWaiters(hash);
+  if (kind == TYPE_STREAM || !isCollection(kind)) return;
   indexDeadline(hash, item);
   if (!hadType(kind)) signalWaiters(hash, kind);
+}
+
+@inline
+export function wasStream(): bool {
+  return current != 0 && itemKind(current) == TYPE_STREAM;
 }
 
 /** Whether all threads have found the key with this type. Their clocks may differ on an expiry. */
@@ -328,5 +341,6 @@ function publishHead(hash: u64, head: u32, operationsAt: u32, operationBytes: u3
   indexExpiry(hash, head);
   indexDeadline(hash, head);
   onWritten(hash, false);
+  if (wasStream()) signalStreamWaiters(hash);
   return WRITTEN;
 }

@@ -4,6 +4,7 @@
  *   value     number of strings u32 | elements
  *   string    length, an unsigned LEB128 varint | bytes
  *   element   hash: two strings, the member (a field) and its value
+ *             stream: the same, in the order of the members (`collection/streamLayout.ts`)
  *             list, set: one string
  *             sorted set: one string of a score f64 and a member, in that order of sorting
  *             expiring hash: a sorted set's string, with the deadline as its score, and the value
@@ -18,7 +19,7 @@ import { commonPrefix } from "../base/bytes";
 import { packedBytesMax } from "../base/layout";
 import { sipHash13 } from "../base/siphash";
 import {
-  ENCODING_PART, TYPE_EXPIRING_HASH, TYPE_HASH, TYPE_LIST, TYPE_MASK, TYPE_SORTED_SET,
+  ENCODING_PART, TYPE_EXPIRING_HASH, TYPE_HASH, TYPE_LIST, TYPE_MASK, TYPE_SORTED_SET, TYPE_STREAM,
 } from "../base/wire";
 import { chargeBudget } from "../base/workBudget";
 
@@ -39,12 +40,18 @@ export let memberLength: u32 = 0;
 @inline
 export function isCollection(kind: u32): bool {
   return ((kind & ~TYPE_MASK) == 0 && kind - TYPE_HASH <= TYPE_SORTED_SET - TYPE_HASH)
-    || kind == TYPE_EXPIRING_HASH;
+    || kind == TYPE_STREAM || kind == TYPE_EXPIRING_HASH;
 }
 
 @inline
 export function isHash(type: u32): bool {
   return type == TYPE_HASH || type == TYPE_EXPIRING_HASH;
+}
+
+/** Whether a value follows each member. */
+@inline
+export function hasValues(type: u32): bool {
+  return isHash(type) || type == TYPE_STREAM;
 }
 
 /** Whether the elements are ordered by a score, and a tree has a second root for that order. */
@@ -67,13 +74,13 @@ export function isLargeCollection(kind: u32, length: u32): bool {
 /** The number in the header of a value of `count` elements. */
 @inline
 export function stringsOf(type: u32, count: u32): u32 {
-  return count << u32(isHash(type));
+  return count << u32(hasValues(type));
 }
 
 /** The number of elements that the header of the value at `at` states. */
 @inline
 export function statedCountAt(type: u32, at: u32): u32 {
-  return load<u32>(at) >> u32(isHash(type));
+  return load<u32>(at) >> u32(hasValues(type));
 }
 
 /** Returns the end of the string at `at`, or 0 unless all of it lies before `end`. */
@@ -112,7 +119,7 @@ export function parseElement(type: u32, at: u32, end: u32): u32 {
   }
   memberAt = first;
   memberLength = next - first;
-  return type == TYPE_HASH ? parseString(next, end) : next;
+  return hasValues(type) ? parseString(next, end) : next;
 }
 
 /** Parses an element that is known to be valid, and returns its size. */

@@ -50,7 +50,7 @@ export function takeStep(step: u32, flag: bool): u32 {
   if (step == PAUSE) return pause();
   if (step == SEAL) return seal();
   if (step == VALIDATE) return entries == 0 ? OUTCOME_DONE : validate();
-  if (step == COMMIT_ONE) return commitOne();
+  if (step == COMMIT_ONE) return commitOne(flag);
   if (step == PREPARE) return prepareCommit(flag);
   if (step == COMMIT) return commit(flag);
   if (step == ENTER_SECTION) return enterSection();
@@ -129,7 +129,7 @@ export function finishAll(hasSlack: bool, locksAll: bool): u32 {
   if (!locksAll && (bits & HAS_WRITES) == 0) {
     return bits & HAS_SEVERAL_KEYS ? tryInEach(VALIDATE, false) : OUTCOME_DONE;
   }
-  if (!locksAll && (bits & HAS_SEVERAL_KEYS) == 0) return tryInEach(COMMIT_ONE, false);
+  if (!locksAll && (bits & HAS_SEVERAL_KEYS) == 0) return tryInEach(COMMIT_ONE, hasSlack);
   let outcome = tryInEach(PREPARE, hasSlack);
   const isExclusive = outcome == NEEDS_SECTION || hasMode(MODE_EXCLUSIVE);
   if (outcome == NEEDS_SECTION) {

@@ -22,7 +22,7 @@ export function checkTimeout(n: u32): void {
 }
 
 @inline
-function mayBlock(): bool {
+export function mayBlock(): bool {
   return (rowFlags & BLOCKS) != 0 && hasMode(MODE_BLOCKS);
 }
 

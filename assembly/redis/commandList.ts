@@ -22,6 +22,10 @@ import { addSetCommands } from "./commands/sets";
 import { addSortCommands } from "./commands/sort";
 import { addSortedSetRangeCommands } from "./commands/sortedSetRanges";
 import { addSortedSetCommands } from "./commands/sortedSets";
+import { addStreamConsumerCommands } from "./commands/streamConsumers";
+import { addStreamInfoCommands } from "./commands/streamInfo";
+import { addStreamReadCommands } from "./commands/streamReads";
+import { addStreamCommands } from "./commands/streams";
 import { addStringCommands } from "./commands/strings";
 
 function ping(): void {
@@ -55,6 +59,10 @@ export function attachWorkspace(): u32 {
   addSortedSetRangeCommands();
   addAlgebraCommands();
   addSortCommands();
+  addStreamCommands();
+  addStreamReadCommands();
+  addStreamConsumerCommands();
+  addStreamInfoCommands();
   addInternalCommands();
   beginGroup("scripting");
   addScript("eval", WRITES, "Runs a Lua script atomically.");

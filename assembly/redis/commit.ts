@@ -16,7 +16,7 @@ import {
   segmentShift, tierMinBytes,
 } from "../base/layout";
 import { readOnlyStatus } from "../base/readOnly";
-import { PART_HEADER_BYTES, STATUS_NO_SPACE, STATUS_OK } from "../base/wire";
+import { PART_HEADER_BYTES, STATUS_NO_SPACE, STATUS_OK, TYPE_STREAM } from "../base/wire";
 import { survivorReserve } from "../memory/allocator";
 import { pin, safeEpoch } from "../memory/epoch";
 import { closeGate, haveLanesLeft, openGate } from "../memory/exclusiveSection";
@@ -51,8 +51,8 @@ import { removalVersion, removeKey } from "../commands/delete";
 import { draft } from "../commands/draft";
 import { abortInserts } from "../commands/insert";
 import {
-  CONFLICT, NO_MEMORY, WRITTEN, beginWrite, checkFits, checkQuota, current, nextVersion, present,
-  rewrite, setQuotaChecked, setTouching, write, written,
+  CONFLICT, NO_MEMORY, WRITTEN, beginWrite, checkFits, checkQuota, current, grantSlack, nextVersion,
+  present, rewrite, setQuotaChecked, setTouching, write, written,
 } from "../commands/write";
 import { database, hasMode, liftBudget, setWord } from "./context";
 import { sizeOf } from "./dictionary";
@@ -418,8 +418,8 @@ function outcomeOfResult(result: u32): u32 {
   return endWith(statusOfResult(result));
 }
 
-/** Commits the only key of a transaction. */
-export function commitOne(): u32 {
+/** Commits the only key of a transaction. Only the consumers of a stream need `hasSlack` here. */
+export function commitOne(hasSlack: bool): u32 {
   if (!ASC_NO_ASSERT) assert(sizeOf(entries) == 1);
   const entry = firstEntry();
   if (!tryResume() || !awaitUnlocked(lockOf(entry.hash))) return OUTCOME_WAIT;
@@ -427,7 +427,10 @@ export function commitOne(): u32 {
   let result = CONFLICT;
   while (result == CONFLICT) {
     if (!canWrite(entry)) return OUTCOME_CONFLICT;
+    const hasElements = (entry.state & IS_WHOLE) != 0 ? entry.item != 0 : isEdit(entry);
+    grantSlack(hasSlack && hasElements && itemKind(entry.item) == TYPE_STREAM);
     result = storeEntry(entry);
+    grantSlack(false);
   }
   return result == WRITTEN ? OUTCOME_DONE : outcomeOfResult(result);
 }

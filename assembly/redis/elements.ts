@@ -14,7 +14,9 @@ import {
 import { temporaryAt } from "../memory/stagingArea";
 import { leafElement, leafKey, nodeEntries } from "../memory/treeNode";
 import { nowMs } from "../memory/version";
-import { elementCount, findMember, isTreeOpen, rankOfScore } from "../collection/collection";
+import {
+  elementCount, findMember, isTreeOpen, rankOfMember, rankOfScore,
+} from "../collection/collection";
 import { packedAt, packedElement, passCost, skipElements } from "../collection/packedCollection";
 import { pathIndex, pathNode, seekRank } from "../collection/path";
 import { rankRoot } from "../collection/tree";
@@ -33,6 +35,7 @@ import { fail, replyBulk, replyInteger, replyStrings } from "./reply";
 const READ_RANK: u32 = 0;
 const FIND_MEMBER: u32 = 1;
 const COUNT_BELOW_SCORE: u32 = 2;
+const COUNT_BELOW_MEMBER: u32 = 3;
 
 let type: u32 = 0;
 /** The reference to the element that was read last, if its field's value has yet to be copied. */
@@ -176,6 +179,7 @@ function askTree(request: u32, operand: u64): u64 {
  */
 export function serveForeignTree(request: u32, operand: u64): u64 {
   if (request == COUNT_BELOW_SCORE) return rankOfScore(operand, 0, 0);
+  if (request == COUNT_BELOW_MEMBER) return rankOfMember(scratchAt(), u32(operand));
   beginReading(kind);
   const element = request == READ_RANK ? readRank(u32(operand)) : find(scratchAt(), u32(operand));
   finishReading();
@@ -199,6 +203,14 @@ function readForeign(response: u64): u32 {
 export function countBelowScore(key: u64): u32 {
   const isForeign = isTreeOpen && foreignArena >= 0;
   return isForeign ? u32(askTree(COUNT_BELOW_SCORE, key)) : rankOfScore(key, 0, 0);
+}
+
+/** The number of elements of the open stream that are before a member. */
+export function countBelowMember(at: u32, length: u32): u32 {
+  charge(isTreeOpen ? 2 : 1 + 4 * passCost());
+  if (!isTreeOpen || foreignArena < 0) return rankOfMember(at, length);
+  send(foreignArena, scratchAt(), at, length);
+  return u32(askTree(COUNT_BELOW_MEMBER, length));
 }
 
 function findLeaf(rank: u32): void {
@@ -321,13 +333,25 @@ export function addNumber(n: u32): void {
 }
 
 /** Appends a string of the packed form except for its bytes, and returns their offset. */
-function addLength(length: u32): u32 {
+export function addLength(length: u32): u32 {
   let at = reserve(VARINT_BYTES_MAX + length);
   let rest = length;
   for (; rest >= 0x80; rest >>= 7) store<u8>(at++, u8(rest | 0x80));
   store<u8>(at++, u8(rest));
   bufferLength = at + length - bufferAt;
   return at;
+}
+
+/** Like `addLength`, if the bytes are to be appended piece by piece. */
+export function beginString(length: u32): void {
+  addLength(length);
+  bufferLength -= length;
+}
+
+/** The size of a string of the packed form. */
+@inline
+export function stringBytes(length: u32): u32 {
+  return length + (38 - clz(length | 1)) / 7;
 }
 
 export function addString(at: u32, length: u32): void {

@@ -15,7 +15,7 @@ import {
   FEED_LOG, FEED_PEERS, H_FEED_CONSUMERS, packedBytesMax, pageBytes, pageShift, valueBytesMax,
 } from "../base/layout";
 import { readOnlyStatus } from "../base/readOnly";
-import { STATUS_OK, TYPE_EXPIRING_HASH, TYPE_SIBLINGS } from "../base/wire";
+import { STATUS_OK, TYPE_EXPIRING_HASH, TYPE_SIBLINGS, TYPE_STREAM } from "../base/wire";
 import { spent } from "../base/workBudget";
 import { firstDeadline, hasOnlyExpiredFields } from "../memory/deadlines";
 import { hashKey } from "../memory/hash";
@@ -48,7 +48,7 @@ import { passCost } from "../collection/packedCollection";
 import { scratchEnd } from "../commands/collectionAccess";
 import { TTL_MS_MAX } from "../commands/request";
 import { scratchAt } from "../commands/response";
-import { CONFLICT, beginWrite, current, lookUp, present } from "../commands/write";
+import { CONFLICT, beginWrite, current, grantSlack, lookUp, present } from "../commands/write";
 import { SERVE_FOREIGN_KEY, arenaOfName, linked, send, takeFrom } from "./arenas";
 import { isWorthEditing, storeEdit, storeExpiry, storeRemoval, storeValue } from "./commit";
 import {
@@ -59,7 +59,7 @@ import {
 import { addPart, buildPart, openDraft } from "./drafts";
 import { waitIfLocked } from "./editLocks";
 import { notify, notifyChange, raisesEvents, resetEventName } from "./events";
-import { collectionBytesLimit, isInScope, valueBytesLimit } from "./limits";
+import { collectionBytesLimit, editBytesLimit, isInScope, valueBytesLimit } from "./limits";
 import {
   OUTCOME_BUILDING, OUTCOME_CONFLICT, OUTCOME_ON_DISK, OUTCOME_REFUSED, REFUSAL_KEY,
 } from "./outcome";
@@ -68,7 +68,7 @@ import {
 } from "./parser";
 import { addToReadSet, closeReadSet, hasRoomInReadSet } from "./readSet";
 import { fail, failWithNumber, replyBulk, reserveBulk } from "./reply";
-import { IS_INTERNAL, LOOKS_UP, OPENS_ONCE, WRITES, firstKey, rowFlags } from "./table";
+import { GROWS, IS_INTERNAL, LOOKS_UP, OPENS_ONCE, WRITES, firstKey, rowFlags } from "./table";
 import {
   CORRUPT, Entry, IS_REVEALED, IS_TOUCH, IS_WHOLE, IS_WRITTEN, PACKED_OPERATIONS_MAX, PASSES_MAX,
   USES_SLACK, adoptCurrent, checkDraftUnused, checkResult, countPasses, currentWitness, editEntry,
@@ -645,8 +645,11 @@ function editValue(type: u32, at: u32, bytes: u32): void {
   } else {
     charge(isTreeOpen ? operationCount : operationCount * passCost() + (packedLength() >> 9));
     if (operationCount > PACKED_OPERATIONS_MAX) requireBudget(editCost(type, bytes));
-    limitLength(collectionBytesLimit());
-    checkResult(storeEdit(hash, keyAt, keyLength, type, expiryMs));
+    limitLength(editBytesLimit(type));
+    grantSlack(type == TYPE_STREAM && (rowFlags & GROWS) == 0);
+    const result = storeEdit(hash, keyAt, keyLength, type, expiryMs);
+    grantSlack(false);
+    checkResult(result);
   }
   addedCount = added;
   removedCount = removed;

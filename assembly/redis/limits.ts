@@ -10,6 +10,7 @@
  */
 import { sameBytes } from "../base/bytes";
 import { valueBytesMax } from "../base/layout";
+import { TYPE_STREAM } from "../base/wire";
 import { database, hasMode, word, workspace } from "./context";
 import { REFUSAL_CATEGORY, REFUSAL_DENIED_COMMAND, REFUSAL_KEY, REFUSAL_KEY_SIZE } from "./outcome";
 import { argumentAt, argumentLength } from "./parser";
@@ -32,6 +33,11 @@ export function valueBytesLimit(): u32 {
 @inline
 export function collectionBytesLimit(): u32 {
   return hasMode(MODE_LIMITS) ? word(VALUE_BYTES) : u32.MAX_VALUE;
+}
+
+/** The limit for an edit. A stream that XADD has filled needs room for its pending entries. */
+export function editBytesLimit(type: u32): u32 {
+  return u32(min<u64>(u64(collectionBytesLimit()) << u64(type == TYPE_STREAM), u32.MAX_VALUE));
 }
 
 @inline

@@ -6,7 +6,7 @@
  *   keys  first u8 | last i8, from the end if negative | step u8 | position of `numkeys` u8
  */
 import { parseNumber, parsed } from "../base/decimal";
-import { wordIndex } from "./arguments";
+import { isWord, wordIndex } from "./arguments";
 import { noteCommandEnd, setWord, word, workspace } from "./context";
 import { argumentAt, argumentCount, argumentLength, storedCount } from "./parser";
 import { appendText, beginError, throwError } from "./reply";
@@ -57,6 +57,8 @@ export const TIMEOUT_AND_COUNTED_KEYS: u32 = SCRIPT_KEYS;
 export const DESTINATION_AND_COUNTED_KEYS: u32 = 0x02010001;
 /** The first argument, and the one after the option STORE of SORT. */
 export const KEY_AND_STORE: u32 = 0xfe010101;
+/** The first half of the arguments after the word STREAMS. */
+export const KEYS_AFTER_STREAMS: u32 = 0x7f010000;
 
 const NAME_BYTES: u32 = 24;
 export const ROW_FLAGS: u32 = 24;
@@ -211,6 +213,7 @@ function loadRow(at: u32): bool {
   keysTo = min<u32>(last < 0 ? argumentCount + last : last, storedCount - 1);
   keyStep = (keys >> 16) & 0xff;
   if (keys == KEY_AND_STORE) findStoreKey();
+  else if (keys == KEYS_AFTER_STREAMS) findStreamKeys();
   else if (keys >> 24) findCountedKeys(keys >> 24);
   else if (storedCount == argumentCount) selectedCount = argumentCount;
   return true;
@@ -235,6 +238,18 @@ function findCountedKeys(countAt: u32): void {
   keysFrom = countAt + 1;
   keysTo = isValid ? min<u32>(last, storedCount - 1) : 0;
   if (firstKey == 0 && isValid) firstKey = keysFrom;
+}
+
+/** Skips the options of XREAD and XREADGROUP, whose operands may be any words. */
+function findStreamKeys(): void {
+  let n: u32 = 1;
+  while (n < storedCount && !isWord(n, "STREAMS")) {
+    n += isWord(n, "GROUP") ? 3 : isWord(n, "NOACK") ? 1 : 2;
+  }
+  const isValid = n + 1 < storedCount && ((argumentCount - n) & 1) != 0;
+  keysFrom = n + 1;
+  keysTo = isValid ? min<u32>(n + ((argumentCount - n) >> 1), storedCount - 1) : 0;
+  if (isValid) firstKey = keysFrom;
 }
 
 /** The key after argument `n`, or 0. It leaves out those that are not in the parser's table. */

@@ -58,7 +58,7 @@ import {
 import {
   findOrAdd, firstRecord, newDictionary, nextRecord, recordHash, recordKeyAt, recordKeyLength,
 } from "./dictionary";
-import { collectionBytesLimit, valueBytesLimit } from "./limits";
+import { editBytesLimit, valueBytesLimit } from "./limits";
 import {
   OUTCOME_BUILDING, OUTCOME_CLEANED, OUTCOME_CONFLICT, OUTCOME_STAGING_FULL, OUTCOME_WAIT,
 } from "./outcome";
@@ -465,7 +465,7 @@ export function editEntry(entry: Entry, type: u32): void {
   const spentBefore = spent;
   applyStaged(type, operationCount > PACKED_OPERATIONS_MAX);
   if (!isChanged) return;
-  if (packedLength() > max<u32>(collectionBytesLimit(), lengthBefore)) failTooLarge();
+  if (packedLength() > max<u32>(editBytesLimit(type), lengthBefore)) failTooLarge();
   const isEdit = wasTree && isTreeOpen && elementCount() != 0 && (entry.state & IS_WHOLE) == 0;
   // Only an edit record or a draft can describe a longer value.
   if (packedLength() > valueBytesMax) {

@@ -29,7 +29,8 @@ export const EVENTS_HASH: u32 = 16;
 export const EVENTS_SORTED_SET: u32 = 32;
 export const EVENTS_EXPIRED: u32 = 64;
 const EVENTS_EVICTED: u32 = 128;
-export const EVENTS_ALL: u32 = 255;
+export const EVENTS_STREAM: u32 = 256;
+export const EVENTS_ALL: u32 = 511;
 export const EVENTS_OF_WRITES: u32 = EVENTS_ALL & ~(EVENTS_EXPIRED | EVENTS_EVICTED);
 
 /** A u64 each, in front of the workspaces. */

@@ -9,13 +9,17 @@
  *           WAITERS_KEY the host's key | ENTRIES the slots, with linear probing
  *   slot    0 hash u64, 0 = free | 8 lowest ticket u64 | 16 number of waiters u32 | 20 type u32
  *
+ * Every write of a stream signals its slot in all lanes, whose hosts then check their waiters
+ * (`exec/streamWaiters.ts`). The consumers of a group have a further slot, which gives them their
+ * order. Its key ends with the group, and its type has the stream's key length in the high bits.
+ *
  * A writer stores a key and then reads the tables; a lane changes its table and then reads the key.
  * All four accesses are sequentially consistent, so at least one of them starts the turn.
  */
 import {
   H_WAITER_TICKET, H_WAITING_LANES, H_WORKSPACES_AT, WAITERS_BYTES, WORKSPACE_BYTES, lane,
 } from "../base/layout";
-import { TYPE_LIST, TYPE_SORTED_SET } from "../base/wire";
+import { TYPE_LIST, TYPE_SORTED_SET, TYPE_STREAM } from "../base/wire";
 import { pin, unpin } from "../memory/epoch";
 import { isGateClosed } from "../memory/exclusiveSection";
 import { hashKey } from "../memory/hash";
@@ -63,7 +67,7 @@ function findSlot(table: u32, hash: u64, type: u32): i32 {
 
 /** The number of waiters of all lanes for a key to have this type. */
 export function countWaiters(hash: u64, type: u32): u32 {
-  if (type != TYPE_LIST && type != TYPE_SORTED_SET) return 0;
+  if (type != TYPE_LIST && type != TYPE_SORTED_SET && (type & 0xff) != TYPE_STREAM) return 0;
   let total: u32 = 0;
   let lowest = u64.MAX_VALUE;
   for (let bits = atomic.load<u64>(H_WAITING_LANES); bits != 0; bits &= bits - 1) {
@@ -93,6 +97,14 @@ function signal(n: u32, slot: u32): void {
 @inline
 export function signalWaiters(hash: u64, type: u32): void {
   if (countWaiters(hash, type) != 0) signal(firstLane, firstSlot);
+}
+
+/** Follows any write of a key that is or was a stream. */
+export function signalStreamWaiters(hash: u64): void {
+  for (let bits = atomic.load<u64>(H_WAITING_LANES); bits != 0; bits &= bits - 1) {
+    const slot = findSlot(waitersAt(u32(ctz(bits))), hash, TYPE_STREAM);
+    if (slot >= 0) signal(u32(ctz(bits)), slot);
+  }
 }
 
 /** Clears and returns the first signal from `slot` on, or -1. */
@@ -139,7 +151,16 @@ export function openWaiters(keyLength: u32, type: u32): u32 {
  */
 export function updateWaiters(slot: u32, keyLength: u32, count: u32, ticket: f64, now: f64): bool {
   const table = waitersAt(lane);
-  const at = entryAt(table, slot);
+  const hash = load<u64>(entryAt(table, slot));
+  const type = load<u32>(entryAt(table, slot), TYPE);
+  if (!publishWaiters(slot, count, ticket)) return false;
+  setClock(u64(now));
+  return mayHaveType(hash, table + WAITERS_KEY, keyLength, type) && startTurn();
+}
+
+/** The first step of `updateWaiters`. Returns whether any lane has waiters in that queue. */
+export function publishWaiters(slot: u32, count: u32, ticket: f64): bool {
+  const at = entryAt(waitersAt(lane), slot);
   const hash = load<u64>(at);
   const type = load<u32>(at, TYPE);
   if (count == 0) {
@@ -149,9 +170,11 @@ export function updateWaiters(slot: u32, keyLength: u32, count: u32, ticket: f64
     atomic.store<u64>(at, u64(ticket), TICKET);
     atomic.store<u32>(at, count, COUNT);
   }
-  if (countWaiters(hash, type) == 0) return false;
-  setClock(u64(now));
-  if (!mayHaveType(hash, table + WAITERS_KEY, keyLength, type)) return false;
+  return countWaiters(hash, type) != 0;
+}
+
+/** The last step of `updateWaiters`. */
+export function startTurn(): bool {
   if (firstLane != lane) signal(firstLane, firstSlot);
   return firstLane == lane;
 }

@@ -36,6 +36,7 @@ const FIXTURES = new Map<string, Words | undefined>([
   ['names', ['ZADD', ...range(0, 10, (n) => ['0', `m${n}`])]],
   ['visitors', ['PFADD', ...range(0, 10, member)]],
   ['visitors2', ['PFADD', ...range(5, 10, member)]],
+  ['stream', undefined],
   ['other', undefined],
   ['json', ['SET', JSON.stringify({ id: 7, name: 'Ada', roles: ['read', 'write'], visits: 0 })]],
   ...HUNDRED_STRINGS.map((name): [string, Words] => [name, ['SET', VALUE]]),
@@ -44,6 +45,15 @@ const FIXTURES = new Map<string, Words | undefined>([
   ['largeZset', ['ZADD', ...range(0, LARGE_ELEMENTS, scoredMember)]],
   ['largeVisitors', ['PFADD', ...range(0, LARGE_ELEMENTS, member)]],
 ]);
+
+/** Ten entries, of which the consumer `c` of the group `g` has read five. */
+function createStream(key: string): Words[] {
+  return [
+    ...Array.from({ length: 10 }, (_, n) => ['XADD', key, `${n + 1}-0`, 'f', VALUE]),
+    ['XGROUP', 'CREATE', key, 'g', '0'],
+    ['XREADGROUP', 'GROUP', 'g', 'c', 'COUNT', '5', 'STREAMS', key, '>'],
+  ];
+}
 
 export function parseExample(example: string): Cycle {
   return example.split('; ').map((command) => command.split(' '));
@@ -59,6 +69,7 @@ export function fixturesOf(cycle: Cycle): string[] {
 /** The commands that create the keys `NAME:id` of these fixtures. */
 export function createFixtures(names: readonly string[], id: string, value = VALUE): Words[] {
   return names.flatMap((name) => {
+    if (name === 'stream') return createStream(`${name}:${id}`);
     const [command, ...args] = FIXTURES.get(name) ?? [];
     if (command === undefined) return [];
     return [[command, `${name}:${id}`, ...args.map((word) => (word === VALUE ? value : word))]];

@@ -77,7 +77,7 @@ export class ItemReader extends RawClient {
 
   async #getInPages(key: Uint8Array, tooLarge: Error): Promise<Item> {
     const readPage = (start: number, limit: number) =>
-      this.send(elementsRequest(key, 0, [start, limit]), (response) =>
+      this.send(elementsRequest(key, 0, [start, limit, 'all']), (response) =>
         readElements(response.copy()),
       );
     const first = await readPage(0, 0);

@@ -37,16 +37,28 @@ export interface CommandOptions extends Omit<CallOptions, 'retryWrites' | 'nearC
 
 const OPTIONS = optionNames<CommandOptions>({ timeoutMs: true, level: true, bytes: true });
 /** The commands that have `numkeys` or a subcommand before their first key. */
-const KEY_AT_2 = /^([sz]intercard|z(union|inter|diff)|[lz]mpop|object|memory|bitop|msetex)$/i;
+const KEY_AT_2 =
+  /^([sz]intercard|z(union|inter|diff)|[lz]mpop|object|memory|bitop|msetex|xgroup|xinfo)$/i;
 /** These have a timeout before `numkeys`. */
 const KEY_AT_3 = /^b[lz]mpop$/i;
 const SCRIPT = /^eval(sha)?(_ro)?$/i;
+const STREAM_READ = /^xread(group)?$/i;
 const CARRIAGE_RETURN = 13;
 /** The length of `txt:` in front of a verbatim string. */
 const FORMAT_BYTES = 4;
 
+const isWord = (bytes: Uint8Array | undefined, word: string): boolean =>
+  bytes?.length === word.length && readText(bytes).toUpperCase() === word;
+
 /** The position of a command's first key, counting its name. */
-export function firstKeyAt(name: string): number {
+export function firstKeyAt(name: string, args: readonly Uint8Array[] = []): number {
+  if (STREAM_READ.test(name)) {
+    let at = 1;
+    // A group or a consumer may have the name of an option.
+    while (at < args.length && !isWord(args[at], 'STREAMS'))
+      at += isWord(args[at], 'GROUP') ? 3 : 1;
+    return at + 1;
+  }
   if (SCRIPT.test(name) || KEY_AT_3.test(name)) return 3;
   return KEY_AT_2.test(name) ? 2 : 1;
 }
@@ -66,7 +78,7 @@ export function parseCall(
   const options = hasOptions ? (rest.at(-1) as CommandOptions) : undefined;
   checkOptions(options, OPTIONS);
   const args = [name, ...(hasOptions ? rest.slice(0, -1) : rest)].map(bytesOf);
-  const at = firstKeyAt(name);
+  const at = firstKeyAt(name, args);
   const count = args[2] ?? new Uint8Array(0);
   // A script may declare empty keys that it does not use.
   const first = SCRIPT.test(name)

@@ -1,8 +1,8 @@
 /** The letters of `notify-keyspace-events`, which are those of Redis. */
 
 /**
- * The first eight are in the order of the core's bits. The others stand for streams, modules and
- * arrays: Orlop has none of those, so they never have an event.
+ * The first nine are in the order of the core's bits. The others stand for modules and arrays:
+ * Orlop has none of those, so they never have an event.
  */
 const CLASSES = [...'g$lshzxetda'];
 

@@ -1,11 +1,18 @@
 /** The types of collections, under the names that Redis' TYPE gives them. */
-import { TYPE_EXPIRING_HASH, TYPE_HASH, TYPE_LIST, TYPE_SET, TYPE_SORTED_SET } from './wire.js';
+import {
+  TYPE_EXPIRING_HASH,
+  TYPE_HASH,
+  TYPE_LIST,
+  TYPE_SET,
+  TYPE_SORTED_SET,
+  TYPE_STREAM,
+} from './wire.js';
 
-export const COLLECTION_TYPES = ['hash', 'list', 'set', 'zset'] as const;
+export const COLLECTION_TYPES = ['hash', 'list', 'set', 'zset', 'stream'] as const;
 export type CollectionType = (typeof COLLECTION_TYPES)[number];
 
 /** The `TYPE_…` value of each of `COLLECTION_TYPES`. */
-export const COLLECTION_KINDS = [TYPE_HASH, TYPE_LIST, TYPE_SET, TYPE_SORTED_SET];
+export const COLLECTION_KINDS = [TYPE_HASH, TYPE_LIST, TYPE_SET, TYPE_SORTED_SET, TYPE_STREAM];
 
 /** Undefined if the encoding byte is not that of a collection. */
 export function collectionTypeOf(kind: number): CollectionType | undefined {
@@ -19,6 +26,10 @@ export type PackedForm = CollectionType | 'expiring hash';
 export function packedFormOf(kind: number): PackedForm | undefined {
   return kind === TYPE_EXPIRING_HASH ? 'expiring hash' : collectionTypeOf(kind);
 }
+
+/** Whether a value follows each member of its packed form. */
+export const hasValues = (type: PackedForm | undefined): boolean =>
+  type === 'hash' || type === 'expiring hash' || type === 'stream';
 
 /** Text, or `base64` if the bytes are not UTF-8. */
 export type JsonBytes = string | { readonly base64: string };
@@ -35,7 +46,7 @@ export interface CollectionEdit {
         readonly index?: number | 'head' | 'tail' | undefined;
       }
     | undefined;
-  /** A field, a member, or an index of a list. */
+  /** A field, a member, an index of a list, or the id of a stream's entry. */
   readonly remove?: JsonBytes | number | undefined;
   readonly ttl_ms?: number | undefined;
 }

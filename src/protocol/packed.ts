@@ -4,26 +4,28 @@
  * hash has two elements for each field. An element of a sorted set is a score, as a little-endian
  * float64, followed by the member; they are ordered by score, and then by member. An expiring hash
  * has its fields in that form and order, with the deadline in Unix ms, or infinity, as the score.
+ * A stream is like a hash that is ordered by field (`streams.ts`).
  */
 import { isUtf8 } from 'node:buffer';
 import { asBuffer } from '../base/asBuffer.js';
 import type { Random } from '../base/random.js';
 import { sumOf } from '../base/sum.js';
+import { chargeObjects } from '../base/workBudget.js';
 import { u32At } from './bytes.js';
-import { type PackedForm, packedFormOf } from './collections.js';
+import { hasValues, type PackedForm, packedFormOf } from './collections.js';
 import { errorOfStatus } from './errors.js';
 import { FrameWriter } from './frameWriter.js';
 import type { JsonElement } from './http/diagnostics.js';
 import { MAX_PART_ELEMENTS } from './parts.js';
 import { formatDouble } from './resp/replyWriter.js';
 import { STATUS } from './status.js';
+import { entryIdOf, SECTION } from './streams.js';
 import { PART_HEADER_BYTES } from './wire.js';
 
 const HEADER_BYTES = 4;
 const SCORE_BYTES = 8;
 const MAX_LENGTH_BYTES = 5;
 
-const isHash = (type: PackedForm): boolean => type === 'hash' || type === 'expiring hash';
 const hasScores = (type: PackedForm): boolean => type === 'zset' || type === 'expiring hash';
 
 /** Appends an element of the packed form. */
@@ -69,7 +71,7 @@ class Cursor {
     if (!this.#readBytes()) return false;
     this.start = this.valueStart + (hasScores(this.#type) ? SCORE_BYTES : 0);
     this.end = this.next;
-    return this.start <= this.end && (!isHash(this.#type) || this.#readBytes());
+    return this.start <= this.end && (!hasValues(this.#type) || this.#readBytes());
   }
 
   #readBytes(): boolean {
@@ -93,7 +95,28 @@ function countOf(type: PackedForm, packed: Buffer): number | undefined {
   for (const cursor = new Cursor(type, packed); cursor.next < packed.length; count++) {
     if (!cursor.read()) return undefined;
   }
-  return packed.readUInt32LE(0) === (isHash(type) ? 2 * count : count) ? count : undefined;
+  return packed.readUInt32LE(0) === (hasValues(type) ? 2 * count : count) ? count : undefined;
+}
+
+const jsonOf = (bytes: Buffer) =>
+  isUtf8(bytes) ? bytes.toString() : { base64: bytes.toString('base64') };
+
+/** Leaves out the header and the groups of a stream. Throws `CorruptError`. */
+function* jsonEntries(packed: Buffer): Generator<JsonElement> {
+  for (const cursor = new Cursor('stream', packed); cursor.read(); ) {
+    const id = entryIdOf(packed.subarray(cursor.start, cursor.end));
+    if (id === undefined) continue;
+    const strings = packed.subarray(cursor.valueStart, cursor.next);
+    const pair = new Cursor('hash', strings);
+    const fields = [];
+    for (let at = 0; at < strings.length; at = pair.next) {
+      if (!pair.read(at)) throw errorOfStatus(STATUS.CORRUPT);
+      chargeObjects(1);
+      const field = jsonOf(strings.subarray(pair.start, pair.end));
+      fields.push({ field, value: jsonOf(strings.subarray(pair.valueStart, pair.next)) });
+    }
+    yield { value: id, fields };
+  }
 }
 
 /** All elements of a packed value, as the HTTP API shows them. Throws `CorruptError`. */
@@ -101,16 +124,14 @@ export function jsonElements(type: PackedForm, value: Uint8Array): JsonElement[]
   const packed = asBuffer(value);
   const length = countOf(type, packed);
   if (length === undefined) throw errorOfStatus(STATUS.CORRUPT);
-  const json = (start: number, end: number) => {
-    const bytes = packed.subarray(start, end);
-    return isUtf8(bytes) ? bytes.toString() : { base64: bytes.toString('base64') };
-  };
+  if (type === 'stream') return [...jsonEntries(packed)];
+  const json = (start: number, end: number) => jsonOf(packed.subarray(start, end));
   const cursor = new Cursor(type, packed);
   return Array.from({ length }, () => {
     cursor.read();
     const name = json(cursor.start, cursor.end);
     const expiry = Number.isFinite(cursor.deadlineMs) && { expiry_ms: cursor.deadlineMs };
-    if (isHash(type))
+    if (hasValues(type))
       return { field: name, value: json(cursor.valueStart, cursor.next), ...expiry };
     return type === 'zset' ? { value: name, score: formatDouble(cursor.score) } : { value: name };
   });
@@ -121,7 +142,7 @@ export function packedElements(type: PackedForm, value: Uint8Array) {
   const packed = asBuffer(value);
   const elements: [member: string, value: string | number, deadlineMs: number][] = [];
   for (const cursor = new Cursor(type, packed); cursor.read(); ) {
-    const text = isHash(type) ? packed.toString('latin1', cursor.valueStart, cursor.next) : '';
+    const text = hasValues(type) ? packed.toString('latin1', cursor.valueStart, cursor.next) : '';
     const member = packed.toString('latin1', cursor.start, cursor.end);
     elements.push([member, type === 'zset' ? cursor.score : text, cursor.deadlineMs]);
   }
@@ -152,7 +173,7 @@ export function* splitIntoParts(
     const part = new FrameWriter();
     part.data(series);
     part.u32(start);
-    if (count > 0) part.u32(isHash(type) ? 2 * count : count);
+    if (count > 0) part.u32(hasValues(type) ? 2 * count : count);
     else if (end !== value.length) throw errorOfStatus(STATUS.CORRUPT);
     part.data(value.subarray(at, end));
     yield part.frame();
@@ -178,6 +199,17 @@ function isSorted(type: PackedForm, packed: Buffer): boolean {
     previous = score;
   }
   return true;
+}
+
+function isSortedWithHeader(packed: Buffer): boolean {
+  let hasHeader = false;
+  let start = 0;
+  let end = 0;
+  for (const cursor = new Cursor('stream', packed); cursor.read(); { start, end } = cursor) {
+    if (packed.compare(packed, start, end, cursor.start, cursor.end) <= 0) return false;
+    hasHeader ||= cursor.end === cursor.start + 1 && packed[cursor.start] === SECTION.header;
+  }
+  return hasHeader;
 }
 
 /** FNV-1a from a random start, as a fraction. Its high bits are the well-mixed ones. */
@@ -214,6 +246,7 @@ export function isDamagedCollection(random: Random, kind: number, value: Uint8Ar
   const packed = asBuffer(value);
   const count = countOf(type, packed);
   if (!count) return true;
+  if (type === 'stream') return !isSortedWithHeader(packed);
   if (type !== 'list' && !hasDistinctNames(type, packed, count, random.below(2 ** 31))) return true;
   return hasScores(type) && !isSorted(type, packed);
 }

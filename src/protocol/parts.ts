@@ -7,7 +7,7 @@
  */
 
 import { u32At } from './bytes.js';
-import { collectionTypeOf } from './collections.js';
+import { collectionTypeOf, hasValues } from './collections.js';
 import { requestFrame } from './request.js';
 import type { ResponseReader } from './responseReader.js';
 import {
@@ -53,8 +53,8 @@ export function isPartRequestValid(opcode: number, flags: number, valueBytes: nu
 /** The start of the part that follows an early one. */
 export function partEnd(encoding: number, part: Uint8Array): number {
   const strings = u32At(part, PART_HEADER_BYTES);
-  const isHash = collectionTypeOf(encoding & TYPE_MASK) === 'hash';
-  return u32At(part, PART_START_AT) + (isHash ? strings >>> 1 : strings);
+  const hasPairs = hasValues(collectionTypeOf(encoding & TYPE_MASK));
+  return u32At(part, PART_START_AT) + (hasPairs ? strings >>> 1 : strings);
 }
 
 /**

@@ -13,8 +13,13 @@ import { FLAG_INSPECT, FLAG_NO_VALUE, OP_CALL, OP_GET, OP_READ_CALL, TYPE_MASK }
 const MAX_TYPED_READS = 8;
 const WRONG_TYPE = '-WRONGTYPE';
 
-/** The element with a member, or up to `limit` elements from the rank `start` on. */
-export type Query = readonly [member: string] | readonly [start: number, limit: number];
+/**
+ * The element with a member, or up to `limit` elements from the rank `start` on.
+ * Of a stream these are its entries, and with `all` also its header and its groups.
+ */
+export type Query =
+  | readonly [member: string]
+  | readonly [start: number, limit: number, all?: 'all'];
 
 export interface ElementsResult {
   readonly type: CollectionType;

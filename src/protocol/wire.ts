@@ -291,6 +291,8 @@ export const TYPE_SORTED_SET = 0x50;
 export const TYPE_EXPIRING_HASH = 0x80;
 /** The whole encoding byte of a tagged entry, and of a read that accepts one or a plain value. */
 export const TYPE_TAGGED = 0x60;
+/** The elements of a stream: see `streams.ts`. */
+export const TYPE_STREAM = 0x70;
 /** The value is opaque bytes. */
 export const ENCODING_RAW = 0;
 /** The value is UTF-8 text. */

@@ -115,6 +115,17 @@ export interface CoreFunctions {
   /** For these five, see `assembly/table/waiters.ts`. */
   waitersAt(lane: number): number;
   takeTicket(nowMs: number): number;
+  publishWaiters(slot: number, count: number, ticket: number): number;
+  /** For these two, see `assembly/exec/streamWaiters.ts`. */
+  isStreamReady(keyLength: number, memberLength: number, nowMs: number): number;
+  updateConsumers(
+    slot: number,
+    keyLength: number,
+    memberLength: number,
+    count: number,
+    ticket: number,
+    nowMs: number,
+  ): number;
   takeSignal(fromSlot: number): number;
   openWaiters(keyLength: number, type: number): number;
   /** Returns 0 or 1. */

@@ -30,6 +30,7 @@ import {
   type Nested,
 } from './differential/draw.js';
 import { hasSameEvents, subscribeToEvents } from './differential/events.js';
+import { STREAM_NAMES } from './differential/streamGenerators.js';
 import { compareWaiters } from './differential/waiters.js';
 import { drawCommands, keysIn } from './differential/workload.js';
 
@@ -81,6 +82,8 @@ interface Run {
   readonly prefix?: string;
   /** Leaves out the commands that need their keys in one slot. */
   readonly isSpread?: boolean;
+  /** See `Draw`. */
+  readonly favorites?: readonly string[];
 }
 
 /** One connection to Orlop, and one to a Redis of its own. */
@@ -141,7 +144,7 @@ function maySpread(command: RespCommand): boolean {
   const name = String(command[0]).toLowerCase();
   if (['multi', 'exec', 'discard', 'watch'].includes(name)) return false;
   if (nameOf(command).startsWith('sort')) return false;
-  return keysIn(command).length <= 1 || JOINS.has(name);
+  return keysIn(command).length <= 1 || JOINS.has(name) || name === 'xread';
 }
 
 /** Returns the names of the commands that have succeeded. */
@@ -150,6 +153,7 @@ async function compare(port: number, run: Run): Promise<Set<string>> {
   const { expectSameEffects, succeeded } = await connectBoth(port, run);
   const random = seededRandom(seed + version + Number(tag ?? prefix ?? 0));
   const draw = new (hasTrees ? LargeDraw : Draw)(random);
+  draw.favorites = run.favorites;
   for (let sent = 0; sent < count; ) {
     const renews = sent === 0 || draw.chance(0.1);
     // Abandoned keys would fill the node, which would then evict others.
@@ -178,6 +182,16 @@ it.each([
   const succeeded = await compare(node.respPort, { ...run, hasTrees: run.sizes !== 'small' });
   const names = KEYSPACE_COMMANDS.map(({ name }) => name.split('|')[0] as string);
   expect(names.filter((name) => !succeeded.has(name))).toEqual([]);
+});
+
+it.each(
+  variants([
+    { arenas: 3, version: 3, hasTrees: true, events: 'EA' },
+    { arenas: 1, version: 2, hasTrees: false },
+  ] as const),
+)('replies like Redis to stream commands in RESP$version, with $arenas arenas', async (run) => {
+  const node = await startNode('--arenas', `${run.arenas}`);
+  await compare(node.respPort, { ...run, count: COMMANDS / 4, favorites: STREAM_NAMES });
 });
 
 it.each([1, 3])(
@@ -260,6 +274,7 @@ describe('a node with a disk tier', () => {
       list: (key) => ['rpush', key, members()],
       set: (key) => ['sadd', key, members()],
       zset: (key) => ['zadd', key, members().map((it) => [draw.between(-8, 8), it])],
+      stream: (key) => ['xadd', key, 1, members().map((it) => [it, it])],
     };
     const fills = KEY_TYPES.flatMap((type) =>
       draw.keys.filter((key) => key.startsWith(draw.tag + type)).map(commands[type]),

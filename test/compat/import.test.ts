@@ -251,10 +251,38 @@ describe('orlop import', () => {
     });
   });
 
+  it('copies streams with their groups, consumers and pending entries', async () => {
+    const value = 'v'.repeat(1000);
+    const lines = `XGROUP CREATE empty g $ MKSTREAM; XSETID empty 7; EXPIRE small 1000
+      XGROUP CREATE small long 2; XGROUP CREATE small g 0; XGROUP CREATECONSUMER small g idle
+      XREADGROUP GROUP g b COUNT 2 STREAMS small >; XREADGROUP GROUP g aa COUNT 1 STREAMS small >
+      XCLAIM small g aa 0 1 RETRYCOUNT 5; XDEL small 2; XTRIM small MAXLEN 3
+      XGROUP CREATE large g 0; XREADGROUP GROUP g c COUNT 300 STREAMS large >`;
+    await source.pipeline([
+      ...Array.from({ length: 5 }, (_, n) => ['XADD', 'small', n + 1, BINARY, n, BINARY, '']),
+      ...Array.from({ length: 600 }, () => ['XADD', 'large', '*', 'f', value]),
+      ...lines.split(/; |\n */).map((line) => line.split(' ')),
+    ]);
+    expect(JSON.parse((await importFrom(redis.url)).stdout)).toEqual({ imported: 3, skipped: {} });
+    const again = JSON.parse((await importFrom(redis.url)).stdout);
+    expect(again).toEqual({ imported: 0, skipped: { 'already in Orlop': 3 } });
+    expect(await target.call('TTL', 'small')).toBeGreaterThan(900);
+    const stateOf = async (client: RespClient, key: string) => [
+      (await client.raw('XINFO', 'STREAM', key, 'FULL', 'COUNT', 0)).replace(
+        /(radix|idmp)-\S+\s+:\d+/g,
+        '',
+      ),
+      await client.raw('XREADGROUP', 'GROUP', 'g', 'aa', 'STREAMS', key, 0),
+      await client.raw('XREADGROUP', 'GROUP', 'g', 'aa', 'COUNT', 2, 'STREAMS', key, '>'),
+    ];
+    for (const key of ['empty', 'small', 'large'])
+      expect(await stateOf(target, key)).toEqual(await stateOf(source, key));
+  });
+
   it('counts and names what it skips, and exits with 1', async () => {
     await source.pipeline([
       ['SET', 'fine', 1],
-      ['XADD', 'events', '*', 'a', 1],
+      ['ARSET', 'events', 0, 'a'],
       ['SET', '', 1],
       ['SET', 'over-max-value', 'x'.repeat(300_000)],
       ['RPUSH', 'long-list', 'x'.repeat(150_000), 'y'.repeat(300_000)],
@@ -265,13 +293,13 @@ describe('orlop import', () => {
     expect(JSON.parse(result.stdout)).toEqual({
       imported: 1,
       skipped: {
-        'of the unsupported type stream': 1,
+        'of the unsupported type array': 1,
         'with an empty or too long name': 1,
         'too large': 3,
       },
     });
     expect(result.code).toBe(1);
-    expect(result.stderr).toContain('skipped events: of the unsupported type stream');
+    expect(result.stderr).toContain('skipped events: of the unsupported type array');
     expect(await source.call('INFO', 'commandstats')).toContain('cmdstat_get:calls=2,');
   });
 
@@ -340,8 +368,8 @@ describe('orlop import', () => {
       ['CONFIG', 'REWRITE'],
       ['EVAL', 'return 1', 0],
       ['CONFIG', 'SET', 'notify-keyspace-events', 'Ex'],
-      ['XADD', 'events', '*', 'a', 1],
-      ['XADD', 'events', '*', 'a', 2],
+      ['ARSET', 'events', 0, 'a'],
+      ['ARSET', 'events', 1, 'b'],
       ['HSET', 'hash', 'a', 1],
       ['HEXPIRE', 'hash', 1000, 'FIELDS', 1, 'a'],
       ['SELECT', 20],
@@ -352,9 +380,9 @@ describe('orlop import', () => {
     await source.call('CONFIG', 'SET', 'notify-keyspace-events', '');
     const { problems, warnings } = JSON.parse(result.stdout);
     expect(problems).toEqual([
-      'the command XADD is not supported (2 calls)',
+      'the command ARSET is not supported (2 calls)',
       expect.stringContaining("the source's database 20 has keys"),
-      'an import would skip 1 key of the unsupported type stream',
+      'an import would skip 1 key of the unsupported type array',
       'an import would skip 1 key too large',
     ]);
     expect(warnings).toEqual([

@@ -14,7 +14,14 @@ import { keysOf } from '../../src/redis/engine/redisCommand.js';
 import { RespClient } from '../support/respClient.js';
 import { startServer, type TestServer } from './support/server.js';
 
-const SIZE_COMMANDS = { string: 'STRLEN', hash: 'HLEN', list: 'LLEN', set: 'SCARD', zset: 'ZCARD' };
+const SIZE_COMMANDS = {
+  string: 'STRLEN',
+  hash: 'HLEN',
+  list: 'LLEN',
+  set: 'SCARD',
+  zset: 'ZCARD',
+  stream: 'XLEN',
+};
 let server: TestServer;
 let client: RespClient;
 

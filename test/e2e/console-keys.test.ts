@@ -214,6 +214,22 @@ it.each([
   expect(await client.call('EXISTS', key)).toBe(0);
 });
 
+it('creates a stream, and adds and removes entries', async () => {
+  await tab.button('New key').click();
+  await choose('stream');
+  await tab.submit({ Key: 'new:stream', Field: 'event', Value: 'created' });
+  await tab.see('event created');
+  await tab.act('Add', { Field: 'event', Value: 'added' });
+  await tab.see('event added');
+  await tab.photograph('keys-stream');
+  await actOnElement(0, 'Remove');
+  await tab.button('Remove the element').nth(1).waitFor({ state: 'detached' });
+  await actOnElement(0, 'Remove');
+  await tab.see('No such element');
+  expect(await client.call('XLEN', 'new:stream')).toBe(0);
+  await tab.act('Delete');
+});
+
 it('shows and edits a binary element in hex', async () => {
   await client.call('RPUSH', 'binary', Uint8Array.of(0xff, 0));
   await tab.openKey('binary');

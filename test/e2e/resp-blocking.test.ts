@@ -38,6 +38,36 @@ async function expectEachJobOnce(ports: readonly number[], jobs: number): Promis
   expect(done.sort()).toEqual(numbers(jobs).sort());
 }
 
+/** Like `expectEachJobOnce`, for the consumers of a group, and for readers that get all entries. */
+async function expectEachEntry(ports: readonly number[], entries: number): Promise<void> {
+  const open = (n: number) => openClient(ports[n % ports.length] as number);
+  const keys = ['left', 'right'];
+  const admin = await open(0);
+  for (const key of keys) await admin.call('XGROUP', 'CREATE', key, 'g', 0, 'MKSTREAM');
+  const seen: RespValue[][] = [[], [], []];
+  const follow = async (n: number): Promise<void> => {
+    const client = await open(n);
+    const isReader = n < 2;
+    const command = isReader ? ['XREAD'] : ['XREADGROUP', 'GROUP', 'g', n, 'COUNT', 2];
+    for (const ids = isReader ? ['0', '0'] : ['>', '>']; ; ) {
+      const reply = await client.call(...command, 'BLOCK', 0, 'STREAMS', ...keys, ...ids);
+      for (const [key, found] of reply as [string, [string, string[]][]][]) {
+        for (const [, fields] of found) seen[Math.min(n, 2)]?.push(fields[1] ?? 'none');
+        if (isReader) ids[keys.indexOf(key)] = found.at(-1)?.[0] ?? '';
+      }
+    }
+  };
+  for (let n = 0; n < 6; n++) follow(n).catch(() => undefined);
+  const produce = async (key: string, n: number): Promise<void> => {
+    const producer = await open(n);
+    for (const entry of numbers(entries).filter((entry) => Number(entry) % 2 === n))
+      await producer.call('XADD', key, '*', 'n', entry);
+  };
+  await Promise.all(keys.map(produce));
+  await expect.poll(() => seen.map(({ length }) => length)).toEqual(seen.map(() => entries));
+  for (const values of seen) expect(values.sort()).toEqual(numbers(entries).sort());
+}
+
 describe('a node with two threads and three arenas', () => {
   let server: TestServer;
   let admin: RespClient;
@@ -78,6 +108,10 @@ describe('a node with two threads and three arenas', () => {
   });
 
   it('does each job once under load', VARIANT, () => expectEachJobOnce([server.respPort], 4000));
+
+  it('delivers each entry of a stream under load', VARIANT, () =>
+    expectEachEntry([server.respPort], 4000),
+  );
 
   it('passes an element along a chain of moves, and only within a database', async () => {
     const elsewhere = await open();
@@ -290,6 +324,42 @@ describe('a cluster of three nodes with two copies', () => {
       1000,
     ));
 
+  it('delivers each entry of a stream under load', () =>
+    expectEachEntry(
+      cluster.servers.map(({ respPort }) => respPort),
+      400,
+    ));
+
+  it('reads streams of several slots, and serves consumers in their order', async () => {
+    const keys = await Promise.all([2, 0, 1].map((n) => keyLedBy(n, 'stream')));
+    const [first = '', , last = ''] = keys;
+    const client = await openClient(cluster.at(0).respPort, 3);
+    for (const key of keys) await client.call('XADD', key, 1, 'f', 'v');
+    for (const key of keys) await client.call('XGROUP', 'CREATE', key, 'g', '$');
+    const entries = (id: string): RespValue => [[id, ['f', 'v']]];
+    const some = await client.call('XREAD', 'STREAMS', ...keys, 0, 1, 0);
+    expect(some).toEqual([first, entries('1-0'), last, entries('1-0')]);
+    const reader = await wait(0, `XREAD BLOCK 0 STREAMS ${keys.join(' ')} $ $ $`);
+    const consumers: Blocked[] = [];
+    for (const n of [2, 0, 1])
+      consumers.push(
+        await wait(n, `XREADGROUP GROUP g ${n} BLOCK 0 STREAMS ${keys.join(' ')} > > >`),
+      );
+    for (const [n, { reply }] of consumers.entries()) {
+      await client.call('XADD', last, n + 2, 'f', 'v');
+      expect(await reply).toEqual([[last, entries(`${n + 2}-0`)]]);
+      expect(await reader.reply).toEqual([[last, entries('2-0')]]);
+    }
+    // An error for a later key must not hide entries that have become pending.
+    await client.call('XADD', first, 2, 'f', 'v');
+    const read = () =>
+      client.call(...`XREADGROUP GROUP g c STREAMS ${first} absent > >`.split(' '));
+    expect(await read()).toEqual([first, entries('2-0')]);
+    expect(`${await read()}`).toMatch(/NOGROUP/);
+    const redirecting = await openClient(respClusterPortOf(cluster.at(0)));
+    expect(await redirecting.raw('XREAD', 'STREAMS', ...keys, 0, 0, 0)).toMatch(/^-CROSSSLOT/);
+  });
+
   it('pops nothing for a connection that has closed on another node', async () => {
     const key = await keyLedBy(1, 'closed');
     const [gone, ...others] = (await queueThrough([0, 2], key)) as [Blocked, Blocked];
@@ -322,6 +392,11 @@ describe('a cluster of three nodes with two copies', () => {
     await cluster.waitUntilRecovered();
     const key = await keyLedBy(2, 'failing');
     const waiters = await queueThrough([0, 1, 0, 1], key);
+    const [stream, producer] = [`{${key}}stream`, await open(0)];
+    await producer.call('XADD', stream, 5, 'f', 'lost');
+    const reader = await wait(1, `XREAD BLOCK 0 STREAMS ${stream} $`);
+    await producer.call('DEL', stream);
+    expect(await producer.call('WAIT', 1, 0)).toBe(1);
     await cluster.at(2).stop('SIGKILL');
     for (const n of [0, 1]) {
       const client = await open(n);
@@ -330,5 +405,8 @@ describe('a cluster of three nodes with two copies', () => {
     // A waiter has asked its new master by the time that a later one has timed out there.
     for (const n of [0, 1]) expect(await (await open(n)).call('BLPOP', key, 0.2)).toBeNull();
     await expectServedInOrder(waiters, key);
+    // The reader has kept the id that its `$` had on the old master.
+    for (const id of [4, 6]) await producer.call('XADD', stream, id, 'f', id);
+    expect(await reader.reply).toEqual([[stream, [['6-0', ['f', '6']]]]]);
   });
 });

@@ -137,7 +137,7 @@ it('selects the sections of INFO in any case, with the fields that clients check
   expect(await root.call('INFO', 'REPLICATION')).toBe(
     '# Replication\r\nrole:master\r\nconnected_slaves:0\r\nmaster_repl_offset:0\r\n',
   );
-  expect(await root.call('INFO', 'server')).toMatch(/redis_version:7\.2\.4\r\nserver_name:orlop/);
+  expect(await root.call('INFO', 'server')).toMatch(/redis_version:7\.4\.0\r\nserver_name:orlop/);
   expect(await root.call('INFO')).not.toMatch(/[^\r]\n/);
 });
 
@@ -146,7 +146,7 @@ it('accepts MEMORY PURGE', async () => {
 });
 
 it('does not pretend to have the features that the docs call unsupported', async () => {
-  const names = `XADD, XREAD, OBJECT FREQ, GEOADD,
+  const names = `XDELEX, XACKDEL, OBJECT FREQ, GEOADD,
     FUNCTION, FCALL, MOVE, SWAPDB, CONFIG REWRITE, ACL SETUSER, SAVE, REPLICAOF`;
   for (const name of names.split(/,\s+/))
     expect(await root.raw(...name.split(' '), 'a', 'b'), name).toMatch(/^-ERR unknown /);

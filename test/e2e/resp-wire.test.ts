@@ -78,7 +78,7 @@ describe('the handshake', () => {
     const info = String(frame?.text);
     expect(info).toMatch(/^[^\n]*(\r\n[^\n]*)*\r\n$/);
     const lines = info.split('\r\n');
-    expect(lines.includes('redis_version:7.2.4')).toBe(!text.includes('REPLICATION'));
+    expect(lines.includes('redis_version:7.4.0')).toBe(!text.includes('REPLICATION'));
     expect(lines.includes('server_name:orlop')).toBe(!text.includes('REPLICATION'));
     expect(lines.includes('role:master')).toBe(!text.includes('server'));
     expect(lines).not.toContain('loading:1');

@@ -46,7 +46,7 @@ const BOUNDED: Readonly<Record<string, string>> = {
   'the size of a table, a log or the cluster': `command command|count command|docs command|getkeys
     command|info command|list config|get info slowlog|get slowlog|len client|list cluster|info
     client|kill client|unblock slowlog|reset config|set config|resetstat
-    cluster|nodes cluster|shards cluster|slots object|help monitor`,
+    cluster|nodes cluster|shards cluster|slots object|help xgroup|help xinfo|help monitor`,
   'the limits of tracking': 'client|tracking client|caching client|getredir client|trackinginfo',
   'pages of a fixed size, in fair turns': 'dbsize randomkey',
   'the budget of a CALL': 'exec evalsha evalsha_ro',
@@ -100,6 +100,8 @@ it('refuses the commands that read all the data, and changes nothing', async () 
     if ([...unread.split(/\s+/), ...METADATA_ONLY].includes(name)) continue;
     // A HyperLogLog has at most 12 KiB.
     if (group === 'hyperloglog') continue;
+    // They read no string, and the unit tests check their charges.
+    if (group === 'stream') continue;
     const key = name.startsWith('sort') ? 'list' : GROUPS.includes(group) ? group : 'string';
     if (key !== 'string' && !WHOLE_COLLECTION.includes(name)) continue;
     let reply = '';

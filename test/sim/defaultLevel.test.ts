@@ -30,6 +30,8 @@ const FIXTURES: Readonly<Record<string, string>> = {
   set: 'sadd K 1',
   'sorted-set': 'zadd K N 1',
   hyperloglog: 'pfadd K N',
+  stream:
+    'xadd K N f v; xgroup create K 1 0; xadd K 4 f v; xreadgroup group 1 1 count 1 streams K >',
 };
 /** `K` is the next key. Other commands get keys where their row has them, and 1 elsewhere. */
 const ARGUMENTS: Readonly<Record<string, string>> = {
@@ -74,12 +76,28 @@ const ARGUMENTS: Readonly<Record<string, string>> = {
   bzpopmin: 'K K 1',
   bzpopmax: 'K K 1',
   bzmpop: '1 2 K K MIN',
+  xadd: 'K 9 f v',
+  xtrim: 'K MAXLEN 1',
+  xsetid: 'K 9',
+  xread: 'STREAMS K K 0 0',
+  xreadgroup: 'GROUP 1 1 STREAMS K K 9 9',
+  xclaim: 'K 1 1 0 9',
+  xautoclaim: 'K 1 1 0 9',
+  'xgroup|create': 'K 2 0',
+  'xgroup|setid': 'K 1 0',
+  'xgroup|destroy': 'K 1',
+  'xgroup|createconsumer': 'K 1 1',
+  'xgroup|delconsumer': 'K 1 1',
+  'xinfo|stream': 'K',
+  'xinfo|groups': 'K',
+  'xinfo|consumers': 'K 1',
 };
 const SCRIPT = 'return redis.call(unpack(ARGV))';
 
 function argumentsOf({ name, arity, keys }: KeyspaceCommand): string[] {
   const given = ARGUMENTS[name]?.split(' ');
   if (given !== undefined) return given;
+  if ('afterStreams' in keys) throw new Error(`${name} needs arguments`);
   if ('countAt' in keys) return [...(keys.hasDestination ? ['K'] : []), '2', 'K', 'K'];
   const count = Math.abs(arity) + (keys.last < 0 ? 1 : 0);
   const isKey = (n: number): boolean => n >= keys.first && (keys.last < 0 || n <= keys.last);
@@ -131,8 +149,10 @@ class Cluster extends ScriptedCluster {
   async createFixtures(): Promise<this> {
     for (const [group, command] of Object.entries(FIXTURES)) {
       for (const n of ['0', '1', '2']) {
-        const words = command.replace('N', `${Number(n) + 1}`).split(' ');
-        await this.socket('a').send(words.with(1, `${this.tag}${group}${n}`));
+        for (const line of command.replace('N', `${Number(n) + 1}`).split('; '))
+          await this.socket('a').send(
+            line.split(' ').map((word) => (word === 'K' ? `${this.tag}${group}${n}` : word)),
+          );
       }
     }
     return this;
@@ -174,6 +194,7 @@ class Cluster extends ScriptedCluster {
       reply = await socket.send(words);
     // The clocks of two clusters differ.
     if (/^h?p?ttl$/.test(command.name)) reply = reply.replace(/:\d{8,}/, ':long');
+    if (command.name === 'xinfo|consumers') reply = reply.replace(/idle.*/, '');
     return { reply: reply.replaceAll(prefix, ''), keys: states };
   }
 }
@@ -216,7 +237,9 @@ describe('every Redis command on keys', () => {
       const reference = expected.get(`${command.name} ${form}`) as Outcome;
       expect.soft(reply, command.name).toBe(reference.reply);
       for (const [n, { before, after }] of reference.keys.entries()) {
-        const copies = keys[n]?.after.filter((value) => value === after[0]).length;
+        // A stream has times, and the clocks of two clusters differ.
+        const wanted = command.group === 'stream' ? keys[n]?.after[0] : after[0];
+        const copies = keys[n]?.after.filter((value) => value === wanted).length;
         // A key that is only read need not reach further owners.
         const least = level === 'all' && after[0] !== before ? 3 : 2;
         expect.soft(copies, command.name).toBeGreaterThanOrEqual(least);

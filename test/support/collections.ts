@@ -1,6 +1,6 @@
 /** Requests on the elements of collections, and a plain model of their effects. */
 
-import { collectionTypeOf } from '../../src/protocol/collections.js';
+import { collectionTypeOf, hasValues } from '../../src/protocol/collections.js';
 import { FrameWriter } from '../../src/protocol/frameWriter.js';
 import { encodeCall } from '../../src/protocol/resp/call.js';
 import { OP_CALL, TYPE_HASH, TYPE_LIST, TYPE_SORTED_SET } from '../../src/protocol/wire.js';
@@ -101,7 +101,7 @@ export function mergeOf(feed: FeedReader): Request {
 
 export function pack(type: number, elements: readonly Element[]): Uint8Array {
   const writer = new FrameWriter();
-  writer.u32(elements.length * (collectionTypeOf(type) === 'hash' ? 2 : 1));
+  writer.u32(elements.length * (hasValues(collectionTypeOf(type)) ? 2 : 1));
   for (const element of elements) writeElement(writer, element);
   return writer.frame();
 }

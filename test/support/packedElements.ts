@@ -17,6 +17,7 @@ function throwMalformed(): never {
 
 /** Views of the elements of a packed value of the `TYPE_…` `type`. Throws `ProtocolError`. */
 export function decodeElements(type: number, packed: Uint8Array): Element[] {
+  const hasValues = type === wire.TYPE_HASH || type === wire.TYPE_STREAM;
   let at = COUNT_BYTES;
   const readString = (): Uint8Array => {
     let length = 0;
@@ -33,7 +34,7 @@ export function decodeElements(type: number, packed: Uint8Array): Element[] {
   const isExpiring = type === wire.TYPE_EXPIRING_HASH;
   while (at < packed.length) {
     const member = readString();
-    if (type === wire.TYPE_HASH) elements.push({ member, value: readString() });
+    if (hasValues) elements.push({ member, value: readString() });
     else if (type !== wire.TYPE_SORTED_SET && !isExpiring) elements.push({ member });
     else if (member.length < SCORE_BYTES) throwMalformed();
     else {
@@ -45,7 +46,7 @@ export function decodeElements(type: number, packed: Uint8Array): Element[] {
       });
     }
   }
-  const strings = elements.length * (type === wire.TYPE_HASH || isExpiring ? 2 : 1);
+  const strings = elements.length * (hasValues || isExpiring ? 2 : 1);
   if (packed.length < COUNT_BYTES || u32At(packed, 0) !== strings) throwMalformed();
   return elements;
 }

@@ -14,6 +14,7 @@ const FILLS = {
   set: 'sadd K a b',
   zset: 'zadd K 1 a 2 b',
   hyperloglog: 'pfadd K a',
+  stream: 'xadd K 1 f v',
 };
 
 /** These look up `K` and `J`. */
@@ -37,6 +38,9 @@ const WITH_LOOKUPS: Lines = {
     zunion 2 K J, zunionstore D 2 K J, zinter 2 K J, zinterstore D 2 K J, zdiff 2 K J,
     zdiffstore D 2 K J, zintercard 2 K J`,
   hyperloglog: 'pfcount K, pfcount K J, pfmerge K J',
+  stream: `xlen K, xrange K - +, xrevrange K + -, xread streams K 0, xinfo stream K, xinfo groups K,
+    xinfo consumers K g, xpending K g, xclaim K g c 0 1, xautoclaim K g c 0 0,
+    xreadgroup group g c streams K >`,
 };
 
 const WITHOUT_LOOKUPS: Lines = {
@@ -59,6 +63,8 @@ const WITHOUT_LOOKUPS: Lines = {
     zremrangebyrank K 0 0, zremrangebyscore K 0 1, zremrangebylex K - +, bzpopmin K J 0.001,
     bzpopmax K 0.001, bzmpop 0.001 2 K J min`,
   hyperloglog: 'pfadd K a, pfadd K b',
+  stream: `xadd K 2 f v, xtrim K maxlen 0, xdel K 1, xsetid K 2, xack K g 1, xgroup create K g 0,
+    xgroup setid K g 0, xgroup destroy K g, xgroup createconsumer K g c, xgroup delconsumer K g c`,
 };
 
 export interface RedisCase {
@@ -78,7 +84,7 @@ function* casesOf(lines: Lines, hasLookups: boolean): Generator<RedisCase> {
   for (const [type, text] of Object.entries(lines) as [KeyType, string][]) {
     for (const line of text.split(/,\s+/)) {
       const words = line.replace('T', inAnHour).split(' ');
-      const name = words.slice(0, /^(memory|object) /.test(line) ? 2 : 1).join('|');
+      const name = words.slice(0, /^(memory|object|xgroup|xinfo) /.test(line) ? 2 : 1).join('|');
       const sources = words.filter(isSource);
       const fill = (as: KeyType): string[][] =>
         [...new Set(sources)].map((key) => FILLS[as].replace('K', key).split(' '));

@@ -1,17 +1,18 @@
 /** The commands that only Orlop's own tools send, in a CALL. */
 import { sameBytes } from "../../base/bytes";
-import { TYPE_LIST } from "../../base/wire";
+import { TYPE_LIST, TYPE_STREAM } from "../../base/wire";
 import { hashKey } from "../../memory/hash";
 import {
   compareMember, hasScores, isCollection, memberAt, memberLength, parsedScore,
 } from "../../memory/packed";
 import { nowMs } from "../../memory/version";
 import { elementCount, openValue } from "../../collection/collection";
+import { SECTION_HEADER } from "../../collection/streamLayout";
 import { SYNTAX_ERROR, atMost, integerAtLeast } from "../arguments";
 import { charge, temporary } from "../context";
 import {
-  addElement, beginPacked, beginReading, chargeElements, expiredCount, findArgument, openElements,
-  read, readRank, replyPacked,
+  addElement, beginPacked, beginReading, chargeElements, expiredCount, find, findArgument,
+  openElements, read, readRank, replyPacked,
 } from "../elements";
 import { silenceWrites } from "../events";
 import {
@@ -20,6 +21,8 @@ import {
 } from "../keyspace";
 import { argumentAt, argumentCount, argumentLength } from "../parser";
 import { fail, replyArray, replyInteger, replyNull, replyNumberAsBulk, replyOk } from "../reply";
+import { entriesRank, entryMember, memberBuffer, openStream } from "../stream";
+import { idArgument } from "../streamIds";
 import { ADDS, AS_GET, IS_BLIND, IS_INTERNAL, ONE_KEY, READS, beginGroup, command } from "../table";
 import { CORRUPT } from "../transaction";
 
@@ -56,6 +59,19 @@ function isSorted(): bool {
   return true;
 }
 
+/** The commands check each element of a stream when they read it. */
+function isSortedWithHeader(): bool {
+  let hasHeader = false;
+  for (let rank: u32 = 0, at: u32 = 0, bytes: u32 = 0; rank < elementCount(); rank++) {
+    readRank(rank);
+    if (rank != 0 && compareMember(at, bytes) <= 0) return false;
+    at = memberAt;
+    bytes = memberLength;
+    if (bytes == 1 && u32(load<u8>(at)) == SECTION_HEADER) hasHeader = true;
+  }
+  return hasHeader;
+}
+
 /**
  * A client may not SET a collection, because the other commands rely on its format, so this one
  * checks the format first. Its arguments are the key, the encoding byte, the expiry in Unix
@@ -68,7 +84,9 @@ function restore(): void {
   if (!isValid || elementCount() == 0) fail(CORRUPT);
   charge(elementCount());
   beginReading(type);
-  if (type != TYPE_LIST && !hasDistinctMembers()) fail(CORRUPT);
+  if (type == TYPE_STREAM ? !isSortedWithHeader() : type != TYPE_LIST && !hasDistinctMembers()) {
+    fail(CORRUPT);
+  }
   beginReading(type);
   if (hasScores(type) && !isSorted()) fail(CORRUPT);
   selectKey(1, WRITE);
@@ -88,25 +106,29 @@ function hasVersion(): void {
  * Describes a collection of any type, for the HTTP API. The arguments after the key are a member,
  * or a first rank and a limit. The reply has bulk strings: the encoding byte, the version, the TTL
  * in ms or 0, the count, the packed length, and the selected elements as a packed value.
+ *
+ * Of a stream it has only the entries, whose members are given as ids, unless a further argument
+ * asks for all that is stored.
  */
 function describeElements(): void {
-  if (argumentCount > 4) fail(SYNTAX_ERROR);
+  if (argumentCount > 5) fail(SYNTAX_ERROR);
   if (!open(1, READ)) {
     replyNull();
     return;
   }
   if (!isCollection(kind)) fail(WRONG_TYPE);
-  const isRange = argumentCount == 4;
+  const isRange = argumentCount >= 4;
   if (!isRange && kind == TYPE_LIST) fail("ERR a list has no members to find; use offset");
-  const count = openElements(1, kind, AGAIN);
+  const hasEntries = kind == TYPE_STREAM && argumentCount < 5 && openStream(1, AGAIN);
+  const count = hasEntries ? elementCount() - entriesRank : openElements(1, kind, AGAIN);
+  const first = hasEntries ? entriesRank : expiredCount;
   const from = isRange ? atMost(integerAtLeast(2, 0), count) : 0;
-  const member = isRange ? 0 : findArgument(2);
+  const member = isRange ? 0
+    : hasEntries ? find(memberBuffer(), entryMember(idArgument(2))) : findArgument(2);
   const selected = isRange ? atMost(integerAtLeast(3, 0), count - from) : u32(member != 0);
   chargeElements(selected);
   beginPacked();
-  for (let n: u32 = 0; n < selected; n++) {
-    addElement(isRange ? readRank(expiredCount + from + n) : member);
-  }
+  for (let n: u32 = 0; n < selected; n++) addElement(isRange ? readRank(first + from + n) : member);
   replyArray(6);
   replyNumberAsBulk(kind);
   replyNumberAsBulk(version());

@@ -3,7 +3,7 @@ import { DATABASES } from "../../base/database";
 import { parseNumber } from "../../base/decimal";
 import { packedBytesMax, valueBytesMax } from "../../base/layout";
 import {
-  TYPE_EXPIRING_HASH, TYPE_HASH, TYPE_LIST, TYPE_MASK, TYPE_SET, TYPE_SORTED_SET,
+  TYPE_EXPIRING_HASH, TYPE_HASH, TYPE_LIST, TYPE_MASK, TYPE_SET, TYPE_SORTED_SET, TYPE_STREAM,
 } from "../../base/wire";
 import { EVENTS_GENERIC } from "../../table/events";
 import { SYNTAX_ERROR, areSameArguments, integerArgument, isWord } from "../arguments";
@@ -51,6 +51,7 @@ function typeName(): string {
     case TYPE_LIST: return "+list\r\n";
     case TYPE_SET: return "+set\r\n";
     case TYPE_SORTED_SET: return "+zset\r\n";
+    case TYPE_STREAM: return "+stream\r\n";
     default: return "+orlop\r\n";
   }
 }
@@ -68,6 +69,7 @@ function encodingName(): string {
     case TYPE_SET: return isPacked ? "$8\r\nlistpack\r\n" : "$9\r\nhashtable\r\n";
     case TYPE_LIST: return isPacked ? "$8\r\nlistpack\r\n" : "$9\r\nquicklist\r\n";
     case TYPE_SORTED_SET: return isPacked ? "$8\r\nlistpack\r\n" : "$8\r\nskiplist\r\n";
+    case TYPE_STREAM: return "$6\r\nstream\r\n";
   }
   if ((kind & TYPE_MASK) != 0 || length() > EMBEDDED_BYTES_MAX) return "$3\r\nraw\r\n";
   const isInteger = length() <= INTEGER_BYTES_MAX && parseNumber(value(), length());

@@ -40,7 +40,7 @@ Examples:
   orlop import redis://redis.internal/2 --match 'session:*' --url cache-1:7700
   REDISCLI_AUTH=secret orlop import rediss://reader@redis.internal:6380
 
-Strings, hashes, lists, sets and sorted sets are copied with their TTLs, from all databases or from
+Strings, hashes, lists, sets, sorted sets and streams are copied with TTLs, from all databases or
 the one in the URL. If the source is a node of a Redis Cluster, all masters are read. Redis is never
 written to. Keys that Orlop already has are kept, so an interrupted import can be run again. The
 exit code is 1 if a key may not have been copied, or if --check finds a problem.

@@ -179,8 +179,11 @@ class CollectionWriter {
   async write(item: SourceItem): Promise<bigint | undefined> {
     const type = item.type as CollectionType;
     const words = item.value as readonly Buffer[];
+    const adding = type === 'stream' ? undefined : COMMANDS[type];
     const isSmall =
-      words.length <= COMMAND_WORDS && sumOf(words, ({ length }) => length) < COMMAND_BYTES;
+      adding !== undefined &&
+      words.length <= COMMAND_WORDS &&
+      sumOf(words, ({ length }) => length) < COMMAND_BYTES;
     const expiring = item.deadlines && packExpiring(words, item.deadlines);
     const plainKind = COLLECTION_KINDS[COLLECTION_TYPES.indexOf(type)] as number;
     const kind = expiring ? TYPE_EXPIRING_HASH : plainKind;
@@ -189,7 +192,7 @@ class CollectionWriter {
       ? [[...this.#command(RESTORE_COLLECTION, kind, 0), packed]]
       : [
           ...(this.#ifAbsent ? [] : [this.#command('DEL')]),
-          this.#command(COMMANDS[type]).concat(words),
+          this.#command(adding as string).concat(words),
         ];
     try {
       const reply = await this.#call([...commands, ...this.#expiryCommands()], this.#ifAbsent);

@@ -127,7 +127,7 @@ function isSameValue({ type, value, deadlines }: SourceItem, stored: Item): bool
   if (type !== (storedType ?? 'string')) return false;
   if (storedType === undefined) return (value as Buffer).equals(stored.value);
   const words = (value as readonly Buffer[]).map((word) => word.toString('latin1'));
-  const step = type === 'hash' || type === 'zset' ? 2 : 1;
+  const step = type === 'list' || type === 'set' ? 1 : 2;
   const form = packedFormOf(stored.fields.encoding) ?? storedType;
   const nowMs = systemClock.nowMs();
   const elements = packedElements(form, stored.value).filter(([, , deadline]) => deadline > nowMs);

@@ -1,6 +1,9 @@
 /** Reads one database of a Redis or Valkey server. */
 import { InputError } from '../../base/errors.js';
+import { errorOfStatus } from '../../protocol/errors.js';
+import { STATUS } from '../../protocol/status.js';
 import { type Command, RespConnection, SourceError, type SourceOptions } from './respConnection.js';
+import { streamElements } from './streamElements.js';
 
 export interface KeyInfo {
   readonly key: Buffer;
@@ -23,7 +26,7 @@ export interface SourceItem {
   readonly type: string;
   /**
    * A string, or the elements. A field precedes its value, and a score its member. A sorted set
-   * starts with its highest member.
+   * starts with its highest member. A stream has the members and values in which Orlop stores it.
    */
   readonly value: Buffer | readonly Buffer[];
   /** Infinity if the key does not expire. */
@@ -41,7 +44,7 @@ const READS: ReadonlyMap<string, readonly string[]> = new Map([
   ['zset', ['ZRANGE', '0', '-1', 'WITHSCORES']],
 ]);
 
-export const isSupportedType = (type: string): boolean => READS.has(type);
+export const isSupportedType = (type: string): boolean => READS.has(type) || type === 'stream';
 
 /** Like Orlop's commands, it turns -0 into 0. */
 export const parseScore = (text: string): number => Number(text.replace('inf', 'Infinity')) + 0;
@@ -49,6 +52,7 @@ export const parseScore = (text: string): number => Number(text.replace('inf', '
 const SCAN_COUNT = '1000';
 const MAX_REDIRECTS = 5;
 const REDIRECT = /^(MOVED|ASK) \d+ (.*):(\d+)$/;
+const NO_SUCH_KEY = /^ERR no such key/;
 const UNKNOWN_COMMAND = /unknown command/i;
 /** The replies to PTTL and HPEXPIRETIME without an expiry, and for a missing key or field. */
 const NO_EXPIRY = -1;
@@ -245,6 +249,7 @@ export class RedisSource {
    * that it is a state that Redis has had.
    */
   async read({ key, type }: KeyInfo): Promise<SourceItem | undefined> {
+    if (type === 'stream') return this.#readStream(key);
     const [name, ...rest] = READS.get(type) ?? [];
     if (name === undefined) return undefined;
     const replies = await this.#sendForKey([
@@ -269,6 +274,21 @@ export class RedisSource {
 
   close(): void {
     this.#connection.close();
+  }
+
+  /** Only this command of Redis 6 and later has the entries and the groups of one instant. */
+  async #readStream(key: Buffer): Promise<SourceItem | undefined> {
+    const [info, reply] = await this.#sendForKey([
+      ['XINFO', 'STREAM', key, 'FULL', 'COUNT', '0'],
+      ['PTTL', key],
+    ]);
+    const pttl = checked<number>(reply);
+    if (pttl === NO_KEY || (info instanceof SourceError && NO_SUCH_KEY.test(info.reply)))
+      return undefined;
+    const value = streamElements(checked(info));
+    if (value === undefined) throw errorOfStatus(STATUS.TOO_LARGE);
+    const ttlMs = pttl === NO_EXPIRY ? Number.POSITIVE_INFINITY : pttl;
+    return { type: 'stream', value, ttlMs };
   }
 
   /** Fields can expire since Redis 7.4 and Valkey 9. */

@@ -1,7 +1,7 @@
 /** The dialogs that add, change and remove an element of a collection. */
 
 import { useState } from 'react';
-import type { CollectionType, JsonBytes } from '../../protocol/collections.js';
+import { type CollectionType, hasValues, type JsonBytes } from '../../protocol/collections.js';
 import type { JsonElement } from '../../protocol/http/diagnostics.js';
 import { formatBytes, printable } from '../format.js';
 import { Action } from '../ui/action.tsx';
@@ -55,7 +55,7 @@ export function ElementFields({ type, element }: { type: CollectionType; element
   const isMember = type === 'set' || type === 'zset';
   return (
     <>
-      {type === 'hash' && (
+      {hasValues(type) && (
         <BytesField label="Field" name="field" rows={1} initial={element?.field} />
       )}
       <BytesField
@@ -74,7 +74,7 @@ export function ElementFields({ type, element }: { type: CollectionType; element
 /** The element in a form with `ElementFields`. */
 export function elementOf(type: CollectionType, form: FormData): JsonElement {
   return {
-    ...(type === 'hash' && { field: bytesIn(form, 'field') }),
+    ...(hasValues(type) && { field: bytesIn(form, 'field') }),
     value: bytesIn(form, 'value'),
     ...(type === 'zset' && { score: textOf(form, 'score').trim() }),
   };
@@ -141,17 +141,19 @@ export function ElementActions(
   };
   return (
     <div className="row end">
-      <Action
-        icon="edit"
-        label="Edit the element"
-        title="Edit an element"
-        confirm="Save"
-        needs={['POST', PATH]}
-        disabledReason={sizeProblem(row)}
-        run={save}
-      >
-        <ElementFields type={type} element={row} />
-      </Action>
+      {type !== 'stream' && (
+        <Action
+          icon="edit"
+          label="Edit the element"
+          title="Edit an element"
+          confirm="Save"
+          needs={['POST', PATH]}
+          disabledReason={sizeProblem(row)}
+          run={save}
+        >
+          <ElementFields type={type} element={row} />
+        </Action>
+      )}
       <Action
         icon="remove"
         label="Remove the element"
@@ -162,7 +164,9 @@ export function ElementActions(
         run={remove}
       >
         <Bytes bytes={nameOf(row)} />
-        <p>This cannot be undone. The key is deleted with its last element.</p>
+        <p>
+          This cannot be undone.{type !== 'stream' && ' The key is deleted with its last element.'}
+        </p>
       </Action>
     </div>
   );

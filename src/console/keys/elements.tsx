@@ -1,4 +1,4 @@
-/** The elements of a hash, list, set or sorted set, a page at a time. */
+/** The elements of a collection, a page at a time. */
 import { useCallback, useRef, useState } from 'react';
 import type { CollectionType } from '../../protocol/collections.js';
 import { useResource } from '../api/resource.js';
@@ -21,6 +21,25 @@ const valueColumn = (title: string): Column<ElementRow> => ({
   cell: ({ value }) => <Bytes bytes={value} />,
 });
 
+const SHOWN_FIELDS = 20;
+
+function EntryFields({ entry: { fields = [] } }: { entry: ElementRow }) {
+  const numbered = fields.slice(0, SHOWN_FIELDS).map((pair, position) => ({ ...pair, position }));
+  return (
+    <>
+      {numbered.map(({ field, value, position }) => (
+        <div key={position}>
+          <strong>
+            <Bytes bytes={field} />
+          </strong>{' '}
+          <Bytes bytes={value} />
+        </div>
+      ))}
+      {fields.length > SHOWN_FIELDS && `and ${formatCount(fields.length - SHOWN_FIELDS)} more`}
+    </>
+  );
+}
+
 const COLUMNS: Readonly<Record<CollectionType, readonly Column<ElementRow>[]>> = {
   hash: [
     { title: 'Field', kind: 'wide', cell: ({ field }) => <Bytes bytes={field} /> },
@@ -29,6 +48,10 @@ const COLUMNS: Readonly<Record<CollectionType, readonly Column<ElementRow>[]>> =
   list: [{ title: 'Index', kind: 'number', cell: ({ index }) => index }, valueColumn('Value')],
   set: [valueColumn('Member')],
   zset: [valueColumn('Member'), { title: 'Score', kind: 'number', cell: ({ score }) => score }],
+  stream: [
+    { title: 'ID', cell: ({ value }) => <Bytes bytes={value} /> },
+    { title: 'Fields', kind: 'wide', cell: (entry) => <EntryFields entry={entry} /> },
+  ],
 };
 
 const EXPIRY_COLUMN: Column<ElementRow> = {
@@ -41,6 +64,12 @@ const FIND_LABELS: Readonly<Record<CollectionType, string>> = {
   list: 'Go to an index',
   set: 'Find a member',
   zset: 'Find a member',
+  stream: 'Find an ID',
+};
+
+const FIND_PATTERNS: Readonly<Partial<Record<CollectionType, string>>> = {
+  list: '[0-9]{1,9}',
+  stream: '[0-9]{1,19}(-[0-9]{1,19})?',
 };
 
 interface ElementsProps extends CollectionProps {
@@ -53,7 +82,7 @@ function Rows({ page, onEmptied, ...collection }: ElementsProps & { page: Elemen
   if (elements.length === 0) return <Placeholder title="No such element" />;
   const offset = 'offset' in position ? position.offset : 0;
   const rows = elements.map((element, at) => ({ ...element, index: offset + at, version }));
-  const onRemoved = length === 1 ? onEmptied : collection.onChanged;
+  const onRemoved = length === 1 && page.type !== 'stream' ? onEmptied : collection.onChanged;
   const actions: Column<ElementRow> = {
     title: 'Actions',
     kind: 'actions',
@@ -99,7 +128,7 @@ export function Elements(props: ElementsProps) {
           verb="Find"
           aria-label={FIND_LABELS[type]}
           placeholder={FIND_LABELS[type]}
-          pattern={type === 'list' ? '[0-9]{1,9}' : undefined}
+          pattern={FIND_PATTERNS[type]}
           autoComplete="off"
           onSearch={find}
         />

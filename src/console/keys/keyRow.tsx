@@ -31,6 +31,7 @@ const TONES: Readonly<Record<DescribedKey['type'], Tone>> = {
   list: 'good',
   set: 'warn',
   zset: 'warn',
+  stream: 'info',
   siblings: 'bad',
   tagged: 'good',
 };

@@ -156,7 +156,12 @@ export const CollectionPage = z.object({
   length: int.describe('The number of elements in the whole collection.'),
   elements: listOf({
     field: textOrBase64.optional().describe('In a hash.'),
-    value: textOrBase64.describe('The value of a field, an element of a list, or a member.'),
+    value: textOrBase64.describe(
+      "The value of a field, an element of a list, a member, or the id of a stream's entry.",
+    ),
+    fields: listOf({ field: textOrBase64, value: textOrBase64 })
+      .optional()
+      .describe('In a stream. A field may repeat.'),
     score: string.optional().describe('In a sorted set: a number, `inf` or `-inf`.'),
     expiry_ms: int.optional().describe('Of a field that expires: the Unix time in ms.'),
   }),

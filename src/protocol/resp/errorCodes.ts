@@ -1,5 +1,6 @@
 /** The first words of the Redis port's error replies. A script's own codes count as `OTHER`. */
 export const ERROR_CODES = [
+  'BUSYGROUP',
   'CLUSTERDOWN',
   'CROSSSLOT',
   'ERR',
@@ -7,6 +8,7 @@ export const ERROR_CODES = [
   'MISCONF',
   'MOVED',
   'NOAUTH',
+  'NOGROUP',
   'NOPERM',
   'NOPROTO',
   'NOSCRIPT',

@@ -302,7 +302,7 @@ export class Attempt implements ScriptHost, TransactionHost {
   #runCommand(reader: CallReader<Uint8Array>, output: ReplyWriter, isAlone: boolean): Result {
     const { engine } = this.#deps;
     const { bytes, commandAt, commandEnd } = reader;
-    const writes = this.#call.mayWrite ? MODE.WRITES | (reader.mayBlock ? MODE.BLOCKS : 0) : 0;
+    const writes = (this.#call.mayWrite ? MODE.WRITES : 0) | (reader.mayBlock ? MODE.BLOCKS : 0);
     const watches = reader.watched.length > 0 ? MODE.CONDITIONAL : 0;
     const mode = writes | (reader.version === 3 ? MODE.RESP3 : 0) | (isAlone ? MODE.ALONE : 0);
     const outcome = this.#runInCore(bytes, commandAt, commandEnd, mode | watches);

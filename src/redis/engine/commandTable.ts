@@ -21,6 +21,8 @@ function stringAt(pointerAt: number): string {
 function keySpecAt(at: number): KeySpec {
   if (tableMemory.readInt32LE(at) === (constant('KEY_AND_STORE') | 0))
     return { first: 1, last: 1, step: 1, hasStore: true };
+  if (tableMemory.readUInt32LE(at) === constant('KEYS_AFTER_STREAMS'))
+    return { afterStreams: true };
   const [first = 0, , step = 0, countAt = 0] = tableMemory.subarray(at, at + 4);
   if (countAt !== 0) return { countAt, step, hasDestination: first !== 0 };
   return first === 0 ? NO_KEYS : { first, last: tableMemory.readInt8(at + 1), step };

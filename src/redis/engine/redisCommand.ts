@@ -1,5 +1,7 @@
 /** The rows of the Redis command table. */
 import type { Category } from '../../protocol/commands.js';
+import type { ArgumentReader } from '../../protocol/resp/command.js';
+import { readText } from '../../protocol/text.js';
 
 /** The command's name as the client sent it, then its arguments. */
 export type Arguments = readonly Buffer[];
@@ -13,6 +15,7 @@ export type CommandGroup =
   | 'list'
   | 'set'
   | 'sorted-set'
+  | 'stream'
   | 'transactions'
   | 'scripting'
   | 'pubsub'
@@ -43,6 +46,7 @@ export interface CommandInfo {
  * The positions of a command's keys. A negative `last` counts from the end. Alternatively,
  * `countAt` is the position of `numkeys`, which the keys follow; `hasDestination` adds the key at
  * position 1. `hasStore` adds the key after the option STORE of SORT.
+ * With `afterStreams`, they are the first half of the arguments after that word.
  */
 export type KeySpec =
   | {
@@ -51,7 +55,8 @@ export type KeySpec =
       readonly step: number;
       readonly hasStore?: true;
     }
-  | { readonly countAt: number; readonly hasDestination?: boolean; readonly step?: number };
+  | { readonly countAt: number; readonly hasDestination?: boolean; readonly step?: number }
+  | { readonly afterStreams: true };
 
 /** More than the number of arguments can have. */
 const MAX_COUNT_DIGITS = 9;
@@ -108,8 +113,40 @@ function select(args: Arguments, first: number, last: number, step: number): Buf
   return keys;
 }
 
+/** The number of arguments that an option of XREAD or XREADGROUP takes, with its word. */
+const widthOf = (option: string): number => (option === 'GROUP' ? 3 : option === 'NOACK' ? 1 : 2);
+
+const streamOptionAt = (bytes: Uint8Array, at = 0, end = bytes.length): string =>
+  end - at > 'STREAMS'.length ? '' : readText(bytes, at, end).toUpperCase();
+
+/** Of XREAD or XREADGROUP, like `findStreamKeys` of the core. An invalid one may have no keys. */
+export function streamOperandsOf(args: Arguments) {
+  let group: Buffer | undefined;
+  let timeout: Buffer | undefined;
+  let at = 1;
+  for (let option = ''; at < args.length; at += widthOf(option)) {
+    option = streamOptionAt(args[at] as Buffer);
+    if (option === 'STREAMS') break;
+    if (option === 'GROUP') group = args[at + 1];
+    if (option === 'BLOCK') timeout = args[at + 1];
+  }
+  const rest = Math.max(0, args.length - at - 1);
+  return { keysAt: at + 1, count: rest % 2 === 0 ? rest / 2 : 0, group, timeout };
+}
+
+/** Whether such a command has BLOCK. It makes no objects. `reader` is on the name. */
+export function hasStreamTimeout(reader: ArgumentReader): boolean {
+  while (reader.next()) {
+    const option = streamOptionAt(reader.bytes, reader.at, reader.end);
+    if (option === 'BLOCK' || option === 'STREAMS') return option === 'BLOCK';
+    for (let left = widthOf(option); left > 1; left--) reader.next();
+  }
+  return false;
+}
+
 /** The position of the last key, or of its value. */
 function endOfKeys(spec: KeySpec, args: Arguments): number {
+  if ('afterStreams' in spec) return args.length - 1;
   if ('countAt' in spec) return spec.countAt + keyCountOf(args[spec.countAt]) * (spec.step ?? 1);
   return spec.last < 0 ? args.length + spec.last : spec.last;
 }
@@ -136,6 +173,10 @@ function storeKeyOf(args: Arguments): Buffer[] {
 
 /** An invalid `numkeys` names no keys; the command reports it when it runs. */
 export function keysOf(spec: KeySpec, args: Arguments): Buffer[] {
+  if ('afterStreams' in spec) {
+    const { keysAt, count } = streamOperandsOf(args);
+    return args.slice(keysAt, keysAt + count);
+  }
   const last = endOfKeys(spec, args);
   if ('hasStore' in spec) return [args[1] as Buffer, ...storeKeyOf(args)];
   if (!('countAt' in spec)) return select(args, spec.first, last, spec.step);

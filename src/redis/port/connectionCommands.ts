@@ -19,7 +19,7 @@ import { serverModeOf } from './admin/clusterCommands.js';
 import { parseClientName } from './clientCommands.js';
 import { rowsOf } from './commandRows.js';
 import type { ConnectionCommand, ConnectionState } from './connectionState.js';
-import { HELLO_VERSION } from './serverCommand.js';
+import { REDIS_VERSION } from './serverCommand.js';
 
 const PONG = status('PONG');
 /** The header of a JWT is a JSON object in Base64. */
@@ -75,7 +75,7 @@ async function hello(client: ConnectionState, args: Arguments): Promise<Reply> {
   client.name = name ?? client.name;
   client.version = version;
   const mode = serverModeOf(client);
-  const server = { server: 'redis', version: HELLO_VERSION, proto: version, id: client.id };
+  const server = { server: 'redis', version: REDIS_VERSION, proto: version, id: client.id };
   const { zone } = client.host.thread.limits;
   const place = zone ? { availability_zone: zone } : {};
   return map(Object.entries({ ...server, mode, role: 'master', modules: [], ...place }).flat(1));

@@ -15,13 +15,8 @@ import {
 import { type Arguments, arityError, fitsArity } from '../engine/redisCommand.js';
 import { checkClusterSupport } from './admin/clusterCommands.js';
 import { authorize, authorizeParsed, checkRate, runAuthorized } from './authorization.js';
-import { BlockingCommand } from './blockingCommand.js';
-import {
-  type ConnectionCommand,
-  type ConnectionState,
-  mayBlock,
-  Transaction,
-} from './connectionState.js';
+import { BlockingCommand, isBlockingCommand } from './blockingCommand.js';
+import { type ConnectionCommand, type ConnectionState, Transaction } from './connectionState.js';
 import { errorReplyOf, NO_AUTH } from './errorReplies.js';
 import { inTurn } from './inTurn.js';
 import { partsOf, routingKeyOf, sendCall } from './keyedCommands.js';
@@ -158,7 +153,7 @@ function startKeyed(client: ConnectionState, parsed: KeyedCommand): void {
     // Cluster clients look for the redirect in the reply to the command, and not in that to EXEC.
     if (client.redirect !== undefined) routingKeyOf(client, [parsed]);
     reply(client, queueCommand(client, parsed.copy(), count, parsed.size));
-  } else if (command.blocks && mayBlock(client)) BlockingCommand.start(client, parsed);
+  } else if (isBlockingCommand(client, parsed)) BlockingCommand.start(client, parsed);
   else if (command.group !== 'scripting' || tryPrepareScript(client, parsed)) send(client, parsed);
   else {
     const script = parsed.copy();

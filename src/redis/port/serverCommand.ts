@@ -11,10 +11,8 @@ import type { Mailbox, ProtocolHost } from '../../server/ports/protocolServer.js
 import type { Arguments, CommandInfo } from '../engine/redisCommand.js';
 import type { ThreadScripts } from '../scripting/threadScripts.js';
 
-/** Reported by INFO, as Valkey does. */
-export const REDIS_VERSION = '7.2.4';
-/** Reported by HELLO, because redis-py refuses client-side caching below it. */
-export const HELLO_VERSION = '7.4.0';
+/** Reported by INFO and HELLO. Libraries choose their commands by it. */
+export const REDIS_VERSION = '7.4.0';
 
 /** Above four times the number of lanes, so that a client id's low digits name thread and port. */
 export const ID_STEP = 1000;

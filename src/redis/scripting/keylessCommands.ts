@@ -6,7 +6,7 @@ import { writeCommand } from '../../protocol/resp/command.js';
 import { literalPrefixOf, matchesGlob } from '../../protocol/resp/glob.js';
 import { OK, type Reply, ReplyError } from '../../protocol/resp/reply.js';
 import { argument, parseDatabase } from '../engine/arguments.js';
-import { commandNameOf } from '../engine/commandTable.js';
+import { commandNameOf, ROWS } from '../engine/commandTable.js';
 import { MAX_SCAN_COUNT, parseScan, type ScanFilter, typeName } from '../engine/keyScan.js';
 import { type Arguments, fitsArity } from '../engine/redisCommand.js';
 import {
@@ -16,6 +16,9 @@ import {
   UNKNOWN_COMMAND,
   WRONG_ARITY,
 } from './scriptHost.js';
+
+/** These are known commands even without a subcommand. */
+const PARENTS = new Set(ROWS.flatMap(({ name }) => /^.*(?=\|)/.exec(name) ?? []));
 
 interface KeylessCommand {
   readonly arity: number;
@@ -95,9 +98,7 @@ const COMMANDS = new Map<string, KeylessCommand>([
 export function runKeyless(host: ScriptHost, args: Arguments, isReadOnly: boolean): Reply {
   const name = commandNameOf(args[0]);
   const command = COMMANDS.get(name);
-  // MEMORY and OBJECT are known commands even without a subcommand.
-  const isParent = name === 'memory' || name === 'object';
-  if (command ? !fitsArity(command, args.length) : isParent && args.length === 1)
+  if (command ? !fitsArity(command, args.length) : PARENTS.has(name) && args.length === 1)
     throw new ReplyError(WRONG_ARITY);
   if (NOT_ALLOWED.has(name))
     throw new ReplyError('ERR This Redis command is not allowed from script');

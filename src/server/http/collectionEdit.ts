@@ -20,12 +20,13 @@ type Command = readonly [string, ...Argument[]];
 const MARKER_BYTES = 16;
 const DECIMAL = /^[+-]?(\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?$/i;
 const INFINITE = /^[+-]?inf(?:inity)?$/i;
-const REMOVALS = { hash: 'HDEL', set: 'SREM', zset: 'ZREM' } as const;
+const REMOVALS = { hash: 'HDEL', set: 'SREM', zset: 'ZREM', stream: 'XDEL' } as const;
 
 function putCommand({ type, put }: CollectionEdit): Command | undefined {
   if (put === undefined) return undefined;
   const { field = '', value, score = '', index } = put;
   if (type === 'hash') return ['HSETEX', 'KEEPTTL', 'FIELDS', 1, field, value];
+  if (type === 'stream') return ['XADD', '*', field, value];
   if (type === 'set') return ['SADD', value];
   if (type === 'zset') return ['ZADD', checkScore(score), value];
   if (typeof index === 'number') return ['LSET', index, value];

@@ -1,4 +1,4 @@
-/** `GET /v1/collections/{key}` lists the elements of a hash, list, set or sorted set. */
+/** `GET /v1/collections/{key}` lists the elements of a collection. */
 
 import { COST, chargeWork } from '../../base/workBudget.js';
 import { badRequest } from '../../protocol/badRequest.js';

@@ -126,11 +126,13 @@ export const CollectionEditRequest = z
     editOf('list', LIST_ELEMENT, index),
     editOf('set', { value: bytes }, bytes),
     editOf('zset', { value: bytes, score }, bytes),
+    editOf('stream', { field: bytes, value: bytes }, z.string().describe('The id of an entry.')),
   ])
   .refine((it) => (it.put ?? it.remove) !== undefined, 'needs put or remove')
   .refine(
-    (it) => it.type !== 'list' || it.put === undefined || it.remove === undefined,
-    'must not have both put and remove for a list',
+    (it) =>
+      !['list', 'stream'].includes(it.type) || it.put === undefined || it.remove === undefined,
+    'must not have both put and remove for a list or a stream',
   );
 
 export const ClearRequest = z.strictObject({

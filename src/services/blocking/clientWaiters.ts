@@ -68,6 +68,7 @@ export class ClientWaiter implements Waiter {
   readonly key: Uint8Array;
   readonly type: number;
   readonly ticket: number;
+  readonly awaited: Uint8Array | undefined;
   /** `refused`: the master has no room for it. */
   state: 'idle' | 'listening' | 'turn' | 'refused' = 'idle';
   place: Waiter['place'];
@@ -79,8 +80,9 @@ export class ClientWaiter implements Waiter {
   #requests = 0;
   #retryTimer: Timer | undefined;
 
-  constructor(waits: ClientWaiters, owner: WaitOwner, key: Uint8Array) {
+  constructor(waits: ClientWaiters, owner: WaitOwner, key: Uint8Array, awaited?: Uint8Array) {
     this.key = key;
+    this.awaited = awaited;
     this.type = owner.type;
     this.ticket = owner.ticket;
     this.#waits = waits;

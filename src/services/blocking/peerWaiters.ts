@@ -9,7 +9,14 @@ import { requestFrame } from '../../protocol/request.js';
 import type { RequestReader } from '../../protocol/requestReader.js';
 import { responseMessage } from '../../protocol/response.js';
 import { STATUS } from '../../protocol/status.js';
-import { FLAG_CURSOR, FLAG_TOMBSTONE, FLAG_VERSION, OP_AWAIT_TURN } from '../../protocol/wire.js';
+import { isAwaitable } from '../../protocol/streams.js';
+import {
+  FLAG_CURSOR,
+  FLAG_TOMBSTONE,
+  FLAG_VERSION,
+  OP_AWAIT_TURN,
+  TYPE_STREAM,
+} from '../../protocol/wire.js';
 import { TURN_MS, type Waiter, type WaitQueues } from './waitQueues.js';
 
 /** The sender repeats a request after this long, so that one that has gone loses its place. */
@@ -17,14 +24,14 @@ export const RENEW_MS = 3000;
 /** The memory of a waiter for one key, besides two copies of the key. */
 export const WAITER_BYTES = 512;
 const FIELDS = FLAG_VERSION | FLAG_CURSOR;
-const SYNTAX = { flags: FIELDS | FLAG_TOMBSTONE, key: 'required', value: false } as const;
+const SYNTAX = { flags: FIELDS | FLAG_TOMBSTONE, key: 'required', value: true } as const;
 /** Peers share the tables like one user, whose name is none that a user can have. */
 const PEERS = '';
 
 /** `id` tells the waiters of all nodes apart. */
 export function turnRequest(
   id: number,
-  { key, type, ticket }: Pick<Waiter, 'key' | 'type' | 'ticket'>,
+  { key, type, ticket, awaited }: Pick<Waiter, 'key' | 'type' | 'ticket' | 'awaited'>,
   leaves: boolean,
 ): Uint8Array {
   const flags = FIELDS | (leaves ? FLAG_TOMBSTONE : 0);
@@ -36,6 +43,7 @@ export function turnRequest(
     flags,
     key,
     ...fields,
+    ...(awaited && { value: awaited }),
   });
 }
 
@@ -49,6 +57,11 @@ interface PeerWaiter extends Waiter {
 function respond(session: Session, id: number | undefined, status: number): void {
   if (id !== undefined && session.isOpen)
     session.send(responseMessage({ id, opcode: OP_AWAIT_TURN, status }));
+}
+
+function hasValidValue(request: RequestReader): boolean {
+  if (request.encoding === TYPE_STREAM) return isAwaitable(request.value());
+  return request.valueAt === request.end;
 }
 
 function finishRequest(waiter: PeerWaiter, status: number): void {
@@ -69,6 +82,7 @@ export class PeerWaiters implements Service {
 
   handle(session: Session, request: RequestReader): void {
     let status = session.isPeer ? request.validate(SYNTAX) : STATUS.FORBIDDEN;
+    if (status === STATUS.OK && !hasValidValue(request)) status = STATUS.BAD_REQUEST;
     if (status === STATUS.OK) {
       const id = request.field(FLAG_CURSOR) ?? 0n;
       const known = this.#waiters.get(id);
@@ -97,12 +111,14 @@ export class PeerWaiters implements Service {
   #add(id: bigint, session: Session, request: RequestReader): PeerWaiter | undefined {
     const { memory } = session;
     const key = request.key();
-    const bytes = WAITER_BYTES + 2 * key.length;
+    const awaited = request.encoding === TYPE_STREAM ? new Uint8Array(request.value()) : undefined;
+    const bytes = WAITER_BYTES + 2 * (key.length + (awaited?.length ?? 0));
     if (memory?.shouldDelay(Infinity, bytes) || memory?.tryReserve(bytes, true) === false)
       return undefined;
     const waiter: PeerWaiter = {
       key,
       type: request.encoding,
+      awaited,
       ticket: Math.min(Number(request.field(FLAG_VERSION) ?? 0), Number.MAX_SAFE_INTEGER),
       session,
       requestId: undefined,

@@ -4,6 +4,9 @@
  *
  * The first waiter gets a turn while its key has elements. It then pops like any other command, and
  * leaves, which starts the next turn. So a queue decides only the order, and never changes data.
+ *
+ * The readers of a stream take nothing from each other, so each gets a turn as soon as there is an
+ * entry after its id. The consumers of a group have a queue of their own, like that of a list.
  */
 import { coalesce, microtasks } from '../../base/coalesce.js';
 import { ConditionalTimer } from '../../base/conditionalTimer.js';
@@ -12,6 +15,8 @@ import type { Runtime } from '../../base/runtime.js';
 import { SharedPool } from '../../base/sharedPool.js';
 import { slotOf } from '../../base/slot.js';
 import type { Stage } from '../../pipeline/stage.js';
+import { SECTION } from '../../protocol/streams.js';
+import { TYPE_STREAM } from '../../protocol/wire.js';
 import { arenaOfSlot } from '../../store/arenas/placement.js';
 import type { Lane, StoreLane } from '../../store/lane.js';
 import { copyShared } from '../../store/sharedMemoryCopy.js';
@@ -26,6 +31,8 @@ export interface Waiter {
   /** A stored key, and the `TYPE_…` that it must get. */
   readonly key: Uint8Array;
   readonly type: number;
+  /** In a stream (`protocol/streams.ts`): the member of the entry to wait beyond, or of a group. */
+  readonly awaited?: Uint8Array | undefined;
   /** Decides its place, also after it has joined again or on another node. */
   readonly ticket: number;
   /** Called once for each `listen`, possibly during it. */
@@ -51,6 +58,10 @@ interface Queue {
   readonly user: string | null;
   /** By ticket. */
   readonly waiters: Waiter[];
+  /** In the queue of a stream's readers: those of its groups, which depend on its signals. */
+  readonly groups: Set<Queue> | undefined;
+  /** In the queue of a group, whose `key` is the stream's followed by the group's member. */
+  readonly stream: Queue | undefined;
 }
 
 /** The lane's table in one arena. */
@@ -103,25 +114,25 @@ export class WaitQueues implements Stage {
     place.isListening = true;
     place.expiresMs = this.#deps.clock.monotonicMs() + leaseMs;
     this.#update(place.queue);
+    if (place.queue.groups !== undefined) this.#wakeReaders(place.queue, [waiter]);
     return true;
   }
 
   #join(waiter: Waiter, user: string | null): Place | undefined {
-    const { key, type, ticket } = waiter;
-    const pool = this.#pool ?? this.#open();
+    const { key, type, ticket, awaited } = waiter;
+    if (this.#pool === undefined) this.#open();
     const { length } = this.#tables;
     const table = this.#tables[length === 1 ? 0 : arenaOfSlot(slotOf(key), length)] as Table;
-    copyShared(table.lane.memory, table.keyAt, key);
-    const slot = table.lane.core.functions.openWaiters(key.length, type);
-    let queue = table.queues.get(slot);
-    if (queue === undefined) {
-      // A view would keep the whole command of a waiter that has left.
-      queue = { table, slot, key: new Uint8Array(key), user, waiters: [] };
-      const hasRoom = pool.hasRoom(user, 1);
-      pool.add(user, 1);
-      if (!hasRoom) return void this.#update(queue);
-      table.queues.set(slot, queue);
-    }
+    let queue = this.#queueOf(table, key, type, user);
+    if (queue !== undefined && awaited?.[0] === SECTION.group)
+      queue = this.#queueOf(
+        table,
+        Buffer.concat([key, awaited]),
+        type | (key.length << 8),
+        user,
+        queue,
+      );
+    if (queue === undefined) return undefined;
     const { waiters } = queue;
     let at = waiters.length;
     for (; at > 0 && (waiters[at - 1] as Waiter).ticket > ticket; at--)
@@ -130,6 +141,32 @@ export class WaitQueues implements Stage {
     waiter.place = { queue, isListening: false, expiresMs: 0 };
     this.#expiryTimer.start();
     return waiter.place;
+  }
+
+  /** Finds or opens a queue. Undefined if there is no room for another. */
+  #queueOf(table: Table, key: Uint8Array, type: number, user: string | null, stream?: Queue) {
+    const pool = this.#pool as SharedPool;
+    copyShared(table.lane.memory, table.keyAt, key);
+    const slot = table.lane.core.functions.openWaiters(key.length, type);
+    const known = table.queues.get(slot);
+    if (known !== undefined) return known;
+    const groups = type === TYPE_STREAM ? new Set<Queue>() : undefined;
+    // A view would keep the whole command of a waiter that has left.
+    const queue: Queue = {
+      table,
+      slot,
+      key: new Uint8Array(key),
+      user,
+      waiters: [],
+      groups,
+      stream,
+    };
+    const hasRoom = pool.hasRoom(user, 1);
+    pool.add(user, 1);
+    if (!hasRoom) return void this.#update(queue);
+    table.queues.set(slot, queue);
+    stream?.groups?.add(queue);
+    return queue;
   }
 
   /** A copy of the waiters of all keys. */
@@ -148,25 +185,76 @@ export class WaitQueues implements Stage {
   }
 
   /** Publishes the queue, and starts the turn that is due on this or another thread. */
-  #update({ table, slot, key, user, waiters }: Queue): void {
-    const { lane, keyAt, queues } = table;
-    const { clock } = this.#deps;
-    const first = waiters[0];
-    if (first === undefined) {
-      queues.delete(slot);
+  #update(queue: Queue): void {
+    const { table, slot, user, waiters, groups, stream } = queue;
+    const count = waiters.length + (groups?.size ?? 0);
+    if (count === 0) {
+      table.queues.delete(slot);
       this.#pool?.add(user, -1);
     }
-    copyShared(lane.memory, keyAt, key);
-    const { updateWaiters } = lane.core.functions;
-    if (!updateWaiters(slot, key.length, waiters.length, first?.ticket ?? 0, clock.nowMs())) return;
-    const place = first?.place as Place;
-    if (!place.isListening) return;
-    place.isListening = false;
-    place.expiresMs = clock.monotonicMs() + TURN_MS;
-    first?.onTurn();
+    if (this.#publish(queue, count)) this.#startTurn(waiters[0] as Waiter);
+    if (count !== 0 || stream === undefined) return;
+    stream.groups?.delete(queue);
+    this.#update(stream);
   }
 
-  #open(): SharedPool {
+  /** Returns whether it is the turn of the first waiter. */
+  #publish({ table, slot, key, waiters, groups, stream }: Queue, count: number): boolean {
+    const { lane, keyAt } = table;
+    const { functions } = lane.core;
+    if (groups !== undefined) {
+      functions.publishWaiters(slot, count, 0);
+      return false;
+    }
+    const ticket = waiters[0]?.ticket ?? 0;
+    const nowMs = this.#deps.clock.nowMs();
+    copyShared(lane.memory, keyAt, key);
+    if (stream === undefined)
+      return Boolean(functions.updateWaiters(slot, key.length, count, ticket, nowMs));
+    const { length } = stream.key;
+    return Boolean(
+      functions.updateConsumers(slot, length, key.length - length, count, ticket, nowMs),
+    );
+  }
+
+  #startTurn(waiter: Waiter): void {
+    const place = waiter.place;
+    if (!place?.isListening) return;
+    place.isListening = false;
+    place.expiresMs = this.#deps.clock.monotonicMs() + TURN_MS;
+    waiter.onTurn();
+  }
+
+  /** Starts the turns of those `readers` for which the stream has entries. */
+  #wakeReaders({ table: { lane, keyAt }, key }: Queue, readers: readonly Waiter[]): void {
+    const nowMs = this.#deps.clock.nowMs();
+    const ready: Waiter[] = [];
+    let checked: Uint8Array | undefined;
+    let isReady = false;
+    copyShared(lane.memory, keyAt, key);
+    for (const reader of readers) {
+      const { awaited, place } = reader;
+      if (awaited === undefined || !place?.isListening) continue;
+      // Most readers wait at the same id.
+      if (checked === undefined || Buffer.compare(checked, awaited) !== 0) {
+        copyShared(lane.memory, keyAt + key.length, awaited);
+        isReady = Boolean(lane.core.functions.isStreamReady(key.length, awaited.length, nowMs));
+        checked = awaited;
+      }
+      if (isReady) ready.push(reader);
+    }
+    for (const reader of ready) this.#startTurn(reader);
+  }
+
+  /** Follows a signal. A turn can close any queue, and its slot can then be another's. */
+  #check(queue: Queue): void {
+    if (queue.table.queues.get(queue.slot) !== queue) return;
+    if (queue.groups === undefined) this.#update(queue);
+    else this.#wakeReaders(queue, queue.waiters);
+    for (const group of queue.groups ?? []) this.#check(group);
+  }
+
+  #open(): void {
     const { arenaLanes } = this.#deps.lane;
     this.#tables = arenaLanes.map((lane) => {
       const at = lane.core.functions.waitersAt(lane.index) >>> 0;
@@ -176,7 +264,6 @@ export class WaitQueues implements Stage {
     });
     for (const { signals } of this.#tables) this.#awaitSignals(signals);
     this.#pool = new SharedPool((arenaLanes[0] as Lane).core.constant('WAITED_KEYS_MAX'));
-    return this.#pool;
   }
 
   #awaitSignals(signals: Futex): void {
@@ -200,7 +287,7 @@ export class WaitQueues implements Stage {
       const { takeSignal } = table.lane.core.functions;
       for (let slot = takeSignal(0); slot >= 0; slot = takeSignal(slot)) {
         const queue = table.queues.get(slot);
-        if (queue !== undefined) this.#update(queue);
+        if (queue !== undefined) this.#check(queue);
       }
     }
   }
@@ -212,6 +299,9 @@ export class WaitQueues implements Stage {
       this.leave(waiter);
       waiter.onExpired?.();
     }
+    // A stream that expires, or is evicted or cleared, signals nothing.
+    for (const { queues } of this.#tables)
+      for (const queue of [...queues.values()]) if (queue.stream !== undefined) this.#check(queue);
   }
 
   stop(): void {

@@ -7,10 +7,12 @@
  * - a score may have fewer digits, because Redis does not always find the shortest form;
  * - MEMORY USAGE measures each server's own layout, and OBJECT ENCODING names it;
  * - DELIFEQ is Valkey's, so Redis gets DELEX, which has other words for its errors;
+ * - XINFO has no figures about Redis' memory (`streamReplies.ts`);
  * - times may differ by as much as the two servers ran the command apart.
  */
 import type { RespCommand, RespFrame } from '../../support/respClient.js';
 import { SETS_DEADLINES } from './fieldGenerators.js';
+import { hasSameStreamState } from './streamReplies.js';
 import { RELAY_SCRIPTS } from './workload.js';
 
 /** The number of consecutive elements that belong together. */
@@ -138,6 +140,8 @@ export class Comparison {
     if (actual.raw === expected.raw) return true;
     if (name === 'exec') return this.#isTransactionEqual(actual, expected);
     if (RANDOM.includes(name)) return shapeOf(actual) === shapeOf(expected);
+    if (name === 'xinfo' || name === 'xpending')
+      return hasSameStreamState(actual, expected, this.skewMs);
     if (name === 'memory') return actual.type === ':' && expected.type === ':';
     if (name === 'delifeq') return actual.raw === asInValkey(expected.raw);
     if (name === 'object')

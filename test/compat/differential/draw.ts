@@ -2,7 +2,7 @@
 import type { Random } from '../../../src/base/random.js';
 import type { RespArgument, RespCommand } from '../../support/respClient.js';
 
-export const KEY_TYPES = ['string', 'hash', 'list', 'set', 'zset'] as const;
+export const KEY_TYPES = ['string', 'hash', 'list', 'set', 'zset', 'stream'] as const;
 export type KeyType = (typeof KEY_TYPES)[number];
 
 /** Returns the arguments after the name. Nested arrays are flattened. */
@@ -31,6 +31,8 @@ export class Draw {
   readonly random: Random;
   /** The start of every key: a hash tag, or nothing. */
   tag = '';
+  /** If set, most commands have one of these names. */
+  favorites: readonly string[] | undefined;
   #keys = new Map<string, readonly string[]>();
 
   constructor(random: Random) {

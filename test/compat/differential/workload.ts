@@ -8,6 +8,7 @@ import { afterDeadlines, FIELD_GENERATORS, SETS_DEADLINES } from './fieldGenerat
 import { HASH_GENERATORS, LIST_GENERATORS } from './hashAndListGenerators.js';
 import { SET_GENERATORS } from './setGenerators.js';
 import { SORT_GENERATORS } from './sortGenerators.js';
+import { STREAM_GENERATORS } from './streamGenerators.js';
 import { afterRelativeExpiry, STRING_GENERATORS } from './stringGenerators.js';
 
 const GENERATORS: Generators = {
@@ -18,10 +19,11 @@ const GENERATORS: Generators = {
   ...LIST_GENERATORS,
   ...SET_GENERATORS,
   ...SORT_GENERATORS,
+  ...STREAM_GENERATORS,
 };
 
 /** These are drawn more often, so that collections are seldom empty. */
-const FILLERS = ['set', 'set', 'hset', 'rpush', 'sadd', 'zadd', 'zadd'];
+const FILLERS = ['set', 'set', 'hset', 'rpush', 'sadd', 'zadd', 'zadd', 'xadd', 'xgroup|create'];
 const NAMES = Object.keys(GENERATORS);
 const junkOf = ({ tag }: Draw): string => `${tag}junk`;
 
@@ -47,10 +49,11 @@ export function keysIn(command: RespCommand): readonly Uint8Array[] {
 /** A command, followed by any that make the two servers' states equal again. */
 export function drawCommand(draw: Draw): [RespCommand, ...RespCommand[]] {
   // Keys that have got another type would otherwise keep it for long.
-  if (draw.chance(0.02)) return [['del', draw.key()]];
+  if (draw.chance(draw.favorites ? 0.002 : 0.02)) return [['del', draw.key()]];
   if (draw.chance(0.002)) return [setHyperLogLog(draw)];
-  if (draw instanceof LargeDraw && draw.chance(0.15)) return [draw.fill()];
-  const name = draw.pick(draw.chance(0.2) ? FILLERS : NAMES);
+  if (draw instanceof LargeDraw && !draw.favorites && draw.chance(0.15)) return [draw.fill()];
+  const favorites = draw.favorites && draw.chance(0.95) ? draw.favorites : undefined;
+  const name = draw.pick(favorites ?? (draw.chance(0.2) ? FILLERS : NAMES));
   // One that finds nothing takes milliseconds.
   if (/^b[lrz]/.test(name) && draw.chance(0.7)) return drawCommand(draw);
   const generate = GENERATORS[name] as Generator;

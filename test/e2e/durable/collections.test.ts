@@ -1,4 +1,4 @@
-/** Hashes, lists, sets and sorted sets are items like any other. */
+/** Hashes, lists, sets, sorted sets and streams are items like any other. */
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import type { KeyPage } from '../../../src/protocol/http/diagnostics.js';
@@ -23,6 +23,7 @@ const TYPES = {
   list: { add: ['RPUSH'], read: ['LRANGE', 0, -1] },
   set: { add: ['SADD'], read: ['SMEMBERS'] },
   zset: { add: ['ZADD', 1.5], read: ['ZRANGE', 0, -1] },
+  stream: { add: ['XADD', '1-*', 'f'], read: ['XRANGE', '-', '+'] },
 } as const;
 type Type = keyof typeof TYPES;
 const NAMES = Object.keys(TYPES) as Type[];
@@ -33,6 +34,7 @@ const ELEMENTS = {
   list: [{ value: 'é' }],
   set: [{ value: 'é' }],
   zset: [{ value: 'é', score: '1.5' }],
+  stream: [{ value: '1-0', fields: [{ field: 'f', value: 'é' }] }],
 };
 
 const temp = useTempDir();
@@ -49,14 +51,23 @@ async function start(...flags: string[]): Promise<[TestServer, RespClient]> {
   return [server, await connect(server)];
 }
 
-function add(redis: RespClient, type: Type, key: string, element: string): Promise<RespValue> {
+/** Resolves to a number, which is 1 for the first element. */
+async function add(
+  redis: RespClient,
+  type: Type,
+  key: string,
+  element: string,
+): Promise<RespValue> {
   const [name, ...rest] = TYPES[type].add;
-  return redis.call(name, key, ...rest, element);
+  const reply = await redis.call(name, key, ...rest, element);
+  return typeof reply === 'string' ? 1 : reply;
 }
 
-function read(redis: RespClient, type: Type, key: string): Promise<RespValue> {
+async function read(redis: RespClient, type: Type, key: string): Promise<RespValue> {
   const [name, ...rest] = TYPES[type].read;
-  return redis.call(name, key, ...rest);
+  const reply = await redis.call(name, key, ...rest);
+  if (type !== 'stream' || !Array.isArray(reply)) return reply;
+  return (reply as [string, string[]][]).map(([, fields]) => fields[1] ?? null);
 }
 
 /** Writes a collection of each type, under the name of the type. */
@@ -96,6 +107,20 @@ it('shows them over HTTP and on the command line, and expires them', async () =>
     length: 3,
     elements: [{ field: 'g', value: { base64: '/w==' } }],
   });
+  await redis.call('XGROUP', 'CREATE', 'stream', 'g', 0);
+  for (const edit of [{ put: { field: 'g', value: 'new' } }, { remove: '1-0' }]) {
+    const body = JSON.stringify({ type: 'stream', ...edit });
+    const post = { method: 'POST', headers: { 'content-type': 'application/json' }, body };
+    expect((await fetch(`${server.httpUrl}/v1/collections/stream`, post)).status).toBe(204);
+  }
+  const [[id]] = (await redis.call('XRANGE', 'stream', '-', '+')) as [[string]];
+  for (const query of ['', `?member=${id}`]) {
+    expect(await getJson(server, `/v1/collections/stream${query}`)).toEqual({
+      type: 'stream',
+      length: 1,
+      elements: [{ value: id, fields: [{ field: 'g', value: 'new' }] }],
+    });
+  }
   await redis.call('SET', 'string', 'x');
   const problems = { string: 409, absent: 404, 'hash?limit=1001': 400, 'hash?offset=-1': 400 };
   for (const [path, status] of Object.entries(problems)) {
@@ -137,12 +162,12 @@ it('recovers them from the log after a crash, and from a backup', async () => {
   const [small, merged] = await start('--max-value', '32kb');
   for (const mode of [['--merge'], []]) {
     const { stdout } = await orlop(['restore', file, '--url', small.url, '--json', ...mode]);
-    expect(JSON.parse(stdout)).toMatchObject({ restored: 4, refused: 1 });
+    expect(JSON.parse(stdout)).toMatchObject({ restored: 5, refused: 1 });
     await expectFilled(merged);
   }
 });
 
-/** 3 times the memory of a node with `SMALL`, for all types together. */
+/** Over 3 times the memory of a node with `SMALL`, for all types together. */
 const LARGE_KEYS = 200;
 const SMALL = ['--memory', '16mb', '--max-value', '64kb'];
 const largeElement = (n: number): string => `${n} `.padEnd(60_000, 'x');

@@ -15,9 +15,15 @@ function read(reply: Reply, asBytes = false): unknown {
 
 it('finds the first key of every command in the table', () => {
   for (const { name, keys } of KEYSPACE_COMMANDS) {
+    if ('afterStreams' in keys) continue;
     const at = 'first' in keys ? keys.first : keys.hasDestination ? 1 : keys.countAt + 1;
     expect([name, firstKeyAt(name.split('|')[0] as string)]).toEqual([name, at]);
   }
+});
+
+it('routes a read of streams by its first key, whatever its group is called', () => {
+  const { request } = parseCall('xreadgroup', 'group streams c count 1 streams k >'.split(' '));
+  expect(Buffer.from(request.key as Uint8Array).toString()).toBe('k');
 });
 
 it('converts replies to JavaScript values', () => {

@@ -102,7 +102,7 @@ describeBuilds('a request', (open) => {
     const rig = open();
     expect(status(rig, { op: OP.SET, key: 'k', value: 'v', reserved: 1 })).toBe(16);
     expect(status(rig, { op: OP.SET, key: 'k', value: 'v', encoding: 0x11 })).toBe(16);
-    expect(status(rig, { op: OP.SET, key: 'k', value: 'v', encoding: 0x70 })).toBe(16);
+    expect(status(rig, { op: OP.SET, key: 'k', value: 'v', encoding: 0x90 })).toBe(16);
     expect(status(rig, { op: OP.SET, key: 'k', value: 'v', encoding: 0x61 })).toBe(16);
     expect(status(rig, { op: OP.INCR, key: 'k', encoding: 0x60 })).toBe(16);
     expect(status(rig, { op: OP.INCR, key: 'k', encoding: 0x10 })).toBe(16);

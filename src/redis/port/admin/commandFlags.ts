@@ -9,7 +9,8 @@ const words = (text: string): string[] => text.split(/\s+/);
 /** The names of the server commands by their flags. `parent|*` stands for the other subcommands. */
 const SERVER_FLAGS: Readonly<Record<string, string>> = {
   'loading stale':
-    'info command command|* cluster|* client|help pubsub|help script|help object|help',
+    'info command command|* cluster|* client|help pubsub|help script|help object|help ' +
+    'xgroup|help xinfo|help',
   'loading stale fast': 'readonly readwrite echo select time',
   'noscript loading stale': 'client|* acl|whoami',
   'noscript loading stale fast no_auth allow_busy': 'auth hello quit reset',
@@ -46,9 +47,10 @@ const BY_NAME = new Map(
 const SLOW = new Set(
   words(`del copy rename memory|usage set setex psetex mset msetnx msetex getrange setrange substr
     setbit bitcount hgetall hkeys hvals lindex linsert lmove lpos lrem lset ltrim rpoplpush
-    smembers bitpos bitop bitfield pfcount pfmerge object|encoding blpop brpop blmove brpoplpush`),
+    smembers bitpos bitop bitfield pfcount pfmerge object|encoding blpop brpop blmove brpoplpush
+    xread xreadgroup xtrim xpending`),
 );
-const SLOW_FAMILIES = /range|rand|scan|mpop|inter|union|diff/;
+const SLOW_FAMILIES = /range|rand|scan|mpop|inter|union|diff|^xgroup|^xinfo/;
 
 export function flagsOf(
   command: CommandInfo & { keys?: KeySpec; grows?: boolean; blocks?: boolean },
@@ -60,7 +62,7 @@ export function flagsOf(
   if (grows) flags.push('denyoom');
   if (blocks) flags.push('blocking');
   if (!SLOW.has(name) && !SLOW_FAMILIES.test(name)) flags.push('fast');
-  if ('countAt' in keys) flags.push('movablekeys');
+  if (!('first' in keys)) flags.push('movablekeys');
   return flags;
 }
 

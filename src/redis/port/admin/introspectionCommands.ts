@@ -1,4 +1,4 @@
-/** COMMAND and its subcommands, and OBJECT HELP, which describe the command table. */
+/** The commands that describe the command table: COMMAND, and the HELP of commands on keys. */
 
 import { matchesGlob } from '../../../protocol/resp/glob.js';
 import {
@@ -61,8 +61,14 @@ function subcommandsOf(table: Table, parent: DescribedCommand): DescribedCommand
   return [...table.values()].filter(({ name }) => name.startsWith(`${parent.name}|`));
 }
 
+function helpOf(table: Table, parent: string): Reply {
+  return subcommandsOf(table, table.get(parent) as DescribedCommand).map(({ name, summary }) =>
+    status(`${name.replace('|', ' ').toUpperCase()}: ${summary}`),
+  );
+}
+
 function keyPositionsOf(keys: KeySpec | undefined): number[] {
-  if (keys === undefined) return [0, 0, 0];
+  if (keys === undefined || 'afterStreams' in keys) return [0, 0, 0];
   if ('countAt' in keys) return keys.hasDestination ? [1, 1, 1] : [0, 0, 0];
   return [keys.first, keys.last, keys.step];
 }
@@ -160,5 +166,9 @@ export function introspectionCommands(
       ...row('object|help', 2, 'Lists the subcommands.', () => OBJECT_HELP.map(status)),
       group: 'generic',
     },
+    ...['xgroup', 'xinfo'].map((parent) => ({
+      ...row(`${parent}|help`, 2, 'Lists the subcommands.', (all) => helpOf(all, parent)),
+      group: 'stream' as const,
+    })),
   ];
 }

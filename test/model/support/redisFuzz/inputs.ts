@@ -9,12 +9,13 @@ import { fitsArity, type KeyspaceCommand } from '../../../../src/redis/engine/re
 import { compareElements, pack } from '../../../support/collections.js';
 import type { Element } from '../../../support/elements.js';
 import { randomHyperLogLog } from '../../../support/hyperLogLogs.js';
+import { streamOf } from '../../../support/streamValues.js';
 
 /** Each character stands for one byte. */
 export type Command = string[];
 
-const { TYPE_EXPIRING_HASH, TYPE_HASH, TYPE_LIST, TYPE_SET, TYPE_SORTED_SET } = wire;
-const TYPES = [TYPE_HASH, TYPE_LIST, TYPE_SET, TYPE_SORTED_SET, TYPE_EXPIRING_HASH];
+const { TYPE_EXPIRING_HASH, TYPE_HASH, TYPE_LIST, TYPE_SET, TYPE_SORTED_SET, TYPE_STREAM } = wire;
+const TYPES = [TYPE_HASH, TYPE_LIST, TYPE_SET, TYPE_SORTED_SET, TYPE_STREAM, TYPE_EXPIRING_HASH];
 
 /** The keys of the examples, with the encodings that those expect. */
 // biome-ignore format: a table
@@ -22,6 +23,7 @@ export const KEYS: ReadonlyMap<string, number> = new Map([
   ['string', 0], ['string2', 0], ['number', 0], ['other', TYPE_LIST], ['list', TYPE_LIST],
   ['hash', TYPE_HASH], ['set', TYPE_SET], ['set2', TYPE_SET], ['zset', TYPE_SORTED_SET],
   ['zset2', TYPE_SORTED_SET], ['names', TYPE_SORTED_SET], ['visitors', 0], ['visitors2', 0],
+  ['stream', TYPE_STREAM], ['stream2', TYPE_STREAM],
 ]);
 export const KEY_NAMES = [...KEYS.keys()];
 /** No role may use it. */
@@ -108,6 +110,12 @@ export class Inputs {
     return 'a'.repeat(this.pick(sizes) + 2 - this.#random.below(20));
   }
 
+  #id(): string {
+    if (this.oneIn(3)) return this.pick(['*', '$', '>', '+', '-', '0', `${2n ** 64n - 1n}`]);
+    const sequence = this.pick(['', '', '-0', '-*', `-${this.#number()}`, `-${2n ** 64n - 1n}`]);
+    return this.pick(['', '', '', '(']) + this.#number() + sequence;
+  }
+
   #key(): string {
     if (!this.oneIn(8)) return this.pick(KEY_NAMES);
     if (this.oneIn(4)) return 'set'.padEnd(this.pick([300, 65_533, 65_534, 65_535, 65_536]), 'k');
@@ -116,6 +124,7 @@ export class Inputs {
 
   #like(word: string, row: KeyspaceCommand): string {
     if (KEYS.has(word)) return this.#key();
+    if (/^(\d+-\d+|[*$>])$/.test(word)) return this.#id();
     if (/^-?\d/.test(word)) return this.#number();
     // The type and the offset of a bit field.
     if (/^[iu]\d/.test(word)) return this.pick(['i', 'u']) + this.#random.below(67);
@@ -181,6 +190,10 @@ export class Inputs {
       for (let n = 0; n < count; n++) for (const word of words) repeated.push(vary(word, n));
       return repeated;
     };
+    if ('afterStreams' in row.keys) {
+      const keys = repeat(['stream2']);
+      return [...command.slice(0, -1), ...keys, ...repeat(['0']).fill(this.pick(['0', '>'])), '0'];
+    }
     if (!('countAt' in row.keys)) return command.concat(repeat(command.slice(-this.pick([1, 2]))));
     const { countAt, step = 1 } = row.keys;
     const rest = command.slice(countAt + 1);
@@ -225,7 +238,7 @@ export class Inputs {
     const length = this.pick([1, 10, 10, 10, 60, 60, 300, 1200]);
     const scoreOf = this.pick([() => 0, (n: number) => n, () => this.#double()]);
     const large = this.oneIn(6) ? this.#random.below(length) : -1;
-    const elements = Array.from({ length }, (_, n): Element => {
+    let elements = Array.from({ length }, (_, n): Element => {
       const padded = n === large ? this.pick([200, 1100, 17_000, this.#maxValueBytes - 200]) : 0;
       const member = bytesOf(`${letter}${n}`.padEnd(padded, '.'));
       if (type === TYPE_HASH) return { member, value: bytesOf(`${n}`) };
@@ -235,6 +248,8 @@ export class Inputs {
       return type === TYPE_SORTED_SET ? { member, score: scoreOf(n) } : { member };
     });
     if (type === TYPE_SORTED_SET || isExpiring) elements.sort(compareElements);
+    if (type === TYPE_STREAM)
+      elements = streamOf(elements.map(({ member }) => Buffer.from(member)));
     if (!isMalformed) return Buffer.from(pack(type, elements));
     this.malformedValues++;
     // Repeated or misplaced members pass the check of the lengths.

@@ -31,6 +31,7 @@ import * as wire from '../../../../src/protocol/wire.js';
 import { pack } from '../../../support/collections.js';
 import type { Element } from '../../../support/elements.js';
 import { decodeElements } from '../../../support/packedElements.js';
+import { streamOf } from '../../../support/streamValues.js';
 import { START_MS } from '../../persistence/support/files.js';
 import { BOOT_A, BOOT_B, bytesOf, KEY } from './fixtures.js';
 import { type Format, type Sample, sample, samples } from './golden.js';
@@ -78,6 +79,13 @@ export const VALUE_FORMATS: readonly Format[] = [
         { member: b, score: -1.5 },
         { member: a, score: 2 },
       ]),
+      TYPE_STREAM: collectionSample(
+        wire.TYPE_STREAM,
+        streamOf([Buffer.from('a')]).map(({ member, value = b }) => ({
+          member: Uint8Array.from(member),
+          value: Uint8Array.from(value),
+        })),
+      ),
       TYPE_EXPIRING_HASH: collectionSample(wire.TYPE_EXPIRING_HASH, [
         { member: b, score: START_MS, value: a },
         { member: a, score: Number.POSITIVE_INFINITY, value: b },

@@ -40,10 +40,12 @@ async function responsesTo(frames: readonly Uint8Array[], usesAttempts: boolean)
 }
 
 test.each([false, true])('every example gets the same response, with limits: %s', async (has) => {
-  const frames = ROWS.map(({ example, index }) => {
+  const frames = ROWS.map(({ example, index, group }) => {
     const [cycle, id] = [parseExample(example), `{${index}}`];
     const commands = expand(cycle, id, seededRandom(1));
-    const calls = [...commands, ...createFixtures(fixturesOf(cycle), id), ...commands].map(
+    // An error ends a run of the core, and a subcommand such as those of XGROUP starts none.
+    const early = group === 'stream' ? [] : commands;
+    const calls = [...early, ...createFixtures(fixturesOf(cycle), id), ...commands].map(
       (words, n) => ({
         ...call([...words]),
         id: n,

@@ -121,7 +121,7 @@ const ROWS = Object.entries(EXAMPLES).flatMap(([group, examples]) =>
 /** The other commands get a collection in place of their keys, and refuse or replace it. */
 const OTHER_ROWS = KEYSPACE_COMMANDS.filter(({ name }) => !ROWS.some((row) => row.name === name));
 const withCollection = (example: string): string =>
-  example.replace(/;.*/, '').replace(/\b(string|number|visitors|other)\d?\b/g, 'k');
+  example.replace(/;.*/, '').replace(/\b(string|number|visitors|other|stream)\d?\b/g, 'k');
 
 const LINEAR_IN_REDIS = 'hgetall hkeys hvals smembers sunion zunion'.split(' ');
 const STORED_UNIONS = ['sunionstore', 'zunionstore'];

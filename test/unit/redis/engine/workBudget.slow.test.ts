@@ -12,7 +12,7 @@ import { fitsArity, type KeyspaceCommand } from '../../../../src/redis/engine/re
 import { MODE, OUTCOME, W } from '../../../../src/redis/engine/workspace.js';
 import { Store } from '../../../../src/store/store.js';
 import type { WasmModule } from '../../../../src/store/wasm.js';
-import { argumentListsOf, fillCommand } from '../../../support/commandExamples.js';
+import { argumentListsOf, fillCommand, storeCommand } from '../../../support/commandExamples.js';
 import { encodeCommand } from '../../../support/respClient.js';
 import { MIB, Rig } from '../../../support/rig.js';
 import { TestKeyspace } from '../../../support/testKeyspace.js';
@@ -72,9 +72,9 @@ describe.each([
     // In place of a collection, the commands on strings get a long string and a number.
     for (const group of new Set(KEYSPACE_COMMANDS.map(({ group }) => group))) {
       const long = fillCommand(group, `long ${group}`, 1).map((w) => w.replace('element:', LONG));
-      keyspace.reply(fillCommand(group, `short ${group}`, ELEMENTS));
+      keyspace.reply(storeCommand(group, `short ${group}`, ELEMENTS));
       if (long[0] === 'set') keyspace.reply(['set', `long ${group}`, 1]);
-      else keyspace.reply(fillCommand(group, `long ${group}`, ELEMENTS), long);
+      else keyspace.reply(storeCommand(group, `long ${group}`, ELEMENTS), long);
     }
   });
 

@@ -14,7 +14,7 @@ import { waitFor } from '../../../support/waitFor.js';
 import { countsOf, examplesOf } from './support/examples.js';
 import { connect, engineOf, newNode, type Options } from './support/localNode.js';
 
-const LEFT_TO_HOST = /^(B[LRZ]|EVAL|PING|ECHO)/;
+const LEFT_TO_HOST = /^(B[LRZ]|XREAD|EVAL|PING|ECHO)/;
 /** Two in each of three arenas. */
 const KEYS = ['a', 'bb', '0', 'b', 'cc', '1'];
 const WRITES = KEYS.map((key) => `INCR ${key}`);
