@@ -1,12 +1,13 @@
 /**
- * The CPU time of all servers for a job of Bull: three Orlop nodes with data directories and a
- * durable database, against a Redis primary with two replicas. Both sync their logs once a second.
+ * The CPU time of all servers for a job of BullMQ or Bull: three Orlop nodes with data directories
+ * and a durable database, against a Redis primary with two replicas. Both sync their logs once a
+ * second. BullMQ also runs on one server of each, without a log.
  */
 import { createRequire } from 'node:module';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { packageFile } from '../../src/base/packageRoot.js';
 import { closedLoop, type Defer, type Load, withCleanup } from '../commands/load.js';
-import { startReplicatedRedis, temporaryLog } from '../commands/setups.js';
+import { deploy, SETUPS, startReplicatedRedis, temporaryLog } from '../commands/setups.js';
 import { type Binary, baselineAt, findPeers, ORLOP } from '../lib/binaries.js';
 import { CpuComparison, type Side } from '../lib/cpuComparison.js';
 import type { Row } from '../lib/report.js';
@@ -17,6 +18,7 @@ import { startServers } from './localCluster.js';
 const NODES = 3;
 const DATABASE = 2;
 const IN_FLIGHT = 50;
+const JOB_OPTIONS = { removeOnComplete: true };
 const PAYLOAD = 'x'.repeat(100);
 /** At a few thousand jobs a second, V8 needs this long to optimize. */
 const WARM_UP_MS = 10_000;
@@ -28,29 +30,65 @@ interface JobData {
   readonly payload: string;
 }
 
-/** The part of Bull that is used here. */
+interface Closable {
+  close(doNotWait: boolean): Promise<void>;
+}
+
+interface JobWorker extends Closable {
+  on(event: 'completed', listener: (job: { data: JobData }) => void): void;
+}
+
+/** The parts of the two libraries that are used here. */
 type Bull = new (
   name: string,
   url: string,
-) => {
-  add(data: JobData, options: { removeOnComplete: boolean }): Promise<unknown>;
+) => JobWorker & {
+  add(data: JobData, options: typeof JOB_OPTIONS): Promise<unknown>;
   process(concurrency: number, work: () => Promise<void>): Promise<void>;
-  on(event: 'completed', listener: (job: { data: JobData }) => void): void;
-  close(doNotWait: boolean): Promise<void>;
 };
+
+interface BullMq {
+  readonly Queue: new (
+    name: string,
+    options: object,
+  ) => Closable & { add(name: string, data: JobData, options: object): Promise<unknown> };
+  readonly Worker: new (name: string, work: () => Promise<void>, options: object) => JobWorker;
+}
+
+/** A producer, and a worker that does nothing for each job. */
+type OpenQueue = (
+  name: string,
+  url: string,
+) => { producer: Closable; worker: JobWorker; add(data: JobData): Promise<unknown> };
 
 interface Deployment extends Omit<Side, 'run'> {
   /** By where the clients connect. Those of Redis always use the primary. */
   readonly ports: { readonly master: number; readonly replica: number };
 }
 
-function loadBull(): Bull {
+function loadLibrary<T>(name: string): T {
   try {
-    return createRequire(packageFile('test', 'compat', 'redis', 'package.json'))('bull');
+    return createRequire(packageFile('test', 'compat', 'redis', 'package.json'))(name);
   } catch (cause) {
-    throw new Error('Bull is missing: run `npm ci --prefix test/compat/redis`', { cause });
+    throw new Error(`${name} is missing: run \`npm ci --prefix test/compat/redis\``, { cause });
   }
 }
+
+const LIBRARIES = {
+  BullMQ: (name, url) => {
+    const { Queue, Worker } = loadLibrary<BullMq>('bullmq');
+    const options = { connection: { url }, concurrency: IN_FLIGHT };
+    const producer = new Queue(name, options);
+    const worker = new Worker(name, () => Promise.resolve(), options);
+    return { producer, worker, add: (data) => producer.add('job', data, JOB_OPTIONS) };
+  },
+  Bull: (name, url) => {
+    const Queue = loadLibrary<Bull>('bull');
+    const [producer, worker] = [new Queue(name, url), new Queue(name, url)];
+    void worker.process(IN_FLIGHT, () => Promise.resolve());
+    return { producer, worker, add: (data) => producer.add(data, JOB_OPTIONS) };
+  },
+} satisfies Record<string, OpenQueue>;
 
 async function startOrlop({ id, name, path }: Binary, defer: Defer): Promise<Deployment> {
   const ports = await Promise.all(Array.from({ length: NODES }, freePort));
@@ -75,40 +113,50 @@ async function startRedis(redis: Binary, defer: Defer): Promise<Deployment> {
 }
 
 /** Each caller adds its next job when the worker has completed its last. */
-function openJobs(Queue: Bull, name: string, port: number, defer: Defer): Load {
+function openJobs(open: OpenQueue, name: string, port: number, defer: Defer): Load {
   const url = `redis://127.0.0.1:${port}/${DATABASE}`;
-  const [producer, worker] = [new Queue(name, url), new Queue(name, url)];
+  const { producer, worker, add } = open(name, url);
   defer(() => Promise.all([producer.close(true), worker.close(true)]));
   const onCompleted: (() => void)[] = [];
   worker.on('completed', ({ data }) => onCompleted[data.caller]?.());
-  void worker.process(IN_FLIGHT, () => Promise.resolve());
   const runJob = (caller: number): Promise<void> =>
     new Promise((resolve, reject) => {
       onCompleted[caller] = resolve;
-      producer.add({ caller, payload: PAYLOAD }, { removeOnComplete: true }).catch(reject);
+      add({ caller, payload: PAYLOAD }).catch(reject);
     });
   const load = closedLoop(Array.from({ length: IN_FLIGHT }, (_, n) => () => runJob(n)));
   return async (ms) => sleep(DRAIN_MS, await load(ms));
 }
 
 export async function benchJobs(settings: Settings): Promise<Row[]> {
-  const Queue = loadBull();
   const [redis] = await findPeers(settings, settings.print, ['redis']);
   if (redis === undefined) return [];
   const comparison = new CpuComparison('jobs', settings);
+  const orlops = [ORLOP, ...settings.baseline.map(baselineAt)];
+  await withCleanup(async (defer) => {
+    const workload = 'BullMQ, one node';
+    if (!isSelected(settings, workload)) return;
+    const sides: Side[] = [];
+    for (const binary of [...orlops, redis]) {
+      const { port, pids } = await deploy(binary, SETUPS.node, defer);
+      sides.push({ ...binary, pids, run: openJobs(LIBRARIES.BullMQ, 'single', port, defer) });
+    }
+    await comparison.add(workload, sides, WARM_UP_MS);
+  });
   await withCleanup(async (defer) => {
     const deployments: Deployment[] = [];
-    for (const binary of [ORLOP, ...settings.baseline.map(baselineAt)])
-      deployments.push(await startOrlop(binary, defer));
+    for (const binary of orlops) deployments.push(await startOrlop(binary, defer));
     deployments.push(await startRedis(redis, defer));
-    for (const node of ['master', 'replica'] as const) {
-      const workload = `Bull, through the ${node}`;
-      if (!isSelected(settings, workload)) continue;
-      const sides = deployments.map((it) => ({
-        ...it,
-        run: openJobs(Queue, node, it.ports[node], defer),
-      }));
-      await comparison.add(workload, sides, WARM_UP_MS);
+    for (const [library, open] of Object.entries(LIBRARIES)) {
+      for (const node of ['master', 'replica'] as const) {
+        const workload = `${library}, through the ${node}`;
+        if (!isSelected(settings, workload)) continue;
+        const sides = deployments.map((it) => ({
+          ...it,
+          run: openJobs(open, `${library}-${node}`, it.ports[node], defer),
+        }));
+        await comparison.add(workload, sides, WARM_UP_MS);
+      }
     }
   });
   settings.print(comparison.toString());
