@@ -51,11 +51,6 @@ describe('one node', VARIANT, () => {
   describePlainClients(deployment);
   describeClusterClients(() => respClusterPortOf(server), 1);
   describeRedisPyCluster(() => [respClusterPortOf(server)]);
-
-  it('redis-benchmark fails at XADD', async () => {
-    const running = run('redis-benchmark', portAt(deployment), ['-t', 'xadd', '-n', '1']);
-    await expect(running).rejects.toThrow("unknown command 'XADD'");
-  });
 });
 
 describe('three nodes', () => {

@@ -37,6 +37,7 @@ export function describeFrameworks(deployment: Deployment): void {
     ["ActiveSupport's RedisCacheStore writes batches, counts and clears", 'rails_cache.rb'],
     ['Laravel caches with tags, locks, and keeps sessions through a clear', 'laravel_cache.php'],
     ["Symfony's RedisTagAwareAdapter invalidates by tag", 'symfony_cache.php'],
+    ['Symfony Messenger delivers, claims and delays messages in a group', 'symfony_messenger.php'],
   ])('%s', async (_, program) => {
     await runProgram(program, ...urlsOf(deployment));
   });

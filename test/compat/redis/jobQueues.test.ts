@@ -14,8 +14,9 @@ import { TestCluster } from '../../e2e/support/testCluster.js';
 import { type RedisServer, startRedis } from '../../support/redisServer.js';
 import { tempDir } from '../../support/tempDir.js';
 import { VARIANT, variants } from '../../support/tier.js';
+import { runBullMq } from './bullmq.js';
 import { ioredis, portAt, urlOf } from './deployment.js';
-import { openBull, runBull, runCelery, runSidekiq, type Urls } from './queues.js';
+import { openBull, runBull, runCelery, runRq, runSidekiq, type Urls } from './queues.js';
 
 const QUEUES = 2;
 const SHARDED = 3;
@@ -61,6 +62,10 @@ describe.each(
     ['Redis 8.8', () => [redis.port]],
   ]),
 )('%s', (_, ports) => {
+  it.concurrent('BullMQ delays, orders, retries, limits and schedules jobs and flows', (test) =>
+    runBullMq(test, urlsOf(ports(), 1)));
+  it.concurrent('RQ runs, retries and fails jobs, and keeps their results', (test) =>
+    runRq(test, urlsOf(ports(), 2)));
   it.concurrent('Sidekiq runs, schedules, retries and buries jobs', (test) =>
     runSidekiq(test, urlsOf(ports(), 0)));
   it.concurrent('Celery runs, delays, retries, fails and returns tasks', (test) =>

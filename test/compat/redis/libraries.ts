@@ -2,6 +2,7 @@
 import { createServer } from 'node:http';
 import { createKeyv } from '@keyv/redis';
 import { createAdapter, createShardedAdapter } from '@socket.io/redis-adapter';
+import { createAdapter as createStreamsAdapter } from '@socket.io/redis-streams-adapter';
 import { BentoCache, bentostore } from 'bentocache';
 import { memoryDriver } from 'bentocache/drivers/memory';
 import { redisBusDriver, redisDriver } from 'bentocache/drivers/redis';
@@ -13,7 +14,7 @@ import { Redis as Redis5 } from 'ioredis';
 import { RedisStore as RateLimitStore } from 'rate-limit-redis';
 import { RateLimiterRedis } from 'rate-limiter-flexible';
 import Redlock from 'redlock';
-import { Server } from 'socket.io';
+import { Server, type ServerOptions } from 'socket.io';
 import { io } from 'socket.io-client';
 import { expect, it, onTestFinished } from 'vitest';
 import {
@@ -150,6 +151,11 @@ export function describeSocketIo(deployment: Deployment): void {
     (n) => nodeRedis(portAt(deployment, n)),
     createShardedAdapter,
   );
+  itSharesSockets(
+    '@socket.io/redis-streams-adapter',
+    (n) => ioredis(portAt(deployment, n)),
+    (client: unknown) => createStreamsAdapter(client),
+  );
 }
 
 export function describeSocketIoOnCluster(deployment: Deployment): void {
@@ -160,7 +166,7 @@ export function describeSocketIoOnCluster(deployment: Deployment): void {
 function itSharesSockets(
   name: string,
   connect: (n: number) => unknown,
-  adapterOf: typeof createAdapter | typeof createShardedAdapter,
+  adapterOf: (publisher: unknown, subscriber: unknown) => NonNullable<ServerOptions['adapter']>,
 ): void {
   const serve = async (n: number) => {
     const http = createServer();

@@ -1,6 +1,6 @@
 /**
- * Job queues, unchanged: Bull from npm, and Debian's Sidekiq and Celery with the programs in
- * `queues/`. Each gets two URLs of one database, for its producer and for its worker.
+ * Job queues, unchanged: Bull from npm, and Debian's Sidekiq, Celery and RQ with the programs
+ * in `queues/`. Each gets two URLs of one database, for its producer and for its worker.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -120,4 +120,12 @@ export async function runCelery(test: TestContext, urls: Urls): Promise<void> {
   test.expect(log).not.toMatch(/CRITICAL|redis\.exceptions|ResponseError/);
   const client = connect(test, urls[0]);
   test.expect([await client.llen('mail'), await client.hlen('unacked')]).toEqual([1, 0]);
+}
+
+export async function runRq(test: TestContext, urls: Urls): Promise<void> {
+  const log = await runPrograms(test, urls, '/usr/bin/python3', {
+    producer: ['rq_jobs.py'],
+    worker: ['/usr/bin/rq', 'worker', '--url', urls[1], 'rq'],
+  });
+  test.expect(log).not.toMatch(/redis\.exceptions/);
 }

@@ -7,9 +7,9 @@ import { freePort } from '../../e2e/support/ports.js';
 import { redisProgram } from '../../support/redisServer.js';
 import { type Deployment, HOST, keysNamed, portAt, urlOf } from './deployment.js';
 
-/** All tests of redis-benchmark except XADD. */
+/** All tests of redis-benchmark. */
 const BENCHMARKS =
-  'ping,set,get,incr,lpush,rpush,lpop,rpop,sadd,hset,spop,zadd,zpopmin,lrange,mset';
+  'ping,set,get,incr,lpush,rpush,lpop,rpop,sadd,hset,spop,zadd,zpopmin,lrange,mset,xadd';
 
 /** Resolves to the output of both streams. Rejects unless the exit code is 0. */
 export async function run(
