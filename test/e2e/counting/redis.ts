@@ -7,7 +7,7 @@ import type { Database, Outcome, Turn, Workload } from './expectedCounts.js';
 
 const REFUSAL = /^-(NOPERM|WRONGPASS|MOVED|TRYAGAIN the node is temp|ERR too many requests)/;
 /** The errors of commands that have looked up their keys. */
-const AFTER_LOOKUP = /^-(WRONGTYPE|ERR Key should be of string type)/;
+const AFTER_LOOKUP = /^-(WRONGTYPE|NOGROUP|ERR no such key|ERR Key should be of string type)/;
 const PARTIAL = /the batch may have run in part/;
 const RELAY = 'return redis.pcall(unpack(ARGV))';
 /** The commands without key positions that use the selected database. */
