@@ -1,7 +1,7 @@
 /**
  * The commands that `serve` leaves to other nodes, without stopping. It encodes their CALLs
- * (`src/protocol/resp/call.ts`), and lists where their replies belong among its own. `packForwarded`
- * then sorts the calls by peer, so that the host sends each peer's with one copy.
+ * (`src/protocol/resp/call.ts`), and lists where their replies belong among its own.
+ * `packForwarded` sorts the calls by peer, so that the host sends each peer's with one copy.
  *
  * A command that treats each of its keys by itself is split into a *part* for each node, of which
  * `serve` runs the local one. A part has keys of several slots, so the pipeline can neither order

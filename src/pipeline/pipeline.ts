@@ -215,9 +215,9 @@ export class Pipeline {
   }
 
   /**
-   * Like `submit`, for CALLs without a level, a deadline or fields, in a session without a `protocol`. Under
-   * this `routeGeneration`, `directAccessTo` has named `peer` for all of them. The frame must
-   * not change until each has its response.
+   * Like `submit`, for CALLs without a level, a deadline or fields, in a session without a
+   * `protocol`. Under this `routeGeneration`, `directAccessTo` has named `peer` for all of them.
+   * The frame must not change until each has its response.
    */
   submitForPeer(session: Session, frame: Uint8Array, peer: Member, generation: number): void {
     const allowed = authorize(session, frame);

@@ -358,14 +358,14 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
   'merge-by-arrival': {
     scenario: 'replication',
     file: 'src/cluster/coordinator/coordinator.js',
-    find: 'if (this.#isBeforeJoin && !session.isPeer)',
+    find: 'if (this.#isBeforeJoin() && !session.isPeer)',
     replace:
       'const bytes = new DataView(frame.buffer, frame.byteOffset, frame.length);' +
       'for (let at = 0; session.isPeer && at < frame.length; at += bytes.getUint32(at, true)) {' +
       'if (bytes.getUint8(at + 8) !== 0x15) continue;' +
       'const version = (BigInt(this.#deps.clock.nowMs()) << 22n) | BigInt(at);' +
       'bytes.setBigUint64(at + 20, version, true); }' +
-      'if (this.#isBeforeJoin && !session.isPeer)',
+      'if (this.#isBeforeJoin() && !session.isPeer)',
     description: 'conflicts are resolved by arrival order instead of version',
   },
   'streamed-too-early': {

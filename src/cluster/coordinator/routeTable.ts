@@ -185,7 +185,8 @@ export class RouteTable {
 
   /** The slots `[from, to)` around one that share its entry. */
   slotsAround(slot: number): readonly [from: number, to: number] {
-    let [from, to] = [slot, slot + 1];
+    let from = slot;
+    let to = slot + 1;
     if (this.#deps.view.topology?.partitioner !== 'hash') return [from, to];
     const shared = this.#representativeOf(slot);
     while (from > 0 && this.#representativeOf(from - 1) === shared) from--;

@@ -2,7 +2,8 @@
  * When this node last forwarded a write to each routing slot, in memory shared by all its threads.
  * `coordinator/localReads.ts` compares that with how far a copy is known to be.
  *
- *   0 the current interval i32 | 4 whether one has ended i32 | 64 for each slot, the interval of its last write i32
+ *   0 the current interval i32 | 4 whether one has ended i32
+ *   64 for each slot, the interval of its last write i32
  *
  * Intervals are compared modulo 2^32. A very old one therefore looks like a future one for a
  * while, which only sends reads to the master.

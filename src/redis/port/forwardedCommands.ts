@@ -1,6 +1,6 @@
 /**
- * The commands that one `serve` has left to other nodes. The core has encoded their calls and sorted
- * them by peer (`assembly/redis/forwardList.ts`), so each peer's are submitted at once.
+ * The commands that one `serve` has left to other nodes. The core has encoded their calls and
+ * sorted them by peer (`assembly/redis/forwardList.ts`), so each peer's are submitted at once.
  *
  * One buffer has the core's result, the replies of the commands that it has run in between, and
  * then the replies of peers that have come before their turn. Each forwarded command has a place in
