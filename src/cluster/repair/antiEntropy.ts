@@ -60,6 +60,7 @@ interface Peer {
   changeCounts?: string | undefined;
   /** Where the last periodic repair has reached its limit. */
   cursor: bigint;
+  unclearLeaves?: readonly number[];
   last?: LastRepair;
 }
 
@@ -317,6 +318,7 @@ export class RepairScheduler {
     if (this.#migrating && !selectsNothing(plan.selection)) this.#commitRepair.onPartialRepair();
     const report = yield* operations.repair(plan, {
       ...(isPeriodic && { cursor: peer.cursor, maxEqualKeys: PERIODIC_KEYS / this.#peers.size }),
+      unclearLeaves: peer.unclearLeaves,
       maxSkewMs: progress.maxVersionLeadMs(clock.nowMs()),
       // The peer may have been demoted since the session began.
       shouldContinue: () => view.canRepairFrom(id) && !(isPeriodic && this.#isAwaited),
@@ -328,6 +330,7 @@ export class RepairScheduler {
     const hasAll = report.deferredUntilMs === NEVER;
     if (comparesAll) {
       peer.periodicDueMs = beganMs + REPAIR_INTERVAL_MS;
+      peer.unclearLeaves = report.unclearLeaves;
       peer.changeCounts = hasAll && report.cursor === 0n ? changeCounts : undefined;
     }
     if (recovery !== recoveryGate.attempt) return;

@@ -31,6 +31,8 @@ export class TreeDifference {
   leaves = 0;
   /** How many leaves no write between the two walks explains. */
   lasting = 0;
+  /** Those that two such writes would explain, but also a key that is written all the time. */
+  readonly unclear: number[] = [];
   /** The keys that each side has in them. */
   ownKeys = 0;
   peerKeys = 0;
@@ -109,7 +111,10 @@ export class HashTree {
       if (leaf >> this.leafBits !== difference.lastPartition) difference.partitions++;
       difference.lastPartition = leaf >> this.leafBits;
       // An overwrite between the walks makes an old key recent in only one tree.
-      if (own[at + RECENT_KEYS] === theirs[at + RECENT_KEYS]) difference.lasting++;
+      if (own[at + RECENT_KEYS] === theirs[at + RECENT_KEYS]) {
+        if (own[at + RECENT_SUM] === theirs[at + RECENT_SUM]) difference.lasting++;
+        else difference.unclear.push(leaf);
+      }
       difference.ownKeys += own[at + KEYS] as number;
       difference.peerKeys += theirs[at + KEYS] as number;
     }

@@ -55,6 +55,8 @@ export interface RepairSessionOptions
   readonly maxEqualKeys?: number | undefined;
   /** Where an earlier session has stopped in the leaves that differ. */
   readonly cursor?: bigint | undefined;
+  /** From the report of the last periodic session. A leaf that is unclear again is compared. */
+  readonly unclearLeaves?: readonly number[] | undefined;
   /** The peer's keys in use whose read notices this node lacks (ADR 72). */
   readonly keysInUse?: 'changed' | 'all' | undefined;
   /** Returns the pause before the next step, in milliseconds. */
@@ -69,6 +71,7 @@ export class RepairReport {
   complete = false;
   /** See `RepairSessionOptions`. */
   cursor = 0n;
+  unclearLeaves: readonly number[] = [];
   /** See `TransferStep` and `RepairStats`. */
   deferredUntilMs = Number.POSITIVE_INFINITY;
   repaired = 0;
@@ -160,9 +163,13 @@ export class RepairSession {
   *#repairByTrees(): Task {
     const { selection: shared } = this.#options;
     const { report } = this;
-    const { checkpoint, mask, partitions, leaves, lasting, ownKeys, peerKeys } =
+    const { checkpoint, mask, partitions, leaves, lasting, unclear, ownKeys, peerKeys } =
       yield* this.#compareTrees();
-    if (this.#isPeriodic && lasting === 0 && leaves <= MAX_SKIPPED_LEAVES) return;
+    if (this.#isPeriodic && lasting === 0 && leaves <= MAX_SKIPPED_LEAVES) {
+      const earlier = new Set(this.#options.unclearLeaves);
+      report.unclearLeaves = unclear;
+      if (!unclear.some((leaf) => earlier.has(leaf))) return;
+    }
     const selection = { ...shared, leafBits: leafBitsFor(shared), mask };
     const expectsMissing = 2 * ownKeys < peerKeys;
     report.slots = partitions;

@@ -4,6 +4,7 @@ import { describe, expect, test } from 'vitest';
 import { NO_CLEARS } from '../../../../src/base/databases.js';
 import { seededRandom } from '../../../../src/base/random.js';
 import { SLOTS, slotOf } from '../../../../src/base/slot.js';
+import { firstVersionAt } from '../../../../src/base/versionTime.js';
 import type { TransferStep } from '../../../../src/cluster/repair/transfer.js';
 import { bitMask } from '../../../../src/pipeline/walk.js';
 import { REQUEST_OPCODE_AT } from '../../../../src/protocol/wire.js';
@@ -313,6 +314,22 @@ describe('with a checkpoint', () => {
       version: FIRST_VERSION + 3000n,
     });
     expect(await a.repairWith(b, options)).toMatchObject({ complete: true, repaired: 1 });
+  });
+
+  test('periodic repair compares a leaf with live writes if it differs twice', async () => {
+    const [a, b] = [new TestReplica(), new TestReplica()];
+    // A slot has four leaves, and each gets some of these keys.
+    const keys = Array.from({ length: 64 }, (_, n) => `{tag}${n}`);
+    const recent = firstVersionAt(a.rig.nowMs + 19_000);
+    for (const key of keys) a.merge(key, recent);
+    for (const key of keys) b.merge(key, recent + 1n);
+    a.merge('{tag}old', FIRST_VERSION);
+    b.merge('{tag}old', FIRST_VERSION + 1n);
+    const options = { checkpoint: age(b, a), maxEqualKeys: 1000 };
+    const { unclearLeaves, slots } = await a.repairWith(b, options);
+    expect([unclearLeaves.length, slots]).toEqual([1, 0]);
+    expect(await a.repairWith(b, { ...options, unclearLeaves })).toMatchObject({ slots: 1 });
+    expect(a.versionOf('{tag}old')).toBe(FIRST_VERSION + 1n);
   });
 
   test('periodic repair of a full node copies nothing, and compares a part each time', async () => {
