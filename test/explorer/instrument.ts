@@ -40,7 +40,8 @@ const COPY = /^\s*memory\.(copy|fill)$/;
 const WAIT = /^\s*memory\.atomic\.wait32$/;
 /** Matches any other memory access, so that none goes uninstrumented. A notify is not one. */
 const UNKNOWN = /^\s*(memory\.(?!atomic\.notify)|data\.|\w+\.(\w+\.)*(load|store|rmw|wait))/;
-const GLOBAL = /^\s*\(global \$(\S+) \(mut /;
+/** JavaScript cannot read a vector. The core has such globals only within a stream command. */
+const GLOBAL = /^\s*\(global \$(\S+) \(mut (?!v128)/;
 const MEMORY = /^\s*\(import "env" "memory"/;
 
 /** The access width: the bit count in the instruction's name, or else the size of its type. */
