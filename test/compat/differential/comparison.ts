@@ -3,6 +3,7 @@
  *
  * - the elements of sets and hashes may come in any order;
  * - so may those of a scan, if collections can be trees, or if a hash may have had deadlines;
+ * - so may the streams in a map that has been a Lua table;
  * - of random elements, only the number and the types are compared;
  * - a score may have fewer digits, because Redis does not always find the shortest form;
  * - MEMORY USAGE measures each server's own layout, and OBJECT ENCODING names it;
@@ -68,6 +69,13 @@ function sortedPage(frame: RespFrame, stride: number): RespFrame {
     groups.push(page.items.slice(at, at + stride));
   groups.sort(([a], [b]) => (String(a?.raw) < String(b?.raw) ? -1 : 1));
   return { ...frame, items: [cursor, { ...page, items: groups.flat() }] };
+}
+
+/** A map with its pairs in order, and their values as they are. */
+function sortedPairs(frame: RespFrame): string {
+  const { items = [] } = frame;
+  const pairs = items.flatMap(({ raw }, at) => (at % 2 === 0 ? raw + items[at + 1]?.raw : []));
+  return headerOf(frame) + pairs.sort().join('');
 }
 
 function shapeOf(frame: RespFrame): string {
@@ -142,6 +150,8 @@ export class Comparison {
     if (RANDOM.includes(name)) return shapeOf(actual) === shapeOf(expected);
     if (name === 'xinfo' || name === 'xpending')
       return hasSameStreamState(actual, expected, this.skewMs);
+    if (name.startsWith('xread') && nameAt(command) > 0 && expected.type === '%')
+      return sortedPairs(actual) === sortedPairs(expected);
     if (name === 'memory') return actual.type === ':' && expected.type === ':';
     if (name === 'delifeq') return actual.raw === asInValkey(expected.raw);
     if (name === 'object')

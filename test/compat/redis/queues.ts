@@ -25,8 +25,9 @@ export function openBull(test: TestContext, name: string, url: string, problems:
 export async function runBull(test: TestContext, urls: Urls): Promise<void> {
   const { expect } = test;
   const problems: unknown[] = [];
-  const producer = openBull(test, 'jobs', urls[0], problems);
-  const worker = openBull(test, 'jobs', urls[1], problems);
+  // BullMQ's queues have the same prefix.
+  const producer = openBull(test, 'bull-jobs', urls[0], problems);
+  const worker = openBull(test, 'bull-jobs', urls[1], problems);
   const order: number[] = [];
   void worker.process('double', ({ data }) => {
     order.push(data.n);

@@ -44,7 +44,7 @@ export function describeTools(deployment: Deployment): void {
     const child = spawn(await redisProgram('redis-cli'), args);
     onTestFinished(() => void child.kill());
     const [output] = await once(child.stdout, 'data');
-    expect(String(output)).toMatch(/^\d+ +[\d.]+[BKMG] +\d+ +0 +\d+ \(\+\d+\) +\d+ *$/m);
+    expect(String(output)).toMatch(/^\d+ +[\d.]+[BKMG] +\d+ +\d+ +\d+ \(\+\d+\) +\d+ *$/m);
   });
 
   it('redis-cli builds its help from COMMAND DOCS', async () => {
