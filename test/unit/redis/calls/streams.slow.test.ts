@@ -1,4 +1,4 @@
-/** What the comparison with Redis cannot check in streams: records, clocks and limits. */
+/** Records, clocks and limits of streams, which the comparison with Redis cannot check. */
 import { expect, it } from 'vitest';
 import { seededRandom } from '../../../../src/base/random.js';
 import { STATUS } from '../../../../src/protocol/status.js';
