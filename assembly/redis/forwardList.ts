@@ -41,6 +41,12 @@ import {
 @external("env", "mayReadCopy")
 declare function mayReadCopy(slot: i32): bool;
 
+/** Whether the host has cached the script that this first argument of the row names. */
+@external("env", "hasScript")
+declare function hasScript(row: u32, at: u32, length: u32): bool;
+
+/** A script is no READ_CALL even if it only reads, because it may publish. */
+const HAS_EFFECTS: u32 = WRITES | IS_SCRIPT;
 /** The RESP version, the number of watched keys, and the length of the command. */
 const HEAD_BYTES: u32 = 9;
 /** The most that a request has besides its key, its slots and the arguments after the name. */
@@ -131,13 +137,13 @@ function listedAt(n: u32): Listed {
 
 @inline
 function useOfCommand(): u32 {
-  return rowFlags & WRITES ? USE_WRITE : USE_READ;
+  return rowFlags & HAS_EFFECTS ? USE_WRITE : USE_READ;
 }
 
 /** The uses of a slot that the current command must not overlap with. */
 @inline
 function conflictsOf(isSplit: bool): u32 {
-  const uses = rowFlags & WRITES ? USE_READ | USE_WRITE : USE_WRITE;
+  const uses = rowFlags & HAS_EFFECTS ? USE_READ | USE_WRITE : USE_WRITE;
   return (uses << USE_PART_SHIFT) | (isSplit ? uses : 0);
 }
 
@@ -167,7 +173,7 @@ function collectUses(): void {
 
 /** Whether the command may use this node's copy. The host does not know the listed writes yet. */
 function readsCopy(slot: u32): bool {
-  if (!hasMode(MODE_LOCAL_READS) || (rowFlags & (WRITES | IS_SCRIPT)) != 0) return false;
+  if (!hasMode(MODE_LOCAL_READS) || (rowFlags & HAS_EFFECTS) != 0) return false;
   if (listedCount != 0 && !knowsUses) collectUses();
   const writes = USE_WRITE | (USE_WRITE << USE_PART_SHIFT);
   return (listedUsesOf(slot) & writes) == 0 && mayReadCopy(slot);
@@ -181,7 +187,10 @@ export function admitForForward(outcome: u32): u32 {
   if (outcome == OUTCOME_NOT_NOW && maySplit()) return admitParts();
   if (outcome != OUTCOME_OTHER_NODE) return outcome;
   if (readsCopy(routingSlot())) return OUTCOME_DONE;
-  if (!hasMode(MODE_FORWARDS) || (rowFlags & (IS_SCRIPT | BLOCKS)) != 0) return outcome;
+  if (!hasMode(MODE_FORWARDS) || (rowFlags & BLOCKS) != 0) return outcome;
+  if ((rowFlags & IS_SCRIPT) != 0 && !hasScript(rowIndex(), argumentAt(1), argumentLength(1))) {
+    return outcome;
+  }
   if (usesOf(routingSlot()) & conflictsOf(false)) return OUTCOME_AFTER_REPLIES;
   return checkRoom(OVERHEAD_BYTES + argumentLength(routingKey), outcome);
 }
@@ -274,7 +283,7 @@ function beginRequest(n: u32, peer: u32, flags: u32): u32 {
   const length = argumentLength(n);
   const prefix = database() != 0 ? PREFIX_BYTES : prefixLength(argumentAt(n), length);
   store<u32>(at, peer, 4);
-  store<u32>(at, rowFlags & WRITES ? OP_CALL : OP_READ_CALL, 8);
+  store<u32>(at, rowFlags & HAS_EFFECTS ? OP_CALL : OP_READ_CALL, 8);
   store<u64>(at, flags | ((prefix + length) << 16), 12);
   store<u16>(at + REQUEST_HEADER_BYTES, PREFIX_MARK | (database() << 8));
   const head = append(at + REQUEST_HEADER_BYTES + prefix, argumentAt(n), argumentAt(n) + length);

@@ -6,6 +6,7 @@ import type { z } from 'zod';
 import type { MetricsPage } from '../metrics/prometheus.js';
 import type { RespActivity } from '../metrics/redis.js';
 import type { StatsDocument } from '../metrics/stats.js';
+import type { ScriptRequest } from '../pipeline/scriptCacheLink.js';
 import { badRequest } from '../protocol/badRequest.js';
 import { StatusError } from '../protocol/errors.js';
 import type {
@@ -37,7 +38,6 @@ import type {
 } from './diagnostics/messages.js';
 import type { NodePage } from './diagnostics/nodeScan.js';
 import type { AckResult, ScanPlan } from './redis/messages.js';
-import type { ScriptRequest } from './redis/scriptCache.js';
 import type * as requests from './requestSchemas.js';
 
 /** A change that is not done yet continues in the cluster. */

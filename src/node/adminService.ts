@@ -110,7 +110,9 @@ export class AdminService {
     rpc.serve('scanSource', async () => (await this.#load()).redis.scanSource());
     rpc.serve('catchUp', async (ids) => (await this.#load()).redis.catchUp(ids));
     const scripts = this.#scripts;
-    this.#clusterScripts = new ClusterScripts({ ...systemRuntime, scripts, rpc, view: node.view });
+    const { view, gossip } = node;
+    const knownIds = () => gossip.members().flatMap(({ id }) => (id === view.self ? [] : id));
+    this.#clusterScripts = new ClusterScripts({ ...systemRuntime, scripts, rpc, view, knownIds });
   }
 
   stop(): void {

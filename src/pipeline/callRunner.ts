@@ -8,6 +8,7 @@ import type { Store } from '../store/store.js';
 import type { ClusterView } from '../topology/view.js';
 import type { Executor, LogLink } from './executor.js';
 import type { FrameQueue } from './frameQueue.js';
+import type { ScriptCacheLink } from './scriptCacheLink.js';
 import type { Session } from './session.js';
 import type { ThreadCounters } from './sharedState.js';
 import type { Stage } from './stage.js';
@@ -27,6 +28,7 @@ export interface EngineOptions {
   readonly lane: StoreLane;
   readonly store: Pick<Store, 'geometry'>;
   readonly work: WorkLimits;
+  readonly scriptCache: ScriptCacheLink;
   /** Without it, scripts cannot publish. */
   readonly publisher?: Publisher | undefined;
 }

@@ -49,7 +49,10 @@ import type { TokenState } from './tokenState.js';
 
 export interface PipelineDeps
   extends Omit<ExecutorDeps, 'deliver' | 'inboxRequests' | 'onExecuted' | 'onResumed'>,
-    Pick<ComputedWritesDeps, 'view' | 'nextDot' | 'recordRefusal' | 'publisher' | 'callRunner'> {
+    Pick<
+      ComputedWritesDeps,
+      'view' | 'nextDot' | 'recordRefusal' | 'publisher' | 'scriptCache' | 'callRunner'
+    > {
   readonly store: ComputedWritesDeps['store'] &
     BatchApplierDeps['store'] &
     Pick<Store, 'durableDatabases'>;

@@ -332,6 +332,11 @@ export class ServerThread implements ExchangeHost {
       isDraining: () => this.#deps.sharedState.state === DRAINING,
       pubSub: new PubSubService(this.pubSub, limits, timers),
       publisher: this.pubSub,
+      scriptCache: {
+        ask: (request) => this.handleAdmin('scripts', request),
+        flushes: this.#deps.sharedState,
+        tableBytes,
+      },
       waitQueues: this.waits.queues,
       onFailure: (error) => this.fail(error),
     });

@@ -172,6 +172,7 @@ export interface CoreHost {
   fetch(keyAt: number, keyLength: number, version: bigint, to: number, length: number): boolean;
   isLocal(at: number, length: number): boolean;
   mayReadCopy(slot: number): boolean;
+  hasScript(row: number, at: number, length: number): boolean;
   digest(at: number, length: number): bigint;
   evaluate(slot: number, arena: number, replied: number): number;
 }
@@ -225,6 +226,7 @@ export function instantiateCore(module: WasmModule, memory: WasmMemory): Core {
       host().fetch(keyAt, keyLength, version, to, length),
     isLocal: (at, length) => host().isLocal(at, length),
     mayReadCopy: (slot) => host().mayReadCopy(slot),
+    hasScript: (row, at, length) => host().hasScript(row, at, length),
     digest: (at, length) => host().digest(at, length),
     evaluate: (slot, arena, replied) => host().evaluate(slot, arena, replied),
   };

@@ -101,4 +101,14 @@ it("forwards scripts in a cluster, also in transactions, with the user's permiss
   expect(await client.raw('EVALSHA', sha, 1, 'ann:{0}')).toMatch(/^-NOSCRIPT/);
   expect(await client.call('EVAL', INCREMENT, 1, 'ann:{0}')).toBe(5);
   expect(await client.call('EVALSHA', sha, 1, 'ann:{0}')).toBe(6);
+  // The other masters have to fetch the script, and the commands behind it must wait for that.
+  const keys = Array.from({ length: 20 }, (_, n) => `ann:new:${n}`);
+  const replies = await client.pipeline(
+    keys.flatMap((key) => [
+      ['SET', key, 1],
+      ['EVALSHA', sha, 1, key],
+      ['INCR', key],
+    ]),
+  );
+  expect(replies.map(({ raw }) => raw).join('')).toBe('+OK\r\n:2\r\n:3\r\n'.repeat(keys.length));
 });

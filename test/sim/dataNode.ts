@@ -37,6 +37,7 @@ import type { Store } from '../../src/store/store.js';
 import { NORMAL_STATE } from '../../src/topology/masters.js';
 import type { Topology } from '../../src/topology/topology.js';
 import { ClusterView } from '../../src/topology/view.js';
+import { localScripts } from '../support/localScripts.js';
 import { simulateWakeups } from '../support/simulatedWakeups.js';
 import type { Host, Process } from './host.js';
 import { SimTransport } from './links.js';
@@ -173,6 +174,7 @@ export class DataNode implements Process {
     this.#forwarder = forwarder;
     this.#waits = new ClientWaiters({ ...shared, forwarder, guard: (work) => work() });
     this.#pipeline = buildPipeline({
+      scriptCache: localScripts(),
       waitQueues: this.#waits.queues,
       lane,
       clock,

@@ -3,6 +3,7 @@
  * services over the release core, composed as in `src/node/node.ts`.
  */
 
+import type { AdminHandler } from '../../src/admin/operations.js';
 import { recoveryReason } from '../../src/admin/readiness.js';
 import { statusDocument } from '../../src/admin/status.js';
 import type { Logger } from '../../src/base/logger.js';
@@ -25,6 +26,7 @@ import { drainNode } from '../../src/node/drain.js';
 import { applyViewUpdate, createViewUpdate } from '../../src/node/threadMessages.js';
 import type { LogLink } from '../../src/pipeline/executor.js';
 import { limitsOf } from '../../src/pipeline/limits.js';
+import type { ScriptRequest } from '../../src/pipeline/scriptCacheLink.js';
 import { SharedState } from '../../src/pipeline/sharedState.js';
 import { type Request, requestFrame } from '../../src/protocol/request.js';
 import { RequestReader } from '../../src/protocol/requestReader.js';
@@ -36,6 +38,7 @@ import { ServerThread } from '../../src/server/serverThread.js';
 import type { StoreLane } from '../../src/store/lane.js';
 import type { Store } from '../../src/store/store.js';
 import { ClusterView } from '../../src/topology/view.js';
+import { localScripts } from '../support/localScripts.js';
 import { simulateFutex, simulateWakeups } from '../support/simulatedWakeups.js';
 import { CallbackSession, type KeyState, peekKey, SILENT_LOG } from './dataNode.js';
 import type { Host, Process } from './host.js';
@@ -220,6 +223,7 @@ export class FullNode implements Process {
   #createThread(lane: StoreLane, view: ClusterView): ServerThread {
     const { host, config, network, volume, threads = 0 } = this.#deps;
     const { clock, timers, random } = host;
+    const scripts = localScripts();
     return new ServerThread({
       store: volume.store,
       clock,
@@ -234,7 +238,10 @@ export class FullNode implements Process {
       security: undefined,
       writeAudit: () => {},
       clusterState: this.#clusterState,
-      handleAdmin: () => fail(new Error('a simulated node has no HTTP API')),
+      handleAdmin: ((name, args) =>
+        name === 'scripts'
+          ? scripts.ask(args as ScriptRequest)
+          : fail(new Error('a simulated node has no HTTP API'))) as AdminHandler,
       cluster: view,
       log: volume.log,
       onFailure: fail,

@@ -15,7 +15,6 @@ import { CommandSeries } from '../../src/redis/port/recordedCommand.js';
 import { RespConnection } from '../../src/redis/port/respConnection.js';
 import { CLIENT } from '../../src/security/principal.js';
 import type { ProtocolHost } from '../../src/server/ports/protocolServer.js';
-import { localScripts } from '../support/localScripts.js';
 import { encodeCommand } from '../support/respClient.js';
 import { type ScriptedCluster, SECOND_MS } from './scriptedCluster.js';
 
@@ -69,7 +68,14 @@ export class RespSocket {
     const commandSeries = new CommandSeries(new RequestRecorder(recording), PORT_COMMANDS);
     const reads = ReadBatch.of(attemptDeps.engine, thread);
     const hasPeers = cluster.nodes.size > 1;
-    const host = { thread, hasPeers, attemptDeps, commandSeries, reads, scripts: localScripts() };
+    const host = {
+      thread,
+      hasPeers,
+      attemptDeps,
+      commandSeries,
+      reads,
+      scripts: attemptDeps.scripts,
+    };
     const mailbox = { lanes: 0, listen() {}, send() {} };
     this.connection = new RespConnection({ ...host, mailbox, kind: 'port' }, connection, 1);
   }

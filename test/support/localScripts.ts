@@ -1,9 +1,8 @@
 import { NodeScripts } from '../../src/admin/redis/scriptCache.js';
-import { ThreadScripts } from '../../src/redis/scripting/threadScripts.js';
+import type { ScriptCacheLink } from '../../src/pipeline/scriptCacheLink.js';
 
 /** The cache of scripts of a node that has one thread, and never flushes it. */
-export function localScripts(): ThreadScripts {
+export function localScripts(): ScriptCacheLink {
   const scripts = new NodeScripts(() => {});
-  const flushes = { scriptFlushes: 0 };
-  return new ThreadScripts({ ask: async (request) => scripts.handle(request, 0), flushes });
+  return { ask: async (request) => scripts.handle(request, 0), flushes: { scriptFlushes: 0 } };
 }

@@ -16,6 +16,7 @@ import type { StoreLane } from '../../src/store/lane.js';
 import { Store } from '../../src/store/store.js';
 import { ClusterView } from '../../src/topology/view.js';
 import { type DecodedResponse, decodeResponses } from '../e2e/support/rawSocket.js';
+import { localScripts } from './localScripts.js';
 import { ManualTimers } from './manualTimers.js';
 import { HASH_KEY } from './rig.js';
 
@@ -103,6 +104,7 @@ export class PipelineHarness {
       guard,
     });
     this.pipeline = buildPipeline({
+      scriptCache: localScripts(),
       callRunner: LAZY_CALL_RUNNER,
       waitQueues: this.waits.queues,
       view: this.view,

@@ -12,9 +12,11 @@ import { Attempt, type Result } from '../../src/redis/calls/attempt.js';
 import { CallFrame, PreparedCall } from '../../src/redis/calls/preparedCall.js';
 import { Engine } from '../../src/redis/engine/engine.js';
 import { INPUT_BYTES, MODE, OUTCOME, W } from '../../src/redis/engine/workspace.js';
+import { ThreadScripts } from '../../src/redis/scripting/threadScripts.js';
 import type { CallLimits, CallLimitsData } from '../../src/security/callLimits.js';
 import { ExclusiveSection } from '../../src/store/exclusiveSection.js';
 import { withLimits } from './calls.js';
+import { localScripts } from './localScripts.js';
 import {
   encodeCommand,
   parseFrame,
@@ -123,7 +125,8 @@ export class TestKeyspace {
     const { engine, rig } = this;
     const { maxValueBytes } = rig.store.geometry;
     const publisher = { canPublish: true, post: () => undefined } as unknown as Publisher;
-    const deps = { engine, work: this.#work, publisher, maxValueBytes, maxBytes: engine.maxBytes };
+    const scripts = new ThreadScripts(localScripts());
+    const deps = { engine, work: this.#work, publisher, maxValueBytes, scripts };
     call.subscribers = new Map();
     return new Attempt(deps, call, rig.nowMs);
   }

@@ -5,17 +5,22 @@
  *
  * A node tells its live peers of a change before it replies. Two nodes compare their lists when one
  * sees the other appear, and when such a message gets no response.
+ *
+ * The script of an EVAL stays on the client's node, until a master asks for it to run an EVALSHA.
  */
 import type { Clock } from '../../base/clock.js';
 import type { Timers } from '../../base/timers.js';
+import type { AddedScript, ScriptRequest } from '../../pipeline/scriptCacheLink.js';
 import type { ClusterView } from '../../topology/view.js';
 import type { PeerRpc } from '../peerMethods.js';
 import type { ScriptList } from './messages.js';
-import type { AddedScript, NodeScripts, ScriptRequest } from './scriptCache.js';
+import type { NodeScripts } from './scriptCache.js';
 
 export interface ClusterScriptsDeps {
   readonly scripts: NodeScripts;
   readonly view: Pick<ClusterView, 'self' | 'livePeerIds' | 'onTopology' | 'onLiveness'>;
+  /** The other nodes that gossip knows. One that is no member, or counts as dead, forwards too. */
+  readonly knownIds: () => readonly string[];
   readonly rpc: Pick<PeerRpc, 'call' | 'serve'>;
   readonly clock: Clock;
   readonly timers: Timers;
@@ -43,7 +48,7 @@ export class ClusterScripts {
     this.#deps = deps;
     const { rpc, view, scripts } = deps;
     rpc.serve('scriptsChanged', ({ from, ...list }) => this.#merge(from, list));
-    rpc.serve('scriptPart', ({ sha, at }) => scripts.get(sha)?.slice(at, at + PART_LENGTH));
+    rpc.serve('scriptPart', ({ sha, at }) => scripts.getForPeer(sha)?.slice(at, at + PART_LENGTH));
     rpc.serve('scriptList', ({ from, at, isMutual }) => {
       if (isMutual && at === 0) this.#compareWith(from, false);
       return { flushTime: scripts.flushTime, loaded: scripts.list(at, PAGE_SCRIPTS) };
@@ -57,6 +62,7 @@ export class ClusterScripts {
   async handle(request: ScriptRequest): Promise<string | undefined> {
     const { scripts, clock } = this.#deps;
     const isKnown = 'sha' in request && scripts.get(request.sha) !== undefined;
+    if (request.action === 'find' && !isKnown) return this.#find(request.user, request.sha);
     // A node that has just started must not deny a script that it is about to get.
     if (!this.#hasCompared && !isKnown) await this.#comparing;
     const result = scripts.handle(request, clock.nowMs());
@@ -64,6 +70,17 @@ export class ClusterScripts {
     if (request.action === 'load' && this.#live.length > 0)
       await this.#announceLoad(request, isKnown);
     return result;
+  }
+
+  /** The first response wins, so a silent peer delays only a script that no other has. */
+  async #find(user: string, sha: string): Promise<string | undefined> {
+    const { scripts, knownIds, clock } = this.#deps;
+    const { flushTime } = scripts;
+    const ask = async (id: string) => (await this.#fetchSource(id, sha)) ?? Promise.reject();
+    const source = await Promise.any(knownIds().map(ask)).catch(() => undefined);
+    if (source !== undefined && scripts.flushTime === flushTime)
+      scripts.handle({ action: 'remember', user, sha, source }, clock.nowMs());
+    return source;
   }
 
   async #announceLoad({ user, sha }: AddedScript, isKnown: boolean): Promise<void> {

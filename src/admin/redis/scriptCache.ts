@@ -4,6 +4,7 @@
  */
 import { MIB } from '../../base/sizes.js';
 import { MAX_TABLE_BYTES } from '../../config/processBudget.js';
+import type { AddedScript, ScriptRequest } from '../../pipeline/scriptCacheLink.js';
 import type { ListedScript } from './messages.js';
 
 /** The memory of an entry besides its source. */
@@ -26,6 +27,7 @@ interface Share {
  * full, the user with the largest share loses their oldest script, so none can evict a smaller one.
  */
 export class BoundedScripts<Source extends { readonly length: number }> {
+  evictions = 0;
   readonly #scripts = new Map<string, { readonly source: Source; users: number }>();
   readonly #shares = new Map<string, Share>();
   readonly #maxBytes: number;
@@ -61,6 +63,7 @@ export class BoundedScripts<Source extends { readonly length: number }> {
     const [user, share] = [...this.#shares].reduce((a, b) => (b[1].bytes > a[1].bytes ? b : a));
     const [sha = ''] = share.shas;
     const script = this.#scripts.get(sha) ?? { source: '', users: 0 };
+    this.evictions++;
     share.shas.delete(sha);
     this.#account(share, -ENTRY_OVERHEAD_BYTES - script.source.length);
     if (--script.users === 0) this.#scripts.delete(sha);
@@ -79,19 +82,6 @@ export class BoundedScripts<Source extends { readonly length: number }> {
   }
 }
 
-export interface AddedScript {
-  readonly user: string;
-  readonly sha: string;
-  readonly source: string;
-}
-
-/** `load` is SCRIPT LOAD, and `remember` is EVAL. */
-export type ScriptRequest =
-  | ({ readonly action: 'load' | 'remember' } & AddedScript)
-  | { readonly action: 'get'; readonly sha: string }
-  | { readonly action: 'exists'; readonly shas: readonly string[] }
-  | { readonly action: 'flush' };
-
 interface LoadedScript {
   readonly source: string;
   readonly length: number;
@@ -107,6 +97,8 @@ export class NodeScripts {
   readonly #loaded: BoundedScripts<LoadedScript>;
   readonly #remembered: BoundedScripts<string>;
   readonly #onFlush: () => void;
+  /** The evictions before the threads last dropped their copies. */
+  #evictions = 0;
 
   constructor(onFlush: () => void, threadTableBytes = MAX_TABLE_BYTES, threads = 1) {
     const tableBytes = Math.min(threadTableBytes * Math.max(1, threads), MAX_TABLE_BYTES);
@@ -119,15 +111,29 @@ export class NodeScripts {
     return this.#loaded.get(sha)?.source ?? this.#remembered.get(sha);
   }
 
-  /** Returns the source for `get`, and a digit for each script for `exists`. */
+  /**
+   * For a peer that lacks a forwarded script. If only a thread still has it, that copy has to go,
+   * or the client's next EVAL would not add it here again.
+   */
+  getForPeer(sha: string): string | undefined {
+    const source = this.get(sha);
+    const evictions = this.#loaded.evictions + this.#remembered.evictions;
+    if (source !== undefined || evictions === this.#evictions) return source;
+    this.#evictions = evictions;
+    this.#onFlush();
+    return undefined;
+  }
+
+  /** Returns the source for `get` and `find`, and a digit for each script for `exists`. */
   handle(request: ScriptRequest, nowMs: number): string | undefined {
-    if (request.action === 'get') return this.get(request.sha);
+    if (request.action === 'get' || request.action === 'find') return this.get(request.sha);
     if (request.action === 'exists')
       return request.shas.map((sha) => (this.get(sha) === undefined ? 0 : 1)).join('');
     const time = Math.max(nowMs, this.time + TIME_STEP_MS);
     if (request.action === 'flush') this.flush(time);
     else if (request.action === 'load') this.load(request, time);
-    else this.#remembered.add(request.user, request.sha, request.source);
+    else if (request.action === 'remember')
+      this.#remembered.add(request.user, request.sha, request.source);
     return undefined;
   }
 

@@ -45,8 +45,8 @@ export function endLine(writer: FrameWriter): void {
 }
 
 /** The bytes that `writeCommand` appends. */
-export function encodedSizeOf(args: readonly Uint8Array[], count = args.length): number {
-  let bytes = digitsOf(count) + 3;
+export function encodedSizeOf(args: readonly Uint8Array[]): number {
+  let bytes = digitsOf(args.length) + 3;
   for (const { length } of args) bytes += digitsOf(length) + length + 5;
   return bytes;
 }

@@ -45,19 +45,30 @@ import { loadedEngine } from '../scripting/evalCommands.js';
 import {
   CallAborted,
   type KeyPage,
+  NO_SCRIPT,
   READ_ONLY_SCRIPT,
   type ScriptHost,
   WRONG_ARITY,
 } from '../scripting/scriptHost.js';
+import { shaIn } from '../scripting/scriptSource.js';
+import { ThreadScripts } from '../scripting/threadScripts.js';
 import type { Call } from './preparedCall.js';
 import { requestOf, type ScriptMessage, topicOf } from './scriptMessages.js';
 import { scanInTransaction } from './scriptScan.js';
 
 /**
  * A status, or when to repeat the call: at once (`again`), in its next turn (`building`), later
- * (`stalled`), or after a fetch, a count of subscribers, or the loading of Lua.
+ * (`stalled`), or after a fetch, a count of subscribers, or the loading of Lua or of a script.
  */
-export type Result = number | 'again' | 'building' | 'stalled' | 'disk' | 'count' | 'lua';
+export type Result =
+  | number
+  | 'again'
+  | 'building'
+  | 'stalled'
+  | 'disk'
+  | 'count'
+  | 'lua'
+  | 'script';
 
 /** Values from the disk tier, by the `mapKeyOf` of their stored keys. */
 export type FetchedValues = Map<string, { readonly version: bigint; readonly value: Uint8Array }>;
@@ -67,11 +78,14 @@ export interface AttemptDeps {
   readonly work: WorkLimits;
   readonly maxValueBytes: number;
   readonly publisher: Publisher | undefined;
+  readonly scripts: ThreadScripts;
 }
 
-export function attemptDepsOf({ lane, store, work, publisher }: EngineOptions): AttemptDeps {
+export function attemptDepsOf(options: EngineOptions): AttemptDeps {
+  const { lane, store, work, publisher } = options;
+  const scripts = ThreadScripts.of(options.scriptCache);
   const engine = Engine.of(lane, store.geometry, work);
-  return { engine, work, publisher, maxValueBytes: store.geometry.maxValueBytes };
+  return { engine, work, publisher, scripts, maxValueBytes: store.geometry.maxValueBytes };
 }
 
 /** After this many, the exclusive section guarantees progress. */
@@ -123,6 +137,8 @@ export class Attempt implements ScriptHost, TransactionHost {
   isReadOnly = true;
   /** After `disk`: the stored key whose value is missing. */
   keyOnDisk: Buffer | undefined;
+  /** After `script`: the SHA-1 whose source is missing. */
+  missingScript = '';
   readonly #deps: AttemptDeps;
   readonly #call: Call;
   readonly #fetched: FetchedValues | undefined;
@@ -308,11 +324,12 @@ export class Attempt implements ScriptHost, TransactionHost {
     const outcome = this.#runInCore(bytes, commandAt, commandEnd, mode | watches);
     if (outcome === OUTCOME.DONE || outcome === OUTCOME.FAILED)
       appendReply(output, engine.reply, engine.replyView, engine.replyBytes);
-    else if (outcome === OUTCOME.SCRIPT && !engine.row.takesSha)
-      return this.#runScript(engine.current.script(false), output);
-    else if (outcome === OUTCOME.WRONG_ARITY) output.write(error(arityError(engine.row)));
+    else if (outcome === OUTCOME.SCRIPT) {
+      const script = engine.current.script(false);
+      return this.#findSource(script) ? this.#runScript(script, output) : 'script';
+    } else if (outcome === OUTCOME.WRONG_ARITY) output.write(error(arityError(engine.row)));
     else if (outcome === OUTCOME.NOT_NOW) output.write(error(READ_ONLY_CALL));
-    else if (outcome === OUTCOME.FOR_HOST || outcome === OUTCOME.SCRIPT) {
+    else if (outcome === OUTCOME.FOR_HOST) {
       chargeWork(COST.command);
       const args = decodeCommand(asBuffer(bytes), commandAt, commandEnd, QUOTED_ARGUMENTS) ?? [];
       output.write(error(unknownCommandError(args)));
@@ -326,6 +343,21 @@ export class Attempt implements ScriptHost, TransactionHost {
   /** A restore has no role, and must accept every collection that a backup can have. */
   #mayLiftBudget(): boolean {
     return this.#name === RESTORE_COLLECTION && this.limits === undefined && this.#call.hasBudget;
+  }
+
+  /** Returns false if the source has to be fetched first. Throws `CallAborted` if none has it. */
+  #findSource(script: Script): boolean {
+    const { command, bytes, view } = script;
+    script.source = undefined;
+    if (!command.takesSha) return true;
+    script.source = this.#deps.scripts.copies.find(true, bytes, script.at(1), script.end(1), view);
+    if (script.source !== undefined) return true;
+    const { fetchedScripts } = this.#call;
+    this.missingScript = shaIn(script.buffer(1));
+    if (!fetchedScripts?.has(this.missingScript)) return false;
+    script.source = fetchedScripts.get(this.missingScript);
+    if (script.source === undefined) throw new CallAborted(NO_SCRIPT);
+    return true;
   }
 
   #runScript(script: Script, output: ReplyWriter): Result {

@@ -12,6 +12,7 @@
 import { databaseOf, isInMask, nameOf, storedKey } from '../../base/databases.js';
 import { mapKeyOf } from '../../base/mapKey.js';
 import { MIB } from '../../base/sizes.js';
+import { sumOf } from '../../base/sum.js';
 import { OverBudgetError, WorkBudget } from '../../base/workBudget.js';
 import type {
   CallQueue,
@@ -267,6 +268,7 @@ export class RedisCallRunner implements CallRunner {
       return waitFor(queue, prepared, countSubscribers(publisher, messages, prepared.subscribers));
     }
     if (result === 'lua') return waitFor(queue, prepared, loadScriptEngine());
+    if (result === 'script') return waitFor(queue, prepared, this.#fetchScript(prepared));
     if (result === 'disk') return waitFor(queue, prepared, this.#fetch(queue, prepared));
     return result === 'stalled' ? this.#stall(queue, prepared) : result;
   }
@@ -325,6 +327,16 @@ export class RedisCallRunner implements CallRunner {
     const nowMs = this.#deps.clock.nowMs();
     this.#attempt = new Attempt(this.#attemptDeps, prepared, nowMs, fetched?.values);
     return this.#attempt.run(this.#output, this.#used, this.#written);
+  }
+
+  async #fetchScript(call: PreparedCall): Promise<void> {
+    const { scripts, engine } = this.#attemptDeps;
+    const { user, missingScript: sha } = this.#attempt as Attempt;
+    const source = await scripts.fetch(user, sha, 'find');
+    call.fetchedScripts ??= new Map();
+    call.fetchedScripts.set(sha, source === undefined ? source : Buffer.from(source, 'latin1'));
+    const bytes = sumOf([...call.fetchedScripts.values()], (it) => it?.length ?? 0);
+    if (bytes > engine.maxBytes) call.failure = STATUS.TOO_LARGE;
   }
 
   /** Reads all that the call is known to need at once, and what the next calls may need. */

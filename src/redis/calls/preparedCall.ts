@@ -98,6 +98,8 @@ export abstract class Call implements Lookups {
   misses = 0;
   /** Set once the channels of a script's messages have been looked up. */
   subscribers: SubscriberCounts | undefined;
+  /** By SHA-1. The thread's cache may be too small for all scripts of a transaction. */
+  fetchedScripts: Map<string, Buffer | undefined> | undefined;
 
   /** A cursor before the first command. It charges the running budget. */
   abstract read(): CallReader<Uint8Array>;

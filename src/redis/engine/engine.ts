@@ -32,6 +32,8 @@ export interface TransactionHost {
 export interface ServeHost {
   /** In `MODE.LOCAL_READS`: whether a read may use this node's copy of a routing slot now. */
   mayReadCopy(slot: number): boolean;
+  /** In `MODE.FORWARDS`: whether the script or SHA-1 at `[at, end)` of the input is cached. */
+  hasScript(workspace: Workspace, isSha: boolean, at: number, end: number): boolean;
   /**
    * Runs the script that `serve` has reached in a workspace, whose keys have a routing `slot` in
    * `MODE.CLUSTER`. Returns DONE or FAILED after `setResult`, and otherwise NOT_NOW or STATUS.
@@ -126,6 +128,11 @@ export class Engine {
         return this.#host?.isLocal(inbox, start, start + length) === true;
       },
       mayReadCopy: (slot) => (this.#serving as ServeHost).mayReadCopy(slot),
+      hasScript: (row, at, length) => {
+        const start = (at - workspace.inputAt) | 0;
+        const { takesSha } = ROWS[row] as KeyspaceCommand;
+        return (this.#serving as ServeHost).hasScript(workspace, takesSha, start, start + length);
+      },
       digest: (at, length) => digestOf(workspace.bytesAt(at, length)),
       evaluate: (slot, arena, replied) => {
         // A script's first command most likely uses the script's first key.

@@ -174,6 +174,10 @@ export class DirectAccess implements ServeOptions {
     return host.thread.pipeline.hasCurrentCopy(slot) && !session.isWriting(slot);
   }
 
+  hasScript({ input, inputView }: Workspace, isSha: boolean, at: number, end: number): boolean {
+    return this.#client.host.scripts.copies.find(isSha, input, at, end, inputView) !== undefined;
+  }
+
   /** A cluster client sends each command to its node, and a durable write is confirmed by slot. */
   #forwardingMode(): number {
     const { redirect, database, host, session } = this.#client;

@@ -75,8 +75,8 @@ export class DirectCall extends Call {
     this.#scripts ??= host.scripts.copies;
     script.source = this.#scripts.find(command.takesSha, bytes, script.at(1), script.end(1), view);
     // Only a CALL finds out whether a large script exceeds the size limit.
-    const size = (script.source?.length ?? Infinity) + script.end(count - 1) - script.at(0);
-    const mayRun = 4 * size < host.thread.limits.maxFrameBytes;
+    const size = script.end(count - 1) - script.at(0);
+    const mayRun = script.source !== undefined && 4 * size < host.thread.limits.maxFrameBytes;
     this.#slot = slot;
     directReplies.clear(KEEP_BYTES);
     directReplies.version = version;

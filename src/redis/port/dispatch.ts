@@ -21,7 +21,7 @@ import { errorReplyOf, NO_AUTH } from './errorReplies.js';
 import { inTurn } from './inTurn.js';
 import { partsOf, routingKeyOf, sendCall } from './keyedCommands.js';
 import type { KeyedCommand, ParsedCommand } from './parsedCommand.js';
-import { prepareScript, tryPrepareScript } from './scriptCommands.js';
+import { hasScript, prepareScript } from './scriptCommands.js';
 import type { Outcome } from './serverCommand.js';
 import { SERVER_COMMANDS } from './serverCommandTable.js';
 import { isSplit, runSplit } from './splitBatch.js';
@@ -154,7 +154,7 @@ function startKeyed(client: ConnectionState, parsed: KeyedCommand): void {
     if (client.redirect !== undefined) routingKeyOf(client, [parsed]);
     reply(client, queueCommand(client, parsed.copy(), count, parsed.size));
   } else if (isBlockingCommand(client, parsed)) BlockingCommand.start(client, parsed);
-  else if (command.group !== 'scripting' || tryPrepareScript(client, parsed)) send(client, parsed);
+  else if (command.group !== 'scripting' || hasScript(client, parsed)) send(client, parsed);
   else {
     const script = parsed.copy();
     const sent = prepareScript(client, script).then(() => send(client, script));

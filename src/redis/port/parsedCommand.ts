@@ -2,12 +2,7 @@
 import { asBuffer } from '../../base/asBuffer.js';
 import { LOOP_BYTES } from '../../protocol/bytes.js';
 import type { FrameWriter } from '../../protocol/frameWriter.js';
-import {
-  ArgumentReader,
-  decodeCommand,
-  encodedSizeOf,
-  writeCommand,
-} from '../../protocol/resp/command.js';
+import { ArgumentReader, decodeCommand } from '../../protocol/resp/command.js';
 import { copyRange } from '../../protocol/resp/replyWriter.js';
 import { copyOfShared, copyShared } from '../../store/sharedMemoryCopy.js';
 import type { Arguments, KeyspaceCommand } from '../engine/redisCommand.js';
@@ -52,9 +47,6 @@ export class ParsedCommand implements Routed {
   refusal: (typeof REFUSALS)[number];
   /** The core has run this blocking command, and it has found nothing. */
   isBlocked = false;
-  /** In a CALL, these replace the arguments before `#restAt`. */
-  #leading: Arguments | undefined;
-  #restAt = 0;
   #isCopy = false;
   #args: Arguments | undefined;
 
@@ -64,7 +56,6 @@ export class ParsedCommand implements Routed {
     this.view = undefined;
     this.at = at;
     this.end = end;
-    this.#leading = undefined;
     this.#args = undefined;
   }
 
@@ -104,23 +95,15 @@ export class ParsedCommand implements Routed {
     return reader;
   }
 
-  /** Replaces the arguments up to the one that `reader` is on. */
-  rewrite(reader: ArgumentReader, leading: Arguments): void {
-    this.#leading = leading;
-    this.#restAt = reader.end + 2;
-  }
-
   /** The bytes that `writeTo` appends. */
   get size(): number {
-    if (this.#leading === undefined) return LENGTH_BYTES + this.end - this.at;
-    return LENGTH_BYTES + encodedSizeOf(this.#leading, this.count) + this.end - this.#restAt;
+    return LENGTH_BYTES + this.end - this.at;
   }
 
   /** Appends it to the value of a CALL. */
   writeTo(frame: FrameWriter): void {
-    frame.u32(this.size - LENGTH_BYTES);
-    if (this.#leading !== undefined) writeCommand(frame, this.#leading, this.count);
-    this.appendTo(frame, this.#leading ? this.#restAt : this.at, this.end);
+    frame.u32(this.end - this.at);
+    this.appendTo(frame, this.at, this.end);
   }
 
   /** Appends `bytes[at, end)`. */

@@ -1,6 +1,5 @@
 /** One thread's server of the Redis protocol. */
 
-import type { ScriptRequest } from '../../admin/redis/scriptCache.js';
 import { ignore } from '../../base/ignore.js';
 import { keepHiddenClasses } from '../../base/v8.js';
 import type { ClientConnection } from '../../server/ports/clientConnection.js';
@@ -13,7 +12,7 @@ import type {
 } from '../../server/ports/protocolServer.js';
 import { type AttemptDeps, attemptDepsOf } from '../calls/attempt.js';
 import { BATCH_AT, READ_AT } from '../engine/workspace.js';
-import { ThreadScripts } from '../scripting/threadScripts.js';
+import type { ThreadScripts } from '../scripting/threadScripts.js';
 import { announceSwitches } from './admin/sentinel.js';
 import { SlotRouting } from './admin/slotRouting.js';
 import type { ConnectionHost } from './connectionState.js';
@@ -51,9 +50,7 @@ export class RespServer extends ConnectionSet implements ProtocolServer, Connect
     this.commandSeries = new CommandSeries(thread.recorder, PORT_COMMANDS);
     this.reads = ReadBatch.of(this.attemptDeps.engine, thread);
     this.readBuffer = this.reads.memory.subarray(READ_AT, BATCH_AT);
-    const ask = (request: ScriptRequest) => thread.handleAdmin('scripts', request);
-    const { tableBytes } = thread.limits;
-    this.scripts = new ThreadScripts({ ask, tableBytes, flushes: thread.sharedState });
+    this.scripts = this.attemptDeps.scripts;
     // Otherwise the first commands that peers forward to a new master would wait for the import.
     thread.pipeline.calls.whenLoaded(ignore);
     if (kind === 'port') announceSwitches(thread);

@@ -1,6 +1,6 @@
 /**
- * EVAL, EVALSHA and SCRIPT. The cache is that of the client's node: EVALSHA travels as EVAL, so the
- * node that runs the script need not know it.
+ * EVAL, EVALSHA and SCRIPT. The client's node caches a script before it sends a CALL, so that the
+ * node which runs an EVALSHA can fetch the source from it.
  */
 
 import { asBuffer } from '../../base/asBuffer.js';
@@ -9,14 +9,13 @@ import { userOf } from '../../security/clientPrincipal.js';
 import { argument, keyword } from '../engine/arguments.js';
 import type { Arguments } from '../engine/redisCommand.js';
 import { loadScriptEngine } from '../scripting/evalCommands.js';
-import { CallAborted } from '../scripting/scriptHost.js';
+import { CallAborted, NO_SCRIPT } from '../scripting/scriptHost.js';
 import { sha1Of, shaIn } from '../scripting/scriptSource.js';
 import { rowsOf } from './commandRows.js';
 import { inTurn } from './inTurn.js';
 import type { KeyedCommand } from './parsedCommand.js';
 import type { RespClient, ServerCommand } from './serverCommand.js';
 
-const NO_SCRIPT = 'NOSCRIPT No matching script. Please use EVAL.';
 const HELP = [
   'SCRIPT <subcommand> [<arg> ...]. Subcommands are:',
   'EXISTS <sha1> [<sha1> ...]',
@@ -44,16 +43,14 @@ async function add(
   return sha;
 }
 
-const NAMES = { write: Buffer.from('eval'), read: Buffer.from('eval_ro') };
-
-/** Makes a script ready for a CALL, and returns true, if this thread has a copy of it. */
-export function tryPrepareScript(client: RespClient, script: KeyedCommand): boolean {
-  const { takesSha, category } = script.command;
+/** Whether this thread has a copy of the script, so that it is ready for a CALL. */
+export function hasScript({ host }: RespClient, script: KeyedCommand): boolean {
+  const { command, bytes, view } = script;
   const reader = script.read();
   reader.next();
-  const source = client.host.scripts.copies.find(takesSha, script.bytes, reader.at, reader.end);
-  if (source && takesSha) script.rewrite(reader, [NAMES[category], source]);
-  return source !== undefined;
+  return (
+    host.scripts.copies.find(command.takesSha, bytes, reader.at, reader.end, view) !== undefined
+  );
 }
 
 /** Fetches or caches the script of a copied command. Rejects with `ReplyError`. */
@@ -64,7 +61,6 @@ export async function prepareScript(client: RespClient, script: KeyedCommand): P
   if (!script.command.takesSha) return void (await add(client, 'remember', text));
   const source = await client.host.scripts.fetch(userOf(client.principal), shaIn(text));
   if (source === undefined) throw new ReplyError(NO_SCRIPT);
-  script.rewrite(reader, [NAMES[script.command.category], Buffer.from(source, 'latin1')]);
 }
 
 async function exists(client: RespClient, args: Arguments): Promise<Reply> {

@@ -42,7 +42,7 @@ import { checkKey, partsOf, routedKey, routingKeyOf, sendCall } from './keyedCom
 import type { KeyedCommand } from './parsedCommand.js';
 import { writeOutcome } from './replyQueue.js';
 import { COMMAND_TOO_LARGE } from './respSession.js';
-import { prepareScript, tryPrepareScript } from './scriptCommands.js';
+import { hasScript, prepareScript } from './scriptCommands.js';
 import { EncodedReplies, type Outcome, type ServerCommand } from './serverCommand.js';
 import { isSplit, runSplit } from './splitBatch.js';
 
@@ -151,7 +151,7 @@ const isKeyed = (entry: QueuedCommand): entry is KeyedCommand => 'keys' in entry
 
 /** Whether it can be put in a CALL at once. */
 const isReady = (client: ConnectionState, entry: QueuedCommand): boolean =>
-  isKeyed(entry) && (entry.command.group !== 'scripting' || tryPrepareScript(client, entry));
+  isKeyed(entry) && (entry.command.group !== 'scripting' || hasScript(client, entry));
 
 /** Returns a command that replies with the error if the script is unknown or invalid. */
 async function prepared(client: ConnectionState, script: KeyedCommand): Promise<QueuedCommand> {
@@ -217,16 +217,8 @@ async function execInCall(
   queued: QueuedCommand[],
 ): Promise<Outcome> {
   client.tracking?.onExec(queued);
-  let scriptBytes = 0;
-  for (let at = 0; at < queued.length; at++) {
-    const entry = queued[at] as QueuedCommand;
-    if (!isKeyed(entry) || entry.command.group !== 'scripting') continue;
-    if (!isReady(client, entry)) queued[at] = await prepared(client, entry);
-    // Each EVALSHA gets a copy of its script, so the size of the CALL cannot be checked last.
-    scriptBytes += entry.size;
-    if (scriptBytes > client.host.thread.limits.maxFrameBytes)
-      throw execAbortError(COMMAND_TOO_LARGE);
-  }
+  for (const [at, entry] of queued.entries())
+    if (isKeyed(entry) && !isReady(client, entry)) queued[at] = await prepared(client, entry);
   const keyed = queued.filter(isKeyed);
   const result = await call(client, keyed, transaction);
   if (result === undefined) return NULL_ARRAY;

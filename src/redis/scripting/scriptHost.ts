@@ -41,3 +41,4 @@ export interface ScriptHost {
 export const UNKNOWN_COMMAND = 'ERR Unknown Redis command called from script';
 export const WRONG_ARITY = 'ERR Wrong number of args calling Redis command from script';
 export const READ_ONLY_SCRIPT = 'ERR Write commands are not allowed from read-only scripts.';
+export const NO_SCRIPT = 'NOSCRIPT No matching script. Please use EVAL.';

@@ -1,23 +1,13 @@
 /** One thread's copies of the scripts in the node's cache. */
-import {
-  type AddedScript,
-  BoundedScripts,
-  type ScriptRequest,
-  scriptCacheBytes,
-} from '../../admin/redis/scriptCache.js';
+import { BoundedScripts, scriptCacheBytes } from '../../admin/redis/scriptCache.js';
 import { asBuffer } from '../../base/asBuffer.js';
 import { BytesMemo } from '../../base/bytesMemo.js';
+import type { AddedScript, ScriptCacheLink } from '../../pipeline/scriptCacheLink.js';
 import { SHA_DIGITS, sha1Of, shaIn } from './scriptSource.js';
 
 const MAX_MEMOIZED_SOURCE_BYTES = 16 * 1024;
 
-export interface ThreadScriptsDeps {
-  readonly tableBytes?: number | undefined;
-  /** Reaches `NodeScripts.handle`. */
-  readonly ask: (request: ScriptRequest) => Promise<string | undefined>;
-  /** In memory that the node's threads share. A thread drops its copies when the count changes. */
-  readonly flushes: { readonly scriptFlushes: number };
-}
+const byLink = new WeakMap<ScriptCacheLink, ThreadScripts>();
 
 export class ScriptCopies extends BoundedScripts<Buffer> {
   /** Some of them, by the argument of EVALSHA and of EVAL. */
@@ -42,11 +32,18 @@ export class ScriptCopies extends BoundedScripts<Buffer> {
 }
 
 export class ThreadScripts {
-  readonly #deps: ThreadScriptsDeps;
+  readonly #deps: ScriptCacheLink;
   #copies: ScriptCopies | undefined;
   #flushes = 0;
 
-  constructor(deps: ThreadScriptsDeps) {
+  /** A thread's ports and its runner of calls share their copies. */
+  static of(link: ScriptCacheLink): ThreadScripts {
+    const scripts = byLink.get(link) ?? new ThreadScripts(link);
+    byLink.set(link, scripts);
+    return scripts;
+  }
+
+  constructor(deps: ScriptCacheLink) {
     this.#deps = deps;
   }
 
@@ -59,9 +56,13 @@ export class ThreadScripts {
     return this.#copies;
   }
 
-  async fetch(user: string, sha: string): Promise<string | undefined> {
+  async fetch(
+    user: string,
+    sha: string,
+    action: 'get' | 'find' = 'get',
+  ): Promise<string | undefined> {
     const flushes = this.#deps.flushes.scriptFlushes;
-    const source = await this.#deps.ask({ action: 'get', sha });
+    const source = await this.#deps.ask({ action, user, sha });
     if (source !== undefined) this.#keep({ user, sha, source }, flushes);
     return source;
   }

@@ -32,11 +32,21 @@ async function threeNodes() {
     });
     const clock = { nowMs: () => timers.nowMs() + skewMs, monotonicMs: () => 0 };
     const scripts = new NodeScripts(() => {});
-    const node = new ClusterScripts({ scripts, view, rpc, clock, timers });
+    const node = new ClusterScripts({
+      scripts,
+      view,
+      knownIds: () => view.peerIds,
+      rpc,
+      clock,
+      timers,
+    });
     return {
       view,
       load: (sha: string, source = '') => node.handle({ action: 'load', user: 'ann', sha, source }),
-      get: (sha: string) => node.handle({ action: 'get', sha }),
+      get: (sha: string) => node.handle({ action: 'get', user: 'ann', sha }),
+      find: (sha: string) => node.handle({ action: 'find', user: 'ann', sha }),
+      remember: (sha: string, source: string) =>
+        node.handle({ action: 'remember', user: 'ann', sha, source }),
       has: (...shas: string[]) => node.handle({ action: 'exists', shas }),
       flush: () => node.handle({ action: 'flush' }),
     };
@@ -102,4 +112,17 @@ it.each(['unnoticed', 'noticed'])('merges both sides of a partition that is %s',
   await settle();
   for (const node of [a, b, c])
     expect(await node.has('flushed', 'again', 'of b', 'of c')).toBe('0111');
+});
+
+it("fetches the script of another node's EVAL once, although a third is silent", async () => {
+  const { a, c, silent, called } = await threeNodes();
+  await c.remember('x', 'return 1');
+  silent.add('b');
+  expect([await a.get('x'), await a.find('x'), await a.find('y')]).toEqual([
+    undefined,
+    'return 1',
+    undefined,
+  ]);
+  called.length = 0;
+  expect([await a.find('x'), called]).toEqual(['return 1', []]);
 });

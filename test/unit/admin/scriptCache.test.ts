@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest';
-import { NodeScripts, type ScriptRequest } from '../../../src/admin/redis/scriptCache.js';
+import { NodeScripts } from '../../../src/admin/redis/scriptCache.js';
+import type { ScriptRequest } from '../../../src/pipeline/scriptCacheLink.js';
 import { ThreadScripts } from '../../../src/redis/scripting/threadScripts.js';
 
 function twoThreads(beforeResponse = async (_request: ScriptRequest): Promise<void> => {}) {
@@ -10,7 +11,7 @@ function twoThreads(beforeResponse = async (_request: ScriptRequest): Promise<vo
     await beforeResponse(request);
     return response;
   };
-  return [new ThreadScripts({ ask, flushes }), new ThreadScripts({ ask, flushes })] as const;
+  return [new ThreadScripts({ ask, flushes }), new ThreadScripts({ ask, flushes }), node] as const;
 }
 
 it('shares a script, also an empty one, until any thread flushes', async () => {
@@ -50,4 +51,14 @@ it("does not let one user evict another's scripts, even those that both have loa
   for (let n = 0; n < 20; n++)
     await a.add('load', { user: 'bob', sha: `${n}`, source: ' '.repeat(2 ** 20) });
   expect(await b.exist(['shared', 'own', '0', '19'])).toEqual([true, true, false, true]);
+});
+
+it("drops a thread's copy of an evicted script when a peer asks for it", async () => {
+  const [a, b, node] = twoThreads();
+  await a.add('remember', { user: 'ann', sha: 'old', source: '' });
+  node.getForPeer('unknown');
+  for (let n = 0; node.get('old') !== undefined; n++)
+    await b.add('remember', { user: 'ann', sha: `${n}`, source: ' '.repeat(500_000) });
+  expect(a.copies.get('old')).toBeDefined();
+  expect([node.getForPeer('old'), a.copies.get('old')]).toEqual([undefined, undefined]);
 });

@@ -18,6 +18,7 @@ import { buildPipeline } from '../../../../src/server/stages.js';
 import { Store } from '../../../../src/store/store.js';
 import type { Topology } from '../../../../src/topology/topology.js';
 import { ClusterView } from '../../../../src/topology/view.js';
+import { localScripts } from '../../../support/localScripts.js';
 import { ManualTimers } from '../../../support/manualTimers.js';
 import { RecordingSession } from '../../../support/pipelineHarness.js';
 import { HASH_KEY } from '../../../support/rig.js';
@@ -70,6 +71,7 @@ export class LinkedNode {
       makeLink: (deps) => cluster.node(deps.host).#accept(deps),
     });
     this.pipeline = buildPipeline({
+      scriptCache: localScripts(),
       ...shared,
       view,
       lane,

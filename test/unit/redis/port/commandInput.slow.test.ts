@@ -49,6 +49,7 @@ class Reader {
       work: 4000,
       nowMs: node.timers.nowMs(),
       serveScript,
+      hasScript: () => false,
       mayReadCopy: () => false,
     };
   }

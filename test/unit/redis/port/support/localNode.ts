@@ -18,7 +18,6 @@ import { RespConnection } from '../../../../../src/redis/port/respConnection.js'
 import { Refusal } from '../../../../../src/security/accessControl.js';
 import { CLIENT, type Principal } from '../../../../../src/security/principal.js';
 import type { ProtocolHost } from '../../../../../src/server/ports/protocolServer.js';
-import { localScripts } from '../../../../support/localScripts.js';
 import { PipelineHarness } from '../../../../support/pipelineHarness.js';
 import { RespClient } from '../../../../support/respClient.js';
 
@@ -82,15 +81,16 @@ export async function connect(node: PipelineHarness, options: Options = {}) {
     guard: node.waits.deps.guard,
   } as unknown as ProtocolHost;
   const commandSeries = new CommandSeries(node.recorder, PORT_COMMANDS);
+  const attemptDeps = attemptDepsOf(node.pipeline.engineOptions);
   const host = {
     thread,
     mailbox: { lanes: 0, listen() {}, send() {} },
     kind: 'port' as const,
     hasPeers,
-    attemptDeps: attemptDepsOf(node.pipeline.engineOptions),
+    attemptDeps,
     commandSeries,
     reads: ReadBatch.of(engineOf(node), thread),
-    scripts: localScripts(),
+    scripts: attemptDeps.scripts,
   };
   const currentLogin = () => principal;
   const login = () => (options.needsLogin ? new Refusal('authentication') : principal);
