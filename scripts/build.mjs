@@ -1,7 +1,7 @@
 /**
- * Builds what has changed: both builds of the core, the console and the bundle in `build/`, and
- * `dist/`. A target is skipped when its inputs and its outputs have the same content as after its
- * last build. Types are not checked here; `npm run check` does that.
+ * Builds what has changed: both builds of the core, Lua, the console and the bundle in `build/`,
+ * and `dist/`. A target is skipped when its inputs and its outputs have the same content as after
+ * its last build. Types are not checked here; `npm run check` does that.
  *
  * Usage: node scripts/build.mjs [TARGET...]. The default is every target but `declarations`.
  */
@@ -171,6 +171,18 @@ function bundleTarget() {
   };
 }
 
+function luaTarget() {
+  const files = ['scripts/buildLua.mjs', 'node_modules/wasmoon-lua5.1/dist/liblua5.1.wasm'];
+  const output = join('build', 'lua.wasm');
+  return {
+    name: 'lua',
+    args: [],
+    inputs: [...files, 'node_modules/assemblyscript/package.json'],
+    outputs: () => [output],
+    build: () => runNode([...files, output]),
+  };
+}
+
 async function buildIfChanged(target) {
   const stampPath = join(STAMPS, target.name);
   const stamp = existsSync(stampPath) ? readFileSync(stampPath, 'utf8').split(' ') : [];
@@ -186,6 +198,7 @@ const TARGETS = [
   coreTarget('release', ['scripts/inlineCore.mjs']),
   declarationsTarget(),
   coreTarget('debug'),
+  luaTarget(),
   bundleTarget(),
   consoleTarget(),
   javascriptTarget(),

@@ -3,7 +3,6 @@
  * longer to find and link a small module than to run it. ADR 23 gives the reasoning.
  */
 import {
-  copyFileSync,
   existsSync,
   readdirSync,
   readFileSync,
@@ -32,7 +31,7 @@ const BUNDLED_PACKAGES = ['commander', 'msgpackr', 'pino', 'ws', 'zod'];
 const COMMAND_PACKAGES = ['@peculiar/x509', 'cli-progress', 'cli-table3'];
 /** `ws` uses these if they are installed. */
 const OPTIONAL_PACKAGES = ['bufferutil', 'utf-8-validate'];
-/** The only file that Orlop uses of a package that would install 5 MiB. */
+/** `buildLua.mjs` uses this one file of a package that would install 5 MiB. */
 const LUA = resolve('node_modules/wasmoon-lua5.1/dist/liblua5.1.wasm');
 
 /** Rolldown would give most of these small, widely shared modules a file of their own. */
@@ -93,4 +92,3 @@ function writeLicenses(chunks) {
 
 rmSync(OUT, { recursive: true, force: true });
 writeLicenses((await Promise.all(Object.entries(PROGRAMS).map(bundle))).flat());
-copyFileSync(LUA, join(OUT, 'lua.wasm'));

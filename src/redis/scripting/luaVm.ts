@@ -14,8 +14,7 @@ import { NOTHING_STORED } from '../../protocol/resp/call.js';
 import { copyRange } from '../../protocol/resp/replyWriter.js';
 import { copyShared } from '../../store/sharedMemoryCopy.js';
 import { PAGE_BYTES, type WasmImports, type WasmModule, webAssembly } from '../../store/wasm.js';
-import { type CFunction, type LuaExports, METERING_IMPORT, toWasmFunction } from './luaModule.js';
-import { ITERATIONS_PER_CALL } from './metering.js';
+import { type CFunction, type LuaExports, toWasmFunction } from './luaModule.js';
 import { CallAborted } from './scriptHost.js';
 
 const NONE = -1;
@@ -68,6 +67,7 @@ const inBytes = (units: number): number => Math.round(units / COST.byte);
 export const OBJECT_CHARGE = inBytes(COST.object);
 export const STEP_CHARGE = inBytes(COST.step);
 export const TEXT_BYTE_CHARGE = inBytes(COST.textByte);
+export const NUMBER_CHARGE = inBytes(COST.number);
 const SLOT_CHARGE = inBytes(ITERATION_COST);
 const MAX_UNSETTLED = inBytes(50);
 
@@ -127,7 +127,7 @@ export class LuaVm {
 
   #imports(module: WasmModule): WasmImports {
     const provided: Record<string, (a: number, b: number, c: number) => unknown> = {
-      [METERING_IMPORT]: () => chargeWork(ITERATIONS_PER_CALL * ITERATION_COST),
+      chargeIterations: (count) => chargeWork(count * ITERATION_COST),
       emscripten_resize_heap: (bytes) => this.#grow(bytes >>> 0),
       emscripten_memcpy_js: (to, from, length) => {
         this.charge(4 * STEP_CHARGE + length);

@@ -2,10 +2,9 @@
  * The `cmsgpack` table of scripts. A Lua string is any bytes and is packed as `str`, which general
  * MessagePack libraries treat as UTF-8. The format is at https://msgpack.org.
  */
-import { COST, chargeWork } from '../../base/workBudget.js';
 import type { FrameWriter } from '../../protocol/frameWriter.js';
 import { ConversionSize, MAX_DEPTH } from './conversions.js';
-import { BOOLEAN, type LuaVm, NUMBER, STRING, TABLE, TEXT_BYTE_CHARGE } from './luaVm.js';
+import { BOOLEAN, type LuaVm, NUMBER, NUMBER_CHARGE, STRING, TABLE, TEXT_BYTE_CHARGE } from './luaVm.js';
 
 /** As in Redis, tables that are nested deeper become nil. */
 const MAX_PACKED_DEPTH = 16;
@@ -127,12 +126,17 @@ class Unpacker {
     return size < 0 ? undefined : this.#integer(size);
   }
 
+  #reserve(depth: number): void {
+    const vm = this.#vm;
+    if (depth > MAX_DEPTH || !vm.reserve()) vm.raise('too many or too deeply nested values');
+  }
+
   /** Pushes the next value. */
   unpack(depth: number): void {
     const vm = this.#vm;
-    chargeWork(2 * COST.number);
-    if (depth > MAX_DEPTH || !vm.reserve()) vm.raise('too many or too deeply nested values');
-    const tag = this.#integer(0);
+    vm.charge(2 * NUMBER_CHARGE);
+    if (depth === 1) this.#reserve(depth);
+    const tag = vm.heap[this.#take(1)] as number;
     const length = this.#lengthOf(STR, tag);
     if (length !== undefined) vm.pushFromHeap(this.#take(length), length);
     else if (tag < 0x80 || tag >= 0xe0) vm.pushNumber((tag << 24) >> 24);
@@ -149,6 +153,7 @@ class Unpacker {
     const vm = this.#vm;
     const elements = this.#lengthOf(ARRAY, tag);
     const count = elements ?? this.#lengthOf(MAP, tag) ?? vm.raise('Bad data format in input.');
+    if (count > 0) this.#reserve(depth);
     vm.pushTable();
     for (let position = 1; position <= count; position++) {
       if (elements === undefined) this.unpack(depth);

@@ -7,7 +7,7 @@ import { formatDouble, ReplyWriter } from '../../protocol/resp/replyWriter.js';
 import { isInternalName } from '../engine/commandTable.js';
 import { pushReply, pushTagged } from './conversions.js';
 import { runKeyless } from './keylessCommands.js';
-import { checkMemory, type LuaVm, NUMBER, STRING } from './luaVm.js';
+import { checkMemory, type LuaVm, NUMBER, NUMBER_CHARGE, STRING } from './luaVm.js';
 import { type ScriptHost, UNKNOWN_COMMAND } from './scriptHost.js';
 import { sha1Of } from './scriptSource.js';
 
@@ -44,7 +44,7 @@ function encodeArguments(vm: LuaVm): void {
       checkMemory(command.at + length);
       command.bulkRange(vm.view, at, at + length);
     } else if (type === NUMBER) {
-      chargeWork(COST.number);
+      vm.charge(NUMBER_CHARGE);
       // Lua itself would keep only 14 digits. Adding zero turns -0 into 0.
       command.write(formatDouble(vm.numberOf(slot) + 0));
     } else throw new ReplyError('ERR Lua redis lib command arguments must be strings or integers');

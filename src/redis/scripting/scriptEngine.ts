@@ -56,11 +56,18 @@ interface CompiledScript {
   readonly mayWrite: boolean | undefined;
 }
 
+/** Parses a plain argument of one or two digits, without making a string. */
+function shortNumberOf(script: Script, n: number): number | undefined {
+  const length = script.end(n) - script.at(n);
+  const ones = (script.bytes[script.end(n) - 1] as number) - ZERO;
+  const tens = length === 2 ? (script.bytes[script.at(n)] as number) - ZERO : 0;
+  const isPlain = ones >= 0 && ones <= 9 && (length === 1 || (tens > 0 && tens <= 9));
+  return isPlain ? 10 * tens + ones : undefined;
+}
+
 /** Throws `ReplyError`. */
 function keyCountOf(script: Script): number {
-  const digit =
-    script.end(2) - script.at(2) === 1 ? (script.bytes[script.at(2)] as number) - ZERO : -1;
-  const count = digit >= 0 && digit <= 9 ? digit : parseInteger(script.buffer(2));
+  const count = shortNumberOf(script, 2) ?? parseInteger(script.buffer(2));
   if (count > script.count - FIRST_KEY)
     throw new ReplyError("ERR Number of keys can't be greater than number of args");
   if (count < 0) throw new ReplyError("ERR Number of keys can't be negative");

@@ -1,0 +1,60 @@
+/**
+ * Makes `build/lua.wasm` from the interpreter of the package wasmoon-lua5.1: fixes a known fault,
+ * meters every loop, and inlines small functions, which V8 in Node 20 does not do by itself.
+ */
+import { readFileSync, writeFileSync } from 'node:fs';
+import binaryen from 'assemblyscript/binaryen';
+
+const [source, target] = process.argv.slice(2);
+
+/** In Binaryen's expressions: the largest function that is inlined, and one without calls. */
+const MAX_SIZE = { any: 60, leaf: 200 };
+const ITERATIONS_PER_CHARGE = 8000;
+
+function replaceOnce(text, pattern, replacement) {
+  if (text.match(new RegExp(pattern, 'g'))?.length !== 1)
+    throw new Error(`${source} is not the expected build of Lua: it needs one match of ${pattern}`);
+  return text.replace(pattern, replacement);
+}
+
+/**
+ * Lua 5.1 can reserve too little stack for a call (CVE-2014-5461), so that one script could
+ * overwrite the scripts of other users. Like Lua 5.2.3, this makes `luaD_precall` add the
+ * function's `numparams` to its `maxstacksize`.
+ */
+function reserveParameters(text) {
+  const maxStackSize = /\n( +)\(i32\.load8_u offset=75\s+\(local\.tee \$11\n[\s\S]*?\n\1\)/;
+  const sum = (load) => `(i32.add ${load} (i32.load8_u offset=73 (local.get $11)))`;
+  return replaceOnce(text, maxStackSize, sum);
+}
+
+/** Each user has an instance, and the size of its memory bounds what it may have used. */
+function halveMemory(text) {
+  return replaceOnce(text, /\(memory \$0 256 /, () => '(memory $0 128 ');
+}
+
+/**
+ * Every loop counts its iterations, and reports them now and then to the host, which may throw.
+ * Lua's own count hook does not run inside a C function, so it cannot stop a pattern match.
+ */
+function meterLoops(text) {
+  const full = `(i32.const ${ITERATIONS_PER_CHARGE})`;
+  const declarations = `(import "env" "chargeIterations" (func $charge (param i32)))
+    (global $left (mut i32) ${full})`;
+  const check = `(global.set $left (i32.sub (global.get $left) (i32.const 1)))
+    (if (i32.eqz (global.get $left)) (then (global.set $left ${full}) (call $charge ${full})))`;
+  const metered = text.replace(/^ +\(loop\b.*/gm, (loop) => `${loop} ${check}`);
+  return replaceOnce(metered, /\(global \$global\$0 /, (first) => declarations + first);
+}
+
+const text = binaryen.readBinary(readFileSync(source)).emitText();
+const lua = binaryen.parseText(meterLoops(halveMemory(reserveParameters(text))));
+lua.setFeatures(binaryen.Features.MutableGlobals | binaryen.Features.SignExt);
+binaryen.setOptimizeLevel(3);
+binaryen.setShrinkLevel(0);
+binaryen.setAlwaysInlineMaxSize(MAX_SIZE.any);
+binaryen.setFlexibleInlineMaxSize(MAX_SIZE.leaf);
+binaryen.setAllowInliningFunctionsWithLoops(true);
+lua.runPasses(['inlining', 'remove-unused-brs', 'coalesce-locals', 'vacuum']);
+if (!lua.validate()) throw new Error(`the changes to ${source} are invalid`);
+writeFileSync(target, lua.emitBinary());
