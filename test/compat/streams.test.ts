@@ -222,6 +222,13 @@ describe.each(['Redis 8.8.0', 'Orlop'])('in %s', (server) => {
     expect(await run('XTRIM s MAXLEN ~ 10')).toBe(isOrlop ? 340 : 300);
   });
 
+  it('MAXLEN ~ leaves a stream alone that is only a little too long', async () => {
+    await client.call('EVAL', "for n = 4, 1009 do redis.call('xadd', 's', n, 'f', 'v') end", 0);
+    expect(await run('XTRIM s MAXLEN ~ 1000')).toBe(0);
+    expect(await run('XADD s MAXLEN ~ 1000 * f v; XLEN s')).toBe(isOrlop ? 1000 : 1010);
+    expect(await run('XADD s MAXLEN 1000 * f v; XLEN s')).toBe(1000);
+  });
+
   it('XINFO STREAM has 16 fields', async () => {
     expect(await run('XINFO STREAM s')).toHaveLength(32);
   });

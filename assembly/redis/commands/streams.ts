@@ -34,12 +34,15 @@ const NO_TRIM: i32 = -1;
 const MAXLEN: i32 = 0;
 /** As in Redis, a trim with `~` removes at most so many entries by default. */
 const APPROXIMATE_LIMIT: u32 = 10_000;
+/** With `~`, MAXLEN tolerates a hundredth more entries, but at most a block of Redis. */
+const APPROXIMATE_SLACK: u32 = 100;
 
 /** Set by `parseOptions`: NO_TRIM or the index of its word, and the operands. */
 let trimBy: i32 = 0;
 let maxLength: i64 = 0;
 let minId: Id = i64x2(0, 0);
 let trimLimit: u32 = 0;
+let isApproximate: bool = false;
 let mayCreate: bool = false;
 
 /** Fails for argument `n`, which is an option that Redis 8 has added. */
@@ -57,10 +60,10 @@ function notNegative(n: u32, message: string): i64 {
 
 /** The options of XADD or XTRIM. Returns the position of the id, or the number of arguments. */
 function parseOptions(isAdd: bool): u32 {
-  let isApproximate = false;
   let limit: i64 = -1;
   let n: u32 = 2;
   trimBy = NO_TRIM;
+  isApproximate = false;
   mayCreate = true;
   for (; n < argumentCount; n++) {
     const strategy = n + 1 < argumentCount ? wordIndex(n, "MAXLEN MINID") : NO_TRIM;
@@ -137,7 +140,12 @@ function newId(n: u32, last: Id): Id {
 function countTrimmed(added: u32, id: Id): u32 {
   const total = entryCount + added;
   if (trimBy == NO_TRIM) return 0;
-  if (trimBy == MAXLEN) return min<u32>(trimLimit, total - atMost(maxLength, total));
+  if (trimBy == MAXLEN) {
+    const kept = atMost(maxLength, total);
+    // Otherwise each XADD to a full stream would also rewrite its first leaf and its header.
+    const isTolerated = isApproximate && total - kept < min<u32>(kept / 100, APPROXIMATE_SLACK);
+    return isTolerated ? 0 : min<u32>(trimLimit, total - kept);
+  }
   const isAll = added != 0 && isBefore(id, minId);
   return min<u32>(trimLimit, isAll ? total : rankOfEntry(minId) - entriesRank);
 }
