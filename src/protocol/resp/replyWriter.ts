@@ -2,9 +2,10 @@
 
 import { copyView, viewOf } from '../bytes.js';
 import { FrameWriter } from '../frameWriter.js';
-import { ARRAY, BULK, CRLF, endLine, writeHeader } from './command.js';
+import { ARRAY, BULK, CRLF, digitsOf, endLine, writeHeader } from './command.js';
 import type { Reply, RespVersion } from './reply.js';
 
+const ZERO = 0x30;
 const INTEGER = 0x3a;
 const VERBATIM = 0x3d;
 const AGGREGATES = { map: 0x25, set: 0x7e, push: 0x3e } as const;
@@ -139,7 +140,23 @@ export class ReplyWriter extends FrameWriter {
 
   double(value: number): void {
     if (this.version === 3) this.ascii(`,${formatDouble(value)}\r\n`);
-    else this.#asciiBulk(formatDouble(value));
+    else this.bulkNumber(value);
+  }
+
+  /** Appends a number as a bulk string. V8 is slow to format large integers, such as times. */
+  bulkNumber(value: number): void {
+    if (!(value > 0 && Number.isSafeInteger(value))) {
+      this.#asciiBulk(formatDouble(value));
+      return;
+    }
+    const digits = digitsOf(value);
+    const at = writeHeader(this, BULK, digits, digits + 2);
+    for (let to = at + digits - 1, rest = value; to >= at; to--) {
+      const tens = Math.floor(rest / 10);
+      this.bytes[to] = ZERO + (rest - 10 * tens);
+      rest = tens;
+    }
+    this.view.setUint16(at + digits, CRLF);
   }
 
   integer(value: number | bigint): void {

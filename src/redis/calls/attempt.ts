@@ -180,7 +180,9 @@ export class Attempt implements ScriptHost, TransactionHost {
   runServed(script: Script, nowMs: number, output: ReplyWriter): Result {
     this.nowMs = nowMs;
     this.#grows = false;
-    this.#messageBytes = this.#budget.used = this.messages.length = 0;
+    this.#messageBytes = this.#budget.used = 0;
+    // Setting the length takes a call into the runtime.
+    if (this.messages.length > 0) this.messages.length = 0;
     return this.#transact(script, output);
   }
 

@@ -4,7 +4,15 @@
  */
 import type { FrameWriter } from '../../protocol/frameWriter.js';
 import { ConversionSize, MAX_DEPTH } from './conversions.js';
-import { BOOLEAN, type LuaVm, NUMBER, NUMBER_CHARGE, STRING, TABLE, TEXT_BYTE_CHARGE } from './luaVm.js';
+import {
+  BOOLEAN,
+  type LuaVm,
+  NUMBER,
+  NUMBER_CHARGE,
+  STRING,
+  TABLE,
+  TEXT_BYTE_CHARGE,
+} from './luaVm.js';
 
 /** As in Redis, tables that are nested deeper become nil. */
 const MAX_PACKED_DEPTH = 16;

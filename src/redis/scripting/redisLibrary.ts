@@ -3,7 +3,7 @@ import { pooledCopy } from '../../base/byteRanges.js';
 import { COST, chargeWork, withTemporaryObjects } from '../../base/workBudget.js';
 import { decodeCommand } from '../../protocol/resp/command.js';
 import { error, type Reply, ReplyError, type RespVersion } from '../../protocol/resp/reply.js';
-import { formatDouble, ReplyWriter } from '../../protocol/resp/replyWriter.js';
+import { ReplyWriter } from '../../protocol/resp/replyWriter.js';
 import { isInternalName } from '../engine/commandTable.js';
 import { pushReply, pushTagged } from './conversions.js';
 import { runKeyless } from './keylessCommands.js';
@@ -46,7 +46,7 @@ function encodeArguments(vm: LuaVm): void {
     } else if (type === NUMBER) {
       vm.charge(NUMBER_CHARGE);
       // Lua itself would keep only 14 digits. Adding zero turns -0 into 0.
-      command.write(formatDouble(vm.numberOf(slot) + 0));
+      command.bulkNumber(vm.numberOf(slot) + 0);
     } else throw new ReplyError('ERR Lua redis lib command arguments must be strings or integers');
   }
 }
