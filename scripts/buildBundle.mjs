@@ -2,13 +2,7 @@
  * Bundles the `orlop` command and the worker threads into `build/bundle/`, because Node takes
  * longer to find and link a small module than to run it. ADR 23 gives the reasoning.
  */
-import {
-  existsSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  writeFileSync,
-} from 'node:fs';
+import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { isAbsolute, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build } from 'rolldown';

@@ -108,6 +108,7 @@ function serverFamilies({ connections, sums }: Snapshot): Family[] {
         ['timeout', sums.closedFrameTimeout],
         ['pipelined', sums.closedPipelined],
         ['slow_reader', sums.closedSlow],
+        ['unavailable', sums.closedUnavailable],
       ],
     ),
     labelled(

@@ -49,6 +49,7 @@ export const COUNTER_NAMES = [
   'closedFrameTimeout',
   'closedPipelined',
   'closedSlow',
+  'closedUnavailable',
   'framesIn',
   'messagesOut',
   'bytesIn',

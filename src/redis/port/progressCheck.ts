@@ -5,7 +5,7 @@ import type { Socket } from 'node:net';
 export const CHECKS_PER_TIMEOUT = 8;
 
 /** The counter of the connections that were closed for this reason. */
-export type DropReason = 'closedSlow' | 'closedFrameTimeout';
+export type DropReason = 'closedSlow' | 'closedFrameTimeout' | 'closedUnavailable';
 
 interface Activity {
   /** All bytes that the socket has been given. */

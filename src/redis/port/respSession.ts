@@ -48,6 +48,8 @@ export interface SessionOwner {
   unblock(unblocking: Unblocking): boolean;
   /** Replies were added, or the session may take requests again. Must not submit any. */
   onProgress(): void;
+  /** A request has failed with this status. Returns true if that has closed the connection. */
+  onFailure(id: number, status: number): boolean;
   destroy(): void;
 }
 
@@ -322,6 +324,8 @@ export class RespSession extends Session {
     reader.reset(responses);
     while (reader.next()) {
       if (this.callObserver !== undefined && !this.#observe(reader)) return false;
+      if (reader.status !== STATUS.OK && this.#owner.onFailure(reader.id, reader.status))
+        return false;
       if (this.#writes.size > 0) this.#writes.delete(reader.id);
       const sequence = reader.id >>> 1;
       if (reader.id & CALLBACK) {

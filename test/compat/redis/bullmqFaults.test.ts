@@ -155,8 +155,9 @@ it(`BullMQ completes ${JOBS} jobs through kill -9 of the master, a cut and a joi
   });
   await addDuring(() => launch(NODES.length).then(settle));
 
-  const left = { waiting: 0, active: 0, delayed: 0, prioritized: 0, failed: 0 };
+  const left = { waiting: 0, active: 0, delayed: 0, prioritized: 0 };
   await expect.poll(() => queues[0]?.getJobCounts().catch(String), SLOW).toMatchObject(left);
+  expect((await queues[0]?.getFailed())?.map((job) => job.failedReason)).toEqual([]);
   expect(Array.from({ length: JOBS }, (_, n) => n).filter((n) => !ran.has(n))).toEqual([]);
   expect(errors.length).toBeGreaterThan(0);
   const last = await (queues[1] as Queue).add('job', JOBS, { jobId: `n${JOBS}` });
