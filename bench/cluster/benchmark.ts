@@ -24,7 +24,15 @@ export const PHASES = ['before', 'after'] as const;
 export type Phase = (typeof PHASES)[number];
 
 /** The parts of `large`, by their names on the command line. */
-export const LARGE_ROWS = ['load', 'restart', 'crash', 'empty', 'join', 'backup'] as const;
+export const LARGE_ROWS = [
+  'load',
+  'steady',
+  'restart',
+  'crash',
+  'empty',
+  'join',
+  'backup',
+] as const;
 export type LargeRow = (typeof LARGE_ROWS)[number];
 
 /** The command-line options, shared by all cluster benchmarks. */

@@ -5,6 +5,7 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { Binary } from '../../lib/binaries.js';
 import { percentileUs } from '../../lib/latencies.js';
 import { median, medianRatio, type Row, table, writeResult } from '../../lib/report.js';
@@ -16,6 +17,7 @@ import { measureSingleNode } from './single.js';
 
 /** The lines of the table. `must` and `target` bound the ratio to Redis. */
 const LINES = {
+  steady: { title: "the client's p99 while nothing happens", unit: 'ms', must: 4, target: 1.5 },
   restart: { title: 'orderly restart of one node', unit: 's', must: 1, target: 0.5 },
   crash: { title: 'kill -9 and restart', unit: 's', must: 1.2, target: 0.6 },
   empty: { title: 'a node returns empty', unit: 's', must: 2, target: 1 },
@@ -34,6 +36,7 @@ const MEMORY_BYTES_PER_KEY = 400;
 /** Room for about two thirds of the keys. */
 const FULL_BYTES_PER_KEY = 110;
 const MIN_MEMORY_MB = 32;
+const STEADY_MS = 10_000;
 const WARM_READS_PER_KEY = 0.2;
 
 const msAt = ({ latencies }: ClientResult, percent: number): number =>
@@ -67,6 +70,7 @@ class Round {
     const { keys } = this.#flags;
     if (rows.some((row) => row !== 'backup')) {
       await this.#withNodes(COPIES, keys, async (nodes, data) => {
+        if (rows.includes('steady')) await this.#runSteady(nodes, data);
         for (const event of EVENTS)
           if (rows.includes(event)) await this.#runEvent(event, nodes, data);
       });
@@ -111,6 +115,12 @@ class Round {
       await nodes.close();
       await rm(directory, { recursive: true });
     }
+  }
+
+  async #runSteady(nodes: Nodes, data: DataSet): Promise<void> {
+    const result = await withClient(nodes.respPort(0), data, () => sleep(STEADY_MS));
+    this.#figures.steady = msAt(result, 99);
+    this.#note(`steady: ${describe(result)}`);
   }
 
   /** The time runs from the signal. */
@@ -171,7 +181,25 @@ function tableOf(all: readonly Series[]): string {
   return table(['until the status is healthy', ...names, 'ratio', 'must', 'target'], lines);
 }
 
-/** The times do not fit a `Row`, so they have a file of their own. */
+/** The median of a line's rounds is its `p50Us`. */
+function rowsOf({ binary, rounds }: Series): Row[] {
+  return (Object.keys(LINES) as Line[]).flatMap((line) => {
+    const values = rounds.flatMap((figures) => figures[line] ?? []);
+    if (values.length === 0) return [];
+    const p50Us = median(values) * (LINES[line].unit === 's' ? 1e6 : 1e3);
+    const names = { system: binary.id, server: binary.name, scenario: `cluster-large ${line}` };
+    return {
+      ...names,
+      opsPerSecond: 0,
+      p50Us,
+      p99Us: null,
+      p999Us: null,
+      cpuUsPerOp: null,
+      driverCpu: null,
+    };
+  });
+}
+
 export async function benchLarge(flags: Flags, print: Print): Promise<Row[]> {
   if (flags.single !== undefined) {
     for (const binary of await binariesOf(flags, print))
@@ -191,5 +219,5 @@ export async function benchLarge(flags: Flags, print: Print): Promise<Row[]> {
   print(tableOf(all));
   const results = all.map(({ binary, rounds }) => ({ server: binary.name, rounds }));
   writeResult('cluster-large-times.json', `${JSON.stringify(results, undefined, 2)}\n`);
-  return [];
+  return all.flatMap(rowsOf);
 }
