@@ -5,6 +5,7 @@ import { type AddressInfo, createServer } from 'node:net';
 import { expect, onTestFinished } from 'vitest';
 import { MIB } from '../../../../../src/base/sizes.js';
 import type { Limits } from '../../../../../src/pipeline/limits.js';
+import { COUNTER, increment } from '../../../../../src/pipeline/sharedState.js';
 import { DIRECT } from '../../../../../src/pipeline/stage.js';
 import { RequestReader } from '../../../../../src/protocol/requestReader.js';
 import { responseMessage } from '../../../../../src/protocol/response.js';
@@ -77,6 +78,7 @@ export async function connect(node: PipelineHarness, options: Options = {}) {
   const services = { pipeline, timers, clock: timers, counters, view, lane, limits, fail };
   const thread = {
     ...services,
+    count: (name: keyof typeof COUNTER) => increment(counters, COUNTER[name]),
     waits: node.waits,
     guard: node.waits.deps.guard,
   } as unknown as ProtocolHost;
