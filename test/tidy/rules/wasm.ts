@@ -12,10 +12,8 @@ const DATA_SECTION = 11;
 export const STATIC_AT = 8 << 10;
 const STATIC_END = 128 << 10;
 /** The functions of `CoreHost`, and those for keyspace events. */
-const IMPORTS =
-  'memory unwind spill fetch isLocal mayReadCopy hasScript digest evaluate addEvent commitEvents'.split(
-    ' ',
-  );
+const IMPORTS = `memory unwind spill fetch isLocal mayReadCopy hasScript digest evaluate
+  addEvent commitEvents`.split(/\s+/);
 
 /** The header of an AssemblyScript object ends with its class and its size. */
 const OBJECT = { CLASS_AT: 12, SIZE_AT: 16, HEADER_BYTES: 20 };
