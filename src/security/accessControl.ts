@@ -139,9 +139,13 @@ export class AccessControl {
    * Valid keys are accepted, so that one broken client cannot lock out others at its address.
    */
   login(caller: Caller, token: string): Login | Promise<Login> {
-    const isPassword = parsePasswordToken(token) !== undefined;
+    const username = parsePasswordToken(token)?.username;
+    const isPassword = username !== undefined;
     const hasBackoff = token !== '' && (isPassword || this.#policy.firewall !== undefined);
-    const backoffMs = (): number => (hasBackoff ? this.#firewall.backoffMs(caller.address) : 0);
+    const backoff = hasBackoff
+      ? this.#firewall.backoffOf(caller.address, username ?? '')
+      : undefined;
+    const backoffMs = (): number => backoff?.remainingMs() ?? 0;
     const name = caller.certificate?.name;
     const wasDelayedMs = backoffMs();
     const mayCheckPassword = (): boolean => backoffMs() === 0;
@@ -153,7 +157,7 @@ export class AccessControl {
       const login = this.#finishLogin(caller, verification);
       // A password that found the queue full was still compared with the cache.
       const isFailure = login instanceof Refusal && (isPassword || login.status !== 'BUSY');
-      if (hasBackoff && isFailure) this.#firewall.recordFailedLogin(caller.address);
+      if (isFailure) backoff?.recordFailure(token);
       return login;
     };
     const result = this.#authenticator.verify(token, name, mayCheckPassword);

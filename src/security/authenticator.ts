@@ -4,6 +4,7 @@
  *
  * Passwords and JWTs are slow to verify, so they are verified asynchronously and the result is
  * cached. The cache needs no invalidation: `rolesOf` checks an identity against the current policy.
+ * Wrong passwords are cached too, until the policy changes: no back-off limits their repetition.
  */
 import { createHmac } from 'node:crypto';
 import type { Clock } from '../base/clock.js';
@@ -55,6 +56,7 @@ export class Authenticator {
   readonly #cacheKey: Uint8Array;
   readonly #tokenDigest: Uint8Array | undefined;
   readonly #cache = new Map<string, Identity>();
+  #wrongPasswords = new Map<string, LoginFailure>();
   readonly #pending = {
     password: new Map<string, Promise<Verification>>(),
     jwt: new Map<string, Promise<Verification>>(),
@@ -78,6 +80,8 @@ export class Authenticator {
     if (jwt !== undefined && (this.#jwt === undefined || jwtKeys !== this.#policy.jwtKeys))
       this.#jwt = new JwtVerifier(jwt, jwtKeys, this.#clock);
     this.#policy = policy;
+    // A new map, because checks under the old policy may still add to theirs.
+    this.#wrongPasswords = new Map();
     this.#usersByKey = new Map(
       [...(users?.users ?? [])].flatMap(([name, { keys }]) => keys.map((key) => [key, name])),
     );
@@ -155,6 +159,9 @@ export class Authenticator {
     const key = createHmac('sha256', this.#cacheKey).update(token).digest('base64');
     const cached = this.#cache.get(key);
     if (cached !== undefined && this.rolesOf(cached) !== undefined) return cached;
+    const wrongPasswords = this.#wrongPasswords;
+    const failure = wrongPasswords.get(key);
+    if (failure !== undefined) return failure;
     const pending = this.#pending[kind];
     const running = pending.get(key);
     if (running !== undefined) return running;
@@ -164,18 +171,20 @@ export class Authenticator {
       .catch((error): Verification => ({ reason: messageOf(error), isTemporary: true }))
       .then((verification) => {
         pending.delete(key);
-        if ('method' in verification) this.#remember(key, verification);
+        if ('method' in verification) remember(this.#cache, key, verification);
+        else if (kind === 'password' && !verification.isTemporary)
+          remember(wrongPasswords, key, verification);
         return verification;
       });
     pending.set(key, result);
     return result;
   }
+}
 
-  #remember(key: string, identity: Identity): void {
-    this.#cache.delete(key);
-    this.#cache.set(key, identity);
-    if (this.#cache.size > MAX_CACHED) this.#cache.delete(this.#cache.keys().next().value ?? '');
-  }
+function remember<Value>(cache: Map<string, Value>, key: string, value: Value): void {
+  cache.delete(key);
+  cache.set(key, value);
+  if (cache.size > MAX_CACHED) cache.delete(cache.keys().next().value ?? '');
 }
 
 async function verifyJwt(verifier: JwtVerifier, token: string): Promise<Verification> {

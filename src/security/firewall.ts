@@ -11,6 +11,7 @@ import {
   LoginBackoff,
   type Rate,
   RateLimiter,
+  RecentKeys,
   type SharedTables,
 } from './rateLimitTables.js';
 import type { RemoteEndpoint } from './remoteEndpoint.js';
@@ -21,6 +22,18 @@ export interface ClientLimits {
   readonly maxConnections: number | undefined;
   readonly rate: Rate | undefined;
 }
+
+export interface Backoff {
+  /** Milliseconds until the login may be tried; 0 if it may now. */
+  remainingMs(): number;
+  recordFailure(token: string): void;
+}
+
+/**
+ * Behind a load balancer all users share an address, so each name there has its own back-off.
+ * Against guesses under many names, the address has one too, after this many times the failures.
+ */
+const ADDRESS_FAILURES_FACTOR = 10;
 
 /** The rules of an empty file. They are spelled out, so that I/O threads need not load a parser. */
 export const DEFAULT_RULES: FirewallRules = {
@@ -46,6 +59,7 @@ export class Firewall {
   readonly #proxies: AddressRanges;
   readonly #backoff: BackoffRule;
   readonly #limits = new Map<string, ClientLimits>();
+  readonly #loginKeyOf = memoize((text) => this.#tables.keyOf(text));
 
   constructor(rules: FirewallRules, tables: FirewallTables) {
     this.rules = rules;
@@ -91,15 +105,25 @@ export class Firewall {
     });
   }
 
-  /** Milliseconds until an address may try to log in again; 0 if it may now. */
-  backoffMs(address: IpAddress): number {
-    const { logins, clock } = this.#tables;
-    return logins.remainingMs(this.forAddress(address).key, this.#backoff, clock.nowMs());
-  }
-
-  recordFailedLogin(address: IpAddress): void {
-    const { logins, clock } = this.#tables;
-    logins.recordFailure(this.forAddress(address).key, this.#backoff, clock.nowMs());
+  /** The back-off of one login. `name` is the user that it claims, or empty for a bare token. */
+  backoffOf(address: IpAddress, name: string): Backoff {
+    const tables = this.#tables;
+    const { logins, wrongTokens, clock } = tables;
+    const rule = this.#backoff;
+    const addressKey = this.forAddress(address).key;
+    const nameKey = this.#loginKeyOf(`login ${addressKey} ${name}`);
+    const remainingMs = (key: number): number => logins.remainingMs(key, rule, clock.nowMs());
+    return {
+      remainingMs: () => Math.max(remainingMs(nameKey), remainingMs(addressKey)),
+      recordFailure(token) {
+        const nowMs = clock.nowMs();
+        // A client that repeats an old password learns nothing, so that is no further guess.
+        if (!wrongTokens.add(tables.keyOf(`token ${addressKey} ${token}`), nowMs)) return;
+        logins.recordFailure(nameKey, rule, nowMs);
+        const failures = ADDRESS_FAILURES_FACTOR * rule.failures;
+        logins.recordFailure(addressKey, { ...rule, failures }, nowMs);
+      },
+    };
   }
 
   /** Returns how many of `count` requests the rate limit allows: none unless `least` of them. */
@@ -115,6 +139,7 @@ export class FirewallTables {
   readonly clock: Clock;
   readonly rates: RateLimiter;
   readonly logins: LoginBackoff;
+  readonly wrongTokens: RecentKeys;
   readonly connections: ConnectionTable;
   readonly #hashKey: Uint8Array;
 
@@ -122,6 +147,7 @@ export class FirewallTables {
     this.clock = clock;
     this.rates = new RateLimiter(shared.rates);
     this.logins = new LoginBackoff(shared.logins);
+    this.wrongTokens = new RecentKeys(shared.wrongTokens);
     this.connections = new ConnectionTable(shared.connections, lane);
     this.#hashKey = shared.hashKey;
   }

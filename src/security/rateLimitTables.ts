@@ -116,6 +116,14 @@ export class LoginBackoff extends TimeTable {
   }
 }
 
+/** The keys that were seen last. */
+export class RecentKeys extends TimeTable {
+  /** Returns whether the key is new. */
+  add(key: number, nowMs: number): boolean {
+    return Atomics.exchange(this.times, this.findOrAdd(key), BigInt(Math.floor(nowMs))) === 0n;
+  }
+}
+
 /**
  * One entry per open connection and key. Counting scans the table, which takes microseconds, and
  * unlike a counter lets a thread's replacement remove what the failed thread left behind.
@@ -167,6 +175,7 @@ export interface SharedTables {
   readonly hashKey: Uint8Array;
   readonly rates: SharedArrayBuffer;
   readonly logins: SharedArrayBuffer;
+  readonly wrongTokens: SharedArrayBuffer;
   readonly connections: Readonly<Record<'keys' | 'owners', SharedArrayBuffer>>;
 }
 
@@ -188,6 +197,7 @@ export function createSharedTables(maxConnections: number, hashKey: Uint8Array):
     hashKey,
     rates: new SharedArrayBuffer(TimeTable.BYTES),
     logins: new SharedArrayBuffer(TimeTable.BYTES),
+    wrongTokens: new SharedArrayBuffer(TimeTable.BYTES),
     connections: { keys: column(), owners: column() },
   };
 }

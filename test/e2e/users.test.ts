@@ -201,7 +201,8 @@ describe.each(variants(LISTENER_NAMES))('the %s listener', (listener) => {
 
   it('backs off an address after failed logins, except for valid keys', async () => {
     const attacker = from('192.0.8.8');
-    await expect.poll(() => read('wrong', attacker)).toBe(429);
+    let guesses = 0;
+    await expect.poll(() => read(`wrong${guesses++}`, attacker)).toBe(429);
     expect(await read(keyOf('root'), attacker)).toBe(404);
     expect(await read('wrong', from('192.0.8.9'))).toBe(401);
   });

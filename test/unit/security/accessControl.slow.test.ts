@@ -23,7 +23,7 @@ import { KeyScope } from '../../../src/security/roles.js';
 import { digestToken } from '../../../src/security/tokenVerifier.js';
 import { parseUsersFile } from '../../../src/security/usersFile.js';
 import { frameOf } from '../../e2e/support/rawSocket.js';
-import { AccessHarness } from '../../support/accessHarness.js';
+import { AccessHarness, localCaller } from '../../support/accessHarness.js';
 import { ManualTimers } from '../../support/manualTimers.js';
 import { replayLine, seed } from '../../support/seed.js';
 
@@ -239,8 +239,10 @@ it('during a back-off, not even a cached password or the auth token is accepted'
   });
   const right = passwordToken('ann', 'right');
   expect(await harness.outcomeOf(right)).toBe('ann');
-  expect(await harness.outcomeOf('wrong')).toBe('UNAUTHENTICATED');
-  for (const token of [right, 'token']) expect(await harness.outcomeOf(token)).toBe('RATE_LIMITED');
+  for (const token of ['wrong', passwordToken('ann', 'wrong')])
+    expect(await harness.outcomeOf(token)).toBe('UNAUTHENTICATED');
+  for (const token of [right, 'token', passwordToken('ann', 'token')])
+    expect(await harness.outcomeOf(token)).toBe('RATE_LIMITED');
   expect(await harness.outcomeOf(right, '127.0.0.2')).toBe('ann');
   harness.nowMs += 1000;
   expect(await harness.outcomeOf(right)).toBe('ann');
@@ -254,10 +256,40 @@ it('the back-off of one address does not make the same password wrong for anothe
   // The last login shares the check of the first, whose address backs off before it runs.
   const outcomes = await Promise.all([
     harness.outcomeOf(right),
-    harness.outcomeOf('wrong'),
+    harness.outcomeOf(passwordToken('ann', 'too long to be hashed'.repeat(1000))),
     harness.outcomeOf(right, '127.0.0.2'),
   ]);
   expect(outcomes).toEqual(['RATE_LIMITED', 'UNAUTHENTICATED', 'BUSY']);
+});
+
+describe('at an address that clients share', () => {
+  const rules = firewall('login-backoff: {failures: 2}');
+  const policyWith = async (password: string) => {
+    const hash = await hashPassword(password, seededRandom(1));
+    const users = parseUsersFile(`users: {ann: {roles: [], password: "${hash}"}}`, 'f');
+    return { users, firewall: rules };
+  };
+
+  it('an old password is one failure on all threads, and is hashed once per policy', async () => {
+    const [policy, shared, old] = [await policyWith('new'), tables(), passwordToken('ann', 'old')];
+    const [one, two] = [new AccessHarness(policy, shared), new AccessHarness(policy, shared, 1)];
+    for (let n = 0; n < 50; n++)
+      expect(await (n % 2 ? one : two).outcomeOf(old)).toBe('UNAUTHENTICATED');
+    expect(one.access.login(localCaller(), old)).toBeInstanceOf(Refusal);
+    expect(await one.outcomeOf(passwordToken('ann', 'new'))).toBe('ann');
+    one.access.update(await policyWith('old'));
+    expect(await one.outcomeOf(old)).toBe('ann');
+  });
+
+  it('guesses delay their user name, and only many more delay the address', async () => {
+    const harness = new AccessHarness({ tokenDigest: digestToken('right'), firewall: rules });
+    const logIn = (name: string, secret: string) => harness.outcomeOf(passwordToken(name, secret));
+    for (let n = 0; n < 50; n++)
+      expect(await logIn('ann', `${n}`)).toBe(n < 2 ? 'UNAUTHENTICATED' : 'RATE_LIMITED');
+    expect(await logIn('bob', 'right')).toBe('(auth-token)');
+    for (let n = 2; n < 20; n++) expect(await logIn(`user${n}`, 'guess')).toBe('UNAUTHENTICATED');
+    expect(await logIn('bob', 'right')).toBe('RATE_LIMITED');
+  });
 });
 
 it('a forwarded address counts only from a trusted proxy, and IPv6 limits count by /64', () => {
