@@ -184,3 +184,11 @@ export function keysOf(spec: KeySpec, args: Arguments): Buffer[] {
   const keys = last < args.length ? select(args, countAt + 1, last, step) : [];
   return hasDestination ? [args[1] as Buffer, ...keys] : keys;
 }
+
+/**
+ * Whether arguments besides `keysOf` may name keys: after a `numkeys` that is too low, in place of
+ * a forgotten timeout or stream id, as a pattern of SORT, or as the arguments of a script.
+ */
+export function mayNameOtherKeys({ name, keys }: KeyspaceCommand): boolean {
+  return !('last' in keys) || keys.last < -1 || name.startsWith('sort');
+}

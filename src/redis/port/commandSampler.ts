@@ -6,7 +6,7 @@ import { sampledName } from '../../pipeline/sampledKey.js';
 import { ArgumentReader } from '../../protocol/resp/command.js';
 import { UNAUTHENTICATED } from '../../security/principal.js';
 import { keyspaceCommandOf } from '../engine/commandTable.js';
-import { type Arguments, fitsArity, keysOf } from '../engine/redisCommand.js';
+import { type Arguments, fitsArity, keysOf, mayNameOtherKeys } from '../engine/redisCommand.js';
 import type { CommandObserver } from './commandInput.js';
 import type { ConnectionState } from './connectionState.js';
 import { firstWordOf } from './portCommands.js';
@@ -71,7 +71,7 @@ export class CommandSampler implements CommandObserver {
       keys,
       args: args.slice(1),
       argumentCount: count - 1,
-      hasOnlyOwnData: row?.group !== 'scripting' && args.length === count,
+      hasOnlyOwnData: row !== undefined && !mayNameOtherKeys(row) && args.length === count,
     });
   }
 }

@@ -10,6 +10,8 @@ import {
 } from '../../../src/pipeline/requestMonitor.js';
 import { quotedWords } from '../../../src/prompt/liveRequests.js';
 import { requestFrame } from '../../../src/protocol/request.js';
+import { KEYED_COMMANDS } from '../../../src/redis/engine/commandTable.js';
+import { keysOf } from '../../../src/redis/engine/redisCommand.js';
 import type { RespConnection } from '../../../src/redis/port/respConnection.js';
 import { PEER, UNAUTHENTICATED } from '../../../src/security/principal.js';
 import { frameOf, get, set } from '../../e2e/support/rawSocket.js';
@@ -143,4 +145,45 @@ test('shows no credentials, and nothing about keys that the role may not read', 
   await send('set own 1', 'mset x 1 own 1', 'eval return 1 own x', 'echo x', 'select 1', 'get own');
   const hidden = ['mset own', 'eval own', 'echo', 'select', 'get'].map((it) => `${it} (redacted)`);
   expect([own(), probe()]).toEqual([['set own 1', ...hidden], []]);
+});
+
+/** Each command's example with one unreadable key, and with wrong numbers or missing arguments. */
+function* mistakenCommands(): Generator<string> {
+  for (const { name, example, keys: spec } of KEYED_COMMANDS) {
+    const start = `${name.replace('|', ' ')} `;
+    const line = example.split('; ').find((it) => it.toLowerCase().startsWith(start));
+    const args = (line ?? `${name} body 2 a b`).split(' ').map((word) => Buffer.from(word));
+    const keys = keysOf(spec, args);
+    const isVariadic = !('last' in spec) || spec.last < 0;
+    const added = 'step' in spec && spec.step === 2 ? ['own', 'value'] : ['own'];
+    for (const hidden of keys) {
+      const words = args.flatMap((word) => {
+        if (word === hidden)
+          return [...(isVariadic && word === keys.at(-1) ? added : []), 'secret'];
+        return keys.includes(word) ? 'own' : `${word}`;
+      });
+      for (let end = words.indexOf('secret') + 1; end <= words.length; end++)
+        yield words.slice(0, end).join(' ');
+      if (!('countAt' in spec)) continue;
+      for (const count of ['0', '1', '2', '3', '99', '-1', 'x'])
+        yield words.map((word, at) => (at === spec.countAt ? count : word)).join(' ');
+    }
+  }
+  yield* ['sort own by secret', 'sort_ro own get secret', 'sort own store secret store own'];
+}
+
+test('shows no unreadable key of any Redis command, even if its keys are miscounted', async () => {
+  const node = newNode();
+  const send = await connect(node);
+  const [take, takeOwn] = [watch(node), watch(node, { readable: ['own'] })];
+  const leaks: string[] = [];
+  for (const line of mistakenCommands()) {
+    // In a transaction, nothing blocks.
+    await send('multi', line, 'discard');
+    expect(take()?.join()).toContain('secret');
+    if (takeOwn()?.join().includes('secret')) leaks.push(line);
+  }
+  expect(leaks).toEqual([]);
+  await send('mset own 1 own2 2', 'zunion 1 own secret');
+  expect(takeOwn()).toEqual(['mset own 1 own2 2', 'zunion own (redacted)']);
 });
