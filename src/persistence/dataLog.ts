@@ -183,6 +183,7 @@ export class DataLog {
       folder,
       manifest: encodeManifest(this.#opened.manifest),
       onDiskFull,
+      isOutOfSpace: this.#opened.isOutOfSpace,
       fileBytes,
       secrets: this.secrets,
       existingBytes: this.#existingBytes,
@@ -209,7 +210,7 @@ export class DataLog {
     const device = { ...this.#deps.device, freeBytes };
     const deps = { ...this.#deps, device, walState, store, lane, jobs, log, staleUpTo };
     this.#compactor = new Compactor(deps);
-    this.#compactor.start();
+    if (walState.status !== ABANDONED) this.#compactor.start();
     this.#watchDisk();
   }
 

@@ -4,6 +4,7 @@
  */
 import { codeOf, InputError, messageOf } from '../../base/errors.js';
 import type { Random } from '../../base/random.js';
+import type { DiskFullPolicy } from '../../config/config.js';
 import { closing, type Device, type DeviceFile, readFully, writeFully } from '../disk/device.js';
 import { NO_KEYS } from '../disk/encryption.js';
 import { LOCK, logFileName, logPath, MANIFEST_TEMP } from '../disk/fileNames.js';
@@ -21,7 +22,7 @@ import {
 } from '../format/manifest.js';
 import { findMismatch, readHeader } from '../format/manifestCheck.js';
 import { type FileReport, verifyFile } from '../format/verify.js';
-import { discardAbandoned, isAbandoned } from '../wal/abandonedLog.js';
+import { continuesAfter, discardAbandoned, isAbandoned } from '../wal/abandonedLog.js';
 import type { OrderedFile } from './load.js';
 
 const REWRITE_CHUNK_BYTES = 1 << 20;
@@ -43,6 +44,8 @@ export interface OpenedLog {
     | undefined;
   /** Whether the log is empty because the previous run had abandoned it. */
   readonly wasAbandoned: boolean;
+  /** A write has failed under `on-disk-full continue`: the log may be loaded, but not continued. */
+  readonly isOutOfSpace: boolean;
   /** Names of the orphaned files that were removed. */
   readonly removed: readonly string[];
   /** The highest number of a file that does not use the active key, or 0. */
@@ -52,6 +55,8 @@ export interface OpenedLog {
 export interface OpenDeps {
   readonly device: Device;
   readonly random: Random;
+  /** Default: `refuse`. */
+  readonly onDiskFull?: DiskFullPolicy;
 }
 
 /**
@@ -85,17 +90,32 @@ function makeFolder(device: Device, folder: string): void {
 
 /** The part of `openFolder` that runs after the lock is taken. */
 export function openLockedFolder(
-  { device, random }: OpenDeps,
+  { device, random, onDiskFull }: OpenDeps,
   folder: string,
 ): Omit<OpenedLog, 'folder' | 'lock'> {
+  let isOutOfSpace = false;
+  const write = (work: () => void): void => {
+    try {
+      work();
+    } catch (error) {
+      if (!continuesAfter(error, onDiskFull)) throw error;
+      isOutOfSpace = true;
+    }
+  };
   const wasAbandoned = isAbandoned(device, folder);
-  if (wasAbandoned) discardAbandoned(device, random, folder);
+  if (wasAbandoned) write(() => discardAbandoned(device, random, folder));
   const known = readManifest(device, folder);
   const removed = known === undefined ? [] : removeOrphans(device, folder, known);
-  let manifest = known ?? createManifest(device, random, folder);
+  // A new directory needs space in any case: its node has yet to save its cluster state.
+  let manifest =
+    known ?? (isOutOfSpace ? emptyManifest(random) : createManifest(device, random, folder));
   const found = manifest.files.map((file) => checkHeader(device, folder, file, manifest));
   const tail = verifyTail(device, folder, manifest);
-  if (tail !== undefined) manifest = truncateTail(device, folder, manifest, tail);
+  if (tail !== undefined) {
+    const { number, end, footer } = tail;
+    manifest = { ...manifest, files: [...manifest.files.slice(0, -1), { number, end, footer }] };
+    write(() => truncateTail(device, folder, manifest, tail));
+  }
   const files = manifest.files.map((file, n): OpenedFile => {
     const { number, end } = file;
     const bytes = end ?? found[n]?.bytes ?? 0;
@@ -109,6 +129,7 @@ export function openLockedFolder(
     files,
     truncated: describeTruncation(tail),
     wasAbandoned,
+    isOutOfSpace,
     removed,
     staleUpTo: Math.max(0, ...stale),
   };
@@ -181,25 +202,15 @@ function verifyTail(device: Device, folder: string, manifest: Manifest): FileRep
   throw new LogDamageError({ folder, file, offset, reason });
 }
 
-/** Truncates the file to its valid prefix, syncs it, and records its end in the manifest. */
-function truncateTail(
-  device: Device,
-  folder: string,
-  manifest: Manifest,
-  tail: FileReport,
-): Manifest {
-  const { number, end, footer } = tail;
+/** Truncates the file to its valid prefix, syncs it, and saves the manifest with its end. */
+function truncateTail(device: Device, folder: string, manifest: Manifest, tail: FileReport): void {
+  const { number, end } = tail;
   closing(device.openToWrite(logPath(folder, number)), (file) => {
     if (file.size() > end) file.truncate(end);
     rewriteRange(file, Math.max(FILE_HEADER_BYTES, tail.synced), end);
     file.sync();
   });
-  const files = manifest.files.map((other) =>
-    other.number === number ? { number, end, footer } : other,
-  );
-  const ended = { ...manifest, files };
-  replaceManifest(device, folder, ended);
-  return ended;
+  replaceManifest(device, folder, manifest);
 }
 
 /**

@@ -9,7 +9,8 @@
  */
 import { join } from 'node:path';
 import type { Random } from '../../base/random.js';
-import { type Device, removeFiles } from '../disk/device.js';
+import type { DiskFullPolicy } from '../../config/config.js';
+import { type Device, isOutOfSpace, removeFiles } from '../disk/device.js';
 import {
   MANIFEST,
   MANIFEST_ABANDONED,
@@ -18,13 +19,20 @@ import {
 } from '../disk/fileNames.js';
 import { emptyManifest, replaceManifest } from '../format/manifest.js';
 
+/** Whether the node continues in memory after this error. */
+export function continuesAfter(error: unknown, policy: DiskFullPolicy | undefined): boolean {
+  return policy === 'continue' && isOutOfSpace(error);
+}
+
 /**
  * Returns false if the log is unchanged, because the file system needs space even for a rename.
  * Throws if the mark may not be durable.
  */
 export function markAbandoned(device: Device, folder: string): boolean {
   try {
-    device.rename(join(folder, MANIFEST), join(folder, MANIFEST_ABANDONED));
+    // The mark remains if this start has had no space to discard the previous log.
+    if (!isAbandoned(device, folder))
+      device.rename(join(folder, MANIFEST), join(folder, MANIFEST_ABANDONED));
   } catch {
     return false;
   }

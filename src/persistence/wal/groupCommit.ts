@@ -30,7 +30,10 @@ import {
 
 /** The `workerData` of the log thread. */
 export interface WalThreadOptions
-  extends Pick<WalWriterDeps, 'folder' | 'onDiskFull' | 'fileBytes' | 'existingBytes'> {
+  extends Pick<
+    WalWriterDeps,
+    'folder' | 'onDiskFull' | 'isOutOfSpace' | 'fileBytes' | 'existingBytes'
+  > {
   readonly store: StoreHandle;
   readonly walState: SharedArrayBuffer;
   /** The encoded manifest, as it is on disk. */

@@ -31,12 +31,12 @@ import { formatSize } from '../../base/sizes.js';
 import type { DiskFullPolicy } from '../../config/config.js';
 import { takeCut } from '../../store/consistentCut.js';
 import type { FeedReader } from '../../store/feedReader.js';
-import { type Device, isOutOfSpace, isResourceExhausted } from '../disk/device.js';
+import { type Device, isResourceExhausted } from '../disk/device.js';
 import { SALT_BYTES } from '../format/fileHeader.js';
 import { LogFile } from '../format/logFile.js';
 import { type Manifest, replaceManifest } from '../format/manifest.js';
 import type { Locator } from '../tier/locator.js';
-import { markAbandoned } from './abandonedLog.js';
+import { continuesAfter, markAbandoned } from './abandonedLog.js';
 import { reserveBytes } from './diskReserve.js';
 import { applyManifestEdit, type ManifestEdit } from './manifestEdit.js';
 import { RotationOverlap } from './rotationOverlap.js';
@@ -78,6 +78,8 @@ export interface WalWriterDeps extends Pick<Runtime, 'clock' | 'random'> {
   readonly feeds: readonly FeedReader[];
   /** Default: `refuse`. */
   readonly onDiskFull?: DiskFullPolicy | undefined;
+  /** See `OpenedLog`. */
+  readonly isOutOfSpace?: boolean | undefined;
   /** File size at which the log rotates. */
   readonly fileBytes: number;
   /** Total size of the files from earlier runs. */
@@ -86,10 +88,13 @@ export interface WalWriterDeps extends Pick<Runtime, 'clock' | 'random'> {
   readonly locator?: Locator | undefined;
 }
 
+const outOfSpaceError = (reason: string) => Object.assign(new Error(reason), { code: 'ENOSPC' });
+
 export class WalWriter {
   readonly #deps: WalWriterDeps;
   #manifest: Manifest;
-  #file: LogFile;
+  /** Missing if the log is abandoned from the start. An abandoned log never uses it. */
+  #file!: LogFile;
   /** Created, but not yet in the manifest. */
   #next: LogFile | undefined;
   /** A rotation has started but the next file is not active yet. */
@@ -107,12 +112,18 @@ export class WalWriter {
   /** Records from the file's last commit that must be repeated in the next file. */
   #overlap: RotationOverlap | undefined;
 
-  /** Starts a new log file. Propagates I/O errors. */
+  /** Starts a new log file. Propagates I/O errors, unless it abandons the log. */
   constructor(deps: WalWriterDeps, manifest: Manifest) {
     this.#deps = deps;
     this.#manifest = manifest;
     this.#finishedBytes = deps.existingBytes;
-    this.#file = this.#nextFile();
+    try {
+      if (deps.isOutOfSpace) throw outOfSpaceError('no space is left to open the log');
+      this.#file = this.#nextFile();
+    } catch (error) {
+      if (continuesAfter(error, deps.onDiskFull)) this.#abandon(messageOf(error));
+      if (this.#status !== ABANDONED) throw error;
+    }
     this.#syncedMs = deps.clock.monotonicMs();
     this.#updateCounters();
   }
@@ -387,7 +398,7 @@ export class WalWriter {
   }
 
   #handleError(error: unknown): void {
-    const mayAbandon = this.#deps.onDiskFull === 'continue' && isOutOfSpace(error);
+    const mayAbandon = continuesAfter(error, this.#deps.onDiskFull);
     if (mayAbandon && this.#abandon(messageOf(error))) return;
     const isTransient = isResourceExhausted(error) && !this.#file.syncFailed;
     if (isTransient) this.#markFull(FULL, messageOf(error));
@@ -408,8 +419,7 @@ export class WalWriter {
     }
     const reason = `the last ${formatSize(reserve)} of the disk are reserved for compaction`;
     // The commit in progress has to end before its file is closed.
-    if (this.#deps.onDiskFull === 'continue')
-      throw Object.assign(new Error(reason), { code: 'ENOSPC' });
+    if (this.#deps.onDiskFull === 'continue') throw outOfSpaceError(reason);
     this.#markFull(LOW_SPACE, reason);
   }
 

@@ -140,6 +140,24 @@ describe('a full disk', () => {
     expect((await http(again, '/v1/keys/key')).status).toBe(404);
     await again.stop();
   });
+
+  it('with on-disk-full continue, starts, and never loads an outdated value', async () => {
+    const put = async (server: TestServer, body: string): Promise<number> =>
+      (await http(server, '/v1/keys/key', { method: 'PUT', body })).status;
+    const flags = ['--data-dir', temp.dataDir, '--fsync', 'always'];
+    const first = await startServer({ flags });
+    await put(first, 'old');
+    await first.stop('SIGKILL');
+    // The first start finds a log with an open end, and the second an abandoned one.
+    for (const status of [200, 404]) {
+      const server = await startFaulty('pwrite64:error=ENOSPC', '--on-disk-full', 'continue');
+      await expect.poll(async () => (await http(server, '/readyz')).status).toBe(200);
+      expect((await http(server, '/v1/keys/key')).status).toBe(status);
+      expect(await put(server, 'new')).toBe(204);
+      expect((await http(server, '/v1/stats')).json().log.state).toBe('abandoned');
+      await stopNode(server);
+    }
+  });
 });
 
 describe('too many connections', () => {

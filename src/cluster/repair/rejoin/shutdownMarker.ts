@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { replaceFile } from '../../../persistence/disk/atomicFile.js';
 import type { Device } from '../../../persistence/disk/device.js';
 import { UNCLEAN_SHUTDOWN_MARKER } from '../../../persistence/disk/fileNames.js';
+import { isAbandoned } from '../../../persistence/wal/abandonedLog.js';
 import type { ShutdownMarker } from './recoveryGate.js';
 
 /** `acksBeforeSync` says that writes are acknowledged before they reach the disk. */
@@ -17,7 +18,8 @@ export function shutdownMarkerFile(
   const exists = (): boolean => device.list(folder).includes(UNCLEAN_SHUTDOWN_MARKER);
   return {
     acksBeforeSync,
-    load: exists,
+    // A disk that is still full keeps the mark of an abandoned log from becoming the marker.
+    load: () => exists() || isAbandoned(device, folder),
     save(unclean) {
       if (unclean === exists()) return;
       if (unclean) replaceFile(device, folder, UNCLEAN_SHUTDOWN_MARKER, new Uint8Array(0));
