@@ -135,6 +135,8 @@ export const STATUS_FORBIDDEN: u32 = 20;
 export const STATUS_BUSY: u32 = 21;
 export const STATUS_TIMEOUT: u32 = 22;
 export const STATUS_NO_SPACE: u32 = 23;
+/** Plus a database: NO_SPACE because of its quota. */
+export const FIRST_QUOTA_STATUS: u32 = 240;
 export const STATUS_SHUTTING_DOWN: u32 = 24;
 export const STATUS_BAD_NAMESPACE: u32 = 25;
 export const STATUS_UNSUPPORTED_VERSION: u32 = 26;

@@ -4,7 +4,7 @@
  */
 import { COUNTER_TREES_BUILT, count } from "../base/counters";
 import { H_HAS_TREES, outboxAt_, outboxBytes_, packedBytesMax, segmentShift } from "../base/layout";
-import { STATUS_CORRUPT, STATUS_NO_SPACE } from "../base/wire";
+import { STATUS_CORRUPT } from "../base/wire";
 import { chargeCursor, hasTrees, survivorReserve } from "../memory/allocator";
 import { itemKeyLength, itemKind, itemVersion } from "../memory/item";
 import { needSegments } from "../memory/pendingItem";
@@ -20,7 +20,9 @@ import {
   updateResult,
 } from "../collection/treeUpdate";
 import { scratchAt } from "./response";
-import { CONFLICT, NO_MEMORY, OVER_QUOTA, WRITTEN, current, entryAt, entryWord } from "./write";
+import {
+  CONFLICT, NO_MEMORY, OVER_QUOTA, WRITTEN, current, entryAt, entryWord, quotaStatus,
+} from "./write";
 
 /** Besides the results of `write.ts`: this plus the status with which the request ends. */
 export const REFUSED: u32 = 0x100;
@@ -28,7 +30,7 @@ export const OPENED: u32 = WRITTEN;
 
 @inline
 export function statusOfResult(result: u32): u32 {
-  return result == OVER_QUOTA ? STATUS_NO_SPACE : result - REFUSED;
+  return result == OVER_QUOTA ? quotaStatus : result - REFUSED;
 }
 
 /** Scratch space has room for the largest value, and more than 100 KiB besides. */

@@ -4,7 +4,7 @@ import { NUMBER_TEXT_MAX, parseNumber, parsed, sumOverflows, writeNumber } from 
 import { L_TEXT, laneAt } from "../base/layout";
 import {
   ENCODING_UTF8, FLAG_DELTA, FLAG_IF_PRESENT, FLAG_INITIAL, FLAG_WITH_META, STATUS_NOT_A_NUMBER,
-  STATUS_NOT_FOUND, STATUS_NO_SPACE, STATUS_OK, STATUS_OVERFLOW, STATUS_WRONG_TYPE,
+  STATUS_NOT_FOUND, STATUS_OK, STATUS_OVERFLOW, STATUS_WRONG_TYPE,
 } from "../base/wire";
 import { itemEncoding, itemExpiryMs, itemInlineAt, itemType } from "../memory/item";
 import { isPaged, valueLength } from "../memory/itemStatus";
@@ -13,8 +13,8 @@ import { EVENTS_GENERIC, EVENTS_STRING, notifyWrite } from "../table/events";
 import { expiryMs, field, has, keyAt, keyLength } from "./request";
 import { DEFERRED, finishWith, respondValue } from "./response";
 import {
-  NO_MEMORY, OVER_QUOTA, WRITTEN, beginWrite, checkFits, current, lookUp, nextVersion, write,
-  written,
+  NO_MEMORY, OVER_QUOTA, WRITTEN, beginWrite, checkFits, current, lookUp, nextVersion, quotaStatus,
+  write, written,
 } from "./write";
 
 /** Creates the counter if it is absent. An existing counter keeps its expiry. */
@@ -39,7 +39,7 @@ export function incr(hash: u64): u32 {
       hash, keyAt, keyLength, text, length, ENCODING_UTF8, 0, version, expiry,
     );
     if (result == NO_MEMORY) return DEFERRED;
-    if (result == OVER_QUOTA) return reject(STATUS_NO_SPACE);
+    if (result == OVER_QUOTA) return reject(quotaStatus);
     if (result != WRITTEN) continue;
     count(COUNTER_INCR_OK);
     notifyWrite(EVENTS_STRING, "incrby", keyAt, keyLength);

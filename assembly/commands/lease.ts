@@ -9,7 +9,7 @@
 import { COUNTER_SET_ERROR, COUNTER_SET_MISS, COUNTER_SET_OK, count } from "../base/counters";
 import {
   FIELD_BYTES, FLAG_IF_PRESENT, FLAG_NO_VALUE, FLAG_TTL, FLAG_VERSION, LEASE_MS_MAX, RESPONSE_TTL,
-  RESPONSE_VERSION, STATUS_EXISTS, STATUS_NOT_FOUND, STATUS_NO_SPACE, STATUS_OK, STATUS_WRONG_TYPE,
+  RESPONSE_VERSION, STATUS_EXISTS, STATUS_NOT_FOUND, STATUS_OK, STATUS_WRONG_TYPE,
 } from "../base/wire";
 import { ITEM_LOCATED, ITEM_TOMBSTONE, itemExpiryMs, itemType, itemVersion } from "../memory/item";
 import { KIND_LEASE, TOMBSTONE_GRACE_MS, isExpired, isLease } from "../memory/itemStatus";
@@ -23,7 +23,7 @@ import { DEFERRED, DONE, finishWith, respond, respondStatus, respondValue } from
 import { notifySet } from "./set";
 import {
   NO_MEMORY, OVER_QUOTA, WRITTEN, beginWrite, checkFits, current, lookUp, nextVersion, present,
-  write,
+  quotaStatus, write,
 } from "./write";
 
 /**
@@ -84,7 +84,7 @@ export function fill(hash: u64): u32 {
       isRenewal ? itemVersion(present) : versionOfFill(present), expiry,
     );
     if (result == NO_MEMORY) return DEFERRED;
-    if (result == OVER_QUOTA) return finishWith(COUNTER_SET_ERROR, STATUS_NO_SPACE);
+    if (result == OVER_QUOTA) return finishWith(COUNTER_SET_ERROR, quotaStatus);
     if (result != WRITTEN) continue;
     count(COUNTER_SET_OK);
     if (!isEmpty) notifySet();

@@ -10,7 +10,7 @@ import { COUNTER_MERGE_ERROR, COUNTER_MERGE_MISS, COUNTER_MERGE_OK } from "../ba
 import { databaseOf } from "../base/database";
 import {
   FLAG_CURSOR, FLAG_EDIT_RECORD, FLAG_LOCATION, FLAG_NO_VALUE, FLAG_RANK, FLAG_TOMBSTONE,
-  FLAG_VERSION, STATUS_EXISTS, STATUS_NO_SPACE, STATUS_OK, STATUS_VERSION_MISMATCH,
+  FLAG_VERSION, STATUS_EXISTS, STATUS_OK, STATUS_VERSION_MISMATCH,
 } from "../base/wire";
 import {
   ITEM_LOCATED, ITEM_MERGED, ITEM_TOMBSTONE, expiryFrom, itemExpiryMs, itemFlags, itemKind,
@@ -31,7 +31,8 @@ import { DEFERRED, finishWith, scratchAt } from "./response";
 import { dropBuild } from "./stepwiseBuild";
 import { writeStub } from "./tier";
 import {
-  NO_MEMORY, OVER_QUOTA, WRITTEN, beginWrite, checkFits, current, lookUp, present, write, written,
+  NO_MEMORY, OVER_QUOTA, WRITTEN, beginWrite, checkFits, current, lookUp, present, quotaStatus,
+  write, written,
 } from "./write";
 import { writePart } from "./writePart";
 
@@ -65,7 +66,7 @@ export function merge(hash: u64): u32 {
     recordIssued(version);
     const result = writeMerged(hash, version, tombstone);
     if (result == NO_MEMORY) return DEFERRED;
-    if (result == OVER_QUOTA) return finishWith(COUNTER_MERGE_ERROR, STATUS_NO_SPACE);
+    if (result == OVER_QUOTA) return finishWith(COUNTER_MERGE_ERROR, quotaStatus);
     if (result != WRITTEN) continue;
     return finishWith(COUNTER_MERGE_OK, STATUS_OK);
   }

@@ -2,7 +2,7 @@
 import { COUNTER_SET_ERROR, COUNTER_SET_MISS, COUNTER_SET_OK, count } from "../base/counters";
 import {
   FLAG_IF_ABSENT, FLAG_IF_PRESENT, FLAG_KEEP_TTL, FLAG_RETURN_OLD, FLAG_VERSION, FLAG_WITH_META,
-  STATUS_NOT_FOUND, STATUS_NO_SPACE, STATUS_OK, STATUS_VERSION_MISMATCH, STATUS_WRONG_TYPE,
+  STATUS_NOT_FOUND, STATUS_OK, STATUS_VERSION_MISMATCH, STATUS_WRONG_TYPE,
 } from "../base/wire";
 import { ITEM_LOCATED, itemExpiryMs } from "../memory/item";
 import { isStub } from "../memory/stub";
@@ -13,7 +13,7 @@ import { expiryMs, has, keyAt, keyLength, kind, valueAt, valueLength } from "./r
 import { DEFERRED, finishWith, respondWrite } from "./response";
 import {
   NO_MEMORY, OVER_QUOTA, WRITTEN, beginWrite, checkFits, current, lookUp, lookUpForBlindWrite,
-  nextVersion, write, written,
+  nextVersion, quotaStatus, write, written,
 } from "./write";
 
 /** Flags that make the outcome depend on the existing item. */
@@ -40,7 +40,7 @@ export function set(hash: u64): u32 {
       hash, keyAt, keyLength, valueAt, valueLength, kind(), ITEM_LOCATED, version, expiry,
     );
     if (result == NO_MEMORY) return DEFERRED;
-    if (result == OVER_QUOTA) return finishWith(COUNTER_SET_ERROR, STATUS_NO_SPACE);
+    if (result == OVER_QUOTA) return finishWith(COUNTER_SET_ERROR, quotaStatus);
     if (result != WRITTEN) continue;
     count(COUNTER_SET_OK);
     notifySet();

@@ -1,7 +1,7 @@
 /** TOUCH: changes or removes a key's expiry. */
 import { COUNTER_TOUCH_ERROR, COUNTER_TOUCH_MISS, COUNTER_TOUCH_OK, count } from "../base/counters";
 import {
-  FLAG_RETURN_OLD, FLAG_WITH_META, STATUS_NOT_FOUND, STATUS_NO_SPACE, STATUS_OK, STATUS_WRONG_TYPE,
+  FLAG_RETURN_OLD, FLAG_WITH_META, STATUS_NOT_FOUND, STATUS_OK, STATUS_WRONG_TYPE,
 } from "../base/wire";
 import { itemExpiryMs } from "../memory/item";
 import { isDurableItem } from "../memory/quota";
@@ -13,7 +13,7 @@ import { awaitValue } from "./pendingReads";
 import { expiryMs, has, keyAt, keyLength } from "./request";
 import { DEFERRED, finishWith, respondWrite } from "./response";
 import {
-  NO_MEMORY, OVER_QUOTA, WRITTEN, beginWrite, current, lookUp, rewrite, written,
+  NO_MEMORY, OVER_QUOTA, WRITTEN, beginWrite, current, lookUp, quotaStatus, rewrite, written,
 } from "./write";
 
 export function touch(hash: u64): u32 {
@@ -31,7 +31,7 @@ export function touch(hash: u64): u32 {
     }
     const result = rewrite(hash, versionOfTouch(current, isDurableItem(current)), expiryMs());
     if (result == NO_MEMORY) return DEFERRED;
-    if (result == OVER_QUOTA) return finishWith(COUNTER_TOUCH_ERROR, STATUS_NO_SPACE);
+    if (result == OVER_QUOTA) return finishWith(COUNTER_TOUCH_ERROR, quotaStatus);
     if (result != WRITTEN) continue;
     count(COUNTER_TOUCH_OK);
     if (expiryMs() != 0) notifyWrite(EVENTS_GENERIC, "expire", keyAt, keyLength);

@@ -4,7 +4,9 @@
  */
 import { databaseOf } from "../base/database";
 import { itemsMax, valueBytesMax } from "../base/layout";
-import { STATUS_NO_SPACE, STATUS_OK, STATUS_TOO_LARGE, TYPE_STREAM } from "../base/wire";
+import {
+  FIRST_QUOTA_STATUS, STATUS_NO_SPACE, STATUS_OK, STATUS_TOO_LARGE, TYPE_STREAM,
+} from "../base/wire";
 import { chargeCursor, survivorReserve } from "../memory/allocator";
 import {
   ITEM_MERGED, ITEM_TOMBSTONE, itemExpiryMs, itemFlags, itemKeyAt, itemKeyLength, itemKind,
@@ -50,6 +52,8 @@ export const CONFLICT: u32 = 1;
 export const NO_MEMORY: u32 = 2;
 /** The quota of the key's database refuses the write. */
 export const OVER_QUOTA: u32 = 3;
+/** The status for the latest OVER_QUOTA. */
+export let quotaStatus: u32 = 0;
 
 /** The entry of the current key, as found by `lookUp`. */
 export let entryAt: u32 = 0;
@@ -134,6 +138,7 @@ export function checkQuota(
   if (!exceedsQuota(database, bytes, persistentBytes, hasSlack, credit)) return WRITTEN;
   if (!beginQuotaSweep(database)) {
     countRefusal(database);
+    quotaStatus = FIRST_QUOTA_STATUS + database;
     return OVER_QUOTA;
   }
   while (sweepForQuota()) {

@@ -371,7 +371,7 @@ export function prepareCommit(hasSlack: bool): u32 {
   let result = CONFLICT;
   while (result == CONFLICT) result = checkQuota(database(), bytes, persistentBytes, hasSlack);
   if (result == WRITTEN) return OUTCOME_DONE;
-  return result == NO_MEMORY ? OUTCOME_WAIT : endWith(STATUS_NO_SPACE);
+  return result == NO_MEMORY ? OUTCOME_WAIT : endWith(statusOfResult(result));
 }
 
 /** Writes an entry whose key has just been looked up, or only its draft if it has one. */

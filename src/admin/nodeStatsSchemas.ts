@@ -56,6 +56,9 @@ const NODE_STATS = z.object({
   durableIssue: lenient(z.string()),
   /** How a full or failed disk currently impairs the node, if it does. */
   diskIssue: lenient(z.string()),
+  /** See `QuotaHealth`. */
+  quotaIssues: lenient(listOf(z.string())),
+  quotaWarnings: lenient(listOf(z.string())),
   /** Set while an I/O thread is stuck. Peers never get it, because the node is then silent. */
   threadIssue: lenient(z.string()),
   /** Set in a peer's response: its cluster id, or empty if it has no cluster. */

@@ -291,6 +291,10 @@ function unsavedWarnings({ stats }: StatusSources): string[] {
   });
 }
 
+function quotaTexts({ stats }: StatusSources, kind: 'quotaIssues' | 'quotaWarnings'): string[] {
+  return [...stats].flatMap(([id, own]) => own[kind]?.map((text) => `${id} ${text}`) ?? []).sort();
+}
+
 function lostCopiesIssues({ topology, placement }: StatusSources): string[] {
   if (topology?.lostCopies === undefined || placement === undefined) return [];
   const copies = `${placement.copies} of ${topology.target.replicas} copies`;
@@ -359,7 +363,7 @@ function healthOf(
 ): Pick<StatusDocument['health'], 'overall' | 'issues'> {
   const faults = issuesOf(sources, availability);
   // They hide no other issue, so that a rolling restart that changes a setting can wait for those.
-  const settings = settingIssues(sources);
+  const settings = [...settingIssues(sources), ...quotaTexts(sources, 'quotaIssues')];
   const issues = [...faults, ...leaveIssues(sources)];
   if (availability === undefined || availability.unavailable > 0)
     return { overall: 'unavailable', issues: [...issues, ...settings] };
@@ -382,6 +386,7 @@ export function statusDocument(sources: StatusSources): StatusDocument {
   const { topology, placement, cluster } = sources;
   const availability = placement && availabilityOf(placement, sources);
   const warnings = [warningsOf, unsavedWarnings].flatMap((of) => of(sources));
+  warnings.push(...quotaTexts(sources, 'quotaWarnings'));
   const reports = [...sources.stats.values()].flatMap(({ remotes = [] }) => remotes);
   const hashed = (topology?.partitioner ?? 'hash') === 'hash';
   return {

@@ -109,6 +109,11 @@ export interface Quota {
   readonly mode: QuotaMode;
 }
 
+export interface QuotaUsage extends Quota {
+  /** A write that would raise it above 1 is refused. */
+  readonly usedRatio: number;
+}
+
 /** The mask of the databases whose quota has one of `modes`. */
 export function maskOfModes(quotas: readonly Quota[], ...modes: QuotaMode[]): number {
   return maskOf(quotas.filter(({ mode }) => modes.includes(mode)).map(({ database }) => database));

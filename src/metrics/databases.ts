@@ -1,5 +1,5 @@
 /** The figures of each database, for `/v1/stats` and `/metrics`. */
-import type { Quota } from '../base/databases.js';
+import type { Quota, QuotaUsage } from '../base/databases.js';
 import type { ArenaStats } from '../store/stats.js';
 import { type Family, perItem, prefixed } from './family.js';
 
@@ -16,13 +16,23 @@ export function databaseSections({ databases }: ArenaStats, quotas: readonly Quo
     );
 }
 
-export function databaseFamilies(stats: ArenaStats, quotas: readonly Quota[]): Family[] {
+export function databaseFamilies(
+  stats: ArenaStats,
+  quotas: readonly Quota[],
+  usage: readonly QuotaUsage[],
+): Family[] {
   const sections = databaseSections(stats, quotas);
   const family = perItem('database', sections, ({ database }) => `${database}`);
+  const ofQuota = perItem('database', usage, ({ database }) => database);
   return prefixed('orlop_database_', [
     family('keys', 'Keys in each database', (it) => it.keys),
     family('bytes', 'Bytes that count towards the quota of each database', (it) => it.bytes),
     family('quota_bytes', 'The quota of each database; 0 if none', (it) => it.quota_bytes),
+    ofQuota(
+      'quota_used_ratio',
+      'Share in use of a quota that refuses writes',
+      (it) => it.usedRatio,
+    ),
     family('evictions_total', 'Values evicted from each database', (it) => it.evicted),
     family('refused_writes_total', 'Writes that a quota has refused', (it) => it.refused),
   ]);

@@ -53,7 +53,7 @@ function storeFamilies(snapshot: Snapshot): Family[] {
     ...memoryFamilies(snapshot),
     byUse('orlop_segments', 'Segments of the store by use', (use) => store.segments[use]),
     ...arenaFamilies(snapshot),
-    ...databaseFamilies(store, snapshot.quotas),
+    ...databaseFamilies(store, snapshot.quotas, snapshot.quotaUsage),
     scalar(
       'orlop_segments_reclaimed_total',
       'Segments reclaimed by the cleaner',

@@ -111,6 +111,7 @@ export function takeSnapshot(sources: MetricSources) {
     store: total,
     arenas,
     quotas: store.quotas,
+    quotaUsage: store.quotaUsage,
     /** The requests of clients, summed over all threads. */
     requests: readRequests(shared),
     /** Without tombstones. */

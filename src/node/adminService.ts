@@ -16,6 +16,7 @@ import {
 } from '../admin/operations.js';
 import { peerRpcOf } from '../admin/peerMethods.js';
 import { collectClusterCurves, collectClusterMetrics } from '../admin/peerStats.js';
+import { QuotaHealth } from '../admin/quotaHealth.js';
 import { ClusterScripts } from '../admin/redis/clusterScripts.js';
 import type { RespService } from '../admin/redis/respService.js';
 import { NodeScripts } from '../admin/redis/scriptCache.js';
@@ -63,6 +64,7 @@ export class AdminService {
   readonly #scripts: NodeScripts;
   readonly #deps: AdminServiceDeps;
   readonly #history: History;
+  readonly #quotaHealth = new QuotaHealth();
   readonly #startedMs = systemClock.monotonicMs();
   #sources: MetricSources;
   #clusterScripts: ClusterScripts | undefined;
@@ -82,7 +84,13 @@ export class AdminService {
     this.#sources = sources;
     const lagMs = (): number => maxLagMs(this.#sources.peers?.lags() ?? []);
     this.#history = new History({ ...systemRuntime, lagMs });
-    this.#history.start(() => this.#notePeak(takeSnapshot(this.#sources)));
+    this.#history.start(() => this.#sample());
+  }
+
+  #sample(): Snapshot {
+    const snapshot = takeSnapshot(this.#sources);
+    this.#quotaHealth.observe(snapshot.store.databases, systemClock.monotonicMs());
+    return this.#notePeak(snapshot);
   }
 
   attachStandalone(version: StandaloneVersion): void {
@@ -248,7 +256,7 @@ export class AdminService {
 
   /** The summary that other nodes request for the cluster status. */
   #nodeStats(): NodeStats {
-    const { store, keys, uptimeMs } = takeSnapshot(this.#sources);
+    const { store, keys, uptimeMs, quotaUsage } = this.#sample();
     const { cluster, clocks, peers, strong, log, shared } = this.#sources;
     const { latest } = this.#history;
     const isStuck = shared.stuckThreads > 0;
@@ -266,6 +274,7 @@ export class AdminService {
       durableIssue: peers?.durable?.status().issue,
       clockIssue: peers?.clockIssue,
       diskIssue: log?.issue,
+      ...this.#quotaHealth.report(quotaUsage, systemClock.monotonicMs()),
       threadIssue: isStuck ? 'has a stuck I/O thread, and ignores its peers' : undefined,
       remotes: peers?.remotes?.reports(),
       instanceId: cluster?.view.instanceId,

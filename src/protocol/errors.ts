@@ -251,7 +251,7 @@ export class BusyError extends StatusError {
   override readonly name = 'BusyError';
 }
 
-/** `NO_SPACE`: the item does not fit in the node's memory, even after eviction. */
+/** `NO_SPACE`: the item exceeds a quota, or does not fit in memory even after eviction. */
 export class NoSpaceError extends StatusError {
   override readonly name = 'NoSpaceError';
 }

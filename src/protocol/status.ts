@@ -1,4 +1,6 @@
 /** Response statuses, with their names, messages and HTTP and gRPC equivalents. */
+import { DATABASE_NUMBERS } from '../base/databases.js';
+import { FIRST_QUOTA_STATUS } from './wire.js';
 
 /** A response status: its number on the wire, stable name, message, and HTTP and gRPC codes. */
 export interface StatusRow {
@@ -131,6 +133,16 @@ export const FIRST_ERROR = 16;
 
 const rows: (StatusRow | undefined)[] = [];
 for (const row of STATUSES) rows[row.code] = row;
+for (const database of DATABASE_NUMBERS) {
+  const code = FIRST_QUOTA_STATUS + database;
+  const message = `the write exceeds the quota of database ${database}; delete keys or raise it`;
+  rows[code] = { ...(rows[STATUS.NO_SPACE] as StatusRow), code, message };
+}
+
+/** All codes with the name `NO_SPACE`. */
+export const NO_SPACE_STATUSES: readonly number[] = rows.flatMap((row) =>
+  row?.name === 'NO_SPACE' ? row.code : [],
+);
 
 /** Looks up a status; undefined for an unknown code. */
 export function statusOf(code: number): StatusRow | undefined {

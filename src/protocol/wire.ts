@@ -376,3 +376,9 @@ export function writeRequestHeader(
   view.setInt32(at + 12, flags | (keyBytes << 16), true);
   view.setInt32(at + 16, 0, true);
 }
+
+/**
+ * Plus a database: the status of a write that its quota refuses. A status is all that the batches,
+ * scripts and forwarded requests of every protocol pass on, so it has to name the database itself.
+ */
+export const FIRST_QUOTA_STATUS = 240;

@@ -93,11 +93,13 @@ export class ArenaQuotas {
 
   /** The bytes that `quotas` would keep from eviction, also in databases that are above theirs. */
   #protectedBytes(quotas: readonly Quota[]): number {
-    const { databaseBytes } = this.#core.functions;
-    return quotas.reduce((sum, { database, bytes, mode }) => {
-      const kept = mode === 'evict' ? 0 : databaseBytes(database, Number(mode === 'volatile'));
-      return sum + Math.max(bytes, kept);
-    }, 0);
+    return quotas.reduce((sum, quota) => sum + Math.max(quota.bytes, this.keptBytes(quota)), 0);
+  }
+
+  /** The bytes that are never evicted, and so count towards refusing writes. */
+  keptBytes({ database, mode }: Quota): number {
+    if (mode === 'evict') return 0;
+    return this.#core.functions.databaseBytes(database, Number(mode === 'volatile'));
   }
 
   /** Throws `InputError` if the protected items could leave no segment for other writes. */

@@ -3,7 +3,13 @@
  * opens the same lane in every arena, and a feed consumer reads each lane's feed in every arena. In
  * the common single-arena case, the arena's lanes are used directly.
  */
-import { type ClearVersions, higherVersion, mergeClears, type Quota } from '../base/databases.js';
+import {
+  type ClearVersions,
+  higherVersion,
+  mergeClears,
+  type Quota,
+  type QuotaUsage,
+} from '../base/databases.js';
 import { InputError, messageOf } from '../base/errors.js';
 import { systemRandom } from '../base/random.js';
 import { formatSize } from '../base/sizes.js';
@@ -156,6 +162,15 @@ export class Store {
   get quotas(): Quota[] {
     const { length } = this.arenas;
     return this.#first.quotas.all.map((quota) => ({ ...quota, bytes: quota.bytes * length }));
+  }
+
+  /** Of the quotas that can refuse writes. Each arena enforces its part, so the fullest counts. */
+  get quotaUsage(): QuotaUsage[] {
+    const refusing = this.quotas.filter(({ mode }) => mode !== 'evict');
+    return refusing.map((quota) => {
+      const kept = this.arenas.map(({ quotas }) => quotas.keptBytes(quota));
+      return { ...quota, usedRatio: (Math.max(0, ...kept) * kept.length) / quota.bytes };
+    });
   }
 
   /** Whether the database has a quota that refuses writes rather than lose keys. */

@@ -6,7 +6,9 @@ import { once } from 'node:events';
 import { createConnection } from 'node:net';
 import { join } from 'node:path';
 import { beforeAll, beforeEach, expect, it, onTestFinished } from 'vitest';
+import { messageOf } from '../../src/base/errors.js';
 import { type Client, type ClientOptions, connect } from '../../src/client/index.js';
+import type { StatusDocument } from '../../src/protocol/http/clusterDocuments.js';
 import { RespClient } from '../support/respClient.js';
 import { tempDir } from '../support/tempDir.js';
 import { clientOn, types } from '../support/thriftClient.js';
@@ -222,4 +224,56 @@ it('a write above a noeviction quota gets OOM, and a transaction stores nothing'
   });
   const metrics = await (await rest('/metrics')).text();
   expect(metrics).toContain('orlop_database_quota_bytes{database="4"} 65536');
+});
+
+it('every protocol names the quota that refuses a write, also if it is forwarded', async () => {
+  const [client, resp, text] = [open(4), await redis(4), 'v'.repeat(100_000)];
+  const grpc = new GrpcClient(`127.0.0.1:${node(2).grpcPort}`, `Bearer ${TOKEN}`);
+  const socket = createConnection(node(2).thriftPort, '127.0.0.1');
+  const thrift = clientOn(socket, 'compact');
+  onTestFinished(() => void [grpc.close(), socket.destroy()]);
+  await thrift.login(new types.Credentials({ token: TOKEN }));
+  const value = { data: Buffer.from(text) };
+  for (const name of NAMES) {
+    const request = { key: Buffer.from(name), value, database: 4 };
+    await waitFor(async () => {
+      const errors = [
+        await client.set(name, text).catch(messageOf),
+        await client.call('RPUSH', name, text).catch(messageOf),
+        await resp.raw('SET', name, text),
+        await resp.raw('EVAL', "redis.call('set', KEYS[1], ARGV[1])", 1, name, text),
+        await (
+          await rest(`/v1/keys/${name}?database=4`, { method: 'PUT', body: `"${text}"` })
+        ).text(),
+        await grpc.call('Cache/Set', request).catch(messageOf),
+        await thrift.put(new types.PutRequest(request), types.Consistency.ONE, 4).catch(messageOf),
+      ];
+      for (const error of errors) expect(error).toContain('the quota of database 4');
+    });
+  }
+  await expect(client.set('key', text)).rejects.toMatchObject({
+    name: 'NoSpaceError',
+    code: 'NO_SPACE',
+    outcome: 'none',
+  });
+});
+
+it('the status warns of a filling quota, and is degraded while it refuses writes', async () => {
+  const health = async () =>
+    ((await (await rest('/cache/cluster/status')).json()) as StatusDocument).health;
+  const about = (text: string) => expect.arrayContaining([expect.stringContaining(text)]);
+  const [client, value] = [open(5), 'v'.repeat(900_000)];
+  // Under `volatile`, a key with a TTL brings no refusal closer.
+  await client.set('{a}0', value, { ttl: 600_000 });
+  await client.set('{a}1', value);
+  await expect
+    .poll(health)
+    .toMatchObject({ overall: 'healthy', warnings: about('85 % of the quota of database 5') });
+  await expect(client.set('{a}2', value)).rejects.toThrow('quota');
+  await expect.poll(health).toMatchObject({ overall: 'degraded', issues: about('database 5') });
+  await client.del('{a}1');
+  await expect.poll(health).toMatchObject({ overall: 'healthy' });
+  expect(await (await rest('/metrics')).text()).toContain(
+    'orlop_database_quota_used_ratio{database="5"} 0\n',
+  );
 });

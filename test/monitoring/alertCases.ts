@@ -40,6 +40,11 @@ const remote = (node: string, name: string, values: string): Series =>
 const TWO_SHARDS = of('a', 'orlop_strong_shards', '2x10');
 const leader = (node: string, shard: number, values: string): Series =>
   of(node, 'orlop_strong_has_leader', values, `shard="${shard}"`);
+const QUEUE = `${CLUSTER},database="2"`;
+const quotaUse = (node: string, values: string): Series =>
+  of(node, 'orlop_database_quota_used_ratio', values, 'database="2"');
+const quotaRefusals = (values: string): Series =>
+  of('a', 'orlop_database_refused_writes_total', values, 'database="2"');
 const logState = (state: string, values: string): Series =>
   of('a', 'orlop_log_state', values, `state="${state}"`);
 const diskFull = (values: string): Series => of('a', 'orlop_log_full_total', values);
@@ -221,6 +226,14 @@ export const ALERT_CASES: Readonly<Record<string, readonly AlertCase[]>> = {
   OrlopShardFull: [
     firing('on two replicas', 2, CLUSTER, ...shardUse('a', '95x2'), ...shardUse('b', '95x2')),
     silent('below the limit', 5, ...shardUse('a', '89x5')),
+  ],
+  OrlopQuotaAlmostFull: [
+    firing('on the fullest node', 3, QUEUE, quotaUse('a', '0.85x3'), quotaUse('b', '0x3')),
+    silent('a short burst', 5, quotaUse('a', '0.7 0.9 0.7x3')),
+  ],
+  OrlopQuotaRefusingWrites: [
+    firing('one write', 3, QUEUE, quotaRefusals('0 0 1 1')),
+    silent('old refusals and a restart', 6, quotaRefusals('700x3 0x3')),
   ],
   OrlopDefaultLevelDiffers: [
     firing('one node has restarted', 6, CLUSTER, level('a', 'quorum'), level('b', 'one')),

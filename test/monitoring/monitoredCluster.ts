@@ -37,6 +37,7 @@ export async function startMonitoredCluster(folder: SecretFolder): Promise<Monit
     join: ports.map((port) => `127.0.0.1:${port}`).join(','),
     memory: '16mb',
     'max-value': '64kb',
+    quota: '1=64kb:volatile',
     tier: 'ssd:256mb',
     'cluster-key-file': keyFile,
     'users-file': folder.write(

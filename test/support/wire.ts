@@ -336,3 +336,6 @@ export function decodeKeys(body: Uint8Array): Uint8Array[] {
   }
   return keys;
 }
+
+/** The status of a write that the quota of a database refuses. */
+export const overQuota = (database: number): number => 240 + database;

@@ -121,6 +121,18 @@ function memoryPanels(scope: Scope): Panel[] {
       expired: `sum(${scope.rate('orlop_expirations_total')})`,
     }),
     panel(
+      'Database quota used',
+      'percentunit',
+      'Of the quotas that refuse writes when they are full.',
+      scope.maxBy('database', 'orlop_database_quota_used_ratio'),
+    ),
+    panel(
+      'Writes refused by quotas',
+      'ops',
+      'By database.',
+      scope.rateBy('database', 'orlop_database_refused_writes_total'),
+    ),
+    panel(
       'Resident memory',
       'bytes',
       'Memory of the whole process.',

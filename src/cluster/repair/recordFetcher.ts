@@ -15,7 +15,7 @@ import { versionTimeMs } from '../../base/versionTime.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import { encodeRequest } from '../../protocol/request.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
-import { STATUS } from '../../protocol/status.js';
+import { NO_SPACE_STATUSES, STATUS } from '../../protocol/status.js';
 import {
   FLAG_EXPIRY,
   FLAG_TOMBSTONE,
@@ -70,7 +70,7 @@ const BATCH_BYTES = 512 * 1024;
 /** A batch accepts no further records once it holds this much. */
 const MAX_BATCH_BYTES = 4 * BATCH_BYTES;
 /** Merge statuses that a retry would not change. */
-const FINAL_STATUSES: readonly number[] = [STATUS.EXISTS, STATUS.TOO_LARGE, STATUS.NO_SPACE];
+const FINAL_STATUSES: readonly number[] = [STATUS.EXISTS, STATUS.TOO_LARGE, ...NO_SPACE_STATUSES];
 
 /** The delay while the source has no free snapshot, or the target gets the key from another. */
 const BUSY_RETRY_MS = 250;
@@ -131,7 +131,7 @@ export class RecordFetcher {
       status = yield* copyInParts(send, key, write);
     }
     const isFinal = [STATUS.OK, STATUS.NOT_FOUND, ...FINAL_STATUSES].includes(status);
-    if (!isFinal || (status === STATUS.NO_SPACE && waitsForRoom?.(key))) interrupt();
+    if (!isFinal || (NO_SPACE_STATUSES.includes(status) && waitsForRoom?.(key))) interrupt();
   }
 
   *#mergePart(key: Uint8Array, part: ReplicaResponse, isLast: boolean): Task<number> {
@@ -256,7 +256,7 @@ class RecordBatch implements Applied {
     }
     for (const [id, status] of (yield* execute(target.sendBatch, writer.frame())).entries()) {
       const index = indexes[id] as number;
-      if (status === STATUS.NO_SPACE && waitsForRoom?.(this.#keyOf(index))) continue;
+      if (NO_SPACE_STATUSES.includes(status) && waitsForRoom?.(this.#keyOf(index))) continue;
       if (status === STATUS.OK) {
         this.repaired++;
         this.bytes += sizes[id] as number;

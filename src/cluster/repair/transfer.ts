@@ -21,7 +21,7 @@ import {
   type WalkPage,
 } from '../../pipeline/walk.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
-import { STATUS } from '../../protocol/status.js';
+import { NO_SPACE_STATUSES, STATUS } from '../../protocol/status.js';
 import { FIELD_BYTES, OP_MERGE, REQUEST_HEADER_BYTES } from '../../protocol/wire.js';
 import type { Store } from '../../store/store.js';
 import { execute, itemBytesOf, noticeFrame, OFFER, requestsOf, type StoreLink } from './batches.js';
@@ -151,7 +151,7 @@ function* applyPage(
   // A record gets the first two statuses too. The fetcher retries one that has failed.
   const needsFetch = (status: number | undefined): boolean => {
     if (status === OFFER.equal || status === OFFER.newer) return false;
-    if (status === STATUS.NO_SPACE) return waitsForRoom !== undefined;
+    if (status && NO_SPACE_STATUSES.includes(status)) return waitsForRoom !== undefined;
     return status === OFFER.evicted ? ignoresWatermark : status !== OFFER.tied || !ignoresTies;
   };
   const requestsPerKey = selection.isInUseOnly ? 2 : 1;

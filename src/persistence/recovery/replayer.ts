@@ -14,7 +14,7 @@ import { isEarlyPart } from '../../protocol/parts.js';
 import { encodeRequest, requestFrame } from '../../protocol/request.js';
 import { firstRequest } from '../../protocol/requestReader.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
-import { FIRST_ERROR, STATUS, statusName } from '../../protocol/status.js';
+import { FIRST_ERROR, NO_SPACE_STATUSES, STATUS, statusName } from '../../protocol/status.js';
 import {
   FLAG_EDIT_RECORD,
   FLAG_EXPIRY,
@@ -51,7 +51,7 @@ const TOMBSTONE_FLAGS = FLAG_VERSION | FLAG_EXPIRY | FLAG_TOMBSTONE;
 /** Statuses for a record that the store cannot hold. */
 const REJECTION_STATUSES: readonly number[] = [
   STATUS.TOO_LARGE,
-  STATUS.NO_SPACE,
+  ...NO_SPACE_STATUSES,
   STATUS.BAD_REQUEST,
 ];
 /** Early edits are retried when there are this many, and twice as many as the last retry left. */

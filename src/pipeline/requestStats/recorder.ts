@@ -15,7 +15,7 @@
 import type { Clock } from '../../base/clock.js';
 import { isDatabase } from '../../base/databases.js';
 import type { Random } from '../../base/random.js';
-import { STATUS, STATUSES } from '../../protocol/status.js';
+import { NO_SPACE_STATUSES, STATUS } from '../../protocol/status.js';
 import { OP_HELLO } from '../../protocol/wire.js';
 import type { MessageSummary } from '../../store/lane.js';
 import { HotKeys } from '../hotKeys.js';
@@ -44,17 +44,15 @@ const REFUSALS: readonly number[] = [
   STATUS.RATE_LIMITED,
   STATUS.TOO_LARGE,
   STATUS.TOO_MANY_SIBLINGS,
-  STATUS.NO_SPACE,
+  ...NO_SPACE_STATUSES,
   STATUS.DISK_FULL,
   STATUS.BUSY,
   STATUS.SHUTTING_DOWN,
 ];
 
 const OUTCOME_BY_STATUS = new Uint8Array(256).fill(OUTCOME.error);
-for (const { code } of STATUSES) {
-  if (RESULTS.includes(code)) OUTCOME_BY_STATUS[code] = OUTCOME.ok;
-  else if (REFUSALS.includes(code)) OUTCOME_BY_STATUS[code] = OUTCOME.refused;
-}
+for (const code of RESULTS) OUTCOME_BY_STATUS[code] = OUTCOME.ok;
+for (const code of REFUSALS) OUTCOME_BY_STATUS[code] = OUTCOME.refused;
 
 /** `isLookup` is for a read of one key, which is a hit or a miss. */
 export function outcomeOf(status: number, isLookup: boolean): Outcome {

@@ -487,7 +487,9 @@ export const ClusterStatus = z.object({
   health: z.object({
     overall: string.describe('`healthy`, `rebalancing`, `degraded` or `unavailable`.'),
     issues: strings,
-    warnings: strings.optional().describe('Unsafe configurations; absent if there are none.'),
+    warnings: strings
+      .optional()
+      .describe('Unsafe configurations and filling quotas; absent if there are none.'),
   }),
 });
 

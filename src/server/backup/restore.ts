@@ -36,7 +36,7 @@ import { isPart } from '../../protocol/parts.js';
 import { encodeRequest, type Request } from '../../protocol/request.js';
 import { RequestReader } from '../../protocol/requestReader.js';
 import { ResponseReader } from '../../protocol/responseReader.js';
-import { STATUS, type StatusName, statusOf } from '../../protocol/status.js';
+import { NO_SPACE_STATUSES, STATUS, type StatusName, statusOf } from '../../protocol/status.js';
 import { restoreCollectionRequest } from '../../protocol/storedItems.js';
 import {
   FLAG_AUTHOR,
@@ -416,7 +416,7 @@ const OUTCOMES: readonly number[] = [
   STATUS.OK,
   STATUS.EXISTS,
   STATUS.TOO_LARGE,
-  STATUS.NO_SPACE,
+  ...NO_SPACE_STATUSES,
   STATUS.WRONG_STRATEGY,
   STATUS.FUTURE_TIMESTAMP,
   // A part that follows a refused one.

@@ -15,6 +15,7 @@ export function statusOf({ type, text }: RespFrame): StatusName {
   if (type !== '-') return 'OK';
   if (/^(NOAUTH|WRONGPASS)/.test(`${text}`)) return 'UNAUTHENTICATED';
   if (text?.startsWith('NOPERM')) return 'FORBIDDEN';
+  if (text?.startsWith('OOM')) return 'NO_SPACE';
   if (text?.includes('exceeds the size limit')) return 'TOO_LARGE';
   const status = STATUSES.find(({ code }) => statusErrorText(code) === text);
   if (status === undefined) throw new Error(`unexpected reply: ${text}`);

@@ -19,7 +19,7 @@ import { MIB, Rig } from '../../support/rig.js';
 import { replayLine, seed } from '../../support/seed.js';
 import { TestKeyspace } from '../../support/testKeyspace.js';
 import { variants } from '../../support/tier.js';
-import { decodeKeys, encodeFrame, FLAG, OP, STATUS } from '../../support/wire.js';
+import { decodeKeys, encodeFrame, FLAG, OP, overQuota, STATUS } from '../../support/wire.js';
 
 const FILE = 'test/unit/core/databases.slow.test.ts';
 const KIB = 1024;
@@ -98,7 +98,7 @@ describe('quotas', () => {
       { length: 200 },
       (_, n) => rig.set(keyOf(1, `${prefix}${n}`), VALUE, more).status,
     );
-    expect(statuses.filter((one) => one !== STATUS.OK && one !== STATUS.NO_SPACE)).toEqual([]);
+    expect(statuses.filter((one) => one !== STATUS.OK && one !== overQuota(1))).toEqual([]);
     return statuses.filter((status) => status === STATUS.OK).length;
   }
 
@@ -107,7 +107,7 @@ describe('quotas', () => {
     expect(fill(rig, 'a', { ttlMs: 1000 })).toBe(98);
     expect(rig.store.stats().databases[1]).toMatchObject({ keys: 98, evicted: 0, refused: 102 });
     expect(rig.set(keyOf(1, 'a0'), VALUE).status).toBe(STATUS.OK);
-    expect(rig.set(keyOf(1, 'a0'), VALUE + VALUE).status).toBe(STATUS.NO_SPACE);
+    expect(rig.set(keyOf(1, 'a0'), VALUE + VALUE).status).toBe(overQuota(1));
     expect(rig.get(keyOf(1, 'a0'))).toBe(VALUE);
     expect(rig.set('other', VALUE).status).toBe(STATUS.OK);
     rig.delete(keyOf(1, 'a0'));
@@ -143,7 +143,7 @@ describe('quotas', () => {
     }
     const large = (name: string): number =>
       rig.set(keyOf(1, name), VALUE.repeat(90), { ttlMs: 60_000 }).status;
-    expect([large('a'), large('b')]).toEqual([STATUS.OK, STATUS.NO_SPACE]);
+    expect([large('a'), large('b')]).toEqual([STATUS.OK, overQuota(1)]);
     rig.nowMs += 60_000;
     // A transaction checks the quota for all its writes at once.
     const keyspace = new TestKeyspace(rig);
@@ -186,7 +186,7 @@ describe('quotas', () => {
     const rig = new Rig({ quotas, memoryBytes: 8 * MIB, segmentBytes: 32 * KIB });
     for (let n = 0; n < 1000; n++)
       rig.call({ op: OP.MERGE, key: keyOf(1, `k${n}`), value: VALUE, version: 1n });
-    expect(rig.set(keyOf(1, 'new'), VALUE).status).toBe(STATUS.NO_SPACE);
+    expect(rig.set(keyOf(1, 'new'), VALUE).status).toBe(overQuota(1));
     return rig.store.stats().databases[1]?.bytes ?? 0;
   }
 
@@ -200,7 +200,7 @@ describe('quotas', () => {
   test('volatile limits only the keys without a TTL', () => {
     const rig = withQuota('volatile');
     expect([fill(rig, 'a', { ttlMs: 1000 }), fill(rig, 'b')]).toEqual([200, 98]);
-    expect(rig.call({ op: OP.TOUCH, key: keyOf(1, 'a0') }).status).toBe(STATUS.NO_SPACE);
+    expect(rig.call({ op: OP.TOUCH, key: keyOf(1, 'a0') }).status).toBe(overQuota(1));
   });
 
   test('the evictions of other databases do not keep a missed write from being repaired', () => {
@@ -256,7 +256,7 @@ describe('quotas', () => {
     expect(() => rig.store.checkQuotas(quotasOf('noeviction'))).toThrow('delete keys first');
     rig.store.checkQuotas(quotasOf('volatile'));
     rig.store.setQuotas(quotasOf('volatile'));
-    expect([flood(2), flood(0)]).toEqual([[STATUS.OK, STATUS.NO_SPACE], [STATUS.OK]]);
+    expect([flood(2), flood(0)]).toEqual([[STATUS.OK, overQuota(2)], [STATUS.OK]]);
     expect(rig.store.stats().databases[2]?.evicted).toBe(0);
   });
 

@@ -15,7 +15,7 @@ import { describeKey, transact } from '../../support/edits.js';
 import { fingerprintOf, grow, mergeAll, partsOf, responseTo } from '../../support/parts.js';
 import type { RespCommand } from '../../support/respClient.js';
 import { CLIENT_PERMISSIONS, MIB, Rig } from '../../support/rig.js';
-import { OP, STATUS } from '../../support/wire.js';
+import { OP, overQuota, STATUS } from '../../support/wire.js';
 
 const MAX_VALUE_BYTES = 16 * 1024;
 const open = (options: Partial<StoreOptions> = {}) =>
@@ -144,7 +144,7 @@ describe('a copy in parts', () => {
     const before = usedBytes(target);
     grow(source, TYPE_LIST, 'k', [0, 3000]);
     const statuses = [...partsOf(source, 'k')].map((part) => responseTo(target, part).status);
-    expect(statuses).toContain(STATUS.NO_SPACE);
+    expect(statuses).toContain(overQuota(0));
     expect([usedBytes(target), describeKey(target, 'k')?.count]).toEqual([before, 1001]);
   });
 

@@ -153,6 +153,24 @@ groups:
           summary: "{{ $value }} shards of {{ $labels.cluster }} use over 90 % of their quota."
           runbook_url: docs/guides/runbook.md#orlopshardfull
 
+      - alert: OrlopQuotaAlmostFull
+        expr: max by (cluster, database) (orlop_database_quota_used_ratio) > 0.8
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            Database {{ $labels.database }} of {{ $labels.cluster }} uses
+            {{ $value | humanizePercentage }} of its quota.
+          runbook_url: docs/guides/runbook.md#orlopquotaalmostfull
+
+      - alert: OrlopQuotaRefusingWrites
+        expr: sum by (cluster, database) (increase(orlop_database_refused_writes_total[5m])) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: >-
+            The quota of database {{ $labels.database }} of {{ $labels.cluster }} refuses writes.
+          runbook_url: docs/guides/runbook.md#orlopquotarefusingwrites
+
       - alert: OrlopDefaultLevelDiffers
         expr: count by (cluster) (count by (cluster, consistency) (orlop_info)) > 1
         for: 5m

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { clearTarget, type Quota, storedKey } from '../../../../src/base/databases.js';
 import { MIB, type Rig } from '../../../support/rig.js';
 import { upTo } from '../../../support/stores.js';
-import { OP, STATUS } from '../../../support/wire.js';
+import { OP, overQuota, STATUS } from '../../../support/wire.js';
 import { openCompacted, recoverCopy } from '../support/compactionRig.js';
 import { LogRig } from '../support/logRig.js';
 import { recoverRig } from '../support/recoveryRig.js';
@@ -55,7 +55,7 @@ test.each([0, 3])(
     expect([1, 2, 3].map((n) => copy.get(keyOf(n, 'old')))).toEqual([undefined, 'v', 'v']);
     expect(copy.meta(keyOf(flooded, '599')).status).toBe(STATUS.OK);
     expect(recovered.rejected).toBe(0);
-    expect(copy.set(keyOf(2, 'large'), new Uint8Array(100_000)).status).toBe(STATUS.NO_SPACE);
+    expect(copy.set(keyOf(2, 'large'), new Uint8Array(100_000)).status).toBe(overQuota(2));
   },
 );
 
