@@ -116,11 +116,15 @@ function pack(typed: TypedValue): PackedValue {
   return new PackedValue(value === typed.data ? copyBytes(value) : value, encoding);
 }
 
-/** Passes only the data of values in `format` to `decode`. */
+/**
+ * Passes the data of values in `format` to `decode`. Plain bytes claim no format, and are all that
+ * a Redis client can write, so they are passed too.
+ */
 function decoderOf(format: string, decode: (data: Uint8Array) => unknown): Decode {
   return (bytes, at, end, encoding) => {
     const typed = readTypedValue(bytes, at, end, encoding);
-    if (formatOf(typed) !== format) throw new SerializerMismatchError(formatOf(typed), format);
+    if (typed.encoding !== 'bytes' && formatOf(typed) !== format)
+      throw new SerializerMismatchError(formatOf(typed), format);
     return decode(typed.data);
   };
 }

@@ -4,7 +4,8 @@
 export interface Serializer<T = unknown> {
   /**
    * Names the format: 1 to 255 ASCII letters, digits, `_`, `.`, `+` or `-`. It is stored with each
-   * value, and a value with another name is never passed to `decode`.
+   * value, and a value with another name is never passed to `decode`. Plain bytes, which Redis
+   * clients write, have no name and are passed.
    */
   readonly name: string;
   /** With `'protobuf'`, `name` is the full name of the message type. Default: `'custom'`. */

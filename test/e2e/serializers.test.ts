@@ -1,11 +1,13 @@
-/** The encodings of values through the client, HTTP and the CLI, on one node. */
+/** The encodings of values through the client, HTTP, Redis and the CLI, on one node. */
 import { execFile } from 'node:child_process';
+import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { create, toBinary } from '@bufbuild/protobuf';
+import { Redis } from 'ioredis';
 import { transformSync } from 'rolldown/utils';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { type User, UserSchema } from '../../examples/serializers/shop/v1/shop_pb.js';
 import { packageFile, packageRoot } from '../../src/base/packageRoot.js';
 import { type Client, connect, type TypedValue } from '../../src/client/index.js';
@@ -28,7 +30,7 @@ let client: Client;
 let raw: Client<TypedValue>;
 
 async function start(): Promise<void> {
-  server = await startServer({ flags });
+  server = await startServer({ flags: [...flags, '--resp-port', '0'] });
   users = connect(server.url, { timeoutMs: 60_000, serializer: protobuf(UserSchema) });
   client = users.withSerializer('msgpack');
   raw = users.withSerializer('raw');
@@ -98,6 +100,38 @@ describe('a client with a serializer', () => {
     await users.getOrSet('load', () => ada);
     expect(await users.getOrSet('load', () => bob)).toEqual(ada);
     await expect(client.getOrSet('load', () => 1)).rejects.toMatchObject(MISMATCH);
+  });
+});
+
+describe.each([
+  ['protobuf', protobuf(UserSchema), ada, Buffer.from(toBinary(UserSchema, ada))],
+  ['JSON', 'json', { name: 'Ada' }, Buffer.from('{"name":"Ada"}')],
+] as const)('%s and a Redis client', (name, serializer, value, bytes) => {
+  function open() {
+    const redis = new Redis(server.respPort, '127.0.0.1');
+    onTestFinished(() => redis.disconnect());
+    return { redis, view: client.withSerializer<unknown>(serializer) };
+  }
+
+  it('share values', async () => {
+    const { redis, view } = open();
+    await view.set(name, value);
+    expect(await redis.getBuffer(name)).toEqual(bytes);
+    await redis.set(name, bytes);
+    expect(await view.get(name)).toEqual(value);
+    await redis.set(name, 'garbage');
+    await expect(view.get(name)).rejects.toMatchObject({ code: 'BAD_VALUE' });
+  });
+
+  it('share messages', async () => {
+    const { redis, view } = open();
+    const received: unknown[] = [];
+    await view.subscribe(name, (message) => received.push(message));
+    await redis.publish(name, bytes);
+    await expect.poll(() => received).toEqual([value]);
+    await redis.subscribe(name);
+    const [event] = await Promise.all([once(redis, 'messageBuffer'), view.publish(name, value)]);
+    expect(event[1]).toEqual(bytes);
   });
 });
 

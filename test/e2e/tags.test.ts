@@ -150,7 +150,7 @@ describe('set', () => {
     const json = client.withSerializer('json');
     await json.set('json', [1], { tags: ['b'] });
     expect(await json.get('json')).toEqual([1]);
-    await expect(json.get('bytes')).rejects.toMatchObject({ code: 'SERIALIZER_MISMATCH' });
+    await expect(json.get('bytes')).rejects.toMatchObject({ code: 'BAD_VALUE' });
   });
 
   it('refuses bad tags and writes nothing', async () => {

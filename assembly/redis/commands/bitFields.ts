@@ -5,12 +5,13 @@ import { scratchAt } from "../../commands/response";
 import { SYNTAX_ERROR, choice, integerArgument, wordIndex } from "../arguments";
 import { charge } from "../context";
 import { nameEvent, silenceWrites } from "../events";
-import { READ, WRITE, expiryMs, length, put, selectKey, valuePart } from "../keyspace";
+import { READ, WRITE, expiryMs, put, selectKey } from "../keyspace";
 import { argumentAt, argumentCount, argumentLength } from "../parser";
 import { beginError, fail, replyArray, replyInteger, replyNull, throwError } from "../reply";
+import { openString, stringLength, stringPart } from "../stringValue";
 import { ADDS, LOOKS_UP, ONE_KEY, READS, WRITES, beginGroup, command, rowFlags } from "../table";
 import { parseOffset } from "./bitmaps";
-import { checkLength, editableString, openString } from "./strings";
+import { checkLength, editableString } from "./strings";
 
 /** Both are in the order of their words. */
 const OPERATIONS = "GET SET INCRBY OVERFLOW";
@@ -71,7 +72,7 @@ function wrapped(number: i64): i64 {
 
 function byteAt(index: u32): u64 {
   if (index >= bytes) return 0;
-  return load<u8>(isEdited ? scratchAt() + index : valuePart(index, 1));
+  return load<u8>(isEdited ? scratchAt() + index : stringPart(index, 1));
 }
 
 /** The field's bits in a byte are this many places from their place in the number. */
@@ -141,9 +142,9 @@ function bitField(): void {
   // A write reveals the value too, but Redis counts no lookup for it.
   selectKey(1, READ);
   openString(1, writtenBits == 0 ? READ : WRITE);
-  bytes = max<u32>(length(), checkLength((writtenBits + 7) >> 3));
+  bytes = max<u32>(stringLength(), checkLength((writtenBits + 7) >> 3));
   isEdited = false;
-  if (bytes > length()) beginEditing();
+  if (bytes > stringLength()) beginEditing();
   overflowMode = WRAP;
   // As in Redis, there is no event if all writes fail, even if the string grows.
   silenceWrites();

@@ -6,13 +6,12 @@ import { scratchAt } from "../../commands/response";
 import { SYNTAX_ERROR, choice, integerArgument, integerIn } from "../arguments";
 import { charge, chargeBytes, temporary } from "../context";
 import { nameEvent } from "../events";
-import {
-  AGAIN, READ, WRITE, expiryMs, length, open, put, remove, selectKey, valuePart,
-} from "../keyspace";
+import { AGAIN, READ, WRITE, expiryMs, put, remove, selectKey } from "../keyspace";
 import { argumentAt, argumentCount, argumentLength } from "../parser";
 import { appendText, beginError, fail, replyInteger, throwError } from "../reply";
+import { openString, stringLength, stringPart } from "../stringValue";
 import { ADDS, KEYS_FROM_SECOND, LOOKS_UP, ONE_KEY, READS, beginGroup, command } from "../table";
-import { checkLength, editableString, openString } from "./strings";
+import { checkLength, editableString } from "./strings";
 
 const INVALID_OFFSET = "ERR bit offset is not an integer or out of range";
 const INVALID_BIT = "ERR bit is not an integer or out of range";
@@ -43,8 +42,8 @@ export function parseOffset(n: u32, width: u32 = 0): u32 {
 
 /** A bit of the open string. */
 function bitAt(offset: u32): u32 {
-  if (offset >> 3 >= length()) return 0;
-  return (u32(load<u8>(valuePart(offset >> 3, 1))) >> (7 - (offset & 7))) & 1;
+  if (offset >> 3 >= stringLength()) return 0;
+  return (u32(load<u8>(stringPart(offset >> 3, 1))) >> (7 - (offset & 7))) & 1;
 }
 
 function getBit(): void {
@@ -58,10 +57,10 @@ function setBit(): void {
   const bit = integerArgument(3, INVALID_BIT);
   if (u64(bit) > 1) fail(INVALID_BIT);
   openString(1, READ);
-  const bytes = checkLength(max<u32>(length(), (offset >> 3) + 1));
+  const bytes = checkLength(max<u32>(stringLength(), (offset >> 3) + 1));
   const previous = bitAt(offset);
   // As in Redis, a write that changes nothing does not disturb a WATCH.
-  if (previous != u32(bit) || bytes != length()) {
+  if (previous != u32(bit) || bytes != stringLength()) {
     const at = editableString(bytes) + (offset >> 3);
     store<u8>(at, load<u8>(at) ^ u8(((previous ^ u32(bit)) << 7) >> (offset & 7)));
     put(ENCODING_RAW, scratchAt(), bytes, expiryMs);
@@ -82,7 +81,7 @@ function bitCount(): void {
   const end: i64 = argumentCount > 2 ? integerArgument(3) : -1;
   const unitBits: i64 = argumentCount == 5 && choice(4, "BYTE BIT") == 1 ? 1 : 8;
   openString(1, READ);
-  const bits = 8 * i64(length());
+  const bits = 8 * i64(stringLength());
   const first = offsetOfIndex(start, unitBits, bits);
   const last = min<i64>(bits, offsetOfIndex(end, unitBits, bits) + unitBits) - 1;
   replyInteger(first > last || (start < 0 && end < 0 && start > end) ? 0 : countBits(first, last));
@@ -91,7 +90,7 @@ function bitCount(): void {
 function countBits(first: i64, last: i64): i64 {
   const bytes = u32((last >> 3) - (first >> 3)) + 1;
   chargeBytes(bytes);
-  let at = valuePart(u32(first >> 3), bytes);
+  let at = stringPart(u32(first >> 3), bytes);
   const end = at + bytes;
   const before = u32(load<u8>(at)) >> (8 - u32(first & 7));
   const after = (u32(load<u8>(end - 1)) << (u32(last & 7) + 1)) & 0xff;
@@ -113,7 +112,7 @@ function bitPos(): void {
     replyInteger(-bit);
     return;
   }
-  const bits = 8 * i64(length());
+  const bits = 8 * i64(stringLength());
   const first = offsetOfIndex(start, unitBits, bits);
   const last = min<i64>(bits, offsetOfIndex(end, unitBits, bits) + unitBits) - 1;
   const found = first > last ? first : findBit(u64(bit), first, last);
@@ -138,7 +137,7 @@ function findBit(bit: u64, first: i64, last: i64): i64 {
   for (let from = u32(first >> 3); from < end; from = (from | (pageBytes - 1)) + 1) {
     const bytes = min<u32>((from | (pageBytes - 1)) + 1, end) - from;
     charge(1 + (bytes >> 9));
-    const at = valuePart(from, bytes);
+    const at = stringPart(from, bytes);
     for (let n: u32 = 0; n < bytes; n += 8, mask = u64.MAX_VALUE) {
       for (; n + 64 < bytes && isUniform(at + n, other); n += 64) mask = u64.MAX_VALUE;
       const skipped = u32(clz(bswap<u64>(load<u64>(at + n) ^ other) & mask));
@@ -178,10 +177,10 @@ function combine(operator: u32, result: u32, source: u32, seen: u32, bytes: u32)
 
 /** `bytes` of one page of the open string, followed by zeros if it ends before them. */
 function paddedPart(offset: u32, bytes: u32, padding: u32): u32 {
-  if (offset + bytes <= length()) return valuePart(offset, bytes);
+  if (offset + bytes <= stringLength()) return stringPart(offset, bytes);
   memory.fill(padding, 0, bytes);
-  const rest = length() - offset;
-  if (offset < length()) copyVectors(padding, valuePart(offset, rest), rest);
+  const rest = stringLength() - offset;
+  if (offset < stringLength()) copyVectors(padding, stringPart(offset, rest), rest);
   return padding;
 }
 
@@ -201,13 +200,13 @@ function bitOp(): void {
   let bytes: u32 = 0;
   for (let n = FIRST_SOURCE; n < argumentCount; n++) {
     openString(n, READ);
-    bytes = max<u32>(bytes, length());
+    bytes = max<u32>(bytes, stringLength());
   }
   const result = filled(bytes, operator == AND || operator == NOT ? 0xff : 0);
   const seen = operator == ONE ? filled(bytes, 0) : 0;
   const padding = temporary(alignUp(min<u32>(bytes, pageBytes), 16));
   for (let n = argumentCount - 1; n >= FIRST_SOURCE; n--) {
-    open(n, AGAIN);
+    openString(n, AGAIN);
     chargeBytes(bytes);
     const step = operator >= DIFF && n != FIRST_SOURCE ? OR : operator;
     for (let at: u32 = 0; at < bytes; at += pageBytes) {

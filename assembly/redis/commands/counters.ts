@@ -13,10 +13,10 @@ import {
 import { READ, exists, expiryMs, kind, length, notifyExpiry, put, value } from "../keyspace";
 import { argumentAt, argumentCount, argumentLength } from "../parser";
 import { fail, replyArray, replyBulk, replyDoubleText, replyInteger } from "../reply";
+import { openString } from "../stringValue";
 import { AS_INCR, GROWS, ONE_KEY, WRITES, command } from "../table";
 import { W_TEXT } from "../workspace";
 import { TIME_OPTIONS, parseExpiry } from "./expiry";
-import { openString } from "./strings";
 
 const COUNTS: u32 = WRITES | GROWS | AS_INCR;
 const CROSSED_BOUNDS = "ERR LBOUND can't be greater than UBOUND";

@@ -5,20 +5,20 @@ import {
   addElement, countRegisters, countSketch, mergeInto, newRegisters, openEmptySketch, openSketch,
   packDense, packSparse, sketchAt, sketchBytes, storeCount,
 } from "../hyperLogLog";
-import { AGAIN, READ, WRITE, exists, expiryMs, length, open, put, value } from "../keyspace";
+import { AGAIN, READ, WRITE, exists, expiryMs, open, put } from "../keyspace";
 import { argumentAt, argumentCount, argumentLength } from "../parser";
 import { replyInteger, replyOk } from "../reply";
+import { openString, stringLength, stringValue } from "../stringValue";
 import {
   ADDS, ALL_KEYS, LOOKS_UP, ONE_KEY, OPENS_ONCE, READS, beginGroup, command,
 } from "../table";
-import { openString } from "./strings";
 
 /** Set by `mergeKeys`. */
 let hasDenseInput: bool = false;
 
 /** Opens a key, and makes its value the current one. Returns whether it exists. */
 function openHyperLogLog(n: u32, access: u32): bool {
-  if (openString(n, access)) openSketch(value(), length());
+  if (openString(n, access)) openSketch(stringValue(), stringLength());
   return exists;
 }
 

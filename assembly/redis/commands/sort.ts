@@ -3,7 +3,7 @@
  * are undeclared, like those of a script, and have the same rules.
  */
 import { copyVectors, indexOf } from "../../base/bytes";
-import { TYPE_HASH, TYPE_LIST, TYPE_MASK, TYPE_SET, TYPE_SORTED_SET } from "../../base/wire";
+import { TYPE_HASH, TYPE_LIST, TYPE_SET, TYPE_SORTED_SET } from "../../base/wire";
 import { compareBytes, isHash, memberAt, memberLength } from "../../memory/packed";
 import { SYNTAX_ERROR, atMost, choice, integerArgument } from "../arguments";
 import { charge, chargeBytes, hasMode, interrupt, temporary } from "../context";
@@ -13,13 +13,14 @@ import {
 import { nameEvent } from "../events";
 import { PARSED, parseDouble, parseResult } from "../floats";
 import {
-  AGAIN, READ, WRONG_TYPE, exists, kind, length, open, openUndeclared, useStagingArea, value,
+  AGAIN, READ, WRONG_TYPE, exists, kind, open, openUndeclared, useStagingArea,
 } from "../keyspace";
 import { elementOf, sort } from "../mergeSort";
 import { OUTCOME_NOT_NOW } from "../outcome";
 import { argumentAt, argumentCount, argumentLength } from "../parser";
 import { fail, replyArray, replyBulk, replyInteger, replyNull } from "../reply";
 import { isLocal } from "../runner";
+import { stringLength, stringValue, viewAsString } from "../stringValue";
 import {
   ADDS, AS_GET, KEY_AND_STORE, LOOKS_UP, ONE_KEY, READS, WRITES, beginGroup, command, rowFlags,
 } from "../table";
@@ -133,8 +134,9 @@ function lookUpPattern(n: u32, row: Row): u32 {
   const hasField = arrow + 2 < end;
   if (!openSubstituted(argumentAt(n), star, hasField ? arrow : end, row)) return 0;
   if (!hasField) {
-    foundLength = length();
-    return kind & TYPE_MASK ? 0 : value();
+    if (!viewAsString()) return 0;
+    foundLength = stringLength();
+    return stringValue();
   }
   if (!isHash(kind)) return 0;
   openElements(0, TYPE_HASH, AGAIN);

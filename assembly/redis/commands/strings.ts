@@ -1,4 +1,4 @@
-/** The commands on strings, except counters. A plain item of any encoding reads as its bytes. */
+/** The commands on strings, except counters. A plain item of any encoding reads as its data. */
 import { copyVectors } from "../../base/bytes";
 import { ENCODING_GZIP, ENCODING_RAW, TYPE_MASK } from "../../base/wire";
 import { nowMs } from "../../memory/version";
@@ -10,12 +10,15 @@ import {
 import { chargeBytes, workspace } from "../context";
 import { nameEvent, notify } from "../events";
 import {
-  NO_MISS, READ, WRITE, WRONG_TYPE, exists, expire, expiryMs, kind, length, notifyExpiry, open, put,
-  remove, removeIfEvicted, replyValue, selectKey, value, valuePart,
+  NO_MISS, READ, WRITE, WRONG_TYPE, exists, expire, expiryMs, kind, notifyExpiry, open, put,
+  remove, removeIfEvicted, selectKey,
 } from "../keyspace";
 import { valueBytesLimit } from "../limits";
 import { argumentAt, argumentCount, argumentLength } from "../parser";
 import { fail, replyArray, replyBulk, replyInteger, replyNull, replyOk } from "../reply";
+import {
+  openString, replyString, stringLength, stringPart, stringValue, viewAsString,
+} from "../stringValue";
 import {
   ADDS, ALL_KEYS, AS_DELETE, AS_TOUCH, COUNTED_KEYS_WITH_VALUES, IS_BLIND, KEYS_WITH_VALUES,
   LOOKS_UP, ONE_KEY, OPENS_ONCE, READS, SPLITS, WRITES, beginGroup, command, failArity,
@@ -46,12 +49,6 @@ let options: u32 = 0;
 let timeArgument: u32 = 0;
 let operand: u32 = 0;
 
-/** Opens a key, and fails unless it is absent or a string. */
-export function openString(n: u32, access: u32): bool {
-  if (open(n, access) && (kind & TYPE_MASK) != 0) fail(WRONG_TYPE);
-  return exists;
-}
-
 /** Fails unless a string may have this length. */
 export function checkLength(bytes: u64): u32 {
   if (bytes > valueBytesLimit()) {
@@ -63,10 +60,10 @@ export function checkLength(bytes: u64): u32 {
 /** Copies the open string to scratch space, and pads it with zeros to at least `bytes`. */
 export function editableString(bytes: u32): u32 {
   if (exists && (kind & ENCODING_GZIP) != 0) fail("WRONGTYPE A compressed value cannot be edited");
-  const at = value();
-  chargeBytes(max<u32>(bytes, length()));
-  if (at != scratchAt()) copyVectors(scratchAt(), at, length());
-  if (bytes > length()) memory.fill(scratchAt() + length(), 0, bytes - length());
+  const at = stringValue();
+  chargeBytes(max<u32>(bytes, stringLength()));
+  if (at != scratchAt()) memory.copy(scratchAt(), at, stringLength());
+  if (bytes > stringLength()) memory.fill(scratchAt() + stringLength(), 0, bytes - stringLength());
   return scratchAt();
 }
 
@@ -101,8 +98,8 @@ function givenExpiry(): u64 {
 
 /** Writes the XXH3 hash of the open string in hexadecimal digits, and returns their offset. */
 function digestOfValue(): u32 {
-  chargeBytes(3 * length());
-  let hash = xxh3(value(), length());
+  chargeBytes(3 * stringLength());
+  let hash = xxh3(stringValue(), stringLength());
   for (let n = DIGEST_DIGITS; n != 0; n--, hash >>= 4) {
     const digit = u32(hash) & 15;
     store<u8>(workspace + W_TEXT + n - 1, u8(digit + (digit < 10 ? 0x30 : 0x57)));
@@ -114,9 +111,10 @@ function digestOfValue(): u32 {
 function satisfies(comparison: u32, n: u32): bool {
   const wantsEqual = (comparison & (IFEQ | IFDEQ)) != 0;
   if (!exists) return !wantsEqual;
-  if (kind & TYPE_MASK) fail(WRONG_TYPE);
+  if (!viewAsString()) fail(WRONG_TYPE);
   if (comparison & (IFEQ | IFNE)) {
-    return (length() == argumentLength(n) && equalsArgument(n, value(), length())) == wantsEqual;
+    const bytes = stringLength();
+    return (bytes == argumentLength(n) && equalsArgument(n, stringValue(), bytes)) == wantsEqual;
   }
   if (argumentLength(n) != DIGEST_DIGITS) fail("ERR must be exactly 16 hexadecimal characters");
   const digits = digestOfValue();
@@ -139,7 +137,7 @@ function setString(n: u32, from: u32, expiry: u64): void {
 }
 
 function get(): void {
-  if (openString(1, READ)) replyValue();
+  if (openString(1, READ)) replyString();
   else replyNull();
 }
 
@@ -215,7 +213,7 @@ function digest(): void {
 function mget(): void {
   replyArray(argumentCount - 1);
   for (let n: u32 = 1; n < argumentCount; n++) {
-    if (open(n, READ) && (kind & TYPE_MASK) == 0) replyValue();
+    if (open(n, READ) && viewAsString()) replyString();
     else replyNull();
   }
 }
@@ -259,7 +257,7 @@ function msetEx(): void {
 
 /** Writes argument `n` into the open string, and replies with its new length. */
 function patch(offset: u64, n: u32): void {
-  const bytes = max<u32>(length(), checkLength(offset + argumentLength(n)));
+  const bytes = max<u32>(stringLength(), checkLength(offset + argumentLength(n)));
   const at = editableString(u32(offset));
   copyVectors(at + u32(offset), argumentAt(n), argumentLength(n));
   put(ENCODING_RAW, at, bytes, expiryMs);
@@ -268,20 +266,20 @@ function patch(offset: u64, n: u32): void {
 
 function append(): void {
   openString(1, WRITE);
-  patch(length(), 2);
+  patch(stringLength(), 2);
 }
 
 function setRange(): void {
   const offset = integerArgument(2);
   if (offset < 0) fail("ERR offset is out of range");
   openString(1, WRITE);
-  if (argumentLength(3) == 0) replyInteger(length());
+  if (argumentLength(3) == 0) replyInteger(stringLength());
   else patch(u64(offset), 3);
 }
 
 function strlen(): void {
   openString(1, READ);
-  replyInteger(length());
+  replyInteger(stringLength());
 }
 
 /** Unlike LRANGE, an end before the start of the string still includes the first byte. */
@@ -289,11 +287,11 @@ function getRange(): void {
   const start = integerArgument(2);
   const last = integerArgument(3);
   openString(1, READ);
-  const bytes = i64(length());
+  const bytes = i64(stringLength());
   const from = min<i64>(max<i64>(0, start < 0 ? start + bytes : start), bytes);
   const to = min<i64>(max<i64>(0, last < 0 ? last + bytes : last), bytes - 1) + 1;
   const count = from >= to || (start < 0 && start > last) ? 0 : u32(to - from);
-  replyBulk(valuePart(u32(from), count), count);
+  replyBulk(stringPart(u32(from), count), count);
 }
 
 export function addStringCommands(): void {

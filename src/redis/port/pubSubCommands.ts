@@ -10,6 +10,7 @@ import { type Message, readReceivers } from '../../protocol/pubsub.js';
 import { error, push, type Reply, ReplyError } from '../../protocol/resp/reply.js';
 import { encodeReply, ReplyWriter } from '../../protocol/resp/replyWriter.js';
 import { STATUS } from '../../protocol/status.js';
+import { typedValueOf } from '../../protocol/typedValue.js';
 import { FLAG_SHARDED, MAX_KEY_BYTES, OP_PUBLISH } from '../../protocol/wire.js';
 import { ClientPrincipal } from '../../security/clientPrincipal.js';
 import { mayRead, type Subscriber } from '../../services/pubsub/subscriber.js';
@@ -41,7 +42,9 @@ const subscribers = new WeakMap<RespClient, Subscriber>();
 /** From this size on, the patterns that match a message share its encoded payload. */
 const SHARED_PAYLOAD_BYTES = 1024;
 /** The subscribers of a channel or pattern are served in a row, and share the encoded message. */
-let last: { message: Message; pattern: unknown; byVersion: EncodedReplies[] } | undefined;
+let last:
+  | { message: Message; pattern: unknown; payload: Uint8Array; byVersion: EncodedReplies[] }
+  | undefined;
 const encodedPayloads = new WeakMap<Message, EncodedReplies>();
 /** These hold the bytes of `last`. A push is copied at once. */
 const writers = { 2: new ReplyWriter(2), 3: new ReplyWriter(3) };
@@ -53,9 +56,12 @@ const NO_PAYLOAD = new Uint8Array(0);
 const NO_PAYLOAD_BYTES = encodeReply(NO_PAYLOAD, 2).length;
 
 function send(client: RespClient, message: Message, pattern?: Uint8Array): void {
-  if (last?.message !== message || last.pattern !== pattern)
-    last = { message, pattern, byVersion: [] };
-  const { channel, payload, isSharded } = message;
+  if (last?.message !== message || last.pattern !== pattern) {
+    const { data } = typedValueOf({ value: message.payload, encoding: message.encoding });
+    last = { message, pattern, payload: data, byVersion: [] };
+  }
+  const { payload } = last;
+  const { channel, isSharded } = message;
   const isSplit = pattern !== undefined && payload.length >= SHARED_PAYLOAD_BYTES;
   let encoded = last.byVersion[client.version];
   if (encoded === undefined) {
