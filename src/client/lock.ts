@@ -30,6 +30,8 @@ import {
   UnavailableError,
 } from '../protocol/errors.js';
 import {
+  checkLockTtl,
+  DEFAULT_LOCK_TTL_MS,
   LABEL_END,
   type LockRequestOptions,
   lockRequest,
@@ -77,9 +79,6 @@ export interface LockDeps extends Pick<Runtime, 'clock' | 'timers' | 'random'> {
 }
 
 const OPTIONS = optionNames<LockOptions>({ ttl: true, wait: true, signal: true });
-const DEFAULT_TTL_MS = 15_000;
-const MIN_TTL_MS = 1_000;
-const MAX_TTL_MS = 86_400_000;
 /** The rest of the lease allows for clock drift and for a late timer. */
 const ABORT_SHARE = 0.9;
 const RENEW_SHARE = 1 / 3;
@@ -243,10 +242,8 @@ export class Lock {
 
 function parseOptions(options: LockOptions | undefined): { ttlMs: number; waitMs: number } {
   checkOptions(options, OPTIONS);
-  const { ttl = DEFAULT_TTL_MS, wait = Number.POSITIVE_INFINITY } = options ?? {};
-  const ttlMs = parseTtl(ttl) ?? Number.POSITIVE_INFINITY;
-  if (ttlMs < MIN_TTL_MS || ttlMs > MAX_TTL_MS)
-    throw new InvalidArgumentError('the ttl of a lock must be between 1 second and 1 day');
+  const { ttl = DEFAULT_LOCK_TTL_MS, wait = Number.POSITIVE_INFINITY } = options ?? {};
+  const ttlMs = checkLockTtl(parseTtl(ttl) ?? Number.POSITIVE_INFINITY);
   try {
     return { ttlMs, waitMs: wait === 0 ? 0 : (parseTtl(wait) ?? Number.POSITIVE_INFINITY) };
   } catch (cause) {

@@ -1,5 +1,6 @@
 /** The requests LOCK and UNLOCK of the strong keyspace (`docs/internals/protocol.md`). */
 import type { Key } from './apiTypes.js';
+import { InvalidArgumentError } from './errors.js';
 import type { Request } from './request.js';
 import {
   FLAG_CURSOR,
@@ -12,6 +13,9 @@ import {
   OP_UNLOCK,
 } from './wire.js';
 
+export const DEFAULT_LOCK_TTL_MS = 15_000;
+export const MIN_LOCK_TTL_MS = 1_000;
+export const MAX_LOCK_TTL_MS = 86_400_000;
 export const MAX_OWNER_BYTES = 64;
 /** Ends the part of an owner that others may see. The rest is the owner's secret. */
 export const LABEL_END = '/';
@@ -19,6 +23,11 @@ export const LABEL_END = '/';
 export const MAX_HOLD_MS = 1_000;
 /** A waiter that has not asked for this long, or for the TTL of its lock, has gone. */
 export const WAITER_TTL_MS = 5_000;
+
+export function checkLockTtl(ttlMs: number): number {
+  if (ttlMs >= MIN_LOCK_TTL_MS && ttlMs <= MAX_LOCK_TTL_MS) return ttlMs;
+  throw new InvalidArgumentError('the ttl of a lock must be between 1 second and 1 day');
+}
 
 export interface LockRequestOptions {
   /** Only renews the lease or the place in the queue that the owner already has. */

@@ -54,6 +54,14 @@ transaction = strong.TransactRequest(
 result = call("Strong/Transact", transaction, strong.TransactResponse)
 assert result.succeeded and result.results[0].increment.counter == -3
 
+lock = {"key": b"py:lock", "owner": "python/0123456789abcdef"}
+lease = call("Strong/AcquireLock", strong.AcquireLockRequest(**lock), strong.AcquireLockResponse)
+assert lease.applied and lease.token > 2**53 and lease.ttl_ms == 15_000
+renewal = strong.RenewLockRequest(**lock, ttl_ms=60_000)
+assert call("Strong/RenewLock", renewal, strong.RenewLockResponse).token == lease.token
+release = strong.ReleaseLockRequest(**lock)
+assert call("Strong/ReleaseLock", release, strong.ReleaseLockResponse).applied
+
 status = call("Cluster/GetStatus", cluster.GetStatusRequest(), cluster.GetStatusResponse)
 assert [node.status for node in status.nodes] == ["alive"]
 

@@ -1,10 +1,13 @@
 /** A client that openapi-typescript generates from a running node, and the REST examples. */
 import { execFile } from 'node:child_process';
+import { once } from 'node:events';
 import { copyFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import type { Readable } from 'node:stream';
 import { promisify } from 'node:util';
-import { afterAll, beforeAll, expect, it } from 'vitest';
+import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { packageFile } from '../../src/base/packageRoot.js';
+import { connect } from '../../src/client/index.js';
 import { request } from '../e2e/support/security.js';
 import { startServer, type TestServer } from '../e2e/support/server.js';
 import { tempDir } from '../support/tempDir.js';
@@ -68,11 +71,11 @@ assert.equal((await api.GET('/v1/stats')).data?.items.absent, undefined);
 console.log('done');
 `;
 
+const env = { PATH: process.env.PATH, ORLOP_TOKEN: TOKEN };
 const folder = tempDir();
 let server: TestServer;
 
 async function run(file: string, ...args: string[]): Promise<string> {
-  const env = { PATH: process.env.PATH, ORLOP_TOKEN: TOKEN };
   const result = promisify(execFile)(file, args, { cwd: folder, env });
   const { stdout } = await result.catch((error) => expect.fail(`${error.message}${error.stdout}`));
   return stdout;
@@ -112,4 +115,29 @@ it('the examples work', async () => {
     'hello\n2\nAda NOT_FOUND\n',
   );
   expect(await run('python3', python, server.httpUrl)).toBe('hello\n4\nAda NOT_FOUND\n');
+});
+
+it("the Python lock waits for the client's, renews its lease, and releases it", async () => {
+  const client = connect(server.url, { token: TOKEN, timeoutMs: 30_000 });
+  onTestFinished(() => client.close());
+  const listed = async () => {
+    for await (const lock of client.strong.locks()) return lock;
+    return undefined;
+  };
+  const first = await client.lock('nightly-report');
+  const args = [packageFile('examples', 'rest', 'lock.py'), server.httpUrl];
+  const python = promisify(execFile)('python3', args, { env });
+  onTestFinished(() => void python.child.kill());
+  await expect.poll(listed).toMatchObject({ waiters: [expect.stringMatching(/^python\//)] });
+  const printed = once(python.child.stdout as Readable, 'data');
+  await first.release();
+  await printed;
+  const version = async () => (await client.strong.getWithMeta('nightly-report'))?.version;
+  const beforeRenewal = await version();
+  await expect.poll(version).not.toBe(beforeRenewal);
+  const token = (await listed())?.token;
+  expect(token).toBeGreaterThan(first.token);
+  python.child.stdin?.end('\n');
+  expect((await python).stdout).toMatch(new RegExp(`^token ${token}\n.*\nstill held\n$`));
+  expect(await listed()).toBeUndefined();
 });

@@ -159,6 +159,9 @@ const ROUTE_NEEDS: Readonly<Record<string, string>> = {
   'DELETE /v1/strong/keys/{key}': 'write',
   'GET /v1/strong/keys': 'read',
   'GET /v1/strong/locks': 'read',
+  'POST /v1/strong/locks/acquire/{key}': 'read write',
+  'POST /v1/strong/locks/renew/{key}': 'read write',
+  'POST /v1/strong/locks/release/{key}': 'write',
   'POST /v1/strong/txn': 'write',
   'POST /v1/commands': '',
   'GET /livez': '',
@@ -196,6 +199,9 @@ const ROUTE_NEEDS: Readonly<Record<string, string>> = {
 };
 
 const jsonBodies = (key: string): Record<string, object> => ({
+  '/v1/strong/locks/acquire/{key}': { owner: 'o'.repeat(16), ttl_ms: 1000 },
+  '/v1/strong/locks/renew/{key}': { owner: 'o'.repeat(16), ttl_ms: 1000 },
+  '/v1/strong/locks/release/{key}': { owner: 'o'.repeat(16) },
   '/v1/strong/txn': { on_success: [{ op: 'del', key }] },
   '/v1/counters/{key}': {},
   '/v1/collections/{key}': { type: 'set', put: { value: 'member' } },
@@ -330,7 +336,7 @@ describe.each(Object.keys(GRANTED))('the role %s', (role) => {
           const init = { method, headers: { 'orlop-level': level, ...type }, ...body };
           const reply = await request(server, keyOf(role), target, init);
           const status = reply.text.includes('[{"code":"FORBIDDEN"') ? 403 : reply.status;
-          const permitted = isStrong ? [200, 204, 404, 503, 504] : allowed;
+          const permitted = isStrong ? [200, 204, 404, 412, 503, 504] : allowed;
           const expected = isGranted(role, n, needs) ? permitted : [403];
           expect(expected, `${key} ${level}`).toContain(status);
         }

@@ -445,6 +445,10 @@ it('every route responds as the document says', async () => {
   await succeed('PATCH /v1/keys/keys?ttl=1h');
   await succeed('POST /v1/collections/collections', { type: 'set', put: { value: 'member' } });
   await succeed('GET /v1/keys?details=true');
+  const owner = 'o'.repeat(16);
+  await succeed('POST /v1/strong/locks/acquire/lock', { owner });
+  await succeed('POST /v1/strong/locks/renew/lock', { owner, ttl_ms: 60_000 });
+  await succeed('POST /v1/strong/locks/release/lock', { owner });
   await succeed('POST /v1/strong/txn', {
     on_success: [
       { op: 'set', key: 'k', base64: '', encoding: 'custom', type_name: 'csv', ttl: '1h' },

@@ -122,6 +122,11 @@ export const StrongKeyPage = z.object({
   cursor: string.nullable().describe('Null after the last page.'),
 });
 
+export const LockLease = z.object({
+  token: version.describe('The fencing token: an unsigned 64-bit integer in decimal.'),
+  ttl_ms: int.describe('The lease. Count it from before the request was sent.'),
+});
+
 export const LockPage = z.object({
   locks: listOf({
     ...KEY,

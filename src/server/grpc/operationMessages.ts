@@ -4,7 +4,7 @@ import { badRequest } from '../../protocol/badRequest.js';
 import { decodeLevel } from '../../protocol/consistencyLevel.js';
 import { STATUS, statusName } from '../../protocol/status.js';
 import { type TypedValue, VALUE_ENCODINGS } from '../../protocol/typedValue.js';
-import { OP_SCAN, OP_TXN } from '../../protocol/wire.js';
+import { OP_LOCK, OP_SCAN, OP_TXN, OP_UNLOCK } from '../../protocol/wire.js';
 import {
   isError,
   messageOf,
@@ -29,6 +29,9 @@ const OPCODE_BY_METHOD = new Map([
   ...METHODS.map(([name, kind]) => [name, OPCODES[kind]] as const),
   ['Scan', OP_SCAN],
   ['Transact', OP_TXN],
+  ['AcquireLock', OP_LOCK],
+  ['RenewLock', OP_LOCK],
+  ['ReleaseLock', OP_UNLOCK],
 ]);
 
 /** The request that a call stands for; undefined unless it is for `Cache` or `Strong`. */

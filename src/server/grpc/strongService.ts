@@ -5,7 +5,7 @@ import { badRequest } from '../../protocol/badRequest.js';
 import { StatusError } from '../../protocol/errors.js';
 import { type Request, requestFrame } from '../../protocol/request.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
-import { STATUS } from '../../protocol/status.js';
+import { FIRST_ERROR, STATUS } from '../../protocol/status.js';
 import {
   MAX_STRONG_REQUEST_BYTES,
   MAX_TRANSACTION_STEPS,
@@ -14,6 +14,7 @@ import {
 import { nestedResponses, requestOfSteps } from '../../protocol/transactionBuilder.js';
 import { toStoredValue } from '../../protocol/typedValue.js';
 import { FLAG_IF_ABSENT, FLAG_IF_PRESENT, FLAG_VERSION, OP_COMPARE } from '../../protocol/wire.js';
+import { type LockAction, lockCallRequest } from '../operations/locks.js';
 import { requestOf, resultOf } from '../operations/operations.js';
 import { addKeyMethods } from './cacheService.js';
 import type { GrpcCall } from './grpcCall.js';
@@ -25,7 +26,7 @@ import {
   typedValueOf,
   type ValueMessage,
 } from './operationMessages.js';
-import { type Long, toUnsigned } from './schema.js';
+import { type Long, toLong, toNumber, toUnsigned } from './schema.js';
 import type { Reply, ServiceBuilder } from './serviceBuilder.js';
 
 interface Comparison {
@@ -41,6 +42,14 @@ interface TransactRequest {
   readonly compare: readonly Comparison[];
   readonly on_success: readonly OneOperation[];
   readonly on_failure: readonly OneOperation[];
+}
+
+/** A field is undefined if the method lacks it, and null if it is absent. */
+interface LockRequest {
+  readonly key: Uint8Array;
+  readonly owner: string;
+  readonly ttl_ms?: Long | null;
+  readonly wait?: boolean;
 }
 
 function comparisonRequest({ key, condition, version, value, absent }: Comparison): Request {
@@ -74,28 +83,50 @@ function transactionFrame({ compare, on_success, on_failure }: TransactRequest):
   return requestFrame(request);
 }
 
-function transact(request: TransactRequest, call: GrpcCall, reply: Reply): void {
+/** Runs one request, and replies with its error or its translated response. */
+function submit(
+  frame: Uint8Array,
+  call: GrpcCall,
+  reply: Reply,
+  translate: (response: ResponseReader) => object,
+): void {
   const { pipeline } = call.owner.host;
-  const frame = transactionFrame(request);
-  const respond = (response: ResponseReader): void => {
-    if (response.status !== STATUS.OK) {
-      reply(new StatusError(response.status));
-      return;
-    }
-    const [succeeded, nested] = nestedResponses(response);
-    const results = (succeeded ? request.on_success : request.on_failure).map((step) => {
-      nested.next();
-      return { [kindOf(step)]: responseOf(kindOf(step), resultOf(nested)) };
-    });
-    reply({ succeeded, results });
-  };
+  const respond = (response: ResponseReader): void =>
+    reply(response.status >= FIRST_ERROR ? new StatusError(response.status) : translate(response));
   call.isRecorded = true;
   call.onClose = withoutCharge(() =>
     pipeline.call(call.principal, frame, respond, undefined, call.client),
   );
 }
 
+function transact(request: TransactRequest, call: GrpcCall, reply: Reply): void {
+  submit(transactionFrame(request), call, reply, (response) => {
+    if (response.status !== STATUS.OK) return new StatusError(response.status);
+    const [succeeded, nested] = nestedResponses(response);
+    const results = (succeeded ? request.on_success : request.on_failure).map((step) => {
+      nested.next();
+      return { [kindOf(step)]: responseOf(kindOf(step), resultOf(nested)) };
+    });
+    return { succeeded, results };
+  });
+}
+
+function lockMethod(action: LockAction) {
+  return ({ key, owner, ttl_ms, wait }: LockRequest, call: GrpcCall, reply: Reply): void => {
+    const ttlMs = ttl_ms ? toNumber(ttl_ms) : undefined;
+    const frame = requestFrame(lockCallRequest(action, { key, owner, ttlMs, wait }));
+    submit(frame, call, reply, (response) => ({
+      applied: response.status === STATUS.OK,
+      token: toLong(response.version() ?? 0n),
+      ttl_ms: response.ttlMs(),
+    }));
+  };
+}
+
 export function addStrongService(service: ServiceBuilder): void {
   addKeyMethods(service, true);
   service.unary('Transact', transact);
+  service.unary('AcquireLock', lockMethod('acquire'));
+  service.unary('RenewLock', lockMethod('renew'));
+  service.unary('ReleaseLock', lockMethod('release'));
 }

@@ -63,6 +63,8 @@ export interface Arrival {
   readonly route: HttpRoute;
   readonly arrivalMs: number;
   principal: Principal;
+  /** It waits for a lock, so its duration is no latency. */
+  isWait?: boolean;
 }
 
 /** One HTTP request and its reply. */

@@ -1,5 +1,5 @@
 /**
- * The routes for keys that take a JSON body: batches, counters, collections, clear and
+ * The routes for keys that take a JSON body: batches, counters, collections, clear, locks and
  * transactions. A thread loads this file, and zod with it, on the first such request;
  * `keyRoutes.ts` reads the body.
  */
@@ -10,20 +10,24 @@ import type { RouteId } from '../../protocol/http/httpRoutes.js';
 import { clearRequest } from '../../protocol/requestBuilders.js';
 import { STATUS } from '../../protocol/status.js';
 import { transactionRequest } from '../../protocol/transactionBuilder.js';
+import { type LockAction, lockCallRequest } from '../operations/locks.js';
 import { OperationSession } from '../operations/operationSession.js';
 import { type Operation, requestOf, resultOf } from '../operations/operations.js';
 import { type BatchItem, batchResultText, operationOf } from './batchJson.js';
 import { collectionEditReply, collectionEditRequest } from './collectionEdit.js';
 import { parseBody } from './jsonBody.js';
 import type { KeyCall } from './keyCall.js';
-import { codeReply, jsonReply, jsonTextReply, statusReply } from './replies.js';
+import { codeReply, errorReply, jsonReply, jsonTextReply, statusReply } from './replies.js';
 import {
+  AcquireLockRequest,
   BatchDeleteRequest,
   BatchGetRequest,
   BatchSetRequest,
   ClearRequest,
   CollectionEditRequest,
   IncrementRequest,
+  ReleaseLockRequest,
+  RenewLockRequest,
 } from './requestSchemas.js';
 import { parseTransaction, transactionResultText } from './transactionJson.js';
 
@@ -36,6 +40,7 @@ export interface JsonCall {
 
 /** Token updates arrive as responses, so they need an id that no operation has. */
 const TOKEN_UPDATE_ID = 2 ** 32 - 1;
+const NO_CONTENT = { status: 204, headers: [], body: '' };
 
 function batch(json: JsonCall, kind: Operation['kind'], schema: z.ZodType<{ items: BatchItem[] }>) {
   const { call, body, limitBytes } = json;
@@ -94,7 +99,7 @@ function clear({ call, body }: JsonCall): void {
   const { all } = parseBody(ClearRequest, body);
   if (all && call.database) throw new InvalidArgumentError('give either a database or "all"');
   call.execute(clearRequest({ all }, call.database), ({ status }) =>
-    status === STATUS.OK ? { status: 204, headers: [], body: '' } : codeReply(status),
+    status === STATUS.OK ? NO_CONTENT : codeReply(status),
   );
 }
 
@@ -107,6 +112,26 @@ function transact({ call, body }: JsonCall): void {
   );
 }
 
+type LockBody = z.infer<typeof AcquireLockRequest>;
+
+const LOCK_TAKEN = errorReply(412, 'EXISTS', 'the lock is held by another owner');
+const LOCK_NOT_HELD = errorReply(412, 'NOT_FOUND', 'this owner does not hold the lock');
+
+function lock({ call, body }: JsonCall, action: LockAction, schema: z.ZodType<LockBody>): void {
+  const { owner, ttl_ms: ttlMs, wait } = parseBody(schema, body);
+  const request = lockCallRequest(action, { key: call.key, owner, ttlMs, wait });
+  const { arrival } = call.exchange;
+  if (wait && arrival !== undefined) arrival.isWait = true;
+  call.execute(request, (response) => {
+    const { status } = response;
+    if (status === STATUS.EXISTS) return LOCK_TAKEN;
+    if (status === STATUS.NOT_FOUND) return LOCK_NOT_HELD;
+    if (status !== STATUS.OK) return codeReply(status);
+    if (action === 'release') return NO_CONTENT;
+    return jsonReply(200, { token: `${response.version()}`, ttl_ms: response.ttlMs() });
+  });
+}
+
 const HANDLERS = {
   batchGet: (json) => batch(json, 'get', BatchGetRequest),
   batchSet: (json) => batch(json, 'set', BatchSetRequest),
@@ -114,6 +139,9 @@ const HANDLERS = {
   increment,
   editCollection,
   clear,
+  acquireLock: (json) => lock(json, 'acquire', AcquireLockRequest),
+  renewLock: (json) => lock(json, 'renew', RenewLockRequest),
+  releaseLock: (json) => lock(json, 'release', ReleaseLockRequest),
   transact,
 } satisfies Partial<Record<RouteId, (json: JsonCall) => void>>;
 

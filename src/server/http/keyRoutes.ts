@@ -66,6 +66,9 @@ export function keyRoutes(deps: RouteDeps) {
     deleteStrongKey: strongHandler(deleteValue),
     scanStrongKeys: strongHandler((call) => listStrong(call, 'keys')),
     listLocks: strongHandler((call) => listStrong(call, 'locks')),
+    acquireLock: strongHandler((call) => post(call, 'acquireLock', optionsLimitBytes)),
+    renewLock: strongHandler((call) => post(call, 'renewLock', optionsLimitBytes)),
+    releaseLock: strongHandler((call) => post(call, 'releaseLock', optionsLimitBytes)),
     transact: strongHandler((call) => post(call, 'transact', transactionLimitBytes)),
   } satisfies Partial<RouteHandlers>;
 }

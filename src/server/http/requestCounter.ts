@@ -103,6 +103,7 @@ export class RequestCounter {
     const outcome = outcomeOf(statusOf(reply), counted.opcode === OP_GET && isAccess);
     const durationMs = clock.monotonicMs() - arrivalMs;
     series.count(databaseOf(exchange, counted), outcome);
+    if (arrival.isWait) return;
     series.time(durationMs);
     // A client without a login must not fill the diagnostics with keys of its choice.
     if (principal === UNAUTHENTICATED) return;

@@ -3,9 +3,11 @@
  * file only from modules that are loaded on first use, because zod is large.
  */
 import { z } from 'zod';
+import { DEFAULT_LOCK_TTL_MS, MAX_LOCK_TTL_MS, MIN_LOCK_TTL_MS } from '../../protocol/lock.js';
 import { MAX_TRANSACTION_STEPS } from '../../protocol/transaction.js';
 import { VALUE_ENCODINGS } from '../../protocol/typedValue.js';
 import { MAX_TTL_MS } from '../../protocol/wire.js';
+import { OWNER_RULE } from '../operations/locks.js';
 import { MAX_BATCH_OPERATIONS } from '../operations/operationSession.js';
 
 /** zod checks the length last, after it has built an issue for each of millions of elements. */
@@ -137,6 +139,22 @@ export const CollectionEditRequest = z
 
 export const ClearRequest = z.strictObject({
   all: z.boolean().optional().describe('Clears all databases. Needs the `admin` permission.'),
+});
+
+export const ReleaseLockRequest = z.strictObject({
+  owner: z.string().describe(`New for each acquisition: ${OWNER_RULE}.`),
+});
+
+const LEASE = `The lease, from ${MIN_LOCK_TTL_MS} to ${MAX_LOCK_TTL_MS}.`;
+
+export const RenewLockRequest = ReleaseLockRequest.extend({ ttl_ms: z.int().describe(LEASE) });
+
+export const AcquireLockRequest = ReleaseLockRequest.extend({
+  ttl_ms: z.int().optional().describe(`${LEASE} Default: ${DEFAULT_LOCK_TTL_MS}.`),
+  wait: z
+    .boolean()
+    .optional()
+    .describe('Joins the queue, and waits for up to a second. After a 412, ask again at once.'),
 });
 
 const stepValue = {

@@ -24,6 +24,8 @@ export const KEY_ROUTES = HTTP_ROUTES.filter(
   ({ id, access }) => id !== 'runCommands' && (access === 'keys' || /^(scan|count)Keys$/.test(id)),
 );
 
+const OWNER = 'o'.repeat(16);
+
 const onEach = (keys: Keys, rest: Case = {}): Case[] =>
   keys.ofEachKind().map((key) => ({ key, ...rest }));
 
@@ -59,6 +61,9 @@ export const CASES: Partial<Record<RouteId, (keys: Keys) => Case[]>> = {
   deleteStrongKey: (keys) => [{ key: keys.absent() }],
   scanStrongKeys: () => [{ query: 'prefix=none' }],
   listLocks: () => [{}],
+  acquireLock: (keys) => [{ key: keys.absent(), body: { owner: OWNER } }],
+  renewLock: (keys) => [{ key: keys.absent(), body: { owner: OWNER, ttl_ms: 1000 } }],
+  releaseLock: (keys) => [{ key: keys.absent(), body: { owner: OWNER } }],
   transact: (keys) => [{ body: { on_success: [{ op: 'get', key: keys.absent() }] } }],
 };
 
@@ -82,7 +87,7 @@ async function send(turn: Turn, route: HttpRoute, { key = '', query, body }: Cas
     results,
     siblings,
   }: Body = reply.text[0] === '{' ? JSON.parse(reply.text) : {};
-  const command = isStrong && route.name !== 'txn' ? `strong_${route.name}` : route.name;
+  const command = isStrong && !/txn|lock/.test(route.name) ? `strong_${route.name}` : route.name;
   // Each operation of a batch that runs is a request.
   const batch = route.path.startsWith('/v1/batch/') ? results : undefined;
   for (const result of batch ?? [{ code: siblings?.length === 0 ? 'NOT_FOUND' : code }])

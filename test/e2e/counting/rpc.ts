@@ -15,6 +15,9 @@ const COMMANDS: Readonly<Record<string, string>> = {
   increment: 'incr',
   scan: 'scan',
   transact: 'txn',
+  acquirelock: 'lock',
+  renewlock: 'lock',
+  releaselock: 'unlock',
 };
 
 function commandOf(operation: string): string {
@@ -87,10 +90,10 @@ async function sendCache(client: GrpcClient, turn: Turn, keys: Keys, method: str
 
 async function sendStrong(client: GrpcClient, turn: Turn, key: string, method: string) {
   const command = commandOf(method);
-  const request = grpcRequest(turn, key);
+  const request = { ...grpcRequest(turn, key), owner: 'o'.repeat(16) };
   const call = client.call(`Strong/${method}`, { ...request, on_success: [{ get: request }] });
   const status = await call.then(statusOf, grpcFailure);
-  turn.counts.addStatus(command === 'txn' ? command : `strong_${command}`, 'none', status);
+  turn.counts.addStatus(/txn|lock/.test(command) ? command : `strong_${command}`, 'none', status);
 }
 
 export const GRPC: Workload = {

@@ -303,6 +303,26 @@ const STRONG = {
   deleteStrongKey: STRONG_KEY.delete,
   scanStrongKeys: read('List one page of the strong keys', 'StrongKeyPage', ...STRONG_LIST),
   listLocks: read('List one page of the held locks', 'LockPage', ...STRONG_LIST),
+  acquireLock: {
+    summary: 'Acquire a lock',
+    description: 'Also needs `read`. It is safe to repeat with the same owner.',
+    body: 'AcquireLockRequest',
+    responses: {
+      200: ['The owner holds the lock.', 'LockLease'],
+      412: ['The owner does not hold the lock yet.'],
+    },
+  },
+  renewLock: {
+    summary: 'Renew the lease of a lock',
+    description: 'Also needs `read`. The token stays the same.',
+    body: 'RenewLockRequest',
+    responses: { 200: ['Renewed.', 'LockLease'], 412: ['The owner has lost the lock.'] },
+  },
+  releaseLock: {
+    summary: 'Release a lock, or leave its queue',
+    body: 'ReleaseLockRequest',
+    responses: { 204: ['Released.'], 412: ['The owner neither holds nor awaits the lock.'] },
+  },
   transact: {
     summary: 'Run a transaction',
     description: 'Runs `on_success` if all of `compare` hold, otherwise `on_failure`, atomically.',

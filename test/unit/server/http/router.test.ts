@@ -21,6 +21,9 @@ const policyOf = (users: Record<string, string[]>) => ({
 });
 
 const BODIES: Readonly<Record<string, object>> = {
+  '/v1/strong/locks/acquire/{key}': { owner: 'o'.repeat(16), ttl_ms: 1000 },
+  '/v1/strong/locks/renew/{key}': { owner: 'o'.repeat(16), ttl_ms: 1000 },
+  '/v1/strong/locks/release/{key}': { owner: 'o'.repeat(16) },
   '/v1/strong/txn': { on_success: [{ op: 'del', key: 'k' }] },
   '/v1/collections/{key}': { type: 'set', put: { value: 'member' } },
   '/v1/batch/get': { items: [{ key: 'k' }] },
