@@ -37,14 +37,17 @@ const OPTIONS = optionNames<InstrumentOptions>({
 /** By the conventions, a single operation is no batch. */
 const isBatch = ({ batchSize = 1 }: TraceMessage): boolean => batchSize > 1;
 
+function serverAttributes({ serverAddress, serverPort, node }: TraceMessage): Attributes {
+  return { 'server.address': serverAddress, 'server.port': serverPort, 'orlop.node': node };
+}
+
 function databaseAttributes(message: TraceMessage, operation: string): Attributes {
   return {
     'db.system.name': 'orlop',
     'db.operation.name': operation,
     'db.operation.batch.size': isBatch(message) ? message.batchSize : undefined,
     'db.namespace': message.database?.toString(),
-    'server.address': message.serverAddress,
-    'server.port': message.serverPort,
+    ...serverAttributes(message),
   };
 }
 
@@ -56,7 +59,7 @@ function recordError(span: Span, error: unknown): void {
 }
 
 /** Makes the span the parent of what the operation starts, such as the queries of a loader. */
-function runInSpan(span: Span, message: TraceMessage): void {
+function runInSpan(span: Span, message: TraceMessage, isClient: boolean): void {
   const { run } = message;
   message.run = async () => {
     try {
@@ -66,6 +69,7 @@ function runInSpan(span: Span, message: TraceMessage): void {
       throw error;
     } finally {
       if (message.found !== undefined) span.setAttribute('orlop.cache.result', message.found);
+      if (isClient) span.setAttributes(serverAttributes(message));
       span.end();
     }
   };
@@ -90,7 +94,7 @@ export function instrument(options: InstrumentOptions = {}): () => void {
       const attributes = isClient ? databaseAttributes(message, name) : {};
       if (options.includeKeys)
         attributes['orlop.key'] = key instanceof Uint8Array ? readText(key) : key;
-      runInSpan(tracer.startSpan(name, { kind, attributes }), message);
+      runInSpan(tracer.startSpan(name, { kind, attributes }), message, isClient);
     };
     const { start } = tracingChannel(`orlop:${channel}`);
     start.subscribe(onStart);

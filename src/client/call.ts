@@ -27,6 +27,7 @@ export interface Call {
   readonly sent: boolean;
   /** Whether the call fails immediately on a connection whose circuit breaker is open. */
   readonly failFast?: boolean | undefined;
+  readonly policy?: CallPolicy;
   /** Bytes counted against `maxQueuedBytes` while it is queued. */
   readonly queuedBytes: number;
   /**
@@ -54,6 +55,17 @@ export interface Call {
   maybeHedge?(nowMs: number, silentMs: number): void;
 }
 
+/** A node as a connection has reached it. It has no name before the handshake. */
+export interface ContactedNode {
+  readonly url: string;
+  readonly name?: string | undefined;
+}
+
+/** For tracing: the last node that was given an operation, responded to it, or failed it. */
+export interface LastContact {
+  node?: ContactedNode;
+}
+
 /** The consistency level and retry rule of a call. */
 export interface CallPolicy {
   /** The consistency level, a `LEVEL_…` constant. */
@@ -68,6 +80,7 @@ export interface CallPolicy {
   readonly intent?: 'read' | 'write';
   /** In a cluster, called with the name of each node that a single request is given to. */
   readonly onAttempt?: (node: string | undefined) => void;
+  readonly contact?: LastContact | undefined;
 }
 
 export const AT_MOST_ONCE: CallPolicy = { level: LEVEL_DEFAULT, idempotent: false };

@@ -8,10 +8,11 @@ import { decodeCall } from '../protocol/resp/call.js';
 import { readText } from '../protocol/text.js';
 import { NAMESPACE_STRONG, OP_CALL, OP_CLEAR } from '../protocol/wire.js';
 import type { Batch } from './batchCall.js';
+import type { ContactedNode, LastContact } from './call.js';
 import type { Operation, Task, TraceMessage, Tracer, TracingChannelName } from './tracing.js';
 
 type Channel = TracingChannel<unknown, TraceMessage>;
-type Server = Pick<TraceMessage, 'serverAddress' | 'serverPort'>;
+type Server = Pick<TraceMessage, 'serverAddress' | 'serverPort' | 'node'>;
 type Details = Omit<TraceMessage, keyof Server | 'run'>;
 
 const channelOf = (name: TracingChannelName): Channel => tracingChannel(`orlop:${name}`);
@@ -41,14 +42,26 @@ function redisNameOf({ value }: Request): string {
   return /^[a-z_]{1,32}$/i.test(name) ? name.toUpperCase() : nameOf(OP_CALL);
 }
 
+function serverOf({ url, name }: ContactedNode): Server {
+  const { hostname, port, protocol } = new URL(url);
+  const serverPort = Number(port || (protocol === 'wss:' ? 443 : 80));
+  return { serverAddress: hostname.replace(/^\[|\]$/g, ''), serverPort, node: name };
+}
+
+const servers = new WeakMap<ContactedNode, Server>();
+
+function setServer(message: TraceMessage, node: ContactedNode): void {
+  // A node may advertise an invalid address, which must not replace the error of its calls.
+  if (!servers.has(node) && URL.canParse(node.url)) servers.set(node, serverOf(node));
+  Object.assign(message, servers.get(node));
+}
+
 export class ChannelTracer implements Tracer {
   readonly #server: Server;
   readonly #database: number;
 
   constructor(url: string, database: number) {
-    const { hostname, port, protocol } = new URL(url);
-    const serverPort = Number(port || (protocol === 'wss:' ? 443 : 80));
-    this.#server = { serverAddress: hostname.replace(/^\[|\]$/g, ''), serverPort };
+    this.#server = serverOf({ url });
     this.#database = database;
   }
 
@@ -62,7 +75,7 @@ export class ChannelTracer implements Tracer {
     return ((...args) => resource.runInAsyncScope(() => task(...args))) as F;
   }
 
-  call<T>(request: Request, result: Promise<T>): Promise<T> {
+  call<T>(request: Request, result: Promise<T>, contact: LastContact): Promise<T> {
     const { opcode, namespace, key } = request;
     const operation = opcode === OP_CALL ? redisNameOf(request) : nameOf(opcode);
     const inCache = usesDatabase(opcode) || opcode === OP_CLEAR ? this.#database : undefined;
@@ -70,27 +83,36 @@ export class ChannelTracer implements Tracer {
     // In place of a key, these have a value, a password or a mistaken name.
     const hasKey = !/^(AUTH|ECHO|PING|CALL)$/.test(operation);
     const details = { operation, database, key: hasKey ? key : undefined } as const;
-    return this.#publish(CALLS, details, () => result);
+    return this.#publish(CALLS, details, () => result, contact);
   }
 
-  batch<T>({ opcode, keys }: Batch<T>, result: Promise<T>): Promise<T> {
+  batch<T>({ opcode, keys }: Batch<T>, result: Promise<T>, contact: LastContact): Promise<T> {
     const operation = nameOf(opcode);
     const details = { operation, database: this.#database, batchSize: keys.length };
-    return this.#publish(CALLS, details, () => result);
+    return this.#publish(CALLS, details, () => result, contact);
   }
 
-  trace<T>(operation: Operation, key: Key, task: Task<T>): Promise<T> {
+  trace<T>(operation: Operation, key: Key, task: Task<T>, contact?: LastContact): Promise<T> {
     const channel = CHANNELS[operation];
     if (!hasSubscribers(channel)) return task();
     const database = channel === LOCKS ? 'strong' : this.#database;
-    return this.#publish(channel, { operation, database, key }, task);
+    return this.#publish(channel, { operation, database, key }, task, contact);
   }
 
-  async #publish<T>(channel: Channel, details: Details, task: Task<T>): Promise<T> {
+  async #publish<T>(
+    channel: Channel,
+    details: Details,
+    task: Task<T>,
+    contact?: LastContact,
+  ): Promise<T> {
     // It bypasses `tracePromise`, which would put it into the message.
     let result: T | undefined;
     const run = async (): Promise<void> => {
-      result = await task(message);
+      try {
+        result = await task(message);
+      } finally {
+        if (contact?.node !== undefined) setServer(message, contact.node);
+      }
     };
     const message: TraceMessage = Object.assign(details, this.#server, { run });
     await channel.tracePromise(() => message.run(), message);

@@ -412,7 +412,8 @@ export class Client<V = unknown> {
    */
   lock(name: Key, options?: LockOptions): Promise<Lock> {
     const { tracer, lockDeps } = this.#shared;
-    return traced(tracer, 'lock', name, () => acquireLock(lockDeps, name, options));
+    const deps = { ...lockDeps, contact: {} };
+    return traced(tracer, 'lock', name, () => acquireLock(deps, name, options), deps.contact);
   }
 
   /**
@@ -447,8 +448,9 @@ export class Client<V = unknown> {
     const request = publishRequest(channel, this.#codec.encode(message), options);
     const { context, tracer } = this.#shared;
     const pubSub = this.#shared.pubSub();
-    const result = pubSub.submit(request, readReceivers, timeoutOf(context, options));
-    return tracer?.tracesCalls ? tracer.call(request, result) : result;
+    const contact = tracer?.tracesCalls ? {} : undefined;
+    const result = pubSub.submit(request, readReceivers, timeoutOf(context, options), contact);
+    return tracer && contact ? tracer.call(request, result, contact) : result;
   }
 
   /**

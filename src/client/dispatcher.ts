@@ -29,7 +29,7 @@ import type { HelloResponse } from '../protocol/hello.js';
 import type { Request } from '../protocol/request.js';
 import { ResponseReader } from '../protocol/responseReader.js';
 import { MAX_DEADLINE_MS } from '../protocol/wire.js';
-import type { Call, RequestSink } from './call.js';
+import type { Call, ContactedNode, RequestSink } from './call.js';
 import { CallQueue } from './callQueue.js';
 import { hasCompressedValue, settleDecompressed } from './compression.js';
 import { Connection, type ConnectionObserver, type ConnectionOwner } from './connection.js';
@@ -64,6 +64,8 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
   readonly #queue: CallQueue;
   readonly #deadlines: DeadlineTimer;
   readonly #renewal: LoginRenewal;
+  /** The node of the current or latest connection. */
+  #node: ContactedNode;
   readonly #reader = new ResponseReader();
   readonly #nextControlRequest: ConnectionObserver['nextControlRequest'];
   /** No other node is known, so calls may queue even while this one is down. */
@@ -94,6 +96,7 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
     this.#scheduleFlush = coalesce(timers, () => this.#flush());
     this.#deadlines = new DeadlineTimer(clock, timers, (nowMs) => this.#expire(nowMs));
     this.connection = new Connection(urls, context, this);
+    this.#node = { url: this.connection.url };
     this.#frames = new FrameBuilder(context, (frame) => {
       this.connection.send(frame);
       this.#inFlight.markSent();
@@ -179,10 +182,16 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
   submit(call: Call, nowMs: number): void {
     this.#nowMs = nowMs;
     this.keepalive.checkThaw(nowMs);
+    this.#recordContact(call);
     const isUp = this.connection.up;
     const error = this.#admissionError(call, isUp);
     if (error === undefined) this.#accept(call, isUp);
     else call.fail(error);
+  }
+
+  #recordContact(call: Call): void {
+    const contact = call.policy?.contact;
+    if (contact !== undefined && !call.done) contact.node = this.#node;
   }
 
   #admissionError(call: Call, isUp: boolean): OrlopError | undefined {
@@ -269,6 +278,7 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
   onUp(hello: HelloResponse): void {
     this.#lastError = undefined;
     this.#timedOut = false;
+    this.#node = { url: this.connection.url, name: hello.node };
     this.#frames.setLimits(hello);
     this.#nowMs = this.#clock.monotonicMs();
     this.keepalive.start(hello.node);
@@ -312,6 +322,7 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
     if (call === undefined)
       throw new ProtocolError(`received a response with unknown request id ${reader.id}`);
     if (call.done) return;
+    this.#recordContact(call);
     if (this.#gzip === undefined || !hasCompressedValue(reader)) call.settle(index, reader);
     // No timer can fire while the values of one message are decompressed.
     else if (this.#clock.monotonicMs() > call.deadlineMs) call.fail(this.#timeoutError(call));
@@ -326,6 +337,7 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
       if (call.deadlineMs > nowMs) nextMs = Math.min(nextMs, call.deadlineMs);
       else {
         this.recordTimeout();
+        this.#recordContact(call);
         call.fail(this.#timeoutError(call));
       }
     };
@@ -376,6 +388,7 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
     const none = new DisconnectedError(error.message, { cause: error, outcome: 'none' });
     const requeued: Call[] = [];
     for (const { call, index, sent } of this.#inFlight.takeAll()) {
+      this.#recordContact(call);
       const executed = sent && !isGracefulShutdown(error);
       if (mayWait && call.requeue?.(index, executed)) requeued.push(call);
       else call.fail(executed ? unknown : none);

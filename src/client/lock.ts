@@ -42,7 +42,7 @@ import {
 import type { Request } from '../protocol/request.js';
 import { checkKey, parseTtl } from '../protocol/requestBuilders.js';
 import { FIRST_ERROR, STATUS } from '../protocol/status.js';
-import { IDEMPOTENT } from './call.js';
+import { IDEMPOTENT, type LastContact } from './call.js';
 import type { ControlPath } from './controlPath.js';
 import type { Runtime } from './runtime.js';
 import type { ReadResult } from './singleCall.js';
@@ -70,6 +70,8 @@ export interface LockOptions {
 export interface LockDeps extends Pick<Runtime, 'clock' | 'timers' | 'random'> {
   readonly control: Pick<ControlPath, 'submit'>;
   readonly tracer?: Tracer | undefined;
+  /** Of the requests for one lock. */
+  readonly contact?: LastContact;
   /** The client's default timeout. */
   readonly timeoutMs: number;
   /** The client's name, by which the list of locks shows it. */
@@ -130,7 +132,8 @@ class Lease {
   }
 
   #send(request: Request): Promise<LockResult> {
-    return this.deps.control.submit(request, readResult, IDEMPOTENT, this.timeoutMs);
+    const { control, contact } = this.deps;
+    return control.submit(request, readResult, { ...IDEMPOTENT, contact }, this.timeoutMs);
   }
 
   request(options: LockRequestOptions): Promise<LockResult> {
@@ -230,7 +233,8 @@ export class Lock {
   release(): Promise<void> {
     this.#abort('the lock was released');
     const lease = this.#lease;
-    this.#releasing ??= traced(lease.deps.tracer, 'unlock', lease.name, () => lease.release());
+    const { tracer, contact } = lease.deps;
+    this.#releasing ??= traced(tracer, 'unlock', lease.name, () => lease.release(), contact);
     return this.#releasing;
   }
 

@@ -19,7 +19,7 @@ import { STATUS } from '../protocol/status.js';
 import { readText } from '../protocol/text.js';
 import { type Decode, encodeValue, encodingOf } from '../protocol/value.js';
 import { FLAG_PATTERN, OP_PUBLISH, OP_SUBSCRIBE, OP_UNSUBSCRIBE } from '../protocol/wire.js';
-import { AT_MOST_ONCE, IDEMPOTENT } from './call.js';
+import { AT_MOST_ONCE, IDEMPOTENT, type LastContact } from './call.js';
 import type { ConnectionObserver } from './connection.js';
 import { Dispatcher } from './dispatcher.js';
 import type { ClientEvent } from './events.js';
@@ -121,10 +121,22 @@ export class PubSubConnection implements ConnectionObserver {
   }
 
   /** A PUBLISH that may have run is never sent again. */
-  submit<T>(request: Request, read: ReadResult<T>, timeoutMs: number): Promise<T> {
+  submit<T>(
+    request: Request,
+    read: ReadResult<T>,
+    timeoutMs: number,
+    contact?: LastContact,
+  ): Promise<T> {
     const policy = request.opcode === OP_PUBLISH ? AT_MOST_ONCE : IDEMPOTENT;
     const nowMs = this.#router.nowMs();
-    return submitRequest(this.#dispatcher, request, read, policy, nowMs, timeoutMs);
+    return submitRequest(
+      this.#dispatcher,
+      request,
+      read,
+      contact ? { ...policy, contact } : policy,
+      nowMs,
+      timeoutMs,
+    );
   }
 
   async subscribe(

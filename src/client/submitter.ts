@@ -132,14 +132,15 @@ export class Submitter {
     const timeoutMs = timeoutOf(context, options);
     const nowMs = context.clock.monotonicMs();
     const { promise, resolve, reject } = withResolvers<T>();
-    const isTraced = tracer?.tracesCalls === true;
+    const contact = tracer?.tracesCalls ? {} : undefined;
+    const isTraced = tracer !== undefined && contact !== undefined;
     const call = new SingleCall(
       request,
       // For a tagged entry it makes further calls, which belong to the caller's trace.
       isTraced ? tracer.bind(read) : read,
       nowMs + timeoutMs,
       timeoutMs,
-      policy,
+      isTraced ? { ...policy, contact } : policy,
       resolve,
       reject,
     );
@@ -147,7 +148,7 @@ export class Submitter {
     else if (near === undefined) router.submit(call, nowMs);
     else if (near.submit(call as SingleCall<unknown>, nowMs, options?.nearCache !== false))
       return promise;
-    return isTraced ? tracer.call(request, promise) : promise;
+    return isTraced ? tracer.call(request, promise, contact) : promise;
   }
 
   submitBatch<T>(batch: Batch<T>, options: CallOptions | undefined): Promise<T> {
@@ -157,12 +158,20 @@ export class Submitter {
     const policy = this.policy(options, batch.readOnly);
     const nowMs = context.clock.monotonicMs();
     const { promise, resolve, reject } = withResolvers<T>();
-    const isTraced = tracer?.tracesCalls === true;
+    const contact = tracer?.tracesCalls ? {} : undefined;
+    const isTraced = tracer !== undefined && contact !== undefined;
     if (isTraced) batch.result = tracer.bind(batch.result.bind(batch));
-    const call = new BatchCall(batch, nowMs + timeoutMs, timeoutMs, policy, resolve, reject);
+    const call = new BatchCall(
+      batch,
+      nowMs + timeoutMs,
+      timeoutMs,
+      isTraced ? { ...policy, contact } : policy,
+      resolve,
+      reject,
+    );
     router.submit(call, nowMs);
     const result = near === undefined || batch.readOnly ? promise : near.writeBatch(batch, promise);
-    return isTraced ? tracer.batch(batch, result) : result;
+    return isTraced ? tracer.batch(batch, result, contact) : result;
   }
 
   close(drainMs: number): Promise<void> {

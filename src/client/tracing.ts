@@ -2,14 +2,20 @@
 import type { Key } from '../protocol/apiTypes.js';
 import type { Request } from '../protocol/request.js';
 import type { Batch } from './batchCall.js';
+import type { LastContact } from './call.js';
 
 /** The message of all `orlop:…` tracing channels. One object serves all events of an operation. */
 export interface TraceMessage {
   /** A native or Redis command in upper case, or `getOrSet`, `load`, `lock` or `unlock`. */
   readonly operation: string;
-  /** Of the client's first URL. In a cluster, another node may serve the call. */
+  /**
+   * At the end of a call or a lock operation, the node that served it or was tried last. Until
+   * then, and if it was given to no node, the client's first URL.
+   */
   readonly serverAddress: string;
   readonly serverPort: number;
+  /** The name of that node, if it is known; set at the end. */
+  readonly node?: string | undefined;
   /** Absent for a command that uses no database. */
   readonly database?: number | 'strong' | undefined;
   /** The key, prefix, channel or lock name; absent for a batch. Bytes are valid during `start`. */
@@ -34,16 +40,22 @@ export interface Tracer {
   /** Makes `task` run in the current asynchronous context, instead of in that of a socket. */
   bind<F extends (...args: never[]) => unknown>(task: F): F;
   /** Publishes a call that has just been submitted, and settles as that does. */
-  call<T>(request: Request, result: Promise<T>): Promise<T>;
-  batch<T>(batch: Batch<T>, result: Promise<T>): Promise<T>;
+  call<T>(request: Request, result: Promise<T>, contact: LastContact): Promise<T>;
+  batch<T>(batch: Batch<T>, result: Promise<T>, contact: LastContact): Promise<T>;
   /** Runs `task`, which gets the message if there is a subscriber. */
-  trace<T>(operation: Operation, key: Key, task: Task<T>): Promise<T>;
+  trace<T>(operation: Operation, key: Key, task: Task<T>, contact?: LastContact): Promise<T>;
 }
 
 export type Operation = 'getOrSet' | 'load' | 'lock' | 'unlock';
 export type Task<T> = (message?: TraceMessage) => Promise<T>;
 
 /** `Tracer.trace`, also for a runtime that has no tracer. */
-export function traced<T>(tracer: Tracer | undefined, name: Operation, key: Key, task: Task<T>) {
-  return tracer === undefined ? task() : tracer.trace(name, key, task);
+export function traced<T>(
+  tracer: Tracer | undefined,
+  name: Operation,
+  key: Key,
+  task: Task<T>,
+  contact?: LastContact,
+) {
+  return tracer === undefined ? task() : tracer.trace(name, key, task, contact);
 }

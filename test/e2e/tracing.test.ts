@@ -19,7 +19,7 @@ let server: TestServer;
 let client: Client;
 
 beforeAll(async () => {
-  server = await startServer({ flags: ['--strong-memory', '1mb'] });
+  server = await startServer({ flags: ['--strong-memory', '1mb', '--name', 'n1'] });
   client = connect(server.url, { timeoutMs: 60_000, database: 3 });
   await client.ping();
 });
@@ -52,6 +52,7 @@ it('describes a call by the conventions for database clients', async () => {
     'db.namespace': '3',
     'server.address': '127.0.0.1',
     'server.port': server.port,
+    'orlop.node': 'n1',
   });
 });
 
@@ -78,6 +79,7 @@ it('names batches, Redis commands, strong keys, messages and locks', async () =>
     ['GET', 'strong', 'key'],
   ]);
   expect(spans()[0]?.attributes['db.operation.batch.size']).toBe(2);
+  expect(spans().map((it) => it.attributes['orlop.node'])).toEqual(rows.map(() => 'n1'));
 });
 
 it('records the type of an error, but nothing that could quote a value', async () => {

@@ -8,7 +8,7 @@ import { errorOfStatus, type OrlopError } from '../../protocol/errors.js';
 import type { Request } from '../../protocol/request.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { BATCH_SLICE, type Batch, type BatchCall } from '../batchCall.js';
-import type { Call, RequestSink } from '../call.js';
+import type { Call, CallPolicy, RequestSink } from '../call.js';
 import { hedgeDelayMs } from '../options.js';
 import type { CallRouter } from './callRouter.js';
 import { type Peer, RANK } from './peer.js';
@@ -62,6 +62,10 @@ class SubBatch implements Call {
 
   get timeoutMs(): number {
     return this.#routedBatch.call.timeoutMs;
+  }
+
+  get policy(): CallPolicy {
+    return this.#routedBatch.call.policy;
   }
 
   get done(): boolean {

@@ -18,7 +18,7 @@ import type { Request } from '../../protocol/request.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { FIRST_ERROR } from '../../protocol/status.js';
 import { NAMESPACE_STRONG, OP_SCAN } from '../../protocol/wire.js';
-import type { Call, RequestSink } from '../call.js';
+import type { Call, CallPolicy, RequestSink } from '../call.js';
 import { hedgeDelayMs } from '../options.js';
 import type { SingleCall } from '../singleCall.js';
 import type { CallRouter } from './callRouter.js';
@@ -52,6 +52,10 @@ class Attempt implements Call {
 
   get timeoutMs(): number {
     return this.#routedCall.call.timeoutMs;
+  }
+
+  get policy(): CallPolicy {
+    return this.#routedCall.call.policy;
   }
 
   get done(): boolean {
