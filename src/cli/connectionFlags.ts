@@ -78,15 +78,15 @@ export function scopeOption(): Option {
   return option.choices(['cluster', 'node']).default('cluster');
 }
 
+export function levelOption(fallback: string): Option {
+  const help = `how many owners must respond; by default ${fallback}`;
+  return new Option('--level <level>', help).choices(CONSISTENCY_LEVELS);
+}
+
 /** Adds the flags of commands that read or write keys. */
 export function addConsistencyFlags(command: CliCommand): CliCommand {
   return addDatabaseFlag(command)
-    .addOption(
-      new Option(
-        '--level <level>',
-        "how many owners must respond; by default the cluster's level",
-      ).choices(CONSISTENCY_LEVELS),
-    )
+    .addOption(levelOption("the cluster's level"))
     .option('--session <file>', 'token file for read-your-writes across commands and nodes');
 }
 

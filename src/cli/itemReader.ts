@@ -5,10 +5,12 @@ import type { RecordFields } from '../persistence/format/record.js';
 import { copyBytes } from '../protocol/bytes.js';
 import { errorOfStatus, TooLargeError } from '../protocol/errors.js';
 import { joinPacked } from '../protocol/packed.js';
+import { encodeCall } from '../protocol/resp/call.js';
 import type { ResponseReader } from '../protocol/responseReader.js';
 import { STATUS } from '../protocol/status.js';
 import { AnyTypeRead, elementsRequest, readElements } from '../protocol/storedItems.js';
-import { FLAG_WITH_EXPIRY, FLAG_WITH_META } from '../protocol/wire.js';
+import { readText, textBytes } from '../protocol/text.js';
+import { FLAG_WITH_EXPIRY, FLAG_WITH_META, OP_READ_CALL } from '../protocol/wire.js';
 import type { ConnectionOptions } from './connectionFlags.js';
 import { withScheme } from './nodeAddress.js';
 import { RawClient } from './rawClient.js';
@@ -24,6 +26,7 @@ export interface Item {
 
 /** The intended size of a page of a collection that is too large for one response. */
 const PAGE_BYTES = 256 * 1024;
+const MEMORY_USAGE = ['memory', 'usage'].map(textBytes);
 
 function readItem(key: Uint8Array, response: ResponseReader): Item | undefined {
   if (response.status === STATUS.NOT_FOUND) return undefined;
@@ -67,6 +70,14 @@ export class ItemReader extends RawClient {
       if (item !== undefined) items.push(item);
     }
     return items;
+  }
+
+  /** In bytes; 0 if the key is absent, or if the node does not tell. */
+  memoryUsage(database: number, key: Uint8Array): Promise<number> {
+    const value = encodeCall({ version: 2, commands: [[...MEMORY_USAGE, key]], watched: [] });
+    const read = ({ bytes, bodyAt, bodyEnd }: ResponseReader): number =>
+      Number(/^:(\d+)/.exec(readText(bytes, bodyAt, bodyEnd))?.[1] ?? 0);
+    return this.send({ id: 0, opcode: OP_READ_CALL, database, key, value }, read);
   }
 
   #getAnySize(key: Uint8Array): Promise<Item | undefined> {

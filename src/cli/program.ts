@@ -48,6 +48,7 @@ const COMMANDS: readonly [name: string, summary: string, load: Load][] = [
   ['backup', 'write all items to a backup file', () => import('./commands/backup.js')],
   ['restore', 'restore items from a backup file', () => import('./commands/restore.js')],
   ['import', 'copy the keys of a running Redis', () => import('./commands/import.js')],
+  ['export', 'copy the keys to a running Redis', () => import('./commands/export.js')],
   ['warm', 'fill a cluster from another one or from a backup', () => import('./commands/warm.js')],
   ['log', 'inspect and repair a data log', () => import('./commands/log.js')],
   ['cluster', 'inspect and change a cluster', () => import('./commands/cluster.js')],

@@ -149,6 +149,17 @@ export function packedElements(type: PackedForm, value: Uint8Array) {
   return elements;
 }
 
+/** The elements from the offset `at` on. `value` and `score` count only if the type has them. */
+export function* elementViews(type: PackedForm, bytes: Uint8Array, at = HEADER_BYTES) {
+  const packed = asBuffer(bytes);
+  const cursor = new Cursor(type, packed);
+  for (cursor.next = at; cursor.read(); ) {
+    const member = packed.subarray(cursor.start, cursor.end);
+    const value = hasValues(type) ? packed.subarray(cursor.valueStart, cursor.next) : member;
+    yield { member, value, score: hasScores(type) ? cursor.score : 0 };
+  }
+}
+
 /** Of an expiring hash, in Unix ms; infinity if no field has a deadline. */
 export function firstDeadlineOf(value: Uint8Array): number {
   const cursor = new Cursor('expiring hash', asBuffer(value));

@@ -20,6 +20,10 @@ export function idBytesOf(text: string): Buffer {
   return bytes;
 }
 
+export function idTextAt(bytes: Buffer, at: number): string {
+  return `${bytes.readBigUInt64BE(at)}-${bytes.readBigUInt64BE(at + ID_BYTES / 2)}`;
+}
+
 export function memberOf(section: keyof typeof SECTION, ...parts: Uint8Array[]): Buffer {
   return Buffer.concat([Uint8Array.of(SECTION[section]), ...parts]);
 }
@@ -27,7 +31,7 @@ export function memberOf(section: keyof typeof SECTION, ...parts: Uint8Array[]):
 /** Undefined unless the member is that of an entry. */
 export function entryIdOf(member: Buffer): string | undefined {
   if (member.length !== 1 + ID_BYTES || member[0] !== SECTION.entry) return undefined;
-  return `${member.readBigUInt64BE(1)}-${member.readBigUInt64BE(1 + ID_BYTES / 2)}`;
+  return idTextAt(member, 1);
 }
 
 /** Whether a blocked read can wait for it: it is the member of an entry or of a group. */

@@ -11,23 +11,28 @@ import { countEvictions } from '../evictions.js';
 import { EXIT } from '../exitCodes.js';
 import { escapeControls } from '../formatValue.js';
 import { DatabaseMap } from '../import/databaseMap.js';
-import { type Comparison, Follower } from '../import/follower.js';
+import { Follower } from '../import/follower.js';
 import { isLoss, KeyCopier, tally } from '../import/keyCopier.js';
 import { KeySynchronizer } from '../import/keySynchronizer.js';
 import { createProgressBar } from '../import/progressBar.js';
 import { parseSourceUrl } from '../import/redisSource.js';
+import type { Comparison } from '../import/sampleComparison.js';
 import { type Page, SourceScan } from '../import/sourceScan.js';
 import { printSummary } from '../import/summary.js';
 import { ItemReader } from '../itemReader.js';
 
-interface ImportFlags extends ConnectionFlags {
+/** The flags that `copyOptions` reads, also for an export. */
+export interface CopyFlags extends ConnectionFlags {
   readonly match: string;
-  readonly map?: readonly string[];
   readonly replace?: boolean;
   readonly maxSize: string;
-  readonly sourceTlsCa?: string;
   readonly listSkipped?: boolean;
   readonly follow?: boolean;
+}
+
+interface ImportFlags extends CopyFlags {
+  readonly map?: readonly string[];
+  readonly sourceTlsCa?: string;
   readonly check?: boolean;
   readonly maxValue?: string;
 }
@@ -48,7 +53,7 @@ exit code is 1 if a key may not have been copied, or if --check finds a problem.
 With --follow, changed keys are copied or deleted until Ctrl-C or SIGTERM. Once it says "safe to
 switch", stop the writers, press Ctrl-C, and if it exits with 0, start them on Orlop.`;
 
-function skipReporter(shell: Shell<ImportFlags>): (key: Buffer, reason: string) => void {
+function skipReporter(shell: Shell<CopyFlags>): (key: Buffer, reason: string) => void {
   return (key, reason) => {
     // A changed name is looked up in every database, so most lookups find nothing.
     if (shell.flags.follow && !isLoss(reason)) return;
@@ -79,7 +84,19 @@ async function withProgress<T>(
   }
 }
 
-function copyOptions(shell: Shell<ImportFlags>) {
+export function redisOptions(shell: Shell<CopyFlags>, side: string, address: string, ca?: string) {
+  const url = parseSourceUrl(address, side);
+  if (ca !== undefined && url.protocol !== 'rediss:')
+    throw new InputError(`--${side}-tls-ca needs a rediss:// ${side}; redis:// is not encrypted`);
+  return {
+    url,
+    password: shell.environment.REDISCLI_AUTH || undefined,
+    ca: ca && readFile(ca, `--${side}-tls-ca file`),
+    timeoutMs: resolveConnection(shell).timeoutMs,
+  };
+}
+
+export function copyOptions(shell: Shell<CopyFlags>) {
   const { timeoutMs } = resolveConnection(shell);
   const { replace = false, maxSize } = shell.flags;
   return { replace, maxBytes: parseSize(maxSize), timeoutMs, onSkip: skipReporter(shell) };
@@ -157,19 +174,10 @@ async function checkKeys(scan: SourceScan, shell: Shell<ImportFlags>): Promise<b
 
 async function importKeys(shell: Shell<ImportFlags>, address: string): Promise<void> {
   const { flags } = shell;
-  const { timeoutMs } = resolveConnection(shell);
-  const url = parseSourceUrl(address);
-  if (flags.sourceTlsCa !== undefined && url.protocol !== 'rediss:')
-    throw new InputError('--source-tls-ca needs a rediss:// source; redis:// is not encrypted');
+  const options = redisOptions(shell, 'source', address, flags.sourceTlsCa);
   if (flags.maxValue !== undefined && !flags.check)
     throw new InputError('--max-value needs --check; an import uses the limit of the node');
-  const options = {
-    url,
-    password: shell.environment.REDISCLI_AUTH || undefined,
-    ca: flags.sourceTlsCa && readFile(flags.sourceTlsCa, '--source-tls-ca file'),
-    timeoutMs,
-  };
-  const map = new DatabaseMap(url, flags.map ?? []);
+  const map = new DatabaseMap(options.url, flags.map ?? []);
   const scan = new SourceScan(options, map, (message) => warn(shell, message));
   try {
     const copy = flags.follow ? followKeys : copyKeys;

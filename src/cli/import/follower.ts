@@ -6,19 +6,22 @@
  */
 import { backoffMs } from '../../base/backoff.js';
 import { systemClock } from '../../base/clock.js';
-import { nameOf } from '../../base/databases.js';
 import { InputError } from '../../base/errors.js';
 import { sleep, systemTimers } from '../../base/timers.js';
 import { OrlopError } from '../../protocol/errors.js';
 import { literalPrefixOf, matchesGlob } from '../../protocol/resp/glob.js';
 import type { ConnectionOptions } from '../connectionFlags.js';
-import { escapeControls } from '../formatValue.js';
-import { storedKeyPages } from '../itemReader.js';
 import { Backlog } from './backlog.js';
-import { DIFFERENT } from './keyCopier.js';
 import { ForeignWriteError, type KeySynchronizer } from './keySynchronizer.js';
 import { LargeCopies } from './largeCopies.js';
 import type { RedisSource } from './redisSource.js';
+import {
+  type Comparison,
+  firstNames,
+  matchingNames,
+  SAMPLE_KEYS,
+  SampleComparison,
+} from './sampleComparison.js';
 import type { Page, SourceScan } from './sourceScan.js';
 
 /** Between two copies of the backlog. It limits how often a large, busy key is read. */
@@ -27,8 +30,6 @@ const PAUSE_MS = 100;
 const SAFE_MS = 1000;
 const STATUS_INTERVAL_MS = 2000;
 const MAX_RETRY_MS = 5000;
-/** Of each database, on either side. */
-const SAMPLE_KEYS = 500;
 
 export interface FollowOptions {
   readonly target: ConnectionOptions;
@@ -38,11 +39,6 @@ export interface FollowOptions {
   /** Asks for the last copy of the backlog. */
   readonly stop: AbortSignal;
   readonly warn: (message: string) => void;
-}
-
-export interface Comparison {
-  compared: number;
-  different: number;
 }
 
 /** One copy of the backlog. */
@@ -201,7 +197,7 @@ export class Follower {
       if (target === 'none') continue;
       total += keys;
       if (this.#databases.has(database)) continue;
-      hasOldKeys ||= (await this.#firstNames(target)).length > 0;
+      hasOldKeys ||= (await firstNames(this.#options.target, target, this.#pattern)).length > 0;
       if (hasOldKeys && !this.#options.replace) {
         const advice = 'add --replace to overwrite them and delete those that Redis lacks';
         throw new InputError(`database ${target} of Orlop already has keys; ${advice}`);
@@ -212,49 +208,23 @@ export class Follower {
     return total;
   }
 
-  async *#targetNames(target: number): AsyncGenerator<Buffer[]> {
-    const prefix = literalPrefixOf(this.#pattern);
-    for await (const keys of storedKeyPages(this.#options.target, prefix, [target], SAMPLE_KEYS)) {
-      const names = keys.map((key) => Buffer.from(nameOf(key)));
-      yield names.filter((name) => matchesGlob(this.#pattern, name));
-    }
-  }
-
-  async #firstNames(target: number): Promise<Buffer[]> {
-    for await (const names of this.#targetNames(target)) if (names.length > 0) return names;
-    return [];
-  }
-
   async *#targetPages(): AsyncGenerator<Page> {
     for (const [database, target] of this.#databases)
-      for await (const names of this.#targetNames(target))
+      for await (const names of matchingNames(this.#options.target, target, this.#pattern))
         yield* this.#scan.pagesOfNames(names, database, target);
   }
 
   /** Compares keys of either side, and then those that have changed since the last copy. */
   async #compareSample(): Promise<Comparison> {
-    const result = { compared: 0, different: 0 };
-    const compare = async (names: Buffer[], database: number, target: number, note: string) => {
-      const distinct = new Map(names.map((name) => [name.toString('latin1'), name])).values();
-      for await (const page of this.#scan.pagesOfNames([...distinct], database, target)) {
-        const reasons = await this.#synchronizer.copier.compare(page);
-        const keys = page.keys.filter((key) => reasons.get(key) === DIFFERENT);
-        result.compared += page.keys.length - reasons.size + keys.length;
-        result.different += keys.length;
-        const first = `${escapeControls(String(keys[0]))} in database ${database}`;
-        if (keys.length > 0) this.#options.warn(`not safe to switch: ${first} ${note}`);
-      }
-    };
-    for (const [database, target] of this.#databases) {
-      const random = await this.#scan.randomKeys(database, SAMPLE_KEYS);
-      const names = random.filter((name) => matchesGlob(this.#pattern, name));
-      await compare([...names, ...(await this.#firstNames(target))], database, target, 'differs');
-    }
+    const { target: orlop, warn } = this.#options;
+    const comparison = new SampleComparison(this.#scan, this.#synchronizer.copier, warn);
+    for (const [database, target] of this.#databases)
+      await comparison.sample(orlop, this.#pattern, database, target);
     await this.#receiveChanges();
     const late = this.#backlog.takeAll().slice(0, SAMPLE_KEYS);
     for (const [database, target] of this.#databases)
-      await compare(late, database, target, 'has changed: Redis still has writers');
-    return result;
+      await comparison.compare(late, database, target, 'has changed: Redis still has writers');
+    return comparison.result;
   }
 
   #report(state: string, text: string): void {

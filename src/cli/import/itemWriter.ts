@@ -45,9 +45,9 @@ import type { RawClient } from '../rawClient.js';
 import { parseScore, type SourceItem } from './redisSource.js';
 
 /** Within these limits, a collection is written by the command that adds its elements. */
-const COMMAND_WORDS = 1000;
+export const COMMAND_WORDS = 1000;
 const COMMAND_BYTES = 128 * KIB;
-const COMMANDS = { hash: 'HSET', list: 'RPUSH', set: 'SADD', zset: 'ZADD' } as const;
+export const ADDING_COMMANDS = { hash: 'HSET', list: 'RPUSH', set: 'SADD', zset: 'ZADD' } as const;
 /** The second is for a node with a small `max-value`. */
 const PART_BYTES = [128 * KIB, KIB];
 /** A node takes no smaller collection in parts. */
@@ -179,7 +179,7 @@ class CollectionWriter {
   async write(item: SourceItem): Promise<bigint | undefined> {
     const type = item.type as CollectionType;
     const words = item.value as readonly Buffer[];
-    const adding = type === 'stream' ? undefined : COMMANDS[type];
+    const adding = type === 'stream' ? undefined : ADDING_COMMANDS[type];
     const isSmall =
       adding !== undefined &&
       words.length <= COMMAND_WORDS &&

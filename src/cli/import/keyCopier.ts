@@ -50,6 +50,8 @@ export interface CopyOptions {
   readonly timeoutMs: number;
   /** Called for each key that is skipped, with a phrase such as `too large`. */
   readonly onSkip: (key: Buffer, reason: string) => void;
+  /** Replaces the exact comparison of values. */
+  readonly isSameValue?: (item: SourceItem, stored: Item) => boolean;
 }
 
 /** Whether a key skipped for `reason` is in Redis but missing from Orlop. */
@@ -121,8 +123,12 @@ export function skipReasonOf(error: unknown): string {
   return reason;
 }
 
-/** Ignores the order of all elements but those of a list. */
-function isSameValue({ type, value, deadlines }: SourceItem, stored: Item): boolean {
+/** Ignores the order of all elements but those of a list. `partOf` selects what counts. */
+export function isSameValue(
+  { type, value, deadlines }: SourceItem,
+  stored: Item,
+  partOf = (_member: string, value: string) => value,
+): boolean {
   const storedType = collectionTypeOf(stored.fields.encoding);
   if (type !== (storedType ?? 'string')) return false;
   if (storedType === undefined) return (value as Buffer).equals(stored.value);
@@ -138,7 +144,8 @@ function isSameValue({ type, value, deadlines }: SourceItem, stored: Item): bool
     const [first = '', second = ''] = words.slice(index * step, (index + 1) * step);
     if (type === 'zset') return members.get(second)?.[0] === parseScore(first);
     const [storedValue, deadline] = members.get(first) ?? [];
-    return storedValue === second && deadline === (deadlines?.[index] ?? Infinity);
+    if (deadline !== (deadlines?.[index] ?? Infinity)) return false;
+    return partOf(first, String(storedValue)) === partOf(first, second);
   });
 }
 
@@ -215,7 +222,7 @@ export class KeyCopier {
 
   async #hasOtherValue({ target }: Page, key: Buffer, item: SourceItem): Promise<boolean> {
     const [stored] = await this.#target.read([storedKey(target, key)]);
-    return stored !== undefined && !isSameValue(item, stored);
+    return stored !== undefined && !(this.#options.isSameValue ?? isSameValue)(item, stored);
   }
 }
 

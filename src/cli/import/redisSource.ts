@@ -1,4 +1,4 @@
-/** Reads one database of a Redis or Valkey server. */
+/** Reads one database of a Redis or Valkey server. Only an export writes to it. */
 import { InputError } from '../../base/errors.js';
 import { errorOfStatus } from '../../protocol/errors.js';
 import { STATUS } from '../../protocol/status.js';
@@ -68,13 +68,15 @@ function isDecodable(text: string): boolean {
 }
 
 /** Throws `InputError`, which does not repeat the URL, because that may contain a password. */
-export function parseSourceUrl(text: string): URL {
+export function parseSourceUrl(text: string, side = 'source'): URL {
   const url = URL.canParse(text) ? new URL(text) : undefined;
   const isRedis = url && /^rediss?:$/.test(url.protocol) && /^(\/\d*)?$/.test(url.pathname);
   // Ignoring an option such as `?db=2` would import other keys than the user meant.
   const isPlain = isRedis && url.hostname && url.search === '' && url.hash === '';
   if (isPlain && isDecodable(`${url.username}:${url.password}`)) return url;
-  throw new InputError('the source must be redis://[USER:PASSWORD@]HOST[:PORT][/DB], or rediss://');
+  throw new InputError(
+    `the ${side} must be redis://[USER:PASSWORD@]HOST[:PORT][/DB], or rediss://`,
+  );
 }
 
 /** `url` with another server. Redis gives an empty host or `?` for "the same host". */
@@ -111,6 +113,10 @@ function withDeadlines(pairs: Buffer[], ttlMs: number, times: number[]): SourceI
 
 const isRedirect = (reply: unknown): reply is SourceError =>
   reply instanceof SourceError && REDIRECT.test(reply.reply);
+
+function* withAsking(commands: Iterable<Command>): Generator<Command> {
+  for (const command of commands) yield* [['ASKING'], command];
+}
 
 /** One server. Its methods throw `SourceError`, or `DisconnectedError` if it stops responding. */
 export class RedisSource {
@@ -272,6 +278,25 @@ export class RedisSource {
     return { type, value, ttlMs };
   }
 
+  async evictions(): Promise<number> {
+    return Number(/^evicted_keys:(\d+)/m.exec(await this.#info('stats'))?.[1] ?? 0);
+  }
+
+  /** After a refused MULTI, the commands of `write` would run one by one. */
+  async checkTransactions(): Promise<void> {
+    await Promise.all([this.#send(['MULTI']), this.#send(['EXEC'])]);
+  }
+
+  /** Runs one command or one transaction. After a redirect, `commands` is iterated again. */
+  async write(key: Buffer, commands: Iterable<Command>): Promise<void> {
+    const results = (await this.#sendForKey(commands)).map(checked).at(-1);
+    const failure = Array.isArray(results) && results.find((it) => it instanceof SourceError);
+    if (!failure) return;
+    // Redis does not roll back, and a part of a value must not pass for the whole.
+    await this.#sendForKey([['UNLINK', key]]);
+    throw failure;
+  }
+
   close(): void {
     this.#connection.close();
   }
@@ -308,8 +333,12 @@ export class RedisSource {
   }
 
   /** Follows MOVED and ASK, because a key can migrate after the scan has listed it. */
-  async #sendForKey(commands: Command[], isAsking = false, redirects = 0): Promise<unknown[]> {
-    const sent = isAsking ? commands.flatMap((command) => [['ASKING'], command]) : commands;
+  async #sendForKey(
+    commands: Iterable<Command>,
+    isAsking = false,
+    redirects = 0,
+  ): Promise<unknown[]> {
+    const sent = isAsking ? withAsking(commands) : commands;
     const replies = await this.#connection.send(sent);
     const redirect = redirects < MAX_REDIRECTS ? replies.find(isRedirect) : undefined;
     if (redirect === undefined) return isAsking ? replies.filter((_, at) => at % 2 === 1) : replies;

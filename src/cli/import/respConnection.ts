@@ -48,7 +48,8 @@ const MAX_LINE_BYTES = 64 * KIB;
 const MAX_BULK_BYTES = 512 * MIB;
 
 type Pending = ReturnType<typeof withResolvers<unknown[]>> & {
-  readonly commands: readonly Command[];
+  /** Of the commands. */
+  readonly names: readonly unknown[];
   readonly replies: unknown[];
 };
 
@@ -102,13 +103,18 @@ export class RespConnection {
    * Resolves to one reply for each command: a `Buffer` for a bulk string, and a `SourceError` for
    * an error. Rejects with `DisconnectedError`, also if no bytes arrive within the timeout.
    */
-  send(commands: readonly Command[]): Promise<unknown[]> {
+  send(commands: Iterable<Command>): Promise<unknown[]> {
     if (this.#failure !== undefined) return Promise.reject(this.#failure);
+    const wasFlushed = this.#output.at === 0;
+    const names: unknown[] = [];
+    for (const command of commands) {
+      writeCommand(this.#output, command.map(bytesOf));
+      names.push(command[0]);
+    }
+    if (wasFlushed && names.length > 0) process.nextTick(() => this.#flush());
     if (this.#pending.length === 0) this.#restartWatchdog();
-    if (this.#output.at === 0 && commands.length > 0) process.nextTick(() => this.#flush());
-    for (const command of commands) writeCommand(this.#output, command.map(bytesOf));
     const { promise, resolve, reject } = withResolvers<unknown[]>();
-    this.#pending.push({ promise, resolve, reject, commands, replies: [] });
+    this.#pending.push({ promise, resolve, reject, names, replies: [] });
     return promise;
   }
 
@@ -155,10 +161,8 @@ export class RespConnection {
     const type = bytes[at];
     if (type === PLUS || type === MINUS) {
       const line = bytes.toString('latin1', at + 1, lineEnd);
-      const { commands = [], replies = [] } = this.#pending.peek() ?? {};
-      this.#deliver(
-        type === PLUS ? line : new SourceError(`${commands[replies.length]?.[0]}`, line),
-      );
+      const { names = [], replies = [] } = this.#pending.peek() ?? {};
+      this.#deliver(type === PLUS ? line : new SourceError(`${names[replies.length]}`, line));
       return next;
     }
     const number = integerAt(bytes, at + 1, lineEnd);
@@ -188,7 +192,7 @@ export class RespConnection {
     const pending = this.#pending.peek();
     if (this.onMessage !== undefined && Array.isArray(reply) && String(reply[0]) === 'message')
       this.onMessage(reply[2]);
-    else if (pending !== undefined && pending.replies.push(reply) === pending.commands.length)
+    else if (pending !== undefined && pending.replies.push(reply) === pending.names.length)
       this.#pending.shift()?.resolve(pending.replies);
   }
 }

@@ -1,4 +1,4 @@
-/** The summary that `orlop import` and `orlop warm` print. */
+/** The summary that `orlop import`, `orlop export` and `orlop warm` print. */
 import { printResult, type Shell } from '../context.js';
 import { evictionsText } from '../evictions.js';
 import { counted } from '../formatValue.js';
@@ -6,7 +6,7 @@ import { counted } from '../formatValue.js';
 /** `verb` names `count`, also as its JSON field. `skipped` has the number of keys by reason. */
 export function printSummary(
   shell: Shell,
-  verb: 'imported' | 'copied',
+  verb: 'imported' | 'exported' | 'copied',
   count: number,
   skipped: ReadonlyMap<string, number>,
   evicted: number,
