@@ -8,6 +8,7 @@ import type { Store } from '../store/store.js';
 import type { ClusterView } from '../topology/view.js';
 import type { Executor, LogLink } from './executor.js';
 import type { FrameQueue } from './frameQueue.js';
+import type { RequestMonitor } from './requestMonitor.js';
 import type { ScriptCacheLink } from './scriptCacheLink.js';
 import type { Session } from './session.js';
 import type { ThreadCounters } from './sharedState.js';
@@ -29,6 +30,7 @@ export interface EngineOptions {
   readonly store: Pick<Store, 'geometry'>;
   readonly work: WorkLimits;
   readonly scriptCache: ScriptCacheLink;
+  readonly recorder?: { readonly monitor: RequestMonitor } | undefined;
   /** Without it, scripts cannot publish. */
   readonly publisher?: Publisher | undefined;
 }

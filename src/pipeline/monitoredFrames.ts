@@ -2,6 +2,7 @@
 import { asBuffer } from '../base/asBuffer.js';
 import { databaseOf, nameOf } from '../base/databases.js';
 import { commandOf, isCall, usesDatabase } from '../protocol/commands.js';
+import { innerValueOf } from '../protocol/compression.js';
 import { RequestReader } from '../protocol/requestReader.js';
 import { CallReader, hasWatches } from '../protocol/resp/call.js';
 import { ArgumentReader } from '../protocol/resp/command.js';
@@ -39,11 +40,21 @@ function describe(command: string, frame: Uint8Array, reader: RequestReader): Ar
     for (const step = new RequestReader(steps); step.next(); )
       if (step.valueAt > step.keyAt) keys.push(steps.subarray(step.keyAt, step.valueAt));
   }
-  const args = WITH_VALUE.includes(opcode) ? [name, frame.subarray(valueAt, end)] : keys;
+  const value = WITH_VALUE.includes(opcode) ? frame.subarray(valueAt, end) : undefined;
+  const args = value ? [name, value] : keys;
   let database = hasDatabase ? databaseOf(stored) : 0;
   if (opcode === wire.OP_CLEAR) database = Math.max(0, encoding - 1);
-  const argumentCount = args.length;
-  return { command, database, isStrong, keys, args, argumentCount, hasOnlyOwnData: true };
+  const shown = {
+    args,
+    argumentCount: args.length,
+    messagePack: value && messagePackIn(value, encoding),
+  };
+  return { command, database, isStrong, keys, ...shown, hasOnlyOwnData: true };
+}
+
+function messagePackIn(value: Uint8Array, encoding: number): Uint8Array | undefined {
+  const inner = innerValueOf({ value, encoding });
+  return inner.encoding === wire.ENCODING_MSGPACK ? value.subarray(inner.at) : undefined;
 }
 
 /** A call of one command, as Orlop's clients send, is shown as that command. */

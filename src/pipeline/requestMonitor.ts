@@ -10,6 +10,7 @@ import { asBuffer } from '../base/asBuffer.js';
 import type { Clock } from '../base/clock.js';
 import { isDatabase } from '../base/databases.js';
 import type { Random } from '../base/random.js';
+import { DEFAULT_WORK_LIMITS, WorkBudget } from '../base/workBudget.js';
 import { viewOf } from '../protocol/bytes.js';
 import type { LiveRequest } from '../protocol/http/diagnostics.js';
 import { type KeyPrefix, KeyScope } from '../security/roles.js';
@@ -23,11 +24,13 @@ export const KEPT_REQUESTS = 256;
 export const MAX_SHOWN_ARGUMENTS = 32;
 const MAX_ARGUMENT_BYTES = 128;
 const MAX_ARGUMENTS_BYTES = 512;
+/** Decoding a value holds up its thread, so it gets about a millisecond. */
+const DECODING_LIMITS = { ...DEFAULT_WORK_LIMITS, maxWork: 1000 };
 /** A label ends with the address, after a name of the client's choice. */
 const MAX_LABEL_LENGTH = 128;
 /** Their arguments may be credentials. An unknown command may be a misspelled one of them. */
 const HAS_SECRETS = /^(auth|hello|config|acl|migrate|unknown)$/;
-const NO_ARGUMENTS = { keys: [], args: [], argumentCount: 0, hasOnlyOwnData: true };
+export const NO_ARGUMENTS = { keys: [], args: [], argumentCount: 0, hasOnlyOwnData: true };
 const REDACTED = { keys: [], args: [Buffer.from('(redacted)')], argumentCount: 1 };
 
 export interface MonitorQuery {
@@ -66,9 +69,17 @@ export interface ArrivingRequest {
   readonly argumentCount: number;
   /** The arguments tell nothing about other keys than `keys`. Those of a script may. */
   readonly hasOnlyOwnData: boolean;
+  /** The value in the last argument, if its client has declared it as MessagePack. */
+  readonly messagePack?: Uint8Array | undefined;
 }
 
-function shownArguments({ args, argumentCount }: ArrivingRequest): string[] {
+/** Returns undefined if the MessagePack is malformed, or exceeds the running budget. */
+export type ConvertToJson = (messagePack: Uint8Array) => string | undefined;
+
+function shownArguments(request: ArrivingRequest, toJson: ConvertToJson | undefined): string[] {
+  const { messagePack, argumentCount } = request;
+  const json = messagePack && new WorkBudget(DECODING_LIMITS).run(() => toJson?.(messagePack));
+  const args = json ? [...request.args.slice(0, -1), Buffer.from(json)] : request.args;
   const shown: string[] = [];
   let bytes = 0;
   for (const argument of args) {
@@ -100,7 +111,13 @@ class Subscription {
     this.#wanted = this.#readable.intersect(new KeyScope([query.prefix ?? '']));
   }
 
-  offer(from: MonitoredClient, request: ArrivingRequest, clock: Clock, random: Random): void {
+  offer(
+    from: MonitoredClient,
+    request: ArrivingRequest,
+    show: () => string[],
+    clock: Clock,
+    random: Random,
+  ): void {
     const { command, database, keys } = request;
     const { query, requests } = this;
     if (database !== (query.database ?? database)) return;
@@ -120,7 +137,7 @@ class Subscription {
       ...(database > 0 && { database }),
       ...(request.isStrong && { strong: true }),
       ...(key && jsonKeyOfSample(sampledName(database, key))),
-      ...(this.#maySeeArguments(request) && { arguments: shownArguments(request) }),
+      ...(this.#maySeeArguments(request) && { arguments: show() }),
     });
   }
 
@@ -140,10 +157,12 @@ function hasKey(scope: KeyScope, database: number, name: Uint8Array): boolean {
 export class RequestMonitor {
   readonly #clock: Clock;
   readonly #random: Random;
+  readonly #toJson: ConvertToJson | undefined;
   /** The one that expires first is first. */
   readonly #subscriptions: Subscription[] = [];
 
-  constructor(clock: Clock, random: Random) {
+  constructor(clock: Clock, random: Random, toJson?: ConvertToJson) {
+    this.#toJson = toJson;
     this.#clock = clock;
     this.#random = random;
   }
@@ -162,8 +181,10 @@ export class RequestMonitor {
 
   offer(from: MonitoredClient, request: ArrivingRequest): void {
     const shown = HAS_SECRETS.test(request.command) ? { ...request, ...REDACTED } : request;
+    let args: string[] | undefined;
+    const show = (): string[] => (args ??= shownArguments(shown, this.#toJson));
     for (const subscription of this.#subscriptions)
-      subscription.offer(from, shown, this.#clock, this.#random);
+      subscription.offer(from, shown, show, this.#clock, this.#random);
   }
 
   /** For the scans of the whole cluster, which do not pass the pipeline. */

@@ -16,7 +16,7 @@ export const MAX_UNCOMPRESSED_BYTES = 16 * MIB;
 export const uncompressedLength = (data: Uint8Array): number => u32At(data, data.length - 4);
 
 /** The encoding of a plain value or of the value in a tagged entry, and where that starts. */
-function innerValueOf({ value, encoding }: StoredValue): { at: number; encoding: number } {
+export function innerValueOf({ value, encoding }: StoredValue): { at: number; encoding: number } {
   const at = encoding === TYPE_TAGGED ? taggedValueAt(value) : 0;
   return { at, encoding: at === 0 ? encoding : (value[at - 1] ?? 0) };
 }

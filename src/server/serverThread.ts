@@ -52,6 +52,7 @@ import type { Store } from '../store/store.js';
 import type { ClusterView } from '../topology/view.js';
 import { ConnectionReserve } from './connectionReserve.js';
 import { admitRequest, refusalReply } from './http/authentication.js';
+import { convertToJson } from './http/contentTypes.js';
 import type { ExchangeHost, Reply, RequestHead, RunCommands } from './http/exchange.js';
 import { BAD_ORIGIN, isLocalOrigin } from './http/origin.js';
 import { NO_IO_THREAD, TOO_MANY_CONNECTIONS } from './http/replies.js';
@@ -169,6 +170,7 @@ export class ServerThread implements ExchangeHost {
     const guard = (work: () => void): void => this.guard(work);
     this.waits = new ClientWaiters({ ...deps, view: cluster, forwarder: this.forwarder, guard });
     this.recorder = new RequestRecorder({
+      convertToJson,
       table: sharedState.requests(lane.index),
       clock,
       random: seededRandom(deps.random.below(2 ** 32)),

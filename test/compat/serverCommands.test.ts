@@ -262,6 +262,8 @@ it('redis-cli monitor prints the same line as with Redis, for clients on all thr
       const source = `127.0.0.1:${client.socket.localPort}`;
       const send = () => client.call('set', 'seen', 'é "b"\n').then(() => output);
       await expect.poll(send).toContain(String.raw` [0 ${source}] "set" "seen" "\xc3\xa9 \"b\"\n"`);
+      await client.call('eval', "redis.call('get', ARGV[1])", 0, source);
+      await expect.poll(() => output).toContain(` [0 lua] "get" "${source}"`);
       await client.close();
     }
     expect(output).toMatch(/^OK\n\d+\.\d{6} \[/);

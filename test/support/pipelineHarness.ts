@@ -10,6 +10,7 @@ import { SharedState, type ThreadCounters } from '../../src/pipeline/sharedState
 import { dotSource } from '../../src/pipeline/siblings/register.js';
 import { RequestReader } from '../../src/protocol/requestReader.js';
 import { CLIENT } from '../../src/security/principal.js';
+import { convertToJson } from '../../src/server/http/contentTypes.js';
 import { buildPipeline } from '../../src/server/stages.js';
 import { ClientWaiters } from '../../src/services/blocking/clientWaiters.js';
 import type { StoreLane } from '../../src/store/lane.js';
@@ -57,6 +58,7 @@ export class PipelineHarness {
   readonly timers = new ManualTimers();
   readonly shared = SharedState.create(1);
   readonly recorder = new RequestRecorder({
+    convertToJson,
     table: this.shared.requests(0),
     clock: this.timers,
     random: seededRandom(1),

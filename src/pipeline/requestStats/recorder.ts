@@ -19,7 +19,7 @@ import { NO_SPACE_STATUSES, STATUS } from '../../protocol/status.js';
 import { OP_HELLO } from '../../protocol/wire.js';
 import type { MessageSummary } from '../../store/lane.js';
 import { HotKeys } from '../hotKeys.js';
-import { RequestMonitor } from '../requestMonitor.js';
+import { type ConvertToJson, RequestMonitor } from '../requestMonitor.js';
 import { SlowLog } from '../slowLog.js';
 import { NativeSeries } from './nativeSeries.js';
 import {
@@ -76,6 +76,7 @@ export interface RecorderDeps {
   readonly random: Random;
   readonly slowlogThresholdMs?: number | undefined;
   readonly nextSlowLogId: () => number;
+  readonly convertToJson?: ConvertToJson;
 }
 
 export class RequestRecorder {
@@ -88,7 +89,8 @@ export class RequestRecorder {
   readonly #table: RequestTable;
   readonly #native: Partial<Record<Protocol, NativeSeries>> = {};
 
-  constructor({ table, clock, random, slowlogThresholdMs, nextSlowLogId }: RecorderDeps) {
+  constructor(deps: RecorderDeps) {
+    const { table, clock, random, slowlogThresholdMs, nextSlowLogId } = deps;
     this.#table = table;
     this.clock = clock;
     this.slowLog = new SlowLog(
@@ -97,7 +99,7 @@ export class RequestRecorder {
       nextSlowLogId,
     );
     this.hotKeys = new HotKeys(clock, random);
-    this.monitor = new RequestMonitor(clock, random);
+    this.monitor = new RequestMonitor(clock, random, deps.convertToJson);
     this.hashSeed = random.below(2 ** 32);
   }
 

@@ -17,6 +17,7 @@ import {
   withoutCharge,
 } from '../../base/workBudget.js';
 import type { EngineOptions, Publisher } from '../../pipeline/callRunner.js';
+import type { RequestMonitor } from '../../pipeline/requestMonitor.js';
 import { RESTORE_COLLECTION } from '../../protocol/collections.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import { type CallReader, NOTHING_STORED, type WatchedKey } from '../../protocol/resp/call.js';
@@ -42,6 +43,7 @@ import {
   W,
 } from '../engine/workspace.js';
 import { loadedEngine } from '../scripting/evalCommands.js';
+import { MonitoredCommands } from '../scripting/monitoredCommands.js';
 import {
   CallAborted,
   type KeyPage,
@@ -79,13 +81,15 @@ export interface AttemptDeps {
   readonly maxValueBytes: number;
   readonly publisher: Publisher | undefined;
   readonly scripts: ThreadScripts;
+  readonly monitor?: RequestMonitor | undefined;
 }
 
 export function attemptDepsOf(options: EngineOptions): AttemptDeps {
   const { lane, store, work, publisher } = options;
   const scripts = ThreadScripts.of(options.scriptCache);
   const engine = Engine.of(lane, store.geometry, work);
-  return { engine, work, publisher, scripts, maxValueBytes: store.geometry.maxValueBytes };
+  const { maxValueBytes } = store.geometry;
+  return { engine, work, publisher, scripts, maxValueBytes, monitor: options.recorder?.monitor };
 }
 
 /** After this many, the exclusive section guarantees progress. */
@@ -139,6 +143,7 @@ export class Attempt implements ScriptHost, TransactionHost {
   keyOnDisk: Buffer | undefined;
   /** After `script`: the SHA-1 whose source is missing. */
   missingScript = '';
+  monitored: MonitoredCommands | undefined;
   readonly #deps: AttemptDeps;
   readonly #call: Call;
   readonly #fetched: FetchedValues | undefined;
@@ -173,6 +178,7 @@ export class Attempt implements ScriptHost, TransactionHost {
   run(output: ReplyWriter, used?: FrameWriter, written?: FrameWriter): Result {
     const result = this.#transact(undefined, output, used, written);
     if (this.#call.drafts) this.#deps.engine.setEditLocks(typeof result !== 'number');
+    if (typeof result === 'number') this.monitored?.offer(this.database);
     return result;
   }
 
@@ -328,6 +334,8 @@ export class Attempt implements ScriptHost, TransactionHost {
       appendReply(output, engine.reply, engine.replyView, engine.replyBytes);
     else if (outcome === OUTCOME.SCRIPT) {
       const script = engine.current.script(false);
+      const { monitor } = this.#deps;
+      if (monitor?.hasViewers()) this.monitored ??= new MonitoredCommands(monitor);
       return this.#findSource(script) ? this.#runScript(script, output) : 'script';
     } else if (outcome === OUTCOME.WRONG_ARITY) output.write(error(arityError(engine.row)));
     else if (outcome === OUTCOME.NOT_NOW) output.write(error(READ_ONLY_CALL));

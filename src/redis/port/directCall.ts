@@ -29,6 +29,9 @@ export const directReplies = new ReplyWriter(2);
 /** The value of a CALL with the commands of the latest one. */
 const value = new FrameWriter();
 
+/** A command is shown after its direct call, so a script would follow its own commands. */
+const isMonitored = ({ host }: ConnectionState) => host.attemptDeps.monitor?.hasViewers() === true;
+
 export class DirectCall extends Call {
   readonly #client: ConnectionState;
   readonly #attempt: Attempt;
@@ -50,6 +53,7 @@ export class DirectCall extends Call {
    * array. Throws `StatusError` if only some writes were stored, so that it must not be repeated.
    */
   static run(client: ConnectionState, parts: CallParts, isExec: boolean): DirectCall | undefined {
+    if (isMonitored(client)) return undefined;
     const key = parts.routed.find(hasKey);
     if (!client.access.mayCall(key) || spansSlots(client, parts.routed)) return undefined;
     // The same limit as for a CALL, so that a transaction does not depend on the way that it takes.
@@ -76,7 +80,8 @@ export class DirectCall extends Call {
     script.source = this.#scripts.find(command.takesSha, bytes, script.at(1), script.end(1), view);
     // Only a CALL finds out whether a large script exceeds the size limit.
     const size = script.end(count - 1) - script.at(0);
-    const mayRun = script.source !== undefined && 4 * size < host.thread.limits.maxFrameBytes;
+    const isSmall = 4 * size < host.thread.limits.maxFrameBytes;
+    const mayRun = script.source !== undefined && isSmall && !isMonitored(this.#client);
     this.#slot = slot;
     directReplies.clear(KEEP_BYTES);
     directReplies.version = version;

@@ -94,6 +94,8 @@ const COMMANDS = new Map<string, KeylessCommand>([
   ['time', { arity: 1, run: time }],
 ]);
 
+export const isKeyless = (name: string): boolean => COMMANDS.has(name);
+
 /** Throws `ReplyError`. */
 export function runKeyless(host: ScriptHost, args: Arguments, isReadOnly: boolean): Reply {
   const name = commandNameOf(args[0]);

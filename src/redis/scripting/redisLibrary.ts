@@ -71,6 +71,7 @@ function callKeyless({ host, version, isReadOnly }: Run): DataView {
 function callCommand(vm: LuaVm, run: Run): DataView {
   try {
     encodeArguments(vm);
+    run.host.monitored?.add(command.frame());
     return run.host.call(command, run.version, run.isReadOnly) ?? callKeyless(run);
   } catch (thrown) {
     if (!(thrown instanceof ReplyError)) throw thrown;

@@ -19,6 +19,8 @@ export interface KeyPage {
  * `ReplyError`.
  */
 export interface ScriptHost {
+  /** Takes each command of a script, in RESP. Absent while nobody monitors. */
+  readonly monitored?: { add(command: Uint8Array): void } | undefined;
   /** Each user's scripts run in a Lua state of their own. */
   readonly user: string;
   /** The database that all its keys are in. */

@@ -1,4 +1,4 @@
-import { expect, test, vi } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { seededRandom } from '../../../src/base/random.js';
 import { parseCall } from '../../../src/client/redisCall.js';
 import { offerFrame } from '../../../src/pipeline/monitoredFrames.js';
@@ -9,10 +9,14 @@ import {
   type MonitorQuery,
 } from '../../../src/pipeline/requestMonitor.js';
 import { quotedWords } from '../../../src/prompt/liveRequests.js';
+import { pack } from '../../../src/protocol/messagePack.js';
 import { requestFrame } from '../../../src/protocol/request.js';
+import { encodeTaggedEntry } from '../../../src/protocol/taggedEntry.js';
+import { ENCODING_MSGPACK, ENCODING_RAW, TYPE_TAGGED } from '../../../src/protocol/wire.js';
 import { KEYED_COMMANDS } from '../../../src/redis/engine/commandTable.js';
 import { keysOf } from '../../../src/redis/engine/redisCommand.js';
 import type { RespConnection } from '../../../src/redis/port/respConnection.js';
+import { MonitoredCommands } from '../../../src/redis/scripting/monitoredCommands.js';
 import { PEER, UNAUTHENTICATED } from '../../../src/security/principal.js';
 import { frameOf, get, set } from '../../e2e/support/rawSocket.js';
 import { call } from '../../support/callFixture.js';
@@ -124,6 +128,62 @@ test.each([true, false])(
     expect(take()).toEqual(['ping', 'get c', 'ping']);
   },
 );
+
+test.each([true, false])(
+  'shows commands after their script, with direct access: %s',
+  async (direct) => {
+    const node = direct ? newNode() : withoutDirectAccess(newNode());
+    const send = await connect(node, { hasPeers: false });
+    const add = vi.spyOn(MonitoredCommands.prototype, 'add');
+    onTestFinished(() => add.mockRestore());
+    const script = "eval redis.call('INCR','n') 1 n";
+    await send(script);
+    expect(add).not.toHaveBeenCalled();
+    const take = watch(node);
+    await send(script);
+    await send('multi', script, 'exec');
+    expect(take()).toEqual([script, 'incr n', 'multi', script, 'exec', 'incr n']);
+    // KEYS makes the script start again in the exclusive section.
+    await send("eval redis.call('incr','n');redis.call('keys','*');error() 1 n");
+    expect(take()?.slice(1)).toEqual(['incr n', 'keys *']);
+    expect(add).toHaveBeenCalledTimes(6);
+  },
+);
+
+test('limits the commands of a script by role and by size', async () => {
+  const node = newNode();
+  const send = await connect(node, { hasPeers: false });
+  const takes = [[''], ['own']].map((readable) => watch(node, { readable, client: 'lua' }));
+  const calls = ["'set','x',1", "'echo','x'", "'secret'", "'get','own'"];
+  await send(`eval ${calls.map((it) => `redis.pcall(${it})`).join(';')} 0`);
+  expect(takes.map((take) => take())).toEqual([
+    ['set x 1', 'echo x', 'unknown (redacted)', 'get own'],
+    ['set', 'echo', 'unknown', 'get own'].map((it) => `${it} (redacted)`),
+  ]);
+  const commands = new MonitoredCommands(node.recorder.monitor);
+  commands.add(new Uint8Array(5_000_000));
+  commands.offer(0);
+  expect(takes[0]?.()).toEqual(['skipped 1']);
+});
+
+test('shows MessagePack as JSON, unless it is malformed, costly or not declared', () => {
+  const node = new PipelineHarness();
+  const [take, takeOther] = [watch(node), watch(node, { readable: ['other'] })];
+  const value = Buffer.from(pack({ a: [1] }));
+  const tags = new Map([['t', 'x'.repeat(16)]]);
+  for (const stored of [
+    { value, encoding: ENCODING_MSGPACK },
+    { value: encodeTaggedEntry(tags, value, ENCODING_MSGPACK), encoding: TYPE_TAGGED },
+    { value: pack(Array(100).fill({ a: 'x'.repeat(100) })), encoding: ENCODING_MSGPACK },
+    { value, encoding: ENCODING_RAW },
+    { value: value.subarray(0, 3), encoding: ENCODING_MSGPACK },
+    { value: pack(Array(50_000).fill({})), encoding: ENCODING_MSGPACK },
+  ])
+    offerFrame(node.recorder.monitor, FROM, requestFrame({ ...set(0, 'k', ''), ...stored }));
+  const starts = take()?.map((line) => line.replaceAll('\\', '').slice(6, 13));
+  expect(starts).toEqual(['{a:[1]}', '{a:[1]}', '[{a:xxx', 'x81xa1a', 'x81xa1a', 'xdcxc3P']);
+  expect(takeOther()).toEqual(Array(6).fill('set (redacted)'));
+});
 
 test('does not show a whole command that was sent as its name', () => {
   const node = new PipelineHarness();
