@@ -18,7 +18,7 @@ import {
 } from '../support/respClient.js';
 import { effort, replayLine, seed } from '../support/seed.js';
 import { useTempDir } from '../support/tempDir.js';
-import { byTier, VARIANT, variants } from '../support/tier.js';
+import { byTier, variants } from '../support/tier.js';
 import { waitFor } from '../support/waitFor.js';
 import { Comparison, forRedis, nameOf } from './differential/comparison.js';
 import {
@@ -194,9 +194,8 @@ it.each(
   await compare(node.respPort, { ...run, count: COMMANDS / 4, favorites: STREAM_NAMES });
 });
 
-it.each([1, 3])(
+it.each(variants([1, 3]))(
   'replies like Redis on four threads at once, with %i arenas',
-  VARIANT,
   async (arenas) => {
     const { respPort } = await startNode('--threads', '4', '--arenas', `${arenas}`);
     const runs: Run[] = [
