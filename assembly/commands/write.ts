@@ -112,11 +112,14 @@ export function checkFits(keyLength: u32, length: u32): u32 {
 /** The version for the next write of the current key. */
 @inline
 export function nextVersion(hash: u64): u64 {
-  if (isTouching && current != 0) return versionOfTouch(current, isDurableItem(current));
+  if (isTouching && current != 0) return versionOfTouch(current, false);
   return present != 0 ? versionAfter(present) : versionOfInsert(hash);
 }
 
-/** Gives the following writes the version of a touch, so that they lose to concurrent ones. */
+/**
+ * Gives the following writes the version of a touch, so that they lose to concurrent ones. Even a
+ * durable database has those, from other regions.
+ */
 export function setTouching(touches: bool): void {
   isTouching = touches;
 }

@@ -164,12 +164,12 @@ export function versionAfter(item: u32): u64 {
 
 /**
  * The version for changing only the expiry of `item`, which is alive. A node without replication
- * uses its clock, so that recovery counts the item as recently written. So does a durable database,
- * whose writes all come from one master, and must win over those of an earlier one.
+ * uses its clock, so that recovery counts the item as recently written. So does a client's touch in
+ * a durable database, whose writes all come from one master, and must win over an earlier one's.
  */
 @inline
-export function versionOfTouch(item: u32, isDurable: bool): u64 {
-  return step == 1 || isDurable ? versionAfter(item) : recordIssued(itemVersion(item) + 1);
+export function versionOfTouch(item: u32, mustWin: bool): u64 {
+  return step == 1 || mustWin ? versionAfter(item) : recordIssued(itemVersion(item) + 1);
 }
 
 /** Whether a replicated version may be that of a touch or a fill, and so older than its write. */

@@ -5,6 +5,7 @@ import { ignore } from '../../src/base/ignore.js';
 import { seededRandom } from '../../src/base/random.js';
 import type { Flags } from '../../src/config/layers.js';
 import type { Request } from '../../src/protocol/request.js';
+import { encodeCall } from '../../src/protocol/resp/call.js';
 import { statusName } from '../../src/protocol/status.js';
 import * as wire from '../../src/protocol/wire.js';
 import { loadScriptEngine } from '../../src/redis/scripting/evalCommands.js';
@@ -74,6 +75,13 @@ class Fixture {
 
   set(via: string, key: string, value = 'v', level = wire.LEVEL_ONE): Promise<string> {
     return this.send(via, { opcode: wire.OP_SET, key, value, level });
+  }
+
+  /** Runs a Redis command whose key is its first argument. */
+  run(via: string, line: string): Promise<string> {
+    const words = line.split(' ').map((word) => Buffer.from(word));
+    const value = encodeCall({ version: 2, commands: [words], watched: [] });
+    return this.send(via, { opcode: wire.OP_CALL, key: words[1] as Buffer, value });
   }
 
   copiesOf(key: string): string[] {
@@ -220,6 +228,52 @@ it('rolls back an edit of a list above the largest value', async () => {
   expect(await fixture.cluster.findDisagreement(QUEUE, ['list'])).toBeUndefined();
 });
 
+it('agrees on hashes from which two masters have removed different expired fields', async () => {
+  const fixture = await Fixture.start(3, { ...ONE_QUEUE, 'max-value': '16kb' });
+  const { cluster } = fixture;
+  const [master, other] = await fixture.roles();
+  const sizes = { packed: 1, tree: 2_000, oversized: 8_000 };
+  const keys = Object.keys(sizes);
+  for (const [key, size] of Object.entries(sizes))
+    for (const ttlMs of [1e6, 2e6, 3e6, 1_000, DEMOTION_MS]) {
+      const line = `HSETEX ${key} PX ${ttlMs} FIELDS 1 ${ttlMs} ${'v'.repeat(size)}`;
+      expect(await fixture.run(other, line)).toBe('OK :1');
+    }
+  const sweep = (via: string) =>
+    Promise.all(keys.map((key) => fixture.run(via, `ORLOP.EXPIREFIELDS ${key}`)));
+  await cluster.sleep(1_000);
+  cluster.cutOff([master]);
+  expect(await sweep(master)).toEqual(keys.map(() => 'OUTCOME_UNKNOWN'));
+  await cluster.sleep(DEMOTION_MS);
+  expect(await sweep(other)).toEqual(keys.map(() => 'OK :0'));
+  cluster.heal();
+  await fixture.stabilize();
+  expect(await cluster.findDisagreement(QUEUE, keys)).toBeUndefined();
+  for (const key of keys) expect(await fixture.run(master, `HLEN ${key}`)).toBe('OK :3');
+});
+
+it('in a cache, a successor with a slower clock gives higher ids than the lost ones', async () => {
+  const fixture = await Fixture.start(3, { quota: '2=4mb', 'max-skew': '10s' });
+  const { cluster, world } = fixture;
+  const [master, other] = await fixture.roles();
+  world.host(master).skewMs = 8_000;
+  await cluster.sleep(DEMOTION_MS);
+  await fixture.stabilize();
+  const add = async (via: string): Promise<number> =>
+    Number(/(\d+)-\d+$/.exec(await fixture.run(via, 'XADD s * f v'))?.[1]);
+  cluster.cutOff([master]);
+  await cluster.sleep(1_000);
+  const lostMs = await add(master);
+  await cluster.stop(master, 'SIGKILL');
+  let nextMs = Number.NaN;
+  await fixture.workload.waitWhile(async () => {
+    nextMs = await add(other);
+    return Number.isNaN(nextMs) ? 'there is no successor' : undefined;
+  });
+  expect(await fixture.run(other, 'XLEN s')).toBe('OK :1');
+  expect(nextMs).toBeGreaterThan(lostMs);
+});
+
 it('does not wait for a frozen replica, except at level all', async () => {
   const fixture = await Fixture.start(3, ONE_QUEUE);
   const [master, other, frozen] = await fixture.roles();
@@ -289,6 +343,24 @@ it.each(['successor', 'follower'])('a %s that lacks much never holds a part', as
   await cluster.stop(ahead, 'SIGKILL');
   await cluster.sleep(1_000);
   expect(countAt(behind)).toBe(keys.length);
+});
+
+it('a successor that compares keys takes the winner of a tie between regions', async () => {
+  const fixture = await Fixture.start(3, ONE_QUEUE);
+  const { cluster } = fixture;
+  const [master] = await fixture.roles();
+  const successor = cluster.node(master).view.chainOf(QUEUE_KEY)[1]?.id ?? '';
+  await fixture.run(master, 'SET k local EX 1000');
+  await cluster.sleep(cluster.lagMs);
+  const { version } = cluster.node(successor).peek('k', QUEUE.database);
+  cluster.cutOff([master], [successor]);
+  const merge = { opcode: wire.OP_MERGE, flags: wire.FLAG_VERSION, version, key: 'k' };
+  expect(await fixture.send(master, { ...merge, value: 'remote' }, PEER)).toBe('OK');
+  // More than the owners keep of the stream.
+  for (let n = 0; n < 10; n++) await fixture.set(master, 'large', 'v'.repeat(450_000));
+  await cluster.stop(master, 'SIGKILL');
+  await cluster.sleep(2 * DEMOTION_MS);
+  expect(fixture.copiesOf('k')).toEqual(['remote', 'remote']);
 });
 
 it('catches an owner up while a large list is edited', async () => {

@@ -3,6 +3,7 @@
  * its keys to the other, whose core compares them. Only the keys that differ are looked at here.
  *
  *   a key that differs ─▶ its state in both stores ─┬ the target's is older ─▶ a record
+ *                                                   ├ two values of one version ─▶ record, surplus
  *                                                   └ otherwise ─▶ surplus
  *
  * A page is a random sample. If the target lacks a whole one, the source sends all further records
@@ -19,7 +20,7 @@ import {
 } from '../../pipeline/walk.js';
 import { RequestReader } from '../../protocol/requestReader.js';
 import { STATUS } from '../../protocol/status.js';
-import { OP_GET, OP_MERGE } from '../../protocol/wire.js';
+import { OP_GET, OP_MERGE, TYPE_EXPIRING_HASH } from '../../protocol/wire.js';
 import type { Topology } from '../../topology/topology.js';
 import {
   execute,
@@ -29,7 +30,6 @@ import {
   OFFER,
   requestsOf,
   type StoreLink,
-  selectByStatus,
 } from '../repair/batches.js';
 import { selectPartitions } from '../repair/keySelection.js';
 import { RecordFetcher } from '../repair/recordFetcher.js';
@@ -39,10 +39,12 @@ import type { DurableContext } from './context.js';
 import { createEntry, type Entry, type Position, UNKNOWN } from './partitionLogs.js';
 import { durablePartitionOf } from './replicaSets.js';
 
-/** A key in a state that the source's would not replace. */
+/** A key in a state that the source's may not replace. */
 export interface Surplus {
   readonly key: Uint8Array;
   readonly version: bigint;
+  /** The source has another value of this version, which is among the records. */
+  readonly isTie?: boolean;
 }
 
 export interface KeyComparisonOptions {
@@ -72,6 +74,7 @@ interface KeyState {
   /** 0 if the store has neither a value nor a tombstone. */
   readonly version: bigint;
   readonly isLive: boolean;
+  readonly encoding: number;
   readonly expiryMs: number;
   readonly evictionWatermark: bigint;
 }
@@ -84,8 +87,13 @@ function storeOf(
   return client.storeOf(id);
 }
 
-/** A tombstone that one store has evicted is not brought back. */
-function agree(a: KeyState, b: KeyState): boolean {
+/**
+ * A tombstone that one store has evicted is not brought back. Fingerprints also differ with the
+ * settings of the disk tier, so they count only where two masters are likely to issue the same
+ * version: in the removal of expired fields.
+ */
+function agree(a: KeyState, b: KeyState, offerStatus: number | undefined): boolean {
+  if (offerStatus === OFFER.tied && a.encoding === TYPE_EXPIRING_HASH) return false;
   if (a.isLive || b.isLive)
     return a.isLive === b.isLive && a.version === b.version && a.expiryMs === b.expiryMs;
   const [older, newer] = a.version < b.version ? [a, b] : [b, a];
@@ -99,7 +107,8 @@ function* peek(store: StoreLink, offers: readonly Uint8Array[]): Task<KeyState[]
     const isLive = response.status === STATUS.OK;
     const version = response.version() ?? 0n;
     const evictionWatermark = response.cursor() ?? 0n;
-    states[index] = { version, isLive, expiryMs: response.expiryMs(), evictionWatermark };
+    const { encoding } = response;
+    states[index] = { version, isLive, encoding, expiryMs: response.expiryMs(), evictionWatermark };
   });
   return statuses.every((it) => it === STATUS.OK || it === STATUS.NOT_FOUND) ? states : interrupt();
 }
@@ -195,13 +204,19 @@ export class KeyComparison {
   /** Returns whether the target seems to lack all keys. */
   *#offerToTarget(frame: Uint8Array): Task<boolean> {
     const statuses = yield* execute(this.#target.sendBatch, frame);
-    const copied = yield* this.#compare(requestsOf(frame, (n) => statuses[n] !== OFFER.equal));
+    const copied = yield* this.#compareExcept([OFFER.equal], frame, statuses);
     return copied >= SAMPLE_KEYS && copied === statuses.length;
   }
 
   *#offerToSource(frame: Uint8Array): Task {
-    const mayBeSurplus = (status: number) => status !== OFFER.equal && status !== OFFER.newer;
-    yield* this.#compare(yield* selectByStatus(this.#source.sendBatch, frame, mayBeSurplus));
+    const statuses = yield* execute(this.#source.sendBatch, frame);
+    yield* this.#compareExcept([OFFER.equal, OFFER.newer], frame, statuses);
+  }
+
+  #compareExcept(skipped: number[], frame: Uint8Array, statuses: Uint8Array): Task<number> {
+    const isCompared = (status: number): boolean => !skipped.includes(status);
+    const offers = requestsOf(frame, (n) => isCompared(statuses[n] as number));
+    return this.#compare(offers, statuses.filter(isCompared));
   }
 
   /** A page of records has offers in place of large values. */
@@ -220,7 +235,7 @@ export class KeyComparison {
   }
 
   /** Returns the number of keys that the target lacks. */
-  *#compare(offers: readonly Uint8Array[]): Task<number> {
+  *#compare(offers: readonly Uint8Array[], statuses?: Uint8Array): Task<number> {
     const { onSurplus } = this.#options;
     const targets = yield* peek(this.#target, offers);
     const sources = yield* peek(this.#source, offers);
@@ -228,9 +243,12 @@ export class KeyComparison {
     for (const [n, offer] of offers.entries()) {
       const source = sources[n] as KeyState;
       const target = targets[n] as KeyState;
-      if (agree(source, target)) continue;
-      if (source.version > target.version) missing.push(offer);
-      else yield* onSurplus?.({ key: keyOf(offer), version: target.version }) ?? [];
+      if (agree(source, target, statuses?.[n])) continue;
+      const { version } = target;
+      const isTie = source.isLive && target.isLive && source.version === version;
+      if (source.version > version || isTie) missing.push(offer);
+      if (source.version <= version)
+        yield* onSurplus?.({ key: keyOf(offer), version, isTie }) ?? [];
     }
     yield* this.#fetcher.fetch(missing);
     yield* this.#endStep([]);

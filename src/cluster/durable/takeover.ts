@@ -137,8 +137,9 @@ export class Takeover {
     const { view, clock } = this.#context;
     const records = new RecordBuffer();
     const oversized: Uint8Array[] = [];
-    const remove = ({ key, version }: Surplus): undefined => {
-      records.add(tombstoneRequest(key, version, clock.nowMs()));
+    const remove = ({ key, version, isTie }: Surplus): undefined => {
+      // The source is ahead, so its value has won that tie before, and its record does so again.
+      if (!isTie) records.add(tombstoneRequest(key, version, clock.nowMs()));
     };
     yield* new KeyComparison(this.#context, {
       source: from.id,

@@ -9,7 +9,7 @@ import { STATUS } from '../../../src/protocol/status.js';
 import { TYPE_EXPIRING_HASH } from '../../../src/protocol/wire.js';
 import { RespClient } from '../../support/respClient.js';
 import { useTempDir } from '../../support/tempDir.js';
-import { VARIANT } from '../../support/tier.js';
+import { VARIANT, variants } from '../../support/tier.js';
 import { orlop } from '../support/cli.js';
 import { get, RawSocket } from '../support/rawSocket.js';
 import { startServer, type TestServer } from '../support/server.js';
@@ -107,8 +107,11 @@ it('removes the fields of hashes that are on the disk tier after a restart', VAR
   expect(await redis.call('HPEXPIRETIME', onDisk, 'FIELDS', 1, 'a')).toEqual([FAR_MS]);
 });
 
-it('removes fields on all copies, also on a node that was away meanwhile', async () => {
-  const cluster = await TestCluster.start((name) => [...RESP, '--data-dir', join(temp.root, name)]);
+const QUOTAS = variants(['0=4mb', '0=4mb:noeviction']);
+
+it.each(QUOTAS)('removes fields on all copies, also on one that was away, %s', async (quota) => {
+  const flags = [...RESP, '--quota', quota, '--data-dir'];
+  const cluster = await TestCluster.start((name) => [...flags, join(temp.root, name)]);
   await cluster.waitUntilReady();
   const redis = await connect(cluster.at(0));
   const keys = Array.from({ length: 6 }, (_, n) => `h${n}`);

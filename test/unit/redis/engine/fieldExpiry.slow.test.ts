@@ -108,9 +108,15 @@ it('frees the memory of expired fields in bounded edits, also above the largest 
   expect(run('memory usage h')).toBeLessThan(before / 4);
 });
 
-it.each([1, 0])('a removal that leaves %i fields loses to an earlier write elsewhere', (left) => {
-  const master = withFeed();
-  const other = withFeed();
+it.each([
+  [1, 'volatile'],
+  [0, 'volatile'],
+  [1, 'noeviction'],
+  [0, 'noeviction'],
+] as const)('a removal that leaves %i fields loses to a write in transit, %s', (left, mode) => {
+  const quotas = [{ database: 0, bytes: MIB, mode }];
+  const master = withFeed({ quotas });
+  const other = withFeed({ quotas });
   master.run('hsetex h px 1000 fields 1 a 1');
   if (left > 0) master.run('hset h b 2');
   master.copyTo(other);
