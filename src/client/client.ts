@@ -126,7 +126,7 @@ export class Client<V = unknown> {
   readonly sets = new Sets(this.#run);
   readonly sortedSets = new SortedSets(this.#run);
   readonly lists = new Lists(this.#run);
-  /** The read-your-writes session; undefined unless `session` or `nearCache` is set. */
+  /** The read-your-writes session; undefined unless `session`, `zone` or `nearCache` is set. */
   readonly session: ReadYourWritesSession | undefined;
 
   /**

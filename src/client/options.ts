@@ -138,7 +138,7 @@ export interface ClientOptions<V = unknown> {
   /**
    * Enables read-your-writes consistency across the nodes of a cluster. Pass `true`, or a
    * `client.session.token` to continue an earlier session. Default: none, except that `nearCache`
-   * has one whose reads go on without the writes that only a dead node has.
+   * and `zone` have one whose reads go on without the writes that only a dead node has.
    */
   readonly session?: boolean | string | undefined;
   /**
@@ -146,7 +146,7 @@ export interface ClientOptions<V = unknown> {
    * may then miss other clients' writes of the last milliseconds, and of 2 s at most. Default: off.
    */
   readonly nearCache?: NearCacheOptions | undefined;
-  /** The client's zone; reads prefer owners in the same zone. Default: none. */
+  /** The client's zone; reads prefer owners in the same zone. Implies `session`. Default: none. */
   readonly zone?: string | undefined;
   /** How values are encoded; `withSerializer` adds others to a client. Default: `'msgpack'`. */
   readonly serializer?: SerializerOption<V> | undefined;
@@ -288,8 +288,9 @@ export function resolveOptions(options: ClientOptions, urlToken: string | undefi
     options.nearCache === undefined ? undefined : resolveNearCacheOptions(options.nearCache);
   const settings = {
     ...DEFAULTS,
-    // After a failover, the near cache could otherwise fill from a node that lacks an own write.
-    session: nearCache !== undefined,
+    // Both may read from a node that lacks an own write: the near cache after a failover, and a
+    // client with a zone whenever the key's master is in another one.
+    session: nearCache !== undefined || Boolean(options.zone),
     ...withoutUndefined(options),
     isSessionImplied: options.session === undefined,
     mayCredentialsChange: typeof token === 'function' || typeof options.tls === 'function',

@@ -87,6 +87,18 @@ describe('read-your-writes', () => {
     expect((await fetch(`${b.httpUrl}/v1/keys/short`, invalid)).status).toBe(400);
   });
 
+  it('a client with a zone sees its own writes and deletes', async () => {
+    const client = connect(cluster.abc[0].url, { zone: 'a', timeoutMs: 20_000 });
+    onTestFinished(() => client.close());
+    for (let n = 0; n < 20; n++) {
+      const key = `zone ${n}`;
+      await client.set(key, n);
+      expect(await client.get(key)).toBe(n);
+      await client.del(key);
+      expect(await client.getMany([key])).toEqual([undefined]);
+    }
+  });
+
   it('HELLO identifies each node, and CLI commands share a session file', async () => {
     const servers = cluster.abc;
     const hellos = await Promise.all(servers.map(fetchHello));
