@@ -177,7 +177,7 @@ fsync: everysec
 # on-lost-majority: refuse
 
 # How long a node may be down before its data is reassigned, and the percentage above its fair
-# share at which a node makes the cluster unbalanced.
+# share at which the status warns of a node.
 # replace-after: 10m
 # rebalance-threshold: 10
 

@@ -20,7 +20,6 @@ import {
   countDegradedPartitions,
   type DegradedPartitions,
 } from '../topology/degradedPartitions.js';
-import { divideByWeight } from '../topology/loadBounds.js';
 import { keyspaceShareOf, loadsOf, ownersOf, type Placement } from '../topology/placement.js';
 import {
   isDraining,
@@ -30,6 +29,7 @@ import {
   type Topology,
 } from '../topology/topology.js';
 import { clusterVersionOf, highestCommonVersion, versionsOf } from '../topology/versions.js';
+import { balanceWarnings } from './balanceWarnings.js';
 import type { NodeStats } from './nodeStatsSchemas.js';
 import { statusRemotesOf } from './remoteStatus.js';
 import { removalWarning } from './removalWarning.js';
@@ -189,22 +189,6 @@ export function distributionOf(placement: Placement): Record<string, number> {
   return Object.fromEntries(entries);
 }
 
-function imbalanceIssues({ placement, thresholdPercent }: StatusSources): string[] {
-  if (placement === undefined) return [];
-  const { members, owners, partitions } = placement;
-  const loads = loadsOf(placement);
-  const weights = members.map(({ weight }) => weight);
-  // A node holds at most one replica of a partition, whatever its weight.
-  const shares = divideByWeight(owners.length, partitions, weights);
-  return members.flatMap(({ id }, at) => {
-    const fair = shares[at] ?? 0;
-    const above = fair === 0 ? 0 : percent((loads[at] ?? 0) - fair, fair);
-    return above > thresholdPercent
-      ? [`${id} owns ${Math.round(above)} % more than its share`]
-      : [];
-  });
-}
-
 /** Availability of the members and their partitions. */
 interface Availability extends DegradedPartitions {
   readonly down: readonly string[];
@@ -337,7 +321,6 @@ function issuesOf(sources: StatusSources, availability: Availability | undefined
     // A node that did not report may lead a shard or vote in it.
     ...(unresponsive.length > 0 ? [] : shardIssues(sources.shards ?? [])),
     ...migrationIssues(sources),
-    ...imbalanceIssues(sources),
   ];
 }
 
@@ -385,7 +368,7 @@ function syncStatus({ migrated, lagMs }: StatusSources, availability?: Availabil
 export function statusDocument(sources: StatusSources): StatusDocument {
   const { topology, placement, cluster } = sources;
   const availability = placement && availabilityOf(placement, sources);
-  const warnings = [warningsOf, unsavedWarnings].flatMap((of) => of(sources));
+  const warnings = [warningsOf, unsavedWarnings, balanceWarnings].flatMap((of) => of(sources));
   warnings.push(...quotaTexts(sources, 'quotaWarnings'));
   const reports = [...sources.stats.values()].flatMap(({ remotes = [] }) => remotes);
   const hashed = (topology?.partitioner ?? 'hash') === 'hash';

@@ -137,7 +137,7 @@ export const clusterSettings = {
   'rebalance-threshold': integerSetting(1, 1000, {
     placeholder: 'percent',
     defaultValue: 10,
-    help: 'percentage above its fair share at which a node makes the cluster unbalanced',
+    help: 'percentage above its fair share at which the status warns of a node',
     isDynamic: true,
   }),
   'rebalance-rate': sizeSetting(MIGRATION_RATE_MIN, MIGRATION_RATE_MAX, {

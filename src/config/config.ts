@@ -180,7 +180,7 @@ export interface ClusterConfig {
   readonly replaceAfterMs: number;
   /** Maximum clock skew between nodes. */
   readonly maxSkewMs: number;
-  /** Percentage above its fair share at which a node makes the cluster unbalanced. */
+  /** Percentage above its fair share at which the status warns of a node. */
   readonly rebalancePercent: number;
   /** Rate limit for incoming partition migration. */
   readonly migrationBytesPerSecond: number;

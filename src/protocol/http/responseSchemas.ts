@@ -494,7 +494,7 @@ export const ClusterStatus = z.object({
     issues: strings,
     warnings: strings
       .optional()
-      .describe('Unsafe configurations and filling quotas; absent if there are none.'),
+      .describe('Unsafe or uneven configurations and filling quotas; absent if there are none.'),
   }),
 });
 

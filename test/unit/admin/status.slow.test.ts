@@ -6,6 +6,7 @@ import {
 } from '../../../src/admin/nodeStatsSchemas.js';
 import { ownerRunsOf } from '../../../src/admin/responseBodies.js';
 import { type MemberView, type StatusSources, statusDocument } from '../../../src/admin/status.js';
+import { MIB } from '../../../src/base/sizes.js';
 import type { Flags } from '../../../src/config/layers.js';
 import { configFromFlags } from '../../../src/config/load.js';
 import { RunningSettings } from '../../../src/config/runningSettings.js';
@@ -402,13 +403,67 @@ describe('cluster status', () => {
       ['e', 'joining'],
     ]);
   });
+});
 
-  test('reports a node that owns more than its share', () => {
-    // Zones of one and two nodes: each zone holds a full copy, whatever its size.
-    const zones = { a: 'x', b: 'y', c: 'y' };
-    const members = Object.entries(zones).map(([id, zone]) => member(id, { zone }));
-    const { health } = statusDocument(sourcesOf(firstTopology(members, 2), all));
-    expect(health.issues).toEqual(['a owns 50 % more than its share']);
+describe('an uneven layout', () => {
+  interface Nodes {
+    readonly zones?: string;
+    readonly weights: readonly number[];
+    /** In MiB. A node with 0 does not report its memory. */
+    readonly memory?: readonly number[];
+    readonly replicas?: number;
+  }
+
+  function healthOf({ zones = '', weights, memory = [], replicas = 3 }: Nodes, more = {}) {
+    const members = weights.map((weight, n) =>
+      member('abcdefgh'.charAt(n), { weight, zone: zones.charAt(n) }),
+    );
+    const reports = members.map(({ id }, n) => {
+      const memoryLimitBytes = (memory[n] ?? 64) * MIB || undefined;
+      return [id, { keys: 0, memoryBytes: 0, uptimeMs: 0, memoryLimitBytes }] as const;
+    });
+    const views = members.map(({ id }) => memberView(id));
+    const topology = firstTopology(members, replicas);
+    return statusDocument(sourcesOf(topology, views, { stats: new Map(reports), ...more })).health;
+  }
+
+  test.each<[Nodes, RegExp]>([
+    [{ zones: 'xyzxy', weights: [1, 1, 1, 1, 1] }, /^c owns 67 % .* zones .*\(x: 2, y: 2, z: 1\)/],
+    [{ zones: 'xyyyy', weights: [1, 1, 1, 1, 1] }, /^a owns 67 % .* zones .*\(x: 1, y: 4\)/],
+    [{ zones: 'xxx', weights: [1, 1, 1, 1] }, /^d owns 33 % .*\(x: 3, no zone: 1\)/],
+    [
+      { weights: [4, 4, 1], memory: [128, 128, 32] },
+      /^c has 11 % of the memory but 33 %.*replace it$/,
+    ],
+    [{ zones: 'xyzxy', weights: [1, 1, 2, 1, 1] }, /^c has 20 % of the memory.*to its zone$/],
+    [{ weights: [1, 1, 1], memory: [128, 0, 32] }, /^c has 20 % of the memory but 50 %/],
+    [
+      { weights: [1, 1, 1, 1], memory: [64, 64, 64, 32] },
+      /^d has 14 % of the memory.*less weight$/,
+    ],
+    [{ weights: [1, 1, 2], replicas: 1 }, /^c has 33 % of the memory.*less weight$/],
+  ])('%j is healthy with a warning', (nodes, warning) => {
+    const warnings = [expect.stringMatching(warning)];
+    expect(healthOf(nodes)).toEqual({ overall: 'healthy', issues: [], warnings });
+    expect(healthOf(nodes, { thresholdPercent: 250 }).warnings).toBeUndefined();
+  });
+
+  test.each<Nodes>([
+    { zones: 'xyzxyz', weights: [1, 1, 1, 1, 1, 1], memory: [63] },
+    { zones: 'xyzxy', weights: [1, 1, 2, 1, 1], memory: [64, 64, 128] },
+    { weights: [4, 4, 1], memory: [128, 128, 32], replicas: 1 },
+    { weights: [4, 4, 1] },
+    { weights: [1, 1, 1, 0], memory: [64, 64, 64, 1024] },
+  ])('%j needs no warning', (nodes) => {
+    expect(healthOf(nodes)).toEqual({ overall: 'healthy', issues: [] });
+  });
+
+  test('is healthy with fewer ranges than nodes', () => {
+    const ranges = [{ id: 0, from: new Uint8Array() }];
+    const target = { ...three.target, replicas: 1, ranges };
+    const { health } = statusDocument(sourcesOf({ ...three, partitioner: 'range', target }, all));
+    const warnings = [expect.stringMatching(/^. owns 200 % more than its share$/)];
+    expect(health).toEqual({ overall: 'healthy', issues: [], warnings });
   });
 });
 
