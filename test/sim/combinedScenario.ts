@@ -20,6 +20,7 @@ import { EditWorkload } from './editWorkload.js';
 import { FullNode, Volume } from './fullNode.js';
 import { ANOMALIES, type Command, checkHistory } from './history.js';
 import type { Host } from './host.js';
+import { randomProfiles } from './hostProfile.js';
 import { addressOf } from './memberNode.js';
 import { OrderWorkload } from './orderWorkload.js';
 import { QuorumWorkload, type RecordedOperation } from './quorumWorkload.js';
@@ -82,7 +83,7 @@ class CombinedScenario {
 
   constructor(seed: number) {
     this.#seed = seed;
-    this.#world = new World(seed);
+    this.#world = new World(seed, randomProfiles(seed));
     this.#random = seededRandom(seed ^ 0x2545f491);
     this.#network = new TcpNetwork(this.#world);
     this.#workload = new QuorumWorkload(this.#world);

@@ -1,7 +1,7 @@
 /**
- * The `full` scenario. Complete nodes (`fullNode.ts`) have room for an eighth of the keys of a
- * `SkewedLoad`. One is killed, all restart empty in turn, one joins, one leaves, and one misses a
- * clear. The seed selects the policy and the replication strategy.
+ * The `full` scenario. Complete nodes (`fullNode.ts`) have room for an eighth to a quarter of the
+ * keys of a `SkewedLoad`. One is killed, all restart empty in turn, one joins, one leaves, and one
+ * misses a clear. The seed selects the policy and the replication strategy.
  *
  * - After each event, and with no key refilled, the hit ratio is close to the steady one.
  * - No read returns a wrong, deleted or cleared value.
@@ -19,6 +19,7 @@ import { SkewedLoad, type Values } from '../support/skewedLoad.js';
 import { simulatedConfig } from './config.js';
 import { FullNode, Volume } from './fullNode.js';
 import type { Host } from './host.js';
+import { randomProfiles } from './hostProfile.js';
 import { addressOf } from './memberNode.js';
 import type { Report } from './report.js';
 import { TcpNetwork } from './tcpLinks.js';
@@ -52,7 +53,7 @@ class FullScenario {
 
   constructor(seed: number) {
     this.#seed = seed;
-    this.#world = new World(seed);
+    this.#world = new World(seed, randomProfiles(seed));
     this.#network = new TcpNetwork(this.#world);
     const join = Array.from({ length: 3 }, () => addressOf(this.#world.addHost())).join(',');
     const strategy = STRATEGIES[seed % STRATEGIES.length];
@@ -62,9 +63,9 @@ class FullScenario {
     this.#load = new SkewedLoad(random, VALUE_BYTES, (problem) => this.#violations.add(problem));
   }
 
-  #createStore({ random }: Host): Store {
+  #createStore({ random, profile }: Host): Store {
     return Store.create({
-      memoryBytes: 1.5 * MIB,
+      memoryBytes: 1.5 * MIB * profile.memoryFactor,
       segmentBytes: 8 * KIB,
       maxValueBytes: 64 * KIB,
       // A writer that waits for room in the feed would keep virtual time from advancing.
@@ -158,7 +159,9 @@ class FullScenario {
 
   #expectHits(event: string): void {
     this.#faults[event] = 1;
-    this.#load.expectHits(event, this.#measure());
+    // An event may move the reads from the largest node to the smallest.
+    const sizes = [...this.#world.hosts.values()].map(({ profile }) => profile.memoryFactor);
+    this.#load.expectHits(event, this.#measure(), Math.max(...sizes) / Math.min(...sizes));
   }
 
   /** Kills a node, deletes keys that it holds, runs `meanwhile`, and starts the node again. */

@@ -20,6 +20,7 @@ import { simulatedConfig } from './config.js';
 import { editRequest } from './editWorkload.js';
 import { FullNode, Volume } from './fullNode.js';
 import type { Host } from './host.js';
+import { randomProfiles } from './hostProfile.js';
 import { addressOf } from './memberNode.js';
 import type { Report } from './report.js';
 import { type AcceptedConnection, TcpNetwork } from './tcpLinks.js';
@@ -83,7 +84,7 @@ class HandoverScenario {
 
   constructor(seed: number) {
     this.#seed = seed;
-    this.#world = new World(seed);
+    this.#world = new World(seed, randomProfiles(seed));
     this.#random = seededRandom(seed ^ 0x2545f491);
     this.#network = new TcpNetwork(this.#world);
     const join = Array.from({ length: 3 }, () => addressOf(this.#world.addHost())).join(',');

@@ -7,6 +7,7 @@ import { type Random, seededRandom } from '../../src/base/random.js';
 import type { Timer, Timers } from '../../src/base/timers.js';
 import type { Datagrams } from '../../src/cluster/transport/channel.js';
 import { Disk } from './disk.js';
+import type { HostProfile } from './hostProfile.js';
 import type { Network } from './network.js';
 import type { Scheduler } from './scheduler.js';
 
@@ -36,6 +37,7 @@ export interface HostDeps {
   readonly scheduler: Scheduler;
   readonly network: Network;
   readonly seed: number;
+  readonly profile: HostProfile;
 }
 
 export class Host {
@@ -44,6 +46,7 @@ export class Host {
   address: string;
   readonly random: Random;
   readonly disk: Disk;
+  readonly profile: HostProfile;
   /** Offset of the wall clock, in milliseconds. */
   skewMs = 0;
   readonly #deps: HostDeps;
@@ -58,6 +61,7 @@ export class Host {
   constructor(deps: HostDeps) {
     this.#deps = deps;
     this.id = deps.id;
+    this.profile = deps.profile;
     this.address = `10.0.${deps.index >> 8}.${deps.index & 0xff}`;
     this.random = seededRandom(deps.seed);
     this.#uptimeMs = this.random.fraction() * UPTIME_MAX_MS;

@@ -20,8 +20,6 @@ export interface MemberOptions {
   readonly names?: Readonly<Record<string, readonly string[]>>;
   /** The cluster key. Without it, datagrams are not encrypted. */
   readonly key?: Uint8Array | undefined;
-  readonly zone?: string;
-  readonly weight?: number;
   readonly failureTimeoutMs?: number | undefined;
 }
 
@@ -70,8 +68,8 @@ export function createMemberNode(host: Host, options: MemberOptions): MemberNode
     host: host.address,
     port: 7700,
     gossipPort: GOSSIP_PORT,
-    zone: options.zone ?? '',
-    weight: options.weight ?? 1,
+    zone: host.profile.zone,
+    weight: host.profile.weight,
     version: '0.0.0',
   };
   const source = joinSource(options);

@@ -107,7 +107,8 @@ export class SimulatedQueueCluster implements QueueCluster {
 
   async start(id: string, flags?: Flags): Promise<void> {
     const [host, threads] = [this.#world.host(id), this.#threads];
-    const config = simulatedConfig({ ...this.#flags, ...flags });
+    const base = simulatedConfig({ ...this.#flags, ...flags });
+    const config = { ...base, memoryBytes: base.memoryBytes * host.profile.memoryFactor };
     const volume = await LoggedVolume.open(host, config, threads, this.#volumes.get(id));
     this.#volumes.set(id, volume);
     const delaysMs = new Map<string, number>();

@@ -8,6 +8,7 @@ import { loadScriptEngine } from '../../src/redis/scripting/evalCommands.js';
 import { QueueFaults, ROUNDS } from '../support/queue/queueFaults.js';
 import { pick, QueueViolation } from '../support/queue/queueWorkload.js';
 import { QUEUE_SETTINGS } from '../support/queue/transactions.js';
+import { randomProfiles } from './hostProfile.js';
 import { SimulatedQueueCluster } from './queueCluster.js';
 import type { Report } from './report.js';
 import { World } from './world.js';
@@ -20,7 +21,7 @@ const WEIGHTED_ROUNDS = [...ROUNDS, 'two faults', 'two faults', 'stop of all'] a
 
 export async function runQueue(seed: number): Promise<Report> {
   await loadScriptEngine();
-  const world = new World(seed);
+  const world = new World(seed, randomProfiles(seed));
   const random = seededRandom(seed ^ 0x2545f491);
   const size = seed % 2 === 1 ? 3 : 5;
   const threads = pick(random, [0, 0, 2]);

@@ -29,6 +29,7 @@ import { topologyDigest } from '../../src/topology/topologyCodec.js';
 import { ClusterView } from '../../src/topology/view.js';
 import { FaultInjector } from './faults.js';
 import type { Host } from './host.js';
+import { randomProfiles } from './hostProfile.js';
 import { addressOf, createMemberNode } from './memberNode.js';
 import { hardStateStoreOf } from './metadataNode.js';
 import { ACKED_MIN, type Report } from './report.js';
@@ -97,7 +98,7 @@ class RebalanceScenario {
 
   constructor(seed: number) {
     this.#seed = seed;
-    this.#world = new World(seed);
+    this.#world = new World(seed, randomProfiles(seed));
     const count = 5 + this.#world.random.below(3);
     const hosts = Array.from({ length: count }, () => this.#world.addHost());
     this.#seedHosts = hosts.slice(0, 3);

@@ -1,5 +1,6 @@
 /** Campaign seeds that exposed a bug. Each reproduces it only while its scenario is unchanged. */
 import { expect, it } from 'vitest';
+import { randomProfiles } from './hostProfile.js';
 import { problemsOf } from './report.js';
 import { getScenario } from './scenarios.js';
 
@@ -9,4 +10,8 @@ it.each([
   ['a moment in a minority does not let a dead master resume', 'handover', 7],
 ])('%s: %s, seed %i', async (_, name, seed) => {
   expect(problemsOf(await getScenario(name)(seed))).toEqual([]);
+});
+
+it.each([18976, 7])('seed %i has the equal hosts with which it exposed its bug', (seed) => {
+  expect(randomProfiles(seed)).toBeUndefined();
 });

@@ -11,6 +11,7 @@ import type { Strategy } from '../../src/topology/topology.js';
 import { simulatedConfig } from './config.js';
 import { FullNode, Volume } from './fullNode.js';
 import type { Host } from './host.js';
+import { randomProfiles } from './hostProfile.js';
 import { addressOf } from './memberNode.js';
 import { OrderWorkload } from './orderWorkload.js';
 import type { Report } from './report.js';
@@ -43,7 +44,7 @@ class RelayScenario {
 
   constructor(seed: number) {
     this.#seed = seed;
-    this.#world = new World(seed);
+    this.#world = new World(seed, randomProfiles(seed));
     this.#random = seededRandom(seed ^ 0x2545f491);
     this.#network = new TcpNetwork(this.#world);
     this.#workload = new OrderWorkload(seededRandom(seed ^ 0x61c88647));

@@ -16,6 +16,7 @@ import { LEVEL_ONE, LEVEL_QUORUM } from '../../src/protocol/wire.js';
 import { simulatedConfig } from './config.js';
 import { FullNode, Volume } from './fullNode.js';
 import type { Host } from './host.js';
+import { randomProfiles } from './hostProfile.js';
 import { addressOf } from './memberNode.js';
 import { healthyConditions } from './network.js';
 import { ACKED_MIN, type Report } from './report.js';
@@ -52,7 +53,7 @@ class SiblingsScenario {
 
   constructor(seed: number) {
     this.#seed = seed;
-    this.#world = new World(seed);
+    this.#world = new World(seed, randomProfiles(seed));
     this.#random = seededRandom(seed ^ 0x2545f491);
     this.#network = new TcpNetwork(this.#world);
     this.#workload = new SiblingsWorkload(this.#world, (write) => this.#checkStored(write));

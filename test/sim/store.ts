@@ -11,7 +11,7 @@ const KIB = 1024;
  */
 export function createStore(host: Host, lanes = 1, quotas?: readonly Quota[]): Store {
   return Store.create({
-    memoryBytes: Math.max(8, 2 * lanes) * MIB,
+    memoryBytes: Math.max(8, 2 * lanes) * MIB * host.profile.memoryFactor,
     maxValueBytes: 64 * KIB,
     lanes,
     quotas,

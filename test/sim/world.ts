@@ -1,6 +1,7 @@
 import { setImmediate } from 'node:timers/promises';
 import { type Random, seededRandom } from '../../src/base/random.js';
 import { Host } from './host.js';
+import { DEFAULT_PROFILE, type HostProfile } from './hostProfile.js';
 import { Network } from './network.js';
 import { Scheduler } from './scheduler.js';
 import { Trace } from './trace.js';
@@ -21,8 +22,10 @@ export class World {
   readonly random: Random;
   readonly hosts = new Map<string, Host>();
   readonly #seed: number;
+  readonly #nextProfile: () => HostProfile;
 
-  constructor(seed: number) {
+  constructor(seed: number, nextProfile = () => DEFAULT_PROFILE) {
+    this.#nextProfile = nextProfile;
     this.#seed = seed;
     this.random = seededRandom(seed);
     this.network = new Network(this.scheduler, seededRandom(seed ^ 0x27d4eb2f), this.trace);
@@ -38,7 +41,7 @@ export class World {
     const index = this.hosts.size + 1;
     const seed = Math.imul(this.#seed ^ index, 0x2c1b3c6d) ^ Math.imul(index, 0x297a2d39);
     const { scheduler, network } = this;
-    const host = new Host({ id, index, scheduler, network, seed });
+    const host = new Host({ id, index, scheduler, network, seed, profile: this.#nextProfile() });
     this.hosts.set(id, host);
     return host;
   }

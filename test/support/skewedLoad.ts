@@ -13,6 +13,8 @@ const MEASURED_READS = 10_000;
 /** Below this the hot keys are not kept, and above it the cache is not full. In percent. */
 const STEADY_HITS = { min: 60, max: 90 };
 const MAX_LOST_POINTS = 6;
+/** At this skew, each doubling of the ranks has about this percentage of the reads. */
+const POINTS_PER_DOUBLING = 7;
 
 const keyOf = (rank: number): string => `skewed/${rank}`;
 /** Hot and lukewarm rows that change. They miss for that reason, so no hit ratio counts them. */
@@ -113,11 +115,15 @@ export class SkewedLoad {
     return { keys, hitsOf };
   }
 
-  /** Checks the hit ratio after an event. The first call gives the steady state. */
-  expectHits(event: string, hits: number): void {
+  /**
+   * Checks the hit ratio after an event, which may have divided the memory by `shrinkFactor`. The
+   * first call gives the steady state.
+   */
+  expectHits(event: string, hits: number, shrinkFactor = 1): void {
+    const lostPoints = MAX_LOST_POINTS + POINTS_PER_DOUBLING * Math.log2(shrinkFactor);
     const [steady] = this.hits.values();
     const { min, max } =
-      steady === undefined ? STEADY_HITS : { min: steady - MAX_LOST_POINTS, max: 100 };
+      steady === undefined ? STEADY_HITS : { min: steady - lostPoints, max: 100 };
     this.hits.set(event, hits);
     if (hits < min || hits > max)
       this.#report(`${event}: ${hits.toFixed(1)} % of reads hit, not ${min.toFixed(1)} to ${max}`);
