@@ -5,6 +5,7 @@
  * These are warnings, not health issues. Placement follows from the topology, so they do not pass
  * with time, and a rolling restart that waits for a healthy cluster would never end.
  */
+import { sumOf } from '../base/sum.js';
 import { divideByWeight } from '../topology/loadBounds.js';
 import { loadsOf, type Placement } from '../topology/placement.js';
 import type { Member } from '../topology/topology.js';
@@ -28,7 +29,7 @@ interface Owner extends Member {
 const PRECISION = 2 ** 24;
 
 function sum(owners: readonly Owner[], field: 'weight' | 'load' | 'memoryBytes'): number {
-  return owners.reduce((total, owner) => total + owner[field], 0);
+  return sumOf(owners, (owner) => owner[field]);
 }
 
 function percentText(fraction: number): string {
@@ -63,7 +64,8 @@ function wayToShrink(zone: string, owners: readonly Owner[], copies: number): st
 
 function memoryWarnings(owners: readonly Owner[], copies: number, maxRatio: number): string[] {
   const known = owners.filter(({ memoryBytes }) => memoryBytes > 0);
-  const [totalBytes, totalLoad] = [sum(known, 'memoryBytes'), sum(known, 'load')];
+  const totalBytes = sum(known, 'memoryBytes');
+  const totalLoad = sum(known, 'load');
   return known.flatMap(({ id, zone, load, fairLoad, memoryBytes }) => {
     const memoryShare = memoryBytes / totalBytes;
     // Any load beyond the fair one is not due to memory, and has its own warning.

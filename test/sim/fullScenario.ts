@@ -4,6 +4,7 @@
  * misses a clear. The seed selects the policy and the replication strategy.
  *
  * - After each event, and with no key refilled, the hit ratio is close to the steady one.
+ *   Unequal nodes with one of the `UNRANKED_POLICIES` may refill keys first.
  * - No read returns a wrong, deleted or cleared value.
  */
 import { seededRandom } from '../../src/base/random.js';
@@ -28,6 +29,11 @@ import { World } from './world.js';
 const STRATEGIES = ['chain', 'multi-master', 'primary-replica'];
 /** FIFO knows of no reads, so it cannot tell a restarted node which keys to prefer. */
 const READ_AWARE_POLICIES = POLICIES.filter((policy) => policy !== 'fifo');
+/**
+ * Their read notices do not rank the keys in use, so a node that refills from a larger one keeps an
+ * arbitrary part of those, and has to learn from reads which are hot.
+ */
+const UNRANKED_POLICIES: readonly Policy[] = ['lru', 'sieve'];
 const VALUE_BYTES = 500;
 const WARM_READS = 20_000;
 const REWARM_READS = 5000;
@@ -161,7 +167,9 @@ class FullScenario {
     this.#faults[event] = 1;
     // An event may move the reads from the largest node to the smallest.
     const sizes = [...this.#world.hosts.values()].map(({ profile }) => profile.memoryFactor);
-    this.#load.expectHits(event, this.#measure(), Math.max(...sizes) / Math.min(...sizes));
+    const shrinkFactor = Math.max(...sizes) / Math.min(...sizes);
+    if (shrinkFactor > 1 && UNRANKED_POLICIES.includes(this.#policy)) this.#warm(REWARM_READS);
+    this.#load.expectHits(event, this.#measure(), shrinkFactor);
   }
 
   /** Kills a node, deletes keys that it holds, runs `meanwhile`, and starts the node again. */

@@ -20,6 +20,7 @@ export interface MemberOptions {
   readonly names?: Readonly<Record<string, readonly string[]>>;
   /** The cluster key. Without it, datagrams are not encrypted. */
   readonly key?: Uint8Array | undefined;
+  readonly weight?: number;
   readonly failureTimeoutMs?: number | undefined;
 }
 
@@ -69,7 +70,7 @@ export function createMemberNode(host: Host, options: MemberOptions): MemberNode
     port: 7700,
     gossipPort: GOSSIP_PORT,
     zone: host.profile.zone,
-    weight: host.profile.weight,
+    weight: options.weight ?? host.profile.weight,
     version: '0.0.0',
   };
   const source = joinSource(options);
