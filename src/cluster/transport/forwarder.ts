@@ -360,7 +360,13 @@ export class Forwarder {
       this.#peers.delete(id);
       this.#close(peer);
     }
-    for (const member of members) this.#peerFor(member);
+    for (const member of members) {
+      const known = this.#peers.get(member.id)?.member ?? member;
+      // A node that has lost its state is rejected until it is readmitted. It may then become a
+      // master sooner than the link's backoff ends.
+      if (!this.canReach(member) && known.instanceId !== member.instanceId)
+        this.reconnect(member.id);
+    }
   }
 
   /** Closes all links. */

@@ -23,14 +23,21 @@ function memberAt(port: number): Member {
 }
 
 /** A forwarder whose links never connect and do not call `onDown` when stopped. */
-function forwarder(): Forwarder {
+function forwarder(failedLinks = 0): Forwarder {
+  let links = 0;
   return new Forwarder({
     self: () => 'a',
     credentials: NO_CREDENTIALS,
     clock: systemClock,
     timers: systemTimers,
     random: seededRandom(1),
-    makeLink: () => ({ up: false, failed: false, start() {}, drop() {}, stop() {} }),
+    makeLink: () => ({
+      up: false,
+      failed: links++ < failedLinks,
+      start() {},
+      drop() {},
+      stop() {},
+    }),
   });
 }
 
@@ -158,4 +165,16 @@ describe('a request waiting for a connection', () => {
     expect(sender.idle).toBe(true);
     sender.stop();
   });
+});
+
+test('a failed link is replaced as soon as its member is readmitted', () => {
+  const sender = forwarder(1);
+  const member = memberAt(7700);
+  sender.setPeers([member]);
+  sender.setPeers([{ ...member, weight: 2 }]);
+  expect(sender.canReach(member)).toBe(false);
+  const readmitted = { ...member, instanceId: '1'.repeat(16) };
+  sender.setPeers([readmitted]);
+  expect(sender.canReach(readmitted)).toBe(true);
+  sender.stop();
 });
