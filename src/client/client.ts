@@ -393,13 +393,19 @@ export class Client<V = unknown> {
     keyOf: (key: Uint8Array) => K,
   ): AsyncGenerator<K, void, undefined> {
     const shared = this.#shared;
-    const page = async <T>(readPage: ReadResult<T>, peer: Peer, cursor: bigint | undefined) => {
+    const page = async <T>(
+      readPage: ReadResult<T>,
+      peer: Peer,
+      cursor?: bigint,
+      failFast = false,
+    ) => {
       const request = scanRequest(options, cursor);
-      return shared.submit(request, readPage, options, shared.policy(options, true), peer);
+      const policy = { ...shared.policy(options, true), failFast };
+      return shared.submit(request, readPage, options, policy, peer);
     };
     return scanCluster(shared.router, {
       fetchDecoded: (peer, cursor) => page(read, peer, cursor),
-      fetchRaw: (peer, cursor) => page(readRawScanPage, peer, cursor),
+      fetchRaw: (peer, cursor, failFast) => page(readRawScanPage, peer, cursor, failFast),
       keyOf,
       discover: () => shared.call(pingRequest, readOk, options, true),
     });

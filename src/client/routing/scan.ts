@@ -9,7 +9,11 @@ import type { Peer } from './peer.js';
 import type { Router } from './router.js';
 
 /** Fetches one page from a node; `cursor` is undefined for the first page. */
-export type FetchPage<K> = (peer: Peer, cursor: bigint | undefined) => Promise<ScanPage<K>>;
+export type FetchPage<K> = (
+  peer: Peer,
+  cursor: bigint | undefined,
+  failFast?: boolean,
+) => Promise<ScanPage<K>>;
 
 /**
  * Yields all pages of one node. A cursor is valid for only one run of the node, so the scan starts
@@ -62,6 +66,21 @@ async function* allPages(
   }
 }
 
+function unreachableOwners(router: Router): Set<string> {
+  return new Set(router.owners().flatMap(([id, peer]) => (peer.failed ? [id] : [])));
+}
+
+/** Waits for a node that cannot be connected to only if the others do not have all its keys. */
+function withoutNeedlessWait<K>(router: Router, fetchPage: FetchPage<K>): FetchPage<K> {
+  return (peer, cursor) => {
+    if (peer.up) return fetchPage(peer, cursor);
+    return fetchPage(peer, cursor, true).catch((error) => {
+      if (!peer.failed || router.canTolerate(unreachableOwners(router))) throw error;
+      return fetchPage(peer, cursor);
+    });
+  };
+}
+
 /**
  * One pass over the cluster under the current topology. Each round scans the nodes that have not
  * failed. Later rounds yield only keys whose responsible node has failed since the round before.
@@ -69,7 +88,7 @@ async function* allPages(
  */
 async function* scanOwners(router: Router, fetchPage: FetchPage<Uint8Array>) {
   // Avoids waiting for nodes that are known to be unreachable, if others have their keys.
-  const failed = new Set(router.owners().flatMap(([id, peer]) => (peer.failed ? [id] : [])));
+  const failed = unreachableOwners(router);
   if (!router.canTolerate(failed)) failed.clear();
   let skippedBefore: ReadonlySet<string> | undefined;
   let lastError: unknown;
@@ -116,7 +135,8 @@ export async function* scanCluster<K>(
   }
   for (;;) {
     const { topology } = router;
-    for await (const key of scanOwners(router, fetchRaw)) yield keyOf(key);
+    for await (const key of scanOwners(router, withoutNeedlessWait(router, fetchRaw)))
+      yield keyOf(key);
     if (router.topology === topology) return;
   }
 }

@@ -322,6 +322,23 @@ describe('a scan', () => {
     expect(result.value?.sort()).toEqual(keys.sort());
   });
 
+  test.each([
+    ['does not wait for a node that refuses the first connection', 2, 'fulfilled'],
+    ['waits for a node that refuses the first connection and has the only copy', 1, 'pending'],
+  ])('%s', async (_, copies, state) => {
+    const env = new FakeEnvironment();
+    const nodes = new FakeCluster(env, ['a', 'b'], copies);
+    const result = track(collect((await nodes.connect()).scan()));
+    await env.tick();
+    nodes.socket('b').events.onClose(1006, '', undefined);
+    const keys = ['a', 'b'].flatMap((id) => nodes.keysOf(id, 1));
+    for (let round = 0; round < 2; round++) {
+      page(nodes, 'a', keys);
+      await env.tick();
+    }
+    expect([result.state, result.value]).toEqual([state, copies > 1 ? keys : undefined]);
+  });
+
   test('fails when some keys have no reachable owner', async () => {
     const { env, nodes, client } = await setUp();
     const scanning = (async () => {
