@@ -1,4 +1,6 @@
 /** `orlop export` to real Redis servers. */
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../src/client/index.js';
 import { pack } from '../../src/protocol/messagePack.js';
@@ -8,6 +10,7 @@ import { startServer, type TestServer } from '../e2e/support/server.js';
 import { TestCluster } from '../e2e/support/testCluster.js';
 import { type RedisServer, startRedis } from '../support/redisServer.js';
 import { RespClient, type RespCommand } from '../support/respClient.js';
+import { tempDir } from '../support/tempDir.js';
 import { VARIANT } from '../support/tier.js';
 import { type ClusterRedis, contentsOf, startRedisCluster } from './importSupport.js';
 
@@ -137,6 +140,33 @@ it("writes the output of the client's serializers, and names what it leaves out"
   expect(await redis.raw('GET', 'msgpack')).toBe(
     await redis.raw('ECHO', Buffer.from(pack({ a: 1 }))),
   );
+});
+
+it('warns of strong keys', async () => {
+  const client = connect(node.url, { timeoutMs: 30_000 });
+  onTestFinished(async () => {
+    await client.strong.del('config');
+    await client.close();
+  });
+  await client.strong.set('config', 1);
+  const stderr = expect.stringContaining('strong keys are not exported, and there are some');
+  expect(await run()).toMatchObject({ code: 0, exported: 0, stderr });
+});
+
+it('copies the databases that its user may list, and names the others', async () => {
+  const file = join(tempDir(), 'users.yaml');
+  const roles = 'roles:\n  shop:\n    - {allow: [read, write], databases: [1], prefixes: [a]}\n';
+  writeFileSync(file, `${roles}users: {}\n`, { mode: 0o600 });
+  const added = await orlop(['user', 'add', 'shop', '--role', 'shop', '--users-file', file]);
+  writeFileSync(`${file}.key`, added.stdout, { mode: 0o600 });
+  const secured = await startServer({ flags: ['--users-file', file] });
+  onTestFinished(async () => void (await secured.stop()));
+  const asShop = (...args: string[]) =>
+    run([...args, '--auth-token-file', `${file}.key`], secured.url);
+  await asShop('set', 'a', '1', '--database', '1');
+  const stderr = expect.stringContaining('may not list are not exported: 0, 2, 3');
+  expect(await asShop('export', server.url)).toMatchObject({ code: 0, exported: 1, stderr });
+  expect(await asShop('export', `${server.url}/0`)).toMatchObject({ code: 4 });
 });
 
 it('replaces keys only if asked to, and notices those that only Redis has', async () => {

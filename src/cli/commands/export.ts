@@ -1,7 +1,8 @@
 /** `orlop export`: copies the keys to a running Redis, with their TTLs. */
 import { DATABASE_NUMBERS, isDatabase } from '../../base/databases.js';
-import { InputError } from '../../base/errors.js';
+import { InputError, messageOf } from '../../base/errors.js';
 import { sumOf } from '../../base/sum.js';
+import { ForbiddenError } from '../../protocol/errors.js';
 import { MAX_PATTERN_BYTES } from '../../protocol/resp/glob.js';
 import {
   addConnectionFlags,
@@ -19,6 +20,7 @@ import { matchingNames, SampleComparison } from '../import/sampleComparison.js';
 import { SourceScan } from '../import/sourceScan.js';
 import { printSummary } from '../import/summary.js';
 import { ItemReader } from '../itemReader.js';
+import { withClient } from '../withClient.js';
 import { type CopyFlags, copyOptions, redisOptions } from './import.js';
 
 interface ExportFlags extends CopyFlags {
@@ -52,23 +54,49 @@ function routesOf({ pathname }: URL, database: number | undefined): Route[] {
   throw new InputError(`Orlop has no database ${to}; name the one to copy with --database`);
 }
 
-/** Keeps the routes that have keys, and fails before any write if Redis cannot take one. */
-async function plan(shell: Shell<ExportFlags>, redis: SourceScan, routes: readonly Route[]) {
+/** Fails before any write if Redis cannot take the route's keys. */
+async function countKeys(shell: Shell<ExportFlags>, redis: SourceScan, { from, to }: Route) {
   const pattern = Buffer.from(shell.flags.match);
-  const used: (Route & { readonly keys: number })[] = [];
-  for (const route of routes) {
-    let keys = 0;
-    for await (const names of matchingNames(resolveConnection(shell), route.from, pattern)) {
-      if (keys === 0)
-        for await (const page of redis.pagesOfNames(names, route.to, route.from))
-          await page.source.checkTransactions();
-      keys += names.length;
-      // Counting is not worth a scan if there is no bar to draw.
-      if (!shell.stderr.isTTY) break;
-    }
-    if (keys > 0) used.push({ ...route, keys });
+  let keys = 0;
+  for await (const names of matchingNames(resolveConnection(shell), from, pattern)) {
+    if (keys === 0)
+      for await (const page of redis.pagesOfNames(names, to, from))
+        await page.source.checkTransactions();
+    keys += names.length;
+    // Counting is not worth a scan if there is no bar to draw.
+    if (!shell.stderr.isTTY) break;
   }
+  return keys;
+}
+
+/** Keeps the routes that have keys. Throws `ForbiddenError` if the user may list none of them. */
+async function plan(shell: Shell<ExportFlags>, redis: SourceScan, routes: readonly Route[]) {
+  const used: (Route & { readonly keys: number })[] = [];
+  const forbidden: number[] = [];
+  for (const route of routes) {
+    try {
+      const keys = await countKeys(shell, redis, route);
+      if (keys > 0) used.push({ ...route, keys });
+    } catch (error) {
+      forbidden.push(route.from);
+      if (!(error instanceof ForbiddenError) || forbidden.length === routes.length) throw error;
+    }
+  }
+  if (forbidden.length > 0)
+    warn(shell, `databases that this user may not list are not exported: ${forbidden.join(', ')}`);
   return used;
+}
+
+/** Never rejects: a shard without a majority must not prevent the export of the other keys. */
+async function warnOfStrongKeys(shell: Shell<ExportFlags>): Promise<void> {
+  const note = 'strong keys are not exported';
+  await withClient(shell, async ({ strong }) => {
+    const { done } = await strong.scanBytes({ match: shell.flags.match }).next();
+    if (!done) warn(shell, `${note}, and there are some; "orlop strong scan" lists them`);
+  }).catch((error) => {
+    if (!(error instanceof ForbiddenError))
+      warn(shell, `${note}, and the check for any has failed: ${messageOf(error)}`);
+  });
 }
 
 async function evictionsOf(redis: SourceScan): Promise<number> {
@@ -109,6 +137,7 @@ async function exportKeys(shell: Shell<ExportFlags>, address: string): Promise<v
     const comparison = new SampleComparison(redis, new KeyCopier(orlop, options), report);
     for (const { from, to } of routes) await comparison.sample(connection, pattern, to, from);
     const evicted = Math.max(0, (await evictionsOf(redis)) - evictedBefore);
+    await warnOfStrongKeys(shell);
     const { result } = comparison;
     printSummary(shell, 'exported', exporter.exported, exporter.skipped, evicted, result);
     if (exporter.hasLosses || evicted > 0 || result.different > 0) shell.setExitCode(EXIT.negative);
