@@ -83,10 +83,10 @@ function configuredBootstrap(deps: ControllerSetupDeps): Bootstrap {
   return bootstrapFor(gossip, isAlone ? undefined : others, id, settings, dynamic);
 }
 
-function storeFor({ dataDir, dataKeys = [] }: Config): HardStateStore {
+function storeFor({ dataDir, dataKeys = [], onDiskFull }: Config): HardStateStore {
   if (dataDir === undefined) return volatileStore;
   const device = writeBehindDevice(encryptedDevice(new DataKeys(dataKeys)));
-  return stateFile(device, dataDir, systemRandom);
+  return stateFile(device, dataDir, systemRandom, onDiskFull === 'continue');
 }
 
 function logTopology(topology: Topology, self: string, log: Logger): void {

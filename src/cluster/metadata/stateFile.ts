@@ -12,7 +12,7 @@ import { join } from 'node:path';
 import { messageOf } from '../../base/errors.js';
 import { ignore } from '../../base/ignore.js';
 import type { Random } from '../../base/random.js';
-import { replaceFile } from '../../persistence/disk/atomicFile.js';
+import { replaceFile, reserveReplacement } from '../../persistence/disk/atomicFile.js';
 import { type Device, isResourceExhausted, readWholeFile } from '../../persistence/disk/device.js';
 import { type DataKeys, NO_KEYS } from '../../persistence/disk/encryption.js';
 import { recordVersion } from '../../persistence/disk/versionFile.js';
@@ -26,6 +26,8 @@ import { type HardStateStore, StateStoreFullError } from './metadataService.js';
 export const STATE_FILE_NAME = 'cluster.memory';
 /** "ORLM", little-endian. */
 const MAGIC = 0x4d4c524f;
+/** Room for the state to grow, beyond twice its size: a vote adds a second topology. */
+const SPARE_BYTES = 64 * 1024;
 
 /** The state file is corrupt. The message tells the operator how to recover. */
 export class StateFileCorruptError extends Error {
@@ -58,8 +60,14 @@ function toSaveError(error: unknown): Error {
 /**
  * A store in `folder`, encrypted with the device's keys. After any write error other than a full
  * or hung disk, all further saves fail. `load` throws `InputError` if the file's key is missing.
+ * With `reservesSpace`, each save holds space for the next, so that it works on a full disk.
  */
-export function stateFile(device: Device, folder: string, random: Random): HardStateStore {
+export function stateFile(
+  device: Device,
+  folder: string,
+  random: Random,
+  reservesSpace = false,
+): HardStateStore {
   const { keys = NO_KEYS } = device;
   const path = join(folder, STATE_FILE_NAME);
   /** Spares most saves a blocking read of the version file. */
@@ -95,7 +103,11 @@ export function stateFile(device: Device, folder: string, random: Random): HardS
       if (failure !== undefined) return done(failure);
       const onWritten = (error?: Error): void => {
         if (error instanceof DiskFailedError) failure = error;
-        done(error);
+        if (reservesSpace && failure === undefined) {
+          // Random, because a file system may compress.
+          const filler = random.bytes(2 * hardState.length + SPARE_BYTES);
+          reserveReplacement(device, path, filler, () => done(error));
+        } else done(error);
       };
       write(hardState, onWritten, clusterVersion);
     },

@@ -5,6 +5,7 @@
 import { constants, write } from 'node:fs';
 import { type FileHandle, open, rename, rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
+import { ignore } from '../../base/ignore.js';
 import { TEMP_SUFFIX } from './atomicFile.js';
 import { FILE_MODE, syncFolderAsync } from './device.js';
 
@@ -67,12 +68,22 @@ export class SystemAppendFile implements AppendFile {
     this.#run(async () => {
       await this.#discardReplacement();
       this.#replacement = await open(this.#tempPath, FLAGS, FILE_MODE);
-      await writeFully(this.#replacement, bytes);
+      await this.#writeReplacement(bytes);
     }, done);
   }
 
   appendToReplacement(bytes: Uint8Array, done: WriteCallback): void {
-    this.#run(() => writeFully(this.#replacement as FileHandle, bytes), done);
+    this.#run(() => this.#writeReplacement(bytes), done);
+  }
+
+  async #writeReplacement(bytes: Uint8Array): Promise<void> {
+    try {
+      await writeFully(this.#replacement as FileHandle, bytes);
+    } catch (error) {
+      // It would keep the last free bytes of the disk, which a smaller file may need.
+      await this.#discardReplacement().catch(ignore);
+      throw error;
+    }
   }
 
   commitReplacement(done: WriteCallback): void {

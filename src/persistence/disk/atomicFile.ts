@@ -18,3 +18,23 @@ export function replaceFile(device: Device, folder: string, name: string, bytes:
   device.rename(tempPath, join(folder, name));
   device.syncFolder(folder);
 }
+
+/**
+ * Holds space for the next `replaceFile`, which frees it when it truncates the temporary file.
+ * Calls back also after a failure, which only leaves less space.
+ */
+export function reserveReplacement(
+  device: Device,
+  path: string,
+  filler: Uint8Array,
+  done: () => void,
+): void {
+  try {
+    closing(device.create(`${path}${TEMP_SUFFIX}`), (file) => writeFully(file, filler, 0));
+  } catch {
+    done();
+    return;
+  }
+  if (device.whenWritten === undefined) done();
+  else device.whenWritten(done);
+}

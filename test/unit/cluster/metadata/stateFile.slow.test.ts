@@ -1,4 +1,4 @@
-import { existsSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeEach, describe, expect, test } from 'vitest';
 import { InputError } from '../../../../src/base/errors.js';
@@ -105,6 +105,31 @@ test('saves succeed again once the disk is no longer full', () => {
   store.save(Uint8Array.of(3), (error) => void errors.push(error));
   expect(errors).toEqual([expect.any(StateStoreFullError), undefined]);
   expect(stateFile(systemDevice, folder, random).load()).toEqual(Uint8Array.of(3));
+});
+
+test('with a reserve, a growing state is saved on a disk that others keep full', () => {
+  const usedBytes = (): number =>
+    readdirSync(folder).reduce((sum, name) => sum + statSync(join(folder, name)).size, 0);
+  let capacity = Number.POSITIVE_INFINITY;
+  const create: Device['create'] = (name) => {
+    const file = systemDevice.create(name);
+    const write: typeof file.write = (bytes, at, length, offset) => {
+      const free = capacity - usedBytes();
+      if (free === 0) throw Object.assign(new Error('no space left'), { code: 'ENOSPC' });
+      return file.write(bytes, at, Math.min(length, free), offset);
+    };
+    return { ...file, write };
+  };
+  const errors: (Error | undefined)[] = [];
+  const loaded = [100, 5000, 1_000_000, 9000].map((length) => {
+    const store = stateFile({ ...systemDevice, create }, folder, random, true);
+    store.load();
+    store.save(new Uint8Array(length), (error) => void errors.push(error));
+    capacity = usedBytes();
+    return store.load()?.length;
+  });
+  expect(errors).toEqual([undefined, undefined, expect.any(StateStoreFullError), undefined]);
+  expect(loaded).toEqual([100, 5000, 5000, 9000]);
 });
 
 describe('an encrypted state file', () => {
