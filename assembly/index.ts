@@ -30,6 +30,7 @@ export { copyVectors } from "./base/bytes";
 export * from "./base/permissions";
 export { POLICY_TINYLFU } from "./base/policyKind";
 export { rejectWrites } from "./base/readOnly";
+export { setReadOnlyDatabases } from "./base/readOnly";
 export { setMasterLease } from "./memory/masterLease";
 export { sipHash13 } from "./base/siphash";
 export { SLOTS, fillCrcTables, slotOf } from "./base/slot";

@@ -15,6 +15,7 @@ export const VARIANT_FILES: Readonly<Record<string, string>> = {
   'e2e/durable/backup': 'e2e/durable/cluster-backup',
   'e2e/durable/calls': 'e2e/calls',
   'e2e/durable/databases': 'e2e/databases',
+  'e2e/durable/layout-changes': 'sim/durable',
   'e2e/durable/leases': 'e2e/get-or-set',
   'e2e/durable/procedures': 'e2e/durable/cluster-admin',
   'e2e/durable/unsharded': 'compat/redis/jobQueues',

@@ -207,6 +207,8 @@ export const H_QUOTA_BYTES: u32 = 2752;
 export const H_QUOTAS: u32 = 2816;
 /** Written by the host: the factor by which a merge may exceed a quota, an f32. */
 export const H_QUOTA_SLACK: u32 = 2828;
+/** Written by the host, a u32: see `readOnly.ts`. */
+export const H_READ_ONLY_DATABASES: u32 = 2872;
 /** One u64 per database: see `evictionWatermark.ts`. */
 export const H_DATABASE_WATERMARKS: u32 = 2880;
 /** 128 bytes: see `editLocks.ts`. */

@@ -3,7 +3,7 @@
  * failed. Replicated writes are rejected too, since they would fill the unconsumed feeds and block
  * all requests behind them.
  */
-import { H_READ_ONLY_STATUS } from "./layout";
+import { H_READ_ONLY_DATABASES, H_READ_ONLY_STATUS } from "./layout";
 
 /** The status for writes as of the start of this batch; `STATUS_OK` if they are accepted. */
 export let readOnlyStatus: u32 = 0;
@@ -16,4 +16,19 @@ export function refreshReadOnlyStatus(): void {
 /** Rejects writes with `status` from the next batch on; `STATUS_OK` accepts them again. */
 export function rejectWrites(status: u32): void {
   atomic.store<u32>(H_READ_ONLY_STATUS, status);
+}
+
+/** The mask of the databases that take no new writes, because they are becoming unsharded. */
+@inline
+export function readOnlyDatabases(): u32 {
+  return atomic.load<u32>(H_READ_ONLY_DATABASES);
+}
+
+@inline
+export function isReadOnlyDatabase(database: u32): bool {
+  return ((readOnlyDatabases() >> database) & 1) != 0;
+}
+
+export function setReadOnlyDatabases(mask: u32): void {
+  atomic.store<u32>(H_READ_ONLY_DATABASES, mask);
 }

@@ -9,7 +9,7 @@ import {
   COMMAND_CLEAR, COMMAND_DELETE, COMMAND_GET, COMMAND_INCR, COMMAND_MERGE, COMMAND_NONE,
   COMMAND_PING, COMMAND_SCAN, COMMAND_SET, COMMAND_TOUCH, PERMISSION_PEER, authorize,
 } from "../base/permissions";
-import { readOnlyStatus } from "../base/readOnly";
+import { isReadOnlyDatabase, readOnlyDatabases, readOnlyStatus } from "../base/readOnly";
 import {
   ENCODING_GZIP, FLAG_CURSOR, FLAG_DELTA, FLAG_EDIT_RECORD, FLAG_EXPIRY, FLAG_FINGERPRINT,
   FLAG_IF_ABSENT, FLAG_IF_PRESENT, FLAG_INITIAL, FLAG_INSPECT, FLAG_KEEP_TTL, FLAG_LIMIT,
@@ -18,11 +18,12 @@ import {
   OP_DELETE, OP_DROP_STUB, OP_FILL, OP_GET, OP_HELLO, OP_INCR, OP_LEASE, OP_LOCATE, OP_MERGE,
   OP_PING, OP_PROMOTE, OP_PURGE, OP_SCAN, OP_SET, OP_TOUCH, PART_HEADER_BYTES, SCAN_LIMIT_MAX,
   STATUS_BAD_NAMESPACE, STATUS_BAD_REQUEST, STATUS_FORBIDDEN, STATUS_NO_MASTER, STATUS_OK,
-  STATUS_TIMEOUT, STATUS_UNSUPPORTED, TYPE_SIBLINGS, TYPE_TAGGED,
+  STATUS_TIMEOUT, STATUS_UNAVAILABLE, STATUS_UNSUPPORTED, TYPE_SIBLINGS, TYPE_TAGGED,
 } from "../base/wire";
 import { isSampled, sampleWrite } from "../memory/keySample";
 import { hasMasterLease, isMasterOnly } from "../memory/masterLease";
 import { isCollection, isPart } from "../memory/packed";
+import { isDurable } from "../memory/quota";
 import { stubInlineBytes } from "../memory/stub";
 import { CLEAR_VERSION_MAX, VERSION_MAX, nowMs } from "../memory/version";
 import { isApplyingBatch } from "../table/consistentCut";
@@ -210,7 +211,19 @@ function validate(op: u32, permissions: u32, arrivalMs: u32): u32 {
   if (readOnlyStatus != STATUS_OK && isWrite(op) && !isApplyingBatch) return readOnlyStatus;
   if (isPastDeadline(deadlineMs(), arrivalMs)) return STATUS_TIMEOUT;
   if (!hasMasterLease() && needsMasterLease(op)) return STATUS_NO_MASTER;
+  if (readOnlyDatabases() != 0 && isNewWriteToReadOnly(op, permissions)) return STATUS_UNAVAILABLE;
   return STATUS_OK;
+}
+
+/**
+ * Replication goes on, so that it does not stall for other databases. That of a durable database
+ * comes in batches, and any other merge into it is a new write, from a restore or a remote cluster.
+ */
+function isNewWriteToReadOnly(op: u32, permissions: u32): bool {
+  if (!isWrite(op) || op == OP_CLEAR || op == OP_PURGE || isApplyingBatch) return false;
+  const database = databaseOf(keyAt, keyLength);
+  const isReplicated = op == OP_MERGE && !isOwn(permissions) && !isDurable(database);
+  return !isReplicated && isReadOnlyDatabase(database);
 }
 
 /**

@@ -14,7 +14,7 @@ import { COUNTER_GET_MISS, COUNTER_GET_OK, COUNTER_SET_OK, count } from "../base
 import { FRAME_ARRIVAL, FRAME_PERMISSIONS } from "../base/frame";
 import { itemsMax, valueBytesMax } from "../base/layout";
 import { COMMAND_GET, COMMAND_SET, authorize } from "../base/permissions";
-import { readOnlyStatus } from "../base/readOnly";
+import { readOnlyDatabases, readOnlyStatus } from "../base/readOnly";
 import {
   FLAG_TTL, FLAG_WITH_META, OP_GET, OP_SET, REQUEST_HEADER_BYTES, RESPONSE_HAS_VALUE,
   STATUS_NOT_FOUND, STATUS_OK,
@@ -125,7 +125,7 @@ export function fastLengthMax(): i32 {
 /** Runs consecutive fast-path SETs from `slot` on; returns the next slot. */
 export function runFastSets(slot: u32, end: u32): u32 {
   const lengthMax = fastLengthMax();
-  if (lengthMax < 0 || !hasMasterLease()) return slot;
+  if (lengthMax < 0 || !hasMasterLease() || readOnlyDatabases() != 0) return slot;
   do {
     if (load<u8>(slot, SLOT_FAST_OPCODE) != OP_SET) break;
     const at = load<u32>(slot);

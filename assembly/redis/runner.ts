@@ -27,7 +27,8 @@
  */
 import { L_NOW, laneAt } from "../base/layout";
 import { slotOfDatabase, slotOfName } from "../base/slot";
-import { STATUS_NO_MASTER } from "../base/wire";
+import { isReadOnlyDatabase } from "../base/readOnly";
+import { STATUS_NO_MASTER, STATUS_UNAVAILABLE } from "../base/wire";
 import { spent } from "../base/workBudget";
 import { isGateClosed } from "../memory/exclusiveSection";
 import { hasMasterLease, isMasterOnly } from "../memory/masterLease";
@@ -240,8 +241,9 @@ function needsMasterLease(): bool {
  */
 @inline
 function runUnderLease(): void {
-  if ((rowFlags & WRITES) != 0 && !hasMasterLease() && needsMasterLease()) {
-    refuseWithStatus(STATUS_NO_MASTER);
+  if ((rowFlags & WRITES) != 0) {
+    if (!hasMasterLease() && needsMasterLease()) refuseWithStatus(STATUS_NO_MASTER);
+    if (isReadOnlyDatabase(database())) refuseWithStatus(STATUS_UNAVAILABLE);
   }
   runRow();
 }

@@ -4,10 +4,13 @@
  */
 
 import type { ConsistencyLevel } from '../base/consistencyLevel.js';
+import { DATABASE_RULE, maskOf } from '../base/databases.js';
 import type { Runtime } from '../base/runtime.js';
+import { sleep } from '../base/timers.js';
 import type { ClusterNode } from '../cluster/clusterNode.js';
 import { splitAddress } from '../cluster/discovery/discovery.js';
 import { isPresent } from '../cluster/membership/member.js';
+import { ignoredSettings } from '../cluster/metadata/bootstrap.js';
 import { recoveredTopology } from '../cluster/metadata/forcedRecovery.js';
 import {
   type PendingProposalsDeps,
@@ -16,6 +19,7 @@ import {
 } from '../cluster/metadata/pendingProposals.js';
 import { isTooLargeToSplit } from '../cluster/rebalance/rangeSplitter.js';
 import type { MigrationProgress } from '../cluster/rebalance/streamPlan.js';
+import { VOTE_TIMEOUT_MS } from '../cluster/rebalance/unsharding.js';
 import { maxLagMs } from '../cluster/replication/peerLag.js';
 import type { Replicator } from '../cluster/replicator.js';
 import { badRequest } from '../protocol/badRequest.js';
@@ -31,9 +35,16 @@ import type {
 } from '../protocol/http/clusterDocuments.js';
 import { STATUS } from '../protocol/status.js';
 import { UNKNOWN_ORIGIN } from '../security/audit.js';
-import { type Change, ChangeError } from '../topology/change.js';
+import { type Change, ChangeError, validateChange } from '../topology/change.js';
 import type { Placement } from '../topology/placement.js';
-import { MAX_SPLIT_BYTES, type Member, memberOf, type Topology } from '../topology/topology.js';
+import {
+  copiesOf,
+  MAX_REPLICAS,
+  MAX_SPLIT_BYTES,
+  type Member,
+  memberOf,
+  type Topology,
+} from '../topology/topology.js';
 import { versionsOf } from '../topology/versions.js';
 import type { NodeStats } from './nodeStatsSchemas.js';
 import { type ChangeResult, parseRequest } from './operations.js';
@@ -43,8 +54,10 @@ import {
   NodeChangeRequest,
   RebalanceRequest,
   RecoverRequest,
+  ReplicasRequest,
   ResetShardRequest,
   SplitRequest,
+  UnshardRequest,
 } from './requestSchemas.js';
 import { nodesDocument, ownershipOf, replicationDocument } from './responseBodies.js';
 import type { SettingsAdmin } from './settingsAdmin.js';
@@ -64,6 +77,8 @@ const notAMember = (id: string): StatusError =>
   new StatusError(STATUS.NOT_FOUND, `${id} is not a member`);
 const NODE_CHANGES =
   'expected {"address": "HOST:GOSSIP_PORT"}, {"id", "weight"} or {"id", "replaces"}';
+
+const UNSHARDING_POLL_MS = 20;
 
 const pending = (message: string): ChangeResult => ({ isDone: false, document: { message } });
 
@@ -103,8 +118,10 @@ export class ClusterAdmin {
 
   #ownStats(): NodeStats {
     const { node, stats, settings } = this.#deps;
+    const { topology } = node.view;
     return {
       ...stats(),
+      ignoredSettings: topology && ignoredSettings(settings.current.config, topology),
       mayForgetCluster: node.controller.mayForgetCluster,
       leaveWaitsFor: node.decommission.waitsFor,
       sharedSettings: settings.current.shared,
@@ -117,6 +134,13 @@ export class ClusterAdmin {
     const { topology, placement } = this.#deps.node.view;
     if (topology !== undefined && placement !== undefined) return { topology, placement };
     throw new StatusError(STATUS.UNAVAILABLE, 'this node has not joined a cluster yet');
+  }
+
+  /** Throws unless this node can propose changes. */
+  get #topologyAsMember(): Topology {
+    const { topology } = this.#joined;
+    if (this.#deps.node.metadata.isMember) return topology;
+    throw new ChangeError('this node is not a member: use another node');
   }
 
   #requireMember(id: string): void {
@@ -313,11 +337,49 @@ export class ClusterAdmin {
   async raiseVersion(body: unknown): Promise<ChangeResult> {
     const requested = parseRaiseRequest(body);
     const { metadata } = this.#deps.node;
-    const { topology } = this.#joined;
-    if (!metadata.isMember) throw new ChangeError('this node is not a member: use another node');
+    const topology = this.#topologyAsMember;
     const members = [metadata.self, ...topology.target.members];
     const clusterVersion = requested ?? Math.max(...members.map((it) => versionsOf(it).highest));
     return this.#submit({ kind: 'raiseVersion', clusterVersion }, raiseDetails(clusterVersion));
+  }
+
+  setReplicas(body: unknown): Promise<ChangeResult> {
+    const expected = `expected {"replicas": <1 to ${MAX_REPLICAS}>}`;
+    const { replicas } = parseRequest(ReplicasRequest, body, expected);
+    const copies = copiesOf({ ...this.#topologyAsMember.target, replicas });
+    const message = `each key has ${copies} of ${replicas} copies until more nodes join`;
+    return this.#submit({ kind: 'setReplicas', replicas }, copies < replicas ? { message } : {});
+  }
+
+  /** Responds once all members take writes to the databases again. */
+  async unshard(body: unknown): Promise<ChangeResult> {
+    const expected = `expected {"databases": [<${DATABASE_RULE}>, …]}`;
+    const { node, clock, timers } = this.#deps;
+    const { view, unsharding } = node;
+    const databases =
+      maskOf(parseRequest(UnshardRequest, body, expected).databases) & ~view.unsharded;
+    const before = this.#topologyAsMember;
+    if (databases === 0) return resultOf({ kind: 'committed', topology: before });
+    const change = { kind: 'beginUnsharding', databases } as const;
+    const problem = validateChange(before, change);
+    if (problem !== undefined) throw new ChangeError(problem);
+    // A mistaken number must not stop the writes of a database that is in use.
+    const obstacle = await unsharding.findObstacle(before, databases);
+    if (obstacle) throw new ChangeError(`only an empty database can become unsharded: ${obstacle}`);
+    const begun = await this.#submit(change);
+    if (!begun.isDone) return begun;
+    const endMs = clock.monotonicMs() + 2 * VOTE_TIMEOUT_MS;
+    while (view.topology?.target.unsharding !== undefined) {
+      if (clock.monotonicMs() > endMs) return resultOf({ kind: 'pending' });
+      await sleep(timers, UNSHARDING_POLL_MS);
+    }
+    const { topology } = this.#joined;
+    // A member answers only once it acts on the outcome.
+    await unsharding.findObstacle(topology, 0);
+    if ((databases & ~view.unsharded) === 0) return resultOf({ kind: 'committed', topology });
+    throw new ChangeError(
+      'nothing has changed, because a key was written, a member failed or a migration began',
+    );
   }
 
   /** Splits the range that contains the given key, so that a new range starts at it. */

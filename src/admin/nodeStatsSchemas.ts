@@ -78,6 +78,8 @@ const NODE_STATS = z.object({
   sharedSettings: lenient(z.record(z.string(), z.string())),
   /** The safety settings whose values a restart would change. */
   unsavedSettings: lenient(names),
+  /** A warning for each bootstrap setting that differs from the topology. */
+  ignoredSettings: lenient(z.array(z.string())),
   instanceId: z.string().optional(),
   shards: z.array(SHARD_REPORT).optional(),
   remotes: lenient(listOf(z.custom<RemoteReport>(isRemoteReport))),

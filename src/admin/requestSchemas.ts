@@ -2,9 +2,10 @@
 
 import { z } from 'zod';
 import { FIRST_CLUSTER_VERSION, MAX_CLUSTER_VERSION } from '../base/clusterVersion.js';
+import { DATABASES } from '../base/databases.js';
 import { MIGRATION_RATE_MAX, MIGRATION_RATE_MIN } from '../config/clusterSettings.js';
 import { MAX_SETTING_NAME, MAX_SETTING_TEXT } from '../config/runningSettings.js';
-import { MAX_SPLIT_BYTES, MAX_WEIGHT } from '../topology/topology.js';
+import { MAX_REPLICAS, MAX_SPLIT_BYTES, MAX_WEIGHT } from '../topology/topology.js';
 
 export const NodeChangeRequest = z.union([
   z.strictObject({
@@ -59,6 +60,18 @@ export const RaiseVersionRequest = z.strictObject({
     .max(MAX_CLUSTER_VERSION)
     .optional()
     .describe('By default, the highest that any member supports.'),
+});
+
+export const ReplicasRequest = z.strictObject({
+  replicas: z.int().min(1).max(MAX_REPLICAS).describe('The copies of each key, in total.'),
+});
+
+export const UnshardRequest = z.strictObject({
+  databases: z
+    .array(z.int().min(0).lt(DATABASES))
+    .min(1)
+    .max(DATABASES)
+    .describe('Each must be empty, or unsharded already.'),
 });
 
 const shard = z.int().min(0);

@@ -279,6 +279,20 @@ function quotaTexts({ stats }: StatusSources, kind: 'quotaIssues' | 'quotaWarnin
   return [...stats].flatMap(([id, own]) => own[kind]?.map((text) => `${id} ${text}`) ?? []).sort();
 }
 
+function ignoredWarnings({ stats }: StatusSources): string[] {
+  const warnings = new Set([...stats.values()].flatMap((it) => it.ignoredSettings ?? []));
+  return [...warnings].map((warning) => {
+    const ids = [...stats.keys()].filter((id) => stats.get(id)?.ignoredSettings?.includes(warning));
+    return `on ${ids.sort().join(', ')}, ${warning}`;
+  });
+}
+
+function unshardingIssues({ topology }: StatusSources): string[] {
+  return databasesIn(topology?.target.unsharding ?? 0).map(
+    (database) => `database ${database} takes no writes while it becomes unsharded`,
+  );
+}
+
 function lostCopiesIssues({ topology, placement }: StatusSources): string[] {
   if (topology?.lostCopies === undefined || placement === undefined) return [];
   const copies = `${placement.copies} of ${topology.target.replicas} copies`;
@@ -311,6 +325,7 @@ function issuesOf(sources: StatusSources, availability: Availability | undefined
     ...(unavailable > 0 ? [`${unavailable} partitions have no reachable owner`] : []),
     ...(underReplicated > 0 ? [`${underReplicated} partitions are under-replicated`] : []),
     ...lostCopiesIssues(sources),
+    ...unshardingIssues(sources),
     ...durableIssues(topology, down),
     ...(hasMajority
       ? []
@@ -368,7 +383,9 @@ function syncStatus({ migrated, lagMs }: StatusSources, availability?: Availabil
 export function statusDocument(sources: StatusSources): StatusDocument {
   const { topology, placement, cluster } = sources;
   const availability = placement && availabilityOf(placement, sources);
-  const warnings = [warningsOf, unsavedWarnings, balanceWarnings].flatMap((of) => of(sources));
+  const warnings = [warningsOf, unsavedWarnings, balanceWarnings, ignoredWarnings].flatMap((of) =>
+    of(sources),
+  );
   warnings.push(...quotaTexts(sources, 'quotaWarnings'));
   const reports = [...sources.stats.values()].flatMap(({ remotes = [] }) => remotes);
   const hashed = (topology?.partitioner ?? 'hash') === 'hash';

@@ -49,6 +49,7 @@ import { RangeReporter, type RangeReporterDeps } from './rebalance/rangeReporter
 import { RangeSplitter } from './rebalance/rangeSplitter.js';
 import { Rebalancer } from './rebalance/rebalancer.js';
 import { RequestSampleReader } from './rebalance/requestSampler.js';
+import { Unsharding } from './rebalance/unsharding.js';
 import type { ReplicationProgress } from './replication/replicationProgress.js';
 import type { Replicator } from './replicator.js';
 import type { RaftGroups } from './strong/raftGroups.js';
@@ -79,6 +80,7 @@ export interface ClusterNode {
   readonly decommission: Decommission;
   readonly rebalancer: Rebalancer;
   readonly splitter: RangeSplitter;
+  readonly unsharding: Unsharding;
   /** The bound UDP port. */
   readonly gossipPort: number;
   /** Hands this node's keys to their next masters, within `timeoutMs`. Call it before `leave`. */
@@ -183,7 +185,7 @@ export interface ClusterOptions
   readonly view: ClusterView;
   /** Tells whether this node or a peer may have lost acknowledged writes, or is read-only. */
   readonly progress: ReplicationProgress;
-  readonly store: Pick<Store, 'setLease' | 'durableDatabases'>;
+  readonly store: Pick<Store, 'setLease' | 'durableDatabases' | 'setReadOnlyDatabases' | 'stats'>;
   readonly replicator: Pick<
     Replicator,
     'repairs' | 'cleanup' | 'handover' | 'clusterClear' | 'joinCheck' | 'durable' | 'connect'
@@ -428,10 +430,13 @@ function createController(
   adminRpc: AdminRpc,
   lease: MasterLease,
   options: ClusterOptions,
-): Controller {
+): Pick<ClusterNode, 'controller' | 'unsharding'> {
   const { view, replicator, strong, progress, runtime, log, failed } = options;
-  return setUpController({
+  const unshardingDeps = { ...options, ...runtime, rpc: adminRpc };
+  const unsharding = new Unsharding({ ...unshardingDeps, controller: () => controller });
+  const controller: Controller = setUpController({
     ...options,
+    beforeTopology: (topology) => unsharding.beforeTopology(topology),
     gossip,
     onFailure: failed,
     isNameDisputed: watchNameConflicts({ ...runtime, log, gossip, adminRpc, onFatal: failed }),
@@ -447,6 +452,7 @@ function createController(
       lease.renew();
     },
   });
+  return { controller, unsharding };
 }
 
 /** Starts gossip and the other cluster services. Throws `InputError`. */
@@ -471,7 +477,7 @@ export function startServices(network: Network, options: ClusterOptions): Cluste
   options.replicator.connect({ rpc: gossip.rpc, propose, migrationRate });
   const lease = createLease(gossip, options);
   const rpc = new AdminRpc(gossip.rpc);
-  const controller = createController(gossip, rpc, lease, options);
+  const { controller, unsharding } = createController(gossip, rpc, lease, options);
   const { metadata } = controller;
   view.identify(gossip.self.id, metadata.self.instanceId);
   const { timers } = options.runtime;
@@ -481,7 +487,6 @@ export function startServices(network: Network, options: ClusterOptions): Cluste
     controller,
     discovery,
     ownAddress: endpointOfMember(gossip.self),
-    unsharded: config.unsharded,
     holdsStrongKeys: () => options.strong?.holdsKeys === true,
   });
   const decommission = createDecommission(options, controller, rpc);
@@ -497,12 +502,8 @@ export function startServices(network: Network, options: ClusterOptions): Cluste
   log.info({ address, gossipPort, encrypted: config.keys !== undefined }, 'gossiping');
   let closing: Promise<void> | undefined;
   const close = (): Promise<void> => {
-    rebalancer.stop();
-    failover.stop();
-    lease.stop();
-    reporter.stop();
-    splitter.stop();
-    controller.stop();
+    const services = [rebalancer, unsharding, failover, lease, reporter, splitter, controller];
+    for (const service of services) service.stop();
     gossip.stop();
     closing ??= network.close();
     return closing;
@@ -528,5 +529,6 @@ export function startServices(network: Network, options: ClusterOptions): Cluste
     decommission,
     rebalancer,
     splitter,
+    unsharding,
   };
 }

@@ -288,7 +288,7 @@ export class Replicator {
       else this.#close(peer, current === undefined);
     }
     // A node that once had peers keeps writing tombstones: a peer may return with old data.
-    const hadPeers = members.size > 0 || (view.topology?.version ?? 0) > INITIAL_VERSION;
+    const hadPeers = members.size > 0 || (view.topology?.epoch ?? 0) > INITIAL_VERSION;
     // A tick without a topology would find no peer to catch up with.
     const hasRemotes = this.remotes !== undefined && view.topology !== undefined;
     this.#setPublishing(hadPeers || hasRemotes);

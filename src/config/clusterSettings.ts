@@ -89,7 +89,7 @@ export const clusterSettings = {
   }),
   replicas: integerSetting(1, 7, {
     defaultValue: 3,
-    help: 'replication factor: copies of each key, in total; fixed at bootstrap',
+    help: 'copies of each key, in total, at bootstrap; later use "cluster set-replicas"',
   }),
   strategy: setting(choiceField(STRATEGIES), 'name', {
     defaultValue: 'multi-master',
@@ -107,7 +107,7 @@ export const clusterSettings = {
   'unsharded-databases': setting(databasesField(), 'numbers', {
     defaultValue: 0,
     format: (mask) => databasesIn(mask).join(),
-    help: 'databases whose keys all have one master, such as 0,2; fixed at bootstrap',
+    help: 'databases with one master each, such as 0,2, at bootstrap; later use "cluster unshard"',
     isRepeatable: true,
   }),
   'strong-shards': integerSetting(1, 64, {

@@ -165,7 +165,7 @@ export interface ClusterConfig {
   readonly strategy: Strategy;
   /** Applies only if this node bootstraps the cluster. */
   readonly partitioner: Partitioner;
-  /** The mask of the unsharded databases, if any. It must be the same as the cluster's. */
+  /** The mask of the unsharded databases, if any, of a new cluster. */
   readonly unsharded?: number;
   /** The number of Raft groups. Applies only if this node bootstraps the cluster. */
   readonly strongShards: number;

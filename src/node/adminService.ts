@@ -152,6 +152,8 @@ export class AdminService {
     resetShard: (request) => this.#clusterAdmin.resetShards(request),
     raiseVersion: (request) =>
       this.#standalone?.raise(request) ?? this.#clusterAdmin.raiseVersion(request),
+    setReplicas: (request) => this.#clusterAdmin.setReplicas(request),
+    unshard: (request) => this.#clusterAdmin.unshard(request),
     splitRange: (request) => this.#clusterAdmin.splitRange(request),
     getMetrics: async ({ scope }) => {
       const node = scope === 'cluster' ? this.#sources.cluster : undefined;

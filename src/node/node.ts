@@ -20,7 +20,6 @@ import { sleep, systemTimers } from '../base/timers.js';
 import { VERSION } from '../base/version.js';
 import { type ClusterNode, expectedNodeName, startCluster } from '../cluster/clusterNode.js';
 import { resolveHost } from '../cluster/discovery/dns.js';
-import { checkSavedUnsharded } from '../cluster/metadata/controllerSetup.js';
 import { sharedOutboxLimits } from '../cluster/replication/peerState.js';
 import { Replicator, type ReplicatorDeps, replicationFilesOf } from '../cluster/replicator.js';
 import { createClusterState, type SharedClusterState } from '../cluster/sharedClusterState.js';
@@ -122,7 +121,6 @@ export async function startNode(config: Config, options: StartOptions = {}): Pro
   checkProtectedMode(config);
   checkPlaintext(config);
   checkDirectoryVersion(config);
-  checkSavedUnsharded(config);
   const name = expectedNodeName(config, config.port);
   const logging = await NodeLogging.open(config, name, systemTimers);
   if (options.logCrashes) logging.logCrashes();

@@ -8,6 +8,7 @@ import { interrupt, suspend, type Task } from '../base/task.js';
 import { u32At } from '../protocol/bytes.js';
 import { FrameWriter } from '../protocol/frameWriter.js';
 import { requestFrame } from '../protocol/request.js';
+import type { RequestReader } from '../protocol/requestReader.js';
 import type { ResponseReader } from '../protocol/responseReader.js';
 import { STATUS } from '../protocol/status.js';
 import * as wire from '../protocol/wire.js';
@@ -63,6 +64,14 @@ const OUTPUTS = {
 const PAGE_KEYS = 4096;
 export const PAGE_HEADER_BYTES = 4;
 const MAX_ATTEMPTS = 3;
+/** In an offer, it follows the version. */
+export const FINGERPRINT_AT = wire.REQUEST_HEADER_BYTES + wire.FIELD_BYTES;
+
+/** Whether the current record or offer stands for a value, and not for a tombstone. */
+export function hasValue({ opcode, flags, view, at }: RequestReader): boolean {
+  if (opcode === wire.OP_MERGE) return (flags & wire.FLAG_TOMBSTONE) === 0;
+  return view.getInt32(at + FINGERPRINT_AT) !== 0;
+}
 
 export function bitMask(bits: number, isSet: (bit: number) => boolean): Uint8Array {
   const mask = new Uint8Array(Math.ceil(bits / 8));

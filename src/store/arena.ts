@@ -339,6 +339,10 @@ export class Arena {
     this.#core.functions.rejectWrites(status);
   }
 
+  setReadOnlyDatabases(mask: number): void {
+    this.#core.functions.setReadOnlyDatabases(mask);
+  }
+
   /** See `Store.setLease`. */
   setLease(untilMs: number, databases: number): void {
     this.#core.functions.setMasterLease(untilMs, databases);

@@ -105,6 +105,7 @@ export interface CoreFunctions {
   /** The slot of a key stored in a splitter's memory. */
   slotOf(at: number, length: number): number;
   setFeedConsumers(on: number): void;
+  setReadOnlyDatabases(mask: number): void;
   setMasterLease(untilMs: number, databases: number): void;
   rejectWrites(status: number): void;
   feedHeadAt(lane: number): number;

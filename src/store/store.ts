@@ -263,6 +263,11 @@ export class Store {
     for (const arena of this.arenas) arena.setLease(untilMs, databases);
   }
 
+  /** New writes to these databases get UNAVAILABLE. Replication and clears are not affected. */
+  setReadOnlyDatabases(mask: number): void {
+    for (const arena of this.arenas) arena.setReadOnlyDatabases(mask);
+  }
+
   /** The index of the arena that holds `key`. */
   arenaOf(key: Uint8Array): number {
     return arenaOfSlot(slotOf(key), this.arenas.length);

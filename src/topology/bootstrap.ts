@@ -17,7 +17,7 @@ import { highestCommonVersion, versionsOf } from './versions.js';
 /** Settings that are chosen when the cluster is created. */
 export interface BootstrapSettings extends Pick<Topology, 'name' | 'strategy' | 'partitioner'> {
   readonly replicas: number;
-  /** The mask of the unsharded databases. A node joins only a cluster that has the same. */
+  /** The mask of the unsharded databases. */
   readonly unsharded?: number | undefined;
   /** The number of shards of the strong keyspace, and their first generation. */
   readonly shards?: { readonly count: number; readonly generation: number };

@@ -33,6 +33,11 @@ export type Change =
   /** Replaces a permanently failed node with `member`. */
   | { readonly kind: 'replace'; readonly id: string; readonly member: Member }
   | { readonly kind: 'setWeight'; readonly id: string; readonly weight: number }
+  | { readonly kind: 'setReplicas'; readonly replicas: number }
+  /** Stops the writes to a mask of databases; see `cluster/rebalance/unsharding.ts`. */
+  | { readonly kind: 'beginUnsharding'; readonly databases: number }
+  /** Ignored if the topology has changed since `version`, under which they were checked. */
+  | { readonly kind: 'endUnsharding'; readonly version: number; readonly areEmpty: boolean }
   /**
    * Revokes or restores a node's eligibility to be a master. With `version`, it is ignored if the
    * topology has changed since.
@@ -129,10 +134,33 @@ function admitMember({ target: layout, previous, version }: Topology, member: Me
     : withMember(layout, requireValidHost(updated));
 }
 
+function beginUnsharding({ target, previous, partitioner }: Topology, databases: number): Layout {
+  const { unsharded = 0, unsharding = 0 } = target;
+  const added = databases & ~unsharded & ~unsharding;
+  if (added === 0) return target;
+  if (partitioner !== 'hash')
+    throw new ChangeError('the range partitioner has no unsharded databases');
+  if (previous !== undefined) throw new ChangeError('a migration is running: try again after it');
+  return { ...target, unsharding: unsharding | added };
+}
+
+/** No slot changes its owners, so nothing migrates. A key needs the same slot in both layouts. */
+function endUnsharding(before: Topology, version: number, areEmpty: boolean): Topology {
+  const { unsharding, ...target } = before.target;
+  if (unsharding === undefined || version !== before.version) return before;
+  const next = { ...successorOf(before), target };
+  if (!areEmpty || before.previous !== undefined) return next;
+  const epoch = target.members.length > 1 ? next.version : next.epoch;
+  return { ...next, epoch, target: { ...target, unsharded: (target.unsharded ?? 0) | unsharding } };
+}
+
 /** Returns the layout after a change, or the same object if the change is a no-op. */
 function changeLayout(
   before: Topology,
-  change: Exclude<Change, { kind: 'advance' | 'commit' | 'resetShard' | 'raiseVersion' }>,
+  change: Exclude<
+    Change,
+    { kind: 'advance' | 'commit' | 'resetShard' | 'raiseVersion' | 'endUnsharding' }
+  >,
 ): Layout {
   const { target } = before;
   switch (change.kind) {
@@ -148,6 +176,12 @@ function changeLayout(
     }
     case 'setWeight':
       return updateMember(target, change.id, { weight: change.weight });
+    case 'setReplicas':
+      return change.replicas === target.replicas
+        ? target
+        : { ...target, replicas: change.replicas };
+    case 'beginUnsharding':
+      return beginUnsharding(before, change.databases);
     case 'setDemoted':
       return setDemoted(target, change.id, change.demoted, before.version + 1);
     case 'split': {
@@ -158,11 +192,13 @@ function changeLayout(
 }
 
 /** A comparable key of the layout fields that determine ownership, ignoring owner order. */
-export function ownershipKey({ members, replicas, ranges }: Layout): string {
+export function ownershipKey(layout: Layout): string {
+  const { members, ranges, unsharded } = layout;
   const owners = members.flatMap(({ id, weight, zone }) =>
     weight > 0 ? [[id, weight, zone]] : [],
   );
-  return JSON.stringify([owners, replicas, ranges.map(({ id, from }) => [id, ...from])]);
+  const splits = ranges.map(({ id, from }) => [id, ...from]);
+  return JSON.stringify([owners, copiesOf(layout), splits, unsharded]);
 }
 
 /** Under multi-master a demoted member still replicates, so its writes need no new epoch. */
@@ -182,7 +218,8 @@ function refreshMembers(previous: Layout, layout: Layout): Layout {
 function nextTopology(before: Topology, layout: Layout, version = before.version + 1): Topology {
   const ownershipChanged = ownershipKey(before.target) !== ownershipKey(layout);
   const { previous: older, lostCopies: lostBefore = 0, ...rest } = before;
-  const lostCopies = lostBefore + copiesOf(before.target) - copiesOf(layout);
+  const lostCopies =
+    Math.min(lostBefore + copiesOf(before.target), layout.replicas) - copiesOf(layout);
   const head = lostCopies > 0 ? { ...rest, lostCopies } : rest;
   const from = older ?? (ownershipChanged ? before.target : undefined);
   const migrationDone = from === undefined || ownershipKey(from) === ownershipKey(layout);
@@ -261,6 +298,8 @@ export function applyChange(before: Topology, change: Change): Topology {
   if (change.kind === 'commit') return commitMigration(before, change.version);
   if (change.kind === 'advance')
     return change.version === before.version ? successorOf(before) : before;
+  if (change.kind === 'endUnsharding')
+    return endUnsharding(before, change.version, change.areEmpty);
   if (change.kind === 'resetShard') return resetShard(before, change);
   if (change.kind === 'raiseVersion') return raiseVersion(before, change.clusterVersion);
   if ('member' in change) requireSupport([change.member], clusterVersionOf(before));

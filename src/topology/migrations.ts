@@ -83,8 +83,9 @@ export function migrationsBetween(
   const sourcesOf = byOwners(from, idsOf);
   const targetsOf = byOwners(to, idsOf);
   const ownersOf = byOwners(to, (owners) => idsOf(owners).sort().join());
-  // Whether owners that stay must stream too.
-  const includesStayingOwners = mayMiss(from.copies, to.copies);
+  // Whether owners that stay must stream too. With a lower replication factor they do, so that each
+  // write is on a majority of them before the next change relies on that.
+  const includesStayingOwners = mayMiss(from.copies, to.copies) || after.replicas < from.copies;
   const migrations: Migration[] = [];
   for (const { first, count, fromIndex, toIndex } of piecesOf(before, after, partitioner)) {
     const sources = sourcesOf(fromIndex);

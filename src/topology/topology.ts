@@ -70,8 +70,10 @@ export interface Layout {
   readonly replicas: number;
   /** Sorted by key; empty with the `hash` partitioner. */
   readonly ranges: readonly KeyRange[];
-  /** The mask of the databases whose keys all have one slot; fixed at bootstrap. Absent if none. */
+  /** The mask of the databases whose keys all have one slot. Absent if none. */
   readonly unsharded?: number;
+  /** The mask of those that take no writes until they are found empty or not. Absent if none. */
+  readonly unsharding?: number;
 }
 
 /** One shard of the strong keyspace: the slots whose number modulo the shard count is its index. */
@@ -234,7 +236,8 @@ function validateLayout(layout: Layout, partitioner: Partitioner): string | unde
   if (!isIntegerIn(layout.replicas, 1, MAX_REPLICAS))
     return `expected 1 to ${MAX_REPLICAS} replicas`;
   const maxUnsharded = partitioner === 'hash' ? ALL_DATABASES : 0;
-  if (layout.unsharded !== undefined && !isIntegerIn(layout.unsharded, 1, maxUnsharded))
+  const masks = [layout.unsharded, layout.unsharding];
+  if (masks.some((mask) => mask !== undefined && !isIntegerIn(mask, 1, maxUnsharded)))
     return 'invalid unsharded databases';
   if (partitioner === 'range')
     return validateMembers(layout.members) ?? validateRanges(layout.ranges);
@@ -267,7 +270,7 @@ export function validateTopology(topology: Topology): string | undefined {
   )
     return `invalid cluster version ${clusterVersion}`;
   if (previous !== undefined && previous.unsharded !== target.unsharded)
-    return 'the unsharded databases cannot change';
+    return 'the unsharded databases cannot change during a migration';
   const problem = validateShards(topology.shards) ?? validateLayout(target, partitioner);
   return problem ?? (previous === undefined ? undefined : validateLayout(previous, partitioner));
 }

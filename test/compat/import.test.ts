@@ -387,7 +387,7 @@ describe('orlop import', () => {
     ]);
     expect(warnings).toEqual([
       'the administrative command CONFIG REWRITE is not supported (1 call)',
-      expect.stringMatching(/^the source has run EVAL: .* --unsharded-databases$/),
+      expect.stringMatching(/^the source has run EVAL: .* "orlop cluster unshard"/),
       'Redis sends keyspace notifications; start Orlop with --notify-keyspace-events xE',
     ]);
     expect(result.code).toBe(1);

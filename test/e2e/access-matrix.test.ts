@@ -189,6 +189,8 @@ const ROUTE_NEEDS: Readonly<Record<string, string>> = {
   'POST /cache/cluster/recover': 'admin',
   'POST /cache/cluster/reset-shard': 'admin',
   'POST /cache/cluster/raise-version': 'admin',
+  'POST /cache/cluster/replicas': 'admin',
+  'POST /cache/cluster/unshard': 'admin',
   'GET /cache/partitioning': 'monitor',
   'POST /cache/partitioning': 'admin',
   'GET /cache/replication': 'monitor',

@@ -178,7 +178,7 @@ describe('orlop serve', () => {
     await (await startServer({ flags })).stop();
     const again = await startServer({ flags: [...flags, '--strategy', 'chain'] });
     await again.stop();
-    const warning = 'the cluster was created with strategy multi-master; ignoring chain';
+    const warning = '--strategy chain is ignored after the bootstrap';
     expect(again.output().split(warning)).toHaveLength(2);
   });
 

@@ -245,6 +245,15 @@ it('shows the cluster version, and raises it', async () => {
   await tab.button('Raise version').waitFor({ state: 'detached' });
 });
 
+it('makes a database unsharded, and sets the number of copies', async () => {
+  await tab.goTo('cluster');
+  await tab.act('Unshard', { 'Empty database': '9' });
+  await tab.see(/unsharded database 9 on/, tab.region('Nodes'));
+  await tab.act('Set copies', { 'Copies of each key': '4' });
+  await tab.see(/3 of 4 copies until more nodes join/);
+  await tab.act('Set copies', { 'Copies of each key': '3' });
+});
+
 it('shows the cluster, and restores the backup that it downloaded', async () => {
   await tab.goTo('cluster');
   const row = tab.page.getByRole('row', { name: /node-3 127/ });

@@ -471,6 +471,10 @@ it('every route responds as the document says', async () => {
   await succeed('POST /cache/restore', (await succeed('POST /cache/backup?plain=true')).body);
   await succeed('POST /cache/partitioning', { split: 'm' });
   await succeed('POST /cache/cluster/raise-version', {});
+  await succeed('POST /cache/cluster/replicas', { replicas: 4 });
+  expect((await api('POST /cache/cluster/replicas', { replicas: 8 })).status).toBe(400);
+  expect((await api('POST /cache/cluster/unshard', { databases: [16] })).status).toBe(400);
+  expect((await api('POST /cache/cluster/unshard', { databases: [2] })).text).toMatch('range');
   await succeed('POST /cache/cluster/rebalance', {});
   await succeed('POST /cache/cluster/rebalance', { rate: 1024 * 1024 });
   await succeed('POST /v1/settings', { settings: { 'slowlog-threshold': '1s' } });
@@ -485,6 +489,6 @@ it('every route responds as the document says', async () => {
   const left = HTTP_ROUTES.map(({ method, path }) => `${method} ${path}`).filter(
     (it) => !checker.succeeded.has(it),
   );
-  // No member is left to remove. Its responses have the schemas of the other changes.
-  expect(left).toEqual(['DELETE /cache/cluster/nodes/{id}']);
+  // No member is left to remove, and ranges cannot be unsharded. Other changes have these schemas.
+  expect(left).toEqual(['DELETE /cache/cluster/nodes/{id}', 'POST /cache/cluster/unshard']);
 });

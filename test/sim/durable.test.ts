@@ -1,6 +1,6 @@
 /** Durable databases in planned changes and chosen faults. `queueScenario.ts` has random ones. */
 import { afterEach, beforeAll, describe, expect, it } from 'vitest';
-import { clearTarget } from '../../src/base/databases.js';
+import { clearTarget, isInMask } from '../../src/base/databases.js';
 import { ignore } from '../../src/base/ignore.js';
 import { seededRandom } from '../../src/base/random.js';
 import type { Flags } from '../../src/config/layers.js';
@@ -10,6 +10,7 @@ import { statusName } from '../../src/protocol/status.js';
 import * as wire from '../../src/protocol/wire.js';
 import { loadScriptEngine } from '../../src/redis/scripting/evalCommands.js';
 import { CLIENT, PEER } from '../../src/security/principal.js';
+import { callRequest } from '../support/calls.js';
 import { editCall } from '../support/collections.js';
 import { describeWrite } from '../support/queue/queueHistory.js';
 import { QueueWorkload } from '../support/queue/queueWorkload.js';
@@ -151,6 +152,21 @@ describe('no request fails', () => {
     await fixture.expectNoFailure();
     await cluster.stop(first, 'SIGKILL');
     await workload.check();
+  });
+
+  it.each(strategies)('from two copies to three and back, with restarts, %s', async (strategy) => {
+    const fixture = await Fixture.start(3, { ...ONE_QUEUE, strategy, replicas: '2' });
+    const [master, other] = await fixture.roles();
+    const { view, cluster } = fixture.cluster.node(other);
+    for (const replicas of [3, 2]) {
+      await fixture.workload.work(300);
+      cluster.metadata.propose({ kind: 'setReplicas', replicas });
+      await fixture.workload.work(200);
+      expect(view.topology?.previous).toBeDefined();
+      await fixture.restartUnderLoad(master);
+      await fixture.expectNoFailure();
+      expect(view.chainOf(QUEUE_KEY)).toHaveLength(replicas);
+    }
   });
 
   it(
@@ -500,4 +516,72 @@ it('waits for the owner that may have the last writes, and says so', async () =>
   await cluster.sleep(DEMOTION_MS);
   expect(await fixture.set(second, 'k')).toBe('OK');
   expect(await fixture.send(third, { opcode: wire.OP_GET, key: master })).toBe('OK v');
+});
+
+describe('a database that becomes unsharded', () => {
+  const SHARDED = { 'unsharded-databases': undefined, replicas: '2' };
+
+  function begin({ cluster, world }: Fixture, via: string, database: number): void {
+    const node = cluster.node(via);
+    node.cluster.metadata.propose({ kind: 'beginUnsharding', databases: 1 << database });
+    while (node.view.topology?.target.unsharding === undefined) world.run(1);
+  }
+
+  it.each(variants(['multi-master', 'primary-replica', 'chain']))(
+    'refuses or keeps each racing write, %s',
+    async (strategy) => {
+      const fixture = await Fixture.start(3, { ...SHARDED, quota: undefined, strategy }, 2);
+      const { cluster, world } = fixture;
+      const [a, b] = await fixture.roles();
+      const outcomes = new Set<boolean>();
+      // A write starts every 2 ms, from before or after the first phase.
+      for (const [database, leadMs] of [0, 6, 12, 40].entries()) {
+        const written: string[] = [];
+        const { view, cluster: services } = cluster.node(a);
+        services.metadata.propose({ kind: 'beginUnsharding', databases: 1 << database });
+        world.run(leadMs);
+        for (let n = 0; n < 100; n++) {
+          const key = `k${n}`;
+          const set = { opcode: wire.OP_SET, key, value: 'v' };
+          const request = { ...(n % 2 ? set : callRequest(0, [['SET', key, 'v']])), database };
+          cluster.node(cluster.members[n % 3] as string).send(request, ({ status }) => {
+            if (statusName(status) === 'OK') written.push(key);
+          });
+          await cluster.sleep(2);
+        }
+        await fixture.stabilize();
+        outcomes.add(isInMask(view.unsharded, database));
+        expect(written).not.toEqual([]);
+        for (const key of written)
+          expect(await fixture.send(b, { opcode: wire.OP_GET, database, key })).toBe('OK v');
+      }
+      expect(outcomes).toEqual(new Set([false, true]));
+    },
+  );
+
+  it('stays sharded, and takes writes again, if the controller fails', async () => {
+    const fixture = await Fixture.start(3, { ...SHARDED, quota: undefined });
+    const [controller = '', other = ''] = fixture.cluster.members;
+    begin(fixture, other, 2);
+    await fixture.cluster.stop(controller, 'SIGKILL');
+    const { view } = fixture.cluster.node(other);
+    await fixture.workload.waitWhile(() => view.topology?.target.unsharding?.toString());
+    await fixture.cluster.sleep(100);
+    expect([view.unsharded, await fixture.set(other, 'k')]).toEqual([0, 'OK']);
+  });
+
+  it('is durable at once, if it was before', async () => {
+    const fixture = await Fixture.start(3, SHARDED, 2);
+    const [a] = await fixture.roles();
+    await fixture.set(a, 'old');
+    await fixture.send(a, { opcode: wire.OP_DELETE, key: 'old' });
+    begin(fixture, a, 2);
+    await fixture.stabilize();
+    await fixture.cluster.sleep(100);
+    await fixture.workload.work(500);
+    await fixture.expectNoFailure();
+    await fixture.cluster.stop((await fixture.roles())[0], 'SIGKILL');
+    await fixture.cluster.sleep(DEMOTION_MS);
+    await fixture.workload.check();
+  });
 });

@@ -1,10 +1,11 @@
 /** The `orlop cluster` subcommands that change the cluster, each through one admin API request. */
 import { MAX_CLUSTER_VERSION } from '../../base/clusterVersion.js';
+import { DATABASE_RULE, isDatabase } from '../../base/databases.js';
 import { InputError } from '../../base/errors.js';
 import { formatSize, parseSize } from '../../base/sizes.js';
 import { MIGRATION_RATE_MAX, MIGRATION_RATE_MIN } from '../../config/clusterSettings.js';
 import type { MembersDocument } from '../../protocol/http/clusterDocuments.js';
-import { MAX_WEIGHT } from '../../topology/topology.js';
+import { MAX_REPLICAS, MAX_WEIGHT } from '../../topology/topology.js';
 import {
   addConnectionFlags,
   type ClientShell,
@@ -81,6 +82,11 @@ export async function forgetNode(shell: Shell<RemovalFlags>, id: string): Promis
   await applyChange(removalPath(id, shell.flags), { method: 'DELETE' }, target);
 }
 
+function parseDatabase(text: string): number {
+  if (/^ *\d+ *$/.test(text) && isDatabase(Number(text))) return Number(text);
+  throw new InputError(`"${text}" is not a database: expected ${DATABASE_RULE}`);
+}
+
 function parseShard(text: string): number {
   if (/^\d{1,4}$/.test(text)) return Number(text);
   throw new InputError(`"${text}" is not a shard number`);
@@ -123,6 +129,22 @@ function definePlacementChanges(cluster: CliCommand): void {
         throw new InputError(`"${text}" is not a weight: expected 0 to ${MAX_WEIGHT}`);
       return post(NODES_PATH, { id, weight: Number(text) }, shell);
     });
+  subcommand(cluster, 'set-replicas', 'change the number of copies')
+    .description('Sets the replication factor. Data migrates to match, while requests go on.')
+    .argument('<copies>', `copies of each key, in total: 1 to ${MAX_REPLICAS}`)
+    .handle((shell: ClientShell, text: string) => {
+      const replicas = parseCount(text, 'the number of copies', MAX_REPLICAS);
+      return post('/cache/cluster/replicas', { replicas }, shell);
+    });
+  subcommand(cluster, 'unshard', 'make empty databases unsharded')
+    .description(
+      'Gives all keys of a database one master, so that scripts and transactions need no hash ' +
+        'tags. The database must be empty, and all members up. This cannot be undone.',
+    )
+    .argument('<databases>', 'database numbers, separated by commas')
+    .handle((shell: ClientShell, text: string) =>
+      post('/cache/cluster/unshard', { databases: text.split(',').map(parseDatabase) }, shell),
+    );
   subcommand(cluster, 'split', 'split a range')
     .description('Splits a range at a key. Requires the range partitioner.')
     .argument('<key>', 'first key of the new range, as text')

@@ -84,7 +84,7 @@ async function checkCommands(scan: SourceScan) {
     const names = multiKey.map(([name]) => name.toUpperCase()).sort();
     warnings.push(
       `the source has run ${names.join(', ')}: on more than one node, their keys need a common ` +
-        'hash tag, unless you start the nodes with their database in --unsharded-databases',
+        'hash tag, unless you first run "orlop cluster unshard" for their database',
     );
   }
   const events = escapeControls((await servers[0]?.keyspaceEvents()) ?? '');

@@ -70,8 +70,8 @@ const URGENT_MS = 100;
 const RPC_TIMEOUT_MS = 500;
 
 /** Two terms with the same scheme put each key into the same partition. */
-const schemeOf = ({ topology, databases }: Term): string =>
-  `${topology.cluster} ${databases} ${topology.target.ranges.length}`;
+const schemeOf = ({ topology: { cluster, target }, databases }: Term): string =>
+  `${cluster} ${databases} ${databases & (target.unsharded ?? 0)} ${target.ranges.length}`;
 
 export class DurableReplication {
   readonly #deps: DurableReplicationDeps;
@@ -184,6 +184,12 @@ export class DurableReplication {
   deliveredRound(id: string): number {
     const { awaitedRound, missedRound } = this.#master.followerOf(id);
     return Math.min(this.#master.cutRound, awaitedRound - 1, missedRound - 1);
+  }
+
+  /** Whether all peers have the writes from before the latest topology. */
+  get hasDeliveredEarlierTerms(): boolean {
+    const { firstRound = Number.POSITIVE_INFINITY } = this.#term;
+    return this.#deps.view.peerIds.every((id) => this.deliveredRound(id) >= firstRound);
   }
 
   #createReader(databases: number): CutReader {

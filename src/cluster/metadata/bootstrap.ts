@@ -10,8 +10,9 @@
  * `--bootstrap-expect` (`bootstrapGate.ts`).
  */
 
+import { databasesIn } from '../../base/databases.js';
 import { isIp } from '../../base/hosts.js';
-import { clusterSettings } from '../../config/clusterSettings.js';
+import type { Config } from '../../config/config.js';
 import {
   type Bootstrap,
   type BootstrapSettings,
@@ -28,20 +29,27 @@ import { endpointOfMember, type Seed } from '../membership/member.js';
  * created; a node that joins one adopts its settings.
  */
 export function ignoredSettings(
-  requested: Omit<BootstrapSettings, 'name'> & { readonly 'strong-shards'?: number },
+  { settings }: Pick<Config, 'settings'>,
   { strategy, partitioner, target, shards }: Topology,
 ): string[] {
-  const settings = [
-    ['strategy', strategy],
-    ['partitioner', partitioner],
-    ['replicas', target.replicas],
-    ['strong-shards', shards?.length],
-  ] as const;
-  return settings.flatMap(([name, actual]) => {
-    const value = requested[name];
-    // A default value was not requested explicitly, so it needs no warning.
-    if (value === actual || value === clusterSettings[name].defaultValue) return [];
-    return `the cluster was created with ${name} ${actual}; ignoring ${value}`;
+  const actuals: Record<string, string | number | undefined> = {
+    strategy,
+    partitioner,
+    replicas: target.replicas,
+    'unsharded-databases': target.unsharded ?? 0,
+    'strong-shards': shards?.length,
+  };
+  return settings.flatMap(({ name, value, origin }) => {
+    const actual = actuals[name];
+    if (actual === undefined || value === actual || origin.kind === 'default') return [];
+    const warning = (own: unknown, cluster: unknown, command?: string): string =>
+      `--${name} ${own} is ignored after the bootstrap, and the cluster has ${cluster}: ` +
+      `correct the setting${command ? `, or run "orlop cluster ${command}"` : ''}`;
+    if (name === 'replicas') return warning(value, actual, `set-replicas ${value}`);
+    if (name !== 'unsharded-databases') return warning(value, actual);
+    const listOf = (mask: unknown): string => databasesIn(Number(mask)).join() || 'none';
+    const missing = Number(value) & ~Number(actual);
+    return warning(listOf(value), listOf(actual), missing ? `unshard ${listOf(missing)}` : '');
   });
 }
 

@@ -3,14 +3,15 @@
  * RPC topic `bootstrap`, which every node serves.
  *
  *   id | boot id u64 | cluster u64 | rank u16 | flags u8 | view u64 | settings (u32 length)
- *   | with flag bit 2: seconds since peers u32 | with flag bit 3: unsharded u16
+ *   | with flag bit 2: seconds since peers u32
  *
  * Flags: bit 0 `hasSeeds`, bit 1 `listsAllMembers`. A later release may append fields.
  */
+
+import { databasesIn } from '../../base/databases.js';
 import { FieldReader, FieldWriter, tryDecode } from '../../base/fields.js';
 import { type Bootstrap, isListedSeed } from '../../topology/bootstrap.js';
 import { NO_DIGEST } from '../../topology/topology.js';
-import { describeUnsharded } from './unshardedCheck.js';
 
 export interface BootstrapStatus {
   readonly id: string;
@@ -28,8 +29,6 @@ export interface BootstrapStatus {
   readonly settings: string;
   /** The time since its process was first in a cluster with others, if it ever was. */
   readonly secondsSincePeers?: number | undefined;
-  /** The mask of the unsharded databases of its cluster, if there are any. */
-  readonly unsharded?: number | undefined;
 }
 
 const SETTINGS_BYTES_MAX = 256;
@@ -77,7 +76,7 @@ export function preferredOf(statuses: readonly BootstrapStatus[]): BootstrapStat
 export function describeSettings(bootstrap: Bootstrap): string {
   const { expect, seeds, group, settings } = bootstrap;
   const { replicas, strategy, partitioner, shards, unsharded } = settings;
-  const optional = unsharded ? ` ${describeUnsharded(unsharded)}` : '';
+  const optional = unsharded ? ` --unsharded-databases ${databasesIn(unsharded)}` : '';
   const shared = `--strategy ${strategy} --partitioner ${partitioner}${optional}`;
   if (expect === undefined) {
     const list = `a --join list of ${seeds.length} (digest ${group.slice(0, 8)})`;
@@ -93,13 +92,12 @@ export function encodeStatus(status: BootstrapStatus): Uint8Array {
   writer.hex64(status.bootId);
   writer.hex64(status.cluster ?? NO_DIGEST);
   writer.u16(status.rank);
-  const { hasSeeds, listsAllMembers, secondsSincePeers, unsharded } = status;
-  const optional = (secondsSincePeers === undefined ? 0 : 4) | (unsharded ? 8 : 0);
+  const { hasSeeds, listsAllMembers, secondsSincePeers } = status;
+  const optional = secondsSincePeers === undefined ? 0 : 4;
   writer.u8(Number(hasSeeds) | (Number(listsAllMembers) << 1) | optional);
   writer.hex64(status.view);
   writer.block(new TextEncoder().encode(status.settings));
   if (secondsSincePeers !== undefined) writer.u32(secondsSincePeers);
-  if (unsharded) writer.u16(unsharded);
   return writer.toBytes();
 }
 
@@ -122,7 +120,6 @@ export function decodeStatus(bytes: Uint8Array): BootstrapStatus | undefined {
       view: reader.hex64(),
       settings: new TextDecoder().decode(reader.block(SETTINGS_BYTES_MAX)),
       ...((flags & 4) !== 0 && { secondsSincePeers: reader.u32() }),
-      ...((flags & 8) !== 0 && { unsharded: reader.u16() }),
     };
   });
 }

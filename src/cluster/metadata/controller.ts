@@ -51,7 +51,6 @@ import {
 import { STATE_FILE_NAME } from './stateFile.js';
 import { LISTEN_TICKS, StatusExchange } from './statusExchange.js';
 import { Successors } from './successors.js';
-import { unshardedConflict } from './unshardedCheck.js';
 
 export interface ControllerDeps
   extends Runtime,
@@ -286,7 +285,7 @@ export class Controller {
     const hasHadPeers =
       topology === undefined
         ? this.#deps.joinCheck?.savedCluster !== undefined
-        : topology.version > INITIAL_VERSION;
+        : topology.epoch > INITIAL_VERSION;
     const peersMs = this.#firstPeersMs;
     return {
       id: gossip.self.id,
@@ -298,7 +297,6 @@ export class Controller {
       view: viewDigest(gossip),
       settings: topology === undefined ? describeSettings(this.#bootstrap) : '',
       secondsSincePeers: peersMs === undefined ? undefined : this.#secondsSince(peersMs),
-      unsharded: topology?.target.unsharded,
     };
   }
 
@@ -307,7 +305,7 @@ export class Controller {
     this.#gate.onStatus(status);
     if (status.cluster === undefined || status.cluster === metadata.topology?.cluster) return;
     if (metadata.topology === undefined) metadata.setDiscoveredVoters([]);
-    if (!this.#shouldJoin(status) || !this.#requireSameUnsharded(status)) return;
+    if (!this.#shouldJoin(status)) return;
     // A node with keys goes on serving them, unless it was told to join a cluster.
     if (this.hasSeeds || !this.#hasKeys) this.#listen();
     if (this.#returnsWithKeys(status)) this.dissolve([status.id]);
@@ -319,16 +317,6 @@ export class Controller {
     if (!this.metadata.isAlone || this.metadata.isDissolved) return false;
     const own = this.#ownStatus();
     return !isEstablished(own) && preferredOf([own, status]) === status;
-  }
-
-  /** Fails, and returns false, if the cluster that this node would join has other databases. */
-  #requireSameUnsharded({ id, unsharded }: BootstrapStatus): boolean {
-    const own = this.#bootstrap.settings.unsharded;
-    const conflict = unshardedConflict(`the cluster of ${id}`, unsharded, own);
-    if (conflict === undefined) return true;
-    this.stop();
-    this.#deps.onFailure(conflict);
-    return false;
   }
 
   /**
@@ -410,7 +398,7 @@ export class Controller {
     const targets = statuses.filter(({ id }) => joinTargets.includes(id));
     const others = isDissolved ? statuses.filter(isEstablished) : statuses;
     const preferred = preferredOf(targets.length > 0 ? targets : others);
-    if (preferred === undefined || !this.#requireSameUnsharded(preferred)) return [];
+    if (preferred === undefined) return [];
     if (!isDissolved && !this.#mayJoin(preferred)) return [];
     return statuses.filter(({ cluster }) => cluster === preferred.cluster).map(({ id }) => id);
   }
@@ -498,7 +486,7 @@ export class Controller {
     const keys = ['host', 'port', 'gossipPort', 'clientAddress', 'zone'] as const;
     if (known === undefined) return;
     const isSame = keys.every((key) => known[key] === self[key]) && haveSameVersions(known, self);
-    // A single node has no use for the mask, and writes tombstones after any topology change.
+    // A single node has no use for the mask.
     if (isSame && (known.durable === self.durable || target.members.length === 1)) return;
     this.metadata.propose({ kind: 'admit', member: self });
   }

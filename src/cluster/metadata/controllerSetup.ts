@@ -27,7 +27,6 @@ import { decodeHardState, type HardState } from './hardState.js';
 import type { HardStateStore } from './metadataService.js';
 import { startingVersion } from './startingVersion.js';
 import { readStateFile, StateFileCorruptError, stateFile, volatileStore } from './stateFile.js';
-import { unshardedConflict } from './unshardedCheck.js';
 
 export interface ControllerSetupDeps
   extends Pick<
@@ -47,6 +46,8 @@ export interface ControllerSetupDeps
   readonly savedShards?: number | undefined;
   readonly log: Logger;
   readonly view: ClusterView;
+  /** Called before any thread has the topology. */
+  readonly beforeTopology?: (topology: Topology) => void;
   /** Metadata consensus has stopped because of a fatal error. */
   readonly onFailure: (error: Error) => void;
   /** The node has no state for its cluster, so any data it once held may be lost. */
@@ -101,11 +102,10 @@ function logTopology(topology: Topology, self: string, log: Logger): void {
 }
 
 /** Returns a topology listener that warns once about each ignored bootstrap setting. */
-function ignoredSettingsLogger({ cluster }: Config, log: Logger): (topology: Topology) => void {
+function ignoredSettingsLogger(config: Config, log: Logger): (topology: Topology) => void {
   const logged = new Set<string>();
-  const requested = { ...cluster, 'strong-shards': cluster.strongShards };
   return (topology) => {
-    for (const line of ignoredSettings(requested, topology)) {
+    for (const line of ignoredSettings(config, topology)) {
       if (!logged.has(line)) log.warn({}, line);
       logged.add(line);
     }
@@ -161,14 +161,6 @@ export function peekNodeName(config: Config): string | undefined {
   return saved && nodeNameIn(saved);
 }
 
-/** Throws `InputError` if the saved topology has other unsharded databases than `config`. */
-export function checkSavedUnsharded(config: Config): void {
-  const saved = peekHardState(config)?.current?.target;
-  const subject = `the data directory ${config.dataDir}`;
-  const conflict = saved && unshardedConflict(subject, saved.unsharded, config.cluster.unsharded);
-  if (conflict !== undefined) throw conflict;
-}
-
 function nodeNameIn({ instanceId, current }: HardState): string | undefined {
   return membersOf(current).find((member) => member.instanceId === instanceId)?.id;
 }
@@ -191,6 +183,7 @@ export function setUpController(deps: ControllerSetupDeps): Controller {
         onTopology: (topology) => {
           logTopology(topology, gossip.self.id, log);
           warnIgnored(topology);
+          deps.beforeTopology?.(topology);
           view.setTopology(topology);
         },
         onRejected: (change, reason) =>

@@ -20,15 +20,12 @@ import type { AdminRpc } from '../transport/adminRpc.js';
 import { addressOf } from './consensusState.js';
 import type { Controller } from './controller.js';
 import { MAX_JOIN_TARGETS } from './hardState.js';
-import { unshardedConflict } from './unshardedCheck.js';
 
 export interface JoinServiceDeps {
   readonly rpc: AdminRpc;
   readonly view: ClusterView;
   readonly controller: Pick<Controller, 'metadata' | 'dissolve' | 'requireEmpty'>;
   readonly holdsStrongKeys?: (() => boolean) | undefined;
-  /** The mask of this node's unsharded databases. */
-  readonly unsharded?: number | undefined;
   readonly discovery: Discovery;
   /** This node's gossip address. */
   readonly ownAddress: string;
@@ -75,8 +72,7 @@ export class JoinService {
     const hosts = [...new Set([`@${ownAddress}`, ...others])].slice(0, MAX_JOIN_TARGETS);
     const clusterVersion = view.topology && clusterVersionOf(view.topology);
     const request = { hosts, cluster: this.#cluster, clusterVersion, discardStrongKeys };
-    const args = { ...request, unsharded: view.unsharded };
-    const response = await rpc.call(`@${plain}`, 'join', args, JOIN_TIMEOUT_MS);
+    const response = await rpc.call(`@${plain}`, 'join', request, JOIN_TIMEOUT_MS);
     const { refusal } = response ?? {};
     // Not before: once their gossip has met, two clusters merge or report each other.
     if (refusal === '') discovery.add([plain]);
@@ -116,13 +112,11 @@ export class JoinService {
 
   /** The reason to decline, apart from cache keys, or an empty string. */
   #refusalOf(request: Record<string, unknown>, hosts: readonly string[]): string {
-    const { controller, view, holdsStrongKeys, unsharded: own } = this.#deps;
+    const { controller, view, holdsStrongKeys } = this.#deps;
     const { metadata } = controller;
-    const { clusterVersion, discardStrongKeys, unsharded } = request;
+    const { clusterVersion, discardStrongKeys } = request;
     if (typeof clusterVersion === 'number' && !supports(SUPPORTED_VERSIONS, clusterVersion))
       return unsupportedVersionError('this cluster', clusterVersion).message;
-    const conflict = unshardedConflict('this cluster', Number(unsharded ?? 0), own);
-    if (conflict !== undefined) return conflict.message;
     if (view.topology !== undefined && !metadata.isAlone) {
       return 'the node is a member of another multi-node cluster and must leave it first';
     }

@@ -127,8 +127,9 @@ export function reconcile(
   // A member that is handing over its partitions may be about to leave.
   const standbys = alive.filter(({ id, weight }) => weight === 0 && !isDraining(topology, id));
   const ownerCount = members.filter((member) => member.weight > 0 && !lost.includes(member)).length;
+  const copiesInPlace = Math.min(replicas, topology.previous?.replicas ?? replicas);
   return [
-    ...demotions(membersOf(topology), replicas, liveness, policy),
+    ...demotions(membersOf(topology), copiesInPlace, liveness, policy),
     ...replacements(lost, standbys, replicas, ownerCount),
   ];
 }

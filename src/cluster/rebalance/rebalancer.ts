@@ -25,7 +25,7 @@ import { isInRange, migrationsOf, type Partition } from '../../topology/migratio
 import { hasFullyDemotedPartition } from '../../topology/placement.js';
 import { memberOf, NO_DIGEST, type Topology } from '../../topology/topology.js';
 import type { DurableReplication } from '../durable/durableReplication.js';
-import type { PartitionFilter } from '../repair/keySelection.js';
+import { isAmong, type PartitionFilter } from '../repair/keySelection.js';
 import type { StreamRequest } from '../repair/operations.js';
 import type { NodeContext } from '../replication/nodeContext.js';
 import { RPC_TOPICS, type Rpc } from '../transport/rpc.js';
@@ -293,7 +293,10 @@ export class Rebalancer {
     const cursorKey = `${task.source} ${boot}`;
     const isSourceUp = (): boolean =>
       view.isAlive(task.source) && this.#reports.get(task.source)?.bootId === boot;
-    const fresh = task.partitions.filter((partition) => !this.#started.has(keyOf(partition)));
+    // The copies of an owner that stays are current, and no leftovers.
+    const isHeld = (it: Partition): boolean =>
+      it.kind === 'range' ? view.holds(it.from) : isAmong(view.holdersOf(it.slot), view.self);
+    const fresh = task.partitions.filter((it) => !this.#started.has(keyOf(it)) && !isHeld(it));
     for (const partition of fresh) this.#started.add(keyOf(partition));
     invariant(task.source !== view.self, 'a node does not stream from itself');
     this.#streaming.add(task.source);

@@ -23,12 +23,12 @@ export interface ClusterMethods {
       cluster: string;
       clusterVersion: number | undefined;
       discardStrongKeys: boolean;
-      /** The mask of the cluster's unsharded databases. */
-      unsharded?: number | undefined;
     };
     result: Consent;
   };
   leave: { args: null; result: Consent & { readonly waitsFor?: string | undefined } };
+  /** Whether the node has no keys in a mask of databases, once it acts on this topology. */
+  isEmpty: { args: { cluster: string; version: number; databases: number }; result: boolean };
   /** The output of `encodeLoads`. */
   ranges: { args: null; result: object };
   /** In milliseconds, if the process has the given boot id. */

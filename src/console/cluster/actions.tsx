@@ -1,6 +1,7 @@
 /** The administrative actions, each with its confirmation. */
 import { useContext } from 'react';
 import { systemClock } from '../../base/clock.js';
+import { DATABASES } from '../../base/databases.js';
 import { systemTimers } from '../../base/timers.js';
 import type { StatusNode } from '../../protocol/http/clusterDocuments.js';
 import { partialRestoreMessage } from '../../protocol/http/partialRestore.js';
@@ -14,6 +15,8 @@ import { Notice } from '../ui/states.tsx';
 
 const REBALANCE_PATH = '/cache/cluster/rebalance';
 const RAISE_VERSION_PATH = '/cache/cluster/raise-version';
+const REPLICAS_PATH = '/cache/cluster/replicas';
+const UNSHARD_PATH = '/cache/cluster/unshard';
 const BACKUP_PATH = '/cache/backup';
 const RESTORE_PATH = '/cache/restore';
 const RESTORE_AGAIN = 'restore the same file again, here or with orlop restore.';
@@ -75,6 +78,59 @@ export function Rebalance() {
         Each owner gets back the weight that it was started with, and data migrates to match.
         Standbys stay as they are.
       </p>
+    </Action>
+  );
+}
+
+export function SetCopies({ factor }: { factor: number }) {
+  const set = (form: FormData): Promise<string> =>
+    describe(postJson(REPLICAS_PATH, { replicas: Number(form.get('copies')) }), 'Copies set.');
+  return (
+    <Action
+      button="Set copies"
+      title="Change the number of copies"
+      needs={['POST', REPLICAS_PATH]}
+      run={set}
+    >
+      <p>Data migrates to match, while requests go on. More copies leave room for fewer keys.</p>
+      <Field
+        label="Copies of each key"
+        name="copies"
+        type="number"
+        min={1}
+        max={7}
+        defaultValue={factor}
+        hint="With 1, the keys of a failed node are lost. With 2, a quorum needs both owners."
+        required
+      />
+    </Action>
+  );
+}
+
+export function Unshard() {
+  const unshard = (form: FormData): Promise<string> => {
+    const databases = [Number(form.get('database'))];
+    return describe(postJson(UNSHARD_PATH, { databases }), `Database ${databases} is unsharded.`);
+  };
+  return (
+    <Action
+      button="Unshard"
+      title="Make a database unsharded"
+      needs={['POST', UNSHARD_PATH]}
+      run={unshard}
+    >
+      <p>All its keys get one master, so that scripts and job queues need no hash tags.</p>
+      <Field
+        label="Empty database"
+        name="database"
+        type="number"
+        min={0}
+        max={DATABASES - 1}
+        required
+      />
+      <Notice tone="warn">
+        This cannot be undone, and the database must then fit on one node.
+      </Notice>
     </Action>
   );
 }

@@ -18,7 +18,16 @@ import { Health } from '../ui/health.tsx';
 import { Badge, Card, Page, Swatch, type Tone } from '../ui/layout.tsx';
 import { Loaded, Permitted } from '../ui/states.tsx';
 import { type Column, Table } from '../ui/table.tsx';
-import { AddNode, Backup, NodeActions, RaiseVersion, Rebalance, Restore } from './actions.tsx';
+import {
+  AddNode,
+  Backup,
+  NodeActions,
+  RaiseVersion,
+  Rebalance,
+  Restore,
+  SetCopies,
+  Unshard,
+} from './actions.tsx';
 import { MigrationCard, RangesCard, usePartitioning } from './ownership.tsx';
 import { RemotesCard } from './remotes.tsx';
 import { Ring } from './ring.tsx';
@@ -121,7 +130,13 @@ function ClusterView({ status }: { status: StatusDocument }) {
       <Card
         title="Nodes"
         subtitle={version === 0 ? placement : `${placement}, cluster version ${version}`}
-        actions={maxVersion > version && <RaiseVersion version={maxVersion} />}
+        actions={
+          <div className="row">
+            {maxVersion > version && <RaiseVersion version={maxVersion} />}
+            <SetCopies factor={status.replication.factor} />
+            {status.partitioning.algorithm !== 'range' && <Unshard />}
+          </div>
+        }
       >
         <div className="nodes">
           <Table label="nodes" columns={NODE_COLUMNS} rows={nodes} idOf={({ id }) => id} />

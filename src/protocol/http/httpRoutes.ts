@@ -82,6 +82,8 @@ const ROWS = {
   recover: ['POST', '/cache/cluster/recover', 'recover', 'admin', 'route'],
   resetShard: ['POST', '/cache/cluster/reset-shard', 'reset_shard', 'admin', 'route'],
   raiseVersion: ['POST', '/cache/cluster/raise-version', 'raise_version', 'admin', 'route'],
+  setReplicas: ['POST', '/cache/cluster/replicas', 'set_replicas', 'admin', 'route'],
+  unshard: ['POST', '/cache/cluster/unshard', 'unshard', 'admin', 'route'],
   getPartitioning: ['GET', '/cache/partitioning', 'partitioning', 'monitor', 'route'],
   splitRange: ['POST', '/cache/partitioning', 'change_partitioning', 'admin', 'route'],
   getReplication: ['GET', '/cache/replication', 'replication', 'monitor', 'route'],

@@ -23,13 +23,12 @@ import { isAmong, type MemberGroups, selectByOwners } from '../../cluster/repair
 import { resolveVersions } from '../../cluster/replication/readRepair.js';
 import { mergeRequest, type ReplicaResponse } from '../../cluster/replication/replicaRequests.js';
 import { joinReplicas } from '../../cluster/replication/siblingReplicas.js';
-import { OFFERS, RECORDS, selectsNothing } from '../../pipeline/walk.js';
+import { hasValue, OFFERS, RECORDS, selectsNothing } from '../../pipeline/walk.js';
 import { RequestReader } from '../../protocol/requestReader.js';
 import { TYPE_SIBLINGS } from '../../protocol/wire.js';
 import {
   FETCH_KEYS,
   framesOf,
-  hasValue,
   keyOf,
   type ListedKey,
   listedKey,

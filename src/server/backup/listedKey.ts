@@ -1,4 +1,5 @@
 /** The keys in a page of a walk. They are offsets, since a view costs more than all other work. */
+import { FINGERPRINT_AT } from '../../pipeline/walk.js';
 import { u32At, viewOf } from '../../protocol/bytes.js';
 import type { RequestReader } from '../../protocol/requestReader.js';
 import * as wire from '../../protocol/wire.js';
@@ -9,15 +10,8 @@ export const FETCH_KEYS = 256;
 
 /** The layout of an offer. A record has its version in the same place. */
 const VERSION_AT = wire.REQUEST_HEADER_BYTES;
-const FINGERPRINT_AT = VERSION_AT + wire.FIELD_BYTES;
 const VALUE_BYTES_AT = FINGERPRINT_AT + 4;
 const KEY_AT = FINGERPRINT_AT + wire.FIELD_BYTES;
-
-/** Whether the current record or offer stands for a value, and not for a tombstone. */
-export function hasValue({ opcode, flags, view, at }: RequestReader): boolean {
-  if (opcode === wire.OP_MERGE) return (flags & wire.FLAG_TOMBSTONE) === 0;
-  return view.getInt32(at + FINGERPRINT_AT) !== 0;
-}
 
 export interface ListedKey
   extends Readonly<Pick<RequestReader, 'at' | 'keyAt' | 'valueAt' | 'end' | 'encoding'>> {

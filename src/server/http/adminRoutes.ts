@@ -139,6 +139,8 @@ export function adminRoutes(deps: RouteDeps) {
     recover: post('recover'),
     resetShard: post('resetShard'),
     raiseVersion: post('raiseVersion'),
+    setReplicas: post('setReplicas'),
+    unshard: post('unshard'),
     splitRange: post('splitRange'),
     getMetrics: handler(async ({ exchange: { query } }) => {
       const { contentType, body } = await handleAdmin('getMetrics', { scope: parseScope(query) });

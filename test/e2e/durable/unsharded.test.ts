@@ -9,7 +9,6 @@ import { RespClient } from '../../support/respClient.js';
 import { tempDir } from '../../support/tempDir.js';
 import { waitFor } from '../../support/waitFor.js';
 import { orlop } from '../support/cli.js';
-import { fetchNodes } from '../support/cluster.js';
 import { RESP_PORT_FLAGS, respClusterPortOf, scanAll } from '../support/respPorts.js';
 import { startServer, type TestServer } from '../support/server.js';
 import { TestCluster } from '../support/testCluster.js';
@@ -173,10 +172,6 @@ it('a replica takes over, and a master that has lost its disk gets all keys back
   await expect.poll(() => client.call('EVAL', SUM, 0)).toBe(3 * KEYS.length);
   expect(await client.call('EVAL', INCREMENT_ALL, 0)).toBe(KEYS.length);
   const directory = join(folder, 'abc'.charAt(master));
-  const flags = ['--unsharded-databases', '1'];
-  await expect(cluster.launch(master, undefined, flags)).rejects.toThrow(
-    `the data directory ${directory} was created with --unsharded-databases 0,2, but`,
-  );
   rmSync(directory, { recursive: true });
   await cluster.launch(master);
   await cluster.waitUntilStable();
@@ -184,17 +179,9 @@ it('a replica takes over, and a master that has lost its disk gets all keys back
   await expect.poll(() => client.call('EVAL', SUM, 0)).toBe(4 * KEYS.length);
 });
 
-it('a node that disagrees is refused, and backups restore in both directions', async () => {
-  const advice = /was created with --unsharded-databases 0,2, but the node has no .* Start the/;
-  const seeds = ['--join', `127.0.0.1:${cluster.ports[0]}`];
-  const joining = startServer({ flags: ['--name', 'x', '--threads', '0', ...seeds] });
-  await expect(joining).rejects.toThrow(advice);
+it('backups restore to and from a node without unsharded databases', async () => {
   const other = await startServer({ flags: ['--name', 'y', '--threads', '0', '--resp-port', '0'] });
   onTestFinished(async () => void (await other.stop('SIGKILL')));
-  const address = `127.0.0.1:${(await fetchNodes(other)).nodes[0]?.gossip_port}`;
-  expect((await cli(cluster.at(0), 'cluster', 'add', address)).stderr).toMatch(advice);
-  expect((await fetchNodes(cluster.at(0))).topology?.members).toHaveLength(3);
-
   const copy = async (from: TestServer, to: TestServer): Promise<void> => {
     const file = join(tempDir(), 'backup.orlop');
     await waitFor(async () => expect((await cli(from, 'backup', file, '--cluster')).code).toBe(0));

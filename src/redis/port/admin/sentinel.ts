@@ -54,7 +54,7 @@ export function mastersOf(thread: ProtocolHost, ready = readyNodesOf(thread)) {
   const [first] = ready;
   if (first === undefined) return masters;
   masters.set(ANY_NODE, first);
-  for (const database of databasesIn(limits.unsharded ?? 0)) {
+  for (const database of databasesIn(view.topology ? view.unsharded : (limits.unsharded ?? 0))) {
     const master = view.masterOf(storedKey(database, ANY_KEY));
     masters.set(`${ANY_NODE}-db${database}`, ready.find(({ id }) => id === master?.id) ?? first);
   }

@@ -429,6 +429,11 @@ const CLUSTER = {
     ...change('Raise the cluster version', 'RaiseVersionRequest'),
     description: 'Needs the support of all members. Earlier releases cannot join afterwards.',
   },
+  setReplicas: change('Change the number of copies, by a migration', 'ReplicasRequest'),
+  unshard: {
+    ...change('Make empty databases unsharded', 'UnshardRequest'),
+    description: 'Needs all members, and cannot be undone. The databases refuse writes meanwhile.',
+  },
   getPartitioning: read('Get the partition owners', 'Partitioning'),
   splitRange: change('Split a range', 'SplitRequest'),
   getReplication: read('Get lag, hints and repairs', 'Replication'),

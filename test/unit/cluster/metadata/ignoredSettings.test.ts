@@ -1,15 +1,20 @@
 import { expect, test } from 'vitest';
 import { ignoredSettings } from '../../../../src/cluster/metadata/bootstrap.js';
+import { simulatedConfig } from '../../../sim/config.js';
 import { firstTopology, member } from '../support/clusters.js';
 
-const DEFAULTS = { strategy: 'multi-master', partitioner: 'hash', replicas: 3 } as const;
+const first = firstTopology([member('a')], 2);
+const topology = { ...first, target: { ...first.target, unsharded: 0b100 } };
 
-test('warns about ignored bootstrap settings, but not about defaults', () => {
-  const three = firstTopology([member('a')]);
-  expect(ignoredSettings(DEFAULTS, three)).toEqual([]);
-  expect(ignoredSettings({ ...DEFAULTS, strategy: 'chain', replicas: 2 }, three)).toEqual([
-    'the cluster was created with strategy multi-master; ignoring chain',
-    'the cluster was created with replicas 3; ignoring 2',
-  ]);
-  expect(ignoredSettings(DEFAULTS, firstTopology([member('a')], 2))).toEqual([]);
+test.each([
+  [{}, []],
+  [{ replicas: '2', 'unsharded-databases': '2' }, []],
+  [{ strategy: 'chain' }, [/^--strategy chain is ignored .* multi-master: correct the setting$/]],
+  // The default value, but given explicitly.
+  [{ replicas: '3' }, [/^--replicas 3 is ignored .* has 2: .*"orlop cluster set-replicas 3"$/]],
+  [{ 'unsharded-databases': '1,2' }, [/databases 1,2 is .* has 2: .*"orlop cluster unshard 1"$/]],
+])('of the flags %j, those that differ from the cluster get a warning', (flags, patterns) => {
+  expect(ignoredSettings(simulatedConfig(flags), topology)).toEqual(
+    patterns.map((it) => expect.stringMatching(it)),
+  );
 });

@@ -42,6 +42,7 @@ const CALLS: { readonly [Name in keyof Methods]: Required<Some<Methods[Name]>> }
     },
     result: { refusal: '' },
   },
+  isEmpty: { args: { cluster: 'c1c2c3c4c5c6c7c8', version: 7, databases: 4 }, result: true },
   leave: { args: null, result: { refusal: 'why' } },
   ranges: { args: null, result: encodeLoads(LOADS) },
   uptime: { args: BOOT_A, result: 5000 },

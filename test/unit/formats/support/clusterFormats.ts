@@ -109,6 +109,10 @@ export const CLUSTER_FORMATS: readonly Format[] = [
           target: { ...TOPOLOGY.target, members: [WITH_VERSIONS] },
         },
         'unsharded databases': { ...TOPOLOGY, target: { ...TOPOLOGY.target, unsharded: 0x8005 } },
+        'a database that becomes unsharded': {
+          ...TOPOLOGY,
+          target: { ...TOPOLOGY.target, unsharded: 1, unsharding: 4 },
+        },
         'a migration of ranges': {
           ...TOPOLOGY,
           strategy: 'chain',
@@ -160,13 +164,6 @@ export const CLUSTER_FORMATS: readonly Format[] = [
     samples: samples(encodeStatus, decodeStatus, {
       'a member': { ...STATUS, cluster: CLUSTER, hasSeeds: false, listsAllMembers: true },
       'a new node': { ...STATUS, cluster: undefined, hasSeeds: true, listsAllMembers: false },
-      'unsharded databases': {
-        ...STATUS,
-        cluster: CLUSTER,
-        hasSeeds: true,
-        listsAllMembers: true,
-        unsharded: 0x8005,
-      },
     }),
   },
   {

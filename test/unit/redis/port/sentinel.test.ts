@@ -38,7 +38,7 @@ function start() {
     view,
     router,
     timers,
-    limits: { unsharded },
+    limits: {},
     pubSub: { subscriptions },
     progress: { isPeerRecovering: () => false },
     guard: (task: () => void) => task(),
@@ -74,7 +74,12 @@ it('names itself, and the master of an unsharded database, in the replies of Sen
 });
 
 it('names the address of the connection on a standalone node', () => {
-  const thread = { ...start().thread, view: new ClusterView(), progress: undefined };
+  const thread = {
+    ...start().thread,
+    limits: { ...start().thread.limits, unsharded: 1 << 2 },
+    view: new ClusterView(),
+    progress: undefined,
+  };
   expect(call(thread, 'get-master-addr-by-name orlop-db2')).toBe('*2 10.0.0.1 7');
 });
 

@@ -1,0 +1,151 @@
+/**
+ * Makes empty databases unsharded, by a two-phase commit whose log is the topology:
+ *
+ *   `beginUnsharding` ─▶ each member refuses writes, and then looks for a key ─▶ `endUnsharding`
+ *
+ * So a racing write is either refused, or found, which leaves the databases sharded. The controller
+ * collects the votes, and its successor starts again. A member that does not respond may have keys.
+ */
+import { ConditionalTimer } from '../../base/conditionalTimer.js';
+import { databasesIn } from '../../base/databases.js';
+import { attempt, pause, runTask, type Task } from '../../base/task.js';
+import type { SendRequest } from '../../pipeline/scan.js';
+import { hasValue, OFFERS, readWalkPage } from '../../pipeline/walk.js';
+import { RequestReader } from '../../protocol/requestReader.js';
+import type { Store } from '../../store/store.js';
+import { membersOf, type Topology } from '../../topology/topology.js';
+import type { DurableReplication } from '../durable/durableReplication.js';
+import type { Controller } from '../metadata/controller.js';
+import type { NodeContext } from '../replication/nodeContext.js';
+import type { AdminRpc, ClusterMethods } from '../transport/adminRpc.js';
+
+export interface UnshardingDeps
+  extends Pick<NodeContext, 'clock' | 'timers' | 'view' | 'progress'> {
+  readonly rpc: AdminRpc;
+  readonly store: Pick<Store, 'setReadOnlyDatabases' | 'stats'>;
+  readonly replicator: {
+    readonly durable: Pick<DurableReplication, 'hasDeliveredEarlierTerms'> | undefined;
+  };
+  readonly requestLocal: SendRequest;
+  /** A thread reports a version once it has executed the requests that it had accepted before. */
+  readonly minThreadVersion: () => number;
+  readonly controller: () => Pick<Controller, 'isActive' | 'metadata'>;
+}
+
+type Question = ClusterMethods['isEmpty']['args'];
+
+const POLL_MS = 20;
+/** Enough for a walk over tens of millions of keys. */
+export const VOTE_TIMEOUT_MS = 15_000;
+
+export class Unsharding {
+  readonly #deps: UnshardingDeps;
+  readonly #timer: ConditionalTimer;
+  #readOnly = 0;
+  /** The last topology for which this node has collected votes. */
+  #polled: Topology | undefined;
+  #isStopped = false;
+
+  constructor(deps: UnshardingDeps) {
+    this.#deps = deps;
+    const isNeeded = (): boolean => this.#readOnly !== 0;
+    this.#timer = new ConditionalTimer(deps.timers, POLL_MS, isNeeded, () => this.#tick());
+    this.#timer.start();
+    deps.rpc.serve('isEmpty', (question) => this.#vote({ ...question }));
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#timer.stop();
+  }
+
+  /** A node that restarts after its vote must not take a write, so no thread may be earlier. */
+  beforeTopology({ target }: Topology): void {
+    if (target.unsharding === undefined) return;
+    this.#setReadOnly(this.#readOnly | target.unsharding);
+    this.#timer.resume();
+  }
+
+  /** Resolves to the reason why a mask of databases may have keys, or to undefined. */
+  async findObstacle(topology: Topology, databases: number): Promise<string | undefined> {
+    const { view, rpc } = this.#deps;
+    const ids = membersOf(topology).map(({ id }) => id);
+    const down = ids.find((id) => !view.isAlive(id));
+    if (down !== undefined) return `${down} is down, and may have keys`;
+    const question = { cluster: topology.cluster, version: topology.version, databases };
+    const votes = await Promise.all(
+      ids.map((id) =>
+        id === view.self
+          ? this.#vote(question)
+          : rpc.call(id, 'isEmpty', question, VOTE_TIMEOUT_MS),
+      ),
+    );
+    const at = votes.findIndex((vote) => vote !== true);
+    if (at < 0) return undefined;
+    return votes[at] === false
+      ? `${ids[at]} has keys in database ${databasesIn(databases).join(' or ')}`
+      : `${ids[at]} did not confirm that it has no keys`;
+  }
+
+  #setReadOnly(mask: number): void {
+    this.#readOnly = mask;
+    this.#deps.store.setReadOnlyDatabases(mask);
+  }
+
+  #tick(): void {
+    const { topology } = this.#deps.view;
+    if (topology === undefined) return;
+    const { version, target } = topology;
+    const { unsharding = 0 } = target;
+    if (this.#isInUse(version)) this.#setReadOnly(unsharding);
+    const controller = this.#deps.controller();
+    if (unsharding === 0 || topology === this.#polled || !controller.isActive) return;
+    this.#polled = topology;
+    void this.findObstacle(topology, unsharding).then((obstacle) => {
+      const areEmpty = obstacle === undefined;
+      if (!this.#isStopped)
+        controller.metadata.propose({ kind: 'endUnsharding', version, areEmpty });
+    });
+  }
+
+  /** Whether all parts of this node assign keys to slots by that version, or a later one. */
+  #isInUse(version: number): boolean {
+    const { view, progress, minThreadVersion } = this.#deps;
+    const isSettled = view.durable === 0 || progress.durable.settledVersion >= version;
+    return isSettled && minThreadVersion() >= version;
+  }
+
+  /** Resolves to undefined if this node cannot tell. */
+  #vote(question: Question): Promise<boolean | undefined> {
+    return new Promise((resolve) =>
+      runTask(attempt(this.#search(question, resolve)), () => resolve(undefined)),
+    );
+  }
+
+  *#search({ cluster, version, databases }: Question, vote: (isEmpty: boolean) => void): Task {
+    const { view, clock, timers, store, requestLocal, controller, replicator } = this.#deps;
+    const endMs = clock.monotonicMs() + VOTE_TIMEOUT_MS;
+    const hasTime = (): boolean => !this.#isStopped && clock.monotonicMs() < endMs;
+    const isReady = (): boolean =>
+      view.topology?.cluster === cluster &&
+      this.#isInUse(version) &&
+      this.#readOnly === (view.topology?.target.unsharding ?? 0) &&
+      // A delete in the log of a key's old slot must not follow a write in that of its new one.
+      ((databases & view.durable) === 0 || replicator.durable?.hasDeliveredEarlierTerms === true) &&
+      !controller().metadata.hasUnsavedTopology;
+    while (!isReady()) {
+      if (!hasTime()) return;
+      yield* pause(timers, POLL_MS);
+    }
+    // The counters include expired and cleared keys until they are swept.
+    const counts = store.stats().databases;
+    if (databasesIn(databases).every((it) => counts[it]?.keys === 0)) return vote(true);
+    for (let cursor = 0n; hasTime(); ) {
+      const page = yield* readWalkPage(requestLocal, { databases }, OFFERS, cursor);
+      for (const offer = new RequestReader(page.frame); offer.next(); )
+        if (hasValue(offer)) return vote(false);
+      cursor = page.cursor;
+      if (cursor === 0n) return vote(true);
+    }
+  }
+}
