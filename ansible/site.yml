@@ -37,6 +37,12 @@
         name: orlop
       tags: [orlop]
 
+    - name: Apply the copies and the unsharded databases
+      ansible.builtin.import_role:
+        name: orlop
+        tasks_from: layout
+      tags: [orlop]
+
     - name: Schedule backups
       ansible.builtin.import_role:
         name: orlop

@@ -426,6 +426,21 @@ describe('upgrade.yml', () => {
     await expectNoRestart(() => play('raise-version.yml'), FIRST);
   });
 
+  it('changes the copies and unshards a database with site.yml', async () => {
+    const orlop_settings = { threads: 1, 'max-value': '1mb', 'unsharded-databases': 9 };
+    // The second run restores what the later tests expect.
+    for (const replicas of [2, 3]) {
+      setVariables({ orlop_settings: { ...orlop_settings, replicas } });
+      await play('site.yml --tags orlop');
+      await expectHealthy(FIRST);
+      expect(await application.status('cache-1')).toMatchObject({
+        replication: { copies: replicas },
+        partitioning: { unsharded_databases: [{ database: 9 }] },
+      });
+    }
+    expect(await application.lostKeys()).toEqual([]);
+  });
+
   it('rolls out a new auth token and an additional cluster key', async () => {
     setVariables({
       orlop_auth_token: '{{ vault_next_token }}',
