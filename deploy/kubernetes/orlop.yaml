@@ -32,6 +32,14 @@ spec:
         - podSelector: {}
       ports:
         - {port: 7700, protocol: TCP}
+    - from:
+        - podSelector:
+            matchLabels:
+              app.kubernetes.io/name: "orlop"
+              app.kubernetes.io/instance: "orlop"
+              app.kubernetes.io/component: layout
+      ports:
+        - {port: 7700, protocol: TCP}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -74,6 +82,8 @@ data:
   # The number of nodes that form a new cluster. It is not in the pod template, so that scaling
   # restarts no node.
   bootstrap-expect: "3"
+  # The same goes for the copies of each key in a new cluster.
+  replicas: "3"
   orlop.yaml: |
     cluster: orlop
     max-value: 1mb
@@ -232,7 +242,6 @@ spec:
             - --discovery=kubernetes
             - --kubernetes-service=orlop-headless
             - --kubernetes-statefulset=orlop
-            - --replicas=3
             - --cluster-key-file=/etc/orlop/secrets/cluster-key
             - --data-dir=/var/lib/orlop
             - --tls-cert=/etc/orlop/secrets/tls.crt
@@ -249,6 +258,9 @@ spec:
             - name: ORLOP_BOOTSTRAP_EXPECT
               valueFrom:
                 configMapKeyRef: {name: orlop, key: bootstrap-expect}
+            - name: ORLOP_REPLICAS
+              valueFrom:
+                configMapKeyRef: {name: orlop, key: replicas}
             # Empty, and therefore ignored, where the pod has no such label.
             - name: ORLOP_ZONE
               valueFrom:

@@ -94,9 +94,12 @@ class Release {
   }
 
   /** Installs or upgrades. The values are added to those of earlier calls. */
-  async apply(values: object): Promise<void> {
+  async apply(values: object, ...flags: string[]): Promise<void> {
     this.#values = { ...this.#values, ...values };
-    await this.helm(['upgrade', '--install', 'orlop', CHART, '-f', QUICK_START], this.#values);
+    await this.helm(
+      ['upgrade', '--install', 'orlop', CHART, '-f', QUICK_START, ...flags],
+      this.#values,
+    );
   }
 
   request(pod: string, method: string, path: string, body?: string, level = 'quorum') {
@@ -150,11 +153,11 @@ class Release {
   }
 
   /** Starts a rolling update of three Pods, and writes throughout. Returns the keys written. */
-  async roll(values: object): Promise<string[]> {
+  async roll(values: object, ...flags: string[]): Promise<string[]> {
     const { kubelet } = this;
     const old = kubelet.running;
     const written: string[] = [];
-    await this.apply(values);
+    await this.apply(values, ...flags);
     await kubelet.until(async () => {
       const name = kubelet.running.find(({ isReady }) => isReady)?.pod.metadata.name ?? '';
       const key = `rolling${written.length}`;
@@ -290,6 +293,31 @@ describe('a release without volumes and TLS', () => {
     expect(await release.stored(keys)).toEqual(keys);
     expect(await exec('orlop', 'strong', 'get', 'leader')).toContain('kept');
   });
+
+  it('changes the copies and unshards a database, by a hook of that upgrade only', async () => {
+    const { kubelet } = release;
+    const hook = () => release.helm(['get', 'hooks', 'orlop']);
+    expect(await hook()).not.toContain('post-upgrade');
+    // This kubelet reports no end of a Job, for which Helm would wait.
+    await release.roll(
+      { replicationFactor: 2, config: { 'unsharded-databases': 2 } },
+      '--no-hooks',
+    );
+    expect(await hook()).toContain('post-upgrade');
+    const [file, before] = [join(release.directory, 'hook.yaml'), kubelet.started.length];
+    writeFileSync(file, await hook());
+    await release.kubectl(`create -f ${file}`);
+    await kubelet.until(() => expect(kubelet.started.length).toBeGreaterThan(before));
+    const job = kubelet.started[before]?.container;
+    expect(await job?.exited, job?.log).toBe(0);
+    await kubelet.until(async () =>
+      expect(await release.status()).toMatchObject({
+        replication: { copies: 2, sync_status: 'in_sync' },
+        partitioning: { unsharded_databases: [{ database: 2 }] },
+      }),
+    );
+    expect(await release.stored(keysOf('kept'))).toEqual(keysOf('kept'));
+  });
 });
 
 describe('a release with everything switched on', () => {
@@ -386,16 +414,5 @@ describe('the API server accepts', () => {
     const selector = `app.kubernetes.io/instance=${name}`;
     const pods = () => kubernetes.kubectl(['get', 'pods', '-o', 'name', '-l', selector]);
     await expect.poll(pods, { timeout: 120_000, interval: 1000 }).toContain('-0\n');
-  });
-});
-
-describe('an upgrade', () => {
-  it('cannot change the replication factor, which the nodes would ignore', async () => {
-    const target = ['grown', CHART, '--kubeconfig', kubernetes.kubeconfig, '-f', QUICK_START];
-    const apply = (replicaCount: number, replicationFactor: number): Promise<string> =>
-      helm(['upgrade', '--install', ...target], { replicaCount, replicationFactor });
-    await apply(1, 1);
-    await expect(apply(3, 3)).rejects.toThrow('replicationFactor must stay 1');
-    await apply(3, 1);
   });
 });

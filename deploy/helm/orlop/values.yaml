@@ -2,7 +2,7 @@
 
 # Number of nodes. Lowering it decommissions the highest ones; 0 stops all and keeps the cluster.
 replicaCount: 3
-# Copies of each key, in total. Fixed when the cluster forms.
+# Copies of each key, in total. A change migrates data, and restarts no node.
 replicationFactor: 3
 
 image:

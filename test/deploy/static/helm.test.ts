@@ -40,7 +40,8 @@ describe('generated files are up to date (npm run generate -- manifests)', () =>
       '# Generated from deploy/helm/orlop by `npm run generate -- manifests`. Do not edit.\n' +
       '# The namespace and the Secrets must exist: see docs/deployment/kubernetes.md.\n';
     const helmOnly = /^(# Source:| *helm\.sh\/chart:| *app\.kubernetes\.io\/managed-by:|$)/;
-    const lines = (await render()).split('\n').filter((line) => !helmOnly.test(line));
+    const manifests = await helm([...TEMPLATE, '-f', QUICK_START, '--no-hooks'], {});
+    const lines = manifests.split('\n').filter((line) => !helmOnly.test(line));
     const file = packageFile('deploy', 'kubernetes', 'orlop.yaml');
     await expect(`${header}${lines.join('\n')}\n`).toMatchFileSnapshot(file);
   });
@@ -64,11 +65,21 @@ describe('the chart', () => {
     expect(await specOf('PrometheusRule', EVERYTHING)).toEqual(expected);
   });
 
-  it('changes the pod template for a setting, but not for scaling', async () => {
+  it('changes the pod template for a setting, but not for scaling or copies', async () => {
     const { template } = await specOf('StatefulSet');
     const changed = await specOf('StatefulSet', { config: { policy: 'lru' } });
     expect(changed.template).not.toEqual(template);
-    expect((await specOf('StatefulSet', { replicaCount: 5 })).template).toEqual(template);
+    expect(
+      (await specOf('StatefulSet', { replicaCount: 5, replicationFactor: 2 })).template,
+    ).toEqual(template);
+  });
+
+  it.each([0, '0,2'])('has a hook that sets the copies, and unshards %j', async (list) => {
+    const job = await specOf('Job', {
+      replicationFactor: 2,
+      config: { 'unsharded-databases': list },
+    });
+    expect(JSON.stringify(job)).toContain(`apply unshard ${list}\\napply set-replicas 2`);
   });
 
   it('opens the Redis port only if it is enabled', async () => {
@@ -139,7 +150,7 @@ describe('the chart', () => {
   it('puts commonLabels on all objects and pods, and in no selector', async () => {
     const objects = await objectsOf(EVERYTHING);
     const pods = objects.flatMap(({ spec }) => (spec?.jobTemplate?.spec ?? spec)?.template ?? []);
-    expect(pods).toHaveLength(2);
+    expect(pods).toHaveLength(3);
     for (const { metadata, spec } of [...objects, ...pods]) {
       expect(metadata.labels).toMatchObject(EVERYTHING.commonLabels);
       const fixed = [spec?.selector, spec?.podSelector, spec?.volumeClaimTemplates];
@@ -167,10 +178,12 @@ describe('the chart', () => {
     expect(manifests).toMatch(/name: "remotes"\s+items:\s+- {key: "keys", path: remote-keys}/);
   });
 
-  it('admits only the nodes if networkPolicy.clients is empty', async () => {
+  it('admits only the nodes and the hook if networkPolicy.clients is empty', async () => {
     const { ingress } = await specOf('NetworkPolicy', { networkPolicy: { clients: [] } });
-    const matchLabels = { 'app.kubernetes.io/component': 'node' };
-    expect(ingress).toMatchObject([{ from: [{ podSelector: { matchLabels } }] }]);
+    const labels = ['node', 'layout'].map((it) => ({ 'app.kubernetes.io/component': it }));
+    expect(ingress).toMatchObject(
+      labels.map((matchLabels) => ({ from: [{ podSelector: { matchLabels } }] })),
+    );
   });
 
   it('names everything that is missing instead of running insecurely', async () => {

@@ -53,6 +53,16 @@ app.kubernetes.io/component: node
 app.kubernetes.io/component: backup
 {{- end }}
 
+{{- define "orlop.layoutLabels" -}}
+{{ include "orlop.releaseLabels" . }}
+app.kubernetes.io/component: layout
+{{- end }}
+
+{{/* Takes the settings of a node, and gives a list such as 0,2. */}}
+{{- define "orlop.unsharded" -}}
+{{ regexFindAll "[0-9]+" (get . "unsharded-databases" | toJson) -1 | join "," }}
+{{- end }}
+
 {{- define "orlop.labels" -}}
 {{ include "orlop.releaseLabels" . }}
 app.kubernetes.io/version: {{ .Chart.AppVersion | replace "+" "_" | quote }}
@@ -139,7 +149,7 @@ httpGet:
 {{- end }}
 {{- end }}
 
-{{/* The fields that the pods of the nodes and of the backup job share. */}}
+{{/* The fields that the pods of the nodes and of the jobs share. */}}
 {{- define "orlop.podDefaults" -}}
 enableServiceLinks: false
 securityContext:

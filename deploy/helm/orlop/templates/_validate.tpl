@@ -27,13 +27,6 @@
 {{- if and .replicaCount (lt (int .replicaCount) (int .replicationFactor)) }}
 {{- $problems = append $problems (printf "replicaCount must be 0 or at least replicationFactor (%d), because a node holds one copy of a key" (int .replicationFactor)) }}
 {{- end }}
-{{- /* `lookup` finds nothing in `helm template`. */}}
-{{- with lookup "apps/v1" "StatefulSet" $.Release.Namespace (include "orlop.fullname" $) }}
-{{- $installed := regexFind "--replicas=[0-9]+" (toJson .spec.template.spec.containers) | trimPrefix "--replicas=" }}
-{{- if and $installed (ne (int $installed) (int $.Values.replicationFactor)) }}
-{{- $problems = append $problems (printf "replicationFactor must stay %s, because it is fixed when the cluster forms: install another release, and restore a backup into it" $installed) }}
-{{- end }}
-{{- end }}
 {{- if le (int .terminationGracePeriodSeconds) (add .preStopSleepSeconds 20) }}
 {{- $problems = append $problems "terminationGracePeriodSeconds must exceed preStopSleepSeconds by more than 20, or nodes are killed while they stop" }}
 {{- end }}

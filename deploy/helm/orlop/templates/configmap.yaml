@@ -10,5 +10,7 @@ data:
   # restarts no node.
   bootstrap-expect: {{ .Values.replicaCount | default (max 3 .Values.replicationFactor) | min 64
       | quote }}
+  # The same goes for the copies of each key in a new cluster.
+  replicas: {{ int .Values.replicationFactor | quote }}
   orlop.yaml: |
     {{- include "orlop.config" . | nindent 4 }}

@@ -35,12 +35,15 @@ spec:
       ports:
         - {port: 7700, protocol: TCP}
     {{- end }}
-    {{- if .Values.backup.enabled }}
     - from:
         - podSelector:
             matchLabels:
+              {{- include "orlop.layoutLabels" . | nindent 14 }}
+        {{- if .Values.backup.enabled }}
+        - podSelector:
+            matchLabels:
               {{- include "orlop.backupLabels" . | nindent 14 }}
+        {{- end }}
       ports:
         - {port: 7700, protocol: TCP}
-    {{- end }}
 {{- end }}

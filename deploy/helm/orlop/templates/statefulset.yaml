@@ -69,7 +69,6 @@ spec:
             - --discovery=kubernetes
             - --kubernetes-service={{ include "orlop.headless" . }}
             - --kubernetes-statefulset={{ include "orlop.fullname" . }}
-            - --replicas={{ int .Values.replicationFactor }}
             - --cluster-key-file=/etc/orlop/secrets/cluster-key
             {{- if .Values.secrets.remoteKeys.name }}
             - --remote-key-file=/etc/orlop/secrets/remote-keys
@@ -108,6 +107,9 @@ spec:
             - name: ORLOP_BOOTSTRAP_EXPECT
               valueFrom:
                 configMapKeyRef: {name: {{ include "orlop.fullname" . }}, key: bootstrap-expect}
+            - name: ORLOP_REPLICAS
+              valueFrom:
+                configMapKeyRef: {name: {{ include "orlop.fullname" . }}, key: replicas}
             # Empty, and therefore ignored, where the pod has no such label.
             - name: ORLOP_ZONE
               valueFrom:
