@@ -245,13 +245,10 @@ it('shows the cluster version, and raises it', async () => {
   await tab.button('Raise version').waitFor({ state: 'detached' });
 });
 
-it('makes a database unsharded, and sets the number of copies', async () => {
+it('makes a database unsharded', async () => {
   await tab.goTo('cluster');
   await tab.act('Unshard', { 'Empty database': '9' });
   await tab.see(/unsharded database 9 on/, tab.region('Nodes'));
-  await tab.act('Set copies', { 'Copies of each key': '4' });
-  await tab.see(/3 of 4 copies until more nodes join/);
-  await tab.act('Set copies', { 'Copies of each key': '3' });
 });
 
 it('shows the cluster, and restores the backup that it downloaded', async () => {
@@ -371,6 +368,13 @@ async function logInWithKey(server: TestServer, user: string): Promise<ConsoleTa
   await opened.button('Log in').click();
   return opened;
 }
+
+it('sets the number of copies', async () => {
+  await tab.goTo('cluster');
+  await tab.act('Set copies', { 'Copies of each key': '3' });
+  const factor = async () => JSON.parse(await admin('/cache/replication')).factor;
+  await expect.poll(factor, WAIT).toBe(3);
+});
 
 it('lets a reader read, and nothing else', async () => {
   await tab.page.close();

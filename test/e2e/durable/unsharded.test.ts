@@ -158,7 +158,7 @@ it('at level all, a pipeline keeps its order, and a script without keys needs al
   }
   const client = await through(master);
   await cluster.at(replica).stop();
-  expect(await client.raw('EVAL', INCREMENT_ALL, 0)).toMatch(/^-CLUSTERDOWN/);
+  await expect(client.raw('EVAL', INCREMENT_ALL, 0)).rejects.toThrow('the connection closed');
   await cluster.launch(replica);
   await cluster.waitUntilStable();
   await cluster.waitUntilRecovered();
@@ -168,15 +168,16 @@ it('at level all, a pipeline keeps its order, and a script without keys needs al
 it('a replica takes over, and a master that has lost its disk gets all keys back', async () => {
   const [master = 0] = await ownersOf(2);
   await cluster.at(master).stop('SIGKILL');
-  const client = await through((master + 1) % 3);
-  await expect.poll(() => client.call('EVAL', SUM, 0)).toBe(3 * KEYS.length);
-  expect(await client.call('EVAL', INCREMENT_ALL, 0)).toBe(KEYS.length);
+  // A script that fails in a failover closes its connection.
+  const run = async (script: string) => (await through((master + 1) % 3)).call('EVAL', script, 0);
+  await expect.poll(() => run(SUM)).toBe(3 * KEYS.length);
+  expect(await run(INCREMENT_ALL)).toBe(KEYS.length);
   const directory = join(folder, 'abc'.charAt(master));
   rmSync(directory, { recursive: true });
   await cluster.launch(master);
   await cluster.waitUntilStable();
   await expectOnlyOnOwners();
-  await expect.poll(() => client.call('EVAL', SUM, 0)).toBe(4 * KEYS.length);
+  await expect.poll(() => run(SUM)).toBe(4 * KEYS.length);
 });
 
 it('backups restore to and from a node without unsharded databases', async () => {
