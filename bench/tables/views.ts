@@ -7,6 +7,7 @@ import { labelOf, type MemoryRow as PeerMisses } from '../trace/peers/equalMemor
 import type { TraceRow } from '../trace/point.js';
 import { markdownTable } from './page.js';
 import { type Published, readPublished } from './published.js';
+import { claims, summaryTable } from './summary.js';
 
 type View = () => string;
 
@@ -314,6 +315,8 @@ const tracing: View = () => {
 };
 
 const VIEWS: Readonly<Record<string, View>> = {
+  claims,
+  summary: summaryTable,
   peers,
   commands,
   collections: cpuView('collections'),
