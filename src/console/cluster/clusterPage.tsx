@@ -146,7 +146,7 @@ function ClusterView({ status }: { status: StatusDocument }) {
       <div className="split">
         <Card
           title={data?.ranges ? 'Key ranges' : 'Hash ring'}
-          subtitle="The first owner is outside, further copies inside."
+          subtitle="The master is outside, further copies inside."
         >
           <Loaded resource={partitioning}>
             {(loaded) => <Ring partitioning={loaded} ids={ids} />}

@@ -1,4 +1,4 @@
-/** Partition ownership as concentric rings: the first owner outside, further copies inside. */
+/** Partition ownership as concentric rings: the master outside, further copies inside. */
 import { useMemo, useState } from 'react';
 import type { PartitioningDocument } from '../../protocol/http/clusterDocuments.js';
 import { formatCount, formatPercent } from '../format.js';
