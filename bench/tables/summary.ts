@@ -22,7 +22,12 @@ type Line = readonly [title: string, bench: string, scenario: RegExp, measure: M
 
 const LINES = {
   native: ["**One node:** CPU per GET, Orlop's protocol", 'peers', /depth 16$/, CPU],
-  node: ['CPU per Redis command, mean of all', 'commands', /mean of \d+ data commands$/, CPU],
+  node: [
+    'CPU per Redis command, mean over data commands',
+    'commands',
+    /mean of \d+ data commands$/,
+    CPU,
+  ],
   single: ['CPU per Redis GET, not pipelined', 'commands', / GET, depth 1$/, CPU],
   job: ['CPU per BullMQ job', 'jobs', /BullMQ, one node$/, CPU],
   plain: [
@@ -66,7 +71,8 @@ export function summaryTable(): string {
   ]);
   const rateOf = (scenario: RegExp): number => rowOf('threads', scenario, 'orlop').opsPerSecond;
   const [one, two] = [rateOf(/ SETs, 1 /), rateOf(/ SETs, 2 /)];
-  const threads = `**Two threads:** GETs and SETs at depth 256, ${(two / one).toFixed(2)} times one thread's`;
+  const speedup = (two / one).toFixed(2);
+  const threads = `**Two threads:** GETs and SETs at depth 256, ${speedup} times one thread's`;
   lines.push([threads, rateText(two), '–', '–', '`threads`']);
   return markdownTable(['', 'Orlop', redisName(), 'ratio', '`npm run bench --`'], lines);
 }
