@@ -51,7 +51,9 @@ describe.each(['Redis 8.8.0', 'Orlop'])('in %s', (server) => {
     ((await run(`${lines}; XPENDING s g - + 9`)) as RespValue[][]).map((pending) => pending[3]);
 
   beforeEach(async () => {
-    await run('FLUSHALL; XADD s 1 f v; XADD s 2 f v; XADD s 3 f v; XGROUP CREATE s g 0');
+    // A flush could still invalidate all keys of a client that starts to track just after it.
+    await client.call('DEL', 's', ...((await run('KEYS *')) as string[]));
+    await run('XADD s 1 f v; XADD s 2 f v; XADD s 3 f v; XGROUP CREATE s g 0');
   });
 
   it('BLOCK is whole milliseconds, and does not wait in a script or a transaction', async () => {
