@@ -182,7 +182,7 @@ it('stops queuing commands when the budget cannot pay for their arguments', asyn
   expect(replies.at(-1)?.raw).toMatch(/^-EXECABORT/);
 });
 
-it('stops copying the scripts of a transaction at the size limit', async () => {
+it('does not copy the source of each EVALSHA into a transaction', async () => {
   const sha = String(await root.call('SCRIPT', 'LOAD', `return 1 --${'x'.repeat(100_000)}`));
   const commands = Array.from({ length: 60 }, () => ['EVALSHA', sha, 0]);
   // With tracking, a transaction becomes a CALL even on a single node.
@@ -190,7 +190,7 @@ it('stops copying the scripts of a transaction at the size limit', async () => {
   onTestFinished(() => client.close());
   await client.call('CLIENT', 'TRACKING', 'ON');
   const replies = await client.pipeline([['MULTI'], ...commands, ['EXEC']]);
-  expect(replies.at(-1)?.raw).toMatch(/^-EXECABORT .* exceeds the size limit/);
+  expect(replies.at(-1)?.raw).toBe(`*60\r\n${':1\r\n'.repeat(60)}`);
 });
 
 it('counts the refusals', async () => {
