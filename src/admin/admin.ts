@@ -364,8 +364,8 @@ export class ClusterAdmin {
     const problem = validateChange(before, change);
     if (problem !== undefined) throw new ChangeError(problem);
     // A mistaken number must not stop the writes of a database that is in use.
-    const obstacle = await unsharding.findObstacle(before, databases);
-    if (obstacle) throw new ChangeError(`only an empty database can become unsharded: ${obstacle}`);
+    const reason = await unsharding.checkEmpty(before, databases);
+    if (reason) throw new ChangeError(`only an empty database can become unsharded: ${reason}`);
     const begun = await this.#submit(change);
     if (!begun.isDone) return begun;
     const endMs = clock.monotonicMs() + 2 * VOTE_TIMEOUT_MS;
@@ -375,7 +375,7 @@ export class ClusterAdmin {
     }
     const { topology } = this.#joined;
     // A member answers only once it acts on the outcome.
-    await unsharding.findObstacle(topology, 0);
+    await unsharding.checkEmpty(topology, 0);
     if ((databases & ~view.unsharded) === 0) return resultOf({ kind: 'committed', topology });
     throw new ChangeError(
       'nothing has changed, because a key was written, a member failed or a migration began',

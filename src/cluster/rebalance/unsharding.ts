@@ -67,7 +67,7 @@ export class Unsharding {
   }
 
   /** Resolves to the reason why a mask of databases may have keys, or to undefined. */
-  async findObstacle(topology: Topology, databases: number): Promise<string | undefined> {
+  async checkEmpty(topology: Topology, databases: number): Promise<string | undefined> {
     const { view, rpc } = this.#deps;
     const ids = membersOf(topology).map(({ id }) => id);
     const down = ids.find((id) => !view.isAlive(id));
@@ -101,8 +101,8 @@ export class Unsharding {
     const controller = this.#deps.controller();
     if (unsharding === 0 || topology === this.#polled || !controller.isActive) return;
     this.#polled = topology;
-    void this.findObstacle(topology, unsharding).then((obstacle) => {
-      const areEmpty = obstacle === undefined;
+    void this.checkEmpty(topology, unsharding).then((reason) => {
+      const areEmpty = reason === undefined;
       if (!this.#isStopped)
         controller.metadata.propose({ kind: 'endUnsharding', version, areEmpty });
     });

@@ -19,7 +19,7 @@ export interface KeyPage {
  * `ReplyError`.
  */
 export interface ScriptHost {
-  /** Takes each command of a script, in RESP. Absent while nobody monitors. */
+  /** Takes each command of a script, in RESP. Absent while the monitor has no viewers. */
   readonly monitored?: { add(command: Uint8Array): void } | undefined;
   /** Each user's scripts run in a Lua state of their own. */
   readonly user: string;
