@@ -28,7 +28,10 @@ interface Owner extends Member {
 /** Shares are rounded down, and whole partitions would be too coarse with a few ranges. */
 const PRECISION = 2 ** 24;
 
-function sum(owners: readonly Owner[], field: 'weight' | 'load' | 'memoryBytes'): number {
+function sum(
+  owners: readonly Owner[],
+  field: 'weight' | 'load' | 'fairLoad' | 'memoryBytes',
+): number {
   return sumOf(owners, (owner) => owner[field]);
 }
 
@@ -66,10 +69,12 @@ function memoryWarnings(owners: readonly Owner[], copies: number, maxRatio: numb
   const known = owners.filter(({ memoryBytes }) => memoryBytes > 0);
   const totalBytes = sum(known, 'memoryBytes');
   const totalLoad = sum(known, 'load');
+  const totalFairLoad = sum(known, 'fairLoad');
   return known.flatMap(({ id, zone, load, fairLoad, memoryBytes }) => {
     const memoryShare = memoryBytes / totalBytes;
     // Any load beyond the fair one is not due to memory, and has its own warning.
-    if (Math.min(load, fairLoad) <= maxRatio * memoryShare * totalLoad) return [];
+    const loadShare = load === 0 ? 0 : Math.min(load / totalLoad, fairLoad / totalFairLoad);
+    if (loadShare <= maxRatio * memoryShare) return [];
     return (
       `${id} has ${percentText(memoryShare)} of the memory but ${percentText(load / totalLoad)} ` +
       'of the copies: once it is full, reads miss keys for which the other nodes have room. ' +

@@ -458,6 +458,11 @@ describe('an uneven layout', () => {
     expect(healthOf(nodes)).toEqual({ overall: 'healthy', issues: [] });
   });
 
+  test('does not blame the memory of equal nodes while one does not report', () => {
+    const nodes = { zones: 'xyzx', weights: [1, 1, 1, 1] };
+    expect(healthOf({ ...nodes, memory: [64, 0] })).toEqual(healthOf(nodes));
+  });
+
   test('is healthy with fewer ranges than nodes', () => {
     const ranges = [{ id: 0, from: new Uint8Array() }];
     const target = { ...three.target, replicas: 1, ranges };
