@@ -1,4 +1,4 @@
-/** What a node reports about its quotas for the cluster status. Each text follows its name. */
+/** A node's report on its quotas for the cluster status. Each text follows the node's name. */
 import type { QuotaUsage } from '../base/databases.js';
 import { formatSize } from '../base/sizes.js';
 import type { DatabaseStats } from '../store/stats.js';
