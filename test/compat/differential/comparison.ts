@@ -150,7 +150,8 @@ export class Comparison {
     if (RANDOM.includes(name)) return shapeOf(actual) === shapeOf(expected);
     if (name === 'xinfo' || name === 'xpending')
       return hasSameStreamState(actual, expected, this.skewMs);
-    if (name.startsWith('xread') && nameAt(command) > 0 && expected.type === '%')
+    // In RESP2, a script's map is a flat array, so only its first element tells it from pairs.
+    if (name.startsWith('xread') && nameAt(command) > 0 && expected.items?.[0]?.type === '$')
       return sortedPairs(actual) === sortedPairs(expected);
     if (name === 'memory') return actual.type === ':' && expected.type === ':';
     if (name === 'delifeq') return actual.raw === asInValkey(expected.raw);
