@@ -628,7 +628,7 @@ export class RespConnection
   }
 
   /**
-   * BullMQ and Bull fail a job for good if the script that completes it gets an error, but send it
+   * BullMQ fails a job's attempt if the script that completes it gets an error, but sends that
    * again after a close, which is how Redis fails over. In an unsharded database the commands
    * behind it fail too, so clients do not repeat ones that have run on another master.
    */
