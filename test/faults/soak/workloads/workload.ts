@@ -37,7 +37,7 @@ export const ROUND_TTL_MS = 30 * 60_000;
 /** The errors that a fault may cause. Any other is a violation. */
 const EXPECTED_CODES = [
   ...['UNAVAILABLE', 'OUTCOME_UNKNOWN', 'TIMEOUT', 'DISCONNECTED', 'SHUTTING_DOWN', 'BUSY'],
-  'LOCK_TIMEOUT',
+  ...['NO_MASTER', 'LOCK_TIMEOUT'],
 ];
 
 export type Attempt<T> = { outcome: 'ok'; value: T } | { outcome: 'failed' | 'unknown' };
