@@ -39,8 +39,8 @@ export interface TestServer {
 /** Turn gRPC and Thrift on, on free ports. */
 export const RPC_PORT_FLAGS = ['--grpc-port', '0', '--thrift-port', '0'] as const;
 
-/** Generous, to allow for heavily loaded machines. */
-const START_TIMEOUT_MS = 90_000;
+/** Generous, to allow for heavily loaded machines. Nightly tests replay millions of edits. */
+const START_TIMEOUT_MS = byTier({ quick: 90_000, nightly: 360_000 });
 const POLL_MS = 50;
 const MAIN = packageFile('dist', 'src', 'main.js');
 /** The default of `--threads`. `npm run test:versions` sets it. */
