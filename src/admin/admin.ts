@@ -163,11 +163,12 @@ export class ClusterAdmin {
   async partitioning(): Promise<PartitioningDocument> {
     const { rebalancer, splitter } = this.#deps.node;
     const reports = await splitter.reports();
+    const migration = await rebalancer.clusterProgress();
     const { topology, placement } = this.#joined;
     return {
       ...ownershipOf(topology, placement, reports),
       splitting: reports && splitter.documentOf(reports),
-      migration: rebalancer.clusterProgress(),
+      migration,
       rebalance: this.#rebalanceSettings,
     };
   }
@@ -195,6 +196,7 @@ export class ClusterAdmin {
     const members = gossip.members();
     const { stats, unresponsive } = await this.#collectStats();
     const reports = await splitter.reports();
+    const migration = await node.rebalancer.clusterProgress();
     return statusDocument({
       consistency: this.#defaultLevel,
       cluster: node.cluster,
@@ -206,7 +208,7 @@ export class ClusterAdmin {
       unresponsive,
       stats,
       shards: shardViews(view.topology, stats),
-      migrated: migratedFraction(node.rebalancer.clusterProgress()),
+      migrated: migratedFraction(migration),
       ranges: reports && splitter.documentOf(reports),
       thresholdPercent: splitter.thresholdPercent,
       lagMs: maxLagMs(this.#deps.peers.lags()),

@@ -179,13 +179,22 @@ export class Rebalancer {
     return { bootId, cluster, version, complete, recovering: isRecovering(), ...progress };
   }
 
-  /** Cluster-wide progress according to the latest reports; undefined without a migration. */
-  clusterProgress(): MigrationProgress | undefined {
-    const { topology, self } = this.#deps.view;
+  /**
+   * Sums the progress of the new owners that respond; undefined without a migration. It asks them,
+   * because only the controller keeps their reports.
+   */
+  async clusterProgress(): Promise<MigrationProgress | undefined> {
+    const { view } = this.#deps;
+    const { self } = view;
+    const ask = (id: string) =>
+      new Promise<MigrationReport | undefined>((resolve) => this.#requestReport(id, resolve));
+    const live = this.#targets.filter((id) => id === self || view.isAlive(id));
+    const all = await Promise.all(live.map((id) => (id === self ? this.report() : ask(id))));
+    // A migration may have begun or ended meanwhile.
+    const { topology } = view;
     if (topology?.previous === undefined) return undefined;
-    const all = this.#targets.map((id) => (id === self ? this.report() : this.#reportOf(id)));
-    const sum = (name: keyof MigrationProgress): number =>
-      all.reduce((total, report) => total + (report?.[name] ?? 0), 0);
+    const current = all.filter((report) => isAbout(report, topology));
+    const sum = (name: keyof MigrationProgress): number => sumOf(current, (it) => it[name]);
     const total = sumOf(migrationsOf(topology), ({ count }) => count);
     const done = sum('done');
     const stuck = sum('stuck');
@@ -242,19 +251,22 @@ export class Rebalancer {
   }
 
   #poll(id: string): void {
-    const { rpc } = this.#deps;
-    rpc.request(id, RPC_TOPICS.rebalance, new Uint8Array(0), RPC_TIMEOUT_MS, (response) => {
-      const report = response && decodeReport(response);
+    this.#requestReport(id, (report) => {
       if (report !== undefined) this.#reports.set(id, report);
     });
   }
 
+  #requestReport(id: string, callback: (report: MigrationReport | undefined) => void): void {
+    const { rpc } = this.#deps;
+    rpc.request(id, RPC_TOPICS.rebalance, new Uint8Array(0), RPC_TIMEOUT_MS, (response) =>
+      callback(response && decodeReport(response)),
+    );
+  }
+
   /** A peer's report, if it is for the current topology version. */
   #reportOf(id: string): MigrationReport | undefined {
-    const { topology } = this.#deps.view;
     const report = this.#reports.get(id);
-    const isSameCluster = report?.cluster === topology?.cluster;
-    return isSameCluster && report?.version === topology?.version ? report : undefined;
+    return isAbout(report, this.#deps.view.topology) ? report : undefined;
   }
 
   #stateOf(source: string): SourceState {
@@ -339,6 +351,14 @@ export class Rebalancer {
     });
     if (complete) this.#deps.commit(topology.version);
   }
+}
+
+function isAbout(
+  report: MigrationReport | undefined,
+  topology: Topology | undefined,
+): report is MigrationReport {
+  if (report === undefined) return false;
+  return report.cluster === topology?.cluster && report.version === topology.version;
 }
 
 function filterOf(partitions: readonly Partition[]): PartitionFilter {

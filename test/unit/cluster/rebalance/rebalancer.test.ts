@@ -74,6 +74,7 @@ function rig(strategy: Strategy, replicas = 2, stream = completeImmediately, own
     views,
     committed,
     streamed,
+    rebalancers,
     newcomer: rebalancers.at(-1) as Rebalancer,
   };
 }
@@ -103,6 +104,17 @@ describe('Rebalancer', () => {
     expect(streamed).toHaveLength(1);
     streams[0]?.done(true);
     expect(streamed.toSorted()).toEqual(['a', 'b', 'd']);
+  });
+
+  test('reports the same progress on every node', async () => {
+    const { pass, rebalancers } = rig('multi-master', 2, ({ onStep }) => {
+      onStep({ cursor: 1n, keys: 3, examinedKeys: 3, repaired: 3, bytes: 700 });
+    });
+    pass(5);
+    const responses = rebalancers.map((it) => it.clusterProgress());
+    pass(1);
+    const progress = expect.objectContaining({ done: 0, items: 3, bytes: 700 });
+    expect(await Promise.all(responses)).toEqual([progress, progress, progress]);
   });
 
   test('resumes from its cursor only if the source has not restarted', () => {
