@@ -52,10 +52,15 @@ const NODE_FLAGS = process.versions.node.startsWith(`${OPTIMIZING_LATER}.`)
   : [];
 /** A clone has uWebSockets.js, but the npm package does not, and tests run what users install. */
 const AS_PACKAGE = { ORLOP_LISTENER: 'portable' };
-const running = new Set<ChildProcess>();
+/** The running nodes, each with its output so far. */
+const running = new Map<ChildProcess, () => string>();
 process.on('exit', () => {
-  for (const child of running) kill(child);
+  for (const child of running.keys()) kill(child);
 });
+
+export function outputsOfRunningNodes(): string[] {
+  return [...running.values()].map((output) => output());
+}
 
 /** Kills a process and its children: a node would outlive a wrapper such as strace. */
 function kill(child: ChildProcess): void {
@@ -202,11 +207,11 @@ export async function startServer(options: ServerOptions = {}): Promise<TestServ
   const limited = withOpenFiles(options.openFiles, command);
   const [file = node, ...rest] = [...(options.wrapper ?? []), ...limited];
   const child = spawn(file, rest, { env });
-  running.add(child);
   let text = '';
   child.stdout.on('data', (chunk: Buffer) => (text += chunk));
   child.stderr.on('data', (chunk: Buffer) => (text += chunk));
   const output = (): string => text;
+  running.set(child, output);
   const exited = new Promise<Exit>((resolve) => {
     child.once('close', (code, signal) => {
       running.delete(child);
