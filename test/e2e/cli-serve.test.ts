@@ -93,7 +93,9 @@ describe('orlop serve', () => {
 
   it('exits on SIGTERM during startup as PID 1', async () => {
     const [unshare = '', ...unshareFlags] = CONTAINER;
-    const command = [process.execPath, MAIN, 'serve', '--port', '0', '--memory', '64mb'];
+    // Where uWebSockets.js does not load, the automatic choice of a listener is logged at once.
+    const flags = ['--port', '0', '--memory', '64mb', '--listener', 'portable'];
+    const command = [process.execPath, MAIN, 'serve', ...flags];
     const container = spawn(unshare, [...unshareFlags, ...command], { env: plainEnvironment() });
     let stdout = '';
     container.stdout.on('data', (chunk: Buffer) => (stdout += chunk));
