@@ -10,7 +10,6 @@ import { orlop } from '../support/cli.js';
 import { startServer, type TestServer } from '../support/server.js';
 import { TestCluster } from '../support/testCluster.js';
 
-const LONG = { timeout: 120_000 };
 const FILLER = 'x'.repeat(4000);
 const folder = tempDir();
 // The quota keeps the checked keys of database 0 from eviction, while database 1 fills the memory.
@@ -28,7 +27,7 @@ async function statusOf({ httpUrl } = cluster.at(0)): Promise<StatusDocument> {
 }
 
 const untilHealthy = () =>
-  expect.poll(async () => (await statusOf()).health.issues, { ...LONG, interval: 250 }).toEqual([]);
+  expect.poll(async () => (await statusOf()).health.issues, { interval: 250 }).toEqual([]);
 
 async function open({ respPort }: TestServer, database: number): Promise<RespClient> {
   const client = await RespClient.connect(respPort);
@@ -37,7 +36,7 @@ async function open({ respPort }: TestServer, database: number): Promise<RespCli
   return client;
 }
 
-it('a database becomes unsharded once it is empty, under a waiting worker', LONG, async () => {
+it('a database becomes unsharded once it is empty, under a waiting worker', async () => {
   await untilHealthy();
   const [a, b, c] = cluster.abc;
   const client = await open(b, 2);
@@ -117,7 +116,7 @@ async function setCopies(copies: number, meanwhile?: () => Promise<void>): Promi
   expect((await statusOf()).replication).toMatchObject({ factor: copies, copies });
 }
 
-it('two copies become three and two, with memory full, and no request fails', LONG, async () => {
+it('two copies become three and two, with memory full, and no request fails', async () => {
   const finish = await startLoad('a');
   await setCopies(3);
   expect(`${(await statusOf()).health.warnings}`).toMatch('on a, b, c, --replicas 2 is ignored');
@@ -125,7 +124,7 @@ it('two copies become three and two, with memory full, and no request fails', LO
   expect(await finish()).toEqual([]);
 });
 
-it('a restart in either migration loses no write', LONG, async () => {
+it('a restart in either migration loses no write', async () => {
   const finish = await startLoad('b');
   const restart = async (): Promise<void> => {
     await cluster.at(1).stop();
