@@ -108,7 +108,7 @@ describe('Rebalancer', () => {
 
   test('reports the same progress on every node', async () => {
     const { pass, rebalancers } = rig('multi-master', 2, ({ onStep }) => {
-      onStep({ cursor: 1n, keys: 3, examinedKeys: 3, repaired: 3, bytes: 700 });
+      onStep({ cursor: 1n, repaired: 3, bytes: 700 });
     });
     pass(5);
     const responses = rebalancers.map((it) => it.clusterProgress());
