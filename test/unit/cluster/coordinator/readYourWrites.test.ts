@@ -1,7 +1,5 @@
 import { afterEach, describe, expect, test } from 'vitest';
-import { systemClock } from '../../../../src/base/clock.js';
 import { seededRandom } from '../../../../src/base/random.js';
-import { systemTimers } from '../../../../src/base/timers.js';
 import { firstVersionAt } from '../../../../src/base/versionTime.js';
 import { ReadYourWrites } from '../../../../src/cluster/coordinator/readYourWrites.js';
 import { tokenService } from '../../../../src/cluster/coordinator/tokenService.js';
@@ -26,6 +24,7 @@ import { STATUS } from '../../../../src/protocol/status.js';
 import { FLAG_BEST_EFFORT, OP_GET, OP_SESSION, OP_SET } from '../../../../src/protocol/wire.js';
 import { CLIENT, PEER } from '../../../../src/security/principal.js';
 import { ClusterView } from '../../../../src/topology/view.js';
+import { ManualTimers } from '../../../support/manualTimers.js';
 import { bytesOf, fieldOf, hex, vectorsOf } from '../../protocol/support/vectors.js';
 import { firstTopology, member } from '../support/clusters.js';
 
@@ -35,6 +34,16 @@ const RUN_A = '0123456789abcdef';
 const RUN_B = '00000000000000ff';
 
 const services = new Services([tokenService]);
+const timers = new ManualTimers();
+/** Longer than a frame waits for a watermark. */
+const PAST_WAIT_MS = 150;
+
+function pass(spanMs: number): void {
+  for (let ms = 0; ms < spanMs; ms++) {
+    timers.runUntilIdle();
+    timers.advance(1);
+  }
+}
 
 class Client extends Session {
   readonly received: Uint8Array[] = [];
@@ -67,7 +76,7 @@ function createNode(id: string, run: string, makeLink: LinkFactory): TestNode {
   view.identify(id);
   view.setTopology(firstTopology([member('a'), member('b')], 2));
   const resumed: Uint8Array[] = [];
-  const [clock, timers] = [systemClock, systemTimers];
+  const clock = timers;
   const random = seededRandom(1);
   const shared = { clock, timers, random, makeLink, credentials: NO_CREDENTIALS, self: () => id };
   const forwarder = new Forwarder(shared);
@@ -217,7 +226,7 @@ describe('watermark checks', () => {
   test.each([
     ['an older topology', 0, STATUS.UNAVAILABLE],
     ['the same topology', 1, STATUS.OK],
-  ])('respond to a peer with %s', async (_, version, status) => {
+  ])('respond to a peer with %s', (_, version, status) => {
     const { a, client, rowOfB } = rig();
     client.principal = PEER;
     a.progress.setAckedRound(rowOfB, 7);
@@ -226,7 +235,8 @@ describe('watermark checks', () => {
     const reader = new RequestReader(request);
     reader.next();
     a.readYourWrites.handleCheck(client, reader, request);
-    await expect.poll(() => client.received[0]?.[8]).toBe(status);
+    pass(PAST_WAIT_MS);
+    expect(client.received[0]?.[8]).toBe(status);
   });
 
   test('are forbidden to clients', () => {
@@ -243,62 +253,68 @@ describe('watermark checks', () => {
 });
 
 describe('a frame with a token', () => {
-  test('is held until the node reaches the watermark, and only once', async () => {
+  test('is held until the node reaches the watermark, and only once', () => {
     const { a, b, rowOfB, client, token, tokenState } = rig();
     token.record(watermarkOfA(5));
     expect(b.readYourWrites.hold(client, tokenState, frame(1))).toBe(true);
     expect(b.readYourWrites.hold(client, tokenState, frame(2))).toBe(true);
     a.progress.setAckedRound(rowOfB, 4);
-    await new Promise((resolve) => setTimeout(resolve, 30));
+    pass(30);
     expect(b.resumed).toEqual([]);
     a.progress.setAckedRound(rowOfB, 6);
-    await expect.poll(() => b.resumed.map(([n]) => n)).toEqual([1, 2]);
+    pass(30);
+    expect(b.resumed.map(([n]) => n)).toEqual([1, 2]);
     expect(tokenState.unmet).toEqual([]);
     token.record(watermarkOfA(6));
     expect(b.readYourWrites.hold(client, tokenState, frame(3))).toBe(false);
   });
 
-  test('proceeds after the wait, and reads then include the issuing node', async () => {
+  test('proceeds after the wait, and reads then include the issuing node', () => {
     const { b, client, token, tokenState } = rig();
     token.record(watermarkOfA(5));
     expect(b.readYourWrites.hold(client, tokenState, frame(1))).toBe(true);
-    await expect.poll(() => b.resumed.length).toBe(1);
+    pass(PAST_WAIT_MS);
+    expect(b.resumed.length).toBe(1);
     expect(tokenState.unmet).toEqual([watermarkOfA(5)]);
     const { ids, lost } = b.readYourWrites.requiredNodes(tokenState, 'b');
     expect([[...ids], lost]).toEqual([['a'], false]);
   });
 
-  test('does not count dropped writes until they are repaired', async () => {
+  test('does not count dropped writes until they are repaired', () => {
     const { a, b, rowOfA, rowOfB, client, token, tokenState } = rig();
     token.record(watermarkOfA(5));
     a.progress.markDropped(rowOfB);
     a.progress.setAckedRound(rowOfB, 9);
     expect(b.readYourWrites.hold(client, tokenState, frame(1))).toBe(true);
-    await expect.poll(() => b.resumed.length).toBe(1);
+    pass(PAST_WAIT_MS);
+    expect(b.resumed.length).toBe(1);
     expect(tokenState.unmet).toEqual([watermarkOfA(5)]);
     expect(b.progress.takeRepairRequest(rowOfA)).toBe(true);
     expect(b.progress.takeRepairRequest(rowOfA)).toBe(false);
     b.progress.setRepairedGeneration(rowOfA, a.progress.generation(rowOfB));
     expect(b.readYourWrites.hold(client, tokenState, frame(2))).toBe(true);
-    await expect.poll(() => b.resumed.length).toBe(2);
+    pass(PAST_WAIT_MS);
+    expect(b.resumed.length).toBe(2);
     expect(tokenState.unmet).toEqual([]);
   });
 
-  test('does not count the progress of another run of this node', async () => {
+  test('does not count the progress of another run of this node', () => {
     const { a, rowOfB, b, client, token, tokenState } = rig();
     a.progress.setAckedRound(rowOfB, 9);
     a.progress.setPeerRunId(rowOfB, '00000000000000aa');
     token.record(watermarkOfA(5));
     expect(b.readYourWrites.hold(client, tokenState, frame(1))).toBe(true);
-    await expect.poll(() => b.resumed.length).toBe(1);
+    pass(PAST_WAIT_MS);
+    expect(b.resumed.length).toBe(1);
     expect(tokenState.unmet).toEqual([watermarkOfA(5)]);
   });
 
-  test('does not wait for an ended run, and reads then query all owners', async () => {
+  test('does not wait for an ended run, and reads then query all owners', () => {
     const { b, client, token, tokenState } = rig();
     token.record(watermarkOfA(5, '00000000000000aa'));
     expect(b.readYourWrites.hold(client, tokenState, frame(1))).toBe(true);
-    await expect.poll(() => b.resumed.length).toBe(1);
+    pass(PAST_WAIT_MS);
+    expect(b.resumed.length).toBe(1);
     expect(b.readYourWrites.hold(client, tokenState, frame(2))).toBe(false);
     expect(b.readYourWrites.requiredNodes(tokenState, 'b')).toEqual({
       ids: new Set(),
