@@ -20,17 +20,17 @@ test('concurrent backups to one file leave the last one intact', async () => {
   const folder = newFolder();
   const file = join(folder, 'cache.orlop');
   let queue = Promise.resolve();
-  /** Yields chunks interleaved with those of the other backup. */
-  async function* chunks(letter: string, count: number): AsyncGenerator<Buffer> {
+  /** Yields chunks interleaved with those of the other backup, and ends after `earlier`. */
+  async function* chunks(letter: string, count: number, earlier?: Promise<void>) {
     for (let n = 0; n < count; n++) {
       queue = queue.then(() => new Promise((resolve) => setImmediate(resolve)));
       await queue;
       yield Buffer.alloc(CHUNK_BYTES, letter);
     }
+    await earlier;
   }
-  const write = (letter: string, count: number): Promise<void> =>
-    writeOutput(file, (target) => pipeline(chunks(letter, count), target));
-  await Promise.all([write('a', 10), write('b', 20)]);
+  const first = writeOutput(file, (target) => pipeline(chunks('a', 10), target));
+  await writeOutput(file, (target) => pipeline(chunks('b', 20, first), target));
   expect(readFileSync(file).equals(Buffer.alloc(20 * CHUNK_BYTES, 'b'))).toBe(true);
   expect(readdirSync(folder)).toEqual(['cache.orlop']);
 });
