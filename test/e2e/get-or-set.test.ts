@@ -37,7 +37,7 @@ beforeAll(async () => {
     return worker.on('message', (message: string) => received.push({ worker, message }));
   });
   await untilReceived('ready', PROCESSES);
-}, 120_000);
+});
 
 afterAll(async () => {
   for (const worker of workers) worker.kill('SIGKILL');

@@ -30,7 +30,7 @@ const FOUND_EARLY = [
 const NAMES = byTier({ ci: FOUND_EARLY, nightly: Object.keys(PLANTED) });
 
 describe('a planted bug', () => {
-  it.each(NAMES)(`%s is found within ${WITHIN} seeds`, { timeout: 600_000 }, async (name) => {
+  it.each(NAMES)(`%s is found within ${WITHIN} seeds`, async (name) => {
     const args = [MAIN, '--planted', name, '--seeds', `${WITHIN}`, '--once', '--json'];
     const run = promisify(execFile)(process.execPath, args, { maxBuffer: 64 * MIB });
     // A bug that cannot be planted also exits with 1, but reports no problem.

@@ -131,11 +131,11 @@ async function checkBounds(cold: number, hot: number): Promise<void> {
   expect(written / user).toBeLessThan(2.5);
 }
 
-test('bounds space and write amplification', { timeout: 60_000 }, async () => {
+test('bounds space and write amplification', async () => {
   await checkBounds(0, 10_000);
 });
 
-test('cold keys do not stall compaction', { timeout: 60_000 }, async () => {
+test('cold keys do not stall compaction', async () => {
   await checkBounds(20_000, 1000);
 });
 

@@ -165,11 +165,11 @@ const stringify = (_: string, value: unknown): unknown =>
 describe('a restart after random edits and compactions', () => {
   const steps = byTier({ quick: 1800, nightly: 30_000 });
 
-  test('restores every collection', { timeout: 60_000 }, async () => {
+  test('restores every collection', async () => {
     expect(await runRandomEdits(steps, {}), replayLine(FILE)).toEqual([]);
   });
 
-  test('does so in two arenas, with encryption', { timeout: 60_000 }, async () => {
+  test('does so in two arenas, with encryption', async () => {
     const options = { arenas: 2, device: encryptedDevice(GOLDEN_KEYS) };
     expect(await runRandomEdits(steps, options), replayLine(FILE)).toEqual([]);
   });

@@ -24,7 +24,6 @@ import { FullNode, type FullNodeOptions } from '../support/fullNode.js';
 import { GOLDEN_KEYS } from '../support/goldenLogs.js';
 
 const REPLAY = replayLine('test/unit/persistence/recovery/residentSet.slow.test.ts');
-const LONG = { timeout: 120_000 };
 const POLICIES: Policy[] = ['s3fifo', 'lru', 'lfu', 'sieve', 'tinylfu', 'fifo'];
 const TIER = { minValueBytes: 256, bytes: 256 * MIB, stubs: 10_000 };
 
@@ -68,7 +67,6 @@ const SETUPS: [string, FullNodeOptions][] = [
 
 test.each(variants(SETUPS))(
   'a restart keeps the hit ratio and the ranks: %s',
-  { ...LONG },
   async (name, options) => {
     const node = new FullNode(options);
     const check = async (isOrderly: boolean): Promise<void> => {
@@ -97,7 +95,7 @@ test.each(variants(SETUPS))(
   },
 );
 
-describe('with other settings', { ...LONG }, () => {
+describe('with other settings', () => {
   test.each(variants(POLICIES.slice(0, 2)))('the highest ranks come first: %s', async (policy) => {
     const node = new FullNode({ store: { policy } });
     node.load(2);
@@ -150,7 +148,6 @@ describe('with other settings', { ...LONG }, () => {
 
 test.each(variants(POLICIES.slice(0, 2)))(
   'old collections return with their edits: %s',
-  { ...LONG },
   async (policy) => {
     const node = new FullNode({ store: { policy } });
     const members = Array.from({ length: 400 }, (_, n) => ({
@@ -180,7 +177,7 @@ test.each(variants(POLICIES.slice(0, 2)))(
   },
 );
 
-test('a stale set brings back no old value, and keeps the newest writes', LONG, async () => {
+test('a stale set brings back no old value, and keeps the newest writes', async () => {
   const node = new FullNode();
   const { rig } = node;
   const random = seededRandom(seed);
@@ -225,7 +222,7 @@ describe.each(QUOTA_MODES)('a database within its quota in the mode %s', (mode) 
   const keyOf = (database: number, n: number): Uint8Array =>
     storedKey(database, Buffer.from(`${n}`));
 
-  test('comes first, whatever the set knows of it', { ...LONG }, async () => {
+  test('comes first, whatever the set knows of it', async () => {
     const quotas: Quota[] = [
       { database: 1, bytes: MIB / 4, mode },
       { database: 2, bytes: MIB / 4, mode: 'evict' },
