@@ -257,11 +257,13 @@ export class Master {
     for (const [partition, set] of this.sets)
       if (!futures.get(set)?.sources.every((id) => this.has(id, partition))) return false;
     const ids = new Set<string>();
+    let hasChanged = false;
     for (const [set, { sources, quorum }] of futures) {
       const isKnown = ({ voters, size }: Quorum): boolean =>
         size === quorum.size && voters.join() === quorum.voters.join();
       const isNew = !set.quorums.some(isKnown);
       if (isNew) set.quorums.push(quorum);
+      hasChanged ||= isNew || sources.some((id) => !this.#promises.has(id));
       for (const id of sources) {
         if (isNew || !this.#promises.has(id)) this.#promises.set(id, this.cutRound);
         set.promised.add(id);
@@ -269,7 +271,8 @@ export class Master {
       }
     }
     ids.delete(this.#context.view.self);
-    this.#onChange();
+    // Every poll during a migration asks again, and a change costs a pass over all partitions.
+    if (hasChanged) this.#onChange();
     return [...ids].every((id) => this.followerOf(id).awaitedRound > (this.#promises.get(id) ?? 0));
   }
 }
