@@ -371,7 +371,7 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
   'streamed-too-early': {
     scenario: 'stale',
     file: 'src/cluster/rebalance/rebalancer.js',
-    find: 'report?.version === topology?.version',
+    find: 'report.version === topology.version',
     replace: 'true',
     description: 'a node streams from a source that has not learned the new topology',
   },
