@@ -254,5 +254,4 @@ test.each([1, 3])(
     });
     fc.assert(check, { numRuns: byTier({ quick: 15, nightly: 100 }) });
   },
-  60_000,
 );
