@@ -46,7 +46,9 @@ function write(name: string, text: string): string {
 function install(into: string, name: string): Promise<string> {
   mkdirSync(into, { recursive: true });
   writeFileSync(join(into, 'package.json'), '{}');
-  return run(['npm', 'install', '--no-audit', '--no-fund', '--prefer-offline', name], into);
+  const command = ['npm', 'install', '--no-audit', '--no-fund', '--prefer-offline', name];
+  // The registry may be behind a proxy with its own certificate.
+  return run(command, into, { NODE_EXTRA_CA_CERTS: process.env.NODE_EXTRA_CA_CERTS });
 }
 
 function tool(...path: string[]): string[] {
