@@ -196,7 +196,7 @@ export class ClusterAdmin {
     const members = gossip.members();
     const { stats, unresponsive } = await this.#collectStats();
     const reports = await splitter.reports();
-    const migration = await node.rebalancer.clusterProgress();
+    const migration = await node.rebalancer.clusterProgress(unresponsive);
     return statusDocument({
       consistency: this.#defaultLevel,
       cluster: node.cluster,

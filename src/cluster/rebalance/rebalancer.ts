@@ -181,14 +181,15 @@ export class Rebalancer {
 
   /**
    * Sums the progress of the new owners that respond; undefined without a migration. It asks them,
-   * because only the controller keeps their reports.
+   * except the `unresponsive` ones, because only the controller keeps their reports.
    */
-  async clusterProgress(): Promise<MigrationProgress | undefined> {
+  async clusterProgress(unresponsive: string[] = []): Promise<MigrationProgress | undefined> {
     const { view } = this.#deps;
     const { self } = view;
     const ask = (id: string) =>
       new Promise<MigrationReport | undefined>((resolve) => this.#requestReport(id, resolve));
-    const live = this.#targets.filter((id) => id === self || view.isAlive(id));
+    const responds = (id: string): boolean => view.isAlive(id) && !unresponsive.includes(id);
+    const live = this.#targets.filter((id) => id === self || responds(id));
     const all = await Promise.all(live.map((id) => (id === self ? this.report() : ask(id))));
     // A migration may have begun or ended meanwhile.
     const { topology } = view;

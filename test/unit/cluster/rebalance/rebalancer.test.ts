@@ -115,6 +115,7 @@ describe('Rebalancer', () => {
     pass(1);
     const progress = expect.objectContaining({ done: 0, items: 3, bytes: 700 });
     expect(await Promise.all(responses)).toEqual([progress, progress, progress]);
+    expect(await rebalancers[0]?.clusterProgress(['c'])).toMatchObject({ bytes: 0 });
   });
 
   test('resumes from its cursor only if the source has not restarted', () => {
