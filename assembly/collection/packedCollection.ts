@@ -48,13 +48,13 @@ export function openPacked(kind: u32, at: u32, length: u32): bool {
   let element = at + PACKED_HEADER_BYTES;
   for (; element != end; count++) {
     let next = skipString(element, end);
-    if (hasValues(kind)) {
-      if (next - 1 >= end - 1) break;
-      next = skipString(next, end);
-    } else if (isScored) {
+    if (isScored) {
       if (next - 1 >= end || next - contentOf(element) < SCORE_BYTES) break;
       if (isNaN<f64>(load<f64>(contentOf(element)))) break;
       if (kind == TYPE_EXPIRING_HASH) next = parseString(next, end);
+    } else if (hasValues(kind)) {
+      if (next - 1 >= end - 1) break;
+      next = skipString(next, end);
     }
     if (next - 1 >= end) break;
     element = next;
