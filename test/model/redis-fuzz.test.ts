@@ -30,6 +30,7 @@ test.each([
   ['a command that another arena interrupts leaves no state behind', 1283261539],
   ['a tree that shrinks to a packed value finds memory in a full store', 1370549056],
   ['a hash with a damaged deadline is refused before it is edited', 122482688],
+  ['LREM of an evicted list is not interrupted after it has written', 122482783],
 ])('%s', (_, roundSeed) => {
   expect(() => play(roundSeed, new Totals())).not.toThrow();
 });

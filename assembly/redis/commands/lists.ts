@@ -258,8 +258,10 @@ function isMatch(rank: u32, n: u32): bool {
 function lrem(): void {
   const count = negatableInteger(2);
   const size = openElements(1, TYPE_LIST, READ);
+  let removed: u32 = 0;
   if (!exists) removeIfEvicted();
-  replyInteger(isTreeOpen ? removeMatches(count, size) : rewriteWithoutMatches(count, size));
+  else removed = isTreeOpen ? removeMatches(count, size) : rewriteWithoutMatches(count, size);
+  replyInteger(removed);
 }
 
 /** Removes each run of matches as a range, and returns the number of matches. */
