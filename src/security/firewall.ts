@@ -110,18 +110,21 @@ export class Firewall {
     const tables = this.#tables;
     const { logins, wrongTokens, clock } = tables;
     const rule = this.#backoff;
+    const addressRule = { ...rule, failures: ADDRESS_FAILURES_FACTOR * rule.failures };
     const addressKey = this.forAddress(address).key;
     const nameKey = this.#loginKeyOf(`login ${addressKey} ${name}`);
-    const remainingMs = (key: number): number => logins.remainingMs(key, rule, clock.nowMs());
     return {
-      remainingMs: () => Math.max(remainingMs(nameKey), remainingMs(addressKey)),
+      remainingMs() {
+        const nowMs = clock.nowMs();
+        const nameMs = logins.remainingMs(nameKey, rule, nowMs);
+        return Math.max(nameMs, logins.remainingMs(addressKey, addressRule, nowMs));
+      },
       recordFailure(token) {
         const nowMs = clock.nowMs();
         // A client that repeats an old password learns nothing, so that is no further guess.
         if (!wrongTokens.add(tables.keyOf(`token ${addressKey} ${token}`), nowMs)) return;
         logins.recordFailure(nameKey, rule, nowMs);
-        const failures = ADDRESS_FAILURES_FACTOR * rule.failures;
-        logins.recordFailure(addressKey, { ...rule, failures }, nowMs);
+        logins.recordFailure(addressKey, addressRule, nowMs);
       },
     };
   }

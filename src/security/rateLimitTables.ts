@@ -92,10 +92,13 @@ const FAILURES_RADIX = 1_000_000n;
 /** Exponential back-off. A success does not reset it, or one account could shield guesses. */
 export class LoginBackoff extends TimeTable {
   /** Milliseconds until the next attempt is allowed; 0 if it is now. */
-  remainingMs(key: number, { maxDelayMs }: BackoffRule, nowMs: number): number {
+  remainingMs(key: number, { failures, maxDelayMs }: BackoffRule, nowMs: number): number {
     const slot = this.find(key);
     if (slot < 0) return 0;
-    const remainingMs = Number(Atomics.load(this.times, slot) / FAILURES_RADIX) - nowMs;
+    const entry = Atomics.load(this.times, slot);
+    // The time alone does not tell: another thread may have read the clock after this one.
+    if (Number(entry % FAILURES_RADIX) < failures) return 0;
+    const remainingMs = Number(entry / FAILURES_RADIX) - nowMs;
     // A longer time means that the clock was set back or the limit was lowered.
     return remainingMs > maxDelayMs ? 0 : Math.max(0, remainingMs);
   }

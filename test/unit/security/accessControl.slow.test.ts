@@ -281,6 +281,16 @@ describe('at an address that clients share', () => {
     expect(await one.outcomeOf(old)).toBe('ann');
   });
 
+  it('a failure below the limit delays no thread, even one that read the clock earlier', async () => {
+    const [policy, shared] = [{ tokenDigest: digestToken('right'), firewall: rules }, tables()];
+    const [early, late] = [new AccessHarness(policy, shared), new AccessHarness(policy, shared, 1)];
+    late.nowMs = early.nowMs + 1;
+    // More failures than one name may have, but fewer than the address may.
+    for (const name of ['ann', 'bob', 'cy'])
+      expect(await late.outcomeOf(passwordToken(name, 'guess'))).toBe('UNAUTHENTICATED');
+    expect(await early.outcomeOf(passwordToken('ann', 'right'))).toBe('(auth-token)');
+  });
+
   it('guesses delay their user name, and only many more delay the address', async () => {
     const harness = new AccessHarness({ tokenDigest: digestToken('right'), firewall: rules });
     const logIn = (name: string, secret: string) => harness.outcomeOf(passwordToken(name, secret));
