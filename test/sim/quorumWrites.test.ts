@@ -5,6 +5,7 @@ import { STATUS } from '../../src/protocol/status.js';
 import {
   FLAG_IF_ABSENT,
   FLAG_RETURN_OLD,
+  LEVEL_ALL,
   LEVEL_ONE,
   LEVEL_QUORUM,
   OP_CLEAR,
@@ -13,6 +14,8 @@ import {
   OP_INCR,
   OP_SET,
 } from '../../src/protocol/wire.js';
+import type { Topology } from '../../src/topology/topology.js';
+import { DataNode } from './dataNode.js';
 import { ScriptedCluster, SECOND_MS } from './scriptedCluster.js';
 
 const SKEW_MS = 200;
@@ -125,4 +128,64 @@ test('a quorum write that cannot read a majority changes nothing', () => {
   const { status } = cluster.call('a', { opcode: OP_SET, key: 'k', value: 'v', level });
   expect(status).toBe(STATUS.UNAVAILABLE);
   expect(finalValues(cluster, 'k')).toEqual([undefined, undefined, undefined]);
+});
+
+describe.each([
+  ['quorum with two copies', 2, LEVEL_QUORUM],
+  ['all', 3, LEVEL_ALL],
+])('when a node joins, a request at %s', (_, replicas, requestLevel) => {
+  /** `d` has just been admitted, and no link to it is up. The key migrates to it. */
+  function justAdmitted() {
+    const cluster = new ScriptedCluster('a', 'b', 'c');
+    if (replicas !== 3) {
+      cluster.changeTopology({ kind: 'setReplicas', replicas });
+      cluster.commit();
+    }
+    cluster.world.run(5 * SECOND_MS);
+    const earlier = cluster.node('a').view.topology as Topology;
+    cluster.admit('d');
+    const migrates = (key: string): boolean =>
+      cluster
+        .node('a')
+        .view.route(Buffer.from(key))
+        .some(({ id }) => id === 'd');
+    const key = [...'abcdefghijklmnop'].find(migrates) ?? '';
+    return { cluster, key, earlier };
+  }
+
+  test.each(['a', 'b', 'c'])('through %s waits until the new owner takes part', (id) => {
+    const { cluster, key } = justAdmitted();
+    const write = cluster.send(id, OP_SET, key, requestLevel);
+    const read = cluster.send(id, OP_GET, key, requestLevel);
+    cluster.world.run(100);
+    expect(write.status).toBeUndefined();
+    cluster.start('d');
+    cluster.world.run(3 * SECOND_MS);
+    expect([write.status, read.status]).toEqual([STATUS.OK, STATUS.OK]);
+    expect(cluster.nodesWith(key)).toContain('d');
+  });
+
+  test('reads once the new owner knows the topology', () => {
+    const { cluster, key, earlier } = justAdmitted();
+    const host = cluster.world.host('d');
+    const node = new DataNode(host, earlier, undefined, true, undefined, true);
+    host.start(() => node);
+    const [owner = ''] = cluster.ownersOf(key);
+    const read = cluster.send(owner, OP_GET, key, requestLevel);
+    cluster.world.run(100);
+    node.view.setTopology(cluster.node('a').view.topology as Topology);
+    cluster.world.run(SECOND_MS);
+    expect(read.status).toBe(STATUS.NOT_FOUND);
+  });
+
+  test('fails without effect if the new owner stays away, and later fails at once', () => {
+    const { cluster, key } = justAdmitted();
+    const [owner = ''] = cluster.ownersOf(key);
+    const write = { opcode: OP_SET, key, value: 'v', level: requestLevel };
+    expect(cluster.call(owner, { ...write, deadlineMs: 500 }).status).toBe(STATUS.UNAVAILABLE);
+    cluster.world.run(5 * SECOND_MS);
+    const later = cluster.send(owner, OP_SET, key, requestLevel);
+    cluster.world.run(100);
+    expect([later.status, cluster.nodesWith(key)]).toEqual([STATUS.UNAVAILABLE, []]);
+  });
 });

@@ -159,6 +159,7 @@ export class Coordinator implements Stage {
   }
 
   #applyTopology(): void {
+    this.#dispatcher.onTopology();
     const { view, forwarder, sampler } = this.#deps;
     const { placement, previousPlacement, selfIndex } = view;
     this.#sampler = view.topology?.partitioner === 'range' ? sampler : undefined;

@@ -28,6 +28,7 @@ import {
   ID_AT,
   OP_FILL,
   OP_LEASE,
+  RESPONSE_STATUS_AT,
   TYPE_SIBLINGS,
 } from '../../protocol/wire.js';
 import type { Member } from '../../topology/topology.js';
@@ -51,6 +52,7 @@ import {
   isCutOff,
   LOCAL_WITH_LEVEL,
   lacksMaster,
+  needsNewOwners,
   type Route,
   readingOwner,
   routeMultiMaster,
@@ -91,10 +93,16 @@ const BATCHED_READ_FLAGS = FLAG_WITH_META | FLAG_NO_VALUE;
 const LARGE_WRITE_BYTES = 4096;
 /** Requests are joined to frames of at most this size, which fits into any inbox. */
 const RUN_BYTES = 16 * 1024;
-/** A request that waits for a hand-over is routed again after this share of its age. */
+/** A request that waits for a master or a new owner is retried after this share of the wait. */
 const RETRY = { share: 0.25, minMs: 5, maxMs: 100 };
 /** In a minority a master is not to be expected soon, and later replies wait for this one. */
 const MINORITY_WAIT_MS = 500;
+/** A new owner that takes no part this long after a topology change counts as failed. */
+const NEW_OWNERS_WAIT_MS = 5000;
+
+function retryDelayMs(ageMs: number): number {
+  return Math.min(RETRY.maxMs, Math.max(RETRY.minMs, Math.ceil(RETRY.share * ageMs)));
+}
 
 /**
  * Invariants:
@@ -127,6 +135,8 @@ export class Dispatcher {
   readonly #parked: KeyRequest[] = [];
   readonly #awaitingMaster = new Map<KeyRequest, Timer>();
   #unfinished = 0;
+  /** On the monotonic clock. */
+  #topologySinceMs = 0;
   readonly #reachable = (members: readonly Member[]): Member[] =>
     members.filter((member) => canReach(this.#deps, member));
 
@@ -288,7 +298,7 @@ export class Dispatcher {
     // A check made in the queue cannot have seen that write, and fetching its result may fail.
     if (request.followsRemoteWrite) request.versionCheck = 'due';
     request.followsRemoteWrite = false;
-    if (request.versionCheck === 'failed') return this.#reject(request, STATUS.UNAVAILABLE);
+    if (request.versionCheck === 'failed') return this.#onTooFewOwners(request);
     if (nowMs >= request.deadlineMs) return this.#reject(request, STATUS.TIMEOUT);
     return this.#dispatch(request);
   }
@@ -444,7 +454,7 @@ export class Dispatcher {
   #writeDurable(request: KeyRequest): Decision {
     const owners = request.level === 'all' ? this.#ownerSets.ofRequest(request) : undefined;
     if (owners !== undefined && !this.#conditions.isWritable(owners, 'all'))
-      return this.#reject(request, STATUS.UNAVAILABLE);
+      return this.#onTooFewOwners(request);
     return this.#awaitAcks(request, this.#conditions.ofDurable(owners));
   }
 
@@ -461,8 +471,7 @@ export class Dispatcher {
     if (request.session.isPeer) return this.#reject(request, STATUS.NOT_MASTER);
     const leftMs = request.deadlineMs - this.#deps.clock.monotonicMs();
     const ageMs = request.timeoutMs - leftMs;
-    const shareMs = Math.ceil(RETRY.share * ageMs);
-    const delayMs = Math.min(RETRY.maxMs, Math.max(RETRY.minMs, shareMs));
+    const delayMs = retryDelayMs(ageMs);
     if (delayMs >= leftMs || ageMs >= this.#maxWaitMs(request))
       return this.#reject(request, request.isPlainRead ? STATUS.UNAVAILABLE : STATUS.NO_MASTER);
     if (!this.#beginWait(request)) return 'taken';
@@ -471,9 +480,30 @@ export class Dispatcher {
     return 'taken';
   }
 
+  /**
+   * A level counts the new owners from the start of a migration, when they may not be connected or
+   * know the topology yet. No owner has failed then, so the request waits for them.
+   */
+  #onTooFewOwners(request: KeyRequest): 'taken' {
+    const { view, clock } = this.#deps;
+    const nowMs = clock.monotonicMs();
+    const ageMs = nowMs - this.#topologySinceMs;
+    const delayMs = retryDelayMs(ageMs);
+    const isInTime = ageMs < NEW_OWNERS_WAIT_MS && nowMs + delayMs < request.deadlineMs;
+    if (!isInTime || !needsNewOwners(view, request, this.#reachable))
+      return this.#reject(request, STATUS.UNAVAILABLE);
+    request.versionCheck = 'due';
+    if (this.#beginWait(request)) this.#resumeAfter(request, delayMs);
+    return 'taken';
+  }
+
   #retry(request: KeyRequest): void {
     this.#awaitingMaster.get(request)?.cancel();
     if (this.#awaitingMaster.delete(request)) this.#resume(request);
+  }
+
+  onTopology(): void {
+    this.#topologySinceMs = this.#deps.clock.monotonicMs();
   }
 
   /** Routes the requests that wait for a master again, without waiting for their timers. */
@@ -528,7 +558,7 @@ export class Dispatcher {
     const groups = view.groupsOf(request.key);
     const reachable = new Set(this.#reachable(groups.flat()).map(({ id }) => id));
     if (!isLevelMet(countedOwners(view, groups), request.level, (id) => reachable.has(id)))
-      return this.#reject(request, STATUS.UNAVAILABLE);
+      return this.#onTooFewOwners(request);
     // Include this node in the quorum: it may be the only one with the session's write at `one`.
     const counts = view.holds(request.key) && !view.mayHaveDiverged && progress.countsForQuorum;
     if (!counts && this.#awaitEarlierWrites(request) === 'taken') return 'taken';
@@ -597,6 +627,7 @@ export class Dispatcher {
     const read = { key, flags, type, level, reservation, ...from };
     readFromOwners(this.#deps, read, deadlineMs, (response) => {
       if (response === undefined || !isValid()) this.#resume(request);
+      else if (response[RESPONSE_STATUS_AT] === STATUS.UNAVAILABLE) this.#onTooFewOwners(request);
       else {
         new DataView(response.buffer, response.byteOffset).setUint32(ID_AT, id, true);
         this.#respond(request, response);
@@ -616,7 +647,7 @@ export class Dispatcher {
     }
     const owners = this.#ownerSets.ofRequest(request);
     if (!isRead && !this.#conditions.isWritable(owners, level))
-      return this.#reject(request, STATUS.UNAVAILABLE);
+      return this.#onTooFewOwners(request);
     if (request.versionCheck === 'due') {
       if (this.#beginWait(request)) this.#versionCheck.start(request);
       return 'taken';

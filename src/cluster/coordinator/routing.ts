@@ -18,9 +18,10 @@
 import type { Pipeline } from '../../pipeline/pipeline.js';
 import type { Session } from '../../pipeline/session.js';
 import { isRead, isReadModifyWrite, isRoutedWrite } from '../../protocol/commands.js';
+import type { ConsistencyLevel } from '../../protocol/consistencyLevel.js';
 import type { Member } from '../../topology/topology.js';
 import type { ClusterView } from '../../topology/view.js';
-import type { OwnerGroups } from '../replication/consistencyLevel.js';
+import { isLevelMet, type OwnerGroups } from '../replication/consistencyLevel.js';
 import type { NodeContext } from '../replication/nodeContext.js';
 import type { ReplicationProgress } from '../replication/replicationProgress.js';
 
@@ -207,6 +208,21 @@ export function awaitsDemotion(view: ClusterView, key: Uint8Array): boolean {
   if (!view.hasPrimaries || !view.hasMajority) return false;
   const areAlive = view.chainOf(key).map(({ id }) => view.isAlive(id));
   return areAlive.includes(false) && areAlive.includes(true);
+}
+
+/** Whether the reachable owners of a migrating key meet a level only together with the new ones. */
+export function needsNewOwners(
+  view: ClusterView,
+  { key, level }: { readonly key: Uint8Array; readonly level: ConsistencyLevel },
+  reachable: (members: readonly Member[]) => Member[],
+): boolean {
+  const groups = view.groupsOf(key);
+  const [previous = [], target = []] = groups;
+  const added = target.filter(({ id }) => !previous.some((owner) => owner.id === id));
+  const isMetBy = (owners: readonly Member[]): boolean =>
+    isLevelMet(countedOwners(view, groups), level, (id) => owners.some((it) => it.id === id));
+  const present = reachable(previous);
+  return !isMetBy(present) && isMetBy([...present, ...added]);
 }
 
 function routeChainWrite(view: ClusterView, progress: ReplicationProgress, key: Uint8Array): Route {
