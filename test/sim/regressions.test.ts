@@ -8,6 +8,7 @@ it.each([
   ['the later of two boots with one incarnation wins', 'membership', 10716],
   ['a commit proposal is not carried into another cluster', 'rebalance', 18976],
   ['a moment in a minority does not let a dead master resume', 'handover', 7],
+  ['a member that steps down is demoted after a dead one', 'queue', 239],
 ])('%s: %s, seed %i', async (_, name, seed) => {
   expect(problemsOf(await getScenario(name)(seed))).toEqual([]);
 });

@@ -180,7 +180,7 @@ export class Failover {
     else if (view.hasPeers || isDemoted)
       this.#schedule(isDemoted || !view.hasRejoined ? TICK_MS.rejoining : TICK_MS.idle);
     if (bypassed[0] !== undefined && !lease.actsAlone) this.#setDemoted(bypassed[0], true);
-    else if (stepsDown && this.#hasDelivered(nowMs)) this.#setDemoted(view.self, true);
+    else if (stepsDown && this.#mayBeDemoted(nowMs)) this.#setDemoted(view.self, true);
     else if (isDemoted && view.isMember && topology) this.#rejoin(topology);
     if (!stepsDown && view.isSettled) this.#onSteppedDown?.();
   }
@@ -230,10 +230,12 @@ export class Failover {
     return this.#groups;
   }
 
-  /** Whether the successors have this node's writes so far, and know whether it is stopping. */
-  #hasDelivered(nowMs: number): boolean {
+  /** The successors must have this node's writes so far, and know whether it is stopping. */
+  #mayBeDemoted(nowMs: number): boolean {
     const { view, handover } = this.#deps;
     if (nowMs - (this.#steppingDownSinceMs ?? nowMs) >= DELIVERY_TIMEOUT_MS) return true;
+    // Durable writes wait for the owner that was demoted last, which must not be a dead one.
+    if (view.durable !== 0 && view.inSyncPeerIds.some((id) => !view.isAlive(id))) return false;
     const lagging = view.inSyncPeerIds.filter(
       (id) => view.isAlive(id) && !(handover.hasDeliveredTo(id) && handover.knowsState(id)),
     );
