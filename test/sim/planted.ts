@@ -4,11 +4,16 @@
  */
 
 /** `find` must occur exactly once in `file`, under `dist/`, and is replaced with `replace`. */
-export interface Bug {
+interface Patch {
   readonly file: string;
   readonly find: string;
   readonly replace: string;
+}
+
+export interface Bug extends Patch {
   readonly description: string;
+  /** Removes a second check, in another file, that would hide the bug. */
+  readonly also?: Patch;
   /** The scenario that detects it. Defaults to `membership`. */
   readonly scenario?: string;
   /** The first seed to try, for a rare bug that no earlier seed detects. */
@@ -373,6 +378,11 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
     file: 'src/cluster/rebalance/rebalancer.js',
     find: 'report.version === topology.version',
     replace: 'true',
+    also: {
+      file: 'src/cluster/repair/repairHandler.js',
+      find: 'request.topologyVersion !== version',
+      replace: 'false',
+    },
     description: 'a node streams from a source that has not learned the new topology',
   },
   'lower-epoch-accepted': {

@@ -1,4 +1,4 @@
-/** Module loader hooks that plant a bug in one file as Node loads it. */
+/** Module loader hooks that plant a bug as Node loads its file. */
 import type { InitializeHook, LoadHook } from 'node:module';
 import type { Bug } from './planted.js';
 
@@ -10,10 +10,11 @@ export const initialize: InitializeHook<Bug> = (data) => {
 
 export const load: LoadHook = async (url, context, nextLoad) => {
   const loaded = await nextLoad(url, context);
-  if (bug === undefined || !url.endsWith(`/${bug.file}`)) return loaded;
+  const patch = [bug, bug?.also].find((it) => it !== undefined && url.endsWith(`/${it.file}`));
+  if (patch === undefined) return loaded;
   const source = String(loaded.source);
-  const matches = source.split(bug.find).length - 1;
+  const matches = source.split(patch.find).length - 1;
   if (matches !== 1)
-    throw new Error(`expected one match in ${bug.file}, found ${matches}: ${bug.find}`);
-  return { ...loaded, source: source.replace(bug.find, () => bug?.replace ?? '') };
+    throw new Error(`expected one match in ${patch.file}, found ${matches}: ${patch.find}`);
+  return { ...loaded, source: source.replace(patch.find, () => patch.replace) };
 };

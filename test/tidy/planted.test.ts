@@ -5,8 +5,8 @@ import { packageFile } from '../../src/base/packageRoot.js';
 import { PLANTED } from '../sim/planted.js';
 
 describe('a planted bug', () => {
-  it.each(Object.entries(PLANTED))('%s matches exactly once', (_name, { file, find }) => {
-    const compiled = readFileSync(packageFile('dist', file), 'utf8');
-    expect(compiled.split(find)).toHaveLength(2);
+  it.each(Object.entries(PLANTED))('%s matches exactly once', (_name, bug) => {
+    for (const { file, find } of bug.also ? [bug, bug.also] : [bug])
+      expect(readFileSync(packageFile('dist', file), 'utf8').split(find)).toHaveLength(2);
   });
 });
