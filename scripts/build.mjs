@@ -32,8 +32,8 @@ function filesUnder(folder) {
   if (!existsSync(folder)) return [];
   return readdirSync(folder, { withFileTypes: true }).flatMap((entry) => {
     const path = join(folder, entry.name);
-    // The packages that `test:compat` and `test:adapters` install are no input of the build.
-    if (entry.name === 'node_modules') return [];
+    // What `test:compat` and `test:adapters` install and generate is no input of the build.
+    if (entry.name === 'node_modules' || entry.name === 'build') return [];
     return entry.isDirectory() ? filesUnder(path) : [path];
   });
 }
