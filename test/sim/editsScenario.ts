@@ -109,18 +109,18 @@ class EditsScenario {
     const { network } = this.#world;
     const [key] = KEYS;
     const read = elementsRequest(Buffer.from(key), 0, [0, 1]);
-    const sentBytes = network.sentBytes;
     for (const { node } of this.#members) {
       for (const level of [LEVEL_ONE, LEVEL_QUORUM]) {
+        const { sentBytes } = network;
         this.#edit(node, key, level, [node]);
         node.send({ ...read, level }, ({ status }) => {
           if (status !== STATUS.OK) this.#violations.add(`a read got status ${status}`);
         });
         this.#world.run(REQUEST_MS);
+        if (network.sentBytes - sentBytes >= ELEMENTS * PADDING_BYTES)
+          this.#violations.add('a forwarded request moved a whole collection');
       }
     }
-    if (network.sentBytes - sentBytes >= ELEMENTS * PADDING_BYTES)
-      this.#violations.add('a forwarded request moved a whole collection');
   }
 
   /** Sends an edit, which the nodes in `required` must have when it is acknowledged. */
