@@ -281,7 +281,7 @@ describe('at an address that clients share', () => {
     expect(await one.outcomeOf(old)).toBe('ann');
   });
 
-  it('a failure below the limit delays no thread, even one that read the clock earlier', async () => {
+  it('a failure below the limit delays no thread that read the clock earlier', async () => {
     const [policy, shared] = [{ tokenDigest: digestToken('right'), firewall: rules }, tables()];
     const [early, late] = [new AccessHarness(policy, shared), new AccessHarness(policy, shared, 1)];
     late.nowMs = early.nowMs + 1;
