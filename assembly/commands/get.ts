@@ -20,7 +20,7 @@ import { entryItem, find, findAtHint, foundAt, foundEntry } from "../table/table
 import { onHit } from "../policy/policy";
 import { applyUsage } from "../policy/usage";
 import { draft, dropDraft, findDraft, hasDraftOfParts, hasLiveDraft } from "./draft";
-import { valueFingerprint } from "./fingerprint";
+import { fingerprintsMatch, valueFingerprint } from "./fingerprint";
 import { queueRead } from "./pendingReads";
 import { field, has, keyAt, keyLength, kind } from "./request";
 import { DONE, finishWith, respond, respondMeta, respondStatus, respondValue } from "./response";
@@ -75,7 +75,7 @@ function compareOffer(hash: u64, item: u32, offered: u64): u32 {
   const version = item == 0 ? 0 : replicatedVersion(item);
   if (version > offered) return STATUS_EXISTS;
   if (version == offered) {
-    const isEqual = valueFingerprint(item) == u32(field(FLAG_FINGERPRINT));
+    const isEqual = fingerprintsMatch(valueFingerprint(item), u32(field(FLAG_FINGERPRINT)));
     return isEqual ? STATUS_OK : STATUS_VERSION_MISMATCH;
   }
   // The watermark also applies behind an older tombstone: a restart with too little memory can

@@ -5,7 +5,7 @@ import { seededRandom } from '../../../src/base/random.js';
 import { routingSlotOf, SLOTS } from '../../../src/base/slot.js';
 import { pause } from '../../../src/base/task.js';
 import { systemTimers } from '../../../src/base/timers.js';
-import { keyOf, requestsOf } from '../../../src/cluster/repair/batches.js';
+import { execute, keyOf, OFFER, requestsOf } from '../../../src/cluster/repair/batches.js';
 import {
   bitMask,
   hasBit,
@@ -20,7 +20,7 @@ import { RESPONSE_STATUS_AT } from '../../../src/protocol/wire.js';
 import { MIB } from '../../support/rig.js';
 import { seed } from '../../support/seed.js';
 import { FIRST_VERSION, resultOf, TestReplica } from '../../support/testReplica.js';
-import { STATUS } from '../../support/wire.js';
+import { FLAG, OP, STATUS } from '../../support/wire.js';
 
 const text = (key: Uint8Array): string => Buffer.from(key).toString('latin1');
 const open = () => new TestReplica({ build: 'debug', memoryBytes: 8 * MIB });
@@ -42,6 +42,18 @@ async function walked(
     }),
   );
   return keys.sort();
+}
+
+/** Resolves to the receiver's status for each key of the sender. */
+async function offerAll(sender: TestReplica, receiver: TestReplica) {
+  const statuses: Record<string, number | undefined> = {};
+  await resultOf(
+    walk(sender.send, {}, OFFERS, function* ({ frame }) {
+      const all = yield* execute(receiver.sendBatch, frame);
+      for (const [n, offer] of requestsOf(frame).entries()) statuses[text(keyOf(offer))] = all[n];
+    }),
+  );
+  return statuses;
 }
 
 test.each(['offers', 'records'] as const)('%s cover each selected key once', async (kind) => {
@@ -66,6 +78,49 @@ test.each(['offers', 'records'] as const)('%s cover each selected key once', asy
       expected.map(text).sort(),
     );
   }
+});
+
+test.each([
+  { settings: 'no disk tier', minBytes: [0, 0], otherBytes: OFFER.tied },
+  { settings: 'tiers for longer values', minBytes: [512, 1024], otherBytes: OFFER.tied },
+  { settings: 'a tier at the sender', minBytes: [256, 0], otherBytes: OFFER.equal },
+  { settings: 'a tier at the receiver', minBytes: [0, 256], otherBytes: OFFER.equal },
+  { settings: 'a tier at both', minBytes: [256, 256], otherBytes: OFFER.equal },
+])('with $settings, an offer is tied only if the copies differ', async (row) => {
+  const [sender, receiver] = row.minBytes.map((minValueBytes) => {
+    const tier = minValueBytes === 0 ? undefined : { minValueBytes, stubs: 100 };
+    return new TestReplica({ build: 'debug', memoryBytes: 8 * MIB, tier });
+  }) as [TestReplica, TestReplica];
+  const value = 'v'.repeat(300);
+  const expiryMs = BigInt(receiver.rig.nowMs + 60_000);
+  const changes = {
+    same: {},
+    length: { value: `${value}v` },
+    expiry: { flags: FLAG.VERSION | FLAG.EXPIRY, expiryMs },
+    bytes: { value: 'w'.repeat(300) },
+  };
+  for (const [key, change] of Object.entries(changes)) {
+    const merge = { op: OP.MERGE, flags: FLAG.VERSION, version: FIRST_VERSION, key, value };
+    sender.rig.call(merge);
+    receiver.rig.call({ ...merge, ...change });
+  }
+  const { equal, tied } = OFFER;
+  const expected = { same: equal, length: tied, expiry: tied, bytes: row.otherBytes };
+  expect(await offerAll(sender, receiver)).toEqual(expected);
+});
+
+test('an offer is tied whichever of the first 128 bytes differs', async () => {
+  const [sender, receiver] = [open(), open()];
+  const expected: Record<string, number> = {};
+  for (const length of [...Array(17).keys(), 127, 128, 129])
+    for (let at = 0; at < Math.min(length, 128); at++) {
+      const key = `${at} of ${length}`;
+      const merge = { op: OP.MERGE, flags: FLAG.VERSION, version: FIRST_VERSION, key };
+      sender.rig.call({ ...merge, value: '1'.repeat(length) });
+      receiver.rig.call({ ...merge, value: `${'1'.repeat(at)}2`.padEnd(length, '1') });
+      expected[key] = OFFER.tied;
+    }
+  expect(await offerAll(sender, receiver)).toEqual(expected);
 });
 
 test('a key counts as changed after a write, but not after its expiry or relocation', async () => {
