@@ -361,22 +361,30 @@ it.each(['successor', 'follower'])('a %s that lacks much never holds a part', as
   expect(countAt(behind)).toBe(keys.length);
 });
 
-it('a successor that compares keys takes the winner of a tie between regions', async () => {
+it.each(['successor', 'follower'])('a %s resolves ties between regions', async (role) => {
   const fixture = await Fixture.start(3, ONE_QUEUE);
   const { cluster } = fixture;
   const [master] = await fixture.roles();
-  const successor = cluster.node(master).view.chainOf(QUEUE_KEY)[1]?.id ?? '';
-  await fixture.run(master, 'SET k local EX 1000');
+  const behind = cluster.node(master).view.chainOf(QUEUE_KEY)[1]?.id ?? '';
+  // Each key is named after what decides its tie.
+  const losers = { expiry: 'remote EX 1000', length: 'short', bytes: 'nearby' };
+  const keys = Object.keys(losers);
+  for (const [key, value] of Object.entries(losers))
+    await fixture.run(master, `SET ${key} ${value}`);
   await cluster.sleep(cluster.lagMs);
-  const { version } = cluster.node(successor).peek('k', QUEUE.database);
-  cluster.cutOff([master], [successor]);
-  const merge = { opcode: wire.OP_MERGE, flags: wire.FLAG_VERSION, version, key: 'k' };
-  expect(await fixture.send(master, { ...merge, value: 'remote' }, PEER)).toBe('OK');
+  cluster.cutOff([master], [behind]);
+  for (const key of keys) {
+    const { version } = cluster.node(behind).peek(key, QUEUE.database);
+    const merge = { opcode: wire.OP_MERGE, flags: wire.FLAG_VERSION, version, key };
+    expect(await fixture.send(master, { ...merge, value: 'remote' }, PEER)).toBe('OK');
+  }
   // More than the owners keep of the stream.
   for (let n = 0; n < 10; n++) await fixture.set(master, 'large', 'v'.repeat(450_000));
-  await cluster.stop(master, 'SIGKILL');
+  if (role === 'successor') await cluster.stop(master, 'SIGKILL');
+  else cluster.heal();
   await cluster.sleep(2 * DEMOTION_MS);
-  expect(fixture.copiesOf('k')).toEqual(['remote', 'remote']);
+  expect(new Set(keys.flatMap((key) => fixture.copiesOf(key)))).toEqual(new Set(['remote']));
+  expect(await fixture.run(behind, 'TTL expiry')).toBe('OK :-1');
 });
 
 it('catches an owner up while a large list is edited', async () => {

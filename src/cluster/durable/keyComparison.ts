@@ -20,7 +20,7 @@ import {
 } from '../../pipeline/walk.js';
 import { RequestReader } from '../../protocol/requestReader.js';
 import { STATUS } from '../../protocol/status.js';
-import { OP_GET, OP_MERGE, TYPE_EXPIRING_HASH } from '../../protocol/wire.js';
+import { OP_GET, OP_MERGE } from '../../protocol/wire.js';
 import type { Topology } from '../../topology/topology.js';
 import {
   execute,
@@ -74,7 +74,6 @@ interface KeyState {
   /** 0 if the store has neither a value nor a tombstone. */
   readonly version: bigint;
   readonly isLive: boolean;
-  readonly encoding: number;
   readonly expiryMs: number;
   readonly evictionWatermark: bigint;
 }
@@ -87,15 +86,12 @@ function storeOf(
   return client.storeOf(id);
 }
 
-/**
- * A tombstone that one store has evicted is not brought back. Fingerprints also differ with the
- * settings of the disk tier, so they count only where two masters are likely to issue the same
- * version: in the removal of expired fields.
- */
+/** A tombstone that one store has evicted is not brought back. */
 function agree(a: KeyState, b: KeyState, offerStatus: number | undefined): boolean {
-  if (offerStatus === OFFER.tied && a.encoding === TYPE_EXPIRING_HASH) return false;
-  if (a.isLive || b.isLive)
-    return a.isLive === b.isLive && a.version === b.version && a.expiryMs === b.expiryMs;
+  if (a.isLive || b.isLive) {
+    const isSameWrite = a.version === b.version && offerStatus !== OFFER.tied;
+    return a.isLive === b.isLive && isSameWrite && a.expiryMs === b.expiryMs;
+  }
   const [older, newer] = a.version < b.version ? [a, b] : [b, a];
   return newer.version <= (older.version || older.evictionWatermark);
 }
@@ -107,8 +103,7 @@ function* peek(store: StoreLink, offers: readonly Uint8Array[]): Task<KeyState[]
     const isLive = response.status === STATUS.OK;
     const version = response.version() ?? 0n;
     const evictionWatermark = response.cursor() ?? 0n;
-    const { encoding } = response;
-    states[index] = { version, isLive, encoding, expiryMs: response.expiryMs(), evictionWatermark };
+    states[index] = { version, isLive, expiryMs: response.expiryMs(), evictionWatermark };
   });
   return statuses.every((it) => it === STATUS.OK || it === STATUS.NOT_FOUND) ? states : interrupt();
 }

@@ -295,7 +295,6 @@ export class Resync {
     const task = transfer(deps, {
       selection: { ...held, databases: ALL_DATABASES },
       cursor: pass.cursor,
-      ignoresTies: true,
       // The link may reconnect between two requests, to a member that has restarted.
       shouldContinue: () =>
         !this.#isStopped && connected(member.id) !== undefined && source.run === pass.run,

@@ -51,8 +51,6 @@ export interface TransferOptions {
   readonly expectsMissing?: boolean;
   /** Also copies keys that the target may have evicted: those of new partitions, or in use. */
   readonly ignoresWatermark?: boolean | undefined;
-  /** For stores whose fingerprints may differ by configuration. */
-  readonly ignoresTies?: boolean;
   /** Ends the transfer early once this many keys were offered and none was copied. */
   readonly maxEqualKeys?: number | undefined;
   /** Nothing is merged once this returns false. */
@@ -141,7 +139,7 @@ interface AppliedPage extends Omit<TransferStep, 'cursor'> {
 
 function* applyPage(
   { target, waitsForRoom }: TransferDeps,
-  { selection, ignoresWatermark = false, ignoresTies }: TransferOptions,
+  { selection, ignoresWatermark = false }: TransferOptions,
   { frame, examinedKeys }: WalkPage,
 ): Task<AppliedPage> {
   let repaired = 0;
@@ -152,7 +150,7 @@ function* applyPage(
   const needsFetch = (status: number | undefined): boolean => {
     if (status === OFFER.equal || status === OFFER.newer) return false;
     if (status && NO_SPACE_STATUSES.includes(status)) return waitsForRoom !== undefined;
-    return status === OFFER.evicted ? ignoresWatermark : status !== OFFER.tied || !ignoresTies;
+    return status !== OFFER.evicted || ignoresWatermark;
   };
   const requestsPerKey = selection.isInUseOnly ? 2 : 1;
   const isWanted = (index: number): boolean =>

@@ -21,6 +21,7 @@ import {
   FLAG_VERSION,
   LEVEL_QUORUM,
   OP_CHECK_RESYNC,
+  OP_GET,
   OP_MERGE,
   OP_RESYNC,
   OP_SCAN,
@@ -38,6 +39,12 @@ const KEYS = 500;
 const BIT = resyncBitOf('west', 'x');
 const ignore = (): void => {};
 
+function merge(node: PipelineHarness, key: string, version: bigint, value: string): void {
+  const fields = { id: 0, opcode: OP_MERGE, flags: FLAG_VERSION, key, version, value };
+  node.pipeline.callLocal(requestFrame(fields), ignore);
+  node.timers.runUntilIdle();
+}
+
 /** The only node of the remote cluster, and the network to it. */
 class RemoteNode {
   node = new PipelineHarness(1, 64 * MIB, 4 * MIB);
@@ -53,11 +60,8 @@ class RemoteNode {
   #isUp = true;
 
   set(key: string, bytes = 1, aheadMs = -1000): void {
-    const { pipeline, timers } = this.node;
-    const version = firstVersionAt(timers.nowMs() + aheadMs);
-    const fields = { id: 0, opcode: OP_MERGE, flags: FLAG_VERSION, key, version };
-    pipeline.callLocal(requestFrame({ ...fields, value: new Uint8Array(bytes) }), ignore);
-    timers.runUntilIdle();
+    const version = firstVersionAt(this.node.timers.nowMs() + aheadMs);
+    merge(this.node, key, version, '\0'.repeat(bytes));
   }
 
   fill(prefix: string): void {
@@ -168,7 +172,8 @@ function setUp() {
   const settle = () => runUntil(() => cluster.report().state === 'replicating');
   const startScan = () => runUntil(() => remote.cursors.length === 3);
   const copied = (): number => cluster.report().resyncedItems;
-  return { remote, cluster, timers, store, warnings, run, runUntil, settle, startScan, copied };
+  const steps = { run, runUntil, settle, startScan };
+  return { remote, local, cluster, timers, store, warnings, copied, ...steps };
 }
 
 describe('an interrupted resync', () => {
@@ -233,6 +238,23 @@ describe('an interrupted resync', () => {
     expect(lagMs).toBeLessThan(120_000);
     expect(timers.nowMs() - (contact?.timeMs ?? 0)).toBeLessThan(120_000);
   });
+});
+
+it('a resync takes the winner of two values with the same version', async () => {
+  const { remote, local, settle, copied } = setUp();
+  const version = firstVersionAt(local.timers.nowMs() - 1000);
+  merge(local, 'won there', version, 'a');
+  merge(remote.node, 'won there', version, 'b');
+  merge(local, 'won here', version, 'b');
+  merge(remote.node, 'won here', version, 'a');
+  await settle();
+  const values: string[] = [];
+  for (const key of ['won there', 'won here'])
+    local.pipeline.callLocal(requestFrame({ id: 0, opcode: OP_GET, key }), (response) => {
+      values.push(Buffer.from(response?.body() ?? []).toString());
+    });
+  local.timers.runUntilIdle();
+  expect([values, copied()]).toEqual([['b', 'b'], KEYS + 1]);
 });
 
 describe('a resync is not stopped by', () => {
