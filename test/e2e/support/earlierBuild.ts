@@ -17,7 +17,7 @@ import { promisify } from 'node:util';
 import { packageFile, packageRoot } from '../../../src/base/packageRoot.js';
 
 /** The previous release or, until there is one, a commit with the current peer protocol. */
-export const EARLIER_COMMIT = '1caf87057f5ca852d53e586623aa2c85b5961407';
+export const EARLIER_COMMIT = 'c3f43dc4480ace736af5f5dbc25966668473bbf4';
 /** The highest cluster version that it supports. */
 export const EARLIER_VERSION = 1;
 
