@@ -8,6 +8,7 @@
  */
 import { COUNTER_MERGE_ERROR, COUNTER_MERGE_MISS, COUNTER_MERGE_OK } from "../base/counters";
 import { databaseOf } from "../base/database";
+import { tierMinBytes } from "../base/layout";
 import {
   FLAG_CURSOR, FLAG_EDIT_RECORD, FLAG_LOCATION, FLAG_NO_VALUE, FLAG_RANK, FLAG_TOMBSTONE,
   FLAG_VERSION, STATUS_EXISTS, STATUS_OK, STATUS_VERSION_MISMATCH,
@@ -20,10 +21,11 @@ import {
   compareValue, copyValue, isExpiredForPeers, isLease, valueLength as lengthOf,
 } from "../memory/itemStatus";
 import { digestOf, isLargeCollection, isPart } from "../memory/packed";
-import { isStub, setLocation, stubLength } from "../memory/stub";
+import { LOCATION_NONE, isStub, setLocation, stubLength } from "../memory/stub";
 import { isTree } from "../memory/treeNode";
 import { clearVersionOf, nowMs, recordIssued } from "../memory/version";
 import { isApplyingBatch } from "../table/consistentCut";
+import { setTiedVersion } from "../table/feed";
 import { mergeEdit } from "./edit";
 import { awaitValue } from "./pendingReads";
 import { expiryMs, field, has, keyAt, keyLength, kind, valueAt, valueLength } from "./request";
@@ -74,20 +76,28 @@ export function merge(hash: u64): u32 {
 
 /**
  * Publishes the request's record. If it replaces an item of the same version it gets no disk
- * location, because the data log then has two indistinguishable records of that version.
+ * location, because the data log then has two indistinguishable records of that version. Its
+ * record is marked, so that recovery passes LOCATION_NONE for both.
  */
 function writeMerged(hash: u64, version: u64, tombstone: u32): u32 {
   if (has(FLAG_NO_VALUE)) return writeStub(hash, version);
-  const unique = present == 0 || itemVersion(present) != version;
-  const flags = tombstone | ITEM_MERGED | (unique ? ITEM_LOCATED : 0);
+  const isTie = present != 0 && itemVersion(present) == version;
+  const isUnique = !isTie && !(has(FLAG_LOCATION) && field(FLAG_LOCATION) == LOCATION_NONE);
+  const flags = tombstone | ITEM_MERGED | (isUnique ? ITEM_LOCATED : 0);
+  if (isTie && tombstone == 0 && isLargeEnoughForTier(present)) setTiedVersion(version);
   const result = write(
     hash, keyAt, keyLength, valueAt, valueLength, kind(), flags, version, expiryMs(),
     has(FLAG_RANK) ? i32(field(FLAG_RANK) & 0xff) : -1,
   );
+  setTiedVersion(0);
   if (result == WRITTEN && has(FLAG_LOCATION) && itemFlags(written) & ITEM_LOCATED) {
     setLocation(written, field(FLAG_LOCATION));
   }
   return result;
+}
+
+function isLargeEnoughForTier(item: u32): bool {
+  return tierMinBytes != 0 && (isStub(item) || lengthOf(item) >= tierMinBytes);
 }
 
 /** Whether the record and a stub tie on everything but the value's bytes. */

@@ -6,10 +6,11 @@
  *
  *   record   0 size u32, padded to 8 | 4 kind u8 | 5 encoding u8 | 6 key length u16
  *            8 version u64 | 16 expiry u64, Unix ms, 0 = never | 24 value length u32
- *            28 origin u32 | 32 key | value
+ *            28 origin u16 | 30 tie u16 | 32 key | value
  *
  * The origin is 0 for a local write, and nonzero for one received from a peer, which is not
- * replicated again.
+ * replicated again. `tie` is 1 if the put replaces another value of the same version, which the
+ * disk tier must not load again.
  *
  * The edit of a tree has a record that applies only to the state that it names:
  *
@@ -77,6 +78,7 @@ const RECORD_KEY_LENGTH: u32 = 6;
 const RECORD_VERSION: u32 = 8;
 const RECORD_EXPIRY: u32 = 16;
 const RECORD_VALUE_LENGTH: u32 = 24;
+const RECORD_TIE: u32 = 30;
 
 /**
  * Whether the feed has consumers. Read once per batch, so that a prepared record is always
@@ -88,6 +90,7 @@ export let isReplicating: bool = false;
 let batchConsumers: u32 = 0;
 /** The origin of the next record. */
 let origin: u32 = 0;
+let tiedVersion: u64 = 0;
 
 @inline
 export function readFeedConsumers(): void {
@@ -102,6 +105,12 @@ export function readFeedConsumers(): void {
 @inline
 export function setOrigin(from: u32): void {
   origin = from;
+}
+
+/** Marks subsequent puts of this version as ties: 0 for none. */
+@inline
+export function setTiedVersion(version: u64): void {
+  tiedVersion = version;
 }
 
 /** Sets the consumers as a mask of FEED_* bits. A nonzero mask requires feed rings. */
@@ -212,6 +221,7 @@ function prepareRecordOf(item: u32): bool {
   const encoding = itemKind(item);
   const expiry = itemExpiryMs(item);
   writeRecordHeader(at, kind, encoding, keyLength, itemVersion(item), expiry, length);
+  if (itemVersion(item) == tiedVersion) store<u16>(at, 1, RECORD_TIE);
   copyBytes(at + RECORD_HEADER_BYTES, itemKeyAt(item), keyLength);
   if (length != 0) copyValue(at + RECORD_HEADER_BYTES + keyLength, item, length);
   store<u32>(at, bytes);

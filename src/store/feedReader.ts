@@ -151,8 +151,9 @@ export class FeedReader {
     this.kind = kind;
     this.encoding = (kindWord >>> 8) & 0xff;
     this.keyLength = kindWord >>> 16;
-    this.fromPeer = (words[word + 7] ?? 0) !== 0;
-    this.isCheckpoint = words[word + 7] === ORIGIN_CHECKPOINT;
+    const origin = (words[word + 7] ?? 0) & 0xffff;
+    this.fromPeer = origin !== 0;
+    this.isCheckpoint = origin === ORIGIN_CHECKPOINT;
     this.expiryMs = (words[word + 4] ?? 0) + (words[word + 5] ?? 0) * TWO_32;
     this.valueLength = words[word + 6] ?? 0;
     this.keyAt = at + RECORD_HEADER_BYTES;

@@ -8,7 +8,7 @@
  *   40 age histogram: base u64, Unix ms     48 bucket width u64, ms
  *   56 bytes per bucket, 64 × u32
  *  312 highest version of a clear, for each target, 17 × u64, 0 = none
- *  448 edits u32       452 parts u32
+ *  448 edits u32       452 parts u32       456 ties u32
  *
  * The writes are the puts, removes and edits. The parts of collections are also among those: the
  * last one is a put, and the others count as edits.
@@ -23,7 +23,8 @@ const BUCKETS_AT = 56;
 const CLEARS_AT = BUCKETS_AT + AGE_BUCKETS * 4;
 const EDITS_AT = CLEARS_AT + CLEAR_TARGETS * 8;
 const PARTS_AT = EDITS_AT + 4;
-export const FOOTER_BYTES = PARTS_AT + 4;
+const TIES_AT = PARTS_AT + 4;
+export const FOOTER_BYTES = TIES_AT + 4;
 const U32_MAX = 2 ** 32 - 1;
 
 export class Footer {
@@ -32,6 +33,7 @@ export class Footer {
   removes = 0;
   edits = 0;
   parts = 0;
+  ties = 0;
   clears = 0;
   /** Total size of the writes, including headers. */
   bytes = 0;
@@ -82,6 +84,7 @@ export class Footer {
     else if (kind === 'edit' || kind === 'part') this.edits++;
     else this.removes++;
     if (isPart(cursor.encoding)) this.parts++;
+    if (cursor.isTie()) this.ties++;
     this.#updateMin(high, low);
     this.bytes += cursor.size;
     this.ages.add(versionTimeMs(high, low), cursor.size);
@@ -119,6 +122,7 @@ export class Footer {
     });
     view.setUint32(EDITS_AT, this.edits, true);
     view.setUint32(PARTS_AT, this.parts, true);
+    view.setUint32(TIES_AT, this.ties, true);
     return bytes;
   }
 
@@ -135,6 +139,7 @@ export class Footer {
     footer.clears = word(12);
     footer.edits = word(EDITS_AT);
     footer.parts = word(PARTS_AT);
+    footer.ties = word(TIES_AT);
     footer.bytes = long(16);
     if (footer.writes > 0) footer.#updateMin(word(28), word(24));
     footer.#updateMax(word(36), word(32));

@@ -7,6 +7,9 @@ export interface BlockLocation {
   readonly offset: number;
 }
 
+/** Tells the store to keep a value out of the disk tier. */
+export const NO_LOCATION: BlockLocation = { file: 0, offset: 0 };
+
 /** The data directory from which the disk tier reads evicted values. */
 export interface TierSource {
   readonly folder: string;

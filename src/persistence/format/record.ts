@@ -5,7 +5,7 @@
  *
  *    0 size u32, a multiple of 8     4 kind u8     5 encoding u8     6 key length u16
  *    8 version u64                  16 expiry u64, Unix ms, 0 = never
- *   24 value length u32             28 origin u32, 0 = this node
+ *   24 value length u32             28 origin u16, 0 = this node    30 tie u16
  *   32 key, value, zero padding
  *
  *   value of an edit   0 ticket u64 | 8 previous version u64 | 16 previous digest u32
@@ -174,6 +174,11 @@ export class RecordCursor {
 
   versionLow(): number {
     return this.#view.getUint32(this.at + 8, true);
+  }
+
+  /** Whether this put replaced another value of the same version, which may be in the log too. */
+  isTie(): boolean {
+    return this.#bytes[this.at + 30] === 1;
   }
 
   /** Returns a view, not a copy. */

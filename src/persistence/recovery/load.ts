@@ -18,7 +18,7 @@ import { Store, type StoreHandle } from '../../store/store.js';
 import type { Device } from '../disk/device.js';
 import type { DamageLocation } from '../format/damage.js';
 import type { FileScan } from '../format/fileScan.js';
-import { TIER_MIN_VALUE_BYTES } from '../format/location.js';
+import { NO_LOCATION, TIER_MIN_VALUE_BYTES } from '../format/location.js';
 import type { ManifestFile } from '../format/manifest.js';
 import type { RecordCursor } from '../format/record.js';
 import { scanFinishedFile } from '../format/verify.js';
@@ -224,6 +224,7 @@ class Loader {
   #indexPurge(scan: FileScan, cursor: RecordCursor): void {
     if (cursor.kind === 'purge')
       this.#purges?.add(scan.bytes, cursor, this.#positionOf(scan, cursor));
+    else if (cursor.isTie()) this.#purges?.addTie(scan.bytes, cursor);
   }
 
   #positionOf({ offset, recordsAt }: FileScan, { at }: RecordCursor): LogPosition {
@@ -266,7 +267,9 @@ class Loader {
     const { mode } = this.#task;
     const { valueLength } = cursor;
     const isTiered = mode !== 'values' && valueLength >= TIER_MIN_VALUE_BYTES;
-    const location = isTiered ? { file: this.#file.number, offset } : undefined;
+    const isTied = isTiered && this.#purges?.isTied(bytes, cursor);
+    const block = isTied ? NO_LOCATION : { file: this.#file.number, offset };
+    const location = isTiered ? block : undefined;
     const rank = this.#hasRanks ? this.#residents?.rankOf(bytes, cursor) : undefined;
     const fits =
       cursor.kind === 'edit'
@@ -275,7 +278,7 @@ class Loader {
     if (!fits) this.#replayer.rejected++;
     if (fits && cursor.kind === 'edit') this.#replayer.edit(bytes, cursor);
     else if (fits && mode !== 'stubs') this.#replayer.put(bytes, cursor, location, rank);
-    else if (fits && location !== undefined) this.#replayer.putStub(cursor, location);
+    else if (fits && isTiered && !isTied) this.#replayer.putStub(cursor, block);
     // A value that is not loaded must still shadow older versions.
     else this.#replayer.shadow(cursor);
   }

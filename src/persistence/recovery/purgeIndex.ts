@@ -6,6 +6,10 @@
  * started. The version still matters, because concurrent writes to a key may be logged out of
  * order.
  *
+ * It also lists the versions that have two values in the log (`RecordCursor.isTie`). A location
+ * cannot tell those apart, so the disk tier must not use either. Their entries have the offset 0,
+ * and so purge nothing.
+ *
  * The index is an open-addressing hash table. Loaders fill it concurrently in a separate pass,
  * before any lookup.
  *
@@ -36,7 +40,7 @@ export class PurgeIndex {
     this.#words = new Uint32Array(buffer);
   }
 
-  /** Allocates an empty index for `count` purges. */
+  /** Allocates an empty index for `count` purges and ties. */
   static create(count: number): PurgeIndex {
     return new PurgeIndex(
       new SharedArrayBuffer((Math.ceil(count * SLOTS_PER_ENTRY) + 1) * ENTRY_WORDS * 4),
@@ -51,6 +55,24 @@ export class PurgeIndex {
     while (Atomics.compareExchange(words, entry, 0, hash) !== 0) entry = this.#next(entry);
     const sum = keyChecksum(bytes, cursor);
     words.set([sum, cursor.versionLow(), cursor.versionHigh(), file, at / 8], entry + 1);
+  }
+
+  /** Adds the cursor's current record, which must be a tie. */
+  addTie(bytes: Uint8Array, cursor: RecordCursor): void {
+    this.add(bytes, cursor, { file: 0, at: 0 });
+  }
+
+  /** Whether the version of the cursor's current record has several values. */
+  isTied(bytes: Uint8Array, cursor: RecordCursor): boolean {
+    const words = this.#words;
+    const hash = keyHash(bytes, cursor);
+    for (let entry = this.#first(hash); words[entry] !== 0; entry = this.#next(entry)) {
+      if (words[entry] !== hash) continue;
+      const [sum, low, high, , at] = words.subarray(entry + 1);
+      if (at !== 0 || low !== cursor.versionLow() || high !== cursor.versionHigh()) continue;
+      if (sum === keyChecksum(bytes, cursor)) return true;
+    }
+    return false;
   }
 
   /** Whether a later purge covers the cursor's current record. */

@@ -574,7 +574,7 @@ class Attempt {
 /** Whether the file's footer shows that it may hold records for this pass. */
 function mayContain({ footer }: OpenedFile, range: PassFilter): boolean {
   const { sinceMs, beforeMs, mode, tombstones } = range;
-  if (mode === 'purges') return footer.purges > 0;
+  if (mode === 'purges') return footer.purges + footer.ties > 0;
   if (tombstones && footer.removes > 0) return true;
   if (footer.writes === 0) return false;
   if (mode === 'forget') return true;

@@ -142,22 +142,25 @@ export class RecordReader {
       if (typeof block === 'string') return undefined;
       if (cipher && !cipher.decrypt(buffer, 0, BLOCK_HEADER_BYTES, length, block.number))
         return undefined;
-      const isFound = this.#seek(buffer, cipher ? length - TAG_BYTES : length, lookup);
-      return isFound ? use(this.#cursor.value()) : undefined;
+      const value = this.#find(buffer, cipher ? length - TAG_BYTES : length, lookup);
+      return value && use(value);
     } finally {
       if (maxBytes === POOLED_BUFFER_BYTES && this.#buffers.length < MAX_POOLED_BUFFERS)
         this.#buffers.push(buffer);
     }
   }
 
-  #seek(block: Uint8Array, end: number, { key, version, length }: RecordLookup): boolean {
+  /** A version can return with another value after its eviction, so the last match counts. */
+  #find(block: Uint8Array, end: number, { key, version, length }: RecordLookup) {
     const cursor = this.#cursor;
+    let value: Uint8Array | undefined;
     cursor.reset(block, BLOCK_HEADER_BYTES, end);
     while (cursor.next()) {
       if (cursor.kind !== 'put' || cursor.valueLength !== length) continue;
-      if (cursor.version() === version && Buffer.compare(cursor.key(), key) === 0) return true;
+      if (cursor.version() === version && Buffer.compare(cursor.key(), key) === 0)
+        value = cursor.value();
     }
-    return false;
+    return value;
   }
 
   #takeBuffer(): Uint8Array<ArrayBuffer> {

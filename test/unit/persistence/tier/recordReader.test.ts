@@ -79,6 +79,22 @@ test('reads small and large records', async () => {
   reader.close();
 });
 
+test('reads the later of two values of one version in a block', async () => {
+  const folder = newFolder();
+  const file = LogFile.create(encryptedDevice(NO_KEYS), folder, headerOf(3));
+  const item = { key: Buffer.from('key'), version: 7n };
+  const lookup = { ...item, file: 3, offset: 0, length: 300 };
+  file.onRecord = (_, offset) => Object.assign(lookup, { offset });
+  for (const value of [valueFor(1, 300), valueFor(2, 300)])
+    file.add(encodeRecord({ ...item, kind: 'put', encoding: 0, expiryMs: 0, value }));
+  file.onRecord = undefined;
+  file.finish();
+  file.close();
+  const reader = open(folder);
+  expect(await read(reader, lookup)).toEqual(valueFor(2, 300));
+  reader.close();
+});
+
 test('frees decryption buffers immediately', async () => {
   const keys = new DataKeys([new Uint8Array(KEY_BYTES)]);
   const { folder, lookups } = write(newFolder(), 3, Array(1000).fill(10_000), keys);
