@@ -120,6 +120,21 @@ describe('orlop import', () => {
     }
   });
 
+  it('lowers a TTL to the longest that Orlop has', async () => {
+    await source.pipeline([
+      ['SET', 'string', 1, 'EX', 100 * 365 * 86_400],
+      ['RPUSH', 'list', 'a'],
+      ['RPUSH', 'large list', ...Array.from({ length: 3000 }, () => 'v'.repeat(100))],
+      ['PEXPIREAT', 'list', String(2n ** 62n)],
+      ['EXPIRE', 'large list', 2 ** 31],
+    ]);
+    const follower = follow(redis.url, node.url);
+    await follower.next(/safe to switch/);
+    expect(await follower.stop()).toMatchObject({ code: 0 });
+    for (const key of ['string', 'list', 'large list'])
+      expect(await target.call('TTL', key)).toBeGreaterThan(2 ** 30 - 3600);
+  });
+
   it('tells a key that it has copied before from one with any other value', async () => {
     const variants: [original: RespCommand, ...changes: RespCommand[]][] = [
       [['SET', 41], ['INCR'], ['SETRANGE', 2, 'x']],

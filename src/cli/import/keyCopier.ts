@@ -13,6 +13,7 @@ import {
 } from '../../protocol/errors.js';
 import { packedElements } from '../../protocol/packed.js';
 import { maxNameBytes } from '../../protocol/request.js';
+import { MAX_TTL_MS } from '../../protocol/wire.js';
 import type { Item, ItemReader } from '../itemReader.js';
 import { readMeta, writeItem } from './itemWriter.js';
 import { LargeCopies } from './largeCopies.js';
@@ -149,6 +150,13 @@ export function isSameValue(
   });
 }
 
+/** A TTL that was lowered to the maximum has run down since, so the longest ones count as equal. */
+const COMPARED_TTL_MS = 0.9 * MAX_TTL_MS;
+
+/** Keeps Infinity, which means no expiry. */
+const limited = (ttlMs: number, maxMs: number): number =>
+  Number.isFinite(ttlMs) ? Math.min(ttlMs, maxMs) : ttlMs;
+
 /** Resolves to a reason to skip the key, or to undefined. */
 type Step = (info: KeyInfo) => Promise<string | undefined>;
 
@@ -187,9 +195,10 @@ export class KeyCopier {
     return forEachKey(page, maxBytes, async (info) => {
       const item = await page.source.read(info);
       const { ttlMs = 0 } = await readMeta(this.#target, page.target, info.key);
-      const expectedMs = item?.ttlMs ?? 0;
-      if (ttlMs !== expectedMs && Math.abs(ttlMs - expectedMs) > this.#options.timeoutMs)
-        return DIFFERENT;
+      const differenceMs =
+        limited(ttlMs, COMPARED_TTL_MS) - limited(item?.ttlMs ?? 0, COMPARED_TTL_MS);
+      // The difference of two infinities is NaN.
+      if (Math.abs(differenceMs) > this.#options.timeoutMs) return DIFFERENT;
       return item && (await this.#hasOtherValue(page, info.key, item)) ? DIFFERENT : undefined;
     });
   }
@@ -199,7 +208,7 @@ export class KeyCopier {
     const item = await page.source.read(info);
     if (item === undefined) return EXPIRED;
     // A relative TTL does not depend on the clocks of Redis and Orlop agreeing.
-    const ttl = Math.floor(item.ttlMs - (systemClock.monotonicMs() - startMs));
+    const ttl = Math.floor(limited(item.ttlMs, MAX_TTL_MS) - (systemClock.monotonicMs() - startMs));
     if (ttl < 1) return EXPIRED;
     const options = { ttl, ifAbsent: !this.#options.replace };
     let version: bigint | undefined;
