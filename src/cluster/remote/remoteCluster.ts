@@ -189,6 +189,7 @@ export class RemoteCluster {
         else this.#resync.scheduleAll();
         progress.wakeIfAsleep();
       },
+      onBacklogDelivered: (id) => this.#resync.schedule(id),
       onRejected: (status) => this.#onRejected(member.id, status),
     };
     return new RemoteMember(deps, member, this.#behindSinceMs);

@@ -3,6 +3,9 @@
  * queued, then become hints. Once a hint is lost the member must resync anyway, so nothing more is
  * stored for it: a remote cluster that stays down costs local writes almost nothing. The lost
  * writes count as lag until the member reports that its resync is complete.
+ *
+ * A late write may find that a newer value has been evicted, and take its place. Both sides
+ * therefore resync after a backlog, which brings the newer value back from the other cluster.
  */
 import { endpointOf } from '../../base/hosts.js';
 import type { Logger } from '../../base/logger.js';
@@ -28,6 +31,7 @@ export interface RemoteMemberDeps extends MemberStreamDeps {
   readonly topologyWatch: Pick<TopologyWatch, 'onUp' | 'onDown' | 'onResponse' | 'onKeyRejected'>;
   readonly resyncRequest: (isCheck: boolean) => Uint8Array;
   readonly onConnectionChange: (id: string, isUp: boolean) => void;
+  readonly onBacklogDelivered: (id: string) => void;
   readonly onRejected: (status: number) => void;
 }
 
@@ -35,6 +39,8 @@ export interface RemoteMemberDeps extends MemberStreamDeps {
 const HINT_INTERVAL_MS = 60_000;
 const ACK_TIMEOUT_MS = 30_000;
 const RESYNC_CHECK_INTERVAL_MS = 1_000;
+/** With this much lag, a member has a backlog even while it is connected. */
+const BACKLOG_MS = 10_000;
 
 export class RemoteMember extends MemberStream {
   /** Stands for the member's requests in shared memory (`resyncRequest.ts`). */
@@ -49,6 +55,8 @@ export class RemoteMember extends MemberStream {
   #behindSinceMs: number | undefined;
   /** When to ask whether the requested resync is complete; undefined unless lag depends on it. */
   #nextCheckMs: number | undefined;
+  /** When the member was last seen to have a backlog, until that is delivered; monotonic. */
+  #backlogMs: number | undefined;
   #lastHintedMs: number;
   #isOutageLogged = false;
 
@@ -139,9 +147,13 @@ export class RemoteMember extends MemberStream {
 
   /** The age of the oldest write that the member has neither applied nor fetched. */
   lagMs(nowMs: number): number {
+    return Math.max(this.#queuedMs(nowMs), nowMs - (this.#behindSinceMs ?? nowMs));
+  }
+
+  /** The age of the oldest queued write or hint. */
+  #queuedMs(nowMs: number): number {
     const hintAgeMs = this.#deps.hintStore.hints.ageMs(this.member.id, nowMs);
-    const behindMs = nowMs - (this.#behindSinceMs ?? nowMs);
-    return Math.max(this.sender.lagMs(nowMs), hintAgeMs, behindMs);
+    return Math.max(this.sender.lagMs(nowMs), hintAgeMs);
   }
 
   /** Queues a local write. `nowMs` is Unix time. */
@@ -203,7 +215,18 @@ export class RemoteMember extends MemberStream {
       sender.dropAll();
     }
     this.#checkCaughtUp(nowMs);
+    this.#checkBacklog(nowMs);
     this.dropLinkIfUnresponsive(nowMs);
+  }
+
+  #checkBacklog(nowMs: number): void {
+    const queuedMs = this.#queuedMs(nowMs);
+    if (this.isConnected ? queuedMs > BACKLOG_MS : this.lagRecords > 0) this.#backlogMs = nowMs;
+    if (this.#backlogMs === undefined || !this.isConnected) return;
+    if (this.lagRecords > 0 && nowMs - queuedMs <= this.#backlogMs) return;
+    this.#backlogMs = undefined;
+    this.#deps.hintStore.hints.markNeedsRepair(this.member.id);
+    this.#deps.onBacklogDelivered(this.member.id);
   }
 
   #checkCaughtUp(nowMs: number): void {

@@ -192,9 +192,26 @@ describe('during an outage', () => {
     expect(cluster.report()).toMatchObject({ lagRecords: 100, lagMs: 5_000 });
     link.connect();
     expect(deliver(link).sort()).toEqual(keys(100).sort());
-    expect(link.acknowledge(OP_RESYNC)).toEqual([]);
     await resync();
     expect(cluster.report()).toMatchObject({ lagRecords: 0, lagMs: 0 });
+  });
+
+  it.each(['down', 'slow'])('both sides resync after the backlog of a %s link', async (fault) => {
+    const { cluster, link, tick, write, deliver, resync } = setUpOutage();
+    if (fault === 'slow') link.connect();
+    write('late');
+    tick();
+    tick(fault === 'slow' ? 15_000 : 100);
+    if (fault === 'down') link.connect();
+    // This resync is too early to replace a late write by a newer value that has been evicted.
+    await resync();
+    expect(link.acknowledge(OP_RESYNC)).toEqual([]);
+    expect(deliver(link)).toEqual(['late']);
+    expect(link.acknowledge(OP_RESYNC)).toEqual(['east/a']);
+    expect(cluster.report().state).toBe('resyncing');
+    write('in time');
+    expect(deliver(link)).toEqual(['in time']);
+    expect(link.acknowledge(OP_RESYNC)).toEqual([]);
   });
 
   it('nothing more is stored once a hint is lost, and the member is asked to resync', async () => {
