@@ -17,7 +17,7 @@ import { promisify } from 'node:util';
 import { packageFile, packageRoot } from '../../../src/base/packageRoot.js';
 
 /** The previous release or, until there is one, a commit with the current peer protocol. */
-export const EARLIER_COMMIT = 'c3f43dc4480ace736af5f5dbc25966668473bbf4';
+export const EARLIER_COMMIT = '5b3649d08368c0df705bb52c5d0ccc1e2d00e0e1';
 /** The highest cluster version that it supports. */
 export const EARLIER_VERSION = 1;
 
