@@ -21,7 +21,7 @@ const SECONDS: Measure = { of: (row) => row.p50Us, text: (us) => `${(us / 1e6).t
 type Line = readonly [title: string, bench: string, scenario: RegExp, measure: Measure];
 
 const LINES = {
-  native: ["**One node:** CPU per GET, Orlop's protocol", 'peers', /depth 16$/, CPU],
+  native: ["**One node:** CPU per GET, Orlop's protocol, 16 in a frame", 'peers', /depth 16$/, CPU],
   node: [
     'CPU per Redis command, mean over data commands',
     'commands',
@@ -103,11 +103,12 @@ export function claims(): string {
   const guide = 'docs/guides/benchmarks.md';
   const ratioOf = (line: Line): string => cellsOf(line)[2];
   const [lru, lfu] = ['allkeys-lru', 'allkeys-lfu'].map(savedMisses);
-  const [node, plain] = [LINES.node, LINES.plain].map(ratioOf);
+  const allCommands: Line = ['', 'plain-client', /all \d+ data commands, /, CPU];
+  const [node, plain] = [LINES.node, allCommands].map(ratioOf);
   return `- **Fewer misses in the same memory.** On [traces of a shop](${guide}#miss-ratios),
   ${lru} % fewer than ${redisName()} with LRU, and ${lfu} % fewer than with LFU.
 - **Less overhead for small items.** A 100-byte value with a TTL adds ${overheadOf(100)} in Redis.
   For 1 kB it is [${overheadOf(1000)}](${guide}#memory-per-item).
-- **Your Redis clients work.** Pipelined commands take ${node} of Redis' CPU time on one node,
-  and ${plain} times as much through one address of three nodes.`;
+- **Your Redis clients work.** Averaged over the data commands, pipelines take ${node} of Redis'
+  CPU time on one node, and ${plain} times as much through one address of three nodes.`;
 }
