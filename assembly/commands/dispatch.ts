@@ -24,7 +24,6 @@ import { isSampled, sampleWrite } from "../memory/keySample";
 import { hasMasterLease, isMasterOnly } from "../memory/masterLease";
 import { isCollection, isPart } from "../memory/packed";
 import { isDurable } from "../memory/quota";
-import { stubInlineBytes } from "../memory/stub";
 import { CLEAR_VERSION_MAX, VERSION_MAX, nowMs } from "../memory/version";
 import { isApplyingBatch } from "../table/consistentCut";
 import { EDIT_HEADER_BYTES, setOrigin } from "../table/feed";
@@ -45,7 +44,7 @@ import {
 import { DONE, LOCKED, respondStatus } from "./response";
 import { scan } from "./scan";
 import { set } from "./set";
-import { dropStub, locate, promote } from "./tier";
+import { STUB_REQUEST_PREFIX, dropStub, locate, promote } from "./tier";
 import { touch } from "./touch";
 import { current, lookUp } from "./write";
 import { writePart } from "./writePart";
@@ -348,12 +347,12 @@ function isEditRecordValid(): bool {
     && valueLength >= EDIT_HEADER_BYTES;
 }
 
-/** With a disk tier, a record may carry its location, and then only the length of its value. */
+/** With a disk tier, a record may carry its location, and then only a description of its value. */
 @inline
 function isLocationValid(): bool {
   if (!has(FLAG_LOCATION)) return !has(FLAG_NO_VALUE);
   if (tierMinBytes == 0 || (has(FLAG_NO_VALUE) && has(FLAG_TOMBSTONE))) return false;
-  return !has(FLAG_NO_VALUE) || valueLength == stubInlineBytes(kind());
+  return !has(FLAG_NO_VALUE) || valueLength >= STUB_REQUEST_PREFIX;
 }
 
 /** Responds with an error status and counts it. */

@@ -8,6 +8,7 @@ import {
   STATUS_BUSY, STATUS_EXISTS, STATUS_NOT_FOUND, STATUS_OK, STATUS_VERSION_MISMATCH,
   STATUS_WRONG_TYPE, TYPE_MASK, TYPE_SIBLINGS, TYPE_TAGGED,
 } from "../base/wire";
+import { valueFingerprint } from "../memory/fingerprint";
 import { itemType, itemVersion } from "../memory/item";
 import { isAlive, replicatedVersion } from "../memory/itemStatus";
 import { sampleRead } from "../memory/keySample";
@@ -20,7 +21,6 @@ import { entryItem, find, findAtHint, foundAt, foundEntry } from "../table/table
 import { onHit } from "../policy/policy";
 import { applyUsage } from "../policy/usage";
 import { draft, dropDraft, findDraft, hasDraftOfParts, hasLiveDraft } from "./draft";
-import { fingerprintsMatch, valueFingerprint } from "./fingerprint";
 import { queueRead } from "./pendingReads";
 import { field, has, keyAt, keyLength, kind } from "./request";
 import { DONE, finishWith, respond, respondMeta, respondStatus, respondValue } from "./response";
@@ -75,7 +75,7 @@ function compareOffer(hash: u64, item: u32, offered: u64): u32 {
   const version = item == 0 ? 0 : replicatedVersion(item);
   if (version > offered) return STATUS_EXISTS;
   if (version == offered) {
-    const isEqual = fingerprintsMatch(valueFingerprint(item), u32(field(FLAG_FINGERPRINT)));
+    const isEqual = valueFingerprint(item) == u32(field(FLAG_FINGERPRINT));
     return isEqual ? STATUS_OK : STATUS_VERSION_MISMATCH;
   }
   // The watermark also applies behind an older tombstone: a restart with too little memory can

@@ -21,7 +21,7 @@ import {
   compareValue, copyValue, isExpiredForPeers, isLease, valueLength as lengthOf,
 } from "../memory/itemStatus";
 import { digestOf, isLargeCollection, isPart } from "../memory/packed";
-import { LOCATION_NONE, isStub, setLocation, stubLength } from "../memory/stub";
+import { LOCATION_NONE, isStub, itemLocation, setLocation, stubLength } from "../memory/stub";
 import { isTree } from "../memory/treeNode";
 import { clearVersionOf, nowMs, recordIssued } from "../memory/version";
 import { isApplyingBatch } from "../table/consistentCut";
@@ -102,9 +102,8 @@ function isLargeEnoughForTier(item: u32): bool {
 
 /** Whether the record and a stub tie on everything but the value's bytes. */
 function isTieWithStub(version: u64, tombstone: u32, item: u32): bool {
-  if (tombstone != 0 || !isStub(item) || itemVersion(item) != version || isExpiredForPeers(item)) {
-    return false;
-  }
+  if (tombstone != 0 || has(FLAG_NO_VALUE) || !isStub(item)) return false;
+  if (itemVersion(item) != version || isExpiredForPeers(item)) return false;
   const expiry = expiryFrom(version, lifetimeFor(version, expiryMs()));
   return expiry == itemExpiryMs(item) && kind() == itemKind(item)
     && valueLength == stubLength(item);
@@ -118,6 +117,9 @@ function respondSuperseded(): u32 {
 function isNewer(version: u64, tombstone: u32, item: u32): bool {
   const storedVersion = itemVersion(item);
   if (version != storedVersion) return version > storedVersion;
+  // Recovery cannot compare stubs. A version can return with another value after its eviction, and
+  // the node then had the one that it logged later.
+  if (has(FLAG_NO_VALUE)) return isStub(item) && field(FLAG_LOCATION) > itemLocation(item);
   // Peers hold a lease as an ordinary tombstone, and repair may send that copy back.
   if (isLease(item)) return false;
   // A peer whose clock is behind may still send a value that has expired here. One that is alive

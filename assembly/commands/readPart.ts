@@ -12,6 +12,7 @@ import {
 } from "../base/wire";
 import { chargeBudget } from "../base/workBudget";
 import { advanceEpoch } from "../memory/epoch";
+import { mix } from "../memory/fingerprint";
 import { copyElement } from "../memory/flatten";
 import { itemExpiryMs, itemKind, itemVersion } from "../memory/item";
 import { isAlive, valueLength } from "../memory/itemStatus";
@@ -28,7 +29,6 @@ import { entryItem, find, foundEntry } from "../table/table";
 import { pathIndex, pathNode, seekRank } from "../collection/path";
 import { openTree, rankRoot, treeCount } from "../collection/tree";
 import { PART_ELEMENTS, PART_START } from "./draft";
-import { mix } from "./fingerprint";
 import { get } from "./get";
 import { field, keyAt, keyLength } from "./request";
 import { DONE, respond, respondStatus, scratchAt } from "./response";

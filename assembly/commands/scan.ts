@@ -31,6 +31,7 @@ import { chargeBudget } from "../base/workBudget";
 import { hasOnlyExpiredFields } from "../memory/deadlines";
 import { pin, unpin } from "../memory/epoch";
 import { isGateClosed } from "../memory/exclusiveSection";
+import { valueFingerprint } from "../memory/fingerprint";
 import { hashOfItem } from "../memory/hash";
 import {
   STATE_LIVE, itemBytes, itemDatabase, itemExpiryMs, itemKeyAt, itemKeyLength, itemKind, itemState,
@@ -47,7 +48,6 @@ import {
   ENTRY_BYTES, entryItem, isTentative, loadEntry, overflowOf, peekItem,
 } from "../table/table";
 import { rankOf } from "../policy/usage";
-import { valueFingerprint } from "./fingerprint";
 import {
   field, flags, has, keyAt, keyLength, valueAt, valueLength as selectionBytes,
 } from "./request";

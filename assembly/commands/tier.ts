@@ -7,8 +7,9 @@
  *   PROMOTE      replaces the stub with the value read from disk
  *   DROP_STUB    removes a stub whose record is no longer readable
  *
- * Recovery creates a stub by a MERGE with NO_VALUE, whose value is the length of the real one.
- * For an expiring hash, its first deadline follows as an f64.
+ * Recovery creates a stub by a MERGE with NO_VALUE, whose value describes the real one:
+ *
+ *   0 length u32 | 4 first deadline of an expiring hash f64 | 12 the bytes of its fingerprint
  */
 import {
   COUNTER_MERGE_MISS, COUNTER_MERGE_OK, COUNTER_TIER_DROPPED, COUNTER_TIER_PROMOTED, count,
@@ -16,15 +17,15 @@ import {
 import { FLAG_LOCATION, FLAG_VERSION, STATUS_NOT_FOUND, STATUS_OK } from "../base/wire";
 import { CURSOR_STUB, undoAllocation } from "../memory/allocator";
 import { deadlineOfScore } from "../memory/deadlines";
+import { hashPrefix } from "../memory/fingerprint";
 import {
   ITEM_LOCATED, ITEM_MERGED, ITEM_TOMBSTONE, itemDatabase, itemExpiryMs, itemFlags, itemKind,
   itemVersion, lifetimeFor,
 } from "../memory/item";
+import { isLargeCollection } from "../memory/packed";
 import { buildItem, discardPending } from "../memory/pendingItem";
 import { ITEM_CHARGE, exceedsQuota, isPersistent, newValueCharge } from "../memory/quota";
-import {
-  STUB_INLINE_BYTES, buildStub, isStub, itemLocation, setLocation, stubLength,
-} from "../memory/stub";
+import { buildStub, isStub, itemLocation, setLocation, stubLength } from "../memory/stub";
 import { removeEntry, replaceEntry } from "../table/entry";
 import { loadEntry } from "../table/table";
 import { initialPolicyState, onWritten, poolForNew } from "../policy/policy";
@@ -34,6 +35,9 @@ import { DEFERRED, finishWith } from "./response";
 import {
   CONFLICT, NO_MEMORY, WRITTEN, checkFits, current, entryAt, entryWord, lookUp, present,
 } from "./write";
+
+const STUB_REQUEST_DEADLINE: u32 = 4;
+export const STUB_REQUEST_PREFIX: u32 = 12;
 
 function finish(ok: bool): u32 {
   return finishWith(ok ? COUNTER_MERGE_OK : COUNTER_MERGE_MISS, ok ? STATUS_OK : STATUS_NOT_FOUND);
@@ -105,9 +109,12 @@ export function dropStub(hash: u64): u32 {
 export function writeStub(hash: u64, version: u64): u32 {
   const pending = present == 0;
   const lifetime = lifetimeFor(version, expiryMs());
+  const length = load<u32>(valueAt);
+  const prefixHash = isLargeCollection(kind(), length)
+    ? 0 : hashPrefix(valueAt + STUB_REQUEST_PREFIX, valueLength - STUB_REQUEST_PREFIX);
   const stub = buildStub(
-    version, lifetime, ITEM_MERGED, pending, keyAt, keyLength, kind(), load<u32>(valueAt),
-    deadlineOfScore(load<f64>(valueAt, STUB_INLINE_BYTES)), field(FLAG_LOCATION),
+    version, lifetime, ITEM_MERGED, pending, keyAt, keyLength, kind(), length, prefixHash,
+    deadlineOfScore(load<f64>(valueAt, STUB_REQUEST_DEADLINE)), field(FLAG_LOCATION),
   );
   if (stub == 0) return NO_MEMORY;
   if (pending) return insertItem(hash, stub) ? WRITTEN : CONFLICT;

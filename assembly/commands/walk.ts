@@ -20,6 +20,7 @@ import {
   FLAG_VERSION, OP_GET, OP_MERGE, REQUEST_HEADER_BYTES, WALK_DIGESTS, WALK_OFFERS, WALK_PUTS,
   WALK_RECORDS,
 } from "../base/wire";
+import { mix, mixBytes, valueFingerprint } from "../memory/fingerprint";
 import { hashOfItem } from "../memory/hash";
 import {
   itemDatabase, itemExpiryMs, itemKeyAt, itemKeyLength, itemKind, itemVersion,
@@ -33,7 +34,6 @@ import { nowMs } from "../memory/version";
 import { WATERMARK_SLOTS } from "../table/evictionWatermark";
 import { RECORD_FILLER, RECORD_PUT, recordBytes as putBytes } from "../table/feed";
 import { isInUse, usageOf } from "../policy/usage";
-import { mix, mixBytes, valueFingerprint } from "./fingerprint";
 import { writeRequestHeader } from "./request";
 
 @unmanaged

@@ -6,6 +6,7 @@ import {
   FLAG_IF_ABSENT, FLAG_VERSION, FLAG_WITH_META, OP_MERGE, PART_HEADER_BYTES, STATUS_BUSY,
   STATUS_EXISTS, STATUS_NOT_FOUND, STATUS_NO_SPACE, STATUS_OK, TYPE_MASK,
 } from "../base/wire";
+import { mix } from "../memory/fingerprint";
 import {
   ITEM_MERGED, expiryFrom, itemExpiryMs, itemKind, itemVersion, lifetimeFor,
 } from "../memory/item";
@@ -21,7 +22,6 @@ import {
   isDraftDetached, isDraftInUse, isDraftOf, versionOfPart,
 } from "./draft";
 import { respondBehind } from "./edit";
-import { mix } from "./fingerprint";
 import { seriesOf } from "./readPart";
 import {
   expiryMs, field, has, keyAt, keyLength, kind, opcode, valueAt, valueLength,

@@ -3,6 +3,7 @@ import { COUNTER_TIER_DEMOTED, count } from "../base/counters";
 import { tierMinBytes } from "../base/layout";
 import { CURSOR_STUB, undoAllocation } from "../memory/allocator";
 import { firstDeadline } from "../memory/deadlines";
+import { prefixHashOf } from "../memory/fingerprint";
 import {
   ITEM_LIFETIME, ITEM_MERGED, itemFlags, itemKeyAt, itemKeyLength, itemKind, itemVersion,
 } from "../memory/item";
@@ -17,8 +18,8 @@ function buildStubOf(item: u32): u32 {
   if (location == LOCATION_NONE || isStub(item)) return 0;
   return buildStub(
     itemVersion(item), load<u32>(item, ITEM_LIFETIME), itemFlags(item) & ITEM_MERGED, false,
-    itemKeyAt(item), itemKeyLength(item), itemKind(item), valueLength(item), firstDeadline(item),
-    location,
+    itemKeyAt(item), itemKeyLength(item), itemKind(item), valueLength(item), prefixHashOf(item),
+    firstDeadline(item), location,
   );
 }
 

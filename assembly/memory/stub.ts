@@ -5,10 +5,11 @@
  * value: the position of this version's record in the data log. The log thread fills it in after
  * writing the record. Evicting such an item leaves a stub:
  *
- *   item   | header, LOCATED | key | value                | location u64 |
- *   stub   | header, LOCATED | key | length of value u32  | location u64 |
+ *   item   | header, LOCATED | key | value                                 | location u64 |
+ *   stub   | header, LOCATED | key | length of value u32 | prefix hash u32 | location u64 |
  *
- * The stub of an expiring hash has its first deadline, a u64, after the length.
+ * The prefix hash is for the value's fingerprint. The stub of an expiring hash has its first
+ * deadline, a u64, after it.
  *
  * A stub is an ordinary item with the original's key, version, expiry and kind, installed by the
  * same compare-and-swap. Existence, version and expiry are therefore known without disk access, and
@@ -41,8 +42,9 @@ import {
 } from "./item";
 
 export const LOCATION_BYTES: u32 = 8;
-/** A stub stores the value's length in place of the value. */
-export const STUB_INLINE_BYTES: u32 = 4;
+/** A stub stores the value's length and prefix hash in place of the value. */
+export const STUB_INLINE_BYTES: u32 = 8;
+const STUB_PREFIX_HASH: u32 = 4;
 export const LOCATION_NONE: u64 = 0;
 export const LOCATION_FILE_SHIFT: u64 = 32;
 export const LOCATION_BLOCK_SHIFT: u64 = 3;
@@ -55,7 +57,7 @@ const TRIM_SHARE: u64 = 16;
 let builtBytes: u64 = 0;
 
 @inline
-export function stubInlineBytes(kind: u32): u32 {
+function stubInlineBytes(kind: u32): u32 {
   return STUB_INLINE_BYTES + (kind == TYPE_EXPIRING_HASH ? 8 : 0);
 }
 
@@ -93,6 +95,11 @@ export function setLocation(item: u32, location: u64): void {
 @inline
 export function stubLength(stub: u32): u32 {
   return load<u32>(itemInlineAt(stub));
+}
+
+@inline
+export function stubPrefixHash(stub: u32): u32 {
+  return load<u32>(itemInlineAt(stub), STUB_PREFIX_HASH);
 }
 
 @inline
@@ -153,7 +160,7 @@ export function sealStubsEarly(): void {
 /** Builds a stub; returns 0 if no memory is available now. Pass `pending` for `insertItem`. */
 export function buildStub(
   version: u64, lifetime: u32, merged: u32, pending: bool, keyAt: u32, keyLength: u32, kind: u32,
-  length: u32, deadlineMs: u64, location: u64,
+  length: u32, prefixHash: u32, deadlineMs: u64, location: u64,
 ): u32 {
   const bytes = itemBytesFor(keyLength, stubInlineBytes(kind)) + LOCATION_BYTES;
   const stub = allocate(CURSOR_STUB, bytes, 0, 0);
@@ -162,6 +169,7 @@ export function buildStub(
   writeItemHeader(stub, version, lifetime, state, keyLength, stubInlineBytes(kind), kind, 0);
   memory.copy(itemKeyAt(stub), keyAt, keyLength);
   store<u32>(itemInlineAt(stub), length);
+  store<u32>(itemInlineAt(stub), prefixHash, STUB_PREFIX_HASH);
   if (kind == TYPE_EXPIRING_HASH) store<u64>(itemInlineAt(stub), deadlineMs, STUB_INLINE_BYTES);
   setLocation(stub, location);
   commitItem(CURSOR_STUB, expiryFrom(version, lifetime));

@@ -8,6 +8,7 @@
 import { packedBytesMax, valueBytesMax } from "../base/layout";
 import { STATUS_BUSY, STATUS_NO_SPACE } from "../base/wire";
 import { spent } from "../base/workBudget";
+import { mix } from "../memory/fingerprint";
 import { itemInlineAt, itemKind, itemVersion } from "../memory/item";
 import { statedCount } from "../memory/itemStatus";
 import { valueCharge } from "../memory/quota";
@@ -21,7 +22,6 @@ import {
   PART_START, beginDraft, chargeOfCurrent, commitDraft, draft, dropDraft, endCommit, extendDraft,
   findDraft, isDraftDetached, isDraftOf, versionOfPart,
 } from "../commands/draft";
-import { mix } from "../commands/fingerprint";
 import { buildPartOfTree } from "../commands/readPart";
 import { scratchAt } from "../commands/response";
 import { CONFLICT, NO_MEMORY, WRITTEN, checkQuota, lookUp, written } from "../commands/write";

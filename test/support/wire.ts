@@ -241,7 +241,7 @@ export function encodeStub(
   length: number,
 ): Uint8Array {
   const { key, version, expiryMs, kind } = item;
-  const value = new Uint8Array(4);
+  const value = new Uint8Array(12);
   new DataView(value.buffer).setUint32(0, length, true);
   return encodeRequest({
     op: OP.MERGE,

@@ -45,6 +45,8 @@ const FRAME_BYTES = 128 * 1024;
 /** Replay fails if the core waits this long for memory. */
 const MEMORY_TIMEOUT_MS = 10_000;
 const PAUSE_MS = 1;
+/** The bytes of a value that its fingerprint covers (`assembly/memory/fingerprint.ts`). */
+const FINGERPRINT_PREFIX_BYTES = 128;
 /** Minimum tombstone lifetime. No sweep runs until recovery has finished. */
 const TOMBSTONE_MS = 600_000;
 const TOMBSTONE_FLAGS = FLAG_VERSION | FLAG_EXPIRY | FLAG_TOMBSTONE;
@@ -151,15 +153,16 @@ export class Replayer {
 
   /** Replays the cursor's current put as a stub, leaving the value on disk. */
   putStub(cursor: RecordCursor, location: BlockLocation): void {
-    const hasDeadline = cursor.encoding === TYPE_EXPIRING_HASH;
-    const bodyBytes = cursor.keyLength + 4 + (hasDeadline ? 8 : 0);
+    const value = cursor.value();
+    const prefix = value.subarray(0, FINGERPRINT_PREFIX_BYTES);
+    const bodyBytes = cursor.keyLength + 4 + 8 + prefix.length;
     this.#beginRequest(cursor, FLAG_NO_VALUE, cursor.expiryMs, bodyBytes, location);
     this.#frame.data(cursor.key());
     this.#frame.u32(cursor.valueLength);
-    if (hasDeadline) {
-      const at = this.#frame.extend(8);
-      this.#frame.view.setFloat64(at, firstDeadlineOf(cursor.value()), true);
-    }
+    const at = this.#frame.extend(8);
+    const deadline = cursor.encoding === TYPE_EXPIRING_HASH ? firstDeadlineOf(value) : 0;
+    this.#frame.view.setFloat64(at, deadline, true);
+    this.#frame.data(prefix);
     this.#flushIfFull();
   }
 

@@ -70,10 +70,10 @@ describeBuilds('a tier', (open) => {
       all('L_BATCH'),
     );
     expect([all('ITEM_LOCATED'), all('LOCATION_BYTES')]).toEqual([1 << 5, 8]);
-    expect([all('STUB_INLINE_BYTES'), all('POOL_STUB')]).toEqual([4, 2]);
+    expect([all('STUB_INLINE_BYTES'), all('POOL_STUB')]).toEqual([8, 2]);
   });
 
-  test('costs 30 bytes plus the key per stub, and 8 bytes per item', () => {
+  test('costs 34 bytes plus the key per stub, and 8 bytes per item', () => {
     const rig = openTiered(open, 16 * MIB);
     const used = (): number => rig.store.stats().memory.dataBytes;
     addStubs(rig, 20_000);
@@ -82,7 +82,7 @@ describeBuilds('a tier', (open) => {
     // A record is 32 bytes plus key and value, padded to a multiple of 8.
     expect(counts.bytes).toBe(20_000 * (32 + 16 + LENGTH));
     expect(used() / 20_000).toBeGreaterThan(44);
-    expect(used() / 20_000).toBeLessThanOrEqual(30 + 16 + 1);
+    expect(used() / 20_000).toBeLessThanOrEqual(34 + 16 + 1);
     const [plain, tiered] = [open(), openTiered(open)].map((each) => {
       each.set('key', 'v'.repeat(999));
       return each.store.stats().memory.dataBytes;
@@ -122,6 +122,16 @@ describeBuilds('a tier', (open) => {
     expect(evicted.policy).toBeGreaterThan(150);
     expect([items, counts.dropped]).toEqual([300, 0]);
     for (let n = 0; n < 300; n++) expect(rig.get(`key ${n}`)).toBe(large(n));
+  });
+
+  test('keeps the fingerprint of a value in its stub', () => {
+    const rig = openTiered(open);
+    const listed = () => rig.call({ op: OP.SCAN, flags: FLAG.PEEK, key: 'first' }).body.slice();
+    rig.set('first', valueFor(0));
+    const before = listed();
+    for (let n = 0; n < 8000; n++) rig.set(`key ${n}`, valueFor(n));
+    expect(listed()).toEqual(before);
+    expect([rig.get('first'), rig.disk?.found]).toEqual([valueFor(0), 1]);
   });
 
   test('answers a lease with a value that is only on disk', () => {

@@ -81,11 +81,10 @@ test.each(['offers', 'records'] as const)('%s cover each selected key once', asy
 });
 
 test.each([
-  { settings: 'no disk tier', minBytes: [0, 0], otherBytes: OFFER.tied },
-  { settings: 'tiers for longer values', minBytes: [512, 1024], otherBytes: OFFER.tied },
-  { settings: 'a tier at the sender', minBytes: [256, 0], otherBytes: OFFER.equal },
-  { settings: 'a tier at the receiver', minBytes: [0, 256], otherBytes: OFFER.equal },
-  { settings: 'a tier at both', minBytes: [256, 256], otherBytes: OFFER.equal },
+  { settings: 'no disk tier', minBytes: [0, 0] },
+  { settings: 'a tier at the sender', minBytes: [256, 0] },
+  { settings: 'a tier at the receiver', minBytes: [0, 256] },
+  { settings: 'a tier at both', minBytes: [256, 256] },
 ])('with $settings, an offer is tied only if the copies differ', async (row) => {
   const [sender, receiver] = row.minBytes.map((minValueBytes) => {
     const tier = minValueBytes === 0 ? undefined : { minValueBytes, stubs: 100 };
@@ -105,7 +104,7 @@ test.each([
     receiver.rig.call({ ...merge, ...change });
   }
   const { equal, tied } = OFFER;
-  const expected = { same: equal, length: tied, expiry: tied, bytes: row.otherBytes };
+  const expected = { same: equal, length: tied, expiry: tied, bytes: tied };
   expect(await offerAll(sender, receiver)).toEqual(expected);
 });
 

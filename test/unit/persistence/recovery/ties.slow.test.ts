@@ -1,5 +1,6 @@
 /** A log can hold two values of one version. The disk tier must never serve the one that lost. */
 import { expect, test } from 'vitest';
+import { seededRandom } from '../../../../src/base/random.js';
 import { MIB, Rig } from '../../../support/rig.js';
 import { FLAG, OP, STATUS } from '../../../support/wire.js';
 import { LogRig } from '../support/logRig.js';
@@ -21,13 +22,17 @@ function logTie(winner: object, lanes: readonly [number, number], fill: number):
   expect(log.rigs[lanes[0]]?.call(merge).status).toBe(STATUS.OK);
   expect(log.rigs[lanes[1]]?.call({ ...merge, ...winner }).status).toBe(STATUS.OK);
   rig.call({ ...merge, key: 'single' });
-  for (let n = 0; n <= fill; n++) {
+  logValues(log, fill);
+  return log;
+}
+
+function logValues({ rig, writer }: LogRig, count: number): void {
+  for (let n = 0; n <= count; n++) {
     rig.set(`key ${n}`, 'x'.repeat(1000));
     if (n % 100 !== 0) continue;
-    log.writer.commit();
+    writer.commit();
     rig.nowMs += 20;
   }
-  return log;
 }
 
 const cases = Object.entries(WINNERS).flatMap(([name, winner]) => [
@@ -53,4 +58,23 @@ test.each(cases)('loads $name, logged $order, for memory only', async ({ winner,
     return rig.call({ op: OP.LOCATE, key, version, location: 1n << 32n }).status;
   };
   expect([locate('single'), locate('tied')]).toEqual([STATUS.OK, STATUS.NOT_FOUND]);
+});
+
+test.each([1, 2, 3])('keeps the stub of the later value of a version, in order %i', async (n) => {
+  // The store does not see a tie if the earlier value has left it.
+  const first = new LogRig({ fileBytes: MIB, fsync: 'never' });
+  const { folder } = first;
+  const merge = { op: OP.MERGE, key: 'tied', version: BigInt(first.rig.nowMs) << 22n };
+  first.rig.call({ ...merge, value: LOSER });
+  first.writer.close();
+  const second = new LogRig({ folder, fileBytes: MIB, fsync: 'never' });
+  second.rig.call({ ...merge, ...WINNERS['other bytes'] });
+  const fingerprintOf = (rig: Rig): string =>
+    Buffer.from(rig.call({ op: OP.SCAN, flags: FLAG.PEEK, key: 'tied' }).body).toString('hex');
+  const expected = fingerprintOf(second.rig);
+  expect(fingerprintOf(first.rig)).not.toBe(expected);
+  logValues(second, 8000);
+  const options = { folder, memoryBytes: 8 * MIB, nowMs: second.rig.nowMs, tier };
+  const { rig } = await recoverRig({ ...options, random: seededRandom(n) });
+  expect(fingerprintOf(rig)).toBe(expected);
 });
