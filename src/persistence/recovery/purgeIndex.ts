@@ -8,7 +8,7 @@
  *
  * It also lists the versions that have two values in the log (`RecordCursor.isTie`). A location
  * cannot tell those apart, so the disk tier must not use either. Their entries have the offset 0,
- * and so purge nothing.
+ * and so purge nothing. Their hash covers the version too, because a hot key can have very many.
  *
  * The index is an open-addressing hash table. Loaders fill it concurrently in a separate pass,
  * before any lookup.
@@ -48,24 +48,27 @@ export class PurgeIndex {
   }
 
   /** Adds the cursor's current record, which must be a purge. */
-  add(bytes: Uint8Array, cursor: RecordCursor, { file, at }: LogPosition): void {
+  add(bytes: Uint8Array, cursor: RecordCursor, position: LogPosition): void {
+    this.#insert(keyHash(bytes, cursor), bytes, cursor, position);
+  }
+
+  /** Adds the cursor's current record, which must be a tie. */
+  addTie(bytes: Uint8Array, cursor: RecordCursor): void {
+    this.#insert(tieHash(bytes, cursor), bytes, cursor, { file: 0, at: 0 });
+  }
+
+  #insert(hash: number, bytes: Uint8Array, cursor: RecordCursor, { file, at }: LogPosition): void {
     const words = this.#words;
-    const hash = keyHash(bytes, cursor);
     let entry = this.#first(hash);
     while (Atomics.compareExchange(words, entry, 0, hash) !== 0) entry = this.#next(entry);
     const sum = keyChecksum(bytes, cursor);
     words.set([sum, cursor.versionLow(), cursor.versionHigh(), file, at / 8], entry + 1);
   }
 
-  /** Adds the cursor's current record, which must be a tie. */
-  addTie(bytes: Uint8Array, cursor: RecordCursor): void {
-    this.add(bytes, cursor, { file: 0, at: 0 });
-  }
-
   /** Whether the version of the cursor's current record has several values. */
   isTied(bytes: Uint8Array, cursor: RecordCursor): boolean {
     const words = this.#words;
-    const hash = keyHash(bytes, cursor);
+    const hash = tieHash(bytes, cursor);
     for (let entry = this.#first(hash); words[entry] !== 0; entry = this.#next(entry)) {
       if (words[entry] !== hash) continue;
       const [sum, low, high, , at] = words.subarray(entry + 1);
@@ -105,6 +108,9 @@ export class PurgeIndex {
 
 const keyHash = (bytes: Uint8Array, { keyAt, valueAt }: RecordCursor): number =>
   hashKey(bytes, keyAt, valueAt) >>> 0 || 1;
+
+const tieHash = (bytes: Uint8Array, cursor: RecordCursor): number =>
+  (keyHash(bytes, cursor) ^ hashKey(bytes, cursor.at + 8, cursor.at + 16)) >>> 0 || 1;
 
 const keyChecksum = (bytes: Uint8Array, { keyAt, valueAt }: RecordCursor): number =>
   checksum(bytes.subarray(keyAt, valueAt));

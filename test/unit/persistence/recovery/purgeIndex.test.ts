@@ -1,5 +1,7 @@
 /** A key dropped by cleanup stays absent after recovery, unless it was received again. */
 import { expect, test } from 'vitest';
+import { encodeRecord, RecordCursor } from '../../../../src/persistence/format/record.js';
+import { PurgeIndex } from '../../../../src/persistence/recovery/purgeIndex.js';
 import { MIB, type Rig } from '../../../support/rig.js';
 import { FLAG, OP, STATUS } from '../../../support/wire.js';
 import { LogRig } from '../support/logRig.js';
@@ -21,6 +23,27 @@ const versionOf = (rig: Rig, key: string): bigint | undefined =>
 async function restarted({ folder, rig: { nowMs } }: LogRig): Promise<Rig> {
   return (await recoverRig({ folder, memoryBytes: 16 * MIB, nowMs })).rig;
 }
+
+test('tells the tied versions of a hot key from its others, and purges none', () => {
+  const ties = 50_000;
+  const [key, value] = [Buffer.from('hot'), new Uint8Array(0)];
+  const cursor = new RecordCursor();
+  const recordAt = (timeMs: number): Uint8Array => {
+    const version = BigInt(timeMs) << 22n;
+    const bytes = encodeRecord({ kind: 'put', encoding: 0, version, expiryMs: 0, key, value });
+    cursor.reset(bytes, 0, bytes.length);
+    cursor.next();
+    return bytes;
+  };
+  const index = PurgeIndex.create(ties);
+  for (let n = 0; n < ties; n++) index.addTie(recordAt(2 * n), cursor);
+  const wrong = Array.from({ length: 2 * ties }, (_, n) => n).filter((n) => {
+    const bytes = recordAt(n);
+    const isPurged = index.isPurged(bytes, cursor, { file: 0, at: 128 });
+    return isPurged || index.isTied(bytes, cursor) !== (n % 2 === 0);
+  });
+  expect(wrong).toEqual([]);
+});
 
 test.each([{ fsync: 'never' } as const, SMALL])(
   'a purge covers only earlier records',
