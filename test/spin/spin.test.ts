@@ -1,6 +1,7 @@
 /**
- * Model-checks the lock-free algorithms with Spin and verifies that every mutant fails. `SPIN=full
- * npx vitest run test/spin` adds the configurations that take minutes and gigabytes.
+ * Model-checks the lock-free algorithms and the replication of durable databases with Spin, and
+ * verifies that every mutant fails. `SPIN=full npx vitest run test/spin` adds the configurations
+ * that take minutes and gigabytes.
  */
 import { execFileSync } from 'node:child_process';
 import { copyFileSync } from 'node:fs';
@@ -18,6 +19,8 @@ interface Model {
   readonly holdsSlowly: readonly string[];
   /** Mutants, in which Spin must find an error. */
   readonly fails: readonly string[];
+  /** How many of `holds` and of `fails` run outside the nightly tier. Default: 1. */
+  readonly inCi?: number;
 }
 
 const MODELS: readonly Model[] = [
@@ -68,11 +71,36 @@ const MODELS: readonly Model[] = [
     holdsSlowly: ['-DLANES=3 -DOPS=2'],
     fails: ['-DNOSTAMP', '-DNORELEASE'],
   },
+  {
+    name: 'durable',
+    inCi: 5,
+    holds: [
+      '-DKILLS=3',
+      '-DKILLS=1 -DWIPES=1 -DPARTS=1',
+      '-DWIPES=1 -DOUTAGES=1',
+      '-DMIGRATE -DKILLS=1',
+      '-DMIGRATE -DWIPES=1 -DPARTS=1',
+      '-DVERSIONS=3 -DWRITES=2 -DKILLS=1',
+      '-DWIPES=2 -DOUTAGES=1',
+      '-DMIGRATE -DVERSIONS=3 -DKILLS=1',
+      '-DMIGRATE -DVERSIONS=3 -DWIPES=1',
+    ],
+    holdsSlowly: ['-DWRITES=2 -DKILLS=1 -DWIPES=1 -DOUTAGES=1', '-DMIGRATE -DKILLS=1 -DOUTAGES=1'],
+    fails: [
+      '-DFEW',
+      '-DWIPES=1 -DEMPTY',
+      '-DKILLS=3 -DEARLYNOOP',
+      '-DWIPES=1 -DPARTS=1 -DEARLYPARTS',
+      '-DMIGRATE -DEARLYCONSENT',
+      '-DOUTAGES=1 -DTRUNCATED',
+      '-DWRITES=2 -DKILLS=2 -DSAMETERM',
+      '-DKILLS=1 -DUNSAVED',
+      '-DMIGRATE -DKILLS=1 -DFORGET',
+    ],
+  },
 ];
 
 const full = process.env.SPIN === 'full';
-/** Outside the nightly tier, each model has one configuration that holds and one that fails. */
-const some = (all: readonly string[]) => byTier({ ci: all.slice(0, 1), nightly: all });
 const folder = tempDir();
 
 /**
@@ -87,7 +115,9 @@ function explore(model: string, flags: string, level: '-O0' | '-O1'): string {
   return run('./pan', ['-m1000000']);
 }
 
-describe.each(MODELS)('$name', ({ name, holds, holdsSlowly, fails }) => {
+describe.each(MODELS)('$name', ({ name, holds, holdsSlowly, fails, inCi = 1 }) => {
+  const some = (all: readonly string[]) => byTier({ ci: all.slice(0, inCi), nightly: all });
+
   test.each(full ? [...holds, ...holdsSlowly] : some(holds))('holds with "%s"', (flags) => {
     const report = explore(name, flags, '-O1');
     expect(report).toMatch(/errors: 0/);
