@@ -1,6 +1,7 @@
 /**
  * A data directory with the production log writer and recovery, on a device in memory. A kill keeps
- * what the writer has given to the device, and loses what is still in the feeds.
+ * what the writer has given to the device, and loses what is still in the feeds. A power failure
+ * also loses what is not synced, and changes the boot id.
  */
 import { ignore } from '../../src/base/ignore.js';
 import type { Config } from '../../src/config/config.js';
@@ -23,47 +24,68 @@ const POLL_MS = 50;
 /** The log thread is late by up to this time, and so often slower than the network. */
 const WAKE_MAX_MS = 10;
 
+/** What a process finds when it starts. */
+interface Machine {
+  readonly device: MemoryDevice;
+  /** The number of power failures so far. */
+  readonly boots: number;
+}
+
+const bootIdOf = ({ boots }: Machine): string => `boot-${boots}`;
+
+async function recoverOn(host: Host, machine: Machine, config: Config, threads: number) {
+  const { clock, timers, random } = host;
+  const { device } = machine;
+  const deps = { device, random, bootId: bootIdOf(machine) };
+  const files = openLockedFolder(deps, DATA_DIR);
+  const opened = { ...files, folder: DATA_DIR, lock: { release: ignore } };
+  const { store } = await recover({
+    clock,
+    timers,
+    opened,
+    makeStore: () => Store.create({ ...storeOptions(config, threads), build: 'release', random }),
+    lanes: [1],
+    tier: false,
+    load: async (task) => loadFiles(task, { device, pause: ignore }),
+    onProgress: ignore,
+  });
+  return { store, opened };
+}
+
 /** Serves one process. */
 export class LoggedVolume extends Volume {
   override readonly acksBeforeSync = true;
   override readonly log: LogLink = { walState: WalState.create(), secrets: [] };
   readonly #host: Host;
-  readonly #device: MemoryDevice;
+  #machine: Machine;
   readonly #writer: WalWriter;
   readonly #waiters: (() => void)[] = [];
   #isWoken = false;
 
   /** Recovers what the `previous` process of the host has left. */
   static async open(host: Host, config: Config, threads: number, previous?: LoggedVolume) {
-    const { clock, timers, random } = host;
-    const device = previous === undefined ? new MemoryDevice() : previous.#device.afterKill();
-    const files = openLockedFolder({ device, random }, DATA_DIR);
-    const opened = { ...files, folder: DATA_DIR, lock: { release: ignore } };
-    const { store } = await recover({
-      clock,
-      timers,
-      opened,
-      makeStore: () => Store.create({ ...storeOptions(config, threads), build: 'release', random }),
-      lanes: [1],
-      tier: false,
-      load: async (task) => loadFiles(task, { device, pause: ignore }),
-      onProgress: ignore,
-    });
-    const volume = new LoggedVolume(host, store, device, opened);
+    const machine =
+      previous === undefined ? { device: new MemoryDevice(), boots: 0 } : previous.#copyMachine();
+    const { store, opened } = await recoverOn(host, machine, config, threads);
+    const volume = new LoggedVolume(host, store, machine, opened);
     volume.save(previous?.load() ?? false);
     const checkpoints = previous?.checkpointStore.load();
     if (checkpoints) volume.checkpointStore.save(checkpoints);
+    const baseline = previous?.clearBaseline.load();
+    if (baseline) volume.clearBaseline.save(baseline);
     return volume;
   }
 
-  private constructor(host: Host, store: Store, device: MemoryDevice, opened: OpenedLog) {
+  private constructor(host: Host, store: Store, machine: Machine, opened: OpenedLog) {
     super(host, store);
     this.#host = host;
-    this.#device = device;
+    this.#machine = machine;
     const { clock, timers, random } = host;
     const { walState } = this.log;
+    const { device } = machine;
     const files = { device, folder: DATA_DIR, fileBytes: FILE_BYTES, existingBytes: 0 };
-    const deps = { clock, random, walState, feeds: store.openAllFeeds(), notify: ignore };
+    const feeds = store.openAllFeeds();
+    const deps = { clock, random, walState, feeds, notify: ignore, bootId: bootIdOf(machine) };
     this.#writer = new WalWriter({ ...files, ...deps }, opened.manifest);
     store.publish(true);
     walState.wake = () => this.#wake();
@@ -87,6 +109,21 @@ export class LoggedVolume extends Volume {
       if (this.#writer.hasUnpublishedWrites) this.#wake();
       for (const waiter of this.#waiters.splice(0)) timers.soon(waiter);
     });
+  }
+
+  #copyMachine(): Machine {
+    return { ...this.#machine, device: this.#machine.device.afterKill() };
+  }
+
+  /** Loses any part of what is not synced. Call it once the process has ended. */
+  powerOff(): void {
+    const { device, boots } = this.#machine;
+    this.#machine = { device: device.afterPowerLoss(this.#host.random), boots: boots + 1 };
+  }
+
+  /** The store that the next process would start with. The disk does not change. */
+  async recoverCopy(config: Config): Promise<Store> {
+    return (await recoverOn(this.#host, this.#copyMachine(), config, 0)).store;
   }
 
   override close(): boolean {

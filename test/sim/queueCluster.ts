@@ -148,6 +148,19 @@ export class SimulatedQueueCluster implements QueueCluster {
     for (const respond of running.pending.values()) respond(undefined);
   }
 
+  /** Kills the node if it runs, and erases its disk: the data log and the cluster state. */
+  async wipe(id: string): Promise<void> {
+    if (this.#running.has(id)) await this.stop(id, 'SIGKILL');
+    this.#world.host(id).crash(true);
+    this.#volumes.delete(id);
+  }
+
+  /** Kills the node if it runs. Its log loses any part of what is not synced. */
+  async powerOff(id: string): Promise<void> {
+    if (this.#running.has(id)) await this.stop(id, 'SIGKILL');
+    this.#volumes.get(id)?.powerOff();
+  }
+
   /** A few events later, so that the node may be between routing a request and running it. */
   async freeze(id: string): Promise<void> {
     this.#world.scheduler.runEvents(this.#world.random.below(8));
