@@ -22,6 +22,15 @@ export function openFilesMax(): number {
   }
 }
 
+/** Linux chooses a new one at each start of the machine. Undefined on other systems. */
+export function readBootId(): string | undefined {
+  try {
+    return readFile('/proc/sys/kernel/random/boot_id', 'boot id').trim();
+  } catch {
+    return undefined;
+  }
+}
+
 /** Reads the current values; not cached. */
 export function detectMachine(): Machine {
   const totalBytes = totalmem();

@@ -10,7 +10,7 @@ import { openRaftStorage } from '../cluster/strong/openRaftStorage.js';
 import type { FileStorage } from '../cluster/strong/storage.js';
 import { bindHost } from '../config/bindAddress.js';
 import type { Config } from '../config/config.js';
-import { detectMachine } from '../config/machine.js';
+import { detectMachine, readBootId } from '../config/machine.js';
 import type { DataLog } from '../persistence/dataLog.js';
 import { encryptedDevice } from '../persistence/disk/device.js';
 import { DataKeys } from '../persistence/disk/encryption.js';
@@ -47,6 +47,8 @@ export async function openStore(
   const dataLog = DataLog.open({
     ...systemRuntime,
     folder,
+    // Without a boot id, every crash has to count as a power failure.
+    bootId: readBootId() ?? Buffer.from(systemRuntime.random.bytes(8)).toString('hex'),
     fsync: config.fsync,
     onDiskFull: config.onDiskFull,
     fileBytes: config.dataFileBytes,
@@ -67,6 +69,8 @@ export async function openStore(
     const loaderLanes = Array.from({ length: loaders }, (_, n) => n + 1);
     // Recovers the store from the data log, then starts logging its writes.
     const { store } = await dataLog.recover(() => createStore(config, options), jobs, loaderLanes);
+    // A standalone node writes without entries, after which no position would be true.
+    if (!config.cluster.gossipEnabled) dataLog.positions.clear();
     await dataLog.start(store, { jobs, lane: lanes - 1, tierLane: options.tier && lanes });
     return { store, dataLog, raftStorage, loadingServer };
   } catch (error) {

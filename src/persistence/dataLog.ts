@@ -21,11 +21,13 @@ import type { TierSource } from './format/location.js';
 import { encodeManifest } from './format/manifest.js';
 import { type Jobs, LOG_THREAD_LIMITS } from './jobs.js';
 import { type OpenedLog, openFolder, toFolderError } from './recovery/open.js';
+import { recoverPositions } from './recovery/positions.js';
 import { type RecoveryResult, recover } from './recovery/recovery.js';
 import { isWorthRestoring } from './recovery/residentFile.js';
 import { logFilesIn } from './wal/abandonedLog.js';
 import { reserveBytes } from './wal/diskReserve.js';
 import type { WalThreadCommand, WalThreadMessage, WalThreadOptions } from './wal/groupCommit.js';
+import { PositionTable } from './wal/positionTable.js';
 import { ABANDONED, FAILED, HUNG, readOnlyStatusFor, WalState } from './wal/walState.js';
 
 export interface DataLogDeps
@@ -33,6 +35,8 @@ export interface DataLogDeps
     Pick<CompactorDeps, 'folder' | 'fileBytes' | 'tierBytes' | 'device' | 'logger'> {
   readonly fsync: FsyncPolicy;
   readonly onDiskFull: DiskFullPolicy;
+  /** See `WalWriterDeps`. */
+  readonly bootId: string;
 }
 
 export interface DataLogStartOptions {
@@ -52,6 +56,8 @@ export class DataLog {
   readonly walState: WalState;
   /** Whether recovery has left out records that did not fit. */
   hasSkippedRecords = false;
+  /** Replaced by recovery. The log saves the changes that are made to it. */
+  positions = new PositionTable();
   readonly #deps: DataLogDeps;
   readonly #opened: OpenedLog;
   /** Set while the log thread runs. */
@@ -159,7 +165,8 @@ export class DataLog {
     });
     this.#loadProgress.share = 1;
     this.hasSkippedRecords = recovered.rejected > 0 || recovered.sinceMs > 0;
-    const { store: _, ...stats } = recovered;
+    this.positions = recoverPositions(this.#deps.device, this.#opened, recovered);
+    const { store: _, hasAllOf: __, ...stats } = recovered;
     logger.info({ folder, ...stats, tookMs: Math.round(stats.tookMs) }, 'data log loaded');
     if (recovered.rejected > 0) {
       const { rejected } = recovered;
@@ -173,13 +180,15 @@ export class DataLog {
    * lanes.
    */
   async start(store: Store, { jobs, lane, tierLane }: DataLogStartOptions): Promise<void> {
-    const { folder, onDiskFull, fileBytes } = this.#deps;
+    const { folder, onDiskFull, fileBytes, bootId } = this.#deps;
     this.#jobs = jobs;
     this.#store = store;
     const { port1, port2 } = new MessageChannel();
     const options: WalThreadOptions = {
       store: store.handle,
       walState: this.walState.buffer,
+      positions: this.positions.buffer,
+      bootId,
       folder,
       manifest: encodeManifest(this.#opened.manifest),
       onDiskFull,

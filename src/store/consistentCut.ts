@@ -25,12 +25,19 @@ export function changeSequence(feeds: readonly FeedReader[]): number {
   return sum;
 }
 
-/** Like `markCut`, but returns the `changeSequence` of the cut, if there is one. */
-export function takeCut(feeds: readonly FeedReader[]): number | undefined {
+/**
+ * Like `markCut`, but returns the `changeSequence` of the cut, if there is one. The last call of
+ * `read` has then seen the state at the cut.
+ */
+export function takeCut(
+  feeds: readonly FeedReader[],
+  read?: (sequence: number) => void,
+): number | undefined {
   for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
     const sequence = changeSequence(feeds);
     const isQuiet = feeds.every(({ cutWord }) => (cutWord & IN_PROGRESS) === 0);
     for (const feed of feeds) feed.markHead();
+    if (isQuiet) read?.(sequence);
     if (isQuiet && changeSequence(feeds) === sequence) return sequence;
   }
   return undefined;

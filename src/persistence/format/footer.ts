@@ -8,10 +8,10 @@
  *   40 age histogram: base u64, Unix ms     48 bucket width u64, ms
  *   56 bytes per bucket, 64 × u32
  *  312 highest version of a clear, for each target, 17 × u64, 0 = none
- *  448 edits u32       452 parts u32       456 ties u32
+ *  448 edits u32       452 parts u32       456 ties u32        460 positions u32
  *
  * The writes are the puts, removes and edits. The parts of collections are also among those: the
- * last one is a put, and the others count as edits.
+ * last one is a put, and the others count as edits. The records of positions count nowhere else.
  */
 import { CLEAR_TARGETS, higherVersion, NO_CLEARS } from '../../base/databases.js';
 import { u64Of } from '../../protocol/bytes.js';
@@ -24,7 +24,8 @@ const CLEARS_AT = BUCKETS_AT + AGE_BUCKETS * 4;
 const EDITS_AT = CLEARS_AT + CLEAR_TARGETS * 8;
 const PARTS_AT = EDITS_AT + 4;
 const TIES_AT = PARTS_AT + 4;
-export const FOOTER_BYTES = TIES_AT + 4;
+const POSITIONS_AT = TIES_AT + 4;
+export const FOOTER_BYTES = POSITIONS_AT + 4;
 const U32_MAX = 2 ** 32 - 1;
 
 export class Footer {
@@ -34,6 +35,7 @@ export class Footer {
   edits = 0;
   parts = 0;
   ties = 0;
+  positions = 0;
   clears = 0;
   /** Total size of the writes, including headers. */
   bytes = 0;
@@ -67,7 +69,8 @@ export class Footer {
   /** Accounts for the cursor's current record. */
   add(cursor: RecordCursor): void {
     const { kind } = cursor;
-    if (kind === 'footer') return;
+    if (kind === 'positions') this.positions++;
+    if (kind === 'footer' || kind === 'positions') return;
     const high = cursor.versionHigh();
     const low = cursor.versionLow();
     this.records++;
@@ -123,6 +126,7 @@ export class Footer {
     view.setUint32(EDITS_AT, this.edits, true);
     view.setUint32(PARTS_AT, this.parts, true);
     view.setUint32(TIES_AT, this.ties, true);
+    view.setUint32(POSITIONS_AT, this.positions, true);
     return bytes;
   }
 
@@ -140,6 +144,7 @@ export class Footer {
     footer.edits = word(EDITS_AT);
     footer.parts = word(PARTS_AT);
     footer.ties = word(TIES_AT);
+    footer.positions = word(POSITIONS_AT);
     footer.bytes = long(16);
     if (footer.writes > 0) footer.#updateMin(word(28), word(24));
     footer.#updateMax(word(36), word(32));

@@ -13,6 +13,9 @@
  * A file has an `end` if it was the active file at a clean shutdown, or once recovery has
  * determined its valid length. It is durable up to that offset. It may lack a footer, so the
  * manifest stores a copy, in base64, under `summary`. Unlisted files are not part of the log.
+ *
+ * `boot` and `loss` tell a crash of the process, after which the kernel still has every write, from
+ * the events that lose acknowledged ones.
  */
 
 import { join } from 'node:path';
@@ -43,6 +46,13 @@ export interface Manifest {
   readonly floor: bigint;
   /** Oldest first. */
   readonly files: readonly ManifestFile[];
+  /** The machine's boot id, if writes to the active file are acknowledged before their sync. */
+  readonly boot?: string | undefined;
+  /**
+   * What the log may have lost: the unsynced `tail`, or any records through `damage`. It is kept
+   * until the next file begins, whose positions account for it (`wal/positionLog.ts`).
+   */
+  readonly loss?: 'tail' | 'damage' | undefined;
 }
 
 const MANIFEST_PATTERN = /^(\{.*\})\ncrc32c ([0-9a-f]{8})\n$/;
@@ -52,7 +62,7 @@ export function emptyManifest(random: Random): Manifest {
   return { node: random.bytes(NODE_ID_BYTES), next: 1, floor: 0n, files: [] };
 }
 
-export function encodeManifest({ node, next, floor, files }: Manifest): string {
+export function encodeManifest({ node, next, floor, files, boot, loss }: Manifest): string {
   const nodeText = Buffer.from(node).toString('hex');
   const listed = files.map(({ number, end, footer }) => ({
     number,
@@ -66,6 +76,8 @@ export function encodeManifest({ node, next, floor, files }: Manifest): string {
     next,
     floor: floorText,
     files: listed,
+    boot,
+    loss,
   });
   return `${line}\ncrc32c ${checksumHex(line)}\n`;
 }
@@ -79,7 +91,8 @@ export function decodeManifest(text: string): Manifest | string {
   const [, line, sum] = MANIFEST_PATTERN.exec(text) ?? [];
   if (line === undefined) return 'the manifest is truncated or malformed';
   if (checksumHex(line) !== sum) return 'the manifest checksum does not match';
-  const { format, node, next, floor = '0', files } = JSON.parse(line) as Record<string, unknown>;
+  const fields = JSON.parse(line) as Record<string, unknown>;
+  const { format, node, next, floor = '0', files, boot, loss } = fields;
   if (format !== FORMAT) return `the log has format ${format}; this version reads ${FORMAT}`;
   if (typeof node !== 'string' || !NODE_ID_PATTERN.test(node))
     return 'the manifest has an invalid node id';
@@ -89,7 +102,14 @@ export function decodeManifest(text: string): Manifest | string {
   const listed = files.map((file) => decodeFileEntry(file, next));
   if (!listed.every((file) => file !== undefined)) return 'the manifest has an invalid file entry';
   const bytes = Uint8Array.from(Buffer.from(node, 'hex'));
-  return { node: bytes, next, floor: BigInt(String(floor)), files: listed };
+  return {
+    node: bytes,
+    next,
+    floor: BigInt(String(floor)),
+    files: listed,
+    ...(boot !== undefined && { boot: String(boot) }),
+    ...(loss !== undefined && { loss: loss === 'tail' ? 'tail' : 'damage' }),
+  };
 }
 
 const isPositiveInteger = (value: unknown): value is number =>

@@ -21,6 +21,7 @@ export const EDIT_PREVIOUS_VERSION_AT = 8;
 /**
  * Record kinds as stored on disk. 0 is the feed's filler and never appears in a log. Only a backup
  * has `strongPut`, a key of the strong keyspace. The last `part` of a collection is a `put`.
+ * `positions` has no key, and describes the durable partitions (`wal/positionLog.ts`).
  */
 export const KIND = {
   put: 1,
@@ -31,6 +32,7 @@ export const KIND = {
   strongPut: 6,
   edit: 7,
   part: 8,
+  positions: 9,
 } as const;
 export type RecordKind = keyof typeof KIND;
 

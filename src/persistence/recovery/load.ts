@@ -212,7 +212,7 @@ class Loader {
     const { mode } = this.#task;
     let records = 0;
     while (cursor.next()) {
-      if (cursor.kind === 'footer') continue;
+      if (cursor.kind === 'footer' || cursor.kind === 'positions') continue;
       records++;
       if (mode === 'purges') this.#indexPurge(scan, cursor);
       else if (this.#shouldLoad(scan, cursor)) this.#loadRecord(scan, cursor);

@@ -57,6 +57,8 @@ export interface OpenDeps {
   readonly random: Random;
   /** Default: `refuse`. */
   readonly onDiskFull?: DiskFullPolicy;
+  /** See `WalWriterDeps`. */
+  readonly bootId?: string;
 }
 
 /**
@@ -90,7 +92,7 @@ function makeFolder(device: Device, folder: string): void {
 
 /** The part of `openFolder` that runs after the lock is taken. */
 export function openLockedFolder(
-  { device, random, onDiskFull }: OpenDeps,
+  { device, random, onDiskFull, bootId }: OpenDeps,
   folder: string,
 ): Omit<OpenedLog, 'folder' | 'lock'> {
   let isOutOfSpace = false;
@@ -114,6 +116,8 @@ export function openLockedFolder(
   if (tail !== undefined) {
     const { number, end, footer } = tail;
     manifest = { ...manifest, files: [...manifest.files.slice(0, -1), { number, end, footer }] };
+    if (manifest.boot !== undefined && manifest.boot !== bootId)
+      manifest = { ...manifest, loss: manifest.loss ?? 'tail' };
     write(() => truncateTail(device, folder, manifest, tail));
   }
   const files = manifest.files.map((file, n): OpenedFile => {

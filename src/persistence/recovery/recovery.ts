@@ -48,7 +48,7 @@
  * store is discarded and recovery restarts with a smaller budget.
  */
 
-import { DATABASES, maskOf, maskOfModes, type Quota } from '../../base/databases.js';
+import { ALL_DATABASES, DATABASES, maskOf, maskOfModes, type Quota } from '../../base/databases.js';
 import type { Runtime } from '../../base/runtime.js';
 import { firstVersionAt, versionTimeMs } from '../../base/versionTime.js';
 import type { ArenaStats } from '../../store/stats.js';
@@ -123,6 +123,8 @@ export interface RecoveryResult {
   readonly rejected: number;
   /** Cutoff time in Unix ms: older records were not loaded. 0 if everything was. */
   readonly sinceMs: number;
+  /** The mask of the databases of which every key in the log was loaded. */
+  readonly hasAllOf: number;
   readonly tookMs: number;
 }
 
@@ -240,6 +242,8 @@ class Attempt {
   readonly #valueMode: LoadMode;
   /** The databases that have been loaded completely. */
   #wholeDatabases = 0;
+  /** The durable ones among them, unless one of their records was rejected. */
+  #intactDatabases = 0;
   #scope: Scope | undefined;
   #passes = 0;
   #sinceMs = 0;
@@ -293,6 +297,7 @@ class Attempt {
     this.#editedKeys = sampledKeys;
     this.#scope = { databases: ~databases, slice: 0, slices: 1 };
     this.#wholeDatabases = databases;
+    if (this.#counts.rejected === 0) this.#intactDatabases = databases;
     return true;
   }
 
@@ -567,7 +572,10 @@ class Attempt {
 
   result(): Omit<RecoveryResult, 'tookMs'> {
     const files = this.#deps.opened.files.length;
-    return { store: this.store, files, ...this.#counts, sinceMs: this.#sinceMs };
+    const sinceMs = this.#sinceMs;
+    const hasAll = sinceMs === 0 && this.#counts.rejected === 0;
+    const hasAllOf = hasAll ? ALL_DATABASES : this.#intactDatabases;
+    return { store: this.store, files, ...this.#counts, sinceMs, hasAllOf };
   }
 }
 

@@ -4,7 +4,8 @@
  * without a replacement. A damaged manifest is rebuilt from the files. Nothing is deleted.
  *
  * The unclean-shutdown marker is written first, so that a cluster member runs anti-entropy repair
- * before it serves quorum reads again.
+ * before it serves quorum reads again. The manifest then records the loss, so that the node's
+ * copies of durable databases do not count until they have caught up.
  */
 import { join } from 'node:path';
 import { InputError } from '../../base/errors.js';
@@ -70,7 +71,10 @@ export function salvageFolder(deps: SalvageDeps, folder: string): SalvageReport 
   if (!isIntact && device.list(folder).includes(REPAIR_CHECKPOINTS))
     device.remove(join(folder, REPAIR_CHECKPOINTS));
   if (!isIntact) replaceFile(device, folder, UNCLEAN_SHUTDOWN_MARKER, new Uint8Array(0));
-  if (found.problem !== undefined) replaceManifest(device, folder, manifest);
+  if (!isIntact) {
+    manifest = { ...manifest, loss: 'damage' };
+    replaceManifest(device, folder, manifest);
+  }
   const salvaged: SalvagedFile[] = [];
   manifest = {
     ...manifest,

@@ -19,6 +19,7 @@ import { Store, type StoreHandle } from '../../store/store.js';
 import { decodeManifest, encodeManifest } from '../format/manifest.js';
 import { Locator } from '../tier/locator.js';
 import type { ManifestEdit, Rotation } from './manifestEdit.js';
+import { PositionTable } from './positionTable.js';
 import { WalState } from './walState.js';
 import {
   SYNC_PERIOD_MS,
@@ -32,10 +33,12 @@ import {
 export interface WalThreadOptions
   extends Pick<
     WalWriterDeps,
-    'folder' | 'onDiskFull' | 'isOutOfSpace' | 'fileBytes' | 'existingBytes'
+    'folder' | 'onDiskFull' | 'isOutOfSpace' | 'fileBytes' | 'existingBytes' | 'bootId'
   > {
   readonly store: StoreHandle;
   readonly walState: SharedArrayBuffer;
+  /** The buffer of the `PositionTable`. */
+  readonly positions?: SharedArrayBuffer;
   /** The encoded manifest, as it is on disk. */
   readonly manifest: string;
   /** Encryption keys; empty if the log is unencrypted. */
@@ -123,8 +126,9 @@ class GroupCommitLoop {
     this.#walState = walState;
     const locator = tierLane === undefined ? undefined : Locator.open(store, tierLane, deps.clock);
     const setReadOnly = (status: number): void => store.rejectWrites(status);
+    const positions = options.positions && new PositionTable(options.positions);
     this.#writer = new WalWriter(
-      { ...options, ...deps, feeds, walState, locator, setReadOnly },
+      { ...options, ...deps, feeds, walState, locator, positions, setReadOnly },
       manifest,
     );
   }

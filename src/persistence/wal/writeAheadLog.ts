@@ -39,6 +39,8 @@ import type { Locator } from '../tier/locator.js';
 import { continuesAfter, markAbandoned } from './abandonedLog.js';
 import { reserveBytes } from './diskReserve.js';
 import { applyManifestEdit, type ManifestEdit } from './manifestEdit.js';
+import { PositionLog } from './positionLog.js';
+import type { PositionTable } from './positionTable.js';
 import { RotationOverlap } from './rotationOverlap.js';
 import {
   ABANDONED,
@@ -86,17 +88,24 @@ export interface WalWriterDeps extends Pick<Runtime, 'clock' | 'random'> {
   readonly existingBytes: number;
   /** Receives value locations if the disk tier is enabled. */
   readonly locator?: Locator | undefined;
+  /** The positions of the durable partitions, which are logged with their keys. */
+  readonly positions?: PositionTable | undefined;
+  /** Changes when the machine restarts, and so loses the writes that were not synced. */
+  readonly bootId?: string | undefined;
 }
 
 const outOfSpaceError = (reason: string) => Object.assign(new Error(reason), { code: 'ENOSPC' });
 
 export class WalWriter {
   readonly #deps: WalWriterDeps;
+  readonly #positions: PositionLog | undefined;
   #manifest: Manifest;
   /** Missing if the log is abandoned from the start. An abandoned log never uses it. */
   #file!: LogFile;
   /** Created, but not yet in the manifest. */
   #next: LogFile | undefined;
+  /** The size of the positions with which the active file begins. They do not fill it. */
+  #snapshotBytes = 0;
   /** A rotation has started but the next file is not active yet. */
   #rotating = false;
   #syncedMs: number;
@@ -116,6 +125,7 @@ export class WalWriter {
   constructor(deps: WalWriterDeps, manifest: Manifest) {
     this.#deps = deps;
     this.#manifest = manifest;
+    this.#positions = deps.positions && new PositionLog(deps.positions);
     this.#finishedBytes = deps.existingBytes;
     try {
       if (deps.isOutOfSpace) throw outOfSpaceError('no space is left to open the log');
@@ -137,8 +147,12 @@ export class WalWriter {
     // Reuse the file on a retry: the failed manifest update may have listed it already.
     this.#next ??= this.#createFile();
     const file = this.#next;
-    const files = [...this.#manifest.files, { number: file.number }];
-    const manifest = { ...this.#manifest, files };
+    // Recovery reads the positions from the last listed file alone.
+    file.flush();
+    file.sync();
+    const { loss: _, boot: __, ...rest } = this.#manifest;
+    const files = [...rest.files, { number: file.number }];
+    const manifest = { ...rest, files, ...this.#bootField() };
     replaceManifest(device, folder, manifest);
     this.#manifest = manifest;
     this.#next = undefined;
@@ -146,6 +160,19 @@ export class WalWriter {
       file.onRecord = (cursor, offset) => locator.add(cursor, file.number, offset);
     }
     return file;
+  }
+
+  #bootField(): Pick<Manifest, 'boot'> {
+    const { walState, bootId } = this.#deps;
+    return walState.fsync === 'always' || bootId === undefined ? {} : { boot: bootId };
+  }
+
+  /** The policy can cease to be `always` at any time. This precedes the first reply after that. */
+  #recordBoot(): void {
+    if (this.#manifest.boot !== undefined || this.#bootField().boot === undefined) return;
+    const manifest = { ...this.#manifest, ...this.#bootField() };
+    replaceManifest(this.#deps.device, this.#deps.folder, manifest);
+    this.#manifest = manifest;
   }
 
   #createFile(): LogFile {
@@ -157,6 +184,9 @@ export class WalWriter {
     const preallocLimit = walState.fsync === 'always' ? fileBytes : 0;
     const file = LogFile.create(device, folder, header, preallocLimit);
     this.allocateFileNumber();
+    const snapshot = this.#positions?.snapshot();
+    if (snapshot !== undefined) file.add(snapshot);
+    this.#snapshotBytes = snapshot?.length ?? 0;
     return file;
   }
 
@@ -203,20 +233,21 @@ export class WalWriter {
     // Data left over from an earlier commit must be written first.
     this.#resumePending();
     invariant(!this.#rotating, 'a rotation ends before the next commit begins');
+    this.#recordBoot();
     const commit = walState.beginCommit();
     walState.add('commits', 1);
     this.#allPublished = true;
     for (const feed of feeds) if (!feed.mark()) this.#allPublished = false;
-    const cut = takeCut(feeds);
+    const cut = takeCut(feeds, this.#positions?.capture);
     if (cut === undefined) this.#allPublished = false;
     if (cut !== this.#lastCut) this.#file.beginBatch();
-    const shouldRotate =
-      forceRotate || this.#file.length + this.publishedBytes() >= this.#deps.fileBytes;
+    const fileBytes = this.#file.length - this.#snapshotBytes + this.publishedBytes();
+    const shouldRotate = forceRotate || fileBytes >= this.#deps.fileBytes;
     // With an unpublished write outstanding, rotation is deferred to a later commit.
     this.#overlap = shouldRotate && this.#allPublished ? RotationOverlap.capture(feeds) : undefined;
     let drainedBytes = 0;
     for (const feed of feeds) drainedBytes += this.#drain(feed);
-    if (cut !== undefined) this.#file.endBatch();
+    if (cut !== undefined) this.#endBatch();
     this.#lastCut = cut ?? this.#lastCut;
     this.#flush();
     invariant(this.#file.pendingBytes === 0, 'a commit writes all that it has drained');
@@ -225,6 +256,12 @@ export class WalWriter {
     this.#syncIfDue();
     if (this.#overlap !== undefined) this.#rotate();
     return drainedBytes;
+  }
+
+  #endBatch(): void {
+    const positions = this.#positions?.takeRecord();
+    if (positions !== undefined) this.#file.add(positions);
+    this.#file.endBatch();
   }
 
   /** Completes the flush or rotation that a full disk interrupted. */
@@ -400,7 +437,8 @@ export class WalWriter {
   #handleError(error: unknown): void {
     const mayAbandon = continuesAfter(error, this.#deps.onDiskFull);
     if (mayAbandon && this.#abandon(messageOf(error))) return;
-    const isTransient = isResourceExhausted(error) && !this.#file.syncFailed;
+    const isTransient =
+      isResourceExhausted(error) && !this.#file.syncFailed && !this.#next?.syncFailed;
     if (isTransient) this.#markFull(FULL, messageOf(error));
     else this.#setStatus(FAILED, { kind: 'failed', reason: messageOf(error) });
   }

@@ -5,6 +5,7 @@ import type { FsyncPolicy } from '../../../src/config/config.js';
 import { Compactor } from '../../../src/persistence/compaction/compactor.js';
 import type { Device } from '../../../src/persistence/disk/device.js';
 import type { Manifest } from '../../../src/persistence/format/manifest.js';
+import type { PositionTable } from '../../../src/persistence/wal/positionTable.js';
 import { WalState } from '../../../src/persistence/wal/walState.js';
 import { WalWriter } from '../../../src/persistence/wal/writeAheadLog.js';
 import type { Rig } from '../../support/rig.js';
@@ -18,6 +19,8 @@ export interface InlineLogOptions {
   readonly manifest: Manifest;
   readonly fsync: FsyncPolicy;
   readonly fileBytes: number;
+  readonly positions?: PositionTable;
+  readonly bootId?: string;
 }
 
 export class InlineLog {
@@ -40,6 +43,8 @@ export class InlineLog {
         ...this.#common(),
         feeds: rig.store.openAllFeeds(),
         existingBytes: 0,
+        positions: options.positions,
+        bootId: options.bootId,
         setReadOnly: (status) => rig.store.rejectWrites(status),
         notify: () => undefined,
       },

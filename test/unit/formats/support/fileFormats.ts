@@ -1,4 +1,5 @@
 /** The files of a data directory and backups. The Raft log is in `strongFormats.ts`. */
+
 import { ignore } from '../../../../src/base/ignore.js';
 import {
   decodeHardState,
@@ -35,6 +36,8 @@ import {
   RecordCursor,
 } from '../../../../src/persistence/format/record.js';
 import { scanBlocks } from '../../../../src/persistence/format/verify.js';
+import { PositionLog } from '../../../../src/persistence/wal/positionLog.js';
+import { CONDITION, PositionTable } from '../../../../src/persistence/wal/positionTable.js';
 import { requestFrame } from '../../../../src/protocol/request.js';
 import {
   ENCODING_PART,
@@ -237,6 +240,18 @@ function remoteContactFile(device: Device, folder: string) {
   return { load: () => contacts.contact, save: contacts.advance.bind(contacts) };
 }
 
+/** The record of a master whose partition 5 has a write that no entry has yet. */
+function positionsRecord(): LogRecord {
+  const table = new PositionTable();
+  const log = new PositionLog(table);
+  table.cluster = '0123456789abcdef';
+  table.ranges = 6;
+  table.set(5, { term: 7, index: 8, author: 3, databases: 4, condition: CONDITION.complete });
+  table.setMaster(5, true);
+  log.capture(9 << 8);
+  return readRecord(log.takeRecord() as Uint8Array);
+}
+
 export const FILE_FORMATS: readonly Format[] = [
   {
     name: 'data-log',
@@ -258,6 +273,7 @@ export const FILE_FORMATS: readonly Format[] = [
       clear: { ...WITHOUT_VALUE, kind: 'clear', encoding: 4, expiryMs: 0, key: NO_BYTES },
       purge: { ...WITHOUT_VALUE, kind: 'purge', expiryMs: 0 },
       strongPut: { ...PUT, kind: 'strongPut' },
+      positions: positionsRecord(),
       part: {
         ...PUT,
         kind: 'part',

@@ -1,0 +1,32 @@
+/** Loads the positions of the durable partitions (`wal/positionLog.ts`), after their keys. */
+import { asBuffer } from '../../base/asBuffer.js';
+import type { Device } from '../disk/device.js';
+import { LogDamageError } from '../format/damage.js';
+import { scanFinishedFile } from '../format/verify.js';
+import { LoggedPositions } from '../wal/positionLog.js';
+import { CONDITION, inexact, PositionTable } from '../wal/positionTable.js';
+import type { OpenedLog } from './open.js';
+import type { RecoveryResult } from './recovery.js';
+
+/** Throws `LogDamageError`. */
+export function recoverPositions(
+  device: Device,
+  { folder, files, manifest }: OpenedLog,
+  { hasAllOf }: Pick<RecoveryResult, 'hasAllOf'>,
+): PositionTable {
+  const table = new PositionTable();
+  const last = files.at(-1);
+  if (last === undefined || last.footer.positions === 0) return table;
+  const logged = new LoggedPositions();
+  const damage = scanFinishedFile(device, folder, last, (_, cursor) => {
+    while (cursor.next()) if (cursor.kind === 'positions') logged.add(asBuffer(cursor.value()));
+  });
+  if (damage !== undefined) throw new LogDamageError(damage);
+  logged.restore(table, (position) => {
+    if (manifest.loss === 'damage' || (position.databases & ~hasAllOf) !== 0)
+      return inexact(position, CONDITION.partial);
+    const atBest = manifest.loss === 'tail' ? CONDITION.truncated : CONDITION.complete;
+    return { ...position, condition: Math.min(position.condition, atBest) };
+  });
+  return table;
+}
