@@ -264,12 +264,18 @@ export class ClusterAdmin {
     return this.#submit({ kind: 'replace', id, member });
   }
 
-  /** Decommissions a live node, or removes one that is down. Losing a copy needs `force`. */
+  /**
+   * Decommissions a live node, or removes one that is down. Losing a copy needs `force`.
+   * Only with that do durable databases stop waiting for the node.
+   */
   async removeNode(id: string, force: boolean): Promise<ChangeResult> {
     this.#refuseUndiscovered([id]);
     if (!force) await this.#refuseLossOfCopies(id);
+    const { view } = this.#deps.node;
+    if (force && view.memberOf(id) !== undefined && !view.isAlive(id))
+      return this.#submit({ kind: 'forget', id });
     this.#requireMember(id);
-    if (!this.#deps.node.view.isAlive(id)) return this.#submit({ kind: 'remove', id });
+    if (!view.isAlive(id)) return this.#submit({ kind: 'remove', id });
     if (this.#joined.topology.target.members.length === 1)
       throw new ChangeError('the last member cannot leave; stop it instead');
     const { refusal, waitsFor } = (await this.#decommission(id)) ?? {};

@@ -24,7 +24,7 @@ import { cacheRecordsOf, type FeedReader } from '../store/feedReader.js';
 import type { StoreLane } from '../store/lane.js';
 import type { Store } from '../store/store.js';
 import { INITIAL_VERSION } from '../topology/bootstrap.js';
-import type { Member } from '../topology/topology.js';
+import type { Member, Topology } from '../topology/topology.js';
 import { DurableReplication, type DurableReplicationDeps } from './durable/durableReplication.js';
 import { withRoutedMerges } from './durable/routedMerges.js';
 import { Cleanup } from './rebalance/cleanup.js';
@@ -60,6 +60,7 @@ export interface ReplicatorDeps
       | 'hasUnsavedTopology'
       | 'failureTimeoutMs'
     >,
+    Pick<DurableReplicationDeps, 'positions'>,
     Pick<MasterHandoverDeps, 'minThreadGeneration'> {
   readonly store: Store;
   readonly lane: StoreLane;
@@ -144,6 +145,7 @@ export class Replicator {
   readonly remotes: RemoteClusters | undefined;
   /** Undefined until the cluster has a durable database. */
   durable: DurableReplication | undefined;
+  #topologyWithoutDurable: Topology | undefined;
   #services: ClusterServices | undefined;
   #stopped = false;
 
@@ -181,7 +183,8 @@ export class Replicator {
     });
     const { client } = this.repairs;
     const replicate = ({ id }: Member, request: Uint8Array): void => this.#replicate(id, request);
-    this.cleanup = new Cleanup({ ...deps, sendLocalBatch, client, replicate });
+    const beforePass = (): boolean => this.durable?.voidUnownedPositions() ?? true;
+    this.cleanup = new Cleanup({ ...deps, sendLocalBatch, client, replicate, beforePass });
     this.notifier = new ReadNotifier({
       ...deps,
       sendLocalBatch,
@@ -242,11 +245,19 @@ export class Replicator {
   #updateDurable(): void {
     const deps = this.#deps;
     this.durable?.onTopology();
-    if (this.durable !== undefined || deps.view.durable === 0) return;
+    if (this.durable !== undefined || deps.view.topology === undefined) return;
+    const earlierTopology = this.#topologyWithoutDurable;
+    if (deps.view.durable === 0) {
+      this.#topologyWithoutDurable = deps.view.topology;
+      // The writes from now on make no entries, so no position from an earlier run stays true.
+      deps.positions.clear();
+      return;
+    }
     invariant(this.#services !== undefined, 'durable databases need the cluster services');
     this.durable = new DurableReplication({
       ...deps,
       ...(this.#services as ClusterServices),
+      earlierTopology,
       pipeline: deps.pipeline(),
       client: this.repairs.client,
       clusterClear: this.clusterClear,
@@ -346,6 +357,8 @@ export class Replicator {
     if (this.#stopped || !this.#publishing) return;
     const hasWrites = this.#hasUnread();
     if (!this.#isAsleep || this.#isOnlyDurable || hasWrites) this.#pump();
+    // A cut shows the log that the positions are exact, also after a change without a record.
+    else this.durable?.pump();
     const nowMs = this.#deps.clock.monotonicMs();
     this.notifier.tick(nowMs, this.#notices, this.remotes?.clusters);
     if (!hasWrites || nowMs >= this.#housekeepingDueMs || this.#hasBacklog())

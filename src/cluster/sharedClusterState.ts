@@ -3,6 +3,7 @@
  * workers, which rebuild their own views of it.
  */
 import type { Config } from '../config/config.js';
+import { PositionTable } from '../persistence/wal/positionTable.js';
 import { createSampleBuffer } from './rebalance/requestSampler.js';
 import { ReplicationProgress } from './replication/replicationProgress.js';
 import {
@@ -15,6 +16,7 @@ import {
 
 export interface SharedClusterState {
   readonly progress: ReplicationProgress;
+  readonly positions: PositionTable;
   /** Shared buffer for request load samples. */
   readonly load: SharedArrayBuffer;
   /** The credentials that nodes authenticate each other with. */
@@ -24,6 +26,7 @@ export interface SharedClusterState {
 /** The form of `SharedClusterState` that can be posted to a worker. */
 export interface SerializedClusterState {
   readonly progress: SharedArrayBuffer;
+  readonly positions: SharedArrayBuffer;
   readonly load: SharedArrayBuffer;
   readonly credentials: SerializedCredentials;
 }
@@ -35,14 +38,16 @@ export interface StoreInfo {
   readonly arenas: { readonly length: number };
 }
 
-/** Returns undefined for a standalone node. */
+/** Returns undefined for a standalone node. A node with a data log has recovered `positions`. */
 export function createClusterState(
   { cluster, authToken, tls }: Config,
   { runId, lanes, arenas }: StoreInfo,
+  positions = new PositionTable(),
 ): SharedClusterState | undefined {
   if (!cluster.gossipEnabled) return undefined;
   return {
     progress: ReplicationProgress.create(lanes * arenas.length, runId, cluster.maxSkewMs),
+    positions,
     load: createSampleBuffer(lanes),
     credentials: {
       ...createCredentials({ cluster: cluster.cluster, keys: cluster.keys, authToken }),
@@ -53,10 +58,16 @@ export function createClusterState(
 
 export function serializeClusterState(state: SharedClusterState): SerializedClusterState {
   const credentials = serializeCredentials(state.credentials);
-  return { ...state, progress: state.progress.buffer, credentials };
+  return {
+    ...state,
+    progress: state.progress.buffer,
+    positions: state.positions.buffer,
+    credentials,
+  };
 }
 
 export function deserializeClusterState(state: SerializedClusterState): SharedClusterState {
   const credentials = deserializeCredentials(state.credentials);
-  return { ...state, progress: new ReplicationProgress(state.progress), credentials };
+  const positions = new PositionTable(state.positions);
+  return { ...state, progress: new ReplicationProgress(state.progress), positions, credentials };
 }

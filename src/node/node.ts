@@ -215,7 +215,7 @@ class RunningNode implements Node {
     this.#sharedState = SharedState.create(this.threads + 1);
     this.#broker = new Broker(this.threads + 1);
     this.#lane = store.openLane(0);
-    this.#clusterState = createClusterState(config, store);
+    this.#clusterState = createClusterState(config, store, parts.dataLog?.positions);
     this.#strong = new StrongService({
       ...systemRuntime,
       config,
@@ -509,7 +509,7 @@ class RunningNode implements Node {
   }
 
   #createReplicator(
-    { progress, credentials }: SharedClusterState,
+    { progress, positions, credentials }: SharedClusterState,
     createRemotes: ReplicatorDeps['createRemotes'],
   ): Replicator {
     return new Replicator({
@@ -520,6 +520,7 @@ class RunningNode implements Node {
       dataLog: this.#parts.dataLog,
       view: this.#view,
       progress,
+      positions,
       credentials,
       log: this.#log,
       topologyVersion: () => this.#sharedState.minTopologyVersion,

@@ -33,6 +33,9 @@ import type { Stage } from './stage.js';
 /** Unless `status` is OK, nothing was applied and there are no responses. */
 export type BatchCallback = (status: number, responses: Uint8Array) => void;
 
+/** Runs after the last record and within the batch, so a cut has its effects with the records. */
+export type BeforeBatchEnd = (responses: Uint8Array) => void;
+
 export interface BatchApplierDeps
   extends Pick<ExecutorDeps, 'lane' | 'clock' | 'timers' | 'log' | 'onFailure'> {
   readonly store: Pick<Store, 'geometry' | 'readOnlyStatus' | 'isOvercommitted'>;
@@ -47,6 +50,7 @@ interface Batch {
   readonly hasValues: boolean;
   readonly responses: Uint8Array[];
   readonly callback: BatchCallback;
+  readonly beforeEnd: BeforeBatchEnd | undefined;
   status: number;
   hasBegun: boolean;
 }
@@ -86,7 +90,11 @@ function isAccepted(response: Uint8Array): boolean {
   return status === STATUS.OK || status === STATUS.EXISTS;
 }
 
-function batchOf(frame: Uint8Array, maxRequestBytes: number, callback: BatchCallback): Batch {
+function batchOf(
+  frame: Uint8Array,
+  maxRequestBytes: number,
+  callbacks: Pick<Batch, 'callback' | 'beforeEnd'>,
+): Batch {
   const parts: Uint8Array[] = [];
   const request = new RequestReader(frame);
   let status: number = STATUS.OK;
@@ -104,7 +112,7 @@ function batchOf(frame: Uint8Array, maxRequestBytes: number, callback: BatchCall
   if (request.malformed) status = STATUS.BAD_REQUEST;
   if (start < frame.length) parts.push(frame.subarray(start));
   const probes = hasParts && status === STATUS.OK ? probesOf(frame) : [];
-  return { parts, probes, hasValues, responses: [], callback, status, hasBegun: false };
+  return { parts, probes, hasValues, responses: [], ...callbacks, status, hasBegun: false };
 }
 
 export class BatchApplier implements Stage {
@@ -129,9 +137,11 @@ export class BatchApplier implements Stage {
     this.#section.leave();
   }
 
-  apply(frame: Uint8Array, callback: BatchCallback): void {
+  apply(frame: Uint8Array, callback: BatchCallback, beforeEnd?: BeforeBatchEnd): void {
     if (this.idle) this.#schedule();
-    this.#batches.push(batchOf(frame, this.#deps.store.geometry.maxFrameBytes, callback));
+    this.#batches.push(
+      batchOf(frame, this.#deps.store.geometry.maxFrameBytes, { callback, beforeEnd }),
+    );
   }
 
   #schedule(): void {
@@ -191,6 +201,7 @@ export class BatchApplier implements Stage {
       functions.beginDurableBatch();
     }
     while (parts.length > 0) if (!this.#runPart(parts, responses)) return false;
+    batch.beforeEnd?.(Buffer.concat(responses));
     functions.endDurableBatch();
     return true;
   }

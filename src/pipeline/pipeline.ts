@@ -23,7 +23,12 @@ import { LOCAL_REPLICA, type Principal, UNAUTHENTICATED } from '../security/prin
 import type { Store } from '../store/store.js';
 import type { Member } from '../topology/topology.js';
 import { authorize, filterScans } from './authorization.js';
-import { BatchApplier, type BatchApplierDeps, type BatchCallback } from './batchApplier.js';
+import {
+  BatchApplier,
+  type BatchApplierDeps,
+  type BatchCallback,
+  type BeforeBatchEnd,
+} from './batchApplier.js';
 import type { EngineOptions } from './callRunner.js';
 import { ComputedWrites, type ComputedWritesDeps } from './computedWrites.js';
 import { Executor, type ExecutorDeps } from './executor.js';
@@ -407,8 +412,8 @@ export class Pipeline {
    * Applies a peer's MERGEs and CLEARs of durable databases as one batch, after the earlier ones.
    * The frame must not change until the callback, which runs later and does not wait for the log.
    */
-  applyBatch(frame: Uint8Array, callback: BatchCallback): void {
-    this.#batches.apply(frame, callback);
+  applyBatch(frame: Uint8Array, callback: BatchCallback, beforeEnd?: BeforeBatchEnd): void {
+    this.#batches.apply(frame, callback, beforeEnd);
   }
 
   /** Passes responses that did not come from the local core through the response stages. */

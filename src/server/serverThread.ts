@@ -313,6 +313,7 @@ export class ServerThread implements ExchangeHost {
     const cluster = clusterState &&
       forwarder && {
         progress: clusterState.progress,
+        positions: clusterState.positions,
         forwarder,
         sampler: new RequestSampler(
           clusterState.load,

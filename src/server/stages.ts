@@ -6,7 +6,7 @@ import { rejectIncompleteScans } from '../cluster/coordinator/scanCheck.js';
 import { tokenService } from '../cluster/coordinator/tokenService.js';
 import { TopologyService } from '../cluster/coordinator/topologyService.js';
 import { WriteAcks } from '../cluster/coordinator/writeAcks.js';
-import { ReplicaService } from '../cluster/durable/replicaService.js';
+import { ReplicaService, type ReplicaServiceDeps } from '../cluster/durable/replicaService.js';
 import { resyncService } from '../cluster/remote/resyncRequest.js';
 import type { ReplicationProgress } from '../cluster/replication/replicationProgress.js';
 import type { ConnectStrong } from '../cluster/strong/keyspace.js';
@@ -39,7 +39,10 @@ export interface StagesDeps extends PipelineDeps {
   readonly changeRing?: SharedArrayBuffer | undefined;
   readonly tableBytes?: number | undefined;
   /** Absent on a node that can never have peers. */
-  readonly cluster?: Pick<CoordinatorDeps, 'progress' | 'forwarder' | 'sampler'> | undefined;
+  readonly cluster?:
+    | (Pick<CoordinatorDeps, 'progress' | 'forwarder' | 'sampler'> &
+        Pick<ReplicaServiceDeps, 'positions'>)
+    | undefined;
 }
 
 /**

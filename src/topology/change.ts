@@ -29,7 +29,10 @@ export type Change =
    * its weight. A new instance id means that the node lost its data, so it is demoted.
    */
   | { readonly kind: 'admit'; readonly member: Member }
+  /** Durable databases still wait for the node, if they need its data, until the migration ends. */
   | { readonly kind: 'remove'; readonly id: string }
+  /** Removes a node, unless it is removed already, and gives up the writes that only it has. */
+  | { readonly kind: 'forget'; readonly id: string }
   /** Replaces a permanently failed node with `member`. */
   | { readonly kind: 'replace'; readonly id: string; readonly member: Member }
   | { readonly kind: 'setWeight'; readonly id: string; readonly weight: number }
@@ -58,6 +61,13 @@ export type Change =
   | { readonly kind: 'advance'; readonly version: number }
   /** Commits the migration of topology `version`. Ignored if the topology has changed since. */
   | { readonly kind: 'commit'; readonly version: number };
+
+/** Whether a change takes the member `id` out of the cluster. */
+export function isRemoval(
+  change: Change,
+): change is Change & { kind: 'remove' | 'forget' | 'replace' } {
+  return change.kind === 'remove' || change.kind === 'forget' || change.kind === 'replace';
+}
 
 /** The change is not valid for the current topology. */
 export class ChangeError extends Error {
@@ -91,7 +101,7 @@ function updateMember(layout: Layout, id: string, values: Partial<Member>): Layo
 function setDemoted(layout: Layout, id: string, demoted: boolean, version: number): Layout {
   const updated = updateMember(layout, id, { demoted });
   if (updated === layout) return layout;
-  const { demotedAt: _, hasLostData: __, ...member } = memberOf(updated, id) as Member;
+  const { demotedAt: _, isForgotten: __, ...member } = memberOf(updated, id) as Member;
   return withMember(layout, demoted ? { ...member, demotedAt: version } : member);
 }
 
@@ -127,7 +137,7 @@ function admitMember({ target: layout, previous, version }: Topology, member: Me
     weight,
     demoted,
     ...(demotedAt !== undefined && { demotedAt }),
-    ...((lostData || existing.hasLostData) && { hasLostData: true }),
+    ...(existing.isForgotten && { isForgotten: true }),
   };
   return current && sameMember(current, updated)
     ? layout
@@ -159,7 +169,7 @@ function changeLayout(
   before: Topology,
   change: Exclude<
     Change,
-    { kind: 'advance' | 'commit' | 'resetShard' | 'raiseVersion' | 'endUnsharding' }
+    { kind: 'advance' | 'commit' | 'resetShard' | 'raiseVersion' | 'endUnsharding' | 'forget' }
   >,
 ): Layout {
   const { target } = before;
@@ -290,6 +300,27 @@ function demoteInPrevious(before: Topology, id: string, demoted: boolean): Topol
   return { ...successorOf(before), epoch, previous: updated };
 }
 
+/** Marks removed members in the previous layout. Returns the same topology if none needs that. */
+function markForgotten(topology: Topology, ids: readonly string[]): Topology {
+  const { previous, version } = topology;
+  const isNew = ({ id, isForgotten }: Member): boolean => ids.includes(id) && !isForgotten;
+  if (previous === undefined || !previous.members.some(isNew)) return topology;
+  const members = previous.members.map((member) =>
+    isNew(member)
+      ? { ...member, demoted: true, demotedAt: member.demotedAt ?? version, isForgotten: true }
+      : member,
+  );
+  return { ...topology, epoch: version, previous: { ...previous, members } };
+}
+
+function forgetMember(before: Topology, id: string): Topology {
+  const removed = applyChange(before, { kind: 'remove', id });
+  if (removed !== before) return markForgotten(removed, [id]);
+  const next = successorOf(before);
+  const marked = markForgotten(next, [id]);
+  return marked === next ? before : marked;
+}
+
 /**
  * Returns the topology after a change, or the same object if the change is a no-op. Throws
  * `ChangeError` if the change is invalid.
@@ -300,6 +331,7 @@ export function applyChange(before: Topology, change: Change): Topology {
     return change.version === before.version ? successorOf(before) : before;
   if (change.kind === 'endUnsharding')
     return endUnsharding(before, change.version, change.areEmpty);
+  if (change.kind === 'forget') return forgetMember(before, change.id);
   if (change.kind === 'resetShard') return resetShard(before, change);
   if (change.kind === 'raiseVersion') return raiseVersion(before, change.clusterVersion);
   if ('member' in change) requireSupport([change.member], clusterVersionOf(before));
@@ -321,9 +353,10 @@ function requireValid(topology: Topology): Topology {
   return topology;
 }
 
-/** Removes several members at once, as topology `version`. Throws `ChangeError` if invalid. */
+/** Forgets several members at once, as topology `version`. Throws `ChangeError` if invalid. */
 export function forceRemoval(before: Topology, ids: readonly string[], version: number): Topology {
-  return requireValid(nextTopology(before, ids.reduce(withoutMember, before.target), version));
+  const next = nextTopology(before, ids.reduce(withoutMember, before.target), version);
+  return requireValid(markForgotten(next, ids));
 }
 
 /** Returns the reason a change is invalid, or undefined if it is valid. */

@@ -24,16 +24,11 @@ export function inSyncOwners(owners: readonly Member[]): readonly Member[] {
   return owners.some(({ demoted }) => demoted) ? owners.filter(({ demoted }) => !demoted) : owners;
 }
 
-/**
- * The in-sync owners, filled up to `count` with those that were demoted last. If too few are in
- * sync, these are the owners that were when last there were enough.
- */
-export function lastInSync(owners: readonly Member[], count: number): readonly Member[] {
+/** The in-sync owners or, if all are demoted, the one that was demoted last. */
+export function lastInSync(owners: readonly Member[]): readonly Member[] {
   const inSync = inSyncOwners(owners);
-  if (inSync.length >= count) return inSync;
-  const demoted = owners.filter((owner) => owner.demoted);
-  demoted.sort((a, b) => (b.demotedAt ?? 0) - (a.demotedAt ?? 0));
-  return [...inSync, ...demoted].slice(0, count);
+  if (inSync.length > 0) return inSync;
+  return [...owners].sort((a, b) => (b.demotedAt ?? 0) - (a.demotedAt ?? 0)).slice(0, 1);
 }
 
 /** The owners that serve a role, in preference order; may be empty. */

@@ -46,8 +46,11 @@ export interface Member {
   readonly demoted: boolean;
   /** The topology version that demoted it. */
   readonly demotedAt?: number;
-  /** Present from its return without its state until it is restored. */
-  readonly hasLostData?: boolean;
+  /**
+   * The writes that only this member had were given up, so no durable database waits for it. If it
+   * returns before the migration has ended, it keeps this mark until it is restored.
+   */
+  readonly isForgotten?: boolean;
   /** The mask of the databases with the quota policy `noeviction` on this node; absent if none. */
   readonly durable?: number;
   /** The cluster versions that its release supports. Read it with `versionsOf`. */

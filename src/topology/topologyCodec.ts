@@ -69,7 +69,7 @@ const HAS_CLIENT_ADDRESS = 1 << 1;
 const HAS_VERSIONS = 1 << 2;
 const HAS_DEMOTED_AT = 1 << 3;
 const HAS_DURABLE = 1 << 4;
-const HAS_LOST_DATA = 1 << 5;
+const FORGOTTEN = 1 << 5;
 
 /** Writes a member in the encoding shared by topologies and metadata messages. */
 export function writeMember(writer: FieldWriter, member: Member): void {
@@ -78,7 +78,7 @@ export function writeMember(writer: FieldWriter, member: Member): void {
   const { clientAddress, demotedAt, durable, versions } = member;
   writer.u16(
     (member.demoted ? DEMOTED : 0) |
-      (member.hasLostData ? HAS_LOST_DATA : 0) |
+      (member.isForgotten ? FORGOTTEN : 0) |
       (clientAddress === undefined ? 0 : HAS_CLIENT_ADDRESS) |
       (demotedAt === undefined ? 0 : HAS_DEMOTED_AT) |
       (durable === undefined ? 0 : HAS_DURABLE) |
@@ -102,7 +102,7 @@ export function readMember(reader: FieldReader): Member {
   const instanceId = reader.hex64();
   const weight = reader.u16();
   const flags = reader.u16();
-  if (flags >= 2 * HAS_LOST_DATA) throw new FormatError('member has unknown flags');
+  if (flags >= 2 * FORGOTTEN) throw new FormatError('member has unknown flags');
   const port = reader.u16();
   const gossipPort = reader.u16();
   const id = reader.text();
@@ -112,7 +112,7 @@ export function readMember(reader: FieldReader): Member {
   const member = { id, instanceId, host, port, gossipPort, zone, weight, demoted };
   return {
     ...member,
-    ...((flags & HAS_LOST_DATA) !== 0 && { hasLostData: true }),
+    ...((flags & FORGOTTEN) !== 0 && { isForgotten: true }),
     ...((flags & HAS_CLIENT_ADDRESS) !== 0 && { clientAddress: reader.text() }),
     ...((flags & HAS_DEMOTED_AT) !== 0 && { demotedAt: reader.count() }),
     ...((flags & HAS_DURABLE) !== 0 && { durable: reader.u16() }),

@@ -15,6 +15,7 @@ import { Replicator } from '../../src/cluster/replicator.js';
 import { Forwarder } from '../../src/cluster/transport/forwarder.js';
 import { NO_CREDENTIALS } from '../../src/cluster/transport/peerCredentials.js';
 import type { Rpc } from '../../src/cluster/transport/rpc.js';
+import { PositionTable } from '../../src/persistence/wal/positionTable.js';
 import type { Pipeline } from '../../src/pipeline/pipeline.js';
 import { Session } from '../../src/pipeline/session.js';
 import { SharedState } from '../../src/pipeline/sharedState.js';
@@ -166,6 +167,7 @@ export class DataNode implements Process {
     progress.replicaState.setLostWrites(isRecovering);
     simulateWakeups(progress, timers);
     this.#progress = progress;
+    const positions = new PositionTable();
     view.identify(host.id, INSTANCE_ID);
     this.#transport = new SimTransport(host, progress.runId, this.#serve.bind(this));
     const makeLink = this.#transport.link.bind(this.#transport);
@@ -185,7 +187,7 @@ export class DataNode implements Process {
       onFailure: fail,
       maxPipelinedBytes: 64 * MIB,
       view,
-      cluster: { progress, forwarder },
+      cluster: { progress, positions, forwarder },
       defaultLevel: () => this.defaultLevel,
       store,
       nextDot: dotSource(host.runId, SharedState.create(1)),
@@ -194,6 +196,7 @@ export class DataNode implements Process {
       ...shared,
       store: this.store,
       progress,
+      positions,
       log: SILENT_LOG,
       limits: LIMITS,
       clearBaseline: {

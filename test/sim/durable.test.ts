@@ -9,12 +9,10 @@ import { PEER } from '../../src/security/principal.js';
 import { callRequest } from '../support/calls.js';
 import { editCall } from '../support/collections.js';
 import { VARIANT, variants } from '../support/tier.js';
-import { Fixture, ONE_QUEUE, QUEUE } from './durableFixture.js';
+import { DEMOTION_MS, Fixture, ONE_QUEUE, QUEUE, QUEUE_KEY } from './durableFixture.js';
 import { freeWorlds } from './world.js';
 
-const QUEUE_KEY = Uint8Array.of(0xff, QUEUE.database, 0);
 const FLUSH = { opcode: wire.OP_CLEAR, encoding: clearTarget(QUEUE.database) };
-const DEMOTION_MS = 8_000;
 
 beforeAll(loadScriptEngine);
 afterEach(() => freeWorlds());
@@ -312,7 +310,7 @@ it('reports how far a catch-up is with a list above the largest value', async ()
   const fixture = await Fixture.start(3, { ...ONE_QUEUE, 'max-value': '64kb' });
   const { cluster, workload } = fixture;
   const [master, replica] = await fixture.roles();
-  await cluster.stop(replica, 'SIGKILL');
+  await cluster.wipe(replica);
   await cluster.sleep(DEMOTION_MS);
   for (let n = 0; n < 10; n++) {
     cluster.call(master, QUEUE, [['RPUSH', 'list', `${n}`.padEnd(50_000)]], ignore);
@@ -400,7 +398,7 @@ it('passes the merge of a restore or a remote cluster through the master', async
   expect(fixture.copiesOf('k')).toEqual(['v', 'v', 'v']);
 });
 
-it('waits for the owner that may have the last writes, and says so', async () => {
+it('waits for a majority of the owners, says so, and goes on with any', async () => {
   const fixture = await Fixture.start(5, ONE_QUEUE);
   const { cluster } = fixture;
   const [master] = await fixture.roles();
@@ -413,9 +411,8 @@ it('waits for the owner that may have the last writes, and says so', async () =>
   }
   expect(await fixture.set(second, 'k')).toBe('NO_MASTER');
   expect(cluster.node(second).durableIssue).toBe(
-    `refuses writes to durable databases while it waits for ${master}`,
+    `refuses writes to durable databases while it waits for ${[master, third].sort().join(', ')}`,
   );
-  cluster.node(second).cluster.metadata.propose({ kind: 'remove', id: master });
   await cluster.start(third);
   await cluster.sleep(DEMOTION_MS);
   expect(await fixture.set(second, 'k')).toBe('OK');

@@ -17,6 +17,8 @@ const SIZES = { memory: '16mb', 'max-value': '512kb' };
 /** Only the unsharded database, whose single partition is cheap to simulate. */
 export const ONE_QUEUE = { quota: '2=4mb:noeviction' };
 export const QUEUE: Queue = { database: 2, prefix: '', isDurable: true };
+export const QUEUE_KEY = Uint8Array.of(0xff, QUEUE.database, 0);
+export const DEMOTION_MS = 8_000;
 
 export class Fixture {
   readonly world = new World(1);

@@ -24,6 +24,7 @@ import { volatileStorage } from '../../src/cluster/strong/storage.js';
 import type { Config } from '../../src/config/config.js';
 import { drainNode } from '../../src/node/drain.js';
 import { applyViewUpdate, createViewUpdate } from '../../src/node/threadMessages.js';
+import type { PositionTable } from '../../src/persistence/wal/positionTable.js';
 import type { LogLink } from '../../src/pipeline/executor.js';
 import { limitsOf } from '../../src/pipeline/limits.js';
 import type { ScriptRequest } from '../../src/pipeline/scriptCacheLink.js';
@@ -56,6 +57,8 @@ const THREAD_DELAY_MAX_MS = 10;
 /** Stands in for the data directory of a node that syncs every write. A crash keeps it. */
 export class Volume implements ShutdownMarker {
   readonly store: Store;
+  /** Only a volume with a log keeps them. */
+  readonly positions: PositionTable | undefined;
   readonly acksBeforeSync: boolean = false;
   readonly log: LogLink | undefined;
   #isUnclean = false;
@@ -74,7 +77,8 @@ export class Volume implements ShutdownMarker {
     },
   };
 
-  constructor(host: Host, store = createStore(host, 2)) {
+  constructor(host: Host, store = createStore(host, 2), positions?: PositionTable) {
+    this.positions = positions;
     this.store = store;
   }
 
@@ -178,7 +182,7 @@ export class FullNode implements Process {
     const { store } = volume;
     const { clock, timers, random, runId } = host;
     const { lanes, arenas } = store;
-    const clusterState = createClusterState(config, { runId, lanes, arenas });
+    const clusterState = createClusterState(config, { runId, lanes, arenas }, volume.positions);
     this.#clusterState = clusterState ?? fail(new Error('gossip is disabled'));
     simulateWakeups(this.#clusterState.progress, timers);
     if (volume.log !== undefined) simulateFutex(this.#clusterState.progress.changed, timers);

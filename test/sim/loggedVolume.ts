@@ -7,8 +7,10 @@ import { ignore } from '../../src/base/ignore.js';
 import type { Config } from '../../src/config/config.js';
 import { loadFiles } from '../../src/persistence/recovery/load.js';
 import { type OpenedLog, openLockedFolder } from '../../src/persistence/recovery/open.js';
+import { recoverPositions } from '../../src/persistence/recovery/positions.js';
 import { recover } from '../../src/persistence/recovery/recovery.js';
 import { storeOptions } from '../../src/persistence/storeOptions.js';
+import type { PositionTable } from '../../src/persistence/wal/positionTable.js';
 import { WalState } from '../../src/persistence/wal/walState.js';
 import { WalWriter } from '../../src/persistence/wal/writeAheadLog.js';
 import type { LogLink } from '../../src/pipeline/executor.js';
@@ -31,6 +33,12 @@ interface Machine {
   readonly boots: number;
 }
 
+interface Recovered {
+  readonly store: Store;
+  readonly opened: OpenedLog;
+  readonly positions: PositionTable;
+}
+
 const bootIdOf = ({ boots }: Machine): string => `boot-${boots}`;
 
 async function recoverOn(host: Host, machine: Machine, config: Config, threads: number) {
@@ -39,7 +47,7 @@ async function recoverOn(host: Host, machine: Machine, config: Config, threads: 
   const deps = { device, random, bootId: bootIdOf(machine) };
   const files = openLockedFolder(deps, DATA_DIR);
   const opened = { ...files, folder: DATA_DIR, lock: { release: ignore } };
-  const { store } = await recover({
+  const recovered = await recover({
     clock,
     timers,
     opened,
@@ -49,7 +57,7 @@ async function recoverOn(host: Host, machine: Machine, config: Config, threads: 
     load: async (task) => loadFiles(task, { device, pause: ignore }),
     onProgress: ignore,
   });
-  return { store, opened };
+  return { store: recovered.store, opened, positions: recoverPositions(device, opened, recovered) };
 }
 
 /** Serves one process. */
@@ -66,8 +74,7 @@ export class LoggedVolume extends Volume {
   static async open(host: Host, config: Config, threads: number, previous?: LoggedVolume) {
     const machine =
       previous === undefined ? { device: new MemoryDevice(), boots: 0 } : previous.#copyMachine();
-    const { store, opened } = await recoverOn(host, machine, config, threads);
-    const volume = new LoggedVolume(host, store, machine, opened);
+    const volume = new LoggedVolume(host, machine, await recoverOn(host, machine, config, threads));
     volume.save(previous?.load() ?? false);
     const checkpoints = previous?.checkpointStore.load();
     if (checkpoints) volume.checkpointStore.save(checkpoints);
@@ -76,8 +83,8 @@ export class LoggedVolume extends Volume {
     return volume;
   }
 
-  private constructor(host: Host, store: Store, machine: Machine, opened: OpenedLog) {
-    super(host, store);
+  private constructor(host: Host, machine: Machine, { store, opened, positions }: Recovered) {
+    super(host, store, positions);
     this.#host = host;
     this.#machine = machine;
     const { clock, timers, random } = host;
@@ -86,7 +93,7 @@ export class LoggedVolume extends Volume {
     const files = { device, folder: DATA_DIR, fileBytes: FILE_BYTES, existingBytes: 0 };
     const feeds = store.openAllFeeds();
     const deps = { clock, random, walState, feeds, notify: ignore, bootId: bootIdOf(machine) };
-    this.#writer = new WalWriter({ ...files, ...deps }, opened.manifest);
+    this.#writer = new WalWriter({ ...files, ...deps, positions }, opened.manifest);
     store.publish(true);
     walState.wake = () => this.#wake();
     walState.onProgress = (progress, callback) => {

@@ -47,6 +47,8 @@ export class SimulatedQueueCluster implements QueueCluster {
   readonly lagMs = 3 * REPLICATION_DELAY_MAX_MS;
   /** The faults and the topologies. */
   readonly events: string[] = [];
+  /** The messages in the logs of all nodes. */
+  readonly logged: string[] = [];
   /** The nodes to which clients do not connect. */
   readonly avoided = new Set<string>();
   /** For the nodes that start from now on. */
@@ -100,9 +102,12 @@ export class SimulatedQueueCluster implements QueueCluster {
   }
 
   #loggerOf(id: string): Logger {
-    const print = (fields: object, message: string): void =>
-      console.log(`${formatTime(this.nowMs)}:   ${id}: ${message}`, JSON.stringify(fields));
-    return IS_LOGGING ? { ...SILENT_LOG, info: print, warn: print, error: print } : SILENT_LOG;
+    const print = (fields: object, message: string): void => {
+      this.logged.push(message);
+      if (IS_LOGGING)
+        console.log(`${formatTime(this.nowMs)}:   ${id}: ${message}`, JSON.stringify(fields));
+    };
+    return { ...SILENT_LOG, info: print, warn: print, error: print };
   }
 
   async start(id: string, flags?: Flags): Promise<void> {

@@ -174,7 +174,10 @@ export function defineChanges(cluster: CliCommand): void {
       post(NODES_PATH, { id: by, replaces: id }, shell),
     );
   subcommand(cluster, 'forget', 'remove a permanently failed node')
-    .description('Removes a member that is down. The other nodes take over its partitions.')
+    .description(
+      'Removes a member that is down. The other nodes take over its partitions. If a durable ' +
+        'database waits for it, this says which writes are given up, and needs --force.',
+    )
     .argument('<node>', 'node name')
     .option(...FORCE)
     .handle(forgetNode);

@@ -176,7 +176,7 @@ export class RoutingTable {
   #owners(all: readonly Member[], intent: OwnerIntent): readonly Member[] {
     const { strategy = 'multi-master' } = this.#topology ?? {};
     // Only the master is sure to have all writes to a durable database, and the others forward.
-    if (this.#isDurable) return intent === 'list' ? lastInSync(all, 1) : all;
+    if (this.#isDurable) return intent === 'list' ? lastInSync(all) : all;
     if (intent === 'list') return hasPrimaries(strategy) ? inSyncOwners(all) : all;
     const owners = ownersFor(intent, strategy, all);
     if (intent === 'write') return owners;

@@ -6,9 +6,9 @@ import { CLEAR_ALL } from '../../base/databases.js';
 import { isRead } from '../../protocol/commands.js';
 import type { ConsistencyLevel } from '../../protocol/consistencyLevel.js';
 import { RequestReader } from '../../protocol/requestReader.js';
+import { durablePartitionOf, hasQuorum, replicaSetsOf } from '../../topology/replicaSets.js';
 import type { Topology } from '../../topology/topology.js';
 import type { ClusterView } from '../../topology/view.js';
-import { durablePartitionOf, hasQuorum, replicaSetsOf } from '../durable/replicaSets.js';
 import { PHASE, SERVES } from '../replication/durableState.js';
 import type { NodeContext } from '../replication/nodeContext.js';
 import {

@@ -4,24 +4,28 @@
  *   claim ─┬ the log has the entries after its position ─▶ send those
  *          └ otherwise ─▶ compare the keys ─▶ send the difference and the entries made meanwhile
  *
- * A source gets all that in one batch, so that it never holds a part of a transaction.
+ * The follower gets all that in one batch, so that its copy stays whole and counts in a takeover.
+ * A large difference would take too much memory, and is sent in parts if the other owners are a
+ * quorum. So is any difference from a copy that is partial already. Writes never wait for either.
  *
  * A version cannot go down, neither in a store nor in a data log. So a follower's write that the
  * master lacks is rolled back by the master, which stores its own state of the key again, above
  * that write. All owners get that like any write, and end with the same version.
  */
 
-import { asBuffer } from '../../base/asBuffer.js';
+import { invariant } from '../../base/invariant.js';
 import { shareBefore } from '../../base/numericCursor.js';
 import { ProgressMeter } from '../../base/progressMeter.js';
 import { sumOf } from '../../base/sum.js';
 import { attempt, interrupt, pause, runTask, suspend, type Task } from '../../base/task.js';
 import { TokenBucket } from '../../base/tokenBucket.js';
+import { CONDITION, type Position, UNKNOWN } from '../../persistence/wal/positionTable.js';
 import { ask } from '../../pipeline/walk.js';
 import { isEarlyPart, isPart } from '../../protocol/parts.js';
 import { requestFrame } from '../../protocol/request.js';
 import { RequestReader } from '../../protocol/requestReader.js';
 import { STATUS } from '../../protocol/status.js';
+import { toLatin1 } from '../../protocol/text.js';
 import {
   FLAG_CURSOR,
   FLAG_EDIT_RECORD,
@@ -30,6 +34,7 @@ import {
   FLAG_VERSION,
   OP_MERGE,
 } from '../../protocol/wire.js';
+import type { ReplicaSet } from '../../topology/replicaSets.js';
 import {
   decodeReplicaResponse,
   encodeU64,
@@ -40,20 +45,25 @@ import {
 import { TOMBSTONE_GRACE_MS } from '../replication/replicatedWrite.js';
 import type { DurableContext } from './context.js';
 import type { Backlog, Follower } from './follower.js';
-import { copyAhead, KeyComparison, RecordBuffer, type Surplus } from './keyComparison.js';
-import { type Entry, type Position, recordsOf, UNKNOWN } from './partitionLogs.js';
+import {
+  COPY_PART_BYTES,
+  copyAhead,
+  KeyComparison,
+  RecordBuffer,
+  type Surplus,
+  versionAbove,
+} from './keyComparison.js';
+import { createEntry, type Entry, recordsOf, sizeOf } from './partitionLogs.js';
 import { applyLocally } from './replicaService.js';
-import { mayBeSource, type ReplicaSet } from './replicaSets.js';
 
-/** The size of the batches for a follower that is no source. */
-const PART_BYTES = 1024 * 1024;
+/** The backlog may reach this multiple of a follower's capacity while a step of the copy waits. */
+const BACKLOG_FACTOR = 8;
 /** The backlog is sent at this interval while the rate limit holds up a copy. */
 const MAX_PAUSE_MS = 20;
 
 /** The MERGE that gives a key's state a version above `floor`, unless the key has changed. */
 function restampRequest(key: Uint8Array, own: ReplicaResponse, floor: bigint, nowMs: number) {
-  // An item that has expired is listed one below its version.
-  const fields = { id: 0, opcode: OP_MERGE, key, version: floor + 2n };
+  const fields = { id: 0, opcode: OP_MERGE, key, version: versionAbove(floor) };
   const flags = FLAG_VERSION | FLAG_CURSOR;
   if (own.version === undefined || own.tombstone) {
     const tombstone = { flags: flags | FLAG_EXPIRY | FLAG_TOMBSTONE, cursor: 0n };
@@ -68,35 +78,50 @@ function restampRequest(key: Uint8Array, own: ReplicaResponse, floor: bigint, no
   return requestFrame({ ...item, value: edit, flags: FLAG_VERSION | FLAG_EDIT_RECORD | expiry });
 }
 
+/** See `Master`. */
+interface CatchUpMaster {
+  readonly sets: ReadonlyMap<number, ReplicaSet>;
+  readonly cutRound: number;
+  hasQuorumWithout(id: string, partition: number, round: number): boolean;
+}
+
 export class CatchUp {
   readonly #context: DurableContext;
+  readonly #master: CatchUpMaster;
   readonly #follower: Follower;
-  readonly #setOf: (partition: number) => ReplicaSet | undefined;
-  readonly #backlog: Backlog = { entries: [], bytes: 0 };
+  readonly #backlog: Backlog;
+  /** The follower has acknowledged no entry after this round. */
+  readonly #startRound: number;
   #partitions: readonly number[];
   readonly #records = new RecordBuffer();
   /** For the partitions whose keys are compared, the positions before the backlog. */
   readonly #positions = new Map<number, Position>();
   readonly #bandwidth: TokenBucket;
   /**
-   * The keys that are copied last, while the backlog keeps all edits: oversized collections, and
-   * those whose edits were dropped from it. By their bytes as Latin-1 strings, with the sizes of
-   * the oversized ones.
+   * The keys that are copied after the comparison, one by one: oversized collections, and those
+   * whose edits were dropped from the backlog. By `toLatin1`, with the sizes of the oversized ones.
    */
   readonly #edited = new Map<string, number>();
+  #hasCompared = false;
+  /** The one of those that is being copied, and its records since, which must follow the copy. */
+  #current: { readonly name: string; readonly records: Uint8Array[] } | undefined;
+  /** Whether the follower's copies of all these partitions are partial. */
+  #isPartial = true;
+  #earlyPartBytes = 0;
   #rolledBack = 0;
 
-  /** `setOf` returns undefined for a partition of which this node is no longer the master. */
   constructor(
     context: DurableContext,
+    master: CatchUpMaster,
     follower: Follower,
-    setOf: (partition: number) => ReplicaSet | undefined,
     partitions: readonly number[],
   ) {
     this.#context = context;
+    this.#master = master;
     this.#follower = follower;
-    this.#setOf = setOf;
     this.#partitions = partitions;
+    this.#startRound = master.cutRound;
+    this.#backlog = { entries: [], bytes: 0, maxBytes: BACKLOG_FACTOR * context.limits.capacity };
     const perSecond = context.migrationRate();
     this.#bandwidth = new TokenBucket(context.clock, { perSecond, burstSeconds: 1 });
   }
@@ -128,12 +153,18 @@ export class CatchUp {
     const { logs } = this.#context;
     const tails = new Map<number, Entry[]>();
     for (const { partition, position } of theirs) {
+      const own = logs.positionOf(partition);
+      invariant(own.condition === CONDITION.complete, "a master's copy is complete");
       const tail = logs.entriesAfter(partition, position);
-      if (tail === undefined) this.#positions.set(partition, logs.positionOf(partition));
+      if (tail === undefined) {
+        this.#positions.set(partition, own);
+        this.#isPartial &&= position.condition === CONDITION.partial;
+      } else if (tail.length === 0 && position.condition !== own.condition)
+        tails.set(partition, [createEntry(partition, UNKNOWN, own)]);
       else tails.set(partition, tail);
     }
     this.#partitions = [...this.#positions.keys()];
-    this.#follower.takeEntries(this.#backlog);
+    this.#backlog.entries.length = this.#backlog.bytes = 0;
     if (tails.size > 0) this.#follower.link([...tails.keys()], [...tails.values()].flat());
   }
 
@@ -154,6 +185,7 @@ export class CatchUp {
       shouldContinue: this.#isRunning,
     }).run();
     meter.record(1);
+    this.#hasCompared = true;
     yield* this.#copyEdited();
     // The records may include a part of a transaction that is not an entry yet.
     yield* suspend(afterCut);
@@ -164,7 +196,7 @@ export class CatchUp {
   }
 
   #copyLater(key: Uint8Array, bytes = 0): void {
-    const name = asBuffer(key).toString('latin1');
+    const name = toLatin1(key);
     this.#edited.set(name, Math.max(bytes, this.#edited.get(name) ?? 0));
   }
 
@@ -177,8 +209,22 @@ export class CatchUp {
       meter.record(Math.min(sentBytes / (totalBytes || 1), 1));
       sentBytes += bytes;
     };
-    for (const name of this.#edited.keys())
+    const backlog = this.#backlog;
+    for (const [name, bytes] of this.#edited) {
+      // The copy has the effects of all entries so far.
+      this.#shortenBacklog(0);
+      const current = { name, records: [] };
+      this.#current = current;
+      backlog.maxBytes += bytes;
       yield* this.#copyLast(Buffer.from(name, 'latin1'), onPart);
+      this.#edited.delete(name);
+      this.#current = undefined;
+      for (const record of current.records) this.#records.add(record);
+      // The early parts of a collection expire unless the last one follows.
+      if (bytes > 0 || this.#records.bytes >= COPY_PART_BYTES) yield* this.#sendPart();
+      backlog.bytes = sizeOf(backlog.entries);
+      backlog.maxBytes -= bytes;
+    }
   }
 
   *#copyLast(key: Uint8Array, onPart: (bytes: number) => void): Task {
@@ -188,22 +234,27 @@ export class CatchUp {
     if (own === undefined || !this.#isRunning()) interrupt();
     if (own.version === undefined) return yield* this.#overwrite({ key, version: 0n });
     if (!own.isOversized) return this.#records.add(mergeRequest(key, own, clock.nowMs()));
-    yield* copyAhead(this.#context, { source: view.self, records: this.#records }, key, (part) => {
+    const destination = { source: view.self, records: this.#records };
+    yield* copyAhead(this.#context, destination, key, (part) => {
       onPart(part.length);
-      return this.#isRunning() ? this.#follower.sendEarlyPart(part) : interrupt();
+      return this.#sendEarlyPart(part);
     });
-    // The early parts expire unless the last one follows.
-    yield* this.#sendPart();
+  }
+
+  *#sendEarlyPart(part: Uint8Array): Task<number> {
+    this.#earlyPartBytes += part.length;
+    yield* this.#pace(0);
+    return yield* this.#follower.sendEarlyPart(part);
   }
 
   /** Sends the records that are due, and waits for the rate limit after `bytes` were copied. */
   *#pace(bytes: number): Task {
-    const { timers, migrationRate } = this.#context;
+    const { timers, migrationRate, limits } = this.#context;
     if (this.#isMigration()) this.#bandwidth.take(bytes);
     for (;;) {
       if (!this.#isRunning()) interrupt();
-      this.#shortenBacklog();
-      if (this.#records.bytes >= PART_BYTES) yield* this.#sendPart();
+      this.#shortenBacklog(limits.capacity / 8);
+      if (this.#records.bytes >= COPY_PART_BYTES) yield* this.#sendPart();
       this.#bandwidth.setRate(migrationRate());
       const delayMs = Math.ceil(this.#bandwidth.take(0));
       if (delayMs === 0) return;
@@ -211,45 +262,53 @@ export class CatchUp {
     }
   }
 
-  /** Only a new owner is in sync without being a source. Writes may be waiting for any other. */
+  /** The rate limit is only for a new owner. Any other may soon be needed for a quorum. */
   #isMigration(): boolean {
-    const { view } = this.#context;
     const { id } = this.#follower;
-    const set = this.#setOf(this.#partitions[0] as number);
-    if (view.previousPlacement === undefined || set === undefined) return false;
-    return view.isInSync(id) && !mayBeSource(set, id);
+    const set = this.#master.sets.get(this.#partitions[0] as number);
+    return set?.holders.owners.includes(id) === false && this.#context.view.isInSync(id);
   }
 
   /**
-   * Keeps a long comparison from throttling writes. Whole values can be sent in any order, but an
-   * edit needs the value before it, which the follower may not have yet.
+   * Moves the backlog to the records if it has `minBytes`, so that a long copy takes little memory.
+   * Whole values can be sent in any order. But an edit needs the value before it, which the follower
+   * is sure to have only after the comparison, and only of the keys that are not copied later.
    */
-  #shortenBacklog(): void {
-    if (this.#backlog.bytes < this.#context.limits.capacity / 8) return;
-    for (const entry of this.#follower.takeEntries(this.#backlog)) {
+  #shortenBacklog(minBytes: number): void {
+    const backlog = this.#backlog;
+    if (sizeOf(backlog.entries) < minBytes) return;
+    for (const entry of backlog.entries.splice(0)) {
       const frame = recordsOf(entry);
       this.#positions.set(entry.partition, entry.position);
+      backlog.bytes -= entry.bytes.length;
       for (const record = new RequestReader(frame); record.next(); ) {
-        if (isEarlyPart(record.encoding, record.end - record.valueAt)) continue;
-        if (record.flags & FLAG_EDIT_RECORD || isPart(record.encoding))
+        const bytes = frame.subarray(record.at, record.end);
+        if (this.#hasCompared) this.#addAfterComparison(toLatin1(record.key()), bytes);
+        else if (isEarlyPart(record.encoding, record.end - record.valueAt)) continue;
+        else if (record.flags & FLAG_EDIT_RECORD || isPart(record.encoding))
           this.#copyLater(record.key());
-        else this.#records.add(frame.subarray(record.at, record.end));
+        else this.#records.add(bytes);
       }
     }
   }
 
-  /** A source gets no part. To save memory, one that lacks much is demoted if it can be spared. */
+  #addAfterComparison(name: string, record: Uint8Array): void {
+    if (name === this.#current?.name) {
+      this.#current.records.push(record);
+      this.#backlog.bytes += record.length;
+    } else if (!this.#edited.has(name)) this.#records.add(record);
+  }
+
+  /** Sends the records so far, if the follower's copy may be partial until the end. */
   *#sendPart(): Task {
-    const { view, propose, limits } = this.#context;
     const { id } = this.#follower;
-    const sets = [...new Set(this.#partitions.flatMap((it) => this.#setOf(it) ?? []))];
-    const isSpare = sets.some(({ hasSpare, sources }) => hasSpare && sources.includes(id));
-    if (isSpare && this.#records.bytes > limits.capacity) {
-      propose({ kind: 'setDemoted', id, demoted: true, version: view.topology?.version ?? 0 });
-      interrupt();
-    }
-    if (sets.some((set) => mayBeSource(set, id))) return;
-    const entries = this.#records.takeEntries(this.#partitions.map((it) => [it, UNKNOWN]));
+    const isLarge = this.#records.bytes + this.#earlyPartBytes > this.#context.limits.capacity;
+    const isSpare = (partition: number): boolean =>
+      this.#master.hasQuorumWithout(id, partition, this.#startRound);
+    this.#isPartial ||= isLarge && this.#partitions.every(isSpare);
+    if (!this.#isPartial) return;
+    if (!this.#isRunning()) interrupt();
+    const entries = this.#records.takePart(this.#positions);
     // A failure ends the catch-up, and this task is never resumed.
     yield* suspend((resume) => this.#follower.send(entries, resume));
   }

@@ -9,7 +9,7 @@ import type { Forwarder } from '../transport/forwarder.js';
 import type { PartitionLogs } from './partitionLogs.js';
 
 export interface DurableContext extends NodeContext {
-  readonly pipeline: Pick<Pipeline, 'applyBatch'>;
+  readonly pipeline: Pick<Pipeline, 'applyBatch' | 'whenLogged'>;
   readonly logs: PartitionLogs;
   /** The number of this node's arenas. */
   readonly arenas: number;

@@ -6,12 +6,12 @@ import { databaseOf, isInMask } from '../../base/databases.js';
 import { u32At } from '../../protocol/bytes.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import { REQUEST_HEADER_BYTES } from '../../protocol/wire.js';
-import { markCut } from '../../store/consistentCut.js';
+import { takeCut } from '../../store/consistentCut.js';
 import type { FeedReader } from '../../store/feedReader.js';
+import { durablePartitionOf } from '../../topology/replicaSets.js';
 import type { Topology } from '../../topology/topology.js';
 import type { NodeContext } from '../replication/nodeContext.js';
 import { encodeReplicatedWrite } from '../replication/replicatedWrite.js';
-import { durablePartitionOf } from './replicaSets.js';
 
 export interface CutReaderDeps extends Pick<NodeContext, 'clock'> {
   readonly feeds: readonly FeedReader[];
@@ -30,6 +30,9 @@ export class CutReader {
   /** The offsets of the records since the last cut, by partition. */
   #offsets = new Map<number, number[]>();
 
+  /** The `changeSequence` of the latest cut. */
+  sequence = 0;
+
   constructor(deps: CutReaderDeps) {
     this.#deps = deps;
   }
@@ -46,7 +49,9 @@ export class CutReader {
    * Returns false instead if a thread is in the middle of a transaction.
    */
   takeCut(visit: (partition: number, records: readonly Uint8Array[]) => void): boolean {
-    if (!markCut(this.#deps.feeds)) return false;
+    const sequence = takeCut(this.#deps.feeds);
+    if (sequence === undefined) return false;
+    this.sequence = sequence;
     for (const feed of this.#deps.feeds) this.#read(feed);
     if (this.#offsets.size === 0) return true;
     // An edit must follow the earlier writes of its key, which may be in another thread's feed.

@@ -1,5 +1,5 @@
 /**
- * Replicates a node's durable databases; docs/internals/cluster.md has the protocol. It exists once
+ * Replicates a node's durable databases; docs/internals/durable.md has the protocol. It exists once
  * the cluster has such a database, and runs on the main thread. After each topology change:
  *
  *   all threads have it ─▶ a cut ─▶ the partitions that this node loses are delivered ─▶ settled
@@ -9,11 +9,20 @@ import { backoffMs } from '../../base/backoff.js';
 import { coalesce } from '../../base/coalesce.js';
 import * as field from '../../base/fieldCodec.js';
 import { tryDecode } from '../../base/fields.js';
+import { SLOTS } from '../../base/slot.js';
 import { attempt, runTask } from '../../base/task.js';
 import type { Timer } from '../../base/timers.js';
+import {
+  CONDITION,
+  type Position,
+  type PositionTable,
+  UNKNOWN,
+} from '../../persistence/wal/positionTable.js';
 import type { FeedReader } from '../../store/feedReader.js';
+import type { StoreLane } from '../../store/lane.js';
 import type { Store } from '../../store/store.js';
-import type { Topology } from '../../topology/topology.js';
+import { mayTakeOver, type ReplicaSet, replicaSetsOf } from '../../topology/replicaSets.js';
+import { membersOf, type Topology } from '../../topology/topology.js';
 import type { ClusterClear } from '../repair/clusterClear.js';
 import { PHASE, SERVES } from '../replication/durableState.js';
 import { Forwarder, type ForwarderDeps } from '../transport/forwarder.js';
@@ -24,8 +33,7 @@ import { type DurableStatus, durableStatusOf } from './durableStatus.js';
 import { Master } from './master.js';
 import { clearRequests, restorationCodec } from './messages.js';
 import { PartitionLogs } from './partitionLogs.js';
-import { type ReplicaSet, replicaSetsOf } from './replicaSets.js';
-import { Takeover } from './takeover.js';
+import { firstTermOf, Takeover } from './takeover.js';
 
 export interface DurableReplicationDeps
   extends Omit<
@@ -33,10 +41,14 @@ export interface DurableReplicationDeps
       'logs' | 'arenas' | 'forwarder' | 'clears' | 'afterCut' | 'isUrgent'
     >,
     Pick<ForwarderDeps, 'credentials' | 'makeLink'> {
-  readonly lane: { readonly index: number };
+  readonly lane: Pick<StoreLane, 'index' | 'arenaLanes'>;
+  readonly positions: PositionTable;
+  /** The topology before the first with a durable database. Undefined after a start in that. */
+  readonly earlierTopology: Topology | undefined;
   readonly store: Pick<Store, 'openAllFeeds' | 'arenas'>;
   readonly clusterClear: Pick<ClusterClear, 'versions' | 'hasLocalClears'>;
   readonly rpc: Rpc;
+  readonly hasUnsavedTopology?: (() => boolean) | undefined;
   /** The lowest topology version in use by any thread of this node. */
   readonly topologyVersion: () => number;
 }
@@ -57,13 +69,15 @@ interface Term {
   readonly settledPeers: Map<string, boolean>;
   readonly promises: Map<string, boolean>;
   takeovers: number;
+  /** The nodes that have answered the last takeover that has ended. */
+  answered: ReadonlySet<string>;
   /** Infinity while one is running. */
   takeoverAtMs: number;
 }
 
 const POLL_MS = 5;
 const MAX_RETRY_MS = 250;
-/** The longest wait for a previous master to deliver, unless it is a source. */
+/** The longest wait for a previous master to deliver. */
 const HANDOVER_MS = 1_000;
 const STALLED_MS = 2_000;
 const URGENT_MS = 100;
@@ -84,8 +98,10 @@ export class DurableReplication {
   /** The latest term that has settled. Its scheme is the reader's. */
   #settled: Term | undefined;
   #reader: CutReader;
-  /** Partitions whose keys may have changed without an entry, so that their positions are void. */
-  readonly #outdated = new Set<number>();
+  /** The partitions that have become durable since the last settled term, with their positions. */
+  readonly #origins = new Map<number, Position>();
+  /** The version in which this node has started, if it has to end before any takeover. */
+  readonly #doubtfulVersion: number | undefined;
   #cutWaiters: (() => void)[] = [];
   #clears: Uint8Array | undefined;
   #down: readonly string[];
@@ -104,7 +120,7 @@ export class DurableReplication {
     this.#forwarder = new Forwarder({ ...deps, self: () => view.self });
     this.#context = {
       ...deps,
-      logs: new PartitionLogs(progress.durable.logMemory, deps.lane.index),
+      logs: new PartitionLogs(progress.durable.logMemory, deps.positions, deps.lane),
       arenas: deps.store.arenas.length,
       forwarder: this.#forwarder,
       clears: () => (this.#clears ??= clearRequests(clusterClear.versions, view.durable)),
@@ -118,6 +134,9 @@ export class DurableReplication {
     this.#master = new Master(this.#context, () => this.#reviewSoon());
     this.#feeds = deps.store.openAllFeeds('peers');
     this.#term = this.#createTerm();
+    const { earlierTopology } = deps;
+    if (earlierTopology !== undefined) this.#noteOrigins(earlierTopology, new Map());
+    else if (this.#mayHaveForgotten()) this.#doubtfulVersion = this.#term.topology.version;
     this.#reader = this.#createReader(0);
     this.#down = view.down;
     const runs = new Map<string, string>();
@@ -227,6 +246,7 @@ export class DurableReplication {
       settledPeers: new Map(),
       promises: new Map(),
       takeovers: 0,
+      answered: new Set(),
       takeoverAtMs: 0,
     };
   }
@@ -241,17 +261,45 @@ export class DurableReplication {
     // Another node may have been the master in a version that this one has not seen.
     const isNext = term.topology.version === before.topology.version + 1;
     this.#master.retain(isNext && schemeOf(term) === schemeOf(before) ? term.own : new Map());
-    const hasSameKeys =
-      term.databases === before.databases && term.topology.cluster === before.topology.cluster;
-    for (const [partition, { owners }] of term.sets) {
-      const wasOwner = hasSameKeys && before.sets.get(partition)?.owners.includes(view.self);
-      if (!wasOwner && owners.includes(view.self)) this.#outdated.add(partition);
-    }
+    if (term.databases !== before.databases) this.#noteOrigins(before.topology, before.sets);
     this.#forwarder.setPeers(view.peers);
     this.#clears = undefined;
     this.#unsteadySinceMs = undefined;
     this.#publish(term.startMs);
     this.#reviewSoon();
+  }
+
+  /**
+   * A member has acknowledged no write to a partition that was not durable `before`. So its copy is
+   * complete, and later than any from a time when the partition was durable before.
+   */
+  #noteOrigins(before: Topology, durable: ReadonlyMap<number, ReplicaSet>): void {
+    const { self, instanceId } = this.#deps.view;
+    const { topology, sets } = this.#term;
+    const wasMember = membersOf(before).some((it) => it.instanceId === instanceId);
+    const isKnown = wasMember && before.cluster === topology.cluster;
+    const origin = { ...UNKNOWN, term: firstTermOf(before), condition: CONDITION.complete };
+    for (const [partition, { holders }] of sets) {
+      if (durable.has(partition)) continue;
+      this.#origins.set(partition, isKnown && holders.owners.includes(self) ? origin : UNKNOWN);
+    }
+  }
+
+  /**
+   * Whether this node's previous run may have left something in this topology that this run must
+   * honor: a promise, or a term that its log has lost and a takeover might not hear of. Two members
+   * cannot always end a version, and need not, because each of their changes involves both.
+   */
+  #mayHaveForgotten(): boolean {
+    const { topology, own } = this.#term;
+    if (topology.target.members.length <= 2) return false;
+    return [...own].some(([partition, { holders }]) => {
+      const { owners, inSync, needsAll } = holders;
+      if (topology.previous !== undefined || (needsAll && inSync.length < owners.length))
+        return true;
+      const { condition } = this.#deps.positions.get(partition);
+      return owners.length > 3 && condition !== CONDITION.complete;
+    });
   }
 
   /** Fails the batch for a node that is declared dead, and spares one that returns the backoff. */
@@ -282,10 +330,12 @@ export class DurableReplication {
     if (view.isMember && topologyVersion() === version) term.firstRound ??= progress.round + 1;
     this.pump();
     if (!term.isSettled) this.#settle(term);
+    // After a restart in an earlier topology, this node would accept the deposed master again.
+    const mayClaim = term.isSettled && !this.#deps.hasUnsavedTopology?.();
     // Until its own clears have ended, this node would reject a master's older keys.
-    const isOpen = term.isSettled && !clusterClear.hasLocalClears;
+    const isOpen = mayClaim && !clusterClear.hasLocalClears;
     if (isOpen) progress.durable.settledVersion = version;
-    if (term.isSettled && nowMs >= term.takeoverAtMs) this.#takeOver(term, nowMs);
+    if (mayClaim && nowMs >= term.takeoverAtMs) this.#takeOver(term, nowMs);
     this.#master.abandonOverdue();
     if (nowMs >= this.#reviewAtMs) {
       this.#reviewAtMs = this.#master.catchUp(nowMs);
@@ -307,8 +357,7 @@ export class DurableReplication {
     if (master.cutRound < firstRound) return;
     if (master.draining.size > 0 && master.isSending(firstRound)) return;
     master.release();
-    for (const partition of this.#outdated) this.#context.logs.reset(partition);
-    this.#outdated.clear();
+    this.#context.logs.change(() => this.#adaptPositions(term));
     if (this.#settled === undefined || schemeOf(this.#settled) !== schemeOf(term))
       this.#reader = this.#createReader(term.databases);
     this.#settled = term;
@@ -316,23 +365,59 @@ export class DurableReplication {
     this.#reviewAtMs = 0;
   }
 
+  /** Voids the positions that belong to another cluster, or to keys that are not durable now. */
+  #adaptPositions({ topology, sets }: Term): void {
+    const { logs } = this.#context;
+    const { positions } = logs;
+    const isSameCluster = positions.cluster === topology.cluster;
+    this.#voidPositions((partition) => !isSameCluster || !sets.has(partition));
+    positions.cluster = topology.cluster;
+    for (const [partition, origin] of this.#origins)
+      if (sets.has(partition)) logs.reset(partition, origin);
+    if (!isSameCluster || this.#origins.size > 0) positions.ranges = topology.target.ranges.length;
+    this.#origins.clear();
+  }
+
+  #voidPositions(isVoid: (partition: number) => boolean): void {
+    const { logs } = this.#context;
+    for (let partition = 0; partition < SLOTS; partition++)
+      if (!logs.positions.isEmpty(partition) && isVoid(partition)) logs.reset(partition, UNKNOWN);
+  }
+
+  /** Must precede a cleanup. Returns false while this node may still need the keys. */
+  voidUnownedPositions(): boolean {
+    const { sets, isSettled } = this.#term;
+    const isUnowned = (it: number): boolean => !sets.get(it)?.owners.includes(this.#deps.view.self);
+    if (isSettled) this.#context.logs.change(() => this.#voidPositions(isUnowned));
+    return isSettled;
+  }
+
   #takeOver(term: Term, nowMs: number): void {
-    const { view, clock } = this.#deps;
+    const { view, clock, propose } = this.#deps;
+    const { topology } = term;
     const master = this.#master;
     if (master.sets.size === term.own.size) return;
+    if (topology.version === this.#doubtfulVersion) {
+      term.takeoverAtMs = Number.POSITIVE_INFINITY;
+      propose({ kind: 'advance', version: topology.version });
+      return;
+    }
     if (nowMs < term.startMs + HANDOVER_MS && !this.#havePeersSettled(term)) return;
-    const isDue = ([partition, { sources }]: [number, ReplicaSet]): boolean =>
-      !master.sets.has(partition) && sources.every((id) => view.isAlive(id));
+    const isAlive = (id: string): boolean => view.isAlive(id);
+    const isDue = ([partition, { holders }]: [number, ReplicaSet]): boolean =>
+      !master.sets.has(partition) && mayTakeOver(holders, isAlive, isAlive);
     const sets = new Map([...term.own].filter(isDue));
     if (sets.size === 0) return;
     term.takeoverAtMs = Number.POSITIVE_INFINITY;
     const takeover = new Takeover(this.#context, {
+      topology,
       sets,
       followerOf: master.followerOf,
       shouldContinue: () => this.#term === term && !this.#isStopped,
-      onTakenOver: (partition) => master.sets.set(partition, sets.get(partition) as ReplicaSet),
+      onTakenOver: (takenOver) => master.add(takenOver),
     });
     runTask(attempt(takeover.run()), () => {
+      term.answered = takeover.answered;
       const delayMs = backoffMs(term.takeovers++, POLL_MS, MAX_RETRY_MS);
       term.takeoverAtMs = clock.monotonicMs() + delayMs;
       this.#reviewSoon();
@@ -376,29 +461,48 @@ export class DurableReplication {
   hasCaughtUp(): boolean {
     const { view, progress, rpc } = this.#deps;
     const { topology, distinctSets, promises } = this.#term;
-    const joined = distinctSets.filter((set) => becomesSource(set, view.self));
+    const joined = distinctSets.filter((set) => this.#needsConsent(set));
     const request = field.encode(restorationCodec, { ...topology, runId: progress.runId });
     return askAll(
       promises,
       joined.map(({ master }) => master),
-      (id, answer) =>
-        rpc.request(id, RPC_TOPICS.durable, request, RPC_TIMEOUT_MS, (body) =>
-          answer(body?.[0] === 1),
-        ),
+      (id, answer) => {
+        if (id === view.self) answer(this.#mayRestore(id, request));
+        else
+          rpc.request(id, RPC_TOPICS.durable, request, RPC_TIMEOUT_MS, (body) =>
+            answer(body?.[0] === 1),
+          );
+      },
     );
+  }
+
+  /**
+   * The consent keeps a node from becoming a master that writes have to wait for. If all owners are
+   * demoted and their master is down, there are no writes, and a majority can go on without it. But
+   * an in-sync owner of two must have all writes, and so must one whose writes were given up.
+   */
+  #needsConsent({ owners, holders, master }: ReplicaSet): boolean {
+    const { view } = this.#deps;
+    if (!owners.includes(view.self)) return false;
+    const hasMaster = holders.inSync.length > 0 || view.isAlive(master);
+    return hasMaster || holders.needsAll || holders.forgotten.includes(view.self);
   }
 
   #mayRestore(id: string, body: Uint8Array): boolean {
     const { topology, own, isSettled } = this.#term;
     const request = tryDecode(() => field.decode(restorationCodec, body));
     if (request?.cluster !== topology.cluster || request.version !== topology.version) return false;
-    if (!isSettled || request.runId !== this.#forwarder.runOf(id)) return false;
-    for (const [partition, set] of own)
-      if (becomesSource(set, id) && !this.#master.has(id, partition)) return false;
-    return this.#master.promise((set) => {
-      if (!becomesSource(set, id)) return { sources: [], quorum: set.quorum };
-      return { sources: [id], quorum: set.needsAll ? { voters: [id], size: 1 } : set.quorum };
-    });
+    const isSelf = id === this.#deps.view.self;
+    if (!isSettled || (!isSelf && request.runId !== this.#forwarder.runOf(id))) return false;
+    for (const [partition, { owners }] of own) {
+      if (!owners.includes(id)) continue;
+      if (!this.#master.sets.has(partition) || !this.#master.has(id, partition)) return false;
+    }
+    return this.#master.promise(({ holders }) =>
+      holders.needsAll && holders.owners.includes(id)
+        ? { owners: [id], quorum: { voters: [id], size: 1 } }
+        : { owners: [], quorum: holders.quorum },
+    );
   }
 
   /** Whether writes would stop if this node were demoted before another that is catching up. */
@@ -407,8 +511,10 @@ export class DurableReplication {
     const isReturning = (id: string): boolean =>
       !view.isInSync(id) && view.isAlive(id) && !view.isStopping(id);
     return this.#term.distinctSets.some(
-      ({ owners, quorum, hasSpare }) =>
-        !hasSpare && quorum.voters.includes(view.self) && owners.some(isReturning),
+      ({ owners, holders: { inSync, majority, needsAll } }) =>
+        inSync.length <= (needsAll ? 1 : majority) &&
+        inSync.includes(view.self) &&
+        owners.some(isReturning),
     );
   }
 
@@ -422,17 +528,14 @@ export class DurableReplication {
     const { own, isSettled, topology } = this.#term;
     if (topology.previous === undefined || own.size === 0) return true;
     if (!isSettled || this.#master.sets.size < own.size) return false;
-    return this.#master.promise(({ target }) => target);
+    const hasQuorum = ({ target }: ReplicaSet) => target.inSync.length >= target.quorum.size;
+    if (![...new Set(own.values())].every(hasQuorum)) return false;
+    return this.#master.promise(({ target }) => ({ owners: target.inSync, quorum: target.quorum }));
   }
 
   status(): DurableStatus {
-    return durableStatusOf(this.#deps, this.#master, this.#term.own);
+    return durableStatusOf(this.#deps, this.#master, this.#term);
   }
-}
-
-/** The restoration of an owner that is a source already leaves the sources as they are. */
-function becomesSource({ owners, sources }: ReplicaSet, id: string): boolean {
-  return owners.includes(id) && !sources.includes(id);
 }
 
 /** Whether all `ids` have agreed. Asks those that have not, unless a question is under way. */

@@ -3,12 +3,12 @@
 import { databasesIn } from '../../base/databases.js';
 import { percentOf, timeLeftSuffix } from '../../base/progressMeter.js';
 import { STATUS, statusName } from '../../protocol/status.js';
+import { mayTakeOver, type ReplicaSet, replicaSetsOf } from '../../topology/replicaSets.js';
 import { durableDatabasesOf, type Topology } from '../../topology/topology.js';
 import { PHASE, SERVES } from '../replication/durableState.js';
 import type { NodeContext } from '../replication/nodeContext.js';
 import type { Follower } from './follower.js';
 import type { Master } from './master.js';
-import { type ReplicaSet, replicaSetsOf } from './replicaSets.js';
 
 export interface DurableStatus {
   /** The partitions of which this node is the master, and that take no writes. */
@@ -32,15 +32,16 @@ function describeCatchUp({ id, refusal, catchingUp }: Follower): string {
 export function durableStatusOf(
   { view, progress }: Pick<NodeContext, 'view' | 'progress'>,
   master: Master,
-  own: ReadonlyMap<number, ReplicaSet>,
+  { own, answered }: { own: ReadonlyMap<number, ReplicaSet>; answered: ReadonlySet<string> },
 ): DurableStatus {
   const waiting = [...own].filter(([partition]) => master.serves(partition) !== SERVES.writes);
   const lagging = [...master.lagging().keys()];
-  const awaited = waiting.flatMap(([partition, { owners, sources }]) => {
-    if (master.sets.has(partition))
-      return owners.filter((id) => !view.isInSync(id) || !master.has(id, partition));
-    const down = sources.filter((id) => !view.isAlive(id));
-    return down.length > 0 ? down : sources.filter((id) => id !== view.self);
+  const awaited = waiting.flatMap(([partition, { owners, holders }]) => {
+    if (master.sets.has(partition)) return owners.filter((id) => !master.has(id, partition));
+    const others = holders.owners.filter((id) => id !== view.self);
+    const down = others.filter((id) => !view.isAlive(id));
+    const silent = down.length > 0 ? down : others.filter((id) => !answered.has(id));
+    return silent.length > 0 ? silent : others;
   });
   const issues = lagging.filter(({ id }) => view.isAlive(id)).map(describeCatchUp);
   if (waiting.length > 0) {
@@ -52,7 +53,7 @@ export function durableStatusOf(
   return { waitingPartitions: waiting.length, laggingOwners: lagging.length, issue };
 }
 
-/** The issues that no master reports: members that disagree, and masters that are down. */
+/** The issues that no master reports: members that disagree, and owners that are down. */
 export function durableIssues(topology: Topology | undefined, down: readonly string[]): string[] {
   if (topology === undefined) return [];
   const databases = durableDatabasesOf(topology);
@@ -63,8 +64,15 @@ export function durableIssues(topology: Topology | undefined, down: readonly str
     ),
   );
   const sets = down.length === 0 ? [] : [...new Set(replicaSetsOf(topology, databases).values())];
+  const isUp = (id: string): boolean => !down.includes(id);
+  const stuck = sets.filter(({ holders }) => !mayTakeOver(holders, isUp, isUp));
+  const needed = down.filter((id) => stuck.some(({ holders }) => holders.owners.includes(id)));
   const masters = down.filter((id) => sets.some(({ master }) => master === id));
-  return masters.length === 0
-    ? issues
-    : [...issues, `durable databases wait for ${masters.join(', ')}`];
+  if (needed.length > 0)
+    issues.push(
+      `durable databases wait for ${needed.join(', ')}, which may have the only copy of ` +
+        'acknowledged writes: bring one back, or give those up with "orlop cluster forget"',
+    );
+  else if (masters.length > 0) issues.push(`durable databases wait for ${masters.join(', ')}`);
+  return issues;
 }

@@ -9,6 +9,7 @@
 import { backoffMs } from '../../base/backoff.js';
 import * as field from '../../base/fieldCodec.js';
 import { ignore } from '../../base/ignore.js';
+import { invariant } from '../../base/invariant.js';
 import type { ProgressMeter } from '../../base/progressMeter.js';
 import { suspend, type Task } from '../../base/task.js';
 import type { Timer } from '../../base/timers.js';
@@ -34,7 +35,7 @@ export interface FollowerEvents {
   readonly onAck: (follower: Follower, round: number) => void;
   /** How long the oldest entry without a quorum has waited. */
   readonly quorumWaitMs: () => number;
-  /** The partitions that are linked or throttled have changed. */
+  /** The partitions that are linked have changed. */
   readonly onChange: () => void;
 }
 
@@ -42,6 +43,8 @@ export interface FollowerEvents {
 export interface Backlog {
   readonly entries: Entry[];
   bytes: number;
+  /** Beyond this, the catch-up ends, and another begins. */
+  maxBytes: number;
   /** For the status: what its catch-up is copying, once that has begun. */
   stage?: { readonly subject: 'keys' | 'large collections'; readonly meter: ProgressMeter };
 }
@@ -65,6 +68,8 @@ const DEFERRAL_MS = 10;
 const MAX_DEFERRALS = 5;
 const TIMEOUT_MS = 5_000;
 const RETRY_MS = { min: 10, max: 1_000 };
+const OUTRUN_MESSAGE =
+  'durable databases are written faster than a peer copies them; starting again';
 
 export class Follower {
   readonly id: string;
@@ -107,11 +112,6 @@ export class Follower {
     return !this.#streamed.has(partition) && !this.catchingUp.has(partition);
   }
 
-  /** Whether a partition's writes must wait, because its backlog takes too much memory. */
-  throttles(partition: number): boolean {
-    return (this.catchingUp.get(partition)?.bytes ?? 0) > this.#context.limits.capacity;
-  }
-
   /** Keeps earlier masters from appending, and asks for the positions. */
   claim(partitions: readonly number[]): Task<Batch | undefined> {
     const { cluster, version } = this.#context.view.topology as Topology;
@@ -147,6 +147,12 @@ export class Follower {
     const entries: Entry[] = [];
     this.#lastRound = round;
     for (const entry of all) {
+      invariant(
+        this.#streamed.has(entry.partition)
+          ? !this.catchingUp.has(entry.partition)
+          : !this.linked.has(entry.partition),
+        'a linked partition is streamed, and a streamed one is not catching up',
+      );
       if (this.#streamed.has(entry.partition)) entries.push(entry);
       else this.#keep(round, entry);
     }
@@ -162,13 +168,11 @@ export class Follower {
     if (backlog === undefined) return;
     backlog.entries.push(entry);
     backlog.bytes += entry.bytes.length;
-    if (this.throttles(entry.partition)) this.#events.onChange();
-  }
-
-  takeEntries(backlog: Backlog): Entry[] {
-    if (backlog.bytes > this.#context.limits.capacity) this.#events.onChange();
-    backlog.bytes = 0;
-    return backlog.entries.splice(0);
+    if (backlog.bytes <= backlog.maxBytes) return;
+    // The other owners are a quorum, or nothing would be written. So the catch-up gives way.
+    this.#context.log.warn({ peer: this.id }, OUTRUN_MESSAGE);
+    this.unlink(entry.partition);
+    this.backOff();
   }
 
   /** Sends a part of a catch-up. After a failure, `onAck` is never called. */
@@ -276,6 +280,7 @@ export class Follower {
       }
       this.#isAppending = false;
       this.#queuedBytes -= bytes;
+      invariant(this.#queuedBytes >= 0, 'a follower acknowledges only bytes that were queued');
       const { round } = queue[count - 1] as Unit;
       for (const { onAck } of queue.splice(0, count)) onAck?.();
       this.#events.onAck(this, round);

@@ -9,7 +9,9 @@
  * A page is a random sample. If the target lacks a whole one, the source sends all further records
  * without offering them.
  */
+import { higherVersion } from '../../base/databases.js';
 import { interrupt, type Task } from '../../base/task.js';
+import { CONDITION, inexact, type Position, UNKNOWN } from '../../persistence/wal/positionTable.js';
 import {
   OFFERS,
   RECORDS,
@@ -21,6 +23,7 @@ import {
 import { RequestReader } from '../../protocol/requestReader.js';
 import { STATUS } from '../../protocol/status.js';
 import { OP_GET, OP_MERGE } from '../../protocol/wire.js';
+import { durablePartitionOf } from '../../topology/replicaSets.js';
 import type { Topology } from '../../topology/topology.js';
 import {
   execute,
@@ -36,15 +39,13 @@ import { RecordFetcher } from '../repair/recordFetcher.js';
 import { copyInParts } from '../replication/partCopy.js';
 import { mergeRequest, peekFlags } from '../replication/replicaRequests.js';
 import type { DurableContext } from './context.js';
-import { createEntry, type Entry, type Position, UNKNOWN } from './partitionLogs.js';
-import { durablePartitionOf } from './replicaSets.js';
+import { createEntry, type Entry } from './partitionLogs.js';
 
 /** A key in a state that the source's may not replace. */
 export interface Surplus {
   readonly key: Uint8Array;
   readonly version: bigint;
-  /** The source has another value of this version, which is among the records. */
-  readonly isTie?: boolean;
+  readonly isLiveAtSource?: boolean;
 }
 
 export interface KeyComparisonOptions {
@@ -58,13 +59,14 @@ export interface KeyComparisonOptions {
   readonly onOversized: (key: Uint8Array, bytes: number) => void;
   /** The source's keys before this cursor have been compared. */
   readonly onCursor?: (cursor: bigint) => void;
-  /** Without it, the target keeps its surplus. */
-  readonly onSurplus: ((surplus: Surplus) => Task | undefined) | undefined;
+  readonly onSurplus: (surplus: Surplus) => Task;
   /** Runs between the steps, and gets the size of the records that the last one has added. */
-  readonly onStep?: (bytes: number) => Task;
+  readonly onStep: (bytes: number) => Task;
   readonly shouldContinue: () => boolean;
 }
 
+/** The size of the batches for a copy that is partial meanwhile. */
+export const COPY_PART_BYTES = 1024 * 1024;
 /** A page with fewer keys is no sample. */
 const SAMPLE_KEYS = 64;
 /** The sizes in a batch have 32 bits. */
@@ -78,13 +80,19 @@ interface KeyState {
   readonly evictionWatermark: bigint;
 }
 
-function storeOf(
+export function storeOf(
   { view, client, sendLocal, sendLocalBatch }: DurableContext,
   id: string,
 ): StoreLink {
   if (id === view.self) return { send: sendLocal, sendBatch: sendLocalBatch };
   return client.storeOf(id);
 }
+
+/**
+ * A version cannot go down, so a rollback stores a key's state at this version, above `surplus`. An
+ * item that has expired is listed one below its own.
+ */
+export const versionAbove = (surplus: bigint): bigint => surplus + 2n;
 
 /** A tombstone that one store has evicted is not brought back. */
 function agree(a: KeyState, b: KeyState, offerStatus: number | undefined): boolean {
@@ -125,20 +133,32 @@ export class RecordBuffer {
       createEntry(partition, UNKNOWN, position, this.#frames.splice(0)),
     );
   }
+
+  /** Like `takeEntries`, for a batch after which the target has only a part of those histories. */
+  takePart(positions: Iterable<readonly [number, Position]>): Entry[] {
+    const partOf = (position: Position) => inexact({ ...position, index: 0 }, CONDITION.partial);
+    return this.takeEntries([...positions].map(([it, position]) => [it, partOf(position)]));
+  }
 }
 
 /**
  * Copies an oversized collection. Its early parts are invisible, so they go ahead of the batch
- * through `send`, which returns a status. Only the last one is added to the records.
+ * through `send`, which returns a status. Only the last one is added to the records. A rollback
+ * gives it a `minVersion` above the source's.
  */
 export function* copyAhead(
   context: DurableContext,
-  { source, records }: Pick<KeyComparisonOptions, 'source' | 'records'>,
+  {
+    source,
+    records,
+    minVersion = 0n,
+  }: Pick<KeyComparisonOptions, 'source' | 'records'> & { minVersion?: bigint },
   key: Uint8Array,
   send: (request: Uint8Array) => Task<number>,
 ): Task {
   const status = yield* copyInParts(storeOf(context, source).send, key, function* (part, isLast) {
-    const request = mergeRequest(key, part, context.clock.nowMs());
+    const version = higherVersion(part.version ?? 0n, minVersion);
+    const request = mergeRequest(key, { ...part, version }, context.clock.nowMs());
     if (!isLast) return yield* send(request);
     records.add(request);
     return STATUS.OK;
@@ -192,7 +212,6 @@ export class KeyComparison {
       else lacksAll = yield* this.#offerToTarget(page.frame);
       cursor = page.cursor;
     } while (cursor !== 0n);
-    if (this.#options.onSurplus === undefined) return;
     yield* walk(this.#target.send, this.#selection, OFFERS, (it) => this.#offerToSource(it.frame));
   }
 
@@ -243,7 +262,7 @@ export class KeyComparison {
       const isTie = source.isLive && target.isLive && source.version === version;
       if (source.version > version || isTie) missing.push(offer);
       if (source.version <= version)
-        yield* onSurplus?.({ key: keyOf(offer), version, isTie }) ?? [];
+        yield* onSurplus({ key: keyOf(offer), version, isLiveAtSource: source.isLive });
     }
     yield* this.#fetcher.fetch(missing);
     yield* this.#endStep([]);
@@ -260,6 +279,6 @@ export class KeyComparison {
       interrupt();
     }
     for (const frame of frames) records.add(frame);
-    if (onStep !== undefined) yield* onStep(records.bytes - bytes);
+    yield* onStep(records.bytes - bytes);
   }
 }

@@ -5,18 +5,23 @@
  *
  * All partitions share the committed round, so a request need not say which of them it has written.
  */
+import { invariant } from '../../base/invariant.js';
+import { hasQuorum, type Quorum, type ReplicaSet } from '../../topology/replicaSets.js';
 import { SERVES } from '../replication/durableState.js';
 import { CatchUp } from './catchUp.js';
 import { type DurableContext, randomId } from './context.js';
 import type { CutReader } from './cutReader.js';
 import { Follower } from './follower.js';
 import { createEntry, type Entry } from './partitionLogs.js';
-import { hasQuorum, mayBeSource, type Quorum, type ReplicaSet } from './replicaSets.js';
 
 interface Uncommitted {
   readonly round: number;
   readonly partition: number;
-  /** Under which it may have been routed. Those quorums suffice, as do the current ones. */
+  /**
+   * The replica set under which the write may have been routed: a thread can still be using the
+   * previous topology. The entry is committed once a quorum of this set or of the current one has
+   * it.
+   */
   readonly set: ReplicaSet;
   /** On the monotonic clock. */
   readonly sinceMs: number;
@@ -34,7 +39,6 @@ export class Master {
   cutRound = 0;
   readonly #context: DurableContext;
   readonly #onChange: () => void;
-  #author: number;
   /** The sets from before the topology changes that not all threads may have yet. */
   #earlierSets: ReadonlyMap<number, ReplicaSet> | undefined;
   #uncommitted: Uncommitted[] = [];
@@ -44,7 +48,6 @@ export class Master {
   constructor(context: DurableContext, onChange: () => void) {
     this.#context = context;
     this.#onChange = onChange;
-    this.#author = randomId(context.random);
   }
 
   readonly followerOf = (id: string): Follower => {
@@ -61,8 +64,6 @@ export class Master {
   retain(kept: ReadonlyMap<number, ReplicaSet>): void {
     this.#promises.clear();
     this.#earlierSets ??= new Map(this.sets);
-    // A partition may return to this node after its last entries were rolled back.
-    this.#author = randomId(this.#context.random);
     for (const [partition, { owners }] of this.sets) {
       const set = this.draining.has(partition) ? undefined : kept.get(partition);
       if (set === undefined) this.draining.add(partition);
@@ -76,6 +77,15 @@ export class Master {
     for (const follower of this.followers.values()) follower.retryNow();
   }
 
+  /** Begins to serve partitions whose takeover has ended. */
+  add(sets: ReadonlyMap<number, ReplicaSet>): void {
+    const { logs } = this.#context;
+    logs.change(() => {
+      for (const partition of sets.keys()) logs.positions.setMaster(partition, true);
+    });
+    for (const [partition, set] of sets) this.sets.set(partition, set);
+  }
+
   /** Gives up the draining partitions. */
   release(): void {
     this.commit();
@@ -85,6 +95,11 @@ export class Master {
         this.followers.get(id)?.unlink(partition);
       this.sets.delete(partition);
     }
+    const { logs } = this.#context;
+    if (this.draining.size > 0)
+      logs.change(() => {
+        for (const partition of this.draining) logs.positions.setMaster(partition, false);
+      });
     this.draining.clear();
     this.#earlierSets = undefined;
     for (const id of this.followers.keys())
@@ -99,12 +114,14 @@ export class Master {
     const isCut = reader.takeCut((partition, records) => {
       if (!this.sets.has(partition)) return this.discard(partition);
       const previous = logs.positionOf(partition);
-      const position = { index: previous.index + 1, author: this.#author };
-      entries.push(createEntry(partition, previous, position, records));
+      // The core does not count the changes of a database for which this node lacks the quota.
+      const index = Math.max(logs.positions.indexOf(reader.sequence), previous.index + 1);
+      entries.push(createEntry(partition, previous, { ...previous, index }, records));
     });
     if (!isCut) return false;
     // The fan-out begins rounds too, so these writes may be of any round since the previous cut.
     if (entries.length > 0) this.#send(this.cutRound + 1, entries, clock.monotonicMs());
+    logs.positions.replicatedIndex = logs.positions.indexOf(reader.sequence);
     this.cutRound = round;
     this.commit();
     return true;
@@ -113,7 +130,9 @@ export class Master {
   #send(round: number, entries: readonly Entry[], sinceMs: number): void {
     for (const entry of entries) {
       this.#context.logs.append(entry);
-      const set = (this.#earlierSets ?? this.sets).get(entry.partition) as ReplicaSet;
+      const set = (this.#earlierSets ?? this.sets).get(entry.partition);
+      invariant(set !== undefined, 'a partition with an entry has a replica set');
+      if (set === undefined) continue;
       this.#uncommitted.push({ round, partition: entry.partition, set, sinceMs });
     }
     for (const [id, follower] of this.followers) {
@@ -145,10 +164,10 @@ export class Master {
 
   /** This node has written to a partition without being its master. */
   discard(partition: number): void {
-    const { logs, progress } = this.#context;
+    const { logs, progress, random } = this.#context;
     // The master's next batch fails, and the catch-up after it rolls the write back.
-    logs.claim([partition], this.#author);
-    logs.reset(partition);
+    logs.claim([partition], randomId(random));
+    logs.change(() => logs.markInexact(partition));
     progress.durable.markLost(progress.beginRound());
   }
 
@@ -203,8 +222,7 @@ export class Master {
   serves(partition: number): number {
     const set = this.sets.get(partition);
     if (set === undefined || this.draining.has(partition)) return SERVES.nothing;
-    const isThrottled = set.owners.some((id) => this.followers.get(id)?.throttles(partition));
-    return !isThrottled && this.#hasQuorum(partition) ? SERVES.writes : SERVES.reads;
+    return this.#hasQuorum(partition) ? SERVES.writes : SERVES.reads;
   }
 
   /** The partitions in which each follower is not linked. */
@@ -240,33 +258,38 @@ export class Master {
     return dueMs;
   }
 
-  /** The partitions that migrate to a follower must not enlarge the batch it gets as a source. */
+  /** The partitions that migrate to a follower must not enlarge the batch it gets as a holder. */
   #startCatchUps(follower: Follower, partitions: readonly number[]): void {
-    const setOf = (partition: number) => this.sets.get(partition);
-    const isSource = (it: number): boolean => mayBeSource(setOf(it) as ReplicaSet, follower.id);
-    for (const group of [partitions.filter(isSource), partitions.filter((it) => !isSource(it))])
-      if (group.length > 0) new CatchUp(this.#context, follower, setOf, group).start();
+    const isHeld = (it: number) => this.sets.get(it)?.holders.owners.includes(follower.id);
+    for (const group of [partitions.filter(isHeld), partitions.filter((it) => !isHeld(it))])
+      if (group.length > 0) new CatchUp(this.#context, this, follower, group).start();
+  }
+
+  /** Whether the other owners are a quorum, and have a partition's entries up to a round. */
+  hasQuorumWithout(id: string, partition: number, round: number): boolean {
+    const set = this.sets.get(partition);
+    return set !== undefined && hasQuorum(set, (it) => it !== id && this.has(it, partition, round));
   }
 
   /**
-   * Whether the next topology change may make these owners sources of their partitions. This node
-   * may learn of that change late, so its writes meet the quorums after it from now on.
+   * Whether the next topology change may bring a `future` quorum into force, which relies on those
+   * `owners` to have all writes. This node may learn of that change late, so its writes meet that
+   * quorum too from now on.
    */
-  promise(future: (set: ReplicaSet) => { sources: readonly string[]; quorum: Quorum }): boolean {
+  promise(future: (set: ReplicaSet) => { owners: readonly string[]; quorum: Quorum }): boolean {
     const futures = new Map([...new Set(this.sets.values())].map((set) => [set, future(set)]));
     for (const [partition, set] of this.sets)
-      if (!futures.get(set)?.sources.every((id) => this.has(id, partition))) return false;
+      if (!futures.get(set)?.owners.every((id) => this.has(id, partition))) return false;
     const ids = new Set<string>();
     let hasChanged = false;
-    for (const [set, { sources, quorum }] of futures) {
+    for (const [set, { owners, quorum }] of futures) {
       const isKnown = ({ voters, size }: Quorum): boolean =>
         size === quorum.size && voters.join() === quorum.voters.join();
       const isNew = !set.quorums.some(isKnown);
       if (isNew) set.quorums.push(quorum);
-      hasChanged ||= isNew || sources.some((id) => !this.#promises.has(id));
-      for (const id of sources) {
+      hasChanged ||= isNew || owners.some((id) => !this.#promises.has(id));
+      for (const id of owners) {
         if (isNew || !this.#promises.has(id)) this.#promises.set(id, this.cutRound);
-        set.promised.add(id);
         ids.add(id);
       }
     }

@@ -1,35 +1,45 @@
 /**
- * Each durable partition's position in its history, and its latest entries, shared by all threads.
- * As in Raft, two owners at the same position have the same keys. Nothing here survives a restart,
- * after which the owners compare their keys instead (`keyComparison.ts`).
+ * Each durable partition's claim and latest entries, shared by all threads, and the changes of its
+ * position. As in Raft, two owners at the same position have the same keys. Only the positions
+ * survive a restart (`persistence/wal/positionTable.ts`).
  *
  *   memory   0 bytes ever written to the ring u64 | 8 one row per partition | ring
- *   row      0 claim i32 | 4 position | 16 address of the latest entry f64
+ *   row      0 claim i32 | 4 address of the latest entry plus 1 f64, 0 = none
  *   ring     0 address of the partition's previous entry f64 | 8 entry
- *   entry    0 size u32 | 4 partition u32 | 8 previous position | 20 position | 32 records
- *   position 0 index f64 | 8 author u32
+ *   entry    0 size u32 | 4 partition u32 | 8 previous position | 31 position | 54 records
  *
  * Only the master that made a partition's latest *claim* may append to it. While a thread applies
  * a batch, the complement of its lane takes the place of the claim, and locks the row.
  */
 import { SLOTS } from '../../base/slot.js';
+import {
+  inexact,
+  POSITION_BYTES,
+  type Position,
+  type PositionTable,
+  readPosition,
+  writePosition,
+} from '../../persistence/wal/positionTable.js';
 import { u32At } from '../../protocol/bytes.js';
+import type { Lane, StoreLane } from '../../store/lane.js';
 import { copyOfShared, copyShared } from '../../store/sharedMemoryCopy.js';
+import type { KeyRange } from '../../topology/topology.js';
 
-export interface Position {
-  /** Counts the entries; 0 if the position is unknown. */
-  readonly index: number;
-  /** A random number of the master, which tells its entries from those of a deposed one. */
-  readonly author: number;
-}
+export const isExact = ({ author }: Position): boolean => author !== 0;
 
-export const UNKNOWN: Position = { index: 0, author: 0 };
-
+/** Whether two copies are known to have the same keys. */
 export function isSamePosition(a: Position, b: Position): boolean {
-  return a.index !== 0 && a.index === b.index && a.author === b.author;
+  return isExact(a) && a.author === b.author && a.term === b.term && a.index === b.index;
 }
 
-/** The writes to one partition between two cuts. One that follows `UNKNOWN` applies anywhere. */
+/** Positive if the history of `a` is the later one. */
+export const comparePositions = (a: Position, b: Position): number =>
+  a.term - b.term || a.index - b.index;
+
+/**
+ * The writes to one partition between two cuts. If `previous` is not exact, the entry is the result
+ * of a comparison of the keys, and applies anywhere.
+ */
 export interface Entry {
   readonly partition: number;
   readonly previous: Position;
@@ -40,25 +50,15 @@ export interface Entry {
 
 const PARTITION_AT = 4;
 const PREVIOUS_AT = 8;
-const POSITION_AT = 20;
-const RECORDS_AT = 32;
+const POSITION_AT = PREVIOUS_AT + POSITION_BYTES;
+const RECORDS_AT = POSITION_AT + POSITION_BYTES;
 
 const ROWS_AT = 8;
-const ROW_BYTES = 24;
-const ROW_POSITION_AT = 4;
-const ROW_LATEST_AT = 16;
+const ROW_BYTES = 12;
+const ROW_LATEST_AT = 4;
 const RING_AT = ROWS_AT + SLOTS * ROW_BYTES;
 const LINK_BYTES = 8;
 const NO_ENTRY = -1;
-
-function readPosition(bytes: Buffer, at: number): Position {
-  return { index: bytes.readDoubleLE(at), author: bytes.readUInt32LE(at + 8) };
-}
-
-function writePosition(bytes: Buffer, at: number, { index, author }: Position): void {
-  bytes.writeDoubleLE(index, at);
-  bytes.writeUInt32LE(author, at + 8);
-}
 
 /** `records` are MERGE requests. */
 export function createEntry(
@@ -111,9 +111,18 @@ export class PartitionLogs {
   readonly #end: BigUint64Array;
   readonly #ringBytes: number;
   readonly #lock: number;
+  readonly #lane: Pick<StoreLane, 'arenaLanes'>;
+  /** Its rows may be changed only within `change`, except by their master's entries. */
+  readonly positions: PositionTable;
 
-  constructor({ buffer, byteOffset, length }: Uint8Array, lane: number) {
-    this.#lock = ~lane;
+  constructor(
+    { buffer, byteOffset, length }: Uint8Array,
+    positions: PositionTable,
+    lane: Pick<StoreLane, 'index' | 'arenaLanes'>,
+  ) {
+    this.positions = positions;
+    this.#lane = lane;
+    this.#lock = ~lane.index;
     this.#bytes = Buffer.from(buffer, byteOffset, length);
     this.#words = new Int32Array(buffer, byteOffset, RING_AT / 4);
     this.#end = new BigUint64Array(buffer, byteOffset, 1);
@@ -144,36 +153,82 @@ export class PartitionLogs {
     for (const partition of partitions) this.#replaceClaim(partition, this.#lock, claim);
   }
 
-  /** Frees the rows that a failed thread on this lane had locked. Its batch may have run. */
+  /**
+   * Frees the rows that a failed thread on this lane had locked. Their positions are true, because
+   * the node stops if a thread fails within a batch.
+   */
   recover(): void {
-    for (let partition = 0; partition < SLOTS; partition++) {
-      if (this.#claimOf(partition) !== this.#lock) continue;
-      this.reset(partition);
-      this.unlock([partition], 0);
-    }
+    for (let partition = 0; partition < SLOTS; partition++)
+      if (this.#claimOf(partition) === this.#lock) this.unlock([partition], 0);
+  }
+
+  /** Runs `work` as a batch of durable writes, so that the data log has all its changes or none. */
+  change(work: () => void): void {
+    const { functions } = (this.#lane.arenaLanes[0] as Lane).core;
+    functions.beginDurableBatch();
+    work();
+    functions.endDurableBatch();
   }
 
   positionOf(partition: number): Position {
-    return readPosition(this.#bytes, rowOf(partition) + ROW_POSITION_AT);
+    return this.positions.get(partition);
+  }
+
+  #latestOf(partition: number): number {
+    return this.#bytes.readDoubleLE(rowOf(partition) + ROW_LATEST_AT) - 1;
+  }
+
+  #setLatest(partition: number, address: number): void {
+    this.#bytes.writeDoubleLE(address + 1, rowOf(partition) + ROW_LATEST_AT);
   }
 
   /** Moves a partition to a position, without the entries that lead there. */
-  reset(partition: number, position = UNKNOWN): void {
-    writePosition(this.#bytes, rowOf(partition) + ROW_POSITION_AT, position);
-    this.#bytes.writeDoubleLE(NO_ENTRY, rowOf(partition) + ROW_LATEST_AT);
+  reset(partition: number, position: Position): void {
+    this.positions.set(partition, position);
+    this.#setLatest(partition, NO_ENTRY);
+  }
+
+  /** Records that the keys may differ from the history, and at best what `CONDITION` is left. */
+  markInexact(partition: number, atBest?: number): void {
+    this.reset(partition, inexact(this.positionOf(partition), atBest));
+  }
+
+  /**
+   * Gives each range that a split has made the position of the range that had its keys. This voids
+   * the claims to those, since an earlier master's entries could still include the keys. Returns
+   * false if one of them is locked.
+   */
+  inheritPositions(ranges: readonly KeyRange[], claim: number): boolean {
+    const known = this.positions.ranges;
+    if (known >= ranges.length) return true;
+    const parents = new Map<number, number>();
+    let parent = 0;
+    for (const { id } of ranges) {
+      if (id < known) parent = id;
+      else parents.set(id, parent);
+    }
+    const locked = [...new Set(parents.values())];
+    if (!this.claim(locked, claim) || !this.lock(locked, claim)) return false;
+    const isFirst = this.positions.ranges === known;
+    if (isFirst)
+      this.change(() => {
+        for (const [id, from] of parents) this.reset(id, inexact(this.positionOf(from)));
+        this.positions.ranges = ranges.length;
+      });
+    this.unlock(locked, claim);
+    return isFirst;
   }
 
   /** Records an entry that the store has applied. */
   append({ partition, previous, position, bytes }: Entry): void {
-    const latestAt = rowOf(partition) + ROW_LATEST_AT;
-    const link = this.#bytes.readDoubleLE(latestAt);
+    const link = this.#latestOf(partition);
     this.reset(partition, position);
-    if (previous.index === 0 || bytes.length > this.#ringBytes / 3) return;
+    if (!isExact(previous) || bytes.length > this.#ringBytes / 3) return;
     const address = this.#allocate(LINK_BYTES + bytes.length);
     const at = RING_AT + (address % this.#ringBytes);
     this.#bytes.writeDoubleLE(link, at);
     copyShared(this.#bytes, at + LINK_BYTES, bytes);
-    this.#bytes.writeDoubleLE(address, latestAt);
+    this.#setLatest(partition, address);
     // This thread was preempted for a whole lap, and may have overwritten newer entries.
     if (!this.#isIntact(address)) Atomics.add(this.#end, 0, BigInt(this.#ringBytes));
   }
@@ -192,9 +247,9 @@ export class PartitionLogs {
   /** The entries that lead from `position` to this node's, if the ring still has them. */
   entriesAfter(partition: number, position: Position): Entry[] | undefined {
     const entries: Entry[] = [];
-    let address = this.#bytes.readDoubleLE(rowOf(partition) + ROW_LATEST_AT);
+    let address = this.#latestOf(partition);
     let reached = this.positionOf(partition);
-    while (position.index !== 0 && reached.index > position.index && address !== NO_ENTRY) {
+    while (isExact(position) && comparePositions(reached, position) > 0 && address !== NO_ENTRY) {
       const at = RING_AT + (address % this.#ringBytes);
       const end = at + LINK_BYTES + u32At(this.#bytes, at + LINK_BYTES);
       // Another thread may overwrite the size or the entry while they are read.

@@ -1,7 +1,14 @@
 /** Serves the messages of the masters of durable partitions (`messages.ts`), on any thread. */
 import * as field from '../../base/fieldCodec.js';
 import { tryDecode } from '../../base/fields.js';
+import { invariant } from '../../base/invariant.js';
 import { interrupt, suspend, type Task } from '../../base/task.js';
+import {
+  CONDITION,
+  inexact,
+  type PositionTable,
+  UNKNOWN,
+} from '../../persistence/wal/positionTable.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
 import type { Service } from '../../pipeline/services.js';
 import type { Session } from '../../pipeline/session.js';
@@ -10,7 +17,9 @@ import type { RequestReader } from '../../protocol/requestReader.js';
 import { responseMessage } from '../../protocol/response.js';
 import { STATUS } from '../../protocol/status.js';
 import { OP_DURABLE, RESPONSE_HAS_VALUE, RESPONSE_STATUS_AT } from '../../protocol/wire.js';
+import type { StoreLane } from '../../store/lane.js';
 import type { Store } from '../../store/store.js';
+import type { Topology } from '../../topology/topology.js';
 import type { NodeContext } from '../replication/nodeContext.js';
 import type { DurableContext } from './context.js';
 import {
@@ -24,11 +33,19 @@ import {
   type Message,
   NO_BYTES,
 } from './messages.js';
-import { createEntry, PartitionLogs, recordsOf, UNKNOWN } from './partitionLogs.js';
+import {
+  createEntry,
+  type Entry,
+  isExact,
+  isSamePosition,
+  PartitionLogs,
+  recordsOf,
+} from './partitionLogs.js';
 
 export interface ReplicaServiceDeps extends Pick<NodeContext, 'view' | 'progress'> {
   readonly pipeline: Pick<Pipeline, 'applyBatch' | 'whenLogged'>;
-  readonly lane: { readonly index: number };
+  readonly positions: PositionTable;
+  readonly lane: Pick<StoreLane, 'index' | 'arenaLanes'>;
   readonly store: Pick<Store, 'clearVersions'>;
 }
 
@@ -44,6 +61,28 @@ function firstRefusal(responses: Uint8Array, isStream: boolean): number | undefi
   return undefined;
 }
 
+/**
+ * Moves the partitions to the positions of entries that the store has applied. Returns BEHIND if
+ * one of them needs a comparison of its keys, or else OK.
+ */
+function advance(logs: PartitionLogs, entries: readonly Entry[]): number {
+  let status: number = STATUS.OK;
+  for (const entry of entries) {
+    const { partition, previous, position } = entry;
+    const own = logs.positionOf(partition);
+    if (!isExact(previous) || isSamePosition(previous, own)) {
+      logs.append(entry);
+      continue;
+    }
+    invariant(!isExact(own), "an entry's previous position is unknown, or is this store's");
+    // The partition has ceased to be durable here, and its last master is still delivering.
+    if (logs.positions.isEmpty(partition)) continue;
+    logs.reset(partition, inexact(position, own.condition));
+    status = STATUS.BEHIND;
+  }
+  return status;
+}
+
 /** Applies a batch unless another master has claimed one of its partitions since `claim`. */
 export function applyEntries(
   pipeline: Pick<Pipeline, 'applyBatch'>,
@@ -57,17 +96,24 @@ export function applyEntries(
     done(STATUS.NOT_MASTER);
     return;
   }
-  const finish = (status: number, responses: Uint8Array): void => {
-    // After BEHIND, the same entries would fail again, so the keys must be compared.
-    const refusal = status === STATUS.BEHIND ? status : firstRefusal(responses, entries.length > 0);
-    if (refusal !== undefined) for (const partition of partitions) logs.reset(partition);
-    else if (status === STATUS.OK) for (const entry of entries) logs.append(entry);
-    logs.unlock(partitions, claim);
-    done(refusal ?? status);
+  let result: number = STATUS.OK;
+  const beforeEnd = (responses: Uint8Array): void => {
+    const refusal = firstRefusal(responses, entries.length > 0);
+    result = refusal ?? advance(logs, entries);
+    // The store has applied the other records, and so perhaps a part of a transaction.
+    if (refusal !== undefined) for (const it of partitions) logs.markInexact(it, CONDITION.partial);
   };
-  const frame = Buffer.concat([preamble, ...entries.map(recordsOf)]);
-  if (frame.length === 0) finish(STATUS.OK, NO_BYTES);
-  else pipeline.applyBatch(frame, finish);
+  const finish = (status: number): void => {
+    // Nothing was applied. The same entries would fail again, so the keys must be compared.
+    if (status === STATUS.BEHIND)
+      logs.change(() => {
+        for (const partition of partitions) logs.markInexact(partition);
+      });
+    logs.unlock(partitions, claim);
+    done(status === STATUS.OK ? result : status);
+  };
+  if (preamble.length + entries.length === 0) finish(STATUS.OK);
+  else pipeline.applyBatch(Buffer.concat([preamble, ...entries.map(recordsOf)]), finish, beforeEnd);
 }
 
 /** Like `applyEntries`, but is interrupted if that fails. */
@@ -80,6 +126,18 @@ export function* applyLocally(
   if (status !== STATUS.OK) interrupt();
 }
 
+/** Makes a claim under this topology. Fails while a batch is being applied. */
+export function claimAll(
+  logs: PartitionLogs,
+  { target }: Topology,
+  partitions: readonly number[],
+  claim: number,
+): boolean {
+  // A claim of nothing only asks whether this node has settled, and must not stop a delivery.
+  if (partitions.length === 0) return true;
+  return logs.inheritPositions(target.ranges, claim) && logs.claim(partitions, claim);
+}
+
 export class ReplicaService implements Service {
   readonly opcodes = [OP_DURABLE];
   readonly #deps: ReplicaServiceDeps;
@@ -89,7 +147,7 @@ export class ReplicaService implements Service {
 
   constructor(deps: ReplicaServiceDeps) {
     this.#deps = deps;
-    this.#logs = new PartitionLogs(deps.progress.durable.logMemory, deps.lane.index);
+    this.#logs = new PartitionLogs(deps.progress.durable.logMemory, deps.positions, deps.lane);
     this.#logs.recover();
   }
 
@@ -136,9 +194,12 @@ export class ReplicaService implements Service {
       return;
     }
     const { cluster, version, partitions } = request;
+    const { topology } = view;
     const isCurrent = (): boolean =>
-      cluster === view.topology?.cluster && version === progress.durable.settledVersion;
-    const isClaimed = isCurrent() && this.#logs.claim(partitions, claim);
+      cluster === topology?.cluster &&
+      version === topology.version &&
+      version === progress.durable.settledVersion;
+    const isClaimed = isCurrent() && claimAll(this.#logs, topology as Topology, partitions, claim);
     const entries = (isClaimed ? partitions : []).map((partition) =>
       createEntry(partition, UNKNOWN, this.#logs.positionOf(partition)),
     );

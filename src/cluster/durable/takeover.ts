@@ -1,162 +1,249 @@
 /**
- * How a node becomes the master of durable partitions. It claims them at all their sources, which
- * then acknowledge nothing more of the previous master, and adopts the longest history.
+ * How a node becomes the master of durable partitions, as in the view change of Viewstamped
+ * Replication. It claims them at their holders, which then acknowledge nothing more of the previous
+ * master, and answer with their positions.
  *
- *   all positions are known ─▶ fetch the entries up to the highest, or else copy that source's keys
- *   a source has restarted  ─▶ take the newest version of each key from all sources
+ *   enough answers (`mayTakeOver`) ─▶ adopt the latest history ─▶ log an empty entry of a new term
  *
- * The sources hold prefixes of one history, so both ways give the same keys. Each source's
- * records are applied as one batch, so that this node holds a prefix too if the takeover fails.
+ * The history comes as the entries that this node lacks or, if their source no longer has them, by
+ * a comparison of the keys. Either is applied as one batch, so that this node's copy stays whole if
+ * the takeover fails.
+ *
+ * The new term plays the part of Raft's no-op. Writes begin only once a quorum has it, so no older
+ * history can be adopted after them, however long it is.
  */
 
-import { all, interrupt, suspend, type Task } from '../../base/task.js';
-import { copyBytes } from '../../protocol/bytes.js';
+import { invariant } from '../../base/invariant.js';
+import { interrupt, runTask, suspend, type Task } from '../../base/task.js';
+import type { Timer } from '../../base/timers.js';
+import { CONDITION, inexact, type Position, UNKNOWN } from '../../persistence/wal/positionTable.js';
+import { ask } from '../../pipeline/walk.js';
 import { STATUS } from '../../protocol/status.js';
-import { tombstoneRequest } from '../replication/replicaRequests.js';
+import { toLatin1 } from '../../protocol/text.js';
+import { mayTakeOver, type ReplicaSet } from '../../topology/replicaSets.js';
+import type { Topology } from '../../topology/topology.js';
+import {
+  decodeReplicaResponse,
+  mergeRequest,
+  peekRequest,
+  tombstoneRequest,
+} from '../replication/replicaRequests.js';
 import { type DurableContext, randomId } from './context.js';
 import type { Follower } from './follower.js';
-import { copyAhead, KeyComparison, RecordBuffer, type Surplus } from './keyComparison.js';
-import { type Batch, batchOfEarlyPart, NO_BYTES } from './messages.js';
 import {
-  createEntry,
-  type Entry,
-  isSamePosition,
-  type Position,
-  UNKNOWN,
-} from './partitionLogs.js';
-import { applyLocally } from './replicaService.js';
-import type { ReplicaSet } from './replicaSets.js';
+  COPY_PART_BYTES,
+  copyAhead,
+  KeyComparison,
+  RecordBuffer,
+  type Surplus,
+  storeOf,
+  versionAbove,
+} from './keyComparison.js';
+import { type Batch, batchOfEarlyPart, NO_BYTES } from './messages.js';
+import { comparePositions, createEntry, type Entry, isSamePosition } from './partitionLogs.js';
+import { applyLocally, claimAll } from './replicaService.js';
 
 export interface TakeoverOptions {
+  readonly topology: Topology;
   readonly sets: ReadonlyMap<number, ReplicaSet>;
   readonly followerOf: (id: string) => Follower;
   readonly shouldContinue: () => boolean;
-  /** Called for each partition whose sources have all responded, at the end of the task. */
-  readonly onTakenOver: (partition: number) => void;
+  /** Called at the end of the task, with the partitions that had enough answers. */
+  readonly onTakenOver: (sets: ReadonlyMap<number, ReplicaSet>) => void;
 }
 
-interface Source {
-  readonly follower: Follower;
-  readonly preamble: Uint8Array;
-  readonly positions: ReadonlyMap<number, Position>;
-  /** The partitions in which it has the highest position, and that position. */
-  readonly ahead: Map<number, Position>;
-  /** Those whose keys are merged with this node's, each with `UNKNOWN`. */
-  readonly unordered: Map<number, Position>;
-}
+/** The positions of one partition, by the id of the holder. This node's comes first. */
+type Answers = Map<string, Position>;
 
-/** A history that starts anew is numbered from the time, and so above all earlier ones. */
-const INDEXES_PER_MS = 1000;
+/** Each topology version has terms of its own, since its master may restart within it. */
+const TERMS_PER_VERSION = 2 ** 20;
+/** With enough answers, the others are awaited for this long. They may spare a comparison. */
+const LAST_ANSWERS_MS = 100;
+
+export const firstTermOf = ({ version }: Topology): number => version * TERMS_PER_VERSION;
+
+const isWhole = ({ condition }: Position): number => Number(condition !== CONDITION.partial);
+
+/** The holder with the latest history. A partial copy is adopted only if there is no other. */
+function latestOf(answers: Answers): [id: string, position: Position] {
+  return [...answers].reduce((best, other) => {
+    const order = isWhole(other[1]) - isWhole(best[1]) || comparePositions(other[1], best[1]);
+    return order > 0 ? other : best;
+  });
+}
 
 export class Takeover {
+  /** The other nodes that have answered. */
+  readonly answered = new Set<string>();
   readonly #context: DurableContext;
   readonly #options: TakeoverOptions;
   readonly #claim: number;
-  readonly #sources = new Map<string, Source>();
-  /** The partitions whose sources have all responded, and the positions at which they continue. */
-  readonly #results = new Map<number, Position>();
+  readonly #answers = new Map<number, Answers>();
+  /** The latest clears of the nodes that have answered. */
+  readonly #preambles: Uint8Array[] = [];
+  #term: number;
 
   constructor(context: DurableContext, options: TakeoverOptions) {
     this.#context = context;
     this.#options = options;
     this.#claim = randomId(context.random);
+    this.#term = firstTermOf(options.topology);
   }
 
   *run(): Task {
-    const { logs, view, afterCut } = this.#context;
-    const { sets, shouldContinue, onTakenOver } = this.#options;
-    if (!logs.claim([...sets.keys()], this.#claim)) interrupt();
-    const ids = new Set([...new Set(sets.values())].flatMap(({ sources }) => sources));
-    ids.delete(view.self);
-    yield* all([...ids].map((id) => this.#claimAt(id)));
-    for (const [partition, set] of sets) this.#plan(partition, set);
-    for (const source of this.#sources.values()) yield* this.#pull(source);
-    // The records that this node has applied must not become entries of its own.
-    yield* suspend(afterCut);
-    if (!shouldContinue()) interrupt();
-    for (const [partition, position] of this.#results) {
-      if (!isSamePosition(position, logs.positionOf(partition))) logs.reset(partition, position);
-      onTakenOver(partition);
-    }
+    const { logs, view } = this.#context;
+    const { topology, sets } = this.#options;
+    if (!claimAll(logs, topology, [...sets.keys()], this.#claim)) interrupt();
+    for (const partition of sets.keys())
+      this.#addAnswer(partition, view.self, logs.positionOf(partition));
+    yield* suspend((resume) => this.#claimAtHolders(resume));
+    const decided = new Map([...sets].filter(([partition]) => this.#hasEnough(partition)));
+    if (decided.size === 0) return;
+    yield* this.#apply({ preamble: Buffer.concat(this.#preambles), entries: [] });
+    for (let left = [...decided.keys()]; left.length > 0; ) left = yield* this.#adopt(left);
+    yield* this.#beginTerm([...decided.keys()]);
+    this.#options.onTakenOver(decided);
   }
 
-  *#claimAt(id: string): Task {
+  #addAnswer(partition: number, id: string, position: Position): void {
+    this.#answers.set(partition, (this.#answers.get(partition) ?? new Map()).set(id, position));
+    this.#term = Math.max(this.#term, position.term + 1);
+  }
+
+  /** Whether a partition has enough answers, even `without` that of one node. */
+  #hasEnough(partition: number, without?: string): boolean {
+    const answers = this.#answers.get(partition) as Answers;
+    return mayTakeOver(
+      (this.#options.sets.get(partition) as ReplicaSet).holders,
+      (id) => id !== without && answers.has(id),
+      (id) => answers.get(id)?.condition === CONDITION.complete,
+    );
+  }
+
+  /** Calls `done` once all holders have answered or failed, or soon after enough have answered. */
+  #claimAtHolders(done: () => void): void {
+    const { view, timers } = this.#context;
     const { sets, followerOf } = this.#options;
-    const follower = followerOf(id);
-    const partitions = [...sets.keys()].filter((it) => sets.get(it)?.sources.includes(id));
-    const reply = yield* follower.claim(partitions);
-    if (reply === undefined) return;
-    const { preamble, entries } = reply;
-    const positions = new Map(entries.map((it) => [it.partition, it.position]));
-    this.#sources.set(id, {
-      follower,
-      preamble,
-      positions,
-      ahead: new Map(),
-      unordered: new Map(),
-    });
-  }
-
-  #plan(partition: number, set: ReplicaSet): void {
-    const { logs, clock } = this.#context;
-    const others = set.sources.flatMap((id) => this.#sources.get(id) ?? []);
-    if (others.length < set.sources.length - 1) return;
-    const positionAt = (source: Source): Position => source.positions.get(partition) ?? UNKNOWN;
-    const own = logs.positionOf(partition);
-    const positions = [own, ...others.map(positionAt)];
-    const highest = positions.reduce((a, b) => (b.index > a.index ? b : a));
-    if (positions.every(({ index }) => index !== 0)) {
-      others.find((source) => positionAt(source) === highest)?.ahead.set(partition, highest);
-      this.#results.set(partition, highest);
-      return;
+    const partitions = [...sets.keys()];
+    const awaited = new Set([...new Set(sets.values())].flatMap(({ holders }) => holders.owners));
+    let timer: Timer | undefined;
+    const finish = (): void => {
+      awaited.clear();
+      timer?.cancel();
+      done();
+    };
+    const onReply = (id: string, reply?: Batch): void => {
+      if (!awaited.delete(id)) return;
+      if (reply !== undefined) {
+        this.answered.add(id);
+        this.#preambles.push(reply.preamble);
+        for (const { partition, position } of reply.entries)
+          if (sets.has(partition)) this.#addAnswer(partition, id, position);
+      }
+      if (awaited.size === 0) finish();
+      else if (timer === undefined && partitions.every((it) => this.#hasEnough(it)))
+        timer = timers.after(LAST_ANSWERS_MS, finish);
+    };
+    for (const id of [...awaited].filter((it) => it !== view.self)) {
+      const held = partitions.filter((it) => sets.get(it)?.holders.owners.includes(id));
+      runTask(followerOf(id).claim(held), (reply) => onReply(id, reply));
     }
-    for (const source of others) {
-      const position = positionAt(source);
-      if (position.index === 0 || position === highest) source.unordered.set(partition, UNKNOWN);
+    onReply(view.self);
+  }
+
+  /**
+   * Adopts the latest histories. One that takes a comparison is passed over if the other answers
+   * are enough, because its further writes were then never acknowledged. Returns those partitions.
+   */
+  *#adopt(partitions: readonly number[]): Task<number[]> {
+    const { view, logs } = this.#context;
+    const bySource = new Map<string, Map<number, Position>>();
+    for (const partition of partitions) {
+      const [id, position] = latestOf(this.#answers.get(partition) as Answers);
+      if (id !== view.self)
+        bySource.set(id, (bySource.get(id) ?? new Map()).set(partition, position));
     }
-    const index = Math.max(highest.index + 1, Math.floor(clock.nowMs()) * INDEXES_PER_MS);
-    this.#results.set(partition, { index, author: this.#claim });
+    const passedOver: number[] = [];
+    for (const [id, positions] of bySource) {
+      const source = this.#options.followerOf(id);
+      const entries = yield* this.#fetch(source, [...positions.keys()]);
+      yield* this.#apply({ preamble: NO_BYTES, entries });
+      for (const [partition, position] of positions) {
+        if (isSamePosition(position, logs.positionOf(partition))) positions.delete(partition);
+        else if (this.#hasEnough(partition, id)) {
+          this.#answers.get(partition)?.delete(id);
+          positions.delete(partition);
+          passedOver.push(partition);
+        }
+      }
+      if (positions.size > 0) yield* this.#copy(source, positions);
+    }
+    return passedOver;
   }
 
-  *#pull({ follower, preamble, ahead, unordered }: Source): Task {
-    const entries = yield* this.#fetch(follower, [...ahead.keys()]);
-    for (const { partition } of entries) ahead.delete(partition);
-    yield* this.#apply({ preamble, entries });
-    yield* this.#copy(follower, ahead, 'replace');
-    yield* this.#copy(follower, unordered, 'merge');
-  }
-
-  *#fetch(follower: Follower, partitions: readonly number[]): Task<readonly Entry[]> {
+  *#fetch(source: Follower, partitions: readonly number[]): Task<readonly Entry[]> {
     const { logs } = this.#context;
     const own = partitions.map((it) => createEntry(it, UNKNOWN, logs.positionOf(it)));
-    return own.length === 0 ? [] : ((yield* follower.fetch(own)) ?? interrupt()).entries;
+    return ((yield* source.fetch(own)) ?? interrupt()).entries;
   }
 
-  *#copy(from: Follower, positions: Map<number, Position>, mode: 'replace' | 'merge'): Task {
-    if (positions.size === 0) return;
-    const { view, clock } = this.#context;
-    const records = new RecordBuffer();
-    const oversized: Uint8Array[] = [];
-    const remove = ({ key, version, isTie }: Surplus): undefined => {
-      // The source is ahead, so its value has won that tie before, and its record does so again.
-      if (!isTie) records.add(tombstoneRequest(key, version, clock.nowMs()));
-    };
+  /** Replaces this node's keys with those of a source that is at these positions. */
+  *#copy(source: Follower, positions: Map<number, Position>): Task {
+    const { view, logs, log } = this.#context;
+    const partitions = [...positions.keys()];
+    const isPartial = partitions.every((it) => !isWhole(logs.positionOf(it)));
+    const copy: Copy = { source: source.id, records: new RecordBuffer(), oversized: new Map() };
+    let rolledBack = 0;
     yield* new KeyComparison(this.#context, {
-      source: from.id,
+      ...copy,
       target: view.self,
       partitions: positions,
-      records,
-      onOversized: (key) => oversized.push(copyBytes(key)),
-      onSurplus: mode === 'replace' ? remove : undefined,
+      onOversized: (key) =>
+        copy.oversized.set(toLatin1(key), copy.oversized.get(toLatin1(key)) ?? 0n),
+      onSurplus: (surplus) => {
+        rolledBack++;
+        return rollBack(this.#context, copy, surplus);
+      },
+      onStep: () => {
+        const isDue = isPartial && copy.records.bytes >= COPY_PART_BYTES;
+        const entries = isDue ? copy.records.takePart(positions) : [];
+        return this.#apply({ preamble: NO_BYTES, entries });
+      },
       shouldContinue: this.#options.shouldContinue,
     }).run();
-    for (const key of oversized)
-      yield* copyAhead(this.#context, { source: from.id, records }, key, (part) =>
-        this.#applyEarlyPart(part),
+    for (const [name, minVersion] of copy.oversized)
+      yield* copyAhead(this.#context, { ...copy, minVersion }, Buffer.from(name, 'latin1'), (it) =>
+        this.#applyEarlyPart(it),
       );
     // The claim shows that the source has neither restarted nor changed during the walk.
-    yield* this.#fetch(from, [...positions.keys()]);
-    yield* this.#apply({ preamble: NO_BYTES, entries: records.takeEntries(positions) });
+    yield* this.#fetch(source, partitions);
+    // After a rollback, this node has versions that the source lacks.
+    if (rolledBack > 0)
+      for (const [it, position] of positions) positions.set(it, inexact(position));
+    yield* this.#apply({ preamble: NO_BYTES, entries: copy.records.takeEntries(positions) });
+    log.info({ peer: source.id, rolledBack }, 'copied the durable databases from a peer');
+  }
+
+  /**
+   * No other node may learn of the term before this node's log has it. After a restart, this node
+   * could otherwise choose a lower one, and a follower's unused term would outrank its writes.
+   */
+  *#beginTerm(partitions: readonly number[]): Task {
+    const { logs, view, pipeline, afterCut } = this.#context;
+    const { durable: databases } = view;
+    const position = { term: this.#term, index: 0, author: this.#claim, databases };
+    const complete = { ...position, condition: CONDITION.complete };
+    const entries = partitions.map((partition) => {
+      const own = logs.positionOf(partition);
+      invariant(own.term < this.#term, 'a takeover begins a higher term');
+      // The copies of a database that was a cache until now may differ.
+      return createEntry(partition, own.databases === databases ? own : UNKNOWN, complete);
+    });
+    yield* this.#apply({ preamble: NO_BYTES, entries });
+    if ((yield* suspend<number>((done) => pipeline.whenLogged(done))) !== STATUS.OK) interrupt();
+    // The records that this node has applied must not become entries of its own.
+    yield* suspend(afterCut);
+    if (!this.#options.shouldContinue()) interrupt();
   }
 
   *#applyEarlyPart(request: Uint8Array): Task<number> {
@@ -168,4 +255,25 @@ export class Takeover {
     if (!this.#options.shouldContinue()) interrupt();
     yield* applyLocally(this.#context, this.#claim, batch);
   }
+}
+
+/** What a comparison with a source has collected. */
+interface Copy {
+  readonly source: string;
+  readonly records: RecordBuffer;
+  /** The collections that follow it, by `toLatin1`, with their least versions. */
+  readonly oversized: Map<string, bigint>;
+}
+
+/** Adds the record that replaces a write of this node with the source's state of the key. */
+function* rollBack(context: DurableContext, copy: Copy, surplus: Surplus): Task {
+  const { key, isLiveAtSource } = surplus;
+  const version = versionAbove(surplus.version);
+  const nowMs = context.clock.nowMs();
+  if (!isLiveAtSource) return copy.records.add(tombstoneRequest(key, version, nowMs));
+  const response = yield* ask(storeOf(context, copy.source).send, peekRequest(key, true));
+  const item = (response && decodeReplicaResponse('', response)) ?? interrupt();
+  if (item.isOversized) copy.oversized.set(toLatin1(key), version);
+  else if (item.version === undefined) copy.records.add(tombstoneRequest(key, version, nowMs));
+  else copy.records.add(mergeRequest(key, { ...item, version }, nowMs));
 }

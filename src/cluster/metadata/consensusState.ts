@@ -6,7 +6,7 @@
 import { tryDecode } from '../../base/fields.js';
 import { endpointOf } from '../../base/hosts.js';
 import type { Bootstrap } from '../../topology/bootstrap.js';
-import type { Change } from '../../topology/change.js';
+import { type Change, isRemoval } from '../../topology/change.js';
 import { type Member, memberOf, NO_DIGEST, type Topology } from '../../topology/topology.js';
 import { decodeTopology, topologyDigest } from '../../topology/topologyCodec.js';
 import type { Ballot } from '../consensus/paxos/ballot.js';
@@ -139,10 +139,8 @@ export function includesChange(changes: readonly Change[], change: Change): bool
 
 /** Drops pending changes that remove or replace one of `ids`, except this node's own removal. */
 export function withoutRemovalsOf(state: ConsensusState, ids: readonly string[]): ConsensusState {
-  const isKept = (change: Change): boolean => {
-    const removes = change.kind === 'remove' || change.kind === 'replace';
-    return !removes || change.id === state.self.id || !ids.includes(change.id);
-  };
+  const isKept = (change: Change): boolean =>
+    !isRemoval(change) || change.id === state.self.id || !ids.includes(change.id);
   const { reconcileActions, proposals } = state;
   return {
     ...state,

@@ -3,7 +3,7 @@
  * topology includes it, when it becomes invalid, or on a timeout.
  */
 import type { Timers } from '../../base/timers.js';
-import { applyChange, type Change, ChangeError } from '../../topology/change.js';
+import { applyChange, type Change, ChangeError, isRemoval } from '../../topology/change.js';
 import type { Topology } from '../../topology/topology.js';
 import type { ClusterView } from '../../topology/view.js';
 
@@ -25,10 +25,9 @@ export interface PendingProposalsDeps {
 const TIMEOUT_MS = 4_000;
 
 function droppedOutcome(change: Change): ProposalOutcome {
-  const reason =
-    change.kind === 'remove' || change.kind === 'replace'
-      ? `${change.id} has turned out to be alive: to retire it, use "orlop cluster leave --url …"`
-      : 'too many changes are pending: try again later';
+  const reason = isRemoval(change)
+    ? `${change.id} has turned out to be alive: to retire it, use "orlop cluster leave --url …"`
+    : 'too many changes are pending: try again later';
   return { kind: 'rejected', reason };
 }
 

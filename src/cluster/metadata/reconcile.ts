@@ -9,11 +9,13 @@
  * a restart moves no data. After that a standby takes over its weight or, without one, the other
  * members share its partitions. A member that is down is also demoted at once, and proposes its
  * own restoration. `resignation.ts` and `successors.ts` remove some stopped members earlier.
+ * None of these removes a member that may have the only copy of a write to a durable database.
  *
  * A read-only member, whose disk is full or has failed, is demoted too. It cannot save a proposal,
  * so it is the controller only if all live members are read-only.
  */
 import type { Change } from '../../topology/change.js';
+import { mayHaveOnlyCopy } from '../../topology/replicaSets.js';
 import { isDraining, type Member, membersOf, type Topology } from '../../topology/topology.js';
 
 /** A member's state according to gossip. */
@@ -67,6 +69,11 @@ const isDown = (liveness: LivenessMap, { id }: Member): boolean => {
   const state = liveness.get(id)?.state;
   return state === 'dead' || state === 'left';
 };
+
+/** Whether a member that is down may have the only copy of a write to a durable database. */
+export function mustStay(topology: Topology, id: string, liveness: LivenessMap): boolean {
+  return mayHaveOnlyCopy(topology, id, (other) => liveness.get(other)?.state === 'alive');
+}
 
 /**
  * Replaces each lost member with a standby while there are any, and removes the rest. No member is
@@ -123,7 +130,10 @@ export function reconcile(
   const alive = members.filter((member) => isAlive(liveness, member));
   const stateAgeMs = ({ id }: Member): number => nowMs - (liveness.get(id)?.sinceMs ?? nowMs);
   const down = members.filter((member) => isDown(liveness, member));
-  const lost = down.filter((member) => stateAgeMs(member) >= policy.replaceAfterMs);
+  const lost = down.filter(
+    (member) =>
+      stateAgeMs(member) >= policy.replaceAfterMs && !mustStay(topology, member.id, liveness),
+  );
   // A member that is handing over its partitions may be about to leave.
   const standbys = alive.filter(({ id, weight }) => weight === 0 && !isDraining(topology, id));
   const ownerCount = members.filter((member) => member.weight > 0 && !lost.includes(member)).length;

@@ -3,9 +3,13 @@
  * with its process, so as a member it would only count against the majority, and in a cluster of
  * two no majority could readmit it. The removal is an ordinary topology change, on which the node
  * still votes.
+ *
+ * A node that may have the only copy of a write to a durable database stays a member. The database
+ * then waits for it, so that it does not silently go on without that write.
  */
 import type { Timers } from '../../base/timers.js';
 import { validateChange } from '../../topology/change.js';
+import { mayHaveOnlyCopy } from '../../topology/replicaSets.js';
 import type { ClusterView } from '../../topology/view.js';
 import type { Controller } from './controller.js';
 
@@ -29,7 +33,8 @@ function canResign({ view, controller }: ResignationDeps): boolean {
   // A node without seeds is found again as a member, or as a seed of the others. It relies on the
   // second only in a cluster of two, which could not readmit it.
   if (!controller.hasSeeds && (members.length > 2 || !controller.isSeedOfMember)) return false;
-  return view.hasMajority && validateChange(topology, { kind: 'remove', id: self }) === undefined;
+  if (mayHaveOnlyCopy(topology, self, (id) => view.isAlive(id))) return false;
+  return view.hasMajority && validateChange(topology, { kind: 'forget', id: self }) === undefined;
 }
 
 /**
@@ -61,5 +66,5 @@ export function resign(deps: ResignationDeps, done: () => void): void {
   });
   const timeout = timers.after(TIMEOUT_MS, finish);
   controller.suspendJoining();
-  metadata.propose({ kind: 'remove', id: view.self });
+  metadata.propose({ kind: 'forget', id: view.self });
 }

@@ -15,7 +15,7 @@
  */
 import type { Change } from '../../topology/change.js';
 import { copiesOf, ownersIn, type Topology } from '../../topology/topology.js';
-import type { LivenessMap } from './reconcile.js';
+import { type LivenessMap, mustStay } from './reconcile.js';
 
 /** Whether every partition has an owner that is up, from which the successor can stream. */
 function hasLiveSources({ target, previous = target }: Topology, liveness: LivenessMap): boolean {
@@ -65,7 +65,8 @@ export class Successors {
       nowMs - this.#pairedMs < this.#windowMs && owners.length > topology.target.replicas;
     const replaced = owners.find(({ id }) => {
       const member = liveness.get(id);
-      return member?.state === 'left' && (isRolling || member.sinceMs <= joinedMs);
+      const hasSuccessor = member?.state === 'left' && (isRolling || member.sinceMs <= joinedMs);
+      return hasSuccessor && !mustStay(topology, id, liveness);
     });
     if (replaced === undefined || !hasLiveSources(topology, liveness)) return [];
     return [{ kind: 'remove', id: replaced.id }];

@@ -48,6 +48,8 @@ export interface CleanupDeps
   /** Appends a write to the replication stream of a member. */
   readonly replicate: (member: Member, change: Uint8Array) => void;
   readonly lane: { changeCount(): number };
+  /** Called before keys are dropped. If it returns false, the pass is put off. */
+  readonly beforePass?: () => boolean;
   /** Delay after a topology change. Defaults to one minute. */
   readonly delayMs?: number | undefined;
 }
@@ -129,6 +131,10 @@ export class Cleanup {
     const changeCount = this.#deps.lane.changeCount();
     this.#dueMs = clock.monotonicMs() + REPEAT_MS;
     if (changeCount === this.#cleanCount) return;
+    if (this.#deps.beforePass?.() === false) {
+      this.#dueMs = clock.monotonicMs() + this.#delayMs;
+      return;
+    }
     const complete = yield* this.#runPass('cleanup');
     if (complete) this.#cleanCount = changeCount;
     // Repeat: a node with an older topology may have sent more keys in the meantime.

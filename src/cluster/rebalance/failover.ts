@@ -234,8 +234,6 @@ export class Failover {
   #mayBeDemoted(nowMs: number): boolean {
     const { view, handover } = this.#deps;
     if (nowMs - (this.#steppingDownSinceMs ?? nowMs) >= DELIVERY_TIMEOUT_MS) return true;
-    // Durable writes wait for the owner that was demoted last, which must not be a dead one.
-    if (view.durable !== 0 && view.inSyncPeerIds.some((id) => !view.isAlive(id))) return false;
     const lagging = view.inSyncPeerIds.filter(
       (id) => view.isAlive(id) && !(handover.hasDeliveredTo(id) && handover.knowsState(id)),
     );
@@ -268,7 +266,7 @@ export class Failover {
     if (progress.replicaState.isGraceExceeded) return false;
     return !this.#ownGroups().some(
       (owners) =>
-        lastInSync(owners, 1).some(isAwaited) ||
+        lastInSync(owners).some(isAwaited) ||
         owners.some((owner) => view.isAlive(owner.id) && isAwaited(owner)),
     );
   }

@@ -2,6 +2,7 @@
  * The state of the durable databases that the threads of a node share (`../durable/`). The pages of
  * a node without such a database are never written.
  */
+import { invariant } from '../../base/invariant.js';
 import { SLOTS } from '../../base/slot.js';
 
 /** The requests that a partition's master can serve. Each level includes those before it. */
@@ -50,7 +51,9 @@ export class DurableState {
    * whether that is news.
    */
   setCommittedRound(round: number): boolean {
-    return Atomics.exchange(this.#longs, COMMITTED_ROUND, BigInt(round)) < round;
+    const before = Atomics.exchange(this.#longs, COMMITTED_ROUND, BigInt(round));
+    invariant(before <= round, 'the committed round never decreases');
+    return before < round;
   }
 
   /** Some write from before this round may never reach a quorum. */

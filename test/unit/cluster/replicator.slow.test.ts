@@ -12,6 +12,7 @@ import { Replicator } from '../../../src/cluster/replicator.js';
 import { Forwarder, type ForwarderDeps } from '../../../src/cluster/transport/forwarder.js';
 import { NO_CREDENTIALS } from '../../../src/cluster/transport/peerCredentials.js';
 import type { Link, PeerLinkDeps } from '../../../src/cluster/transport/peerLink.js';
+import { PositionTable } from '../../../src/persistence/wal/positionTable.js';
 import { FeedWaker } from '../../../src/pipeline/feedWaker.js';
 import type { Session } from '../../../src/pipeline/session.js';
 import { RequestReader } from '../../../src/protocol/requestReader.js';
@@ -106,6 +107,7 @@ function open(
     lane: rig.lane,
     view,
     progress,
+    positions: new PositionTable(),
     log: QUIET,
     topologyVersion: () => 1,
     minThreadGeneration: () => view.generation,

@@ -7,6 +7,7 @@ import type { SharedClusterState } from '../../../src/cluster/sharedClusterState
 import { NO_CREDENTIALS } from '../../../src/cluster/transport/peerCredentials.js';
 import { LAZY_CALL_RUNNER } from '../../../src/node/commandRunner.js';
 import { type Drainable, type DrainDeps, drainNode } from '../../../src/node/drain.js';
+import { PositionTable } from '../../../src/persistence/wal/positionTable.js';
 import { SERVING, SharedState } from '../../../src/pipeline/sharedState.js';
 import { CLOSE_GOING_AWAY } from '../../../src/protocol/wire.js';
 import { PEER } from '../../../src/security/principal.js';
@@ -91,6 +92,7 @@ test('a stopped thread no longer polls for replica acknowledgements', () => {
   const progress = ReplicationProgress.create(1);
   const { thread, timers } = createThread({
     progress,
+    positions: new PositionTable(),
     load: createSampleBuffer(1),
     credentials: NO_CREDENTIALS,
   });

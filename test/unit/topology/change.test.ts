@@ -80,7 +80,6 @@ describe('a topology change', () => {
       weight: 5,
       demoted: true,
       demotedAt: 3,
-      hasLostData: true,
     });
     const moved = applyChange(demoted, { kind: 'admit', member: { ...wiped, host: 'b3' } });
     expect(moved.target.members[1]).toMatchObject({ host: 'b3', demoted: true });
@@ -173,6 +172,5 @@ test('a removed primary that returns without its state during the migration is d
     ...restarted,
     demoted: true,
     demotedAt: 3,
-    hasLostData: true,
   });
 });

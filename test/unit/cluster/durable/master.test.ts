@@ -2,8 +2,8 @@ import { expect, test, vi } from 'vitest';
 import { seededRandom } from '../../../../src/base/random.js';
 import type { DurableContext } from '../../../../src/cluster/durable/context.js';
 import { Master } from '../../../../src/cluster/durable/master.js';
-import { replicaSetsOf } from '../../../../src/cluster/durable/replicaSets.js';
 import { applyChange } from '../../../../src/topology/change.js';
+import { replicaSetsOf } from '../../../../src/topology/replicaSets.js';
 import { firstTopology, member } from '../support/clusters.js';
 
 test('a repeated promise causes no review of the partitions', () => {

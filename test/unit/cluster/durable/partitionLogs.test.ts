@@ -1,30 +1,51 @@
 import { expect, test } from 'vitest';
+import { ignore } from '../../../../src/base/ignore.js';
 import { decodeBatch, encodeBatch, NO_BYTES } from '../../../../src/cluster/durable/messages.js';
-import {
-  createEntry,
-  PartitionLogs,
-  UNKNOWN,
-} from '../../../../src/cluster/durable/partitionLogs.js';
+import { createEntry, PartitionLogs } from '../../../../src/cluster/durable/partitionLogs.js';
 import { applyEntries } from '../../../../src/cluster/durable/replicaService.js';
 import { ReplicationProgress } from '../../../../src/cluster/replication/replicationProgress.js';
-import type { BatchCallback } from '../../../../src/pipeline/batchApplier.js';
+import {
+  CONDITION,
+  inexact,
+  PositionTable,
+  UNKNOWN,
+} from '../../../../src/persistence/wal/positionTable.js';
+import type { BatchCallback, BeforeBatchEnd } from '../../../../src/pipeline/batchApplier.js';
 import { responseMessage } from '../../../../src/protocol/response.js';
 import { STATUS } from '../../../../src/protocol/status.js';
 import { OP_MERGE } from '../../../../src/protocol/wire.js';
+import type { StoreLane } from '../../../../src/store/lane.js';
 
-const at = (index: number, author = 1) => ({ index, author });
+const at = (index: number, author = 1) => ({
+  term: 1,
+  index,
+  author,
+  databases: 1,
+  condition: CONDITION.complete,
+});
+const functions = { beginDurableBatch: ignore, endDurableBatch: ignore };
+const laneOf = (index: number) =>
+  ({ index, arenaLanes: [{ core: { functions } }] }) as unknown as StoreLane;
 const entryTo = (partition: number, index: number, bytes = 8) =>
   createEntry(partition, at(index - 1), at(index), [new Uint8Array(bytes).fill(index)]);
 
 /** Two threads' views, with partitions 0 and 1 at index 1 and under claim 7. */
 function setUp() {
   const { logMemory } = ReplicationProgress.create(1).durable;
-  const [logs, other] = [new PartitionLogs(logMemory, 0), new PartitionLogs(logMemory, 1)];
+  const positions = new PositionTable();
+  const logs = new PartitionLogs(logMemory, positions, laneOf(0));
+  const other = new PartitionLogs(logMemory, positions, laneOf(1));
   for (const partition of [0, 1]) logs.reset(partition, at(1));
   logs.claim([0, 1], 7);
   const running: BatchCallback[] = [];
   const statuses: number[] = [];
-  const pipeline = { applyBatch: (_: Uint8Array, done: BatchCallback) => running.push(done) };
+  const pipeline = {
+    applyBatch: (_: Uint8Array, done: BatchCallback, beforeEnd?: BeforeBatchEnd) =>
+      running.push((status, responses) => {
+        if (status === STATUS.OK) beforeEnd?.(responses);
+        done(status, responses);
+      }),
+  };
   const batch = { preamble: NO_BYTES, entries: [entryTo(0, 2), entryTo(1, 2)] };
   const apply = () => applyEntries(pipeline, logs, 7, batch, (status) => statuses.push(status));
   return { logs, other, running, statuses, apply };
@@ -65,14 +86,17 @@ test('a claim waits for a running batch, and then shuts the earlier master out',
   expect(other.claim([0], 8)).toBe(true);
 });
 
-test('a refused batch keeps the positions, and a refused record voids them', () => {
+test('a refused batch keeps the positions, and a refused record leaves a partial copy', () => {
   const { logs, running, statuses, apply } = setUp();
   apply();
   running.pop()?.(STATUS.DISK_FULL, NO_BYTES);
   expect(logs.positionOf(0)).toEqual(at(1));
   apply();
   running.pop()?.(STATUS.OK, responseMessage({ id: 0, opcode: OP_MERGE, status: STATUS.BEHIND }));
-  expect([logs.positionOf(0), statuses]).toEqual([UNKNOWN, [STATUS.DISK_FULL, STATUS.BEHIND]]);
+  expect([logs.positionOf(0), statuses]).toEqual([
+    inexact(at(1), CONDITION.partial),
+    [STATUS.DISK_FULL, STATUS.BEHIND],
+  ]);
 });
 
 test("only a failed thread's successor frees its locks", () => {
@@ -81,7 +105,28 @@ test("only a failed thread's successor frees its locks", () => {
   other.recover();
   expect(other.claim([0], 8)).toBe(false);
   logs.recover();
-  expect([other.claim([0], 8), other.positionOf(0)]).toEqual([true, UNKNOWN]);
+  expect([other.claim([0], 8), other.positionOf(0)]).toEqual([true, at(1)]);
+});
+
+test('an entry does not make an inexact position exact', () => {
+  const { logs, running, statuses, apply } = setUp();
+  logs.markInexact(0);
+  apply();
+  running.pop()?.(STATUS.OK, NO_BYTES);
+  expect([logs.positionOf(0), statuses]).toEqual([inexact(at(2)), [STATUS.BEHIND]]);
+});
+
+test('a range inherits the position of the one that it was split from, once', () => {
+  const { logs, running, statuses, apply } = setUp();
+  logs.positions.ranges = 2;
+  logs.append(entryTo(1, 2));
+  const ranges = [0, 3, 1, 4, 2].map((id) => ({ id, from: NO_BYTES }));
+  expect(logs.inheritPositions(ranges, 8)).toBe(true);
+  expect([2, 3, 4].map((id) => logs.positionOf(id))).toEqual([at(2, 0), at(1, 0), at(2, 0)]);
+  apply();
+  expect([statuses, running]).toEqual([[STATUS.NOT_MASTER], []]);
+  logs.append(entryTo(0, 2));
+  expect([logs.inheritPositions(ranges, 9), logs.positionOf(3)]).toEqual([true, at(1, 0)]);
 });
 
 test('rejects a batch that ends within an entry, or names no partition', () => {

@@ -5,6 +5,7 @@ import { ReplicationProgress } from '../../../../src/cluster/replication/replica
 import { Forwarder } from '../../../../src/cluster/transport/forwarder.js';
 import { NO_CREDENTIALS } from '../../../../src/cluster/transport/peerCredentials.js';
 import type { Link, PeerLinkDeps } from '../../../../src/cluster/transport/peerLink.js';
+import { PositionTable } from '../../../../src/persistence/wal/positionTable.js';
 import type { TierLink } from '../../../../src/pipeline/executor.js';
 import { FrameCall } from '../../../../src/pipeline/localClient.js';
 import type { Pipeline } from '../../../../src/pipeline/pipeline.js';
@@ -81,7 +82,7 @@ export class LinkedNode {
       log: undefined,
       callRunner: RedisCallRunner,
       tier: reader && { reader },
-      cluster: { progress, forwarder: this.forwarder },
+      cluster: { progress, positions: new PositionTable(), forwarder: this.forwarder },
       store,
       nextDot: dotSource(store.runId, SharedState.create(1)),
       onFailure: (error) => {

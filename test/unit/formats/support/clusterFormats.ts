@@ -65,6 +65,7 @@ const PROGRESS = {
   items: 1234,
 };
 
+const POSITION = { term: 7, author: 3, databases: 4, condition: 2 };
 const TREE = {
   cluster: CLUSTER,
   topologyVersion: 7,
@@ -201,7 +202,9 @@ export const CLUSTER_FORMATS: readonly Format[] = [
       batch: sample(encodeBatch, decodeBatch, {
         preamble: Uint8Array.of(1, 2),
         entries: [
-          createEntry(5, { index: 8, author: 3 }, { index: 9, author: 4 }, [Uint8Array.of(6)]),
+          createEntry(5, { ...POSITION, index: 8 }, { ...POSITION, index: 9, author: 4 }, [
+            Uint8Array.of(6),
+          ]),
         ],
       }),
     },
