@@ -23,6 +23,7 @@ import type { RaftGroups } from '../../src/cluster/strong/raftGroups.js';
 import { volatileStorage } from '../../src/cluster/strong/storage.js';
 import type { Config } from '../../src/config/config.js';
 import { drainNode } from '../../src/node/drain.js';
+import { FieldSweeper } from '../../src/node/fieldSweeper.js';
 import { applyViewUpdate, createViewUpdate } from '../../src/node/threadMessages.js';
 import type { PositionTable } from '../../src/persistence/wal/positionTable.js';
 import type { LogLink } from '../../src/pipeline/executor.js';
@@ -412,9 +413,20 @@ export class FullNode implements Process {
   }
 
   /** Reads the local state of a key without side effects. */
-  peek(key: string, database = 0): KeyState {
-    const { volume, host } = this.#deps;
-    return peekKey(volume.store, this.#observer, host.clock.nowMs(), key, database);
+  peek(key: string, database = 0, nowMs = this.#deps.host.clock.nowMs()): KeyState {
+    return peekKey(this.#deps.volume.store, this.#observer, nowMs, key, database);
+  }
+
+  /** Does a whole pass of the sweeper, which a simulated node does not run by itself. */
+  sweep(): void {
+    this.#observer.sweep(this.#deps.host.clock.nowMs(), this.#observer.sweepLines());
+  }
+
+  /** Has this node remove the expired fields of its hashes from now on. */
+  startFieldSweeper(): void {
+    const { clock, timers } = this.#deps.host;
+    const thread = this.#thread;
+    new FieldSweeper({ clock, timers, thread, lane: this.#observer, view: this.view }).start();
   }
 
   get durableIssue(): string | undefined {

@@ -25,6 +25,8 @@ const FILE_BYTES = 64 * 1024;
 const POLL_MS = 50;
 /** The log thread is late by up to this time, and so often slower than the network. */
 const WAKE_MAX_MS = 10;
+/** A thread that waits for memory retries at once, so virtual time would stand still. */
+const RETRIES = { count: 100, takeMs: 1 };
 
 /** What a process finds when it starts. */
 interface Machine {
@@ -69,6 +71,7 @@ export class LoggedVolume extends Volume {
   readonly #writer: WalWriter;
   readonly #waiters: (() => void)[] = [];
   #isWoken = false;
+  #wakes = { atMs: 0, count: 0 };
 
   /** Recovers what the `previous` process of the host has left. */
   static async open(host: Host, config: Config, threads: number, previous?: LoggedVolume) {
@@ -106,6 +109,9 @@ export class LoggedVolume extends Volume {
   }
 
   #wake(): void {
+    const nowMs = this.#host.clock.monotonicMs();
+    if (this.#wakes.atMs !== nowMs) this.#wakes = { atMs: nowMs, count: 0 };
+    if (++this.#wakes.count === RETRIES.count) this.#host.pause(RETRIES.takeMs);
     if (this.#isWoken) return;
     this.#isWoken = true;
     const { timers, random } = this.#host;

@@ -1,19 +1,22 @@
 /** Complete nodes with data logs and I/O threads, for the queue workload. */
 import { storedKey } from '../../src/base/databases.js';
+import { ignore } from '../../src/base/ignore.js';
 import type { Logger } from '../../src/base/logger.js';
 import type { OutboxLimits } from '../../src/cluster/replication/outbox.js';
+import type { Config } from '../../src/config/config.js';
 import type { Flags } from '../../src/config/layers.js';
 import { requestFrame } from '../../src/protocol/request.js';
 import { ResponseReader } from '../../src/protocol/responseReader.js';
 import { STATUS, statusName, statusOf } from '../../src/protocol/status.js';
 import { membersOf } from '../../src/topology/topology.js';
+import type { ClusterView } from '../../src/topology/view.js';
 import { callRequest } from '../support/calls.js';
 import type { QueueCluster } from '../support/queue/queueFaults.js';
 import { formatTime } from '../support/queue/queueHistory.js';
 import { type Command, labelOf, type Queue } from '../support/queue/transactions.js';
 import { parseFrame, plainValue, type RespValue } from '../support/respClient.js';
 import { simulatedConfig } from './config.js';
-import { SILENT_LOG } from './dataNode.js';
+import { type KeyState, peekKey, SILENT_LOG } from './dataNode.js';
 import { FullNode } from './fullNode.js';
 import { DATA_DIR, LoggedVolume } from './loggedVolume.js';
 import { addressOf } from './memberNode.js';
@@ -55,6 +58,10 @@ export class SimulatedQueueCluster implements QueueCluster {
   limits: OutboxLimits | undefined;
   /** Added to the delay of all replication links. */
   extraDelayMs = 0;
+  /** Whether the cache evicts, which each owner does by itself. */
+  isCacheFull = false;
+  /** Called when a node has learned of a topology. */
+  onTopology: (id: string) => void = ignore;
   readonly #world: World;
   readonly #network: TcpNetwork;
   readonly #flags: Flags;
@@ -62,6 +69,8 @@ export class SimulatedQueueCluster implements QueueCluster {
   readonly #running = new Map<string, Running>();
   readonly #volumes = new Map<string, LoggedVolume>();
   #version = 0;
+  /** Has the latest topology. */
+  #latestView: ClusterView | undefined;
   #nextId = 0;
 
   constructor(world: World, flags: Flags, threads: number) {
@@ -110,10 +119,14 @@ export class SimulatedQueueCluster implements QueueCluster {
     return { ...SILENT_LOG, info: print, warn: print, error: print };
   }
 
+  #configOf(id: string, flags?: Flags): Config {
+    const base = simulatedConfig({ ...this.#flags, ...flags });
+    return { ...base, memoryBytes: base.memoryBytes * this.#world.host(id).profile.memoryFactor };
+  }
+
   async start(id: string, flags?: Flags): Promise<void> {
     const [host, threads] = [this.#world.host(id), this.#threads];
-    const base = simulatedConfig({ ...this.#flags, ...flags });
-    const config = { ...base, memoryBytes: base.memoryBytes * host.profile.memoryFactor };
+    const config = this.#configOf(id, flags);
     const volume = await LoggedVolume.open(host, config, threads, this.#volumes.get(id));
     this.#volumes.set(id, volume);
     const delaysMs = new Map<string, number>();
@@ -131,14 +144,18 @@ export class SimulatedQueueCluster implements QueueCluster {
       replicationDelayMs: (address) => this.extraDelayMs + (delaysMs.get(address) ?? 0),
     });
     host.start(() => node);
-    node.view.onTopology(() => this.#noteTopology(node));
     this.#running.set(id, { node, connections: new Map(), pending: new Map(), isStopping: false });
+    node.view.onTopology(() => {
+      this.#noteTopology(node);
+      this.onTopology(id);
+    });
   }
 
   #noteTopology({ view }: FullNode): void {
     const { topology } = view;
     if (topology === undefined || topology.version <= this.#version) return;
     this.#version = topology.version;
+    this.#latestView = view;
     const members = membersOf(topology).map(({ id }) => (view.isInSync(id) ? id : `(${id})`));
     const migration = topology.previous === undefined ? '' : ', migrating';
     this.note(`  topology ${topology.version}: ${members.join(' ')}${migration}`);
@@ -210,6 +227,26 @@ export class SimulatedQueueCluster implements QueueCluster {
     return this.#running.get(id)?.node.view.chainOf(keyOf(queue, queue.prefix))[0]?.id;
   }
 
+  /** The owners in the latest topology, the master first. In a migration, the previous ones. */
+  ownersOf(queue: Queue, view = this.#latestView): string[] {
+    return view?.groupsOf(keyOf(queue, queue.prefix))[0]?.map(({ id }) => id) ?? [];
+  }
+
+  /** Reads a node's memory, or else what it would recover from its disk, by the right time. */
+  async openCopy(id: string): Promise<((key: string, database: number) => KeyState) | undefined> {
+    const [host, volume] = [this.#world.host(id), this.#volumes.get(id)];
+    const nowMs = host.clock.nowMs() - host.skewMs;
+    const node = this.#running.get(id)?.node;
+    if (node !== undefined) return (key, database) => node.peek(key, database, nowMs);
+    if (volume === undefined) return undefined;
+    const { skewMs } = host;
+    host.skewMs = 0;
+    const store = await volume.recoverCopy(this.#configOf(id));
+    host.skewMs = skewMs;
+    const lane = store.openLane(1);
+    return (key, database) => peekKey(store, lane, nowMs, key, database);
+  }
+
   async findInstability(): Promise<string | undefined> {
     for (const [id, { node }] of this.#running) {
       const { topology, inSyncMembers, isConfirmed } = node.view;
@@ -225,6 +262,7 @@ export class SimulatedQueueCluster implements QueueCluster {
   }
 
   async findDisagreement(queue: Queue, names: readonly string[]): Promise<string | undefined> {
+    if (this.isCacheFull && !queue.isDurable) return undefined;
     const nodes = [...this.#running.values()].map(({ node }) => node);
     const owners = nodes.filter(({ view }) => view.holds(keyOf(queue, queue.prefix)));
     for (const name of names) {

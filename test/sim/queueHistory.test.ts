@@ -23,6 +23,15 @@ it('detects a write that has run though it was refused, or has run twice', () =>
   expect(history.check(contents.set('journal', ['job', 'job'])).join()).toContain('twice');
 });
 
+it('excuses in a durable queue only the writes that a fault has destroyed', () => {
+  const { history } = afterOneJob('acknowledged');
+  const [job] = history.writes as [SentWrite];
+  history.writes.push({ ...job, kind: 'field', name: 'field-1' });
+  history.markDestroyed([job]);
+  expect(history.check(new Map()).join()).toContain('1 acknowledged writes are lost: field-1');
+  expect(history.check(new Map([['fields', ['field-1']]]))).toEqual([]);
+});
+
 it.each([true, false])('excuses a loss only in the cache (durable: %s)', (isDurable) => {
   const { history } = afterOneJob('acknowledged', isDurable);
   expect(history.check(new Map()).join()).toContain('lost');

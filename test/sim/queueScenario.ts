@@ -1,13 +1,15 @@
 /**
- * The `queue` scenario: the rounds of `queueFaults.ts` on simulated nodes. The seed selects the
- * rounds, the strategy, and the numbers of nodes, copies, threads and arenas. A failure lists the
- * faults and topologies, with demoted members in parentheses. `SIM_LOG=1` adds the nodes' logs.
+ * The `queue` scenario: two rounds of `queueFaults.ts` or one of `faultPairs.ts` on simulated
+ * nodes. The seed also selects the strategy, and the numbers of nodes, copies, threads and arenas.
+ * A failure lists the faults and topologies, with demoted members in parentheses. `SIM_LOG=1` adds
+ * the nodes' logs.
  */
 import { seededRandom } from '../../src/base/random.js';
 import { loadScriptEngine } from '../../src/redis/scripting/evalCommands.js';
 import { QueueFaults, ROUNDS } from '../support/queue/queueFaults.js';
 import { pick, QueueViolation } from '../support/queue/queueWorkload.js';
 import { QUEUE_SETTINGS } from '../support/queue/transactions.js';
+import { drawConditions, FaultPair, flagsFor } from './faultPairs.js';
 import { randomProfiles } from './hostProfile.js';
 import { SimulatedQueueCluster } from './queueCluster.js';
 import type { Report } from './report.js';
@@ -21,8 +23,10 @@ const WEIGHTED_ROUNDS = [...ROUNDS, 'two faults', 'two faults', 'stop of all'] a
 
 export async function runQueue(seed: number): Promise<Report> {
   await loadScriptEngine();
-  const world = new World(seed, randomProfiles(seed));
   const random = seededRandom(seed ^ 0x2545f491);
+  const conditions = seed % 5 < 2 ? undefined : drawConditions(random);
+  // Hosts with more memory would take longer to fill.
+  const world = new World(seed, conditions?.isCacheFull ? undefined : randomProfiles(seed));
   const size = seed % 2 === 1 ? 3 : 5;
   const threads = pick(random, [0, 0, 2]);
   const settings = {
@@ -33,6 +37,7 @@ export async function runQueue(seed: number): Promise<Report> {
     ...(seed % 4 === 0 && { 'max-value': '6kb' }),
     // A durable database with 16384 partitions doubles the cost of a seed.
     ...(seed % 9 !== 1 && { 'unsharded-databases': '2,3' }),
+    ...(conditions && flagsFor(conditions)),
   };
   for (let n = 0; n < size; n++) world.addHost();
   Object.assign(world.network.conditions, NETWORK);
@@ -49,7 +54,11 @@ export async function runQueue(seed: number): Promise<Report> {
   const violations: string[] = [];
   try {
     for (const id of cluster.members) await cluster.start(id);
-    for (let n = 0; n < ROUNDS_PER_SEED; n++) {
+    if (conditions !== undefined) {
+      const pair = new FaultPair({ world, cluster, workload: faults.workload, random, conditions });
+      await pair.run(faultsFired, random.below(8) === 0 ? join : undefined);
+    }
+    for (let n = 0; conditions === undefined && n < ROUNDS_PER_SEED; n++) {
       const round = pick(random, WEIGHTED_ROUNDS);
       faultsFired[round] = (faultsFired[round] ?? 0) + 1;
       const joins = world.hosts.size === size && random.below(12) === 0;

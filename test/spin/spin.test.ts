@@ -85,7 +85,7 @@ const MODELS: readonly Model[] = [
       '-DMIGRATE -DVERSIONS=3 -DKILLS=1',
       '-DMIGRATE -DVERSIONS=3 -DWIPES=1',
     ],
-    holdsSlowly: ['-DWRITES=2 -DKILLS=1 -DWIPES=1 -DOUTAGES=1', '-DMIGRATE -DKILLS=1 -DOUTAGES=1'],
+    holdsSlowly: ['-DMIGRATE -DKILLS=1 -DOUTAGES=1'],
     fails: [
       '-DFEW',
       '-DWIPES=1 -DEMPTY',

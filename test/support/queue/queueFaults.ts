@@ -37,9 +37,9 @@ type Fault = (typeof NODE_FAULTS)[number] | 'stop';
 /** The documented length. The product's constant would also excuse a lease that is too long. */
 const LEASE_MS = 2_000;
 /** A failed replica may count as in sync for this long, and so become the successor. */
-const DEMOTION_MS = 6_000;
+export const DEMOTION_MS = 6_000;
 /** Before a fault, writes follow each other so closely that it interrupts some. */
-const BURST = { forMs: 30, stepMs: 1 };
+export const BURST = { forMs: 30, stepMs: 1 };
 
 export class QueueFaults {
   readonly workload: QueueWorkload;
@@ -146,7 +146,7 @@ export class QueueFaults {
     if (fault === 'cut') cluster.cutOff(victims);
     else if (fault === 'freeze') for (const node of victims) await cluster.freeze(node);
     else if (fault === 'kill') await Promise.all(victims.map((it) => cluster.stop(it, 'SIGKILL')));
-    else for (const node of victims) await this.#workDuring(cluster.stop(node, 'SIGTERM'));
+    else for (const node of victims) await this.workload.workDuring(cluster.stop(node, 'SIGTERM'));
     const failedMs = cluster.nowMs;
     const untilMs = failedMs + LEASE_MS + cluster.lagMs;
     // The reply to a write from before the fault may be in transit until the fault ends.
@@ -166,14 +166,6 @@ export class QueueFaults {
     return found;
   }
 
-  async #workDuring(change: Promise<void>): Promise<void> {
-    let waitReason: string | undefined = 'a node is still starting or stopping';
-    const done = change.finally(() => {
-      waitReason = undefined;
-    });
-    await Promise.all([done, this.workload.workWhile(() => waitReason)]);
-  }
-
   /** In any order. */
   async #undoAll(): Promise<void> {
     const cluster = this.#cluster;
@@ -183,7 +175,7 @@ export class QueueFaults {
       cluster.note(fault === 'cut' ? 'end of all cuts' : `end of the ${fault} of ${node}`);
       if (fault === 'cut') cluster.heal();
       else if (fault === 'freeze') cluster.thaw(node);
-      else await this.#workDuring(cluster.start(node));
+      else await this.workload.workDuring(cluster.start(node));
       if (this.#faults.size > 0) await this.#workAWhile();
     }
   }

@@ -1,6 +1,13 @@
 /** The writes that were sent to one queue, and the check of its contents against them. */
 import type { RespValue } from '../respClient.js';
-import { applyTo, type Contents, labelOf, type Queue, type Write } from './transactions.js';
+import {
+  applyTo,
+  type Contents,
+  isPlainSet,
+  labelOf,
+  type Queue,
+  type Write,
+} from './transactions.js';
 
 export interface SentWrite extends Write {
   /** The node that the client is connected to. */
@@ -30,6 +37,7 @@ export class QueueHistory {
   /** The acknowledged writes that the last check did not find, whether or not that is allowed. */
   lost = 0;
   readonly #allowedLosses: ((write: SentWrite) => boolean)[] = [];
+  readonly #destroyed = new Set<SentWrite>();
 
   constructor(queue: Queue) {
     this.queue = queue;
@@ -40,15 +48,23 @@ export class QueueHistory {
     if (!this.queue.isDurable) this.#allowedLosses.push(matches);
   }
 
+  /** Allows the loss of writes of which a fault has left no copy, also in a durable queue. */
+  markDestroyed(writes: Iterable<SentWrite>): void {
+    for (const write of writes) this.#destroyed.add(write);
+  }
+
   /** Returns the violations. */
   check(found: Contents): string[] {
     const journal = found.get('journal') ?? [];
     const names = new Set(journal);
-    const hasRun = ({ name }: Write): boolean => names.has(name) || found.get(name)?.length === 1;
+    const listed = new Set([...journal, ...(found.get('fields') ?? [])]);
+    const hasRun = ({ name }: Write): boolean => listed.has(name) || found.get(name)?.length === 1;
     const isKept = (write: Write): boolean =>
-      write.kind === 'note' ? hasRun(write) : names.has(write.name);
+      isPlainSet(write) ? hasRun(write) : listed.has(write.name);
     const lost = this.writes.filter((it) => it.outcome === 'acknowledged' && !isKept(it));
-    const required = lost.filter((it) => !this.#allowedLosses.some((matches) => matches(it)));
+    const required = lost.filter(
+      (it) => !this.#destroyed.has(it) && !this.#allowedLosses.some((matches) => matches(it)),
+    );
     const refused = this.writes.filter((it) => it.outcome === 'refused' && hasRun(it));
     this.lost = lost.length;
     const problems = [
@@ -75,7 +91,9 @@ export class QueueHistory {
     }
     for (const [key, elements] of found) {
       const expected = model.get(key) ?? [];
-      if (byName.get(key)?.kind === 'note' || `${elements}` === `${expected}`) continue;
+      const write = byName.get(key);
+      const isInJournal = write === undefined ? key !== 'fields' : !isPlainSet(write);
+      if (!isInJournal || `${elements}` === `${expected}`) continue;
       const extra = elements.filter((it) => !expected.includes(it));
       const missing = expected.filter((it) => !elements.includes(it));
       return [...problems, `a transaction is torn: ${key} has [${extra}] and lacks [${missing}]`];

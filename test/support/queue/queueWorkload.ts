@@ -7,6 +7,7 @@ import {
   type Command,
   commandsOf,
   contentsOf,
+  isPlainSet,
   labelOf,
   type Queue,
   queuesOf,
@@ -29,7 +30,9 @@ export interface QueueTarget {
 
 /** For each node and queue. */
 const IN_FLIGHT_MAX = 4;
-const KINDS = ['add', 'add', 'add', 'take', 'take', 'finish', 'finish', 'note'] as const;
+const CACHE_KINDS = ['add', 'add', 'add', 'take', 'take', 'finish', 'finish'] as const;
+/** In the cache, any owner takes a plain write, and so may lose it. */
+const DURABLE_KINDS = [...CACHE_KINDS, 'note', 'session', 'field'] as const;
 const POLL_MS = 250;
 const TIMEOUT_MS = 90_000;
 
@@ -71,9 +74,7 @@ export class QueueWorkload {
     const inFlight = [...this.#pending].filter(([it, to]) => it.via === via && to === queue);
     if (inFlight.length >= IN_FLIGHT_MAX) return;
     const taken = this.#taken.get(queue) ?? [];
-    let kind = pick(this.#random, KINDS);
-    // In the cache, any owner takes a plain write, and so may lose it.
-    if (kind === 'note' && !queue.isDurable) kind = 'add';
+    let kind = pick(this.#random, queue.isDurable ? DURABLE_KINDS : CACHE_KINDS);
     if (kind === 'finish' && taken.length === 0) kind = 'take';
     const write: SentWrite = {
       kind,
@@ -87,7 +88,7 @@ export class QueueWorkload {
     writes.push(write);
     this.#pending.set(write, queue);
     const commands = commandsOf(queue, write);
-    const isScript = kind !== 'note' && this.#random.below(4) === 0;
+    const isScript = !isPlainSet(write) && this.#random.below(4) === 0;
     this.#target.call(via, queue, isScript ? [asScript(commands)] : commands, (reply) => {
       this.#pending.delete(write);
       write.endedMs = this.#target.nowMs;
@@ -110,6 +111,14 @@ export class QueueWorkload {
   /** Sends writes until `findReason` finds no reason to wait. */
   workWhile(findReason: FindWaitReason): Promise<void> {
     return this.#repeatWhile(findReason, () => this.work(POLL_MS));
+  }
+
+  async workDuring(change: Promise<void>): Promise<void> {
+    let waitReason: string | undefined = 'a node is still starting or stopping';
+    const done = change.finally(() => {
+      waitReason = undefined;
+    });
+    await Promise.all([done, this.workWhile(() => waitReason)]);
   }
 
   waitWhile(findReason: FindWaitReason): Promise<void> {

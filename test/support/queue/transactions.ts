@@ -14,8 +14,11 @@ export interface Queue {
 }
 
 export interface Write {
-  /** A `note` is a plain SET of a key of its own. The others are transactions. */
-  readonly kind: 'add' | 'take' | 'finish' | 'note';
+  /**
+   * A `note` is a plain SET of a key of its own, and a `session` is one with a TTL. A `field` is a
+   * field of a hash with a TTL. The others are the transactions of the journal.
+   */
+  readonly kind: 'add' | 'take' | 'finish' | 'note' | 'session' | 'field';
   /** Unique. A job has the name of the write that adds it. */
   readonly name: string;
   /** The job to finish. */
@@ -30,6 +33,11 @@ export const QUEUE_SETTINGS = {
 
 /** The journal becomes a tree after about twenty entries. */
 const ENTRY_BYTES = 200;
+/** Longer than any run, so that only a wrong clock lets something expire. */
+export const TTL_SECONDS = 6 * 3600;
+
+export const hasTtl = ({ kind }: Write): boolean => kind === 'session' || kind === 'field';
+export const isPlainSet = ({ kind }: Write): boolean => kind === 'note' || kind === 'session';
 
 /** The first two have the same master. */
 export function queuesOf(name: string): Queue[] {
@@ -47,6 +55,13 @@ export function labelOf({ database, prefix, isDurable }: Queue): string {
 
 export function commandsOf({ prefix }: Queue, { kind, name, job = '' }: Write): Command[] {
   if (kind === 'note') return [['SET', prefix + name, name]];
+  if (kind === 'session') return [['SET', prefix + name, name, 'EX', `${TTL_SECONDS}`]];
+  const entry = name.padEnd(ENTRY_BYTES);
+  if (kind === 'field')
+    return [
+      ['HSET', `${prefix}fields`, name, `${name} `],
+      ['HEXPIRE', `${prefix}fields`, `${TTL_SECONDS}`, 'FIELDS', '1', name],
+    ];
   const steps = {
     add: [
       ['LPUSH', `${prefix}waiting`, name],
@@ -59,7 +74,6 @@ export function commandsOf({ prefix }: Queue, { kind, name, job = '' }: Write): 
       ['SADD', `${prefix}finished`, job],
     ],
   };
-  const entry = name.padEnd(ENTRY_BYTES);
   return [['RPUSH', `${prefix}journal`, entry], ...steps[kind], ['INCR', `${prefix}count`]];
 }
 
@@ -80,9 +94,25 @@ export function readsOf({ prefix }: Queue, writes: readonly Write[]): Command[] 
   return [
     ...['journal', 'waiting', 'active'].map((list) => ['LRANGE', prefix + list, '0', '-1']),
     ['SMEMBERS', `${prefix}finished`],
-    ...[`${prefix}count`, ...keysOf('note')].map((key) => ['GET', key]),
+    ['HKEYS', `${prefix}fields`],
+    ...[`${prefix}count`, ...keysOf('note'), ...keysOf('session')].map((key) => ['GET', key]),
     ...keysOf('add').map((key) => ['HGET', key, 'data']),
   ];
+}
+
+/** The writes that one copy of a queue has. `storedValueOf` is undefined for a missing key. */
+export function writesIn<T extends Write>(
+  { prefix }: Queue,
+  writes: readonly T[],
+  storedValueOf: (key: string) => string | undefined,
+): T[] {
+  // In these two collections a space follows each name, so their encoding does not matter.
+  const text = `${storedValueOf(`${prefix}journal`)}${storedValueOf(`${prefix}fields`)}`;
+  return writes.filter((write) =>
+    isPlainSet(write)
+      ? storedValueOf(prefix + write.name) !== undefined
+      : text.includes(`${write.name} `),
+  );
 }
 
 /** The elements or the value of each key, by its name without the prefix. */
