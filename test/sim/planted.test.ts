@@ -13,7 +13,7 @@ const WITHIN = 300;
 const FOUND_EARLY = [
   'no-rejoin',
   'lease-too-long',
-  'successor-ignores-sources',
+  'takeover-from-too-few',
   'bootstrap-beside-cluster',
   'unconfirmed-cluster-serves',
   'migration-committed-early',

@@ -42,11 +42,18 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
     description: 'a durable write is acknowledged once it has been sent',
     scenario: 'queue',
   },
-  'successor-ignores-sources': {
-    file: 'src/cluster/durable/takeover.js',
-    find: 'const positions = [own, ...others.map(positionAt)];',
-    replace: 'const positions = [own];',
-    description: 'a successor keeps its own durable writes, although another owner has more',
+  'takeover-from-too-few': {
+    file: 'src/topology/replicaSets.js',
+    find: 'owners.filter(counts).length >= majority',
+    replace: 'owners.filter(counts).length >= majority - 1',
+    description: 'a successor goes on with the answers of less than a majority of the owners',
+    scenario: 'queue',
+  },
+  'emptied-owner-counts': {
+    file: 'src/topology/replicaSets.js',
+    find: '&& isComplete(id)',
+    replace: '',
+    description: 'an owner that has lost its data counts towards the majority of a takeover',
     scenario: 'queue',
   },
   'no-refutation': {
