@@ -25,6 +25,7 @@ export {
   H_WORKSPACES_AT, H_LARGE_STAGING_BYTES, STATIC_END, H_SLOT_KEYS_AT, H_EVENT_CLASSES,
   WORKSPACE_BYTES, L_CUT_WORD, L_CACHE_RECORDS, H_DELETES_HORIZON, H_LOCK_SPINS, KEY_LOCKS,
   KEY_LOCKS_AT, L_WRITING, L_COMMIT, H_DUE_FIELDS_AT, feedRing as feedAt,
+  H_EXPIRY_HORIZON,
 } from "./base/layout";
 export { copyVectors } from "./base/bytes";
 export * from "./base/permissions";

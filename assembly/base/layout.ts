@@ -171,6 +171,8 @@ export const H_REMOVED_TREES: u32 = 3992;
 export const H_LOST_BUILDS: u32 = 4000;
 /** A u64: see `masterLease.ts`. */
 export const H_MASTER_LEASE: u32 = 816;
+/** Written by the host, a u64: see `expiryHorizon.ts`. */
+export const H_EXPIRY_HORIZON: u32 = 824;
 /** A bit for each lane that has waiters, in a u64, and their next ticket: see `waiters.ts`. */
 export const H_WAITING_LANES: u32 = 3840;
 export const H_WAITER_TICKET: u32 = 3904;

@@ -20,6 +20,7 @@ import {
   STATUS_BAD_NAMESPACE, STATUS_BAD_REQUEST, STATUS_FORBIDDEN, STATUS_NO_MASTER, STATUS_OK,
   STATUS_TIMEOUT, STATUS_UNAVAILABLE, STATUS_UNSUPPORTED, TYPE_SIBLINGS, TYPE_TAGGED,
 } from "../base/wire";
+import { hasExpiryHorizon, setSeesRetained } from "../memory/expiryHorizon";
 import { isSampled, sampleWrite } from "../memory/keySample";
 import { hasMasterLease, isMasterOnly } from "../memory/masterLease";
 import { isCollection, isPart } from "../memory/packed";
@@ -131,10 +132,21 @@ export function dispatch(op: u32, hash: u64, permissions: u32, arrivalMs: u32): 
   const status = validate(op, permissions, arrivalMs);
   if (status != STATUS_OK) return reject(op, status);
   if (!awaitCommits(op, hash)) return LOCKED;
+  setSeesRetained(hasExpiryHorizon() && isForCopy(op));
   const outcome = run(op, hash, permissions);
+  setSeesRetained(false);
   endKeyWrite();
   if (isSampled(hash) && outcome == DONE) sampleResult(op, hash);
   return outcome;
+}
+
+/**
+ * Whether the request applies, copies or compares stored items. Other peeks read for a client or
+ * list keys for an operator.
+ */
+function isForCopy(op: u32): bool {
+  if (!has(FLAG_PEEK)) return op == OP_MERGE || op == OP_PURGE;
+  return !has(op == OP_SCAN ? FLAG_WITH_META : FLAG_VERSION | FLAG_INSPECT);
 }
 
 /** Returns false if another lane's commit keeps the request from running. */
@@ -323,7 +335,7 @@ function isKeyedValid(op: u32): bool {
   if (isTierOperation(op)) {
     return tierMinBytes != 0 && flags == TIER_FLAGS && (op == OP_PROMOTE || valueLength == 0);
   }
-  if (!isExpiryValid()) return false;
+  if (!isExpiryValid(op == OP_MERGE)) return false;
   if (op == OP_FILL) return has(FLAG_VERSION) && !(has(FLAG_NO_VALUE) && valueLength != 0);
   if (op != OP_SET && op != OP_MERGE && valueLength != 0) return false;
   if (op == OP_LEASE) return has(FLAG_TTL);

@@ -13,12 +13,13 @@ import {
   FLAG_CURSOR, FLAG_EDIT_RECORD, FLAG_LOCATION, FLAG_NO_VALUE, FLAG_RANK, FLAG_TOMBSTONE,
   FLAG_VERSION, STATUS_EXISTS, STATUS_OK, STATUS_VERSION_MISMATCH,
 } from "../base/wire";
+import { isBeyondHorizon } from "../memory/expiryHorizon";
 import {
   ITEM_LOCATED, ITEM_MERGED, ITEM_TOMBSTONE, expiryFrom, itemExpiryMs, itemFlags, itemKind,
   itemVersion, lifetimeFor,
 } from "../memory/item";
 import {
-  compareValue, copyValue, isExpiredForPeers, isLease, valueLength as lengthOf,
+  compareValue, copyValue, isExpiredByClock, isExpiredForPeers, isLease, valueLength as lengthOf,
 } from "../memory/itemStatus";
 import { digestOf, isLargeCollection, isPart } from "../memory/packed";
 import { LOCATION_NONE, isStub, itemLocation, setLocation, stubLength } from "../memory/stub";
@@ -50,7 +51,7 @@ export function merge(hash: u64): u32 {
   beginWrite();
   while (true) {
     lookUp(hash, keyAt, keyLength);
-    if (has(FLAG_CURSOR) && field(FLAG_CURSOR) != (current == 0 ? 0 : itemVersion(current))) {
+    if (has(FLAG_CURSOR) && !isCurrentVersion(field(FLAG_CURSOR))) {
       return finishWith(COUNTER_MERGE_MISS, STATUS_VERSION_MISMATCH);
     }
     if (version <= clearVersionOf(databaseOf(keyAt, keyLength))) return respondSuperseded();
@@ -72,6 +73,12 @@ export function merge(hash: u64): u32 {
     if (result != WRITTEN) continue;
     return finishWith(COUNTER_MERGE_OK, STATUS_OK);
   }
+}
+
+/** A host that has read the key for a client has found a retained item absent. */
+function isCurrentVersion(version: u64): bool {
+  if (current == 0) return version == 0;
+  return version == 0 ? isExpiredByClock(current) : version == itemVersion(current);
 }
 
 /**
@@ -113,6 +120,11 @@ function respondSuperseded(): u32 {
   return finishWith(COUNTER_MERGE_MISS, STATUS_EXISTS);
 }
 
+function isRecordAlive(): bool {
+  const expiry = expiryMs();
+  return expiry == 0 || expiry > nowMs || isBeyondHorizon(databaseOf(keyAt, keyLength), expiry);
+}
+
 /** Whether the request's record wins over `item`. */
 function isNewer(version: u64, tombstone: u32, item: u32): bool {
   const storedVersion = itemVersion(item);
@@ -124,7 +136,7 @@ function isNewer(version: u64, tombstone: u32, item: u32): bool {
   if (isLease(item)) return false;
   // A peer whose clock is behind may still send a value that has expired here. One that is alive
   // was touched on two nodes at once, or expired here by a clock that has since been set back.
-  if (isExpiredForPeers(item)) return tombstone != 0 || expiryMs() == 0 || expiryMs() > nowMs;
+  if (isExpiredForPeers(item)) return tombstone != 0 || isRecordAlive();
   const storedTombstone = itemFlags(item) & ITEM_TOMBSTONE;
   if (tombstone != storedTombstone) return tombstone != 0;
   const expiry = expiryFrom(version, lifetimeFor(version, expiryMs()));

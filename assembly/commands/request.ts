@@ -1,6 +1,7 @@
 /** Accessors for the current request. `execute` has already checked its framing. */
+import { VERSION_COUNTER_BITS } from "../base/layout";
 import {
-  FIELD_BYTES, FIELD_FLAGS, FLAG_EXPIRY, FLAG_TTL, REQUEST_HEADER_BYTES,
+  FIELD_BYTES, FIELD_FLAGS, FLAG_EXPIRY, FLAG_TTL, FLAG_VERSION, REQUEST_HEADER_BYTES,
 } from "../base/wire";
 import { nowMs } from "../memory/version";
 
@@ -170,12 +171,16 @@ export function isValidTtl(ttlMs: u64): bool {
   return ttlMs - 1 < TTL_MS_MAX;
 }
 
-/** Whether the request's TTL or expiry, if any, is in range. */
-export function isExpiryValid(): bool {
+/**
+ * Whether the request's TTL or expiry, if any, is in range. That of a record may count from its
+ * version, so that a clock which has been reset to 1970 rejects none.
+ */
+export function isExpiryValid(isRecord: bool): bool {
   if (!has(FLAG_TTL | FLAG_EXPIRY)) return true;
   if (has(FLAG_TTL)) return !has(FLAG_EXPIRY) && isValidTtl(field(FLAG_TTL));
   const expiryMs = field(FLAG_EXPIRY);
-  return expiryMs != 0 && expiryMs <= nowMs + TTL_MS_MAX;
+  const writtenMs = isRecord && has(FLAG_VERSION) ? field(FLAG_VERSION) >> VERSION_COUNTER_BITS : 0;
+  return expiryMs != 0 && expiryMs <= max<u64>(nowMs, writtenMs) + TTL_MS_MAX;
 }
 
 /** The requested expiry in Unix ms; 0 = never. */

@@ -12,7 +12,7 @@ import { COUNTER_EVICTED_CHAIN, count, countItems } from "../base/counters";
 import { segments, tableBuckets } from "../base/layout";
 import { hashOfItem } from "../memory/hash";
 import { itemPolicyState, itemVersion, segmentOfItem } from "../memory/item";
-import { isAlive, isCleared, isExpired, isExpiryTombstone } from "../memory/itemStatus";
+import { isAlive, isExpiryTombstone, isRemovable } from "../memory/itemStatus";
 import { countEviction, isProtectedByQuota, refreshQuotas } from "../memory/quota";
 import {
   POOL_STUB, isUnderPressure, openedSince, segmentWord, wordPool, wordStamp,
@@ -50,7 +50,7 @@ export function mayGrow(home: u32): bool {
 
 /** Eviction order, lowest first: dead items, then by eviction score, then by `queueOrder`. */
 function evictionOrder(item: u32): u64 {
-  if (isExpired(item) || isCleared(item) || isExpiryTombstone(item)) return 0;
+  if (isRemovable(item) || isExpiryTombstone(item)) return 0;
   if (isProtectedByQuota(item)) return ORDER_NEVER;
   if (isProtected(item)) return ORDER_LAST;
   return (u64(evictionScore(item)) << ORDER_SCORE_SHIFT) + queueOrder(item);

@@ -39,7 +39,7 @@ import {
   STATE_DEAD, STATE_PENDING, decideItem, isUnlinked, itemBytes, itemPolicyState, itemState,
   itemVersion,
 } from "../memory/item";
-import { isCleared, isExpired, isExpiryTombstone, itemFootprint } from "../memory/itemStatus";
+import { isExpiryTombstone, isRemovable, itemFootprint } from "../memory/itemStatus";
 import { closeIdlePageSegments, freePages } from "../memory/pages";
 import { nodeSegmentsNeeded, pagesNeeded } from "../memory/pendingItem";
 import { isProtectedByQuota, refreshQuotas } from "../memory/quota";
@@ -393,7 +393,7 @@ function cleanItem(item: u32, hash: u64, pool: u32): void {
     entry = resolveTentative(at, entry);
     if (entry == 0 || !findItem(hash, item)) return;
   }
-  if (isExpired(item) || isCleared(item)) {
+  if (isRemovable(item)) {
     removeDead(at, entry, hash);
     return;
   }

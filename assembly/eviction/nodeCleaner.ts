@@ -14,7 +14,7 @@ import { COUNTER_EVICTED_FORCED, COUNTER_NODES_MOVED, count, countBy } from "../
 import { L_COMMITTED_DRAFT, L_REMOVING, laneBlock, segmentBytes, segments } from "../base/layout";
 import { MOVE_SEGMENTS, filledBytes } from "../memory/allocator";
 import { draftHash } from "../memory/hash";
-import { isCleared, isExpired } from "../memory/itemStatus";
+import { isRemovable } from "../memory/itemStatus";
 import { isProtectedByQuota, refreshQuotas } from "../memory/quota";
 import {
   POOL_LEAF, SEGMENT_SEALED, freeHint, isFilledBy, isNodePool, segmentBase, segmentDead,
@@ -132,7 +132,7 @@ export function cleanNodes(node: u32, stop: u32, evicts: bool): u32 {
   while (node < stop && (isNodeDead(node) || (head = ownerOf(node)) == 0)) node += nodeBytes(node);
   if (node >= stop) return node;
   if (head == IN_TRANSIT) return 0;
-  if (isExpired(head) || isCleared(head)) {
+  if (isRemovable(head)) {
     removeDead(headAt, headEntry, headHash);
     return node;
   }

@@ -10,7 +10,7 @@ import {
 import { randomBelow } from "../base/random";
 import { hashOfItem } from "../memory/hash";
 import { itemPolicyState, itemVersion } from "../memory/item";
-import { isCleared, isExpired, isExpiryTombstone, itemFootprint } from "../memory/itemStatus";
+import { isExpiryTombstone, isRemovable, itemFootprint } from "../memory/itemStatus";
 import { isProtectedByQuota, refreshQuotas } from "../memory/quota";
 import { isStub } from "../memory/stub";
 import { poolOfItem, removeDead, removeEntry } from "../table/entry";
@@ -100,7 +100,7 @@ function consider(at: u32): u32 {
   const entry = loadEntry(at);
   if (entry == 0 || isTentative(entry)) return 0;
   const item = entryItem(entry);
-  if (isExpired(item) || isCleared(item)) {
+  if (isRemovable(item)) {
     return removeDead(at, entry, hashOfItem(item)) ? itemFootprint(item) : 0;
   }
   if (isExpiryTombstone(item)) {

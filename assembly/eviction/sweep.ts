@@ -24,7 +24,7 @@ import {
   ITEM_MERGED, ITEM_TOMBSTONE, itemExpiryMs, itemFlags, itemKind, itemVersion,
 } from "../memory/item";
 import {
-  KIND_EXPIRED, TOMBSTONE_GRACE_MS, isCleared, isExpired, isExpiryTombstone, needsExpiryTombstone,
+  KIND_EXPIRED, TOMBSTONE_GRACE_MS, isCleared, isExpiryTombstone, isRemovable, needsExpiryTombstone,
 } from "../memory/itemStatus";
 import { buildTombstone } from "../memory/pendingItem";
 import { canExpiryMakeRoom } from "../memory/quota";
@@ -250,7 +250,7 @@ function sweepChain(home: u32, leaveTombstones: bool): u32 {
       if (entry == 0 || isTentative(entry)) continue;
       const item = entryItem(entry);
       if (leaveTombstones) earliestExpiry = min<u64>(earliestExpiry, itemExpiryMs(item) - 1);
-      if (!isExpired(item) && !isCleared(item)) {
+      if (!isRemovable(item)) {
         if (!leaveTombstones && evictExpiryTombstone(at, entry, item)) removed++;
         // Recovery does not index its stubs, and a writer may die before it has indexed its hash.
         if (itemKind(item) == TYPE_EXPIRING_HASH) indexDeadline(hashOfItem(item), item);

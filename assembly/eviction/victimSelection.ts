@@ -20,6 +20,7 @@ import {
   L_VICTIMS, lane, laneAt, lanes, policy, segmentBytes, segments, tierMinBytes,
 } from "../base/layout";
 import { POLICY_SIEVE, usesSampling } from "../base/policyKind";
+import { removableUntil } from "../memory/expiryHorizon";
 import {
   CURSOR_COMPACT_MAIN, CURSOR_COMPACT_STUB, CURSOR_MAIN, CURSOR_STUB, hasTrees, sealCursor,
 } from "../memory/allocator";
@@ -159,7 +160,7 @@ function rateByLiveBytes(header: u32, word: u64, limit: u32): void {
   const dead = segmentDead(header);
   const used = segmentUsed(header);
   deadBytes += dead;
-  const isDead = dead >= used || load<u64>(header, SEGMENT_EXPIRES_BY) <= nowMs;
+  const isDead = dead >= used || load<u64>(header, SEGMENT_EXPIRES_BY) <= removableUntil(nowMs);
   insertVictim(
     listAt(LIST_ALIVE), limit, isDead ? 0 : max<u32>(1, segmentBytes - dead), word, header,
   );

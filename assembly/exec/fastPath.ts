@@ -23,7 +23,7 @@ import {
   ITEM_HEADER_BYTES, ITEM_SHORT_KEY_MAX, ITEM_SPECIAL_FLAGS, STATE_LIVE, STATE_PENDING, itemFlags,
   itemKind, shortKeyLength, shortValueLength,
 } from "../memory/item";
-import { isCleared, isExpired } from "../memory/itemStatus";
+import { isCleared, isExpiredByClock } from "../memory/itemStatus";
 import { sampleHit, sampleMiss, sampleWrite } from "../memory/keySample";
 import { hasMasterLease } from "../memory/masterLease";
 import { isLargeCollection } from "../memory/packed";
@@ -92,7 +92,7 @@ export function runFastGets(slot: u32, end: u32): u32 {
       if (shapeMismatch(item, keyLength) != 0) break;
       if (difference(item + ITEM_HEADER_BYTES, keyAt, keyLength) != 0) break;
       if (isCleared(item)) break;
-      if (isExpired(item)) break;
+      if (isExpiredByClock(item)) break;
       if (itemKind(item) > KIND_MAX) break;
       onHit(load<u64>(slot, SLOT_HASH), item);
       count(COUNTER_GET_OK);
@@ -174,7 +174,7 @@ export function overwrite(
   if (isLargeCollection(itemKind(old), shortValueLength(old))) return 0;
   readFloor(old, hash);
   if (isCleared(old)) return 0;
-  if (isExpired(old)) return 0;
+  if (isExpiredByClock(old)) return 0;
   const policyState = policyStateAfter(old);
   const item = buildSimpleItem(
     poolAfter(old, policyState), versionAfter(old), expiryMs, STATE_LIVE, keyAt, keyLength,

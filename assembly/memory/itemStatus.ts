@@ -17,6 +17,7 @@
  */
 import { copyBytes } from "../base/bytes";
 import { FEED_PEERS, H_FEED_CONSUMERS, pageBytes, pageShift } from "../base/layout";
+import { hasExpiryHorizon, isBeyondHorizon, seesRetained } from "./expiryHorizon";
 import { flatten } from "./flatten";
 import {
   ITEM_PAGED, ITEM_TOMBSTONE, ITEM_TREE, itemBytes, itemDatabase, itemExpiryMs, itemFlags,
@@ -98,10 +99,28 @@ export function itemFootprint(item: u32): u32 {
   return itemBytes(item) + (isIndirect(item) ? indirectBytes(item) : 0);
 }
 
+/** Whether the item has expired for clients, which is by this node's clock. */
 @inline
-export function isExpired(item: u32): bool {
+export function isExpiredByClock(item: u32): bool {
   // An expiry of 0 (never) wraps around to the maximum.
   return itemExpiryMs(item) - 1 < nowMs;
+}
+
+/** For an item that `isExpiredByClock`: see `expiryHorizon.ts`. */
+function isRetained(item: u32): bool {
+  return isBeyondHorizon(itemDatabase(item), itemExpiryMs(item));
+}
+
+/** Whether the item has expired for the running request. */
+@inline
+export function isExpired(item: u32): bool {
+  return isExpiredByClock(item) && !(seesRetained && isRetained(item));
+}
+
+/** Whether the item is expired or cleared, and may leave the table. */
+@inline
+export function isRemovable(item: u32): bool {
+  return (isExpiredByClock(item) && !(hasExpiryHorizon() && isRetained(item))) || isCleared(item);
 }
 
 @inline

@@ -24,6 +24,7 @@ import {
   FLOORS, H_CLEAR_VERSION, H_CLEAR_VERSIONS, H_OBSERVED_VERSION, L_CLEAR_SEEN, L_NOW,
   L_VERSION_BEFORE_CLEAR, L_VERSION_MAX, VERSION_COUNTER_BITS, floorsAt, laneAt, laneBlock, lanes,
 } from "../base/layout";
+import { readExpiryHorizon } from "./expiryHorizon";
 import { ITEM_MERGED, itemFlags, itemVersion } from "./item";
 
 /** Records with a later version are rejected, which leaves fifty days of headroom. */
@@ -65,6 +66,7 @@ export function setClock(now: u64): void {
   nowMs = now;
   clockVersion = now << VERSION_COUNTER_BITS;
   atomic.store<u64>(laneAt, now, L_NOW);
+  readExpiryHorizon();
 }
 
 /** Refreshes `clearVersion`; call after pinning. */

@@ -24,7 +24,7 @@ import { hashOfItem } from "../memory/hash";
 import {
   ITEM_POLICY_STATE, ITEM_TOMBSTONE, STATE_LIVE, isUnlinked, itemBytes, itemFlags, itemState,
 } from "../memory/item";
-import { isCleared, isExpired, itemFootprint } from "../memory/itemStatus";
+import { isRemovable, itemFootprint } from "../memory/itemStatus";
 import {
   POOL_MAIN, POOL_SMALL, SEGMENT_SEALED, SEGMENT_WALKED, isFilledBy, segmentBase, segmentHeader,
   segmentNumber, segmentUsed, segmentWord, swapWord, wordLane, wordOf, wordPool, wordStamp,
@@ -75,7 +75,7 @@ export function leaveWindow(): u32 {
   let renewals: u32 = 0;
   reclaimedBytes = 0;
   for (let item = nextInWindow(); item != 0; item = nextInWindow()) {
-    if (isExpired(item) || isCleared(item)) {
+    if (isRemovable(item)) {
       if (removeDeadItem(item)) return 0;
       continue;
     }

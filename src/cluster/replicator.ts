@@ -40,6 +40,7 @@ import { lastContactFile } from './repair/rejoin/lastContactFile.js';
 import { shutdownMarkerFile } from './repair/rejoin/shutdownMarker.js';
 import { StoreJoinCheck } from './repair/storeJoinCheck.js';
 import { ClockMonitor } from './replication/clockMonitor.js';
+import { ClusterClock } from './replication/clusterClock.js';
 import { FanOut } from './replication/fanOut.js';
 import type { HintBuffer } from './replication/hints/hintBuffer.js';
 import { HINT_LIMITS, HintStore } from './replication/hints/hintedHandoff.js';
@@ -125,6 +126,7 @@ export class Replicator {
   readonly handover: MasterHandover;
   readonly #unsubscribe: () => void;
   readonly #clockMonitor: ClockMonitor;
+  readonly #clusterClock: ClusterClock;
   readonly clusterClear: ClusterClear;
   readonly joinCheck: StoreJoinCheck;
   readonly #pumpSoon: () => void;
@@ -156,7 +158,12 @@ export class Replicator {
     this.#feeds = this.#openFeeds();
     this.#notices = store.arenas.flatMap((arena) => arena.openNoticeBuffers());
     const sendLocalBatch = localBatchSender(deps.callLocalFrame);
-    this.#clockMonitor = new ClockMonitor({ ...deps, repairAll: () => this.repairs.scheduleAll() });
+    this.#clusterClock = new ClusterClock(deps);
+    this.#clockMonitor = new ClockMonitor({
+      ...deps,
+      repairAll: () => this.repairs.scheduleAll(),
+      onPoll: (offsetsMs) => this.#clusterClock.observe(offsetsMs),
+    });
     this.remotes = this.#createRemotes();
     this.#fanOut = new FanOut({
       remotes: this.remotes,
@@ -305,6 +312,7 @@ export class Replicator {
     this.#setPublishing(hadPeers || hasRemotes);
     if (view.topology) this.clusterClear.onTopology(view.topology.cluster, this.#publishing);
     for (const member of members.values()) if (!this.#peers.has(member.id)) this.#open(member);
+    if (view.topology) this.#clusterClock.setDatabases(members.size > 0 ? view.durable : 0);
     this.#fanOut.invalidateRoutes();
     this.#updateDurable();
     this.repairs.setPeers(new Set(members.keys()));
@@ -505,6 +513,7 @@ export class Replicator {
     this.#stopped = true;
     this.#unsubscribe();
     this.#timer?.cancel();
+    this.#clusterClock.stop();
     this.handover.stop();
     this.durable?.stop();
     this.repairs.stop();

@@ -21,7 +21,7 @@ import type { TierSource } from './format/location.js';
 import { encodeManifest } from './format/manifest.js';
 import { type Jobs, LOG_THREAD_LIMITS } from './jobs.js';
 import { type OpenedLog, openFolder, toFolderError } from './recovery/open.js';
-import { recoverPositions } from './recovery/positions.js';
+import { readPositions, recoverPositions } from './recovery/positions.js';
 import { type RecoveryResult, recover } from './recovery/recovery.js';
 import { isWorthRestoring } from './recovery/residentFile.js';
 import { logFilesIn } from './wal/abandonedLog.js';
@@ -149,7 +149,9 @@ export class DataLog {
     const residents = await reading?.catch((error): undefined => {
       logger.warn({ folder, reason: messageOf(error) }, 'ignored an unreadable resident set');
     });
+    const logged = readPositions(this.#deps.device, this.#opened);
     const recovered = await recover({
+      horizonMs: logged.horizonMs,
       opened: this.#opened,
       residents,
       makeStore: () => unused.pop() ?? makeStore(),
@@ -165,7 +167,7 @@ export class DataLog {
     });
     this.#loadProgress.share = 1;
     this.hasSkippedRecords = recovered.rejected > 0 || recovered.sinceMs > 0;
-    this.positions = recoverPositions(this.#deps.device, this.#opened, recovered);
+    this.positions = recoverPositions(logged, this.#opened, recovered);
     const { store: _, hasAllOf: __, ...stats } = recovered;
     logger.info({ folder, ...stats, tookMs: Math.round(stats.tookMs) }, 'data log loaded');
     if (recovered.rejected > 0) {

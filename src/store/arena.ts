@@ -95,6 +95,13 @@ export interface ArenaHandle {
 
 const FEED_BITS = { log: 'FEED_LOG', peers: 'FEED_PEERS', watch: 'FEED_WATCH' };
 
+export interface ExpiryHorizon {
+  /** Whole Unix milliseconds. */
+  readonly timeMs: number;
+  /** The mask of the databases to which it applies. */
+  readonly databases: number;
+}
+
 export class Arena {
   readonly handle: ArenaHandle;
   readonly quotas: ArenaQuotas;
@@ -346,6 +353,24 @@ export class Arena {
   /** See `Store.setLease`. */
   setLease(untilMs: number, databases: number): void {
     this.#core.functions.setMasterLease(untilMs, databases);
+  }
+
+  /** See `Store.expiryHorizon`. */
+  get expiryHorizon(): ExpiryHorizon {
+    const word = Atomics.load(this.#horizonWord(), 0);
+    return {
+      timeMs: Number(word >> BigInt(DATABASES)),
+      databases: Number(BigInt.asUintN(DATABASES, word)),
+    };
+  }
+
+  set expiryHorizon({ timeMs, databases }: ExpiryHorizon) {
+    const time = BigInt(databases === 0 ? 0 : timeMs);
+    Atomics.store(this.#horizonWord(), 0, (time << BigInt(DATABASES)) | BigInt(databases));
+  }
+
+  #horizonWord(): BigUint64Array {
+    return new BigUint64Array(this.handle.memory.buffer, this.constant('H_EXPIRY_HORIZON'), 1);
   }
 
   get readOnlyStatus(): number {

@@ -14,7 +14,13 @@ import { InputError, messageOf } from '../base/errors.js';
 import { systemRandom } from '../base/random.js';
 import { formatSize } from '../base/sizes.js';
 import { slotOf } from '../base/slot.js';
-import { Arena, type ArenaHandle, type ArenaOptions, HASH_KEY_BYTES } from './arena.js';
+import {
+  Arena,
+  type ArenaHandle,
+  type ArenaOptions,
+  type ExpiryHorizon,
+  HASH_KEY_BYTES,
+} from './arena.js';
 import { arenaOfSlot } from './arenas/placement.js';
 import { SplitLane } from './arenas/splitLane.js';
 import { stringIn } from './core.js';
@@ -261,6 +267,24 @@ export class Store {
    */
   setLease(untilMs: number, databases: number): void {
     for (const arena of this.arenas) arena.setLease(untilMs, databases);
+  }
+
+  /**
+   * Items of the databases in the mask are not removed until this time has passed their expiry too
+   * (`assembly/memory/expiryHorizon.ts`). The mask is empty at first.
+   */
+  get expiryHorizon(): ExpiryHorizon {
+    return this.#first.expiryHorizon;
+  }
+
+  set expiryHorizon(horizon: ExpiryHorizon) {
+    for (const arena of this.arenas) arena.expiryHorizon = horizon;
+  }
+
+  /** The time up to which the expired items of all databases may be removed, in Unix ms. */
+  removableUntilMs(nowMs: number): number {
+    const { timeMs, databases } = this.expiryHorizon;
+    return databases === 0 ? nowMs : Math.min(nowMs, timeMs);
   }
 
   /** New writes to these databases get UNAVAILABLE. Replication and clears are not affected. */

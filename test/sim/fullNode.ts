@@ -429,6 +429,11 @@ export class FullNode implements Process {
     new FieldSweeper({ clock, timers, thread, lane: this.#observer, view: this.view }).start();
   }
 
+  /** The keys of a database that are in the store, also the expired ones. */
+  storedKeys(database: number): number {
+    return this.#deps.volume.store.stats().databases[database]?.keys ?? 0;
+  }
+
   get durableIssue(): string | undefined {
     return this.#replicator.durable?.status().issue;
   }

@@ -7,7 +7,7 @@ import { ignore } from '../../src/base/ignore.js';
 import type { Config } from '../../src/config/config.js';
 import { loadFiles } from '../../src/persistence/recovery/load.js';
 import { type OpenedLog, openLockedFolder } from '../../src/persistence/recovery/open.js';
-import { recoverPositions } from '../../src/persistence/recovery/positions.js';
+import { readPositions, recoverPositions } from '../../src/persistence/recovery/positions.js';
 import { recover } from '../../src/persistence/recovery/recovery.js';
 import { storeOptions } from '../../src/persistence/storeOptions.js';
 import type { PositionTable } from '../../src/persistence/wal/positionTable.js';
@@ -49,7 +49,9 @@ async function recoverOn(host: Host, machine: Machine, config: Config, threads: 
   const deps = { device, random, bootId: bootIdOf(machine) };
   const files = openLockedFolder(deps, DATA_DIR);
   const opened = { ...files, folder: DATA_DIR, lock: { release: ignore } };
+  const logged = readPositions(device, opened);
   const recovered = await recover({
+    horizonMs: logged.horizonMs,
     clock,
     timers,
     opened,
@@ -59,7 +61,7 @@ async function recoverOn(host: Host, machine: Machine, config: Config, threads: 
     load: async (task) => loadFiles(task, { device, pause: ignore }),
     onProgress: ignore,
   });
-  return { store: recovered.store, opened, positions: recoverPositions(device, opened, recovered) };
+  return { store: recovered.store, opened, positions: recoverPositions(logged, opened, recovered) };
 }
 
 /** Serves one process. */

@@ -183,6 +183,11 @@ export class SimulatedQueueCluster implements QueueCluster {
     this.#volumes.get(id)?.powerOff();
   }
 
+  /** The next process of a stopped node starts with an empty data log. */
+  loseLog(id: string): void {
+    this.#volumes.delete(id);
+  }
+
   /** A few events later, so that the node may be between routing a request and running it. */
   async freeze(id: string): Promise<void> {
     this.#world.scheduler.runEvents(this.#world.random.below(8));

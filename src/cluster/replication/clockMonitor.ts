@@ -8,6 +8,7 @@
  * peer's clock agrees with the local one, this node accepts writes up to `--max-skew` above that
  * version, and places its clears above it. A peer whose clock is still wrong raises no limit.
  */
+import { ignore } from '../../base/ignore.js';
 import { firstVersionAt, VERSION_COUNTER_BITS, versionTimeMs } from '../../base/versionTime.js';
 import { u32At } from '../../protocol/bytes.js';
 import { requestFrame } from '../../protocol/request.js';
@@ -41,6 +42,8 @@ export interface ClockMonitorDeps extends Pick<NodeContext, 'clock' | 'log' | 'p
    * Also called when versions become acceptable that repair may have skipped.
    */
   readonly repairAll: () => void;
+  /** Gets the local clock and those that have answered a poll, less the monotonic clock. */
+  readonly onPoll: (offsetsMs: readonly number[]) => void;
 }
 
 export const CLOCK_REQUEST = requestFrame({ id: 0, opcode: OP_CLOCK });
@@ -103,7 +106,20 @@ export class ClockMonitor {
     this.#lastPollMs = monotonicMs;
     const members = [...peers];
     this.#skew.retain(new Set(members.map(({ id }) => id)));
-    for (const member of members) this.poll(member);
+    this.#pollAll(members);
+  }
+
+  #pollAll(members: readonly Member[]): void {
+    const { clock, onPoll } = this.#deps;
+    const offsetsMs: number[] = [];
+    let pending = 1 + members.length;
+    const add = (timeMs: number | undefined): void => {
+      // The time was read before now, so the clock has passed what the offset implies.
+      if (timeMs !== undefined) offsetsMs.push(timeMs - clock.monotonicMs());
+      if (--pending === 0) onPoll(offsetsMs);
+    };
+    add(clock.nowMs());
+    for (const member of members) this.poll(member, add);
   }
 
   #checkSkew(monotonicMs: number): void {
@@ -146,17 +162,17 @@ export class ClockMonitor {
     repairAll();
   }
 
-  /** Requests a peer's time. */
-  poll(member: Member): void {
+  /** Requests a peer's time. `done` gets it, or undefined if it does not arrive in time. */
+  poll(member: Member, done: (peerMs: number | undefined) => void = ignore): void {
     const { clock, forwarder, progress } = this.#deps;
     const sentMs = clock.monotonicMs();
     forwarder()?.request(member, CLOCK_REQUEST, sentMs + POLL_TIMEOUT_MS, (response) => {
       const peerMs = response?.status === STATUS.OK ? response.version() : undefined;
-      if (peerMs === undefined) return;
       const receivedMs = clock.monotonicMs();
       const rttMs = receivedMs - sentMs;
       // A starved process may read a response before the timer of its deadline fires.
-      if (rttMs > POLL_TIMEOUT_MS) return;
+      if (peerMs === undefined || rttMs > POLL_TIMEOUT_MS) return done(undefined);
+      done(Number(peerMs));
       // A sample is off by up to half its round trip, which must stay well within the limit.
       if (rttMs <= progress.maxSkewMs)
         this.#skew.addSample(member.id, Number(peerMs), sentMs, receivedMs);

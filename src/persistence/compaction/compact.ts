@@ -171,6 +171,7 @@ interface Candidate {
 
 /** Finds the live records of a block by looking up their keys in the store. */
 class LivenessFilter {
+  readonly #store: Store;
   readonly #lane: StoreLane;
   readonly #permissions: number;
   readonly #task: CompactTask;
@@ -181,6 +182,7 @@ class LivenessFilter {
 
   constructor(task: CompactTask, deps: CompactDeps) {
     const store = Store.attach(task.store);
+    this.#store = store;
     this.#lane = store.openLane(task.lane);
     this.#permissions = store.constant('PERMISSIONS_ALL');
     this.#task = task;
@@ -191,10 +193,10 @@ class LivenessFilter {
   *findLive(bytes: Uint8Array, cursor: RecordCursor): Generator<Uint8Array> {
     const candidates: Candidate[] = [];
     this.#frame.clear();
-    const nowMs = this.#deps.clock.nowMs();
+    const expiredMs = this.#store.removableUntilMs(this.#deps.clock.nowMs());
     while (cursor.next()) {
       const { kind, expiryMs, at, size, encoding } = cursor;
-      const isTombstone = kind === 'remove' && expiryMs > nowMs;
+      const isTombstone = kind === 'remove' && expiryMs > expiredMs;
       if (kind === 'part' && u32At(cursor.value(), PART_START_AT) === 0)
         yield* this.#replaceParts(cursor.key());
       if ((kind !== 'put' && !isTombstone) || isPart(encoding)) continue;

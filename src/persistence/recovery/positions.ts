@@ -1,4 +1,4 @@
-/** Loads the positions of the durable partitions (`wal/positionLog.ts`), after their keys. */
+/** Loads the positions of the durable partitions (`wal/positionLog.ts`). */
 import { asBuffer } from '../../base/asBuffer.js';
 import type { Device } from '../disk/device.js';
 import { LogDamageError } from '../format/damage.js';
@@ -9,19 +9,27 @@ import type { OpenedLog } from './open.js';
 import type { RecoveryResult } from './recovery.js';
 
 /** Throws `LogDamageError`. */
-export function recoverPositions(
+export function readPositions(
   device: Device,
-  { folder, files, manifest }: OpenedLog,
-  { hasAllOf }: Pick<RecoveryResult, 'hasAllOf'>,
-): PositionTable {
-  const table = new PositionTable();
-  const last = files.at(-1);
-  if (last === undefined || last.footer.positions === 0) return table;
+  { folder, files }: Pick<OpenedLog, 'folder' | 'files'>,
+): LoggedPositions {
   const logged = new LoggedPositions();
+  const last = files.at(-1);
+  if (last === undefined || last.footer.positions === 0) return logged;
   const damage = scanFinishedFile(device, folder, last, (_, cursor) => {
     while (cursor.next()) if (cursor.kind === 'positions') logged.add(asBuffer(cursor.value()));
   });
   if (damage !== undefined) throw new LogDamageError(damage);
+  return logged;
+}
+
+/** The positions that are true for the keys that have been loaded. */
+export function recoverPositions(
+  logged: LoggedPositions,
+  { manifest }: OpenedLog,
+  { hasAllOf }: Pick<RecoveryResult, 'hasAllOf'>,
+): PositionTable {
+  const table = new PositionTable();
   logged.restore(table, (position) => {
     if (manifest.loss === 'damage' || (position.databases & ~hasAllOf) !== 0)
       return inexact(position, CONDITION.partial);

@@ -136,6 +136,11 @@ export interface RecoveryDeps extends Pick<Runtime, 'clock' | 'timers'> {
   readonly makeStore: () => Store;
   /** Unused lanes, one per loader thread. */
   readonly lanes: readonly number[];
+  /**
+   * The logged expiry horizon, if the node had durable partitions. One of their keys then counts as
+   * expired only if it had expired by this Unix time.
+   */
+  readonly horizonMs?: number | undefined;
   /** Whether the disk tier is enabled. */
   readonly tier: boolean;
   /** Runs a task on a worker thread. */
@@ -263,6 +268,11 @@ class Attempt {
     this.store = deps.makeStore();
     this.store.enforceQuotas(false);
     this.#nowMs = deps.clock.nowMs();
+    // The clock may be wrong, and no peer can be asked yet.
+    if (deps.horizonMs !== undefined) {
+      const timeMs = Math.min(this.#nowMs, deps.horizonMs);
+      this.store.expiryHorizon = { timeMs, databases: this.store.durableDatabases };
+    }
     this.#capacityBytes = loadBudget(this.store, 1);
     this.#fits = totals.bytes <= limits.fill * this.#capacityBytes;
     const { residents } = deps;
@@ -551,7 +561,8 @@ class Attempt {
     const { folder } = opened;
     const { clearVersions } = this.#totals;
     const store = this.store.handle;
-    const nowMs = this.#nowMs;
+    const isDurable = this.#scope?.databases === this.store.durableDatabases;
+    const nowMs = isDurable ? this.store.removableUntilMs(this.#nowMs) : this.#nowMs;
     const shared = { folder, files, store, clearVersions, residents, progress: progress.buffer };
     const edited = step && this.#editedKeys && { keys: this.#editedKeys.buffer, step };
     const filter = { ...range, edited, keys: keys?.buffer, purges: this.#purges?.buffer };

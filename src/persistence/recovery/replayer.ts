@@ -147,7 +147,9 @@ export class Replayer {
 
   #expiryOf({ expiryMs }: Pick<LogRecord, 'expiryMs'>): number {
     const { keepsExpired, nowMs } = this.#deps;
-    if (expiryMs === 0 || !keepsExpired) return expiryMs;
+    // An expiry that is out of range for the clock counts from its version, and must stay exact.
+    const isFar = expiryMs > nowMs + MAX_TTL_MS + EXPIRY_ROUNDING_MS;
+    if (expiryMs === 0 || !keepsExpired || isFar) return expiryMs;
     return Math.min(Math.max(expiryMs, nowMs - EXPIRY_ROUNDING_MS), this.#clockMs + MAX_TTL_MS);
   }
 

@@ -5,7 +5,7 @@
  * commit's batch, so a crash keeps both the keys and their positions, or neither. Each file begins
  * with a record of all rows. So only the last file is ever read, and compaction drops the others.
  *
- *   value   0 master's index f64 | 8 scheme | 20 rows, each after its partition u32
+ *   value   0 master's index f64 | 8 scheme | 20 expiry horizon f64 | 28 rows, each after its partition u32
  *
  * The master's index is that of the commit's cut if the node has made changes that no entry has
  * yet, and otherwise 0.
@@ -23,7 +23,10 @@ import {
 } from './positionTable.js';
 
 const SCHEME_AT = 8;
-const ROWS_AT = SCHEME_AT + SCHEME_BYTES;
+const HORIZON_AT = SCHEME_AT + SCHEME_BYTES;
+const ROWS_AT = HORIZON_AT + 8;
+/** A horizon that has moved this far is logged by itself. A start loads what has expired since. */
+const HORIZON_STEP_MS = 60_000;
 const PARTITION_BYTES = 4;
 const LISTED_BYTES = PARTITION_BYTES + ROW_BYTES;
 const NO_KEY = new Uint8Array(0);
@@ -40,7 +43,16 @@ export class LoggedPositions {
 
   /** Whether a record's value says nothing new. */
   has(value: Buffer): boolean {
-    return this.#head.equals(value);
+    if (value.length > ROWS_AT || value.compare(this.#head, 0, HORIZON_AT, 0, HORIZON_AT) !== 0)
+      return false;
+    const movedMs = value.readDoubleLE(HORIZON_AT) - this.#head.readDoubleLE(HORIZON_AT);
+    return Math.abs(movedMs) < HORIZON_STEP_MS;
+  }
+
+  /** The expiry horizon, in Unix ms. Undefined if the node had no durable partition. */
+  get horizonMs(): number | undefined {
+    const [first] = this.#filledRows();
+    return first && this.#head.readDoubleLE(HORIZON_AT);
   }
 
   get isEmpty(): boolean {
@@ -76,8 +88,10 @@ export class LoggedPositions {
 
   /** Fills an empty table. `correct` accounts for the keys that the log or its replay has lost. */
   restore(table: PositionTable, correct: (position: Position) => Position): void {
+    if (this.isEmpty) return;
     const masterIndex = this.#head.readDoubleLE(0);
-    this.#head.copy(table.scheme, 0, SCHEME_AT);
+    this.#head.copy(table.scheme, 0, SCHEME_AT, HORIZON_AT);
+    table.horizonMs = this.#head.readDoubleLE(HORIZON_AT);
     for (const [partition, row] of this.#filledRows()) {
       let position = readPosition(row, 0);
       if (row[POSITION_BYTES] === 1 && masterIndex !== 0)
@@ -116,6 +130,7 @@ export class PositionLog {
     const value = Buffer.allocUnsafe(ROWS_AT + this.#changed.size * LISTED_BYTES);
     value.writeDoubleLE(index === replicatedIndex ? 0 : index);
     value.set(this.#scheme, SCHEME_AT);
+    value.writeDoubleLE(table.horizonMs, HORIZON_AT);
     let at = ROWS_AT;
     for (const partition of this.#changed) {
       value.writeUInt32LE(partition, at);

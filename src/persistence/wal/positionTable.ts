@@ -3,8 +3,8 @@
  * share the table, and the log thread saves its changes with the keys (`positionLog.ts`).
  * docs/internals/durable.md has the protocol.
  *
- *   memory    0 index of the last replicated cut u64 | 8 cluster id u64 | 16 number of ranges u32
- *             24 one bit for each changed row | one row per partition
+ *   memory    0 index of the last replicated cut u64 | 8 expiry horizon u64 | 16 cluster id u64
+ *             24 number of ranges u32 | 28 one bit for each changed row | one row per partition
  *   row       0 position | 23 whether this node is the master u8
  *   position  0 term f64 | 8 index f64 | 16 author u32 | 20 databases u16 | 22 condition u8
  *
@@ -48,10 +48,11 @@ export const ROW_BYTES = POSITION_BYTES + 1;
 /** The cluster id and the number of ranges. */
 export const SCHEME_BYTES = 12;
 
-const SCHEME_AT = 8;
-const RANGES_AT = 16;
-const CHANGED_AT = 24;
-const ROWS_AT = CHANGED_AT + SLOTS / 8;
+const SCHEME_AT = 16;
+const RANGES_AT = 24;
+const CHANGED_AT = 28;
+/** Aligned, so that a master's index is written in one piece. */
+const ROWS_AT = CHANGED_AT + SLOTS / 8 + 4;
 const TABLE_BYTES = ROWS_AT + SLOTS * ROW_BYTES;
 /** A `changeSequence` counts in its upper 24 bits. */
 const SEQUENCE_SHIFT = 8;
@@ -88,12 +89,14 @@ export class PositionTable {
   readonly #bytes: Buffer;
   readonly #changed: Int32Array;
   readonly #replicated: BigUint64Array;
+  readonly #horizon: BigUint64Array;
 
   constructor(buffer = new SharedArrayBuffer(TABLE_BYTES)) {
     this.buffer = buffer;
     this.#bytes = Buffer.from(buffer);
     this.#changed = new Int32Array(buffer, CHANGED_AT, SLOTS / 32);
     this.#replicated = new BigUint64Array(buffer, 0, 1);
+    this.#horizon = new BigUint64Array(buffer, 8, 1);
   }
 
   /** The id of the cluster to which the positions belong, as 16 hex digits. */
@@ -156,6 +159,15 @@ export class PositionTable {
 
   set replicatedIndex(index: number) {
     Atomics.store(this.#replicated, 0, BigInt(index));
+  }
+
+  /** A copy of the store's expiry horizon, in Unix ms, from which the next start continues. */
+  get horizonMs(): number {
+    return Number(Atomics.load(this.#horizon, 0));
+  }
+
+  set horizonMs(timeMs: number) {
+    Atomics.store(this.#horizon, 0, BigInt(timeMs));
   }
 
   /** Adds the partitions whose rows have changed since the last call. Only the log calls it. */

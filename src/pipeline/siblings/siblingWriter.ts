@@ -9,6 +9,7 @@ import { encodeRequest, type Request } from '../../protocol/request.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
 import {
+  FLAG_INSPECT,
   FLAG_PEEK,
   FLAG_WITH_EXPIRY,
   FLAG_WITH_META,
@@ -32,7 +33,8 @@ export interface PendingUpdate {
   readonly done: (status: number) => void;
 }
 
-const PEEK_FLAGS = FLAG_PEEK | FLAG_WITH_META | FLAG_WITH_EXPIRY;
+/** With INSPECT, the key expires when it does for the conditional write that follows. */
+const PEEK_FLAGS = FLAG_PEEK | FLAG_INSPECT | FLAG_WITH_META | FLAG_WITH_EXPIRY;
 
 /** The frame writer shrinks back to this size after a larger request. */
 const KEEP_BYTES = 4096;

@@ -107,12 +107,12 @@ export class KeyspaceNotifier {
   }
 
   readonly #sweep = (): void => {
-    const { lane, clock } = this.#deps;
+    const { lane, clock, thread } = this.#deps;
     this.#followOwnership();
     const endMs = clock.monotonicMs() + SLICE_MS;
     for (let mayContinue = true; mayContinue && !lane.arenaLanes[0]?.core.events?.isBacklogged; ) {
       const from = this.#sweptRanges % EXPIRY_RANGES;
-      if (from === 0) this.#passMs = clock.nowMs();
+      if (from === 0) this.#passMs = thread.store.removableUntilMs(clock.nowMs());
       for (const part of lane.arenaLanes) part.sweepDue(clock.nowMs(), from, RANGES_PER_STEP);
       this.#sweptRanges += RANGES_PER_STEP;
       if (this.#sweptRanges % EXPIRY_RANGES === 0) this.#sweptMs = this.#passMs;

@@ -111,3 +111,29 @@ it('a key written while all clocks were ahead stays writable, also after a resta
   await cluster.waitForTopology();
   expect(await leadMs(cluster.at(0), 'key')).toBeGreaterThan(HOUR_MS / 2);
 });
+
+it('a node that restarts with a clock that is ahead keeps its durable keys', async () => {
+  expect(skewProblem()).toBeUndefined();
+  const folder = tempDir();
+  const environment = skew.environment(1);
+  const quota = ['--quota', '0=4mb:noeviction'];
+  const flags = (name: string): string[] => ['--data-dir', join(folder, name), ...quota];
+  const cluster = await TestCluster.start(flags, 3, {
+    environment: (name) => (name === 'c' ? environment : {}),
+  });
+  await cluster.waitUntilReady();
+  const request = { method: 'PUT', body: 'x', headers: { 'orlop-level': 'all' } };
+  const write = () => fetch(`${cluster.at(0).httpUrl}/v1/keys/session?ttl=1h`, request);
+  await expect.poll(async () => (await write()).status).toBe(204);
+  const countKeys = async (): Promise<number> => {
+    const metrics = await (await fetch(`${cluster.at(2).httpUrl}/metrics`)).text();
+    return Number(/^orlop_keys (\d+)$/m.exec(metrics)?.[1]);
+  };
+  const keys = await countKeys();
+  expect(keys).toBeGreaterThan(0);
+  await cluster.stop('SIGTERM');
+  skew.set(1, 2 * HOUR_MS);
+  // Without its peers, it can have the key only from its log.
+  await cluster.launch(2);
+  expect(await countKeys()).toBeGreaterThanOrEqual(keys);
+});

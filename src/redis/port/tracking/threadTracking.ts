@@ -6,7 +6,7 @@ import type { ResponseCallback } from '../../../pipeline/localClient.js';
 import { COUNTER } from '../../../pipeline/sharedState.js';
 import { CHANGE_CLEAR, CHANGE_RESET, ChangeReader } from '../../../protocol/changes.js';
 import { requestFrame } from '../../../protocol/request.js';
-import { OP_GET } from '../../../protocol/wire.js';
+import { FLAG_INSPECT, OP_GET } from '../../../protocol/wire.js';
 import type { Mailbox, ProtocolHost } from '../../../server/ports/protocolServer.js';
 import type {
   ClusterChanges,
@@ -129,7 +129,9 @@ export class ThreadTracking implements ClusterChangesListener {
   readonly #peek = (name: string, callback: ResponseCallback): void => {
     const { view, pipeline, forwarder, clock } = this.#thread;
     const key = Buffer.from(name, 'latin1');
-    const request = requestFrame({ id: 0, opcode: OP_GET, flags: peekFlags(false), key });
+    // With INSPECT, the key expires when it does for clients.
+    const flags = peekFlags(false) | FLAG_INSPECT;
+    const request = requestFrame({ id: 0, opcode: OP_GET, flags, key });
     const owner = view.masterOf(key);
     if (forwarder === undefined || owner === undefined || owner.id === view.self)
       pipeline.callLocal(request, callback);

@@ -106,6 +106,7 @@ test.each([
     store: { observeVersion: ignore, highestVersion: 0n },
     forwarder: () => ({ request }) as Forwarder,
     repairAll: ignore,
+    onPoll: ignore,
   });
   for (let n = 0; n < 2; n++) monitor.tick([member('b'), member('c')]);
   expect(progress.isSkewExceeded).toBe(rejects);

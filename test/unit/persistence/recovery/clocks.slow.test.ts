@@ -68,12 +68,15 @@ test('a value that expires during recovery does not uncover older values', async
 });
 
 test('a value that the core rejects still shadows older values', async () => {
-  const log = new LogRig({ fsync: 'never' });
+  const sizes = { feedBytes: 16 * MIB, maxValueBytes: 4 * MIB };
+  const log = new LogRig({ ...sizes, fsync: 'never', memoryBytes: 64 * MIB });
   log.rig.set('key', 'old');
-  log.rig.set('key', 'new', { ttlMs: 1000 });
+  log.rig.set('key', 'new'.repeat(MIB));
   log.writer.commit();
-  // With the clock at 1970, the expiry is beyond the maximum TTL.
-  const { rig, recovered } = await recoverRig({ folder: log.folder, memoryBytes, nowMs: 5000 });
+  // The value is within the limit, but too large for this store.
+  const { folder, rig: before } = log;
+  const options = { ...sizes, folder, memoryBytes: 6 * MIB, nowMs: before.nowMs };
+  const { rig, recovered } = await recoverRig(options);
   expect([rig.get('key'), recovered.rejected]).toEqual([undefined, 1]);
 });
 

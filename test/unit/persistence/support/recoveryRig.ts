@@ -32,6 +32,7 @@ export interface RecoverOptions {
   readonly maxValueBytes?: number;
   readonly policy?: Policy;
   readonly quotas?: readonly Quota[];
+  readonly horizonMs?: number | undefined;
   /** If set, the files are loaded in random order. */
   readonly random?: Random;
   readonly device?: Device;
@@ -92,6 +93,7 @@ async function recoverOpened(
     },
     lanes: Array.from({ length: lanes }, (_, n) => n + 1),
     tier: options.tier !== undefined,
+    horizonMs: options.horizonMs,
     load: async (task: LoadTask) => {
       const result = loadFiles(task, { device, pause });
       nowMs += options.loadMs ?? 0;

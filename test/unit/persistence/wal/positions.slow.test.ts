@@ -5,7 +5,7 @@ import type { FsyncPolicy } from '../../../../src/config/config.js';
 import type { Device } from '../../../../src/persistence/disk/device.js';
 import { logPath } from '../../../../src/persistence/disk/fileNames.js';
 import { openLockedFolder } from '../../../../src/persistence/recovery/open.js';
-import { recoverPositions } from '../../../../src/persistence/recovery/positions.js';
+import { readPositions, recoverPositions } from '../../../../src/persistence/recovery/positions.js';
 import { salvageFolder } from '../../../../src/persistence/recovery/salvage.js';
 import {
   CONDITION,
@@ -72,7 +72,7 @@ function start(device: Device, { bootId = 'first', fsync = 'everysec', ...run }:
 async function restart(device: Device, bootId = 'first', options: Partial<RecoverOptions> = {}) {
   const opened = { ...openLog(device, bootId), folder, lock: { release: () => undefined } };
   const found = await recoverUnlocked({ ...STORE, folder, device, nowMs: START_MS, ...options });
-  const positions = recoverPositions(device, opened, found.recovered);
+  const positions = recoverPositions(readPositions(device, opened), opened, found.recovered);
   return { positions, index: Number(found.rig.get('key') ?? 0) };
 }
 
@@ -168,6 +168,19 @@ test('a salvaged log, or one with keys that are not loaded, is partial', async (
   const clock = { nowMs: () => START_MS, monotonicMs: () => 0 };
   expect(salvageFolder({ device, clock, random: seededRandom(2) }, folder).files).toHaveLength(1);
   expect((await restart(device)).positions.get(BUSY)).toEqual(partial);
+});
+
+test('the expiry horizon is logged with each change, and by itself once a minute', () => {
+  const device = new MemoryDevice();
+  const { positions, apply, commit } = start(device);
+  const logged = [1_000, 2_000, 61_000].map((timeMs, n) => {
+    positions.horizonMs = timeMs;
+    if (n === 0) apply(1);
+    commit();
+    const copy = device.afterKill();
+    return readPositions(copy, { ...openLog(copy, 'first'), folder }).horizonMs;
+  });
+  expect(logged).toEqual([1_000, 1_000, 61_000]);
 });
 
 test('a node without durable partitions logs no positions', () => {

@@ -305,3 +305,14 @@ describe('a merge', () => {
     expect(node.read().values).toEqual(['run 2']);
   });
 });
+
+test.each(['put', 'merge'])('a %s does not join siblings that are only retained', (kind) => {
+  const node = new Node();
+  const timeMs = node.timers.nowMs();
+  node.store.expiryHorizon = { timeMs, databases: 1 };
+  expect(node.status(node.merge(0, [1], timeMs + 10), PEER)).toBe('OK');
+  node.timers.advance(20);
+  if (kind === 'merge') expect(node.status(node.merge(0, [2]), PEER)).toBe('OK');
+  else expect(node.status(put('k', 'new', ''))).toBe('OK');
+  expect(node.read().values).toHaveLength(1);
+});
