@@ -60,10 +60,16 @@ export interface Conditions {
   /** The faults last for longer than `--replace-after`. */
   readonly isOutageLong: boolean;
   readonly isCacheFull: boolean;
+  /** A replica lags, another owner is killed, and the third loses its disk. */
+  readonly hitsQuorum: boolean;
 }
 
-export function drawConditions(random: Random): Conditions {
-  return { isOutageLong: random.below(4) === 0, isCacheFull: random.below(6) === 0 };
+export function drawConditions(seed: number, random: Random): Conditions {
+  return {
+    isOutageLong: random.below(4) === 0,
+    isCacheFull: random.below(6) === 0,
+    hitsQuorum: seed % 15 === 8,
+  };
 }
 
 export function flagsFor({ isOutageLong, isCacheFull }: Conditions): Flags {
@@ -100,6 +106,8 @@ export class FaultPair {
   /** For each wrong clock, the queues of which its node has been the master meanwhile. */
   readonly #wrongClocks = new Map<string, Set<QueueHistory>>();
   #hasLostData = false;
+  /** No fault is aimed at this node. */
+  #spared: string | undefined;
 
   constructor(deps: FaultPairDeps) {
     this.#deps = deps;
@@ -119,7 +127,7 @@ export class FaultPair {
     for (const fault of [first, second]) fired[fault] = (fired[fault] ?? 0) + 1;
     cluster.note(`the owners of database ${queue.database} are ${cluster.ownersOf(queue)}`);
     await prepare?.();
-    if (random.below(2) === 0) await this.#injectWithLag(first, queue);
+    if (conditions.hitsQuorum || random.below(2) === 0) await this.#injectWithLag(first, queue);
     else await this.#inject(first, queue);
     if (random.below(4) > 0) await this.#workAWhile();
     if (conditions.isCacheFull) await this.#flood(queue);
@@ -129,7 +137,7 @@ export class FaultPair {
     if (endsEarly) await this.#undoAll();
     if (endsEarly) await workload.work(random.below(1_500));
     await this.#inject(second, queue);
-    await workload.work(random.below(DEMOTION_MS));
+    await workload.work(conditions.hitsQuorum ? DEMOTION_MS : random.below(DEMOTION_MS));
     if (conditions.isOutageLong) await workload.work(DEMOTION_MS + REPLACE_AFTER_MS);
     if (random.below(conditions.isCacheFull ? 2 : 5) === 0)
       await this.#crashAll(endsEarly || random.below(2) === 0 ? 'kill' : 'power failure');
@@ -145,8 +153,9 @@ export class FaultPair {
 
   #drawFaults(): [Fault, Fault] {
     const { cluster, random, conditions } = this.#deps;
-    // Evicted tombstones matter to a replica that has missed the deletes, and is not demoted.
+    if (conditions.hitsQuorum) return ['kill', 'lost disk'];
     let [first, second] = [pick(random, FAULTS), pick(random, FAULTS)];
+    // Evicted tombstones matter to a replica that has missed the deletes, and is not demoted.
     if (conditions.isCacheFull && random.below(2) === 0) first = 'broken link';
     // A replacement is most dangerous if the absent owners were a quorum.
     else if (conditions.isOutageLong && random.below(3) === 0) first = 'cut of two';
@@ -169,7 +178,8 @@ export class FaultPair {
   #pickVictim(fault: Fault, queue: Queue): string {
     const { cluster, random } = this.#deps;
     const group = (it: Fault) => (isAmong(PROCESS_FAULTS, it) ? 'process' : it.split(' ')[0]);
-    const isFree = (node: string) => !this.#faultsOf(node).map(group).includes(group(fault));
+    const isFree = (node: string) =>
+      node !== this.#spared && !this.#faultsOf(node).map(group).includes(group(fault));
     const owners = cluster.ownersOf(queue);
     const candidates = [...owners.slice(0, 1), ...owners].filter(isFree);
     return pick(random, candidates.length > 0 ? candidates : cluster.members.filter(isFree));
@@ -180,6 +190,7 @@ export class FaultPair {
     const { cluster, workload, random } = this.#deps;
     const [master = '', ...replicas] = cluster.ownersOf(queue);
     const replica = pick(random, replicas);
+    if (this.#deps.conditions.hitsQuorum) this.#spared = replica;
     cluster.note(`${replica} lags behind ${master}`);
     cluster.cutOff([master], [replica]);
     await workload.work(random.below(LAG_MAX_MS), 10);

@@ -24,7 +24,7 @@ const WEIGHTED_ROUNDS = [...ROUNDS, 'two faults', 'two faults', 'stop of all'] a
 export async function runQueue(seed: number): Promise<Report> {
   await loadScriptEngine();
   const random = seededRandom(seed ^ 0x2545f491);
-  const conditions = seed % 5 < 2 ? undefined : drawConditions(random);
+  const conditions = seed % 5 < 2 ? undefined : drawConditions(seed, random);
   // Hosts with more memory would take longer to fill.
   const world = new World(seed, conditions?.isCacheFull ? undefined : randomProfiles(seed));
   const size = seed % 2 === 1 ? 3 : 5;
