@@ -77,6 +77,17 @@ it.each(['wipe', 'powerOff'] as const)(
   },
 );
 
+it('goes on from the only copy that is left once all owners have answered, and warns', async () => {
+  const { fixture, cluster, master, ahead, push } = await withLaggingOwner();
+  for (const id of [master, ahead]) await cluster.wipe(id);
+  cluster.heal();
+  expect(cluster.logged.join()).not.toContain('has lost data');
+  for (const id of [master, ahead]) await cluster.start(id);
+  await fixture.stabilize();
+  expect(await push()).toBe('OK :2');
+  expect(cluster.logged.join()).toContain('has lost data');
+});
+
 it('counts an owner that was only killed, and goes on without the master', async () => {
   const { cluster, master, ahead, push } = await withLaggingOwner();
   for (const id of [master, ahead]) await cluster.stop(id, 'SIGKILL');

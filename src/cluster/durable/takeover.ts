@@ -59,6 +59,8 @@ type Answers = Map<string, Position>;
 const TERMS_PER_VERSION = 2 ** 20;
 /** With enough answers, the others are awaited for this long. They may spare a comparison. */
 const LAST_ANSWERS_MS = 100;
+const LOST_QUORUM_MESSAGE =
+  'a quorum of the owners of durable partitions has lost data; acknowledged writes may be missing';
 
 export const firstTermOf = ({ version }: Topology): number => version * TERMS_PER_VERSION;
 
@@ -99,10 +101,22 @@ export class Takeover {
     yield* suspend((resume) => this.#claimAtHolders(resume));
     const decided = new Map([...sets].filter(([partition]) => this.#hasEnough(partition)));
     if (decided.size === 0) return;
+    const partitions = [...decided].filter(([it, set]) => this.#mayHaveLostWrites(it, set)).length;
     yield* this.#apply({ preamble: Buffer.concat(this.#preambles), entries: [] });
     for (let left = [...decided.keys()]; left.length > 0; ) left = yield* this.#adopt(left);
     yield* this.#beginTerm([...decided.keys()]);
+    if (partitions > 0) this.#context.log.warn({ partitions }, LOST_QUORUM_MESSAGE);
     this.#options.onTakenOver(decided);
+  }
+
+  /** Whether a partition has a history, and the owners that have lost data were a quorum. */
+  #mayHaveLostWrites(partition: number, { holders }: ReplicaSet): boolean {
+    const answers = [...(this.#answers.get(partition) as Answers)];
+    const lost = answers.filter(
+      ([id, { condition }]) =>
+        condition !== CONDITION.complete && holders.quorum.voters.includes(id),
+    );
+    return lost.length >= holders.quorum.size && answers.some(([, { term }]) => term > 0);
   }
 
   #addAnswer(partition: number, id: string, position: Position): void {
