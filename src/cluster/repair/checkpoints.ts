@@ -12,6 +12,7 @@
  * Checkpoints are saved once the data log has synced the keys that they stand for.
  */
 import { messageOf } from '../../base/errors.js';
+import { invariant } from '../../base/invariant.js';
 import { all, attempt, interrupt, runTask, type Task } from '../../base/task.js';
 import type { WalState } from '../../persistence/wal/walState.js';
 import { CHECKPOINT_UNIT_MS } from '../../store/store.js';
@@ -110,9 +111,14 @@ export class Checkpoints {
 
   /** `epoch` and the Unix time `beganMs` are from before the peer took the checkpoint. */
   set(id: string, { run, checkpoint }: Checkpoint, epoch: number, beganMs: number): void {
+    invariant(epoch <= this.#epoch, 'a checkpoint is from this epoch or an earlier one');
     if (epoch !== this.#epoch) return;
     const timeMs = Math.min(checkpoint * CHECKPOINT_UNIT_MS, beganMs) - this.#marginMs;
     const afterRestart = Math.max(0, Math.floor(timeMs / CHECKPOINT_UNIT_MS));
+    invariant(
+      afterRestart <= checkpoint,
+      'a peer that has restarted is asked for no fewer changes',
+    );
     this.#entries.set(id, { run, checkpoint, afterRestart });
     this.#hasChanged = true;
   }
@@ -192,6 +198,10 @@ export class Checkpoints {
     const { walState } = this.#deps;
     if (this.#unsynced !== undefined) {
       if (walState?.isDurable(this.#unsynced.sequence) === false) return;
+      invariant(
+        this.#unsynced.saved.scope === this.#scope || this.#unsynced.saved.peers.length === 0,
+        'checkpoints are saved only for the current scope',
+      );
       this.#save(this.#unsynced.saved);
       this.#unsynced = undefined;
     }

@@ -12,6 +12,7 @@
  * announced. Nothing relies on that part, so it leaves out live writes, and its work is limited.
  */
 
+import { invariant } from '../../base/invariant.js';
 import { shareBefore } from '../../base/numericCursor.js';
 import { attempt, interrupt, pause, type Task } from '../../base/task.js';
 import { versionTimeMs } from '../../base/versionTime.js';
@@ -114,6 +115,7 @@ export class RepairSession {
   /** Is never interrupted. */
   *run(): Task<RepairReport> {
     const { report } = this;
+    invariant(!report.complete, 'a repair session runs once');
     report.complete = (yield* attempt(this.#repair())) && this.#options.shouldContinue();
     if (report.complete) this.#options.onShare?.(1);
     return report;
@@ -227,6 +229,10 @@ export class RepairSession {
 
   *#pull(options: Omit<TransferOptions, 'shouldContinue' | 'onStep'>): Task {
     const { ignoresWatermark, shouldContinue } = this.#options;
+    invariant(
+      options.maxEqualKeys === undefined || this.#isPeriodic,
+      'only a periodic session leaves keys out',
+    );
     const { clock, trees } = this.#deps;
     const { report } = this;
     let beganMs = clock.monotonicMs();
