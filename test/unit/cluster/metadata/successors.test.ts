@@ -2,6 +2,7 @@ import { expect, test } from 'vitest';
 import type { Liveness } from '../../../../src/cluster/metadata/reconcile.js';
 import { Successors } from '../../../../src/cluster/metadata/successors.js';
 import { applyChange, type Change } from '../../../../src/topology/change.js';
+import type { Member } from '../../../../src/topology/topology.js';
 import { firstTopology, member } from '../support/clusters.js';
 
 const WINDOW_MS = 600_000;
@@ -10,10 +11,15 @@ const WINDOW_MS = 600_000;
  * Plays events a second apart and returns the ids that were removed. `+x`: x joins; `-x`: it
  * leaves in order; `!x`: it dies; `wait`: the window passes.
  */
-function removedAfter(ids: string, events: string, replicas = 3): string {
+function removedAfter(
+  ids: string,
+  events: string,
+  replicas = 3,
+  values: Partial<Member> = {},
+): string {
   const successors = new Successors(WINDOW_MS);
   let topology = firstTopology(
-    [...ids].map((id) => member(id)),
+    [...ids].map((id) => member(id, values)),
     replicas,
   );
   const liveness = new Map<string, Liveness>();
@@ -55,6 +61,11 @@ test.each([
 
 test('keeps a member that has the only copy of its keys', () => {
   expect(removedAfter('abc', '-a +d', 1)).toBe('');
+});
+
+test('keeps the members that may have the only copy of a durable write', () => {
+  expect(removedAfter('abcde', '-a -b +f', 3, { durable: 1 })).toBe('');
+  expect(removedAfter('abcde', '-a +f', 3, { durable: 1 })).toBe('a');
 });
 
 test('a new node counts its own join, because it may be the only one left that has seen it', () => {
