@@ -34,6 +34,7 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
     replace: 'Math.floor(startMs) + 2 * LEASE_MS',
     description: 'a master uses its lease for twice as long as the grantors wait',
     scenario: 'queue',
+    from: 5,
   },
   'durable-without-quorum': {
     file: 'src/cluster/durable/master.js',
