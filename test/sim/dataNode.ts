@@ -121,6 +121,10 @@ export function peekKey(
   return { status: reader.status, version, value: Buffer.from(value).toString('latin1') };
 }
 
+function sweep(lane: StoreLane, nowMs: number): void {
+  lane.sweep(nowMs, lane.sweepLines());
+}
+
 function fail(error: unknown): never {
   throw error;
 }
@@ -141,6 +145,7 @@ export class DataNode implements Process {
   readonly #transport: SimTransport;
   readonly #forwarder: Forwarder;
   readonly #waits: ClientWaiters;
+  readonly #positions = new PositionTable();
   #nextId = 1;
 
   /**
@@ -167,7 +172,6 @@ export class DataNode implements Process {
     progress.replicaState.setLostWrites(isRecovering);
     simulateWakeups(progress, timers);
     this.#progress = progress;
-    const positions = new PositionTable();
     view.identify(host.id, INSTANCE_ID);
     this.#transport = new SimTransport(host, progress.runId, this.#serve.bind(this));
     const makeLink = this.#transport.link.bind(this.#transport);
@@ -187,7 +191,7 @@ export class DataNode implements Process {
       onFailure: fail,
       maxPipelinedBytes: 64 * MIB,
       view,
-      cluster: { progress, positions, forwarder },
+      cluster: { progress, positions: this.#positions, forwarder },
       defaultLevel: () => this.defaultLevel,
       store,
       nextDot: dotSource(host.runId, SharedState.create(1)),
@@ -196,7 +200,7 @@ export class DataNode implements Process {
       ...shared,
       store: this.store,
       progress,
-      positions,
+      positions: this.#positions,
       log: SILENT_LOG,
       limits: LIMITS,
       clearBaseline: {
@@ -213,8 +217,7 @@ export class DataNode implements Process {
     const addressOf = (id: string): string => view.memberOf(id)?.host ?? '';
     if (hasRepair) this.#replicator.repairs.serve(this.#transport.createRpc(addressOf));
     this.#replicator.handover.start(handoverServices(this.#transport.createRpc(addressOf), view));
-    const sweep = (): void => void lane.sweep(clock.nowMs(), lane.sweepLines());
-    this.#sweepTimer = timers.every(SWEEP_EVERY_MS, sweep);
+    this.#sweepTimer = timers.every(SWEEP_EVERY_MS, () => sweep(lane, clock.nowMs()));
     this.#client = new CallbackSession(CLIENT, (all) => this.#dispatchResponses(all));
     this.#pipeline.open(this.#client);
     view.setTopology(topology);

@@ -271,8 +271,8 @@ export class CatchUp {
 
   /**
    * Moves the backlog to the records if it has `minBytes`, so that a long copy takes little memory.
-   * Whole values can be sent in any order. But an edit needs the value before it, which the follower
-   * is sure to have only after the comparison, and only of the keys that are not copied later.
+   * Whole values can be sent in any order. But an edit needs the value before it, which the
+   * follower is sure to have only after the comparison, and only of keys that are not copied later.
    */
   #shortenBacklog(minBytes: number): void {
     const backlog = this.#backlog;

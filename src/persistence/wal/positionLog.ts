@@ -5,7 +5,8 @@
  * commit's batch, so a crash keeps both the keys and their positions, or neither. Each file begins
  * with a record of all rows. So only the last file is ever read, and compaction drops the others.
  *
- *   value   0 master's index f64 | 8 scheme | 20 expiry horizon f64 | 28 rows, each after its partition u32
+ *   value   0 master's index f64 | 8 scheme | 20 expiry horizon f64
+ *           | 28 rows, each after its partition u32
  *
  * The master's index is that of the commit's cut if the node has made changes that no entry has
  * yet, and otherwise 0.

@@ -53,7 +53,7 @@ test('compaction keeps the records that only the clock has expired', async () =>
   expect(rig.get(CACHE_KEY)).toBeUndefined();
 });
 
-test('recovery expires the cache by the clock, and durable keys by the logged horizon', async () => {
+test('recovery expires the cache by the clock, and durable keys by the horizon', async () => {
   const rig = await recoverAt(writeLog().log, LATER_MS, START_MS);
   expectDurableKeys(rig);
   expect(rig.get(CACHE_KEY)).toBeUndefined();
