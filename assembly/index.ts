@@ -125,9 +125,13 @@ export {
   finishAll, pauseAll, redoCommit, releaseAll, takeStep, validateAll,
 } from "./redis/arenaCommit";
 export * from "./exec/attach";
+export * from "./exec/backupCalls";
 export { BATCH_SIZE } from "./exec/batch";
 export { runCalls, endCalls } from "./exec/calls";
-export * from "./exec/directCalls";
+export {
+  DIRECT_VALUE_AT, DIRECT_STORED, DIRECT_MISS, DIRECT_NEEDS_CLOCK, DIRECT_FALLBACK, getDirect,
+  setDirect, mayHaveEvicted,
+} from "./exec/directCalls";
 export {
   execute, outboxEnd, pendingConnection, pendingArrival, pendingAt, pendingEnd, skipPending, DONE,
   MORE, WAIT,

@@ -75,7 +75,7 @@ function openSnapshot(hash: u64): u32 {
   return respondPart(hash, cursorOf(slot, id, hash));
 }
 
-function describeTree(snapshot: Snapshot, head: u32, series: u64): void {
+export function describeTree(snapshot: Snapshot, head: u32, series: u64): void {
   openTree(head);
   snapshot.series = series;
   snapshot.version = itemVersion(head);
@@ -121,7 +121,7 @@ function respondPart(hash: u64, cursor: u64): u32 {
 }
 
 /** Writes the part that starts at a rank, and returns its size. */
-function buildPart(tree: Snapshot, start: u32, partAt: u32): u32 {
+export function buildPart(tree: Snapshot, start: u32, partAt: u32): u32 {
   store<u64>(partAt, tree.series);
   store<u32>(partAt, start, PART_START);
   if (start >= tree.count) return PART_HEADER_BYTES;

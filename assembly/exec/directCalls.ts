@@ -53,7 +53,7 @@ let writesLeft: u32 = 0;
 
 /** Pins the epoch, unless another lane is in the exclusive section. */
 @inline
-function enter(): bool {
+export function enter(): bool {
   pin();
   if (!isGateClosed()) return true;
   unpin();

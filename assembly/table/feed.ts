@@ -193,7 +193,7 @@ function reserveRecord(bytes: u32, isOfDurable: bool): u32 {
   return record;
 }
 
-function writeRecordHeader(
+export function writeRecordHeader(
   at: u32, kind: u32, encoding: u32, keyLength: u32, version: u64, expiryMs: u64, length: u32,
 ): void {
   store<u32>(at, kind | (encoding << 8) | (keyLength << 16), RECORD_KIND);

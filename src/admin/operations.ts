@@ -61,6 +61,17 @@ interface ClusterChanges {
   splitRange: { args: z.input<typeof requests.SplitRequest>; result: ChangeResult };
 }
 
+/** Asks for records of a durable database (`src/server/backup/durableCopies.ts`). */
+export interface BackupPageRequest {
+  /** The requester chooses one for each copy. */
+  readonly id: string;
+  readonly database: number;
+  /** The fingerprint of its masters. Without one, the copy has all its keys on this node. */
+  readonly masters: bigint | undefined;
+  /** Counts from 0. Without one, the copy is freed. */
+  readonly page: number | undefined;
+}
+
 /** An operation that is served by one HTTP route has the id of that route as its name. */
 interface AdminOperations extends ClusterChanges {
   getStatus: { args: null; result: StatusDocument };
@@ -79,6 +90,8 @@ interface AdminOperations extends ClusterChanges {
   diagnostics: { args: DiagnosticRequest; result: ByNode<Diagnostics[keyof Diagnostics]> };
   getLiveRequests: { args: MonitorRequest; result: LiveRequests };
   scripts: { args: ScriptRequest; result: string | undefined };
+  /** The result is null after the last page. */
+  backupPage: { args: BackupPageRequest; result: Uint8Array | null };
   respScanPlan: { args: null; result: ScanPlan };
   respKeyPage: { args: UserPageRequest; result: NodePage | undefined };
   /** The result is the number of connections that were closed or unblocked. */

@@ -45,6 +45,7 @@ import {
 import { recentSection, type StatsDocument, statsDocument } from '../metrics/stats.js';
 import { StatusError } from '../protocol/errors.js';
 import { STATUS } from '../protocol/status.js';
+import { DurableCopies, type DurableCopiesDeps } from '../server/backup/durableCopies.js';
 import type { ServerThread } from '../server/serverThread.js';
 import { ChangeError } from '../topology/change.js';
 import type { Supervisor } from './supervisor.js';
@@ -53,6 +54,7 @@ export interface AdminServiceDeps extends Pick<DiagnosticsDeps, 'logLines'> {
   /** The main thread's. */
   readonly thread: ServerThread;
   readonly askThreads: Supervisor['askAll'];
+  readonly recorder: DurableCopiesDeps['recorder'];
 }
 type Operations = {
   readonly [Name in AdminOperation]: (
@@ -64,6 +66,7 @@ export class AdminService {
   readonly #scripts: NodeScripts;
   readonly #deps: AdminServiceDeps;
   readonly #history: History;
+  readonly #copies: DurableCopies;
   readonly #quotaHealth = new QuotaHealth();
   readonly #startedMs = systemClock.monotonicMs();
   #sources: MetricSources;
@@ -82,6 +85,9 @@ export class AdminService {
     const onFlush = (): void => deps.thread.sharedState.countScriptFlush();
     this.#scripts = new NodeScripts(onFlush, deps.thread.limits.tableBytes, sources.info.threads);
     this.#sources = sources;
+    const { store, lane, pipeline, view, progress } = deps.thread;
+    const parts = { store, lane, pipeline, view, progress, recorder: deps.recorder };
+    this.#copies = new DurableCopies({ ...systemRuntime, ...parts });
     const lagMs = (): number => maxLagMs(this.#sources.peers?.lags() ?? []);
     this.#history = new History({ ...systemRuntime, lagMs });
     this.#history.start(() => this.#sample());
@@ -172,6 +178,7 @@ export class AdminService {
     getLiveRequests: async (it) => (await this.#load()).diagnostics.collectLiveRequests(it),
     scripts: (request) =>
       this.#clusterScripts?.handle(request) ?? this.#scripts.handle(request, systemClock.nowMs()),
+    backupPage: (request) => this.#copies.page(request),
     respScanPlan: async () => (await this.#load()).redis.scanPlan(),
     respKeyPage: async (request) => (await this.#keyList()).fetch(request),
     actOnThreads: async (action) => sumOf(await this.#deps.askThreads('act', action), Number),

@@ -378,6 +378,7 @@ class RunningNode implements Node {
     return new AdminService(sources, {
       settings: this.#settings,
       thread: this.#thread,
+      recorder: this.#changeRecorder,
       askThreads: async (name, arg) => this.#supervisor?.askAll(name, arg) ?? [],
       logLines: () => this.#parts.logging.recent.lines(),
     });

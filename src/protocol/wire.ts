@@ -130,6 +130,8 @@ export const OP_INDIRECT = 0x39;
 export const OP_AWAIT_TURN = 0x3a;
 /** Peers only: a part of a message from the master of durable partitions. */
 export const OP_DURABLE = 0x3b;
+/** Peers only: asks the master of durable partitions for a page of their backup. */
+export const OP_BACKUP_PAGE = 0x3c;
 /** Between clusters: asks the receiver to resync from the sender, which has dropped writes. */
 export const OP_RESYNC = 0x48;
 /** Between clusters: asks whether the resync that the sender has requested is complete. */

@@ -50,6 +50,7 @@ import { ClusterChanges, type ClusterChangesListener } from '../services/watch/c
 import type { StoreLane } from '../store/lane.js';
 import type { Store } from '../store/store.js';
 import type { ClusterView } from '../topology/view.js';
+import { backupPageService } from './backup/durablePages.js';
 import { ConnectionReserve } from './connectionReserve.js';
 import { admitRequest, refusalReply } from './http/authentication.js';
 import { convertToJson } from './http/contentTypes.js';
@@ -334,6 +335,7 @@ export class ServerThread implements ExchangeHost {
       defaultLevel: () => limits.consistency ?? 'one',
       isDraining: () => this.#deps.sharedState.state === DRAINING,
       pubSub: new PubSubService(this.pubSub, limits, timers),
+      backupPages: backupPageService((name, args) => this.handleAdmin(name, args)),
       publisher: this.pubSub,
       scriptCache: {
         ask: (request) => this.handleAdmin('scripts', request),

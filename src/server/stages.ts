@@ -33,6 +33,8 @@ export interface StagesDeps extends PipelineDeps {
   readonly isDraining?: (() => boolean) | undefined;
   /** Without it, pub/sub requests get UNSUPPORTED. */
   readonly pubSub?: Service | undefined;
+  /** Without it, a peer's requests for the pages of a backup get UNSUPPORTED. */
+  readonly backupPages?: Service | undefined;
   /** Without them, the waiters of peers get UNSUPPORTED. */
   readonly waitQueues?: WaitQueues | undefined;
   /** The memory of the node's `ChangeRing`. Without it, watches get UNSUPPORTED. */
@@ -73,6 +75,7 @@ function addServices(pipeline: Pipeline, deps: StagesDeps): void {
     cluster && tokenService,
     cluster && resyncService(cluster.progress),
     cluster && new ReplicaService({ ...deps, ...cluster, pipeline }),
+    cluster && deps.backupPages,
     deps.pubSub,
     waitQueues && new PeerWaiters(waitQueues),
     addWatching(pipeline, deps),

@@ -52,6 +52,11 @@ export interface CoreFunctions {
     wanted: number,
     nowMs: number,
   ): number;
+  /** For these four, see `assembly/exec/backupCalls.ts`. The peeks return 0 or 1. */
+  peekRecord(at: number, keyLength: number, maxTreeBytes: number, nowMs: number): number;
+  peekPart(at: number, keyLength: number, snapshot: number, start: number, nowMs: number): number;
+  keepTrees(): number;
+  releaseTrees(snapshot: number): void;
   databaseKeys(database: number): number;
   /** Returns 0 or 1. */
   hasUnsweptClear(): number;

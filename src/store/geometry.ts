@@ -29,7 +29,7 @@ const FEED_BYTES_MIN = 4 * KIB;
 const FEED_BYTES_MAX = 1024 * MIB;
 
 /** Inbox space for batching frames, in addition to the largest frame. */
-const BATCH_BYTES = MIB;
+export const BATCH_BYTES = MIB;
 
 /** Space for the last frame's descriptor. */
 const INBOX_SLACK_BYTES = 64;

@@ -19,6 +19,8 @@ import { SLOTS } from '../base/slot.js';
 import { u16At, u32At } from '../protocol/bytes.js';
 import { ResponseReader } from '../protocol/responseReader.js';
 import type { Core, CoreFunctions } from './core.js';
+import { RECORD_HEADER_BYTES } from './feedReader.js';
+import { BATCH_BYTES } from './geometry.js';
 import { copyOfShared, copyShared } from './sharedMemoryCopy.js';
 import { type WasmMemory, webAssembly } from './wasm.js';
 
@@ -342,6 +344,34 @@ export class Lane implements StoreLane {
     const body = Buffer.allocUnsafe(u32At(this.memory, at + length + 4));
     copyShared(body, 0, new Uint8Array(this.buffer, bodyAt, body.length));
     return { body, cursor: u32At(this.memory, at + length) };
+  }
+
+  /**
+   * A key's record: see `assembly/exec/backupCalls.ts`. It uses the free part of the inbox;
+   * undefined if that is too small, or the gate is closed. Throws `LaneTrap`.
+   */
+  peekRecord(key: Uint8Array, maxTreeBytes: number, nowMs: number): Uint8Array | undefined {
+    return this.#peek(key, RECORD_HEADER_BYTES, (at) =>
+      this.#core.peekRecord(at, key.length, maxTreeBytes, nowMs),
+    );
+  }
+
+  /** Like `peekRecord`, for a part of the tree whose roots that has returned. */
+  peekPart(roots: Uint8Array, snapshot: number, start: number, nowMs: number) {
+    return this.#peek(roots, 0, (at) =>
+      this.#core.peekPart(at, u16At(roots, 6), snapshot, start, nowMs),
+    );
+  }
+
+  #peek(input: Uint8Array, offset: number, call: (at: number) => number): Uint8Array | undefined {
+    const at = this.#inboxEnd;
+    // Beyond a batch, the inbox has room for the largest frame, and so for any record.
+    if (this.queuedBytes > BATCH_BYTES / 2) return undefined;
+    copyShared(this.memory, at + offset, input);
+    if (!this.#guard(() => call(at))) return undefined;
+    const record = Buffer.allocUnsafe(u32At(this.memory, at));
+    copyShared(record, 0, new Uint8Array(this.buffer, at, record.length));
+    return record;
   }
 
   /**

@@ -42,10 +42,12 @@ Examples:
   orlop backup cache.orlop --node             only the keys that this node holds
   orlop backup - | orlop restore - --url cache-2:7700
 
-The backup is not a point-in-time snapshot: each item is captured at some moment while the command
-runs. It includes the writes acknowledged at level quorum before it started. The file appears only
-once it is complete and verified, and only its owner can read it; output to a pipe is streamed. If
-the node's data log is encrypted, the backup is encrypted with the same key.
+A durable database is saved as of one moment; if it is sharded, each slot is. Its keys that change
+meanwhile are copied and counted again. Any other item is captured at some time while the command
+runs. The backup includes the writes acknowledged at level quorum before it started.
+
+The file appears only once it is complete and verified, and only its owner can read it; output to a
+pipe is streamed. If the node's data log is encrypted, the backup is encrypted with the same key.
 
 The node must reach a majority of the owners of every key, or the backup fails.
 

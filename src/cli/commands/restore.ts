@@ -36,9 +36,10 @@ Examples:
   orlop restore cache.orlop --merge           keeps items written after the backup
   orlop restore cache.orlop --check           verifies the backup without contacting a node
 
-Keys that are not in the backup are left unchanged. A file is verified before anything is sent;
-piped input is verified as it arrives. A node with too little memory evicts items as usual, and the
-summary counts them. The exit code is 1 if items were rejected, for example by a quota.
+Keys that are not in the backup are left unchanged, unless they were deleted from a durable database
+while it was taken. A file is verified before anything is sent; piped input is verified as it
+arrives. A node with too little memory evicts items as usual, and the summary counts them.
+The exit code is 1 if items were rejected, for example by a quota.
 
 An interrupted restore leaves the items written so far. To finish it, run the same command again.
 

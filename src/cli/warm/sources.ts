@@ -96,7 +96,7 @@ function itemOf(record: RecordCursor): Item {
 async function* itemsOf(backup: Chunks): AsyncGenerator<Item[]> {
   const items: Item[] = [];
   const reader = new BackupReader(Number.POSITIVE_INFINITY, (record) => {
-    if (record.kind !== 'strongPut') items.push(itemOf(record));
+    if (record.kind !== 'strongPut' && record.kind !== 'remove') items.push(itemOf(record));
   });
   try {
     for await (const chunk of backup) {
@@ -135,8 +135,15 @@ export async function backupSource(
     databases.includes(databaseOf(record.key())) &&
     prefixBytes.equals(nameOf(record.key()).subarray(0, prefixBytes.length));
   const tagKeys = new Set<string>();
+  /** By key, the number of removes to come. Each undoes the records before it. */
+  const removes = new Map<string, number>();
+  const addRemoves = (record: RecordCursor, count: number): void => {
+    const key = toLatin1(record.key());
+    removes.set(key, (removes.get(key) ?? 0) + count);
+  };
   let count = 0;
   await readBackup(backup, (record) => {
+    if (record.kind === 'remove') addRemoves(record, 1);
     if (record.kind !== 'put' || !hasPrefix(record)) return;
     count++;
     for (const key of otherTagKeys(record.key(), record.encoding, record.value(), prefix))
@@ -149,7 +156,9 @@ export async function backupSource(
     async read(onItems) {
       const items: Item[] = [];
       const add = (record: RecordCursor): void => {
-        if (record.kind !== 'strongPut' && isWanted(record)) items.push(itemOf(record));
+        if (record.kind === 'remove') addRemoves(record, -1);
+        else if (removes.size > 0 && removes.get(toLatin1(record.key()))) return;
+        else if (record.kind !== 'strongPut' && isWanted(record)) items.push(itemOf(record));
       };
       await readBackup(backup, add, () => onItems(items.splice(0)));
     },

@@ -30,6 +30,8 @@ export const GZIP_FIRST_BYTE = 0x1f;
 /** Offset of the record count in a block header. */
 const RECORDS_AT = 20;
 
+const KINDS: readonly string[] = ['put', 'strongPut', 'part', 'remove'];
+
 /** The input is corrupt, truncated, or not a backup. */
 export class BackupDamageError extends InputError {
   constructor(offset: number, reason: string) {
@@ -37,7 +39,10 @@ export class BackupDamageError extends InputError {
   }
 }
 
-/** Receives each item. The cursor's offsets refer to `bytes`, valid only during the call. */
+/**
+ * Receives each item, early part and remove. A remove undoes the earlier records of its key. The
+ * cursor's offsets refer to `bytes`, valid only during the call.
+ */
 export type OnPut = (cursor: RecordCursor, bytes: Uint8Array) => void;
 
 export class BackupReader {
@@ -186,8 +191,7 @@ export class BackupReader {
     else this.#fail(at, 'block authentication failed');
     while (cursor.next()) {
       if (cursor.kind === 'footer') this.#checkFooter(at, Footer.decode(cursor.value()));
-      else if (cursor.kind !== 'put' && cursor.kind !== 'strongPut' && cursor.kind !== 'part')
-        this.#fail(at, `unexpected ${cursor.kind} record`);
+      else if (!KINDS.includes(cursor.kind)) this.#fail(at, `unexpected ${cursor.kind} record`);
       else {
         this.#totals.add(cursor);
         this.#onPut(cursor, bytes);

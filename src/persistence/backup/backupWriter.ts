@@ -1,7 +1,7 @@
 /**
  * Writes a backup as a byte stream. A backup is a standalone log file: the same header and
- * checksummed blocks, only `put`, `part` and `strongPut` records, and a footer that marks it
- * complete.
+ * checksummed blocks, only `put`, `part`, `remove` and `strongPut` records, and a footer that marks
+ * it complete.
  */
 
 import { copyBytes, u16At, u32At } from '../../protocol/bytes.js';
@@ -13,7 +13,6 @@ import { type DataKeys, NO_KEYS } from '../disk/encryption.js';
 import { NODE_ID_BYTES } from '../format/fileHeader.js';
 import { LogFile } from '../format/logFile.js';
 import {
-  KIND,
   RECORD_HEADER_BYTES,
   type RecordCursor,
   type RecordFields,
@@ -27,6 +26,8 @@ const SEND_BYTES = 64 * 1024;
 /** Offsets in a record. */
 const KIND_AT = 4;
 const KEY_LENGTH_AT = 6;
+/** The kind of a walk's record that has no value. */
+const FILLER = 0;
 
 /** Adapts a callback to the interface of a file. */
 function callbackFile(send: (bytes: Uint8Array) => void): FileSink {
@@ -82,19 +83,19 @@ export class BackupWriter {
     if (file.pendingBytes >= SEND_BYTES) file.flush();
   }
 
-  /** Copies a walk's page of puts, a block at a time. Returns copies of the keys without values. */
+  /** Copies a page of records, a block at a time. Returns copies of the keys without values. */
   putPage(page: Uint8Array): Uint8Array[] {
     const file = this.#file;
     const keys: Uint8Array[] = [];
     for (let at = 0, end = 0; at < page.length; at = end) {
       end = at + u32At(page, at);
-      if (page[at + KIND_AT] !== KIND.put) {
+      if (page[at + KIND_AT] === FILLER) {
         const keyAt = at + RECORD_HEADER_BYTES;
         keys.push(copyBytes(page, keyAt, keyAt + u16At(page, at + KEY_LENGTH_AT)));
         continue;
       }
       const limit = Math.min(page.length, at + file.blockFreeBytes);
-      while (end < limit && page[end + KIND_AT] === KIND.put && end + u32At(page, end) <= limit)
+      while (end < limit && page[end + KIND_AT] !== FILLER && end + u32At(page, end) <= limit)
         end += u32At(page, end);
       file.add(page.subarray(at, end));
     }
@@ -131,8 +132,10 @@ export class BackupWriter {
     this.put({ kind, encoding, expiryMs, version: record.version() }, record.key(), record.value());
   }
 
-  /** Sends the buffered data. */
-  flush(): void {
+  /** Sends the buffered data. A heartbeat is an empty block, which keeps the client waiting. */
+  flush(withHeartbeat = false): void {
+    if (withHeartbeat) this.#file.beginBatch();
+    this.#file.endBatch();
     this.#file.flush();
   }
 

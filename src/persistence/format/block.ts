@@ -11,7 +11,7 @@
  *   24 flags u16        bit 0: last block of the file; its only record is the footer
  *                       bit 1: the block does not end at a cut, and counts only if a later one does
  *   26 zeros
- *   28 early parts u32  those of the records that are no items yet (`protocol/parts.ts`)
+ *   28 early parts u32  records that are no items yet (`protocol/parts.ts`), and a backup's removes
  *   32 records; if encrypted, the AES-256-GCM ciphertext and its 16-byte tag
  *
  * Because the seed includes the offset, a misdirected write or a stale block from another file

@@ -44,6 +44,7 @@ export class LogFile {
   /** Write buffer: closed blocks, followed by the open block. */
   bytes = new Uint8Array(BUFFER_BYTES);
   readonly #file: FileSink;
+  readonly #isBackup: boolean;
   readonly #seed: number;
   readonly #cipher: FileCipher | undefined;
   /** Length of the authentication tag in each block. */
@@ -69,6 +70,7 @@ export class LogFile {
 
   /** Starts a log file on an arbitrary sink, which receives the bytes sequentially. */
   constructor(file: FileSink, header: NewFileHeader, keys: DataKeys, preallocLimit = 0) {
+    this.#isBackup = header.purpose === 'backup';
     const bytes = encodeFileHeader({ ...header, keyId: keys.activeKeyId });
     this.#file = file;
     this.#preallocLimit = preallocLimit;
@@ -144,7 +146,8 @@ export class LogFile {
     cursor.reset(this.bytes, this.#end, this.#end + length);
     while (cursor.next()) {
       this.#records++;
-      if (cursor.kind === 'part') this.#earlyParts++;
+      if (cursor.kind === 'part' || (cursor.kind === 'remove' && this.#isBackup))
+        this.#earlyParts++;
       this.footer.add(cursor);
       this.onRecord?.(cursor, this.#written + this.#open);
       const from = cursor.valueAt + cursor.valueLength;

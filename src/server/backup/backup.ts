@@ -6,12 +6,14 @@
  * exists for its whole duration, and each record is atomic. So the backup contains every write
  * acknowledged before the request; a key modified meanwhile appears as it was at some instant
  * during the backup. A backup of the cluster gets its items from `clusterItems.ts` instead. The
- * strong keys follow the cache, one shard at a time.
+ * durable databases precede the cache, and each is copied as of one moment (`durablePages.ts`). The
+ * strong keys follow it, one shard at a time.
  *
  *   walk ─▶ page ─┬ records ────────────────────────────┬▶ blocks ─▶ client
  *                 └ keys (large or on disk) ─▶ gets ────┘            paused under backpressure
  */
 
+import { ALL_DATABASES } from '../../base/databases.js';
 import { messageOf } from '../../base/errors.js';
 import { ignore } from '../../base/ignore.js';
 import { withResolvers } from '../../base/promises.js';
@@ -31,13 +33,14 @@ import { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
 import { FLAG_PEEK, FLAG_WITH_EXPIRY, FLAG_WITH_META, OP_GET } from '../../protocol/wire.js';
 import { BACKUP } from '../../security/principal.js';
+import type { DurablePages } from './durablePages.js';
 import { FETCH_KEYS } from './listedKey.js';
 import { MAX_RESTARTS } from './sourceNodes.js';
 import type { ReplyStream } from './streams.js';
 import { firstSelected, readShard, type ShardSelection } from './strongShards.js';
 
 /** How long a client may stop reading. It may be blocked on a disk or a downstream consumer. */
-const MAX_PAUSE_MS = 600_000;
+export const MAX_PAUSE_MS = 600_000;
 /** The delay while the store has no free snapshot. */
 const BUSY_RETRY_MS = 100;
 /** Written per event loop iteration, so that other sessions on the thread are not delayed. */
@@ -49,6 +52,8 @@ type Path = 'local' | 'routed';
 export interface BackupContents {
   /** The whole cluster's items as merges. Without them, the backup has those of this node. */
   readonly clusterItems: AsyncIterable<Uint8Array[]> | undefined;
+  /** Its databases are not among the other items. */
+  readonly durable?: DurablePages;
   readonly shards: ShardSelection;
 }
 
@@ -90,6 +95,7 @@ export class Backup extends Session {
     const { pipeline, clusterItems, shards, stream } = this.#deps;
     pipeline.open(this);
     try {
+      await this.#copyDurable();
       await (clusterItems === undefined ? this.#copyStore() : this.#copyCluster(clusterItems));
       for (let shard = firstSelected(shards, 0); shard !== undefined; ) {
         const next = await this.#copyShard(shard);
@@ -103,7 +109,16 @@ export class Backup extends Session {
     }
   }
 
+  async #copyDurable(): Promise<void> {
+    for await (const page of this.#deps.durable?.pages() ?? []) {
+      this.#writer.putPage(page);
+      this.#writer.flush(page.length === 0);
+      await this.#nextTurn();
+    }
+  }
+
   async #copyStore(): Promise<void> {
+    const databases = ALL_DATABASES & ~(this.#deps.durable?.databases ?? 0);
     let cursor = 0n;
     let keys: Uint8Array[] = [];
     const onPage = (response: ResponseReader): void => {
@@ -116,7 +131,7 @@ export class Backup extends Session {
     };
     do {
       this.#onResponse = onPage;
-      await this.#submit(walkRequest({}, { kind: 'puts' }, cursor), 1, 'local');
+      await this.#submit(walkRequest({ databases }, { kind: 'puts' }, cursor), 1, 'local');
       while (keys.length > 0) await this.#copyKeys(keys.splice(0, FETCH_KEYS));
     } while (cursor !== 0n);
   }
@@ -217,6 +232,7 @@ export class Backup extends Session {
     if (this.#ended) return;
     this.#ended = true;
     this.#pauseTimer?.cancel();
+    this.#deps.durable?.stop();
     this.#deps.pipeline.close(this);
     this.#deps.done(failure);
   }

@@ -98,6 +98,7 @@ function isReadFrom({ id }: Source, versions: readonly ReplicaResponse[]): boole
 export class ClusterItems {
   readonly #deps: SourceDeps;
   readonly #selection: Selection;
+  readonly #databases: number;
   readonly #unsharded: number;
   /** Undefined if partitions are ranges. */
   readonly #ownersBySlot: readonly (readonly Source[])[] | undefined;
@@ -108,7 +109,8 @@ export class ClusterItems {
   #takenBytes = 0;
   #lastTakenMs: number;
 
-  constructor(deps: SourceDeps, selection: Selection) {
+  constructor(deps: SourceDeps, selection: Selection, databases = ALL_DATABASES) {
+    this.#databases = databases;
     this.#deps = deps;
     this.#selection = selection;
     this.#unsharded = deps.view.unsharded;
@@ -141,7 +143,7 @@ export class ClusterItems {
       const owners = this.#ownersAmong(groups);
       return owners.includes(source) && isLast === (owners.at(-1) === source);
     });
-    const keys = { ...partitions, databases: ALL_DATABASES };
+    const keys = { ...partitions, databases: this.#databases };
     if (selectsNothing(keys)) return;
     let cursor = 0n;
     do {

@@ -10,6 +10,9 @@
  * request fails transiently, the frame is retried from that request on, so that the later of two
  * records for one key still wins.
  *
+ * A remove undoes the earlier records of a key that changed during the backup. Removes have frames
+ * of their own, so that they run between the key's old and new value, whatever the types of those.
+ *
  * Strong keys always get new versions, because versions are fencing tokens and must only grow. With
  * `merge` they replace no existing key. Neither does a key with a TTL: it may be a lock, and its
  * old lease would free the lock while the current holder still counts on it.
@@ -21,6 +24,7 @@ import { messageOf } from '../../base/errors.js';
 import type { Runtime } from '../../base/runtime.js';
 import type { Timer } from '../../base/timers.js';
 import { versionTimeMs } from '../../base/versionTime.js';
+import { TOMBSTONE_GRACE_MS } from '../../cluster/replication/replicatedWrite.js';
 import { BackupReader } from '../../persistence/backup/backupReader.js';
 import type { DataKeys } from '../../persistence/disk/encryption.js';
 import type { RecordCursor } from '../../persistence/format/record.js';
@@ -42,10 +46,12 @@ import {
   FLAG_AUTHOR,
   FLAG_EXPIRY,
   FLAG_IF_ABSENT,
+  FLAG_TOMBSTONE,
   FLAG_TTL,
   FLAG_VERSION,
   LEVEL_ONE,
   NAMESPACE_STRONG,
+  OP_DELETE,
   OP_JOIN_SIBLINGS,
   OP_MERGE,
   OP_SET,
@@ -92,6 +98,8 @@ interface Batch {
   isStrong: boolean;
   /** Its only request is an early part of a collection, which is counted with its last. */
   isEarlyPart?: boolean;
+  /** It has only removes, which are counted only if they are refused. */
+  isRemove?: boolean;
 }
 
 export interface RestoreFailure {
@@ -203,7 +211,8 @@ export class Restore extends Session {
 
   #add(record: RecordCursor): void {
     const { merge, clock, isSelected } = this.#deps;
-    const items = record.kind === 'part' ? 0 : 1;
+    const isRemove = record.kind === 'remove';
+    const items = record.kind === 'part' || isRemove ? 0 : 1;
     if (isSelected?.(record) === false) {
       this.#skipped += items;
       return;
@@ -215,18 +224,21 @@ export class Restore extends Session {
     }
     const isStrong = record.kind === 'strongPut';
     if (merge && !isStrong && !this.#mayMerge(record)) {
-      this.#counts.refused += items;
+      this.#counts.refused += isRemove ? 1 : items;
       return;
     }
     // A part must wait for the one before it, and the last must not be repeated for another key.
     const isAlone = isPart(record.encoding);
-    if (isAlone || isStrong !== this.#next.isStrong) this.#finishFrame();
+    const isAlike = isStrong === this.#next.isStrong && isRemove === this.#next.isRemove;
+    if (isAlone || !isAlike) this.#finishFrame();
     this.#next.isStrong = isStrong;
     const { writer, requests: id } = this.#next;
     const at = writer.at;
     const request = isStrong
       ? strongRequest(id, record, merge, nowMs)
-      : cacheRequest(id, record, merge);
+      : isRemove
+        ? removeRequest(id, record, merge, nowMs)
+        : cacheRequest(id, record, merge);
     // Whatever the default, so that all records are replicated as the merged ones are.
     request.level = LEVEL_ONE;
     encodeRequest(writer, request);
@@ -236,7 +248,8 @@ export class Restore extends Session {
       return;
     }
     this.#next.requests++;
-    this.#next.isEarlyPart = items === 0;
+    this.#next.isEarlyPart = record.kind === 'part';
+    this.#next.isRemove = isRemove;
     if (isAlone || writer.at >= FRAME_BYTES) this.#finishFrame();
   }
 
@@ -366,7 +379,7 @@ export class Restore extends Session {
   }
 
   #count(status: number): void {
-    if (this.#frame?.isEarlyPart) return;
+    if (this.#frame?.isEarlyPart || (this.#frame?.isRemove && REMOVED.includes(status))) return;
     if (status === STATUS.OK) this.#counts.restored++;
     else if (status === STATUS.EXISTS) this.#counts.older++;
     else this.#counts.refused++;
@@ -396,6 +409,19 @@ function cacheRequest(id: number, record: RecordCursor, merge: boolean): Request
   return merge ? { ...fields, version: record.version() } : fields;
 }
 
+function removeRequest(id: number, record: RecordCursor, merge: boolean, nowMs: number): Request {
+  const key = record.key();
+  if (!merge) return { id, opcode: OP_DELETE, key };
+  const fields = { version: record.version(), expiryMs: nowMs + TOMBSTONE_GRACE_MS };
+  return {
+    id,
+    opcode: OP_MERGE,
+    flags: FLAG_VERSION | FLAG_EXPIRY | FLAG_TOMBSTONE,
+    key,
+    ...fields,
+  };
+}
+
 function strongRequest(id: number, record: RecordCursor, merge: boolean, nowMs: number): Request {
   const expires = record.expiryMs !== 0;
   return {
@@ -412,6 +438,7 @@ function strongRequest(id: number, record: RecordCursor, merge: boolean, nowMs: 
   };
 }
 
+const REMOVED: readonly number[] = [STATUS.OK, STATUS.EXISTS, STATUS.NOT_FOUND];
 const OUTCOMES: readonly number[] = [
   STATUS.OK,
   STATUS.EXISTS,

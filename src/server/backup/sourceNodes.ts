@@ -2,8 +2,8 @@
  * The nodes that a backup of the cluster reads. A write acknowledged at `quorum` is on a majority
  * of its key's owners, so any majority has it, unless one of them has lost data since.
  *
- * The requests are those of repair and of quorum reads, so the backup needs nothing new of a peer,
- * and works while the cluster is being upgraded.
+ * The requests for the cache are those of repair and of quorum reads, so it needs nothing new of a
+ * peer, and works while the cluster is being upgraded.
  */
 import { messageOf } from '../../base/errors.js';
 import { runTask } from '../../base/task.js';
@@ -82,6 +82,11 @@ export class Source {
     const build = (at: bigint): Uint8Array => walkRequest(keys, output, at);
     const [page] = await this.#call([cursor], build, decodeWalkPage, REQUEST_TIMEOUT_MS);
     return page as WalkPage;
+  }
+
+  /** Repeats a request until `decode` accepts its response. */
+  async call<T>(request: Uint8Array, decode: Decode<T>): Promise<T> {
+    return (await this.#call([request], () => request, decode, REQUEST_TIMEOUT_MS))[0] as T;
   }
 
   /** Sends a frame of offers, and resolves to the statuses, which may be failures. */

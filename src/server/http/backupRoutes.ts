@@ -4,6 +4,7 @@
  */
 
 import { mergeRejectionReason } from '../../admin/readiness.js';
+import { ALL_DATABASES } from '../../base/databases.js';
 import { messageOf } from '../../base/errors.js';
 import { localBatchSender } from '../../cluster/repair/batches.js';
 import { incompleteReason } from '../../cluster/replication/completeness.js';
@@ -14,9 +15,11 @@ import type { RecordCursor } from '../../persistence/format/record.js';
 import type { LogLink } from '../../pipeline/executor.js';
 import { MISSING_SHARDS_HEADER, SKIPPED_NODES_HEADER } from '../../protocol/http/backupHeaders.js';
 import type { Principal } from '../../security/principal.js';
+import type { Store } from '../../store/store.js';
 import { hasFeature, missingFeatureReason } from '../../topology/versions.js';
 import { Backup, type BackupContents } from '../backup/backup.js';
 import { ClusterItems } from '../backup/clusterItems.js';
+import { DurablePages } from '../backup/durablePages.js';
 import { Restore } from '../backup/restore.js';
 import { RestoreBuffers } from '../backup/restoreBuffers.js';
 import { type SourceDeps, selectSources } from '../backup/sourceNodes.js';
@@ -34,6 +37,7 @@ const ONLY_THIS_NODE = 'to back up only this node, use --node (?scope=node over 
 const STANDALONE_MAX_SKEW_MS = 60_000;
 
 export interface BackupRoutesDeps extends RouteDeps {
+  readonly store: Pick<Store, 'durableDatabases'>;
   /** The data log, if persistence is on. Backups are encrypted with its key. */
   readonly log: LogLink | undefined;
   /** Source of the clock skew and recovery state. Absent on a standalone node. */
@@ -158,7 +162,7 @@ export class BackupRoutes {
 
   /** Checks nodes and shards first, because a reply that has started cannot report an error. */
   async #plan({ scope, flags }: Options): Promise<Plan | Reply> {
-    const { pipeline, progress, cluster } = this.#deps;
+    const { pipeline, progress, cluster, store } = this.#deps;
     const peers = scope === 'node' ? undefined : this.#peers();
     const { topology } = cluster;
     // A build of version 1 takes this request to mean only itself, so the file would depend on the
@@ -184,14 +188,22 @@ export class BackupRoutes {
     ]);
     if (typeof selection === 'string')
       return statusReply('UNAVAILABLE', `${selection}; ${ONLY_THIS_NODE}`);
+    const databases = cluster.durable | (peers ? 0 : store.durableDatabases);
+    const durable = new DurablePages({ ...this.#deps, self: cluster.self, selection }, databases);
+    if (durable.missing.size > 0) {
+      const ids = [...durable.missing].join(', ');
+      const reason = `masters of durable databases are unusable (${ids})`;
+      return statusReply('UNAVAILABLE', `${reason}: wait for their successors; ${ONLY_THIS_NODE}`);
+    }
     const shards = { count, skipped };
     if (skipped.length > 0 && !mayLackKeys) return unavailableShardsReply(shards);
     const headers: [string, string][] = [['content-type', 'application/octet-stream']];
     if (skipped.length > 0) headers.push([MISSING_SHARDS_HEADER, describeSkipped(shards)]);
     if (selection?.skipped.length)
       headers.push([SKIPPED_NODES_HEADER, selection.skipped.join(', ')]);
-    const clusterItems = peers && selection && new ClusterItems(peers, selection).batches();
-    return { clusterItems, shards, headers };
+    const others = ALL_DATABASES & ~databases;
+    const clusterItems = peers && selection && new ClusterItems(peers, selection, others).batches();
+    return { clusterItems, durable, shards, headers };
   }
 
   #release(backup: Transfer): void {

@@ -1,6 +1,7 @@
 /**
  * Copies the key and version of every write from the feeds to the change ring, on the main thread.
  * It records only while there are watchers, and for a while after the last, so that one can resume.
+ * The backup of a durable database follows the same records.
  *
  * It has no tail of its own in the feeds, but shares that of replication. While the node
  * replicates, the replicator moves the tail and calls `record` first. Otherwise the recorder does.
@@ -9,6 +10,7 @@ import { keyOfClear } from '../../base/databases.js';
 import type { Runtime } from '../../base/runtime.js';
 import type { Timer } from '../../base/timers.js';
 import { CHANGE_CLEAR, CHANGE_DELETE, CHANGE_SET } from '../../protocol/changes.js';
+import { markCut } from '../../store/consistentCut.js';
 import type { FeedReader } from '../../store/feedReader.js';
 import type { Store } from '../../store/store.js';
 import type { ChangeRing } from './changeRing.js';
@@ -41,11 +43,12 @@ export class ChangeRecorder {
   #feeds: readonly FeedReader[] = [];
   /** The lanes that may still be in a batch that began before the feeds were turned on. */
   #staleLanes: number[] = [];
+  readonly #followers = new Set<(record: FeedReader) => void>();
   #timer: Timer | undefined;
   #isBusy = false;
   #isStopped = false;
   #ticket = 0;
-  #ticketMs = 0;
+  #ticketMs = Number.NEGATIVE_INFINITY;
   #notifiedHead = 0;
 
   constructor(deps: ChangeRecorderDeps) {
@@ -62,6 +65,25 @@ export class ChangeRecorder {
     });
   }
 
+  /** Passes each change and purge to `follower`, from `isComplete` until the result is called. */
+  follow(follower: (record: FeedReader) => void): () => void {
+    this.#followers.add(follower);
+    this.#tick();
+    return () => this.#followers.delete(follower);
+  }
+
+  /** Whether every write from now on is recorded. */
+  get isComplete(): boolean {
+    return this.#feeds.length > 0 && this.#staleLanes.length === 0;
+  }
+
+  /** Records all writes so far. Returns false if they are not whole transactions. */
+  recordCut(): boolean {
+    const isCut = this.isComplete && markCut(this.#feeds);
+    for (const feedIndex of this.#feeds.keys()) this.record(feedIndex);
+    return isCut;
+  }
+
   /** Reads one feed to its head. */
   readonly record = (feedIndex: number): void => {
     const feed = this.#feeds[feedIndex];
@@ -71,7 +93,9 @@ export class ChangeRecorder {
     if (feed.position === head) return;
     while (((head - feed.position) | 0) > 0 && feed.next()) {
       const kind = KINDS[feed.kind];
-      if (kind === undefined || feed.isCheckpoint) continue;
+      if (feed.kind === 'part' || feed.isCheckpoint) continue;
+      for (const follower of this.#followers) follower(feed);
+      if (kind === undefined) continue;
       const key = kind === CHANGE_CLEAR ? keyOfClear(feed.encoding) : feed.key();
       ring.append(kind, feed.version(), key);
     }
@@ -84,10 +108,12 @@ export class ChangeRecorder {
     const ticket = ring.lastTicket;
     const hasTickets = ticket !== this.#ticket;
     if (hasTickets) this.#ticketMs = clock.monotonicMs();
-    if (this.#feeds.length === 0) {
-      if (!hasTickets) return;
-      this.#startRecording();
+    const isFollowed = this.#followers.size > 0;
+    if (!isFollowed && clock.monotonicMs() - this.#ticketMs >= LINGER_MS) {
+      if (this.#feeds.length > 0) this.#stopRecording();
+      return;
     }
+    if (this.#feeds.length === 0) this.#startRecording();
     ring.sleepFlag.clear();
     this.#staleLanes = this.#staleLanes.filter((lane) => store.isInBatch(lane));
     const isReplicating = store.isPublishing('peers');
@@ -102,8 +128,7 @@ export class ChangeRecorder {
       ring.complete(ticket);
       ring.readerWakeups.notify();
       this.#schedule(BUSY_MS);
-    } else if (clock.monotonicMs() - this.#ticketMs >= LINGER_MS) this.#stopRecording();
-    else this.#schedule(ring.sleepFlag.trySleep(this.#hasUnread) ? ASLEEP_MS : BUSY_MS);
+    } else this.#schedule(ring.sleepFlag.trySleep(this.#hasUnread) ? ASLEEP_MS : BUSY_MS);
   }
 
   readonly #hasUnread = (): boolean => this.#feeds.some(({ position, head }) => position !== head);

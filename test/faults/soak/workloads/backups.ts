@@ -19,6 +19,7 @@ function parse({ report }: Context, bytes: Uint8Array): Map<string, string> {
     const { kind, encoding } = record;
     const key =
       (kind === 'strongPut' ? 'strong ' : '') + Buffer.from(record.key()).toString('latin1');
+    if (kind === 'remove') return void values.delete(key);
     if (values.has(key)) report.violation('backup', `${key} is in a backup twice`);
     const value = Buffer.from(record.value());
     const isKnown = /^quorum\/|^strong .*account\//.test(key);

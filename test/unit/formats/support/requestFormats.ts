@@ -32,6 +32,7 @@ import { STATUS } from '../../../../src/protocol/status.js';
 import { transactionRequest } from '../../../../src/protocol/transactionBuilder.js';
 import * as wire from '../../../../src/protocol/wire.js';
 import { type CallLimitsData, forwardedUserOf } from '../../../../src/security/callLimits.js';
+import { pageRequest } from '../../../../src/server/backup/durablePages.js';
 import { turnRequest } from '../../../../src/services/blocking/peerWaiters.js';
 import * as channels from '../../../../src/services/pubsub/requests.js';
 import { writeChange } from '../../../support/changes.js';
@@ -183,6 +184,11 @@ const PEER_REQUESTS: Samples = {
     write: () => partRequest({ kind: 2, claim: 7, body: bytesOf('batch') }, 1),
     read: keyOf,
     meaning: [wire.OP_DURABLE, Uint8Array.of(2, 7, 0, 0, 0, 1, 0, 0, 0, 5, 0, 0, 0)],
+  },
+  OP_BACKUP_PAGE: {
+    write: () => pageRequest({ id: 'copy', database: 2, masters: 7n, page: 3 }),
+    read: keyOf,
+    meaning: [wire.OP_BACKUP_PAGE, bytesOf('copy')],
   },
   OP_RESYNC: {
     write: () => resyncRequest('west', 'a'),

@@ -52,6 +52,7 @@ async function serve({ harness, deps }: FixtureNode) {
     reply: (exchange, reply) => exchange.respond(reply),
     count: () => {},
     corsHeaders: () => [],
+    store: { durableDatabases: 0 },
     log: undefined,
     access: undefined,
     handleAdmin: () => expect.fail('unexpected admin request'),
