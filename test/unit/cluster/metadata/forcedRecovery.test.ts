@@ -19,7 +19,11 @@ function inputs(reports: Record<string, MemberReport>, confirmed: string): Recov
 test('keeps the members that have their state, and migrates from the old owners', () => {
   const recovered = recoveredTopology(inputs({ b: intact, c: { cluster: '' } }, 'edc'));
   expect(recovered.target.members.map(({ id }) => id)).toEqual(['a', 'b']);
-  expect(recovered).toMatchObject({ cluster: topology.cluster, previous: topology.target });
+  const members = topology.target.members.map((it) =>
+    'ab'.includes(it.id) ? it : { ...it, demoted: true, isForgotten: true },
+  );
+  const previous = { ...topology.target, members };
+  expect(recovered).toMatchObject({ cluster: topology.cluster, previous });
 });
 
 test('skips a different number of versions on each member', () => {
