@@ -2,12 +2,11 @@
 import { parentPort, workerData } from 'node:worker_threads';
 import { paceGarbage } from '../src/node/garbagePacer.js';
 import { IoThread } from '../src/node/ioThread.js';
-import type { IoThreadData } from '../src/node/threadMessages.js';
+import type { IoThreadRole } from '../src/node/threadMessages.js';
 import { SharedState } from '../src/pipeline/sharedState.js';
 
 if (parentPort === null) throw new Error('this file must be run as a worker thread');
-const data = workerData as IoThreadData;
-const thread = await IoThread.start(parentPort, data);
+const [thread, data] = await IoThread.start(parentPort, workerData as IoThreadRole);
 paceGarbage(new SharedState(data.sharedState).counters(data.lane));
 process.on('uncaughtException', (error) => thread.fail(error));
 process.on('unhandledRejection', (error) => thread.fail(error));

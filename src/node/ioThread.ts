@@ -7,6 +7,7 @@
  * stops handing it sockets, closes those it has, and is then terminated.
  */
 
+import { once } from 'node:events';
 import type { MessagePort } from 'node:worker_threads';
 import { type AdminHandler, errorOfFailure } from '../admin/operations.js';
 import { messageOf } from '../base/errors.js';
@@ -28,7 +29,13 @@ import { Store } from '../store/store.js';
 import { ClusterView } from '../topology/view.js';
 import { LAZY_CALL_RUNNER, loadCommandRunner } from './commandRunner.js';
 import { publishEventLoopDelay } from './eventLoopDelay.js';
-import type { AdminResponse, FromIoThread, IoThreadData, ToIoThread } from './threadMessages.js';
+import type {
+  AdminResponse,
+  FromIoThread,
+  IoThreadData,
+  IoThreadRole,
+  ToIoThread,
+} from './threadMessages.js';
 import { applyViewUpdate } from './threadMessages.js';
 import type { ThreadPorts, ThreadPortsFactory } from './threadPorts.js';
 
@@ -95,11 +102,15 @@ export class IoThread {
   }
 
   /** Throws if the listener cannot be loaded. */
-  static async start(port: MessagePort, data: IoThreadData): Promise<IoThread> {
-    const { listener, protocols } = data;
-    const ports = protocols.length > 0 ? await import('./threadPorts.js') : undefined;
-    const createPorts = await ports?.loadThreadPorts(protocols);
-    return new IoThread(port, data, await loadListener(listener), createPorts);
+  /** Loads the code for `role`, and starts to serve once the `IoThreadData` has arrived. */
+  static async start(port: MessagePort, role: IoThreadRole): Promise<[IoThread, IoThreadData]> {
+    const loadPorts = async ({ protocols }: IoThreadRole) =>
+      protocols.length > 0
+        ? (await import('./threadPorts.js')).loadThreadPorts(protocols)
+        : undefined;
+    const [listener] = await Promise.all([loadListener(role.listener), loadPorts(role)]);
+    const [data] = (await once(port, 'message')) as [IoThreadData];
+    return [new IoThread(port, data, listener, await loadPorts(data)), data];
   }
 
   /** Handles an uncaught exception or unhandled rejection. */

@@ -7,6 +7,7 @@
  */
 
 import { isDeepStrictEqual } from 'node:util';
+import type { Worker } from 'node:worker_threads';
 import type { Logger } from 'pino';
 import { peerRpcOf } from '../admin/peerMethods.js';
 import { fetchRemoteContacts } from '../admin/peerStats.js';
@@ -25,7 +26,7 @@ import { Replicator, type ReplicatorDeps, replicationFilesOf } from '../cluster/
 import { createClusterState, type SharedClusterState } from '../cluster/sharedClusterState.js';
 import { StrongService } from '../cluster/strong/strongService.js';
 import { bindHost, checkProtectedMode } from '../config/bindAddress.js';
-import type { Config, ProtocolPorts } from '../config/config.js';
+import type { Config, PortProtocol, ProtocolPorts } from '../config/config.js';
 import { openFilesMax } from '../config/machine.js';
 import { eventRingBytes } from '../config/processBudget.js';
 import { shutdownTimeoutMs } from '../config/shutdownTimes.js';
@@ -57,7 +58,7 @@ import { NodeSecurity } from './nodeSecurity.js';
 import type { PortListeners } from './portListeners.js';
 import { nodeStatusOf, openServiceNotifier, type ServiceNotifier } from './serviceNotifier.js';
 import { checkConnectionLimit, checkResourceLimits } from './startupChecks.js';
-import { Supervisor } from './supervisor.js';
+import { createIoWorker, Supervisor } from './supervisor.js';
 import { checkDirectoryVersion, openStandaloneVersion } from './versionChecks.js';
 
 export type { Config } from '../config/config.js';
@@ -155,17 +156,24 @@ interface EarlyParts {
   readonly security: NodeSecurity;
 }
 
-type NodeParts = EarlyParts & ListenerChoice & DurableStore;
+type NodeParts = EarlyParts & ListenerChoice & DurableStore & { readonly workers: Worker[] };
 
 async function loadAndListen(config: Config, parts: EarlyParts): Promise<Node> {
   const { logging, notifier, tls } = parts;
   const choice = await chooseListener(config, logging.log);
-  const durable = await openStore(config, choice.threads, logging.log, tls?.current);
-  const node = new RunningNode(config, { ...parts, ...choice, ...durable });
+  // The threads load their code while the data log is replayed, which shortens a restart.
+  const protocols = Object.keys(config.protocolPorts ?? {}) as PortProtocol[];
+  const workers = Array.from({ length: choice.threads }, (_, at) =>
+    createIoWorker({ lane: at + 1, listener: choice.factory.name, protocols }),
+  );
+  let node: RunningNode | undefined;
   try {
+    const durable = await openStore(config, choice.threads, logging.log, tls?.current);
+    node = new RunningNode(config, { ...parts, ...choice, ...durable, workers });
     await node.start();
   } catch (error) {
-    await node.destroy();
+    await node?.destroy();
+    for (const worker of workers) void worker.terminate();
     throw error;
   }
   notifier?.ready(() => nodeStatusOf(node.notReadyReason));
@@ -589,7 +597,7 @@ class RunningNode implements Node {
       threadTimeoutMs: this.#config.threadTimeoutMs,
       onFatal: (error) => this.#onFailure(error),
     });
-    await this.#supervisor.start(this.threads);
+    await this.#supervisor.start(this.#parts.workers);
   }
 
   async leaveIfScaledDown(): Promise<void> {

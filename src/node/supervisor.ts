@@ -16,6 +16,7 @@ import type { AdminFailure, AdminRequest } from '../admin/operations.js';
 import { backoffMs } from '../base/backoff.js';
 import { messageOf } from '../base/errors.js';
 import { loadNativeFunction } from '../base/ffi.js';
+import { ignore } from '../base/ignore.js';
 import type { Logger } from '../base/logger.js';
 import { bundleEntry } from '../base/packageRoot.js';
 import { type SharedClusterState, serializeClusterState } from '../cluster/sharedClusterState.js';
@@ -29,7 +30,13 @@ import type { Broker, BrokerLink } from '../services/pubsub/broker.js';
 import { Heartbeats } from './heartbeats.js';
 import type { NodeSecurity } from './nodeSecurity.js';
 import type { PortListeners } from './portListeners.js';
-import type { FromIoThread, IoThreadData, Question, ToIoThread } from './threadMessages.js';
+import type {
+  FromIoThread,
+  IoThreadData,
+  IoThreadRole,
+  Question,
+  ToIoThread,
+} from './threadMessages.js';
 import { createViewUpdate } from './threadMessages.js';
 import type { PortTargets } from './threadPorts.js';
 
@@ -89,6 +96,18 @@ function exitWithoutThreads(code: number): void {
   process.kill(process.pid, 'SIGKILL');
 }
 
+/** The worker loads its code at once, and then waits for a `Supervisor` to start it. */
+export function createIoWorker({ lane, listener, protocols }: IoThreadRole): Worker {
+  const workerData: IoThreadRole = { lane, listener, protocols };
+  return new Worker(bundleEntry('io'), {
+    workerData,
+    name: `orlop-io-${lane}`,
+    // Workers must not inherit the host program's flags, such as a loader or --eval.
+    execArgv: [],
+    resourceLimits: { maxYoungGenerationSizeMb: YOUNG_GENERATION_MB },
+  }).on('error', ignore);
+}
+
 export class Supervisor {
   readonly #deps: SupervisorDeps;
   readonly #threads = new Map<number, Thread>();
@@ -116,11 +135,12 @@ export class Supervisor {
   }
 
   /**
-   * Starts threads on lanes 1 to `count` and waits until all serve. Throws if one fails to start.
+   * Starts the threads, on the lanes from 1, and waits until all serve. Throws if one fails to.
    */
-  async start(count: number): Promise<void> {
+  async start(workers: readonly Worker[]): Promise<void> {
+    const count = workers.length;
     this.#starting = true;
-    for (let lane = 1; lane <= count; lane++) this.#spawn(lane);
+    for (const [at, worker] of workers.entries()) this.#spawn(at + 1, worker);
     await this.#waitUntil(() => this.#serving.length === count || this.#threads.size < count);
     this.#starting = false;
     if (this.#threads.size < count)
@@ -143,7 +163,7 @@ export class Supervisor {
     return [...this.#threads.values()].filter(({ lane }) => !this.#stuckLanes.has(lane));
   }
 
-  #spawn(lane: number): void {
+  #spawn(lane: number, early?: Worker): void {
     const { main, security, dataLog, clusterState } = this.#deps;
     const log = dataLog && {
       walState: dataLog.walState.buffer,
@@ -154,7 +174,7 @@ export class Supervisor {
       (message) => this.#post(thread, { kind: 'pubsub', message }),
       lane,
     );
-    const workerData: IoThreadData = {
+    const data: IoThreadData = {
       store: main.store.handle,
       lane,
       listener: this.#deps.listenerName,
@@ -168,13 +188,9 @@ export class Supervisor {
       log,
       clusterState: clusterState && serializeClusterState(clusterState),
     };
-    const worker = new Worker(bundleEntry('io'), {
-      workerData,
-      name: `orlop-io-${lane}`,
-      // Workers must not inherit the host program's flags, such as a loader or --eval.
-      execArgv: [],
-      resourceLimits: { maxYoungGenerationSizeMb: YOUNG_GENERATION_MB },
-    });
+    // A worker that has ended has no id. The next one reports why.
+    const worker = early !== undefined && early.threadId > 0 ? early : createIoWorker(data);
+    worker.postMessage(data);
     const submitStrong = this.#deps.connectStrong((bytes) =>
       this.#post(thread, { kind: 'strong', bytes }),
     );

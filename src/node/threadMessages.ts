@@ -23,13 +23,17 @@ import { decodeTopology, encodeTopology } from '../topology/topologyCodec.js';
 import type { ClusterView } from '../topology/view.js';
 import type { PortTargets } from './threadPorts.js';
 
-/** The `workerData` of an I/O thread. */
-export interface IoThreadData {
-  readonly store: StoreHandle;
+/** The `workerData` of an I/O thread: enough to load its code before there is a store. */
+export interface IoThreadRole {
   readonly lane: number;
   readonly listener: ListenerName;
-  /** The protocols with a port of their own that this thread serves. */
+  /** The protocols with a port of their own. */
   readonly protocols: readonly PortProtocol[];
+}
+
+/** The first message to an I/O thread. */
+export interface IoThreadData extends IoThreadRole {
+  readonly store: StoreHandle;
   readonly tls: TlsCredentials | undefined;
   readonly sharedState: SharedArrayBuffer;
   /** The memory of the node's `InterestTable`. */
