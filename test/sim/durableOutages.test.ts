@@ -223,3 +223,21 @@ it.each(['stop', 'wipe'])(
     expect(await cluster.findDisagreement(QUEUE, ['list', 'value'])).toBeUndefined();
   },
 );
+
+it('catches up on a list that does not fit beside its older copy', async () => {
+  const flags = { quota: '2=24mb:noeviction', 'max-value': '64kb', memory: '48mb' };
+  const fixture = await Fixture.start(3, flags);
+  const { cluster } = fixture;
+  const [master, replica] = await fixture.roles();
+  const push = `RPUSH list ${'v'.repeat(20_000)}`;
+  for (let n = 0; n < 500; n++) expect(await fixture.run(master, push)).toBe(`OK :${n + 1}`);
+  await cluster.stop(replica, 'SIGKILL');
+  await cluster.sleep(DEMOTION_MS);
+  for (let n = 0; n < 200; n++) {
+    await fixture.run(master, 'LPOP list');
+    await fixture.run(master, push);
+  }
+  await cluster.start(replica);
+  await fixture.stabilize();
+  expect(await cluster.findDisagreement(QUEUE, ['list'])).toBeUndefined();
+});

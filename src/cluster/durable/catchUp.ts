@@ -41,6 +41,7 @@ import {
   mergeRequest,
   peekRequest,
   type ReplicaResponse,
+  tombstoneRequest,
 } from '../replication/replicaRequests.js';
 import { TOMBSTONE_GRACE_MS } from '../replication/replicatedWrite.js';
 import type { DurableContext } from './context.js';
@@ -235,16 +236,31 @@ export class CatchUp {
     if (own.version === undefined) return yield* this.#overwrite({ key, version: 0n });
     if (!own.isOversized) return this.#records.add(mergeRequest(key, own, clock.nowMs()));
     const destination = { source: view.self, records: this.#records };
+    const removal = tombstoneRequest(key, own.version - 1n, clock.nowMs());
     yield* copyAhead(this.#context, destination, key, (part) => {
       onPart(part.length);
-      return this.#sendEarlyPart(part);
+      return this.#sendEarlyPart(part, removal);
     });
   }
 
-  *#sendEarlyPart(part: Uint8Array): Task<number> {
+  /** The `removal` of the follower's older value is sent if it has no room for both. */
+  *#sendEarlyPart(part: Uint8Array, removal: Uint8Array): Task<number> {
+    const follower = this.#follower;
     this.#earlyPartBytes += part.length;
     yield* this.#pace(0);
-    return yield* this.#follower.sendEarlyPart(part);
+    const status = yield* follower.sendEarlyPart(part);
+    if (status !== STATUS.NO_SPACE || !(this.#isPartial || this.#isSpare())) return status;
+    this.#isPartial = true;
+    this.#records.add(removal);
+    yield* this.#sendPart();
+    follower.refusal = STATUS.OK;
+    return yield* follower.sendEarlyPart(part);
+  }
+
+  /** Whether the other owners are a quorum that has all the writes of the follower. */
+  #isSpare(): boolean {
+    const { id } = this.#follower;
+    return this.#partitions.every((it) => this.#master.hasQuorumWithout(id, it, this.#startRound));
   }
 
   /** Sends the records that are due, and waits for the rate limit after `bytes` were copied. */
@@ -301,11 +317,8 @@ export class CatchUp {
 
   /** Sends the records so far, if the follower's copy may be partial until the end. */
   *#sendPart(): Task {
-    const { id } = this.#follower;
     const isLarge = this.#records.bytes + this.#earlyPartBytes > this.#context.limits.capacity;
-    const isSpare = (partition: number): boolean =>
-      this.#master.hasQuorumWithout(id, partition, this.#startRound);
-    this.#isPartial ||= isLarge && this.#partitions.every(isSpare);
+    this.#isPartial ||= isLarge && this.#isSpare();
     if (!this.#isPartial) return;
     if (!this.#isRunning()) interrupt();
     const entries = this.#records.takePart(this.#positions);
