@@ -224,20 +224,31 @@ it.each(['stop', 'wipe'])(
   },
 );
 
-it('catches up on a list that does not fit beside its older copy', async () => {
-  const flags = { quota: '2=24mb:noeviction', 'max-value': '64kb', memory: '48mb' };
-  const fixture = await Fixture.start(3, flags);
-  const { cluster } = fixture;
-  const [master, replica] = await fixture.roles();
-  const push = `RPUSH list ${'v'.repeat(20_000)}`;
-  for (let n = 0; n < 500; n++) expect(await fixture.run(master, push)).toBe(`OK :${n + 1}`);
-  await cluster.stop(replica, 'SIGKILL');
-  await cluster.sleep(DEMOTION_MS);
-  for (let n = 0; n < 200; n++) {
-    await fixture.run(master, 'LPOP list');
-    await fixture.run(master, push);
-  }
-  await cluster.start(replica);
-  await fixture.stabilize();
-  expect(await cluster.findDisagreement(QUEUE, ['list'])).toBeUndefined();
-});
+it.each(['follower', 'successor'])(
+  'gives a %s a list that does not fit beside its older copy',
+  async (role) => {
+    const flags = { quota: '2=24mb:noeviction', 'max-value': '64kb', memory: '48mb' };
+    const fixture = await Fixture.start(5, flags);
+    const { cluster } = fixture;
+    const owners = cluster.node((await fixture.roles())[0]).view.chainOf(QUEUE_KEY);
+    const [first = '', second = '', third = ''] = owners.map(({ id }) => id);
+    const push = `RPUSH list ${'v'.repeat(20_000)}`;
+    for (let n = 1; n <= 500; n++) expect(await fixture.run(first, push)).toBe(`OK :${n}`);
+    await cluster.stop(first, 'SIGKILL');
+    await cluster.sleep(DEMOTION_MS);
+    // These are more entries than an owner keeps.
+    for (let n = 0; n < 400; n++) await fixture.run(second, n % 2 ? 'LPOP list' : push);
+    // While all owners are demoted, the first one takes over.
+    const restarted = role === 'successor' ? [third, second] : [];
+    for (const id of restarted) await cluster.stop(id, 'SIGKILL');
+    for (const id of [first, ...restarted]) {
+      await cluster.start(id);
+      await cluster.sleep(DEMOTION_MS);
+    }
+    await fixture.stabilize();
+    const hasCopied = cluster.logged.includes('copied the durable databases from a peer');
+    expect(hasCopied).toBe(role === 'successor');
+    expect(await fixture.run(first, 'LLEN list')).toBe('OK :500');
+    expect(await cluster.findDisagreement(QUEUE, ['list'])).toBeUndefined();
+  },
+);

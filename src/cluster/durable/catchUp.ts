@@ -41,7 +41,6 @@ import {
   mergeRequest,
   peekRequest,
   type ReplicaResponse,
-  tombstoneRequest,
 } from '../replication/replicaRequests.js';
 import { TOMBSTONE_GRACE_MS } from '../replication/replicatedWrite.js';
 import type { DurableContext } from './context.js';
@@ -235,26 +234,28 @@ export class CatchUp {
     if (own === undefined || !this.#isRunning()) interrupt();
     if (own.version === undefined) return yield* this.#overwrite({ key, version: 0n });
     if (!own.isOversized) return this.#records.add(mergeRequest(key, own, clock.nowMs()));
-    const destination = { source: view.self, records: this.#records };
-    const removal = tombstoneRequest(key, own.version - 1n, clock.nowMs());
-    yield* copyAhead(this.#context, destination, key, (part) => {
+    const send = (part: Uint8Array): Task<number> => {
       onPart(part.length);
-      return this.#sendEarlyPart(part, removal);
-    });
+      return this.#sendEarlyPart(part);
+    };
+    const makeRoom = (removal: Uint8Array) => this.#makeRoom(removal);
+    const options = { source: view.self, records: this.#records, send, makeRoom };
+    yield* copyAhead(this.#context, options, key);
   }
 
-  /** The `removal` of the follower's older value is sent if it has no room for both. */
-  *#sendEarlyPart(part: Uint8Array, removal: Uint8Array): Task<number> {
-    const follower = this.#follower;
+  *#sendEarlyPart(part: Uint8Array): Task<number> {
     this.#earlyPartBytes += part.length;
     yield* this.#pace(0);
-    const status = yield* follower.sendEarlyPart(part);
-    if (status !== STATUS.NO_SPACE || !(this.#isPartial || this.#isSpare())) return status;
-    this.#isPartial = true;
+    return yield* this.#follower.sendEarlyPart(part);
+  }
+
+  *#makeRoom(removal: Uint8Array): Task<boolean> {
+    this.#isPartial ||= this.#isSpare();
+    if (!this.#isPartial) return false;
     this.#records.add(removal);
     yield* this.#sendPart();
-    follower.refusal = STATUS.OK;
-    return yield* follower.sendEarlyPart(part);
+    this.#follower.refusal = STATUS.OK;
+    return true;
   }
 
   /** Whether the other owners are a quorum that has all the writes of the follower. */

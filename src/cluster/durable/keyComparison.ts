@@ -37,7 +37,7 @@ import {
 import { selectPartitions } from '../repair/keySelection.js';
 import { RecordFetcher } from '../repair/recordFetcher.js';
 import { copyInParts } from '../replication/partCopy.js';
-import { mergeRequest, peekFlags } from '../replication/replicaRequests.js';
+import { mergeRequest, peekFlags, tombstoneRequest } from '../replication/replicaRequests.js';
 import type { DurableContext } from './context.js';
 import { createEntry, type Entry } from './partitionLogs.js';
 
@@ -141,27 +141,33 @@ export class RecordBuffer {
   }
 }
 
+export interface CopyAheadOptions extends Pick<KeyComparisonOptions, 'source' | 'records'> {
+  /** For a rollback: a version above the source's. */
+  readonly minVersion?: bigint;
+  /** Has the target apply an early part, and returns the status. */
+  readonly send: (request: Uint8Array) => Task<number>;
+  /** Has the target apply the removal of its older value. Returns false if that has to stay. */
+  readonly makeRoom: (removal: Uint8Array) => Task<boolean>;
+}
+
 /**
- * Copies an oversized collection. Its early parts are invisible, so they go ahead of the batch
- * through `send`, which returns a status. Only the last one is added to the records. A rollback
- * gives it a `minVersion` above the source's.
+ * Copies an oversized collection. Its early parts are invisible, so they go ahead of the batch, and
+ * only the last one is added to the records. The target's older value stays if both fit.
  */
 export function* copyAhead(
   context: DurableContext,
-  {
-    source,
-    records,
-    minVersion = 0n,
-  }: Pick<KeyComparisonOptions, 'source' | 'records'> & { minVersion?: bigint },
+  { source, records, minVersion = 0n, send, makeRoom }: CopyAheadOptions,
   key: Uint8Array,
-  send: (request: Uint8Array) => Task<number>,
 ): Task {
   const status = yield* copyInParts(storeOf(context, source).send, key, function* (part, isLast) {
     const version = higherVersion(part.version ?? 0n, minVersion);
-    const request = mergeRequest(key, { ...part, version }, context.clock.nowMs());
-    if (!isLast) return yield* send(request);
-    records.add(request);
-    return STATUS.OK;
+    const nowMs = context.clock.nowMs();
+    const request = mergeRequest(key, { ...part, version }, nowMs);
+    if (isLast) records.add(request);
+    const status = isLast ? STATUS.OK : yield* send(request);
+    if (status !== STATUS.NO_SPACE) return status;
+    const hasRoom = yield* makeRoom(tombstoneRequest(key, version - 1n, nowMs));
+    return hasRoom ? yield* send(request) : status;
   });
   if (status !== STATUS.OK) interrupt();
 }

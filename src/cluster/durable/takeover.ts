@@ -7,7 +7,7 @@
  *
  * The history comes as the entries that this node lacks or, if their source no longer has them, by
  * a comparison of the keys. Either is applied as one batch, so that this node's copy stays whole if
- * the takeover fails.
+ * the takeover fails, unless a huge collection does not fit beside its older value.
  *
  * The new term plays the part of Raft's no-op. Writes begin only once a quorum has it, so no older
  * history can be adopted after them, however long it is.
@@ -41,7 +41,7 @@ import {
 } from './keyComparison.js';
 import { type Batch, batchOfEarlyPart, NO_BYTES } from './messages.js';
 import { comparePositions, createEntry, type Entry, isSamePosition } from './partitionLogs.js';
-import { applyLocally, claimAll } from './replicaService.js';
+import { applyEntries, applyLocally, claimAll } from './replicaService.js';
 
 export interface TakeoverOptions {
   readonly topology: Topology;
@@ -225,10 +225,12 @@ export class Takeover {
       },
       shouldContinue: this.#options.shouldContinue,
     }).run();
-    for (const [name, minVersion] of copy.oversized)
-      yield* copyAhead(this.#context, { ...copy, minVersion }, Buffer.from(name, 'latin1'), (it) =>
-        this.#applyEarlyPart(it),
-      );
+    const send = (part: Uint8Array) => this.#applyEarlyPart(part);
+    const makeRoom = (removal: Uint8Array) => this.#makeRoom(copy.records, positions, removal);
+    for (const [name, minVersion] of copy.oversized) {
+      const options = { ...copy, minVersion, send, makeRoom };
+      yield* copyAhead(this.#context, options, Buffer.from(name, 'latin1'));
+    }
     // The claim shows that the source has neither restarted nor changed during the walk.
     yield* this.#fetch(source, partitions);
     // After a rollback, this node has versions that the source lacks.
@@ -261,8 +263,21 @@ export class Takeover {
   }
 
   *#applyEarlyPart(request: Uint8Array): Task<number> {
-    yield* this.#apply(batchOfEarlyPart(request));
-    return STATUS.OK;
+    const { pipeline, logs } = this.#context;
+    if (!this.#options.shouldContinue()) interrupt();
+    const batch = batchOfEarlyPart(request);
+    return yield* suspend<number>((done) => applyEntries(pipeline, logs, this.#claim, batch, done));
+  }
+
+  /** This node's copy becomes partial, but the source has all its acknowledged writes. */
+  *#makeRoom(
+    records: RecordBuffer,
+    positions: ReadonlyMap<number, Position>,
+    removal: Uint8Array,
+  ): Task<boolean> {
+    records.add(removal);
+    yield* this.#apply({ preamble: NO_BYTES, entries: records.takePart(positions) });
+    return true;
   }
 
   *#apply(batch: Batch): Task {
