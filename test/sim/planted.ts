@@ -49,6 +49,7 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
     replace: 'owners.filter(counts).length >= majority - 1',
     description: 'a successor goes on with the answers of less than a majority of the owners',
     scenario: 'queue',
+    from: 27,
   },
   'emptied-owner-counts': {
     file: 'src/topology/replicaSets.js',
