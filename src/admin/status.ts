@@ -326,7 +326,7 @@ function issuesOf(sources: StatusSources, availability: Availability | undefined
     ...(underReplicated > 0 ? [`${underReplicated} partitions are under-replicated`] : []),
     ...lostCopiesIssues(sources),
     ...unshardingIssues(sources),
-    ...durableIssues(topology, down),
+    ...durableIssues(topology, down, hasMajority),
     ...(hasMajority
       ? []
       : [

@@ -54,7 +54,11 @@ export function durableStatusOf(
 }
 
 /** The issues that no master reports: members that disagree, and owners that are down. */
-export function durableIssues(topology: Topology | undefined, down: readonly string[]): string[] {
+export function durableIssues(
+  topology: Topology | undefined,
+  down: readonly string[],
+  hasMajority: boolean,
+): string[] {
   if (topology === undefined) return [];
   const databases = durableDatabasesOf(topology);
   const issues = topology.target.members.flatMap(({ id, durable = 0 }) =>
@@ -71,7 +75,8 @@ export function durableIssues(topology: Topology | undefined, down: readonly str
   if (needed.length > 0)
     issues.push(
       `durable databases wait for ${needed.join(', ')}, which may have the only copy of ` +
-        'acknowledged writes: bring one back, or give those up with "orlop cluster forget"',
+        'acknowledged writes: bring one back, or give those up with ' +
+        `"orlop cluster ${hasMajority ? 'forget' : 'recover'}"`,
     );
   else if (masters.length > 0) issues.push(`durable databases wait for ${masters.join(', ')}`);
   return issues;
