@@ -41,3 +41,9 @@ export function isBeyondHorizon(database: u32, expiryMs: u64): bool {
 export function removableUntil(now: u64): u64 {
   return horizon == 0 ? now : min<u64>(now, horizon >> DATABASES);
 }
+
+/** Like `removableUntil`, for one database. */
+@inline
+export function removableIn(database: u32, now: u64): u64 {
+  return isBeyondHorizon(database, now) ? horizon >> DATABASES : now;
+}

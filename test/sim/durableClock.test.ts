@@ -189,7 +189,8 @@ it.each([2 * HOUR_MS, -2 * HOUR_MS])(
 
 it('the clocks of two of three nodes jump together', async () => {
   const fixture = await Fixture.start();
-  await fixture.run('HPERSIST hash FIELDS 1 expiring');
+  // One of the two becomes the master, and by its clock only the field has expired.
+  await fixture.run('EXPIRE hash 36000');
   for (const id of fixture.replicas) fixture.setClock(id, 2 * HOUR_MS);
   await fixture.pass(12_000);
   await fixture.expectNoLoss();

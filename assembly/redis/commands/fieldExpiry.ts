@@ -1,12 +1,16 @@
 /** The commands on the deadlines of hash fields, and the one that removes expired fields. */
 import { TYPE_EXPIRING_HASH, TYPE_HASH } from "../../base/wire";
 import { deadlineOfScore } from "../../memory/deadlines";
+import { removableIn } from "../../memory/expiryHorizon";
+import { scoreKey } from "../../memory/packed";
 import { nowMs } from "../../memory/version";
 import { EVENTS_GENERIC, EVENTS_HASH } from "../../table/events";
+import { elementCount } from "../../collection/collection";
 import { integerArgument, integerAtLeast, isWord, optionBit } from "../arguments";
+import { database } from "../context";
 import {
-  addRangeRemoval, applyEdit, beginOperations, expiredCount, findArgument, openElements, openTyped,
-  replyFieldValue,
+  addRangeRemoval, applyEdit, beginOperations, countBelowScore, findArgument, openElements,
+  openTyped, replyFieldValue,
 } from "../elements";
 import { nameEvent, notify, silenceWrites } from "../events";
 import { fieldOfArgument, foundDeadline, openFields, storeFields } from "../fieldChanges";
@@ -226,20 +230,28 @@ function hsetEx(): void {
   if (hasWritten ? editedCount == 0 : !exists) notify(1, EVENTS_GENERIC, "del");
 }
 
+/** The expired fields that the expiry horizon has passed too. */
+let removableCount: u32 = 0;
+
 function removeSomeExpired(): void {
   beginOperations();
-  addRangeRemoval(0, min<u32>(expiredCount, REMOVED_FIELDS_MAX));
+  addRangeRemoval(0, min<u32>(removableCount, REMOVED_FIELDS_MAX));
   applyEdit();
 }
 
-/** Replies with 1 if expired fields remain. The edit has ranks, so replicas need no clock. */
+/** Replies with 1 if removable fields remain. The edit has ranks, so replicas need no clock. */
 function removeExpired(): void {
-  const isExpiring = open(1, WRITE | AS_STORED) && kind == TYPE_EXPIRING_HASH;
-  const live = isExpiring ? openElements(1, TYPE_HASH, AS_STORED) : 0;
-  replyInteger(i64(live != 0 && expiredCount > REMOVED_FIELDS_MAX));
-  if (!isExpiring || expiredCount == 0) return;
+  removableCount = 0;
+  let isAll = false;
+  if (open(1, WRITE | AS_STORED) && kind == TYPE_EXPIRING_HASH) {
+    openElements(1, TYPE_HASH, AS_STORED);
+    removableCount = countBelowScore(scoreKey(f64(removableIn(database(), nowMs) + 1)));
+    isAll = removableCount == elementCount();
+  }
+  replyInteger(i64(!isAll && removableCount > REMOVED_FIELDS_MAX));
+  if (removableCount == 0) return;
   nameEvent("hexpired");
-  writeAsTouch(live == 0 ? removeElements : removeSomeExpired);
+  writeAsTouch(isAll ? removeElements : removeSomeExpired);
 }
 
 export function addFieldExpiryCommands(): void {
