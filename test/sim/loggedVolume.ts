@@ -28,7 +28,7 @@ const WAKE_MAX_MS = 10;
 /** A thread that waits for memory retries at once, so virtual time would stand still. */
 const RETRIES = { count: 100, takeMs: 1 };
 
-/** What a process finds when it starts. */
+/** The state that a process finds when it starts. */
 interface Machine {
   readonly device: MemoryDevice;
   /** The number of power failures so far. */

@@ -166,7 +166,7 @@ export class Takeover {
   }
 
   /**
-   * Adopts the latest histories. One that takes a comparison is passed over if the other answers
+   * Adopts the latest histories. One that takes a comparison is skipped if the other answers
    * are enough, because its further writes were then never acknowledged. Returns those partitions.
    */
   *#adopt(partitions: readonly number[]): Task<number[]> {
@@ -177,7 +177,7 @@ export class Takeover {
       if (id !== view.self)
         bySource.set(id, (bySource.get(id) ?? new Map()).set(partition, position));
     }
-    const passedOver: number[] = [];
+    const skipped: number[] = [];
     for (const [id, positions] of bySource) {
       const source = this.#options.followerOf(id);
       const entries = yield* this.#fetch(source, [...positions.keys()]);
@@ -187,12 +187,12 @@ export class Takeover {
         else if (this.#hasEnough(partition, id)) {
           this.#answers.get(partition)?.delete(id);
           positions.delete(partition);
-          passedOver.push(partition);
+          skipped.push(partition);
         }
       }
       if (positions.size > 0) yield* this.#copy(source, positions);
     }
-    return passedOver;
+    return skipped;
   }
 
   *#fetch(source: Follower, partitions: readonly number[]): Task<readonly Entry[]> {
@@ -286,7 +286,7 @@ export class Takeover {
   }
 }
 
-/** What a comparison with a source has collected. */
+/** The results so far of a comparison with a source. */
 interface Copy {
   readonly source: string;
   readonly records: RecordBuffer;

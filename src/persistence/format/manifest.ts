@@ -49,7 +49,7 @@ export interface Manifest {
   /** The machine's boot id, if writes to the active file are acknowledged before their sync. */
   readonly boot?: string | undefined;
   /**
-   * What the log may have lost: the unsynced `tail`, or any records through `damage`. It is kept
+   * The log may have lost its unsynced `tail`, or any records through `damage`. This is kept
    * until the next file begins, whose positions account for it (`wal/positionLog.ts`).
    */
   readonly loss?: 'tail' | 'damage' | undefined;

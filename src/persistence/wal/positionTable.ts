@@ -18,7 +18,7 @@
 import { SLOTS } from '../../base/slot.js';
 
 /**
- * What a copy is good for, from worst to best.
+ * The condition of a copy, from worst to best.
  * - `partial`: it is empty, damaged or being copied, and may have a part of a transaction.
  * - `truncated`: it has a whole history, but may have lost writes that the node had acknowledged.
  * - `complete`: it has every write that the node has acknowledged.
