@@ -187,7 +187,7 @@ it('has a successor roll back its own writes, also an edit of a large list', asy
   expect(keys.slice(1).map((key) => fixture.copiesOf(key)[0])).toEqual(['old', '', 'v']);
 });
 
-it.each(['stop', 'wipe'])(
+it.each(variants(['stop', 'wipe']))(
   'goes on writing to a large busy list after the %s of a replica',
   async (fault) => {
     const fixture = await Fixture.start(3, {
@@ -224,7 +224,7 @@ it.each(['stop', 'wipe'])(
   },
 );
 
-it.each(['follower', 'successor'])(
+it.each(variants(['successor', 'follower']))(
   'gives a %s a list that does not fit beside its older copy',
   async (role) => {
     const flags = { quota: '2=24mb:noeviction', 'max-value': '64kb', memory: '48mb' };
