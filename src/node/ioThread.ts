@@ -101,8 +101,10 @@ export class IoThread {
     port.postMessage(ready, [target, ...portTargets.values()]);
   }
 
-  /** Throws if the listener cannot be loaded. */
-  /** Loads the code for `role`, and starts to serve once the `IoThreadData` has arrived. */
+  /**
+   * Loads the code for `role`, and starts to serve once the `IoThreadData` has arrived. Throws if
+   * the listener cannot be loaded.
+   */
   static async start(port: MessagePort, role: IoThreadRole): Promise<[IoThread, IoThreadData]> {
     const loadPorts = async ({ protocols }: IoThreadRole) =>
       protocols.length > 0

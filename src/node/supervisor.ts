@@ -96,7 +96,10 @@ function exitWithoutThreads(code: number): void {
   process.kill(process.pid, 'SIGKILL');
 }
 
-/** The worker loads its code at once, and then waits for a `Supervisor` to start it. */
+/**
+ * Creates a worker that loads its code at once, and then waits for a `Supervisor` to start it. An
+ * error before that is ignored, because the supervisor replaces the worker and reports the next.
+ */
 export function createIoWorker({ lane, listener, protocols }: IoThreadRole): Worker {
   const workerData: IoThreadRole = { lane, listener, protocols };
   return new Worker(bundleEntry('io'), {
@@ -135,7 +138,7 @@ export class Supervisor {
   }
 
   /**
-   * Starts the threads, on the lanes from 1, and waits until all serve. Throws if one fails to.
+   * Starts the workers on the lanes from 1, and waits until all serve. Throws if one fails.
    */
   async start(workers: readonly Worker[]): Promise<void> {
     const count = workers.length;
@@ -188,7 +191,7 @@ export class Supervisor {
       log,
       clusterState: clusterState && serializeClusterState(clusterState),
     };
-    // A worker that has ended has no id. The next one reports why.
+    // An early worker that has ended has no id. Its exit event is past, so it is replaced here.
     const worker = early !== undefined && early.threadId > 0 ? early : createIoWorker(data);
     worker.postMessage(data);
     const submitStrong = this.#deps.connectStrong((bytes) =>
