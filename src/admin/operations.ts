@@ -61,7 +61,7 @@ interface ClusterChanges {
   splitRange: { args: z.input<typeof requests.SplitRequest>; result: ChangeResult };
 }
 
-/** Asks for records of a durable database (`src/server/backup/durableCopies.ts`). */
+/** Asks for records of a durable database (`src/server/backup/pointInTimeSource.ts`). */
 export interface BackupPageRequest {
   /** The requester chooses one for each copy. */
   readonly id: string;

@@ -45,7 +45,10 @@ import {
 import { recentSection, type StatsDocument, statsDocument } from '../metrics/stats.js';
 import { StatusError } from '../protocol/errors.js';
 import { STATUS } from '../protocol/status.js';
-import { DurableCopies, type DurableCopiesDeps } from '../server/backup/durableCopies.js';
+import {
+  PointInTimeSource,
+  type PointInTimeSourceDeps,
+} from '../server/backup/pointInTimeSource.js';
 import type { ServerThread } from '../server/serverThread.js';
 import { ChangeError } from '../topology/change.js';
 import type { Supervisor } from './supervisor.js';
@@ -54,7 +57,7 @@ export interface AdminServiceDeps extends Pick<DiagnosticsDeps, 'logLines'> {
   /** The main thread's. */
   readonly thread: ServerThread;
   readonly askThreads: Supervisor['askAll'];
-  readonly recorder: DurableCopiesDeps['recorder'];
+  readonly recorder: PointInTimeSourceDeps['recorder'];
 }
 type Operations = {
   readonly [Name in AdminOperation]: (
@@ -66,7 +69,7 @@ export class AdminService {
   readonly #scripts: NodeScripts;
   readonly #deps: AdminServiceDeps;
   readonly #history: History;
-  readonly #copies: DurableCopies;
+  readonly #copies: PointInTimeSource;
   readonly #quotaHealth = new QuotaHealth();
   readonly #startedMs = systemClock.monotonicMs();
   #sources: MetricSources;
@@ -87,7 +90,7 @@ export class AdminService {
     this.#sources = sources;
     const { store, lane, pipeline, view, progress } = deps.thread;
     const parts = { store, lane, pipeline, view, progress, recorder: deps.recorder };
-    this.#copies = new DurableCopies({ ...systemRuntime, ...parts });
+    this.#copies = new PointInTimeSource({ ...systemRuntime, ...parts });
     const lagMs = (): number => maxLagMs(this.#sources.peers?.lags() ?? []);
     this.#history = new History({ ...systemRuntime, lagMs });
     this.#history.start(() => this.#sample());

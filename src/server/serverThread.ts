@@ -50,7 +50,7 @@ import { ClusterChanges, type ClusterChangesListener } from '../services/watch/c
 import type { StoreLane } from '../store/lane.js';
 import type { Store } from '../store/store.js';
 import type { ClusterView } from '../topology/view.js';
-import { backupPageService } from './backup/durablePages.js';
+import { backupPageService } from './backup/pointInTimeReader.js';
 import { ConnectionReserve } from './connectionReserve.js';
 import { admitRequest, refusalReply } from './http/authentication.js';
 import { convertToJson } from './http/contentTypes.js';

@@ -6,8 +6,8 @@
  * exists for its whole duration, and each record is atomic. So the backup contains every write
  * acknowledged before the request; a key modified meanwhile appears as it was at some instant
  * during the backup. A backup of the cluster gets its items from `clusterItems.ts` instead. The
- * durable databases precede the cache, and each is copied as of one moment (`durablePages.ts`). The
- * strong keys follow it, one shard at a time.
+ * durable databases precede the cache, and each is copied as of one moment
+ * (`pointInTimeReader.ts`). The strong keys follow it, one shard at a time.
  *
  *   walk ─▶ page ─┬ records ────────────────────────────┬▶ blocks ─▶ client
  *                 └ keys (large or on disk) ─▶ gets ────┘            paused under backpressure
@@ -33,8 +33,8 @@ import { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
 import { FLAG_PEEK, FLAG_WITH_EXPIRY, FLAG_WITH_META, OP_GET } from '../../protocol/wire.js';
 import { BACKUP } from '../../security/principal.js';
-import type { DurablePages } from './durablePages.js';
 import { FETCH_KEYS } from './listedKey.js';
+import type { PointInTimeReader } from './pointInTimeReader.js';
 import { MAX_RESTARTS } from './sourceNodes.js';
 import type { ReplyStream } from './streams.js';
 import { firstSelected, readShard, type ShardSelection } from './strongShards.js';
@@ -53,7 +53,7 @@ export interface BackupContents {
   /** The whole cluster's items as merges. Without them, the backup has those of this node. */
   readonly clusterItems: AsyncIterable<Uint8Array[]> | undefined;
   /** Its databases are not among the other items. */
-  readonly durable?: DurablePages;
+  readonly durable?: PointInTimeReader;
   readonly shards: ShardSelection;
 }
 

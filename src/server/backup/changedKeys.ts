@@ -1,4 +1,4 @@
-/** The keys that the backup of a durable database has to copy again (`durableCopy.ts`). */
+/** The keys that the backup of a durable database has to copy again (`pointInTimeCopy.ts`). */
 import { asBuffer } from '../../base/asBuffer.js';
 import { copyInto } from '../../base/byteRanges.js';
 import { higherVersion } from '../../base/databases.js';

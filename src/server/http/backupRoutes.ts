@@ -19,7 +19,7 @@ import type { Store } from '../../store/store.js';
 import { hasFeature, missingFeatureReason } from '../../topology/versions.js';
 import { Backup, type BackupContents } from '../backup/backup.js';
 import { ClusterItems } from '../backup/clusterItems.js';
-import { DurablePages } from '../backup/durablePages.js';
+import { PointInTimeReader } from '../backup/pointInTimeReader.js';
 import { Restore } from '../backup/restore.js';
 import { RestoreBuffers } from '../backup/restoreBuffers.js';
 import { type SourceDeps, selectSources } from '../backup/sourceNodes.js';
@@ -189,7 +189,10 @@ export class BackupRoutes {
     if (typeof selection === 'string')
       return statusReply('UNAVAILABLE', `${selection}; ${ONLY_THIS_NODE}`);
     const databases = cluster.durable | (peers ? 0 : store.durableDatabases);
-    const durable = new DurablePages({ ...this.#deps, self: cluster.self, selection }, databases);
+    const durable = new PointInTimeReader(
+      { ...this.#deps, self: cluster.self, selection },
+      databases,
+    );
     if (durable.missing.size > 0) {
       const ids = [...durable.missing].join(', ');
       const reason = `masters of durable databases are unusable (${ids})`;

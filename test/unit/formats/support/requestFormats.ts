@@ -32,7 +32,7 @@ import { STATUS } from '../../../../src/protocol/status.js';
 import { transactionRequest } from '../../../../src/protocol/transactionBuilder.js';
 import * as wire from '../../../../src/protocol/wire.js';
 import { type CallLimitsData, forwardedUserOf } from '../../../../src/security/callLimits.js';
-import { pageRequest } from '../../../../src/server/backup/durablePages.js';
+import { pageRequest } from '../../../../src/server/backup/pointInTimeReader.js';
 import { turnRequest } from '../../../../src/services/blocking/peerWaiters.js';
 import * as channels from '../../../../src/services/pubsub/requests.js';
 import { writeChange } from '../../../support/changes.js';

@@ -1,6 +1,6 @@
 /**
  * Gets the durable databases of a backup from their masters, a page at a time. A master's main
- * thread makes the pages (`durableCopies.ts`), and BACKUP_PAGE carries them to another node.
+ * thread makes the pages (`pointInTimeSource.ts`), and BACKUP_PAGE carries them to another node.
  */
 import { createHash } from 'node:crypto';
 import type { AdminHandler, BackupPageRequest } from '../../admin/operations.js';
@@ -75,7 +75,7 @@ export function backupPageService(handleAdmin: AdminHandler): Service {
   };
 }
 
-export interface DurablePagesDeps {
+export interface PointInTimeReaderDeps {
   readonly handleAdmin: AdminHandler;
   readonly random: Random;
   readonly self: string | undefined;
@@ -83,7 +83,7 @@ export interface DurablePagesDeps {
   readonly selection: Selection | undefined;
 }
 
-export class DurablePages {
+export class PointInTimeReader {
   /** A mask. */
   readonly databases: number;
   /** The masters that are no sources. The backup cannot start unless there are none. */
@@ -93,7 +93,7 @@ export class DurablePages {
   #freeCopy: () => void = ignore;
   #isStopped = false;
 
-  constructor({ handleAdmin, random, self, selection }: DurablePagesDeps, databases: number) {
+  constructor({ handleAdmin, random, self, selection }: PointInTimeReaderDeps, databases: number) {
     this.databases = databases;
     this.#random = random;
     const askSelf: Copy['ask'] = (request) => handleAdmin('backupPage', request);

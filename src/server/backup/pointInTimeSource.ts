@@ -8,10 +8,10 @@ import type { ReplicationProgress } from '../../cluster/replication/replicationP
 import { durablePartitionOf } from '../../topology/replicaSets.js';
 import type { ClusterView } from '../../topology/view.js';
 import { MAX_PAUSE_MS } from './backup.js';
-import { DurableCopy, type DurableCopyDeps, type Share } from './durableCopy.js';
-import { mastersOf } from './durablePages.js';
+import { PointInTimeCopy, type PointInTimeCopyDeps, type Share } from './pointInTimeCopy.js';
+import { mastersOf } from './pointInTimeReader.js';
 
-export interface DurableCopiesDeps extends DurableCopyDeps {
+export interface PointInTimeSourceDeps extends PointInTimeCopyDeps {
   readonly view: ClusterView;
   readonly progress: ReplicationProgress | undefined;
 }
@@ -31,11 +31,11 @@ const PAGE_BYTES = 1024 * 1024;
 const MAX_SILENCE_MS = 500;
 const NEW_MASTER = 'it has a new master';
 
-export class DurableCopies {
-  readonly #deps: DurableCopiesDeps;
+export class PointInTimeSource {
+  readonly #deps: PointInTimeSourceDeps;
   readonly #copies = new Map<string, OpenCopy>();
 
-  constructor(deps: DurableCopiesDeps) {
+  constructor(deps: PointInTimeSourceDeps) {
     this.#deps = deps;
   }
 
@@ -72,7 +72,7 @@ export class DurableCopies {
     const selection = { databases: 1 << database };
     const whole = { database, selection, has: () => true, isCurrent: () => true };
     const share = masters === undefined ? whole : this.#shareOf(database, masters);
-    const copy = new DurableCopy(this.#deps, share);
+    const copy = new PointInTimeCopy(this.#deps, share);
     const unsubscribe = view.onTopology(() => {
       if (masters === undefined) return;
       if (view.topology && mastersOf(view.topology, database).fingerprint === masters) return;

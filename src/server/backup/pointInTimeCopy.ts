@@ -47,7 +47,7 @@ export interface Share {
   isCurrent(): boolean;
 }
 
-export interface DurableCopyDeps extends Pick<Runtime, 'clock' | 'timers'> {
+export interface PointInTimeCopyDeps extends Pick<Runtime, 'clock' | 'timers'> {
   readonly store: Store;
   readonly lane: StoreLane;
   readonly pipeline: Pick<Pipeline, 'callLocal'>;
@@ -105,13 +105,13 @@ function* batchesOf(reads: readonly Read[]): Generator<Read[]> {
   }
 }
 
-export class DurableCopy {
+export class PointInTimeCopy {
   readonly changes = new ChangedKeys();
-  readonly #deps: DurableCopyDeps;
+  readonly #deps: PointInTimeCopyDeps;
   readonly #share: Share;
   readonly #snapshots = new Map<Lane, number>();
 
-  constructor(deps: DurableCopyDeps, share: Share) {
+  constructor(deps: PointInTimeCopyDeps, share: Share) {
     this.#deps = deps;
     this.#share = share;
   }

@@ -4,7 +4,7 @@ import { RecordCursor } from '../../../../src/persistence/format/record.js';
 import { requestFrame } from '../../../../src/protocol/request.js';
 import { FLAG_VERSION, OP_MERGE, TYPE_LIST } from '../../../../src/protocol/wire.js';
 import { ChangedKeys } from '../../../../src/server/backup/changedKeys.js';
-import { DurableCopy } from '../../../../src/server/backup/durableCopy.js';
+import { PointInTimeCopy } from '../../../../src/server/backup/pointInTimeCopy.js';
 import { ChangeRecorder } from '../../../../src/services/watch/changeRecorder.js';
 import { ChangeRing } from '../../../../src/services/watch/changeRing.js';
 import { fingerprintOf, grow, mergeAll } from '../../../support/parts.js';
@@ -25,7 +25,7 @@ function setUp() {
   grow(source, TYPE_LIST, 'k', [0, 1200], 1000);
   const state = { isCurrent: true };
   const share = { database: 0, selection: {}, has: () => true, isCurrent: () => state.isCurrent };
-  const copy = new DurableCopy({ ...runtime, store, lane, pipeline, recorder }, share);
+  const copy = new PointInTimeCopy({ ...runtime, store, lane, pipeline, recorder }, share);
 
   async function read(onPart: (count: number) => void): Promise<Rig> {
     const target = new Rig();
