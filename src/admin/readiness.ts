@@ -114,14 +114,14 @@ export function recoveryReason(
   progress: ReplicationProgress | undefined,
   cluster: ClusterView,
 ): string | undefined {
-  if (cluster.isRejoining) return 'this node is demoted until it has caught up';
+  if (cluster.awaitsRoles) return 'this node is demoted until it has caught up';
   if (progress === undefined) return undefined;
-  if (progress.replicaState.isUnconfirmed) return 'this node may belong to another cluster';
+  if (progress.replicaState.mayBeInOtherCluster) return 'this node may belong to another cluster';
   if (cluster.topology !== undefined && cluster.selfIndex < 0)
     return 'this node has been removed from its cluster';
   if (isReceiving(cluster)) return RECEIVING_REASON;
-  const { isRecovering, isRejoining, isStarting } = progress.replicaState;
-  if (!isRecovering && (cluster.hasPrimaries || !isRejoining)) return undefined;
+  const { isRecovering, awaitsFirstRepair, isStarting } = progress.replicaState;
+  if (!isRecovering && (cluster.hasPrimaries || !awaitsFirstRepair)) return undefined;
   const owners = cluster.topology?.target.members.filter(({ weight }) => weight > 0) ?? [];
   // A peer that gossip has not found yet may also have more data.
   const mayHaveMore = (id: string): boolean => {

@@ -447,8 +447,8 @@ function createController(
     onEmptyState: () => replicator.repairs.recoveryGate.beginRecovery(),
     savedShards: strong?.savedShards,
     holdsStrongKeys: () => strong?.holdsKeys === true,
-    onUnconfirmed: (isUnconfirmed, mayRejoin) => {
-      progress.replicaState.setUnconfirmed(isUnconfirmed, mayRejoin);
+    onUnconfirmed: (mayBeInOtherCluster, mayRejoin) => {
+      progress.replicaState.setMayBeInOtherCluster(mayBeInOtherCluster, mayRejoin);
       lease.renew();
     },
   });

@@ -376,8 +376,8 @@ export class Replicator {
 
   /** Whether hints, a rejoin or remote clusters need every tick. */
   #hasBacklog(): boolean {
-    const { isCatchingUp } = this.#deps.progress.replicaState;
-    return isCatchingUp || this.#hints.bytes > 0 || this.remotes !== undefined;
+    const { mayBeStale } = this.#deps.progress.replicaState;
+    return mayBeStale || this.#hints.bytes > 0 || this.remotes !== undefined;
   }
 
   #runHousekeeping(nowMs: number): void {
@@ -422,7 +422,7 @@ export class Replicator {
   /** Whether retries, hints, notices or a rejoin are in progress, which advance with the ticks. */
   #isWaiting(): boolean {
     if (this.notifier.isBusy) return true;
-    if (this.#deps.progress.replicaState.isCatchingUp || this.remotes?.isSending) return true;
+    if (this.#deps.progress.replicaState.mayBeStale || this.remotes?.isSending) return true;
     for (const [id, { sender }] of this.#peers) {
       if (sender.connected && (!sender.idle || this.#hints.countFor(id) > 0)) return true;
     }

@@ -234,7 +234,8 @@ class RunningNode implements Node {
       isSilent: () => this.#isStuck,
       isSuspect: (id) => this.#cluster?.gossip.member(id)?.state === 'suspect',
       dataForwarder: () => this.#thread.forwarder,
-      isUnconfirmed: () => this.#clusterState?.progress.replicaState.isUnconfirmed === true,
+      mayBeInOtherCluster: () =>
+        this.#clusterState?.progress.replicaState.mayBeInOtherCluster === true,
       needsBootstrap: () => this.#cluster?.needsBootstrap() === true,
       onCatchingUp: (isCatchingUp) => {
         this.#sharedState.isRaftCatchingUp = isCatchingUp;

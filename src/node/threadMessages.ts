@@ -50,7 +50,7 @@ export interface IoThreadData extends IoThreadRole {
 /** Brings an I/O thread's `ClusterView` up to date with the main thread's. */
 export interface ViewUpdate
   extends Pick<ClusterView, 'self' | 'instanceId' | 'down' | 'respPorts'>,
-    Pick<ClusterView, 'masterState' | 'generation' | 'isConfirmed' | 'isSettled'> {
+    Pick<ClusterView, 'masterState' | 'generation' | 'hasConfirmedRoles' | 'isSettled'> {
   /** The encoded topology. Omitted if only liveness changed. */
   readonly topology: Uint8Array | undefined;
 }
@@ -105,8 +105,16 @@ export type ToIoThread =
 
 /** Captures the main thread's view for an I/O thread. */
 export function createViewUpdate(view: ClusterView, withTopology: boolean): ViewUpdate {
-  const { self, instanceId, down, respPorts, masterState, generation, isConfirmed, isSettled } =
-    view;
+  const {
+    self,
+    instanceId,
+    down,
+    respPorts,
+    masterState,
+    generation,
+    hasConfirmedRoles,
+    isSettled,
+  } = view;
   const topology = withTopology && view.topology ? encodeTopology(view.topology) : undefined;
   return {
     self,
@@ -116,7 +124,7 @@ export function createViewUpdate(view: ClusterView, withTopology: boolean): View
     respPorts,
     masterState,
     generation,
-    isConfirmed,
+    hasConfirmedRoles,
     isSettled,
   };
 }
@@ -128,6 +136,6 @@ export function applyViewUpdate(view: ClusterView, update: ViewUpdate): void {
   view.setRespPorts(update.respPorts);
   view.setDown(down);
   view.setMasterState(update.masterState, update.generation);
-  if (update.isConfirmed) view.confirm();
+  if (update.hasConfirmedRoles) view.confirm();
   if (update.isSettled) view.settle();
 }

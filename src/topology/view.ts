@@ -286,7 +286,7 @@ export class ClusterView {
   }
 
   /** Whether this node waits for its roles. Under multi-master it can serve without any. */
-  get isRejoining(): boolean {
+  get awaitsRoles(): boolean {
     if (this.hasPrimaries) return this.isDemoted || !this.#roles.wasConfirmed;
     return !this.#hasRejoined && this.isDemoted && this.isMember && this.hasMajority;
   }
@@ -359,7 +359,7 @@ export class ClusterView {
     const assignment = this.#assignment;
     if (assignment === undefined || this.#topology?.partitioner !== 'hash') return false;
     const master = masterAmong(assignment.holders.of(slot), assignment.bypassed);
-    return master?.id === this.#self && this.isConfirmed && !this.#masterState.isSteppingDown;
+    return master?.id === this.#self && this.hasConfirmedRoles && !this.#masterState.isSteppingDown;
   }
 
   /** Whether this node, which is the master of a key, neither awaits nor makes a hand-over. */
@@ -464,13 +464,13 @@ export class ClusterView {
   }
 
   /** Whether this node's roles under the latest topology are confirmed. */
-  get isConfirmed(): boolean {
+  get hasConfirmedRoles(): boolean {
     return this.#roles.isConfirmed;
   }
 
   /** Records that all other in-sync members know `version` and have sent their pending writes. */
   confirm(version = this.#topology?.version): void {
-    if (this.isConfirmed || this.#topology?.version !== version) return;
+    if (this.hasConfirmedRoles || this.#topology?.version !== version) return;
     this.#roles.confirm();
     this.#hasRejoined ||= !this.isDemoted;
     this.#notifyLiveness();

@@ -287,7 +287,7 @@ export class FullNode implements Process {
       storage: raft === 'memory' ? volatileStorage() : raft.open(),
       log: SILENT_LOG,
       memoryBytes: config.strongMemoryBytes,
-      isUnconfirmed: () => this.#clusterState.progress.replicaState.isUnconfirmed,
+      mayBeInOtherCluster: () => this.#clusterState.progress.replicaState.mayBeInOtherCluster,
       needsBootstrap: () => this.#cluster.needsBootstrap(),
     });
   }

@@ -189,7 +189,7 @@ class HandoverScenario {
         node.isReady &&
         node.view.topology?.target.members.length === this.#nodes.size &&
         node.view.topology.previous === undefined &&
-        node.view.isConfirmed &&
+        node.view.hasConfirmedRoles &&
         node.view.inSyncMembers.length === this.#nodes.size,
     );
   }

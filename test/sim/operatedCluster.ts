@@ -33,7 +33,7 @@ export interface OperatedNode extends MetadataNode {
   readonly strong: StrongNode;
   readonly flags: Flags;
   readonly startedMs: number;
-  readonly isUnconfirmed: () => boolean;
+  readonly mayBeInOtherCluster: () => boolean;
   isStopping: boolean;
 }
 
@@ -73,9 +73,9 @@ export class OperatedCluster implements StrongPeers {
     };
     dropIdentityWithoutRaftFile(directory, host.id, SILENT_LOG);
     let flag = false;
-    const isUnconfirmed = (): boolean => flag;
+    const mayBeInOtherCluster = (): boolean => flag;
     const log: Logger = { ...SILENT_LOG, warn: () => void this.droppers.push(host.id) };
-    const strong = new StrongNode(this, host, '', { port: RAFT_PORT, log, isUnconfirmed });
+    const strong = new StrongNode(this, host, '', { port: RAFT_PORT, log, mayBeInOtherCluster });
     const node = createMetadataNode(host, {
       ...flags,
       isDurable,
@@ -88,7 +88,14 @@ export class OperatedCluster implements StrongPeers {
     });
     const startedMs = this.world.nowMs;
     this.nodes.set(host.id, strong);
-    this.running.set(host, { ...node, strong, flags, startedMs, isUnconfirmed, isStopping: false });
+    this.running.set(host, {
+      ...node,
+      strong,
+      flags,
+      startedMs,
+      mayBeInOtherCluster,
+      isStopping: false,
+    });
     host.start(() => ({
       stop: () => {
         this.running.delete(host);

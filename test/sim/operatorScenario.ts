@@ -244,7 +244,7 @@ class OperatorScenario {
   #watchClusters(): void {
     for (const node of this.#running) {
       const { cluster } = node.view.topology ?? {};
-      if (cluster === undefined || node.isUnconfirmed() || this.#clusters.includes(cluster))
+      if (cluster === undefined || node.mayBeInOtherCluster() || this.#clusters.includes(cluster))
         continue;
       this.#onNewCluster(node, this.#clusters.at(-1));
       this.#clusters.push(cluster);
@@ -288,8 +288,8 @@ class OperatorScenario {
   readonly #isOneCluster = (): boolean => {
     const nodes = this.#running;
     const ids = nodes.map(({ controller: { metadata } }) => metadata.topology?.cluster);
-    const isMember = ({ controller, isUnconfirmed }: OperatedNode): boolean =>
-      controller.metadata.isMember && !isUnconfirmed();
+    const isMember = ({ controller, mayBeInOtherCluster }: OperatedNode): boolean =>
+      controller.metadata.isMember && !mayBeInOtherCluster();
     return new Set(ids).size === 1 && nodes.every(isMember) && this.#newest !== undefined;
   };
 

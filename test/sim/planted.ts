@@ -183,7 +183,7 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
   },
   'unconfirmed-cluster-serves': {
     file: 'src/cluster/strong/keyspace.js',
-    find: '&& !this.#deps.isUnconfirmed?.()',
+    find: '&& !this.#deps.mayBeInOtherCluster?.()',
     replace: '',
     description: 'a restarted node without seeds serves strong keys before it hears from others',
     scenario: 'operator',

@@ -254,11 +254,11 @@ export class SimulatedQueueCluster implements QueueCluster {
 
   async findInstability(): Promise<string | undefined> {
     for (const [id, { node }] of this.#running) {
-      const { topology, inSyncMembers, isConfirmed } = node.view;
+      const { topology, inSyncMembers, hasConfirmedRoles } = node.view;
       if (topology?.version !== this.#version) return `${id} has an old topology`;
       if (topology.previous !== undefined) return 'a migration has not ended';
       if (inSyncMembers.length < this.members.length) return 'a member is not in sync';
-      if (!isConfirmed) return `${id} is not confirmed`;
+      if (!hasConfirmedRoles) return `${id} is not confirmed`;
       if (!node.isReady) return `${id} is not ready`;
       const [issue = node.durableIssue] = node.healthIssues();
       if (issue !== undefined) return `${id} reports: ${issue}`;

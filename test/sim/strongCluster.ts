@@ -47,7 +47,7 @@ export type StrongPeers = Pick<
 >;
 
 /** `port` is for a node that also gossips. */
-export type StrongNodeOptions = Partial<Pick<RaftGroupsDeps, 'log' | 'isUnconfirmed'>> & {
+export type StrongNodeOptions = Partial<Pick<RaftGroupsDeps, 'log' | 'mayBeInOtherCluster'>> & {
   readonly port?: number;
 };
 
@@ -85,7 +85,7 @@ export class StrongNode implements Process {
       dataForwarder: () => this.#forwarder,
       storage: hasDisks ? cluster.diskOf(id).open() : volatileStorage(),
       log: own.log ?? SILENT_LOG,
-      isUnconfirmed: own.isUnconfirmed,
+      mayBeInOtherCluster: own.mayBeInOtherCluster,
       memoryBytes: memoryBytes(id),
       retainedBytes: 4096,
     });

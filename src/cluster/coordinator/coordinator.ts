@@ -179,7 +179,7 @@ export class Coordinator implements Stage {
    */
   #applyLiveness(): void {
     const { view, forwarder } = this.#deps;
-    if (view.isConfirmed) this.#dispatcher.onRolesConfirmed();
+    if (view.hasConfirmedRoles) this.#dispatcher.onRolesConfirmed();
     const before = this.#down;
     this.#down = view.down;
     for (const id of this.#down)
@@ -209,7 +209,7 @@ export class Coordinator implements Stage {
     const isAlone = !this.#hasPeers && !(session.isPeer && progress.replicaState.isRecovering);
     if (this.#confirmationPoll !== undefined && this.#blocked.has(session))
       return this.#block(session, frame);
-    if (isAlone && !session.isPeer && progress.replicaState.isUnconfirmed)
+    if (isAlone && !session.isPeer && progress.replicaState.mayBeInOtherCluster)
       return this.#awaitConfirmation(session, this.#withLevels(session, frame));
     if (isAlone && this.#hasNoWaitingRequests()) return frame;
     if (this.#sampler !== undefined && !session.isPeer) this.#sampler.sample(frame);
@@ -226,7 +226,7 @@ export class Coordinator implements Stage {
     session.shouldDrain = false;
     if (this.#isBeforeJoin() || this.#blocked.has(session)) return DIRECT.none;
     const isAlone = !this.#hasPeers && this.#hasNoWaitingRequests();
-    if (isAlone && !progress.replicaState.isUnconfirmed) return DIRECT.all;
+    if (isAlone && !progress.replicaState.mayBeInOtherCluster) return DIRECT.all;
     if (defaultLevel() !== 'one' || this.#clears.isRunning(session)) return DIRECT.none;
     if (isAlone) return DIRECT.reads;
     if (!this.#hasPeers || view.topology?.partitioner === 'range') return DIRECT.none;
@@ -306,7 +306,7 @@ export class Coordinator implements Stage {
     const endMs = clock.monotonicMs() + CONFIRMATION_WAIT_MS;
     this.#confirmationPoll ??= timers.every(CONFIRMATION_POLL_MS, () => {
       this.#isConfirmationOverdue = clock.monotonicMs() >= endMs;
-      if (progress.replicaState.isUnconfirmed && !this.#isConfirmationOverdue) return;
+      if (progress.replicaState.mayBeInOtherCluster && !this.#isConfirmationOverdue) return;
       this.#confirmationPoll?.cancel();
       this.#confirmationPoll = undefined;
       for (const waiting of [...this.#blocked.keys()]) {

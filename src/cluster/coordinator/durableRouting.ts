@@ -27,7 +27,7 @@ const DURABLE: Route = { kind: 'durable' };
 const TAKEOVER: Route = { kind: 'takeover' };
 
 /** One of two members goes on if the other has been demoted. */
-function isInMinority(view: ClusterView): boolean {
+function lacksDurableMajority(view: ClusterView): boolean {
   return view.isIsolated && view.topology?.target.members.length !== 2;
 }
 
@@ -37,7 +37,7 @@ export function routeDurable(
 ): Route {
   const { view, progress } = deps;
   const { session, opcode, key, level } = request;
-  const master = isInMinority(view) ? undefined : view.chainOf(key)[0];
+  const master = lacksDurableMajority(view) ? undefined : view.chainOf(key)[0];
   const mayBeStale = isRead(opcode) && level === 'one' && !session.tokenState?.unmet.length;
   if (master?.id === view.self) {
     const route = routeAtMaster(deps, request);
@@ -85,6 +85,7 @@ export function mayClear(view: ClusterView, target: number, responds: (id: strin
   if (databases === 0) return true;
   const sets = new Set(replicaSetsOf(view.topology as Topology, databases).values());
   return (
-    !isInMinority(view) && [...sets].every((it) => responds(it.master) && hasQuorum(it, responds))
+    !lacksDurableMajority(view) &&
+    [...sets].every((it) => responds(it.master) && hasQuorum(it, responds))
   );
 }

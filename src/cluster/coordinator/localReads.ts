@@ -85,7 +85,7 @@ export class LocalReads {
     const { view, progress } = this.#deps;
     const mayBeBehind =
       id === view.self
-        ? progress.replicaState.isCatchingUp || progress.isSkewExceeded
+        ? progress.replicaState.mayBeStale || progress.isSkewExceeded
         : progress.isPeerCatchingUp(id) || !view.isAlive(id) || view.isStopping(id);
     return !mayBeBehind && view.isInSync(id);
   }

@@ -98,7 +98,7 @@ export class RouteTable {
     const isAmbiguous = view.topology?.partitioner === 'range' && view.previousPlacement;
     this.#partitions = isAmbiguous ? 0 : (view.placement?.partitions ?? 0);
     // Unconfirmed roles depend on the earlier ones.
-    this.#representatives = view.isConfirmed ? view.placement?.representatives : undefined;
+    this.#representatives = view.hasConfirmedRoles ? view.placement?.representatives : undefined;
     this.#previousRepresentatives = view.previousPlacement?.representatives;
     this.#commonRepresentatives.clear();
     this.#indexes = new Uint16Array(

@@ -157,7 +157,7 @@ export class Failover {
     // A node that restarts before it is declared dead is still in sync, whatever it has lost.
     if (view.hasRejoined || this.#hasEverCaughtUp) return false;
     const mayBeBypassed =
-      lease.mayActAlone && !view.hasPrimaries && progress.replicaState.isRejoining;
+      lease.mayActAlone && !view.hasPrimaries && progress.replicaState.awaitsFirstRepair;
     return view.inSyncPeerIds.some(
       (id) => mayBeMissingWritesFrom(id) || (mayBeBypassed && !catchUpGate.hasRepairedFrom(id)),
     );

@@ -207,7 +207,7 @@ export class MasterHandover {
     // This node goes on writing the keys of a member that it bypasses.
     if (!view.bypassed.includes(id) && this.hasDeliveredTo(id)) flags |= FLAG.delivered;
     if (request && this.#services?.lease.haveGrantsEnded(request.timeMs)) flags |= FLAG.grantsEnded;
-    if (view.isDemoted || (view.isConfirmed && replicaState.hasLease(timeMs)))
+    if (view.isDemoted || (view.hasConfirmedRoles && replicaState.hasLease(timeMs)))
       flags |= FLAG.serving;
     if (view.hasRejoined) flags |= FLAG.rejoined;
     if (view.isAlive(id) && progress.canAcknowledge(id)) flags |= FLAG.connected;
@@ -272,7 +272,7 @@ export class MasterHandover {
 
   readonly #needsPoll = (id: string): boolean => {
     const { view, progress } = this.#deps;
-    const isDone = view.isConfirmed && this.#has(id, FLAG.serving);
+    const isDone = view.hasConfirmedRoles && this.#has(id, FLAG.serving);
     const isWell = !progress.isPeerCatchingUp(id) && progress.canAcknowledge(id);
     const isInformed = this.#announced.get(id) === progress.replicaState.flags;
     return !(isDone && isWell && isInformed && view.isInSync(id) && !view.isStopping(id));
@@ -285,14 +285,15 @@ export class MasterHandover {
     this.#advance();
     const open = this.#peers.filter(this.#needsPoll);
     for (const id of open) if (!this.#polling.has(id)) this.#poll(id);
-    if (open.length === 0 && view.isSettled && view.isConfirmed) return;
+    if (open.length === 0 && view.isSettled && view.hasConfirmedRoles) return;
     const delayMs = Math.min(POLL_MS.max, Math.ceil(POLL_MS.perAgeMs * this.#ageMs));
     this.#schedule(Math.max(this.#minPollMs, delayMs));
   }
 
   #advance(): void {
     const { view } = this.#deps;
-    if (!view.isConfirmed && this.#services && this.#canConfirm(this.#services)) view.confirm();
+    if (!view.hasConfirmedRoles && this.#services && this.#canConfirm(this.#services))
+      view.confirm();
     const { silent, agreeing } = SETTLE_TIMEOUT_MS;
     const isAwaited = (id: string): boolean =>
       !this.#has(id, FLAG.serving) && this.#ageMs < (this.#agreed.has(id) ? agreeing : silent);

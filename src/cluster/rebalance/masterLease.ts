@@ -195,7 +195,7 @@ export class MasterLease {
     const { view, progress, clock, log } = this.#deps;
     const { replicaState } = progress;
     const canAct =
-      view.isConfirmed && replicaState.hasLease(clock.nowMs()) && !replicaState.isReadOnly;
+      view.hasConfirmedRoles && replicaState.hasLease(clock.nowMs()) && !replicaState.isReadOnly;
     this.#stalledTicks = canAct || view.isDemoted ? 0 : this.#stalledTicks + 1;
     this.#unansweredTicks++;
     this.renew();

@@ -112,9 +112,9 @@ export class RepairOperations {
     const known = checkpoints.of(peer, status.run);
     const ageMs = (status.checkpoint - (known ?? Number.NaN)) * CHECKPOINT_UNIT_MS;
     const checkpoint = ageMs >= 0 && ageMs < CHECKPOINT_MAX_AGE_MS ? known : undefined;
-    const { isCatchingUp, isRecovering } = progress.replicaState;
+    const { mayBeStale, isRecovering } = progress.replicaState;
     // If any repair pulled keys in use, peers would keep each other's in use forever.
-    const hasMissedNotices = (isCatchingUp || view.mayHaveDiverged) && !status.isRecovering;
+    const hasMissedNotices = (mayBeStale || view.mayHaveDiverged) && !status.isRecovering;
     const missed =
       checkpoint !== undefined && ageMs < USAGE_MAX_AGE_MS && !isRecovering ? 'changed' : 'all';
     return {

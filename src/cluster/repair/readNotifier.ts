@@ -164,7 +164,7 @@ export class ReadNotifier {
     return new RecordFetcher(deps, {
       // A node that may have missed writes must not spread values whose successors were evicted.
       shouldContinue: () =>
-        isConnected(id) && !progress.replicaState.isCatchingUp && !view.mayHaveDiverged,
+        isConnected(id) && !progress.replicaState.mayBeStale && !view.mayHaveDiverged,
       onBatch: ({ repaired }) => {
         this.stats.copied += repaired;
         return Math.ceil(this.#bandwidth.take(0));

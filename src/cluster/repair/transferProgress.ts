@@ -72,7 +72,7 @@ export class TransferProgress {
   #isActive(activity: Activity): boolean {
     const { view, progress } = this.#deps;
     if (activity === 'migration') return view.topology?.previous !== undefined;
-    return progress.replicaState.isCatchingUp || view.isDemoted;
+    return progress.replicaState.mayBeStale || view.isDemoted;
   }
 
   #needs(activity: Activity, [holders, targets]: MemberGroups): boolean {

@@ -25,7 +25,7 @@ export function isReceiving(view: ClusterView): boolean {
 /** Whether this node has yet to repair the writes that it lost, or missed while it was down. */
 export function isBehind(state: ReplicaState, view: ClusterView): boolean {
   // With primaries, a node that was down is demoted instead.
-  return state.isRecovering || (state.isRejoining && !view.hasPrimaries);
+  return state.isRecovering || (state.awaitsFirstRepair && !view.hasPrimaries);
 }
 
 /** Whether this node is read-only, while other owners may be taking the writes for its keys. */

@@ -66,12 +66,12 @@ export class ReplicaState {
   }
 
   /** Whether local values may be stale, for any reason. */
-  get isCatchingUp(): boolean {
+  get mayBeStale(): boolean {
     return this.flags !== 0;
   }
 
   /** Whether the first repair since startup is still outstanding. */
-  get isRejoining(): boolean {
+  get awaitsFirstRepair(): boolean {
     return this.#has(REJOINING);
   }
 
@@ -80,7 +80,7 @@ export class ReplicaState {
   }
 
   /** Whether this node must serve neither strong keys nor any level above `one`. */
-  get isUnconfirmed(): boolean {
+  get mayBeInOtherCluster(): boolean {
     return this.#has(UNCONFIRMED);
   }
 
@@ -89,9 +89,9 @@ export class ReplicaState {
     return this.#has(MAY_REJOIN);
   }
 
-  setUnconfirmed(isUnconfirmed: boolean, mayRejoin: boolean): void {
+  setMayBeInOtherCluster(mayBeInOtherCluster: boolean, mayRejoin: boolean): void {
     this.#set(MAY_REJOIN, mayRejoin);
-    this.#set(UNCONFIRMED, isUnconfirmed);
+    this.#set(UNCONFIRMED, mayBeInOtherCluster);
   }
 
   /** Whether a thread that knows of no peers must reject its clients' requests for keys. */

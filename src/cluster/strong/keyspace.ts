@@ -112,7 +112,7 @@ export class StrongKeyspace {
     if (request.isDone) return;
     const { replicas } = this.groups;
     const replica = replicas[request.slot % replicas.length];
-    const mayServe = replica !== undefined && !this.#deps.isUnconfirmed?.();
+    const mayServe = replica !== undefined && !this.#deps.mayBeInOtherCluster?.();
     // Backups and lists still work, and find no keys.
     if (mayServe && !isForShard(request.opcode) && this.#deps.needsBootstrap?.())
       request.respondWithStatus(STATUS.NOT_BOOTSTRAPPED);

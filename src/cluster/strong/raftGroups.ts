@@ -35,7 +35,7 @@ export interface RaftGroupsDeps extends Runtime {
   /** See `RaftDeps`. */
   readonly retainedBytes?: number | undefined;
   /** While this returns true, the node may belong to another cluster, and requests wait. */
-  readonly isUnconfirmed?: (() => boolean) | undefined;
+  readonly mayBeInOtherCluster?: (() => boolean) | undefined;
   /** Whether a node has missed a probe of gossip. */
   readonly isSuspect?: ((id: string) => boolean) | undefined;
   /** See `ClusterNode.needsBootstrap`. While this returns true, requests for keys fail. */

@@ -76,7 +76,7 @@ export class ExpiryOwnership {
     const own = this.#own;
     const nowMs = Math.floor(clock.nowMs());
     // A node that waits to join, or has restarted, may have stale copies and a stale view.
-    this.#wasConfirmed ||= view.isConfirmed;
+    this.#wasConfirmed ||= view.hasConfirmedRoles;
     if (!canPublish() || (view.hasPeers && !this.#wasConfirmed)) {
       this.#terms.length = 0;
       return;

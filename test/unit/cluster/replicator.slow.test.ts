@@ -148,7 +148,7 @@ test('with a remote cluster, a node that awaits its topology is still rejoining'
   const remotes = { tick() {}, stop() {} } as unknown as RemoteClusters;
   const { timers, replicator, progress } = open(undefined, 'simulated', remotes);
   timers.advance(5_000);
-  expect(progress.replicaState.isRejoining).toBe(true);
+  expect(progress.replicaState.awaitsFirstRepair).toBe(true);
   replicator.stop();
 });
 
@@ -217,7 +217,7 @@ describe('an idle replicator', () => {
     const housekeeping = vi.spyOn(replicator.repairs, 'tick');
     timers.advance(10_000);
     expect(housekeeping).toHaveBeenCalledTimes(20);
-    expect(progress.replicaState.isCatchingUp).toBe(false);
+    expect(progress.replicaState.mayBeStale).toBe(false);
   });
 
   test('sends a write within 10 ms, however long ago the previous one was', () => {
@@ -294,7 +294,7 @@ describe('an idle replicator', () => {
     const { timers, view, progress } = openIdle();
     view.setDown(['b', 'c']);
     timers.advance(10);
-    expect(progress.replicaState.isCatchingUp).toBe(true);
+    expect(progress.replicaState.mayBeStale).toBe(true);
   });
 
   test('is woken by writes on another thread that race with its falling asleep', async () => {

@@ -55,7 +55,7 @@ describe('replica roles', () => {
     expect(view.canServe('write', KEY)).toBe(true);
     const [other = ''] = ['a', 'b', 'c'].filter((id) => id !== view.self);
     view.setTopology(applyChange(topology, setDemoted(other, true)));
-    expect([view.isConfirmed, view.canServe('write', KEY)]).toEqual([false, true]);
+    expect([view.hasConfirmedRoles, view.canServe('write', KEY)]).toEqual([false, true]);
   });
 
   test('need a new confirmation after being lost and regained', () => {

@@ -67,7 +67,7 @@ export class CatchUpGate {
   /** Whether a repair from this peer is still needed. */
   needsRepairFrom(id: string): boolean {
     const { view } = this.#deps;
-    return this.#state.isCatchingUp && !view.isInMinority && !this.#repairedFrom.has(id);
+    return this.#state.mayBeStale && !view.isInMinority && !this.#repairedFrom.has(id);
   }
 
   /** Whether this node has repaired from a peer since it last fell behind. */
@@ -87,7 +87,7 @@ export class CatchUpGate {
     if (wasPaused || this.#state.isReadOnly || this.#deps.view.isInMinority) this.#restart(nowMs);
     this.#checkLinks(nowMs);
     this.#checkDisk();
-    if (this.#state.isCatchingUp || this.#state.isStarting) this.#evaluate(nowMs);
+    if (this.#state.mayBeStale || this.#state.isStarting) this.#evaluate(nowMs);
   }
 
   /** Starts catching up, whatever was repaired before the monotonic time `nowMs`. */

@@ -345,7 +345,7 @@ test('a sole member runs no timer, and has no lease only while it may rejoin a c
   const { fired } = cluster.timers;
   expect([cluster.run(5_000), cluster.timers.fired]).toEqual([['a'], fired]);
   const { progress, lease } = cluster.node('a');
-  progress.replicaState.setUnconfirmed(true, true);
+  progress.replicaState.setMayBeInOtherCluster(true, true);
   lease.renew();
   expect(cluster.masters()).toBe('');
 });

@@ -17,7 +17,7 @@ function start() {
   view.identify('a');
   view.setTopology(firstTopology(['a', 'b', 'c'].map((id) => member(id))));
   view.setRespPorts(new Map(['a', 'b', 'c'].map((id, n) => [id, { cluster: n + 1 }])));
-  const progress = { replicaState: { isCatchingUp: false }, isPeerCatchingUp: () => false };
+  const progress = { replicaState: { mayBeStale: false }, isPeerCatchingUp: () => false };
   const thread = { view, timers, progress, guard: (task: () => void) => task() };
   const settle = (): void => timers.advance(2000);
   const connect = (libraryName = '') => {
