@@ -123,6 +123,8 @@ export class ClusterAdmin {
       ...stats(),
       ignoredSettings: topology && ignoredSettings(settings.current.config, topology),
       mayForgetCluster: node.controller.mayForgetCluster,
+      roleIssue: node.waits.issue,
+      hasCaughtUp: node.waits.phase === 'awaitingRestoration',
       leaveWaitsFor: node.decommission.waitsFor,
       sharedSettings: settings.current.shared,
       unsavedSettings: Object.keys(settings.current.unsaved),

@@ -52,6 +52,10 @@ const NODE_STATS = z.object({
   lags: lenient(listOf(z.object({ id: z.string(), ageMs: count }))),
   /** How a wrong clock currently impairs the node, if it does. */
   clockIssue: lenient(z.string()),
+  /** See `WaitReporter.issue`. */
+  roleIssue: lenient(z.string()),
+  /** Whether the node is demoted, but only waits for its restoration. */
+  hasCaughtUp: lenient(z.boolean()),
   /** The reasons why durable databases wait on this master. */
   durableIssue: lenient(z.string()),
   /** How a full or failed disk currently impairs the node, if it does. */

@@ -299,6 +299,20 @@ function lostCopiesIssues({ topology, placement }: StatusSources): string[] {
   return [`owners were removed, and each key has only ${copies}: add a node`];
 }
 
+/** The issues that a node reports of itself. */
+const NODE_ISSUES = [
+  'clockIssue',
+  'diskIssue',
+  'threadIssue',
+  'roleIssue',
+  'durableIssue',
+] as const;
+
+function demotionIssue(id: string, own: NodeStats | undefined): string {
+  if (own?.hasCaughtUp) return `${id} is demoted, and has caught up`;
+  return withProgress(`${id} is demoted until it has caught up`, own?.catchUp);
+}
+
 function issuesOf(sources: StatusSources, availability: Availability | undefined): string[] {
   const { stats, members, topology, waitReason, unresponsive = [] } = sources;
   if (availability === undefined) {
@@ -313,15 +327,11 @@ function issuesOf(sources: StatusSources, availability: Availability | undefined
     ...down.map((id) => downIssue(id, members)),
     ...unresponsive.map((id) => `${id} did not report its state`),
     ...foreignNodeIssues(sources),
-    ...[...sources.stats].flatMap(([id, { clockIssue, diskIssue, threadIssue, durableIssue }]) =>
-      [clockIssue, diskIssue, threadIssue, durableIssue].flatMap((issue) =>
-        issue ? [`${id} ${issue}`] : [],
-      ),
+    ...[...stats].flatMap(([id, own]) =>
+      NODE_ISSUES.flatMap((it) => (own[it] ? `${id} ${own[it]}` : [])),
     ),
     ...recovering.map((id) => withProgress(`${id} is recovering`, stats.get(id)?.catchUp)),
-    ...catchingUp.map(({ id }) =>
-      withProgress(`${id} is demoted until it has caught up`, stats.get(id)?.catchUp),
-    ),
+    ...catchingUp.map(({ id }) => demotionIssue(id, stats.get(id))),
     ...(unavailable > 0 ? [`${unavailable} partitions have no reachable owner`] : []),
     ...(underReplicated > 0 ? [`${underReplicated} partitions are under-replicated`] : []),
     ...lostCopiesIssues(sources),

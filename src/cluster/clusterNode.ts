@@ -50,6 +50,7 @@ import { RangeSplitter } from './rebalance/rangeSplitter.js';
 import { Rebalancer } from './rebalance/rebalancer.js';
 import { RequestSampleReader } from './rebalance/requestSampler.js';
 import { Unsharding } from './rebalance/unsharding.js';
+import type { WaitReporter } from './rebalance/waitReporter.js';
 import type { ReplicationProgress } from './replication/replicationProgress.js';
 import type { Replicator } from './replicator.js';
 import type { RaftGroups } from './strong/raftGroups.js';
@@ -81,6 +82,7 @@ export interface ClusterNode {
   readonly rebalancer: Rebalancer;
   readonly splitter: RangeSplitter;
   readonly unsharding: Unsharding;
+  readonly waits: WaitReporter;
   /** The bound UDP port. */
   readonly gossipPort: number;
   /** Hands this node's keys to their next masters, within `timeoutMs`. Call it before `leave`. */
@@ -492,7 +494,7 @@ export function startServices(network: Network, options: ClusterOptions): Cluste
   const decommission = createDecommission(options, controller, rpc);
   const rebalancer = createRebalancer(gossip, controller, options);
   const failover = createFailover(controller, lease, options);
-  handover.start({ rpc: gossip.rpc, lease, mayConfirm: () => failover.mayConfirm });
+  handover.start({ rpc: gossip.rpc, lease, ownDataWait: () => failover.ownDataWait() });
   lease.renew();
   gossip.start();
   rebalancer.start();
@@ -530,5 +532,6 @@ export function startServices(network: Network, options: ClusterOptions): Cluste
     rebalancer,
     splitter,
     unsharding,
+    waits: failover.waits,
   };
 }

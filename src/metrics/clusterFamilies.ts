@@ -4,6 +4,7 @@ import { MS_PER_S } from '../base/durations.js';
 import type { ClusterNode } from '../cluster/clusterNode.js';
 import { PROBE_BOUNDS_MS } from '../cluster/membership/gossipStats.js';
 import { MEMBER_STATES } from '../cluster/membership/member.js';
+import { WAIT_REASONS } from '../cluster/rebalance/roleState.js';
 import { countDegradedPartitions } from '../topology/degradedPartitions.js';
 import { clusterVersionOf } from '../topology/versions.js';
 import type { ClusterView } from '../topology/view.js';
@@ -120,6 +121,14 @@ function gossipFamilies({ gossip, channel: { stats } }: ClusterNode): Family[] {
   ]);
 }
 
+function waitFamily({ waits: { lastingWait } }: ClusterNode): Family {
+  return perItem('reason', Object.keys(WAIT_REASONS), String)(
+    'orlop_cluster_wait_seconds',
+    'How long this node has waited for its roles, by the present reason; 0 for the first 3 s',
+    (reason) => (lastingWait?.waitsFor === reason ? lastingWait.forMs / MS_PER_S : 0),
+  );
+}
+
 export function clusterFamilies(cluster: ClusterNode): Family[] {
   const members = cluster.gossip.members();
   const byState = perItem('state', MEMBER_STATES, String);
@@ -134,6 +143,7 @@ export function clusterFamilies(cluster: ClusterNode): Family[] {
     ...rebalanceFamilies(cluster),
     ...topologyFamilies(cluster.view),
     ...availabilityFamilies(cluster.view),
+    waitFamily(cluster),
     probeDurations(cluster),
     ...gossipFamilies(cluster),
   ];

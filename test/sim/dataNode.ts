@@ -60,7 +60,11 @@ const CLEAR_BASELINES = new WeakMap<Store, ClearBaseline | undefined>();
 /** Only a `FullNode` has consensus, and so a lease. With primaries, the test confirms the roles. */
 function handoverServices(rpc: Rpc, view: ClusterView): HandoverServices {
   const lease = { state: NORMAL_STATE, actsAlone: true, release() {}, haveGrantsEnded: () => true };
-  return { rpc, lease, mayConfirm: () => !view.hasPrimaries };
+  return {
+    rpc,
+    lease,
+    ownDataWait: () => (view.hasPrimaries ? { waitsFor: 'threads' } : undefined),
+  };
 }
 
 /** A session that passes its responses to a callback. */

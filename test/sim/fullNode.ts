@@ -440,14 +440,16 @@ export class FullNode implements Process {
 
   /** The issues in this node's cluster status; none if it is healthy. */
   healthIssues(): readonly string[] {
-    const { gossip, cluster } = this.#cluster;
+    const { gossip, cluster, waits } = this.#cluster;
     const { topology, placement } = this.view;
     return statusDocument({
       cluster,
       members: gossip.members().map((member) => ({ ...member, stateAgeMs: 0 })),
       topology,
       placement,
-      stats: new Map(),
+      stats: new Map([
+        [this.view.self, { keys: 0, memoryBytes: 0, uptimeMs: 0, roleIssue: waits.issue }],
+      ]),
       migrated: topology?.previous === undefined ? undefined : 0,
       thresholdPercent: this.#deps.config.cluster.rebalancePercent,
       lagMs: 0,

@@ -482,9 +482,9 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
   },
   'dead-master-resumes': {
     scenario: 'handover',
-    file: 'src/cluster/rebalance/masterHandover.js',
-    find: 'view.inSyncPeerIds.every((id) => this.hasWritesOf(id))',
-    replace: 'true',
+    file: 'src/cluster/rebalance/roleState.js',
+    find: '[...view.inSyncPeerIds, ...stopping]',
+    replace: 'stopping',
     description: 'a restored node resumes as master without the last writes of its successor',
   },
   'old-term-committed': {

@@ -1,6 +1,7 @@
 /**
  * How a node gives up its roles, and how it gets back in sync. It proposes both changes itself; the
- * controller demotes only the members that cannot (`reconcile.ts`).
+ * controller demotes only the members that cannot (`reconcile.ts`). `roleState.ts` makes the
+ * decisions, and this class supplies its facts and timers.
  *
  *   stopping, or unfit ─▶ run no more writes as a master ─▶ deliver the others ─▶ demoted
  *   stopping, under multi-master ─▶ tell the others ─▶ demoted ─▶ deliver its writes
@@ -18,22 +19,33 @@
 import { attempt, interrupt, runTask, type Task } from '../../base/task.js';
 import type { Timer } from '../../base/timers.js';
 import { type Change, ownershipKey } from '../../topology/change.js';
-import { lastInSync } from '../../topology/roles.js';
 import { type Member, memberOf, membersOf, type Topology } from '../../topology/topology.js';
 import type { RepairOperations } from '../repair/operations.js';
 import type { CatchUpGate } from '../repair/rejoin/catchUpGate.js';
 import type { NodeContext } from '../replication/nodeContext.js';
 import type { MasterHandover } from './masterHandover.js';
 import type { MasterLease } from './masterLease.js';
+import {
+  catchUpObstacle,
+  catchUpSources,
+  nextStep,
+  ownDataWait,
+  type RoleFacts,
+  type Step,
+  servesUntilDemoted,
+  shouldStepDown,
+  type Wait,
+} from './roleState.js';
+import { WaitReporter } from './waitReporter.js';
 
 export interface FailoverDeps
   extends Pick<NodeContext, 'clock' | 'timers' | 'log' | 'view' | 'progress'> {
   /** Polls the other members. */
   readonly handover: Pick<
     MasterHandover,
-    'hasDeliveredTo' | 'knowsState' | 'canSucceed' | 'isReachedByAll' | 'setOwnState'
+    'hasDeliveredTo' | 'knowsState' | 'canSucceed' | 'isReachedBy' | 'wait' | 'setOwnState'
   >;
-  readonly lease: Pick<MasterLease, 'mayActAlone' | 'actsAlone'>;
+  readonly lease: Pick<MasterLease, 'mayActAlone' | 'actsAlone' | 'wait'>;
   /** See `DurableReplication.hasCaughtUp`. */
   readonly hasDurableWrites?: () => boolean;
   readonly propose: (change: Change) => void;
@@ -41,15 +53,16 @@ export interface FailoverDeps
   readonly minThreadVersion: () => number;
   /** Whether this node may have lost acknowledged writes that node `id` still has. */
   readonly mayBeMissingWritesFrom: (id: string) => boolean;
-  readonly catchUpGate: Pick<CatchUpGate, 'hasRepairedFrom' | 'hasMissedFailedMember'>;
+  readonly catchUpGate: Pick<
+    CatchUpGate,
+    'hasRepairedFrom' | 'hasMissedFailedMember' | 'onCaughtUp'
+  >;
   readonly operations: Pick<RepairOperations, 'catchUp' | 'rollBack'>;
 }
 
 const TICK_MS = { steppingDown: 10, rejoining: 50, idle: 500 };
 /** The pause between catch-up attempts. */
 const RETRY_DELAY_MS = 1_000;
-/** A node that steps down waits no longer for its writes to arrive, since its keys wait too. */
-const DELIVERY_TIMEOUT_MS = 10_000;
 /** In a slower hand-over the successors are behind, and further writes would keep them so. */
 const SERVING_MS = 300;
 
@@ -74,9 +87,10 @@ function preservesCatchUp(before: Topology | undefined, after: Topology | undefi
 
 /** Runs one node's part of failover and catch-up. */
 export class Failover {
+  readonly waits: WaitReporter;
   readonly #deps: FailoverDeps;
-  /** With primaries: whether this node has exactly the writes of the in-sync owners. */
-  #caughtUp = false;
+  /** See `RoleFacts`. */
+  #streamWait: Wait | undefined = { waitsFor: 'threads' };
   /** Whether it has caught up at least once since it started. */
   #hasEverCaughtUp = false;
   #catchingUp = false;
@@ -95,6 +109,7 @@ export class Failover {
 
   constructor(deps: FailoverDeps) {
     this.#deps = deps;
+    this.waits = new WaitReporter(deps);
     let before = deps.view.topology;
     deps.view.onTopology(() => {
       const { topology } = deps.view;
@@ -112,7 +127,7 @@ export class Failover {
   }
 
   #invalidateCatchUp(): void {
-    this.#caughtUp = false;
+    this.#streamWait ??= { waitsFor: 'threads' };
     this.#generation++;
   }
 
@@ -144,23 +159,32 @@ export class Failover {
     else this.#tick();
   }
 
-  /** Whether this node's own data allows it to take up its roles. */
-  get mayConfirm(): boolean {
-    const { view } = this.#deps;
-    return view.isMember && (view.isDemoted || !this.#lacksWrites);
+  /** See `ownDataWait`. */
+  ownDataWait(): Wait | undefined {
+    return ownDataWait(this.#facts());
   }
 
-  get #lacksWrites(): boolean {
-    const { view, lease, progress, mayBeMissingWritesFrom, catchUpGate } = this.#deps;
-    if (catchUpGate.hasMissedFailedMember)
-      return view.inSyncPeerIds.some((id) => view.isAlive(id) && !catchUpGate.hasRepairedFrom(id));
-    // A node that restarts before it is declared dead is still in sync, whatever it has lost.
-    if (view.hasRejoined || this.#hasEverCaughtUp) return false;
-    const mayBeBypassed =
-      lease.mayActAlone && !view.hasPrimaries && progress.replicaState.awaitsFirstRepair;
-    return view.inSyncPeerIds.some(
-      (id) => mayBeMissingWritesFrom(id) || (mayBeBypassed && !catchUpGate.hasRepairedFrom(id)),
-    );
+  #facts(): RoleFacts {
+    const { view, progress, lease, handover, catchUpGate, hasDurableWrites } = this.#deps;
+    return {
+      view,
+      progress,
+      isStopping: this.#isStopping,
+      ownGroups: this.#ownGroups,
+      mayActAlone: lease.mayActAlone,
+      actsAlone: lease.actsAlone,
+      leaseWait: lease.wait,
+      confirmationWait: handover.wait,
+      hasEverCaughtUp: this.#hasEverCaughtUp,
+      streamWait: this.#streamWait,
+      hasMissedFailedMember: catchUpGate.hasMissedFailedMember,
+      hasRepairedFrom: (id) => catchUpGate.hasRepairedFrom(id),
+      mayBeMissingWritesFrom: this.#deps.mayBeMissingWritesFrom,
+      canSucceed: (id) => handover.canSucceed(id),
+      hasHandedOverTo: (id) => handover.hasDeliveredTo(id) && handover.knowsState(id),
+      isReachedBy: (id) => handover.isReachedBy(id),
+      hasDurableWrites: () => hasDurableWrites?.() !== false,
+    };
   }
 
   #schedule(delayMs: number): void {
@@ -169,23 +193,33 @@ export class Failover {
   }
 
   #tick(): void {
-    const { view, handover, lease, clock } = this.#deps;
-    const { topology, isDemoted, bypassed } = view;
-    const stepsDown = view.isMember && !isDemoted && this.#shouldStepDown();
+    const { view, handover, catchUpGate, clock } = this.#deps;
+    const { topology, isDemoted } = view;
+    const facts = this.#facts();
+    const stepsDown = shouldStepDown(facts);
     const nowMs = clock.monotonicMs();
     this.#steppingDownSinceMs = stepsDown ? (this.#steppingDownSinceMs ?? nowMs) : undefined;
-    const isSlow = nowMs - (this.#steppingDownSinceMs ?? nowMs) >= SERVING_MS;
-    handover.setOwnState(this.#isStopping, stepsDown && (isSlow || !this.#servesUntilDemoted));
+    const forMs = nowMs - (this.#steppingDownSinceMs ?? nowMs);
+    const stopsWriting = stepsDown && (forMs >= SERVING_MS || !servesUntilDemoted(facts));
+    handover.setOwnState(this.#isStopping, stopsWriting);
     if (stepsDown || this.#onSteppedDown) this.#schedule(TICK_MS.steppingDown);
     else if (view.hasPeers || isDemoted)
       this.#schedule(isDemoted || !view.hasRejoined ? TICK_MS.rejoining : TICK_MS.idle);
-    if (bypassed[0] !== undefined && !lease.actsAlone) this.#setDemoted(bypassed[0], true);
-    else if (stepsDown && this.#mayBeDemoted(nowMs)) this.#setDemoted(view.self, true);
-    else if (isDemoted && view.isMember && topology) this.#rejoin(topology);
+    const step = nextStep(facts, stepsDown ? forMs : undefined);
+    // A node without peers has no ticks that would end its wait, and says why it has no cluster.
+    this.waits.record(view.hasPeers ? step : { phase: step.phase });
+    if (step.phase === 'catchingUp' && view.isMember && topology) {
+      if (catchUpObstacle(facts) !== undefined) this.#invalidateCatchUp();
+      else if (view.hasPrimaries) this.#startCatchUp(topology);
+    } else if (step.phase === 'awaitingRestoration') {
+      this.#hasEverCaughtUp = true;
+      catchUpGate.onCaughtUp();
+    }
+    if (step.proposal !== undefined) this.#propose(step.proposal);
     if (!stepsDown && view.isSettled) this.#onSteppedDown?.();
   }
 
-  #setDemoted(id: string, demoted: boolean): void {
+  #propose({ id, demoted }: NonNullable<Step['proposal']>): void {
     const { view, propose } = this.#deps;
     const { topology } = view;
     // A proposal is retried for as long as it takes, and its reason may have passed by then.
@@ -195,120 +229,44 @@ export class Failover {
     propose({ kind: 'setDemoted', id, demoted, version: topology.version });
   }
 
-  /**
-   * Successors wait for the writes of a stopping member, so its keys need not wait for consensus.
-   * But with primaries and in durable databases, they reject those of a demoted one.
-   */
-  get #servesUntilDemoted(): boolean {
-    const { view, progress } = this.#deps;
-    return !(
-      view.hasPrimaries ||
-      view.durable !== 0 ||
-      progress.isSkewExceeded ||
-      this.#lacksWrites
-    );
-  }
-
-  #shouldStepDown(): boolean {
-    const { view, progress, handover } = this.#deps;
-    const isUnfit = this.#isStopping || progress.isSkewExceeded || this.#lacksWrites;
-    if (!isUnfit) return false;
-    const canVote = (id: string): boolean =>
-      view.isAlive(id) && !progress.isReadOnly(id, view.self);
-    if (view.isIsolated || !canVote(view.self) || !view.isMajority(canVote)) return false;
-    // The successors would lose their majority at once, and this node is best left in sync.
-    const isGone = (id: string): boolean =>
-      id === view.self || !view.isAlive(id) || view.isStopping(id);
-    if (this.#isStopping && view.isMajority(isGone)) return false;
-    return this.#ownGroups().every((owners) => owners.some(({ id }) => handover.canSucceed(id)));
-  }
-
-  /** The distinct lists of owners that include this node. */
-  #ownGroups(): readonly (readonly Member[])[] {
+  readonly #ownGroups = (): readonly (readonly Member[])[] => {
     const { view } = this.#deps;
     this.#groups ??= view.distinctHolders().filter((it) => it.some(({ id }) => id === view.self));
     return this.#groups;
-  }
-
-  /** The successors must have this node's writes so far, and know whether it is stopping. */
-  #mayBeDemoted(nowMs: number): boolean {
-    const { view, handover } = this.#deps;
-    if (nowMs - (this.#steppingDownSinceMs ?? nowMs) >= DELIVERY_TIMEOUT_MS) return true;
-    const lagging = view.inSyncPeerIds.filter(
-      (id) => view.isAlive(id) && !(handover.hasDeliveredTo(id) && handover.knowsState(id)),
-    );
-    return lagging.length === 0;
-  }
-
-  #rejoin(topology: Topology): void {
-    const { view, progress, handover, hasDurableWrites } = this.#deps;
-    if (this.#isStopping || progress.cannotWrite) {
-      this.#invalidateCatchUp();
-      return;
-    }
-    if (view.hasPrimaries) this.#startCatchUp(topology);
-    const hasCaughtUp = view.hasPrimaries ? this.#caughtUp : this.#hasRepaired();
-    this.#hasEverCaughtUp ||= hasCaughtUp;
-    if (hasCaughtUp) this.#deps.catchUpGate.hasMissedFailedMember = false;
-    // Otherwise its keys would have no master: it could not confirm its view.
-    if (!handover.isReachedByAll) return;
-    if (hasCaughtUp && hasDurableWrites?.() !== false) this.#setDemoted(view.self, false);
-  }
-
-  /** Keys without an in-sync owner wait for their last master, unless that has been removed. */
-  #hasRepaired(): boolean {
-    const { view, progress, catchUpGate } = this.#deps;
-    const { target } = view.topology as Topology;
-    const isAwaited = ({ id }: Member): boolean =>
-      id !== view.self &&
-      !catchUpGate.hasRepairedFrom(id) &&
-      (view.isAlive(id) || memberOf(target, id) !== undefined);
-    if (progress.replicaState.isGraceExceeded) return false;
-    return !this.#ownGroups().some(
-      (owners) =>
-        lastInSync(owners).some(isAwaited) ||
-        owners.some((owner) => view.isAlive(owner.id) && isAwaited(owner)),
-    );
-  }
+  };
 
   /** Starts a catch-up attempt if possible. */
   #startCatchUp({ version }: Topology): void {
-    if (this.#catchingUp || this.#caughtUp || this.#deps.clock.monotonicMs() < this.#retryAtMs)
-      return;
+    const { view, clock, log, minThreadVersion } = this.#deps;
+    if (this.#catchingUp || clock.monotonicMs() < this.#retryAtMs) return;
     // A thread on an older topology could still accept writes behind the rollback scan.
-    if (this.#deps.minThreadVersion() < version) return;
-    const sources = this.#sources();
-    if (sources === undefined) return;
+    if (minThreadVersion() < version) return;
+    const sources = catchUpSources(view, this.#ownGroups);
+    const peer = sources.find((id) => !view.isAlive(id));
+    if (peer !== undefined) {
+      this.#streamWait = { waitsFor: 'repair', peer };
+      return;
+    }
     this.#catchingUp = true;
-    this.#deps.log.info({ version, rolledBack: 0 }, 'catching up');
+    log.info({ version, rolledBack: 0 }, 'catching up');
     runTask(attempt(this.#catchUp(sources)), () => {
       this.#catchingUp = false;
-      this.#retryAtMs = this.#deps.clock.monotonicMs() + RETRY_DELAY_MS;
+      this.#retryAtMs = clock.monotonicMs() + RETRY_DELAY_MS;
     });
   }
 
-  /** The members to stream from, or undefined while any of them is down. */
-  #sources(): Member[] | undefined {
-    const { view } = this.#deps;
-    const isSelf = ({ id }: Member): boolean => id === view.self;
-    const sources = new Map(view.inSyncMembers.map((member) => [member.id, member]));
-    for (const owners of this.#ownGroups()) {
-      if (owners.some((member) => !member.demoted)) continue;
-      // These keys have no in-sync owner, so the newest version among all owners wins.
-      for (const owner of owners) if (!isSelf(owner)) sources.set(owner.id, owner);
-    }
-    const all = [...sources.values()];
-    return all.every(({ id }) => view.isAlive(id)) ? all : undefined;
-  }
-
-  *#catchUp(sources: readonly Member[]): Task {
+  *#catchUp(sources: readonly string[]): Task {
     const { view, operations, log } = this.#deps;
     const generation = this.#generation;
     const isCurrent = (): boolean => !this.#stopped && this.#generation === generation;
-    for (const { id } of sources) yield* operations.catchUp(id, isCurrent);
+    for (const peer of sources) {
+      this.#streamWait = { waitsFor: 'repair', peer };
+      yield* operations.catchUp(peer, isCurrent);
+    }
+    this.#streamWait = { waitsFor: 'rollback' };
     const rolledBack = yield* operations.rollBack(isCurrent);
     if (!isCurrent()) interrupt();
-    this.#caughtUp = true;
+    this.#streamWait = undefined;
     log.info({ version: view.topology?.version ?? 0, rolledBack }, 'caught up');
   }
 }

@@ -22,6 +22,7 @@ import type { NodeContext } from '../replication/nodeContext.js';
 import { hasOldTopologyFlag } from '../replication/replicaState.js';
 import { RPC_TOPICS, type Rpc } from '../transport/rpc.js';
 import type { MasterLease } from './masterLease.js';
+import { confirmationWait, type Wait } from './roleState.js';
 
 export interface MasterHandoverDeps
   extends Pick<NodeContext, 'clock' | 'timers' | 'view' | 'progress'> {
@@ -35,8 +36,8 @@ export interface MasterHandoverDeps
 export interface HandoverServices {
   readonly rpc: Rpc;
   readonly lease: Pick<MasterLease, 'state' | 'actsAlone' | 'release' | 'haveGrantsEnded'>;
-  /** Whether this node's own data allows it to take up roles. */
-  readonly mayConfirm: () => boolean;
+  /** Why this node's own data does not allow it to take up roles, if it does not. */
+  readonly ownDataWait: () => Wait | undefined;
 }
 
 /** The message that nodes exchange, as both request and response. */
@@ -96,6 +97,7 @@ export class MasterHandover {
   readonly #announced = new Map<string, number>();
   readonly #polling = new Set<string>();
   #own = { isStopping: false, isSteppingDown: false };
+  #wait: Wait | undefined;
   #timer: Timer | undefined;
 
   constructor(deps: MasterHandoverDeps) {
@@ -161,14 +163,15 @@ export class MasterHandover {
     return isInSync && !isLeaving && this.#hasReported(id, FLAG.rejoined);
   }
 
-  /** Whether all in-sync members have this node's topology, and are connected to it. */
-  get isReachedByAll(): boolean {
-    const { view } = this.#deps;
-    const hasTopology = (id: string): boolean =>
-      this.#reports.get(id)?.version === view.topology?.version;
-    return view.inSyncPeerIds.every(
-      (id) => hasTopology(id) && this.#hasReported(id, FLAG.connected),
-    );
+  /** Whether a member has this node's topology, and is connected to it. */
+  isReachedBy(id: string): boolean {
+    const hasTopology = this.#reports.get(id)?.version === this.#deps.view.topology?.version;
+    return hasTopology && this.#hasReported(id, FLAG.connected);
+  }
+
+  /** Why the view was not confirmed at the last attempt, which has side effects. */
+  get wait(): Wait | undefined {
+    return this.#wait;
   }
 
   #hasReported(id: string, flag: number): boolean {
@@ -292,22 +295,27 @@ export class MasterHandover {
 
   #advance(): void {
     const { view } = this.#deps;
-    if (!view.hasConfirmedRoles && this.#services && this.#canConfirm(this.#services))
-      view.confirm();
+    if (!view.hasConfirmedRoles && this.#services) {
+      this.#wait = this.#confirmationWait(this.#services);
+      if (this.#wait === undefined) view.confirm();
+    }
     const { silent, agreeing } = SETTLE_TIMEOUT_MS;
     const isAwaited = (id: string): boolean =>
       !this.#has(id, FLAG.serving) && this.#ageMs < (this.#agreed.has(id) ? agreeing : silent);
     if (!this.#peers.some(isAwaited)) view.settle();
   }
 
-  #canConfirm({ lease, mayConfirm }: HandoverServices): boolean {
+  #confirmationWait({ lease, ownDataWait }: HandoverServices): Wait | undefined {
     const { view, clock } = this.#deps;
-    if (!this.#isApplied || !mayConfirm() || !lease.haveGrantsEnded(clock.nowMs())) return false;
-    if (!view.inSyncPeerIds.every((id) => this.hasWritesOf(id))) return false;
-    const isDelivering = (id: string): boolean => view.isStopping(id) && !this.hasWritesOf(id);
-    if (this.#ageMs < SETTLE_TIMEOUT_MS.agreeing && this.#peers.some(isDelivering)) return false;
-    const hasNoGrants = (id: string): boolean =>
-      id === view.self || this.#has(id, FLAG.grantsEnded);
-    return lease.actsAlone || view.isMajority(hasNoGrants);
+    return confirmationWait({
+      view,
+      ageMs: this.#ageMs,
+      actsAlone: lease.actsAlone,
+      isApplied: this.#isApplied,
+      ownDataWait,
+      hasWritesOf: (id) => this.hasWritesOf(id),
+      haveGrantsEnded: (id) =>
+        id === view.self ? lease.haveGrantsEnded(clock.nowMs()) : this.#has(id, FLAG.grantsEnded),
+    });
   }
 }

@@ -19,6 +19,7 @@ import { type ClusterConfig, FAILURE_TIMEOUT_MS } from '../../config/config.js';
 import type { MasterState } from '../../topology/masters.js';
 import type { NodeContext } from '../replication/nodeContext.js';
 import { RPC_TOPICS, type Rpc } from '../transport/rpc.js';
+import type { Wait } from './roleState.js';
 
 export interface MasterLeaseDeps
   extends Pick<NodeContext, 'clock' | 'timers' | 'log' | 'view' | 'progress'> {
@@ -81,6 +82,8 @@ export class MasterLease {
   #term = 0;
   /** The peers that made the majority of the latest round. Only they are asked in the next. */
   #quorum: readonly string[] | undefined;
+  /** The members that have granted the lease in the latest two rounds. */
+  #grantors: readonly ReadonlySet<string>[] = [];
   #unansweredTicks = 0;
   #stalledTicks = 0;
   #bypassed: readonly string[] = [];
@@ -117,6 +120,15 @@ export class MasterLease {
     const isUnanswered = this.#unansweredTicks * RENEW_MS >= config.failureTimeoutMs;
     const isIsolated = !progress.replicaState.isStarting && (isUnanswered || !view.hasMajority);
     return { bypassed: this.#bypassed, isIsolated, isStalled: this.#stalledTicks >= STALLED_TICKS };
+  }
+
+  /** Names a member that does not grant the lease, while this node has none. */
+  get wait(): Wait | undefined {
+    const { view, progress, clock } = this.#deps;
+    if (progress.replicaState.hasLease(clock.nowMs())) return undefined;
+    const isMissing = (id: string): boolean => !this.#grantors.some((ids) => ids.has(id));
+    const peer = view.livePeerIds.find(isMissing) ?? view.peerIds.find(isMissing);
+    return peer === undefined ? { waitsFor: 'admission' } : { waitsFor: 'lease', peer };
   }
 
   /** Whether this node goes on as a master without a majority. */
@@ -224,6 +236,7 @@ export class MasterLease {
     const { cluster, version } = view.topology;
     const start = this.#now();
     const round: Round = { start, term: this.#term, responders: new Set(), grantors: new Set() };
+    this.#grantors = [round.grantors, ...this.#grantors.slice(0, 1)];
     const timeMs = this.#isEligible ? start.unixMs : 0;
     const request = field.encode(leaseRequestCodec, { cluster, version, timeMs });
     const quorum = this.#quorum?.filter((id) => view.isAlive(id)) ?? [];

@@ -27,8 +27,7 @@ const STARTUP_MS = 3_000;
 const BROKEN_LINK_TIMEOUTS = 3;
 
 export class CatchUpGate {
-  /** Whether it is catching up because it may lack more than the last writes of a failed member. */
-  hasMissedFailedMember = false;
+  #hasMissedFailedMember = false;
   /** When the link to each live member without one was first found down. */
   #unlinkedSinceMs = new Map<string, number>();
   readonly #deps: CatchUpGateDeps;
@@ -62,6 +61,16 @@ export class CatchUpGate {
     const { view } = this.#deps;
     const members = membersOf(view.topology);
     if (members.length === 1 && members[0]?.id === view.self) this.#state.setCatchingUp(false);
+  }
+
+  /** Whether it is catching up because it may lack more than the last writes of a failed member. */
+  get hasMissedFailedMember(): boolean {
+    return this.#hasMissedFailedMember;
+  }
+
+  /** Records that this node has caught up while it was demoted. */
+  onCaughtUp(): void {
+    this.#hasMissedFailedMember = false;
   }
 
   /** Whether a repair from this peer is still needed. */
@@ -103,7 +112,7 @@ export class CatchUpGate {
     const isMaster = (id: string): boolean => view.isAlive(id) && view.isInSync(id);
     for (const [id, sinceMs] of before) {
       if (isMaster(id) || nowMs - sinceMs < BROKEN_LINK_TIMEOUTS * failureTimeoutMs) continue;
-      this.hasMissedFailedMember = true;
+      this.#hasMissedFailedMember = true;
       this.#restart(nowMs);
     }
     const unlinked = view.peerIds.filter((id) => !progress.canAcknowledge(id) && isMaster(id));
@@ -127,7 +136,7 @@ export class CatchUpGate {
       (isDiscovering && view.isInSync(id)) || view.isAlive(id);
     if (view.peerIds.every((id) => this.#repairedFrom.has(id) || !isRequired(id))) {
       this.#state.setCatchingUp(false);
-      this.hasMissedFailedMember = false;
+      this.#hasMissedFailedMember = false;
     }
   }
 }

@@ -35,13 +35,14 @@ function start(
       hasDeliveredTo: () => true,
       knowsState: () => true,
       canSucceed: () => false,
-      isReachedByAll: true,
+      isReachedBy: () => true,
+      wait: undefined,
       setOwnState() {},
     },
-    lease: { mayActAlone: false, actsAlone: false },
+    lease: { mayActAlone: false, actsAlone: false, wait: undefined },
     propose: (change) => void proposals.push(change),
     minThreadVersion: () => known(view.topology?.version ?? 0),
-    catchUpGate: { hasRepairedFrom: () => false, hasMissedFailedMember: false },
+    catchUpGate: { hasRepairedFrom: () => false, hasMissedFailedMember: false, onCaughtUp() {} },
     operations: {
       catchUp: (source) => {
         streamed.push(source);
@@ -118,7 +119,7 @@ test('a node that may have lost writes confirms no role until repaired', () => {
   const { failover } = start([], (version) => version, {
     mayBeMissingWritesFrom: () => mayMissWrites,
   });
-  expect(failover.mayConfirm).toBe(false);
+  expect(failover.ownDataWait()).toEqual({ waitsFor: 'repair', peer: 'b' });
   mayMissWrites = false;
-  expect(failover.mayConfirm).toBe(true);
+  expect(failover.ownDataWait()).toBeUndefined();
 });

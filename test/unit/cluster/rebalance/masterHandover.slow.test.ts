@@ -71,13 +71,14 @@ class Node {
       catchUpGate: {
         hasRepairedFrom: (peer) => this.repairedFrom.includes(peer),
         hasMissedFailedMember: false,
+        onCaughtUp() {},
       },
       operations: { catchUp: () => expect.fail(), rollBack: () => expect.fail() },
     });
     this.handover = handover;
     this.lease = lease;
     view.setTopology(cluster.topology);
-    handover.start({ rpc, lease, mayConfirm: () => this.failover.mayConfirm });
+    handover.start({ rpc, lease, ownDataWait: () => this.failover.ownDataWait() });
   }
 
   /** Whether it would route an edit to itself, and its store would take it. */

@@ -1,0 +1,249 @@
+/**
+ * Decides a node's phase, what it waits for, and which change of its roles it proposes. These
+ * functions have no timers, messages or state. `Failover` and `MasterHandover` supply the facts and
+ * act on the results.
+ *
+ *   takingOver ◀──▶ serving ──▶ steppingDown ──▶ catchingUp ──▶ awaitingRestoration ──▶ takingOver
+ *
+ * The controller can also demote a node in any phase (`reconcile.ts`). Some facts are functions
+ * with side effects, such as sending queued writes, so the order of the checks matters.
+ */
+import { lastInSync } from '../../topology/roles.js';
+import { type Member, memberOf, type Topology } from '../../topology/topology.js';
+import type { ClusterView } from '../../topology/view.js';
+import type { NodeContext } from '../replication/nodeContext.js';
+
+export type Phase =
+  | 'serving'
+  | 'takingOver'
+  | 'steppingDown'
+  | 'catchingUp'
+  | 'awaitingRestoration';
+
+/** What a node can wait for, in the words of the status. PEER stands for `Wait.peer`. */
+export const WAIT_REASONS = {
+  admission: 'its admission to the cluster',
+  threads: 'its threads to use the latest topology',
+  repair: 'a repair from PEER',
+  comparison: 'the comparison of its old keys with those of the other owners',
+  rollback: 'the rollback of the writes that only it has',
+  writes: 'PEER to use the latest topology and deliver its writes',
+  grants: 'the end of the leases that PEER has granted to demoted members',
+  lease: 'a lease from PEER',
+  delivery: 'PEER to receive its writes',
+  consensus: 'a majority to agree on the change of roles',
+  connection: 'PEER to use the latest topology and connect to it',
+  durable: 'the masters of the durable databases to bring it up to date',
+  clock: 'its clock to be corrected',
+  disk: 'its disk to take writes',
+  shutdown: 'its shutdown',
+} as const;
+
+/** The first condition that is not met. */
+export interface Wait {
+  readonly waitsFor: keyof typeof WAIT_REASONS;
+  readonly peer?: string;
+}
+
+export interface Step {
+  readonly phase: Phase;
+  readonly wait?: Wait | undefined;
+  /** The demotion or restoration to propose. */
+  readonly proposal?: { readonly id: string; readonly demoted: boolean };
+}
+
+/** The distinct lists of owners that include this node. */
+type OwnGroups = () => readonly (readonly Member[])[];
+
+export interface RoleFacts extends Pick<NodeContext, 'view' | 'progress'> {
+  readonly isStopping: boolean;
+  readonly ownGroups: OwnGroups;
+  /** See `MasterLease`, like the next two. */
+  readonly mayActAlone: boolean;
+  readonly actsAlone: boolean;
+  readonly leaseWait: Wait | undefined;
+  /** The latest result of `confirmationWait`. */
+  readonly confirmationWait: Wait | undefined;
+  /** Whether this node has caught up at least once since it started. */
+  readonly hasEverCaughtUp: boolean;
+  /** With primaries: undefined once this node has exactly the writes of the in-sync owners. */
+  readonly streamWait: Wait | undefined;
+  /** See `CatchUpGate`, like the next. */
+  readonly hasMissedFailedMember: boolean;
+  hasRepairedFrom(id: string): boolean;
+  /** Whether this node may have lost acknowledged writes that node `id` still has. */
+  mayBeMissingWritesFrom(id: string): boolean;
+  /** See `MasterHandover`, like the next two. */
+  canSucceed(id: string): boolean;
+  hasHandedOverTo(id: string): boolean;
+  isReachedBy(id: string): boolean;
+  /** See `DurableReplication.hasCaughtUp`. */
+  hasDurableWrites(): boolean;
+}
+
+export interface ConfirmationFacts {
+  readonly view: ClusterView;
+  /** The time since the view last changed. */
+  readonly ageMs: number;
+  readonly actsAlone: boolean;
+  /** Whether all threads of this node route by the current view. */
+  readonly isApplied: boolean;
+  /** The result of `ownDataWait`. */
+  ownDataWait(): Wait | undefined;
+  /** Whether a member agrees with the view, and has delivered its earlier writes. */
+  hasWritesOf(id: string): boolean;
+  /** Whether the leases that a member, or this node, has granted to demoted members have ended. */
+  haveGrantsEnded(id: string): boolean;
+}
+
+/** Neither side of a hand-over waits longer for a leaving master's writes, since keys wait too. */
+export const DELIVERY_TIMEOUT_MS = 10_000;
+
+/** A wait for the first of `ids` for which `isUnmet` holds. */
+function waitForFirst(
+  waitsFor: Wait['waitsFor'],
+  ids: readonly string[],
+  isUnmet: (id: string) => boolean,
+): Wait | undefined {
+  const peer = ids.find(isUnmet);
+  return peer === undefined ? undefined : { waitsFor, peer };
+}
+
+/** Why a node may not take up the roles that it has gained; undefined if it may. */
+export function confirmationWait(facts: ConfirmationFacts): Wait | undefined {
+  const { view, hasWritesOf, haveGrantsEnded } = facts;
+  if (!facts.isApplied) return { waitsFor: 'threads' };
+  const ownWait = facts.ownDataWait();
+  if (ownWait !== undefined) return ownWait;
+  if (!haveGrantsEnded(view.self)) return { waitsFor: 'grants', peer: view.self };
+  const stopping =
+    facts.ageMs < DELIVERY_TIMEOUT_MS ? view.livePeerIds.filter((id) => view.isStopping(id)) : [];
+  const wait = waitForFirst(
+    'writes',
+    [...view.inSyncPeerIds, ...stopping],
+    (id) => !hasWritesOf(id),
+  );
+  if (wait !== undefined) return wait;
+  const hasNoGrants = (id: string): boolean => id === view.self || haveGrantsEnded(id);
+  if (facts.actsAlone || view.isMajority(hasNoGrants)) return undefined;
+  return waitForFirst('grants', [...view.livePeerIds, ...view.peerIds], (id) => !hasNoGrants(id));
+}
+
+/** Why this node's own data does not allow it to take up roles; undefined if it does. */
+export function ownDataWait(facts: RoleFacts): Wait | undefined {
+  if (!facts.view.isMember) return { waitsFor: 'admission' };
+  return facts.view.isDemoted ? undefined : missingWrites(facts);
+}
+
+/** The repair that a node needs although it is in sync in the topology. */
+function missingWrites(facts: RoleFacts): Wait | undefined {
+  const { view, progress, hasRepairedFrom, mayBeMissingWritesFrom } = facts;
+  const peers = view.inSyncPeerIds;
+  if (facts.hasMissedFailedMember)
+    return waitForFirst('repair', peers, (id) => view.isAlive(id) && !hasRepairedFrom(id));
+  // A node that restarts before it is declared dead is still in sync, whatever it has lost.
+  if (view.hasRejoined || facts.hasEverCaughtUp) return undefined;
+  const mayBeBypassed =
+    facts.mayActAlone && !view.hasPrimaries && progress.replicaState.awaitsFirstRepair;
+  const isNeeded = (id: string): boolean =>
+    mayBeMissingWritesFrom(id) || (mayBeBypassed && !hasRepairedFrom(id));
+  return waitForFirst('repair', peers, isNeeded);
+}
+
+/** Whether this node is unfit for its roles, and others can take them all. */
+export function shouldStepDown(facts: RoleFacts): boolean {
+  const { view, progress, isStopping, canSucceed } = facts;
+  if (!view.isMember || view.isDemoted) return false;
+  if (!isStopping && !progress.isSkewExceeded && missingWrites(facts) === undefined) return false;
+  const canVote = (id: string): boolean => view.isAlive(id) && !progress.isReadOnly(id, view.self);
+  if (view.isIsolated || !canVote(view.self) || !view.isMajority(canVote)) return false;
+  // The successors would lose their majority at once, and this node is best left in sync.
+  const isGone = (id: string): boolean =>
+    id === view.self || !view.isAlive(id) || view.isStopping(id);
+  if (isStopping && view.isMajority(isGone)) return false;
+  return facts.ownGroups().every((owners) => owners.some(({ id }) => canSucceed(id)));
+}
+
+/**
+ * Successors wait for the writes of a stopping member, so its keys need not wait for consensus.
+ * But with primaries and in durable databases, they reject those of a demoted one.
+ */
+export function servesUntilDemoted(facts: RoleFacts): boolean {
+  const { view, progress } = facts;
+  if (view.hasPrimaries || view.durable !== 0 || progress.isSkewExceeded) return false;
+  return missingWrites(facts) === undefined;
+}
+
+/** `steppingDownMs` is the time for which `shouldStepDown` has held; undefined if it does not. */
+export function nextStep(facts: RoleFacts, steppingDownMs: number | undefined): Step {
+  const { view } = facts;
+  const [bypassed] = view.bypassed;
+  if (bypassed !== undefined && !facts.actsAlone)
+    return { ...inSyncStep(facts), proposal: { id: bypassed, demoted: true } };
+  if (steppingDownMs !== undefined) return stepDown(facts, steppingDownMs);
+  if (!view.isDemoted) return inSyncStep(facts);
+  return view.isMember ? rejoin(facts) : { phase: 'catchingUp', wait: { waitsFor: 'admission' } };
+}
+
+function inSyncStep({ view, confirmationWait, leaseWait }: RoleFacts): Step {
+  if (view.hasConfirmedRoles) return { phase: 'serving', wait: leaseWait };
+  return { phase: 'takingOver', wait: confirmationWait };
+}
+
+/** The successors must have this node's writes so far, and know whether it is stopping. */
+function stepDown({ view, hasHandedOverTo }: RoleFacts, forMs: number): Step {
+  const phase = 'steppingDown';
+  const successors = forMs < DELIVERY_TIMEOUT_MS ? view.inSyncPeerIds : [];
+  // Asking about a successor also starts the delivery to it, so none is skipped.
+  const [peer] = successors.filter((id) => view.isAlive(id) && !hasHandedOverTo(id));
+  if (peer !== undefined) return { phase, wait: { waitsFor: 'delivery', peer } };
+  return { phase, wait: { waitsFor: 'consensus' }, proposal: { id: view.self, demoted: true } };
+}
+
+/** Why a demoted node cannot even begin to catch up; undefined if it can. */
+export function catchUpObstacle({ isStopping, progress }: RoleFacts): Wait | undefined {
+  if (isStopping) return { waitsFor: 'shutdown' };
+  if (progress.isSkewExceeded) return { waitsFor: 'clock' };
+  return progress.replicaState.isReadOnly ? { waitsFor: 'disk' } : undefined;
+}
+
+function rejoin(facts: RoleFacts): Step {
+  const { view } = facts;
+  const wait = catchUpObstacle(facts) ?? (view.hasPrimaries ? facts.streamWait : repairWait(facts));
+  if (wait !== undefined) return { phase: 'catchingUp', wait };
+  const phase = 'awaitingRestoration';
+  // Otherwise its keys would have no master: it could not confirm its view.
+  const unconnected = waitForFirst(
+    'connection',
+    view.inSyncPeerIds,
+    (id) => !facts.isReachedBy(id),
+  );
+  if (unconnected !== undefined) return { phase, wait: unconnected };
+  if (!facts.hasDurableWrites()) return { phase, wait: { waitsFor: 'durable' } };
+  return { phase, wait: { waitsFor: 'consensus' }, proposal: { id: view.self, demoted: false } };
+}
+
+/** Keys without an in-sync owner wait for their last master, unless that has been removed. */
+function repairWait({ view, progress, hasRepairedFrom, ownGroups }: RoleFacts): Wait | undefined {
+  if (progress.replicaState.isGraceExceeded) return { waitsFor: 'comparison' };
+  const { target } = view.topology as Topology;
+  const isAwaited = ({ id }: Member): boolean =>
+    id !== view.self &&
+    !hasRepairedFrom(id) &&
+    (view.isAlive(id) || memberOf(target, id) !== undefined);
+  for (const owners of ownGroups()) {
+    const source =
+      lastInSync(owners).find(isAwaited) ??
+      owners.find((owner) => view.isAlive(owner.id) && isAwaited(owner));
+    if (source !== undefined) return { waitsFor: 'repair', peer: source.id };
+  }
+  return undefined;
+}
+
+/** With primaries: the members from which a demoted node streams its keys. */
+export function catchUpSources(view: ClusterView, ownGroups: OwnGroups): string[] {
+  // Of keys without an in-sync owner, the newest version among all owners wins.
+  const orphaned = ownGroups().filter((owners) => owners.every(({ demoted }) => demoted));
+  const ids = [...view.inSyncMembers, ...orphaned.flat()].map(({ id }) => id);
+  return [...new Set(ids)].filter((id) => id !== view.self);
+}

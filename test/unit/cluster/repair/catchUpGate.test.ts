@@ -1,0 +1,76 @@
+import { expect, test } from 'vitest';
+import { CatchUpGate } from '../../../../src/cluster/repair/rejoin/catchUpGate.js';
+import { ReplicationProgress } from '../../../../src/cluster/replication/replicationProgress.js';
+import { applyChange } from '../../../../src/topology/change.js';
+import type { Topology } from '../../../../src/topology/topology.js';
+import { ClusterView } from '../../../../src/topology/view.js';
+import { ManualTimers } from '../../../support/manualTimers.js';
+import { firstTopology, member } from '../support/clusters.js';
+
+/** Node `a` of a, b and c, which has caught up after its start. */
+function start() {
+  const clock = new ManualTimers();
+  const view = new ClusterView();
+  view.identify('a', member('a').instanceId);
+  view.setTopology(firstTopology([member('a'), member('b'), member('c')], 3));
+  const progress = ReplicationProgress.create(1);
+  const connect = (id: string, isUp: boolean): void =>
+    progress.setConnected(progress.allocateRow(id) ?? 0, isUp);
+  const gate = new CatchUpGate({ clock, view, progress, isReadOnly: () => false });
+  const run = (ms: number, stepMs = 100): void => {
+    for (let left = ms; left > 0; left -= stepMs) {
+      clock.advance(stepMs);
+      gate.tick(clock.monotonicMs());
+    }
+  };
+  const repair = (ids: string, beganMs = clock.monotonicMs()): void => {
+    for (const id of ids) gate.onRepaired(id, beganMs);
+    run(100);
+  };
+  const demote = (id: string): void =>
+    view.setTopology(
+      applyChange(view.topology as Topology, { kind: 'setDemoted', id, demoted: true }),
+    );
+  for (const id of 'bc') connect(id, true);
+  expect(progress.replicaState.awaitsFirstRepair).toBe(true);
+  repair('bc');
+  expect(progress.replicaState.mayBeStale).toBe(false);
+  return { gate, view, state: progress.replicaState, connect, run, repair, demote };
+}
+
+type Node = ReturnType<typeof start>;
+
+test.each<[string, (node: Node) => void]>([
+  ['a pause', ({ run }) => run(2_500, 2_500)],
+  ['a demotion', ({ demote }) => demote('a')],
+  [
+    'a time in a minority',
+    ({ view, run }) => {
+      view.setDown(['b', 'c']);
+      run(100);
+      view.setDown([]);
+    },
+  ],
+])('after %s, a node is stale until it has repaired anew from every live member', (_, fault) => {
+  const node = start();
+  fault(node);
+  node.repair('b');
+  node.repair('c', 0);
+  expect([node.state.mayBeStale, node.gate.needsRepairFrom('c')]).toEqual([true, true]);
+  node.repair('c');
+  expect(node.state.mayBeStale).toBe(false);
+});
+
+test.each([
+  [3_000, false],
+  [7_000, true],
+])('a member fails after %i ms without a link: its writes were missed: %s', (ms, isMissed) => {
+  const { gate, view, connect, run, repair, demote } = start();
+  connect('b', false);
+  run(ms);
+  view.setDown(['b']);
+  demote('b');
+  expect(gate.hasMissedFailedMember).toBe(isMissed);
+  repair('c');
+  expect(gate.hasMissedFailedMember).toBe(false);
+});
