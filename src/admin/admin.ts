@@ -20,7 +20,6 @@ import {
 import { isTooLargeToSplit } from '../cluster/rebalance/rangeSplitter.js';
 import type { MigrationProgress } from '../cluster/rebalance/streamPlan.js';
 import { VOTE_TIMEOUT_MS } from '../cluster/rebalance/unsharding.js';
-import { maxLagMs } from '../cluster/replication/peerLag.js';
 import type { Replicator } from '../cluster/replicator.js';
 import { badRequest } from '../protocol/badRequest.js';
 import { StatusError } from '../protocol/errors.js';
@@ -46,6 +45,7 @@ import {
   type Topology,
 } from '../topology/topology.js';
 import { versionsOf } from '../topology/versions.js';
+import { linkIssuesOf } from './linkIssues.js';
 import type { NodeStats } from './nodeStatsSchemas.js';
 import { type ChangeResult, parseRequest } from './operations.js';
 import { peerRpcOf } from './peerMethods.js';
@@ -123,6 +123,7 @@ export class ClusterAdmin {
       ...stats(),
       ignoredSettings: topology && ignoredSettings(settings.current.config, topology),
       mayForgetCluster: node.controller.mayForgetCluster,
+      linkIssues: linkIssuesOf(node.gossip, this.#deps.peers.links),
       roleIssue: node.waits.issue,
       hasCaughtUp: node.waits.phase === 'awaitingRestoration',
       leaveWaitsFor: node.decommission.waitsFor,
@@ -213,7 +214,6 @@ export class ClusterAdmin {
       migrated: migratedFraction(migration),
       ranges: reports && splitter.documentOf(reports),
       thresholdPercent: splitter.thresholdPercent,
-      lagMs: maxLagMs(this.#deps.peers.lags()),
     });
   }
 

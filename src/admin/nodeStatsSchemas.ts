@@ -52,6 +52,8 @@ const NODE_STATS = z.object({
   lags: lenient(listOf(z.object({ id: z.string(), ageMs: count }))),
   /** How a wrong clock currently impairs the node, if it does. */
   clockIssue: lenient(z.string()),
+  /** See `linkIssuesOf`. */
+  linkIssues: lenient(listOf(z.string())),
   /** See `WaitReporter.issue`. */
   roleIssue: lenient(z.string()),
   /** Whether the node is demoted, but only waits for its restoration. */

@@ -3,6 +3,7 @@
  * calls them with values, and translates the result or the `StatusError` for its client.
  */
 import type { z } from 'zod';
+import type { LinkDatagram } from '../cluster/transport/controlLink.js';
 import type { MetricsPage } from '../metrics/prometheus.js';
 import type { RespActivity } from '../metrics/redis.js';
 import type { StatsDocument } from '../metrics/stats.js';
@@ -92,6 +93,8 @@ interface AdminOperations extends ClusterChanges {
   scripts: { args: ScriptRequest; result: string | undefined };
   /** The result is null after the last page. */
   backupPage: { args: BackupPageRequest; result: Uint8Array | null };
+  /** Gossip that has arrived over a peer link. */
+  gossip: { args: LinkDatagram; result: null };
   respScanPlan: { args: null; result: ScanPlan };
   respKeyPage: { args: UserPageRequest; result: NodePage | undefined };
   /** The result is the number of connections that were closed or unblocked. */

@@ -63,8 +63,6 @@ export interface StatusSources {
   readonly migrated: number | undefined;
   /** Present under range partitioning. */
   readonly ranges?: SplittingDocument | undefined;
-  /** Age of the oldest write that a connected peer has not acknowledged. */
-  readonly lagMs: number;
   /** How far a node may exceed its fair share, in percent. */
   readonly thresholdPercent: number;
 }
@@ -275,7 +273,10 @@ function unsavedWarnings({ stats }: StatusSources): string[] {
   });
 }
 
-function quotaTexts({ stats }: StatusSources, kind: 'quotaIssues' | 'quotaWarnings'): string[] {
+function nodeTexts(
+  { stats }: StatusSources,
+  kind: 'linkIssues' | 'quotaIssues' | 'quotaWarnings',
+): string[] {
   return [...stats].flatMap(([id, own]) => own[kind]?.map((text) => `${id} ${text}`) ?? []).sort();
 }
 
@@ -285,6 +286,13 @@ function ignoredWarnings({ stats }: StatusSources): string[] {
     const ids = [...stats.keys()].filter((id) => stats.get(id)?.ignoredSettings?.includes(warning));
     return `on ${ids.sort().join(', ')}, ${warning}`;
   });
+}
+
+/** Members that are up, and have not got the writes of another one for long. */
+function lagIssues(sources: StatusSources, { isUp }: Availability): string[] {
+  return [...lagsMsOf(sources)]
+    .filter(([id, ms]) => ms > LAG_THRESHOLD_MS && isUp(id))
+    .map(([id, ms]) => `${id} lacks writes that are ${Math.round(ms / 1000)} s old`);
 }
 
 function unshardingIssues({ topology }: StatusSources): string[] {
@@ -327,6 +335,8 @@ function issuesOf(sources: StatusSources, availability: Availability | undefined
     ...down.map((id) => downIssue(id, members)),
     ...unresponsive.map((id) => `${id} did not report its state`),
     ...foreignNodeIssues(sources),
+    ...nodeTexts(sources, 'linkIssues'),
+    ...lagIssues(sources, availability),
     ...[...stats].flatMap(([id, own]) =>
       NODE_ISSUES.flatMap((it) => (own[it] ? `${id} ${own[it]}` : [])),
     ),
@@ -371,7 +381,7 @@ function healthOf(
 ): Pick<StatusDocument['health'], 'overall' | 'issues'> {
   const faults = issuesOf(sources, availability);
   // They hide no other issue, so that a rolling restart that changes a setting can wait for those.
-  const settings = [...settingIssues(sources), ...quotaTexts(sources, 'quotaIssues')];
+  const settings = [...settingIssues(sources), ...nodeTexts(sources, 'quotaIssues')];
   const issues = [...faults, ...leaveIssues(sources)];
   if (availability === undefined || availability.unavailable > 0)
     return { overall: 'unavailable', issues: [...issues, ...settings] };
@@ -383,11 +393,12 @@ function healthOf(
   return { overall, issues: [...issues, ...settings] };
 }
 
-function syncStatus({ migrated, lagMs }: StatusSources, availability?: Availability): string {
+function syncStatus(sources: StatusSources, availability?: Availability): string {
   if (availability === undefined) return 'unknown';
-  if (migrated !== undefined) return 'migrating';
+  if (sources.migrated !== undefined) return 'migrating';
   if (availability.unavailable + availability.underReplicated > 0) return 'degraded';
-  return lagMs > LAG_THRESHOLD_MS ? 'lagging' : 'in_sync';
+  const isDemoted = sources.topology?.target.members.some(({ demoted }) => demoted);
+  return isDemoted || lagIssues(sources, availability).length > 0 ? 'lagging' : 'in_sync';
 }
 
 export function statusDocument(sources: StatusSources): StatusDocument {
@@ -396,7 +407,7 @@ export function statusDocument(sources: StatusSources): StatusDocument {
   const warnings = [warningsOf, unsavedWarnings, balanceWarnings, ignoredWarnings].flatMap((of) =>
     of(sources),
   );
-  warnings.push(...quotaTexts(sources, 'quotaWarnings'));
+  warnings.push(...nodeTexts(sources, 'quotaWarnings'));
   const reports = [...sources.stats.values()].flatMap(({ remotes = [] }) => remotes);
   const hashed = (topology?.partitioner ?? 'hash') === 'hash';
   return {

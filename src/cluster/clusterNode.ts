@@ -43,6 +43,7 @@ import { Decommission } from './metadata/decommission.js';
 import { JoinService } from './metadata/join.js';
 import type { MetadataService } from './metadata/metadataService.js';
 import { resign } from './metadata/resignation.js';
+import { unreachableMembers } from './metadata/unreachable.js';
 import { Failover } from './rebalance/failover.js';
 import { MasterLease } from './rebalance/masterLease.js';
 import { RangeReporter, type RangeReporterDeps } from './rebalance/rangeReporter.js';
@@ -190,7 +191,14 @@ export interface ClusterOptions
   readonly store: Pick<Store, 'setLease' | 'durableDatabases' | 'setReadOnlyDatabases' | 'stats'>;
   readonly replicator: Pick<
     Replicator,
-    'repairs' | 'cleanup' | 'handover' | 'clusterClear' | 'joinCheck' | 'durable' | 'connect'
+    | 'repairs'
+    | 'cleanup'
+    | 'handover'
+    | 'clusterClear'
+    | 'joinCheck'
+    | 'durable'
+    | 'connect'
+    | 'links'
   >;
   /** The lowest topology version in use by any thread of this node. */
   readonly minThreadVersion: () => number;
@@ -241,6 +249,7 @@ function createLease(gossip: Gossip, options: ClusterOptions): MasterLease {
     rpc: gossip.rpc,
     config: options.config.cluster,
     hasLostState: (id) => replicator.handover.hasLostState(id),
+    links: replicator.links,
     setEnd: (endMs) => store.setLease(endMs, view.hasPrimaries ? ALL_DATABASES : view.durable),
     onChange: () => replicator.handover.refresh(),
   });
@@ -251,11 +260,12 @@ function createFailover(
   lease: MasterLease,
   options: ClusterOptions,
 ): Failover {
-  const { repairs, handover } = options.replicator;
+  const { repairs, handover, links } = options.replicator;
   return new Failover({
     ...options,
     operations: repairs.operations,
     handover,
+    links,
     mayBeMissingWritesFrom: (id) => repairs.recoveryGate.needsRepairFrom(id),
     catchUpGate: repairs.catchUpGate,
     hasDurableWrites: () => options.replicator.durable?.hasCaughtUp() ?? true,
@@ -446,6 +456,12 @@ function createController(
     durableDatabases: () => options.store.durableDatabases,
     joinCheck: replicator.joinCheck,
     isReadOnly: (id) => options.progress.isReadOnly(id, view.self),
+    unreachable: () =>
+      unreachableMembers(
+        view,
+        replicator.links.collected(),
+        (id) => view.isAlive(id) && !view.isStopping(id) && !progress.isReadOnly(id, view.self),
+      ),
     onEmptyState: () => replicator.repairs.recoveryGate.beginRecovery(),
     savedShards: strong?.savedShards,
     holdsStrongKeys: () => strong?.holdsKeys === true,
@@ -473,7 +489,7 @@ export function startServices(network: Network, options: ClusterOptions): Cluste
   const { log, view } = options;
   const config = options.config.cluster;
   const { gossip, channel, discovery } = network;
-  const { handover } = options.replicator;
+  const { handover, links } = options.replicator;
   const migrationRate = (): number => rebalancer.bytesPerSecond;
   const propose = (change: Change): void => metadata.propose(change);
   options.replicator.connect({ rpc: gossip.rpc, propose, migrationRate });
@@ -496,6 +512,7 @@ export function startServices(network: Network, options: ClusterOptions): Cluste
   const failover = createFailover(controller, lease, options);
   handover.start({ rpc: gossip.rpc, lease, ownDataWait: () => failover.ownDataWait() });
   lease.renew();
+  links.start({ ...options, gossip, onChange: () => controller.reconcileSoon() });
   gossip.start();
   rebalancer.start();
   failover.start();

@@ -27,6 +27,7 @@ import { INITIAL_VERSION } from '../topology/bootstrap.js';
 import type { Member, Topology } from '../topology/topology.js';
 import { DurableReplication, type DurableReplicationDeps } from './durable/durableReplication.js';
 import { withRoutedMerges } from './durable/routedMerges.js';
+import { LinkMonitor } from './membership/linkMonitor.js';
 import { Cleanup } from './rebalance/cleanup.js';
 import { MasterHandover, type MasterHandoverDeps } from './rebalance/masterHandover.js';
 import type { RemoteClusters, ReplicationParts } from './remote/remoteClusters.js';
@@ -124,6 +125,7 @@ export class Replicator {
   readonly #peers = new Map<string, PeerState>();
   readonly failover: ReplicationFailover;
   readonly handover: MasterHandover;
+  readonly links: LinkMonitor;
   readonly #unsubscribe: () => void;
   readonly #clockMonitor: ClockMonitor;
   readonly #clusterClock: ClusterClock;
@@ -180,6 +182,8 @@ export class Replicator {
     this.clusterClear = new ClusterClear(deps);
     const hasRemotes = this.remotes !== undefined;
     this.joinCheck = new StoreJoinCheck({ ...deps, clusterClear: this.clusterClear, hasRemotes });
+    const isReplicating = (id: string): boolean => this.#peers.get(id)?.up === true;
+    this.links = new LinkMonitor({ ...deps, isReplicating });
     this.repairs = this.#createRepairs();
     this.failover = new ReplicationFailover({
       ...deps,
@@ -188,7 +192,8 @@ export class Replicator {
       peers: this.#peers,
       fanOut: this.#fanOut,
     });
-    const { client } = this.repairs;
+    const { links } = this;
+    const { client, catchUpGate } = this.repairs;
     const replicate = ({ id }: Member, request: Uint8Array): void => this.#replicate(id, request);
     const beforePass = (): boolean => this.durable?.voidUnownedPositions() ?? true;
     this.cleanup = new Cleanup({ ...deps, sendLocalBatch, client, replicate, beforePass });
@@ -201,7 +206,7 @@ export class Replicator {
     this.#unsubscribe = view.onTopology(() => this.#syncWithTopology());
     this.#syncWithTopology();
     const hasDelivered = this.failover.hasDelivered.bind(this.failover);
-    this.handover = new MasterHandover({ ...deps, hasDelivered });
+    this.handover = new MasterHandover({ ...deps, hasDelivered, links, catchUpGate });
     view.onLiveness(() => this.#endSleep());
     this.#listenForWakeups();
   }
@@ -215,8 +220,9 @@ export class Replicator {
       sendLocalBatch: localBatchSender(deps.callLocalFrame),
       connected: (id) => {
         const peer = this.#peers.get(id);
-        return peer?.up ? peer.member : undefined;
+        return peer?.up && !this.links.isBroken(deps.view.self, id) ? peer.member : undefined;
       },
+      links: this.links,
       clearVersions: () => this.clusterClear.versions,
       hasLocalClears: () => this.clusterClear.hasLocalClears,
       isReadOnly: () => store.isRejectingWrites,
@@ -515,6 +521,7 @@ export class Replicator {
     this.#timer?.cancel();
     this.#clusterClock.stop();
     this.handover.stop();
+    this.links.stop();
     this.durable?.stop();
     this.repairs.stop();
     this.cleanup.stop();

@@ -182,6 +182,10 @@ export class AdminService {
     scripts: (request) =>
       this.#clusterScripts?.handle(request) ?? this.#scripts.handle(request, systemClock.nowMs()),
     backupPage: (request) => this.#copies.page(request),
+    gossip: (datagram) => {
+      this.#sources.peers?.links.receive(datagram);
+      return null;
+    },
     respScanPlan: async () => (await this.#load()).redis.scanPlan(),
     respKeyPage: async (request) => (await this.#keyList()).fetch(request),
     actOnThreads: async (action) => sumOf(await this.#deps.askThreads('act', action), Number),

@@ -6,6 +6,7 @@
 import type { ThreadAction, ThreadReports, ThreadTopic } from '../admin/diagnostics/messages.js';
 import type { AdminHandler } from '../admin/operations.js';
 import type { Clock } from '../base/clock.js';
+import { ignore } from '../base/ignore.js';
 import { seededRandom } from '../base/random.js';
 import type { Runtime } from '../base/runtime.js';
 import { sleep, type Timer, type Timers } from '../base/timers.js';
@@ -13,6 +14,7 @@ import { RequestSampler } from '../cluster/rebalance/requestSampler.js';
 import type { ReplicationProgress } from '../cluster/replication/replicationProgress.js';
 import type { SharedClusterState } from '../cluster/sharedClusterState.js';
 import type { ConnectStrong } from '../cluster/strong/keyspace.js';
+import { controlService } from '../cluster/transport/controlLink.js';
 import { Forwarder } from '../cluster/transport/forwarder.js';
 import type { LinkKeyring } from '../cluster/transport/linkKeyring.js';
 import { PeerAuthenticator } from '../cluster/transport/peerCredentials.js';
@@ -336,6 +338,9 @@ export class ServerThread implements ExchangeHost {
       isDraining: () => this.#deps.sharedState.state === DRAINING,
       pubSub: new PubSubService(this.pubSub, limits, timers),
       backupPages: backupPageService((name, args) => this.handleAdmin(name, args)),
+      control: controlService(
+        (datagram) => void this.handleAdmin('gossip', datagram).catch(ignore),
+      ),
       publisher: this.pubSub,
       scriptCache: {
         ask: (request) => this.handleAdmin('scripts', request),

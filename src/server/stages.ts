@@ -35,6 +35,8 @@ export interface StagesDeps extends PipelineDeps {
   readonly pubSub?: Service | undefined;
   /** Without it, a peer's requests for the pages of a backup get UNSUPPORTED. */
   readonly backupPages?: Service | undefined;
+  /** Without it, a peer's probes and gossip get UNSUPPORTED. */
+  readonly control?: Service | undefined;
   /** Without them, the waiters of peers get UNSUPPORTED. */
   readonly waitQueues?: WaitQueues | undefined;
   /** The memory of the node's `ChangeRing`. Without it, watches get UNSUPPORTED. */
@@ -76,6 +78,7 @@ function addServices(pipeline: Pipeline, deps: StagesDeps): void {
     cluster && resyncService(cluster.progress),
     cluster && new ReplicaService({ ...deps, ...cluster, pipeline }),
     cluster && deps.backupPages,
+    cluster && deps.control,
     deps.pubSub,
     waitQueues && new PeerWaiters(waitQueues),
     addWatching(pipeline, deps),

@@ -51,6 +51,8 @@ export type Change =
       readonly demoted: boolean;
       readonly version?: number;
     }
+  /** Demotes the members that have failed, all in one version. */
+  | { readonly kind: 'demote'; readonly ids: readonly string[] }
   /** Splits the range containing `from` at that key. */
   | { readonly kind: 'split'; readonly from: Uint8Array }
   /** Starts a shard anew, without keys. Ignored unless the generation is higher than its own. */
@@ -169,7 +171,16 @@ function changeLayout(
   before: Topology,
   change: Exclude<
     Change,
-    { kind: 'advance' | 'commit' | 'resetShard' | 'raiseVersion' | 'endUnsharding' | 'forget' }
+    {
+      kind:
+        | 'advance'
+        | 'commit'
+        | 'resetShard'
+        | 'raiseVersion'
+        | 'endUnsharding'
+        | 'forget'
+        | 'demote';
+    }
   >,
 ): Layout {
   const { target } = before;
@@ -300,6 +311,18 @@ function demoteInPrevious(before: Topology, id: string, demoted: boolean): Topol
   return { ...successorOf(before), epoch, previous: updated };
 }
 
+function demoteAll(before: Topology, ids: readonly string[]): Topology {
+  const { previous, target, version } = before;
+  const demote = (layout: Layout): Layout =>
+    ids.reduce((it, id) => (memberOf(it, id) ? setDemoted(it, id, true, version + 1) : it), layout);
+  const [nextTarget, nextPrevious] = [demote(target), previous && demote(previous)];
+  if (nextTarget === target && nextPrevious === previous) return before;
+  const next = nextTopology(before, nextTarget);
+  if (next.previous === undefined) return next;
+  const epoch = hasPrimaries(before.strategy) ? next.version : next.epoch;
+  return { ...next, epoch, previous: demote(next.previous) };
+}
+
 /** Marks removed members in the previous layout. Returns the same topology if none needs that. */
 function markForgotten(topology: Topology, ids: readonly string[]): Topology {
   const { previous, version } = topology;
@@ -332,6 +355,7 @@ export function applyChange(before: Topology, change: Change): Topology {
   if (change.kind === 'endUnsharding')
     return endUnsharding(before, change.version, change.areEmpty);
   if (change.kind === 'forget') return forgetMember(before, change.id);
+  if (change.kind === 'demote') return demoteAll(before, change.ids);
   if (change.kind === 'resetShard') return resetShard(before, change);
   if (change.kind === 'raiseVersion') return raiseVersion(before, change.clusterVersion);
   if ('member' in change) requireSupport([change.member], clusterVersionOf(before));

@@ -3,6 +3,7 @@
  * services over the release core, composed as in `src/node/node.ts`.
  */
 
+import { linkIssuesOf } from '../../src/admin/linkIssues.js';
 import type { AdminHandler } from '../../src/admin/operations.js';
 import { recoveryReason } from '../../src/admin/readiness.js';
 import { statusDocument } from '../../src/admin/status.js';
@@ -21,6 +22,7 @@ import {
 import { StrongKeyspace } from '../../src/cluster/strong/keyspace.js';
 import type { RaftGroups } from '../../src/cluster/strong/raftGroups.js';
 import { volatileStorage } from '../../src/cluster/strong/storage.js';
+import type { LinkDatagram } from '../../src/cluster/transport/controlLink.js';
 import type { Config } from '../../src/config/config.js';
 import { drainNode } from '../../src/node/drain.js';
 import { FieldSweeper } from '../../src/node/fieldSweeper.js';
@@ -243,10 +245,12 @@ export class FullNode implements Process {
       security: undefined,
       writeAudit: () => {},
       clusterState: this.#clusterState,
-      handleAdmin: ((name, args) =>
-        name === 'scripts'
-          ? scripts.ask(args as ScriptRequest)
-          : fail(new Error('a simulated node has no HTTP API'))) as AdminHandler,
+      handleAdmin: ((name, args) => {
+        if (name === 'scripts') return scripts.ask(args as ScriptRequest);
+        if (name !== 'gossip') throw new Error('a simulated node has no HTTP API');
+        this.#replicator.links.receive(args as LinkDatagram);
+        return Promise.resolve(null);
+      }) as AdminHandler,
       cluster: view,
       log: volume.log,
       onFailure: fail,
@@ -448,11 +452,19 @@ export class FullNode implements Process {
       topology,
       placement,
       stats: new Map([
-        [this.view.self, { keys: 0, memoryBytes: 0, uptimeMs: 0, roleIssue: waits.issue }],
+        [
+          this.view.self,
+          {
+            keys: 0,
+            memoryBytes: 0,
+            uptimeMs: 0,
+            roleIssue: waits.issue,
+            linkIssues: linkIssuesOf(gossip, this.#replicator.links),
+          },
+        ],
       ]),
       migrated: topology?.previous === undefined ? undefined : 0,
       thresholdPercent: this.#deps.config.cluster.rebalancePercent,
-      lagMs: 0,
     }).health.issues;
   }
 

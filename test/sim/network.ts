@@ -25,6 +25,15 @@ export function healthyConditions(): NetworkConditions {
   return { loss: 0, duplication: 0, delayMs: 0.2, jitterMs: 0.3, clogging: 0, clogMs: 0 };
 }
 
+/**
+ * Faults of one protocol in one direction. `connections` are those that the sender opens, as for a
+ * firewall. The large kinds are those of a wrong MTU, whichever side has opened a connection.
+ */
+export type PathFault = 'datagrams' | 'largeDatagrams' | 'connections' | 'largeSegments';
+
+/** The largest payload that passes a path with a wrong MTU. */
+export const SMALL_PACKET_BYTES = 1_000;
+
 export type Receiver = (from: string, bytes: Uint8Array) => void;
 
 /** Observes delivered datagrams. */
@@ -87,7 +96,15 @@ export class Network {
     return this.#cuts.size > 0 && this.#cuts.has(`${from}>${to}`);
   }
 
-  /** Removes all partitions. */
+  fail(fault: PathFault, from: string, to: string): void {
+    this.#cuts.add(`${fault} ${from}>${to}`);
+  }
+
+  hasFault(fault: PathFault, from: string, to: string): boolean {
+    return this.#cuts.size > 0 && this.#cuts.has(`${fault} ${from}>${to}`);
+  }
+
+  /** Removes all partitions and faults of paths. */
   heal(): void {
     this.#cuts.clear();
   }
@@ -98,7 +115,9 @@ export class Network {
     const random = this.#random;
     stats.sent++;
     this.sentBytes += bytes.length;
-    if (this.isCut(from, to)) {
+    const isTooLarge =
+      bytes.length > SMALL_PACKET_BYTES && this.hasFault('largeDatagrams', from, to);
+    if (this.isCut(from, to) || this.hasFault('datagrams', from, to) || isTooLarge) {
       stats.cut++;
       return;
     }

@@ -483,8 +483,8 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
   'dead-master-resumes': {
     scenario: 'handover',
     file: 'src/cluster/rebalance/roleState.js',
-    find: '[...view.inSyncPeerIds, ...stopping]',
-    replace: 'stopping',
+    find: '...view.inSyncPeerIds,\n\t\t...stopping',
+    replace: '...stopping',
     description: 'a restored node resumes as master without the last writes of its successor',
   },
   'old-term-committed': {

@@ -6,6 +6,7 @@ import { runEdits } from './editsScenario.js';
 import { runFailover } from './failoverScenario.js';
 import { runFull } from './fullScenario.js';
 import { runHandover } from './handoverScenario.js';
+import { runLinks } from './linksScenario.js';
 import { runMembership } from './membershipScenario.js';
 import { runOperator } from './operatorScenario.js';
 import { runQueue } from './queueScenario.js';
@@ -35,6 +36,7 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
   relay: runRelay,
   handover: runHandover,
   queue: runQueue,
+  links: runLinks,
   full: runFull,
   raft: runRaft,
   strong: runStrong,

@@ -9,6 +9,7 @@ import type { Link, PeerLinkDeps } from '../../src/cluster/transport/peerLink.js
 import { ResponseReader } from '../../src/protocol/responseReader.js';
 import type { Host } from './host.js';
 import { addressOf } from './memberNode.js';
+import { SMALL_PACKET_BYTES } from './network.js';
 import type { World } from './world.js';
 
 const RETRANSMIT_MS = 200;
@@ -32,22 +33,32 @@ export interface PeerListener {
 /** One direction of a connection: runs tasks on the receiver, in order and after a delay. */
 class Pipe {
   readonly #world: World;
-  readonly #isCut: () => boolean;
+  /** Whether a message of this size cannot pass. */
+  readonly #isCut: (bytes: number) => boolean;
   readonly #extraDelayMs: () => number;
-  readonly #queue: { readonly dueMs: number; readonly arrive: () => void }[] = [];
+  readonly #queue: {
+    readonly dueMs: number;
+    readonly bytes: number;
+    readonly arrive: () => void;
+  }[] = [];
 
-  constructor(world: World, isCut: () => boolean, extraDelayMs = () => 0) {
+  constructor(world: World, isCut: (bytes: number) => boolean, extraDelayMs = () => 0) {
     this.#extraDelayMs = extraDelayMs;
     this.#world = world;
     this.#isCut = isCut;
   }
 
-  send(arrive: () => void): void {
+  /** Whether nothing that is sent now could pass. */
+  get isBlocked(): boolean {
+    return this.#isCut(this.#queue[0]?.bytes ?? 0);
+  }
+
+  send(arrive: () => void, bytes = 0): void {
     const { network, random, scheduler, nowMs } = this.#world;
     const { delayMs, jitterMs } = network.conditions;
     const dueMs =
       nowMs + this.#extraDelayMs() + delayMs - jitterMs * Math.log(1 - random.fraction());
-    if (this.#queue.push({ dueMs, arrive }) === 1) scheduler.at(dueMs, this.#deliver);
+    if (this.#queue.push({ dueMs, bytes, arrive }) === 1) scheduler.at(dueMs, this.#deliver);
   }
 
   /** Drops the messages in transit. */
@@ -57,7 +68,7 @@ class Pipe {
 
   readonly #deliver = (): void => {
     const { scheduler, nowMs } = this.#world;
-    if (this.#queue.length > 0 && this.#isCut()) {
+    if (this.#queue.length > 0 && this.isBlocked) {
       scheduler.at(nowMs + RETRANSMIT_MS, this.#deliver);
       return;
     }
@@ -93,10 +104,17 @@ export class TcpNetwork {
     return this.#listeners.get(address);
   }
 
-  /** Connections need both directions. Cuts are named after the gossip addresses. */
+  /** For the connections from `a` to `b`. Cuts are named after the gossip addresses. */
   isCut(a: Host, b: Host): boolean {
     const { network } = this.world;
-    return network.isCut(addressOf(a), addressOf(b)) || network.isCut(addressOf(b), addressOf(a));
+    const [from, to] = [addressOf(a), addressOf(b)];
+    if (network.hasFault('connections', from, to)) return true;
+    return network.isCut(from, to) || network.isCut(to, from);
+  }
+
+  isTooLarge(from: Host, to: Host, bytes: number): boolean {
+    if (bytes <= SMALL_PACKET_BYTES) return false;
+    return this.world.network.hasFault('largeSegments', addressOf(from), addressOf(to));
   }
 
   /** `extraDelayMs` applies to the link's requests. */
@@ -153,11 +171,16 @@ class TcpLink implements Link {
       return;
     }
     const isCut = (): boolean => network.isCut(this.host, listener.host);
-    const isSilent = (): boolean => isCut() || listener.host.isFrozen;
-    const requests = new Pipe(network.world, isSilent, this.#extraDelayMs);
-    const responses = new Pipe(network.world, () => isCut() || this.host.isFrozen);
+    const isBlocked = (from: Host, to: Host) => (bytes: number) =>
+      isCut() || to.isFrozen || network.isTooLarge(from, to, bytes);
+    const requests = new Pipe(
+      network.world,
+      isBlocked(this.host, listener.host),
+      this.#extraDelayMs,
+    );
+    const responses = new Pipe(network.world, isBlocked(listener.host, this.host));
     const accepted = listener.accept((bytes) =>
-      responses.send(() => this.#receive(connection, bytes)),
+      responses.send(() => this.#receive(connection, bytes), bytes.length),
     );
     const connection = { listener, accepted, requests, responses };
     this.#connection = connection;
@@ -165,7 +188,7 @@ class TcpLink implements Link {
     requests.send(() => responses.send(() => this.#onUp(connection, runId)));
     let cutMs = 0;
     this.#timer = this.host.timers.every(RECONNECT_MS.max, () => {
-      cutMs = isSilent() ? cutMs + RECONNECT_MS.max : 0;
+      cutMs = requests.isBlocked || responses.isBlocked ? cutMs + RECONNECT_MS.max : 0;
       if (cutMs > TIMEOUT_MS) this.drop();
     });
   }
@@ -179,7 +202,7 @@ class TcpLink implements Link {
       if (connection !== this.#connection) return;
       const bytes = Uint8Array.from(frame);
       this.#network.world.trace.bytes(bytes);
-      connection.requests.send(() => connection.accepted.receive(bytes));
+      connection.requests.send(() => connection.accepted.receive(bytes), bytes.length);
     }, runId);
   }
 

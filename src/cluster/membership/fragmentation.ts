@@ -14,7 +14,12 @@ const RESEND_MS_MAX = 1_000;
 export const SEND_TIMEOUT_MS = 10_000;
 
 /** Sends fragment number `part` of `parts`. */
-export type SendFragment = (part: number, parts: number, bytes: Uint8Array) => void;
+export type SendFragment = (
+  part: number,
+  parts: number,
+  bytes: Uint8Array,
+  isRetry: boolean,
+) => void;
 
 /** Sends one body as fragments until all are acknowledged. */
 export class Fragmenter {
@@ -27,6 +32,8 @@ export class Fragmenter {
   readonly #unacked = new Set<number>();
   #next = 0;
   #retries = 0;
+  /** The path that has lost one fragment may lose all, so the later ones count as retries too. */
+  #hasLostAny = false;
   #timer: Timer | undefined;
 
   constructor(body: Uint8Array, time: Pick<Runtime, 'clock' | 'timers'>, send: SendFragment) {
@@ -53,7 +60,7 @@ export class Fragmenter {
 
   #sendFragment(part: number): void {
     const at = part * FRAGMENT_BYTES;
-    this.#send(part, this.#parts, this.#body.subarray(at, at + FRAGMENT_BYTES));
+    this.#send(part, this.#parts, this.#body.subarray(at, at + FRAGMENT_BYTES), this.#hasLostAny);
   }
 
   #arm(): void {
@@ -63,6 +70,7 @@ export class Fragmenter {
 
   #retransmit(): void {
     this.#retries++;
+    this.#hasLostAny = true;
     if (this.#time.clock.monotonicMs() > this.#endMs) return;
     for (const part of this.#unacked) this.#sendFragment(part);
     this.#arm();

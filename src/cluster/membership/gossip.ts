@@ -8,6 +8,7 @@
  *   broadcastQueue, packetWriter   dissemination, piggybacked on probes
  *   joiner                         joining through seeds, and healing partitions
  *   pushPull, udpRpc               full state sync
+ *   dualChannel                    the peer links as a second path, when UDP fails
  *
  * It also carries application state for other subsystems, as Cassandra's gossip does: one small
  * versioned value per topic, spread to all nodes. The highest version wins.
@@ -23,6 +24,7 @@ import type { Discovery } from '../discovery/discovery.js';
 import type { Channel } from '../transport/channel.js';
 import type { Rpc } from '../transport/rpc.js';
 import { BroadcastQueue } from './broadcastQueue.js';
+import { DualChannel, type GossipLinks, isLinkEndpoint, linkEndpointOf } from './dualChannel.js';
 import { GossipStats } from './gossipStats.js';
 import { Joiner } from './joiner.js';
 import { Awareness } from './localHealth.js';
@@ -85,6 +87,7 @@ export type AppStateListener = (version: number, bytes: Uint8Array, from: string
 export class Gossip {
   readonly stats = new GossipStats();
   readonly #deps: GossipDeps;
+  readonly #channel: DualChannel;
   readonly #memberList: MemberList;
   readonly #broadcasts = new BroadcastQueue();
   readonly #awareness = new Awareness();
@@ -103,11 +106,13 @@ export class Gossip {
   #running = false;
 
   constructor(deps: GossipDeps) {
-    const { info, channel, clock } = deps;
+    const { info, clock } = deps;
+    const channel = new DualChannel(deps.channel);
     this.#deps = deps;
+    this.#channel = channel;
     this.#memberList = new MemberList(info, clock);
     this.#packets = new PacketWriter(channel, this.#broadcasts, this.#memberList);
-    const shared = { ...deps, memberList: this.#memberList, stats: this.stats };
+    const shared = { ...deps, channel, memberList: this.#memberList, stats: this.stats };
     this.#rpc = new UdpRpc({ ...shared, self: info.id, endpointOf: (to) => this.#endpointOf(to) });
     const timeoutScale = deps.failureTimeoutMs / FAILURE_TIMEOUT_MS;
     this.#prober = new Prober({
@@ -137,9 +142,9 @@ export class Gossip {
 
   /** Starts probing, joining and gossiping. */
   start(): void {
-    const { channel, timers } = this.#deps;
+    const { timers } = this.#deps;
     this.#running = true;
-    channel.onBody((bootId, endpoint, body) => this.#receive(bootId, endpoint, body));
+    this.#channel.onBody((bootId, endpoint, body) => this.#receive(bootId, endpoint, body));
     this.#broadcast(this.#memberList.self);
     this.#prober.start();
     this.#joiner.start();
@@ -170,6 +175,31 @@ export class Gossip {
       this.stop();
       done();
     });
+  }
+
+  /** Makes the links to the members a second path. Their datagrams go to `receiveOverLink`. */
+  setLinks(links: GossipLinks): void {
+    this.#channel.links = links;
+  }
+
+  receiveOverLink(bootId: string, from: string, body: Uint8Array): void {
+    this.#receive(bootId, linkEndpointOf(from), body);
+  }
+
+  /** Exchanges the full state with a member of the topology, whether gossip knows it or not. */
+  syncOverLink(id: string): void {
+    this.#pushPull.syncWith(`@${linkEndpointOf(id)}`);
+  }
+
+  /** The `HOST:PORT` of each live member that does not respond to this node over UDP. */
+  get udpFailures(): ReadonlyMap<string, string> {
+    const failed = this.#memberList.others().filter(({ id }) => this.#channel.lacksUdp(id));
+    return new Map(failed.map((member) => [member.id, endpointOfMember(member)]));
+  }
+
+  /** By how much timeouts should be lengthened, because this node is slow. At least 1. */
+  get overloadFactor(): number {
+    return 1;
   }
 
   get failureTimeoutMs(): number {
@@ -234,7 +264,9 @@ export class Gossip {
   #endpointOf(to: string): string | undefined {
     const member = this.#memberList.get(to);
     if (member !== undefined) return endpointOfMember(member);
-    return to.startsWith('@') ? this.#joiner.endpointAt(to.slice(1)) : undefined;
+    if (!to.startsWith('@')) return undefined;
+    const address = to.slice(1);
+    return isLinkEndpoint(address) ? address : this.#joiner.endpointAt(address);
   }
 
   #receive(bootId: string, endpoint: string, body: Uint8Array): void {
@@ -251,7 +283,7 @@ export class Gossip {
         break;
       case 'ack':
       case 'nack':
-        this.#prober.handleAck(message);
+        this.#prober.handleAck(endpoint, message);
         break;
       case 'indirectPing':
         this.#correctStale(endpoint, message.target, message.incarnation);
@@ -357,6 +389,7 @@ export class Gossip {
     if (member === undefined) return;
     if (member.state === 'suspect') this.#suspects.begin(member);
     else this.#suspects.end(id);
+    if (!isPresent(member)) this.#channel.forgetMisses(id);
     if (isPresent(member) && member.bootId !== before?.bootId)
       this.#pushPull.onMemberJoined(member);
     this.#notifyChange(member, before?.state);

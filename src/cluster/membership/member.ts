@@ -70,7 +70,10 @@ export interface Seed {
 }
 
 /** A member's gossip endpoint. */
-export function endpointOfMember({ host, gossipPort }: NodeInfo): string {
+export function endpointOfMember({
+  host,
+  gossipPort,
+}: Pick<NodeInfo, 'host' | 'gossipPort'>): string {
   return endpointOf(host, gossipPort);
 }
 

@@ -1,11 +1,12 @@
 /**
  * The SWIM failure detector. Every `PROBE_INTERVAL_MS` a node pings the next member of a shuffled
- * list, so each is probed at least once in two passes. If no ack arrives in time, it pings again
- * and requests indirect pings from other members. With still no ack, the probe fails.
+ * list, so each is probed at least once in two passes. If no ack arrives in time, it pings again,
+ * also over the peer link, and requests indirect pings from other members. With still no ack, the
+ * probe fails.
  *
  *   0           direct timeout               probe timeout
  *   ping ------>|                            |
- *               |ping, indirect pings ------>| failed
+ *               |pings, indirect pings ----->| failed
  *
  * Helpers send a nack if the target does not respond (Lifeguard). Missing nacks suggest that this
  * node is the unhealthy one. Both timeouts scale with its `Awareness` score, and with
@@ -14,12 +15,13 @@
 import type { Random } from '../../base/random.js';
 import type { Runtime } from '../../base/runtime.js';
 import type { Timer } from '../../base/timers.js';
+import { type DualChannel, isLinkEndpoint, linkEndpointOf } from './dualChannel.js';
 import type { GossipStats } from './gossipStats.js';
 import type { Awareness } from './localHealth.js';
 import { endpointOfMember, type GossipMember } from './member.js';
 import type { MemberList } from './memberList.js';
 import type { MessageOf } from './message.js';
-import type { PacketWriter } from './packetWriter.js';
+import { encodeMessage, type PacketWriter } from './packetWriter.js';
 import { LATE_MS } from './suspicion.js';
 
 /** Interval between probes. */
@@ -44,6 +46,7 @@ const SEQ_LIMIT = 2 ** 32;
 export interface ProberDeps extends Runtime {
   readonly memberList: MemberList;
   readonly packets: PacketWriter;
+  readonly channel: DualChannel;
   readonly awareness: Awareness;
   readonly stats: GossipStats;
   /** `--failure-timeout` as a multiple of its default. */
@@ -56,6 +59,8 @@ interface Probe {
   readonly target: GossipMember;
   readonly sentMs: number;
   timer: Timer;
+  /** The indirect pings have a number of their own, so that an ack shows which path works. */
+  indirectSeq?: number;
   expectedNacks: number;
   nacks: number;
 }
@@ -175,7 +180,10 @@ export class Prober {
     const restMs = awareness.scaleTimeout(timeoutScale * (PROBE_TIMEOUT_MS - DIRECT_TIMEOUT_MS));
     probe.timer = timers.after(restMs, () => this.#onProbeTimeout(seq, nowMs + restMs));
     this.#ping(probe.target, seq);
-    this.#requestIndirectPings(probe, seq);
+    // Broadcasts are not piggybacked, because they would be spent on a target that is likely down.
+    const ping = encodeMessage(this.#pingFor(probe.target, seq));
+    this.#deps.channel.send(linkEndpointOf(probe.target.id), ping);
+    this.#requestIndirectPings(probe);
   }
 
   /** A late timer means that this process was paused, so its probe is abandoned. */
@@ -186,10 +194,11 @@ export class Prober {
     return undefined;
   }
 
-  #requestIndirectPings(probe: Probe, seq: number): void {
+  #requestIndirectPings(probe: Probe): void {
     const { memberList, packets, random } = this.#deps;
     const endpoint = endpointOfMember(probe.target);
-    const ping = this.#pingFor(probe.target, seq);
+    probe.indirectSeq = this.#nextSeq();
+    const ping = this.#pingFor(probe.target, probe.indirectSeq);
     const helpers = memberList
       .others()
       .filter(({ id, state }) => id !== probe.target.id && state === 'alive');
@@ -205,13 +214,15 @@ export class Prober {
     const probe = this.#timedOutProbe(seq, dueMs);
     if (probe === undefined) return;
     this.#probes.delete(seq);
-    awareness.applyDelta(probe.expectedNacks === 0 ? 1 : probe.expectedNacks - probe.nacks);
+    const { expectedNacks, nacks } = probe;
+    // A helper that is asked on both paths responds twice.
+    awareness.applyDelta(expectedNacks === 0 ? 1 : Math.max(0, expectedNacks - nacks));
     onFailed(probe.target);
   }
 
   /** Handles an ack or nack for a local probe or for an indirect ping. */
-  handleAck({ kind, seq }: MessageOf<'ack' | 'nack'>): void {
-    const { clock, awareness, packets, stats } = this.#deps;
+  handleAck(endpoint: string, { kind, seq }: MessageOf<'ack' | 'nack'>): void {
+    const { clock, awareness, packets, channel, stats } = this.#deps;
     const indirect = this.#indirectPings.get(seq);
     if (indirect !== undefined && kind === 'ack') {
       indirect.timer.cancel();
@@ -219,14 +230,21 @@ export class Prober {
       packets.send(indirect.endpoint, { kind: 'ack', seq: indirect.seq });
       return;
     }
-    const probe = this.#probes.get(seq);
-    if (probe === undefined) return;
+    const [directSeq = seq, probe] =
+      [...this.#probes].find(([key, { indirectSeq }]) => key === seq || indirectSeq === seq) ?? [];
+    const isDirectUdp = directSeq === seq && !isLinkEndpoint(endpoint);
+    if (probe === undefined) {
+      if (isDirectUdp && kind === 'ack') channel.onLateUdpAck(seq);
+      return;
+    }
     if (kind === 'nack') {
       probe.nacks++;
       return;
     }
     probe.timer.cancel();
-    this.#probes.delete(seq);
+    this.#probes.delete(directSeq);
+    if (isDirectUdp) channel.forgetMisses(probe.target.id);
+    else channel.onUdpMissed(probe.target.id, directSeq);
     awareness.applyDelta(-1);
     stats.recordProbe(clock.monotonicMs() - probe.sentMs);
   }
@@ -244,7 +262,8 @@ export class Prober {
       packets.send(endpoint, { kind: 'nack', seq: originSeq });
     });
     this.#indirectPings.set(seq, { endpoint, seq: originSeq, timer });
-    packets.send(to, { kind: 'ping', seq, state, incarnation, target });
+    const path = isLinkEndpoint(endpoint) ? linkEndpointOf(target) : to;
+    packets.send(path, { kind: 'ping', seq, state, incarnation, target });
   }
 }
 

@@ -81,18 +81,19 @@ export class PushPull {
   /** Syncs with a new member, with a probability such that only a few nodes do. */
   onMemberJoined(member: GossipMember): void {
     const { memberList, random } = this.#deps;
-    if (random.below(memberList.presentCount) < JOIN_SYNC_NODES) this.#syncWith(member);
+    if (random.below(memberList.presentCount) < JOIN_SYNC_NODES) this.syncWith(member.id);
   }
 
   #syncRandom(): void {
     const { memberList, random } = this.#deps;
     const [member] = sample(memberList.others(), 1, random);
-    if (member !== undefined) this.#syncWith(member);
+    if (member !== undefined) this.syncWith(member.id);
   }
 
-  #syncWith(member: GossipMember): void {
+  /** `to` is a member's id, or an address as for `Rpc.request`. */
+  syncWith(to: string): void {
     const { rpc } = this.#deps;
-    rpc.request(member.id, RPC_TOPICS.members, this.localState(), TIMEOUT_MS, (response) => {
+    rpc.request(to, RPC_TOPICS.members, this.localState(), TIMEOUT_MS, (response) => {
       if (response !== undefined) this.learn(response);
     });
   }

@@ -13,7 +13,6 @@
 
 import type { Runtime } from '../../base/runtime.js';
 import type { Timer } from '../../base/timers.js';
-import type { Channel } from '../transport/channel.js';
 import {
   RPC_BODY_MAX,
   RPC_TOPICS,
@@ -21,6 +20,7 @@ import {
   type RpcCallback,
   type RpcHandler,
 } from '../transport/rpc.js';
+import type { DualChannel } from './dualChannel.js';
 import { Fragmenter, Reassembler, SEND_TIMEOUT_MS } from './fragmentation.js';
 import { FRAGMENT_BYTES, FRAGMENTS_MAX, type Message, type MessageOf } from './message.js';
 import { encodeMessage } from './packetWriter.js';
@@ -40,7 +40,7 @@ const CALLS_PER_BASE = 2 ** 16;
 const FLOORS_MAX = 4_096;
 
 export interface UdpRpcDeps extends Runtime {
-  readonly channel: Channel;
+  readonly channel: Pick<DualChannel, 'send' | 'resend'>;
   /** This node's id. */
   readonly self: string;
   /** Resolves a node id or address to an endpoint; undefined if it is unknown. */
@@ -104,8 +104,9 @@ export class UdpRpc implements Rpc {
       timer.cancel();
       timers.soon(() => callback(undefined));
     } else {
-      const fragmenter = new Fragmenter(body, this.#deps, (part, parts, bytes) => {
-        this.#send(endpoint, { kind: 'request', call, part, parts, topic, from: self, bytes });
+      const fragmenter = new Fragmenter(body, this.#deps, (part, parts, bytes, isRetry) => {
+        const request = { kind: 'request', call, part, parts, topic, from: self, bytes } as const;
+        this.#send(endpoint, request, isRetry ? to : undefined);
       });
       this.#calls.set(call, { callback, fragmenter, timer, reassembler: undefined });
       fragmenter.start();
@@ -114,10 +115,13 @@ export class UdpRpc implements Rpc {
 
   /**
    * Adds no broadcasts. Retries to a frozen node would use up their transmissions before a live
-   * node has heard them, and an admin call may go to a node of another cluster.
+   * node has heard them, and an admin call may go to a node of another cluster. A retry names its
+   * receiver, so that it also takes the link to that node.
    */
-  #send(endpoint: string, message: Message): void {
-    this.#deps.channel.send(endpoint, encodeMessage(message));
+  #send(endpoint: string, message: Message, retryTo?: string): void {
+    const { channel } = this.#deps;
+    if (retryTo === undefined) channel.send(endpoint, encodeMessage(message));
+    else channel.resend(endpoint, retryTo, encodeMessage(message));
   }
 
   #callSelf(call: number, topic: number, body: Uint8Array): void {
@@ -146,7 +150,7 @@ export class UdpRpc implements Rpc {
     if (!inbound.reassembler.complete || inbound.handled) return;
     inbound.handled = true;
     const body = inbound.reassembler.assemble();
-    handler(part.from, body, (response) => this.#respond(inbound, endpoint, call, response));
+    handler(part.from, body, (response) => this.#respond(inbound, endpoint, part, response));
   }
 
   #beginRequest(
@@ -181,13 +185,22 @@ export class UdpRpc implements Rpc {
     if (this.#floors.size > FLOORS_MAX && oldest !== undefined) this.#floors.delete(oldest);
   }
 
-  #respond(inbound: InboundRequest, endpoint: string, call: number, response: Uint8Array): void {
+  #respond(
+    inbound: InboundRequest,
+    endpoint: string,
+    { call, from }: MessageOf<'request'>,
+    response: Uint8Array,
+  ): void {
     if (this.#stopped || inbound.response !== undefined) return;
     // Remote input can inflate a response, so drop it instead of throwing.
     if (response.length > RPC_BODY_MAX) return;
     const body = Uint8Array.from(response);
-    inbound.response = new Fragmenter(body, this.#deps, (part, parts, bytes) => {
-      this.#send(endpoint, { kind: 'response', call, part, parts, bytes });
+    inbound.response = new Fragmenter(body, this.#deps, (part, parts, bytes, isRetry) => {
+      this.#send(
+        endpoint,
+        { kind: 'response', call, part, parts, bytes },
+        isRetry ? from : undefined,
+      );
     });
     inbound.response.start();
   }

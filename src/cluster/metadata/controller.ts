@@ -66,6 +66,8 @@ export interface ControllerDeps
   readonly policy: ReconcilePolicy;
   /** Whether this node has strong keys that it would lose in another cluster. Default: never. */
   readonly holdsStrongKeys?: (() => boolean) | undefined;
+  /** The live members to demote because of broken links; see `unreachableMembers`. */
+  readonly unreachable?: () => readonly string[];
   /** See `watchNameConflicts`. */
   readonly isNameDisputed?: () => boolean;
   /** Absent if the node has no store. */
@@ -178,7 +180,7 @@ export class Controller {
       this.#successors.onTopology(topology, deps.clock.monotonicMs());
       gossip.publishState(RPC_TOPICS.metadata, topology.version, encodeAnnouncement(topology));
       deps.onTopology(topology);
-      this.#reconcileSoon();
+      this.reconcileSoon();
     };
     const peers = (): string[] => this.#joinPeers();
     const mayAdmit = (): boolean => !this.#isUnconfirmed && !deps.joinCheck?.isRunning;
@@ -205,7 +207,7 @@ export class Controller {
       this.metadata.onAnnouncement(announcement.cluster, version, announcement.digest, from);
     });
     gossip.onChange((member, before) => {
-      if (!isPresent(member)) this.#reconcileSoon();
+      if (!isPresent(member)) this.reconcileSoon();
       if (before === 'alive' || member.state !== 'alive' || member.id === gossip.self.id) return;
       if (before !== undefined) this.metadata.onMemberAlive(member.id);
       const { topology, isAlone } = this.metadata;
@@ -440,7 +442,7 @@ export class Controller {
   }
 
   /** A failover does not wait for the next tick. */
-  #reconcileSoon(): void {
+  reconcileSoon(): void {
     this.#reconcileTimer?.cancel();
     this.#reconcileTimer = this.#deps.timers.after(REFUTATION_MS, () => this.#reconcile()).unref();
   }
@@ -455,10 +457,12 @@ export class Controller {
     if (!reachesMajority(topology, liveness)) this.#inMinorityMs = nowMs;
     // After a cut, the members come back to life one by one.
     const mayDemote = nowMs - this.#inMinorityMs >= FAILURE_TIMEOUT_MS;
-    const isDemotion = ({ kind }: Change): boolean => kind === 'setDemoted';
+    const isDemotion = ({ kind }: Change): boolean => kind === 'demote';
     const changesFor = (it: LivenessMap) => reconcile(gossip.self.id, topology, it, nowMs, policy);
+    const ids = mayDemote ? (this.#deps.unreachable?.() ?? []) : [];
     this.metadata.setReconcileActions([
       ...(mayDemote ? changesFor(early).filter(isDemotion) : []),
+      ...(ids.length > 0 ? [{ kind: 'demote', ids } as const] : []),
       ...changesFor(liveness).filter((change) => !isDemotion(change)),
       ...this.#successors.removals(liveness, nowMs),
     ]);

@@ -37,6 +37,7 @@ export interface ControllerSetupDeps
     | 'isNameDisputed'
     | 'joinCheck'
     | 'onUnconfirmed'
+    | 'unreachable'
   > {
   readonly config: Config;
   readonly runtime: Runtime;

@@ -106,12 +106,13 @@ function demotions(
     (member) => member.demoted || isDown(liveness, member) || isReadOnly(liveness, member),
   );
   const hasSuccessors = impaired.length < Math.min(replicas, owners.length);
-  return members.flatMap((member): Change[] => {
+  const failed = members.filter((member) => {
     const { id, demoted } = member;
     const isGone = isDown(liveness, member) || policy.hasLostState?.(id) === true;
     const hasFailed = isGone || (hasSuccessors && isReadOnly(liveness, member));
-    return hasFailed && !demoted ? [{ kind: 'setDemoted', id, demoted: true }] : [];
+    return hasFailed && !demoted;
   });
+  return failed.length === 0 ? [] : [{ kind: 'demote', ids: failed.map(({ id }) => id) }];
 }
 
 /**

@@ -20,6 +20,7 @@ import { attempt, interrupt, runTask, type Task } from '../../base/task.js';
 import type { Timer } from '../../base/timers.js';
 import { type Change, ownershipKey } from '../../topology/change.js';
 import { type Member, memberOf, membersOf, type Topology } from '../../topology/topology.js';
+import type { LinkMonitor } from '../membership/linkMonitor.js';
 import type { RepairOperations } from '../repair/operations.js';
 import type { CatchUpGate } from '../repair/rejoin/catchUpGate.js';
 import type { NodeContext } from '../replication/nodeContext.js';
@@ -45,6 +46,7 @@ export interface FailoverDeps
     MasterHandover,
     'hasDeliveredTo' | 'knowsState' | 'canSucceed' | 'isReachedBy' | 'wait' | 'setOwnState'
   >;
+  readonly links: Pick<LinkMonitor, 'reaches' | 'isBroken'>;
   readonly lease: Pick<MasterLease, 'mayActAlone' | 'actsAlone' | 'wait'>;
   /** See `DurableReplication.hasCaughtUp`. */
   readonly hasDurableWrites?: () => boolean;
@@ -53,10 +55,7 @@ export interface FailoverDeps
   readonly minThreadVersion: () => number;
   /** Whether this node may have lost acknowledged writes that node `id` still has. */
   readonly mayBeMissingWritesFrom: (id: string) => boolean;
-  readonly catchUpGate: Pick<
-    CatchUpGate,
-    'hasRepairedFrom' | 'hasMissedFailedMember' | 'onCaughtUp'
-  >;
+  readonly catchUpGate: Pick<CatchUpGate, 'hasRepairedFrom' | 'missedSinceMs' | 'onCaughtUp'>;
   readonly operations: Pick<RepairOperations, 'catchUp' | 'rollBack'>;
 }
 
@@ -165,7 +164,8 @@ export class Failover {
   }
 
   #facts(): RoleFacts {
-    const { view, progress, lease, handover, catchUpGate, hasDurableWrites } = this.#deps;
+    const { view, progress, lease, handover, links, catchUpGate, hasDurableWrites } = this.#deps;
+    const nowMs = this.#deps.clock.monotonicMs();
     return {
       view,
       progress,
@@ -177,12 +177,14 @@ export class Failover {
       confirmationWait: handover.wait,
       hasEverCaughtUp: this.#hasEverCaughtUp,
       streamWait: this.#streamWait,
-      hasMissedFailedMember: catchUpGate.hasMissedFailedMember,
+      missedMs: new Map([...catchUpGate.missedSinceMs].map(([id, ms]) => [id, nowMs - ms])),
       hasRepairedFrom: (id) => catchUpGate.hasRepairedFrom(id),
       mayBeMissingWritesFrom: this.#deps.mayBeMissingWritesFrom,
       canSucceed: (id) => handover.canSucceed(id),
       hasHandedOverTo: (id) => handover.hasDeliveredTo(id) && handover.knowsState(id),
       isReachedBy: (id) => handover.isReachedBy(id),
+      reaches: (id) => links.reaches(id),
+      isBroken: (from, to) => links.isBroken(from, to),
       hasDurableWrites: () => hasDurableWrites?.() !== false,
     };
   }

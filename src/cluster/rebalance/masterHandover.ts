@@ -3,7 +3,7 @@
  * an old value (`topology/masters.ts`). After each change, a node polls the live members:
  *
  *   each in-sync member   "all my threads use that topology, and you have my earlier writes"
- *   each stopping one     the same
+ *   each stopping one     the same, and so each live one that the controller has just demoted
  *   a majority            "the leases that I granted to demoted members have ended"
  *
  * The node then serves the keys that it has gained. A member that does not respond is demoted by a
@@ -17,11 +17,13 @@ import * as field from '../../base/fieldCodec.js';
 import { tryDecode } from '../../base/fields.js';
 import type { Timer } from '../../base/timers.js';
 import { NORMAL_STATE } from '../../topology/masters.js';
-import { NO_DIGEST, type Topology } from '../../topology/topology.js';
+import { membersOf, NO_DIGEST, type Topology } from '../../topology/topology.js';
+import type { LinkMonitor } from '../membership/linkMonitor.js';
+import type { CatchUpGate } from '../repair/rejoin/catchUpGate.js';
 import type { NodeContext } from '../replication/nodeContext.js';
 import { hasOldTopologyFlag } from '../replication/replicaState.js';
 import { RPC_TOPICS, type Rpc } from '../transport/rpc.js';
-import type { MasterLease } from './masterLease.js';
+import { LEASE_MS, type MasterLease } from './masterLease.js';
 import { confirmationWait, type Wait } from './roleState.js';
 
 export interface MasterHandoverDeps
@@ -30,6 +32,8 @@ export interface MasterHandoverDeps
   readonly minThreadGeneration: () => number;
   /** See `ReplicationFailover.hasDelivered`. */
   readonly hasDelivered: (id: string, generation: number) => boolean;
+  readonly links: Pick<LinkMonitor, 'reaches' | 'isBroken'>;
+  readonly catchUpGate: Pick<CatchUpGate, 'onMissedWritesOf'>;
 }
 
 /** The parts that exist only once the node gossips. */
@@ -66,6 +70,8 @@ const FLAG = {
   rejoined: 16,
   /** The sender takes the receiver for alive, and replicates to it. */
   connected: 32,
+  /** The sender delivers its writes before it proposes its own demotion. */
+  steppingDown: 64,
 } as const;
 
 const RPC_TIMEOUT_MS = 500;
@@ -96,6 +102,8 @@ export class MasterHandover {
   /** This node's `ReplicaState` flags as each peer is known to have them. */
   readonly #announced = new Map<string, number>();
   readonly #polling = new Set<string>();
+  /** When each live member was demoted without stepping down, until its writes are here. */
+  readonly #deposedMs = new Map<string, number>();
   #own = { isStopping: false, isSteppingDown: false };
   #wait: Wait | undefined;
   #timer: Timer | undefined;
@@ -141,12 +149,42 @@ export class MasterHandover {
       if (!this.#timer && peers.some(this.#needsPoll)) this.#schedule(this.#minPollMs);
       return;
     }
+    if (topology !== this.#topology) this.#noteDeposed();
     this.#topology = topology;
     this.#peers = peers;
     this.#changedMs = clock.monotonicMs();
     this.#agreed.clear();
     view.setMasterState(state, view.generation + 1);
     this.#schedule(this.#minPollMs);
+  }
+
+  #noteDeposed(): void {
+    const { view, clock } = this.#deps;
+    if (this.#topology?.cluster !== view.topology?.cluster) return;
+    for (const { id, demoted } of membersOf(this.#topology)) {
+      if (demoted || id === view.self || !view.memberOf(id)?.demoted) continue;
+      if (
+        this.#hasReported(id, FLAG.rejoined) &&
+        !this.#hasReported(id, FLAG.stopping | FLAG.steppingDown)
+      )
+        this.#deposedMs.set(id, clock.monotonicMs());
+    }
+  }
+
+  /** A deposed master has stopped once it knows of that, and otherwise when its lease has ended. */
+  #checkDeposed(): void {
+    const { view, clock, links, catchUpGate } = this.#deps;
+    for (const [id, sinceMs] of this.#deposedMs) {
+      if (this.hasWritesOf(id) || !view.isAlive(id) || this.hasLostState(id))
+        this.#deposedMs.delete(id);
+      else if (
+        (this.knowsState(id) && links.isBroken(id, view.self)) ||
+        clock.monotonicMs() - sinceMs >= LEASE_MS
+      ) {
+        this.#deposedMs.delete(id);
+        catchUpGate.onMissedWritesOf(id);
+      }
+    }
   }
 
   /** Whether a live member has restarted without its state, and has not been readmitted. */
@@ -202,18 +240,23 @@ export class MasterHandover {
   }
 
   #statusFor(id: string, request?: HandoverStatus): Uint8Array {
-    const { view, progress, clock } = this.#deps;
+    const { view, progress, clock, links } = this.#deps;
     const { cluster = NO_DIGEST, version = 0 } = this.#topology ?? {};
     const timeMs = Math.floor(clock.nowMs());
     const { replicaState } = progress;
     let flags = this.#own.isStopping ? FLAG.stopping : 0;
-    // This node goes on writing the keys of a member that it bypasses.
-    if (!view.bypassed.includes(id) && this.hasDeliveredTo(id)) flags |= FLAG.delivered;
+    if (this.#own.isSteppingDown) flags |= FLAG.steppingDown;
+    // This node goes on writing the keys of a member that it bypasses. And a demoted primary has
+    // discarded its undelivered writes, which are many if its link was broken.
+    const isBehind =
+      view.bypassed.includes(id) || (view.mayHaveDiverged && links.isBroken(view.self, id));
+    if (!isBehind && this.hasDeliveredTo(id)) flags |= FLAG.delivered;
     if (request && this.#services?.lease.haveGrantsEnded(request.timeMs)) flags |= FLAG.grantsEnded;
     if (view.isDemoted || (view.hasConfirmedRoles && replicaState.hasLease(timeMs)))
       flags |= FLAG.serving;
     if (view.hasRejoined) flags |= FLAG.rejoined;
-    if (view.isAlive(id) && progress.canAcknowledge(id)) flags |= FLAG.connected;
+    if (view.isAlive(id) && progress.canAcknowledge(id) && links.reaches(id))
+      flags |= FLAG.connected;
     const { instanceId } = view;
     const state = replicaState.flags;
     return encodeHandoverStatus({ cluster, version, instanceId, timeMs, flags, state });
@@ -295,6 +338,7 @@ export class MasterHandover {
 
   #advance(): void {
     const { view } = this.#deps;
+    this.#checkDeposed();
     if (!view.hasConfirmedRoles && this.#services) {
       this.#wait = this.#confirmationWait(this.#services);
       if (this.#wait === undefined) view.confirm();
@@ -312,6 +356,7 @@ export class MasterHandover {
       ageMs: this.#ageMs,
       actsAlone: lease.actsAlone,
       isApplied: this.#isApplied,
+      deposed: [...this.#deposedMs.keys()],
       ownDataWait,
       hasWritesOf: (id) => this.hasWritesOf(id),
       haveGrantsEnded: (id) =>

@@ -17,6 +17,7 @@ import { tryDecode } from '../../base/fields.js';
 import type { Timer } from '../../base/timers.js';
 import { type ClusterConfig, FAILURE_TIMEOUT_MS } from '../../config/config.js';
 import type { MasterState } from '../../topology/masters.js';
+import type { LinkMonitor } from '../membership/linkMonitor.js';
 import type { NodeContext } from '../replication/nodeContext.js';
 import { RPC_TOPICS, type Rpc } from '../transport/rpc.js';
 import type { Wait } from './roleState.js';
@@ -24,6 +25,7 @@ import type { Wait } from './roleState.js';
 export interface MasterLeaseDeps
   extends Pick<NodeContext, 'clock' | 'timers' | 'log' | 'view' | 'progress'> {
   readonly rpc: Rpc;
+  readonly links: Pick<LinkMonitor, 'isBroken'>;
   readonly config: Pick<ClusterConfig, 'failureTimeoutMs' | 'onLostMajority'>;
   /** Whether a live member has restarted without its state, and so cannot vote. */
   readonly hasLostState: (id: string) => boolean;
@@ -114,12 +116,15 @@ export class MasterLease {
     this.#timer?.cancel();
   }
 
-  get state(): Pick<MasterState, 'bypassed' | 'isIsolated' | 'isStalled'> {
-    const { view, progress, config } = this.#deps;
+  get state(): Pick<MasterState, 'bypassed' | 'isIsolated' | 'lacksLinks' | 'isStalled'> {
+    const { view, progress, config, links } = this.#deps;
     // Ticks are counted instead of time, because a pause of this process says nothing of its peers.
     const isUnanswered = this.#unansweredTicks * RENEW_MS >= config.failureTimeoutMs;
-    const isIsolated = !progress.replicaState.isStarting && (isUnanswered || !view.hasMajority);
-    return { bypassed: this.#bypassed, isIsolated, isStalled: this.#stalledTicks >= STALLED_TICKS };
+    const lacksLinks = view.isDemoted && view.isMajority((id) => links.isBroken(view.self, id));
+    const isIsolated =
+      lacksLinks || (!progress.replicaState.isStarting && (isUnanswered || !view.hasMajority));
+    const isStalled = this.#stalledTicks >= STALLED_TICKS;
+    return { bypassed: this.#bypassed, isIsolated, lacksLinks, isStalled };
   }
 
   /** Names a member that does not grant the lease, while this node has none. */

@@ -32,6 +32,7 @@ export const WAIT_REASONS = {
   lease: 'a lease from PEER',
   delivery: 'PEER to receive its writes',
   consensus: 'a majority to agree on the change of roles',
+  link: 'its link to PEER to work',
   connection: 'PEER to use the latest topology and connect to it',
   durable: 'the masters of the durable databases to bring it up to date',
   clock: 'its clock to be corrected',
@@ -68,8 +69,8 @@ export interface RoleFacts extends Pick<NodeContext, 'view' | 'progress'> {
   readonly hasEverCaughtUp: boolean;
   /** With primaries: undefined once this node has exactly the writes of the in-sync owners. */
   readonly streamWait: Wait | undefined;
-  /** See `CatchUpGate`, like the next. */
-  readonly hasMissedFailedMember: boolean;
+  /** For each repair in `CatchUpGate.missedSinceMs`, how long it has been needed. */
+  readonly missedMs: ReadonlyMap<string, number>;
   hasRepairedFrom(id: string): boolean;
   /** Whether this node may have lost acknowledged writes that node `id` still has. */
   mayBeMissingWritesFrom(id: string): boolean;
@@ -77,6 +78,9 @@ export interface RoleFacts extends Pick<NodeContext, 'view' | 'progress'> {
   canSucceed(id: string): boolean;
   hasHandedOverTo(id: string): boolean;
   isReachedBy(id: string): boolean;
+  /** See `LinkMonitor`, like the next. */
+  reaches(id: string): boolean;
+  isBroken(from: string, to: string): boolean;
   /** See `DurableReplication.hasCaughtUp`. */
   hasDurableWrites(): boolean;
 }
@@ -88,6 +92,8 @@ export interface ConfirmationFacts {
   readonly actsAlone: boolean;
   /** Whether all threads of this node route by the current view. */
   readonly isApplied: boolean;
+  /** The live members that were demoted without stepping down, and may yet deliver writes. */
+  readonly deposed: readonly string[];
   /** The result of `ownDataWait`. */
   ownDataWait(): Wait | undefined;
   /** Whether a member agrees with the view, and has delivered its earlier writes. */
@@ -98,6 +104,9 @@ export interface ConfirmationFacts {
 
 /** Neither side of a hand-over waits longer for a leaving master's writes, since keys wait too. */
 export const DELIVERY_TIMEOUT_MS = 10_000;
+
+/** A node steps down if the writes of a former master take longer to fetch from its replicas. */
+const SLOW_REPAIR_MS = 2_000;
 
 /** A wait for the first of `ids` for which `isUnmet` holds. */
 function waitForFirst(
@@ -120,7 +129,7 @@ export function confirmationWait(facts: ConfirmationFacts): Wait | undefined {
     facts.ageMs < DELIVERY_TIMEOUT_MS ? view.livePeerIds.filter((id) => view.isStopping(id)) : [];
   const wait = waitForFirst(
     'writes',
-    [...view.inSyncPeerIds, ...stopping],
+    [...view.inSyncPeerIds, ...stopping, ...facts.deposed],
     (id) => !hasWritesOf(id),
   );
   if (wait !== undefined) return wait;
@@ -132,29 +141,34 @@ export function confirmationWait(facts: ConfirmationFacts): Wait | undefined {
 /** Why this node's own data does not allow it to take up roles; undefined if it does. */
 export function ownDataWait(facts: RoleFacts): Wait | undefined {
   if (!facts.view.isMember) return { waitsFor: 'admission' };
-  return facts.view.isDemoted ? undefined : missingWrites(facts);
+  if (facts.view.isDemoted) return undefined;
+  return waitForFirst('repair', [...facts.missedMs.keys()], () => true) ?? lostWrites(facts);
 }
 
-/** The repair that a node needs although it is in sync in the topology. */
-function missingWrites(facts: RoleFacts): Wait | undefined {
+/** Whether a node that is in sync in the topology lacks writes for longer than keys should wait. */
+function lacksWrites(facts: RoleFacts): boolean {
+  const isSlow = ([id, forMs]: readonly [string, number]): boolean =>
+    facts.view.isInSync(id) && forMs >= SLOW_REPAIR_MS;
+  return [...facts.missedMs].some(isSlow) || lostWrites(facts) !== undefined;
+}
+
+/** The repair that a node needs after its start. */
+function lostWrites(facts: RoleFacts): Wait | undefined {
   const { view, progress, hasRepairedFrom, mayBeMissingWritesFrom } = facts;
-  const peers = view.inSyncPeerIds;
-  if (facts.hasMissedFailedMember)
-    return waitForFirst('repair', peers, (id) => view.isAlive(id) && !hasRepairedFrom(id));
   // A node that restarts before it is declared dead is still in sync, whatever it has lost.
   if (view.hasRejoined || facts.hasEverCaughtUp) return undefined;
   const mayBeBypassed =
     facts.mayActAlone && !view.hasPrimaries && progress.replicaState.awaitsFirstRepair;
   const isNeeded = (id: string): boolean =>
     mayBeMissingWritesFrom(id) || (mayBeBypassed && !hasRepairedFrom(id));
-  return waitForFirst('repair', peers, isNeeded);
+  return waitForFirst('repair', view.inSyncPeerIds, isNeeded);
 }
 
 /** Whether this node is unfit for its roles, and others can take them all. */
 export function shouldStepDown(facts: RoleFacts): boolean {
   const { view, progress, isStopping, canSucceed } = facts;
   if (!view.isMember || view.isDemoted) return false;
-  if (!isStopping && !progress.isSkewExceeded && missingWrites(facts) === undefined) return false;
+  if (!isStopping && !progress.isSkewExceeded && !lacksWrites(facts)) return false;
   const canVote = (id: string): boolean => view.isAlive(id) && !progress.isReadOnly(id, view.self);
   if (view.isIsolated || !canVote(view.self) || !view.isMajority(canVote)) return false;
   // The successors would lose their majority at once, and this node is best left in sync.
@@ -171,7 +185,7 @@ export function shouldStepDown(facts: RoleFacts): boolean {
 export function servesUntilDemoted(facts: RoleFacts): boolean {
   const { view, progress } = facts;
   if (view.hasPrimaries || view.durable !== 0 || progress.isSkewExceeded) return false;
-  return missingWrites(facts) === undefined;
+  return !lacksWrites(facts);
 }
 
 /** `steppingDownMs` is the time for which `shouldStepDown` has held; undefined if it does not. */
@@ -201,10 +215,20 @@ function stepDown({ view, hasHandedOverTo }: RoleFacts, forMs: number): Step {
 }
 
 /** Why a demoted node cannot even begin to catch up; undefined if it can. */
-export function catchUpObstacle({ isStopping, progress }: RoleFacts): Wait | undefined {
+export function catchUpObstacle({
+  view,
+  isStopping,
+  progress,
+  isBroken,
+}: RoleFacts): Wait | undefined {
   if (isStopping) return { waitsFor: 'shutdown' };
   if (progress.isSkewExceeded) return { waitsFor: 'clock' };
-  return progress.replicaState.isReadOnly ? { waitsFor: 'disk' } : undefined;
+  if (progress.replicaState.isReadOnly) return { waitsFor: 'disk' };
+  const peers = view.inSyncPeerIds;
+  return (
+    waitForFirst('link', peers, (id) => isBroken(view.self, id)) ??
+    waitForFirst('connection', peers, (id) => isBroken(id, view.self))
+  );
 }
 
 function rejoin(facts: RoleFacts): Step {
@@ -213,18 +237,17 @@ function rejoin(facts: RoleFacts): Step {
   if (wait !== undefined) return { phase: 'catchingUp', wait };
   const phase = 'awaitingRestoration';
   // Otherwise its keys would have no master: it could not confirm its view.
-  const unconnected = waitForFirst(
-    'connection',
-    view.inSyncPeerIds,
-    (id) => !facts.isReachedBy(id),
-  );
+  const unconnected =
+    waitForFirst('connection', view.inSyncPeerIds, (id) => !facts.isReachedBy(id)) ??
+    waitForFirst('link', view.inSyncPeerIds, (id) => !facts.reaches(id));
   if (unconnected !== undefined) return { phase, wait: unconnected };
   if (!facts.hasDurableWrites()) return { phase, wait: { waitsFor: 'durable' } };
   return { phase, wait: { waitsFor: 'consensus' }, proposal: { id: view.self, demoted: false } };
 }
 
 /** Keys without an in-sync owner wait for their last master, unless that has been removed. */
-function repairWait({ view, progress, hasRepairedFrom, ownGroups }: RoleFacts): Wait | undefined {
+function repairWait(facts: RoleFacts): Wait | undefined {
+  const { view, progress, hasRepairedFrom, isBroken, ownGroups } = facts;
   if (progress.replicaState.isGraceExceeded) return { waitsFor: 'comparison' };
   const { target } = view.topology as Topology;
   const isAwaited = ({ id }: Member): boolean =>
@@ -234,7 +257,7 @@ function repairWait({ view, progress, hasRepairedFrom, ownGroups }: RoleFacts): 
   for (const owners of ownGroups()) {
     const source =
       lastInSync(owners).find(isAwaited) ??
-      owners.find((owner) => view.isAlive(owner.id) && isAwaited(owner));
+      owners.find((it) => view.isAlive(it.id) && !isBroken(view.self, it.id) && isAwaited(it));
     if (source !== undefined) return { waitsFor: 'repair', peer: source.id };
   }
   return undefined;

@@ -71,7 +71,7 @@ const REPAIR_INTERVAL_MS = 600_000;
 const PERIODIC_KEYS = 1_000_000;
 /** Delay before a triggered or retried repair. */
 const DELAY_MS = 1_000;
-/** The same delay while this node is recovering. */
+/** The same delay while this node is recovering, or keys wait for the repair. */
 const RECOVERING_DELAY_MS = 100;
 /** Minimum delay after deferring future timestamps: a wrong clock tends to stay wrong. */
 const DEFERRED_MIN_DELAY_MS = 10_000;
@@ -226,7 +226,8 @@ export class RepairScheduler {
 
   /** Schedules a repair with one peer after a short delay. */
   schedule(id: string): void {
-    this.#scheduleWithin(id, this.isRecovering ? RECOVERING_DELAY_MS : DELAY_MS);
+    const isUrgent = this.isRecovering || this.catchUpGate.missedSinceMs.has(id);
+    this.#scheduleWithin(id, isUrgent ? RECOVERING_DELAY_MS : DELAY_MS);
   }
 
   /** Asks a peer to repair from this node. The callback reports whether it responded. */

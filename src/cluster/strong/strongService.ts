@@ -52,7 +52,7 @@ function standaloneView({ config, storage, clock, log }: StrongServiceDeps): Clu
 }
 
 /** Keeps a link to each member open, because a Raft message is dropped if its link is not up. */
-function controlLinks(deps: StrongServiceDeps, credentials: PeerCredentials) {
+function raftLinks(deps: StrongServiceDeps, credentials: PeerCredentials) {
   const { view, clock, timers, random } = deps;
   const forwarder = new Forwarder({ self: () => view.self, credentials, clock, timers, random });
   const unsubscribe = view.onTopology(() => forwarder.setPeers(view.peers));
@@ -68,12 +68,12 @@ export class StrongService {
   readonly connect: ConnectStrong;
   readonly #keyspace: StrongKeyspace;
   readonly #storage: FileStorage | undefined;
-  readonly #links: ReturnType<typeof controlLinks> | undefined;
+  readonly #links: ReturnType<typeof raftLinks> | undefined;
 
   constructor(deps: StrongServiceDeps) {
     const { config, storage } = deps;
     this.#storage = storage;
-    this.#links = deps.credentials && controlLinks(deps, deps.credentials);
+    this.#links = deps.credentials && raftLinks(deps, deps.credentials);
     this.#keyspace = new StrongKeyspace({
       ...deps,
       forwarder: () => (deps.isSilent() ? undefined : this.#links?.forwarder),

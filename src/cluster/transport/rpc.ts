@@ -16,6 +16,7 @@ export const RPC_TOPICS = {
   lease: 8,
   expiries: 9,
   durable: 10,
+  links: 11,
 } as const;
 
 /** Maximum request or response body, in bytes. */

@@ -34,7 +34,6 @@ function sourcesOf(
     stats: new Map(),
     migrated: undefined,
     thresholdPercent: 10,
-    lagMs: 40,
   };
   return { ...base, topology, placement, members: views, ...more };
 }
@@ -376,8 +375,11 @@ describe('cluster status', () => {
   });
 
   test('reports replication lag', () => {
-    const { replication } = statusDocument(sourcesOf(three, all, { lagMs: 6_000 }));
+    const own = { keys: 0, memoryBytes: 0, uptimeMs: 0, lags: [{ id: 'c', ageMs: 6_000 }] };
+    const stats = new Map([['b', own]]);
+    const { replication, health } = statusDocument(sourcesOf(three, all, { stats }));
     expect(replication.sync_status).toBe('lagging');
+    expect(health).toEqual({ overall: 'degraded', issues: ['c lacks writes that are 6 s old'] });
   });
 
   test('is unavailable without a topology', () => {

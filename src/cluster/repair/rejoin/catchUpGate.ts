@@ -3,12 +3,14 @@
  * a time in a minority, a demotion, and while its disk makes it read-only, until it has repaired
  * from every live member. Under multi-master, a demoted member is restored after that.
  *
- * It also catches up when a member fails to which its link had been broken for long. The writes
- * that it has missed were hints there, and now only the other owners have them.
+ * A node also needs a repair when a master has lost its roles without delivering its writes here:
+ * because of a broken link, or by failing after one. It repairs from that member if it can, and
+ * otherwise from those that the writes have reached.
  */
 
 import { FAILURE_TIMEOUT_MS } from '../../../config/config.js';
 import { membersOf } from '../../../topology/topology.js';
+import type { LinkMonitor } from '../../membership/linkMonitor.js';
 import type { NodeContext } from '../../replication/nodeContext.js';
 import type { ReplicaState } from '../../replication/replicaState.js';
 import { DISCOVERY_MS } from './recoveryGate.js';
@@ -16,6 +18,7 @@ import { DISCOVERY_MS } from './recoveryGate.js';
 export interface CatchUpGateDeps extends Pick<NodeContext, 'clock' | 'view' | 'progress'> {
   /** Whether the store currently rejects writes, in which case repair could apply nothing. */
   readonly isReadOnly: () => boolean;
+  readonly links: Pick<LinkMonitor, 'reaches' | 'isBroken'>;
   readonly failureTimeoutMs?: number | undefined;
   /** Whether the disk had no space for the latest topology. */
   readonly hasUnsavedTopology?: (() => boolean) | undefined;
@@ -25,9 +28,12 @@ export interface CatchUpGateDeps extends Pick<NodeContext, 'clock' | 'view' | 'p
 const STARTUP_MS = 3_000;
 /** After a crash, the link is down for less than this many failure timeouts until gossip agrees. */
 const BROKEN_LINK_TIMEOUTS = 3;
+/** Keys wait no longer for a repair from a demoted master, which all its successors need. */
+const DEPOSED_REPAIR_MS = 3_000;
 
 export class CatchUpGate {
-  #hasMissedFailedMember = false;
+  /** The peers that have writes of a former master that this node has missed, and since when. */
+  readonly #missedSinceMs = new Map<string, number>();
   /** When the link to each live member without one was first found down. */
   #unlinkedSinceMs = new Map<string, number>();
   readonly #deps: CatchUpGateDeps;
@@ -63,19 +69,42 @@ export class CatchUpGate {
     if (members.length === 1 && members[0]?.id === view.self) this.#state.setCatchingUp(false);
   }
 
-  /** Whether it is catching up because it may lack more than the last writes of a failed member. */
-  get hasMissedFailedMember(): boolean {
-    return this.#hasMissedFailedMember;
+  /** The repairs that this node needs before it takes over keys of a former master. */
+  get missedSinceMs(): ReadonlyMap<string, number> {
+    return this.#missedSinceMs;
+  }
+
+  /** Records that a live member has been demoted, and that its last writes have not arrived. */
+  onMissedWritesOf(id: string): void {
+    const { view, links, clock } = this.#deps;
+    if (links.reaches(id) && view.canRepairFrom(id))
+      this.#missedSinceMs.set(id, clock.monotonicMs());
+    else this.#awaitReplicasOf(id, clock.monotonicMs());
+  }
+
+  #awaitReplicasOf(master: string, nowMs: number): void {
+    const { view, links } = this.#deps;
+    for (const id of view.inSyncPeerIds)
+      if (view.isAlive(id) && !links.isBroken(master, id)) this.#missedSinceMs.set(id, nowMs);
+  }
+
+  #forgetMissed(nowMs: number): void {
+    const { view } = this.#deps;
+    for (const [id, sinceMs] of this.#missedSinceMs) {
+      const isAwaited = view.isInSync(id) || nowMs - sinceMs < DEPOSED_REPAIR_MS;
+      if (!isAwaited || !view.isAlive(id)) this.#missedSinceMs.delete(id);
+    }
   }
 
   /** Records that this node has caught up while it was demoted. */
   onCaughtUp(): void {
-    this.#hasMissedFailedMember = false;
+    this.#missedSinceMs.clear();
   }
 
   /** Whether a repair from this peer is still needed. */
   needsRepairFrom(id: string): boolean {
     const { view } = this.#deps;
+    if (this.#missedSinceMs.has(id)) return true;
     return this.#state.mayBeStale && !view.isInMinority && !this.#repairedFrom.has(id);
   }
 
@@ -87,6 +116,7 @@ export class CatchUpGate {
   /** Records a completed repair that started at the monotonic time `beganMs`. */
   onRepaired(id: string, beganMs: number): void {
     if (beganMs >= this.#sinceMs) this.#repairedFrom.add(id);
+    if (beganMs >= (this.#missedSinceMs.get(id) ?? 0)) this.#missedSinceMs.delete(id);
   }
 
   /** Must be called continually, because a gap counts as a pause. `nowMs` is monotonic. */
@@ -96,6 +126,7 @@ export class CatchUpGate {
     if (wasPaused || this.#state.isReadOnly || this.#deps.view.isInMinority) this.#restart(nowMs);
     this.#checkLinks(nowMs);
     this.#checkDisk();
+    this.#forgetMissed(nowMs);
     if (this.#state.mayBeStale || this.#state.isStarting) this.#evaluate(nowMs);
   }
 
@@ -111,8 +142,8 @@ export class CatchUpGate {
     const before = this.#unlinkedSinceMs;
     const isMaster = (id: string): boolean => view.isAlive(id) && view.isInSync(id);
     for (const [id, sinceMs] of before) {
-      if (isMaster(id) || nowMs - sinceMs < BROKEN_LINK_TIMEOUTS * failureTimeoutMs) continue;
-      this.#hasMissedFailedMember = true;
+      if (view.isAlive(id) || nowMs - sinceMs < BROKEN_LINK_TIMEOUTS * failureTimeoutMs) continue;
+      this.#awaitReplicasOf(id, nowMs);
       this.#restart(nowMs);
     }
     const unlinked = view.peerIds.filter((id) => !progress.canAcknowledge(id) && isMaster(id));
@@ -128,15 +159,18 @@ export class CatchUpGate {
   }
 
   #evaluate(nowMs: number): void {
-    const { view } = this.#deps;
+    const { view, links } = this.#deps;
     if (view.livePeerIds.length > 0 || nowMs - this.#startMs > STARTUP_MS)
       this.#state.markStarted();
     const isDiscovering = nowMs - this.#sinceMs < DISCOVERY_MS;
-    const isRequired = (id: string): boolean =>
-      (isDiscovering && view.isInSync(id)) || view.isAlive(id);
-    if (view.peerIds.every((id) => this.#repairedFrom.has(id) || !isRequired(id))) {
-      this.#state.setCatchingUp(false);
-      this.#hasMissedFailedMember = false;
-    }
+    const isDone = (id: string): boolean => {
+      // A demoted member behind a broken link is like one that is down.
+      if (!view.isInSync(id))
+        return this.#repairedFrom.has(id) || !view.isAlive(id) || links.isBroken(view.self, id);
+      // A demoted node goes on missing the writes of a master that cannot reach it.
+      if (view.isDemoted && links.isBroken(id, view.self)) return false;
+      return this.#repairedFrom.has(id) || !(isDiscovering || view.isAlive(id));
+    };
+    if (view.peerIds.every(isDone)) this.#state.setCatchingUp(false);
   }
 }

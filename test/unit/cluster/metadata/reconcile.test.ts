@@ -26,7 +26,7 @@ function livenessOf(
 }
 
 function removals(...args: Parameters<typeof reconcile>) {
-  return reconcile(...args).filter(({ kind }) => kind !== 'setDemoted');
+  return reconcile(...args).filter(({ kind }) => kind !== 'demote');
 }
 
 describe('the controller', () => {
@@ -109,7 +109,7 @@ describe('the controller', () => {
 
   test('demotes down members at once, under every strategy', () => {
     const chain: Topology = { ...four, strategy: 'chain' };
-    const demote = { kind: 'setDemoted', id: 'b', demoted: true } as const;
+    const demote = { kind: 'demote', ids: ['b'] } as const;
     expect(reconcile('a', chain, livenessOf(chain, { b: 'dead' }), 0, policy)).toEqual([demote]);
     expect(reconcile('a', chain, livenessOf(chain, { b: 'left' }), 0, policy)).toEqual([demote]);
     expect(reconcile('a', four, livenessOf(four, { b: 'dead' }), 0, policy)).toEqual([demote]);
@@ -121,6 +121,14 @@ describe('the controller', () => {
     expect(reconcile('a', four, livenessOf(four, {}), 0, wiped)).toEqual([demote]);
   });
 
+  test('demotes all members that are down in one version', () => {
+    const five = firstTopology([...'abcde'].map((id) => member(id)));
+    const changes = reconcile('a', five, livenessOf(five, { b: 'dead', e: 'left' }), 0, policy);
+    const { version, target } = changes.reduce(applyChange, five);
+    expect(version).toBe(five.version + 1);
+    expect(target.members.flatMap(({ id, demoted }) => (demoted ? id : []))).toEqual(['b', 'e']);
+  });
+
   test('is not a demoted member, which may still take others for dead', () => {
     const returned = applyChange(four, { kind: 'setDemoted', id: 'a', demoted: true });
     expect(controllerOf(returned, livenessOf(returned, { d: 'dead' }))).toBe('b');
@@ -130,7 +138,7 @@ describe('the controller', () => {
     const three = firstTopology(['a', 'b', 'c'].map((id) => member(id)));
     const chain: Topology = { ...three, strategy: 'chain' };
     expect(reconcile('a', chain, livenessOf(chain, { c: 'dead' }), AFTER_MS, policy)).toEqual([
-      { kind: 'setDemoted', id: 'c', demoted: true },
+      { kind: 'demote', ids: ['c'] },
     ]);
   });
 });

@@ -7,6 +7,7 @@ import { applyChange, type Change } from '../../../../src/topology/change.js';
 import type { Topology } from '../../../../src/topology/topology.js';
 import { ClusterView } from '../../../../src/topology/view.js';
 import { ManualTimers } from '../../../support/manualTimers.js';
+import { WORKING_LINKS } from '../../../support/workingLinks.js';
 import { firstTopology, member } from '../support/clusters.js';
 
 const KEYS = Array.from({ length: 100 }, (_, n) => Buffer.from(`k${n}`));
@@ -40,9 +41,10 @@ function start(
       setOwnState() {},
     },
     lease: { mayActAlone: false, actsAlone: false, wait: undefined },
+    links: WORKING_LINKS,
     propose: (change) => void proposals.push(change),
     minThreadVersion: () => known(view.topology?.version ?? 0),
-    catchUpGate: { hasRepairedFrom: () => false, hasMissedFailedMember: false, onCaughtUp() {} },
+    catchUpGate: { hasRepairedFrom: () => false, missedSinceMs: new Map(), onCaughtUp() {} },
     operations: {
       catchUp: (source) => {
         streamed.push(source);

@@ -9,6 +9,7 @@ import type { Topology } from '../../../../src/topology/topology.js';
 import { ClusterView } from '../../../../src/topology/view.js';
 import { SILENT_LOG } from '../../../sim/dataNode.js';
 import { ManualTimers } from '../../../support/manualTimers.js';
+import { WORKING_LINKS } from '../../../support/workingLinks.js';
 import { firstTopology, member } from '../support/clusters.js';
 
 const KEYS = Array.from({ length: 2_000 }, (_, n) => Buffer.from(`key ${n}`));
@@ -44,12 +45,13 @@ class Node {
       serve: (topic, handler) => void this.handlers.set(topic, handler),
       request: (...request) => cluster.request(id, ...request),
     };
-    const shared = { view, progress, timers, clock, rpc, log: SILENT_LOG };
+    const shared = { view, progress, timers, clock, rpc, log: SILENT_LOG, links: WORKING_LINKS };
     view.identify(id, member(id).instanceId);
     for (const peer of 'abcde') progress.setConnected(progress.allocateRow(peer) ?? 0, true);
     const handover = new MasterHandover({
       ...shared,
       minThreadGeneration: () => Math.min(view.generation, this.stuckAt),
+      catchUpGate: { onMissedWritesOf() {} },
       hasDelivered: () => this.delivers,
     });
     const lease = new MasterLease({
@@ -70,7 +72,7 @@ class Node {
       mayBeMissingWritesFrom: (peer) => this.hasLostWrites && !this.repairedFrom.includes(peer),
       catchUpGate: {
         hasRepairedFrom: (peer) => this.repairedFrom.includes(peer),
-        hasMissedFailedMember: false,
+        missedSinceMs: new Map(),
         onCaughtUp() {},
       },
       operations: { catchUp: () => expect.fail(), rollBack: () => expect.fail() },

@@ -14,6 +14,7 @@ import { applyChange } from '../../../../src/topology/change.js';
 import { NORMAL_STATE } from '../../../../src/topology/masters.js';
 import { ClusterView } from '../../../../src/topology/view.js';
 import { ManualTimers } from '../../../support/manualTimers.js';
+import { WORKING_LINKS } from '../../../support/workingLinks.js';
 import { firstTopology, member } from '../support/clusters.js';
 
 /** The state of node `a` in a cluster of a, b and c. Lists of members are strings of their ids. */
@@ -53,7 +54,8 @@ function factsOf(situation: Situation): RoleFacts {
     confirmationWait: undefined,
     hasEverCaughtUp: false,
     streamWait: undefined,
-    hasMissedFailedMember: false,
+    missedMs: new Map(),
+    ...WORKING_LINKS,
     hasRepairedFrom: () => true,
     mayBeMissingWritesFrom: () => false,
     canSucceed: (id) => id !== 'a' && view.isInSync(id),
@@ -103,6 +105,28 @@ test.each<[string, Situation, Step]>([
     { isStopping: true, hasHandedOverTo: allBut('c') },
     { phase: 'steppingDown', wait: waitFor('delivery', 'c') },
   ],
+  ['fetches the writes of a former master', { missedMs: new Map([['c', 500]]) }, SERVING],
+  ['takes long to fetch them', { missedMs: new Map([['c', 2_000]]) }, DEMOTION],
+  [
+    'cannot reach a master',
+    { demoted: 'a', isBroken: (_, to) => to === 'b' },
+    { phase: 'catchingUp', wait: waitFor('link', 'b') },
+  ],
+  [
+    'cannot reach a demoted member',
+    {
+      demoted: 'ba',
+      isBroken: (_, to) => to === 'b',
+      reaches: allBut('b'),
+      hasRepairedFrom: allBut('b'),
+    },
+    RESTORATION,
+  ],
+  [
+    'has a link that has just been mended',
+    { demoted: 'a', reaches: allBut('c') },
+    { phase: 'awaitingRestoration', wait: waitFor('link', 'c') },
+  ],
   ['has caught up', { demoted: 'a' }, RESTORATION],
   [
     'lacks only a dead replica',
@@ -149,6 +173,7 @@ test.each<[Partial<ConfirmationFacts>, Wait | undefined]>([
   [{ isApplied: false }, waitFor('threads')],
   [{ ownDataWait: () => waitFor('repair', 'b') }, waitFor('repair', 'b')],
   [{ hasWritesOf: allBut('c') }, waitFor('writes', 'c')],
+  [{ deposed: ['d'], hasWritesOf: allBut('d') }, waitFor('writes', 'd')],
   [{ haveGrantsEnded: allBut('a') }, waitFor('grants', 'a')],
   [{ haveGrantsEnded: allBut('b') }, undefined],
   [{ haveGrantsEnded: (id) => id === 'a' }, waitFor('grants', 'b')],
@@ -156,7 +181,7 @@ test.each<[Partial<ConfirmationFacts>, Wait | undefined]>([
 ])('a confirmation names the first condition that is not met: %#', (facts, wait) => {
   const { view } = factsOf({});
   const met = { isApplied: true, hasWritesOf: () => true, haveGrantsEnded: () => true };
-  const rest = { view, ageMs: 0, actsAlone: false, ownDataWait: () => undefined };
+  const rest = { view, ageMs: 0, deposed: [], actsAlone: false, ownDataWait: () => undefined };
   expect(confirmationWait({ ...met, ...rest, ...facts })).toEqual(wait);
 });
 

@@ -17,6 +17,7 @@ import { ClusterView } from '../../../../src/topology/view.js';
 import { seed } from '../../../support/seed.js';
 import { CLUSTER, FIRST_VERSION, TestReplica } from '../../../support/testReplica.js';
 import { waitFor } from '../../../support/waitFor.js';
+import { WORKING_LINKS } from '../../../support/workingLinks.js';
 
 const SECOND_MS = 1_000;
 /** The stream generation that the peer reports. */
@@ -70,6 +71,7 @@ class Fixture {
     this.repairs = new RepairScheduler({
       view,
       progress: this.progress,
+      links: WORKING_LINKS,
       clock,
       timers: systemTimers,
       random: seededRandom(seed),

@@ -5,6 +5,7 @@ import { applyChange } from '../../../../src/topology/change.js';
 import type { Topology } from '../../../../src/topology/topology.js';
 import { ClusterView } from '../../../../src/topology/view.js';
 import { ManualTimers } from '../../../support/manualTimers.js';
+import { WORKING_LINKS } from '../../../support/workingLinks.js';
 import { firstTopology, member } from '../support/clusters.js';
 
 /** Node `a` of a, b and c, which has caught up after its start. */
@@ -16,7 +17,13 @@ function start() {
   const progress = ReplicationProgress.create(1);
   const connect = (id: string, isUp: boolean): void =>
     progress.setConnected(progress.allocateRow(id) ?? 0, isUp);
-  const gate = new CatchUpGate({ clock, view, progress, isReadOnly: () => false });
+  const gate = new CatchUpGate({
+    clock,
+    view,
+    progress,
+    links: WORKING_LINKS,
+    isReadOnly: () => false,
+  });
   const run = (ms: number, stepMs = 100): void => {
     for (let left = ms; left > 0; left -= stepMs) {
       clock.advance(stepMs);
@@ -70,7 +77,7 @@ test.each([
   run(ms);
   view.setDown(['b']);
   demote('b');
-  expect(gate.hasMissedFailedMember).toBe(isMissed);
+  expect(gate.missedSinceMs.has('c')).toBe(isMissed);
   repair('c');
-  expect(gate.hasMissedFailedMember).toBe(false);
+  expect(gate.missedSinceMs.size).toBe(0);
 });

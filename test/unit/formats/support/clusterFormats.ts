@@ -8,6 +8,7 @@ import {
   restorationCodec,
 } from '../../../../src/cluster/durable/messages.js';
 import { createEntry } from '../../../../src/cluster/durable/partitionLogs.js';
+import { linkReportCodec } from '../../../../src/cluster/membership/linkMonitor.js';
 import { decodeStatus, encodeStatus } from '../../../../src/cluster/metadata/bootstrapStatus.js';
 import {
   decodeAnnouncement,
@@ -191,6 +192,7 @@ export const CLUSTER_FORMATS: readonly Format[] = [
         version: 7,
         timeMs: 1_800_000_000_000,
       }),
+      'link report': codecSample(linkReportCodec, { cluster: CLUSTER, unreachable: ['b', 'c'] }),
       'lease response': codecSample(leaseResponseCodec, 'bypassed'),
     },
   },

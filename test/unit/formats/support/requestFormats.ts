@@ -9,6 +9,7 @@ import { resyncRequest } from '../../../../src/cluster/remote/resyncRequest.js';
 import { CLOCK_REQUEST } from '../../../../src/cluster/replication/clockMonitor.js';
 import { decodeFence, encodeFence } from '../../../../src/cluster/replication/epochFence.js';
 import * as watermark from '../../../../src/cluster/replication/watermarkCheck.js';
+import { gossipRequest } from '../../../../src/cluster/transport/controlLink.js';
 import { RPC_TOPICS } from '../../../../src/cluster/transport/rpc.js';
 import { u32At } from '../../../../src/protocol/bytes.js';
 import * as changes from '../../../../src/protocol/changes.js';
@@ -189,6 +190,12 @@ const PEER_REQUESTS: Samples = {
     write: () => pageRequest({ id: 'copy', database: 2, masters: 7n, page: 3 }),
     read: keyOf,
     meaning: [wire.OP_BACKUP_PAGE, bytesOf('copy')],
+  },
+  OP_CONTROL: {
+    write: () =>
+      gossipRequest({ to: 'b', from: 'a', bootId: '0123456789abcdef', body: bytesOf('ping') }),
+    read: keyOf,
+    meaning: [wire.OP_CONTROL, bytesOf('b')],
   },
   OP_RESYNC: {
     write: () => resyncRequest('west', 'a'),

@@ -1,0 +1,296 @@
+/**
+ * Finds the live members that this node cannot reach over TCP, where all data flows. Gossip cannot
+ * tell, because it succeeds by any path. Every second, each peer is probed on a `ControlLink`:
+ *
+ *   working ─ no response for 3 s ─▶ broken ─ a response ─▶ mended ─ 5 s without a delay ─▶ working
+ *
+ * A node reports its broken links to their other ends, and to the *collector*: the in-sync member
+ * with the lowest id to which it has no broken link. The collector has one end of each link
+ * demoted (`metadata/unreachable.ts`), and that is restored only when its links are working.
+ *
+ * The same links carry gossip when UDP fails (`dualChannel.ts`).
+ */
+import * as field from '../../base/fieldCodec.js';
+import { tryDecode } from '../../base/fields.js';
+import { endpointOf } from '../../base/hosts.js';
+import { ignore } from '../../base/ignore.js';
+import type { Logger } from '../../base/logger.js';
+import type { Runtime } from '../../base/runtime.js';
+import type { Timer } from '../../base/timers.js';
+import { FAILURE_TIMEOUT_MS } from '../../config/config.js';
+import type { Member } from '../../topology/topology.js';
+import type { ClusterView } from '../../topology/view.js';
+import { ControlLink, type LinkDatagram } from '../transport/controlLink.js';
+import type { PeerCredentials } from '../transport/peerCredentials.js';
+import { createWebSocketLink, type LinkFactory } from '../transport/peerLink.js';
+import { RPC_TOPICS } from '../transport/rpc.js';
+import type { GossipLinks } from './dualChannel.js';
+import type { Gossip } from './gossip.js';
+import { endpointOfMember } from './member.js';
+import { sample } from './prober.js';
+
+export interface LinkMonitorDeps extends Runtime {
+  readonly view: ClusterView;
+  readonly log: Logger;
+  readonly credentials: PeerCredentials;
+  readonly makeLink?: LinkFactory | undefined;
+  /** Whether the link for replication to a member is up. */
+  readonly isReplicating: (id: string) => boolean;
+}
+
+/** The parts that exist only once the node gossips. */
+export interface LinkMonitorServices {
+  readonly gossip: Gossip;
+  /** The set of broken links has changed. */
+  readonly onChange: () => void;
+  /** While this is true, the links carry no gossip. */
+  readonly isSilent?: (() => boolean) | undefined;
+}
+
+/** The node `from` cannot reach the node `to`. */
+export interface BrokenLink {
+  readonly from: string;
+  readonly to: string;
+}
+
+/** Time is counted in ticks, because a pause of this process says nothing of its peers. */
+const TICK_MS = 1_000;
+/** With the default `--failure-timeout`. A higher one multiplies this and the next. */
+const BROKEN_TICKS = 3;
+/** After a fault has ended, a link can take a connect timeout and a backoff to come up. */
+const UNCONNECTED_TICKS = 6;
+const MENDED_TICKS = 5;
+/** Shorter than `MENDED_TICKS`, so that no old report can demote a member that is restored. */
+const REPORT_LIFETIME_MS = 3_000;
+/** So many probes of each tick are padded, whatever the size of the cluster. */
+const PADDED_PER_TICK = 4;
+
+export const linkReportCodec = field.struct({
+  cluster: field.hex64,
+  unreachable: field.list(field.u16, field.text()),
+});
+
+interface Peer {
+  readonly member: Member;
+  readonly link: ControlLink;
+  /** The process that gossip takes for alive at this address, if any. */
+  bootId: string | undefined;
+  unconnectedTicks: number;
+  isBroken: boolean;
+  /** The ticks until a link that was broken counts as working. */
+  mendingTicks: number;
+}
+
+export class LinkMonitor implements GossipLinks {
+  readonly #deps: LinkMonitorDeps;
+  readonly #peers = new Map<string, Peer>();
+  /** The latest report of each peer that has broken links. */
+  readonly #reports = new Map<string, { unreachable: readonly string[]; atMs: number }>();
+  #services: LinkMonitorServices | undefined;
+  #nextPadded = 0;
+  #timer: Timer | undefined;
+
+  constructor(deps: LinkMonitorDeps) {
+    this.#deps = deps;
+    deps.view.onTopology(() => this.#syncLinks());
+  }
+
+  start(services: LinkMonitorServices): void {
+    const { gossip } = services;
+    this.#services = services;
+    gossip.setLinks(this);
+    gossip.onChange(() => this.#syncLinks());
+    gossip.rpc.serve(RPC_TOPICS.links, (from, body, reply) => {
+      this.#onReport(from, body);
+      reply(new Uint8Array(0));
+    });
+    this.#syncLinks();
+  }
+
+  stop(): void {
+    this.#services = undefined;
+    this.#timer?.cancel();
+    for (const { link } of this.#peers.values()) link.stop();
+    this.#peers.clear();
+  }
+
+  /** Whether this node's link to a member has been tested, and has not been broken lately. */
+  reaches(id: string): boolean {
+    const peer = this.#peers.get(id);
+    if (peer === undefined) return this.#services === undefined;
+    return peer.link.isVerified && peer.link.unanswered <= 1 && peer.mendingTicks === 0;
+  }
+
+  /** Whether `from`, which may be this node, is known to be unable to reach `to`. */
+  isBroken(from: string, to: string): boolean {
+    const { view } = this.#deps;
+    if (from === view.self) return this.#peers.get(to)?.isBroken === true;
+    return this.#reports.get(from)?.unreachable.includes(to) === true;
+  }
+
+  /** Whether the link between this node and a member is broken in either direction. */
+  isCutFrom(id: string): boolean {
+    const { self } = this.#deps.view;
+    return this.isBroken(self, id) || this.isBroken(id, self);
+  }
+
+  /** The broken links between live members that this node knows of, if it is a collector. */
+  collected(): BrokenLink[] {
+    const { view } = this.#deps;
+    if (this.#collector !== view.self) return [];
+    const reports = [...this.#reports].map(
+      ([from, { unreachable }]) => [from, unreachable] as const,
+    );
+    return [[view.self, this.#unreachable] as const, ...reports]
+      .flatMap(([from, ids]) => ids.map((to) => ({ from, to })))
+      .filter(({ from, to }) => [from, to].every((id) => view.memberOf(id) && view.isAlive(id)));
+  }
+
+  get #unreachable(): string[] {
+    return [...this.#peers].flatMap(([id, { isBroken }]) => (isBroken ? id : []));
+  }
+
+  get #collector(): string | undefined {
+    const { view } = this.#deps;
+    return view.inSyncMembers.find(({ id }) => view.isAlive(id) && !this.isCutFrom(id))?.id;
+  }
+
+  /** The `HOST:PORT` of each member whose link is broken, or has not worked for long since. */
+  get failures(): ReadonlyMap<string, string> {
+    const failed = [...this.#peers.values()].filter(({ mendingTicks }) => mendingTicks > 0);
+    return new Map(failed.map(({ member: { id, host, port } }) => [id, endpointOf(host, port)]));
+  }
+
+  /** A new process, or one that returns to life, gets a new link, which has no backoff to await. */
+  #syncLinks(): void {
+    const { view, timers } = this.#deps;
+    const gossip = this.#services?.gossip;
+    if (gossip === undefined) return;
+    const members = new Map(view.peers.map((member) => [member.id, member]));
+    for (const [id, peer] of this.#peers) {
+      const { host, port, instanceId } = members.get(id) ?? {};
+      const known = peer.member;
+      const isSame = host === known.host && port === known.port && instanceId === known.instanceId;
+      const bootId = this.#bootIdOf(id);
+      if (isSame && bootId === peer.bootId) continue;
+      this.#reports.delete(id);
+      if (isSame && (bootId === undefined || peer.link.isVerified)) {
+        Object.assign(peer, { bootId, unconnectedTicks: 0, isBroken: false, mendingTicks: 0 });
+        continue;
+      }
+      peer.link.stop();
+      this.#peers.delete(id);
+    }
+    for (const [id, member] of members) if (!this.#peers.has(id)) this.#open(member);
+    if (members.size > 0) this.#timer ??= timers.every(TICK_MS, () => this.#tick()).unref();
+  }
+
+  #bootIdOf(id: string): string | undefined {
+    const { state, bootId } = this.#services?.gossip.member(id) ?? {};
+    return state === 'alive' || state === 'suspect' ? bootId : undefined;
+  }
+
+  #open(member: Member): void {
+    const { view, makeLink = createWebSocketLink } = this.#deps;
+    const { id, host, port } = member;
+    const target = { host, port, name: `peer ${view.self}`, expected: () => member };
+    const link = new ControlLink({ ...this.#deps, ...target, makeLink });
+    const state = { unconnectedTicks: 0, isBroken: false, mendingTicks: 0 };
+    this.#peers.set(id, { member, link, bootId: this.#bootIdOf(id), ...state });
+  }
+
+  #tick(): void {
+    const { clock } = this.#deps;
+    const services = this.#services;
+    if (services === undefined) return;
+    const peers = [...this.#peers.values()];
+    const before = this.#unreachable.join();
+    for (const peer of peers) this.#judge(peer, services.gossip);
+    // One lost probe may be the first sign of a fault of this node, which all links then share.
+    const padsAll = peers.some(({ bootId, link }) => bootId !== undefined && link.unanswered === 1);
+    for (const [at, { link }] of peers.entries())
+      link.probe(padsAll || (at + this.#nextPadded) % peers.length < PADDED_PER_TICK);
+    this.#nextPadded = (this.#nextPadded + PADDED_PER_TICK) % Math.max(1, peers.length);
+    for (const [id, { atMs }] of this.#reports)
+      if (clock.monotonicMs() - atMs > REPORT_LIFETIME_MS) this.#reports.delete(id);
+    this.#report(services.gossip);
+    if (before !== this.#unreachable.join()) services.onChange();
+  }
+
+  #judge(peer: Peer, gossip: Gossip): void {
+    const { log, isReplicating } = this.#deps;
+    const { link, member } = peer;
+    const { id, host, port } = member;
+    if (peer.bootId === undefined) {
+      // Without UDP, a node that has just started would not find its peers otherwise.
+      if (link.isVerified && link.unanswered === 0) gossip.syncOverLink(id);
+      return;
+    }
+    peer.unconnectedTicks = isReplicating(id) ? 0 : peer.unconnectedTicks + 1;
+    // A suspect has probably crashed, which gossip is about to find.
+    if (gossip.member(id)?.state === 'suspect' && !peer.isBroken) return;
+    const scale = (gossip.failureTimeoutMs / FAILURE_TIMEOUT_MS) * gossip.overloadFactor;
+    const isLate = link.unanswered > 0 || peer.unconnectedTicks > 0;
+    peer.isBroken = peer.isBroken
+      ? isLate
+      : link.unanswered >= scale * BROKEN_TICKS ||
+        peer.unconnectedTicks > scale * UNCONNECTED_TICKS;
+    if (peer.isBroken && peer.mendingTicks === 0) {
+      // A connection that is up and passes no full packet points to the MTU.
+      const fields = { peer: id, host, port, isConnected: link.isConnected };
+      log.warn(fields, 'cannot reach a live member over TCP');
+    }
+    if (peer.isBroken || (isLate && peer.mendingTicks > 0)) peer.mendingTicks = MENDED_TICKS;
+    else if (peer.mendingTicks > 0 && --peer.mendingTicks === 0)
+      log.info({ peer: id }, 'a member is reachable over TCP again');
+  }
+
+  #report({ rpc }: Gossip): void {
+    const { view } = this.#deps;
+    const unreachable = this.#unreachable;
+    if (unreachable.length === 0 || view.topology === undefined) return;
+    const body = field.encode(linkReportCodec, { cluster: view.topology.cluster, unreachable });
+    for (const id of new Set([...unreachable, this.#collector ?? view.self]))
+      if (id !== view.self) rpc.request(id, RPC_TOPICS.links, body, TICK_MS, ignore);
+  }
+
+  #onReport(from: string, body: Uint8Array): void {
+    const { view, clock } = this.#deps;
+    const report = tryDecode(() => field.decode(linkReportCodec, body));
+    if (report === undefined || report.cluster !== view.topology?.cluster) return;
+    if (!this.#peers.has(from)) return;
+    const before = this.#reports.get(from)?.unreachable.join();
+    this.#reports.set(from, { unreachable: report.unreachable, atMs: clock.monotonicMs() });
+    if (before !== report.unreachable.join()) this.#services?.onChange();
+  }
+
+  // Gossip over the links.
+
+  memberAt(endpoint: string): string | undefined {
+    for (const [id, { member }] of this.#peers)
+      if (endpointOfMember(member) === endpoint) return id;
+    return undefined;
+  }
+
+  /** A live member whose link does not respond gets the datagram through a third node. */
+  send(to: string, body: Uint8Array): void {
+    const { view, random } = this.#deps;
+    const peer = this.#peers.get(to);
+    if (peer === undefined || this.#services === undefined || this.#services.isSilent?.()) return;
+    const datagram = { to, from: view.self, bootId: this.#services.gossip.self.bootId, body };
+    const responds = ({ link }: Peer): boolean => link.isVerified && link.unanswered <= 1;
+    const isDirect = responds(peer) || peer.bootId === undefined;
+    const [via = peer] = isDirect
+      ? []
+      : sample([...this.#peers.values()].filter(responds), 1, random);
+    via.link.sendGossip(datagram);
+  }
+
+  /** Takes a datagram that one of this node's threads has received. */
+  receive(datagram: LinkDatagram): void {
+    const { to, from, bootId, body } = datagram;
+    if (this.#services?.isSilent?.()) return;
+    if (to === this.#deps.view.self) this.#services?.gossip.receiveOverLink(bootId, from, body);
+    else this.#peers.get(to)?.link.sendGossip(datagram);
+  }
+}
