@@ -61,7 +61,7 @@ import { Dispatcher, type DispatcherDeps } from './dispatcher.js';
 import type { DurableAcks } from './durableAcks.js';
 import { hasCommonRoutes, hasDurableKey } from './durableRouting.js';
 import { hasEvictedRead, isEvictedRead } from './evictedRead.js';
-import { detectTimeJumps, isLocalFrame } from './fastPath.js';
+import { detectTimeJumps, isLocalFrame, ownsAllKeys } from './fastPath.js';
 import { allowUnfenced, checkFence, isFenced } from './fenceCheck.js';
 import { FrameCopier, KeyRequest } from './keyRequest.js';
 import { LocalReads } from './localReads.js';
@@ -161,14 +161,10 @@ export class Coordinator implements Stage {
   #applyTopology(): void {
     this.#dispatcher.onTopology();
     const { view, forwarder, sampler } = this.#deps;
-    const { placement, previousPlacement, selfIndex } = view;
     this.#sampler = view.topology?.partitioner === 'range' ? sampler : undefined;
-    const members = placement?.members ?? [];
-    this.#hasTopology = placement !== undefined;
+    this.#hasTopology = view.placement !== undefined;
     this.#hasPeers = view.hasPeers;
-    const owners = members.filter(({ weight }) => weight > 0).length;
-    const isOwner = (members[selfIndex]?.weight ?? 0) > 0;
-    this.#ownsAll = isOwner && previousPlacement === undefined && placement?.copies === owners;
+    this.#ownsAll = ownsAllKeys(view);
     forwarder.setPeers(view.peers);
   }
 

@@ -2,7 +2,7 @@
  * Takes a request for a key from its arrival to its response or its local execution.
  *
  *   earlier requests of the session hold the key? ─▶ queue (`keyOrder.ts`)
- *   route (`routing.ts`) ─┬─ another node ─▶ `forwarding.ts`
+ *   route (`route.ts`) ───┬─ another node ─▶ `forwarding.ts`
  *                         ├─ its master is changing ─▶ wait
  *                         ├─ read above `one` ─▶ `readBatch.ts`, or `quorumRead.ts`
  *                         ├─ READ_CALL above `one` ─▶ `versionCheck.ts` ─▶ execute
@@ -19,7 +19,7 @@ import { MemoryReservation } from '../../pipeline/memoryBudget.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
 import { responseWithId } from '../../pipeline/responses.js';
 import type { Session } from '../../pipeline/session.js';
-import { commandOf, isCall, isReadModifyWrite } from '../../protocol/commands.js';
+import { commandOf, isCall } from '../../protocol/commands.js';
 import { responseMessage } from '../../protocol/response.js';
 import { FIRST_ERROR, STATUS } from '../../protocol/status.js';
 import {
@@ -34,9 +34,8 @@ import {
 import type { Member } from '../../topology/topology.js';
 import { isLevelMet } from '../replication/consistencyLevel.js';
 import { AckConditions } from './ackConditions.js';
-import { routeDurable } from './durableRouting.js';
 import { ownerForEvictedRead, type ReadDeps } from './evictedRead.js';
-import { detectTimeJumps } from './fastPath.js';
+import { detectTimeJumps, isCoordinatedHere } from './fastPath.js';
 import { Forwarding, HEDGE_MS } from './forwarding.js';
 import { type KeyClaim, KeyOrder } from './keyOrder.js';
 import { frameOf, type KeyRequest } from './keyRequest.js';
@@ -46,6 +45,7 @@ import { intermediaryFor } from './peerRequests.js';
 import { canReach, type QuorumReadRequest, readFromOwners } from './quorumRead.js';
 import { ReadComparison } from './readBatch.js';
 import { latestTimeMs, type ReadYourWrites, skewDelayMs } from './readYourWrites.js';
+import { type RouteDeps, route } from './route.js';
 import {
   awaitsDemotion,
   countedOwners,
@@ -55,8 +55,6 @@ import {
   needsNewOwners,
   type Route,
   readingOwner,
-  routeMultiMaster,
-  routePrimary,
 } from './routing.js';
 import { VersionCheck } from './versionCheck.js';
 import type { AckCondition, WriteAcks } from './writeAcks.js';
@@ -124,6 +122,7 @@ function retryDelayMs(ageMs: number): number {
  */
 export class Dispatcher {
   readonly #deps: DispatcherDeps;
+  readonly #routeDeps: RouteDeps;
   readonly #ownerSets: OwnerSets;
   readonly #reads: PeekBatcher;
   readonly #versionCheck: VersionCheck;
@@ -142,6 +141,8 @@ export class Dispatcher {
 
   constructor(deps: DispatcherDeps) {
     this.#deps = deps;
+    const { view, progress, calls } = deps;
+    this.#routeDeps = { view, progress, calls, reachable: this.#reachable };
     const ownerSets = new OwnerSets(deps);
     this.#ownerSets = ownerSets;
     const finish = (request: KeyRequest): void => this.#finish(request);
@@ -392,18 +393,10 @@ export class Dispatcher {
   }
 
   #routeOf(request: KeyRequest): Route {
-    if (this.#isDurable(request)) return routeDurable(this.#deps, request);
-    const { view, progress, calls } = this.#deps;
-    if (view.hasPrimaries) return routePrimary(view, progress, request);
-    // The common case of `routeMultiMaster`, without hashing the key again after each wait.
-    const { level, isRead, opcode, flags } = request;
-    const isPlain = isRead
-      ? !progress.replicaState.isReadOnly
-      : !(isReadModifyWrite(opcode, flags) || progress.cannotWrite);
-    const mayRunOnAnyOwner = isPlain && !request.routesToMaster;
-    if (level !== 'one' && mayRunOnAnyOwner && this.#ownerSets.ofRequest(request).isHeld)
+    const isDurable = this.#isDurable(request);
+    if (!isDurable && isCoordinatedHere(this.#deps, this.#ownerSets, request))
       return LOCAL_WITH_LEVEL;
-    return routeMultiMaster({ view, progress, calls, reachable: this.#reachable }, request);
+    return route(this.#routeDeps, request, isDurable);
   }
 
   #dispatch(request: KeyRequest): Decision {

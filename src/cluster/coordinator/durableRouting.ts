@@ -14,6 +14,7 @@ import type { NodeContext } from '../replication/nodeContext.js';
 import {
   HANDOVER,
   lacksMaster,
+  mayActAsMaster,
   type Route,
   type RoutedRequest,
   routeAroundDisk,
@@ -59,7 +60,7 @@ function routeAtMaster({ view, progress }: Deps, request: RoutedRequest): Route 
   if (rerouted !== undefined) return rerouted;
   const isWrite = !isRead(opcode);
   if (isWrite && progress.isSkewExceeded) return routeSkewedWrite(view, key);
-  if (!replicaState.isLeaseValid || !view.hasTakenOver(key)) return HANDOVER;
+  if (!mayActAsMaster(view, progress, key)) return HANDOVER;
   const serves = durable.serves(durablePartitionOf(view.topology as Topology, key));
   if (serves >= (isWrite ? SERVES.writes : SERVES.reads)) return isWrite ? DURABLE : LOCAL;
   return durable.phase === PHASE.stalled ? HANDOVER : TAKEOVER;

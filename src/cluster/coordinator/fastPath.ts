@@ -28,6 +28,8 @@ import {
 import type { ClusterView } from '../../topology/view.js';
 import { isFutureWrite } from '../replication/clockMonitor.js';
 import type { ReplicationProgress } from '../replication/replicationProgress.js';
+import type { KeyRequest } from './keyRequest.js';
+import type { OwnerSets } from './ownerSets.js';
 import type { ReplicaAccess } from './quorumRead.js';
 
 export type FastPathDeps = Pick<ReplicaAccess, 'view' | 'progress' | 'clock'>;
@@ -42,7 +44,32 @@ export function detectTimeJumps({ clock, progress }: FastPathDeps, nowMs = clock
   return nowMs;
 }
 
-/** `ownsAll` means that this node is a replica of every key. */
+/**
+ * The common case of `routeMultiMaster` above level `one`: any owner may coordinate the request,
+ * and this node is one. Such a request is routed again after each wait, and this check does not
+ * hash its key again. The key must not be durable.
+ */
+export function isCoordinatedHere(
+  { view, progress }: Pick<FastPathDeps, 'view' | 'progress'>,
+  ownerSets: OwnerSets,
+  request: KeyRequest,
+): boolean {
+  if (view.hasPrimaries || request.level === 'one' || request.routesToMaster) return false;
+  const mayRunHere = request.isRead
+    ? !progress.replicaState.isReadOnly
+    : !(isReadModifyWrite(request.opcode, request.flags) || progress.cannotWrite);
+  return mayRunHere && ownerSets.ofRequest(request).isHeld;
+}
+
+/** Whether this node is a replica of every key. */
+export function ownsAllKeys({ placement, previousPlacement, selfIndex }: ClusterView): boolean {
+  const members = placement?.members ?? [];
+  const owners = members.filter(({ weight }) => weight > 0).length;
+  const isOwner = (members[selfIndex]?.weight ?? 0) > 0;
+  return isOwner && previousPlacement === undefined && placement?.copies === owners;
+}
+
+/** `ownsAll` is the result of `ownsAllKeys`. No key of the frame may be durable. */
 export function isLocalFrame(
   deps: FastPathDeps,
   { isPeer, tokenState, routesToMaster }: Session,

@@ -1,6 +1,6 @@
 /**
  * One thread's table from partition to node, for the requests that may be relayed. The table
- * caches the decisions of `routing.ts`: a partition is looked up there at its first request, and
+ * caches the decisions of `route.ts`: a partition is looked up there at its first request, and
  * the table is emptied whenever an input of those decisions changes. Partitions with the same
  * owners share an entry, because thousands of lookups after each change would stall the thread.
  *
@@ -27,9 +27,9 @@ import {
 } from '../../protocol/wire.js';
 import type { Member } from '../../topology/topology.js';
 import type { Unsubscribe } from '../../topology/view.js';
-import { routeDurable } from './durableRouting.js';
 import type { ReplicaAccess } from './quorumRead.js';
-import { type Route, type RoutedRequest, routeMultiMaster, routePrimary } from './routing.js';
+import { type RouteDeps, route } from './route.js';
+import type { Route, RoutedRequest } from './routing.js';
 
 /** The peer to relay a request to, this node's executor, or `dispatcher.ts`. */
 export type Path = Member | 'local' | 'dispatcher';
@@ -59,7 +59,7 @@ const IS_MASTER = 2;
 export class RouteTable {
   /** Increases whenever a path may have changed. */
   generation = 0;
-  readonly #deps: RouteTableDeps;
+  readonly #deps: RouteDeps;
   readonly #unsubscribes: readonly Unsubscribe[];
   /** The `routingState` that the entries were made under. */
   #state = OUTDATED;
@@ -78,12 +78,14 @@ export class RouteTable {
   /** By routing slot, the bits that have been found to hold. */
   readonly #slots = new Uint8Array(SLOTS);
 
-  constructor(deps: RouteTableDeps) {
-    this.#deps = deps;
+  constructor({ view, progress }: RouteTableDeps) {
+    const reachable = (members: readonly Member[]): Member[] =>
+      members.filter(({ id }) => id === view.self || view.isAlive(id));
+    this.#deps = { view, progress, reachable };
     const invalidate = (): void => {
       this.#state = OUTDATED;
     };
-    this.#unsubscribes = [deps.view.onTopology(invalidate), deps.view.onLiveness(invalidate)];
+    this.#unsubscribes = [view.onTopology(invalidate), view.onLiveness(invalidate)];
   }
 
   /** Must precede the lookups for a frame: other threads change the replicas' states. */
@@ -234,27 +236,19 @@ export class RouteTable {
 }
 
 /** The dispatcher makes a local write wait for its quorum, and orders the requests of a peer. */
-function durablePathsOf(deps: RouteTableDeps, request: Omit<RoutedRequest, 'opcode'>): Paths {
-  const route = routeDurable(deps, { ...request, opcode: OP_SET, level: 'one' });
-  if (route.kind === 'durable' && !request.session.isPeer) return { ...DISPATCHED, read: 'local' };
-  const [master] = route.kind === 'forward' && deps.view.isSettled ? route.targets : [];
+function durablePathsOf(deps: RouteDeps, request: Omit<RoutedRequest, 'opcode'>): Paths {
+  const write = route(deps, { ...request, opcode: OP_SET, flags: 0, level: 'one' }, true);
+  if (write.kind === 'durable' && !request.session.isPeer) return { ...DISPATCHED, read: 'local' };
+  const [master] = write.kind === 'forward' && deps.view.isSettled ? write.targets : [];
   return master ? { read: master, write: master, readModifyWrite: master } : DISPATCHED;
 }
 
-function pathsOf(
-  { view, progress }: RouteTableDeps,
-  request: Omit<RoutedRequest, 'opcode'>,
-): Paths {
-  const reachable = (members: readonly Member[]): Member[] =>
-    members.filter(({ id }) => id === view.self || view.isAlive(id));
+function pathsOf(deps: RouteDeps, request: Omit<RoutedRequest, 'opcode'>): Paths {
+  const { view, reachable } = deps;
   const { session, key, routesToMaster } = request;
-  const routeOf = (opcode: number): Route => {
-    // A spread with further properties would take longer than the routing.
-    const routed = { session, key, routesToMaster, opcode, flags: 0 };
-    return view.hasPrimaries
-      ? routePrimary(view, progress, routed)
-      : routeMultiMaster({ view, progress, reachable }, routed);
-  };
+  // A spread with further properties would take longer than the routing.
+  const routeOf = (opcode: number): Route =>
+    route(deps, { session, key, routesToMaster, opcode, flags: 0, level: 'one' }, false);
   const targetOf = (route: Route): Member | undefined =>
     route.kind === 'forward' ? reachable(route.targets)[0] : undefined;
   const read = routeOf(OP_GET);

@@ -33,6 +33,12 @@ export interface RoutedRequest {
   readonly routesToMaster: boolean;
 }
 
+export interface MultiMasterRequest extends RoutedRequest {
+  readonly flags: number;
+  /** The whole request, by which a call is found to be plain. */
+  readonly bytes?: Uint8Array;
+}
+
 export type Route =
   | { readonly kind: 'local' | 'unavailable' }
   /** The key has no master now. A client's request waits, and a peer's gets NOT_MASTER. */
@@ -62,6 +68,15 @@ export function isCutOff(view: ClusterView): boolean {
   return view.isIsolated && view.bypassed.length === 0;
 }
 
+/** Whether this node, which is the master of a key, has its lease and has taken the key over. */
+export function mayActAsMaster(
+  view: ClusterView,
+  progress: ReplicationProgress,
+  key: Uint8Array,
+): boolean {
+  return progress.replicaState.isLeaseValid && view.hasTakenOver(key);
+}
+
 /** Whether a key has no master with a lease, for a reason that lasts longer than a hand-over. */
 export function lacksMaster(
   view: ClusterView,
@@ -70,15 +85,11 @@ export function lacksMaster(
 ): boolean {
   const master = view.masterOf(key);
   if (master?.id !== view.self) return master === undefined || isCutOff(view);
-  const { isLeaseValid, isReadOnly } = progress.replicaState;
-  if (isLeaseValid && view.hasTakenOver(key)) return false;
-  return isCutOff(view) || (view.masterState.isStalled && !isReadOnly);
+  if (mayActAsMaster(view, progress, key)) return false;
+  return isCutOff(view) || (view.masterState.isStalled && !progress.replicaState.isReadOnly);
 }
 
-export function routeMultiMaster(
-  deps: MultiMasterDeps,
-  request: RoutedRequest & { readonly flags: number; readonly bytes?: Uint8Array },
-): Route {
+export function routeMultiMaster(deps: MultiMasterDeps, request: MultiMasterRequest): Route {
   const { view, progress } = deps;
   const { session, opcode, flags, key } = request;
   // Peers reject the versions of a node whose clock skew exceeds the limit.
@@ -127,10 +138,10 @@ function routeToMaster({ view, progress }: MultiMasterDeps, request: RoutedReque
       ? HANDOVER
       : UNAVAILABLE;
   }
-  const { isReadOnly, isLeaseValid } = progress.replicaState;
-  if (isReadOnly) return routeAroundDisk(view, progress, request) ?? LOCAL_WITH_LEVEL;
+  if (progress.replicaState.isReadOnly)
+    return routeAroundDisk(view, progress, request) ?? LOCAL_WITH_LEVEL;
   if (isRoutedWrite(opcode) && progress.isSkewExceeded) return routeSkewedWrite(view, key);
-  return isLeaseValid && view.hasTakenOver(key) ? LOCAL_WITH_LEVEL : HANDOVER;
+  return mayActAsMaster(view, progress, key) ? LOCAL_WITH_LEVEL : HANDOVER;
 }
 
 /**
