@@ -117,6 +117,7 @@ export class ClusterView {
   #down: ReadonlySet<string> = new Set();
   #respPorts: ReadonlyMap<string, RespPorts> = new Map();
   #isInMinority = false;
+  #isInSyncMemberDown = false;
   #masterState = NORMAL_STATE;
   #assignment: Assignment | undefined;
   #hasRejoined = false;
@@ -451,8 +452,14 @@ export class ClusterView {
     return this.#isInMinority;
   }
 
-  #updateMinority(): void {
+  /** Whether a member is unreachable and has not been demoted yet, so that it may be a master. */
+  get isInSyncMemberDown(): boolean {
+    return this.#isInSyncMemberDown;
+  }
+
+  #countDown(): void {
     this.#isInMinority = this.isMajority((id) => this.#down.has(id));
+    this.#isInSyncMemberDown = this.down.some((id) => this.isInSync(id));
   }
 
   /** The in-sync owners of a key in chain order, without duplicates. */
@@ -509,7 +516,7 @@ export class ClusterView {
     this.#target = new Owners(target, topology, this.self);
     this.#previous = previous && new Owners(previous, topology, this.self);
     this.#durable = this.hasPeers ? durableDatabasesOf(topology) : 0;
-    this.#updateMinority();
+    this.#countDown();
     this.#reassign();
     for (const listener of [...this.#onTopology]) listener();
   }
@@ -518,7 +525,7 @@ export class ClusterView {
   setDown(ids: readonly string[]): void {
     if (ids.length === this.#down.size && ids.every((id) => this.#down.has(id))) return;
     this.#down = new Set(ids);
-    this.#updateMinority();
+    this.#countDown();
     this.#isSettled = false;
     this.#notifyLiveness();
   }

@@ -1,5 +1,6 @@
 /** Request pipelines over real stores, linked in memory and without replication between them. */
 
+import type { Quota } from '../../../../src/base/databases.js';
 import { seededRandom } from '../../../../src/base/random.js';
 import { ReplicationProgress } from '../../../../src/cluster/replication/replicationProgress.js';
 import { Forwarder } from '../../../../src/cluster/transport/forwarder.js';
@@ -35,11 +36,15 @@ export interface NodeOptions {
   readonly feedBytes?: number;
   /** Enables the disk tier. */
   readonly reader?: TierLink['reader'];
+  readonly quotas?: readonly Quota[];
+  readonly maxSkewMs?: number;
+  /** The test itself confirms the roles and settles the view. */
+  readonly hasHandovers?: boolean;
 }
 
 export class LinkedNode {
   readonly view = new ClusterView();
-  readonly progress = ReplicationProgress.create(1);
+  readonly progress: ReplicationProgress;
   readonly forwarder: Forwarder;
   readonly pipeline: Pipeline;
   readonly #store: Store;
@@ -53,17 +58,19 @@ export class LinkedNode {
   constructor(cluster: LinkedPipelines, id: string, options: NodeOptions) {
     const { arenas = 1, maxPipelinedBytes = 64 * MIB, budget, reader, feedBytes = 0 } = options;
     const { timers } = cluster;
+    this.progress = ReplicationProgress.create(1, undefined, options.maxSkewMs);
     const { view, progress } = this;
     const tier = reader && { minValueBytes: 256, stubs: 1000 };
     const sizes = { memoryBytes: arenas * 8 * MIB, maxValueBytes: 64 * 1024 };
-    const store = Store.create({ ...sizes, arenas, lanes: 1, tier, feedBytes, hashKey: HASH_KEY });
+    const contents = { tier, quotas: options.quotas ?? [], hashKey: HASH_KEY };
+    const store = Store.create({ ...sizes, ...contents, arenas, lanes: 1, feedBytes });
     this.#store = store;
     if (feedBytes > 0) store.publish(true, 'peers');
     const lane = store.openLane(0);
     const counters = SharedState.create(1).counters(0);
     const shared = { clock: timers, timers };
     view.identify(id);
-    skipHandovers(view);
+    if (!options.hasHandovers) skipHandovers(view);
     this.forwarder = new Forwarder({
       ...shared,
       self: () => id,
