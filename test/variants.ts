@@ -41,6 +41,7 @@ export const VARIANT_FILES: Readonly<Record<string, string>> = {
   'e2e/durable/missed-clear': 'sim/missedClear',
   'e2e/durable/read-your-writes': 'sim/readYourWrites',
   'e2e/durable/replication-strategies': 'sim/failover',
+  'e2e/durable/salvaged-owners': 'sim/durableSalvage',
   'e2e/durable/stale-replica': 'sim/tombstoneGrace',
   'e2e/durable/topology': 'sim/consensus',
 

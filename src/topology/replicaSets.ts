@@ -137,6 +137,15 @@ export function mayTakeOver(
   return owners.filter(counts).length >= majority;
 }
 
+/** Whether each acknowledged write is sure to be on an owner that `isComplete`. */
+export function haveAllWrites(
+  { quorum, forgotten, majority, needsAll }: Group,
+  isComplete: (id: string) => boolean,
+): boolean {
+  const complete = quorum.voters.filter((id) => isComplete(id) && !forgotten.includes(id));
+  return complete.length >= (needsAll ? 1 : majority);
+}
+
 /**
  * Whether a member may have the only copy of an acknowledged write, if it and those that are not
  * `isUp` never return. A demoted member may have lost its data, and so is not relied on.

@@ -5,10 +5,12 @@
  */
 import { ignore } from '../../src/base/ignore.js';
 import type { Config } from '../../src/config/config.js';
+import { parseFileNumber } from '../../src/persistence/disk/fileNames.js';
 import { loadFiles } from '../../src/persistence/recovery/load.js';
 import { type OpenedLog, openLockedFolder } from '../../src/persistence/recovery/open.js';
 import { readPositions, recoverPositions } from '../../src/persistence/recovery/positions.js';
 import { recover } from '../../src/persistence/recovery/recovery.js';
+import { salvageFolder } from '../../src/persistence/recovery/salvage.js';
 import { storeOptions } from '../../src/persistence/storeOptions.js';
 import type { PositionTable } from '../../src/persistence/wal/positionTable.js';
 import { WalState } from '../../src/persistence/wal/walState.js';
@@ -134,6 +136,20 @@ export class LoggedVolume extends Volume {
   powerOff(): void {
     const { device, boots } = this.#machine;
     this.#machine = { device: device.afterPowerLoss(this.#host.random), boots: boots + 1 };
+  }
+
+  /** Damages the blocks that have these texts, and salvages the log of an ended process. */
+  salvageWithout(texts: readonly string[]): void {
+    const { device } = this.#machine;
+    const { clock, random } = this.#host;
+    for (const name of device.list(DATA_DIR).filter((it) => parseFileNumber(it) !== undefined)) {
+      const bytes = Buffer.from(device.get(`${DATA_DIR}/${name}`));
+      for (const text of texts)
+        for (let at = bytes.indexOf(text); at >= 0; at = bytes.indexOf(text, at)) bytes[at] = 0;
+      device.put(`${DATA_DIR}/${name}`, new Uint8Array(bytes));
+    }
+    const { files } = salvageFolder({ device, clock, random }, DATA_DIR);
+    if (files.length === 0) throw new Error('the salvage has found no damage');
   }
 
   /** The store that the next process would start with. The disk does not change. */

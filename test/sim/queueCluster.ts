@@ -183,6 +183,11 @@ export class SimulatedQueueCluster implements QueueCluster {
     this.#volumes.get(id)?.powerOff();
   }
 
+  /** The log of a stopped node loses the blocks that have these texts, and is salvaged. */
+  salvageWithout(id: string, ...texts: string[]): void {
+    this.#volumes.get(id)?.salvageWithout(texts);
+  }
+
   /** The next process of a stopped node starts with an empty data log. */
   loseLog(id: string): void {
     this.#volumes.delete(id);

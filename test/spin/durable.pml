@@ -12,12 +12,13 @@
  *   KILLS     crashes that keep the log
  *   WIPES     crashes that lose the log
  *   OUTAGES   power failures, which take the log back to an earlier state
+ *   DAMAGES   salvages, after which a log has its position, but may lack any write
  *   PARTS     copies in parts
  *
  * Properties:
  *   - a master has each write that was acknowledged in its topology or an earlier one, unless
  *     several disks have lost data and no owner has the write in a copy that is not partial
- *   - equal positions after a no-op have equal histories
+ *   - equal positions after a no-op have equal histories, unless a copy is damaged
  * Assumptions: all nodes see the same sequence of topologies. A node saves a topology before it
  * accepts a claim in it, and after the loss of its disk it does not return to an earlier one.
  *
@@ -31,6 +32,8 @@
  *   EARLYPARTS   a copy in parts begins while the other owners are linked, but lag
  *   EARLYCONSENT a master consents while the target owners are linked, but lag
  *   FORGET       a master that restarts in a migration goes on without its promise
+ *   WHOLEWINS    a takeover prefers any whole copy to a later damaged one
+ *   NOMERGE      a takeover adopts the latest damaged copy alone
  */
 #ifndef VERSIONS
 #define VERSIONS 2
@@ -46,6 +49,9 @@
 #endif
 #ifndef OUTAGES
 #define OUTAGES 0
+#endif
+#ifndef DAMAGES
+#define DAMAGES 0
 #endif
 #ifndef PARTS
 #define PARTS 0
@@ -71,8 +77,9 @@
 #define NOBODY 9
 
 #define PARTIAL 0
-#define TRUNCATED_COPY 1
-#define COMPLETE 2
+#define DAMAGED 1
+#define TRUNCATED_COPY 2
+#define COMPLETE 3
 #define FOLLOWING 0
 #define CLAIMING 1
 #define LEADING 2
@@ -94,10 +101,12 @@ Copy log[NODES];
 Copy synced[NODES];
 bool syncing[NODES] = true;
 
-/* In the memory of each node. During a takeover, `history` is the latest of the answers. */
+/* In the memory of each node. During a takeover, `history` is the latest whole answer. */
 byte claimant[NODES], role[NODES], answered[NODES], complete[NODES], executed[NODES];
 bool promised[NODES], must_advance[NODES];
 Copy history[NODES];
+/* The position of the latest damaged answer, with the writes of all answers. */
+Copy merged[NODES];
 /* What a master knows that a node has logged, or 0 if that node is not linked. */
 byte logged[NODES * NODES];
 #define LOGGED(m, n) logged[NODES * (m) + (n)]
@@ -107,7 +116,7 @@ byte logged[NODES * NODES];
   (!promised[m] || MAJORITY((set) & TARGET)))
 #define EVERYTHING(m) (NOOP | history[m].writes)
 
-byte writes, kills, wipes, outages, parts;
+byte writes, kills, wipes, outages, damages, parts;
 /* Only for the properties: the version in which each write was acknowledged, and the lost logs. */
 byte acknowledged[WRITES];
 byte losses;
@@ -133,7 +142,7 @@ inline check() {
     for (j : 0 .. NODES - 1) {
       kept = kept | (IN(j, OWNERS(version[i])) -> log[j].writes : 0);
       assert(log[i].index == 0 || log[i].term != log[j].term || log[i].index != log[j].index ||
-        log[i].writes == log[j].writes)
+        log[i].state == DAMAGED || log[j].state == DAMAGED || log[i].writes == log[j].writes)
     };
     for (k : 0 .. WRITES - 1) {
       assert(role[i] != LEADING || acknowledged[k] == 0 || acknowledged[k] > version[i] ||
@@ -150,6 +159,7 @@ inline forget(n) {
   executed[n] = 0;
   promised[n] = false;
   ERASE(history[n]);
+  ERASE(merged[n]);
   for (i : 0 .. NODES - 1) {
     LOGGED(n, i) = 0;
     claimant[i] = (claimant[i] == n -> NOBODY : claimant[i])
@@ -188,7 +198,18 @@ inline learn(n, v) {
 inline answer(m, n) {
   answered[m] = answered[m] | BIT(n);
   complete[m] = complete[m] | (COUNTS(log[n]) << n);
-  if :: IS_LATER(log[n], history[m]) -> ASSIGN(history[m], log[n]) :: else fi;
+  if
+  :: log[n].state != DAMAGED && IS_LATER(log[n], history[m]) -> ASSIGN(history[m], log[n])
+  :: log[n].state == DAMAGED && IS_LATER(log[n], merged[m]) ->
+     merged[m].term = log[n].term; merged[m].index = log[n].index;
+#ifdef NOMERGE
+     merged[m].writes = log[n].writes
+#endif
+  :: else
+  fi;
+#if DAMAGES > 0 && !defined(NOMERGE)
+  merged[m].writes = merged[m].writes | log[n].writes;
+#endif
   history[m].state = COMPLETE
 }
 
@@ -198,7 +219,16 @@ inline answer(m, n) {
 #define HAS_ENOUGH(m) (MAJORITY(complete[m]) || answered[m] == OWNERS(version[m]))
 #endif
 
+#ifdef WHOLEWINS
+#define MUST_MERGE(m) (history[m].term == 0)
+#else
+#define MUST_MERGE(m) (!MAJORITY(complete[m]) && IS_LATER(merged[m], history[m]))
+#endif
+
 inline adopt(m) {
+  if :: MUST_MERGE(m) -> history[m].writes = merged[m].writes :: else fi;
+  if :: merged[m].term > history[m].term -> history[m].term = merged[m].term :: else fi;
+  ERASE(merged[m]);
   k = version[m] * TERMS_PER_VERSION;
 #ifndef SAMETERM
   k = (history[m].term >= k -> history[m].term + 1 : k);
@@ -237,6 +267,9 @@ inline replicate(m, n) {
   ((v) > version[m] || ((v) == version[m] && role[m] == FOLLOWING && !must_advance[m])))
 #define TAKE_OVER(m, v) d_step { MAY_TAKE_OVER(m, v) -> \
   step_down(m); learn(m, v); role[m] = CLAIMING; answer(m, m); check() }
+/* The log loses the set of writes `lost`. */
+#define DAMAGE(n, lost) d_step { damages < DAMAGES && syncing[n] && log[n].state != PARTIAL -> \
+  damages++; losses++; log[n].writes = log[n].writes & ~(lost); log[n].state = DAMAGED; restart(n) }
 
 proctype node(byte me) {
 end:
@@ -264,12 +297,15 @@ end:
        promised[me] = true; consented = true }
   :: d_step { kills < KILLS -> kills++; restart(me) }
   :: d_step { wipes < WIPES && syncing[me] -> wipes++; losses++; ERASE(log[me]); restart(me) }
+  :: DAMAGE(me, 0)
+  :: DAMAGE(me, 1)
+  :: DAMAGE(me, 2)
   :: d_step { outages < OUTAGES && syncing[me] ->
        outages++; syncing[me] = false; ASSIGN(synced[me], log[me]) }
   :: d_step { !syncing[me] ->
        losses++;
        ASSIGN(log[me], synced[me]);
-       log[me].state = (log[me].state == PARTIAL -> PARTIAL : TRUNCATED_COPY);
+       log[me].state = (log[me].state == COMPLETE -> TRUNCATED_COPY : log[me].state);
        ERASE(synced[me]);
        syncing[me] = true;
        restart(me) }
@@ -295,7 +331,9 @@ end:
   /* The first part of a copy in parts. The step above is the last. */
   :: d_step { role[me] == LEADING && claimant[peer] == me && LOGGED(me, peer) == 0 &&
        parts < PARTS && IS_QUORUM(me, HAVING(me, BEFORE_PARTS(me))) ->
-       parts++; ERASE(log[peer]); check() }
+       parts++;
+       if :: log[peer].state != DAMAGED -> ERASE(log[peer]) :: else fi;
+       check() }
   od
 }
 

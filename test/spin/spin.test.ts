@@ -82,6 +82,9 @@ const MODELS: readonly Model[] = [
       '-DMIGRATE -DWIPES=1 -DPARTS=1',
       '-DVERSIONS=3 -DWRITES=2 -DKILLS=1',
       '-DWIPES=2 -DOUTAGES=1',
+      '-DWRITES=2 -DDAMAGES=2',
+      '-DDAMAGES=1 -DWIPES=1 -DPARTS=1',
+      '-DDAMAGES=1 -DOUTAGES=1',
       '-DMIGRATE -DVERSIONS=3 -DKILLS=1',
       '-DMIGRATE -DVERSIONS=3 -DWIPES=1',
     ],
@@ -96,6 +99,8 @@ const MODELS: readonly Model[] = [
       '-DWRITES=2 -DKILLS=2 -DSAMETERM',
       '-DKILLS=1 -DUNSAVED',
       '-DMIGRATE -DKILLS=1 -DFORGET',
+      '-DDAMAGES=2 -DWHOLEWINS',
+      '-DDAMAGES=2 -DNOMERGE',
     ],
   },
 ];

@@ -6,7 +6,7 @@
  *
  * The follower gets all that in one batch, so that its copy stays whole and counts in a takeover.
  * A large difference would take too much memory, and is sent in parts if the other owners are a
- * quorum. So is any difference from a copy that is partial already. Writes never wait for either.
+ * quorum. So is any difference from a copy that is not whole. Writes never wait for either.
  *
  * A version cannot go down, neither in a store nor in a data log. So a follower's write that the
  * master lacks is rolled back by the master, which stores its own state of the key again, above
@@ -53,7 +53,7 @@ import {
   type Surplus,
   versionAbove,
 } from './keyComparison.js';
-import { createEntry, type Entry, recordsOf, sizeOf } from './partitionLogs.js';
+import { createEntry, type Entry, isWhole, recordsOf, sizeOf } from './partitionLogs.js';
 import { applyLocally } from './replicaService.js';
 
 /** The backlog may reach this multiple of a follower's capacity while a step of the copy waits. */
@@ -105,7 +105,7 @@ export class CatchUp {
   #hasCompared = false;
   /** The one of those that is being copied, and its records since, which must follow the copy. */
   #current: { readonly name: string; readonly records: Uint8Array[] } | undefined;
-  /** Whether the follower's copies of all these partitions are partial. */
+  /** Whether the follower's copies of all these partitions are partial or damaged. */
   #isPartial = true;
   #earlyPartBytes = 0;
   #rolledBack = 0;
@@ -158,7 +158,7 @@ export class CatchUp {
       const tail = logs.entriesAfter(partition, position);
       if (tail === undefined) {
         this.#positions.set(partition, own);
-        this.#isPartial &&= position.condition === CONDITION.partial;
+        this.#isPartial &&= !isWhole(position);
       } else if (tail.length === 0 && position.condition !== own.condition)
         tails.set(partition, [createEntry(partition, UNKNOWN, own)]);
       else tails.set(partition, tail);

@@ -39,7 +39,7 @@ import { RecordFetcher } from '../repair/recordFetcher.js';
 import { copyInParts } from '../replication/partCopy.js';
 import { mergeRequest, peekFlags, tombstoneRequest } from '../replication/replicaRequests.js';
 import type { DurableContext } from './context.js';
-import { createEntry, type Entry } from './partitionLogs.js';
+import { createEntry, type Entry, isDamaged } from './partitionLogs.js';
 
 /** A key in a state that the source's may not replace. */
 export interface Surplus {
@@ -59,7 +59,8 @@ export interface KeyComparisonOptions {
   readonly onOversized: (key: Uint8Array, bytes: number) => void;
   /** The source's keys before this cursor have been compared. */
   readonly onCursor?: (cursor: bigint) => void;
-  readonly onSurplus: (surplus: Surplus) => Task;
+  /** Without it, the target keeps its surplus, and so gets the later state of each key. */
+  readonly onSurplus: ((surplus: Surplus) => Task) | undefined;
   /** Runs between the steps, and gets the size of the records that the last one has added. */
   readonly onStep: (bytes: number) => Task;
   readonly shouldContinue: () => boolean;
@@ -136,7 +137,8 @@ export class RecordBuffer {
 
   /** Like `takeEntries`, for a batch after which the target has only a part of those histories. */
   takePart(positions: Iterable<readonly [number, Position]>): Entry[] {
-    const partOf = (position: Position) => inexact({ ...position, index: 0 }, CONDITION.partial);
+    const partOf = (position: Position) =>
+      isDamaged(position) ? position : inexact({ ...position, index: 0 }, CONDITION.partial);
     return this.takeEntries([...positions].map(([it, position]) => [it, partOf(position)]));
   }
 }
@@ -218,6 +220,7 @@ export class KeyComparison {
       else lacksAll = yield* this.#offerToTarget(page.frame);
       cursor = page.cursor;
     } while (cursor !== 0n);
+    if (this.#options.onSurplus === undefined) return;
     yield* walk(this.#target.send, this.#selection, OFFERS, (it) => this.#offerToSource(it.frame));
   }
 
@@ -267,7 +270,7 @@ export class KeyComparison {
       const { version } = target;
       const isTie = source.isLive && target.isLive && source.version === version;
       if (source.version > version || isTie) missing.push(offer);
-      if (source.version <= version)
+      if (source.version <= version && onSurplus !== undefined)
         yield* onSurplus({ key: keyOf(offer), version, isLiveAtSource: source.isLive });
     }
     yield* this.#fetcher.fetch(missing);

@@ -13,6 +13,7 @@
  */
 import { SLOTS } from '../../base/slot.js';
 import {
+  CONDITION,
   inexact,
   POSITION_BYTES,
   type Position,
@@ -26,6 +27,11 @@ import { copyOfShared, copyShared } from '../../store/sharedMemoryCopy.js';
 import type { KeyRange } from '../../topology/topology.js';
 
 export const isExact = ({ author }: Position): boolean => author !== 0;
+
+/** Whether a copy has a history without gaps, and so no part of a transaction. */
+export const isWhole = ({ condition }: Position): boolean => condition >= CONDITION.truncated;
+
+export const isDamaged = ({ condition }: Position): boolean => condition === CONDITION.damaged;
 
 /** Whether two copies are known to have the same keys. */
 export function isSamePosition(a: Position, b: Position): boolean {

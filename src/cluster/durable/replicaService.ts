@@ -36,6 +36,7 @@ import {
 import {
   createEntry,
   type Entry,
+  isDamaged,
   isExact,
   isSamePosition,
   PartitionLogs,
@@ -70,6 +71,8 @@ function advance(logs: PartitionLogs, entries: readonly Entry[]): number {
   for (const entry of entries) {
     const { partition, previous, position } = entry;
     const own = logs.positionOf(partition);
+    // A damaged copy keeps its position until the last part, since a takeover may still need it.
+    if (isDamaged(own) && position.condition === CONDITION.partial) continue;
     if (!isExact(previous) || isSamePosition(previous, own)) {
       logs.append(entry);
       continue;
@@ -101,7 +104,8 @@ export function applyEntries(
     const refusal = firstRefusal(responses, entries.length > 0);
     result = refusal ?? advance(logs, entries);
     // The store has applied the other records, and so perhaps a part of a transaction.
-    if (refusal !== undefined) for (const it of partitions) logs.markInexact(it, CONDITION.partial);
+    for (const it of refusal === undefined ? [] : partitions)
+      if (!isDamaged(logs.positionOf(it))) logs.markInexact(it, CONDITION.partial);
   };
   const finish = (status: number): void => {
     // Nothing was applied. The same entries would fail again, so the keys must be compared.

@@ -9,6 +9,9 @@
  * a comparison of the keys. Either is applied as one batch, so that this node's copy stays whole if
  * the takeover fails, unless a huge collection does not fit beside its older value.
  *
+ * If the latest history is only in damaged copies, none of them can replace the others: each may
+ * lack any key. This node then merges all copies, and keeps the highest version of each key.
+ *
  * The new term plays the part of Raft's no-op. Writes begin only once a quorum has it, so no older
  * history can be adopted after them, however long it is.
  */
@@ -20,7 +23,7 @@ import { CONDITION, inexact, type Position, UNKNOWN } from '../../persistence/wa
 import { ask } from '../../pipeline/walk.js';
 import { STATUS } from '../../protocol/status.js';
 import { toLatin1 } from '../../protocol/text.js';
-import { mayTakeOver, type ReplicaSet } from '../../topology/replicaSets.js';
+import { haveAllWrites, mayTakeOver, type ReplicaSet } from '../../topology/replicaSets.js';
 import type { Topology } from '../../topology/topology.js';
 import {
   decodeReplicaResponse,
@@ -40,7 +43,14 @@ import {
   versionAbove,
 } from './keyComparison.js';
 import { type Batch, batchOfEarlyPart, NO_BYTES } from './messages.js';
-import { comparePositions, createEntry, type Entry, isSamePosition } from './partitionLogs.js';
+import {
+  comparePositions,
+  createEntry,
+  type Entry,
+  isDamaged,
+  isSamePosition,
+  isWhole,
+} from './partitionLogs.js';
 import { applyEntries, applyLocally, claimAll } from './replicaService.js';
 
 export interface TakeoverOptions {
@@ -61,15 +71,16 @@ const TERMS_PER_VERSION = 2 ** 20;
 const LAST_ANSWERS_MS = 100;
 const LOST_QUORUM_MESSAGE =
   'a quorum of the owners of durable partitions has lost data; acknowledged writes may be missing';
+const MERGED_MESSAGE =
+  'merged the copies of durable partitions whose latest copy is damaged; transactions may be torn';
 
 export const firstTermOf = ({ version }: Topology): number => version * TERMS_PER_VERSION;
 
-const isWhole = ({ condition }: Position): number => Number(condition !== CONDITION.partial);
-
-/** The holder with the latest history. A partial copy is adopted only if there is no other. */
+/** The holder with the latest history. Any whole copy is preferred to those that are not. */
 function latestOf(answers: Answers): [id: string, position: Position] {
   return [...answers].reduce((best, other) => {
-    const order = isWhole(other[1]) - isWhole(best[1]) || comparePositions(other[1], best[1]);
+    const order =
+      Number(isWhole(other[1])) - Number(isWhole(best[1])) || comparePositions(other[1], best[1]);
     return order > 0 ? other : best;
   });
 }
@@ -103,9 +114,13 @@ export class Takeover {
     if (decided.size === 0) return;
     const partitions = [...decided].filter(([it, set]) => this.#mayHaveLostWrites(it, set)).length;
     yield* this.#apply({ preamble: Buffer.concat(this.#preambles), entries: [] });
-    for (let left = [...decided.keys()]; left.length > 0; ) left = yield* this.#adopt(left);
+    const damaged = this.#latestDamaged(decided);
+    if (damaged.size > 0) yield* this.#merge(damaged);
+    let left = [...decided.keys()].filter((it) => !damaged.has(it));
+    while (left.length > 0) left = yield* this.#adopt(left);
     yield* this.#beginTerm([...decided.keys()]);
     if (partitions > 0) this.#context.log.warn({ partitions }, LOST_QUORUM_MESSAGE);
+    if (damaged.size > 0) this.#context.log.warn({ partitions: damaged.size }, MERGED_MESSAGE);
     this.#options.onTakenOver(decided);
   }
 
@@ -165,6 +180,28 @@ export class Takeover {
     onReply(view.self);
   }
 
+  /** By partition, the latest damaged copy if it may be the only one with a write. */
+  #latestDamaged(sets: ReadonlyMap<number, ReplicaSet>): Map<number, Position> {
+    const positions = new Map<number, Position>();
+    for (const [partition, { holders }] of sets) {
+      const answers = this.#answers.get(partition) as Answers;
+      const latest = [...answers.values()].filter(isDamaged).sort(comparePositions).at(-1);
+      const isComplete = (id: string) => answers.get(id)?.condition === CONDITION.complete;
+      if (latest === undefined || haveAllWrites(holders, isComplete)) continue;
+      const [, best] = latestOf(answers);
+      if (!isWhole(best) || comparePositions(latest, best) > 0) positions.set(partition, latest);
+    }
+    return positions;
+  }
+
+  /** This node's copy counts as damaged until its term begins, so a later takeover merges again. */
+  *#merge(positions: ReadonlyMap<number, Position>): Task {
+    for (const id of this.answered) {
+      const held = new Map([...positions].filter(([it]) => this.#answers.get(it)?.has(id)));
+      if (held.size > 0) yield* this.#copy(this.#options.followerOf(id), held, 'merge');
+    }
+  }
+
   /**
    * Adopts the latest histories. One that takes a comparison is skipped if the other answers
    * are enough, because its further writes were then never acknowledged. Returns those partitions.
@@ -190,7 +227,7 @@ export class Takeover {
           skipped.push(partition);
         }
       }
-      if (positions.size > 0) yield* this.#copy(source, positions);
+      if (positions.size > 0) yield* this.#copy(source, positions, 'replace');
     }
     return skipped;
   }
@@ -201,25 +238,26 @@ export class Takeover {
     return ((yield* source.fetch(own)) ?? interrupt()).entries;
   }
 
-  /** Replaces this node's keys with those of a source that is at these positions. */
-  *#copy(source: Follower, positions: Map<number, Position>): Task {
+  /** Replaces this node's keys with a source's, or merges the two, and moves to these positions. */
+  *#copy(source: Follower, positions: Map<number, Position>, mode: 'replace' | 'merge'): Task {
     const { view, logs, log } = this.#context;
     const partitions = [...positions.keys()];
-    const isPartial = partitions.every((it) => !isWhole(logs.positionOf(it)));
+    const isInParts = mode === 'merge' || partitions.every((it) => !isWhole(logs.positionOf(it)));
     const copy: Copy = { source: source.id, records: new RecordBuffer(), oversized: new Map() };
     let rolledBack = 0;
+    const onSurplus = (surplus: Surplus): Task => {
+      rolledBack++;
+      return rollBack(this.#context, copy, surplus);
+    };
     yield* new KeyComparison(this.#context, {
       ...copy,
       target: view.self,
       partitions: positions,
       onOversized: (key) =>
         copy.oversized.set(toLatin1(key), copy.oversized.get(toLatin1(key)) ?? 0n),
-      onSurplus: (surplus) => {
-        rolledBack++;
-        return rollBack(this.#context, copy, surplus);
-      },
+      onSurplus: mode === 'replace' ? onSurplus : undefined,
       onStep: () => {
-        const isDue = isPartial && copy.records.bytes >= COPY_PART_BYTES;
+        const isDue = isInParts && copy.records.bytes >= COPY_PART_BYTES;
         const entries = isDue ? copy.records.takePart(positions) : [];
         return this.#apply({ preamble: NO_BYTES, entries });
       },
@@ -269,7 +307,7 @@ export class Takeover {
     return yield* suspend<number>((done) => applyEntries(pipeline, logs, this.#claim, batch, done));
   }
 
-  /** This node's copy becomes partial, but the source has all its acknowledged writes. */
+  /** This node's copy ceases to be whole, but the source has all its acknowledged writes. */
   *#makeRoom(
     records: RecordBuffer,
     positions: ReadonlyMap<number, Position>,

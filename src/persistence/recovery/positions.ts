@@ -11,15 +11,17 @@ import type { RecoveryResult } from './recovery.js';
 /** Throws `LogDamageError`. */
 export function readPositions(
   device: Device,
-  { folder, files }: Pick<OpenedLog, 'folder' | 'files'>,
+  { folder, files, manifest }: Pick<OpenedLog, 'folder' | 'files' | 'manifest'>,
 ): LoggedPositions {
   const logged = new LoggedPositions();
-  const last = files.at(-1);
-  if (last === undefined || last.footer.positions === 0) return logged;
-  const damage = scanFinishedFile(device, folder, last, (_, cursor) => {
-    while (cursor.next()) if (cursor.kind === 'positions') logged.add(asBuffer(cursor.value()));
-  });
-  if (damage !== undefined) throw new LogDamageError(damage);
+  // A salvaged log may have lost the record of all positions with which its last file began.
+  for (const file of manifest.loss === 'damage' ? files : files.slice(-1)) {
+    if (file.footer.positions === 0) continue;
+    const damage = scanFinishedFile(device, folder, file, (_, cursor) => {
+      while (cursor.next()) if (cursor.kind === 'positions') logged.add(asBuffer(cursor.value()));
+    });
+    if (damage !== undefined) throw new LogDamageError(damage);
+  }
   return logged;
 }
 
@@ -32,7 +34,7 @@ export function recoverPositions(
   const table = new PositionTable();
   logged.restore(table, (position) => {
     if (manifest.loss === 'damage' || (position.databases & ~hasAllOf) !== 0)
-      return inexact(position, CONDITION.partial);
+      return inexact(position, CONDITION.damaged);
     const atBest = manifest.loss === 'tail' ? CONDITION.truncated : CONDITION.complete;
     return { ...position, condition: Math.min(position.condition, atBest) };
   });

@@ -3,7 +3,7 @@
  *
  * A commit that ends at a cut adds one record with the rows that have changed. It is part of the
  * commit's batch, so a crash keeps both the keys and their positions, or neither. Each file begins
- * with a record of all rows. So only the last file is ever read, and compaction drops the others.
+ * with a record of all rows. So a start needs only the last file, and compaction drops the others.
  *
  *   value   0 master's index f64 | 8 scheme | 20 expiry horizon f64
  *           | 28 rows, each after its partition u32

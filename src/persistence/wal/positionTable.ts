@@ -19,11 +19,12 @@ import { SLOTS } from '../../base/slot.js';
 
 /**
  * The condition of a copy, from worst to best.
- * - `partial`: it is empty, damaged or being copied, and may have a part of a transaction.
+ * - `partial`: it is empty or being copied, and may have a part of a transaction.
+ * - `damaged`: it had the history up to its position, but may have lost any of those records.
  * - `truncated`: it has a whole history, but may have lost writes that the node had acknowledged.
  * - `complete`: it has every write that the node has acknowledged.
  */
-export const CONDITION = { partial: 0, truncated: 1, complete: 2 } as const;
+export const CONDITION = { partial: 0, damaged: 1, truncated: 2, complete: 3 } as const;
 
 export interface Position {
   /** Rises with each takeover. */

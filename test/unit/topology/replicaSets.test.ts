@@ -2,6 +2,7 @@ import { expect, test } from 'vitest';
 import { applyChange, type Change } from '../../../src/topology/change.js';
 import {
   hasQuorum,
+  haveAllWrites,
   mayHaveOnlyCopy,
   mayTakeOver,
   type ReplicaSet,
@@ -52,6 +53,18 @@ test.each<[string, Change[], string, boolean]>([
   const hasAnswered = (id: string): boolean => answers.toLowerCase().includes(id);
   const { holders } = setAfter(owners, changes);
   expect(mayTakeOver(holders, hasAnswered, (id) => answers.includes(id))).toBe(expected);
+});
+
+test.each<[string, Change[], string, boolean]>([
+  ['abc', [], 'ab', true],
+  ['abc', [], 'a', false],
+  ['abc', [demote('c'), remove('c'), forget('c')], 'a', false],
+  ['abc', [forget('b'), forget('c'), admit('b'), admit('c')], 'bc', false],
+  ['ab', [], 'b', true],
+  ['ab', [demote('b')], 'b', false],
+])('of %s after %j, the copies %s have all writes: %s', (owners, changes, complete, expected) => {
+  const { holders } = setAfter(owners, changes);
+  expect(haveAllWrites(holders, (id) => complete.includes(id))).toBe(expected);
 });
 
 test('each takeover hears from an owner of each quorum, for up to seven owners', () => {

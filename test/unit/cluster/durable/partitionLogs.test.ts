@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import { ignore } from '../../../../src/base/ignore.js';
+import { RecordBuffer } from '../../../../src/cluster/durable/keyComparison.js';
 import { decodeBatch, encodeBatch, NO_BYTES } from '../../../../src/cluster/durable/messages.js';
 import { createEntry, PartitionLogs } from '../../../../src/cluster/durable/partitionLogs.js';
 import { applyEntries } from '../../../../src/cluster/durable/replicaService.js';
@@ -46,8 +47,8 @@ function setUp() {
         done(status, responses);
       }),
   };
-  const batch = { preamble: NO_BYTES, entries: [entryTo(0, 2), entryTo(1, 2)] };
-  const apply = () => applyEntries(pipeline, logs, 7, batch, (status) => statuses.push(status));
+  const apply = (entries = [entryTo(0, 2), entryTo(1, 2)]) =>
+    applyEntries(pipeline, logs, 7, { preamble: NO_BYTES, entries }, (it) => statuses.push(it));
   return { logs, other, running, statuses, apply };
 }
 
@@ -97,6 +98,21 @@ test('a refused batch keeps the positions, and a refused record leaves a partial
     inexact(at(1), CONDITION.partial),
     [STATUS.DISK_FULL, STATUS.BEHIND],
   ]);
+});
+
+test('a damaged copy keeps its position through a refused record and the parts of a copy', () => {
+  const { logs, running, apply } = setUp();
+  const damaged = inexact(at(1), CONDITION.damaged);
+  logs.reset(0, damaged);
+  apply();
+  running.pop()?.(STATUS.OK, responseMessage({ id: 0, opcode: OP_MERGE, status: STATUS.BEHIND }));
+  expect(logs.positionOf(0)).toEqual(damaged);
+  apply(new RecordBuffer().takePart([[0, at(5)]]));
+  running.pop()?.(STATUS.OK, NO_BYTES);
+  expect(logs.positionOf(0)).toEqual(damaged);
+  apply(new RecordBuffer().takeEntries([[0, at(5)]]));
+  running.pop()?.(STATUS.OK, NO_BYTES);
+  expect(logs.positionOf(0)).toEqual(at(5));
 });
 
 test("only a failed thread's successor frees its locks", () => {

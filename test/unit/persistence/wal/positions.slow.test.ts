@@ -4,6 +4,7 @@ import { seededRandom } from '../../../../src/base/random.js';
 import type { FsyncPolicy } from '../../../../src/config/config.js';
 import type { Device } from '../../../../src/persistence/disk/device.js';
 import { logPath } from '../../../../src/persistence/disk/fileNames.js';
+import { FILE_HEADER_BYTES } from '../../../../src/persistence/format/fileHeader.js';
 import { openLockedFolder } from '../../../../src/persistence/recovery/open.js';
 import { readPositions, recoverPositions } from '../../../../src/persistence/recovery/positions.js';
 import { salvageFolder } from '../../../../src/persistence/recovery/salvage.js';
@@ -152,7 +153,7 @@ test('a copy stays truncated through further restarts', async () => {
   expect((await restart(second, 'second')).positions.get(BUSY)).toEqual(at(1, CONDITION.truncated));
 });
 
-test('a salvaged log, or one with keys that are not loaded, is partial', async () => {
+test('a salvaged log, or one with keys that are not loaded, is damaged', async () => {
   const device = new MemoryDevice();
   const { log, apply, commit } = start(device);
   for (let index = 1; index <= 4; index++) {
@@ -160,14 +161,30 @@ test('a salvaged log, or one with keys that are not loaded, is partial', async (
     commit();
   }
   log.writer.close();
-  const partial = inexact(at(4), CONDITION.partial);
+  const damaged = inexact(at(4), CONDITION.damaged);
   const small = await restart(device.afterKill(), 'first', { maxValueBytes: 4096 });
-  expect(small.positions.get(BUSY)).toEqual(partial);
+  expect(small.positions.get(BUSY)).toEqual(damaged);
   const path = logPath(folder, 1);
   device.put(path, device.get(path).with(1000, 0));
   const clock = { nowMs: () => START_MS, monotonicMs: () => 0 };
   expect(salvageFolder({ device, clock, random: seededRandom(2) }, folder).files).toHaveLength(1);
-  expect((await restart(device)).positions.get(BUSY)).toEqual(partial);
+  expect((await restart(device)).positions.get(BUSY)).toEqual(damaged);
+});
+
+test('a salvaged log has the positions that only the start of its last file had', async () => {
+  const device = new MemoryDevice();
+  const { log, apply, commit } = start(device);
+  for (let index = 1; index <= 4; index++) {
+    apply(index);
+    commit();
+  }
+  log.writer.close();
+  const path = logPath(folder, log.writer.manifest.files.at(-1)?.number ?? 0);
+  const offset = FILE_HEADER_BYTES + 50;
+  device.put(path, device.get(path).with(offset, ~(device.get(path)[offset] ?? 0)));
+  const clock = { nowMs: () => START_MS, monotonicMs: () => 0 };
+  expect(salvageFolder({ device, clock, random: seededRandom(2) }, folder).files).toHaveLength(1);
+  expect((await restart(device)).positions.get(IDLE)).toEqual(inexact(at(1), CONDITION.damaged));
 });
 
 test('the expiry horizon is logged with each change, and by itself once a minute', () => {
