@@ -460,6 +460,7 @@ function createController(
       unreachableMembers(
         view,
         replicator.links.collected(),
+        replicator.links.hasAllReports,
         (id) => view.isAlive(id) && !view.isStopping(id) && !progress.isReadOnly(id, view.self),
       ),
     onEmptyState: () => replicator.repairs.recoveryGate.beginRecovery(),

@@ -57,6 +57,29 @@ describe('a healthy node', () => {
   );
 });
 
+describe('an overloaded cluster', () => {
+  it('lengthens its timeouts, and shortens them again afterwards', () => {
+    const cluster = new GossipCluster(1, 24, 10_000);
+    const { world, nodes } = cluster;
+    const healthy = world.network.conditions;
+    let deaths = 0;
+    for (const { gossip } of nodes.values())
+      gossip.onChange(({ state }) => state === 'dead' && deaths++);
+    // The queues fill within a few seconds, until a round trip takes longer than a verdict of death.
+    for (let delayMs = 200; delayMs <= 1_600; delayMs += 200) {
+      world.network.conditions = { ...healthy, delayMs, jitterMs: delayMs / 4 };
+      world.run(500);
+    }
+    world.run(60_000);
+    expect(deaths).toBe(0);
+    world.network.conditions = healthy;
+    world.run(50_000);
+    cluster.kill(world.host('n1'));
+    world.run(5_000);
+    expect(cluster.countSeenAs('n1', 'dead')).toBe(23);
+  });
+});
+
 describe.each([2_000, 10_000, 300_000])('with a failure timeout of %i ms', (timeoutMs) => {
   it.each([2, 3, 7])('one of %i nodes survives a pause of that length', (nodes) => {
     const cluster = new GossipCluster(1, nodes, 10_000, timeoutMs);

@@ -4,6 +4,7 @@ import { backoffMs } from '../../base/backoff.js';
 import type { Runtime } from '../../base/runtime.js';
 import type { Timer } from '../../base/timers.js';
 import { FRAGMENT_BYTES, type Fragment } from './message.js';
+import type { Overload } from './overload.js';
 
 /** Maximum unacknowledged fragments. */
 export const WINDOW_FRAGMENTS = 16;
@@ -21,10 +22,14 @@ export type SendFragment = (
   isRetry: boolean,
 ) => void;
 
+export interface FragmenterDeps extends Pick<Runtime, 'clock' | 'timers'> {
+  readonly overload: Pick<Overload, 'factor'>;
+}
+
 /** Sends one body as fragments until all are acknowledged. */
 export class Fragmenter {
   readonly #body: Uint8Array;
-  readonly #time: Pick<Runtime, 'clock' | 'timers'>;
+  readonly #deps: FragmenterDeps;
   readonly #endMs: number;
   readonly #send: SendFragment;
   readonly #parts: number;
@@ -36,10 +41,10 @@ export class Fragmenter {
   #hasLostAny = false;
   #timer: Timer | undefined;
 
-  constructor(body: Uint8Array, time: Pick<Runtime, 'clock' | 'timers'>, send: SendFragment) {
+  constructor(body: Uint8Array, deps: FragmenterDeps, send: SendFragment) {
     this.#body = body;
-    this.#time = time;
-    this.#endMs = time.clock.monotonicMs() + SEND_TIMEOUT_MS;
+    this.#deps = deps;
+    this.#endMs = deps.clock.monotonicMs() + SEND_TIMEOUT_MS;
     this.#send = send;
     this.#parts = Math.max(1, Math.ceil(body.length / FRAGMENT_BYTES));
   }
@@ -48,6 +53,11 @@ export class Fragmenter {
   start(): void {
     this.#fill();
     this.#arm();
+  }
+
+  /** Whether any fragment awaits its acknowledgement. */
+  get isSending(): boolean {
+    return this.#unacked.size > 0;
   }
 
   #fill(): void {
@@ -64,14 +74,14 @@ export class Fragmenter {
   }
 
   #arm(): void {
-    const delayMs = backoffMs(this.#retries, RESEND_MS, RESEND_MS_MAX);
-    this.#timer = this.#time.timers.after(delayMs, () => this.#retransmit());
+    const delayMs = this.#deps.overload.factor * backoffMs(this.#retries, RESEND_MS, RESEND_MS_MAX);
+    this.#timer = this.#deps.timers.after(delayMs, () => this.#retransmit());
   }
 
   #retransmit(): void {
     this.#retries++;
     this.#hasLostAny = true;
-    if (this.#time.clock.monotonicMs() > this.#endMs) return;
+    if (this.#deps.clock.monotonicMs() > this.#endMs) return;
     for (const part of this.#unacked) this.#sendFragment(part);
     this.#arm();
   }

@@ -4,6 +4,7 @@
  *
  *   member, memberList             member states and the precedence of updates
  *   prober, awareness              failure detection and local health
+ *   overload                       longer timeouts while responses are slow
  *   suspects, suspicion            timeouts from suspect to dead
  *   broadcastQueue, packetWriter   dissemination, piggybacked on probes
  *   joiner                         joining through seeds, and healing partitions
@@ -46,6 +47,7 @@ import {
   type MessageOf,
   readMessages,
 } from './message.js';
+import { Overload } from './overload.js';
 import { encodeMessage, PacketWriter } from './packetWriter.js';
 import { Prober, sample } from './prober.js';
 import { PushPull } from './pushPull.js';
@@ -91,6 +93,7 @@ export class Gossip {
   readonly #memberList: MemberList;
   readonly #broadcasts = new BroadcastQueue();
   readonly #awareness = new Awareness();
+  readonly #overload: Overload;
   /** The latest known value of each topic. */
   readonly #appStates = new Map<number, AppState>();
   readonly #appStateListeners = new Map<number, AppStateListener>();
@@ -112,7 +115,9 @@ export class Gossip {
     this.#channel = channel;
     this.#memberList = new MemberList(info, clock);
     this.#packets = new PacketWriter(channel, this.#broadcasts, this.#memberList);
-    const shared = { ...deps, channel, memberList: this.#memberList, stats: this.stats };
+    const overload = new Overload(clock);
+    this.#overload = overload;
+    const shared = { ...deps, channel, overload, memberList: this.#memberList, stats: this.stats };
     this.#rpc = new UdpRpc({ ...shared, self: info.id, endpointOf: (to) => this.#endpointOf(to) });
     const timeoutScale = deps.failureTimeoutMs / FAILURE_TIMEOUT_MS;
     this.#prober = new Prober({
@@ -197,9 +202,9 @@ export class Gossip {
     return new Map(failed.map((member) => [member.id, endpointOfMember(member)]));
   }
 
-  /** By how much timeouts should be lengthened, because this node is slow. At least 1. */
+  /** See `Overload.factor`. */
   get overloadFactor(): number {
-    return 1;
+    return this.#overload.factor;
   }
 
   get failureTimeoutMs(): number {

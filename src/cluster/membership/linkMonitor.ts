@@ -41,7 +41,7 @@ export interface LinkMonitorDeps extends Runtime {
 /** The parts that exist only once the node gossips. */
 export interface LinkMonitorServices {
   readonly gossip: Gossip;
-  /** The set of broken links has changed. */
+  /** Called when a further link is known to be broken, and when `hasAllReports` becomes true. */
   readonly onChange: () => void;
   /** While this is true, the links carry no gossip. */
   readonly isSilent?: (() => boolean) | undefined;
@@ -62,6 +62,8 @@ const UNCONNECTED_TICKS = 6;
 const MENDED_TICKS = 5;
 /** Shorter than `MENDED_TICKS`, so that no old report can demote a member that is restored. */
 const REPORT_LIFETIME_MS = 3_000;
+/** The reports of one fault arrive within so many ticks, because the nodes' ticks differ. */
+const REPORTING_TICKS = 2;
 /** So many probes of each tick are padded, whatever the size of the cluster. */
 const PADDED_PER_TICK = 4;
 
@@ -88,6 +90,8 @@ export class LinkMonitor implements GossipLinks {
   readonly #reports = new Map<string, { unreachable: readonly string[]; atMs: number }>();
   #services: LinkMonitorServices | undefined;
   #nextPadded = 0;
+  /** The ticks since this node last learned of another broken link. */
+  #quietTicks = REPORTING_TICKS + 1;
   #timer: Timer | undefined;
 
   constructor(deps: LinkMonitorDeps) {
@@ -144,6 +148,11 @@ export class LinkMonitor implements GossipLinks {
     return [[view.self, this.#unreachable] as const, ...reports]
       .flatMap(([from, ids]) => ids.map((to) => ({ from, to })))
       .filter(({ from, to }) => [from, to].every((id) => view.memberOf(id) && view.isAlive(id)));
+  }
+
+  /** Whether no further reports of the present fault are expected. */
+  get hasAllReports(): boolean {
+    return this.#quietTicks >= REPORTING_TICKS;
   }
 
   get #unreachable(): string[] {
@@ -204,7 +213,7 @@ export class LinkMonitor implements GossipLinks {
     const services = this.#services;
     if (services === undefined) return;
     const peers = [...this.#peers.values()];
-    const before = this.#unreachable.join();
+    const before = this.#unreachable;
     for (const peer of peers) this.#judge(peer, services.gossip);
     // One lost probe may be the first sign of a fault of this node, which all links then share.
     const padsAll = peers.some(({ bootId, link }) => bootId !== undefined && link.unanswered === 1);
@@ -214,7 +223,14 @@ export class LinkMonitor implements GossipLinks {
     for (const [id, { atMs }] of this.#reports)
       if (clock.monotonicMs() - atMs > REPORT_LIFETIME_MS) this.#reports.delete(id);
     this.#report(services.gossip);
-    if (before !== this.#unreachable.join()) services.onChange();
+    if (++this.#quietTicks === REPORTING_TICKS) services.onChange();
+    this.#noteGrowth(before, this.#unreachable);
+  }
+
+  #noteGrowth(before: readonly string[], after: readonly string[]): void {
+    if (after.every((id) => before.includes(id))) return;
+    this.#quietTicks = 0;
+    this.#services?.onChange();
   }
 
   #judge(peer: Peer, gossip: Gossip): void {
@@ -229,7 +245,9 @@ export class LinkMonitor implements GossipLinks {
     peer.unconnectedTicks = isReplicating(id) ? 0 : peer.unconnectedTicks + 1;
     // A suspect has probably crashed, which gossip is about to find.
     if (gossip.member(id)?.state === 'suspect' && !peer.isBroken) return;
-    const scale = (gossip.failureTimeoutMs / FAILURE_TIMEOUT_MS) * gossip.overloadFactor;
+    // While gossip is slow too, the cause is an overload, and a demotion would add to it.
+    const slowdown = Math.max(gossip.overloadFactor, 1 + gossip.healthScore);
+    const scale = (slowdown * gossip.failureTimeoutMs) / FAILURE_TIMEOUT_MS;
     const isLate = link.unanswered > 0 || peer.unconnectedTicks > 0;
     peer.isBroken = peer.isBroken
       ? isLate
@@ -259,9 +277,9 @@ export class LinkMonitor implements GossipLinks {
     const report = tryDecode(() => field.decode(linkReportCodec, body));
     if (report === undefined || report.cluster !== view.topology?.cluster) return;
     if (!this.#peers.has(from)) return;
-    const before = this.#reports.get(from)?.unreachable.join();
+    const before = this.#reports.get(from)?.unreachable ?? [];
     this.#reports.set(from, { unreachable: report.unreachable, atMs: clock.monotonicMs() });
-    if (before !== report.unreachable.join()) this.#services?.onChange();
+    this.#noteGrowth(before, report.unreachable);
   }
 
   // Gossip over the links.

@@ -9,8 +9,8 @@
  *               |pings, indirect pings ----->| failed
  *
  * Helpers send a nack if the target does not respond (Lifeguard). Missing nacks suggest that this
- * node is the unhealthy one. Both timeouts scale with its `Awareness` score, and with
- * `--failure-timeout`.
+ * node is the unhealthy one. Both timeouts scale with its `Awareness` score or its `Overload`,
+ * whichever is greater, and with `--failure-timeout`.
  */
 import type { Random } from '../../base/random.js';
 import type { Runtime } from '../../base/runtime.js';
@@ -21,6 +21,7 @@ import type { Awareness } from './localHealth.js';
 import { endpointOfMember, type GossipMember } from './member.js';
 import type { MemberList } from './memberList.js';
 import type { MessageOf } from './message.js';
+import type { Overload } from './overload.js';
 import { encodeMessage, type PacketWriter } from './packetWriter.js';
 import { LATE_MS } from './suspicion.js';
 
@@ -48,6 +49,7 @@ export interface ProberDeps extends Runtime {
   readonly packets: PacketWriter;
   readonly channel: DualChannel;
   readonly awareness: Awareness;
+  readonly overload: Overload;
   readonly stats: GossipStats;
   /** `--failure-timeout` as a multiple of its default. */
   readonly timeoutScale: number;
@@ -59,7 +61,8 @@ interface Probe {
   readonly target: GossipMember;
   readonly sentMs: number;
   timer: Timer;
-  /** The indirect pings have a number of their own, so that an ack shows which path works. */
+  /** The second ping and the indirect ones have numbers of their own, to tell the acks apart. */
+  secondSeq?: number;
   indirectSeq?: number;
   expectedNacks: number;
   nacks: number;
@@ -148,13 +151,19 @@ export class Prober {
   }
 
   #probe(target: GossipMember): void {
-    const { clock, timers, awareness, timeoutScale } = this.#deps;
+    const { clock, timers, overload } = this.#deps;
     const seq = this.#nextSeq();
-    const directMs = awareness.scaleTimeout(timeoutScale * DIRECT_TIMEOUT_MS);
+    const directMs = this.#scale(DIRECT_TIMEOUT_MS);
+    overload.onProbe(seq, target.id);
     const sentMs = clock.monotonicMs();
     const timer = timers.after(directMs, () => this.#onDirectTimeout(seq, sentMs + directMs));
     this.#probes.set(seq, { target, sentMs, timer, expectedNacks: 0, nacks: 0 });
     this.#ping(target, seq);
+  }
+
+  #scale(timeoutMs: number): number {
+    const { awareness, overload, timeoutScale } = this.#deps;
+    return timeoutScale * Math.max(awareness.scaleTimeout(timeoutMs), overload.factor * timeoutMs);
   }
 
   #pingFor(target: GossipMember, seq: number): MessageOf<'ping'> {
@@ -173,15 +182,16 @@ export class Prober {
 
   /** The direct ping timed out. */
   #onDirectTimeout(seq: number, dueMs: number): void {
-    const { clock, timers, awareness, timeoutScale } = this.#deps;
+    const { clock, timers } = this.#deps;
     const probe = this.#timedOutProbe(seq, dueMs);
     if (probe === undefined) return;
     const nowMs = clock.monotonicMs();
-    const restMs = awareness.scaleTimeout(timeoutScale * (PROBE_TIMEOUT_MS - DIRECT_TIMEOUT_MS));
+    const restMs = this.#scale(PROBE_TIMEOUT_MS - DIRECT_TIMEOUT_MS);
     probe.timer = timers.after(restMs, () => this.#onProbeTimeout(seq, nowMs + restMs));
-    this.#ping(probe.target, seq);
+    probe.secondSeq = this.#nextSeq();
+    this.#ping(probe.target, probe.secondSeq);
     // Broadcasts are not piggybacked, because they would be spent on a target that is likely down.
-    const ping = encodeMessage(this.#pingFor(probe.target, seq));
+    const ping = encodeMessage(this.#pingFor(probe.target, probe.secondSeq));
     this.#deps.channel.send(linkEndpointOf(probe.target.id), ping);
     this.#requestIndirectPings(probe);
   }
@@ -222,7 +232,8 @@ export class Prober {
 
   /** Handles an ack or nack for a local probe or for an indirect ping. */
   handleAck(endpoint: string, { kind, seq }: MessageOf<'ack' | 'nack'>): void {
-    const { clock, awareness, packets, channel, stats } = this.#deps;
+    const { clock, awareness, overload, packets, channel, stats } = this.#deps;
+    if (kind === 'ack') overload.onAck(seq);
     const indirect = this.#indirectPings.get(seq);
     if (indirect !== undefined && kind === 'ack') {
       indirect.timer.cancel();
@@ -230,9 +241,10 @@ export class Prober {
       packets.send(indirect.endpoint, { kind: 'ack', seq: indirect.seq });
       return;
     }
-    const [directSeq = seq, probe] =
-      [...this.#probes].find(([key, { indirectSeq }]) => key === seq || indirectSeq === seq) ?? [];
-    const isDirectUdp = directSeq === seq && !isLinkEndpoint(endpoint);
+    const [firstSeq = seq, probe] =
+      [...this.#probes].find(([key, it]) => [key, it.secondSeq, it.indirectSeq].includes(seq)) ??
+      [];
+    const isDirectUdp = probe?.indirectSeq !== seq && !isLinkEndpoint(endpoint);
     if (probe === undefined) {
       if (isDirectUdp && kind === 'ack') channel.onLateUdpAck(seq);
       return;
@@ -242,9 +254,9 @@ export class Prober {
       return;
     }
     probe.timer.cancel();
-    this.#probes.delete(directSeq);
+    this.#probes.delete(firstSeq);
     if (isDirectUdp) channel.forgetMisses(probe.target.id);
-    else channel.onUdpMissed(probe.target.id, directSeq);
+    else channel.onUdpMissed(probe.target.id, firstSeq);
     awareness.applyDelta(-1);
     stats.recordProbe(clock.monotonicMs() - probe.sentMs);
   }
@@ -254,10 +266,10 @@ export class Prober {
     endpoint: string,
     { seq: originSeq, state, incarnation, target, endpoint: to }: MessageOf<'indirectPing'>,
   ): void {
-    const { packets, timers, timeoutScale } = this.#deps;
+    const { packets, timers, overload, timeoutScale } = this.#deps;
     if (this.#indirectPings.size >= INDIRECT_PINGS_MAX) return;
     const seq = this.#nextSeq();
-    const timer = timers.after(timeoutScale * INDIRECT_TIMEOUT_MS, () => {
+    const timer = timers.after(timeoutScale * overload.factor * INDIRECT_TIMEOUT_MS, () => {
       this.#indirectPings.delete(seq);
       packets.send(endpoint, { kind: 'nack', seq: originSeq });
     });

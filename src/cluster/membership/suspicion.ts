@@ -9,6 +9,7 @@
  */
 import type { Runtime } from '../../base/runtime.js';
 import type { Timer } from '../../base/timers.js';
+import type { Overload } from './overload.js';
 
 /** The minimum timeout in a cluster of up to ten nodes, with the default `--failure-timeout`. */
 export const SUSPICION_MS = 1_500;
@@ -49,6 +50,7 @@ export function suspicionMs(bounds: SuspicionBounds, confirmations: number): num
 
 export interface SuspicionDeps extends Pick<Runtime, 'clock' | 'timers'> {
   readonly bounds: SuspicionBounds;
+  readonly overload: Pick<Overload, 'factor'>;
   /** Called when the suspicion times out. */
   readonly onTimeout: () => void;
 }
@@ -94,11 +96,13 @@ export class Suspicion {
     this.#timer = timers.after(this.#endMs - nowMs, () => this.#expire());
   }
 
-  /** After a pause, timers fire before queued refutations are read, so the timeout is extended. */
+  /** After a pause, timers fire before queued refutations are read, so the timeout is extended. It is also extended under overload, which may have begun since the suspicion. */
   #expire(): void {
-    const { clock, timers, bounds, onTimeout } = this.#deps;
+    const { clock, timers, bounds, overload, onTimeout } = this.#deps;
     const nowMs = clock.monotonicMs();
+    const leftMs = this.#startedMs + overload.factor * bounds.minMs - nowMs;
     if (nowMs - this.#endMs > LATE_MS) this.#arm(nowMs + bounds.minMs);
+    else if (leftMs > GRACE_MS) this.#arm(nowMs + Math.min(leftMs, bounds.minMs));
     else this.#timer = timers.after(GRACE_MS, onTimeout);
   }
 }

@@ -6,6 +6,7 @@ import type { Runtime } from '../../base/runtime.js';
 import type { Timer } from '../../base/timers.js';
 import type { GossipMember } from './member.js';
 import type { MemberList } from './memberList.js';
+import type { Overload } from './overload.js';
 import { Suspicion, suspicionBounds } from './suspicion.js';
 
 /** How often a suspect is pinged by a node whose probe of it failed. */
@@ -13,6 +14,7 @@ const REMIND_INTERVAL_MS = 300;
 
 export interface SuspectsDeps extends Pick<Runtime, 'clock' | 'timers'> {
   readonly memberList: MemberList;
+  readonly overload: Pick<Overload, 'factor'>;
   /** `--failure-timeout` as a multiple of its default. */
   readonly timeoutScale: number;
   /** Called when a suspicion times out without a refutation. */
@@ -33,10 +35,10 @@ export class Suspects {
 
   /** Starts or restarts the suspicion of a member. */
   begin(member: GossipMember): void {
-    const { memberList, clock, timers, timeoutScale, onTimeout } = this.#deps;
+    const { memberList, clock, timers, overload, timeoutScale, onTimeout } = this.#deps;
     this.end(member.id);
     const bounds = suspicionBounds(memberList.presentCount, timeoutScale);
-    const deps = { bounds, clock, timers, onTimeout: () => onTimeout(member) };
+    const deps = { bounds, clock, timers, overload, onTimeout: () => onTimeout(member) };
     this.#suspicions.set(member.id, new Suspicion(deps, member.suspectedBy));
   }
 
@@ -53,11 +55,11 @@ export class Suspects {
 
   /** Pings a member repeatedly for as long as it is suspect. */
   remind(id: string, bootId: string): void {
-    const { memberList, timers, remind } = this.#deps;
+    const { memberList, timers, overload, remind } = this.#deps;
     const member = memberList.get(id);
     if (member?.state !== 'suspect' || member.bootId !== bootId || this.#reminders.has(id)) return;
     remind(member);
-    const timer = timers.after(REMIND_INTERVAL_MS, () => {
+    const timer = timers.after(overload.factor * REMIND_INTERVAL_MS, () => {
       this.#reminders.delete(id);
       this.remind(id, bootId);
     });

@@ -7,6 +7,10 @@
  *   client    request 0, request 1 ------>  <------ response 0     ack ------>
  *   server    <------ ack, ack              handler ^
  *
+ * Most calls take only two datagrams (Birrell and Nelson, "Implementing Remote Procedure Calls",
+ * 1984): a response that is immediate and fits in one fragment stands for the request's last ack.
+ * It needs none itself, because the client repeats the request if it is lost.
+ *
  * This is for control traffic such as member state, votes and topologies. Bulk data needs a stream
  * with flow control.
  */
@@ -21,7 +25,7 @@ import {
   type RpcHandler,
 } from '../transport/rpc.js';
 import type { DualChannel } from './dualChannel.js';
-import { Fragmenter, Reassembler, SEND_TIMEOUT_MS } from './fragmentation.js';
+import { Fragmenter, type FragmenterDeps, Reassembler, SEND_TIMEOUT_MS } from './fragmentation.js';
 import { FRAGMENT_BYTES, FRAGMENTS_MAX, type Message, type MessageOf } from './message.js';
 import { encodeMessage } from './packetWriter.js';
 
@@ -39,7 +43,7 @@ const CALLS_PER_BASE = 2 ** 16;
 /** Maximum boot ids for which the highest expired call number is tracked. */
 const FLOORS_MAX = 4_096;
 
-export interface UdpRpcDeps extends Runtime {
+export interface UdpRpcDeps extends Runtime, Pick<FragmenterDeps, 'overload'> {
   readonly channel: Pick<DualChannel, 'send' | 'resend'>;
   /** This node's id. */
   readonly self: string;
@@ -59,6 +63,8 @@ interface InboundRequest {
   readonly reassembler: Reassembler;
   readonly timer: Timer;
   response: Fragmenter | undefined;
+  /** A response that is sent again only when the request is. */
+  shortResponse?: Uint8Array;
   handled: boolean;
 }
 
@@ -92,11 +98,13 @@ export class UdpRpc implements Rpc {
   ): void {
     if (body.length > RPC_BODY_MAX)
       throw new RangeError(`RPC body of ${body.length} bytes is too long`);
-    const { timers, self, endpointOf } = this.#deps;
+    const { timers, overload, self, endpointOf } = this.#deps;
     const endpoint = this.#stopped ? undefined : endpointOf(to);
     this.#call++;
     const call = this.#call;
-    const timer = timers.after(timeoutMs, () => this.#complete(call, undefined));
+    // A caller that gave up just before each response would ask again for ever.
+    const waitMs = Math.max(timeoutMs, Math.min(overload.factor * timeoutMs, SEND_TIMEOUT_MS));
+    const timer = timers.after(waitMs, () => this.#complete(call, undefined));
     if (to === self) {
       this.#calls.set(call, { callback, fragmenter: undefined, timer, reassembler: undefined });
       timers.soon(() => this.#callSelf(call, topic, body));
@@ -146,11 +154,21 @@ export class UdpRpc implements Rpc {
     const inbound = this.#inbound.get(key) ?? this.#beginRequest(key, bootId, part);
     if (inbound === undefined || !inbound.reassembler.add(part)) return;
     const { call } = part;
-    this.#send(endpoint, { kind: 'fragmentAck', call, part: part.part, of: 'request' });
-    if (!inbound.reassembler.complete || inbound.handled) return;
-    inbound.handled = true;
-    const body = inbound.reassembler.assemble();
-    handler(part.from, body, (response) => this.#respond(inbound, endpoint, part, response));
+    if (inbound.reassembler.complete && !inbound.handled) {
+      inbound.handled = true;
+      let isImmediate = true;
+      handler(part.from, inbound.reassembler.assemble(), (response) => {
+        if (inbound.shortResponse !== undefined) return;
+        if (isImmediate && response.length <= FRAGMENT_BYTES)
+          inbound.shortResponse = Uint8Array.from(response);
+        else this.#respond(inbound, endpoint, part, response);
+      });
+      isImmediate = false;
+    }
+    const bytes = inbound.shortResponse;
+    if (bytes !== undefined)
+      this.#send(endpoint, { kind: 'response', call, part: 0, parts: 1, bytes });
+    else this.#send(endpoint, { kind: 'fragmentAck', call, part: part.part, of: 'request' });
   }
 
   #beginRequest(
@@ -209,13 +227,15 @@ export class UdpRpc implements Rpc {
   onResponse(endpoint: string, part: MessageOf<'response'>): void {
     const { call } = part;
     const pending = this.#calls.get(call);
+    const isShort = part.parts === 1 && pending?.fragmenter?.isSending === true;
     if (pending !== undefined) {
       // A response implies that the request arrived, even if its acks were lost.
       pending.fragmenter?.stop();
       pending.reassembler ??= new Reassembler(part.parts);
       if (!pending.reassembler.add(part)) return;
     }
-    this.#send(endpoint, { kind: 'fragmentAck', call, part: part.part, of: 'response' });
+    if (!isShort)
+      this.#send(endpoint, { kind: 'fragmentAck', call, part: part.part, of: 'response' });
     if (pending?.reassembler?.complete) this.#complete(call, pending.reassembler.assemble());
   }
 

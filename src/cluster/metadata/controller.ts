@@ -207,7 +207,7 @@ export class Controller {
       this.metadata.onAnnouncement(announcement.cluster, version, announcement.digest, from);
     });
     gossip.onChange((member, before) => {
-      if (!isPresent(member)) this.reconcileSoon();
+      if (!isPresent(member) || before === 'suspect') this.reconcileSoon();
       if (before === 'alive' || member.state !== 'alive' || member.id === gossip.self.id) return;
       if (before !== undefined) this.metadata.onMemberAlive(member.id);
       const { topology, isAlone } = this.metadata;

@@ -39,6 +39,12 @@ export interface ReconcilePolicy {
 /** Liveness by member id. Members that gossip has not seen yet are absent. */
 export type LivenessMap = ReadonlyMap<string, Liveness>;
 
+/**
+ * Members that fail together are declared dead one by one. A demotion waits this long for those
+ * that are still suspect, because no hand-over could end without their demotion either.
+ */
+const BATCH_MS = 1_500;
+
 const isAlive = (liveness: LivenessMap, { id }: Member): boolean => {
   const state = liveness.get(id)?.state;
   return state === 'alive' || state === 'suspect';
@@ -99,6 +105,7 @@ function demotions(
   members: readonly Member[],
   replicas: number,
   liveness: LivenessMap,
+  nowMs: number,
   policy: ReconcilePolicy,
 ): Change[] {
   const owners = members.filter(({ weight }) => weight > 0);
@@ -112,6 +119,10 @@ function demotions(
     const hasFailed = isGone || (hasSuccessors && isReadOnly(liveness, member));
     return hasFailed && !demoted;
   });
+  const isSuspect = ({ id, demoted }: Member): boolean =>
+    !demoted && liveness.get(id)?.state === 'suspect' && !failed.some((it) => it.id === id);
+  const isRecent = ({ id }: Member): boolean => nowMs - (liveness.get(id)?.sinceMs ?? 0) < BATCH_MS;
+  if (failed.every(isRecent) && members.some(isSuspect)) return [];
   return failed.length === 0 ? [] : [{ kind: 'demote', ids: failed.map(({ id }) => id) }];
 }
 
@@ -140,7 +151,7 @@ export function reconcile(
   const ownerCount = members.filter((member) => member.weight > 0 && !lost.includes(member)).length;
   const copiesInPlace = Math.min(replicas, topology.previous?.replicas ?? replicas);
   return [
-    ...demotions(membersOf(topology), copiesInPlace, liveness, policy),
+    ...demotions(membersOf(topology), copiesInPlace, liveness, nowMs, policy),
     ...replacements(lost, standbys, replicas, ownerCount),
   ];
 }

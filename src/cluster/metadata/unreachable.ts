@@ -9,10 +9,14 @@
 import type { ClusterView } from '../../topology/view.js';
 import type { BrokenLink } from '../membership/linkMonitor.js';
 
-/** `canServe`: whether a member is alive and can take writes. */
+/**
+ * `canServe`: whether a member is alive and can take writes. Unless the list of links `isComplete`,
+ * the first node to report would look worst, so only those that reach no majority are chosen.
+ */
 export function unreachableMembers(
   view: ClusterView,
   links: readonly BrokenLink[],
+  isComplete: boolean,
   canServe: (id: string) => boolean,
 ): string[] {
   const cutFrom = new Map<string, Set<string>>();
@@ -36,6 +40,7 @@ export function unreachableMembers(
   );
   const groups = links.length === 0 ? [] : view.distinctHolders();
   for (const [id, others] of worstFirst) {
+    if (!isComplete && reachesMajority(id)) continue;
     // Without a majority, the other end could not do the work either.
     if (!keepsRoles(id) || ![...others].some((it) => keepsRoles(it) && reachesMajority(it)))
       continue;

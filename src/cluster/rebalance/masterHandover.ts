@@ -16,7 +16,7 @@ import { isDeepStrictEqual } from 'node:util';
 import * as field from '../../base/fieldCodec.js';
 import { tryDecode } from '../../base/fields.js';
 import type { Timer } from '../../base/timers.js';
-import { NORMAL_STATE } from '../../topology/masters.js';
+import { type MasterState, NORMAL_STATE } from '../../topology/masters.js';
 import { membersOf, NO_DIGEST, type Topology } from '../../topology/topology.js';
 import type { LinkMonitor } from '../membership/linkMonitor.js';
 import type { CatchUpGate } from '../repair/rejoin/catchUpGate.js';
@@ -72,6 +72,8 @@ const FLAG = {
   connected: 32,
   /** The sender delivers its writes before it proposes its own demotion. */
   steppingDown: 64,
+  /** All threads of the sender use its topology. */
+  applied: 128,
 } as const;
 
 const RPC_TIMEOUT_MS = 500;
@@ -86,6 +88,11 @@ export function encodeHandoverStatus(status: HandoverStatus): Uint8Array {
 
 export function decodeHandoverStatus(body: Uint8Array): HandoverStatus | undefined {
   return tryDecode(() => field.decode(statusCodec, body));
+}
+
+function movesNoRole(before: MasterState, after: MasterState): boolean {
+  const rolesOf = (it: MasterState): unknown => [it.stopping, it.bypassed, it.isSteppingDown];
+  return isDeepStrictEqual(rolesOf(before), rolesOf(after));
 }
 
 export class MasterHandover {
@@ -149,11 +156,14 @@ export class MasterHandover {
       if (!this.#timer && peers.some(this.#needsPoll)) this.#schedule(this.#minPollMs);
       return;
     }
+    const hasSameRoles = topology === this.#topology && movesNoRole(view.masterState, state);
     if (topology !== this.#topology) this.#noteDeposed();
     this.#topology = topology;
     this.#peers = peers;
     this.#changedMs = clock.monotonicMs();
-    this.#agreed.clear();
+    // A death alone moves no role. If it ended all agreements, all would poll all after each one.
+    for (const id of this.#agreed.keys())
+      if (!hasSameRoles || !view.isAlive(id)) this.#agreed.delete(id);
     view.setMasterState(state, view.generation + 1);
     this.#schedule(this.#minPollMs);
   }
@@ -171,20 +181,23 @@ export class MasterHandover {
     }
   }
 
-  /** A deposed master has stopped once it knows of that, and otherwise when its lease has ended. */
+  /** Has the writes fetched that a deposed master does not deliver. */
   #checkDeposed(): void {
-    const { view, clock, links, catchUpGate } = this.#deps;
+    const { view, clock, catchUpGate } = this.#deps;
     for (const [id, sinceMs] of this.#deposedMs) {
-      if (this.hasWritesOf(id) || !view.isAlive(id) || this.hasLostState(id))
-        this.#deposedMs.delete(id);
-      else if (
-        (this.knowsState(id) && links.isBroken(id, view.self)) ||
-        clock.monotonicMs() - sinceMs >= LEASE_MS
-      ) {
-        this.#deposedMs.delete(id);
-        catchUpGate.onMissedWritesOf(id);
-      }
+      const isSettled = this.hasWritesOf(id) || !view.isAlive(id) || this.hasLostState(id);
+      const hasLeaseEnded = clock.monotonicMs() - sinceMs >= LEASE_MS;
+      if (!isSettled && !hasLeaseEnded && !this.#mayFetchWritesOf(id)) continue;
+      this.#deposedMs.delete(id);
+      if (!isSettled) catchUpGate.onMissedWritesOf(id);
     }
+  }
+
+  /** Whether a member has stopped writing, and has delivered to all that it can, but not here. */
+  #mayFetchWritesOf(id: string): boolean {
+    const { view, links } = this.#deps;
+    if (!this.#has(id, FLAG.applied) || !links.isBroken(id, view.self)) return false;
+    return view.inSyncPeerIds.every((it) => links.isBroken(id, it) || this.#has(it, FLAG.serving));
   }
 
   /** Whether a live member has restarted without its state, and has not been readmitted. */
@@ -245,6 +258,7 @@ export class MasterHandover {
     const timeMs = Math.floor(clock.nowMs());
     const { replicaState } = progress;
     let flags = this.#own.isStopping ? FLAG.stopping : 0;
+    if (this.#isApplied) flags |= FLAG.applied;
     if (this.#own.isSteppingDown) flags |= FLAG.steppingDown;
     // This node goes on writing the keys of a member that it bypasses. And a demoted primary has
     // discarded its undelivered writes, which are many if its link was broken.

@@ -38,6 +38,8 @@ export interface MasterLeaseDeps
 /** No node is declared dead sooner, whatever its peers' settings, so this delays no failover. */
 export const LEASE_MS = FAILURE_TIMEOUT_MS;
 const RENEW_MS = 500;
+/** A member that has not answered this many requests is overloaded, and gets no further one. */
+const PENDING_MAX = LEASE_MS / RENEW_MS;
 /** Renewal periods after which a node counts as stalled. Less than a request's default timeout. */
 const STALLED_TICKS = 6;
 
@@ -78,6 +80,7 @@ interface Round {
 export class MasterLease {
   readonly #deps: MasterLeaseDeps;
   readonly #grants = new Map<string, Grant>();
+  readonly #pendingRequests = new Map<string, number>();
   /** When the lease was last renewed. */
   #start: Instant | undefined;
   /** Increases when this node gives its lease up, which voids the rounds under way. */
@@ -249,7 +252,11 @@ export class MasterLease {
     this.#quorum = undefined;
     this.#onResponse(round, view.self, timeMs === 0 ? 'refused' : 'granted');
     for (const id of asked.filter((it) => it !== view.self && view.isAlive(it))) {
+      const pending = this.#pendingRequests.get(id) ?? 0;
+      if (pending >= PENDING_MAX) continue;
+      this.#pendingRequests.set(id, pending + 1);
       rpc.request(id, RPC_TOPICS.lease, request, LEASE_MS, (body) => {
+        this.#pendingRequests.set(id, (this.#pendingRequests.get(id) ?? 1) - 1);
         const response = body && tryDecode(() => field.decode(leaseResponseCodec, body));
         if (response && response !== 'noVote') this.#onResponse(round, id, response);
       });

@@ -37,14 +37,14 @@ import type { PeerCredentials } from './peerCredentials.js';
  * A `createConnection` for `ws` that calls `secure` only once `tcp` has connected, because Node 20
  * has crashed with an earlier start of TLS.
  */
-function onceConnected(tcp: Socket, secure: () => Socket): typeof connect {
+function onceConnected(tcp: Socket, handshakeMs: number, secure: () => Socket): typeof connect {
   const create = (_: unknown, done: (error: Error | null, stream?: Socket) => void): void => {
     const onTimeout = (): void => void tcp.destroy(new Error('the connection timed out'));
     tcp.setTimeout(CONNECT_TIMEOUT_MS, onTimeout).on('error', done);
     tcp.once('connect', () => {
       tcp.setTimeout(0, onTimeout);
       // Without an agent, node:http leaves it to this function to start the timeout.
-      done(null, secure().setTimeout(CONNECT_TIMEOUT_MS));
+      done(null, secure().setTimeout(handshakeMs));
     });
   };
   // The types of `ws` lack the form with a callback.
@@ -108,6 +108,7 @@ export interface PeerLinkDeps extends Pick<Runtime, 'timers' | 'random'>, Requir
 const INITIAL_BACKOFF_MS = 50;
 const MAX_BACKOFF_MS = 1000;
 const CONNECT_TIMEOUT_MS = 3000;
+const MAX_HANDSHAKE_MS = 12_000;
 const KEEPALIVE_INTERVAL_MS = 1000;
 /** A connection that receives nothing for this long is reset. */
 const IDLE_TIMEOUT_MS = 5000;
@@ -162,12 +163,14 @@ export class PeerLink implements Link {
     const isPlain = key === undefined && credentials.hasTls !== true;
     const plain = isPlain ? connectDirectly(host, port) : undefined;
     const tcp = plain ?? connect({ host, port });
+    // A node that accepts connections but is slow to greet them would never get done otherwise.
+    const handshakeMs = backoffMs(this.#retries, CONNECT_TIMEOUT_MS, MAX_HANDSHAKE_MS);
     const socket = new WebSocket(url, [SUBPROTOCOL], {
       perMessageDeflate: false,
       maxPayload: MAX_MESSAGE_BYTES,
-      handshakeTimeout: CONNECT_TIMEOUT_MS,
+      handshakeTimeout: handshakeMs,
       headers: { [PEER_LINK_HEADER]: '1' },
-      createConnection: onceConnected(tcp, () => plain ?? startTls(tcp, key)),
+      createConnection: onceConnected(tcp, handshakeMs, () => plain ?? startTls(tcp, key)),
     });
     this.#socket = socket;
     this.#tcp = undefined;

@@ -44,7 +44,7 @@ function suspicion(world: World, ended: number[]) {
   const onTimeout = (): void => {
     ended.push(Math.round(clock.monotonicMs() - startMs - GRACE_MS));
   };
-  return new Suspicion({ bounds, clock, timers, onTimeout }, 'a');
+  return new Suspicion({ bounds, clock, timers, overload: { factor: 1 }, onTimeout }, 'a');
 }
 
 describe('a suspicion', () => {

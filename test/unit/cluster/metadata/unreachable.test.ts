@@ -32,8 +32,14 @@ test.each([
   ['the minority', 'abcde', '', 'ac ad ae bc bd be', 'ab'],
   ['nobody who is the last in-sync owner of keys', 'abcde', 'de', 'ab', ''],
 ])('demotes %s', (_, ids, demoted, links, expected) => {
-  const chosen = unreachableMembers(viewOf(ids, demoted), linksOf(links), () => true);
+  const chosen = unreachableMembers(viewOf(ids, demoted), linksOf(links), true, () => true);
   expect(chosen.sort().join('')).toBe(expected);
+});
+
+test('while reports are still arriving, only a node without a majority is demoted', () => {
+  const view = viewOf('abcde', '');
+  expect(unreachableMembers(view, linksOf('ad ae'), false, () => true)).toEqual([]);
+  expect(unreachableMembers(view, linksOf('ad ae be ce'), false, () => true)).toEqual(['e']);
 });
 
 test('no demotion leaves keys without a master, or is followed by another', () => {
@@ -43,7 +49,7 @@ test('no demotion leaves keys without a master, or is followed by another', () =
     const copies = 1 + random.below(3);
     const pairs = [...ids].flatMap((from) => [...ids].map((to) => ({ from, to })));
     const links = pairs.filter(({ from, to }) => from !== to && random.below(8) === 0);
-    const chosen = unreachableMembers(viewOf(ids, '', copies), links, () => true);
+    const chosen = unreachableMembers(viewOf(ids, '', copies), links, true, () => true);
     const after = viewOf(ids, chosen, copies);
     const name = JSON.stringify({ copies, links, chosen });
     expect(
@@ -51,7 +57,7 @@ test('no demotion leaves keys without a master, or is followed by another', () =
       name,
     ).toEqual([]);
     expect(
-      unreachableMembers(after, links, () => true),
+      unreachableMembers(after, links, true, () => true),
       name,
     ).toEqual([]);
   }
