@@ -69,7 +69,8 @@ export function notReadyReason(
   const logStatus = log?.walState.status;
   if (logStatus === FAILED || logStatus === HUNG) return statusReason('DISK_FAILED');
   if (progress?.isSkewExceeded) return { code: 'CLOCK_SKEW', message: clockSkewMessage(progress) };
-  if ((cluster.isInMinority || cluster.masterState.lacksLinks) && excluded !== 'NO_MAJORITY')
+  const lacksLinks = cluster.isMajority((id) => cluster.isUnreachable(id));
+  if ((cluster.isInMinority || lacksLinks) && excluded !== 'NO_MAJORITY')
     return { code: 'NO_MAJORITY', message: NO_MAJORITY_REASON };
   const raftReason = sharedState.isRaftCatchingUp ? RAFT_CATCHING_UP_REASON : undefined;
   const message = recoveryReason(progress, cluster) ?? raftReason;

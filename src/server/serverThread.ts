@@ -162,6 +162,7 @@ export class ServerThread implements ExchangeHost {
       clusterState &&
       new Forwarder({
         self: () => cluster.self,
+        isUnreachable: (id) => cluster.isUnreachable(id),
         credentials: clusterState.credentials,
         clock,
         timers,

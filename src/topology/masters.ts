@@ -18,8 +18,8 @@ export interface MasterState {
   readonly isSteppingDown: boolean;
   /** No majority of the members responds to this node. */
   readonly isIsolated: boolean;
-  /** This node is demoted, and its links to a majority are broken. It is isolated too. */
-  readonly lacksLinks: boolean;
+  /** The live members that get no requests from this node, because its links are broken. */
+  readonly unreachable: readonly string[];
   /** This node has been unable to act as a master for longer than a hand-over takes. */
   readonly isStalled: boolean;
 }
@@ -29,7 +29,7 @@ export const NORMAL_STATE: MasterState = {
   bypassed: [],
   isSteppingDown: false,
   isIsolated: false,
-  lacksLinks: false,
+  unreachable: [],
   isStalled: false,
 };
 

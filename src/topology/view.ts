@@ -387,13 +387,18 @@ export class ClusterView {
     return this.#masterState;
   }
 
-  /** See `MasterState`, like the next two. */
+  /** See `MasterState`, like the next three. */
   get bypassed(): readonly string[] {
     return this.#masterState.bypassed;
   }
 
   get isIsolated(): boolean {
     return this.#masterState.isIsolated;
+  }
+
+  isUnreachable(id: string): boolean {
+    const { unreachable } = this.#masterState;
+    return unreachable.length > 0 && unreachable.includes(id);
   }
 
   isStopping(id: string): boolean {

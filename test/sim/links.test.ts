@@ -19,3 +19,5 @@ test.each<LinkFault>([
 });
 
 describe('random faults of paths', () => testAllSeeds('links'));
+
+describe('the loss of a zone', () => testAllSeeds('zone'));

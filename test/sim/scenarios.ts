@@ -19,6 +19,7 @@ import { runSiblings } from './siblingsScenario.js';
 import { runStale } from './staleScenario.js';
 import { runStrongCases } from './strongCases.js';
 import { runStrong } from './strongScenario.js';
+import { runZone } from './zoneScenario.js';
 
 type Scenario = (seed: number) => Report | Promise<Report>;
 
@@ -37,6 +38,7 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
   handover: runHandover,
   queue: runQueue,
   links: runLinks,
+  zone: runZone,
   full: runFull,
   raft: runRaft,
   strong: runStrong,

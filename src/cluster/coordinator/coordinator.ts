@@ -169,7 +169,7 @@ export class Coordinator implements Stage {
   }
 
   /**
-   * Resets the link to a member that is declared dead, so that its requests fail now and cannot run
+   * Resets the link to a member that is declared dead or unreachable, so that its requests fail now and cannot run
    * there later. A member that is shutting down keeps its link, because it still responds. The link
    * to a member that has returned is reopened without waiting for the backoff.
    */
@@ -177,11 +177,11 @@ export class Coordinator implements Stage {
     const { view, forwarder } = this.#deps;
     if (view.hasConfirmedRoles) this.#dispatcher.onRolesConfirmed();
     const before = this.#down;
-    this.#down = view.down;
+    this.#down = [...view.down, ...view.masterState.unreachable];
     for (const id of this.#down)
       if (!before.includes(id) && !view.isStopping(id)) forwarder.reconnect(id);
     for (const id of before) {
-      const member = view.isAlive(id) ? view.memberOf(id) : undefined;
+      const member = this.#down.includes(id) ? undefined : view.memberOf(id);
       if (member && id !== view.self && !forwarder.canReach(member)) forwarder.reconnect(id);
     }
   }

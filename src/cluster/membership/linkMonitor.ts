@@ -246,8 +246,7 @@ export class LinkMonitor implements GossipLinks {
     // A suspect has probably crashed, which gossip is about to find.
     if (gossip.member(id)?.state === 'suspect' && !peer.isBroken) return;
     // While gossip is slow too, the cause is an overload, and a demotion would add to it.
-    const slowdown = Math.max(gossip.overloadFactor, 1 + gossip.healthScore);
-    const scale = (slowdown * gossip.failureTimeoutMs) / FAILURE_TIMEOUT_MS;
+    const scale = (gossip.overloadFactor * gossip.failureTimeoutMs) / FAILURE_TIMEOUT_MS;
     const isLate = link.unanswered > 0 || peer.unconnectedTicks > 0;
     peer.isBroken = peer.isBroken
       ? isLate

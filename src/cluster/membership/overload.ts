@@ -12,6 +12,8 @@ import type { Clock } from '../../base/clock.js';
 /** Up to this round trip, the default timeouts apply. */
 const NORMAL_RTT_MS = 60;
 const FACTOR_MAX = 16;
+/** For each response, so that one pause does not slow the next failover much. */
+const GROWTH_MAX = 2;
 /** Backing off shortens the round trips, so the factor falls slowly, or it would oscillate. */
 const HALF_LIFE_MS = 10_000;
 const MEMBERS_MAX = 5;
@@ -47,7 +49,8 @@ export class Overload {
     const atMs = this.#clock.monotonicMs();
     setLatest(this.#rttsMs, probe.id, atMs - probe.sentMs, MEMBERS_MAX);
     const sorted = [...this.#rttsMs.values()].sort((a, b) => a - b);
-    const factor = Math.min(FACTOR_MAX, (sorted[(sorted.length - 1) >> 1] ?? 0) / NORMAL_RTT_MS);
+    const medianMs = sorted[(sorted.length - 1) >> 1] ?? 0;
+    const factor = Math.min(FACTOR_MAX, GROWTH_MAX * this.factor, medianMs / NORMAL_RTT_MS);
     if (factor > this.factor) this.#peak = { factor, atMs };
   }
 }

@@ -233,7 +233,8 @@ export class Prober {
   /** Handles an ack or nack for a local probe or for an indirect ping. */
   handleAck(endpoint: string, { kind, seq }: MessageOf<'ack' | 'nack'>): void {
     const { clock, awareness, overload, packets, channel, stats } = this.#deps;
-    if (kind === 'ack') overload.onAck(seq);
+    // A link delivers what a fault has held up, which says nothing of the present.
+    if (kind === 'ack' && !isLinkEndpoint(endpoint)) overload.onAck(seq);
     const indirect = this.#indirectPings.get(seq);
     if (indirect !== undefined && kind === 'ack') {
       indirect.timer.cancel();

@@ -119,15 +119,20 @@ export class MasterLease {
     this.#timer?.cancel();
   }
 
-  get state(): Pick<MasterState, 'bypassed' | 'isIsolated' | 'lacksLinks' | 'isStalled'> {
+  get state(): Pick<MasterState, 'bypassed' | 'isIsolated' | 'unreachable' | 'isStalled'> {
     const { view, progress, config, links } = this.#deps;
     // Ticks are counted instead of time, because a pause of this process says nothing of its peers.
     const isUnanswered = this.#unansweredTicks * RENEW_MS >= config.failureTimeoutMs;
-    const lacksLinks = view.isDemoted && view.isMajority((id) => links.isBroken(view.self, id));
+    const broken = view.peerIds.filter((id) => links.isBroken(view.self, id));
+    const lacksLinks = view.isMajority((id) => broken.includes(id));
+    // Until such a node is demoted, the fault may be that of all, as with a wrong MTU everywhere.
+    // No other path would then be better, and small requests may still pass.
+    const unreachable = lacksLinks && !view.isDemoted ? [] : broken;
     const isIsolated =
-      lacksLinks || (!progress.replicaState.isStarting && (isUnanswered || !view.hasMajority));
+      (lacksLinks && view.isDemoted) ||
+      (!progress.replicaState.isStarting && (isUnanswered || !view.hasMajority));
     const isStalled = this.#stalledTicks >= STALLED_TICKS;
-    return { bypassed: this.#bypassed, isIsolated, lacksLinks, isStalled };
+    return { bypassed: this.#bypassed, isIsolated, unreachable, isStalled };
   }
 
   /** Names a member that does not grant the lease, while this node has none. */

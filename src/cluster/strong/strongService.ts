@@ -54,7 +54,14 @@ function standaloneView({ config, storage, clock, log }: StrongServiceDeps): Clu
 /** Keeps a link to each member open, because a Raft message is dropped if its link is not up. */
 function raftLinks(deps: StrongServiceDeps, credentials: PeerCredentials) {
   const { view, clock, timers, random } = deps;
-  const forwarder = new Forwarder({ self: () => view.self, credentials, clock, timers, random });
+  const forwarder = new Forwarder({
+    self: () => view.self,
+    isUnreachable: (id) => view.isUnreachable(id),
+    credentials,
+    clock,
+    timers,
+    random,
+  });
   const unsubscribe = view.onTopology(() => forwarder.setPeers(view.peers));
   const stop = (): void => {
     unsubscribe();

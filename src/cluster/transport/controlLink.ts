@@ -1,7 +1,7 @@
 /**
  * A peer link that carries no data, so that nothing queues before its two kinds of CONTROL request:
  *
- *   probe    has no key. The I/O thread that receives it responds at once.
+ *   probe    has no key. The I/O thread that receives it responds at once, with the same value.
  *   gossip   has the receiver's id as its key, and no response. It goes on to the main thread.
  *
  * A probe can be padded, as the hellos of IS-IS are (ISO 10589, 8.2.3). A path with a wrong MTU
@@ -56,11 +56,10 @@ export function controlService(deliver: (datagram: LinkDatagram) => void): Servi
     opcodes: [OP_CONTROL],
     handle(session, request, frame) {
       const { id, opcode, keyAt, valueAt, end } = request;
-      if (!session.isPeer || keyAt === valueAt) {
-        const status = session.isPeer ? STATUS.OK : STATUS.FORBIDDEN;
-        session.send(responseMessage({ id, opcode, status }));
-        return;
-      }
+      const respond = (status: number, body: Uint8Array | string): void =>
+        void session.send(responseMessage({ id, opcode, status, body }));
+      if (!session.isPeer) return respond(STATUS.FORBIDDEN, '');
+      if (keyAt === valueAt) return respond(STATUS.OK, frame.subarray(valueAt, end));
       const fields = tryDecode(() => field.decode(valueCodec, copyBytes(frame, valueAt, end)));
       if (fields !== undefined) deliver({ ...fields, to: readText(frame, keyAt, valueAt) });
     },

@@ -28,6 +28,8 @@ export interface ForwarderDeps extends Runtime {
   readonly credentials: PeerCredentials;
   /** The limit on unsent bytes, which is divided among the peers. */
   readonly maxBufferedBytes?: number | undefined;
+  /** Whether to avoid a member although its link is up, as that of a wrong MTU comes up again. */
+  readonly isUnreachable?: (id: string) => boolean;
   /** Defaults to WebSocket links. */
   readonly makeLink?: LinkFactory;
 }
@@ -108,7 +110,7 @@ export class Forwarder {
 
   /** Whether the link to a member has not failed. Opens the link if there is none. */
   canReach(member: Member): boolean {
-    return !this.#peerFor(member).link.failed;
+    return !this.#peerFor(member).link.failed && !this.#deps.isUnreachable?.(member.id);
   }
 
   /** The run id with which a member last connected. It changes with every start. */
@@ -178,7 +180,7 @@ export class Forwarder {
   /** Sends a frame that has no response at once, or drops it if the link is down or backed up. */
   sendOneWay(member: Member, frame: Uint8Array): void {
     const { link, send } = this.#peerFor(member);
-    if ((link.unsentBytes ?? 0) <= WAITING_MAX) send?.(frame);
+    if ((link.unsentBytes ?? 0) <= WAITING_MAX && this.canReach(member)) send?.(frame);
   }
 
   /** Prepares the current frame for requests of `bytes` in all, or else calls back later. */
