@@ -48,7 +48,7 @@ import { versionsOf } from '../topology/versions.js';
 import { linkIssuesOf } from './linkIssues.js';
 import type { NodeStats } from './nodeStatsSchemas.js';
 import { type ChangeResult, parseRequest } from './operations.js';
-import { peerRpcOf } from './peerMethods.js';
+import { statusRpcOf } from './peerMethods.js';
 import { fetchNodeStats } from './peerStats.js';
 import {
   NodeChangeRequest,
@@ -109,7 +109,7 @@ export class ClusterAdmin {
     const propose = (change: Change): void => node.metadata.propose(change);
     const isProposing = (change: Change): boolean => node.metadata.isProposing(change);
     this.#proposals = { view: node.view, timers, propose, isProposing };
-    peerRpcOf(node).serve('stats', () => ({
+    statusRpcOf(node).serve('stats', () => ({
       ...this.#ownStats(),
       cluster: node.view.topology?.cluster ?? '',
       topologyVersion: node.view.topology?.version ?? 0,

@@ -93,6 +93,8 @@ interface AdminOperations extends ClusterChanges {
   scripts: { args: ScriptRequest; result: string | undefined };
   /** The result is null after the last page. */
   backupPage: { args: BackupPageRequest; result: Uint8Array | null };
+  /** A peer's call of one of the `PeerMethods` and its result, both as they are sent. */
+  peerCall: { args: Uint8Array; result: Uint8Array };
   /** Gossip that has arrived over a peer link. */
   gossip: { args: LinkDatagram; result: null };
   respScanPlan: { args: null; result: ScanPlan };

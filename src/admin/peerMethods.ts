@@ -9,8 +9,16 @@ import type { NodePage, NodePageRequest } from './diagnostics/nodeScan.js';
 import type { NodeStats } from './nodeStatsSchemas.js';
 import type { CatchUpReport, ScanSource, ScriptList } from './redis/messages.js';
 
-export interface PeerMethods {
+/**
+ * The cluster status uses the gossip RPC, because it must also hear from a node that TCP does not
+ * reach, that is no member yet, or that belongs to another cluster.
+ */
+export interface StatusMethods {
   stats: { args: null; result: NodeStats };
+}
+
+/** These go over the links between the nodes (`peerCalls.ts`). */
+export interface PeerMethods {
   curve: { args: null; result: HitRatioCurve };
   /** See `packFamilies`. */
   metrics: { args: null; result: string };
@@ -39,7 +47,7 @@ export interface PeerMethods {
 
 export type PeerRpc = AdminRpc<PeerMethods>;
 
-/** A node has one RPC for both tables; the cluster's layer cannot name the types of this one. */
-export function peerRpcOf({ rpc }: { readonly rpc: AdminRpc }): PeerRpc {
-  return rpc as unknown as PeerRpc;
+/** A node has one gossip RPC; the cluster's layer cannot name the types of these methods. */
+export function statusRpcOf({ rpc }: { readonly rpc: AdminRpc }): AdminRpc<StatusMethods> {
+  return rpc as unknown as AdminRpc<StatusMethods>;
 }

@@ -7,14 +7,14 @@ import { combineCurves, isCurve } from '../metrics/hitRatioCurve.js';
 import type { ClusterCurves, HitRatioCurve } from '../protocol/http/hitRatioCurve.js';
 import { membersOf } from '../topology/topology.js';
 import { type NodeStats, parseNodeStats } from './nodeStatsSchemas.js';
-import { peerRpcOf } from './peerMethods.js';
+import { type PeerRpc, statusRpcOf } from './peerMethods.js';
 
 /** Fetches statistics by node id, omitting nodes that do not respond in time. */
 export async function fetchNodeStats(
   node: Pick<ClusterNode, 'rpc'>,
   ids: readonly string[],
 ): Promise<Map<string, NodeStats>> {
-  const responses = await peerRpcOf(node).callAll(ids, 'stats', null);
+  const responses = await statusRpcOf(node).callAll(ids, 'stats', null);
   const entries = [...responses].map(([id, response]) => [id, parseNodeStats(response)] as const);
   return new Map(entries.filter((entry): entry is [string, NodeStats] => entry[1] !== undefined));
 }
@@ -36,10 +36,12 @@ export async function fetchRemoteContacts(
 export async function collectClusterCurves(
   own: HitRatioCurve,
   node: ClusterNode | undefined,
+  rpc: PeerRpc | undefined,
 ): Promise<ClusterCurves> {
-  if (node === undefined) return { hit_ratio_curve: own, nodes: [], unreachable: [] };
+  if (node === undefined || rpc === undefined)
+    return { hit_ratio_curve: own, nodes: [], unreachable: [] };
   const { self, peerIds: ids } = node.view;
-  const responses = (await peerRpcOf(node).callAll(ids, 'curve', null)).set(self, own);
+  const responses = (await rpc.callAll(ids, 'curve', null)).set(self, own);
   const nodes = [...responses].flatMap(([id, curve]) =>
     isCurve(curve) ? [{ id, hit_ratio_curve: curve }] : [],
   );
@@ -54,13 +56,14 @@ export async function collectClusterCurves(
 export async function collectClusterMetrics(
   own: readonly Family[],
   node: ClusterNode | undefined,
+  rpc: PeerRpc | undefined,
 ): Promise<readonly Family[]> {
-  if (node === undefined) return own;
+  if (node === undefined || rpc === undefined) return own;
   const { gossip, view } = node;
   const seen = gossip.members().filter(({ state }) => state !== 'left');
   const ids = new Set([...membersOf(view.topology), ...seen].map(({ id }) => id));
   ids.delete(gossip.self.id);
-  const responses = await peerRpcOf(node).callAll([...ids], 'metrics', null);
+  const responses = await rpc.callAll([...ids], 'metrics', null);
   const others = [...ids].sort().map((id) => ({ id, families: unpackFamilies(responses.get(id)) }));
   return aggregate([{ id: gossip.self.id, families: own }, ...others]);
 }

@@ -6,6 +6,7 @@ import { messageOf } from '../base/errors.js';
 import { ignore } from '../base/ignore.js';
 import type { Logger } from '../base/logger.js';
 import { withResolvers } from '../base/promises.js';
+import type { Timer, Timers } from '../base/timers.js';
 import type { Config } from '../config/config.js';
 import { parseChange, RunningSettings, type SettingsChange } from '../config/runningSettings.js';
 import { badRequest } from '../protocol/badRequest.js';
@@ -21,6 +22,7 @@ import { SettingsRequest } from './requestSchemas.js';
 export interface SettingsAdminDeps {
   readonly config: Config;
   readonly view: ClusterView;
+  readonly timers: Timers;
   readonly log: Logger;
   readonly writeAudit: (event: AuditEvent) => void;
   /** Resolves once all threads follow `next`. If it rejects, nothing has changed. */
@@ -31,6 +33,8 @@ type NodeOutcome = SettingsOutcome['nodes'][number];
 type SettingsRpc = Pick<PeerRpc, 'serve' | 'call'>;
 
 const EVENTS = 'notify-keyspace-events';
+/** A link may come up later than gossip reports its peer. */
+const COMPARE_RETRY_MS = 1_000;
 const EXPECTED = 'expected {"settings": {NAME: VALUE, …}}, and optionally "node"';
 
 /** Throws `StatusError` for a request that no node would accept. */
@@ -51,6 +55,7 @@ export class SettingsAdmin {
   #rpc: SettingsRpc | undefined;
   /** The peers whose settings have been compared with this node's, or are being. */
   readonly #compared = new Set<string>();
+  #retry: Timer | undefined;
   readonly #started = withResolvers<void>();
   /** Updates run one at a time, and only after `start`. */
   #queue: Promise<unknown> = this.#started.promise;
@@ -76,8 +81,14 @@ export class SettingsAdmin {
     compare();
   }
 
+  stop(): void {
+    this.#retry?.cancel();
+    this.#rpc = undefined;
+  }
+
   /** A node that has restarted or joined lacks the changes that were made for all nodes. */
   #compareWithPeers(): void {
+    if (this.#rpc === undefined) return;
     for (const id of this.#deps.view.livePeerIds)
       if (!this.#compared.has(id)) void this.#compareWith(id);
   }
@@ -87,6 +98,10 @@ export class SettingsAdmin {
     const unsaved = await this.#rpc?.call(peer, 'unsavedSettings', null);
     if (unsaved === undefined) {
       this.#compared.delete(peer);
+      this.#retry?.cancel();
+      this.#retry = this.#deps.timers
+        .after(COMPARE_RETRY_MS, () => this.#compareWithPeers())
+        .unref();
       return;
     }
     if (unsaved.quota) await this.#adoptQuota(peer, unsaved.quota);

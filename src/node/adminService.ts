@@ -14,7 +14,8 @@ import {
   type AdminResult,
   RefusedChange,
 } from '../admin/operations.js';
-import { peerRpcOf } from '../admin/peerMethods.js';
+import { createPeerRpc } from '../admin/peerCalls.js';
+import type { PeerRpc } from '../admin/peerMethods.js';
 import { collectClusterCurves, collectClusterMetrics } from '../admin/peerStats.js';
 import { QuotaHealth } from '../admin/quotaHealth.js';
 import { ClusterScripts } from '../admin/redis/clusterScripts.js';
@@ -26,11 +27,13 @@ import { systemClock } from '../base/clock.js';
 import { databasesIn } from '../base/databases.js';
 import { messageOf } from '../base/errors.js';
 import { systemRuntime } from '../base/runtime.js';
+import { shareRuns } from '../base/sharedRuns.js';
 import { sumOf } from '../base/sum.js';
 import type { ClusterNode } from '../cluster/clusterNode.js';
 import { incompleteReason, isBehind } from '../cluster/replication/completeness.js';
 import { maxLagMs } from '../cluster/replication/peerLag.js';
 import type { Replicator } from '../cluster/replicator.js';
+import type { Forwarder } from '../cluster/transport/forwarder.js';
 import { packFamilies } from '../metrics/aggregation.js';
 import { databaseSections } from '../metrics/databases.js';
 import { curveOfNode } from '../metrics/hitRatioCurve.js';
@@ -51,7 +54,15 @@ import {
 } from '../server/backup/pointInTimeSource.js';
 import type { ServerThread } from '../server/serverThread.js';
 import { ChangeError } from '../topology/change.js';
+import { AdminQueue } from './adminQueue.js';
 import type { Supervisor } from './supervisor.js';
+
+/**
+ * The status and the partitioning ask every node over the gossip RPC. Each is collected at most
+ * once in this time for each node, so a node gets few such requests even if all others collect.
+ */
+const COLLECTION_MS_PER_NODE = 40;
+
 export interface AdminServiceDeps extends Pick<DiagnosticsDeps, 'logLines'> {
   readonly settings: SettingsAdmin;
   /** The main thread's. */
@@ -70,9 +81,11 @@ export class AdminService {
   readonly #deps: AdminServiceDeps;
   readonly #history: History;
   readonly #copies: PointInTimeSource;
+  readonly #queue = new AdminQueue(systemRuntime);
   readonly #quotaHealth = new QuotaHealth();
   readonly #startedMs = systemClock.monotonicMs();
   #sources: MetricSources;
+  #rpc: PeerRpc | undefined;
   #clusterScripts: ClusterScripts | undefined;
   #admin: ClusterAdmin | undefined;
   #loading: Promise<{ diagnostics: NodeDiagnostics; redis: RespService }> | undefined;
@@ -115,7 +128,8 @@ export class AdminService {
     const { settings } = this.#deps;
     const stats = (): NodeStats => this.#nodeStats();
     this.#admin = new ClusterAdmin({ ...systemRuntime, node, peers, settings, stats });
-    const rpc = peerRpcOf(node);
+    const rpc = createPeerRpc(node, this.#deps.thread.forwarder as Forwarder, systemClock);
+    this.#rpc = rpc;
     rpc.serve('curve', () => curveOfNode(this.#sources));
     rpc.serve('metrics', () => packFamilies(collectNodeMetrics(this.#sources)));
     rpc.serve('report', async (it) =>
@@ -132,15 +146,23 @@ export class AdminService {
     this.#clusterScripts = new ClusterScripts({ ...systemRuntime, scripts, rpc, view, knownIds });
   }
 
+  /** Undefined while the node is standalone. */
+  get peerRpc(): PeerRpc | undefined {
+    return this.#rpc;
+  }
+
   stop(): void {
     this.#history.stop();
   }
+
   /** Rejects only with `StatusError`. */
   async handle<Name extends AdminOperation>(
     name: Name,
     args: AdminArgs<Name>,
   ): Promise<AdminResult<Name>> {
     try {
+      // Gossip carries the probes and leases that the queue exists to protect.
+      if (name !== 'gossip') await this.#queue.admit();
       return await this.#operations[name](args);
     } catch (error) {
       if (error instanceof StatusError) throw error;
@@ -150,9 +172,9 @@ export class AdminService {
   }
 
   readonly #operations: Operations = {
-    getStatus: () => this.#clusterAdmin.status(),
+    getStatus: this.#collecting(() => this.#clusterAdmin.status()),
     listNodes: () => this.#clusterAdmin.nodes(),
-    getPartitioning: () => this.#clusterAdmin.partitioning(),
+    getPartitioning: this.#collecting(() => this.#clusterAdmin.partitioning()),
     getReplication: () => this.#clusterAdmin.replication(),
     changeNode: (request) => this.#clusterAdmin.changeNode(request),
     removeNode: ({ id, force }) => this.#clusterAdmin.removeNode(id, force),
@@ -166,12 +188,14 @@ export class AdminService {
     splitRange: (request) => this.#clusterAdmin.splitRange(request),
     getMetrics: async ({ scope }) => {
       const node = scope === 'cluster' ? this.#sources.cluster : undefined;
-      return renderMetrics(await collectClusterMetrics(collectNodeMetrics(this.#sources), node));
+      const own = collectNodeMetrics(this.#sources);
+      return renderMetrics(await collectClusterMetrics(own, node, this.#rpc));
     },
     getStats: async (request) => {
       const stats = this.#stats();
       if (request?.scope !== 'cluster') return stats;
-      const cluster = await collectClusterCurves(stats.hit_ratio_curve, this.#sources.cluster);
+      const node = this.#sources.cluster;
+      const cluster = await collectClusterCurves(stats.hit_ratio_curve, node, this.#rpc);
       return { ...stats, cluster };
     },
     changeSettings: ({ request, origin }) => this.#deps.settings.change(request, origin),
@@ -182,6 +206,11 @@ export class AdminService {
     scripts: (request) =>
       this.#clusterScripts?.handle(request) ?? this.#scripts.handle(request, systemClock.nowMs()),
     backupPage: (request) => this.#copies.page(request),
+    peerCall: (body) => {
+      const rpc = this.#rpc;
+      if (rpc === undefined) throw new StatusError(STATUS.UNAVAILABLE);
+      return new Promise((resolve) => rpc.respond(body, resolve));
+    },
     gossip: (datagram) => {
       this.#sources.peers?.links.receive(datagram);
       return null;
@@ -201,6 +230,11 @@ export class AdminService {
     },
   };
 
+  #collecting<Result>(collect: () => Promise<Result>): () => Promise<Result> {
+    const countNodes = (): number => this.#sources.cluster?.gossip.members().length ?? 0;
+    return shareRuns(systemRuntime, collect, () => COLLECTION_MS_PER_NODE * countNodes());
+  }
+
   #load() {
     this.#loading ??= this.#createDiagnostics();
     return this.#loading;
@@ -219,7 +253,7 @@ export class AdminService {
       ...systemRuntime,
       view,
       incompleteReason: () => incompleteReason(progress, view),
-      rpc: () => this.#sources.cluster && peerRpcOf(this.#sources.cluster),
+      rpc: () => this.#rpc,
     };
     const diagnostics = new NodeDiagnostics({
       ...common,

@@ -9,7 +9,6 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { Worker } from 'node:worker_threads';
 import type { Logger } from 'pino';
-import { peerRpcOf } from '../admin/peerMethods.js';
 import { fetchRemoteContacts } from '../admin/peerStats.js';
 import type { NotReadyReason } from '../admin/readiness.js';
 import { SettingsAdmin } from '../admin/settingsAdmin.js';
@@ -324,6 +323,7 @@ class RunningNode implements Node {
     return new SettingsAdmin({
       config: this.#config,
       view: this.#view,
+      timers: systemTimers,
       log: this.#log,
       writeAudit: (event) => this.#parts.security.writeAudit(event),
       apply: (next, previous) => this.#reconfigure(next, previous),
@@ -411,7 +411,7 @@ class RunningNode implements Node {
     this.#fieldSweeper.start();
     this.#estimator?.start();
     await this.#join();
-    this.#settings.start(this.#cluster && peerRpcOf(this.#cluster));
+    this.#settings.start(this.#adminService.peerRpc);
     if (process.env[FAULT_INJECTION_ENV] === '1') process.on('SIGUSR2', this.#injectFailure);
     // A node that forms a cluster by itself is a member once it has saved the topology.
     await this.#cluster?.metadata.whenIdle();
@@ -649,6 +649,7 @@ class RunningNode implements Node {
     this.#estimator?.stop();
     this.#changeRecorder.stop();
     this.#adminService.stop();
+    this.#settings.stop();
     this.#parts.security.stop();
     this.#replicator?.stop();
     await this.#strong.close();

@@ -132,6 +132,8 @@ export const OP_AWAIT_TURN = 0x3a;
 export const OP_DURABLE = 0x3b;
 /** Peers only: asks the master of durable partitions for a page of their backup. */
 export const OP_BACKUP_PAGE = 0x3c;
+/** Peers only: its value is a call for the receiver's main thread, such as for a page of keys. */
+export const OP_PEER_CALL = 0x3d;
 /** Peers only: a probe of the link, or a gossip datagram that UDP may not deliver. */
 export const OP_CONTROL = 0x3e;
 /** Between clusters: asks the receiver to resync from the sender, which has dropped writes. */

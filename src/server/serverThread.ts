@@ -5,6 +5,7 @@
 
 import type { ThreadAction, ThreadReports, ThreadTopic } from '../admin/diagnostics/messages.js';
 import type { AdminHandler } from '../admin/operations.js';
+import { peerCallService } from '../admin/peerCalls.js';
 import type { Clock } from '../base/clock.js';
 import { ignore } from '../base/ignore.js';
 import { seededRandom } from '../base/random.js';
@@ -338,10 +339,11 @@ export class ServerThread implements ExchangeHost {
       defaultLevel: () => limits.consistency ?? 'one',
       isDraining: () => this.#deps.sharedState.state === DRAINING,
       pubSub: new PubSubService(this.pubSub, limits, timers),
-      backupPages: backupPageService((name, args) => this.handleAdmin(name, args)),
-      control: controlService(
-        (datagram) => void this.handleAdmin('gossip', datagram).catch(ignore),
-      ),
+      mainThreadServices: [
+        backupPageService(this.handleAdmin),
+        peerCallService(this.handleAdmin),
+        controlService((it) => void this.handleAdmin('gossip', it).catch(ignore)),
+      ],
       publisher: this.pubSub,
       scriptCache: {
         ask: (request) => this.handleAdmin('scripts', request),

@@ -26,7 +26,10 @@ export interface ClusterScriptsDeps {
   readonly timers: Timers;
 }
 
-/** Both fit an RPC response. JSON needs up to six bytes for a character. */
+/**
+ * Both fit a response of the gossip RPC, by which a node that is no member sends its scripts. JSON
+ * needs up to six bytes for a character.
+ */
 const PART_LENGTH = 32 * 1024;
 const PAGE_SCRIPTS = 100;
 /** Clients load their scripts again when they reconnect, which is often while a peer is silent. */

@@ -1,8 +1,9 @@
 /**
  * Administrative RPC between nodes: JSON over `Rpc`, for status queries and operator commands.
- * Calls are small and infrequent; cached values never travel this way.
+ * Calls over gossip must be small and infrequent; `admin/peerCalls.ts` has a way for the others.
  */
 
+import { ignore } from '../../base/ignore.js';
 import { tryParseJson } from '../../base/json.js';
 import { RPC_TOPICS, type Rpc } from './rpc.js';
 
@@ -49,19 +50,26 @@ function encode(value: unknown): Uint8Array {
 /** Client and server for administrative calls. */
 export class AdminRpc<Methods extends MethodTable<Methods> = ClusterMethods> {
   readonly #rpc: Rpc;
-  readonly #handlers = new Map<string, Handler<unknown, unknown>>();
+  readonly #handlers: Map<string, Handler<unknown, unknown>>;
 
-  constructor(rpc: Rpc) {
+  constructor(rpc: Rpc, handlers = new Map<string, Handler<unknown, unknown>>()) {
     this.#rpc = rpc;
-    rpc.serve(RPC_TOPICS.admin, (_, body, reply) => {
-      const { name = '', args } = (tryParseJson(body) ?? {}) as { name?: string; args?: unknown };
-      const handler = this.#handlers.get(name);
-      if (handler === undefined || args === undefined) return;
-      const result = handler(args);
-      const send = (value: unknown): void => reply(encode(value ?? null));
-      if (result instanceof Promise) void result.then(send, () => send(null));
-      else send(result);
-    });
+    this.#handlers = handlers;
+    rpc.serve(RPC_TOPICS.admin, (_, body, reply) => this.respond(body, reply));
+  }
+
+  /** An RPC for further methods, which shares this one's server but sends its calls another way. */
+  through<Others extends MethodTable<Others>>(request: Rpc['request']): AdminRpc<Others> {
+    return new AdminRpc<Others>({ request, serve: ignore }, this.#handlers);
+  }
+
+  /** Runs a call that has arrived. An unknown or malformed one has the result null. */
+  respond(body: Uint8Array, reply: (response: Uint8Array) => void): void {
+    const { name = '', args } = (tryParseJson(body) ?? {}) as { name?: string; args?: unknown };
+    const result = args === undefined ? undefined : this.#handlers.get(name)?.(args);
+    const send = (value: unknown): void => reply(encode(value ?? null));
+    if (result instanceof Promise) void result.then(send, () => send(null));
+    else send(result);
   }
 
   /** Registers the handler of a method. */

@@ -17,7 +17,13 @@ import { copyRange } from '../../protocol/resp/replyWriter.js';
 import { responseMessage } from '../../protocol/response.js';
 import { firstResponse, type ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
-import { ID_AT, OP_AWAIT_TURN, REQUEST_OPCODE_AT, SIZE_AT } from '../../protocol/wire.js';
+import {
+  ID_AT,
+  OP_AWAIT_TURN,
+  OP_PEER_CALL,
+  REQUEST_OPCODE_AT,
+  SIZE_AT,
+} from '../../protocol/wire.js';
 import type { Member } from '../../topology/topology.js';
 import type { PeerCredentials } from './peerCredentials.js';
 import { createWebSocketLink, type Link, type LinkFactory } from './peerLink.js';
@@ -79,6 +85,9 @@ const FRAME_BYTES = 256 * 1024;
 const WAITING_MAX = 8 * 1024 * 1024;
 /** Maximum bytes buffered in the socket to a slow peer. */
 const UNSENT_MAX = 64 * 1024 * 1024;
+
+/** Like those of pub/sub, these requests are served only at the start of a frame. */
+const SERVICE_OPCODES: readonly number[] = [OP_AWAIT_TURN, OP_PEER_CALL];
 
 /** Sends requests to other nodes and matches their responses. One per thread. */
 export class Forwarder {
@@ -193,7 +202,7 @@ export class Forwarder {
   ): boolean {
     const { frame } = peer;
     const length = bytes + (prefix?.length ?? 0);
-    const isForService = isPubSub(opcode) || opcode === OP_AWAIT_TURN;
+    const isForService = isPubSub(opcode) || SERVICE_OPCODES.includes(opcode);
     const needsOwnFrame = prefix !== peer.prefix || (isForService && !peer.endsWithService);
     if (needsOwnFrame || frame.at + length > FRAME_BYTES) this.#finishFrame(peer);
     peer.endsWithService = isForService;

@@ -7,6 +7,7 @@ import { configFromFlags } from '../../../src/config/load.js';
 import { DYNAMIC_SETTINGS } from '../../../src/config/runningSettings.js';
 import { getSetting } from '../../../src/config/settings.js';
 import { ClusterView } from '../../../src/topology/view.js';
+import { ManualTimers } from '../../support/manualTimers.js';
 import { firstTopology, member } from '../cluster/support/clusters.js';
 
 const ORIGIN = { user: 'ann', address: '10.0.0.1' };
@@ -17,12 +18,13 @@ function start(flags: Flags = {}, view = new ClusterView(), rpc?: object) {
   const log = { debug: vi.fn(), info: vi.fn(), warn: vi.fn(), error: vi.fn() };
   const writeAudit = vi.fn();
   const config = configFromFlags({ ...BASE, ...flags });
-  const admin = new SettingsAdmin({ config, view, log, writeAudit, apply });
+  const timers = new ManualTimers();
+  const admin = new SettingsAdmin({ config, view, timers, log, writeAudit, apply });
   admin.start(rpc as PeerRpc | undefined);
   const set = (settings: object) => admin.change({ settings }, ORIGIN);
   const describe = (name: string) => admin.current.describe().find((it) => it.name === name);
   const reload = (more: Flags) => admin.reload(() => configFromFlags({ ...BASE, ...more }));
-  return { admin, apply, log, writeAudit, set, describe, reload };
+  return { admin, timers, apply, log, writeAudit, set, describe, reload };
 }
 
 test('no dynamic setting is a secret, because changes are logged', () => {
@@ -130,6 +132,19 @@ test('a node warns once of each peer that has a safety setting which it lacks', 
   await expect
     .poll(() => log.warn.mock.calls.map(([fields]) => fields))
     .toEqual([...'be'].map((peer) => ({ peer, settings: { consistency: 'quorum' } })));
+});
+
+test('a node asks a peer again whose link was not up yet', async () => {
+  const call = vi.fn(async (): Promise<object | undefined> => undefined);
+  const { timers, describe } = start({}, clusterView(), { serve: vi.fn(), call });
+  await Promise.resolve();
+  call.mockResolvedValue({ quota: '1=30mb' });
+  await expect
+    .poll(() => {
+      timers.advance(1000);
+      return describe('quota')?.value;
+    })
+    .toBe('1=30mb');
 });
 
 test.each<[string, Flags, string, number]>([

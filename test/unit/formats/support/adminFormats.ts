@@ -3,7 +3,7 @@
  * type checker: a field that is renamed or changes its type fails there first, and then here.
  */
 import { deflateRawSync, inflateRawSync } from 'node:zlib';
-import type { PeerMethods } from '../../../../src/admin/peerMethods.js';
+import type { PeerMethods, StatusMethods } from '../../../../src/admin/peerMethods.js';
 import { ignore } from '../../../../src/base/ignore.js';
 import {
   encodeLoads,
@@ -17,7 +17,7 @@ import { START_MS } from '../../persistence/support/files.js';
 import { BOOT_A, bytesOf, CLUSTER, KEY } from './fixtures.js';
 import { type Format, mapValues, type Sample, sample } from './golden.js';
 
-type Methods = ClusterMethods & PeerMethods;
+type Methods = ClusterMethods & StatusMethods & PeerMethods;
 type AnyMethods = Record<string, { args: unknown; result: unknown }>;
 
 /** A new field is no change of the format. */

@@ -3,6 +3,7 @@
  * values. The vectors in `docs/internals/protocol.md` cover the framing and the common responses.
  */
 
+import { peerCallRequest } from '../../../../src/admin/peerCalls.js';
 import { FOR_MASTER, indirectRequest } from '../../../../src/cluster/coordinator/peerRequests.js';
 import { partRequest } from '../../../../src/cluster/durable/messages.js';
 import { resyncRequest } from '../../../../src/cluster/remote/resyncRequest.js';
@@ -190,6 +191,11 @@ const PEER_REQUESTS: Samples = {
     write: () => pageRequest({ id: 'copy', database: 2, masters: 7n, page: 3 }),
     read: keyOf,
     meaning: [wire.OP_BACKUP_PAGE, bytesOf('copy')],
+  },
+  OP_PEER_CALL: {
+    write: () => peerCallRequest(bytesOf('{"name":"curve","args":null}')),
+    read: keyOf,
+    meaning: [wire.OP_PEER_CALL, bytesOf('')],
   },
   OP_CONTROL: {
     write: () =>

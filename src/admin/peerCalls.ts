@@ -1,0 +1,54 @@
+/**
+ * Carries the calls of `PeerMethods` over the links between the nodes. Clients can cause them at
+ * any rate, which the gossip RPC could not bear without delaying probes and leases.
+ *
+ *   main thread ─▶ its forwarder ── PEER_CALL ──▶ a thread of the peer ─▶ the peer's main thread
+ */
+import type { Clock } from '../base/clock.js';
+import type { ClusterNode } from '../cluster/clusterNode.js';
+import type { Forwarder } from '../cluster/transport/forwarder.js';
+import type { Service } from '../pipeline/services.js';
+import { copyBytes } from '../protocol/bytes.js';
+import type { StatusError } from '../protocol/errors.js';
+import { requestFrame } from '../protocol/request.js';
+import { responseMessage } from '../protocol/response.js';
+import { STATUS } from '../protocol/status.js';
+import { OP_PEER_CALL } from '../protocol/wire.js';
+import type { AdminHandler } from './operations.js';
+import type { PeerMethods, PeerRpc } from './peerMethods.js';
+
+export function peerCallRequest(body: Uint8Array): Uint8Array {
+  return requestFrame({ id: 0, opcode: OP_PEER_CALL, value: body });
+}
+
+/** Only members have links, so a call to any other node still takes the gossip RPC. */
+export function createPeerRpc(
+  { rpc, gossip, view }: Pick<ClusterNode, 'rpc' | 'gossip' | 'view'>,
+  forwarder: Pick<Forwarder, 'request'>,
+  clock: Clock,
+): PeerRpc {
+  return rpc.through<PeerMethods>((to, topic, body, timeoutMs, callback) => {
+    const member = view.memberOf(to);
+    if (member === undefined) return gossip.rpc.request(to, topic, body, timeoutMs, callback);
+    forwarder.request(member, peerCallRequest(body), clock.monotonicMs() + timeoutMs, (response) =>
+      callback(response?.status === STATUS.OK ? response.body() : undefined),
+    );
+  });
+}
+
+export function peerCallService(handleAdmin: AdminHandler): Service {
+  return {
+    opcodes: [OP_PEER_CALL],
+    handle(session, request) {
+      const { id, opcode } = request;
+      const respond = (status: number, body: Uint8Array | string = ''): void => {
+        if (session.isOpen) session.send(responseMessage({ id, opcode, status, body }));
+      };
+      if (!session.isPeer) return respond(STATUS.FORBIDDEN);
+      handleAdmin('peerCall', copyBytes(request.value())).then(
+        (result) => respond(STATUS.OK, result),
+        ({ status }: StatusError) => respond(status),
+      );
+    },
+  };
+}
