@@ -51,6 +51,7 @@ const BENCHES: Readonly<Record<string, Bench>> = {
   'redis-cluster': {
     run: async (s) => (await import('./cluster/redisCluster.js')).benchRedisCluster(s),
   },
+  wait: { run: async (s) => (await import('./cluster/wait.js')).benchWait(s) },
   jobs: { run: async (s) => (await import('./cluster/jobs.js')).benchJobs(s) },
   client: { run: async (s) => (await import('./server/client.js')).benchClient(s) },
   compression: { run: async (s) => (await import('./server/clientCosts.js')).benchCompression(s) },

@@ -27,7 +27,7 @@ import {
   MODE_CLUSTER, MODE_READS, MODE_SCRIPTS, MODE_WRITES, NO_KEY, ROW_COUNTS_BYTES,
   SLOT_RELAYED, WORK_SLICE, W_ARENA, W_ARGUMENTS, W_AT, W_BATCH, W_COSTLIEST_KEY_AT,
   W_COSTLIEST_KEY_LENGTH, W_COSTLIEST_ROW, W_COSTLIEST_WORK, W_COUNTED, W_COUNTED_ROWS, W_COUNTS,
-  W_HITS, W_MISSES, W_REPLY_BYTES, W_ROW, W_SLOTS, W_STATUS, W_WORK,
+  W_HITS, W_MISSES, W_REPLY_BYTES, W_ROW, W_SLOTS, W_STATUS, W_WORK, W_WRITTEN_SLOT,
 } from "./workspace";
 
 /**
@@ -112,6 +112,7 @@ export function admitForServe(at: u32, used: u32, isInMulti: bool = false): u32 
   if (isScript && !hasMode(MODE_SCRIPTS)) return OUTCOME_NOT_NOW;
   if (hasMode(MODE_CLUSTER) && (keySlot != NO_KEY || isScript)) {
     const slot = routingSlot();
+    if (needed & MODE_WRITES) noteWrittenSlot(slot);
     if (slot < 0) return OUTCOME_NOT_NOW;
     const allowed = u32(load<u8>(workspace + W_SLOTS + slot));
     if (allowed == 0) return OUTCOME_UNKNOWN_SLOT;
@@ -119,6 +120,12 @@ export function admitForServe(at: u32, used: u32, isInMulti: bool = false): u32 
     if ((allowed & needed) != needed) return OUTCOME_NOT_NOW;
   }
   return OUTCOME_DONE;
+}
+
+@inline
+function noteWrittenSlot(slot: i32): void {
+  const noted = word(W_WRITTEN_SLOT);
+  setWord(W_WRITTEN_SLOT, slot >= 0 && (noted == 0 || noted == u32(slot + 1)) ? slot + 1 : -1);
 }
 
 @inline

@@ -68,6 +68,11 @@ export const W_FORWARD_ROOM: u32 = 164;
 export const W_IN_FLIGHT: u32 = 168;
 /** Set by the host: the highest number in W_SLOT_PEERS. */
 export const W_PEER_COUNT: u32 = 172;
+/**
+ * The routing slot plus 1 of the writes that `serve` has met in a cluster, also for other nodes,
+ * since the host last cleared this word. Negative unless they have one slot.
+ */
+export const W_WRITTEN_SLOT: u32 = 176;
 /** The last chunk of a copy from another arena. */
 export const W_RECEIVED: u32 = 192;
 

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import type { Words } from './examples.js';
 
-const [LF, BLOB, ARRAY, MINUS, ZERO] = [0x0a, 0x24, 0x2a, 0x2d, 0x30];
+const [LF, BLOB, ARRAY, MINUS, ZERO, INTEGER] = [0x0a, 0x24, 0x2a, 0x2d, 0x30, 0x3a];
 const CRLF_BYTES = 2;
 const NOTHING = Buffer.alloc(0);
 const SILENCE_TIMEOUT_MS = 60_000;
@@ -22,6 +22,8 @@ export function encodeCommands(commands: readonly Words[]): Buffer {
 
 /** Counts the replies in a stream that may be cut anywhere. */
 export class ReplyCounter {
+  /** The replies that were the integer 0. */
+  zeros = 0;
   /** The start of a line whose end has not arrived. */
   #partialLine: Buffer = NOTHING;
   #blobBytesLeft = 0;
@@ -62,6 +64,7 @@ export class ReplyCounter {
   #readLine(bytes: Buffer, at: number, end: number): void {
     const type = bytes[at];
     if (type === MINUS) throw new Error(`replied ${bytes.toString('latin1', at + 1, end)}`);
+    if (type === INTEGER && bytes[at + 1] === ZERO) this.zeros++;
     if (type !== BLOB && type !== ARRAY) return;
     if (bytes[at + 1] === MINUS) throw new Error('replied with a null');
     let length = 0;
@@ -99,6 +102,11 @@ export class Connection {
       this.#waiting = { resolve, reject };
       this.#socket.write(requests, this.#failOnError);
     });
+  }
+
+  /** The replies that were the integer 0, which for some commands means a failure. */
+  get zeros(): number {
+    return this.#counter.zeros;
   }
 
   close(): void {

@@ -5,7 +5,7 @@
 import type { z } from 'zod';
 import type { LinkDatagram } from '../cluster/transport/controlLink.js';
 import type { MetricsPage } from '../metrics/prometheus.js';
-import type { RespActivity } from '../metrics/redis.js';
+import type { InfoDetail, InfoFigures } from '../metrics/redis.js';
 import type { StatsDocument } from '../metrics/stats.js';
 import type { ScriptRequest } from '../pipeline/scriptCacheLink.js';
 import { badRequest } from '../protocol/badRequest.js';
@@ -38,7 +38,7 @@ import type {
   ThreadAction,
 } from './diagnostics/messages.js';
 import type { NodePage } from './diagnostics/nodeScan.js';
-import type { AckResult, ScanPlan } from './redis/messages.js';
+import type { ScanPlan } from './redis/messages.js';
 import type * as requests from './requestSchemas.js';
 
 /** A change that is not done yet continues in the cluster. */
@@ -101,8 +101,10 @@ interface AdminOperations extends ClusterChanges {
   respKeyPage: { args: UserPageRequest; result: NodePage | undefined };
   /** The result is the number of connections that were closed or unblocked. */
   actOnThreads: { args: ThreadAction; result: number };
-  respAcks: { args: null; result: AckResult };
-  respActivity: { args: null; result: RespActivity & { runId: string; peakBytes: number } };
+  respInfo: {
+    args: InfoDetail;
+    result: InfoFigures & { policy: string; peakBytes: number; requestsPerSecond: number };
+  };
   resetRespActivity: { args: null; result: null };
 }
 

@@ -7,7 +7,7 @@ import type { Origin } from '../security/audit.js';
 import type { NodeReports, Topic } from './diagnostics/nodeReports.js';
 import type { NodePage, NodePageRequest } from './diagnostics/nodeScan.js';
 import type { NodeStats } from './nodeStatsSchemas.js';
-import type { CatchUpReport, ScanSource, ScriptList } from './redis/messages.js';
+import type { ScanSource, ScriptList } from './redis/messages.js';
 
 /**
  * The cluster status uses the gossip RPC, because it must also hear from a node that TCP does not
@@ -33,8 +33,6 @@ export interface PeerMethods {
   unsavedSettings: { args: null; result: Readonly<Record<string, string>> };
   keyPage: { args: NodePageRequest; result: NodePage };
   scanSource: { args: null; result: ScanSource };
-  /** Its argument names the members whose writes so far the node must have. */
-  catchUp: { args: readonly string[]; result: CatchUpReport };
   /** The node fetches the sources that it lacks from `from`, and says whether it has them all. */
   scriptsChanged: { args: ScriptList & { readonly from: string }; result: boolean };
   /** With `isMutual`, the node also fetches the list of `from`. */

@@ -54,7 +54,8 @@ export function recordLatency(words: Float64Array, at: number, latencyUs: number
 
 /** A copy of the histogram that starts at `words[at]`. */
 export function readHistogram(words: Float64Array, at: number): LatencyHistogram {
-  const buckets = Array.from(words.subarray(at, at + LATENCY_BUCKETS));
+  const buckets: number[] = [];
+  for (let n = 0; n < LATENCY_BUCKETS; n++) buckets.push(words[at + n] as number);
   return { buckets, sumUs: words[at + LATENCY_BUCKETS] ?? 0 };
 }
 

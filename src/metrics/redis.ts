@@ -4,7 +4,9 @@ import { sumOf } from '../base/sum.js';
 import { outcomesOf, totalsOf } from '../pipeline/requestStats/requestStats.js';
 import type { SeriesStats } from '../pipeline/requestStats/requestTable.js';
 import { ERROR_CODES } from '../protocol/resp/errorCodes.js';
+import { databaseSections } from './databases.js';
 import { type Family, labelled, prefixed, scalar } from './family.js';
+import { memorySection } from './memory.js';
 import type { Snapshot } from './snapshot.js';
 
 const errorsOf = ({ sums }: Snapshot): [string, number][] =>
@@ -36,8 +38,11 @@ export interface CommandActivity {
   readonly percentilesUs: readonly number[];
 }
 
+/** What the sections of an INFO need. Each includes those before it, and takes longer. */
+export type InfoDetail = 'gauges' | 'requests' | 'commands';
+
 /** The figures of INFO that CONFIG RESETSTAT resets, and the gauges of its clients. */
-export interface RespActivity {
+interface RespActivity {
   /** By the name of their field. */
   readonly stats: Counts;
   readonly clients: Counts;
@@ -89,7 +94,11 @@ const commandsOf = (snapshot: Snapshot | undefined): SeriesStats[] =>
   snapshot?.requests.filter((it) => it.protocol === 'resp' && it.command !== 'unknown') ?? [];
 
 /** `reset` is the snapshot of the latest CONFIG RESETSTAT: the metrics must never go back. */
-export function respActivity(now: Snapshot, reset: Snapshot | undefined): RespActivity {
+function respActivity(
+  now: Snapshot,
+  reset: Snapshot | undefined,
+  detail: InfoDetail,
+): RespActivity {
   const { sums } = now;
   const gauges = {
     pubsub_channels: sums.subscribedChannels,
@@ -109,8 +118,23 @@ export function respActivity(now: Snapshot, reset: Snapshot | undefined): RespAc
       pubsub_clients: sums.subscribers,
     },
     errors: Object.fromEntries(errors.filter(([, count]) => count > 0)),
-    commands: commandsOf(now)
+    commands: (detail === 'commands' ? commandsOf(now) : [])
       .map((series) => activityOf(series, earlier.get(series.command)))
       .filter(({ calls, rejected }) => calls + rejected > 0),
+  };
+}
+
+export type InfoFigures = ReturnType<typeof infoFigures>;
+
+/** Those beyond `detail` are not to be shown. */
+export function infoFigures(now: Snapshot, reset: Snapshot | undefined, detail: InfoDetail) {
+  const { store, quotas, connections, cpu, log } = now;
+  return {
+    ...respActivity(now, reset, detail),
+    memory: memorySection(now),
+    databases: databaseSections(store, quotas),
+    connections,
+    cpu,
+    log: log && { state: log.state, bytes: log.stats.logBytes },
   };
 }

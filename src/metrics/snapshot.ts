@@ -100,7 +100,8 @@ function ownShareOf({ view }: ClusterNode): number {
   return placement === undefined ? 0 : keyspaceShareOf(placement, view.self);
 }
 
-export function takeSnapshot(sources: MetricSources) {
+/** A caller that shows no `requests` passes none, because they take longest to read. */
+export function takeSnapshot(sources: MetricSources, requests = readRequests(sources.shared)) {
   const { store, shared, info, clock, log, cluster } = sources;
   const arenas = store.arenaStats();
   const total = sumStats(arenas);
@@ -113,7 +114,7 @@ export function takeSnapshot(sources: MetricSources) {
     quotas: store.quotas,
     quotaUsage: store.quotaUsage,
     /** The requests of clients, summed over all threads. */
-    requests: readRequests(shared),
+    requests,
     /** Without tombstones. */
     keys: Math.max(0, total.items - total.tombstones),
     /** The share of all partitions, from 0 to 1, of which this node holds a copy. */

@@ -38,7 +38,7 @@ import { packFamilies } from '../metrics/aggregation.js';
 import { databaseSections } from '../metrics/databases.js';
 import { curveOfNode } from '../metrics/hitRatioCurve.js';
 import { collectNodeMetrics, renderMetrics } from '../metrics/prometheus.js';
-import { respActivity } from '../metrics/redis.js';
+import { infoFigures } from '../metrics/redis.js';
 import {
   type MetricSources,
   type Snapshot,
@@ -83,7 +83,6 @@ export class AdminService {
   readonly #copies: PointInTimeSource;
   readonly #queue = new AdminQueue(systemRuntime);
   readonly #quotaHealth = new QuotaHealth();
-  readonly #startedMs = systemClock.monotonicMs();
   #sources: MetricSources;
   #rpc: PeerRpc | undefined;
   #clusterScripts: ClusterScripts | undefined;
@@ -139,7 +138,6 @@ export class AdminService {
     rpc.serve('keyPage', async (request) => (await this.#keyList()).nodePage(request));
     // Also on a node without a Redis port.
     rpc.serve('scanSource', async () => (await this.#load()).redis.scanSource());
-    rpc.serve('catchUp', async (ids) => (await this.#load()).redis.catchUp(ids));
     const scripts = this.#scripts;
     const { view, gossip } = node;
     const knownIds = () => gossip.members().flatMap(({ id }) => (id === view.self ? [] : id));
@@ -218,12 +216,16 @@ export class AdminService {
     respScanPlan: async () => (await this.#load()).redis.scanPlan(),
     respKeyPage: async (request) => (await this.#keyList()).fetch(request),
     actOnThreads: async (action) => sumOf(await this.#deps.askThreads('act', action), Number),
-    respAcks: async () => (await this.#load()).redis.acks(),
-    respActivity: () => ({
-      ...respActivity(this.#notePeak(takeMonotonicSnapshot(this.#sources)), this.#atRespReset),
-      runId: this.#sources.store.runId,
-      peakBytes: this.#peakBytes,
-    }),
+    respInfo: (detail) => {
+      const sources = this.#sources;
+      const now = detail === 'gauges' ? takeSnapshot(sources, []) : takeMonotonicSnapshot(sources);
+      return {
+        ...infoFigures(this.#notePeak(now), this.#atRespReset, detail),
+        policy: sources.info.policy,
+        peakBytes: this.#peakBytes,
+        requestsPerSecond: this.#history.latest?.requests ?? 0,
+      };
+    },
     resetRespActivity: () => {
       this.#atRespReset = takeMonotonicSnapshot(this.#sources);
       return null;
@@ -248,7 +250,7 @@ export class AdminService {
     const { NodeDiagnostics } = await import('../admin/diagnostics/diagnostics.js');
     const { RespService } = await import('../admin/redis/respService.js');
     const { settings, thread, logLines, askThreads } = this.#deps;
-    const { store, lane, view, progress, forwarder } = thread;
+    const { store, lane, view, progress } = thread;
     const common = {
       ...systemRuntime,
       view,
@@ -269,14 +271,7 @@ export class AdminService {
       pollThreads: (query) => askThreads('pollMonitor', query),
       inspectThreads: ((topic) => askThreads('inspect', topic)) as InspectThreads,
     });
-    const redis = new RespService({
-      ...common,
-      store,
-      startedMs: this.#startedMs,
-      scan: diagnostics.keyList,
-      replication: progress && forwarder && { progress, forwarder },
-      gossipMembers: () => this.#sources.cluster?.gossip.members() ?? [],
-    });
+    const redis = new RespService({ ...common, store, scan: diagnostics.keyList });
     return { diagnostics, redis };
   }
 

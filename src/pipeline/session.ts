@@ -135,6 +135,11 @@ export abstract class Session {
     return undefined;
   }
 
+  /** Another node has executed one of its writes. The response has not been delivered yet. */
+  onWrittenBy(_peer: string): void {
+    // Only the Redis port has a command that waits for earlier writes.
+  }
+
   /** True from `Pipeline.open` until `Pipeline.close`. */
   get isOpen(): boolean {
     return this.execution.slot >= 0;

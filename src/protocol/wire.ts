@@ -136,6 +136,8 @@ export const OP_BACKUP_PAGE = 0x3c;
 export const OP_PEER_CALL = 0x3d;
 /** Peers only: a probe of the link, or a gossip datagram that UDP may not deliver. */
 export const OP_CONTROL = 0x3e;
+/** Peers only: asks whether the member that its key names has all writes of the receiver so far. */
+export const OP_CHECK_REPLICA = 0x3f;
 /** Between clusters: asks the receiver to resync from the sender, which has dropped writes. */
 export const OP_RESYNC = 0x48;
 /** Between clusters: asks whether the resync that the sender has requested is complete. */

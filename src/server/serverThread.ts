@@ -11,6 +11,7 @@ import { ignore } from '../base/ignore.js';
 import { seededRandom } from '../base/random.js';
 import type { Runtime } from '../base/runtime.js';
 import { sleep, type Timer, type Timers } from '../base/timers.js';
+import { ReplicaChecks } from '../cluster/coordinator/replicaChecks.js';
 import { RequestSampler } from '../cluster/rebalance/requestSampler.js';
 import type { ReplicationProgress } from '../cluster/replication/replicationProgress.js';
 import type { SharedClusterState } from '../cluster/sharedClusterState.js';
@@ -128,6 +129,7 @@ export class ServerThread implements ExchangeHost {
   /** Absent on a standalone node. */
   readonly forwarder: Forwarder | undefined;
   readonly progress: ReplicationProgress | undefined;
+  readonly replicaChecks: ReplicaChecks | undefined;
   readonly pubSub: PubSub;
   readonly waits: ClientWaiters;
   readonly #deps: ServerThreadDeps;
@@ -171,6 +173,7 @@ export class ServerThread implements ExchangeHost {
         maxBufferedBytes: limits.budget?.forwardingBytes,
         ...(deps.makeLink && { makeLink: deps.makeLink }),
       });
+    this.replicaChecks = this.#createReplicaChecks();
     this.pubSub = this.#createPubSub();
     const guard = (work: () => void): void => this.guard(work);
     this.waits = new ClientWaiters({ ...deps, view: cluster, forwarder: this.forwarder, guard });
@@ -195,6 +198,11 @@ export class ServerThread implements ExchangeHost {
     cluster.onLiveness(() => {
       if (cluster.generation !== this.counters[COUNTER.viewGeneration]) this.#onViewChange();
     });
+  }
+
+  #createReplicaChecks(): ReplicaChecks | undefined {
+    const { clock, timers, view, progress, forwarder } = this;
+    return progress && forwarder && new ReplicaChecks({ clock, timers, view, progress, forwarder });
   }
 
   #createPubSub(): PubSub {
@@ -339,9 +347,10 @@ export class ServerThread implements ExchangeHost {
       defaultLevel: () => limits.consistency ?? 'one',
       isDraining: () => this.#deps.sharedState.state === DRAINING,
       pubSub: new PubSubService(this.pubSub, limits, timers),
-      mainThreadServices: [
+      peerServices: this.replicaChecks && [
         backupPageService(this.handleAdmin),
         peerCallService(this.handleAdmin),
+        this.replicaChecks,
         controlService((it) => void this.handleAdmin('gossip', it).catch(ignore)),
       ],
       publisher: this.pubSub,
@@ -516,6 +525,7 @@ export class ServerThread implements ExchangeHost {
   /** Cancels the thread's timers. Connections stay open. */
   stop(): void {
     this.#timeoutTimer.cancel();
+    this.replicaChecks?.stop();
     this.pipeline.stop();
   }
 

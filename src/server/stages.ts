@@ -33,8 +33,8 @@ export interface StagesDeps extends PipelineDeps {
   readonly isDraining?: (() => boolean) | undefined;
   /** Without it, pub/sub requests get UNSUPPORTED. */
   readonly pubSub?: Service | undefined;
-  /** The services that pass a peer's requests to the main thread, which else get UNSUPPORTED. */
-  readonly mainThreadServices?: readonly Service[] | undefined;
+  /** Further services for peers, whose requests otherwise get UNSUPPORTED. */
+  readonly peerServices?: readonly Service[] | undefined;
   /** Without them, the waiters of peers get UNSUPPORTED. */
   readonly waitQueues?: WaitQueues | undefined;
   /** The memory of the node's `ChangeRing`. Without it, watches get UNSUPPORTED. */
@@ -75,7 +75,7 @@ function addServices(pipeline: Pipeline, deps: StagesDeps): void {
     cluster && tokenService,
     cluster && resyncService(cluster.progress),
     cluster && new ReplicaService({ ...deps, ...cluster, pipeline }),
-    ...((cluster && deps.mainThreadServices) ?? []),
+    ...((cluster && deps.peerServices) ?? []),
     deps.pubSub,
     waitQueues && new PeerWaiters(waitQueues),
     addWatching(pipeline, deps),

@@ -4,6 +4,7 @@ import { slotOf } from '../../src/base/slot.js';
 import { encodeCommand, RespClient } from '../support/respClient.js';
 import { waitFor } from '../support/waitFor.js';
 import { RESP_PORT_FLAGS, respClusterPortOf, scanAll } from './support/respPorts.js';
+import { fetchMetric } from './support/server.js';
 import { TestCluster } from './support/testCluster.js';
 
 type Three = [RespClient, RespClient, RespClient];
@@ -171,6 +172,84 @@ describe('in order', () => {
     expect(await plain[1].call('FLUSHALL')).toBe('OK');
     expect(await plain[2].call('DBSIZE')).toBe(0);
     expect(await plain[0].call('EXISTS', ...KEYS)).toBe(0);
+  });
+
+  it('has each write on two nodes after WAIT 1, and counts no replica that is frozen', async () => {
+    const [client] = plain;
+    const countKeys = () =>
+      Promise.all(
+        plain.map(async (it) =>
+          Number(/keys=(\d+)/.exec(await it.raw('INFO', 'keyspace'))?.[1] ?? 0),
+        ),
+      );
+    await expect.poll(countKeys).toEqual([0, 0, 0]);
+    // A key for each master other than the last node, and each replica.
+    const keys = new Map<string, { key: string; isOnLast: boolean }>();
+    for (let n = 0; keys.size < 4; n++) {
+      const [key, before] = [`waited${n}`, await countKeys()];
+      await client.call('SET', key, 1);
+      expect(await client.call('WAIT', 1, 0)).toBe(1);
+      const added = (await countKeys()).map((count, at) => count - (before[at] as number));
+      expect([...added].sort()).toEqual([0, 1, 1]);
+      const port = await masterPortOf(redirecting[0], key);
+      if (port !== respClusterPortOf(cluster.at(2)))
+        keys.set(`${port} ${added}`, { key, isOnLast: added[2] === 1 });
+    }
+    const writers = await Promise.all(
+      [...keys.values()].flatMap(({ key, isOnLast }) =>
+        [
+          [['INCR', key]],
+          [['EVAL', "return redis.call('incr', KEYS[1])", 1, key]],
+          [['MULTI'], ['INCR', key], ['EXEC']],
+          [['WATCH', `{${key}}.`], ['MULTI'], ['INCR', key], ['EXEC']],
+        ].map(async (commands) => {
+          const writer = await RespClient.connect(cluster.at(0).respPort);
+          onTestFinished(() => writer.close());
+          return { writer, commands, isOnLast };
+        }),
+      ),
+    );
+    await cluster.at(2).freeze();
+    const counts = await Promise.all(
+      writers.map(async ({ writer, commands, isOnLast }) => {
+        await writer.pipeline(commands);
+        return writer.call('WAIT', 1, isOnLast ? 100 : 0);
+      }),
+    ).finally(() => cluster.at(2).process.kill('SIGCONT'));
+    expect(counts).toEqual(writers.map(({ isOnLast }) => (isOnLast ? 0 : 1)));
+    for (const { writer } of writers) expect(await writer.call('WAIT', 1, 0)).toBe(1);
+    await client.call('FLUSHALL');
+  });
+
+  it('sends no gossip for the requests of clients, however many there are', async () => {
+    const count = 150;
+    const countSent = () =>
+      fetchMetric(cluster.at(0), 'orlop_gossip_datagrams_total\\{direction="sent"\\}');
+    const repeat = <T>(make: (n: number) => T): T[] =>
+      Array.from({ length: count }, (_, n) => make(n));
+    const send = async (make: (n: number) => string[]): Promise<void> => {
+      const replies = await plain[0].pipeline(
+        repeat(make)
+          .flat()
+          .map((it) => it.split(' ')),
+      );
+      expect(replies.filter(({ raw }) => raw.startsWith('-'))).toEqual([]);
+    };
+    const getStatus = async () =>
+      (await fetch(`${cluster.at(0).httpUrl}/cache/cluster/status`)).json();
+    const requests = {
+      count: () => send(() => ['DBSIZE']),
+      list: () => send(() => ['KEYS *']),
+      wait: () => send(() => ['DEL k', 'WAIT 1 0']),
+      load: () => send((n) => [`SCRIPT LOAD return(${n})`]),
+      status: () => Promise.all(repeat(getStatus)),
+    };
+    for (const [name, request] of Object.entries(requests)) {
+      const before = await countSent();
+      await request();
+      // A call of both peers would take four datagrams.
+      expect((await countSent()) - before, name).toBeLessThan(2 * count);
+    }
   });
 
   it('lists each key once, whichever node continues the scan', async () => {

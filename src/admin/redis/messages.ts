@@ -18,19 +18,6 @@ export interface ScanPlan {
   readonly gap: string | undefined;
 }
 
-export interface AckResult {
-  /** Every key has at least this many further owners with all writes from before the request. */
-  readonly replicas: number;
-  /** The time since a node last started or stopped, which may have lost writes. */
-  readonly stableMs: number;
-}
-
-/** One node's part of an `AckResult`. */
-export interface CatchUpReport {
-  readonly isCaughtUp: boolean;
-  readonly uptimeMs: number;
-}
-
 /** A SCRIPT LOAD, without the source. */
 export interface ListedScript {
   readonly user: string;

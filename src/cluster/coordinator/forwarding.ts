@@ -165,6 +165,7 @@ export class Forwarding {
   #relay(request: KeyRequest, target: Member, response: ResponseReader): void {
     const { respond } = this.#deps;
     const relayed = responseWithId(request.id, response);
+    if (!request.isRead && !isRefusal(response)) request.session.onWrittenBy(target.id);
     if (request.isRead || response.status >= FIRST_ERROR || !request.session.isOpen) {
       respond(request, relayed);
       return;

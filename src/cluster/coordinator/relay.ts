@@ -373,6 +373,7 @@ export class SessionRelay {
     const { frame, at } = batch;
     batch.at += u32At(frame, at);
     if (frame[at + REQUEST_OPCODE_AT] === OP_CALL) {
+      if (batch.lastWrite < 0) this.#session.onWrittenBy(batch.target.id);
       batch.lastWrite = batch.next;
       this.#recordBatchWrite(frame, at, batch.at);
     }
@@ -560,6 +561,7 @@ export class SessionRelay {
     // This read ran without an earlier write of its key, which has failed. Both are retried.
     else if (isRead && lock !== undefined && lock.retryFrom < position) this.#fail(request);
     else {
+      if (!isRead) this.#session.onWrittenBy(request.target.id);
       this.#relay.respond(this.#session, request.clientId, response);
       // `respond` may deliver earlier responses, upon which the session may have locked its keys.
       if (request.lock !== undefined) this.#settle(request, 'responded');

@@ -137,6 +137,8 @@ export class FanOut {
       // If writes were dropped meanwhile, the generation differs and a newer wait may be pending.
       if (this.#awaited.get(sender) === generation) this.#awaited.delete(sender);
       if (progress.ackedRound(row) < round) progress.setAckedRound(row, round);
+      // A round that has ended meanwhile would otherwise wait for the next tick.
+      this.#awaitRound(id, row, sender);
     });
   }
 

@@ -20,6 +20,7 @@ import { STATUS } from '../../protocol/status.js';
 import {
   ID_AT,
   OP_AWAIT_TURN,
+  OP_CHECK_REPLICA,
   OP_PEER_CALL,
   REQUEST_OPCODE_AT,
   SIZE_AT,
@@ -87,7 +88,7 @@ const WAITING_MAX = 8 * 1024 * 1024;
 const UNSENT_MAX = 64 * 1024 * 1024;
 
 /** Like those of pub/sub, these requests are served only at the start of a frame. */
-const SERVICE_OPCODES: readonly number[] = [OP_AWAIT_TURN, OP_PEER_CALL];
+const SERVICE_OPCODES: readonly number[] = [OP_AWAIT_TURN, OP_PEER_CALL, OP_CHECK_REPLICA];
 
 /** Sends requests to other nodes and matches their responses. One per thread. */
 export class Forwarder {

@@ -28,6 +28,7 @@ export function requestsOf(counts: readonly DatabaseCounts[]): number {
 }
 
 function mergeSeries(threads: SeriesStats[]): SeriesStats {
+  if (threads.length === 1) return threads[0] as SeriesStats;
   const all = threads.flatMap(({ databases }) => databases);
   return {
     ...(threads[0] as SeriesStats),

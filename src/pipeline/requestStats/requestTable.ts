@@ -114,8 +114,11 @@ export class Series implements SeriesName {
     const databases: DatabaseCounts[] = [];
     for (let database = 0; database <= NO_DATABASE; database++) {
       const at = COUNTS_AT + database * DATABASE_WORDS;
-      const counts = this.#words.subarray(at, at + DATABASE_WORDS);
-      if (counts.some((count) => count > 0)) databases.push(databaseCounts(database, counts));
+      // Most databases have no counts, and a view for each would take longer than all the rest.
+      let hasCounts = false;
+      for (let n = 0; n < DATABASE_WORDS; n++) hasCounts ||= (this.#words[at + n] as number) > 0;
+      if (hasCounts)
+        databases.push(databaseCounts(database, this.#words.subarray(at, at + DATABASE_WORDS)));
     }
     const { protocol, command, access } = this;
     const latency = readHistogram(this.#words, HISTOGRAM_AT);

@@ -18,6 +18,7 @@ import type { ScriptCopies } from '../scripting/threadScripts.js';
 import type { ConnectionState } from './connectionState.js';
 import { type CallParts, spansSlots } from './keyedCommands.js';
 import { hasKey, NO_SLOT } from './parsedCommand.js';
+import { ANY_SLOT } from './writeSet.js';
 
 const KEEP_BYTES = 64 * 1024;
 const { DONE, FAILED } = OUTCOME;
@@ -96,9 +97,10 @@ export class DirectCall extends Call {
 
   #finish(result: Result): Result {
     const { usedWork, refusals } = this.#attempt;
-    this.#client.access.onCalled(usedWork);
+    const { host, session, access } = this.#client;
+    access.onCalled(usedWork);
+    session.writes.addSlot(host.hasPeers ? this.#slot : ANY_SLOT);
     if (result !== STATUS.OK || refusals.length === 0) return result;
-    const { host, session } = this.#client;
     const { principal } = session;
     for (const { rule, name } of refusals.splice(0)) {
       if (rule === 'work') host.thread.pipeline.recordOverBudget(principal, name);

@@ -58,6 +58,7 @@ import { ReplyQueue } from './replyQueue.js';
 import { RespLogin } from './respLogin.js';
 import { RespSession, type SessionOwner } from './respSession.js';
 import { EncodedReplies, type Outcome, type Redirect } from './serverCommand.js';
+import { ANY_SLOT } from './writeSet.js';
 
 const MAX_UNANSWERED_COMMANDS = 4096;
 /** A pause does not hold back the replies of other nodes, so fewer are requested at once. */
@@ -433,7 +434,7 @@ export class RespConnection
       outcome === OUTCOME.MALFORMED ||
       outcome === OUTCOME.NEEDS_LOGIN;
     const servedBytes = hasError ? workspace.word(W.ERROR_AT) : input.replyBytes;
-    if (this.#recorder.takeServed(workspace, this.database)) access.onWritten();
+    this.#takeServed(workspace);
     if (input.replyBytes > 0) access.work = workspace.word(W.WORK);
     const isLast = !hasError && !holdsReplies && input.unreadBytes === 0;
     const buffer = !hasError && input.unreadBytes === 0 ? replyBuffer : undefined;
@@ -455,6 +456,16 @@ export class RespConnection
     else this.#start(input.current, outcome);
     access.update();
     return true;
+  }
+
+  #takeServed(workspace: Workspace): void {
+    const { writes } = this.session;
+    const noted = workspace.takeWord(W.WRITTEN_SLOT);
+    if (noted !== 0) writes.addSlot(noted - 1);
+    if (!this.#recorder.takeServed(workspace, this.database)) return;
+    this.access.onWritten();
+    // The core finds no slots on a node without peers.
+    if (noted === 0) writes.addSlot(ANY_SLOT);
   }
 
   #reportInFlight(): void {

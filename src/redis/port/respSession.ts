@@ -4,6 +4,7 @@ import { copyInto } from '../../base/byteRanges.js';
 import { needsPrefix, PREFIX_BYTES, PREFIX_MARK } from '../../base/databases.js';
 import { invariant } from '../../base/invariant.js';
 import { routingSlotOfName } from '../../base/slot.js';
+import { NO_RUN_ID } from '../../cluster/replication/replicationProgress.js';
 import type { ResponseCallback } from '../../pipeline/localClient.js';
 import { type KillFilter, Session, type Unblocking } from '../../pipeline/session.js';
 import { isShared } from '../../protocol/bytes.js';
@@ -38,6 +39,7 @@ import { encodePublish, writePublishReply } from './directPublish.js';
 import { statusErrorText } from './errorReplies.js';
 import type { ParsedCommand, Routed } from './parsedCommand.js';
 import { type ReplyQueue, SEQUENCE_MASK } from './replyQueue.js';
+import { ANY_SLOT, WriteSet } from './writeSet.js';
 
 export interface SessionOwner {
   readonly label: string;
@@ -107,7 +109,9 @@ export class RespSession extends Session {
   /** After READONLY, or with `--resp-reads local`. It changes only while no call is unanswered. */
   prefersLocalReads = false;
   /** With `prefersLocalReads`: by id, the slots of the unanswered writes of `beginCall`. */
-  readonly #writes = new Map<number, number>();
+  readonly #unansweredWrites = new Map<number, number>();
+  /** The writes that no WAIT has confirmed. */
+  writes: WriteSet;
   /** The keys of the unanswered parts of split commands. */
   keysInParts = 0;
   /** `USE` bits: at least the ways in which the unanswered commands use their slots. */
@@ -128,6 +132,7 @@ export class RespSession extends Session {
     this.#thread = thread;
     this.#replies = replies;
     this.#owner = owner;
+    this.writes = new WriteSet(thread.view);
     this.routesToMaster = true;
     thread.pipeline.open(this);
   }
@@ -151,6 +156,10 @@ export class RespSession extends Session {
   override commandNameOf(id: number): string | undefined {
     if ((id & CALLBACK) === 0) return this.#replies.recorder.nameAt(id >>> 1);
     return this.#forwardedWith(id)?.commandNameOf(id) ?? this.#callbacks.get(id >>> 1)?.commandName;
+  }
+
+  override onWrittenBy(peer: string): void {
+    this.writes.addPeer(peer, this.#thread.forwarder?.runOf(peer) ?? NO_RUN_ID);
   }
 
   override get isIdle(): boolean {
@@ -193,11 +202,12 @@ export class RespSession extends Session {
     this.#makeRoom(size, head.isRateCounted);
     const id = callback ? this.#register(callback) : this.#replies.reserve() << 1;
     callObserver?.onCall(id, isReadOnly);
-    if (this.prefersLocalReads && !isReadOnly)
-      this.#writes.set(
-        id,
-        routingSlotOfName(this.#thread.view.unsharded, database, bytes, at, end),
-      );
+    if (!isReadOnly && (this.prefersLocalReads || !this.writes.coversAll)) {
+      const slot = routingSlotOfName(this.#thread.view.unsharded, database, bytes, at, end);
+      if (this.prefersLocalReads) this.#unansweredWrites.set(id, slot);
+      // Without peers, a call may write to other slots than that of its key.
+      this.writes.addSlot(this.#thread.view.hasPeers ? slot : ANY_SLOT);
+    }
     this.#uses |= isReadOnly ? USE.READ : USE.WRITE;
     const flags = callObserver === undefined ? 0 : FLAG_WITH_META;
     frame.reserve(size);
@@ -216,7 +226,7 @@ export class RespSession extends Session {
   isWriting(slot: number): boolean {
     if ((this.#uses & (USE.WRITE << USE.PART_SHIFT)) !== 0) return true;
     if ((this.#uses & USE.WRITE) === 0) return false;
-    for (const written of this.#writes.values()) if (written === slot) return true;
+    for (const written of this.#unansweredWrites.values()) if (written === slot) return true;
     return this.#forwarded.some((commands) => commands.isWriting(slot));
   }
 
@@ -326,7 +336,7 @@ export class RespSession extends Session {
       if (this.callObserver !== undefined && !this.#observe(reader)) return false;
       if (reader.status !== STATUS.OK && this.#owner.onFailure(reader.id, reader.status))
         return false;
-      if (this.#writes.size > 0) this.#writes.delete(reader.id);
+      if (this.#unansweredWrites.size > 0) this.#unansweredWrites.delete(reader.id);
       const sequence = reader.id >>> 1;
       if (reader.id & CALLBACK) {
         const forwarded = this.#forwardedWith(reader.id);

@@ -7,13 +7,13 @@ import { MONITORING_COMMANDS } from './admin/monitoringCommands.js';
 import { SENTINEL_COMMANDS } from './admin/sentinelCommands.js';
 import { CLIENT_COMMANDS } from './clientCommands.js';
 import { CONNECTION_COMMANDS } from './connectionCommands.js';
+import type { ConnectionCommand } from './connectionState.js';
 import { MONITOR_COMMAND } from './monitorCommand.js';
 import { PUBSUB_COMMANDS } from './pubSubCommands.js';
 import { SCRIPT_COMMANDS } from './scriptCommands.js';
-import type { ServerCommand } from './serverCommand.js';
 import { TRANSACTION_COMMANDS } from './transactionCommands.js';
 
-export const SERVER_COMMANDS: readonly ServerCommand[] = [
+export const SERVER_COMMANDS: readonly ConnectionCommand[] = [
   ...CONNECTION_COMMANDS,
   ...CLIENT_COMMANDS,
   ...TRANSACTION_COMMANDS,

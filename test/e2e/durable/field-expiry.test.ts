@@ -116,7 +116,7 @@ it.each(QUOTAS)('removes fields on all copies, also on one that was away, %s', a
   const redis = await connect(cluster.at(0));
   const keys = Array.from({ length: 6 }, (_, n) => `h${n}`);
   for (const key of keys) await fill(redis, key, 1500);
-  await redis.call('WAIT', 2, 5000);
+  expect(await redis.call('WAIT', 2, 0)).toBe(2);
   await cluster.at(2).stop('SIGTERM');
   const expectKept = async (server: TestServer): Promise<void> => {
     for (const key of keys) await expect.poll(() => storedFields(server, key)).toEqual(KEPT);

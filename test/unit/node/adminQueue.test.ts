@@ -26,7 +26,7 @@ test('operations start in order, and leave each turn of the event loop to other 
     turns.at(-1)?.push(n);
   });
   await Promise.all(operations);
-  expect(turns).toEqual([[0, 1], [2, 3], [4]]);
+  expect(turns).toEqual([[0], [1, 2], [3, 4]]);
 });
 
 test('an operation is refused while too many wait, and accepted afterwards', async () => {

@@ -8,7 +8,6 @@ import {
 } from '../../../admin/redis/numericScan.js';
 import { CLEAR_ALL, clearTarget, storedKey } from '../../../base/databases.js';
 import { systemRandom } from '../../../base/random.js';
-import { sleep } from '../../../base/timers.js';
 import type { WorkBudget } from '../../../base/workBudget.js';
 import { InlineBudget, NEEDS_TURN } from '../../../pipeline/budgetedTask.js';
 import { viewOf } from '../../../protocol/bytes.js';
@@ -19,20 +18,22 @@ import { STATUS } from '../../../protocol/status.js';
 import { DEFAULT_SCAN_LIMIT, OP_CLEAR } from '../../../protocol/wire.js';
 import { readableKeys, userOf } from '../../../security/clientPrincipal.js';
 import { membersOf } from '../../../topology/topology.js';
-import { argument, keyword, parseInteger } from '../../engine/arguments.js';
+import { argument, keyword } from '../../engine/arguments.js';
 import { MAX_SCAN_COUNT, parseScan, type ScanFilter } from '../../engine/keyScan.js';
 import type { Arguments } from '../../engine/redisCommand.js';
 import { rowsOf } from '../commandRows.js';
+import type { ConnectionCommand, ConnectionState } from '../connectionState.js';
 import { inTurn } from '../inTurn.js';
-import type { RespClient, RespHost, ServerCommand } from '../serverCommand.js';
+import type { RespClient, RespHost } from '../serverCommand.js';
+import { ANY_SLOT } from '../writeSet.js';
 import { SlotRouting } from './slotRouting.js';
+import { wait } from './wait.js';
 
 const MAX_KEYS = 100_000;
 const MAX_KEYS_BYTES = 16 * 2 ** 20;
 /** KEYS and DBSIZE give up if the cluster changes this often while they run. */
 const MAX_RESTARTS = 3;
 const CLUSTER_CHANGING = 'TRYAGAIN the cluster is changing';
-const WAIT_POLL_MS = 50;
 /** The size of the pages from which RANDOMKEY picks. */
 const SAMPLE_KEYS = 32;
 /** The time that a thread spends on pages outside fair turns, before the next one needs a turn. */
@@ -205,55 +206,17 @@ function dbSize(client: RespClient): Reply | Promise<Reply> {
   return scansOf(client).scan.countAlone(database) ?? countPages(client);
 }
 
-async function flush(client: RespClient, args: Arguments, target: number): Promise<Reply> {
+async function flush(client: ConnectionState, args: Arguments, target: number): Promise<Reply> {
   const hasValidMode = args.length === 2 && ['SYNC', 'ASYNC'].includes(keyword(args[1]));
   if (args.length > 1 && !hasValidMode) throw new ReplyError(SYNTAX_ERROR);
+  client.session.writes.addSlot(ANY_SLOT);
   const { status } = await client.request({ opcode: OP_CLEAR, encoding: target });
   if (status !== STATUS.OK) throw new StatusError(status);
   return OK;
 }
 
-/** When each connection's latest WAIT began, on the monotonic clock. */
-const LAST_WAIT_MS = new WeakMap<RespClient, number>();
-
-/**
- * Covers the writes since the connection's previous WAIT. If a node has started or stopped since
- * then, the others cannot tell which writes it lost, so none count as acknowledged.
- */
-async function wait(client: RespClient, args: Arguments): Promise<Reply> {
-  const wanted = parseInteger(argument(args, 1));
-  const timeoutMs = parseInteger(
-    argument(args, 2),
-    'ERR timeout is not an integer or out of range',
-  );
-  if (timeoutMs < 0) throw new ReplyError('ERR timeout is negative');
-  const { thread } = client.host;
-  const { clock, timers } = thread;
-  const sinceMs = LAST_WAIT_MS.get(client) ?? client.openedMs;
-  LAST_WAIT_MS.set(client, clock.monotonicMs());
-  const deadlineMs = clock.monotonicMs() + (timeoutMs || Number.POSITIVE_INFINITY);
-  const isWaiting = (): boolean =>
-    clock.monotonicMs() < deadlineMs && !client.isClosing && !thread.isDraining;
-  let replicas = 0;
-  while (isWaiting()) {
-    let hasResponse = false;
-    const asked = client.host.thread.handleAdmin('respAcks', null).finally(() => {
-      hasResponse = true;
-    });
-    while (!hasResponse && isWaiting()) await Promise.race([asked, sleep(timers, WAIT_POLL_MS)]);
-    if (!hasResponse) break;
-    const acks = await asked;
-    if (acks.stableMs < clock.monotonicMs() - sinceMs) return 0;
-    replicas = Math.max(replicas, acks.replicas);
-    if (replicas >= wanted) break;
-    client.onBlocked();
-    await sleep(timers, Math.min(WAIT_POLL_MS, deadlineMs - clock.monotonicMs()));
-  }
-  return replicas;
-}
-
-const flushAll: ServerCommand['run'] = (client, args) => flush(client, args, CLEAR_ALL);
-const flushDb: ServerCommand['run'] = (client, args) =>
+const flushAll: ConnectionCommand['run'] = (client, args) => flush(client, args, CLEAR_ALL);
+const flushDb: ConnectionCommand['run'] = (client, args) =>
   flush(client, args, clearTarget(client.database));
 
 const scanning = rowsOf('generic', { category: 'read', countsAs: ['scan'] });
@@ -264,7 +227,7 @@ const clearing = rowsOf('server', {
 });
 const waiting = rowsOf('generic', { category: 'write', countsAs: [], inTransaction: 'refused' });
 
-export const DATABASE_COMMANDS: readonly ServerCommand[] = [
+export const DATABASE_COMMANDS: readonly ConnectionCommand[] = [
   scanning('scan', -2, 'Lists keys page by page, with `MATCH`, `COUNT` and `TYPE`.', scan),
   scanning('keys', 2, 'Lists the keys that match a pattern, up to 100 000.', keys),
   scanning('randomkey', 1, 'Returns a random key.', randomKey),

@@ -3,38 +3,35 @@
  * must stay out: with it, SpamAssassin switches to a script that uses keys of several slots.
  */
 import { machine, release, type } from 'node:os';
-import type { AdminResult } from '../../../admin/operations.js';
 import { VERSION } from '../../../base/version.js';
 import { detectMachine } from '../../../config/machine.js';
-import type { CommandActivity } from '../../../metrics/redis.js';
-import type { StatsDocument } from '../../../metrics/stats.js';
+import type { CommandActivity, InfoDetail } from '../../../metrics/redis.js';
 import { type Reply, verbatim } from '../../../protocol/resp/reply.js';
 import { ClientPrincipal } from '../../../security/clientPrincipal.js';
 import { keyword } from '../../engine/arguments.js';
 import type { Arguments } from '../../engine/redisCommand.js';
+import type { ConnectionState } from '../connectionState.js';
 import { REDIS_VERSION, type RespClient } from '../serverCommand.js';
 import { serverModeOf } from './clusterCommands.js';
+import { type Figures, fetchFigures } from './infoFigures.js';
 import { nodeIdOf } from './slotMap.js';
 
-type Sections = Record<string, Record<string, string | number>>;
-type Activity = AdminResult<'respActivity'>;
+type Fields = Record<string, string | number>;
+
+/** The fields of a section are computed only if it is asked for. */
+interface Section {
+  readonly name: string;
+  /** The fields that clients need in order to connect. The others need the `monitor` permission. */
+  readonly basic?: (client: RespClient) => Fields;
+  readonly monitored?: (client: RespClient) => Fields;
+  /** The fields that come from the main thread. */
+  readonly measured?: (figures: Figures, client: RespClient) => Fields;
+  /** What `measured` needs; by default `gauges`. */
+  readonly detail?: InfoDetail;
+}
 
 /** Orlop's policies all weigh how often a key is read. */
 const POLICIES = { evict: 'allkeys-lfu', volatile: 'volatile-lfu', noeviction: 'noeviction' };
-const SECTIONS = [
-  'Server',
-  'Clients',
-  'Memory',
-  'Persistence',
-  'Stats',
-  'Replication',
-  'CPU',
-  'Commandstats',
-  'Errorstats',
-  'Latencystats',
-  'Cluster',
-  'Keyspace',
-];
 const NOT_DEFAULT = ['Commandstats', 'Latencystats'];
 const PERCENTILES = ['p50', 'p99', 'p99.9'];
 
@@ -49,80 +46,76 @@ function humanBytes(bytes: number): string {
   return power === 0 ? `${bytes}B` : `${(bytes / 1024 ** power).toFixed(2)}${'BKMGT'[power]}`;
 }
 
-function withHuman(name: string, bytes: number): Record<string, string | number> {
+function withHuman(name: string, bytes: number): Fields {
   return { [name]: bytes, [`${name}_human`]: humanBytes(bytes) };
 }
 
-/** The fields that clients need in order to connect, which every user gets. */
-function basicSections(client: RespClient): Sections {
-  const mode = serverModeOf(client);
+let operatingSystem: string | undefined;
+let machineBytes: number | undefined;
+
+function basicServerFields(client: RespClient): Fields {
   return {
-    Server: {
-      redis_version: REDIS_VERSION,
-      server_name: 'orlop',
-      orlop_version: VERSION,
-      redis_mode: mode,
-      tcp_port: client.socket.localPort ?? 0,
-      availability_zone: client.host.thread.limits.zone ?? '',
-    },
-    // Symfony's tag-aware adapter stores nothing unless it sees a policy that keeps its tags.
-    Memory: { maxmemory_policy: maxmemoryPolicyOf(client) },
-    // The port opens after the data log has been loaded. Clients wait for a cluster likewise.
-    Persistence: { loading: Number(awaitsCluster(client)) },
-    Replication: { role: 'master', connected_slaves: 0, master_repl_offset: 0 },
-    Cluster: { cluster_enabled: Number(mode === 'cluster') },
+    redis_version: REDIS_VERSION,
+    server_name: 'orlop',
+    orlop_version: VERSION,
+    redis_mode: serverModeOf(client),
+    tcp_port: client.socket.localPort ?? 0,
+    availability_zone: client.host.thread.limits.zone ?? '',
   };
 }
 
-function statsSections(client: RespClient, stats: StatsDocument, activity: Activity): Sections {
-  const { server, settings, memory, connections, log, cpu } = stats;
-  const selected = stats.databases.find(({ database }) => database === client.database);
+function processFields({ host: { thread } }: RespClient): Fields {
+  operatingSystem ??= `${type()} ${release()} ${machine()}`;
+  const seconds = Math.floor(process.uptime());
+  return {
+    os: operatingSystem,
+    arch_bits: 64,
+    process_id: process.pid,
+    run_id: nodeIdOf(thread.store.runId),
+    server_time_usec: Math.floor(thread.clock.nowMs()) * 1000,
+    uptime_in_seconds: seconds,
+    uptime_in_days: Math.floor(seconds / 86_400),
+  };
+}
+
+function memoryFields(
+  { memory, databases, peakBytes, policy }: Figures,
+  client: RespClient,
+): Fields {
+  machineBytes ??= detectMachine().memoryBytes;
+  const selected = databases.find(({ database }) => database === client.database);
   const parts = Object.entries(memory.bytes).map(([use, bytes]) => [`orlop_memory_${use}`, bytes]);
   return {
-    Server: {
-      os: `${type()} ${release()} ${machine()}`,
-      arch_bits: 64,
-      process_id: server.pid,
-      run_id: nodeIdOf(activity.runId),
-      server_time_usec: Math.floor(client.host.thread.clock.nowMs()) * 1000,
-      uptime_in_seconds: Math.floor(server.uptime_ms / 1000),
-      uptime_in_days: Math.floor(server.uptime_ms / 86_400_000),
-    },
-    Clients: {
-      connected_clients: connections.open,
-      maxclients: client.host.thread.limits.maxConnections,
-    },
-    Memory: {
-      ...withHuman('used_memory', memory.used_bytes),
-      ...withHuman('used_memory_rss', memory.resident_bytes),
-      ...withHuman('used_memory_peak', Math.max(activity.peakBytes, memory.used_bytes)),
-      ...withHuman('total_system_memory', detectMachine().memoryBytes),
-      ...withHuman('maxmemory', memory.store_bytes),
-      used_memory_dataset: memory.data_bytes,
-      used_memory_overhead: memory.used_bytes - memory.data_bytes,
-      mem_fragmentation_ratio: (memory.resident_bytes / memory.used_bytes).toFixed(2),
-      ...Object.fromEntries(parts),
-      orlop_policy: settings.policy,
-      orlop_database_bytes: selected?.bytes ?? 0,
-      orlop_database_quota: selected?.quota_bytes ?? 0,
-    },
-    Persistence: {
-      aof_enabled: Number(log !== undefined),
-      aof_last_write_status: log?.state === 'full' || log?.state === 'failed' ? 'err' : 'ok',
-      ...(log && { aof_current_size: log.log_bytes }),
-    },
-    Stats: { instantaneous_ops_per_sec: Math.round(stats.recent?.requests_per_second ?? 0) },
-    CPU: {
-      used_cpu_sys: cpu.system_seconds.toFixed(6),
-      used_cpu_user: cpu.user_seconds.toFixed(6),
-    },
-    // The store does not count TTLs, but without `expires` the Prometheus exporter reports 0 keys.
-    Keyspace: Object.fromEntries(
-      stats.databases
-        .filter(({ keys }) => keys > 0)
-        .map(({ database, keys }) => [`db${database}`, `keys=${keys},expires=-1,avg_ttl=-1`]),
-    ),
+    ...withHuman('used_memory', memory.used_bytes),
+    ...withHuman('used_memory_rss', memory.resident_bytes),
+    ...withHuman('used_memory_peak', peakBytes),
+    ...withHuman('total_system_memory', machineBytes),
+    ...withHuman('maxmemory', memory.store_bytes),
+    used_memory_dataset: memory.data_bytes,
+    used_memory_overhead: memory.used_bytes - memory.data_bytes,
+    mem_fragmentation_ratio: (memory.resident_bytes / memory.used_bytes).toFixed(2),
+    ...Object.fromEntries(parts),
+    orlop_policy: policy,
+    orlop_database_bytes: selected?.bytes ?? 0,
+    orlop_database_quota: selected?.quota_bytes ?? 0,
   };
+}
+
+function logFields({ log }: Figures): Fields {
+  return {
+    aof_enabled: Number(log !== undefined),
+    aof_last_write_status: log?.state === 'full' || log?.state === 'failed' ? 'err' : 'ok',
+    ...(log && { aof_current_size: log.bytes }),
+  };
+}
+
+/** The store does not count TTLs, but without `expires` the Prometheus exporter reports 0 keys. */
+function keyspaceFields({ databases }: Figures): Fields {
+  return Object.fromEntries(
+    databases
+      .filter(({ keys }) => keys > 0)
+      .map(({ database, keys }) => [`db${database}`, `keys=${keys},expires=-1,avg_ttl=-1`]),
+  );
 }
 
 function commandLine({ calls, totalUs, rejected, failed }: CommandActivity): string {
@@ -136,20 +129,76 @@ function latencyLine({ percentilesUs }: CommandActivity): string {
   return percentilesUs.map((us, at) => `${PERCENTILES[at]}=${us.toFixed(3)}`).join();
 }
 
-function activitySections({ stats, clients, errors, commands }: Activity): Sections {
-  const timed = commands.filter(({ percentilesUs }) => percentilesUs.length > 0);
-  return {
-    Clients: clients,
-    Stats: stats,
-    Commandstats: Object.fromEntries(commands.map((it) => [`cmdstat_${it.name}`, commandLine(it)])),
-    Errorstats: Object.fromEntries(
-      Object.entries(errors).map(([code, count]) => [`errorstat_${code}`, `count=${count}`]),
-    ),
-    Latencystats: Object.fromEntries(
-      timed.map((it) => [`latency_percentiles_usec_${it.name}`, latencyLine(it)]),
-    ),
-  };
-}
+const SECTIONS: readonly Section[] = [
+  { name: 'Server', basic: basicServerFields, monitored: processFields },
+  {
+    name: 'Clients',
+    measured: ({ connections, clients }, { host }) => ({
+      connected_clients: connections,
+      maxclients: host.thread.limits.maxConnections,
+      ...clients,
+    }),
+  },
+  {
+    name: 'Memory',
+    // Symfony's tag-aware adapter stores nothing unless it sees a policy that keeps its tags.
+    basic: (client) => ({ maxmemory_policy: maxmemoryPolicyOf(client) }),
+    measured: memoryFields,
+  },
+  {
+    name: 'Persistence',
+    // The port opens after the data log has been loaded. Clients wait for a cluster likewise.
+    basic: (client) => ({ loading: Number(awaitsCluster(client)) }),
+    measured: logFields,
+  },
+  {
+    name: 'Stats',
+    detail: 'requests',
+    measured: ({ requestsPerSecond, stats }) => ({
+      instantaneous_ops_per_sec: Math.round(requestsPerSecond),
+      ...stats,
+    }),
+  },
+  {
+    name: 'Replication',
+    basic: () => ({ role: 'master', connected_slaves: 0, master_repl_offset: 0 }),
+  },
+  {
+    name: 'CPU',
+    measured: ({ cpu }) => ({
+      used_cpu_sys: (cpu.system / 1e6).toFixed(6),
+      used_cpu_user: (cpu.user / 1e6).toFixed(6),
+    }),
+  },
+  {
+    name: 'Commandstats',
+    detail: 'commands',
+    measured: ({ commands }) =>
+      Object.fromEntries(commands.map((it) => [`cmdstat_${it.name}`, commandLine(it)])),
+  },
+  {
+    name: 'Errorstats',
+    measured: ({ errors }) =>
+      Object.fromEntries(
+        Object.entries(errors).map(([code, count]) => [`errorstat_${code}`, `count=${count}`]),
+      ),
+  },
+  {
+    name: 'Latencystats',
+    detail: 'commands',
+    measured: ({ commands }) =>
+      Object.fromEntries(
+        commands
+          .filter(({ percentilesUs }) => percentilesUs.length > 0)
+          .map((it) => [`latency_percentiles_usec_${it.name}`, latencyLine(it)]),
+      ),
+  },
+  {
+    name: 'Cluster',
+    basic: (client) => ({ cluster_enabled: Number(serverModeOf(client) === 'cluster') }),
+  },
+  { name: 'Keyspace', measured: keyspaceFields },
+];
 
 function maySeeStats({ principal }: RespClient): boolean {
   if (!(principal instanceof ClientPrincipal)) return true;
@@ -162,23 +211,32 @@ function isSelected(section: string, names: readonly string[]): boolean {
   return (names.length === 0 || names.includes('DEFAULT')) && !NOT_DEFAULT.includes(section);
 }
 
-export async function info(client: RespClient, args: Arguments): Promise<Reply> {
+/** Undefined if the sections need nothing from the main thread. */
+function detailOf(sections: readonly Section[]): InfoDetail | undefined {
+  const details = sections.map(({ measured, detail = 'gauges' }) => measured && detail);
+  return (['commands', 'requests', 'gauges'] as const).find((it) => details.includes(it));
+}
+
+function linesOf(fields: Fields = {}): string {
+  let lines = '';
+  for (const name of Object.keys(fields)) lines += `${name}:${fields[name]}\r\n`;
+  return lines;
+}
+
+export async function info(client: ConnectionState, args: Arguments): Promise<Reply> {
   const names = args.slice(1).map(keyword);
-  const { thread } = client.host;
-  const parts = [basicSections(client)];
-  if (maySeeStats(client)) {
-    const [stats, activity] = await Promise.all([
-      thread.handleAdmin('getStats', null),
-      thread.handleAdmin('respActivity', null),
-    ]);
-    parts.push(statsSections(client, stats, activity), activitySections(activity));
-  }
-  const texts = SECTIONS.filter((name) => isSelected(name, names))
-    .filter((name) => parts.some((part) => name in part))
-    .map((name) => {
-      const fields = parts.flatMap((part) => Object.entries(part[name] ?? {}));
-      return `# ${name}\r\n${fields.map(([field, value]) => `${field}:${value}\r\n`).join('')}`;
-    });
+  const isMonitor = maySeeStats(client);
+  const sections = SECTIONS.filter((it) => (isMonitor || it.basic) && isSelected(it.name, names));
+  const detail = isMonitor ? detailOf(sections) : undefined;
+  const figures = detail && (await fetchFigures(client, detail));
+  const texts = sections.map(({ name, basic, monitored, measured }) => {
+    const parts = [
+      basic?.(client),
+      isMonitor ? monitored?.(client) : undefined,
+      figures && measured?.(figures, client),
+    ];
+    return `# ${name}\r\n${parts.map((fields) => linesOf(fields)).join('')}`;
+  });
   return verbatim(texts.join('\r\n'));
 }
 

@@ -3,8 +3,9 @@ import { OK, type Reply } from '../../../protocol/resp/reply.js';
 import { parseAtLeast } from '../../engine/arguments.js';
 import type { Arguments } from '../../engine/redisCommand.js';
 import { rowsOf } from '../commandRows.js';
+import type { ConnectionCommand } from '../connectionState.js';
 import { subcommandError } from '../errorReplies.js';
-import type { RespClient, ServerCommand } from '../serverCommand.js';
+import type { RespClient } from '../serverCommand.js';
 import { getConfig, setConfig } from './configCommands.js';
 import { info } from './info.js';
 import { fetchDiagnostic } from './mainThreadRequests.js';
@@ -42,7 +43,7 @@ async function resetStats({ host }: RespClient): Promise<Reply> {
 const row = rowsOf('server');
 const SLOWLOG = { category: 'monitor', countsAs: ['slowlog'] } as const;
 
-export const MONITORING_COMMANDS: readonly ServerCommand[] = [
+export const MONITORING_COMMANDS: readonly ConnectionCommand[] = [
   row('info', -1, 'Describes the node. Its statistics need the `monitor` permission.', info),
   row(
     'role',

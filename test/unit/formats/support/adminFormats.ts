@@ -132,7 +132,6 @@ const CALLS: { readonly [Name in keyof Methods]: Required<Some<Methods[Name]>> }
     result: { keys: ['a2V5'], count: 1, run: BOOT_A, position: '99', progress: 0.5 },
   },
   scanSource: { args: null, result: { id: 'a', run: BOOT_A, arenas: 2 } },
-  catchUp: { args: ['b'], result: { isCaughtUp: true, uptimeMs: 5000 } },
   scriptsChanged: { args: { from: 'a', ...SCRIPTS }, result: true },
   scriptList: { args: { from: 'a', at: 100, isMutual: true }, result: SCRIPTS },
   scriptPart: { args: { sha: 'ab', at: 0 }, result: 'return 1' },

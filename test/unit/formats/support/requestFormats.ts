@@ -5,6 +5,7 @@
 
 import { peerCallRequest } from '../../../../src/admin/peerCalls.js';
 import { FOR_MASTER, indirectRequest } from '../../../../src/cluster/coordinator/peerRequests.js';
+import { replicaCheckRequest } from '../../../../src/cluster/coordinator/replicaChecks.js';
 import { partRequest } from '../../../../src/cluster/durable/messages.js';
 import { resyncRequest } from '../../../../src/cluster/remote/resyncRequest.js';
 import { CLOCK_REQUEST } from '../../../../src/cluster/replication/clockMonitor.js';
@@ -202,6 +203,11 @@ const PEER_REQUESTS: Samples = {
       gossipRequest({ to: 'b', from: 'a', bootId: '0123456789abcdef', body: bytesOf('ping') }),
     read: keyOf,
     meaning: [wire.OP_CONTROL, bytesOf('b')],
+  },
+  OP_CHECK_REPLICA: {
+    write: () => replicaCheckRequest('0123456789abcdef', 'b'),
+    read: keyOf,
+    meaning: [wire.OP_CHECK_REPLICA, bytesOf('b')],
   },
   OP_RESYNC: {
     write: () => resyncRequest('west', 'a'),

@@ -11,7 +11,7 @@ import type { Reply } from '../../../../src/protocol/resp/reply.js';
 import { ReplyWriter } from '../../../../src/protocol/resp/replyWriter.js';
 import { FLAG_TTL, OP_CLEAR, OP_DELETE, OP_SET } from '../../../../src/protocol/wire.js';
 import { DATABASE_COMMANDS } from '../../../../src/redis/port/admin/databaseCommands.js';
-import type { RespClient } from '../../../../src/redis/port/serverCommand.js';
+import type { ConnectionState } from '../../../../src/redis/port/connectionState.js';
 import { CLIENT } from '../../../../src/security/principal.js';
 import { Sweeper } from '../../../../src/store/sweeper.js';
 import { frameOf } from '../../../e2e/support/rawSocket.js';
@@ -37,8 +37,7 @@ function createNode(arenas: number, call = async (): Promise<NodePage | undefine
       timers.runUntilIdle();
     },
   });
-  const peers = { replication: undefined, rpc: () => undefined, gossipMembers: () => [] };
-  const service = new RespService({ ...deps, ...peers, store, scan: keyList, startedMs: 0 });
+  const service = new RespService({ ...deps, rpc: () => undefined, store, scan: keyList });
   /** `stepMs` passes between two readings of the thread's clock. */
   const state = { hops: 0, stepMs: 0, monotonicMs: 0 };
   const handleAdmin = (name: string, request: never) => {
@@ -53,7 +52,7 @@ function createNode(arenas: number, call = async (): Promise<NodePage | undefine
   const guard = (work: () => void): void => work();
   const host = { thread: { pipeline, view, lane, clock, handleAdmin, guard }, hasPeers: false };
   const start = (text: string, database = 0) => {
-    const client = { host, database, principal: CLIENT } as unknown as RespClient;
+    const client = { host, database, principal: CLIENT } as unknown as ConnectionState;
     const words = text.split(' ');
     const args = words.map((word) => Buffer.from(word));
     return DATABASE_COMMANDS.find(({ name }) => name === words[0])?.run(client, args);
