@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { shareRuns } from '../../../src/base/sharedRuns.js';
 import { ManualTimers } from '../../support/manualTimers.js';
 
-test('callers share the next run, which starts after their call and after the interval', async () => {
+test('callers share the next run, which starts after their call and the interval', async () => {
   const timers = new ManualTimers();
   let runs = 0;
   const work = async (): Promise<number> => ++runs;

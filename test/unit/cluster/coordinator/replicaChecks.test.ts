@@ -53,7 +53,7 @@ function createNode() {
   return { timers, progress, row, peers, checks, check, acknowledge };
 }
 
-test('after the replica has confirmed once, only a later round counts, and nobody is asked', async () => {
+test('once the replica has confirmed, a later round suffices, and nobody is asked', async () => {
   const { peers, check, acknowledge } = createNode();
   expect(await check()).toBe('met');
   acknowledge();
@@ -80,7 +80,7 @@ test('after writes were dropped, no round counts until the replica has repaired 
   expect(await check(acknowledge)).toBe('pending');
 });
 
-test('the checks of one turn share a request to the executor, and a later one does not', async () => {
+test('only the checks of one turn share a request to the executor', async () => {
   const { timers, peers, checks } = createNode();
   const verdicts = Array.from({ length: 20 }, () => checks.check('c', RUN, 'b'));
   timers.runUntilIdle();

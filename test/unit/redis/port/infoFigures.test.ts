@@ -52,7 +52,7 @@ test('connections that ask at once share one snapshot', async () => {
   expect(asked).toHaveLength(1);
 });
 
-test('a connection reuses its snapshot only for an INFO that has arrived with the last', async () => {
+test('a snapshot is reused only for an INFO that has arrived with the one before', async () => {
   const { asked, connect } = createThread();
   const { recorder, send } = connect();
   const countAfter = async (change: () => unknown): Promise<number> => {
