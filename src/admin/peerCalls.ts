@@ -21,15 +21,24 @@ export function peerCallRequest(body: Uint8Array): Uint8Array {
   return requestFrame({ id: 0, opcode: OP_PEER_CALL, value: body });
 }
 
-/** Only members have links, so a call to any other node still takes the gossip RPC. */
-export function createPeerRpc(
-  { rpc, gossip, view }: Pick<ClusterNode, 'rpc' | 'gossip' | 'view'>,
-  forwarder: Pick<Forwarder, 'request'>,
-  clock: Clock,
-): PeerRpc {
+interface PeerRpcDeps extends Pick<ClusterNode, 'rpc' | 'gossip' | 'view'> {
+  readonly forwarder: Pick<Forwarder, 'request'>;
+  readonly clock: Clock;
+  readonly hasLostState: (id: string) => boolean;
+}
+
+/**
+ * A link reaches only a member as the topology has it. So a call still takes the gossip RPC if the
+ * node waits to be admitted: as a new one, at a new address, or after it has lost its state.
+ */
+export function createPeerRpc(deps: PeerRpcDeps): PeerRpc {
+  const { rpc, gossip, view, forwarder, clock, hasLostState } = deps;
   return rpc.through<PeerMethods>((to, topic, body, timeoutMs, callback) => {
     const member = view.memberOf(to);
-    if (member === undefined) return gossip.rpc.request(to, topic, body, timeoutMs, callback);
+    const seen = gossip.member(to) ?? member;
+    const hasMoved = seen?.host !== member?.host || seen?.port !== member?.port;
+    if (member === undefined || hasMoved || hasLostState(to))
+      return gossip.rpc.request(to, topic, body, timeoutMs, callback);
     forwarder.request(member, peerCallRequest(body), clock.monotonicMs() + timeoutMs, (response) =>
       callback(response?.status === STATUS.OK ? response.body() : undefined),
     );

@@ -127,7 +127,9 @@ export class AdminService {
     const { settings } = this.#deps;
     const stats = (): NodeStats => this.#nodeStats();
     this.#admin = new ClusterAdmin({ ...systemRuntime, node, peers, settings, stats });
-    const rpc = createPeerRpc(node, this.#deps.thread.forwarder as Forwarder, systemClock);
+    const forwarder = this.#deps.thread.forwarder as Forwarder;
+    const hasLostState = (id: string): boolean => peers.handover.hasLostState(id);
+    const rpc = createPeerRpc({ ...node, forwarder, clock: systemClock, hasLostState });
     this.#rpc = rpc;
     rpc.serve('curve', () => curveOfNode(this.#sources));
     rpc.serve('metrics', () => packFamilies(collectNodeMetrics(this.#sources)));

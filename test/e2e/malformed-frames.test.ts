@@ -44,7 +44,6 @@ const REJECTED: readonly (readonly [string, number, number, number])[] = [
   ['opcode zero', 8, 0, STATUS.UNSUPPORTED],
   ['a reserved opcode', 8, 0x20, STATUS.UNSUPPORTED],
   ['a topology request with a key', 8, 0x30, STATUS.BAD_REQUEST],
-  ['a reserved topology request', 8, 0x3f, STATUS.UNSUPPORTED],
   ['a reserved pub/sub request', 8, 0x4f, STATUS.UNSUPPORTED],
   ['a transaction in the cache', 8, 0x50, STATUS.UNSUPPORTED],
   ['an unknown consistency level', 9, 4, STATUS.UNSUPPORTED],

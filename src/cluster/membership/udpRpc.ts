@@ -36,8 +36,8 @@ const INBOUND_MAX = 4_096;
 /** Maximum total size of retained inbound requests, in bytes. */
 const INBOUND_BYTES_MAX = 16 * 1024 * 1024;
 /**
- * A node that is no member has no links, so the admin requests that clients cause reach it this way
- * at any rate. They must leave room for the requests by which it joins.
+ * A node that waits to be admitted has no links, so the admin requests that clients cause reach it
+ * this way, at any rate. They must leave room for the requests by which it joins.
  */
 const ADMIN_SHARE = 7 / 8;
 /** Call numbers start at a random base, so responses to an earlier boot do not match. */
