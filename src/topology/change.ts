@@ -315,8 +315,8 @@ function demoteAll(before: Topology, ids: readonly string[]): Topology {
   const { previous, target, version } = before;
   const demote = (layout: Layout): Layout =>
     ids.reduce((it, id) => (memberOf(it, id) ? setDemoted(it, id, true, version + 1) : it), layout);
-  const [nextTarget, nextPrevious] = [demote(target), previous && demote(previous)];
-  if (nextTarget === target && nextPrevious === previous) return before;
+  const nextTarget = demote(target);
+  if (nextTarget === target && (previous && demote(previous)) === previous) return before;
   const next = nextTopology(before, nextTarget);
   if (next.previous === undefined) return next;
   const epoch = hasPrimaries(before.strategy) ? next.version : next.epoch;

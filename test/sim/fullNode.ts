@@ -248,7 +248,7 @@ export class FullNode implements Process {
       handleAdmin: ((name, args) => {
         if (name === 'scripts') return scripts.ask(args as ScriptRequest);
         if (name !== 'gossip') throw new Error('a simulated node has no HTTP API');
-        // A timed pause stops only timers and datagrams, and so stands for a main thread that hangs.
+        // A timed pause stops only timers and datagrams, like a main thread that hangs.
         timers.soon(() => this.#replicator.links.receive(args as LinkDatagram));
         return Promise.resolve(null);
       }) as AdminHandler,

@@ -65,7 +65,7 @@ describe('an overloaded cluster', () => {
     let deaths = 0;
     for (const { gossip } of nodes.values())
       gossip.onChange(({ state }) => state === 'dead' && deaths++);
-    // The queues fill within a few seconds, until a round trip takes longer than a verdict of death.
+    // The queues fill within seconds, until a round trip takes longer than a verdict of death.
     for (let delayMs = 200; delayMs <= 1_600; delayMs += 200) {
       world.network.conditions = { ...healthy, delayMs, jitterMs: delayMs / 4 };
       world.run(500);

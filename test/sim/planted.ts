@@ -122,8 +122,8 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
   },
   'request-handled-twice': {
     file: 'src/cluster/membership/udpRpc.js',
-    find: '!inbound.reassembler.complete || inbound.handled',
-    replace: '!inbound.reassembler.complete',
+    find: 'inbound.reassembler.complete && !inbound.handled',
+    replace: 'inbound.reassembler.complete',
     description: 'a retransmitted request is handled again',
   },
   'fragments-unordered': {

@@ -55,7 +55,7 @@ function fail({ network }: World, fault: (typeof FAULTS)[number], host: Host, ot
   }
 }
 
-/** Runs until exactly these nodes are in sync and serve, or for `forMs`. Returns whether they do. */
+/** Runs until exactly these nodes are in sync and serve, or for `forMs`. True if they do. */
 function runUntilServing(world: World, nodes: readonly FullNode[], forMs: number): boolean {
   const serves = ({ view, isReady }: FullNode): boolean =>
     isReady &&

@@ -169,9 +169,9 @@ export class Coordinator implements Stage {
   }
 
   /**
-   * Resets the link to a member that is declared dead or unreachable, so that its requests fail now and cannot run
-   * there later. A member that is shutting down keeps its link, because it still responds. The link
-   * to a member that has returned is reopened without waiting for the backoff.
+   * Resets the link to a member that is declared dead or unreachable, so that its requests fail now
+   * and cannot run there later. A member that is shutting down keeps its link, because it still
+   * responds. The link to a member that has returned is reopened without waiting for the backoff.
    */
   #applyLiveness(): void {
     const { view, forwarder } = this.#deps;

@@ -96,7 +96,10 @@ export class Suspicion {
     this.#timer = timers.after(this.#endMs - nowMs, () => this.#expire());
   }
 
-  /** After a pause, timers fire before queued refutations are read, so the timeout is extended. It is also extended under overload, which may have begun since the suspicion. */
+  /**
+   * After a pause, timers fire before queued refutations are read, so the timeout is extended. It
+   * is also extended under overload, which may have begun since the suspicion.
+   */
   #expire(): void {
     const { clock, timers, bounds, overload, onTimeout } = this.#deps;
     const nowMs = clock.monotonicMs();

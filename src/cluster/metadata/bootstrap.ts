@@ -115,7 +115,8 @@ export function bootstrapWaitReason(bootstrap: Bootstrap, gossip: Gossip): strin
   const unreachableNote =
     unreachable.length === 0
       ? ''
-      : `; no node with this cluster's name and key responds at ${formatAddresses(unreachable)} over UDP`;
+      : `; no node with this cluster's name and key responds at ${formatAddresses(unreachable)}` +
+        ' over UDP';
   if (!seeds.some(({ self }) => self)) {
     const { port, gossipPort } = gossip.self;
     const usesClientPort = unreachable.some(({ address }) => splitAddress(address)?.port === port);
