@@ -48,6 +48,7 @@ class Owners {
   #self: string;
   #listOf: ((partition: number) => readonly Member[]) | undefined;
   #chainOf: ((partition: number) => readonly Member[]) | undefined;
+  #partners: { readonly self: string; readonly ids: ReadonlySet<string> } | undefined;
   /** This node's `ROLE_BITS` per partition; 0 if not computed yet. */
   readonly #roles: Uint8Array;
 
@@ -83,6 +84,16 @@ class Owners {
   #bitOf(role: Role, partition: number): number {
     const eligible = ownersFor(role, this.#strategy, this.of(partition));
     return eligible.some(({ id }) => id === this.#self) ? ROLE_BITS[role] : 0;
+  }
+
+  /** The owners of the partitions of the node `self`. */
+  partnersOf(self: string): ReadonlySet<string> {
+    if (this.#partners?.self !== self) {
+      const groups = distinctRuns(this.placement).map(({ from }) => this.of(from));
+      const own = groups.filter((owners) => owners.some(({ id }) => id === self));
+      this.#partners = { self, ids: new Set(own.flat().map(({ id }) => id)) };
+    }
+    return this.#partners.ids;
   }
 
   /** The in-sync owners of a partition. */
@@ -243,6 +254,11 @@ export class ClusterView {
     const holders = this.#holders();
     if (holders === undefined) return [];
     return distinctRuns(holders.placement).map(({ from }) => holders.of(from));
+  }
+
+  /** Whether a member and this node own any partition together, under either layout. */
+  sharesKeysWith(id: string): boolean {
+    return this.#layouts().some((owners) => owners.partnersOf(this.#self).has(id));
   }
 
   /** Whether this node holds a key's data. A target owner may still be receiving it. */

@@ -243,7 +243,7 @@ export class Failover {
     if (this.#catchingUp || clock.monotonicMs() < this.#retryAtMs) return;
     // A thread on an older topology could still accept writes behind the rollback scan.
     if (minThreadVersion() < version) return;
-    const sources = catchUpSources(view, this.#ownGroups);
+    const sources = catchUpSources(this.#facts());
     const peer = sources.find((id) => !view.isAlive(id));
     if (peer !== undefined) {
       this.#streamWait = { waitsFor: 'repair', peer };

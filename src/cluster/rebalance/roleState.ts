@@ -53,12 +53,10 @@ export interface Step {
   readonly proposal?: { readonly id: string; readonly demoted: boolean };
 }
 
-/** The distinct lists of owners that include this node. */
-type OwnGroups = () => readonly (readonly Member[])[];
-
 export interface RoleFacts extends Pick<NodeContext, 'view' | 'progress'> {
   readonly isStopping: boolean;
-  readonly ownGroups: OwnGroups;
+  /** The distinct lists of owners that include this node. */
+  ownGroups(): readonly (readonly Member[])[];
   /** See `MasterLease`, like the next two. */
   readonly mayActAlone: boolean;
   readonly actsAlone: boolean;
@@ -161,7 +159,9 @@ function lostWrites(facts: RoleFacts): Wait | undefined {
     facts.mayActAlone && !view.hasPrimaries && progress.replicaState.awaitsFirstRepair;
   const isNeeded = (id: string): boolean =>
     mayBeMissingWritesFrom(id) || (mayBeBypassed && !hasRepairedFrom(id));
-  return waitForFirst('repair', view.inSyncPeerIds, isNeeded);
+  const mayHelp = (id: string): boolean =>
+    !facts.isBroken(view.self, id) || view.sharesKeysWith(id);
+  return waitForFirst('repair', view.inSyncPeerIds, (id) => isNeeded(id) && mayHelp(id));
 }
 
 /** Whether this node is unfit for its roles, and others can take them all. */
@@ -214,17 +214,22 @@ function stepDown({ view, hasHandedOverTo }: RoleFacts, forMs: number): Step {
   return { phase, wait: { waitsFor: 'consensus' }, proposal: { id: view.self, demoted: true } };
 }
 
+/**
+ * The members to which a demoted node needs working links: those in sync. But if some of its keys
+ * have no other master, as with one copy, those with which it shares no keys must not keep it out.
+ */
+function neededPeers({ view, ownGroups }: RoleFacts): string[] {
+  const isNeeded = ownGroups().some((owners) => owners.every(({ demoted }) => demoted));
+  return view.inSyncPeerIds.filter((id) => !isNeeded || view.sharesKeysWith(id));
+}
+
 /** Why a demoted node cannot even begin to catch up; undefined if it can. */
-export function catchUpObstacle({
-  view,
-  isStopping,
-  progress,
-  isBroken,
-}: RoleFacts): Wait | undefined {
+export function catchUpObstacle(facts: RoleFacts): Wait | undefined {
+  const { view, isStopping, progress, isBroken } = facts;
   if (isStopping) return { waitsFor: 'shutdown' };
   if (progress.isSkewExceeded) return { waitsFor: 'clock' };
   if (progress.replicaState.isReadOnly) return { waitsFor: 'disk' };
-  const peers = view.inSyncPeerIds;
+  const peers = neededPeers(facts);
   return (
     waitForFirst('link', peers, (id) => isBroken(view.self, id)) ??
     waitForFirst('connection', peers, (id) => isBroken(id, view.self))
@@ -237,9 +242,10 @@ function rejoin(facts: RoleFacts): Step {
   if (wait !== undefined) return { phase: 'catchingUp', wait };
   const phase = 'awaitingRestoration';
   // Otherwise its keys would have no master: it could not confirm its view.
+  const peers = neededPeers(facts);
   const unconnected =
-    waitForFirst('connection', view.inSyncPeerIds, (id) => !facts.isReachedBy(id)) ??
-    waitForFirst('link', view.inSyncPeerIds, (id) => !facts.reaches(id));
+    waitForFirst('connection', peers, (id) => !facts.isReachedBy(id)) ??
+    waitForFirst('link', peers, (id) => !facts.reaches(id));
   if (unconnected !== undefined) return { phase, wait: unconnected };
   if (!facts.hasDurableWrites()) return { phase, wait: { waitsFor: 'durable' } };
   return { phase, wait: { waitsFor: 'consensus' }, proposal: { id: view.self, demoted: false } };
@@ -264,9 +270,10 @@ function repairWait(facts: RoleFacts): Wait | undefined {
 }
 
 /** With primaries: the members from which a demoted node streams its keys. */
-export function catchUpSources(view: ClusterView, ownGroups: OwnGroups): string[] {
+export function catchUpSources(facts: RoleFacts): string[] {
+  const { view, ownGroups } = facts;
   // Of keys without an in-sync owner, the newest version among all owners wins.
   const orphaned = ownGroups().filter((owners) => owners.every(({ demoted }) => demoted));
-  const ids = [...view.inSyncMembers, ...orphaned.flat()].map(({ id }) => id);
+  const ids = [...neededPeers(facts), ...orphaned.flat().map(({ id }) => id)];
   return [...new Set(ids)].filter((id) => id !== view.self);
 }

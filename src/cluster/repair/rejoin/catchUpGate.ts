@@ -167,6 +167,7 @@ export class CatchUpGate {
       // A demoted member behind a broken link is like one that is down.
       if (!view.isInSync(id))
         return this.#repairedFrom.has(id) || !view.isAlive(id) || links.isBroken(view.self, id);
+      if (links.isBroken(view.self, id) && !view.sharesKeysWith(id)) return true;
       // A demoted node goes on missing the writes of a master that cannot reach it.
       if (view.isDemoted && links.isBroken(id, view.self)) return false;
       return this.#repairedFrom.has(id) || !(isDiscovering || view.isAlive(id));
