@@ -232,6 +232,7 @@ class RunningNode implements Node {
       credentials: this.#clusterState?.credentials,
       isSilent: () => this.#isStuck,
       isSuspect: (id) => this.#cluster?.gossip.member(id)?.state === 'suspect',
+      isCutFrom: (id) => this.#replicator?.links.isCutFrom(id) === true,
       dataForwarder: () => this.#thread.forwarder,
       mayBeInOtherCluster: () =>
         this.#clusterState?.progress.replicaState.mayBeInOtherCluster === true,

@@ -288,6 +288,7 @@ export class FullNode implements Process {
       random,
       view: this.view,
       forwarder: () => this.#thread.forwarder,
+      isCutFrom: (id) => this.#replicator.links.isCutFrom(id),
       dataForwarder: () => this.#thread.forwarder,
       storage: raft === 'memory' ? volatileStorage() : raft.open(),
       log: SILENT_LOG,

@@ -1,7 +1,12 @@
 /** Faults of UDP or TCP alone, of one direction, and of large packets. */
-import { describe, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
+import { STATUS } from '../../src/protocol/status.js';
+import { NAMESPACE_STRONG, OP_GET, OP_INCR, OP_SET } from '../../src/protocol/wire.js';
 import { loadScriptEngine } from '../../src/redis/scripting/evalCommands.js';
+import { Fleet } from './fleet.js';
 import { type LinkFault, LinkFaults } from './linksScenario.js';
+import { addressOf } from './memberNode.js';
+import { type PathFault, SMALL_PACKET_BYTES } from './network.js';
 import { testAllSeeds } from './seeds.js';
 import { World } from './world.js';
 
@@ -16,6 +21,52 @@ test.each<LinkFault>([
   const faults = new LinkFaults(new World(1), 3);
   for (const id of faults.cluster.members) await faults.cluster.start(id);
   await faults.run(fault);
+});
+
+test.each(['multi-master', 'primary-replica'] as const)(
+  'with one copy and %s, both ends of a broken link keep their keys, also after a restart',
+  (strategy) => {
+    const fleet = new Fleet('abc', { hasDataDir: true, strategy, settings: { replicas: 1 } });
+    const [a, b] = [addressOf(fleet.world.host('a')), addressOf(fleet.world.host('b'))];
+    fleet.world.network.cut(a, b);
+    fleet.world.network.cut(b, a);
+    const expectEdits = (): void => {
+      fleet.world.run(10_000);
+      for (const id of 'abc') {
+        for (let n = 0; n < 12; n++)
+          expect(fleet.send(id, { opcode: OP_INCR, key: `counter ${n}` })).toBe(STATUS.OK);
+      }
+      fleet.untilReady('a');
+    };
+    expectEdits();
+    for (const downMs of [500, 6_000]) {
+      fleet.kill('a');
+      fleet.world.run(downMs);
+      fleet.start('a');
+      expectEdits();
+    }
+  },
+);
+
+test.each<[PathFault, string]>([
+  ['connections', 'ab'],
+  ['connections', 'ab ba'],
+  ['largeSegments', 'ab ac'],
+  ['connections', 'ba ca'],
+])('strong keys are served when %s fail on the paths %s', (fault, paths) => {
+  const fleet = new Fleet('abc');
+  const address = (id = ''): string => addressOf(fleet.world.host(id));
+  for (const [from, to] of paths.split(' '))
+    fleet.world.network.fail(fault, address(from), address(to));
+  fleet.world.run(10_000);
+  const isOfOneLink = !paths.includes('c');
+  for (const id of isOfOneLink ? 'abc' : 'bc')
+    for (let n = 0; n < 30; n++) {
+      const request = { namespace: NAMESPACE_STRONG, key: `key ${n}` };
+      const value = 'v'.repeat(2 * SMALL_PACKET_BYTES);
+      expect(fleet.send(id, { ...request, opcode: OP_SET, value }), id).toBe(STATUS.OK);
+      expect(fleet.send(id, { ...request, opcode: OP_GET }), id).toBe(STATUS.OK);
+    }
 });
 
 describe('random faults of paths', () => testAllSeeds('links'));

@@ -122,7 +122,7 @@ export class StrongKeyspace {
   /** Returns false if no node can take the request now. */
   #tryRoute(request: StrongRequest, replica: Replica): boolean {
     const { raft } = replica;
-    const { leaderId } = raft;
+    const leaderId = this.groups.mayBeCutFromLeader(replica) ? undefined : raft.leaderId;
     const { failure } = this.#deps.storage;
     if (request.isRead && raft.isVoter && leaderId !== undefined) replica.read(request);
     else if (leaderId === raft.id) {
@@ -144,12 +144,17 @@ export class StrongKeyspace {
     return true;
   }
 
-  /** A node to ask if this one is not in the group: a wanted voter, or else any other member. */
-  #memberFor(request: StrongRequest, { raft, shard }: Replica): Member | undefined {
+  /**
+   * A node to ask if this one is not in the group, or has no link to its leader: a wanted voter, or
+   * else any other member.
+   */
+  #memberFor(request: StrongRequest, replica: Replica): Member | undefined {
+    const { raft, shard } = replica;
     const { groups } = this;
     const { view, forwarder, storage } = this.#deps;
     const wanted = groups.wantedIn(shard);
-    const awaitsElection = raft.isVoter && wanted.includes(raft.id) && storage.failure === 0;
+    const votes = raft.isVoter && wanted.includes(raft.id) && storage.failure === 0;
+    const awaitsElection = votes && !groups.mayBeCutFromLeader(replica);
     if (request.hops > 0 || awaitsElection) return undefined;
     const candidates = [...new Set([...wanted, ...groups.members.keys()])].flatMap((id) => {
       const member = id === raft.id ? undefined : groups.members.get(id);

@@ -38,6 +38,8 @@ export interface RaftGroupsDeps extends Runtime {
   readonly mayBeInOtherCluster?: (() => boolean) | undefined;
   /** Whether a node has missed a probe of gossip. */
   readonly isSuspect?: ((id: string) => boolean) | undefined;
+  /** See `LinkMonitor.isCutFrom`. */
+  readonly isCutFrom?: ((id: string) => boolean) | undefined;
   /** See `ClusterNode.needsBootstrap`. While this returns true, requests for keys fail. */
   readonly needsBootstrap?: (() => boolean) | undefined;
   /** Called whenever `isCatchingUp` changes. */
@@ -315,6 +317,15 @@ export class RaftGroups {
     this.#hasTicked = true;
     this.#updateTimer();
   };
+
+  /**
+   * Whether a group may have a leader that this node has no working link to. The others then keep
+   * that leader, so there is no election to wait for.
+   */
+  mayBeCutFromLeader({ raft, shard }: Replica): boolean {
+    const isCut = (id: string): boolean => this.#deps.isCutFrom?.(nodeOfRaftId(id)) === true;
+    return raft.leaderId === undefined ? this.wantedIn(shard).some(isCut) : isCut(raft.leaderId);
+  }
 
   #canReach(id: string): boolean {
     const member = this.#members.get(id);

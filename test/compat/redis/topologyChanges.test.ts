@@ -33,6 +33,8 @@ it('clients and caches follow a join and a failover; a plain client sees no MOVE
   const second = await nodeRedisCluster(respClusterPortOf(cluster.at(0)));
   const plainErrors: string[] = [];
   await Promise.all(KEYS.map((key) => first.set(key, key)));
+  // WAIT covers only the writes of its own connection.
+  await Promise.all(KEYS.map((key) => plain.set(key, key)));
   await expect.poll(() => plain.wait(1, 1000)).toBe(1);
 
   /** Reads all keys with each client, which is all that makes the clients learn of a change. */
