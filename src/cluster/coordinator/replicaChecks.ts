@@ -5,10 +5,16 @@
  *
  *   request   key: the replica's id | VERSION: the run id of the receiver when it executed them
  *
+ * A check makes its executor send a frame to each replica at once, which costs far more than a
+ * write. So a thread starts its checks in batches, one after the other, as in a group commit.
+ *
  * An acknowledged round says nothing about writes that were dropped from the stream. So once in
  * each stream generation, the replica itself has to confirm a watermark (`readYourWrites.ts`),
  * which it does only after it has repaired them.
  */
+import { coalesceBurst } from '../../base/coalesce.js';
+import { withResolvers } from '../../base/promises.js';
+import type { Timer } from '../../base/timers.js';
 import type { Service } from '../../pipeline/services.js';
 import type { Session } from '../../pipeline/session.js';
 import { requestFrame } from '../../protocol/request.js';
@@ -30,6 +36,13 @@ export interface ReplicaChecksDeps
 /** `pending`: not yet, or not known. `ended`: the run that executed the writes is over. */
 export type ReplicaVerdict = 'met' | 'pending' | 'ended';
 
+interface DueCheck {
+  readonly executor: string;
+  readonly run: string;
+  readonly replica: string;
+  readonly verdict: ReturnType<typeof withResolvers<ReplicaVerdict>>;
+}
+
 interface AwaitedRound {
   readonly replica: string;
   readonly round: number;
@@ -39,6 +52,8 @@ interface AwaitedRound {
 }
 
 const STATUS_OF = { met: STATUS.OK, pending: STATUS.TIMEOUT, ended: STATUS.NOT_FOUND } as const;
+/** How long a batch waits for the one before, which a silent replica may hold up. */
+const MAX_BATCH_WAIT_MS = 5;
 /** How long a check waits for a round. */
 const ROUND_TIMEOUT_MS = 100;
 /** How long it waits for another node, which may itself have to ask one. */
@@ -57,12 +72,16 @@ export class ReplicaChecks implements Service {
   readonly #awaited: AwaitedRound[] = [];
   /** By replica, the stream generation in which it has confirmed that it lacks no earlier write. */
   readonly #confirmed = new Map<string, number>();
-  /** The checks that start at the end of this turn of the event loop, by their arguments. */
-  readonly #due = new Map<string, Promise<ReplicaVerdict>>();
+  /** The checks of the next batch, by their arguments. */
+  #due = new Map<string, DueCheck>();
+  #batch = { running: 0 };
+  readonly #startSoon: () => void;
+  #timer: Timer | undefined;
 
   constructor(deps: ReplicaChecksDeps) {
     this.#deps = deps;
     this.#poller = new ProgressPoller({ ...deps, poll: () => this.#poll() });
+    this.#startSoon = coalesceBurst(deps, () => this.#startBatch());
     deps.view.onTopology(() => {
       for (const id of this.#confirmed.keys())
         if (deps.view.memberOf(id) === undefined) this.#confirmed.delete(id);
@@ -72,18 +91,32 @@ export class ReplicaChecks implements Service {
   /** Waits briefly for `replica` to have what the member `executor` has executed in a run. */
   check(executor: string, run: string, replica: string): Promise<ReplicaVerdict> {
     const key = `${executor} ${run} ${replica}`;
-    let verdict = this.#due.get(key);
-    if (verdict === undefined) {
-      verdict = new Promise((done) =>
-        this.#deps.timers.soon(() => {
-          this.#due.delete(key);
-          if (executor === this.#deps.view.self) this.#checkHere(replica, done);
-          else this.#send(executor, replicaCheckRequest(run, replica), done);
-        }),
-      );
-      this.#due.set(key, verdict);
+    let due = this.#due.get(key);
+    if (due === undefined) {
+      due = { executor, run, replica, verdict: withResolvers() };
+      this.#due.set(key, due);
+      if (this.#batch.running === 0) this.#startSoon();
+      else this.#timer ??= this.#deps.timers.after(MAX_BATCH_WAIT_MS, () => this.#startBatch());
     }
-    return verdict;
+    return due.verdict.promise;
+  }
+
+  #startBatch(): void {
+    this.#timer?.cancel();
+    this.#timer = undefined;
+    const checks = [...this.#due.values()];
+    if (checks.length === 0) return;
+    this.#due = new Map();
+    const batch = { running: checks.length };
+    this.#batch = batch;
+    for (const { executor, run, replica, verdict } of checks) {
+      const done = (result: ReplicaVerdict): void => {
+        verdict.resolve(result);
+        if (--batch.running === 0 && batch === this.#batch) this.#startSoon();
+      };
+      if (executor === this.#deps.view.self) this.#checkHere(replica, done);
+      else this.#send(executor, replicaCheckRequest(run, replica), done);
+    }
   }
 
   #send(to: string, request: Uint8Array, done: AwaitedRound['done']): void {
@@ -153,6 +186,7 @@ export class ReplicaChecks implements Service {
   }
 
   stop(): void {
+    this.#timer?.cancel();
     this.#poller.stop();
   }
 }

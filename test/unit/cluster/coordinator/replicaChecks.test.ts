@@ -44,7 +44,7 @@ function createNode() {
   /** `meanwhile` runs once the check has started. */
   const check = (meanwhile = (): void => {}) => {
     const verdict = checks.check('a', RUN, 'b');
-    timers.tick();
+    timers.runUntilIdle();
     meanwhile();
     timers.advance(200);
     return verdict;
@@ -80,7 +80,7 @@ test('after writes were dropped, no round counts until the replica has repaired 
   expect(await check(acknowledge)).toBe('pending');
 });
 
-test('only the checks of one turn share a request to the executor', async () => {
+test('only the checks of one batch share a request to the executor', async () => {
   const { timers, peers, checks } = createNode();
   const verdicts = Array.from({ length: 20 }, () => checks.check('c', RUN, 'b'));
   timers.runUntilIdle();
@@ -89,6 +89,21 @@ test('only the checks of one turn share a request to the executor', async () => 
   timers.runUntilIdle();
   expect([...new Set(await Promise.all(verdicts)), await later]).toEqual(['met', 'ended']);
   expect(peers.asked).toEqual(Array(2).fill(['c', OP_CHECK_REPLICA]));
+});
+
+test('a batch starts when the one before has ended, or has taken too long', async () => {
+  const { timers, peers, checks, check, acknowledge } = createNode();
+  await check();
+  for (const end of [acknowledge, () => timers.advance(5)]) {
+    peers.asked.length = 0;
+    void checks.check('a', RUN, 'b');
+    timers.runUntilIdle();
+    void checks.check('c', RUN, 'b');
+    timers.runUntilIdle();
+    expect(peers.asked).toEqual([]);
+    end();
+    await expect.poll(() => timers.tick() === 0 && peers.asked.length).toBe(1);
+  }
 });
 
 test.each([
