@@ -3,6 +3,7 @@
  * must stay out: with it, SpamAssassin switches to a script that uses keys of several slots.
  */
 import { machine, release, type } from 'node:os';
+import { cached, memoize } from '../../../base/memoize.js';
 import { VERSION } from '../../../base/version.js';
 import { detectMachine } from '../../../config/machine.js';
 import type { CommandActivity, InfoDetail } from '../../../metrics/redis.js';
@@ -50,6 +51,7 @@ function withHuman(name: string, bytes: number): Fields {
   return { [name]: bytes, [`${name}_human`]: humanBytes(bytes) };
 }
 
+const runIdOf = memoize(nodeIdOf);
 let operatingSystem: string | undefined;
 let machineBytes: number | undefined;
 
@@ -71,7 +73,7 @@ function processFields({ host: { thread } }: RespClient): Fields {
     os: operatingSystem,
     arch_bits: 64,
     process_id: process.pid,
-    run_id: nodeIdOf(thread.store.runId),
+    run_id: runIdOf(thread.store.runId),
     server_time_usec: Math.floor(thread.clock.nowMs()) * 1000,
     uptime_in_seconds: seconds,
     uptime_in_days: Math.floor(seconds / 86_400),
@@ -223,19 +225,25 @@ function linesOf(fields: Fields = {}): string {
   return lines;
 }
 
+/** By section and database. The connections that share a snapshot also share its text. */
+const MEASURED_LINES = new WeakMap<Figures, Map<string, string>>();
+
+function measuredLines({ name, measured }: Section, figures: Figures, client: RespClient): string {
+  const lines = MEASURED_LINES.get(figures) ?? new Map<string, string>();
+  MEASURED_LINES.set(figures, lines);
+  return cached(lines, `${name} ${client.database}`, () => linesOf(measured?.(figures, client)));
+}
+
 export async function info(client: ConnectionState, args: Arguments): Promise<Reply> {
   const names = args.slice(1).map(keyword);
   const isMonitor = maySeeStats(client);
   const sections = SECTIONS.filter((it) => (isMonitor || it.basic) && isSelected(it.name, names));
   const detail = isMonitor ? detailOf(sections) : undefined;
   const figures = detail && (await fetchFigures(client, detail));
-  const texts = sections.map(({ name, basic, monitored, measured }) => {
-    const parts = [
-      basic?.(client),
-      isMonitor ? monitored?.(client) : undefined,
-      figures && measured?.(figures, client),
-    ];
-    return `# ${name}\r\n${parts.map((fields) => linesOf(fields)).join('')}`;
+  const texts = sections.map((section) => {
+    const { name, basic, monitored } = section;
+    const own = linesOf(basic?.(client)) + linesOf(isMonitor ? monitored?.(client) : undefined);
+    return `# ${name}\r\n${own}${figures ? measuredLines(section, figures, client) : ''}`;
   });
   return verbatim(texts.join('\r\n'));
 }
