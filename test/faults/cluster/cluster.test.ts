@@ -3,6 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { seed } from '../../support/seed.js';
 import { byTier, VARIANT } from '../../support/tier.js';
 import { History } from './history.js';
+import { NoMasterOracle } from './noMaster.js';
 import { emptyResults, problemsOf } from './results.js';
 import { FULL_SCENARIOS, runScenario, SCENARIOS } from './scenarios/index.js';
 import { FencedCounter, problemsOfGrants } from './strong/fencedCounter.js';
@@ -20,6 +21,7 @@ const NIGHTLY = [
   'handover-primary',
   'handover-chain',
   'queue-5',
+  'transports-5',
 ];
 /** These have a kind of fault that another scenario has too. */
 const VARIANTS = [
@@ -31,6 +33,7 @@ const VARIANTS = [
   'lock',
   'strong-rolling',
   'strong-replace',
+  'transports-restart',
 ];
 const scenarios = byTier({
   ci: SCENARIOS.filter((it) => !NIGHTLY.includes(it.name) && !FULL_SCENARIOS.includes(it)),
@@ -81,6 +84,35 @@ describe('the oracle', () => {
     expect(history().checkRead({ version: 20n, value: '3' }, minVersion)).toBe('ok');
     expect(history().checkRead({ version: 10n, value: '1' }, minVersion)).toBe('stale');
     expect(history().checkRead({ version: 40n, value: '5' }, minVersion)).toBe('phantom');
+  });
+});
+
+describe('the oracle of NO_MASTER', () => {
+  /** The last fault was at time 0. `broken` has pairs of nodes, the lower one first. */
+  function judge(count: number, broken: string[], via: number | undefined, sentMs = 11_000) {
+    const oracle = new NoMasterOracle({
+      limitMs: 10_000,
+      members: () => Array.from({ length: count }, (_, n) => n),
+      areLinked: (m, n) => !broken.includes([m, n].sort().join('')),
+      changedMs: () => 0,
+      explain: async (n) => `${n} waits for a lease`,
+    });
+    for (const _ of [1, 2]) oracle.judge(via, sentMs, 'NO_MASTER');
+    return oracle.takeProblems();
+  }
+
+  test('accepts it during a failover, and from a node that is cut off', async () => {
+    expect(await judge(3, [], 0, 9_000)).toEqual([]);
+    expect(await judge(3, ['01', '02'], 0)).toEqual([]);
+    expect(await judge(3, ['01', '02'], undefined)).toEqual([]);
+    expect(await judge(2, ['01'], 0)).toEqual([]);
+  });
+
+  test("otherwise reports it once, with the node's reason", async () => {
+    const problem = [expect.stringContaining('1 waits for a lease')];
+    expect(await judge(3, [], 1)).toEqual(problem);
+    expect(await judge(3, ['01', '02'], 1)).toEqual(problem);
+    expect(await judge(5, ['01'], undefined)).toEqual(problem);
   });
 });
 

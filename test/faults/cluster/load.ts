@@ -6,6 +6,7 @@ import { setTimeout as wait } from 'node:timers/promises';
 import type { Random } from '../../../src/base/random.js';
 import { type Client, type ConsistencyLevel, OrlopError } from '../../../src/client/index.js';
 import type { Histories, History } from './history.js';
+import type { Nodes } from './nodes.js';
 import type { Results } from './results.js';
 
 export const TIMEOUT_MS = 1_000;
@@ -22,6 +23,7 @@ export interface Failure {
 }
 
 export interface LoadDeps {
+  readonly nodes: Pick<Nodes, 'noMaster'>;
   readonly client: Client;
   readonly level: ConsistencyLevel;
   readonly callers: number;
@@ -135,12 +137,14 @@ export class Load {
 
   async #call(operation: string, work: () => Promise<void>): Promise<void> {
     this.calls++;
+    const sentMs = performance.now();
     try {
       await work();
       const second = Math.floor(this.elapsedMs / SECOND_MS);
       this.perSecond[second] = (this.perSecond[second] ?? 0) + 1;
     } catch (error) {
       const { code, message, outcome } = error as OrlopError;
+      if (code === 'NO_MASTER') this.#deps.nodes.noMaster.judge(undefined, sentMs, message);
       const reason = `${code}, ${outcome}: ${message}`;
       const atMs = this.#nowMs;
       this.failures.push({ operation: `${operation} at ${this.#deps.level}`, atMs, reason });

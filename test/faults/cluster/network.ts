@@ -15,6 +15,20 @@ const PREFIX = 'orlop-';
 /** Devices outlive their namespace briefly, so each network uses unique names. */
 let networks = 0;
 
+export const PORT = 7700;
+export const GOSSIP_PORT = 7701;
+
+/** The nftables expression for each kind of traffic that a fault can drop. */
+const TRAFFIC = {
+  all: '',
+  udp: 'meta l4proto udp',
+  /** The connections that the sender opens. Those that the receiver opens still work. */
+  tcp: `tcp dport ${PORT}`,
+  /** As on a path with a smaller MTU, whose ICMP messages are lost. */
+  large: 'meta length > 1200',
+};
+export type Traffic = keyof typeof TRAFFIC;
+
 /** The nodes on one side of a partition. */
 export type Side = readonly number[];
 
@@ -66,9 +80,13 @@ function removeLeaked(): void {
 }
 
 export class Network {
+  /** When a fault last began or ended, from `performance.now`. */
+  changedMs = 0;
   readonly #serial = networks++;
   readonly #bridge = `ob${process.pid}x${this.#serial}`;
   readonly #count: number;
+  /** The pairs `sender receiver` between which some TCP packets are dropped. */
+  readonly #broken = new Set<string>();
   #isPartitioned = false;
   #open = true;
   readonly #atExit = (): void => this.close();
@@ -118,10 +136,12 @@ export class Network {
   }
 
   /** Drops the packets from `senders` to `receivers`, but not those in the other direction. */
-  block(senders: Side, receivers: Side): void {
+  block(senders: Side, receivers: Side, traffic: Traffic = 'all'): void {
     this.#isPartitioned = true;
+    this.changedMs = performance.now();
     for (const n of receivers) {
-      const drops = senders.map((m) => `ip saddr ${addressOf(m)} counter drop`);
+      if (traffic !== 'udp') for (const m of senders) this.#broken.add(`${m} ${n}`);
+      const drops = senders.map((m) => `ip saddr ${addressOf(m)} ${TRAFFIC[traffic]} counter drop`);
       const chain = `chain in { type filter hook input priority 0; ${drops.join('; ')}; };`;
       ip('netns', 'exec', this.#namespace(n), 'nft', `table inet cut { ${chain} }`);
     }
@@ -130,10 +150,17 @@ export class Network {
   /** Drops all packets from and to a node, also those of the test process. */
   isolate(n: number): void {
     this.#isPartitioned = true;
+    this.changedMs = performance.now();
+    for (let m = 0; m < this.#count; m++) if (m !== n) this.#broken.add(`${m} ${n}`);
     const chains = ['input', 'output'].map(
       (hook) => `chain ${hook} { type filter hook ${hook} priority 0; counter drop; };`,
     );
     ip('netns', 'exec', this.#namespace(n), 'nft', `table inet cut { ${chains.join(' ')} }`);
+  }
+
+  /** Whether TCP works between two nodes in both directions. Nodes can do without UDP. */
+  areLinked(m: number, n: number): boolean {
+    return !this.#broken.has(`${m} ${n}`) && !this.#broken.has(`${n} ${m}`);
   }
 
   /** Sends the connections that node `n` opens to a port of node `m` to the test process. */
@@ -148,6 +175,8 @@ export class Network {
   heal(): number {
     if (!this.#isPartitioned) return 0;
     this.#isPartitioned = false;
+    this.changedMs = performance.now();
+    this.#broken.clear();
     let dropped = 0;
     for (let n = 0; n < this.#count; n++) {
       const args = ['netns', 'exec', this.#namespace(n), 'nft'];

@@ -12,14 +12,14 @@ import { type Client, type ClientOptions, connect } from '../../../src/client/in
 import { nodeSockets } from '../../../src/client/nodeSocket.js';
 import { nodeTimers } from '../../../src/client/nodeTimers.js';
 import type { SocketFactory } from '../../../src/client/socket.js';
+import type { StatusDocument } from '../../../src/protocol/http/clusterDocuments.js';
 import { type HttpOptions, type HttpReply, httpRequest } from '../../e2e/support/httpRequest.js';
 import { PortForwarder } from '../../e2e/support/portForwarder.js';
 import { type ServerOptions, startServer, type TestServer } from '../../e2e/support/server.js';
 import { ABSENT, type ReadResult } from './history.js';
-import { addressOf, Network, TEST_PROCESS } from './network.js';
+import { addressOf, GOSSIP_PORT, Network, PORT, TEST_PROCESS } from './network.js';
+import { failoverLimitMs, NoMasterOracle } from './noMaster.js';
 
-const PORT = 7700;
-const GOSSIP_PORT = 7701;
 export const TOKEN = 'token-of-the-cluster-tests';
 const CLUSTER_KEY = Buffer.alloc(32, 7).toString('base64');
 const CLOSED_PORT_URL = 'ws://127.0.0.1:1';
@@ -40,6 +40,8 @@ export interface ClusterView {
 
 export interface NodesOptions {
   readonly flags?: readonly string[];
+  /** True if the machine is otherwise idle, so that a failover gets no extra time. */
+  readonly idleMachine?: boolean;
   /** Gives each node a data directory, which is reused on restart. */
   readonly persistent?: boolean;
   /** Reserves addresses for this many extra nodes. */
@@ -92,6 +94,8 @@ function responseOf({ status, headers, bytes }: HttpReply): Response {
 
 export class Nodes {
   readonly network: Network;
+  /** Must be told of each request that gets `NO_MASTER`, or `CLUSTERDOWN` on the Redis port. */
+  readonly noMaster: NoMasterOracle;
   readonly #options: NodesOptions;
   readonly #folder = mkdtempSync(join(tmpdir(), 'orlop-cluster-'));
   readonly #servers = new Map<number, TestServer>();
@@ -99,12 +103,25 @@ export class Nodes {
   readonly #seeds: readonly number[];
   readonly #agent: Agent | undefined;
   readonly #forwarder = new PortForwarder();
+  /** The nodes that were started, and not removed through the admin API since. */
+  readonly #members = new Set<number>();
+  readonly #frozen = new Set<number>();
+  /** When a node last started, stopped, froze, thawed or was removed. */
+  #changedMs = 0;
 
   private constructor(count: number, options: NodesOptions) {
     this.#options = options;
     this.#agent = options.tls && new Agent({ ...options.tls, keepAlive: true, maxFreeSockets: 4 });
     this.#seeds = Array.from({ length: count }, (_, n) => n);
     this.network = new Network(count + (options.spares ?? 0));
+    this.noMaster = new NoMasterOracle({
+      limitMs: failoverLimitMs(options.idleMachine ?? false),
+      members: () => [...this.#members],
+      areLinked: (m, n) =>
+        this.awake.includes(m) && this.awake.includes(n) && this.network.areLinked(m, n),
+      changedMs: () => Math.max(this.#changedMs, this.network.changedMs),
+      explain: (n) => this.explain(n),
+    });
   }
 
   /** Runs `work` on a new cluster of `count` nodes, then tears the cluster down. */
@@ -173,6 +190,9 @@ export class Nodes {
       tls,
     });
     this.#servers.set(n, server);
+    this.#members.add(n);
+    this.#frozen.delete(n);
+    this.#changedMs = performance.now();
   }
 
   dataDirOf(n: number): string {
@@ -191,16 +211,41 @@ export class Nodes {
     return [...this.#servers.keys()].sort();
   }
 
+  /** The running nodes that are not frozen. */
+  get awake(): number[] {
+    return this.running.filter((n) => !this.#frozen.has(n));
+  }
+
+  signal(n: number, signal: NodeJS.Signals): void {
+    this.#changedMs = performance.now();
+    this.at(n).process.kill(signal);
+  }
+
+  /** Sends SIGSTOP, and resolves once all threads have stopped. */
+  freeze(n: number): Promise<void> {
+    this.#frozen.add(n);
+    this.#changedMs = performance.now();
+    return this.at(n).freeze();
+  }
+
+  thaw(n: number): void {
+    this.#frozen.delete(n);
+    this.signal(n, 'SIGCONT');
+  }
+
   /** Sends a signal and waits for the node to exit. */
   async stop(n: number, signal: NodeJS.Signals): Promise<void> {
     const server = this.at(n);
+    this.#changedMs = performance.now();
     await server.stop(signal);
+    this.#changedMs = performance.now();
     if (this.#servers.get(n) === server) this.#servers.delete(n);
   }
 
   /** Waits for a node to exit by itself and returns its exit code. */
   async waitForExit(n: number): Promise<number | null> {
     const { code } = await this.at(n).exited;
+    this.#changedMs = performance.now();
     this.#servers.delete(n);
     return code;
   }
@@ -218,6 +263,11 @@ export class Nodes {
 
   /** Sends an authenticated HTTP request to a node. */
   async request(n: number, path: string, init: HttpOptions = {}): Promise<Response> {
+    const removed = [...this.#members].find((m) => path === `/cache/cluster/nodes/${nameOf(m)}`);
+    if (init.method === 'DELETE' && removed !== undefined) {
+      this.#members.delete(removed);
+      this.#changedMs = performance.now();
+    }
     return responseOf(await this.#send(n, path, init));
   }
 
@@ -231,6 +281,20 @@ export class Nodes {
   /** A node's view of the cluster. */
   async viewOf(n: number): Promise<ClusterView> {
     return JSON.parse((await this.#send(n, '/cache/cluster/nodes')).bytes.toString());
+  }
+
+  async statusOf(n: number): Promise<StatusDocument> {
+    return JSON.parse((await this.#send(n, '/cache/cluster/status')).bytes.toString());
+  }
+
+  /** The health that a node reports, with its issues, which say what any node is waiting for. */
+  async explain(n: number): Promise<string> {
+    const { overall, issues } = (await this.statusOf(n)).health;
+    return `${nameOf(n)} reports ${overall}: ${issues.join('; ') || 'no issue'}`;
+  }
+
+  async demotedSeenBy(n: number): Promise<readonly string[]> {
+    return JSON.parse((await this.#send(n, '/cache/replication')).bytes.toString()).demoted;
   }
 
   /** The membership state of `other` according to node `n`. */
@@ -295,8 +359,7 @@ export class Nodes {
       const { status, bytes } = await this.#send(n, '/readyz');
       if (status !== 200) return `${nameOf(n)} is not ready: ${bytes}`;
       const { nodes, topology } = await this.viewOf(n);
-      const replication = await (await this.request(n, '/cache/replication')).json();
-      const { demoted } = replication as { readonly demoted: readonly string[] };
+      const demoted = await this.demotedSeenBy(n);
       const behind = nodes.find(({ state }) => state !== 'alive')?.id ?? demoted[0];
       if (behind !== undefined) return `${nameOf(n)} sees ${behind} as down or demoted`;
       versions.add(topology?.version);

@@ -156,7 +156,7 @@ export class SoakCluster {
 
   async stop(n: number, signal: NodeJS.Signals): Promise<void> {
     const exit = this.expectExit(n, signal === 'SIGKILL' ? null : 0);
-    this.nodes.at(n).process.kill(signal);
+    this.nodes.signal(n, signal);
     await exit;
   }
 
@@ -194,9 +194,8 @@ export class SoakCluster {
     });
   }
 
-  async status(): Promise<StatusDocument> {
-    const response = await this.nodes.request(LONG_LIVED, '/cache/cluster/status');
-    return (await response.json()) as StatusDocument;
+  status(): Promise<StatusDocument> {
+    return this.nodes.statusOf(LONG_LIVED);
   }
 
   /** Waits until the cluster can again lose any one node. */
@@ -237,7 +236,7 @@ export class SoakCluster {
   async repair(): Promise<void> {
     this.nodes.network.heal();
     this.beginLoss();
-    for (const n of this.nodes.running) this.nodes.at(n).process.kill('SIGCONT');
+    for (const n of this.nodes.running) this.nodes.thaw(n);
     for (const n of this.members) if (!this.nodes.running.includes(n)) await this.start(n);
     await this.settle();
   }

@@ -45,10 +45,9 @@ async function kill(context: FaultContext, mayWipe = true): Promise<void> {
 async function pause(context: FaultContext): Promise<void> {
   const victim = anyMember(context);
   context.note(`pause ${nameOf(victim)}`);
-  const server = context.cluster.nodes.at(victim);
-  await server.freeze();
+  await context.cluster.nodes.freeze(victim);
   await context.holdAndServe();
-  server.process.kill('SIGCONT');
+  context.cluster.nodes.thaw(victim);
 }
 
 /** A hold that waits for no progress can end before any packet was sent. */

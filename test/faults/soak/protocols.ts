@@ -137,7 +137,7 @@ export class Protocols {
     if (protocol === LIBRARY) return (await this.library()).call(...(commands[0] as Command));
     if (protocol === respAdapter.name) {
       const open = (n: number) => connectResp(this.#target(n, PORTS.resp));
-      return this.#onConnection('commands', open, async (it) =>
+      return this.#onConnection(`${protocol} commands`, open, async (it) =>
         lastReply(await it.pipeline(commands)),
       );
     }
@@ -209,11 +209,15 @@ export class Protocols {
         close();
         throw error;
       }
-    });
+    }, kind.startsWith(respAdapter.name));
   }
 
-  async #onNode<T>(work: (n: number, signal: AbortSignal) => Promise<T>): Promise<T> {
+  async #onNode<T>(
+    work: (n: number, signal: AbortSignal) => Promise<T>,
+    isRedisPort = false,
+  ): Promise<T> {
     const n = this.#pickNode();
+    const sentMs = performance.now();
     const avoid = (): unknown => this.#slowAtMs.set(n, performance.now());
     const [controller, timeout] = [new AbortController(), withResolvers<never>()];
     const giveUp = (): void =>
@@ -224,6 +228,13 @@ export class Protocols {
       setTimeout(() => controller.abort(), ABORT_MS).unref(),
     ];
     const request = work(n, controller.signal).finally(() => timers.forEach(clearTimeout));
+    // A node refuses only when it has waited for a master, and by then the caller has given up.
+    request.catch((thrown) => {
+      const { code, message } = toOrlopError(thrown);
+      // On the Redis port, both are CLUSTERDOWN.
+      if (code === 'NO_MASTER' || (isRedisPort && code === 'UNAVAILABLE'))
+        this.#cluster.nodes.noMaster.judge(n, sentMs, message);
+    });
     try {
       return await Promise.race([timeout.promise, request]);
     } catch (thrown) {

@@ -124,6 +124,8 @@ class Soak {
     }
     for (const workload of this.#workloads) await this.#check(() => workload.check?.());
     for (const problem of results.problems.splice(0)) report.violation('callers', problem);
+    for (const problem of await cluster.nodes.noMaster.takeProblems())
+      report.violation('no master', problem);
     protocols.closeConnections(cluster.nodes.running.map((n) => cluster.nodes.at(n).pid));
     await this.#check(() => this.#printRound(round, notes));
   }

@@ -11,6 +11,7 @@ import { plainValue, RespClient, type RespValue } from '../../../support/respCli
 import type { ScenarioContext } from '../faultUnderLoad.js';
 import { addressOf } from '../network.js';
 import { type Nodes, nameOf, TOKEN, until } from '../nodes.js';
+import { isClusterDown } from '../noMaster.js';
 import { CLUSTER_PORT, RESP_FLAGS, RESP_PORT } from '../pipelinedClient.js';
 
 export const LAGGING = {
@@ -70,7 +71,7 @@ class RedisLoad {
   }
 
   async #run(keys: readonly Key[]): Promise<void> {
-    const { random, results, pauseFactor = 1 } = this.#context;
+    const { nodes, random, results, pauseFactor = 1 } = this.#context;
     const client = await connect();
     while (this.#isRunning) {
       const writes = Array.from({ length: PIPELINE }, () => {
@@ -80,8 +81,11 @@ class RedisLoad {
         if (command === 'INCR') return [[command, name]];
         return [[command, name, element], ...(command === 'SET' ? [['GET', name]] : [])];
       });
+      const sentMs = performance.now();
       const replies = (await client.pipeline(commands)).map(plainValue);
       results.calls += replies.length;
+      for (const { message } of replies.filter(isClusterDown))
+        nodes.noMaster.judge(0, sentMs, message);
       for (const reply of replies) if (reply instanceof Error) this.failures.push(reply.message);
       for (const { key, element } of writes) {
         const hasFailed = replies.shift() instanceof Error;

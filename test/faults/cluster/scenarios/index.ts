@@ -24,10 +24,11 @@ import { failUnderQueues, WITH_QUEUES } from './queue.js';
 import { failNodes } from './strongFailure.js';
 import { replaceNode, restartEmpty } from './strongTopologyChange.js';
 import { joinAndLeave, joinOne, rollingRestart, TWO_REPLICAS } from './topologyChange.js';
+import { failTransports, type Round } from './transports.js';
 
 export interface RunOptions extends Pick<ScenarioContext, 'onHistory' | 'pauseFactor'> {
   readonly seed: number;
-  /** Duration of the load. For `deaths`, `handover`, `short-cut` and `queue`, the rounds. */
+  /** Duration of the load. For the scenarios that have rounds, their number. */
   readonly seconds: number;
   /** True if the machine is otherwise idle. */
   readonly idleMachine: boolean;
@@ -55,7 +56,11 @@ function onCluster(options: NodesOptions, body: ScenarioBody, count = 3): Scenar
       histories: new Histories(),
       ...amount,
     };
-    return Nodes.with(count, options, (nodes) => body({ ...base, nodes }));
+    return Nodes.with(count, { ...options, idleMachine: amount.idleMachine }, (nodes) =>
+      body({ ...base, nodes }).finally(async () => {
+        results.problems.push(...(await nodes.noMaster.takeProblems()));
+      }),
+    );
   };
 }
 
@@ -76,6 +81,12 @@ function handover(name: string, large: number, options: NodesOptions): Scenario 
   const flags = [...LAGGING.flags, ...NO_FAULTS, ...(options.flags ?? [])];
   const run = onCluster({ ...LAGGING, spares: 1, ...options, flags }, changeMasters);
   return { name, small: 1, large, problem, run };
+}
+
+/** The short form has one round of each kind, and the long one has each in all three directions. */
+function transports(name: string, count: number, ...kinds: Round[]): Scenario {
+  const run = onCluster(WITH_QUEUES, failTransports(...kinds), count);
+  return { name, small: kinds.length, large: 3 * kinds.length, problem, run };
 }
 
 /** These have one size. */
@@ -140,6 +151,9 @@ export const SCENARIOS: readonly Scenario[] = [
     problem,
     run: onCluster(WITH_QUEUES, failUnderQueues, 5),
   },
+  transports('transports', 3, 'tcp', 'large', 'udp, then a freeze'),
+  transports('transports-restart', 3, 'link, then a restart', 'udp'),
+  transports('transports-5', 5, 'link, then a restart', 'tcp', 'large'),
   // These repeat a round of faults until the time has passed, so `small` is one round.
   { name: 'strong', small: 1, large: 120, problem, run: onCluster(withDataDir(), failNodes) },
   { name: 'lock', small: 1, large: 90, problem, run: onCluster({}, contendForLock) },

@@ -18,14 +18,14 @@ export async function pauseOne(context: ScenarioContext): Promise<void> {
   const [watcher = 0] = nodes.running.filter((n) => n !== victim);
   const client = await runWithFault(context, {
     fault: async () => {
-      await nodes.at(victim).freeze();
+      await nodes.freeze(victim);
       const state = async (): Promise<boolean> => {
         return (await nodes.stateSeenBy(watcher, victim)) === 'dead';
       };
       results.measurements.deadMs = Math.round(await until(`${nameOf(victim)} is dead`, state));
       results.faultsFired++;
     },
-    heal: () => nodes.at(victim).process.kill('SIGCONT'),
+    heal: () => nodes.thaw(victim),
     mustRecover: true,
   });
   await nodes.waitUntilStable(3);
@@ -162,10 +162,10 @@ async function compareDigests(nodes: Nodes, target: number, others: number[]): P
   };
   await awaitState('alive');
   await awaitEqualAfter(async () => {
-    await nodes.at(target).freeze();
+    await nodes.freeze(target);
     await awaitState('dead');
   });
-  await awaitEqualAfter(() => nodes.at(target).process.kill('SIGCONT'));
+  await awaitEqualAfter(() => nodes.thaw(target));
 }
 
 /** Sets one node's clock far ahead under load, then corrects it. */

@@ -8,7 +8,7 @@ import { FLAG_NO_VALUE, FLAG_WITH_META, LEVEL_ONE, OP_GET } from '../../../../sr
 import { RawSocket } from '../../../e2e/support/rawSocket.js';
 import { type QueueCluster, QueueFaults, ROUNDS } from '../../../support/queue/queueFaults.js';
 import { formatTime } from '../../../support/queue/queueHistory.js';
-import { isRefusal } from '../../../support/queue/queueWorkload.js';
+import { isRefusal, type QueueWorkload } from '../../../support/queue/queueWorkload.js';
 import {
   type Command,
   labelOf,
@@ -19,7 +19,9 @@ import type { RespValue } from '../../../support/respClient.js';
 import type { ScenarioContext } from '../faultUnderLoad.js';
 import { addressOf } from '../network.js';
 import { type Nodes, type NodesOptions, nameOf, TOKEN, until } from '../nodes.js';
+import { isClusterDown } from '../noMaster.js';
 import { callOnce, masterOfSlot, PipelinedClient, RESP_FLAGS } from '../pipelinedClient.js';
+import type { Results } from '../results.js';
 
 export const WITH_QUEUES: NodesOptions = {
   persistent: true,
@@ -29,7 +31,7 @@ export const WITH_QUEUES: NodesOptions = {
 const LOG_LINES = 20;
 const UNSHARDED = maskOf([Number(QUEUE_SETTINGS['unsharded-databases'])]);
 
-class RealQueueCluster implements QueueCluster {
+export class RealQueueCluster implements QueueCluster {
   readonly stepMs = 40;
   /** Allows for a busy machine. */
   readonly lagMs = 1_000;
@@ -75,11 +77,11 @@ class RealQueueCluster implements QueueCluster {
   }
 
   freeze(node: string): Promise<void> {
-    return this.#nodes.at(this.#indexOf(node)).freeze();
+    return this.#nodes.freeze(this.#indexOf(node));
   }
 
   thaw(node: string): void {
-    this.#nodes.at(this.#indexOf(node)).process.kill('SIGCONT');
+    this.#nodes.thaw(this.#indexOf(node));
   }
 
   cutOff(nodes: readonly string[]): void {
@@ -97,7 +99,12 @@ class RealQueueCluster implements QueueCluster {
       this.#clients.get(name) ?? new PipelinedClient(this.#indexOf(node), queue.database);
     this.#clients.set(name, client);
     const all = commands.length > 1 ? [['MULTI'], ...commands, ['EXEC']] : commands;
-    void client.send(...all).then(done);
+    const sentMs = performance.now();
+    void client.send(...all).then((reply) => {
+      if (isClusterDown(reply))
+        this.#nodes.noMaster.judge(this.#indexOf(node), sentMs, reply.message);
+      done(reply);
+    });
   }
 
   async masterOf({ database, prefix }: Queue, node: string): Promise<string | undefined> {
@@ -125,6 +132,14 @@ class RealQueueCluster implements QueueCluster {
     const at = copies.findIndex((versions) => new Set(versions).size > 1);
     if (at < 0) return undefined;
     return `the owners of the ${labelOf(queue)} differ in ${keys[at]}: ${copies[at]}`;
+  }
+
+  /** The error, followed by the events of the run, and each node's issues and last log lines. */
+  async describeFailure(error: unknown): Promise<string> {
+    const nodes = this.#nodes;
+    const logs = nodes.running.flatMap((n) => nodes.at(n).output().split('\n').slice(-LOG_LINES));
+    const issues = await Promise.all(nodes.awake.map((n) => nodes.explain(n).catch(messageOf)));
+    return [messageOf(error), ...this.events, ...issues, ...logs].join('\n    ');
   }
 
   close(): void {
@@ -169,12 +184,18 @@ export async function failUnderQueues(context: ScenarioContext): Promise<void> {
     // With more nodes, one alone lacks some of the keys.
     if (cluster.members.length === 3) await restartAlone(context);
   } catch (error) {
-    const logs = nodes.running.flatMap((n) => nodes.at(n).output().split('\n').slice(-LOG_LINES));
-    results.problems.push([messageOf(error), ...cluster.events, ...logs].join('\n    '));
+    results.problems.push(await cluster.describeFailure(error));
   }
   cluster.close();
+  countWrites(
+    results,
+    turns.map(({ workload }) => workload),
+  );
+}
+
+export function countWrites(results: Results, workloads: readonly QueueWorkload[]): void {
   results.measurements.lostInCache = 0;
-  for (const { workload } of turns) {
+  for (const workload of workloads) {
     results.acked += workload.count('acknowledged');
     results.failed += workload.count('refused') + workload.count('unknown');
     for (const { queue, lost } of workload.histories) {

@@ -31,9 +31,9 @@ export const NODE_FAULTS = {
     results.faultsFired++;
   },
   pause: async ({ nodes, results }, victim, during) => {
-    await nodes.at(victim).freeze();
+    await nodes.freeze(victim);
     await during();
-    nodes.at(victim).process.kill('SIGCONT');
+    nodes.thaw(victim);
     results.faultsFired++;
   },
   partition: async (context, victim, during) => {

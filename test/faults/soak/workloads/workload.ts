@@ -34,7 +34,7 @@ export interface Workload {
 /** Removes the keys of past rounds, long after they were checked. */
 export const ROUND_TTL_MS = 30 * 60_000;
 
-/** The errors that a fault may cause. Any other is a violation. */
+/** The errors that a fault may cause. Any other is a violation. See also `NoMasterOracle`. */
 const EXPECTED_CODES = [
   ...['UNAVAILABLE', 'OUTCOME_UNKNOWN', 'TIMEOUT', 'DISCONNECTED', 'SHUTTING_DOWN', 'BUSY'],
   ...['NO_MASTER', 'LOCK_TIMEOUT'],
@@ -70,7 +70,7 @@ export function textOf({ value }: Outcome): string | undefined {
 
 /** Runs one operation. A success counts as progress of `name`. */
 export async function attempt<T>(
-  { report, progress }: Context,
+  { cluster, report, progress }: Context,
   name: string,
   operation: () => Promise<T>,
 ): Promise<Attempt<T>> {
@@ -84,6 +84,7 @@ export async function attempt<T>(
   } catch (error) {
     if (!(error instanceof OrlopError)) throw error;
     report.count('failed operations');
+    if (error.code === 'NO_MASTER') cluster.nodes.noMaster.judge(undefined, startMs, error.message);
     if (!EXPECTED_CODES.includes(error.code))
       report.violation('error', `${name} failed with ${error.code}: ${error.message}`);
     return { outcome: error.outcome === 'none' ? 'failed' : 'unknown' };
