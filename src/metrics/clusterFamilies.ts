@@ -96,7 +96,7 @@ export function availabilityFamilies(view: ClusterView): Family[] {
 
 function gossipFamilies({ gossip, channel: { stats } }: ClusterNode): Family[] {
   const { failedProbes, refutations, malformed } = gossip.stats;
-  const { healthScore } = gossip;
+  const { healthScore, overloadFactor, udpFailures } = gossip;
   return prefixed('orlop_gossip_', [
     scalar('failed_probes_total', 'Gossip probes that got no response', failedProbes),
     scalar(
@@ -105,6 +105,8 @@ function gossipFamilies({ gossip, channel: { stats } }: ClusterNode): Family[] {
       refutations,
     ),
     scalar('health_score', 'Lifeguard local health score, from 0 (healthy) to 8', healthScore),
+    scalar('overload_factor', 'By how much slow round trips lengthen the timeouts', overloadFactor),
+    scalar('udp_failures', 'Live members that do not respond over UDP', udpFailures.size),
     labelled('datagrams_total', 'Gossip datagrams by direction', 'direction', [
       ['received', stats.received],
       ['sent', stats.sent],

@@ -75,6 +75,11 @@ export function replicationFamilies(peers: Replicator): Family[] {
   return [
     ...peerFamilies(peers.lags()),
     ...progressFamilies(peers),
+    scalar(
+      'orlop_cluster_broken_links',
+      'Live members that do not respond over TCP',
+      peers.links.failures.size,
+    ),
     ...prefixed('orlop_replication_durable_', [
       scalar(
         'waiting_partitions',
