@@ -120,6 +120,26 @@ it('a successor whose link to the master was broken does not continue from its o
   fixture.expectNoLoss();
 });
 
+it.each([4_500, 15_000])(
+  'nor does one that the master could not reach for %i ms, although its own link worked',
+  (forMs) => {
+    const fixture = new CounterFixture();
+    const { world } = fixture.fleet;
+    world.network.fail('connections', addressOf(world.host('a')), addressOf(world.host('b')));
+    fixture.increment('a', forMs);
+    const recover = fixture.failMaster('was killed');
+    // An edit through c would bring its copy along, and so hide that b has an old one.
+    fixture.fleet.until('b is the master', () => {
+      const { view } = fixture.fleet.node('b');
+      return !view.isInSync('a') && view.isInSync('b') && view.hasConfirmedRoles;
+    });
+    expect(fixture.increment('b', OUTAGE_MS)).toBeGreaterThan(0);
+    world.network.heal();
+    recover();
+    fixture.expectNoLoss();
+  },
+);
+
 it('slow disks delay a failover, but do not prevent it', () => {
   const fixture = new CounterFixture();
   const { fleet } = fixture;

@@ -36,6 +36,8 @@ export class CatchUpGate {
   readonly #missedSinceMs = new Map<string, number>();
   /** When the link to each live member without one was first found down. */
   #unlinkedSinceMs = new Map<string, number>();
+  /** The live in-sync members whose link to or from this node was broken at the last check. */
+  #cutFrom: readonly string[] = [];
   readonly #deps: CatchUpGateDeps;
   readonly #state: ReplicaState;
   /** Peers repaired from since this node fell behind. */
@@ -138,14 +140,21 @@ export class CatchUpGate {
   }
 
   #checkLinks(nowMs: number): void {
-    const { view, progress, failureTimeoutMs = FAILURE_TIMEOUT_MS } = this.#deps;
+    const { view, progress, links, failureTimeoutMs = FAILURE_TIMEOUT_MS } = this.#deps;
     const before = this.#unlinkedSinceMs;
     const isMaster = (id: string): boolean => view.isAlive(id) && view.isInSync(id);
-    for (const [id, sinceMs] of before) {
-      if (view.isAlive(id) || nowMs - sinceMs < BROKEN_LINK_TIMEOUTS * failureTimeoutMs) continue;
-      this.#awaitReplicasOf(id, nowMs);
-      this.#restart(nowMs);
-    }
+    const wasCut = this.#cutFrom;
+    const isCut = (id: string): boolean =>
+      links.isBroken(id, view.self) || links.isBroken(view.self, id);
+    this.#cutFrom = view.peerIds.filter((id) => isMaster(id) && isCut(id));
+    const isLong = (sinceMs: number): boolean =>
+      nowMs - sinceMs >= BROKEN_LINK_TIMEOUTS * failureTimeoutMs;
+    const longUnlinked = [...before].flatMap(([id, sinceMs]) => (isLong(sinceMs) ? id : []));
+    const failed = [...wasCut, ...longUnlinked].filter((id) => !view.isAlive(id));
+    for (const id of failed) this.#awaitReplicasOf(id, nowMs);
+    // A repair that this node made during the cut has not brought the master's later writes.
+    const hasCutEnded = view.isDemoted && wasCut.some((id) => !this.#cutFrom.includes(id));
+    if (failed.length > 0 || hasCutEnded) this.#restart(nowMs);
     const unlinked = view.peerIds.filter((id) => !progress.canAcknowledge(id) && isMaster(id));
     this.#unlinkedSinceMs = new Map(unlinked.map((id) => [id, before.get(id) ?? nowMs]));
   }
