@@ -38,7 +38,7 @@ export interface CommandActivity {
   readonly percentilesUs: readonly number[];
 }
 
-/** What the sections of an INFO need. Each includes those before it, and takes longer. */
+/** The figures that sections of INFO need. Each includes those before it, and takes longer. */
 export type InfoDetail = 'gauges' | 'requests' | 'commands';
 
 /** The figures of INFO that CONFIG RESETSTAT resets, and the gauges of its clients. */

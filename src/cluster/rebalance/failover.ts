@@ -27,7 +27,6 @@ import type { NodeContext } from '../replication/nodeContext.js';
 import type { MasterHandover } from './masterHandover.js';
 import type { MasterLease } from './masterLease.js';
 import {
-  catchUpObstacle,
   catchUpSources,
   nextStep,
   ownDataWait,
@@ -36,6 +35,7 @@ import {
   servesUntilDemoted,
   shouldStepDown,
   type Wait,
+  waitBeforeCatchUp,
 } from './roleState.js';
 import { WaitReporter } from './waitReporter.js';
 
@@ -211,7 +211,7 @@ export class Failover {
     // A node without peers has no ticks that would end its wait, and says why it has no cluster.
     this.waits.record(view.hasPeers ? step : { phase: step.phase });
     if (step.phase === 'catchingUp' && view.isMember && topology) {
-      if (catchUpObstacle(facts) !== undefined) this.#invalidateCatchUp();
+      if (waitBeforeCatchUp(facts) !== undefined) this.#invalidateCatchUp();
       else if (view.hasPrimaries) this.#startCatchUp(topology);
     } else if (step.phase === 'awaitingRestoration') {
       this.#hasEverCaughtUp = true;

@@ -20,7 +20,7 @@ export type Phase =
   | 'catchingUp'
   | 'awaitingRestoration';
 
-/** What a node can wait for, in the words of the status. PEER stands for `Wait.peer`. */
+/** The reasons for a wait, in the words of the status. PEER stands for `Wait.peer`. */
 export const WAIT_REASONS = {
   admission: 'its admission to the cluster',
   threads: 'its threads to use the latest topology',
@@ -224,7 +224,7 @@ function neededPeers({ view, ownGroups }: RoleFacts): string[] {
 }
 
 /** Why a demoted node cannot even begin to catch up; undefined if it can. */
-export function catchUpObstacle(facts: RoleFacts): Wait | undefined {
+export function waitBeforeCatchUp(facts: RoleFacts): Wait | undefined {
   const { view, isStopping, progress, isBroken } = facts;
   if (isStopping) return { waitsFor: 'shutdown' };
   if (progress.isSkewExceeded) return { waitsFor: 'clock' };
@@ -238,7 +238,8 @@ export function catchUpObstacle(facts: RoleFacts): Wait | undefined {
 
 function rejoin(facts: RoleFacts): Step {
   const { view } = facts;
-  const wait = catchUpObstacle(facts) ?? (view.hasPrimaries ? facts.streamWait : repairWait(facts));
+  const wait =
+    waitBeforeCatchUp(facts) ?? (view.hasPrimaries ? facts.streamWait : repairWait(facts));
   if (wait !== undefined) return { phase: 'catchingUp', wait };
   const phase = 'awaitingRestoration';
   // Otherwise its keys would have no master: it could not confirm its view.

@@ -1,4 +1,4 @@
-/** What `WAIT` needs to know of a connection's writes: their slots, and who has executed them. */
+/** The slots of a connection's writes and the nodes that have executed them, for `WAIT`. */
 import type { Member } from '../../topology/topology.js';
 import type { ClusterView } from '../../topology/view.js';
 

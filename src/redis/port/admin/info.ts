@@ -27,7 +27,7 @@ interface Section {
   readonly monitored?: (client: RespClient) => Fields;
   /** The fields that come from the main thread. */
   readonly measured?: (figures: Figures, client: RespClient) => Fields;
-  /** What `measured` needs; by default `gauges`. */
+  /** The figures that `measured` needs; by default `gauges`. */
   readonly detail?: InfoDetail;
 }
 

@@ -108,7 +108,7 @@ class ReplicaCount {
     return true;
   }
 
-  /** Nobody can tell which writes a stopped node had replicated, or a demoted primary has kept. */
+  /** It is unknown which writes a stopped node had replicated, or a demoted primary has kept. */
   #mayBeLost(): boolean {
     const { view } = this.#client.host.thread;
     if (view.hasPrimaries && this.#writes.hasNewEpoch) return true;

@@ -26,7 +26,7 @@ const CALM_MS = { idle: 15_000, busy: 3_000 };
 /** The status is costly for the nodes. */
 const STATUS_POLL_MS = 500;
 
-/** What is observed from one step of a fault until the cluster is calm. */
+/** The observations from one step of a fault until the cluster is calm. */
 class Observation {
   readonly startMs = performance.now();
   /** When the topology was last seen to change. */

@@ -53,7 +53,7 @@ function createNode() {
   return { timers, progress, row, peers, checks, check, acknowledge };
 }
 
-test('once the replica has confirmed, a later round suffices, and nobody is asked', async () => {
+test('once the replica has confirmed, a later round suffices, and no node is asked', async () => {
   const { peers, check, acknowledge } = createNode();
   expect(await check()).toBe('met');
   acknowledge();

@@ -1,5 +1,5 @@
 /**
- * What a shortcut runs on this node, `route` runs here too. One node passes through generated
+ * If a shortcut runs a request on this node, so does `route`. One node passes through generated
  * states, so that the test also notices a cached decision that outlives its state.
  */
 import { describe, expect, test } from 'vitest';

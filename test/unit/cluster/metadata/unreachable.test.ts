@@ -22,15 +22,15 @@ const linksOf = (links: string): BrokenLink[] =>
   links.split(' ').map(([from = '', to = '']) => ({ from, to }));
 
 test.each([
-  ['the node that nobody reaches', 'abc', '', 'ba ca', 'a'],
-  ['the node that reaches nobody', 'abc', '', 'ab ac', 'a'],
+  ['the node that no other reaches', 'abc', '', 'ba ca', 'a'],
+  ['the node that reaches no other', 'abc', '', 'ab ac', 'a'],
   ['the receiver of a link that is broken one way', 'abc', '', 'ca', 'a'],
   ['one end of a link that is broken both ways', 'abc', '', 'ab ba', 'b'],
   ['no second end of that link', 'abc', 'a', 'ab ba', ''],
   ['the common end of an old and a new broken link', 'abc', 'b', 'ab ac', 'a'],
-  ['nobody if no majority is connected', 'abc', '', 'ab ac bc', ''],
+  ['no node if no majority is connected', 'abc', '', 'ab ac bc', ''],
   ['the minority', 'abcde', '', 'ac ad ae bc bd be', 'ab'],
-  ['nobody who is the last in-sync owner of keys', 'abcde', 'de', 'ab', ''],
+  ['no node that is the last in-sync owner of keys', 'abcde', 'de', 'ab', ''],
 ])('demotes %s', (_, ids, demoted, links, expected) => {
   const chosen = unreachableMembers(viewOf(ids, demoted), linksOf(links), true, () => true);
   expect(chosen.sort().join('')).toBe(expected);
