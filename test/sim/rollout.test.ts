@@ -475,3 +475,23 @@ it.each<Strategy>(['multi-master', 'primary-replica'])(
     fleet.expectHealthy('abc');
   },
 );
+
+it('a node that joins under the name of one that has left is not demoted for that', () => {
+  const fleet = new Fleet('abcd');
+  fleet.node('d').cluster.decommission.start();
+  fleet.until('d has left', () => fleet.membersOn('a') === 'abc');
+  fleet.stop('d');
+  const { view } = fleet.node('a');
+  const demoted: string[] = [];
+  let isAdmitted = false;
+  view.onTopology(() => {
+    if (view.memberOf('d')?.demoted) demoted.push('d');
+    if (isAdmitted || view.memberOf('d') === undefined) return;
+    isAdmitted = true;
+    // The controller decides before it has heard from the new process.
+    fleet.world.host('d').pause(1_200);
+  });
+  fleet.start('d');
+  fleet.expectHealthy('abcd');
+  expect(demoted).toEqual([]);
+});

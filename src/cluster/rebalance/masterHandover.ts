@@ -146,7 +146,8 @@ export class MasterHandover {
     const { view, clock } = this.#deps;
     const { topology, livePeerIds: peers } = view;
     if (topology === undefined) return;
-    for (const id of this.#reports.keys()) if (!view.isAlive(id)) this.#reports.delete(id);
+    // A node that has left counts as alive, and another may join under its name.
+    for (const id of this.#reports.keys()) if (!peers.includes(id)) this.#reports.delete(id);
     const { isStopping, isSteppingDown } = this.#own;
     const stopping = peers.filter((id) => this.#hasReported(id, FLAG.stopping));
     if (isStopping) stopping.push(view.self);
