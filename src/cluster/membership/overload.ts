@@ -50,8 +50,13 @@ export class Overload {
     setLatest(this.#rttsMs, probe.id, atMs - probe.sentMs, MEMBERS_MAX);
     const sorted = [...this.#rttsMs.values()].sort((a, b) => a - b);
     const medianMs = sorted[(sorted.length - 1) >> 1] ?? 0;
-    const factor = Math.min(FACTOR_MAX, GROWTH_MAX * this.factor, medianMs / NORMAL_RTT_MS);
-    if (factor > this.factor) this.#peak = { factor, atMs };
+    this.onDelay(medianMs);
+  }
+
+  /** Also for a timer of this node that fires late, which shows an overload sooner than an ack. */
+  onDelay(delayMs: number): void {
+    const factor = Math.min(FACTOR_MAX, GROWTH_MAX * this.factor, delayMs / NORMAL_RTT_MS);
+    if (factor > this.factor) this.#peak = { factor, atMs: this.#clock.monotonicMs() };
   }
 }
 

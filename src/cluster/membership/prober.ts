@@ -116,7 +116,8 @@ export class Prober {
 
   #tick(): void {
     const { clock, awareness, memberList } = this.#deps;
-    if (clock.monotonicMs() - this.#dueMs > LATE_MS) this.#discardProbes();
+    const lateMs = clock.monotonicMs() - this.#dueMs;
+    if (lateMs > LATE_MS) this.#discardProbes(lateMs);
     this.#timer = undefined;
     const target = this.#next();
     if (target === undefined) return;
@@ -126,7 +127,8 @@ export class Prober {
   }
 
   /** This process was paused, so its pending probes say nothing about their targets. */
-  #discardProbes(): void {
+  #discardProbes(lateMs: number): void {
+    this.#deps.overload.onDelay(lateMs);
     this.#deps.awareness.applyDelta(1);
     for (const { timer } of this.#probes.values()) timer.cancel();
     this.#probes.clear();
