@@ -17,7 +17,7 @@ import { promisify } from 'node:util';
 import { packageFile, packageRoot } from '../../../src/base/packageRoot.js';
 
 /** The previous release or, until there is one, a commit with the current peer protocol. */
-export const EARLIER_COMMIT = '43d5919c6cc666503fb4bfb04d9afd9c3ea121d8';
+export const EARLIER_COMMIT = '7f536b37b3785f34c2ae599d24027698db961b0a';
 /** The highest cluster version that it supports. */
 export const EARLIER_VERSION = 1;
 
