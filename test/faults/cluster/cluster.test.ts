@@ -22,6 +22,7 @@ const NIGHTLY = [
   'handover-chain',
   'queue-5',
   'transports-5',
+  'many-nodes',
 ];
 /** These have a kind of fault that another scenario has too. */
 const VARIANTS = [
@@ -34,6 +35,7 @@ const VARIANTS = [
   'strong-rolling',
   'strong-replace',
   'transports-restart',
+  'info-burst',
 ];
 const scenarios = byTier({
   ci: SCENARIOS.filter((it) => !NIGHTLY.includes(it.name) && !FULL_SCENARIOS.includes(it)),

@@ -6,6 +6,7 @@ import type { ScenarioContext } from '../faultUnderLoad.js';
 import { Histories } from '../history.js';
 import { networkProblem } from '../network.js';
 import { Nodes, type NodesOptions } from '../nodes.js';
+import { RESP_FLAGS } from '../pipelinedClient.js';
 import { emptyResults, problemsOf, type Results } from '../results.js';
 import { Skew, skewProblem } from '../skew.js';
 import {
@@ -19,6 +20,7 @@ import {
 import { breakLink, changeMasters, cutOff, LAGGING } from './handover.js';
 import { DURABLE_FLAGS, killAll, killOne, killRepeatedly } from './kill.js';
 import { contendForLock } from './lock.js';
+import { sendInfoAtOnce, startMany } from './overload.js';
 import { clockJump, partition, pauseOne } from './partialFailure.js';
 import { failUnderQueues, WITH_QUEUES } from './queue.js';
 import { failNodes } from './strongFailure.js';
@@ -154,6 +156,14 @@ export const SCENARIOS: readonly Scenario[] = [
   transports('transports', 3, 'tcp', 'large', 'udp, then a freeze'),
   transports('transports-restart', 3, 'link, then a restart', 'udp'),
   transports('transports-5', 5, 'link, then a restart', 'tcp', 'large'),
+  {
+    name: 'info-burst',
+    small: 3,
+    large: 5,
+    problem,
+    run: onCluster({ flags: RESP_FLAGS }, sendInfoAtOnce),
+  },
+  { name: 'many-nodes', small: 3, large: 30, problem, run: onCluster({}, startMany, 16) },
   // These repeat a round of faults until the time has passed, so `small` is one round.
   { name: 'strong', small: 1, large: 120, problem, run: onCluster(withDataDir(), failNodes) },
   { name: 'lock', small: 1, large: 90, problem, run: onCluster({}, contendForLock) },
