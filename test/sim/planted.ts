@@ -28,6 +28,20 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
     description: 'owners do not learn which keys are read at another',
     scenario: 'full',
   },
+  'deposed-writes-ignored': {
+    file: 'src/cluster/rebalance/masterHandover.js',
+    find: 'catchUpGate.onMissedWritesOf(id)',
+    replace: 'void 0',
+    description: 'a successor starts without the writes that a broken link has kept from it',
+    scenario: 'links',
+  },
+  'probes-unpadded': {
+    file: 'src/cluster/transport/controlLink.js',
+    find: 'new Uint8Array(PADDING_BYTES)',
+    replace: 'new Uint8Array(0)',
+    description: 'a link that loses only large packets counts as working',
+    scenario: 'links',
+  },
   'lease-too-long': {
     file: 'src/cluster/rebalance/masterLease.js',
     find: 'Math.floor(startMs) + LEASE_MS',
