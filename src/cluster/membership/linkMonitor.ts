@@ -13,12 +13,11 @@
 import * as field from '../../base/fieldCodec.js';
 import { tryDecode } from '../../base/fields.js';
 import { endpointOf } from '../../base/hosts.js';
-import { ignore } from '../../base/ignore.js';
 import type { Logger } from '../../base/logger.js';
 import type { Runtime } from '../../base/runtime.js';
 import type { Timer } from '../../base/timers.js';
 import { FAILURE_TIMEOUT_MS } from '../../config/config.js';
-import type { Member } from '../../topology/topology.js';
+import { type Member, NO_DIGEST } from '../../topology/topology.js';
 import type { ClusterView } from '../../topology/view.js';
 import { ControlLink, type LinkDatagram } from '../transport/controlLink.js';
 import type { PeerCredentials } from '../transport/peerCredentials.js';
@@ -78,10 +77,14 @@ interface Peer {
   /** The process that gossip takes for alive at this address, if any. */
   bootId: string | undefined;
   unconnectedTicks: number;
+  /** Whether it has responded by another path since its link became late. */
+  isHeardElsewhere: boolean;
   isBroken: boolean;
   /** The ticks until a link that was broken counts as working. */
   mendingTicks: number;
 }
+
+const NO_FAULT = { unconnectedTicks: 0, isHeardElsewhere: false, isBroken: false, mendingTicks: 0 };
 
 export class LinkMonitor implements GossipLinks {
   readonly #deps: LinkMonitorDeps;
@@ -184,7 +187,7 @@ export class LinkMonitor implements GossipLinks {
       if (isSame && bootId === peer.bootId) continue;
       this.#reports.delete(id);
       if (isSame && (bootId === undefined || peer.link.isVerified)) {
-        Object.assign(peer, { bootId, unconnectedTicks: 0, isBroken: false, mendingTicks: 0 });
+        Object.assign(peer, { bootId, ...NO_FAULT });
         continue;
       }
       peer.link.stop();
@@ -204,8 +207,7 @@ export class LinkMonitor implements GossipLinks {
     const { id, host, port } = member;
     const target = { host, port, name: `peer ${view.self}`, expected: () => member };
     const link = new ControlLink({ ...this.#deps, ...target, makeLink });
-    const state = { unconnectedTicks: 0, isBroken: false, mendingTicks: 0 };
-    this.#peers.set(id, { member, link, bootId: this.#bootIdOf(id), ...state });
+    this.#peers.set(id, { member, link, bootId: this.#bootIdOf(id), ...NO_FAULT });
   }
 
   #tick(): void {
@@ -243,11 +245,12 @@ export class LinkMonitor implements GossipLinks {
       return;
     }
     peer.unconnectedTicks = isReplicating(id) ? 0 : peer.unconnectedTicks + 1;
-    // A suspect has probably crashed, which gossip is about to find.
-    if (gossip.member(id)?.state === 'suspect' && !peer.isBroken) return;
     // While gossip is slow too, the cause is an overload, and a demotion would add to it.
     const scale = (gossip.overloadFactor * gossip.failureTimeoutMs) / FAILURE_TIMEOUT_MS;
     const isLate = link.unanswered > 0 || peer.unconnectedTicks > 0;
+    if (!isLate) peer.isHeardElsewhere = false;
+    // A member that responds by no path has failed, which gossip is about to find.
+    if (!peer.isHeardElsewhere && !peer.isBroken && peer.mendingTicks === 0) return;
     peer.isBroken = peer.isBroken
       ? isLate
       : link.unanswered >= scale * BROKEN_TICKS ||
@@ -262,13 +265,25 @@ export class LinkMonitor implements GossipLinks {
       log.info({ peer: id }, 'a member is reachable over TCP again');
   }
 
+  /** A member whose link is about to count as broken gets the report too, to see if it responds. */
   #report({ rpc }: Gossip): void {
     const { view } = this.#deps;
     const unreachable = this.#unreachable;
-    if (unreachable.length === 0 || view.topology === undefined) return;
-    const body = field.encode(linkReportCodec, { cluster: view.topology.cluster, unreachable });
-    for (const id of new Set([...unreachable, this.#collector ?? view.self]))
-      if (id !== view.self) rpc.request(id, RPC_TOPICS.links, body, TICK_MS, ignore);
+    const collector = unreachable.length > 0 ? this.#collector : undefined;
+    let body: Uint8Array | undefined;
+    for (const [id, peer] of this.#peers) {
+      const lateTicks = Math.max(peer.link.unanswered, peer.unconnectedTicks);
+      const isInDoubt =
+        peer.bootId !== undefined && lateTicks >= BROKEN_TICKS && !peer.isHeardElsewhere;
+      if (!isInDoubt && !peer.isBroken && id !== collector) continue;
+      body ??= field.encode(linkReportCodec, {
+        cluster: view.topology?.cluster ?? NO_DIGEST,
+        unreachable,
+      });
+      rpc.request(id, RPC_TOPICS.links, body, TICK_MS, (response) => {
+        if (isInDoubt && response !== undefined) peer.isHeardElsewhere = true;
+      });
+    }
   }
 
   #onReport(from: string, body: Uint8Array): void {

@@ -17,13 +17,7 @@
 
 import type { Runtime } from '../../base/runtime.js';
 import type { Timer } from '../../base/timers.js';
-import {
-  RPC_BODY_MAX,
-  RPC_TOPICS,
-  type Rpc,
-  type RpcCallback,
-  type RpcHandler,
-} from '../transport/rpc.js';
+import { RPC_BODY_MAX, type Rpc, type RpcCallback, type RpcHandler } from '../transport/rpc.js';
 import type { DualChannel } from './dualChannel.js';
 import { Fragmenter, type FragmenterDeps, Reassembler, SEND_TIMEOUT_MS } from './fragmentation.js';
 import { FRAGMENT_BYTES, FRAGMENTS_MAX, type Message, type MessageOf } from './message.js';
@@ -31,15 +25,10 @@ import { encodeMessage } from './packetWriter.js';
 
 /** How long an inbound request is retained for deduplication, from its first fragment. */
 export const RETENTION_MS = 15_000;
-/** Maximum retained inbound requests. */
+/** Maximum retained inbound requests. Beyond it, the oldest expire early. */
 const INBOUND_MAX = 4_096;
 /** Maximum total size of retained inbound requests, in bytes. */
 const INBOUND_BYTES_MAX = 16 * 1024 * 1024;
-/**
- * A node that waits to be admitted has no links, so the admin requests that clients cause reach it
- * this way, at any rate. They must leave room for the requests by which it joins.
- */
-const ADMIN_SHARE = 7 / 8;
 /** Call numbers start at a random base, so responses to an earlier boot do not match. */
 const CALL_BASES = 2 ** 32;
 const CALLS_PER_BASE = 2 ** 16;
@@ -65,6 +54,7 @@ interface OutboundCall {
 interface InboundRequest {
   readonly reassembler: Reassembler;
   readonly timer: Timer;
+  readonly expire: () => void;
   response: Fragmenter | undefined;
   /** A response that is sent again only when the request is. */
   shortResponse?: Uint8Array;
@@ -177,19 +167,30 @@ export class UdpRpc implements Rpc {
   #beginRequest(
     key: string,
     bootId: string,
-    { call, parts, topic }: MessageOf<'request'>,
+    { call, parts }: MessageOf<'request'>,
   ): InboundRequest | undefined {
     if (call <= (this.#floors.get(bootId) ?? -1)) return undefined;
     const bytes = parts * FRAGMENT_BYTES;
-    const share = topic === RPC_TOPICS.admin ? ADMIN_SHARE : 1;
-    if (this.#inbound.size >= share * INBOUND_MAX) return undefined;
-    if (this.#inboundBytes + bytes > share * INBOUND_BYTES_MAX) return undefined;
+    // Refusing new requests instead would silence this node for as long as the old ones are kept.
+    for (const oldest of this.#inbound.values()) {
+      if (this.#inbound.size < INBOUND_MAX && this.#inboundBytes + bytes <= INBOUND_BYTES_MAX)
+        break;
+      oldest.expire();
+    }
     this.#inboundBytes += bytes;
     const reassembler = new Reassembler(parts);
-    const timer = this.#deps.timers.after(RETENTION_MS, () => {
+    const expire = (): void => {
+      timer.cancel();
       this.#expire(key, bootId, call, bytes);
-    });
-    const inbound: InboundRequest = { reassembler, timer, response: undefined, handled: false };
+    };
+    const timer = this.#deps.timers.after(RETENTION_MS, expire);
+    const inbound: InboundRequest = {
+      reassembler,
+      timer,
+      expire,
+      response: undefined,
+      handled: false,
+    };
     this.#inbound.set(key, inbound);
     return inbound;
   }

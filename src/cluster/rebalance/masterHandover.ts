@@ -102,6 +102,8 @@ export class MasterHandover {
   #topology: Topology | undefined;
   #peers: readonly string[] = [];
   #changedMs = 0;
+  /** Counts the generations that may move a role, each of which ends all agreements. */
+  #roleChanges = 0;
   /** The latest status of each live peer. */
   readonly #reports = new Map<string, HandoverStatus>();
   /** The latest flags of each peer that has the topology of the current generation. */
@@ -158,6 +160,7 @@ export class MasterHandover {
       return;
     }
     const hasSameRoles = topology === this.#topology && movesNoRole(view.masterState, state);
+    if (!hasSameRoles) this.#roleChanges++;
     if (topology !== this.#topology) this.#noteDeposed();
     this.#topology = topology;
     this.#peers = peers;
@@ -300,14 +303,14 @@ export class MasterHandover {
 
   #poll(id: string): void {
     const { view, progress } = this.#deps;
-    const { generation } = view;
+    const changes = this.#roleChanges;
     const { flags } = progress.replicaState;
     const request = this.#statusFor(id);
     this.#polling.add(id);
     this.#services?.rpc.request(id, RPC_TOPICS.handover, request, RPC_TIMEOUT_MS, (body) => {
       this.#polling.delete(id);
       const status = this.#receive(id, body);
-      if (status === undefined || generation !== view.generation) return;
+      if (status === undefined || changes !== this.#roleChanges) return;
       this.#announced.set(id, flags);
       if (status.version === view.topology?.version) this.#agreed.set(id, status.flags);
       // Its disk keeps this member on an old topology, under which it may still grant leases. But
@@ -333,7 +336,10 @@ export class MasterHandover {
 
   readonly #needsPoll = (id: string): boolean => {
     const { view, progress } = this.#deps;
-    const isDone = view.hasConfirmedRoles && this.#has(id, FLAG.serving);
+    // Until the view is confirmed, only the members that hold that up are asked again.
+    const hasAgreed =
+      this.hasWritesOf(id) && this.#has(id, FLAG.grantsEnded) && this.#deposedMs.size === 0;
+    const isDone = view.hasConfirmedRoles ? this.#has(id, FLAG.serving) : hasAgreed;
     const isWell = !progress.isPeerCatchingUp(id) && progress.canAcknowledge(id);
     const isInformed = this.#announced.get(id) === progress.replicaState.flags;
     return !(isDone && isWell && isInformed && view.isInSync(id) && !view.isStopping(id));

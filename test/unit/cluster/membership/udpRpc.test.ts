@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { FRAGMENT_BYTES } from '../../../../src/cluster/membership/message.js';
-import { RPC_BODY_MAX, RPC_TOPICS } from '../../../../src/cluster/transport/rpc.js';
+import { RPC_BODY_MAX } from '../../../../src/cluster/transport/rpc.js';
 import type { Host } from '../../../sim/host.js';
 import { addressOf, createMemberNode, type MemberNode } from '../../../sim/memberNode.js';
 import { World } from '../../../sim/world.js';
@@ -62,12 +62,11 @@ describe('an RPC over UDP', () => {
     expect(call(world, a, 'n2', Buffer.alloc(0))).toEqual([undefined]);
   });
 
-  it('is served on other topics after a flood of admin requests', () => {
+  it('is served after more requests than a node retains', () => {
     const { world, a, b } = pair();
-    for (const topic of [TOPIC, RPC_TOPICS.admin])
-      b.gossip.rpc.serve(topic, (_, body, reply) => reply(body));
+    b.gossip.rpc.serve(TOPIC, (_, body, reply) => reply(body));
     for (let n = 0; n < 4_200; n++)
-      a.gossip.rpc.request('n2', RPC_TOPICS.admin, Buffer.alloc(0), 100, () => {});
+      a.gossip.rpc.request('n2', TOPIC, Buffer.alloc(0), 100, () => {});
     world.run(100);
     expect(call(world, a, 'n2', Buffer.from('x'))).toEqual(['x']);
   });
