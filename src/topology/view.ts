@@ -7,6 +7,7 @@
  */
 
 import { databaseOf, isInMask } from '../base/databases.js';
+import { ownershipKey } from './change.js';
 import { type MasterState, masterAmong, NORMAL_STATE, RoleHistory } from './masters.js';
 import { partitionOf } from './partition.js';
 import { byOwners, distinctRuns, type Placement, placementOf } from './placement.js';
@@ -384,6 +385,18 @@ export class ClusterView {
     if (this.#masterState.isSteppingDown) return false;
     if (this.#roles.isConfirmed) return true;
     return this.#roles.heldThroughout((it) => masterIn(it, key)?.id === this.#self);
+  }
+
+  /** Whether all roles that this node has yet to confirm come from members that were demoted. */
+  get gainsOnlyFromDemoted(): boolean {
+    const current = this.#holders();
+    const owners = current && ownershipKey(current.layout);
+    return this.#roles.heldThroughout(
+      ({ holders: { layout }, bypassed }) =>
+        bypassed.length === 0 &&
+        memberOf(layout, this.#self)?.demoted === false &&
+        ownershipKey(layout) === owners,
+    );
   }
 
   /**

@@ -48,6 +48,50 @@ test.each(['multi-master', 'primary-replica'] as const)(
   },
 );
 
+test('with two copies, a broken link loses no edit, and blocks no other change of masters', () => {
+  const fleet = new Fleet('abcd', { hasDataDir: true, settings: { replicas: 2 } });
+  const { world } = fleet;
+  const counters = new Map(Array.from({ length: 60 }, (_, n) => [`counter ${n}`, 0]));
+  let failed = 0;
+  const increment = (forMs: number): void => {
+    for (const endMs = world.nowMs + forMs; world.nowMs < endMs; world.run(500))
+      for (const key of counters.keys())
+        fleet.node('c').send({ opcode: OP_INCR, key }, ({ status }) => {
+          if (status === STATUS.OK) counters.set(key, (counters.get(key) ?? 0) + 1);
+          else failed++;
+        });
+  };
+  const [a, b] = [addressOf(world.host('a')), addressOf(world.host('b'))];
+  world.network.fail('connections', a, b);
+  world.network.fail('connections', b, a);
+  increment(12_000);
+  fleet.node('d').leave(() => fleet.kill('d'));
+  increment(8_000);
+  fleet.start('d');
+  increment(8_000);
+  world.network.heal();
+  fleet.expectHealthy('abcd');
+  expect(failed).toBe(0);
+  for (const [key, count] of counters) {
+    const master = fleet.node('c').view.masterOf(Buffer.from(key))?.id ?? '';
+    expect(Number(fleet.node(master).peek(key).value), key).toBe(count);
+  }
+});
+
+test('a link that keeps failing soon moves no role any more', () => {
+  const fleet = new Fleet('abc');
+  const { world } = fleet;
+  const versions = Array.from({ length: 6 }, () => {
+    world.network.fail('connections', addressOf(world.host('a')), addressOf(world.host('b')));
+    world.run(7_000);
+    world.network.heal();
+    world.run(9_000);
+    return fleet.node('c').view.topology?.version;
+  });
+  expect(new Set(versions.slice(1)).size).toBe(1);
+  fleet.expectHealthy('abc');
+});
+
 test.each<[PathFault, string]>([
   ['connections', 'ab'],
   ['connections', 'ab ba'],

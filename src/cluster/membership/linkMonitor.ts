@@ -59,6 +59,8 @@ const BROKEN_TICKS = 3;
 /** After a fault has ended, a link can take a connect timeout and a backoff to come up. */
 const UNCONNECTED_TICKS = 6;
 const MENDED_TICKS = 5;
+/** The wait doubles up to this whenever a link breaks again within as many ticks. */
+const MENDED_TICKS_MAX = 40;
 /** Shorter than `MENDED_TICKS`, so that no old report can demote a member that is restored. */
 const REPORT_LIFETIME_MS = 3_000;
 /** The reports of one fault arrive within so many ticks, because the nodes' ticks differ. */
@@ -82,9 +84,19 @@ interface Peer {
   isBroken: boolean;
   /** The ticks until a link that was broken counts as working. */
   mendingTicks: number;
+  /** The length of that wait, and the ticks since it has ended. */
+  holdTicks: number;
+  workingTicks: number;
 }
 
-const NO_FAULT = { unconnectedTicks: 0, isHeardElsewhere: false, isBroken: false, mendingTicks: 0 };
+const NO_FAULT = {
+  unconnectedTicks: 0,
+  isHeardElsewhere: false,
+  isBroken: false,
+  mendingTicks: 0,
+  holdTicks: MENDED_TICKS,
+  workingTicks: MENDED_TICKS_MAX,
+};
 
 export class LinkMonitor implements GossipLinks {
   readonly #deps: LinkMonitorDeps;
@@ -249,18 +261,21 @@ export class LinkMonitor implements GossipLinks {
     const scale = (gossip.overloadFactor * gossip.failureTimeoutMs) / FAILURE_TIMEOUT_MS;
     const isLate = link.unanswered > 0 || peer.unconnectedTicks > 0;
     if (!isLate) peer.isHeardElsewhere = false;
+    peer.workingTicks++;
     // A member that responds by no path has failed, which gossip is about to find.
     if (!peer.isHeardElsewhere && !peer.isBroken && peer.mendingTicks === 0) return;
-    peer.isBroken = peer.isBroken
+    const wasBroken = peer.isBroken;
+    peer.isBroken = wasBroken
       ? isLate
       : link.unanswered >= scale * BROKEN_TICKS ||
         peer.unconnectedTicks > scale * UNCONNECTED_TICKS;
-    if (peer.isBroken && peer.mendingTicks === 0) {
-      // A connection that is up and passes no full packet points to the MTU.
-      const fields = { peer: id, host, port, isConnected: link.isConnected };
-      log.warn(fields, 'cannot reach a live member over TCP');
+    if (peer.isBroken && !wasBroken) {
+      const isRelapse = peer.workingTicks < MENDED_TICKS_MAX;
+      peer.holdTicks = isRelapse ? Math.min(2 * peer.holdTicks, MENDED_TICKS_MAX) : MENDED_TICKS;
+      log.warn({ peer: id, host, port }, 'cannot reach a live member over TCP');
     }
-    if (peer.isBroken || (isLate && peer.mendingTicks > 0)) peer.mendingTicks = MENDED_TICKS;
+    if (peer.isBroken || peer.mendingTicks > 0) peer.workingTicks = 0;
+    if (peer.isBroken || (isLate && peer.mendingTicks > 0)) peer.mendingTicks = peer.holdTicks;
     else if (peer.mendingTicks > 0 && --peer.mendingTicks === 0)
       log.info({ peer: id }, 'a member is reachable over TCP again');
   }
@@ -269,13 +284,14 @@ export class LinkMonitor implements GossipLinks {
   #report({ rpc }: Gossip): void {
     const { view } = this.#deps;
     const unreachable = this.#unreachable;
-    const collector = unreachable.length > 0 ? this.#collector : undefined;
+    // Reports go on after a link is mended, so that the old ones are replaced at once.
+    const collector = this.failures.size > 0 ? this.#collector : undefined;
     let body: Uint8Array | undefined;
     for (const [id, peer] of this.#peers) {
       const lateTicks = Math.max(peer.link.unanswered, peer.unconnectedTicks);
       const isInDoubt =
         peer.bootId !== undefined && lateTicks >= BROKEN_TICKS && !peer.isHeardElsewhere;
-      if (!isInDoubt && !peer.isBroken && id !== collector) continue;
+      if (!isInDoubt && peer.mendingTicks === 0 && id !== collector) continue;
       body ??= field.encode(linkReportCodec, {
         cluster: view.topology?.cluster ?? NO_DIGEST,
         unreachable,

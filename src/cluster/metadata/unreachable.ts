@@ -6,6 +6,7 @@
  * The choice is stable. Only a broken link between two in-sync members demotes one, and a member is
  * restored only without such a link (`roleState.ts`). So a lasting fault moves no role twice.
  */
+import type { Member } from '../../topology/topology.js';
 import type { ClusterView } from '../../topology/view.js';
 import type { BrokenLink } from '../membership/linkMonitor.js';
 
@@ -49,7 +50,14 @@ export function unreachableMembers(
         !owners.some((owner) => owner.id === id) ||
         owners.some((owner) => owner.id !== id && keepsRoles(owner.id)),
     );
-    if (hasSuccessors) chosen.push(id);
+    // Of two owners, the second could get the writes of the first from no other. Both ends of such
+    // a link keep their keys, which they serve through a third node.
+    const hasOnlyCopy = (owners: readonly Member[]): boolean =>
+      owners.length === 2 &&
+      links.some(
+        ({ from, to }) => from === id && owners.every((it) => it.id === from || it.id === to),
+      );
+    if (hasSuccessors && !(reachesMajority(id) && groups.some(hasOnlyCopy))) chosen.push(id);
   }
   return chosen;
 }

@@ -197,10 +197,15 @@ export class MasterHandover {
     }
   }
 
+  #cannotDeliver(id: string): boolean {
+    const { view, links } = this.#deps;
+    return this.#has(id, FLAG.applied) && links.isBroken(id, view.self);
+  }
+
   /** Whether a member has stopped writing, and has delivered to all that it can, but not here. */
   #mayFetchWritesOf(id: string): boolean {
     const { view, links } = this.#deps;
-    if (!this.#has(id, FLAG.applied) || !links.isBroken(id, view.self)) return false;
+    if (!this.#cannotDeliver(id)) return false;
     return view.inSyncPeerIds.every((it) => links.isBroken(id, it) || this.#has(it, FLAG.serving));
   }
 
@@ -380,6 +385,7 @@ export class MasterHandover {
       deposed: [...this.#deposedMs.keys()],
       ownDataWait,
       hasWritesOf: (id) => this.hasWritesOf(id),
+      cannotDeliver: (id) => this.#cannotDeliver(id),
       haveGrantsEnded: (id) =>
         id === view.self ? lease.haveGrantsEnded(clock.nowMs()) : this.#has(id, FLAG.grantsEnded),
     });

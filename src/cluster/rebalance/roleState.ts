@@ -96,6 +96,8 @@ export interface ConfirmationFacts {
   ownDataWait(): Wait | undefined;
   /** Whether a member agrees with the view, and has delivered its earlier writes. */
   hasWritesOf(id: string): boolean;
+  /** Whether a member agrees with the view, but its link to this node is broken. */
+  cannotDeliver(id: string): boolean;
   /** Whether the leases that a member, or this node, has granted to demoted members have ended. */
   haveGrantsEnded(id: string): boolean;
 }
@@ -123,12 +125,16 @@ export function confirmationWait(facts: ConfirmationFacts): Wait | undefined {
   const ownWait = facts.ownDataWait();
   if (ownWait !== undefined) return ownWait;
   if (!haveGrantsEnded(view.self)) return { waitsFor: 'grants', peer: view.self };
+  // Both ends of a broken link can be in sync (`unreachable.ts`). Neither needs the other's writes
+  // to take over the keys of a third member.
+  const isExcused = (id: string): boolean =>
+    facts.cannotDeliver(id) && view.isInSync(id) && view.gainsOnlyFromDemoted;
   const stopping =
     facts.ageMs < DELIVERY_TIMEOUT_MS ? view.livePeerIds.filter((id) => view.isStopping(id)) : [];
   const wait = waitForFirst(
     'writes',
     [...view.inSyncPeerIds, ...stopping, ...facts.deposed],
-    (id) => !hasWritesOf(id),
+    (id) => !hasWritesOf(id) && !isExcused(id),
   );
   if (wait !== undefined) return wait;
   const hasNoGrants = (id: string): boolean => id === view.self || haveGrantsEnded(id);

@@ -101,10 +101,6 @@ export class ControlLink {
     this.#link.start();
   }
 
-  get isConnected(): boolean {
-    return this.#send !== undefined;
-  }
-
   /** Sends nothing while the link is down or an earlier probe is unanswered, but counts. */
   probe(isPadded: boolean): void {
     this.unanswered++;

@@ -181,7 +181,14 @@ test.each<[Partial<ConfirmationFacts>, Wait | undefined]>([
 ])('a confirmation names the first condition that is not met: %#', (facts, wait) => {
   const { view } = factsOf({});
   const met = { isApplied: true, hasWritesOf: () => true, haveGrantsEnded: () => true };
-  const rest = { view, ageMs: 0, deposed: [], actsAlone: false, ownDataWait: () => undefined };
+  const rest = {
+    view,
+    ageMs: 0,
+    deposed: [],
+    cannotDeliver: () => false,
+    actsAlone: false,
+    ownDataWait: () => undefined,
+  };
   expect(confirmationWait({ ...met, ...rest, ...facts })).toEqual(wait);
 });
 
