@@ -13,6 +13,7 @@
 import * as field from '../../base/fieldCodec.js';
 import { tryDecode } from '../../base/fields.js';
 import { endpointOf } from '../../base/hosts.js';
+import { invariant } from '../../base/invariant.js';
 import type { Logger } from '../../base/logger.js';
 import type { Runtime } from '../../base/runtime.js';
 import type { Timer } from '../../base/timers.js';
@@ -25,7 +26,7 @@ import { createWebSocketLink, type LinkFactory } from '../transport/peerLink.js'
 import { RPC_TOPICS } from '../transport/rpc.js';
 import type { GossipLinks } from './dualChannel.js';
 import type { Gossip } from './gossip.js';
-import { endpointOfMember } from './member.js';
+import { endpointOfMember, isPresent } from './member.js';
 import { sample } from './prober.js';
 
 export interface LinkMonitorDeps extends Runtime {
@@ -54,10 +55,11 @@ export interface BrokenLink {
 
 /** Time is counted in ticks, because a pause of this process says nothing of its peers. */
 const TICK_MS = 1_000;
-/** With the default `--failure-timeout`. A higher one multiplies this and the next. */
+/** A link is broken after so many unanswered probes. `--failure-timeout` scales both limits. */
 const BROKEN_TICKS = 3;
 /** After a fault has ended, a link can take a connect timeout and a backoff to come up. */
 const UNCONNECTED_TICKS = 6;
+/** A mended link must respond in time for this long, so that a lossy one moves no role back. */
 const MENDED_TICKS = 5;
 /** The wait doubles up to this whenever a link breaks again within as many ticks. */
 const MENDED_TICKS_MAX = 40;
@@ -84,8 +86,9 @@ interface Peer {
   isBroken: boolean;
   /** The ticks until a link that was broken counts as working. */
   mendingTicks: number;
-  /** The length of that wait, and the ticks since it has ended. */
+  /** The value from which `mendingTicks` counts down. */
   holdTicks: number;
+  /** The ticks since the link was last broken or mending. */
   workingTicks: number;
 }
 
@@ -97,6 +100,9 @@ const NO_FAULT = {
   holdTicks: MENDED_TICKS,
   workingTicks: MENDED_TICKS_MAX,
 };
+
+/** One unanswered probe is normal, because the latest may still be on its way. */
+const responds = ({ link }: Peer): boolean => link.isVerified && link.unanswered <= 1;
 
 export class LinkMonitor implements GossipLinks {
   readonly #deps: LinkMonitorDeps;
@@ -137,7 +143,7 @@ export class LinkMonitor implements GossipLinks {
   reaches(id: string): boolean {
     const peer = this.#peers.get(id);
     if (peer === undefined) return this.#services === undefined;
-    return peer.link.isVerified && peer.link.unanswered <= 1 && peer.mendingTicks === 0;
+    return responds(peer) && peer.mendingTicks === 0;
   }
 
   /** Whether `from`, which may be this node, is known to be unable to reach `to`. */
@@ -210,8 +216,8 @@ export class LinkMonitor implements GossipLinks {
   }
 
   #bootIdOf(id: string): string | undefined {
-    const { state, bootId } = this.#services?.gossip.member(id) ?? {};
-    return state === 'alive' || state === 'suspect' ? bootId : undefined;
+    const member = this.#services?.gossip.member(id);
+    return member !== undefined && isPresent(member) ? member.bootId : undefined;
   }
 
   #open(member: Member): void {
@@ -278,6 +284,7 @@ export class LinkMonitor implements GossipLinks {
     if (peer.isBroken || (isLate && peer.mendingTicks > 0)) peer.mendingTicks = peer.holdTicks;
     else if (peer.mendingTicks > 0 && --peer.mendingTicks === 0)
       log.info({ peer: id }, 'a member is reachable over TCP again');
+    invariant(!peer.isBroken || peer.mendingTicks > 0, 'a broken link does not count as working');
   }
 
   /** A member whose link is about to count as broken gets the report too, to see if it responds. */
@@ -326,7 +333,6 @@ export class LinkMonitor implements GossipLinks {
     const peer = this.#peers.get(to);
     if (peer === undefined || this.#services === undefined || this.#services.isSilent?.()) return;
     const datagram = { to, from: view.self, bootId: this.#services.gossip.self.bootId, body };
-    const responds = ({ link }: Peer): boolean => link.isVerified && link.unanswered <= 1;
     const isDirect = responds(peer) || peer.bootId === undefined;
     const [via = peer] = isDirect
       ? []

@@ -3,6 +3,8 @@
  * cover of the broken links. A hand-over needs that, because every in-sync member delivers its
  * writes to every other, and so does a durable database, whose master needs a quorum.
  *
+ * Both ends stay in sync where a demotion would leave keys without a master or lose their writes.
+ *
  * The choice is stable. Only a broken link between two in-sync members demotes one, and a member is
  * restored only without such a link (`roleState.ts`). So a lasting fault moves no role twice.
  */

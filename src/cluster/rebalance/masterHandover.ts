@@ -185,7 +185,7 @@ export class MasterHandover {
     }
   }
 
-  /** Has the writes fetched that a deposed master does not deliver. */
+  /** Asks for a repair when a deposed master has not delivered its writes, and will not. */
   #checkDeposed(): void {
     const { view, clock, catchUpGate } = this.#deps;
     for (const [id, sinceMs] of this.#deposedMs) {

@@ -18,7 +18,7 @@ import { DISCOVERY_MS } from './recoveryGate.js';
 export interface CatchUpGateDeps extends Pick<NodeContext, 'clock' | 'view' | 'progress'> {
   /** Whether the store currently rejects writes, in which case repair could apply nothing. */
   readonly isReadOnly: () => boolean;
-  readonly links: Pick<LinkMonitor, 'reaches' | 'isBroken'>;
+  readonly links: Pick<LinkMonitor, 'reaches' | 'isBroken' | 'isCutFrom'>;
   readonly failureTimeoutMs?: number | undefined;
   /** Whether the disk had no space for the latest topology. */
   readonly hasUnsavedTopology?: (() => boolean) | undefined;
@@ -144,9 +144,7 @@ export class CatchUpGate {
     const before = this.#unlinkedSinceMs;
     const isMaster = (id: string): boolean => view.isAlive(id) && view.isInSync(id);
     const wasCut = this.#cutFrom;
-    const isCut = (id: string): boolean =>
-      links.isBroken(id, view.self) || links.isBroken(view.self, id);
-    this.#cutFrom = view.peerIds.filter((id) => isMaster(id) && isCut(id));
+    this.#cutFrom = view.peerIds.filter((id) => isMaster(id) && links.isCutFrom(id));
     const isLong = (sinceMs: number): boolean =>
       nowMs - sinceMs >= BROKEN_LINK_TIMEOUTS * failureTimeoutMs;
     const longUnlinked = [...before].flatMap(([id, sinceMs]) => (isLong(sinceMs) ? id : []));
