@@ -58,6 +58,7 @@ import {
   MAX_PROPOSALS,
   type OutgoingMessage,
   proposalsAfter,
+  withoutDemotionsOf,
   withoutRemovalsOf,
 } from './consensusState.js';
 import {
@@ -421,6 +422,7 @@ export function consensusStep(state: ConsensusState, event: Event): Effects {
       break;
     case 'alive':
       machine.onMembersAlive(event.ids);
+      machine.update(withoutDemotionsOf(machine.state, event.ids));
       break;
     case 'votersDiscovered':
       machine.update({ discoveredVoters: event.voters });

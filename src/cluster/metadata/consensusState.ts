@@ -149,6 +149,20 @@ export function withoutRemovalsOf(state: ConsensusState, ids: readonly string[])
   };
 }
 
+/**
+ * Takes members that are alive again out of the pending demotions. A demotion can wait long for a
+ * majority, and would then depose a master that has regained its lease. The controller proposes it
+ * again if it has another reason.
+ */
+export function withoutDemotionsOf(state: ConsensusState, ids: readonly string[]): ConsensusState {
+  const reconcileActions = state.reconcileActions.map((change) =>
+    change.kind === 'demote'
+      ? { ...change, ids: change.ids.filter((id) => !ids.includes(id)) }
+      : change,
+  );
+  return { ...state, reconcileActions };
+}
+
 /** Whether this node is the only member of its cluster. */
 export function isAlone(state: ConsensusState): boolean {
   const { current } = state.hardState;

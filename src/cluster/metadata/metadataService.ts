@@ -181,7 +181,7 @@ export class MetadataService {
     this.#enqueue({ event: { kind: 'reconcile', changes } });
   }
 
-  /** Cancels the pending removal of a member that is alive again. */
+  /** Cancels the pending removal or demotion of a member that is alive again. */
   onMemberAlive(id: string): void {
     this.#enqueue({ event: { kind: 'alive', ids: [id] } });
   }
