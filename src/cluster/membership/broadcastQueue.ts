@@ -7,9 +7,13 @@
 /** Transmissions per power of ten of cluster size. */
 const RETRANSMIT_MULTIPLIER = 4;
 
-/** How many times each node transmits a broadcast in a cluster of `nodes`. */
+/**
+ * How many times each node transmits a broadcast in a cluster of `nodes`. A small one gets as many
+ * as one of ten nodes: pings to a suspect use some up, and a member that misses the suspicion
+ * delays the failover by its whole timeout.
+ */
 export function retransmitLimit(nodes: number): number {
-  return RETRANSMIT_MULTIPLIER * Math.ceil(Math.log10(nodes + 1));
+  return RETRANSMIT_MULTIPLIER * Math.max(2, Math.ceil(Math.log10(nodes + 1)));
 }
 
 interface Broadcast {

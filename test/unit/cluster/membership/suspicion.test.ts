@@ -117,7 +117,7 @@ describe('BroadcastQueue', () => {
   it('drops a broadcast at the retransmit limit', () => {
     const queue = new BroadcastQueue();
     queue.add('a', Buffer.from('a1'));
-    expect([retransmitLimit(2), retransmitLimit(9), retransmitLimit(99)]).toEqual([4, 4, 8]);
+    expect([retransmitLimit(2), retransmitLimit(99), retransmitLimit(100)]).toEqual([8, 8, 12]);
     expect([1, 2, 3, 4, 5].map(() => fill(queue, 100).length)).toEqual([1, 1, 1, 1, 0]);
     expect(queue.size).toBe(0);
   });
