@@ -81,7 +81,8 @@ export class ReplicationFailover {
     const peer = peers.get(id);
     if (peer === undefined) return false;
     let barrier = this.#barriers.get(id);
-    if (barrier?.generation !== generation) {
+    // A peer without a connection may have restarted, and then needs the writes made since too.
+    if (barrier?.generation !== generation || !progress.isConnected(peer.row)) {
       barrier = { generation, endVersion: clocks.minFutureVersion, done: undefined };
       this.#barriers.set(id, barrier);
     }
