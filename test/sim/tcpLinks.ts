@@ -13,7 +13,7 @@ import { SMALL_PACKET_BYTES } from './network.js';
 import type { World } from './world.js';
 
 const RETRANSMIT_MS = 200;
-const RECONNECT_MS = { min: 50, max: 1_000 };
+const RECONNECT_MS = { min: 10, max: 1_000 };
 /** A connection that is cut for this long is reset, as by the keepalive of `PeerLink`. */
 const TIMEOUT_MS = 5_000;
 
@@ -112,6 +112,12 @@ export class TcpNetwork {
     return network.isCut(from, to) || network.isCut(to, from);
   }
 
+  /** Whether the machine at an address, on which no node listens, tells `from` so. */
+  isRefusing(from: Host, address: string): boolean {
+    const to = [...this.world.hosts.values()].find((host) => host.address === address);
+    return to !== undefined && !this.isCut(from, to);
+  }
+
   isTooLarge(from: Host, to: Host, bytes: number): boolean {
     if (bytes <= SMALL_PACKET_BYTES) return false;
     return this.world.network.hasFault('largeSegments', addressOf(from), addressOf(to));
@@ -146,6 +152,7 @@ class TcpLink implements Link {
   readonly host: Host;
   up = false;
   failed = false;
+  isRefused = false;
   readonly #network: TcpNetwork;
   readonly #deps: PeerLinkDeps;
   readonly #extraDelayMs: () => number;
@@ -166,6 +173,7 @@ class TcpLink implements Link {
     const listener = network.listenerAt(this.#deps.host);
     const { id, instanceId } = this.#deps.expected?.() ?? {};
     const isExpected = listener?.host.id === id && listener?.instanceId === instanceId;
+    this.isRefused = listener === undefined && network.isRefusing(this.host, this.#deps.host);
     if (listener === undefined || !isExpected || network.isCut(this.host, listener.host)) {
       this.host.timers.soon(() => this.#onClosed());
       return;

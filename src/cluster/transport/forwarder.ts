@@ -3,6 +3,9 @@
  * event-loop iteration are batched into frames of limited size, because the peer's frame limit is
  * only slightly above the maximum value size. Each request gets a per-link id, and its callback
  * runs exactly once: with the response, or with undefined on disconnect or timeout.
+ *
+ * A frozen or cut-off peer closes nothing. So a link that owes responses and delivers nothing is
+ * pinged, and counts as *silent* if the ping has no response either.
  */
 import { coalesce } from '../../base/coalesce.js';
 import { IdTable } from '../../base/idTable.js';
@@ -12,6 +15,7 @@ import type { Timer } from '../../base/timers.js';
 import type { ResponseCallback } from '../../pipeline/localClient.js';
 import { isPubSub } from '../../protocol/commands.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
+import { requestFrame } from '../../protocol/request.js';
 import type { RequestReader } from '../../protocol/requestReader.js';
 import { copyRange } from '../../protocol/resp/replyWriter.js';
 import { responseMessage } from '../../protocol/response.js';
@@ -21,6 +25,7 @@ import {
   ID_AT,
   OP_AWAIT_TURN,
   OP_CHECK_REPLICA,
+  OP_CLOCK,
   OP_PEER_CALL,
   REQUEST_OPCODE_AT,
   SIZE_AT,
@@ -48,8 +53,14 @@ export interface PendingRequest {
   readonly deadlineMs: number;
   /** When `onSlow` is called, once, if there is no response yet. */
   slowAtMs?: number | undefined;
-  /** Called once, asynchronously. It may modify the bytes of the response. */
-  callback(response: ResponseReader | undefined): void;
+  /** The peer holds it until something happens, so it says nothing of the link. */
+  readonly isLongPoll?: boolean;
+  /**
+   * Called once, asynchronously. It may modify the bytes of the response. Without a response,
+   * `isUnsent` is true if the request has certainly not left this node.
+   */
+  callback(response: ResponseReader | undefined, isUnsent?: boolean): void;
+  /** Also called when the link falls silent. */
   onSlow?(): void;
 }
 
@@ -76,10 +87,20 @@ interface PeerConnection {
   batches: PendingBatch[];
   nextId: number;
   send: ((frame: Uint8Array) => void) | undefined;
+  /** The checks in a row that have found responses due, and none received. */
+  quietChecks: number;
+  /** As last reported to `onLinkChange`. */
+  state: 'connecting' | 'up' | 'silent' | 'failed' | 'refused';
 }
 
 /** How often deadlines are checked. */
 const TIMEOUT_CHECK_MS = 20;
+/** Checks are counted instead of time, because a pause of this thread says nothing of a peer. */
+const PING_CHECKS = 100 / TIMEOUT_CHECK_MS;
+const SILENT_CHECKS = 240 / TIMEOUT_CHECK_MS;
+/** The coordinator answers this at once, even while the link's other requests wait. */
+const PING = requestFrame({ id: 0, opcode: OP_CLOCK });
+const PING_TIMEOUT_MS = 1_000;
 /** Maximum frame size, unless a single request is larger. */
 const FRAME_BYTES = 256 * 1024;
 /** Maximum bytes queued per node. A single request is always accepted. */
@@ -94,6 +115,8 @@ const SERVICE_OPCODES: readonly number[] = [OP_AWAIT_TURN, OP_PEER_CALL, OP_CHEC
 export class Forwarder {
   /** Called with a member's run id on connect, before any of its responses. */
   onRun: (id: string, run: string) => void = () => {};
+  /** Called when a link has connected, failed, fallen silent or recovered. It enables the pings. */
+  onLinkChange: ((member: Member) => void) | undefined;
   /** Called after the callbacks for one message, while its bytes are still valid. */
   afterResponses: () => void = ignore;
   /** The number of requests that `relay` and `relayBatch` have taken. */
@@ -123,6 +146,17 @@ export class Forwarder {
     return !this.#peerFor(member).link.failed && !this.#deps.isUnreachable?.(member.id);
   }
 
+  /** Like `canReach`, but also false while the link is silent. */
+  isResponsive(member: Member): boolean {
+    const { link, state } = this.#peerFor(member);
+    return !link.failed && state !== 'silent' && !this.#deps.isUnreachable?.(member.id);
+  }
+
+  /** Whether no process listens at a member's address. */
+  isRefusedBy(id: string): boolean {
+    return this.#peers.get(id)?.state === 'refused';
+  }
+
   /** The run id with which a member last connected. It changes with every start. */
   runOf(id: string): string | undefined {
     return this.#peers.get(id)?.run;
@@ -139,8 +173,13 @@ export class Forwarder {
     callback: ResponseCallback,
     prefix?: Uint8Array,
   ): void {
+    const isLongPoll = request[REQUEST_OPCODE_AT] === OP_AWAIT_TURN;
+    this.send(member, request, { id: 0, deadlineMs, isLongPoll, callback }, prefix);
+  }
+
+  /** The general form of `request`. */
+  send(member: Member, request: Uint8Array, pending: PendingRequest, prefix?: Uint8Array): void {
     const peer = this.#peerFor(member);
-    const pending = { id: 0, deadlineMs, callback };
     const opcode = request[REQUEST_OPCODE_AT] ?? 0;
     if (!this.#makeRoom(peer, opcode, request.length, pending, prefix)) return;
     peer.frame.data(request);
@@ -166,9 +205,9 @@ export class Forwarder {
     this.#addBatch(member, batch, { callback: () => batch.done(false) });
   }
 
-  /** Like `requestBatch`, for `count` requests. Without room it returns false, and does nothing. */
+  /** Like `requestBatch`, for `count` requests. Returns false unless they can be sent now. */
   relayBatch(member: Member, batch: RequestBatch, count: number): boolean {
-    if (!this.#addBatch(member, batch, undefined)) return false;
+    if (!this.#peerFor(member).link.up || !this.#addBatch(member, batch, undefined)) return false;
     this.relayed += count;
     return true;
   }
@@ -230,7 +269,7 @@ export class Forwarder {
 
   #rejectSoon(sender: Sender, response?: ResponseReader): void {
     this.#deps.timers.soon(() => {
-      sender.callback(response);
+      sender.callback(response, true);
       this.afterResponses();
     });
   }
@@ -262,9 +301,13 @@ export class Forwarder {
           peer.maxFrameBytes = maxFrameBytes;
           peer.run = run;
           if (run !== undefined) this.onRun(peer.member.id, run);
+          this.#setState(peer, 'up');
           this.#flush(peer);
         },
-        onDown: () => this.#failPending(peer),
+        onDown: () => {
+          this.#setState(peer, peer.link.isRefused ? 'refused' : 'failed');
+          this.#failPending(peer);
+        },
         onResponses: (responses) => this.#onResponses(peer, responses),
       }),
       frame: new FrameWriter(),
@@ -278,10 +321,19 @@ export class Forwarder {
       batches: [],
       nextId: 1,
       send: undefined,
+      quietChecks: 0,
+      state: 'connecting',
     };
     this.#peers.set(member.id, peer);
     peer.link.start();
     return peer;
+  }
+
+  #setState(peer: PeerConnection, state: PeerConnection['state']): void {
+    if (state === peer.state) return;
+    peer.state = state;
+    peer.quietChecks = 0;
+    if (this.#peers.get(peer.member.id) === peer) this.onLinkChange?.(peer.member);
   }
 
   #flush(peer: PeerConnection): void {
@@ -305,6 +357,8 @@ export class Forwarder {
 
   #onResponses(peer: PeerConnection, responses: ResponseReader): void {
     const { pending } = peer;
+    peer.quietChecks = 0;
+    if (peer.state === 'silent') this.#setState(peer, 'up');
     try {
       while (responses.next()) {
         const request = pending.take(responses.id);
@@ -317,6 +371,7 @@ export class Forwarder {
   }
 
   #failPending(peer: PeerConnection): void {
+    const isUnsent = peer.send === undefined;
     peer.send = undefined;
     const failed = inOrder(peer.pending.values());
     for (const { id } of failed) peer.pending.take(id);
@@ -324,7 +379,7 @@ export class Forwarder {
     peer.waiting = [];
     peer.waitingBytes = 0;
     failBatches(peer, Number.POSITIVE_INFINITY);
-    for (const request of failed) request.callback(undefined);
+    for (const request of failed) request.callback(undefined, isUnsent);
   }
 
   /**
@@ -337,8 +392,11 @@ export class Forwarder {
 
   readonly #expireRequests = (): void => {
     const nowMs = this.#deps.clock.monotonicMs();
-    for (const { pending } of this.#peers.values()) {
-      const due = pending.values().filter(({ deadlineMs, slowAtMs = deadlineMs }) => {
+    for (const peer of this.#peers.values()) {
+      const { pending } = peer;
+      const requests = pending.values();
+      if (this.onLinkChange !== undefined) this.#detectSilence(peer, requests, nowMs);
+      const due = requests.filter(({ deadlineMs, slowAtMs = deadlineMs }) => {
         return nowMs >= Math.min(deadlineMs, slowAtMs);
       });
       for (const request of inOrder(due)) {
@@ -352,6 +410,18 @@ export class Forwarder {
     this.#timer?.cancel();
     this.#timer = undefined;
   };
+
+  #detectSilence(peer: PeerConnection, requests: PendingRequest[], nowMs: number): void {
+    if (peer.state === 'silent' || peer.link.failed) return;
+    const isOwing = peer.batches.length > 0 || requests.some(({ isLongPoll }) => !isLongPoll);
+    peer.quietChecks = isOwing ? peer.quietChecks + 1 : 0;
+    if (peer.quietChecks === PING_CHECKS)
+      this.request(peer.member, PING, nowMs + PING_TIMEOUT_MS, ignore);
+    if (peer.quietChecks < SILENT_CHECKS) return;
+    this.#setState(peer, 'silent');
+    for (const request of inOrder([...requests])) request.onSlow?.();
+    for (const { batch } of [...peer.batches]) batch.onSlow?.();
+  }
 
   /**
    * Replaces the link to a member. Its requests fail, and a TCP reset keeps those that are still in

@@ -12,6 +12,8 @@ export interface RequestBatch {
   readonly onResponse: (index: number, response: ResponseReader) => void;
   /** Called once, asynchronously: after the last response, or with false on a failure. */
   readonly done: (isComplete: boolean) => void;
+  /** Called when the link falls silent. */
+  readonly onSlow?: () => void;
 }
 
 export class PendingBatch {
