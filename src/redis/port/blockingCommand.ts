@@ -36,6 +36,8 @@ import { StreamRead } from './streamRead.js';
 export const MAX_BLOCKING_ARGUMENTS = 1024;
 /** If turns keep bringing nothing, the nodes disagree on the key's master, or it is unavailable. */
 const RETRY_MS = 20;
+/** The statuses of a try that has waited for a master in vain. */
+const LACKS_MASTER: readonly number[] = [STATUS.NO_MASTER, STATUS.TIMEOUT];
 const UNBLOCKED = 'UNBLOCKED client unblocked via CLIENT UNBLOCK';
 const TOO_MANY_WAITERS = 'OOM too many commands are blocked';
 
@@ -184,7 +186,26 @@ export class BlockingCommand implements Blocking, WaitOwner {
     const { status, bytes, bodyAt, bodyEnd } = response;
     if (status === STATUS.OK) this.#onReply(bytes.subarray(bodyAt, bodyEnd), n, turn);
     else if (turn !== undefined && hasNotRun(status)) this.#onNothing(turn);
+    else if (LACKS_MASTER.includes(status) && this.#form.timeoutMs > 0) this.#onRefusedTry(n);
     else this.#fail(error(statusErrorText(status)));
+  }
+
+  /** The key has no master, so the command waits for the next one as it would for an element. */
+  #onRefusedTry(n: number): void {
+    const { thread } = this.#client.host;
+    const partial = this.#form.partialReply?.();
+    if (partial !== undefined) this.#finish(new EncodedReplies(partial));
+    else if (thread.clock.monotonicMs() >= this.#deadlineMs) this.#finish(NULL_ARRAY);
+    else if (this.#form.awaited === undefined) this.wake();
+    else {
+      // Only a try tells a read of streams what to wait for.
+      this.#tried = n;
+      this.#isPopping = true;
+      this.#retryTimer = thread.timers.after(RETRY_MS, () => {
+        this.#isPopping = false;
+        thread.guard(() => this.wake());
+      });
+    }
   }
 
   #onReply(reply: Uint8Array, n: number, turn: ClientWaiter | undefined): void {

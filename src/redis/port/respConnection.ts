@@ -13,7 +13,6 @@
 
 import type { Socket } from 'node:net';
 import { coalesce } from '../../base/coalesce.js';
-import { isInMask } from '../../base/databases.js';
 import { ignore } from '../../base/ignore.js';
 import { invariant } from '../../base/invariant.js';
 import type { Timer } from '../../base/timers.js';
@@ -47,7 +46,8 @@ import {
 import { DirectAccess } from './directAccess.js';
 import { hasRoomForPublish, isDirectPublish } from './directPublish.js';
 import { dispatch, dispatchLong, isKeyed, isLong } from './dispatch.js';
-import { hasNotRun, statusErrorText } from './errorReplies.js';
+import { closesConnection } from './durableFailures.js';
+import { statusErrorText } from './errorReplies.js';
 import { ForwardedCommands } from './forwardedCommands.js';
 import type { ParsedCommand } from './parsedCommand.js';
 import { portCommandOf } from './portCommands.js';
@@ -638,17 +638,13 @@ export class RespConnection
     if (this.#isStalled || this.#isClosing || this.session.isPaused) this.#processSoon();
   }
 
-  /**
-   * BullMQ fails a job's attempt if the script that completes it gets an error, but sends that
-   * again after a close, which is how Redis fails over. In an unsharded database the commands
-   * behind it fail too, so clients do not repeat ones that have run on another master.
-   */
+  /** WATCH and invalidations compare with the master's versions, so they need its values too. */
+  get mayReadCopies(): boolean {
+    return this.transaction.watched === undefined && this.tracking === undefined;
+  }
+
   onFailure(id: number, status: number): boolean {
-    const { durable, unsharded } = this.#thread.view;
-    if (this.host.kind !== 'port' || !isInMask(durable & unsharded, this.database)) return false;
-    if (status !== STATUS.OUTCOME_UNKNOWN && !hasNotRun(status)) return false;
-    // A script that gets BUSY may need more memory than there is, however often it is sent.
-    if (status === STATUS.BUSY || !this.session.commandNameOf(id)?.startsWith('eval')) return false;
+    if (this.host.kind !== 'port' || !closesConnection(this, id, status)) return false;
     this.replies.flush();
     this.#drop('closedUnavailable');
     return true;

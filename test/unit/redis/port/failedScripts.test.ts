@@ -1,6 +1,7 @@
 /**
  * BullMQ 6.9 moves a job to `failed` if the script that completes it gets an error reply, and sends
- * the script again if the connection closes (`Worker.retryIfFailed`).
+ * the script again if the connection closes (`Worker.retryIfFailed`). A worker of Celery 5.6 ends
+ * on any error reply to its BRPOP, and reconnects after a close.
  */
 import { expect, it, vi } from 'vitest';
 import { COUNTER } from '../../../../src/pipeline/sharedState.js';
@@ -13,7 +14,23 @@ async function connectTo(masks: { durable: number; unsharded: number }) {
   return { node, run: await connect(node) };
 }
 
-it.each(['OUTCOME_UNKNOWN', 'UNAVAILABLE', 'NO_MASTER', 'TIMEOUT', 'SHUTTING_DOWN'])(
+it.each([
+  ['BRPOP OUTCOME_UNKNOWN 1', 1],
+  ['LPUSH OUTCOME_UNKNOWN a', 1],
+  ['SET OUTCOME_UNKNOWN a', 0],
+  ['EVAL return 1 OUTCOME_UNKNOWN', 0],
+])('%s closes its connection in a durable database', async (command, unsharded) => {
+  const { node, run } = await connectTo({ durable: 1, unsharded });
+  await expect(run(command)).rejects.toThrow('the connection closed');
+  expect(node.counters[COUNTER.closedUnavailable]).toBe(1);
+});
+
+it.each(['NO_MASTER', 'TIMEOUT'])('a blocked command that gets %s goes on waiting', async (key) => {
+  const { run } = await connectTo({ durable: 1, unsharded: 1 });
+  expect(await run(`BRPOP ${key} 0.05`, `XREAD BLOCK 50 STREAMS ${key} $`)).toEqual([null, null]);
+});
+
+it.each(['UNAVAILABLE', 'NO_MASTER', 'TIMEOUT', 'SHUTTING_DOWN'])(
   'a script that gets %s in the database of a queue closes its connection',
   async (status) => {
     const { node, run } = await connectTo({ durable: 1, unsharded: 1 });
