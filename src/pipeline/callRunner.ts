@@ -37,7 +37,7 @@ export interface EngineOptions {
 
 export type CallView = Pick<
   ClusterView,
-  'hasPrimaries' | 'hasPeers' | 'topology' | 'partitionOf' | 'unsharded'
+  'hasPrimaries' | 'hasPeers' | 'topology' | 'partitionOf' | 'unsharded' | 'expectsLease'
 >;
 
 /** Counts and audits a refusal. `action` is the name of the command. */
@@ -80,6 +80,10 @@ export interface CallRunner {
   isReadOnly(request: Uint8Array): boolean;
   /** Whether a CALL request is valid, and none of its writes depends on stored data. */
   isPlain(request: Uint8Array): boolean;
+  /** Whether a CALL request is valid, and has only commands that set or delete unconditionally. */
+  isBlind(request: Uint8Array): boolean;
+  /** Whether the well-framed CALL at `at` is one command on the request's key alone. */
+  hasOnlyKey(frame: Uint8Array, at: number): boolean;
 }
 
 export type CallRunnerClass = new (deps: CallRunnerDeps) => CallRunner;

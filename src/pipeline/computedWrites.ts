@@ -11,18 +11,20 @@
  */
 import { asBuffer } from '../base/asBuffer.js';
 import { clearVersionOf, databaseOf } from '../base/databases.js';
-import { ignore } from '../base/ignore.js';
 import { copyBytes, u32At } from '../protocol/bytes.js';
 import { isCall, isReadModifyWrite, isWrite, requiredPermissions } from '../protocol/commands.js';
 import { firstRequest, isWellFramed, RequestReader } from '../protocol/requestReader.js';
 import { responseMessage } from '../protocol/response.js';
 import { STATUS } from '../protocol/status.js';
 import {
+  FLAG_RETURN_OLD,
   OP_CALL,
+  OP_DELETE,
   OP_GET,
   OP_JOIN_SIBLINGS,
   OP_MERGE,
   OP_READ_CALL,
+  OP_SET,
   REQUEST_DEADLINE_AT,
   REQUEST_ENCODING_AT,
   REQUEST_HEADER_BYTES,
@@ -201,8 +203,26 @@ export class ComputedWrites implements Stage {
   isPlain(request: Uint8Array): boolean {
     const { opcode, flags } = firstRequest(request);
     if (opcode !== OP_CALL) return !isReadModifyWrite(opcode, flags);
-    if (this.#calls === undefined) this.whenLoaded(ignore);
-    return this.#calls?.isPlain(request) === true;
+    return this.#loadedCalls?.isPlain(request) === true;
+  }
+
+  /** Whether a request only sets or deletes, so that it may run twice. Loads like `isPlain`. */
+  isBlind(request: Uint8Array): boolean {
+    const { opcode, flags, encoding } = firstRequest(request);
+    if (opcode === OP_CALL) return this.#loadedCalls?.isBlind(request) === true;
+    if (isReadModifyWrite(opcode, flags) || (flags & FLAG_RETURN_OLD) !== 0) return false;
+    return (opcode === OP_SET || opcode === OP_DELETE) && encoding !== TYPE_SIBLINGS;
+  }
+
+  /** See `CallRunner.hasOnlyKey`. Loads like `isPlain`. */
+  hasOnlyKey(frame: Uint8Array, at: number): boolean {
+    return this.#loadedCalls?.hasOnlyKey(frame, at) === true;
+  }
+
+  get #loadedCalls(): CallRunner | undefined {
+    if (this.#calls === undefined)
+      this.#loadingCalls ??= this.#loadCalls().catch(this.#deps.onFailure);
+    return this.#calls;
   }
 
   /** Advances the waiting requests now instead of at the end of the tick. */

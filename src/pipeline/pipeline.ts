@@ -167,7 +167,10 @@ export class Pipeline {
   }
 
   /** Tells a stage what a CALL does. */
-  get calls(): Pick<ComputedWrites, 'keysOf' | 'isPlain' | 'isRepeatable' | 'whenLoaded'> {
+  get calls(): Pick<
+    ComputedWrites,
+    'keysOf' | 'hasOnlyKey' | 'isPlain' | 'isBlind' | 'isRepeatable' | 'whenLoaded'
+  > {
     return this.#computed;
   }
 

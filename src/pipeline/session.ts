@@ -140,6 +140,11 @@ export abstract class Session {
     // Only the Redis port has a command that waits for earlier writes.
   }
 
+  /** Whether its reads may use another copy while their master does not respond. */
+  get mayReadCopies(): boolean {
+    return true;
+  }
+
   /** True from `Pipeline.open` until `Pipeline.close`. */
   get isOpen(): boolean {
     return this.execution.slot >= 0;

@@ -132,6 +132,8 @@ export class ClusterView {
   #isInSyncMemberDown = false;
   #masterState = NORMAL_STATE;
   #assignment: Assignment | undefined;
+  /** The last assignment under which all members have served their keys. */
+  #servedAssignment: Assignment | undefined;
   #hasRejoined = false;
   #generation = 0;
   #durable = 0;
@@ -177,6 +179,7 @@ export class ClusterView {
   }
 
   #notifyLiveness(): void {
+    if (this.#isSettled && this.hasConfirmedRoles) this.#servedAssignment = this.#assignment;
     for (const listener of [...this.#onLiveness]) listener();
   }
 
@@ -425,6 +428,16 @@ export class ClusterView {
     return this.#masterState.isIsolated;
   }
 
+  /**
+   * Whether this node has a lease unless that has only just ended. A peer's blind call then needs
+   * the lease too. Otherwise one that is routed right before a freeze would be stamped after it,
+   * and win over its repetition at the next master, and over all later writes.
+   */
+  get expectsLease(): boolean {
+    const { isIsolated, isStalled } = this.#masterState;
+    return !isIsolated && !isStalled && !this.isDemoted;
+  }
+
   isUnreachable(id: string): boolean {
     const { unreachable } = this.#masterState;
     return unreachable.length > 0 && unreachable.includes(id);
@@ -468,6 +481,19 @@ export class ClusterView {
     if (this.#isSettled) return;
     this.#isSettled = true;
     this.#notifyLiveness();
+  }
+
+  /** Whether a member is down, and the members have not taken up their roles since a change. */
+  get isFailingOver(): boolean {
+    return this.#down.size > 0 && this.#servedAssignment !== this.#assignment;
+  }
+
+  /** Whether a key's master is dead, or was until a successor that may not serve yet. */
+  hasLostMaster(key: Uint8Array): boolean {
+    if (this.#down.size === 0) return false;
+    const isDead = (assignment: Assignment | undefined): boolean =>
+      assignment !== undefined && this.#down.has(masterIn(assignment, key)?.id ?? '');
+    return isDead(this.#assignment) || (this.isFailingOver && isDead(this.#servedAssignment));
   }
 
   /** Whether most members are reachable, so that they can demote the others. */

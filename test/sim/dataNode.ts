@@ -5,6 +5,7 @@
 
 import { storedKey } from '../../src/base/databases.js';
 import type { Timer } from '../../src/base/timers.js';
+import { ReplicaChecks } from '../../src/cluster/coordinator/replicaChecks.js';
 import type { HandoverServices } from '../../src/cluster/rebalance/masterHandover.js';
 import { Rebalancer, type RebalancerDeps } from '../../src/cluster/rebalance/rebalancer.js';
 import type { ClearBaseline } from '../../src/cluster/repair/clusterClear.js';
@@ -166,10 +167,9 @@ export class DataNode implements Process {
   ) {
     this.#host = host;
     this.store = store;
-    const { clock, timers, random } = host;
+    const [{ view }, { clock, timers, random }] = [this, host];
     const lane = this.store.openLane(0);
     this.#observer = this.store.openLane(1);
-    const { view } = this;
     // Peers react to a new run id with repair. Without repair nodes never crash and send none.
     const runId = hasRepair ? host.runId : undefined;
     const progress = ReplicationProgress.create(store.lanes, runId, maxSkewMs);
@@ -196,6 +196,7 @@ export class DataNode implements Process {
       maxPipelinedBytes: 64 * MIB,
       view,
       cluster: { progress, positions: this.#positions, forwarder },
+      peerServices: [new ReplicaChecks({ ...shared, progress, forwarder })],
       defaultLevel: () => this.defaultLevel,
       store,
       nextDot: dotSource(host.runId, SharedState.create(1)),

@@ -47,7 +47,7 @@ it('a partitioned new owner does not restart a counter from zero', () => {
   cluster.world.run(3 * SECOND_MS);
   const count = cluster.send('d', OP_INCR, key, LEVEL_ONE);
   cluster.world.run(6 * SECOND_MS);
-  expect(count.status).toBe(STATUS.UNAVAILABLE);
+  expect(count.status).toBe(STATUS.NO_MASTER);
 });
 
 it('a new owner does not report a miss while the old owners are slow', () => {

@@ -61,17 +61,20 @@ import { Dispatcher, type DispatcherDeps } from './dispatcher.js';
 import type { DurableAcks } from './durableAcks.js';
 import { hasCommonRoutes, hasDurableKey } from './durableRouting.js';
 import { hasEvictedRead, isEvictedRead } from './evictedRead.js';
+import { FailoverRouting } from './failoverRouting.js';
 import { detectTimeJumps, isLocalFrame, ownsAllKeys } from './fastPath.js';
 import { allowUnfenced, checkFence, isFenced } from './fenceCheck.js';
 import { FrameCopier, KeyRequest } from './keyRequest.js';
 import { LocalReads } from './localReads.js';
 import { isCurrentPeekFrame } from './peekFrame.js';
+import { PeerHealth } from './peerHealth.js';
 import { FOR_MASTER, handleIndirect } from './peerRequests.js';
 import { ReadYourWrites, type ReadYourWritesDeps } from './readYourWrites.js';
+import { RecentWrites } from './recentWrites.js';
 import { Relay } from './relay.js';
 
 export interface CoordinatorDeps
-  extends Omit<DispatcherDeps, 'readYourWrites' | 'onSessionIdle'>,
+  extends Omit<DispatcherDeps, 'readYourWrites' | 'health' | 'failover' | 'onSessionIdle'>,
     Pick<ReadYourWritesDeps, 'clearVersion'> {
   readonly store: ClockChecksDeps['store'] &
     CoordinatedClearDeps['store'] &
@@ -116,6 +119,8 @@ export class Coordinator implements Stage {
   readonly #dispatcher: Dispatcher;
   readonly #relay: Relay;
   readonly #localReads: LocalReads;
+  readonly #health: PeerHealth;
+  readonly #recentWrites: RecentWrites;
   readonly #clears: CoordinatedClear;
   /** The frames that are held until the earlier requests of their session have finished. */
   readonly #blocked = new Map<Session, FrameQueue>();
@@ -134,18 +139,27 @@ export class Coordinator implements Stage {
   constructor(deps: CoordinatorDeps) {
     this.#deps = deps;
     const resume = (session: Session, frame: Uint8Array): void => this.#resume(session, frame);
-    this.readYourWrites = new ReadYourWrites({ ...deps, resume });
-    this.#dispatcher = new Dispatcher({
+    const readYourWrites = new ReadYourWrites({ ...deps, resume });
+    const localReads = new LocalReads({ ...deps, readYourWrites });
+    const recentWrites = new RecentWrites(deps);
+    const health = new PeerHealth({
       ...deps,
-      readYourWrites: this.readYourWrites,
-      onSessionIdle: (session) => this.#unblock(session),
+      readYourWrites,
+      onChange: () => {
+        // Requests that have run here in place of a peer must not be overtaken by relayed ones.
+        this.#relay.routes.invalidate();
+        this.#dispatcher.retryWaiting();
+      },
     });
-    this.#localReads = new LocalReads({ ...deps, readYourWrites: this.readYourWrites });
-    this.#relay = new Relay({
-      ...deps,
-      dispatcher: this.#dispatcher,
-      localReads: this.#localReads,
-    });
+    const parts = { ...deps, readYourWrites, localReads, recentWrites, health };
+    const failover = new FailoverRouting(parts);
+    const onSessionIdle = (session: Session): void => this.#unblock(session);
+    this.readYourWrites = readYourWrites;
+    this.#localReads = localReads;
+    this.#recentWrites = recentWrites;
+    this.#health = health;
+    this.#dispatcher = new Dispatcher({ ...parts, failover, onSessionIdle });
+    this.#relay = new Relay({ ...parts, failover, dispatcher: this.#dispatcher });
     this.#clears = new CoordinatedClear({
       ...deps,
       holdsKeys: (session) => this.#dispatcher.holdsKeys(session),
@@ -160,6 +174,7 @@ export class Coordinator implements Stage {
 
   #applyTopology(): void {
     this.#dispatcher.onTopology();
+    this.#health.onTopology();
     const { view, forwarder, sampler } = this.#deps;
     this.#sampler = view.topology?.partitioner === 'range' ? sampler : undefined;
     this.#hasTopology = view.placement !== undefined;
@@ -175,7 +190,7 @@ export class Coordinator implements Stage {
    */
   #applyLiveness(): void {
     const { view, forwarder } = this.#deps;
-    if (view.hasConfirmedRoles) this.#dispatcher.onRolesConfirmed();
+    if (view.hasConfirmedRoles) this.#dispatcher.retryWaiting();
     const before = this.#down;
     this.#down = [...view.down, ...view.masterState.unreachable];
     for (const id of this.#down)
@@ -508,6 +523,7 @@ export class Coordinator implements Stage {
     for (const unsubscribe of this.#unsubscribes) unsubscribe();
     this.#confirmationPoll?.cancel();
     this.#relay.routes.stop();
+    this.#recentWrites.stop();
     this.readYourWrites.stop();
     this.#deps.forwarder.stop();
   }

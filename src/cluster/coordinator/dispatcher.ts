@@ -2,7 +2,7 @@
  * Takes a request for a key from its arrival to its response or its local execution.
  *
  *   earlier requests of the session hold the key? ─▶ queue (`keyOrder.ts`)
- *   route (`route.ts`) ───┬─ another node ─▶ `forwarding.ts`
+ *   route (`route.ts`) ───┬─ another node ─▶ `failoverRouting.ts` ─▶ `forwarding.ts`, or wait
  *                         ├─ its master is changing ─▶ wait
  *                         ├─ read above `one` ─▶ `readBatch.ts`, or `quorumRead.ts`
  *                         ├─ READ_CALL above `one` ─▶ `versionCheck.ts` ─▶ execute
@@ -19,7 +19,7 @@ import { MemoryReservation } from '../../pipeline/memoryBudget.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
 import { responseWithId } from '../../pipeline/responses.js';
 import type { Session } from '../../pipeline/session.js';
-import { commandOf, isCall } from '../../protocol/commands.js';
+import { commandOf, isCall, isCallPart } from '../../protocol/commands.js';
 import { responseMessage } from '../../protocol/response.js';
 import { FIRST_ERROR, STATUS } from '../../protocol/status.js';
 import {
@@ -35,13 +35,14 @@ import type { Member } from '../../topology/topology.js';
 import { isLevelMet } from '../replication/consistencyLevel.js';
 import { AckConditions } from './ackConditions.js';
 import { ownerForEvictedRead, type ReadDeps } from './evictedRead.js';
+import type { FailoverRouting } from './failoverRouting.js';
 import { detectTimeJumps, isCoordinatedHere } from './fastPath.js';
 import { Forwarding, HEDGE_MS } from './forwarding.js';
 import { type KeyClaim, KeyOrder } from './keyOrder.js';
 import { frameOf, type KeyRequest } from './keyRequest.js';
 import { OwnerSets } from './ownerSets.js';
 import { PeekBatcher, type PeekBatcherDeps } from './peekBatch.js';
-import { intermediaryFor } from './peerRequests.js';
+import type { PeerHealth } from './peerHealth.js';
 import { canReach, type QuorumReadRequest, readFromOwners } from './quorumRead.js';
 import { ReadComparison } from './readBatch.js';
 import { latestTimeMs, type ReadYourWrites, skewDelayMs } from './readYourWrites.js';
@@ -65,6 +66,8 @@ export interface DispatcherDeps extends ReadDeps, Pick<PeekBatcherDeps, 'callLoc
   readonly acks: Pick<WriteAcks, 'expect' | 'cancel' | 'whenAcknowledged'>;
   readonly readYourWrites: ReadYourWrites;
   readonly calls: Pipeline['calls'];
+  readonly health: Pick<PeerHealth, 'stateOf'>;
+  readonly failover: FailoverRouting;
   /** Executes a frame on this node, bypassing the request stages. */
   readonly submit: (session: Session, frame: Uint8Array) => void;
   /** Calls back once the session's submitted frames have been executed, or at the deadline. */
@@ -95,6 +98,8 @@ const RUN_BYTES = 16 * 1024;
 const RETRY = { share: 0.25, minMs: 5, maxMs: 100 };
 /** In a minority a master is not to be expected soon, and later replies wait for this one. */
 const MINORITY_WAIT_MS = 500;
+/** The longest wait of a Redis command, with its last delay. redis-py gives up after 5 s. */
+const REDIS_WAIT_MS = 4000 - RETRY.maxMs;
 /** A new owner that takes no part this long after a topology change counts as failed. */
 const NEW_OWNERS_WAIT_MS = 5000;
 
@@ -141,8 +146,9 @@ export class Dispatcher {
 
   constructor(deps: DispatcherDeps) {
     this.#deps = deps;
-    const { view, progress, calls } = deps;
-    this.#routeDeps = { view, progress, calls, reachable: this.#reachable };
+    const { view, progress, calls, health } = deps;
+    const isDown = (member: Member): boolean => health.stateOf(member) === 'down';
+    this.#routeDeps = { view, progress, calls, isDown, reachable: this.#reachable };
     const ownerSets = new OwnerSets(deps);
     this.#ownerSets = ownerSets;
     const finish = (request: KeyRequest): void => this.#finish(request);
@@ -354,10 +360,12 @@ export class Dispatcher {
   }
 
   #respond(request: KeyRequest, response: Uint8Array): void {
-    const { session, id, isRead } = request;
+    const { session, id, opcode, isRead } = request;
     // A write that was first routed to this node (`Pipeline.reroute`) may be registered for acks.
     if (!isRead) this.#deps.acks.cancel(session, id);
-    this.#deps.deliver(session, response);
+    const isUnknown = request.mayHaveRun && (response[RESPONSE_STATUS_AT] as number) >= FIRST_ERROR;
+    const status = STATUS.OUTCOME_UNKNOWN;
+    this.#deps.deliver(session, isUnknown ? responseMessage({ id, opcode, status }) : response);
     this.#finish(request);
   }
 
@@ -407,6 +415,8 @@ export class Dispatcher {
     const isDurable = this.#isDurable(request);
     if (request.isPlainRead && !isDurable && this.#readWithToken(request) === 'taken')
       return 'taken';
+    if (request.unanswered !== undefined && this.#awaitRepetition(request) === 'taken')
+      return 'taken';
     const route = this.#routeOf(request);
     if (
       isDurable &&
@@ -416,13 +426,28 @@ export class Dispatcher {
       return this.#park(request);
     if (route.kind === 'durable') return this.#writeDurable(request);
     if (route.kind === 'local') return 'run';
-    if (route.kind === 'localWithLevel') return this.#applyLevel(request);
+    if (route.kind === 'localWithLevel') return this.#runHere(request);
     if (route.kind === 'chain')
       return this.#awaitAcks(request, this.#conditions.following(route.owners, 'all'));
     if (route.kind === 'handover' || route.kind === 'takeover') return this.#awaitHandover(request);
-    const targets = route.kind === 'forward' ? this.#usable(request, route.targets) : [];
-    if (targets.length === 0) {
-      const mayWait = awaitsDemotion(this.#deps.view, request.key);
+    return this.#forward(request, route.kind === 'forward' ? route.targets : []);
+  }
+
+  #runHere(request: KeyRequest): Decision {
+    const { view, failover } = this.#deps;
+    const { session, isRead } = request;
+    const self = !isRead && session.routesToMaster ? view.memberOf(view.self) : undefined;
+    if (self !== undefined) failover.onWrite(request, self);
+    return this.#applyLevel(request);
+  }
+
+  #forward(request: KeyRequest, routed: readonly Member[]): Decision {
+    const { view, failover } = this.#deps;
+    const targets = failover.targetsOf(request, routed);
+    if (targets === 'wait') return this.#awaitHandover(request);
+    if (targets.areCopies && targets.members[0]?.id === view.self) return this.#applyLevel(request);
+    if (targets.members.length === 0) {
+      const mayWait = awaitsDemotion(view, request.key);
       return mayWait ? this.#awaitHandover(request) : this.#reject(request, STATUS.UNAVAILABLE);
     }
     const mayOvertake = !request.followsLocalRequests && this.#deps.view.holds(request.key);
@@ -451,12 +476,17 @@ export class Dispatcher {
     return this.#awaitAcks(request, this.#conditions.ofDurable(owners));
   }
 
-  /** The reachable targets or, without any, the first that can be reached through another node. */
-  #usable({ session }: KeyRequest, targets: readonly Member[]): Member[] {
-    const reachable = this.#reachable(targets);
-    // A session with a token needs a direct link, over which the target's watermark is fetched.
-    if (reachable.length > 0 || session.tokenState !== undefined) return reachable;
-    return targets.filter((target) => intermediaryFor(this.#deps, target)).slice(0, 1);
+  /** Holds a write that has had no response until its first attempt can no longer run. */
+  #awaitRepetition(request: KeyRequest): Decision {
+    const { key, opcode, flags, unanswered } = request;
+    const mayRepeat = unanswered === undefined || this.#deps.failover.mayRepeat(key, unanswered);
+    if (mayRepeat === 'wait') return this.#awaitHandover(request);
+    if (!mayRepeat) return this.#reject(request, STATUS.OUTCOME_UNKNOWN);
+    request.unanswered = undefined;
+    if (!isCallPart(opcode, flags)) return 'run';
+    // The Redis port repeats a part slot by slot, and takes this status for one that may have run.
+    request.mayHaveRun = false;
+    return this.#reject(request, STATUS.NOT_MASTER);
   }
 
   /** Retries a client's request while its key changes master. A peer retries its own requests. */
@@ -500,7 +530,7 @@ export class Dispatcher {
   }
 
   /** Routes the requests that wait for a master again, without waiting for their timers. */
-  onRolesConfirmed(): void {
+  retryWaiting(): void {
     if (this.#awaitingMaster.size === 0) return;
     this.#deps.timers.soon(() => {
       for (const request of [...this.#awaitingMaster.keys()]) this.#retry(request);
@@ -508,11 +538,15 @@ export class Dispatcher {
   }
 
   /** How long a request waits for a master, if its deadline allows. */
-  #maxWaitMs({ opcode, key }: KeyRequest): number {
-    const { view, progress } = this.#deps;
+  #maxWaitMs({ session, opcode, key }: KeyRequest): number {
+    const { view, progress, failover } = this.#deps;
     // `getOrSet` can call its loader without these.
-    if ((opcode === OP_LEASE || opcode === OP_FILL) && lacksMaster(view, progress, key)) return 0;
-    return view.isInMinority && isCutOff(view) ? MINORITY_WAIT_MS : Number.POSITIVE_INFINITY;
+    if (opcode === OP_LEASE || opcode === OP_FILL) {
+      const master = view.masterOf(key);
+      if (!master || lacksMaster(view, progress, key) || !failover.maySendTo(master)) return 0;
+    }
+    if (view.isInMinority && isCutOff(view)) return MINORITY_WAIT_MS;
+    return session.routesToMaster ? REDIS_WAIT_MS : Number.POSITIVE_INFINITY;
   }
 
   /**
@@ -563,7 +597,7 @@ export class Dispatcher {
   #readEvicted(request: KeyRequest): Decision {
     const { session, key, bytes, deadlineMs } = request;
     const owner = ownerForEvictedRead(this.#deps, session, key);
-    if (owner === undefined) return 'run';
+    if (owner === undefined || this.#deps.health.stateOf(owner) !== 'up') return 'run';
     if (!this.#beginWait(request) || this.#awaitLocalRequests(request) === 'taken') return 'taken';
     const nowMs = this.#deps.clock.monotonicMs();
     // A miss is a valid response, so a slow or failing owner must not fail the read.

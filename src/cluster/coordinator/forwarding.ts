@@ -15,14 +15,14 @@
  */
 
 import { invariant } from '../../base/invariant.js';
-import { routingSlotOf } from '../../base/slot.js';
-import type { ResponseCallback } from '../../pipeline/localClient.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
 import { responseWithId } from '../../pipeline/responses.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { FIRST_ERROR, STATUS } from '../../protocol/status.js';
 import type { Member } from '../../topology/topology.js';
 import { CLOCK_REQUEST } from '../replication/clockMonitor.js';
+import type { PendingRequest } from '../transport/forwarder.js';
+import type { FailoverRouting, Targets } from './failoverRouting.js';
 import { sendWithFailover } from './hedgedRequest.js';
 import type { KeyRequest } from './keyRequest.js';
 import { mayUseElements, syncKey } from './keySync.js';
@@ -34,6 +34,7 @@ import { latestTimeMs, type ReadYourWrites, skewDelayMs } from './readYourWrites
 export interface ForwardingDeps extends ReplicaAccess {
   readonly readYourWrites: Pick<ReadYourWrites, 'fetchWatermark' | 'awaitWritesOf'>;
   readonly calls: Pick<Pipeline['calls'], 'isRepeatable'>;
+  readonly failover: FailoverRouting;
   readonly respond: (request: KeyRequest, response: Uint8Array) => void;
   readonly reject: (request: KeyRequest, status: number) => void;
   /** The request has had no effect, and its key may be about to get another master. */
@@ -65,43 +66,62 @@ export class Forwarding {
   }
 
   /** Forwards to the first target that can respond; reads are hedged. */
-  start(request: KeyRequest, targets: readonly Member[]): void {
+  start(request: KeyRequest, { members: targets, areCopies = false }: Targets): void {
     invariant(targets.length > 0, 'a forwarded request has a target');
-    const { view, progress, clock, timers, retry } = this.#deps;
+    const { clock, timers, failover, retry } = this.#deps;
     const { isRead, deadlineMs } = request;
     const mayReadAnyOwner = isRead && !request.routesToMaster;
+    let isUnsent = false;
+    const send = (target: Member, done: PendingRequest['callback']): void => {
+      let isDone = false;
+      const callback: PendingRequest['callback'] = (response, wasUnsent = false) => {
+        if (isDone) return;
+        isDone = true;
+        isUnsent = wasUnsent;
+        done(response);
+      };
+      // A read that is given up needlessly could be too slow each time.
+      const onSlow = (): void => {
+        if (isRead && targets.length === 1 && !areCopies)
+          if (failover.copyFor(request.session, request, target)) callback(undefined);
+      };
+      this.#send(request, target, areCopies, { id: 0, deadlineMs, callback, onSlow });
+    };
     sendWithFailover({
       targets,
       timers,
       hedgeMs: mayReadAnyOwner ? HEDGE_MS : undefined,
       isOverdue: request.isOverdue,
-      send: (target, callback) => this.#send(request, target, callback),
+      send,
       shouldRetry: (response) => {
         const isAwaited = request.session.isOpen && clock.monotonicMs() < deadlineMs;
         return (response ? isRefusal(response) : mayReadAnyOwner) && isAwaited;
       },
       done: (response, target) => {
-        if (!isRead) progress.forwardedWrites.record(routingSlotOf(view.unsharded, request.key));
-        if (response === undefined) this.#onUnanswered(request);
+        if (!isRead) failover.onWrite(request, target);
+        if (response === undefined) this.#onUnanswered(request, target, isUnsent);
         else if (isNotServing(response.status)) retry(request);
         else this.#relay(request, target, response);
       },
     });
   }
 
-  #send(request: KeyRequest, target: Member, callback: ResponseCallback): void {
+  #send(request: KeyRequest, target: Member, isForCopy: boolean, pending: PendingRequest): void {
     invariant(request.state === 'waiting', 'a request holds its key while it is forwarded');
-    const { view, clock, runLocally, reject } = this.#deps;
-    const { deadlineMs, session } = request;
+    const { view, clock, failover, runLocally, reject } = this.#deps;
+    const { bytes, deadlineMs, session } = request;
     const usesOnlyMaster = session.routesToMaster && session.tokenState === undefined;
+    const routesToMaster = request.routesToMaster && !isForCopy;
+    const send = (): void => forwardRequest(this.#deps, target, { bytes, routesToMaster }, pending);
     if (target.id === view.self) runLocally(request);
-    else if (request.isPlainRead || (request.isRead && usesOnlyMaster))
-      forwardRequest(this.#deps, target, request, callback);
+    else if (request.isPlainRead || (request.isRead && usesOnlyMaster)) send();
     else {
       this.#shareCopy(request, target, () =>
         this.#awaitTargetClock(request, target, () => {
           if (clock.monotonicMs() >= deadlineMs) reject(request, STATUS.TIMEOUT);
-          else forwardRequest(this.#deps, target, request, callback);
+          // The steps so far have waited for the target, and may have found it failed.
+          else if (!failover.maySendTo(target)) pending.callback(undefined, true);
+          else send();
         }),
       );
     }
@@ -202,10 +222,17 @@ export class Forwarding {
     });
   }
 
-  #onUnanswered(request: KeyRequest): void {
-    const { clock, calls, reject, retry } = this.#deps;
-    if (!calls.isRepeatable(request.bytes)) reject(request, STATUS.OUTCOME_UNKNOWN);
-    else if (clock.monotonicMs() >= request.deadlineMs) reject(request, STATUS.TIMEOUT);
+  #onUnanswered(request: KeyRequest, target: Member, isUnsent: boolean): void {
+    const { clock, calls, failover, reject, retry } = this.#deps;
+    if (!isUnsent && !calls.isRepeatable(request.bytes)) {
+      request.mayHaveRun = true;
+      request.unanswered = failover.unanswered(request.session, request, target);
+      if (request.unanswered === undefined) {
+        reject(request, STATUS.OUTCOME_UNKNOWN);
+        return;
+      }
+    }
+    if (clock.monotonicMs() >= request.deadlineMs) reject(request, STATUS.TIMEOUT);
     else retry(request);
   }
 }

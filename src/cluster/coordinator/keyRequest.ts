@@ -55,6 +55,15 @@ export function orderHashOf(
     : hashKey(bytes, at, end);
 }
 
+/** A blind write that a peer has not responded to, and may have run or may still run. */
+export interface UnansweredWrite {
+  /** The peer, and its run at that time. */
+  readonly id: string;
+  readonly run: string | undefined;
+  /** The peer runs it only as a master with a lease. */
+  readonly needsLease: boolean;
+}
+
 export class KeyRequest implements OrderedRequest<KeyRequest> {
   readonly session: Session;
   readonly id: number;
@@ -93,6 +102,10 @@ export class KeyRequest implements OrderedRequest<KeyRequest> {
   hasLeftBatch = false;
   /** The request was relayed before, and has waited long enough to be hedged at once. */
   isOverdue = false;
+  /** An earlier attempt that may still run. */
+  unanswered: UnansweredWrite | undefined;
+  /** An earlier attempt may have run, so no response may say that nothing was written. */
+  mayHaveRun = false;
   /** For a write or a call above level `one`; see `versionCheck.ts`. */
   versionCheck: 'due' | 'running' | 'passed' | 'failed' = 'due';
   /** The version check has found that the owners differ in a value which is not a collection. */

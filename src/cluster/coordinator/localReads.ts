@@ -78,10 +78,11 @@ export class LocalReads {
   /** Whether this node may serve its copy of a key to a peer, which has checked the rest. */
   mayServe(key: Uint8Array): boolean {
     const { view } = this.#deps;
-    return this.#isInSync(view.self) && view.holds(key) && !view.isDurable(key);
+    return this.isInSync(view.self) && view.holds(key) && !view.isDurable(key);
   }
 
-  #isInSync(id: string): boolean {
+  /** Whether a member's copies lack at most the writes that are on their way to it. */
+  isInSync(id: string): boolean {
     const { view, progress } = this.#deps;
     const mayBeBehind =
       id === view.self
@@ -104,10 +105,10 @@ export class LocalReads {
     const master = masterAmong(owners, view.bypassed);
     const zone = view.memberOf(view.self)?.zone ?? '';
     const isNear = (owner: Member): boolean =>
-      zone !== '' && owner.zone === zone && master?.zone !== zone && this.#isInSync(owner.id);
+      zone !== '' && owner.zone === zone && master?.zone !== zone && this.isInSync(owner.id);
     // The copy of an owner may have writes of native clients that the others lack.
     const holder = owners.find(({ id }) => id === view.self) ?? owners.find(isNear);
-    if (!master || !holder || holder === master || !this.#isInSync(holder.id)) return null;
+    if (!master || !holder || holder === master || !this.isInSync(holder.id)) return null;
     const known = this.#copies.find((it) => it.master === master && it.holder === holder);
     if (known !== undefined) return known;
     const copy = new Copy(master, holder);

@@ -5,7 +5,6 @@
  * Redis client do. INDIRECT carries a request for a third node, to which the sender's own link has
  * failed, like an indirect ping in SWIM. No other owner could stand in for a master that is alive.
  */
-import type { ResponseCallback } from '../../pipeline/localClient.js';
 import { responseWithId } from '../../pipeline/responses.js';
 import type { Session } from '../../pipeline/session.js';
 import { isRouted, isWrite } from '../../protocol/commands.js';
@@ -15,6 +14,7 @@ import { responseMessage } from '../../protocol/response.js';
 import { STATUS } from '../../protocol/status.js';
 import { OP_AWAIT_TURN, OP_FOR_MASTER, OP_INDIRECT } from '../../protocol/wire.js';
 import type { Member } from '../../topology/topology.js';
+import type { PendingRequest } from '../transport/forwarder.js';
 import { DEFAULT_TIMEOUT_MS } from './keyRequest.js';
 import { canReach, type ReplicaAccess } from './quorumRead.js';
 
@@ -33,26 +33,29 @@ export function indirectRequest(target: string, request: Uint8Array): Uint8Array
 
 /** A member that may still reach `target`, if that is alive. */
 export function intermediaryFor(deps: Deps, target: Member): Member | undefined {
-  const { view } = deps;
-  const isUsable = (member: Member): boolean =>
-    !view.isStopping(member.id) && canReach(deps, member);
-  return view.isAlive(target.id) ? view.peers.find(isUsable) : undefined;
+  const { view, forwarder } = deps;
+  if (!view.isAlive(target.id)) return undefined;
+  const usable = view.peers.filter((it) => !view.isStopping(it.id) && canReach(deps, it));
+  return usable.find((member) => forwarder.isResponsive(member)) ?? usable[0];
 }
 
-/** Like `Forwarder.request`, through an intermediary if the link to `target` has failed. */
+/** Like `Forwarder.send`, through an intermediary if the link to `target` has failed. */
 export function forwardRequest(
   deps: Deps,
   target: Member,
-  request: { bytes: Uint8Array; deadlineMs: number; routesToMaster: boolean },
-  callback: ResponseCallback,
+  request: { bytes: Uint8Array; routesToMaster: boolean },
+  pending: PendingRequest,
 ): void {
   const intermediary = canReach(deps, target) ? undefined : intermediaryFor(deps, target);
   const bytes = intermediary ? indirectRequest(target.id, request.bytes) : request.bytes;
   const prefix = prefixFor(request.routesToMaster);
-  deps.forwarder.request(intermediary ?? target, bytes, request.deadlineMs, callback, prefix);
+  deps.forwarder.send(intermediary ?? target, bytes, pending, prefix);
 }
 
-/** Passes on the request in a peer's INDIRECT, and responds with the target's response. */
+/**
+ * Passes on the request in a peer's INDIRECT, and responds with the target's response. A request
+ * that has not run gets NO_MASTER if this node's link has failed too, and else NOT_MASTER.
+ */
 export function handleIndirect(
   deps: Deps & { readonly deliver: (session: Session, responses: Uint8Array) => void },
   session: Session,
@@ -70,14 +73,15 @@ export function handleIndirect(
     deliver(session, responseMessage({ id, opcode, status }));
   const target = view.memberOf(Buffer.from(reader.key()).toString('latin1'));
   if (!isValid) reject(STATUS.BAD_REQUEST);
-  else if (!target || target.id === view.self || !canReach(deps, target))
-    reject(STATUS.UNAVAILABLE);
+  else if (!target || target.id === view.self || !canReach(deps, target)) reject(STATUS.NO_MASTER);
+  else if (!forwarder.isResponsive(target)) reject(STATUS.NOT_MASTER);
   else {
-    const respond: ResponseCallback = (response) => {
+    const callback: PendingRequest['callback'] = (response, isUnsent) => {
       if (response !== undefined) deliver(session, responseWithId(id, response));
-      else reject(isWrite(opcode) ? STATUS.OUTCOME_UNKNOWN : STATUS.UNAVAILABLE);
+      else reject(isWrite(opcode) && !isUnsent ? STATUS.OUTCOME_UNKNOWN : STATUS.NOT_MASTER);
     };
     const untilMs = clock.monotonicMs() + (deadlineMs || DEFAULT_TIMEOUT_MS);
-    forwarder.request(target, bytes, untilMs, respond, prefixFor(routesToMaster));
+    const pending = { id: 0, deadlineMs: untilMs, isLongPoll: opcode === OP_AWAIT_TURN, callback };
+    forwarder.send(target, bytes, pending, prefixFor(routesToMaster));
   }
 }

@@ -18,40 +18,43 @@ import { routingSlotOf } from '../../base/slot.js';
 import { releaseWaiting, reserveWaiting } from '../../pipeline/memoryBudget.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
 import type { Session } from '../../pipeline/session.js';
-import { u16At, u32At } from '../../protocol/bytes.js';
-import { isCallPart, isRead } from '../../protocol/commands.js';
+import { u32At } from '../../protocol/bytes.js';
+import { isCall, isCallPart, isRead } from '../../protocol/commands.js';
 import { decodeLevel, isLevelOne } from '../../protocol/consistencyLevel.js';
-import { firstRequest, RequestReader, valueOffsetOf } from '../../protocol/requestReader.js';
-import { slotsOf } from '../../protocol/resp/call.js';
+import { firstRequest, RequestReader } from '../../protocol/requestReader.js';
 import { responseMessage } from '../../protocol/response.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
-import {
-  FLAG_PEEK,
-  ID_AT,
-  OP_CALL,
-  OP_READ_CALL,
-  REQUEST_FLAGS_AT,
-  REQUEST_HEADER_BYTES,
-  REQUEST_OPCODE_AT,
-} from '../../protocol/wire.js';
+import { FLAG_PEEK, ID_AT, OP_CALL, OP_READ_CALL, REQUEST_OPCODE_AT } from '../../protocol/wire.js';
 import type { Member } from '../../topology/topology.js';
 import type { NodeContext } from '../replication/nodeContext.js';
 import type { Forwarder, PendingRequest } from '../transport/forwarder.js';
 import type { RequestBatch } from '../transport/pendingBatch.js';
 import type { Dispatcher } from './dispatcher.js';
+import type { FailoverRouting } from './failoverRouting.js';
 import { HEDGE_MS, isRefusal } from './forwarding.js';
-import type { KeyClaim } from './keyOrder.js';
-import { DEFAULT_TIMEOUT_MS, FrameCopier, KeyRequest, orderHashOf } from './keyRequest.js';
+import { hashKey, type KeyClaim } from './keyOrder.js';
+import {
+  DEFAULT_TIMEOUT_MS,
+  FrameCopier,
+  KeyRequest,
+  orderHashOf,
+  type UnansweredWrite,
+} from './keyRequest.js';
 import type { LocalReads } from './localReads.js';
+import type { PeerHealth } from './peerHealth.js';
 import { FOR_MASTER, prefixFor } from './peerRequests.js';
+import type { RecentWrites } from './recentWrites.js';
 import { RouteTable } from './routeTable.js';
 import type { WriteAcks } from './writeAcks.js';
 
 export interface RelayDeps extends Pick<NodeContext, 'view' | 'progress' | 'clock'> {
   readonly forwarder: Forwarder;
   readonly acks: Pick<WriteAcks, 'cancel' | 'whenAcknowledged'>;
-  readonly calls: Pick<Pipeline['calls'], 'isRepeatable'>;
+  readonly calls: Pick<Pipeline['calls'], 'isRepeatable' | 'isBlind' | 'hasOnlyKey'>;
+  readonly health: Pick<PeerHealth, 'isUp'>;
+  readonly failover: Pick<FailoverRouting, 'copyFor' | 'unanswered'>;
+  readonly recentWrites: Pick<RecentWrites, 'record'>;
   /** The limit on one session's waiting request bytes. */
   readonly maxWaitingBytes: number;
   readonly deliver: (session: Session, responses: Uint8Array) => void;
@@ -78,7 +81,7 @@ class RelayedRequest implements PendingRequest {
   readonly clientId: number;
   readonly opcode: number;
   readonly isRead: boolean;
-  /** The dispatcher cannot retry the part of a split command; see `Coordinator.#checkPart`. */
+  /** The dispatcher cannot send the part of a split command; see `Coordinator.#checkPart`. */
   readonly isPart: boolean;
   /** A copy of part of the frame, kept for a retry. The request starts at `at`. */
   readonly buffer: Uint8Array;
@@ -91,8 +94,9 @@ class RelayedRequest implements PendingRequest {
   slowAtMs: number | undefined = undefined;
   /** The routing slot of a write, and -1 for a read. */
   writtenSlot = -1;
-  /** `failed`: the request has had no effect, and the client has had no response. */
+  /** `failed`: the client has had no response. It has had no effect, unless it is `unanswered`. */
   state: 'sent' | 'failed' | 'responded' = 'sent';
+  unanswered: UnansweredWrite | undefined = undefined;
   /** The neighbors in the session's doubly linked list of relayed requests that have no lock. */
   previous: RelayedRequest | undefined = undefined;
   next: RelayedRequest | undefined = undefined;
@@ -124,16 +128,20 @@ class RelayedRequest implements PendingRequest {
     this.deadlineMs = nowMs + this.timeoutMs;
   }
 
-  callback(response: ResponseReader | undefined): void {
-    if (this.state === 'sent') this.owner.onResponse(this, response);
+  callback(response: ResponseReader | undefined, isUnsent = false): void {
+    if (this.state === 'sent') this.owner.onResponse(this, response, isUnsent);
   }
 
   onSlow(): void {
-    this.owner.hedge(this);
+    if (this.isRead && this.state === 'sent') this.owner.hedge(this);
   }
 
   get bytes(): Uint8Array {
     return this.buffer.subarray(this.at, this.at + this.length);
+  }
+
+  get key(): Uint8Array {
+    return this.buffer.subarray(this.keyAt, this.keyEnd);
   }
 
   /** Converts the request for a retry by the dispatcher, and keeps its deadline. */
@@ -145,6 +153,8 @@ class RelayedRequest implements PendingRequest {
     const level = decodeLevel(reader.level) ?? 'one';
     const request = new KeyRequest(session, copier, reader, level, arrivalMs, unsharded);
     request.isOverdue = nowMs - arrivalMs >= HEDGE_MS;
+    request.unanswered = this.unanswered;
+    request.mayHaveRun = this.unanswered !== undefined;
     return request;
   }
 }
@@ -196,6 +206,11 @@ class RelayedBatch implements RequestBatch {
     const request = requests[index];
     requests[index] = undefined;
     request?.callback(response);
+  }
+
+  onSlow(): void {
+    this.owner.divideBatches();
+    for (const request of this.requests ?? []) request?.onSlow();
   }
 
   done(isComplete: boolean): void {
@@ -326,7 +341,7 @@ export class SessionRelay {
     // node. The dispatcher first sends the master this node's copy of the key (`forwarding.ts`).
     if (routesToMaster && !session.routesToMaster) return 'dispatcher';
     const holder = session.mayReadLocally && !hasLevel ? this.#holderFor(frame, reader) : undefined;
-    const { view, forwarder, maxWaitingBytes } = this.#deps;
+    const { view, health, maxWaitingBytes } = this.#deps;
     if (holder?.id === view.self) {
       if (this.#isLocked(frame, reader)) return 'dispatcher';
       this.#readsOfCopies.add(this.#slotOf(frame, reader.keyAt, reader.valueAt));
@@ -338,7 +353,7 @@ export class SessionRelay {
     if (!this.#isCurrent || this.#isLocked(frame, reader) || this.#awaitsAcks(frame, reader))
       return 'dispatcher';
     if (this.#mayOvertakeRead(frame, reader)) return 'dispatcher';
-    if (!forwarder.canReach(holder ?? path)) return 'dispatcher';
+    if (!health.isUp(holder ?? path)) return 'dispatcher';
     if (!reserveWaiting(session, reader.end - reader.at, maxWaitingBytes)) return 'dispatcher';
     if (holder !== undefined)
       this.#readsOfCopies.add(this.#slotOf(frame, reader.keyAt, reader.valueAt));
@@ -349,13 +364,13 @@ export class SessionRelay {
   /** See `Pipeline.submitForPeer`. Returns false unless `route` would relay each to its master. */
   sendBatch(target: Member, frame: Uint8Array): boolean {
     const session = this.#session;
-    const { dispatcher, forwarder, clock, maxWaitingBytes } = this.#deps;
+    const { dispatcher, forwarder, health, clock, maxWaitingBytes } = this.#deps;
     const orderGroup = this.#relay.routes.orderGroupOf(OP_CALL);
     if (this.#lastUnlocked !== undefined && orderGroup !== this.#orderGroup) return false;
     if (!this.#isCurrent || dispatcher.holdsKeys(session) || session.heldBytes > 0) return false;
     if (session.tokenState !== undefined || this.#readsOfCopies.size > 0) return false;
     if (session.memory?.shouldDelay(session.forwardedBytes, frame.length)) return false;
-    if (!forwarder.canReach(target)) return false;
+    if (!health.isUp(target)) return false;
     const batch = new RelayedBatch(this, target, forwarder.relayed, frame, clock.monotonicMs());
     if (!reserveWaiting(session, frame.length, maxWaitingBytes, batch.count)) return false;
     if (!forwarder.relayBatch(target, batch, batch.count)) {
@@ -375,7 +390,7 @@ export class SessionRelay {
     if (frame[at + REQUEST_OPCODE_AT] === OP_CALL) {
       if (batch.lastWrite < 0) this.#session.onWrittenBy(batch.target.id);
       batch.lastWrite = batch.next;
-      this.#recordBatchWrite(frame, at, batch.at);
+      this.#deps.recentWrites.record(batch.target, frame, at);
     }
     if (++batch.next === batch.count) {
       if (this.#batches[0] === batch) this.#batches.shift();
@@ -383,15 +398,6 @@ export class SessionRelay {
       this.#releaseAnswered(batch);
     }
     this.#relay.respond(this.#session, u32At(frame, at + ID_AT), response);
-  }
-
-  #recordBatchWrite(frame: Uint8Array, at: number, end: number): void {
-    const { forwardedWrites } = this.#deps.progress;
-    if (!forwardedWrites.isInUse) return;
-    const valueAt = valueOffsetOf(frame, at);
-    if (isCallPart(OP_CALL, u16At(frame, at + REQUEST_FLAGS_AT)))
-      for (const slot of slotsOf(frame, valueAt, end)) forwardedWrites.record(slot);
-    else forwardedWrites.record(this.#slotOf(frame, at + REQUEST_HEADER_BYTES, valueAt));
   }
 
   #releaseAnswered({ target, position, lastWrite, at, next }: RelayedBatch): void {
@@ -552,12 +558,15 @@ export class SessionRelay {
   }
 
   /** `response` is undefined if the link has failed or the deadline has passed. */
-  onResponse(request: RelayedRequest, response: ResponseReader | undefined): void {
-    const { lock, isRead, position } = request;
-    if (!isRead) this.#recordWrite(request);
-    if (response === undefined && !this.#deps.calls.isRepeatable(request.bytes))
-      this.#reject(request, STATUS.OUTCOME_UNKNOWN);
-    else if (response === undefined || isRefusal(response)) this.#fail(request);
+  onResponse(request: RelayedRequest, response: ResponseReader | undefined, isUnsent: boolean) {
+    const { calls, failover, recentWrites } = this.#deps;
+    const { target, lock, isRead, position } = request;
+    if (!isRead) recentWrites.record(target, request.buffer, request.at);
+    if (response === undefined && !isUnsent && !calls.isRepeatable(request.bytes)) {
+      request.unanswered = failover.unanswered(this.#session, request, target);
+      if (request.unanswered === undefined) this.#reject(request, STATUS.OUTCOME_UNKNOWN);
+      else this.#fail(request);
+    } else if (response === undefined || isRefusal(response)) this.#fail(request);
     // This read ran without an earlier write of its key, which has failed. Both are retried.
     else if (isRead && lock !== undefined && lock.retryFrom < position) this.#fail(request);
     else {
@@ -573,15 +582,15 @@ export class SessionRelay {
     }
   }
 
-  #recordWrite({ isPart, writtenSlot, buffer, keyEnd, at, length }: RelayedRequest): void {
-    const { forwardedWrites } = this.#deps.progress;
-    if (!isPart) forwardedWrites.record(writtenSlot);
-    else for (const slot of slotsOf(buffer, keyEnd, at + length)) forwardedWrites.record(slot);
-  }
-
-  /** Hands a slow read to the dispatcher for hedging, unless a write of its key is in flight. */
+  /** Hands a slow read to the dispatcher if another owner may serve it. */
   hedge(request: RelayedRequest): void {
+    const { view, failover } = this.#deps;
+    const { isPart, key, target } = request;
+    const session = this.#session;
+    const isForCopy = session.routesToMaster && view.masterOf(key)?.id !== target.id;
+    if (!isPart && !isForCopy && failover.copyFor(session, request, target) === undefined) return;
     this.lockKeys();
+    // The lock is not for reading if a write of the key is in flight.
     if (request.lock?.isRead && !request.isOvertaken) this.#fail(request);
   }
 
@@ -595,13 +604,15 @@ export class SessionRelay {
     this.#deps.deliver(this.#session, responseMessage({ id, opcode, status }));
   }
 
-  #failureOf({ deadlineMs }: RelayedRequest): number {
+  #failureOf({ deadlineMs, unanswered }: RelayedRequest): number {
+    if (unanswered !== undefined) return STATUS.OUTCOME_UNKNOWN;
     return this.#deps.clock.monotonicMs() >= deadlineMs ? STATUS.TIMEOUT : STATUS.UNAVAILABLE;
   }
 
   #fail(request: RelayedRequest): void {
     this.lockKeys();
-    if (!request.isOvertaken && !request.isPart) this.#settle(request, 'failed');
+    const { isOvertaken, isPart, unanswered } = request;
+    if (!isOvertaken && (!isPart || unanswered)) this.#settle(request, 'failed');
     else this.#reject(request, this.#failureOf(request));
   }
 
@@ -615,24 +626,60 @@ export class SessionRelay {
 
   /**
    * Retries the failed requests of a key. Those sent before a write that may have run are rejected
-   * instead, because a retry would run after that write and so break the session's order.
+   * instead, because a retry would run after that write and so break the session's order. Blind
+   * writes keep their order if all of them are repeated.
    */
   #unlock(lock: SharedLock): void {
-    const { dispatcher, clock } = this.#deps;
-    const { requests } = lock;
-    const lastWrite = requests.findLastIndex(({ isRead, state }) => !isRead && state !== 'failed');
+    const { view, dispatcher, calls, clock } = this.#deps;
+    const finished = new WrittenKeys(calls);
+    const repeated = new WrittenKeys(calls);
     const retries: KeyRequest[] = [];
-    for (const [index, request] of requests.entries()) {
+    const rejected: RelayedRequest[] = [];
+    for (const request of lock.retryFrom === Infinity ? [] : lock.requests.toReversed()) {
+      const isRetried =
+        request.state === 'failed' &&
+        !finished.mayInclude(request) &&
+        (!repeated.mayInclude(request) || calls.isBlind(request.bytes));
+      invariant(!isRetried || !request.isOvertaken, 'a request is not retried after a later write');
+      if (isRetried)
+        retries.push(request.toKeyRequest(this.#session, view.unsharded, clock.monotonicMs()));
+      else if (request.state === 'failed') rejected.push(request);
+      if (request.unanswered !== undefined) (isRetried ? repeated : finished).add(request);
+      else if (!request.isRead && request.state === 'responded') finished.add(request);
+    }
+    for (const request of lock.requests) {
       invariant(request.state !== 'sent', 'a key stays locked while its requests are in flight');
       this.#release(request);
-      if (request.state !== 'failed') continue;
-      invariant(!request.isOvertaken, 'a request is not retried after a later write');
-      if (index < lastWrite) this.#deliverStatus(request, this.#failureOf(request));
-      else
-        retries.push(
-          request.toKeyRequest(this.#session, this.#deps.view.unsharded, clock.monotonicMs()),
-        );
     }
-    dispatcher.unlock(this.#session, lock, retries);
+    for (const request of rejected.reverse())
+      this.#deliverStatus(request, this.#failureOf(request));
+    dispatcher.unlock(this.#session, lock, retries.reverse());
+  }
+}
+
+/** The keys of some writes that share a lock, which for a Redis client covers a whole slot. */
+class WrittenKeys {
+  readonly #calls: RelayDeps['calls'];
+  /** Undefined stands for any key. */
+  readonly #hashes = new Set<number | undefined>();
+
+  constructor(calls: RelayDeps['calls']) {
+    this.#calls = calls;
+  }
+
+  add(write: RelayedRequest): void {
+    this.#hashes.add(this.#hashOf(write));
+  }
+
+  /** Whether a request may use one of them. */
+  mayInclude(request: RelayedRequest): boolean {
+    if (this.#hashes.size === 0) return false;
+    const hash = this.#hashOf(request);
+    return hash === undefined || this.#hashes.has(hash) || this.#hashes.has(undefined);
+  }
+
+  #hashOf({ opcode, buffer, at, keyAt, keyEnd }: RelayedRequest): number | undefined {
+    const isOneKey = !isCall(opcode) || this.#calls.hasOnlyKey(buffer, at);
+    return isOneKey ? hashKey(buffer, keyAt, keyEnd) : undefined;
   }
 }

@@ -3,7 +3,8 @@
  * executing node knows that from the rounds that its peers acknowledge (`ReplicationProgress`), so
  * any of its threads answers from shared memory. Other nodes ask it with CHECK_REPLICA.
  *
- *   request   key: the replica's id | VERSION: the run id of the receiver when it executed them
+ *   request   key: the replica's id, or none for all that are in sync and share keys with it
+ *             VERSION: the run id of the receiver when it executed them
  *
  * A check makes its executor send a frame to each replica at once, which costs far more than a
  * write. So a thread starts its checks in batches, one after the other, as in a group commit.
@@ -58,6 +59,8 @@ const MAX_BATCH_WAIT_MS = 5;
 const ROUND_TIMEOUT_MS = 100;
 /** How long it waits for another node, which may itself have to ask one. */
 const RESPONSE_TIMEOUT_MS = 1_000;
+
+export const ALL_REPLICAS = '';
 
 export function replicaCheckRequest(run: string, replica: string): Uint8Array {
   const fields = { flags: FLAG_VERSION, version: BigInt(`0x${run}`), key: replica };
@@ -139,10 +142,33 @@ export class ReplicaChecks implements Service {
     if (!session.isPeer) respond(STATUS.FORBIDDEN);
     else if (request.field(FLAG_VERSION) !== BigInt(`0x${this.#deps.progress.runId}`))
       respond(STATUS_OF.ended);
-    else this.#checkHere(readText(request.key()), (verdict) => respond(STATUS_OF[verdict]));
+    else {
+      const done = (verdict: ReplicaVerdict): void => respond(STATUS_OF[verdict]);
+      const replica = readText(request.key());
+      if (replica === ALL_REPLICAS) this.#checkAll(done);
+      else this.#checkHere(replica, done);
+    }
   }
 
-  #checkHere(replica: string, done: AwaitedRound['done']): void {
+  #checkAll(done: AwaitedRound['done']): void {
+    const { view } = this.#deps;
+    const replicas = view.inSyncPeerIds.filter((id) => view.sharesKeysWith(id));
+    let left = replicas.length;
+    let result: ReplicaVerdict = 'met';
+    if (left === 0) done(result);
+    for (const replica of replicas) {
+      this.#checkHere(
+        replica,
+        (verdict) => {
+          if (verdict !== 'met') result = verdict;
+          if (--left === 0) done(result);
+        },
+        RESPONSE_TIMEOUT_MS,
+      );
+    }
+  }
+
+  #checkHere(replica: string, done: AwaitedRound['done'], waitMs = ROUND_TIMEOUT_MS): void {
     const { progress, clock, view } = this.#deps;
     const row = progress.rowOf(replica);
     if (row === undefined || !progress.canAcknowledge(replica)) {
@@ -153,7 +179,7 @@ export class ReplicaChecks implements Service {
     const generation = progress.generation(row);
     const round = progress.round + 1;
     if (this.#confirmed.get(replica) === generation) {
-      const deadlineMs = clock.monotonicMs() + ROUND_TIMEOUT_MS;
+      const deadlineMs = clock.monotonicMs() + waitMs;
       this.#awaited.push({ replica, round, generation, deadlineMs, done });
       progress.wakeReplicator();
       this.#poller.start();

@@ -82,10 +82,13 @@ export class RouteTable {
     const reachable = (members: readonly Member[]): Member[] =>
       members.filter(({ id }) => id === view.self || view.isAlive(id));
     this.#deps = { view, progress, reachable };
-    const invalidate = (): void => {
-      this.#state = OUTDATED;
-    };
+    const invalidate = (): void => this.invalidate();
     this.#unsubscribes = [view.onTopology(invalidate), view.onLiveness(invalidate)];
+  }
+
+  /** Makes the next `refresh` start a new generation. */
+  invalidate(): void {
+    this.#state = OUTDATED;
   }
 
   /** Must precede the lookups for a frame: other threads change the replicas' states. */
@@ -99,8 +102,9 @@ export class RouteTable {
     // The two layouts of a migration may have different ranges.
     const isAmbiguous = view.topology?.partitioner === 'range' && view.previousPlacement;
     this.#partitions = isAmbiguous ? 0 : (view.placement?.partitions ?? 0);
-    // Unconfirmed roles depend on the earlier ones.
-    this.#representatives = view.hasConfirmedRoles ? view.placement?.representatives : undefined;
+    // Unconfirmed roles depend on the earlier ones, and so do the routes in a failover.
+    const isSteady = view.hasConfirmedRoles && !view.isFailingOver;
+    this.#representatives = isSteady ? view.placement?.representatives : undefined;
     this.#previousRepresentatives = view.previousPlacement?.representatives;
     this.#commonRepresentatives.clear();
     this.#indexes = new Uint16Array(
@@ -252,8 +256,9 @@ function pathsOf(deps: RouteDeps, request: Omit<RoutedRequest, 'opcode'>): Paths
   const targetOf = (route: Route): Member | undefined =>
     route.kind === 'forward' ? reachable(route.targets)[0] : undefined;
   const read = routeOf(OP_GET);
-  const write = routeOf(OP_SET);
   const readModifyWrite = routeOf(OP_INCR);
+  // The dispatcher has to see a write that runs in place of its master.
+  const write = routesToMaster ? readModifyWrite : routeOf(OP_SET);
   // Relay a key only if none of its requests run here, where they could overtake those on a link.
   const isRemote = [read, write, readModifyWrite].every(({ kind }) => kind === 'forward');
   const isChain = view.topology?.strategy === 'chain';

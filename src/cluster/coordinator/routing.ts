@@ -4,7 +4,8 @@
  * Multi-master: any owner may execute it, except that read-modify-writes, calls and the requests of
  * Redis clients run on one owner, the master (`topology/masters.ts`). No other owner stands in for
  * it, because two nodes would update the key concurrently. Only if there is no live master with a
- * lease do the reads and plain writes of Redis clients run on any owner too.
+ * lease do the reads and blind writes of Redis clients run on any owner too, and the latter already
+ * when no link reaches the master.
  *
  * Primary-replica and chain: the request runs on a node with the required role. A write at the head
  * of a chain is acknowledged once every node down to the tail has it, whatever its consistency
@@ -54,7 +55,9 @@ export type Route =
   | { readonly kind: 'forward'; readonly targets: readonly Member[] };
 
 export interface MultiMasterDeps extends Pick<NodeContext, 'view' | 'progress'> {
-  readonly calls?: Pick<Pipeline['calls'], 'isPlain'>;
+  readonly calls?: Pick<Pipeline['calls'], 'isPlain' | 'isBlind'>;
+  /** Whether no link reaches a member that gossip may still report alive (`peerHealth.ts`). */
+  readonly isDown?: (member: Member) => boolean;
   /** Filters out the owners that cannot be reached. */
   readonly reachable: (owners: readonly Member[]) => Member[];
 }
@@ -89,17 +92,24 @@ export function lacksMaster(
   return isCutOff(view) || (view.masterState.isStalled && !progress.replicaState.isReadOnly);
 }
 
+/** Whether a request that is meant for its master may run on any owner now. */
+function mayRunAnywhere(deps: MultiMasterDeps, request: MultiMasterRequest): boolean {
+  const { view, progress, calls, isDown } = deps;
+  const { opcode, flags, key } = request;
+  const master = view.masterOf(key);
+  if (master && !view.hasLostMaster(key) && !lacksMaster(view, progress, key))
+    return isDown?.(master) === true && !!request.bytes && calls?.isBlind(request.bytes) === true;
+  // The route table has no bytes, and asks only about native commands.
+  return request.bytes ? calls?.isPlain(request.bytes) === true : !isReadModifyWrite(opcode, flags);
+}
+
 export function routeMultiMaster(deps: MultiMasterDeps, request: MultiMasterRequest): Route {
   const { view, progress } = deps;
   const { session, opcode, flags, key } = request;
   // Peers reject the versions of a node whose clock skew exceeds the limit.
   const isSkewedWrite = isRoutedWrite(opcode) && progress.isSkewExceeded;
   if (request.routesToMaster || isReadModifyWrite(opcode, flags)) {
-    // The route table has no bytes, and asks only about native commands.
-    const mayRunAnywhere =
-      (lacksMaster(view, progress, key) || !view.isAlive(view.masterOf(key)?.id ?? '')) &&
-      (request.bytes ? deps.calls?.isPlain(request.bytes) : !isReadModifyWrite(opcode, flags));
-    if (!mayRunAnywhere) return routeToMaster(deps, request);
+    if (!mayRunAnywhere(deps, request)) return routeToMaster(deps, request);
   }
   const isReadOnly = (id: string): boolean => progress.isReadOnly(id, view.self);
   const hasWritableOwner = (): boolean =>
@@ -127,9 +137,19 @@ export function readingOwner(
   return eligible.find(({ id }) => id === view.self) ?? eligible[0];
 }
 
+/**
+ * A Redis client's reads use a copy until the successor of a dead master is known to serve. An edit
+ * that ran there sooner would be missing from them.
+ */
+function awaitsSuccessor(view: ClusterView, { session, key }: RoutedRequest): boolean {
+  if (!session.routesToMaster || !view.isFailingOver) return false;
+  return view.isAlive(view.masterOf(key)?.id ?? view.self) && view.hasLostMaster(key);
+}
+
 function routeToMaster({ view, progress }: MultiMasterDeps, request: RoutedRequest): Route {
   const { session, opcode, key } = request;
   const master = view.masterOf(key);
+  if (awaitsSuccessor(view, request)) return HANDOVER;
   if (master?.id !== view.self) {
     if (session.isPeer) return HANDOVER;
     if (master && view.isAlive(master.id) && !isCutOff(view))
@@ -181,8 +201,11 @@ export function routePrimary(
   const isChain = view.topology?.strategy === 'chain';
   const { token, unmet = [] } = session.tokenState ?? {};
   const mayReadAnyCopy = role === 'read' && !isChain && unmet.length === 0;
-  if (mayReadAnyCopy && !view.isDemoted && lacksMaster(view, progress, key) && view.holds(key))
-    return LOCAL_WITH_LEVEL;
+  if (mayReadAnyCopy && !view.isDemoted && view.holds(key)) {
+    if (view.hasLostMaster(key) || lacksMaster(view, progress, key)) return LOCAL_WITH_LEVEL;
+  } else if (mayReadAnyCopy && token === undefined && view.hasLostMaster(key))
+    return forwardTo(view, 'read', request);
+  if (!isChain && awaitsSuccessor(view, request)) return HANDOVER;
   const isPrimary = isLeaseValid && view.canServe('write', key);
   // The tail of a chain has every acknowledged write, but another replica may not.
   if (request.routesToMaster && !isChain && !isPrimary) return forwardTo(view, 'write', request);

@@ -130,6 +130,7 @@ export class ClockMonitor {
     const skewMs = Math.round(this.#skew.skewMs(nowMs, monotonicMs));
     progress.setClusterTime(nowMs - skewMs, monotonicMs);
     progress.setSkew(skewMs);
+    progress.setClockSpread(this.#skew.spreadMs(nowMs, monotonicMs));
     if (this.#isSkewExceeded === progress.isSkewExceeded) return;
     this.#isSkewExceeded = !this.#isSkewExceeded;
     const message = this.#isSkewExceeded

@@ -1,20 +1,28 @@
 /**
- * When this node last forwarded a write to each routing slot, in memory shared by all its threads.
- * `coordinator/localReads.ts` compares that with how far a copy is known to be.
+ * When this node last forwarded a write to each routing slot and to each key, in memory shared by
+ * all its threads. `coordinator/localReads.ts` and `coordinator/recentWrites.ts` compare that with
+ * how far a copy is known to be.
  *
- *   0 the current interval i32 | 4 whether one has ended i32
- *   64 for each slot, the interval of its last write i32
+ *   0 the number of intervals that have ended i32
+ *   64 for each peer's row, the last interval whose writes all its replicas have i32
+ *   then for each slot, and for each hash of a key, the interval of its last write i32
  *
- * Intervals are compared modulo 2^32. A very old one therefore looks like a future one for a
- * while, which only sends reads to the master.
+ * Intervals count from 1, and are compared modulo 2^32. A very old one therefore looks like a
+ * future one for a while, which only sends reads to the master. So does a collision of hashes.
  */
 import { SLOTS } from '../../base/slot.js';
 
-const INTERVAL = 0;
-const HAS_ENDED = 1;
-const FIRST_SLOT = 16;
+export const ROWS_MAX = 256;
+const KEY_HASHES = 65_536;
+const ENDED = 0;
+const FIRST_ROW = 16;
+const FIRST_SLOT = FIRST_ROW + ROWS_MAX;
+const FIRST_KEY = FIRST_SLOT + SLOTS;
 
-export const FORWARDED_WRITES_BYTES = 4 * (FIRST_SLOT + SLOTS);
+export const FORWARDED_WRITES_BYTES = 4 * (FIRST_KEY + KEY_HASHES);
+
+/** Whether one interval is later than another. */
+export const isAfter = (interval: number, other: number): boolean => ((interval - other) | 0) > 0;
 
 export class ForwardedWrites {
   readonly #words: Int32Array<SharedArrayBuffer>;
@@ -23,28 +31,48 @@ export class ForwardedWrites {
     this.#words = new Int32Array(buffer, at, FORWARDED_WRITES_BYTES / 4);
   }
 
-  /** False until the first local read. Until then, `record` would change nothing. */
-  get isInUse(): boolean {
-    return Atomics.load(this.#words, HAS_ENDED) === 1;
+  /**
+   * Must be called after the peer has responded to a write, and before the client learns that.
+   * `keyHash` is the slot itself for a write that may have changed any key of the slot, and
+   * undefined for one that `hasKeyWriteAfter` is to ignore. Returns the current interval.
+   */
+  record(slot: number, keyHash: number | undefined): number {
+    const interval = (Atomics.load(this.#words, ENDED) + 1) | 0;
+    this.#raise(FIRST_SLOT + slot, interval);
+    if (keyHash !== undefined) this.#raise(FIRST_KEY + (keyHash % KEY_HASHES), interval);
+    return interval;
   }
 
-  /** Must be called after the peer has responded to a write, and before the client learns that. */
-  record(slot: number): void {
+  #raise(at: number, interval: number): void {
     const words = this.#words;
-    const interval = Atomics.load(words, INTERVAL);
-    for (let last = Atomics.load(words, FIRST_SLOT + slot); ((interval - last) | 0) > 0; ) {
-      const found = Atomics.compareExchange(words, FIRST_SLOT + slot, last, interval);
+    // A word never decreases, so a plain read can at worst cause one exchange too many.
+    for (let last = words[at] as number; isAfter(interval, last); ) {
+      const found = Atomics.compareExchange(words, at, last, interval);
       last = found === last ? interval : found;
     }
   }
 
   /** Returns the interval that ends. Peers have executed all writes that were recorded in it. */
   endInterval(): number {
-    Atomics.store(this.#words, HAS_ENDED, 1);
-    return Atomics.add(this.#words, INTERVAL, 1);
+    return (Atomics.add(this.#words, ENDED, 1) + 1) | 0;
   }
 
   hasWriteAfter(slot: number, interval: number): boolean {
-    return ((Atomics.load(this.#words, FIRST_SLOT + slot) - interval) | 0) > 0;
+    return isAfter(Atomics.load(this.#words, FIRST_SLOT + slot), interval);
+  }
+
+  hasKeyWriteAfter(slot: number, keyHash: number, interval: number): boolean {
+    const has = (hash: number): boolean =>
+      isAfter(Atomics.load(this.#words, FIRST_KEY + (hash % KEY_HASHES)), interval);
+    return this.hasWriteAfter(slot, interval) && (has(keyHash) || has(slot));
+  }
+
+  /** The last interval whose writes the peer with this row has delivered to all its replicas. */
+  replicatedInterval(row: number): number {
+    return Atomics.load(this.#words, FIRST_ROW + row);
+  }
+
+  raiseReplicatedInterval(row: number, interval: number): void {
+    this.#raise(FIRST_ROW + row, interval);
   }
 }

@@ -8,11 +8,13 @@
  *           56 cluster time minus monotonic time i32, ms | 60 late writes i32
  *           64 time of the peers' highest version u64, ms | 72 resync requests i32
  *           76 completed resyncs i32 | 80 fan-out requested i32 | 84 cache sleep flag i32
+ *           88 clock spread i32, ms | 92 missed writes of all rows i32
  *           124 changes of the peers' state flags i32 | 128 rows
  *   row     0 id length u32 | 4 generation i32 | 8 connected i32 | 12 repaired generation i32
  *           16 id, 64 bytes | 80 peer's run id u64 | 88 acked round u64
  *           96 repair requested i32 | 100 peer's state flags i32 | 104 reached round u64
- *           112 copying i32 | 128 position u32 per feed
+ *           112 copying i32 | 116 missed writes i32 | 120 their executors, a mask i32
+ *           128 position u32 per feed
  *
  * The `DurableState` and the `ForwardedWrites` follow the rows.
  *
@@ -35,7 +37,7 @@ import type { Clock } from '../../base/clock.js';
 import { Futex } from '../../base/futex.js';
 import { SleepFlag } from '../../base/sleepFlag.js';
 import { DURABLE_STATE_BYTES, DurableState } from './durableState.js';
-import { FORWARDED_WRITES_BYTES, ForwardedWrites } from './forwardedWrites.js';
+import { FORWARDED_WRITES_BYTES, ForwardedWrites, ROWS_MAX } from './forwardedWrites.js';
 import { hasReadOnlyFlag, hasRecoveringFlags, ReplicaState } from './replicaState.js';
 
 const CHANGE_COUNT = 0;
@@ -56,6 +58,8 @@ const RESYNC_REQUESTS = 18;
 const RESYNCED = 19;
 const FAN_OUT_REQUESTED = 20;
 const CACHE_SLEEP_FLAG = 21;
+const CLOCK_SPREAD = 22;
+const ALL_MISSED_WRITES = 23;
 const PEER_STATE_CHANGES = 31;
 /** Disables the skew limit. */
 const UNLIMITED_SKEW_MS = 2 ** 31 - 1;
@@ -74,12 +78,13 @@ const ROUND_BITS = 44;
 const REPAIR_REQUESTED = 24;
 const PEER_STATE = 25;
 const COPYING = 28;
+const MISSED_WRITES = 29;
+const EXECUTORS = 30;
 /** Placeholder for an unknown run id. */
 export const NO_RUN_ID = '0'.repeat(16);
 /** The repaired generation until the first repair from the peer's current run. */
 const NO_GENERATION = -1;
 const ID_BYTES_MAX = 64;
-const ROWS_MAX = 256;
 const TRAILER_BYTES = DURABLE_STATE_BYTES + FORWARDED_WRITES_BYTES;
 
 /** A view of the shared buffer. Each thread constructs its own. */
@@ -168,6 +173,17 @@ export class ReplicationProgress {
   setSkew(skewMs: number): void {
     const clamped = Math.max(-UNLIMITED_SKEW_MS, Math.min(UNLIMITED_SKEW_MS, Math.round(skewMs)));
     Atomics.store(this.#words, SKEW, clamped);
+  }
+
+  /** By how much the clocks of any two members may differ, as last measured. */
+  get clockSpreadMs(): number {
+    return Atomics.load(this.#words, CLOCK_SPREAD);
+  }
+
+  /** A clock that is further off than `maxSkewMs` stamps no writes. */
+  setClockSpread(spreadMs: number): void {
+    const limitMs = Math.min(2 * this.maxSkewMs, UNLIMITED_SKEW_MS);
+    Atomics.store(this.#words, CLOCK_SPREAD, Math.min(Math.ceil(spreadMs), limitMs));
   }
 
   /** Records the cluster's median time as an offset from the process-wide monotonic clock. */
@@ -528,6 +544,28 @@ export class ReplicationProgress {
 
   isConnected(row: number): boolean {
     return Atomics.load(this.#words, this.#at(row) + CONNECTED) !== 0;
+  }
+
+  /** Counts a write that ran on another owner in place of a peer (`coordinator/peerHealth.ts`). */
+  countMissedWrite(row: number, executorBit: number): void {
+    Atomics.or(this.#words, this.#at(row) + EXECUTORS, executorBit);
+    Atomics.add(this.#words, this.#at(row) + MISSED_WRITES, 1);
+    Atomics.add(this.#words, ALL_MISSED_WRITES, 1);
+  }
+
+  /** Changes with `missedWritesOf` of any row. */
+  get missedWrites(): number {
+    return Atomics.load(this.#words, ALL_MISSED_WRITES);
+  }
+
+  /** Their number, and the bits of all their executors since the last `forgetExecutors`. */
+  missedWritesOf(row: number): { readonly count: number; readonly executors: number } {
+    const count = Atomics.load(this.#words, this.#at(row) + MISSED_WRITES);
+    return { count, executors: Atomics.load(this.#words, this.#at(row) + EXECUTORS) };
+  }
+
+  forgetExecutors(row: number): void {
+    Atomics.store(this.#words, this.#at(row) + EXECUTORS, 0);
   }
 
   /** See `Sender.isCopying`. */

@@ -25,6 +25,9 @@ export class SkewEstimator {
   /** The local clock is the median while its offset lies between these two peer offsets. */
   #earliestMs = Number.NEGATIVE_INFINITY;
   #latestMs = Number.POSITIVE_INFINITY;
+  /** The bounds of all peers' offsets, including their errors. */
+  #lowestMs = Number.POSITIVE_INFINITY;
+  #highestMs = Number.NEGATIVE_INFINITY;
 
   /** Adds a peer's clock reading, taken between two local monotonic times. */
   addSample(id: string, peerMs: number, sentMs: number, receivedMs: number): void {
@@ -35,21 +38,30 @@ export class SkewEstimator {
       (old) => Math.abs(old.offsetMs - offsetMs) <= (old.rttMs + rttMs) / 2 + TOLERANCE_MS,
     );
     this.#samples.set(id, [...samples, { offsetMs, rttMs }].slice(-SAMPLES));
-    this.#updateMedianBounds();
+    this.#updateBounds();
   }
 
   /** Drops the samples of all peers not in `ids`. */
   retain(ids: ReadonlySet<string>): void {
     for (const id of [...this.#samples.keys()]) if (!ids.has(id)) this.#samples.delete(id);
-    this.#updateMedianBounds();
+    this.#updateBounds();
   }
 
-  #updateMedianBounds(): void {
-    const clocks = [...this.#samples.values()]
-      .map((samples) => samples.reduce((a, b) => (b.rttMs < a.rttMs ? b : a)).offsetMs)
-      .sort((a, b) => a - b);
+  #updateBounds(): void {
+    const fastest = [...this.#samples.values()].map((samples) =>
+      samples.reduce((a, b) => (b.rttMs < a.rttMs ? b : a)),
+    );
+    const clocks = fastest.map(({ offsetMs }) => offsetMs).sort((a, b) => a - b);
+    this.#lowestMs = Math.min(...fastest.map(({ offsetMs, rttMs }) => offsetMs - rttMs / 2));
+    this.#highestMs = Math.max(...fastest.map(({ offsetMs, rttMs }) => offsetMs + rttMs / 2));
     this.#earliestMs = clocks[Math.floor(clocks.length / 2) - 1] ?? Number.NEGATIVE_INFINITY;
     this.#latestMs = clocks[Math.ceil(clocks.length / 2)] ?? Number.POSITIVE_INFINITY;
+  }
+
+  /** An upper bound on the difference between any two clocks, the local one included. */
+  spreadMs(nowMs: number, monotonicMs: number): number {
+    const ownMs = nowMs - monotonicMs;
+    return Math.max(ownMs, this.#highestMs) - Math.min(ownMs, this.#lowestMs) + TOLERANCE_MS;
   }
 
   /** How far the local clock is ahead of the median, in milliseconds; negative if behind. */

@@ -327,9 +327,9 @@ export class Attempt implements ScriptHost, TransactionHost {
     const { engine } = this.#deps;
     const { bytes, commandAt, commandEnd } = reader;
     const writes = (this.#call.mayWrite ? MODE.WRITES : 0) | (reader.mayBlock ? MODE.BLOCKS : 0);
-    const watches = reader.watched.length > 0 ? MODE.CONDITIONAL : 0;
+    const lease = reader.watched.length > 0 || this.#call.needsLease ? MODE.CONDITIONAL : 0;
     const mode = writes | (reader.version === 3 ? MODE.RESP3 : 0) | (isAlone ? MODE.ALONE : 0);
-    const outcome = this.#runInCore(bytes, commandAt, commandEnd, mode | watches);
+    const outcome = this.#runInCore(bytes, commandAt, commandEnd, mode | lease);
     if (outcome === OUTCOME.DONE || outcome === OUTCOME.FAILED)
       appendReply(output, engine.reply, engine.replyView, engine.replyBytes);
     else if (outcome === OUTCOME.SCRIPT) {

@@ -65,6 +65,7 @@ export class BatchedCalls {
       (view.hasPeers || workspaces.length > 1 ? MODE.CLUSTER : 0) |
       (view.topology?.partitioner === 'range' ? MODE.RANGES : 0) |
       (session.isPeer ? MODE.PARTS : 0) |
+      (session.isPeer && view.expectsLease ? MODE.CONDITIONAL : 0) |
       (limits === undefined ? 0 : MODE.LIMITS);
     const loaded: Workspace[] = [];
     const output = this.#output;

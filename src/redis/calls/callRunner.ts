@@ -122,7 +122,7 @@ export class RedisCallRunner implements CallRunner {
   }
 
   keysOf(request: Uint8Array, own: Uint8Array): Uint8Array[] {
-    if (hasOnlyKey(request, own)) return [own];
+    if (hasOnlyKey(request, 0)) return [own];
     const call = this.#prepare(request);
     const names = this.#describe(call)?.keys;
     if (names === undefined) return [own];
@@ -143,10 +143,18 @@ export class RedisCallRunner implements CallRunner {
     return this.#describe(this.#prepare(request))?.isPlain === true;
   }
 
-  #prepare(request: Uint8Array): PreparedCall {
+  isBlind(request: Uint8Array): boolean {
+    return this.#describe(this.#prepare(request, true))?.isBlind === true;
+  }
+
+  hasOnlyKey(frame: Uint8Array, at: number): boolean {
+    return hasOnlyKey(frame, at);
+  }
+
+  #prepare(request: Uint8Array, mayBePart = false): PreparedCall {
     const frame = new CallFrame(request);
     frame.request.next();
-    return new PreparedCall(frame, this.#deps.view);
+    return new PreparedCall(frame, this.#deps.view, mayBePart);
   }
 
   #describe(call: PreparedCall): ReturnType<PreparedCall['describe']> | undefined {

@@ -4,7 +4,7 @@ import { bufferAt } from '../../base/byteRanges.js';
 import { databaseOf, isInMask, prefixLength, storedKey } from '../../base/databases.js';
 import { slotOfName } from '../../base/slot.js';
 import type { CallView } from '../../pipeline/callRunner.js';
-import { u32At } from '../../protocol/bytes.js';
+import { u16At, u32At } from '../../protocol/bytes.js';
 import { isLevelOne } from '../../protocol/consistencyLevel.js';
 import { RequestReader, valueOffsetOf } from '../../protocol/requestReader.js';
 import {
@@ -16,7 +16,13 @@ import {
 } from '../../protocol/resp/call.js';
 import { ArgumentReader, decodeCommand } from '../../protocol/resp/command.js';
 import { STATUS } from '../../protocol/status.js';
-import { FLAG_SLOTS, FLAG_WITH_META, OP_READ_CALL, REQUEST_FLAGS_AT } from '../../protocol/wire.js';
+import {
+  FLAG_SLOTS,
+  FLAG_WITH_META,
+  OP_READ_CALL,
+  REQUEST_FLAGS_AT,
+  REQUEST_KEY_LENGTH_AT,
+} from '../../protocol/wire.js';
 import { type CallLimits, parseLimits } from '../../security/callLimits.js';
 import { commandNamed, keyspaceCommandOf } from '../engine/commandTable.js';
 import { hasValidArity, isBlind, type KeyspaceCommand, keysOf } from '../engine/redisCommand.js';
@@ -64,12 +70,15 @@ export function onlyCommandOf(frame: Uint8Array, at: number): KeyspaceCommand | 
   return hasName ? commandNamed(frame, onlyArgs.at, onlyArgs.end) : undefined;
 }
 
-/** Whether a call is one command on its stored `key` alone, which costs less than `describe`. */
-export function hasOnlyKey(call: Uint8Array, key: Uint8Array): boolean {
-  const keys = onlyCommandOf(call, 0)?.keys;
+/** See `CallRunner.hasOnlyKey`. It costs less than `describe`. */
+export function hasOnlyKey(frame: Uint8Array, at: number): boolean {
+  const keys = onlyCommandOf(frame, at)?.keys;
   if (keys === undefined || !('last' in keys) || keys.last !== 1 || keys.hasStore) return false;
   if (!onlyArgs.next()) return false;
-  return isSame(call, onlyArgs.at, onlyArgs.end, key, prefixLength(key, 0, key.length), key.length);
+  const keyEnd = valueOffsetOf(frame, at);
+  const keyAt = keyEnd - u16At(frame, at + REQUEST_KEY_LENGTH_AT);
+  const nameAt = keyAt + prefixLength(frame, keyAt, keyEnd);
+  return isSame(frame, onlyArgs.at, onlyArgs.end, frame, nameAt, keyEnd);
 }
 
 /** Commands that run as one unit, and what their attempts have learned so far. */
@@ -85,6 +94,8 @@ export abstract class Call implements Lookups {
   listsKeys = false;
   /** The response will be held until other owners have the call's writes. */
   awaitsReplicas = false;
+  /** Even its blind writes need this node's lease; see `ClusterView.expectsLease`. */
+  needsLease = false;
   isExclusive = false;
   /** Whether `max-work` applies to it. */
   hasBudget = true;
@@ -139,6 +150,7 @@ export class PreparedCall extends Call {
     this.database = databaseOf(bytes, keyAt, valueAt);
     // The coordinator has checked the slots of a part.
     this.isSharded = view.hasPeers && !isPart && !isInMask(view.unsharded, this.database);
+    this.needsLease = isFromPeer && view.expectsLease;
     this.frame = frame;
     this.#nameAt = keyAt + prefixLength(bytes, keyAt, valueAt);
     this.#valueAt = valueAt;
@@ -169,21 +181,23 @@ export class PreparedCall extends Call {
   }
 
   /** The valid commands' rows, and the keys that they and the watches name. Charges like `read`. */
-  describe(): { readonly isReadOnly: boolean; readonly isPlain: boolean; readonly keys: Buffer[] } {
+  describe(): Record<'isReadOnly' | 'isPlain' | 'isBlind', boolean> & { readonly keys: Buffer[] } {
     const reader = this.read();
     const keys: Buffer[][] = [reader.watched.map(({ key }) => key)];
     let isReadOnly = true;
     let isPlain = true;
+    let hasReads = false;
     while (reader.next()) {
       const args = decodeCommand(reader.bytes, reader.commandAt, reader.commandEnd) ?? [];
       const command = keyspaceCommandOf(args);
       if (command === undefined || !hasValidArity(command, args)) continue;
       isReadOnly &&= command.category === 'read';
+      hasReads ||= command.category === 'read';
       isPlain &&=
         command.category === 'read' || (reader.watched.length === 0 && isBlind(command, args));
       keys.push(keysOf(command.keys, args));
     }
-    return { isReadOnly, isPlain, keys: keys.flat() };
+    return { isReadOnly, isPlain, isBlind: isPlain && !isReadOnly && !hasReads, keys: keys.flat() };
   }
 
   /** A key is local if it has the same owners as the request's key. */

@@ -162,11 +162,9 @@ export class DirectAccess implements ServeOptions {
       (principal === UNAUTHENTICATED ? MODE.ANONYMOUS : 0);
   }
 
-  /** WATCH and invalidations compare with the master's versions, so they need its values too. */
   #updateLocalReads(): void {
-    const { session, transaction, tracking } = this.#client;
-    session.mayReadLocally =
-      session.prefersLocalReads && transaction.watched === undefined && tracking === undefined;
+    const { session } = this.#client;
+    session.mayReadLocally = session.prefersLocalReads && session.mayReadCopies;
   }
 
   mayReadCopy(slot: number): boolean {

@@ -317,9 +317,9 @@ export class ForwardedCommands implements Forwarded {
 
   #onPartResponse(listed: number, call: number, response: ResponseReader): void {
     const { status } = response;
-    if (status === STATUS.UNAVAILABLE) {
+    if (status === STATUS.UNAVAILABLE || status === STATUS.NOT_MASTER) {
       // The pipeline must not be entered from a delivery.
-      microtasks.soon(() => void this.#repeatPart(listed, call));
+      microtasks.soon(() => void this.#repeatPart(listed, call, status === STATUS.NOT_MASTER));
       return;
     }
     if (status !== STATUS.OK)
@@ -379,8 +379,8 @@ export class ForwardedCommands implements Forwarded {
     if (listed === this.#next) this.#advance();
   }
 
-  /** A part that was refused is repeated slot by slot. */
-  async #repeatPart(listed: number, call: number): Promise<void> {
+  /** A part is repeated slot by slot if it was refused, or if its master has failed. */
+  async #repeatPart(listed: number, call: number, mayHaveRun: boolean): Promise<void> {
     const client = this.#client;
     const data = this.#data;
     const valueAt = valueOffsetOf(data.bytes, this.#word(call + AT));
@@ -408,7 +408,7 @@ export class ForwardedCommands implements Forwarded {
         this.#checkReply(listed, call);
       }
     } catch (thrown) {
-      this.#fail(listed, errorTextOf(thrown), true);
+      this.#fail(listed, errorTextOf(thrown), !mayHaveRun);
     }
     this.#settlePart(listed);
     client.onProgress();

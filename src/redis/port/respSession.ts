@@ -45,6 +45,7 @@ export interface SessionOwner {
   readonly label: string;
   /** The input that the owner buffers. */
   readonly memoryBytes: number;
+  readonly mayReadCopies: boolean;
   describe(nowMs: number): ClientDescription;
   kill(filter: KillFilter): boolean;
   unblock(unblocking: Unblocking): boolean;
@@ -139,6 +140,10 @@ export class RespSession extends Session {
 
   override get label(): string {
     return this.#owner.label;
+  }
+
+  override get mayReadCopies(): boolean {
+    return this.#owner.mayReadCopies;
   }
 
   override describe(nowMs: number): ClientDescription {

@@ -136,8 +136,13 @@ export class ClientWaiter implements Waiter {
     if (forwarder === undefined || view.memberOf(peer.id) === undefined) return;
     this.#id ??= this.#waits.nextId();
     const bytes = turnRequest(this.#id, this, leaves);
-    const request = { bytes, deadlineMs: clock.monotonicMs() + RENEW_MS, routesToMaster: false };
-    forwardRequest({ view, clock, forwarder }, peer, request, callback);
+    const pending = {
+      id: 0,
+      deadlineMs: clock.monotonicMs() + RENEW_MS,
+      isLongPoll: true,
+      callback,
+    };
+    forwardRequest({ view, clock, forwarder }, peer, { bytes, routesToMaster: false }, pending);
   }
 
   /** Leaves the queue, which ends its turn. */

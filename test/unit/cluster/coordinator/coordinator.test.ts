@@ -115,6 +115,8 @@ function withoutStore(timers: ManualTimers) {
     calls: {
       keysOf: () => expect.fail('unexpected call'),
       isRepeatable: (request: Uint8Array) => request[REQUEST_OPCODE_AT] === OP.GET,
+      isBlind: () => false,
+      hasOnlyKey: () => false,
       isPlain: () => false,
       whenLoaded: () => {},
     },
@@ -274,15 +276,18 @@ describe('a node that cannot reach the master', () => {
       const rest = coordinator.request(client, encodeRequest({ ...request, key: key ?? '' }));
       if (rest !== undefined) executed.push(request.op);
     };
-    return { view, client, executed, send };
+    return { timers, view, client, executed, send };
   };
 
-  test('rejects read-modify-writes while it is alive, but runs plain writes', () => {
-    const { client, executed, send } = partitioned();
+  test('runs plain writes, and lets read-modify-writes wait until their deadline', () => {
+    const { timers, client, executed, send } = partitioned();
+    send({ op: OP.SET, value: 'v' });
     send({ op: OP.INCR });
     send({ op: OP.SET, value: 'v', flags: FLAG.IF_ABSENT });
-    send({ op: OP.SET, value: 'v' });
-    const rejected = [STATUS.UNAVAILABLE, STATUS.UNAVAILABLE];
+    timers.advance(4_500);
+    expect(client.responses).toEqual([]);
+    timers.advance(500);
+    const rejected = [STATUS.NO_MASTER, STATUS.NO_MASTER];
     expect(client.responses.map(({ status }) => status)).toEqual(rejected);
     expect(executed).toEqual([OP.SET]);
   });

@@ -199,7 +199,10 @@ class GeneratedNode {
     detectTimeJumps(this.deps);
     const reachable = (members: readonly Member[]) => members.filter(({ id }) => view.isAlive(id));
     // These calls have no commands. A CALL stands for an edit, and a READ_CALL for a read.
-    const calls = { isPlain: () => !isReadModifyWrite(request.opcode, request.flags) };
+    const calls = {
+      isPlain: () => !isReadModifyWrite(request.opcode, request.flags),
+      isBlind: () => false,
+    };
     return route({ view, progress, calls, reachable }, request, view.isDurable(request.key)).kind;
   }
 
