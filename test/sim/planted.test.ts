@@ -24,6 +24,8 @@ const FOUND_EARLY = [
   'stale-reads',
   'relayed-write-resent',
   'master-without-handover',
+  'recent-writes-ignored',
+  'unanswered-edit-repeated',
   'dead-master-resumes',
   'accepted-before-sync',
 ];

@@ -21,6 +21,28 @@ export interface Bug extends Patch {
 }
 
 export const PLANTED: Readonly<Record<string, Bug>> = {
+  'recent-writes-ignored': {
+    file: 'src/cluster/coordinator/recentWrites.js',
+    find: 'keys?.some(isWritten) ?? true',
+    replace: 'false',
+    description: 'a read uses a copy that lacks a write which the failed master has acknowledged',
+    scenario: 'crash',
+  },
+  'missed-writes-ignored': {
+    file: 'src/cluster/coordinator/failoverRouting.js',
+    find: 'health.onMissedWrite(master, executor.id)',
+    replace: 'void 0',
+    description: 'a master that returns gets requests before the writes that it has missed',
+    scenario: 'crash',
+  },
+  'unanswered-edit-repeated': {
+    file: 'src/cluster/coordinator/failoverRouting.js',
+    find: ' || !calls.isBlind(write.bytes)',
+    replace: '',
+    description: 'an edit that has had no response runs again at the next master',
+    scenario: 'crash',
+    from: 5,
+  },
   'no-read-notices': {
     file: 'src/cluster/repair/readNotifier.js',
     find: 'peer.unansweredBytes > MAX_UNANSWERED_BYTES',
@@ -483,8 +505,8 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
   'overtaken-request-retried': {
     scenario: 'relay',
     file: 'src/cluster/coordinator/relay.js',
-    find: 'index < lastWrite',
-    replace: 'false',
+    find: '!finished.mayInclude(request)',
+    replace: 'true',
     description: 'a relayed request is retried after a later write of its key has run',
   },
   'master-without-handover': {

@@ -2,6 +2,7 @@ import { takeViolations } from '../support/violations.js';
 import { runBootstrap } from './bootstrapScenario.js';
 import { runCombined } from './combinedScenario.js';
 import { runConsensus } from './consensusScenario.js';
+import { runCrash } from './crashScenario.js';
 import { runEdits } from './editsScenario.js';
 import { runFailover } from './failoverScenario.js';
 import { runFull } from './fullScenario.js';
@@ -36,6 +37,7 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
   combined: runCombined,
   relay: runRelay,
   handover: runHandover,
+  crash: runCrash,
   queue: runQueue,
   links: runLinks,
   zone: runZone,

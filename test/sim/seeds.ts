@@ -19,6 +19,7 @@ const SEEDS: Readonly<Record<string, number>> = {
   combined: byTier({ ci: 2, nightly: 60 }),
   relay: byTier({ ci: 2, nightly: 100 }),
   handover: byTier({ ci: 3, nightly: 100 }),
+  crash: byTier({ ci: 2, nightly: 100 }),
   queue: byTier({ ci: 2, nightly: 500 }),
   links: byTier({ ci: 1, nightly: 100 }),
   zone: 1,

@@ -1,0 +1,131 @@
+/** What the Redis clients of a healthy node see while another node fails. */
+import { setImmediate } from 'node:timers/promises';
+import { afterEach, describe, expect, it } from 'vitest';
+import { requestFrame } from '../../src/protocol/request.js';
+import { firstResponse } from '../../src/protocol/responseReader.js';
+import { STATUS } from '../../src/protocol/status.js';
+import { OP_SET } from '../../src/protocol/wire.js';
+import { Fleet } from './fleet.js';
+import { RespSocket } from './respSocket.js';
+import { ScriptedCluster, SECOND_MS } from './scriptedCluster.js';
+import { testAllSeeds } from './seeds.js';
+import { freeWorlds } from './world.js';
+
+const KEYS = Array.from({ length: 30 }, (_, n) => `k${n}`);
+
+afterEach(freeWorlds);
+
+describe('the failure of a master', () => testAllSeeds('crash'));
+
+it('a write at another owner wins over the last one of a master whose clock was ahead', () => {
+  const fleet = new Fleet('abc', { hasDataDir: true });
+  const { world } = fleet;
+  const isOfA = (key: string): boolean =>
+    fleet.node('b').view.masterOf(Buffer.from(key))?.id === 'a';
+  const key = KEYS.find(isOfA) as string;
+  world.host('a').skewMs = 200;
+  for (let n = 0; n < 3; n++) {
+    fleet.write();
+    world.run(4 * SECOND_MS);
+  }
+  const statuses: number[] = [];
+  const client = fleet.node('b').connect((it) => statuses.push(firstResponse(it).status), true);
+  client.receive(requestFrame({ id: 1, opcode: OP_SET, key, value: 'first' }));
+  while (statuses.length === 0) world.run(0.1);
+  expect(fleet.node('b').peek(key).value).not.toBe('first');
+  fleet.kill('a');
+  client.receive(requestFrame({ id: 2, opcode: OP_SET, key, value: 'second' }));
+  world.run(300);
+  expect(statuses).toEqual([STATUS.OK, STATUS.OK]);
+  fleet.start('a', 'abc');
+  fleet.expectHealthy('abc');
+  world.run(5 * SECOND_MS);
+  expect([...'abc'].map((id) => fleet.node(id).peek(key).value)).toEqual(Array(3).fill('second'));
+});
+
+describe('while a master is cut off, and not declared dead', () => {
+  async function start() {
+    const cluster = new ScriptedCluster('a', 'b', 'c');
+    cluster.world.network.conditions.jitterMs = 0;
+    cluster.world.run(8 * SECOND_MS);
+    const key = cluster.keyWithOwners('a', 'b', 'c');
+    const socket = new RespSocket(cluster, 'b');
+    await socket.send(['mset', ...[key, ...KEYS].flatMap((it) => [it, 'old'])]);
+    const run = async (ms: number): Promise<void> => {
+      for (let n = 0; n < ms; n += 5) {
+        cluster.world.run(5);
+        await setImmediate();
+      }
+    };
+    await run(SECOND_MS);
+    const cut = (): void => cluster.cut('a', ['b', 'c']);
+    return { cluster, key, socket, run, cut };
+  }
+
+  it('reads of several keys and transactions that only read use the copies', async () => {
+    const { key, socket, run, cut } = await start();
+    cut();
+    socket.write(['mget', ...KEYS]);
+    await run(300);
+    expect(socket.hasReply).toBe(true);
+    expect(await socket.read()).toBe(`*30${' $3 old'.repeat(30)}`);
+    socket.write(['multi'], ['get', key], ['exec']);
+    await run(20);
+    expect(await socket.read()).toBe('+OK +QUEUED *1 $3 old');
+  });
+
+  it('a read of a recent write waits, but not one of another key in its slot', async () => {
+    const { cluster, key, socket, run, cut } = await start();
+    await socket.send(['set', `{${key}}recent`, 'new']);
+    cut();
+    const other = new RespSocket(cluster, 'b');
+    socket.write(['get', `{${key}}recent`]);
+    other.write(['get', key]);
+    await run(500);
+    expect([socket.hasReply, other.hasReply]).toEqual([false, true]);
+  });
+
+  it('a connection that watches a key reads no copy, which EXEC would not notice', async () => {
+    const { key, socket, run, cut } = await start();
+    await socket.send(['watch', key]);
+    cut();
+    socket.write(['get', key]);
+    await run(SECOND_MS);
+    expect(socket.hasReply).toBe(false);
+  });
+
+  it('an edit waits for less than the 5 s after which redis-py 8.1 gives up', async () => {
+    const { key, socket, run, cut } = await start();
+    cut();
+    await socket.send(['get', key]);
+    socket.write(['append', key, 'x']);
+    await run(3_800);
+    expect(socket.hasReply).toBe(false);
+    await run(200);
+    expect(socket.hasReply).toBe(true);
+    expect(await socket.read()).toMatch(/^-CLUSTERDOWN /);
+  });
+
+  it('an unanswered MSET is repeated at the successors', async () => {
+    const { cluster, socket, run, cut } = await start();
+    cut();
+    socket.write(['mset', ...KEYS.flatMap((key) => [key, 'new'])]);
+    await run(2 * SECOND_MS);
+    expect(socket.hasReply).toBe(false);
+    cluster.setFailed(['a']);
+    expect(await socket.read()).toBe('+OK');
+    expect(await socket.send(['mget', ...KEYS])).toBe(`*30${' $3 new'.repeat(30)}`);
+  });
+
+  it('a pop goes on waiting after its first try has found no master', async () => {
+    const { cluster, key, socket, run, cut } = await start();
+    const list = `{${key}}list`;
+    cut();
+    await socket.send(['get', key]);
+    socket.write(['brpop', list, '0']);
+    await run(6 * SECOND_MS);
+    cluster.setFailed(['a']);
+    expect(await new RespSocket(cluster, 'c').send(['lpush', list, 'job'])).toBe(':1');
+    expect(await socket.read()).toMatch(/ job$/);
+  });
+});

@@ -1,0 +1,235 @@
+/**
+ * The `crash` scenario. The Redis clients of `crashWorkload.ts` use a healthy node, while another
+ * is killed, frozen or cut off, or loses its connections. The faults end before, at and after the
+ * time at which it is declared dead. The seed selects the strategy, the numbers of nodes, copies
+ * and threads, the lag of replication and the offsets of the clocks.
+ *
+ * - No read of the `reader` or the `follower` fails, and the former are not held up.
+ * - A write is acknowledged, or has an unknown outcome. The `setter` has that only if the node
+ *   comes back as the master, and is not held up by a kill.
+ */
+import { type Random, seededRandom } from '../../src/base/random.js';
+import type { Config } from '../../src/config/config.js';
+import { STATUS, statusName } from '../../src/protocol/status.js';
+import { simulatedConfig } from './config.js';
+import { CrashWorkload, type Operation } from './crashWorkload.js';
+import { FullNode, Volume } from './fullNode.js';
+import type { Host } from './host.js';
+import { addressOf } from './memberNode.js';
+import type { Report } from './report.js';
+import { createStore } from './store.js';
+import { TcpNetwork } from './tcpLinks.js';
+import { World } from './world.js';
+
+const NETWORK = { delayMs: 0.5, jitterMs: 0.5 };
+const STEP_MS = 10;
+const BURST = 12;
+const SETTLE_MAX_MS = 60_000;
+const LAG_MAX_MS = 60;
+const SKEW_MAX_MS = 40;
+/** A fault ends before the node is declared dead, around that time, or after the failover. */
+const BRIEF_MS = { min: 300, max: 1_200 };
+const MEDIUM_MS = { min: 1_800, max: 3_000 };
+const LONG_MS = { min: 6_000, max: 7_000 };
+/** The longest wait that a fault may cause, besides that for the clocks. */
+const DELAY_MAX_MS = { kill: 100, other: 400 };
+const FAULTS = [
+  ['kill', LONG_MS],
+  ['freeze', LONG_MS],
+  ['kill after lost responses', LONG_MS],
+  ['kill', BRIEF_MS],
+  ['freeze', BRIEF_MS],
+  ['freeze', MEDIUM_MS],
+  ['cut', MEDIUM_MS],
+  ['reset', BRIEF_MS],
+] as const;
+
+type Fault = (typeof FAULTS)[number];
+
+class CrashScenario {
+  readonly #seed: number;
+  readonly #world: World;
+  readonly #random: Random;
+  readonly #network: TcpNetwork;
+  readonly #config: Config;
+  readonly #threads: number;
+  readonly #nodes = new Map<Host, FullNode>();
+  readonly #volumes = new Map<Host, Volume>();
+  readonly #violations: string[] = [];
+  readonly #faults: Record<string, number> = {};
+  #acked = 0;
+
+  constructor(seed: number) {
+    const random = seededRandom(seed ^ 0x68e31da4);
+    this.#seed = seed;
+    this.#world = new World(seed);
+    this.#random = random;
+    this.#network = new TcpNetwork(this.#world);
+    const hosts = Array.from({ length: seed % 2 ? 3 : 5 }, () => this.#world.addHost());
+    for (const host of hosts) host.skewMs = seed % 3 ? random.below(SKEW_MAX_MS) : 0;
+    this.#threads = 2 * random.below(2);
+    this.#config = simulatedConfig({
+      cluster: 'sim',
+      join: hosts.slice(0, 3).map(addressOf).join(','),
+      strategy: seed % 5 === 4 ? 'primary-replica' : 'multi-master',
+      replicas: 2 + random.below(2),
+      'data-dir': '/simulated',
+    });
+  }
+
+  #start(host: Host): void {
+    const lagMs = this.#random.below(LAG_MAX_MS);
+    host.start(() => {
+      const volume =
+        this.#volumes.get(host) ?? new Volume(host, createStore(host, 2 + this.#threads));
+      this.#volumes.set(host, volume);
+      const shared = { config: this.#config, network: this.#network, threads: this.#threads };
+      const node = new FullNode({ ...shared, host, volume, replicationDelayMs: () => lagMs });
+      this.#nodes.set(host, node);
+      return node;
+    });
+  }
+
+  #isStable(): boolean {
+    const { size } = this.#world.hosts;
+    return [...this.#nodes.values()].every(
+      ({ isReady, view }) =>
+        isReady &&
+        view.topology?.previous === undefined &&
+        view.hasConfirmedRoles &&
+        view.down.length === 0 &&
+        view.inSyncMembers.length === size,
+    );
+  }
+
+  #runUntilStable(step: () => void): void {
+    const endMs = this.#world.nowMs + SETTLE_MAX_MS;
+    while (!this.#isStable() && this.#world.nowMs < endMs) step();
+    if (!this.#isStable()) this.#violations.push('the cluster did not become stable');
+  }
+
+  /** Returns the function that ends the fault. */
+  #inject(kind: Fault[0], victim: Host): () => void {
+    const { network, hosts } = this.#world;
+    const [own = victim] = hosts.values();
+    if (kind === 'kill after lost responses') {
+      network.fail('connections', addressOf(own), addressOf(victim));
+      this.#world.run(LAG_MAX_MS);
+      this.#network.abortTo(victim);
+      network.heal();
+    }
+    if (kind.startsWith('kill')) {
+      victim.crash(false);
+      this.#nodes.delete(victim);
+      return () => this.#start(victim);
+    }
+    if (kind === 'freeze') {
+      victim.pause(Number.POSITIVE_INFINITY);
+      return () => victim.resume();
+    }
+    for (const other of hosts.values()) {
+      const [a, b] = [addressOf(other), addressOf(victim)];
+      if (other === victim) continue;
+      if (kind === 'reset') network.fail('connections', a, b);
+      else
+        for (const [from = '', to = ''] of [
+          [a, b],
+          [b, a],
+        ])
+          network.cut(from, to);
+    }
+    if (kind === 'reset') this.#network.abortTo(victim);
+    return () => network.heal();
+  }
+
+  #runFault(fault: Fault, origin: FullNode, victim: Host): void {
+    const [world, random] = [this.#world, this.#random];
+    const [kind, { min, max }] = fault;
+    const name = `${kind} of ${min} ms or more`;
+    const workload = new CrashWorkload(world, random, origin, name);
+    let givenUpMs = Number.POSITIVE_INFINITY;
+    const giveUp = (): void => {
+      givenUpMs = Math.min(givenUpMs, world.nowMs);
+    };
+    const unsubscribe = origin.view.onLiveness(() => {
+      if (!origin.view.isAlive(victim.id) || !origin.view.isInSync(victim.id)) giveUp();
+    });
+    const step = (): void => {
+      workload.sendRandom();
+      world.run(2 * STEP_MS * random.fraction());
+    };
+    const work = (forMs: number): void => {
+      for (const endMs = world.nowMs + forMs; world.nowMs < endMs; ) step();
+    };
+    world.run(2_000);
+    workload.fill();
+    world.run(500);
+    work(2_000);
+    // The fault finds requests and responses in transit.
+    for (let n = 0; n < BURST; n++) workload.sendRandom();
+    world.run(2 * random.fraction());
+    const faultMs = world.nowMs;
+    const end = this.#inject(kind, victim);
+    work(min + random.below(max - min));
+    const endMs = world.nowMs;
+    if (kind.startsWith('kill')) giveUp();
+    end();
+    work(3_000);
+    this.#runUntilStable(step);
+    world.run(6_000);
+    workload.readAll();
+    world.run(1_000);
+    unsubscribe();
+    const mayLose = (write: Operation, read: Operation): boolean =>
+      write.sentMs <= faultMs && read.answeredMs >= givenUpMs;
+    const failures = workload.operations.flatMap((it) => this.#failureOf(it, fault, endMs) ?? []);
+    for (const violation of [...workload.check(mayLose), ...failures.slice(0, 2)])
+      this.#violations.push(`${name}: ${violation}`);
+    this.#faults[name] = 1;
+    this.#acked += workload.operations.filter(({ status }) => status === STATUS.OK).length;
+  }
+
+  #failureOf(operation: Operation, [kind, length]: Fault, endMs: number): string | undefined {
+    const { id, client, command, status = STATUS.OK, sentMs, answeredMs } = operation;
+    const what = `${command} ${id} of the ${client}`;
+    // The editor's commands may precede an unanswered write of their key, and cannot be repeated.
+    const mayFail =
+      client === 'editor'
+        ? status === STATUS.OUTCOME_UNKNOWN || status === STATUS.UNAVAILABLE
+        : status === STATUS.OUTCOME_UNKNOWN && kind !== 'kill' && length !== LONG_MS;
+    if (status !== STATUS.OK && !mayFail) return `${what} got ${statusName(status)}`;
+    const goesOn = kind === 'kill' && this.#config.cluster.strategy === 'multi-master';
+    // While the roles move, every request for the keys concerned waits briefly.
+    const isPrompt = (client === 'reader' || (client === 'setter' && goesOn)) && answeredMs < endMs;
+    const maxMs = DELAY_MAX_MS[kind === 'kill' ? kind : 'other'] + SKEW_MAX_MS;
+    const tookMs = Math.round(answeredMs - sentMs);
+    return isPrompt && tookMs > maxMs ? `${what} took ${tookMs} ms` : undefined;
+  }
+
+  run(): Report {
+    const world = this.#world;
+    const [own, ...others] = [...world.hosts.values()] as [Host, ...Host[]];
+    for (const host of world.hosts.values()) this.#start(host);
+    this.#runUntilStable(() => world.run(100));
+    Object.assign(world.network.conditions, NETWORK);
+    for (const fault of FAULTS) {
+      const victim = others[this.#random.below(others.length)] as Host;
+      this.#runFault(fault, this.#nodes.get(own) as FullNode, victim);
+    }
+    for (const host of world.hosts.values()) host.crash(false);
+    return {
+      seed: this.#seed,
+      nodes: world.hosts.size,
+      acked: this.#acked,
+      faultsFired: this.#faults,
+      simulatedMs: world.nowMs,
+      events: world.scheduler.count,
+      hash: world.trace.hash,
+      violations: this.#violations,
+    };
+  }
+}
+
+export function runCrash(seed: number): Report {
+  return new CrashScenario(seed).run();
+}
