@@ -5,6 +5,7 @@ export const ERROR_CODES = [
   'CROSSSLOT',
   'ERR',
   'EXECABORT',
+  'IDONTKNOW',
   'MISCONF',
   'MOVED',
   'NOAUTH',

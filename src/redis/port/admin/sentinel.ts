@@ -1,9 +1,9 @@
 /**
  * The cluster as Sentinel clients see it. Every node with a plain Redis port is a sentinel, and
- * there are no replicas. Any node serves all keys, so the sentinels need not agree on a master.
+ * there are no replicas. Any node serves all keys, so the sentinels need not agree on `ANY_NODE`.
  */
 import { coalesce } from '../../../base/coalesce.js';
-import { databasesIn, storedKey } from '../../../base/databases.js';
+import { ALL_DATABASES, databasesIn, storedKey } from '../../../base/databases.js';
 import { ENCODING_RAW } from '../../../protocol/wire.js';
 import type { ProtocolHost } from '../../../server/ports/protocolServer.js';
 import { membersOf } from '../../../topology/topology.js';
@@ -33,31 +33,65 @@ export function sentinelsOf(view: ClusterView): Instance[] {
   });
 }
 
-/** The nodes to which clients may be sent, starting with this one. */
-function readyNodesOf({ view, router, progress }: ProtocolHost): Instance[] {
-  // With `--on-lost-majority continue`, a minority bypasses the other members and serves all keys.
-  if (view.isInMinority && view.bypassed.length === 0) return [];
-  const reason = router.notReadyReason?.code;
-  const isReady = ({ id }: Instance): boolean =>
-    id === view.self
-      ? reason === undefined || reason === 'NO_MAJORITY'
-      : view.isInSync(id) && !progress?.isPeerRecovering(id);
-  return sentinelsOf(view)
-    .filter((node) => isReady(node) && !view.isStopping(node.id))
-    .sort((a, b) => Number(b.id === view.self) - Number(a.id === view.self));
+/** With `--on-lost-majority continue`, a minority bypasses the others and serves all keys. */
+function isLeftOut(view: ClusterView): boolean {
+  return view.isInMinority && view.bypassed.length === 0;
 }
 
-/** The node for each name. Empty if none is ready, so that a client asks its next sentinel. */
-export function mastersOf(thread: ProtocolHost, ready = readyNodesOf(thread)) {
+function isReady({ router }: ProtocolHost): boolean {
+  const reason = router.notReadyReason?.code;
+  return reason === undefined || reason === 'NO_MAJORITY';
+}
+
+/** A node that starts has no topology, or the one that it saved before it stopped. */
+function knowsTopology(thread: ProtocolHost): boolean {
+  return !isLeftOut(thread.view) && (thread.view.hasConfirmedRoles || isReady(thread));
+}
+
+/**
+ * Whether a member is down for certain. While a majority seems to be alive, that takes a demotion,
+ * because a node that is being cut off finds the others dead one by one.
+ */
+function hasFailed(view: ClusterView, id: string): boolean {
+  return !view.isAlive(id) && !(view.isInSync(id) && view.hasMajority);
+}
+
+/** This node if it is ready, and otherwise another one that is. */
+function readyNodeOf(thread: ProtocolHost): Instance | undefined {
+  const { view, progress } = thread;
+  if (isLeftOut(view)) return undefined;
+  const ready = sentinelsOf(view).filter(({ id }) => {
+    if (view.isStopping(id)) return false;
+    return id === view.self
+      ? isReady(thread)
+      : view.isInSync(id) && !progress?.isPeerRecovering(id);
+  });
+  return ready.find(({ id }) => id === view.self) ?? ready[0];
+}
+
+/**
+ * The master in the agreed topology, so that all nodes name the same one. A ready node stands in
+ * only for a master that clients cannot use and that will not be replaced.
+ */
+function databaseMasterOf(thread: ProtocolHost, database: number): Instance | undefined {
+  const { view } = thread;
+  const id = view.masterOf(storedKey(database, ANY_KEY))?.id;
+  if (id === undefined || !knowsTopology(thread)) return undefined;
+  if (!view.isAlive(id) && !hasFailed(view, id)) return undefined;
+  return sentinelsOf(view).find((node) => node.id === id) ?? readyNodeOf(thread);
+}
+
+/**
+ * The names that may exist, each with its node if this one knows it. A standalone node passes its
+ * address, which all names lead to.
+ */
+export function mastersOf(thread: ProtocolHost, standalone?: Instance) {
   const { view, limits } = thread;
-  const masters = new Map<string, Instance>();
-  const [first] = ready;
-  if (first === undefined) return masters;
-  masters.set(ANY_NODE, first);
-  for (const database of databasesIn(view.topology ? view.unsharded : (limits.unsharded ?? 0))) {
-    const master = view.masterOf(storedKey(database, ANY_KEY));
-    masters.set(`${ANY_NODE}-db${database}`, ready.find(({ id }) => id === master?.id) ?? first);
-  }
+  const masters = new Map([[ANY_NODE, standalone ?? readyNodeOf(thread)]]);
+  const unsharded = view.topology ? view.unsharded : (limits.unsharded ?? 0);
+  const isCertain = standalone !== undefined || (view.topology && knowsTopology(thread));
+  for (const database of databasesIn(isCertain ? unsharded : ALL_DATABASES))
+    masters.set(`${ANY_NODE}-db${database}`, standalone ?? databaseMasterOf(thread, database));
   return masters;
 }
 
@@ -78,22 +112,34 @@ function publishSwitch(thread: ProtocolHost, name: string, from: Instance, to: I
   publish(thread, REPLICA_CHANNEL, `slave ${from.host}:${from.port} ${old} @ ${name} ${next}`);
 }
 
-/** Tells the thread's subscribers when to leave a node, which closes no connection if it hangs. */
+/**
+ * Tells the thread's subscribers when to leave a node, which closes no connection if it hangs.
+ * go-redis repeats the commands in flight at each event, so one change must be one event.
+ */
 export function announceSwitches(thread: ProtocolHost): void {
   const { view, timers } = thread;
-  let live: readonly Instance[] = [];
-  let masters = new Map<string, Instance>();
-  const compare = (): void => {
-    const current = mastersOf(thread);
-    if (current.size === 0) return;
-    for (const [name, to] of current) {
-      // Each node has given its own address for `ANY_NODE`.
-      const left =
-        name === ANY_NODE ? live.filter(({ id }) => !view.isAlive(id)) : [masters.get(name) ?? to];
-      for (const from of left) if (from.id !== to.id) publishSwitch(thread, name, from, to);
+  /** By id, the nodes that may have given their own address for `ANY_NODE`. */
+  const sentinels = new Map<string, Instance>();
+  /** By name, the last known master of each database. */
+  const masters = new Map<string, Instance>();
+  const announceFailures = (to: Instance): void => {
+    for (const node of sentinelsOf(view)) sentinels.set(node.id, node);
+    for (const [id, from] of sentinels) {
+      if (hasFailed(view, id)) publishSwitch(thread, ANY_NODE, from, to);
+      if (hasFailed(view, id) || view.memberOf(id) === undefined) sentinels.delete(id);
     }
-    live = sentinelsOf(view);
-    masters = current;
+  };
+  const announceMaster = (name: string, to: Instance): void => {
+    const from = masters.get(name) ?? to;
+    if (from.id !== to.id) publishSwitch(thread, name, from, to);
+    masters.set(name, to);
+  };
+  const compare = (): void => {
+    for (const [name, to] of mastersOf(thread)) {
+      if (to === undefined) continue;
+      if (name === ANY_NODE) announceFailures(to);
+      else announceMaster(name, to);
+    }
   };
   const compareSoon = coalesce(timers, () => thread.guard(compare));
   view.onTopology(compareSoon);

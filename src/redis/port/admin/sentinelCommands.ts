@@ -7,17 +7,29 @@ import type { RespClient, ServerCommand } from '../serverCommand.js';
 import { type Instance, mastersOf, sentinelsOf } from './sentinel.js';
 import { localAddressOf, nodeIdOf } from './slotMap.js';
 
-function mastersFor({ host: { thread, kind }, socket }: RespClient): Map<string, Instance> {
+function mastersFor({ host: { thread, kind }, socket }: RespClient) {
   if (kind !== 'port')
     throw new ReplyError('ERR SENTINEL needs a connection to the plain Redis port');
   if (thread.progress !== undefined) return mastersOf(thread);
-  return mastersOf(thread, [{ id: thread.view.name, ...localAddressOf(socket) }]);
+  return mastersOf(thread, { id: thread.view.name, ...localAddressOf(socket) });
 }
 
 const nameIn = (args: Arguments): string => args[2]?.toString('latin1', 0, QUOTED_BYTES) ?? '';
 
+/**
+ * Undefined only for a name that does not exist, because Predis then asks no other sentinel. Throws
+ * `ReplyError` if this node knows no master for the name.
+ */
+function findMaster(client: RespClient, args: Arguments): Instance | undefined {
+  const byName = mastersFor(client);
+  const master = byName.get(nameIn(args));
+  if (master === undefined && byName.has(nameIn(args)))
+    throw new ReplyError('IDONTKNOW this node knows no master for that name; ask another sentinel');
+  return master;
+}
+
 function requireMaster(client: RespClient, args: Arguments): Instance {
-  const master = mastersFor(client).get(nameIn(args));
+  const master = findMaster(client, args);
   if (master === undefined) throw new ReplyError('ERR No such master with that name');
   return master;
 }
@@ -45,8 +57,15 @@ function describeMaster(client: RespClient, name: string, master: Instance): Rep
 }
 
 function address(client: RespClient, args: Arguments): Reply {
-  const master = mastersFor(client).get(nameIn(args));
+  const master = findMaster(client, args);
   return master === undefined ? NULL_ARRAY : [master.host, String(master.port)];
+}
+
+/** redis-py asks its next sentinel if a name is missing here, but not after an error. */
+function masters(client: RespClient): Reply {
+  return [...mastersFor(client)].flatMap(([name, master]) =>
+    master === undefined ? [] : [describeMaster(client, name, master)],
+  );
 }
 
 function sentinels(client: RespClient, args: Arguments): Reply {
@@ -71,9 +90,7 @@ export const SENTINEL_COMMANDS: readonly ServerCommand[] = [
   row('sentinel|master', 3, 'Describes the node for a name.', (client, args) =>
     describeMaster(client, nameIn(args), requireMaster(client, args)),
   ),
-  row('sentinel|masters', 2, 'Describes the node for each name.', (client) =>
-    [...mastersFor(client)].map(([name, master]) => describeMaster(client, name, master)),
-  ),
+  row('sentinel|masters', 2, 'Describes the node for each name.', masters),
   row('sentinel|sentinels', 3, 'Lists the other live nodes.', sentinels),
   row('sentinel|replicas', 3, 'Lists nothing, because every node takes writes.', replicas),
   row('sentinel|slaves', 3, 'The same as `SENTINEL REPLICAS`.', replicas),
