@@ -5,8 +5,11 @@ import { seededRandom } from '../../src/base/random.js';
 import { slotOfName } from '../../src/base/slot.js';
 import { SessionRelay } from '../../src/cluster/coordinator/relay.js';
 import { encodeCall } from '../../src/protocol/resp/call.js';
+import { responseMessage } from '../../src/protocol/response.js';
+import { firstResponse } from '../../src/protocol/responseReader.js';
 import { STATUS } from '../../src/protocol/status.js';
 import { FLAG_SLOTS, OP_CALL } from '../../src/protocol/wire.js';
+import { ForwardedCommands } from '../../src/redis/port/forwardedCommands.js';
 import { applyChange } from '../../src/topology/change.js';
 import type { Topology } from '../../src/topology/topology.js';
 import { replayLine, seed } from '../support/seed.js';
@@ -100,6 +103,24 @@ it('does not repeat the writes of a part whose response is lost', async () => {
   socket.write(['del', ...KEYS]);
   cluster.cut('a', ['b']);
   expect(await socket.read()).toMatch(/^-ERR not all keys were deleted: .*may/);
+});
+
+// go-redis 9.22 repeats a command after TRYAGAIN. A failed disk is reported after the write.
+it('does not reply TRYAGAIN if one part was refused and another may have run', async () => {
+  const cluster = settledCluster('a', 'b', 'c');
+  const socket = new RespSocket(cluster, 'a');
+  const keys = ['bca', 'cab'].map((ids) => cluster.keyWithOwners(...ids));
+  await socket.send(['exists', ...keys]);
+  const { onResponse } = ForwardedCommands.prototype;
+  const statuses = [STATUS.BUSY, STATUS.DISK_FAILED];
+  vi.spyOn(ForwardedCommands.prototype, 'onResponse').mockImplementation(function (
+    this: ForwardedCommands,
+    { id },
+  ) {
+    const status = statuses.shift() as number;
+    onResponse.call(this, firstResponse(responseMessage({ id, opcode: OP_CALL, status })));
+  });
+  expect(await socket.send(['del', ...keys])).toMatch(/^-ERR not all keys were deleted: TRYAGAIN/);
 });
 
 it("rejects a client's part, which could otherwise write on any node", () => {

@@ -77,6 +77,7 @@ export class PipelineHarness {
   readonly refusals: string[] = [];
   /** The messages of scripts, as channel and payload. Each channel has 7 subscribers. */
   readonly messages: string[] = [];
+  canPublish = true;
 
   constructor(
     arenas = 1,
@@ -105,6 +106,7 @@ export class PipelineHarness {
       forwarder: undefined,
       guard,
     });
+    const canPublish = (): boolean => this.canPublish;
     this.pipeline = buildPipeline({
       scriptCache: localScripts(),
       callRunner: LAZY_CALL_RUNNER,
@@ -124,7 +126,9 @@ export class PipelineHarness {
       recordRefusal: (rule, { user, address }, action) =>
         this.refusals.push(`${rule} ${action} ${user} ${address}`),
       publisher: {
-        canPublish: true,
+        get canPublish() {
+          return canPublish();
+        },
         mayHaveOnNode: (channel) => !Buffer.from(channel).includes('unheard'),
         countOnNode: async () => 7,
         post: (requests) => {

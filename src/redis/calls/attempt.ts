@@ -489,8 +489,8 @@ export class Attempt implements ScriptHost, TransactionHost {
     const valueBytesMax = Math.min(maxValueBytes, this.limits?.maxValueBytes ?? maxValueBytes);
     if (channel.length > MAX_KEY_BYTES || payload.length > valueBytesMax)
       throw new ReplyError('ERR the channel name or the message exceeds the size limit');
-    if (!publisher?.canPublish)
-      throw new ReplyError('CLUSTERDOWN the node cannot reach its subscribers yet');
+    // An error of this command alone would keep the earlier writes, which a client may repeat.
+    if (!publisher?.canPublish) return this.#interrupt(STATUS.UNAVAILABLE);
     const bytes = channel.length + payload.length;
     chargeWork(MESSAGE_COST + bytes * COST.textByte);
     if (this.#messageBytes + MESSAGE_OVERHEAD_BYTES + bytes > maxBytes)

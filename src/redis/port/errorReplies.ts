@@ -10,7 +10,7 @@ import {
   SLOT_ADVICE,
   WRONG_TYPE,
 } from '../../protocol/resp/reply.js';
-import { STATUSES, type StatusName, statusName, statusOf } from '../../protocol/status.js';
+import { STATUS, STATUSES, type StatusName, statusName, statusOf } from '../../protocol/status.js';
 import { userOf } from '../../security/clientPrincipal.js';
 import type { Principal } from '../../security/principal.js';
 import { LaneTrap } from '../../store/lane.js';
@@ -31,7 +31,10 @@ const REDIS_ERRORS: Readonly<Partial<Record<string, string>>> = {
   CROSS_SLOT,
 } satisfies Partial<Record<StatusName, string>>;
 
-/** Cluster clients resend after TRYAGAIN and CLUSTERDOWN, so these must mean that nothing ran. */
+/**
+ * Some clients repeat a command after TRYAGAIN, CLUSTERDOWN, READONLY, LOADING, MASTERDOWN and
+ * NOREPLICAS, so each of these must mean that nothing ran.
+ */
 const ERROR_CODES: Readonly<Partial<Record<string, string>>> = {
   BUSY: 'TRYAGAIN',
   TIMEOUT: 'TRYAGAIN',
@@ -47,6 +50,14 @@ const ERROR_CODES: Readonly<Partial<Record<string, string>>> = {
 export function hasNotRun(status: number): boolean {
   const code = ERROR_CODES[statusName(status)];
   return code === 'TRYAGAIN' || code === 'CLUSTERDOWN';
+}
+
+/** The data log reports a full or failed disk also for writes that have been applied. */
+const UNCERTAIN = [STATUS.OUTCOME_UNKNOWN, STATUS.INTERNAL, STATUS.DISK_FULL, STATUS.DISK_FAILED];
+
+/** Whether a write that has failed with this status may have had an effect. */
+export function mayHaveRun(status: number): boolean {
+  return UNCERTAIN.includes(status);
 }
 
 /** The text of the error reply for a `STATUS` code. */
@@ -83,6 +94,13 @@ export function errorTextOf(thrown: unknown): string {
   if (thrown instanceof ReplyError) return thrown.message;
   if (thrown instanceof StatusError) return statusErrorText(thrown.status, thrown.message);
   return `ERR internal error: ${messageOf(thrown)}`;
+}
+
+/** For one command of a transaction. The others run, so a client must not repeat all of them. */
+export function queuedErrorOf(thrown: unknown): Reply {
+  const text = errorTextOf(thrown);
+  const isRepeated = /^(TRYAGAIN|CLUSTERDOWN) /.test(text);
+  return error(isRepeated ? `ERR only this command of the transaction failed: ${text}` : text);
 }
 
 /** For a subcommand with too many arguments. */

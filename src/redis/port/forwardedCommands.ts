@@ -25,7 +25,7 @@ import type { KeyspaceCommand } from '../engine/redisCommand.js';
 import { constant } from '../engine/tableCore.js';
 import { appendReply, type Workspace } from '../engine/workspace.js';
 import type { ConnectionState } from './connectionState.js';
-import { errorTextOf, statusErrorText } from './errorReplies.js';
+import { errorTextOf, mayHaveRun, statusErrorText } from './errorReplies.js';
 import { type KeyedCommand, ParsedCommand } from './parsedCommand.js';
 import type { RecordedCommand } from './recordedCommand.js';
 import { SEQUENCE_MASK } from './replyQueue.js';
@@ -322,8 +322,7 @@ export class ForwardedCommands implements Forwarded {
       microtasks.soon(() => void this.#repeatPart(listed, call, status === STATUS.NOT_MASTER));
       return;
     }
-    if (status !== STATUS.OK)
-      this.#fail(listed, statusErrorText(status), status !== STATUS.OUTCOME_UNKNOWN);
+    if (status !== STATUS.OK) this.#fail(listed, statusErrorText(status), !mayHaveRun(status));
     else if (this.#hasRoom(listed, response.size)) {
       this.#keepResponse(listed, call, response, this.#bufferFor(call, response.size));
       this.#checkReply(listed, call);

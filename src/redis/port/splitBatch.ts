@@ -27,7 +27,7 @@ import { ClientPrincipal } from '../../security/clientPrincipal.js';
 import { arityError } from '../engine/redisCommand.js';
 import { authorizeKey, takeRate } from './authorization.js';
 import type { ConnectionState } from './connectionState.js';
-import { statusErrorText } from './errorReplies.js';
+import { mayHaveRun, statusErrorText } from './errorReplies.js';
 import { inTurn } from './inTurn.js';
 import { checkKey, routingKeyOf, spansSlots } from './keyedCommands.js';
 import type { KeyedCommand, Routed } from './parsedCommand.js';
@@ -228,7 +228,7 @@ class SplitBatch {
       const isRun = status === STATUS.OK;
       const failure = isRun ? REPLY_TOO_LARGE : statusErrorText(status);
       this.#failure ??= isRun ? new ReplyError(failure) : new StatusError(status);
-      if (!isRun && status !== STATUS.OUTCOME_UNKNOWN) this.#refusals++;
+      if (!isRun && !mayHaveRun(status)) this.#refusals++;
       for (const piece of pieces) piece.failure = failure;
       return;
     }

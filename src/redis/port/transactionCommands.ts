@@ -37,7 +37,7 @@ import {
   Transaction,
 } from './connectionState.js';
 import { DirectCall, directReplies } from './directCall.js';
-import { errorReplyOf, statusErrorText } from './errorReplies.js';
+import { queuedErrorOf, statusErrorText } from './errorReplies.js';
 import { checkKey, partsOf, routedKey, routingKeyOf, sendCall } from './keyedCommands.js';
 import type { KeyedCommand } from './parsedCommand.js';
 import { writeOutcome } from './replyQueue.js';
@@ -160,7 +160,7 @@ async function prepared(client: ConnectionState, script: KeyedCommand): Promise<
     return script;
   } catch (thrown) {
     const { name, arity, group, category, summary } = script.command;
-    const run = (): Reply => errorReplyOf(thrown);
+    const run = (): Reply => queuedErrorOf(thrown);
     return { command: { name, arity, group, category, summary, run }, args: [] };
   }
 }
@@ -172,7 +172,7 @@ async function runQueued(client: ConnectionState, entry: QueuedCommand): Promise
   try {
     return await runAuthorized(client, entry.command as ServerCommand, entry.args);
   } catch (thrown) {
-    return errorReplyOf(thrown);
+    return queuedErrorOf(thrown);
   }
 }
 

@@ -6,6 +6,7 @@ import { PERMISSION } from '../../../../src/protocol/commands.js';
 import type { Request } from '../../../../src/protocol/request.js';
 import { STATUS } from '../../../../src/protocol/status.js';
 import * as wire from '../../../../src/protocol/wire.js';
+import { loadScriptEngine } from '../../../../src/redis/scripting/evalCommands.js';
 import { PEER } from '../../../../src/security/principal.js';
 import { frameOf, get, set } from '../../../e2e/support/rawSocket.js';
 import { principalWith } from '../../../support/accessHarness.js';
@@ -28,6 +29,16 @@ test('a slow call is in the slow log, and the call that was answered with it is 
     // It has waited for the slow one.
     { command: 'call', key: 'after', batch: 1 },
   ]);
+});
+
+// go-redis 9.22 repeats a script after CLUSTERDOWN.
+test('a script stores nothing if it publishes before the node has joined its cluster', async () => {
+  const f = await Fixture.start();
+  f.canPublish = false;
+  const script = "redis.call('incr', KEYS[1]) redis.pcall('publish', 'news', 'x')";
+  await loadScriptEngine();
+  expect(f.run(call(['eval', script, '1', 'n']))).toEqual(['UNAVAILABLE']);
+  expect(f.other.get('n')).toBeUndefined();
 });
 
 test('a call that throws passes on no part of its response, and is stored whole', async () => {

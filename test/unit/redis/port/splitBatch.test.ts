@@ -2,9 +2,11 @@
 
 import { expect, it } from 'vitest';
 import { seededRandom } from '../../../../src/base/random.js';
+import { STATUSES } from '../../../../src/protocol/status.js';
+import { statusErrorText } from '../../../../src/redis/port/errorReplies.js';
 import { principalWith } from '../../../support/accessHarness.js';
 import { replayLine, seed } from '../../../support/seed.js';
-import { connect, newNode, type Options } from './support/localNode.js';
+import { connect, newNode, type Options, withoutDirectAccess } from './support/localNode.js';
 
 const PARTIAL = /^-ERR the batch may have run in part; a slot failed with: /;
 
@@ -79,6 +81,49 @@ it('gives the usual error only if certainly no slot ran', async () => {
   expect(await send('MSET BUSY 1 TIMEOUT 1', 'MSET BUSY 1 OUTCOME_UNKNOWN 1')).toEqual([
     expect.stringMatching(/^-TRYAGAIN/),
     expect.stringMatching(PARTIAL),
+  ]);
+});
+
+// go-redis 9.22 repeats a command after each of these errors, and node-redis 6.4 with Sentinel
+// repeats a write up to 16 times after READONLY.
+const REPEATED = /^-(TRYAGAIN|CLUSTERDOWN|READONLY|LOADING|MASTERDOWN|NOREPLICAS)/;
+
+// The data log reports a failed disk after the write has been applied.
+it.each(['OUTCOME_UNKNOWN', 'DISK_FULL', 'DISK_FAILED', 'INTERNAL'])(
+  'gives no error that go-redis 9.22 or node-redis 6.4 repeat for a write that ends with %s',
+  async (status) => {
+    const send = await connect(withoutDirectAccess(newNode()));
+    for (const commands of [
+      [`INCR ${status}`],
+      [`EVAL return 1 ${status}`],
+      [`MSET BUSY 1 ${status} 1`],
+      [`DEL NO_MASTER ${status}`],
+      transaction('INCR UNAVAILABLE', `INCR ${status}`),
+    ]) {
+      const reply = (await send(...commands)).at(-1);
+      expect(reply).toMatch(/^(\*2 )?-/);
+      expect(reply).not.toMatch(REPEATED);
+    }
+  },
+);
+
+// go-redis 9.22 repeats a whole transaction if its first command has such an error.
+it('gives no such error for a server command of a transaction whose writes have run', async () => {
+  const send = await connect(newNode());
+  const replies = await send(...transaction('PUBLISH BUSY x', 'INCR a'));
+  expect(replies.at(-1)).toMatch(/^\*2 -ERR .*: TRYAGAIN .* :1$/);
+});
+
+// Predis 3.6 repeats a command after LOADING, and doubles its pause each time, so that it would
+// wait twice as long as a failover takes.
+it('replies to no status with LOADING, READONLY, MASTERDOWN or NOREPLICAS', () => {
+  const repeated = STATUSES.flatMap(({ code, name }) => {
+    const word = REPEATED.exec(`-${statusErrorText(code)}`)?.[1];
+    return word === undefined ? [] : `${name} ${word}`;
+  });
+  expect(repeated).toEqual([
+    ...['BUSY TRYAGAIN', 'TIMEOUT TRYAGAIN', 'SHUTTING_DOWN TRYAGAIN'],
+    ...['UNAVAILABLE CLUSTERDOWN', 'NO_MASTER CLUSTERDOWN'],
   ]);
 });
 
