@@ -50,6 +50,7 @@ describe('the handshake', () => {
     ]);
   });
 
+  // ioredis 6.2 sends MAINT_NOTIFICATIONS at each connect, also to a sentinel, without needing it.
   it('answers what ioredis and node-redis send after HELLO, and logs nothing', async () => {
     const client = await open(3);
     await expectReplies(

@@ -7,11 +7,10 @@ import { ignore } from '../../../src/base/ignore.js';
 import { freePorts } from '../../e2e/support/ports.js';
 import { proxyAddress, RecordingProxy } from '../../e2e/support/recordingProxy.js';
 import { TestCluster } from '../../e2e/support/testCluster.js';
-import { RespClient } from '../../support/respClient.js';
 import { tempDir } from '../../support/tempDir.js';
 import { byTier, VARIANT } from '../../support/tier.js';
 import { keep } from './bullmq.js';
-import { ioredis, urlOf } from './deployment.js';
+import { ioredis, masterPortAt, urlOf } from './deployment.js';
 
 const QUEUES = 2;
 const JOBS = byTier({ quick: 1000, nightly: 20_000 });
@@ -101,10 +100,8 @@ it(`BullMQ completes ${JOBS} jobs through kill -9 of the master, a cut and a joi
 }, async (test) => {
   const { cluster, proxy, respPorts, launch, settle } = await startCluster();
   const findMaster = async (): Promise<number> => {
-    const client = await RespClient.connect(respPorts[0] as number);
-    const reply = await client.call('SENTINEL', 'GET-MASTER-ADDR-BY-NAME', `orlop-db${QUEUES}`);
-    await client.close();
-    return respPorts.indexOf(Number((reply as string[])[1]));
+    const client = ioredis(respPorts[0] as number).on('error', ignore);
+    return respPorts.indexOf(await masterPortAt(client));
   };
   await floodCache(respPorts.slice(0, NODES.length));
 

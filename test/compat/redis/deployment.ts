@@ -5,6 +5,7 @@ import type { AddressInfo } from 'node:net';
 import { Cluster, Redis } from 'ioredis6';
 import { createClient, createCluster } from 'redis';
 import { onTestFinished } from 'vitest';
+import { waitFor } from '../../support/waitFor.js';
 
 export const HOST = '127.0.0.1';
 
@@ -24,6 +25,14 @@ export function ioredis(port: number, protocol: 2 | 3 = 3): Redis {
   const client = new Redis({ host: HOST, port, protocol });
   onTestFinished(() => client.disconnect());
   return client;
+}
+
+/** The port that a node names for database 2. It knows none for a moment after a change. */
+export function masterPortAt(client: Redis): Promise<number> {
+  return waitFor(async () => {
+    const address = await client.call('SENTINEL', 'GET-MASTER-ADDR-BY-NAME', 'orlop-db2');
+    return Number((address as string[])[1]);
+  });
 }
 
 export function ioredisCluster(port: number): Cluster {

@@ -1,11 +1,18 @@
 /** Clients that find their node through Sentinel's discovery, with no load balancer. */
+import { readFileSync } from 'node:fs';
+import { createServer } from 'node:http';
+import { join } from 'node:path';
 import { Redis } from 'ioredis6';
 import { createSentinel } from 'redis';
 import { expect, it, onTestFinished, type TestContext } from 'vitest';
+import { condaTools } from '../../../bench/lib/condaTools.js';
+import { packageFile } from '../../../src/base/packageRoot.js';
 import { respPortOf } from '../../e2e/support/respPorts.js';
 import { keyOf, SecretFolder, usersFile } from '../../e2e/support/security.js';
+import { startServer } from '../../e2e/support/server.js';
 import { TestCluster } from '../../e2e/support/testCluster.js';
-import { HOST } from './deployment.js';
+import { VARIANT } from '../../support/tier.js';
+import { HOST, listen, masterPortAt } from './deployment.js';
 import { launch } from './queues.js';
 
 const password = keyOf('root');
@@ -51,14 +58,20 @@ it('ioredis, node-redis, redis-py and Sidekiq go on after their node is killed',
   const cluster = await startCluster();
   const ports = cluster.servers.map(respPortOf);
   const asAnn = (port = 0) => closedAfterTest(new Redis(port, HOST, { password: keyOf('ann') }));
-  const address = await asAnn(ports[0]).call('SENTINEL', 'GET-MASTER-ADDR-BY-NAME', 'orlop-db2');
-  const master = Number((address as string[])[1]);
+  const masterAt = (port = 0) => masterPortAt(asAnn(port));
+  const master = await masterAt(ports[0]);
   const others = ports.filter((port) => port !== master);
   const { ioredis, nodeRedis } = await startClients(test, [master, ...others]);
-  const events: string[] = [];
-  await asAnn(others[0])
-    .on('message', (_, text) => events.push(text))
-    .subscribe('+switch-master');
+  const events: string[][] = others.map(() => []);
+  for (const [n, port] of others.entries()) {
+    const subscriber = asAnn(port).on('message', (_, text) => events[n]?.push(text));
+    await subscriber.subscribe('+switch-master');
+  }
+  // The standalone client of GLIDE 2.5 refuses addresses of which two say so; see the guide.
+  for (const port of ports) {
+    const client = closedAfterTest(new Redis(port, HOST, { password }));
+    expect(await client.info('replication')).toContain('role:master');
+  }
 
   const expectAllToWrite = async (text: string): Promise<void> => {
     const keys = ['ioredis', 'node-redis', 'redis-py', 'sidekiq'];
@@ -73,5 +86,39 @@ it('ioredis, node-redis, redis-py and Sidekiq go on after their node is killed',
   await expectAllToWrite('before');
   await cluster.at(ports.indexOf(master)).stop('SIGKILL');
   await expectAllToWrite('after');
-  await expect.poll(() => events.join()).toContain(`orlop ${HOST} ${master} ${HOST} `);
+  // go-redis 9.22 repeats the commands in flight at each event.
+  const next = await masterAt(others[0]);
+  const eventsAt = (port: number) => [
+    `orlop ${HOST} ${master} ${HOST} ${port}`,
+    `orlop-db2 ${HOST} ${master} ${HOST} ${next}`,
+  ];
+  await expect.poll(() => events).toEqual(others.map(eventsAt));
+});
+
+// By default, redis-py 7.4 and 8.1 retry a stopped sentinel for seconds before they ask the next.
+it("with the guide's settings, redis-py 7.4 and Celery 5.6 try a stopped sentinel once", {
+  ...VARIANT,
+}, async (test) => {
+  const bin = await condaTools('celery', ['celery=5.6.3', 'redis-py=7.4.0']);
+  const server = await startServer({ flags: ['--resp-port', '0', '--unsharded-databases', '2'] });
+  onTestFinished(async () => void (await server.stop('SIGKILL')));
+  const guide = readFileSync(packageFile('docs', 'api', 'redis.md'), 'utf8');
+  const settings = /```python\n(from celery .*?)```/s.exec(guide)?.[1] ?? '';
+  let attempts = 0;
+  const stopped = createServer().on('connection', (socket) => {
+    attempts++;
+    socket.destroy();
+  });
+  const ports = [new URL(await listen(stopped)).port, server.respPort];
+  const sentinels = `sentinels = [${ports.map((port) => `("${HOST}", ${port})`)}]`;
+  for (const use of [
+    'redis.set("a", 1)',
+    'app.connection().default_channel',
+    'app.backend.set("a", 1)',
+  ]) {
+    const program = settings.replace(/^sentinels = .*/m, sentinels) + use;
+    attempts = 0;
+    expect(await launch(test, {}, join(bin, 'python'), ['-c', program]).exited).toBe(0);
+    expect(attempts, use).toBe(1);
+  }
 });
