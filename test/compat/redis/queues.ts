@@ -12,6 +12,11 @@ import type { TestContext } from 'vitest';
 export type Urls = readonly [producer: string, worker: string];
 
 const FOLDER = fileURLToPath(new URL('queues', import.meta.url));
+export const SIDEKIQ_WORKER = '/usr/bin/sidekiq -r ./sidekiq_jobs.rb -q default -q mail'.split(' ');
+export const CELERY_WORKER = [
+  ...'-m celery --app celery_tasks worker'.split(' '),
+  ...'--pool threads --concurrency 3 --queues celery,mail --without-mingle'.split(' '),
+];
 
 /** A queue that is closed when the test ends. Its errors and stalled jobs go to `problems`. */
 export function openBull(test: TestContext, name: string, url: string, problems: unknown[]) {
@@ -104,7 +109,7 @@ function connect(test: TestContext, url: string): Redis {
 export async function runSidekiq(test: TestContext, urls: Urls): Promise<void> {
   const log = await runPrograms(test, urls, '/usr/bin/ruby', {
     producer: ['sidekiq_jobs.rb'],
-    worker: '/usr/bin/sidekiq -r ./sidekiq_jobs.rb -c 3 -q default -q mail'.split(' '),
+    worker: [...SIDEKIQ_WORKER, '-c', '3'],
   });
   test.expect(log).not.toMatch(/ERROR|Redis::|will evict/);
   // The worker adds up its statistics when it stops.
@@ -113,10 +118,9 @@ export async function runSidekiq(test: TestContext, urls: Urls): Promise<void> {
 }
 
 export async function runCelery(test: TestContext, urls: Urls): Promise<void> {
-  const options = '--pool threads --concurrency 3 --queues celery,mail --without-mingle';
   const log = await runPrograms(test, urls, '/usr/bin/python3', {
     producer: ['celery_tasks.py'],
-    worker: `-m celery --app celery_tasks worker ${options}`.split(' '),
+    worker: CELERY_WORKER,
   });
   test.expect(log).not.toMatch(/CRITICAL|redis\.exceptions|ResponseError/);
   const client = connect(test, urls[0]);
