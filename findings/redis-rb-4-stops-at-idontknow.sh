@@ -1,6 +1,7 @@
 #!/bin/sh
 # redis-rb 4.8.0 raises a sentinel's IDONTKNOW, and does not ask the next sentinel, as it does after
-# a null. Predis does the opposite, so no reply makes both of them move on. Needs Debian's ruby-redis.
+# a null. Predis does the opposite, so no reply makes both of them move on.
+# Needs Debian's ruby-redis.
 #
 # Output seen:
 #   null: the second sentinel was asked

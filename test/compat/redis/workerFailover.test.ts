@@ -45,7 +45,7 @@ function startPrograms(test: TestContext, [first, second]: Urls) {
   };
 }
 
-it('Celery, RQ, Sidekiq and BullMQ run the next job after the master freezes or dies', async (test) => {
+it('Celery, RQ, Sidekiq and BullMQ run the next job after a freeze and a kill', async (test) => {
   const folder = tempDir();
   const cluster = await TestCluster.start((name) => [
     ...['--resp-port', '0', '--memory', '64mb', '--data-dir', join(folder, name)],
