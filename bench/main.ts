@@ -74,6 +74,7 @@ const BENCHES: Readonly<Record<string, Bench>> = {
   log: { program: () => import('./persistence/log/main.js') },
   tier: { program: () => import('./persistence/tier/main.js') },
   cluster: { program: () => import('./cluster/main.js') },
+  failover: { program: () => import('./cluster/failover/main.js') },
   tables: { program: () => import('./tables/main.js') },
 };
 const PROGRAMS = Object.keys(BENCHES).filter((name) => BENCHES[name]?.program);

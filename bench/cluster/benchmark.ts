@@ -68,7 +68,10 @@ export type Print = (text: string) => void;
 export type Benchmark = (flags: Flags, print: Print) => Promise<readonly Row[]>;
 
 /** This build, and then the baseline and Redis if the flags ask for them. */
-export async function binariesOf({ baseline, redis }: Flags, print: Print): Promise<Binary[]> {
+export async function binariesOf(
+  { baseline, redis }: Pick<Flags, 'baseline' | 'redis'>,
+  print: Print,
+): Promise<Binary[]> {
   const builds = baseline === undefined ? [ORLOP] : [ORLOP, baselineAt(baseline)];
   if (redis === false) return builds;
   return [...builds, ...(await findPeers(redis === undefined ? {} : { redis }, print, ['redis']))];

@@ -125,7 +125,9 @@ export class LocalCluster {
 /** Starts the nodes of a cluster and waits until it has formed. `optionsOf` gets a node's index. */
 export async function startServers(
   count: number,
-  optionsOf: (n: number) => Pick<ServerOptions, 'path' | 'data' | 'flags'> = () => ({}),
+  optionsOf: (
+    n: number,
+  ) => Pick<ServerOptions, 'path' | 'data' | 'flags' | 'memoryMb'> = () => ({}),
 ): Promise<Server[]> {
   const ports = await gossipPorts(count);
   const list = ports.map((port) => `127.0.0.1:${port}`).join(',');
@@ -133,9 +135,9 @@ export async function startServers(
     ports.map((port, n) => {
       const { flags = [], ...options } = optionsOf(n);
       return Server.start('orlop', {
+        memoryMb: MEMORY_MB,
         ...options,
         threads: 1,
-        memoryMb: MEMORY_MB,
         startTimeoutMs: FORMATION_TIMEOUT_MS,
         flags: ['--name', `node-${n}`, '--gossip-port', String(port), '--join', list, ...flags],
       });

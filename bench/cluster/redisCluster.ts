@@ -38,7 +38,9 @@ const AT_REST = 'a millisecond at rest';
 const SYNC_TIMEOUT_MS = 60_000;
 
 /** Runs one of Redis' tools, and resolves with its output. An error reply fails it. */
-type RunTool = (name: 'redis-cli' | 'redis-benchmark', ...args: string[]) => Promise<string>;
+async function runTool(redis: Binary, name: 'redis-cli' | 'redis-benchmark', ...args: string[]) {
+  return (await promisify(execFile)(join(dirname(redis.path ?? ''), name), args)).stdout;
+}
 
 interface Deployment extends Omit<Side, 'run'> {
   readonly port: number;
@@ -54,48 +56,68 @@ async function startOrlop({ id, name, path }: Binary, defer: Defer): Promise<Dep
   return { id, name, port, pids: servers.map(({ pid }) => pid) };
 }
 
-async function startRedis(redis: Binary, run: RunTool, defer: Defer): Promise<Deployment> {
+/** Starts three masters with a replica each. The masters come first. */
+export async function startRedisCluster(
+  redis: Binary,
+  defer: Defer,
+  flags: readonly string[] = [],
+): Promise<Server[]> {
   const servers: Server[] = [];
   while (servers.length < 2 * MASTERS) {
     const directory = mkdtempSync(join(tmpdir(), 'orlop-bench-'));
     defer(() => rmSync(directory, { recursive: true, force: true }));
     const cluster = ['--cluster-enabled', 'yes', '--cluster-port', `${await freePort()}`];
-    const redisFlags = [...cluster, '--dir', directory, '--repl-diskless-sync-delay', '0'];
+    const redisFlags = [
+      ...cluster,
+      '--dir',
+      directory,
+      '--repl-diskless-sync-delay',
+      '0',
+      ...flags,
+    ];
     const server = await Server.start('redis', { path: redis.path, threads: 1, redisFlags });
     defer(() => server.stop('SIGKILL'));
     servers.push(server);
   }
   const create = ['--cluster', 'create', ...servers.map(({ port }) => `127.0.0.1:${port}`)];
-  await run('redis-cli', ...create, '--cluster-replicas', '1', '--cluster-yes');
+  await runTool(redis, 'redis-cli', ...create, '--cluster-replicas', '1', '--cluster-yes');
   const deadlineMs = performance.now() + SYNC_TIMEOUT_MS;
   for (const { port } of servers) {
-    const ask = (...command: string[]) => run('redis-cli', '-p', `${port}`, ...command);
+    const ask = (...command: string[]) => runTool(redis, 'redis-cli', '-p', `${port}`, ...command);
     const isReady = async (): Promise<boolean> =>
       /state=online|master_link_status:up/.test(await ask('INFO', 'replication')) &&
       (await ask('CLUSTER', 'INFO')).includes('cluster_state:ok');
     for (; !(await isReady()); await sleep(100))
       if (performance.now() > deadlineMs) throw new Error('the Redis Cluster has not formed');
   }
+  return servers;
+}
+
+async function startRedis(redis: Binary, defer: Defer): Promise<Deployment> {
+  const servers = await startRedisCluster(redis, defer);
   return { ...redis, port: (servers[0] as Server).port, pids: servers.map(({ pid }) => pid) };
 }
 
 export async function benchRedisCluster(settings: Settings): Promise<Row[]> {
   const [redis] = await findPeers(settings, settings.print, ['redis']);
   if (redis === undefined) return [];
-  const run: RunTool = async (name, ...args) =>
-    (await promisify(execFile)(join(dirname(redis.path ?? ''), name), args)).stdout;
   const comparison = new CpuComparison('redis-cluster', settings);
   await withCleanup(async (defer) => {
     const deployments: Deployment[] = [];
     for (const binary of [ORLOP, ...settings.baseline.map(baselineAt)])
       deployments.push(await startOrlop(binary, defer));
-    deployments.push(await startRedis(redis, run, defer));
+    deployments.push(await startRedis(redis, defer));
     const sidesOf = (load: (port: number, ms: number) => Promise<number>): Side[] =>
       deployments.map((it) => ({ ...it, run: (ms) => load(it.port, ms) }));
     for (const { name, flags, perMs, warmUpMs } of WORKLOADS) {
       const sides = sidesOf(async (port, ms) => {
         const count = Math.ceil(ms * perMs);
-        await run('redis-benchmark', ...LOAD, ...`${flags} -p ${port} -n ${count}`.split(' '));
+        await runTool(
+          redis,
+          'redis-benchmark',
+          ...LOAD,
+          ...`${flags} -p ${port} -n ${count}`.split(' '),
+        );
         return sleep(DRAIN_MS, count);
       });
       if (isSelected(settings, name)) await comparison.add(name, sides, warmUpMs);

@@ -49,6 +49,8 @@ export interface ServerOptions {
   readonly flags?: readonly string[];
   /** Extra flags for Redis and Valkey. */
   readonly redisFlags?: readonly string[];
+  /** Makes Redis a Sentinel with this configuration file, which it rewrites. */
+  readonly sentinelFile?: string;
   /** Extra environment variables. */
   readonly env?: NodeJS.ProcessEnv;
   /** Timeout for becoming ready. */
@@ -78,7 +80,8 @@ function commandLine(system: System, port: number, options: ServerOptions): Comm
     const persistence = data ? redisData(data) : ['--save', '', '--appendonly', 'no'];
     const address = [...redisPort(port, tls), '--bind', '127.0.0.1'];
     const flags = ['--io-threads', threads, ...persistence, ...(options.redisFlags ?? [])];
-    return [path ?? 'redis-server', ...address, ...flags];
+    const sentinel = options.sentinelFile === undefined ? [] : [options.sentinelFile, '--sentinel'];
+    return [path ?? 'redis-server', ...sentinel, ...address, ...flags];
   }
   if (system === 'memcached') {
     const root = process.getuid?.() === 0 ? ['-u', 'root'] : [];
