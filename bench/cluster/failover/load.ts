@@ -1,4 +1,4 @@
-/** The open-loop load of the failover benchmark: its kinds of requests, and how they are counted. */
+/** The open-loop load of the failover benchmark: its kinds of requests, and their tallies. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { messageOf } from '../../../src/base/errors.js';
 
@@ -21,7 +21,7 @@ export interface Caller {
 
 export interface Kind {
   readonly name: string;
-  /** Sends request number `n`. It may call `stopClock` to be timed until then instead of its end. */
+  /** Sends request number `n`. It is timed until its end, or until it calls `stopClock`. */
   send(n: number, stopClock: () => void): Promise<unknown>;
 }
 
@@ -64,7 +64,7 @@ export function kindsOf(
   ];
 }
 
-/** Sends one request, and resolves with its duration and its error, at its deadline at the latest. */
+/** Sends one request, and resolves with its duration and its error, by its deadline. */
 function attempt(kind: Kind, n: number): Promise<{ ms: number; error: string | undefined }> {
   return new Promise((resolve) => {
     const startMs = performance.now();
