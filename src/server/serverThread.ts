@@ -189,7 +189,9 @@ export class ServerThread implements ExchangeHost {
     const peers = new PeerAuthenticator(clusterState?.credentials);
     const handshake = new Handshake(this.access, peers, limits, cluster, deps.store.runId);
     const { pipeline, counters } = this;
-    this.#connectionDeps = { pipeline, handshake, limits, counters, guard };
+    const countFreezes = (): number =>
+      (cluster.topology?.target.members.length ?? 1) > 1 ? this.#timeouts.countFreezes() : 0;
+    this.#connectionDeps = { pipeline, handshake, limits, counters, guard, countFreezes };
     this.router = this.#createRouter();
     this.#timeouts = new Timeouts(clock, limits.frameTimeoutMs);
     this.#timeoutTimer = timers.every(tickMs(limits.frameTimeoutMs), () => this.guard(this.#tick));

@@ -65,16 +65,17 @@ export class ConnectionHarness {
     const { pipeline, counters, timers } = this.loop;
     const view = new ClusterView();
     const handshake = new Handshake(undefined, new PeerAuthenticator(), LIMITS, view);
+    const timeouts = new Timeouts(timers, TIMEOUT_MS);
     const deps = {
       pipeline,
       handshake,
       limits: LIMITS,
       counters,
       guard: (work: () => void) => work(),
+      countFreezes: () => timeouts.countFreezes(),
     };
     this.connection = new Connection(deps, this.socket, timers.monotonicMs(), '');
     pipeline.open(this.connection);
-    const timeouts = new Timeouts(timers, TIMEOUT_MS);
     timers.every(tickMs(TIMEOUT_MS), () => timeouts.tick(pipeline.sessions));
     if (authenticated) this.connection.receive(frameOf(hello()));
   }

@@ -8,6 +8,10 @@
  *           └────────────────────────┼────────────────────────────────┘
  *                                    ▼
  *                     closed (`socket` is undefined)
+ *
+ * While a node is frozen, its clients give up on their writes and send newer ones to other nodes.
+ * The old ones are still in its sockets, and would overwrite those. So after a freeze, a client's
+ * frames wait for the pong to a ping, which a client that has given up never sends.
  */
 
 import { type Limits, MAX_HANDSHAKE_UNREAD_BYTES } from '../../pipeline/limits.js';
@@ -40,10 +44,17 @@ export interface ConnectionDeps {
   readonly counters: ThreadCounters;
   /** Runs work that is not part of a socket event. An exception fails the thread. */
   readonly guard: (work: () => void) => void;
+  /** Changes whenever the thread has been frozen while other nodes could take its requests. */
+  readonly countFreezes: () => number;
 }
 
 /** The memory of a kept frame besides its bytes. */
-const EARLY_FRAME_OVERHEAD_BYTES = 256;
+const KEPT_FRAME_OVERHEAD_BYTES = 256;
+
+interface KeptFrames {
+  readonly frames: Uint8Array[];
+  bytes: number;
+}
 
 export class Connection extends Session {
   /** Monotonic time of the accept, or of the last timeout check that found activity. */
@@ -67,7 +78,10 @@ export class Connection extends Session {
   /** Undo what the firewall has counted for this connection. */
   readonly #releases: (() => void)[] = [];
   /** The frames that arrived while a HELLO is being verified. */
-  #early: { frames: Uint8Array[]; bytes: number } | undefined;
+  #early: KeptFrames | undefined;
+  /** The frames that wait for a pong after a freeze. */
+  #unconfirmed: KeptFrames | undefined;
+  #freezes: number;
   /** A HELLO after the handshake is being verified. */
   #isRenewing = false;
   #socket: Socket | undefined;
@@ -78,6 +92,7 @@ export class Connection extends Session {
     this.#initiator = initiator;
     this.#deps = deps;
     this.#socket = socket;
+    this.#freezes = deps.countFreezes();
     this.lastActiveMs = nowMs;
     this.openedMs = nowMs;
   }
@@ -117,9 +132,10 @@ export class Connection extends Session {
     const { counters, limits } = this.#deps;
     if (this.#socket === undefined || this.isRevoked) return;
     if (this.#early !== undefined) {
-      this.#keepEarly(bytes, this.#early);
+      this.#keep(bytes, this.#early, limits.maxFrameBytes);
       return;
     }
+    if (this.#holdAfterFreeze(bytes)) return;
     const length = bytes.length;
     this.active = true;
     this.frames++;
@@ -135,6 +151,26 @@ export class Connection extends Session {
     else this.#deps.pipeline.submit(this, bytes);
     if (this.execution.held || this.tokenState?.waiting !== undefined)
       this.memory?.onBuffered(length);
+  }
+
+  #holdAfterFreeze(bytes: Uint8Array): boolean {
+    if (this.#unconfirmed === undefined) {
+      const before = this.#freezes;
+      this.#freezes = this.#deps.countFreezes();
+      if (this.#freezes === before || this.isPeer || !this.isAuthenticated) return false;
+      this.#unconfirmed = { frames: [], bytes: 0 };
+      this.#socket?.ping();
+    }
+    this.#keep(bytes, this.#unconfirmed, this.#deps.limits.maxPipelinedBytes);
+    this.memory?.onBuffered(bytes.length);
+    return true;
+  }
+
+  receivePong(): void {
+    this.active = true;
+    const frames = this.#unconfirmed?.frames ?? [];
+    this.#unconfirmed = undefined;
+    for (const frame of frames) this.receive(frame);
   }
 
   receiveText(): void {
@@ -182,10 +218,10 @@ export class Connection extends Session {
     );
   }
 
-  #keepEarly(bytes: Uint8Array, early: { frames: Uint8Array[]; bytes: number }): void {
-    early.bytes += bytes.length + EARLY_FRAME_OVERHEAD_BYTES;
-    if (early.bytes > this.#deps.limits.maxFrameBytes) this.end(CLOSE_TOO_MUCH_PIPELINED);
-    else early.frames.push(bytes.slice());
+  #keep(bytes: Uint8Array, kept: KeptFrames, maxBytes: number): void {
+    kept.bytes += bytes.length + KEPT_FRAME_OVERHEAD_BYTES;
+    if (kept.bytes > maxBytes) this.end(CLOSE_TOO_MUCH_PIPELINED);
+    else kept.frames.push(bytes.slice());
   }
 
   #onVerified(finish: () => HandshakeResult): void {
@@ -252,7 +288,9 @@ export class Connection extends Session {
 
   /** A peer is not counted: closing it would stop replication, and its send window bounds it. */
   override get memoryBytes(): number {
-    return this.isPeer ? 0 : this.pipelineBytes + (this.#socket?.getBufferedAmount() ?? 0);
+    if (this.isPeer) return 0;
+    const keptBytes = this.#unconfirmed?.bytes ?? 0;
+    return this.pipelineBytes + keptBytes + (this.#socket?.getBufferedAmount() ?? 0);
   }
 
   /** A close frame would wait behind the unread responses, and keep them in memory. */

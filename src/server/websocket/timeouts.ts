@@ -35,6 +35,12 @@ const CROWDED_THRESHOLD = 16;
 /** ... each must send its HELLO within this time. */
 const CROWDED_HELLO_MS = 2000;
 
+/**
+ * A longer time without a tick or a frame is a freeze. The client gives up on a node only after
+ * this much silence (`DEAD_SILENCE_MS`).
+ */
+const FREEZE_MS = MAX_TICK_MS + 500;
+
 /** The interval at which to call `Timeouts.tick`. */
 export function tickMs(frameTimeoutMs: number): number {
   const wantedMs = Math.floor(frameTimeoutMs / (CHECKS_PER_TIMEOUT * STRIPES));
@@ -49,15 +55,28 @@ export class Timeouts {
   readonly #clock: Clock;
   readonly #timeoutMs: number;
   #stripe = 0;
+  #freezes = 0;
+  /** When the thread was last known to run. */
+  #runningMs: number;
 
   constructor(clock: Clock, frameTimeoutMs: number) {
     this.#clock = clock;
     this.#timeoutMs = frameTimeoutMs;
+    this.#runningMs = clock.monotonicMs();
+  }
+
+  /** How often the thread has been frozen. Input may be read before the overdue tick runs. */
+  countFreezes(): number {
+    const nowMs = this.#clock.monotonicMs();
+    if (nowMs - this.#runningMs >= FREEZE_MS) this.#freezes++;
+    this.#runningMs = nowMs;
+    return this.#freezes;
   }
 
   /** Checks all unauthenticated connections and the next stripe of the others. */
   tick(sessions: readonly (Session | undefined)[]): void {
-    const nowMs = this.#clock.monotonicMs();
+    this.countFreezes();
+    const nowMs = this.#runningMs;
     this.#checkUnauthenticated(sessions.filter(isUnauthenticated), nowMs);
     this.#stripe = (this.#stripe + 1) % STRIPES;
     for (let slot = this.#stripe; slot < sessions.length; slot += STRIPES) {

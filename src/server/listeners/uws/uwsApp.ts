@@ -109,9 +109,7 @@ function createBehavior(binding: UwsBinding, thread: ServerThread): UwsBehavior 
       }),
     message: (socket, message, isBinary) => receive(thread, socket, message, isBinary),
     drain: (socket) => thread.guard(() => socket.connection?.onDrain()),
-    pong: (socket) => {
-      if (socket.connection !== undefined) socket.connection.active = true;
-    },
+    pong: (socket) => thread.guard(() => socket.connection?.receivePong()),
     close: (socket) => {
       thread.reserve.removeSocket();
       thread.guard(() => onSocketClose(socket));

@@ -1,5 +1,6 @@
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { COUNTER } from '../../../../src/pipeline/sharedState.js';
+import { CLOSE_TOO_MUCH_PIPELINED } from '../../../../src/protocol/wire.js';
 import { frameOf, get } from '../../../e2e/support/rawSocket.js';
 import { ConnectionHarness, TIMEOUT_MS } from '../../../support/connectionHarness.js';
 
@@ -22,7 +23,7 @@ describe('connection timeouts', () => {
     const harness = new ConnectionHarness();
     let pongs = 0;
     const sendPong = (): void => {
-      if (harness.socket.pings > pongs) harness.connection.active = true;
+      if (harness.socket.pings > pongs) harness.connection.receivePong();
       pongs = harness.socket.pings;
     };
     expect(harness.advance(20_000, sendPong)).toBe(true);
@@ -67,5 +68,35 @@ describe('connection timeouts', () => {
     harness.socket.unread = 0;
     harness.connection.onDrain();
     expect(harness.connection.isPaused).toBe(false);
+  });
+});
+
+describe('after a freeze', () => {
+  function receiveAfterFreeze() {
+    const harness = new ConnectionHarness();
+    const { timers, counters } = harness.loop;
+    const clock = vi.spyOn(timers, 'monotonicMs').mockReturnValue(timers.monotonicMs() + 1500);
+    const before = counters[COUNTER.messagesOut] ?? 0;
+    const responses = (): number => {
+      timers.runUntilIdle();
+      return (counters[COUNTER.messagesOut] ?? 0) - before;
+    };
+    onTestFinished(() => clock.mockRestore());
+    harness.connection.receive(frameOf(get(1, 'key')));
+    return { harness, responses };
+  }
+
+  test('frames wait for one pong', () => {
+    const { harness, responses } = receiveAfterFreeze();
+    harness.connection.receive(frameOf(get(2, 'key')));
+    expect([harness.socket.pings, responses()]).toEqual([1, 0]);
+    harness.connection.receivePong();
+    expect([harness.socket.pings, responses()]).toEqual([1, 1]);
+  });
+
+  test('the waiting frames are limited', () => {
+    const { harness } = receiveAfterFreeze();
+    for (let n = 0; n < 2; n++) harness.connection.receive(new Uint8Array(600_000));
+    expect(harness.socket.closeCode).toBe(CLOSE_TOO_MUCH_PIPELINED);
   });
 });
