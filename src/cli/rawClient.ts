@@ -39,7 +39,7 @@ export class RawClient {
 
   /** The request must be idempotent, because it is sent again after a lost connection. */
   send<T>(request: Request, read: ReadResult<T>): Promise<T> {
-    const policy = { level: levelNumber(this.#level), idempotent: true, isOrdered: true };
+    const policy = { level: levelNumber(this.#level), idempotent: true };
     const nowMs = systemClock.monotonicMs();
     return submitRequest(this.#router, request, read, policy, nowMs, this.#timeoutMs);
   }

@@ -26,7 +26,7 @@ export interface Batch<T> {
 
 /**
  * Maximum number of requests that a batch writes before yielding to other calls, so that a huge
- * batch cannot starve a single get.
+ * batch cannot starve a single get. Writes do not yield to later writes.
  */
 export const BATCH_SLICE = 4096;
 
@@ -66,6 +66,10 @@ export class BatchCall<T> implements Call {
   /** The batch, or undefined once the call has settled. */
   get batch(): Batch<T> | undefined {
     return this.#batch;
+  }
+
+  get readOnly(): boolean {
+    return this.#batch?.readOnly ?? true;
   }
 
   requests(): readonly Request[] {

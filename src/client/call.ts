@@ -25,6 +25,7 @@ export interface Call {
   readonly done: boolean;
   /** Whether at least one of its requests has been written to a frame. */
   readonly sent: boolean;
+  readonly readOnly: boolean;
   /** Whether the call fails immediately on a connection whose circuit breaker is open. */
   readonly failFast?: boolean | undefined;
   readonly policy?: CallPolicy;
@@ -41,6 +42,13 @@ export interface Call {
   writeTo(outlet: RequestSink): boolean;
   /** Delivers the reader's current response, which belongs to request `index`. */
   settle(index: number, response: ResponseReader): void;
+  /**
+   * Request `index` is no longer in flight: it has a response with `status`, or its connection has
+   * ended. Called before `settle` or `fail`, and also if the call has settled.
+   */
+  onRequestEnd?(index: number, status?: number): void;
+  /** The call has settled in a queue, and is taken out of it. */
+  onDiscard?(): void;
   /** Rejects the call, unless it has already settled. */
   fail(error: OrlopError): void;
   /**
@@ -72,8 +80,6 @@ export interface CallPolicy {
   readonly level: number;
   /** Whether the call may be resent even if it may have run: a read, or with `retryWrites`. */
   readonly idempotent: boolean;
-  /** Whether a write is resent only once its attempt has failed, so that no copy runs late. */
-  readonly isOrdered?: boolean;
   /** Whether the caller has a fallback, and so prefers an error to waiting for a failed node. */
   readonly failFast?: boolean;
   /** In a cluster, routes a single request to the owners with this role, whatever its opcode. */

@@ -46,6 +46,20 @@ export class CallQueue {
     for (const call of new Set([...calls, ...this.#take(() => true)])) this.push(call);
   }
 
+  peek(): Call | undefined {
+    return this.#calls.peek();
+  }
+
+  /** Moves the first call to the back, unless that would change the order of writes. */
+  rotate(): void {
+    const first = this.#calls.peek();
+    if (first === undefined) return;
+    if (!first.readOnly)
+      for (const call of this.#calls) if (call !== first && !call.readOnly) return;
+    this.#calls.shift();
+    this.#calls.push(first);
+  }
+
   /** Removes and returns the first call. */
   shift(): Call | undefined {
     const call = this.#calls.shift();
@@ -56,7 +70,9 @@ export class CallQueue {
   /** Removes and returns the matching calls in order, and drops settled ones. */
   #take(matches: (call: Call) => boolean): Call[] {
     this.#bytes = 0;
-    const pending = this.#calls.takeAll().filter((call) => !call.done);
+    const all = this.#calls.takeAll();
+    for (const call of all) if (call.done) call.onDiscard?.();
+    const pending = all.filter((call) => !call.done);
     for (const call of pending) if (!matches(call)) this.push(call);
     return pending.filter(matches);
   }

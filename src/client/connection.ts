@@ -101,6 +101,7 @@ export class Connection {
   /** Consecutive attempts that ended with a fatal error. */
   #rejections = 0;
   #startedMs = 0;
+  #openedMs = 0;
   #upSinceMs = 0;
 
   /** The connection is idle until `start`. */
@@ -139,6 +140,14 @@ export class Connection {
   /** When the latest attempt started, on the monotonic clock. */
   get startedMs(): number {
     return this.#startedMs;
+  }
+
+  /**
+   * The network's round trip, while the connection is up. Opening takes two, and the handshake at
+   * least one. Either can also include a wait for the node, so the lower estimate counts.
+   */
+  get roundTripMs(): number {
+    return Math.min((this.#openedMs - this.#startedMs) / 2, this.#upSinceMs - this.#openedMs);
   }
 
   /** Whether every URL has failed since the last stable connection. */
@@ -206,6 +215,7 @@ export class Connection {
   }
 
   #onOpen(): void {
+    this.#openedMs = this.#context.clock.monotonicMs();
     if (this.#context.token !== '' && this.#owner.observer.expectedIdentity() !== undefined) {
       this.#state = 'identifying';
       this.#socket?.send(identifyFrame());

@@ -118,12 +118,15 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
   }
 
   /**
-   * Milliseconds without activity while requests are in flight, or since the first connection
-   * attempt started. Infinity while the connection is down after a failure.
+   * Milliseconds without activity beyond a round trip while requests are in flight, or since the
+   * first connection attempt started. Infinity while the connection is down after a failure.
    */
   silentMs(nowMs: number): number {
-    const { up, isFirstAttempt, startedMs } = this.connection;
-    if (up) return this.#inFlight.awaitsResponse(nowMs) ? this.keepalive.silentMs(nowMs) : 0;
+    const { up, isFirstAttempt, startedMs, roundTripMs } = this.connection;
+    if (up) {
+      if (!this.#inFlight.awaitsResponse(nowMs)) return 0;
+      return Math.max(0, this.keepalive.silentMs(nowMs) - roundTripMs);
+    }
     return isFirstAttempt ? nowMs - startedMs : Number.POSITIVE_INFINITY;
   }
 
@@ -266,12 +269,13 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
     this.#flushSoon();
   }
 
-  /** Writes queued calls in order while there is capacity. An unfinished batch goes to the back. */
+  /** Writes queued calls in order while there is capacity. An unfinished batch lets others go. */
   #drain(): void {
     while (this.#queue.length > 0 && this.hasCapacity()) {
-      const call = this.#queue.shift();
-      if (call === undefined) return;
-      if (!call.done && !this.#write(call)) this.#queue.push(call);
+      const call = this.#queue.peek() as Call;
+      if (call.done) call.onDiscard?.();
+      if (call.done || this.#write(call)) this.#queue.shift();
+      else this.#queue.rotate();
     }
   }
 
@@ -321,6 +325,7 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
     const call = this.#inFlight.release(reader.id);
     if (call === undefined)
       throw new ProtocolError(`received a response with unknown request id ${reader.id}`);
+    call.onRequestEnd?.(index, reader.status);
     if (call.done) return;
     this.#recordContact(call);
     if (this.#gzip === undefined || !hasCompressedValue(reader)) call.settle(index, reader);

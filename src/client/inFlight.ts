@@ -119,7 +119,7 @@ export class InFlightTable {
     for (const call of this.#calls) if (call !== undefined) visit(call);
   }
 
-  /** Empties the table and returns its requests in write order. */
+  /** Empties the table and returns its requests in write order, after their `onRequestEnd`. */
   takeAll(): InFlightRequest[] {
     const sequenceOf = (slot: number): number => this.#sequences[slot] ?? 0;
     const slots = [...this.#calls.keys()].filter((slot) => this.#calls[slot] !== undefined);
@@ -136,6 +136,7 @@ export class InFlightTable {
     this.#overdueMs.clear();
     this.#count = 0;
     this.#bytes = 0;
+    for (const { call, index } of requests) call.onRequestEnd?.(index);
     return requests;
   }
 }

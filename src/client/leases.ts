@@ -31,7 +31,7 @@ import type { CallOptions } from './options.js';
 import type { ReadResult } from './singleCall.js';
 
 export interface LeaseDeps extends Pick<Runtime, 'clock' | 'timers'> {
-  /** Sends a request. It fails instead of waiting for a node whose circuit breaker is open. */
+  /** Sends a request. It fails instead of waiting for a failed node, and `read` may run later. */
   submit<T>(request: Request, read: ReadResult<T>, options: CallOptions): Promise<T>;
   /** Sends a write. It ignores the circuit breaker, because other clients wait for this write. */
   store(request: Request, options: CallOptions): Promise<boolean>;
@@ -77,11 +77,30 @@ const NODE_FAILURES = [
   UnavailableError,
 ] as const;
 
+/** Sends a request for a lease. One that is granted after the call has failed is released. */
+function requestLease<T>(
+  deps: LeaseDeps,
+  { key, call }: LeaseRequest,
+  request: Request,
+  read: ReadResult<T>,
+): Promise<LeaseResult<T>> {
+  let hasFailed = false;
+  const readResult: ReadResult<LeaseResult<T>> = (response) => {
+    const result = readLease(response, read);
+    if (hasFailed && result.kind === 'granted')
+      deps.store(releaseRequest(key, result.version), call).catch(ignore);
+    return result;
+  };
+  return deps.submit({ ...request, encoding: TYPE_TAGGED }, readResult, call).catch((error) => {
+    hasFailed = true;
+    throw error;
+  });
+}
+
 /** Asks for a lease once. */
 export function tryLease<T>(deps: LeaseDeps, lease: LeaseRequest<T>): Promise<LeaseResult<T>> {
-  const { key, leaseMs, replaces, read, call } = lease;
-  const request = { ...leaseRequest(key, leaseMs, replaces), encoding: TYPE_TAGGED };
-  return deps.submit(request, (response) => readLease(response, read), call);
+  const { key, leaseMs, replaces, read } = lease;
+  return requestLease(deps, lease, leaseRequest(key, leaseMs, replaces), read);
 }
 
 /** Takes a lease in place of the value `version`. Undefined if that is gone, or on any failure. */
@@ -91,11 +110,8 @@ export async function replaceByLease(
   version: bigint,
   onVoid: () => void,
 ): Promise<HeldLease | undefined> {
-  const { key, leaseMs, call } = lease;
-  const request = { ...replaceByLeaseRequest(key, leaseMs, version), encoding: TYPE_TAGGED };
-  const result = await deps
-    .submit(request, (response) => readLease(response, ignore), call)
-    .catch(ignore);
+  const request = replaceByLeaseRequest(lease.key, lease.leaseMs, version);
+  const result = await requestLease(deps, lease, request, ignore).catch(ignore);
   if (result?.kind !== 'granted') return undefined;
   return new HeldLease(deps, lease, result.version, onVoid);
 }

@@ -13,19 +13,11 @@ import { withResolvers } from '../base/promises.js';
 import type { Key } from '../protocol/apiTypes.js';
 import type { Codec } from '../protocol/codec.js';
 import { InvalidArgumentError } from '../protocol/errors.js';
-import { readText } from '../protocol/text.js';
 import { encodeValue, encodingOf } from '../protocol/value.js';
 import { CacheAside, type CacheAsideDeps, type Load, type Outcome } from './cacheAside.js';
 import { type GetOrSetOptions, type Loader, loadPolicyOf } from './getOrSetOptions.js';
+import { mapKeyOf } from './mapKey.js';
 import type { TraceMessage } from './tracing.js';
-
-/** The map key for a cache key. A string and its UTF-8 bytes map to the same entry. */
-function mapKeyOf(key: Key): string {
-  if (typeof key === 'string') return key;
-  const text = readText(key);
-  // Valid string keys contain no lone surrogate, so this prefix cannot collide.
-  return text.includes('\ufffd') ? `\ud800${key.join()}` : text;
-}
 
 const loadIdOf = (variant: string, key: Key): string => `${variant}\n${mapKeyOf(key)}`;
 

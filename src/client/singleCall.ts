@@ -1,4 +1,5 @@
 import { copyBytes } from '../protocol/bytes.js';
+import { isRead } from '../protocol/commands.js';
 import type { OrlopError } from '../protocol/errors.js';
 import type { Request } from '../protocol/request.js';
 import type { ResponseReader } from '../protocol/responseReader.js';
@@ -52,6 +53,10 @@ export class SingleCall<T> implements Call {
   /** The request, or undefined once the call has failed. */
   get request(): Request | undefined {
     return this.#request;
+  }
+
+  get readOnly(): boolean {
+    return this.#request === undefined || isRead(this.#request.opcode);
   }
 
   get failFast(): boolean {

@@ -4,8 +4,9 @@
  */
 import { ignore } from '../base/ignore.js';
 import { rejectOnThrow, withResolvers } from '../base/promises.js';
-import { isRead } from '../protocol/commands.js';
-import { ClosedError } from '../protocol/errors.js';
+import type { Key } from '../protocol/apiTypes.js';
+import { isRead, isReadModifyWrite } from '../protocol/commands.js';
+import { ClosedError, TimeoutError } from '../protocol/errors.js';
 import type { Request } from '../protocol/request.js';
 import { getRequest } from '../protocol/requestBuilders.js';
 import { readApplied } from '../protocol/results.js';
@@ -111,7 +112,26 @@ export class Submitter {
   #failFast<T>(request: Request, read: ReadResult<T>, options: CallOptions): Promise<T> {
     return rejectOnThrow(() => {
       const policy = { ...this.policy(options, isRead(request.opcode)), failFast: true };
-      return this.submit(request, read, options, policy);
+      const result = this.submit(request, read, options, policy);
+      const { key, opcode, flags = 0 } = request;
+      const needsMaster = key !== undefined && isReadModifyWrite(opcode, flags);
+      return needsMaster ? this.#unlessMasterIsLost(key, result) : result;
+    });
+  }
+
+  /** Rejects instead of waiting for the next master of `key`. The request may still run. */
+  #unlessMasterIsLost<T>(key: Key, result: Promise<T>): Promise<T> {
+    const { router, context } = this;
+    const master = router.firstOwner(key, 'write');
+    if (master === undefined || master === router.single) return result;
+    const startMs = router.nowMs();
+    return new Promise((resolve, reject) => {
+      const timer = context.timers.every(Math.ceil(context.hedgeMs / 8), () => {
+        if (!router.hasLost(master, router.nowMs() - startMs)) return;
+        timer.cancel();
+        reject(new TimeoutError("the key's master does not respond", { outcome: 'unknown' }));
+      });
+      result.then(resolve, reject).finally(() => timer.cancel());
     });
   }
 

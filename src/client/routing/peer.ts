@@ -1,4 +1,5 @@
 /** The client's view of one node: its identity, health and lazily opened connection. */
+import { DisconnectedError } from '../../protocol/errors.js';
 import type { HelloResponse } from '../../protocol/hello.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { Dispatcher } from '../dispatcher.js';
@@ -36,6 +37,12 @@ export const RANK = {
   /** Cannot serve a call now. */
   down: 4,
 } as const;
+
+/**
+ * A demoted node may be stopping or catching up. If it is also this silent, it is dead or frozen.
+ * After such a freeze, a node runs no requests of closed connections (`websocket/connection.ts`).
+ */
+const DEAD_SILENCE_MS = 1500;
 
 /** One node of the cluster. Connects on first use. */
 export class Peer {
@@ -118,11 +125,23 @@ export class Peer {
     return dispatcher.reachable ? RANK.reconnecting : RANK.down;
   }
 
-  /** Updates the rank and lets slow calls hedge on other nodes. */
-  poll(nowMs: number, hedgeMs: number): void {
+  /** The network's round trip in milliseconds; 0 while the node is not connected. */
+  get roundTripMs(): number {
+    return this.up ? this.dispatcher.connection.roundTripMs : 0;
+  }
+
+  /** Updates the rank, lets slow calls hedge on other nodes, and ends those of a dead node. */
+  poll(nowMs: number, hedgeMs: number, isDemoted: boolean): void {
     const dispatcher = this.#dispatcher;
     if (dispatcher === undefined) return;
     const silentMs = dispatcher.silentMs(nowMs);
+    if (isDemoted && silentMs >= DEAD_SILENCE_MS && this.up) {
+      const message = `node ${this.id} does not respond, and the cluster has demoted it`;
+      dispatcher.connection.drop(new DisconnectedError(message));
+      return;
+    }
+    // A healthy node may hold every request, for example until their keys have a master again.
+    if (silentMs >= hedgeMs / 2) dispatcher.keepalive.ping();
     if (!this.#silent && silentMs >= hedgeMs) dispatcher.keepalive.suspect();
     this.#silent = silentMs >= hedgeMs;
     for (const call of dispatcher.pendingCalls())

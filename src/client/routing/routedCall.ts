@@ -3,10 +3,11 @@
  * key. If that node is down or rejects the request without applying it, the next owner is tried; so
  * is a read that was in flight. A slow read is hedged on a second owner, and the first response
  * wins (Dean and Barroso, "The Tail at Scale"). A write that was sent may have been applied, so it
- * is resent only with `retryWrites`.
+ * is resent only with `retryWrites`, and only once its attempt has ended (`writeOrder.ts`).
  */
 
-import { isRead } from '../../protocol/commands.js';
+import type { Key } from '../../protocol/apiTypes.js';
+import { isRead, isRoutedWrite } from '../../protocol/commands.js';
 import {
   DisconnectedError,
   errorOfStatus,
@@ -17,7 +18,7 @@ import {
 import type { Request } from '../../protocol/request.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { FIRST_ERROR } from '../../protocol/status.js';
-import { NAMESPACE_STRONG, OP_SCAN } from '../../protocol/wire.js';
+import { NAMESPACE_STRONG, OP_FILL, OP_LEASE, OP_SCAN } from '../../protocol/wire.js';
 import type { Call, CallPolicy, RequestSink } from '../call.js';
 import { hedgeDelayMs } from '../options.js';
 import type { SingleCall } from '../singleCall.js';
@@ -25,9 +26,16 @@ import type { CallRouter } from './callRouter.js';
 import { type Peer, RANK } from './peer.js';
 import { canFailOverOnError, canFailOverOnStatus, isTransient } from './retryPolicy.js';
 import type { ParkedCall } from './retryQueue.js';
+import { slotOfKey } from './routingTable.js';
 
 /** The share of its timeout that a strong call needs for another attempt. */
 const MIN_RETRY_SHARE = 0.3;
+
+/** A lease and its fill take effect only if the key is unchanged, so they need no order. */
+function isOrderedWrite({ opcode, namespace }: Request): boolean {
+  if (namespace === NAMESPACE_STRONG || opcode === OP_LEASE || opcode === OP_FILL) return false;
+  return isRoutedWrite(opcode);
+}
 
 /** One attempt at the request, on one node. */
 class Attempt implements Call {
@@ -62,6 +70,10 @@ class Attempt implements Call {
     return this.#finished || this.#routedCall.call.done;
   }
 
+  get readOnly(): boolean {
+    return this.#routedCall.call.readOnly;
+  }
+
   get failFast(): boolean {
     return this.#routedCall.call.failFast;
   }
@@ -80,9 +92,14 @@ class Attempt implements Call {
     this.#routedCall.onResponse(this, response);
   }
 
+  onRequestEnd(_place: number, status?: number): void {
+    this.#routedCall.endPending(status);
+  }
+
   fail(error: OrlopError): void {
     if (this.done) return;
     this.#finished = true;
+    if (!this.sent) this.#routedCall.endPending();
     this.#routedCall.onFailure(this, error);
   }
 
@@ -93,9 +110,9 @@ class Attempt implements Call {
     if (this.sent) {
       if (this.#hedged || nowMs - this.#startMs < hedgeMs) return;
       if (routedCall.mayHedge(stuck)) this.#hedged = routedCall.hedge(nowMs);
-    } else if (stuck && routedCall.hedge(nowMs)) {
+    } else if (stuck && routedCall.healthyPeer() !== undefined) {
       this.#finished = true;
-      routedCall.abandon(this);
+      routedCall.move(this, nowMs);
     }
   }
 }
@@ -104,6 +121,9 @@ class Attempt implements Call {
 export class RoutedCall implements ParkedCall {
   readonly call: SingleCall<unknown>;
   readonly request: Request;
+  readonly sequence: number;
+  /** The hash slot, for a write that keeps its order. It has one attempt at a time. */
+  readonly #slot: number | undefined;
   readonly #router: CallRouter;
   readonly #tried: Peer[] = [];
   readonly #attempts = new Set<Attempt>();
@@ -119,6 +139,16 @@ export class RoutedCall implements ParkedCall {
     request.level = call.policy.level;
     // The request may be resent after the caller has modified its buffers.
     call.copyArguments();
+    this.sequence = router.order.nextSequence();
+    this.#slot = isOrderedWrite(request) ? slotOfKey(this.#key) : undefined;
+  }
+
+  get #key(): Key {
+    return this.request.key ?? '';
+  }
+
+  writtenKeys(): readonly Key[] {
+    return this.#slot === undefined ? [] : [this.#key];
   }
 
   get hedgeMs(): number {
@@ -128,14 +158,33 @@ export class RoutedCall implements ParkedCall {
   /** Tries the next eligible node, or parks the call if there is none. */
   dispatch(nowMs: number): void {
     const peer = this.#nextPeer();
-    if (peer !== undefined) this.#attempt(peer, nowMs);
+    if (this.#mustWait(peer, nowMs)) this.#router.defer(this);
+    else if (peer !== undefined) this.#attempt(peer, nowMs);
     else if (this.#attempts.size === 0) this.#parkOrFail();
+  }
+
+  /** A read also stays behind a waiting write of its key, but only until it would be hedged. */
+  #mustWait(peer: Peer | undefined, nowMs: number): boolean {
+    const { order } = this.#router;
+    const follows = order.followsWaitingWrite(this.#key, this.sequence);
+    if (this.#slot !== undefined)
+      return follows || (peer !== undefined && order.isPendingElsewhere(this.#slot, peer));
+    if (!follows || !isRead(this.request.opcode) || this.#attempts.size > 0) return false;
+    return nowMs - (this.call.deadlineMs - this.call.timeoutMs) < this.hedgeMs;
+  }
+
+  /** The attempt was given up before it was sent, or is no longer in flight. */
+  endPending(status?: number): void {
+    if (this.#slot === undefined) return;
+    const { order } = this.#router;
+    order.endPending(this.#slot);
+    if (status !== undefined) order.recordResponse(this.#key, this.sequence, status);
   }
 
   #nextPeer(): Peer | undefined {
     const { key, opcode, namespace } = this.request;
     const intent = namespace === NAMESPACE_STRONG ? 'strong' : isRead(opcode) ? 'read' : 'write';
-    const peer = this.#router.pick(key, this.call.policy.intent ?? intent, this.#tried);
+    const peer = this.#router.pick(key, this.call.policy.intent ?? intent, this.#tried, this.#slot);
     if (!this.call.failFast || peer === undefined) return peer;
     return peer.rank < RANK.reconnecting ? peer : undefined;
   }
@@ -145,6 +194,7 @@ export class RoutedCall implements ParkedCall {
     this.call.policy.onAttempt?.(peer.id);
     const attempt = new Attempt(this, peer, nowMs);
     this.#attempts.add(attempt);
+    if (this.#slot !== undefined) this.#router.order.addPending(this.#slot, peer);
     peer.dispatcher.submit(attempt, nowMs);
   }
 
@@ -159,21 +209,28 @@ export class RoutedCall implements ParkedCall {
 
   /** Whether the request may be sent to a second node while it is in flight on the first. */
   mayHedge(stuck: boolean): boolean {
-    const { idempotent, isOrdered } = this.call.policy;
-    return isRead(this.request.opcode) || (stuck && idempotent && !isOrdered);
+    if (isRead(this.request.opcode)) return true;
+    return stuck && this.call.policy.idempotent && this.#slot === undefined;
+  }
+
+  /** The next node to try, if it is healthy. */
+  healthyPeer(): Peer | undefined {
+    const peer = this.#nextPeer();
+    return peer !== undefined && peer.rank <= RANK.connecting ? peer : undefined;
   }
 
   /** Starts an additional attempt; false if no other node is healthy. */
   hedge(nowMs: number): boolean {
-    const peer = this.#nextPeer();
-    if (peer === undefined || peer.rank > RANK.connecting) return false;
-    this.#attempt(peer, nowMs);
-    return true;
+    const peer = this.healthyPeer();
+    if (peer !== undefined) this.#attempt(peer, nowMs);
+    return peer !== undefined;
   }
 
-  /** Drops an unsent attempt that was replaced by another. */
-  abandon(attempt: Attempt): void {
+  /** Replaces an unsent attempt. */
+  move(attempt: Attempt, nowMs: number): void {
     this.#attempts.delete(attempt);
+    this.endPending();
+    this.dispatch(nowMs);
   }
 
   /** Handles the response to an attempt. */

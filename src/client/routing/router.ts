@@ -37,6 +37,7 @@ import { RoutedBatch } from './routedBatch.js';
 import { RoutedCall } from './routedCall.js';
 import { type Intent, RoutingTable } from './routingTable.js';
 import { readTopology, WATCH_TOPOLOGY_ID, watchTopologyRequest } from './topologyWatch.js';
+import { WriteOrder } from './writeOrder.js';
 
 /** How often pending calls are checked for hedging and retry, in milliseconds. */
 const POLL_MS = 25;
@@ -50,6 +51,7 @@ export class Router implements CallRouter, PeerOwner {
   readonly seeds: readonly string[];
   readonly context: ClientContext;
   readonly session: SessionTracker | undefined;
+  readonly order = new WriteOrder();
   closed = false;
   /** Called when `nodeUrls` or the topology may have changed. */
   onNodesChange: (() => void) | undefined;
@@ -78,7 +80,7 @@ export class Router implements CallRouter, PeerOwner {
     const onEvent: EventListener = (event) => void (event.type !== 'closed' && this.#emit(event));
     this.context = { ...context, onEvent };
     this.#routingTable = new RoutingTable(context.zone, context.database);
-    this.#retryQueue = new RetryQueue(context);
+    this.#retryQueue = new RetryQueue(context, this.order);
     if (context.gzip !== undefined && context.compressAboveBytes !== undefined)
       this.#compressor = new Compressor(context.gzip, context.compressAboveBytes);
     this.#seedPeer = new Peer(this, urls);
@@ -162,11 +164,16 @@ export class Router implements CallRouter, PeerOwner {
     }
   }
 
-  pick(key: Key | undefined, intent: Intent, tried: readonly Peer[]): Peer | undefined {
+  pick(
+    key: Key | undefined,
+    intent: Intent,
+    tried: readonly Peer[],
+    slot?: number,
+  ): Peer | undefined {
     // Open connections accept no more calls, and one opened now would leak.
     if (this.closed) return undefined;
     if (intent === 'strong') this.#routingTable.expireLeaders(this.nowMs());
-    const route = key === undefined ? [] : this.#routingTable.routeOf(key, intent);
+    const route = key === undefined ? [] : this.#routingTable.routeOf(key, intent, slot);
     let best: Peer | undefined;
     let bestRank: number = RANK.down;
     for (const { id } of route) {
@@ -194,6 +201,16 @@ export class Router implements CallRouter, PeerOwner {
   /** The node that `pick` prefers for `key`, whatever its health. Throws for a lone surrogate. */
   firstOwner(key: Key, intent: Intent): Peer | undefined {
     return this.#single ?? this.#peers.get(this.#routingTable.routeOf(key, intent)[0]?.id ?? '');
+  }
+
+  /**
+   * Whether `master` is silent or down, and `waitedMs` was enough for another node to reach it, in
+   * case only this client cannot.
+   */
+  hasLost(master: Peer, waitedMs: number): boolean {
+    if (master.rank < RANK.silent) return false;
+    const roundTripMs = Math.max(...this.#allPeers().map((peer) => peer.roundTripMs));
+    return waitedMs >= this.context.hedgeMs / 2 + 2 * roundTripMs;
   }
 
   #anyPeer(rank: number, tried: readonly Peer[]): Peer | undefined {
@@ -231,15 +248,21 @@ export class Router implements CallRouter, PeerOwner {
   }
 
   park(parked: ParkedCall): void {
+    const mayWait = !parked.call.failFast && (this.context.offlineQueue || this.connected);
+    if (mayWait || this.closed) this.#enqueue(parked, true);
+    else parked.fail(new DisconnectedError('no cluster node is available'));
+  }
+
+  defer(parked: ParkedCall): void {
+    this.#enqueue(parked, false);
+  }
+
+  #enqueue(parked: ParkedCall, backsOff: boolean): void {
     if (this.closed) {
       parked.fail(new ClosedError());
       return;
     }
-    if (parked.call.failFast || (!this.context.offlineQueue && !this.connected)) {
-      parked.fail(new DisconnectedError('no cluster node is available'));
-      return;
-    }
-    this.#retryQueue.add(parked, this.nowMs());
+    this.#retryQueue.add(parked, this.nowMs(), backsOff);
     this.#startPolling();
     // The current poll timer is unref'd; replace it so that the process stays alive.
     if (this.#retryQueue.length === 1) this.#schedulePoll();
@@ -340,10 +363,14 @@ export class Router implements CallRouter, PeerOwner {
     void peer.close(RETIRE_DRAIN_MS);
   }
 
-  /**
-   * Replaces the peer if the member has moved, or if it used a seed URL, which may change nodes.
-   */
   onPeerDisconnected(peer: Peer): void {
+    this.#replaceIfMoved(peer);
+    // Writes may have waited for those that have just failed.
+    this.#retryQueue.resume(this.nowMs(), this.nowMs());
+  }
+
+  /** Replaces a peer whose member has moved, or that used a seed URL, which may change nodes. */
+  #replaceIfMoved(peer: Peer): void {
     const member = this.#routingTable.members.find(({ id }) => id === peer.id);
     if (this.closed || member === undefined || this.#peers.get(member.id) !== peer) return;
     if (peer.urls !== this.seeds && peer.urls.includes(this.#urlOf(member))) return;
@@ -410,7 +437,13 @@ export class Router implements CallRouter, PeerOwner {
     const stalled = nowMs - this.#lastPollMs > STALL_MS;
     this.#lastPollMs = nowMs;
     const peers = this.#allPeers();
-    if (!stalled) for (const peer of peers) peer.poll(nowMs, this.context.hedgeMs);
+    const demoted = this.#routingTable.members.filter((it) => it.demoted).map(({ id }) => id);
+    if (!stalled)
+      for (const peer of peers)
+        peer.poll(nowMs, this.context.hedgeMs, demoted.includes(peer.id ?? ''));
+    // Only another node can report that a silent one is dead.
+    if (!this.closed && this.#anyPeer(RANK.silent, []) && !this.#anyPeer(RANK.ready, []))
+      this.#anyPeer(RANK.connecting, [])?.connect();
     if (peers.every(({ rank }) => rank >= RANK.reconnecting)) this.#rediscover();
     this.#retryQueue.resume(nowMs, nowMs);
     this.#polling = this.#retryQueue.length > 0 || peers.some(({ busy }) => busy);

@@ -7,7 +7,7 @@
  * node instead of conflicting later.
  */
 import { isInMask, storedKey } from '../../base/databases.js';
-import { routingSlotOfName, slotOf } from '../../base/slot.js';
+import { routingSlotOfName, slotOf, slotOfName } from '../../base/slot.js';
 import type { Key } from '../../protocol/apiTypes.js';
 import { maxTextBytes, textBytes, writeText } from '../../protocol/text.js';
 import { partitionOf } from '../../topology/partition.js';
@@ -36,6 +36,13 @@ type OwnerIntent = Exclude<Intent, 'strong'>;
 /** Size of the reusable buffer for encoding string keys, in bytes. */
 const SCRATCH_BYTES = 1024;
 const scratch = new Uint8Array(SCRATCH_BYTES);
+
+/** The hash slot of a key. Throws `InvalidArgumentError` for a lone surrogate. */
+export function slotOfKey(key: Key): number {
+  if (typeof key !== 'string') return slotOfName(key);
+  if (maxTextBytes(key) > SCRATCH_BYTES) return slotOfName(textBytes(key));
+  return slotOfName(scratch, 0, writeText(scratch, 0, key));
+}
 
 /** After this time the preferred leaders are tried again, because they take their shards back. */
 const REMEMBER_LEADERS_MS = 30_000;
@@ -81,6 +88,8 @@ export class RoutingTable {
   readonly #database: number;
   #topology: Topology | undefined;
   #isDurable = false;
+  /** A key's partition is its hash slot. */
+  #isRoutedBySlot = false;
   #target: OwnerMap | undefined;
   #previous: OwnerMap | undefined;
   #routes: Readonly<Record<OwnerIntent, Routes>> = { read: [], write: [], list: [] };
@@ -113,6 +122,8 @@ export class RoutingTable {
     const { target, previous, partitioner } = topology;
     this.#topology = topology;
     this.#isDurable = isInMask(durableDatabasesOf(topology), this.#database);
+    this.#isRoutedBySlot =
+      partitioner === 'hash' && !isInMask(target.unsharded ?? 0, this.#database);
     this.#target = new OwnerMap(target, partitioner, this.#database);
     this.#previous = previous && new OwnerMap(previous, partitioner, this.#database);
     this.#routes = { read: [], write: [], list: [] };
@@ -122,13 +133,13 @@ export class RoutingTable {
 
   /**
    * The nodes to try for a key, in order of preference; empty if no topology is known. Throws
-   * `InvalidArgumentError` for a key with a lone surrogate.
+   * `InvalidArgumentError` for a key with a lone surrogate. `slot` is its `slotOfKey`, if known.
    */
-  routeOf(key: Key, intent: Intent): readonly Member[] {
+  routeOf(key: Key, intent: Intent, slot?: number): readonly Member[] {
     const target = this.#target;
     if (target === undefined) return [];
     if (intent === 'strong') return this.#votersOf(key);
-    const partition = target.partitionOf(key);
+    const partition = slot !== undefined && this.#isRoutedBySlot ? slot : target.partitionOf(key);
     const routes = this.#routes[intent];
     const known = routes[partition];
     if (known !== undefined) return known;

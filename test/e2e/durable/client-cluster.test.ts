@@ -1,6 +1,7 @@
 /** Client request routing against a real cluster. */
 import { describe, expect, it, onTestFinished } from 'vitest';
 import {
+  type CallOptions,
   type Client,
   type ClientEvent,
   type ClientOptions,
@@ -88,6 +89,23 @@ describe('a client of a three-node cluster', () => {
       code: 3,
     });
   });
+});
+
+it('a node that thaws does not run the writes that its client has given up', async () => {
+  const keys = Array.from({ length: 60 }, (_, n) => `thawed:${n}`);
+  // Nobody declares the node dead in this cluster, so the client leaves it after `stallMs`.
+  const { client } = await open(cluster.at(0).url, { stallMs: 2000 });
+  const setAll = (value: string, options?: CallOptions) =>
+    Promise.allSettled(keys.map((key) => client.set(key, value, options)));
+  await setAll('first', { level: 'all' });
+  await cluster.at(2).freeze();
+  expect(await setAll('old', { timeoutMs: 300 })).toContainEqual(
+    expect.objectContaining({ reason: expect.objectContaining({ outcome: 'unknown' }) }),
+  );
+  await setAll('new');
+  cluster.at(2).process.kill('SIGCONT');
+  await open(cluster.at(2).url);
+  expect(await client.getMany(keys, { level: 'all' })).toEqual(keys.map(() => 'new'));
 });
 
 it('a new client avoids a hung member, and then the stranger that takes its address', async () => {

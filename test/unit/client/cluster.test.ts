@@ -79,7 +79,8 @@ describe('a call in a cluster', () => {
     await env.advance(900);
     expect(nodes.received(second)).toEqual([]);
     // The node is now silent, so new calls go to the next owner.
-    const later = track(client.set(key, 2));
+    const other = nodes.keysOf('b', 20).findLast((it) => nodes.ownersOf(it)[1] === second) ?? '';
+    const later = track(client.set(other, 2));
     await env.tick();
     expect(nodes.received(second).map(({ opcode }) => opcode)).toEqual([OP_SET]);
     nodes.socket(second).respondTo(nodes.received(second));
@@ -87,24 +88,13 @@ describe('a call in a cluster', () => {
     expect(later.value).toBe(true);
     for (const { error } of results)
       expect(error).toMatchObject({ code: 'TIMEOUT', outcome: 'unknown' });
-
-    const retrying = await setUp({ retryWrites: true });
-    const result = track(retrying.client.set(retrying.key, 1));
-    await retrying.env.advance(300);
-    retrying.nodes.socket(retrying.second).respondTo(retrying.nodes.received(retrying.second));
-    await retrying.env.tick();
-    expect(result.value).toBe(true);
   });
 
-  test.each([
-    ['while another is in flight', false],
-    ['after another was disconnected', true],
-  ])('reports an unknown outcome if a write attempt fails %s', async (_, cut) => {
+  test('reports an unknown outcome if a repeated write fails', async () => {
     const { env, nodes, client, key, first, second } = await setUp({ retryWrites: true });
     const result = track(client.set(key, 1));
     await env.tick();
-    if (cut) nodes.socket(first).events.onClose(1006, '', undefined);
-    else await env.advance(300);
+    nodes.socket(first).events.onClose(1006, '', undefined);
     await env.tick();
     const [request] = nodes.received(second);
     if (request === undefined) throw new Error('no second attempt');

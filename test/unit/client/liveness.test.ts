@@ -51,6 +51,7 @@ describe('with calls and a subscription on one node of a cluster', () => {
     await env.tick();
     expect([opcodesOf(calls).at(-1), opcodesOf(other).at(-1)]).toEqual([OP_PING, OP_SET]);
     respondToLast(calls);
+    respondToLast(other);
     track(client.set(key, 'v'));
     await env.tick();
     expect(opcodesOf(calls).at(-1)).toBe(OP_SET);

@@ -101,6 +101,16 @@ describe('a batch', () => {
     expect(batch.value).toEqual(keys);
   });
 
+  test('of writes is not overtaken by a later write', async () => {
+    const env = new FakeEnvironment();
+    const client = env.connectAndHandshake();
+    track(client.setMany(Array.from({ length: 10_000 }, (_, i) => [`key ${i}`, 'old'])));
+    track(client.set('key 9999', 'new'));
+    await env.tick();
+    await env.tick();
+    expect(env.socket.requests().at(-1)).toMatchObject({ key: 'key 9999', value: 'new' });
+  });
+
   test('fails once as a whole, and later responses are ignored', async () => {
     const env = new FakeEnvironment();
     const client = env.connectAndHandshake();

@@ -1,6 +1,7 @@
 /** Scripted cluster nodes for a client in a `FakeEnvironment`. */
 import type { Client } from '../../../../src/client/client.js';
 import { createClient } from '../../../../src/client/client.js';
+import { PING_ID } from '../../../../src/client/keepalive.js';
 import type { ClientOptions } from '../../../../src/client/options.js';
 import { WATCH_TOPOLOGY_ID } from '../../../../src/client/routing/topologyWatch.js';
 import type { NodeIdentity } from '../../../../src/protocol/hello.js';
@@ -93,11 +94,11 @@ export class FakeCluster {
     return result.value;
   }
 
-  /** The requests that a node received, except for HELLO and WATCH_TOPOLOGY. */
+  /** The requests that a node received, except for HELLO, WATCH_TOPOLOGY and keepalive pings. */
   received(id: string): ReceivedRequest[] {
     return this.socket(id)
       .requests()
-      .filter(({ opcode }) => opcode !== OP_WATCH_TOPOLOGY);
+      .filter(({ id, opcode }) => opcode !== OP_WATCH_TOPOLOGY && id !== PING_ID);
   }
 
   /** The owners of a key, in preference order. */

@@ -37,6 +37,7 @@ export class FakeSocket implements Socket {
   readonly frames: Uint8Array[] = [];
   closedWith: number | undefined;
   terminated = false;
+  isGreeted = false;
   open = true;
   bufferedBytes = 0;
   readonly url: string;
@@ -68,6 +69,11 @@ export class FakeSocket implements Socket {
   /** Opens the socket and responds to HELLO. */
   handshake(maxValueBytes = 1024, fields: object = {}): void {
     this.events.onOpen();
+    this.respondToHello(maxValueBytes, fields);
+  }
+
+  respondToHello(maxValueBytes: number, fields: object): void {
+    this.isGreeted = true;
     const body = JSON.stringify({ server: 'fake/1', maxValue: maxValueBytes, ...fields });
     const flags = RESPONSE_HAS_VALUE;
     this.respond({ id: 0, opcode: OP_HELLO, status: 0, flags, encoding: ENCODING_UTF8, body });
