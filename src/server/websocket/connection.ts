@@ -10,14 +10,15 @@
  *                     closed (`socket` is undefined)
  *
  * While a node is frozen, its clients give up on their writes and send newer ones to other nodes.
- * The old ones are still in its sockets, and would overwrite those. So after a freeze, a client's
- * frames wait for the pong to a ping, which a client that has given up never sends.
+ * The old ones are still in its sockets, and would overwrite those. So after a freeze, the frames
+ * of a client or a peer wait for the pong to a ping, which one that has given up never sends.
  */
 
 import { type Limits, MAX_HANDSHAKE_UNREAD_BYTES } from '../../pipeline/limits.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
 import { describeConnection, Session } from '../../pipeline/session.js';
 import { COUNTER, increment, type ThreadCounters } from '../../pipeline/sharedState.js';
+import { isRoutedWrite } from '../../protocol/commands.js';
 import type { ClientDescription } from '../../protocol/http/diagnostics.js';
 import { RequestReader } from '../../protocol/requestReader.js';
 import {
@@ -154,13 +155,16 @@ export class Connection extends Session {
   }
 
   #holdAfterFreeze(bytes: Uint8Array): boolean {
-    if (this.#unconfirmed === undefined) {
-      const before = this.#freezes;
-      this.#freezes = this.#deps.countFreezes();
-      if (this.#freezes === before || this.isPeer || !this.isAuthenticated) return false;
+    const before = this.#freezes;
+    this.#freezes = this.#deps.countFreezes();
+    if (this.#freezes !== before && this.isAuthenticated && this.#unconfirmed === undefined) {
       this.#unconfirmed = { frames: [], bytes: 0 };
       this.#socket?.ping();
     }
+    if (this.#unconfirmed === undefined) return false;
+    // A replicated write has its version already, and so cannot undo a later one.
+    if (this.isPeer && this.#unconfirmed.frames.length === 0 && !hasRoutedWrite(bytes))
+      return false;
     this.#keep(bytes, this.#unconfirmed, this.#deps.limits.maxPipelinedBytes);
     this.memory?.onBuffered(bytes.length);
     return true;
@@ -342,4 +346,10 @@ export class Connection extends Session {
     this.#socket = undefined;
     this.#deps.pipeline.close(this);
   }
+}
+
+function hasRoutedWrite(frame: Uint8Array): boolean {
+  for (const reader = new RequestReader(frame); reader.next(); )
+    if (isRoutedWrite(reader.opcode)) return true;
+  return false;
 }

@@ -1,6 +1,8 @@
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { COUNTER } from '../../../../src/pipeline/sharedState.js';
-import { CLOSE_TOO_MUCH_PIPELINED } from '../../../../src/protocol/wire.js';
+import { requestFrame } from '../../../../src/protocol/request.js';
+import { CLOSE_TOO_MUCH_PIPELINED, OP_SET } from '../../../../src/protocol/wire.js';
+import { CLIENT, PEER } from '../../../../src/security/principal.js';
 import { frameOf, get } from '../../../e2e/support/rawSocket.js';
 import { ConnectionHarness, TIMEOUT_MS } from '../../../support/connectionHarness.js';
 
@@ -72,8 +74,9 @@ describe('connection timeouts', () => {
 });
 
 describe('after a freeze', () => {
-  function receiveAfterFreeze() {
+  function receiveAfterFreeze(principal = CLIENT) {
     const harness = new ConnectionHarness();
+    harness.connection.principal = principal;
     const { timers, counters } = harness.loop;
     const clock = vi.spyOn(timers, 'monotonicMs').mockReturnValue(timers.monotonicMs() + 1500);
     const before = counters[COUNTER.messagesOut] ?? 0;
@@ -92,6 +95,15 @@ describe('after a freeze', () => {
     expect([harness.socket.pings, responses()]).toEqual([1, 0]);
     harness.connection.receivePong();
     expect([harness.socket.pings, responses()]).toEqual([1, 1]);
+  });
+
+  test("a peer's frames wait from its first forwarded write on", () => {
+    const { harness, responses } = receiveAfterFreeze(PEER);
+    expect([harness.socket.pings, responses()]).toEqual([1, 1]);
+    harness.connection.receive(requestFrame({ id: 2, opcode: OP_SET, key: 'key', value: 'old' }));
+    expect(responses()).toBe(1);
+    harness.connection.receivePong();
+    expect(responses()).toBe(2);
   });
 
   test('the waiting frames are limited', () => {
