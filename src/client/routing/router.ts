@@ -210,7 +210,7 @@ export class Router implements CallRouter, PeerOwner {
   hasLost(master: Peer, waitedMs: number): boolean {
     if (master.rank < RANK.silent) return false;
     const roundTripMs = Math.max(...this.#allPeers().map((peer) => peer.roundTripMs));
-    return waitedMs >= this.context.hedgeMs / 2 + 2 * roundTripMs;
+    return waitedMs >= this.context.hedgeMs / 4 + 2 * roundTripMs;
   }
 
   #anyPeer(rank: number, tried: readonly Peer[]): Peer | undefined {
