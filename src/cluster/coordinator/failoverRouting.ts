@@ -134,11 +134,11 @@ export class FailoverRouting {
     if (executor.id === view.self) return;
     // Until the master is declared dead, reads go to the same owner, and need not wait for this.
     if (isMissed && !view.hasLostMaster(key))
-      progress.forwardedWrites.record(routingSlotOf(view.unsharded, key), undefined);
+      progress.forwardedWrites.record(routingSlotOf(view.unsharded, key));
     else recentWrites.record(executor, buffer, at);
   }
 
-  /** What to remember of a write that `target` has not responded to, if it may be repeated. */
+  /** The record of a write that `target` has not responded to, if it may be repeated. */
   unanswered(session: Session, write: Forwardable, target: Member): UnansweredWrite | undefined {
     const { view, forwarder, calls } = this.#deps;
     if (view.isDurable(write.key) || !calls.isBlind(write.bytes)) return undefined;

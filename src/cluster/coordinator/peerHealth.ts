@@ -1,5 +1,5 @@
 /**
- * What one thread may send to each peer. Its links show a fault within milliseconds, whereas gossip
+ * The state of each peer for one thread. Its links show a fault within milliseconds, whereas gossip
  * takes seconds to declare a member dead.
  *
  *   up ── silent ──────▶ doubtful ── a response ──────────────────────────▶ up

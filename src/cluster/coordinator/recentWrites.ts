@@ -53,15 +53,16 @@ export class RecentWrites {
     const keyAt = keyEnd - u16At(frame, at + REQUEST_KEY_LENGTH_AT);
     if (view.isDurable(frame, keyAt, keyEnd)) return;
     const opcode = frame[at + REQUEST_OPCODE_AT] as number;
+    const row = progress.rowOf(id) ?? 0;
     let interval = 0;
     if (isCallPart(opcode, u16At(frame, at + REQUEST_FLAGS_AT))) {
       for (const slot of slotsOf(frame, keyEnd, at + u32At(frame, at)))
-        interval = progress.forwardedWrites.record(slot, slot);
+        interval = progress.forwardedWrites.recordKey(row, slot, slot);
     } else {
       const slot = routingSlotOf(view.unsharded, frame, keyAt, keyEnd);
       const isOneKey = !isCall(opcode) || calls.hasOnlyKey(frame, at);
       const keyHash = isOneKey ? hashKey(frame, keyAt, keyEnd) : slot;
-      interval = progress.forwardedWrites.record(slot, keyHash);
+      interval = progress.forwardedWrites.recordKey(row, slot, keyHash);
     }
     const known = this.#unconfirmed.get(id);
     if (known !== undefined) known.interval = interval;
@@ -77,11 +78,12 @@ export class RecentWrites {
     const { opcode, keyAt, valueAt } = firstRequest(request);
     const own = request.subarray(keyAt, valueAt);
     const slot = routingSlotOf(view.unsharded, own);
-    const interval = this.#replicated(id) ?? 0;
-    if (!progress.forwardedWrites.hasWriteAfter(slot, interval)) return false;
+    const row = progress.rowOf(id);
+    const writes = progress.forwardedWrites;
+    if (!writes.hasWriteAfter(slot, this.#replicated(id) ?? 0)) return false;
     const keys = isCall(opcode) ? calls.keysOf(request, own) : [own];
     const isWritten = (key: Uint8Array): boolean =>
-      progress.forwardedWrites.hasKeyWriteAfter(slot, hashKey(key, 0, key.length), interval);
+      row === undefined || writes.mayBeUnreplicated(row, slot, hashKey(key, 0, key.length));
     return keys?.some(isWritten) ?? true;
   }
 

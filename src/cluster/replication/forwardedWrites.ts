@@ -5,7 +5,7 @@
  *
  *   0 the number of intervals that have ended i32
  *   64 for each peer's row, the last interval whose writes all its replicas have i32
- *   then for each slot, and for each hash of a key, the interval of its last write i32
+ *   then for each slot, and in each key table for each hash, the interval of its last write i32
  *
  * Intervals count from 1, and are compared modulo 2^32. A very old one therefore looks like a
  * future one for a while, which only sends reads to the master. So does a collision of hashes.
@@ -13,13 +13,18 @@
 import { SLOTS } from '../../base/slot.js';
 
 export const ROWS_MAX = 256;
+/** Peers have separate tables, which the writes to the others do not fill while one has failed. */
+const KEY_TABLES = 8;
 const KEY_HASHES = 65_536;
 const ENDED = 0;
 const FIRST_ROW = 16;
 const FIRST_SLOT = FIRST_ROW + ROWS_MAX;
 const FIRST_KEY = FIRST_SLOT + SLOTS;
 
-export const FORWARDED_WRITES_BYTES = 4 * (FIRST_KEY + KEY_HASHES);
+export const FORWARDED_WRITES_BYTES = 4 * (FIRST_KEY + KEY_TABLES * KEY_HASHES);
+
+const keyWordOf = (row: number, hash: number): number =>
+  FIRST_KEY + (row % KEY_TABLES) * KEY_HASHES + (hash % KEY_HASHES);
 
 /** Whether one interval is later than another. */
 export const isAfter = (interval: number, other: number): boolean => ((interval - other) | 0) > 0;
@@ -33,13 +38,18 @@ export class ForwardedWrites {
 
   /**
    * Must be called after the peer has responded to a write, and before the client learns that.
-   * `keyHash` is the slot itself for a write that may have changed any key of the slot, and
-   * undefined for one that `hasKeyWriteAfter` is to ignore. Returns the current interval.
+   * Returns the current interval.
    */
-  record(slot: number, keyHash: number | undefined): number {
+  record(slot: number): number {
     const interval = (Atomics.load(this.#words, ENDED) + 1) | 0;
     this.#raise(FIRST_SLOT + slot, interval);
-    if (keyHash !== undefined) this.#raise(FIRST_KEY + (keyHash % KEY_HASHES), interval);
+    return interval;
+  }
+
+  /** Like `record`. `keyHash` is the slot itself if the write may have changed any of its keys. */
+  recordKey(row: number, slot: number, keyHash: number): number {
+    const interval = this.record(slot);
+    this.#raise(keyWordOf(row, keyHash), interval);
     return interval;
   }
 
@@ -61,9 +71,11 @@ export class ForwardedWrites {
     return isAfter(Atomics.load(this.#words, FIRST_SLOT + slot), interval);
   }
 
-  hasKeyWriteAfter(slot: number, keyHash: number, interval: number): boolean {
+  /** Whether the replicas of the peer with this row may lack a write that `recordKey` was given. */
+  mayBeUnreplicated(row: number, slot: number, keyHash: number): boolean {
+    const interval = this.replicatedInterval(row);
     const has = (hash: number): boolean =>
-      isAfter(Atomics.load(this.#words, FIRST_KEY + (hash % KEY_HASHES)), interval);
+      isAfter(Atomics.load(this.#words, keyWordOf(row, hash)), interval);
     return this.hasWriteAfter(slot, interval) && (has(keyHash) || has(slot));
   }
 
