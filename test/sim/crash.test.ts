@@ -1,4 +1,4 @@
-/** What the Redis clients of a healthy node see while another node fails. */
+/** The Redis clients of a healthy node, while another node fails. */
 import { setImmediate } from 'node:timers/promises';
 import { afterEach, describe, expect, it } from 'vitest';
 import { requestFrame } from '../../src/protocol/request.js';

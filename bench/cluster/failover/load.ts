@@ -25,7 +25,7 @@ export interface Kind {
   send(n: number, stopClock: () => void): Promise<unknown>;
 }
 
-/** What became of the requests of one kind that had not ended at the time of the fault. */
+/** The results of the requests of one kind that had not ended at the time of the fault. */
 export interface Tally {
   failures: number;
   slowestMs: number;

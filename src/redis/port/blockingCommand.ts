@@ -36,7 +36,7 @@ import { StreamRead } from './streamRead.js';
 export const MAX_BLOCKING_ARGUMENTS = 1024;
 /** If turns keep bringing nothing, the nodes disagree on the key's master, or it is unavailable. */
 const RETRY_MS = 20;
-/** The statuses of a try that has waited for a master in vain. */
+/** The statuses of a try whose wait for a master has run out. */
 const LACKS_MASTER: readonly number[] = [STATUS.NO_MASTER, STATUS.TIMEOUT];
 const UNBLOCKED = 'UNBLOCKED client unblocked via CLIENT UNBLOCK';
 const TOO_MANY_WAITERS = 'OOM too many commands are blocked';

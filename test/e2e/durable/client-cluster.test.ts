@@ -93,7 +93,7 @@ describe('a client of a three-node cluster', () => {
 
 it('a node that thaws does not run the writes that its client has given up', async () => {
   const keys = Array.from({ length: 60 }, (_, n) => `thawed:${n}`);
-  // Nobody declares the node dead in this cluster, so the client leaves it after `stallMs`.
+  // This cluster does not declare the node dead, so the client leaves it after `stallMs`.
   const { client } = await open(cluster.at(0).url, { stallMs: 2000 });
   const setAll = (value: string, options?: CallOptions) =>
     Promise.allSettled(keys.map((key) => client.set(key, value, options)));

@@ -1,4 +1,4 @@
-/** What a client's writes and `getOrSet` do while a node is slow, dead, or refuses them. */
+/** A client's writes and `getOrSet` while a node is slow, dead, or refuses them. */
 import { describe, expect, test } from 'vitest';
 import { seededRandom } from '../../../src/base/random.js';
 import type { Client } from '../../../src/client/client.js';
@@ -152,7 +152,7 @@ describe('the loader of getOrSet', () => {
     respond('b', take('b')[0], STATUS.NOT_FOUND);
     await env.advance(300);
     expect(result.value).toBe('loaded');
-    // The node was only slow, and other clients must not wait for a lease that nobody fills.
+    // The node was only slow, and other clients must not wait for a lease that is never filled.
     respond('b', take('b')[0], STATUS.OK, LEASE);
     await env.tick();
     expect(take('a')).toMatchObject([{ opcode: OP_FILL, value: '' }]);
