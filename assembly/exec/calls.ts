@@ -19,6 +19,7 @@ import {
 import { pauseAll } from "../redis/arenaCommit";
 import { stores } from "../redis/commit";
 import { hasMode, setMode, setWord, word, workspace } from "../redis/context";
+import { ONE_KEY } from "../redis/forwardList";
 import { hits, misses } from "../redis/keyspace";
 import {
   OUTCOME_BLOCKED, OUTCOME_DONE, OUTCOME_FAILED, OUTCOME_MORE, OUTCOME_NOT_NOW, OUTCOME_OTHER_ARENA,
@@ -116,7 +117,7 @@ function findHead(limitsBytes: u32): u32 {
     skipped += 4 + originBytes;
   }
   const head = valueAt + skipped;
-  if ((u32(load<u8>(head)) & ~MAY_BLOCK) - 2 > 1 || load<u32>(head, 1) != 0) return 0;
+  if ((u32(load<u8>(head)) & ~(MAY_BLOCK | ONE_KEY)) - 2 > 1 || load<u32>(head, 1) != 0) return 0;
   const slotsBytes = flags == 0 ? 0 : 2 + 2 * u32(load<u16>(valueAt + valueLength - 2));
   return u64(load<u32>(head, 5)) + slotsBytes == valueLength - skipped - HEAD_BYTES ? head : 0;
 }

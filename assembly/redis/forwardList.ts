@@ -29,7 +29,9 @@ import {
 } from "./parser";
 import { replyBytes } from "./reply";
 import { checkCommand, routingKey, routingSlot } from "./runner";
-import { BLOCKS, GROWS, IS_SCRIPT, SPLITS, WRITES, nextKey, rowFlags, rowIndex } from "./table";
+import {
+  BLOCKS, GROWS, IS_SCRIPT, SPLITS, WRITES, hasSeveralKeys, nextKey, rowFlags, rowIndex,
+} from "./table";
 import {
   FORWARDED_MAX, KEY_PEERS_BYTES, LISTED_BYTES, MODE_FORWARDS, MODE_LIMITS, MODE_LOCAL_READS,
   MODE_READS, MODE_RESP3, MODE_SPLITS, MODE_SPLITS_MSET, MODE_WRITES, MODE_ZONE_READS,
@@ -49,6 +51,8 @@ declare function hasScript(row: u32, at: u32, length: u32): bool;
 const HAS_EFFECTS: u32 = WRITES | IS_SCRIPT;
 /** The RESP version, the number of watched keys, and the length of the command. */
 const HEAD_BYTES: u32 = 9;
+/** A bit in the byte of the version. */
+export const ONE_KEY: u32 = 0x40;
 /** The most that a request has besides its key, its slots and the arguments after the name. */
 const OVERHEAD_BYTES: u32 = 64;
 /** Room for what the pipeline adds to a CALL. */
@@ -287,7 +291,8 @@ function beginRequest(n: u32, peer: u32, flags: u32): u32 {
   store<u64>(at, flags | ((prefix + length) << 16), 12);
   store<u16>(at + REQUEST_HEADER_BYTES, PREFIX_MARK | (database() << 8));
   const head = append(at + REQUEST_HEADER_BYTES + prefix, argumentAt(n), argumentAt(n) + length);
-  store<u64>(head, hasMode(MODE_RESP3) ? 3 : 2);
+  const isOneKey = flags == 0 && (rowFlags & IS_SCRIPT) == 0 && !hasSeveralKeys();
+  store<u64>(head, (hasMode(MODE_RESP3) ? 3 : 2) | (isOneKey ? ONE_KEY : 0));
   return head + HEAD_BYTES;
 }
 

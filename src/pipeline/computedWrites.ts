@@ -185,9 +185,9 @@ export class ComputedWrites implements Stage {
     });
   }
 
-  /** See `CallRunner.keysOf`. Undefined until the commands are loaded. */
+  /** See `CallRunner.keysOf`. Undefined until the commands are loaded, which it starts. */
   keysOf(call: Uint8Array, key: Uint8Array): Uint8Array[] | undefined {
-    return this.#calls?.keysOf(call, key);
+    return this.#loadedCalls?.keysOf(call, key);
   }
 
   /** Whether a request is known to change nothing, so that it may be sent twice. */

@@ -133,8 +133,9 @@ export class FailoverRouting {
     if (isMissed) health.onMissedWrite(master, executor.id);
     if (executor.id === view.self) return;
     // Until the master is declared dead, reads go to the same owner, and need not wait for this.
+    const { forwardedWrites } = progress;
     if (isMissed && !view.hasLostMaster(key))
-      progress.forwardedWrites.record(routingSlotOf(view.unsharded, key));
+      forwardedWrites.recordSlot(routingSlotOf(view.unsharded, key), forwardedWrites.interval);
     else recentWrites.record(executor, buffer, at);
   }
 

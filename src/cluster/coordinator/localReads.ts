@@ -121,7 +121,7 @@ export class LocalReads {
     const { master, holder } = copy;
     const startMs = this.#nowMs;
     const deadlineMs = startMs + MAX_STALENESS_MS;
-    const interval = progress.forwardedWrites.endInterval();
+    const interval = progress.forwardedWrites.endIntervalOfSlots();
     copy.isChecking = true;
     copy.checkedMs = startMs;
     const finish = (hasAll: boolean): void => {

@@ -12,7 +12,7 @@ import type { Pipeline } from '../../pipeline/pipeline.js';
 import { u16At, u32At } from '../../protocol/bytes.js';
 import { isCall, isCallPart } from '../../protocol/commands.js';
 import { firstRequest, valueOffsetOf } from '../../protocol/requestReader.js';
-import { slotsOf } from '../../protocol/resp/call.js';
+import { isMarkedOneKey, slotsOf } from '../../protocol/resp/call.js';
 import { STATUS } from '../../protocol/status.js';
 import { REQUEST_FLAGS_AT, REQUEST_KEY_LENGTH_AT, REQUEST_OPCODE_AT } from '../../protocol/wire.js';
 import type { Member } from '../../topology/topology.js';
@@ -28,8 +28,12 @@ export interface RecentWritesDeps extends Omit<ReplicaAccess, 'callLocal'> {
 /** The time between the checks of a peer grows with their number, which bounds the node's rate. */
 const CHECK_MS = { perPeer: 100, max: 2_000 };
 
+/** Stands for all keys of a slot, any of which a script or a transaction may have written. */
+const hashSlot = (slot: number): number => Math.imul(slot + 1, 0x9e3779b1) >>> 2;
+
 /** A peer that has executed writes of this thread which its replicas may lack. */
 interface Unconfirmed {
+  readonly row: number;
   /** The interval of the last of them. */
   interval: number;
   /** The peer's replicated interval at the last tick. If it has grown, another thread checks. */
@@ -53,23 +57,31 @@ export class RecentWrites {
     const keyAt = keyEnd - u16At(frame, at + REQUEST_KEY_LENGTH_AT);
     if (view.isDurable(frame, keyAt, keyEnd)) return;
     const opcode = frame[at + REQUEST_OPCODE_AT] as number;
-    const row = progress.rowOf(id) ?? 0;
-    let interval = 0;
-    if (isCallPart(opcode, u16At(frame, at + REQUEST_FLAGS_AT))) {
-      for (const slot of slotsOf(frame, keyEnd, at + u32At(frame, at)))
-        interval = progress.forwardedWrites.recordKey(row, slot, slot);
-    } else {
-      const slot = routingSlotOf(view.unsharded, frame, keyAt, keyEnd);
-      const isOneKey = !isCall(opcode) || calls.hasOnlyKey(frame, at);
-      const keyHash = isOneKey ? hashKey(frame, keyAt, keyEnd) : slot;
-      interval = progress.forwardedWrites.recordKey(row, slot, keyHash);
+    const writes = progress.forwardedWrites;
+    const { interval } = writes;
+    const peer = this.#unconfirmed.get(id) ?? this.#add(id);
+    peer.interval = interval;
+    if (!isCall(opcode) || isMarkedOneKey(frame, keyEnd) || calls.hasOnlyKey(frame, at)) {
+      writes.recordKey(peer.row, hashKey(frame, keyAt, keyEnd), interval);
+      if (writes.hasSlots)
+        writes.recordSlot(routingSlotOf(view.unsharded, frame, keyAt, keyEnd), interval);
+      return;
     }
-    const known = this.#unconfirmed.get(id);
-    if (known !== undefined) known.interval = interval;
-    else {
-      this.#unconfirmed.set(id, { interval, replicated: this.#replicated(id), isChecking: false });
-      this.#schedule();
+    const slots = isCallPart(opcode, u16At(frame, at + REQUEST_FLAGS_AT))
+      ? slotsOf(frame, keyEnd, at + u32At(frame, at))
+      : [routingSlotOf(view.unsharded, frame, keyAt, keyEnd)];
+    for (const slot of slots) {
+      writes.recordKey(peer.row, hashSlot(slot), interval);
+      if (writes.hasSlots) writes.recordSlot(slot, interval);
     }
+  }
+
+  #add(id: string): Unconfirmed {
+    const row = this.#deps.progress.rowOf(id) ?? 0;
+    const peer = { row, interval: 0, replicated: this.#replicated(id), isChecking: false };
+    this.#unconfirmed.set(id, peer);
+    this.#schedule();
+    return peer;
   }
 
   /** Whether the replicas of `target` may lack a write of the keys that a request reads. */
@@ -77,13 +89,12 @@ export class RecentWrites {
     const { view, progress, calls } = this.#deps;
     const { opcode, keyAt, valueAt } = firstRequest(request);
     const own = request.subarray(keyAt, valueAt);
-    const slot = routingSlotOf(view.unsharded, own);
-    const row = progress.rowOf(id);
-    const writes = progress.forwardedWrites;
-    if (!writes.hasWriteAfter(slot, this.#replicated(id) ?? 0)) return false;
+    const row = progress.rowOf(id) ?? 0;
+    const isRecent = (hash: number): boolean =>
+      progress.forwardedWrites.mayBeUnreplicated(row, hash);
+    if (isRecent(hashSlot(routingSlotOf(view.unsharded, own)))) return true;
     const keys = isCall(opcode) ? calls.keysOf(request, own) : [own];
-    const isWritten = (key: Uint8Array): boolean =>
-      row === undefined || writes.mayBeUnreplicated(row, slot, hashKey(key, 0, key.length));
+    const isWritten = (key: Uint8Array): boolean => isRecent(hashKey(key, 0, key.length));
     return keys?.some(isWritten) ?? true;
   }
 

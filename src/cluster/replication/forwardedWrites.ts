@@ -3,31 +3,34 @@
  * all its threads. `coordinator/localReads.ts` and `coordinator/recentWrites.ts` compare that with
  * how far a copy is known to be.
  *
- *   0 the number of intervals that have ended i32
+ *   0 the number of intervals that have ended i32 | 4 whether slots are recorded i32
  *   64 for each peer's row, the last interval whose writes all its replicas have i32
- *   then for each slot, and in each key table for each hash, the interval of its last write i32
+ *   then for each slot, and for each cell of the key tables, the interval of its last write i32
  *
- * Intervals count from 1, and are compared modulo 2^32. A very old one therefore looks like a
- * future one for a while, which only sends reads to the master. So does a collision of hashes.
+ * A key has two cells, as in a Bloom filter. Intervals count from 1, and are compared modulo 2^32.
+ * A very old one therefore looks like a future one for a while, which only sends reads to the
+ * master. So does a collision in both cells.
  */
 import { SLOTS } from '../../base/slot.js';
 
 export const ROWS_MAX = 256;
 /** Peers have separate tables, which the writes to the others do not fill while one has failed. */
 const KEY_TABLES = 8;
-const KEY_HASHES = 65_536;
+const CELL_BITS = 15;
+const CELLS = 1 << CELL_BITS;
 const ENDED = 0;
+const HAS_SLOTS = 1;
 const FIRST_ROW = 16;
 const FIRST_SLOT = FIRST_ROW + ROWS_MAX;
-const FIRST_KEY = FIRST_SLOT + SLOTS;
+const FIRST_CELL = FIRST_SLOT + SLOTS;
 
-export const FORWARDED_WRITES_BYTES = 4 * (FIRST_KEY + KEY_TABLES * KEY_HASHES);
-
-const keyWordOf = (row: number, hash: number): number =>
-  FIRST_KEY + (row % KEY_TABLES) * KEY_HASHES + (hash % KEY_HASHES);
+export const FORWARDED_WRITES_BYTES = 4 * (FIRST_CELL + KEY_TABLES * CELLS);
 
 /** Whether one interval is later than another. */
 export const isAfter = (interval: number, other: number): boolean => ((interval - other) | 0) > 0;
+
+const cellOf = (row: number, bits: number): number =>
+  FIRST_CELL + (row % KEY_TABLES) * CELLS + (bits & (CELLS - 1));
 
 export class ForwardedWrites {
   readonly #words: Int32Array<SharedArrayBuffer>;
@@ -36,21 +39,24 @@ export class ForwardedWrites {
     this.#words = new Int32Array(buffer, at, FORWARDED_WRITES_BYTES / 4);
   }
 
-  /**
-   * Must be called after the peer has responded to a write, and before the client learns that.
-   * Returns the current interval.
-   */
-  record(slot: number): number {
-    const interval = (Atomics.load(this.#words, ENDED) + 1) | 0;
-    this.#raise(FIRST_SLOT + slot, interval);
-    return interval;
+  /** Read it after the peer has responded to a write, and record that before the client learns. */
+  get interval(): number {
+    return (Atomics.load(this.#words, ENDED) + 1) | 0;
   }
 
-  /** Like `record`. `keyHash` is the slot itself if the write may have changed any of its keys. */
-  recordKey(row: number, slot: number, keyHash: number): number {
-    const interval = this.record(slot);
-    this.#raise(keyWordOf(row, keyHash), interval);
-    return interval;
+  /** False until the first local read. Read `interval` first, which orders this read too. */
+  get hasSlots(): boolean {
+    return this.#words[HAS_SLOTS] === 1;
+  }
+
+  recordSlot(slot: number, interval: number): void {
+    this.#raise(FIRST_SLOT + slot, interval);
+  }
+
+  /** For a write that the peer with this row has executed. `hash` has 30 bits. */
+  recordKey(row: number, hash: number, interval: number): void {
+    this.#raise(cellOf(row, hash), interval);
+    this.#raise(cellOf(row, hash >> CELL_BITS), interval);
   }
 
   #raise(at: number, interval: number): void {
@@ -67,16 +73,22 @@ export class ForwardedWrites {
     return (Atomics.add(this.#words, ENDED, 1) + 1) | 0;
   }
 
+  /** Like `endInterval`, for a caller of `hasWriteAfter`. */
+  endIntervalOfSlots(): number {
+    Atomics.store(this.#words, HAS_SLOTS, 1);
+    return this.endInterval();
+  }
+
   hasWriteAfter(slot: number, interval: number): boolean {
     return isAfter(Atomics.load(this.#words, FIRST_SLOT + slot), interval);
   }
 
   /** Whether the replicas of the peer with this row may lack a write that `recordKey` was given. */
-  mayBeUnreplicated(row: number, slot: number, keyHash: number): boolean {
+  mayBeUnreplicated(row: number, hash: number): boolean {
     const interval = this.replicatedInterval(row);
-    const has = (hash: number): boolean =>
-      isAfter(Atomics.load(this.#words, keyWordOf(row, hash)), interval);
-    return this.hasWriteAfter(slot, interval) && (has(keyHash) || has(slot));
+    const isRecent = (bits: number): boolean =>
+      isAfter(Atomics.load(this.#words, cellOf(row, bits)), interval);
+    return isRecent(hash) && isRecent(hash >> CELL_BITS);
   }
 
   /** The last interval whose writes the peer with this row has delivered to all its replicas. */

@@ -4,7 +4,8 @@
  *
  *   value     [limits] | RESP version u8 | number of watched keys u32 | watched keys | commands
  *             | [slots]
- *   version   2 or 3, plus 128 if a blocking command is to leave elements to those that wait
+ *   version   2 or 3, plus 128 if a blocking command is to leave elements to those that wait,
+ *             plus 64 if the sender knows that the call uses no key but the request's
  *   limits    0 u8 | length u32 | JSON | origin, added by the receiving node
  *   origin    length u32 | JSON: the user and the address, for the audit log
  *   watched   version u64 | length u32 | key
@@ -79,6 +80,7 @@ export const NOTHING_STORED = '; nothing was stored';
 
 const LIMITS_TAG = 0;
 const MAY_BLOCK = 0x80;
+const ONE_KEY = 0x40;
 const LENGTH_BYTES = 4;
 export const SLOT_BYTES = 2;
 const VERSION_BYTES = 8;
@@ -178,6 +180,11 @@ export function slotsOf(bytes: Uint8Array, at: number, end: number): number[] {
   return slots;
 }
 
+/** Whether the value at `at` has no limits, and says that it uses only the request's key. */
+export function isMarkedOneKey(bytes: Uint8Array, at: number): boolean {
+  return ((bytes[at] as number) & ONE_KEY) !== 0;
+}
+
 /** Whether the value `bytes[at, end)` watches keys. A `CallReader` would decode them all. */
 export function hasWatches(bytes: Uint8Array, at: number, end: number): boolean {
   return u32At(bytes, (decodeLimits(bytes, at, end)?.end ?? at) + 1) !== 0;
@@ -202,8 +209,8 @@ export class CallReader<Bytes extends Uint8Array> {
 
   constructor(bytes: Bytes, at: number, end: number) {
     const versionAt = decodeLimits(bytes, at, end)?.end ?? at;
-    const version = (bytes[versionAt] as number) & ~MAY_BLOCK;
-    this.mayBlock = version !== bytes[versionAt];
+    const version = (bytes[versionAt] as number) & ~(MAY_BLOCK | ONE_KEY);
+    this.mayBlock = ((bytes[versionAt] as number) & MAY_BLOCK) !== 0;
     this.bytes = bytes;
     this.version = version === 3 ? 3 : 2;
     this.isMalformed = version !== this.version;
