@@ -27,7 +27,7 @@ it.each([
 
 it.each(['NO_MASTER', 'TIMEOUT'])('a blocked command that gets %s goes on waiting', async (key) => {
   const { run } = await connectTo({ durable: 1, unsharded: 1 });
-  expect(await run(`BRPOP ${key} 0.05`, `XREAD BLOCK 50 STREAMS ${key} $`)).toEqual([null, null]);
+  expect(await run(`BRPOP ${key} 0.05`, `XREAD BLOCK 50 STREAMS ${key} $`)).toEqual(['*-1', '*-1']);
 });
 
 it.each(['UNAVAILABLE', 'NO_MASTER', 'TIMEOUT', 'SHUTTING_DOWN'])(
