@@ -179,7 +179,9 @@ export class ClusterView {
   }
 
   #notifyLiveness(): void {
-    if (this.#isSettled && this.hasConfirmedRoles) this.#servedAssignment = this.#assignment;
+    // A node that stays unconfirmed must not keep its clients from the members that serve.
+    const isDone = this.hasConfirmedRoles || this.isDemoted || this.#masterState.isStalled;
+    if (this.#isSettled && isDone) this.#servedAssignment = this.#assignment;
     for (const listener of [...this.#onLiveness]) listener();
   }
 

@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { applyChange } from '../../../src/topology/change.js';
+import { NORMAL_STATE } from '../../../src/topology/masters.js';
 import { ownersOf, placementOf } from '../../../src/topology/placement.js';
 import { ClusterView } from '../../../src/topology/view.js';
 import { firstTopology, member } from '../cluster/support/clusters.js';
@@ -13,6 +14,24 @@ const keys = Array.from({ length: 200 }, (_, n) => keyOf(`key-${n}`));
 const ids = (members: readonly { id: string }[]): string[] => members.map(({ id }) => id);
 
 describe('ClusterView', () => {
+  test.each(['confirmed', 'stalled'])('a failover ends when the view is settled and %s', (how) => {
+    const view = new ClusterView();
+    view.identify('b');
+    view.setTopology(three);
+    view.confirm();
+    view.settle();
+    const own = keys.filter((key) => view.masterOf(key)?.id === 'a');
+    const lost = (): Uint8Array[] => keys.filter((key) => view.hasLostMaster(key));
+    view.setDown(['a']);
+    view.setTopology(applyChange(three, { kind: 'setDemoted', id: 'a', demoted: true }));
+    view.settle();
+    expect(lost()).toEqual(own);
+    if (how === 'confirmed') view.confirm();
+    else view.setMasterState({ ...NORMAL_STATE, isStalled: true }, 1);
+    view.settle();
+    expect(lost()).toEqual([]);
+  });
+
   test('has no owners without a topology', () => {
     const view = new ClusterView();
     expect(view.groupsOf(keyOf('k'))).toEqual([]);
