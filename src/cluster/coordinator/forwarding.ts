@@ -98,7 +98,6 @@ export class Forwarding {
         return (response ? isRefusal(response) : mayReadAnyOwner) && isAwaited;
       },
       done: (response, target) => {
-        if (!isRead) failover.onWrite(request, target);
         if (response === undefined) this.#onUnanswered(request, target, isUnsent);
         else if (isNotServing(response.status)) retry(request);
         else this.#relay(request, target, response);
@@ -183,9 +182,12 @@ export class Forwarding {
   }
 
   #relay(request: KeyRequest, target: Member, response: ResponseReader): void {
-    const { respond } = this.#deps;
+    const { failover, respond } = this.#deps;
     const relayed = responseWithId(request.id, response);
-    if (!request.isRead && !isRefusal(response)) request.session.onWrittenBy(target.id);
+    if (!request.isRead && !isRefusal(response)) {
+      failover.onWrite(request, target);
+      request.session.onWrittenBy(target.id);
+    }
     if (request.isRead || response.status >= FIRST_ERROR || !request.session.isOpen) {
       respond(request, relayed);
       return;

@@ -50,7 +50,7 @@ export class RecentWrites {
     this.#deps = deps;
   }
 
-  /** For the write at `at`, once `target` has responded to it or has failed to. */
+  /** For the write at `at`, once `target` has responded to it. */
   record({ id }: Member, frame: Uint8Array, at: number): void {
     const { view, progress, calls } = this.#deps;
     const keyEnd = valueOffsetOf(frame, at);

@@ -561,7 +561,6 @@ export class SessionRelay {
   onResponse(request: RelayedRequest, response: ResponseReader | undefined, isUnsent: boolean) {
     const { calls, failover, recentWrites } = this.#deps;
     const { target, lock, isRead, position } = request;
-    if (!isRead) recentWrites.record(target, request.buffer, request.at);
     if (response === undefined && !isUnsent && !calls.isRepeatable(request.bytes)) {
       request.unanswered = failover.unanswered(this.#session, request, target);
       if (request.unanswered === undefined) this.#reject(request, STATUS.OUTCOME_UNKNOWN);
@@ -570,7 +569,10 @@ export class SessionRelay {
     // This read ran without an earlier write of its key, which has failed. Both are retried.
     else if (isRead && lock !== undefined && lock.retryFrom < position) this.#fail(request);
     else {
-      if (!isRead) this.#session.onWrittenBy(request.target.id);
+      if (!isRead) {
+        recentWrites.record(target, request.buffer, request.at);
+        this.#session.onWrittenBy(target.id);
+      }
       this.#relay.respond(this.#session, request.clientId, response);
       // `respond` may deliver earlier responses, upon which the session may have locked its keys.
       if (request.lock !== undefined) this.#settle(request, 'responded');

@@ -213,7 +213,8 @@ describe('a slow peer', () => {
     expect([rig.read(['k']), rig.read(['k'])]).toEqual([['v'], ['v']]);
     rig.node('b').resume();
     rig.run(2000);
-    expect([takeResults(rig.client), rig.framesTo('b'), rig.fallbacks]).toEqual([[], [1], []]);
+    // The second frame is the ping of its link.
+    expect([takeResults(rig.client), rig.framesTo('b'), rig.fallbacks]).toEqual([[], [2], []]);
   });
 
   test('is replaced within a short deadline', () => {

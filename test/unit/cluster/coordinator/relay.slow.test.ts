@@ -344,15 +344,19 @@ describe.each(['multi-master', 'primary-replica'] as const)('under %s', (strateg
     cluster.node('a').disconnects.at(-1)?.();
     send(set('5'), INCR, GET);
     expect(results()).toEqual([OK, '6', '6']);
-    expect(framesAt('a')).toEqual([[OP.SET], [OP.INCR], [OP.GET]]);
-    expect(framesAt('b').flat()).toEqual([OP_INDIRECT, OP_INDIRECT, OP_INDIRECT]);
+    // The first is the probe.
+    expect(framesAt('a')).toEqual([[OP.GET], [OP.SET], [OP.INCR], [OP.GET]]);
+    expect(framesAt('b').flat()).toEqual(Array(4).fill(OP_INDIRECT));
   });
 
-  test('no other owner stands in for a live master that no node reaches', () => {
+  test('no other owner edits in place of a live master that no node reaches', () => {
     const { cluster, send, results } = rig({ strategy, routesToMaster: true });
     for (const disconnect of cluster.node('a').disconnects) disconnect();
     send(INCR);
-    expect(results()).toEqual([UNAVAILABLE]);
+    cluster.run(3800);
+    expect(results()).toEqual([]);
+    cluster.run(200);
+    expect(results()).toEqual([STATUS.NO_MASTER]);
   });
 });
 
@@ -363,7 +367,9 @@ test('after a disconnect, only the reads behind the last write are retried', () 
   for (const disconnect of cluster.node('a').disconnects) disconnect();
   cluster.run();
   expect(results()).toEqual([UNAVAILABLE, OUTCOME_UNKNOWN, NOT_FOUND]);
-  expect([framesAt('b'), client.forwardedBytes, node.pipeline.done]).toEqual([[[OP.GET]], 0, true]);
+  const isNoProbe = (opcode: number): boolean => opcode !== OP_INDIRECT;
+  expect(framesAt('b').flat().filter(isNoProbe)).toEqual([OP.GET]);
+  expect([client.forwardedBytes, node.pipeline.done]).toEqual([0, true]);
 });
 
 test('a slow read is hedged, unless a write of its key is in flight', () => {
