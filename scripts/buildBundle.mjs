@@ -3,9 +3,11 @@
  * longer to find and link a small module than to run it. ADR 23 gives the reasoning.
  */
 import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { builtinModules } from 'node:module';
 import { isAbsolute, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build } from 'rolldown';
+import { esmExternalRequirePlugin } from 'rolldown/plugins';
 
 process.chdir(fileURLToPath(new URL('..', import.meta.url)));
 
@@ -34,9 +36,16 @@ const GROUPS = [
   { name: 'protocol', test: /src.protocol.\w+\.ts$/, minShareCount: 4 },
 ];
 
+const WS = resolve('node_modules/ws/wrapper.mjs');
+const ALIASES = {
+  // The entry point without the native addon, which takes longer to load than it saves.
+  msgpackr: resolve('node_modules/msgpackr/index.js'),
+  '#ws': WS,
+};
+
 function isExternal(specifier, importer) {
   if (importer === undefined || isAbsolute(specifier)) return false;
-  if (/^(\.|\0|node:)/.test(specifier)) return false;
+  if (/^(\.|\0|#|node:)/.test(specifier)) return false;
   if (importer.includes('node_modules')) return OPTIONAL_PACKAGES.includes(specifier);
   return ![...BUNDLED_PACKAGES, ...COMMAND_PACKAGES].includes(specifier);
 }
@@ -46,8 +55,7 @@ async function bundle([name, entry]) {
     input: { [name]: entry },
     platform: 'node',
     external: isExternal,
-    // The entry point without the native addon, which takes longer to load than it saves.
-    resolve: { alias: { msgpackr: resolve('node_modules/msgpackr/index.js') } },
+    resolve: { alias: ALIASES },
     preserveEntrySignatures: 'allow-extension',
     checks: { bundlerTimings: false, ineffectiveDynamicImport: false },
     output: {
@@ -61,6 +69,26 @@ async function bundle([name, entry]) {
     },
   });
   return output;
+}
+
+/**
+ * Converts `ws` to an ES module, for the client. The package loads Node's modules with `require`,
+ * which does not exist once esbuild has bundled an application as an ES module.
+ */
+async function convertWs() {
+  await build({
+    input: WS,
+    platform: 'neutral',
+    plugins: [esmExternalRequirePlugin({ external: builtinModules })],
+    // These remove the `require` of its optional addons.
+    transform: {
+      define: {
+        'process.env.WS_NO_BUFFER_UTIL': 'true',
+        'process.env.WS_NO_UTF_8_VALIDATE': 'true',
+      },
+    },
+    output: { file: join(OUT, 'ws.js'), charset: 'ascii', comments: false },
+  });
 }
 
 /** `scripts/licenses/` has the notices that a package is published without. */
@@ -86,3 +114,4 @@ function writeLicenses(chunks) {
 
 rmSync(OUT, { recursive: true, force: true });
 writeLicenses((await Promise.all(Object.entries(PROGRAMS).map(bundle))).flat());
+await convertWs();

@@ -4,8 +4,9 @@
  *   npm run pack:client -- [--out DIRECTORY]
  *
  * Prints the path of the tarball. The Node.js client is one CommonJS file that the ES module entry
- * re-exports, so a program that loads both has one set of error classes. `msgpackr` is bundled:
- * installed, it has over 2 MB and brings a native addon.
+ * re-exports, so a program that loads both has one set of error classes. Bundlers get ES modules
+ * for both, through the export condition `module`, because an ES module bundle has no `require`.
+ * `msgpackr` is bundled: installed, it has over 2 MB and brings a native addon.
  */
 import { execFileSync } from 'node:child_process';
 import {
@@ -47,6 +48,7 @@ const subpathExport = (name) => [
   {
     types: { import: `./${name}.d.mts`, default: `./${name}.d.ts` },
     ...(name === 'next' && { 'edge-light': './next.edge.mjs' }),
+    module: `./module/${name}.mjs`,
     import: `./${name}.mjs`,
     default: `./${name}.js`,
   },
@@ -63,11 +65,13 @@ const MANIFEST = {
   engines,
   main: './index.js',
   types: './index.d.ts',
+  imports: { '#ws': { ...manifest.imports['#ws'], default: './module/ws.mjs' } },
   exports: {
     '.': {
       types: { import: './index.d.mts', default: './index.d.ts' },
       'edge-light': './edge.mjs',
       browser: './browser.mjs',
+      module: './module/index.mjs',
       import: './index.mjs',
       default: './index.js',
     },
@@ -92,8 +96,8 @@ console.log(await cache.get('user:7'));
 await cache.close();
 \`\`\`
 
-The reference is \`docs/guides/client.md\` in the Orlop repository. This package contains a copy of
-msgpackr, under the terms in \`LICENSE.msgpackr\`.
+The reference is \`docs/guides/client.md\` in the Orlop repository. This package contains copies of
+msgpackr and ws, under the terms in \`LICENSE.msgpackr\` and \`LICENSE.ws\`.
 `;
 
 function fail(message) {
@@ -109,19 +113,35 @@ function parseFlags() {
   }
 }
 
-async function bundle(entry, platform, format, file, plugins = []) {
+async function bundleWith(options, outputOptions) {
   const { output } = await build({
-    input: join(built, entry),
-    platform,
-    plugins,
-    external: [/^node:/, ...Object.keys({ ...MANIFEST.dependencies, ...peerDependencies })],
+    external: [/^node:/, '#ws', ...Object.keys(peerDependencies)],
     // The entry point without the native addon.
     resolve: { alias: { msgpackr: join(msgpackr, 'index.js') } },
     cwd: root,
-    output: { file, format, esModule: false, exports: 'named' },
+    ...options,
+    output: { esModule: false, exports: 'named', ...outputOptions },
   });
-  const unlicensed = output[0].moduleIds.find((id) => /node_modules.(?!msgpackr\b)/.test(id));
+  const modules = output.flatMap(({ moduleIds }) => moduleIds);
+  const unlicensed = modules.find((id) => /node_modules.(?!msgpackr\b)/.test(id));
   if (unlicensed !== undefined) throw new Error(`${unlicensed} was bundled without its license`);
+}
+
+function bundle(entry, platform, format, file, plugins = []) {
+  const options = { input: join(built, entry), platform, plugins };
+  return bundleWith(options, { file, format, paths: { '#ws': 'ws' } });
+}
+
+/** The ES modules for bundlers. They share their common code, and so the error classes. */
+async function addModules(dir) {
+  const adapters = Object.entries(ADAPTERS).map(([name, module]) => [name, `adapters/${module}`]);
+  const entries = [['index', 'client/index'], ['protobuf', 'protocol/protobuf'], ...adapters];
+  const input = Object.fromEntries(
+    entries.map(([name, path]) => [name, join(built, `${path}.js`)]),
+  );
+  const names = { entryFileNames: '[name].mjs', chunkFileNames: 'shared/[name].mjs' };
+  await bundleWith({ input, platform: 'node' }, { dir, format: 'esm', ...names });
+  cpSync(join(root, manifest.imports['#ws'].default), join(dir, 'ws.mjs'));
 }
 
 /** Copies the declarations of `module`, a path in `dist/src`, and all those that they import. */
@@ -170,7 +190,9 @@ async function assemble(folder) {
     './types/protocol/serializer.js',
   );
   for (const [name, module] of Object.entries(ADAPTERS)) await addAdapter(name, module, folder);
+  await addModules(join(folder, 'module'));
   cpSync(join(root, 'LICENSE'), join(folder, 'LICENSE'));
+  cpSync(join(root, 'node_modules/ws/LICENSE'), join(folder, 'LICENSE.ws'));
   cpSync(join(msgpackr, 'LICENSE'), join(folder, 'LICENSE.msgpackr'));
   const files = {
     'package.json': `${JSON.stringify(MANIFEST, undefined, 2)}\n`,

@@ -7,6 +7,8 @@ import { existsSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
+const NO_ROOT = 'cannot find the orlop package root; if you use a bundler, mark orlop as external';
+
 function isRoot(directory: string): boolean {
   const manifest = join(directory, 'package.json');
   if (!existsSync(manifest)) return false;
@@ -16,11 +18,7 @@ function isRoot(directory: string): boolean {
 function findRoot(directory: string): string {
   if (isRoot(directory)) return directory;
   const parent = dirname(directory);
-  if (parent === directory) {
-    throw new Error(
-      'cannot find the orlop package root; if you use a bundler, mark orlop as external',
-    );
-  }
+  if (parent === directory) throw new Error(NO_ROOT);
   return findRoot(parent);
 }
 
@@ -28,6 +26,8 @@ let root: string | undefined;
 
 /** The absolute path of the package directory. */
 export function packageRoot(): string {
+  // A CommonJS bundle has an empty `import.meta`.
+  if (import.meta.url === undefined) throw new Error(NO_ROOT);
   root ??= findRoot(dirname(fileURLToPath(import.meta.url)));
   return root;
 }

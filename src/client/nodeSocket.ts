@@ -1,6 +1,9 @@
-/** Adapts the `ws` package to the client's `Socket` interface. */
+/**
+ * Adapts the `ws` package to the client's `Socket` interface. In Node, `#ws` is a build of it as an
+ * ES module (`scripts/buildBundle.mjs`). Bun and Deno import the package itself.
+ */
 import type { TcpNetConnectOpts, Socket as TcpSocket } from 'node:net';
-import { WebSocket } from 'ws';
+import { WebSocket } from '#ws';
 import { messageOf } from '../base/errors.js';
 import { tryParseJson } from '../base/json.js';
 import { systemRandom } from '../base/random.js';

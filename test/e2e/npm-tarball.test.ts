@@ -48,8 +48,10 @@ describe('the tarball', () => {
     const { dependencies, optionalDependencies, peerDependencies } = JSON.parse(
       read('package.json'),
     );
+    const aliases = JSON.parse(read('package.json')).imports;
     const declared = Object.keys({ ...dependencies, ...optionalDependencies, ...peerDependencies });
     const resolves = (importer: string, name: string): boolean => {
+      if (name in aliases) return existsSync(join(installed, aliases[name].default));
       if (!name.startsWith('.')) {
         return isBuiltin(name) || declared.some((one) => `${name}/`.startsWith(`${one}/`));
       }

@@ -1,5 +1,7 @@
 /** Runs each adapter inside its framework, against one cluster of three nodes. */
 import { describe } from 'vitest';
+import { packageRoot } from '../../../src/base/packageRoot.js';
+import { describeBundledCache, describeBundles } from './bundles.js';
 import { useDeployment } from './deployment.js';
 import { describeRateLimit, describeSessions } from './express.js';
 import {
@@ -23,3 +25,5 @@ describe('express-session', () => describeSessions(deployment));
 describe('express-rate-limit', () => describeRateLimit(deployment));
 describe('the handlers of Next.js 16.5.3', () => describeNextHandlers(deployment));
 describe('the shop example', () => describeShop(deployment));
+describe('orlop, bundled by esbuild', () => describeBundles(deployment, packageRoot()));
+describe('the in-process cache, bundled by esbuild', describeBundledCache);

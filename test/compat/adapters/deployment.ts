@@ -92,6 +92,8 @@ export function copyApplication(source: string, name: string): string {
   return folder;
 }
 
+export const CLIENT_FOLDER = join(import.meta.dirname, 'node_modules', '@orlop', 'client');
+
 /** Unpacks `@orlop/client` beside the frameworks, as a user gets it. */
 export function installClient(): void {
   const pack = [
@@ -100,9 +102,8 @@ export function installClient(): void {
     join(import.meta.dirname, 'build'),
   ];
   const tarball = execFileSync(process.execPath, pack, { encoding: 'utf8' }).trim();
-  const target = join(import.meta.dirname, 'node_modules', '@orlop', 'client');
-  mkdirSync(target, { recursive: true });
-  execFileSync('tar', ['-xzf', tarball, '-C', target, '--strip-components=1']);
+  mkdirSync(CLIENT_FOLDER, { recursive: true });
+  execFileSync('tar', ['-xzf', tarball, '-C', CLIENT_FOLDER, '--strip-components=1']);
 }
 
 const environmentWith = (variables: Record<string, string>) =>

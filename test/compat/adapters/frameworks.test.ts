@@ -1,6 +1,7 @@
 /** The adapters inside Fastify, NestJS, Next.js and Nitro, and those of the guide. */
 import { beforeAll, describe } from 'vitest';
-import { installClient, useDeployment } from './deployment.js';
+import { describeBundles } from './bundles.js';
+import { CLIENT_FOLDER, installClient, useDeployment } from './deployment.js';
 import { describeFastifySessions } from './fastify.js';
 import { describeGuide } from './guide.js';
 import { describeNest } from './nest.js';
@@ -18,3 +19,4 @@ describe('NestJS', () => describeNest(deployment));
 describe('Next.js 16.5.3', () => describeNext(deployment));
 describe('nitropack 2.14.0', () => describeNitro(deployment));
 describe('the code of the guide', () => describeGuide(deployment));
+describe('@orlop/client, bundled by esbuild', () => describeBundles(deployment, CLIENT_FOLDER));

@@ -38,7 +38,7 @@ const SOCKETS_ALLOWED = new RegExp(
 
 const BANS: readonly Ban[] = [
   {
-    modules: /^(node:)?(net|tls|http|https|http2|dgram)$|^ws$|^uWebSockets\.js$|^uws-pack$/,
+    modules: /^(node:)?(net|tls|http|https|http2|dgram)$|^#?ws$|^uWebSockets\.js$|^uws-pack$/,
     allowedIn: SOCKETS_ALLOWED,
     instead: 'sockets belong in src/{server,redis/port,client,cluster/{transport,discovery}}',
   },

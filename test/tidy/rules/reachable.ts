@@ -40,7 +40,7 @@ export function nodeOnlyImports(entry: string, sources: readonly Source[]): Find
     const source = byPath.get(path);
     if (source === undefined) return [];
     return importsOf(source)
-      .filter(({ specifier, typeOnly }) => !typeOnly && /^node:|^ws$/.test(specifier))
+      .filter(({ specifier, typeOnly }) => !typeOnly && /^node:|^#?ws$/.test(specifier))
       .map(({ specifier }) => `${path}:1 ${specifier}: browsers load this file via ${entry}`);
   });
 }
