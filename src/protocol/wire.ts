@@ -1,6 +1,7 @@
 /**
- * Constants of wire protocol version 1. `docs/internals/protocol.md` is the specification, and
- * tests check its vectors. All integers are little-endian.
+ * Constants of wire protocol version 1. `docs/api/websocket.md` and
+ * `docs/internals/protocol.md` are the specification, and tests check their vectors.
+ * All integers are little-endian.
  *
  * A request is a header, the optional fields whose flags are set, the key, and the value:
  *
@@ -73,6 +74,8 @@ export const OP_HELLO = 0x01;
 export const OP_PING = 0x02;
 /** Returns the node's name and cluster. Valid only before HELLO, and needs no token. */
 export const OP_IDENTIFY = 0x03;
+/** Returns the owners of all slots, for clients that do not compute them from the topology. */
+export const OP_SLOT_TABLE = 0x04;
 /** Reads a value. */
 export const OP_GET = 0x10;
 /** Stores a value. */

@@ -104,6 +104,7 @@ const COMMAND_CASES: Readonly<Record<string, readonly Case[]>> = {
   fill: [{ needs: 'write', request: { flags: wire.FLAG_VERSION, version: 1n, value: '1' } }],
   purge: [{ needs: 'node', request: { flags: wire.FLAG_VERSION, version: 1n } }],
   read_call: [{ needs: 'read', call: (key) => `strlen ${key}` }],
+  slot_table: [{ needs: '' }],
   topology: [{ needs: '' }],
   watch_topology: [{ needs: '' }],
   session: [{ needs: '' }],

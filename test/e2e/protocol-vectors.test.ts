@@ -80,7 +80,7 @@ function idAndStatus(response: Uint8Array): [id: number, status: number] {
 }
 
 describe.each(SLOW_SUITE_LISTENERS)(
-  'a node matches the vectors in docs/internals/protocol.md ($name)',
+  'a node matches the vectors of the specification ($name)',
   ({ flags }) => {
     let server: TestServer;
     beforeAll(async () => {

@@ -64,6 +64,7 @@ export const CASES: Readonly<Record<string, (keys: Keys, token: string) => Case[
       call(`llen ${keys.absent()}`, 0, 1),
       call(`llen ${keys.value()}`, 1),
     ].map((request) => ({ ...request, opcode: wire.OP_READ_CALL })),
+  slot_table: () => [{}],
   topology: () => [{}],
   watch_topology: () => [{}],
   session: () => [{}],

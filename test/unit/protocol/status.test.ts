@@ -3,10 +3,17 @@ import { describe, expect, test } from 'vitest';
 import { packageFile } from '../../../src/base/packageRoot.js';
 import { COMMANDS, commandOf } from '../../../src/protocol/commands.js';
 import * as errors from '../../../src/protocol/errors.js';
-import { STATUS, STATUSES, statusName, statusOf } from '../../../src/protocol/status.js';
+import {
+  FIRST_ERROR,
+  STATUS,
+  STATUSES,
+  statusName,
+  statusOf,
+} from '../../../src/protocol/status.js';
 import * as wire from '../../../src/protocol/wire.js';
 
-const spec = readFileSync(packageFile('docs', 'internals', 'protocol.md'), 'utf8');
+const clientPage = readFileSync(packageFile('docs', 'api', 'websocket.md'), 'utf8');
+const spec = clientPage + readFileSync(packageFile('docs', 'internals', 'protocol.md'), 'utf8');
 
 describe('the status table', () => {
   test('has unique codes and names, sorted by code', () => {
@@ -16,12 +23,18 @@ describe('the status table', () => {
     expect(new Set(STATUSES.map((row) => row.name)).size).toBe(codes.length);
   });
 
-  test('matches docs/internals/protocol.md', () => {
-    const rows = STATUSES.map(
-      ({ code, name, http, message }) => `| ${code} | \`${name}\` | ${http} | ${message} |`,
-    );
-    for (const row of rows) expect(spec).toContain(row);
-    expect([...spec.matchAll(/^\| \d+ \| `[A-Z_]+` \| \d+ \|/gm)].length).toBe(rows.length);
+  test('has the codes and the effects that docs/api/websocket.md gives', () => {
+    const section = /^## Statuses$(.*?)^## /ms.exec(clientPage)?.[1] ?? '';
+    const listed = section.split('\n').flatMap((line) => {
+      const outcome = line.includes('| unknown |') ? 'unknown' : 'none';
+      const pairs = [...line.matchAll(/(\d+) `(\w+)`/g)];
+      return pairs.map(([, code, name]) => ({ code: Number(code), name, outcome }));
+    });
+    expect(listed.length).toBeGreaterThan(20);
+    for (const { code, name, outcome } of listed) {
+      expect(statusName(code)).toBe(name);
+      if (code >= FIRST_ERROR) expect(errors.errorOfStatus(code).outcome, name).toBe(outcome);
+    }
   });
 
   test('looks up known and unknown codes', () => {
@@ -48,7 +61,7 @@ describe('the status table', () => {
   });
 });
 
-describe('docs/internals/protocol.md matches the wire constants', () => {
+describe('the specification matches the wire constants', () => {
   const named = (prefix: string): [string, number][] =>
     Object.entries(wire)
       .filter(([name]) => name.startsWith(prefix))
@@ -68,10 +81,10 @@ describe('docs/internals/protocol.md matches the wire constants', () => {
     const flags = named('FLAG_').filter(([name]) => !aliases.includes(name));
     for (const command of COMMANDS.filter(({ handler }) => handler !== 'service')) {
       const code = `0x${command.opcode.toString(16).padStart(2, '0')}`;
-      const row = new RegExp(`^\\| \`${code}\` \\| \\[${command.name}\\].*\\|(.*)\\|$`, 'm').exec(
-        spec,
-      );
-      const documented = [...(row?.[1] ?? 'missing').matchAll(/`(\w+)`/g)].map((match) => match[1]);
+      const row = new RegExp(`^\\| \`${code}\` \\| \\[${command.name}\\].*\\|(.*)\\|$`, 'gm');
+      const cells = [...spec.matchAll(row)].map((match) => match[1]);
+      expect(cells, command.name).not.toEqual([]);
+      const documented = [...cells.join().matchAll(/`(\w+)`/g)].map((match) => match[1]);
       // These share their bits with other flags.
       const otherNames = [
         command.category === 'read' ? 'KEEP_TTL' : 'WITH_EXPIRY',

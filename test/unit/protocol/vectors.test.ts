@@ -87,6 +87,7 @@ describe('a response vector', () => {
       version: bigOf(v, 'version') ?? 0n,
       ttlMs: Number(bigOf(v, 'ttlMs') ?? 0n),
       cursor: bigOf(v, 'cursor') ?? 0n,
+      expiryMs: Number(bigOf(v, 'expiryMs') ?? 0n),
       body: dataOf(v, 'body'),
     });
     expect(hex(writer.frame())).toBe(hex(bytesOf(v)));
@@ -102,6 +103,7 @@ describe('a response vector', () => {
     expect(reader.version()).toBe(bigOf(v, 'version'));
     expect(reader.ttlMs()).toBe(fieldOf(v, 'ttlMs') && numberOf(v, 'ttlMs'));
     expect(reader.cursor()).toBe(bigOf(v, 'cursor'));
+    expect(reader.expiryMs()).toBe(Number(bigOf(v, 'expiryMs') ?? 0n));
     expect(reader.body()).toEqual(dataOf(v, 'body'));
     expect(reader.size).toBe(bytesOf(v).length);
     expect(reader.next()).toBe(false);

@@ -13,8 +13,8 @@ import {
 import { layout, member } from '../cluster/support/clusters.js';
 import { bytesOf, fieldOf, numberOf, vectorsOf } from '../protocol/support/vectors.js';
 
-const PAGE = 'cluster.md';
-const page = readFileSync(packageFile('docs', 'internals', PAGE), 'utf8');
+const PAGES = ['internals/cluster.md'];
+const slotPage = readFileSync(packageFile('docs', 'api', 'websocket-vectors.md'), 'utf8');
 
 /** Parses a member of a placement vector: `id*weight/zone`. */
 function memberOf(text: string): Member {
@@ -29,8 +29,8 @@ function textOf({ id, host, port, gossipPort, weight, zone }: Member): string {
   return `${id}@${host}:${port}/${gossipPort}${share}${zone === '' ? '' : `/${zone}`}`;
 }
 
-describe('the vectors in docs/internals/cluster.md', () => {
-  const slots = [...page.matchAll(/^\| `([^`]+)` \| (\d+) \|$/gm)];
+describe('the vectors of slots, topologies and placements', () => {
+  const slots = [...slotPage.matchAll(/^\| `([^`]+)` \| (\d+) \|$/gm)];
 
   test.each(slots.map((match) => [match[1] ?? '', Number(match[2])] as const))(
     'match the slot of %s',
@@ -41,11 +41,11 @@ describe('the vectors in docs/internals/cluster.md', () => {
 
   test('cover slots, topologies and placements', () => {
     expect(slots.length).toBeGreaterThan(5);
-    expect(vectorsOf('configuration', PAGE).length).toBeGreaterThan(1);
-    expect(vectorsOf('placement', PAGE).length).toBeGreaterThan(2);
+    expect(vectorsOf('configuration', PAGES).length).toBeGreaterThan(1);
+    expect(vectorsOf('placement', PAGES).length).toBeGreaterThan(2);
   });
 
-  test.each(vectorsOf('configuration', PAGE))('match the encoding of $name', (vector) => {
+  test.each(vectorsOf('configuration', PAGES))('match the encoding of $name', (vector) => {
     const bytes = bytesOf(vector);
     const topology = decodeTopology(bytes);
     expect(encodeTopology(topology)).toEqual(bytes);
@@ -59,7 +59,7 @@ describe('the vectors in docs/internals/cluster.md', () => {
     expect(members).toBe(fieldOf(vector, 'members'));
   });
 
-  test.each(vectorsOf('placement', PAGE))('match the owners of $name', (vector) => {
+  test.each(vectorsOf('placement', PAGES))('match the owners of $name', (vector) => {
     const members = (fieldOf(vector, 'members') ?? '').split(' ').map(memberOf);
     const placement = placementOf(layout(members, numberOf(vector, 'replicas')), 'hash');
     for (const entry of (fieldOf(vector, 'owners') ?? '').split(' ')) {

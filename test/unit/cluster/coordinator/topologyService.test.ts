@@ -3,11 +3,13 @@ import { TopologyService } from '../../../../src/cluster/coordinator/topologySer
 import { Services } from '../../../../src/pipeline/services.js';
 import { FrameWriter } from '../../../../src/protocol/frameWriter.js';
 import { encodeRequest } from '../../../../src/protocol/request.js';
-import { ResponseReader } from '../../../../src/protocol/responseReader.js';
+import { firstResponse, ResponseReader } from '../../../../src/protocol/responseReader.js';
 import { STATUS } from '../../../../src/protocol/status.js';
 import {
+  ENCODING_JSON,
   FLAG_VERSION,
   OP_GET,
+  OP_SLOT_TABLE,
   OP_TOPOLOGY,
   OP_WATCH_TOPOLOGY,
   REQUEST_LEVEL_AT,
@@ -16,6 +18,7 @@ import {
 } from '../../../../src/protocol/wire.js';
 import { CLIENT } from '../../../../src/security/principal.js';
 import { applyChange } from '../../../../src/topology/change.js';
+import { slotTableOf } from '../../../../src/topology/slotTable.js';
 import type { Topology } from '../../../../src/topology/topology.js';
 import { decodeTopology } from '../../../../src/topology/topologyCodec.js';
 import { ClusterView } from '../../../../src/topology/view.js';
@@ -104,6 +107,25 @@ describe('TopologyService', () => {
     services.close(client);
     view.setTopology(next);
     expect([client.received, other.received]).toEqual([[], []]);
+  });
+
+  test('sends the latest slot table if it is newer, and at most one for each frame', () => {
+    const { view, handler: services, client } = rig();
+    const ask = (...versions: number[]): unknown[] => {
+      services.request(client, Buffer.concat(versions.map((it) => requestOf(OP_SLOT_TABLE, it))));
+      return client.received.splice(0).map((bytes) => {
+        const response = firstResponse(bytes);
+        const isJson = response.encoding === ENCODING_JSON;
+        return isJson ? JSON.parse(Buffer.from(response.body()).toString()) : response.status;
+      });
+    };
+    expect(ask(0)).toEqual([STATUS.NOT_FOUND]);
+    view.setTopology(two);
+    expect(ask(0, 0)).toEqual([slotTableOf(two), STATUS.UNSUPPORTED]);
+    expect(ask(1)).toEqual([STATUS.NOT_FOUND]);
+    const next = applyChange(two, { kind: 'demote', ids: ['a'] });
+    view.setTopology(next);
+    expect(ask(1)).toEqual([slotTableOf(next)]);
   });
 
   test('validates requests as documented and accepts any known level', () => {

@@ -1,6 +1,6 @@
 /**
  * The native protocol: its numbers, a request for each opcode, and the bodies that are not plain
- * values. The vectors in `docs/internals/protocol.md` cover the framing and the common responses.
+ * values. The vectors of the specification cover the framing and the common responses.
  */
 
 import { peerCallRequest } from '../../../../src/admin/peerCalls.js';
@@ -111,6 +111,7 @@ const REQUESTS: Record<string, Partial<Request>> = {
   OP_LEASE: leaseRequest(key, 1000, VERSION),
   OP_FILL: fillRequest({ id: 0, opcode: wire.OP_SET, key, value }, VERSION),
   OP_PURGE: { key, ...WITH_VERSION },
+  OP_SLOT_TABLE: { flags: wire.FLAG_VERSION, version: 7n },
   OP_TOPOLOGY: { flags: wire.FLAG_VERSION, version: 7n },
   OP_WATCH_TOPOLOGY: { flags: wire.FLAG_VERSION, version: 7n },
   OP_SESSION: { value: Uint8Array.of(1, 0, 0, 0) },

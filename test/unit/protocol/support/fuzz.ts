@@ -1,6 +1,6 @@
 /**
  * Differential fuzzing of the compiled core against the reference decoder: both must give the same
- * status for each request. The corpus is the vectors of `docs/internals/protocol.md`, and a fuzzed
+ * status for each request. The corpus is the vectors of the specification, and a fuzzed
  * frame is a concatenation of mutated vectors.
  *
  * The reference decoder has no clock or hash table, so either result is accepted for an expiry too

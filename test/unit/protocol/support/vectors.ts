@@ -34,9 +34,11 @@ function parse(block: string): Vector {
   return { kind: lookUp('vector'), name: lookUp('name'), fields };
 }
 
-/** The vectors of one kind in a page under `docs/internals/`. */
-export function vectorsOf(kind: string, name = 'protocol.md'): Vector[] {
-  const page = readFileSync(packageFile('docs', 'internals', name), 'utf8');
+const PAGES = ['api/websocket-vectors.md', 'internals/protocol.md'];
+
+/** The vectors of one kind in pages under `docs/`. */
+export function vectorsOf(kind: string, pages = PAGES): Vector[] {
+  const page = pages.map((path) => readFileSync(packageFile('docs', path), 'utf8')).join('\n');
   const all = [...page.matchAll(/^```vector\n(.*?)^```$/gms)].map((match) => parse(match[1] ?? ''));
   return all.filter((vector) => vector.kind === kind);
 }
