@@ -23,8 +23,9 @@ export function coalesce(scheduler: Scheduler, task: () => void): () => void {
   };
   return () => {
     if (isScheduled) return;
-    isScheduled = true;
+    // In this order, a call that is interrupted does not block the later ones.
     scheduler.soon(run);
+    isScheduled = true;
   };
 }
 

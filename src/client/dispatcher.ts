@@ -80,6 +80,11 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
   #lastError: OrlopError | undefined;
   /** Set once the dispatcher is closed or has failed permanently; new calls fail with it. */
   #fatalError: OrlopError | undefined;
+  /**
+   * Stays set if a stack overflow or a timeout of `node:vm` interrupts the writing of a request or
+   * a frame. An id could then be sent twice, so nothing more is written on this connection.
+   */
+  #isWriting = false;
   #drained: (() => void) | undefined;
   #closing: Promise<void> | undefined;
 
@@ -98,8 +103,8 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
     this.connection = new Connection(urls, context, this);
     this.#node = { url: this.connection.url };
     this.#frames = new FrameBuilder(context, (frame) => {
-      this.connection.send(frame);
       this.#inFlight.markSent();
+      this.connection.send(frame);
     });
     const canMove = (): boolean => observer.canMove === true;
     this.keepalive = new Keepalive(context, this.#inFlight, this.connection, canMove);
@@ -176,9 +181,26 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
    * must be at least `FIRST_CONTROL_ID`, and the connection must be up.
    */
   sendControl(request: Request): void {
+    if (this.#isWriting) return;
+    this.#beginWrite();
     this.#frames.flush();
-    this.#frames.append(request);
-    this.#flushSoon();
+    this.#append(request);
+    this.#isWriting = false;
+  }
+
+  /** The flush comes in any case, because it notices an interruption. */
+  #beginWrite(): void {
+    this.#scheduleFlush();
+    this.#isWriting = true;
+  }
+
+  #append(request: Request): number {
+    try {
+      return this.#frames.append(request);
+    } catch (error) {
+      if (error instanceof OrlopError) this.#isWriting = false;
+      throw error;
+    }
   }
 
   /** Accepts a call. Never throws, and the call always settles by its deadline. */
@@ -239,7 +261,7 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
   hasCapacity(): boolean {
     const { maxInFlightCalls, maxInFlightBytes } = this.#context;
     const { count, bytes } = this.#inFlight;
-    const isHeld = this.#paused || this.keepalive.isThawing;
+    const isHeld = this.#paused || this.keepalive.isThawing || this.#isWriting;
     return count < maxInFlightCalls && bytes < maxInFlightBytes && !isHeld;
   }
 
@@ -249,13 +271,15 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
     request.deadlineMs = remainingMs > MAX_DEADLINE_MS ? 0 : remainingMs;
     const control = this.#nextControlRequest?.();
     if (control !== undefined) this.sendControl(control);
-    const size = this.#frames.append(request);
+    this.#beginWrite();
+    const size = this.#append(request);
     if (!this.#inFlight.awaitsResponse(this.#nowMs)) this.keepalive.recordFirstRequest(this.#nowMs);
     this.#inFlight.add(call, index, size);
     this.#inFlight.recordHold(request, this.#nowMs);
     const { count, unsentCount } = this.#inFlight;
     const isEarlyFrame = count === EARLY_FRAME_REQUESTS && unsentCount === count;
     if (isEarlyFrame || this.#frames.full) this.#frames.flush();
+    this.#isWriting = false;
   }
 
   #flushSoon(): void {
@@ -263,6 +287,7 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
   }
 
   #flush(): void {
+    if (this.#isWriting) this.connection.drop(new DisconnectedError('a call was interrupted'));
     if (!this.connection.up) return;
     this.#frames.flush();
     this.#drain();
@@ -386,6 +411,7 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
    */
   #abortInFlight(error: OrlopError): void {
     this.#frames.discard();
+    this.#isWriting = false;
     const queuesOffline =
       this.observer.isOnlyNode && this.#fatalError === undefined && this.#context.offlineQueue;
     const mayWait = queuesOffline && error instanceof DisconnectedError;

@@ -49,8 +49,9 @@ export class FrameWriter {
   #resize(capacity: number): void {
     const bytes = new Uint8Array(capacity);
     bytes.set(this.bytes.subarray(0, this.#at));
-    this.bytes = bytes;
+    // No call comes between the two assignments, where a stack overflow could separate them.
     this.view = new DataView(bytes.buffer);
+    this.bytes = bytes;
   }
 
   /** Appends `length` bytes, and returns their offset. The caller must then fill in all of them. */
