@@ -40,7 +40,8 @@ export {
 } from "./memory/allocator";
 export { closeGate, haveLanesLeft, openGate } from "./memory/exclusiveSection";
 export {
-  ITEM_HEADER_BYTES, ITEM_LONG_HEADER_BYTES, ITEM_ALIGN, STATE_MASK, STATE_LIVE, ITEM_TOMBSTONE,
+  ITEM_HEADER_BYTES, ITEM_LONG_HEADER_BYTES, ITEM_ALIGN, STATE_MASK, STATE_LIVE, STATE_PENDING,
+  ITEM_TOMBSTONE,
   ITEM_PAGED, ITEM_TREE, ITEM_LOCATED, ITEM_MERGED, ITEM_UNLINKED, ITEM_VERSION, ITEM_LIFETIME,
   ITEM_VALUE_LENGTH, ITEM_STATE, ITEM_KEY_LENGTH, ITEM_KIND, ITEM_POLICY_STATE,
   ITEM_LONG_KEY_LENGTH, ITEM_LONG_VALUE_LENGTH,
@@ -138,7 +139,7 @@ export {
 } from "./exec/execute";
 export { format } from "./exec/initArena";
 export * from "./exec/gauges";
-export { decidedDatabase, recoverLane } from "./exec/laneRecovery";
+export { decidedDatabase, isHoldingUp, recoverLane, recoverOwnLane } from "./exec/laneRecovery";
 export { needsShrink, shrink } from "./exec/shrink";
 export { BATCH_SLOT_BYTES } from "./exec/slot";
 export * from "./exec/split";

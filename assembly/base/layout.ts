@@ -266,6 +266,8 @@ export const L_CUT_WORD: u32 = 88;
 export const L_CACHE_RECORDS: u32 = 92;
 /** The database plus 1 of a commit that has begun to write, in one of its arenas; else 0. */
 export const L_DECIDED: u32 = 96;
+/** The pending item that this lane is inserting, 0 = none: see `commands/insert.ts`. */
+export const L_INSERTING: u32 = 100;
 /** The draft whose nodes this lane is passing to its key, 0 = none: see `commands/draft.ts`. */
 export const L_COMMITTED_DRAFT: u32 = 120;
 /** The tails of the two feed consumers: the data log and replication. */

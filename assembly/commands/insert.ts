@@ -17,6 +17,7 @@
  *
  * A full chain grows or evicts an item: see `chainEviction.ts`.
  */
+import { L_INSERTING, laneAt } from "../base/layout";
 import { isLanePinned } from "../memory/epoch";
 import {
   ITEM_MERGED, STATE_DEAD, STATE_LIVE, STATE_PENDING, decideItem, itemBytes, itemFlags, itemHasKey,
@@ -54,9 +55,11 @@ export function insertItem(hash: u64, item: u32): bool {
   if (!ASC_NO_ASSERT) assert(isLanePinned() && itemState(item) == STATE_PENDING);
   const word = entryOf(hash, item) | newStamp(item) | ENTRY_TENTATIVE;
   const policyState = itemPolicyState(item);
+  store<u32>(laneAt, item, L_INSERTING);
   const at = freeAt != 0 && swapEntry(freeAt, 0, word) ? freeAt : installEntry(hash, word);
   wasChainFull = at == 0;
   if (wasChainFull) {
+    store<u32>(laneAt, 0, L_INSERTING);
     decideItem(item, STATE_DEAD);
     addDead(segmentOfItem(item), itemBytes(item));
     return false;
@@ -68,6 +71,7 @@ export function insertItem(hash: u64, item: u32): bool {
     current = item;
     currentAt = at;
   } while (itemState(item) == STATE_PENDING);
+  store<u32>(laneAt, 0, L_INSERTING);
   if (itemState(item) == STATE_LIVE) {
     // `resolve` has usually cleared the bit, and a failed swap costs as much as a successful one.
     if (loadEntry(at) == word) swapEntry(at, word, word & ~ENTRY_TENTATIVE);

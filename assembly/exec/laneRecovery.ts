@@ -3,13 +3,14 @@
  * prepared feed record are resolved against the table, its active segments are sealed, the segment
  * it was cleaning is put back, its locks and the gate are released, and its waiters are forgotten.
  */
+import { DATABASES } from "../base/database";
 import {
-  H_LANES_ATTACHED, L_ATTACHED, L_COMMITTED_DRAFT, L_DECIDED, L_EDITED, PAGES_PER_SEGMENT,
-  laneBlock, pageShift, segments,
+  H_LANES_ATTACHED, L_ATTACHED, L_COMMITTED_DRAFT, L_DECIDED, L_EDITED, L_EPOCH, L_INSERTING,
+  PAGES_PER_SEGMENT, lane, laneBlock, pageShift, segments,
 } from "../base/layout";
-import { sealLane } from "../memory/allocator";
-import { advanceEpoch, pin, unpin, unpinLane } from "../memory/epoch";
-import { openGate } from "../memory/exclusiveSection";
+import { isAtCursor, resumeCursors, sealLane } from "../memory/allocator";
+import { UNPINNED, advanceEpoch, isLanePinned, pin, unpin, unpinLane } from "../memory/epoch";
+import { isGateClosed, isGateHeldBy, openGate } from "../memory/exclusiveSection";
 import { hashOfItem } from "../memory/hash";
 import {
   ITEM_PAGED, STATE_DEAD, STATE_PENDING, decideItem, itemFlags, itemInlineAt, itemKeyAt,
@@ -25,7 +26,7 @@ import {
   segmentWord, wordLane, wordOf, wordPool, wordStamp, wordState,
 } from "../memory/segment";
 import { abandonSnapshot } from "../memory/snapshot";
-import { readClearVersion, setClock } from "../memory/version";
+import { clearVersionOf, readClearVersion, setClock } from "../memory/version";
 import { recoverCutWord } from "../table/consistentCut";
 import { recoverRemoval } from "../table/entry";
 import { recoverFeed } from "../table/feed";
@@ -43,16 +44,42 @@ export function decidedDatabase(n: u32): i32 {
   return load<i32>(laneBlock(n), L_DECIDED) - 1;
 }
 
+/** Whether other lanes may have to wait for lane `n`. */
+export function isHoldingUp(n: u32): bool {
+  return atomic.load<u64>(laneBlock(n), L_EPOCH) != UNPINNED || isGateHeldBy(n);
+}
+
+/**
+ * Recovers this lane from the instance that used it before, on any thread. Returns false while
+ * another lane holds the gate. If it is interrupted, it can be repeated. `keepsSegments` is for a
+ * lane that will be used again at once.
+ */
+export function recoverOwnLane(now: f64, keepsSegments: bool): bool {
+  // The earlier pin protects the items that the lane's words point at, so it must stay.
+  const wasPinned = isLanePinned();
+  if (!wasPinned) pin();
+  if (!isGateClosed()) return recover(lane, now, false, keepsSegments);
+  if (!wasPinned) unpin();
+  return false;
+}
+
 /**
  * Recovers lane `n`, whose thread must have exited. The lane can then be attached again, unless
  * the result is false: see `recoverCutWord`. With `keepsCommit`, the lane keeps its locks and the
  * gate for `redoCommit`, and must be recovered again after that.
  */
 export function recoverLane(n: u32, now: f64, keepsCommit: bool): bool {
+  return recover(n, now, keepsCommit, false);
+}
+
+function recover(n: u32, now: f64, keepsCommit: bool, keepsSegments: bool): bool {
   setClock(u64(now));
-  pin();
+  if (n != lane) pin();
   readClearVersion();
+  // A clear that has raised only its own word would later remove newer writes.
+  for (let database: u32 = 0; database < DATABASES; database++) clearVersionOf(database);
   recoverMove(n);
+  recoverInsert(n);
   recoverPages(n);
   if (load<u32>(laneBlock(n), L_COMMITTED_DRAFT)) decideInsert(load<u32>(laneBlock(n), L_EDITED));
   abandonSnapshot(n);
@@ -60,7 +87,8 @@ export function recoverLane(n: u32, now: f64, keepsCommit: bool): bool {
   endFreeingStep(n);
   recoverRemoval(n);
   recoverFeed(n);
-  sealLane(n);
+  if (keepsSegments) resumeCursors();
+  else sealLane(n);
   abandonCleaning(n);
   for (let s: u32 = 0; s < segments; s++) releaseSegment(segmentHeader(s), n);
   unpinLane(n);
@@ -83,10 +111,17 @@ export function recoverLane(n: u32, now: f64, keepsCommit: bool): bool {
 function releaseSegment(header: u32, n: u32): void {
   const word = segmentWord(header);
   const isCleaned = wordState(word) == SEGMENT_CLEANING && wordLane(word) == n;
-  if (!isCleaned && !isFilledBy(word, n)) return;
+  if (!isCleaned && (!isFilledBy(word, n) || isAtCursor(header, n))) return;
   const age = wordStamp(word);
   const state = age == 0 ? SEGMENT_PAGES : SEGMENT_SEALED;
   atomic.store<u64>(header, wordOf(state, 0, wordPool(word), age));
+}
+
+/** A later insert of the key would otherwise complete the one that lane `n` has begun. */
+function recoverInsert(n: u32): void {
+  const item = load<u32>(laneBlock(n), L_INSERTING);
+  if (item != 0) decideInsert(item);
+  store<u32>(laneBlock(n), 0, L_INSERTING);
 }
 
 /** Aborts a dead lane's insert if it is still pending, and otherwise finishes it. */

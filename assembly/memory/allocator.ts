@@ -15,7 +15,7 @@
  * between cores.
  */
 import {
-  H_HAS_TREES, H_LANES_ATTACHED, L_CURSORS, L_FILLED, enforcedQuotas, laneAt, laneBlock,
+  H_HAS_TREES, H_LANES_ATTACHED, L_CURSORS, L_FILLED, enforcedQuotas, lane, laneAt, laneBlock,
   segmentBytes, segmentShift, segments,
 } from "../base/layout";
 import {
@@ -225,6 +225,29 @@ export function sealLane(n: u32, cursors: u32 = CURSORS): void {
     if (header != 0 && isFilledBy(segmentWord(header), n)) sealAt(at);
     else resetCursor(at);
   }
+}
+
+/**
+ * Like `sealLane` for this lane, but keeps its segments of items active, without an incomplete last
+ * item. Frequent sealing would fill the arena with segments that are almost empty.
+ */
+export function resumeCursors(): void {
+  for (let cursor: u32 = 0; cursor < CURSORS; cursor++) {
+    const at = cursorAt(cursor);
+    const header = load<u32>(at, CURSOR_SEGMENT);
+    if (header == 0 || !isFilledBy(segmentWord(header), lane)) resetCursor(at);
+    else if (cursor >= CURSOR_LEAF) sealAt(at);
+    else store<u32>(at, load<u32>(at, CURSOR_COMMITTED), CURSOR_NEXT);
+  }
+}
+
+export function isAtCursor(header: u32, n: u32): bool {
+  for (let cursor: u32 = 0; cursor < CURSORS; cursor++) {
+    if (load<u32>(laneBlock(n) + cursor * CURSOR_BYTES, L_CURSORS + CURSOR_SEGMENT) == header) {
+      return true;
+    }
+  }
+  return false;
 }
 
 /** Commits the item last allocated under `cursor`, which expires at `expiryMs`. */

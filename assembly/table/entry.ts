@@ -260,12 +260,15 @@ export function moveEntry(at: u32, entry: u64, hash: u64, copy: u32): bool {
  */
 export function recoverRemoval(n: u32): void {
   const item = load<u32>(laneBlock(n), L_REMOVING);
-  if (item == 0) return;
-  store<u32>(laneBlock(n), 0, L_REMOVING);
-  if (!isPaged(item)) return;
-  if (find(hashOfItem(item), itemKeyAt(item), itemKeyLength(item))) {
-    const stored = entryItem(foundEntry);
-    if (isPaged(stored) && listSamePages(itemInlineAt(stored), itemInlineAt(item))) return;
+  if (item != 0 && isPaged(item) && !arePagesStored(item)) {
+    retirePages(itemInlineAt(item), poolOfItem(item));
   }
-  retirePages(itemInlineAt(item), poolOfItem(item));
+  // This comes last, because recovery may be interrupted and repeated.
+  store<u32>(laneBlock(n), 0, L_REMOVING);
+}
+
+function arePagesStored(item: u32): bool {
+  if (!find(hashOfItem(item), itemKeyAt(item), itemKeyLength(item))) return false;
+  const stored = entryItem(foundEntry);
+  return isPaged(stored) && listSamePages(itemInlineAt(stored), itemInlineAt(item));
 }

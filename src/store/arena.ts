@@ -338,6 +338,11 @@ export class Arena {
     return Atomics.load(this.#counters, (blockAt + this.constant('L_EPOCH')) / 8) !== 0n;
   }
 
+  /** Whether the lane is pinned or holds the gate, so that others may have to wait for it. */
+  isHoldingUp(lane: number): boolean {
+    return this.#core.functions.isHoldingUp(lane) !== 0;
+  }
+
   /**
    * Rejects all writes, including replicated ones, with `status`; 0 accepts them again. Writes
    * already executing may still complete.

@@ -86,7 +86,9 @@ export interface CoreFunctions {
   /** For these, see `recoverInArenas` in `lane.ts`. */
   decidedDatabase(lane: number): number;
   endStoring(): void;
-  /** These six return 0 or 1. */
+  /** These eight return 0 or 1. */
+  isHoldingUp(lane: number): number;
+  recoverOwnLane(nowMs: number, keepsSegments: boolean): number;
   redoCommit(database: number): number;
   recoverLane(lane: number, nowMs: number, keepsCommit?: boolean): number;
   needsShrink(): number;

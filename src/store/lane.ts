@@ -517,6 +517,14 @@ export class Lane implements StoreLane {
     Lane.recoverInArenas([this], lane, nowMs);
   }
 
+  /**
+   * Recovers the lane from its previous user, which must have run no Redis commands. This object is
+   * of no use afterwards. Returns false, having changed nothing, while another lane holds the gate.
+   */
+  recoverItself(nowMs: number, keepsSegments: boolean): boolean {
+    return this.#guard(() => this.#core.recoverOwnLane(nowMs, keepsSegments)) !== 0;
+  }
+
   /** `recoverLane` by a thread that has these lanes, one in each arena. */
   static recoverInArenas(own: readonly Lane[], lane: number, nowMs: number): void {
     const recover = (keepsCommit: boolean): number[] =>

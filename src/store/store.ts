@@ -246,6 +246,16 @@ export class Store {
     return this.arenas.some((arena) => arena.isInBatch(lane));
   }
 
+  /** See `Arena.isHoldingUp`. */
+  isHoldingUp(lane: number): boolean {
+    return this.arenas.some((arena) => arena.isHoldingUp(lane));
+  }
+
+  /** See `Lane.recoverItself`. No call may be running on lane `index`. */
+  recoverLane(index: number, nowMs: number, keepsSegments: boolean): boolean {
+    return this.arenas.every((arena) => arena.openLane(index).recoverItself(nowMs, keepsSegments));
+  }
+
   /** See `Arena.rejectWrites`. */
   rejectWrites(status: number): void {
     for (const arena of this.arenas) arena.rejectWrites(status);

@@ -36,6 +36,7 @@ class Audit {
     this.#checkSegments(entries, segments);
     this.#checkPages(entries, segments);
     this.#checkLanes();
+    this.#checkClears();
     return [...this.#problems, ...auditTrees(this.#memory, entries, segments, this.#deaths)];
   }
 
@@ -51,7 +52,8 @@ class Audit {
     const keys = new Set<string>();
     for (const { tentative, item } of entries) {
       const live = item.state === this.#map.constant('STATE_LIVE');
-      if (this.#deaths.length === 0 && (tentative || !live)) {
+      const isPending = item.state === this.#map.constant('STATE_PENDING');
+      if (isPending || (this.#deaths.length === 0 && (tentative || !live))) {
         this.#problems.push(`entry of "${item.key}" is uncommitted (item state ${item.state})`);
       }
       const name = `${item.isDraft ? 'the draft of ' : ''}"${item.key}"`;
@@ -62,6 +64,13 @@ class Audit {
         this.#problems.push(`"${item.key}" is in a segment with state ${state}`);
       }
     }
+  }
+
+  /** A clear that has raised only its own word would remove later writes. */
+  #checkClears(): void {
+    const map = this.#map;
+    if (map.long(map.constant('H_CLEAR_VERSIONS')) > map.long(map.constant('H_CLEAR_VERSION')))
+      this.#problems.push('a clear is unfinished');
   }
 
   #counted(name: string): number {

@@ -122,6 +122,10 @@ export const DEATH_SCENARIOS: readonly Scenario[] = deaths([
     actors: [sends(set('k', 'a')), survives([set('k', 'b')], [get('k'), set('k', 'c')])],
   },
   {
+    name: 'death in an insert of a key that is not written again',
+    actors: [sends(set('k', 'a')), survives([], [get('k')])],
+  },
+  {
     name: 'death in an overwrite',
     setup: preset(set('k', 'old')),
     actors: [sends(swap('k', 'a')), survives([get('k')], [swap('k', 'b'), get('k')])],
