@@ -121,3 +121,12 @@ export function indexOf(at: u32, end: u32, byte: u32): u32 {
   }
   return end;
 }
+
+/** Whether no byte has its high bit set. `length` is at least 16. */
+@inline
+export function isAscii(at: u32, length: u32): bool {
+  const last = at + length - 16;
+  let bits = v128.load(last);
+  for (; at < last; at += 16) bits = v128.or(bits, v128.load(at));
+  return i8x16.bitmask(bits) == 0;
+}

@@ -5,7 +5,7 @@
  * return DIRECT_FALLBACK, and the host sends a request instead.
  *
  *   inbox    | key | value |                     the inbox must hold no frames
- *   outbox   | kind u32 | unused u32 | value |
+ *   outbox   | kind u32 | ASCII u32 | value |   1 if the host need not decode it as UTF-8
  *
  * Reading the clock is slow for the host, so it passes a time of 0 until a call returns
  * DIRECT_NEEDS_CLOCK. That happens when an item with an expiry is involved, and once per batch of
@@ -13,6 +13,7 @@
  *
  * The host is trusted: it validates the key length, kind and TTL, and nothing is authorized.
  */
+import { isAscii } from "../base/bytes";
 import { COUNTER_GET_MISS, COUNTER_GET_OK, COUNTER_SET_OK, count } from "../base/counters";
 import { inboxAt_, outboxAt_ } from "../base/layout";
 import { readOnlyStatus, refreshReadOnlyStatus } from "../base/readOnly";
@@ -22,8 +23,10 @@ import { sealFull } from "../memory/allocator";
 import { pin, unpin } from "../memory/epoch";
 import { isGateClosed } from "../memory/exclusiveSection";
 import { hashKey } from "../memory/hash";
-import { ITEM_LOCATED, ITEM_SHORT_KEY_MAX, itemExpiryMs, itemKind } from "../memory/item";
-import { copyValue, isAlive, valueLength } from "../memory/itemStatus";
+import {
+  ITEM_LOCATED, ITEM_SHORT_KEY_MAX, itemExpiryMs, itemInlineAt, itemKind,
+} from "../memory/item";
+import { copyValue, isAlive, isIndirect, valueLength } from "../memory/itemStatus";
 import { isLargeCollection } from "../memory/packed";
 import { isStub } from "../memory/stub";
 import { isTree } from "../memory/treeNode";
@@ -85,6 +88,8 @@ function readValue(hash: u64, keyLength: u32, hasClock: bool): i32 {
   count(COUNTER_GET_OK);
   const length = valueLength(item);
   store<u32>(outboxAt_, itemKind(item));
+  const mayBeAscii = length >= 16 && !isIndirect(item);
+  store<u32>(outboxAt_, u32(mayBeAscii && isAscii(itemInlineAt(item), length)), 4);
   copyValue(outboxAt_ + DIRECT_VALUE_AT, item, length);
   return i32(length);
 }

@@ -3,7 +3,9 @@
  * shares no heap, compiled code or type feedback with another.
  */
 import { seededRandom } from '../../src/base/random.js';
-import { keyText, VALUE_BYTES } from '../lib/workload.js';
+import { InboxWriter } from '../../src/embedded/inboxWriter.js';
+import { readAscii } from '../../src/protocol/text.js';
+import { KEY_BYTES, keyText, VALUE_BYTES } from '../lib/workload.js';
 
 /** Number of keys. All of them fit in the embedded cache's default memory. */
 const KEYS = 100_000;
@@ -22,8 +24,21 @@ interface StringCache {
   set(key: string, value: string): unknown;
 }
 
-/** `source` is `lru-cache`, or the URL of a build's embedded cache. */
+/** Does one part of a call: it encodes the key, or converts the value from and to a string. */
+function openPart(part: 'key' | 'value'): StringCache {
+  const bytes = new Uint8Array(new SharedArrayBuffer(4096));
+  const writer = new InboxWriter(bytes);
+  if (part === 'key')
+    return { get: (key) => writer.writeKey(key) && current, set: (key) => writer.writeKey(key) };
+  return {
+    get: () => readAscii(bytes, KEY_BYTES, KEY_BYTES + VALUE_BYTES),
+    set: (_, value) => writer.write(KEY_BYTES, value),
+  };
+}
+
+/** `source` is `lru-cache`, a part, or the URL of a build's embedded cache. */
 async function openCache(source: string): Promise<StringCache> {
+  if (source === 'key' || source === 'value') return openPart(source);
   if (source === 'lru-cache') {
     const { LRUCache } = await import('lru-cache');
     return new LRUCache<string, string>({ max: KEYS });

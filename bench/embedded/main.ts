@@ -1,6 +1,7 @@
 /**
  * Times `get` and `set` of the in-process cache, against other builds and `lru-cache`, with
- * 100-byte strings and 100,000 keys. The caches alternate within each round.
+ * 100-byte strings and 100,000 keys. The caches alternate within each round. It also times two
+ * parts of those calls alone: the conversion of the key, and that of the value.
  */
 import { type ChildProcess, fork } from 'node:child_process';
 import { pathToFileURL } from 'node:url';
@@ -80,13 +81,14 @@ export async function benchEmbedded(settings: Settings): Promise<Row[]> {
     start(id, name, new URL('./embedded/index.js', pathToFileURL(path)).href),
   );
   others.push(start('lru-cache', 'lru-cache', 'lru-cache'));
+  const parts = [start('', 'its key', 'key'), start('', 'its value', 'value')];
   const contenders = [ours, ...others];
   try {
-    await measureAll(contenders, settings);
+    await measureAll([...contenders, ...parts], settings);
   } finally {
-    for (const { child } of contenders) child.kill();
+    for (const { child } of [...contenders, ...parts]) child.kill();
   }
-  for (const other of others) settings.print(ratioTable(ours, other));
+  for (const other of [...others, ...parts]) settings.print(ratioTable(ours, other));
   return contenders.flatMap(({ system, name, timesNs }) =>
     SCENARIOS.map(({ command, order }, index) => ({
       ...cpuRow(system, `embedded ${command} ${order}`, median(timesNs[index] ?? [])),

@@ -160,7 +160,7 @@ async function churnArena(churn: ArenaChurnOptions): Promise<ArenaChurnResult> {
 }
 
 async function runThread(workerData: ChurnData): Promise<ChurnResult> {
-  const worker = new Worker(THREAD, { workerData, transferList: [workerData.handle.port] });
+  const worker = new Worker(THREAD, { workerData });
   const [done] = (await once(worker, 'message')) as [ChurnResult];
   return done;
 }

@@ -17,15 +17,8 @@ import type {
   Ttl,
 } from '../protocol/apiTypes.js';
 import { checkOptions, toArray } from '../protocol/arguments.js';
-import { Codec, codecOf, DEFAULT_CODEC } from '../protocol/codec.js';
-import {
-  BusyError,
-  ClosedError,
-  InternalError,
-  InvalidArgumentError,
-  NoSpaceError,
-  TooLargeError,
-} from '../protocol/errors.js';
+import { type Codec, codecOf, DEFAULT_CODEC } from '../protocol/codec.js';
+import { BusyError, NoSpaceError, TooLargeError } from '../protocol/errors.js';
 import { fillRequest, leaseRequest, readLease, releaseRequest } from '../protocol/leaseRequests.js';
 import type { Request } from '../protocol/request.js';
 import {
@@ -41,6 +34,7 @@ import {
   setRequest,
   touchRequest,
 } from '../protocol/requestBuilders.js';
+import { ResponseReader } from '../protocol/responseReader.js';
 import {
   readApplied,
   readBigCounter,
@@ -53,14 +47,22 @@ import {
   type ScanPage,
 } from '../protocol/results.js';
 import type { SerializerOption } from '../protocol/serializer.js';
-import { STATUS } from '../protocol/status.js';
 import type { TypedValue } from '../protocol/typedValue.js';
-import { MAX_LEASE_MS } from '../protocol/wire.js';
-import { Lane, LaneTrap } from '../store/lane.js';
+import { encodeValue, encodingOf, PackedValue } from '../protocol/value.js';
+import { ENCODING_RAW, FLAG_TTL, MAX_LEASE_MS } from '../protocol/wire.js';
 import type { ArenaStats } from '../store/stats.js';
-import { DirectPath, USE_EXECUTOR } from './directPath.js';
+import { MISS, USE_EXECUTOR } from './directPath.js';
 import type { LaneLease } from './laneLease.js';
-import { type Read, SyncExecutor } from './syncExecutor.js';
+import type { SyncExecutor } from './syncExecutor.js';
+
+/** Converts a response to a command's result. */
+type Read<T> = (response: ResponseReader) => T;
+
+/** Timers and other threads know only the lease, so they do not keep a cache alive. */
+const droppedCaches = new FinalizationRegistry<LaneLease>((lease) => lease.drop());
+
+/** The cache of each view and handle, which lives for as long as they do. */
+export const cacheOf = new WeakMap<object, Cache>();
 
 const countApplied = (results: readonly boolean[]): number =>
   results.filter((applied) => applied).length;
@@ -79,27 +81,19 @@ const countApplied = (results: readonly boolean[]): number =>
  * - `BusyError` if other threads held all free memory for a second;
  * - `InternalError` if the store is corrupt, which also closes the cache;
  * - `ClosedError` once the cache is closed.
+ *
+ * A write that a stack overflow or a timeout of `node:vm` interrupts may or may not take effect.
  */
 export class Cache<V = unknown> {
   readonly #lease: LaneLease;
-  readonly #executor: SyncExecutor;
-  readonly #direct: DirectPath | undefined;
   readonly #codec: Codec;
 
   /** Given a cache, creates a view of it. */
   constructor(source: LaneLease | Cache, codec = DEFAULT_CODEC) {
-    this.#codec = codec === DEFAULT_CODEC ? codec : this.#guarded(codec);
-    if (source instanceof Cache) {
-      this.#lease = source.#lease;
-      this.#executor = source.#executor;
-      this.#direct = source.#direct;
-      return;
-    }
-    const { store, lane, clock } = source;
-    this.#lease = source;
-    this.#executor = new SyncExecutor(store, lane, clock);
-    // With several arenas, the lane has to find the key's arena, which it does for frames only.
-    this.#direct = lane instanceof Lane ? new DirectPath(store, lane, clock) : undefined;
+    this.#codec = codec;
+    this.#lease = source instanceof Cache ? source.#lease : source;
+    if (source instanceof Cache) cacheOf.set(this, cacheOf.get(source) ?? source);
+    else droppedCaches.register(this, source);
   }
 
   /**
@@ -112,61 +106,65 @@ export class Cache<V = unknown> {
     return new Cache(this, codecOf(serializer));
   }
 
-  /** Values are decoded while their responses are in the outbox, which a call would overwrite. */
-  #guarded({ format, encode, decode }: Codec): Codec {
-    return new Codec(format, encode, (bytes, at, end, encoding) => {
-      this.#lease.isDecoding = true;
-      try {
-        return decode(bytes, at, end, encoding);
-      } finally {
-        this.#lease.isDecoding = false;
-      }
-    });
+  #withExecutor<T>(work: (executor: SyncExecutor) => T): T {
+    const lease = this.#lease;
+    const { executor } = lease.enter();
+    try {
+      const result = work(executor);
+      lease.leave();
+      return result;
+    } catch (error) {
+      lease.leave(error);
+      throw lease.errorFor(error);
+    }
   }
 
   #execute<T>(request: Request, read: Read<T>): T {
-    this.#checkOpen();
-    try {
-      return this.#executor.execute(request, read);
-    } catch (error) {
-      throw this.#handleTrap(error);
-    }
+    const response = this.#withExecutor((executor) => executor.execute(request));
+    // A serializer may use the cache, which overwrites the response.
+    return read(this.#codec === DEFAULT_CODEC ? response : response.copy());
   }
 
+  /** Returns the results in order. If some fail, the rest still run. Throws the first error. */
   #executeMany<T>(requests: readonly Request[], read: Read<T>): T[] {
-    this.#checkOpen();
-    try {
-      return this.#executor.executeMany(requests, read);
-    } catch (error) {
-      throw this.#handleTrap(error);
-    }
-  }
-
-  #checkOpen(): void {
-    if (this.#lease.closed) throw new ClosedError('the cache is closed');
-    if (this.#lease.isDecoding)
-      throw new InvalidArgumentError("a serializer's decode must not use the cache");
-  }
-
-  /** After a wasm trap the lane is unusable: release it so that another thread recovers it. */
-  #handleTrap(error: unknown): unknown {
-    if (!(error instanceof LaneTrap)) return error;
-    this.#lease.close();
-    return new InternalError(STATUS.INTERNAL, undefined, { outcome: 'unknown', cause: error });
+    const results: T[] = new Array(requests.length);
+    const errors: unknown[] = [];
+    const response = new ResponseReader();
+    let start = 0;
+    do {
+      const frame = this.#withExecutor((executor) => executor.executeFrame(requests, start));
+      errors.push(...frame.errors.slice(0, 1));
+      for (const message of frame.messages) {
+        for (response.reset(message); response.next(); ) {
+          try {
+            results[response.id] = read(response);
+          } catch (error) {
+            errors.push(error);
+          }
+        }
+      }
+      start = frame.end;
+    } while (start < requests.length);
+    if (errors.length > 0) throw errors[0];
+    return results;
   }
 
   /** Returns the value of `key`, or undefined on a miss. */
   get<T extends V = V>(key: Key): T | undefined {
     checkKey(key);
-    this.#checkOpen();
+    const lease = this.#lease;
+    const { direct } = lease.enter();
+    let length = USE_EXECUTOR;
     try {
-      const value =
-        this.#direct === undefined ? USE_EXECUTOR : this.#direct.get(key, this.#codec.decode);
-      if (value !== USE_EXECUTOR) return value as T | undefined;
+      if (direct !== undefined) length = direct.find(key);
     } catch (error) {
-      throw this.#handleTrap(error);
+      lease.leave(error);
+      throw lease.errorFor(error);
     }
-    return this.#execute(getRequest(key, false), this.#codec.readGet<T>);
+    lease.leave();
+    if (length === USE_EXECUTOR)
+      return this.#execute(getRequest(key, false), this.#codec.readGet<T>);
+    return length === MISS ? undefined : (direct?.value(length, this.#codec.decode) as T);
   }
 
   /** Returns whether `key` exists, without copying its value. Counts as a read of the key. */
@@ -212,7 +210,7 @@ export class Cache<V = unknown> {
         isSettled = this.#executeIfPossible(fillRequest(set, lease.version), readApplied) ?? false;
       return value;
     } finally {
-      if (!isSettled && lease?.kind === 'granted' && !this.#lease.closed)
+      if (!isSettled && lease?.kind === 'granted' && !this.#lease.isClosed)
         this.#executeIfPossible(releaseRequest(key, lease.version), readApplied);
     }
   }
@@ -233,14 +231,35 @@ export class Cache<V = unknown> {
    * `ifVersion` was not met.
    */
   set(key: Key, value: V, options?: SetOptions): boolean {
-    const request = setRequest(key, this.#codec.encode(value), options);
-    this.#checkOpen();
-    try {
-      if (this.#direct?.set(request)) return true;
-    } catch (error) {
-      throw this.#handleTrap(error);
-    }
+    const encodable = this.#codec.encode(value);
+    if (options !== undefined) return this.#setWith(key, setRequest(key, encodable, options));
+    // Building a request would take a tenth of the call.
+    checkKey(key);
+    const encoding = encodingOf(encodable);
+    const data = encodeValue(encodable, encoding);
+    if (this.#setDirect(key, data, encoding, 0)) return true;
+    const encoded = typeof data === 'string' ? data : new PackedValue(data, encoding);
+    return this.#execute(setRequest(key, encoded), readApplied);
+  }
+
+  #setWith(key: Key, request: Request): boolean {
+    const { flags = 0, value = '', encoding = ENCODING_RAW, ttlMs = 0 } = request;
+    if ((flags & ~FLAG_TTL) === 0 && this.#setDirect(key, value, encoding, ttlMs)) return true;
     return this.#execute(request, readApplied);
+  }
+
+  #setDirect(key: Key, value: string | Uint8Array, encoding: number, ttlMs: number): boolean {
+    const lease = this.#lease;
+    const { direct } = lease.enter();
+    let isStored = false;
+    try {
+      if (direct !== undefined) isStored = direct.set(key, value, encoding, ttlMs);
+    } catch (error) {
+      lease.leave(error);
+      throw lease.errorFor(error);
+    }
+    lease.leave();
+    return isStored;
   }
 
   /** Like `set`, but returns `{ stored, reason, version, ttlMs, old }`. */
@@ -345,7 +364,10 @@ export class Cache<V = unknown> {
     return this.#lease.store.stats();
   }
 
-  /** Detaches this thread; the data remains for other threads. Safe to call more than once. */
+  /**
+   * Detaches this thread, and frees the memory if it is the last. After the creating thread has
+   * closed the cache, no other can attach. Safe to call more than once.
+   */
   close(): void {
     this.#lease.close();
   }

@@ -8,15 +8,16 @@
 import type { Clock } from '../base/clock.js';
 import { prefixLength } from '../base/databases.js';
 import type { Key } from '../protocol/apiTypes.js';
-import type { Request } from '../protocol/request.js';
-import { writeText } from '../protocol/text.js';
-import type { Decode } from '../protocol/value.js';
-import { ENCODING_RAW, FLAG_TTL, MAX_KEY_BYTES } from '../protocol/wire.js';
+import { readAscii } from '../protocol/text.js';
+import { type Decode, decodeValue } from '../protocol/value.js';
+import { ENCODING_UTF8, MAX_KEY_BYTES } from '../protocol/wire.js';
 import type { Lane } from '../store/lane.js';
 import type { Store } from '../store/store.js';
+import { InboxWriter } from './inboxWriter.js';
 
-/** Returned by `DirectPath.get` if the request must go to the executor. */
-export const USE_EXECUTOR = Symbol('use the executor');
+/** Results of `DirectPath.find` that are no length. */
+export const MISS = -1;
+export const USE_EXECUTOR = -2;
 
 /** The time to pass until the core asks for the real one. */
 const NO_CLOCK = 0;
@@ -24,11 +25,15 @@ const NO_CLOCK = 0;
 /** UTF-8 takes at most this many bytes per UTF-16 code unit. */
 const MAX_BYTES_PER_UNIT = 3;
 
+/** The offset in the outbox of the byte that marks a value as ASCII. */
+const IS_ASCII_AT = 4;
+
 /** Runs reads and unconditional writes on the lane of a store with one arena. */
 export class DirectPath {
   readonly #lane: Lane;
   readonly #clock: Clock;
   readonly #inbox: Uint8Array;
+  readonly #writer: InboxWriter;
   readonly #outbox: Uint8Array;
   /** The longest string or byte array that is certain to fit in the inbox after any key. */
   readonly #maxValueLength: number;
@@ -41,6 +46,7 @@ export class DirectPath {
     this.#lane = lane;
     this.#clock = clock;
     this.#inbox = lane.inbox();
+    this.#writer = new InboxWriter(this.#inbox);
     this.#outbox = lane.outbox();
     this.#maxValueLength = Math.floor(this.#inbox.length / MAX_BYTES_PER_UNIT) - MAX_KEY_BYTES;
     this.#valueAt = store.constant('DIRECT_VALUE_AT');
@@ -49,29 +55,36 @@ export class DirectPath {
     this.#needsClock = store.constant('DIRECT_NEEDS_CLOCK');
   }
 
-  /** Returns the value, undefined on a miss, or `USE_EXECUTOR`. `key` has passed `checkKey`. */
-  get(key: Key, decode: Decode): unknown {
-    const keyBytes = this.#write(0, key);
+  /** Returns the value's length, `MISS` or `USE_EXECUTOR`. `key` has passed `checkKey`. */
+  find(key: Key): number {
+    const keyBytes = this.#writer.writeKey(key);
     if (!this.#isStoredAsIs(keyBytes)) return USE_EXECUTOR;
     let length = this.#lane.getDirect(keyBytes, NO_CLOCK);
     if (length === this.#needsClock) length = this.#lane.getDirect(keyBytes, this.#clock.nowMs());
-    if (length < 0) return length === this.#miss ? undefined : USE_EXECUTOR;
-    const outbox = this.#outbox;
-    return decode(outbox, this.#valueAt, this.#valueAt + length, outbox[0] as number);
+    if (length >= 0) return length;
+    return length === this.#miss ? MISS : USE_EXECUTOR;
   }
 
-  /** Runs a SET from `setRequest`. Returns false, having stored nothing, if it cannot. */
-  set(request: Request): boolean {
-    const { flags = 0, key = '', value = '', encoding = ENCODING_RAW } = request;
-    if ((flags & ~FLAG_TTL) !== 0 || value.length > this.#maxValueLength) return false;
-    const keyBytes = this.#write(0, key);
+  /** Decodes the value that `find` has just found. */
+  value(length: number, decode: Decode): unknown {
+    const outbox = this.#outbox;
+    const at = this.#valueAt;
+    const encoding = outbox[0] as number;
+    if (encoding === ENCODING_UTF8 && outbox[IS_ASCII_AT] === 1 && decode === decodeValue)
+      return readAscii(outbox, at, at + length);
+    return decode(outbox, at, at + length, encoding);
+  }
+
+  /** A `ttlMs` of 0 means no expiry. Returns false, having stored nothing, if it cannot. */
+  set(key: Key, value: string | Uint8Array, encoding: number, ttlMs: number): boolean {
+    if (value.length > this.#maxValueLength) return false;
+    const keyBytes = this.#writer.writeKey(key);
     if (!this.#isStoredAsIs(keyBytes)) return false;
-    const length = this.#write(keyBytes, value) - keyBytes;
-    if (flags === 0) {
+    const length = this.#writer.write(keyBytes, value) - keyBytes;
+    if (ttlMs === 0) {
       const result = this.#lane.setDirect(keyBytes, length, encoding, 0, NO_CLOCK);
       if (result !== this.#needsClock) return result === this.#stored;
     }
-    const ttlMs = request.ttlMs ?? 0;
     const nowMs = this.#clock.nowMs();
     // A fake clock can start at 0, and the core would then count the TTL from an earlier reading.
     if (nowMs === NO_CLOCK) return false;
@@ -81,12 +94,5 @@ export class DirectPath {
   /** The executor refuses a key that is too long, and escapes one that looks like a database's. */
   #isStoredAsIs(keyBytes: number): boolean {
     return keyBytes <= MAX_KEY_BYTES && prefixLength(this.#inbox, 0, keyBytes) === 0;
-  }
-
-  /** Writes to the inbox and returns the end offset. Throws for a lone surrogate. */
-  #write(at: number, data: string | Uint8Array): number {
-    if (typeof data === 'string') return writeText(this.#inbox, at, data);
-    this.#inbox.set(data, at);
-    return at + data.length;
   }
 }

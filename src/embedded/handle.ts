@@ -1,18 +1,11 @@
-import type { MessagePort } from 'node:worker_threads';
 import type { StoreHandle } from '../store/store.js';
 
 /**
- * An opaque, single-use handle that another thread passes to `attachCache`. Transfer its port: `new
- * Worker(file, { workerData: handle, transferList: [handle.port] })`.
- *
- * The port carries no messages. It closes when its thread exits for any reason, which tells the
- * host to recover that thread's lane.
+ * An opaque handle that any number of threads can pass to `attachCache`. It survives structured
+ * cloning, so it can be a part of `workerData` or of a message.
  */
 export interface CacheHandle {
   readonly store: StoreHandle;
   /** The memory of the `LaneTable`. */
   readonly lanes: SharedArrayBuffer;
-  /** The id with which the attaching thread claims a lane. */
-  readonly holder: number;
-  readonly port: MessagePort;
 }

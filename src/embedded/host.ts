@@ -1,57 +1,79 @@
 /** The lane lease and background work of the thread that created the cache. */
-import { MessageChannel, type MessagePort } from 'node:worker_threads';
 import type { Clock } from '../base/clock.js';
 import type { Timers } from '../base/timers.js';
-import { ClosedError } from '../protocol/errors.js';
-import type { Store } from '../store/store.js';
+import type { StoreLane } from '../store/lane.js';
+import type { StoreHandle } from '../store/store.js';
 import { Sweeper } from '../store/sweeper.js';
 import type { CacheHandle } from './handle.js';
-import { LaneLease } from './laneLease.js';
+import { discardIfUnused, LaneLease } from './laneLease.js';
 import { LaneTable } from './laneTable.js';
 
-/** The holder id of the creating thread; attached threads get higher ids. */
-export const HOST = 1;
+/** The interval at which the host looks for threads that have exited, in milliseconds. */
+const PROBE_MS = 1000;
+/** It grows to this while the host only waits for the other threads to go. */
+const MAX_PROBE_MS = 60_000;
 
-/**
- * The creating thread's lease. It also issues handles, recovers the lanes of threads that exit, and
- * runs the sweeper.
- */
+/** The creating thread's lease. It also runs the sweeper, and closes the cache to new threads. */
 export class Host extends LaneLease {
-  readonly #ports = new Map<number, MessagePort>();
-  readonly #sweeper: Sweeper;
-  #lastHolder = HOST;
+  readonly #timers: Timers;
+  #sweeper: Sweeper | undefined;
+  #nextProbeMs = 0;
+  #isShared = false;
+  /** A copy of a handle may be on its way to a thread, so only `close` invalidates it. */
+  #keepsHandlesValid = false;
 
-  constructor(store: Store, clock: Clock, timers: Timers) {
-    const table = LaneTable.create(store.lanes);
-    super(store, clock, table, table.claim(HOST) ?? 0);
-    this.#sweeper = new Sweeper(this.lane, clock, timers, (error) => this.fail(error));
+  constructor(store: StoreHandle, clock: Clock, timers: Timers) {
+    const lanes = LaneTable.create(store.arenas[0]?.geometry.lanes ?? 0).words.buffer;
+    super({ store, lanes }, clock);
+    this.#timers = timers;
+    const onFailure = (error: unknown): void => this.fail(error);
+    const lane = this.settle() as StoreLane;
+    this.#sweeper = new Sweeper(lane, clock, timers, onFailure, () => this.#prepareSweep());
     this.#sweeper.start();
   }
 
-  /** Creates a handle for one more thread. */
-  createHandle(): CacheHandle {
-    if (this.closed) throw new ClosedError('the cache is closed');
-    const { port1, port2 } = new MessageChannel();
-    const holder = ++this.#lastHolder;
-    this.#ports.set(holder, port1);
-    port1.on('close', () => this.#onDetached(holder));
-    port1.unref();
-    return { store: this.store.handle, lanes: this.table.shared, holder, port: port2 };
+  share(): CacheHandle {
+    this.#isShared = true;
+    return this.handle;
   }
 
-  /** Recovers the lane of a thread that exited or closed its cache. */
-  #onDetached(holder: number): void {
-    this.#ports.delete(holder);
-    if (this.closed) return;
-    const lane = this.table.laneOf(holder);
-    if (lane !== undefined) this.recover(lane);
+  #prepareSweep(): StoreLane | undefined {
+    const lane = this.settle();
+    const nowMs = this.clock.monotonicMs();
+    if (lane !== undefined && nowMs >= this.#nextProbeMs) {
+      this.#nextProbeMs = nowMs + PROBE_MS;
+      this.recoverExited();
+    }
+    return lane;
   }
 
-  close(): void {
-    if (this.closed) return;
-    this.closed = true;
-    this.#sweeper.stop();
-    for (const port of this.#ports.values()) port.close();
-    this.#ports.clear();
+  /** The sweeper goes on for as long as other threads use the cache. */
+  override drop(): void {
+    if (this.isClosed) return;
+    this.#keepsHandlesValid = this.#isShared;
+    const closeIfAlone = (): boolean => {
+      this.table.releaseExited();
+      if (this.table.countOwned() <= 1) this.close();
+      return this.isClosed;
+    };
+    if (!closeIfAlone()) this.#retry(closeIfAlone);
+  }
+
+  protected override onRelease(): void {
+    this.#sweeper?.stop();
+    this.#sweeper = undefined;
+    if (!this.#keepsHandlesValid) this.table.close();
+  }
+
+  /** A thread that exits without `close` cannot free the memory. */
+  protected override onStillUsed(handle: CacheHandle): void {
+    if (this.table.isClosed) this.#retry(() => discardIfUnused(handle));
+  }
+
+  #retry(attempt: () => boolean, delayMs = PROBE_MS): void {
+    const task = (): void => {
+      if (!attempt()) this.#retry(attempt, Math.min(2 * delayMs, MAX_PROBE_MS));
+    };
+    this.#timers.after(delayMs, task).unref();
   }
 }

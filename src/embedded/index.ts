@@ -3,14 +3,12 @@
  * worker threads.
  *
  *   const cache = createCache({ memory: '256mb' });
- *   const handle = cache.handle();
- *   new Worker(file, { workerData: handle, transferList: [handle.port] });
+ *   new Worker(file, { workerData: cache.handle() });
  *
  *   const cache = attachCache(workerData);        // in the worker
  *
  * All threads operate directly on shared memory, without message passing. The creating thread
- * recovers the lanes of threads that exit, so it should not block its event loop for long and
- * should outlive the others. If it exits first they keep working, but no new thread can attach.
+ * removes expired items, so it should outlive the others and not block its event loop for long.
  */
 
 import { type Clock, systemClock } from '../base/clock.js';
@@ -24,10 +22,10 @@ import { type Codec, codecOf } from '../protocol/codec.js';
 import { InvalidArgumentError } from '../protocol/errors.js';
 import type { SerializerOption } from '../protocol/serializer.js';
 import { Store } from '../store/store.js';
-import { Attachment } from './attachment.js';
-import { Cache } from './cache.js';
+import { Cache, cacheOf } from './cache.js';
 import type { CacheHandle } from './handle.js';
 import { Host } from './host.js';
+import { LaneLease } from './laneLease.js';
 
 export type * from '../protocol/apiTypes.js';
 export * from '../protocol/errors.js';
@@ -77,11 +75,13 @@ export class SharedCache<V = unknown> extends Cache<V> {
   }
 
   /**
-   * Creates a single-use handle for `attachCache` in another thread; put its `port` in the transfer
-   * list. Throws `ClosedError` if the cache is closed.
+   * Returns a handle with which any number of threads can call `attachCache`. Throws `ClosedError`
+   * if the cache is closed.
    */
   handle(): CacheHandle {
-    return this.#host.createHandle();
+    const handle = this.#host.share();
+    cacheOf.set(handle, this);
+    return handle;
   }
 }
 
@@ -125,15 +125,13 @@ export function createCache<V = unknown>(
   const clock = runtime.clock ?? systemClock;
   const timers = runtime.timers ?? systemTimers;
   const store = createStore(options, runtime.random ?? systemRandom);
-  return new SharedCache(new Host(store, clock, timers), codec);
+  return new SharedCache(new Host(store.handle, clock, timers), codec);
 }
 
 /**
  * Attaches this thread to the cache of `handle`. Throws `ClosedError` if `maxThreads` threads are
- * already attached, and `InvalidArgumentError` if the handle has already been used.
+ * already attached, or if the creating thread has closed the cache.
  */
 export function attachCache(handle: CacheHandle, runtime: CacheRuntime = {}): Cache {
-  const clock = runtime.clock ?? systemClock;
-  const store = Store.attach(handle.store);
-  return new Cache(new Attachment(handle, store, clock));
+  return new Cache(new LaneLease(handle, runtime.clock ?? systemClock));
 }

@@ -2,7 +2,7 @@
  * MessagePack through msgpackr, with three extension types for values that msgpackr would alter.
  * `docs/internals/protocol.md` specifies them. Values must pass `toPackable` before `pack`.
  */
-import { addExtension, Packr } from 'msgpackr';
+import { addExtension, clearSource, Packr } from 'msgpackr';
 import { asBufferInNode, copyBytes, isShared } from './bytes.js';
 import { readText, textBytes } from './text.js';
 
@@ -75,14 +75,55 @@ const packr = new Packr({
   useToJSON: false,
 });
 
+/**
+ * msgpackr keeps its state in its module, and a stack overflow or a timeout of `node:vm` can stop
+ * it in the middle of a change. These stay set then, so that the next call can repair the state.
+ */
+let isPacking = false;
+let isUnpacking = false;
+
+/** msgpackr caches the keys of objects, unless the source ends at this offset or later. */
+const UNCACHED_KEYS_AT = 180;
+/** An interruption can leave a cached key without its text, and the cache cannot be emptied. */
+let mayCacheKeys = true;
+
+const PACK_BUFFER_BYTES = 8192;
+
 /** Encodes a result of `toPackable`. */
 export function pack(packable: unknown): Uint8Array {
-  return packr.pack(packable);
+  // Its buffer may have been replaced without its view, which would then write numbers elsewhere.
+  // biome-ignore lint/correctness/useHookAtTopLevel: it is no hook of React
+  if (isPacking) packr.useBuffer(asBufferInNode(new Uint8Array(PACK_BUFFER_BYTES)));
+  isPacking = true;
+  const bytes = packr.pack(packable);
+  isPacking = false;
+  return bytes;
 }
 
 /** Decodes `bytes[at, end)` into newly allocated memory. Throws if they are not MessagePack. */
 export function unpack(bytes: Uint8Array, at: number, end: number): unknown {
+  if (isUnpacking) {
+    clearSource();
+    mayCacheKeys = false;
+  }
   const source = isShared(bytes) ? copyBytes(bytes, at, end) : bytes.subarray(at, end);
-  // msgpackr gives nested bytes the class of its source.
-  return packr.unpack(asBufferInNode(source));
+  isUnpacking = true;
+  try {
+    const value = unpackAll(source);
+    isUnpacking = false;
+    return value;
+  } catch (error) {
+    // A stack overflow is a `RangeError`. Other errors mean malformed data.
+    isUnpacking = error instanceof RangeError;
+    throw error;
+  }
+}
+
+/** msgpackr gives nested bytes the class of its source. */
+function unpackAll(source: Uint8Array): unknown {
+  if (mayCacheKeys || source.length >= UNCACHED_KEYS_AT)
+    return packr.unpack(asBufferInNode(source));
+  const padded = new Uint8Array(UNCACHED_KEYS_AT + source.length);
+  padded.set(source, UNCACHED_KEYS_AT);
+  return packr.unpack(asBufferInNode(padded), { start: UNCACHED_KEYS_AT });
 }

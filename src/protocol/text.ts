@@ -13,6 +13,7 @@ interface BufferClass {
   readonly prototype: {
     utf8Write(this: Uint8Array, text: string, offset: number, length: number): number;
     utf8Slice(this: Uint8Array, start: number, end: number): string;
+    latin1Slice?(this: Uint8Array, start: number, end: number): string;
   };
 }
 
@@ -88,6 +89,11 @@ export function readText(bytes: Uint8Array, at = 0, end = bytes.length): string 
     text += String.fromCharCode(byte);
   }
   return text;
+}
+
+/** Like `readText` for bytes that are known to be ASCII, and faster. */
+export function readAscii(bytes: Uint8Array, at: number, end: number): string {
+  return node?.latin1Slice?.call(bytes, at, end) ?? readText(bytes, at, end);
 }
 
 /** Encodes `text` into a new array. Throws `InvalidArgumentError` for a lone surrogate. */

@@ -1,5 +1,5 @@
 /**
- * Requests transparent huge pages for large arenas.
+ * Requests transparent huge pages for large arenas, and returns the pages of unused ones.
  *
  * Keys are spread over the whole memory, so with 4 KiB pages almost every request takes a TLB miss;
  * with 2 MiB pages few do. Most Linux systems grant huge pages only on madvise(2), which neither V8
@@ -9,8 +9,12 @@
 import { loadNativeFunction } from '../base/ffi.js';
 import type { WasmMemory } from './wasm.js';
 
+const MADV_DONTNEED = 4;
 const MADV_HUGEPAGE = 14;
 const HUGE_PAGE_BYTES = 2 * 1024 * 1024;
+
+/** More than the growth of external memory after which V8 starts a full collection. */
+const MAX_PRESSURE_BYTES = 128 * 1024 * 1024;
 
 /** Smaller memories mostly fit in the TLB anyway. */
 const MIN_BYTES = 64 * 1024 * 1024;
@@ -20,9 +24,23 @@ const MIN_BYTES = 64 * 1024 * 1024;
  * huge page becomes fully resident on first touch, so exclude buffers that stay mostly empty.
  */
 export function adviseHugePages({ buffer }: WasmMemory, bytes = buffer.byteLength): boolean {
-  if (process.platform !== 'linux' || bytes < MIN_BYTES) return false;
+  return bytes >= MIN_BYTES && advise(buffer, bytes, MADV_HUGEPAGE);
+}
+
+function advise(buffer: SharedArrayBuffer, bytes: number, advice: number): boolean {
+  if (process.platform !== 'linux') return false;
   const madvise = loadNativeFunction('int madvise(void *at, size_t bytes, int advice)');
-  return madvise?.(new Uint8Array(buffer), bytes, MADV_HUGEPAGE) === 0;
+  return madvise?.(new Uint8Array(buffer), bytes, advice) === 0;
+}
+
+/**
+ * Returns the pages of a memory that no thread uses any more, of which about `usedBytes` may be
+ * resident. Without madvise(2) only a full garbage collection does that. V8 does not count shared
+ * memory when it schedules one, but it counts an `ArrayBuffer`, which is not resident if untouched.
+ */
+export function discardMemory({ buffer }: WasmMemory, usedBytes: number): void {
+  if (!advise(buffer, buffer.byteLength, MADV_DONTNEED))
+    new ArrayBuffer(Math.min(usedBytes, MAX_PRESSURE_BYTES));
 }
 
 /** Makes each huge page of `[at, at + bytes)` resident, without changing it. */

@@ -57,10 +57,11 @@ export function shrinkStep(lane: Lane, work = SHRINK_WORK): boolean {
 }
 
 export class Sweeper {
-  readonly #lane: StoreLane;
+  #lane: StoreLane;
   readonly #clock: Clock;
   readonly #timers: Timers;
   readonly #onFailure: (error: unknown) => void;
+  readonly #currentLane: () => StoreLane | undefined;
   readonly #clears: Futex;
   #timer: Timer | undefined;
   #isAfterClear = false;
@@ -70,7 +71,15 @@ export class Sweeper {
   /** The Unix time until which the lines swept since the last change hold no expired item. */
   #nextExpiryMs = 0;
 
-  constructor(lane: StoreLane, clock: Clock, timers: Timers, onFailure: (error: unknown) => void) {
+  /** `currentLane` is asked before each slice, for a lane that may be replaced or unusable. */
+  constructor(
+    lane: StoreLane,
+    clock: Clock,
+    timers: Timers,
+    onFailure: (error: unknown) => void,
+    currentLane = (): StoreLane | undefined => lane,
+  ) {
+    this.#currentLane = currentLane;
     this.#lane = lane;
     this.#clock = clock;
     this.#timers = timers;
@@ -108,7 +117,11 @@ export class Sweeper {
 
   #sweep(): void {
     try {
-      this.#schedule(this.slice());
+      const lane = this.#currentLane();
+      // It may have stopped the sweeper.
+      if (this.#timer === undefined) return;
+      this.#lane = lane ?? this.#lane;
+      this.#schedule(lane === undefined ? PERIOD_MS : this.slice());
     } catch (error) {
       this.stop();
       this.#onFailure(error);

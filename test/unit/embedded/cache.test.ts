@@ -296,6 +296,7 @@ describe.each([1, 3])('an embedded cache with %i arenas', (arenas) => {
     expect(() => cache.get('key')).toThrow(ClosedError);
     expect(() => cache.getMany(['key'])).toThrow(ClosedError);
     expect(() => cache.handle()).toThrow(ClosedError);
+    expect(() => cache.stats()).toThrow(ClosedError);
   });
 });
 

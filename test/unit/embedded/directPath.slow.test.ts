@@ -143,6 +143,19 @@ describe('the direct path', () => {
     }
   });
 
+  test('stores and returns text with any character at any position', () => {
+    const cache = open();
+    for (let length = 1; length <= 70; length++) {
+      for (let at = 0; at < length; at++) {
+        for (const character of ['~', '\xe9', '\u0141']) {
+          const text = `${'a'.repeat(at)}${character}`.padEnd(length, 'b');
+          cache.set(text, text);
+          expect([cache.get(text), ...cache.getMany([text])]).toEqual([text, text]);
+        }
+      }
+    }
+  });
+
   test('lets a toJSON method use the cache', () => {
     const cache = open();
     cache.set('inner', 'v');

@@ -1,15 +1,15 @@
 import { once } from 'node:events';
 import { Worker } from 'node:worker_threads';
-import { afterEach, describe, expect, test } from 'vitest';
-import { systemTimers } from '../../../src/base/timers.js';
+import { afterEach, describe, expect, onTestFinished, test } from 'vitest';
 import {
   attachCache,
   ClosedError,
   createCache,
   InternalError,
-  InvalidArgumentError,
   type SharedCache,
 } from '../../../src/embedded/index.js';
+import { Store } from '../../../src/store/store.js';
+import { repeatUntilTimeout } from '../../support/interruptions.js';
 import { ManualTimers } from '../../support/manualTimers.js';
 import { byTier, variants } from '../../support/tier.js';
 
@@ -32,11 +32,11 @@ afterEach(() => {
 });
 
 function start(cache: SharedCache, job: string, amount = 0): Worker {
-  const handle = cache.handle();
-  return new Worker(WORKER, {
-    workerData: { handle, job, amount },
-    transferList: [handle.port],
-  });
+  const workerData = { handle: cache.handle(), job, amount };
+  // A small stack overflows sooner.
+  const worker = new Worker(WORKER, { workerData, resourceLimits: { stackSizeMb: 0.5 } });
+  onTestFinished(async () => void (await worker.terminate()));
+  return worker;
 }
 
 /** Resolves to a worker's message once it exits; rejects if it throws. */
@@ -45,18 +45,10 @@ async function reportOf(worker: Worker): Promise<unknown> {
   return report;
 }
 
-const nextTick = () => new Promise((resolve) => systemTimers.soon(() => resolve(undefined)));
-
-/** Retries until a lane is free, which happens when its previous thread's port closes. */
-async function attachWhenFree(cache: SharedCache) {
-  for (let tries = 0; ; tries++) {
-    try {
-      return attachCache(cache.handle());
-    } catch (error) {
-      if (!(error instanceof ClosedError) || tries > 10_000) throw error;
-      await nextTick();
-    }
-  }
+/** Writes twice the size of the cache, which fails with `BusyError` if a lane stays pinned. */
+function overfill(cache: SharedCache): void {
+  const keys = (2 * cache.stats().memory.storeBytes) / 2000;
+  for (let n = 0; n < keys; n++) cache.set(`filler ${n}`, 'f'.repeat(2000));
 }
 
 describe.each(variants([3, 1]))('a cache with %i arenas shared by threads', (arenas) => {
@@ -84,9 +76,7 @@ describe.each(variants([3, 1]))('a cache with %i arenas shared by threads', (are
     const rounds = byTier({ quick: 5, nightly: 25 });
     for (let round = 0; round < rounds; round++) {
       await reportOf(start(cache, 'greet'));
-      const again = await attachWhenFree(cache);
-      again.close();
-      await attachWhenFree(cache).then((last) => last.close());
+      attachCache(cache.handle()).close();
     }
     expect(cache.get('greeted')).toBe(String(rounds));
   });
@@ -99,7 +89,7 @@ describe.each(variants([3, 1]))('a cache with %i arenas shared by threads', (are
       await once(worker, 'message');
       for (let count = 0; count < 50 * (round % 7); count++) cache.set(`main ${written++}`, 'x');
       await worker.terminate();
-      const attached = await attachWhenFree(cache);
+      const attached = attachCache(cache.handle());
       attached.set('guest', round);
       expect(cache.get('guest')).toBe(round);
       attached.close();
@@ -111,23 +101,63 @@ describe.each(variants([3, 1]))('a cache with %i arenas shared by threads', (are
     expect(cache.stats().busy).toBe(0);
   });
 
-  test('rejects more than maxThreads threads, and a reused handle', () => {
-    const cache = create(2);
-    const handle = cache.handle();
-    const attached = attachCache(handle);
-    expect(() => attachCache(cache.handle())).toThrow(/all 2 thread slots/);
-    expect(() => attachCache(handle)).toThrow(InvalidArgumentError);
-    attached.close();
-    expect(() => attached.get('key')).toThrow(ClosedError);
+  test.each(['overflow', 'timeOut'])(
+    'is not held up by a thread that blocks after the job %s',
+    async (job) => {
+      const cache = create(2, 12 * MIB);
+      await once(start(cache, job), 'message');
+      overfill(cache);
+    },
+  );
+
+  test('recovers a terminated thread in the call that has to wait for it', async () => {
+    const timers = new ManualTimers();
+    const memory = arenas * 12 * MIB;
+    const cache = createCache({ memory, arenas, maxThreads: 2, maxValue: '64kb' }, { timers });
+    open.push(cache);
+    const worker = start(cache, 'stayPinned');
+    await once(worker, 'message');
+    const store = Store.attach(cache.handle().store);
+    // A thread that has not exited may be running, so its lane must not be touched.
+    timers.advance(2000);
+    expect(store.isHoldingUp(1)).toBe(true);
+    await worker.terminate();
+    overfill(cache);
   });
 
-  test('keeps working after the creating thread closes it', async () => {
+  test('recovers a terminated thread in the background', async () => {
+    const cache = create(2);
+    const worker = start(cache, 'stayPinned');
+    await once(worker, 'message');
+    await worker.terminate();
+    const store = Store.attach(cache.handle().store);
+    await expect.poll(() => store.isHoldingUp(1)).toBe(false);
+  });
+
+  test('keeps sweeping after an interruption', () => {
+    const timers = new ManualTimers();
+    const memory = arenas * 16 * MIB;
+    const cache = createCache({ memory, arenas, maxThreads: 1 }, { clock: timers, timers });
+    open.push(cache);
+    const store = Store.attach(cache.handle().store);
+    while (!store.isHoldingUp(0)) {
+      cache.get('key');
+      repeatUntilTimeout(1, () => cache.has('key'));
+    }
+    timers.advance(1000);
+    expect(store.isHoldingUp(0)).toBe(false);
+    cache.set('key', 'v', { ttl: 100 });
+    timers.advance(30_000);
+    expect(cache.stats()).toMatchObject({ items: 0, expired: 1 });
+  });
+
+  test('keeps working after the creating thread closes it', () => {
     const cache = create(3);
-    const attachments = [attachCache(cache.handle()), attachCache(cache.handle())];
+    const handle = cache.handle();
+    const attachments = [attachCache(handle), attachCache(handle)];
     cache.set('key', 'value');
     cache.close();
-    await nextTick();
-    await nextTick();
+    expect(() => attachCache(handle)).toThrow('the cache is closed');
     for (const attached of attachments) expect(attached.get('key')).toBe('value');
     for (let count = 0; count < 60_000; count++)
       attachments[0]?.set(`key ${count}`, 'v'.repeat(500));

@@ -144,15 +144,26 @@ describe('a custom serializer', () => {
     expect(() => cache.withSerializer(serializer as never)).toThrow(InvalidArgumentError);
   });
 
-  test('must encode to bytes, and decode to a value without using the cache', () => {
+  test('must encode to bytes, and decode to a value', () => {
     const withText = cache.withSerializer({ ...csv, encode: () => 'a' as never });
     expect(() => withText.set('k', [])).toThrow('did not return a Uint8Array');
     rows.set('k', ['a']);
-    for (const decode of [() => undefined, () => cache.has('k')]) {
-      const view = cache.withSerializer<unknown>({ ...csv, decode });
-      expect(() => view.getMany(['k', 'k'])).toThrow(ValueError);
-    }
+    const view = cache.withSerializer<unknown>({ ...csv, decode: () => undefined });
+    expect(() => view.getMany(['k', 'k'])).toThrow(ValueError);
     expect(rows.get('k')).toEqual(['a']);
+  });
+
+  test('may use the cache while it decodes', () => {
+    rows.set('k', ['a']);
+    rows.set('l', ['b']);
+    cache.set('other', 'o'.repeat(100), { ttl: '1h' });
+    const decode = (bytes: Uint8Array): string[] => {
+      cache.getWithMeta('other');
+      return csv.decode(bytes);
+    };
+    const view = cache.withSerializer({ ...csv, decode });
+    expect(view.getMany(['k', 'l'])).toEqual([['a'], ['b']]);
+    expect(view.getWithMeta('k')).toEqual(rows.getWithMeta('k'));
   });
 });
 
