@@ -216,7 +216,7 @@ max-connections: 16384
 # The work that one request may do. A unit is about a microsecond of CPU time.
 max-work: 1000000
 
-# How long a partially received frame may take to complete.
+# How long a partial frame or an unread reply may make no progress.
 frame-timeout: 30s
 
 # How long an idle HTTP connection stays open. Keep it above a load balancer's idle timeout.

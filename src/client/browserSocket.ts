@@ -33,6 +33,7 @@ export const browserSocket: SocketFactory = (url, events): Socket => {
   };
   socket.onclose = ({ code, reason }) => events.onClose(code, reason, undefined);
   return {
+    hidesProgress: true,
     get open() {
       return socket.readyState === OPEN;
     },

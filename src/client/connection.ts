@@ -5,6 +5,7 @@
  *     ^                 |                      |                   |
  *     +---- backoff ----+----------------------+------- lost ------+
  *
+ * Credentials from a function are fetched before the socket is opened (`credentialsSource.ts`).
  * If the client expects a certain node or cluster, it checks the HELLO response before it sends any
  * request. HELLO carries the token, so a client that has one first checks with IDENTIFY.
  *
@@ -29,6 +30,7 @@ import { type HelloResponse, type NodeIdentity, parsePasswordToken } from '../pr
 import type { Request } from '../protocol/request.js';
 import { ResponseReader } from '../protocol/responseReader.js';
 import { CLOSE_NORMAL, CLOSE_TOO_MANY } from '../protocol/wire.js';
+import { CredentialsSource } from './credentialsSource.js';
 import { type EventListener, safeListener } from './events.js';
 import {
   fatalErrorOf,
@@ -39,7 +41,6 @@ import {
   readIdentity,
 } from './handshake.js';
 import { checkIdentity, type ExpectedIdentity } from './nodeIdentity.js';
-import { type CredentialsProvider, credentialsToken } from './options.js';
 import type { ClientContext } from './runtime.js';
 import type { Socket, SocketEvents } from './socket.js';
 
@@ -68,6 +69,8 @@ export interface ConnectionOwner {
   onUp(hello: HelloResponse): void;
   /** A message of responses arrived. */
   onMessage(message: Uint8Array): void;
+  /** Bytes arrived that need not complete a message. */
+  onProgress(): void;
   /** The connection was lost or an attempt failed; another attempt follows. */
   onDown(error: OrlopError): void;
   /** The connection failed permanently. */
@@ -83,6 +86,9 @@ const STABLE_MS = 1000;
 /** Maximum backoff after a node rejects the client or is at its connection limit, in ms. */
 const REJECTED_BACKOFF_MS = 5000;
 
+/** A timer that is this late shows that the process was frozen, in milliseconds. */
+const FROZEN_MS = 1000;
+
 /** A connection to one node. With several URLs, each failed attempt moves on to the next. */
 export class Connection {
   readonly #urls: readonly string[];
@@ -90,6 +96,9 @@ export class Connection {
   readonly #owner: ConnectionOwner;
   readonly #emit: EventListener;
   readonly #reader = new ResponseReader();
+  readonly #credentials: CredentialsSource;
+  /** The token for the HELLO of the current attempt. */
+  #token = '';
   #state: State = 'idle';
   #socket: Socket | undefined;
   #events: SocketEvents | undefined;
@@ -101,14 +110,23 @@ export class Connection {
   /** Consecutive attempts that ended with a fatal error. */
   #rejections = 0;
   #startedMs = 0;
+  /** When the socket was created, and when it opened. */
+  #dialedMs = 0;
   #openedMs = 0;
   #upSinceMs = 0;
+  /** When the connection was lost or first tried, and how many attempts have failed since. */
+  #downSinceMs: number;
+  #failedAttempts = 0;
+  /** When `#timer` should start or end the next attempt. */
+  #timerDueMs = Number.POSITIVE_INFINITY;
 
   /** The connection is idle until `start`. */
   constructor(urls: readonly string[], context: ClientContext, owner: ConnectionOwner) {
     this.#urls = urls;
     this.#context = context;
     this.#owner = owner;
+    this.#credentials = new CredentialsSource(context);
+    this.#downSinceMs = context.clock.monotonicMs();
     this.#emit = safeListener(context.onEvent);
   }
 
@@ -147,12 +165,40 @@ export class Connection {
    * least one. Either can also include a wait for the node, so the lower estimate counts.
    */
   get roundTripMs(): number {
-    return Math.min((this.#openedMs - this.#startedMs) / 2, this.#upSinceMs - this.#openedMs);
+    return Math.min((this.#openedMs - this.#dialedMs) / 2, this.#upSinceMs - this.#openedMs);
   }
 
   /** Whether every URL has failed since the last stable connection. */
   get triedAll(): boolean {
     return this.#attempt >= this.#urls.length;
+  }
+
+  /** How long the node has been unreachable. It is 0 until an attempt has failed at every URL. */
+  outageMs(nowMs: number): number {
+    if (this.#failedAttempts < this.#urls.length) return 0;
+    this.#checkFrozen(nowMs);
+    return nowMs - this.#downSinceMs;
+  }
+
+  /** A frozen process makes no attempts, so it does not know whether an outage has lasted. */
+  #checkFrozen(nowMs: number): void {
+    if (nowMs - this.#timerDueMs > FROZEN_MS) this.#downSinceMs = nowMs;
+  }
+
+  #setTimer(delayMs: number, task: () => void): Timer {
+    const { clock, timers } = this.#context;
+    this.#timer?.cancel();
+    this.#timerDueMs = clock.monotonicMs() + delayMs;
+    this.#timer = timers.after(delayMs, () => {
+      this.#checkFrozen(clock.monotonicMs());
+      task();
+    });
+    return this.#timer;
+  }
+
+  /** Whether the socket reports a large message only once it is complete. */
+  get hidesProgress(): boolean {
+    return this.#socket?.hidesProgress === true;
   }
 
   /** Bytes passed to `send` that have not reached the network yet. */
@@ -170,13 +216,24 @@ export class Connection {
     const events: SocketEvents = {
       onOpen: () => isCurrent() && this.#onOpen(),
       onMessage: (message) => isCurrent() && this.#onMessage(message),
+      onProgress: () => isCurrent() && this.#state === 'up' && this.#owner.onProgress(),
       onProtocolError: (description) =>
         isCurrent() && this.drop(new ProtocolError(`the node sent ${description}`)),
       onClose: (code, reason, cause) => isCurrent() && this.#onClose(code, reason, cause),
     };
     this.#events = events;
-    this.#limitAttempt(this.#attemptTimeoutMs);
-    this.#openSocket(events);
+    const { token, connectTimeoutMs } = this.#context;
+    if (typeof token === 'string') {
+      this.#openSocket(events, token);
+      return;
+    }
+    const fail = (problem: string, cause?: unknown): void =>
+      this.drop(new DisconnectedError(`the credentials function ${problem}`, { cause }));
+    this.#setTimer(connectTimeoutMs, () => fail(`did not return within ${connectTimeoutMs} ms`));
+    this.#credentials.get(token).then(
+      (fetched) => isCurrent() && this.#openSocket(events, fetched),
+      (cause) => isCurrent() && fail(`failed: ${messageOf(cause)}`, cause),
+    );
   }
 
   /** Later attempts try every URL, because only a connection can end a suspicion. */
@@ -186,8 +243,7 @@ export class Connection {
   }
 
   #limitAttempt(timeoutMs: number): void {
-    this.#timer?.cancel();
-    this.#timer = this.#context.timers.after(timeoutMs, () =>
+    this.#setTimer(timeoutMs, () =>
       this.drop(new DisconnectedError(`${this.url} did not respond within ${timeoutMs} ms`)),
     );
   }
@@ -204,7 +260,10 @@ export class Connection {
     return Math.min(connectTimeoutMs, hedgeMs * 4 ** this.#round);
   }
 
-  #openSocket(events: SocketEvents): void {
+  #openSocket(events: SocketEvents, token: string): void {
+    this.#token = token;
+    this.#dialedMs = this.#context.clock.monotonicMs();
+    this.#limitAttempt(this.#attemptTimeoutMs);
     try {
       this.#socket = this.#context.openSocket(this.url, events);
     } catch (cause) {
@@ -216,31 +275,20 @@ export class Connection {
 
   #onOpen(): void {
     this.#openedMs = this.#context.clock.monotonicMs();
-    if (this.#context.token !== '' && this.#owner.observer.expectedIdentity() !== undefined) {
+    if (this.#token !== '' && this.#owner.observer.expectedIdentity() !== undefined) {
       this.#state = 'identifying';
       this.#socket?.send(identifyFrame());
     } else this.#sendHello();
   }
 
   #sendHello(): void {
-    const { name, token } = this.#context;
+    const { name, token, connectTimeoutMs } = this.#context;
     this.#state = 'handshake';
-    if (typeof token === 'string') this.#socket?.send(helloFrame(name, token));
-    else void this.#sendHelloWith(token);
-    // A node that has accepted the socket is up, but credentials can take longer than `hedgeMs`.
+    this.#credentials.discard();
+    this.#socket?.send(helloFrame(name, this.#token));
+    // A node that has accepted the socket is up, but a login can take longer than `hedgeMs`.
     if (typeof token !== 'string' || parsePasswordToken(token) !== undefined)
-      this.#limitAttempt(this.#context.connectTimeoutMs);
-  }
-
-  async #sendHelloWith(provide: CredentialsProvider): Promise<void> {
-    const socket = this.#socket;
-    try {
-      const frame = helloFrame(this.#context.name, credentialsToken(await provide()));
-      if (socket === this.#socket) socket?.send(frame);
-    } catch (cause) {
-      const message = `the credentials function failed: ${messageOf(cause)}`;
-      if (socket === this.#socket) this.drop(new DisconnectedError(message, { cause }));
-    }
+      this.#limitAttempt(connectTimeoutMs);
   }
 
   #onMessage(message: Uint8Array): void {
@@ -270,6 +318,7 @@ export class Connection {
     checkIdentity(this.url, hello, this.#owner.observer.expectedIdentity());
     this.#timer?.cancel();
     this.#state = 'up';
+    this.#failedAttempts = 0;
     this.#upSinceMs = this.#context.clock.monotonicMs();
     this.#owner.onUp(hello);
     this.#emit({ type: 'connected', url: this.url, server: hello.server });
@@ -300,7 +349,11 @@ export class Connection {
     }
     if (this.#wasStable()) this.#attempt = 0;
     const url = this.url;
-    if (this.#state !== 'up') this.#urlIndex++;
+    if (this.#state === 'up') this.#downSinceMs = this.#context.clock.monotonicMs();
+    else {
+      this.#urlIndex++;
+      this.#failedAttempts++;
+    }
     this.#abandon();
     this.#state = 'idle';
     const { backoffMinMs, backoffMaxMs } = this.#context;
@@ -314,7 +367,7 @@ export class Connection {
     const retryInMs = fullJitterMs(this.#round, minMs, maxMs, this.#context.random);
     this.#attempt++;
     // Unref'd so that an idle process can exit; the deadline of a pending call keeps it alive.
-    this.#timer = this.#context.timers.after(retryInMs, () => this.start()).unref();
+    this.#setTimer(retryInMs, () => this.start()).unref();
     this.#owner.onDown(error);
     this.#emit({ type: 'disconnected', url, error, attempt: this.#attempt, retryInMs });
   }

@@ -210,8 +210,20 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
     this.#recordContact(call);
     const isUp = this.connection.up;
     const error = this.#admissionError(call, isUp);
-    if (error === undefined) this.#accept(call, isUp);
-    else call.fail(error);
+    if (error !== undefined) call.fail(error);
+    else if (!isUp && this.#standalone && this.connection.outageMs(nowMs) > call.timeoutMs)
+      this.failForOutage(call);
+    else this.#accept(call, isUp);
+  }
+
+  /**
+   * Fails a call without waiting for its deadline. That takes one turn of the event loop, or a
+   * caller that retries at once would keep the client from reconnecting.
+   */
+  failForOutage(call: Call): void {
+    const cause = this.#lastError;
+    const message = `no node has been reachable for over ${call.timeoutMs} ms (${cause?.message})`;
+    this.#context.timers.soon(() => call.fail(new DisconnectedError(message, { cause })));
   }
 
   #recordContact(call: Call): void {
@@ -315,6 +327,10 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
     this.observer.onConnected(hello);
     this.#drain();
     this.#frames.flush();
+  }
+
+  onProgress(): void {
+    this.keepalive.recordActivity(this.#clock.monotonicMs());
   }
 
   onMessage(message: Uint8Array): void {

@@ -114,6 +114,15 @@ export class InFlightTable {
     return this.#calls.some((call) => call?.done);
   }
 
+  /** The size of the request that was sent first, if its call still has time. */
+  oldestPendingBytes(): number | undefined {
+    const sequenceOf = (slot: number): number => this.#sequences[slot] ?? Number.POSITIVE_INFINITY;
+    let oldest = -1;
+    for (const [slot, call] of this.#calls.entries())
+      if (call !== undefined && sequenceOf(slot) < sequenceOf(oldest)) oldest = slot;
+    return this.#calls[oldest]?.done === false ? this.#sizes[oldest] : undefined;
+  }
+
   /** Visits each call once per in-flight request. */
   forEach(visit: (call: Call) => void): void {
     for (const call of this.#calls) if (call !== undefined) visit(call);

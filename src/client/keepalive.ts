@@ -12,6 +12,8 @@ import type { ClientContext } from './runtime.js';
 export const PING_ID = 0xffff_ff00;
 /** A node that leaves a ping unanswered for this long is suspected, in milliseconds. */
 const OVERDUE_MS = 2000;
+/** A request of this size may take seconds to upload. */
+const LARGE_REQUEST_BYTES = 64 * 1024;
 
 /**
  * Detects half-open connections, whose peer has crashed, frozen or been partitioned away, and
@@ -23,7 +25,10 @@ const OVERDUE_MS = 2000;
  * - for `hedgeMs` after this process thawed. A frozen process sends no pings, so a NAT may have
  *   forgotten the connection. Calls wait for that ping, so that no write gets an unknown outcome.
  *
- * A draining send buffer counts as activity, because a large value can take long to upload.
+ * A large value can take long to transfer, so any bytes that arrive count as activity, and so does
+ * a draining send buffer. But buffers on the way can take megabytes of an upload at once, and a
+ * browser shows no part of a download. So a call that has timed out does not count while it may be
+ * behind such a value, whose own call still has time.
  */
 export class Keepalive implements Monitor {
   url: string | undefined;
@@ -93,7 +98,7 @@ export class Keepalive implements Monitor {
     this.#context.liveness.remove(this);
   }
 
-  /** The node has sent a message, or has taken bytes. */
+  /** The node has sent or taken bytes. */
   recordActivity(nowMs: number): void {
     this.#lastActivityMs = nowMs;
     this.#stalledSinceMs = undefined;
@@ -136,7 +141,7 @@ export class Keepalive implements Monitor {
     const sinceMs = clock.monotonicMs();
     const expire = (): void => {
       if (this.#ping !== ping) return;
-      const mayDrop = this.isThawing || this.#inFlight.count === 0 || this.#inFlight.hasTimedOut();
+      const mayDrop = this.isThawing || this.#inFlight.count === 0 || this.#hasTimedOut();
       const nowMs = clock.monotonicMs();
       if (mayDrop && this.silentMs(nowMs) >= nowMs - sinceMs) this.#drop(nowMs);
       else this.#awaitPing(timeoutMs);
@@ -180,8 +185,14 @@ export class Keepalive implements Monitor {
     if (this.isThawing || gapMs > this.#periodMs + OVERDUE_MS) return;
     const silentMs = this.silentMs(nowMs);
     if (this.#ping !== undefined && silentMs >= OVERDUE_MS) this.suspect();
-    if (this.#inFlight.hasTimedOut()) this.#dropIfStalled(nowMs);
+    if (this.#hasTimedOut()) this.#dropIfStalled(nowMs);
     else if (this.#inFlight.count === 0 && silentMs >= this.#context.keepAliveMs) this.ping();
+  }
+
+  #hasTimedOut(): boolean {
+    if (!this.#inFlight.hasTimedOut()) return false;
+    const bytes = this.#inFlight.oldestPendingBytes();
+    return bytes === undefined || (bytes < LARGE_REQUEST_BYTES && !this.#connection.hidesProgress);
   }
 
   #isDraining(): boolean {

@@ -15,8 +15,8 @@ import {
   type ReadingSocket,
   writeStart,
 } from '../sockets/directSocket.js';
-import { readMessages } from '../sockets/frameFastPath.js';
-import { FrameMasker } from '../sockets/frameMasker.js';
+import { FRAGMENT_BYTES, readMessages } from '../sockets/frameFastPath.js';
+import { FrameMasker, fragmentedFrames } from '../sockets/frameMasker.js';
 import { CLOSE_ABNORMAL } from './handshake.js';
 import { toConnectionOptions } from './nodeTls.js';
 import type { TlsOptions, TlsProvider } from './options.js';
@@ -24,6 +24,12 @@ import type { Socket, SocketEvents, SocketFactory } from './socket.js';
 
 /** A node's message is at most 1 MiB or one response; this guards against other servers. */
 const MAX_MESSAGE_BYTES = 2 ** 30;
+/**
+ * A larger message is sent in fragments, because uWebSockets.js does not show a node that a frame
+ * is still arriving. Unsolicited pongs between the fragments do. Pings would too, but it replies to
+ * those during the read, which loses TLS input.
+ */
+const MAX_WHOLE_BYTES = 2 * FRAGMENT_BYTES;
 const { OPEN } = WebSocket;
 /** Other runtimes replace `ws`, or the sockets that it uses. */
 const IS_NODE = !('bun' in process.versions || 'deno' in process.versions);
@@ -48,6 +54,7 @@ function openWithProvider(url: string, events: SocketEvents, provide: TlsProvide
     events.onClose(CLOSE_ABNORMAL, '', error);
   });
   return {
+    hidesProgress: !IS_NODE,
     get open() {
       return socket?.open === true;
     },
@@ -80,7 +87,8 @@ function openSocket(url: string, events: SocketEvents, tls: object): Socket {
     maxPayload: MAX_MESSAGE_BYTES,
   });
   socket.on('open', () => {
-    if (stream !== undefined) readMessages(stream, MAX_MESSAGE_BYTES, events.onMessage);
+    if (stream !== undefined)
+      readMessages(stream, MAX_MESSAGE_BYTES, events.onMessage, events.onProgress);
     events.onOpen();
   });
   socket.on('message', (data, isBinary) => {
@@ -91,6 +99,10 @@ function openSocket(url: string, events: SocketEvents, tls: object): Socket {
     cause ??= error;
   });
   if (IS_NODE) {
+    // These are the bytes that go through `ws`: all with TLS, and otherwise pings and pongs.
+    socket.once('upgrade', (response) =>
+      socket.once('open', () => response.socket.on('data', events.onProgress)),
+    );
     socket.on('unexpected-response', (_, response) => {
       // A node says why it refuses, for example while it starts, in a body of one short chunk.
       const refuse = (body?: Buffer): void => {
@@ -107,6 +119,7 @@ function openSocket(url: string, events: SocketEvents, tls: object): Socket {
 
 /** A class, because V8 is slow to read the accessors of a literal, and every call reads `open`. */
 class NodeSocket implements Socket {
+  readonly hidesProgress = !IS_NODE;
   readonly #socket: WebSocket;
   /** The connection beneath it. Without compression, `ws` queues nothing to be overtaken. */
   #stream: TcpSocket | undefined;
@@ -130,8 +143,11 @@ class NodeSocket implements Socket {
       this.#socket.send(message);
       return;
     }
-    const frame = this.#masker.frame(message, systemRandom);
-    writeStart(stream, descriptorOf(stream), frame, frame.length);
+    const frames =
+      message.length > MAX_WHOLE_BYTES
+        ? fragmentedFrames(message, systemRandom)
+        : this.#masker.frame(message, systemRandom);
+    writeStart(stream, descriptorOf(stream), frames, frames.length);
   }
 
   get bufferedBytes(): number {

@@ -93,8 +93,9 @@ export interface ClientOptions<V = unknown> {
   /** Timeout of a call in milliseconds; can be overridden per call. Default: 5000. */
   readonly timeoutMs?: number | undefined;
   /**
-   * Timeout for connecting and the handshake, in milliseconds. Default: 5000. With several URLs, an
-   * attempt gets `hedgeMs` at first, and four times more on each pass, up to this limit.
+   * Timeout for the `credentials` function, and then for connecting and the handshake, in
+   * milliseconds. Default: 5000. With several URLs, an attempt gets `hedgeMs` at first, and four
+   * times more on each pass, up to this limit.
    */
   readonly connectTimeoutMs?: number | undefined;
   /**
@@ -104,7 +105,10 @@ export interface ClientOptions<V = unknown> {
   readonly backoffMinMs?: number | undefined;
   /** Maximum reconnect delay in milliseconds. Default: 500. */
   readonly backoffMaxMs?: number | undefined;
-  /** Whether calls queue while disconnected instead of failing immediately. Default: true. */
+  /**
+   * Whether calls queue while disconnected instead of failing immediately. Default: true. They fail
+   * immediately all the same once no node has been reachable for longer than their timeout.
+   */
   readonly offlineQueue?: boolean | undefined;
   /** Maximum queued calls per connection; more fail with `QueueFullError`. Default: 262,144. */
   readonly maxQueuedCalls?: number | undefined;

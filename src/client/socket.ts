@@ -6,6 +6,8 @@ export interface Socket {
   send(message: Uint8Array<ArrayBuffer>): void;
   /** Bytes passed to `send` that have not reached the network yet. */
   readonly bufferedBytes: number;
+  /** True if the platform shows nothing of a message in transit, and calls no `onProgress`. */
+  readonly hidesProgress?: boolean;
   /** Starts the closing handshake. */
   close(code: number, reason: string): void;
   /** Drops the connection as abruptly as the platform allows. */
@@ -18,6 +20,8 @@ export interface SocketEvents {
   onOpen(): void;
   /** A binary message arrived. Its bytes are valid only during the call. */
   onMessage(message: Uint8Array): void;
+  /** Bytes have arrived that need not complete a message. */
+  onProgress(): void;
   /** The peer violated the protocol, for example by sending a text message. */
   onProtocolError(description: string): void;
   /** The connection closed or could not be opened. Called once. */

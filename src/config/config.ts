@@ -341,7 +341,7 @@ export interface Config {
   readonly maxPipelinedBytes: number;
   /** A connection is closed once its unread responses exceed this size. */
   readonly maxBackpressureBytes: number;
-  /** How long a partially received frame may take to complete. */
+  /** How long a partial frame or an unread reply may make no progress. */
   readonly frameTimeoutMs: number;
   /** How long an HTTP connection stays open between requests. */
   readonly httpIdleTimeoutMs: number;

@@ -194,7 +194,7 @@ const limits = {
   }),
   'frame-timeout': durationSetting(100, HOUR_MS, {
     defaultValue: 30_000,
-    help: 'how long a partially received frame may take to complete',
+    help: 'how long a partial frame or an unread reply may make no progress',
   }),
   'http-idle-timeout': durationSetting(100, 24 * HOUR_MS, {
     // A load balancer must close an idle connection first, or it may send a request on one that is

@@ -191,7 +191,7 @@ export class ServerThread implements ExchangeHost {
     const { pipeline, counters } = this;
     const countFreezes = (): number =>
       (cluster.topology?.target.members.length ?? 1) > 1 ? this.#timeouts.countFreezes() : 0;
-    this.#connectionDeps = { pipeline, handshake, limits, counters, guard, countFreezes };
+    this.#connectionDeps = { pipeline, handshake, limits, counters, timers, guard, countFreezes };
     this.router = this.#createRouter();
     this.#timeouts = new Timeouts(clock, limits.frameTimeoutMs);
     this.#timeoutTimer = timers.every(tickMs(limits.frameTimeoutMs), () => this.guard(this.#tick));

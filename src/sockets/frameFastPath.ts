@@ -1,7 +1,8 @@
 /**
  * Reads the common WebSocket frame, a whole binary message, in place. `ws` copies it and unmasks it
- * byte by byte, which costs more than executing its requests. All other frames (control, text,
- * fragmented, too large or invalid) are passed on unchanged, so `ws` still enforces RFC 6455.
+ * byte by byte, which costs more than executing its requests. The large fragments of Orlop's client
+ * are joined here too. All other frames (control, text, small fragments, too large or invalid) are
+ * passed on unchanged, so `ws` still enforces RFC 6455.
  *
  * `ws` reports a protocol error only on the next tick, and nothing after an error may be executed.
  * So after any such frame except a valid ping or pong, the rest of the connection is passed on too.
@@ -12,6 +13,13 @@ import type { ReadingSocket } from './directSocket.js';
 
 /** The first byte of a frame that is a whole binary message. */
 export const FINAL_BINARY = 0x82;
+/** The first bytes of the first, a middle and the last fragment of a binary message. */
+export const FIRST_BINARY = 0x02;
+export const CONTINUATION = 0x00;
+export const FINAL_CONTINUATION = 0x80;
+export const FINAL_PONG = 0x8a;
+/** The size of the client's fragments, and the least that is joined here, except for the last. */
+export const FRAGMENT_BYTES = 1024 * 1024;
 /** Values of the 7-bit length that announce a 16-bit or a 64-bit length. */
 export const LENGTH_16 = 126;
 export const LENGTH_64 = 127;
@@ -19,7 +27,6 @@ export const LENGTH_64 = 127;
 export const MASKED = 0x80;
 
 const FINAL_PING = 0x89;
-const FINAL_PONG = 0x8a;
 const MASK_BYTES = 4;
 /** Shorter payloads are unmasked byte by byte, because a view costs more than it saves. */
 const MIN_WORDWISE_BYTES = 96;
@@ -52,6 +59,13 @@ function payloadBytesAt(bytes: Uint8Array, at: number): number {
 function isPingOrPong(bytes: Uint8Array, at: number): boolean {
   const isShort = ((bytes[at + 1] ?? 0) & ~MASKED) < LENGTH_16;
   return isShort && (bytes[at] === FINAL_PING || bytes[at] === FINAL_PONG);
+}
+
+function copyOf(bytes: Uint8Array): Uint8Array {
+  // Zeroing the buffer is unnecessary.
+  const copy = new Uint8Array(Buffer.allocUnsafeSlow(bytes.length).buffer);
+  copy.set(bytes);
+  return copy;
 }
 
 const maskBytes = new Uint8Array(8);
@@ -100,11 +114,19 @@ export class FrameFastPath {
   #neededBytes = 0;
   /** Bytes that are still to be passed on: those of a ping or pong, or infinitely many. */
   #otherBytes = 0;
+  /** The frames of an unfinished message as they arrived, and the size of their payloads. */
+  readonly #fragments: Uint8Array[] = [];
+  #fragmentedBytes = 0;
 
   constructor(sink: FrameSink, maxPayloadBytes: number, sender: 'client' | 'server' = 'client') {
     this.#maskBit = sender === 'client' ? MASKED : 0;
     this.#sink = sink;
     this.#maxPayloadBytes = maxPayloadBytes;
+  }
+
+  /** Whether the last read has ended within a frame. */
+  get isWithinFrame(): boolean {
+    return this.#partialBytes > 0;
   }
 
   /** Takes the next bytes of the connection. They are modified, and not retained. */
@@ -154,19 +176,51 @@ export class FrameFastPath {
     if (to - at < headerBytes) return at;
     const payloadBytes = payloadBytesAt(bytes, at);
     const hasValidMask = ((bytes[at + 1] ?? 0) & MASKED) === this.#maskBit;
-    if (!hasValidMask || bytes[at] !== FINAL_BINARY || payloadBytes > this.#maxPayloadBytes) {
-      this.#otherBytes =
-        hasValidMask && isPingOrPong(bytes, at)
-          ? headerBytes + payloadBytes
-          : Number.POSITIVE_INFINITY;
+    const isFirst = this.#fragments.length === 0;
+    const isLast = bytes[at] === (isFirst ? FINAL_BINARY : FINAL_CONTINUATION);
+    const isJoined =
+      isLast ||
+      (bytes[at] === (isFirst ? FIRST_BINARY : CONTINUATION) && payloadBytes >= FRAGMENT_BYTES);
+    if (
+      !hasValidMask ||
+      !isJoined ||
+      this.#fragmentedBytes + payloadBytes > this.#maxPayloadBytes
+    ) {
+      if (hasValidMask && isPingOrPong(bytes, at)) this.#otherBytes = headerBytes + payloadBytes;
+      else this.#passOnForGood();
       return this.#passOn(bytes, at, to);
     }
     this.#neededBytes += payloadBytes;
     const end = at + this.#neededBytes;
     if (end > to) return at;
-    if (this.#maskBit !== 0) applyMask(bytes, at + headerBytes, end);
-    this.#sink.onMessage(bytes.subarray(at + headerBytes, end));
+    if (isFirst && isLast) this.#sink.onMessage(this.#payloadOf(bytes, at, end));
+    else {
+      // The buffer of a frame that was split across reads is not used again.
+      const frame = bytes.subarray(at, end);
+      this.#fragments.push(bytes === this.#partial ? frame : copyOf(frame));
+      this.#fragmentedBytes += payloadBytes;
+      if (isLast) this.#joinFragments();
+    }
     return end;
+  }
+
+  /** Unmasks the frame in `bytes[at, end)`. */
+  #payloadOf(bytes: Uint8Array, at: number, end: number): Uint8Array {
+    const payloadAt = at + headerBytesAt(bytes, at);
+    if (this.#maskBit !== 0) applyMask(bytes, payloadAt, end);
+    return bytes.subarray(payloadAt, end);
+  }
+
+  #joinFragments(): void {
+    const payloads = this.#fragments.splice(0).map((it) => this.#payloadOf(it, 0, it.length));
+    const { buffer, byteOffset, length } = Buffer.concat(payloads);
+    this.#fragmentedBytes = 0;
+    this.#sink.onMessage(new Uint8Array(buffer, byteOffset, length));
+  }
+
+  #passOnForGood(): void {
+    this.#otherBytes = Number.POSITIVE_INFINITY;
+    for (const fragment of this.#fragments.splice(0)) this.#sink.onOtherBytes(fragment);
   }
 
   #passOn(bytes: Uint8Array, at: number, to: number): number {
@@ -180,16 +234,21 @@ export class FrameFastPath {
 /**
  * For the socket of a client's `ws` that has just opened. From now on, `ws` gets only the frames
  * that are not whole binary messages, unless the server has already sent some bytes.
+ * `onPartialRead` follows each read that ends within a message.
  */
 export function readMessages(
   stream: ReadingSocket,
   maxBytes: number,
   onMessage: FrameSink['onMessage'],
+  onPartialRead?: () => void,
 ): void {
   // Bytes that came with the handshake's response are already on their way to `ws`.
   if (stream.readableLength > 0) return;
   // `ws` parses these before `emit` returns, so all messages stay in order.
   const onOtherBytes = (bytes: Uint8Array): void => void stream.emit('data', Buffer.from(bytes));
   const frames = new FrameFastPath({ onMessage, onOtherBytes }, maxBytes, 'server');
-  stream.reader = (buffer, length) => frames.read(buffer.subarray(0, length));
+  stream.reader = (buffer, length) => {
+    frames.read(buffer.subarray(0, length));
+    if (frames.isWithinFrame) onPartialRead?.();
+  };
 }

@@ -3,7 +3,18 @@
  * a native addon is installed, which took a sixth of the time of a pipelined write.
  */
 import type { Random } from '../base/random.js';
-import { applyMask, FINAL_BINARY, LENGTH_16, LENGTH_64, MASKED } from './frameFastPath.js';
+import {
+  applyMask,
+  CONTINUATION,
+  FINAL_BINARY,
+  FINAL_CONTINUATION,
+  FINAL_PONG,
+  FIRST_BINARY,
+  FRAGMENT_BYTES,
+  LENGTH_16,
+  LENGTH_64,
+  MASKED,
+} from './frameFastPath.js';
 
 /** Room for the longest header, after which the payload is aligned to words. */
 const MASK_AT = 12;
@@ -28,6 +39,30 @@ const zeroMasked = Buffer.alloc(PAYLOAD_AT);
 /** A header with a mask of zero, which leaves the payload as it is. Valid until the next call. */
 export function zeroMaskHeader(payloadBytes: number): Buffer {
   return zeroMasked.subarray(writeHeader(zeroMasked, payloadBytes));
+}
+
+/** A message of more than `FRAGMENT_BYTES` as fragments, with pongs between them. */
+export function fragmentedFrames(message: Uint8Array, random: Random): Buffer {
+  const count = Math.ceil(message.length / FRAGMENT_BYTES);
+  const buffer = Buffer.allocUnsafe(message.length + count * 2 * PAYLOAD_AT);
+  let end = 0;
+  const append = (firstByte: number, payload: Uint8Array): void => {
+    const header = zeroMaskHeader(payload.length);
+    const payloadAt = end + header.length;
+    buffer.set(header, end);
+    buffer[end] = firstByte;
+    buffer.writeUInt32BE(random.below(2 ** 32), payloadAt - (PAYLOAD_AT - MASK_AT));
+    buffer.set(payload, payloadAt);
+    end = payloadAt + payload.length;
+    applyMask(buffer, payloadAt, end);
+  };
+  for (let n = 0; n < count - 1; n++) {
+    const fragment = message.subarray(n * FRAGMENT_BYTES, (n + 1) * FRAGMENT_BYTES);
+    append(n === 0 ? FIRST_BINARY : CONTINUATION, fragment);
+    append(FINAL_PONG, message.subarray(0, 0));
+  }
+  append(FINAL_CONTINUATION, message.subarray((count - 1) * FRAGMENT_BYTES));
+  return buffer.subarray(0, end);
 }
 
 /** It reuses one buffer, because allocating costs more than masking a few kilobytes. */

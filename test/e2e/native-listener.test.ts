@@ -85,7 +85,13 @@ describe.runIf(HAS_NATIVE)('the native listener', () => {
   it.each(['ws', 'wss'])('gives the client and peer links to uWebSockets.js (%s)', async (name) => {
     const hasTls = name === 'wss';
     const { listener, poll } = await listen(hasTls ? { cert, key } : undefined);
-    const events = { onOpen: ignore, onMessage: ignore, onClose: ignore, onProtocolError: ignore };
+    const events = {
+      onOpen: ignore,
+      onMessage: ignore,
+      onProgress: ignore,
+      onClose: ignore,
+      onProtocolError: ignore,
+    };
     const url = `${name}://${HOST}:${listener.port}${SOCKET_PATH}`;
     const client = nodeSockets({ ca })(url, events);
     onTestFinished(() => client.terminate());

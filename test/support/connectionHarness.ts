@@ -26,6 +26,7 @@ export const LIMITS: Limits = {
 export class FakeSocket implements Socket {
   unread = 0;
   pings = 0;
+  lastPing: Uint8Array = new Uint8Array(0);
   closeCode: number | undefined;
   /** The remote side has stopped reading, so sent bytes accumulate in `unread`. */
   stalled = false;
@@ -42,7 +43,8 @@ export class FakeSocket implements Socket {
     return this.unread;
   }
 
-  ping(): number {
+  ping(payload: Uint8Array = new Uint8Array(0)): number {
+    this.lastPing = payload;
     this.pings++;
     return 1;
   }
@@ -71,6 +73,7 @@ export class ConnectionHarness {
       handshake,
       limits: LIMITS,
       counters,
+      timers,
       guard: (work: () => void) => work(),
       countFreezes: () => timeouts.countFreezes(),
     };

@@ -107,6 +107,11 @@ export class Peer {
     return connection !== undefined && !connection.up && !connection.isFirstAttempt;
   }
 
+  /** See `Connection.outageMs`. */
+  outageMs(nowMs: number): number {
+    return this.#dispatcher?.connection.outageMs(nowMs) ?? 0;
+  }
+
   /** Whether any call is in flight or queued. */
   get busy(): boolean {
     return this.#dispatcher?.busy === true;

@@ -65,6 +65,8 @@ export class Router implements CallRouter, PeerOwner {
   #seedPeer: Peer | undefined;
   #single: Peer | undefined;
   #discovered = false;
+  /** No node is connected, and the latest connection or attempt has failed. */
+  #isCutOff = false;
   #polling = false;
   #lastPollMs = 0;
   #pollTimer: Timer | undefined;
@@ -152,6 +154,7 @@ export class Router implements CallRouter, PeerOwner {
 
   #route(call: Call, nowMs: number): void {
     this.#startPolling();
+    if (this.#isCutOff && this.#failForOutage(call, nowMs)) return;
     try {
       if (call instanceof SingleCall && call.request !== undefined) {
         new RoutedCall(this, call, call.request).dispatch(nowMs);
@@ -162,6 +165,14 @@ export class Router implements CallRouter, PeerOwner {
       // Routing throws for a key that cannot be encoded.
       call.fail(error instanceof OrlopError ? error : new InvalidArgumentError(messageOf(error)));
     }
+  }
+
+  /** Fails the call if every member has been unreachable for longer than its timeout. */
+  #failForOutage(call: Call, nowMs: number): boolean {
+    const peers = [...this.#peers.values()];
+    if (this.closed || !peers.every((peer) => peer.outageMs(nowMs) > call.timeoutMs)) return false;
+    peers[0]?.dispatcher.failForOutage(call);
+    return peers.length > 0;
   }
 
   pick(
@@ -289,6 +300,7 @@ export class Router implements CallRouter, PeerOwner {
 
   onPeerConnected(peer: Peer, { node, cluster }: HelloResponse): void {
     const known = this.#routingTable.topology;
+    this.#isCutOff = false;
     this.#discovered ||= cluster === undefined;
     this.onNodesChange?.();
     if (cluster === undefined && node === undefined) return;
@@ -364,6 +376,7 @@ export class Router implements CallRouter, PeerOwner {
   }
 
   onPeerDisconnected(peer: Peer): void {
+    this.#isCutOff = !this.connected;
     this.#replaceIfMoved(peer);
     // Writes may have waited for those that have just failed.
     this.#retryQueue.resume(this.nowMs(), this.nowMs());

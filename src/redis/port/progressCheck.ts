@@ -1,5 +1,6 @@
 /** Finds a client that does not finish its command, read its replies or close its side. */
 import type { Socket } from 'node:net';
+import { inputSteps, unwrittenBytes } from '../../sockets/transferProgress.js';
 
 /** How often a connection must be checked within the frame timeout. */
 export const CHECKS_PER_TIMEOUT = 8;
@@ -17,7 +18,7 @@ interface Activity {
 }
 
 export class ProgressCheck {
-  /** At the last check: the bytes sent if some were waiting, and otherwise the commands. */
+  /** At the last check: the bytes sent if some were waiting, and otherwise the input. */
   #progress = 0;
   /** The number of checks in a row without progress while some was due. */
   #idleChecks = 0;
@@ -25,7 +26,9 @@ export class ProgressCheck {
   /** Returns a reason once the client has made no progress for the frame timeout. */
   run(socket: Socket, { sentBytes, commands, awaitsInput }: Activity): DropReason | undefined {
     const isUnread = socket.writableLength > 0;
-    const progress = isUnread ? sentBytes - socket.writableLength : commands;
+    const progress = isUnread
+      ? sentBytes - socket.writableLength - unwrittenBytes(socket)
+      : commands + (awaitsInput && !socket.writableEnded ? inputSteps(socket.bytesRead) : 0);
     const isDue = isUnread || awaitsInput || socket.writableEnded;
     this.#idleChecks = isDue && progress === this.#progress ? this.#idleChecks + 1 : 0;
     this.#progress = progress;

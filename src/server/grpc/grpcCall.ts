@@ -12,6 +12,7 @@ import { StatusError } from '../../protocol/errors.js';
 import { STATUS } from '../../protocol/status.js';
 import { Refusal } from '../../security/accessControl.js';
 import { type Principal, UNAUTHENTICATED } from '../../security/principal.js';
+import { inputSteps } from '../../sockets/transferProgress.js';
 import { OperationSession } from '../operations/operationSession.js';
 import type { Operation, OperationResult } from '../operations/operations.js';
 import type { ClientConnection } from '../ports/clientConnection.js';
@@ -96,6 +97,7 @@ export class GrpcCall {
   libraryCall: ServerInterceptingCallInterface | undefined;
   readonly #stream: ServerHttp2Stream;
   readonly #framing: MessageFraming;
+  #receivedBytes = 0;
   #session: CallSession | undefined;
   #hasReads = false;
   #isClosed = false;
@@ -162,7 +164,11 @@ export class GrpcCall {
       if (!this.owner.hasRoomFor(bytes)) throw CONNECTION_FULL;
       this.#requestBytes += bytes;
       this.#charge(bytes);
-      if (this.#framing.completeBytes.length > messages) this.#waitingSinceMs = undefined;
+      const steps = inputSteps(this.#receivedBytes);
+      this.#receivedBytes += chunk.length;
+      const isMoving = this.#framing.isInsideMessage && inputSteps(this.#receivedBytes) !== steps;
+      if (isMoving || this.#framing.completeBytes.length > messages)
+        this.#waitingSinceMs = undefined;
       return true;
     } catch (error) {
       this.abort(toStatusError(error));
@@ -170,7 +176,7 @@ export class GrpcCall {
     }
   }
 
-  /** Ends a call whose request has been incomplete for longer than the frame timeout. */
+  /** Ends a call whose request has made no progress for the frame timeout. */
   checkTimeout(nowMs: number): void {
     const stream = this.#stream;
     // Node keeps a stream that the client has reset until all its data has been read.

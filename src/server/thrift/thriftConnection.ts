@@ -5,6 +5,7 @@
  */
 import type { Socket } from 'node:net';
 import { coalesce, microtasks } from '../../base/coalesce.js';
+import { inputSteps, unwrittenBytes } from '../../sockets/transferProgress.js';
 import type { ClientConnection } from '../ports/clientConnection.js';
 import type { ProtocolConnection } from '../ports/connectionSet.js';
 import type { ProtocolHost } from '../ports/protocolServer.js';
@@ -48,6 +49,9 @@ export class ThriftConnection implements ProtocolConnection {
   /** The checks since the last whole frame, and since the socket last took all of its output. */
   #inputChecks = 0;
   #outputChecks = 0;
+  /** At the last check. */
+  #inputSteps = 0;
+  #unwrittenBytes = 0;
 
   constructor(host: ProtocolHost, connection: ClientConnection) {
     const { socket } = connection;
@@ -76,11 +80,17 @@ export class ThriftConnection implements ProtocolConnection {
     this.#scheduleFlush();
   }
 
-  /** Destroys a connection whose frame, reply or close has been unfinished for a whole timeout. */
+  /** Destroys a connection whose frame, reply or close has made no progress for a whole timeout. */
   check(): void {
     const socket = this.#socket;
     const awaitsInput = this.#splitter.hasInput && this.#canStartCall();
     const awaitsClose = socket.writableEnded && socket.writableLength === 0;
+    const steps = inputSteps(socket.bytesRead);
+    const unwritten = unwrittenBytes(socket);
+    if (awaitsInput && steps !== this.#inputSteps) this.#inputChecks = 0;
+    if (unwritten !== this.#unwrittenBytes) this.#outputChecks = 0;
+    this.#inputSteps = steps;
+    this.#unwrittenBytes = unwritten;
     this.#inputChecks = awaitsInput || awaitsClose ? this.#inputChecks + 1 : 0;
     this.#outputChecks = socket.writableLength > 0 ? this.#outputChecks + 1 : 0;
     if (Math.max(this.#inputChecks, this.#outputChecks) > CHECKS_PER_TIMEOUT) socket.destroy();

@@ -14,6 +14,7 @@
  * of a client or a peer wait for the pong to a ping, which one that has given up never sends.
  */
 
+import type { Timers } from '../../base/timers.js';
 import { type Limits, MAX_HANDSHAKE_UNREAD_BYTES } from '../../pipeline/limits.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
 import { describeConnection, Session } from '../../pipeline/session.js';
@@ -35,7 +36,7 @@ import { ClientPrincipal } from '../../security/clientPrincipal.js';
 import { UNAUTHENTICATED } from '../../security/principal.js';
 import { closeCounter, closeReason } from './closeCodes.js';
 import type { Handshake, HandshakeResult, Initiator } from './handshake.js';
-import { DROPPED, SENT, type Socket } from './socket.js';
+import { DROPPED, type Progress, SENT, type Socket } from './socket.js';
 
 /** Shared by all connections of a thread. */
 export interface ConnectionDeps {
@@ -43,6 +44,7 @@ export interface ConnectionDeps {
   readonly handshake: Handshake;
   readonly limits: Limits;
   readonly counters: ThreadCounters;
+  readonly timers: Timers;
   /** Runs work that is not part of a socket event. An exception fails the thread. */
   readonly guard: (work: () => void) => void;
   /** Changes whenever the thread has been frozen while other nodes could take its requests. */
@@ -66,6 +68,8 @@ export class Connection extends Session {
   pingPending = false;
   /** Size of the output buffer at the last timeout check. */
   bufferedBytes = 0;
+  /** The result of `Socket.getProgress` at the last timeout check. */
+  progress: Progress | undefined;
   /** The other side has proved in the TLS handshake that it has a cluster key. */
   hasClusterKey = false;
   /** From its HELLO. */
@@ -157,9 +161,12 @@ export class Connection extends Session {
   #holdAfterFreeze(bytes: Uint8Array): boolean {
     const before = this.#freezes;
     this.#freezes = this.#deps.countFreezes();
-    if (this.#freezes !== before && this.isAuthenticated && this.#unconfirmed === undefined) {
-      this.#unconfirmed = { frames: [], bytes: 0 };
-      this.#socket?.ping();
+    if (this.#freezes !== before && this.isAuthenticated) {
+      this.#unconfirmed ??= { frames: [], bytes: 0 };
+      // The pong repeats this payload, so that one from before the freeze is not taken for it.
+      const payload = Uint8Array.of(this.#freezes >> 8, this.#freezes);
+      // uWebSockets.js loses TLS input if it writes during a read.
+      this.#deps.timers.soon(() => this.#socket?.ping(payload));
     }
     if (this.#unconfirmed === undefined) return false;
     // A replicated write has its version already, and so cannot undo a later one.
@@ -170,8 +177,10 @@ export class Connection extends Session {
     return true;
   }
 
-  receivePong(): void {
+  receivePong(payload: Uint8Array): void {
     this.active = true;
+    const [high = 0, low = 0] = payload;
+    if (payload.length !== 2 || high * 256 + low !== this.#freezes % 65_536) return;
     const frames = this.#unconfirmed?.frames ?? [];
     this.#unconfirmed = undefined;
     for (const frame of frames) this.receive(frame);

@@ -3,6 +3,12 @@ export const BUFFERED = 0;
 export const SENT = 1;
 export const DROPPED = 2;
 
+/** Numbers that change while a large message is being received or sent. */
+export interface Progress {
+  readonly input: number;
+  readonly output: number;
+}
+
 /**
  * A WebSocket, independent of the listener. The method names are those of uWebSockets.js, so that
  * its sockets need no wrapper on the response path. No method may be called after either side has
@@ -16,8 +22,10 @@ export interface Socket {
   send(bytes: Uint8Array, isBinary: true): number;
   /** Bytes buffered because the other side is not reading. */
   getBufferedAmount(): number;
+  /** uWebSockets.js has none. It reports no partial input, and its buffered amount is exact. */
+  getProgress?(): Progress;
   /** The other side responds with a pong as soon as it has no partly sent frame. */
-  ping(): void;
+  ping(payload?: Uint8Array): void;
   /** Sends a close frame after the buffered data. */
   end(code: number, reason: string): void;
   /** Closes without a close frame and discards partly sent or received data. */

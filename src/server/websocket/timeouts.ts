@@ -4,12 +4,13 @@
  * - Unauthenticated connections that send no HELLO within the frame timeout, or leave responses
  *   unread. Each can buffer a maximum-size frame, so the timeout is much shorter when many are
  *   waiting.
- * - Connections with an unfinished frame. Listeners do not report partial frames, and their idle
- *   timers restart on every byte, so a trickle would hold a socket forever. But a WebSocket cannot
+ * - Connections with an unfinished frame. uWebSockets.js reports no partial frames, and its idle
+ *   timer restarts on every byte, so a trickle would hold a socket forever. But a WebSocket cannot
  *   send a pong in the middle of a frame. A connection is therefore pinged after half a timeout of
  *   silence, and closed if it completes neither a pong nor a frame within one more timeout. Healthy
  *   clients send pongs automatically and may idle indefinitely. A frame always gets at least one
- *   timeout, and less than two.
+ *   timeout. It gets more while pongs arrive between its fragments or, on the portable listener,
+ *   while its bytes arrive at more than a trickle.
  * - Slow readers: the ping is stuck behind their unread responses, or they are paused. A connection
  *   counts as alive while its output buffer shrinks.
  *
@@ -100,7 +101,12 @@ export class Timeouts {
     const socket = connection.socket;
     if (socket === undefined) return;
     const bufferedBytes = socket.getBufferedAmount();
-    const isReading = bufferedBytes < connection.bufferedBytes;
+    const progress = socket.getProgress?.();
+    const before = connection.progress ?? progress;
+    const isReading =
+      bufferedBytes < connection.bufferedBytes || progress?.output !== before?.output;
+    connection.active ||= progress?.input !== before?.input;
+    connection.progress = progress;
     connection.bufferedBytes = bufferedBytes;
     const silentMs = nowMs - connection.lastActiveMs;
     if (isReading || (connection.active && !connection.isPaused)) {

@@ -151,10 +151,11 @@ describe('a call in a cluster', () => {
   });
 
   test('keeps the process alive while parked, also for consecutive calls', async () => {
-    const { env, client, key } = await setUp({ timeoutMs: 100 });
+    const { env, client, key } = await setUp();
     const refused = new Set<FakeSocket>();
-    for (let calls = 0; calls < 3; calls++) {
-      const result = track(client.get(key));
+    // Each timeout is longer than the outage so far, or the call would fail at once.
+    for (const timeoutMs of [100, 200, 400]) {
+      const result = track(client.get(key, { timeoutMs }));
       while (result.state === 'pending') {
         for (const socket of env.sockets.filter((one) => !refused.has(one))) {
           refused.add(socket);

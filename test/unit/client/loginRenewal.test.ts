@@ -21,6 +21,7 @@ function respondToLogin(socket: FakeSocket, id: number, status: number): void {
 async function logIn(credentials: ClientOptions['credentials'], options?: ClientOptions) {
   const env = new FakeEnvironment();
   const client = env.connect({ credentials, ...options });
+  await env.tick();
   const { socket } = env;
   const hellos = () =>
     socket.frames.flatMap(requestsIn).filter(({ opcode }) => opcode === OP_HELLO);
@@ -71,6 +72,7 @@ test('renews ahead of the calls that wait for room in flight', async () => {
 test('renews on the connection of its locks too', async () => {
   const { env, client } = await logIn(() => 'token', { timeoutMs: 60_000 });
   track(client.lock('job', { ttl: '1h' }));
+  await env.tick();
   const { socket } = env;
   socket.events.onOpen();
   await env.tick();

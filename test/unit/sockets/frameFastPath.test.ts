@@ -1,8 +1,8 @@
 /** Frames are encoded by `ws`, so the masking and the lengths are checked independently. */
 import fc from 'fast-check';
-import { expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import * as ws from 'ws';
-import { FrameFastPath } from '../../../src/sockets/frameFastPath.js';
+import { FRAGMENT_BYTES, FrameFastPath } from '../../../src/sockets/frameFastPath.js';
 import { checkProperty } from '../../support/seed.js';
 
 const FILE = 'test/unit/sockets/frameFastPath.test.ts';
@@ -87,6 +87,45 @@ test.each(['client', 'server'] as const)(
     checkProperty(FILE, 600, property);
   },
 );
+
+describe('large fragments', () => {
+  const part = Buffer.alloc(FRAGMENT_BYTES, 'fragment');
+  const frame = (opcode: number, fin: boolean, payload: Buffer): Buffer =>
+    Buffer.concat(Sender.frame(payload, { opcode, fin, mask: true, readOnly: true }));
+  const [first, middle] = [frame(BINARY, false, part), frame(CONTINUATION, false, part)];
+  const whole = frame(BINARY, true, Buffer.from('whole'));
+
+  function read(...frames: Buffer[]): Transcript['entries'] {
+    const [transcript, wire] = [new Transcript(), Buffer.concat(frames)];
+    const reader = new FrameFastPath(transcript, 2 * FRAGMENT_BYTES + 3);
+    for (let at = 0; at < wire.length; at += 1_500_000) {
+      const bytes = new Uint8Array(wire.subarray(at, at + 1_500_000));
+      reader.read(bytes);
+      bytes.fill(0xee);
+    }
+    return transcript.entries;
+  }
+
+  test('are joined around pings, and the fast path goes on', () => {
+    const ping = frame(PING, true, Buffer.alloc(0));
+    const message = [first, ping, middle, frame(CONTINUATION, true, Buffer.from('end'))];
+    const entries = [
+      { isMessage: false, text: ping.toString('latin1') },
+      { isMessage: true, text: `${part}${part}end` },
+    ];
+    const last = { isMessage: true, text: 'whole' };
+    expect(read(...message, ...message, whole)).toEqual([...entries, ...entries, last]);
+  });
+
+  test.each([
+    ['a new message', whole],
+    ['a small fragment', frame(CONTINUATION, false, Buffer.from('x'))],
+    ['one that exceeds the limit', frame(CONTINUATION, true, Buffer.from('four'))],
+  ])('are passed on unchanged if %s follows', (_, next) => {
+    const text = Buffer.concat([first, middle, next, whole]).toString('latin1');
+    expect(read(first, middle, next, whole)).toEqual([{ isMessage: false, text }]);
+  });
+});
 
 test('a header alone does not reserve the memory that it announces', () => {
   const readers = Array.from({ length: 64 }, () => new FrameFastPath(new Transcript(), 2 ** 30));

@@ -227,7 +227,7 @@ export class NodeServer implements SocketServer {
     const connection = thread.open(adapter, initiator, isPeerLink);
     if (connection === undefined) return;
     stream.on('drain', () => guard(() => connection.onDrain()));
-    socket.on('pong', () => guard(() => connection.receivePong()));
+    socket.on('pong', (payload) => guard(() => connection.receivePong(payload)));
     socket.on('message', (data: Buffer, isBinary) => {
       // The pipeline keeps frames with `slice`. That of a Buffer would retain the whole read.
       const bytes = new Uint8Array(data.buffer, data.byteOffset, data.length);

@@ -3,7 +3,8 @@ import { WebSocket } from 'ws';
 import type { Timers } from '../../../base/timers.js';
 import { descriptorOf, writeDirectly } from '../../../sockets/directSocket.js';
 import { FINAL_BINARY, LENGTH_16, LENGTH_64 } from '../../../sockets/frameFastPath.js';
-import { BUFFERED, DROPPED, SENT, type Socket } from '../../websocket/socket.js';
+import { inputSteps, unwrittenBytes } from '../../../sockets/transferProgress.js';
+import { BUFFERED, DROPPED, type Progress, SENT, type Socket } from '../../websocket/socket.js';
 
 /** How long a closing socket may take to flush before it is destroyed. */
 const LINGER_MS = 4000;
@@ -55,8 +56,12 @@ export class NodeSocket implements Socket {
     return this.#socket.bufferedAmount;
   }
 
-  ping(): void {
-    if (this.#socket.readyState === WebSocket.OPEN) this.#socket.ping();
+  getProgress(): Progress {
+    return { input: inputSteps(this.#stream.bytesRead), output: unwrittenBytes(this.#stream) };
+  }
+
+  ping(payload?: Uint8Array): void {
+    if (this.#socket.readyState === WebSocket.OPEN) this.#socket.ping(payload);
   }
 
   end(code: number, reason: string): void {

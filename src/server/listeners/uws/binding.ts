@@ -53,7 +53,7 @@ export interface UwsBehavior {
   readonly open: (socket: UwsSocket) => void;
   readonly message: (socket: UwsSocket, message: ArrayBuffer, isBinary: boolean) => void;
   readonly drain: (socket: UwsSocket) => void;
-  readonly pong: (socket: UwsSocket) => void;
+  readonly pong: (socket: UwsSocket, payload: ArrayBuffer) => void;
   readonly close: (socket: UwsSocket) => void;
 }
 

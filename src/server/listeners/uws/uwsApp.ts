@@ -109,7 +109,8 @@ function createBehavior(binding: UwsBinding, thread: ServerThread): UwsBehavior 
       }),
     message: (socket, message, isBinary) => receive(thread, socket, message, isBinary),
     drain: (socket) => thread.guard(() => socket.connection?.onDrain()),
-    pong: (socket) => thread.guard(() => socket.connection?.receivePong()),
+    pong: (socket, payload) =>
+      thread.guard(() => socket.connection?.receivePong(new Uint8Array(payload))),
     close: (socket) => {
       thread.reserve.removeSocket();
       thread.guard(() => onSocketClose(socket));

@@ -25,7 +25,7 @@ describe('connection timeouts', () => {
     const harness = new ConnectionHarness();
     let pongs = 0;
     const sendPong = (): void => {
-      if (harness.socket.pings > pongs) harness.connection.receivePong();
+      if (harness.socket.pings > pongs) harness.connection.receivePong(harness.socket.lastPing);
       pongs = harness.socket.pings;
     };
     expect(harness.advance(20_000, sendPong)).toBe(true);
@@ -92,18 +92,33 @@ describe('after a freeze', () => {
   test('frames wait for one pong', () => {
     const { harness, responses } = receiveAfterFreeze();
     harness.connection.receive(frameOf(get(2, 'key')));
-    expect([harness.socket.pings, responses()]).toEqual([1, 0]);
-    harness.connection.receivePong();
+    // The reply to an earlier ping may still be in the socket.
+    harness.connection.receivePong(new Uint8Array(2));
+    expect([responses(), harness.socket.pings]).toEqual([0, 1]);
+    harness.connection.receivePong(harness.socket.lastPing);
     expect([harness.socket.pings, responses()]).toEqual([1, 1]);
   });
 
   test("a peer's frames wait from its first forwarded write on", () => {
     const { harness, responses } = receiveAfterFreeze(PEER);
-    expect([harness.socket.pings, responses()]).toEqual([1, 1]);
+    expect([responses(), harness.socket.pings]).toEqual([1, 1]);
     harness.connection.receive(requestFrame({ id: 2, opcode: OP_SET, key: 'key', value: 'old' }));
     expect(responses()).toBe(1);
-    harness.connection.receivePong();
+    harness.connection.receivePong(harness.socket.lastPing);
     expect(responses()).toBe(2);
+  });
+
+  test('a second freeze asks for a pong of its own', () => {
+    const { harness, responses } = receiveAfterFreeze();
+    const { connection, socket, loop } = harness;
+    responses();
+    const first = socket.lastPing;
+    vi.mocked(loop.timers.monotonicMs).mockReturnValue(loop.timers.monotonicMs() + 1500);
+    connection.receive(frameOf(get(2, 'key')));
+    connection.receivePong(first);
+    expect(responses()).toBe(0);
+    connection.receivePong(socket.lastPing);
+    expect(responses()).toBe(1);
   });
 
   test('the waiting frames are limited', () => {

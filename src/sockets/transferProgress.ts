@@ -1,0 +1,28 @@
+/** Tells a slow transfer of one large message from a stalled one, for a node's timeouts. */
+import type { Socket } from 'node:net';
+
+/**
+ * A client must send this much within a timeout, or finish its message. If any byte counted, a
+ * trickle could hold a large buffer for ever.
+ */
+const STEP_BYTES = 16 * 1024;
+
+/** A number that changes while bytes arrive at more than a trickle. */
+export function inputSteps(receivedBytes: number): number {
+  return Math.floor(receivedBytes / STEP_BYTES);
+}
+
+interface Handle {
+  readonly writeQueueSize?: number;
+  /** The TCP handle beneath that of TLS. */
+  readonly _parent?: Handle;
+}
+
+/**
+ * The bytes of the current write that the kernel has not taken yet. Unlike `writableLength`, they
+ * decrease before the write is complete.
+ */
+export function unwrittenBytes(socket: Socket): number {
+  const { _handle } = socket as Socket & { readonly _handle?: Handle | null };
+  return (_handle?._parent ?? _handle)?.writeQueueSize ?? 0;
+}
