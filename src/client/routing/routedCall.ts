@@ -126,7 +126,8 @@ export class RoutedCall implements ParkedCall {
   readonly #slot: number | undefined;
   readonly #router: CallRouter;
   readonly #tried: Peer[] = [];
-  readonly #attempts = new Set<Attempt>();
+  /** An array, because a set costs more, and most calls have one attempt. */
+  readonly #attempts: Attempt[] = [];
   /** A finished attempt may have been applied. */
   #outcomeUnknown = false;
   #lastError: OrlopError | undefined;
@@ -160,7 +161,7 @@ export class RoutedCall implements ParkedCall {
     const peer = this.#nextPeer();
     if (this.#mustWait(peer, nowMs)) this.#router.defer(this);
     else if (peer !== undefined) this.#attempt(peer, nowMs);
-    else if (this.#attempts.size === 0) this.#parkOrFail();
+    else if (this.#attempts.length === 0) this.#parkOrFail();
   }
 
   /** A read also stays behind a waiting write of its key, but only until it would be hedged. */
@@ -169,7 +170,7 @@ export class RoutedCall implements ParkedCall {
     const follows = order.followsWaitingWrite(this.#key, this.sequence);
     if (this.#slot !== undefined)
       return follows || (peer !== undefined && order.isPendingElsewhere(this.#slot, peer));
-    if (!follows || !isRead(this.request.opcode) || this.#attempts.size > 0) return false;
+    if (!follows || !isRead(this.request.opcode) || this.#attempts.length > 0) return false;
     return nowMs - (this.call.deadlineMs - this.call.timeoutMs) < this.hedgeMs;
   }
 
@@ -193,9 +194,17 @@ export class RoutedCall implements ParkedCall {
     this.#tried.push(peer);
     this.call.policy.onAttempt?.(peer.id);
     const attempt = new Attempt(this, peer, nowMs);
-    this.#attempts.add(attempt);
+    this.#attempts.push(attempt);
     if (this.#slot !== undefined) this.#router.order.addPending(this.#slot, peer);
     peer.dispatcher.submit(attempt, nowMs);
+  }
+
+  #remove(attempt: Attempt): void {
+    const attempts = this.#attempts;
+    const at = attempts.indexOf(attempt);
+    if (at < 0) return;
+    const last = attempts.pop() as Attempt;
+    if (last !== attempt) attempts[at] = last;
   }
 
   #parkOrFail(): void {
@@ -228,14 +237,14 @@ export class RoutedCall implements ParkedCall {
 
   /** Replaces an unsent attempt. */
   move(attempt: Attempt, nowMs: number): void {
-    this.#attempts.delete(attempt);
+    this.#remove(attempt);
     this.endPending();
     this.dispatch(nowMs);
   }
 
   /** Handles the response to an attempt. */
   onResponse(attempt: Attempt, response: ResponseReader): void {
-    this.#attempts.delete(attempt);
+    this.#remove(attempt);
     if (this.call.done) return;
     const { status } = response;
     if (canFailOverOnStatus(status, this.call.policy.idempotent)) {
@@ -260,19 +269,19 @@ export class RoutedCall implements ParkedCall {
 
   /** A node may wait for a leader before it refuses a strong request: a late attempt times out. */
   get #isTooLateToRetry(): boolean {
-    if (this.request.namespace !== NAMESPACE_STRONG || this.#attempts.size > 0) return false;
+    if (this.request.namespace !== NAMESPACE_STRONG || this.#attempts.length > 0) return false;
     return this.call.deadlineMs - this.#router.nowMs() < this.call.timeoutMs * MIN_RETRY_SHARE;
   }
 
   /** Whether a write may have been applied by an earlier or concurrent attempt. */
   get #mayBeApplied(): boolean {
     if (isRead(this.request.opcode)) return false;
-    return this.#outcomeUnknown || [...this.#attempts].some(({ sent }) => sent);
+    return this.#outcomeUnknown || this.#attempts.some(({ sent }) => sent);
   }
 
   /** Handles the failure of an attempt. */
   onFailure(attempt: Attempt, error: OrlopError): void {
-    this.#attempts.delete(attempt);
+    this.#remove(attempt);
     // The nodes that the call was hedged on have missed the deadline too.
     if (error instanceof TimeoutError) {
       for (const { peer } of this.#attempts) peer.dispatcher.recordTimeout();
