@@ -72,6 +72,8 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
   #standalone = true;
   /** Calls are queued even though the connection is up. */
   #paused = false;
+  /** Calls are queued until the node sends anything. */
+  #isProbing = false;
   /** The monotonic time at the start of the current event. */
   #nowMs = 0;
   /** A call has timed out since the node's last message. */
@@ -148,6 +150,12 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
   /** Other nodes are known: from now on, calls queue here only during a connection attempt. */
   enableFailover(): void {
     this.#standalone = false;
+  }
+
+  /** Pings a node that is late, and queues calls until it responds, so that they can still move. */
+  probe(): void {
+    this.#isProbing = this.connection.up;
+    this.keepalive.ping();
   }
 
   /** Queues all calls until `resume`, even if the connection is up. */
@@ -273,7 +281,7 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
   hasCapacity(): boolean {
     const { maxInFlightCalls, maxInFlightBytes } = this.#context;
     const { count, bytes } = this.#inFlight;
-    const isHeld = this.#paused || this.keepalive.isThawing || this.#isWriting;
+    const isHeld = this.#paused || this.#isProbing || this.keepalive.isThawing || this.#isWriting;
     return count < maxInFlightCalls && bytes < maxInFlightBytes && !isHeld;
   }
 
@@ -330,13 +338,19 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
   }
 
   onProgress(): void {
-    this.keepalive.recordActivity(this.#clock.monotonicMs());
+    this.#nowMs = this.#clock.monotonicMs();
+    this.keepalive.recordActivity(this.#nowMs);
+    if (!this.#isProbing) return;
+    this.#isProbing = false;
+    this.#drain();
+    this.#flushSoon();
   }
 
   onMessage(message: Uint8Array): void {
     this.#nowMs = this.#clock.monotonicMs();
     this.keepalive.recordActivity(this.#nowMs);
     this.#timedOut = false;
+    this.#isProbing = false;
     const reader = this.#reader;
     try {
       reader.reset(message);
@@ -407,6 +421,7 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
   onDown(error: OrlopError): void {
     this.#lastError = error;
     this.#paused = false;
+    this.#isProbing = false;
     this.keepalive.stop(isBroken(error));
     this.#renewal.stop();
     this.#abortInFlight(error);

@@ -146,7 +146,7 @@ export class Peer {
       return;
     }
     // A healthy node may hold every request, for example until their keys have a master again.
-    if (silentMs >= hedgeMs / 2) dispatcher.keepalive.ping();
+    if (silentMs >= hedgeMs / 2) dispatcher.probe();
     if (!this.#silent && silentMs >= hedgeMs) dispatcher.keepalive.suspect();
     this.#silent = silentMs >= hedgeMs;
     for (const call of dispatcher.pendingCalls())

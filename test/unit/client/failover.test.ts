@@ -130,7 +130,7 @@ test('a node that holds edits and responds to pings keeps getting them', async (
     await env.advance(50);
     held += take('a').length;
   }
-  expect([nodes.received('b').length, held]).toEqual([5, 35]);
+  expect([nodes.received('b').length, held]).toEqual([3, 37]);
 });
 
 test('a client whose only connection is silent opens another, to hear of a death', async () => {
