@@ -106,6 +106,16 @@ describe('while a master is cut off, and not declared dead', () => {
     expect(await socket.read()).toMatch(/^-CLUSTERDOWN /);
   });
 
+  it('a read that is pipelined before an unanswered write gets the earlier value', async () => {
+    const { cluster, key, socket, run, cut } = await start();
+    cut();
+    socket.write(['get', key], ['set', key, 'new']);
+    await run(100);
+    cluster.setFailed(['a']);
+    await run(2 * SECOND_MS);
+    expect(await socket.read()).toBe('$3 old +OK');
+  });
+
   it('an unanswered MSET is repeated at the successors', async () => {
     const { cluster, socket, run, cut } = await start();
     cut();

@@ -5,8 +5,8 @@
  * and threads, the lag of replication and the offsets of the clocks.
  *
  * - No read of the `reader` or the `follower` fails, and the former are not held up.
- * - A write is acknowledged, or has an unknown outcome. The `setter` has that only if the node
- *   comes back as the master, and is not held up by a kill.
+ * - A write is acknowledged, or has an unknown outcome. The `setter` has that only if its link is
+ *   reset while the node runs on, and is not held up by a kill.
  */
 import { type Random, seededRandom } from '../../src/base/random.js';
 import type { Config } from '../../src/config/config.js';
@@ -189,14 +189,14 @@ class CrashScenario {
     this.#acked += workload.operations.filter(({ status }) => status === STATUS.OK).length;
   }
 
-  #failureOf(operation: Operation, [kind, length]: Fault, endMs: number): string | undefined {
+  #failureOf(operation: Operation, [kind]: Fault, endMs: number): string | undefined {
     const { id, client, command, status = STATUS.OK, sentMs, answeredMs } = operation;
     const what = `${command} ${id} of the ${client}`;
     // The editor's commands may precede an unanswered write of their key, and cannot be repeated.
     const mayFail =
       client === 'editor'
         ? status === STATUS.OUTCOME_UNKNOWN || status === STATUS.UNAVAILABLE
-        : status === STATUS.OUTCOME_UNKNOWN && kind !== 'kill' && length !== LONG_MS;
+        : status === STATUS.OUTCOME_UNKNOWN && kind === 'reset';
     if (status !== STATUS.OK && !mayFail) return `${what} got ${statusName(status)}`;
     const goesOn = kind === 'kill' && this.#config.cluster.strategy === 'multi-master';
     // While the roles move, every request for the keys concerned waits briefly.

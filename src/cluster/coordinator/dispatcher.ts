@@ -425,12 +425,20 @@ export class Dispatcher {
     )
       return this.#park(request);
     if (route.kind === 'durable') return this.#writeDurable(request);
+    const isLocal = route.kind === 'local' || route.kind === 'localWithLevel';
+    if (isLocal && request.writtenBeforeMs !== undefined) return this.#forwardToSelf(request);
     if (route.kind === 'local') return 'run';
     if (route.kind === 'localWithLevel') return this.#runHere(request);
     if (route.kind === 'chain')
       return this.#awaitAcks(request, this.#conditions.following(route.owners, 'all'));
     if (route.kind === 'handover' || route.kind === 'takeover') return this.#awaitHandover(request);
     return this.#forward(request, route.kind === 'forward' ? route.targets : []);
+  }
+
+  /** For a read whose response has to be checked, which the executor would send at once. */
+  #forwardToSelf(request: KeyRequest): Decision {
+    const self = this.#deps.view.memberOf(this.#deps.view.self);
+    return this.#forward(request, self === undefined ? [] : [self]);
   }
 
   #runHere(request: KeyRequest): Decision {
@@ -445,7 +453,8 @@ export class Dispatcher {
     const { view, failover } = this.#deps;
     const targets = failover.targetsOf(request, routed);
     if (targets === 'wait') return this.#awaitHandover(request);
-    if (targets.areCopies && targets.members[0]?.id === view.self) return this.#applyLevel(request);
+    const isLocal = targets.areCopies && targets.members[0]?.id === view.self;
+    if (isLocal && request.writtenBeforeMs === undefined) return this.#applyLevel(request);
     if (targets.members.length === 0) {
       const mayWait = awaitsDemotion(view, request.key);
       return mayWait ? this.#awaitHandover(request) : this.#reject(request, STATUS.UNAVAILABLE);

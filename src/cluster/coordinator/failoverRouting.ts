@@ -148,11 +148,16 @@ export class FailoverRouting {
       ? view.isAlive(target.id)
       : view.isInSync(target.id) && view.masterOf(write.key)?.id !== target.id;
     const needsLease = view.hasPrimaries || (session.routesToMaster && !isStandIn);
-    return { id: target.id, run: forwarder.runOf(target.id), needsLease };
+    return {
+      id: target.id,
+      run: forwarder.runOf(target.id),
+      needsLease,
+      wasDead: !view.isAlive(target.id),
+    };
   }
 
   /** Whether such a write may be sent again: now, perhaps later, or never. */
-  mayRepeat(key: Uint8Array, { id, run, needsLease }: UnansweredWrite): boolean | 'wait' {
+  mayRepeat(key: Uint8Array, { id, run, needsLease, wasDead }: UnansweredWrite): boolean | 'wait' {
     const { view, progress, health } = this.#deps;
     const target = view.memberOf(id);
     if (target === undefined || health.hasEnded(id, run)) return true;
@@ -162,7 +167,8 @@ export class FailoverRouting {
       const mayBeStoodIn = view.hasLostMaster(key) || lacksMaster(view, progress, key);
       return (!mayBeStoodIn && health.stateOf(master) !== 'down') || 'wait';
     }
-    if (this.maySendTo(target)) return false;
+    // After such a silence, a node runs no writes of a closed connection (`connection.ts`).
+    if (this.maySendTo(target)) return wasDead;
     return (needsLease || view.isAlive(id)) && 'wait';
   }
 }

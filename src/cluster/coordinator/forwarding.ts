@@ -15,17 +15,19 @@
  */
 
 import { invariant } from '../../base/invariant.js';
+import { versionTimeMs } from '../../base/versionTime.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
 import { responseWithId } from '../../pipeline/responses.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { FIRST_ERROR, STATUS } from '../../protocol/status.js';
 import type { Member } from '../../topology/topology.js';
 import { CLOCK_REQUEST } from '../replication/clockMonitor.js';
+import { decodeReplicaResponse, peekRequest } from '../replication/replicaRequests.js';
 import type { PendingRequest } from '../transport/forwarder.js';
 import type { FailoverRouting, Targets } from './failoverRouting.js';
 import { sendWithFailover } from './hedgedRequest.js';
 import type { KeyRequest } from './keyRequest.js';
-import { mayUseElements, syncKey } from './keySync.js';
+import { mayUseElements, sendTo, syncKey } from './keySync.js';
 import { forwardRequest } from './peerRequests.js';
 import type { ReplicaAccess } from './quorumRead.js';
 import { latestTimeMs, type ReadYourWrites, skewDelayMs } from './readYourWrites.js';
@@ -112,7 +114,8 @@ export class Forwarding {
     const usesOnlyMaster = session.routesToMaster && session.tokenState === undefined;
     const routesToMaster = request.routesToMaster && !isForCopy;
     const send = (): void => forwardRequest(this.#deps, target, { bytes, routesToMaster }, pending);
-    if (target.id === view.self) runLocally(request);
+    if (target.id === view.self && request.writtenBeforeMs === undefined) runLocally(request);
+    else if (target.id === view.self) this.#deps.callLocal(bytes, pending.callback);
     else if (request.isPlainRead || (request.isRead && usesOnlyMaster)) send();
     else {
       this.#shareCopy(request, target, () =>
@@ -188,11 +191,24 @@ export class Forwarding {
       failover.onWrite(request, target);
       request.session.onWrittenBy(target.id);
     }
-    if (request.isRead || response.status >= FIRST_ERROR || !request.session.isOpen) {
-      respond(request, relayed);
+    if (response.status >= FIRST_ERROR || !request.session.isOpen) respond(request, relayed);
+    else if (request.isRead) this.#respondIfOld(request, target, relayed);
+    else this.#fetchResult(request, target, () => this.#recordWatermark(request, target, relayed));
+  }
+
+  /** Checks `writtenBeforeMs`. A key's version only grows, so the read has seen no later one. */
+  #respondIfOld(request: KeyRequest, { id }: Member, response: Uint8Array): void {
+    const { respond, reject } = this.#deps;
+    const { key, deadlineMs, writtenBeforeMs } = request;
+    if (writtenBeforeMs === undefined) {
+      respond(request, response);
       return;
     }
-    this.#fetchResult(request, target, () => this.#recordWatermark(request, target, relayed));
+    sendTo(this.#deps, id, peekRequest(key, false), deadlineMs, (peeked) => {
+      const copy = peeked && decodeReplicaResponse(id, peeked);
+      if (copy && versionTimeMs(copy.version ?? 0n) < writtenBeforeMs) respond(request, response);
+      else reject(request, STATUS.UNAVAILABLE);
+    });
   }
 
   /** Step 4: brings this node's copy up to date with the forwarded write. */

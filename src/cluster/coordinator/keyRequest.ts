@@ -62,6 +62,8 @@ export interface UnansweredWrite {
   readonly run: string | undefined;
   /** The peer runs it only as a master with a lease. */
   readonly needsLease: boolean;
+  /** Its link was reset because the peer was declared dead. */
+  readonly wasDead: boolean;
 }
 
 export class KeyRequest implements OrderedRequest<KeyRequest> {
@@ -106,6 +108,11 @@ export class KeyRequest implements OrderedRequest<KeyRequest> {
   unanswered: UnansweredWrite | undefined;
   /** An earlier attempt may have run, so no response may say that nothing was written. */
   mayHaveRun = false;
+  /**
+   * For a read that is retried after a later write of its connection may have run: the Unix time in
+   * ms before which its key's version must be, or else the read could have seen that write.
+   */
+  writtenBeforeMs: number | undefined;
   /** For a write or a call above level `one`; see `versionCheck.ts`. */
   versionCheck: 'due' | 'running' | 'passed' | 'failed' = 'due';
   /** The version check has found that the owners differ in a value which is not a collection. */

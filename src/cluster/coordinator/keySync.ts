@@ -165,7 +165,8 @@ export function copyOversized(
   start();
 }
 
-function sendTo(
+/** Sends a request to a member, which may be this node. */
+export function sendTo(
   { view, forwarder, callLocal }: ReplicaAccess,
   id: string,
   request: Uint8Array,

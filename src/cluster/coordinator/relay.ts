@@ -628,24 +628,29 @@ export class SessionRelay {
 
   /**
    * Retries the failed requests of a key. Those sent before a write that may have run are rejected
-   * instead, because a retry would run after that write and so break the session's order. Blind
-   * writes keep their order if all of them are repeated.
+   * instead, because a retry would run after that write and so break the session's order. But blind
+   * writes keep their order if all are repeated, and a read can check that it has not seen one.
    */
   #unlock(lock: SharedLock): void {
-    const { view, dispatcher, calls, clock } = this.#deps;
+    const { view, progress, dispatcher, calls, clock } = this.#deps;
     const finished = new WrittenKeys(calls);
     const repeated = new WrittenKeys(calls);
     const retries: KeyRequest[] = [];
     const rejected: RelayedRequest[] = [];
     for (const request of lock.retryFrom === Infinity ? [] : lock.requests.toReversed()) {
-      const isRetried =
-        request.state === 'failed' &&
-        !finished.mayInclude(request) &&
-        (!repeated.mayInclude(request) || calls.isBlind(request.bytes));
+      const isPassed =
+        finished.mayInclude(request) ||
+        (repeated.mayInclude(request) && !calls.isBlind(request.bytes));
+      const isChecked = isPassed && request.isRead && isOneKey(calls, request);
+      const isRetried = request.state === 'failed' && (!isPassed || isChecked);
       invariant(!isRetried || !request.isOvertaken, 'a request is not retried after a later write');
-      if (isRetried)
-        retries.push(request.toKeyRequest(this.#session, view.unsharded, clock.monotonicMs()));
-      else if (request.state === 'failed') rejected.push(request);
+      if (isRetried) {
+        const nowMs = clock.monotonicMs();
+        const retry = request.toKeyRequest(this.#session, view.unsharded, nowMs);
+        const ageMs = nowMs - (request.deadlineMs - request.timeoutMs);
+        if (isChecked) retry.writtenBeforeMs = clock.nowMs() - ageMs - progress.clockSpreadMs;
+        retries.push(retry);
+      } else if (request.state === 'failed') rejected.push(request);
       if (request.unanswered !== undefined) (isRetried ? repeated : finished).add(request);
       else if (!request.isRead && request.state === 'responded') finished.add(request);
     }
@@ -680,8 +685,12 @@ class WrittenKeys {
     return hash === undefined || this.#hashes.has(hash) || this.#hashes.has(undefined);
   }
 
-  #hashOf({ opcode, buffer, at, keyAt, keyEnd }: RelayedRequest): number | undefined {
-    const isOneKey = !isCall(opcode) || this.#calls.hasOnlyKey(buffer, at);
-    return isOneKey ? hashKey(buffer, keyAt, keyEnd) : undefined;
+  #hashOf(request: RelayedRequest): number | undefined {
+    const { buffer, keyAt, keyEnd } = request;
+    return isOneKey(this.#calls, request) ? hashKey(buffer, keyAt, keyEnd) : undefined;
   }
+}
+
+function isOneKey(calls: RelayDeps['calls'], { opcode, buffer, at }: RelayedRequest): boolean {
+  return !isCall(opcode) || calls.hasOnlyKey(buffer, at);
 }

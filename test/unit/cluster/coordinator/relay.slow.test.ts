@@ -360,15 +360,19 @@ describe.each(['multi-master', 'primary-replica'] as const)('under %s', (strateg
   });
 });
 
-test('after a disconnect, only the reads behind the last write are retried', () => {
-  const { cluster, node, client, send, results, framesAt } = rig();
+test.each([
+  ['has not reached the copy', false, [NOT_FOUND, OUTCOME_UNKNOWN, NOT_FOUND]],
+  ['may have reached the copy', true, [UNAVAILABLE, OUTCOME_UNKNOWN, '1']],
+])('after a disconnect, the reads around an edit that %s', (_, isReplicated, expected) => {
+  const { cluster, node, client, key, send, results } = rig();
   cluster.node('a').stalled = [];
   send(GET, INCR, GET);
+  const copy = cluster.node('b');
+  if (isReplicated) copy.pipeline.submit(copy.openClient(), encodeRequest({ ...set('1'), key }));
+  cluster.run();
   for (const disconnect of cluster.node('a').disconnects) disconnect();
   cluster.run();
-  expect(results()).toEqual([UNAVAILABLE, OUTCOME_UNKNOWN, NOT_FOUND]);
-  const isNoProbe = (opcode: number): boolean => opcode !== OP_INDIRECT;
-  expect(framesAt('b').flat().filter(isNoProbe)).toEqual([OP.GET]);
+  expect(results()).toEqual(expected);
   expect([client.forwardedBytes, node.pipeline.done]).toEqual([0, true]);
 });
 
