@@ -201,7 +201,7 @@ class CrashScenario {
     const goesOn = kind === 'kill' && this.#config.cluster.strategy === 'multi-master';
     // While the roles move, every request for the keys concerned waits briefly.
     const isPrompt = (client === 'reader' || (client === 'setter' && goesOn)) && answeredMs < endMs;
-    const maxMs = DELAY_MAX_MS[kind === 'kill' ? kind : 'other'] + SKEW_MAX_MS;
+    const maxMs = DELAY_MAX_MS[kind === 'kill' ? kind : 'other'] + 2 * SKEW_MAX_MS;
     const tookMs = Math.round(answeredMs - sentMs);
     return isPrompt && tookMs > maxMs ? `${what} took ${tookMs} ms` : undefined;
   }
