@@ -29,6 +29,7 @@ import { PEER_LINK_HEADER } from '../../security/remoteEndpoint.js';
 import { connectDirectly, descriptorOf, writeDirectly } from '../../sockets/directSocket.js';
 import { readMessages } from '../../sockets/frameFastPath.js';
 import { zeroMaskHeader } from '../../sockets/frameMasker.js';
+import { unwrittenBytes } from '../../sockets/transferProgress.js';
 import { exchangeKeyProofs } from './keyProofs.js';
 import type { LinkKey } from './linkKeyring.js';
 import { connectWithKey, isKeyRejection } from './linkTls.js';
@@ -114,10 +115,8 @@ const MAX_BACKOFF_MS = 1000;
 const CONNECT_TIMEOUT_MS = 3000;
 const MAX_HANDSHAKE_MS = 12_000;
 const KEEPALIVE_INTERVAL_MS = 1000;
-/** A connection that receives nothing for this long is reset. */
+/** A connection on which no bytes move for this long is reset. */
 const IDLE_TIMEOUT_MS = 5000;
-/** Assumed send rate in bytes per ms. Extends the timeout when pings queue behind other data. */
-const SENT_PER_MS = 10_000;
 /** A message holds at most 1 MiB or a single response. */
 const MAX_MESSAGE_BYTES = 2 ** 30;
 
@@ -217,12 +216,17 @@ export class PeerLink implements Link {
   /** Pings an idle connection and resets a silent one. */
   #startKeepalive(socket: WebSocket, stream: Socket): void {
     let receivedBytes = 0;
+    let unwritten = 0;
     let silentMs = 0;
     // Count ticks instead of elapsed time, so a pause of this process is not a timeout.
     const timer = this.#deps.timers.every(KEEPALIVE_INTERVAL_MS, () => {
-      silentMs = stream.bytesRead > receivedBytes ? 0 : silentMs + KEEPALIVE_INTERVAL_MS;
+      // A ping waits behind other data. A full buffer makes room only as the peer acknowledges.
+      const isSending = unwritten > 0 && unwrittenBytes(stream) !== unwritten;
+      const isAlive = isSending || stream.bytesRead > receivedBytes;
+      silentMs = isAlive ? 0 : silentMs + KEEPALIVE_INTERVAL_MS;
       receivedBytes = stream.bytesRead;
-      if (silentMs > IDLE_TIMEOUT_MS + socket.bufferedAmount / SENT_PER_MS) this.drop();
+      unwritten = unwrittenBytes(stream);
+      if (silentMs > IDLE_TIMEOUT_MS) this.drop();
       else if (silentMs > 0) socket.ping();
     });
     timer.unref();

@@ -1,9 +1,11 @@
 import { once } from 'node:events';
+import type { IncomingMessage } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { afterEach, expect, test } from 'vitest';
 import { type WebSocket, WebSocketServer } from 'ws';
 import { seededRandom } from '../../../../src/base/random.js';
 import { systemRuntime } from '../../../../src/base/runtime.js';
+import { MIB } from '../../../../src/base/sizes.js';
 import { sleep, systemTimers } from '../../../../src/base/timers.js';
 import { Forwarder } from '../../../../src/cluster/transport/forwarder.js';
 import { NO_CREDENTIALS } from '../../../../src/cluster/transport/peerCredentials.js';
@@ -190,20 +192,14 @@ test.each([
   expect([await send(), connections]).toEqual([STATUS.OK, 3]);
 });
 
-test('a silent connection is reset, discarding unsent data', async () => {
+/** A link whose timers the test advances, and the accepting side of its connection. */
+async function linkWithManualTimers() {
   const server = new WebSocketServer({ host: '127.0.0.1', port: 0 });
   closing.push(() => server.close());
-  const failures: unknown[] = [];
-  let other: WebSocket | undefined;
-  server.on('connection', (socket, { socket: stream }) => {
-    stream.on('error', (error: NodeJS.ErrnoException) => failures.push(error.code));
-    socket.on('message', () => socket.send(HELLO_RESPONSE));
-    other = socket;
-  });
   await once(server, 'listening');
   const timers = new ManualTimers();
   const { port } = server.address() as AddressInfo;
-  let downs = 0;
+  const state = { downs: 0, failures: [] as unknown[], send: (_: Uint8Array) => {} };
   const link = new PeerLink({
     host: '127.0.0.1',
     port,
@@ -212,12 +208,15 @@ test('a silent connection is reset, discarding unsent data', async () => {
     timers,
     random: seededRandom(1),
     expected: () => ({ id: 'b', instanceId: BOOT }),
-    onUp: () => {},
-    onDown: () => downs++,
+    onUp: (send) => Object.assign(state, { send }),
+    onDown: () => state.downs++,
     onResponses: () => {},
   });
   closing.push(() => link.stop());
   link.start();
+  const [other, { socket }] = (await once(server, 'connection')) as [WebSocket, IncomingMessage];
+  socket.on('error', (error: NodeJS.ErrnoException) => state.failures.push(error.code));
+  other.on('message', () => other.send(HELLO_RESPONSE));
   await expect.poll(() => link.up, { timeout: 5000 }).toBe(true);
   const passSeconds = async (seconds: number): Promise<void> => {
     for (let n = 0; n < seconds; n++) {
@@ -225,13 +224,34 @@ test('a silent connection is reset, discarding unsent data', async () => {
       await sleep(systemTimers, 10);
     }
   };
+  return { link, state, other, socket, passSeconds };
+}
+
+test('a silent connection is reset, discarding unsent data', async () => {
+  const { link, state, other, passSeconds } = await linkWithManualTimers();
   await passSeconds(20);
-  expect([link.up, downs]).toEqual([true, 0]);
-  other?.pause();
+  expect([link.up, state.downs]).toEqual([true, 0]);
+  other.pause();
   await passSeconds(10);
-  expect(downs).toBe(1);
-  other?.resume();
-  await expect.poll(() => failures, { timeout: 5000 }).toEqual(['ECONNRESET']);
+  expect(state.downs).toBe(1);
+  other.resume();
+  await expect.poll(() => state.failures, { timeout: 5000 }).toEqual(['ECONNRESET']);
+});
+
+test('a connection that is slow to take a large frame is reset only once it stops', async () => {
+  const { state, other, socket, passSeconds } = await linkWithManualTimers();
+  let untilBytes = 0;
+  socket.on('data', () => socket.bytesRead >= untilBytes && other.pause());
+  state.send(new Uint8Array(90 * MIB));
+  for (let second = 0; second < 20 && state.downs === 0; second++) {
+    untilBytes += 2 * MIB;
+    other.resume();
+    while (socket.bytesRead < untilBytes && state.downs === 0) await sleep(systemTimers, 1);
+    await passSeconds(1);
+  }
+  expect(state.downs).toBe(0);
+  await passSeconds(20);
+  expect(state.downs).toBe(1);
 });
 
 test('a link to an invalid address fails without throwing', () => {
