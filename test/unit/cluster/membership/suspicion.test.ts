@@ -118,7 +118,8 @@ describe('BroadcastQueue', () => {
     const queue = new BroadcastQueue();
     queue.add('a', Buffer.from('a1'));
     expect([retransmitLimit(2), retransmitLimit(99), retransmitLimit(100)]).toEqual([8, 8, 12]);
-    expect([1, 2, 3, 4, 5].map(() => fill(queue, 100).length)).toEqual([1, 1, 1, 1, 0]);
+    const counts = Array.from({ length: 9 }, () => fill(queue, 100).length);
+    expect(counts).toEqual([...Array(8).fill(1), 0]);
     expect(queue.size).toBe(0);
   });
 
