@@ -67,19 +67,20 @@ function routeAtMaster({ view, progress }: Deps, request: RoutedRequest): Route 
 }
 
 /**
- * Under multi-master, any owner serves the reads of a key that has no live master, but in a durable
- * database they can have another route. They wait for the successor of a master that is down. If
+ * Any owner serves the reads of a key that has no live master, but in a durable database they can
+ * have another route. They wait for the successor of a master that is down. Under multi-master, if
  * all holders are demoted during a migration, they go to a new owner.
  */
 function mayReadWithoutMaster(view: ClusterView): boolean {
-  return view.isInSyncMemberDown || (view.previousPlacement !== undefined && view.isDemoted);
+  if (view.isInSyncMemberDown || view.isFailingOver) return true;
+  return !view.hasPrimaries && view.previousPlacement !== undefined && view.isDemoted;
 }
 
 /** Whether this node runs the same slots of a Redis client in durable and in other databases. */
 export function hasCommonRoutes({ view, progress }: Deps): boolean {
   const { durable, replicaState } = progress;
   if (view.isIsolated || view.bypassed.length > 0 || replicaState.isReadOnly) return false;
-  if (!view.hasPrimaries && mayReadWithoutMaster(view)) return false;
+  if (mayReadWithoutMaster(view)) return false;
   return durable.phase === PHASE.steady && view.topology?.strategy !== 'chain';
 }
 
