@@ -48,5 +48,6 @@ function startTimer(delayMs: number, task: () => void, repeats: boolean): Timer 
 export const nodeTimers: Timers = {
   after: (delayMs, task) => startTimer(delayMs, task, false),
   every: (periodMs, task) => startTimer(periodMs, task, true),
-  soon: (task) => void original.yield.call(scheduler).then(task),
+  // A stack overflow in `yield` only rejects its promise, and the caller counts on the task.
+  soon: (task) => void original.yield.call(scheduler).then(task, task),
 };

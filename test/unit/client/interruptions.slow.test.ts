@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
-import { repeatUntilTimeout } from '../../support/interruptions.js';
+import { nodeTimers } from '../../../src/client/nodeTimers.js';
+import { repeatUntilTimeout, runNearStackLimit } from '../../support/interruptions.js';
 import { FakeEnvironment, type TrackedPromise, track } from './support/fakeEnvironment.js';
 
 /** Responds to every request with its key, also on the connection that replaces a dropped one. */
@@ -32,6 +33,18 @@ test('after a timeout of node:vm, each call gets its own response', async () => 
     expect(calls.filter(([key, { value }]) => value !== key)).toEqual([]);
     dropped += env.sockets.length - 1;
   }
+});
+
+test('a task that was scheduled without an error runs, however little stack was left', async () => {
+  const counts = { scheduled: 0, run: 0 };
+  const task = (): void => void counts.run++;
+  const schedule = (): void => {
+    nodeTimers.soon(task);
+    counts.scheduled++;
+  };
+  schedule();
+  for (let words = 0; words < 500; words++) runNearStackLimit(words, schedule);
+  await expect.poll(() => counts.run).toBeGreaterThanOrEqual(counts.scheduled);
 });
 
 test('a frame whose sending overflows the stack is not sent again on that connection', async () => {
