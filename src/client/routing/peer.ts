@@ -96,6 +96,11 @@ export class Peer {
     void this.dispatcher;
   }
 
+  /** Whether it has ever started to connect. */
+  get wasTried(): boolean {
+    return this.#dispatcher !== undefined;
+  }
+
   /** Whether the node is connected. */
   get up(): boolean {
     return this.#dispatcher?.connection.up === true;

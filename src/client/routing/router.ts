@@ -378,6 +378,11 @@ export class Router implements CallRouter, PeerOwner {
   onPeerDisconnected(peer: Peer): void {
     this.#isCutOff = !this.connected;
     this.#replaceIfMoved(peer);
+    // An idle client must also find out whether the other members are there, one after the other.
+    if (this.#isCutOff && !this.closed)
+      this.#allPeers()
+        .find((it) => !it.wasTried)
+        ?.connect();
     // Writes may have waited for those that have just failed.
     this.#retryQueue.resume(this.nowMs(), this.nowMs());
   }

@@ -47,6 +47,13 @@ describe.each([1, 3])('with %d nodes', (count) => {
     expect(await atOnce(env, client.get('k', { timeoutMs: 10_000 }))).toEqual({ state: 'pending' });
   });
 
+  test('so does the first call of a client that was idle', async () => {
+    const env = new FakeEnvironment();
+    const client = await new FakeCluster(env, ['a', 'b', 'c'].slice(0, count), count).connect();
+    await refuseFor(env, 7000);
+    expect(await atOnce(env, client.get('k'))).toMatchObject({ error: { code: 'DISCONNECTED' } });
+  });
+
   test('the client reconnects under a caller that retries at once', async () => {
     const { env, nodes, client } = await setUp();
     await refuseFor(env, 6000);
