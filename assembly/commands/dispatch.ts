@@ -50,6 +50,9 @@ import { touch } from "./touch";
 import { current, lookUp } from "./write";
 import { writePart } from "./writePart";
 
+/** Less than the 1.5 s for which the lease of a node outlasts the start of its freeze. */
+const FORWARDED_WAIT_MS: u32 = 1000;
+
 const GET_FLAGS: u32 = FLAG_WITH_META | FLAG_WITH_EXPIRY | FLAG_NO_VALUE | FLAG_PEEK | FLAG_VERSION
   | FLAG_CURSOR | FLAG_INSPECT | FLAG_USAGE | FLAG_OFFER | FLAG_FINGERPRINT;
 const OFFER_FLAGS: u32 = FLAG_PEEK | FLAG_OFFER | FLAG_FINGERPRINT;
@@ -221,7 +224,9 @@ function validate(op: u32, permissions: u32, arrivalMs: u32): u32 {
   }
   if (readOnlyStatus != STATUS_OK && isWrite(op) && !isApplyingBatch) return readOnlyStatus;
   if (isPastDeadline(deadlineMs(), arrivalMs)) return STATUS_TIMEOUT;
-  if (!hasMasterLease() && needsMasterLease(op)) return STATUS_NO_MASTER;
+  if (!hasMasterLease() && (needsMasterLease(op) || mayBeRepeated(op, permissions, arrivalMs))) {
+    return STATUS_NO_MASTER;
+  }
   if (readOnlyDatabases() != 0 && isNewWriteToReadOnly(op, permissions)) return STATUS_UNAVAILABLE;
   return STATUS_OK;
 }
@@ -246,6 +251,16 @@ function needsMasterLease(op: u32): bool {
   if (op != OP_SET && op != OP_DELETE) return false;
   return (has(CONDITION_FLAGS) && kind() != TYPE_SIBLINGS)
     || isMasterOnly(databaseOf(keyAt, keyLength));
+}
+
+/**
+ * Whether a peer's blind write has waited through a freeze of this thread. Once the lease has
+ * ended, that peer may have repeated the write at another owner and sent later ones, which this
+ * attempt would replace.
+ */
+function mayBeRepeated(op: u32, permissions: u32, arrivalMs: u32): bool {
+  const isForwarded = (permissions & PERMISSION_PEER) != 0 && (op == OP_SET || op == OP_DELETE);
+  return isForwarded && isPastDeadline(FORWARDED_WAIT_MS, arrivalMs);
 }
 
 /** Whether the request is from the node itself. */

@@ -2,7 +2,7 @@
 import { setImmediate } from 'node:timers/promises';
 import { afterEach, describe, expect, it } from 'vitest';
 import { requestFrame } from '../../src/protocol/request.js';
-import { firstResponse } from '../../src/protocol/responseReader.js';
+import { firstResponse, ResponseReader } from '../../src/protocol/responseReader.js';
 import { STATUS } from '../../src/protocol/status.js';
 import { OP_SET } from '../../src/protocol/wire.js';
 import { Fleet } from './fleet.js';
@@ -41,6 +41,32 @@ it('a write at another owner wins over the last one of a master whose clock was 
   fleet.expectHealthy('abc');
   world.run(5 * SECOND_MS);
   expect([...'abc'].map((id) => fleet.node(id).peek(key).value)).toEqual(Array(3).fill('second'));
+});
+
+it("a native client's forwarded writes are repeated in order once a frozen owner is demoted", () => {
+  const fleet = new Fleet('abc', { hasDataDir: true, settings: { replicas: 2 } });
+  const { world } = fleet;
+  const { view } = fleet.node('b');
+  const isOfOthers = (key: Buffer): boolean => view.masterOf(key)?.id === 'a' && !view.owns(key);
+  const key = KEYS.find((it) => isOfOthers(Buffer.from(it))) as string;
+  const statuses: number[] = [];
+  const response = new ResponseReader();
+  const client = fleet.node('b').connect((responses) => {
+    for (response.reset(responses); response.next(); ) statuses.push(response.status);
+  });
+  const set = (value: string, ms: number): void => {
+    client.receive(requestFrame({ id: value.length, opcode: OP_SET, key, value }));
+    world.run(ms);
+  };
+  set('1', SECOND_MS);
+  world.host('a').pause(Number.POSITIVE_INFINITY);
+  set('22', SECOND_MS);
+  set('333', 4 * SECOND_MS);
+  expect(statuses).toEqual(Array(3).fill(STATUS.OK));
+  world.host('a').resume();
+  fleet.expectHealthy('abc');
+  world.run(5 * SECOND_MS);
+  expect([...'ac'].map((id) => fleet.node(id).peek(key).value)).toEqual(['333', '333']);
 });
 
 describe('while a master is cut off, and not declared dead', () => {

@@ -14,6 +14,8 @@
 import { routingSlotOf } from '../../base/slot.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
 import type { Session } from '../../pipeline/session.js';
+import { isLevelOne } from '../../protocol/consistencyLevel.js';
+import { firstRequest } from '../../protocol/requestReader.js';
 import type { Member } from '../../topology/topology.js';
 import type { KeyRequest, UnansweredWrite } from './keyRequest.js';
 import type { LocalReads } from './localReads.js';
@@ -152,13 +154,15 @@ export class FailoverRouting {
       id: target.id,
       run: forwarder.runOf(target.id),
       needsLease,
+      runsAtOnce: isLevelOne(firstRequest(write.bytes).level),
       wasDead: !view.isAlive(target.id),
     };
   }
 
   /** Whether such a write may be sent again: now, perhaps later, or never. */
-  mayRepeat(key: Uint8Array, { id, run, needsLease, wasDead }: UnansweredWrite): boolean | 'wait' {
+  mayRepeat(key: Uint8Array, write: UnansweredWrite): boolean | 'wait' {
     const { view, progress, health } = this.#deps;
+    const { id, run, needsLease, runsAtOnce, wasDead } = write;
     const target = view.memberOf(id);
     if (target === undefined || health.hasEnded(id, run)) return true;
     const master = view.masterOf(key);
@@ -169,6 +173,9 @@ export class FailoverRouting {
     }
     // After such a silence, a node runs no writes of a closed connection (`connection.ts`).
     if (this.maySendTo(target)) return wasDead;
-    return (needsLease || view.isAlive(id)) && 'wait';
+    if (needsLease || view.isAlive(id)) return 'wait';
+    if (!runsAtOnce || !view.hasMajority) return false;
+    // Its lease has then ended, and so its core refuses a write that has waited through a freeze.
+    return (!view.isInSync(id) && view.hasConfirmedRoles) || 'wait';
   }
 }

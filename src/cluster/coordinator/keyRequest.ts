@@ -62,6 +62,8 @@ export interface UnansweredWrite {
   readonly run: string | undefined;
   /** The peer runs it only as a master with a lease. */
   readonly needsLease: boolean;
+  /** The peer runs it on arrival or never, whereas above level `one` it waits for other owners. */
+  readonly runsAtOnce: boolean;
   /** Its link was reset because the peer was declared dead. */
   readonly wasDead: boolean;
 }

@@ -69,6 +69,17 @@ describe.each([1, 3])('without a lease, on %i arenas', (arenas) => {
     expect(node.run({ id: 0, opcode: wire.OP_GET, key })).toEqual(['merged']);
   });
 
+  it("a peer's plain write runs, unless it has waited through a freeze", async () => {
+    const { node } = await start(arenas);
+    const peer = node.session(PEER);
+    const set = (value: string): Request => ({ id: 0, opcode: wire.OP_SET, key: 'k', value });
+    node.runFor(0, [set('prompt')], peer);
+    node.pipeline.submit(peer, requestFrame(set('late')));
+    node.timers.advance(1_500);
+    expect(node.runFor(0, [], peer)).toEqual([NO_MASTER]);
+    expect(node.run({ id: 0, opcode: wire.OP_GET, key: 'k' })).toEqual(['prompt']);
+  });
+
   it('a transaction or script is refused whole', async () => {
     const { node, isPlain } = await start(arenas);
     node.pipeline.submit(node.client, requestFrame(call(['eval', 'return 1', '1', 'a'])));
