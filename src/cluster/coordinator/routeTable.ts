@@ -258,7 +258,8 @@ function pathsOf(deps: RouteDeps, request: Omit<RoutedRequest, 'opcode'>): Paths
   const read = routeOf(OP_GET);
   const readModifyWrite = routeOf(OP_INCR);
   // The dispatcher has to see a write that runs in place of its master.
-  const write = routesToMaster ? readModifyWrite : routeOf(OP_SET);
+  const isMasterHere = readModifyWrite.kind === 'localWithLevel';
+  const write = routesToMaster && !isMasterHere ? readModifyWrite : routeOf(OP_SET);
   // Relay a key only if none of its requests run here, where they could overtake those on a link.
   const isRemote = [read, write, readModifyWrite].every(({ kind }) => kind === 'forward');
   const isChain = view.topology?.strategy === 'chain';
