@@ -34,6 +34,10 @@ export class IdTable<T extends { readonly id: number }> {
     this.#size++;
   }
 
+  has(id: number): boolean {
+    return this.#slots[this.#slotOf(id)]?.id === id;
+  }
+
   /** Removes and returns an item. */
   take(id: number): T | undefined {
     const slot = this.#slotOf(id);

@@ -26,16 +26,12 @@ import type { ParsedCommand } from './parsedCommand.js';
 /** The state of a connection that decides how it publishes. */
 interface Publisher {
   readonly session: Session;
-  readonly replies: { readonly length: number };
   readonly subscriptionCount: number;
   readonly transaction: { readonly queued: unknown };
   readonly tracking: unknown;
 }
 
 const COUNTS_AS = ['publish'];
-/** Messages on their way count against their thread's memory, so a connection has few. */
-const MAX_UNANSWERED_MESSAGES = 256;
-const MAX_UNANSWERED_BYTES = 32 * 1024;
 
 /** Whether a PUBLISH or SPUBLISH takes this path. */
 export function isDirectPublish(client: Publisher, parsed: ParsedCommand): boolean {
@@ -46,11 +42,6 @@ export function isDirectPublish(client: Publisher, parsed: ParsedCommand): boole
   const { principal } = client.session;
   if (!(principal instanceof ClientPrincipal)) return principal !== UNAUTHENTICATED;
   return principal.privileges.checkCommand('write', COUNTS_AS) === undefined;
-}
-
-/** Whether another message may follow those that have no reply yet. */
-export function hasRoomForPublish({ replies, session }: Publisher): boolean {
-  return replies.length < MAX_UNANSWERED_MESSAGES && session.forwardedBytes < MAX_UNANSWERED_BYTES;
 }
 
 /** Appends the request for a command that `isDirectPublish` has accepted. */

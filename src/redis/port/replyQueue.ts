@@ -140,6 +140,17 @@ export class ReplyQueue {
     return (this.#nextToReserve - this.#nextToWrite) & SEQUENCE_MASK;
   }
 
+  /** The sequence number of the oldest of them, or else of the next one. */
+  get firstUnwritten(): number {
+    return this.#nextToWrite;
+  }
+
+  /** Whether the reply for a recently reserved sequence number has been added. */
+  has(sequence: number): boolean {
+    const isWritten = ((sequence - this.#nextToWrite) & SEQUENCE_MASK) >= this.length;
+    return isWritten || this.#early.has(sequence);
+  }
+
   /** The bytes of replies that the kernel has not taken. */
   get unsentBytes(): number {
     const waitingBytes =

@@ -44,11 +44,12 @@ import {
   Transaction,
 } from './connectionState.js';
 import { DirectAccess } from './directAccess.js';
-import { hasRoomForPublish, isDirectPublish } from './directPublish.js';
+import { isDirectPublish } from './directPublish.js';
 import { dispatch, dispatchLong, isKeyed, isLong } from './dispatch.js';
 import { closesConnection } from './durableFailures.js';
 import { statusErrorText } from './errorReplies.js';
 import { ForwardedCommands } from './forwardedCommands.js';
+import { OutgoingMessages } from './outgoingMessages.js';
 import type { ParsedCommand } from './parsedCommand.js';
 import { portCommandOf } from './portCommands.js';
 import { type DropReason, ProgressCheck } from './progressCheck.js';
@@ -107,8 +108,8 @@ export class RespConnection
   #holds = 0;
   /** See `onBlocked`. */
   #isHoldBlocked = false;
-  /** The latest command was a PUBLISH on the fast path. */
-  #isPublishing = false;
+  /** Absent until the first PUBLISH on the fast path. */
+  #messages: OutgoingMessages | undefined;
   /** The memory of a long command that has not finished. */
   #argumentBytes = 0;
   /** The size of the latest read. */
@@ -219,7 +220,8 @@ export class RespConnection
   }
 
   get memoryBytes(): number {
-    const commandBytes = this.#argumentBytes + this.transaction.memoryBytes;
+    const messageBytes = this.#messages?.heldBytes ?? 0;
+    const commandBytes = this.#argumentBytes + this.transaction.memoryBytes + messageBytes;
     const stateBytes = (this.tracking?.memoryBytes ?? 0) + (this.blocking?.memoryBytes ?? 0);
     return this.#input.memoryBytes + commandBytes + this.collectedBytes + stateBytes;
   }
@@ -369,6 +371,7 @@ export class RespConnection
   #startCommands(holdsReplies: boolean, replyBuffer: Uint8Array | undefined): void {
     this.#isStalled = true;
     this.#refreshLogin();
+    this.#messages?.advance();
     if (this.blocking !== undefined && this.#holds === 0) {
       this.access.begin();
       this.access.update();
@@ -424,8 +427,8 @@ export class RespConnection
   #serve(holdsReplies: boolean, replyBuffer: Uint8Array | undefined): boolean {
     const input = this.#input;
     const access = this.access;
-    // See `#keepsOrderOfMessages`.
-    if (this.#isPublishing) access.mode &= ~(MODE.READS | MODE.WRITES);
+    // A script is left to `#start`, where it waits for the messages.
+    if (this.#messages?.isEmpty === false) access.mode &= ~MODE.SCRIPTS;
     if ((access.mode & MODE.FORWARDS) !== 0) this.#reportInFlight();
     const outcome = input.serve(access);
     const workspace = this.host.attemptDeps.engine.current;
@@ -509,6 +512,15 @@ export class RespConnection
   }
 
   #start(parsed: ParsedCommand, outcome: number): void {
+    const own = parsed.command ? undefined : portCommandOf(parsed);
+    if (own?.isPublish && isDirectPublish(this, parsed)) {
+      this.#messages ??= new OutgoingMessages(this.session, this.replies);
+      if (!this.#messages.admits('message')) return;
+      this.#begin(parsed, own);
+      this.#messages.add(parsed);
+      return;
+    }
+    if (parsed.command?.group === 'scripting' && this.#messages?.admits('script') === false) return;
     // Only the core knows whether a command could overtake a part.
     if (this.session.keysInParts > 0) {
       this.afterEarlierCommands(ignore);
@@ -516,36 +528,22 @@ export class RespConnection
     }
     // The core has to check the command again, with the limits of that login.
     if (!this.login.isLoggedIn && isKeyed(parsed) && this.login.ensure()) return;
-    const own = parsed.command ? undefined : portCommandOf(parsed);
-    const command =
-      own ?? (this.host.commandSeries.ofRow[parsed.command?.index ?? 0] as RecordedCommand);
-    const isPublish = own?.isPublish === true && isDirectPublish(this, parsed);
-    if ((isPublish || this.#isPublishing) && !this.#keepsOrderOfMessages(isPublish)) return;
-    this.#input.skip();
-    this.#recorder.begin(command, this.database);
-    // A client without a login must not fill the slow log.
-    if (!this.login.isLoggedIn) this.#recorder.skipTiming();
-    else this.#recorder.offerKey(command, parsed, this.database);
+    const { ofRow } = this.host.commandSeries;
+    this.#begin(parsed, own ?? (ofRow[parsed.command?.index ?? 0] as RecordedCommand));
     const { addedRequests } = this.session;
-    if (isPublish) this.session.addPublish(parsed);
-    else if (isLong(parsed)) this.holdUntil(this.#startLong(parsed.copy()));
+    if (isLong(parsed)) this.holdUntil(this.#startLong(parsed.copy()));
     else dispatch(this, parsed, own?.firstWord);
     if (outcome !== OUTCOME.OTHER_NODE && this.session.addedRequests !== addedRequests)
       this.access.suspend();
   }
 
-  /**
-   * Messages take another way than other requests. To keep their order, a run of them waits for the
-   * replies before it, and the next command for its replies. Returns false if it has to wait.
-   */
-  #keepsOrderOfMessages(isPublish: boolean): boolean {
-    const continuesRun = isPublish && this.#isPublishing && hasRoomForPublish(this);
-    if (!continuesRun && this.replies.length > 0) {
-      this.#waiting = ignore;
-      return false;
-    }
-    this.#isPublishing = isPublish;
-    return true;
+  /** Takes a command from the input, and records it. */
+  #begin(parsed: ParsedCommand, command: RecordedCommand): void {
+    this.#input.skip();
+    this.#recorder.begin(command, this.database);
+    // A client without a login must not fill the slow log.
+    if (!this.login.isLoggedIn) this.#recorder.skipTiming();
+    else this.#recorder.offerKey(command, parsed, this.database);
   }
 
   async #startLong(parsed: ParsedCommand): Promise<void> {
@@ -564,7 +562,7 @@ export class RespConnection
     const { replies, session } = this;
     if (this.#isClosing || this.#holds > 0 || this.#waiting !== undefined) return false;
     if (this.blocking || this.#unanswered() >= maxUnanswered) return false;
-    if (session.queuedBytes >= MAX_QUEUED_BYTES) return false;
+    if (session.queuedBytes >= MAX_QUEUED_BYTES || this.#messages?.blocksInput) return false;
     const { maxBackpressureBytes } = this.#thread.limits;
     const maxBytes = this.login.isLoggedIn ? maxBackpressureBytes : MAX_HANDSHAKE_UNREAD_BYTES;
     return replies.unsentBytes < maxBytes;
@@ -622,7 +620,12 @@ export class RespConnection
     this.replies.put(sequence, outcome);
     if (this.#isProcessing) return;
     this.sendReplies(true);
-    if (this.#isStalled || this.#isClosing) this.#processSoon();
+    if (this.#awaitsReplies()) this.#processSoon();
+  }
+
+  /** Whether a further reply may give the next pass something to do. */
+  #awaitsReplies(): boolean {
+    return this.#isStalled || this.#isClosing || (this.#messages?.heldBytes ?? 0) > 0;
   }
 
   push(message: Reply | EncodedReplies): void {
@@ -635,7 +638,7 @@ export class RespConnection
     const { replies } = this;
     if (replies.earlyBytes > 2 * maxUnreadBytes(this.#thread.limits)) this.#drop('closedSlow');
     else this.sendReplies(replies.length > 0);
-    if (this.#isStalled || this.#isClosing || this.session.isPaused) this.#processSoon();
+    if (this.#awaitsReplies() || this.session.isPaused) this.#processSoon();
   }
 
   /** WATCH and invalidations compare with the master's versions, so they need its values too. */

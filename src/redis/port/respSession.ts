@@ -183,10 +183,13 @@ export class RespSession extends Session {
     return this.#replies.unsentBytes >= this.#thread.limits.maxBackpressureBytes;
   }
 
-  /** For a command that `isDirectPublish` has accepted. `submit` must follow in the same task. */
-  addPublish(parsed: ParsedCommand): void {
+  /**
+   * For a command that `isDirectPublish` has accepted, whose reply has this sequence number. The
+   * frame must have only messages so far. `submit` must follow in the same task.
+   */
+  addPublish(parsed: ParsedCommand, sequence: number): void {
     this.#makeRoom(parsed.size);
-    encodePublish(frame, parsed, this.#replies.reserve() << 1);
+    encodePublish(frame, parsed, sequence << 1);
   }
 
   /**

@@ -7,7 +7,7 @@ import { LAZY_CALL_RUNNER } from '../../../../src/node/commandRunner.js';
 import { loadThreadPorts } from '../../../../src/node/threadPorts.js';
 import { SharedState } from '../../../../src/pipeline/sharedState.js';
 import { RequestReader } from '../../../../src/protocol/requestReader.js';
-import { OP_PUBLISH, OP_READ_CALL } from '../../../../src/protocol/wire.js';
+import { OP_PUBLISH } from '../../../../src/protocol/wire.js';
 import { listenOn } from '../../../../src/server/listeners/listenOn.js';
 import { ServerThread } from '../../../../src/server/serverThread.js';
 import { Store } from '../../../../src/store/store.js';
@@ -53,14 +53,13 @@ async function setUp() {
   return { frames, connect: () => RespClient.connect(port) };
 }
 
-it('a run of messages is one frame, between the replies of the commands around it', async () => {
+it('messages share a frame, and the commands between them need none', async () => {
   const { frames, connect } = await setUp();
   const client = await connect();
   const lines = ['SET k v', 'PUBLISH a 1', 'spublish b 2', 'Publish c 3', 'GET k', 'PUBLISH d 4'];
   const replies = await client.pipeline(lines.map((line) => line.split(' ')));
   expect(replies.map(plainValue)).toEqual(['OK', 0, 0, 0, 'v', 0]);
-  // Even the first command of a connection is no CALL. One that has waited for messages is.
-  expect(frames).toEqual([[OP_PUBLISH, OP_PUBLISH, OP_PUBLISH], [OP_READ_CALL], [OP_PUBLISH]]);
+  expect(frames).toEqual([[OP_PUBLISH, OP_PUBLISH, OP_PUBLISH, OP_PUBLISH]]);
 });
 
 it('replies as a transaction does, which takes the other path', async () => {
