@@ -11,6 +11,7 @@ import { ignore } from '../base/ignore.js';
 import { seededRandom } from '../base/random.js';
 import type { Runtime } from '../base/runtime.js';
 import { sleep, type Timer, type Timers } from '../base/timers.js';
+import { MessageBarrier } from '../cluster/coordinator/messageBarrier.js';
 import { ReplicaChecks } from '../cluster/coordinator/replicaChecks.js';
 import { RequestSampler } from '../cluster/rebalance/requestSampler.js';
 import type { ReplicationProgress } from '../cluster/replication/replicationProgress.js';
@@ -207,12 +208,20 @@ export class ServerThread implements ExchangeHost {
     return progress && forwarder && new ReplicaChecks({ clock, timers, view, progress, forwarder });
   }
 
+  #createMessageBarrier(): MessageBarrier | undefined {
+    const { clock, timers, view, progress, forwarder, replicaChecks } = this;
+    if (!progress || !forwarder || !replicaChecks) return undefined;
+    const guard = (task: () => void): void => this.guard(task);
+    return new MessageBarrier({ clock, timers, view, progress, forwarder, replicaChecks, guard });
+  }
+
   #createPubSub(): PubSub {
     return new PubSub({
       ...this.#deps,
       connect: this.#deps.connectBroker ?? new Broker().connect,
       view: this.view,
       forwarder: this.forwarder,
+      barrier: this.#createMessageBarrier(),
       counters: this.counters,
       pipeline: () => this.pipeline,
       onFailure: (error) => this.fail(error),

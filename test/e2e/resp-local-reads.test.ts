@@ -66,6 +66,28 @@ it('a read sees the writes that were acknowledged on other threads of its node',
   }
 });
 
+it('a read on any thread sees the write that a message or an event announces', async () => {
+  const [writer, listener] = [await connect(1), await connect(0)];
+  const readers = await Promise.all([0, 0].map(connect));
+  await writer.call('CONFIG', 'SET', 'notify-keyspace-events', 'Eh');
+  await listener.pipeline([
+    ['SUBSCRIBE', 'changes'],
+    ['SUBSCRIBE', '__keyevent@0__:hset'],
+  ]);
+  for (let round = 0; round < 120; round++) {
+    const key = `announced:${round}`;
+    const isEvent = round % 2 === 0;
+    const announcement = [
+      ['SET', key, 'v'],
+      ['PUBLISH', 'changes', key],
+    ];
+    const written = writer.pipeline(isEvent ? [['HSET', key, 'f', 'v']] : announcement);
+    expect((await listener.read()).items?.[2]?.text).toBe(key);
+    expect(await Promise.all(readers.map((it) => it.call('EXISTS', key)))).toEqual([1, 1]);
+    await written;
+  }
+});
+
 it('INFO and HELLO report the zone, as those of Valkey 8.1 do', async () => {
   const client = await connect(1);
   expect(await client.call('INFO', 'server')).toContain('\r\navailability_zone:zone-b\r\n');

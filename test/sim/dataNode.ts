@@ -5,6 +5,10 @@
 
 import { storedKey } from '../../src/base/databases.js';
 import type { Timer } from '../../src/base/timers.js';
+import {
+  MessageBarrier,
+  type MessageBarrierDeps,
+} from '../../src/cluster/coordinator/messageBarrier.js';
 import { ReplicaChecks } from '../../src/cluster/coordinator/replicaChecks.js';
 import type { HandoverServices } from '../../src/cluster/rebalance/masterHandover.js';
 import { Rebalancer, type RebalancerDeps } from '../../src/cluster/rebalance/rebalancer.js';
@@ -34,11 +38,15 @@ import { RedisCallRunner } from '../../src/redis/calls/callRunner.js';
 import { CLIENT, PEER, type Principal } from '../../src/security/principal.js';
 import { buildPipeline } from '../../src/server/stages.js';
 import { ClientWaiters } from '../../src/services/blocking/clientWaiters.js';
+import { Broker } from '../../src/services/pubsub/broker.js';
+import { PubSub } from '../../src/services/pubsub/pubSub.js';
+import { PubSubService } from '../../src/services/pubsub/pubSubService.js';
 import type { StoreLane } from '../../src/store/lane.js';
 import type { Store } from '../../src/store/store.js';
 import { NORMAL_STATE } from '../../src/topology/masters.js';
 import type { Topology } from '../../src/topology/topology.js';
 import { ClusterView } from '../../src/topology/view.js';
+import { LIMITS as CONNECTION_LIMITS } from '../support/connectionHarness.js';
 import { localScripts } from '../support/localScripts.js';
 import { simulateWakeups } from '../support/simulatedWakeups.js';
 import type { Host, Process } from './host.js';
@@ -150,6 +158,7 @@ export class DataNode implements Process {
   readonly #transport: SimTransport;
   readonly #forwarder: Forwarder;
   readonly #waits: ClientWaiters;
+  readonly #pubSub: PubSub;
   readonly #positions = new PositionTable();
   #nextId = 1;
 
@@ -183,20 +192,21 @@ export class DataNode implements Process {
     const forwarder = new Forwarder({ ...shared, self: () => host.id });
     this.#forwarder = forwarder;
     this.#waits = new ClientWaiters({ ...shared, forwarder, guard: (work) => work() });
+    const replicaChecks = new ReplicaChecks({ ...shared, progress, forwarder });
+    this.#pubSub = this.#createPubSub({ ...shared, progress, forwarder, replicaChecks });
     this.#pipeline = buildPipeline({
+      pubSub: new PubSubService(this.#pubSub, CONNECTION_LIMITS, timers),
+      publisher: this.#pubSub,
       scriptCache: localScripts(),
       waitQueues: this.#waits.queues,
-      lane,
-      clock,
-      timers,
+      ...shared,
       counters: SharedState.create(2).counters(0),
       log: undefined,
       callRunner: RedisCallRunner,
       onFailure: fail,
       maxPipelinedBytes: 64 * MIB,
-      view,
       cluster: { progress, positions: this.#positions, forwarder },
-      peerServices: [new ReplicaChecks({ ...shared, progress, forwarder })],
+      peerServices: [replicaChecks],
       defaultLevel: () => this.defaultLevel,
       store,
       nextDot: dotSource(host.runId, SharedState.create(1)),
@@ -219,13 +229,31 @@ export class DataNode implements Process {
       pipeline: () => this.#pipeline,
       callLocalFrame: (frame, callback) => this.#pipeline.callLocalFrame(frame, callback),
     });
-    const addressOf = (id: string): string => view.memberOf(id)?.host ?? '';
-    if (hasRepair) this.#replicator.repairs.serve(this.#transport.createRpc(addressOf));
-    this.#replicator.handover.start(handoverServices(this.#transport.createRpc(addressOf), view));
+    this.#serveRpc(hasRepair);
     this.#sweepTimer = timers.every(SWEEP_EVERY_MS, () => sweep(lane, clock.nowMs()));
     this.#client = new CallbackSession(CLIENT, (all) => this.#dispatchResponses(all));
     this.#pipeline.open(this.#client);
     view.setTopology(topology);
+  }
+
+  #serveRpc(hasRepair: boolean): void {
+    const { view } = this;
+    const addressOf = (id: string): string => view.memberOf(id)?.host ?? '';
+    if (hasRepair) this.#replicator.repairs.serve(this.#transport.createRpc(addressOf));
+    this.#replicator.handover.start(handoverServices(this.#transport.createRpc(addressOf), view));
+  }
+
+  #createPubSub(deps: Omit<MessageBarrierDeps, 'guard'>): PubSub {
+    return new PubSub({
+      ...deps,
+      forwarder: this.#forwarder,
+      barrier: new MessageBarrier({ ...deps, guard: (task) => task() }),
+      connect: new Broker().connect,
+      counters: SharedState.create(1).counters(0),
+      limits: CONNECTION_LIMITS,
+      pipeline: () => this.#pipeline,
+      onFailure: fail,
+    });
   }
 
   #serve(peer: string, frame: Uint8Array, respond: (responses: Uint8Array) => void): void {
@@ -251,7 +279,8 @@ export class DataNode implements Process {
   /** The parts of a thread that a protocol's connections use. */
   get thread() {
     const { clock, timers } = this.#host;
-    return { pipeline: this.#pipeline, view: this.view, waits: this.#waits, clock, timers };
+    const services = { waits: this.#waits, pubSub: this.#pubSub };
+    return { pipeline: this.#pipeline, view: this.view, ...services, clock, timers };
   }
 
   /** Sends a request as a client of this node. */

@@ -5,7 +5,8 @@
  * A copy is used if it is known to have all that the master had written at some recent moment, and
  * this node has forwarded no write to the key's slot since. That is checked with the watermarks of
  * `readYourWrites.ts`, for each pair of a master and a copy, and only while there are reads. No
- * read waits for a check: it goes to the master instead.
+ * read waits for a check: it goes to the master instead. For the writes that a message announces,
+ * see `messageBarrier.ts`.
  */
 import { masterAmong } from '../../topology/masters.js';
 import type { Member } from '../../topology/topology.js';
@@ -20,7 +21,7 @@ export interface LocalReadsDeps extends Pick<NodeContext, 'view' | 'progress' | 
 }
 
 /** No read misses a write of a working master that is older than this. */
-const MAX_STALENESS_MS = 2_000;
+export const MAX_STALENESS_MS = 2_000;
 /** A check is repeated after this time, or after the shorter one if a read has needed it. */
 const RECHECK_MS = 500;
 const MIN_RECHECK_MS = 50;
@@ -121,7 +122,7 @@ export class LocalReads {
     const { master, holder } = copy;
     const startMs = this.#nowMs;
     const deadlineMs = startMs + MAX_STALENESS_MS;
-    const interval = progress.forwardedWrites.endIntervalOfSlots();
+    const interval = progress.forwardedWrites.endIntervalOfSlots(startMs);
     copy.isChecking = true;
     copy.checkedMs = startMs;
     const finish = (hasAll: boolean): void => {

@@ -4,6 +4,7 @@
  * how far a copy is known to be.
  *
  *   0 the number of intervals that have ended i32 | 4 whether slots are recorded i32
+ *   8 the interval of the last write to all slots i32 | 12 the start of the last check i32, ms
  *   64 for each peer's row, the last interval whose writes all its replicas have i32
  *   then for each slot, and for each cell of the key tables, the interval of its last write i32
  *
@@ -20,6 +21,8 @@ const CELL_BITS = 15;
 const CELLS = 1 << CELL_BITS;
 const ENDED = 0;
 const HAS_SLOTS = 1;
+const ALL_SLOTS = 2;
+const CHECKED_MS = 3;
 const FIRST_ROW = 16;
 const FIRST_SLOT = FIRST_ROW + ROWS_MAX;
 const FIRST_CELL = FIRST_SLOT + SLOTS;
@@ -53,6 +56,11 @@ export class ForwardedWrites {
     this.#raise(FIRST_SLOT + slot, interval);
   }
 
+  /** Counts as a write to every slot, which peers have executed by now. */
+  recordAllSlots(): void {
+    this.#raise(ALL_SLOTS, this.interval);
+  }
+
   /** For a write that the peer with this row has executed. `hash` has 30 bits. */
   recordKey(row: number, hash: number, interval: number): void {
     this.#raise(cellOf(row, hash), interval);
@@ -73,14 +81,22 @@ export class ForwardedWrites {
     return (Atomics.add(this.#words, ENDED, 1) + 1) | 0;
   }
 
-  /** Like `endInterval`, for a caller of `hasWriteAfter`. */
-  endIntervalOfSlots(): number {
+  /** Like `endInterval`, for a check of a caller of `hasWriteAfter`. `nowMs` is monotonic. */
+  endIntervalOfSlots(nowMs: number): number {
+    Atomics.store(this.#words, CHECKED_MS, nowMs);
     Atomics.store(this.#words, HAS_SLOTS, 1);
     return this.endInterval();
   }
 
+  /** Whether any thread has started such a check in the last `ms`. Times wrap like intervals. */
+  isCheckedWithin(ms: number, nowMs: number): boolean {
+    return Math.abs((nowMs - Atomics.load(this.#words, CHECKED_MS)) | 0) < ms;
+  }
+
   hasWriteAfter(slot: number, interval: number): boolean {
-    return isAfter(Atomics.load(this.#words, FIRST_SLOT + slot), interval);
+    const last = Atomics.load(this.#words, FIRST_SLOT + slot);
+    // That load orders the plain one too.
+    return isAfter(last, interval) || isAfter(this.#words[ALL_SLOTS] as number, interval);
   }
 
   /** Whether the replicas of the peer with this row may lack a write that `recordKey` was given. */

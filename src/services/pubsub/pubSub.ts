@@ -6,7 +6,8 @@
  *   publisher's thread ─┬─▶ broker ─▶ threads with subscribers
  *                       └─▶ all peers ─▶ their brokers ─▶ threads with subscribers
  *
- * The results come back the same way. Queries about subscriptions take the same paths.
+ * The results come back the same way. Queries about subscriptions take the same paths. On a node
+ * with local reads, messages pass a barrier before the broker (`messageBarrier.ts`).
  *
  * On a node with several threads, the main thread is the publisher of all scripts' messages, so
  * that they keep the order of their commits (`messageSequencer.ts`).
@@ -17,11 +18,12 @@ import { isInMask } from '../../base/databases.js';
 import { ignore } from '../../base/ignore.js';
 import { tryParseJson } from '../../base/json.js';
 import { DEFAULT_WORK_LIMITS, OverBudgetError, WorkBudget } from '../../base/workBudget.js';
+import type { MessageBarrier } from '../../cluster/coordinator/messageBarrier.js';
 import type { Forwarder } from '../../cluster/transport/forwarder.js';
 import type { Limits } from '../../pipeline/limits.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
 import type { ThreadCounters } from '../../pipeline/sharedState.js';
-import { u16At, u32At } from '../../protocol/bytes.js';
+import { copyBytes, u16At, u32At } from '../../protocol/bytes.js';
 import { StatusError } from '../../protocol/errors.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import { requestFrame } from '../../protocol/request.js';
@@ -64,8 +66,9 @@ export interface PubSubDeps extends DeliveryQueueDeps {
   readonly connect: ConnectBroker;
   readonly counters: ThreadCounters;
   readonly view: ClusterView;
-  /** Absent on a standalone node. */
+  /** Both are absent on a standalone node. */
   readonly forwarder: Forwarder | undefined;
+  readonly barrier?: MessageBarrier | undefined;
 }
 
 /** The value of a CHANNELS request with `FLAG_LIST`, as JSON: whose turn, budget and keys apply. */
@@ -273,12 +276,19 @@ export class PubSub {
     const selection = selectRequests(frame, (request) => interest.accepts(frame, request));
     if (selection === undefined) return false;
     const { requests, positions } = selection;
-    this.#addToBatch(requests, positions.length, (results) => {
+    const onResults = (results: Results): void => {
       positions.forEach((position, n) => {
         counts[position] = (counts[position] ?? 0) + Number(results[n] ?? 0);
       });
       done();
-    });
+    };
+    const { barrier } = this.#deps;
+    if (barrier === undefined || barrier.tryPass())
+      this.#addToBatch(requests, positions.length, onResults);
+    else {
+      const copy = copyBytes(requests);
+      barrier.wait(() => this.#addToBatch(copy, positions.length, onResults));
+    }
     return true;
   }
 
