@@ -56,8 +56,9 @@ export class Compressor {
         if (request === undefined) this.#queue.shift()?.send();
         else this.#waitFor(this.#compress(request));
       } catch (error) {
-        // An option or a string is invalid.
-        this.#queue.shift()?.call.fail(error as OrlopError);
+        // An option or a string is invalid, or the stack has overflowed, possibly in `send`.
+        if (this.#queue.peek() === next) this.#queue.shift();
+        next.call.fail(error as OrlopError);
       }
     }
   }

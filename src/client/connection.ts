@@ -267,6 +267,8 @@ export class Connection {
     try {
       this.#socket = this.#context.openSocket(this.url, events);
     } catch (cause) {
+      // A stack overflow is no fault of the URL. The attempt times out, and the next one follows.
+      if (cause instanceof RangeError) return;
       this.#end(
         new DisconnectedError(`cannot connect to ${this.url}: ${messageOf(cause)}`, { cause }),
       );

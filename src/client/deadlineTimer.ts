@@ -32,18 +32,15 @@ export class DeadlineTimer {
   /** Registers a deadline on the monotonic clock. */
   schedule(deadlineMs: number, nowMs: number): void {
     if (deadlineMs >= this.#atMs) return;
-    this.#timer?.cancel();
-    this.#arm(deadlineMs, nowMs);
-  }
-
-  #arm(deadlineMs: number, nowMs: number): void {
-    this.#atMs = deadlineMs;
-    if (deadlineMs === Number.POSITIVE_INFINITY) return;
     const delayMs = Math.max(
       MIN_DELAY_MS,
       Math.ceil(Math.max(deadlineMs, this.#pausedUntilMs) - nowMs),
     );
+    // In this order, a call that is interrupted leaves the others with a timer.
+    const replaced = this.#timer;
     this.#timer = this.#timers.after(delayMs, () => this.#fire());
+    this.#atMs = deadlineMs;
+    replaced?.cancel();
   }
 
   /**

@@ -15,7 +15,7 @@
  * reconnect attempts, or the request that is still in flight, serve as probes.
  */
 import type { Clock } from '../base/clock.js';
-import { coalesce } from '../base/coalesce.js';
+import { coalesce, microtasks } from '../base/coalesce.js';
 import { messageOf } from '../base/errors.js';
 import {
   ClosedError,
@@ -111,7 +111,11 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
     const canMove = (): boolean => observer.canMove === true;
     this.keepalive = new Keepalive(context, this.#inFlight, this.connection, canMove);
     this.#renewal = new LoginRenewal(context, this.connection);
+    let isStarted = false;
+    // If the constructor is interrupted, nobody owns the connection, and it would retry for ever.
+    microtasks.soon(() => isStarted || this.connection.stop());
     this.connection.start();
+    isStarted = true;
   }
 
   /** Whether a call submitted now could be served instead of failing immediately. */
@@ -219,9 +223,14 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
     const isUp = this.connection.up;
     const error = this.#admissionError(call, isUp);
     if (error !== undefined) call.fail(error);
-    else if (!isUp && this.#standalone && this.connection.outageMs(nowMs) > call.timeoutMs)
-      this.failForOutage(call);
+    else if (!isUp && this.#isInOutage(call)) this.failForOutage(call);
     else this.#accept(call, isUp);
+  }
+
+  /** The router decides this for a routed call, which another node may serve. */
+  #isInOutage({ maybeHedge, timeoutMs }: Call): boolean {
+    if (!this.#standalone || maybeHedge !== undefined) return false;
+    return this.connection.outageMs(this.#nowMs) > timeoutMs;
   }
 
   /**
@@ -273,7 +282,11 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
     try {
       return call.writeTo(this);
     } catch (error) {
-      call.fail(error instanceof OrlopError ? error : new InvalidArgumentError(messageOf(error)));
+      if (error instanceof OrlopError) call.fail(error);
+      else {
+        const outcome = this.#isWriting ? 'unknown' : 'none';
+        call.fail(new InvalidArgumentError(messageOf(error), { outcome }));
+      }
       return true;
     }
   }

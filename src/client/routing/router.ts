@@ -438,16 +438,18 @@ export class Router implements CallRouter, PeerOwner {
   /** Starts polling, which continues while any call is pending. */
   #startPolling(): void {
     if (this.#polling || this.closed) return;
-    this.#polling = true;
     this.#lastPollMs = this.nowMs();
     this.#schedulePoll();
+    this.#polling = true;
   }
 
+  /** The old timer is cancelled last, so that polling goes on if the call is interrupted. */
   #schedulePoll(): void {
-    this.#pollTimer?.cancel();
+    const replaced = this.#pollTimer;
     const timer = this.context.timers.after(POLL_MS, () => this.#poll());
     // Submitted calls have a deadline timer that keeps the process alive; parked ones do not.
     this.#pollTimer = this.#retryQueue.length > 0 ? timer : timer.unref();
+    replaced?.cancel();
   }
 
   #poll(): void {
@@ -463,6 +465,7 @@ export class Router implements CallRouter, PeerOwner {
     if (!this.closed && this.#anyPeer(RANK.silent, []) && !this.#anyPeer(RANK.ready, []))
       this.#anyPeer(RANK.connecting, [])?.connect();
     if (peers.every(({ rank }) => rank >= RANK.reconnecting)) this.#rediscover();
+    if (this.#retryQueue.length > 0) this.order.resetIdlePeers();
     this.#retryQueue.resume(nowMs, nowMs);
     this.#polling = this.#retryQueue.length > 0 || peers.some(({ busy }) => busy);
     if (this.#polling) this.#schedulePoll();

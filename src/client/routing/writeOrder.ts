@@ -59,6 +59,14 @@ export class WriteOrder {
     if (this.#pending !== undefined) (this.#pending.counts[slot] as number)--;
   }
 
+  /** A call that was interrupted may have left a wrong count, which would block its slot for ever. */
+  resetIdlePeers(): void {
+    if (this.#pending === undefined) return;
+    const { counts, peers } = this.#pending;
+    for (let slot = 0; slot < SLOTS; slot++)
+      if (counts[slot] !== 0 && !peers[slot]?.busy) counts[slot] = 0;
+  }
+
   /** A node can refuse one write and run the next. The first must then not be tried again. */
   recordResponse(key: Key, sequence: number, status: number): void {
     if (!this.followsWaitingWrite(key, sequence) || canFailOverOnStatus(status, true)) return;
