@@ -339,6 +339,11 @@ export class Connection {
     this.#socket?.send(frame);
   }
 
+  /** Tells the node that this client is alive, if the platform can. */
+  sendHeartbeat(): void {
+    this.#socket?.sendHeartbeat?.();
+  }
+
   /** Aborts the connection or attempt, and schedules a retry unless the failure is permanent. */
   drop(error: OrlopError): void {
     if (this.idle) return;

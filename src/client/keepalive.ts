@@ -29,6 +29,9 @@ const LARGE_REQUEST_BYTES = 64 * 1024;
  * a draining send buffer. But buffers on the way can take megabytes of an upload at once, and a
  * browser shows no part of a download. So a call that has timed out does not count while it may be
  * behind such a value, whose own call still has time.
+ *
+ * Those buffers also hide a download from the node, whose ping waits behind it. So the client sends
+ * heartbeats while it awaits responses and bytes move.
  */
 export class Keepalive implements Monitor {
   url: string | undefined;
@@ -184,6 +187,7 @@ export class Keepalive implements Monitor {
     // This process has stalled, and has yet to read what the node sent meanwhile.
     if (this.isThawing || gapMs > this.#periodMs + OVERDUE_MS) return;
     const silentMs = this.silentMs(nowMs);
+    if (this.#inFlight.count > 0 && silentMs < gapMs) this.#connection.sendHeartbeat();
     if (this.#ping !== undefined && silentMs >= OVERDUE_MS) this.suspect();
     if (this.#hasTimedOut()) this.#dropIfStalled(nowMs);
     else if (this.#inFlight.count === 0 && silentMs >= this.#context.keepAliveMs) this.ping();

@@ -62,6 +62,7 @@ function openWithProvider(url: string, events: SocketEvents, provide: TlsProvide
     get bufferedBytes() {
       return socket?.bufferedBytes ?? 0;
     },
+    sendHeartbeat: () => socket?.sendHeartbeat?.(),
     close: (code, reason) => socket?.close(code, reason),
     terminate: () => {
       isTerminated = true;
@@ -152,6 +153,10 @@ class NodeSocket implements Socket {
 
   get bufferedBytes(): number {
     return this.#socket.bufferedAmount;
+  }
+
+  sendHeartbeat(): void {
+    if (IS_NODE && this.open) this.#socket.pong();
   }
 
   close(code: number, reason: string): void {

@@ -8,6 +8,8 @@ export interface Socket {
   readonly bufferedBytes: number;
   /** True if the platform shows nothing of a message in transit, and calls no `onProgress`. */
   readonly hidesProgress?: boolean;
+  /** Sends an unsolicited pong, which needs no reply. A browser cannot. */
+  sendHeartbeat?(): void;
   /** Starts the closing handshake. */
   close(code: number, reason: string): void;
   /** Drops the connection as abruptly as the platform allows. */

@@ -1,6 +1,7 @@
 /** A value that needs longer than every timeout of a connection still arrives, on each protocol. */
 import { once } from 'node:events';
 import { type AddressInfo, connect as connectTcp, createServer, type Socket } from 'node:net';
+import { PassThrough, type Readable } from 'node:stream';
 import { expect, it, onTestFinished } from 'vitest';
 import { ignore } from '../../src/base/ignore.js';
 import { type ClientEvent, connect } from '../../src/client/index.js';
@@ -30,7 +31,7 @@ const FLAGS = [
   '1',
 ];
 
-function throttle(from: Socket, to: Socket): void {
+function throttle(from: Readable, to: Socket): void {
   from.on('error', ignore).on('close', () => to.end());
   let freeMs = 0;
   from.on('data', (bytes: Buffer) => {
@@ -44,35 +45,37 @@ function throttle(from: Socket, to: Socket): void {
   });
 }
 
-/** Returns a port whose connections are slow ones to `port`. */
-async function slowLinkTo(port: number): Promise<number> {
+/** Returns a port whose connections are slow ones to `port`. Its buffer may take a whole download. */
+async function slowLinkTo(port: number, isBuffered = false): Promise<number> {
   const server = createServer((near) => {
     const far = connectTcp(port, HOST);
     throttle(near, far);
-    throttle(far, near);
+    const buffer = () => new PassThrough({ highWaterMark: 2 * VALUE.length });
+    throttle(isBuffered ? far.on('error', ignore).pipe(buffer()) : far, near);
   });
   onTestFinished(() => void server.close());
   await once(server.listen(0, HOST), 'listening');
   return (server.address() as AddressInfo).port;
 }
 
-/** Each of these reads and writes the value on two connections, and returns what went wrong. */
+/** Each of these reads and writes the value on separate connections, and returns what went wrong. */
 async function withClient(port: number, ca?: string): Promise<unknown[]> {
-  const url = `${ca ? 'wss://localhost' : `ws://${HOST}`}:${await slowLinkTo(port)}`;
+  const origin = ca ? 'wss://localhost' : `ws://${HOST}`;
   const problems: unknown[] = [];
   const onEvent = (event: ClientEvent) =>
     event.type === 'disconnected' && problems.push(event.error);
   const options = { timeoutMs: 60_000, ...(ca && { tls: { ca } }) };
-  const direct = connect(url.replace(/\d+$/, `${port}`), options);
+  const direct = connect(`${origin}:${port}`, options);
   await direct.set('native', VALUE);
   await direct.close();
-  const transfers = [true, false].map(async (isRead) => {
+  const transfers = ['read', 'buffered read', 'write'].map(async (kind) => {
+    const url = `${origin}:${await slowLinkTo(port, kind === 'buffered read')}`;
     const client = connect(url, { ...options, stallMs: 2000, onEvent });
     await client.ping();
-    const transfer = isRead ? client.get('native') : client.set('native', VALUE);
+    const transfer = kind === 'write' ? client.set('native', VALUE) : client.get('native');
     // It times out behind the value, after which a silent connection would be dropped.
     client.get('small', { timeoutMs: 50 }).catch(ignore);
-    await transfer.catch((error) => problems.push(error));
+    await transfer.then(() => client.ping()).catch((error) => problems.push(error));
     await client.close();
   });
   await Promise.all(transfers);
