@@ -116,7 +116,7 @@ describe.each<[string, (client: Client) => Promise<unknown>]>([
     }
   }
 
-  test.each([1, 3])('it and later calls settle by their deadlines, with %d nodes', async (count) => {
+  test.each([1, 3])('all calls settle by their deadlines, with %d nodes', async (count) => {
     for await (const { env, client, result } of interrupted(count)) {
       const next = track(client.get(KEY));
       await env.advance(5100);
