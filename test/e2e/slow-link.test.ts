@@ -45,7 +45,7 @@ function throttle(from: Readable, to: Socket): void {
   });
 }
 
-/** Returns a port whose connections are slow ones to `port`. Its buffer may take a whole download. */
+/** Returns a port whose connections are slow ones to `port`. It may buffer a whole download. */
 async function slowLinkTo(port: number, isBuffered = false): Promise<number> {
   const server = createServer((near) => {
     const far = connectTcp(port, HOST);
@@ -58,7 +58,7 @@ async function slowLinkTo(port: number, isBuffered = false): Promise<number> {
   return (server.address() as AddressInfo).port;
 }
 
-/** Each of these reads and writes the value on separate connections, and returns what went wrong. */
+/** Each of these reads and writes the value at the same time, and returns what went wrong. */
 async function withClient(port: number, ca?: string): Promise<unknown[]> {
   const origin = ca ? 'wss://localhost' : `ws://${HOST}`;
   const problems: unknown[] = [];

@@ -59,7 +59,7 @@ export class WriteOrder {
     if (this.#pending !== undefined) (this.#pending.counts[slot] as number)--;
   }
 
-  /** A call that was interrupted may have left a wrong count, which would block its slot for ever. */
+  /** An interrupted call may have left a wrong count, which would block its slot for ever. */
   resetIdlePeers(): void {
     if (this.#pending === undefined) return;
     const { counts, peers } = this.#pending;

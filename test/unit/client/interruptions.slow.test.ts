@@ -142,7 +142,7 @@ describe.each<[string, (client: Client) => Promise<unknown>]>([
   });
 });
 
-test('an overflow at any step of connecting loses no node, and leaves no connection behind', async () => {
+test('an overflow at any step of connecting loses no node, and leaks no connection', async () => {
   for (let step = 0, hasOverflowed = true; hasOverflowed; step++) {
     const env = new FakeEnvironment();
     const { openSocket } = env.runtime;
