@@ -267,6 +267,8 @@ export class Connection {
     try {
       this.#socket = this.#context.openSocket(this.url, events);
     } catch (cause) {
+      // A stack overflow is no fault of the URL. The attempt times out, and the next one follows.
+      if (cause instanceof RangeError) return;
       this.#end(
         new DisconnectedError(`cannot connect to ${this.url}: ${messageOf(cause)}`, { cause }),
       );
@@ -335,6 +337,11 @@ export class Connection {
   /** Sends a frame. The connection must be up. */
   send(frame: Uint8Array<ArrayBuffer>): void {
     this.#socket?.send(frame);
+  }
+
+  /** Tells the node that this client is alive, if the platform can. */
+  sendHeartbeat(): void {
+    this.#socket?.sendHeartbeat?.();
   }
 
   /** Aborts the connection or attempt, and schedules a retry unless the failure is permanent. */
