@@ -139,3 +139,40 @@ describe('while a master is cut off, and not declared dead', () => {
     expect(await socket.read()).toMatch(/ job$/);
   });
 });
+
+describe('when a master fails, a node that is still demoted and lacks the key', () => {
+  async function start() {
+    const cluster = new ScriptedCluster('a', 'b', 'c', 'd', 'e');
+    const { world } = cluster;
+    world.run(8 * SECOND_MS);
+    const key = cluster.keyWithOwners('a', 'b', 'c');
+    world.host('b').crash(false);
+    cluster.setFailed(['b']);
+    world.run(4 * SECOND_MS);
+    expect(await new RespSocket(cluster, 'd').send(['set', key, 'old'])).toBe('+OK');
+    world.run(SECOND_MS);
+    cluster.start('b');
+    const setDown = (ids: readonly string[]): void => {
+      for (const id of 'bcde') cluster.node(id).view.setDown(ids);
+    };
+    // Its links come up, but the others deliver nothing to it until they have seen it alive.
+    world.run(3);
+    world.host('a').crash(false);
+    setDown([]);
+    expect(cluster.nodesWith(key)).not.toContain('b');
+    return { cluster, key, socket: new RespSocket(cluster, 'b'), setDown };
+  }
+
+  it('reads a copy that is in sync while the master is silent', async () => {
+    const { key, socket } = await start();
+    expect(await socket.send(['get', key])).toBe('$3 old');
+  });
+
+  it('reads and writes that copy once the master is declared dead', async () => {
+    const { cluster, key, socket, setDown } = await start();
+    setDown(['a']);
+    expect(await socket.send(['get', key])).toBe('$3 old');
+    expect(await socket.send(['set', key, 'new'])).toBe('+OK');
+    expect(cluster.node('c').peek(key).value).toBe('new');
+  });
+});

@@ -116,7 +116,8 @@ export class FailoverRouting {
     if (view.isDurable(key) || view.topology?.strategy === 'chain') return undefined;
     if (session.tokenState !== undefined) return undefined;
     if (!session.mayReadCopies || this.#readsRecentWrite(target, read)) return undefined;
-    const others = view.candidatesFor('read', key).filter(({ id }) => id !== target.id);
+    const owners = view.candidatesFor('read', key);
+    const others = owners.filter(({ id }) => id !== target.id && view.isInSync(id));
     const copy = others.find(({ id }) => id === view.self) ?? this.#firstNotDown(others);
     return copy && localReads.isInSync(copy.id) ? copy : undefined;
   }

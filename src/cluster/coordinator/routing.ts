@@ -112,10 +112,16 @@ export function routeMultiMaster(deps: MultiMasterDeps, request: MultiMasterRequ
     if (!mayRunAnywhere(deps, request)) return routeToMaster(deps, request);
   }
   const isReadOnly = (id: string): boolean => progress.isReadOnly(id, view.self);
-  const hasWritableOwner = (): boolean =>
-    deps.reachable(view.candidatesFor('read', key)).some(({ id }) => !isReadOnly(id));
+  const writableOwners = (): Member[] =>
+    deps.reachable(view.candidatesFor('read', key)).filter(({ id }) => !isReadOnly(id));
+  // A demoted node may lack any number of the writes that a Redis client has made on the master.
+  const isBehind =
+    session.routesToMaster &&
+    view.isDemoted &&
+    writableOwners().some(({ id }) => view.isInSync(id));
   const isEligible = ({ id }: Pick<Member, 'id'>): boolean =>
-    !(isSkewedWrite && id === view.self) && !(isReadOnly(id) && hasWritableOwner());
+    !((isSkewedWrite || isBehind) && id === view.self) &&
+    !(isReadOnly(id) && writableOwners().length > 0);
   const mayRunHere = isEligible({ id: view.self });
   if (!mayRunHere && session.isPeer) return UNAVAILABLE;
   if (session.isPeer || (mayRunHere && view.holds(key))) return LOCAL_WITH_LEVEL;
