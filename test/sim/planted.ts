@@ -505,8 +505,8 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
   'overtaken-request-retried': {
     scenario: 'relay',
     file: 'src/cluster/coordinator/relay.js',
-    find: '!finished.mayInclude(request)',
-    replace: 'true',
+    find: 'finished.mayInclude(request) ||',
+    replace: '',
     description: 'a relayed request is retried after a later write of its key has run',
   },
   'master-without-handover': {
