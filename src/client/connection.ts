@@ -58,6 +58,8 @@ export interface ConnectionObserver {
   onControlResponse(response: ResponseReader): void;
   /** The connection was lost, or the attempt failed. */
   onDisconnected(): void;
+  /** A call has timed out, and nothing has arrived since. */
+  onStalled?(): void;
   /** A control request that must be sent before the next call's request, if any. */
   readonly nextControlRequest?: (() => Request | undefined) | undefined;
 }
@@ -173,11 +175,26 @@ export class Connection {
     return this.#attempt >= this.#urls.length;
   }
 
+  get hasOtherUrls(): boolean {
+    return this.#urls.length > 1;
+  }
+
   /** How long the node has been unreachable. It is 0 until an attempt has failed at every URL. */
   outageMs(nowMs: number): number {
     if (this.#failedAttempts < this.#urls.length) return 0;
     this.#checkFrozen(nowMs);
     return nowMs - this.#downSinceMs;
+  }
+
+  /** Continues the outage of an earlier connection to the same node. */
+  continueOutage(earlier: Connection): void {
+    this.#downSinceMs = earlier.#downSinceMs;
+    this.#failedAttempts = earlier.#failedAttempts;
+  }
+
+  /** Whether the connection is down, and its node has hung or an attempt has failed. */
+  get hasFailed(): boolean {
+    return this.#failedAttempts > 0;
   }
 
   /** A frozen process makes no attempts, so it does not know whether an outage has lasted. */
@@ -344,8 +361,11 @@ export class Connection {
     this.#socket?.sendHeartbeat?.();
   }
 
-  /** Aborts the connection or attempt, and schedules a retry unless the failure is permanent. */
-  drop(error: OrlopError): void {
+  /**
+   * Aborts the connection or attempt, and schedules a retry unless the failure is permanent. A node
+   * that has hung for `hungMs` counts as a failed attempt, and that time as a part of the outage.
+   */
+  drop(error: OrlopError, hungMs = 0): void {
     if (this.idle) return;
     this.#rejections = isFatal(error) ? this.#rejections + 1 : 0;
     const isRejected = this.#rejections >= this.#urls.length;
@@ -356,11 +376,9 @@ export class Connection {
     }
     if (this.#wasStable()) this.#attempt = 0;
     const url = this.url;
-    if (this.#state === 'up') this.#downSinceMs = this.#context.clock.monotonicMs();
-    else {
-      this.#urlIndex++;
-      this.#failedAttempts++;
-    }
+    if (this.#state === 'up') this.#downSinceMs = this.#context.clock.monotonicMs() - hungMs;
+    else this.#urlIndex++;
+    if (this.#state !== 'up' || hungMs > 0) this.#failedAttempts++;
     this.#abandon();
     this.#state = 'idle';
     const { backoffMinMs, backoffMaxMs } = this.#context;

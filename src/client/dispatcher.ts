@@ -108,8 +108,7 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
       this.#inFlight.markSent();
       this.connection.send(frame);
     });
-    const canMove = (): boolean => observer.canMove === true;
-    this.keepalive = new Keepalive(context, this.#inFlight, this.connection, canMove);
+    this.keepalive = new Keepalive(context, this.#inFlight, this.connection, observer);
     this.#renewal = new LoginRenewal(context, this.connection);
     let isStarted = false;
     // If the constructor is interrupted, nobody owns the connection, and it would retry for ever.
@@ -223,14 +222,21 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
     const isUp = this.connection.up;
     const error = this.#admissionError(call, isUp);
     if (error !== undefined) call.fail(error);
-    else if (!isUp && this.#isInOutage(call)) this.failForOutage(call);
+    else if ((!isUp || this.#timedOut) && this.#isInOutage(call)) this.failForOutage(call);
     else this.#accept(call, isUp);
   }
 
   /** The router decides this for a routed call, which another node may serve. */
   #isInOutage({ maybeHedge, timeoutMs }: Call): boolean {
     if (!this.#standalone || maybeHedge !== undefined) return false;
-    return this.connection.outageMs(this.#nowMs) > timeoutMs;
+    return this.outageMs(this.#nowMs) > timeoutMs;
+  }
+
+  /** How long the node has been unreachable, or has hung while no other URL could be tried. */
+  outageMs(nowMs: number): number {
+    const { connection, keepalive } = this;
+    if (!connection.up) return connection.outageMs(nowMs);
+    return this.#standalone && connection.hasOtherUrls ? 0 : keepalive.hungMs(nowMs);
   }
 
   /**
@@ -239,7 +245,8 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
    */
   failForOutage(call: Call): void {
     const cause = this.#lastError;
-    const message = `no node has been reachable for over ${call.timeoutMs} ms (${cause?.message})`;
+    const detail = cause?.message ?? 'no response';
+    const message = `no node has been reachable for over ${call.timeoutMs} ms (${detail})`;
     this.#context.timers.soon(() => call.fail(new DisconnectedError(message, { cause })));
   }
 

@@ -3,7 +3,7 @@ import type { Timer } from '../base/timers.js';
 import { DisconnectedError } from '../protocol/errors.js';
 import { requestFrame } from '../protocol/request.js';
 import { OP_PING } from '../protocol/wire.js';
-import type { Connection } from './connection.js';
+import type { Connection, ConnectionObserver } from './connection.js';
 import type { InFlightTable } from './inFlight.js';
 import type { Monitor } from './liveness.js';
 import type { ClientContext } from './runtime.js';
@@ -43,7 +43,7 @@ export class Keepalive implements Monitor {
   readonly #context: ClientContext;
   readonly #inFlight: InFlightTable;
   readonly #connection: Connection;
-  readonly #canMove: () => boolean;
+  readonly #observer: ConnectionObserver;
   readonly #periodMs: number;
   /** A longer gap between two checks means that the process was frozen. */
   readonly #frozenMs: number;
@@ -58,17 +58,16 @@ export class Keepalive implements Monitor {
   #stalledSinceMs: number | undefined;
   #bufferedBytes = 0;
 
-  /** `canMove` says whether another node could serve the connection. */
   constructor(
     context: ClientContext,
     inFlight: InFlightTable,
     connection: Connection,
-    canMove: () => boolean,
+    observer: ConnectionObserver,
   ) {
     this.#context = context;
     this.#inFlight = inFlight;
     this.#connection = connection;
-    this.#canMove = canMove;
+    this.#observer = observer;
     this.#periodMs = Math.max(1, Math.min(context.stallMs, context.keepAliveMs) / 4);
     this.#frozenMs = Math.max(context.keepAliveMs + this.#periodMs, OVERDUE_MS);
   }
@@ -119,6 +118,16 @@ export class Keepalive implements Monitor {
     return nowMs - this.#lastActivityMs;
   }
 
+  /**
+   * For how long the node has been silent, if it has not even responded to a call that has timed
+   * out, and else 0. A node that works responds to every request by its deadline.
+   */
+  hungMs(nowMs: number): number {
+    const isObserved = !this.isThawing && nowMs - this.#checkedMs <= this.#periodMs + OVERDUE_MS;
+    const isHung = isObserved && nowMs - (this.#stalledSinceMs ?? nowMs) >= this.#context.hedgeMs;
+    return isHung ? nowMs - this.#lastActivityMs : 0;
+  }
+
   /** Reports that the node is overdue with a response. */
   suspect(): void {
     if (this.#timer !== undefined && !this.isSuspected) this.#context.liveness.suspect(this);
@@ -126,7 +135,7 @@ export class Keepalive implements Monitor {
 
   onSuspicion(): void {
     const { stallMs } = this.#context;
-    this.ping(this.#canMove() ? Math.min(stallMs, OVERDUE_MS) : stallMs);
+    this.ping(this.#observer.canMove ? Math.min(stallMs, OVERDUE_MS) : stallMs);
   }
 
   /** Pings the node, unless a ping is pending. The connection may be silent for `timeoutMs`. */
@@ -206,12 +215,14 @@ export class Keepalive implements Monitor {
   }
 
   #dropIfStalled(nowMs: number): void {
+    if (this.#stalledSinceMs === undefined) this.#observer.onStalled?.();
     this.#stalledSinceMs ??= nowMs;
     if (nowMs - this.#stalledSinceMs >= this.#context.stallMs) this.#drop(nowMs);
   }
 
   #drop(nowMs: number): void {
     const silentMs = Math.round(nowMs - this.#lastActivityMs);
-    this.#connection.drop(new DisconnectedError(`the node has been silent for ${silentMs} ms`));
+    const error = new DisconnectedError(`the node has been silent for ${silentMs} ms`);
+    this.#connection.drop(error, !this.isThawing && this.#hasTimedOut() ? silentMs : 0);
   }
 }

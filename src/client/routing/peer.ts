@@ -22,6 +22,7 @@ export interface PeerOwner {
   onPeerTopology(peer: Peer, response: ResponseReader): void;
   /** The connection was lost, or the attempt failed. */
   onPeerDisconnected(peer: Peer): void;
+  onPeerStalled(): void;
 }
 
 /** Peer health for routing; the lowest rank is preferred. */
@@ -80,6 +81,7 @@ export class Peer {
         else owner.onPeerTopology(this, response);
       },
       onDisconnected: () => owner.onPeerDisconnected(this),
+      onStalled: () => owner.onPeerStalled(),
       nextControlRequest: sync?.nextRequest,
     };
     this.#createDispatcher = () => new Dispatcher(urls, context, observer);
@@ -112,9 +114,9 @@ export class Peer {
     return connection !== undefined && !connection.up && !connection.isFirstAttempt;
   }
 
-  /** See `Connection.outageMs`. */
+  /** See `Dispatcher.outageMs`. */
   outageMs(nowMs: number): number {
-    return this.#dispatcher?.connection.outageMs(nowMs) ?? 0;
+    return this.#dispatcher?.outageMs(nowMs) ?? 0;
   }
 
   /** Whether any call is in flight or queued. */

@@ -66,7 +66,8 @@ export class Router implements CallRouter, PeerOwner {
   #single: Peer | undefined;
   #discovered = false;
   /** No node is connected, and the latest connection or attempt has failed. */
-  #isCutOff = false;
+  /** False spares each call the search for an outage. */
+  #mayBeCutOff = false;
   #polling = false;
   #lastPollMs = 0;
   #pollTimer: Timer | undefined;
@@ -154,7 +155,7 @@ export class Router implements CallRouter, PeerOwner {
 
   #route(call: Call, nowMs: number): void {
     this.#startPolling();
-    if (this.#isCutOff && this.#failForOutage(call, nowMs)) return;
+    if (this.#mayBeCutOff && this.#failForOutage(call, nowMs)) return;
     try {
       if (call instanceof SingleCall && call.request !== undefined) {
         new RoutedCall(this, call, call.request).dispatch(nowMs);
@@ -167,10 +168,17 @@ export class Router implements CallRouter, PeerOwner {
     }
   }
 
+  /** Whether any node is connected, and not suspected. */
+  get #isServed(): boolean {
+    return this.#allPeers().some(({ rank }) => rank === RANK.ready);
+  }
+
   /** Fails the call if every member has been unreachable for longer than its timeout. */
   #failForOutage(call: Call, nowMs: number): boolean {
     const peers = [...this.#peers.values()];
-    if (this.closed || !peers.every((peer) => peer.outageMs(nowMs) > call.timeoutMs)) return false;
+    this.#mayBeCutOff = !this.#isServed;
+    if (this.closed || !this.#mayBeCutOff) return false;
+    if (!peers.every((peer) => peer.outageMs(nowMs) > call.timeoutMs)) return false;
     peers[0]?.dispatcher.failForOutage(call);
     return peers.length > 0;
   }
@@ -300,7 +308,6 @@ export class Router implements CallRouter, PeerOwner {
 
   onPeerConnected(peer: Peer, { node, cluster }: HelloResponse): void {
     const known = this.#routingTable.topology;
-    this.#isCutOff = false;
     this.#discovered ||= cluster === undefined;
     this.onNodesChange?.();
     if (cluster === undefined && node === undefined) return;
@@ -375,11 +382,15 @@ export class Router implements CallRouter, PeerOwner {
     void peer.close(RETIRE_DRAIN_MS);
   }
 
+  onPeerStalled(): void {
+    this.#mayBeCutOff = true;
+  }
+
   onPeerDisconnected(peer: Peer): void {
-    this.#isCutOff = !this.connected;
+    this.#mayBeCutOff = true;
     this.#replaceIfMoved(peer);
     // An idle client must also find out whether the other members are there, one after the other.
-    if (this.#isCutOff && !this.closed)
+    if (!this.connected && !this.closed)
       this.#allPeers()
         .find((it) => !it.wasTried)
         ?.connect();
@@ -393,6 +404,9 @@ export class Router implements CallRouter, PeerOwner {
     if (this.closed || member === undefined || this.#peers.get(member.id) !== peer) return;
     if (peer.urls !== this.seeds && peer.urls.includes(this.#urlOf(member))) return;
     this.#addPeer(member);
+    const { connection } = peer.dispatcher;
+    if (connection.hasFailed)
+      this.#peers.get(member.id)?.dispatcher.connection.continueOutage(connection);
     this.#retire(peer);
   }
 

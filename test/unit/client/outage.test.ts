@@ -54,6 +54,18 @@ describe.each([1, 3])('with %d nodes', (count) => {
     expect(await atOnce(env, client.get('k'))).toMatchObject({ error: { code: 'DISCONNECTED' } });
   });
 
+  test('so does a call while all nodes hang, also after their connections are dropped', async () => {
+    const env = new FakeEnvironment();
+    const client = await new FakeCluster(env, ['a', 'b', 'c'].slice(0, count), count).connect();
+    const states: string[] = [];
+    for (let second = 0; second < 20; second++) {
+      states.push((await atOnce(env, client.get(`k${second}`))).state);
+      for (let n = 0; n < 20; n++) await env.advance(50);
+    }
+    expect(states.slice(0, 5)).toEqual(Array(5).fill('pending'));
+    expect(states.slice(8)).toEqual(Array(12).fill('rejected'));
+  });
+
   test('the client reconnects under a caller that retries at once', async () => {
     const { env, nodes, client } = await setUp();
     await refuseFor(env, 6000);
