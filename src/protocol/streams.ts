@@ -34,6 +34,17 @@ export function entryIdOf(member: Buffer): string | undefined {
   return idTextAt(member, 1);
 }
 
+/**
+ * The value of a header with the stream's last id, which is that of the last entry if it is higher.
+ * `lastMember` is that of the stream's last element.
+ */
+export function withLastId(header: Buffer, lastMember: Buffer | undefined): Buffer {
+  if (lastMember?.[0] !== SECTION.entry) return header;
+  const id = lastMember.subarray(1);
+  const isCurrent = id.compare(header, 0, ID_BYTES) <= 0;
+  return isCurrent ? header : Buffer.concat([id, header.subarray(ID_BYTES)]);
+}
+
 /** Whether a blocked read can wait for it: it is the member of an entry or of a group. */
 export function isAwaitable(member: Uint8Array): boolean {
   if (member[0] === SECTION.entry) return member.length === 1 + ID_BYTES;

@@ -6,10 +6,12 @@ import { asBuffer } from '../../base/asBuffer.js';
 import type { PackedForm } from '../../protocol/collections.js';
 import { elementViews } from '../../protocol/packed.js';
 import { formatDouble } from '../../protocol/resp/replyWriter.js';
-import { ID_BYTES, idTextAt, SECTION } from '../../protocol/streams.js';
+import { ID_BYTES, idTextAt, SECTION, withLastId } from '../../protocol/streams.js';
 import { ADDING_COMMANDS, COMMAND_WORDS } from '../import/itemWriter.js';
 import type { Command } from '../import/respConnection.js';
 import type { Item } from '../itemReader.js';
+
+const MAX_COUNT = String(2n ** 63n - 1n);
 
 const numberAt = (bytes: Buffer, at: number): string => String(bytes.readBigInt64LE(at));
 
@@ -27,60 +29,51 @@ function* sectionOf(packed: Uint8Array, section: number) {
 }
 
 /**
- * An entry stays pending after its removal, but XCLAIM takes only one that exists. So it gets a
- * placeholder. Returns the number of real entries, and the placeholders after the first of them.
+ * An entry stays pending after its removal, but XCLAIM takes only one that exists. So it claims
+ * placeholders, after which the stream is emptied again. XDEL would raise the highest
+ * deleted id, which XSETID cannot set back to 0-0.
  */
-function* addEntries(key: Buffer, packed: Uint8Array) {
+function* addPending(key: Buffer, packed: Uint8Array): Generator<Command> {
   const ids = Array.from(sectionOf(packed, SECTION.pending), ({ member }) =>
     splitMember(member)[1].toString('hex'),
   );
-  const pending = [...new Set(ids)].sort().reverse();
-  const result = { length: 0, placeholders: [] as string[] };
-  function* addPlaceholders(end?: string): Generator<Command> {
-    while (pending.length > 0 && (end === undefined || (pending.at(-1) as string) < end)) {
-      const id = idTextAt(Buffer.from(pending.pop() as string, 'hex'), 0);
-      if (result.length > 0) result.placeholders.push(id);
-      yield ['XADD', key, id, '', ''];
-    }
-    if (pending.at(-1) === end) pending.pop();
+  for (const id of [...new Set(ids)].sort())
+    yield ['XADD', key, idTextAt(Buffer.from(id, 'hex'), 0), '', ''];
+  for (const { member, value } of sectionOf(packed, SECTION.pending)) {
+    const [group, id] = splitMember(member);
+    const state = ['TIME', numberAt(value, 0), 'RETRYCOUNT', numberAt(value, 8), 'FORCE', 'JUSTID'];
+    yield ['XCLAIM', key, group, value.subarray(16), '0', idTextAt(id, 0), ...state];
   }
+  yield ['XTRIM', key, 'MAXLEN', '0'];
+}
+
+/** The stream must be empty. Its count of added entries starts with the removed ones. */
+function* addEntries(key: Buffer, header: Buffer, packed: Uint8Array): Generator<Command> {
+  yield ['XSETID', key, '0-0', 'ENTRIESADDED', numberAt(header, 2 * ID_BYTES)];
+  let lastMember: Buffer | undefined;
   for (const { member, value } of sectionOf(packed, SECTION.entry)) {
-    yield* addPlaceholders(member.toString('hex', 1));
     const words = Array.from(elementViews('list', value, 0), (word) => word.member);
     yield ['XADD', key, idTextAt(member, 1), ...words];
-    result.length++;
+    lastMember = member;
   }
-  yield* addPlaceholders();
-  return result;
+  const lastId = idTextAt(withLastId(header, lastMember), 0);
+  yield ['XSETID', key, lastId, 'MAXDELETEDID', idTextAt(header, ID_BYTES)];
 }
 
 function* buildStream(key: Buffer, packed: Uint8Array): Generator<Command> {
   // No other command creates a stream without using up an id.
   yield ['XGROUP', 'CREATE', key, '', '0', 'MKSTREAM'];
   yield ['XGROUP', 'DESTROY', key, ''];
-  const { length, placeholders } = yield* addEntries(key, packed);
-  for (const { member } of sectionOf(packed, SECTION.group))
-    yield ['XGROUP', 'CREATE', key, member.subarray(1), '0'];
-  for (const { member } of sectionOf(packed, SECTION.consumer))
-    yield ['XGROUP', 'CREATECONSUMER', key, ...splitMember(member)];
-  for (const { member, value } of sectionOf(packed, SECTION.pending)) {
-    const [group, id] = splitMember(member);
-    const state = ['TIME', numberAt(value, 0), 'RETRYCOUNT', numberAt(value, 8), 'FORCE', 'JUSTID'];
-    yield ['XCLAIM', key, group, value.subarray(16), '0', idTextAt(id, 0), ...state];
-  }
-  for (const id of placeholders) yield ['XDEL', key, id];
-  // XDEL would raise the highest deleted id, which XSETID cannot set back to 0-0.
-  yield ['XTRIM', key, 'MAXLEN', String(length)];
-  for (const { value } of sectionOf(packed, SECTION.header)) {
-    const added = String(value.readBigInt64LE(2 * ID_BYTES) + BigInt(length));
-    const history = ['ENTRIESADDED', added, 'MAXDELETEDID', idTextAt(value, ID_BYTES)];
-    yield ['XSETID', key, idTextAt(value, 0), ...history];
-  }
-  // This comes last, because Redis limits ENTRIESREAD to ENTRIESADDED.
+  // Redis limits ENTRIESREAD to ENTRIESADDED when it is set, but the latter can fall afterwards.
+  yield ['XSETID', key, '0-0', 'ENTRIESADDED', MAX_COUNT];
   for (const { member, value } of sectionOf(packed, SECTION.group)) {
     const progress = [idTextAt(value, 0), 'ENTRIESREAD', numberAt(value, ID_BYTES)];
-    yield ['XGROUP', 'SETID', key, member.subarray(1), ...progress];
+    yield ['XGROUP', 'CREATE', key, member.subarray(1), ...progress];
   }
+  for (const { member } of sectionOf(packed, SECTION.consumer))
+    yield ['XGROUP', 'CREATECONSUMER', key, ...splitMember(member)];
+  yield* addPending(key, packed);
+  for (const { value } of sectionOf(packed, SECTION.header)) yield* addEntries(key, value, packed);
 }
 
 function* addElements(key: Buffer, form: Exclude<PackedForm, 'stream'>, packed: Uint8Array) {

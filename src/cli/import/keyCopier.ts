@@ -13,6 +13,7 @@ import {
 } from '../../protocol/errors.js';
 import { packedElements } from '../../protocol/packed.js';
 import { maxNameBytes } from '../../protocol/request.js';
+import { SECTION, withLastId } from '../../protocol/streams.js';
 import { MAX_TTL_MS } from '../../protocol/wire.js';
 import type { Item, ItemReader } from '../itemReader.js';
 import { readMeta, writeItem } from './itemWriter.js';
@@ -124,6 +125,16 @@ export function skipReasonOf(error: unknown): string {
   return reason;
 }
 
+/** Redis reports the last id of a stream, which a stored header may lack. The text is Latin-1. */
+function completeHeader(members: Map<string, (string | number)[]>, lastMember: string): void {
+  const element = members.get(String.fromCharCode(SECTION.header)) ?? [];
+  const header = withLastId(
+    Buffer.from(`${element[0]}`, 'latin1'),
+    Buffer.from(lastMember, 'latin1'),
+  );
+  element[0] = header.toString('latin1');
+}
+
 /** Ignores the order of all elements but those of a list. `partOf` selects what counts. */
 export function isSameValue(
   { type, value, deadlines }: SourceItem,
@@ -141,6 +152,7 @@ export function isSameValue(
   if (elements.length * step !== words.length) return false;
   if (type === 'list') return elements.every(([element], at) => element === words[at]);
   const members = new Map(elements.map(([member, ...rest]) => [member, rest]));
+  if (type === 'stream') completeHeader(members, elements.at(-1)?.[0] ?? '');
   return elements.every((_, index) => {
     const [first = '', second = ''] = words.slice(index * step, (index + 1) * step);
     if (type === 'zset') return members.get(second)?.[0] === parseScore(first);

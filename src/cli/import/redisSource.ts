@@ -264,7 +264,7 @@ export class RedisSource {
       ...(type === 'hash' ? [['OBJECT', 'ENCODING', key]] : []),
     ]);
     const value = checked<Buffer | Buffer[] | null>(replies[0]);
-    const pttl = checked<number>(replies[1]);
+    const pttl = Number(checked(replies[1]));
     if (value === null || pttl === NO_KEY) return undefined;
     const ttlMs = pttl === NO_EXPIRY ? Number.POSITIVE_INFINITY : pttl;
     if (Buffer.isBuffer(value)) return { type, value, ttlMs };
@@ -307,7 +307,7 @@ export class RedisSource {
       ['XINFO', 'STREAM', key, 'FULL', 'COUNT', '0'],
       ['PTTL', key],
     ]);
-    const pttl = checked<number>(reply);
+    const pttl = Number(checked(reply));
     if (pttl === NO_KEY || (info instanceof SourceError && NO_SUCH_KEY.test(info.reply)))
       return undefined;
     const value = streamElements(checked(info));

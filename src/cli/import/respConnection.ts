@@ -166,7 +166,10 @@ export class RespConnection {
       return next;
     }
     const number = integerAt(bytes, at + 1, lineEnd);
-    if (type === COLON) this.#deliver(number);
+    // The counters of a stream have 64 bits.
+    if (type === COLON && Math.abs(number) > Number.MAX_SAFE_INTEGER)
+      this.#deliver(BigInt(bytes.toString('latin1', at + 1, lineEnd)));
+    else if (type === COLON) this.#deliver(number);
     else if ((type !== BULK && type !== ARRAY) || !(number <= MAX_BULK_BYTES))
       return this.#refuseReply();
     else if (number < 0) this.#deliver(null);

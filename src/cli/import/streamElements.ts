@@ -4,13 +4,14 @@ import { writeString } from '../../protocol/packed.js';
 import { idBytesOf, MAX_STREAM_NAME_BYTES, memberOf } from '../../protocol/streams.js';
 
 type Element = readonly [member: Buffer, value: Buffer];
-type Pending = [id: Buffer, consumer: Buffer, deliveredMs: number, deliveries: number];
+type Count = number | bigint;
+type Pending = [id: Buffer, consumer: Buffer, deliveredMs: number, deliveries: Count];
 
 /** Redis 6 lacks the optional fields. */
 interface StreamInfo {
   readonly 'last-generated-id': Buffer;
   readonly 'max-deleted-entry-id'?: Buffer;
-  readonly 'entries-added'?: number;
+  readonly 'entries-added'?: Count;
   readonly entries: readonly [id: Buffer, fields: Buffer[]][];
   readonly groups: readonly unknown[][];
 }
@@ -18,7 +19,7 @@ interface StreamInfo {
 interface GroupInfo {
   readonly name: Buffer;
   readonly 'last-delivered-id': Buffer;
-  readonly 'entries-read'?: number | null;
+  readonly 'entries-read'?: Count | null;
   readonly pending: readonly Pending[];
   readonly consumers: readonly unknown[][];
 }
@@ -38,7 +39,7 @@ function fieldsOf<T>(reply: readonly unknown[]): T {
 
 const idOf = (text: Buffer | string): Buffer => idBytesOf(String(text));
 
-function numbers(...values: number[]): Buffer {
+function numbers(...values: Count[]): Buffer {
   const bytes = Buffer.alloc(8 * values.length);
   for (const [at, value] of values.entries())
     bytes.writeBigInt64LE(BigInt.asIntN(64, BigInt(value)), 8 * at);
@@ -75,7 +76,7 @@ export function streamElements(reply: readonly unknown[]): Buffer[] | undefined 
   elements.sort(([a], [b]) => a.compare(b));
   const { length } = stream.entries;
   const ids = [stream['last-generated-id'], stream['max-deleted-entry-id'] ?? '0-0'].map(idOf);
-  const removed = numbers((stream['entries-added'] ?? length) - length);
+  const removed = numbers(BigInt(stream['entries-added'] ?? length) - BigInt(length));
   elements.push([memberOf('header'), Buffer.concat([...ids, removed])]);
   const writer = new FrameWriter();
   for (const [id, fields] of stream.entries) {
