@@ -424,6 +424,8 @@ class RunningNode implements Node {
         void this.#becomeReady();
       });
     }
+    // The ports were bound earlier, because gossip announces them. A single node is ready by now.
+    this.#ports?.serve();
     paceGarbage(this.#sharedState.counters(0));
   }
 

@@ -20,6 +20,7 @@ export class PortListeners {
       const distributor = new SocketDistributor((socket) =>
         servesLocally ? local.accept(name, socket) : socket.destroy(),
       );
+      distributor.hold();
       this.#distributors.set(name, distributor);
     }
   }
@@ -39,10 +40,14 @@ export class PortListeners {
     return canHandOffSockets() ? namesOf(this.#ports) : [];
   }
 
-  /** Rejects with `InputError`. */
+  /** Connections wait until `serve`. Rejects with `InputError`. */
   async listen(host: string): Promise<void> {
     for (const [name, distributor] of this.#distributors)
       this.bound[name] = await distributor.listen(host, this.#ports[name] ?? 0);
+  }
+
+  serve(): void {
+    for (const distributor of this.#distributors.values()) distributor.release();
   }
 
   attach(targets: PortTargets): void {

@@ -66,6 +66,8 @@ export class SocketDistributor {
   /** Also those that are detached, which may be attached again. */
   readonly #known = new WeakMap<MessagePort, Receiver>();
   #next = 0;
+  /** The sockets that have been accepted since `hold`. */
+  #held: Socket[] | undefined;
 
   /** `serveLocally` gets the sockets that are accepted while no worker is attached. */
   constructor(serveLocally: (socket: Socket) => void) {
@@ -92,7 +94,8 @@ export class SocketDistributor {
     const makeSocket = server?.onconnection?.bind(server);
     if (!server || makeSocket === undefined) return;
     server.onconnection = (status, socket) => {
-      if (status !== 0 || this.#receivers.length === 0) return makeSocket(status, socket);
+      if (status !== 0 || this.#receivers.length === 0 || this.#held)
+        return makeSocket(status, socket);
       socket.setNoDelay(true);
       this.#handOff(socket.fd, () => socket.close());
     };
@@ -126,13 +129,27 @@ export class SocketDistributor {
     this.#receivers = this.#receivers.filter((receiver) => receiver.port !== port);
   }
 
-  /** Stops accepting. Open sockets are not affected. */
+  /** Until `release`, accepted sockets are not read, so that their first requests wait. */
+  hold(): void {
+    this.#held ??= [];
+  }
+
+  release(): void {
+    const held = this.#held ?? [];
+    this.#held = undefined;
+    for (const socket of held) this.#distribute(socket);
+  }
+
+  /** Stops accepting, and closes the held sockets. Those that are served are not affected. */
   stop(): void {
     this.#server.close();
+    for (const socket of this.#held?.splice(0) ?? []) socket.destroy();
   }
 
   #distribute(socket: Socket): void {
-    if (this.#receivers.length > 0) this.#handOff(descriptorOf(socket), () => socket.destroy());
+    if (this.#held) this.#held.push(socket);
+    else if (this.#receivers.length > 0)
+      this.#handOff(descriptorOf(socket), () => socket.destroy());
     else {
       this.#serveLocally(socket);
       socket.resume();
