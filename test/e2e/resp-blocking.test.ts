@@ -2,6 +2,7 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { slotOf } from '../../src/base/slot.js';
 import { sleep, systemTimers } from '../../src/base/timers.js';
+import { KEYSPACE_COMMANDS } from '../../src/redis/engine/commandTable.js';
 import { MAX_BLOCKING_ARGUMENTS } from '../../src/redis/port/blockingCommand.js';
 import { type Blocked, block, countBlocked, openClient } from '../support/blockedClients.js';
 import { encodeCommand, RespClient, type RespValue } from '../support/respClient.js';
@@ -9,6 +10,14 @@ import { VARIANT } from '../support/tier.js';
 import { RESP_PORT_FLAGS, respClusterPortOf } from './support/respPorts.js';
 import { fetchMetric, startServer, type TestServer } from './support/server.js';
 import { TestCluster } from './support/testCluster.js';
+
+const CLOSED = new Error('the connection closed before a complete reply');
+const WAITS = [
+  ...['blpop', 'brpop', 'bzpopmin', 'bzpopmax'].map((name) => `${name} absent 0`),
+  ...['blmove absent b LEFT LEFT 0', 'brpoplpush absent b 0'],
+  ...['blmpop 0 1 absent LEFT', 'bzmpop 0 1 absent MIN'],
+  ...['xread BLOCK 0 STREAMS idle $', 'xreadgroup GROUP g c BLOCK 0 STREAMS idle >'],
+];
 
 const numbers = (length: number): string[] => Array.from({ length }, (_, n) => `${n}`);
 const repliesOf = (all: readonly Blocked[]) => Promise.all(all.map(({ reply }) => reply));
@@ -208,18 +217,17 @@ describe('a node with two threads and three arenas', () => {
     await expect.poll(() => countBlocked(admin)).toBe(1);
     await admin.call('RPUSH', 'kept', 'a', 'b');
     expect(await next.reply).toEqual(['kept', 'a']);
-    await gone.client.closed;
+    expect(await gone.reply).toEqual(CLOSED);
     expect(await admin.call('LRANGE', 'kept', 0, -1)).toEqual(['b']);
   });
 
   it('pops nothing for a connection that has closed behind WAIT and a long pipeline', async () => {
     await admin.call('RPUSH', 'behind', 'job');
     const client = await open();
-    const reply = client.call('WAIT', 1, 0);
+    const reply = client.call('WAIT', 1, 0).catch((error) => error);
     write(client, ...numbers(20_000).map(() => 'BLPOP behind 0'));
     client.socket.end();
-    expect(await reply).toBe(0);
-    await client.closed;
+    expect(await reply).toEqual(CLOSED);
     expect(await admin.call('LLEN', 'behind')).toBe(1);
   });
 
@@ -251,11 +259,25 @@ describe('a node with two threads and three arenas', () => {
     expect(await reply).toEqual(['many:700', 'x']);
   });
 
-  it('releases its waiters when it drains', async () => {
-    const waiters = [await wait('BLPOP absent 0'), await wait('BLMOVE absent b LEFT LEFT 0')];
-    const exit = server.stop('SIGTERM');
-    expect(await repliesOf(waiters)).toEqual([null, null]);
-    expect((await exit).code).toBe(0);
+  it('has a wait of each blocking command', () => {
+    const blocking = KEYSPACE_COMMANDS.filter(({ blocks }) => blocks).map(({ name }) => name);
+    expect(WAITS.map((line) => line.split(' ')[0]).sort()).toEqual(blocking.sort());
+  });
+
+  // The second stops the node.
+  it.each<[string, (waiters: Blocked[]) => Promise<unknown>]>([
+    ['the client ends its side', async (all) => all.map(({ client }) => client.socket.end())],
+    ['it drains', async () => expect((await server.stop('SIGTERM')).code).toBe(0)],
+  ])('closes a waiting connection without a reply when %s', async (_, leave) => {
+    await admin.call('XGROUP', 'CREATE', 'idle', 'g', '$', 'MKSTREAM');
+    const replicated = await open();
+    const id = Number(await replicated.call('CLIENT', 'ID'));
+    const reply = replicated.call('WAIT', 1, 0).catch((error) => error);
+    await expect.poll(() => admin.call('CLIENT', 'LIST', 'ID', id)).toContain('cmd=wait');
+    const waiters: Blocked[] = [{ client: replicated, id, reply }];
+    for (const line of [...WAITS, 'blpop absent 3600']) waiters.push(await wait(line));
+    await leave(waiters);
+    expect(await repliesOf(waiters)).toEqual(waiters.map(() => CLOSED));
   });
 });
 
@@ -374,7 +396,7 @@ describe('a cluster of three nodes with two copies', () => {
     const waiters = await queueThrough([2, 0, 2, 0], key);
     const released = await wait(1, `BLPOP ${await keyLedBy(0, 'moving')} 0`);
     expect((await cluster.at(1).stop('SIGTERM')).code).toBe(0);
-    expect(await released.reply).toBeNull();
+    expect(await released.reply).toEqual(CLOSED);
     await expectServedInOrder(waiters, key);
 
     const port = (await fetchMasters())(key);

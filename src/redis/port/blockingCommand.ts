@@ -29,7 +29,7 @@ import { DirectCall, directReplies } from './directCall.js';
 import { errorReplyOf, hasNotRun, statusErrorText } from './errorReplies.js';
 import { partsOf, routingKeyOf, sendCall, spansSlots } from './keyedCommands.js';
 import type { KeyedCommand } from './parsedCommand.js';
-import { EncodedReplies, type Outcome } from './serverCommand.js';
+import { EncodedReplies, NO_REPLY, type Outcome } from './serverCommand.js';
 import { StreamRead } from './streamRead.js';
 
 /** Bounds the work of starting to wait, which needs no fair turn. */
@@ -121,17 +121,23 @@ export class BlockingCommand implements Blocking, WaitOwner {
     if (this.#isPopping) return;
     const client = this.#client;
     try {
-      // As in Redis, a client that has ended its side has gone, and its later commands do not run.
-      if (client.isLeaving && this.#tried > 0 && this.#form.timeoutMs > 0) {
-        this.#finish(NULL_ARRAY);
-        client.close();
-      } else if (this.#release !== undefined) this.#finish(this.#release);
+      if (client.isLeaving && this.#tried > 0 && this.#form.timeoutMs > 0) this.#leave();
+      else if (this.#release !== undefined) this.#finish(this.#release);
       else if (this.#tried < this.#tries) this.#pop(this.#tried++, undefined);
       else if (this.#form.timeoutMs === 0) this.#finish(NULL_ARRAY);
       else this.#wait();
     } catch (thrown) {
       this.#fail(errorReplyOf(thrown));
     }
+  }
+
+  /**
+   * As in Redis, the connection closes without a reply, and its later commands do not run. A null
+   * would mean a timeout, whereas a close makes the client send the command again.
+   */
+  #leave(): void {
+    this.#fail(NO_REPLY);
+    this.#client.close();
   }
 
   #wait(): void {
@@ -214,9 +220,9 @@ export class BlockingCommand implements Blocking, WaitOwner {
     else this.#finish(new EncodedReplies(result));
   }
 
-  #fail(reply: Reply): void {
+  #fail(outcome: Outcome): void {
     const partial = this.#form.partialReply?.();
-    this.#finish(partial === undefined ? reply : new EncodedReplies(partial));
+    this.#finish(partial === undefined ? outcome : new EncodedReplies(partial));
   }
 
   #onNothing(turn: ClientWaiter | undefined): void {

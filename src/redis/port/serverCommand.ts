@@ -106,6 +106,8 @@ export class SeveralReplies {
   }
 }
 
+export const NO_REPLY = new SeveralReplies([]);
+
 export type Outcome = Reply | SeveralReplies | EncodedReplies;
 
 /**

@@ -5,12 +5,13 @@
 import { withResolvers } from '../../../base/promises.js';
 import type { Timer } from '../../../base/timers.js';
 import type { ReplicaVerdict } from '../../../cluster/coordinator/replicaChecks.js';
-import { type Reply, ReplyError } from '../../../protocol/resp/reply.js';
+import { ReplyError } from '../../../protocol/resp/reply.js';
 import type { ProtocolHost } from '../../../server/ports/protocolServer.js';
 import type { Member } from '../../../topology/topology.js';
 import { argument, parseInteger } from '../../engine/arguments.js';
 import type { Arguments } from '../../engine/redisCommand.js';
 import type { ConnectionState } from '../connectionState.js';
+import { NO_REPLY, type Outcome } from '../serverCommand.js';
 import { WriteSet } from '../writeSet.js';
 
 /** How often owners that lack writes are checked again. */
@@ -133,7 +134,7 @@ class ReplicaCount {
 }
 
 /** Writes that may be lost make one WAIT return 0, and are then forgotten. */
-export async function wait(client: ConnectionState, args: Arguments): Promise<Reply> {
+export async function wait(client: ConnectionState, args: Arguments): Promise<Outcome> {
   const wanted = parseInteger(argument(args, 1));
   const timeoutMs = parseInteger(
     argument(args, 2),
@@ -153,6 +154,11 @@ export async function wait(client: ConnectionState, args: Arguments): Promise<Re
   }
   const { writes } = session;
   const count = await new ReplicaCount(client, writes, wanted, deadlineMs).result.promise;
+  // Only a close or a shutdown has ended this wait, whose caller need not check the result.
+  if (timeoutMs === 0 && count !== undefined && count < wanted) {
+    client.close();
+    return NO_REPLY;
+  }
   const replicas = Math.min(count ?? 0, confirmed?.replicas ?? Number.POSITIVE_INFINITY);
   if (count === undefined || count >= wanted) session.writes = new WriteSet(view);
   if (count !== undefined && count >= wanted) {
