@@ -101,6 +101,8 @@ interface AdminOperations extends ClusterChanges {
   respKeyPage: { args: UserPageRequest; result: NodePage | undefined };
   /** The result is the number of connections that were closed or unblocked. */
   actOnThreads: { args: ThreadAction; result: number };
+  /** The lines of CLIENT LIST for all Redis connections of the node. */
+  respClients: { args: null; result: string[] };
   respInfo: {
     args: InfoDetail;
     result: InfoFigures & { policy: string; peakBytes: number; requestsPerSecond: number };

@@ -68,6 +68,7 @@ export interface AdminServiceDeps extends Pick<DiagnosticsDeps, 'logLines'> {
   /** The main thread's. */
   readonly thread: ServerThread;
   readonly askThreads: Supervisor['askAll'];
+  readonly askEveryThread: Supervisor['askEvery'];
   readonly recorder: PointInTimeSourceDeps['recorder'];
 }
 type Operations = {
@@ -217,7 +218,8 @@ export class AdminService {
     },
     respScanPlan: async () => (await this.#load()).redis.scanPlan(),
     respKeyPage: async (request) => (await this.#keyList()).fetch(request),
-    actOnThreads: async (action) => sumOf(await this.#deps.askThreads('act', action), Number),
+    actOnThreads: async (action) => sumOf(await this.#deps.askEveryThread('act', action), Number),
+    respClients: async () => (await this.#deps.askEveryThread('listRespClients', null)).flat(),
     respInfo: (detail) => {
       const sources = this.#sources;
       const now = detail === 'gauges' ? takeSnapshot(sources, []) : takeMonotonicSnapshot(sources);

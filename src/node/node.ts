@@ -390,6 +390,7 @@ class RunningNode implements Node {
       thread: this.#thread,
       recorder: this.#changeRecorder,
       askThreads: async (name, arg) => this.#supervisor?.askAll(name, arg) ?? [],
+      askEveryThread: async (name, arg) => this.#supervisor?.askEvery(name, arg) ?? [],
       logLines: () => this.#parts.logging.recent.lines(),
     });
   }

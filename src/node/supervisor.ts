@@ -23,6 +23,8 @@ import { type SharedClusterState, serializeClusterState } from '../cluster/share
 import type { ConnectStrong, SubmitStrong } from '../cluster/strong/keyspace.js';
 import type { LogLink } from '../pipeline/executor.js';
 import { COUNTER } from '../pipeline/sharedState.js';
+import { StatusError } from '../protocol/errors.js';
+import { STATUS } from '../protocol/status.js';
 import type { TlsCredentials } from '../security/tlsFiles.js';
 import type { Listener, ListenerName } from '../server/listeners/listener.js';
 import type { DrainScope, ServerThread } from '../server/serverThread.js';
@@ -247,12 +249,28 @@ export class Supervisor {
    * thread that does not respond in time is omitted, but still acts.
    */
   async askAll<Name extends Question>(name: Name, arg: Parameters<ServerThread[Name]>[0]) {
-    const own = this.#deps.main[name](arg as never);
-    const others = await Promise.all(this.#serving.map((thread) => this.#ask(thread, name, arg)));
-    return [own, ...others].filter((it) => it !== undefined) as ReturnType<ServerThread[Name]>[];
+    const reports = await this.#collect(name, arg, INSPECT_TIMEOUT_MS);
+    return reports.filter((it) => it !== undefined) as ReturnType<ServerThread[Name]>[];
   }
 
-  #ask(thread: Thread, name: Question, arg: unknown): Promise<unknown> {
+  /**
+   * Like `askAll`, for a reply that must be complete. It waits for a busy thread until that counts
+   * as stuck, and then rejects with `StatusError`.
+   */
+  async askEvery<Name extends Question>(name: Name, arg: Parameters<ServerThread[Name]>[0]) {
+    const reports = await this.#collect(name, arg, this.#deps.threadTimeoutMs);
+    if (reports.includes(undefined))
+      throw new StatusError(STATUS.OUTCOME_UNKNOWN, 'an I/O thread has not responded');
+    return reports as ReturnType<ServerThread[Name]>[];
+  }
+
+  async #collect(name: Question, arg: unknown, timeoutMs: number): Promise<unknown[]> {
+    const own = this.#deps.main[name](arg as never);
+    const others = this.#serving.map((thread) => this.#ask(thread, name, arg, timeoutMs));
+    return [own, ...(await Promise.all(others))];
+  }
+
+  #ask(thread: Thread, name: Question, arg: unknown, timeoutMs: number): Promise<unknown> {
     const id = this.#nextInspection++;
     return new Promise((resolve) => {
       const finish = (report?: unknown): void => {
@@ -260,7 +278,7 @@ export class Supervisor {
         this.#inspections.delete(id);
         resolve(report);
       };
-      const timer = this.#deps.main.timers.after(INSPECT_TIMEOUT_MS, finish);
+      const timer = this.#deps.main.timers.after(timeoutMs, finish);
       this.#inspections.set(id, finish);
       this.#post(thread, { kind: 'ask', id, name, arg });
     });

@@ -56,7 +56,7 @@ export interface ViewUpdate
 }
 
 /** The methods that the main thread calls on every thread. */
-export type Question = 'inspect' | 'act' | 'pollMonitor';
+export type Question = 'inspect' | 'act' | 'pollMonitor' | 'listRespClients';
 
 export type AdminResponse = { readonly result: AdminResult<AdminOperation> } | AdminFailure;
 

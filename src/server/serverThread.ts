@@ -254,6 +254,12 @@ export class ServerThread implements ExchangeHost {
     return reports[topic]();
   }
 
+  /** This thread's lines of CLIENT LIST. Unlike the diagnostic, they are not limited in number. */
+  listRespClients(_: null): string[] {
+    const nowMs = this.clock.monotonicMs();
+    return this.pipeline.sessions.flatMap((session) => session?.describe(nowMs)?.resp ?? []);
+  }
+
   /** This thread's part of an action. Returns the number of connections that it has affected. */
   act(action: ThreadAction): number {
     if (action.kind === 'killClients')

@@ -95,12 +95,25 @@ describe('the handshake', () => {
     ]);
   });
 
-  it('lists the clients of all threads, each with its own id', async () => {
-    const clients = [await open(), await open(), await open(), await open()];
+  it('lists, filters and kills thousands of clients of all threads', async () => {
+    const admin = await open();
+    const clients: RespClient[] = [];
+    while (clients.length < 2000)
+      clients.push(...(await Promise.all(Array.from({ length: 100 }, () => open()))));
     const ids = await Promise.all(clients.map((client) => client.call('CLIENT', 'ID')));
-    expect(new Set(ids).size).toBe(4);
-    const list = await clients[0]?.call('CLIENT', 'LIST');
-    for (const id of ids) expect(list).toMatch(new RegExp(`^id=${id} `, 'm'));
+    expect(new Set(ids).size).toBe(ids.length);
+    const listed = async (client: RespClient, ...filter: string[]): Promise<number[]> => {
+      const list = `${await client.call('CLIENT', 'LIST', ...filter)}`;
+      return (list.match(/(?<=^id=)\d+/gm) ?? []).map(Number).sort();
+    };
+    const lists = await Promise.all(clients.slice(0, 8).map((client) => listed(client)));
+    for (const list of lists) expect(ids.filter((id) => !list.includes(Number(id)))).toEqual([]);
+    const subscribers = ids.slice(1000).sort();
+    await Promise.all(clients.slice(1000).map((client) => client.call('SUBSCRIBE', 'many')));
+    expect(await listed(admin, 'TYPE', 'pubsub')).toEqual(subscribers);
+    expect(await listed(admin, 'ID', ...subscribers.map(String))).toEqual(subscribers);
+    expect(await admin.call('CLIENT', 'KILL', 'TYPE', 'pubsub')).toBe(1000);
+    expect(await listed(admin, 'TYPE', 'pubsub')).toEqual([]);
   });
 
   it('RESET undoes HELLO, the name and MULTI', async () => {

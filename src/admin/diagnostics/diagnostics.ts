@@ -14,6 +14,7 @@ import { ClusterScan, type ClusterScanDeps } from './clusterScan.js';
 import type { DiagnosticRequest, MonitorRequest } from './messages.js';
 import {
   createNodeReporter,
+  MAX_LIST_BYTES,
   type NodeReporter,
   type NodeReporterDeps,
   type NodeReports,
@@ -44,7 +45,8 @@ export class NodeDiagnostics {
     const keys = new KeyScope(readable);
     return this.#gather(
       scope,
-      this.report(topic, sinceMs),
+      // A report that no peer sends needs no room in an RPC response, and SLOWLOG needs all of it.
+      this.report(topic, sinceMs, scope === 'node' ? Number.POSITIVE_INFINITY : MAX_LIST_BYTES),
       (peers) => this.#deps.rpc()?.callAll(peers, 'report', { topic, sinceMs }),
       (report) => present(topic, report, keys),
     );
@@ -91,8 +93,12 @@ export class NodeDiagnostics {
   }
 
   /** This node's part. A peer that asks for it filters the keys for its client. */
-  async report(topic: Topic, sinceMs: number): Promise<NodeReports[Topic]> {
+  async report(
+    topic: Topic,
+    sinceMs: number,
+    maxBytes = MAX_LIST_BYTES,
+  ): Promise<NodeReports[Topic]> {
     if (!Object.hasOwn(this.#reporter, topic)) throw new Error('unknown diagnostic');
-    return this.#reporter[topic](sinceMs);
+    return this.#reporter[topic](sinceMs, maxBytes);
   }
 }

@@ -11,7 +11,7 @@ const LISTED_HOT_KEYS = 50;
 /** A key that was sampled once says nothing about its rate. */
 const MIN_SAMPLES = 2;
 /** Half the limit of an RPC response. */
-const MAX_LIST_BYTES = 128 * 1024;
+export const MAX_LIST_BYTES = 128 * 1024;
 
 /** Like `Diagnostics`, but with compact samples, and with keys as `sampledKey` returns them. */
 export interface NodeReports
@@ -34,12 +34,12 @@ export interface NodeReporterDeps extends BigKeysDeps {
   readonly settings: () => Diagnostics['config']['settings'];
 }
 
-/** The first items that fit `MAX_LIST_BYTES` as JSON. */
-function fitting<Item>(items: readonly Item[]): readonly Item[] {
+/** The first items that fit `maxBytes` as JSON. */
+function fitting<Item>(items: readonly Item[], maxBytes: number): readonly Item[] {
   let bytes = 0;
   return items.filter((item) => {
     bytes += Buffer.byteLength(JSON.stringify(item)) + 1;
-    return bytes <= MAX_LIST_BYTES;
+    return bytes <= maxBytes;
   });
 }
 
@@ -68,7 +68,7 @@ function maskUrls(value: string): string {
 }
 
 export type NodeReporter = {
-  readonly [Name in Topic]: (sinceMs: number) => Promise<NodeReports[Name]>;
+  readonly [Name in Topic]: (sinceMs: number, maxBytes: number) => Promise<NodeReports[Name]>;
 };
 
 export function createNodeReporter(deps: NodeReporterDeps): NodeReporter {
@@ -78,21 +78,24 @@ export function createNodeReporter(deps: NodeReporterDeps): NodeReporter {
     history: async (sinceMs) => ({ interval_ms: HISTORY_INTERVAL_MS, rows: history.rows(sinceMs) }),
     hotkeys: async () => ({ keys: hottest((await inspectThreads('hotkeys')).flat()) }),
     bigkeys: () => bigKeys.sample(),
-    async slowlog() {
+    async slowlog(_, maxBytes) {
       const all = (await inspectThreads('slowlog')).flat();
       // The difference is taken in 32 bits, because the ids wrap around.
       const newest = all.sort((a, b) => (b.id - a.id) | 0).slice(0, SLOW_LOG_ENTRIES);
-      return { threshold_ms: slowlogThresholdMs(), requests: fitting(newest) };
+      return { threshold_ms: slowlogThresholdMs(), requests: fitting(newest, maxBytes) };
     },
-    async clients() {
+    async clients(_, maxBytes) {
       const threads = await inspectThreads('clients');
       const all = threads.flatMap(({ clients }) => clients).sort((a, b) => b.frames - a.frames);
       const total = sumOf(threads, (thread) => thread.total);
       const peer_links = sumOf(threads, (thread) => thread.peer_links);
-      return { total, peer_links, clients: fitting(all.slice(0, MAX_LISTED_CLIENTS)) };
+      return { total, peer_links, clients: fitting(all.slice(0, MAX_LISTED_CLIENTS), maxBytes) };
     },
     databases: async () => deps.databases(),
-    logs: async (sinceMs) => ({ lines: fitting(logLines().filter((it) => it.time_ms > sinceMs)) }),
+    logs: async (sinceMs, maxBytes) => {
+      const lines = logLines().filter((it) => it.time_ms > sinceMs);
+      return { lines: fitting(lines, maxBytes) };
+    },
     config: async () => ({
       settings: settings().map((it) => ({
         ...it,

@@ -1,18 +1,21 @@
 /** The subcommands of CLIENT. */
+import { shareRuns } from '../../base/sharedRuns.js';
 import type { KillFilter } from '../../pipeline/session.js';
 import { OK, type Reply, ReplyError, SYNTAX_ERROR, verbatim } from '../../protocol/resp/reply.js';
 import { MAX_CLIENT_NAME_BYTES } from '../../protocol/wire.js';
 import { userOf } from '../../security/clientPrincipal.js';
 import { argument, keyword, parseAtLeast, parseInteger } from '../engine/arguments.js';
 import type { Arguments } from '../engine/redisCommand.js';
-import { fetchDiagnostic } from './admin/mainThreadRequests.js';
 import { helpFor, rowsOf } from './commandRows.js';
 import type { ConnectionCommand, ConnectionState } from './connectionState.js';
 import { subcommandError } from './errorReplies.js';
-import { type Outcome, SeveralReplies } from './serverCommand.js';
+import { NO_REPLY, type Outcome, type RespHost } from './serverCommand.js';
 import { TRACKING_COMMANDS } from './tracking/trackingCommands.js';
 
 const CLIENT_TYPES = ['NORMAL', 'PUBSUB', 'MASTER', 'REPLICA', 'SLAVE'];
+/** A thread asks for the list of connections at most once in this time. */
+const LIST_INTERVAL_MS = 5;
+const NEXT_LISTS = new WeakMap<RespHost['thread'], () => Promise<string[]>>();
 
 /** Spaces would break the lines of CLIENT LIST. */
 function parseWord(bytes: Buffer, subject: string): string {
@@ -56,17 +59,23 @@ function parseFilter(args: Arguments): (line: string) => boolean {
   return (line) => type === (line.includes(' flags=P') ? 'PUBSUB' : 'NORMAL');
 }
 
-/** The connections of other threads are known only through the node's diagnostics. */
-async function list(client: ConnectionState, args: Arguments): Promise<Reply> {
+/** A list costs every thread a pass over its connections, so a thread's callers share the next. */
+function fetchLines({ thread }: RespHost): Promise<string[]> {
+  const next =
+    NEXT_LISTS.get(thread) ??
+    shareRuns(
+      thread,
+      () => thread.handleAdmin('respClients', null),
+      () => LIST_INTERVAL_MS,
+    );
+  NEXT_LISTS.set(thread, next);
+  return next();
+}
+
+async function list({ host }: ConnectionState, args: Arguments): Promise<Reply> {
   const matches = parseFilter(args);
-  const { clients } = await fetchDiagnostic(client, 'clients');
-  const lines = clients.flatMap(({ resp }) => resp ?? []);
-  return verbatim(
-    lines
-      .filter(matches)
-      .map((line) => `${line}\n`)
-      .join(''),
-  );
+  const lines = (await fetchLines(host)).filter(matches);
+  return verbatim(lines.map((line) => `${line}\n`).join(''));
 }
 
 function parseKillFilter(callerId: number, args: Arguments): KillFilter {
@@ -132,7 +141,7 @@ function setReplyMode({ replies }: ConnectionState, args: Arguments): Outcome {
   const mode = keyword(args[2]);
   if (mode !== 'ON' && mode !== 'OFF' && mode !== 'SKIP') throw new ReplyError(SYNTAX_ERROR);
   replies.setMode(mode);
-  return mode === 'ON' ? OK : new SeveralReplies([]);
+  return mode === 'ON' ? OK : NO_REPLY;
 }
 
 const row = rowsOf('connection');
@@ -157,7 +166,7 @@ export const CLIENT_COMMANDS: readonly ConnectionCommand[] = [
     unblock,
   ),
   row('client|info', 2, 'Describes the connection.', ({ info }) => verbatim(`${info}\n`)),
-  row('client|list', -2, "Describes the node's busiest Redis connections.", list, {
+  row('client|list', -2, "Describes the node's Redis connections.", list, {
     category: 'monitor',
     countsAs: ['clients'],
   }),

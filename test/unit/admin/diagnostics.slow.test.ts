@@ -4,11 +4,16 @@ import {
   NodeDiagnostics,
 } from '../../../src/admin/diagnostics/diagnostics.js';
 import { History, sampleOf } from '../../../src/admin/diagnostics/history.js';
-import type { DiagnosticRequest, KeyFilter } from '../../../src/admin/diagnostics/messages.js';
+import type {
+  DiagnosticRequest,
+  InspectThreads,
+  KeyFilter,
+} from '../../../src/admin/diagnostics/messages.js';
 import { DEFAULT_MAX_WORK, MIN_MAX_WORK } from '../../../src/base/workBudget.js';
 import { RPC_BODY_MAX } from '../../../src/cluster/transport/rpc.js';
 import { takeSnapshot } from '../../../src/metrics/snapshot.js';
 import { OUTCOME } from '../../../src/pipeline/requestStats/requestTable.js';
+import { SLOW_LOG_ENTRIES } from '../../../src/pipeline/slowLog.js';
 import { FLAG_TTL, OP_DELETE } from '../../../src/protocol/wire.js';
 import { frameOf, set } from '../../e2e/support/rawSocket.js';
 import { metricSourcesOf } from '../../support/metricSources.js';
@@ -159,6 +164,18 @@ test('a report fits an RPC response, and hides credentials in URLs', async () =>
   const [{ value, after_restart }] = (await collect('config')).nodes[0].settings;
   expect(value).toBe('https://********@host/path?********');
   expect(after_restart).toBe(value);
+});
+
+test('the slow log is cut only for a peer, so that SLOWLOG has all of it', async () => {
+  const entry = { time_ms: 1, duration_ms: 20, protocol: 'resp', command: 'get', batch: 1 };
+  const key = '\u0001'.repeat(256);
+  const entries = Array.from({ length: SLOW_LOG_ENTRIES }, (_, id) => ({ ...entry, id, key }));
+  const { diagnostics } = createNode({ inspectThreads: (async () => [entries]) as InspectThreads });
+  const request = { topic: 'slowlog', scope: 'node', sinceMs: 0, readable: [''] } as const;
+  const { nodes } = await diagnostics.collect(request);
+  expect(nodes[0]).toHaveProperty('requests.length', SLOW_LOG_ENTRIES);
+  const sent = await diagnostics.report('slowlog', 0);
+  expect(sent).not.toHaveProperty('requests.length', SLOW_LOG_ENTRIES);
 });
 
 test('a key list starts again after a restart, and is refused if keys may be missing', async () => {
