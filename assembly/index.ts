@@ -116,6 +116,7 @@ export { packForwarded } from "./redis/forwardList";
 export { skipArguments, serve, recover, recoverFrom } from "./redis/serve";
 export {
   ARGUMENTS_CAPACITY, begin, join, expectKey, prefetchExpected, run, listUsedKeys,
+  countKeysWithWrites,
 } from "./redis/runner";
 export { setEditLocks } from "./redis/editLocks";
 export { serveForeignKey } from "./redis/keyspace";

@@ -32,11 +32,14 @@ import { STATUS_NO_MASTER, STATUS_UNAVAILABLE } from "../base/wire";
 import { spent } from "../base/workBudget";
 import { isGateClosed } from "../memory/exclusiveSection";
 import { hasMasterLease, isMasterOnly } from "../memory/masterLease";
+import { databaseKeys } from "../memory/quota";
 import { allocateBlock, freeBlock } from "../memory/stagingArea";
 import { nowMs, setClock } from "../memory/version";
+import { keysIn } from "../table/keyCounts";
 import { endKeyWrite, isLocking, prefetchLock } from "../table/keyLocks";
 import { bucketOf, candidateIn, overflowOf, peekItem, prefetchBucket, tagOf } from "../table/table";
 import { openOutbox, scratchAt } from "../commands/response";
+import { lookUp, present } from "../commands/write";
 import { finishAll, forgetAll, pauseAll, releaseAll, validateAll } from "./arenaCommit";
 import { EXPECT_KEY, JOIN, PREFETCH_EXPECTED, arenaOfName, linked } from "./arenas";
 import { wordIndex } from "./arguments";
@@ -64,7 +67,7 @@ import {
 } from "./table";
 import {
   Entry, IS_REVEALED, IS_WRITTEN, WAS_REVEALED, beginTransaction, firstEntry, isEntry, isPinned,
-  nextEntry, resume, tryResume,
+  nextEntry, pause, resume, tryResume,
 } from "./transaction";
 import {
   ARGUMENTS_BYTES, MODE_ALONE, MODE_CLUSTER, MODE_CONDITIONAL, MODE_IN_TURN, MODE_LIMITS,
@@ -387,4 +390,23 @@ function listKey(entry: Entry, kind: u8, version: u64): void {
   store<u64>(header, version, 3);
   appendBytes(header, 11);
   appendBytes(entry.keyAt, entry.keyLength);
+}
+
+/**
+ * The keys that the paused transaction's database would have after the commit, or -1 if the lane
+ * has to wait. Reports its work.
+ */
+export function countKeysWithWrites(): i32 {
+  if (!tryResume()) return -1;
+  let count = databaseKeys(database());
+  let work: u32 = 0;
+  for (let entry = firstEntry(); isEntry(entry); entry = nextEntry(entry)) {
+    work += 4;
+    if ((entry.state & IS_WRITTEN) == 0) continue;
+    lookUp(entry.hash, entry.keyAt, entry.keyLength);
+    count += i32(entry.item != 0) - keysIn(present);
+  }
+  pause();
+  setWord(W_WORK, work);
+  return count;
 }

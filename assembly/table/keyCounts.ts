@@ -17,7 +17,7 @@ export function countInSlot(old: u32, item: u32): void {
   if (load<u32>(H_SLOT_KEYS_AT) != 0) addToSlot(item ? item : old, keysIn(item) - keysIn(old));
 }
 
-function keysIn(item: u32): i32 {
+export function keysIn(item: u32): i32 {
   return i32(item != 0 && !isTombstone(item) && !isDraft(item));
 }
 

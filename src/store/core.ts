@@ -160,6 +160,7 @@ export interface CoreFunctions {
   releaseAll(): void;
   setEditLocks(isLocked: boolean): void;
   listUsedKeys(withReads: boolean): void;
+  countKeysWithWrites(): number;
   /** See `assembly/exec/calls.ts`. */
   runCalls(
     from: number,

@@ -34,6 +34,14 @@ return {#redis.call('TIME'), type(redis.call('time')[1]), redis.call('ping'),
   redis.call('select',0)}
 return {redis.sha1hex(''), redis.sha1hex(ARGV[2]), redis.replicate_commands(), redis.LOG_WARNING}
 return redis.log(redis.LOG_DEBUG, 'a')
+return {redis.REPL_NONE, redis.REPL_AOF, redis.REPL_REPLICA, redis.REPL_SLAVE, redis.REPL_ALL}
+for _,flags in ipairs{3, 3.9, -0.5, 'x', 0} do redis.set_repl(flags) end
+  return {redis.call('incr','k'), redis.set_repl(redis.REPL_ALL)}
+local a,b,c=redis.REDIS_VERSION:match('^(%d+)%.(%d+)%.(%d+)$')
+  return redis.REDIS_VERSION_NUM - (a*65536 + b*256 + c)
+local r={redis.call('dbsize')} for i,c in ipairs{{'set','k',1}, {'set','k',2}, {'sadd','s',1},
+  {'get','no'}, {'rename','k','s'}, {'del','no'}, {'del','s'}} do
+  redis.call(unpack(c)) r[i+1]=redis.call('dbsize') end return r
 return coroutine.wrap(function() coroutine.yield(redis.call('incr','k')) end)()
 local t={3,1,2} table.insert(t,0) table.sort(t) return {t, ('a,b'):gsub(',', ';'),
   loadstring('return 7')()}
@@ -78,6 +86,12 @@ return {redis.status_reply('a b'), redis.status_reply()}
 return redis.sha1hex()
 return redis.setresp(4)
 return redis.setresp()
+return redis.set_repl()
+return redis.set_repl(1, 2)
+return redis.set_repl(4)
+return redis.set_repl(-1)
+return redis.set_repl(0/0)
+return redis.call('dbsize', 1)
 return redis.log(1)
 return redis.log(9, 'a')
 return redis.log('a', 'a')

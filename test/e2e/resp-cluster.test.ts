@@ -66,7 +66,8 @@ describe.each([0, 1, 2] as const)('through node %i', (n) => {
       expect(await plain[n].call('EVAL', script, 3, '', '{t}n', '')).toBeNull();
       expect((await subscriber.read()).items?.[2]?.text).toBe(count);
     }
-    expect(await plain[n].raw('EVAL', "redis.call('keys', '*')", 0)).toMatch(/^-ERR .* cluster/);
+    for (const command of ["'keys', '*'", "'dbsize'"])
+      expect(await plain[n].raw('EVAL', `redis.call(${command})`, 0)).toMatch(/^-ERR .* cluster/);
   });
 
   it('a transaction keeps its place in a pipeline', async () => {

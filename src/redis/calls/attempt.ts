@@ -56,7 +56,7 @@ import { shaIn } from '../scripting/scriptSource.js';
 import { ThreadScripts } from '../scripting/threadScripts.js';
 import type { Call } from './preparedCall.js';
 import { requestOf, type ScriptMessage, topicOf } from './scriptMessages.js';
-import { scanInTransaction } from './scriptScan.js';
+import { countInTransaction, scanInTransaction } from './scriptScan.js';
 
 /**
  * A status, or when to repeat the call: at once (`again`), in its next turn (`building`), later
@@ -112,8 +112,8 @@ const ONE = '1'.charCodeAt(0);
 const READ_ONLY_CALL = 'ERR Write commands are not allowed in a read-only call';
 const NOT_LOCAL = 'ERR Script attempted to access a non local key in a cluster node';
 const NO_CLUSTER_SCAN =
-  "ERR KEYS and SCAN are not allowed from script in a cluster, where it sees only one node's " +
-  'keys, unless the database is in --unsharded-databases';
+  'ERR KEYS, SCAN and DBSIZE are not allowed from script in a cluster, where it sees only one ' +
+  "node's keys, unless the database is in --unsharded-databases";
 
 /** The commands that may read a whole collection, and how to read it in steps instead. */
 const SCANS: readonly (readonly [RegExp, string])[] = [
@@ -470,15 +470,25 @@ export class Attempt implements ScriptHost, TransactionHost {
     if (refusal !== undefined) throw new ReplyError(this.#keep(refusal).text);
   }
 
-  scan(cursor: number, prefix: Buffer, limit: number): KeyPage {
+  /** Repeats the call in the exclusive section, where no other thread adds or removes a key. */
+  #requireAllKeys(): void {
     const call = this.#call;
     if (call.isSharded) throw new ReplyError(NO_CLUSTER_SCAN);
     if (this.#interruption !== undefined || !call.isExclusive) {
       call.isExclusive = true;
       this.#interrupt(this.#interruption ?? 'again');
     }
+  }
+
+  scan(cursor: number, prefix: Buffer, limit: number): KeyPage {
+    this.#requireAllKeys();
     const { engine } = this.#deps;
     return scanInTransaction(engine, this, cursor, prefix, limit) ?? this.#interrupt('stalled');
+  }
+
+  countKeys(): number | undefined {
+    this.#requireAllKeys();
+    return countInTransaction(this.#deps.engine, this);
   }
 
   publish(channel: Buffer, payload: Buffer, isSharded: boolean): number {

@@ -1,4 +1,4 @@
-/** The SCAN of a script, which runs in the exclusive section and sees the script's own writes. */
+/** A script's SCAN and DBSIZE, which run in the exclusive section and see its own writes. */
 import { nameOf, storedKey } from '../../base/databases.js';
 import { mapKeyOf } from '../../base/mapKey.js';
 import { ARENA_CURSORS } from '../../base/numericCursor.js';
@@ -7,7 +7,7 @@ import { viewOf } from '../../protocol/bytes.js';
 import { CHANGE_DELETE, ChangeReader } from '../../protocol/changes.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import type { Engine, TransactionHost } from '../engine/engine.js';
-import type { Workspace } from '../engine/workspace.js';
+import { CORE_UNITS, W, type Workspace } from '../engine/workspace.js';
 import type { KeyPage, ScriptHost } from '../scripting/scriptHost.js';
 
 const ALL_TYPES = 0xffff;
@@ -52,4 +52,21 @@ export function scanInTransaction(
   const isReadable = (name: Buffer): boolean =>
     limits?.readable.includesName(database, viewOf(name), 0, name.length) ?? true;
   return { cursor: (start - offset + next) % end, keys: [...found.values()].filter(isReadable) };
+}
+
+/** Like `ScriptHost.countKeys`. The counters are those of a connection's DBSIZE. */
+export function countInTransaction(
+  engine: Engine,
+  { database, limits }: ScriptHost & TransactionHost,
+): number | undefined {
+  if (limits?.readable.hasDatabase(database) === false) return undefined;
+  engine.pause();
+  let sum = 0;
+  for (const workspace of engine.workspaces) {
+    const count = workspace.lane.hasUnsweptClear() ? -1 : workspace.core.countKeysWithWrites();
+    if (count < 0) return undefined;
+    chargeWork(workspace.word(W.WORK) / CORE_UNITS);
+    sum += count;
+  }
+  return sum;
 }

@@ -3,6 +3,9 @@ import type { Category } from '../../protocol/commands.js';
 import type { ArgumentReader } from '../../protocol/resp/command.js';
 import { readText } from '../../protocol/text.js';
 
+/** Reported by INFO and HELLO, and to scripts. Libraries choose their commands by it. */
+export const REDIS_VERSION = '7.4.0';
+
 /** The command's name as the client sent it, then its arguments. */
 export type Arguments = readonly Buffer[];
 

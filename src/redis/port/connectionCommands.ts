@@ -14,12 +14,11 @@ import { STATUS } from '../../protocol/status.js';
 import { DEFAULT_USER } from '../../security/callLimits.js';
 import { userOf } from '../../security/clientPrincipal.js';
 import { argument, keyword, parseDatabase, parseInteger } from '../engine/arguments.js';
-import { type Arguments, arityError } from '../engine/redisCommand.js';
+import { type Arguments, arityError, REDIS_VERSION } from '../engine/redisCommand.js';
 import { serverModeOf } from './admin/clusterCommands.js';
 import { parseClientName } from './clientCommands.js';
 import { rowsOf } from './commandRows.js';
 import type { ConnectionCommand, ConnectionState } from './connectionState.js';
-import { REDIS_VERSION } from './serverCommand.js';
 
 const PONG = status('PONG');
 /** The header of a JWT is a JSON object in Base64. */

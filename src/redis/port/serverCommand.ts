@@ -11,9 +11,6 @@ import type { Mailbox, ProtocolHost } from '../../server/ports/protocolServer.js
 import type { Arguments, CommandInfo } from '../engine/redisCommand.js';
 import type { ThreadScripts } from '../scripting/threadScripts.js';
 
-/** Reported by INFO and HELLO. Libraries choose their commands by it. */
-export const REDIS_VERSION = '7.4.0';
-
 /** Above four times the number of lanes, so that a client id's low digits name thread and port. */
 export const ID_STEP = 1000;
 

@@ -32,7 +32,7 @@ const CR = 0x0d;
 
 /** Commands of the port whose effects could not be repeated or undone with the script's writes. */
 const NOT_ALLOWED = new Set(
-  `acl auth client cluster command config dbsize discard eval eval_ro evalsha evalsha_ro exec
+  `acl auth client cluster command config discard eval eval_ro evalsha evalsha_ro exec
   flushall flushdb hello info monitor multi psubscribe pubsub punsubscribe quit randomkey reset role
   script slowlog ssubscribe subscribe sunsubscribe unsubscribe unwatch wait watch`.split(/\s+/),
 );
@@ -58,11 +58,11 @@ function scan(host: ScriptHost, args: Arguments): Reply {
   return [String(cursor), keys];
 }
 
-function keys(host: ScriptHost, args: Arguments): Reply {
+function allKeys(host: ScriptHost, pattern?: Buffer): Buffer[] {
   const found = new Map<string, Buffer>();
   let cursor = 0;
   do {
-    const page = pageOf(host, cursor, { pattern: argument(args, 1), limit: MAX_SCAN_COUNT });
+    const page = pageOf(host, cursor, { pattern, limit: MAX_SCAN_COUNT });
     for (const key of page.keys) found.set(mapKeyOf(key), key);
     cursor = page.cursor;
   } while (cursor !== 0);
@@ -87,7 +87,8 @@ function time({ nowMs }: ScriptHost): Reply {
 
 const COMMANDS = new Map<string, KeylessCommand>([
   ['scan', { arity: -2, native: 'scan', run: scan }],
-  ['keys', { arity: 2, native: 'scan', run: keys }],
+  ['keys', { arity: 2, native: 'scan', run: (host, args) => allKeys(host, args[1]) }],
+  ['dbsize', { arity: 1, native: 'scan', run: (host) => host.countKeys() ?? allKeys(host).length }],
   ['publish', publish(false)],
   ['spublish', publish(true)],
   ['select', { arity: 2, run: select }],

@@ -5,6 +5,7 @@ import { decodeCommand } from '../../protocol/resp/command.js';
 import { error, type Reply, ReplyError, type RespVersion } from '../../protocol/resp/reply.js';
 import { ReplyWriter } from '../../protocol/resp/replyWriter.js';
 import { isInternalName } from '../engine/commandTable.js';
+import { REDIS_VERSION } from '../engine/redisCommand.js';
 import { pushReply, pushTagged } from './conversions.js';
 import { runKeyless } from './keylessCommands.js';
 import { checkMemory, type LuaVm, NUMBER, NUMBER_CHARGE, STRING } from './luaVm.js';
@@ -19,6 +20,12 @@ export interface Run {
 }
 
 const LOG_LEVELS = ['LOG_DEBUG', 'LOG_VERBOSE', 'LOG_NOTICE', 'LOG_WARNING'];
+const REPLICATION = { REPL_NONE: 0, REPL_AOF: 1, REPL_REPLICA: 2, REPL_SLAVE: 2, REPL_ALL: 3 };
+const NUMBERS = {
+  ...Object.fromEntries(LOG_LEVELS.map((name, level) => [name, level])),
+  ...REPLICATION,
+  REDIS_VERSION_NUM: REDIS_VERSION.split('.').reduce((sum, part) => 256 * sum + Number(part), 0),
+};
 const ERROR = '-'.charCodeAt(0);
 const KEEP_BYTES = 64 * 1024;
 
@@ -106,6 +113,14 @@ function log(vm: LuaVm): number {
   return 0;
 }
 
+/** Only checks its argument: repair would spread a write that some copies lacked. */
+function setReplication(vm: LuaVm): number {
+  if (vm.top !== 1) raiseReply(vm, 'ERR redis.set_repl() requires one argument.');
+  if (Object.values(REPLICATION).includes(Math.trunc(vm.numberAt(1)))) return 0;
+  const flags = 'REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE';
+  return raiseReply(vm, `ERR Invalid replication flags. Use ${flags}.`);
+}
+
 export function openRedisLibrary(vm: LuaVm, currentRun: () => Run): void {
   const call = (raisesErrors: boolean) => (): number => {
     const reply = callCommand(vm, currentRun());
@@ -118,6 +133,7 @@ export function openRedisLibrary(vm: LuaVm, currentRun: () => Run): void {
     error_reply: () => pushReplyTable(vm, 'err'),
     status_reply: () => pushReplyTable(vm, 'ok'),
     log: () => log(vm),
+    set_repl: () => setReplication(vm),
     sha1hex: () => {
       if (vm.top !== 1) raiseReply(vm, 'ERR wrong number of arguments');
       vm.pushString(sha1Of(vm.bytesAt(1)));
@@ -136,8 +152,10 @@ export function openRedisLibrary(vm: LuaVm, currentRun: () => Run): void {
       return 1;
     },
   });
-  for (const [level, name] of LOG_LEVELS.entries()) {
-    vm.pushNumber(level);
+  for (const [name, value] of Object.entries(NUMBERS)) {
+    vm.pushNumber(value);
     vm.setField(name);
   }
+  vm.pushString(REDIS_VERSION);
+  vm.setField('REDIS_VERSION');
 }

@@ -139,6 +139,9 @@ export function openSandbox(vm: LuaVm, libraries: Libraries, randomSeed: number)
     makeReadOnly(vm, proxies);
     vm.setField(name);
   }
+  // Scripts for Valkey use this name.
+  vm.getField('redis');
+  vm.setField('server');
   protectStringMetatable(vm, proxies);
   vm.pushTable();
   vm.setFunctions({

@@ -36,6 +36,8 @@ export interface ScriptHost {
   authorize(name: string, category: 'read' | 'write', native: string): void;
   /** About `limit` of the readable keys that start with `prefix`. A key may be listed again. */
   scan(cursor: number, prefix: Buffer, limit: number): KeyPage;
+  /** The readable keys, with the script's own writes. Undefined if only a scan can tell. */
+  countKeys(): number | undefined;
   /** The message is sent once the writes are stored. Returns the channel's subscribers. */
   publish(channel: Buffer, payload: Buffer, isSharded: boolean): number;
 }

@@ -428,6 +428,28 @@ describe('a script', () => {
       c = page[1] t[#t + 1] = page[2][1] until c == '0' ${sorted}`;
     expect(await evaluate(f, scan)).toBe('$11 k2,k3,k4,k5');
   });
+
+  test('counts the readable keys of all arenas, with its own writes and no scan', async () => {
+    const f = await Fixture.start();
+    f.run(
+      call(`mset ${Array.from({ length: 1000 }, (_, n) => `k${n} v`).join(' ')} other v gone v`),
+    );
+    f.run(call('del gone'));
+    const limited = f.session(await principalWith([{ allow: ['read', 'write'], prefixes: ['k'] }]));
+    const count = "return server.call('dbsize')";
+    expect(await evaluate(f, `redis.call('del', 'k0') ${count}`, limited)).toBe(':999');
+    const writes = `redis.call('del', 'k1', 'k2', 'k3')
+      redis.call('mset', 'k0', 1, 'k4', 1, 'gone', 1)
+      for i = 1, 2000 do redis.call('dbsize') end`;
+    expect(await evaluate(f, `${writes} ${count}`)).toBe(':999');
+    expect(await evaluate(f, count)).toBe(':999');
+  });
+
+  test("has Valkey's name for its library, and the version of INFO", async () => {
+    const f = await Fixture.start();
+    expect(await evaluate(f, 'return server == redis and server.REDIS_VERSION')).toBe('$5 7.4.0');
+    expect(await evaluate(f, 'server.call = nil')).toMatch(/readonly table/);
+  });
 });
 
 test('a call no longer counts as queued after the turn that delivers its response', async () => {
