@@ -47,8 +47,11 @@ const DISPATCHED: Paths = {
   write: 'dispatcher',
   readModifyWrite: 'dispatcher',
 };
-/** Each partition has four entries: for a peer or a client, with or without `routesToMaster`. */
-const SESSION_KINDS = 4;
+/**
+ * Each partition has three entries for clients, and three for peers: `routesToMaster` is set on
+ * nothing, on the request alone, or on its session too, which has rules of its own in a failover.
+ */
+const SESSION_KINDS = 6;
 /** Durable databases have as many again. */
 const DURABLE_KINDS = 2 * SESSION_KINDS;
 const OUTDATED = -1;
@@ -177,8 +180,8 @@ export class RouteTable {
     isDurable = false,
   ): Paths {
     if (this.#partitions === 0) return DISPATCHED;
-    const kind =
-      (isDurable ? SESSION_KINDS : 0) + (session.isPeer ? 2 : 0) + (routesToMaster ? 1 : 0);
+    const toMaster = routesToMaster ? (session.routesToMaster ? 2 : 1) : 0;
+    const kind = (isDurable ? SESSION_KINDS : 0) + (session.isPeer ? 3 : 0) + toMaster;
     const partition = this.#deps.view.partitionOf(bytes, at, end);
     // Each durable partition has a state of its own.
     const shared = isDurable ? partition : this.#representativeOf(partition);
