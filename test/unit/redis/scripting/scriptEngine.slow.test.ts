@@ -181,6 +181,13 @@ describe('limits', () => {
     expect(withLowBudget(() => run('return 1'))).toBe(':1\r\n');
   });
 
+  it.each([3, 200, 397])('interns long strings that differ only near byte %d', (at) => {
+    const script = `local strings, before, after = {}, ('x'):rep(${at - 3}), ('x'):rep(${399 - at})
+      for i = 1000, 9999 do strings[before .. i .. after] = i end
+      return strings[before .. 5000 .. after]`;
+    expect(new WorkBudget(DEFAULT_WORK_LIMITS, 100_000).run(() => run(script))).toBe(':5000\r\n');
+  });
+
   it('shares the budget among the scripts of one call', () => {
     const keyspace = new TestKeyspace();
     const runMany = (): void => {
