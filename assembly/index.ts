@@ -24,7 +24,7 @@ export {
   H_REMOVED_TREES, H_SAMPLES_AT, H_SAMPLE_LIMIT, L_SAMPLE_HITS, L_SAMPLE_MISSES, H_RECENCY_QUANTUM,
   H_WORKSPACES_AT, H_LARGE_STAGING_BYTES, STATIC_END, H_SLOT_KEYS_AT, H_EVENT_CLASSES,
   WORKSPACE_BYTES, L_CUT_WORD, L_CACHE_RECORDS, H_DELETES_HORIZON, H_LOCK_SPINS, KEY_LOCKS,
-  KEY_LOCKS_AT, L_WRITING, L_COMMIT, H_DUE_FIELDS_AT, feedRing as feedAt,
+  KEY_LOCKS_AT, L_WRITING, L_COMMIT, H_DUE_FIELDS_AT, H_ALWAYS_DURABLE, feedRing as feedAt,
   H_EXPIRY_HORIZON,
 } from "./base/layout";
 export { copyVectors } from "./base/bytes";
@@ -38,7 +38,7 @@ export { SLOTS, fillCrcTables, slotOf } from "./base/slot";
 export {
   CURSORS, CURSOR_BYTES, CURSOR_NEXT, CURSOR_END, CURSOR_SEGMENT, CURSOR_LEAF, CURSOR_COMMITTED,
 } from "./memory/allocator";
-export { closeGate, haveLanesLeft, openGate } from "./memory/exclusiveSection";
+export { closeGate, haveLanesLeft, isGateClosed, openGate } from "./memory/exclusiveSection";
 export {
   ITEM_HEADER_BYTES, ITEM_LONG_HEADER_BYTES, ITEM_ALIGN, STATE_MASK, STATE_LIVE, STATE_PENDING,
   ITEM_TOMBSTONE,

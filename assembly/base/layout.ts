@@ -207,6 +207,8 @@ export const H_CLEAR_VERSIONS: u32 = 2560;
 export const H_QUOTA_BYTES: u32 = 2752;
 /** Written by the host: the masks of the databases with a quota, in a u64 (`quota.ts`). */
 export const H_QUOTAS: u32 = 2816;
+/** Written by the host: the mask of the databases that have been durable since the start, a u32. */
+export const H_ALWAYS_DURABLE: u32 = 2824;
 /** Written by the host: the factor by which a merge may exceed a quota, an f32. */
 export const H_QUOTA_SLACK: u32 = 2828;
 /** Written by the host, a u32: see `readOnly.ts`. */

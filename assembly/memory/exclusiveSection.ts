@@ -16,7 +16,7 @@ const OPEN: u32 = 0;
 /** The first lane that has not been seen unpinned since this lane closed the gate. */
 let awaitedLane: u32 = 0;
 
-/** Whether another lane holds the gate. The caller must be pinned. */
+/** Whether another lane holds the gate. Unless the caller is pinned, it is only a hint. */
 @inline
 export function isGateClosed(): bool {
   const word = atomic.load<u32>(H_GATE);

@@ -12,7 +12,8 @@ import {
 } from "../base/counters";
 import { PREFIX_BYTES, PREFIX_MARK, prefixLength } from "../base/database";
 import {
-  FEED_LOG, FEED_PEERS, H_FEED_CONSUMERS, packedBytesMax, pageBytes, pageShift, valueBytesMax,
+  FEED_LOG, FEED_PEERS, H_ALWAYS_DURABLE, H_FEED_CONSUMERS, packedBytesMax, pageBytes, pageShift,
+  valueBytesMax,
 } from "../base/layout";
 import { readOnlyStatus } from "../base/readOnly";
 import { STATUS_OK, TYPE_EXPIRING_HASH, TYPE_SIBLINGS, TYPE_STREAM } from "../base/wire";
@@ -72,14 +73,14 @@ import { GROWS, IS_INTERNAL, LOOKS_UP, OPENS_ONCE, WRITES, firstKey, rowFlags } 
 import {
   CORRUPT, Entry, IS_REVEALED, IS_TOUCH, IS_WHOLE, IS_WRITTEN, PACKED_OPERATIONS_MAX, PASSES_MAX,
   USES_SLACK, adoptCurrent, checkDraftUnused, checkResult, countPasses, currentWitness, editEntry,
-  entryOf, failTooLarge, isCurrent, lookUpKey, markChanged, newStagedItem, openStored, readEntry,
-  resume, setItem, stageOversized, stageValue,
+  entryOf, failTooLarge, hasEntry, isCurrent, lookUpKey, markChanged, newStagedItem, openStored,
+  readEntry, resume, setItem, stageOversized, stageValue,
 } from "./transaction";
 import {
   FOREIGN_ADDED, FOREIGN_COUNT, FOREIGN_DATA_AT, FOREIGN_DATA_LENGTH, FOREIGN_EXPIRY, FOREIGN_KEY,
   FOREIGN_KIND, FOREIGN_LENGTH, FOREIGN_REMOVED, FOREIGN_STATE, FOREIGN_WAITERS, FOREIGN_WORK,
-  KEY_ABSENT, KEY_IN_MEMORY, KEY_ON_DISK, KEY_TREE_OPEN, MODE_LIMITS, WORK_SLICE, W_ARENA, W_ARENAS,
-  W_FOREIGN, W_REFUSAL,
+  KEY_ABSENT, KEY_IN_MEMORY, KEY_ON_DISK, KEY_TREE_OPEN, MODE_EXCLUSIVE, MODE_LIMITS, WORK_SLICE,
+  W_ARENA, W_ARENAS, W_FOREIGN, W_REFUSAL,
 } from "./workspace";
 
 /** Copies the value of this version to `to`, if the host has read it from the disk tier. */
@@ -115,6 +116,7 @@ const REMOVE: u32 = 6;
 const OPEN_DRAFT: u32 = 7;
 const ADD_FIRST_PART: u32 = 8;
 const ADD_PART: u32 = 9;
+const CHECK_ABSENCE: u32 = 10;
 
 /** The state of the open key. The expiry is in Unix ms; it is 0 if there is none. */
 export let exists: bool = false;
@@ -570,6 +572,27 @@ export function remove(): void {
   if (isReported) notify(argument, EVENTS_GENERIC, "del");
 }
 
+/**
+ * Whether the removal of key `n` may be skipped, because no copy of it exists. In the exclusive
+ * section none can appear either, so the transaction need not even remember the key. A script that
+ * deletes a job names several keys that most jobs lack, which would take most of its memory.
+ */
+export function isAbsentEverywhere(n: u32): bool {
+  if (!hasMode(MODE_EXCLUSIVE) || !isStaging || readOnlyStatus != STATUS_OK) return false;
+  const hasCopies = (atomic.load<u32>(H_FEED_CONSUMERS) & (FEED_LOG | FEED_PEERS)) != 0;
+  if (hasCopies && ((atomic.load<u32>(H_ALWAYS_DURABLE) >> database()) & 1) == 0) return false;
+  selectKey(n, WRITE);
+  if (foreignArena < 0) return isAbsentHere();
+  ask(CHECK_ABSENCE, 0, 0, 0, 0);
+  return word(W_FOREIGN + FOREIGN_COUNT) != 0;
+}
+
+function isAbsentHere(): bool {
+  charge(1);
+  lookUpKey(hash, keyAt, keyLength);
+  return present == 0 && !hasEntry(hash, keyAt, keyLength);
+}
+
 /** Removes all elements of the open collection, which has some, and so its key. */
 export function removeElements(): void {
   assert(exists);
@@ -708,6 +731,7 @@ export function serveForeignKey(
   else if (operation == OPEN_TREE) openContents(option, false);
   else if (operation == EXPIRE) setExpiry(expiry);
   else if (operation == REMOVE) removeValue();
+  else if (operation == CHECK_ABSENCE) editedCount = u32(isAbsentHere());
   else if (operation >= OPEN_DRAFT) editedCount = changeDraft(operation, option, bytes, expiry);
   store<u32>(response, 0, FOREIGN_DATA_LENGTH);
   store<u32>(response, addedCount, FOREIGN_ADDED);

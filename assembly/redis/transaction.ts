@@ -56,7 +56,8 @@ import {
   setWord,
 } from "./context";
 import {
-  findOrAdd, firstRecord, newDictionary, nextRecord, recordHash, recordKeyAt, recordKeyLength,
+  findOrAdd, findRecord, firstRecord, newDictionary, nextRecord, recordHash, recordKeyAt,
+  recordKeyLength,
 } from "./dictionary";
 import { editBytesLimit, valueBytesLimit } from "./limits";
 import {
@@ -261,6 +262,10 @@ export function firstEntry(): Entry {
 
 export function nextEntry(entry: Entry): Entry {
   return entryOfRecord(nextRecord(entry.record));
+}
+
+export function hasEntry(hash: u64, keyAt: u32, keyLength: u32): bool {
+  return entries != 0 && findRecord(entries, hash, keyAt, keyLength) != 0;
 }
 
 /** The entry of a key, which has not been read if it is new. */

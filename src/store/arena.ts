@@ -2,7 +2,13 @@
  * An arena is one shared WebAssembly memory holding items and their hash table, plus the compiled
  * core that operates on it. Each thread accesses it through its own lane.
  */
-import { type ClearVersions, DATABASES, NO_CLEARS, type Quota } from '../base/databases.js';
+import {
+  ALL_DATABASES,
+  type ClearVersions,
+  DATABASES,
+  NO_CLEARS,
+  type Quota,
+} from '../base/databases.js';
 import { InputError } from '../base/errors.js';
 import { type Random, systemRandom } from '../base/random.js';
 import { formatSize, MIB } from '../base/sizes.js';
@@ -140,6 +146,8 @@ export class Arena {
       arena.headerWord('H_DUE_FIELDS_AT')[0] = workspacesAt(geometry) - 2 * 8 * EXPIRY_RANGES;
     if (options.treeShape) writeTreeShape(arena, options.treeShape);
     arena.quotas.check(options.quotas ?? []);
+    // Each `setQuotas` removes the databases that it does not make durable.
+    arena.headerWord('H_ALWAYS_DURABLE')[0] = ALL_DATABASES;
     arena.setQuotas(options.quotas ?? []);
     return arena;
   }

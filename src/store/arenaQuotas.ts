@@ -135,6 +135,7 @@ export class ArenaQuotas {
       const horizonAt = this.#core.constant('H_DELETES_HORIZON');
       Atomics.store(new BigUint64Array(this.#words.buffer, horizonAt, 1), 0, 0n);
     }
+    Atomics.and(this.#words, this.#indexOf('H_ALWAYS_DURABLE'), maskOfModes(quotas, 'noeviction'));
     this.#publish(quotas, true);
     for (const { database } of removed) Atomics.store(this.#words, bytesAt + database, 0);
   }

@@ -95,6 +95,7 @@ export interface CoreFunctions {
   shrink(work: number): number;
   closeGate(): number;
   haveLanesLeft(): number;
+  isGateClosed(): number;
   openGate(lane: number): void;
   /** `onlyPersistent` is 0 or 1. */
   databaseBytes(database: number, onlyPersistent: number): number;

@@ -554,6 +554,14 @@ export class Lane implements StoreLane {
     return this.#core.closeGate() !== 0;
   }
 
+  /**
+   * Whether a sweep should wait: for room for its events, or for the exclusive section, where a
+   * long call would have to start again if a key that it has read were removed.
+   */
+  get defersSweep(): boolean {
+    return this.core.events?.isBacklogged === true || this.#core.isGateClosed() !== 0;
+  }
+
   haveLanesLeft(): boolean {
     return this.#core.haveLanesLeft() !== 0;
   }

@@ -130,7 +130,7 @@ export class Sweeper {
 
   /** Sweeps and shrinks a little. Returns the delay until the next slice, in ms. */
   slice(): number {
-    if (this.#lane.arenaLanes[0]?.core.events?.isBacklogged) return PERIOD_MS;
+    if (this.#lane.arenaLanes[0]?.defersSweep) return PERIOD_MS;
     const delayMs = this.#sweepSlice();
     this.#isAfterClear = this.#lane.arenaLanes.some((lane) => lane.hasUnsweptClear());
     const freeing = this.#lane.arenaLanes.filter((lane) => lane.freeRemovedTrees());

@@ -10,8 +10,8 @@ import { SYNTAX_ERROR, areSameArguments, integerArgument, isWord } from "../argu
 import { database } from "../context";
 import { notify, silenceWrites } from "../events";
 import {
-  AGAIN, READ, WRITE, copyOversized, expiryMs, footprint, kind, length, open, put, remove,
-  selectKey, value,
+  AGAIN, READ, WRITE, copyOversized, expiryMs, footprint, isAbsentEverywhere, kind, length, open,
+  put, remove, selectKey, value,
 } from "../keyspace";
 import { argumentCount } from "../parser";
 import { appendText, fail, replyInteger, replyNull, replyOk } from "../reply";
@@ -30,6 +30,7 @@ function del(): void {
   let deleted: u32 = 0;
   for (let n: u32 = 2; n < argumentCount; n++) selectKey(n, WRITE);
   for (let n: u32 = 1; n < argumentCount; n++) {
+    if (isAbsentEverywhere(n)) continue;
     deleted += u32(open(n, WRITE));
     remove();
   }

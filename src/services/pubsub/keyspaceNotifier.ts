@@ -110,7 +110,7 @@ export class KeyspaceNotifier {
     const { lane, clock, thread } = this.#deps;
     this.#followOwnership();
     const endMs = clock.monotonicMs() + SLICE_MS;
-    for (let mayContinue = true; mayContinue && !lane.arenaLanes[0]?.core.events?.isBacklogged; ) {
+    for (let mayContinue = true; mayContinue && !lane.arenaLanes[0]?.defersSweep; ) {
       const from = this.#sweptRanges % EXPIRY_RANGES;
       if (from === 0) this.#passMs = thread.store.removableUntilMs(clock.nowMs());
       for (const part of lane.arenaLanes) part.sweepDue(clock.nowMs(), from, RANGES_PER_STEP);
