@@ -1,6 +1,7 @@
 /**
  * The budget of work of one request. Work is counted, not timed, so a request that succeeds on an
- * idle host also succeeds on a throttled one. A unit is about a microsecond of CPU time.
+ * idle host also succeeds on a throttled one. A unit is about a microsecond of CPU time. Only a
+ * long call (`redis/calls/attempt.ts`) gets more than its budget, for as long as it has time.
  *
  * Work that is charged is synchronous, so a thread has at most one running budget. Loops charge it
  * through `chargeWork`, and need not be handed it. Without a running budget, work is free.
@@ -39,6 +40,8 @@ export interface WorkLimits {
   readonly maxWork: number;
   /** The heap that the objects of a request may take at one time. */
   readonly maxHeapBytes: number;
+  /** The time limit of a long call. Without it, no call may exceed `maxWork`. */
+  readonly maxCallMs?: number;
 }
 
 export const DEFAULT_WORK_LIMITS: WorkLimits = {
@@ -58,7 +61,8 @@ export class WorkBudget {
   used = 0;
   /** The objects that are counted as alive. Lower it when some have become garbage. */
   objects = 0;
-  readonly #maxWork: number;
+  readonly #firstMaxWork: number;
+  #maxWork: number;
   readonly maxHeapBytes: number;
   /** Beyond it, `charge` has more to do than to count. */
   #checkAt: number;
@@ -66,7 +70,7 @@ export class WorkBudget {
 
   /** `roleMaxWork` can only lower the limit. */
   constructor({ maxWork, maxHeapBytes }: WorkLimits, roleMaxWork = maxWork) {
-    this.#maxWork = Math.min(maxWork, roleMaxWork);
+    this.#maxWork = this.#firstMaxWork = Math.min(maxWork, roleMaxWork);
     this.maxHeapBytes = maxHeapBytes;
     this.#checkAt = this.#maxWork;
   }
@@ -74,6 +78,11 @@ export class WorkBudget {
   /** The units that may still be charged. */
   get left(): number {
     return Math.max(this.#maxWork - this.used, 0);
+  }
+
+  /** Sets the limit so that `units` are left, unless that is below the one that it began with. */
+  extend(units: number): void {
+    this.#maxWork = Math.max(this.#firstMaxWork, this.used + units);
   }
 
   /** Calls `task` after `units` of work, and again after as many as it returns. */

@@ -27,7 +27,7 @@ import { INITIAL_VERSION } from '../topology/bootstrap.js';
 import type { Member, Topology } from '../topology/topology.js';
 import { DurableReplication, type DurableReplicationDeps } from './durable/durableReplication.js';
 import { withRoutedMerges } from './durable/routedMerges.js';
-import { LinkMonitor } from './membership/linkMonitor.js';
+import { LinkMonitor, type LinkMonitorDeps } from './membership/linkMonitor.js';
 import { Cleanup } from './rebalance/cleanup.js';
 import { MasterHandover, type MasterHandoverDeps } from './rebalance/masterHandover.js';
 import type { RemoteClusters, ReplicationParts } from './remote/remoteClusters.js';
@@ -63,6 +63,7 @@ export interface ReplicatorDeps
       | 'failureTimeoutMs'
     >,
     Pick<DurableReplicationDeps, 'positions'>,
+    Pick<LinkMonitorDeps, 'hasBusyThread'>,
     Pick<MasterHandoverDeps, 'minThreadGeneration'> {
   readonly store: Store;
   readonly lane: StoreLane;
@@ -183,7 +184,8 @@ export class Replicator {
     const hasRemotes = this.remotes !== undefined;
     this.joinCheck = new StoreJoinCheck({ ...deps, clusterClear: this.clusterClear, hasRemotes });
     const isReplicating = (id: string): boolean => this.#peers.get(id)?.up === true;
-    this.links = new LinkMonitor({ ...deps, isReplicating });
+    const setBusy = (id: string, isBusy: boolean): void => progress.setBusy(id, view.self, isBusy);
+    this.links = new LinkMonitor({ ...deps, isReplicating, setBusy });
     this.repairs = this.#createRepairs();
     this.failover = new ReplicationFailover({
       ...deps,

@@ -186,7 +186,7 @@ const limits = {
   }),
   'max-pipelined': sizeSetting(MIB, 4 * GIB, {
     defaultValue: (plan) => plan.maxPipelinedBytes,
-    help: "maximum size of a connection's queued requests",
+    help: "maximum size of a connection's queued requests, and of a Redis transaction",
   }),
   'max-backpressure': sizeSetting(MIB, 4 * GIB, {
     defaultValue: (plan) => plan.maxBackpressureBytes,
@@ -204,7 +204,7 @@ const limits = {
   }),
   'thread-timeout': durationSetting(1000, HOUR_MS, {
     defaultValue: 15_000,
-    help: 'how long an I/O thread may be unresponsive before the node reports it as stuck',
+    help: 'how long an I/O thread may be unresponsive until it counts as stuck; a script gets half',
   }),
   'drain-timeout': durationSetting(0, HOUR_MS, {
     defaultValue: 5_000,

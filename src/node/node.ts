@@ -535,6 +535,7 @@ class RunningNode implements Node {
       credentials,
       log: this.#log,
       topologyVersion: () => this.#sharedState.minTopologyVersion,
+      hasBusyThread: () => this.#sharedState.hasBusyThread(systemClock.nowMs()),
       minThreadGeneration: () => this.#sharedState.minViewGeneration,
       forwarder: () => this.#thread.forwarder,
       sendLocal: (request, callback) => this.#thread.pipeline.callLocal(request, callback),

@@ -50,6 +50,8 @@ export interface CallRunnerDeps extends EngineOptions {
   readonly timers: Timers;
   readonly log: LogLink | undefined;
   readonly counters: ThreadCounters;
+  /** See `SharedState.hasBusyThread`. */
+  readonly isNodeBusy?: (() => boolean) | undefined;
   readonly onCalled: NonNullable<Stage['called']>;
   readonly onPartsWritten: NonNullable<Stage['partsWritten']>;
   /** Absent on a node without access control. */

@@ -125,7 +125,12 @@ export function limitsOf(config: Config, threads: number, openFiles: number): Li
     maxBackpressureBytes: config.maxBackpressureBytes,
     frameTimeoutMs: config.frameTimeoutMs,
     httpIdleTimeoutMs: config.httpIdleTimeoutMs,
-    work: { maxWork: config.maxWork, maxHeapBytes: requestHeapBytes(config.budget) },
+    work: {
+      maxWork: config.maxWork,
+      maxHeapBytes: requestHeapBytes(config.budget),
+      // The other half is for its commit, so that its thread does not count as stuck.
+      maxCallMs: config.threadTimeoutMs / 2,
+    },
     slowlogThresholdMs: config.slowlogThresholdMs,
     corsOrigins: config.corsOrigins,
     respCrossSlot: config.respCrossSlot,

@@ -56,7 +56,13 @@ export interface PipelineDeps
   extends Omit<ExecutorDeps, 'deliver' | 'inboxRequests' | 'onExecuted' | 'onResumed'>,
     Pick<
       ComputedWritesDeps,
-      'view' | 'nextDot' | 'recordRefusal' | 'publisher' | 'scriptCache' | 'callRunner'
+      | 'view'
+      | 'isNodeBusy'
+      | 'nextDot'
+      | 'recordRefusal'
+      | 'publisher'
+      | 'scriptCache'
+      | 'callRunner'
     > {
   readonly store: ComputedWritesDeps['store'] &
     BatchApplierDeps['store'] &

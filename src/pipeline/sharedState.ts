@@ -23,6 +23,9 @@ export const SERVING = 1;
 /** The node finishes the requests in progress and then stops. */
 export const DRAINING = 2;
 
+/** A thread is *busy* once an attempt at a call has run for this long. */
+export const BUSY_THREAD_MS = 250;
+
 const STATE = 0;
 const LAST_DOT_AT = 8;
 const RAFT_CATCHING_UP = 4;
@@ -79,6 +82,8 @@ export const COUNTER_NAMES = [
   'trackingClients',
   'trackedKeys',
   'trackedItems',
+  // The Unix time at which the running attempt at a call began, or 0.
+  'attemptStartMs',
   // The supervisor keeps these three, in the main thread's block.
   'threadFailures',
   'stuckThreads',
@@ -222,6 +227,7 @@ export class SharedState {
     const { peerLinks, blockedClients, trackingClients, trackedKeys, trackedItems } = COUNTER;
     for (const gauge of [peerLinks, blockedClients, trackingClients, trackedKeys, trackedItems])
       counters[gauge] = 0;
+    counters[COUNTER.attemptStartMs] = 0;
   }
 
   /** Counts from 1 in each run, across all threads and keys. */
@@ -232,6 +238,15 @@ export class SharedState {
   /** I/O threads that have not responded for `thread-timeout`. */
   get stuckThreads(): number {
     return this.counters(0)[COUNTER.stuckThreads] ?? 0;
+  }
+
+  /** Whether a thread serves no socket because of a long call. A stuck one is not expected back. */
+  hasBusyThread(nowMs: number): boolean {
+    for (let lane = 0; lane < this.lanes; lane++) {
+      const startMs = this.counters(lane)[COUNTER.attemptStartMs] ?? 0;
+      if (startMs !== 0 && nowMs - startMs >= BUSY_THREAD_MS) return this.stuckThreads === 0;
+    }
+    return false;
   }
 
   /** Whether the node has I/O threads, but none of them takes connections. */

@@ -145,6 +145,8 @@ export const OP_CHECK_REPLICA = 0x3f;
 export const OP_RESYNC = 0x48;
 /** Between clusters: asks whether the resync that the sender has requested is complete. */
 export const OP_CHECK_RESYNC = 0x49;
+/** A piece of a frame that exceeds a peer's limit (`fragments.ts`). */
+export const OP_FRAGMENT = 0x4a;
 
 /** Sends a message to the subscribers of a channel on all nodes. */
 export const OP_PUBLISH = 0x40;

@@ -7,6 +7,7 @@
 
 import { asBuffer } from '../base/asBuffer.js';
 import { BytesMemo } from '../base/bytesMemo.js';
+import { MAX_MAX_WORK } from '../base/workBudget.js';
 import { u32At } from '../protocol/bytes.js';
 import { valueOffsetOf } from '../protocol/requestReader.js';
 import { decodeLimits } from '../protocol/resp/call.js';
@@ -21,6 +22,7 @@ export interface CallLimitsData {
   readonly denied: readonly string[];
   readonly maxKeyBytes: number;
   readonly maxValueBytes: number;
+  /** Above `MAX_MAX_WORK` if neither the user's roles nor the firewall limit the user. */
   readonly maxWork: number;
 }
 
@@ -89,6 +91,10 @@ export function forwardedUserOf(frame: Uint8Array, at: number): string {
   const prefix = decodeLimits(frame, valueOffsetOf(frame, at), at + u32At(frame, at));
   return (prefix && parseLimits(frame, prefix.limitsAt, prefix.limitsEnd)?.user) ?? DEFAULT_USER;
 }
+
+/** Whether `max-work` ends the user's scripts and transactions, instead of the time limit. */
+export const isLimited = (limits: CallLimits | undefined): boolean =>
+  limits !== undefined && limits.maxWork <= MAX_MAX_WORK;
 
 export class CallLimits {
   readonly user: string;

@@ -70,7 +70,7 @@ export class ClientPrincipal implements Principal {
   }
 
   get callLimits(): CallLimits {
-    this.#callLimits ??= this.privileges.callLimits(userOf(this));
+    this.#callLimits ??= this.privileges.callLimits(userOf(this), this.hasRateLimit);
     return this.#callLimits;
   }
 

@@ -1,6 +1,7 @@
 /** The privileges of a set of roles, under the firewall's denied commands and size limits. */
 
 import { databaseOf, isDatabase, prefixLength, storedKey } from '../base/databases.js';
+import { MAX_MAX_WORK } from '../base/workBudget.js';
 import { viewOf } from '../protocol/bytes.js';
 import {
   type Category,
@@ -117,7 +118,11 @@ export class Privileges {
     }
   }
 
-  callLimits(user: string): CallLimits {
+  callLimits(user: string, hasRateLimit = false): CallLimits {
+    const isLimited =
+      hasRateLimit ||
+      !this.#readableAndWritable.hasAllKeys ||
+      Math.min(this.#maxKeyBytes, this.#maxValueBytes) < NO_LIMIT;
     return new CallLimits({
       user,
       read: this.#scopes.read.prefixes,
@@ -125,7 +130,7 @@ export class Privileges {
       denied: NATIVE_COMMANDS.filter((name) => this.#deniedCommands.includes(name)),
       maxKeyBytes: this.#maxKeyBytes,
       maxValueBytes: this.#maxValueBytes,
-      maxWork: this.maxWork,
+      maxWork: isLimited ? Math.min(this.maxWork, MAX_MAX_WORK) : this.maxWork,
     });
   }
 

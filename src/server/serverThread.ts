@@ -166,6 +166,7 @@ export class ServerThread implements ExchangeHost {
       new Forwarder({
         self: () => cluster.self,
         isUnreachable: (id) => cluster.isUnreachable(id),
+        isBusy: (id) => clusterState.progress.isBusy(id, cluster.self),
         credentials: clusterState.credentials,
         clock,
         timers,
@@ -340,6 +341,7 @@ export class ServerThread implements ExchangeHost {
     return buildPipeline({
       ...this.#deps,
       ...shared,
+      isNodeBusy: () => this.sharedState.hasBusyThread(this.clock.nowMs()),
       tier: this.#createTierLink(),
       view,
       cluster,

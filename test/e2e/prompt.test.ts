@@ -43,7 +43,8 @@ describe('POST /v1/commands', () => {
   });
 
   it('applies the budget of work', async () => {
-    expect((await post('EVAL "for i = 1, 1e7 do end" 0\n')).text).toMatch(/^-.*budget/);
+    const { text } = await post('SADD members a\nSRANDMEMBER members -1000000\n');
+    expect(text).toMatch(/^:1\r\n-.*budget/);
   });
 
   it.each([

@@ -306,9 +306,9 @@ describe('a transaction', () => {
     ['a key after DBSIZE', ['MULTI', 'DBSIZE'], /^-EXECABORT/],
     ['a failed WATCH', ['WATCH t5 ', 'MULTI'], /^-EXECABORT/],
     [
-      'too many bytes',
-      ['MULTI', ...new Array(5).fill(`SET t6 ${LARGE}`)],
-      /exceeds the size limit/,
+      'more bytes than max-pipelined',
+      ['MULTI', ...new Array(Math.ceil(2 ** 25 / LARGE.length)).fill(`SET t6 ${LARGE}`)],
+      /^-EXECABORT/,
     ],
   ])('does not run with %s, but the next one does', async (_, start, refusal) => {
     const client = await open();

@@ -15,7 +15,7 @@ const INCREMENT =
 let server: TestServer;
 
 beforeAll(async () => {
-  server = await startServer({ flags: [...RESP, '--threads', '2'] });
+  server = await startServer({ flags: [...RESP, '--threads', '2', '--thread-timeout', '4s'] });
 });
 
 afterAll(() => server?.stop('SIGKILL'));
@@ -44,13 +44,13 @@ it('shares scripts between threads, runs them atomically, and flushes them', asy
   expect(await first.raw('EVALSHA_RO', sha, 1, 'n')).toMatch(/^-ERR Write commands/);
 });
 
-it('keeps the writes before an error, but none of a transaction over its budget', async () => {
+it('keeps the writes before an error, but none of a transaction over its time limit', async () => {
   const client = await clientOf(server);
   const write = "redis.call('mset', 'a', ARGV[1], 'b', ARGV[1])";
   expect(await client.raw('EVAL', `${write} error('x')`, 0, 1)).toMatch(/^-ERR user_script:1: x/);
-  const costly = ['EVAL', `${write} for i = 1, 3e8 do end`, 0, 2];
+  const costly = ['EVAL', `${write} while true do end`, 0, 2];
   const replies = await client.pipeline([['MULTI'], ['SET', 'c', 2], costly, ['EXEC']]);
-  expect(replies.at(-1)?.raw).toContain('budget of work');
+  expect(replies.at(-1)?.raw).toContain('time limit (2000 ms');
   expect(await client.call('MGET', 'a', 'b', 'c')).toEqual(['1', '1', null]);
   expect(await client.call('EVAL', INCREMENT, 1, 'a')).toBe(2);
 });

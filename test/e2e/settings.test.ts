@@ -22,7 +22,6 @@ import { TestCluster } from './support/testCluster.js';
 const CLUSTER_KEY = 'ab'.repeat(32);
 const TOKEN = keyOf('root');
 const ORIGIN = 'https://app.example.com';
-const LOOP = 'local x = 0 for n = 1, 200000 do x = x + n end';
 
 const folder = new SecretFolder();
 
@@ -152,10 +151,7 @@ const EFFECTS: Partial<Record<SettingName, readonly [string, () => Promise<boole
       return [attempts.every(({ status }) => status === 'fulfilled')];
     },
   ],
-  'max-work': [
-    '1000',
-    async () => [...(await failOnEach('EVAL', LOOP, 0)), ...(await failOnEach('HVALS', 'hash'))],
-  ],
+  'max-work': ['1000', () => failOnEach('HVALS', 'hash')],
   'slowlog-threshold': [
     '0',
     () =>
@@ -270,7 +266,7 @@ it('gives a restarted I/O thread the current settings', async () => {
   await untilLogged(a, 'I/O thread ready', () => a.process.kill('SIGUSR2'));
   for (const { socket } of clients.splice(0)) socket.destroy();
   clients.push(...(await openClients(8)));
-  expect(await failOnEach('EVAL', LOOP, 0)).not.toContain(false);
+  expect(await failOnEach('HVALS', 'hash')).not.toContain(false);
 });
 
 it('changes all nodes, names one that lacks the change, and forgets it in a restart', async () => {

@@ -306,8 +306,18 @@ export class Dispatcher {
     if (request.followsRemoteWrite) request.versionCheck = 'due';
     request.followsRemoteWrite = false;
     if (request.versionCheck === 'failed') return this.#onTooFewOwners(request);
+    this.#allowForBusyMaster(request, nowMs);
     if (nowMs >= request.deadlineMs) return this.#reject(request, STATUS.TIMEOUT);
     return this.#dispatch(request);
+  }
+
+  /** A Redis command waits for a long call, as it would in Redis, and then has half of its time. */
+  #allowForBusyMaster(request: KeyRequest, nowMs: number): void {
+    const { view, progress } = this.#deps;
+    const untilMs = nowMs + request.timeoutMs / 2;
+    if (!request.session.routesToMaster || untilMs <= request.deadlineMs) return;
+    const master = view.masterOf(request.key);
+    if (master !== undefined && progress.isBusy(master.id, view.self)) request.deadlineMs = untilMs;
   }
 
   /** Consecutive requests of a session are submitted as one frame again. */
@@ -501,7 +511,9 @@ export class Dispatcher {
   /** Retries a client's request while its key changes master. A peer retries its own requests. */
   #awaitHandover(request: KeyRequest): 'taken' {
     if (request.session.isPeer) return this.#reject(request, STATUS.NOT_MASTER);
-    const leftMs = request.deadlineMs - this.#deps.clock.monotonicMs();
+    const nowMs = this.#deps.clock.monotonicMs();
+    this.#allowForBusyMaster(request, nowMs);
+    const leftMs = request.deadlineMs - nowMs;
     const ageMs = request.timeoutMs - leftMs;
     const delayMs = retryDelayMs(ageMs);
     if (delayMs >= leftMs || ageMs >= this.#maxWaitMs(request))

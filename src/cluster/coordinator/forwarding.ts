@@ -87,7 +87,9 @@ export class Forwarding {
         if (isRead && targets.length === 1 && !areCopies)
           if (failover.copyFor(request.session, request, target)) callback(undefined);
       };
-      this.#send(request, target, areCopies, { id: 0, deadlineMs, callback, onSlow });
+      const waitsForBusyPeer = request.session.routesToMaster;
+      const pending = { id: 0, deadlineMs, waitsForBusyPeer, callback, onSlow };
+      this.#send(request, target, areCopies, pending);
     };
     sendWithFailover({
       targets,

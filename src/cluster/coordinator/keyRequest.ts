@@ -84,8 +84,8 @@ export class KeyRequest implements OrderedRequest<KeyRequest> {
   readonly keyEnd: number;
   readonly keyHash: number;
   readonly timeoutMs: number;
-  /** On the monotonic clock. */
-  readonly deadlineMs: number;
+  /** On the monotonic clock. That of a Redis command moves while its master is busy. */
+  deadlineMs: number;
 
   /** See `RoutedRequest`. */
   routesToMaster: boolean;

@@ -136,6 +136,10 @@ class RelayedRequest implements PendingRequest {
     if (this.isRead && this.state === 'sent') this.owner.hedge(this);
   }
 
+  get waitsForBusyPeer(): boolean {
+    return this.owner.isForRedisClient;
+  }
+
   get bytes(): Uint8Array {
     return this.buffer.subarray(this.at, this.at + this.length);
   }
@@ -162,6 +166,7 @@ class RelayedRequest implements PendingRequest {
 /** CALLs of one session for one master. */
 class RelayedBatch implements RequestBatch {
   readonly fence = FOR_MASTER;
+  readonly waitsForBusyPeer = true;
   readonly owner: SessionRelay;
   readonly target: Member;
   readonly frame: Uint8Array;
@@ -303,6 +308,10 @@ export class SessionRelay {
     this.#relay = relay;
     this.#deps = relay.deps;
     this.#session = session;
+  }
+
+  get isForRedisClient(): boolean {
+    return this.#session.routesToMaster;
   }
 
   setGeneration(generation: number): void {

@@ -192,7 +192,7 @@ export class WriteAcks implements Stage {
       isUniform: writes.every((write) => hasSameCondition(write, writes[0] ?? write)),
       heads: this.#deps.heads(),
       endRound: this.#deps.progress.round + 1,
-      deadlineMs: writes.reduce((latest, { write }) => Math.max(latest, write.deadlineMs), 0),
+      deadlineMs: this.#deadlineOf(writes),
     });
     // A durable write needs a cut after its response, however recently the replicator was woken.
     const isDurable = ({ condition }: Expectation): boolean => condition.firstRound !== undefined;
@@ -203,6 +203,14 @@ export class WriteAcks implements Stage {
     this.#poller.start();
     const isBackpressured = immediate !== undefined && this.#deps.deliver(session, immediate, 0);
     return isBackpressured || this.#held.isOverLimit(session);
+  }
+
+  /** A long call uses up the time of its own request, and of those that have waited for it. */
+  #deadlineOf(writes: readonly Expectation[]): number {
+    const { progress, view, clock } = this.#deps;
+    const isBusy = progress.isBusy(view.self, view.self);
+    const earliestMs = isBusy ? clock.monotonicMs() + DEFAULT_TIMEOUT_MS : 0;
+    return writes.reduce((latest, { write }) => Math.max(latest, write.deadlineMs), earliestMs);
   }
 
   #release(): void {

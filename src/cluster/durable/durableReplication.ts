@@ -117,7 +117,8 @@ export class DurableReplication {
     this.#deps = deps;
     const { view, progress, timers, rpc, clusterClear } = deps;
     this.#stepSoon = coalesce(timers, () => this.#step());
-    this.#forwarder = new Forwarder({ ...deps, self: () => view.self });
+    const isBusy = (id: string): boolean => deps.progress.isBusy(id, view.self);
+    this.#forwarder = new Forwarder({ ...deps, self: () => view.self, isBusy });
     this.#context = {
       ...deps,
       logs: new PartitionLogs(progress.durable.logMemory, deps.positions, deps.lane),

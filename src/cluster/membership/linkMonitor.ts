@@ -8,6 +8,9 @@
  * with the lowest id to which it has no broken link. The collector has one end of each link
  * demoted (`metadata/unreachable.ts`), and that is restored only when its links are working.
  *
+ * An I/O thread that runs a long call answers nothing. Its node then reports to all members that it
+ * is *busy*, and they wait: they neither judge nor reset its links, nor give up on its responses.
+ *
  * The same links carry gossip when UDP fails (`dualChannel.ts`).
  */
 import * as field from '../../base/fieldCodec.js';
@@ -36,6 +39,10 @@ export interface LinkMonitorDeps extends Runtime {
   readonly makeLink?: LinkFactory | undefined;
   /** Whether the link for replication to a member is up. */
   readonly isReplicating: (id: string) => boolean;
+  /** See `SharedState.hasBusyThread`. */
+  readonly hasBusyThread?: (() => boolean) | undefined;
+  /** Tells the threads whether a member, which may be this node, is busy. */
+  readonly setBusy: (id: string, isBusy: boolean) => void;
 }
 
 /** The parts that exist only once the node gossips. */
@@ -67,12 +74,15 @@ const MENDED_TICKS_MAX = 40;
 const REPORT_LIFETIME_MS = 3_000;
 /** The reports of one fault arrive within so many ticks, because the nodes' ticks differ. */
 const REPORTING_TICKS = 2;
+/** A member stays busy for this long after its last report, so that it can work off its backlog. */
+const BUSY_TICKS = 5;
 /** So many probes of each tick are padded, whatever the size of the cluster. */
 const PADDED_PER_TICK = 4;
 
 export const linkReportCodec = field.struct({
   cluster: field.hex64,
   unreachable: field.list(field.u16, field.text()),
+  isBusy: field.flag,
 });
 
 interface Peer {
@@ -109,6 +119,8 @@ export class LinkMonitor implements GossipLinks {
   readonly #peers = new Map<string, Peer>();
   /** The latest report of each peer that has broken links. */
   readonly #reports = new Map<string, { unreachable: readonly string[]; atMs: number }>();
+  /** By member, the ticks for which it still counts as busy. */
+  readonly #busyTicks = new Map<string, number>();
   #services: LinkMonitorServices | undefined;
   #nextPadded = 0;
   /** The ticks since this node last learned of another broken link. */
@@ -204,6 +216,7 @@ export class LinkMonitor implements GossipLinks {
       const bootId = this.#bootIdOf(id);
       if (isSame && bootId === peer.bootId) continue;
       this.#reports.delete(id);
+      this.#setBusyTicks(id, 0);
       if (isSame && (bootId === undefined || peer.link.isVerified)) {
         Object.assign(peer, { bootId, ...NO_FAULT });
         continue;
@@ -224,14 +237,18 @@ export class LinkMonitor implements GossipLinks {
     const { view, makeLink = createWebSocketLink } = this.#deps;
     const { id, host, port } = member;
     const target = { host, port, name: `peer ${view.self}`, expected: () => member };
-    const link = new ControlLink({ ...this.#deps, ...target, makeLink });
+    const isPeerBusy = (): boolean => this.#busyTicks.has(id);
+    const link = new ControlLink({ ...this.#deps, ...target, makeLink, isPeerBusy });
     this.#peers.set(id, { member, link, bootId: this.#bootIdOf(id), ...NO_FAULT });
   }
 
   #tick(): void {
-    const { clock } = this.#deps;
+    const { clock, view, hasBusyThread } = this.#deps;
     const services = this.#services;
     if (services === undefined) return;
+    const isBusy = hasBusyThread?.() === true;
+    for (const [id, ticks] of this.#busyTicks) this.#setBusyTicks(id, ticks - 1);
+    if (isBusy) this.#setBusyTicks(view.self, BUSY_TICKS);
     const peers = [...this.#peers.values()];
     const before = this.#unreachable;
     for (const peer of peers) this.#judge(peer, services.gossip);
@@ -242,9 +259,15 @@ export class LinkMonitor implements GossipLinks {
     this.#nextPadded = (this.#nextPadded + PADDED_PER_TICK) % Math.max(1, peers.length);
     for (const [id, { atMs }] of this.#reports)
       if (clock.monotonicMs() - atMs > REPORT_LIFETIME_MS) this.#reports.delete(id);
-    this.#report(services.gossip);
+    this.#report(services.gossip, isBusy);
     if (++this.#quietTicks === REPORTING_TICKS) services.onChange();
     this.#noteGrowth(before, this.#unreachable);
+  }
+
+  #setBusyTicks(id: string, ticks: number): void {
+    if (ticks > 0) this.#busyTicks.set(id, ticks);
+    else this.#busyTicks.delete(id);
+    this.#deps.setBusy(id, ticks > 0);
   }
 
   #noteGrowth(before: readonly string[], after: readonly string[]): void {
@@ -262,6 +285,7 @@ export class LinkMonitor implements GossipLinks {
       if (link.isVerified && link.unanswered === 0) gossip.syncOverLink(id);
       return;
     }
+    if (this.#busyTicks.has(id) && !peer.isBroken) return;
     peer.unconnectedTicks = isReplicating(id) ? 0 : peer.unconnectedTicks + 1;
     // While gossip is slow too, the cause is an overload, and a demotion would add to it.
     const scale = (gossip.overloadFactor * gossip.failureTimeoutMs) / FAILURE_TIMEOUT_MS;
@@ -288,7 +312,7 @@ export class LinkMonitor implements GossipLinks {
   }
 
   /** A member whose link is about to count as broken gets the report too, to see if it responds. */
-  #report({ rpc }: Gossip): void {
+  #report({ rpc }: Gossip, isBusy: boolean): void {
     const { view } = this.#deps;
     const unreachable = this.#unreachable;
     // Reports go on after a link is mended, so that the old ones are replaced at once.
@@ -298,10 +322,11 @@ export class LinkMonitor implements GossipLinks {
       const lateTicks = Math.max(peer.link.unanswered, peer.unconnectedTicks);
       const isInDoubt =
         peer.bootId !== undefined && lateTicks >= BROKEN_TICKS && !peer.isHeardElsewhere;
-      if (!isInDoubt && peer.mendingTicks === 0 && id !== collector) continue;
+      if (!isBusy && !isInDoubt && peer.mendingTicks === 0 && id !== collector) continue;
       body ??= field.encode(linkReportCodec, {
         cluster: view.topology?.cluster ?? NO_DIGEST,
         unreachable,
+        isBusy,
       });
       rpc.request(id, RPC_TOPICS.links, body, TICK_MS, (response) => {
         if (isInDoubt && response !== undefined) peer.isHeardElsewhere = true;
@@ -314,6 +339,7 @@ export class LinkMonitor implements GossipLinks {
     const report = tryDecode(() => field.decode(linkReportCodec, body));
     if (report === undefined || report.cluster !== view.topology?.cluster) return;
     if (!this.#peers.has(from)) return;
+    if (report.isBusy) this.#setBusyTicks(from, BUSY_TICKS);
     const before = this.#reports.get(from)?.unreachable ?? [];
     this.#reports.set(from, { unreachable: report.unreachable, atMs: clock.monotonicMs() });
     this.#noteGrowth(before, report.unreachable);

@@ -27,7 +27,10 @@ interface MemberStreamOptions {
   /** No hints are sent while more than this many bytes are queued. */
   readonly hintWindowBytes: number;
   readonly makeLink: LinkFactory;
-  readonly link: Pick<PeerLinkDeps, 'name' | 'expected' | 'onWrongPeer' | 'onKeyRejected'>;
+  readonly link: Pick<
+    PeerLinkDeps,
+    'name' | 'expected' | 'isPeerBusy' | 'onWrongPeer' | 'onKeyRejected'
+  >;
   readonly sender: Omit<SenderDeps, 'onDropped' | 'onFutureTimestamp' | keyof LocalStore>;
 }
 

@@ -76,6 +76,7 @@ export class PeerState extends MemberStream {
       link: {
         name: `peer ${view.self}`,
         expected: () => view.memberOf(id),
+        isPeerBusy: () => progress.isBusy(id, view.self),
         onWrongPeer: ({ node, boot }) => {
           log.warn({ peer: id, found: node, boot }, 'unexpected node at the address of a peer');
         },

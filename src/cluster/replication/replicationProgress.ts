@@ -8,13 +8,13 @@
  *           56 cluster time minus monotonic time i32, ms | 60 late writes i32
  *           64 time of the peers' highest version u64, ms | 72 resync requests i32
  *           76 completed resyncs i32 | 80 fan-out requested i32 | 84 cache sleep flag i32
- *           88 clock spread i32, ms | 92 missed writes of all rows i32
+ *           88 clock spread i32, ms | 92 missed writes of all rows i32 | 96 busy i32
  *           124 changes of the peers' state flags i32 | 128 rows
  *   row     0 id length u32 | 4 generation i32 | 8 connected i32 | 12 repaired generation i32
  *           16 id, 64 bytes | 80 peer's run id u64 | 88 acked round u64
  *           96 repair requested i32 | 100 peer's state flags i32 | 104 reached round u64
  *           112 copying i32 | 116 missed writes i32 | 120 their executors, a mask i32
- *           128 position u32 per feed
+ *           124 busy i32 | 128 position u32 per feed
  *
  * The `DurableState` and the `ForwardedWrites` follow the rows.
  *
@@ -60,6 +60,7 @@ const FAN_OUT_REQUESTED = 20;
 const CACHE_SLEEP_FLAG = 21;
 const CLOCK_SPREAD = 22;
 const ALL_MISSED_WRITES = 23;
+const SELF_BUSY = 24;
 const PEER_STATE_CHANGES = 31;
 /** Disables the skew limit. */
 const UNLIMITED_SKEW_MS = 2 ** 31 - 1;
@@ -80,6 +81,7 @@ const PEER_STATE = 25;
 const COPYING = 28;
 const MISSED_WRITES = 29;
 const EXECUTORS = 30;
+const BUSY = 31;
 /** Placeholder for an unknown run id. */
 export const NO_RUN_ID = '0'.repeat(16);
 /** The repaired generation until the first repair from the peer's current run. */
@@ -452,6 +454,23 @@ export class ReplicationProgress {
   /** Whether the disk of member `id` keeps it from taking writes. `self` is this node's id. */
   isReadOnly(id: string, self: string): boolean {
     return id === self ? this.replicaState.isReadOnly : hasReadOnlyFlag(this.#peerState(id));
+  }
+
+  /** Whether member `id` has run a long call in the last seconds (`membership/linkMonitor.ts`). */
+  isBusy(id: string, self: string): boolean {
+    const at = this.#busyAt(id, self);
+    return at !== undefined && Atomics.load(this.#words, at) !== 0;
+  }
+
+  setBusy(id: string, self: string, isBusy: boolean): void {
+    const at = this.#busyAt(id, self);
+    if (at !== undefined) Atomics.store(this.#words, at, Number(isBusy));
+  }
+
+  #busyAt(id: string, self: string): number | undefined {
+    if (id === self) return SELF_BUSY;
+    const row = this.rowOf(id);
+    return row === undefined ? undefined : this.#at(row) + BUSY;
   }
 
   /** Whether a peer is connected for replication, and can store the writes that it is sent. */

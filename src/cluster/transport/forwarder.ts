@@ -14,6 +14,7 @@ import type { Runtime } from '../../base/runtime.js';
 import type { Timer } from '../../base/timers.js';
 import type { ResponseCallback } from '../../pipeline/localClient.js';
 import { isPubSub } from '../../protocol/commands.js';
+import { fragmentsOf } from '../../protocol/fragments.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import { requestFrame } from '../../protocol/request.js';
 import type { RequestReader } from '../../protocol/requestReader.js';
@@ -24,6 +25,7 @@ import { STATUS } from '../../protocol/status.js';
 import {
   ID_AT,
   OP_AWAIT_TURN,
+  OP_CALL,
   OP_CHECK_REPLICA,
   OP_CLOCK,
   OP_PEER_CALL,
@@ -42,6 +44,8 @@ export interface ForwarderDeps extends Runtime {
   readonly maxBufferedBytes?: number | undefined;
   /** Whether to avoid a member although its link is up, as that of a wrong MTU comes up again. */
   readonly isUnreachable?: (id: string) => boolean;
+  /** Whether a member runs a long call; see `membership/linkMonitor.ts`. */
+  readonly isBusy?: (id: string) => boolean;
   /** Defaults to WebSocket links. */
   readonly makeLink?: LinkFactory;
 }
@@ -55,6 +59,8 @@ export interface PendingRequest {
   slowAtMs?: number | undefined;
   /** The peer holds it until something happens, so it says nothing of the link. */
   readonly isLongPoll?: boolean;
+  /** Its client has set no deadline, so it does not expire while the peer is busy. */
+  readonly waitsForBusyPeer?: boolean;
   /**
    * Called once, asynchronously. It may modify the bytes of the response. Without a response,
    * `isUnsent` is true if the request has certainly not left this node.
@@ -296,6 +302,7 @@ export class Forwarder {
         random,
         name: `peer ${self()}`,
         expected: () => peer.member,
+        isPeerBusy: () => this.#isBusy(peer),
         onUp: (send, run, maxFrameBytes = Number.POSITIVE_INFINITY) => {
           peer.send = send;
           peer.maxFrameBytes = maxFrameBytes;
@@ -329,6 +336,10 @@ export class Forwarder {
     return peer;
   }
 
+  #isBusy({ member }: PeerConnection): boolean {
+    return this.#deps.isBusy?.(member.id) === true;
+  }
+
   #setState(peer: PeerConnection, state: PeerConnection['state']): void {
     if (state === peer.state) return;
     peer.state = state;
@@ -338,7 +349,7 @@ export class Forwarder {
 
   #flush(peer: PeerConnection): void {
     if (peer.send === undefined) return;
-    for (const frame of peer.waiting.splice(0)) peer.send(frame);
+    for (const frame of peer.waiting.splice(0)) sendFrame(peer, frame);
     peer.waitingBytes = 0;
     this.#finishFrame(peer);
   }
@@ -348,7 +359,7 @@ export class Forwarder {
     if (peer.frame.at === 0) return;
     const frame = peer.frame.frame();
     peer.frame.clear(FRAME_BYTES);
-    if (peer.send !== undefined) peer.send(frame);
+    if (peer.send !== undefined) sendFrame(peer, frame);
     else {
       peer.waiting.push(frame.slice());
       peer.waitingBytes += frame.length;
@@ -402,10 +413,11 @@ export class Forwarder {
       for (const request of inOrder(due)) {
         request.slowAtMs = undefined;
         if (nowMs < request.deadlineMs) request.onSlow?.();
-        else pending.take(request.id)?.callback(undefined);
+        else if (!request.waitsForBusyPeer || !this.#isBusy(peer))
+          pending.take(request.id)?.callback(undefined);
       }
     }
-    for (const peer of this.#peers.values()) failBatches(peer, nowMs);
+    for (const peer of this.#peers.values()) failBatches(peer, nowMs, this.#isBusy(peer));
     if (!this.idle) return;
     this.#timer?.cancel();
     this.#timer = undefined;
@@ -458,6 +470,11 @@ export class Forwarder {
   }
 }
 
+function sendFrame({ send, maxFrameBytes }: PeerConnection, frame: Uint8Array): void {
+  if (frame.length <= maxFrameBytes) send?.(frame);
+  else for (const fragment of fragmentsOf(frame)) send?.(fragment);
+}
+
 /** Gives the link's next id to the request at `at` in the current frame, and returns it. */
 function assignId(peer: PeerConnection, at: number): number {
   const id = peer.nextId;
@@ -490,10 +507,12 @@ function acceptInBatch(peer: PeerConnection, response: ResponseReader): void {
 }
 
 /** Fails the batches whose deadline is at or before `nowMs`. */
-function failBatches(peer: PeerConnection, nowMs: number): void {
-  const { batches } = peer;
-  peer.batches = batches.filter(({ batch }) => nowMs < batch.deadlineMs);
-  for (const { batch } of batches) if (nowMs >= batch.deadlineMs) batch.done(false);
+function failBatches(peer: PeerConnection, nowMs: number, isPeerBusy = false): void {
+  const isDue = ({ batch }: PendingBatch): boolean =>
+    nowMs >= batch.deadlineMs && !(isPeerBusy && batch.waitsForBusyPeer);
+  const due = peer.batches.filter(isDue);
+  peer.batches = peer.batches.filter((pending) => !isDue(pending));
+  for (const { batch } of due) batch.done(false);
 }
 
 /** A local error response if the request exceeds the peer's limit or the socket is backed up. */
@@ -503,7 +522,8 @@ function rejectionFor(
   length: number,
   maxUnsentBytes: number,
 ): ResponseReader | undefined {
-  if (length > maxFrameBytes) return responseTo(opcode, STATUS.TOO_LARGE);
+  // A transaction may have any number of values, and the core takes its commands one by one.
+  if (length > maxFrameBytes && opcode !== OP_CALL) return responseTo(opcode, STATUS.TOO_LARGE);
   return (link.unsentBytes ?? 0) > maxUnsentBytes ? responseTo(opcode, STATUS.BUSY) : undefined;
 }
 

@@ -93,6 +93,8 @@ export interface PeerLinkDeps extends Pick<Runtime, 'timers' | 'random'>, Requir
   readonly onWrongPeer?: (hello: HelloResponse) => void;
   /** Called when the peer rejects this node's key, once until the next successful handshake. */
   readonly onKeyRejected?: () => void;
+  /** Whether the peer has announced that it may not respond; see `membership/linkMonitor.ts`. */
+  readonly isPeerBusy?: () => boolean;
   readonly credentials: PeerCredentials;
   /** The handshake completed. `send` is valid until `onDown`, and does not keep its argument. */
   readonly onUp: (
@@ -226,7 +228,7 @@ export class PeerLink implements Link {
       silentMs = isAlive ? 0 : silentMs + KEEPALIVE_INTERVAL_MS;
       receivedBytes = stream.bytesRead;
       unwritten = unwrittenBytes(stream);
-      if (silentMs > IDLE_TIMEOUT_MS) this.drop();
+      if (silentMs > IDLE_TIMEOUT_MS && !this.#deps.isPeerBusy?.()) this.drop();
       else if (silentMs > 0) socket.ping();
     });
     timer.unref();

@@ -8,6 +8,8 @@ export interface RequestBatch {
   readonly fence?: Uint8Array | undefined;
   /** On the monotonic clock. */
   readonly deadlineMs: number;
+  /** See `PendingRequest`. */
+  readonly waitsForBusyPeer?: boolean;
   /** Called at most once per request, in any order, with its position in the frame. */
   readonly onResponse: (index: number, response: ResponseReader) => void;
   /** Called once, asynchronously: after the last response, or with false on a failure. */

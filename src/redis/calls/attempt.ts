@@ -2,6 +2,9 @@
  * One attempt at a CALL: a transaction of the engine, which runs the commands and then commits
  * their writes. An attempt that would have to wait, or that exceeds its budget of work, stores
  * nothing.
+ *
+ * The budget protects users from each other. So a script or transaction of a user without limits
+ * may become a *long call*, which goes on beyond `max-work` until its time limit.
  */
 
 import { asBuffer } from '../../base/asBuffer.js';
@@ -27,7 +30,12 @@ import type { ReplyWriter } from '../../protocol/resp/replyWriter.js';
 import { STATUS } from '../../protocol/status.js';
 import { MAX_KEY_BYTES } from '../../protocol/wire.js';
 import { type Rule, STATUS_BY_RULE } from '../../security/audit.js';
-import { type CallLimits, DEFAULT_USER, type Refusal } from '../../security/callLimits.js';
+import {
+  type CallLimits,
+  DEFAULT_USER,
+  isLimited,
+  type Refusal,
+} from '../../security/callLimits.js';
 import { LaneTrap } from '../../store/lane.js';
 import { unknownCommandError } from '../engine/commandTable.js';
 import { Engine, type TransactionHost } from '../engine/engine.js';
@@ -84,6 +92,14 @@ export interface AttemptDeps {
   readonly monitor?: RequestMonitor | undefined;
 }
 
+export interface AttemptOptions {
+  readonly fetched?: FetchedValues | undefined;
+  /** The time until `maxCallMs` is over. Without it, the attempt cannot become a long call. */
+  readonly timeLeftMs?: (() => number) | undefined;
+  /** It runs outside a turn, so it leaves a call that may become a long one to another attempt. */
+  readonly isDirect?: boolean;
+}
+
 export function attemptDepsOf(options: EngineOptions): AttemptDeps {
   const { lane, store, work, publisher } = options;
   const scripts = ThreadScripts.of(options.scriptCache);
@@ -100,6 +116,10 @@ const MAX_CLEANINGS = 4;
 const MAX_DRAFTS = 16;
 /** About a millisecond of work, after which other lanes may free memory or enter the section. */
 const PINNED_WORK = 1000;
+/** The most that is repeated because a direct attempt has turned out to be a long call. */
+const DIRECT_WORK = 50_000;
+/** Half the usual rate, because one command may use all that is left, and reads no clock. */
+const WORK_PER_MS = 500;
 /** About the work of a step of `assembly/commands/stepwiseBuild.ts`. */
 const BUILD_STEP_WORK = 4000;
 /** The work of counting a channel's subscribers, and of passing a message to threads and peers. */
@@ -139,6 +159,8 @@ export class Attempt implements ScriptHost, TransactionHost {
   /** A PUBLISH has returned 0 for a channel that may have subscribers. */
   #needsCount = false;
   isReadOnly = true;
+  /** Whether it may go on beyond `max-work`. */
+  hasTimeLimit = false;
   /** After `disk`: the stored key whose value is missing. */
   keyOnDisk: Buffer | undefined;
   /** After `script`: the SHA-1 whose source is missing. */
@@ -148,7 +170,8 @@ export class Attempt implements ScriptHost, TransactionHost {
   readonly #call: Call;
   readonly #fetched: FetchedValues | undefined;
   readonly #budget: WorkBudget;
-  readonly #pause = (): number => PINNED_WORK + 2 * this.#deps.engine.pause();
+  readonly #timeLeftMs: (() => number) | undefined;
+  readonly #leavesLongCall: boolean;
   /** The command that is running, which may be a script's. */
   #name = 'call';
   #grows = false;
@@ -156,22 +179,39 @@ export class Attempt implements ScriptHost, TransactionHost {
   /** Why the attempt has to end. A script gets only errors from then on. */
   #interruption: Result | undefined;
 
-  constructor(deps: AttemptDeps, call: Call, nowMs: number, fetched?: FetchedValues) {
+  constructor(deps: AttemptDeps, call: Call, nowMs: number, options: AttemptOptions = {}) {
+    const mayBeLong = deps.work.maxCallMs !== undefined && !isLimited(call.limits);
+    this.#timeLeftMs = mayBeLong ? options.timeLeftMs : undefined;
+    this.#leavesLongCall = mayBeLong && options.isDirect === true;
     this.#deps = deps;
     this.#call = call;
-    this.#fetched = fetched;
+    this.#fetched = options.fetched;
     this.limits = call.limits;
     this.user = call.limits?.user ?? DEFAULT_USER;
     this.database = call.database;
     this.nowMs = nowMs;
     // Each attempt has a whole budget, so that conflicts cannot fail a sound call.
     const work = call.hasBudget ? deps.work : { ...deps.work, maxWork: Infinity };
-    this.#budget = new WorkBudget(work, call.limits?.maxWork);
+    this.#budget = new WorkBudget(work, this.#leavesLongCall ? DIRECT_WORK : call.limits?.maxWork);
   }
 
   /** In the units of `base/workBudget.ts`. */
   get usedWork(): number {
     return this.#budget.used;
+  }
+
+  /** Returns the work after which it is to be called again. */
+  readonly #onProgress = (): number => {
+    if (this.hasTimeLimit) this.#budget.extend((this.#timeLeftMs?.() ?? 0) * WORK_PER_MS);
+    // In the section no other lane needs memory, and a pause would repeat the staged edits.
+    return PINNED_WORK + (this.#call.isExclusive ? 0 : 2 * this.#deps.engine.pause());
+  };
+
+  /** For a script or a transaction. A lone command has only its budget. */
+  #allowLongCall(): void {
+    if (this.#timeLeftMs === undefined || this.hasTimeLimit) return;
+    this.hasTimeLimit = true;
+    this.#budget.extend((this.#deps.work.maxCallMs ?? 0) * WORK_PER_MS);
   }
 
   /** Appends the replies to `output`, and lists the keys that the call asks for or has to await. */
@@ -204,7 +244,7 @@ export class Attempt implements ScriptHost, TransactionHost {
     const modes = (call.isSharded ? MODE.CLUSTER : 0) | (call.isExclusive ? MODE.EXCLUSIVE : 0);
     call.hits = call.misses = 0;
     engine.begin(this, call.database | modes | (call.drafts ? MODE.DRAFTS : 0), this.nowMs);
-    this.#budget.every(PINNED_WORK, this.#pause);
+    this.#budget.every(PINNED_WORK, this.#onProgress);
     let isStored = false;
     try {
       const result = this.#budget.run(() =>
@@ -239,21 +279,28 @@ export class Attempt implements ScriptHost, TransactionHost {
   /** Gives each command the error. Any other exception than the known ones is a bug. */
   #abort(output: ReplyWriter, thrown: unknown, isServed: boolean): Result {
     const call = this.#call;
+    const isOverBudget = thrown instanceof OverBudgetError;
+    if (isOverBudget && this.#leavesLongCall) return 'again';
     // A script that has read keys at different times may have been misled.
     const validity = this.#deps.engine.validate();
     if (validity !== OUTCOME.DONE) return this.#resultOf(validity);
-    const isOverBudget = thrown instanceof OverBudgetError;
     // The next attempt finds the tree, and so has more of its budget left.
     if (isOverBudget && this.#deps.engine.hasBuiltTree) return 'stalled';
     if (isOverBudget) this.refusals.push({ rule: 'work', name: this.#name });
     const prefix = thrown instanceof CallAborted ? '' : 'ERR internal error: ';
     const text = isOverBudget
-      ? `ERR ${thrown.message}${NOTHING_STORED}${scanAdvice(this.#name)}`
+      ? `ERR ${this.#exceededLimit(thrown)}${NOTHING_STORED}${scanAdvice(this.#name)}`
       : prefix + messageOf(thrown);
     call.hits = call.misses = this.messages.length = 0;
     if (isServed) output.write(error(text));
     else for (const reader = call.read(); reader.next(); ) output.write(error(text));
     return STATUS.OK;
+  }
+
+  #exceededLimit({ message }: OverBudgetError): string {
+    if (!this.hasTimeLimit || this.#budget.left > 0) return message;
+    const limit = `${this.#deps.work.maxCallMs} ms, half of thread-timeout`;
+    return `the script or transaction exceeds its time limit (${limit})`;
   }
 
   #runCommands(output: ReplyWriter): Result {
@@ -269,6 +316,7 @@ export class Attempt implements ScriptHost, TransactionHost {
     for (; reader.next(); mayBeAlone = false) {
       const start = output.at;
       const isAlone = mayBeAlone && reader.isAtEnd;
+      if (!reader.isAtEnd) this.#allowLongCall();
       const result = this.#runCommand(reader, output, isAlone);
       // A lone command may have written to the store, so nothing may fail after it.
       if (result !== STATUS.OK || isAlone) return result;
@@ -377,6 +425,7 @@ export class Attempt implements ScriptHost, TransactionHost {
     const { objects } = this.#budget;
     const isReadOnly = command.category === 'read' || !this.#call.mayWrite;
     this.#name = command.name;
+    this.#allowLongCall();
     try {
       loadedEngine.run(this, script, isReadOnly, output);
     } catch (thrown) {

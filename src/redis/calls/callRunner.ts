@@ -22,7 +22,7 @@ import type {
 } from '../../pipeline/callRunner.js';
 import type { QueuedFrame } from '../../pipeline/frameQueue.js';
 import type { Session } from '../../pipeline/session.js';
-import { COUNTER, increment } from '../../pipeline/sharedState.js';
+import { BUSY_THREAD_MS, COUNTER, increment } from '../../pipeline/sharedState.js';
 import { u32At } from '../../protocol/bytes.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import { maxNameBytes } from '../../protocol/request.js';
@@ -33,6 +33,7 @@ import { encodeResponse } from '../../protocol/response.js';
 import { STATUS } from '../../protocol/status.js';
 import * as wire from '../../protocol/wire.js';
 import type { Origin } from '../../security/audit.js';
+import { isLimited } from '../../security/callLimits.js';
 import { ExclusiveSection } from '../../store/exclusiveSection.js';
 import { loadScriptEngine } from '../scripting/evalCommands.js';
 import {
@@ -84,8 +85,13 @@ export class RedisCallRunner implements CallRunner {
   /** Counts the attempts to enter the section. */
   #entries = 0;
   #isPausing = false;
+  /** Between two long calls, the thread has to answer its heartbeats. */
+  #followsLongCall = false;
   /** The end of the current `run`. */
   #endMs = 0;
+  /** An attempt begins within the slice of its `run`. */
+  readonly #timeLeftMs = (): number =>
+    this.#endMs + (this.#deps.work.maxCallMs ?? 0) - this.#deps.clock.monotonicMs();
   /** The end of the last complete response in the output. */
   #completeBytes = 0;
 
@@ -159,8 +165,10 @@ export class RedisCallRunner implements CallRunner {
 
   #describe(call: PreparedCall): ReturnType<PreparedCall['describe']> | undefined {
     if (call.failure !== undefined) return undefined;
+    // A call that may run must be described, or its keys would miss their version check.
+    const work = { ...this.#deps.work, ...(!isLimited(call.limits) && { maxWork: Infinity }) };
     try {
-      return new WorkBudget(this.#deps.work, call.limits?.maxWork).run(() => call.describe());
+      return new WorkBudget(work, call.limits?.maxWork).run(() => call.describe());
     } catch (thrown) {
       if (thrown instanceof OverBudgetError) return undefined;
       throw thrown;
@@ -253,7 +261,7 @@ export class RedisCallRunner implements CallRunner {
     const hasDeadline = deadlineMs !== 0 && prepared.drafts === 0;
     if (hasDeadline && this.#deps.clock.nowMs() - arrivalMs > deadlineMs) return STATUS.TIMEOUT;
     const start = this.#output.at;
-    let result: Result = 'again';
+    let result: Result = this.#followsLongCall ? 'stalled' : 'again';
     while (result === 'again') {
       this.#output.truncate(start);
       result = prepared.isExclusive
@@ -282,8 +290,10 @@ export class RedisCallRunner implements CallRunner {
   }
 
   #stall(queue: RunnerQueue, prepared: PreparedCall): number | undefined {
-    const { clock, timers, log } = this.#deps;
+    const { clock, timers, log, isNodeBusy } = this.#deps;
     const nowMs = clock.monotonicMs();
+    // The time for which a long call holds it up does not count.
+    if (this.#followsLongCall || isNodeBusy?.()) prepared.stalledSinceMs = nowMs - EAGER_MS;
     prepared.stalledSinceMs ??= nowMs;
     const stalledMs = nowMs - prepared.stalledSinceMs;
     if (stalledMs > BUSY_AFTER_MS) return STATUS.BUSY;
@@ -332,9 +342,24 @@ export class RedisCallRunner implements CallRunner {
   }
 
   #try({ fetched }: RunnerQueue, prepared: PreparedCall): Result {
-    const nowMs = this.#deps.clock.nowMs();
-    this.#attempt = new Attempt(this.#attemptDeps, prepared, nowMs, fetched?.values);
-    return this.#attempt.run(this.#output, this.#used, this.#written);
+    const { clock, timers, counters, lane, view } = this.#deps;
+    const nowMs = clock.nowMs();
+    // The main thread has to gossip and to renew the lease.
+    const timeLeftMs = lane.index === 0 && view.hasPeers ? undefined : this.#timeLeftMs;
+    const options = { fetched: fetched?.values, timeLeftMs };
+    this.#attempt = new Attempt(this.#attemptDeps, prepared, nowMs, options);
+    counters[COUNTER.attemptStartMs] = nowMs;
+    try {
+      return this.#attempt.run(this.#output, this.#used, this.#written);
+    } finally {
+      counters[COUNTER.attemptStartMs] = 0;
+      if (this.#attempt.hasTimeLimit && clock.nowMs() - nowMs >= BUSY_THREAD_MS) {
+        this.#followsLongCall = true;
+        timers.after(MAX_PAUSE_MS, () => {
+          this.#followsLongCall = false;
+        });
+      }
+    }
   }
 
   async #fetchScript(call: PreparedCall): Promise<void> {

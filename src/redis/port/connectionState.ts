@@ -35,6 +35,8 @@ export class Transaction {
   hasErrors = false;
   /** A queued server command that uses the keyspace, which no command on keys may follow. */
   keyspaceCommand: string | undefined;
+  /** The size of the queued commands and watched keys, and that with the objects for them. */
+  argumentBytes = 0;
   memoryBytes = 0;
   /** The login for which all queued commands were authorized; null if it has changed. */
   principal: Principal | null | undefined;

@@ -1,7 +1,7 @@
 /**
  * Runs a script or a transaction at once on the connection's thread, where a CALL would run here
- * unchanged. It makes one attempt: whatever has to wait, or to be repeated, has had no effect and
- * becomes a CALL.
+ * unchanged. It makes one attempt: whatever has to wait or to be repeated, or takes long, has had
+ * no effect and becomes a CALL.
  */
 import { isInMask } from '../../base/databases.js';
 import { slotOfName } from '../../base/slot.js';
@@ -21,6 +21,9 @@ import { hasKey, NO_SLOT } from './parsedCommand.js';
 import { ANY_SLOT } from './writeSet.js';
 
 const KEEP_BYTES = 64 * 1024;
+/** A larger transaction would most likely have to be repeated as a CALL. */
+const MAX_COMMAND_BYTES = 16 * KEEP_BYTES;
+const DIRECT = { isDirect: true };
 const { DONE, FAILED } = OUTCOME;
 const ERROR = '-'.charCodeAt(0);
 
@@ -46,7 +49,7 @@ export class DirectCall extends Call {
     this.isSharded = host.hasPeers && !isInMask(host.thread.view.unsharded, database);
     this.limits = access.limits;
     this.#client = client;
-    this.#attempt = new Attempt(host.attemptDeps, this, access.nowMs);
+    this.#attempt = new Attempt(host.attemptDeps, this, access.nowMs, DIRECT);
   }
 
   /**
@@ -54,11 +57,11 @@ export class DirectCall extends Call {
    * array. Throws `StatusError` if only some writes were stored, so that it must not be repeated.
    */
   static run(client: ConnectionState, parts: CallParts, isExec: boolean): DirectCall | undefined {
-    if (isMonitored(client)) return undefined;
+    if (isMonitored(client) || parts.commandBytes > MAX_COMMAND_BYTES) return undefined;
     const key = parts.routed.find(hasKey);
     if (!client.access.mayCall(key) || spansSlots(client, parts.routed)) return undefined;
     // The same limit as for a CALL, so that a transaction does not depend on the way that it takes.
-    client.session.checkCallSize(key ? key.keyEnd - key.keyAt : 0, parts);
+    client.session.checkCallSize(key ? key.keyEnd - key.keyAt : 0, parts, parts.commands.length);
     const call = new DirectCall(client);
     call.#slot = key?.slot ?? NO_SLOT;
     directReplies.clear(KEEP_BYTES);

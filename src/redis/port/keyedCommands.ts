@@ -82,7 +82,7 @@ export function partsOf(
 export function sendCall(client: ConnectionState, parts: CallParts, callback?: ResponseCallback) {
   const { commands, watched } = parts;
   const key = routingKeyOf(client, parts.routed);
-  client.session.checkCallSize(key.keyEnd - key.keyAt, parts);
+  client.session.checkCallSize(key.keyEnd - key.keyAt, parts, commands.length);
   const only = commands.length === 1 && watched.length === 0 ? commands[0]?.command : undefined;
   const isReadOnly = only?.category === 'read' && only.group !== 'scripting';
   const frame = client.session.beginCall(key, parts, isReadOnly, callback);

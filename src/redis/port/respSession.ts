@@ -282,9 +282,11 @@ export class RespSession extends Session {
   }
 
   /** Returns the size of its request. Throws `ReplyError` if that is too large. */
-  checkCallSize(keyBytes: number, head: Omit<CallHead, 'version'>): number {
+  checkCallSize(keyBytes: number, head: Omit<CallHead, 'version'>, commands = 1): number {
+    const { maxFrameBytes, maxPipelinedBytes } = this.#thread.limits;
     const size = CALL_MARGIN_BYTES + keyBytes + valueSizeOf(head);
-    if (size > this.#thread.limits.maxFrameBytes) throw new ReplyError(COMMAND_TOO_LARGE);
+    if (size > (commands > 1 ? maxPipelinedBytes : maxFrameBytes))
+      throw new ReplyError(COMMAND_TOO_LARGE);
     return size;
   }
 

@@ -67,7 +67,8 @@ const sizeOf = (args: Arguments): number => args.reduce((sum, { length }) => sum
 function charge(client: ConnectionState, count: number, argumentBytes: number): void {
   const bytes = argumentBytes + count * ARGUMENT_OVERHEAD_BYTES;
   const { transaction, session, host } = client;
-  if (transaction.memoryBytes + bytes > host.thread.limits.maxPipelinedBytes)
+  // The budget limits the memory of the objects.
+  if (transaction.argumentBytes + argumentBytes > host.thread.limits.maxPipelinedBytes)
     throw new ReplyError(COMMAND_TOO_LARGE);
   const { pipeline } = host.thread;
   transaction.budget ??= pipeline.budgetFor(client.principal);
@@ -78,6 +79,7 @@ function charge(client: ConnectionState, count: number, argumentBytes: number): 
     if (!transaction.hasErrors) pipeline.recordOverBudget(client.principal, 'exec');
     throw new ReplyError(`ERR ${thrown.message}`);
   }
+  transaction.argumentBytes += argumentBytes;
   transaction.memoryBytes += bytes;
   session.memory?.onBuffered(bytes);
 }

@@ -20,6 +20,7 @@ import type { Pipeline } from '../../pipeline/pipeline.js';
 import { describeConnection, Session } from '../../pipeline/session.js';
 import { COUNTER, increment, type ThreadCounters } from '../../pipeline/sharedState.js';
 import { isRoutedWrite } from '../../protocol/commands.js';
+import { reassemble } from '../../protocol/fragments.js';
 import type { ClientDescription } from '../../protocol/http/diagnostics.js';
 import { RequestReader } from '../../protocol/requestReader.js';
 import {
@@ -29,6 +30,7 @@ import {
   CLOSE_TEXT,
   CLOSE_TOO_BIG,
   CLOSE_TOO_MUCH_PIPELINED,
+  OP_FRAGMENT,
   OP_HELLO,
   REQUEST_OPCODE_AT,
 } from '../../protocol/wire.js';
@@ -86,6 +88,8 @@ export class Connection extends Session {
   #early: KeptFrames | undefined;
   /** The frames that wait for a pong after a freeze. */
   #unconfirmed: KeptFrames | undefined;
+  /** The pieces so far of a peer's large frame. */
+  #fragments: Uint8Array[] | undefined;
   #freezes: number;
   /** A HELLO after the handshake is being verified. */
   #isRenewing = false;
@@ -134,22 +138,29 @@ export class Connection extends Session {
 
   /** Handles a binary message. `bytes` is not retained. */
   receive(bytes: Uint8Array): void {
-    const { counters, limits } = this.#deps;
+    const { limits } = this.#deps;
     if (this.#socket === undefined || this.isRevoked) return;
     if (this.#early !== undefined) {
       this.#keep(bytes, this.#early, limits.maxFrameBytes);
       return;
     }
-    if (this.#holdAfterFreeze(bytes)) return;
+    if (bytes.length > limits.maxFrameBytes) this.#reject(CLOSE_TOO_BIG);
+    else if (bytes[REQUEST_OPCODE_AT] !== OP_FRAGMENT || !this.isPeer) this.#receiveFrame(bytes);
+    else {
+      this.#fragments ??= [];
+      const frame = reassemble(this.#fragments, bytes);
+      if (frame !== undefined) this.#receiveFrame(frame);
+    }
+  }
+
+  #receiveFrame(bytes: Uint8Array): void {
+    if (this.#socket === undefined || this.isRevoked || this.#holdAfterFreeze(bytes)) return;
+    const { counters } = this.#deps;
     const length = bytes.length;
     this.active = true;
     this.frames++;
     increment(counters, COUNTER.framesIn);
     increment(counters, COUNTER.bytesIn, length);
-    if (length > limits.maxFrameBytes) {
-      this.#reject(CLOSE_TOO_BIG);
-      return;
-    }
     if (!this.isAuthenticated) this.#authenticate(bytes);
     else if (length === 0) this.#reject(CLOSE_MALFORMED);
     else if (bytes[REQUEST_OPCODE_AT] === OP_HELLO) this.#renewLogin(bytes);
@@ -183,7 +194,7 @@ export class Connection extends Session {
     if (payload.length !== 2 || high * 256 + low !== this.#freezes % 65_536) return;
     const frames = this.#unconfirmed?.frames ?? [];
     this.#unconfirmed = undefined;
-    for (const frame of frames) this.receive(frame);
+    for (const frame of frames) this.#receiveFrame(frame);
   }
 
   receiveText(): void {

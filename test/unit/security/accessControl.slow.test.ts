@@ -9,6 +9,7 @@ import { RequestReader } from '../../../src/protocol/requestReader.js';
 import { OP_SCAN } from '../../../src/protocol/wire.js';
 import { Refusal } from '../../../src/security/accessControl.js';
 import { type AuditEvent, AuditLog } from '../../../src/security/audit.js';
+import { isLimited } from '../../../src/security/callLimits.js';
 import { hashPassword } from '../../../src/security/credentialHashing.js';
 import { DEFAULT_RULES } from '../../../src/security/firewall.js';
 import { parseFirewallFile } from '../../../src/security/firewallFile.js';
@@ -19,7 +20,7 @@ import {
   LoginBackoff,
   RateLimiter,
 } from '../../../src/security/rateLimitTables.js';
-import { KeyScope } from '../../../src/security/roles.js';
+import { type Grant, KeyScope } from '../../../src/security/roles.js';
 import { digestToken } from '../../../src/security/tokenVerifier.js';
 import { parseUsersFile } from '../../../src/security/usersFile.js';
 import { frameOf } from '../../e2e/support/rawSocket.js';
@@ -153,6 +154,25 @@ it.each([
   const privileges = new Privileges(['r'], roles, firewall(`denied-commands: [${name}]`));
   const denied = COMMANDS.filter((one) => privileges.checkOperation(one) === 'denied_command');
   expect(denied.map((one) => one.name)).toEqual(expected);
+});
+
+it.each([
+  ['writer', '{}', false],
+  ['admin', '{denied-commands: [touch]}', false],
+  ['reader', '{}', true],
+  ['prefix', '{}', true],
+  ['database', '{}', true],
+  ['writer', '{roles: {writer: {max-work: 10000000}}}', true],
+  ['writer', '{roles: {writer: {max-value: 1mb}}}', true],
+])('whether max-work ends the scripts of the role %s under %s', (role, rules, expected) => {
+  const allow = ['read' as const, 'write' as const];
+  const roles = new Map<string, Grant[]>([
+    ['prefix', [{ allow, prefixes: ['a'] }]],
+    ['database', [{ allow, databases: [1] }]],
+  ]);
+  const privileges = new Privileges([role], roles, firewall(rules));
+  expect(isLimited(privileges.callLimits('ann'))).toBe(expected);
+  expect(isLimited(privileges.callLimits('ann', true))).toBe(true);
 });
 
 it('the early check of a write applies max-key to the name in a database', () => {

@@ -192,7 +192,11 @@ export const CLUSTER_FORMATS: readonly Format[] = [
         version: 7,
         timeMs: 1_800_000_000_000,
       }),
-      'link report': codecSample(linkReportCodec, { cluster: CLUSTER, unreachable: ['b', 'c'] }),
+      'link report': codecSample(linkReportCodec, {
+        cluster: CLUSTER,
+        unreachable: ['b', 'c'],
+        isBusy: true,
+      }),
       'lease response': codecSample(leaseResponseCodec, 'bypassed'),
     },
   },

@@ -16,6 +16,7 @@ import { RPC_TOPICS } from '../../../../src/cluster/transport/rpc.js';
 import { u32At } from '../../../../src/protocol/bytes.js';
 import * as changes from '../../../../src/protocol/changes.js';
 import { COMMANDS } from '../../../../src/protocol/commands.js';
+import { fragmentsOf, reassemble } from '../../../../src/protocol/fragments.js';
 import { FrameWriter } from '../../../../src/protocol/frameWriter.js';
 import {
   decodeHelloResponse,
@@ -219,6 +220,11 @@ const PEER_REQUESTS: Samples = {
     write: () => resyncRequest('west', 'a', true),
     read: keyOf,
     meaning: [wire.OP_CHECK_RESYNC, bytesOf('west/a')],
+  },
+  OP_FRAGMENT: {
+    write: () => Buffer.concat([...fragmentsOf(bytesOf('frame'))]),
+    read: (bytes) => reassemble([], bytes),
+    meaning: bytesOf('frame'),
   },
   OP_CHECK_WATERMARK: sample(
     (check: watermark.WatermarkCheck) => watermark.watermarkRequest(check, 250),
