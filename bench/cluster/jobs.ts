@@ -16,7 +16,7 @@ import { isSelected, type Settings } from '../lib/settings.js';
 import { startServers } from './localCluster.js';
 
 const NODES = 3;
-const DATABASE = 2;
+export const DATABASE = 2;
 const IN_FLIGHT = 50;
 const JOB_OPTIONS = { removeOnComplete: true };
 const PAYLOAD = 'x'.repeat(100);
@@ -66,7 +66,7 @@ interface Deployment extends Omit<Side, 'run'> {
   readonly ports: { readonly master: number; readonly replica: number };
 }
 
-function loadLibrary<T>(name: string): T {
+export function loadLibrary<T>(name: string): T {
   try {
     return createRequire(packageFile('test', 'compat', 'redis', 'package.json'))(name);
   } catch (cause) {
@@ -90,13 +90,23 @@ const LIBRARIES = {
   },
 } satisfies Record<string, OpenQueue>;
 
-async function startOrlop({ id, name, path }: Binary, defer: Defer): Promise<Deployment> {
+/** The flags of docs/guides/job-queues.md. */
+export function queueFlags(quotaMb: number): string[] {
+  return ['--unsharded-databases', `${DATABASE}`, '--quota', `${DATABASE}=${quotaMb}mb:noeviction`];
+}
+
+/** A quarter of each node's memory is for the queues. */
+export async function startOrlop(
+  { id, name, path }: Binary,
+  defer: Defer,
+  memoryMb = 256,
+): Promise<Deployment> {
   const ports = await Promise.all(Array.from({ length: NODES }, freePort));
-  const flags = ['--unsharded-databases', `${DATABASE}`, '--quota', `${DATABASE}=64mb:noeviction`];
   const servers = await startServers(NODES, (n) => ({
     path,
     data: temporaryLog(defer),
-    flags: [...flags, '--resp-port', `${ports[n]}`],
+    memoryMb,
+    flags: [...queueFlags(memoryMb / 4), '--resp-port', `${ports[n]}`],
   }));
   defer(() => Promise.all(servers.map((server) => server.stop('SIGKILL'))));
   const urlOf = (kind: string): string =>
@@ -107,7 +117,7 @@ async function startOrlop({ id, name, path }: Binary, defer: Defer): Promise<Dep
   return { id, name, ports: { master, replica }, pids: servers.map(({ pid }) => pid) };
 }
 
-async function startRedis(redis: Binary, defer: Defer): Promise<Deployment> {
+export async function startRedis(redis: Binary, defer: Defer): Promise<Deployment> {
   const { port, pids } = await startReplicatedRedis(redis, true, defer);
   return { ...redis, ports: { master: port, replica: port }, pids };
 }

@@ -143,7 +143,10 @@ export async function benchNeighbour(settings: Settings): Promise<Row[]> {
   const users = { noisy: userOf('noisy'), quiet: userOf('quiet') };
   writeFileSync(file, JSON.stringify({ users }), { mode: 0o600 });
   const port = await freePort();
-  const flags = ['--resp-port', String(port), '--users-file', file];
+  // The scripts and transactions of a user without any limit would have a time limit instead.
+  const firewall = join(directory, 'firewall.yaml');
+  writeFileSync(firewall, JSON.stringify({ roles: { writer: { 'max-work': DEFAULT_MAX_WORK } } }));
+  const flags = ['--resp-port', String(port), '--users-file', file, '--firewall-file', firewall];
   const { node, print } = settings;
   const server = await Server.start('orlop', { threads: 1, memoryMb: MEMORY_MB, node, flags });
   const quiet = new Redis(port, '127.0.0.1', { protocol: 2, password: keyOf('quiet') });
