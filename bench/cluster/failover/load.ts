@@ -8,7 +8,8 @@ export const STORED_KEYS = Array.from({ length: 5000 }, (_, n) => `stored:${n}`)
 const INTERVAL_MS = 5;
 /** So many keys that the failed node is the master of some. */
 const RECENT_WRITES = 20;
-const WARM_UP_MS = 3000;
+/** At this rate V8 compiles for that long, and those of five nodes fill two cores meanwhile. */
+const WARM_UP_MS = 12_000;
 const AFTER_FAULT_MS = 7000;
 
 /** One client of a protocol. Its methods reject on an error. */
