@@ -43,7 +43,7 @@ it('a write at another owner wins over the last one of a master whose clock was 
   expect([...'abc'].map((id) => fleet.node(id).peek(key).value)).toEqual(Array(3).fill('second'));
 });
 
-it("a native client's forwarded writes are repeated in order once a frozen owner is demoted", () => {
+it('forwarded native writes are repeated in order once a frozen owner is demoted', () => {
   const fleet = new Fleet('abc', { hasDataDir: true, settings: { replicas: 2 } });
   const { world } = fleet;
   const { view } = fleet.node('b');

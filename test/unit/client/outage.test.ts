@@ -54,7 +54,7 @@ describe.each([1, 3])('with %d nodes', (count) => {
     expect(await atOnce(env, client.get('k'))).toMatchObject({ error: { code: 'DISCONNECTED' } });
   });
 
-  test('so does a call while all nodes hang, also after their connections are dropped', async () => {
+  test('so does a call while all nodes hang, also once they are disconnected', async () => {
     const env = new FakeEnvironment();
     const client = await new FakeCluster(env, ['a', 'b', 'c'].slice(0, count), count).connect();
     const states: string[] = [];
