@@ -46,6 +46,7 @@ const SET_SHARE = 0.1;
 const DRAIN_MS = 50;
 /** At 2,000 requests a second, V8 needs this long to optimize. */
 const PACED_WARM_UP_MS = 10_000;
+const REST_AFTER_MS = 12_000;
 /** The data commands that are not common are many, and get this share of the time. */
 const OTHERS_SHARE = 0.1;
 const SEED = 1;
@@ -136,7 +137,34 @@ const paced: Case['open'] = async (target, defer) => {
   return { run };
 };
 
-function plan(): [Setup, Case[]][] {
+/** An operation is a second without requests. Only the first round follows a load. */
+const resting: Case['open'] = async (target, defer) => {
+  await (await paced(target, defer)).run(PACED_WARM_UP_MS);
+  await sleep(REST_AFTER_MS);
+  return { run: (ms) => sleep(ms, ms / 1000) };
+};
+
+type Plan = readonly (readonly [Setup, readonly Case[]])[];
+
+const LOCAL_READS_SETUP = { ...SETUPS.forwarding, flags: ['--resp-reads', 'local'] };
+
+export function everydayPlan(): Plan {
+  const single = (how: string): Case => ({
+    name: `${REQUESTS_PER_SECOND} single requests a second, ${how}`,
+    open: paced,
+    warmUpMs: PACED_WARM_UP_MS,
+  });
+  const rest = {
+    name: `a second at rest, from ${REST_AFTER_MS / 1000} s after a load`,
+    open: resting,
+  };
+  return [
+    [{ ...SETUPS.forwarding, hasLog: true }, [single('with data logs'), rest]],
+    [LOCAL_READS_SETUP, [single('without logs, with local reads')]],
+  ];
+}
+
+function plan(): Plan {
   const mget = `MGET ${HUNDRED_STRINGS.join(' ')}`;
   const scripts = Object.entries(SCRIPTS).map(([name, [source, args]]) => ({
     name,
@@ -151,11 +179,9 @@ function plan(): [Setup, Case[]][] {
   const withLocalReads = dataCommands()
     .filter(({ means }) => means?.includes(COMMON))
     .map((it) => ({ ...it, name: it.name.replace('common', 'local reads'), means: [LOCAL_READS] }));
-  const name = `${REQUESTS_PER_SECOND} single requests a second, with data logs`;
   return [
     [SETUPS.forwarding, cases],
-    [{ ...SETUPS.forwarding, flags: ['--resp-reads', 'local'] }, withLocalReads],
-    [{ ...SETUPS.forwarding, hasLog: true }, [{ name, open: paced, warmUpMs: PACED_WARM_UP_MS }]],
+    [LOCAL_READS_SETUP, withLocalReads],
   ];
 }
 
@@ -168,10 +194,19 @@ async function sideOf({ open }: Case, deployment: Deployment, defer: Defer): Pro
 export async function benchPlainClient(settings: Settings): Promise<Row[]> {
   const [redis] = await findPeers(settings, settings.print, ['redis']);
   if (redis === undefined) return [];
-  const binaries: Binary[] = [ORLOP, ...settings.baseline.map(baselineAt), redis];
-  const comparison = new CpuComparison('plain-client', settings);
+  const binaries = [ORLOP, ...settings.baseline.map(baselineAt), redis];
+  return compareCases('plain-client', plan(), binaries, settings);
+}
+
+/** Prints one table. The ratios are to the last of the `binaries`. */
+export async function compareCases(
+  bench: string,
+  setups: Plan,
+  binaries: readonly Binary[],
+  settings: Settings,
+): Promise<Row[]> {
+  const comparison = new CpuComparison(bench, settings);
   const results = new Map<Case, Compared>();
-  const setups = plan();
   for (const [setup, cases] of setups) {
     const selected = cases.filter(({ name }) => isSelected(settings, name));
     if (selected.length === 0) continue;

@@ -87,7 +87,7 @@ export async function startReplicatedRedis({ path }: Binary, hasLog: boolean, de
   return { port, pids };
 }
 
-async function start(binary: Binary, setup: Setup, defer: Defer): Promise<Deployment> {
+export async function start(binary: Binary, setup: Setup, defer: Defer): Promise<Deployment> {
   const { flags = [], hasLog = false, threads = 1, isCluster = false } = setup;
   if (isCluster && binary.system === 'redis')
     return { binary, isCluster, ...(await startReplicatedRedis(binary, hasLog, defer)) };

@@ -11,3 +11,6 @@ export const writtenBytesOf = (pid: number): number => countOf(pid, 'write_bytes
 
 /** Bytes read from storage, excluding page cache hits. Throws if the process does not exist. */
 export const readBytesOf = (pid: number): number => countOf(pid, 'read_bytes');
+
+/** Bytes written to files and sockets. Throws if the process does not exist. */
+export const sentBytesOf = (pid: number): number => countOf(pid, 'wchar');
