@@ -1,3 +1,4 @@
+import { alignedTimers } from './alignedTimers.js';
 import { type Clock, systemClock } from './clock.js';
 import { type Random, systemRandom } from './random.js';
 import { systemTimers, type Timers } from './timers.js';
@@ -11,6 +12,6 @@ export interface Runtime {
 
 export const systemRuntime: Runtime = {
   clock: systemClock,
-  timers: systemTimers,
+  timers: alignedTimers(systemTimers, systemClock),
   random: systemRandom,
 };

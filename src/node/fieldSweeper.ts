@@ -2,6 +2,7 @@
  * Active expiry of hash fields (ADR 83). The master of a key removes them with an ordinary call, so
  * the change is logged, replicated and reported like a client's. Other copies only hide them.
  */
+import { alignedDelayMs } from '../base/alignedTimers.js';
 import { databaseOf, nameOf } from '../base/databases.js';
 import { mapKeyOf } from '../base/mapKey.js';
 import type { Runtime } from '../base/runtime.js';
@@ -33,6 +34,8 @@ export interface FieldSweeperDeps extends Pick<Runtime, 'clock' | 'timers'> {
 /** The pause between two passes over the due times, and between the steps of one. */
 const PERIOD_MS = 200;
 const STEP_PAUSE_MS = 1;
+/** The pause after a pass that has found no expired field. */
+const IDLE_PERIOD_MS = 500;
 const EXPIRE_FIELDS = textBytes('orlop.expirefields');
 
 /** It needs no other owner: they get the edit from the feed, or from repair. */
@@ -52,6 +55,7 @@ export class FieldSweeper {
   #arena = 0;
   /** A hash of this pass had more expired fields than one call removes. */
   #hasBacklog = false;
+  #hasFound = false;
 
   constructor(deps: FieldSweeperDeps) {
     this.#deps = deps;
@@ -82,6 +86,7 @@ export class FieldSweeper {
     const { keys, endsPass } = arenaLane.listDueHashes(clock.nowMs());
     if (endsPass) this.#arena = (this.#arena + 1) % lane.arenaLanes.length;
     const own = keys.filter((key) => (view.masterOf(key)?.id ?? view.self) === view.self);
+    this.#hasFound ||= own.length > 0;
     const distinct = new Map(own.map((key) => [mapKeyOf(key), key]));
     let pending = 1 + distinct.size;
     const finishOne = (): void => {
@@ -98,7 +103,10 @@ export class FieldSweeper {
 
   #continue(endsPass: boolean): void {
     const isLast = endsPass && this.#arena === 0;
-    this.#schedule(isLast && !this.#hasBacklog ? PERIOD_MS : STEP_PAUSE_MS);
-    if (isLast) this.#hasBacklog = false;
+    const periodMs = this.#hasFound ? PERIOD_MS : alignedDelayMs(this.#deps.clock, IDLE_PERIOD_MS);
+    this.#schedule(isLast && !this.#hasBacklog ? periodMs : STEP_PAUSE_MS);
+    if (!isLast) return;
+    this.#hasBacklog = false;
+    this.#hasFound = false;
   }
 }

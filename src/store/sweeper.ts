@@ -13,6 +13,7 @@
  * then hurries through a pass. Until its end, the counts of keys include the cleared ones.
  */
 
+import { alignedDelayMs } from '../base/alignedTimers.js';
 import type { Clock } from '../base/clock.js';
 import type { Futex } from '../base/futex.js';
 import type { Timer, Timers } from '../base/timers.js';
@@ -23,6 +24,9 @@ import type { Lane, StoreLane } from './lane.js';
 const PASS_MS = 10_000;
 /** Delay between slices; a shorter one makes the slices smaller. */
 const PERIOD_MS = 50;
+/** While the store changes, slices are further apart until they have this many lines. */
+const MIN_SLICE_LINES = 4096;
+const MAX_BUSY_PERIOD_MS = 250;
 /** Delay between slices while many expired items are found. */
 const EAGER_PERIOD_MS = 5;
 /** Delay between slices after a clear, and between the steps of shrinking. */
@@ -44,6 +48,11 @@ const EAGER_LINES = 16;
 const SHRINK_WORK = 4096;
 /** Attempts to enter the exclusive section: a millisecond or two, for a descheduled thread. */
 const ENTER_ATTEMPTS = 32;
+
+/** A small table is swept less often, because waking up costs more than a slice of it. */
+function periodOf(passLines: number): number {
+  return Math.min(MAX_BUSY_PERIOD_MS, Math.max(PERIOD_MS, (MIN_SLICE_LINES * PASS_MS) / passLines));
+}
 
 /** Runs one step of shrinking an arena. Returns false if it has to be tried again later. */
 export function shrinkStep(lane: Lane, work = SHRINK_WORK): boolean {
@@ -112,7 +121,9 @@ export class Sweeper {
   }
 
   #schedule(delayMs: number): void {
-    this.#timer = this.#timers.after(delayMs, () => this.#sweep()).unref();
+    this.#timer = this.#timers
+      .after(alignedDelayMs(this.#clock, delayMs), () => this.#sweep())
+      .unref();
   }
 
   #sweep(): void {
@@ -154,7 +165,7 @@ export class Sweeper {
     }
     if (this.#remainingLines <= 0 && !this.#isAfterClear) return IDLE_PERIOD_MS;
     // Without writes, the same rate is reached with fewer wake-ups and larger slices.
-    const periodMs = isChanged ? PERIOD_MS : IDLE_PERIOD_MS;
+    const periodMs = isChanged ? periodOf(passLines) : IDLE_PERIOD_MS;
     const lines = this.#isAfterClear ? passLines : Math.ceil((passLines * periodMs) / PASS_MS);
     const { swept, removed } = this.#sweepLines(lines);
     if (removed * EAGER_LINES > swept) return EAGER_PERIOD_MS;

@@ -151,6 +151,7 @@ it('periodic repair finds a planted difference, with one tree for all peers', as
   const trees = fixture.total('trees');
   await cluster.sleep(600_000);
   expect(fixture.nodesWith('old 7')).toEqual(cluster.members);
-  // The node that has been repaired builds a second one.
-  expect(fixture.total('trees') - trees).toBeLessThanOrEqual(4);
+  // The node that has been repaired builds a second one, and so does its next peer if the cutoff
+  // has moved on meanwhile.
+  expect(fixture.total('trees') - trees).toBeLessThanOrEqual(5);
 });

@@ -15,6 +15,7 @@
  * with flow control.
  */
 
+import { alignedDelayMs } from '../../base/alignedTimers.js';
 import type { Runtime } from '../../base/runtime.js';
 import type { Timer } from '../../base/timers.js';
 import { RPC_BODY_MAX, type Rpc, type RpcCallback, type RpcHandler } from '../transport/rpc.js';
@@ -25,6 +26,8 @@ import { encodeMessage } from './packetWriter.js';
 
 /** How long an inbound request is retained for deduplication, from its first fragment. */
 export const RETENTION_MS = 15_000;
+/** Requests may be kept this much longer, so that several expire in one wake-up. */
+const RETENTION_SLACK_MS = 500;
 /** Maximum retained inbound requests. Beyond it, the oldest expire early. */
 const INBOUND_MAX = 4_096;
 /** Maximum total size of retained inbound requests, in bytes. */
@@ -183,7 +186,8 @@ export class UdpRpc implements Rpc {
       timer.cancel();
       this.#expire(key, bootId, call, bytes);
     };
-    const timer = this.#deps.timers.after(RETENTION_MS, expire);
+    const { clock, timers } = this.#deps;
+    const timer = timers.after(RETENTION_MS + alignedDelayMs(clock, RETENTION_SLACK_MS), expire);
     const inbound: InboundRequest = {
       reassembler,
       timer,

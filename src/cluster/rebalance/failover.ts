@@ -16,6 +16,7 @@
  * No state here needs to survive a crash: a restarted node polls, streams and rolls back again.
  */
 
+import { alignedDelayMs } from '../../base/alignedTimers.js';
 import { attempt, interrupt, runTask, type Task } from '../../base/task.js';
 import type { Timer } from '../../base/timers.js';
 import { type Change, ownershipKey } from '../../topology/change.js';
@@ -206,7 +207,9 @@ export class Failover {
     handover.setOwnState(this.#isStopping, stopsWriting);
     if (stepsDown || this.#onSteppedDown) this.#schedule(TICK_MS.steppingDown);
     else if (view.hasPeers || isDemoted)
-      this.#schedule(isDemoted || !view.hasRejoined ? TICK_MS.rejoining : TICK_MS.idle);
+      this.#schedule(
+        isDemoted || !view.hasRejoined ? TICK_MS.rejoining : alignedDelayMs(clock, TICK_MS.idle),
+      );
     const step = nextStep(facts, stepsDown ? forMs : undefined);
     // A node without peers has no ticks that would end its wait, and says why it has no cluster.
     this.waits.record(view.hasPeers ? step : { phase: step.phase });

@@ -6,7 +6,9 @@
  *
  * The miniature caches are created for the first sampled request, so an unused store has none.
  */
+
 import { isDeepStrictEqual } from 'node:util';
+import { alignedDelayMs } from '../../base/alignedTimers.js';
 import { CLEAR_ALL, type ClearVersions } from '../../base/databases.js';
 import { messageOf } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
@@ -177,7 +179,7 @@ export class HitRatioEstimator {
   /** A failure, such as a lack of address space for the miniatures, must not stop the node. */
   #run(): void {
     try {
-      this.#schedule(this.#step() ? STEP_MS : IDLE_STEP_MS);
+      this.#schedule(this.#step() ? STEP_MS : alignedDelayMs(this.#deps.clock, IDLE_STEP_MS));
     } catch (error) {
       this.stop();
       this.#deps.log.warn({ reason: messageOf(error) }, 'hit ratio curve failed and is now off');
