@@ -17,3 +17,20 @@ export function clockOf(source: { now(): number }): Clock {
 const { nodeTiming } = performance as { readonly nodeTiming?: { readonly idleTime: number } };
 
 export const systemClock: Clock = { ...clockOf(performance), idleMs: () => nodeTiming?.idleTime };
+
+/** Tells the first event after a wait from those of a busy thread, which are worth batching. */
+export class IdleWatch {
+  readonly #clock: Clock;
+  #idleMs: number | undefined;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  /** Whether the thread's event loop has waited since the last call. */
+  hasWaited(): boolean {
+    const before = this.#idleMs;
+    this.#idleMs = this.#clock.idleMs?.();
+    return this.#idleMs !== before;
+  }
+}

@@ -7,6 +7,7 @@
  * A frozen or cut-off peer closes nothing. So a link that owes responses and delivers nothing is
  * pinged, and counts as *silent* if the ping has no response either.
  */
+import { IdleWatch } from '../../base/clock.js';
 import { coalesce } from '../../base/coalesce.js';
 import { IdTable } from '../../base/idTable.js';
 import { ignore } from '../../base/ignore.js';
@@ -130,10 +131,14 @@ export class Forwarder {
   readonly #deps: ForwarderDeps;
   readonly #peers = new Map<string, PeerConnection>();
   readonly #flushSoon: () => void;
+  readonly #idleWatch: IdleWatch;
   #timer: Timer | undefined;
+  /** Whether a request has been made since the last check, so that the timer is worth keeping. */
+  #wasUsed = false;
 
   constructor(deps: ForwarderDeps) {
     this.#deps = deps;
+    this.#idleWatch = new IdleWatch(deps.clock);
     this.#flushSoon = coalesce(deps.timers, () => {
       for (const peer of this.#peers.values()) this.#flush(peer);
     });
@@ -190,6 +195,7 @@ export class Forwarder {
     if (!this.#makeRoom(peer, opcode, request.length, pending, prefix)) return;
     peer.frame.data(request);
     addPending(peer, request.length, pending);
+    this.#flushSoon();
   }
 
   /** Like `request`, for the reader's current request, and without allocating. */
@@ -204,22 +210,27 @@ export class Forwarder {
     if (!this.#makeRoom(peer, opcode, end - at, pending, prefix)) return;
     copyRange(view, at, end, peer.frame);
     addPending(peer, end - at, pending);
+    this.#flushSoon();
   }
 
   /** Sends many requests to a member, without allocating for each. The frame is copied. */
   requestBatch(member: Member, batch: RequestBatch): void {
-    this.#addBatch(member, batch, { callback: () => batch.done(false) });
+    const sender = { callback: () => batch.done(false) };
+    if (this.#addBatch(this.#peerFor(member), batch, sender)) this.#flushSoon();
   }
 
   /** Like `requestBatch`, for `count` requests. Returns false unless they can be sent now. */
   relayBatch(member: Member, batch: RequestBatch, count: number): boolean {
-    if (!this.#peerFor(member).link.up || !this.#addBatch(member, batch, undefined)) return false;
+    const peer = this.#peerFor(member);
+    if (!peer.link.up || !this.#addBatch(peer, batch, undefined)) return false;
     this.relayed += count;
+    // A single request that has woken the thread is mostly alone, and would wait for nothing.
+    if (count === 1 && this.#idleWatch.hasWaited()) this.#flush(peer);
+    else this.#flushSoon();
     return true;
   }
 
-  #addBatch(member: Member, batch: RequestBatch, sender: Sender | undefined): boolean {
-    const peer = this.#peerFor(member);
+  #addBatch(peer: PeerConnection, batch: RequestBatch, sender: Sender | undefined): boolean {
     const opcode = batch.frame[REQUEST_OPCODE_AT] ?? 0;
     if (!this.#makeRoom(peer, opcode, batch.frame.length, sender, batch.fence)) return false;
     const { frame, nextId: firstId } = peer;
@@ -268,7 +279,7 @@ export class Forwarder {
       peer.nextId = peer.pending.nextFreeId(peer.nextId);
       assignId(peer, 0);
     }
-    this.#flushSoon();
+    this.#wasUsed = true;
     this.#timer ??= this.#deps.timers.every(TIMEOUT_CHECK_MS, this.#expireRequests);
     return true;
   }
@@ -418,7 +429,9 @@ export class Forwarder {
       }
     }
     for (const peer of this.#peers.values()) failBatches(peer, nowMs, this.#isBusy(peer));
-    if (!this.idle) return;
+    const wasUsed = this.#wasUsed;
+    this.#wasUsed = false;
+    if (wasUsed || !this.idle) return;
     this.#timer?.cancel();
     this.#timer = undefined;
   };

@@ -3,6 +3,7 @@
  * their writes. A system call leaves the CPU's caches and branch predictors cold, which costs a
  * tenth of a pipelined command if the connections are served one by one.
  */
+import { IdleWatch } from '../../base/clock.js';
 import { coalesce, microtasks } from '../../base/coalesce.js';
 import type { Runtime } from '../../base/runtime.js';
 import { copyShared } from '../../store/sharedMemoryCopy.js';
@@ -33,7 +34,7 @@ export class ReadBatch {
   readonly memory: Uint8Array;
   readonly #workspace: Workspace;
   readonly #clock: Deps['clock'];
-  #idleMs: number | undefined;
+  readonly #idleWatch: IdleWatch;
   #end = BATCH_AT;
   readonly #connections = new Array<BatchedConnection | undefined>(MAX_CONNECTIONS);
   readonly #replyBuffers: readonly Uint8Array[];
@@ -52,6 +53,7 @@ export class ReadBatch {
 
   private constructor(workspace: Workspace, { clock, timers }: Deps) {
     this.#clock = clock;
+    this.#idleWatch = new IdleWatch(clock);
     this.memory = workspace.input;
     this.#workspace = workspace;
     this.#replyBuffers = Array.from({ length: MAX_CONNECTIONS - 1 }, (_, n) =>
@@ -67,7 +69,8 @@ export class ReadBatch {
   add(connection: BatchedConnection, bytes: Uint8Array, at: number, length: number): number {
     // A stream may deliver input from within a write.
     if (length > MAX_READ_BYTES || this.nowMs !== undefined) return 0;
-    if (this.#count === 0 && this.#hasWaited()) return 0;
+    // The read that wakes the thread is mostly alone, and a batch of one only adds work.
+    if (this.#count === 0 && this.#idleWatch.hasWaited()) return 0;
     if (this.#end + length > REPLIES_AT || this.#count === MAX_CONNECTIONS) this.#run();
     const { core, inputAt } = this.#workspace;
     const to = this.#end;
@@ -78,13 +81,6 @@ export class ReadBatch {
     this.#connections[this.#count++] = connection;
     this.#runSoon();
     return to;
-  }
-
-  /** The read that wakes the thread is mostly alone, and a batch of one only adds work. */
-  #hasWaited(): boolean {
-    const before = this.#idleMs;
-    this.#idleMs = this.#clock.idleMs?.();
-    return this.#idleMs !== before;
   }
 
   /** Runs a connection whose blocked command can go on, with the others, before any further I/O. */
