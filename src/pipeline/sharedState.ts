@@ -265,8 +265,10 @@ export class SharedState {
   }
 
   #minOf(counter: number): number {
-    const lanes = Array.from({ length: this.lanes }, (_, lane) => lane);
-    return Math.min(...lanes.map((lane) => this.counters(lane)[counter] ?? 0));
+    let min = Number.POSITIVE_INFINITY;
+    for (let lane = 0; lane < this.lanes; lane++)
+      min = Math.min(min, this.counters(lane)[counter] ?? 0);
+    return min;
   }
 
   counters(lane: number): ThreadCounters {

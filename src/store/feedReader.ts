@@ -52,7 +52,7 @@ const MARK_SPINS = 1000;
 /** Whether a record is padding up to the end of the ring. */
 const isPadding = (kindWord: number): boolean => (kindWord & 0xff) === PADDING;
 
-/** Changes with each write to a database that is not durable. */
+/** Changes with each write of this node to a database that is not durable. */
 export function cacheRecordsOf(feeds: readonly FeedReader[]): number {
   let sum = 0;
   for (const { cacheRecords } of feeds) sum = (sum + cacheRecords) | 0;
@@ -97,6 +97,8 @@ export class FeedReader {
   #position: number;
   /** The head position captured by the last `mark`. */
   #marked: number;
+  /** The last reading of the head, which the position cannot have passed. */
+  #lastHead: number;
 
   /** Starts at the consumer's tail, the first unreleased record. */
   constructor(core: Core, memory: WasmMemory, lane: number, consumer: FeedConsumer) {
@@ -118,11 +120,13 @@ export class FeedReader {
     this.#ticketWord = core.constant('H_TICKET') / 8;
     this.#position = Atomics.load(this.#words, this.#tailWord);
     this.#marked = this.#position;
+    this.#lastHead = this.#position;
   }
 
   /** Advances to the next published record and loads its fields; false if there is none. */
   next(): boolean {
-    return this.#nextBefore(this.head);
+    // The writer changes the head with every record, so each reading of it is a cache miss.
+    return this.#nextBefore(this.#lastHead) || this.#nextBefore(this.head);
   }
 
   /** Like `next`, up to the mark, which `next` must not have passed. */
@@ -168,7 +172,7 @@ export class FeedReader {
 
   /** Discards all published records. */
   skip(): void {
-    this.#position = Atomics.load(this.#words, this.#headWord);
+    this.#position = this.head;
     this.release();
   }
 
@@ -179,7 +183,8 @@ export class FeedReader {
 
   /** End of the published records, modulo 2^32. */
   get head(): number {
-    return Atomics.load(this.#words, this.#headWord);
+    this.#lastHead = Atomics.load(this.#words, this.#headWord);
+    return this.#lastHead;
   }
 
   /** The head at the last `mark` or `markHead`. */
@@ -192,7 +197,7 @@ export class FeedReader {
     return Atomics.load(this.#words, this.#cutWord);
   }
 
-  /** The number of records ever begun outside the durable databases, modulo 2^32. */
+  /** This node's own records that were ever begun outside the durable databases, modulo 2^32. */
   get cacheRecords(): number {
     return Atomics.load(this.#words, this.#cacheRecordsWord);
   }
@@ -220,7 +225,7 @@ export class FeedReader {
     const words = this.#words;
     const prepared = Atomics.load(words, this.#preparedWord);
     for (let spin = 0; spin < MARK_SPINS; spin++) {
-      const head = Atomics.load(words, this.#headWord);
+      const { head } = this;
       this.#marked = head;
       if (((head - prepared) | 0) >= 0) return true;
       // The prepared record was dropped because the write did not happen.

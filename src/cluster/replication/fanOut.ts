@@ -14,8 +14,10 @@
 
 import { databaseOf, isInMask } from '../../base/databases.js';
 import { routingSlotOf, SLOTS } from '../../base/slot.js';
+import { FrameWriter } from '../../protocol/frameWriter.js';
 import type { FeedReader } from '../../store/feedReader.js';
 import type { NodeContext } from './nodeContext.js';
+import { encodeReplicatedWrite } from './replicatedWrite.js';
 import type { Sender } from './sender.js';
 import { TicketOrder } from './ticketOrder.js';
 
@@ -31,6 +33,46 @@ export interface FanOutDeps extends Pick<NodeContext, 'clock' | 'view' | 'progre
 
 /** Positions wrap at 2^32, so a lag must stay below 2^31. A feed's ring may take half of that. */
 const LAG_MAX_BYTES = 2 ** 30;
+/** A batch stays in the first-level cache while it is copied for each peer. */
+const BATCH_BYTES = 8 * 1024;
+
+/**
+ * The senders of the keys with the same owners. Small writes are encoded once for all of them, and
+ * handed over in batches.
+ */
+class Route {
+  readonly #senders: readonly Sender[];
+  readonly #batch = new FrameWriter(0);
+  #count = 0;
+
+  constructor(senders: readonly Sender[]) {
+    this.#senders = senders;
+  }
+
+  put(feed: FeedReader, nowMs: number): void {
+    const isSmall = feed.kind !== 'edit' && feed.keyLength + feed.valueLength < BATCH_BYTES;
+    if (isSmall && this.#senders.length > 1) {
+      encodeReplicatedWrite(this.#batch, 0, feed, nowMs);
+      this.#count++;
+      if (this.#batch.at >= BATCH_BYTES) this.flush();
+      return;
+    }
+    this.flush();
+    for (const sender of this.#senders) sender.put(feed, nowMs);
+  }
+
+  get isEmpty(): boolean {
+    return this.#count === 0;
+  }
+
+  flush(): void {
+    if (this.isEmpty) return;
+    const requests = this.#batch.frame();
+    for (const sender of this.#senders) sender.putRequest(requests, this.#count);
+    this.#batch.clear();
+    this.#count = 0;
+  }
+}
 
 export class FanOut {
   /** The connected peers for which the last pump had writes. */
@@ -38,10 +80,12 @@ export class FanOut {
   /** Replicates the durable databases within this cluster, once there are any. */
   durable: { readonly databases: number; deliveredRound(id: string): number } | undefined;
   readonly #deps: FanOutDeps;
-  /** The senders for each slot, computed lazily. */
-  readonly #routes = new Array<readonly Sender[] | undefined>(SLOTS);
+  /** The route of each slot, computed lazily. */
+  readonly #routes = new Array<Route | undefined>(SLOTS);
   /** Routes interned by owner ids. There are few distinct ones, so they stay in the CPU cache. */
-  readonly #internedRoutes = new Map<string, readonly Sender[]>();
+  readonly #internedRoutes = new Map<string, Route>();
+  /** The routes that may have a batch. It is empty between pumps. */
+  readonly #unflushed: Route[] = [];
   /** The current round, and the position that each feed must reach to end it. */
   #round: { readonly number: number; readonly heads: readonly number[] } | undefined;
   #completedRound = 0;
@@ -86,9 +130,11 @@ export class FanOut {
     this.#awaited.clear();
   }
 
-  /** Hands newly published records to the senders. Returns true if more remain to be read. */
+  /** Hands newly published records to the senders. Returns true if another pump is due. */
   pump(): boolean {
     const { feeds } = this.#deps;
+    // A request that has begun to wait during an earlier pump's round needs the next one too.
+    const hasEarlierRound = this.#round !== undefined;
     this.#round ??= {
       number: this.#deps.progress.beginRound(),
       heads: feeds.map(({ head }) => head),
@@ -109,7 +155,7 @@ export class FanOut {
       sender.tick(nowMs);
       this.#deps.progress.setCopying(row, sender.isCopying);
     }
-    return more;
+    return more || (hasEarlierRound && this.#round === undefined);
   }
 
   /** Pumps what has been published so far. Writers may never let the feeds become empty. */
@@ -148,6 +194,7 @@ export class FanOut {
     this.#hasWithheld = false;
     let more = false;
     for (const order of this.#orders) if (order.read()) more = true;
+    this.#flushRoutes();
     if (this.#hasWithheld) this.#markAllDropped();
     for (const [feedIndex, feed] of feeds.entries()) {
       if (feed.pendingBytes === 0) continue;
@@ -166,13 +213,22 @@ export class FanOut {
       return;
     }
     if (feed.kind === 'clear') {
+      this.#flushRoutes();
       for (const { sender } of this.#deps.peers.values()) sender.put(feed, nowMs);
       return;
     }
     const durable = this.durable?.databases ?? 0;
-    if (durable === 0 || !isInMask(durable, databaseOf(feed.memory, feed.keyAt, feed.valueAt)))
-      for (const sender of this.#routeOf(feed)) sender.put(feed, nowMs);
+    if (durable === 0 || !isInMask(durable, databaseOf(feed.memory, feed.keyAt, feed.valueAt))) {
+      const route = this.#routeOf(feed);
+      if (route.isEmpty) this.#unflushed.push(route);
+      route.put(feed, nowMs);
+    }
     this.#deps.remotes?.put(feed, nowMs);
+  }
+
+  #flushRoutes(): void {
+    for (const route of this.#unflushed) route.flush();
+    this.#unflushed.length = 0;
   }
 
   /** A pending write may be waiting for a record that was withheld, so invalidate all positions. */
@@ -180,11 +236,11 @@ export class FanOut {
     for (const { row } of this.#deps.peers.values()) this.#deps.progress.markDropped(row);
   }
 
-  #routeOf(feed: FeedReader): readonly Sender[] {
+  #routeOf(feed: FeedReader): Route {
     const { view } = this.#deps;
     const isHash = view.topology?.partitioner === 'hash';
     if (!isHash || view.previousPlacement !== undefined)
-      return this.#sendersFor(view.groupsOf(feed.key()));
+      return this.#routeTo(view.groupsOf(feed.key()));
     // With a copy on every member, all slots have the same route.
     const isUniform = view.placement?.copies === view.placement?.members.length;
     const slot = isUniform
@@ -192,17 +248,18 @@ export class FanOut {
       : routingSlotOf(view.unsharded, feed.memory, feed.keyAt, feed.valueAt);
     let route = this.#routes[slot];
     if (route === undefined) {
-      route = this.#sendersFor(view.groupsOfSlot(slot));
+      route = this.#routeTo(view.groupsOfSlot(slot));
       this.#routes[slot] = route;
     }
     return route;
   }
 
-  #sendersFor(groups: readonly (readonly { readonly id: string }[])[]): readonly Sender[] {
+  #routeTo(groups: readonly (readonly { readonly id: string }[])[]): Route {
     const ids = [...new Set(groups.flatMap((group) => group.map(({ id }) => id)))];
     const name = ids.join();
     const route =
-      this.#internedRoutes.get(name) ?? ids.flatMap((id) => this.#deps.peers.get(id)?.sender ?? []);
+      this.#internedRoutes.get(name) ??
+      new Route(ids.flatMap((id) => this.#deps.peers.get(id)?.sender ?? []));
     this.#internedRoutes.set(name, route);
     return route;
   }

@@ -45,6 +45,10 @@ export class Outbox {
     return this.#records.length - this.#head;
   }
 
+  get hasUnsent(): boolean {
+    return this.#sent < this.end;
+  }
+
   get bytes(): number {
     return this.#queuedBytes;
   }

@@ -21,7 +21,8 @@ import { FrameWriter } from '../../protocol/frameWriter.js';
 import { RequestReader } from '../../protocol/requestReader.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { FIRST_ERROR, STATUS } from '../../protocol/status.js';
-import { FLAG_EDIT_RECORD, ID_AT } from '../../protocol/wire.js';
+import { FLAG_EDIT_RECORD, ID_AT, SIZE_AT } from '../../protocol/wire.js';
+import { allocateFrame, FRAME_BYTES, freeFrame, withPrefix } from './frameBuffers.js';
 import { Outbox, type OutboxLimits } from './outbox.js';
 import { encodeReplicatedWrite, type FeedRecord } from './replicatedWrite.js';
 import { type LocalStore, WholeValues } from './wholeValues.js';
@@ -53,10 +54,6 @@ export interface FencePrefix {
   readonly expectsResponse: boolean;
 }
 
-/** A frame is closed once it reaches this size. */
-const FRAME_BYTES = 64 * 1024;
-/** Room for the longest fence before each frame, so that sending it needs no second copy. */
-const FENCE_BYTES = 96;
 /** Retry delay after a transient error. */
 const RETRY_MS = 100;
 /** Retry delay after a disk error, which usually needs an operator. */
@@ -145,6 +142,12 @@ export class Sender {
     return this.#openCount === 0 && this.#outbox.lag === 0;
   }
 
+  /** Whether any write depends on `tick` or `flush`, and not only on a response. */
+  get needsTicks(): boolean {
+    const hasUnsent = this.#openCount > 0 || this.#outbox.hasUnsent;
+    return hasUnsent || this.#retryAtMs.size > 0 || this.#fallback?.values.isPending === true;
+  }
+
   /** The position after the last non-empty frame, including the open one. */
   #end(): number {
     return this.#outbox.end + (this.#openCount > 0 ? 1 : 0);
@@ -176,16 +179,19 @@ export class Sender {
     this.#closeFrameIfNeeded(record.keyLength + record.valueLength);
     if (record.kind === 'edit') this.sentEdits++;
     encodeReplicatedWrite(this.#open, this.#idOf(this.#outbox.end), record, nowMs);
-    this.#afterAppend();
+    this.#afterAppend(1);
   }
 
-  /** Queues a write that is already encoded as a request. */
-  putRequest(request: Uint8Array): void {
-    this.#closeFrameIfNeeded(request.length);
-    const { at } = this.#open;
-    this.#open.data(request);
-    this.#open.view.setUint32(at + ID_AT, this.#idOf(this.#outbox.end), true);
-    this.#afterAppend();
+  /** Queues a write that is already encoded as a request, or `count` of them in one frame. */
+  putRequest(requests: Uint8Array, count = 1): void {
+    this.#closeFrameIfNeeded(requests.length);
+    const id = this.#idOf(this.#outbox.end);
+    let { at } = this.#open;
+    this.#open.data(requests);
+    const { view } = this.#open;
+    for (let n = 0; n < count; n++, at += view.getUint32(at + SIZE_AT, true))
+      view.setUint32(at + ID_AT, id, true);
+    this.#afterAppend(count);
   }
 
   /** A large write gets its own frame, so that its rejection does not affect other writes. */
@@ -196,15 +202,15 @@ export class Sender {
       this.#closeFrame();
   }
 
-  #afterAppend(): void {
-    if (this.#openCount++ === 0) this.#openTopologyVersion = this.#deps.topologyVersion?.() ?? 0;
+  #afterAppend(count: number): void {
+    if (this.#openCount === 0) this.#openTopologyVersion = this.#deps.topologyVersion?.() ?? 0;
+    this.#openCount += count;
     if (this.#open.at >= FRAME_BYTES) this.#closeFrame();
   }
 
   #closeFrame(): void {
     if (this.#openCount === 0) return;
-    const { buffer } = Buffer.allocUnsafeSlow(FENCE_BYTES + this.#open.at);
-    const bytes = new Uint8Array(buffer, FENCE_BYTES);
+    const bytes = allocateFrame(this.#open.at);
     bytes.set(this.#open.frame());
     const frame = this.#outbox.add(bytes);
     const count = this.#openCount;
@@ -319,9 +325,7 @@ export class Sender {
     state.retryDelayMs = 0;
     state.status = STATUS.OK;
     state.minFutureVersion = ABOVE_ALL_VERSIONS;
-    const fenced = new Uint8Array(bytes.buffer, FENCE_BYTES - (fence?.bytes.length ?? 0));
-    if (fence !== undefined) fenced.set(fence.bytes);
-    send(fenced);
+    send(fence === undefined ? bytes : withPrefix(fence.bytes, bytes));
   }
 
   /** Discards all unacknowledged frames without passing them to `onDropped`. */
@@ -354,6 +358,25 @@ export class Sender {
       if (nowMs < dueMs) continue;
       this.#retryAtMs.delete(frame);
       this.#transmit(frame, send);
+    }
+  }
+
+  /** Handles the remaining responses of a message. */
+  receiveAll(responses: ResponseReader, nowMs: number): void {
+    let id = -1;
+    let state: FrameState | undefined;
+    while (responses.next()) {
+      if (responses.id !== id) {
+        id = responses.id;
+        state = id < WHOLE_VALUE_ID ? this.#frames.get(this.#frameOf(id)) : undefined;
+      }
+      // Nearly every response is a success that does not complete its frame.
+      if (responses.status === STATUS.OK && state !== undefined && state.pendingResponses > 1)
+        state.pendingResponses--;
+      else {
+        this.receive(responses, nowMs);
+        id = -1;
+      }
     }
   }
 
@@ -453,7 +476,10 @@ export class Sender {
 
   #acknowledge(): void {
     let { base } = this.#outbox;
-    while (this.#frames.get(base)?.isDone === true) this.#frames.delete(base++);
+    for (; this.#frames.get(base)?.isDone === true; base++) {
+      this.#frames.delete(base);
+      freeFrame(this.#outbox.at(base));
+    }
     if (base === this.#outbox.base) return;
     this.#outbox.acknowledge(base);
     invariant(this.#frames.size === this.#outbox.lag, 'every queued frame has a state');

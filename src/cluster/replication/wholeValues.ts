@@ -73,6 +73,10 @@ export class WholeValues {
     this.#deps = deps;
   }
 
+  get isPending(): boolean {
+    return this.#keys.size > 0;
+  }
+
   /** Calls back once the peer has this version of the key or a newer one, or after `onRejected`. */
   replace(key: Uint8Array, version: bigint, done: () => void): void {
     const name = Buffer.from(key).toString('latin1');
