@@ -264,7 +264,7 @@ export const L_CLEAR_SEEN: u32 = 72;
 export const L_VERSION_BEFORE_CLEAR: u32 = 80;
 /** The lane's unfinished changes of durable databases: see `consistentCut.ts`. */
 export const L_CUT_WORD: u32 = 88;
-/** Counts the lane's feed records of other databases, and wraps. */
+/** Counts the lane's feed records of other databases, except those of peers, and wraps. */
 export const L_CACHE_RECORDS: u32 = 92;
 /** The database plus 1 of a commit that has begun to write, in one of its arenas; else 0. */
 export const L_DECIDED: u32 = 96;

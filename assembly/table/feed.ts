@@ -189,7 +189,7 @@ function reserveRecord(bytes: u32, isOfDurable: bool): u32 {
   store<u32>(record, 0);
   store<u32>(laneAt, head + bytes, L_FEED_PREPARED);
   if (isOfDurable) beginDurableWrite();
-  else store<u32>(laneAt, load<u32>(laneAt, L_CACHE_RECORDS) + 1, L_CACHE_RECORDS);
+  else store<u32>(laneAt, load<u32>(laneAt, L_CACHE_RECORDS) + u32(origin == 0), L_CACHE_RECORDS);
   return record;
 }
 

@@ -6,11 +6,12 @@
  *                           └ dropped ─▶ hints ─▶ sender, once the peer is connected
  *
  * It runs on the main thread, next to the listener and gossip, so each tick does little work. A
- * tick pumps the feeds and does the housekeeping; a wake-up only pumps. When idle, the replicator
- * sets its `SleepFlag`, so that the next write wakes it, and ticks only for the housekeeping.
+ * tick pumps the feeds and does the housekeeping; a wake-up only pumps. While writes are few, the
+ * replicator sets its `SleepFlag`, so that each one wakes it, and ticks only for the housekeeping.
  * Durable writes ask for their own cuts, so they alone do not keep the ticks frequent.
  */
 
+import { alignedDelayMs } from '../base/alignedTimers.js';
 import { coalesce } from '../base/coalesce.js';
 import { invariant } from '../base/invariant.js';
 import { sleep, type Timer } from '../base/timers.js';
@@ -93,6 +94,8 @@ export interface ReplicatorDeps
 const FRAME_MS = 5;
 const MIN_TICK_MS = 10;
 const MAX_TICK_MS = 50;
+/** Writes leave at once, until their pumps are this far ahead of the rate of the ticks. */
+const BURST_MS = 50;
 /**
  * Delay while asleep. It must be far below what the `CatchUpGate` takes for a pause. It also
  * bounds the delay of a write whose thread died before it could wake the replicator.
@@ -139,6 +142,9 @@ export class Replicator {
   /** Whether it is asleep for the cache, while durable databases are written to. */
   #isOnlyDurable = false;
   #housekeepingDueMs = 0;
+  /** When the pumps so far would have ended, had each been followed by the delay of a tick. */
+  #pacedUntilMs = 0;
+  #pacedRecords = 0;
   /** The sum of the feed positions at the last tick. */
   #tickPosition = 0;
   #tickCacheRecords = 0;
@@ -379,7 +385,7 @@ export class Replicator {
     this.notifier.tick(nowMs, this.#notices, this.remotes?.clusters);
     if (!hasWrites || nowMs >= this.#housekeepingDueMs || this.#hasBacklog())
       this.#runHousekeeping(nowMs);
-    this.#scheduleNextTick();
+    this.#scheduleNextTick(nowMs);
   }
 
   /** Whether hints, a rejoin or remote clusters need every tick. */
@@ -403,10 +409,11 @@ export class Replicator {
     this.remotes?.tick(nowMs);
   }
 
-  #scheduleNextTick(): void {
+  #scheduleNextTick(nowMs: number): void {
     const { sleepFlag, cacheSleepFlag } = this.#deps.progress;
-    const position = this.#feeds.reduce((sum, feed) => sum + feed.position, 0);
-    const isActive = position !== this.#tickPosition || this.durable?.isSending === true;
+    const position = this.#position;
+    const needsTicks = this.#exceedsRate(nowMs) || this.#hasBacklog() || this.durable !== undefined;
+    const isActive = (position !== this.#tickPosition && needsTicks) || !!this.durable?.isSending;
     const hasCacheWrites = (): boolean => cacheRecordsOf(this.#feeds) !== this.#tickCacheRecords;
     const isOnlyDurable = isActive && this.durable?.isUrgent === false && !this.#hasBacklog();
     const maySleep = (isOnlyDurable || !isActive) && !this.#isWaiting();
@@ -418,11 +425,41 @@ export class Replicator {
     this.#tickPosition = position;
     this.#tickCacheRecords = cacheRecordsOf(this.#feeds);
     this.#isOnlyDurable = this.#isAsleep && isActive;
-    if (this.#isAsleep) this.#schedule(isActive ? MAX_TICK_MS : ASLEEP_MS);
-    else {
-      const frames = this.#hasBacklog() || this.notifier.isBusy ? 0 : this.#fanOut.busyPeers;
-      this.#schedule(Math.min(Math.max(frames * FRAME_MS, MIN_TICK_MS), MAX_TICK_MS));
-    }
+    if (!this.#isAsleep) this.#schedule(this.#tickMs);
+    else this.#schedule(isActive ? MAX_TICK_MS : alignedDelayMs(this.#deps.clock, ASLEEP_MS));
+  }
+
+  get #position(): number {
+    return this.#feeds.reduce((sum, feed) => sum + feed.position, 0);
+  }
+
+  get #tickMs(): number {
+    const frames = this.#hasBacklog() || this.notifier.isBusy ? 0 : this.#fanOut.busyPeers;
+    return Math.min(Math.max(frames * FRAME_MS, MIN_TICK_MS), MAX_TICK_MS);
+  }
+
+  /**
+   * Counts the last pump if the cache was written to. Returns true if such pumps come more often
+   * than ticks would, so that the writes have to collect.
+   */
+  #exceedsRate(nowMs: number): boolean {
+    const records = cacheRecordsOf(this.#feeds);
+    if (records === this.#pacedRecords) return false;
+    this.#pacedRecords = records;
+    const aheadMs = Math.min(Math.max(this.#pacedUntilMs - nowMs, 0), BURST_MS) + this.#tickMs;
+    this.#pacedUntilMs = nowMs + aheadMs;
+    return aheadMs > BURST_MS;
+  }
+
+  /** After a wake-up, goes back to sleep and leaves the timer alone, unless a tick is needed. */
+  #resumeSleep(): boolean {
+    const { clock, progress } = this.#deps;
+    if (!this.#isAsleep || this.#isOnlyDurable || this.#hasBacklog()) return false;
+    // Other records than those of the cache may be durable ones, which are read in ticks.
+    const isOfCache = cacheRecordsOf(this.#feeds) !== this.#pacedRecords;
+    if (this.durable !== undefined && (this.durable.isSending || !isOfCache)) return false;
+    if (this.#exceedsRate(clock.monotonicMs()) || this.#isWaiting()) return false;
+    return progress.sleepFlag.trySleep(this.#hasUnread);
   }
 
   readonly #hasUnread = (): boolean => this.#feeds.some(({ position, head }) => position !== head);
@@ -432,7 +469,7 @@ export class Replicator {
     if (this.notifier.isBusy) return true;
     if (this.#deps.progress.replicaState.mayBeStale || this.remotes?.isSending) return true;
     for (const [id, { sender }] of this.#peers) {
-      if (sender.connected && (!sender.idle || this.#hints.countFor(id) > 0)) return true;
+      if (sender.connected && (sender.needsTicks || this.#hints.countFor(id) > 0)) return true;
     }
     return false;
   }
@@ -471,11 +508,13 @@ export class Replicator {
       if (this.#stopped) return;
       this.#listenForWakeups();
       const isForAll = progress.takeFanOutRequest();
+      const needsTick = progress.takeTickRequest();
       if (isForAll) {
         this.durable?.hurry();
         this.#pump();
       } else this.durable?.pump();
-      if (isForAll || !this.#isOnlyDurable) this.#endSleep();
+      if (needsTick) this.#endSleep();
+      else if (isForAll ? !this.#resumeSleep() : !this.#isOnlyDurable) this.#endSleep();
     });
   }
 

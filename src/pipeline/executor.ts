@@ -62,6 +62,8 @@ export interface ExecutorDeps extends Pick<Runtime, 'clock' | 'timers'> {
   readonly maxPipelinedBytes: number;
   readonly log: LogLink | undefined;
   readonly tier?: TierLink | undefined;
+  /** Makes the replicator read the lane's feeds, if it has left records there. */
+  readonly wakeReplicator?: (() => void) | undefined;
   /** The first response stage. */
   readonly deliver: Deliver;
   /** Called after each call of the core, before its responses are delivered. */
@@ -253,6 +255,12 @@ export class Executor {
     this.#deps.onExecuted();
   }
 
+  /** For a write that has to wait, perhaps for room in the feed. */
+  wakeFeedConsumers(): void {
+    this.#deps.log?.walState.wake();
+    this.#deps.wakeReplicator?.();
+  }
+
   /** Unpauses a session, unless it still waits for too many tier reads. */
   resume(session: Session): void {
     if (!session.isPaused || !session.isOpen || this.#tier?.holds(session)) return;
@@ -318,8 +326,7 @@ export class Executor {
       if (backpressured) this.#requeueUnexecuted();
       if (result !== WAIT) continue;
       increment(counters, COUNTER.memoryWaits);
-      // The lane may be waiting for the log thread to drain the feed.
-      this.#deps.log?.walState.wake();
+      this.wakeFeedConsumers();
       return;
     }
     this.#requeueUnexecuted();

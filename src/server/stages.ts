@@ -87,13 +87,13 @@ function addReplicatorWakers(pipeline: Pipeline, deps: StagesDeps, progress: Rep
   const { lane, store, view } = deps;
   let feeds: readonly FeedReader[] | undefined;
   let cacheRecords = 0;
+  // The replicator only skips a peer's write to the cache, which can wait for its next pump.
   const onWrites = (): void => {
-    progress.wakeIfAsleep();
-    if (view.durable === 0) return;
     feeds ??= store.openFeeds(lane.index);
-    if (cacheRecordsOf(feeds) === cacheRecords) return;
+    const before = cacheRecords;
     cacheRecords = cacheRecordsOf(feeds);
-    if (progress.cacheSleepFlag.take()) progress.wakeReplicator();
+    if (cacheRecords !== before || view.durable !== 0) progress.wakeIfAsleep();
+    if (cacheRecords !== before && progress.cacheSleepFlag.take()) progress.wakeReplicator();
   };
   pipeline.use(() => new FeedWaker(lane, onWrites));
   pipeline.use(() => new FeedWaker(lane, () => progress.wakeReplicator(), BURST_BYTES));
@@ -101,7 +101,12 @@ function addReplicatorWakers(pipeline: Pipeline, deps: StagesDeps, progress: Rep
 
 export function buildPipeline(deps: StagesDeps): Pipeline {
   const { view, cluster, lane, log, clock, timers, maxPipelinedBytes: maxHeldBytes } = deps;
-  const pipeline = new Pipeline(deps);
+  let feeds: readonly FeedReader[] | undefined;
+  const wakeReplicator = (): void => {
+    feeds ??= deps.store.openFeeds(lane.index, 'peers');
+    if (feeds.some(({ pendingBytes }) => pendingBytes > 0)) cluster?.progress.wakeIfAsleep();
+  };
+  const pipeline = new Pipeline({ ...deps, wakeReplicator: cluster && wakeReplicator });
   if (log && deps.tier)
     pipeline.use(() => new FeedWaker(lane, () => log.walState.wake(), TIER_WAKE_BYTES));
   if (log) pipeline.use(() => new FeedWaker(lane, () => log.walState.wakeIfAsleep()));

@@ -31,10 +31,7 @@ export interface RemoteClusterDeps
     Pick<RemoteMemberDeps, 'clocks'> {
   /** The name of the local cluster. */
   readonly localName: string;
-  readonly progress: Pick<
-    ReplicationProgress,
-    'maxVersionLeadMs' | 'wakeIfAsleep' | 'replicaState'
-  >;
+  readonly progress: Pick<ReplicationProgress, 'maxVersionLeadMs' | 'requestTick' | 'replicaState'>;
   /** The memory for queued writes and for hints, each over all members. */
   readonly queueBytes: number;
   readonly hintBytes: number;
@@ -187,7 +184,7 @@ export class RemoteCluster {
         if (isUp) this.#resync.schedule(id);
         // A node that failed may have delivered its last writes only to its own cluster.
         else this.#resync.scheduleAll();
-        progress.wakeIfAsleep();
+        progress.requestTick();
       },
       onBacklogDelivered: (id) => this.#resync.schedule(id),
       onRejected: (status) => this.#onRejected(member.id, status),

@@ -115,7 +115,7 @@ export class PeerState extends MemberStream {
     repairs.schedule(id);
     clocks.poll(this.member);
     // Hints may be waiting for this peer.
-    progress.wakeIfAsleep();
+    progress.requestTick();
   }
 
   protected onDown(): void {
@@ -124,9 +124,10 @@ export class PeerState extends MemberStream {
   }
 
   protected onResponses(responses: ResponseReader, nowMs: number): void {
-    this.#deps.progress.batchAcks(() => {
-      while (responses.next()) this.sender.receive(responses, nowMs);
-    });
+    const { progress } = this.#deps;
+    const { needsTicks } = this.sender;
+    progress.batchAcks(() => this.sender.receiveAll(responses, nowMs));
+    if (!needsTicks && this.sender.needsTicks) progress.requestTick();
   }
 
   protected override deferFutureWrites(frame: Uint8Array, minFutureVersion: bigint): void {

@@ -9,6 +9,7 @@
  *           64 time of the peers' highest version u64, ms | 72 resync requests i32
  *           76 completed resyncs i32 | 80 fan-out requested i32 | 84 cache sleep flag i32
  *           88 clock spread i32, ms | 92 missed writes of all rows i32 | 96 busy i32
+ *           100 tick requested i32
  *           124 changes of the peers' state flags i32 | 128 rows
  *   row     0 id length u32 | 4 generation i32 | 8 connected i32 | 12 repaired generation i32
  *           16 id, 64 bytes | 80 peer's run id u64 | 88 acked round u64
@@ -61,6 +62,7 @@ const CACHE_SLEEP_FLAG = 21;
 const CLOCK_SPREAD = 22;
 const ALL_MISSED_WRITES = 23;
 const SELF_BUSY = 24;
+const TICK_REQUESTED = 25;
 const PEER_STATE_CHANGES = 31;
 /** Disables the skew limit. */
 const UNLIMITED_SKEW_MS = 2 ** 31 - 1;
@@ -218,7 +220,7 @@ export class ReplicationProgress {
    */
   markLateWrites(): void {
     Atomics.store(this.#words, LATE_WRITES, 1);
-    this.wakeIfAsleep();
+    this.requestTick();
   }
 
   /** Returns and clears the flag set by `markLateWrites`. */
@@ -229,7 +231,7 @@ export class ReplicationProgress {
   /** Records the RESYNC request of a remote cluster's node, which `bit` stands for. */
   requestResync(bit: number): void {
     Atomics.or(this.#words, RESYNC_REQUESTS, bit);
-    this.wakeIfAsleep();
+    this.requestTick();
   }
 
   /** Returns and clears the bits set by `requestResync`. */
@@ -264,7 +266,7 @@ export class ReplicationProgress {
   /** Counts a replicated write rejected for its future timestamp, and wakes the clock monitor. */
   countFutureWriteRejected(): void {
     Atomics.add(this.#words, FUTURE_WRITES_REJECTED, 1);
-    this.wakeReplicator();
+    this.requestTick();
   }
 
   /** Wraps at 2^32. */
@@ -353,7 +355,16 @@ export class ReplicationProgress {
     return Atomics.exchange(this.#words, FAN_OUT_REQUESTED, 0) !== 0;
   }
 
-  /** Called after publishing work for the replicator that no request waits for. */
+  /** Called after publishing work for the replicator's housekeeping. */
+  requestTick(): void {
+    if (Atomics.exchange(this.#words, TICK_REQUESTED, 1) === 0) this.wakeReplicator();
+  }
+
+  takeTickRequest(): boolean {
+    return Atomics.exchange(this.#words, TICK_REQUESTED, 0) !== 0;
+  }
+
+  /** Called after publishing a write that no request waits for. */
   wakeIfAsleep(): void {
     if (this.sleepFlag.take()) this.wakeReplicator();
   }

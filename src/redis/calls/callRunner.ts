@@ -290,15 +290,14 @@ export class RedisCallRunner implements CallRunner {
   }
 
   #stall(queue: RunnerQueue, prepared: PreparedCall): number | undefined {
-    const { clock, timers, log, isNodeBusy } = this.#deps;
+    const { clock, timers, executor, isNodeBusy } = this.#deps;
     const nowMs = clock.monotonicMs();
     // The time for which a long call holds it up does not count.
     if (this.#followsLongCall || isNodeBusy?.()) prepared.stalledSinceMs = nowMs - EAGER_MS;
     prepared.stalledSinceMs ??= nowMs;
     const stalledMs = nowMs - prepared.stalledSinceMs;
     if (stalledMs > BUSY_AFTER_MS) return STATUS.BUSY;
-    // The call may be waiting for the log thread to drain the feed.
-    log?.walState.wake();
+    executor.wakeFeedConsumers();
     if (stalledMs < EAGER_MS) timers.soon(beginWait(queue));
     else timers.after(1, beginWait(queue));
     return undefined;

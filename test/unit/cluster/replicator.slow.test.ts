@@ -208,6 +208,7 @@ describe('an idle replicator', () => {
     const ids = [...'abcdefghijklmnopqrstuvwxyz'].slice(0, nodes);
     node.view.setTopology(firstTopology(ids.map((id) => member(id))));
     node.progress.replicaState.setCatchingUp(false);
+    node.timers.runUntilIdle();
     node.timers.advance(1_100);
     return node;
   }
@@ -230,12 +231,24 @@ describe('an idle replicator', () => {
     }
   });
 
-  test('is woken once by a stream of writes, which it batches', () => {
+  test('sends infrequent writes at once, and needs no tick for them', () => {
+    const { timers, write, sent } = openIdle();
+    const { fired } = timers;
+    for (const gapMs of Array(8).fill([1, 2, 3, 40]).flat()) {
+      sent.length = 0;
+      write('key', 0);
+      expect(sent).toHaveLength(2);
+      timers.advance(gapMs);
+    }
+    expect(timers.fired - fired).toBeLessThanOrEqual(1);
+  });
+
+  test('is woken only by the start of a stream of writes, which it batches', () => {
     const { progress, write, sent } = openIdle();
     const { wakeCount } = progress;
-    for (let n = 0; n < 100; n++) write(`key ${n}`, 1);
-    expect(progress.wakeCount - wakeCount).toBe(1);
-    expect(sent).toHaveLength(2 * (1 + 100 / 10));
+    for (let n = 0; n < 1000; n++) write(`key ${n}`, 1);
+    expect(progress.wakeCount - wakeCount).toBe(6);
+    expect(sent).toHaveLength(2 * (6 + 1000 / 10));
   });
 
   test('spaces out its housekeeping under writes', () => {
@@ -269,8 +282,10 @@ describe('an idle replicator', () => {
   });
 
   test('does not sleep on a write that was published during its last tick', () => {
-    const { timers, replicator, rig, write, sent } = openIdle();
+    const { timers, replicator, progress, rig, write, sent } = openIdle();
     write('first', 5);
+    progress.requestTick();
+    timers.runUntilIdle();
     sent.length = 0;
     // This runs after the pump and before the sleep flag is set, so the writer sends no wake-up.
     vi.spyOn(replicator.cleanup, 'tick').mockImplementationOnce(() => void rig.set('late', 'v'));

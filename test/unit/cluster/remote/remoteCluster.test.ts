@@ -128,7 +128,7 @@ function setUp(
     view,
     credentials: NO_CREDENTIALS,
     makeLink: (deps) => links[links.push(new FakeLink(deps)) - 1] as FakeLink,
-    progress: { maxVersionLeadMs: () => 500, wakeIfAsleep: ignore, replicaState },
+    progress: { maxVersionLeadMs: () => 500, requestTick: ignore, replicaState },
     store: { clearVersions: NO_CLEARS, isRejectingWrites: false, hasEvicted: false },
     clocks: { minFutureVersion: 2n ** 64n },
     maxValueBytes: 1024,

@@ -146,7 +146,7 @@ function setUp() {
     view,
     credentials: NO_CREDENTIALS,
     makeLink: (deps) => remote.makeLink(deps),
-    progress: { maxVersionLeadMs: () => 500, wakeIfAsleep: ignore, replicaState },
+    progress: { maxVersionLeadMs: () => 500, requestTick: ignore, replicaState },
     store,
     maxValueBytes: MIB,
     clocks: { minFutureVersion: 2n ** 64n },
