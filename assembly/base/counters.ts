@@ -96,10 +96,15 @@ export function countNet(added: u32, removed: u32): u64 {
   return u64(max<i64>(net, 0));
 }
 
+/** The approximate number of tombstones. */
+export function countTombstones(): u64 {
+  return countNet(COUNTER_TOMBSTONES_ADDED, COUNTER_TOMBSTONES_REMOVED);
+}
+
 /** The approximate number of items, excluding tombstones. */
 export function countNonTombstones(): u64 {
   const items = countItems();
-  const tombstones = countNet(COUNTER_TOMBSTONES_ADDED, COUNTER_TOMBSTONES_REMOVED);
+  const tombstones = countTombstones();
   return items > tombstones ? items - tombstones : 0;
 }
 

@@ -283,8 +283,8 @@ export const L_FILLED: u32 = 752;
 /** The reads from which the sample is drawn, a wrapping u32 each: see `keySample.ts`. */
 export const L_SAMPLE_HITS: u32 = 760;
 export const L_SAMPLE_MISSES: u32 = 764;
-/** Bump cursors of the lane's active segments: see `allocator.ts`. */
-export const L_CURSORS: u32 = 768;
+/** Scratch for decimal text. */
+export const L_TEXT: u32 = 768;
 /** The current batch: 64 request slots, see `slot.ts`. */
 export const L_BATCH: u32 = 1024;
 /** The lane's counters for each database: see `quota.ts`. */
@@ -295,12 +295,12 @@ export const L_SCRATCH: u32 = 4096;
 export const L_REFERENCE: u32 = 5120;
 /** Hashes of evicted keys not yet written to the ghost: see `ghost.ts`. */
 export const L_EVICTED: u32 = 5632;
-/** Scratch for decimal text. */
-export const L_TEXT: u32 = 6144;
+/** Bump cursors of the lane's active segments: see `allocator.ts`. */
+export const L_CURSORS: u32 = 6144;
 /** The segments the lane will clean next: see `victimSelection.ts`. */
-export const L_VICTIMS: u32 = 6400;
+export const L_VICTIMS: u32 = 6432;
 /** The lane's eviction candidates: see `candidates.ts`. */
-export const L_CANDIDATES: u32 = 6784;
+export const L_CANDIDATES: u32 = 6816;
 /** Disk reads needed by the last `execute`: see `pendingReads.ts`. */
 export const L_PENDING_READS: u32 = 7360;
 

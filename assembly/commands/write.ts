@@ -7,11 +7,11 @@ import { itemsMax, valueBytesMax } from "../base/layout";
 import {
   FIRST_QUOTA_STATUS, STATUS_NO_SPACE, STATUS_OK, STATUS_TOO_LARGE, TYPE_STREAM,
 } from "../base/wire";
-import { chargeCursor, survivorReserve } from "../memory/allocator";
+import { CURSOR_TOMBSTONE, chargeCursor, survivorReserve } from "../memory/allocator";
 import {
   ITEM_MERGED, ITEM_TOMBSTONE, itemExpiryMs, itemFlags, itemKeyAt, itemKeyLength, itemKind,
 } from "../memory/item";
-import { isAlive, valueLength } from "../memory/itemStatus";
+import { isAlive, isTombstone, valueLength } from "../memory/itemStatus";
 import { isCollection } from "../memory/packed";
 import {
   buildCopy, buildItem, discardPending, fitsArena, needSegments, releasePendingPages,
@@ -34,7 +34,8 @@ import {
 } from "../table/table";
 import { signalStreamWaiters, signalWaiters } from "../table/waiters";
 import {
-  initialPolicyState, onAdded, onWritten, policyStateAfter, poolAfter, poolAfterEdit, poolForNew,
+  initialPolicyState, onAdded, onWritten, policyStateAfter, poolAfter, poolAfterEdit,
+  poolAfterTombstone, poolForNew, tombstoneState,
 } from "../policy/policy";
 import { poolOfRank, stateOfRank } from "../policy/usage";
 import {
@@ -126,6 +127,7 @@ export function setTouching(touches: bool): void {
 
 @inline
 function poolFor(hash: u64, policyState: u32): u32 {
+  if (present != 0 && isTombstone(present)) return poolAfterTombstone(hash, present);
   if (present != 0 && !isStub(present)) return poolAfter(present, policyState);
   if (chosenPool < 0) chosenPool = i32(poolForNew(hash));
   return u32(chosenPool);
@@ -181,23 +183,25 @@ export function write(
   version: u64, expiryMs: u64, rank: i32 = -1,
 ): u32 {
   const charge = newValueCharge(kind, valueAt, length);
-  if ((flags & ITEM_TOMBSTONE) == 0 && mayExceedQuota(keyAt, keyLength, charge)) {
+  const isValue = (flags & ITEM_TOMBSTONE) == 0;
+  if (isValue && mayExceedQuota(keyAt, keyLength, charge)) {
     const room = checkWrite(keyAt, keyLength, charge, expiryMs, (flags & ITEM_MERGED) != 0);
     if (room != WRITTEN) return room;
   }
   const pending = present == 0;
-  const isHit = current != 0 && !isStub(current) && (flags & ITEM_TOMBSTONE) == 0;
-  const policyState = rank >= 0 ? stateOfRank(rank)
+  const isHit = current != 0 && !isStub(current);
+  const policyState = !isValue ? tombstoneState(hash, present) : rank >= 0 ? stateOfRank(rank)
     : isHit ? policyStateAfter(current) : initialPolicyState();
-  if (pending && itemsMax != 0) enforceItemLimit();
+  if (itemsMax != 0 && isValue && (pending || isTombstone(present))) enforceItemLimit();
+  const cursor = !isValue ? CURSOR_TOMBSTONE
+    : rank >= 0 ? poolOfRank(rank) : poolFor(hash, policyState);
   const item = buildItem(
-    rank >= 0 ? poolOfRank(rank) : poolFor(hash, policyState), version, expiryMs, flags, pending,
-    keyAt, keyLength, valueAt, length, kind, policyState,
+    cursor, version, expiryMs, flags, pending, keyAt, keyLength, valueAt, length, kind, policyState,
   );
   if (item == 0) return NO_MEMORY;
   const outcome = publish(hash, item, pending ? 0 : entryAt, entryWord);
   if (outcome != WRITTEN) return outcome;
-  if ((flags & ITEM_TOMBSTONE) != 0 && isDurableItem(item)) countDelete(item);
+  if (!isValue && isDurableItem(item)) countDelete(item);
   finishWrite(hash, item, kind);
   return WRITTEN;
 }

@@ -12,10 +12,10 @@ import { COUNTER_EVICTED_CHAIN, count, countItems } from "../base/counters";
 import { segments, tableBuckets } from "../base/layout";
 import { hashOfItem } from "../memory/hash";
 import { itemPolicyState, itemVersion, segmentOfItem } from "../memory/item";
-import { isAlive, isExpiryTombstone, isRemovable } from "../memory/itemStatus";
+import { isAlive, isExpiryTombstone, isRemovable, isTombstone } from "../memory/itemStatus";
 import { countEviction, isProtectedByQuota, refreshQuotas } from "../memory/quota";
 import {
-  POOL_STUB, isUnderPressure, openedSince, segmentWord, wordPool, wordStamp,
+  POOL_STUB, POOL_TOMBSTONE, isUnderPressure, openedSince, segmentWord, wordPool, wordStamp,
 } from "../memory/segment";
 import { removeEntry } from "../table/entry";
 import { overflowCount } from "../table/overflow";
@@ -25,7 +25,7 @@ import {
 } from "../table/table";
 import { evictionScore, onEvicted, usesGhost } from "../policy/policy";
 import { SMALL_SHARE_PERCENT } from "../policy/s3fifo";
-import { isProtected } from "./tombstoneProtection";
+import { countExcess, isExcess } from "./tombstones";
 
 /**
  * Table load, in percent, from which a chain in a full arena may get its first overflow bucket, and
@@ -40,6 +40,9 @@ const ORDER_LAST: u64 = ORDER_NEVER - 1;
 const ORDER_SCORE_SHIFT: u64 = 48;
 const ORDER_QUEUE_SHIFT: u64 = 40;
 
+/** Whether any tombstones were excess when the current eviction began. */
+let hasExcess: bool = false;
+
 /** Whether the chain starting at bucket `home` may get another overflow bucket. */
 export function mayGrow(home: u32): bool {
   if (!isUnderPressure()) return true;
@@ -52,7 +55,7 @@ export function mayGrow(home: u32): bool {
 function evictionOrder(item: u32): u64 {
   if (isRemovable(item) || isExpiryTombstone(item)) return 0;
   if (isProtectedByQuota(item)) return ORDER_NEVER;
-  if (isProtected(item)) return ORDER_LAST;
+  if (isTombstone(item)) return isExcess(item) ? queueOrder(item) : ORDER_LAST;
   return (u64(evictionScore(item)) << ORDER_SCORE_SHIFT) + queueOrder(item);
 }
 
@@ -60,14 +63,16 @@ function evictionOrder(item: u32): u64 {
  * The eviction order of an item's segment: stubs, then the small pool of S3-FIFO, then the rest,
  * each by age. Items in the main pool have proved useful, and their space would stay dead for long.
  * But a chain has few small-pool items and its oldest may be very recent, so only the older half of
- * that pool gets priority. Does not read the item itself.
+ * that pool gets priority. Tombstones come first if any are excess, and otherwise last. Does not
+ * read the item itself.
  */
 @inline
 function queueOrder(item: u32): u64 {
   const word = segmentWord(segmentOfItem(item));
   const pool = wordPool(word);
   const isDue = usesGhost(pool) && openedSince(word) > u64(segments / YOUNG_SHARE);
-  const queue = select<u32>(0, 2 - u32(isDue), pool == POOL_STUB);
+  const ofValue = select<u32>(1, 3 - u32(isDue), pool == POOL_STUB);
+  const queue = select<u32>(hasExcess ? 0 : 4, ofValue, pool == POOL_TOMBSTONE);
   return (u64(queue) << ORDER_QUEUE_SHIFT) + wordStamp(word);
 }
 
@@ -99,6 +104,7 @@ function chooseVictim(home: u32, useFullOrder: bool): void {
 /** Frees one entry of the chain at bucket `home`. Returns false if quotas protect all. */
 export function evictFromChain(home: u32): bool {
   refreshQuotas();
+  hasExcess = countExcess();
   chooseVictim(home, false);
   const first = victimAt != 0 ? evictionOrder(entryItem(victim)) : 0;
   if (first >> ORDER_SCORE_SHIFT != 0) chooseVictim(home, true);

@@ -32,7 +32,8 @@ import {
 import { usesSampling } from "../base/policyKind";
 import {
   CURSOR_COMPACT_MAIN, CURSOR_COMPACT_SMALL, CURSOR_COMPACT_STUB, CURSOR_LEAF, CURSOR_MAIN,
-  hasTrees, minFreeSegments, pagedBytesMax, sealCursor, sealLane, survivorReserve, takeAllocated,
+  CURSOR_TOMBSTONE, hasTrees, minFreeSegments, pagedBytesMax, sealCursor, sealLane, survivorReserve,
+  takeAllocated,
 } from "../memory/allocator";
 import { pin } from "../memory/epoch";
 import {
@@ -45,9 +46,9 @@ import { nodeSegmentsNeeded, pagesNeeded } from "../memory/pendingItem";
 import { isProtectedByQuota, refreshQuotas } from "../memory/quota";
 import { freeRemovedTrees, hasRemovedTrees } from "../memory/removedTrees";
 import {
-  POOL_MAIN, POOL_SMALL, POOL_STUB, SEGMENT_CLEANING, SEGMENT_SEALED, freeHint, isNodePool,
-  retireSegment, revokeSnapshots, sealSegment, segmentBase, segmentDead, segmentHeader, segmentUsed,
-  segmentWord, swapWord, takeWouldGrow, wordOf, wordPool, wordStamp, wordState,
+  POOL_MAIN, POOL_SMALL, POOL_STUB, POOL_TOMBSTONE, SEGMENT_CLEANING, SEGMENT_SEALED, freeHint,
+  isNodePool, retireSegment, revokeSnapshots, sealSegment, segmentBase, segmentDead, segmentHeader,
+  segmentUsed, segmentWord, swapWord, takeWouldGrow, wordOf, wordPool, wordStamp, wordState,
 } from "../memory/segment";
 import { countResident, tierIsFull, tierTrimBytes } from "../memory/stub";
 import { isTree } from "../memory/treeNode";
@@ -56,7 +57,7 @@ import { relocateItem } from "../table/relocate";
 import {
   findItem, findItemWithHint, foundAt, foundEntry, isTentative, resolveTentative,
 } from "../table/table";
-import { flushGhost, resizeGhost } from "../policy/ghost";
+import { flushGhost, ghostAdd, resizeGhost } from "../policy/ghost";
 import {
   keepsQueuePosition, onEvicted, onSegmentClaimed, policyStateIfKept, poolAfter, shouldKeep,
   usesGhost,
@@ -70,7 +71,7 @@ import {
 import { evictOrStub } from "./evictOrStub";
 import { NODES_ANY, NODES_DUE, NODES_FRAGMENTED, cleanNodes, findNodeVictim } from "./nodeCleaner";
 import { sweepIncrementally } from "./sweep";
-import { isProtected, refreshTombstoneProtection } from "./tombstoneProtection";
+import { countExcess, isExcess, onTombstoneEvicted } from "./tombstones";
 import {
   MODE_COMPACT, MODE_POLICY, MODE_TRIM, deadBytesNeeded, hasManyDeadSegments, isNextVictimDead,
   nextVictim, recordEvicted, selectNodes, victimMode,
@@ -187,7 +188,6 @@ function claimNodes(header: u32): bool {
  * whether there are now enough.
  */
 function evictForCompaction(bytes: u32): bool {
-  refreshTombstoneProtection();
   while (bytes > 0 && deadBytesNeeded > 0) {
     const evicted = evictBySampling();
     if (evicted == 0) break;
@@ -295,7 +295,6 @@ function claimVictim(evicting: bool): bool {
     if (!claim(header, word, victimMode)) continue;
     if (victimMode == MODE_POLICY && wordPool(word) <= POOL_MAIN) onSegmentClaimed(wordStamp(word));
     resizeGhost(u32(countResident()));
-    refreshTombstoneProtection();
     return true;
   }
   return false;
@@ -349,6 +348,7 @@ function cleanBatch(limit: u32): u32 {
   }
   prefetchCleanerBatch(first, slot);
   refreshQuotas();
+  if (pool == POOL_TOMBSTONE) countExcess();
   isStuck = false;
   for (let at = first; at < slot; at += CLEANER_SLOT_BYTES) {
     const hash = load<u64>(at, CLEANER_SLOT_HASH);
@@ -368,14 +368,15 @@ function cleanBatch(limit: u32): u32 {
 function finishSegment(header: u32): void {
   const mode = load<u32>(cleanerState(), CLEANER_MODE);
   const kept = load<u32>(cleanerState(), CLEANER_KEPT);
+  const holdsValues = wordPool(segmentWord(header)) != POOL_TOMBSTONE;
   if (mode == MODE_TRIM) {
     // The kept stubs are the oldest, so the next trim of any lane must find them.
     if (kept != 0) sealCursor(CURSOR_COMPACT_STUB);
-  } else if (mode != MODE_COMPACT) {
+  } else if (mode != MODE_COMPACT && holdsValues) {
     keptAlmostAll = kept > segmentBytes / 8 * 7;
   }
   // Quotas may protect every item, and leave only the dead space between nodes.
-  if (mode == MODE_POLICY && isWriteWaiting && evictedBytes == 0 && itemsMax == 0) {
+  if (mode == MODE_POLICY && holdsValues && isWriteWaiting && evictedBytes == 0 && itemsMax == 0) {
     selectNodes(NODES_FRAGMENTED);
   }
   store<u32>(cleanerState(), 0);
@@ -403,13 +404,23 @@ function cleanItem(item: u32, hash: u64, pool: u32): void {
     const kept = load<u32>(cleanerState(), CLEANER_KEPT) + itemBytes(item);
     store<u32>(cleanerState(), kept, CLEANER_KEPT);
   }
-  if (mode == MODE_COMPACT || isKeptStub) {
-    compactItem(item, hash, at, entry, pool);
-  } else if (isExpiryTombstone(item)) {
-    removeEntry(at, entry, hash, itemVersion(item));
-  } else {
-    cleanByPolicy(item, hash, at, entry, pool);
-  }
+  if (pool == POOL_TOMBSTONE) cleanTombstone(item, hash, at, entry, mode != MODE_COMPACT);
+  else if (mode == MODE_COMPACT || isKeptStub) compactItem(item, hash, at, entry, pool);
+  else cleanByPolicy(item, hash, at, entry, pool);
+}
+
+/** Moves a tombstone to the end of its pool, or with `evicts` removes it if it is excess. */
+function cleanTombstone(item: u32, hash: u64, at: u32, entry: u64, evicts: bool): void {
+  const keeps = !evicts || !isExcess(item) || isProtectedByQuota(item);
+  const policyState = u8(itemPolicyState(item));
+  if (keeps && relocateItem(item, hash, at, entry, CURSOR_TOMBSTONE, 0, 0, policyState)) return;
+  isStuck = isProtectedByQuota(item);
+  if (isStuck || !removeEntry(at, entry, hash, itemVersion(item))) return;
+  onTombstoneEvicted(item);
+  if (isExpiryTombstone(item)) return;
+  count(keeps ? COUNTER_EVICTED_FORCED : COUNTER_EVICTED_POLICY);
+  // An invalidated key is likely to be refilled, so the ghost remembers it.
+  if (usesGhost(POOL_SMALL)) ghostAdd(hash);
 }
 
 @inline
@@ -447,7 +458,7 @@ function isSpared(item: u32): bool {
 
 @inline
 function cleanByPolicy(item: u32, hash: u64, at: u32, entry: u64, pool: u32): void {
-  const mustKeep = isProtected(item) || isProtectedByQuota(item) || isSpared(item);
+  const mustKeep = isProtectedByQuota(item) || isSpared(item);
   if (pool == POOL_STUB || !(mustKeep || shouldKeep(item, pool))) {
     evict(item, hash, at, entry, pool, COUNTER_EVICTED_POLICY);
     return;

@@ -9,11 +9,11 @@ import {
 } from "../base/layout";
 import { randomBelow } from "../base/random";
 import { hashOfItem } from "../memory/hash";
-import { itemPolicyState, itemVersion } from "../memory/item";
-import { isExpiryTombstone, isRemovable, itemFootprint } from "../memory/itemStatus";
+import { ITEM_TOMBSTONE, itemFlags, itemPolicyState } from "../memory/item";
+import { isRemovable, isTombstone, itemFootprint } from "../memory/itemStatus";
 import { isProtectedByQuota, refreshQuotas } from "../memory/quota";
 import { isStub } from "../memory/stub";
-import { poolOfItem, removeDead, removeEntry } from "../table/entry";
+import { poolOfItem, removeDead } from "../table/entry";
 import {
   BUCKET_LINK, ENTRY_BYTES, entryItem, isTentative, loadEntry, overflowOf,
 } from "../table/table";
@@ -23,7 +23,6 @@ import {
 } from "../policy/candidates";
 import { candidatePool, evictionScore, onEvicted, sampleSize } from "../policy/policy";
 import { evictOrStub } from "./evictOrStub";
-import { isProtected } from "./tombstoneProtection";
 
 /** The most entries considered per chain. */
 const CHAIN_MAX: u32 = 256;
@@ -31,8 +30,8 @@ const CHAIN_MAX: u32 = 256;
 const CHAINS_MAX: u32 = 256;
 const SAMPLES_MAX: u32 = 16;
 
-/** Receives prefetched words, so that the compiler keeps the loads. */
-let sink: u64 = 0;
+/** The union of the flags of the items that `collectChain` has found. */
+let chainFlags: u32 = 0;
 
 /** Evicts one item; returns its bytes, or 0 if none was found. */
 export function evictSampled(): u32 {
@@ -54,7 +53,7 @@ export function sample(): u32 {
   let seen: u32 = 0;
   let reclaimed: u32 = 0;
   for (let n: u32 = 0; n < CHAINS_MAX && seen < wanted; n++) {
-    const found = withoutStubs(collectChain(tableAt + randomBelow(tableBuckets) * BUCKET_BYTES));
+    const found = onlyValues(collectChain(tableAt + randomBelow(tableBuckets) * BUCKET_BYTES));
     if (found == 0) continue;
     const from = randomBelow(found);
     const limit = min<u32>(found, wanted - seen);
@@ -69,27 +68,28 @@ export function sample(): u32 {
 /** Collects the offsets of a chain's entries and prefetches their items; returns the count. */
 function collectChain(home: u32): u32 {
   let n: u32 = 0;
-  let seen: u64 = 0;
+  let flags: u32 = 0;
   for (let bucket = home; bucket != 0; bucket = overflowOf(bucket)) {
     for (let at = bucket; at < bucket + BUCKET_LINK && n < CHAIN_MAX; at += ENTRY_BYTES) {
       const entry = loadEntry(at);
       if (entry == 0 || isTentative(entry)) continue;
-      seen += load<u64>(entryItem(entry));
+      flags |= itemFlags(entryItem(entry));
       store<u32>(laneAt + L_SCRATCH + (n++ << 2), at);
     }
   }
-  sink = seen;
+  chainFlags = flags;
   return n;
 }
 
-/** Filters out stubs, which sampling never evicts; returns the remaining count. */
-function withoutStubs(collected: u32): u32 {
-  if (tierMinBytes == 0) return collected;
+/** Filters out stubs and tombstones, which sampling never evicts; returns the remaining count. */
+function onlyValues(collected: u32): u32 {
+  if (tierMinBytes == 0 && (chainFlags & ITEM_TOMBSTONE) == 0) return collected;
   let kept: u32 = 0;
   for (let i: u32 = 0; i < collected; i++) {
     const at = load<u32>(laneAt + L_SCRATCH + (i << 2));
     const entry = loadEntry(at);
     if (entry == 0 || isTentative(entry) || isStub(entryItem(entry))) continue;
+    if (isTombstone(entryItem(entry))) continue;
     store<u32>(laneAt + L_SCRATCH + (kept++ << 2), at);
   }
   return kept;
@@ -103,11 +103,8 @@ function consider(at: u32): u32 {
   if (isRemovable(item)) {
     return removeDead(at, entry, hashOfItem(item)) ? itemFootprint(item) : 0;
   }
-  if (isExpiryTombstone(item)) {
-    return removeEntry(at, entry, hashOfItem(item), itemVersion(item)) ? itemFootprint(item) : 0;
-  }
   const pool = candidatePool(item);
-  if (pool == NO_POOL || isProtected(item) || isProtectedByQuota(item)) return 0;
+  if (pool == NO_POOL || isTombstone(item) || isProtectedByQuota(item)) return 0;
   offerCandidate(pool, at, entry, evictionScore(item));
   return 0;
 }

@@ -2,7 +2,7 @@
  * Active expiry: sweeps the table for expired and cleared items, so that they do not occupy memory
  * until eviction. The host sweeps one pass every few seconds, unless nothing can have expired. When
  * memory is low, lanes also sweep in proportion to their allocations, and faster while they find
- * expired items.
+ * expired items. A sample precedes evictions, so that a burst of expiries is noticed at once.
  * With replication the host's sweep leaves expiry tombstones (`itemStatus.ts`); the low-memory
  * sweep does not. With a disk tier it also checkpoints idle trees (`checkpoint.ts`).
  */
@@ -11,37 +11,33 @@ import {
 } from "../base/counters";
 import {
   BUCKET_BYTES, H_CLEAR_COUNT, H_CLEAR_VERSION, H_SWEEP_CURSOR, H_SWEPT_CLEARS, LINES_PER_BUCKET,
-  policy, segmentBytes, segments, tableAt, tableBuckets,
+  segmentBytes, segments, tableAt, tableBuckets,
 } from "../base/layout";
-import { POLICY_SIEVE } from "../base/policyKind";
 import { refreshReadOnlyStatus } from "../base/readOnly";
 import { TYPE_EXPIRING_HASH } from "../base/wire";
 import { chargeBudget } from "../base/workBudget";
-import { sealFull, undoAllocation } from "../memory/allocator";
+import { CURSOR_TOMBSTONE, sealFull, undoAllocation } from "../memory/allocator";
 import { pin, unpin } from "../memory/epoch";
 import { hashOfItem } from "../memory/hash";
+import { ITEM_MERGED, ITEM_TOMBSTONE, itemExpiryMs, itemFlags, itemKind } from "../memory/item";
 import {
-  ITEM_MERGED, ITEM_TOMBSTONE, itemExpiryMs, itemFlags, itemKind, itemVersion,
-} from "../memory/item";
-import {
-  KIND_EXPIRED, TOMBSTONE_GRACE_MS, isCleared, isExpiryTombstone, isRemovable, needsExpiryTombstone,
+  KIND_EXPIRED, TOMBSTONE_GRACE_MS, isCleared, isRemovable, itemFootprint, needsExpiryTombstone,
 } from "../memory/itemStatus";
 import { buildTombstone } from "../memory/pendingItem";
 import { canExpiryMakeRoom } from "../memory/quota";
 import { freeRemovedTrees } from "../memory/removedTrees";
 import { releaseKeptSegments } from "../memory/segment";
 import { SNAPSHOT_IDLE_MS, closeIdleSnapshots } from "../memory/snapshot";
-import { isStub } from "../memory/stub";
 import { isTree } from "../memory/treeNode";
 import { clearVersion, clearVersionOf, nowMs, readClearVersion, setClock } from "../memory/version";
 import { indexDeadline } from "../table/dueFields";
-import { removeDead, removeEntry, replaceEntry } from "../table/entry";
+import { removeDead, replaceEntry } from "../table/entry";
 import { bucketsPerRange, dueTimeAt, lowerDueTime } from "../table/events";
 import { readFeedConsumers } from "../table/feed";
 import {
   BUCKET_LINK, ENTRY_BYTES, entryItem, isTentative, loadEntry, overflowOf,
 } from "../table/table";
-import { initialPolicyState, poolAfter, poolForNew } from "../policy/policy";
+import { tombstoneState } from "../policy/policy";
 import { canCheckpoint, checkpoint } from "./checkpoint";
 
 /** Buckets whose items are prefetched together. */
@@ -55,6 +51,9 @@ const PASSES_LAZY: u64 = 2;
 const PASS_EIGHTHS: u64 = 8;
 /** A lane sweeps eagerly while it finds more than one expired item per this many buckets. */
 const EAGER_BUCKETS: u32 = 16;
+
+/** A sample covers about this many items, or BLOCKS_MAX blocks. */
+const SAMPLE_ITEMS: u64 = 64;
 
 /**
  * The buckets and items that a lane may visit for full quotas per millisecond, which takes about an
@@ -82,6 +81,10 @@ let sink: u64 = 0;
 /** Blocks this lane is behind, multiplied by the arena's bytes. */
 let debt: u64 = 0;
 let eager: bool = false;
+/** The bytes of the expired and cleared items that the current sample has found. */
+let sweptBytes: u64 = 0;
+/** The time of the last sample that found too few. */
+let sampledMs: u64 = 0;
 /** The earliest expiry seen by the last `sweep`, minus 1, so that 0 (never) is the maximum. */
 let earliestExpiry: u64 = 0;
 /** Set only during the host's sweep: the others may run in the middle of a write. */
@@ -184,6 +187,22 @@ export function sweepIncrementally(allocated: u32): void {
 }
 
 /**
+ * Sweeps a sample of the table before an eviction. Returns whether it suggests that the arena has
+ * more than `bytes` of expired and cleared items. If not, there is no further sample within the
+ * millisecond. The caller must be pinned.
+ */
+export function sweepSample(bytes: u64): bool {
+  if (sampledMs == nowMs) return false;
+  const blocks = tableBlocks();
+  const sampled = min<u64>(SAMPLE_ITEMS * blocks / (countItems() + 1) + 1, min(blocks, BLOCKS_MAX));
+  sweptBytes = 0;
+  for (let n: u64 = 0; n < sampled; n++) sweepBlock(blocks, false);
+  if (sweptBytes * blocks > bytes * sampled) return true;
+  sampledMs = nowMs;
+  return false;
+}
+
+/**
  * Begins a slice of sweeping for a database whose quota is full. Returns false if the write is to
  * be refused instead. Nothing indexes the expired items, so only a whole pass shows that there are
  * none. A token bucket of one pass keeps a quota that is really full from taking all of the lane's
@@ -251,7 +270,6 @@ function sweepChain(home: u32, leaveTombstones: bool): u32 {
       const item = entryItem(entry);
       if (leaveTombstones) earliestExpiry = min<u64>(earliestExpiry, itemExpiryMs(item) - 1);
       if (!isRemovable(item)) {
-        if (!leaveTombstones && evictExpiryTombstone(at, entry, item)) removed++;
         // Recovery does not index its stubs, and a writer may die before it has indexed its hash.
         if (itemKind(item) == TYPE_EXPIRING_HASH) indexDeadline(hashOfItem(item), item);
         if (checkpoints && isTree(item)) {
@@ -259,6 +277,7 @@ function sweepChain(home: u32, leaveTombstones: bool): u32 {
         }
         continue;
       }
+      sweptBytes += itemFootprint(item);
       const hash = hashOfItem(item);
       const replaced = leaveTombstones && !isCleared(item)
         && expireToTombstone(at, entry, hash, item);
@@ -266,16 +285,6 @@ function sweepChain(home: u32, leaveTombstones: bool): u32 {
     }
   }
   return removed;
-}
-
-/**
- * Evicts an expiry tombstone under SIEVE, whose hand never returns to old items while it finds
- * enough victims among new ones.
- */
-@inline
-function evictExpiryTombstone(at: u32, entry: u64, item: u32): bool {
-  return policy == POLICY_SIEVE && isExpiryTombstone(item)
-    && removeEntry(at, entry, hashOfItem(item), itemVersion(item));
 }
 
 /**
@@ -308,12 +317,10 @@ export function sweepLines(): u32 {
  */
 export function expireToTombstone(at: u32, entry: u64, hash: u64, item: u32): bool {
   if (!needsExpiryTombstone(item)) return false;
-  const policyState = initialPolicyState();
-  const pool = isStub(item) ? poolForNew(hash) : poolAfter(item, policyState);
   const flags = ITEM_TOMBSTONE | (itemFlags(item) & ITEM_MERGED);
   const expiryMs = itemExpiryMs(item) + TOMBSTONE_GRACE_MS;
-  const tombstone = buildTombstone(item, pool, flags, expiryMs, KIND_EXPIRED, policyState);
+  const tombstone = buildTombstone(item, flags, expiryMs, KIND_EXPIRED, tombstoneState(hash, item));
   if (tombstone == 0) return false;
-  if (!replaceEntry(at, entry, hash, tombstone, false)) undoAllocation(pool, tombstone);
+  if (!replaceEntry(at, entry, hash, tombstone, false)) undoAllocation(CURSOR_TOMBSTONE, tombstone);
   return true;
 }

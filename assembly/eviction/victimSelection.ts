@@ -4,7 +4,9 @@
  *   2. segments of tree nodes that are mostly dead (`nodeCleaner.ts`);
  *   3. if overwrites and deletes have left too many dead bytes, the segments with the most. Their
  *      live items are all kept, and retain the segment's age (compaction);
- *   4. the oldest stub segment if stubs exceed their limits, or else the oldest segments of the
+ *   4. the oldest segment of tombstones, if many of them are excess (`tombstones.ts`);
+ *   5. as in 3, if a sample shows that many items have expired and are not counted as dead yet;
+ *   6. the oldest stub segment if stubs exceed their limits, or else the oldest segments of the
  *      pool that exceeds its share, in which the policy decides on each item.
  *
  * A scan of all segments reads every lane's dead-byte counters, cache lines that other cores write
@@ -26,14 +28,17 @@ import {
 } from "../memory/allocator";
 import { pooledPageBytes } from "../memory/pages";
 import {
-  POOL_MAIN, POOL_SMALL, POOL_STUB, SEGMENT_ACTIVE, SEGMENT_EXPIRES_BY, SEGMENT_SEALED, isNodePool,
-  segmentDead, segmentHeader, segmentUsed, segmentWord, setPressure, wordPool, wordStamp, wordState,
+  POOL_MAIN, POOL_SMALL, POOL_STUB, POOL_TOMBSTONE, SEGMENT_ACTIVE, SEGMENT_EXPIRES_BY,
+  SEGMENT_SEALED, isNodePool, isUnderPressure, segmentDead, segmentHeader, segmentUsed, segmentWord,
+  setPressure, wordPool, wordStamp, wordState,
 } from "../memory/segment";
 import { STUB_SHARE_PERCENT, sealStubsEarly, tierIsFull } from "../memory/stub";
 import { nowMs } from "../memory/version";
 import { SMALL_SHARE_PERCENT, setCorrelatedPeriod } from "../policy/s3fifo";
 import { setSieveAtHead, sieveHasPassed, sieveLimit, sieveOrder } from "../policy/sieve";
 import { NODES_ANY, NODES_DUE, findNodeVictim } from "./nodeCleaner";
+import { sweepSample } from "./sweep";
+import { shouldCleanTombstones } from "./tombstones";
 
 export const MODE_POLICY: u32 = 0;
 export const MODE_COMPACT: u32 = 1;
@@ -63,6 +68,8 @@ const SEGMENT_DEAD_PERCENT_MIN: u32 = 7;
 /** For sampling policies: the compaction threshold, and the dead share that eviction aims for. */
 const DEAD_PERCENT_SAMPLING: u32 = 12;
 const DEAD_PERCENT_TARGET: u32 = 14;
+/** The share of expired bytes from which compaction comes before eviction. */
+const EXPIRED_PERCENT_MAX: u32 = 20;
 const KEY_MAX: u64 = u64.MAX_VALUE - 1;
 /** A scan selects at most 1/n of all segments. */
 const SEGMENTS_PER_VICTIM: u32 = 64;
@@ -81,6 +88,11 @@ let smallSegments: u32 = 0;
 let mainSegments: u32 = 0;
 let stubSegments: u32 = 0;
 let deadBytes: u64 = 0;
+/** The sealed segments of tombstones, their live bytes, and the oldest with its word. */
+let tombstoneSegments: u32 = 0;
+let tombstoneBytes: u64 = 0;
+let oldestTombstones: u32 = 0;
+let oldestTombstonesWord: u64 = 0;
 /** Whether the last scan filled its list with fully dead segments. */
 export let hasManyDeadSegments: bool = false;
 /** Bytes to evict by sampling before a scan will find segments worth compacting. */
@@ -128,8 +140,8 @@ export function isNextVictimDead(): bool {
 /** Scans all segments once, or until enough fully dead ones are found. */
 function scanSegments(): void {
   const limit = max<u32>(1, min<u32>(VICTIMS, segments / SEGMENTS_PER_VICTIM));
-  smallSegments = mainSegments = stubSegments = 0;
-  deadBytes = 0;
+  smallSegments = mainSegments = stubSegments = tombstoneSegments = 0;
+  deadBytes = tombstoneBytes = 0;
   for (let list: u32 = 0; list < VICTIM_LISTS; list++) clearList(listAt(list));
   const last = listAt(LIST_ALIVE) + (limit - 1) * VICTIM_BYTES;
   // SIEVE needs the true next segment for its hand, so it never stops early.
@@ -141,7 +153,8 @@ function scanSegments(): void {
     const state = wordState(word);
     if (state != SEGMENT_SEALED && state != SEGMENT_ACTIVE) continue;
     const pool = wordPool(word);
-    if (isNodePool(pool)) continue;
+    if (pool == POOL_TOMBSTONE && state == SEGMENT_SEALED) rateTombstones(header, word, limit);
+    if (pool == POOL_TOMBSTONE || isNodePool(pool)) continue;
     if (pool == POOL_SMALL) smallSegments++;
     else if (pool == POOL_MAIN) mainSegments++;
     else stubSegments++;
@@ -153,6 +166,16 @@ function scanSegments(): void {
     rateByLiveBytes(header, word, limit);
   }
   hasManyDeadSegments = load<u64>(last) == 0;
+}
+
+function rateTombstones(header: u32, word: u64, limit: u32): void {
+  if (tombstoneSegments++ == 0 || wordStamp(word) < wordStamp(oldestTombstonesWord)) {
+    oldestTombstones = header;
+    oldestTombstonesWord = word;
+  }
+  const used = segmentUsed(header);
+  tombstoneBytes += used - min(used, segmentDead(header));
+  rateByLiveBytes(header, word, limit);
 }
 
 @inline
@@ -194,6 +217,17 @@ function selectFrom(list: u32, mode: u32, keyMax: u64): bool {
   return next != end;
 }
 
+/** Makes one segment the only victim. */
+function selectOne(header: u32, word: u64, mode: u32): bool {
+  next = listAt(LIST_STUB);
+  end = next + VICTIM_BYTES;
+  store<u64>(next, KEY_MAX);
+  store<u64>(next, word, VICTIM_WORD);
+  store<u32>(next, header, VICTIM_HEADER);
+  victimMode = mode;
+  return true;
+}
+
 /**
  * Chooses the next victims; false if there are none. With an item limit, a SIEVE hand that has
  * passed all sealed segments continues into this lane's active segment. Otherwise it wraps around,
@@ -206,6 +240,7 @@ function choose(evicting: bool): bool {
     setSieveAtHead(atHead);
     if (atHead || sealCursor(CURSOR_COMPACT_MAIN)) scanSegments();
   }
+  const wasUnderPressure = isUnderPressure();
   if (!evicting) setPressure(false);
   if (selectFrom(LIST_ALIVE, MODE_DEAD, 0)) return true;
   setCorrelatedPeriod(smallSegments, mainSegments);
@@ -216,6 +251,12 @@ function choose(evicting: bool): bool {
   if (deadBytes > limit && !evicting && selectFrom(LIST_ALIVE, MODE_COMPACT, liveBytesMax)) {
     return true;
   }
+  if (!evicting && shouldCleanTombstones(tombstoneSegments, tombstoneBytes)) {
+    // In a full arena this alternates with evictions, and must not let the table grow in between.
+    setPressure(wasUnderPressure);
+    return selectOne(oldestTombstones, oldestTombstonesWord, MODE_POLICY);
+  }
+  if (!evicting && selectExpired(percent * EXPIRED_PERCENT_MAX)) return true;
   if (!evicting) setPressure(true);
   if (tierMinBytes != 0 && selectExcessStubs()) return true;
   if (usesSampling()) {
@@ -229,6 +270,16 @@ function choose(evicting: bool): bool {
     if (selectItemSegments()) return true;
   }
   return selectFrom(LIST_STUB, MODE_POLICY, KEY_MAX);
+}
+
+/**
+ * Selects segments to compact if the arena seems to have over `bytes` of expired items. Those that
+ * the sample has removed make their segments the ones with the most dead bytes.
+ */
+function selectExpired(bytes: u64): bool {
+  if (!sweepSample(bytes)) return false;
+  scanSegments();
+  return selectFrom(LIST_ALIVE, MODE_COMPACT, segmentBytes - 1);
 }
 
 /** Selects the oldest stub segment if stubs exceed their share of memory, or the tier's limit. */
@@ -254,13 +305,7 @@ export function selectNodes(scope: u32): bool {
   if (header == 0) return false;
   const word = segmentWord(header);
   if (!isNodePool(wordPool(word))) return false;
-  next = listAt(LIST_STUB);
-  end = next + VICTIM_BYTES;
-  store<u64>(next, KEY_MAX);
-  store<u64>(next, word, VICTIM_WORD);
-  store<u32>(next, header, VICTIM_HEADER);
-  victimMode = scope == NODES_ANY ? MODE_POLICY : MODE_COMPACT;
-  return true;
+  return selectOne(header, word, scope == NODES_ANY ? MODE_POLICY : MODE_COMPACT);
 }
 
 /** Selects victims from the small or main pool; false if there are none. */

@@ -1,7 +1,7 @@
 /**
  * Bump allocation from segments owned by one lane. A lane fills up to four segments at once: for
  * each pool, one for new items and one for items relocated by compaction. With a disk tier it fills
- * two more for stubs, and with trees two more for their nodes.
+ * two more for stubs, and with trees two more for their nodes. Tombstones take one more.
  *
  *   cursor, 32 bytes   0 next free byte u32 | 4 end u32 | 8 segment header u32
  *                      12 bytes of pages referenced by its items u32
@@ -19,9 +19,9 @@ import {
   segmentBytes, segmentShift, segments,
 } from "../base/layout";
 import {
-  NEVER_EXPIRES, POOL_BRANCH, POOL_LEAF, POOL_MAIN, POOL_SMALL, POOL_STUB, SEGMENT_ACTIVE,
-  SEGMENT_EXPIRES_BY, SEGMENT_USED, claimSegment, extraFree, freeHint, isFilledBy, nextAge,
-  sealSegment, segmentBase, segmentUsed, segmentWord, wordLane, wordState,
+  NEVER_EXPIRES, POOL_BRANCH, POOL_LEAF, POOL_MAIN, POOL_SMALL, POOL_STUB, POOL_TOMBSTONE,
+  SEGMENT_ACTIVE, SEGMENT_EXPIRES_BY, SEGMENT_USED, claimSegment, extraFree, freeHint, isFilledBy,
+  nextAge, sealSegment, segmentBase, segmentUsed, segmentWord, wordLane, wordState,
 } from "./segment";
 
 export const CURSOR_SMALL: u32 = 0;
@@ -30,9 +30,10 @@ export const CURSOR_COMPACT_SMALL: u32 = 2;
 export const CURSOR_COMPACT_MAIN: u32 = 3;
 export const CURSOR_STUB: u32 = 4;
 export const CURSOR_COMPACT_STUB: u32 = 5;
-export const CURSOR_LEAF: u32 = 6;
-export const CURSOR_BRANCH: u32 = 7;
-export const CURSORS: u32 = 8;
+export const CURSOR_TOMBSTONE: u32 = 6;
+export const CURSOR_LEAF: u32 = 7;
+export const CURSOR_BRANCH: u32 = 8;
+export const CURSORS: u32 = 9;
 export const CURSOR_BYTES: u32 = 32;
 export const CURSOR_NEXT: u32 = 0;
 export const CURSOR_END: u32 = 4;
@@ -74,7 +75,7 @@ export function cursorAt(cursor: u32): u32 {
 @inline
 function poolOfCursor(cursor: u32): u32 {
   if (cursor >= CURSOR_LEAF) return cursor == CURSOR_LEAF ? POOL_LEAF : POOL_BRANCH;
-  if (cursor >= CURSOR_STUB) return POOL_STUB;
+  if (cursor >= CURSOR_STUB) return cursor == CURSOR_TOMBSTONE ? POOL_TOMBSTONE : POOL_STUB;
   return cursor & 1 ? POOL_MAIN : POOL_SMALL;
 }
 

@@ -9,7 +9,8 @@ import {
 import { STATUS_NO_SPACE, STATUS_OK, STATUS_TOO_LARGE } from "../base/wire";
 import { chargeBudget } from "../base/workBudget";
 import {
-  allocate, bump, chargeCursor, commitItem, hasSpace, survivorReserve, undoAllocation,
+  CURSOR_TOMBSTONE, allocate, bump, chargeCursor, commitItem, hasSpace, survivorReserve,
+  undoAllocation,
 } from "./allocator";
 import {
   ITEM_ALIGN, ITEM_HEADER_BYTES, ITEM_LOCATED, ITEM_PAGED, ITEM_SHORT_VALUE_MAX, ITEM_UNLINKED,
@@ -162,16 +163,16 @@ export function buildCopy(old: u32, pool: u32, version: u64, expiryMs: u64, poli
  * that the cleaners need. Does not affect the state of the pending item.
  */
 export function buildTombstone(
-  old: u32, pool: u32, flags: u32, expiryMs: u64, kind: u32, policyState: u32,
+  old: u32, flags: u32, expiryMs: u64, kind: u32, policyState: u32,
 ): u32 {
   const keyLength = itemKeyLength(old);
-  const item = allocate(pool, itemBytesFor(keyLength, 0), 2 * survivorReserve(), 0);
+  const item = allocate(CURSOR_TOMBSTONE, itemBytesFor(keyLength, 0), 2 * survivorReserve(), 0);
   if (item == 0) return 0;
   const version = itemVersion(old);
   const lifetime = lifetimeFor(version, expiryMs);
   writeItemHeader(item, version, lifetime, flags | STATE_LIVE, keyLength, 0, kind, policyState);
   memory.copy(itemKeyAt(item), itemKeyAt(old), keyLength);
-  commitItem(pool, expiryFrom(version, lifetime));
+  commitItem(CURSOR_TOMBSTONE, expiryFrom(version, lifetime));
   return item;
 }
 

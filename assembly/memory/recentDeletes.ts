@@ -20,13 +20,22 @@ function isDelete(item: u32): bool {
   return isTombstone(item) && itemKind(item) == 0;
 }
 
+@inline
+function generationBytes(): u64 {
+  return u64(segmentBytes / GENERATION_SHARE) * segments;
+}
+
+/** An upper bound of the bytes of the recent tombstones, if their expiries are in order. */
+export function recentDeleteBytesMax(): u64 {
+  return min(atomic.load<u64>(H_DELETES_BYTES), 2 * generationBytes());
+}
+
 /** Counts a new tombstone of a durable database. */
 export function countDelete(item: u32): void {
   if (!isDelete(item) || itemExpiryMs(item) == 0) return;
   atomic.cmpxchg<u64>(H_DELETES_HORIZON, 0, itemExpiryMs(item) - 1);
-  const generationBytes = u64(segmentBytes / GENERATION_SHARE) * segments;
   const before = atomic.add<u64>(H_DELETES_BYTES, itemBytes(item));
-  if (before % generationBytes + itemBytes(item) < generationBytes) return;
+  if (before % generationBytes() + itemBytes(item) < generationBytes()) return;
   const horizon = atomic.xchg<u64>(H_DELETES_GENERATION, itemExpiryMs(item));
   if (horizon > atomic.load<u64>(H_DELETES_HORIZON)) atomic.store<u64>(H_DELETES_HORIZON, horizon);
 }

@@ -59,9 +59,10 @@ export const POOL_SMALL: u32 = 0;
 export const POOL_MAIN: u32 = 1;
 /** Stubs of the disk tier. */
 export const POOL_STUB: u32 = 2;
+export const POOL_TOMBSTONE: u32 = 3;
 /** Nodes of trees. */
-export const POOL_LEAF: u32 = 3;
-export const POOL_BRANCH: u32 = 4;
+export const POOL_LEAF: u32 = 4;
+export const POOL_BRANCH: u32 = 5;
 export const NEVER_EXPIRES: u64 = u64.MAX_VALUE;
 
 /** At most 1/n of the segments is kept free as extra reserve. */

@@ -31,7 +31,7 @@
  */
 import {
   COUNTER_STUBS_ADDED, COUNTER_STUBS_REMOVED, COUNTER_STUB_BYTES_ADDED, COUNTER_STUB_BYTES_REMOVED,
-  count, countBy, countItems, countNet,
+  count, countBy, countNet, countNonTombstones,
 } from "../base/counters";
 import { RECORD_HEADER_BYTES, tierMib, tierMinBytes } from "../base/layout";
 import { TYPE_EXPIRING_HASH } from "../base/wire";
@@ -128,9 +128,9 @@ export function countStubs(): u64 {
   return countNet(COUNTER_STUBS_ADDED, COUNTER_STUBS_REMOVED);
 }
 
-/** The approximate number of items, excluding stubs. */
+/** The approximate number of items that the policy orders: neither stubs nor tombstones. */
 export function countResident(): u64 {
-  const items = countItems();
+  const items = countNonTombstones();
   return tierMinBytes == 0 ? items : items - min<u64>(items, countStubs());
 }
 

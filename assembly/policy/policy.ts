@@ -17,6 +17,7 @@ import {
 } from "../base/policyKind";
 import { CURSOR_MAIN, sealCursor } from "../memory/allocator";
 import { itemPolicyState } from "../memory/item";
+import { isTombstone } from "../memory/itemStatus";
 import { POOL_MAIN, POOL_SMALL, freeHint } from "../memory/segment";
 import { isStub } from "../memory/stub";
 import { poolOfItem } from "../table/entry";
@@ -59,6 +60,21 @@ export function poolForNew(hash: u64): u32 {
 @inline
 export function poolAfter(item: u32, policyState: u32): u32 {
   return policy == POLICY_TINYLFU ? tinylfuPool(policyState) : poolOfItem(item) & 1;
+}
+
+/**
+ * The policy state of a tombstone that replaces `item`, which may be 0. It only keeps the key's
+ * pool of S3-FIFO, so that a popular key stays in the main pool when it is deleted and refilled.
+ */
+export function tombstoneState(hash: u64, item: u32): u32 {
+  if (policy != POLICY_S3FIFO) return 0;
+  if (item == 0 || isStub(item)) return s3fifoPool(hash);
+  return isTombstone(item) ? itemPolicyState(item) : poolOfItem(item) & 1;
+}
+
+/** The pool for the value that replaces a tombstone. */
+export function poolAfterTombstone(hash: u64, tombstone: u32): u32 {
+  return policy == POLICY_S3FIFO ? itemPolicyState(tombstone) & 1 : poolForNew(hash);
 }
 
 /**

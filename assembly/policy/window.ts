@@ -21,9 +21,7 @@ import {
   CURSOR_COMPACT_SMALL, CURSOR_SMALL, cursorCommitted, cursorSegment, survivorReserve,
 } from "../memory/allocator";
 import { hashOfItem } from "../memory/hash";
-import {
-  ITEM_POLICY_STATE, ITEM_TOMBSTONE, STATE_LIVE, isUnlinked, itemBytes, itemFlags, itemState,
-} from "../memory/item";
+import { ITEM_POLICY_STATE, STATE_LIVE, isUnlinked, itemBytes, itemState } from "../memory/item";
 import { isRemovable, itemFootprint } from "../memory/itemStatus";
 import {
   POOL_MAIN, POOL_SMALL, SEGMENT_SEALED, SEGMENT_WALKED, isFilledBy, segmentBase, segmentHeader,
@@ -83,9 +81,7 @@ export function leaveWindow(): u32 {
     if (policyState != WINDOW_NEW && renewals < RENEWALS_MAX && renew(item)) renewals++;
     else if (
       regionOf(policyState) == REGION_WINDOW && swapPolicyState(item, policyState, probationState())
-    ) {
-      if ((itemFlags(item) & ITEM_TOMBSTONE) == 0) return item;
-    }
+    ) return item;
   }
   return 0;
 }

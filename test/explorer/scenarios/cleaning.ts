@@ -138,6 +138,11 @@ export const CLEANING_SCENARIOS: readonly Scenario[] = [
     arena: FIFO,
     setup: (fixture) => {
       fixture.run(0, mergeTombstone('k', versionAt(5)));
+      // Replaced tombstones leave enough dead bytes for compaction, the most in the first segment.
+      for (let n = 0; n < 85; n++) {
+        const key = `replaced ${Math.floor(n / 17)}`.padEnd(250, '.');
+        fixture.run(0, mergeTombstone(key, versionAt(n + 1)));
+      }
       const at = fixture.entryOf('k')?.item.at;
       fixture.fillUntil(0, filler, () => fixture.entryOf('k')?.item.at !== at);
     },

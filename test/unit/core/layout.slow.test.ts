@@ -81,7 +81,7 @@ describe.each(['debug', 'release'] as const)('layout (%s)', (build) => {
     expect(batchEnd).toBeLessThanOrEqual(at('L_DATABASES'));
     expect(databasesEnd).toBeLessThanOrEqual(at('L_SCRATCH'));
     expect(scratchEnd).toBeLessThanOrEqual(at('L_EVICTED'));
-    expect(evictedEnd).toBeLessThanOrEqual(at('L_TEXT'));
+    expect(evictedEnd).toBeLessThanOrEqual(at('L_CURSORS'));
   });
 
   test('counter and gauge indices are contiguous', () => {

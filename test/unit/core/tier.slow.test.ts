@@ -67,7 +67,7 @@ describeBuilds('a tier', (open) => {
     expect(all('L_PENDING_READS')).toBeGreaterThanOrEqual(all('L_CANDIDATES') + 2 * 17 * 16);
     expect(all('L_CANDIDATES')).toBeGreaterThanOrEqual(all('L_VICTIMS') + 4 * 4 * 24);
     expect(all('L_CURSORS') + all('CURSORS') * all('CURSOR_BYTES')).toBeLessThanOrEqual(
-      all('L_BATCH'),
+      all('L_VICTIMS'),
     );
     expect([all('ITEM_LOCATED'), all('LOCATION_BYTES')]).toEqual([1 << 5, 8]);
     expect([all('STUB_INLINE_BYTES'), all('POOL_STUB')]).toEqual([8, 2]);

@@ -1,6 +1,6 @@
 /**
  * Delete tombstones in a full arena are protected from eviction while they are few, and are
- * otherwise evicted like items.
+ * otherwise evicted before values.
  */
 import { expect, test } from 'vitest';
 import { POLICIES } from '../../../src/config/config.js';
@@ -48,7 +48,7 @@ function churn(rig: Rig, name: string, count: number, deletes: boolean): Set<num
 const policies = byTier({ quick: POLICIES.slice(0, 1), nightly: [...POLICIES] });
 
 describeBuilds('delete tombstones', (open) => {
-  test.each(policies)('are evicted like items when they are many (%s)', (policy) => {
+  test.each(policies)('are evicted when they are many (%s)', (policy) => {
     const rig = openReplicated(open, policy);
     const count = 40_000;
     const statuses = churn(rig, 'key', count, true);
