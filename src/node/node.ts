@@ -390,6 +390,7 @@ class RunningNode implements Node {
       thread: this.#thread,
       recorder: this.#changeRecorder,
       askThreads: async (name, arg) => this.#supervisor?.askAll(name, arg) ?? [],
+      askEveryThread: async (name, arg) => this.#supervisor?.askEvery(name, arg) ?? [],
       logLines: () => this.#parts.logging.recent.lines(),
     });
   }
@@ -424,6 +425,8 @@ class RunningNode implements Node {
         void this.#becomeReady();
       });
     }
+    // The ports were bound earlier, because gossip announces them. A single node is ready by now.
+    this.#ports?.serve();
     paceGarbage(this.#sharedState.counters(0));
   }
 
