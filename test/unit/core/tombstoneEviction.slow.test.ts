@@ -122,17 +122,13 @@ describeBuilds('live keys', (open) => {
   });
 
   test('outlive expired keys in a table that takes long to sweep', () => {
-    const lanes = new Lanes(open, {
-      memoryBytes: 24 * MIB,
-      segmentBytes: 128 * 1024,
-      itemSize: 64,
-    });
+    const lanes = new Lanes(open, { memoryBytes: 24 * MIB, segmentBytes: 128 * 1024 });
     lanes.write((n) => ({ ...setBrief(n), value: 'v'.repeat(600) }));
     expect(lanes.lost()).toBe(0);
   });
 
   test('outlive tombstones that fill the table before the memory', () => {
-    const lanes = new Lanes(open, { memoryBytes: 2 * MIB, itemSize: 2048 });
+    const lanes = new Lanes(open, { memoryBytes: 2 * MIB });
     lanes.run(times(KEYS, (n) => ({ op: OP.SET, key: name('live', n) })));
     for (let high = 0; high < 255; high++)
       lanes.run(times(256, (low) => ({ op: OP.DELETE, key: Uint8Array.of(high, low) })));
