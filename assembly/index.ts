@@ -70,6 +70,7 @@ export {
 } from "./memory/treeNode";
 export { highestVersion, versionOfClear } from "./memory/version";
 export { beginDurableBatch, endDurableBatch, setApplyingBatch } from "./table/consistentCut";
+export { BUCKET_DATABASES, GROUP_BUCKETS } from "./table/chainDatabases";
 export { takeCheckpoint } from "./table/changeStamp";
 export { EVENTS_EXPIRED, EXPIRY_RANGES } from "./table/events";
 export { WATERMARK_SLOTS } from "./table/evictionWatermark";

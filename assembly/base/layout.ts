@@ -9,6 +9,7 @@
  *   floorsAt   version floors    FLOORS x 8
  *   ghostAt    ghost buckets     8 each
  *   tableAt    buckets           BUCKET_BYTES each
+ *   tableEnd   chain counts      16 per 64 buckets: see `chainDatabases.ts`
  *   segmentsAt segment headers   SEGMENT_HEADER_BYTES each
  *   pagesAt    page words        PAGES_PER_SEGMENT x 8 per segment
  *   deadAt     dead bytes        4 per segment and lane
@@ -268,6 +269,8 @@ export const L_CACHE_RECORDS: u32 = 92;
 export const L_DECIDED: u32 = 96;
 /** The pending item that this lane is inserting, 0 = none: see `commands/insert.ts`. */
 export const L_INSERTING: u32 = 100;
+/** The chain in which this lane is replacing a tombstone, 0 = none: see `chainDatabases.ts`. */
+export const L_REVIVING: u32 = 104;
 /** The draft whose nodes this lane is passing to its key, 0 = none: see `commands/draft.ts`. */
 export const L_COMMITTED_DRAFT: u32 = 120;
 /** The tails of the two feed consumers: the data log and replication. */

@@ -26,6 +26,7 @@ import {
 import { isCleared } from "../memory/itemStatus";
 import { addDead } from "../memory/segment";
 import { floorVersion, readClearVersion } from "../memory/version";
+import { indexDatabase } from "../table/chainDatabases";
 import { ENTRY_STAMP, newStamp } from "../table/changeStamp";
 import { accountInsert } from "../table/entry";
 import { countInSlot } from "../table/keyCounts";
@@ -116,6 +117,7 @@ function resolve(hash: u64): void {
       decideItem(current, STATE_DEAD);
       return;
     }
+    indexDatabase(bucketOf(hash), current);
     decideItem(current, STATE_LIVE);
   }
   const word = entryOf(hash, current) | (load<u64>(currentAt) & ENTRY_STAMP);

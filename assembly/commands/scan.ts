@@ -4,7 +4,7 @@
  * A key's position is the upper half of its hash, so each chain holds one range of positions. The
  * cursor is the first position that has not been listed. It does not depend on where an entry is in
  * its chain, so a key that exists throughout the scan is returned even if the table grows or
- * shrinks.
+ * shrinks. A scan of one database visits only the chains that have its keys (`chainDatabases.ts`).
  *
  * It lists the database of its prefix. With PEEK, used by peers, it lists all databases, tombstones
  * are included, and each key is followed by its version and its value fingerprint
@@ -43,6 +43,7 @@ import { NODE_CHARGE_FACTOR } from "../memory/quota";
 import { isStub, stubLength } from "../memory/stub";
 import { isDraft, isTree } from "../memory/treeNode";
 import { readClearVersion, setClock } from "../memory/version";
+import { hasDatabase, indexReads, nextChainOf, pruneDatabases } from "../table/chainDatabases";
 import { changeTime, changedIn } from "../table/changeStamp";
 import {
   ENTRY_BYTES, entryItem, isTentative, loadEntry, overflowOf, peekItem,
@@ -60,19 +61,20 @@ const FINGERPRINT_BYTES: u32 = 4;
 const DESCRIPTION_BYTES: u32 = 18;
 const POSITION_BITS: u64 = 32;
 const POSITIONS: u64 = 1 << POSITION_BITS;
-/** The most buckets visited per request. */
-const BUCKETS_MAX: u32 = 8192;
+/** The most chains visited per request. */
+const CHAINS_MAX: u32 = 8192;
 /** The buckets whose items are prefetched together. */
 const PREFETCH_BUCKETS: u32 = 8;
 /** The work budget charged per bucket; a keyed request costs 1. */
 const BUCKET_COST: u32 = 2;
+/** So many words of the index of databases cost as much to read as one chain. */
+const INDEX_READS_PER_CHAIN: u32 = 16;
 /** The largest body: it holds three of the longest keys, and fits a nearly full outbox. */
 export const BODY_BYTES_MAX: u32 = 193 << 10;
-/** The most chains that `listKeys` reads, and the most buckets if it finds them empty. */
+/** The most chains that `listKeys` reads. */
 const LIST_CHAINS_MAX: u32 = 1024;
-const LIST_BUCKETS_MAX: u32 = 1 << 18;
 /** The part of the result of `listKeys` that precedes the keys. */
-export const LIST_HEADER_BYTES: u32 = 8;
+export const LIST_HEADER_BYTES: u32 = 12;
 /** A page of a walk begins with the number of items that it has loaded. */
 const WALK_HEADER_BYTES: u32 = 4;
 
@@ -88,6 +90,14 @@ let prefixBytes: u32 = 0;
 let types: u32 = 0;
 let bucket: u32 = 0;
 let position: u64 = 0;
+/** The first position of the chain at `bucket`. */
+let chainStart: u64 = 0;
+let prefetchedEnd: u32 = 0;
+let isOneDatabase: bool = false;
+let database: u32 = 0;
+/** The chains visited, and the value of `indexReads` at the start. */
+let chains: u32 = 0;
+let firstIndexRead: u32 = 0;
 let bodyAt: u32 = 0;
 let bodyBytes: u32 = 0;
 let keysMax: u32 = 0;
@@ -113,13 +123,8 @@ export function scan(): u32 {
   if (isByStamp) maxAge = scanTime - changedSince();
   // Keys are collected in scratch space and moved behind the header once their size is known.
   bodyAt = scratchAt();
-  const first = bucket;
-  const bucketEnd = min<u32>(bucket + BUCKETS_MAX, tableBuckets);
-  let start = firstPositionOf(bucket);
-  for (; bucket < bucketEnd; bucket++) {
-    if ((bucket - first) % PREFETCH_BUCKETS == 0) prefetchItems(bucketEnd);
-    if (!scanChain(start) || (isWalk && examined >= u32(limit))) break;
-    start = position;
+  while (seekChain() && chains < CHAINS_MAX) {
+    if (!visitChain() || (isWalk && examined >= u32(limit))) break;
   }
   // A stamp from after `scanTime` has looked very old. That time advances at most once a second.
   if (isByStamp && changeTime() != scanTime) return scan();
@@ -128,7 +133,7 @@ export function scan(): u32 {
     const walked = bodyBytes - WALK_HEADER_BYTES;
     bodyBytes = WALK_HEADER_BYTES + endWalkPage(bodyAt + WALK_HEADER_BYTES, walked);
   }
-  chargeBudget((bucket - first) * BUCKET_COST);
+  chargeBudget(workDone() * BUCKET_COST);
   const fieldsAt = respond(STATUS_OK, RESPONSE_CURSOR, 0, bodyBytes);
   assert(fieldsAt + FIELD_BYTES <= bodyAt);
   store<u64>(fieldsAt, position % POSITIONS);
@@ -140,7 +145,8 @@ export function scan(): u32 {
 /**
  * A plain SCAN as a function call, for Redis, whose `wanted` is a hint: the page ends with a chain,
  * so it needs no bisection. Bit n of `typeMask` selects the kinds from 16 n on. Writes
- * `| next cursor u32 | bytes u32 | body |` behind the prefix. False if the gate is closed.
+ * `| next cursor u32 | bytes u32 | work in chains u32 | body |` behind the prefix. False if the
+ * gate is closed.
  */
 export function listKeys(
   at: u32, length: u32, typeMask: u32, cursor: u32, wanted: u32, now: f64,
@@ -151,35 +157,45 @@ export function listKeys(
   bodyAt = at + length + LIST_HEADER_BYTES;
   pin();
   const isOpen = !isGateClosed();
-  if (isOpen) listChains(wanted);
+  if (isOpen) store<u32>(at + length, listChains(wanted), 8);
   unpin();
-  store<u32>(at + length, u32(max<u64>(position, firstPositionOf(bucket))));
+  store<u32>(at + length, u32(position));
   store<u32>(at + length, bodyBytes, 4);
   return isOpen;
 }
 
-function listChains(wanted: u32): void {
+/** Returns the work, counted in chains. */
+function listChains(wanted: u32): u32 {
   readClearVersion();
   count(COUNTER_SCAN_OK);
-  const bucketEnd = min<u32>(bucket + LIST_BUCKETS_MAX, tableBuckets);
-  for (let chains: u32 = 0, prefetched = bucket; bucket < bucketEnd; bucket++) {
-    if (isEmpty(tableAt + bucket * BUCKET_BYTES)) continue;
-    if (listedKeys >= wanted || chains++ == LIST_CHAINS_MAX) return;
-    if (bucket >= prefetched) {
-      prefetchItems(bucketEnd);
-      prefetched = bucket + PREFETCH_BUCKETS;
-    }
-    const start = firstPositionOf(bucket);
-    position = max<u64>(position, start);
-    if (!scanChain(start)) return;
+  while (seekChain() && listedKeys < wanted && chains < LIST_CHAINS_MAX) {
+    if (!visitChain()) break;
   }
+  return workDone();
 }
 
-@inline
-function isEmpty(home: u32): bool {
-  let words = v128.load(home);
-  for (let at: u32 = 16; at < BUCKET_BYTES; at += 16) words = v128.or(words, v128.load(home + at));
-  return !v128.any_true(words);
+/** Moves past the chains that have no key of the scan's database. False at the end of the table. */
+function seekChain(): bool {
+  const next = isOneDatabase ? nextChainOf(database, bucket) : bucket;
+  if (next != bucket) position = chainStart = firstPositionOf(next);
+  bucket = next;
+  return bucket < tableBuckets;
+}
+
+/** Appends the keys of the current chain, and moves to the next. False if they do not all fit. */
+function visitChain(): bool {
+  if (bucket >= prefetchedEnd) prefetchItems();
+  const keysBefore = listedKeys;
+  chains++;
+  if (!scanChain(chainStart)) return false;
+  if (isOneDatabase && listedKeys == keysBefore) pruneDatabases(tableAt + bucket * BUCKET_BYTES);
+  chainStart = position;
+  bucket++;
+  return true;
+}
+
+function workDone(): u32 {
+  return chains + (indexReads - firstIndexRead) / INDEX_READS_PER_CHAIN;
 }
 
 function begin(requestFlags: u32, at: u32, length: u32, typeMask: u32, cursor: u64): void {
@@ -189,6 +205,11 @@ function begin(requestFlags: u32, at: u32, length: u32, typeMask: u32, cursor: u
   types = typeMask;
   position = cursor;
   bucket = u32((cursor * tableBuckets) >> POSITION_BITS);
+  chainStart = firstPositionOf(bucket);
+  isOneDatabase = !lists(FLAG_PEEK) || lists(FLAG_WITH_EXPIRY);
+  database = databaseOf(at, length);
+  prefetchedEnd = chains = 0;
+  firstIndexRead = indexReads;
   bodyBytes = 0;
   listedKeys = 0;
   isWalk = false;
@@ -205,11 +226,13 @@ function lists(flag: u32): bool {
  * Loads the items of the next buckets, so that their cache misses overlap. With PEEK, that includes
  * the start of the value, for its fingerprint.
  */
-function prefetchItems(bucketEnd: u32): void {
+function prefetchItems(): void {
   const stride: u32 = (isWalk ? readsValues() : lists(FLAG_PEEK)) ? LINE_BYTES : 16;
-  const end = tableAt + min<u32>(bucket + PREFETCH_BUCKETS, bucketEnd) * BUCKET_BYTES;
+  prefetchedEnd = min<u32>(bucket + PREFETCH_BUCKETS, tableBuckets);
+  const end = tableAt + prefetchedEnd * BUCKET_BYTES;
   let loaded: u64 = 0;
   for (let home = tableAt + bucket * BUCKET_BYTES; home < end; home += BUCKET_BYTES) {
+    if (isOneDatabase && !hasDatabase(home, database)) continue;
     for (let bits = changedIn(home, scanTime, maxAge); bits != 0; bits &= bits - 1) {
       const item = peekItem(home + ctz(bits) * ENTRY_BYTES);
       loaded += load<u64>(item) + load<u64>(item + stride) + load<u64>(item + 2 * stride);
@@ -304,8 +327,7 @@ function isListed(entry: u64): bool {
   if (itemKeyLength(item) < prefixBytes || (lists(FLAG_WITH_RANK) && isStub(item))) return false;
   if (!sameBytes(itemKeyAt(item), prefixAt, prefixBytes)) return false;
   if (((types >> ((itemKind(item) & TYPE_MASK) >> 4)) & 1) == 0) return false;
-  const isOneDatabase = !lists(FLAG_PEEK) || lists(FLAG_WITH_EXPIRY);
-  if (isOneDatabase && itemDatabase(item) != databaseOf(prefixAt, prefixBytes)) return false;
+  if (isOneDatabase && itemDatabase(item) != database) return false;
   if (lists(FLAG_PEEK) && !lists(FLAG_WITH_META)) return isVisibleToPeers(item);
   return isAlive(item) && !hasOnlyExpiredFields(item);
 }

@@ -30,6 +30,7 @@ import { releaseKeptSegments } from "../memory/segment";
 import { SNAPSHOT_IDLE_MS, closeIdleSnapshots } from "../memory/snapshot";
 import { isTree } from "../memory/treeNode";
 import { clearVersion, clearVersionOf, nowMs, readClearVersion, setClock } from "../memory/version";
+import { pruneDatabases } from "../table/chainDatabases";
 import { indexDeadline } from "../table/dueFields";
 import { removeDead, replaceEntry } from "../table/entry";
 import { bucketsPerRange, dueTimeAt, lowerDueTime } from "../table/events";
@@ -284,6 +285,7 @@ function sweepChain(home: u32, leaveTombstones: bool): u32 {
       if (replaced || removeDead(at, entry, hash)) removed++;
     }
   }
+  pruneDatabases(home);
   return removed;
 }
 

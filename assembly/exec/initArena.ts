@@ -11,6 +11,7 @@ import {
   SEGMENT_HEADER_BYTES, STATIC_END, alignUp,
 } from "../base/layout";
 import { fillCrcTables } from "../base/slot";
+import { groupCountsBytes } from "../table/chainDatabases";
 import { firstGhostShape } from "../policy/ghost";
 
 /** The log2 of the segment size that gives an arena of `storeBytes` 512 to 1024 segments. */
@@ -50,8 +51,9 @@ function ghostBucketsFor(storeBytes: u32, itemBytes: u32): u32 {
 
 @inline
 function fixedBytes(storeBytes: u32, lanes: u32, shift: u32, itemBytes: u32, stubs: u32): u32 {
+  const buckets = baseBuckets(storeBytes, itemBytes, stubs);
   return HEADER_BYTES + lanes * LANE_BYTES + FLOORS * 8 + ghostBucketsFor(storeBytes, itemBytes) * 8
-    + baseBuckets(storeBytes, itemBytes, stubs) * BUCKET_BYTES + (1 << shift) + 256;
+    + buckets * BUCKET_BYTES + groupCountsBytes(buckets) + (1 << shift) + 256;
 }
 
 /** The smallest `storeBytes` that leaves space for items with these lanes and segments. */
@@ -117,7 +119,7 @@ function writeOffsets(storeBytes: u32, lanes: u32, shift: u32, itemBytes: u32, s
   const buckets = baseBuckets(storeBytes, itemBytes, stubs);
   store<u32>(H_TABLE_AT, at);
   store<u32>(H_TABLE_BUCKETS, buckets);
-  at += buckets * BUCKET_BYTES;
+  at += buckets * BUCKET_BYTES + groupCountsBytes(buckets);
   const segments = (end - at - BUCKET_BYTES) / segmentCost(shift, lanes);
   store<u32>(H_SEGMENTS, segments);
   store<u32>(H_SEGMENTS_AT, at);

@@ -120,7 +120,7 @@ function shrinkChain(home: u32): bool {
     }
   }
   const last = lastKept(home);
-  if (overflowOf(last) != 0) atomic.store<u64>(last, 0, BUCKET_LINK);
+  if (overflowOf(last) != 0) atomic.store<u32>(last, 0, BUCKET_LINK);
   return true;
 }
 
@@ -134,8 +134,8 @@ function freeEntry(home: u32): u32 {
   // Without the table's limit, or a pass that writers have overtaken could never finish.
   const fresh = newOverflow(false);
   if (fresh == 0) return 0;
-  atomic.store<u64>(fresh, overflowOf(home), BUCKET_LINK);
-  atomic.store<u64>(home, fresh, BUCKET_LINK);
+  atomic.store<u32>(fresh, overflowOf(home), BUCKET_LINK);
+  atomic.store<u32>(home, fresh, BUCKET_LINK);
   return fresh;
 }
 

@@ -28,13 +28,14 @@ import { POOL_MAIN, addDead, segmentWord, wordPool } from "../memory/segment";
 import { accountStubInsert, accountStubRemove, isStub } from "../memory/stub";
 import { headNodeBytes, isBuildDraft, isTree, markSeen } from "../memory/treeNode";
 import { raiseFloor } from "../memory/version";
+import { beginRevival, endRevival } from "./chainDatabases";
 import { ENTRY_STAMP, newStamp } from "./changeStamp";
 import { EVENTS_EXPIRED, hasEvents, notifyRemoval } from "./events";
 import { raiseWatermark } from "./evictionWatermark";
 import { countInSlot } from "./keyCounts";
 import { noteLostBuild } from "./lostBuilds";
 import { joinRegion, leaveRegion } from "./regionCounts";
-import { entryItem, entryOf, find, foundEntry, swapEntry } from "./table";
+import { bucketOf, entryItem, entryOf, find, foundEntry, swapEntry } from "./table";
 
 /** The pool charged for an item. Always main under W-TinyLFU, whose segments change pool. */
 @inline
@@ -160,7 +161,11 @@ export function replaceEntry(at: u32, entry: u64, hash: u64, item: u32, samePage
   if (isTree(old)) markSeen(old);
   if (retires) setRemoving(old);
   const stamp = isOtherForm(old, item) ? entry & ENTRY_STAMP : newStamp(item);
-  if (!swapEntry(at, entry, entryOf(hash, item) | stamp)) {
+  const revives = isTombstone(old) && !isTombstone(item);
+  if (revives) beginRevival(bucketOf(hash), item);
+  const isSwapped = swapEntry(at, entry, entryOf(hash, item) | stamp);
+  if (revives) endRevival();
+  if (!isSwapped) {
     if (retires) setRemoving(0);
     return false;
   }

@@ -89,19 +89,19 @@ function growOverflow(full: u64, isLimited: bool): bool {
  */
 export function growChain(home: u32): bool {
   const at = home + BUCKET_LINK;
-  const first = atomic.load<u64>(at);
+  const first = atomic.load<u32>(at);
   const shared = first == 0 ? neighboursOverflow(home) : 0;
   if (shared != 0) {
-    atomic.cmpxchg<u64>(at, first, u64(shared));
+    atomic.cmpxchg<u32>(at, first, shared);
     return true;
   }
   let fresh = load<u32>(laneAt, L_SPARE_BUCKET);
   // Clear the spare before linking it, or the successor of a dead lane would link it again.
   if (fresh != 0) store<u32>(laneAt, 0, L_SPARE_BUCKET);
   else fresh = newOverflow(true);
-  if (fresh == 0) return atomic.load<u64>(at) != first;
-  atomic.store<u64>(fresh, first, BUCKET_LINK);
-  if (atomic.cmpxchg<u64>(at, first, u64(fresh)) != first) {
+  if (fresh == 0) return atomic.load<u32>(at) != first;
+  atomic.store<u32>(fresh, first, BUCKET_LINK);
+  if (atomic.cmpxchg<u32>(at, first, fresh) != first) {
     store<u32>(laneAt, fresh, L_SPARE_BUCKET);
   }
   return true;

@@ -21,7 +21,8 @@
  * Two adjacent cache lines cost little more to fetch than one and are searched together. Fifteen
  * entries also balance load better than seven: at 80% occupancy most buckets do not overflow.
  *
- * The link is the offset of an overflow bucket, or 0. New overflow buckets are linked at the front.
+ * The link is the offset of an overflow bucket, or 0, in a u32. `chainDatabases.ts` uses the other
+ * half of its word. New overflow buckets are linked at the front.
  * Outside the exclusive section (`shrink.ts`), buckets are never unlinked and entries never move.
  * So a chain can be walked while it grows, and all threads agree on which of two pending entries
  * comes first.
@@ -118,7 +119,7 @@ export function swapEntry(at: u32, from: u64, to: u64): bool {
 /** The next bucket of the chain, or 0. */
 @inline
 export function overflowOf(bucket: u32): u32 {
-  return u32(atomic.load<u64>(bucket + BUCKET_LINK));
+  return atomic.load<u32>(bucket + BUCKET_LINK);
 }
 
 /**

@@ -329,9 +329,9 @@ export class Lane implements StoreLane {
   }
 
   /**
-   * About `wanted` keys with the stored `prefix`, as in the body of a SCAN, and the next cursor:
-   * see `assembly/commands/scan.ts`. It uses the free part of the inbox; undefined if that is too
-   * small, or the gate is closed. Throws `LaneTrap`.
+   * About `wanted` keys with the stored `prefix`, as in the body of a SCAN, the next cursor, and the
+   * work in chains: see `assembly/commands/scan.ts`. It uses the free part of the inbox; undefined
+   * if that is too small, or the gate is closed. Throws `LaneTrap`.
    */
   listKeys(prefix: Uint8Array, typeMask: number, cursor: number, wanted: number, nowMs: number) {
     const at = this.#inboxEnd;
@@ -343,7 +343,8 @@ export class Lane implements StoreLane {
     const bodyAt = at + length + this.#listHeaderBytes;
     const body = Buffer.allocUnsafe(u32At(this.memory, at + length + 4));
     copyShared(body, 0, new Uint8Array(this.buffer, bodyAt, body.length));
-    return { body, cursor: u32At(this.memory, at + length) };
+    const chains = u32At(this.memory, at + length + 8);
+    return { body, cursor: u32At(this.memory, at + length), chains };
   }
 
   /**

@@ -5,6 +5,7 @@
  * A thread that dies loses the counter updates of its current operation, so totals are not checked
  * after a death. Memory ownership must be correct even then.
  */
+import { DATABASES, databaseOf, isInMask } from '../../src/base/databases.js';
 import { ArenaMap, type ArenaMemory, type Entry, type Item, type Segment } from './arenaMap.js';
 import { auditTrees } from './treeAudit.js';
 
@@ -33,6 +34,7 @@ class Audit {
     this.#checkEntries(entries, segments);
     this.#checkCounts(entries);
     this.#checkOverflows(overflows);
+    this.#checkChainDatabases(entries);
     this.#checkSegments(entries, segments);
     this.#checkPages(entries, segments);
     this.#checkLanes();
@@ -88,6 +90,35 @@ class Audit {
     this.#expect('items', this.#counted('ITEMS'), entries.length);
     const bytes = entries.reduce((sum, { item }) => sum + item.weight, 0);
     this.#expect('item bytes', this.#counted('BYTES'), bytes);
+  }
+
+  /** A chain has the bit of each key in its first bucket, and each bit is counted. */
+  #checkChainDatabases(entries: readonly Entry[]): void {
+    const map = this.#map;
+    const tableAt = map.header('H_TABLE_AT');
+    const buckets = map.header('H_TABLE_BUCKETS');
+    const bucketBytes = map.constant('BUCKET_BYTES');
+    const wordAt = tableAt + map.constant('BUCKET_DATABASES');
+    const bitsOf = (bucket: number): number => map.word(wordAt + bucket * bucketBytes) & 0xffff;
+    for (const { at, item } of entries) {
+      const bucket = Math.floor((at - tableAt) / bucketBytes);
+      if (bucket >= buckets || item.state !== map.constant('STATE_LIVE')) continue;
+      if (item.flags & map.constant('ITEM_TOMBSTONE')) continue;
+      const key = Buffer.from(item.key, 'latin1');
+      if (!isInMask(bitsOf(bucket), databaseOf(key)))
+        this.#problems.push(`a scan would skip "${item.key}"`);
+    }
+    const countsAt = tableAt + buckets * bucketBytes;
+    const group = map.constant('GROUP_BUCKETS');
+    const counts = new Uint8Array(Math.ceil(buckets / group) * DATABASES);
+    for (let bucket = 0; bucket < buckets; bucket++) {
+      for (let bits = bitsOf(bucket), n = Math.floor(bucket / group) * DATABASES; bits; bits >>= 1)
+        counts[n] = (counts[n++] as number) + (bits & 1);
+    }
+    for (const [n, count] of counts.entries()) {
+      const stored = this.#memory.bytes[countsAt + n] as number;
+      if (stored < count || this.#deaths.length === 0) this.#expect('chain count', stored, count);
+    }
   }
 
   #checkOverflows(linked: number): void {

@@ -66,7 +66,7 @@ function* entriesOf(arena: Arena, bucket: number, seen: Set<number>): Generator<
   const all = words(arena);
   const link = arena.constant('BUCKET_LINK');
   for (let at = 0; at < link; at += WORD_BYTES) yield all[(bucket + at) / WORD_BYTES] ?? 0n;
-  let overflow = Number(all[(bucket + link) / WORD_BYTES] ?? 0n);
+  let overflow = Number(BigInt.asUintN(32, all[(bucket + link) / WORD_BYTES] ?? 0n));
   while (overflow !== 0 && !seen.has(overflow)) {
     seen.add(overflow);
     for (let at = 0; at < link; at += WORD_BYTES) yield all[(overflow + at) / WORD_BYTES] ?? 0n;

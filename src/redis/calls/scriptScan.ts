@@ -11,8 +11,8 @@ import { CORE_UNITS, W, type Workspace } from '../engine/workspace.js';
 import type { KeyPage, ScriptHost } from '../scripting/scriptHost.js';
 
 const ALL_TYPES = 0xffff;
-/** The work for the items of one cache line of the table. */
-const LINE_COST = 0.05;
+/** The work for the items of one chain of the table. */
+const CHAIN_COST = 0.1;
 
 /** Like `ScriptHost.scan`. Returns undefined if it has to wait. */
 export function scanInTransaction(
@@ -33,7 +33,7 @@ export function scanInTransaction(
   if (page === undefined) return undefined;
   const { body } = page;
   const next = page.cursor || ARENA_CURSORS;
-  chargeWork(((next - offset) / ARENA_CURSORS) * lane.sweepLines() * LINE_COST);
+  chargeWork(page.chains * CHAIN_COST);
   const found = new Map<string, Buffer>();
   for (let at = 0; at < body.length; at += 2 + body.readUInt16LE(at)) {
     chargeObjects(3);

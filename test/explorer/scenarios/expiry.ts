@@ -7,6 +7,7 @@ import {
   get,
   incr,
   merge,
+  mergeTombstone,
   set,
   swap,
   taggedValue,
@@ -85,6 +86,14 @@ export const EXPIRY_SCENARIOS: readonly Scenario[] = [
       at([5, touch('k', 1000)], [15, merge('k', 'newer', versionAt(20))], [15, get('k')]),
     ],
     coverage: { 'an expiry tombstone was written': tombstoneAdded },
+  },
+  {
+    name: "sweep of a chain's databases against the replacement of a tombstone",
+    setup: (fixture) => {
+      fixture.run(0, set('k', 'old'));
+      fixture.run(0, mergeTombstone('k', versionAt(5)));
+    },
+    actors: [sweepsAt(10), at([10, set('k', 'b')])],
   },
   {
     name: 'sweep against sweep and insert',

@@ -1,5 +1,7 @@
 import { expect, test } from 'vitest';
+import { storedKey } from '../../../src/base/databases.js';
 import { describeBuilds, describeStores } from '../../support/builds.js';
+import { MIB, type Rig } from '../../support/rig.js';
 import { decodeKeys, OP, type Request, STATUS, textOf } from '../../support/wire.js';
 
 const names = (count: number, prefix = 'key '): string[] =>
@@ -13,6 +15,62 @@ describeBuilds('a scan page', (open) => {
     for (const key of keys) rig.set(key, 'v');
     expect(decodeKeys(rig.call({ op: OP.SCAN, limit: 1 }).body)).toHaveLength(2);
     expect(rig.scan('', 1).sort()).toEqual(keys);
+  });
+});
+
+describeBuilds('a scan of a small database', (open) => {
+  const keyOf = (database: number, name: string) => storedKey(database, Buffer.from(name));
+
+  function run(rig: Rig, op: number, database: number, keys: readonly string[]): void {
+    for (let n = 0; n < keys.length; n += 1000)
+      rig.run(keys.slice(n, n + 1000).map((name) => ({ op, key: keyOf(database, name) })));
+  }
+
+  /** Lists the database in one call, in both ways. Returns the work of the first, in chains. */
+  function expectListed(rig: Rig, database: number, keys: readonly string[]): number {
+    const key = keyOf(database, '');
+    const direct = rig.firstLane.listKeys(key, 0xffff, 0, 1000, rig.nowMs);
+    const response = rig.call({ op: OP.SCAN, key, limit: 1000 });
+    expect([direct?.cursor, response.cursor]).toEqual([0, 0n]);
+    for (const body of [direct?.body ?? Buffer.of(), response.body]) {
+      const listed = decodeKeys(body).map((each) => Buffer.from(each.subarray(key.length)));
+      expect(listed.map(String).sort()).toEqual([...keys].sort());
+    }
+    return direct?.chains ?? Number.NaN;
+  }
+
+  const few = names(20, 'queue ');
+
+  test.each([
+    [2, 0],
+    [0, 15],
+  ])('%i skips the keys of database %i', (small, large) => {
+    const rig = open({ memoryBytes: 64 * MIB });
+    run(rig, OP.SET, large, names(40_000));
+    run(rig, OP.SET, small, few);
+    expect(expectListed(rig, small, few)).toBeLessThan(150);
+    expect(expectListed(rig, 7, [])).toBeLessThan(30);
+  });
+
+  test('finds the keys in overflow buckets, also after a sweep', () => {
+    const rig = open({ memoryBytes: 8 * MIB, itemBytes: 2048 });
+    run(rig, OP.SET, 0, names(20_000));
+    run(rig, OP.SET, 2, few);
+    rig.lane.sweep(rig.nowMs, rig.lane.sweepLines());
+    expect(expectListed(rig, 2, few)).toBeLessThan(50);
+  });
+
+  test.each(['sweep', 'scan'])('skips its tombstones after a %s, until they are replaced', (by) => {
+    const rig = open({ feedBytes: 4 * MIB });
+    rig.store.publish(true, 'peers');
+    const jobs = names(5000, 'job ');
+    run(rig, OP.SET, 2, [...few, ...jobs]);
+    run(rig, OP.DELETE, 2, jobs);
+    if (by === 'sweep') rig.lane.sweep(rig.nowMs, rig.lane.sweepLines());
+    else rig.call({ op: OP.SCAN, key: keyOf(2, '') });
+    expect(expectListed(rig, 2, few)).toBeLessThan(150);
+    run(rig, OP.SET, 2, jobs.slice(0, 100));
+    expectListed(rig, 2, [...few, ...jobs.slice(0, 100)]);
   });
 });
 

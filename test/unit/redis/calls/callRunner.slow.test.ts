@@ -429,6 +429,13 @@ describe('a script', () => {
     expect(await evaluate(f, scan)).toBe('$11 k2,k3,k4,k5');
   });
 
+  test('is not charged for the table when it lists a few keys', async () => {
+    const f = await Fixture.start();
+    f.run(call('set k v'));
+    const list = "local n = 0 for i = 1, 300 do n = n + #redis.call('keys', '*') end return n";
+    expect(await evaluate(f, list)).toBe(':300');
+  });
+
   test('counts the readable keys of all arenas, with its own writes and no scan', async () => {
     const f = await Fixture.start();
     f.run(
