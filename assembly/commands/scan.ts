@@ -53,7 +53,8 @@ import {
 } from "./request";
 import { DONE, finishWith, respond, scratchAt } from "./response";
 import {
-  appendWalked, beginWalk, changedSince, endWalkPage, examined, isWalked, readsValues, walkedBytes,
+  appendWalked, beginWalk, changedSince, endPosition, endWalkPage, examined, isWalked, readsValues,
+  walkedBytes,
 } from "./walk";
 
 const FINGERPRINT_BYTES: u32 = 4;
@@ -73,8 +74,8 @@ const LIST_CHAINS_MAX: u32 = 1024;
 const LIST_BUCKETS_MAX: u32 = 1 << 18;
 /** The part of the result of `listKeys` that precedes the keys. */
 export const LIST_HEADER_BYTES: u32 = 8;
-/** A page of a walk begins with the number of items that it has loaded. */
-const WALK_HEADER_BYTES: u32 = 4;
+/** A page of a walk begins with the number of items that it has loaded, and its `fill`. */
+const WALK_HEADER_BYTES: u32 = 8;
 
 /** The state of the current scan. */
 let scanFlags: u32 = 0;
@@ -88,6 +89,7 @@ let prefixBytes: u32 = 0;
 let types: u32 = 0;
 let bucket: u32 = 0;
 let position: u64 = 0;
+let positionsEnd: u64 = 0;
 let bodyAt: u32 = 0;
 let bodyBytes: u32 = 0;
 let keysMax: u32 = 0;
@@ -109,6 +111,7 @@ export function scan(): u32 {
   // Only a full body ends a walk's page within a chain.
   keysMax = isWalk ? u32.MAX_VALUE : u32(limit);
   if (isWalk) bodyBytes = WALK_HEADER_BYTES;
+  if (isWalk && endPosition() != 0) positionsEnd = endPosition();
   const isByStamp = isWalk && changedSince() != 0;
   if (isByStamp) maxAge = scanTime - changedSince();
   // Keys are collected in scratch space and moved behind the header once their size is known.
@@ -125,6 +128,7 @@ export function scan(): u32 {
   if (isByStamp && changeTime() != scanTime) return scan();
   if (isWalk) {
     store<u32>(bodyAt, examined);
+    store<f32>(bodyAt, fill(u32(limit), bucket - first), 4);
     const walked = bodyBytes - WALK_HEADER_BYTES;
     bodyBytes = WALK_HEADER_BYTES + endWalkPage(bodyAt + WALK_HEADER_BYTES, walked);
   }
@@ -135,6 +139,12 @@ export function scan(): u32 {
   memory.copy(fieldsAt + FIELD_BYTES, bodyAt, bodyBytes);
   count(COUNTER_SCAN_OK);
   return DONE;
+}
+
+/** How full a walk's page is: its largest share of any limit. */
+function fill(itemsMax: u32, buckets: u32): f32 {
+  const work = max(f32(examined) / f32(itemsMax), f32(buckets) / f32(BUCKETS_MAX));
+  return max(work, f32(bodyBytes) / f32(BODY_BYTES_MAX));
 }
 
 /**
@@ -188,6 +198,7 @@ function begin(requestFlags: u32, at: u32, length: u32, typeMask: u32, cursor: u
   prefixBytes = length;
   types = typeMask;
   position = cursor;
+  positionsEnd = POSITIONS;
   bucket = u32((cursor * tableBuckets) >> POSITION_BITS);
   bodyBytes = 0;
   listedKeys = 0;
@@ -229,12 +240,12 @@ function firstPositionOf(n: u32): u64 {
 
 /**
  * Appends the keys from `position` on of the chain that begins at position `start`. If they do not
- * all fit, it finds the end of the page by bisection, and returns false.
+ * all fit, it finds the end of the page by bisection. Returns false if the page ends in the chain.
  */
 function scanChain(start: u64): bool {
   const end = firstPositionOf(bucket + 1);
-  let limit = end;
-  for (let to = end; position < limit && listedKeys < keysMax; to = (position + limit + 1) >> 1) {
+  let limit = min(end, positionsEnd);
+  for (let to = limit; position < limit && listedKeys < keysMax; to = (position + limit + 1) >> 1) {
     const keysBefore = listedKeys;
     const bytesBefore = bodyBytes;
     if (appendRange(to, position == start && to == end)) {

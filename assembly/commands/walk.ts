@@ -5,7 +5,7 @@
  *
  *   0 output u8 | 1 in use only u8 | 2 databases u16 | 4 unsharded u16 | 6 ranges u16
  *   8 changed since u32 | 12 bytes of the mask u16 | 14 leaf bits u16 | 16 version u64
- *   24 mask | the end of each range's first key u32 | those keys
+ *   24 end position u32 | 28 mask | the end of each range's first key u32 | those keys
  *
  * Digests are added to a table behind the eviction watermarks, which the host reads and resets.
  * Keys below the walk's version are old, and the others recent:
@@ -47,9 +47,10 @@ class Selection {
   maskBytes: u16;
   leafBits: u16;
   version: u64;
+  endPosition: u32;
 }
 
-const SELECTION_BYTES: u32 = 24;
+const SELECTION_BYTES: u32 = 28;
 const LEAF_BITS_MAX: u16 = 16;
 /** A larger item is offered instead, so that several fit a page. The receiver fetches it. */
 const RECORD_BYTES_MAX: u32 = 24 << 10;
@@ -101,6 +102,11 @@ function writesPuts(): bool {
 
 export function changedSince(): u32 {
   return selection.changedSince;
+}
+
+/** The first position that the page must leave out, or 0. */
+export function endPosition(): u32 {
+  return selection.endPosition;
 }
 
 /** Whether the walk will probably read the values of the items that it loads. */

@@ -5,7 +5,6 @@
 import { ALL_DATABASES } from '../base/databases.js';
 import { FieldWriter } from '../base/fields.js';
 import { interrupt, suspend, type Task } from '../base/task.js';
-import { u32At } from '../protocol/bytes.js';
 import { FrameWriter } from '../protocol/frameWriter.js';
 import { requestFrame } from '../protocol/request.js';
 import type { RequestReader } from '../protocol/requestReader.js';
@@ -34,6 +33,8 @@ export interface Selection extends Partial<Partitioning> {
   readonly changedSince?: number | undefined;
   /** Selects the keys in use, and adds a read notice behind the request for each. */
   readonly isInUseOnly?: boolean;
+  /** Selects the keys before this cursor, which must be in the arena of the request's cursor. */
+  readonly end?: bigint | undefined;
 }
 
 export interface WalkOutput {
@@ -48,6 +49,8 @@ export interface WalkPage {
   readonly cursor: bigint;
   /** The items that the store has loaded, selected or not. */
   readonly examinedKeys: number;
+  /** Its largest share of any limit of a page; about 1 if that has ended it. */
+  readonly fill: number;
   /** Requests whose ids are their positions. It may be empty. */
   readonly frame: Uint8Array;
 }
@@ -62,7 +65,8 @@ const OUTPUTS = {
 };
 /** Less than a millisecond of work. */
 const PAGE_KEYS = 4096;
-export const PAGE_HEADER_BYTES = 4;
+export const PAGE_HEADER_BYTES = 8;
+const FILL_AT = 4;
 const MAX_ATTEMPTS = 3;
 /** In an offer, it follows the version. */
 export const FINGERPRINT_AT = wire.REQUEST_HEADER_BYTES + wire.FIELD_BYTES;
@@ -104,6 +108,7 @@ export function walkRequest(selection: Selection, output: WalkOutput, cursor: bi
   writer.u16(mask.length);
   writer.u16(selection.leafBits ?? 0);
   writer.u64(output.version ?? wire.MAX_U64);
+  writer.u32(Number(BigInt.asUintN(32, selection.end ?? 0n)));
   writer.raw(mask);
   let end = 0;
   for (const from of ranges) {
@@ -128,10 +133,13 @@ export function decodeWalkPage(
 ): WalkPage | undefined {
   const cursor = response?.cursor();
   if (response?.status !== STATUS.OK || cursor === undefined) return undefined;
-  const { bytes, bodyAt, bodyEnd } = response;
+  const { bytes, view, bodyAt, bodyEnd } = response;
+  if (bodyEnd - bodyAt < PAGE_HEADER_BYTES) return undefined;
   buffer.clear();
   buffer.data(bytes.subarray(bodyAt + PAGE_HEADER_BYTES, bodyEnd));
-  return { cursor, examinedKeys: u32At(bytes, bodyAt), frame: buffer.frame() };
+  const examinedKeys = view.getUint32(bodyAt, true);
+  const fill = view.getFloat32(bodyAt + FILL_AT, true);
+  return { cursor, examinedKeys, fill, frame: buffer.frame() };
 }
 
 /** Reads the page at `cursor`, which is 0 at first. Is interrupted if that keeps failing. */

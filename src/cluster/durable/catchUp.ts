@@ -35,6 +35,7 @@ import {
   OP_MERGE,
 } from '../../protocol/wire.js';
 import type { ReplicaSet } from '../../topology/replicaSets.js';
+import { TransferWindow } from '../repair/transferWindow.js';
 import {
   decodeReplicaResponse,
   encodeU64,
@@ -97,6 +98,8 @@ export class CatchUp {
   /** For the partitions whose keys are compared, the positions before the backlog. */
   readonly #positions = new Map<number, Position>();
   readonly #bandwidth: TokenBucket;
+  /** A follower takes one batch at a time, so on a long link the parts grow to this window. */
+  readonly #window: TransferWindow;
   /**
    * The keys that are copied after the comparison, one by one: oversized collections, and those
    * whose edits were dropped from the backlog. By `toLatin1`, with the sizes of the oversized ones.
@@ -121,6 +124,7 @@ export class CatchUp {
     this.#follower = follower;
     this.#partitions = partitions;
     this.#startRound = master.cutRound;
+    this.#window = new TransferWindow(context.clock);
     this.#backlog = { entries: [], bytes: 0, maxBytes: BACKLOG_FACTOR * context.limits.capacity };
     const perSecond = context.migrationRate();
     this.#bandwidth = new TokenBucket(context.clock, { perSecond, burstSeconds: 1 });
@@ -140,7 +144,9 @@ export class CatchUp {
     this.#follower.catchingUp.get(this.#partitions[0] as number) === this.#backlog;
 
   *#run(): Task {
-    const { preamble, entries } = (yield* this.#follower.claim(this.#partitions)) ?? interrupt();
+    // The claim shows the round trip of the link, without the work on a part.
+    const claim = this.#window.start(this.#follower.claim(this.#partitions), 0);
+    const { preamble, entries } = (yield* claim) ?? interrupt();
     if (entries.length !== this.#partitions.length) interrupt();
     yield* applyLocally(this.#context, 0, { preamble, entries: [] });
     if (!this.#isRunning()) interrupt();
@@ -221,7 +227,7 @@ export class CatchUp {
       this.#current = undefined;
       for (const record of current.records) this.#records.add(record);
       // The early parts of a collection expire unless the last one follows.
-      if (bytes > 0 || this.#records.bytes >= COPY_PART_BYTES) yield* this.#sendPart();
+      if (bytes > 0 || this.#hasPart) yield* this.#sendPart();
       backlog.bytes = sizeOf(backlog.entries);
       backlog.maxBytes -= bytes;
     }
@@ -271,7 +277,7 @@ export class CatchUp {
     for (;;) {
       if (!this.#isRunning()) interrupt();
       this.#shortenBacklog(limits.capacity / 8);
-      if (this.#records.bytes >= COPY_PART_BYTES) yield* this.#sendPart();
+      if (this.#hasPart) yield* this.#sendPart();
       this.#bandwidth.setRate(migrationRate());
       const delayMs = Math.ceil(this.#bandwidth.take(0));
       if (delayMs === 0) return;
@@ -316,15 +322,21 @@ export class CatchUp {
     } else if (!this.#edited.has(name)) this.#records.add(record);
   }
 
+  get #hasPart(): boolean {
+    return this.#records.bytes >= Math.max(COPY_PART_BYTES, this.#window.bytes);
+  }
+
   /** Sends the records so far, if the follower's copy may be partial until the end. */
   *#sendPart(): Task {
     const isLarge = this.#records.bytes + this.#earlyPartBytes > this.#context.limits.capacity;
     this.#isPartial ||= isLarge && this.#isSpare();
     if (!this.#isPartial) return;
     if (!this.#isRunning()) interrupt();
+    const { bytes } = this.#records;
     const entries = this.#records.takePart(this.#positions);
     // A failure ends the catch-up, and this task is never resumed.
-    yield* suspend((resume) => this.#follower.send(entries, resume));
+    const ack = suspend((resume) => this.#follower.send(entries, resume));
+    yield* this.#window.start(ack, bytes);
   }
 
   /** Has this node's state of a key replace the given version, by a record or by an entry. */

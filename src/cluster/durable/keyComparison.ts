@@ -10,16 +10,10 @@
  * without offering them.
  */
 import { higherVersion } from '../../base/databases.js';
-import { interrupt, type Task } from '../../base/task.js';
+import { sumOf } from '../../base/sum.js';
+import { all, attempt, interrupt, type Task } from '../../base/task.js';
 import { CONDITION, inexact, type Position, UNKNOWN } from '../../persistence/wal/positionTable.js';
-import {
-  OFFERS,
-  RECORDS,
-  readWalkPage,
-  type Selection,
-  type WalkPage,
-  walk,
-} from '../../pipeline/walk.js';
+import { OFFERS, RECORDS, type Selection, type WalkOutput } from '../../pipeline/walk.js';
 import { RequestReader } from '../../protocol/requestReader.js';
 import { STATUS } from '../../protocol/status.js';
 import { OP_GET, OP_MERGE } from '../../protocol/wire.js';
@@ -31,11 +25,14 @@ import {
   itemBytesOf,
   keyOf,
   OFFER,
+  offerFrame,
   requestsOf,
   type StoreLink,
 } from '../repair/batches.js';
 import { selectPartitions } from '../repair/keySelection.js';
+import { PageReader, RANGE_BYTES } from '../repair/pageReader.js';
 import { RecordFetcher } from '../repair/recordFetcher.js';
+import { TransferWindow } from '../repair/transferWindow.js';
 import { copyInParts } from '../replication/partCopy.js';
 import { mergeRequest, peekFlags, tombstoneRequest } from '../replication/replicaRequests.js';
 import type { DurableContext } from './context.js';
@@ -81,6 +78,16 @@ interface KeyState {
   readonly evictionWatermark: bigint;
 }
 
+/** The result of a frame of offers. */
+interface Differences {
+  readonly offered: number;
+  readonly keys: readonly { offer: Uint8Array; source: KeyState; target: KeyState }[];
+}
+
+interface Side extends StoreLink {
+  readonly window: TransferWindow;
+}
+
 export function storeOf(
   { view, client, sendLocal, sendLocalBatch }: DurableContext,
   id: string,
@@ -103,6 +110,14 @@ function agree(a: KeyState, b: KeyState, offerStatus: number | undefined): boole
   }
   const [older, newer] = a.version < b.version ? [a, b] : [b, a];
   return newer.version <= (older.version || older.evictionWatermark);
+}
+
+/** A page with few durable keys is as much work for its store as a full one. */
+const windowBytesOf = (frame: Uint8Array): number => Math.max(frame.length, RANGE_BYTES);
+
+function* offerTo(store: StoreLink, frame: Uint8Array): Task<Uint8Array> {
+  const statuses = yield* execute(store.sendBatch, frame);
+  return statuses.includes(STATUS.UNAVAILABLE) ? interrupt() : statuses;
 }
 
 function* peek(store: StoreLink, offers: readonly Uint8Array[]): Task<KeyState[]> {
@@ -177,10 +192,12 @@ export function* copyAhead(
 export class KeyComparison {
   readonly #context: DurableContext;
   readonly #options: KeyComparisonOptions;
-  readonly #source: StoreLink;
-  readonly #target: StoreLink;
+  readonly #source: Side;
+  readonly #target: Side;
   readonly #selection: Selection;
   readonly #fetcher: RecordFetcher;
+  /** Whether the target seems to lack all keys. */
+  #lacksAll = false;
 
   constructor(context: DurableContext, options: KeyComparisonOptions) {
     const { view, clock, timers } = context;
@@ -189,8 +206,8 @@ export class KeyComparison {
       options.onOversized(keyOf(offer), itemBytesOf(offer));
     this.#context = context;
     this.#options = options;
-    this.#source = storeOf(context, options.source);
-    this.#target = storeOf(context, options.target);
+    this.#source = { ...storeOf(context, options.source), window: new TransferWindow(clock) };
+    this.#target = { ...storeOf(context, options.target), window: new TransferWindow(clock) };
     const isCompared = (it: number | Uint8Array): boolean =>
       partitions.has(
         typeof it === 'number' ? it : durablePartitionOf(view.topology as Topology, it),
@@ -199,51 +216,47 @@ export class KeyComparison {
     const collect = (frame: Uint8Array): Task => this.#endStep([frame.slice()]);
     this.#fetcher = new RecordFetcher(
       { clock, timers, source: this.#source, target: this.#target, collect, onOversized },
-      { shouldContinue, onBatch: () => 0 },
+      { window: this.#source.window, shouldContinue, onBatch: () => 0 },
     );
   }
 
   /** Is interrupted if a store does not respond. */
   *run(): Task {
+    const { onCursor, onSurplus } = this.#options;
+    yield* this.#walk(this.#source, this.#target, [OFFER.equal], onCursor);
+    this.#lacksAll = false;
+    if (onSurplus !== undefined)
+      yield* this.#walk(this.#target, this.#source, [OFFER.equal, OFFER.newer]);
+  }
+
+  /** Offers the keys of one store to the other, and compares those without a `skipped` status. */
+  *#walk(from: Side, to: Side, skipped: number[], onCursor?: (cursor: bigint) => void): Task {
+    const output = (): WalkOutput => (this.#lacksAll ? RECORDS : OFFERS);
+    const options = { selection: this.#selection, cursor: 0n, output };
+    const reader = new PageReader(from.send, from.window, options);
     let cursor = 0n;
-    let lacksAll = false;
     do {
-      this.#options.onCursor?.(cursor);
-      const output = lacksAll ? RECORDS : OFFERS;
-      const page: WalkPage = yield* readWalkPage(
-        this.#source.send,
-        this.#selection,
-        output,
-        cursor,
-      );
-      if (lacksAll) yield* this.#addRecords(page.frame);
-      else lacksAll = yield* this.#offerToTarget(page.frame);
-      cursor = page.cursor;
+      onCursor?.(cursor);
+      const frames: Uint8Array[] = [];
+      let bytes = 0;
+      let pages = 0;
+      // The steps of a comparison take round trips, so the pages of a window share them.
+      do {
+        const { kind, frame, cursor: next } = yield* reader.next();
+        const offers = kind === 'records' ? yield* this.#addRecords(frame) : frame;
+        if (offers.length > 0) frames.push(offers);
+        bytes += windowBytesOf(frame);
+        cursor = next;
+      } while (cursor !== 0n && (++pages < reader.depth || bytes < to.window.bytes));
+      const differences = yield* this.#findAll(frames, to, skipped);
+      const copied = yield* this.#resolve(differences.flatMap(({ keys }) => keys));
+      const offered = sumOf(differences, (it) => it.offered);
+      this.#lacksAll ||= from === this.#source && copied >= SAMPLE_KEYS && copied === offered;
     } while (cursor !== 0n);
-    if (this.#options.onSurplus === undefined) return;
-    yield* walk(this.#target.send, this.#selection, OFFERS, (it) => this.#offerToSource(it.frame));
   }
 
-  /** Returns whether the target seems to lack all keys. */
-  *#offerToTarget(frame: Uint8Array): Task<boolean> {
-    const statuses = yield* execute(this.#target.sendBatch, frame);
-    const copied = yield* this.#compareExcept([OFFER.equal], frame, statuses);
-    return copied >= SAMPLE_KEYS && copied === statuses.length;
-  }
-
-  *#offerToSource(frame: Uint8Array): Task {
-    const statuses = yield* execute(this.#source.sendBatch, frame);
-    yield* this.#compareExcept([OFFER.equal, OFFER.newer], frame, statuses);
-  }
-
-  #compareExcept(skipped: number[], frame: Uint8Array, statuses: Uint8Array): Task<number> {
-    const isCompared = (status: number): boolean => !skipped.includes(status);
-    const offers = requestsOf(frame, (n) => isCompared(statuses[n] as number));
-    return this.#compare(offers, statuses.filter(isCompared));
-  }
-
-  /** A page of records has offers in place of large values. */
-  *#addRecords(frame: Uint8Array): Task {
+  /** A page of records has offers in place of large values. Returns a frame of those. */
+  *#addRecords(frame: Uint8Array): Task<Uint8Array> {
     const runs: Uint8Array[] = [];
     const offers: Uint8Array[] = [];
     let start = 0;
@@ -254,19 +267,40 @@ export class KeyComparison {
       start = request.end;
     }
     yield* this.#endStep([...runs, frame.subarray(start)]);
-    yield* this.#compare(offers);
+    return offerFrame(offers);
+  }
+
+  /** A link that is backed up refuses requests, so a frame that fails is tried again by itself. */
+  *#findAll(frames: readonly Uint8Array[], to: Side, skipped: number[]): Task<Differences[]> {
+    const results: Differences[] = [];
+    const find = (frame: Uint8Array) => this.#find(frame, to, skipped, results);
+    const succeeded = yield* all(frames.map((frame) => attempt(find(frame))));
+    for (const [n, frame] of frames.entries()) if (!succeeded[n]) yield* find(frame);
+    return results;
+  }
+
+  *#find(frame: Uint8Array, to: Side, skipped: number[], results: Differences[]): Task {
+    const answers = yield* to.window.start(offerTo(to, frame), windowBytesOf(frame));
+    const isCompared = (status: number): boolean => !skipped.includes(status);
+    const offers = requestsOf(frame, (n) => isCompared(answers[n] as number));
+    const statuses = answers.filter(isCompared);
+    const targets = yield* peek(this.#target, offers);
+    const sources = yield* peek(this.#source, offers);
+    const keys = offers
+      .map((offer, n) => ({
+        offer,
+        source: sources[n] as KeyState,
+        target: targets[n] as KeyState,
+      }))
+      .filter(({ source, target }, n) => !agree(source, target, statuses[n]));
+    results.push({ offered: answers.length, keys });
   }
 
   /** Returns the number of keys that the target lacks. */
-  *#compare(offers: readonly Uint8Array[], statuses?: Uint8Array): Task<number> {
+  *#resolve(keys: Differences['keys']): Task<number> {
     const { onSurplus } = this.#options;
-    const targets = yield* peek(this.#target, offers);
-    const sources = yield* peek(this.#source, offers);
     const missing: Uint8Array[] = [];
-    for (const [n, offer] of offers.entries()) {
-      const source = sources[n] as KeyState;
-      const target = targets[n] as KeyState;
-      if (agree(source, target, statuses?.[n])) continue;
+    for (const { offer, source, target } of keys) {
       const { version } = target;
       const isTie = source.isLive && target.isLive && source.version === version;
       if (source.version > version || isTie) missing.push(offer);

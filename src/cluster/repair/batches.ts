@@ -126,9 +126,9 @@ export function versionOf(request: Uint8Array): bigint {
   return viewOf(request).getBigUint64(wire.REQUEST_HEADER_BYTES, true);
 }
 
-/** About the size of the item in an offer or a record of a walk. */
+/** About the size of the item in an offer or a record of a walk. A notice does not tell. */
 export function itemBytesOf(request: Uint8Array): number {
-  if (request[wire.REQUEST_OPCODE_AT] !== wire.OP_GET) return request.length;
+  if (u16At(request, wire.REQUEST_FLAGS_AT) !== wire.OFFER_FLAGS) return request.length;
   return request.length + u32At(request, wire.REQUEST_HEADER_BYTES + wire.FIELD_BYTES + 4);
 }
 

@@ -3,14 +3,15 @@
  * responses become frames of merges for the target. Every value that is too large for the page of a
  * walk, or is on disk, travels this way. An oversized collection follows its batch in parts.
  *
- * The sizes of the values are unknown, so the number of keys in a batch follows the average size in
- * the previous one. A batch that is far larger than expected is cut short, and the rest is fetched
- * again.
+ * Offers have the sizes of their values. For other requests, the number of keys in a batch follows
+ * the average size in the previous one. A batch that is far larger than expected is cut short, and
+ * the rest is fetched again. As many batches are under way as the window allows.
  */
 
 import { maxFrameBytes } from '../../base/frameLimit.js';
 import type { Runtime } from '../../base/runtime.js';
-import { interrupt, pause, type Task } from '../../base/task.js';
+import { sumOf } from '../../base/sum.js';
+import { attempt, interrupt, pause, type Task } from '../../base/task.js';
 import { versionTimeMs } from '../../base/versionTime.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import { encodeRequest } from '../../protocol/request.js';
@@ -26,7 +27,15 @@ import {
 import { copyInParts, type WritePart } from '../replication/partCopy.js';
 import { mergeRequest, peekFlags, type ReplicaResponse } from '../replication/replicaRequests.js';
 import { TOMBSTONE_GRACE_MS } from '../replication/replicatedWrite.js';
-import { execute, frameFor, keyOf, requestSenderOf, type StoreLink } from './batches.js';
+import {
+  execute,
+  frameFor,
+  itemBytesOf,
+  keyOf,
+  requestSenderOf,
+  type StoreLink,
+} from './batches.js';
+import { TransferWindow } from './transferWindow.js';
 
 export interface RecordFetcherDeps extends Pick<Runtime, 'clock' | 'timers'> {
   /** Writes further than this in the future are deferred. Unlimited by default. */
@@ -57,6 +66,8 @@ export interface Applied {
 }
 
 export interface FetchOptions {
+  /** That of the source, if other requests share it. */
+  readonly window?: TransferWindow;
   /** Nothing is merged once this returns false. */
   readonly shouldContinue: () => boolean;
   /** Called after each batch. Returns the pause before the next one, in milliseconds. */
@@ -86,13 +97,15 @@ interface MergeFrame {
 export class RecordFetcher {
   readonly #deps: RecordFetcherDeps;
   readonly #options: FetchOptions;
+  readonly #window: TransferWindow;
   /** Reused for the first frame of each batch. */
-  readonly #writer = new FrameWriter();
+  readonly #spareWriters: FrameWriter[] = [];
   #batchKeys = INITIAL_BATCH_KEYS;
 
   constructor(deps: RecordFetcherDeps, options: FetchOptions) {
     this.#deps = deps;
     this.#options = options;
+    this.#window = options.window ?? new TransferWindow(deps.clock);
   }
 
   /**
@@ -101,22 +114,48 @@ export class RecordFetcher {
    */
   *fetch(requests: readonly Uint8Array[]): Task {
     const { shouldContinue, onBatch } = this.#options;
-    for (let left = requests; left.length > 0; ) {
+    const left = [...requests];
+    const underWay: RecordBatch[] = [];
+    while (left.length + underWay.length > 0) {
       if (!shouldContinue()) interrupt();
-      const selected = left.slice(0, this.#batchKeys);
-      this.#writer.clear(BATCH_BYTES);
-      const batch = new RecordBatch(this.#deps, selected, this.#writer);
-      yield* batch.run(shouldContinue);
+      this.#startBatches(left, underWay);
+      const batch = underWay.shift() as RecordBatch;
+      yield* batch.merge(shouldContinue);
+      batch.writer.clear(BATCH_BYTES);
+      this.#spareWriters.push(batch.writer);
       const pauseMs = onBatch(batch);
       const retries = batch.unfinished();
-      if (selected.length === 1 && retries.length > 0) interrupt();
-      const fitting = Math.floor((selected.length * BATCH_BYTES) / (batch.receivedBytes + 1));
-      const wanted = Math.min(fitting, 2 * this.#batchKeys, MAX_BATCH_KEYS);
-      this.#batchKeys = retries.length > 0 ? 1 : Math.max(1, wanted);
-      left = retries.concat(left.slice(selected.length));
+      if (batch.keys === 1 && retries.length > 0) interrupt();
+      this.#batchKeys = retries.length > 0 ? 1 : this.#batchKeysAfter(batch);
+      left.unshift(...retries);
       yield* pause(this.#deps.timers, pauseMs);
       for (const request of batch.oversized) yield* this.#fetchParts(request);
     }
+  }
+
+  /** Moves requests from `left` into batches while the window has room. */
+  #startBatches(left: Uint8Array[], underWay: RecordBatch[]): void {
+    while (left.length > 0) {
+      let keys = 0;
+      let bytes = 0;
+      for (; keys < Math.min(left.length, this.#batchKeys); keys++) {
+        const itemBytes = itemBytesOf(left[keys] as Uint8Array);
+        if (keys > 0 && bytes + itemBytes > BATCH_BYTES) break;
+        bytes += itemBytes;
+      }
+      // A small batch counts as a whole one, because its values may have grown.
+      const sizes = [bytes, ...underWay.map(({ expectedBytes }) => expectedBytes)];
+      const windowBytes = sumOf(sizes, (size) => Math.max(size, BATCH_BYTES));
+      if (underWay.length > 0 && windowBytes > this.#window.bytes) return;
+      const writer = this.#spareWriters.pop() ?? new FrameWriter();
+      underWay.push(new RecordBatch(this.#deps, left.splice(0, keys), writer, this.#window));
+    }
+  }
+
+  #batchKeysAfter({ keys, expectedBytes, receivedBytes }: RecordBatch): number {
+    const isAsExpected = receivedBytes <= 2 * expectedBytes;
+    const fitting = isAsExpected ? MAX_BATCH_KEYS : (keys * BATCH_BYTES) / receivedBytes;
+    return Math.max(1, Math.min(Math.floor(fitting), 2 * this.#batchKeys, MAX_BATCH_KEYS));
   }
 
   *#fetchParts(request: Uint8Array): Task {
@@ -153,6 +192,9 @@ class RecordBatch implements Applied {
   bytes = 0;
   deferredUntilMs = Number.POSITIVE_INFINITY;
   receivedBytes = 0;
+  readonly keys: number;
+  readonly expectedBytes: number;
+  readonly writer: FrameWriter;
   /** The requests whose keys have to be copied in parts. */
   readonly oversized: Uint8Array[] = [];
   readonly #deps: RecordFetcherDeps;
@@ -160,13 +202,24 @@ class RecordBatch implements Applied {
   readonly #isFinished: Uint8Array;
   readonly #frames: MergeFrame[];
   readonly #nowMs: number;
+  readonly #responses: Task;
 
-  constructor(deps: RecordFetcherDeps, requests: readonly Uint8Array[], writer: FrameWriter) {
+  /** Sends the peeks. */
+  constructor(
+    deps: RecordFetcherDeps,
+    requests: readonly Uint8Array[],
+    writer: FrameWriter,
+    window: TransferWindow,
+  ) {
+    this.keys = requests.length;
+    this.expectedBytes = sumOf(requests, itemBytesOf);
+    this.writer = writer;
     this.#deps = deps;
     this.#requests = requests;
     this.#isFinished = new Uint8Array(requests.length);
     this.#frames = [{ writer, indexes: [], sizes: [] }];
     this.#nowMs = deps.clock.nowMs();
+    this.#responses = window.start(this.#peek(), this.expectedBytes);
   }
 
   /** The requests that have to be fetched again. */
@@ -174,13 +227,19 @@ class RecordBatch implements Applied {
     return this.#requests.filter((_, index) => this.#isFinished[index] === 0);
   }
 
-  *run(shouldContinue: () => boolean): Task {
+  *#peek(): Task {
     const peeks = frameFor(this.#requests, OP_GET, peekFlags(true));
-    yield* execute(this.#deps.source.sendBatch, peeks, (index, response) =>
+    const statuses = yield* execute(this.#deps.source.sendBatch, peeks, (index, response) =>
       this.#onRecord(index, response),
     );
+    if (statuses.includes(STATUS.UNAVAILABLE)) interrupt();
+  }
+
+  /** Waits for the responses, and merges those that have come. */
+  *merge(shouldContinue: () => boolean): Task {
+    yield* attempt(this.#responses);
     for (const frame of this.#frames)
-      if (frame.indexes.length > 0 && shouldContinue()) yield* this.#merge(frame);
+      if (frame.indexes.length > 0 && shouldContinue()) yield* this.#mergeFrame(frame);
   }
 
   #onRecord(index: number, response: ResponseReader): void {
@@ -248,7 +307,7 @@ class RecordBatch implements Applied {
     return frame;
   }
 
-  *#merge({ writer, indexes, sizes }: MergeFrame): Task {
+  *#mergeFrame({ writer, indexes, sizes }: MergeFrame): Task {
     const { collect, target, waitsForRoom } = this.#deps;
     if (collect !== undefined) {
       for (const index of indexes) this.#isFinished[index] = 1;

@@ -6,26 +6,27 @@
  *   it lacks few          ─▶ offers ─▶ compared ─▶ the missing ones are fetched and merged
  *
  * Pages follow the order of a random hash, so each is a sample that decides the kind of later ones.
+ * Several are under way (`transferWindow.ts`), but they are executed one at a time and in order.
  * The cursor stays valid while the source is running, so an interrupted transfer can resume.
  */
 
 import { sumOf } from '../../base/sum.js';
-import { fork, interrupt, pause, type Task } from '../../base/task.js';
+import { interrupt, pause, type Task } from '../../base/task.js';
 import { firstVersionAt } from '../../base/versionTime.js';
 import {
   OFFERS,
-  readWalkPage,
   type Selection,
   selectsNothing,
   type WalkOutput,
   type WalkPage,
 } from '../../pipeline/walk.js';
-import { FrameWriter } from '../../protocol/frameWriter.js';
 import { NO_SPACE_STATUSES, STATUS } from '../../protocol/status.js';
 import { FIELD_BYTES, OP_MERGE, REQUEST_HEADER_BYTES } from '../../protocol/wire.js';
 import type { Store } from '../../store/store.js';
 import { execute, itemBytesOf, noticeFrame, OFFER, requestsOf, type StoreLink } from './batches.js';
+import { PageReader, type ReadPage } from './pageReader.js';
 import { type Applied, RecordFetcher, type RecordFetcherDeps } from './recordFetcher.js';
+import { TransferWindow } from './transferWindow.js';
 
 export interface TransferDeps extends RecordFetcherDeps {
   readonly source: StoreLink;
@@ -37,7 +38,7 @@ export interface TransferDeps extends RecordFetcherDeps {
 export interface TransferStep extends Applied {
   /** Of the first page that is not complete yet. */
   readonly cursor: bigint;
-  /** While its values are fetched: the next page's cursor, and the share of them that is here. */
+  /** While values are fetched: the cursor after their pages, and the share that is here. */
   readonly page?: { readonly end: bigint; readonly share: number };
   /** The keys that the source has sent or offered, and the items that it has loaded for that. */
   readonly keys: number;
@@ -69,10 +70,13 @@ const RECORD_OVERHEAD_BYTES = REQUEST_HEADER_BYTES + FIELD_BYTES;
 export function* transfer(deps: TransferDeps, options: TransferOptions): Task<bigint> {
   const { selection, shouldContinue, onStep, maxEqualKeys = Number.POSITIVE_INFINITY } = options;
   let { cursor = 0n, expectsMissing = false } = options;
+  if (selectsNothing(selection)) return 0n;
   let totalKeys = 0;
   let totalCopied = 0;
   let fetching = { end: 0n, bytes: 0, totalBytes: 0 };
+  const window = new TransferWindow(deps.clock);
   const fetcher = new RecordFetcher(deps, {
+    window,
     shouldContinue,
     onBatch: ({ repaired, bytes, deferredUntilMs }) => {
       totalCopied += repaired;
@@ -81,40 +85,38 @@ export function* transfer(deps: TransferDeps, options: TransferOptions): Task<bi
       return onStep({ cursor, page, keys: 0, examinedKeys: 0, repaired, bytes, deferredUntilMs });
     },
   });
-  if (selectsNothing(selection)) return 0n;
-  // Two pages are in use at a time. A new buffer for each would keep the garbage collector busy.
-  const buffers = [new FrameWriter(0), new FrameWriter(0)];
-  const read = (at: bigint): Task<WalkPage> => {
-    // A merge does not look at the eviction watermark.
-    const sendsRecords = expectsMissing && (options.ignoresWatermark || !deps.store.hasEvicted);
-    return readWalkPage(
-      deps.source.send,
-      selection,
-      sendsRecords ? acceptableRecords(deps) : OFFERS,
-      at,
-      buffers.reverse()[0],
-    );
-  };
-  let next = read(cursor);
+  // A merge does not look at the eviction watermark.
+  const output = (): WalkOutput =>
+    expectsMissing && (options.ignoresWatermark || !deps.store.hasEvicted)
+      ? acceptableRecords(deps)
+      : OFFERS;
+  const reader = new PageReader(deps.source.send, window, { selection, cursor, output });
   do {
-    const page = yield* next;
-    if (!shouldContinue()) interrupt();
-    // The source builds the next page while the target works on this one.
-    if (page.cursor !== 0n) next = fork(read(page.cursor));
-    const { wanted, notices, ...step } = yield* applyPage(deps, options, page);
-    const copiedBefore = totalCopied;
-    totalKeys += step.keys;
-    totalCopied += step.repaired;
-    yield* pause(
-      deps.timers,
-      onStep({ ...step, cursor: wanted.length > 0 ? cursor : page.cursor }),
-    );
-    fetching = { end: page.cursor, bytes: 0, totalBytes: sumOf(wanted, itemBytesOf) };
-    yield* fetcher.fetch(wanted);
-    yield* execute(deps.target.sendBatch, noticeFrame(notices));
-    if (step.keys >= SAMPLE_KEYS)
-      expectsMissing = totalCopied - copiedBefore >= RECORDS_SHARE * step.keys;
-    cursor = page.cursor;
+    const [keysBefore, copiedBefore] = [totalKeys, totalCopied];
+    const pages: (ReadPage & Fetches)[] = [];
+    fetching = { end: 0n, bytes: 0, totalBytes: 0 };
+    // A fetch takes a round trip, so the pages of a window share one.
+    do {
+      const page = yield* reader.next();
+      if (!shouldContinue()) interrupt();
+      const { wanted, notices, ...step } = yield* applyPage(deps, options, page);
+      pages.push({ ...page, wanted, notices });
+      totalKeys += step.keys;
+      totalCopied += step.repaired;
+      fetching.end = page.cursor;
+      fetching.totalBytes += sumOf(wanted, itemBytesOf);
+      reader.valueBytes = fetching.totalBytes / pages.length;
+      if (fetching.totalBytes === 0) cursor = page.cursor;
+      yield* pause(deps.timers, onStep({ ...step, cursor }));
+    } while (fetching.end !== cursor && fetching.end !== 0n && pages.length < reader.depth);
+    yield* fetcher.fetch(pages.flatMap(({ wanted }) => wanted));
+    for (const page of pages) {
+      yield* execute(deps.target.sendBatch, noticeFrame(page.notices));
+      reader.release(page);
+    }
+    const keys = totalKeys - keysBefore;
+    if (keys >= SAMPLE_KEYS) expectsMissing = totalCopied - copiedBefore >= RECORDS_SHARE * keys;
+    cursor = fetching.end;
   } while (cursor !== 0n && (totalCopied > 0 || totalKeys < maxEqualKeys));
   return cursor;
 }
@@ -131,7 +133,7 @@ function acceptableRecords({
   };
 }
 
-interface AppliedPage extends Omit<TransferStep, 'cursor'> {
+interface Fetches {
   /** The requests whose keys must be fetched, and their notices, which came too early. */
   readonly wanted: readonly Uint8Array[];
   readonly notices: readonly Uint8Array[];
@@ -141,7 +143,7 @@ function* applyPage(
   { target, waitsForRoom }: TransferDeps,
   { selection, ignoresWatermark = false }: TransferOptions,
   { frame, examinedKeys }: WalkPage,
-): Task<AppliedPage> {
+): Task<Fetches & Omit<TransferStep, 'cursor'>> {
   let repaired = 0;
   const statuses = yield* execute(target.sendBatch, frame, (_, { opcode, status }) => {
     if (opcode === OP_MERGE && status === STATUS.OK) repaired++;

@@ -8,6 +8,7 @@ import type { Contact } from '../../../../src/cluster/remote/remoteContacts.js';
 import { ReplicaState } from '../../../../src/cluster/replication/replicaState.js';
 import { NO_CREDENTIALS } from '../../../../src/cluster/transport/peerCredentials.js';
 import type { PeerLinkDeps } from '../../../../src/cluster/transport/peerLink.js';
+import { PAGE_HEADER_BYTES } from '../../../../src/pipeline/walk.js';
 import { viewOf } from '../../../../src/protocol/bytes.js';
 import { RequestReader } from '../../../../src/protocol/requestReader.js';
 import { type Response, responseMessage } from '../../../../src/protocol/response.js';
@@ -90,7 +91,8 @@ async function serveResync(link: FakeLink, timers: ManualTimers): Promise<void> 
   link.acknowledge(OP_GET, { status: STATUS.NOT_FOUND });
   await new Promise(setImmediate);
   timers.runUntilIdle();
-  link.acknowledge(OP_SCAN, { flags: RESPONSE_CURSOR, cursor: 0n });
+  const body = new Uint8Array(PAGE_HEADER_BYTES);
+  link.acknowledge(OP_SCAN, { flags: RESPONSE_CURSOR | RESPONSE_HAS_VALUE, cursor: 0n, body });
   await new Promise(setImmediate);
 }
 

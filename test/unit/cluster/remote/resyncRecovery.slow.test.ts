@@ -170,8 +170,14 @@ function setUp() {
     expect(isDone()).toBe(true);
   };
   const settle = () => runUntil(() => cluster.report().state === 'replicating');
-  const startScan = () => runUntil(() => remote.cursors.length === 3);
   const copied = (): number => cluster.report().resyncedItems;
+  /** Runs until a page after the first has been copied, so that the pass has a cursor. */
+  const startScan = async (): Promise<void> => {
+    await runUntil(() => copied() > 0);
+    const first = copied();
+    await runUntil(() => copied() > first);
+    expect(copied()).toBeLessThan(KEYS);
+  };
   const steps = { run, runUntil, settle, startScan };
   return { remote, local, cluster, timers, store, warnings, copied, ...steps };
 }
@@ -182,9 +188,10 @@ describe('an interrupted resync', () => {
     await startScan();
     remote.cut();
     await run(5_000);
+    const earlier = remote.cursors.splice(0);
     remote.heal();
-    await runUntil(() => remote.cursors.length === 4);
-    expect(remote.cursors[3]).toBe(remote.cursors[2]);
+    await runUntil(() => remote.cursors.length > 0);
+    expect(earlier.slice(1)).toContain(remote.cursors[0]);
   });
 
   it('resumes at its cursor after refused requests', async () => {
@@ -288,9 +295,9 @@ describe('a resync is not stopped by', () => {
   });
 
   it('a future timestamp, which it fetches when due although it was interrupted', async () => {
-    const { remote, cluster, run, runUntil, settle, copied } = setUp();
+    const { remote, cluster, run, runUntil, settle, startScan, copied } = setUp();
     for (let n = 0; n < KEYS; n++) remote.set(`future ${n}`, 1, 60_000);
-    await runUntil(() => remote.cursors.length === 3);
+    await startScan();
     remote.refuse = () => STATUS.BUSY;
     await run(60_000);
     remote.refuse = () => undefined;

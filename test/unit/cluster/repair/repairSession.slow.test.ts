@@ -38,8 +38,8 @@ describe('repair session', () => {
     for (let n = 0; n < 80; n++) b.rig.set(`key ${n}`, 'v'.repeat(25_000));
     const shares: number[] = [];
     await a.repairWith(b, { onShare: (share) => void shares.push(share) });
-    // One page covers this table, and the first batch has 64 keys.
-    expect(shares).toEqual([expect.closeTo(0.8, 1), expect.closeTo(1, 1), 1]);
+    // One page covers this table, and a batch has 20 of its values.
+    expect(shares).toEqual([...[0.25, 0.5, 0.75, 1].map((it) => expect.closeTo(it, 1)), 1]);
   });
 
   test.each([0, 3])('converges on random differences (1 in %i responses lost)', async (loss) => {

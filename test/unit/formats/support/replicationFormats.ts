@@ -8,7 +8,7 @@ import {
   type ReplicaResponse,
 } from '../../../../src/cluster/replication/replicaRequests.js';
 import { encodeReplicatedWrite } from '../../../../src/cluster/replication/replicatedWrite.js';
-import { walkRequest } from '../../../../src/pipeline/walk.js';
+import { PAGE_HEADER_BYTES, walkRequest } from '../../../../src/pipeline/walk.js';
 import { FrameWriter } from '../../../../src/protocol/frameWriter.js';
 import { type Request, requestFrame } from '../../../../src/protocol/request.js';
 import * as wire from '../../../../src/protocol/wire.js';
@@ -101,7 +101,8 @@ const WALKS: Samples = {
         { kind: 'offers' },
         0n,
       ),
-    read: (bytes) => requestsOf(responseIn(respond(replica(), bytes)).body().subarray(4)).length,
+    read: (bytes) =>
+      requestsOf(responseIn(respond(replica(), bytes)).body().subarray(PAGE_HEADER_BYTES)).length,
     meaning: 1,
   },
   // Replicas compare digests, so the hash function and the choice of leaves are part of the format.
