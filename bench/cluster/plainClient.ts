@@ -29,6 +29,7 @@ import { type Deployment, deploy, SETUPS, type Setup } from '../commands/setups.
 import {
   COMMON_COMMANDS,
   example,
+  largeValues,
   rowExample,
   SCRIPTS,
   script,
@@ -114,6 +115,10 @@ const deleting: Case['open'] = async (deployment, defer) => {
   };
 };
 
+const large: Case['open'] = async (target, defer) => ({
+  run: await example('GET string', largeValues(60))({ ...target, isCluster: false }, defer),
+});
+
 /** One request at a time, at even intervals. */
 const paced: Case['open'] = async (target, defer) => {
   await loadFixtures({ ...target, isCluster: false }, defer, ['string'], { keys: KEYS });
@@ -145,6 +150,7 @@ function plan(): [Setup, Case[]][] {
   const cases = [
     { name: 'MGET of 100 keys', open: spread(mget, true, (shape) => example(mget, shape)) },
     { name: 'DEL of 10 keys', open: deleting },
+    { name: 'GET of 60 KiB', open: large },
     ...scripts,
     ...dataCommands(),
   ];

@@ -9,6 +9,8 @@
  *
  *   | FIN, opcode | MASK, length | 0, 2 or 8 bytes of length, big-endian | mask 0 or 4 | payload |
  */
+import { FrameWriter } from '../protocol/frameWriter.js';
+import { WriterPool } from '../protocol/writerPool.js';
 import type { ReadingSocket } from './directSocket.js';
 
 /** The first byte of a frame that is a whole binary message. */
@@ -30,7 +32,8 @@ const FINAL_PING = 0x89;
 const MASK_BYTES = 4;
 /** Shorter payloads are unmasked byte by byte, because a view costs more than it saves. */
 const MIN_WORDWISE_BYTES = 96;
-const EMPTY = new Uint8Array(0);
+/** Shared by a thread's connections, for the frames that are split across reads. */
+const partials = new WriterPool((capacity) => new FrameWriter(capacity));
 
 export interface FrameSink {
   /** The payload of a message, valid only during the call. */
@@ -108,8 +111,7 @@ export class FrameFastPath {
   /** A client must mask its frames, and a server must not. */
   readonly #maskBit: number;
   /** The start of a header or message that is split across reads. */
-  #partial: Uint8Array = EMPTY;
-  #partialBytes = 0;
+  #partial: FrameWriter | undefined;
   /** The size that the partial frame must reach before it is parsed again. */
   #neededBytes = 0;
   /** Bytes that are still to be passed on: those of a ping or pong, or infinitely many. */
@@ -126,36 +128,39 @@ export class FrameFastPath {
 
   /** Whether the last read has ended within a frame. */
   get isWithinFrame(): boolean {
-    return this.#partialBytes > 0;
+    return this.#partial !== undefined;
   }
 
   /** Takes the next bytes of the connection. They are modified, and not retained. */
   read(bytes: Uint8Array): void {
     let at = 0;
-    while (this.#partialBytes > 0 && at < bytes.length) {
-      const end = Math.min(bytes.length, at + this.#neededBytes - this.#partialBytes);
-      this.#keep(bytes.subarray(at, end));
+    while (this.#partial !== undefined && at < bytes.length) {
+      const end = Math.min(bytes.length, at + this.#neededBytes - this.#partial.at);
+      const partial = this.#keep(bytes.subarray(at, end));
       at = end;
-      if (this.#parse(this.#partial, 0, this.#partialBytes) === 0) continue;
-      this.#partial = EMPTY;
-      this.#partialBytes = 0;
+      if (this.#parse(partial.bytes, 0, partial.at) === 0) continue;
+      this.#partial = undefined;
+      if (this.#fragments.at(-1)?.buffer !== partial.bytes.buffer) partials.release(partial);
     }
     at = this.#parse(bytes, at, bytes.length);
     if (at < bytes.length) this.#keep(bytes.subarray(at));
   }
 
   /** The buffer grows with the bytes received, so announcing a large frame reserves nothing. */
-  #keep(bytes: Uint8Array): void {
-    const length = this.#partialBytes + bytes.length;
-    if (length > this.#partial.length) {
-      // Not a Buffer, whose `slice` would not copy. Zeroing it is unnecessary.
-      const { buffer } = Buffer.allocUnsafeSlow(Math.min(this.#neededBytes, 2 * length));
-      const grown = new Uint8Array(buffer);
-      grown.set(this.#partial.subarray(0, this.#partialBytes));
-      this.#partial = grown;
+  #keep(bytes: Uint8Array): FrameWriter {
+    const earlier = this.#partial;
+    const length = (earlier?.at ?? 0) + bytes.length;
+    let partial = earlier;
+    if (partial === undefined || length > partial.bytes.length) {
+      partial = partials.take(Math.max(length, Math.min(this.#neededBytes, 2 * length)));
+      if (earlier !== undefined) {
+        partial.data(earlier.frame());
+        partials.release(earlier);
+      }
     }
-    this.#partial.set(bytes, this.#partialBytes);
-    this.#partialBytes = length;
+    partial.data(bytes);
+    this.#partial = partial;
+    return partial;
   }
 
   /** Returns the offset of the first header or message that is incomplete, or `to`. */
@@ -197,7 +202,7 @@ export class FrameFastPath {
     else {
       // The buffer of a frame that was split across reads is not used again.
       const frame = bytes.subarray(at, end);
-      this.#fragments.push(bytes === this.#partial ? frame : copyOf(frame));
+      this.#fragments.push(bytes === this.#partial?.bytes ? frame : copyOf(frame));
       this.#fragmentedBytes += payloadBytes;
       if (isLast) this.#joinFragments();
     }

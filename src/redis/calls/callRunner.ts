@@ -56,7 +56,7 @@ export interface RunnerQueue extends CallQueue {
 
 /** One `run` ends after this much time or output, so that other sessions get their turn. */
 const SLICE_MS = 1;
-const SLICE_BYTES = MIB;
+const SLICE_BYTES = 256 * 1024;
 /** A call is repeated in every tick at first, then once per millisecond, and at last gets BUSY. */
 const EAGER_MS = 2;
 const BUSY_AFTER_MS = 5000;
@@ -66,6 +66,8 @@ const MAX_PAUSE_MS = 10;
 /** After another thread's long section, the plain requests of all threads get this much time. */
 const YIELD_MS = 3;
 const KEEP_BYTES = 64 * 1024;
+/** A slice of large replies needs no new buffer, although its last ones exceed `SLICE_BYTES`. */
+const KEEP_OUTPUT_BYTES = MIB;
 /** The calls after one that waits for the disk tier whose keys are read with its own. */
 const READ_AHEAD_CALLS = 64;
 
@@ -99,7 +101,7 @@ export class RedisCallRunner implements CallRunner {
   }
 
   run(queue: RunnerQueue): Uint8Array {
-    this.#output.clear(KEEP_BYTES);
+    this.#output.clear(KEEP_OUTPUT_BYTES);
     this.#completeBytes = 0;
     const hasRun = this.#deps.executor.lendLane(() => {
       this.#endMs = this.#deps.clock.monotonicMs() + SLICE_MS;
@@ -115,7 +117,7 @@ export class RedisCallRunner implements CallRunner {
   runAtOnce(session: Session, frame: Uint8Array): number {
     const { executor, clock } = this.#deps;
     const nowMs = clock.nowMs();
-    this.#output.clear(KEEP_BYTES);
+    this.#output.clear(KEEP_OUTPUT_BYTES);
     const end = executor.lendLane(() => this.#core.run(session, frame, 0, nowMs, nowMs)) ?? 0;
     if (end > 0) executor.respond(session, this.#output.frame());
     return end;

@@ -28,7 +28,7 @@ import type { ConnectionState } from './connectionState.js';
 import { errorTextOf, mayHaveRun, statusErrorText } from './errorReplies.js';
 import { type KeyedCommand, ParsedCommand } from './parsedCommand.js';
 import type { RecordedCommand } from './recordedCommand.js';
-import { SEQUENCE_MASK } from './replyQueue.js';
+import { largeWriters, SEQUENCE_MASK } from './replyQueue.js';
 import { type Forwarded, ID_STEP } from './respSession.js';
 import { JOINS, partialErrorText, REPLY_TOO_LARGE, runSplit } from './splitBatch.js';
 
@@ -85,6 +85,19 @@ let spareBytes = 0;
 const sources = new Array<FrameWriter | undefined>(256).fill(undefined);
 const cursors = new Int32Array(256);
 
+function takeSpare(): FrameWriter {
+  const data = spare.pop();
+  spareBytes -= data?.bytes.length ?? 0;
+  return data ?? new FrameWriter();
+}
+
+function returnSpare(data: FrameWriter): void {
+  data.clear(KEEP_BYTES);
+  if (spareBytes + data.bytes.length > MAX_SPARE_BYTES) return;
+  spareBytes += data.bytes.length;
+  spare.push(data);
+}
+
 /** The first error of a split command's parts, and the number that have certainly not run. */
 interface Failure {
   readonly text: string;
@@ -95,6 +108,8 @@ export class ForwardedCommands implements Forwarded {
   readonly #client: ConnectionState;
   readonly #routes: Routes | undefined;
   readonly #data: FrameWriter;
+  /** The same, if it is from `largeWriters`. */
+  readonly #large: ReplyWriter | undefined;
   #firstId = 0;
   #calls = 0;
   #firstSequence = 0;
@@ -105,7 +120,7 @@ export class ForwardedCommands implements Forwarded {
   #keyPeersAt = 0;
   /** Turns an offset in the outbox into one in the buffer. */
   #localOffset = 0;
-  #servedBytes = 0;
+  readonly #servedBytes: number;
   /** Its share of the reply queue's `forwardedBytes`. */
   #heldBytes = 0;
   /** By the offset of the `PackedCall`; see `MAX_SHARED_BYTES`. */
@@ -113,13 +128,24 @@ export class ForwardedCommands implements Forwarded {
   /** By the offset of the `Listed`. */
   #failures: Map<number, Failure> | undefined;
 
-  /** Without the core's `routes`, the pipeline routes each call. */
-  constructor(client: ConnectionState, routes: Routes | undefined) {
-    const data = spare.pop();
-    spareBytes -= data?.bytes.length ?? 0;
+  /**
+   * Follows a `serve` that has listed commands, and has put `servedBytes` of replies in the outbox.
+   * Without the core's `routes`, the pipeline routes each call. `take` must follow.
+   */
+  constructor(
+    client: ConnectionState,
+    routes: Routes | undefined,
+    workspace: Workspace,
+    servedBytes: number,
+  ) {
+    const packedBytes = client.session.packForwarded(workspace);
+    const bytes = packedBytes + servedBytes;
     this.#client = client;
     this.#routes = routes;
-    this.#data = data ?? new FrameWriter();
+    this.#servedBytes = servedBytes;
+    this.#large = bytes > KEEP_BYTES ? largeWriters.take(bytes) : undefined;
+    this.#data = this.#large ?? takeSpare();
+    appendReply(this.#data, workspace.packed, workspace.packedView, packedBytes);
   }
 
   #word(at: number): number {
@@ -134,18 +160,13 @@ export class ForwardedCommands implements Forwarded {
     this.#setWord(at, this.#word(at) + value);
   }
 
-  /**
-   * Follows a `serve` that has listed commands, and has put `servedBytes` of replies in the outbox.
-   * Returns whether the local part of one may have written.
-   */
-  take(workspace: Workspace, servedBytes: number): boolean {
+  /** Returns whether the local part of a command may have written. */
+  take(workspace: Workspace): boolean {
     const { session, replies } = this.#client;
     const data = this.#data;
-    appendReply(data, workspace.packed, workspace.packedView, session.packForwarded(workspace));
     const localAt = this.#word(FIRST_LISTED + LOCAL_AT);
     this.#localOffset = data.at - localAt;
-    this.#servedBytes = servedBytes;
-    appendReply(data, workspace.outbox, workspace.outboxView, servedBytes, localAt);
+    appendReply(data, workspace.outbox, workspace.outboxView, this.#servedBytes, localAt);
     this.#listEnd = this.#word(CALLS_AT);
     this.#keyPeersAt = this.#word(KEY_PEERS_AT);
     this.#calls = (this.#word(PEER_ENDS_AT) - this.#listEnd) / CALL_BYTES;
@@ -252,7 +273,7 @@ export class ForwardedCommands implements Forwarded {
       this.#keepResponse(listed, call, response, this.#data);
       this.#setWord(listed + UNANSWERED, 0);
     } else {
-      const writer = this.#client.replies.begin(this.#sequenceOf(listed));
+      const writer = this.#beginReply(listed, response.size);
       if (isOk) copyRange(response.view, response.bodyAt, response.bodyEnd, writer);
       else writer.write(error(statusErrorText(response.status)));
       this.#commit(listed, writer, hitsOf(response), missesOf(response));
@@ -282,11 +303,22 @@ export class ForwardedCommands implements Forwarded {
     this.#hold(bytes);
   }
 
+  /** The end of the replies that `serve` has written before the next listed command. */
+  #servedEnd(listed: number): number {
+    const next = listed + LISTED_BYTES;
+    return next < this.#listEnd ? this.#word(next + LOCAL_AT) : this.#servedBytes;
+  }
+
+  /** The peers' replies to the command have at most `peerBytes`. */
+  #beginReply(listed: number, peerBytes: number): ReplyWriter {
+    const localBytes = this.#servedEnd(listed) - this.#word(listed + LOCAL_AT);
+    return this.#client.replies.begin(this.#sequenceOf(listed), peerBytes + localBytes);
+  }
+
   /** Follows the command's reply with those of the commands that `serve` has run after it. */
   #commit(listed: number, writer: ReplyWriter, hits: number, misses: number): void {
-    const next = listed + LISTED_BYTES;
     const at = this.#word(listed + LOCAL_END);
-    const end = next < this.#listEnd ? this.#word(next + LOCAL_AT) : this.#servedBytes;
+    const end = this.#servedEnd(listed);
     if (end > at)
       copyRange(this.#data.view, this.#localOffset + at, this.#localOffset + end, writer);
     this.#setWord(listed + UNANSWERED, WRITTEN);
@@ -300,19 +332,16 @@ export class ForwardedCommands implements Forwarded {
       const unanswered = this.#word(listed + UNANSWERED);
       if (unanswered > 0) return;
       if (unanswered === WRITTEN) continue;
-      const writer = this.#client.replies.begin(this.#sequenceOf(listed));
+      const writer = this.#beginReply(listed, this.#word(listed + REPLY_BYTES) + MAX_KEPT_BYTES);
       const call = this.#word(listed + FIRST_CALL);
       if (this.#word(listed + KEYS) > 0) this.#join(listed, writer);
       else copyRange(this.#data.view, this.#word(call + AT), this.#word(call + END), writer);
       this.#commit(listed, writer, this.#word(listed + HITS), this.#word(listed + MISSES));
     }
-    const data = this.#data;
     this.#client.session.removeForwarded(this, this.#word(KEYS_IN_PARTS));
     this.#client.replies.forwardedBytes -= this.#heldBytes;
-    data.clear(KEEP_BYTES);
-    if (spareBytes + data.bytes.length > MAX_SPARE_BYTES) return;
-    spareBytes += data.bytes.length;
-    spare.push(data);
+    if (this.#large === undefined) returnSpare(this.#data);
+    else largeWriters.release(this.#large);
   }
 
   #onPartResponse(listed: number, call: number, response: ResponseReader): void {

@@ -1,7 +1,7 @@
 /**
  * Sends the replies of one connection in the order of its commands. Each command takes a sequence
  * number. A reply is encoded straight into the output if it is the next one, and is otherwise kept
- * until the replies before it have been written.
+ * until the replies before it have been written. A large reply is written from a buffer of its own.
  */
 
 import type { Socket } from 'node:net';
@@ -13,6 +13,7 @@ import { COUNTER, increment, type ThreadCounters } from '../../pipeline/sharedSt
 import { viewOf } from '../../protocol/bytes.js';
 import type { RespVersion } from '../../protocol/resp/reply.js';
 import { copyRange, ReplyWriter } from '../../protocol/resp/replyWriter.js';
+import { WriterPool } from '../../protocol/writerPool.js';
 import { sendSyscall } from '../../server/ports/sendSyscall.js';
 import { descriptorOf, writeDirectly, writeStart } from '../../sockets/directSocket.js';
 import { appendReply, type Workspace } from '../engine/workspace.js';
@@ -26,7 +27,7 @@ export const SEQUENCE_MASK = 2 ** 26 - 1;
 
 /** Output of this size is written without waiting for more. */
 const FLUSH_BYTES = 128 * 1024;
-/** Replies of this size are written from the core's memory. */
+/** Replies of this size are written from the core's memory, or from a writer of their own. */
 const UNCOPIED_BYTES = 16 * 1024;
 /** The most memory that the spare writers may have together. */
 const MAX_SPARE_BYTES = 1024 * 1024;
@@ -52,6 +53,9 @@ function returnWriter(writer: ReplyWriter): void {
   spareWriters.push(writer);
 }
 
+/** Shared by a thread's connections. */
+export const largeWriters = new WriterPool((capacity) => new ReplyWriter(2, capacity));
+
 /** Early replies share buffers of this size, as those from Node's pool do. */
 const EARLY_BUFFER_BYTES = 8 * 1024;
 let earlyWriter = new ReplyWriter(2, EARLY_BUFFER_BYTES);
@@ -62,6 +66,8 @@ interface EarlyReply {
   readonly view: DataView;
   readonly at: number;
   readonly end: number;
+  /** From `largeWriters`, if the reply has one to itself. */
+  readonly writer: ReplyWriter | undefined;
 }
 
 /** Takes the bytes of `earlyWriter` from `at` on, and leaves it with room for one as large. */
@@ -70,10 +76,10 @@ function takeEarlyReply(id: number, at: number): EarlyReply {
   if (bytes.length > EARLY_BUFFER_BYTES) {
     // The buffer has grown, and may be much larger than the reply.
     earlyWriter = new ReplyWriter(2, EARLY_BUFFER_BYTES);
-    return { id, view: viewOf(bytes.slice(at, end)), at: 0, end: end - at };
+    return { id, view: viewOf(bytes.slice(at, end)), at: 0, end: end - at, writer: undefined };
   }
   if (end + (end - at) > EARLY_BUFFER_BYTES) earlyWriter = new ReplyWriter(2, EARLY_BUFFER_BYTES);
-  return { id, view, at, end };
+  return { id, view, at, end, writer: undefined };
 }
 
 export function writeOutcome(writer: ReplyWriter, outcome: Outcome): void {
@@ -117,6 +123,8 @@ export class ReplyQueue {
   #mode: ReplyMode = 'ON';
   /** The reserved replies that are to be discarded. */
   #muted: Set<number> | undefined;
+  /** The writer of the latest `begin` until its `commit`, if it is from `largeWriters`. */
+  #large: ReplyWriter | undefined;
   /** The writer's position at the latest `begin`. */
   #begunAt = 0;
   #flushTimer: Timer | undefined;
@@ -216,12 +224,15 @@ export class ReplyQueue {
     return sequence;
   }
 
-  /** Returns the writer for a reserved reply. `commit` must follow. */
-  begin(sequence: number): ReplyWriter {
+  /** Returns the writer for a reserved reply of `bytes`, if that is known. `commit` must follow. */
+  begin(sequence: number, bytes = 0): ReplyWriter {
     const earlierReplies = (sequence - this.#nextToWrite) & SEQUENCE_MASK;
     invariant(earlierReplies < this.length, 'a reply is reserved and not yet written');
     let writer = earlyWriter;
-    if (sequence === this.#nextToWrite) {
+    if (bytes >= UNCOPIED_BYTES) {
+      writer = largeWriters.take(bytes);
+      this.#large = writer;
+    } else if (sequence === this.#nextToWrite) {
       this.#output ??= takeWriter();
       writer = this.#output;
     }
@@ -238,14 +249,21 @@ export class ReplyQueue {
 
   #advance(sequence: number, writer: ReplyWriter): void {
     if (this.#muted?.delete(sequence)) writer.truncate(this.#begunAt);
-    if (writer === earlyWriter) {
-      this.#keepEarly(sequence);
-      return;
+    if (writer === earlyWriter) this.#keepEarly(takeEarlyReply(sequence, this.#begunAt));
+    else if (writer === this.#large) {
+      this.#large = undefined;
+      if (sequence !== this.#nextToWrite)
+        this.#keepEarly({ id: sequence, view: writer.view, at: 0, end: writer.at, writer });
+      else {
+        this.#writeLarge(writer);
+        this.#writeEarly();
+      }
+    } else {
+      invariant(writer === this.#output, 'no flush happens between begin and commit');
+      this.#nextToWrite = (sequence + 1) & SEQUENCE_MASK;
+      if (writer.at >= FLUSH_BYTES) this.flush();
+      if (this.earlyBytes > 0) this.#writeEarly();
     }
-    invariant(writer === this.#output, 'no flush happens between begin and commit');
-    this.#nextToWrite = (sequence + 1) & SEQUENCE_MASK;
-    if (this.earlyBytes > 0) this.#writeEarly(writer);
-    if (writer.at >= FLUSH_BYTES) this.flush();
   }
 
   /**
@@ -265,7 +283,7 @@ export class ReplyQueue {
       this.#held = buffer;
       this.#heldBytes = length;
     } else {
-      const writer = this.begin(sequence);
+      const writer = this.begin(sequence, length);
       appendReply(writer, workspace.outbox, workspace.outboxView, length);
       this.#advance(sequence, writer);
     }
@@ -274,7 +292,7 @@ export class ReplyQueue {
   /** Like `putServed`, for the replies before that of a forwarded command. */
   putServedStart({ outbox, outboxView }: Workspace, length: number): void {
     const sequence = this.reserve();
-    const writer = this.begin(sequence);
+    const writer = this.begin(sequence, length);
     appendReply(writer, outbox, outboxView, length);
     this.#advance(sequence, writer);
   }
@@ -288,22 +306,33 @@ export class ReplyQueue {
     this.commit(sequence, writer, lookups?.hits, lookups?.misses);
   }
 
-  #keepEarly(sequence: number): void {
-    const reply = takeEarlyReply(sequence, this.#begunAt);
+  #keepEarly(reply: EarlyReply): void {
     const bytes = reply.end - reply.at + EARLY_OVERHEAD_BYTES;
     this.#early.add(reply);
     this.earlyBytes += bytes;
     this.#onBuffered(bytes);
   }
 
-  #writeEarly(writer: ReplyWriter): void {
+  /** Writes the next reply, behind the output. */
+  #writeLarge(writer: ReplyWriter): void {
+    this.#nextToWrite = (this.#nextToWrite + 1) & SEQUENCE_MASK;
+    this.flush(writer.bytes, writer.at);
+    largeWriters.release(writer);
+  }
+
+  #writeEarly(): void {
     for (;;) {
       const reply = this.#early.take(this.#nextToWrite);
       if (reply === undefined) break;
-      const { view, at, end } = reply;
+      const { view, at, end, writer } = reply;
       this.earlyBytes -= end - at + EARLY_OVERHEAD_BYTES;
-      this.#nextToWrite = (this.#nextToWrite + 1) & SEQUENCE_MASK;
-      copyRange(view, at, end, writer);
+      if (writer !== undefined) this.#writeLarge(writer);
+      else {
+        this.#nextToWrite = (this.#nextToWrite + 1) & SEQUENCE_MASK;
+        this.#output ??= takeWriter();
+        copyRange(view, at, end, this.#output);
+        if (this.#output.at >= FLUSH_BYTES) this.flush();
+      }
     }
     invariant(this.length > 0 || this.earlyBytes === 0, 'an early reply waits for an earlier one');
   }

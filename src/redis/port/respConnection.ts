@@ -439,8 +439,8 @@ export class RespConnection
     const isLast = !hasError && !holdsReplies && input.unreadBytes === 0;
     const buffer = !hasError && input.unreadBytes === 0 ? replyBuffer : undefined;
     if (workspace.word(W.FORWARDED) > 0) {
-      const forwarded = new ForwardedCommands(this, access.routes);
-      if (forwarded.take(workspace, servedBytes)) access.onWritten();
+      const forwarded = new ForwardedCommands(this, access.routes, workspace, servedBytes);
+      if (forwarded.take(workspace)) access.onWritten();
     } else if (servedBytes > 0) this.replies.putServed(workspace, servedBytes, isLast, buffer);
     if (outcome === OUTCOME.MORE || outcome === OUTCOME.INCOMPLETE) return outcome === OUTCOME.MORE;
     if (hasError) this.#takeError(outcome, workspace, servedBytes);

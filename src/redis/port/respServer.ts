@@ -20,12 +20,16 @@ import { PORT_COMMANDS } from './portCommands.js';
 import { CHECKS_PER_TIMEOUT } from './progressCheck.js';
 import { ReadBatch } from './readBatch.js';
 import { CommandSeries } from './recordedCommand.js';
+import { largeWriters } from './replyQueue.js';
 import { RespConnection } from './respConnection.js';
 import { ID_STEP, type RespHost } from './serverCommand.js';
 import { ThreadTracking } from './tracking/threadTracking.js';
 
 /** Each way to a thread has client ids of its own. */
 const FIRST_IDS = { port: 0, http: ID_STEP / 4, clusterPort: ID_STEP / 2 };
+
+/** The buffers that a thread keeps for large replies that wait for those of other nodes. */
+const MAX_SPARE_REPLY_BYTES = 16 * 1024 * 1024;
 
 export class RespServer extends ConnectionSet implements ProtocolServer, ConnectionHost {
   readonly thread: ProtocolHost;
@@ -51,6 +55,8 @@ export class RespServer extends ConnectionSet implements ProtocolServer, Connect
     this.reads = ReadBatch.of(this.attemptDeps.engine, thread);
     this.readBuffer = this.reads.memory.subarray(READ_AT, BATCH_AT);
     this.scripts = this.attemptDeps.scripts;
+    const { connectionBytes = Number.POSITIVE_INFINITY } = thread.limits.budget ?? {};
+    largeWriters.maxSpareBytes = Math.min(connectionBytes / 2, MAX_SPARE_REPLY_BYTES);
     // Otherwise the first commands that peers forward to a new master would wait for the import.
     thread.pipeline.calls.whenLoaded(ignore);
     if (kind === 'port') announceSwitches(thread);

@@ -349,7 +349,7 @@ export class RespSession extends Session {
         else forwarded.onResponse(reader);
         continue;
       }
-      const writer = replies.begin(sequence);
+      const writer = replies.begin(sequence, reader.size);
       if (reader.opcode === OP_PUBLISH) writePublishReply(writer, reader);
       else if (reader.status !== STATUS.OK) writer.write(error(statusErrorText(reader.status)));
       else copyRange(reader.view, reader.bodyAt, reader.bodyEnd, writer);

@@ -34,19 +34,40 @@ test('are sent in order, whatever their sizes and those of other connections', (
   const random = seededRandom(seed);
   const queues = [createQueue(), createQueue()];
   const texts = Array.from({ length: 300 }, (_, n) =>
-    `${n}`.padEnd(random.below(2 ** random.below(16)), 'x'),
+    `${n}`.padEnd(random.below(2 ** random.below(18)), 'x'),
   );
   const due = queues.flatMap(({ replies }) =>
     texts.map((text) => ({ replies, text, sequence: replies.reserve(), at: random.fraction() })),
   );
-  for (const { replies, sequence, text } of due.sort((a, b) => a.at - b.at))
-    replies.put(sequence, text);
+  for (const { replies, sequence, text } of due.sort((a, b) => a.at - b.at)) {
+    // The size of a reply may be unknown, or a wrong guess.
+    const writer = replies.begin(sequence, random.below(3) * random.below(2 * text.length));
+    writer.write(text);
+    replies.commit(sequence, writer);
+  }
   const expected = texts.map((text) => `$${text.length}\r\n${text}\r\n`).join('');
   for (const { replies, writes } of queues) {
     replies.flush();
     const hint = replayLine('test/unit/redis/port/replyOrder.test.ts');
     expect([writes.join('') === expected, replies.earlyBytes], hint).toEqual([true, 0]);
   }
+});
+
+test('need no new buffers under a steady load of large values', () => {
+  const { replies, writes } = createQueue();
+  const buffers = new Set<ArrayBuffer>();
+  const values = ['a', 'b', 'c'].map((letter) => letter.repeat(60_000));
+  for (let round = 0; round < 10; round++) {
+    const due = values.map((value) => ({ value, sequence: replies.reserve() }));
+    for (const { value, sequence } of due.reverse()) {
+      const writer = replies.begin(sequence, value.length);
+      writer.data(Buffer.from(value));
+      buffers.add(writer.bytes.buffer);
+      replies.commit(sequence, writer);
+    }
+    expect(writes.splice(0).join('') === values.join('')).toBe(true);
+  }
+  expect(buffers.size).toBe(values.length);
 });
 
 test('share a write, but do not wait long for a slow node', () => {
