@@ -58,6 +58,8 @@ export interface ConnectionObserver {
   onControlResponse(response: ResponseReader): void;
   /** The connection was lost, or the attempt failed. */
   onDisconnected(): void;
+  /** A call has timed out, and nothing has arrived since. */
+  onStalled?(): void;
   /** A control request that must be sent before the next call's request, if any. */
   readonly nextControlRequest?: (() => Request | undefined) | undefined;
 }
@@ -173,11 +175,26 @@ export class Connection {
     return this.#attempt >= this.#urls.length;
   }
 
+  get hasOtherUrls(): boolean {
+    return this.#urls.length > 1;
+  }
+
   /** How long the node has been unreachable. It is 0 until an attempt has failed at every URL. */
   outageMs(nowMs: number): number {
     if (this.#failedAttempts < this.#urls.length) return 0;
     this.#checkFrozen(nowMs);
     return nowMs - this.#downSinceMs;
+  }
+
+  /** Continues the outage of an earlier connection to the same node. */
+  continueOutage(earlier: Connection): void {
+    this.#downSinceMs = earlier.#downSinceMs;
+    this.#failedAttempts = earlier.#failedAttempts;
+  }
+
+  /** Whether the connection is down, and its node has hung or an attempt has failed. */
+  get hasFailed(): boolean {
+    return this.#failedAttempts > 0;
   }
 
   /** A frozen process makes no attempts, so it does not know whether an outage has lasted. */
@@ -267,6 +284,8 @@ export class Connection {
     try {
       this.#socket = this.#context.openSocket(this.url, events);
     } catch (cause) {
+      // A stack overflow is no fault of the URL. The attempt times out, and the next one follows.
+      if (cause instanceof RangeError) return;
       this.#end(
         new DisconnectedError(`cannot connect to ${this.url}: ${messageOf(cause)}`, { cause }),
       );
@@ -337,8 +356,16 @@ export class Connection {
     this.#socket?.send(frame);
   }
 
-  /** Aborts the connection or attempt, and schedules a retry unless the failure is permanent. */
-  drop(error: OrlopError): void {
+  /** Tells the node that this client is alive, if the platform can. */
+  sendHeartbeat(): void {
+    this.#socket?.sendHeartbeat?.();
+  }
+
+  /**
+   * Aborts the connection or attempt, and schedules a retry unless the failure is permanent. A node
+   * that has hung for `hungMs` counts as a failed attempt, and that time as a part of the outage.
+   */
+  drop(error: OrlopError, hungMs = 0): void {
     if (this.idle) return;
     this.#rejections = isFatal(error) ? this.#rejections + 1 : 0;
     const isRejected = this.#rejections >= this.#urls.length;
@@ -349,11 +376,9 @@ export class Connection {
     }
     if (this.#wasStable()) this.#attempt = 0;
     const url = this.url;
-    if (this.#state === 'up') this.#downSinceMs = this.#context.clock.monotonicMs();
-    else {
-      this.#urlIndex++;
-      this.#failedAttempts++;
-    }
+    if (this.#state === 'up') this.#downSinceMs = this.#context.clock.monotonicMs() - hungMs;
+    else this.#urlIndex++;
+    if (this.#state !== 'up' || hungMs > 0) this.#failedAttempts++;
     this.#abandon();
     this.#state = 'idle';
     const { backoffMinMs, backoffMaxMs } = this.#context;

@@ -15,7 +15,7 @@
  * reconnect attempts, or the request that is still in flight, serve as probes.
  */
 import type { Clock } from '../base/clock.js';
-import { coalesce } from '../base/coalesce.js';
+import { coalesce, microtasks } from '../base/coalesce.js';
 import { messageOf } from '../base/errors.js';
 import {
   ClosedError,
@@ -108,10 +108,13 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
       this.#inFlight.markSent();
       this.connection.send(frame);
     });
-    const canMove = (): boolean => observer.canMove === true;
-    this.keepalive = new Keepalive(context, this.#inFlight, this.connection, canMove);
+    this.keepalive = new Keepalive(context, this.#inFlight, this.connection, observer);
     this.#renewal = new LoginRenewal(context, this.connection);
+    let isStarted = false;
+    // If the constructor is interrupted, nobody owns the connection, and it would retry for ever.
+    microtasks.soon(() => isStarted || this.connection.stop());
     this.connection.start();
+    isStarted = true;
   }
 
   /** Whether a call submitted now could be served instead of failing immediately. */
@@ -219,9 +222,21 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
     const isUp = this.connection.up;
     const error = this.#admissionError(call, isUp);
     if (error !== undefined) call.fail(error);
-    else if (!isUp && this.#standalone && this.connection.outageMs(nowMs) > call.timeoutMs)
-      this.failForOutage(call);
+    else if ((!isUp || this.#timedOut) && this.#isInOutage(call)) this.failForOutage(call);
     else this.#accept(call, isUp);
+  }
+
+  /** The router decides this for a routed call, which another node may serve. */
+  #isInOutage({ maybeHedge, timeoutMs }: Call): boolean {
+    if (!this.#standalone || maybeHedge !== undefined) return false;
+    return this.outageMs(this.#nowMs) > timeoutMs;
+  }
+
+  /** How long the node has been unreachable, or has hung while no other URL could be tried. */
+  outageMs(nowMs: number): number {
+    const { connection, keepalive } = this;
+    if (!connection.up) return connection.outageMs(nowMs);
+    return this.#standalone && connection.hasOtherUrls ? 0 : keepalive.hungMs(nowMs);
   }
 
   /**
@@ -230,7 +245,8 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
    */
   failForOutage(call: Call): void {
     const cause = this.#lastError;
-    const message = `no node has been reachable for over ${call.timeoutMs} ms (${cause?.message})`;
+    const detail = cause?.message ?? 'no response';
+    const message = `no node has been reachable for over ${call.timeoutMs} ms (${detail})`;
     this.#context.timers.soon(() => call.fail(new DisconnectedError(message, { cause })));
   }
 
@@ -273,7 +289,11 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
     try {
       return call.writeTo(this);
     } catch (error) {
-      call.fail(error instanceof OrlopError ? error : new InvalidArgumentError(messageOf(error)));
+      if (error instanceof OrlopError) call.fail(error);
+      else {
+        const outcome = this.#isWriting ? 'unknown' : 'none';
+        call.fail(new InvalidArgumentError(messageOf(error), { outcome }));
+      }
       return true;
     }
   }
