@@ -1,12 +1,12 @@
 /**
  * Reads the pages of a walk in order, with several under way. A page's cursor comes with the page
- * before it, so the reader chooses cursors itself. They are positions in the order of a random hash,
+ * before it, so the reader chooses cursors itself. They are positions in a random order,
  * and the pages so far tell which range of positions fills half a page. If a range has more than a
  * page all the same, its rest is read when its turn comes.
  *
  *   returned ─┤ range │ range │ range ├─ not requested
  *
- * A request without an end gets a whole page, and none can follow it until that has come. It is used
+ * A request without an end gets a whole page, and none can follow before that has come. It is used
  * for the first page, the last one of an arena, and while the window has room for only one.
  */
 import { invariant } from '../../base/invariant.js';
@@ -44,7 +44,7 @@ export interface PageReaderOptions {
 
 /** The rest of a range costs a round trip, so few must have one, even at eight records a page. */
 const RANGE_FILL = 1 / 2;
-/** What a page counts in the window. */
+/** A page counts as this much in the window. */
 export const RANGE_BYTES = 96 * 1024;
 /** The weight that the earlier pages keep in a `Density` with each new one. */
 const DECAY = 7 / 8;

@@ -92,7 +92,8 @@ export function* transfer(deps: TransferDeps, options: TransferOptions): Task<bi
       : OFFERS;
   const reader = new PageReader(deps.source.send, window, { selection, cursor, output });
   do {
-    const [keysBefore, copiedBefore] = [totalKeys, totalCopied];
+    const keysBefore = totalKeys;
+    const copiedBefore = totalCopied;
     const pages: (ReadPage & Fetches)[] = [];
     fetching = { end: 0n, bytes: 0, totalBytes: 0 };
     // A fetch takes a round trip, so the pages of a window share one.

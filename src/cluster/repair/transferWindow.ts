@@ -1,7 +1,7 @@
 /**
  * The bytes that a transfer may have under way to one store. As in TCP Vegas, the delay of the
- * responses controls it: it grows while they come without queueing, and shrinks otherwise. So a long
- * link is kept full, and neither a narrow link nor a busy node gets a queue that others wait behind.
+ * responses controls it: it grows while they come without queueing, and shrinks otherwise. So a
+ * long link is kept full, and neither a narrow link nor a busy node gets a long queue.
  *
  * It also shrinks while responses wait for the caller, because then the caller's own work or its
  * rate limit sets the pace.
