@@ -17,7 +17,7 @@ interface Spares<Writer> {
 
 /** Rounds up to one of four sizes between two powers of two. */
 function capacityFor(bytes: number): number {
-  const step = 2 ** Math.max(0, 29 - Math.clz32(bytes));
+  const step = 1 << Math.max(0, 29 - Math.clz32(bytes));
   return bytes > MAX_CAPACITY ? bytes : Math.ceil(bytes / step) * step;
 }
 
