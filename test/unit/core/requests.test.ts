@@ -77,7 +77,7 @@ describeBuilds('a request', (open) => {
   test.each([
     ['a read notice', { op: OP.GET, key: 'k', limit: 1 }, STATUS.OK],
     ['an offer', { op: OP.GET, key: 'k', delta: 1n, initial: 0n }, STATUS.EXISTS],
-    ['a walk', { op: OP.SCAN, cursor: 0n, limit: 1, value: new Uint8Array(24) }, STATUS.OK],
+    ['a walk', { op: OP.SCAN, cursor: 0n, limit: 1, value: new Uint8Array(28) }, STATUS.OK],
   ])('that is %s needs PEEK, and so is forbidden to clients', (_, request, expected) => {
     const rig = open();
     rig.set('k', 'v');
