@@ -1,7 +1,7 @@
 /**
  * The cost of everyday load on three nodes with three copies, beside a Redis primary with two
- * replicas: the rows of `plainClient.ts` without deep pipelines, the share of replication that falls
- * on the main thread, and the bytes that renewing a TTL writes.
+ * replicas. It covers single requests, rest and large values (`plainClient.ts`), the share of
+ * replication that falls on the main thread, and the bytes that renewing a TTL writes.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { openClient } from '../commands/libraries.js';

@@ -166,6 +166,7 @@ export function everydayPlan(): Plan {
   return [
     [{ ...SETUPS.forwarding, hasLog: true }, [single('with data logs'), rest]],
     [LOCAL_READS_SETUP, [single('without logs, with local reads')]],
+    [SETUPS.forwarding, [{ name: 'pipelined GET of 60 KiB', open: large }]],
   ];
 }
 
@@ -178,7 +179,6 @@ function plan(): Plan {
   const cases = [
     { name: 'MGET of 100 keys', open: spread(mget, true, (shape) => example(mget, shape)) },
     { name: 'DEL of 10 keys', open: deleting },
-    { name: 'GET of 60 KiB', open: large },
     ...scripts,
     ...dataCommands(),
   ];
